@@ -11,10 +11,13 @@ import (
 	"testing"
 
 	"github.com/goccy/go-yaml"
+
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 func promtool(t *testing.T, args ...string) {
 	t.Helper()
+	testenv.Needs(t, "promtool")
 	if _, err := exec.LookPath("promtool"); err != nil {
 		t.Fatal("promtool is not installed: install prometheus (Debian: apt-get install prometheus)")
 	}

@@ -8,11 +8,13 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 // TestChaosFindsCarelessConsumers runs "chaos test" on the Java and Python example consumers. The careful ones pass.
 // For the careless ones it finds the records that they lose. The Go example has its test beside the command.
 func TestChaosFindsCarelessConsumers(t *testing.T) {
+	testenv.Needs(t, "Java and Python")
 	ackproxy, err := gateway.Program()
 	if err != nil {
 		t.Fatal(err)

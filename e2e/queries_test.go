@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 // question is a section of docs/queries.md: a query, and below it an answer of which the columns must be right.
@@ -20,6 +21,7 @@ var question = regexp.MustCompile("(?s)\n## ([^\n]*\\?)\n.*?```sql\n(.*?)```\n\n
 // TestQueries runs the queries of docs/queries.md as they stand there, on a log that has all that they ask for, and compares their answers with those that
 // Go finds in the same lines.
 func TestQueries(t *testing.T) {
+	testenv.Needs(t, "DuckDB")
 	duckdb, err := client.DuckDB(t.Context())
 	if err != nil {
 		t.Fatal(err)

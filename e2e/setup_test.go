@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/ledger"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -24,10 +24,6 @@ import (
 var shared *kafka.Cluster
 
 func TestMain(m *testing.M) {
-	if err := seen(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
 	code := m.Run()
 	if shared != nil {
 		if err := shared.Close(); err != nil {
@@ -38,22 +34,6 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// seen opens every source file of the programs under test. So "go test" does not use a cached result after one of them
-// has changed.
-func seen() error {
-	for _, dir := range []string{"../go.mod", "../cmd", "../codec", "../policy", "../proxy", "../plugins", "../examples", "clients"} {
-		if err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-			if err == nil {
-				_, err = os.Stat(path)
-			}
-			return err
-		}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // cluster returns a running cluster of a release and size. If the test fails, it shows the cluster's logs.
 func cluster(t *testing.T, version string, nodes int) *kafka.Cluster {
 	t.Helper()
@@ -62,6 +42,7 @@ func cluster(t *testing.T, version string, nodes int) *kafka.Cluster {
 
 func clusterOf(t *testing.T, want kafka.Options) *kafka.Cluster {
 	t.Helper()
+	testenv.Needs(t, "Kafka")
 	if shared != nil && shared.Options != want {
 		if err := shared.Close(); err != nil {
 			t.Fatal(err)

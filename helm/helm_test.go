@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"flag"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,7 +17,9 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 const chart = "ackproxy"
@@ -28,7 +29,7 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 // helm runs the pinned version of Helm, without the user's configuration and without a cluster.
 func helm(t *testing.T, args ...string) (stdout, stderr string, err error) {
 	t.Helper()
-	seen(t)
+	testenv.Needs(t, "Helm")
 	home := t.TempDir()
 	cmd := exec.Command("go", append([]string{"tool", "-modfile=../tools.mod", "helm"}, args...)...)
 	for _, v := range os.Environ() {
@@ -43,22 +44,6 @@ func helm(t *testing.T, args ...string) (stdout, stderr string, err error) {
 	cmd.Stdout, cmd.Stderr = &out, &diag
 	err = cmd.Run()
 	return out.String(), diag.String(), err
-}
-
-// seen opens the files from which helm and "ackproxy validate" are built. So test results are not taken from the cache
-// after these files change.
-func seen(t *testing.T) {
-	t.Helper()
-	for _, file := range []string{"../tools.mod", "../go.mod"} {
-		if _, err := os.Stat(file); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, dir := range []string{chart, injectChart, "../cmd", "../codec", "../internal", "../policy", "../proxy", "../plugins"} {
-		if err := filepath.WalkDir(dir, func(_ string, _ fs.DirEntry, err error) error { return err }); err != nil {
-			t.Fatal(err)
-		}
-	}
 }
 
 func template(t *testing.T, args ...string) (stdout, stderr string, err error) {
@@ -179,7 +164,11 @@ func validate(t *testing.T, text string, env []string) {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("go", "run", "../cmd/ackproxy", "validate", "-c", file)
+	program, err := gateway.Program()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(program, "validate", "-c", file)
 	cmd.Env = append(os.Environ(), env...)
 	if out, err := cmd.CombinedOutput(); err != nil || strings.Contains(string(out), "no setting has this variable") {
 		t.Errorf("ackproxy validate: %v\n%s", err, out)
@@ -266,6 +255,7 @@ func TestOwnVariables(t *testing.T) {
 
 // TestReadmeCommand: the first command in the chart's README works, even if the namespace does not exist yet.
 func TestReadmeCommand(t *testing.T) {
+	testenv.Needs(t, "Helm")
 	text, err := os.ReadFile(filepath.Join(chart, "README.md"))
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 // Host is the address of gateways. No broker uses it, so a leaked broker address is visible.
@@ -54,16 +55,17 @@ var build = sync.OnceValues(func() (string, error) {
 	if bin := os.Getenv("E2E_ACKPROXY"); bin != "" {
 		return bin, nil
 	}
-	cache, err := kafka.CacheDir()
-	if err != nil {
+	root, err := testenv.Root()
+	if err = errors.Join(err, testenv.TrackSources()); err != nil {
 		return "", err
 	}
-	bin := filepath.Join(cache, "ackproxy")
-	args := []string{"build", "-o", bin}
+	// The program is not in $E2E_CACHE, because several checkouts may share that directory.
+	mode, flag := "plain", "-race=false"
 	if race {
-		args = append(args, "-race")
+		mode, flag = "race", "-race"
 	}
-	return bin, kafka.Run(context.Background(), "go", append(args, "github.com/ackproxy/ackproxy/cmd/ackproxy")...)
+	bin := filepath.Join(root, "e2e", ".cache", mode, "ackproxy")
+	return bin, kafka.Run(context.Background(), "go", "build", flag, "-o", bin, "github.com/ackproxy/ackproxy/cmd/ackproxy")
 })
 
 // Program returns the path of the program, for its other commands.
@@ -71,6 +73,9 @@ func Program() (string, error) { return build() }
 
 // Plugin builds the example plugin in Go. It returns its path and its SHA-256, as the configuration needs them.
 func Plugin(ctx context.Context, dir string) (path, sha string, err error) {
+	if err := testenv.TrackSources(); err != nil {
+		return "", "", err
+	}
 	path = filepath.Join(dir, "plugin-go")
 	if err := kafka.Run(ctx, "go", "build", "-buildvcs=false", "-o", path, "github.com/ackproxy/ackproxy/examples/plugin-go"); err != nil {
 		return "", "", err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/plugins/host"
 )
 
@@ -28,6 +29,7 @@ func Go(t testing.TB) host.Spec {
 
 // Python prepares the Python example. It uses the system's interpreter, with libraries from a cached environment.
 func Python(t testing.TB) host.Spec {
+	testenv.Needs(t, "Python")
 	root, err := kafka.ModuleRoot()
 	if err != nil {
 		t.Fatal(err)

@@ -9,13 +9,13 @@ import (
 	"encoding/hex"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/plugins/host"
 )
 
@@ -24,7 +24,7 @@ func Build(t testing.TB, pkg string) host.Spec {
 	t.Helper()
 	dir := t.TempDir()
 	program := filepath.Join(dir, "plugin")
-	out, err := exec.Command("go", "build", "-buildvcs=false", "-o", program, pkg).CombinedOutput()
+	out, err := testenv.Go(t, "build", "-buildvcs=false", "-o", program, pkg).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
