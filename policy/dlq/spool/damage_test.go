@@ -207,10 +207,10 @@ func TestNotTorn(t *testing.T) {
 		"another entry behind it":        lengthAndData,
 		"a length that no entry has":     append(slices.Clone(whole), 4, 0, 0, 0, 1, 2, 3, 4),
 		"more than one entry":            []byte(string(whole) + "\x09\x00\x00\x00" + strings.Repeat("\x01", 100) + strings.Repeat("\x00", 100)),
-		"a segment of another version":   append([]byte("ackspl02"), bytes.Repeat([]byte{1}, 100)...),
-		"the head of another version":    []byte("ackspl02"),
+		"a segment of another kind":      append([]byte("acksplxx"), bytes.Repeat([]byte{1}, 100)...),
+		"the head of another kind":       []byte("acksplxx"),
 		"the beginning of no such head":  []byte("acksql"),
-		"a head that is wrong, and zero": append([]byte("ackspl03"), make([]byte, 100)...),
+		"a head that is wrong, and zero": append([]byte("ackspl0x"), make([]byte, 100)...),
 	} {
 		t.Run(what, func(t *testing.T) {
 			s, q := reopen(t, b)

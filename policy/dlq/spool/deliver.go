@@ -23,9 +23,10 @@ func (p position) behind(number uint64, at int64) bool {
 }
 
 const (
-	positionFile = "position"
-	positionSize = 20
-	damaged      = ".damaged"
+	positionFile   = "position"
+	checkpointFile = "checkpoint"
+	positionSize   = 20
+	damaged        = ".damaged"
 )
 
 // Next returns the oldest undelivered entries, in order. Together they have at most maxBytes of data, but there is at
@@ -167,20 +168,33 @@ func (q *Queue) delivered(s segment) bool {
 	return s.size <= int64(len(magic)) || s.number < q.read.number || s.number == q.read.number && q.read.at >= s.size
 }
 
+func (p position) encode() []byte {
+	b := binary.LittleEndian.AppendUint64(nil, p.number)
+	b = binary.LittleEndian.AppendUint64(b, uint64(p.at))
+	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+}
+
+// writeCheckpoint records that everything before the position is delivered. It ignores errors, so that a spool on a full
+// disk is still delivered. Without the checkpoint, entries are at worst delivered twice.
+func (q *Queue) writeCheckpoint() {
+	if f, err := os.OpenFile(filepath.Join(q.dir, checkpointFile), os.O_CREATE|os.O_WRONLY, fileMode); err == nil {
+		_, _ = f.Write(q.read.encode())
+		f.Close()
+	}
+}
+
 // mark writes the position to its file.
 func (q *Queue) mark() error {
-	b := binary.LittleEndian.AppendUint64(nil, q.read.number)
-	b = binary.LittleEndian.AppendUint64(b, uint64(q.read.at))
-	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
-	if _, err := q.marks.WriteAt(b, 0); err != nil {
+	q.writeCheckpoint()
+	if _, err := q.marks.WriteAt(q.read.encode(), 0); err != nil {
 		return fmt.Errorf("spool: %w", err)
 	}
 	return nil
 }
 
-// readPosition reads the position file. If the file is missing or damaged, it returns the zero position.
-func readPosition(dir string) position {
-	b, err := os.ReadFile(filepath.Join(dir, positionFile))
+// readPosition reads a position file. If the file is missing or damaged, it returns the zero position.
+func readPosition(dir, file string) position {
+	b, err := os.ReadFile(filepath.Join(dir, file))
 	if err != nil || len(b) != positionSize || crc32.Checksum(b[:16], castagnoli) != binary.LittleEndian.Uint32(b[16:]) {
 		return position{}
 	}

@@ -15,14 +15,19 @@ func openQueue(s *Store, name string) (*Queue, error) {
 	if err := os.Mkdir(q.dir, dirMode); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err
 	}
-	q.read = readPosition(q.dir)
-	q.number = q.read.number
-	names, err := segmentNames(q.dir)
+	files, err := readQueueFiles(q.dir)
+	if err == nil {
+		err = files.repair()
+	}
 	if err != nil {
 		return nil, err
 	}
-	for i, n := range names {
-		if err := q.recover(n, i == len(names)-1); err != nil {
+	q.read, q.number = files.position, files.highestNumber()
+	if q.read != files.checkpoint {
+		q.writeCheckpoint()
+	}
+	for i, n := range files.segments {
+		if err := q.recover(n, i == len(files.segments)-1); err != nil {
 			return nil, err
 		}
 	}
@@ -48,7 +53,6 @@ func (q *Queue) recover(name segmentName, last bool) error {
 	if err != nil {
 		return err
 	}
-	q.number = max(q.number, name.number)
 	switch {
 	case found.torn && found.size == 0: // not even the file header was written
 		return os.Remove(path)
@@ -102,6 +106,9 @@ func Read(dir string, each func(queue string, e Entry) error) error {
 	if _, err := os.Stat(filepath.Join(dir, lockFile)); err != nil {
 		return fmt.Errorf("spool: %w", err)
 	}
+	if err := checkVersions(dir); err != nil {
+		return fmt.Errorf("spool: %w", err)
+	}
 	names, err := queueNames(dir)
 	if err != nil {
 		return fmt.Errorf("spool: %w", err)
@@ -115,15 +122,16 @@ func Read(dir string, each func(queue string, e Entry) error) error {
 }
 
 func readQueue(dir string, each func(Entry) error) error {
-	from := readPosition(dir)
-	names, err := segmentNames(dir)
+	files, err := readQueueFiles(dir)
 	if err != nil {
 		return fmt.Errorf("spool: %w", err)
 	}
+	inPlace, requeue := files.split()
+	names := append(inPlace, requeue...)
 	for i, n := range names {
 		var failed error
 		_, err := scan(n.path(dir), n.marker, i == len(names)-1, func(e Entry, at int64) {
-			if failed == nil && !from.behind(n.number, at) {
+			if failed == nil && (i >= len(inPlace) || !files.position.behind(n.number, at)) {
 				failed = each(e)
 			}
 		})

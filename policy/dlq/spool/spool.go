@@ -20,6 +20,8 @@
 //
 // The file named position says which entry is the next to deliver. It is not synced to disk, so some entries may be
 // delivered again after a power failure. Segments are removed after all their entries are delivered.
+// The file named checkpoint is a copy of the position that earlier releases do not write, so it shows whether one of
+// them has run in between. The file named version, beside the queues, has the version of this layout.
 package spool
 
 import (
@@ -75,7 +77,7 @@ type Store struct {
 }
 
 // Open opens and locks the spool in a directory, and creates it if necessary. It returns ErrLocked if another process
-// uses the spool.
+// uses the spool, and ErrNewerFormat if a newer program has written to it.
 func Open(dir string, options Options) (*Store, error) {
 	if options.SegmentBytes == 0 {
 		options.SegmentBytes = defaultSegment
@@ -99,6 +101,10 @@ func Open(dir string, options Options) (*Store, error) {
 
 // load opens the existing queues.
 func (s *Store) load() error {
+	if err := checkVersions(s.dir); err != nil {
+		return err
+	}
+	writeLayoutVersion(s.dir)
 	names, err := queueNames(s.dir)
 	if err != nil {
 		return err

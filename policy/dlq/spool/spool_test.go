@@ -389,7 +389,12 @@ func FuzzSegment(f *testing.F) {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), dirMode), os.WriteFile(path, b, fileMode)); err != nil {
 			t.Fatal(err)
 		}
-		s := open(t, dir, Options{MaxBytes: 1 << 30})
+		s, err := Open(dir, Options{MaxBytes: 1 << 30})
+		if errors.Is(err, ErrNewerFormat) && !bytes.HasPrefix(b, []byte(magic)) {
+			return
+		} else if err != nil {
+			t.Fatal(err)
+		}
 		defer s.Close()
 		q := queue(t, s, "q")
 		before := q.Waiting()
