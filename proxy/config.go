@@ -6,7 +6,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
-	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -31,8 +30,8 @@ type Config struct {
 	HostPattern string           // address of a broker by its id, such as "kafka-{id}:9092"; used for brokers that are not in Nodes
 	DialTimeout time.Duration
 
-	ClientTLS *ClientTLS    // nil: no TLS with clients
-	BrokerTLS *certs.Client // nil: no TLS with brokers
+	ClientTLS *ClientTLS // nil: no TLS with clients
+	BrokerTLS *BrokerTLS // nil: no TLS with brokers
 
 	MaxFrame        int           // bytes, either direction
 	MaxInFlight     int           // unanswered requests on one connection

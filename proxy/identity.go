@@ -18,9 +18,9 @@ import (
 
 // ClientTLS configures TLS with clients.
 type ClientTLS struct {
-	Certs    *certs.Server
-	Rules    certs.Rules // derive a client's name from its certificate
-	Optional bool        // clients may also connect without TLS, on the same port
+	Certs    *ListenerCerts
+	Rules    PrincipalRules // derive a client's name from its certificate; nil: the whole subject
+	Optional bool           // clients may also connect without TLS, on the same port
 }
 
 // admit does the TLS handshake with a client, and returns who the client is by its certificate. Without TLS it returns
@@ -58,7 +58,11 @@ func (t *ClientTLS) principal(state tls.ConnectionState) (*policy.Principal, err
 	if len(state.PeerCertificates) == 0 {
 		return &anonymous, nil
 	}
-	name, err := t.Rules.Principal(state.PeerCertificates[0])
+	rules := t.Rules
+	if rules == nil {
+		rules, _ = certs.ParseRules("DEFAULT") // cannot fail
+	}
+	name, err := rules.Principal(state.PeerCertificates[0])
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w (listen.tls.principal_rules)", errIdentity, err)
 	}
