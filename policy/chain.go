@@ -114,6 +114,9 @@ func (c *Chain) Decide(ctx context.Context, r *Request, topicName func(codec.UUI
 	a := asking{request: r, decision: d, unreadable: unreadable, kept: r.Records}
 	r.Records = nil
 	a.seen = seenOf(r.Held, partitions)
+	if r.Deliveries != nil {
+		defer a.useDeliveries()()
+	}
 	defer a.end()
 	members := c.members
 	if len(partitions) == 0 && unreadable == nil {

@@ -35,6 +35,10 @@ type Traits struct {
 	// Records says that the policy reads records. Answers that deliver records are then held in memory as a whole, and
 	// the records are kept for a while.
 	Records bool
+	// Transactions has no effect.
+	//
+	// Deprecated: Policies are not asked about transactions.
+	Transactions bool
 }
 
 // DefaultBudget is the time for a decision if neither the policy nor the configuration sets one.

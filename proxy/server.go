@@ -78,7 +78,7 @@ func New(cfg Config) (*Server, error) {
 	s.names, _ = lru.New[codec.UUID, string](16384)
 	s.told, _ = lru.New[string, time.Time](1024)
 	for _, o := range cfg.Observers {
-		if w, ok := o.(policy.LeaseObserver); ok {
+		if w, ok := asLeaseObserver(o); ok {
 			s.watchers = append(s.watchers, w)
 		}
 	}

@@ -1,0 +1,19 @@
+package dlq
+
+import (
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy/internal/pattern"
+)
+
+// These aliases let other modules name the types in Config.
+type (
+	// TLS has the authorities that a Cluster trusts, and an optional client certificate.
+	TLS = kafkaclient.TLS
+	// SASL is the login to a Cluster.
+	SASL = kafkaclient.SASL
+	// Pattern matches names: * stands for any text, and ? for any one character.
+	Pattern = pattern.Pattern
+	// Mistakes collects what the Validate methods find. The zero value is ready to use.
+	Mistakes = settings.Mistakes
+)
