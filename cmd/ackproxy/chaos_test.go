@@ -12,7 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/tryout"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
@@ -45,7 +46,7 @@ func TestChaosTest(t *testing.T) {
 			if c.how != "" {
 				args = append(args, c.how)
 			}
-			out, err := command(t, args...).Output()
+			out, err := clitest.Command(t, args...).Output()
 			var r tryout.Result
 			if bad := json.Unmarshal(out, &r); bad != nil {
 				t.Fatalf("%v, %v: %s", bad, err, out)
@@ -62,7 +63,7 @@ func TestChaosTest(t *testing.T) {
 				return
 			}
 			args[4] = "text"
-			if out, _ := command(t, args...).Output(); !strings.Contains(string(out), "FAILED  "+c.failed) || !strings.Contains(string(out), c.story) {
+			if out, _ := clitest.Command(t, args...).Output(); !strings.Contains(string(out), "FAILED  "+c.failed) || !strings.Contains(string(out), c.story) {
 				t.Errorf("the account is\n%s", out)
 			}
 		})
@@ -75,9 +76,9 @@ func TestChaosMistakes(t *testing.T) {
 	if err := os.WriteFile(file, []byte("rules:\n  - name: a\n    do: {error: NONE}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r := inProcess(t, "chaos", "test", file, "--", "true")
-	if want := file + ":3:17: rules[0].do.error: a rule cannot fake success"; r.status != 2 || !strings.HasPrefix(r.err, want) {
-		t.Errorf("status %d: %s", r.status, r.err)
+	r := clitest.InProcess(t, "chaos", "test", file, "--", "true")
+	if want := file + ":3:17: rules[0].do.error: a rule cannot fake success"; r.Status != 2 || !strings.HasPrefix(r.Err, want) {
+		t.Errorf("status %d: %s", r.Status, r.Err)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 )
 
 const commandsIntro = `# Commands
@@ -56,7 +58,7 @@ func writeCommand(t *testing.T, b *strings.Builder, c *cobra.Command) {
 	if !c.HasSubCommands() && c.Name() != "version" && c.Name() != "help" && !strings.Contains(about, "\nExit status:\n") {
 		t.Errorf("%s: the help names no exit statuses", c.CommandPath())
 	}
-	about, environment, _ := strings.Cut(about, "\n\n"+environmentTitle+"\n")
+	about, environment, _ := strings.Cut(about, "\n\n"+cli.EnvironmentTitle+"\n")
 	first, rest, _ := strings.Cut(about, "\n\n")
 	fmt.Fprintf(b, "\n## %s\n\n%s\n\n```sh\n%s\n```\n", c.CommandPath(), markdown(first), strings.ReplaceAll(strings.TrimPrefix(c.Example, "  "), "\n  ", "\n"))
 	if rest != "" {
@@ -67,7 +69,7 @@ func writeCommand(t *testing.T, b *strings.Builder, c *cobra.Command) {
 		writeFlags(b, c.LocalFlags())
 	}
 	if environment != "" {
-		fmt.Fprintf(b, "\n%s\n\n%s\n", environmentTitle, markdown(strings.TrimRight(environment, "\n")))
+		fmt.Fprintf(b, "\n%s\n\n%s\n", cli.EnvironmentTitle, markdown(strings.TrimRight(environment, "\n")))
 	}
 	for _, sub := range c.Commands() {
 		writeCommand(t, b, sub)

@@ -1,92 +1,32 @@
 // Command ackproxy is a proxy for the Kafka protocol that shows what happens to the records of share groups.
 //
-// Each command has a file of its own, with a function newXxxCmd that builds it. Only this directory knows about YAML, environment variables and exit
-// statuses.
+// Each command has a package in internal/command, with a function New that builds it. Only this directory knows about
+// YAML, environment variables and exit statuses.
 package main
 
 import (
-	"errors"
-	"fmt"
-	"io"
 	"os"
-	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/decode"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/demo"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/dlq"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/explain"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/inject"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/plugins"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/run"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/tail"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/validate"
+	versioncmd "github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/version"
 )
 
-// Exit statuses.
-const (
-	statusNo    = 1 // the command ran and the answer is no, or it could not go on
-	statusUsage = 2 // the command line or the configuration is wrong
-)
-
-// exit ends a command with a status. If err is nil, the command has already printed what is wrong.
-type exit struct {
-	status int
-	err    error
-}
-
-// Error implements error.
-func (e *exit) Error() string {
-	if e.err == nil {
-		return fmt.Sprintf("status %d", e.status)
-	}
-	return e.err.Error()
-}
-
-// Unwrap returns the cause.
-func (e *exit) Unwrap() error { return e.err }
-
-func failed(err error) error { return &exit{statusNo, err} }
-
-func misused(format string, args ...any) error {
-	return &exit{statusUsage, fmt.Errorf(format, args...)}
-}
-
-func main() { os.Exit(execute(os.Args[1:], os.Stdin, os.Stdout, os.Stderr)) }
-
-// execute runs one command line and returns its exit status. An error that is not an *exit comes from cobra, and means that the command line is wrong.
-func execute(args []string, in io.Reader, out, errs io.Writer) int {
-	root := newRootCmd()
-	root.SetArgs(args)
-	root.SetIn(in)
-	to := &printer{w: out}
-	root.SetOut(to)
-	root.SetErr(errs)
-	cmd, err := root.ExecuteC()
-	var e *exit
-	switch {
-	case errors.As(err, &e):
-	case to.err != nil:
-		e = &exit{statusNo, fmt.Errorf("standard output: %w", to.err)}
-	case err == nil:
-		return 0
-	default:
-		e = &exit{statusUsage, fmt.Errorf("%w (see %s -h)", err, cmd.CommandPath())}
-	}
-	if e.err != nil {
-		fmt.Fprintln(errs, "ackproxy: "+strings.TrimSuffix(e.err.Error(), "\n"))
-	}
-	return e.status
-}
-
-// printer remembers the last write error, because most commands do not check for one.
-type printer struct {
-	w   io.Writer
-	mu  sync.Mutex
-	err error
-}
-
-// Write implements io.Writer.
-func (p *printer) Write(b []byte) (int, error) {
-	n, err := p.w.Write(b)
-	if err != nil {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.err = err
-	}
-	return n, err
+func main() {
+	buildinfo.Set(version, commit)
+	os.Exit(cli.Execute(newRootCmd(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
 func newRootCmd() *cobra.Command {
@@ -99,7 +39,7 @@ Clients connect to ackproxy as if it were a broker, and need no changes.`,
 		Example: `  ackproxy demo --open
   ackproxy run --listen 127.0.0.1:19092 --upstream localhost:9092
   ackproxy explain orders/3/1048`,
-		Version:       readVersion().Version,
+		Version:       buildinfo.ReadVersion().Version,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Args:          cobra.NoArgs,
@@ -110,10 +50,10 @@ Clients connect to ackproxy as if it were a broker, and need no changes.`,
 		id, title string
 		commands  []*cobra.Command
 	}{
-		{"run", "Run the proxy:", []*cobra.Command{newDemoCmd(), newRunCmd(), newValidateCmd(), newInjectCmd()}},
-		{"records", "Find out what happened to records:", []*cobra.Command{newExplainCmd(), newTailCmd(), newDLQCmd(), newDecodeCmd()}},
-		{"test", "Test consumers and policies:", []*cobra.Command{newChaosCmd(), newPluginsCmd()}},
-		{"other", "Other commands:", []*cobra.Command{newVersionCmd()}},
+		{"run", "Run the proxy:", []*cobra.Command{demo.New(), run.New(), validate.New(), inject.New()}},
+		{"records", "Find out what happened to records:", []*cobra.Command{explain.New(), tail.New(), dlq.New(), decode.New()}},
+		{"test", "Test consumers and policies:", []*cobra.Command{chaos.New(), plugins.New()}},
+		{"other", "Other commands:", []*cobra.Command{versioncmd.New()}},
 	} {
 		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
 		for _, c := range g.commands {
@@ -133,3 +73,6 @@ Clients connect to ackproxy as if it were a broker, and need no changes.`,
 	}
 	return root
 }
+
+// Set with -ldflags "-X main.version=… -X main.commit=…".
+var version, commit string

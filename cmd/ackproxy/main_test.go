@@ -3,59 +3,15 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"os"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 )
 
-// TestMain can run the test binary as ackproxy, or as a plugin. So tests can use real processes, with exit statuses,
-// signals and pipes.
-func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && os.Args[1] == pluginArg {
-		servePlugin()
-	}
-	if os.Getenv("TEST_AS_ACKPROXY") != "" {
-		main()
-	}
-	os.Exit(m.Run())
-}
-
-// command returns ackproxy with these arguments. It does not inherit settings from the environment.
-func command(t *testing.T, args ...string) *exec.Cmd {
-	t.Helper()
-	cmd := exec.Command(os.Args[0], args...)
-	for _, kv := range os.Environ() {
-		if !strings.HasPrefix(kv, "ACKPROXY_") {
-			cmd.Env = append(cmd.Env, kv)
-		}
-	}
-	cmd.Env = append(cmd.Env, "TEST_AS_ACKPROXY=1")
-	cmd.Dir = t.TempDir()
-	return cmd
-}
-
-// result is the result of a command.
-type result struct {
-	status   int
-	out, err string
-}
-
-// inProcess runs a command in this process, in its own directory and without settings from the environment.
-func inProcess(t *testing.T, args ...string) result {
-	t.Helper()
-	for _, kv := range os.Environ() {
-		if name, _, _ := strings.Cut(kv, "="); strings.HasPrefix(name, "ACKPROXY_") {
-			t.Setenv(name, "") // restored after the test
-			os.Unsetenv(name)
-		}
-	}
-	t.Chdir(t.TempDir())
-	var out, errs bytes.Buffer
-	status := execute(args, strings.NewReader(""), &out, &errs)
-	return result{status, out.String(), errs.String()}
-}
+func TestMain(m *testing.M) { clitest.MainOf(m, newRootCmd) }
 
 func TestExitStatuses(t *testing.T) {
 	for _, c := range []struct {
@@ -139,14 +95,14 @@ func TestExitStatuses(t *testing.T) {
 		{"audit -h", 0, "not built yet", ""},
 	} {
 		t.Run(c.args, func(t *testing.T) {
-			r := inProcess(t, strings.Fields(c.args)...)
-			if r.status != c.status || !strings.Contains(r.out, c.out) || !strings.Contains(r.err, c.err) {
-				t.Errorf("status %d, want %d\nout: %s\nerr: %s", r.status, c.status, r.out, r.err)
+			r := clitest.InProcess(t, strings.Fields(c.args)...)
+			if r.Status != c.status || !strings.Contains(r.Out, c.out) || !strings.Contains(r.Err, c.err) {
+				t.Errorf("status %d, want %d\nout: %s\nerr: %s", r.Status, c.status, r.Out, r.Err)
 			}
-			if c.err == "" && r.err != "" || c.out == "" && r.out != "" {
-				t.Errorf("nothing was to be written there\nout: %s\nerr: %s", r.out, r.err)
+			if c.err == "" && r.Err != "" || c.out == "" && r.Out != "" {
+				t.Errorf("nothing was to be written there\nout: %s\nerr: %s", r.Out, r.Err)
 			}
-			if strings.Contains(r.out+r.err, "\x1b") {
+			if strings.Contains(r.Out+r.Err, "\x1b") {
 				t.Error("colour without a terminal")
 			}
 		})
@@ -168,25 +124,25 @@ func TestHelp(t *testing.T) {
 }
 
 func TestVersionJSON(t *testing.T) {
-	r := inProcess(t, "version", "-o", "json")
+	r := clitest.InProcess(t, "version", "-o", "json")
 	var v map[string]string
-	if err := json.Unmarshal([]byte(r.out), &v); err != nil {
+	if err := json.Unmarshal([]byte(r.Out), &v); err != nil {
 		t.Fatal(err)
 	}
 	for _, k := range []string{"version", "commit", "kafka_schema", "go_version"} {
 		if v[k] == "" {
-			t.Errorf("%s is missing in %s", k, r.out)
+			t.Errorf("%s is missing in %s", k, r.Out)
 		}
 	}
 	if v["kafka_schema"] != "4.4" || len(v) != 4 {
-		t.Error(r.out)
+		t.Error(r.Out)
 	}
 }
 
 // If the reader of the output closes the pipe, the command ends without a message.
 func TestBrokenPipe(t *testing.T) {
-	cmd := command(t, "decode")
-	cmd.Stdin = strings.NewReader(strings.Repeat(golden(t)["share_ack_req_v1_mixed_gap"].Hex, 2000))
+	cmd := clitest.Command(t, "decode")
+	cmd.Stdin = strings.NewReader(strings.Repeat(clitest.Golden(t)["share_ack_req_v1_mixed_gap"].Hex, 2000))
 	var errs bytes.Buffer
 	cmd.Stderr = &errs
 	out, err := cmd.StdoutPipe()
@@ -213,7 +169,7 @@ func TestBrokenPipe(t *testing.T) {
 func TestNothingCanBePrinted(t *testing.T) {
 	for _, args := range [][]string{{"version"}, {"version", "-o", "json"}, {"decode", "--hex", "0000001c004f00010000000700056170702d31036731036d31ffffffff0100"}, {"validate"}, {"-h"}} {
 		var errs bytes.Buffer
-		if status := execute(args, strings.NewReader(""), fullDisk{}, &errs); status != statusNo || !strings.Contains(errs.String(), "no space left") {
+		if status := clitest.Execute(args, strings.NewReader(""), fullDisk{}, &errs); status != cli.StatusNo || !strings.Contains(errs.String(), "no space left") {
 			t.Errorf("%v: status %d: %s", args, status, &errs)
 		}
 	}

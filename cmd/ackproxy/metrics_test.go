@@ -18,6 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 )
@@ -25,11 +27,11 @@ import (
 // withAll returns a configuration with everything that has metrics.
 func withAll(t *testing.T, upstream string) string {
 	t.Helper()
-	path, sum := pluginFile(t)
-	dir := keys(t, certgen.NewCA("test").Server([]string{"127.0.0.1"}))
-	return configFile(t, fmt.Sprintf("listen: {bootstrap: '127.0.0.1:0', tls: {cert: %[1]s/tls.crt, key: %[1]s/tls.key}}\nadmin: {listen: '127.0.0.1:0'}\n"+
+	path, sum := clitest.PluginFile(t)
+	dir := clitest.Keys(t, certgen.NewCA("test").Server([]string{"127.0.0.1"}))
+	return clitest.ConfigFile(t, fmt.Sprintf("listen: {bootstrap: '127.0.0.1:0', tls: {cert: %[1]s/tls.crt, key: %[1]s/tls.key}}\nadmin: {listen: '127.0.0.1:0'}\n"+
 		"upstream: {bootstrap: [%[2]q]}\nstate: {dir: %[1]s}\npolicies:\n  - {name: letters, builtin: dlq, config: {cluster: {bootstrap: [%[2]q]}}}\n", dir, upstream)+
-		policyLine("mine", path, sum, ""))
+		clitest.PolicyLine("mine", path, sum, ""))
 }
 
 const metricsIntro = `# Metrics
@@ -50,18 +52,18 @@ var described = regexp.MustCompile(`^Desc\{fqName: "(ackproxy_\w+)", help: "(.*?
 
 // TestMetricsPage compares docs/reference/metrics.md with the metrics of the program.
 func TestMetricsPage(t *testing.T) {
-	c, report := config.Load(config.Sources{File: withAll(t, cluster(t)), Builtins: checks()})
+	c, report := config.Load(config.Sources{File: withAll(t, clitest.Cluster(t)), Builtins: app.Builtins()})
 	if len(report.Problems) > 0 {
 		t.Fatal(report.Problems)
 	}
 	c.Chaos.Allowed = true
-	a, err := newApp(t.Context(), c, zerolog.Nop())
+	a, err := app.New(t.Context(), c, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer a.close()
+	defer a.Close()
 	all := make(chan *prometheus.Desc)
-	go func() { a.metrics.Describe(all); close(all) }()
+	go func() { a.Metrics.Describe(all); close(all) }()
 	rows := map[string]string{}
 	for d := range all {
 		m := described.FindStringSubmatch(d.String())
@@ -98,17 +100,17 @@ func TestMetricsOfDashboards(t *testing.T) {
 	}
 	defer broker.Close()
 	broker.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
-	p := start(t, "-c", withAll(t, broker.ListenAddrs()[0]))
+	p := clitest.Start(t, "-c", withAll(t, broker.ListenAddrs()[0]))
 	here := func(ctx context.Context, network, address string) (net.Conn, error) { // the plugin sends clients to another host
 		_, port, _ := net.SplitHostPort(address)
 		return (&tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}).DialContext(ctx, network, "127.0.0.1:"+port)
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(p.address), kgo.Dialer(here), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"))
+	client, err := kgo.NewClient(kgo.SeedBrokers(p.Address), kgo.Dialer(here), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), clitest.Patience)
 	defer cancel()
 	if err := client.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: []byte("1")}).FirstErr(); err != nil {
 		t.Fatal(err)
@@ -128,7 +130,7 @@ func TestMetricsOfDashboards(t *testing.T) {
 		if ctx.Err() != nil {
 			t.Fatalf("the acknowledgement is not counted:\n%s", metrics)
 		}
-		_, metrics = p.get("/metrics")
+		_, metrics = p.Get("/metrics")
 	}
 	files, _ := filepath.Glob("../../deploy/*/*")
 	for _, file := range files {

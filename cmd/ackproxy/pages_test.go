@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 )
 
@@ -20,7 +21,7 @@ var (
 // TestConfigurationsOfPages checks that ackproxy accepts each configuration in the pages about running it.
 func TestConfigurationsOfPages(t *testing.T) {
 	ca := certgen.NewCA("test")
-	dir := keys(t, ca.Server([]string{"gate.example.com"}))
+	dir := clitest.Keys(t, ca.Server([]string{"gate.example.com"}))
 	if err := os.WriteFile(filepath.Join(dir, "ca.crt"), ca.Cert, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -38,9 +39,9 @@ func TestConfigurationsOfPages(t *testing.T) {
 			t.Errorf("%s.md shows no configuration", page)
 		}
 		for _, b := range blocks {
-			file := configFile(t, strings.ReplaceAll(b[1], "/etc/ackproxy/", dir+"/"))
-			if r := inProcess(t, "validate", "-c", file); r.status != 0 || r.err != "" {
-				t.Errorf("%s.md: status %d\n%s%s\nof\n%s", page, r.status, r.out, r.err, b[1])
+			file := clitest.ConfigFile(t, strings.ReplaceAll(b[1], "/etc/ackproxy/", dir+"/"))
+			if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 0 || r.Err != "" {
+				t.Errorf("%s.md: status %d\n%s%s\nof\n%s", page, r.Status, r.Out, r.Err, b[1])
 			}
 		}
 	}

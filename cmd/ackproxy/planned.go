@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 )
 
 // newPlannedCmds returns the commands whose names are reserved. They refuse every call, and the help does not list them.
@@ -23,7 +25,7 @@ func newPlannedCmds() []*cobra.Command {
 				if slices.Contains(args, "-h") || slices.Contains(args, "--help") {
 					return cmd.Help()
 				}
-				return misused("%s is not built yet", cmd.Name())
+				return cli.Misused("%s is not built yet", cmd.Name())
 			},
 		})
 	}

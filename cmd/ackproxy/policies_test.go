@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -22,19 +23,19 @@ import (
 func TestBuiltinAudit(t *testing.T) {
 	dir := t.TempDir()
 	main, more := filepath.Join(dir, "main.jsonl"), filepath.Join(dir, "audit.jsonl")
-	file := configFile(t, "upstream: {bootstrap: ["+`"`+cluster(t)+`"`+"]}\naudit: {sinks: [{type: file, path: "+main+"}]}\n"+
+	file := clitest.ConfigFile(t, "upstream: {bootstrap: ["+`"`+clitest.Cluster(t)+`"`+"]}\naudit: {sinks: [{type: file, path: "+main+"}]}\n"+
 		"policies: [{name: audit, builtin: audit, config: {sinks: [{type: file, path: "+more+"}]}}]\n")
-	p := start(t, "-c", file, "--state", dir)
-	if _, metrics := p.get("/metrics"); !strings.Contains(metrics, `ackproxy_audit_head_seq{stream="audit"}`) ||
+	p := clitest.Start(t, "-c", file, "--state", dir)
+	if _, metrics := p.Get("/metrics"); !strings.Contains(metrics, `ackproxy_audit_head_seq{stream="audit"}`) ||
 		!strings.Contains(metrics, `ackproxy_audit_head_seq{stream="policies.audit"}`) {
 		t.Error(metrics)
 	}
-	c := p.dial()
-	acknowledge := golden(t)["share_ack_req_v1_reject_range"]
-	ask(t, c, acknowledge.bytes(t))
+	c := p.Dial()
+	acknowledge := clitest.Golden(t)["share_ack_req_v1_reject_range"]
+	clitest.Ask(t, c, acknowledge.Bytes(t))
 	c.Close()
-	p.signal(syscall.SIGTERM)
-	if status := p.wait(); status != 0 {
+	p.Signal(syscall.SIGTERM)
+	if status := p.Wait(); status != 0 {
 		t.Errorf("status %d", status)
 	}
 	for _, path := range []string{main, more} {
@@ -47,34 +48,34 @@ func TestBuiltinAudit(t *testing.T) {
 
 // validate and run report mistakes in built-in policies with their positions.
 func TestBuiltinProblems(t *testing.T) {
-	file := configFile(t, "policies:\n  - name: more\n    builtin: audit\n    config:\n      sinks:\n        - {type: file}\n        - {type: stdout}\n"+
+	file := clitest.ConfigFile(t, "policies:\n  - name: more\n    builtin: audit\n    config:\n      sinks:\n        - {type: file}\n        - {type: stdout}\n"+
 		"  - {name: dead, builtin: dlq}\n")
 	want := file + ":6:11: policies[0].config.sinks[0]: the file sink has no path (write {type: file, path: /var/log/ackproxy/audit.jsonl})\n" +
 		file + ":8:5: policies[1].config.cluster.bootstrap: is missing: it says where dead letters go\n"
-	if r := inProcess(t, "validate", "-c", file); r.status != 2 || r.out != want {
-		t.Errorf("status %d\n%s\nwant\n%s", r.status, r.out, want)
+	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || r.Out != want {
+		t.Errorf("status %d\n%s\nwant\n%s", r.Status, r.Out, want)
 	}
-	if r := inProcess(t, "run", "-c", file); r.status != 2 || r.err != want {
-		t.Errorf("status %d\n%s\nwant\n%s", r.status, r.err, want)
+	if r := clitest.InProcess(t, "run", "-c", file); r.Status != 2 || r.Err != want {
+		t.Errorf("status %d\n%s\nwant\n%s", r.Status, r.Err, want)
 	}
-	file = configFile(t, "policies:\n  - name: dead\n    builtin: dlq\n    config:\n      cluster: {bootstrap: [\"127.0.0.1:http\"], tls: {ca: /nowhere/ca.pem}}\n")
+	file = clitest.ConfigFile(t, "policies:\n  - name: dead\n    builtin: dlq\n    config:\n      cluster: {bootstrap: [\"127.0.0.1:http\"], tls: {ca: /nowhere/ca.pem}}\n")
 	want = file + ":5:29: policies[0].config.cluster.bootstrap[0]: \"127.0.0.1:http\": the port \"http\" is out of range (write a port of 1 to 65535)\n"
-	if r := inProcess(t, "validate", "-c", file); r.status != 2 || r.out != want {
-		t.Errorf("status %d\n%s\nwant\n%s", r.status, r.out, want)
+	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || r.Out != want {
+		t.Errorf("status %d\n%s\nwant\n%s", r.Status, r.Out, want)
 	}
-	file = configFile(t, "policies:\n  - name: dead\n    builtin: dlq\n    config:\n      cluster: {bootstrap: [\"k:1\"], tls: {ca: /nowhere/ca.pem}}\n"+
+	file = clitest.ConfigFile(t, "policies:\n  - name: dead\n    builtin: dlq\n    config:\n      cluster: {bootstrap: [\"k:1\"], tls: {ca: /nowhere/ca.pem}}\n"+
 		"      source: {bootstrap: [\"k:1\"], sasl: {mechanism: PLAIN, username: u, password_file: /nowhere/p}}\n")
 	want = file + ":5:43: policies[0].config.cluster.tls.ca: the file cannot be read: open /nowhere/ca.pem: no such file or directory\n" +
 		file + ":6:74: policies[0].config.source.sasl.password_file: the file cannot be read: open /nowhere/p: no such file or directory\n"
 	for _, command := range []string{"validate", "run"} {
-		if r := inProcess(t, command, "-c", file); r.status != 2 || r.out+r.err != want {
-			t.Errorf("%s: status %d\n%s%s\nwant\n%s", command, r.status, r.out, r.err, want)
+		if r := clitest.InProcess(t, command, "-c", file); r.Status != 2 || r.Out+r.Err != want {
+			t.Errorf("%s: status %d\n%s%s\nwant\n%s", command, r.Status, r.Out, r.Err, want)
 		}
 	}
-	file = configFile(t, "policies: [{name: more, builtin: audit, config: {sinks: [{type: stdout}]}}]\n")
+	file = clitest.ConfigFile(t, "policies: [{name: more, builtin: audit, config: {sinks: [{type: stdout}]}}]\n")
 	want = file + ":1:58: policies[0].config.sinks[0]: two sinks write to stdout (give each a place of its own)\n"
-	if r := inProcess(t, "validate", "-c", file); r.status != 2 || r.out != want {
-		t.Errorf("status %d\n%s\nwant\n%s", r.status, r.out, want)
+	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || r.Out != want {
+		t.Errorf("status %d\n%s\nwant\n%s", r.Status, r.Out, want)
 	}
 }
 
@@ -83,43 +84,43 @@ func TestNoPayloads(t *testing.T) {
 	const warning = "policies[0].config: protocol.keep_records is 0 and there is no source, so dead letters will have no payload " +
 		"(set keep_records or source)\n"
 	for source, want := range map[string]string{"": warning, ", source: {bootstrap: [\"k:1\"]}": ""} {
-		file := configFile(t, "protocol: {keep_records: 0}\npolicies: [{name: dead, builtin: dlq, config: {cluster: {bootstrap: [\"k:1\"]}"+source+"}}]\n")
+		file := clitest.ConfigFile(t, "protocol: {keep_records: 0}\npolicies: [{name: dead, builtin: dlq, config: {cluster: {bootstrap: [\"k:1\"]}"+source+"}}]\n")
 		if want != "" {
 			want = "warning: " + file + ":2:47: " + want
 		}
-		if r := inProcess(t, "validate", "-c", file); r.status != 0 || r.err != want || r.out != file+": ok\n" {
-			t.Errorf("status %d, %s%s", r.status, r.out, r.err)
+		if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 0 || r.Err != want || r.Out != file+": ok\n" {
+			t.Errorf("status %d, %s%s", r.Status, r.Out, r.Err)
 		}
 	}
-	file := configFile(t, "policies: [{name: dead, builtin: dlq, config: {cluster: {bootstrap: [\"k:1\"]}}}]\n")
-	if r := inProcess(t, "validate", "-c", file); r.status != 0 || r.err != "" {
-		t.Errorf("status %d, %s%s", r.status, r.out, r.err)
+	file := clitest.ConfigFile(t, "policies: [{name: dead, builtin: dlq, config: {cluster: {bootstrap: [\"k:1\"]}}}]\n")
+	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 0 || r.Err != "" {
+		t.Errorf("status %d, %s%s", r.Status, r.Out, r.Err)
 	}
 }
 
 // The first matching rule decides which addresses a client gets, both built-in and as a plugin. Addresses without a
 // rule stay unchanged.
 func TestEndpointPolicies(t *testing.T) {
-	broker := cluster(t)
-	path, sum := pluginFile(t)
+	broker := clitest.Cluster(t)
+	path, sum := clitest.PluginFile(t)
 	rules := "  - {name: zones, builtin: endpoints, config: {rules: [{match: {client_id: app-*, client: 127.0.0.0/8}, advertise: \"{id}.zone.example.com\", ports: {base: 500}}]}}\n"
 	for name, c := range map[string]struct{ policies, clientID, want string }{
 		"built-in":  {rules, "app-1", "0.zone.example.com:500"},
 		"not meant": {rules, "other", ""},
-		"plugin":    {policyLine("mine", path, sum, ""), "app-1", "edge:"},
-		"first":     {rules + policyLine("mine", path, sum, ""), "app-1", "0.zone.example.com:500"},
-		"second":    {rules + policyLine("mine", path, sum, ""), "other", "edge:"},
+		"plugin":    {clitest.PolicyLine("mine", path, sum, ""), "app-1", "edge:"},
+		"first":     {rules + clitest.PolicyLine("mine", path, sum, ""), "app-1", "0.zone.example.com:500"},
+		"second":    {rules + clitest.PolicyLine("mine", path, sum, ""), "other", "edge:"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := start(t, "-c", configFile(t, "policies:\n"+c.policies), "--upstream", broker, "--state", "st", "--advertise", "127.0.0.9")
-			p.answers("/readyz", 200)
+			p := clitest.Start(t, "-c", clitest.ConfigFile(t, "policies:\n"+c.policies), "--upstream", broker, "--state", "st", "--advertise", "127.0.0.9")
+			p.Answers("/readyz", 200)
 			want := c.want
 			if want == "" {
 				want = "127.0.0.9:"
 			}
 			request := kmsg.NewPtrMetadataRequest()
 			request.Version = 7
-			answer := ask(t, p.dial(), kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.clientID)).AppendRequest(nil, request, 1))
+			answer := clitest.Ask(t, p.Dial(), kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.clientID)).AppendRequest(nil, request, 1))
 			told := kmsg.NewPtrMetadataResponse()
 			told.Version = 7
 			if err := told.ReadFrom(answer[8:]); err != nil || len(told.Brokers) != 1 {
@@ -167,9 +168,9 @@ func TestDocumentedPolicies(t *testing.T) {
 		{letters + yamlOf(t, "../../docs/dead-letters.md", "## Choose the topic"), 1},
 		{letters + yamlOf(t, reference, "## Where dead letters go") + yamlOf(t, reference, "## Stop a group"), 1},
 	} {
-		file := configFile(t, c.text)
-		if r := inProcess(t, "plugins", "list", "-c", file, "-o", "json"); r.status != 0 || strings.Count(r.out, "\n") != c.want {
-			t.Errorf("status %d\n%s%s\nof\n%s", r.status, r.out, r.err, c.text)
+		file := clitest.ConfigFile(t, c.text)
+		if r := clitest.InProcess(t, "plugins", "list", "-c", file, "-o", "json"); r.Status != 0 || strings.Count(r.Out, "\n") != c.want {
+			t.Errorf("status %d\n%s%s\nof\n%s", r.Status, r.Out, r.Err, c.text)
 		}
 	}
 }
@@ -183,15 +184,15 @@ func TestDeadLettersPage(t *testing.T) {
 	t.Cleanup(k.Close)
 	k.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 	state := t.TempDir()
-	file := configFile(t, strings.ReplaceAll(yamlOf(t, "../../docs/dead-letters.md", "## Set it up"), "localhost:9092", k.ListenAddrs()[0])+
+	file := clitest.ConfigFile(t, strings.ReplaceAll(yamlOf(t, "../../docs/dead-letters.md", "## Set it up"), "localhost:9092", k.ListenAddrs()[0])+
 		fmt.Sprintf("state: {dir: %q}\n", state))
-	if r := inProcess(t, "validate", "-c", file, "--online"); r.status != 0 {
-		t.Fatalf("status %d\n%s%s", r.status, r.out, r.err)
+	if r := clitest.InProcess(t, "validate", "-c", file, "--online"); r.Status != 0 {
+		t.Fatalf("status %d\n%s%s", r.Status, r.Out, r.Err)
 	}
-	p := start(t, "-c", file)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	p := clitest.Start(t, "-c", file)
+	ctx, cancel := context.WithTimeout(t.Context(), clitest.Patience)
 	defer cancel()
-	member, err := kgo.NewClient(kgo.SeedBrokers(p.address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"), kgo.DefaultProduceTopic("orders"))
+	member, err := kgo.NewClient(kgo.SeedBrokers(p.Address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"), kgo.DefaultProduceTopic("orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -209,15 +210,15 @@ func TestDeadLettersPage(t *testing.T) {
 	if err := member.FlushAcks(ctx); err != nil {
 		t.Fatal(err)
 	}
-	r := inProcess(t, "dlq", "inspect", "-c", file, "-o", "json")
+	r := clitest.InProcess(t, "dlq", "inspect", "-c", file, "-o", "json")
 	var row redrive.Row
-	if err := json.Unmarshal([]byte(r.out), &row); err != nil || row.DLQ != "dlq.orders" || row.Where != redrive.InTopic || row.Topic != "orders" ||
+	if err := json.Unmarshal([]byte(r.Out), &row); err != nil || row.DLQ != "dlq.orders" || row.Where != redrive.InTopic || row.Topic != "orders" ||
 		row.Group != "billing" || row.Reason != "client_reject" || row.Payload != "full" || row.Letters != 1 || row.Bytes != int64(len("unreadable")) {
-		t.Errorf("%v: %s%s", err, r.out, r.err)
+		t.Errorf("%v: %s%s", err, r.Out, r.Err)
 	}
-	r = inProcess(t, "dlq", "redrive", "-c", file, "--topic", "dlq.orders", "--dry-run")
-	if r.status != 0 || r.out != "dlq.orders: 1 records read, 1 would be redriven (1 to orders)\n" {
-		t.Errorf("status %d: %s%s", r.status, r.out, r.err)
+	r = clitest.InProcess(t, "dlq", "redrive", "-c", file, "--topic", "dlq.orders", "--dry-run")
+	if r.Status != 0 || r.Out != "dlq.orders: 1 records read, 1 would be redriven (1 to orders)\n" {
+		t.Errorf("status %d: %s%s", r.Status, r.Out, r.Err)
 	}
 }
 
@@ -235,13 +236,13 @@ func TestNoPlugin(t *testing.T) {
 		if err := os.WriteFile(program, []byte(c.script), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		file := configFile(t, fmt.Sprintf("listen: {bootstrap: \"127.0.0.1:0\"}\nadmin: {listen: none}\npolicies:\n  - name: mine\n    plugin: {path: %s, sha256: %x}\n",
+		file := clitest.ConfigFile(t, fmt.Sprintf("listen: {bootstrap: \"127.0.0.1:0\"}\nadmin: {listen: none}\npolicies:\n  - name: mine\n    plugin: {path: %s, sha256: %x}\n",
 			program, sha256.Sum256([]byte(c.script))))
-		if r := inProcess(t, "validate", "-c", file); r.status != 2 || !strings.Contains(r.out, file+":5:13: policies[0].plugin: ") || !strings.Contains(r.out, c.says) {
-			t.Errorf("%s: status %d\n%s%s", what, r.status, r.out, r.err)
+		if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || !strings.Contains(r.Out, file+":5:13: policies[0].plugin: ") || !strings.Contains(r.Out, c.says) {
+			t.Errorf("%s: status %d\n%s%s", what, r.Status, r.Out, r.Err)
 		}
-		if r := inProcess(t, "run", "-c", file); r.status != 1 || !strings.Contains(r.err, file+":4:5: policies[0]: ") || !strings.Contains(r.err, c.says) {
-			t.Errorf("%s: status %d\n%s%s", what, r.status, r.out, r.err)
+		if r := clitest.InProcess(t, "run", "-c", file); r.Status != 1 || !strings.Contains(r.Err, file+":4:5: policies[0]: ") || !strings.Contains(r.Err, c.says) {
+			t.Errorf("%s: status %d\n%s%s", what, r.Status, r.Out, r.Err)
 		}
 	}
 }

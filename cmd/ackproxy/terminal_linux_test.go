@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 )
 
 // terminal opens a pseudo terminal. end receives everything that is written to tty.
@@ -36,7 +38,7 @@ func terminal(t *testing.T) (end, tty *os.File) {
 // On a terminal, the audit log has readable lines instead of JSON.
 func TestRunInTerminal(t *testing.T) {
 	end, tty := terminal(t)
-	cmd := command(t, "run", "--listen", "127.0.0.1:0", "--upstream", "127.0.0.1:1", "--admin", "none", "--state", "", "--audit", "stdout")
+	cmd := clitest.Command(t, "run", "--listen", "127.0.0.1:0", "--upstream", "127.0.0.1:1", "--admin", "none", "--state", "", "--audit", "stdout")
 	cmd.Stdout = tty
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

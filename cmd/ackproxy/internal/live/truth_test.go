@@ -3,14 +3,12 @@ package live
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/demo"
 	"github.com/ackproxy/ackproxy/internal/story"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
@@ -88,44 +86,6 @@ func (d *diary) compare(t *testing.T, m *model, all bool) map[story.State]int {
 		}
 	}
 	return states
-}
-
-// TestPageMatchesAudit runs the demo with 50,000 records, and compares each record at many moments.
-func TestPageMatchesAudit(t *testing.T) {
-	var lines bytes.Buffer
-	result, _, err := demo.Run(t.Context(), make(chan struct{}), demo.Options{Records: 42_000, Members: 5, Brokers: 3, Once: true, Seed: 3,
-		Between: func(to io.Writer) io.Writer { return io.MultiWriter(&lines, to) }})
-	if err != nil || !result.Match {
-		t.Fatalf("%v, %+v", err, result)
-	}
-	if n := result.Acks.Accept + result.Acks.Release + result.Acks.Reject; n < 50_000 {
-		t.Fatalf("only %d acknowledgements", n)
-	}
-	m, d := newModel(), diary{of: map[windowKey]map[int64][]*story.Event{}}
-	n, states := 0, map[story.State]int{}
-	for line := range bytes.Lines(lines.Bytes()) {
-		e, err := story.Parse(line)
-		if err != nil {
-			t.Fatal(err)
-		}
-		m.add(e)
-		d.add(e)
-		if n++; n%500 == 0 {
-			for s, n := range d.compare(t, m, false) {
-				states[s] += n
-			}
-		}
-		if t.Failed() {
-			t.FailNow()
-		}
-	}
-	d.compare(t, m, true)
-	for _, s := range []story.State{story.Acquired, story.Accepted, story.Released, story.DeadLettered} {
-		if states[s] == 0 {
-			t.Errorf("no record was ever %s: %v", s, states)
-		}
-	}
-	t.Logf("%d lines, compared: %v", n, states)
 }
 
 // broker simulates a partition and returns possible audit lines.
@@ -291,4 +251,33 @@ func TestLateAcknowledgement(t *testing.T) {
 	if got := d.compare(t, m, true); got[story.Archived] != 1 {
 		t.Errorf("the page shows %v", got)
 	}
+}
+
+// CompareWithExplain compares the page with the stories at many moments of a log.
+func CompareWithExplain(t *testing.T, lines *bytes.Buffer) {
+	m, d := newModel(), diary{of: map[windowKey]map[int64][]*story.Event{}}
+	n, states := 0, map[story.State]int{}
+	for line := range bytes.Lines(lines.Bytes()) {
+		e, err := story.Parse(line)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.add(e)
+		d.add(e)
+		if n++; n%500 == 0 {
+			for s, n := range d.compare(t, m, false) {
+				states[s] += n
+			}
+		}
+		if t.Failed() {
+			t.FailNow()
+		}
+	}
+	d.compare(t, m, true)
+	for _, s := range []story.State{story.Acquired, story.Accepted, story.Released, story.DeadLettered} {
+		if states[s] == 0 {
+			t.Errorf("no record was ever %s: %v", s, states)
+		}
+	}
+	t.Logf("%d lines, compared: %v", n, states)
 }

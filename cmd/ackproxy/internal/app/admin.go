@@ -1,0 +1,106 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
+	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/dlq"
+)
+
+// AdminServer serves the admin port: probes, metrics, recent events and the live page. It owns its listener.
+type AdminServer struct {
+	listener net.Listener
+	http     http.Server
+}
+
+// newAdminServer returns a server for ln. It answers nothing until serve is called.
+func newAdminServer(ln net.Listener, a *App) *AdminServer {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		err := errors.Join(a.server.Ready(), a.pluginsReady())
+		if a.draining.Load() {
+			err = errors.New("draining")
+		}
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
+	})
+	mux.Handle("GET /metrics", promhttp.HandlerFor(a.Metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	guard := live.Local
+	if a.config.Admin.ReadableFrom == config.Anywhere {
+		guard = func(next http.HandlerFunc) http.HandlerFunc { return next }
+	}
+	live.NewWitness(live.Config{Follow: func() *audit.Follower { return a.logs[0].to.Follow() }, About: a.about, Notes: a.notes}).Routes(mux, guard)
+	a.serveChaos(mux)
+	return NewHTTPServer(ln, mux)
+}
+
+// NewHTTPServer returns an HTTP server with limits for time and headers, so that slow clients cost little.
+func NewHTTPServer(ln net.Listener, h http.Handler) *AdminServer {
+	return &AdminServer{listener: ln, http: http.Server{
+		Handler:           h,
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       10 * time.Second,
+		WriteTimeout:      30 * time.Second,
+		IdleTimeout:       time.Minute,
+		MaxHeaderBytes:    1 << 16,
+	}}
+}
+
+// notes returns problems that no event of the audit log shows: dead letters that wait in a spool.
+func (a *App) notes() (all []live.Note) {
+	for _, c := range a.closers {
+		p, ok := c.(*dlq.Policy)
+		if !ok {
+			continue
+		}
+		bytes, age, refused := p.Waiting()
+		if refused > 0 {
+			all = append(all, live.Note{Kind: "dead_letters_refused", Policy: p.Name(), Records: int64(refused)})
+		}
+		if age > 0 {
+			all = append(all, live.Note{Kind: "dead_letters_waiting", Policy: p.Name(), Bytes: bytes, Time: time.Now().Add(-age).UnixMilli()})
+		}
+	}
+	return all
+}
+
+// about describes this proxy for the live page.
+func (a *App) about() live.About {
+	var upstream []string
+	for _, u := range a.config.Upstream.Bootstrap {
+		upstream = append(upstream, string(u))
+	}
+	return live.About{Cluster: strings.Join(upstream, ", "), Brokers: len(a.server.Listeners()) - 1, Version: buildinfo.ReadVersion().Version, Bootstrap: a.server.Addr()}
+}
+
+// Serve serves until close is called, and then returns nil.
+func (s *AdminServer) Serve() error {
+	if err := s.http.Serve(s.listener); !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("the admin server: %w", err)
+	}
+	return nil
+}
+
+// Close gives readers of events half a second to get the last ones, and then closes all connections. A probe that hangs
+// must not delay the shutdown.
+func (s *AdminServer) Close() {
+	ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
+	defer cancel()
+	_ = s.http.Shutdown(ctx)
+	s.http.Close()
+}

@@ -1,0 +1,276 @@
+// Package app assembles, starts and drains a proxy.
+package app
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/rs/zerolog"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/proxy"
+)
+
+// App is the running proxy with everything that belongs to it. Stop it with drain or close.
+type App struct {
+	config  config.Config
+	log     zerolog.Logger
+	Metrics *prometheus.Registry
+	server  *proxy.Server
+	logs    []*auditLog // the first is the one of the section audit
+	plugins []plugin
+	closers []io.Closer   // built-in policies to close
+	admin   *AdminServer  // nil if admin.listen is none
+	chaos   chaosSwitch   // nil if faults are not allowed
+	Lost    chan struct{} // receives a value when the reader of standard output, an audit sink, is gone
+
+	draining atomic.Bool
+	serving  sync.WaitGroup // goroutines of start
+}
+
+// auditLog is an auditor that is created after the server, because the server can fail to bind its listeners. No event
+// arrives before Serve.
+type auditLog struct {
+	name  string // name in metrics
+	sinks []audit.Sink
+	to    *audit.Auditor
+}
+
+// Observe implements policy.Observer.
+func (l *auditLog) Observe(o *policy.Outcome) { l.to.Observe(o) }
+
+// Delivered implements policy.LeaseObserver.
+func (l *auditLog) Delivered(d *policy.Delivery) { l.to.Delivered(d) }
+
+// Lapsed implements policy.LeaseObserver.
+func (l *auditLog) Lapsed(e *policy.Lapse) { l.to.Lapsed(e) }
+
+// New binds all listeners and opens all sinks, but does not serve yet. On an error it cleans up. Cancel ctx to stop
+// it early.
+func New(ctx context.Context, c config.Config, log zerolog.Logger) (*App, error) {
+	a := &App{config: c, log: log, Metrics: newRegistry(), Lost: make(chan struct{}, 1)}
+	if c.Admin.Listen != config.AdminNone {
+		ln, err := net.Listen("tcp", string(c.Admin.Listen))
+		if err != nil {
+			return nil, fmt.Errorf("admin.listen: %w (choose another address, or none)", err)
+		}
+		a.admin = newAdminServer(ln, a)
+	}
+	own := &auditLog{name: "audit", sinks: c.Audit.Sinks}
+	a.logs = append(a.logs, own)
+	policies, err := a.startPolicies(ctx)
+	if err == nil {
+		err = a.allowChaos(&policies)
+	}
+	if err != nil {
+		a.Close()
+		return nil, err
+	}
+	if len(own.sinks) > 0 || a.admin != nil { // without sinks and metrics, nobody could see the result
+		policies.observers = append(policies.observers, own)
+	}
+	settings := proxyConfig(c, policies, a.Metrics, log)
+	if err = a.secure(&settings); err == nil {
+		a.server, err = proxy.New(settings)
+	}
+	if err != nil {
+		a.Close()
+		return nil, err
+	}
+	for _, l := range a.logs {
+		if l.to, err = audit.New(a.auditConfig(l, policies.chain)); err != nil {
+			a.Close()
+			return nil, err
+		}
+	}
+	return a, nil
+}
+
+// Close releases what newApp has created when a later step fails.
+func (a *App) Close() {
+	if a.admin != nil {
+		a.admin.listener.Close()
+	}
+	if a.server != nil {
+		now, cancel := context.WithCancel(context.Background())
+		cancel()
+		if err := a.server.Shutdown(now); err != nil {
+			a.log.Debug().Err(err).Msg("closed")
+		}
+	}
+	a.closeLogs(context.Background())
+	a.closePolicies()
+}
+
+func newRegistry() *prometheus.Registry {
+	r := prometheus.NewRegistry()
+	build := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name:        "ackproxy_build_info",
+		Help:        "Always 1. The labels have the version of ackproxy and of the Kafka schemas.",
+		ConstLabels: prometheus.Labels{"version": buildinfo.ReadVersion().Version, "kafka_schema": buildinfo.KafkaSchema},
+	})
+	build.Set(1)
+	live := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/gc/heap/live:bytes$`)} // the live heap grows only if the program really keeps memory
+	r.MustRegister(build, collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return r
+}
+
+func proxyConfig(c config.Config, all policies, r prometheus.Registerer, log zerolog.Logger) proxy.Config {
+	p := proxy.Config{
+		Bootstrap:       string(c.Listen.Bootstrap),
+		Advertise:       string(c.Listen.Advertise),
+		BrokerPortsBase: int(c.Listen.BrokerPorts.Base),
+		Nodes:           map[int32]string{},
+		HostPattern:     string(c.Upstream.HostPattern),
+		DialTimeout:     c.Upstream.DialTimeout,
+		MaxFrame:        int(c.Protocol.MaxFrame),
+		MaxInFlight:     c.Protocol.MaxInFlight,
+		MaxBuffered:     c.Protocol.MaxBuffered,
+		KeepRecords:     cmp.Or(c.Protocol.KeepRecords, -1),
+		HeaderTimeout:   c.Protocol.HeaderTimeout,
+		HideUnknownAPIs: c.Protocol.UnknownAPIs == config.UnknownHide,
+		SASLv0Relay:     c.Protocol.SASLv0 == config.SASLRelay,
+		TxnKey:          int16(c.Protocol.TxnShareAcknowledge.APIKey),
+		TxnArm:          proxy.Arm(c.Protocol.TxnShareAcknowledge.Arm),
+		StateDir:        c.State.Dir,
+		DrainTimeout:    c.DrainTimeout(),
+		Successors:      c.Drain.Delay > 0,
+		Policies:        all.chain,
+		Observers:       all.observers,
+		Endpoints:       all.endpoints,
+		Registerer:      r,
+		Log:             log,
+	}
+	for _, u := range c.Upstream.Bootstrap {
+		p.Upstream = append(p.Upstream, string(u))
+	}
+	for id, address := range c.Upstream.Nodes {
+		p.Nodes[id] = string(address)
+	}
+	return p
+}
+
+func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
+	return audit.Config{
+		Name:          l.name,
+		Acquisitions:  a.config.Audit.Acquisitions,
+		DeliveryLimit: a.config.Audit.DeliveryLimit,
+		Policies:      chain,
+		Version:       buildinfo.ReadVersion().Version,
+		Sinks:         forPeople(l.sinks),
+		TopicName:     a.server.TopicName,
+		Registerer:    a.Metrics,
+		OnError:       a.sinkFailed,
+	}
+}
+
+// sinkFailed logs that a sink cannot be written. If the reader of standard output is gone, it starts a drain.
+func (a *App) sinkFailed(err error) {
+	a.log.Error().Err(err).Msg("the audit log cannot be written")
+	if errors.Is(err, syscall.EPIPE) && strings.Contains(err.Error(), "sink stdout") {
+		select {
+		case a.Lost <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// Start serves in the background. The channel receives the error of a part that stops by itself.
+func (a *App) Start() <-chan error {
+	ended := make(chan error, 2)
+	a.serving.Go(func() {
+		if err := a.server.Serve(context.Background()); err != nil {
+			ended <- err
+		}
+	})
+	if a.admin != nil {
+		a.serving.Go(func() {
+			if err := a.admin.Serve(); err != nil {
+				ended <- err
+			}
+		})
+	}
+	return ended
+}
+
+// ReopenFiles makes all audit logs reopen their files.
+func (a *App) ReopenFiles(why os.Signal) {
+	a.log.Info().Stringer("signal", why).Msg("audit files reopened")
+	for _, l := range a.logs {
+		l.to.Reopen()
+	}
+}
+
+// Drain stops everything in order: connections, audit logs, policies, admin server. With drain.delay, readiness fails
+// for that time first. A signal during the drain stops everything at once; then atOnce is true.
+func (a *App) Drain(signals <-chan os.Signal) (atOnce bool) {
+	a.draining.Store(true)
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		select {
+		case <-time.After(a.config.Drain.Delay):
+		case <-ctx.Done():
+		}
+		if err := a.server.Shutdown(ctx); err != nil {
+			a.log.Warn().Err(err).Msg("the drain is not complete: open connections were closed")
+		}
+		a.closeLogs(ctx)
+		a.closePolicies()
+		if a.admin != nil {
+			a.admin.Close()
+		}
+		a.serving.Wait()
+	}()
+	select {
+	case <-done:
+		a.log.Info().Msg("stopped")
+		return false
+	case s := <-signals:
+		a.log.Warn().Stringer("signal", s).Msg("stopping at once")
+		cancel()
+	}
+	select {
+	case <-done:
+	case <-time.After(time.Second): // whatever still hangs ends with the process
+	}
+	return true
+}
+
+// closeLogs writes all queued lines. Sinks have 5 seconds for that, or half a second once ctx is cancelled.
+func (a *App) closeLogs(ctx context.Context) {
+	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(500*time.Millisecond, cancel) })()
+	var all sync.WaitGroup
+	for _, l := range a.logs {
+		if l.to == nil {
+			continue
+		}
+		all.Go(func() {
+			if err := l.to.Close(limited); err != nil {
+				a.log.Error().Err(err).Str("stream", l.name).Msg("the audit log is incomplete")
+			}
+		})
+	}
+	all.Wait()
+}

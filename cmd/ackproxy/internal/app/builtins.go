@@ -1,0 +1,105 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/dlq"
+	"github.com/ackproxy/ackproxy/policy/endpoints"
+)
+
+// builtin describes a built-in policy.
+type builtin struct {
+	check   func(p *config.Policy, state string) error // returns *policy.ConfigError, joined; starts nothing
+	warn    func(p *config.Policy, c *config.Config) error
+	decides bool
+	failure config.OnFailure // default of on_failure; empty means forward
+	timeout time.Duration    // shortest timeout that the configuration may set
+	open    func(a *App, name string, config []byte) (opened, error)
+}
+
+// opened is an open built-in policy. If it implements io.Closer, it is closed at the end.
+type opened struct {
+	policy   policy.Policy
+	observer policy.Observer
+	maps     policy.EndpointPolicy
+}
+
+// builtins has the built-in policies by name. If the dead-letter policy fails, no Reject reaches the broker, unless
+// on_failure says otherwise.
+var builtins = map[string]builtin{
+	"audit":     {check: checkAudit, open: openAudit},
+	"dlq":       {check: checkDLQ, warn: warnDLQ, decides: true, failure: config.OnFailureRespond, timeout: dlq.LeastTimeout, open: openDLQ},
+	"endpoints": {check: checkEndpoints, open: openEndpoints},
+}
+
+// Builtins returns what package config needs to know about the built-in policies.
+func Builtins() map[string]config.Builtin {
+	all := map[string]config.Builtin{}
+	for name, b := range builtins {
+		all[name] = config.Builtin{Check: b.check, Warn: b.warn, Decides: b.decides, Timeout: b.timeout}
+	}
+	return all
+}
+
+func checkAudit(p *config.Policy, _ string) error {
+	_, err := audit.ReadConfig(p.Config)
+	return err
+}
+
+// openAudit opens an additional audit log. The prefix of its name keeps its metrics apart from those of the section
+// audit.
+func openAudit(a *App, name string, config []byte) (opened, error) {
+	sinks, err := audit.ReadConfig(config)
+	if err != nil {
+		return opened{}, err
+	}
+	l := &auditLog{name: "policies." + name, sinks: sinks}
+	a.logs = append(a.logs, l)
+	return opened{observer: l}, nil
+}
+
+func checkEndpoints(p *config.Policy, _ string) error {
+	_, err := endpoints.New(p.Name, p.Config)
+	return err
+}
+
+func openEndpoints(_ *App, name string, config []byte) (opened, error) {
+	p, err := endpoints.New(name, config)
+	if err != nil {
+		return opened{}, err
+	}
+	return opened{maps: p}, nil
+}
+
+func checkDLQ(p *config.Policy, state string) error {
+	c, err := dlq.Parse(p.Config)
+	if err != nil {
+		return err
+	}
+	return errors.Join(c.CheckState(state), c.CheckClients())
+}
+
+// warnDLQ warns if dead letters could not have a payload.
+func warnDLQ(p *config.Policy, c *config.Config) error {
+	parsed, err := dlq.Parse(p.Config)
+	if err != nil || parsed.Source != nil || c.Protocol.KeepRecords > 0 {
+		return err
+	}
+	return &policy.ConfigError{Problem: "protocol.keep_records is 0 and there is no source, so dead letters will have no payload",
+		Hint: "set keep_records or source"}
+}
+
+// openDLQ opens the dead-letter policy. The policy is also an observer.
+func openDLQ(a *App, name string, config []byte) (opened, error) {
+	p, err := dlq.New(context.Background(), name, config, dlq.Deps{StateDir: a.config.State.Dir, Metrics: a.Metrics, Deliveries: true,
+		Notify: func(text string) { a.log.Warn().Str("policy", name).Msg(text) }})
+	if err != nil {
+		return opened{}, err
+	}
+	return opened{policy: p, observer: p}, nil
+}

@@ -1,0 +1,18 @@
+//go:build nochaos
+
+package app
+
+import (
+	"net/http"
+)
+
+// The build tag nochaos leaves out fault injection.
+
+type chaosSwitch = struct{}
+
+func (a *App) allowChaos(*policies) error { return nil }
+
+// ChaosOff does nothing.
+func (a *App) ChaosOff(string) {}
+
+func (a *App) serveChaos(*http.ServeMux) {}

@@ -1,0 +1,145 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/plugins/host"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// failureModes maps the values of on_failure.
+var failureModes = map[config.OnFailure]policy.FailureMode{
+	config.OnFailureForward: policy.FailForward, config.OnFailureRespond: policy.FailRespond, config.OnFailureClose: policy.FailClose,
+}
+
+// OnFailure returns what to do when the policy fails.
+func OnFailure(p config.Policy) config.OnFailure {
+	return cmp.Or(p.OnFailure, builtins[p.Builtin].failure, config.OnFailureForward)
+}
+
+// plugin is a policy that runs in its own process.
+type plugin struct {
+	*host.Plugin
+	needed bool // whether readiness depends on it: without it, requests would not be forwarded unchanged
+}
+
+// policies has the configured policies, grouped by what they do. Each group keeps the order of the configuration.
+type policies struct {
+	chain     *policy.Chain // nil if no policy decides
+	observers []policy.Observer
+	endpoints []policy.EndpointMember
+}
+
+// NotStarted means that a policy could not be started.
+type NotStarted struct {
+	Policy int // index in the configuration
+	err    error
+}
+
+// Error implements error.
+func (n *NotStarted) Error() string { return n.err.Error() }
+
+// Unwrap returns the cause.
+func (n *NotStarted) Unwrap() error { return n.err }
+
+// startPolicies opens and starts the configured policies.
+func (a *App) startPolicies(ctx context.Context) (all policies, err error) {
+	var members []policy.Member
+	for i, p := range a.config.Policies {
+		o, err := a.open(ctx, p)
+		if err != nil {
+			return all, &NotStarted{i, err}
+		}
+		if o.policy != nil {
+			members = append(members, policy.Member{Policy: o.policy, OnFailure: failureModes[OnFailure(p)], Timeout: p.Timeout})
+		}
+		if o.observer != nil {
+			all.observers = append(all.observers, o.observer)
+		}
+		if o.maps != nil {
+			all.endpoints = append(all.endpoints, policy.EndpointMember{Policy: o.maps, Timeout: p.Timeout})
+		}
+	}
+	if len(members) > 0 {
+		if all.chain, err = policy.NewChain(members...); err != nil {
+			return all, err
+		}
+	}
+	return all, a.Metrics.Register(pluginCollector(a.plugins))
+}
+
+// open opens a built-in policy or starts a plugin. closePolicies stops it.
+func (a *App) open(ctx context.Context, p config.Policy) (o opened, err error) {
+	if p.Builtin == "" {
+		return a.startPlugin(ctx, p)
+	}
+	if o, err = builtins[p.Builtin].open(a, p.Name, p.Config); err != nil {
+		return o, fmt.Errorf("policy %s: %w", p.Name, err)
+	}
+	if c, ok := o.policy.(io.Closer); ok {
+		a.closers = append(a.closers, c)
+	}
+	return o, nil
+}
+
+func (a *App) startPlugin(ctx context.Context, p config.Policy) (o opened, err error) {
+	spec := p.Spec(buildinfo.ReadVersion().Version)
+	spec.TopicName = func(id codec.UUID) (string, bool) { return a.server.TopicName(id) }
+	running, err := host.Start(ctx, spec, a.log)
+	if err != nil {
+		return o, err
+	}
+	a.plugins = append(a.plugins, plugin{running, OnFailure(p) != config.OnFailureForward})
+	if running.Decides() {
+		o.policy = running
+	}
+	if running.Observes() {
+		o.observer = running
+	}
+	if running.MapsEndpoints() {
+		o.maps = running
+	}
+	return o, nil
+}
+
+// pluginsReady returns an error if a plugin is down whose on_failure is not forward.
+func (a *App) pluginsReady() error {
+	var errs []error
+	for _, p := range a.plugins {
+		if !p.needed {
+			continue
+		}
+		if err := p.Ready(); err != nil {
+			errs = append(errs, fmt.Errorf("policy %s: %w", p.Name(), err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// closePolicies stops all plugins and built-in policies at the same time.
+func (a *App) closePolicies() {
+	var all sync.WaitGroup
+	for _, p := range a.plugins {
+		all.Go(func() {
+			if err := p.Close(); err != nil {
+				a.log.Warn().Err(err).Str("plugin", p.Name()).Msg("could not remove the files of a plugin")
+			}
+		})
+	}
+	for _, c := range a.closers {
+		all.Go(func() {
+			if err := c.Close(); err != nil {
+				a.log.Error().Err(err).Msg("error while stopping a policy")
+			}
+		})
+	}
+	all.Wait()
+}

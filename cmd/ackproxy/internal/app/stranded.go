@@ -1,0 +1,39 @@
+package app
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/policy/dlq"
+)
+
+// Stranded warns about dead letters that no policy delivers any more: the policy was renamed or removed, or its
+// on_failure no longer has spool. No metric shows them. Their Rejects have reached the broker, so the spool may have
+// the only copies.
+func Stranded(c config.Config, file string) (warnings []config.Problem) {
+	if c.State.Dir == "" {
+		return nil
+	}
+	delivered := map[string]bool{}
+	for _, p := range c.Policies {
+		if slices.ContainsFunc(p.Plugin.Args, func(arg string) bool { return strings.HasSuffix(arg, c.State.Dir) }) {
+			return nil // the plugin dlq may keep its spool there
+		}
+		if p.Builtin != "dlq" {
+			continue
+		}
+		parsed, err := dlq.Parse(p.Config)
+		delivered[p.Name] = err != nil || slices.Contains(parsed.OnFailure, dlq.Spool) // another check reports the error
+	}
+	for _, name := range dlq.Spools(c.State.Dir) {
+		if !delivered[name] {
+			warnings = append(warnings, config.Problem{File: cmp.Or(file, "defaults and environment"), Key: "state.dir",
+				Problem: fmt.Sprintf("dead letters wait in %s, but no policy delivers them", dlq.SpoolDir(c.State.Dir, name)),
+				Hint:    fmt.Sprintf("keep a dlq policy with the name %q, and with spool in on_failure, until the directory is empty; or delete the directory", name)})
+		}
+	}
+	return warnings
+}

@@ -1,0 +1,47 @@
+// Package buildinfo knows the version of the program.
+package buildinfo
+
+import (
+	"runtime"
+	"runtime/debug"
+)
+
+// KafkaSchema is the Kafka release whose message schemas are read.
+const KafkaSchema = "4.4"
+
+// Info describes this build.
+type Info struct {
+	Version     string `json:"version"`
+	Commit      string `json:"commit"`
+	KafkaSchema string `json:"kafka_schema"`
+	GoVersion   string `json:"go_version"`
+}
+
+// ReadVersion returns the version that was set at build time, or else what the Go tool has recorded.
+func ReadVersion() Info {
+	v := Info{Version: version, Commit: commit, KafkaSchema: KafkaSchema, GoVersion: runtime.Version()}
+	info, _ := debug.ReadBuildInfo()
+	if info == nil {
+		info = &debug.BuildInfo{}
+	}
+	if v.Version == "" {
+		v.Version = info.Main.Version
+	}
+	for _, s := range info.Settings {
+		if s.Key == "vcs.revision" && v.Commit == "" {
+			v.Commit = s.Value
+		}
+	}
+	if v.Version == "" {
+		v.Version = "unknown"
+	}
+	if v.Commit == "" {
+		v.Commit = "unknown"
+	}
+	return v
+}
+
+var version, commit string
+
+// Set stores what the linker has written into package main. Call it before anything reads the version.
+func Set(linkedVersion, linkedCommit string) { version, commit = linkedVersion, linkedCommit }

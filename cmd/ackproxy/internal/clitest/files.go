@@ -1,0 +1,58 @@
+package clitest
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+)
+
+// UTC makes the output use UTC and long dashes.
+func UTC(t *testing.T) {
+	t.Setenv("LC_ALL", "C.UTF-8")
+	local := time.Local
+	time.Local = time.UTC
+	t.Cleanup(func() { time.Local = local })
+}
+
+// Reading runs a command with in as standard input.
+func Reading(in string, args ...string) Result {
+	var out, errs bytes.Buffer
+	status := Execute(args, strings.NewReader(in), &out, &errs)
+	return Result{status, out.String(), errs.String()}
+}
+
+// Trouble returns the log of a record that went to three members: one was killed, one was too late, and one rejected
+// it.
+func Trouble(t *testing.T) string {
+	t.Helper()
+	b, err := os.ReadFile(Path("cmd/ackproxy/testdata/trouble.jsonl"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// Keys writes a certificate into its own directory.
+func Keys(t *testing.T, pair certgen.Pair) (dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	if err := pair.Write(dir); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// ConfigFile writes a configuration and returns its path.
+func ConfigFile(t *testing.T, text string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "c.yaml")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}

@@ -1,0 +1,203 @@
+package clitest
+
+import (
+	"bufio"
+	"encoding/binary"
+	"encoding/json"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+)
+
+// Patience is the maximum time for something that must happen.
+const Patience = 30 * time.Second
+
+// Instance is a running ackproxy.
+type Instance struct {
+	T       *testing.T
+	Cmd     *exec.Cmd
+	log     chan map[string]any // lines of standard error
+	Out     io.ReadCloser
+	ended   chan struct{}
+	Address string // address of the listener bootstrap
+	Admin   string
+}
+
+// Start runs ackproxy on free ports and waits until it serves.
+func Start(t *testing.T, args ...string) *Instance {
+	t.Helper()
+	return StartAs(t, nil, args...)
+}
+
+// StartAs is like start, with attributes for the process.
+func StartAs(t *testing.T, as *syscall.SysProcAttr, args ...string) *Instance {
+	t.Helper()
+	cmd := Command(t, append([]string{"run", "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0"}, args...)...)
+	cmd.SysProcAttr = as
+	p := &Instance{T: t, Cmd: cmd, log: make(chan map[string]any, 1000), ended: make(chan struct{})}
+	errs, err := cmd.StderrPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p.Out, err = cmd.StdoutPipe(); err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		defer close(p.log)
+		for s := bufio.NewScanner(errs); s.Scan(); {
+			line := map[string]any{}
+			if json.Unmarshal(s.Bytes(), &line) != nil {
+				line["raw"] = s.Text()
+			}
+			p.log <- line
+		}
+	}()
+	t.Cleanup(func() { cmd.Process.Kill(); p.Out.Close(); p.Wait() })
+	p.Address = p.Line("listener", "bootstrap")["address"].(string)
+	if !slices.Contains(args, "--admin") {
+		p.Admin = p.Line("listener", "admin")["address"].(string)
+	}
+	return p
+}
+
+// Line waits for a log line whose field contains value.
+func (p *Instance) Line(field, value string) map[string]any {
+	p.T.Helper()
+	late := time.After(Patience)
+	for {
+		select {
+		case l, ok := <-p.log:
+			if !ok {
+				p.T.Fatalf("ended without a line with %s %s", field, value)
+			}
+			if s, _ := l[field].(string); strings.Contains(s, value) {
+				return l
+			}
+		case <-late:
+			p.T.Fatalf("no line with %s %s", field, value)
+		}
+	}
+}
+
+// Wait returns the exit status.
+func (p *Instance) Wait() int {
+	late := time.AfterFunc(Patience, func() { p.Cmd.Process.Kill() })
+	defer late.Stop()
+	for range p.log {
+	}
+	p.Cmd.Wait()
+	return p.Cmd.ProcessState.ExitCode()
+}
+
+// Signal sends a signal to the process.
+func (p *Instance) Signal(s os.Signal) {
+	p.T.Helper()
+	if err := p.Cmd.Process.Signal(s); err != nil {
+		p.T.Fatal(err)
+	}
+}
+
+// Get returns the status and body of a path of the admin port.
+func (p *Instance) Get(path string) (int, string) {
+	p.T.Helper()
+	r, err := http.Get("http://" + p.Admin + path)
+	if err != nil {
+		p.T.Fatal(err)
+	}
+	defer r.Body.Close()
+	b, err := io.ReadAll(r.Body)
+	if err != nil {
+		p.T.Fatal(err)
+	}
+	return r.StatusCode, string(b)
+}
+
+// Answers waits until a path of the admin port returns this status.
+func (p *Instance) Answers(path string, want int) {
+	p.T.Helper()
+	tick, late := time.NewTicker(10*time.Millisecond), time.After(Patience)
+	defer tick.Stop()
+	for {
+		if status, _ := p.Get(path); status == want {
+			return
+		}
+		select {
+		case <-tick.C:
+		case <-late:
+			p.T.Fatalf("%s is never %d", path, want)
+		}
+	}
+}
+
+// Dial connects a client.
+func (p *Instance) Dial() net.Conn {
+	p.T.Helper()
+	c, err := net.Dial("tcp", p.Address)
+	if err != nil {
+		p.T.Fatal(err)
+	}
+	p.T.Cleanup(func() { c.Close() })
+	c.SetDeadline(time.Now().Add(Patience))
+	return c
+}
+
+// Ask sends a request and reads its answer.
+func Ask(t *testing.T, c net.Conn, request []byte) []byte {
+	t.Helper()
+	if _, err := c.Write(request); err != nil {
+		t.Fatal(err)
+	}
+	size := make([]byte, 4)
+	if _, err := io.ReadFull(c, size); err != nil {
+		t.Fatal(err)
+	}
+	answer := make([]byte, binary.BigEndian.Uint32(size))
+	if _, err := io.ReadFull(c, answer); err != nil {
+		t.Fatal(err)
+	}
+	return append(size, answer...)
+}
+
+// Cluster starts an embedded broker and returns its address.
+func Cluster(t *testing.T, options ...kfake.Opt) string {
+	t.Helper()
+	c, err := kfake.NewCluster(append([]kfake.Opt{kfake.NumBrokers(1)}, options...)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c.ListenAddrs()[0]
+}
+
+// HangsUp returns the address of a broker that closes every connection. Clients give up on it faster than on an address
+// without a broker.
+func HangsUp(t *testing.T) string {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	go func() {
+		for {
+			c, err := l.Accept()
+			if err != nil {
+				return
+			}
+			c.Close()
+		}
+	}()
+	return l.Addr().String()
+}

@@ -1,0 +1,138 @@
+package clitest
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/plugins/sdk"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// PluginArg makes the test binary run as a plugin.
+const PluginArg = "serve-as-plugin"
+
+// gives is a plugin that releases rejected records of "orders", observes, and sends clients to the host "edge".
+type gives struct {
+	Fail    bool
+	Tells   bool // return the request as an error
+	Helpers int  // number of child processes
+}
+
+// ServePlugin runs the test binary as a plugin.
+func ServePlugin() {
+	sdk.Serve(func(config []byte) (policy.Policy, error) {
+		p := gives{}
+		if err := json.Unmarshal(config, &p); err != nil {
+			return nil, err
+		}
+		for range p.Helpers {
+			if err := exec.Command("sleep", "1000").Start(); err != nil {
+				return nil, err
+			}
+		}
+		return p, nil
+	})
+}
+
+func (gives) Name() string { return "gives" }
+
+func (gives) Traits() policy.Traits { return policy.Traits{Budget: 20 * time.Second, Records: true} }
+
+func (gives) Observe(*policy.Outcome) {}
+
+func (p gives) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, err error) {
+	if p.Fail {
+		return v, errors.New("not in the mood")
+	}
+	if p.Tells {
+		seen := fmt.Sprintf("%s, %s, %s, %s", r.ClientID, r.Principal.Name, r.GroupID, r.Partitions[0].Topic)
+		for _, a := range r.Partitions[0].Acquired {
+			seen += fmt.Sprint(", delivery ", a.DeliveryCount)
+		}
+		return v, errors.New(seen)
+	}
+	for _, q := range r.Partitions {
+		for _, x := range q.Ranges {
+			if x.Type == policy.Reject {
+				v.Edits = append(v.Edits, policy.Edit{TopicID: q.TopicID, Partition: q.Index, First: x.First, Last: x.Last, Type: policy.Release})
+			}
+		}
+	}
+	return v, nil
+}
+
+func (p gives) Endpoints(_ context.Context, c *policy.Client, _ []policy.Node) (policy.Table, error) {
+	if p.Tells {
+		return policy.Table{Host: c.ClientID + "." + c.Principal.Name}, nil
+	}
+	return policy.Table{Host: "edge"}, nil
+}
+
+// PluginFile returns a copy of the test binary with safe permissions, and its checksum.
+func PluginFile(t *testing.T) (path, sum string) {
+	t.Helper()
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	content, err := os.ReadFile(self)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	path = filepath.Join(dir, "plugin")
+	if err := errors.Join(os.WriteFile(path, content, 0o700), os.Chmod(dir, 0o700), os.Chmod(path, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	s := sha256.Sum256(content)
+	return path, hex.EncodeToString(s[:])
+}
+
+// PolicyLine returns an entry of policies for a plugin.
+func PolicyLine(name, path, sum, more string) string {
+	return fmt.Sprintf("  - {name: %s, plugin: {path: %s, sha256: %q, args: [%s]}%s}\n", name, path, sum, PluginArg, more)
+}
+
+// Children returns the child processes of a process. It works only on Linux.
+func Children(t *testing.T, parent int) (pids []int) {
+	t.Helper()
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux lists a process's children in /proc")
+	}
+	files, err := filepath.Glob("/proc/[0-9]*/stat")
+	if err != nil || len(files) == 0 {
+		t.Fatal("no process in /proc: ", err)
+	}
+	for _, f := range files {
+		if _, fields, ok := Stat(f); ok && fields[1] == strconv.Itoa(parent) {
+			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(f)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
+
+// Stat reads the name of a process, and the fields after it: state and parent.
+func Stat(file string) (name string, fields []string, ok bool) {
+	text, err := os.ReadFile(file)
+	i := strings.LastIndexByte(string(text), ')')
+	if err != nil || i < 0 {
+		return "", nil, false
+	}
+	return string(text[:i]), strings.Fields(string(text[i+1:])), true
+}

@@ -1,0 +1,95 @@
+//go:build !nochaos
+
+// Package chaos is the command "ackproxy chaos".
+package chaos
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy/chaos"
+)
+
+// New returns the command.
+func New() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "chaos",
+		Short: "Test share consumers with injected faults",
+		Long: `Test share consumers with injected faults, such as refused acknowledgements, lost answers, expired
+locks and moving leaders.
+
+"ackproxy chaos test" starts a broker and your consumer, and needs no cluster.
+"ackproxy chaos arm" injects faults into a running proxy.`,
+		Example: `  ackproxy chaos test lost-replies -- ./my-consumer --bootstrap {bootstrap}
+  ackproxy chaos arm lock-expiry --for 10m --group billing-canary`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(newChaosTestCmd(), newChaosListCmd(), newChaosArmCmd(), newChaosStatusCmd(), newChaosOffCmd())
+	return cmd
+}
+
+func newChaosListCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "list [NAME]",
+		Short: "List the built-in scenarios, or print one",
+		Long: `List the built-in scenarios. With a NAME, print that scenario: save it to a file to change it.
+
+Exit status:
+  0  done
+  2  there is no scenario with this name`,
+		Example: "  ackproxy chaos list\n  ackproxy chaos list lock-expiry > mine.yaml",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				text, ok := chaos.Preset(args[0])
+				if !ok {
+					return cli.Misused("there is no scenario %s: write one of %s", term.Visible(args[0]), strings.Join(chaos.Presets(), ", "))
+				}
+				_, err := cmd.OutOrStdout().Write(text)
+				return err
+			}
+			for _, name := range chaos.Presets() {
+				text, _ := chaos.Preset(name)
+				s, _ := chaos.Parse(text)
+				fmt.Fprintf(cmd.OutOrStdout(), "%-20s %s\n", name, s.About)
+			}
+			return nil
+		},
+	}
+}
+
+// readScenario reads a scenario from a file, or a built-in one. It prints all mistakes.
+func readScenario(cmd *cobra.Command, name string, check func(*chaos.Scenario, *settings.Mistakes)) (*chaos.Scenario, []byte, error) {
+	text, err := os.ReadFile(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		if preset, ok := chaos.Preset(name); ok {
+			text, err = preset, nil
+		} else {
+			err = fmt.Errorf("%w, and no built-in scenario has this name: write one of %s", err, strings.Join(chaos.Presets(), ", "))
+		}
+	}
+	if err != nil {
+		return nil, nil, cli.Misused("%w", err)
+	}
+	s, m := chaos.Parse(text)
+	if check != nil && len(m.All) == 0 {
+		check(s, m)
+	}
+	for _, one := range m.All {
+		fmt.Fprintln(cmd.ErrOrStderr(), config.Problem{File: term.Visible(name), Line: one.Line, Column: one.Column, Key: one.Key, Problem: one.Problem, Hint: one.Hint})
+	}
+	if len(m.All) > 0 {
+		return nil, nil, &cli.Exit{Status: cli.StatusUsage}
+	}
+	return s, text, nil
+}

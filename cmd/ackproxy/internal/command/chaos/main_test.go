@@ -1,0 +1,10 @@
+package chaos
+
+import (
+	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/run"
+)
+
+func TestMain(m *testing.M) { clitest.Main(m, New, run.New) }

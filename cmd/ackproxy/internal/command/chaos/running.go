@@ -1,0 +1,156 @@
+//go:build !nochaos
+
+package chaos
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy/chaos"
+)
+
+func newChaosArmCmd() *cobra.Command {
+	var format cli.OutputFormat
+	var admin, lasts string
+	var in app.ArmRequest
+	cmd := &cobra.Command{
+		Use:   "arm SCENARIO --for TIME",
+		Short: "Inject faults into a running proxy",
+		Long: `Inject the faults of a scenario into the proxy on this machine. The proxy must run with
+--allow-chaos. SCENARIO is the name of a built-in scenario or a file.
+
+The faults end after TIME, when the proxy stops, with "ackproxy chaos off", and with the signal
+USR1. A file named chaos.off in the state directory also ends them, and prevents new ones.
+
+Each rule of the scenario affects only a part of the requests that match it (--ratio), and only a
+limited number of times (--times). It affects only records that are delivered for the first time,
+unless the rule names a delivery count. A rule must name a target: add --group or --topic, or write
+"everything: true" in the rule.
+
+Exit status:
+  0  the faults are armed
+  1  no proxy answers, or it refuses
+  2  the scenario or the command line is wrong`,
+		Example: `  ackproxy chaos arm lock-expiry --for 10m --group billing-canary
+  ackproxy chaos arm mine.yaml --for 1m --dry-run`,
+		Args: cobra.ExactArgs(1),
+	}
+	cmd.Flags().StringVar(&lasts, "for", "", "inject faults for this `TIME`, at most 1h")
+	cmd.Flags().StringSliceVar(&in.Groups, "group", nil, "share groups `NAME,NAME` to affect, for rules that name none; * matches any text")
+	cmd.Flags().StringSliceVar(&in.Topics, "topic", nil, "topics `NAME,NAME` to affect, for rules that name none; * matches any text")
+	cmd.Flags().Float64Var(&in.Ratio, "ratio", 0.1, "affect at most this `SHARE` of the requests that match a rule, from 0 to 1")
+	cmd.Flags().IntVar(&in.Times, "times", 100, "at most `N` faults for each rule")
+	cmd.Flags().BoolVar(&in.DryRun, "dry-run", false, "only count the faults, and inject none")
+	cli.AddAdminFlag(cmd, &admin)
+	format.Flag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		d, err := settings.ParseDuration(lasts)
+		if err != nil {
+			return cli.Misused("--for: %w", err)
+		}
+		if in.Seconds = d.Seconds(); in.Check() != nil {
+			return cli.Misused("%w", in.Check())
+		}
+		_, text, err := readScenario(cmd, args[0], in.Narrow)
+		if err != nil {
+			return err
+		}
+		in.Name, in.Scenario = filepath.Base(args[0]), string(text)
+		return askChaos(cmd, admin, "POST /chaos", &in, format)
+	}
+	return cmd
+}
+
+func newChaosStatusCmd() *cobra.Command {
+	return chaosAsks("status", "GET /chaos", "Show which faults a running proxy injects",
+		"Show which scenario is armed in the proxy on this machine, for how much longer, and how many\nfaults each rule has injected. If none is armed, show why the last one ended.")
+}
+
+func newChaosOffCmd() *cobra.Command {
+	return chaosAsks("off", "POST /chaos/off", "Stop injecting faults into a running proxy",
+		"Stop injecting faults into the proxy on this machine. Delays that have already begun are not cut short.")
+}
+
+func chaosAsks(name, what, short, long string) *cobra.Command {
+	var format cli.OutputFormat
+	var admin string
+	cmd := &cobra.Command{
+		Use: name, Short: short, Long: long + "\n\nExit status:\n  0  done\n  1  no proxy answers, or it runs without --allow-chaos\n  2  the command line is wrong",
+		Example: "  ackproxy chaos " + name,
+		Args:    cobra.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return askChaos(cmd, admin, what, nil, format) },
+	}
+	cli.AddAdminFlag(cmd, &admin)
+	format.Flag(cmd)
+	return cmd
+}
+
+// askChaos sends a request to a running proxy and prints the resulting status.
+func askChaos(cmd *cobra.Command, admin, what string, in *app.ArmRequest, format cli.OutputFormat) error {
+	if admin == "" {
+		admin = cli.DefaultAdmin
+	}
+	body, err := json.Marshal(in)
+	if err != nil {
+		return cli.Failed(err)
+	}
+	method, path, _ := strings.Cut(what, " ")
+	u := url.URL{Scheme: "http", Host: admin, Path: path}
+	r, err := http.NewRequestWithContext(cli.ContextOf(cmd), method, u.String(), bytes.NewReader(body))
+	if err != nil {
+		return cli.Misused("--admin: %w", err)
+	}
+	r.Header.Set("Content-Type", "application/json")
+	answer, err := (&http.Transport{}).RoundTrip(r) // without a proxy from the environment
+	if err != nil {
+		return cli.Failed(fmt.Errorf("no ackproxy answers at %s: %w (use --admin to set its address)", term.Visible(admin), err))
+	}
+	defer answer.Body.Close()
+	said, err := io.ReadAll(io.LimitReader(answer.Body, 1<<20))
+	var s chaos.Status
+	switch {
+	case err != nil:
+		return cli.Failed(err)
+	case answer.StatusCode == http.StatusNotFound, answer.StatusCode == http.StatusMethodNotAllowed:
+		return cli.Failed(fmt.Errorf("the ackproxy at %s does not allow faults: start it with --allow-chaos", term.Visible(admin)))
+	case answer.StatusCode != http.StatusOK:
+		return cli.Failed(fmt.Errorf("%s: %s", term.Visible(admin), term.Visible(strings.TrimSpace(string(said)))))
+	}
+	if err := json.Unmarshal(said, &s); err != nil {
+		return cli.Failed(fmt.Errorf("%s: %w", term.Visible(admin), err))
+	}
+	if format == cli.FormatJSON {
+		return cli.WriteJSON(cmd.OutOrStdout(), s)
+	}
+	printChaos(cmd.OutOrStdout(), &s)
+	return nil
+}
+
+func printChaos(w io.Writer, s *chaos.Status) {
+	switch left := (time.Duration(s.LeftMs) * time.Millisecond).Round(time.Second); {
+	case s.Armed && s.DryRun:
+		fmt.Fprintf(w, "%s is armed for %s, as a dry run.\n", term.Visible(s.Name), left)
+	case s.Armed:
+		fmt.Fprintf(w, "%s is armed for %s.\n", term.Visible(s.Name), left)
+	case s.Name != "":
+		fmt.Fprintf(w, "Nothing is armed. %s has ended: %s.\n", term.Visible(s.Name), term.Visible(s.Ended))
+	default:
+		fmt.Fprintln(w, "Nothing is armed.")
+	}
+	for _, r := range s.Rules {
+		fmt.Fprintf(w, "  %s: %d faults in %d matches, %d more prevented by a limit\n", term.Visible(r.Rule), r.Struck, r.Matched, r.Spared)
+	}
+}

@@ -1,0 +1,148 @@
+package demo
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+)
+
+const (
+	// demoRecords is the default number of records with --once.
+	demoRecords = 5000
+	// demoRate is the number of records a second without --once.
+	demoRate = 60
+)
+
+// New returns the command.
+func New() *cobra.Command {
+	var format cli.OutputFormat
+	var o Options
+	var open bool
+	cmd := &cobra.Command{
+		Use:   "demo",
+		Short: "Try ackproxy without a Kafka cluster",
+		Long: `Start a small Kafka cluster, ackproxy, a producer and a share group, all in this process.
+
+The members accept, release and reject records. Rejected records go to the dead-letter topic
+dlq.demo. One member acknowledges records that another member holds, so that you can see the broker
+refuse an acknowledgement. At the end, the demo compares what the members did with the audit log,
+record by record.
+
+Without --once, the demo prints the address of its live page and runs until Ctrl-C. Then it settles
+the open records and prints a summary. A second Ctrl-C ends it at once. With --once, the same --seed
+gives the same acknowledgements.
+
+The demo listens on this machine only. It writes nothing to disk, except temporary certificates
+with --tls.
+
+Exit status:
+  0  the audit log is right about every record, and no dead letter is missing
+  1  the audit log is not right, or the demo could not finish
+  2  the command line is wrong`,
+		Example: `  ackproxy demo --open
+  ackproxy demo --once --records 20000 -o json
+  ackproxy demo --members 5 --brokers 1 --seed 7`,
+		Args: cobra.NoArgs,
+	}
+	cmd.Flags().Int64Var(&o.Records, "records", 0, "produce `N` records (default 5000 with --once, otherwise no limit)")
+	cmd.Flags().IntVar(&o.Members, "members", 3, "start `N` members of the share group")
+	cmd.Flags().IntVar(&o.Brokers, "brokers", 3, "start `N` brokers")
+	cmd.Flags().BoolVar(&o.Once, "once", false, "stop when every record is settled")
+	cmd.Flags().Uint64Var(&o.Seed, "seed", 1, "seed `N` of the members' random choices")
+	cmd.Flags().BoolVar(&o.TLS, "tls", false, "use TLS between clients, proxy and brokers")
+	cmd.Flags().BoolVar(&open, "open", false, "open the live page in a browser")
+	format.Flag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := checkDemo(cmd, &o); err != nil {
+			return err
+		}
+		if !o.Once || open {
+			p, err := newDemoPage(cmd, &o, open)
+			if err != nil {
+				return cli.Failed(err)
+			}
+			defer p.Close()
+		}
+		return runDemo(cmd, format, o)
+	}
+	return cmd
+}
+
+// checkDemo validates the flags and fills in defaults.
+func checkDemo(cmd *cobra.Command, o *Options) error {
+	switch {
+	case cmd.Flags().Changed("records") && o.Records < 1:
+		return cli.Misused("--records: write 1 or more")
+	case o.Members < 1 || o.Members > MaxMembers:
+		return cli.Misused("--members: write 1 to %d", MaxMembers)
+	case o.Brokers < 1 || o.Brokers > MaxBrokers:
+		return cli.Misused("--brokers: write 1 to %d", MaxBrokers)
+	}
+	if o.Once && o.Records == 0 {
+		o.Records = demoRecords
+	}
+	o.Rate, o.Version = demoRate, buildinfo.ReadVersion().Version
+	return nil
+}
+
+// runDemo runs the demo and prints its result.
+func runDemo(cmd *cobra.Command, format cli.OutputFormat, o Options) error {
+	if terminal, ok := cmd.ErrOrStderr().(*os.File); ok && term.IsTerminal(terminal) {
+		o.Screen = NewScreen(terminal, os.Getenv)
+	}
+	ctx, stop, done := interrupts(cmd.Context())
+	defer done()
+	result, report, err := Run(ctx, stop, o)
+	for _, note := range report.Notes {
+		cmd.PrintErrln(note)
+	}
+	if report.Played {
+		if format == cli.FormatJSON {
+			err = cmp.Or(err, cli.WriteJSON(cmd.OutOrStdout(), result))
+		} else {
+			err = cmp.Or(err, result.WriteText(cmd.OutOrStdout(), report, term.IsTerminal(cmd.OutOrStdout()), os.Getenv))
+		}
+	}
+	return demoStatus(result, err)
+}
+
+// demoStatus returns an error if the demo did not finish, or if the audit log does not match.
+func demoStatus(result Result, err error) error {
+	switch {
+	case err != nil:
+		return cli.Failed(err)
+	case !result.Match:
+		return &cli.Exit{Status: cli.StatusNo}
+	}
+	return nil
+}
+
+// interrupts closes stop at the first signal, and cancels ctx at the second.
+func interrupts(parent context.Context) (ctx context.Context, stop chan struct{}, done func()) {
+	if parent == nil {
+		parent = context.Background()
+	}
+	ctx, cancel := context.WithCancel(parent)
+	stop = make(chan struct{})
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	go func() {
+		for _, act := range []func(){func() { close(stop) }, cancel} {
+			select {
+			case <-signals:
+				act()
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return ctx, stop, func() { signal.Stop(signals); cancel() }
+}

@@ -1,0 +1,64 @@
+package demo
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"os/exec"
+	"runtime"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
+	"github.com/ackproxy/ackproxy/policy/audit"
+)
+
+// newDemoPage prints the address of the live page, and serves the page once there is an audit log. It uses the default
+// admin port if that is free, so that "ackproxy explain" and "ackproxy tail" find it.
+func newDemoPage(cmd *cobra.Command, o *Options, open bool) (*app.AdminServer, error) {
+	ln, err := net.Listen("tcp", cli.DefaultAdmin)
+	if err != nil {
+		if ln, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+			return nil, fmt.Errorf("the live page: %w", err)
+		}
+	}
+	address := "http://" + ln.Addr().String() + "/"
+	cmd.PrintErrln("Live page: " + address)
+	o.Page = address
+	mux := http.NewServeMux()
+	s := app.NewHTTPServer(ln, mux)
+	about := live.About{Cluster: "demo", Brokers: o.Brokers, Version: o.Version}
+	o.Audited = func(log *audit.Auditor) {
+		live.NewWitness(live.Config{Follow: log.Follow, About: func() live.About { return about }}).Routes(mux, live.Local)
+		go func() {
+			if err := s.Serve(); err != nil {
+				cmd.PrintErrln(err)
+			}
+		}()
+		if open {
+			if err := browse(address); err != nil {
+				cmd.PrintErrf("cannot open a browser: %v\n", err)
+			}
+		}
+	}
+	return s, nil
+}
+
+// browse opens an address in the browser of the user.
+func browse(address string) error {
+	name, args := "xdg-open", []string{address}
+	switch runtime.GOOS {
+	case "darwin":
+		name = "open"
+	case "windows":
+		name, args = "rundll32", []string{"url.dll,FileProtocolHandler", address}
+	}
+	cmd := exec.Command(name, args...)
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	go func() { _ = cmd.Wait() }()
+	return nil
+}

@@ -1,0 +1,77 @@
+package demo
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+)
+
+// summaryWidth is the width for the headers of a dead letter, in columns.
+const summaryWidth = 100
+
+// Report has the parts of the summary that a Result does not have.
+type Report struct {
+	Played  bool // records were produced, so there is a Result
+	Members int
+	Took    time.Duration
+	Notes   []string // problems during the demo
+	snapshot
+}
+
+func (d *demo) report() Report {
+	s := d.tally.snapshot()
+	d.notes.mu.Lock()
+	defer d.notes.mu.Unlock()
+	d.tally.mu.Lock()
+	defer d.tally.mu.Unlock()
+	return Report{Members: len(d.members), Took: time.Since(d.began), Notes: slices.Concat(d.notes.list, d.tally.problems), snapshot: s}
+}
+
+// WriteText writes a readable summary. getenv is used as in NewScreen.
+func (r Result) WriteText(w io.Writer, rep Report, terminal bool, getenv func(string) string) error {
+	l := term.LookOf(terminal, getenv)
+	lines := []line{{text(fmt.Sprintf(" %s records, delivered %s times to %d members in %s", itoa(r.Records), itoa(r.Deliveries), rep.Members,
+		rep.Took.Round(100*time.Millisecond)))}, {}}
+	lines = append(lines, ackTable(rep.rows, 0, l.Glyphs)...)
+	lines = append(lines, line{})
+	lines = append(lines, table([]column{{}, {title: "accept", right: true}, {title: "release", right: true}, {title: "reject", right: true}},
+		[]line{typesLine("members sent", r.Client), typesLine("audit log has", r.Acks)}, l.Glyphs)...)
+	lines = append(lines, line{},
+		finding(r.Unaudited, "acknowledgements missing from the audit log"),
+		finding(r.Invented, "acknowledgements in the audit log that no member sent"),
+		finding(r.Escapes, "broker addresses that reached a client"),
+		finding(r.Verdicts.Unknown, "acknowledgements without the broker's answer"),
+		finding(r.Unlettered, "rejected records without a dead letter"), line{})
+	lines = append(lines, eventLines(&rep.snapshot, 0, l.Glyphs)...)
+	lines = append(lines, line{})
+	lines = append(lines, letterLines(&rep.snapshot, summaryWidth, math.MaxInt)...)
+	lines = append(lines, line{})
+	if r.Match {
+		lines = append(lines, line{{green, " The audit log is right about every record."}})
+	} else {
+		lines = append(lines, line{{alarm, " The audit log does not match what the members did."}})
+	}
+	for _, each := range lines {
+		if _, err := fmt.Fprintln(w, each.render(l.Color, 1<<20)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func typesLine(who string, c Types) line {
+	return line{text(who), count(c.Accept), count(c.Release), count(c.Reject)}
+}
+
+// finding returns a line with a number that should be 0.
+func finding(n int64, of string) line {
+	s := plain
+	if n > 0 {
+		s = alarm
+	}
+	return line{{s, fmt.Sprintf(" %6s %s", itoa(n), of)}}
+}

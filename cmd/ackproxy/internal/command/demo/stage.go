@@ -1,0 +1,161 @@
+package demo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/rs/zerolog"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/dlq"
+	"github.com/ackproxy/ackproxy/proxy"
+)
+
+// Instance is the name of the proxy in the audit log.
+const Instance = render.DemoInstance
+
+// group is the share group of all members.
+const group = "demo"
+
+// topic is a topic for the producer.
+type topic struct {
+	name       string
+	partitions int32
+}
+
+// topicNames are the names of all topics.
+var topicNames = []string{"orders", "refunds"}
+
+// stage has everything that the clients use: brokers in this process, the proxy and its audit log.
+type stage struct {
+	keys    keys
+	cluster *kfake.Cluster
+	dlq     *dlq.Policy
+	auditor *audit.Auditor
+	server  *proxy.Server
+	lookout *lookout
+	served  chan error
+}
+
+// newStage starts all parts. Audit lines go to lines, and the log of the proxy goes to log. On an error, it cleans up.
+func newStage(o Options, lines, log io.Writer) (s *stage, err error) {
+	s = &stage{}
+	defer func() {
+		if err != nil {
+			s.close()
+			s = nil
+		}
+	}()
+	if o.TLS {
+		if s.keys, err = newKeys(); err != nil {
+			return s, fmt.Errorf("certificates: %w", err)
+		}
+	}
+	if s.cluster, err = kfake.NewCluster(kfake.NumBrokers(o.Brokers), kfake.TLS(s.keys.brokers), kfake.BrokerConfigs(map[string]string{
+		"group.share.heartbeat.interval.ms": "1000", // so that members get their partitions quickly
+	})); err != nil {
+		return s, fmt.Errorf("embedded brokers: %w", err)
+	}
+	s.cluster.SetGroupConfigs(group, map[string]string{"share.auto.offset.reset": "earliest"})
+	if s.dlq, err = newDLQ(s.cluster.ListenAddrs(), &s.keys, log); err != nil {
+		return s, fmt.Errorf("dead letters: %w", err)
+	}
+	chain, err := dlqChain(s.dlq)
+	if err != nil {
+		return s, err
+	}
+	if s.auditor, err = audit.New(audit.Config{
+		Name: "demo", Instance: Instance, Version: o.Version, Sinks: []audit.Sink{{Type: audit.Writer, W: lines}}, Acquisitions: true,
+		TopicName: func(id codec.UUID) (string, bool) { return s.server.TopicName(id) },
+	}); err != nil {
+		return s, err
+	}
+	if s.server, err = proxy.New(proxy.Config{
+		Bootstrap: "127.0.0.1:0", Advertise: "127.0.0.1", Upstream: s.cluster.ListenAddrs(), ClientTLS: s.keys.listen, BrokerTLS: s.keys.upstream,
+		Policies: chain, Observers: []policy.Observer{s.dlq, s.auditor}, Log: zerolog.New(log).Level(zerolog.WarnLevel),
+	}); err != nil {
+		return s, fmt.Errorf("proxy: %w", err)
+	}
+	if s.lookout, err = newLookout(s.cluster.ListenAddrs(), s.own); err != nil {
+		return s, err
+	}
+	s.lookout.tls = s.keys.clients
+	s.served = make(chan error, 1)
+	go func() { s.served <- s.server.Serve(context.Background()) }()
+	return s, nil
+}
+
+// own reports whether addr belongs to the proxy.
+func (s *stage) own(addr string) bool {
+	for _, l := range s.server.Listeners() {
+		if l.Addr == addr {
+			return true
+		}
+	}
+	return false
+}
+
+// client returns a client that knows only the address of the proxy. The caller must close it.
+func (s *stage) client(name string, opts ...kgo.Opt) (*kgo.Client, error) {
+	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(s.server.Addr()), kgo.ClientID(name), kgo.Dialer(s.lookout.dialer(name))}, opts...)...)
+	if err != nil {
+		return nil, fmt.Errorf("client %s: %w", name, err)
+	}
+	return cl, nil
+}
+
+// createTopics creates the topics, with leaders on all brokers.
+func (s *stage) createTopics(ctx context.Context, admin *kadm.Client, topics []topic) error {
+	segment := "1048576" // deleted records free their memory only by whole segments
+	brokers := int32(len(s.cluster.ListenAddrs()))
+	for i, t := range topics {
+		made, err := admin.CreateTopic(ctx, t.partitions, 1, map[string]*string{"segment.bytes": &segment}, t.name)
+		if err == nil {
+			err = made.Err
+		}
+		for p := int32(0); p < t.partitions && err == nil; p++ {
+			err = s.cluster.MoveTopicPartition(t.name, p, (p+int32(i))%brokers)
+		}
+		if err != nil {
+			return fmt.Errorf("topic %s: %w", t.name, err)
+		}
+	}
+	return nil
+}
+
+// close stops all parts: first the proxy, then the audit log, then the policy and the brokers. The clients must be
+// closed before.
+func (s *stage) close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	var errs []error
+	if s.server != nil {
+		errs = append(errs, s.server.Shutdown(ctx))
+	}
+	if s.served != nil {
+		errs = append(errs, <-s.served)
+	}
+	if s.auditor != nil {
+		errs = append(errs, s.auditor.Close(ctx))
+	}
+	if s.dlq != nil {
+		errs = append(errs, s.dlq.Close())
+	}
+	if s.cluster != nil {
+		s.cluster.Close()
+	}
+	if s.keys.dir != "" {
+		errs = append(errs, os.RemoveAll(s.keys.dir))
+	}
+	return errors.Join(errs...)
+}

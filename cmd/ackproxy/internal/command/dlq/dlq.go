@@ -1,0 +1,227 @@
+// Package dlq is the command "ackproxy dlq".
+package dlq
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy/dlq"
+)
+
+// New returns the command.
+func New() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "dlq",
+		Short: "Inspect dead letters and return them to their topics",
+		Long: `Inspect dead letters, in their topics and in the local spool, and return them to the topics they
+came from.`,
+		Example: `  ackproxy dlq inspect -c ackproxy.yaml
+  ackproxy dlq redrive -c ackproxy.yaml --topic dlq.orders --dry-run`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(newInspectCmd(), newRedriveCmd())
+	return cmd
+}
+
+// dlqFlags choose a cluster: the one of a policy in the configuration, or the one at --bootstrap.
+type dlqFlags struct {
+	file      *string
+	policy    string
+	cluster   string
+	bootstrap []string
+}
+
+func (f *dlqFlags) add(cmd *cobra.Command) {
+	f.file = cli.AddConfigFlag(cmd)
+	cmd.Flags().StringVar(&f.policy, "policy", "", "`NAME` of the dlq policy, if the configuration has several")
+	cmd.Flags().StringVar(&f.cluster, "cluster", "", "`NAME` of one of the policy's clusters (default its main cluster)")
+	cmd.Flags().StringSliceVar(&f.bootstrap, "bootstrap", nil, "use the brokers at `ADDR,ADDR` instead of a configuration, without TLS and SASL")
+}
+
+// dlqPlace is the result of the flags.
+type dlqPlace struct {
+	opts   []kgo.Opt
+	prefix string // prefix of dead-letter topics
+	spool  string // spool directory of the policy; empty if it has none
+}
+
+func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
+	if len(f.bootstrap) > 0 {
+		if *f.file != "" || f.policy != "" || f.cluster != "" {
+			return dlqPlace{}, cli.Misused("--bootstrap and a configuration cannot be used together")
+		}
+		var c dlq.Cluster
+		for _, address := range f.bootstrap {
+			c.Bootstrap = append(c.Bootstrap, settings.HostPort(address))
+		}
+		opts, err := c.Options()
+		return dlqPlace{opts: opts, prefix: "dlq."}, err
+	}
+	c, err := f.load(cmd)
+	if err != nil {
+		return dlqPlace{}, err
+	}
+	p, err := f.find(c.Policies)
+	if err != nil {
+		return dlqPlace{}, err
+	}
+	parsed, err := dlq.Parse(p.Config)
+	if err != nil {
+		return dlqPlace{}, cli.Misused("policy %s: %w", p.Name, err)
+	}
+	cluster, key := parsed.Cluster, "cluster"
+	if f.cluster != "" {
+		key = "clusters." + f.cluster
+		var known bool
+		if cluster, known = parsed.Clusters[f.cluster]; !known {
+			return dlqPlace{}, cli.Misused("--cluster: policy %s has no cluster %q", p.Name, f.cluster)
+		}
+	}
+	opts, err := cluster.Options()
+	if err != nil {
+		return dlqPlace{}, cli.Failed(fmt.Errorf("policy %s: %w", p.Name, settings.Below(key, err)))
+	}
+	at := dlqPlace{opts: opts, prefix: parsed.AllowedPrefix}
+	if c.State.Dir != "" { // read the spool even if on_failure does not name it now: it may have named it before
+		at.spool = dlq.SpoolDir(c.State.Dir, p.Name)
+	}
+	return at, nil
+}
+
+// ofFile matches the keys of credential files, which may exist only on the machine of the proxy.
+var ofFile = regexp.MustCompile(`^policies\[[0-9]+\]\.config\.(cluster|clusters\..+|source)\.(tls\.(ca|cert|key)|sasl\.password_file)$`)
+
+// load reads the configuration and refuses the same mistakes as "ackproxy run", except files that are missing on this
+// machine: plugins are not started here, and the files of the chosen cluster are checked later.
+func (f *dlqFlags) load(cmd *cobra.Command) (c config.Config, err error) {
+	s, err := cli.Sources(cmd, *f.file, app.Builtins())
+	if err != nil {
+		return c, err
+	}
+	c, report := config.Load(s)
+	for _, p := range report.Problems {
+		if !cli.OfPlugin.MatchString(p.Key) && !ofFile.MatchString(p.Key) {
+			cmd.PrintErrln(p)
+			err = &cli.Exit{Status: cli.StatusUsage}
+		}
+	}
+	return c, err
+}
+
+// find returns the chosen dead-letter policy.
+func (f *dlqFlags) find(all []config.Policy) (*config.Policy, error) {
+	var found []*config.Policy
+	var names []string
+	for i := range all {
+		if p := &all[i]; p.Builtin == "dlq" {
+			names = append(names, p.Name)
+			if f.policy == "" || f.policy == p.Name {
+				found = append(found, p)
+			}
+		}
+	}
+	switch {
+	case len(found) == 1:
+		return found[0], nil
+	case len(names) == 0:
+		return nil, cli.Misused("the configuration has no policy of builtin dlq (name the file with -c, or use --bootstrap ADDR)")
+	case len(found) == 0:
+		return nil, cli.Misused("--policy: there is no policy %q (write one of %s)", f.policy, strings.Join(names, ", "))
+	}
+	return nil, cli.Misused("several policies write dead letters (add --policy with one of %s)", strings.Join(names, ", "))
+}
+
+// deadLetterTopics returns the topics with the prefix, sorted.
+func deadLetterTopics(ctx context.Context, p dlqPlace) ([]string, error) {
+	cl, err := kgo.NewClient(p.opts...)
+	if err != nil {
+		return nil, err
+	}
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	all, err := kadm.NewClient(cl).ListTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var topics []string
+	for _, t := range all.Names() {
+		if strings.HasPrefix(t, p.prefix) {
+			topics = append(topics, t)
+		}
+	}
+	slices.Sort(topics)
+	return topics, nil
+}
+
+// counter shows the progress of a long operation, only on a terminal.
+type counter struct {
+	w     io.Writer
+	what  string
+	begun time.Time
+	shown time.Time
+}
+
+func newCounter(cmd *cobra.Command, what string) *counter {
+	c := &counter{what: what, begun: time.Now()}
+	if w := cmd.ErrOrStderr(); term.IsTerminal(w) {
+		c.w = w
+	}
+	return c
+}
+
+func (c *counter) progress(done, total int64) {
+	if now := time.Now(); c.w != nil && (now.Sub(c.shown) > 200*time.Millisecond || done == total) {
+		c.shown = now
+		fmt.Fprintf(c.w, "\r%s %d of %d (%.0f/s) ", c.what, done, total, float64(done)/max(now.Sub(c.begun).Seconds(), 0.001))
+	}
+}
+
+// end finishes the progress line.
+func (c *counter) end() {
+	if c.w != nil && !c.shown.IsZero() {
+		fmt.Fprintln(c.w)
+	}
+}
+
+// remedies says what to do about errors of the brokers.
+var remedies = []struct {
+	err  error
+	what string
+}{
+	{kerr.SaslAuthenticationFailed, "check sasl of the policy's cluster"},
+	{kerr.TransactionalIDAuthorizationFailed, "allow WRITE on that transactional id"},
+	{kerr.GroupAuthorizationFailed, "allow READ on that group"},
+	{kerr.TopicAuthorizationFailed, "allow READ on the dead-letter topics, and WRITE on the topics that the letters return to"},
+	{kerr.UnknownTopicOrPartition, "ackproxy dlq inspect lists the topics"},
+}
+
+// interrupted turns an error into one that says how to continue, or what to do about it.
+func interrupted(err error, how string) error {
+	if errors.Is(err, context.Canceled) {
+		return cli.Failed(errors.New("interrupted" + how))
+	}
+	for _, r := range remedies {
+		if errors.Is(err, r.err) {
+			return cli.Failed(fmt.Errorf("%w (%s)", err, r.what))
+		}
+	}
+	return cli.Failed(err)
+}

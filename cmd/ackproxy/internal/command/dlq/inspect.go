@@ -1,0 +1,274 @@
+package dlq
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/policy/dlq"
+	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
+)
+
+func newInspectCmd() *cobra.Command {
+	var flags dlqFlags
+	var format cli.OutputFormat
+	var topics, terms []string
+	var letters bool
+	var spool string
+	cmd := &cobra.Command{
+		Use:   "inspect",
+		Short: "Count dead letters by source, group and reason",
+		Long: `Count the dead letters in dead-letter topics, by source topic, group, reason and payload, with the
+age of the oldest and the newest. Use --letters to print each one. Keys and values are never shown.
+Dead letters that Kafka (KIP-1191), Spring Kafka or Kafka Connect wrote are counted too.
+
+With -c, inspect also reads the policy's spool, if it is on this machine. The spool has dead
+letters that could not be written yet, and some marked "refused", which no topic accepts. This works
+while the proxy runs, and also when no broker answers. To read another spool, use --spool DIR, where
+DIR is STATE/dlq-NAME for a policy called NAME.
+
+Exit status:
+  0  everything was read, even if there are no dead letters
+  1  something could not be read
+  2  the configuration or the command line is wrong` + filterHelp,
+		Example: `  ackproxy dlq inspect -c ackproxy.yaml
+  ackproxy dlq inspect --bootstrap localhost:9092 --topic dlq.orders --filter newer=1h --letters -o json
+  ackproxy dlq inspect --spool /var/lib/ackproxy/dlq-dlq`,
+		Args: cobra.NoArgs,
+	}
+	flags.add(cmd)
+	format.Flag(cmd)
+	cmd.Flags().StringSliceVar(&topics, "topic", nil,
+		"dead-letter `TOPIC` to read; may be repeated (default all topics that begin with the policy's allowed_prefix)")
+	cmd.Flags().StringArrayVar(&terms, "filter", nil, "choose dead letters by `KEY=VALUE`; may be repeated")
+	cmd.Flags().StringVar(&spool, "spool", "", "read the spool in `DIR`")
+	cmd.Flags().BoolVar(&letters, "letters", false, "print each dead letter")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		f, err := redrive.ParseFilter(terms)
+		if err != nil {
+			return cli.Misused("%w", err)
+		}
+		i := &inspection{cmd: cmd, format: format, filter: f, letters: letters, topics: topics, cluster: flags.cluster}
+		if spool != "" && len(flags.bootstrap) == 0 && *flags.file == "" {
+			if flags.policy != "" || flags.cluster != "" {
+				return cli.Misused("--policy and --cluster need a configuration (-c)")
+			}
+			return i.run(dlqPlace{}, spool)
+		}
+		at, err := flags.place(cmd)
+		if err != nil {
+			return err
+		}
+		if at.prefix == "" && len(topics) == 0 { // otherwise every topic of the cluster would be read
+			return cli.Misused("--topic is missing: with an empty allowed_prefix, any topic could have dead letters")
+		}
+		return i.run(at, spool)
+	}
+	return cmd
+}
+
+const filterHelp = `
+
+Filters, as in --filter topic=orders (a dead letter must match all of them):
+  id, topic, group, reason, message, member,    a pattern: *, ? or [a-z]
+  client-id, principal, payload
+  partition, offset, hops                       a number
+  older, newer                                  a duration, as in 12h or 7d`
+
+// inspection is one run of "dlq inspect".
+type inspection struct {
+	cmd     *cobra.Command
+	format  cli.OutputFormat
+	filter  redrive.Filter
+	letters bool
+	topics  []string // chosen topics; empty means all
+	cluster string   // also chooses letters in a spool
+	none    string   // why there is no topic to read
+	sums    redrive.Summary
+	err     error // error while writing the output
+}
+
+// run reads the spool and the topics. If one of them fails, it still shows the other.
+func (i *inspection) run(at dlqPlace, spool string) error {
+	err := i.spooled(spool, at.spool)
+	if at.opts != nil {
+		err = errors.Join(err, i.produced(at))
+	}
+	if i.err == nil && !i.letters {
+		i.err = i.print(err == nil)
+	}
+	if i.err != nil || err == nil {
+		return i.err
+	}
+	return cli.Failed(err)
+}
+
+// spooled reads the named spool, or else the configured one.
+func (i *inspection) spooled(named, configured string) error {
+	dir := cmp.Or(named, configured)
+	if dir == "" {
+		return nil
+	}
+	unreadable, err := dlq.ReadSpool(dir, func(w *dlq.Waiting) {
+		if i.cluster != "" && i.cluster != w.Cluster || len(i.topics) > 0 && !slices.Contains(i.topics, w.Topic) {
+			return
+		}
+		r := &kgo.Record{Topic: w.Topic, Partition: -1, Offset: -1, Timestamp: w.Since, Key: w.Key, Value: w.Value}
+		for _, h := range w.Headers {
+			r.Headers = append(r.Headers, kgo.RecordHeader(h))
+		}
+		l, is, chosen := redrive.Inspect(r, i.filter, time.Now())
+		l.Where, l.Cluster, l.Refused = redrive.InSpool, w.Cluster, w.Refused
+		i.take(&l, is, chosen)
+	})
+	i.sums.Others += unreadable
+	if errors.Is(err, fs.ErrNotExist) && named == "" { // the spool was never needed, or is on another machine
+		if _, err := os.Stat(filepath.Dir(dir)); errors.Is(err, fs.ErrNotExist) { // the parent directory exists wherever a proxy has run
+			i.cmd.PrintErrf("the spool was not read, because there is no directory %s (state.dir) here (use --spool to name the spool)\n", filepath.Dir(dir))
+		}
+		return nil
+	}
+	if err != nil {
+		return cli.Failed(err)
+	}
+	return nil
+}
+
+// produced reads the dead-letter topics.
+func (i *inspection) produced(at dlqPlace) (err error) {
+	ctx, stop := signal.NotifyContext(i.cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	if len(i.topics) == 0 {
+		if i.topics, err = deadLetterTopics(ctx, at); err != nil {
+			return interrupted(err, "")
+		}
+		if len(i.topics) == 0 {
+			i.none = fmt.Sprintf("no topic begins with %q, or the user cannot see it", at.prefix)
+			return nil
+		}
+	}
+	count := newCounter(i.cmd, "records read:")
+	err = redrive.Read(ctx, at.opts, i.topics, func(r *kgo.Record) {
+		l, is, chosen := redrive.Inspect(r, i.filter, time.Now())
+		i.take(&l, is, chosen)
+	}, count.progress)
+	count.end()
+	if err != nil {
+		return interrupted(err, "")
+	}
+	return nil
+}
+
+// take counts a letter, and prints it with --letters.
+func (i *inspection) take(l *redrive.Letter, is, chosen bool) {
+	if !chosen {
+		return
+	}
+	i.sums.Add(*l, is)
+	if !i.letters || !is || i.err != nil {
+		return
+	}
+	if i.format == cli.FormatJSON {
+		i.err = cli.WriteJSON(i.cmd.OutOrStdout(), l)
+		return
+	}
+	at := fmt.Sprintf("%d/%d", l.Partition, l.Offset)
+	if l.Where == redrive.InSpool {
+		at = where(l.Where, l.Cluster, l.Refused)
+	}
+	_, err := fmt.Fprintf(i.cmd.OutOrStdout(), "%s/%s\t%s/%d/%d\t%s\t%s\t%s\t%s\n", term.Visible(l.DLQ), at, term.Visible(l.Topic), l.SourcePartition, l.SourceOffset,
+		term.Visible(l.Group), term.Visible(l.Reason), l.Time.Format(time.RFC3339), term.Visible(l.Payload))
+	if err != nil {
+		i.err = cli.Failed(err)
+	}
+}
+
+// where describes the place of a letter: "topic", "spool" or "spool (refused, for archive)".
+func where(w redrive.Where, cluster string, refused bool) string {
+	var more []string
+	if refused {
+		more = append(more, "refused")
+	}
+	if cluster != "" {
+		more = append(more, "for "+term.Visible(cluster))
+	}
+	if len(more) == 0 {
+		return string(w)
+	}
+	return fmt.Sprintf("%s (%s)", w, strings.Join(more, ", "))
+}
+
+// print prints the summary. It says that there are no dead letters only if everything was read.
+func (i *inspection) print(all bool) error {
+	out := i.cmd.OutOrStdout()
+	rows := i.sums.Rows()
+	if i.format == cli.FormatJSON {
+		for _, r := range rows {
+			if err := cli.WriteJSON(out, r); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	switch {
+	case len(rows) > 0:
+		table(out, rows)
+	case all && i.none != "":
+		fmt.Fprintf(out, "no dead letters: %s\n", i.none)
+	case all:
+		fmt.Fprintf(out, "no dead letters in %s\n", cmp.Or(strings.Join(i.topics, ", "), "the spool"))
+	}
+	if n := i.sums.Others; n > 0 {
+		fmt.Fprintf(out, "%d records are not dead letters\n", n)
+	}
+	return nil
+}
+
+func table(out io.Writer, rows []redrive.Row) {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "DEAD-LETTER TOPIC\tWHERE\tFROM\tGROUP\tREASON\tPAYLOAD\tLETTERS\tIDS\tBYTES\tHOPS\tOLDEST\tNEWEST")
+	now := time.Now()
+	for _, r := range rows {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\n", term.Visible(r.DLQ), where(r.Where, r.Cluster, r.Refused), dash(r.Topic),
+			dash(r.Group), dash(r.Reason), dash(r.Payload), r.Letters, r.IDs, r.Bytes, r.MaxHops, age(now, r.Oldest), age(now, r.Newest))
+	}
+	w.Flush()
+}
+
+func dash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return term.Visible(s)
+}
+
+// age formats a duration in its largest useful unit.
+func age(now, then time.Time) string {
+	d := now.Sub(then)
+	switch {
+	case then.IsZero():
+		return "-"
+	case d < time.Minute:
+		return d.Round(time.Second).String()
+	case d < time.Hour:
+		return fmt.Sprintf("%dm", int(d.Minutes()))
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%dh%02dm", int(d.Hours()), int(d.Minutes())%60)
+	}
+	return fmt.Sprintf("%dd", int(d.Hours())/24)
+}

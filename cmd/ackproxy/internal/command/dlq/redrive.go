@@ -1,0 +1,143 @@
+package dlq
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
+)
+
+func newRedriveCmd() *cobra.Command {
+	var flags dlqFlags
+	var format cli.OutputFormat
+	var o redrive.Options
+	var terms []string
+	cmd := &cobra.Command{
+		Use:   "redrive",
+		Short: "Return dead letters to their topics",
+		Long: `Return the dead letters of one topic to the topics that they came from, or to the topic --to. Each
+record gets its key, value and headers back. Start with --dry-run, which only counts.
+
+Run the command again to continue, also after an interruption: it remembers its position.
+Read-committed consumers see each returned record once; share groups need
+share.isolation.level=read_committed for that. The target topics must be in the same cluster as the
+dead letters. The dead letters also stay in their own topic.
+
+The position belongs to the combination of --topic, --filter, --to and --max-hops. If you change one
+of them, the command starts at the first dead letter again, and can return records a second time.
+--group NAME also starts again, with a position of its own.
+
+With --filter older=TIME, the command stops in each partition at the first matching dead letter that
+is not old enough. A later run continues there.
+
+The command skips dead letters that it cannot return, and the exit status is 1. Later runs with the
+same flags do not try them again. Use other flags to return them:
+  too many hops (--max-hops)    --max-hops 0 --filter hops=4
+  its topic is missing          --filter topic=NAME, after you create the topic, or with --to OTHER
+  too large for its topic       --filter id=ID, after you raise the limit of the topic
+  without payload               cannot be returned; "dlq inspect --letters" shows where it was
+
+Exit status:
+  0  all chosen records are back, except those that are not old enough
+  1  dead letters were skipped, or the command could not finish: run it again
+  2  the configuration or the command line is wrong` + filterHelp,
+		Example: `  ackproxy dlq redrive -c ackproxy.yaml --topic dlq.orders --dry-run
+  ackproxy dlq redrive --bootstrap localhost:9092 --topic dlq.orders --filter reason=client_reject --rate 500`,
+		Args: cobra.NoArgs,
+	}
+	flags.add(cmd)
+	format.Flag(cmd)
+	cmd.Flags().StringVar(&o.Topic, "topic", "", "dead-letter `TOPIC` to read")
+	cmd.Flags().StringVar(&o.To, "to", "", "return all records to this `TOPIC`")
+	cmd.Flags().StringArrayVar(&terms, "filter", nil, "choose dead letters by `KEY=VALUE`; may be repeated")
+	cmd.Flags().IntVar(&o.Rate, "rate", 0, "return at most `N` records a second (default no limit)")
+	cmd.Flags().IntVar(&o.MaxHops, "max-hops", redrive.DefaultMaxHops, "skip records that were dead-lettered more than `N` times; 0 means no limit")
+	cmd.Flags().StringVar(&o.Group, "group", "",
+		"keep the position in this consumer `GROUP` (default a name made from the other flags)")
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only count what would be returned")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		var err error
+		switch o.Filter, err = redrive.ParseFilter(terms); {
+		case err != nil:
+			return cli.Misused("%w", err)
+		case o.Topic == "":
+			return cli.Misused("--topic is missing (ackproxy dlq inspect lists the topics)")
+		case o.To == o.Topic:
+			return cli.Misused("--to: a topic cannot be redriven to itself")
+		case o.Rate < 0 || o.MaxHops < 0:
+			return cli.Misused("--rate and --max-hops must not be negative")
+		}
+		at, err := flags.place(cmd)
+		if err != nil {
+			return err
+		}
+		o.Client = at.opts
+		return runRedrive(cmd, format, o)
+	}
+	return cmd
+}
+
+func runRedrive(cmd *cobra.Command, format cli.OutputFormat, o redrive.Options) error {
+	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	count := newCounter(cmd, "letters read:")
+	o.Progress = count.progress
+	o.Refused = func(id string, err error) { cmd.PrintErrf("%s is skipped: %v\n", term.Visible(id), err) }
+	r, err := redrive.Run(ctx, o)
+	count.end()
+	if format == cli.FormatJSON {
+		err = cmp.Or(err, cli.WriteJSON(cmd.OutOrStdout(), r))
+	} else if err == nil || r.Read > 0 { // otherwise the topic could not be read at all
+		printRedrive(cmd, r)
+	}
+	if err != nil {
+		return interrupted(err, ": run the command again to continue")
+	}
+	if n := r.Skipped.Letters(); n > 0 {
+		return cli.Failed(fmt.Errorf("%d letters of %s were skipped (ackproxy dlq redrive -h says how to return them)", n, r.Topic))
+	}
+	return nil
+}
+
+func printRedrive(cmd *cobra.Command, r redrive.Result) {
+	out, verb := cmd.OutOrStdout(), "redriven"
+	if r.DryRun {
+		verb = "would be redriven"
+	}
+	var to []string
+	for _, topic := range slices.Sorted(maps.Keys(r.To)) {
+		to = append(to, fmt.Sprintf("%d to %s", r.To[topic], topic))
+	}
+	fmt.Fprintf(out, "%s: %d records read, %d %s", r.Topic, r.Read, r.Redriven, verb)
+	if len(to) > 0 {
+		fmt.Fprintf(out, " (%s)", strings.Join(to, ", "))
+	}
+	fmt.Fprintln(out)
+	for _, left := range []struct {
+		n   int64
+		why string
+	}{
+		{r.Filtered, "not chosen by the filter"}, {r.Skipped.Hops, "skipped: more hops than --max-hops"}, {r.Skipped.NoPayload, "skipped: without payload"},
+		{r.Skipped.NoTopic, "skipped: their topic is missing"}, {r.Skipped.Refused, "skipped: their topic refuses them (too large, or without a key)"},
+		{r.Skipped.NoLetter, "skipped: not dead letters"},
+	} {
+		if left.n > 0 {
+			fmt.Fprintf(out, "  %d %s\n", left.n, left.why)
+		}
+	}
+	if r.Younger > 0 {
+		fmt.Fprintf(out, "  %d left for a later run: not old enough yet, or behind a letter that is not\n", r.Younger)
+	}
+	if !r.Done {
+		fmt.Fprintf(out, "  %d still to be read\n", r.Remaining)
+	}
+}

@@ -1,0 +1,58 @@
+// Package explain is the command "ackproxy explain".
+package explain
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/search"
+)
+
+// New returns the command.
+func New() *cobra.Command {
+	var format cli.OutputFormat
+	var group, admin string
+	cmd := &cobra.Command{
+		Use:   "explain TOPIC/PARTITION/OFFSET [FILE...]",
+		Short: "Show what happened to one record",
+		Long: `Show what happened to one record in each share group that received it: which consumers had it,
+how they acknowledged it, what the broker answered, what the policies did, and what comes next.
+
+Without a FILE, explain asks the proxy on this machine for its recent events. To look further
+back, name the audit files, in any order. They may be compressed with gzip or zstd. FILE can be -
+for standard input. Lines that are not from an audit log are skipped.
+
+If the log has gaps, explain lists them. TOPIC is the name or the id of a topic. Times are local;
+set TZ=UTC to see UTC.
+
+Exit status:
+  0  the record was found
+  1  the log has nothing about the record, or could not be read
+  2  the command line is wrong`,
+		Example: `  ackproxy explain orders/3/1048
+  ackproxy explain orders/3/1048 --group billing /var/log/ackproxy/audit.jsonl*
+  kubectl logs deploy/billing -c ackproxy | ackproxy explain orders/3/1048 -o json`,
+		Args: cobra.MinimumNArgs(1),
+	}
+	cmd.Flags().StringVar(&group, "group", "", "show only the share group `NAME`")
+	cli.AddAdminFlag(cmd, &admin)
+	format.Flag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		record, err := search.ParseRecord(args[0])
+		if err != nil {
+			return cli.Misused("%s: %w", term.Visible(args[0]), err)
+		}
+		log := search.New(record)
+		if err := cli.ReadLogs(cmd, args[1:], admin, log.Read); err != nil {
+			return err
+		}
+		stories, err := render.Tell(log, record, group)
+		if err != nil {
+			return cli.Failed(err)
+		}
+		return render.PrintStories(cmd.OutOrStdout(), stories, format == cli.FormatJSON)
+	}
+	return cmd
+}

@@ -1,0 +1,151 @@
+package explain
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+)
+
+func TestExplain(t *testing.T) {
+	clitest.UTC(t)
+	want, err := os.ReadFile("testdata/trouble.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	log := "listening on 127.0.0.1:19092\n" + clitest.Trouble(t) + `{"level":"info"}` + "\n"
+	if r := clitest.Reading(log, "explain", "orders.v1/4/1048", "--group", "orders"); r.Status != 0 || r.Out != string(want) || r.Err != "" {
+		t.Errorf("status %d: %s\n%s\nwant\n%s", r.Status, r.Err, r.Out, want)
+	}
+}
+
+func TestExplainJSON(t *testing.T) {
+	r := clitest.Reading(clitest.Trouble(t), "explain", "orders.v1/4/1048", "-o", "json")
+	states := map[string]string{}
+	for line := range strings.Lines(r.Out) {
+		var s struct {
+			Record struct {
+				Group, Topic string
+				Offset       int64
+			}
+			State  string
+			Events []struct{ Type string }
+			Lacks  []any
+		}
+		if err := json.Unmarshal([]byte(line), &s); err != nil {
+			t.Fatalf("%v: %s", err, line)
+		}
+		if s.Record.Topic != "orders.v1" || s.Record.Offset != 1048 || s.Events[0].Type != "share.acquire" || s.Lacks == nil {
+			t.Errorf("%+v", s)
+		}
+		states[s.Record.Group] = s.State
+	}
+	if len(states) != 2 || states["orders"] != "dead_lettered" || states["billing"] != "released" {
+		t.Errorf("%v", states)
+	}
+}
+
+// The log can consist of several files with different compression, and one may be incomplete.
+func TestExplainFiles(t *testing.T) {
+	log := clitest.Trouble(t)
+	half := strings.Index(log[len(log)/2:], "\n") + len(log)/2 + 1
+	var old, new bytes.Buffer
+	g := gzip.NewWriter(&old)
+	g.Write([]byte(log[:half]))
+	g.Close()
+	z, err := zstd.NewWriter(&new)
+	if err != nil {
+		t.Fatal(err)
+	}
+	z.Write([]byte(log[half:]))
+	z.Close()
+	dir := t.TempDir()
+	for name, b := range map[string][]byte{"new": new.Bytes(), "old.gz": old.Bytes(), "cut": old.Bytes()[:old.Len()-9], "bad": []byte("\x1f\x8bno")} {
+		if err := os.WriteFile(filepath.Join(dir, name), b, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for files, want := range map[string]struct {
+		status   int
+		out, err string
+	}{
+		"new old.gz":  {0, "Delivered 3 times", ""},
+		"new cut":     {0, "Delivered 3 times", "is cut off"},
+		"new":         {0, "Not in the log", ""},
+		"new missing": {1, "", "missing: no such file"},
+		"bad":         {1, "", "bad"},
+	} {
+		args := []string{"explain", "orders.v1/4/1048", "--group", "orders"}
+		for name := range strings.FieldsSeq(files) {
+			args = append(args, filepath.Join(dir, name))
+		}
+		r := clitest.Reading("", args...)
+		if r.Status != want.status || !strings.Contains(r.Out, want.out) || !strings.Contains(r.Err, want.err) || want.err == "" && r.Err != "" {
+			t.Errorf("%s: status %d\n%s%s", files, r.Status, r.Out, r.Err)
+		}
+	}
+}
+
+func TestExplainRunningProxy(t *testing.T) {
+	log := clitest.Trouble(t)
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.String() != "/events" {
+			http.Error(w, "nothing\x1b[2J here", http.StatusForbidden)
+			return
+		}
+		w.Write([]byte(log))
+	}))
+	defer proxy.Close()
+	address := strings.TrimPrefix(proxy.URL, "http://")
+	if r := clitest.Reading("", "explain", "orders.v1/4/1048", "--admin", address); r.Status != 0 || !strings.Contains(r.Out, "Delivered 3 times") {
+		t.Errorf("%+v", r)
+	}
+	proxy.Close()
+	if r := clitest.Reading("", "explain", "orders.v1/4/1048", "--admin", address); r.Status != 1 || !strings.Contains(r.Err, "no ackproxy answers at "+address) {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestNothingToExplain(t *testing.T) {
+	clitest.UTC(t)
+	for args, want := range map[string]string{
+		"orders.v1/4/9":                   "nothing is known about orders.v1/4/9: the log covers 2026-01-15 09:21:00 to 2026-01-15 09:21:40 (for other times, name more audit files)",
+		"orders.v1/4/1048 --group others": "in group others; groups that had it: orders, billing",
+	} {
+		if r := clitest.Reading(clitest.Trouble(t), append([]string{"explain"}, strings.Fields(args)...)...); r.Status != 1 || r.Out != "" || !strings.Contains(r.Err, want) {
+			t.Errorf("%s: %+v", args, r)
+		}
+	}
+	if r := clitest.Reading("no log\n", "explain", "orders/3/1"); r.Status != 1 || !strings.Contains(r.Err, "has no audit log") {
+		t.Errorf("%+v", r)
+	}
+}
+
+// The demo has no configuration file, so the command for its dead letters names a broker.
+func TestExplainDemo(t *testing.T) {
+	r := clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), `"instance":"orders-7d9f"`, `"instance":"demo"`), "explain", "orders.v1/4/1048", "--group", "orders")
+	if r.Status != 0 || !strings.Contains(r.Out, "ackproxy dlq inspect --bootstrap k:9092 --letters") {
+		t.Error(r.Out, r.Err)
+	}
+}
+
+// Text from clients can neither end a line nor control the terminal.
+func TestExplainQuotes(t *testing.T) {
+	r := clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), "orders-1", `x\u001b[2J\ny`), "explain", "orders.v1/4/1048")
+	if r.Status != 0 || strings.Contains(r.Out, "\x1b") || !strings.Contains(r.Out, `"x\x1b[2J\ny"`) {
+		t.Errorf("%q", r.Out)
+	}
+	r = clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), `"group":"orders"`, `"group":"a'; reboot; '"`), "explain", "orders.v1/4/1048")
+	if !strings.Contains(r.Out, `--filter 'id=a'\''; reboot; '\''/`) { // users will paste this into a shell
+		t.Error(r.Out)
+	}
+}

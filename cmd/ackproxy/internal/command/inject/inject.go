@@ -1,0 +1,73 @@
+// Package inject is the command "ackproxy inject".
+package inject
+
+import (
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/inject"
+)
+
+// New returns the command.
+func New() *cobra.Command {
+	var file string
+	cmd := &cobra.Command{
+		Use:   "inject -f FILE",
+		Short: "Add the ackproxy sidecar to a Kubernetes manifest",
+		Long: `Print a Kubernetes manifest with ackproxy as a sidecar in its pods. Use it in clusters where you
+cannot install the chart ackproxy-inject, which does the same for each new pod. Kubernetes 1.29 to
+1.35 is supported.
+
+A pod gets the sidecar if it has one of these:
+  the environment variable KAFKA_BOOTSTRAP_SERVERS
+  the annotation ackproxy.io/upstream
+  the label ackproxy.io/inject: "true"
+
+The label ackproxy.io/inject: "false" keeps the sidecar out. Annotations of the namespace have no
+effect here. Everything else in the manifest stays as it is.
+
+Exit status:
+  0  the manifest was printed
+  1  the file could not be read
+  2  the manifest is not valid, or a pod lacks a setting`,
+		Example: `  ackproxy inject -f deployment.yaml | kubectl apply -f -`,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if file == "" {
+				return cli.Misused("-f is missing: name a manifest, or - for standard input")
+			}
+			return injectFile(cmd, file)
+		},
+	}
+	cmd.Flags().StringVarP(&file, "filename", "f", "", "manifest `FILE`, or - for standard input")
+	return cmd
+}
+
+func injectFile(cmd *cobra.Command, file string) error {
+	in := cmd.InOrStdin()
+	if file != "-" {
+		f, err := os.Open(file)
+		if err != nil {
+			return cli.Failed(err)
+		}
+		defer f.Close()
+		in = f
+	}
+	manifest, err := io.ReadAll(in)
+	if err != nil {
+		return cli.Failed(err)
+	}
+	out, joined, err := inject.Manifest(manifest)
+	if err != nil {
+		return cli.Misused("%s: %w", file, err)
+	}
+	if joined == 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), "ackproxy: nothing to do: no pod names Kafka, or all have the sidecar already")
+	}
+	_, err = cmd.OutOrStdout().Write(out)
+	return err
+}

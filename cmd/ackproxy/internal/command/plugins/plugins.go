@@ -1,0 +1,190 @@
+// Package plugins is the command "ackproxy plugins".
+package plugins
+
+import (
+	"cmp"
+	"fmt"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/plugins/host"
+)
+
+// New returns the command.
+func New() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "plugins",
+		Short: "List the configured policies and test plugins",
+		Long:  `List the configured policies, and test plugins. A plugin is a policy that runs as its own process.`,
+		Example: `  ackproxy plugins list -c ackproxy.yaml
+  ackproxy plugins check --path /opt/mine --sha256 $(sha256sum /opt/mine | cut -c-64)`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(newPluginsListCmd(), newPluginsCheckCmd())
+	return cmd
+}
+
+// listed is one line of "plugins list".
+type listed struct {
+	Name       string   `json:"name"`
+	Kind       string   `json:"kind"` // "builtin" or "plugin"
+	Builtin    string   `json:"builtin,omitempty"`
+	Path       string   `json:"path,omitempty"`
+	SHA256     string   `json:"sha256,omitempty"`
+	ChecksumOK bool     `json:"checksum_ok"` // the program and its files match their checksums, and no other user can write to them
+	OnFailure  string   `json:"on_failure"`
+	Timeout    string   `json:"timeout"` // empty: the policy declares it
+	Problems   []string `json:"problems"`
+}
+
+func newPluginsListCmd() *cobra.Command {
+	var format cli.OutputFormat
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List the configured policies",
+		Long: `List the configured policies in the order in which they decide, and check that the files of each
+plugin match their checksums. No plugin is started.
+
+Exit status:
+  0  all is well
+  1  the files of a plugin do not match the configuration
+  2  the configuration is wrong`,
+		Example: "  ackproxy plugins list -c ackproxy.yaml -o json",
+		Args:    cobra.NoArgs,
+	}
+	file := cli.AddConfigFlag(cmd)
+	format.Flag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		c, err := loadPolicies(cmd, *file, true)
+		if err != nil {
+			return err
+		}
+		all, ok := listPolicies(c)
+		if err := printList(cmd, format, all); err != nil {
+			return err
+		}
+		if !ok {
+			return &cli.Exit{Status: cli.StatusNo}
+		}
+		return nil
+	}
+	return cmd
+}
+
+// loadPolicies reads the configuration and refuses the same mistakes as "ackproxy run". With later, it ignores problems
+// with the files of plugins, because the caller checks them.
+func loadPolicies(cmd *cobra.Command, file string, later bool) (config.Config, error) {
+	s, err := cli.Sources(cmd, file, app.Builtins())
+	if err != nil {
+		return config.Config{}, err
+	}
+	c, report := config.Load(s)
+	refused := false
+	for _, p := range report.Problems {
+		if later && cli.OfPlugin.MatchString(p.Key) {
+			continue
+		}
+		refused = true
+		fmt.Fprintln(cmd.ErrOrStderr(), p)
+	}
+	if refused {
+		return c, &cli.Exit{Status: cli.StatusUsage}
+	}
+	return c, nil
+}
+
+func listPolicies(c config.Config) (all []listed, ok bool) {
+	ok = true
+	for _, p := range c.Policies {
+		l := listed{Name: p.Name, Kind: "plugin", Builtin: p.Builtin, Path: p.Plugin.Path, SHA256: p.Plugin.SHA256, ChecksumOK: true, Problems: []string{}}
+		decides := true
+		if p.Builtin != "" {
+			l.Kind, decides = "builtin", app.Builtins()[p.Builtin].Decides
+		} else {
+			spec := p.Spec("")
+			for _, m := range spec.Check() {
+				l.Problems = append(l.Problems, m.Error())
+			}
+			l.ChecksumOK = len(l.Problems) == 0
+			ok = ok && l.ChecksumOK
+		}
+		if decides {
+			l.OnFailure = string(app.OnFailure(p))
+		}
+		if p.Timeout != 0 {
+			l.Timeout = p.Timeout.String()
+		}
+		all = append(all, l)
+	}
+	return all, ok
+}
+
+func printList(cmd *cobra.Command, format cli.OutputFormat, all []listed) error {
+	out := cmd.OutOrStdout()
+	if format == cli.FormatJSON {
+		for _, l := range all {
+			if err := cli.WriteJSON(out, l); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if len(all) == 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), "no policy is configured")
+		return nil
+	}
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "NAME\tKIND\tPROGRAM\tCHECKSUM\tON FAILURE\tTIMEOUT")
+	for _, l := range all {
+		checksum := "ok"
+		switch {
+		case l.Kind == "builtin":
+			checksum = "-"
+		case !l.ChecksumOK:
+			checksum = "no"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", l.Name, l.Kind, cmp.Or(l.Path, l.Builtin), checksum, cmp.Or(l.OnFailure, "-"), cmp.Or(l.Timeout, "-"))
+	}
+	if err := w.Flush(); err != nil {
+		return cli.Failed(err)
+	}
+	for _, l := range all {
+		for _, p := range l.Problems {
+			fmt.Fprintf(out, "%s: %s\n", l.Name, p)
+		}
+	}
+	return nil
+}
+
+// checkFlags has the flags of "plugins check": the plugin, if it is not from the configuration, and the sample
+// requests.
+type checkFlags struct {
+	path, sha256, settings, sockets string
+	args, files, env                []string
+	timeout                         time.Duration
+	samples                         samples
+}
+
+// spec returns the plugin that the flags describe.
+func (f *checkFlags) spec() (host.Spec, error) {
+	s := host.Spec{Name: "check", Path: f.path, SHA256: f.sha256, Args: f.args, Env: f.env, Config: []byte(f.settings),
+		SocketDir: f.sockets, HostVersion: buildinfo.ReadVersion().Version}
+	for _, file := range f.files {
+		i := len(file) - 65 // length of "=" and the checksum
+		if i < 1 || file[i] != '=' {
+			return s, cli.Misused("--file %s: write PATH=SHA256", file)
+		}
+		s.Files = append(s.Files, host.File{Path: file[:i], SHA256: file[i+1:]})
+	}
+	if f.sha256 == "" {
+		return s, cli.Misused("--sha256 is missing: write what sha256sum %s prints", f.path)
+	}
+	return s, nil
+}

@@ -1,0 +1,174 @@
+package plugins
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+)
+
+func TestPluginsList(t *testing.T) {
+	path, sum := clitest.PluginFile(t)
+	file := clitest.ConfigFile(t, "policies:\n"+clitest.PolicyLine("mine", path, sum, ", on_failure: close, timeout: 70ms")+
+		"  - {name: edge, builtin: endpoints, config: {rules: [{advertise: edge}]}}\n"+
+		"  - {name: dead, builtin: dlq, config: {cluster: {bootstrap: [\"kafka:9092\"]}}}\n"+clitest.PolicyLine("changed", path, strings.Repeat("0", 64), ""))
+	r := clitest.InProcess(t, "plugins", "list", "-c", file, "-o", "json")
+	want := []string{
+		fmt.Sprintf(`{"name":"mine","kind":"plugin","path":%q,"sha256":%q,"checksum_ok":true,"on_failure":"close","timeout":"70ms","problems":[]}`, path, sum),
+		`{"name":"edge","kind":"builtin","builtin":"endpoints","checksum_ok":true,"on_failure":"","timeout":"","problems":[]}`,
+		`{"name":"dead","kind":"builtin","builtin":"dlq","checksum_ok":true,"on_failure":"respond","timeout":"","problems":[]}`,
+		fmt.Sprintf(`{"name":"changed","kind":"plugin","path":%q,"sha256":%q,"checksum_ok":false,"on_failure":"forward","timeout":"","problems":["sha256: %s has %s"]}`,
+			path, strings.Repeat("0", 64), path, sum),
+	}
+	if r.Status != 1 || r.Out != strings.Join(want, "\n")+"\n" || r.Err != "" {
+		t.Errorf("status %d\n%s%s\nwant\n%s", r.Status, r.Out, r.Err, strings.Join(want, "\n"))
+	}
+	if r := clitest.InProcess(t, "plugins", "list", "-c", file); r.Status != 1 || strings.Count(r.Out, "\n") != 6 || !strings.Contains(r.Out, "changed: sha256: ") {
+		t.Errorf("status %d\n%s", r.Status, r.Out)
+	}
+	if r := clitest.InProcess(t, "plugins", "check", "-c", file); r.Status != 2 || !strings.Contains(r.Err, "policies[3].plugin.sha256: ") {
+		t.Errorf("status %d\n%s", r.Status, r.Err)
+	}
+}
+
+// check returns what plugins declare and do, one a line.
+func TestPluginsCheck(t *testing.T) {
+	path, sum := clitest.PluginFile(t)
+	file := clitest.ConfigFile(t, "policies:\n"+clitest.PolicyLine("good", path, sum, "")+"  - {name: edge, builtin: endpoints, config: {rules: [{advertise: edge}]}}\n"+
+		clitest.PolicyLine("bad", path, sum, ", config: {fail: true}")+clitest.PolicyLine("refuses", path, sum, ", config: {fail: 1}"))
+	r := clitest.InProcess(t, "plugins", "check", "-c", file, "--rounds", "3", "--topic", "t", "-o", "json")
+	var all []trialReport
+	for d := json.NewDecoder(strings.NewReader(r.Out)); d.More(); {
+		var one trialReport
+		if err := d.Decode(&one); err != nil {
+			t.Fatal(err, r.Out)
+		}
+		all = append(all, one)
+	}
+	if r.Status != 1 || len(all) != 3 {
+		t.Fatalf("status %d\n%s%s", r.Status, r.Out, r.Err)
+	}
+	good, bad, refuses := all[0], all[1], all[2]
+	if !good.OK || !good.Decides || !good.Observes || !good.MapsEndpoints || !good.WantsRecords || good.Program != "gives" || good.BudgetMs != 20000 || good.Observed != 10 ||
+		good.Endpoints != "1 is at edge:19101, 2 is at edge:19102" || len(good.Requests) != 9 {
+		t.Errorf("%+v", good)
+	}
+	decided := map[string]string{}
+	for _, q := range good.Requests {
+		decided[q.Request] = q.Decided
+		if q.Rounds != 3 || q.MedianMs <= 0 || q.MaxMs < q.MedianMs {
+			t.Errorf("%+v", q)
+		}
+	}
+	if decided["share_fetch_req_v1_piggyback"] != "t/3 150383-150383: reject becomes release" || decided["share_ack_req_v0_seed_66"] != "forward" {
+		t.Error(decided)
+	}
+	if bad.OK || len(bad.Problems) != 9 || !strings.HasSuffix(bad.Problems[0], "round 1: the plugin says: not in the mood") || bad.Requests[0].Decided != "failed" {
+		t.Errorf("%+v", bad)
+	}
+	if refuses.OK || len(refuses.Problems) != 1 || !strings.Contains(refuses.Problems[0], "it refuses its configuration: ") {
+		t.Errorf("%+v", refuses)
+	}
+	if r := clitest.InProcess(t, "plugins", "check", "-c", file, "edge"); r.Status != 2 || !strings.Contains(r.Err, "edge is a built-in policy") {
+		t.Errorf("status %d\n%s", r.Status, r.Err)
+	}
+	r = clitest.InProcess(t, "plugins", "check", "--path", path, "--sha256", sum, "--arg", clitest.PluginArg, "--rounds", "1")
+	if r.Status != 0 || !strings.Contains(r.Out, "as gives: decides, maps endpoints, observes, wants records; budget 20000 ms") || !strings.HasSuffix(r.Out, "  ok\n") {
+		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
+	}
+}
+
+// The sample requests can have the client and group that a policy looks for.
+func TestPluginsCheckAsks(t *testing.T) {
+	path, sum := clitest.PluginFile(t)
+	r := clitest.InProcess(t, "plugins", "check", "--path", path, "--sha256", sum, "--arg", clitest.PluginArg, "--settings", `{"tells": true}`,
+		"--client-id", "billing-7", "--principal", "alice", "--group", "bills", "--topic", "invoices", "--delivery-count", "4")
+	for _, want := range []string{"the plugin says: billing-7, alice, bills, invoices, delivery 4\n", "1 is at billing-7.alice:19101"} {
+		if !strings.Contains(r.Out, want) {
+			t.Errorf("lacks %s", want)
+		}
+	}
+	if t.Failed() {
+		t.Log(r.Out, r.Err)
+	}
+}
+
+// Plugins end with ackproxy, even if it is killed.
+func TestPluginsDieWithAckproxy(t *testing.T) {
+	path, sum := clitest.PluginFile(t)
+	file := clitest.ConfigFile(t, "policies:\n"+clitest.PolicyLine("a", path, sum, "")+clitest.PolicyLine("b", path, sum, ""))
+	for _, s := range []os.Signal{syscall.SIGKILL, syscall.SIGTERM} {
+		p := clitest.Start(t, "-c", file, "--upstream", "127.0.0.1:1", "--state", "st")
+		_, metrics := p.Get("/metrics")
+		for _, want := range []string{
+			`ackproxy_plugin_up{policy="a"} 1`, `ackproxy_plugin_starts_total{policy="b"} 1`, `ackproxy_plugin_outcomes_total{policy="a",result="dropped"} 0`,
+		} {
+			if !strings.Contains(metrics, want) {
+				t.Errorf("/metrics lacks %s", want)
+			}
+		}
+		pids := clitest.Children(t, p.Cmd.Process.Pid)
+		if len(pids) != 2 {
+			t.Fatalf("children %v", pids)
+		}
+		p.Signal(s)
+		p.Wait()
+		end := time.After(clitest.Patience)
+		tick := time.NewTicker(10 * time.Millisecond)
+		defer tick.Stop()
+		for _, pid := range pids {
+			for alive(pid) {
+				select {
+				case <-tick.C:
+				case <-end:
+					t.Fatalf("plugin %d runs on after %v", pid, s)
+				}
+			}
+		}
+	}
+}
+
+func alive(pid int) bool {
+	_, fields, ok := clitest.Stat(fmt.Sprintf("/proc/%d/stat", pid))
+	return ok && fields[0] != "Z" // a zombie only waits for its parent
+}
+
+// A signal during the start does not wait for a slow plugin.
+func TestSignalWhileStarting(t *testing.T) {
+	const shell = "/bin/sh"
+	program, err := os.ReadFile(shell)
+	if err != nil {
+		t.Fatal(err)
+	}
+	up := filepath.Join(t.TempDir(), "up")
+	file := clitest.ConfigFile(t, fmt.Sprintf("policies: [{name: slow, plugin: {path: %s, sha256: \"%x\", args: [-c, \"echo > %s; exec sleep 100\"]}}]\n", shell,
+		sha256.Sum256(program), up))
+	cmd := clitest.Command(t, "run", "-c", file, "--listen", "127.0.0.1:0", "--admin", "none", "--audit", "none")
+	var log bytes.Buffer
+	cmd.Stderr = &log
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer cmd.Process.Kill()
+	for late := time.Now().Add(clitest.Patience); ; time.Sleep(5 * time.Millisecond) {
+		if _, err := os.Stat(up); err == nil {
+			break
+		} else if time.Now().After(late) {
+			t.Fatal("the plugin was not started")
+		}
+	}
+	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Wait(); err != nil || !strings.Contains(log.String(), "stopped during the start") || strings.Contains(log.String(), "not healthy") {
+		t.Errorf("%v\n%s", err, &log)
+	}
+}

@@ -1,0 +1,107 @@
+package run
+
+import (
+	"bufio"
+	"context"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
+)
+
+// TestWhoMayReadEvents checks that only users of this machine can read events, and that a web site cannot read them
+// through a browser.
+func TestWhoMayReadEvents(t *testing.T) {
+	for _, c := range []struct {
+		own, remote, host string
+		want              int
+	}{
+		{"127.0.0.1:9464", "127.0.0.1:5000", "127.0.0.1:9464", http.StatusOK},
+		{"127.0.0.1:9464", "127.0.0.1:5000", "localhost:9464", http.StatusOK},
+		{"[::1]:9464", "[::1]:5000", "[::1]:9464", http.StatusOK},
+		{"127.0.0.1:9464", "127.0.0.1:5000", "localhost", http.StatusOK},
+		{"127.0.0.1:9464", "127.0.0.1:5000", "evil.example:9464", http.StatusForbidden},
+		{"127.0.0.1:9464", "127.0.0.1:5000", "127.0.0.1.evil.example", http.StatusForbidden},
+		{"127.0.0.1:9464", "127.0.0.1:5000", "", http.StatusForbidden},
+		{"10.0.0.5:9464", "10.0.0.5:5000", "localhost:9464", http.StatusForbidden},
+		{"10.0.0.5:9464", "10.0.0.9:5000", "10.0.0.5:9464", http.StatusForbidden},
+		{"127.0.0.1:9464", "10.0.0.9:5000", "localhost:9464", http.StatusForbidden},
+	} {
+		own, err := net.ResolveTCPAddr("tcp", c.own)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := httptest.NewRequestWithContext(context.WithValue(t.Context(), http.LocalAddrContextKey, own), "GET", "/events", nil)
+		r.RemoteAddr, r.Host = c.remote, c.host
+		w := httptest.NewRecorder()
+		live.Local(func(http.ResponseWriter, *http.Request) {})(w, r)
+		if w.Code != c.want {
+			t.Errorf("%+v: %d", c, w.Code)
+		}
+	}
+}
+
+// TestEvents reads recent events, and follows them until the proxy ends.
+func TestEvents(t *testing.T) {
+	for _, sink := range []string{"stdout", "none"} {
+		t.Run(sink, func(t *testing.T) {
+			p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", sink)
+			p.Answers("/readyz", http.StatusOK)
+			following, err := http.Get("http://" + p.Admin + "/events?follow=1")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer following.Body.Close()
+			c := p.Dial()
+			clitest.Ask(t, c, clitest.Golden(t)["share_ack_req_v1_reject_range"].Bytes(t))
+			lines := bufio.NewScanner(following.Body)
+			for lines.Scan() && !strings.Contains(lines.Text(), `"first":150382,"last":150391,"type":"reject"`) {
+			}
+			if status, body := p.Get("/events"); status != http.StatusOK || !strings.Contains(body, `"first":150382`) {
+				t.Errorf("%d %s", status, body)
+			}
+			c.Close()
+			p.Signal(syscall.SIGTERM)
+			last := ""
+			for lines.Scan() {
+				last = lines.Text()
+			}
+			if !strings.Contains(last, `"kind":"stop"`) || lines.Err() != nil {
+				t.Errorf("the last line is %s, %v", last, lines.Err())
+			}
+		})
+	}
+}
+
+// TestEventsFromElsewhere checks that clients with another host name get nothing, unless the configuration allows it.
+func TestEventsFromElsewhere(t *testing.T) {
+	for from, closed := range map[string]bool{"loopback": true, "anywhere": false} {
+		file := filepath.Join(t.TempDir(), "c.yaml")
+		if err := os.WriteFile(file, []byte("admin: {readable_from: "+from+"}"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		p := clitest.Start(t, "-c", file, "--upstream", clitest.Cluster(t))
+		for path, closed := range map[string]bool{"/events": closed, "/": closed, "/live": closed, "/explain": closed, "/livez": false, "/metrics": false} {
+			r, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+p.Admin+path, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.Host = "proxy.example"
+			answer, err := http.DefaultClient.Do(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			answer.Body.Close()
+			if (answer.StatusCode == http.StatusForbidden) != closed {
+				t.Errorf("%s from %s: %d", path, from, answer.StatusCode)
+			}
+		}
+	}
+}

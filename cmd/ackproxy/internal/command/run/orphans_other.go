@@ -1,0 +1,11 @@
+//go:build !linux
+
+package run
+
+import (
+	"os"
+)
+
+func orphans() chan os.Signal { return nil }
+
+func reapOrphans() {}

@@ -1,0 +1,166 @@
+// Package run is the command "ackproxy run".
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
+	"github.com/rs/zerolog"
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+)
+
+// New returns the command.
+func New() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "run",
+		Short: "Run the proxy",
+		Long: `Run the proxy: accept Kafka clients, pass each connection on to its broker, and write the audit
+log. No configuration file is needed.
+
+Flags override environment variables, environment variables override the file, and the file
+overrides the defaults.
+
+Signals:
+  SIGTERM, SIGINT  drain, then stop: members of share groups finish the records that they hold,
+                   and get no new ones. drain.timeout limits how long this may take.
+                   A second signal stops at once, and so does a signal during the start.
+  SIGHUP           reopen the audit files, for log rotation
+  SIGUSR1          end the faults of "ackproxy chaos arm"
+
+Exit status:
+  0  stopped after a drain, or by a signal during the start
+  1  could not start or go on, or stopped by a second signal
+  2  the configuration is wrong
+
+` + cli.EnvironmentTitle + "\n" + cli.EnvironmentHelp(),
+		Example: `  ackproxy run --listen 127.0.0.1:19092 --upstream localhost:9092
+  ackproxy run -c ackproxy.yaml --audit file:/var/log/ackproxy/audit.jsonl --admin none`,
+		Args: cobra.NoArgs,
+	}
+	file := cli.AddConfigFlag(cmd)
+	cli.AddSettingFlags(cmd)
+	faults := addChaosFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		s, err := cli.Sources(cmd, *file, app.Builtins())
+		if err != nil {
+			return err
+		}
+		c, report := config.Load(s)
+		if len(report.Problems) > 0 {
+			cli.PrintWarnings(cmd.ErrOrStderr(), report)
+			for _, p := range report.Problems {
+				fmt.Fprintln(cmd.ErrOrStderr(), p)
+			}
+			return &cli.Exit{Status: cli.StatusUsage}
+		}
+		if c.Chaos, err = faults(); err != nil {
+			return err
+		}
+		log := app.NewLogger(cmd.ErrOrStderr(), c.Log)
+		for _, w := range append(report.Warnings, app.Stranded(c, *file)...) {
+			log.Warn().Msg(w.String())
+		}
+		limitMemory(memlimit.FromCgroup, log)
+		err = serve(cmd.Context(), c, log)
+		var policy *app.NotStarted
+		if errors.As(err, &policy) {
+			return cli.Failed(fmt.Errorf("%s: %w", report.Policies[policy.Policy], policy))
+		}
+		return err
+	}
+	return cmd
+}
+
+// startUnlessSignalled creates the app. A signal interrupts the wait for slow plugins; then it returns neither an app
+// nor an error. If the signal comes when the app is already complete, it stays in the channel for the caller.
+func startUnlessSignalled(ctx context.Context, signals chan os.Signal, c config.Config, log zerolog.Logger) (*app.App, error) {
+	starting, cancel := context.WithCancel(ctx)
+	looked := make(chan os.Signal, 1)
+	go func() {
+		defer close(looked)
+		select {
+		case s := <-signals:
+			looked <- s
+			cancel()
+		case <-starting.Done():
+		}
+	}()
+	a, err := app.New(starting, c, log)
+	cancel()
+	s, signalled := <-looked
+	switch {
+	case err == nil && signalled:
+		select {
+		case signals <- s:
+		default: // the channel already has more signals
+		}
+	case err != nil && signalled:
+		log.Warn().Stringer("signal", s).Err(err).Msg("stopped during the start")
+		return nil, nil
+	case err != nil:
+		return nil, cli.Failed(err)
+	}
+	return a, nil
+}
+
+// serve runs the proxy, from binding its listeners to the end of the drain.
+func serve(ctx context.Context, c config.Config, log zerolog.Logger) error {
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
+	defer signal.Stop(signals)
+	// If the reader of standard output goes away, the proxy must not die and cut all connections. app.lost starts a
+	// drain instead.
+	signal.Ignore(syscall.SIGPIPE)
+	moved := make(chan os.Signal, 1)
+	signal.Notify(moved, syscall.SIGHUP)
+	defer signal.Stop(moved)
+	noFaults := chaosSignals()
+	defer signal.Stop(noFaults)
+	orphaned := orphans()
+	defer signal.Stop(orphaned)
+	a, err := startUnlessSignalled(ctx, signals, c, log)
+	if a == nil || err != nil {
+		return err
+	}
+	a.Announce()
+	ended := a.Start()
+	for serving := true; serving; {
+		serving = false
+		select {
+		case s := <-moved:
+			a.ReopenFiles(s)
+			serving = true
+		case <-noFaults:
+			a.ChaosOff("a signal")
+			serving = true
+		case <-orphaned:
+			reapOrphans()
+			serving = true
+		case s := <-signals:
+			log.Info().Stringer("signal", s).Dur("timeout_ms", c.DrainTimeout()).Msg("draining: a second signal stops at once")
+		case <-a.Lost:
+			log.Warn().Msg("draining: nothing reads the audit log from standard output any more")
+		case <-ctx.Done():
+		case err = <-ended:
+			log.Error().Err(err).Msg("stopped serving after an error")
+		}
+	}
+	a.ChaosOff("ackproxy stops")
+	atOnce := a.Drain(signals)
+	switch {
+	case err != nil:
+		return cli.Failed(err)
+	case atOnce:
+		return cli.Failed(fmt.Errorf("stopped by a second signal"))
+	}
+	return nil
+}

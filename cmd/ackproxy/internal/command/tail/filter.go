@@ -1,0 +1,80 @@
+package tail
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/policy/audit"
+)
+
+var (
+	ackTypes   = []string{"accept", "release", "reject", "renew", "gap"}
+	eventTypes = []string{"acquire", "ack", "lease_lapsed", "presumed_archived", "summary", "session", "undecodable", "policy.action", "admin.request", "audit.control"}
+	verdicts   = []string{"accepted", "refused", "unknown", "not_sent"}
+)
+
+// eventFilter chooses events. Empty texts and -1 match everything.
+type eventFilter struct {
+	group, topic, client, kind, verdict string
+	partition                           int32
+	offset                              int64
+}
+
+func (f *eventFilter) flags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.group, "group", "", "show only the share group `NAME`")
+	cmd.Flags().StringVar(&f.topic, "topic", "", "show only the topic `NAME`")
+	cmd.Flags().Int32Var(&f.partition, "partition", -1, "show only the partition `N`")
+	cmd.Flags().Int64Var(&f.offset, "offset", -1, "show only events about the offset `N`")
+	for _, name := range []string{"partition", "offset"} {
+		cmd.Flags().Lookup(name).DefValue = "0" // hides the default in the help: -1 would look like a valid offset
+	}
+	cmd.Flags().StringVar(&f.client, "client", "", "show only the client `ID`")
+	cmd.Flags().StringVar(&f.kind, "type", "", "show only this `TYPE` of event (acquire, ack, lease_lapsed, ...) or acknowledgement (accept, release, reject, renew, gap)")
+	cmd.Flags().StringVar(&f.verdict, "verdict", "", "show only acknowledgements with this `VERDICT` of the broker: "+strings.Join(verdicts, ", "))
+}
+
+// check refuses unknown types and verdicts.
+func (f *eventFilter) check() error {
+	f.kind = strings.TrimPrefix(f.kind, "share.")
+	if kinds := append(slices.Clone(ackTypes), eventTypes...); f.kind != "" && !slices.Contains(kinds, f.kind) {
+		return cli.Misused("--type %s: write %s", term.Visible(f.kind), strings.Join(kinds, ", "))
+	}
+	if f.verdict != "" && !slices.Contains(verdicts, f.verdict) {
+		return cli.Misused("--verdict %s: write %s", term.Visible(f.verdict), strings.Join(verdicts, ", "))
+	}
+	return nil
+}
+
+// chooses reports whether an event matches. Offset and type must match the same range.
+func (f *eventFilter) chooses(e *story.Event) bool {
+	t := &e.Target
+	return (f.group == "" || t.Group == f.group) &&
+		(f.topic == "" || t.Topic == f.topic || t.TopicID == f.topic) &&
+		(f.partition < 0 || t.TopicID != "" && t.Partition == f.partition) &&
+		(f.client == "" || e.Client() == f.client) &&
+		(f.verdict == "" || e.Verdict.State == f.verdict) &&
+		f.choosesRange(e)
+}
+
+func (f *eventFilter) choosesRange(e *story.Event) bool {
+	kind := f.kind
+	if slices.Contains(eventTypes, kind) {
+		if strings.TrimPrefix(e.Type, "share.") != kind {
+			return false
+		}
+		kind = ""
+	}
+	if kind == "" && f.offset < 0 {
+		return true
+	}
+	has := func(first, last audit.Offset) bool {
+		return f.offset < 0 || int64(first) <= f.offset && f.offset <= int64(last)
+	}
+	return slices.ContainsFunc(e.Ack.Asked, func(r audit.Range) bool { return (kind == "" || r.Type == kind) && has(r.First, r.Last) }) ||
+		kind == "" && slices.ContainsFunc(e.Lease.Ranges, func(s audit.Delivery) bool { return has(s.First, s.Last) })
+}

@@ -1,0 +1,43 @@
+package validate
+
+import (
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/internal/settings"
+)
+
+// ownCertificate is a certificate that the proxy uses.
+type ownCertificate struct {
+	Key  string    `json:"key"`
+	Ends time.Time `json:"ends"`
+}
+
+func date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }
+
+// certificates returns the certificates of the proxy, with warnings: a certificate has expired, will expire soon, or
+// lacks the name that clients connect to. A running proxy logs these warnings itself.
+func certificates(c config.Config, file string) (all []ownCertificate, warnings []config.Problem) {
+	add := func(side string, status certs.Status) {
+		if !status.Expires.IsZero() {
+			all = append(all, ownCertificate{side + ".cert", status.Expires})
+		}
+		for _, problem := range status.Problems {
+			for _, m := range config.Mistakes(settings.Below(side, problem)) {
+				warnings = append(warnings, config.Problem{File: file, Key: m.Key, Problem: m.Problem, Hint: m.Hint})
+			}
+		}
+	}
+	if t := &c.Listen.TLS; t.Enabled() {
+		if server, err := t.Server(nil, string(c.Listen.Advertise)); err == nil {
+			add("listen.tls", server.Status())
+		}
+	}
+	if t := &c.Upstream.TLS; t.Enabled {
+		if client, err := t.Client(nil); err == nil {
+			add("upstream.tls", client.Status())
+		}
+	}
+	return all, warnings
+}

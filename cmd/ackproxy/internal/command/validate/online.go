@@ -1,0 +1,197 @@
+package validate
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/internal/settings"
+)
+
+// brokerReport is the result for one broker address.
+type brokerReport struct {
+	Address         string              `json:"address"`
+	Reachable       bool                `json:"reachable"`
+	SASL            []string            `json:"sasl,omitempty"`             // mechanisms, if the broker requires SASL
+	CertificateEnds *time.Time          `json:"certificate_ends,omitempty"` // only with TLS
+	ClusterID       string              `json:"cluster_id,omitempty"`
+	Nodes           []int32             `json:"nodes,omitempty"`
+	Versions        map[string][2]int16 `json:"versions,omitempty"` // lowest and highest version by API name
+	Share           *shareVersion       `json:"share_version,omitempty"`
+	Problems        []string            `json:"problems"`
+	Notes           []string            `json:"notes,omitempty"`
+}
+
+// shareVersion is the feature that turns share groups on.
+type shareVersion struct {
+	Finalized int16 `json:"finalized"` // 0 means that share groups are off
+	Supported int16 `json:"supported"` // highest supported level
+}
+
+// shareAPIs are the API keys that share consumers need.
+var shareAPIs = []int16{codec.KeyShareGroupHeartbeat, codec.KeyShareGroupDescribe, codec.KeyShareFetch, codec.KeyShareAcknowledge}
+
+// askBrokers asks each bootstrap broker, and each configured node, once.
+func askBrokers(ctx context.Context, c config.Config) []brokerReport {
+	addresses := slices.Clone(c.Upstream.Bootstrap)
+	for _, id := range sortedIDs(c.Upstream.Nodes) {
+		if a := c.Upstream.Nodes[id]; !slices.Contains(addresses, a) {
+			addresses = append(addresses, a)
+		}
+	}
+	by := asker{timeout: c.Upstream.DialTimeout}
+	if c.Upstream.TLS.Enabled {
+		by.tls, _ = c.Upstream.TLS.Client(nil) // cannot fail: the files were checked when the configuration was loaded
+	}
+	var reports []brokerReport
+	for _, a := range addresses {
+		r := brokerReport{Address: string(a), Problems: []string{}}
+		r.ask(ctx, by, int(c.Listen.BrokerPorts.Base))
+		reports = append(reports, r)
+	}
+	return reports
+}
+
+func sortedIDs(nodes map[int32]settings.HostPort) []int32 {
+	var ids []int32
+	for id := range nodes {
+		ids = append(ids, id)
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+func (r *brokerReport) problem(format string, args ...any) {
+	r.Problems = append(r.Problems, fmt.Sprintf(format, args...))
+}
+
+func (r *brokerReport) note(format string, args ...any) {
+	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
+}
+
+func (r *brokerReport) ask(ctx context.Context, by asker, base int) {
+	b, err := by.dial(ctx, r.Address)
+	if err != nil {
+		r.problem("not reachable: %v", err)
+		return
+	}
+	defer b.Close()
+	versions, err := b.versions()
+	switch {
+	case err != nil && by.tls != nil: // in TLS 1.3, the broker checks our certificate only after the handshake
+		r.problem("refuses ackproxy: %s", certs.Explain(err))
+		return
+	case err != nil && by.speaksTLS(ctx, r.Address):
+		r.problem("uses TLS, but upstream.tls is off: set upstream.tls.enabled: true")
+		return
+	case err != nil:
+		r.problem("not a Kafka listener: %v", err)
+		return
+	}
+	r.Reachable, r.CertificateEnds = true, b.ends()
+	r.versions(versions)
+	meta, err := b.metadata()
+	if err == nil {
+		r.metadata(meta, base)
+		return
+	}
+	if r.SASL, err = by.mechanisms(ctx, r.Address); err != nil {
+		r.problem("does not answer Metadata, although it does not require SASL: %v", err)
+		return
+	}
+	r.note("the broker requires SASL, so only its API versions were checked: ackproxy has no user of its own")
+}
+
+// versions checks the versions of the share APIs, and whether share groups are on.
+func (r *brokerReport) versions(v *kmsg.ApiVersionsResponse) {
+	if err := kerr.ErrorForCode(v.ErrorCode); err != nil {
+		r.problem("ApiVersions was refused: %v", err)
+		return
+	}
+	r.Versions = map[string][2]int16{}
+	for _, k := range v.ApiKeys {
+		if slices.Contains(shareAPIs, k.ApiKey) {
+			r.Versions[codec.Name(k.ApiKey)] = [2]int16{k.MinVersion, k.MaxVersion}
+		}
+	}
+	for _, key := range shareAPIs {
+		name := codec.Name(key)
+		have, ok := r.Versions[name]
+		switch {
+		case !ok:
+			r.problem("%s (key %d) is missing: share groups came with Kafka 4.1", name, key)
+		case have[0] > codec.MaxVersion(key):
+			r.problem("%s (key %d) starts at version %d, but this ackproxy supports only up to %d", name, key, have[0], codec.MaxVersion(key))
+		case have[1] > codec.MaxVersion(key):
+			r.note("%s has version %d, but clients can use only up to %d", name, have[1], codec.MaxVersion(key))
+		}
+	}
+	r.Share = &shareVersion{}
+	for _, f := range v.SupportedFeatures {
+		if f.Name == "share.version" {
+			r.Share.Supported = f.MaxVersion
+		}
+	}
+	for _, f := range v.FinalizedFeatures {
+		if f.Name == "share.version" {
+			r.Share.Finalized = f.MaxVersionLevel
+		}
+	}
+	if r.Share.Finalized < 1 {
+		r.problem("share groups are off: the feature share.version is at 0 (kafka-features.sh --bootstrap-server %s upgrade --feature share.version=1)", r.Address)
+	}
+}
+
+func (r *brokerReport) metadata(m *kmsg.MetadataResponse, base int) {
+	if m.ClusterID != nil {
+		r.ClusterID = *m.ClusterID
+	}
+	for _, b := range m.Brokers {
+		r.Nodes = append(r.Nodes, b.NodeID)
+		if port := base + int(b.NodeID); port > 65535 {
+			r.problem("broker %d would have the port %d: lower listen.broker_ports.base", b.NodeID, port)
+		}
+	}
+	slices.Sort(r.Nodes)
+	if len(r.Nodes) == 0 {
+		r.problem("Metadata lists no broker")
+	}
+}
+
+func (r *brokerReport) print(w io.Writer) {
+	if !r.Reachable {
+		fmt.Fprintf(w, "%s: %s\n", r.Address, strings.Join(r.Problems, "; "))
+		return
+	}
+	if r.SASL != nil {
+		fmt.Fprintf(w, "%s: reachable, requires SASL %q\n", r.Address, r.SASL)
+	} else {
+		fmt.Fprintf(w, "%s: reachable, cluster %s, nodes %v\n", r.Address, r.ClusterID, r.Nodes)
+	}
+	if r.CertificateEnds != nil {
+		fmt.Fprintf(w, "  TLS: its certificate expires on %s\n", date(*r.CertificateEnds))
+	}
+	for _, key := range shareAPIs {
+		if v, ok := r.Versions[codec.Name(key)]; ok {
+			fmt.Fprintf(w, "  %s (key %d): versions %d to %d\n", codec.Name(key), key, v[0], v[1])
+		}
+	}
+	if r.Share != nil {
+		fmt.Fprintf(w, "  share.version: %d of at most %d\n", r.Share.Finalized, r.Share.Supported)
+	}
+	for _, n := range r.Notes {
+		fmt.Fprintf(w, "  note: %s\n", n)
+	}
+	for _, p := range r.Problems {
+		fmt.Fprintf(w, "  problem: %s\n", p)
+	}
+}

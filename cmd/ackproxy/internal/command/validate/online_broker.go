@@ -1,0 +1,141 @@
+package validate
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
+	"github.com/ackproxy/ackproxy/internal/certs"
+)
+
+// askedBroker is a connection without a login. A broker that requires SASL answers one ApiVersions and one
+// SaslHandshake request on it, and closes it after anything else. Client libraries send ApiVersions themselves, so they
+// cannot be used here.
+type askedBroker struct{ net.Conn }
+
+// asker opens connections to brokers, with the same settings as the proxy.
+type asker struct {
+	timeout time.Duration
+	tls     *certs.Client // nil if brokers do not use TLS
+}
+
+func (a asker) dial(ctx context.Context, address string) (askedBroker, error) {
+	c, err := (&net.Dialer{Timeout: a.timeout}).DialContext(ctx, "tcp", address)
+	if err == nil {
+		err = c.SetDeadline(time.Now().Add(a.timeout))
+	}
+	if err != nil || a.tls == nil {
+		return askedBroker{c}, err
+	}
+	host, _, _ := net.SplitHostPort(address)
+	secured := tls.Client(c, a.tls.Config(host))
+	if err := secured.HandshakeContext(ctx); err != nil {
+		c.Close()
+		return askedBroker{}, fmt.Errorf("TLS handshake failed: %s", certs.Explain(err))
+	}
+	return askedBroker{secured}, nil
+}
+
+// ends returns when the certificate of the broker expires; nil without TLS.
+func (b askedBroker) ends() *time.Time {
+	if secured, ok := b.Conn.(*tls.Conn); ok {
+		return &secured.ConnectionState().PeerCertificates[0].NotAfter
+	}
+	return nil
+}
+
+// ask sends a request and returns the body of the answer. The answer must have the old header, which has only a
+// correlation id. Answers to ApiVersions always have it.
+func (b askedBroker) ask(q kmsg.Request) ([]byte, error) {
+	if _, err := b.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("ackproxy-validate")).AppendRequest(nil, q, 1)); err != nil {
+		return nil, err
+	}
+	var head [8]byte
+	if _, err := io.ReadFull(b, head[:]); err != nil {
+		return nil, err
+	}
+	size := int64(binary.BigEndian.Uint32(head[:])) - 4
+	if id := binary.BigEndian.Uint32(head[4:]); id != 1 || size < 2 {
+		return nil, fmt.Errorf("it answers %q", head)
+	}
+	body, err := io.ReadAll(io.LimitReader(b, size))
+	if err == nil && int64(len(body)) < size {
+		err = io.ErrUnexpectedEOF
+	}
+	return body, err
+}
+
+// versions asks for the versions and features of a broker. Brokers before Kafka 3.9 do not know version 4 of the
+// request, so version 0 is tried next.
+func (b askedBroker) versions() (*kmsg.ApiVersionsResponse, error) {
+	for _, version := range []int16{4, 0} {
+		q := kmsg.NewPtrApiVersionsRequest()
+		q.Version, q.ClientSoftwareName, q.ClientSoftwareVersion = version, "ackproxy-validate", buildinfo.KafkaSchema
+		body, err := b.ask(q)
+		if err != nil {
+			return nil, err
+		}
+		if int16(binary.BigEndian.Uint16(body)) == kerr.UnsupportedVersion.Code && version > 0 {
+			continue
+		}
+		answer := q.ResponseKind().(*kmsg.ApiVersionsResponse)
+		return answer, answer.ReadFrom(body)
+	}
+	panic("unreachable")
+}
+
+func (b askedBroker) metadata() (*kmsg.MetadataResponse, error) {
+	q := kmsg.NewPtrMetadataRequest()
+	q.Version, q.Topics = 7, []kmsg.MetadataRequestTopic{}
+	body, err := b.ask(q)
+	if err != nil {
+		return nil, err
+	}
+	answer := q.ResponseKind().(*kmsg.MetadataResponse)
+	return answer, answer.ReadFrom(body)
+}
+
+// mechanisms returns the SASL mechanisms of a broker, or an error if it requires none. An unknown mechanism in the
+// request makes the broker list its own.
+func (a asker) mechanisms(ctx context.Context, address string) ([]string, error) {
+	b, err := a.dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	defer b.Close()
+	q := kmsg.NewPtrSASLHandshakeRequest()
+	q.Version, q.Mechanism = 1, "ACKPROXY-ASKS"
+	body, err := b.ask(q)
+	if err != nil {
+		return nil, err
+	}
+	answer := q.ResponseKind().(*kmsg.SASLHandshakeResponse)
+	if err := answer.ReadFrom(body); err != nil {
+		return nil, err
+	}
+	if answer.ErrorCode != kerr.UnsupportedSaslMechanism.Code {
+		return nil, fmt.Errorf("SaslHandshake is answered with %w", kerr.ErrorForCode(answer.ErrorCode))
+	}
+	return answer.SupportedMechanisms, nil
+}
+
+// speaksTLS reports whether a TLS server listens at an address, even if it refuses us.
+func (a asker) speaksTLS(ctx context.Context, address string) bool {
+	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: a.timeout}, Config: &tls.Config{InsecureSkipVerify: true}} // safe, because nothing is sent
+	c, err := d.DialContext(ctx, "tcp", address)
+	if err == nil {
+		c.Close()
+		return true
+	}
+	var alert *net.OpError
+	return errors.As(err, &alert) && alert.Op == "remote error"
+}

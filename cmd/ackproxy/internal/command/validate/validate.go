@@ -1,0 +1,132 @@
+// Package validate is the command "ackproxy validate".
+package validate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/rs/zerolog"
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/plugins/host"
+)
+
+// validation is the output of "validate -o json".
+type validation struct {
+	OK           bool             `json:"ok"`
+	Problems     []config.Problem `json:"problems"`
+	Warnings     []config.Problem `json:"warnings"`
+	Certificates []ownCertificate `json:"certificates,omitempty"`
+	Online       []brokerReport   `json:"online,omitempty"`
+	Policies     []policyReport   `json:"policies,omitempty"` // only policies with their own clusters
+}
+
+// New returns the command.
+func New() *cobra.Command {
+	var format cli.OutputFormat
+	var online bool
+	cmd := &cobra.Command{
+		Use:   "validate",
+		Short: "Check the configuration",
+		Long: `Check a configuration file and the environment, and print all problems at once, in this form:
+  file:line:column: key: problem (how to solve it)
+
+validate also starts each plugin for a moment, to see whether it works and accepts its settings.
+It warns about certificates that have expired, will expire soon, or lack the name under which
+clients connect.
+
+With --online it also asks the brokers: are they reachable, which versions of the share APIs do they
+have, and are share groups turned on? For each dlq policy, it checks that the policy can log in to
+its clusters and write to its topics. If a broker requires SASL, only its API versions are checked,
+because ackproxy has no Kafka user of its own.
+
+Exit status:
+  0  all is well
+  1  the configuration is right, but --online found a problem
+  2  the configuration is wrong`,
+		Example: `  ackproxy validate -c ackproxy.yaml
+  ackproxy validate -c ackproxy.yaml --online -o json`,
+		Args: cobra.NoArgs,
+	}
+	file := cli.AddConfigFlag(cmd)
+	cmd.Flags().BoolVar(&online, "online", false, "also ask the brokers")
+	format.Flag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		s, err := cli.Sources(cmd, *file, app.Builtins())
+		if err != nil {
+			return err
+		}
+		s.Try = tryPlugin
+		c, report := config.Load(s)
+		v := validation{
+			OK:       len(report.Problems) == 0,
+			Problems: append([]config.Problem{}, report.Problems...),
+			Warnings: append([]config.Problem{}, report.Warnings...),
+		}
+		if v.OK {
+			v.Warnings = append(v.Warnings, app.Stranded(c, *file)...)
+			var warnings []config.Problem
+			v.Certificates, warnings = certificates(c, cmp.Or(*file, "defaults and environment"))
+			v.Warnings = append(v.Warnings, warnings...)
+		}
+		if v.OK && online {
+			v.Online = askBrokers(cmd.Context(), c)
+			for _, b := range v.Online {
+				v.OK = v.OK && len(b.Problems) == 0
+			}
+			v.Policies = askPolicies(cmd.Context(), c)
+			for _, p := range v.Policies {
+				v.OK = v.OK && len(p.Problems) == 0
+			}
+		}
+		return v.print(cmd, format, cmp.Or(*file, "defaults and environment"))
+	}
+	return cmd
+}
+
+// tryPlugin checks that a plugin starts. Its output is dropped.
+func tryPlugin(p config.Policy) error {
+	running, err := host.Start(context.Background(), p.Spec(buildinfo.ReadVersion().Version), zerolog.Nop())
+	if err != nil {
+		return err
+	}
+	return running.Close()
+}
+
+func (v validation) print(cmd *cobra.Command, format cli.OutputFormat, what string) error {
+	out := cmd.OutOrStdout()
+	if format == cli.FormatJSON {
+		if err := cli.WriteJSON(out, v); err != nil {
+			return err
+		}
+	} else {
+		cli.PrintWarnings(cmd.ErrOrStderr(), config.Report{Warnings: v.Warnings})
+		for _, p := range v.Problems {
+			fmt.Fprintln(out, p)
+		}
+		if len(v.Problems) == 0 {
+			fmt.Fprintf(out, "%s: ok\n", what)
+		}
+		for _, c := range v.Certificates {
+			fmt.Fprintf(out, "%s: the certificate expires on %s\n", c.Key, date(c.Ends))
+		}
+		for _, b := range v.Online {
+			b.print(out)
+		}
+		for _, p := range v.Policies {
+			p.print(out)
+		}
+	}
+	switch {
+	case len(v.Problems) > 0:
+		return &cli.Exit{Status: cli.StatusUsage}
+	case !v.OK:
+		return &cli.Exit{Status: cli.StatusNo}
+	}
+	return nil
+}

@@ -1,0 +1,247 @@
+package render
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/policy/audit"
+)
+
+// eventWriter turns complete lines of the audit log into one readable line for each event.
+type eventWriter struct {
+	w       io.Writer
+	look    term.Look
+	columns int    // width of the terminal; 0 means that lines are not cut
+	group   bool   // whether to show the group
+	widths  [4]int // widths of the columns; they grow with their content, up to widest
+	buf     bytes.Buffer
+}
+
+// NewEventWriter returns a writer to w, which can be a terminal. group says whether to show the group.
+func NewEventWriter(w io.Writer, group bool) *eventWriter {
+	return &eventWriter{w: w, look: term.LookOf(term.IsTerminal(w), os.Getenv), columns: term.Columns(w), group: group, widths: [4]int{8, 8, 10, 9}}
+}
+
+// widest limits the width of a column. Longer text shifts only its own line.
+const widest = 28
+
+// Write implements io.Writer. Lines that are not events are written unchanged.
+func (w *eventWriter) Write(lines []byte) (int, error) {
+	w.buf.Reset()
+	for line := range bytes.Lines(lines) {
+		if e, err := story.Parse(line); err == nil {
+			w.event(e)
+		} else {
+			w.buf.WriteString(term.Visible(string(bytes.TrimSuffix(line, []byte("\n")))) + "\n")
+		}
+	}
+	if _, err := w.w.Write(w.buf.Bytes()); err != nil {
+		return 0, err
+	}
+	return len(lines), nil
+}
+
+// told is an event as cells, followed by remarks. The most important remark comes first.
+type told struct {
+	who, what, where, offsets string
+	style                     term.Style // style of what
+	rest                      []remark
+}
+
+type remark struct {
+	style term.Style
+	text  string
+}
+
+func (t *told) add(s term.Style, text string) { t.rest = append(t.rest, remark{s, text}) }
+
+func (w *eventWriter) event(e *story.Event) {
+	t := told{who: term.Visible(e.Client())}
+	if e.Target.TopicID != "" {
+		topic := e.Target.Topic
+		if topic == "" {
+			topic = e.Target.TopicID
+		}
+		t.where = fmt.Sprintf("%s/%d", term.Visible(topic), e.Target.Partition)
+	}
+	switch e.Type {
+	case "share.acquire":
+		w.acquire(e, &t)
+	case "share.ack":
+		w.ack(e, &t)
+	case "share.lease_lapsed", "share.presumed_archived":
+		w.lapse(e, &t)
+	case "audit.control":
+		w.control(e, &t)
+	case "share.session":
+		t.what = "left"
+		w.verdict(e, &t)
+	default:
+		t.what = term.Visible(strings.TrimPrefix(e.Type, "share."))
+		w.verdict(e, &t)
+	}
+	if w.group && e.Target.Group != "" {
+		t.add(term.Dim, "group "+term.Visible(e.Target.Group))
+	}
+	w.line(e.At(), &t)
+}
+
+// line writes one event. On a terminal, remarks that do not fit are left out, so that each event has one line.
+func (w *eventWriter) line(at time.Time, t *told) {
+	when := strings.Repeat(" ", 12)
+	if !at.IsZero() {
+		when = at.Local().Format("15:04:05.000")
+	}
+	w.buf.WriteString(w.look.Paint(term.Dim, when))
+	used, gap := len(when), 0
+	for i, c := range []remark{{term.Plain, t.who}, {t.style, t.what}, {term.Plain, t.where}, {term.Plain, t.offsets}} {
+		n := utf8.RuneCountInString(c.text)
+		w.widths[i] = max(w.widths[i], min(n, widest))
+		if n > 0 {
+			w.buf.WriteString(strings.Repeat(" ", gap+2) + w.look.Paint(c.style, c.text))
+			used, gap = used+gap+2+n, max(0, w.widths[i]-n)
+		} else {
+			gap += 2 + w.widths[i]
+		}
+	}
+	before := strings.Repeat(" ", gap+2)
+	for i, r := range t.rest {
+		used += len(before) + utf8.RuneCountInString(r.text)
+		if i > 0 && w.columns > 0 && used > w.columns {
+			break
+		}
+		w.buf.WriteString(before + w.look.Paint(r.style, r.text))
+		before = ", "
+	}
+	w.buf.WriteByte('\n')
+}
+
+func (w *eventWriter) acquire(e *story.Event, t *told) {
+	t.what = "got"
+	if len(e.Lease.Ranges) == 0 {
+		return
+	}
+	low, high := e.Lease.Ranges[0].Count, 0
+	for _, r := range e.Lease.Ranges {
+		low, high = min(low, r.Count), max(high, r.Count)
+	}
+	t.offsets = w.span(e.Lease.Ranges[0].First, e.Lease.Ranges[len(e.Lease.Ranges)-1].Last)
+	text, style := fmt.Sprintf("delivery %d", high), term.Plain
+	if low < high {
+		text = fmt.Sprintf("deliveries %d to %d", low, high)
+	}
+	if high > 1 {
+		style = term.Yellow
+	}
+	t.add(style, text)
+}
+
+// ack writes the type with the most records into the columns, and other types as remarks.
+func (w *eventWriter) ack(e *story.Event, t *told) {
+	type run struct {
+		kind        string
+		first, last audit.Offset
+		records     audit.Offset
+	}
+	var runs []*run
+	for _, r := range e.Ack.Asked {
+		i := slices.IndexFunc(runs, func(o *run) bool { return o.kind == r.Type })
+		if i < 0 {
+			i, runs = len(runs), append(runs, &run{kind: r.Type, first: r.First})
+		}
+		runs[i].last = r.Last
+		runs[i].records += r.Last - r.First + 1
+	}
+	slices.SortStableFunc(runs, func(a, b *run) int { return int(min(max(b.records-a.records, -1), 1)) })
+	for i, r := range runs {
+		style, kind := said[r.kind].style, term.Visible(r.kind)
+		if kind == "" {
+			style, kind = term.Alarm, "malformed"
+		}
+		if i == 0 {
+			t.what, t.style, t.offsets = kind, style, w.span(r.first, r.last)
+		} else {
+			t.add(style, kind+" "+w.span(r.first, r.last))
+		}
+	}
+	w.verdict(e, t)
+	longest := 0.0
+	for _, d := range e.Ack.Delivery {
+		longest = max(longest, d.HeldMs)
+	}
+	if longest > 0 {
+		t.add(term.Plain, "held "+lasting(longest))
+	}
+}
+
+// verdict adds the answer of the broker, and the policies that took part.
+func (w *eventWriter) verdict(e *story.Event, t *told) {
+	answer := remark{term.Plain, "ok"}
+	switch v := &e.Verdict; {
+	case v.State == "refused" && v.ErrorName != "":
+		answer = remark{term.Alarm, term.Visible(v.ErrorName)}
+	case v.State != "accepted":
+		answer = remark{term.Alarm, strings.TrimSpace(term.Visible(words(v.State)) + " " + term.Visible(v.ErrorName+words(v.Reason)))}
+	}
+	t.rest = append([]remark{answer}, t.rest...)
+	var names []string
+	for _, a := range e.Policy {
+		if name := term.Visible(a.Name); name != "" && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	if names != nil {
+		t.add(term.Cyan, "policy "+strings.Join(names, " "))
+	}
+}
+
+func (w *eventWriter) lapse(e *story.Event, t *told) {
+	t.what, t.style = "lapsed", term.Red
+	if e.Type == "share.presumed_archived" {
+		t.what, t.style = "given up", term.Alarm
+	}
+	if n := len(e.Lease.Ranges); n > 0 {
+		t.offsets = w.span(e.Lease.Ranges[0].First, e.Lease.Ranges[n-1].Last)
+		t.add(term.Plain, term.Visible(words(e.Lease.Reason)))
+		t.add(term.Plain, "held "+lasting(e.Lease.Ranges[0].HeldMs))
+	}
+}
+
+// control writes an event about the log itself.
+func (w *eventWriter) control(e *story.Event, t *told) {
+	t.who, t.style = "ackproxy", term.Dim
+	if e.Control == nil {
+		return
+	}
+	t.what = term.Visible(e.Control.Kind)
+	switch e.Control.Kind {
+	case "gap", "skipped", "missed", "coverage":
+		t.style = term.Alarm
+		n := uint64(0)
+		for _, of := range e.Control.Lost {
+			n += of
+		}
+		if n > 0 {
+			t.add(term.Plain, fmt.Sprintf("%d events lost", n))
+		}
+		if e.Control.Reason != "" {
+			t.add(term.Plain, term.Visible(words(e.Control.Reason)))
+		}
+	}
+}
+
+// span formats a range of offsets.
+func (w *eventWriter) span(first, last audit.Offset) string {
+	if first == last {
+		return fmt.Sprint(first)
+	}
+	return fmt.Sprintf("%d%s%d", first, w.look.Dash, last)
+}

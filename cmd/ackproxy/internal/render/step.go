@@ -1,0 +1,159 @@
+package render
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/policy/audit"
+)
+
+// said describes each type of acknowledgement, with a colour.
+var said = map[string]struct {
+	style term.Style
+	text  string
+}{
+	"accept": {term.Green, "accepted it"}, "release": {term.Yellow, "released it"}, "reject": {term.Red, "rejected it"},
+	"renew": {term.Plain, "asked for more time"}, "gap": {term.Alarm, "reported a gap: there is no such record"},
+}
+
+// why describes the reasons for which a lease ends.
+var why = map[string]string{
+	"lock_timeout":      "The lock expired",
+	"session_closed":    "The member closed its session",
+	"connection_closed": "The connection was closed",
+	"broker_closed":     "The broker closed the connection",
+	"proxy_stopped":     "ackproxy was stopped",
+	"redelivered":       "The member got it again",
+	"released":          "It was released",
+}
+
+// Step writes one event in a delivery.
+func (t *Teller) Step(d *story.Delivery, s *story.Step) {
+	e := s.Event
+	if s.Asked == "" {
+		t.lapse(d, s)
+		return
+	}
+	says, ok := said[s.Asked]
+	if !ok {
+		says.style, says.text = term.Alarm, "sent "+term.Visible(s.Asked)
+	}
+	taken := ""
+	if e.Verdict.State == "accepted" {
+		taken = " The broker reported no error."
+	}
+	if s.Late {
+		says.style, says.text = term.Alarm, says.text+" too late,"
+	}
+	t.row(s.At, says.style, term.Visible(e.Client())+" "+says.text, heldFor(d, s)+carrier(e)+"."+taken)
+	for i := range e.Policy {
+		if text := policyText(&e.Policy[i], d, s); text != "" {
+			t.row(time.Time{}, term.Cyan, text, "")
+		}
+	}
+	t.verdict(s)
+}
+
+// heldFor describes how long the member held the record, compared with the lock.
+func heldFor(d *story.Delivery, s *story.Step) string {
+	switch {
+	case s.Held <= 0:
+		return ""
+	case d.Lock > 0 && d.Lock != s.Held:
+		return " after " + duration(s.Held) + " of " + duration(d.Lock)
+	}
+	return " after " + duration(s.Held)
+}
+
+func carrier(e *story.Event) string {
+	switch {
+	case e.Request.ClosesSession:
+		return ", as it closed its session"
+	case e.Request.Carrier == "share_fetch":
+		return ", with its next fetch"
+	case e.Request.Carrier == "txn_share_acknowledge":
+		return ", in a transaction"
+	}
+	return ""
+}
+
+// lapse writes how a lease ended without an acknowledgement.
+func (t *Teller) lapse(d *story.Delivery, s *story.Step) {
+	e := s.Event
+	reason, ok := why[e.Lease.Reason]
+	if !ok {
+		reason = "The lease ended (" + term.Visible(e.Lease.Reason) + ")"
+	}
+	rest := heldFor(d, s) + "."
+	if &d.Steps[0] == s {
+		rest += " " + term.Visible(e.Client()) + " had not acknowledged the record."
+	}
+	t.row(s.At, term.Red, reason, rest)
+	if e.Type == "share.presumed_archived" {
+		t.row(time.Time{}, term.Alarm, "That was its last delivery", fmt.Sprintf(", if the delivery limit is %d.", e.Lease.AssumedLimit))
+	}
+}
+
+// verdict writes the answer of the broker, unless it was a plain success.
+func (t *Teller) verdict(s *story.Step) {
+	e := s.Event
+	switch v := &e.Verdict; v.State {
+	case "accepted":
+	case "refused":
+		rest := "."
+		switch {
+		case s.Late:
+			rest += " " + term.Visible(e.Client()) + " no longer held the record."
+		case v.Scope == "request":
+			rest += " The error applies to the whole request."
+		case e.Ack.Records > 1:
+			rest += fmt.Sprintf(" It refuses all %d records of the partition if the member does not hold one of them.", e.Ack.Records)
+		}
+		t.row(time.Time{}, term.Alarm, "The broker refused it: "+term.Visible(v.ErrorName), rest)
+	case "not_sent":
+		told := "."
+		if v.ErrorName != "" {
+			told = ". The client was told " + term.Visible(v.ErrorName) + "."
+		}
+		t.row(time.Time{}, term.Alarm, "The broker did not receive it", told)
+	default:
+		t.row(time.Time{}, term.Alarm, "No answer was seen", " ("+term.Visible(words(v.Reason))+"). The broker may have applied it or not.")
+	}
+}
+
+// policyText describes what a policy did with the record or its request. It is empty if the policy did something only
+// to other records.
+func policyText(a *audit.Action, d *story.Delivery, s *story.Step) string {
+	text := "Policy " + term.Visible(a.Name)
+	switch a.Action {
+	case "change":
+		if s.Sent == "" || s.Sent == s.Asked {
+			return ""
+		}
+		text += " changed it to " + term.Visible(s.Sent)
+	case "withhold":
+		if s.Sent != "" {
+			return ""
+		}
+		text += " withheld it"
+	case "failed":
+		return text + " failed: " + term.Visible(a.Error)
+	case "answer":
+		return "A policy answered the client with " + term.Visible(a.ErrorName) + ". The broker did not send that"
+	case "close":
+		return "A policy closed the connection"
+	case "pass":
+		if strings.HasPrefix(a.Reason, "dead letters: ") && s.Asked != "reject" && d.State.Kept(s.Letter) != story.DeadLettered {
+			return "" // the dead letters are for other records in the request
+		}
+	case "delay":
+		return "Policies took " + lasting(a.ForwardMs+a.ReplyMs)
+	}
+	if a.Reason != "" {
+		text += ": " + term.Visible(a.Reason)
+	}
+	return text
+}

@@ -1,9 +1,0 @@
-//go:build !linux
-
-package main
-
-import "os"
-
-func orphans() chan os.Signal { return nil }
-
-func reapOrphans() {}
