@@ -76,10 +76,14 @@ func build(files *sources, last snapshot, now time.Time) (next snapshot, wrong [
 func (c *Client) Lends() bool { return c.options.Cert != "" && c.options.Principals == "" }
 
 // Config returns the configuration for one connection, from the current files. host may be empty if a tls.Dialer sets
-// it.
+// it; a certificate then needs alternative names.
 func (c *Client) Config(host string) *tls.Config {
 	config := c.store.newest().config.Clone()
 	config.ServerName = cmp.Or(c.options.ServerName, host)
+	if c.options.CA != "" && config.ServerName != "" {
+		config.InsecureSkipVerify = true // VerifyConnection replaces the check
+		config.VerifyConnection = verifyServer(config.RootCAs, config.ServerName)
+	}
 	return config
 }
 

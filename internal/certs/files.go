@@ -1,8 +1,10 @@
 package certs
 
 import (
+	"bytes"
 	"io/fs"
 	"os"
+	"regexp"
 
 	"github.com/ackproxy/ackproxy/internal/files"
 )
@@ -50,6 +52,7 @@ func (s *sources) read() stamp {
 		for _, file := range s.all() {
 			if file.path != "" {
 				file.data, file.err = files.Read(file.path)
+				file.data = normalizePEM(file.data)
 			}
 		}
 		if before.equal(s.stamp()) {
@@ -57,4 +60,20 @@ func (s *sources) read() stamp {
 		}
 	}
 	return stamp{}
+}
+
+var pemBoundary = regexp.MustCompile(`-----(BEGIN|END) [A-Z0-9 ]+-----`)
+
+// normalizePEM puts each boundary at the start of a line. Package pem silently skips a block that is indented, or that
+// follows a file without a final line end. DER stays as it is.
+func normalizePEM(data []byte) []byte {
+	text := files.Text(data)
+	if bytes.IndexByte(text, 0) >= 0 { // a bundle of which only a part is in UTF-16
+		text = bytes.ReplaceAll(text, []byte{0}, nil)
+	}
+	if !pemBoundary.Match(text) {
+		return data
+	}
+	text = pemBoundary.ReplaceAll(text, []byte("\n$0\n"))
+	return bytes.ReplaceAll(text, []byte("-----\n\n"), []byte("-----\n")) // an empty line would end the headers
 }

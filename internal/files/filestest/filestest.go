@@ -1,0 +1,29 @@
+// Package filestest saves a text as editors and shells do, for the tests of readers.
+package filestest
+
+import (
+	"encoding/binary"
+	"strings"
+	"unicode/utf16"
+)
+
+// Forms returns a text in several encodings and with both line ends, by the name of the form.
+func Forms(text string) map[string][]byte {
+	crlf := strings.ReplaceAll(text, "\n", "\r\n")
+	return map[string][]byte{
+		"plain":                 []byte(text),
+		"CRLF":                  []byte(crlf),
+		"byte order mark":       []byte("\ufeff" + text),
+		"UTF-16LE with CRLF":    wide(binary.LittleEndian, "\ufeff"+crlf),
+		"UTF-16BE":              wide(binary.BigEndian, "\ufeff"+text),
+		"UTF-16LE without mark": wide(binary.LittleEndian, text),
+		"UTF-16BE without mark": wide(binary.BigEndian, text),
+	}
+}
+
+func wide(order binary.AppendByteOrder, text string) (out []byte) {
+	for _, unit := range utf16.Encode([]rune(text)) {
+		out = order.AppendUint16(out, unit)
+	}
+	return out
+}

@@ -1,0 +1,91 @@
+package files
+
+import (
+	"bufio"
+	"bytes"
+	"io"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/encoding/unicode/utf32"
+)
+
+const byteOrderMark = "\ufeff"
+
+// ReadText is like Read, for a text that a user has saved. See Text.
+func ReadText(path string) ([]byte, error) {
+	b, err := Read(path)
+	if err != nil {
+		return nil, err
+	}
+	return Text(b), nil
+}
+
+// ReadAllText is like ReadAll, for a text that a user has saved. See Text.
+func ReadAllText(r io.Reader) ([]byte, error) {
+	b, err := ReadAll(r)
+	if err != nil {
+		return nil, err
+	}
+	return Text(b), nil
+}
+
+// Text converts a saved text to UTF-8 with \n as line end. It removes byte order marks at the start of any line, since
+// cat leaves them there. Bytes that are not valid UTF-8 stay. The result may share memory with b.
+func Text(b []byte) []byte {
+	if e := wideEncoding(b); e != nil {
+		b, _ = e.NewDecoder().Bytes(b) // the decoders replace what they cannot read
+	}
+	b = replace(replace(b, "\r\r\n", "\n"), "\r\n", "\n") // the first is the result of converting a file twice
+	if bytes.IndexByte(b, '\n') < 0 {
+		b = replace(b, "\r", "\n")
+	}
+	return replace(bytes.TrimPrefix(b, []byte(byteOrderMark)), "\n"+byteOrderMark, "\n")
+}
+
+// replace makes no copy if there is nothing to replace.
+func replace(b []byte, old, with string) []byte {
+	if !bytes.Contains(b, []byte(old)) {
+		return b
+	}
+	return bytes.ReplaceAll(b, []byte(old), []byte(with))
+}
+
+// NewTextReader converts a stream to UTF-8 without a byte order mark. Line ends stay as they are. It waits for the
+// first four bytes.
+func NewTextReader(r io.Reader) io.Reader {
+	in := bufio.NewReader(r)
+	head, err := in.Peek(4)
+	if r = in; err != nil {
+		r = io.MultiReader(io.LimitReader(in, int64(len(head))), failedReader{err})
+	}
+	if e := wideEncoding(head); e != nil {
+		return e.NewDecoder().Reader(r)
+	}
+	if bytes.HasPrefix(head, []byte(byteOrderMark)) {
+		_, _ = io.CopyN(io.Discard, r, int64(len(byteOrderMark))) // the bytes are in the buffer
+	}
+	return r
+}
+
+type failedReader struct{ err error }
+
+func (f failedReader) Read([]byte) (int, error) { return 0, f.err }
+
+// Wide reports whether a text that begins with these four bytes is in UTF-16 or UTF-32.
+func Wide(head []byte) bool { return wideEncoding(head) != nil }
+
+// wideEncoding recognizes UTF-16 and UTF-32 by the byte order mark, and UTF-16 also by two ASCII characters.
+func wideEncoding(b []byte) encoding.Encoding {
+	has := func(prefix string) bool { return bytes.HasPrefix(b, []byte(prefix)) }
+	ascii := func(low, high int) bool { return len(b) >= 4 && b[high] == 0 && b[low] >= '\t' && b[low] <= '~' }
+	switch {
+	case has("\xff\xfe\x00\x00"), has("\x00\x00\xfe\xff"):
+		return utf32.UTF32(utf32.LittleEndian, utf32.UseBOM)
+	case has("\xff\xfe"), ascii(0, 1) && ascii(2, 3):
+		return unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
+	case has("\xfe\xff"), ascii(1, 0) && ascii(3, 2):
+		return unicode.UTF16(unicode.BigEndian, unicode.UseBOM)
+	}
+	return nil
+}
