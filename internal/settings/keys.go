@@ -77,6 +77,7 @@ func (m *Mistakes) nearest(path, name string, names []string) string {
 // Closest returns the most similar candidate, and its distance from name.
 func Closest(name string, candidates []string) (string, int) {
 	best, far := "", 1<<30
+	name = name[:min(len(name), 256)] // the cost grows with the length
 	for _, c := range candidates {
 		if d := distance(strings.ToLower(name), strings.ToLower(c)); d < far {
 			best, far = c, d

@@ -20,14 +20,29 @@ func mistake(at Place, key, problem, hint string) *Mistake {
 
 // Mistakes has the mistakes of one text.
 type Mistakes struct {
-	All    []*Mistake
-	Places map[string]Place // position of each key in the text
-	root   any              // pointer to all settings, for hints
+	All      []*Mistake
+	Warnings []*Mistake       // they do not make the settings unusable
+	Places   map[string]Place // position of each key in the text
+	root     any              // pointer to all settings, for hints
 }
 
 // Add adds a mistake. hint says what to write instead, and may be empty.
 func (m *Mistakes) Add(key, problem, hint string) {
-	m.All = append(m.All, mistake(m.Places[key], key, problem, hint))
+	m.add(mistake(m.Places[key], key, problem, hint))
+}
+
+// MaxMistakes limits the mistakes that are reported for a text. Checks search the list, so it must stay short.
+const MaxMistakes = 100
+
+func (m *Mistakes) full() bool { return len(m.All) > MaxMistakes }
+
+func (m *Mistakes) add(one *Mistake) {
+	if len(m.All) == MaxMistakes {
+		one = mistake(one.Place, "", fmt.Sprintf("there are more than %d mistakes", MaxMistakes), "correct these first")
+	}
+	if !m.full() {
+		m.All = append(m.All, one)
+	}
 }
 
 // Has reports whether there is a mistake in a key, or in a key below it.

@@ -8,7 +8,10 @@
 // list.
 //
 // A time.Duration is written like 1d12h, and an int64 is a number of bytes like 64KiB. Types with UnmarshalText parse
-// themselves.
+// themselves. A list of HostPort may also be written with commas or spaces. With brokers:"ok", a list of strings
+// is read like a list of HostPort.
+//
+// ReadExpanded replaces ${NAME} in each HostPort, and in fields with the tag expand:"text" or expand:"path".
 package settings
 
 import (
@@ -27,7 +30,10 @@ type Validator interface {
 
 // Read reads settings from a text. Missing settings get the values of their default tags. The result is usable only if
 // there are no mistakes.
-func Read[T any](in []byte) (*T, *Mistakes) {
+func Read[T any](in []byte) (*T, *Mistakes) { return ReadExpanded[T](in, nil) }
+
+// ReadExpanded is like Read, and replaces variables unless vars is nil.
+func ReadExpanded[T any](in []byte, vars Variables) (*T, *Mistakes) {
 	out := new(T)
 	setDefaults(reflect.ValueOf(out).Elem())
 	m := &Mistakes{Places: map[string]Place{}, root: out}
@@ -35,6 +41,9 @@ func Read[T any](in []byte) (*T, *Mistakes) {
 	if err != nil {
 		m.All = append(m.All, err.(*Mistake))
 		return out, m
+	}
+	if vars != nil {
+		m.expand(n, reflect.TypeFor[T](), "", "", vars)
 	}
 	m.value(n, reflect.ValueOf(out).Elem(), "", "")
 	return out, m
@@ -151,7 +160,7 @@ func (m *Mistakes) twice(first map[any]Place, name any, p pair, below string) bo
 
 // at adds a mistake about a key.
 func (m *Mistakes) at(p pair, below, problem, hint string) {
-	m.All = append(m.All, mistake(p.Place, Join(below, p.name), problem, hint))
+	m.add(mistake(p.Place, Join(below, p.name), problem, hint))
 }
 
 func (m *Mistakes) section(n *node, v reflect.Value, key string) {
@@ -178,7 +187,7 @@ next:
 		}
 		if p.value.problem != "" { // a merge key
 			m.at(p, key, p.value.problem, p.value.hint)
-		} else {
+		} else if !m.full() {
 			m.at(p, key, "unknown key", m.nearest(key, p.name, names))
 		}
 	}
@@ -188,6 +197,9 @@ next:
 }
 
 func (m *Mistakes) list(n *node, v reflect.Value, tag reflect.StructTag, key string) {
+	if (v.Type().Elem() == reflect.TypeFor[HostPort]() || tag.Get("brokers") != "") && n.kind != mapping {
+		n = n.brokers()
+	}
 	items := n.items
 	if n.kind != list {
 		if tag.Get("single") == "" || n.kind == mapping {
@@ -198,6 +210,9 @@ func (m *Mistakes) list(n *node, v reflect.Value, tag reflect.StructTag, key str
 	}
 	v.Set(reflect.MakeSlice(v.Type(), 0, len(items)))
 	for i, item := range items {
+		if m.full() {
+			return
+		}
 		e, before := reflect.New(v.Type().Elem()).Elem(), len(m.All)
 		setDefaults(e)
 		m.value(item, e, tag, fmt.Sprintf("%s[%d]", key, i))

@@ -62,7 +62,7 @@ func TestRead(t *testing.T) {
 				Nodes: map[int32]string{7: "h"}, More: &rule{"pé\n"}, Any: json.RawMessage(`{"a":[1,"1",null,true,"a:b"]}`)}, "",
 		},
 		{"YAML", "more: {}\ntags: [a, b]\nrules:\n- topic: t\n", config{Name: "nobody", Days: days, Level: 1, Tags: []string{"a", "b"}, Rules: []rule{{"t"}}, More: &rule{"*"}}, ""},
-		{"neither", "{", standard, "YAML: not valid YAML: could not find flow mapping end token '}'"},
+		{"neither", "{", standard, "YAML: not valid YAML: the text ends inside a list or mapping (close each [ and {)"},
 		{"not a mapping", "[]", standard, "is a list where keys are expected (write name, base, on, loud, tags, days, size, level, rules, nodes, more, any below it)"},
 		{"all wrong", `{"Inner":1,"base":10,"days":"1d","level":"higher","loud":"quiet","more":null,"nme":1,"nodes":{"x":"h","2147483648":"h"},"on":"yes","rules":[{"tropic":1},{"topic":""},3],"size":1}`,
 			config{Name: "nobody", Days: days, Level: 1, Nodes: map[int32]string{}, Rules: []rule{{"*"}, {}, {"*"}}}, strings.Join([]string{
@@ -113,7 +113,7 @@ func FuzzJSON(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		s = strings.ToValidUTF8(s, "?")
+		s = strings.ToValidUTF8(s[:min(len(s), maxPath/2)], "?")
 		in, err := json.Marshal(map[string]any{"name": s, "any": map[string]any{s: []string{s}}})
 		if err != nil {
 			t.Fatal(err)
@@ -130,4 +130,15 @@ func FuzzJSON(f *testing.F) {
 			t.Errorf("%s: %q %s, %v", in, got.Name, got.Any, err)
 		}
 	})
+}
+
+func TestPlainValues(t *testing.T) {
+	for in, want := range map[string]string{
+		"[:9464, a?, 12e4, 089, 2026-01-02, .inf, no]": `[":9464","a?","12e4","089","2026-01-02",".inf","no"]`,
+		"{a: &a [-f, -], b: *a, c: User:}#comment":     `{"a":["-f","-"],"b":["-f","-"],"c":"User:"}`,
+	} {
+		if c, m := Read[config]([]byte("any: " + in)); string(c.Any) != want {
+			t.Errorf("%s: %s, %v", in, c.Any, m.Err())
+		}
+	}
 }

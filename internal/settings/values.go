@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"reflect"
 	"regexp"
 	"slices"
@@ -19,6 +18,11 @@ import (
 func setText(v reflect.Value, tag reflect.StructTag, in string) error {
 	if u, ok := v.Addr().Interface().(encoding.TextUnmarshaler); ok {
 		return u.UnmarshalText([]byte(in))
+	}
+	if tag.Get("brokers") != "" {
+		if err := (*HostPort)(&in).UnmarshalText([]byte(in)); err != nil {
+			return err
+		}
 	}
 	if v.Kind() == reflect.String && tag.Get("one") == "" {
 		v.SetString(in)
@@ -225,45 +229,4 @@ func (p *Port) UnmarshalText(b []byte) error {
 	}
 	*p = Port(n)
 	return nil
-}
-
-// HostPort is the address of a broker.
-type HostPort string
-
-// UnmarshalText checks host and port.
-func (h *HostPort) UnmarshalText(b []byte) error {
-	in := strings.TrimSpace(string(b))
-	host, err := SplitHostPort(in, 1)
-	if err != nil {
-		return err
-	}
-	if host == "" {
-		return Bad("write host:port, as in kafka-1:9092", "%q has no host", in)
-	}
-	*h = HostPort(in)
-	return nil
-}
-
-// SplitHostPort returns the host of "host:port". The host may be empty. lowest is the smallest allowed port.
-func SplitHostPort(in string, lowest uint64) (host string, err error) {
-	const write = "write host:port, as in kafka-1:9092 or [::1]:9092"
-	if scheme, _, ok := strings.Cut(in, "://"); ok {
-		return "", Bad("write it without "+scheme+"://", "%q is a URL", in)
-	}
-	host, port, err := net.SplitHostPort(in)
-	var ae *net.AddrError
-	switch {
-	case err != nil && isNumber(in):
-		return "", Bad("write 127.0.0.1:"+in, "%q has no host", in)
-	case errors.As(err, &ae):
-		return "", Bad(write, "%q: %s", in, ae.Err)
-	}
-	n, err := strconv.ParseUint(port, 10, 16)
-	if err != nil || n < lowest {
-		return "", Bad(fmt.Sprintf("write a port of %d to 65535", lowest), "%q: the port %q is out of range", in, port)
-	}
-	if strings.ContainsAny(host, " \t/,;@") {
-		return "", Bad(write, "%q: the host has a character that is not allowed", in)
-	}
-	return host, nil
 }

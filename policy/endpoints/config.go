@@ -21,11 +21,11 @@ type Config struct {
 // Rule says which addresses some clients are told. Fields that are not set change nothing.
 type Rule struct {
 	Match     Match  `yaml:"match"`
-	Advertise string `yaml:"advertise" help:"host name of every broker; {id} stands for the broker's id"`
+	Advertise string `yaml:"advertise" expand:"text" help:"host name of every broker; {id} stands for the broker's id"`
 	Ports     struct {
 		Base settings.Port `yaml:"base" help:"broker N has the port base + N"`
 	} `yaml:"ports"`
-	Nodes map[int32]string `yaml:"nodes" help:"complete addresses by broker id; they override advertise and ports"`
+	Nodes map[int32]string `yaml:"nodes" expand:"text" help:"complete addresses by broker id; they override advertise and ports"`
 
 	table policy.Table // made from the fields above
 }

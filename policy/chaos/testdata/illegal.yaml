@@ -346,7 +346,7 @@ rules:
 #> 5:9: rules[1].name: rules[0] has this name (write another: the audit log names the rule of each fault)
 ---
 rules: [
-#> 1:8: YAML: not valid YAML: sequence end token ']' not found
+#> 1:1: YAML: not valid YAML: the text ends inside a list or mapping (close each [ and {)
 ---
 rules:
 - name: a

@@ -27,6 +27,7 @@ func (l *loader) check() {
 		o, path := l.at("upstream.bootstrap")
 		l.add(o, path, "no broker is given", "write [host:port]")
 	}
+	l.applySchemes()
 	l.checkAddresses()
 	l.checkTLS()
 	l.checkSinks()

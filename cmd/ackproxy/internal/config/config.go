@@ -34,8 +34,8 @@ type Chaos struct {
 // Listen has the settings for clients.
 type Listen struct {
 	Mode        string      `yaml:"mode" default:"ports" one:"ports" later:"sni" help:"how clients reach the brokers: each broker has its own port"`
-	Bootstrap   ListenAddr  `yaml:"bootstrap" default:"127.0.0.1:19092" help:"address that clients connect to first; the ports for the brokers use the same host"`
-	Advertise   Host        `yaml:"advertise" default:"127.0.0.1" help:"host name or IP address, without a port, under which clients reach the proxy"`
+	Bootstrap   ListenAddr  `yaml:"bootstrap" expand:"text" default:"127.0.0.1:19092" help:"address that clients connect to first; the ports for the brokers use the same host"`
+	Advertise   Host        `yaml:"advertise" expand:"text" default:"127.0.0.1" help:"host name or IP address, without a port, under which clients reach the proxy"`
 	BrokerPorts BrokerPorts `yaml:"broker_ports"`
 	TLS         ListenTLS   `yaml:"tls"`
 }
@@ -49,7 +49,7 @@ type BrokerPorts struct {
 type Upstream struct {
 	Bootstrap   []settings.HostPort         `yaml:"bootstrap" default:"localhost:9092" help:"Kafka brokers to connect to first; one that answers is enough"`
 	Nodes       map[int32]settings.HostPort `yaml:"nodes" default:"" help:"addresses of brokers by node id; their ports are open from the start"`
-	HostPattern Pattern                     `yaml:"host_pattern" default:"" help:"address of all other brokers, as in kafka-{id}:9092; the port of a broker opens once an answer names the broker"`
+	HostPattern Pattern                     `yaml:"host_pattern" expand:"text" default:"" help:"address of all other brokers, as in kafka-{id}:9092; the port of a broker opens once an answer names the broker"`
 	DialTimeout time.Duration               `yaml:"dial_timeout" default:"5s" min:"1ms" help:"how long a connection to a broker may take"`
 	TLS         UpstreamTLS                 `yaml:"tls"`
 }
@@ -84,30 +84,30 @@ type Policy struct {
 
 // Plugin is a policy in a program of its own.
 type Plugin struct {
-	Path      string       `yaml:"path" help:"the program: an absolute path that only root or this user may write to"`
+	Path      string       `yaml:"path" expand:"path" help:"the program: an absolute path that only root or this user may write to"`
 	SHA256    string       `yaml:"sha256" help:"SHA-256 of the program, as sha256sum prints it"`
 	Args      []string     `yaml:"args" help:"arguments for the program"`
 	Files     []PluginFile `yaml:"files" help:"other files with code, such as the script for an interpreter"`
 	Env       []string     `yaml:"env" help:"names of environment variables to pass to the program; it gets no others"`
-	SocketDir string       `yaml:"socket_dir" help:"absolute path for sockets, if the directory for temporary files is read-only"`
+	SocketDir string       `yaml:"socket_dir" expand:"path" help:"absolute path for sockets, if the directory for temporary files is read-only"`
 }
 
 // PluginFile is another file with code, such as the script for an interpreter. Its checksum must match.
 type PluginFile struct {
-	Path   string `yaml:"path" help:"absolute path of the file"`
+	Path   string `yaml:"path" expand:"path" help:"absolute path of the file"`
 	SHA256 string `yaml:"sha256" help:"SHA-256 of the file"`
 }
 
 // Audit has the settings of the audit log.
 type Audit struct {
-	Sinks         []audit.Sink `yaml:"sinks" default:"stdout" help:"where the audit log goes; [] writes no log and only counts in metrics"`
+	Sinks         []audit.Sink `yaml:"sinks" expand:"path" default:"stdout" help:"where the audit log goes; [] writes no log and only counts in metrics"`
 	Acquisitions  bool         `yaml:"acquisitions" default:"true" help:"also log each delivery of records (share.acquire)"`
 	DeliveryLimit int          `yaml:"delivery_limit" default:"5" min:"2" max:"32767" help:"the brokers' group.share.delivery.count.limit; after this many deliveries a record counts as archived"`
 }
 
 // Admin has the settings of the admin port.
 type Admin struct {
-	Listen       AdminAddr `yaml:"listen" default:"127.0.0.1:9464" help:"address of the live page, /livez, /readyz, /metrics and /events; none turns them off"`
+	Listen       AdminAddr `yaml:"listen" expand:"text" default:"127.0.0.1:9464" help:"address of the live page, /livez, /readyz, /metrics and /events; none turns them off"`
 	ReadableFrom string    `yaml:"readable_from" default:"loopback" one:"loopback,anywhere" help:"who can read the live page and /events: loopback means users of this machine, anywhere means everyone who reaches the port. The other paths always answer everyone"`
 }
 
@@ -116,7 +116,7 @@ const Anywhere = "anywhere"
 
 // State has the directory for files that must survive a restart.
 type State struct {
-	Dir string `yaml:"dir" default:"./ackproxy-state" help:"directory for known broker addresses and for dead letters that wait; \"\" keeps the addresses in memory, and no dead letter can wait"`
+	Dir string `yaml:"dir" expand:"path" default:"./ackproxy-state" help:"directory for known broker addresses and for dead letters that wait; \"\" keeps the addresses in memory, and no dead letter can wait"`
 }
 
 // Drain says how long connections may stay open after SIGTERM.

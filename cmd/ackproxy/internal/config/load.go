@@ -42,7 +42,10 @@ type Sources struct {
 // Load reads all sources and checks the result. The Config is usable only if the Report has no Problems.
 func Load(s Sources) (Config, Report) {
 	l := loader{origins: map[string]origin{}, builtins: s.Builtins}
+	vars := env.ToMap(s.Environ)
+	l.vars = func(name string) string { return vars[name] }
 	l.file(s.File)
+	l.expandPolicies()
 	l.environment(s.Environ)
 	for _, f := range s.Flags {
 		l.set(f.Path, f.Value, origin{file: FromFlags, key: f.Name})
@@ -62,11 +65,18 @@ type loader struct {
 	config   *Config
 	origins  map[string]origin
 	builtins map[string]Builtin
+	vars     settings.Variables
 	report   Report
 }
 
 func (l *loader) add(o origin, path, problem, hint string) {
-	l.report.Problems = append(l.report.Problems, o.problem(path, problem, hint))
+	if len(l.report.Problems) <= settings.MaxMistakes {
+		l.report.Problems = append(l.report.Problems, o.problem(path, problem, hint))
+	}
+}
+
+func (l *loader) warn(o origin, path, problem, hint string) {
+	l.report.Warnings = append(l.report.Warnings, o.problem(path, problem, hint))
 }
 
 // file reads the file, if there is one, and stores the position of each setting.
@@ -83,13 +93,16 @@ func (l *loader) file(name string) {
 			text = nil
 		}
 	}
-	c, found := settings.Read[Config](text)
+	c, found := settings.ReadExpanded[Config](text, l.vars)
 	l.config = c
 	for key, at := range found.Places {
 		l.origins[key] = origin{file: name, line: at.Line, column: at.Column}
 	}
 	for _, m := range found.All {
 		l.add(origin{file: name, line: m.Line, column: m.Column}, cmp.Or(m.Key, "the file"), m.Problem, m.Hint)
+	}
+	for _, m := range found.Warnings {
+		l.warn(l.around(m.Key), m.Key, m.Problem, m.Hint)
 	}
 }
 
@@ -141,6 +154,9 @@ func envHint(name, value string, names []string) string {
 
 // set sets one setting from text.
 func (l *loader) set(path, value string, o origin) {
+	if path == "upstream.bootstrap" {
+		value = strings.Join(settings.SplitBrokers(value), ",")
+	}
 	switch {
 	case value == "" && path == "state.dir": // the only setting with a flag that may be empty
 		l.config.State.Dir = ""

@@ -33,7 +33,7 @@ func lines(problems []Problem) []string {
 // builtins are similar to those of the program.
 var builtins = map[string]Builtin{
 	"chaos": {Decides: true},
-	"audit": {Check: func(p *Policy, _ string) error {
+	"audit": {Settings: audit.LogConfig{}, Check: func(p *Policy, _ string) error {
 		_, err := audit.ReadConfig(p.Config)
 		return err
 	}},
@@ -111,9 +111,9 @@ func TestProblems(t *testing.T) {
 			`c.yaml:1:26: protocol.unknown_apis: "drop" is not a value of this setting (write pass or hide)`,
 			`c.yaml:1:41: protocol.sasl_v0: "on" is not a value of this setting (write known or relay)`,
 			`c.yaml:1:74: protocol.txn_share_acknowledge.arm: "maybe" is not a value of this setting (write auto, always or never)`}, "\n")},
-		{"wrong types", "listen: [1]\nupstream: {bootstrap: localhost:9092}\nstate: {dir: 5}\nadmin: {listen: {a: b}}\n", strings.Join([]string{
+		{"wrong types", "listen: [1]\nupstream: {bootstrap: {a: b}}\nstate: {dir: 5}\nadmin: {listen: {a: b}}\n", strings.Join([]string{
 			"c.yaml:1:9: listen: is a list where keys are expected (write mode, bootstrap, advertise, broker_ports, tls below it)",
-			"c.yaml:2:23: upstream.bootstrap: is text where a list is expected (write [a, b], or one - a line)",
+			"c.yaml:2:23: upstream.bootstrap: is a mapping where a list is expected (write [a, b], or one - a line)",
 			`c.yaml:3:14: state.dir: is a number where text is expected (write it in quotes: "5")`,
 			"c.yaml:4:17: admin.listen: is a mapping where a single value is expected (write one value)"}, "\n")},
 		{"quoted number", "listen: {broker_ports: {base: \"19100\"}}\n",
@@ -127,8 +127,8 @@ func TestProblems(t *testing.T) {
 			"c.yaml:3:3: upstream.bootstrap: has no value (write one, or remove the key)",
 			"c.yaml:4:3: upstream.nodes: has no value (write one, or remove the key)"}, "\n")},
 		{"no upstream", "upstream: {bootstrap: []}\n", "c.yaml:1:23: upstream.bootstrap: no broker is given (write [host:port])"},
-		{"one bad upstream", "upstream:\n  bootstrap:\n    - kafka://a:1\n    - :9092\n    - 9092\n", strings.Join([]string{
-			`c.yaml:3:7: upstream.bootstrap[0]: "kafka://a:1" is a URL (write it without kafka://)`,
+		{"one bad upstream", "upstream:\n  bootstrap:\n    - https://a:1\n    - :9092\n    - 9092\n", strings.Join([]string{
+			`c.yaml:3:7: upstream.bootstrap[0]: "https://a:1" is not the address of a broker (write host:port, or SSL://host:port for TLS)`,
 			`c.yaml:4:7: upstream.bootstrap[1]: ":9092" has no host (write host:port, as in kafka-1:9092)`,
 			`c.yaml:5:7: upstream.bootstrap[2]: "9092" has no host (write 127.0.0.1:9092)`}, "\n")},
 		{"nodes", "upstream: {nodes: {x: a:1, 2: b:0}}\n", strings.Join([]string{
@@ -152,11 +152,11 @@ func TestProblems(t *testing.T) {
 			"c.yaml:4:7: audit.sinks[1]: the sink has no type (write {type: stdout} or {type: file, path: …})",
 			"c.yaml:6:7: audit.sinks[3]: two sinks write to file:$DIR/b (give each a place of its own)",
 			"c.yaml:7:7: audit.sinks[4]: stdout has no path (write {type: stdout}, or {type: file, path: …})"}, "\n")},
-		{"syntax", "listen: {mode: ports\nadmin: 1\n", "c.yaml:2:1: YAML: not valid YAML: ',' or '}' must be specified"},
-		{"tab", "listen:\n\tmode: ports\n", "c.yaml:2:1: YAML: not valid YAML: found character tab that cannot start any token"},
+		{"syntax", "listen: {mode: ports\nadmin: 1\n", "c.yaml:2:6: YAML: not valid YAML: did not find expected ',' or '}' (the value begins in line 1)"},
+		{"tab", "listen:\n\tmode: ports\n", "c.yaml:2:1: YAML: not valid YAML: found character that cannot start any token (indent with spaces, not with tabs)"},
 		{"two documents", "log: {level: info}\n---\nlog: {level: info}\n", "c.yaml:3:1: YAML: a second document in the file (keep one document, without ---)"},
 		{"alias", "upstream: {bootstrap: [&k \"kafka:9092\"], nodes: {1: *k, 2: *z}}\n",
-			"c.yaml:1:60: upstream.nodes.2: there is no anchor z (write the value itself)"},
+			"c.yaml:1:60: YAML: not valid YAML: unknown anchor 'z' referenced (define the anchor before its alias, or write text that begins with * in quotes)"},
 		{"merge", "x: &a {level: warn}\nlog: {<<: *a}\n", strings.Join([]string{
 			"c.yaml:1:1: x: unknown key (the nearest known key is log, the keys here are listen, upstream, protocol, policies, audit, admin, state, drain, log)",
 			"c.yaml:2:7: log.<<: merge keys are not supported (write the keys themselves)"}, "\n")},

@@ -20,6 +20,8 @@ type Builtin struct {
 	Check func(p *Policy, state string) error
 	// Warn returns warnings about how the policy fits the other settings, as joined *policy.ConfigError. It may be nil.
 	Warn func(p *Policy, c *Config) error
+	// Settings is a value of the struct that the policy reads. Its tags say where variables are replaced.
+	Settings any
 	// Decides says whether the policy decides about requests, and so can fail.
 	Decides bool
 	// Timeout is the shortest timeout that the policy accepts.
@@ -41,6 +43,27 @@ func (p Policy) Spec(version string) host.Spec {
 // policyPath returns the path of a setting of a policy.
 func policyPath(i int, field string) string {
 	return settings.Join(fmt.Sprintf("policies[%d]", i), field)
+}
+
+// expandPolicies replaces variables in the settings of built-in policies. A plugin gets its settings as they are written.
+func (l *loader) expandPolicies() {
+	for i := range l.config.Policies {
+		p := &l.config.Policies[i]
+		like := l.builtins[p.Builtin].Settings
+		if like == nil {
+			continue
+		}
+		var found *settings.Mistakes
+		p.Config, found = settings.ExpandJSON(p.Config, like, l.vars)
+		for _, m := range found.All {
+			path := policyPath(i, configKey(m.Key))
+			l.add(l.around(path), path, m.Problem, m.Hint)
+		}
+		for _, m := range found.Warnings {
+			path := policyPath(i, configKey(m.Key))
+			l.warn(l.around(path), path, m.Problem, m.Hint)
+		}
+	}
 }
 
 // checkPolicies finds mistakes that would keep a policy from starting.

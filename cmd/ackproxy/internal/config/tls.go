@@ -10,11 +10,11 @@ import (
 
 // ListenTLS has the TLS settings for clients.
 type ListenTLS struct {
-	Cert           string   `yaml:"cert" default:"" help:"PEM file with the certificate for clients, and its intermediates; setting it turns on TLS"`
-	Key            string   `yaml:"key" default:"" help:"PEM file with the private key of cert"`
-	ClientCA       string   `yaml:"client_ca" default:"" help:"PEM file with the CAs that sign client certificates"`
+	Cert           string   `yaml:"cert" expand:"path" default:"" help:"PEM file with the certificate for clients, and its intermediates; setting it turns on TLS"`
+	Key            string   `yaml:"key" expand:"path" default:"" help:"PEM file with the private key of cert"`
+	ClientCA       string   `yaml:"client_ca" expand:"path" default:"" help:"PEM file with the CAs that sign client certificates"`
 	ClientAuth     string   `yaml:"client_auth" default:"none" one:"none,want,require" help:"client certificates: none does not ask, want checks those that clients show, require refuses clients without one"`
-	CRL            string   `yaml:"crl" default:"" help:"PEM file with lists of revoked certificates"`
+	CRL            string   `yaml:"crl" expand:"path" default:"" help:"PEM file with lists of revoked certificates"`
 	PrincipalRules []string `yaml:"principal_rules" default:"" help:"rules that turn the subject of a client certificate into a principal, written like Kafka's ssl.principal.mapping.rules"`
 	Optional       bool     `yaml:"optional" default:"false" help:"also accept connections without TLS on the same port, for a migration"`
 }
@@ -48,11 +48,11 @@ func (t *ListenTLS) check() error {
 // UpstreamTLS has the TLS settings for brokers.
 type UpstreamTLS struct {
 	Enabled    bool   `yaml:"enabled" default:"false" help:"connect to the brokers with TLS"`
-	CA         string `yaml:"ca" default:"" help:"PEM file with the CAs that sign the brokers' certificates; the default is the system's"`
-	Cert       string `yaml:"cert" default:"" help:"PEM file with the certificate to show to brokers for all clients; with principals, only ackproxy's own connections use it"`
-	Key        string `yaml:"key" default:"" help:"PEM file with the private key of cert"`
-	ServerName string `yaml:"server_name" default:"" help:"name to expect in the brokers' certificates, if it differs from the host"`
-	Principals string `yaml:"principals" default:"" help:"directory with a certificate for each principal, as in alice/tls.crt and alice/tls.key for User:alice; brokers see the certificate of the client's principal"`
+	CA         string `yaml:"ca" expand:"path" default:"" help:"PEM file with the CAs that sign the brokers' certificates; the default is the system's"`
+	Cert       string `yaml:"cert" expand:"path" default:"" help:"PEM file with the certificate to show to brokers for all clients; with principals, only ackproxy's own connections use it"`
+	Key        string `yaml:"key" expand:"path" default:"" help:"PEM file with the private key of cert"`
+	ServerName string `yaml:"server_name" expand:"text" default:"" help:"name to expect in the brokers' certificates, if it differs from the host"`
+	Principals string `yaml:"principals" expand:"path" default:"" help:"directory with a certificate for each principal, as in alice/tls.crt and alice/tls.key for User:alice; brokers see the certificate of the client's principal"`
 }
 
 // Client loads the certificates for connections to brokers.

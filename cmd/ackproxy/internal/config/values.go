@@ -15,7 +15,7 @@ type ListenAddr string
 // UnmarshalText checks host and port.
 func (l *ListenAddr) UnmarshalText(b []byte) error {
 	text := strings.TrimSpace(string(b))
-	if _, err := settings.SplitHostPort(text, 0); err != nil {
+	if _, err := settings.SplitHostPort(settings.HostPort(text).Addr(), 0); err != nil {
 		return err
 	}
 	*l = ListenAddr(text)
@@ -53,7 +53,7 @@ func (h *Host) UnmarshalText(b []byte) error {
 		return settings.Bad("write the name or address that clients use", "the host is empty")
 	case ip != nil && ip.IsUnspecified():
 		return settings.Bad("write the name or address that clients use", "%s is not an address that clients can connect to", text)
-	case ip == nil && strings.ContainsAny(text, ":/ \t,;@[]"):
+	case ip == nil && strings.ContainsAny(text, ":/ \t,;@[]$"):
 		return settings.Bad("write a host name or an address, without port or scheme", "%q is not a host", text)
 	}
 	*h = Host(text)
@@ -73,7 +73,7 @@ func (p *Pattern) UnmarshalText(b []byte) error {
 	if !strings.Contains(text, "{id}") {
 		return settings.Bad("write it as in kafka-{id}:9092", "the pattern %q has no {id}", text)
 	}
-	if host, err := settings.SplitHostPort(strings.ReplaceAll(text, "{id}", "1"), 1); err != nil || host == "" {
+	if new(settings.HostPort).UnmarshalText([]byte(strings.ReplaceAll(text, "{id}", "1"))) != nil {
 		return settings.Bad("write it as in kafka-{id}:9092", "the pattern %q does not make host:port", text)
 	}
 	*p = Pattern(text)

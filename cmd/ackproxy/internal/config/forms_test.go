@@ -1,0 +1,99 @@
+package config
+
+import (
+	"fmt"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/files/filestest"
+)
+
+func TestFormsOfAFile(t *testing.T) {
+	const clean = "upstream:\n  bootstrap: [a:1, b:2]\nstate:\n  dir: é a\tb\n"
+	want, _ := load(t, clean, Sources{})
+	if want.State.Dir != "é a\tb" {
+		t.Fatalf("%q", want.State.Dir)
+	}
+	for _, text := range []string{
+		clean, "%YAML 1.2\n---\n" + clean + "...\n", "---\n" + clean + "---\n# end", "# caf\xe9\n" + clean,
+		"state:\n    dir:   \"é\n      a\tb\"  \n\nupstream:\n    bootstrap: a:1, b:2,",
+		"state: {dir: é a\tb}\nupstream:\n bootstrap:\n - PLAINTEXT://a:1,PLAINTEXT://b:2\n",
+		"{\n\t\"upstream\":{\"bootstrap\":\"a:1 b:2\"},\n\t\"state\":{\"dir\":\"\\u00e9 a\\tb\"}}",
+	} {
+		for name, form := range filestest.Forms(text) {
+			if got, r := load(t, string(form), Sources{}); !reflect.DeepEqual(got, want) || len(r.Problems) > 0 {
+				t.Errorf("%s of %q: %v, %q, %v", name, text, got.Upstream.Bootstrap, got.State.Dir, lines(r.Problems))
+			}
+		}
+	}
+}
+
+func TestSchemes(t *testing.T) {
+	for _, c := range []struct{ file, variable, want string }{
+		{"", " SASL_SSL://a:1, b:2,", "[a:1 b:2] map[]  true []"},
+		{"upstream: {bootstrap: SSL://a:1}", "b:2", "[b:2] map[]  false []"},
+		{"upstream: {nodes: {1: SSL://b:2}}", "a:1", "[a:1] map[1:b:2]  true []"},
+		{"upstream: {host_pattern: 'SSL://k{id}:1'}", "a:1", "[a:1] map[] k{id}:1 true []"},
+		{"upstream: {tls: {enabled: true}}", "PLAINTEXT://a:1", "[a:1] map[]  true []"},
+		{"upstream: {tls: {enabled: false}}", "SSL://a:1", "TLS is off, but the scheme"},
+		{"", "SSL://a:1,PLAINTEXT://b:2", "for plain text"},
+		{"listen: {bootstrap: SSL://localhost:1}", "", "there is no certificate"},
+	} {
+		config, r := load(t, c.file, Sources{Environ: []string{"ACKPROXY_UPSTREAM_BOOTSTRAP=" + c.variable}})
+		u := config.Upstream
+		if got := fmt.Sprintln(u.Bootstrap, u.Nodes, u.HostPattern, u.TLS.Enabled, lines(r.Problems)); !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
+
+func TestVariables(t *testing.T) {
+	s := Sources{Environ: []string{"IP=10.0.0.1", "BROKERS=a:1,b:2", "ODD=${IP}: #x", "EMPTY="}, Builtins: builtins}
+	for text, want := range map[string]string{
+		"listen:\n  advertise: ${IP}":                            "Advertise:10.0.0.1",
+		"upstream:\n  bootstrap: ${BROKERS}":                     "Bootstrap:[a:1 b:2]",
+		"upstream: {nodes: {1: '${IP}:1'}}":                      "1:10.0.0.1:1",
+		"state:\n  dir: ${ODD}/$${IP}/$IP":                       "Dir:${IP}: #x/${IP}/$IP",
+		"audit: {sinks: ['file:${IP}.log']}":                     "file:10.0.0.1.log",
+		"state:\n  dir: ${NONE}/a":                               "c.yaml:2:8: state.dir: the variable NONE is not set",
+		"state:\n  dir: ${EMPTY}/a":                              "the variable EMPTY is not set",
+		"state:\n  dir: ${IP:-a}":                                "is not a variable",
+		"listen: {tls: {principal_rules: ['RULE:(.*)/${IP}/']}}": "PrincipalRules:[RULE:(.*)/${IP}/]",
+	} {
+		c, r := load(t, text, s)
+		if got := fmt.Sprintf("%+v %s", c, lines(r.Problems)); !strings.Contains(got, want) {
+			t.Errorf("%q: want %q in %s", text, want, got)
+		}
+	}
+}
+
+func TestVariablesInPolicies(t *testing.T) {
+	type login struct {
+		User     string `yaml:"user" expand:"text"`
+		Password string `yaml:"password"`
+	}
+	c, r := load(t, "policies:\n- {name: a, builtin: b, config: &c {password: '${A}', user: '${A}'}}\n- {name: p, plugin: {path: /p}, config: *c}\n"+
+		"- {name: c, builtin: b, config: {user: '${B}'}}",
+		Sources{Environ: []string{"A=1"}, Builtins: map[string]Builtin{"b": {Settings: login{}, Check: func(*Policy, string) error { return nil }}}})
+	if got := fmt.Sprintf("%s %s", c.Policies[0].Config, c.Policies[1].Config); got != `{"password":"${A}","user":"1"} {"password":"${A}","user":"${A}"}` {
+		t.Error(got)
+	}
+	if got := fmt.Sprint(lines(r.Problems)); !strings.Contains(got, "c.yaml:4:34: policies[2].config.user: the variable B is not set") {
+		t.Error(got)
+	}
+}
+
+func TestLiteralDirectoryStaysInUse(t *testing.T) {
+	load(t, "state:\n  dir: ${D}/ackproxy\n", Sources{})
+	if err := os.MkdirAll("${D}/ackproxy", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for _, environ := range [][]string{nil, {"D=other"}} {
+		c, r := Load(Sources{File: "c.yaml", Environ: environ})
+		if c.State.Dir != "${D}/ackproxy" || len(r.Problems) > 0 || !strings.Contains(fmt.Sprint(lines(r.Warnings)), "stays in use") {
+			t.Errorf("%q, %+v", c.State.Dir, r)
+		}
+	}
+}

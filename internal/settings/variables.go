@@ -1,0 +1,91 @@
+package settings
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strings"
+)
+
+// Variables returns the value of an environment variable, or "" if it is not set.
+type Variables func(name string) string
+
+// ExpandJSON replaces variables in settings that are kept as JSON, for a later Read into the type of the struct like.
+func ExpandJSON(in json.RawMessage, like any, vars Variables) (json.RawMessage, *Mistakes) {
+	m := &Mistakes{Places: map[string]Place{}}
+	if n, err := parse(in); err == nil && n.kind == mapping { // Read reports everything else
+		m.expand(n, reflect.TypeOf(like), "", "", vars)
+		m.raw(n, reflect.ValueOf(&in).Elem(), "")
+	}
+	return in, m
+}
+
+// expand replaces variables below n, which will be read into type t. how is the tag expand of the field.
+func (m *Mistakes) expand(n *node, t reflect.Type, how, key string, vars Variables) {
+	switch kind := t.Kind(); {
+	case kind == reflect.Slice && n.kind == list:
+		for i, item := range n.items {
+			m.expand(item, t.Elem(), how, fmt.Sprintf("%s[%d]", key, i), vars)
+		}
+	case kind == reflect.Slice, kind == reflect.Pointer:
+		m.expand(n, t.Elem(), how, key, vars)
+	case kind == reflect.Map:
+		for _, p := range n.pairs {
+			m.expand(p.value, t.Elem(), how, Join(key, p.name), vars)
+		}
+	case kind == reflect.Struct && n.kind == mapping:
+		for _, f := range fieldsOf(reflect.New(t).Elem()) {
+			for _, p := range n.pairs {
+				if p.name == f.name {
+					m.expand(p.value, f.value.Type(), cmp.Or(f.tag.Get("expand"), f.tag.Get("brokers")), Join(key, p.name), vars)
+				}
+			}
+		}
+	case n.kind != text || !strings.Contains(n.text, "${"):
+	case how == "path" && literalDirectory(n.text) != "":
+		m.Warnings = append(m.Warnings, mistake(n.Place, key, "a directory with the literal name "+literalDirectory(n.text)+" exists, and stays in use",
+			"to use the variable, stop ackproxy and move the directory"))
+	case how != "" || t == reflect.TypeFor[HostPort]():
+		n.substitute(vars)
+	}
+}
+
+// literalDirectory returns the path or its parent, if that is a directory with ${ in its name. Releases that replaced
+// no variables created such directories, and they can hold the only copy of a dead letter.
+func literalDirectory(path string) string {
+	path = strings.TrimPrefix(path, "file:") // the short form of an audit sink
+	for _, dir := range []string{path, filepath.Dir(path)} {
+		if info, err := os.Stat(dir); err == nil && info.IsDir() && strings.Contains(dir, "${") {
+			return dir
+		}
+	}
+	return ""
+}
+
+var (
+	reference      = regexp.MustCompile(`\$\$\{|\$\{[^}]*\}?`)
+	validReference = regexp.MustCompile(`^\$\{([A-Za-z_][A-Za-z0-9_]*)\}$`)
+)
+
+// substitute replaces the variables in a text. An empty one is refused, because ${DIR}/state would become /state.
+func (n *node) substitute(vars Variables) {
+	n.text = reference.ReplaceAllStringFunc(n.text, func(written string) string {
+		switch name := validReference.FindStringSubmatch(written); {
+		case written == "$${":
+			return "${"
+		case n.problem != "":
+		case name == nil:
+			n.problem, n.hint = fmt.Sprintf("%q is not a variable", written), "write ${NAME}, or $${ for the text ${"
+		case vars(name[1]) == "":
+			n.problem, n.hint = "the variable "+name[1]+" is not set, or empty", "set it, or write $${ for the text ${"
+		default:
+			return vars(name[1])
+		}
+		return written
+	})
+	n.value = n.text
+}
