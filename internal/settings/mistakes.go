@@ -24,6 +24,7 @@ type Mistakes struct {
 	Warnings []*Mistake       // they do not make the settings unusable
 	Places   map[string]Place // position of each key in the text
 	root     any              // pointer to all settings, for hints
+	optional bool             // a setting may lack its value
 }
 
 // Add adds a mistake. hint says what to write instead, and may be empty.

@@ -33,10 +33,15 @@ type Validator interface {
 func Read[T any](in []byte) (*T, *Mistakes) { return ReadExpanded[T](in, nil) }
 
 // ReadExpanded is like Read, and replaces variables unless vars is nil.
-func ReadExpanded[T any](in []byte, vars Variables) (*T, *Mistakes) {
+func ReadExpanded[T any](in []byte, vars Variables) (*T, *Mistakes) { return read[T](in, vars, false) }
+
+// ReadOptional is like Read, but a setting without a value keeps its default.
+func ReadOptional[T any](in []byte) (*T, *Mistakes) { return read[T](in, nil, true) }
+
+func read[T any](in []byte, vars Variables, optional bool) (*T, *Mistakes) {
 	out := new(T)
 	setDefaults(reflect.ValueOf(out).Elem())
-	m := &Mistakes{Places: map[string]Place{}, root: out}
+	m := &Mistakes{Places: map[string]Place{}, root: out, optional: optional}
 	n, err := parse(in)
 	if err != nil {
 		m.All = append(m.All, err.(*Mistake))
@@ -180,6 +185,9 @@ next:
 				continue
 			}
 			if p.value.kind == empty && p.value.problem == "" {
+				if m.optional {
+					continue next
+				}
 				p.value.Place = p.Place // empty values have no position
 			}
 			m.value(p.value, f.value, f.tag, Join(key, p.name))

@@ -142,3 +142,10 @@ func TestPlainValues(t *testing.T) {
 		}
 	}
 }
+
+func TestReadOptional(t *testing.T) {
+	c, m := ReadOptional[config]([]byte("name:\nmore:\nrules: [{topic: }]\nnme:"))
+	if c.Name != "nobody" || c.More != nil || c.Rules[0].Topic != "*" || m.Written("name") || len(m.All) != 1 || !m.Has("nme") {
+		t.Errorf("%+v, %v", c, m.Err())
+	}
+}
