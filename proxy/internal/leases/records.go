@@ -1,6 +1,9 @@
 package leases
 
 import (
+	"errors"
+	"fmt"
+
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/batch"
 	"github.com/ackproxy/ackproxy/policy"
@@ -11,6 +14,7 @@ import (
 type blob struct {
 	set     *batch.Set // nil after the blob was dropped
 	raw     []byte     // the memory behind set; reused when there are no readers
+	covered int64      // before this offset, set has every record of the spans
 	size    int64
 	spans   int // how many of the tracker's spans refer to it
 	readers int
@@ -32,7 +36,7 @@ func keep(spans []span, records []byte, most int64) *blob {
 	if len(kept) == 0 {
 		return nil
 	}
-	b := &blob{set: batch.Open(kept), raw: kept, size: int64(cap(kept)) + blobOverhead}
+	b := &blob{set: batch.Open(kept), raw: kept, covered: batch.Covered(records), size: int64(cap(kept)) + blobOverhead}
 	if b.size > most {
 		return nil
 	}
@@ -60,6 +64,9 @@ func (m *Member) Record(topic codec.UUID, partition int32, offset int64) (policy
 	}
 	defer m.connection.tracker.done(b)
 	r, err := set.Record(offset, func(bytes int) bool { return m.connection.tracker.grow(b, int64(bytes)) })
+	if errors.Is(err, policy.ErrNotKept) && offset < b.covered { // a transaction marker, or a gap between batches
+		err = fmt.Errorf("%w: %w", err, batch.ErrNone)
+	}
 	own(&r)
 	return r, err
 }
