@@ -41,6 +41,12 @@ const (
 	HeaderAuditRef      = "ackproxy.audit.ref"
 )
 
+// Version is the version of the headers. Version 1 is not written; a later one names itself in HeaderVersion.
+const (
+	Version       = 1
+	HeaderVersion = "ackproxy.dlq.version"
+)
+
 // Names of the headers that brokers write (KIP-1191).
 const (
 	kipTopic     = "__dlq.errors.topic"
@@ -75,7 +81,7 @@ var written = func() map[string]bool {
 	names := make(map[string]bool)
 	for _, n := range [...]string{
 		HeaderID, HeaderReason, HeaderHops, HeaderTime, HeaderTopicID, HeaderTimestamp, HeaderTimestampType, HeaderMember, HeaderClientID,
-		HeaderPrincipal, HeaderPayload, HeaderMissing, HeaderAPI, HeaderAuditRef,
+		HeaderPrincipal, HeaderPayload, HeaderMissing, HeaderAPI, HeaderAuditRef, HeaderVersion,
 		kipTopic, kipPartition, kipOffset, kipGroup, kipCount, kipMessage,
 		springTopic, springPartition, springOffset, springTimestamp, springTimestampType, springGroup, springMessage,
 		connectTopic, connectPartition, connectOffset, connectMessage,
@@ -93,7 +99,7 @@ func (l *Letter) Headers(p Profile) []policy.RecordHeader {
 	hops := 1
 	if l.Source != nil {
 		original = l.Source.Headers
-		if before, is := Read(original); is && before.ID != "" {
+		if before, is := Read(original); is && (before.ID != "" || inheritsID(original)) {
 			original, hops = Original(original), before.Hops+1
 		}
 	}

@@ -34,6 +34,9 @@ type Info struct {
 
 	Payload Payload
 	Missing string
+
+	Version int    // of the format; 0: the dead letter does not name it, and has version 1
+	Key     string // of the record; Read cannot set it, since it is not a header
 }
 
 // Read reads the headers of a dead letter from any tool. is reports whether there are headers of ackproxy or of a
@@ -41,16 +44,37 @@ type Info struct {
 // dead-lettered it are ignored.
 func Read(headers []policy.RecordHeader) (info Info, is bool) {
 	info.Partition, info.Offset = -1, -1
+	inherited := inheritsID(headers)
 	for _, h := range headers[added(headers):] {
-		if written[h.Key] {
+		if written[h.Key] && (!inherited || h.Key == HeaderHops || !strings.HasPrefix(h.Key, "ackproxy.")) {
 			is = true
 			info.profile(h.Key, h.Value)
 			info.facts(h.Key, string(h.Value))
 			info.actor(h.Key, string(h.Value))
 		}
 	}
+	if inherited {
+		info.Hops++
+	}
 	info.place()
 	return info, is
+}
+
+// inheritsID reports whether another tool has dead-lettered a record that had ackproxy's headers, as a returned record
+// does. These headers then describe an earlier dead letter.
+func inheritsID(headers []policy.RecordHeader) bool {
+	id, reason, topicBefore, topicAfter := false, false, false, false
+	for _, h := range headers {
+		switch h.Key {
+		case HeaderID:
+			id, topicAfter = true, false
+		case HeaderReason:
+			reason = true
+		case kipTopic, springTopic, connectTopic:
+			topicBefore, topicAfter = topicBefore || !id, id
+		}
+	}
+	return topicAfter && (topicBefore || !reason)
 }
 
 // added returns the index of the first header that ackproxy has added to the record's own ones. In a dead letter, the
@@ -129,6 +153,8 @@ func (i *Info) facts(key, text string) {
 	switch key {
 	case HeaderID:
 		i.ID = text
+	case HeaderVersion:
+		i.Version = int(number(text, 31, 0))
 	case HeaderReason:
 		i.Reason = Reason(text)
 	case HeaderHops:

@@ -25,6 +25,12 @@ const recordFormat = 1 // the first byte of the format; a new format needs anoth
 // errRecord means that bytes are not in the format of Append.
 var errRecord = errors.New("not a dead letter of a known format")
 
+// lastFormat is the highest first byte that a later format may use.
+const lastFormat = 31
+
+// ErrNewerFormat means that bytes are in a later format than that of Append.
+var ErrNewerFormat = errors.New("a newer ackproxy has written the dead letter (use that version)")
+
 // Own copies the key, the value and the first headers, so that the record no longer refers to the batch that it came
 // from. The batch may be much larger.
 func (r *Record) Own(headers int) {
@@ -117,6 +123,9 @@ func (r *Record) Size() int {
 
 // Decode reads the format of Append. It must use up all of b. Key, value and header values point into b.
 func Decode(b []byte) (Record, error) {
+	if len(b) > 0 && b[0] > recordFormat && b[0] <= lastFormat {
+		return Record{}, ErrNewerFormat
+	}
 	if len(b) == 0 || b[0] != recordFormat {
 		return Record{}, errRecord
 	}

@@ -2,100 +2,103 @@ package redrive
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
-// choose returns the records to produce, out of those that were read.
-func (r *run) choose(ctx context.Context, read []*kgo.Record, positions positions) ([]*kgo.Record, Result, error) {
-	counts := Result{To: map[string]int{}}
-	var out []*kgo.Record
-	for _, rec := range read {
-		info, headers, is := infoOf(rec)
-		if is && r.Filter.Young(&info, r.now) {
-			positions.stop(rec)
-		}
-		if !positions.take(rec) {
-			continue
-		}
-		counts.Read++
-		switch {
-		case !is:
-			counts.Skipped.NoLetter++
-			continue
-		case !r.Filter.Match(&info, r.now):
-			counts.Filtered++
-			continue
-		case info.Payload == letter.Unavailable || info.Payload == "" && rec.Key == nil && rec.Value == nil:
-			counts.Skipped.NoPayload++
-			continue
-		case r.MaxHops > 0 && info.Hops > r.MaxHops:
-			counts.Skipped.Hops++
-			continue
-		}
-		if at, is := r.refused[rec.Partition]; is && at == rec.Offset {
-			counts.Skipped.Refused++
-			continue
-		}
-		again, err := r.again(ctx, rec, &info, headers)
-		if err != nil {
-			return nil, counts, err
-		}
-		if again == nil {
-			counts.Skipped.NoTopic++
-			continue
-		}
-		counts.Redriven++
-		counts.To[again.Topic]++
-		out = append(out, again)
-	}
-	return out, counts, nil
+// selection is what one transaction returns. It changes the state of the run only when it is committed.
+type selection struct {
+	letters  []*deadLetter
+	records  []*kgo.Record // one for each of letters
+	counts   Result
+	skipped  []skip
+	keys     map[indexKey]bool
+	versions map[uint64]int64 // see keyVersions.superseded
 }
 
-// again returns the record to produce for a dead letter, or nil if there is no topic for it.
-func (r *run) again(ctx context.Context, rec *kgo.Record, info *letter.Info, headers []policy.RecordHeader) (*kgo.Record, error) {
-	topic := r.To
-	if topic == "" {
-		topic = info.Topic
+// skip is a dead letter that is reported by its id.
+type skip struct {
+	id  string
+	why error
+}
+
+// choose selects the records to produce, out of those that were read.
+func (r *run) choose(ctx context.Context, read []*kgo.Record) (*selection, error) {
+	for _, t := range r.targets {
+		if t != nil && t.keys != nil {
+			if err := t.keys.update(ctx, r.client, r.Scanning); err != nil {
+				return nil, err
+			}
+		}
 	}
-	n, err := r.partitionsOf(ctx, topic)
-	if n <= 0 || err != nil {
-		return nil, err
+	sel := &selection{counts: Result{To: map[string]int{}}, keys: map[indexKey]bool{}, versions: map[uint64]int64{}}
+	for _, rec := range read {
+		sel.counts.Read++
+		switch l := r.catalog.read(rec, r.To); {
+		case l == nil:
+			sel.counts.Skipped.NoLetter++
+		case l.Version > letter.Version:
+			sel.counts.Skipped.Newer++
+		default:
+			r.judge(sel, l)
+		}
 	}
-	again := &kgo.Record{Topic: topic, Partition: max(info.Partition, 0) % int32(n), Key: rec.Key, Value: rec.Value}
-	for _, h := range letter.Redriven(headers, info) {
+	return sel, nil
+}
+
+// judge counts a dead letter, and selects it if it is the one that returns its record. That is the fullest one, even if
+// the filter has selected the record by another.
+func (r *run) judge(sel *selection, l *deadLetter) {
+	key, s, _ := r.index.find(&l.source)
+	due := s.flags&(selected|returned) == selected && !sel.keys[key] && l.rank >= s.rank
+	switch counts, t := &sel.counts, r.targets[l.source.Target]; {
+	case !due && !r.Filter.Match(&l.Info, r.now):
+		counts.Filtered++
+	case !due && l.accepted:
+		counts.Accepted++
+	case !due:
+		counts.Duplicates++
+	case l.rank == 0:
+		counts.Skipped.NoPayload++
+	case r.tooManyHops(l):
+		counts.Skipped.Hops++
+	case t == nil:
+		counts.Skipped.NoTopic++
+	case r.refusal(t, l) != nil:
+		counts.Skipped.Refused++
+		sel.skipped = append(sel.skipped, skip{r.catalog.id(l), r.refusal(t, l)})
+	case t.keys != nil && t.keys.superseded(l, sel.versions):
+		counts.Skipped.Superseded++
+		sel.skipped = append(sel.skipped, skip{r.catalog.id(l), ErrSuperseded})
+	default:
+		counts.Redriven++
+		counts.To[t.name]++
+		sel.keys[key], sel.letters, sel.records = true, append(sel.letters, l), append(sel.records, r.again(t, l))
+	}
+}
+
+func (r *run) tooManyHops(l *deadLetter) bool { return r.MaxHops > 0 && l.Hops > r.MaxHops }
+
+// again returns the record to produce for a dead letter.
+func (r *run) again(t *target, l *deadLetter) *kgo.Record {
+	again := &kgo.Record{Topic: t.name, Partition: t.partition(l.Partition), Key: l.record.Key, Value: l.record.Value}
+	for _, h := range letter.Redriven(l.headers, &letter.Info{ID: r.catalog.id(l), Hops: l.Hops}) {
 		again.Headers = append(again.Headers, kgo.RecordHeader(h))
 	}
-	return again, nil
+	return again
 }
 
-// partitionsOf returns the number of partitions of a target topic, or -1 if the topic does not exist.
-func (r *run) partitionsOf(ctx context.Context, topic string) (int, error) {
-	if topic == "" {
-		return -1, nil
+// committed notes that a selection was returned.
+func (r *run) committed(sel *selection) {
+	r.result.add(&sel.counts)
+	for _, l := range sel.letters {
+		r.bystanders.add(l, r.index.mark(&l.source, returned).groups)
 	}
-	if n, known := r.partitions[topic]; known {
-		return n, nil
+	for _, s := range sel.skipped {
+		if r.Refused != nil {
+			r.Refused(s.id, s.why)
+		}
 	}
-	all, err := r.admin.ListTopics(ctx, topic)
-	if err != nil {
-		return 0, fmt.Errorf("look up topic %q: %w", topic, err)
-	}
-	n := -1
-	switch t := all[topic]; {
-	case t.Err == nil && len(t.Partitions) > 0:
-		n = len(t.Partitions)
-	case t.Err != nil && !errors.Is(t.Err, kerr.UnknownTopicOrPartition):
-		return 0, fmt.Errorf("look up topic %q: %w", topic, t.Err)
-	case r.To != "":
-		return 0, fmt.Errorf("topic %s: %w", topic, kerr.UnknownTopicOrPartition)
-	}
-	r.partitions[topic] = n
-	return n, nil
 }

@@ -31,7 +31,7 @@ var texts = map[string]func(*letter.Info) string{
 	"reason": func(i *letter.Info) string { return string(i.Reason) }, "message": func(i *letter.Info) string { return i.Message },
 	"member": func(i *letter.Info) string { return i.Member }, "client-id": func(i *letter.Info) string { return i.ClientID },
 	"principal": func(i *letter.Info) string { return i.Principal }, "payload": func(i *letter.Info) string { return string(i.Payload) },
-	"id": func(i *letter.Info) string { return i.ID },
+	"id": func(i *letter.Info) string { return i.ID }, "key": func(i *letter.Info) string { return i.Key },
 }
 
 // numbers has the keys whose values are numbers.
@@ -76,10 +76,10 @@ func ParseFilter(all []string) (Filter, error) {
 
 func parseTerm(key, value string) (func(*letter.Info, time.Time) bool, error) {
 	if of := texts[key]; of != nil {
-		if _, err := path.Match(value, ""); err != nil {
+		if _, err := path.Match(value, ""); err != nil && key != "key" { // keys often have brackets and backslashes
 			return nil, fmt.Errorf("%q is not a pattern", value)
 		}
-		return func(i *letter.Info, _ time.Time) bool { return like(value, of(i)) }, nil
+		return func(i *letter.Info, _ time.Time) bool { return value == of(i) || like(value, of(i)) }, nil
 	}
 	if of := numbers[key]; of != nil {
 		n, err := strconv.ParseInt(value, 10, 64)

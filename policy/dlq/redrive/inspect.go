@@ -5,6 +5,7 @@ import (
 	"context"
 	"hash/maphash"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -38,6 +39,10 @@ type Row struct {
 	MaxHops int       `json:"max_hops"`
 	Oldest  time.Time `json:"oldest"` // when the oldest one was dead-lettered
 	Newest  time.Time `json:"newest"`
+
+	Returned   int    `json:"returned"`    // dead letters whose record was returned
+	ReturnedTo string `json:"returned_to"` // the topics that they were returned to, separated by commas
+	Accepted   int    `json:"accepted"`    // dead letters whose group accepted the record afterwards
 }
 
 // Letter is one dead letter.
@@ -65,6 +70,9 @@ type Letter struct {
 	Payload         string    `json:"payload"`
 	KeyBytes        int       `json:"key_bytes"` // -1: null
 	ValueBytes      int       `json:"value_bytes"`
+
+	ReturnedTo string `json:"returned_to"` // the topics that its record was returned to, separated by commas
+	Accepted   bool   `json:"accepted"`    // its group accepted the record afterwards
 }
 
 // Summary counts dead letters.
@@ -97,6 +105,15 @@ func (s *Summary) Add(r Letter, is bool) {
 		s.rows[key] = t
 	}
 	t.Letters++
+	if r.Accepted {
+		t.Accepted++
+	}
+	if r.ReturnedTo != "" {
+		t.Returned++
+		topics := strings.Split(strings.TrimPrefix(t.ReturnedTo+","+r.ReturnedTo, ","), ",")
+		slices.Sort(topics)
+		t.ReturnedTo = strings.Join(slices.Compact(topics), ",")
+	}
 	before := len(t.ids)
 	if r.ID != "" {
 		t.ids[maphash.String(idSeed, r.ID)] = struct{}{}
@@ -131,11 +148,7 @@ func (s *Summary) Rows() []Row {
 // Inspect reads a record from a dead-letter topic. is reports whether it is a dead letter, and chosen whether the
 // filter selects it. Records that are not dead letters are always selected.
 func Inspect(r *kgo.Record, f Filter, now time.Time) (l Letter, is, chosen bool) {
-	info, _, is := infoOf(r)
-	return Letter{DLQ: r.Topic, Where: InTopic, Partition: r.Partition, Offset: r.Offset, ID: info.ID, Topic: info.Topic, SourcePartition: info.Partition,
-		SourceOffset: info.Offset, Group: info.Group, Reason: string(info.Reason), Message: info.Message, DeliveryCount: info.DeliveryCount,
-		Hops: info.Hops, Time: info.Time, Member: info.Member, ClientID: info.ClientID, Principal: info.Principal,
-		Payload: string(info.Payload), KeyBytes: size(r.Key), ValueBytes: size(r.Value)}, is, !is || f.Match(&info, now)
+	return new(Inspector).Inspect(r, f, now)
 }
 
 // infoOf reads a dead letter's headers, and returns them, too. Dead letters from a broker have no time header, so the
@@ -146,6 +159,7 @@ func infoOf(r *kgo.Record) (info letter.Info, headers []policy.RecordHeader, is 
 		headers[i] = policy.RecordHeader(h)
 	}
 	info, is = letter.Read(headers)
+	info.Key = string(r.Key)
 	if info.Time.IsZero() {
 		info.Time = r.Timestamp
 	}
@@ -161,22 +175,14 @@ func size(b []byte) int {
 
 // Read calls each for every record that the topics contain now, in order within each partition. It reports progress.
 func Read(ctx context.Context, opts []kgo.Opt, topics []string, each func(*kgo.Record), progress func(done, total int64)) error {
-	r, err := newReader(ctx, opts, topics, nil)
+	client, err := kgo.NewClient(opts...)
 	if err != nil {
 		return err
 	}
-	defer r.client.Close()
-	for !r.positions.reached() {
-		records, err := r.poll(ctx)
-		if err != nil {
-			return err
-		}
-		for _, rec := range records {
-			if r.positions.take(rec) {
-				each(rec)
-			}
-		}
-		progress(r.positions.done())
+	defer client.Close()
+	all, err := spans(ctx, client, topics, nil)
+	if err != nil {
+		return err
 	}
-	return nil
+	return all.scan(ctx, client, func(r *kgo.Record) error { each(r); return nil }, progress)
 }

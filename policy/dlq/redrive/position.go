@@ -1,9 +1,12 @@
 package redrive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -29,7 +32,8 @@ type positions map[place]*span
 
 // spans returns what the topics contain now, starting from the committed offsets if there are any. A topic that does
 // not exist is an error.
-func spans(ctx context.Context, adm *kadm.Client, topics []string, committed kadm.OffsetResponses) (positions, error) {
+func spans(ctx context.Context, client *kgo.Client, topics []string, committed kadm.OffsetResponses) (positions, error) {
+	adm := kadm.NewClient(client)
 	starts, err := adm.ListStartOffsets(ctx, topics...)
 	if err := listed(starts, err); err != nil {
 		return nil, fmt.Errorf("list the first offsets: %w", err)
@@ -58,6 +62,19 @@ func spans(ctx context.Context, adm *kadm.Client, topics []string, committed kad
 	return all, nil
 }
 
+// spansSince returns what a topic contains from a time on.
+func spansSince(ctx context.Context, client *kgo.Client, topic string, since time.Time) (positions, error) {
+	firsts, err := kadm.NewClient(client).ListOffsetsAfterMilli(ctx, max(since.UnixMilli(), 0), topic)
+	if err := listed(firsts, err); err != nil {
+		return nil, fmt.Errorf("list offsets by time: %w", err)
+	}
+	all, err := spans(ctx, client, []string{topic}, nil)
+	for at, s := range all {
+		s.next = min(max(s.next, firsts[topic][at.partition].Offset), s.end)
+	}
+	return all, err
+}
+
 // listed returns the first error in a list of offsets.
 func listed(all kadm.ListedOffsets, err error) error {
 	all.Each(func(o kadm.ListedOffset) {
@@ -68,14 +85,14 @@ func listed(all kadm.ListedOffsets, err error) error {
 	return err
 }
 
-// take notes that a record was read. It reports whether the record is before the end and is not a control record.
+// take notes that a record was read. It reports whether the record is within its span and is not a control record.
 func (p positions) take(r *kgo.Record) bool {
 	s := p[place{r.Topic, r.Partition}]
 	if s == nil { // the partition was created after the start
 		return false
 	}
 	s.next = max(s.next, min(r.Offset+1, s.end))
-	return r.Offset < s.end && !r.Attrs.IsControl()
+	return s.start <= r.Offset && r.Offset < s.end && !r.Attrs.IsControl()
 }
 
 // stop ends the reading of a partition before a record, for this run.
@@ -95,8 +112,8 @@ func (p positions) younger() (n int64) {
 }
 
 // bound changes a transaction so that it commits only the positions of records that were taken. The client would commit
-// everything that it has polled, including records after the end.
-func (p positions) bound(q *kmsg.TxnOffsetCommitRequest) error {
+// everything that it has polled, including records after the end. Without a history, it commits legacy positions.
+func (p positions) bound(q *kmsg.TxnOffsetCommitRequest, withHistory bool) {
 	for i := range q.Topics {
 		t := &q.Topics[i]
 		t.Partitions = slices.DeleteFunc(t.Partitions, func(c kmsg.TxnOffsetCommitRequestTopicPartition) bool {
@@ -105,10 +122,12 @@ func (p positions) bound(q *kmsg.TxnOffsetCommitRequest) error {
 		for j := range t.Partitions {
 			c := &t.Partitions[j]
 			c.Offset = min(c.Offset, p[place{t.Topic, c.Partition}].next)
+			if withHistory {
+				c.Metadata = new(positionPrefix + strconv.Itoa(positionVersion))
+			}
 		}
 	}
 	q.Topics = slices.DeleteFunc(q.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) bool { return len(t.Partitions) == 0 })
-	return nil
 }
 
 // reached reports whether everything was read.
@@ -145,51 +164,35 @@ func (p positions) restore(to positions) {
 	}
 }
 
-func (p positions) offsets() map[string]map[int32]kgo.Offset {
-	all := make(map[string]map[int32]kgo.Offset)
+func (p positions) sorted() []place {
+	return slices.SortedFunc(maps.Keys(p), func(a, b place) int {
+		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
+	})
+}
+
+// finished returns the partitions that were read to their end.
+func (p positions) finished() map[string][]int32 {
+	all := map[string][]int32{}
 	for at, s := range p {
-		if all[at.topic] == nil {
-			all[at.topic] = make(map[int32]kgo.Offset)
+		if s.next >= s.end {
+			all[at.topic] = append(all[at.topic], at.partition)
 		}
-		all[at.topic][at.partition] = kgo.NewOffset().At(s.next)
 	}
 	return all
 }
 
-// reader reads partitions without a consumer group.
-type reader struct {
-	client    *kgo.Client
-	positions positions
-}
-
-// newReader returns a reader that starts at the committed offsets. The caller must close its client.
-func newReader(ctx context.Context, opts []kgo.Opt, topics []string, committed kadm.OffsetResponses) (*reader, error) {
-	cl, err := kgo.NewClient(append(opts, reading()...)...)
-	if err != nil {
-		return nil, err
-	}
-	all, err := spans(ctx, kadm.NewClient(cl), topics, committed)
-	if err != nil {
-		cl.Close()
-		return nil, err
-	}
-	cl.AddConsumePartitions(all.offsets())
-	return &reader{cl, all}, nil
-}
+// maxFetches limits the memory for records that are read ahead, however many brokers there are.
+const maxFetches = 3
 
 // reading returns the options for reading committed records. Control records are included, because they also advance
 // the position.
 func reading() []kgo.Opt {
-	return []kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(500 * time.Millisecond)}
+	return []kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(500 * time.Millisecond),
+		kgo.FetchMaxBytes(fetchBytes), kgo.MaxConcurrentFetches(maxFetches)}
 }
 
 // quiet is how long a broker may send nothing although there are more records.
 const quiet = 30 * time.Second
-
-// poll returns the next records.
-func (r *reader) poll(ctx context.Context) ([]*kgo.Record, error) {
-	return records(ctx, r.client.PollRecords, batch)
-}
 
 // batch is the largest number of records to read at a time.
 const batch = 1000

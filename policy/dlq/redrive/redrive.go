@@ -1,6 +1,7 @@
 package redrive
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -13,8 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/ackproxy/ackproxy/policy/dlq/produce"
 )
 
 // DefaultMaxHops is the default for Options.MaxHops.
@@ -25,15 +24,19 @@ type Options struct {
 	Client  []kgo.Opt // connection to the cluster
 	Topic   string    // the dead-letter topic
 	To      string    // topic to write to; empty: the original topic of each dead letter
-	Group   string    // consumer group whose committed offsets are the position; empty: a name made from Topic, Filter, To and MaxHops
+	Group   string    // consumer group whose committed offsets are the position; empty: a name made from the other options. A new name starts afresh
 	Filter  Filter
 	Rate    int // records per second; 0: no limit
 	MaxHops int // dead letters with more hops are skipped; 0: no limit
 	DryRun  bool
 
 	Progress func(done, total int64)    // called with offsets of the dead-letter topic
-	Refused  func(id string, err error) // called when the target topic refuses a record; may be nil
+	Refused  func(id string, err error) // called for a record that the target refuses, and with ErrSuperseded; may be nil
 	Now      func() time.Time           // nil: time.Now
+
+	Overwrite bool                    // return records to a compacted topic even if their key has a newer value or was deleted
+	Warn      func(string)            // called for each of Result.Warnings; may be nil
+	Scanning  func(done, total int64) // called with offsets while the run reads ahead, or reads a target; may be nil
 }
 
 // Result says what a redrive has done, or would do.
@@ -49,6 +52,12 @@ type Result struct {
 	Younger   int64          `json:"younger"` // offsets left for a later run: in each partition, everything after the first dead letter that is not old enough yet
 	Done      bool           `json:"done"`    // everything that was there at the start is handled, except Younger
 	Remaining int64          `json:"remaining"`
+
+	Duplicates int64 `json:"duplicates"` // dead letters whose record was returned already, or has a fuller dead letter
+	Accepted   int64 `json:"accepted"`   // dead letters whose group accepted the record afterwards
+	// OtherGroups has, by topic, the groups that receive a returned record although they did not reject it.
+	OtherGroups map[string][]string `json:"other_groups,omitempty"`
+	Warnings    []string            `json:"warnings,omitempty"` // what the run could not check or remember
 }
 
 // Skipped counts records that were not redriven. The position moves past them, so that they do not block others.
@@ -58,15 +67,24 @@ type Skipped struct {
 	NoTopic   int64 `json:"no_topic"`   // the original topic is not known, or does not exist
 	Refused   int64 `json:"refused"`    // refused by the target topic, for example because the record is too large or has no key
 	NoLetter  int64 `json:"no_letter"`  // not a dead letter
+
+	Superseded int64 `json:"superseded"` // the target is compacted, and the key has a newer value or was deleted
+	Newer      int64 `json:"newer"`      // the dead letter has a later version of the format
 }
 
 // Letters returns how many selected dead letters were not redriven.
-func (s *Skipped) Letters() int64 { return s.Hops + s.NoPayload + s.NoTopic + s.Refused }
+func (s *Skipped) Letters() int64 {
+	return s.Hops + s.NoPayload + s.NoTopic + s.Refused + s.Superseded + s.Newer
+}
 
 func (r *Result) add(o *Result) {
 	r.Read += o.Read
 	r.Redriven += o.Redriven
 	r.Filtered += o.Filtered
+	r.Duplicates += o.Duplicates
+	r.Accepted += o.Accepted
+	r.Skipped.Superseded += o.Skipped.Superseded
+	r.Skipped.Newer += o.Skipped.Newer
 	r.Skipped.Hops += o.Skipped.Hops
 	r.Skipped.NoPayload += o.Skipped.NoPayload
 	r.Skipped.NoTopic += o.Skipped.NoTopic
@@ -80,14 +98,24 @@ func (r *Result) add(o *Result) {
 // run is the state of one call of Run.
 type run struct {
 	Options
-	result     Result
-	partitions map[string]int // number of partitions of each target topic; -1: the topic does not exist
-	admin      *kadm.Client
-	begun      time.Time
-	now        time.Time // the time against which the age of all dead letters is checked
+	result Result
+	client *kgo.Client
+	scope  string // the group, if the user has named it
+	begun  time.Time
+	now    time.Time // the time against which the age of all dead letters is checked
 
-	single  int             // number of following transactions with a single record each, to find the one that its topic refuses
-	refused map[int32]int64 // offset of the last dead letter in each partition whose record was refused
+	catalog       *catalog
+	index         *index
+	history       *historyLog
+	historyDenied bool
+	legacy        map[legacyKey]int64
+	targets       map[string]*target // nil: the topic does not exist
+	groups        kadm.ListedGroups
+	bystanders    bystanders
+
+	batchBytes int                     // largest batch with several records
+	single     int                     // number of following transactions with a single record each, to find the one that its topic refuses
+	refused    map[int32]refusedLetter // the last dead letter in each partition whose record was refused
 }
 
 // Run redrives what the topic contains now. If it is interrupted, a later run with the same group continues from there.
@@ -99,8 +127,12 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if o.Group == "" {
 		o.Group = groupOf(o)
 	}
-	r := &run{Options: o, partitions: make(map[string]int), refused: make(map[int32]int64), begun: time.Now(), now: o.Now(),
+	r := &run{Options: o, now: o.Now(), index: newIndex(), targets: map[string]*target{}, legacy: map[legacyKey]int64{},
+		bystanders: bystanders{}, batchBytes: smallBatch, refused: map[int32]refusedLetter{},
 		result: Result{Topic: o.Topic, Group: o.Group, DryRun: o.DryRun, To: map[string]int{}}}
+	if o.Group != groupOf(o) {
+		r.scope = o.Group
+	}
 	if o.To == o.Topic {
 		return r.result, fmt.Errorf("%s: a topic cannot be redriven to itself", o.Topic)
 	}
@@ -109,36 +141,72 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		return r.result, err
 	}
 	defer cl.Close()
-	r.admin = kadm.NewClient(cl)
-	if !o.DryRun {
-		// This aborts the open transaction of an earlier redrive that was killed, or waits until a commit is complete.
-		// Before that, the group's committed offsets may still change.
-		if _, _, err := cl.ProducerID(ctx); err != nil {
-			return r.result, fmt.Errorf("begin transaction %s: %w", o.Group, err)
-		}
+	r.client = cl
+	err = r.redrive(ctx)
+	if ctx.Err() == nil {
+		r.result.OtherGroups = r.otherGroups(ctx)
 	}
-	committed, err := r.admin.FetchOffsets(ctx, o.Group)
-	if err == nil {
-		err = committed.Error()
-	}
-	switch {
-	case err != nil && !errors.Is(err, kerr.GroupIDNotFound):
-		err = fmt.Errorf("fetch the offsets of group %s: %w", o.Group, err)
-	case o.DryRun:
-		err = r.look(ctx, committed)
-	default:
-		err = r.move(ctx, committed)
+	if r.result.Done = err == nil; r.result.Done {
+		r.result.Remaining = 0
 	}
 	return r.result, err
 }
 
+func (r *run) redrive(ctx context.Context) error {
+	committed, legacy, err := r.position(ctx)
+	if err != nil {
+		return err
+	}
+	positions, err := spans(ctx, r.client, []string{r.Topic}, committed)
+	if err != nil || positions.reached() && !legacy {
+		return err
+	}
+	err = r.plan(ctx, positions)
+	_, r.result.Remaining = positions.done()
+	r.result.Younger, r.begun = positions.younger(), time.Now()
+	switch {
+	case err != nil || positions.reached():
+		return err
+	case r.DryRun:
+		return r.look(ctx, positions)
+	}
+	return r.move(ctx, positions)
+}
+
+// position returns the committed offsets of the group, and whether one of them is a legacy position.
+func (r *run) position(ctx context.Context) (committed kadm.OffsetResponses, legacy bool, err error) {
+	if !r.DryRun {
+		// This aborts the open transaction of an earlier redrive that was killed, or waits until a commit is complete.
+		// Before that, the group's committed offsets may still change.
+		if _, _, err := r.client.ProducerID(ctx); err != nil {
+			return nil, false, fmt.Errorf("begin transaction %s: %w", r.Group, err)
+		}
+	}
+	committed, err = kadm.NewClient(r.client).FetchOffsets(ctx, r.Group)
+	if err = cmp.Or(err, committed.Error()); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, false, fmt.Errorf("fetch the offsets of group %s: %w", r.Group, err)
+	}
+	for _, o := range committed[r.Topic] {
+		if versionOf(o) > positionVersion {
+			return nil, false, fmt.Errorf("a newer ackproxy has written the position of group %s (use that version)", r.Group)
+		}
+		legacy = legacy || versionOf(o) == 1
+	}
+	return committed, legacy, nil
+}
+
+const groupPrefix = "ackproxy-redrive."
+
 // groupOf returns the name of the group for a position. A redrive with another filter, target or limit of hops needs
 // its own position, because it may select dead letters that the first one has skipped.
 func groupOf(o Options) string {
-	name := "ackproxy-redrive." + o.Topic
+	name := groupPrefix + o.Topic
 	extra := o.Filter.String() + "\n" + o.To
 	if o.MaxHops != DefaultMaxHops { // the default adds nothing, so that existing positions keep their names
 		extra += "\n" + strconv.Itoa(o.MaxHops)
+	}
+	if o.Overwrite {
+		extra += "\noverwrite"
 	}
 	if extra != "\n" {
 		sum := sha256.Sum256([]byte(extra))
@@ -148,116 +216,52 @@ func groupOf(o Options) string {
 }
 
 // look counts what move would do.
-func (r *run) look(ctx context.Context, committed kadm.OffsetResponses) error {
-	reader, err := newReader(ctx, r.Client, []string{r.Topic}, committed)
+func (r *run) look(ctx context.Context, positions positions) error {
+	var read []*kgo.Record
+	bytes := 0
+	count := func() error {
+		sel, err := r.choose(ctx, read)
+		if err == nil {
+			r.committed(sel)
+		}
+		read, bytes = nil, 0
+		return err
+	}
+	err := positions.scan(ctx, r.client, func(rec *kgo.Record) error {
+		if read, bytes = append(read, rec), bytes+len(rec.Value); len(read) < batch && bytes < smallBatch {
+			return nil
+		}
+		return count()
+	}, r.Progress)
 	if err != nil {
 		return err
 	}
-	defer reader.client.Close()
-	for !reader.positions.reached() {
-		records, err := reader.poll(ctx)
-		if err != nil {
-			return err
-		}
-		_, counts, err := r.choose(ctx, records, reader.positions)
-		if err != nil {
-			return err
-		}
-		r.result.add(&counts)
-		r.progress(reader.positions)
-	}
-	r.result.Done, r.result.Younger = true, reader.positions.younger()
-	return nil
+	return count()
 }
 
 // move reads and produces, with one transaction for each batch.
-func (r *run) move(ctx context.Context, committed kadm.OffsetResponses) error {
-	positions, err := spans(ctx, r.admin, []string{r.Topic}, committed)
-	if err != nil {
-		return err
-	}
-	_, total := positions.done()
-	r.result.Remaining = total
-	if positions.reached() {
-		r.result.Done = true
-		return nil
-	}
+func (r *run) move(ctx context.Context, positions positions) error {
 	s, err := kgo.NewGroupTransactSession(append(append(slices.Concat(r.Client, r.producer()), reading()...), kgo.ConsumerGroup(r.Group),
 		kgo.InstanceID(r.Group), // replaces the member of a run that was killed; otherwise the group would wait for it to time out
 		kgo.ConsumeTopics(r.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchMaxBytes(largestBatch), kgo.ProducerBatchCompression(kgo.ZstdCompression(), kgo.NoCompression()))...)
 	if err != nil {
 		return err
 	}
 	defer s.Close()
 	for !positions.reached() {
+		s.Client().PauseFetchPartitions(positions.finished()) // waiting for their records would delay the others
 		if err := r.transaction(ctx, s, positions); err != nil {
 			return r.overtaken(err)
 		}
 		done, total := positions.done()
-		r.result.Remaining, r.result.Younger = total-done, positions.younger()
+		r.result.Remaining = total - done
 		r.progress(positions)
 		if err := r.pace(ctx); err != nil {
 			return err
 		}
 	}
-	r.result.Done = true
 	return nil
-}
-
-// transactionTime is how long a broker keeps the open transaction of a redrive that has died. A new run does not have
-// to wait for that.
-const transactionTime = time.Minute
-
-// producer returns the options for a client that writes for the group.
-func (r *run) producer() []kgo.Opt {
-	return []kgo.Opt{kgo.TransactionalID(r.Group), kgo.TransactionTimeout(transactionTime)}
-}
-
-// transaction moves one batch completely, or not at all.
-func (r *run) transaction(ctx context.Context, s *kgo.GroupTransactSession, positions positions) error {
-	most := batch
-	if r.Rate > 0 {
-		most = min(most, r.Rate)
-	}
-	if r.single > 0 {
-		r.single--
-		most = 1
-	}
-	read, err := records(ctx, s.PollRecords, most)
-	if err != nil {
-		return err
-	}
-	if err := s.Begin(); err != nil {
-		return fmt.Errorf("begin a transaction: %w", err)
-	}
-	before := positions.copy()
-	out, counts, err := r.choose(ctx, read, positions)
-	for err == nil && len(out) > 0 {
-		n := together(out)
-		err = s.ProduceSync(ctx, out[:n]...).FirstErr()
-		out = out[n:]
-	}
-	ending := kgo.PreTxnCommitFnContext(context.WithoutCancel(ctx), positions.bound)
-	committed, endErr := s.End(ending, kgo.TransactionEndTry(err == nil))
-	if err == nil && endErr == nil && committed {
-		r.result.add(&counts)
-		return nil
-	}
-	before.restore(positions)
-	switch { // returning nil means that the batch is read again
-	case err != nil && ctx.Err() != nil:
-		return ctx.Err()
-	case produce.Refused(err) && endErr == nil:
-		r.narrow(read, err)
-		return nil
-	case err != nil:
-		return fmt.Errorf("produce: %w", err)
-	case endErr != nil:
-		return fmt.Errorf("commit: %w", endErr)
-	}
-	return nil // a rebalance
 }
 
 // overtaken explains an error that was caused by another run of the same group.
@@ -282,10 +286,5 @@ func (r *run) pace(ctx context.Context) error {
 		return nil
 	}
 	due := time.Duration(float64(r.result.Redriven) / float64(r.Rate) * float64(time.Second))
-	select {
-	case <-time.After(time.Until(r.begun.Add(due))):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return sleep(ctx, time.Until(r.begun.Add(due)))
 }

@@ -175,7 +175,7 @@ func TestTogether(t *testing.T) {
 		{1, of(2<<20, 1)}, {2, of(10, 600_000, 600_000)}, {3, of(1, 2, 3)}, {3, of(1, 2, 3, smallBatch)},
 		{smallBatch / recordBytes, of(make([]int, 10_000)...)},
 	} {
-		if got := together(one.records); got != one.want {
+		if got := together(one.records, smallBatch); got != one.want {
 			t.Errorf("%d of %d, not %d", got, len(one.records), one.want)
 		}
 	}
@@ -320,7 +320,8 @@ func TestRedriveMoreHops(t *testing.T) {
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	put(t, cl, dead(0, nil), dead(4, func(l *letter.Letter) { l.Source.Headers = hops(t, 3) }))
 	groups := make(map[string]bool)
-	for most, want := range map[int]int64{DefaultMaxHops: 1, 5: 2, 0: 2} {
+	for i, most := range []int{DefaultMaxHops, 5, 0} {
+		want := []int64{1, 1, 0}[i] // each record returns once
 		r, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders", MaxHops: most})
 		if err != nil || r.Redriven != want {
 			t.Errorf("--max-hops %d: %+v, %v", most, r, err)

@@ -2,14 +2,25 @@ package redrive
 
 import "github.com/twmb/franz-go/pkg/kgo"
 
+// refusedLetter is a dead letter whose record the target has refused.
+type refusedLetter struct {
+	offset int64
+	err    error
+}
+
+// refusal returns why the target does not take the record of a dead letter, or nil.
+func (r *run) refusal(t *target, l *deadLetter) error {
+	if last, ok := r.refused[l.record.Partition]; ok && last.offset == l.record.Offset {
+		return last.err
+	}
+	return t.refusal(l.record)
+}
+
 // narrow helps to find the record that a topic refuses. It makes the next transactions read the same records one by
 // one.
 func (r *run) narrow(read []*kgo.Record, err error) {
 	if len(read) == 1 {
-		r.refused[read[0].Partition] = read[0].Offset
-		if info, _, _ := infoOf(read[0]); r.Refused != nil {
-			r.Refused(info.ID, err)
-		}
+		r.refused[read[0].Partition] = refusedLetter{read[0].Offset, err}
 	}
 	r.single += len(read)
 }
@@ -23,14 +34,14 @@ const (
 
 // together returns how many of the records can be produced in one batch. A topic refuses a batch as a whole, so a batch
 // with several records must stay below the limit that topics have for a single one.
-func together(records []*kgo.Record) int {
+func together(records []*kgo.Record, limit int) int {
 	size := 0
 	for n, r := range records {
 		size += recordBytes + len(r.Key) + len(r.Value)
 		for _, h := range r.Headers {
 			size += headerBytes + len(h.Key) + len(h.Value)
 		}
-		if size > smallBatch {
+		if size > limit {
 			return max(n, 1)
 		}
 	}

@@ -1,0 +1,78 @@
+// Package history defines the compacted topic that remembers what became of dead letters: which records a redrive has
+// returned, and which records their group accepted after all. One topic serves a whole cluster, because the dead
+// letters of one record can be in several topics.
+//
+// A key is text with spaces between its fields, and the value is a decimal number:
+//
+//	v1 KIND TOPIC TOPIC-ID PARTITION OFFSET CHECKSUM TARGET GROUP
+//
+// Unknown fields are empty. Only the last field can itself contain spaces.
+package history
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Kind says what an entry means.
+type Kind string
+
+// The kinds.
+const (
+	// Returned: the record was written to Target. Group is the --group of the run, if it had one. Value is the time.
+	Returned Kind = "returned"
+	// Accepted: Group accepted the record. This cancels the group's dead letters up to the time in Value.
+	Accepted Kind = "accepted"
+	// Copies: Value records from Offset on were written by a redrive. Target is the number of their hops. Brokers do
+	// not copy headers to their dead letters, so headers alone cannot carry that number.
+	Copies Kind = "copies"
+	// Position: runs of Group that kept no history have read this partition of a dead-letter topic up to Value.
+	Position Kind = "position"
+)
+
+// Entry is one record of the topic. Times are milliseconds since 1970.
+type Entry struct {
+	Kind           Kind
+	Topic, TopicID string
+	Partition      int32
+	Offset         int64
+	Checksum       uint32 // of key and value; it tells records apart whose topic id is not known
+	Target, Group  string
+	Value          int64
+}
+
+const version = 1
+
+// ErrNewer means that an entry has a later version of the format.
+var ErrNewer = errors.New("a newer ackproxy has written to " + Topic + " (use that version)")
+
+var errMalformed = errors.New("not an entry")
+
+// Record returns the entry as a record. All entries go to partition 0, whose order decides between concurrent runs.
+func (e *Entry) Record() *kgo.Record {
+	key := fmt.Appendf(nil, "v%d %s %s %s %d %d %x %s %s", version, e.Kind, e.Topic, e.TopicID, e.Partition, e.Offset, e.Checksum, e.Target, e.Group)
+	return &kgo.Record{Topic: Topic, Key: key, Value: strconv.AppendInt(nil, e.Value, 10)}
+}
+
+// Parse is the reverse of Entry.Record.
+func Parse(r *kgo.Record) (Entry, error) {
+	f := strings.SplitN(string(r.Key), " ", 9)
+	number, marked := strings.CutPrefix(f[0], "v")
+	switch v, _ := strconv.Atoi(number); {
+	case marked && v > version:
+		return Entry{}, ErrNewer
+	case v != version || len(f) != 9:
+		return Entry{}, errMalformed
+	}
+	partition, err1 := strconv.ParseInt(f[4], 10, 32)
+	offset, err2 := strconv.ParseInt(f[5], 10, 64)
+	checksum, err3 := strconv.ParseUint(f[6], 16, 32)
+	value, err4 := strconv.ParseInt(string(r.Value), 10, 64)
+	return Entry{Kind: Kind(f[1]), Topic: f[2], TopicID: f[3], Partition: int32(partition), Offset: offset, Checksum: uint32(checksum),
+		Target: f[7], Group: f[8], Value: value}, cmp.Or(err1, err2, err3, err4)
+}

@@ -1,0 +1,138 @@
+package redrive
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// bystanders finds the groups that receive a returned record although they did not reject it.
+type bystanders map[string]*topicGroups // by source topic
+
+type topicGroups struct {
+	names    []string // groups with dead letters; the index is their bit
+	missing  uint16   // bits of those that have none for some returned record
+	returned bool     // a record returns to this topic
+}
+
+// maxGroups is the number of bits in state.groups. Further groups of a topic count as bystanders.
+const maxGroups = 16
+
+// bit returns the bit of a dead letter's group.
+func (b bystanders) bit(l *deadLetter) uint16 {
+	if b[l.Topic] == nil {
+		b[l.Topic] = &topicGroups{}
+	}
+	t := b[l.Topic]
+	i := slices.Index(t.names, l.Group)
+	if i < 0 {
+		if i = len(t.names); i == maxGroups || l.Group == "" {
+			return 0
+		}
+		t.names = append(t.names, l.Group)
+	}
+	return 1 << i
+}
+
+// add notes that a record is returned, for which these groups have dead letters.
+func (b bystanders) add(l *deadLetter, groups uint16) {
+	if t := b[l.Topic]; t != nil && l.Topic == l.source.Target {
+		t.returned, t.missing = true, t.missing|^groups
+	}
+}
+
+// listGroups returns the groups that the user may see. It asks once.
+func (r *run) listGroups(ctx context.Context) kadm.ListedGroups {
+	if r.groups == nil {
+		var err error
+		if r.groups, err = kadm.NewClient(r.client).ListGroups(ctx); err != nil && ctx.Err() == nil {
+			r.warn("not all groups can be listed: " + err.Error())
+		}
+	}
+	return r.groups
+}
+
+// otherGroups returns the bystanders of each topic.
+func (r *run) otherGroups(ctx context.Context) map[string][]string {
+	maps.DeleteFunc(r.bystanders, func(_ string, t *topicGroups) bool { return !t.returned })
+	if len(r.bystanders) == 0 {
+		return nil
+	}
+	readers, err := r.readers(ctx)
+	others := map[string][]string{}
+	for topic, t := range r.bystanders {
+		if err != nil || r.hidden(ctx, t.names) {
+			r.warn("every group of " + topic + " receives the returned records, but its groups cannot be seen (this takes Describe on groups)")
+		}
+		names := slices.DeleteFunc(slices.Concat(readers[topic], t.names), func(name string) bool {
+			i := slices.Index(t.names, name)
+			return i >= 0 && t.missing&(1<<i) == 0
+		})
+		if slices.Sort(names); len(names) > 0 {
+			others[topic] = slices.Compact(names)
+		}
+	}
+	return others
+}
+
+// hidden reports whether the user may not see one of the groups. Brokers leave such groups out of their list without
+// an error.
+func (r *run) hidden(ctx context.Context, groups []string) bool {
+	for _, name := range groups {
+		if _, listed := r.groups[name]; !listed {
+			_, err := kadm.NewClient(r.client).FetchOffsets(ctx, name)
+			return errors.Is(err, kerr.GroupAuthorizationFailed)
+		}
+	}
+	return false
+}
+
+// readers returns the groups of each topic: those with members that read it, or with a position in it.
+func (r *run) readers(ctx context.Context) (map[string][]string, error) {
+	byType := map[string][]string{}
+	for name, g := range r.listGroups(ctx) {
+		kind := strings.ToLower(g.GroupType)
+		if byType[kind] = append(byType[kind], name); kind != "share" {
+			byType["committing"] = append(byType["committing"], name)
+		}
+	}
+	admin, readers := kadm.NewClient(r.client), map[string][]string{}
+	var failed error
+	if names := byType["share"]; len(names) > 0 { // a share group has a position from its first assignment on
+		all, err := admin.DescribeShareGroupOffsets(ctx, names...)
+		failed = errors.Join(err, all.Error())
+		for name, g := range all {
+			addReader(readers, name, g.Offsets)
+		}
+	}
+	for name, g := range admin.FetchManyOffsets(ctx, byType["committing"]...) {
+		failed = errors.Join(failed, g.Err)
+		addReader(readers, name, g.Fetched)
+	}
+	if names := byType["classic"]; len(names) > 0 {
+		all, err := admin.DescribeGroups(ctx, names...)
+		failed = errors.Join(failed, err)
+		for name, g := range all {
+			addReader(readers, name, g.AssignedPartitions())
+		}
+	}
+	if names := byType["consumer"]; len(names) > 0 {
+		all, err := admin.DescribeConsumerGroups(ctx, names...)
+		failed = errors.Join(failed, err)
+		for name, g := range all {
+			addReader(readers, name, g.AssignedPartitions())
+		}
+	}
+	return readers, failed
+}
+
+func addReader[V any](readers map[string][]string, group string, topics map[string]V) {
+	for topic := range topics {
+		readers[topic] = append(readers[topic], group)
+	}
+}

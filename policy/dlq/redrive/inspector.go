@@ -1,0 +1,74 @@
+package redrive
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
+)
+
+// Inspector describes dead letters together with what became of their records. The zero value knows no history.
+type Inspector struct {
+	catalog catalog
+	index   *index
+	targets map[string][]string // by source topic, sorted
+}
+
+// NewInspector reads the history of a cluster. warn is told what is missing from it.
+func NewInspector(ctx context.Context, opts []kgo.Opt, warn func(string)) (*Inspector, error) {
+	client, err := kgo.NewClient(opts...)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	c, err := newCatalog(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	h, denied, err := openHistory(ctx, client, "", warn)
+	if err != nil {
+		return nil, err
+	}
+	if denied != nil {
+		warn("it is not known which dead letters were returned: allow Read on the topic " + history.Topic)
+	}
+	i := &Inspector{catalog: *c, index: newIndex(), targets: map[string][]string{}}
+	return i, h.catchUp(ctx, false, i.add)
+}
+
+func (i *Inspector) add(e *history.Entry) {
+	if e.Kind != history.Returned {
+		i.catalog.add(e)
+		return
+	}
+	key, s, _ := i.index.find(e)
+	i.index.states[key] = s
+	if at, found := slices.BinarySearch(i.targets[e.Topic], e.Target); !found {
+		i.targets[e.Topic] = slices.Insert(i.targets[e.Topic], at, e.Target)
+	}
+}
+
+// Inspect is like the function Inspect, and also says where the record was returned to, or that it was accepted.
+func (i *Inspector) Inspect(r *kgo.Record, f Filter, now time.Time) (l Letter, is, chosen bool) {
+	l = Letter{DLQ: r.Topic, Where: InTopic, Partition: r.Partition, Offset: r.Offset, SourcePartition: -1, SourceOffset: -1, Time: r.Timestamp,
+		KeyBytes: size(r.Key), ValueBytes: size(r.Value)}
+	d := i.catalog.read(r, "")
+	if d == nil {
+		return l, false, true
+	}
+	l.ID, l.Topic, l.SourcePartition, l.SourceOffset, l.Group = d.ID, d.Topic, d.Partition, d.Offset, d.Group
+	l.Reason, l.Message, l.DeliveryCount, l.Hops, l.Time = string(d.Reason), d.Message, d.DeliveryCount, d.Hops, d.Time
+	l.Member, l.ClientID, l.Principal, l.Payload, l.Accepted = d.Member, d.ClientID, d.Principal, string(d.Payload), d.accepted
+	var to []string
+	for _, d.source.Target = range i.targets[d.source.Topic] {
+		if _, _, found := i.index.find(&d.source); found {
+			to = append(to, d.source.Target)
+		}
+	}
+	l.ReturnedTo = strings.Join(to, ",")
+	return l, true, f.Match(&d.Info, now)
+}

@@ -1,0 +1,155 @@
+package redrive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
+	"github.com/ackproxy/ackproxy/policy/dlq/produce"
+)
+
+// transactionTime is how long a broker keeps the open transaction of a redrive that has died. A new run of the same
+// group does not have to wait for that.
+const transactionTime = time.Minute
+
+// errConflict means that a run of another group returns some of the same records, or may do so.
+var errConflict = errors.New("another redrive came first")
+
+// producer returns the options for a client that writes for the group.
+func (r *run) producer() []kgo.Opt {
+	return []kgo.Opt{kgo.TransactionalID(r.Group), kgo.TransactionTimeout(transactionTime), kgo.RecordPartitioner(kgo.ManualPartitioner())}
+}
+
+// transaction moves one batch completely, or not at all.
+func (r *run) transaction(ctx context.Context, s *kgo.GroupTransactSession, positions positions) error {
+	most := batch
+	if r.Rate > 0 {
+		most = min(most, r.Rate)
+	}
+	if r.single > 0 {
+		r.single--
+		most = 1
+	}
+	read, err := records(ctx, s.PollRecords, most)
+	if err != nil {
+		return err
+	}
+	before := positions.copy()
+	read = slices.DeleteFunc(read, func(rec *kgo.Record) bool { return !positions.take(rec) })
+	sel, err := r.choose(ctx, read)
+	if err != nil {
+		return err
+	}
+	if err := s.Begin(); err != nil {
+		return fmt.Errorf("begin a transaction: %w", err)
+	}
+	err = r.write(ctx, s, sel)
+	ending := kgo.PreTxnCommitFnContext(context.WithoutCancel(ctx), func(q *kmsg.TxnOffsetCommitRequest) error {
+		positions.bound(q, r.history.writable)
+		return nil
+	})
+	committed, endErr := s.End(ending, kgo.TransactionEndTry(err == nil))
+	if err == nil && endErr == nil && committed {
+		r.committed(sel)
+		return nil
+	}
+	before.restore(positions)
+	switch { // returning nil means that the batch is read again
+	case err != nil && ctx.Err() != nil:
+		return ctx.Err()
+	case (errors.Is(err, errConflict) || errors.Is(err, errOpenTransaction)) && endErr == nil:
+		return r.history.catchUp(ctx, true, r.apply)
+	case produce.Refused(err) && endErr == nil:
+		r.narrow(read, err)
+		return nil
+	case err != nil:
+		return fmt.Errorf("produce: %w", err)
+	case endErr != nil:
+		return fmt.Errorf("commit: %w", endErr)
+	}
+	return nil // a rebalance
+}
+
+// write produces the records of a selection, and their entries in the history.
+func (r *run) write(ctx context.Context, s *kgo.GroupTransactSession, sel *selection) error {
+	remember := r.history.writable && len(sel.records) > 0
+	if remember {
+		if err := r.claim(ctx, s, sel); err != nil {
+			return err
+		}
+	}
+	for out := sel.records; len(out) > 0; {
+		n := together(out, r.batchBytes)
+		if err := s.ProduceSync(ctx, out[:n]...).FirstErr(); err != nil {
+			return err
+		}
+		out = out[n:]
+	}
+	if remember {
+		return writeEntries(ctx, s, r.copiesOf(sel))
+	}
+	return nil
+}
+
+// claim writes that the records are returned, and then reads the history up to these entries. Of concurrent runs, the
+// one with the later entries so sees the others, and gives way before it has produced a record.
+func (r *run) claim(ctx context.Context, s *kgo.GroupTransactSession, sel *selection) error {
+	entries, now := make([]*kgo.Record, len(sel.letters)), r.Now().UnixMilli()
+	for i, l := range sel.letters {
+		e := l.source
+		e.Group, e.Value = r.scope, now
+		entries[i] = e.Record()
+	}
+	if err := writeEntries(ctx, s, entries); err != nil {
+		return err
+	}
+	first, last := entries[0].Offset, entries[len(entries)-1].Offset
+	if last-first != int64(len(entries)-1) { // a run that wrote in between would see only a part of the entries
+		return errConflict
+	}
+	if err := r.history.readTo(ctx, first, commitWait, r.apply); err != nil {
+		return err
+	}
+	r.history.next = last + 1
+	for key := range sel.keys {
+		if r.index.states[key].flags&returned != 0 {
+			return errConflict
+		}
+	}
+	return nil
+}
+
+func writeEntries(ctx context.Context, s *kgo.GroupTransactSession, entries []*kgo.Record) error {
+	err := s.ProduceSync(ctx, entries...).FirstErr()
+	if produce.Refused(err) { // not wrapped: no dead letter may be skipped for it
+		return fmt.Errorf("%s: %v", history.Topic, err)
+	}
+	return err
+}
+
+// copiesOf returns the entries that say where the produced records are.
+func (r *run) copiesOf(sel *selection) []*kgo.Record {
+	var ranges []*history.Entry
+	latest := map[place]*history.Entry{}
+	for i, rec := range sel.records {
+		at, hops := place{rec.Topic, rec.Partition}, strconv.Itoa(sel.letters[i].Hops)
+		if e := latest[at]; e == nil || e.Offset+e.Value != rec.Offset || e.Target != hops {
+			latest[at] = &history.Entry{Kind: history.Copies, Topic: rec.Topic, TopicID: r.targets[rec.Topic].id, Partition: rec.Partition,
+				Offset: rec.Offset, Target: hops}
+			ranges = append(ranges, latest[at])
+		}
+		latest[at].Value++
+	}
+	entries := make([]*kgo.Record, len(ranges))
+	for i, e := range ranges {
+		entries[i] = e.Record()
+	}
+	return entries
+}
