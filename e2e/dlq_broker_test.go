@@ -20,13 +20,13 @@ const (
 	queueAllowed = "errors.deadletterqueue.group.enable"
 )
 
-// TestBrokersOwnQueue: ackproxy leaves a group to the broker's dead-letter queue if that works. If the queue is set but
-// does not work, ackproxy writes the dead letters and says why. Each record gets exactly one dead letter.
+// TestBrokersOwnQueue: with when_effective, ackproxy leaves a group to the broker's dead-letter queue if that works. If
+// the queue is set but does not work, ackproxy writes the dead letters and says why.
 func TestBrokersOwnQueue(t *testing.T) {
 	c := cluster(t, kafka.Versions[0], 1)
 	ctx := within(t, 2*time.Minute)
-	beside := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "", nil)})
-	always := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "", map[string]any{"stand_down": "never"})})
+	beside := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "", map[string]any{"stand_down": "when_effective"})})
+	always := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "", nil)})
 	const n = 6
 	for _, one := range []struct {
 		name   string
@@ -41,6 +41,7 @@ func TestBrokersOwnQueue(t *testing.T) {
 	}{
 		{"works", "dlq.works", "true", 2, beside, n, 0, "is set and works", ""},
 		{"never", "dlq.never", "true", 2, always, n, n, "is set and works", ""},
+		{"no-copy", "dlq.no-copy", "true", 2, beside, n, n, "no key and no value", "no_copy"},
 		{"no-topic", "dlq.nowhere", "true", 2, beside, 0, n, "there is no such topic", "no_topic"},
 		{"no-prefix", "no-prefix-letters", "true", 2, beside, 0, n, "does not begin with", "prefix"},
 		{"no-flag", "dlq.no-flag", "false", 2, beside, 0, n, "does not have " + queueAllowed + "=true", "not_allowed"},
@@ -71,7 +72,7 @@ func TestBrokersOwnQueue(t *testing.T) {
 					}
 				}()
 			}
-			g := group(t, c, "g", map[string]string{queueTopic: one.queue})
+			g := group(t, c, "g", map[string]string{queueTopic: one.queue, queueCopies: fmt.Sprint(one.name != "no-copy")})
 			for half := 1; half <= 2; half++ { // two rounds: once the dead letters of the second round are there, an unwanted one of the first round is there, too
 				if err := c.Produce(ctx, one.name, 1, n/2); err != nil {
 					t.Fatal(err)

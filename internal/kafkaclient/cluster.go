@@ -5,43 +5,39 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/ackproxy/ackproxy/internal/certs"
-	"github.com/ackproxy/ackproxy/internal/files"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
 // Cluster has the settings for a connection to a Kafka cluster.
 type Cluster struct {
-	Bootstrap []settings.HostPort `yaml:"bootstrap" help:"Kafka brokers to connect to first, host:port"`
-	TLS       *TLS                `yaml:"tls" help:"connect with TLS; {} trusts the CAs of the system"`
-	SASL      *SASL               `yaml:"sasl" help:"log in with SASL"`
+	Bootstrap []string `yaml:"bootstrap" brokers:"ok" help:"Kafka brokers to connect to first, host:port; the default is the upstream cluster, with upstream.tls"`
+	TLS       *TLS     `yaml:"tls" help:"connect with TLS; {} trusts the CAs of the system"`
+	SASL      *SASL    `yaml:"sasl" help:"log in with SASL"`
+
+	upstream *Upstream // set by Resolve if this is the cluster behind the proxy
 }
 
 // TLS has the authorities to trust, and an optional client certificate. New files are used automatically.
 type TLS struct {
-	CA   string `yaml:"ca" help:"PEM file with the CAs to trust; the default is the system's"`
-	Cert string `yaml:"cert" help:"PEM file with the client certificate, and its intermediates"`
-	Key  string `yaml:"key" help:"PEM file with the private key of cert"`
-}
-
-// SASL has the login. The password is read again for each login.
-type SASL struct {
-	Mechanism    string `yaml:"mechanism" one:"PLAIN,SCRAM-SHA-256,SCRAM-SHA-512" help:"SASL mechanism"`
-	Username     string `yaml:"username" help:"name of the user"`
-	PasswordFile string `yaml:"password_file" help:"file with the password; it is read again for each login"`
+	CA         string `yaml:"ca" expand:"path" help:"PEM file with the CAs to trust; the default is the system's"`
+	Cert       string `yaml:"cert" expand:"path" help:"PEM file with the client certificate, and its intermediates"`
+	Key        string `yaml:"key" expand:"path" help:"PEM file with the private key of cert"`
+	ServerName string `yaml:"server_name" expand:"text" help:"name to expect in the brokers' certificates, if it differs from the host"`
 }
 
 // Validate implements settings.Validator.
 func (c *Cluster) Validate(m *settings.Mistakes, key string) {
-	if at := settings.Join(key, "bootstrap"); len(c.Bootstrap) == 0 && !m.Has(at) {
-		m.Add(at, "is missing", "write [kafka-1:9092, kafka-2:9092]")
+	if at := settings.Join(key, "bootstrap"); m.Written(at) && !m.Has(at) {
+		if _, _, err := c.Seeds(); err != nil {
+			problem, hint := settings.Explain(err)
+			m.Add(at, problem, hint)
+		}
 	}
 }
 
@@ -52,13 +48,16 @@ func (t *TLS) Validate(m *settings.Mistakes, key string) {
 	}
 }
 
-// Validate implements settings.Validator.
-func (s *SASL) Validate(m *settings.Mistakes, key string) {
-	for _, f := range [...]struct{ name, value string }{{"mechanism", s.Mechanism}, {"username", s.Username}, {"password_file", s.PasswordFile}} {
-		if at := settings.Join(key, f.name); f.value == "" && !m.Has(at) {
-			m.Add(at, "is missing: sasl needs it", "")
-		}
+// Seeds returns the bootstrap addresses as host:port, and whether a scheme such as SSL:// asks for TLS.
+func (c *Cluster) Seeds() (addresses []string, secure bool, err error) {
+	if len(c.Bootstrap) == 0 {
+		return nil, false, settings.Bad("write [kafka-1:9092, kafka-2:9092]", "is missing")
 	}
+	brokers, err := settings.ParseBrokers(c.Bootstrap...)
+	if err != nil {
+		return nil, false, err
+	}
+	return settings.Addrs(brokers)
 }
 
 const (
@@ -71,59 +70,47 @@ const (
 // Options returns the options for clients of the cluster. If a file cannot be read, it returns a *policy.ConfigError
 // with a key relative to the cluster.
 func (c *Cluster) Options(clientID string) ([]kgo.Opt, error) {
-	var seeds []string
-	for _, address := range c.Bootstrap {
-		seeds = append(seeds, string(address))
-	}
-	opts := []kgo.Opt{
-		kgo.SeedBrokers(seeds...), kgo.ClientID(clientID), kgo.DialTimeout(dialTimeout), kgo.MetadataMinAge(metadataAge),
-		kgo.DisableClientMetrics(), kgo.RetryBackoffFn(func(tries int) time.Duration { return min(retryBackoff<<min(tries, 6), maxBackoff) }),
-	}
-	if c.TLS != nil {
-		client, err := certs.NewClient(certs.ClientOptions{CA: c.TLS.CA, Cert: c.TLS.Cert, Key: c.TLS.Key})
-		if err != nil {
-			return nil, settings.Below("tls", err)
-		}
-		opts = append(opts, kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
-			d := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: client.Config("")}
-			return d.DialContext(ctx, network, address)
-		}))
-	}
+	var opts []kgo.Opt
 	if c.SASL != nil {
-		if _, err := c.SASL.password(); err != nil {
+		mechanism, err := c.SASL.mechanism()
+		if err != nil {
 			return nil, settings.Below("sasl", err)
 		}
-		opts = append(opts, c.SASL.option())
+		opts = append(opts, kgo.SASL(mechanism))
 	}
-	return opts, nil
-}
-
-func (s *SASL) option() kgo.Opt {
-	auth := func(context.Context) (scram.Auth, error) {
-		password, err := s.password()
-		return scram.Auth{User: s.Username, Pass: password}, err
-	}
-	switch s.Mechanism {
-	case "SCRAM-SHA-256":
-		return kgo.SASL(scram.Sha256(auth))
-	case "SCRAM-SHA-512":
-		return kgo.SASL(scram.Sha512(auth))
-	}
-	return kgo.SASL(plain.Plain(func(context.Context) (plain.Auth, error) {
-		password, err := s.password()
-		return plain.Auth{User: s.Username, Pass: password}, err
-	}))
-}
-
-// password reads the file without the newline at its end.
-func (s *SASL) password() (string, error) {
-	text, err := files.Read(s.PasswordFile)
+	seeds, secure, err := c.Seeds()
 	if err != nil {
-		return "", settings.Below("password_file", settings.Bad("", "the file cannot be read: %v", err))
+		return nil, settings.Below("bootstrap", err)
 	}
-	password := strings.TrimRight(string(text), "\r\n")
-	if password == "" {
-		return "", settings.Below("password_file", settings.Bad("write the password into it", "the file is empty"))
+	opts = append(opts, kgo.SeedBrokers(seeds...), kgo.ClientID(clientID), kgo.DialTimeout(dialTimeout), kgo.MetadataMinAge(metadataAge),
+		kgo.DisableClientMetrics(), kgo.RetryBackoffFn(func(tries int) time.Duration { return min(retryBackoff<<min(tries, 6), maxBackoff) }))
+	dial := (&net.Dialer{Timeout: dialTimeout}).DialContext
+	if secure || c.TLS != nil {
+		if dial, err = c.TLS.dialer(); err != nil {
+			return nil, settings.Below("tls", err)
+		}
+		opts = append(opts, kgo.Dialer(dial))
 	}
-	return password, nil
+	if c.upstream.overridesAddresses() {
+		opts = append(opts, kgo.Dialer(newResolver(c.upstream, seeds, slices.Clone(opts), dial).dial))
+	}
+	return slices.Clip(opts), nil
+}
+
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// dialer returns a function that connects with TLS. A nil TLS trusts the authorities of the system.
+func (t *TLS) dialer() (dialFunc, error) {
+	if t == nil {
+		t = &TLS{}
+	}
+	client, err := certs.NewClient(certs.ClientOptions{CA: t.CA, Cert: t.Cert, Key: t.Key, ServerName: t.ServerName})
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		host, _, _ := net.SplitHostPort(address) // dialling reports a bad address
+		d := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: client.Config(host)}
+		return d.DialContext(ctx, network, address)
+	}, nil
 }

@@ -45,9 +45,7 @@ func TestCluster(t *testing.T) {
 		`{tls: {ca: ca, cert: cert, key: key}}`: false,
 	} {
 		c, _ := settings.Read[Cluster]([]byte(text))
-		for _, address := range cluster.ListenAddrs() {
-			c.Bootstrap = append(c.Bootstrap, settings.HostPort(address))
-		}
+		c.Bootstrap = cluster.ListenAddrs()
 		opts, err := c.Options("test")
 		if err != nil {
 			t.Fatal(err)

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
 // Settings of brokers, groups and topics (KIP-932, KIP-1191, KIP-1240).
@@ -20,6 +22,11 @@ const (
 	keyGroupLock   = "share.record.lock.duration.ms"
 	keyBrokerLimit = "group.share.delivery.count.limit"
 	keyBrokerLock  = "group.share.record.lock.duration.ms"
+	keyMinLimit    = "group.share.min.delivery.count.limit"
+	keyMaxLimit    = "group.share.max.delivery.count.limit"
+	keyMinLock     = "group.share.min.record.lock.duration.ms"
+	keyMaxLock     = "group.share.max.record.lock.duration.ms"
+	keyQueueCopy   = "errors.deadletterqueue.copy.record.enable"
 	keyQueueTopic  = "errors.deadletterqueue.topic.name"
 	keyQueueAuto   = "errors.deadletterqueue.auto.create.topics.enable"
 	keyQueuePrefix = "errors.deadletterqueue.topic.name.prefix"
@@ -43,6 +50,7 @@ const (
 	whyPrefix  = "prefix"
 	whyNoTopic = "no_topic"
 	whyNoFlag  = "not_allowed"
+	whyNoCopy  = "no_copy"
 	whySource  = "source_topic"
 	whyUnseen  = "not_seen"
 )
@@ -80,25 +88,51 @@ type brokers struct{ client *kgo.Client }
 
 // settings reads the settings that apply to a group. After an error, g may be partly updated.
 func (b brokers) settings(ctx context.Context, g *group) error {
-	own, err := b.configs(ctx, kmsg.ConfigResourceTypeGroupConfig, g.name)
-	if err != nil {
+	own, ownErr := kafkaclient.Configs(ctx, b.client, kmsg.ConfigResourceTypeGroupConfig, g.name)
+	if ownErr != nil && (g.exact || !errors.Is(ownErr, kerr.GroupAuthorizationFailed)) {
+		return ownErr
+	}
+	var broker map[string]string // before 4.3, only the broker has a delivery limit
+	id, err := b.anyBroker(ctx)
+	if err == nil {
+		broker, err = kafkaclient.Configs(ctx, b.client, kmsg.ConfigResourceTypeBroker, id, keyBrokerLimit, keyMinLimit, keyMaxLimit, keyBrokerLock, keyMinLock, keyMaxLock,
+			keyQueueAuto, keyQueuePrefix)
+	}
+	if err != nil && (g.exact || ownErr != nil) { // the last complete read is worth more than a part
 		return err
 	}
-	var broker map[string]string // stays empty if reading it is not permitted; before 4.3, only the broker has a delivery limit
-	if id, err := b.anyBroker(ctx); err == nil {
-		broker, _ = b.configs(ctx, kmsg.ConfigResourceTypeBroker, id)
+	limit := applied(own[keyGroupLimit], broker[keyBrokerLimit], broker[keyMinLimit], broker[keyMaxLimit])
+	g.read, g.denied = true, cmp.Or(ownErr, err)
+	if g.exact = limit > 0 && g.denied == nil; limit > 0 && (ownErr == nil || limit < g.limit) {
+		g.limit = limit
 	}
-	if n, err := strconv.Atoi(cmp.Or(own[keyGroupLimit], broker[keyBrokerLimit])); err == nil && n > 0 {
-		g.limit = n
-	}
-	if ms, err := strconv.ParseInt(cmp.Or(own[keyGroupLock], broker[keyBrokerLock]), 10, 32); err == nil && ms > 0 {
+	if ms := applied(own[keyGroupLock], broker[keyBrokerLock], broker[keyMinLock], broker[keyMaxLock]); ms > 0 {
 		g.lock = time.Duration(ms) * time.Millisecond
 	}
 	g.own = brokerQueue{topic: own[keyQueueTopic]}
 	if g.own.topic != "" {
 		g.own.why, g.own.problem = b.queueProblem(ctx, g.own.topic, broker)
 	}
+	if g.own.topic != "" && g.own.why == "" && !strings.EqualFold(own[keyQueueCopy], "true") {
+		g.own.why, g.own.problem = whyNoCopy, "its dead letters have no key and no value without "+keyQueueCopy+"=true"
+	}
 	return nil
+}
+
+// applied returns the value that a broker uses for a group's setting, or 0 if that is not known. Brokers report the
+// value as it was set, but keep to their own bounds, which may have changed since.
+func applied(own, standard, lowest, highest string) int {
+	n, err := strconv.Atoi(cmp.Or(own, standard))
+	if err != nil {
+		return 0
+	}
+	if bound, err := strconv.Atoi(lowest); err == nil && own != "" {
+		n = max(n, bound)
+	}
+	if bound, err := strconv.Atoi(highest); err == nil && own != "" {
+		n = min(n, bound)
+	}
+	return n
 }
 
 // queueProblem returns why a broker with these settings would not write to the topic. It is empty if the broker would.
@@ -118,7 +152,7 @@ func (b brokers) queueProblem(ctx context.Context, topic string, broker map[stri
 	case !strings.HasPrefix(topic, prefix):
 		return whyPrefix, fmt.Sprintf("the topic's name does not begin with %q", prefix)
 	}
-	settings, err := b.configs(ctx, kmsg.ConfigResourceTypeTopic, topic)
+	settings, err := kafkaclient.Configs(ctx, b.client, kmsg.ConfigResourceTypeTopic, topic)
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition) && broker[keyQueueAuto] == "true":
 		return "", "" // the broker creates it
@@ -132,36 +166,9 @@ func (b brokers) queueProblem(ctx context.Context, topic string, broker map[stri
 	return "", ""
 }
 
-// configs reads the settings of one resource. An empty broker name means the broker that answers.
-func (b brokers) configs(ctx context.Context, kind kmsg.ConfigResourceType, name string) (map[string]string, error) {
-	q := kmsg.NewPtrDescribeConfigsRequest()
-	one := kmsg.NewDescribeConfigsRequestResource()
-	one.ResourceType, one.ResourceName = kind, name
-	q.Resources = append(q.Resources, one)
-	answer, err := q.RequestWith(ctx, b.client)
-	if err != nil {
-		return nil, fmt.Errorf("settings: %w", err)
-	}
-	if len(answer.Resources) != 1 {
-		return nil, errors.New("settings: none in the answer")
-	}
-	if err := kerr.ErrorForCode(answer.Resources[0].ErrorCode); err != nil {
-		return nil, fmt.Errorf("settings: %w", err)
-	}
-	values := make(map[string]string, len(answer.Resources[0].Configs))
-	for _, c := range answer.Resources[0].Configs {
-		if c.Value != nil {
-			values[c.Name] = *c.Value
-		}
-	}
-	return values, nil
-}
-
 // anyBroker returns the id of some broker. It is for settings that are the same on all brokers.
 func (b brokers) anyBroker(ctx context.Context) (string, error) {
-	q := kmsg.NewPtrMetadataRequest()
-	q.Topics = []kmsg.MetadataRequestTopic{} // an empty list asks for no topics
-	answer, err := q.RequestWith(ctx, b.client)
+	answer, err := kafkaclient.Metadata(ctx, b.client)
 	if err != nil {
 		return "", fmt.Errorf("metadata: %w", err)
 	}

@@ -166,6 +166,7 @@ func items(runs []run, n int64) []*item {
 		for i := range r.Last - r.First + 1 {
 			it := &memory[len(list)]
 			it.offset, it.asked, it.count, it.lockUntil = r.First+i, r.asked, r.DeliveryCount, r.LockUntil
+			it.acquired = r.Acquired
 			list = append(list, it)
 		}
 	}

@@ -48,9 +48,9 @@ func (c *Cluster) Options() ([]kgo.Opt, error) {
 
 // Config is the configuration of the policy. Package settings explains the tags.
 type Config struct {
-	Cluster  Cluster            `yaml:"cluster" help:"cluster for the dead letters"`
+	Cluster  Cluster            `yaml:"cluster" help:"cluster for the dead letters; the default is the upstream"`
 	Clusters map[string]Cluster `yaml:"clusters" help:"more clusters by name, for rules"`
-	Source   *Cluster           `yaml:"source" help:"cluster behind the proxy; records that the proxy no longer has are fetched from it"`
+	Source   *Cluster           `yaml:"source" help:"cluster behind the proxy; records that the proxy no longer has are fetched from it. If cluster has no bootstrap, the default is cluster"`
 
 	Topic         string  `yaml:"topic" default:"dlq.{topic}" help:"dead-letter topic; {topic} and {group} stand for the topic and group of the record"`
 	AllowedPrefix string  `yaml:"allowed_prefix" default:"dlq." help:"every dead-letter topic must begin with this prefix; \"\" allows all names"`
@@ -74,11 +74,20 @@ type Config struct {
 	SpoolLimits      `yaml:"spool"`
 
 	Breaker       *Breaker `yaml:"breaker" help:"protects a topic from a group that rejects everything; without this setting, there is no limit"`
-	StandDown     bool     `yaml:"stand_down" default:"when_effective" one:"never,when_effective" help:"when_effective: write no dead letters for a group if the broker's own dead-letter queue works for it"`
+	StandDown     bool     `yaml:"stand_down" default:"never" one:"never,when_effective" help:"when_effective: write no dead letters for a group if the broker's own dead-letter queue is set up for it and copies records; the broker drops what it cannot write"`
 	Redeadletter  bool     `yaml:"redeadletter" default:"false" help:"also write dead letters for records that a group rejects from a dead-letter topic"`
 	Infer         bool     `yaml:"infer" default:"false" help:"also write dead letters for records whose last delivery ended without an acknowledgement"`
 	GroupDefaults `yaml:"group"`
 	Reasons       *Reasons `yaml:"reasons" help:"let applications say why they reject a record"`
+
+	// Deprecated: Rejects in a transaction always pass without a dead letter.
+	QueueTransactions bool `yaml:"transactions" default:"pass" one:"pass,queue" help:"deprecated, and without effect: no Kafka release has acknowledgements in transactions"`
+
+	// Parse copies these from SpoolLimits and GroupDefaults, so that literals can name them either way.
+	SpoolBytes    int64
+	SpoolAge      time.Duration
+	DeliveryLimit int
+	Lock          time.Duration
 }
 
 // SpoolLimits limit the dead letters that wait in local files.
@@ -98,6 +107,8 @@ type Rule struct {
 	Match   `yaml:"match"`
 	Target  string `yaml:"topic" help:"topic for these dead letters; the default is the topic setting above"`
 	Cluster string `yaml:"cluster" help:"a name from clusters; the default is the setting cluster"`
+
+	Group, Topic, Principal pattern.Pattern // Parse copies them from Match, so that literals can name them either way
 }
 
 // Match selects dead letters.
@@ -124,7 +135,7 @@ type Breaker struct {
 
 // Reasons configures where applications send the reasons for their Rejects.
 type Reasons struct {
-	Listen string `yaml:"listen" help:"where applications post reasons: a loopback address host:port, or the path of a unix socket"`
+	Listen string `yaml:"listen" expand:"text" help:"where applications post reasons: a loopback address host:port, or the path of a unix socket"`
 	Keep   int    `yaml:"keep" default:"10000" min:"1" max:"1000000" help:"how many reasons to remember"`
 }
 
@@ -132,13 +143,44 @@ type Reasons struct {
 // again, dead letters that did not get memory in time, and dead letters that are read back from the spool.
 func (c *Config) beside() int64 { return max(c.Memory/4, c.MaxRecord) }
 
-// Parse reads a configuration. It joins all mistakes. Each is a *policy.ConfigError.
-func Parse(config []byte) (Config, error) {
-	c, m := settings.Read[Config](config)
+// Upstream says how the proxy reaches the cluster behind it.
+type Upstream = kafkaclient.Upstream
+
+// Parse reads a configuration that names all its clusters. It joins all mistakes. Each is a *policy.ConfigError.
+func Parse(config []byte) (Config, error) { return ParseWithUpstream(config, nil) }
+
+// ParseWithUpstream is like Parse. Clusters without a bootstrap are the upstream, unless that is nil.
+func ParseWithUpstream(config []byte, up *Upstream) (Config, error) {
+	c, m := settings.ReadOptional[Config](config)
+	if slices.ContainsFunc(m.All, func(one *settings.Mistake) bool { return one.Key == "" || !m.Written("") }) { // nothing could be read
+		return Config{}, m.Err()
+	}
+	if c.Source == nil && len(c.Cluster.Bootstrap) == 0 && up != nil {
+		c.Source = new(c.Cluster)
+	}
+	resolve := func(key string, cluster Cluster) Cluster {
+		cluster = Cluster(kafkaclient.Cluster(cluster).Resolve(up))
+		if at := key + ".bootstrap"; len(cluster.Bootstrap) == 0 && !m.Has(at) {
+			m.Add(at, "is missing", "write [kafka-1:9092, kafka-2:9092]")
+		}
+		return cluster
+	}
+	if c.Cluster = resolve("cluster", c.Cluster); c.Source != nil {
+		*c.Source = resolve("source", *c.Source)
+	}
+	for name, cluster := range c.Clusters {
+		c.Clusters[name] = resolve(clusterKey(name), cluster)
+	}
 	if err := m.Err(); err != nil {
 		return Config{}, err
 	}
 	c.OnReject, c.OnReleaseAtLimit = slices.Contains(c.On, "reject"), slices.Contains(c.On, "release_at_limit")
+	c.SpoolBytes, c.SpoolAge = c.SpoolLimits.SpoolBytes, c.SpoolLimits.SpoolAge
+	c.DeliveryLimit, c.Lock = c.GroupDefaults.DeliveryLimit, c.GroupDefaults.Lock
+	for i := range c.Rules {
+		r := &c.Rules[i]
+		r.Group, r.Topic, r.Principal = r.Match.Group, r.Match.Topic, r.Match.Principal
+	}
 	return *c, nil
 }
 

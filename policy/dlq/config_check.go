@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -17,9 +18,6 @@ import (
 
 // Validate implements settings.Validator. It checks combinations of keys.
 func (c *Config) Validate(r *settings.Mistakes, _ string) {
-	if !r.Written("cluster") {
-		r.Add("cluster.bootstrap", "is missing: it says where dead letters go", "")
-	}
 	for _, name := range slices.Sorted(maps.Keys(c.Clusters)) {
 		if !legalTopic(name) {
 			r.Add(settings.Join("clusters", name), "the name of a cluster has letters, digits, dots, dashes and underscores only", "")
@@ -55,10 +53,11 @@ func (c *Config) Validate(r *settings.Mistakes, _ string) {
 	if c.Memory < c.MaxRecord {
 		r.Add("memory", "is smaller than max_record", "the largest dead letter must fit")
 	}
-	if c.StandDown && r.Written("stand_down") && c.Source == nil {
+	noSource := c.Source == nil && len(c.Cluster.Bootstrap) > 0 // otherwise both are the upstream
+	if c.StandDown && noSource {
 		r.Add("stand_down", "source is missing: ackproxy needs it to see the broker's own dead-letter queue", "set source, or remove the key")
 	}
-	if c.Infer && c.Source == nil && !slices.Contains(c.OnFailure, Spool) {
+	if c.Infer && noSource && !slices.Contains(c.OnFailure, Spool) {
 		r.Add("infer", "needs a source, or a spool", "")
 	}
 }
@@ -127,7 +126,7 @@ func (c *Config) CheckClients() error {
 			wrong = append(wrong, settings.Below(clusterKey(name), err))
 		}
 	}
-	if c.Source != nil {
+	if c.Source != nil && !c.sourceIsCluster() {
 		opts, err := c.Source.Options()
 		if err == nil {
 			err = kgo.ValidateOpts(opts...)
@@ -137,6 +136,11 @@ func (c *Config) CheckClients() error {
 		}
 	}
 	return errors.Join(wrong...)
+}
+
+// sourceIsCluster reports whether source has the very credentials of cluster, so that a mistake is reported once.
+func (c *Config) sourceIsCluster() bool {
+	return c.Source.SASL == c.Cluster.SASL && reflect.DeepEqual(c.Source, &c.Cluster)
 }
 
 // CheckState returns an error if the policy needs a state directory but dir is empty. The error is a

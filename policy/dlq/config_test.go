@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
-	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
@@ -35,13 +34,13 @@ func TestParse(t *testing.T) {
 	}
 	c.Rules = nil
 	want := Config{
-		Cluster:  Cluster{Bootstrap: []settings.HostPort{"k:9092"}, TLS: &kafkaclient.TLS{CA: "/ca"}, SASL: &kafkaclient.SASL{Mechanism: "SCRAM-SHA-512", Username: "u", PasswordFile: "/p"}},
-		Clusters: map[string]Cluster{"east": {Bootstrap: []settings.HostPort{"e:1"}}}, Source: &Cluster{Bootstrap: []settings.HostPort{"s:1"}},
+		Cluster:  Cluster{Bootstrap: []string{"k:9092"}, TLS: &kafkaclient.TLS{CA: "/ca"}, SASL: &kafkaclient.SASL{Mechanism: "SCRAM-SHA-512", Username: "u", PasswordFile: "/p"}},
+		Clusters: map[string]Cluster{"east": {Bootstrap: []string{"e:1"}}}, Source: &Cluster{Bootstrap: []string{"s:1"}},
 		Topic: "dead.{group}.{topic}", AllowedPrefix: "dead.", Create: &Create{6, 3, 30 * 24 * time.Hour},
 		Profile: letter.Spring, OriginalTimestamp: true, On: []string{"reject"}, OnReject: true, OnFailure: []Choice{Release, Close}, TooLargeFails: true, UnavailableFails: true,
 		Budget: 1500 * time.Millisecond, MaxLetters: 10, Memory: 128 << 20, MaxRecord: 65536, SpoolLimits: SpoolLimits{2 << 30, 36 * time.Hour},
 		Breaker: &Breaker{5, time.Minute, true, 2 * time.Minute}, Redeadletter: true, Infer: true, GroupDefaults: GroupDefaults{7, time.Minute},
-		Reasons: &Reasons{"[::1]:9465", 5},
+		Reasons: &Reasons{"[::1]:9465", 5}, SpoolBytes: 2 << 30, SpoolAge: 36 * time.Hour, DeliveryLimit: 7, Lock: time.Minute,
 	}
 	if !reflect.DeepEqual(c, want) {
 		t.Errorf("%+v\ninstead of\n%+v", c, want)
@@ -71,7 +70,7 @@ func TestMistakes(t *testing.T) {
 		`{` + good + `, "rules": [{"match": {"group": "", "topic": "pay/*", "principal": "alice"}, "topic": "dlq.a"}]}`: "rules[0].match.group; rules[0].match.topic; rules[0].match.principal",
 		`{` + good + `, "rules": [{"match": {"topic": "", "principal": "*e"}, "topic": "dlq.a"}]}`:                      "rules[0].match.topic",
 		`{` + good + `, "reasons": {"listen": "0.0.0.0:1"}, "clusters": {"a@b": {"bootstrap": ["k:1"]}}}`:               "reasons.listen; clusters.a@b",
-		`{` + good + `, "source": {}, "create": {"replication": 0}, "group": 1, "spool": {"max_age": "1s"}}`:            "source.bootstrap; create.replication; group; spool.max_age",
+		`{` + good + `, "source": {}, "create": {"replication": 0}, "group": 1, "spool": {"max_age": "1s"}}`:            "create.replication; group; spool.max_age; source.bootstrap",
 	} {
 		_, err := Parse([]byte(config))
 		got := strings.Join(mistaken(t, err), "; ")
@@ -191,4 +190,18 @@ func FuzzParse(f *testing.F) {
 			t.Fatalf("%+v", c)
 		}
 	})
+}
+
+func TestUpstreamIsTheDefault(t *testing.T) {
+	up := &Upstream{Bootstrap: []string{"up:1"}, TLS: &TLS{CA: "/ca"}}
+	for _, config := range []string{``, `{"cluster": null, "rules": null, "create": null, "budget": null, "transactions": "queue"}`,
+		`{"cluster": {"sasl": {"mechanism": "OAUTHBEARER", "token_file": "/t"}}, "stand_down": "when_effective"}`} {
+		c, err := ParseWithUpstream([]byte(config), up)
+		if err != nil || c.Cluster.Bootstrap[0] != "up:1" || c.Cluster.TLS.CA != "/ca" || !reflect.DeepEqual(c.Source, &c.Cluster) || c.Create != nil || c.Budget != 2*time.Second {
+			t.Errorf("%s: %+v, %v", config, c, err)
+		}
+	}
+	if c, err := ParseWithUpstream([]byte(`{"cluster": {"bootstrap": ["other:1"]}}`), up); err != nil || c.Source != nil || c.Cluster.TLS != nil || c.StandDown {
+		t.Errorf("another cluster: %+v, %v", c, err)
+	}
 }

@@ -24,11 +24,13 @@
 //
 // # Files
 //
-//	config*.go fields.go cluster.go online.go   the configuration, and checks whether it works
-//	policy.go collect.go work.go settle.go      handling one request; times.go: its time limits
-//	lapsed.go observe.go reasons.go             information from elsewhere: expired locks, brokers, applications
-//	producing.go route.go, package produce      where dead letters go, and how
-//	spooling.go drain.go, package spool         dead letters that wait on disk
+//	config*.go online*.go                       the configuration, and checks whether it works
+//	policy.go collect.go work.go settle.go      handling one request; times.go: its time limits; payload.go: its records
+//	lapsed.go recheck.go                        dead letters that are written afterwards
+//	observe.go accepted.go cancel.go            the brokers' answers, and Accepts that cancel a dead letter
+//	reasons.go                                  reasons from applications
+//	producing.go route.go topics.go             where dead letters go, and how (with package produce)
+//	spool*.go drain.go destinations.go          dead letters that wait on disk (with package spool)
 //	groups.go brokers.go breaker.go             settings and state of groups
 //	package source                              fetches records again, and the names of topics
 //

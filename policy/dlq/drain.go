@@ -105,6 +105,12 @@ func (d *drainer) say(err error) {
 
 // some delivers a few dead letters, and returns how many left the queue.
 func (d *drainer) some() (int, error) {
+	if _, unchecked := d.unchecked.Load(d.queue.Name()); unchecked {
+		if err := d.checkDestination(d.queue.Name()); err != nil {
+			return 0, err
+		}
+		d.unchecked.Delete(d.queue.Name())
+	}
 	held, err := d.room.Take(d.tasks.ctx, max(drainBytes, d.queue.Largest()))
 	if err != nil {
 		return 0, err
@@ -156,6 +162,10 @@ func (d *drainer) settle(entries []spool.Entry, outcomes []outcome) (int, error)
 // deliver produces one entry.
 func (d *drainer) deliver(ctx context.Context, e spool.Entry, done func(outcome)) {
 	r, err := letter.Decode(e.Data)
+	if errors.Is(err, letter.ErrNewerFormat) {
+		done(outcome{err: err})
+		return
+	}
 	if err != nil {
 		done(outcome{drainRefused, err})
 		return
@@ -166,6 +176,9 @@ func (d *drainer) deliver(ctx context.Context, e spool.Entry, done func(outcome)
 		return
 	}
 	s.Produce(ctx, &r, func(stripped bool, err error) {
+		if err == nil {
+			d.delivered(&r, stripped)
+		}
 		switch {
 		case tooLarge(err) && stripped:
 			done(outcome{drainRefused, fmt.Errorf("even without its payload %w", d.limit(&r))})
@@ -194,7 +207,7 @@ func (d *drainer) limit(r *letter.Record) error {
 
 // setAside moves an entry that no topic will ever accept to a queue that is not delivered.
 func (d *drainer) setAside(ctx context.Context, e spool.Entry, why error) error {
-	q, err := d.opened().Queue(d.queue.Name() + refusedQueue)
+	q, err := d.opened().Queue(shorten(d.queue.Name(), maxQueueName) + refusedQueue)
 	if err == nil {
 		err = q.Move(ctx, e)
 	}
@@ -203,4 +216,10 @@ func (d *drainer) setAside(ctx context.Context, e spool.Entry, why error) error 
 	}
 	d.notify(fmt.Sprintf("no topic accepts a dead letter for %s, so it stays in the spool: %s", d.target(), cause(why)))
 	return nil
+}
+
+// deliveredFromSpool handles a dead letter that has reached its topic. stripped says that it lost its payload there.
+func (p *Policy) deliveredFromSpool(r *letter.Record, stripped bool) {
+	p.checkTopic(r)
+	p.stored(r)
 }

@@ -1,7 +1,9 @@
 package dlq
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"strconv"
 	"sync"
 	"time"
@@ -25,7 +27,10 @@ type group struct {
 	lock  time.Duration // lock duration
 	own   brokerQueue   // the broker's own dead-letter queue
 
-	doubtful bool // the settings could not be read again, and may have changed; see doubt
+	read     bool  // the settings come from the broker, at least in part
+	exact    bool  // limit is the one that the broker applies
+	denied   error // why a part of the settings could not be read
+	doubtful bool  // the settings could not be read again, and may have changed; see doubt
 }
 
 // comesAgain reports whether a record will certainly be delivered again if it is released or not acknowledged.
@@ -53,7 +58,7 @@ type groupEntry struct {
 	last    group         // the settings as they were last read; at first those from the configuration
 	due     time.Time     // when to read them again
 	reading chan struct{} // closed when the current read ends; nil: none is under way
-	read    bool          // the settings were read successfully at least once
+	warned  bool          // it was reported that the limit is assumed
 	wait    time.Time     // when decisions may wait for a read again, after one failed or took too long
 }
 
@@ -92,7 +97,7 @@ func (g *groups) get(ctx context.Context, name string) group {
 // configured limit applies, and only a first delivery is certainly not the last. If the settings were never read, those
 // from the configuration already apply. The caller holds the entry's lock.
 func (g *groups) doubt(entry *groupEntry, problem string) {
-	if entry.wait = g.now().Add(groupFresh); !entry.read {
+	if entry.wait = g.now().Add(groupFresh); !entry.last.read {
 		return
 	}
 	next := entry.last
@@ -124,6 +129,39 @@ func (g *groups) known(name string) group {
 	entry.mu.Lock()
 	defer entry.mu.Unlock()
 	return entry.group
+}
+
+// reread returns a channel that is closed once a read of the settings has ended that began after this call.
+func (g *groups) reread(name string) <-chan struct{} {
+	done := make(chan struct{})
+	wait := func(entry *groupEntry) {
+		entry.mu.Lock()
+		reading := entry.reading
+		entry.mu.Unlock()
+		if reading != nil {
+			<-reading
+		}
+	}
+	if !g.tasks.run(func() {
+		defer close(done)
+		if entry, found := g.entries.Peek(name); found {
+			wait(entry)
+			entry.mu.Lock()
+			entry.due = g.now()
+			entry.mu.Unlock()
+		}
+		wait(g.entry(name))
+	}) {
+		close(done)
+	}
+	return done
+}
+
+// DeliveryLimit returns the delivery limit that the broker applies to a group, as it was last read. It never waits.
+// known is false for groups that have received no records, and if the settings cannot be read.
+func (p *Policy) DeliveryLimit(group string) (limit int, known bool) {
+	g := p.groups.claimed(group)
+	return g.limit, g.exact && !g.doubtful
 }
 
 // claimed returns the settings for a group that a client only claims to belong to. It asks no broker, and caches
@@ -187,11 +225,16 @@ func (g *groups) refresh(entry *groupEntry) {
 	if err != nil {
 		g.doubt(entry, cause(err))
 	} else {
-		entry.read, entry.last, entry.wait = true, next, time.Time{}
+		entry.last, entry.wait = next, time.Time{}
 		g.set(entry, next)
 		if next.own.topic == "" {
 			entry.due = g.now().Add(groupFresh)
 		}
+	}
+	if why := cmp.Or(err, next.denied); why != nil && !entry.last.exact && !entry.warned && g.tasks.ctx.Err() == nil {
+		entry.warned = true
+		g.notify(fmt.Sprintf("group %q: the delivery limit is assumed to be %d, and with a lower one records get no dead letter: %s "+
+			"(source needs DescribeConfigs on the group and the cluster)", next.name, entry.group.limit, cause(why)))
 	}
 	close(entry.reading)
 	entry.reading = nil

@@ -65,7 +65,9 @@ func (r *rig) finalize(level int16) {
 }
 
 func TestStandDown(t *testing.T) {
-	group := func(topic string) map[string]string { return map[string]string{keyQueueTopic: topic} }
+	group := func(topic string) map[string]string {
+		return map[string]string{keyQueueTopic: topic, keyQueueCopy: "true"}
+	}
 	allowed := map[string]map[string]string{"dlq.g": {keyQueueAllow: "true"}, "plain": {keyQueueAllow: "true"}, "orders": {keyQueueAllow: "true"}}
 	for _, c := range []struct {
 		name   string
@@ -80,6 +82,7 @@ func TestStandDown(t *testing.T) {
 	}{
 		{"on and effective", 2, group("dlq.g"), nil, allowed, "when_effective", true, "is set and works", ""},
 		{"never", 2, group("dlq.g"), nil, allowed, "never", false, "is set and works", ""},
+		{"no copy", 2, map[string]string{keyQueueTopic: "dlq.g"}, nil, allowed, "when_effective", false, keyQueueCopy, "no_copy"},
 		{"off", 2, group(""), nil, allowed, "when_effective", false, "", ""},
 		{"no topic", 2, group("dlq.g"), nil, nil, "when_effective", false, "there is no such topic", "no_topic"},
 		{"no topic, made by the broker", 2, group("dlq.g"), map[string]string{keyQueueAuto: "true"}, nil, "when_effective", true, "works", ""},
@@ -103,7 +106,7 @@ func TestStandDown(t *testing.T) {
 			if !r.notices.has(c.notice) {
 				t.Errorf("notices %q", r.notices.all)
 			}
-			for _, why := range []string{whyLevel, whyPrefix, whyNoTopic, whyNoFlag, whySource, whyUnseen} {
+			for _, why := range []string{whyLevel, whyPrefix, whyNoTopic, whyNoFlag, whyNoCopy, whySource, whyUnseen} {
 				want := 0.0
 				if why == c.why {
 					want = 1
@@ -123,8 +126,10 @@ func TestGroupSettings(t *testing.T) {
 		limit         int
 		lock          time.Duration
 	}{
-		"group":         {groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": group}, kmsg.ConfigResourceTypeBroker: {"": broker}}, 3, 20 * time.Second},
-		"broker":        {groupSettings{kmsg.ConfigResourceTypeBroker: {"": broker}}, 7, 40 * time.Second},
+		"group":  {groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": group}, kmsg.ConfigResourceTypeBroker: {"": broker}}, 3, 20 * time.Second},
+		"broker": {groupSettings{kmsg.ConfigResourceTypeBroker: {"": broker}}, 7, 40 * time.Second},
+		"bounds": {groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": group},
+			kmsg.ConfigResourceTypeBroker: {"": {keyMinLimit: "5", keyMaxLock: "15000"}}}, 5, 15 * time.Second},
 		"configuration": {nil, 4, 10 * time.Second},
 	} {
 		r := newRig(t)
@@ -165,7 +170,7 @@ func TestBrokerQueueTurnedOff(t *testing.T) {
 				}
 				return nil, nil, now.Load() == "silent"
 			})
-			on := groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {keyQueueTopic: "dlq.g"}},
+			on := groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {keyQueueTopic: "dlq.g", keyQueueCopy: "true"}},
 				kmsg.ConfigResourceTypeTopic: {"dlq.g": {keyQueueAllow: "true"}}}
 			r.describe(func() groupSettings {
 				if now.Load() == "off" {
@@ -174,7 +179,7 @@ func TestBrokerQueueTurnedOff(t *testing.T) {
 				return on
 			})
 			r.finalize(2)
-			r.start(map[string]any{"source": r.address()})
+			r.start(map[string]any{"source": r.address(), "stand_down": "when_effective"})
 			r.keep(1)
 			if v := r.decide(r.request(1, reject(0, 0))); !strings.HasPrefix(v.Reason, "the broker") {
 				t.Fatalf("on: verdict %+v", v)
@@ -260,7 +265,7 @@ func TestBusyGroupDoesNotWait(t *testing.T) {
 // waits again.
 func TestWaitsAgain(t *testing.T) {
 	r := newRig(t)
-	on := groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {keyQueueTopic: "dlq.g"}},
+	on := groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {keyQueueTopic: "dlq.g", keyQueueCopy: "true"}},
 		kmsg.ConfigResourceTypeTopic: {"dlq.g": {keyQueueAllow: "true"}}}
 	var now atomic.Value
 	now.Store(on)

@@ -50,7 +50,7 @@ func newMetrics(p *Policy) *metrics {
 		})
 	}
 	offsets := vec("offsets_total", "Offsets that needed a dead letter, by what was done.", "result")
-	payloads := vec("letters_total", "Dead letters, by whether they have a payload and where it came from.", "payload")
+	payloads := vec("letters_total", "Dead letters that have reached their topic, by whether they have a payload and where it came from.", "payload")
 	m := &metrics{
 		all:           all,
 		unseen:        vec("partitions_over_limit_total", "Partitions that needed more dead letters in one request than max_letters allows, by what was done.", "result"),
@@ -59,7 +59,7 @@ func newMetrics(p *Policy) *metrics {
 		damaged:       one("spool_damaged_total", "Damaged parts of the spool's files, found when the spool was opened."),
 		transactional: one("transactional_total", "Requests that rejected records in a transaction. They pass without dead letters."),
 		notHeld:       one("not_held_total", "Ranges of offsets that a client rejected although the proxy did not see it receive them. They are forwarded as Releases."),
-		lostWithout:   one("lost_without_dlq_total", "Records that were lost without a dead letter: the lock of their last delivery expired before an accepted acknowledgement."),
+		lostWithout:   one("lost_without_dlq_total", "Records that were lost without a dead letter: their last delivery ended without an acknowledgement, or the delivery limit had just been lowered."),
 		stoodDown:     one("stood_down_total", "Partitions that were left to the broker's own dead-letter queue."),
 		tookOver: vec("took_over_total",
 			"Partitions for which the broker's own dead-letter queue is set up but does not work, so that the policy wrote the dead letters, by reason.", "why"),
@@ -82,6 +82,11 @@ func newMetrics(p *Policy) *metrics {
 			of.WithLabelValues(result)
 		}
 	}
+	transactions := vec("transaction_letters_total", "Deprecated: always 0, since no dead letter waits for a transaction.", "result")
+	for _, result := range []string{"queued", "written", "aborted", "expired", "lost"} {
+		transactions.WithLabelValues(result)
+	}
+	gauge("transaction_bytes", "Deprecated: always 0, since no dead letter waits for a transaction.", func() float64 { return 0 })
 	gauge("memory_bytes", "Memory of dead letters that are being written to a topic or to the spool.", func() float64 { return float64(p.room.Used()) })
 	gauge("breakers_open", "Groups with an open breaker.", func() float64 { return float64(p.brakes.opened()) })
 	ofSpool("spool_bytes", "Size of the spool.", func(s *spool.Store) float64 { bytes, _ := s.Size(); return float64(bytes) })
@@ -90,8 +95,8 @@ func newMetrics(p *Policy) *metrics {
 	ofSpool("spool_refused", "Dead letters in the spool that no topic accepts.",
 		func(s *spool.Store) float64 { letters, _ := s.Aside(); return float64(letters) })
 	ofSpool("spool_refused_bytes", "Size of the dead letters in the spool that no topic accepts.", func(s *spool.Store) float64 { _, bytes := s.Aside(); return float64(bytes) })
-	gauge("spool_usable", "0 while the spool cannot be opened, otherwise 1.", func() float64 {
-		if p.store != nil && p.store.opened() == nil {
+	gauge("spool_usable", "0 while the spool cannot be opened, or its disk is full or fails, otherwise 1.", func() float64 {
+		if p.store != nil && (p.store.opened() == nil || p.store.diskFailed.Load()) {
 			return 0
 		}
 		return 1

@@ -30,7 +30,7 @@ func TestSeriesFromTheStart(t *testing.T) {
 func spoolUsable(t *testing.T, in prometheus.Gatherer, want int) {
 	t.Helper()
 	const name = "ackproxy_dlq_spool_usable"
-	text := fmt.Sprintf("# HELP %[1]s 0 while the spool cannot be opened, otherwise 1.\n# TYPE %[1]s gauge\n%[1]s{policy=\"dlq\"} %[2]d\n", name, want)
+	text := fmt.Sprintf("# HELP %[1]s 0 while the spool cannot be opened, or its disk is full or fails, otherwise 1.\n# TYPE %[1]s gauge\n%[1]s{policy=\"dlq\"} %[2]d\n", name, want)
 	if err := testutil.GatherAndCompare(in, strings.NewReader(text), name); err != nil {
 		t.Error(err)
 	}

@@ -14,7 +14,7 @@ const (
 	answerUnknown  = "unknown"
 )
 
-// Observe counts the brokers' answers to Rejects.
+// Observe counts the brokers' answers to Rejects, and notes Accepts of records that have a dead letter.
 func (p *Policy) Observe(o *policy.Outcome) {
 	if o.Kind != policy.Acknowledgement || o.Decision == nil || o.Decision.Close == policy.CloseBefore { // nothing was forwarded
 		return
@@ -37,6 +37,9 @@ func (p *Policy) Observe(o *policy.Outcome) {
 			n := min(float64(piece.Last)-float64(piece.First)+1, policy.MostCounted)
 			if piece.Forwarded == policy.Reject {
 				p.metrics.verdicts.WithLabelValues(answer).Add(n)
+			}
+			if piece.Asked == policy.Accept && piece.Forwarded == policy.Accept && answer == answerAccepted {
+				p.observeAccept(&o.Request, d, piece)
 			}
 			if piece.Asked == policy.Reject && answer == answerAccepted {
 				rejected += n

@@ -5,16 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
-	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -24,14 +22,17 @@ import (
 // templates of topic names, it checks the matching topics that exist. Errors are joined in wrong. notes say what could
 // not be checked. All of them are *policy.ConfigError.
 func (c *Config) Check(ctx context.Context) (notes []error, wrong error) {
-	k := &checker{create: c.Create}
+	k := &checker{config: c}
+	if c.Source != nil {
+		k.cluster(ctx, "source", c.Source, func() { k.source(ctx) })
+	}
 	all := c.all()
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		cluster := all[name]
-		k.cluster(ctx, clusterKey(name), &cluster, func() { k.targets(ctx, c.targets(name)) })
-	}
-	if c.Source != nil {
-		k.cluster(ctx, "source", c.Source, func() { k.source(ctx) })
+		k.cluster(ctx, clusterKey(name), &cluster, func() {
+			k.targets(ctx, c.targets(name))
+			k.history(ctx, clusterKey(name))
+		})
 	}
 	return k.notes, errors.Join(k.wrong...)
 }
@@ -56,7 +57,8 @@ func (c *Config) targets(cluster string) map[string]string {
 
 // checker collects the results for several clusters.
 type checker struct {
-	create       *Create // nil: missing topics are not created
+	config       *Config
+	sizes        map[string]int64 // largest batch of each source topic
 	client       *kgo.Client
 	wrong, notes []error
 }
@@ -99,50 +101,46 @@ func (k *checker) targets(ctx context.Context, all map[string]string) {
 
 // topic finds out whether dead letters can be written to a topic.
 func (k *checker) topic(ctx context.Context, key, topic string) {
-	got, err := k.topics(ctx, topic)
+	got, err := kafkaclient.Topic(ctx, k.client, topic)
 	switch {
-	case err == nil && len(got) != 1:
-		err = errors.New("the broker does not say anything about it")
-	case err == nil:
-		err = kerr.ErrorForCode(got[0].ErrorCode)
-	}
-	switch {
-	case errors.Is(err, kerr.UnknownTopicOrPartition) && k.create != nil:
+	case errors.Is(err, kerr.UnknownTopicOrPartition) && k.config.Create != nil:
 		k.note(key, topic+": write permission not checked, because the topic does not exist yet")
 		k.creatable(ctx, key, topic, topic)
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		k.add(key, topic+": "+cause(err), "create the topic, or add the setting create")
 	case err != nil:
 		k.add(key, topic+": "+cause(err), "")
-	case !permits(&got[0], kmsg.ACLOperationWrite):
+	case !kafkaclient.Permits(got, kmsg.ACLOperationWrite):
 		k.add(key, topic+": there is no permission to write", "")
+	default:
+		k.keeps(ctx, key, topic, topic)
 	}
 }
 
 // template does the same for all existing topics that match a template.
 func (k *checker) template(ctx context.Context, key, template string) {
-	of := regexp.MustCompile("^" + strings.NewReplacer(`\{topic\}`, ".+", `\{group\}`, ".+").Replace(regexp.QuoteMeta(template)) + "$")
 	all, err := k.topics(ctx)
 	if err != nil {
 		k.add(key, template+": "+cause(err), "")
 		return
 	}
-	found, refused := 0, []string(nil)
+	var found, refused []string
 	for i := range all {
-		if t := &all[i]; t.Topic != nil && of.MatchString(*t.Topic) {
-			found++
-			if !permits(t, kmsg.ACLOperationWrite) {
+		if t := &all[i]; t.Topic != nil && matchesTemplate(template, *t.Topic) {
+			found = append(found, *t.Topic)
+			if !kafkaclient.Permits(t, kmsg.ACLOperationWrite) {
 				refused = append(refused, *t.Topic)
 			}
 		}
 	}
-	if k.create != nil {
+	if k.config.Create != nil {
 		k.creatable(ctx, key, template, strings.NewReplacer("{topic}", "ackproxy-validate", "{group}", "ackproxy-validate").Replace(template))
 	}
+	k.keeps(ctx, key, template, found...)
 	switch {
-	case found == 0:
+	case len(found) == 0:
 		text := template + ": write permission not checked, because no such topic exists yet, or the user cannot see it"
-		if k.create == nil {
+		if k.config.Create == nil {
 			text += ", and ackproxy does not create it without the setting create"
 		}
 		k.note(key, text)
@@ -154,18 +152,14 @@ func (k *checker) template(ctx context.Context, key, template string) {
 // creatable asks the broker whether a topic could be created. For a template, topic is an example. The broker reports
 // missing permissions and unsuitable settings. Nothing is created.
 func (k *checker) creatable(ctx context.Context, key, name, topic string) {
-	all, err := kadm.NewClient(k.client).ValidateCreateTopics(ctx, int32(k.create.Partitions), int16(k.create.Replication), k.create.configs(), topic)
-	why := ""
-	if err == nil {
-		err, why = all[topic].Err, all[topic].ErrMessage
-	}
+	err := k.config.createTopic(ctx, k.client, topic, true)
 	if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
 		return
 	}
 	text := name + ": it could not be created: " + cause(err)
 	switch {
 	case !errors.Is(err, kerr.TopicAuthorizationFailed):
-		k.add(key, strings.TrimSuffix(text+", "+why, ", "), "")
+		k.add(key, text, "")
 	case name == topic:
 		k.add(key, text, "allow CREATE on it")
 	default: // each topic may have its own permissions
@@ -179,7 +173,7 @@ func (k *checker) source(ctx context.Context) {
 	s := brokers{k.client}
 	id, err := s.anyBroker(ctx)
 	if err == nil {
-		_, err = s.configs(ctx, kmsg.ConfigResourceTypeBroker, id)
+		_, err = kafkaclient.Configs(ctx, k.client, kmsg.ConfigResourceTypeBroker, id)
 	}
 	if err != nil {
 		k.add("source", "the brokers' settings cannot be read: "+cause(err), "allow DescribeConfigs on the cluster")
@@ -189,9 +183,10 @@ func (k *checker) source(ctx context.Context) {
 		k.add("source", "topics: "+cause(err), "")
 		return
 	}
+	k.sourceSizes(ctx, all)
 	var refused []string
 	for i := range all {
-		if t := &all[i]; t.Topic != nil && !permits(t, kmsg.ACLOperationRead) {
+		if t := &all[i]; t.Topic != nil && !kafkaclient.Permits(t, kmsg.ACLOperationRead) {
 			refused = append(refused, *t.Topic)
 		}
 	}
@@ -206,25 +201,15 @@ func (k *checker) source(ctx context.Context) {
 	}
 }
 
-// topics returns some topics, or all, with the permitted operations.
-func (k *checker) topics(ctx context.Context, names ...string) ([]kmsg.MetadataResponseTopic, error) {
+// topics returns all topics, with the permitted operations.
+func (k *checker) topics(ctx context.Context) ([]kmsg.MetadataResponseTopic, error) {
 	q := kmsg.NewPtrMetadataRequest()
 	q.IncludeTopicAuthorizedOperations = true
-	for _, name := range names {
-		one := kmsg.NewMetadataRequestTopic()
-		one.Topic = &name
-		q.Topics = append(q.Topics, one)
-	}
 	answer, err := q.RequestWith(ctx, k.client)
 	if err != nil {
 		return nil, err
 	}
 	return answer.Topics, nil
-}
-
-// permits reports whether an operation is permitted. It returns true if the broker does not say.
-func permits(t *kmsg.MetadataResponseTopic, op kmsg.ACLOperation) bool {
-	return t.AuthorizedOperations == math.MinInt32 || t.AuthorizedOperations&(1<<op) != 0
 }
 
 // few lists the first names, and counts the others.

@@ -18,20 +18,30 @@ import (
 
 func TestCheck(t *testing.T) {
 	r := newRig(t)
+	for name, configs := range map[string]map[string]*string{"dead.large": {keyMaxMessage: new("2000000")},
+		"dead.compact": {"cleanup.policy": new("compact,delete")}, "dead.short": {"retention.ms": new("60000"), "retention.bytes": new("1000000")}} {
+		if _, err := r.admin().CreateTopic(t.Context(), 1, 1, configs, name); err != nil {
+			t.Fatal(err)
+		}
+	}
 	dead := map[string]any{"bootstrap": []string{"127.0.0.1:1"}}
 	for name, c := range map[string]struct {
 		further     map[string]any
 		keys, notes string
 	}{
-		"good":           {map[string]any{"topic": "dlq.orders", "source": r.address()}, "", ""},
-		"a template":     {map[string]any{"topic": "dlq.{topic}"}, "", ""},
-		"not there yet":  {map[string]any{"topic": "dlq.{topic}.{group}"}, "", "topic"},
-		"no topic":       {map[string]any{"topic": "dlq.missing"}, "topic", ""},
-		"made if needed": {map[string]any{"topic": "dlq.missing", "create": map[string]any{}}, "", "topic"},
-		"nor a name":     {map[string]any{"topic": "dlq.{topic}.{group}", "create": map[string]any{}}, "", "topic"},
-		"too few":        {map[string]any{"topic": "dlq.missing", "create": map[string]any{"replication": 99}}, "topic", "topic"},
-		"too few for it": {map[string]any{"topic": "dlq.{topic}", "create": map[string]any{"replication": 99}}, "topic", ""},
-		"down":           {map[string]any{"source": dead, "clusters": map[string]any{"east": dead}}, "clusters.east source", ""},
+		"good":            {map[string]any{"topic": "dead.large", "allowed_prefix": "d", "source": r.address()}, "", ""},
+		"too small":       {map[string]any{"topic": "dlq.orders", "source": r.address()}, "", "topic"},
+		"compacted":       {map[string]any{"topic": "dead.compact", "allowed_prefix": "d"}, "topic", ""},
+		"short retention": {map[string]any{"topic": "dead.short", "allowed_prefix": "d"}, "", "topic topic"},
+		"original time":   {map[string]any{"timestamp": "original"}, "", "topic"},
+		"a template":      {map[string]any{"topic": "dlq.{topic}"}, "", ""},
+		"not there yet":   {map[string]any{"topic": "dlq.{topic}.{group}"}, "", "topic"},
+		"no topic":        {map[string]any{"topic": "dlq.missing"}, "topic", ""},
+		"made if needed":  {map[string]any{"topic": "dlq.missing", "create": map[string]any{}}, "", "topic"},
+		"nor a name":      {map[string]any{"topic": "dlq.{topic}.{group}", "create": map[string]any{}}, "", "topic"},
+		"too few":         {map[string]any{"topic": "dlq.missing", "create": map[string]any{"replication": 99}}, "topic", "topic"},
+		"too few for it":  {map[string]any{"topic": "dlq.{topic}", "create": map[string]any{"replication": 99}}, "topic", ""},
+		"down":            {map[string]any{"source": dead, "clusters": map[string]any{"east": dead}}, "source clusters.east", ""},
 		"rules": {map[string]any{"rules": []any{map[string]any{"match": map[string]any{"group": "a"}, "topic": "dlq.missing"},
 			map[string]any{"match": map[string]any{"group": "b"}, "topic": "dlq.orders"},
 			map[string]any{"match": map[string]any{"group": "c"}, "topic": "dlq.c.{topic}"}}}, "rules[0].topic", "rules[2].topic"},
@@ -66,15 +76,17 @@ func TestCheckPermissions(t *testing.T) {
 	as := func(user string) map[string]any {
 		return map[string]any{"bootstrap": r.cluster.ListenAddrs(), "sasl": map[string]any{"mechanism": "PLAIN", "username": user, "password_file": password}}
 	}
+	const noHistory = "; cluster: a redrive can return a record more than once (allow Read, Write and Create on the topic ackproxy-redrive.history)"
+	const noConfigs = "topic: dlq.a, dlq.b, dlq.orders: cleanup.policy and size not checked, because the settings cannot be read (allow DescribeConfigs)"
 	for _, c := range []struct{ writer, source, wrong, notes string }{
-		{"root", "root", "", ""},
-		{"writer", "half", "", "source: there is no permission to read dlq.b, dlq.orders"},
-		{"half", "root", "topic: dlq.b, dlq.orders: there is no permission to write", ""},
-		{"blind", "blind", "", "topic: dlq.{topic}: write permission not checked, because no such topic exists yet, or the user cannot see it, " +
-			"and ackproxy does not create it without the setting create; " +
-			"source: read permission not checked, because there is no topic yet, or the user cannot see any"},
+		{"root", "root", "", "topic: dlq.orders: max.message.bytes=1048588 is too small for the largest records of orders with their headers (set it to 1114124)"},
+		{"writer", "half", "", "source: there is no permission to read dlq.b, dlq.orders; " + noConfigs + noHistory},
+		{"half", "root", "topic: dlq.b, dlq.orders: there is no permission to write", noConfigs + noHistory},
+		{"blind", "blind", "", "source: read permission not checked, because there is no topic yet, or the user cannot see any; " +
+			"topic: dlq.{topic}: write permission not checked, because no such topic exists yet, or the user cannot see it, " +
+			"and ackproxy does not create it without the setting create" + noHistory},
 		{"writer", "looker", "source: the brokers' settings cannot be read: CLUSTER_AUTHORIZATION_FAILED (allow DescribeConfigs on the cluster); " +
-			"source: there is no permission to read any topic (allow READ on the topics of the share groups)", ""},
+			"source: there is no permission to read any topic (allow READ on the topics of the share groups)", noConfigs + noHistory},
 	} {
 		wrong, notes := checked(t, map[string]any{"cluster": as(c.writer), "source": as(c.source)})
 		if text(wrong) != c.wrong || text(notes) != c.notes {
@@ -87,10 +99,10 @@ func TestCheckPermissions(t *testing.T) {
 		{"writer", "dlq.missing", "topic: dlq.missing: it could not be created: TOPIC_AUTHORIZATION_FAILED (allow CREATE on it)",
 			"topic: dlq.missing" + unseen + "the topic does not exist yet"},
 		{"maker", "dlq.x.{topic}", "", "topic: dlq.x.{topic}" + unseen + "no such topic exists yet, or the user cannot see it"},
-		{"writer", "dlq.{topic}", "", "topic: dlq.{topic}: it could not be created: TOPIC_AUTHORIZATION_FAILED, tested with the topic dlq.ackproxy-validate"},
+		{"writer", "dlq.{topic}", "", "topic: dlq.{topic}: it could not be created: TOPIC_AUTHORIZATION_FAILED, tested with the topic dlq.ackproxy-validate; " + noConfigs},
 	} {
 		wrong, notes := checked(t, map[string]any{"cluster": as(c.writer), "topic": c.topic, "create": map[string]any{}})
-		if text(wrong) != c.wrong || text(notes) != c.notes {
+		if text(wrong) != c.wrong || text(notes) != c.notes+noHistory {
 			t.Errorf("%s, %s: %s\nnotes %s", c.writer, c.topic, text(wrong), text(notes))
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -91,7 +92,7 @@ func TestUnavailable(t *testing.T) {
 				fault = r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Err: c.fault, Count: -1})
 			}
 			r.start(nil)
-			if v := r.decide(r.request(1, reject(c.offset, c.offset))); v.Reason != "dead letters: 1 produced" {
+			if v := r.decide(r.request(1, reject(c.offset, c.offset))); !strings.HasPrefix(v.Reason, "dead letters: 1 produced, 1 without payload") {
 				t.Fatalf("verdict %+v", v)
 			}
 			if fault != nil {

@@ -22,12 +22,17 @@ type Deps struct {
 	StateDir string                // the spool is a subdirectory; empty: no spool, and the configuration must not ask for one
 	Metrics  prometheus.Registerer // nil: the metrics are not registered
 	// Notify is called with a sentence for the operator. Examples are a group whose settings on the broker do not work,
-	// a spool that cannot be used, and a breaker that opens. It is called only when something changes. nil: no notices.
+	// a spool that cannot be used, and a breaker that opens. It does not repeat itself often. nil: no notices.
 	Notify func(string)
 	Now    func() time.Time // nil: time.Now
 	// Deliveries says that the program tells the policy about deliveries (policy.LeaseObserver). Without that, the
 	// configuration must not ask for dead letters of records whose lock ran out.
 	Deliveries bool
+	// Upstream is the default for the clusters of the configuration. nil: it must name them.
+	Upstream *Upstream
+
+	// Deprecated: no dead letter waits for a transaction, so this has no effect.
+	Transactions bool
 }
 
 // Policy writes records to dead-letter topics before it forwards their Rejects.
@@ -46,8 +51,11 @@ type Policy struct {
 	groups  *groups
 	brakes  *breakers
 	reasons *reasons
+	notices *notifier
+	recent  *recentLetters
 
-	archived archived
+	archived, rechecks *workQueue[archivedRun]
+	cancellations      *workQueue[cancellation]
 }
 
 var (
@@ -59,7 +67,7 @@ var (
 // not wait for brokers, so the program can start while one is down. The caller must call Close. The end of ctx does not
 // stop the policy.
 func New(ctx context.Context, name string, config []byte, deps Deps) (*Policy, error) {
-	c, err := Parse(config)
+	c, err := ParseWithUpstream(config, deps.Upstream)
 	if err == nil {
 		err = errors.Join(c.CheckState(deps.StateDir), c.checkInfer(deps.Deliveries))
 	}
@@ -83,7 +91,10 @@ func New(ctx context.Context, name string, config []byte, deps Deps) (*Policy, e
 // open creates the parts of the policy. The order matters, because later parts use earlier ones.
 func (p *Policy) open() (err error) {
 	c := &p.config
-	p.metrics = newMetrics(p)
+	p.metrics, p.notices, p.recent = newMetrics(p), newNotifier(&p.deps), newRecentLetters()
+	p.archived = &workQueue[archivedRun]{tasks: p.tasks, handle: p.loseAll}
+	p.rechecks = &workQueue[archivedRun]{tasks: p.tasks, handle: p.recheckAll}
+	p.cancellations = &workQueue[cancellation]{tasks: p.tasks, handle: p.writeCancellations}
 	for name, cluster := range c.all() {
 		if p.senders[name], err = p.sender(&cluster); err != nil {
 			delete(p.senders, name)
@@ -112,6 +123,7 @@ func (p *Policy) open() (err error) {
 		p.store = &store{
 			dir: SpoolDir(p.deps.StateDir, p.name), options: spool.Options{MaxBytes: c.SpoolBytes, MaxAge: c.SpoolAge, Now: p.deps.Now, Aside: refusedQueue},
 			tasks: p.tasks, notify: p.deps.Notify, metrics: p.metrics, senders: p.senders, maxRecord: c.MaxRecord, room: memory.New(c.beside()),
+			notices: p.notices, clusters: c.all(), delivered: p.deliveredFromSpool,
 		}
 		p.store.open()
 	}
@@ -127,9 +139,15 @@ func (c *Config) checkInfer(told bool) error {
 		Hint: "remove it, or use builtin: dlq instead of the plugin"}
 }
 
+// flushTime is how long Close waits for what is written in the background.
+const flushTime = 3 * time.Second
+
 // Close stops producing, and waits for everything that the policy has started. The spool keeps its content. It
 // implements io.Closer.
 func (p *Policy) Close() error {
+	for end := time.Now().Add(flushTime); time.Now().Before(end) && (p.rechecks.busy() || p.archived.busy() || p.cancellations.busy()); {
+		time.Sleep(10 * time.Millisecond)
+	}
 	p.tasks.end()
 	for _, s := range p.senders {
 		s.Close()
@@ -174,6 +192,7 @@ func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 		return policy.Verdict{Reason: "in a transaction: not dead-lettered"}, nil
 	}
 	w := &work{policy: p, request: r, began: p.deps.Now(), group: p.groupOf(ctx, r)}
+	w.recheckReleases()
 	if w.parts = p.config.collect(r, w.group); len(w.parts) == 0 {
 		return policy.Verdict{}, nil
 	}

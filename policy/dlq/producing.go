@@ -1,17 +1,18 @@
 package dlq
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"syscall"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/produce"
 )
 
@@ -54,20 +55,11 @@ func (p *Policy) sender(c *Cluster) (*produce.Sender, error) {
 	}
 	o := produce.Options{Small: small, Alone: alone, Strip: !p.config.TooLargeFails, Run: p.tasks.run}
 	if p.config.Create != nil {
-		o.Create = p.config.Create.topic
+		o.Create = func(ctx context.Context, client *kgo.Client, topic string) error {
+			return p.config.createTopic(ctx, client, topic, false)
+		}
 	}
 	return produce.New(o)
-}
-
-// topic creates a topic.
-func (c *Create) topic(ctx context.Context, client *kgo.Client, name string) error {
-	_, err := kadm.NewClient(client).CreateTopic(ctx, int32(c.Partitions), int16(c.Replication), c.configs(), name)
-	return err
-}
-
-// configs returns the settings for new topics.
-func (c *Create) configs() map[string]*string {
-	return map[string]*string{"retention.ms": kadm.StringPtr(fmt.Sprint(c.Retention.Milliseconds())), "cleanup.policy": kadm.StringPtr("delete")}
 }
 
 // try connects to a cluster when the policy starts, and repeats that until the cluster accepts the connection. So a
@@ -101,32 +93,47 @@ func unreached(err error) string {
 	switch {
 	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism):
 		return "the brokers refuse the login: " + cause(err) + " (see sasl)"
+	case errors.Is(err, kafkaclient.ErrToken):
+		return cause(err)
 	case hungUp(err): // a listener for TLS or SASL hangs up on clients that do not use it, and a plain listener on those that do
 		return cause(err) + " (it may want tls or sasl, or none)"
 	}
 	return "no broker can be reached: " + cause(err)
 }
 
-// produce starts to produce the dead letter of an item. The item keeps its memory until done is called.
-func (p *Policy) produce(ctx context.Context, it *item, done func(error)) {
+// produce starts to produce the dead letter of an item. done gets it as it was last sent. The item keeps its memory
+// until then.
+func (p *Policy) produce(ctx context.Context, it *item, done func(*letter.Record, error)) {
 	it.hold.Use()
 	record := it.record
 	p.senders[record.Cluster].Produce(ctx, &record, func(_ bool, err error) {
 		it.hold.End()
-		done(err)
+		if err == nil || produce.Refused(err) {
+			p.checkTopic(&record)
+		}
+		done(&record, err)
 	})
+}
+
+// produced notes that the dead letter of an item is in its topic.
+func (p *Policy) produced(it *item, r *letter.Record) {
+	it.fate, it.err = produced, nil
+	_, it.missing = payloadOf(r)
+	p.stored(r)
 }
 
 // produceNow produces the dead letter of an item, and waits for the result.
 func (p *Policy) produceNow(ctx context.Context, it *item) {
 	answer := make(chan error, 1)
-	p.produce(ctx, it, func(err error) { answer <- err })
+	var sent *letter.Record
+	p.produce(ctx, it, func(r *letter.Record, err error) { sent = r; answer <- err })
 	select {
 	case err := <-answer:
-		if it.final = tooLarge(err); err == nil {
-			it.fate, it.err = produced, nil
+		if it.err, it.final = cmp.Or(it.err, err), tooLarge(err); err == nil {
+			p.produced(it, sent)
 		}
 	case <-ctx.Done():
+		it.err = cmp.Or(it.err, ctx.Err())
 	}
 }
 
@@ -136,7 +143,13 @@ func tooLarge(err error) bool { return errors.Is(err, kerr.MessageTooLarge) }
 func cause(err error) string {
 	var coded *kerr.Error
 	var missing *produce.NotMadeError
+	var unspooled *spoolError
+	var refused *createError
 	switch {
+	case errors.As(err, &unspooled):
+		return unspooled.Error()
+	case errors.As(err, &refused):
+		return refused.Error()
 	case errors.As(err, &missing):
 		return cause(missing.Err) + ", and the topic could not be made: " + cause(missing.Why)
 	case errors.As(err, &coded):

@@ -2,12 +2,12 @@ package dlq
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
-	"github.com/ackproxy/ackproxy/policy/dlq/produce"
 	"github.com/ackproxy/ackproxy/policy/internal/pattern"
 )
 
@@ -21,7 +21,7 @@ func (c *Config) route(l *letter.Letter) (cluster, topic string, err error) {
 		return "", "", c.noName(l)
 	}
 	topic = strings.ReplaceAll(template, groupPlace, strings.Map(legal, l.Group))
-	topic = strings.ReplaceAll(topic, topicPlace, l.Topic)
+	topic = shorten(strings.ReplaceAll(topic, topicPlace, l.Topic), maxTopic)
 	switch {
 	case !legalTopic(topic):
 		return "", "", fmt.Errorf("%.300q cannot be the name of a topic", topic)
@@ -31,6 +31,16 @@ func (c *Config) route(l *letter.Letter) (cluster, topic string, err error) {
 		return "", "", errLoop
 	}
 	return cluster, topic, nil
+}
+
+// shorten cuts a name to a length. A hash at its end keeps different names apart.
+func shorten(name string, length int) string {
+	if len(name) <= length {
+		return name
+	}
+	sum := sha256.Sum256([]byte(name))
+	suffix := fmt.Sprintf("-%x", sum[:8])
+	return name[:length-len(suffix)] + suffix
 }
 
 // The placeholders in a template.
@@ -76,7 +86,7 @@ func (c *Config) again(l *letter.Letter) bool {
 		return false
 	}
 	info, _ := letter.Read(l.Source.Headers)
-	return info.ID != ""
+	return info.ID != "" && info.Topic != "" // a returned record has only the id
 }
 
 // record creates the record for a dead letter's destination. Its data is not copied. If the name of the original topic
@@ -103,6 +113,6 @@ func (c *Config) record(l *letter.Letter) (letter.Record, error) {
 	if c.TooLargeFails || l.Source == nil {
 		return letter.Record{}, fmt.Errorf("too large: %w", errLarge)
 	}
-	r.Strip(produce.TooLarge)
+	r.Strip("the record is too large for max_record")
 	return r, nil
 }

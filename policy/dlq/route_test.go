@@ -27,7 +27,7 @@ func TestRoute(t *testing.T) {
 		{"g", "pay.in", "User:bob", "east", "dlq.pay.in", ""},
 		{"all", "orders", "", "", "dlq.all", ""},
 		{"all", "dlq.all", "", "", "", errLoop.Error()},
-		{"g", long, "", "", "", "cannot be the name of a topic"},
+		{"g", long, "", "", "dlq." + long[:228] + "-4afa9422b9df9f21", ""},
 	} {
 		cluster, target, err := c.route(&letter.Letter{Group: s.group, Topic: s.topic, Principal: s.principal})
 		switch {

@@ -18,7 +18,7 @@ func TestLargeLettersOfOtherTopics(t *testing.T) {
 	refused := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "dlq.orders", Err: kerr.NotEnoughReplicas, Count: -1})
 	r.start(map[string]any{"budget": "5s", "on_failure": []string{"spool", "withhold"}})
 	for o := range int64(2) {
-		r.kept[o] = policy.Record{Offset: o, Value: incompressible(2 << 20)}
+		r.kept[o] = policy.Record{Offset: o, Value: incompressible(1_000_000)}
 	}
 	stuck := r.deciding(r.request(1, reject(0, 0)))
 	other := func(when string) {

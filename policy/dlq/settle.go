@@ -41,6 +41,7 @@ func (w *work) verdict() policy.Verdict {
 			if it.fate == pending {
 				it.fate = w.policy.choose(it, w.group)
 			}
+			w.policy.remember(sharePartition{w.group.name, policy.PartitionID{Topic: p.asked.TopicID, Index: p.asked.Index}}, it, w.began)
 		}
 		if p.over {
 			w.whole(&v, p, w.policy.choose(&item{}, group{}), errTooMany)
@@ -121,6 +122,7 @@ func (w *work) edits(v *policy.Verdict, p *part) {
 	for _, it := range p.items {
 		if it.fate == released {
 			w.release(v, p, it.offset, it.offset, cause(it.err))
+			w.recheck(p.asked, it, it.offset)
 		}
 	}
 	for _, r := range p.unseen {
@@ -172,7 +174,7 @@ func (w *work) whole(v *policy.Verdict, p *part, f fate, err error) {
 func (w *work) tally(v *policy.Verdict) {
 	var counts [len(fateNames)]int
 	var errs [len(fateNames)]error
-	over, unseen, last := 0, 0, 0
+	over, unseen, last, bare, missing := 0, 0, 0, 0, ""
 	for i := range w.parts {
 		unseen += len(w.parts[i].unseen)
 		if w.parts[i].over {
@@ -182,6 +184,9 @@ func (w *work) tally(v *policy.Verdict) {
 			counts[it.fate]++
 			if it.asked == policy.Release && (it.fate == produced || it.fate == spooled) {
 				last++
+			}
+			if it.missing != "" && (it.fate == produced || it.fate == spooled) {
+				bare, missing = bare+1, it.missing
 			}
 			if errs[it.fate] == nil {
 				errs[it.fate] = it.err
@@ -202,6 +207,9 @@ func (w *work) tally(v *policy.Verdict) {
 	}
 	if last > 0 { // package story looks for this text
 		words = append(words, fmt.Sprintf("%d for a release at the delivery limit", last))
+	}
+	if bare > 0 {
+		words = append(words, fmt.Sprintf("%d without payload (unavailable: %s)", bare, missing))
 	}
 	if over > 0 {
 		words = append(words, fmt.Sprintf("%d partitions without dead letters (%s)", over, errTooMany))

@@ -60,7 +60,8 @@ func Spools(stateDir string) (policies []string) {
 		if !is || err != nil {
 			continue
 		}
-		if err := spool.Read(SpoolDir(stateDir, name), func(string, spool.Entry) error { return waits }); errors.Is(err, waits) {
+		if err := spool.Read(SpoolDir(stateDir, name), func(string, spool.Entry) error { return waits }); errors.Is(err, waits) ||
+			errors.Is(err, spool.ErrNewerFormat) {
 			policies = append(policies, name)
 		}
 	}
@@ -72,8 +73,13 @@ func SpoolDir(stateDir, name string) string {
 	return filepath.Join(stateDir, spoolPrefix+url.PathEscape(name))
 }
 
+// maxQueueName leaves room in a file name of 255 bytes for the prefix of the directory, and for refusedQueue.
+const maxQueueName = 240
+
 // queueName returns the name of the queue for a destination. Names of clusters and topics cannot contain @.
-func queueName(l *letter.Record) string { return l.Cluster + "@" + l.Topic }
+func (s *store) queueName(l *letter.Record) string {
+	return shorten(s.destinations.queues(l.Cluster)+"@"+l.Topic, maxQueueName)
+}
 
 // store manages the spool of the policy, and delivers its dead letters. A nil store has no spool.
 type store struct {
@@ -85,6 +91,14 @@ type store struct {
 	senders   map[string]*produce.Sender
 	maxRecord int64
 	room      *memory.Room // for dead letters that are read back
+	notices   *notifier
+	clusters  map[string]Cluster
+	delivered func(r *letter.Record, stripped bool)
+
+	destinations *destinations // set before spool
+	saving       sync.Mutex    // for the file of destinations
+	unchecked    sync.Map      // names of the queues that an earlier process has left, until their cluster is confirmed
+	diskFailed   atomic.Bool
 
 	spool    atomic.Pointer[spool.Store] // nil until the spool is open
 	draining sync.Map                    // names of the queues that are being delivered
@@ -113,10 +127,20 @@ func (s *store) tryOpen() error {
 	if err != nil {
 		return err
 	}
+	if s.destinations, err = readDestinations(s.dir, opened, s.clusters); err != nil {
+		return errors.Join(err, opened.Close())
+	}
+	s.saveDestinations()
+	for name := range s.clusters {
+		s.tasks.run(func() { s.identify(name) })
+	}
 	for _, d := range opened.Damaged() {
 		s.metrics.damaged.Inc()
 		s.notify(fmt.Sprintf("the spool is damaged: %s. Its readable dead letters are delivered. Then the file stays as *.damaged: look for more "+
 			"dead letters in it, and delete it", d))
+	}
+	for _, q := range opened.Queues() {
+		s.unchecked.Store(q.Name(), true)
 	}
 	s.spool.Store(opened)
 	for _, q := range opened.Queues() {
@@ -146,18 +170,21 @@ func (s *store) close() error {
 // That keeps the order, and no request waits for a topic that accepts nothing.
 func (s *store) backlog(l *letter.Record) bool {
 	opened := s.opened()
-	return opened != nil && opened.Waiting(queueName(l))
+	return opened != nil && opened.Waiting(s.queueName(l))
 }
 
 // save writes the dead letters of items to the spool, grouped by topic. Items that could not be written stay pending.
 // The others no longer need their memory.
 func (s *store) save(ctx context.Context, items []*item) {
 	if s.opened() == nil {
+		for _, it := range items {
+			it.err = &spoolError{it.err, errSpoolClosed}
+		}
 		return
 	}
 	byQueue := make(map[string][]*item)
 	for _, it := range items {
-		name := queueName(&it.record)
+		name := s.queueName(&it.record)
 		byQueue[name] = append(byQueue[name], it)
 	}
 	for name, left := range byQueue {
@@ -165,9 +192,12 @@ func (s *store) save(ctx context.Context, items []*item) {
 			some := left[:piece(left)]
 			left = left[len(some):]
 			err := s.write(ctx, name, some)
+			if err != nil {
+				err = s.failed(err, some[0].record.Size())
+			}
 			for _, it := range some {
 				if err != nil {
-					it.err = fmt.Errorf("%w; %w", it.err, err)
+					it.err = &spoolError{it.err, err}
 					continue
 				}
 				it.fate = spooled

@@ -28,7 +28,7 @@ func TestTopicIsMadeAnew(t *testing.T) {
 	r := newRig(t)
 	r.start(map[string]any{"on_failure": []string{"spool", "withhold"}})
 	r.keep(3)
-	r.kept[3] = policy.Record{Offset: 3, Value: incompressible(1 << 20)} // large dead letters have their own client
+	r.kept[3] = policy.Record{Offset: 3, Value: incompressible(1_000_000)} // large dead letters have their own client
 	for offset, size := range map[int64]string{0: "small", 3: "large"} {
 		if v := r.decide(r.request(5, reject(offset, offset))); v.Reason != "dead letters: 1 produced" {
 			t.Fatalf("a %s one: verdict %+v", size, v)

@@ -16,4 +16,8 @@ type (
 	Pattern = pattern.Pattern
 	// Mistakes collects what the Validate methods find. The zero value is ready to use.
 	Mistakes = settings.Mistakes
+	// Mistake is one of Mistakes.
+	Mistake = settings.Mistake
+	// Place is the position of a Mistake.
+	Place = settings.Place
 )

@@ -3,7 +3,6 @@ package dlq
 import (
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"sync"
 	"time"
@@ -22,7 +21,7 @@ const (
 	pending  fate = iota
 	produced      // the dead letter is in its topic
 	spooled       // the dead letter is in the spool, synced to disk
-	skipped       // the record already is a dead letter, and stays in its topic
+	skipped       // the offset has no record, or one that already is a dead letter and stays in its topic
 	released      // there is no dead letter for this fate and the following ones
 	withheld
 	forwarded
@@ -37,6 +36,10 @@ type item struct {
 	asked     int8
 	count     int16     // delivery count; 0: unknown
 	lockUntil time.Time // zero: unknown
+	acquired  time.Time
+
+	cluster, topic string // where its dead letter goes; topic is empty if none was made
+	missing        string // why the dead letter has no payload
 
 	record letter.Record // what to produce or to spool; its Topic is empty if there is no destination
 	from   letter.Payload
@@ -75,6 +78,7 @@ var (
 	errTooMany   = errors.New("too many offsets in one request")
 	errBacklog   = errors.New("earlier dead letters for the topic wait in the spool")
 	errLarge     = errors.New("larger than max_record")
+	errNoRecord  = errors.New("there is no record at the offset")
 	errNoPayload = errors.New("the payload is not available")
 )
 
@@ -152,7 +156,6 @@ func (w *work) prepare(ctx context.Context, p *part, it *item, fetch *source.Rea
 	if it.has = true; it.from == letter.Refetched { // a record from the tracker is already a copy
 		it.record.Own(len(it.record.Headers))
 	}
-	w.policy.metrics.payloads[it.from].Inc()
 	switch {
 	case late:
 		w.policy.store.save(w.all, []*item{it}) // at once, so that its memory is free before the other items are done
@@ -191,13 +194,19 @@ func (w *work) write(ctx context.Context, p *part, it *item, fetch *source.Reade
 	if text, ok := w.policy.reasons.find(l); ok {
 		l.Message = text
 	}
-	payload(w.fetching, w.request.Records, l, fetch)
-	c := &w.policy.config
+	return w.policy.config.fill(it, l, payload(w.fetching, w.request.Records, l, fetch, true)) // clients acknowledge a gap as a gap
+}
+
+// fill gives an item its dead letter, or the reason why it gets none.
+func (c *Config) fill(it *item, l *letter.Letter, isRecord bool) bool {
 	switch {
+	case !isRecord:
+		it.fate, it.err = skipped, errNoRecord
+		return false
 	case c.again(l):
 		it.fate = skipped
 		return false
-	case l.Payload == letter.Unavailable && c.UnavailableFails:
+	case l.Payload == letter.Unavailable && c.UnavailableFails && it.asked != 0: // an archived record has no other choice
 		it.err, it.final = errNoPayload, true
 		return false
 	}
@@ -206,31 +215,9 @@ func (w *work) write(ctx context.Context, p *part, it *item, fetch *source.Reade
 		it.err, it.final = err, true
 		return false
 	}
-	it.record, it.from = record, l.Payload
+	it.record, it.from, it.cluster, it.topic = record, l.Payload, record.Cluster, record.Topic
+	_, it.missing = payloadOf(&record)
 	return true
-}
-
-// payload finds the record for a dead letter: as it was delivered, or else in its topic. If neither works, the dead
-// letter says why. A record from the topic is only valid until the Reader fetches more.
-func payload(ctx context.Context, records policy.Records, l *letter.Letter, again *source.Reader) {
-	err := policy.ErrNotKept
-	if records != nil {
-		var r policy.Record
-		if r, err = records.Record(l.TopicID, l.Partition, l.Offset); err == nil {
-			l.Payload, l.Source = letter.Full, &r
-		}
-	}
-	if err != nil && again != nil {
-		r, fetchErr := again.Record(ctx, l.Offset)
-		if fetchErr == nil {
-			l.Payload, l.Source = letter.Refetched, r
-		} else {
-			err = fmt.Errorf("%w; fetched again: %s", err, cause(fetchErr))
-		}
-	}
-	if l.Source == nil {
-		l.Strip(err.Error())
-	}
 }
 
 // drop releases the payload, because it is saved elsewhere or no longer needed.
@@ -247,18 +234,18 @@ func (w *work) produce(ctx context.Context, it *item) {
 	w.mu.Lock()
 	w.left++
 	w.mu.Unlock()
-	w.policy.produce(ctx, it, func(err error) { w.outcome(it, err) })
+	w.policy.produce(ctx, it, func(r *letter.Record, err error) { w.outcome(it, r, err) })
 }
 
 // outcome stores the result of producing a dead letter.
-func (w *work) outcome(it *item, err error) {
+func (w *work) outcome(it *item, r *letter.Record, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.over {
 		return
 	}
 	if it.err, it.final = err, tooLarge(err); err == nil {
-		it.fate = produced
+		w.policy.produced(it, r)
 		it.drop()
 	}
 	if w.left--; w.left == 0 {

@@ -108,6 +108,9 @@ func (s *Sender) Try(ctx context.Context) error {
 	return err
 }
 
+// Client returns a client for other requests to the cluster. The Sender may replace it, so do not keep it.
+func (s *Sender) Client() *kgo.Client { return s.small.get() }
+
 // Close stops producing.
 func (s *Sender) Close() {
 	s.small.close()
@@ -129,6 +132,9 @@ func (s *Sender) Produce(ctx context.Context, l *letter.Record, done func(stripp
 		switch large := errors.Is(err, kerr.MessageTooLarge); {
 		case Refused(err) && !alone: // maybe because of its batch
 			alone = true
+			s.produceAlone(ctx, l, told)
+		case errors.Is(err, kerr.InvalidTimestamp) && l.Timestamp != 0: // the original time is in a header, too
+			l.Timestamp = 0
 			s.produceAlone(ctx, l, told)
 		case large && s.options.Strip && !stripped:
 			stripped = true

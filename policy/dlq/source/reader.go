@@ -3,6 +3,7 @@ package source
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
@@ -24,6 +25,7 @@ type Reader struct {
 	looked    bool   // the name of the topic was looked up
 	name      string // empty: the source does not say
 	err       error  // applies to the whole partition
+	answer    []byte // the memory behind batches
 	batches   *batch.Set
 	from, to  int64 // offsets that batches covers; to is the first one after them
 	held      int64 // memory taken from the source's Room for batches
@@ -67,12 +69,23 @@ func (f *Reader) Record(ctx context.Context, offset int64) (*policy.Record, erro
 	}
 	r, err := f.batches.Record(offset, f.opens)
 	if errors.Is(err, policy.ErrNotKept) || errors.Is(err, batch.ErrNone) {
-		return nil, errGone
+		return nil, f.absent(offset)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return &r, nil
+}
+
+// absent returns why the last fetch has no record at an offset.
+func (f *Reader) absent(offset int64) error {
+	switch {
+	case batch.IsMarker(f.answer, offset):
+		return batch.ErrMarker
+	case offset < batch.Covered(f.answer):
+		return fmt.Errorf("%w: %w", errGone, batch.ErrNone)
+	}
+	return errGone
 }
 
 // opens takes memory for a decompressed batch. It returns false if the batch is so large that it is better to
@@ -94,7 +107,7 @@ func (f *Reader) hold(n int64) {
 func (f *Reader) Close() {
 	if f != nil && f.held > 0 {
 		f.source.Room.Give(f.held)
-		f.batches, f.from, f.to, f.held = nil, 0, 0, 0
+		f.answer, f.batches, f.from, f.to, f.held = nil, nil, 0, 0, 0
 	}
 }
 
@@ -110,7 +123,7 @@ func (f *Reader) fill(ctx context.Context, offset int64) (err error) {
 		var answer []byte
 		if answer, err = f.source.fetch(ctx, f.topic, f.partition, offset); err == nil {
 			f.hold(max(0, int64(len(answer))-f.held))
-			f.batches, f.from, f.to = batch.Open(answer), offset, offset+1
+			f.answer, f.batches, f.from, f.to = answer, batch.Open(answer), offset, offset+1
 			if last, ok := f.batches.Last(); ok { // otherwise there is no record, because of compaction or a transaction marker
 				f.to = max(f.to, last+1)
 			}

@@ -22,6 +22,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/dlq"
+	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
 // New returns the command.
@@ -52,7 +53,7 @@ func (f *dlqFlags) add(cmd *cobra.Command) {
 	f.file = cli.AddConfigFlag(cmd)
 	cmd.Flags().StringVar(&f.policy, "policy", "", "`NAME` of the dlq policy, if the configuration has several")
 	cmd.Flags().StringVar(&f.cluster, "cluster", "", "`NAME` of one of the policy's clusters (default its main cluster)")
-	cmd.Flags().StringSliceVar(&f.bootstrap, "bootstrap", nil, "use the brokers at `ADDR,ADDR` instead of a configuration, without TLS and SASL")
+	cmd.Flags().StringSliceVar(&f.bootstrap, "bootstrap", nil, "use the brokers at `ADDR,ADDR` instead of a configuration, without SASL; SSL://ADDR uses TLS")
 }
 
 // dlqPlace is the result of the flags.
@@ -67,12 +68,11 @@ func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
 		if *f.file != "" || f.policy != "" || f.cluster != "" {
 			return dlqPlace{}, cli.Misused("--bootstrap and a configuration cannot be used together")
 		}
-		var c dlq.Cluster
-		for _, address := range f.bootstrap {
-			c.Bootstrap = append(c.Bootstrap, settings.HostPort(address))
+		opts, err := (&dlq.Cluster{Bootstrap: f.bootstrap}).Options()
+		if err != nil {
+			return dlqPlace{}, cli.Misused("--%w", err)
 		}
-		opts, err := c.Options()
-		return dlqPlace{opts: opts, prefix: "dlq."}, err
+		return dlqPlace{opts: opts, prefix: "dlq."}, nil
 	}
 	c, err := f.load(cmd)
 	if err != nil {
@@ -82,7 +82,7 @@ func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
 	if err != nil {
 		return dlqPlace{}, err
 	}
-	parsed, err := dlq.Parse(p.Config)
+	parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
 	if err != nil {
 		return dlqPlace{}, cli.Misused("policy %s: %w", p.Name, err)
 	}
@@ -106,7 +106,7 @@ func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
 }
 
 // ofFile matches the keys of credential files, which may exist only on the machine of the proxy.
-var ofFile = regexp.MustCompile(`^policies\[[0-9]+\]\.config\.(cluster|clusters\..+|source)\.(tls\.(ca|cert|key)|sasl\.password_file)$`)
+var ofFile = regexp.MustCompile(`^policies\[[0-9]+\]\.config\.(cluster|clusters\..+|source)\.(tls\.(ca|cert|key)|sasl\.(\w+_file|token_ca))$`)
 
 // load reads the configuration and refuses the same mistakes as "ackproxy run", except files that are missing on this
 // machine: plugins are not started here, and the files of the chosen cluster are checked later.
@@ -163,12 +163,17 @@ func deadLetterTopics(ctx context.Context, p dlqPlace) ([]string, error) {
 	}
 	var topics []string
 	for _, t := range all.Names() {
-		if strings.HasPrefix(t, p.prefix) {
+		if strings.HasPrefix(t, p.prefix) && t != redrive.HistoryTopic {
 			topics = append(topics, t)
 		}
 	}
 	slices.Sort(topics)
 	return topics, nil
+}
+
+// warner returns a function that prints a warning.
+func warner(cmd *cobra.Command) func(string) {
+	return func(text string) { cmd.PrintErrln("warning: " + term.Visible(text)) }
 }
 
 // counter shows the progress of a long operation, only on a terminal.
@@ -190,7 +195,7 @@ func newCounter(cmd *cobra.Command, what string) *counter {
 func (c *counter) progress(done, total int64) {
 	if now := time.Now(); c.w != nil && (now.Sub(c.shown) > 200*time.Millisecond || done == total) {
 		c.shown = now
-		fmt.Fprintf(c.w, "\r%s %d of %d (%.0f/s) ", c.what, done, total, float64(done)/max(now.Sub(c.begun).Seconds(), 0.001))
+		fmt.Fprintf(c.w, "\r%s %d of %d (%.0f/s)\x1b[K", c.what, done, total, float64(done)/max(now.Sub(c.begun).Seconds(), 0.001))
 	}
 }
 

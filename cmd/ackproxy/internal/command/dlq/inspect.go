@@ -36,6 +36,8 @@ func newInspectCmd() *cobra.Command {
 		Long: `Count the dead letters in dead-letter topics, by source topic, group, reason and payload, with the
 age of the oldest and the newest. Use --letters to print each one. Keys and values are never shown.
 Dead letters that Kafka (KIP-1191), Spring Kafka or Kafka Connect wrote are counted too.
+RETURNED counts those whose record a redrive has returned, and names the topics. ACCEPTED counts
+those whose group accepted the record later.
 
 With -c, inspect also reads the policy's spool, if it is on this machine. The spool has dead
 letters that could not be written yet, and some marked "refused", which no topic accepts. This works
@@ -86,7 +88,7 @@ const filterHelp = `
 
 Filters, as in --filter topic=orders (a dead letter must match all of them):
   id, topic, group, reason, message, member,    a pattern: *, ? or [a-z]
-  client-id, principal, payload
+  client-id, principal, payload, key
   partition, offset, hops                       a number
   older, newer                                  a duration, as in 12h or 7d`
 
@@ -162,9 +164,13 @@ func (i *inspection) produced(at dlqPlace) (err error) {
 			return nil
 		}
 	}
+	history, err := redrive.NewInspector(ctx, at.opts, warner(i.cmd))
+	if err != nil {
+		return interrupted(err, "")
+	}
 	count := newCounter(i.cmd, "records read:")
 	err = redrive.Read(ctx, at.opts, i.topics, func(r *kgo.Record) {
-		l, is, chosen := redrive.Inspect(r, i.filter, time.Now())
+		l, is, chosen := history.Inspect(r, i.filter, time.Now())
 		i.take(&l, is, chosen)
 	}, count.progress)
 	count.end()
@@ -191,11 +197,29 @@ func (i *inspection) take(l *redrive.Letter, is, chosen bool) {
 	if l.Where == redrive.InSpool {
 		at = where(l.Where, l.Cluster, l.Refused)
 	}
-	_, err := fmt.Fprintf(i.cmd.OutOrStdout(), "%s/%s\t%s/%d/%d\t%s\t%s\t%s\t%s\n", term.Visible(l.DLQ), at, term.Visible(l.Topic), l.SourcePartition, l.SourceOffset,
-		term.Visible(l.Group), term.Visible(l.Reason), l.Time.Format(time.RFC3339), term.Visible(l.Payload))
+	_, err := fmt.Fprintf(i.cmd.OutOrStdout(), "%s/%s\t%s/%d/%d\t%s\t%s\t%s\t%s%s\n", term.Visible(l.DLQ), at, term.Visible(l.Topic), l.SourcePartition, l.SourceOffset,
+		term.Visible(l.Group), term.Visible(l.Reason), l.Time.Format(time.RFC3339), term.Visible(l.Payload), outcome(l))
 	if err != nil {
 		i.err = cli.Failed(err)
 	}
+}
+
+// outcome returns the last column for a letter, if something has become of its record.
+func outcome(l *redrive.Letter) string {
+	switch {
+	case l.ReturnedTo != "":
+		return "\treturned to " + term.Visible(l.ReturnedTo)
+	case l.Accepted:
+		return "\taccepted later"
+	}
+	return ""
+}
+
+func returned(r *redrive.Row) string {
+	if r.Returned == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%d to %s", r.Returned, term.Visible(r.ReturnedTo))
 }
 
 // where describes the place of a letter: "topic", "spool" or "spool (refused, for archive)".
@@ -241,11 +265,12 @@ func (i *inspection) print(all bool) error {
 
 func table(out io.Writer, rows []redrive.Row) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "DEAD-LETTER TOPIC\tWHERE\tFROM\tGROUP\tREASON\tPAYLOAD\tLETTERS\tIDS\tBYTES\tHOPS\tOLDEST\tNEWEST")
+	fmt.Fprintln(w, "DEAD-LETTER TOPIC\tWHERE\tFROM\tGROUP\tREASON\tPAYLOAD\tLETTERS\tIDS\tBYTES\tHOPS\tOLDEST\tNEWEST\tACCEPTED\tRETURNED")
 	now := time.Now()
 	for _, r := range rows {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\n", term.Visible(r.DLQ), where(r.Where, r.Cluster, r.Refused), dash(r.Topic),
-			dash(r.Group), dash(r.Reason), dash(r.Payload), r.Letters, r.IDs, r.Bytes, r.MaxHops, age(now, r.Oldest), age(now, r.Newest))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%d\t%s\n", term.Visible(r.DLQ), where(r.Where, r.Cluster, r.Refused), dash(r.Topic),
+			dash(r.Group), dash(r.Reason), dash(r.Payload), r.Letters, r.IDs, r.Bytes, r.MaxHops, age(now, r.Oldest), age(now, r.Newest),
+			r.Accepted, returned(&r))
 	}
 	w.Flush()
 }

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"os"
 	"os/signal"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
@@ -27,14 +29,15 @@ func newRedriveCmd() *cobra.Command {
 		Long: `Return the dead letters of one topic to the topics that they came from, or to the topic --to. Each
 record gets its key, value and headers back. Start with --dry-run, which only counts.
 
-Run the command again to continue, also after an interruption: it remembers its position.
-Read-committed consumers see each returned record once; share groups need
-share.isolation.level=read_committed for that. The target topics must be in the same cluster as the
-dead letters. The dead letters also stay in their own topic.
+Each record returns to a topic once, however many dead letters it has, whatever the filters, and also
+if the command is interrupted and run again. The topic ackproxy-redrive.history remembers that.
+--group NAME starts afresh, and returns records again. A record that its group has accepted since is
+not returned. Share groups need share.isolation.level=read_committed, or they also receive what an
+interrupted run wrote.
 
-The position belongs to the combination of --topic, --filter, --to and --max-hops. If you change one
-of them, the command starts at the first dead letter again, and can return records a second time.
---group NAME also starts again, with a position of its own.
+Every group of a topic receives the returned records. The command names the groups that did not
+reject them; use --to to spare these. The target topics must be in the same cluster as the dead
+letters. The dead letters also stay in their own topic.
 
 With --filter older=TIME, the command stops in each partition at the first matching dead letter that
 is not old enough. A later run continues there.
@@ -44,6 +47,7 @@ same flags do not try them again. Use other flags to return them:
   too many hops (--max-hops)    --max-hops 0 --filter hops=4
   its topic is missing          --filter topic=NAME, after you create the topic, or with --to OTHER
   too large for its topic       --filter id=ID, after you raise the limit of the topic
+  its key has a newer value     --overwrite, which undoes that value in the compacted topic
   without payload               cannot be returned; "dlq inspect --letters" shows where it was
 
 Exit status:
@@ -62,7 +66,8 @@ Exit status:
 	cmd.Flags().IntVar(&o.Rate, "rate", 0, "return at most `N` records a second (default no limit)")
 	cmd.Flags().IntVar(&o.MaxHops, "max-hops", redrive.DefaultMaxHops, "skip records that were dead-lettered more than `N` times; 0 means no limit")
 	cmd.Flags().StringVar(&o.Group, "group", "",
-		"keep the position in this consumer `GROUP` (default a name made from the other flags)")
+		"start afresh, with the position in this consumer `GROUP` (default a name made from the other flags)")
+	cmd.Flags().BoolVar(&o.Overwrite, "overwrite", false, "return records to a compacted topic even if their key has a newer value or was deleted")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only count what would be returned")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		var err error
@@ -90,7 +95,10 @@ func runRedrive(cmd *cobra.Command, format cli.OutputFormat, o redrive.Options) 
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	count := newCounter(cmd, "letters read:")
-	o.Progress = count.progress
+	o.Progress, o.Scanning, o.Warn = count.progress, newCounter(cmd, "reading ahead:").progress, warner(cmd)
+	if os.Getenv("GOGC") == "" { // most memory is an index without pointers, so collecting often costs little
+		defer debug.SetGCPercent(debug.SetGCPercent(50))
+	}
 	o.Refused = func(id string, err error) { cmd.PrintErrf("%s is skipped: %v\n", term.Visible(id), err) }
 	r, err := redrive.Run(ctx, o)
 	count.end()
@@ -128,6 +136,9 @@ func printRedrive(cmd *cobra.Command, r redrive.Result) {
 	}{
 		{r.Filtered, "not chosen by the filter"}, {r.Skipped.Hops, "skipped: more hops than --max-hops"}, {r.Skipped.NoPayload, "skipped: without payload"},
 		{r.Skipped.NoTopic, "skipped: their topic is missing"}, {r.Skipped.Refused, "skipped: their topic refuses them (too large, or without a key)"},
+		{r.Skipped.Superseded, "skipped: their topic is compacted, and their key has a newer value or was deleted (--overwrite returns them)"},
+		{r.Skipped.Newer, "skipped: written by a newer ackproxy"},
+		{r.Duplicates, "duplicates: their record is returned only once"}, {r.Accepted, "not needed: their group accepted the record later"},
 		{r.Skipped.NoLetter, "skipped: not dead letters"},
 	} {
 		if left.n > 0 {
@@ -139,5 +150,9 @@ func printRedrive(cmd *cobra.Command, r redrive.Result) {
 	}
 	if !r.Done {
 		fmt.Fprintf(out, "  %d still to be read\n", r.Remaining)
+	}
+	for _, topic := range slices.Sorted(maps.Keys(r.OtherGroups)) {
+		fmt.Fprintf(out, "other groups of %s also receive these records: %s (to avoid that, use --to with a topic that only the rejecting group reads)\n",
+			topic, term.Visible(strings.Join(r.OtherGroups[topic], ", ")))
 	}
 }

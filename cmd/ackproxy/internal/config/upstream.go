@@ -1,0 +1,18 @@
+package config
+
+import "github.com/ackproxy/ackproxy/internal/kafkaclient"
+
+// Client returns how ackproxy's own Kafka clients reach the upstream cluster.
+func (u *Upstream) Client() *kafkaclient.Upstream {
+	up := &kafkaclient.Upstream{Nodes: map[int32]string{}, HostPattern: string(u.HostPattern)}
+	for _, address := range u.Bootstrap {
+		up.Bootstrap = append(up.Bootstrap, address.Addr())
+	}
+	for id, address := range u.Nodes {
+		up.Nodes[id] = address.Addr()
+	}
+	if t := &u.TLS; t.Enabled {
+		up.TLS = &kafkaclient.TLS{CA: t.CA, Cert: t.Cert, Key: t.Key, ServerName: t.ServerName}
+	}
+	return up
+}

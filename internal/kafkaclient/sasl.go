@@ -1,0 +1,98 @@
+package kafkaclient
+
+import (
+	"context"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/internal/settings"
+)
+
+// SASL has the login. Files with passwords, tokens and secrets are read again each time they are needed.
+type SASL struct {
+	Mechanism    string `yaml:"mechanism" one:"PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER" help:"SASL mechanism"`
+	Username     string `yaml:"username" expand:"text" help:"name of the user"`
+	PasswordFile string `yaml:"password_file" expand:"path" help:"file with the password; it is read again for each login"`
+
+	TokenFile        string `yaml:"token_file" expand:"path" help:"OAUTHBEARER: file with the token; it is read again for each login"`
+	TokenURL         string `yaml:"token_url" expand:"text" help:"OAUTHBEARER: get tokens from this endpoint, with client credentials"`
+	TokenCA          string `yaml:"token_ca" expand:"path" help:"PEM file with the CAs to trust for token_url; the default is the system's"`
+	ClientID         string `yaml:"client_id" expand:"text" help:"client id for token_url"`
+	ClientSecretFile string `yaml:"client_secret_file" expand:"path" help:"file with the client secret for token_url; it is read again for each token"`
+	Scope            string `yaml:"scope" help:"scopes to ask token_url for, separated by spaces"`
+	Audience         string `yaml:"audience" help:"audience to ask token_url for"`
+	Extensions       string `yaml:"extensions" help:"OAUTHBEARER: SASL extensions, as in logicalCluster=lkc-1,identityPoolId=pool-1"`
+}
+
+const oauthBearer = "OAUTHBEARER"
+
+// Validate implements settings.Validator.
+func (s *SASL) Validate(m *settings.Mistakes, key string) {
+	password := s.Mechanism != oauthBearer
+	endpoint := !password && s.TokenURL != ""
+	for _, f := range [...]struct {
+		name, value    string
+		used, optional bool
+	}{
+		{"mechanism", s.Mechanism, true, false}, {"username", s.Username, password, false}, {"password_file", s.PasswordFile, password, false},
+		{"token_file", s.TokenFile, !password && !endpoint, false}, {"token_url", s.TokenURL, endpoint, false},
+		{"client_id", s.ClientID, endpoint, false}, {"client_secret_file", s.ClientSecretFile, endpoint, false},
+		{"token_ca", s.TokenCA, endpoint, true}, {"scope", s.Scope, endpoint, true}, {"audience", s.Audience, endpoint, true},
+		{"extensions", s.Extensions, !password, true},
+	} {
+		const forms = "OAUTHBEARER takes token_file, or token_url with client_id and client_secret_file"
+		switch at := settings.Join(key, f.name); {
+		case m.Has(at):
+		case !f.used && f.value != "":
+			m.Add(at, "is not used by this login", forms+"; the other mechanisms take username and password_file")
+		case !f.used || f.optional || f.value != "":
+		case password:
+			m.Add(at, "is missing: sasl needs it", "")
+		default:
+			m.Add(at, "is missing", forms)
+		}
+	}
+}
+
+// mechanism returns the login. It reads the files once, so that a mistake shows before the first connection.
+func (s *SASL) mechanism() (sasl.Mechanism, error) {
+	if s.Mechanism == oauthBearer {
+		return s.oauth()
+	}
+	if _, err := s.password(); err != nil {
+		return nil, err
+	}
+	auth := func(context.Context) (scram.Auth, error) {
+		password, err := s.password()
+		return scram.Auth{User: s.Username, Pass: password}, err
+	}
+	switch s.Mechanism {
+	case "SCRAM-SHA-256":
+		return scram.Sha256(auth), nil
+	case "SCRAM-SHA-512":
+		return scram.Sha512(auth), nil
+	}
+	return plain.Plain(func(context.Context) (plain.Auth, error) {
+		password, err := s.password()
+		return plain.Auth{User: s.Username, Pass: password}, err
+	}), nil
+}
+
+func (s *SASL) password() (string, error) { return readSecret("password", s.PasswordFile) }
+
+// readSecret reads the file of the setting NAME_file, without the newline at its end.
+func readSecret(name, path string) (string, error) {
+	text, err := files.ReadText(path)
+	if err != nil {
+		return "", settings.Below(name+"_file", settings.Bad("", "the file cannot be read: %v", err))
+	}
+	secret := strings.TrimRight(string(text), "\r\n")
+	if secret == "" {
+		return "", settings.Below(name+"_file", settings.Bad("write the "+strings.ReplaceAll(name, "_", " ")+" into it", "the file is empty"))
+	}
+	return secret, nil
+}

@@ -1,0 +1,150 @@
+package dlq
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
+)
+
+// Limits of recentLetters. What it forgets is returned by a redrive, as if no Accept had been seen.
+const (
+	recentInAll       = 50_000
+	recentLettersEach = 10_000 // for a partition: the most records that a broker keeps in flight
+	recentAcceptsEach = 256
+)
+
+// recentLetters matches dead letters with Accepts of a later delivery of the same record. Such a dead letter comes from
+// a Reject that the broker refused. Either can be seen first: a slow member may reject after another has accepted.
+type recentLetters struct {
+	mu         sync.Mutex
+	partitions *simplelru.LRU[sharePartition, *recent]
+	entries    int
+}
+
+type sharePartition struct {
+	group string
+	policy.PartitionID
+}
+
+type recent struct {
+	letters []recentLetter       // sorted by offset
+	accepts []policy.Acquisition // redeliveries only, since a first delivery has no earlier one
+}
+
+type recentLetter struct {
+	offset         int64
+	acquired       time.Time // of the delivery that it is about
+	written        int64     // as in its header, in milliseconds
+	cluster, topic string
+}
+
+// cancellation says that a dead letter need not be returned.
+type cancellation struct {
+	cluster, topic string // of the dead letter
+	entry          history.Entry
+}
+
+func (l *recentLetter) cancel(at sharePartition, accepted *policy.Acquisition) cancellation {
+	return cancellation{l.cluster, l.topic, history.Entry{Kind: history.Accepted, TopicID: at.Topic.String(), Partition: at.Index,
+		Offset: l.offset, Group: at.group, Value: max(l.written, accepted.Acquired.UnixMilli())}}
+}
+
+func newRecentLetters() *recentLetters {
+	r := &recentLetters{}
+	r.partitions, _ = simplelru.NewLRU(recentInAll, func(_ sharePartition, p *recent) { r.entries -= p.size() }) // fails only for sizes below 1
+	return r
+}
+
+func (p *recent) size() int { return len(p.letters) + len(p.accepts) }
+
+func (p *recent) find(offset int64) (int, bool) {
+	return slices.BinarySearchFunc(p.letters, offset, func(l recentLetter, offset int64) int { return cmp.Compare(l.offset, offset) })
+}
+
+// update changes the entries of a partition, and then enforces the limits.
+func (r *recentLetters) update(at sharePartition, create bool, change func(*recent)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p, known := r.partitions.Get(at)
+	if !known && !create {
+		return
+	}
+	if !known {
+		p = &recent{}
+		r.partitions.Add(at, p)
+	}
+	r.entries -= p.size()
+	change(p)
+	p.letters, p.accepts = p.letters[max(0, len(p.letters)-recentLettersEach):], p.accepts[max(0, len(p.accepts)-recentAcceptsEach):]
+	for r.entries += p.size(); r.entries > recentInAll; {
+		r.partitions.RemoveOldest()
+	}
+}
+
+// written notes a dead letter, and returns its cancellation if a later delivery was accepted already.
+func (r *recentLetters) written(at sharePartition, l recentLetter) (due []cancellation) {
+	r.update(at, true, func(p *recent) {
+		i, found := p.find(l.offset)
+		if found && p.letters[i].acquired.After(l.acquired) { // a cancellation covers all earlier dead letters of the record
+			l.acquired = p.letters[i].acquired
+		}
+		for j := range p.accepts {
+			if a := &p.accepts[j]; a.First <= l.offset && l.offset <= a.Last && a.Acquired.After(l.acquired) {
+				due = append(due, l.cancel(at, a))
+				return
+			}
+		}
+		if found {
+			p.letters[i] = l
+		} else {
+			p.letters = slices.Insert(p.letters, i, l)
+		}
+	})
+	return due
+}
+
+// accepted notes a confirmed Accept of a delivery, and returns the cancellations for the earlier ones.
+func (r *recentLetters) accepted(at sharePartition, a policy.Acquisition) (due []cancellation) {
+	r.update(at, a.DeliveryCount > 1, func(p *recent) {
+		if a.DeliveryCount > 1 {
+			p.accepts = append(p.accepts, a)
+		}
+		for i, _ := p.find(a.First); i < len(p.letters) && p.letters[i].offset <= a.Last; i++ {
+			if l := &p.letters[i]; a.Acquired.After(l.acquired) {
+				due = append(due, l.cancel(at, &a))
+				l.acquired = a.Acquired // a repeated Accept cancels nothing
+			}
+		}
+	})
+	return due
+}
+
+// remember notes the dead letter of an item. Even one that failed may have reached its topic.
+func (p *Policy) remember(at sharePartition, it *item, written time.Time) {
+	if it.topic != "" {
+		p.cancel(p.recent.written(at, recentLetter{it.offset, it.acquired, written.UnixMilli(), it.cluster, it.topic}))
+	}
+}
+
+// observeAccept handles an Accept for which the broker gave no error. Brokers give none either for records that they
+// have archived, whoever asks. So it counts only from a member that held the records, and within their lock.
+func (p *Policy) observeAccept(r *policy.Request, d *policy.Decided, piece *policy.Piece) {
+	for i := range r.Held {
+		h := &r.Held[i]
+		if h.TopicID != d.TopicID || h.Partition != d.Index {
+			continue
+		}
+		at := sharePartition{string(r.GroupID), policy.PartitionID{Topic: d.TopicID, Index: d.Index}}
+		for _, a := range within(h.Acquired, policy.Range{First: piece.First, Last: piece.Last}) {
+			if r.Received.Before(a.LockUntil) && a.Forwarded != policy.Release && a.Forwarded != policy.Reject {
+				p.cancel(p.recent.accepted(at, a))
+			}
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package dlq
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
+)
+
+const notCancelled = "records with a dead letter were accepted later, but a redrive will return them all the same: "
+
+// cancel queues cancellations for the history of redrives. It returns at once.
+func (p *Policy) cancel(all []cancellation) {
+	for _, c := range all {
+		if !p.cancellations.add(c) {
+			p.notices.say(notCancelled+"too many entries wait for the topic "+history.Topic, time.Minute)
+		}
+	}
+}
+
+// writeCancellations writes to each cluster, and queues again what may work later.
+func (p *Policy) writeCancellations(all []cancellation) {
+	byCluster := map[string][]cancellation{}
+	for _, c := range all {
+		byCluster[c.cluster] = append(byCluster[c.cluster], c)
+	}
+	for cluster, some := range byCluster {
+		switch err := p.writeHistory(p.senders[cluster].Client(), some); {
+		case err == nil:
+		case errors.Is(err, kerr.TopicAuthorizationFailed):
+			p.notices.say(notCancelled+"allow Write and Create on the topic "+history.Topic, time.Hour)
+		default:
+			p.notices.say(notCancelled+history.Topic+" cannot be written yet: "+cause(err), time.Hour)
+			if p.tasks.sleep(tryEvery) {
+				p.cancel(some)
+			}
+		}
+	}
+}
+
+func (p *Policy) writeHistory(client *kgo.Client, all []cancellation) error {
+	ctx, cancel := context.WithTimeout(p.tasks.ctx, tryTime)
+	defer cancel()
+	_, err := kafkaclient.Topic(ctx, client, history.Topic)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		err = history.Create(ctx, client, all[0].topic)
+	}
+	if err != nil {
+		return err
+	}
+	records := make([]*kgo.Record, len(all))
+	for i := range all {
+		records[i] = all[i].entry.Record()
+	}
+	if err = client.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		client.PurgeTopicsFromProducing(history.Topic) // it may have a new id
+	}
+	return err
+}

@@ -1,0 +1,160 @@
+package dlq
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+)
+
+// However a dead letter loses its payload, it is counted once, as unavailable, and the log says so.
+func TestCountedAfterTheLastFallback(t *testing.T) {
+	for _, way := range []string{"topic", "max_record", "spool", "infer"} {
+		t.Run(way, func(t *testing.T) {
+			r := newRig(t)
+			r.start(map[string]any{"infer": true, "budget": "5s", "max_record": map[bool]string{true: "64KiB", false: "1MiB"}[way == "max_record"]})
+			if _, err := r.admin().AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: keyMaxMessage, Value: new("20000")}}, "dlq.orders"); err != nil {
+				t.Fatal(err)
+			}
+			r.kept[0] = policy.Record{Value: incompressible(100_000)}
+			switch way {
+			case "infer":
+				r.policy.Lapsed(r.lapse(0, 5))
+			case "spool":
+				up := r.down(kerr.TopicAuthorizationFailed)
+				r.decide(r.request(1, reject(0, 0)))
+				up()
+			default:
+				if v := r.decide(r.request(1, reject(0, 0))); !strings.Contains(v.Reason, "1 without payload") {
+					t.Errorf("verdict %+v", v)
+				}
+			}
+			until(t, "a notice", func() bool { return r.notices.has("without payload, as for orders/1/0") })
+			if counts := r.policy.metrics.payloads; value(counts[letter.Unavailable]) != 1 || value(counts[letter.Full]) != 0 {
+				t.Errorf("%v unavailable, %v full", value(counts[letter.Unavailable]), value(counts[letter.Full]))
+			}
+		})
+	}
+}
+
+// A hosted cluster limits the size of messages. The topic gets as much as it allows.
+func TestCreateWithinClusterPolicy(t *testing.T) {
+	r := newRig(t)
+	sizes := make(chan int, 1)
+	r.cluster.ControlKey(int16(kmsg.CreateTopics), func(q kmsg.Request) (kmsg.Response, error, bool) {
+		r.cluster.KeepControl()
+		topic, size := q.(*kmsg.CreateTopicsRequest).Topics[0], 0
+		for _, c := range topic.Configs {
+			if c.Name == keyMaxMessage {
+				size, _ = strconv.Atoi(*c.Value)
+			}
+		}
+		if size <= 8<<20 {
+			r.cluster.DropControl()
+			sizes <- size
+			return nil, nil, false
+		}
+		answer := q.ResponseKind().(*kmsg.CreateTopicsResponse)
+		answer.Topics = []kmsg.CreateTopicsResponseTopic{{Topic: topic.Topic, ErrorCode: kerr.PolicyViolation.Code}}
+		return answer, nil, true
+	})
+	r.start(map[string]any{"topic": "dlq.new", "create": map[string]any{}, "budget": "5s"})
+	r.keep(1)
+	r.decide(r.request(1, reject(0, 0)))
+	r.distinct("dlq.new", 1)
+	if size := <-sizes; size != 8<<20 {
+		t.Errorf("%s=%d", keyMaxMessage, size)
+	}
+}
+
+func TestLongestTopicNameFitsTheSpool(t *testing.T) {
+	r := newRig(t)
+	up := r.down(kerr.TopicAuthorizationFailed)
+	r.start(map[string]any{"create": map[string]any{}, "clusters": map[string]any{"archive": r.address()}, "rules": []any{map[string]any{"cluster": "archive"}}})
+	r.keep(1)
+	q := r.request(1, reject(0, 0))
+	q.Partitions[0].Topic = strings.Repeat("x", maxTopic)
+	if v := r.decide(q); !strings.Contains(v.Reason, "1 spooled") {
+		t.Fatalf("verdict %+v", v)
+	}
+	up()
+	until(t, "it is delivered", func() bool { return value(r.policy.metrics.payloads[letter.Full]) == 1 })
+}
+
+func TestSpoolBelongsToItsCluster(t *testing.T) {
+	old, other := newRig(t, kfake.ClusterID("old")), newRig(t, kfake.ClusterID("other"))
+	other.state = old.state
+	old.keep(2)
+	other.keep(2)
+	up := old.down(kerr.TopicAuthorizationFailed)
+	old.start(nil)
+	old.decide(old.request(1, reject(0, 0)))
+	until(t, "the cluster's id is saved", func() bool {
+		text, _ := os.ReadFile(filepath.Join(SpoolDir(old.state, "dlq"), destinationsFile))
+		return strings.Contains(string(text), `"old"`)
+	})
+	old.policy.Close()
+
+	other.start(map[string]any{"budget": "5s"})
+	until(t, "a notice", func() bool { return other.notices.has("they are for the cluster old") })
+	if v := other.decide(other.request(1, reject(1, 1))); v.Reason != "dead letters: 1 produced" {
+		t.Errorf("a new dead letter: %+v", v)
+	}
+	if l := other.letters("dlq.orders", 1)[0]; string(l.Value) != "b" {
+		t.Errorf("the other cluster got %q", l.Value)
+	}
+	other.policy.Close()
+
+	up()
+	old.start(nil)
+	if l := old.letters("dlq.orders", 1)[0]; string(l.Value) != "a" {
+		t.Errorf("the first cluster got %q", l.Value)
+	}
+}
+
+// Only a confirmed Accept by the holder of a later delivery cancels a dead letter, whichever is seen first.
+func TestWhatCancelsADeadLetter(t *testing.T) {
+	for name, change := range map[string]func(*policy.Outcome, *policy.Acquisition){
+		"cancels":          func(*policy.Outcome, *policy.Acquisition) {},
+		"refused":          func(o *policy.Outcome, _ *policy.Acquisition) { o.Reply.Partitions[0].ErrorCode = 121 },
+		"no answer":        func(o *policy.Outcome, _ *policy.Acquisition) { o.Reply.State = policy.Lost },
+		"only claimed":     func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.Held = nil },
+		"another group":    func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.GroupID = []byte("g2") },
+		"in a transaction": func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.Carrier = policy.TxnShareAcknowledge },
+		"withheld":         func(o *policy.Outcome, _ *policy.Acquisition) { o.Decision.Partitions[0].Pieces[0].Withheld = true },
+		"after the lock":   func(_ *policy.Outcome, a *policy.Acquisition) { a.LockUntil = a.Acquired },
+		"earlier delivery": func(_ *policy.Outcome, a *policy.Acquisition) { a.Acquired = a.Acquired.Add(-time.Minute) },
+	} {
+		for _, acceptFirst := range []bool{false, true} {
+			r := newRig(t)
+			r.start(nil)
+			r.keep(1)
+			r.policy.cancellations.running = true // keeps them in the queue
+			q, later := r.request(1, reject(0, 0)), r.now().Add(time.Second)
+			o := r.answered(0, policy.Accept, 0, later)
+			o.Request.Received = later
+			o.Request.Held = []policy.Held{{TopicID: r.topic, Partition: 1, Acquired: []policy.Acquisition{{DeliveryCount: 2, Acquired: later, LockUntil: later.Add(time.Second)}}}}
+			change(o, &o.Request.Held[0].Acquired[0])
+			if acceptFirst {
+				r.policy.Observe(o)
+			}
+			if r.decide(q); !acceptFirst {
+				r.policy.Observe(o)
+			}
+			if n := len(r.policy.cancellations.waiting); n > 0 != (name == "cancels") {
+				t.Errorf("%s, Accept first %v: %d cancellations", name, acceptFirst, n)
+			}
+			r.policy.cancellations.running = false
+		}
+	}
+}

@@ -1,0 +1,40 @@
+package dlq
+
+import (
+	"sync"
+	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+)
+
+// notifier limits notices about conditions that every request can meet again.
+type notifier struct {
+	deps *Deps
+	mu   sync.Mutex
+	next *lru.Cache[string, time.Time]
+}
+
+func newNotifier(d *Deps) *notifier {
+	n := &notifier{deps: d}
+	n.next, _ = lru.New[string, time.Time](4 * groupsKept) // fails only for sizes below 1
+	return n
+}
+
+// due returns true for a subject at most once in each interval.
+func (n *notifier) due(subject string, interval time.Duration) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	now := n.deps.Now()
+	if next, ok := n.next.Get(subject); ok && now.Before(next) {
+		return false
+	}
+	n.next.Add(subject, now.Add(interval))
+	return true
+}
+
+// say gives a notice, unless it was given within the interval.
+func (n *notifier) say(text string, interval time.Duration) {
+	if n.due(text, interval) {
+		n.deps.Notify(text)
+	}
+}

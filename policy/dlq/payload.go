@@ -1,0 +1,76 @@
+package dlq
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/batch"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+	"github.com/ackproxy/ackproxy/policy/dlq/produce"
+	"github.com/ackproxy/ackproxy/policy/dlq/source"
+)
+
+// payload finds the record for a dead letter: as it was delivered, or else in its topic. If neither works, the dead
+// letter says why. A record from the topic is only valid until the Reader fetches more.
+//
+// Brokers also deliver offsets without a record: transaction markers, and gaps that compaction has left. For these,
+// payload returns false. If the record is known to have existed, a gap in the topic only means that it is gone now.
+func payload(ctx context.Context, records policy.Records, l *letter.Letter, again *source.Reader, existed bool) bool {
+	err := policy.ErrNotKept
+	if records != nil {
+		var r policy.Record
+		if r, err = records.Record(l.TopicID, l.Partition, l.Offset); err == nil {
+			l.Payload, l.Source = letter.Full, &r
+			return true
+		}
+	}
+	if errors.Is(err, batch.ErrNone) {
+		return false
+	}
+	if again != nil {
+		r, fetchErr := again.Record(ctx, l.Offset)
+		switch {
+		case fetchErr == nil:
+			l.Payload, l.Source = letter.Refetched, r
+			return true
+		case errors.Is(fetchErr, batch.ErrMarker), errors.Is(fetchErr, batch.ErrNone) && !existed:
+			return false
+		}
+		err = fmt.Errorf("%w; fetched again: %s", err, cause(fetchErr))
+	}
+	l.Strip(err.Error())
+	return true
+}
+
+// payloadOf returns what the headers of a dead letter say about its payload, and why that is missing.
+func payloadOf(r *letter.Record) (kind letter.Payload, missing string) {
+	for _, h := range slices.Backward(r.Headers) {
+		switch h.Key {
+		case letter.HeaderMissing:
+			missing = string(h.Value)
+		case letter.HeaderPayload:
+			return letter.Payload(h.Value), missing
+		}
+	}
+	return "", ""
+}
+
+// stored counts a dead letter that is in its topic. Until then, it can still lose its payload.
+func (p *Policy) stored(r *letter.Record) {
+	kind, missing := payloadOf(r)
+	if counter := p.metrics.payloads[kind]; counter != nil {
+		counter.Inc()
+	}
+	if kind != letter.Unavailable || !p.notices.due("payload in "+r.Topic, time.Minute) {
+		return
+	}
+	if missing == produce.TooLarge {
+		missing += " (raise its " + keyMaxMessage + ")"
+	}
+	info, _ := letter.Read(r.Headers)
+	p.deps.Notify(fmt.Sprintf("dead letters in %s are written without payload, as for %s/%d/%d: %s", r.Topic, info.Topic, info.Partition, info.Offset, missing))
+}

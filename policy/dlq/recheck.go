@@ -1,0 +1,61 @@
+package dlq
+
+import (
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// A delivery limit can be lowered at any time, and the broker applies it at once. To ask before each Release would slow
+// all retries. So the policy asks afterwards, and writes the dead letters that turn out to be missing.
+
+// recheckPause is the shortest time between two such reads of a group's settings.
+const recheckPause = 500 * time.Millisecond
+
+// recheck queues deliveries that ended below the known limit. No broker has a limit below 2.
+func (p *Policy) recheck(g *group, r archivedRun) {
+	if g.read && r.letter.DeliveryCount >= 2 && !p.rechecks.add(r) {
+		p.notices.say("too many records are released to check them all: if a delivery limit is lowered now, some get no dead letter", time.Hour)
+	}
+}
+
+// recheckReleases queues the Releases of the request that get no dead letter.
+func (w *work) recheckReleases() {
+	if !w.policy.config.OnReleaseAtLimit || !w.group.read {
+		return
+	}
+	for i := range w.request.Partitions {
+		p := &w.request.Partitions[i]
+		for _, asked := range p.Ranges {
+			if asked.Type != policy.Release {
+				continue
+			}
+			for _, a := range within(p.Acquired, asked) {
+				if int(a.DeliveryCount) < w.group.limit && a.Forwarded != policy.Release && a.Forwarded != policy.Reject {
+					w.recheck(p, &item{offset: a.First, asked: policy.Release, count: a.DeliveryCount, acquired: a.Acquired}, a.Last)
+				}
+			}
+		}
+	}
+}
+
+// recheck queues the offsets from that of an item to last. Their records are fetched again if they are needed.
+func (w *work) recheck(p *policy.Partition, it *item, last int64) {
+	w.policy.recheck(&w.group, archivedRun{letter: *w.letter(p, it), last: last, acquired: it.acquired, existed: true})
+}
+
+// recheckAll reads the limits again, and passes on the records that have reached theirs.
+func (p *Policy) recheckAll(all []archivedRun) {
+	reads := map[string]<-chan struct{}{}
+	for i := range all {
+		if name := all[i].letter.Group; reads[name] == nil {
+			reads[name] = p.groups.reread(name)
+		}
+	}
+	for _, r := range all {
+		if <-reads[r.letter.Group]; int(r.letter.DeliveryCount) >= p.groups.claimed(r.letter.Group).limit {
+			p.archive(r)
+		}
+	}
+	p.tasks.sleep(recheckPause)
+}

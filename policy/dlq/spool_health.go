@@ -1,0 +1,71 @@
+package dlq
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/spool"
+)
+
+var errSpoolClosed = errors.New("the spool is not open")
+
+// spoolError says why a dead letter went neither to its topic nor to the spool.
+type spoolError struct{ topic, spool error }
+
+// Error gives both reasons.
+func (e *spoolError) Error() string {
+	if e.topic == nil {
+		return e.spool.Error()
+	}
+	return cause(e.topic) + "; " + e.spool.Error()
+}
+
+// Unwrap returns both reasons.
+func (e *spoolError) Unwrap() []error { return []error{e.topic, e.spool} }
+
+// failed reports an error from writing so many bytes, and returns it in words for the audit log.
+func (s *store) failed(err error, bytes int) error {
+	errno, disk := errors.AsType[syscall.Errno](err)
+	switch {
+	case errors.Is(err, context.Canceled), errors.Is(err, spool.ErrClosed):
+		return err
+	case errors.Is(err, context.DeadlineExceeded):
+		err = errors.New("the disk of the spool did not answer in time")
+	case disk:
+		err = fmt.Errorf("the disk of the spool cannot be written: %w", errno)
+	}
+	s.notices.say(fmt.Sprintf("the spool in %s takes no dead letters: %v", s.dir, err), time.Minute)
+	if disk && !s.diskFailed.Swap(true) {
+		s.tasks.run(func() { s.awaitDisk(min(max(bytes, minProbe), spoolPiece)) })
+	}
+	return err
+}
+
+// minProbe is the least room that counts as a usable disk, in bytes.
+const minProbe = 64 << 10
+
+// awaitDisk tries to write a file until that works. No dead letter may need the spool for a long time.
+func (s *store) awaitDisk(bytes int) {
+	path := filepath.Join(s.dir, "probe")
+	for s.tasks.sleep(spoolRetry) {
+		if errors.Join(writeSynced(path, make([]byte, bytes)), os.Remove(path)) == nil {
+			s.diskFailed.Store(false)
+			s.notices.say("the disk of the spool can be written again", time.Minute)
+			return
+		}
+	}
+}
+
+func writeSynced(path string, data []byte) error {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	return errors.Join(err, f.Sync(), f.Close())
+}

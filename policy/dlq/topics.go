@@ -1,0 +1,147 @@
+package dlq
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+)
+
+const (
+	keyMaxMessage = "max.message.bytes"
+
+	headerRoom     = 64 << 10  // bytes for the headers of a dead letter, with long names and a reason
+	usualHeaders   = 4 << 10   // the same with ordinary names
+	largestRequest = 100 << 20 // brokers take no more by default (socket.request.max.bytes), so no source has a larger batch
+)
+
+// topicConfigs returns the settings for a new topic, the best first. They leave nothing that can lose a dead letter to
+// the broker's defaults. Older brokers and hosted clusters refuse some of them.
+//
+// The size does not follow that of the source topic, which limits compressed batches, can be raised at any time, and
+// is not the only source of a shared dead-letter topic.
+func (c *Config) topicConfigs() []map[string]*string {
+	all := []map[string]*string{{"retention.ms": new(fmt.Sprint(c.Create.Retention.Milliseconds())), "cleanup.policy": new("delete")}}
+	prefer := func(key string, value any) {
+		next := maps.Clone(all[0])
+		next[key] = new(fmt.Sprint(value))
+		all = append([]map[string]*string{next}, all...)
+	}
+	largest := max(c.MaxRecord, largestRequest) + headerRoom
+	prefer("retention.bytes", -1)
+	prefer(keyMaxMessage, 2<<20)
+	prefer(keyMaxMessage, 8<<20)
+	prefer(keyMaxMessage, 20<<20)
+	prefer(keyMaxMessage, largest)
+	prefer("segment.bytes", 1<<30) // a batch must fit into one segment
+	prefer("unclean.leader.election.enable", false)
+	prefer("message.timestamp.before.max.ms", int64(math.MaxInt64))
+	prefer("max.decompressed.message.bytes", largest)
+	return all
+}
+
+// createTopic creates a dead-letter topic, or only asks whether that would work.
+func (c *Config) createTopic(ctx context.Context, client *kgo.Client, name string, validateOnly bool) (err error) {
+	create := kadm.NewClient(client).CreateTopics
+	if validateOnly {
+		create = kadm.NewClient(client).ValidateCreateTopics
+	}
+	for _, configs := range c.topicConfigs() {
+		var all kadm.CreateTopicResponses
+		if all, err = create(ctx, int32(c.Create.Partitions), int16(c.Create.Replication), configs, name); err != nil || all[name].Err == nil {
+			return err
+		}
+		err = &createError{all[name].Err, all[name].ErrMessage}
+		if !errors.Is(err, kerr.InvalidConfig) && !errors.Is(err, kerr.PolicyViolation) {
+			break
+		}
+	}
+	return err
+}
+
+// createError is the broker's reason for not creating a topic. Only its message says, for example, that the name
+// collides with one that has a dot in place of an underscore.
+type createError struct {
+	code    error
+	message string
+}
+
+// Error gives the code and the message.
+func (e *createError) Error() string {
+	if e.message == "" || errors.Is(e.code, kerr.TopicAuthorizationFailed) {
+		return cause(e.code)
+	}
+	return cause(e.code) + ", " + e.message
+}
+
+// Unwrap returns the code.
+func (e *createError) Unwrap() error { return e.code }
+
+// risk is a setting of a dead-letter topic that can lose dead letters after they were written.
+type risk struct {
+	problem, hint string
+	severe        bool // it does so in normal operation
+}
+
+func (c *Config) risks(configs map[string]string) (all []risk) {
+	cleanup := configs["cleanup.policy"]
+	if strings.Contains(cleanup, "compact") {
+		all = append(all, risk{"cleanup.policy=" + cleanup + " keeps only the last dead letter of each key, and refuses those without a key",
+			"set cleanup.policy=delete", true})
+	}
+	if configs["unclean.leader.election.enable"] == "true" {
+		all = append(all, risk{"unclean.leader.election.enable=true can lose dead letters when a broker fails", "set it to false", false})
+	}
+	if !strings.Contains(cleanup, "delete") {
+		return all
+	}
+	if n, err := strconv.ParseInt(configs["retention.bytes"], 10, 64); err == nil && n >= 0 {
+		all = append(all, risk{fmt.Sprintf("retention.bytes=%d deletes dead letters before their time when many arrive", n), "set it to -1", false})
+	}
+	ms, err := strconv.ParseInt(configs["retention.ms"], 10, 64)
+	if err != nil || ms < 0 {
+		return all
+	}
+	if chosen := c.Create != nil && ms == c.Create.Retention.Milliseconds(); !chosen && ms < (24*time.Hour).Milliseconds() {
+		all = append(all, risk{fmt.Sprintf("retention.ms=%d deletes dead letters within a day", ms), "raise it", false})
+	}
+	if c.OriginalTimestamp && configs["message.timestamp.type"] != "LogAppendTime" {
+		all = append(all, risk{"with timestamp: original, the dead letter of a record that is older than retention.ms is deleted at once",
+			"write timestamp: now, or set retention.ms=-1", false})
+	}
+	return all
+}
+
+// checkEvery is how often the settings of a dead-letter topic are read while dead letters go there.
+const checkEvery = 5 * time.Minute
+
+// checkTopic reports the risks of the topic that a dead letter went to, in the background.
+func (p *Policy) checkTopic(r *letter.Record) {
+	cluster, topic := r.Cluster, r.Topic
+	if !p.notices.due("settings of "+cluster+"@"+topic, checkEvery) {
+		return
+	}
+	p.tasks.run(func() {
+		ctx, cancel := context.WithTimeout(p.tasks.ctx, tryTime)
+		defer cancel()
+		configs, err := kafkaclient.Configs(ctx, p.senders[cluster].Client(), kmsg.ConfigResourceTypeTopic, topic)
+		if errors.Is(err, kerr.TopicAuthorizationFailed) {
+			p.notices.say("dead-letter topic "+topic+": it is not known whether it keeps dead letters (allow DescribeConfigs on it)", 24*time.Hour)
+		}
+		for _, r := range p.config.risks(configs) {
+			p.notices.say(fmt.Sprintf("dead-letter topic %s: %s (%s)", topic, r.problem, r.hint), time.Hour)
+		}
+	})
+}

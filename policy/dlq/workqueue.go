@@ -1,0 +1,48 @@
+package dlq
+
+import "sync"
+
+// maxQueued limits a workQueue.
+const maxQueued = 10_000
+
+// workQueue passes work from connections, which must not wait, to one goroutine that runs while there is some.
+type workQueue[T any] struct {
+	tasks  *tasks
+	handle func([]T)
+
+	mu      sync.Mutex
+	waiting []T
+	running bool
+}
+
+// add returns false if the queue is full.
+func (q *workQueue[T]) add(work T) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.waiting) == maxQueued {
+		return false
+	}
+	if q.waiting = append(q.waiting, work); !q.running {
+		q.running = q.tasks.run(q.run)
+	}
+	return true
+}
+
+func (q *workQueue[T]) run() {
+	for {
+		q.mu.Lock()
+		all := q.waiting
+		q.waiting, q.running = nil, len(all) > 0
+		q.mu.Unlock()
+		if len(all) == 0 {
+			return
+		}
+		q.handle(all)
+	}
+}
+
+func (q *workQueue[T]) busy() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.running
+}
