@@ -18,8 +18,9 @@ type Decision struct {
 	DelayForward, DelayReply time.Duration
 	Close                    Close
 	CloseAfter               int
-	Gone                     bool   // ctx ended early: some policies were not asked, and Close is CloseBefore
-	Trail                    []Step // one for each policy that was asked, in order
+	Gone                     bool         // ctx ended early: some policies were not asked, and Close is CloseBefore
+	Trail                    []Step       // one for each policy that was asked, in order
+	DeadLetters              []DeadLetter // of all policies, in order
 }
 
 // Edited reports whether the request must be changed before it is forwarded.
@@ -63,6 +64,10 @@ func (d *Decision) Size() int {
 	}
 	const partition, piece = int(unsafe.Sizeof(Decided{})), int(unsafe.Sizeof(Piece{}))
 	n := int(unsafe.Sizeof(*d)) + partition*cap(d.Partitions) + int(unsafe.Sizeof(ReplyEdit{}))*cap(d.Replies) + int(unsafe.Sizeof(Step{}))*cap(d.Trail)
+	for i := range d.DeadLetters {
+		l := &d.DeadLetters[i]
+		n += int(unsafe.Sizeof(*l)) + len(l.Topic) + len(l.PayloadReason)
+	}
 	for i := range d.Trail {
 		n += len(d.Trail[i].Reason)
 	}

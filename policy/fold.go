@@ -27,6 +27,10 @@ func (d *Decision) fold(policy string, r *Request, v *Verdict) error {
 			return err
 		}
 	}
+	for _, l := range v.DeadLetters {
+		l.Policy = policy
+		d.DeadLetters = append(d.DeadLetters, l)
+	}
 	d.foldReplies(v.Replies)
 	d.DelayForward, d.DelayReply = addDelays(d.DelayForward, v.DelayForward), addDelays(d.DelayReply, v.DelayReply)
 	d.foldClose(v)
@@ -48,7 +52,14 @@ func (v *Verdict) check(r *Request) error {
 			return fmt.Errorf("reply edit %d: error code 0", i)
 		}
 	}
+	for i := range v.DeadLetters {
+		if l := &v.DeadLetters[i]; l.First > l.Last {
+			return fmt.Errorf("dead letter %d: first offset %d, last %d", i, l.First, l.Last)
+		}
+	}
 	switch {
+	case len(v.DeadLetters) > maxEdits:
+		return fmt.Errorf("%d ranges of dead letters, more than %d", len(v.DeadLetters), maxEdits)
 	case v.DelayForward < 0 || v.DelayReply < 0:
 		return errors.New("a negative delay")
 	case v.Close > CloseTruncated:

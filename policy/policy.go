@@ -41,6 +41,7 @@ type Principal struct {
 	Name       string // "User:alice"; empty if unknown
 	Source     string // "sasl:PLAIN", "sasl:SCRAM-SHA-256", "mtls", "none"
 	VerifiedBy string // "broker", "proxy" (by a certificate) or "nobody"
+	Claim      string // the claim of an OAuth token that Name was taken from; otherwise empty
 }
 
 // Carrier is the message that carries acknowledgements.
@@ -146,4 +147,21 @@ type Reply struct {
 	ErrorMessage  string
 	LockTimeoutMs int32 // 0 if the version of the answer has none
 	Partitions    []PartitionResult
+}
+
+// Code returns the broker's error code for the acknowledgements of a partition: that of the whole answer, or else that
+// of the partition. answered is false if there was no answer, or if it lacks the partition.
+func (r *Reply) Code(topic codec.UUID, partition int32) (code int16, answered bool) {
+	if r.State != Answered {
+		return 0, false
+	}
+	if r.ErrorCode != 0 {
+		return r.ErrorCode, true
+	}
+	for i := range r.Partitions {
+		if p := &r.Partitions[i]; p.TopicID == topic && p.Partition == partition {
+			return p.ErrorCode, true
+		}
+	}
+	return 0, false
 }

@@ -84,6 +84,8 @@ type Verdict struct {
 	Close                    Close
 	CloseAfter               int    // for CloseTruncated: how many bytes of the answer to send, including the size prefix
 	Reason                   string // for the audit log
+	// DeadLetters names the records for which the policy has written dead letters. It changes only the audit log.
+	DeadLetters []DeadLetter
 }
 
 // Edit changes the acknowledgements for the offsets First to Last (both included) of a partition. It skips offsets that

@@ -42,6 +42,8 @@ type Config struct {
 	TxnKey          int16
 	TxnArm          Arm
 
+	OAuthPrincipalClaim string // the claim of an OAuth token that brokers take the user from; "sub" if empty
+
 	StateDir     string        // directory for the learnt broker addresses; empty keeps them in memory only
 	DrainTimeout time.Duration // how long Shutdown waits for connections to end
 	Successors   bool          // other replicas serve new clients while this server stops

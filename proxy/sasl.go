@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
@@ -104,7 +105,7 @@ func (r *requests) authenticate(x *exchange, body []byte) {
 // has accepted the exchange.
 func (r *requests) token(x *exchange, token []byte) {
 	step := &saslStep{mechanism: r.sasl.mechanism}
-	name, last := saslName(r.sasl.mechanism, token)
+	name, last := saslName(r.sasl.mechanism, token, r.oauthClaim())
 	if strings.HasPrefix(r.sasl.mechanism, "SCRAM-") && delegated(token) {
 		name, r.sasl.source = "", "delegation_token"
 	}
@@ -118,12 +119,19 @@ func (r *requests) token(x *exchange, token []byte) {
 }
 
 func (r *requests) claimed() *policy.Principal {
-	return &policy.Principal{Name: r.sasl.name, Source: r.sasl.source, VerifiedBy: "broker"}
+	p := &policy.Principal{Name: r.sasl.name, Source: r.sasl.source, VerifiedBy: "broker"}
+	if r.sasl.mechanism == "OAUTHBEARER" {
+		p.Claim = r.oauthClaim()
+	}
+	return p
 }
+
+// oauthClaim returns the claim that names the user.
+func (r *requests) oauthClaim() string { return cmp.Or(r.c.srv.cfg.OAuthPrincipalClaim, "sub") }
 
 // saslName reads the user name from a client's token, if the mechanism shows it. last is true if the exchange is
 // complete once the broker accepts this token.
-func saslName(mechanism string, token []byte) (name string, last bool) {
+func saslName(mechanism string, token []byte, claim string) (name string, last bool) {
 	switch {
 	case mechanism == "PLAIN": // RFC 4616: authzid NUL authcid NUL password
 		if parts := bytes.Split(token, []byte{0}); len(parts) == 3 {
@@ -140,7 +148,7 @@ func saslName(mechanism string, token []byte) (name string, last bool) {
 			}
 		}
 	case mechanism == "OAUTHBEARER": // RFC 7628
-		return tokenSubject(token), true
+		return tokenSubject(token, claim), true
 	default:
 		return "", true
 	}
@@ -164,9 +172,9 @@ func lastValue(pairs, separator, key string) (value string) {
 	return value
 }
 
-// tokenSubject returns the subject of the JWT in an OAUTHBEARER token. It returns "" for an opaque token, because a
+// tokenSubject returns a claim of the JWT in an OAUTHBEARER token. It returns "" for an opaque token, because a
 // wrong name would be worse than none.
-func tokenSubject(token []byte) string {
+func tokenSubject(token []byte, claim string) string {
 	_, jwt, _ := strings.Cut(lastValue(string(token), "\x01", "auth"), " ") // after the word Bearer
 	parts := strings.Split(jwt, ".")
 	if len(parts) != 3 {
@@ -180,7 +188,7 @@ func tokenSubject(token []byte) string {
 	if json.Unmarshal(text, &claims) != nil {
 		return ""
 	}
-	subject, _ := claims["sub"].(string)
+	subject, _ := claims[claim].(string)
 	return subject
 }
 

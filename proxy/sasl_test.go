@@ -152,7 +152,7 @@ func TestPrincipal(t *testing.T) {
 	}
 	none := policy.Principal{Source: "none", VerifiedBy: "nobody"}
 	who := func(name, mechanism string) policy.Principal {
-		return policy.Principal{Name: name, Source: "sasl:" + mechanism, VerifiedBy: "broker"}
+		return policy.Principal{Name: name, Source: "sasl:" + mechanism, VerifiedBy: "broker", Claim: map[string]string{"OAUTHBEARER": "sub"}[mechanism]}
 	}
 	for what, c := range map[string]struct {
 		frames [][]byte
@@ -358,4 +358,18 @@ func TestHandshakeV0Unanswered(t *testing.T) {
 		c.Close()
 		eventually(t, "no connection left", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
 	})
+}
+
+// With another claim, sub is never used: the broker does not use it either.
+func TestOAuthPrincipalClaim(t *testing.T) {
+	for claims, want := range map[string]string{`{"sub":"f81d4fae","preferred_username":"alice"}`: "User:alice", `{"sub":"f81d4fae"}`: ""} {
+		seen := new(recorder)
+		s := start(t, Config{Upstream: []string{script(t, saslBroker)}, Observers: []policy.Observer{seen}, OAuthPrincipalClaim: "preferred_username"}, nil)
+		if n := told(dial(t, s), handshake("OAUTHBEARER", 1), token(2, jwt(claims)), shareAck(7, 1, 1)); n != 3 {
+			t.Fatalf("%d of 3 answered", n)
+		}
+		if got := seen.seen()[0].Request.Principal; got.Name != want || got.Claim != "preferred_username" {
+			t.Errorf("%s: %+v", claims, got)
+		}
+	}
 }

@@ -32,6 +32,8 @@ type Config struct {
 	// DeliveryLimit is the broker's delivery limit: after so many deliveries, it no longer delivers a record. 5 if 0,
 	// which is the brokers' default.
 	DeliveryLimit int
+	// DeliveryLimits has the limit of each group. If it is nil, DeliveryLimit is assumed for all groups.
+	DeliveryLimits *policy.DeliveryLimits
 	// RecentBytes limits the latest lines that are kept in memory for Follow. 4 MiB if 0.
 	RecentBytes int
 
@@ -122,7 +124,9 @@ func (c *Config) fill() {
 		c.QueueBytes = 64 << 20
 	}
 	c.MaxSeries = cmp.Or(max(c.MaxSeries, 0), 1000)
-	c.DeliveryLimit = cmp.Or(max(c.DeliveryLimit, 0), 5)
+	if c.DeliveryLimits == nil {
+		c.DeliveryLimits = &policy.DeliveryLimits{Default: max(c.DeliveryLimit, 0)}
+	}
 	c.RecentBytes = cmp.Or(max(c.RecentBytes, 0), 4<<20)
 }
 

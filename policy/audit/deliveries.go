@@ -24,9 +24,10 @@ func (f *formatter) ack(dst []byte, o *policy.Outcome, head *entry) []byte {
 	if more := len(f.seen) - maxDeliveries; more > 0 {
 		dst = append(dst, `],"delivery_omitted":`...)
 		dst = strconv.AppendInt(dst, int64(more), 10)
-		return append(dst, `,"asked":[`...)
+	} else {
+		dst = append(dst, ']')
 	}
-	return append(dst, `],"asked":[`...)
+	return append(f.deliveryLimit(dst), `,"asked":[`...)
 }
 
 // deliveries appends ranges that were delivered. ended is when they were acknowledged or lapsed, and zero in an event

@@ -95,7 +95,7 @@ func (w *writer) halfLines(h *half) {
 	m = w.request(m, shareAck, h.o)
 	w.middle = w.ack(m, h.o, h.head)
 	opening := len(w.open(w.buf, shareAck, 0, 0)) - len(w.buf)
-	s := sheet{room: maxLine - tailRoom - len(w.effects) - len(w.middle) - opening}
+	s := sheet{room: maxLine - tailRoom - len(w.effects) - len(w.letters) - len(w.middle) - opening}
 	for p := range h.pieces() {
 		s.lists = s.lists || changed(p)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 const (
@@ -27,9 +28,11 @@ type formatter struct {
 	ids                       ids
 	stamp                     stamper
 	topicName                 func(codec.UUID) (string, bool)
-	limit                     int16             // the broker's delivery limit
-	middle                    []byte            // the current line from "time" up to its ranges
-	frame                     [sha256.Size]byte // hash of the current frame; calculated at most once, because the frame may be large and have many events
+	limits                    *policy.DeliveryLimits
+	limit                     policy.DeliveryLimit // of the current event; zero if it is about first deliveries only
+	letters                   []byte               // the member "dead_letters" of the current event
+	middle                    []byte               // the current line from "time" up to its ranges
+	frame                     [sha256.Size]byte    // hash of the current frame; calculated at most once, because the frame may be large and have many events
 	hashed                    bool
 	effects                   []byte               // for the current event: the elements of "policy" that concern the request or the answer
 	acquired                  stamper              // separate from stamp, because deliveries are from an earlier second
@@ -38,7 +41,7 @@ type formatter struct {
 
 // open starts a line: version, type, id, and position in the stream. part is 0 if the event has only one line.
 func (f *formatter) open(dst []byte, typ eventType, part, parts int) []byte {
-	dst = append(dst, `{"v":1,"type":"`...)
+	dst = append(dst, event.Prefix+`"type":"`...)
 	dst = append(dst, eventNames[typ]...)
 	dst = append(dst, `","id":"`...)
 	dst = f.ids.append(dst)
@@ -94,6 +97,10 @@ func (f *formatter) actor(dst []byte, r *policy.Request) []byte {
 	dst = appendTextOrNull(dst, r.Principal.Name)
 	dst = append(dst, `,"principal_source":`...)
 	dst = appendText(dst, orElse(r.Principal.Source, "none"))
+	if r.Principal.Claim != "" {
+		dst = append(dst, `,"principal_claim":`...)
+		dst = appendShort(dst, r.Principal.Claim)
+	}
 	dst = append(dst, `,"verified_by":`...)
 	dst = appendText(dst, orElse(r.Principal.VerifiedBy, "nobody"))
 	if r.Conn != nil {

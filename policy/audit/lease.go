@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -28,6 +29,8 @@ type lease struct {
 	lapsed bool
 	why    policy.LapseReason
 	at     time.Time
+	limit  policy.DeliveryLimit     // when the leases ended
+	report *policy.DeadLetterReport // if set, the item is only about dead letters
 }
 
 // leases are pooled, because nearly each answer with records needs one.
@@ -44,6 +47,7 @@ func (l *lease) release() {
 
 // Delivered queues a share.acquire event, if those are turned on. Like Observe, it never waits.
 func (a *Auditor) Delivered(d *policy.Delivery) {
+	a.writer.limits.Delivered(d)
 	if a.acquisitions && a.writer.active() && len(d.Acquired) > 0 {
 		a.lease(d, false, 0, d.Acquired[0].Acquired)
 	}
@@ -61,7 +65,10 @@ func (a *Auditor) lease(d *policy.Delivery, lapsed bool, why policy.LapseReason,
 	all := joined(l.Acquired, d.Acquired)
 	*l = lease{Delivery: *d, lapsed: lapsed, why: why, at: at}
 	l.Acquired, l.Records = all, nil
-	events := l.events(a.writer.limit)
+	if lapsed && redelivery(all) {
+		l.limit = a.writer.limits.Of(d.Group)
+	}
+	events := l.events()
 	if events == [eventTypes]uint64{} { // there were only inverted ranges
 		l.release()
 		return
@@ -78,23 +85,32 @@ func (a *Auditor) lease(d *policy.Delivery, lapsed bool, why policy.LapseReason,
 	l.release()
 }
 
-// last reports whether the broker will not deliver the records again, assuming that limit is the broker's delivery
-// limit.
-func (l *lease) last(a policy.Acquisition, limit int16) bool {
-	return l.lapsed && l.why != policy.Redelivered && a.DeliveryCount >= limit
+// last reports whether the broker will not deliver the records again.
+func (l *lease) last(a policy.Acquisition) bool {
+	return l.lapsed && l.why != policy.Redelivered && isLast(a, l.limit)
 }
 
 // events returns how many events of each type the lease has.
-func (l *lease) events(limit int16) (n [eventTypes]uint64) {
+func (l *lease) events() (n [eventTypes]uint64) {
 	for _, a := range l.Acquired {
 		switch {
 		case !l.lapsed:
 			n[shareAcquire] = 1
-		case l.last(a, limit):
+		case l.last(a):
 			n[presumedArchived] = 1
 		default:
 			n[leaseLapsed] = 1
 		}
 	}
 	return n
+}
+
+// redelivery reports whether any of the deliveries is not the first. Only then does the delivery limit matter.
+func redelivery(all []policy.Acquisition) bool {
+	return slices.ContainsFunc(all, func(a policy.Acquisition) bool { return a.DeliveryCount >= policy.MinDeliveryLimit })
+}
+
+// isLast reports whether the limit allows no further delivery.
+func isLast(a policy.Acquisition, limit policy.DeliveryLimit) bool {
+	return limit.Count > 0 && int(a.DeliveryCount) >= limit.Count
 }

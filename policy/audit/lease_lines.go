@@ -21,6 +21,11 @@ type leaseEvent struct {
 
 // lease writes the events for a delivery, or for leases that lapsed.
 func (w *writer) lease(l *lease) {
+	if l.report != nil {
+		w.deadLetterReport(l.report, l.at)
+		return
+	}
+	w.limit = l.limit
 	r := &w.holder
 	r.Conn, r.Principal, r.Software = l.Client.Conn, l.Client.Principal, l.Client.Software
 	r.GroupID, r.MemberID = append(r.GroupID[:0], l.Group...), append(r.MemberID[:0], l.Member...)
@@ -33,10 +38,10 @@ func (w *writer) lease(l *lease) {
 		return
 	}
 	e.typ, e.reason = leaseLapsed, leaseReasons[l.why]
-	e.ranges = slices.DeleteFunc(slices.Clone(l.Acquired), func(a policy.Acquisition) bool { return l.last(a, w.limit) })
+	e.ranges = slices.DeleteFunc(slices.Clone(l.Acquired), func(a policy.Acquisition) bool { return l.last(a) })
 	w.leaseLines(&e)
 	e.typ = presumedArchived
-	e.ranges = slices.DeleteFunc(l.Acquired, func(a policy.Acquisition) bool { return !l.last(a, w.limit) })
+	e.ranges = slices.DeleteFunc(l.Acquired, func(a policy.Acquisition) bool { return !l.last(a) })
 	w.leaseLines(&e)
 }
 
@@ -44,13 +49,13 @@ func (w *writer) lease(l *lease) {
 // again.
 func (w *writer) released(o *policy.Outcome, head *entry) {
 	if head.held == nil || o.Request.Carrier == policy.TxnShareAcknowledge || // it takes effect only when the transaction ends
-		!slices.ContainsFunc(head.held.Acquired, func(a policy.Acquisition) bool { return a.DeliveryCount >= w.limit }) {
+		!slices.ContainsFunc(head.held.Acquired, func(a policy.Acquisition) bool { return isLast(a, w.limit) }) {
 		return
 	}
 	e := leaseEvent{typ: presumedArchived, request: &o.Request, target: head.target, at: eventTime(o), reason: releasedAtLimit}
 	forwarded := func(s span) {
 		for _, a := range within(head.held.Acquired, s) {
-			if s.kind == policy.Release && a.DeliveryCount >= w.limit {
+			if s.kind == policy.Release && isLast(a, w.limit) {
 				a.First, a.Last = max(a.First, s.first), min(a.Last, s.last)
 				e.ranges = append(e.ranges, a)
 			}
@@ -127,7 +132,18 @@ func (f *formatter) leases(dst []byte, e *leaseEvent, ranges []policy.Acquisitio
 	}
 	if e.typ == presumedArchived {
 		dst = append(dst, `,"assumed_limit":`...)
-		dst = strconv.AppendInt(dst, int64(f.limit), 10)
+		dst = strconv.AppendInt(dst, int64(f.limit.Count), 10)
 	}
-	return dst
+	return f.deliveryLimit(dst)
+}
+
+// deliveryLimit appends the limit of the current event and how it is known, if it matters.
+func (f *formatter) deliveryLimit(dst []byte) []byte {
+	if f.limit.Count == 0 {
+		return dst
+	}
+	dst = append(dst, `,"delivery_limit":`...)
+	dst = strconv.AppendInt(dst, int64(f.limit.Count), 10)
+	dst = append(dst, `,"limit_source":`...)
+	return appendText(dst, string(f.limit.Source))
 }

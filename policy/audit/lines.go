@@ -129,6 +129,10 @@ func (w *writer) partition(o *policy.Outcome, head *entry, top *verdict) {
 	if w.effects = w.effects[:0]; o.Decision != nil && w.active() {
 		w.effects = appendEffects(w.effects, o, top, head)
 	}
+	if w.limit = (policy.DeliveryLimit{}); w.active() && head.held != nil && redelivery(head.held.Acquired) {
+		w.limit = w.limits.Of(string(o.Request.GroupID))
+	}
+	overflow := w.nameDeadLetters(o, head)
 	v := partitionVerdict(*top, head)
 	switch {
 	case head.edited != nil:
@@ -140,6 +144,7 @@ func (w *writer) partition(o *policy.Outcome, head *entry, top *verdict) {
 		sum := w.join.each(head, func(asked) {})
 		w.count(o, &sum, &v)
 	}
+	w.deadLetterLines(&o.Request, head.target, overflow, 0, eventTime(o))
 	if v.state == accepted && w.active() {
 		w.released(o, head)
 	}
@@ -176,7 +181,7 @@ func (w *writer) ackLines(o *policy.Outcome, head *entry, v *verdict) totals {
 	w.buf = w.ack(w.buf, o, head)
 	p := &w.page
 	*p = pages{dst: w.buf, start: len(w.buf), parts: 1, scratch: p.scratch}
-	p.room = maxLine - tailRoom - len(w.effects) - (p.start - line)
+	p.room = maxLine - tailRoom - len(w.effects) - len(w.letters) - (p.start - line)
 	sum := w.join.each(head, p.add)
 	if p.parts == 1 {
 		w.buf = w.ackTail(p.dst, o, p.records, v)
@@ -231,6 +236,7 @@ func (w *writer) ackEnd(dst []byte, o *policy.Outcome, records int64, v *verdict
 	if len(edits)+len(w.effects) > 0 {
 		dst = w.policies(dst, edits)
 	}
+	dst = append(dst, w.letters...)
 	if v.reason == missingInReply {
 		return w.close(dst, o.Note, append(w.odd, missingInReply)...)
 	}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"time"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // eventType is a type of event that this package writes.
@@ -20,11 +22,12 @@ const (
 	leaseLapsed
 	presumedArchived
 	policyAction
+	deadLetter
 	eventTypes
 )
 
-var eventNames = [eventTypes]string{"share.ack", "share.summary", "share.session", "share.undecodable", "admin.request", "audit.control", "share.acquire",
-	"share.lease_lapsed", "share.presumed_archived", "policy.action"}
+var eventNames = [eventTypes]string{event.TypeAck, event.TypeSummary, event.TypeSession, event.TypeUndecodable, event.TypeAdminRequest, event.TypeControl,
+	event.TypeAcquire, event.TypeLeaseLapsed, event.TypePresumedArchived, event.TypePolicyAction, event.TypeDeadLetter}
 
 // maxGroups limits the groups that a gap event names.
 const maxGroups = 16

@@ -6,22 +6,6 @@ import (
 	"syscall"
 )
 
-// Possible ends of an earlier log.
-const (
-	Stopped = "stopped" // it ends with a stop event
-	CutOff  = "cut_off" // it ends without one: events after its last whole line are lost
-	Unknown = "unknown" // the file is new, empty, or cannot be read back
-)
-
-// Previous describes the log that a file already contained at the start.
-type Previous struct {
-	Sink   string `json:"sink"`
-	Ended  string `json:"ended"`            // Stopped, CutOff or Unknown
-	Stream string `json:"stream,omitempty"` // of the last whole line; Seq, too
-	Seq    uint64 `json:"seq,omitempty"`
-	Torn   bool   `json:"torn,omitempty"` // an incomplete line follows the last whole one
-}
-
 // previous reads the end of the file. It reads enough for one whole line and one incomplete line.
 func (s *file) previous() Previous {
 	p := Previous{Sink: File + ":" + s.path, Ended: Unknown}

@@ -66,8 +66,8 @@ func TestReaderEdits(t *testing.T) {
 	_, events := audit(t, o, four(t, 0))
 	common := []Action{{Action: "answer", Scope: "request", ErrorCode: 41, ErrorName: "NOT_CONTROLLER"}, {Action: "delay", ReplyMs: 1.5},
 		{Action: "close", At: "replied"}, {Name: "retry", Action: "failed", Error: "no answer within 50ms", Did: "forward", TookMs: 50}}
-	change := Action{Name: "retry", Action: "change", Ranges: []EditRange{{20, 22, "reject", "release"}}, Reason: "not poison"}
-	withhold := Action{Name: "dlq", Action: "withhold", Ranges: []EditRange{{23, 24, "reject", ""}}, Reason: "the dead letter is not durable"}
+	change := Action{Name: "retry", Action: "change", Ranges: []EditRange{{First: 20, Last: 22, From: "reject", To: "release"}}, Reason: "not poison"}
+	withhold := Action{Name: "dlq", Action: "withhold", Ranges: []EditRange{{First: 23, Last: 24, From: "reject", To: ""}}, Reason: "the dead letter is not durable"}
 	for i, want := range []struct {
 		forwarded Forwarded
 		policy    []Action

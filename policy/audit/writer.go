@@ -58,7 +58,7 @@ func newWriter(cfg Config, a *Auditor, outs []*output, s seams) *writer {
 			version:   string(appendText(nil, cfg.Version)),
 			ids:       newIDs(seed),
 			topicName: cfg.TopicName,
-			limit:     int16(cfg.DeliveryLimit),
+			limits:    cfg.DeliveryLimits,
 		},
 		queue: a.queue, metrics: a.metrics, outs: outs, recent: &a.recent, now: s.now, done: a.done,
 		timer: time.NewTimer(linger), onError: cfg.OnError,

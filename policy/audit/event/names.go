@@ -1,0 +1,73 @@
+package event
+
+// Version is the version of the format, the member "v" of every line. New members do not change it.
+const Version = 1
+
+// Prefix is how every line of this version begins.
+const Prefix = `{"v":1,`
+
+// Values of Event.Type.
+const (
+	TypeAcquire          = "share.acquire"
+	TypeAck              = "share.ack"
+	TypeLeaseLapsed      = "share.lease_lapsed"
+	TypePresumedArchived = "share.presumed_archived"
+	TypeDeadLetter       = "share.dead_letter"
+	TypeSummary          = "share.summary"
+	TypeSession          = "share.session"
+	TypeUndecodable      = "share.undecodable"
+	TypePolicyAction     = "policy.action"
+	TypeAdminRequest     = "admin.request"
+	TypeControl          = "audit.control"
+)
+
+// Values of Range.Type.
+const (
+	AckGap     = "gap"
+	AckAccept  = "accept"
+	AckRelease = "release"
+	AckReject  = "reject"
+	AckRenew   = "renew"
+)
+
+// Values of Verdict.State.
+const (
+	VerdictAccepted = "accepted"
+	VerdictRefused  = "refused"
+	VerdictUnknown  = "unknown"
+	VerdictNotSent  = "not_sent"
+)
+
+// Values of Control.Kind.
+const (
+	KindStart      = "start"
+	KindStop       = "stop"
+	KindGap        = "gap"      // the queue or a sink lost events
+	KindSkipped    = "skipped"  // a reader of the admin port was too slow
+	KindMissed     = "missed"   // requests did not reach a log that runs as a plugin
+	KindCoverage   = "coverage" // a connection could not be read
+	KindDigest     = "digest"
+	KindChaosArmed = "chaos_armed"
+	KindChaosOff   = "chaos_off"
+)
+
+// Values of Lease.Reason.
+const (
+	ReasonLockTimeout      = "lock_timeout"
+	ReasonSessionClosed    = "session_closed"
+	ReasonConnectionClosed = "connection_closed"
+	ReasonBrokerClosed     = "broker_closed"
+	ReasonProxyStopped     = "proxy_stopped"
+	ReasonRedelivered      = "redelivered"
+	ReasonReleased         = "released"
+)
+
+// Values of Limit.LimitSource.
+const (
+	LimitFromBroker = "broker"
+	LimitConfigured = "configured"
+	LimitAssumed    = "assumed"
+)
+
+// CarrierTransaction is the Request.Carrier of acknowledgements that take effect when their transaction commits.
+const CarrierTransaction = "txn_share_acknowledge"

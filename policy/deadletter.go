@@ -1,0 +1,26 @@
+package policy
+
+import "github.com/ackproxy/ackproxy/codec"
+
+// DeadLetter says that the records First to Last (both included) of a partition have dead letters, and that these are
+// durable.
+type DeadLetter struct {
+	TopicID     codec.UUID // of the records
+	Partition   int32
+	First, Last int64
+
+	Topic         string // the dead-letter topic
+	Spooled       bool   // the letters wait on the proxy's disk; otherwise a broker has them
+	Payload       string // "full" if the letters have key, value and headers; otherwise a word such as "unavailable"
+	PayloadReason string // why the payload is not full
+	Policy        string // the policy that wrote the letters; a chain sets it
+}
+
+// DeadLetterReport describes dead letters that no verdict names: they were written after a last delivery lapsed, or
+// they changed on their way out of a spool. It replaces what was said about the same letters before.
+type DeadLetterReport struct {
+	DeadLetter
+	Group, Member string
+	SourceTopic   string // name of the records' topic; may be empty
+	DeliveryCount int16  // of the delivery that caused the letters; 0 if unknown
+}
