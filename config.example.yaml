@@ -40,6 +40,7 @@ protocol:
   header_timeout: 10s             # time limit for receiving a message once it has begun; large messages get it for every 64KiB
   unknown_apis: pass              # APIs that this version does not know: pass them, or hide them from clients
   sasl_v0: known                  # SaslHandshake v0: known allows only mechanisms that the proxy can follow; relay passes all, without an audit
+  oauth_principal_claim: sub      # claim of an OAuth token that names the user, as the brokers' sasl.oauthbearer.sub.claim.name
   txn_share_acknowledge:
     api_key: 80                   # API key of TxnShareAcknowledge (KIP-1289), which has no key of its own yet
     arm: auto                     # auto: use the key if a broker has share.version 3 or later; always and never are for tests
@@ -71,7 +72,8 @@ audit:
   sinks:                          # where the audit log goes; [] writes no log and only counts in metrics
     - type: stdout                # or type: file, with path: /var/log/ackproxy/audit.jsonl; kafka is not built yet
   acquisitions: true              # also log each delivery of records (share.acquire)
-  delivery_limit: 5               # the brokers' group.share.delivery.count.limit
+  delivery_limit: 5               # assumed for a group if neither the brokers nor delivery_limits give its limit
+  delivery_limits: {}             # by group, as in {billing: 8}; a dlq policy reads the limits from the brokers instead
 
 admin:
   listen: 127.0.0.1:9464          # live page, /livez, /readyz, /metrics and /events; none turns them off

@@ -57,7 +57,7 @@ func TestMetricsPage(t *testing.T) {
 		t.Fatal(report.Problems)
 	}
 	c.Chaos.Allowed = true
-	a, err := app.New(t.Context(), c, zerolog.Nop())
+	a, err := app.New(t.Context(), c, zerolog.Nop(), app.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // unseen returns the deliveries that are missing from the log, and those without an end.
@@ -44,7 +44,7 @@ func lost(control []*Event, group string) (lacks []Lack) {
 				n += of
 			}
 			lacks = append(lacks, Lack{What: fmt.Sprintf("%d events, because the log could not keep up", n), From: c.From, To: c.To})
-		case c.Kind == "start" && slices.ContainsFunc(c.Previous, func(p audit.Previous) bool { return p.Ended == audit.CutOff }):
+		case c.Kind == "start" && slices.ContainsFunc(c.Previous, func(p event.Previous) bool { return p.Ended == event.CutOff }):
 			lacks = append(lacks, Lack{What: "the last events before ackproxy was killed", From: e.At(), To: e.At()})
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // Step is an event during a delivery: an acknowledgement, possibly too late, or the end of the lease.
@@ -30,11 +30,11 @@ func Acknowledged(e *Event, offset int64) (Step, bool) {
 	if !e.Ack.Forwarded.Same {
 		s.Sent, _ = typeOf(e.Ack.Forwarded.Ranges, offset)
 	}
-	s.Letter = slices.ContainsFunc(e.Policy, func(a audit.Action) bool { return lettered(&a, s.Sent) })
+	s.Letter = slices.ContainsFunc(e.Policy, func(a event.Action) bool { return lettered(&a, s.Sent) })
 	return s, true
 }
 
-func typeOf(ranges []audit.Range, offset int64) (string, bool) {
+func typeOf(ranges []event.Range, offset int64) (string, bool) {
 	for _, r := range ranges {
 		if !r.Superseded && r.Type != "" && int64(r.First) <= offset && offset <= int64(r.Last) {
 			return r.Type, true
@@ -50,7 +50,7 @@ var (
 
 // lettered reports whether a policy has written dead letters for all acknowledgements of a type in the request that need
 // one: for Rejects, or for Releases of a record's last delivery.
-func lettered(a *audit.Action, sent string) bool {
+func lettered(a *event.Action, sent string) bool {
 	needed := sent == "reject" || sent == "release" && strings.Contains(a.Reason, "for a release at the delivery limit")
 	return needed && a.Action == "pass" && strings.HasPrefix(a.Reason, "dead letters: ") && written.MatchString(a.Reason) && !unwritten.MatchString(a.Reason)
 }
@@ -58,7 +58,7 @@ func lettered(a *audit.Action, sent string) bool {
 // say adds an acknowledgement. The state does not change if the broker refused it or did not receive it. It also does
 // not change if the record was already settled or passed on to another member, because the broker may report no error
 // for that either.
-func (d *Delivery) say(s Step, held audit.Delivery, passedOn bool) {
+func (d *Delivery) say(s Step, held event.Delivery, passedOn bool) {
 	s.Held = millis(held.HeldMs)
 	if s.Held == 0 && !d.At.IsZero() {
 		s.Held = s.Event.At().Sub(d.At)
@@ -120,7 +120,7 @@ func after(s Step) State {
 }
 
 // lapse adds the end of a lease. If an acknowledgement had no answer, the broker may have applied it before.
-func (d *Delivery) lapse(e *Event, held audit.Delivery) {
+func (d *Delivery) lapse(e *Event, held event.Delivery) {
 	s := Step{Event: e, At: e.At(), Held: millis(held.HeldMs)}
 	if e.Lease.Reason == "lock_timeout" && !d.until.IsZero() && d.until.Before(s.At) { // the log notices the end only later
 		s.At, s.Held = d.until, d.until.Sub(d.At)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // State is the state of a record in a group.
@@ -70,19 +70,6 @@ type Delivery struct {
 	until time.Time     // end of the lock
 
 	lettered bool // whether an acknowledgement so far has made a dead letter
-}
-
-// Log has general facts about the log.
-type Log struct {
-	End   time.Time // time of its last line
-	Lacks []Lack
-}
-
-// Lack is a gap in the log. Zero times are unknown.
-type Lack struct {
-	What string    `json:"what"`
-	From time.Time `json:"from,omitzero"`
-	To   time.Time `json:"to,omitzero"`
 }
 
 // Tell returns the stories of the record at an offset: one for each group that received it, and one for each topic if a
@@ -159,7 +146,7 @@ func (s *Story) passedOn(d *Delivery, at time.Time) bool {
 }
 
 // deliver adds a delivery.
-func (s *Story) deliver(e *Event, held audit.Delivery) *Delivery {
+func (s *Story) deliver(e *Event, held event.Delivery) *Delivery {
 	d := &Delivery{Count: held.Count, At: held.Acquired, To: e}
 	if held.LockMs != nil {
 		d.Lock = millis(*held.LockMs)
@@ -178,7 +165,7 @@ func claimed(e *Event) bool {
 }
 
 // latest returns the latest delivery to the member of an event, or nil. If the delivery count is known, it must match.
-func (s *Story) latest(e *Event, held audit.Delivery) *Delivery {
+func (s *Story) latest(e *Event, held event.Delivery) *Delivery {
 	for _, d := range slices.Backward(s.Deliveries) {
 		if d.To.Actor.MemberID == e.Actor.MemberID && (held.Count == 0 || d.Count == 0 || d.Count == held.Count) {
 			return d
@@ -188,7 +175,7 @@ func (s *Story) latest(e *Event, held audit.Delivery) *Delivery {
 }
 
 // delivery returns the delivery that an event refers to. If the log lacks it, it is created from the event.
-func (s *Story) delivery(e *Event, held audit.Delivery) *Delivery {
+func (s *Story) delivery(e *Event, held event.Delivery) *Delivery {
 	if d := s.latest(e, held); d != nil {
 		return d
 	}

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,7 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
@@ -40,11 +41,8 @@ func newAdminServer(ln net.Listener, a *App) *AdminServer {
 		fmt.Fprintln(w, "ok")
 	})
 	mux.Handle("GET /metrics", promhttp.HandlerFor(a.Metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
-	guard := live.Local
-	if a.config.Admin.ReadableFrom == config.Anywhere {
-		guard = func(next http.HandlerFunc) http.HandlerFunc { return next }
-	}
-	live.NewWitness(live.Config{Follow: func() *audit.Follower { return a.logs[0].to.Follow() }, About: a.about, Notes: a.notes}).Routes(mux, guard)
+	open := func(ctx context.Context) auditlog.Source { return auditlog.Follow(ctx, a.logs[0].to.Follow()) }
+	live.New(live.Config{Open: open, About: a.about, Notes: a.notes}).Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)
 	a.serveChaos(mux)
 	return NewHTTPServer(ln, mux)
 }
@@ -61,8 +59,10 @@ func NewHTTPServer(ln net.Listener, h http.Handler) *AdminServer {
 	}}
 }
 
-// notes returns problems that no event of the audit log shows: dead letters that wait in a spool.
-func (a *App) notes() (all []live.Note) {
+// notes returns problems that no event of the audit log shows: dead letters that wait in a spool, and faults
+// that were armed before the oldest remembered event.
+func (a *App) notes() []live.Note {
+	all := a.chaosNotes()
 	for _, c := range a.closers {
 		p, ok := c.(*dlq.Policy)
 		if !ok {
@@ -85,7 +85,8 @@ func (a *App) about() live.About {
 	for _, u := range a.config.Upstream.Bootstrap {
 		upstream = append(upstream, string(u))
 	}
-	return live.About{Cluster: strings.Join(upstream, ", "), Brokers: len(a.server.Listeners()) - 1, Version: buildinfo.ReadVersion().Version, Bootstrap: a.server.Addr()}
+	return live.About{Cluster: cmp.Or(a.options.Cluster, strings.Join(upstream, ", ")),
+		Brokers: len(a.server.Listeners()) - 1, Version: buildinfo.ReadVersion().Version, Bootstrap: a.server.Addr()}
 }
 
 // Serve serves until close is called, and then returns nil.

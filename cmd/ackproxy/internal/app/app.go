@@ -27,9 +27,13 @@ import (
 	"github.com/ackproxy/ackproxy/proxy"
 )
 
-// App is the running proxy with everything that belongs to it. Stop it with drain or close.
+// App is the running proxy with everything that belongs to it. Stop it with Drain or Stop, or with Close
+// if it was never started.
 type App struct {
 	config  config.Config
+	options Options
+	limits  *policy.DeliveryLimits
+	reports deadLetterReports
 	log     zerolog.Logger
 	Metrics *prometheus.Registry
 	server  *proxy.Server
@@ -52,6 +56,13 @@ type auditLog struct {
 	to    *audit.Auditor
 }
 
+// addLog adds an audit log, which New opens at its end.
+func (a *App) addLog(name string, sinks []audit.Sink) *auditLog {
+	l := &auditLog{name: name, sinks: sinks}
+	a.logs = append(a.logs, l)
+	return l
+}
+
 // Observe implements policy.Observer.
 func (l *auditLog) Observe(o *policy.Outcome) { l.to.Observe(o) }
 
@@ -63,17 +74,19 @@ func (l *auditLog) Lapsed(e *policy.Lapse) { l.to.Lapsed(e) }
 
 // New binds all listeners and opens all sinks, but does not serve yet. On an error it cleans up. Cancel ctx to stop
 // it early.
-func New(ctx context.Context, c config.Config, log zerolog.Logger) (*App, error) {
-	a := &App{config: c, log: log, Metrics: newRegistry(), Lost: make(chan struct{}, 1)}
-	if c.Admin.Listen != config.AdminNone {
+func New(ctx context.Context, c config.Config, log zerolog.Logger, o Options) (*App, error) {
+	a := &App{config: c, options: o, log: log, Metrics: newRegistry(), Lost: make(chan struct{}, 1)}
+	a.limits = &policy.DeliveryLimits{Broker: a.brokerLimit, Groups: c.Audit.DeliveryLimits, Default: c.Audit.DeliveryLimit}
+	if o.Admin != nil {
+		a.admin = newAdminServer(o.Admin, a)
+	} else if c.Admin.Listen != config.AdminNone {
 		ln, err := net.Listen("tcp", string(c.Admin.Listen))
 		if err != nil {
 			return nil, fmt.Errorf("admin.listen: %w (choose another address, or none)", err)
 		}
 		a.admin = newAdminServer(ln, a)
 	}
-	own := &auditLog{name: "audit", sinks: c.Audit.Sinks}
-	a.logs = append(a.logs, own)
+	own := a.addLog("audit", c.Audit.Sinks)
 	policies, err := a.startPolicies(ctx)
 	if err == nil {
 		err = a.allowChaos(&policies)
@@ -99,10 +112,11 @@ func New(ctx context.Context, c config.Config, log zerolog.Logger) (*App, error)
 			return nil, err
 		}
 	}
+	a.reports.connect(a.logs)
 	return a, nil
 }
 
-// Close releases what newApp has created when a later step fails.
+// Close releases what New has created when a later step fails.
 func (a *App) Close() {
 	if a.admin != nil {
 		a.admin.listener.Close()
@@ -158,6 +172,7 @@ func proxyConfig(c config.Config, all policies, r prometheus.Registerer, log zer
 		Registerer:      r,
 		Log:             log,
 	}
+	p.OAuthPrincipalClaim = c.Protocol.OAuthPrincipalClaim
 	for _, u := range c.Upstream.Bootstrap {
 		p.Upstream = append(p.Upstream, string(u))
 	}
@@ -169,15 +184,16 @@ func proxyConfig(c config.Config, all policies, r prometheus.Registerer, log zer
 
 func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 	return audit.Config{
-		Name:          l.name,
-		Acquisitions:  a.config.Audit.Acquisitions,
-		DeliveryLimit: a.config.Audit.DeliveryLimit,
-		Policies:      chain,
-		Version:       buildinfo.ReadVersion().Version,
-		Sinks:         forPeople(l.sinks),
-		TopicName:     a.server.TopicName,
-		Registerer:    a.Metrics,
-		OnError:       a.sinkFailed,
+		Name:           l.name,
+		Acquisitions:   a.config.Audit.Acquisitions,
+		DeliveryLimits: a.limits,
+		Instance:       a.options.Instance,
+		Policies:       chain,
+		Version:        buildinfo.ReadVersion().Version,
+		Sinks:          forPeople(l.sinks),
+		TopicName:      a.server.TopicName,
+		Registerer:     a.Metrics,
+		OnError:        a.sinkFailed,
 	}
 }
 
@@ -218,8 +234,8 @@ func (a *App) ReopenFiles(why os.Signal) {
 	}
 }
 
-// Drain stops everything in order: connections, audit logs, policies, admin server. With drain.delay, readiness fails
-// for that time first. A signal during the drain stops everything at once; then atOnce is true.
+// Drain stops everything in order: see Stop. With drain.delay, readiness fails for that time first.
+// A signal during the drain stops everything at once; then atOnce is true.
 func (a *App) Drain(signals <-chan os.Signal) (atOnce bool) {
 	a.draining.Store(true)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -231,15 +247,7 @@ func (a *App) Drain(signals <-chan os.Signal) (atOnce bool) {
 		case <-time.After(a.config.Drain.Delay):
 		case <-ctx.Done():
 		}
-		if err := a.server.Shutdown(ctx); err != nil {
-			a.log.Warn().Err(err).Msg("the drain is not complete: open connections were closed")
-		}
-		a.closeLogs(ctx)
-		a.closePolicies()
-		if a.admin != nil {
-			a.admin.Close()
-		}
-		a.serving.Wait()
+		_ = a.Stop(ctx) // it has logged the error
 	}()
 	select {
 	case <-done:
@@ -256,21 +264,52 @@ func (a *App) Drain(signals <-chan os.Signal) (atOnce bool) {
 	return true
 }
 
+// Stop stops connections, policies, audit logs and the admin server, in this order: the last dead letters still need
+// their lines. It stops waiting for clients when ctx ends. An error means that an audit log is incomplete.
+func (a *App) Stop(ctx context.Context) error {
+	if err := a.server.Shutdown(ctx); err != nil {
+		a.log.Warn().Err(err).Msg("the drain is not complete: open connections were closed")
+	}
+	closed := make(chan struct{})
+	go func() {
+		defer close(closed)
+		a.closePolicies()
+	}()
+	select {
+	case <-closed:
+	case <-ctx.Done():
+	case <-time.After(policyCloseWait):
+	}
+	err := a.closeLogs(ctx)
+	<-closed
+	if a.admin != nil {
+		a.admin.Close()
+	}
+	a.serving.Wait()
+	return err
+}
+
+// policyCloseWait is how long the audit logs wait for the policies to stop. A policy that hangs must not use up the
+// time that sinks have before the process is killed.
+const policyCloseWait = 2 * time.Second
+
 // closeLogs writes all queued lines. Sinks have 5 seconds for that, or half a second once ctx is cancelled.
-func (a *App) closeLogs(ctx context.Context) {
+func (a *App) closeLogs(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(500*time.Millisecond, cancel) })()
 	var all sync.WaitGroup
-	for _, l := range a.logs {
+	errs := make([]error, len(a.logs))
+	for i, l := range a.logs {
 		if l.to == nil {
 			continue
 		}
 		all.Go(func() {
-			if err := l.to.Close(limited); err != nil {
-				a.log.Error().Err(err).Str("stream", l.name).Msg("the audit log is incomplete")
+			if errs[i] = l.to.Close(limited); errs[i] != nil {
+				a.log.Error().Err(errs[i]).Str("stream", l.name).Msg("the audit log is incomplete")
 			}
 		})
 	}
 	all.Wait()
+	return errors.Join(errs...)
 }

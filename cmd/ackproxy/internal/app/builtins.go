@@ -5,6 +5,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/rs/zerolog"
+
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
@@ -19,7 +22,17 @@ type builtin struct {
 	decides bool
 	failure config.OnFailure // default of on_failure; empty means forward
 	timeout time.Duration    // shortest timeout that the configuration may set
-	open    func(a *App, name string, config []byte) (opened, error)
+	open    func(d dependencies, name string, config []byte) (opened, error)
+}
+
+// dependencies is what built-in policies get from the proxy.
+type dependencies struct {
+	stateDir     string
+	log          zerolog.Logger
+	metrics      prometheus.Registerer
+	limits       *policy.DeliveryLimits
+	deadLettered func(policy.DeadLetterReport) // gives letters that no verdict names their audit line
+	addLog       func(name string, sinks []audit.Sink) *auditLog
 }
 
 // opened is an open built-in policy. If it implements io.Closer, it is closed at the end.
@@ -53,14 +66,12 @@ func checkAudit(p *config.Policy, _ string) error {
 
 // openAudit opens an additional audit log. The prefix of its name keeps its metrics apart from those of the section
 // audit.
-func openAudit(a *App, name string, config []byte) (opened, error) {
+func openAudit(d dependencies, name string, config []byte) (opened, error) {
 	sinks, err := audit.ReadConfig(config)
 	if err != nil {
 		return opened{}, err
 	}
-	l := &auditLog{name: "policies." + name, sinks: sinks}
-	a.logs = append(a.logs, l)
-	return opened{observer: l}, nil
+	return opened{observer: d.addLog("policies."+name, sinks)}, nil
 }
 
 func checkEndpoints(p *config.Policy, _ string) error {
@@ -68,7 +79,7 @@ func checkEndpoints(p *config.Policy, _ string) error {
 	return err
 }
 
-func openEndpoints(_ *App, name string, config []byte) (opened, error) {
+func openEndpoints(_ dependencies, name string, config []byte) (opened, error) {
 	p, err := endpoints.New(name, config)
 	if err != nil {
 		return opened{}, err
@@ -95,9 +106,9 @@ func warnDLQ(p *config.Policy, c *config.Config) error {
 }
 
 // openDLQ opens the dead-letter policy. The policy is also an observer.
-func openDLQ(a *App, name string, config []byte) (opened, error) {
-	p, err := dlq.New(context.Background(), name, config, dlq.Deps{StateDir: a.config.State.Dir, Metrics: a.Metrics, Deliveries: true,
-		Notify: func(text string) { a.log.Warn().Str("policy", name).Msg(text) }})
+func openDLQ(d dependencies, name string, config []byte) (opened, error) {
+	p, err := dlq.New(context.Background(), name, config, dlq.Deps{StateDir: d.stateDir, Metrics: d.metrics, Deliveries: true,
+		Notify: func(text string) { d.log.Warn().Str("policy", name).Msg(text) }})
 	if err != nil {
 		return opened{}, err
 	}

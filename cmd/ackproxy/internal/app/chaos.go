@@ -155,3 +155,15 @@ func (a *App) armChaos(w http.ResponseWriter, r *http.Request) {
 	}
 	a.chaosStatus(w, r)
 }
+
+// chaosNotes returns a note for the live page while a scenario is armed.
+func (a *App) chaosNotes() []live.Note {
+	if a.chaos == nil {
+		return nil
+	}
+	s := a.chaos.Status()
+	if !s.Armed {
+		return nil
+	}
+	return []live.Note{live.ChaosNote(s.Name, s.DryRun, time.Now().Add(s.Left))}
+}

@@ -4,6 +4,8 @@ package app
 
 import (
 	"net/http"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
 )
 
 // The build tag nochaos leaves out fault injection.
@@ -16,3 +18,5 @@ func (a *App) allowChaos(*policies) error { return nil }
 func (a *App) ChaosOff(string) {}
 
 func (a *App) serveChaos(*http.ServeMux) {}
+
+func (a *App) chaosNotes() []live.Note { return nil }

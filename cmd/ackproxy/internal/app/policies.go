@@ -68,8 +68,14 @@ func (a *App) startPolicies(ctx context.Context) (all policies, err error) {
 			all.endpoints = append(all.endpoints, policy.EndpointMember{Policy: o.maps, Timeout: p.Timeout})
 		}
 	}
-	if len(members) > 0 {
+	all.observers = append(all.observers, a.options.Observers...)
+	if len(members) > 0 || a.options.Guest != nil {
 		if all.chain, err = policy.NewChain(members...); err != nil {
+			return all, err
+		}
+	}
+	if a.options.Guest != nil {
+		if _, err = all.chain.Invite(policy.Member{Policy: a.options.Guest}); err != nil {
 			return all, err
 		}
 	}
@@ -81,7 +87,8 @@ func (a *App) open(ctx context.Context, p config.Policy) (o opened, err error) {
 	if p.Builtin == "" {
 		return a.startPlugin(ctx, p)
 	}
-	if o, err = builtins[p.Builtin].open(a, p.Name, p.Config); err != nil {
+	d := dependencies{stateDir: a.config.State.Dir, log: a.log, metrics: a.Metrics, limits: a.limits, deadLettered: a.reports.add, addLog: a.addLog}
+	if o, err = builtins[p.Builtin].open(d, p.Name, p.Config); err != nil {
 		return o, fmt.Errorf("policy %s: %w", p.Name, err)
 	}
 	if c, ok := o.policy.(io.Closer); ok {

@@ -1,60 +1,31 @@
 package cli
 
 import (
-	"bufio"
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"os"
-	"strings"
+	"slices"
 	"time"
 
-	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/zstd"
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
 // DefaultAdmin is the default address of the admin port.
 const DefaultAdmin = "127.0.0.1:9464"
 
+// AddAdminFlag adds --admin.
 func AddAdminFlag(cmd *cobra.Command, admin *string) {
 	cmd.Flags().StringVar(admin, "admin", "", "admin `ADDR` of the running proxy (default "+DefaultAdmin+")")
 }
 
-// ReadLogs calls read for each log: files, standard input, or the recent events of a running proxy.
-func ReadLogs(cmd *cobra.Command, files []string, admin string, read func(io.Reader) error) error {
-	switch {
-	case admin != "" && len(files) > 0:
-		return Misused("--admin and files cannot be used together")
-	case len(files) == 0 && (admin != "" || !Piped(cmd.InOrStdin())):
-		events, err := RecentEvents(ContextOf(cmd), admin, false)
-		if err != nil {
-			return Failed(err)
-		}
-		defer events.Close()
-		if err := read(events); err != nil {
-			return Failed(fmt.Errorf("the proxy's events: %w", err))
-		}
-		return nil
-	case len(files) == 0:
-		files = []string{"-"}
-	}
-	for _, name := range files {
-		if err := readLog(cmd, name, read); err != nil {
-			return Failed(err)
-		}
-	}
-	return nil
-}
-
-// Piped reports whether standard input is a pipe or a file, and not a terminal or /dev/null.
-func Piped(in io.Reader) bool {
+// piped reports whether standard input is a pipe or a file, and not a terminal or /dev/null.
+func piped(in io.Reader) bool {
 	f, ok := in.(*os.File)
 	if !ok {
 		return true
@@ -66,18 +37,6 @@ func Piped(in io.Reader) bool {
 // silence is how long standard input may be silent before a note says that the command waits for it. In a remote shell,
 // standard input can be a pipe that nobody writes to.
 const silence = 2 * time.Second
-
-// Noticed returns standard input. It prints a note if no input comes before done is called.
-func Noticed(cmd *cobra.Command) (in io.Reader, done func()) {
-	note := time.AfterFunc(silence, func() {
-		cmd.PrintErrln("reading standard input; use --admin " + DefaultAdmin + " to ask the proxy on this machine instead")
-	})
-	return readerFunc(func(p []byte) (int, error) {
-		n, err := cmd.InOrStdin().Read(p)
-		note.Stop()
-		return n, err
-	}), func() { note.Stop() }
-}
 
 type readerFunc func(p []byte) (int, error)
 
@@ -92,76 +51,61 @@ func ContextOf(cmd *cobra.Command) context.Context {
 	return context.Background()
 }
 
-func readLog(cmd *cobra.Command, name string, read func(io.Reader) error) error {
-	in, title := io.Reader(nil), "standard input"
-	if name == "-" {
-		piped, done := Noticed(cmd)
-		defer done()
-		in = piped
-	} else {
-		f, err := os.Open(name)
-		if err != nil {
-			return err
+// noticed returns standard input. It prints a note if the first read takes long.
+func noticed(cmd *cobra.Command) io.Reader {
+	first := true
+	return readerFunc(func(p []byte) (int, error) {
+		if first {
+			first = false
+			defer time.AfterFunc(silence, func() {
+				cmd.PrintErrln("reading standard input; use --admin " + DefaultAdmin + " to ask the proxy on this machine instead")
+			}).Stop()
 		}
-		defer f.Close()
-		in, title = f, name
+		return cmd.InOrStdin().Read(p)
+	})
+}
+
+// LogInput says where a command reads the audit log.
+type LogInput struct {
+	Files  []string
+	Admin  string
+	Follow bool // wait for new lines; there is at most one file then
+}
+
+// Stdin reports whether the log comes from standard input alone.
+func (in LogInput) Stdin(cmd *cobra.Command) bool {
+	return slices.Equal(in.Files, []string{"-"}) || len(in.Files) == 0 && in.Admin == "" && piped(cmd.InOrStdin())
+}
+
+// Open returns the log: files, standard input, or else the events of a running proxy. The caller must close it.
+func (in LogInput) Open(cmd *cobra.Command) (auditlog.Source, error) {
+	warn := func(text string) { cmd.PrintErrln(term.Visible(text)) }
+	switch {
+	case in.Admin != "" && len(in.Files) > 0:
+		return nil, Misused("--admin and files cannot be used together")
+	case in.Stdin(cmd):
+		return auditlog.Files([]string{"-"}, noticed(cmd), warn), nil
+	case len(in.Files) > 0 && in.Follow:
+		source, err := auditlog.FollowFile(ContextOf(cmd), in.Files[0], warn)
+		return source, ReadFailed(err)
+	case len(in.Files) > 0:
+		return auditlog.Files(in.Files, noticed(cmd), warn), nil
 	}
-	plain, err := unpacked(in)
+	base, err := settings.AdminURL(cmp.Or(in.Admin, DefaultAdmin))
+	if err != nil {
+		return nil, Misused("--admin: %w", err)
+	}
+	source := auditlog.Admin(ContextOf(cmd), base, warn)
+	if in.Follow {
+		return source, nil
+	}
+	return auditlog.Backlog(source), nil
+}
+
+// ReadFailed ends a command with the error of a log, which may repeat text from anywhere. It returns nil for nil.
+func ReadFailed(err error) error {
 	if err == nil {
-		defer plain.Close()
-		err = read(plain)
-	}
-	if errors.Is(err, io.ErrUnexpectedEOF) { // a file that is still being compressed ends like this
-		cmd.PrintErrf("%s is cut off: only the part before the cut is used\n", term.Visible(title))
 		return nil
 	}
-	if err != nil && !strings.Contains(err.Error(), title) {
-		err = fmt.Errorf("%s: %w", term.Visible(title), err)
-	}
-	return err
-}
-
-// unpacked decompresses gzip and zstd. It looks at the first bytes, because the names of rotated files differ too much.
-func unpacked(in io.Reader) (io.ReadCloser, error) {
-	b := bufio.NewReader(in)
-	start, err := b.Peek(4)
-	switch {
-	case err != nil && err != io.EOF:
-		return nil, err
-	case bytes.HasPrefix(start, []byte("\x1f\x8b")):
-		return gzip.NewReader(b)
-	case bytes.Equal(start, []byte("\x28\xb5\x2f\xfd")):
-		z, err := zstd.NewReader(b)
-		if err != nil {
-			return nil, err
-		}
-		return z.IOReadCloser(), nil
-	}
-	return io.NopCloser(b), nil
-}
-
-// RecentEvents asks a running proxy for its recent audit lines. With follow, new lines keep coming. The caller must
-// close the result.
-func RecentEvents(ctx context.Context, admin string, follow bool) (io.ReadCloser, error) {
-	if admin == "" {
-		admin = DefaultAdmin
-	}
-	u := url.URL{Scheme: "http", Host: admin, Path: "/events"}
-	if follow {
-		u.RawQuery = "follow=1"
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
-	if err != nil {
-		return nil, err
-	}
-	answer, err := (&http.Transport{}).RoundTrip(r) // without a proxy from the environment
-	if err != nil {
-		return nil, fmt.Errorf("no ackproxy answers at %s: %w (use --admin to set its address, or name its audit files)", term.Visible(admin), err)
-	}
-	if answer.StatusCode != http.StatusOK {
-		said, _ := io.ReadAll(io.LimitReader(answer.Body, 500))
-		answer.Body.Close()
-		return nil, fmt.Errorf("%s answers %s: %s", term.Visible(admin), answer.Status, term.Visible(strings.TrimSpace(string(said))))
-	}
-	return answer.Body, nil
+	return Failed(errors.New(term.Visible(err.Error())))
 }

@@ -27,6 +27,10 @@ func (l *loader) check() {
 		o, path := l.at("upstream.bootstrap")
 		l.add(o, path, "no broker is given", "write [host:port]")
 	}
+	if claim := l.config.Protocol.OAuthPrincipalClaim; claim == "" || strings.ContainsAny(claim, " \t") {
+		o, path := l.at("protocol.oauth_principal_claim")
+		l.add(o, path, fmt.Sprintf("%q is not the name of a claim", claim), "write one name, such as sub or preferred_username")
+	}
 	l.applySchemes()
 	l.checkAddresses()
 	l.checkTLS()

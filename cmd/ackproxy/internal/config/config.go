@@ -63,6 +63,7 @@ type Protocol struct {
 	HeaderTimeout       time.Duration `yaml:"header_timeout" default:"10s" min:"1ms" help:"time limit for receiving a message once it has begun; large messages get this time for every 64KiB"`
 	UnknownAPIs         UnknownAPIs   `yaml:"unknown_apis" default:"pass" one:"pass,hide" help:"pass APIs that this version does not know, or hide them from clients"`
 	SASLv0              SASLv0        `yaml:"sasl_v0" default:"known" one:"known,relay" help:"for SaslHandshake v0. known: allow only mechanisms that the proxy can follow; relay: pass all others too, without an audit"`
+	OAuthPrincipalClaim string        `yaml:"oauth_principal_claim" default:"sub" help:"claim of an OAuth token that names the user; the same as the brokers' sasl.oauthbearer.sub.claim.name"`
 	TxnShareAcknowledge Txn           `yaml:"txn_share_acknowledge"`
 }
 
@@ -100,9 +101,10 @@ type PluginFile struct {
 
 // Audit has the settings of the audit log.
 type Audit struct {
-	Sinks         []audit.Sink `yaml:"sinks" expand:"path" default:"stdout" help:"where the audit log goes; [] writes no log and only counts in metrics"`
-	Acquisitions  bool         `yaml:"acquisitions" default:"true" help:"also log each delivery of records (share.acquire)"`
-	DeliveryLimit int          `yaml:"delivery_limit" default:"5" min:"2" max:"32767" help:"the brokers' group.share.delivery.count.limit; after this many deliveries a record counts as archived"`
+	Sinks          []audit.Sink   `yaml:"sinks" expand:"path" default:"stdout" help:"where the audit log goes; [] writes no log and only counts in metrics"`
+	Acquisitions   bool           `yaml:"acquisitions" default:"true" help:"also log each delivery of records (share.acquire)"`
+	DeliveryLimit  int            `yaml:"delivery_limit" default:"5" min:"2" max:"32767" help:"delivery limit to assume for a group if neither the brokers nor delivery_limits give one; a higher delivery count that is seen replaces it"`
+	DeliveryLimits map[string]int `yaml:"delivery_limits" default:"" min:"2" max:"32767" help:"share.delivery.count.limit by group, for when no dlq policy can read it from the brokers"`
 }
 
 // Admin has the settings of the admin port.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/story"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // ack applies an acknowledgement to a window. Between two boundaries of its ranges, all offsets are treated alike.
@@ -39,7 +39,7 @@ func (m *model) ack(w *window, e *story.Event, by *member) {
 
 // cutsOf returns the boundaries of all ranges of an acknowledgement, in ascending order.
 func cutsOf(e *story.Event) (cuts []int64) {
-	add := func(first, last audit.Offset) {
+	add := func(first, last event.Offset) {
 		if first >= 0 && last < maxOffset {
 			cuts = append(cuts, int64(first), int64(last)+1)
 		}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditlog"
 )
 
 // crowd returns the log of 25 groups with 200 members each, which process 400 partitions. Each partition has two
@@ -37,7 +39,7 @@ func crowd(now time.Time, round int) []byte {
 func crowded(tb testing.TB, now time.Time) *feed {
 	f := &feed{model: newModel()}
 	for round := range 3 {
-		f.read(crowd(now, round), 0)
+		f.read(auditlog.Batch{}, new(Live).parse(crowd(now, round)), false)
 	}
 	if n, members := f.model.windows.Len(), f.model.members.Len(); n != 10_000 || members != 5000 {
 		tb.Fatalf("%d windows, %d members", n, members)
@@ -71,7 +73,7 @@ func BenchmarkLines(b *testing.B) {
 	f := &feed{model: newModel()}
 	b.SetBytes(int64(len(lines)))
 	for b.Loop() {
-		f.read(lines, 0)
+		f.read(auditlog.Batch{}, new(Live).parse(lines), false)
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*n), "ns/line")
 }

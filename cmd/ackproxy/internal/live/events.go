@@ -1,15 +1,13 @@
 package live
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
-	"sync/atomic"
 	"time"
 
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
 )
 
 // mostFollowers limits how many clients read recent events at the same time, because each needs a buffer.
@@ -38,68 +36,48 @@ func loopback(address string) bool {
 	return host == "localhost" || err == nil && ip.Unmap().IsLoopback()
 }
 
-// witness serves what an audit log remembers: its lines, the story of a record, and the live page.
-type witness struct {
-	follow    func() *audit.Follower
-	followers atomic.Int32
-	live      *Live
-}
-
-func NewWitness(c Config) *witness { return &witness{follow: c.Follow, live: New(c)} }
-
-// Routes registers the paths. guard limits who may read them.
-func (s *witness) Routes(mux *http.ServeMux, guard func(http.HandlerFunc) http.HandlerFunc) {
-	mux.HandleFunc("GET /events", guard(s.events))
-	mux.HandleFunc("GET /explain", guard(s.explain))
-	mux.HandleFunc("GET /live", guard(s.live.ServeHTTP))
-	mux.HandleFunc("GET /", guard(Files().ServeHTTP))
-}
-
-// reads calls read with a new follower of the log, unless there are too many already.
-func (s *witness) reads(w http.ResponseWriter, read func(*audit.Follower)) {
-	defer s.followers.Add(-1)
-	if s.followers.Add(1) > mostFollowers {
-		http.Error(w, fmt.Sprintf("%d readers are connected already", mostFollowers), http.StatusServiceUnavailable)
-		return
+// Routes registers the page and its paths. Unless anywhere is set, only users of this machine may read them.
+func (l *Live) Routes(mux *http.ServeMux, anywhere bool) {
+	for path, handler := range map[string]http.HandlerFunc{
+		"GET /events": l.limited(l.events), "GET /explain": l.limited(l.explain), "GET /live": l.ServeHTTP, "GET /": Files().ServeHTTP,
+	} {
+		if !anywhere {
+			handler = Local(handler)
+		}
+		mux.HandleFunc(path, handler)
 	}
-	f := s.follow()
-	defer f.Close()
-	read(f)
+}
+
+// limited refuses a request if too many others are reading the log.
+func (l *Live) limited(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		defer l.followers.Add(-1)
+		if l.followers.Add(1) > mostFollowers {
+			http.Error(w, fmt.Sprintf("%d readers are connected already", mostFollowers), http.StatusServiceUnavailable)
+			return
+		}
+		next(w, r)
+	}
 }
 
 // events sends the latest lines of the audit log. With follow=1 it continues until the reader leaves.
-func (s *witness) events(w http.ResponseWriter, r *http.Request) {
-	s.reads(w, func(f *audit.Follower) { follow(w, r, f) })
-}
-
-func follow(w http.ResponseWriter, r *http.Request, f *audit.Follower) {
+func (l *Live) events(w http.ResponseWriter, r *http.Request) {
+	log := l.cfg.Open(r.Context())
+	defer log.Close()
+	if r.URL.Query().Get("follow") != "1" {
+		log = auditlog.Backlog(log)
+	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	c := http.NewResponseController(w)
 	_ = c.SetReadDeadline(time.Time{}) // the deadline of the server would cancel the context
-	for {
-		lines, missed, more := f.Next()
+	_ = auditlog.Each(log, func(b auditlog.Batch) error {
 		_ = c.SetWriteDeadline(time.Now().Add(30 * time.Second)) // for a client that has stopped reading
-		if missed > 0 {
-			fmt.Fprintf(w, `{"v":1,"type":"audit.control","control":{"kind":"skipped","lines":%d}}`+"\n", missed)
+		if b.Missed > 0 {
+			w.Write(auditlog.SkippedLine(b.Missed))
 		}
-		if _, err := w.Write(lines); err != nil {
-			return
+		if _, err := w.Write(b.Lines); err != nil || !b.CaughtUp {
+			return err
 		}
-		if len(lines) > 0 {
-			continue
-		}
-		if more == nil || r.URL.Query().Get("follow") != "1" || c.Flush() != nil || !arrives(r.Context(), more) {
-			return
-		}
-	}
-}
-
-// arrives waits for more lines. It returns false if ctx is cancelled first.
-func arrives(ctx context.Context, more <-chan struct{}) bool {
-	select {
-	case <-more:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+		return c.Flush()
+	})
 }

@@ -1,16 +1,16 @@
 package live
 
 import (
+	"context"
 	"encoding/json"
-	"io"
+	"errors"
 	"net/http"
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/search"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/story"
-	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
 // explainedHere is the answer for the live page: the output of "explain -o json", and the sentences of the text output.
@@ -42,38 +42,47 @@ type toldStep struct {
 }
 
 // explain answers with the story of one record in a group, made from recent events.
-func (s *witness) explain(w http.ResponseWriter, r *http.Request) {
-	record, err := search.ParseRecord(r.FormValue("topic") + "/" + r.FormValue("partition") + "/" + r.FormValue("offset"))
+func (l *Live) explain(w http.ResponseWriter, r *http.Request) {
+	record, err := auditlog.ParseRecord(r.FormValue("topic") + "/" + r.FormValue("partition") + "/" + r.FormValue("offset"))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	s.reads(w, func(f *audit.Follower) {
-		log := search.New(record)
-		if err := log.Read(&past{of: f}); err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
-			return
-		}
-		stories, err := render.Tell(log, record, r.FormValue("group"))
-		if err != nil {
-			w.WriteHeader(http.StatusNoContent) // nothing is known about the record
-			return
-		}
+	stories, err := l.stories(r.Context(), record, r.FormValue("group"))
+	switch {
+	case errors.Is(err, render.ErrNothingKnown):
+		w.WriteHeader(http.StatusNoContent)
+	case err != nil:
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	default:
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
-		_ = json.NewEncoder(w).Encode(s.explainHere(stories[len(stories)-1])) // if several topics had this name, the latest counts
-	})
+		_ = json.NewEncoder(w).Encode(l.explainHere(stories[len(stories)-1])) // if several topics had this name, the latest counts
+	}
 }
 
-func (w *witness) explainHere(s *story.Story) explainedHere {
+func (l *Live) stories(ctx context.Context, record auditlog.Record, group string) ([]*story.Story, error) {
+	if l.cfg.Stories != nil {
+		return l.cfg.Stories(ctx, record, group)
+	}
+	log := auditlog.Backlog(l.cfg.Open(ctx))
+	defer log.Close()
+	found, err := render.Find(log, record)
+	if err != nil {
+		return nil, err
+	}
+	return found.Stories(group)
+}
+
+func (l *Live) explainHere(s *story.Story) explainedHere {
 	out := explainedHere{Explained: render.Explain(s), Says: render.StateWords[s.State].Text, Next: render.Next(s), Missing: []string{}}
-	for _, l := range s.Lacks {
-		out.Missing = append(out.Missing, l.What+render.Span(l))
+	for _, lack := range s.Lacks {
+		out.Missing = append(out.Missing, lack.What+render.Span(lack))
 	}
 	for _, d := range s.Deliveries {
 		a := &d.To.Actor
 		told := toldDelivery{Count: d.Count, At: d.Began(), LockMs: d.Lock.Milliseconds(), Client: d.To.Client(), Principal: a.Principal, Address: a.Address,
-			Member: w.live.Number(s.Record.Group, a.MemberID), Said: []toldStep{}}
+			Member: l.Number(s.Record.Group, a.MemberID), Said: []toldStep{}}
 		t := render.Teller{Hear: func(s render.Sentence) {
 			told.Said = append(told.Said, toldStep{s.At, s.Style == term.Red || s.Style == term.Alarm, s.Lead, s.Rest})
 		}}
@@ -86,22 +95,4 @@ func (w *witness) explainHere(s *story.Story) explainedHere {
 		out.Deliveries = append(out.Deliveries, told)
 	}
 	return out
-}
-
-// past reads the events that a follower already has, and does not wait for more.
-type past struct {
-	of   *audit.Follower
-	rest []byte
-}
-
-// Read implements io.Reader.
-func (p *past) Read(b []byte) (int, error) {
-	if len(p.rest) == 0 {
-		if p.rest, _, _ = p.of.Next(); len(p.rest) == 0 {
-			return 0, io.EOF
-		}
-	}
-	n := copy(b, p.rest)
-	p.rest = p.rest[n:]
-	return n, nil
 }

@@ -12,21 +12,29 @@ import (
 	"bytes"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/story"
-	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
 // linger is how long the model lives after the last viewer has left, because pages are often reloaded or hidden only
-// for a moment.
+// for a moment. The log is not read during this time.
 const linger = 30 * time.Second
 
 // Config has the dependencies of a Live.
 type Config struct {
-	Follow func() *audit.Follower // returns a follower that begins with the oldest remembered event
-	About  func() About           // describes the proxy
-	Notes  func() []Note          // returns more problems; called once a second while somebody watches; may be nil
+	// Open returns the log, from the oldest remembered event on. The Source must end when ctx is cancelled.
+	Open func(ctx context.Context) auditlog.Source
+	// About describes the proxy.
+	About func() About
+	// Notes returns more problems. It is called once a second while somebody watches, and may be nil.
+	Notes func() []Note
+	// Stories finds the stories of a record for /explain. If it is nil, the backlog of Open is searched.
+	Stories func(ctx context.Context, record auditlog.Record, group string) ([]*story.Story, error)
+	// OnEvent sees each event that the model reads, and must not keep it. It may be nil.
+	OnEvent func(*story.Event)
 }
 
 // About describes the proxy.
@@ -40,16 +48,17 @@ type About struct {
 
 // Live owns the model while somebody watches. Its methods are safe for concurrent use.
 type Live struct {
-	cfg Config
+	cfg       Config
+	followers atomic.Int32 // readers of /events and /explain
 
-	mu      sync.Mutex
-	viewers int
-	left    time.Time // when the last viewer left
-	now     *feed     // nil if nobody watches
+	mu       sync.Mutex
+	viewers  int
+	returned chan struct{} // receives a value when a viewer comes
+	now      *feed         // nil if nobody watches
 }
 
 // New returns a Live. It does nothing until the first viewer comes.
-func New(cfg Config) *Live { return &Live{cfg: cfg} }
+func New(cfg Config) *Live { return &Live{cfg: cfg, returned: make(chan struct{}, 1)} }
 
 // feed is a model that reads the log.
 type feed struct {
@@ -57,6 +66,11 @@ type feed struct {
 	model  *model
 	caught chan struct{} // closed once the model has all remembered events
 	over   chan struct{} // closed at the end of the log
+	err    error         // why the log ended; valid once over is closed
+
+	behindSince time.Time // since when lines are waiting; zero if none are
+	stop        context.CancelFunc
+	expiry      *time.Timer // runs while nobody watches; guarded by Live.mu
 }
 
 // enter adds a viewer. The caller must call leave.
@@ -65,8 +79,16 @@ func (l *Live) enter() *feed {
 	defer l.mu.Unlock()
 	l.viewers++
 	if l.now == nil {
-		l.now = &feed{model: newModel(), caught: make(chan struct{}), over: make(chan struct{})}
-		go l.follow(l.now, l.cfg.Follow())
+		ctx, stop := context.WithCancel(context.Background())
+		l.now = &feed{model: newModel(), caught: make(chan struct{}), over: make(chan struct{}), stop: stop, behindSince: time.Now()}
+		go l.follow(ctx, l.now, l.cfg.Open(ctx))
+	}
+	if l.now.expiry != nil {
+		l.now.expiry.Stop()
+	}
+	select {
+	case l.returned <- struct{}{}:
+	default:
 	}
 	return l.now
 }
@@ -75,7 +97,9 @@ func (l *Live) leave() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.viewers--
-	l.left = time.Now()
+	if l.viewers == 0 {
+		l.now.expiry = time.AfterFunc(linger, l.expire)
+	}
 }
 
 // Number returns the number of a member on the page, or nil.
@@ -94,67 +118,93 @@ func (l *Live) Number(group, member string) *int {
 	return nil
 }
 
-// idle stops the feed if there was no viewer for a while.
-func (l *Live) idle() bool {
+// Run reads the log even without viewers, until it ends or ctx is cancelled. It returns the error of the log.
+func (l *Live) Run(ctx context.Context) error {
+	f := l.enter()
+	defer l.leave()
+	defer context.AfterFunc(ctx, f.stop)()
+	if <-f.over; ctx.Err() != nil {
+		return nil
+	}
+	return f.err
+}
+
+// expire stops the feed, unless a viewer has come back.
+func (l *Live) expire() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.viewers > 0 || time.Since(l.left) < linger {
-		return false
+	if l.viewers == 0 && l.now != nil {
+		l.now.stop()
+		l.now = nil
 	}
-	l.now = nil
-	return true
+}
+
+// awaitViewer waits until somebody watches or ctx is cancelled, and reports whether it had to wait.
+func (l *Live) awaitViewer(ctx context.Context) (waited bool) {
+	for ; l.viewerCount() == 0 && ctx.Err() == nil; waited = true {
+		select {
+		case <-l.returned:
+		case <-ctx.Done():
+		}
+	}
+	return waited
+}
+
+func (l *Live) viewerCount() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.viewers
 }
 
 // follow reads events into the model until the feed stops or the log ends.
-func (l *Live) follow(f *feed, log *audit.Follower) {
-	defer log.Close()
+func (l *Live) follow(ctx context.Context, f *feed, log auditlog.Source) {
 	caught := sync.OnceFunc(func() { close(f.caught) })
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	for {
-		lines, missed, more := log.Next()
-		f.read(lines, missed)
-		if len(lines) > 0 {
+	defer close(f.over)
+	defer caught()
+	defer log.Close()
+	paused := false
+	f.err = auditlog.Each(log, func(b auditlog.Batch) error {
+		if f.read(b, l.parse(b.Lines), paused); b.CaughtUp {
+			caught()
+		}
+		paused = l.awaitViewer(ctx)
+		return ctx.Err()
+	})
+}
+
+// parse parses lines. It runs while the model is not locked.
+func (l *Live) parse(lines []byte) (events []*story.Event) {
+	for line := range bytes.Lines(lines) {
+		e, err := story.Parse(line)
+		if err != nil {
 			continue
 		}
-		caught()
-		if more == nil {
-			close(f.over)
-			return
+		if l.cfg.OnEvent != nil {
+			l.cfg.OnEvent(e)
 		}
-		if l.idle() {
-			return
-		}
-		wait(ctx, more, time.Second)
+		e.Line = nil // the line belongs to the source
+		events = append(events, e)
 	}
+	return events
 }
 
-// wait waits until more is closed, but not longer than most.
-func wait(ctx context.Context, more <-chan struct{}, most time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, most)
-	defer cancel()
-	select {
-	case <-more:
-	case <-ctx.Done():
-	}
-}
-
-// read reads complete lines. It parses them before it locks the model.
-func (f *feed) read(lines []byte, missed uint64) {
-	var events []*story.Event
-	for line := range bytes.Lines(lines) {
-		if e, err := story.Parse(line); err == nil {
-			e.Line = nil // the line belongs to the follower
-			events = append(events, e)
-		}
-	}
+// read applies the events of a batch. After a pause, missed lines do not mean that the page is too slow.
+func (f *feed) read(b auditlog.Batch, events []*story.Event, paused bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if missed > 0 {
-		f.model.notes.add(Note{Kind: "page_behind", Lost: missed}, time.Now())
+	if b.Missed > 0 {
 		f.model.miss(nil)
+		if !paused {
+			f.model.notes.add(Note{Kind: "page_behind", Lost: b.Missed}, time.Now())
+		}
 	}
 	for _, e := range events {
 		f.model.add(e)
+	}
+	switch {
+	case b.CaughtUp:
+		f.behindSince = time.Time{}
+	case paused || f.behindSince.IsZero():
+		f.behindSince = time.Now()
 	}
 }

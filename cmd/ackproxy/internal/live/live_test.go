@@ -2,6 +2,7 @@ package live
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/story"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
@@ -47,7 +49,7 @@ func TestNoViewers(t *testing.T) {
 		a := auditor(t)
 		defer a.Close(t.Context())
 		followers := 0
-		l := New(Config{Follow: func() *audit.Follower { followers++; return a.Follow() }})
+		l := New(Config{Open: func(ctx context.Context) auditlog.Source { followers++; return auditlog.Follow(ctx, a.Follow()) }})
 		synctest.Wait()
 		if followers != 0 {
 			t.Error("somebody follows before anybody looks")
@@ -74,7 +76,7 @@ func TestNoViewers(t *testing.T) {
 // TestStream reads the data for a viewer: first everything, then the changes, until the log ends.
 func TestStream(t *testing.T) {
 	a := auditor(t)
-	l := New(Config{Follow: a.Follow, About: func() About { return About{Cluster: "here", Bootstrap: "localhost:1"} }})
+	l := New(Config{Open: opener(a), About: func() About { return About{Cluster: "here", Bootstrap: "localhost:1"} }})
 	server := httptest.NewServer(l)
 	defer server.Close()
 	answer, err := http.Get(server.URL + "?open=billing/orders/3&size=5")
@@ -223,4 +225,8 @@ func TestRatesOfGroup(t *testing.T) {
 			t.Errorf("%q: %v, want %v", filter, got, want)
 		}
 	}
+}
+
+func opener(a *audit.Auditor) func(context.Context) auditlog.Source {
+	return func(ctx context.Context) auditlog.Source { return auditlog.Follow(ctx, a.Follow()) }
 }

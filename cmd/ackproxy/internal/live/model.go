@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"github.com/ackproxy/ackproxy/internal/story"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // Limits of a model. If there are too many windows or members, the one without events for the longest time is removed.
@@ -179,7 +179,7 @@ func (m *model) acquire(w *window, e *story.Event, by *member) {
 
 // about returns the delivery that an event refers to. latest says whether it is the latest delivery of the run, or a
 // newer one that the log lacks.
-func about(old *delivery, by *member, held audit.Delivery, e *story.Event) (d delivery, latest bool) {
+func about(old *delivery, by *member, held event.Delivery, e *story.Event) (d delivery, latest bool) {
 	if old.to == by && (held.Count == 0 || old.count == 0 || old.count == int32(held.Count)) {
 		return *old, true
 	}
@@ -230,7 +230,7 @@ func (m *model) count(w *window, e *story.Event, what int, records int64) {
 }
 
 // gap handles events that the log has lost.
-func (m *model) gap(c *audit.Control, at time.Time) {
+func (m *model) gap(c *event.Control, at time.Time) {
 	lost := uint64(0)
 	for _, n := range c.Lost {
 		lost += n

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // Note is a problem that needs attention. Its kind decides which fields are set. The page writes the sentence.
@@ -29,6 +30,16 @@ type Note struct {
 	Did     string `json:"did,omitempty"`
 	Anomaly string `json:"anomaly,omitempty"`
 	Times   int    `json:"times,omitempty"`
+
+	Scenario string `json:"scenario,omitempty"` // only chaos_armed, with Until
+	DryRun   bool   `json:"dry_run,omitempty"`
+	Proxy    string `json:"proxy,omitempty"`
+	Text     string `json:"text,omitempty"` // the sentence for a kind that the page does not know
+}
+
+// ChaosNote returns the note for a scenario that is armed until a time.
+func ChaosNote(scenario string, dryRun bool, until time.Time) Note {
+	return Note{Kind: event.KindChaosArmed, Scenario: scenario, DryRun: dryRun, Until: until.Round(time.Second).UnixMilli()}
 }
 
 // key returns what distinguishes notes of the same kind.

@@ -13,18 +13,20 @@ const (
 	mostViewers = 64
 	mostRows    = 50
 	pace        = 250 * time.Millisecond // time between two events of a stream
+	backlogWait = 500 * time.Millisecond // how long the first event waits for the model to catch up
 )
 
 // ServeHTTP sends server-sent events until the viewer leaves. The parameters describe the viewer's screen.
 func (l *Live) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f := l.enter()
 	defer l.leave()
-	if l.crowded() {
+	if l.viewerCount() > mostViewers {
 		http.Error(w, fmt.Sprintf("%d viewers are connected already", mostViewers), http.StatusServiceUnavailable)
 		return
 	}
 	select {
 	case <-f.caught:
+	case <-time.After(backlogWait):
 	case <-r.Context().Done():
 		return
 	}
@@ -64,10 +66,4 @@ func (l *Live) stream(c *http.ResponseController, w http.ResponseWriter, r *http
 			return
 		}
 	}
-}
-
-func (l *Live) crowded() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.viewers > mostViewers
 }

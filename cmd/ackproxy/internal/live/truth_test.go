@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/story"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // diary has the events of each record, as "ackproxy explain" would find them.
@@ -32,7 +32,7 @@ func (d *diary) add(e *story.Event) {
 	if d.of[key] == nil {
 		d.of[key] = map[int64][]*story.Event{}
 	}
-	note := func(first, last audit.Offset) {
+	note := func(first, last event.Offset) {
 		for o := int64(first); o <= int64(last); o++ {
 			if known := d.of[key][o]; len(known) == 0 || known[len(known)-1] != e {
 				d.of[key][o] = append(known, e)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/story"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // eventWriter turns complete lines of the audit log into one readable line for each event.
@@ -64,6 +64,9 @@ type remark struct {
 func (t *told) add(s term.Style, text string) { t.rest = append(t.rest, remark{s, text}) }
 
 func (w *eventWriter) event(e *story.Event) {
+	if e.Control != nil && e.Control.Kind == event.KindDigest {
+		return
+	}
 	t := told{who: term.Visible(e.Client())}
 	if e.Target.TopicID != "" {
 		topic := e.Target.Topic
@@ -148,8 +151,8 @@ func (w *eventWriter) acquire(e *story.Event, t *told) {
 func (w *eventWriter) ack(e *story.Event, t *told) {
 	type run struct {
 		kind        string
-		first, last audit.Offset
-		records     audit.Offset
+		first, last event.Offset
+		records     event.Offset
 	}
 	var runs []*run
 	for _, r := range e.Ack.Asked {
@@ -239,7 +242,7 @@ func (w *eventWriter) control(e *story.Event, t *told) {
 }
 
 // span formats a range of offsets.
-func (w *eventWriter) span(first, last audit.Offset) string {
+func (w *eventWriter) span(first, last event.Offset) string {
 	if first == last {
 		return fmt.Sprint(first)
 	}

@@ -5,47 +5,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/search"
 	"github.com/ackproxy/ackproxy/internal/story"
 )
-
-// Tell creates the stories of a record from the lines that were found.
-func Tell(log *search.Log, record search.Record, group string) ([]*story.Story, error) {
-	var events []*story.Event
-	for _, line := range log.Lines() {
-		if e, err := story.Parse(line); err == nil { // skip lines that are cut off, or that only look like audit lines
-			events = append(events, e)
-		}
-	}
-	begin, end := log.Span()
-	about := story.Log{End: end}
-	for _, h := range log.Holes() {
-		about.Lacks = append(about.Lacks, story.Lack{What: fmt.Sprintf("%d lines of %s", h.Lines, term.Visible(h.Stream)), From: h.From, To: h.To})
-	}
-	all := story.Tell(record.Offset, events, about)
-	var chosen []*story.Story
-	var others []string
-	for _, s := range all {
-		if group == "" || s.Record.Group == group {
-			chosen = append(chosen, s)
-		} else {
-			others = append(others, term.Visible(s.Record.Group))
-		}
-	}
-	switch {
-	case len(chosen) > 0:
-		return chosen, nil
-	case len(others) > 0:
-		return nil, fmt.Errorf("nothing is known about %s in group %s; groups that had it: %s", term.Visible(record.String()), term.Visible(group), strings.Join(others, ", "))
-	case end.IsZero():
-		return nil, fmt.Errorf("nothing is known about %s: the input has no audit log", term.Visible(record.String()))
-	}
-	return nil, fmt.Errorf("nothing is known about %s: the log covers %s to %s (for other times, name more audit files)", term.Visible(record.String()), moment(begin), moment(end))
-}
 
 func moment(t time.Time) string { return t.Local().Format(time.DateTime) }
 

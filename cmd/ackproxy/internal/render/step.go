@@ -7,7 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/story"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // said describes each type of acknowledgement, with a colour.
@@ -126,7 +126,7 @@ func (t *Teller) verdict(s *story.Step) {
 
 // policyText describes what a policy did with the record or its request. It is empty if the policy did something only
 // to other records.
-func policyText(a *audit.Action, d *story.Delivery, s *story.Step) string {
+func policyText(a *event.Action, d *story.Delivery, s *story.Step) string {
 	text := "Policy " + term.Visible(a.Name)
 	switch a.Action {
 	case "change":

@@ -113,7 +113,7 @@ func (t *Teller) story(s *story.Story) string {
 			t.text.WriteString("\n" + t.look.Paint(term.Yellow, "Not in the log:") + "\n")
 		}
 		t.text.WriteString("  ")
-		t.sentence(2, term.Plain, "", l.What+Span(l))
+		t.sentence(2, term.Plain, "", term.Visible(l.What)+Span(l))
 	}
 	return t.text.String()
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"path/filepath"
 	"strings"
 	"time"
@@ -108,8 +107,11 @@ func askChaos(cmd *cobra.Command, admin, what string, in *app.ArmRequest, format
 		return cli.Failed(err)
 	}
 	method, path, _ := strings.Cut(what, " ")
-	u := url.URL{Scheme: "http", Host: admin, Path: path}
-	r, err := http.NewRequestWithContext(cli.ContextOf(cmd), method, u.String(), bytes.NewReader(body))
+	base, err := settings.AdminURL(admin)
+	if err != nil {
+		return cli.Misused("--admin: %w", err)
+	}
+	r, err := http.NewRequestWithContext(cli.ContextOf(cmd), method, base+path, bytes.NewReader(body))
 	if err != nil {
 		return cli.Misused("--admin: %w", err)
 	}

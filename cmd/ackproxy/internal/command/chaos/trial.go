@@ -12,12 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/search"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
 )
 
 func newChaosTestCmd() *cobra.Command {
@@ -68,7 +67,7 @@ Exit status:
 		if o.Output = said; verbose {
 			o.Output = cmd.ErrOrStderr()
 		}
-		o.Command, o.Version = args[1:], buildinfo.ReadVersion().Version
+		o.Command = args[1:]
 		r, err := runTrial(cmd, o, log)
 		if err != nil {
 			cmd.PrintErr(said)
@@ -135,12 +134,12 @@ func printWitness(w io.Writer, r *tryout.Result) error {
 		if c.Place == nil {
 			continue
 		}
-		record := search.Record{Topic: c.Place.Topic, Partition: c.Place.Partition, Offset: c.Place.Offset}
-		log := search.New(record)
-		if err := log.Read(bytes.NewReader(r.Audit)); err != nil {
+		record := auditlog.Record{Topic: c.Place.Topic, Partition: c.Place.Partition, Offset: c.Place.Offset}
+		found, err := render.Find(auditlog.NewReader(bytes.NewReader(r.Audit), nil), record)
+		if err != nil {
 			return cli.Failed(err)
 		}
-		stories, err := render.Tell(log, record, "")
+		stories, err := found.Stories("")
 		if err != nil { // the record was never delivered
 			return nil
 		}

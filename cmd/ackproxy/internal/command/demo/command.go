@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 )
@@ -89,7 +88,7 @@ func checkDemo(cmd *cobra.Command, o *Options) error {
 	if o.Once && o.Records == 0 {
 		o.Records = demoRecords
 	}
-	o.Rate, o.Version = demoRate, buildinfo.ReadVersion().Version
+	o.Rate = demoRate
 	return nil
 }
 

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
 // Limits of Options.
@@ -31,12 +30,10 @@ type Options struct {
 	Rate    int64 // records a second if Once is false
 	Seed    uint64
 	TLS     bool    // use TLS everywhere
-	Version string  // version of the proxy, for the audit log
 	Screen  *Screen // where to draw the progress; may be nil
 	Page    string  // address of the live page, for the screen; may be empty
 
-	// Audited is called with the audit log before it has any lines. It may be nil.
-	Audited func(*audit.Auditor)
+	Admin net.Listener // for the live page; may be nil
 
 	// Between, if set, wraps the writer that compares the audit log with the members. Tests use it to inject mistakes.
 	Between func(comparison io.Writer) io.Writer
@@ -99,9 +96,6 @@ func (d *demo) start(ctx context.Context, stop <-chan struct{}) error {
 		return err
 	}
 	d.leave = func() {}
-	if d.Audited != nil {
-		d.Audited(d.stage.auditor)
-	}
 	if d.started != nil {
 		d.started(d.stage)
 	}

@@ -7,9 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
-	"github.com/ackproxy/ackproxy/proxy"
 )
 
 // keys has the certificates for TLS. The zero value means no TLS. The proxy and the dead-letter policy read
@@ -17,8 +16,6 @@ import (
 type keys struct {
 	dir              string
 	brokers, clients *tls.Config
-	listen           *proxy.ClientTLS
-	upstream         *certs.Client
 }
 
 // newKeys creates the certificates. The caller must remove dir, even after an error.
@@ -35,13 +32,15 @@ func newKeys() (k keys, err error) {
 	trusted := x509.NewCertPool()
 	trusted.AddCert(authority.Leaf)
 	k.brokers, k.clients = &tls.Config{Certificates: []tls.Certificate{pair}}, &tls.Config{RootCAs: trusted, ServerName: "127.0.0.1"}
-	server, err := certs.NewServer(certs.ServerOptions{Cert: filepath.Join(k.dir, "tls.crt"), Key: filepath.Join(k.dir, "tls.key")})
-	if err != nil {
-		return k, err
+	return k, nil
+}
+
+// configure makes a proxy use the certificates, if there are any.
+func (k *keys) configure(c *config.Config) {
+	if k.dir != "" {
+		c.Listen.TLS.Cert, c.Listen.TLS.Key = filepath.Join(k.dir, "tls.crt"), filepath.Join(k.dir, "tls.key")
+		c.Upstream.TLS = config.UpstreamTLS{Enabled: true, CA: k.ca()}
 	}
-	k.listen = &proxy.ClientTLS{Certs: server}
-	k.upstream, err = certs.NewClient(certs.ClientOptions{CA: k.ca()})
-	return k, err
 }
 
 func (k *keys) ca() string { return filepath.Join(k.dir, "ca.crt") }

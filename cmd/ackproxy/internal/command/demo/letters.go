@@ -3,12 +3,10 @@ package demo
 import (
 	"context"
 	"encoding/json"
-	"io"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/ackproxy/ackproxy/policy"
-	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
 const (
@@ -20,25 +18,17 @@ const (
 	keptLetters = 10_000
 )
 
-// newDLQ returns the built-in dead-letter policy. It has no spool, because the demo writes nothing to disk. Its budget
+// dlqPolicy returns the built-in dead-letter policy. It has no spool, because the demo writes nothing to disk. Its budget
 // is long enough for a busy machine.
-func newDLQ(brokers []string, k *keys, log io.Writer) (*dlq.Policy, error) {
+func dlqPolicy(brokers []string, k *keys) config.Policy {
 	cluster := map[string]any{"bootstrap": brokers}
 	if k.dir != "" {
 		cluster["tls"] = map[string]string{"ca": k.ca()}
 	}
-	config, err := json.Marshal(map[string]any{
+	settings, _ := json.Marshal(map[string]any{
 		"cluster": cluster, "topic": dlqTopic, "on_failure": []string{"release", "withhold"}, "budget": "10s",
 	})
-	if err != nil {
-		return nil, err
-	}
-	return dlq.New(context.Background(), dlqName, config, dlq.Deps{Notify: func(text string) { io.WriteString(log, text) }})
-}
-
-// dlqChain returns a chain with this policy only.
-func dlqChain(p *dlq.Policy) (*policy.Chain, error) {
-	return policy.NewChain(policy.Member{Policy: p, OnFailure: policy.FailRespond})
+	return config.Policy{Name: dlqName, Builtin: "dlq", Config: settings}
 }
 
 // mailbox reads the dead-letter topic and reports each dead letter to the tally.

@@ -3,21 +3,17 @@ package demo
 import (
 	"fmt"
 	"net"
-	"net/http"
 	"os/exec"
 	"runtime"
 
 	"github.com/spf13/cobra"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
-	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
-// newDemoPage prints the address of the live page, and serves the page once there is an audit log. It uses the default
+// newDemoPage prints the address of the live page, and binds its port for the proxy. It uses the default
 // admin port if that is free, so that "ackproxy explain" and "ackproxy tail" find it.
-func newDemoPage(cmd *cobra.Command, o *Options, open bool) (*app.AdminServer, error) {
+func newDemoPage(cmd *cobra.Command, o *Options, open bool) (net.Listener, error) {
 	ln, err := net.Listen("tcp", cli.DefaultAdmin)
 	if err != nil {
 		if ln, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
@@ -26,24 +22,13 @@ func newDemoPage(cmd *cobra.Command, o *Options, open bool) (*app.AdminServer, e
 	}
 	address := "http://" + ln.Addr().String() + "/"
 	cmd.PrintErrln("Live page: " + address)
-	o.Page = address
-	mux := http.NewServeMux()
-	s := app.NewHTTPServer(ln, mux)
-	about := live.About{Cluster: "demo", Brokers: o.Brokers, Version: o.Version}
-	o.Audited = func(log *audit.Auditor) {
-		live.NewWitness(live.Config{Follow: log.Follow, About: func() live.About { return about }}).Routes(mux, live.Local)
-		go func() {
-			if err := s.Serve(); err != nil {
-				cmd.PrintErrln(err)
-			}
-		}()
-		if open {
-			if err := browse(address); err != nil {
-				cmd.PrintErrf("cannot open a browser: %v\n", err)
-			}
+	o.Page, o.Admin = address, ln
+	if open {
+		if err := browse(address); err != nil {
+			cmd.PrintErrf("cannot open a browser: %v\n", err)
 		}
 	}
-	return s, nil
+	return ln, nil
 }
 
 // browse opens an address in the browser of the user.

@@ -13,11 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
-	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/policy"
-	"github.com/ackproxy/ackproxy/policy/audit"
-	"github.com/ackproxy/ackproxy/policy/dlq"
 	"github.com/ackproxy/ackproxy/proxy"
 )
 
@@ -40,11 +38,10 @@ var topicNames = []string{"orders", "refunds"}
 type stage struct {
 	keys    keys
 	cluster *kfake.Cluster
-	dlq     *dlq.Policy
-	auditor *audit.Auditor
+	app     *app.App
 	server  *proxy.Server
 	lookout *lookout
-	served  chan error
+	served  <-chan error
 }
 
 // newStage starts all parts. Audit lines go to lines, and the log of the proxy goes to log. On an error, it cleans up.
@@ -67,31 +64,17 @@ func newStage(o Options, lines, log io.Writer) (s *stage, err error) {
 		return s, fmt.Errorf("embedded brokers: %w", err)
 	}
 	s.cluster.SetGroupConfigs(group, map[string]string{"share.auto.offset.reset": "earliest"})
-	if s.dlq, err = newDLQ(s.cluster.ListenAddrs(), &s.keys, log); err != nil {
-		return s, fmt.Errorf("dead letters: %w", err)
-	}
-	chain, err := dlqChain(s.dlq)
-	if err != nil {
-		return s, err
-	}
-	if s.auditor, err = audit.New(audit.Config{
-		Name: "demo", Instance: Instance, Version: o.Version, Sinks: []audit.Sink{{Type: audit.Writer, W: lines}}, Acquisitions: true,
-		TopicName: func(id codec.UUID) (string, bool) { return s.server.TopicName(id) },
-	}); err != nil {
-		return s, err
-	}
-	if s.server, err = proxy.New(proxy.Config{
-		Bootstrap: "127.0.0.1:0", Advertise: "127.0.0.1", Upstream: s.cluster.ListenAddrs(), ClientTLS: s.keys.listen, BrokerTLS: s.keys.upstream,
-		Policies: chain, Observers: []policy.Observer{s.dlq, s.auditor}, Log: zerolog.New(log).Level(zerolog.WarnLevel),
-	}); err != nil {
+	c := app.Embedded(s.cluster.ListenAddrs(), lines)
+	s.keys.configure(&c)
+	c.Policies = []config.Policy{dlqPolicy(s.cluster.ListenAddrs(), &s.keys)}
+	if s.app, err = app.New(context.Background(), c, zerolog.New(log).Level(zerolog.WarnLevel), app.Options{Instance: Instance, Cluster: "demo", Admin: o.Admin}); err != nil {
 		return s, fmt.Errorf("proxy: %w", err)
 	}
+	s.server, s.served = s.app.Server(), s.app.Start()
 	if s.lookout, err = newLookout(s.cluster.ListenAddrs(), s.own); err != nil {
 		return s, err
 	}
 	s.lookout.tls = s.keys.clients
-	s.served = make(chan error, 1)
-	go func() { s.served <- s.server.Serve(context.Background()) }()
 	return s, nil
 }
 
@@ -139,17 +122,11 @@ func (s *stage) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	var errs []error
-	if s.server != nil {
-		errs = append(errs, s.server.Shutdown(ctx))
+	if s.app != nil {
+		errs = append(errs, s.app.Stop(ctx))
 	}
-	if s.served != nil {
+	if len(s.served) > 0 {
 		errs = append(errs, <-s.served)
-	}
-	if s.auditor != nil {
-		errs = append(errs, s.auditor.Close(ctx))
-	}
-	if s.dlq != nil {
-		errs = append(errs, s.dlq.Close())
 	}
 	if s.cluster != nil {
 		s.cluster.Close()

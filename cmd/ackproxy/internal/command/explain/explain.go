@@ -7,7 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/search"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
 )
 
 // New returns the command.
@@ -24,8 +24,11 @@ Without a FILE, explain asks the proxy on this machine for its recent events. To
 back, name the audit files, in any order. They may be compressed with gzip or zstd. FILE can be -
 for standard input. Lines that are not from an audit log are skipped.
 
-If the log has gaps, explain lists them. TOPIC is the name or the id of a topic. Times are local;
-set TZ=UTC to see UTC.
+A record can go to a member behind another proxy, so give explain the logs of all proxies of the
+group. It names the proxies that it has read, the gaps in their logs, and what it has assumed.
+
+TOPIC is the name or the id of a topic. The form orders-3@1048 works, too. Times are local; set
+TZ=UTC to see UTC.
 
 Exit status:
   0  the record was found
@@ -40,15 +43,20 @@ Exit status:
 	cli.AddAdminFlag(cmd, &admin)
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		record, err := search.ParseRecord(args[0])
+		record, err := auditlog.ParseRecord(args[0])
 		if err != nil {
 			return cli.Misused("%s: %w", term.Visible(args[0]), err)
 		}
-		log := search.New(record)
-		if err := cli.ReadLogs(cmd, args[1:], admin, log.Read); err != nil {
+		log, err := cli.LogInput{Files: args[1:], Admin: admin}.Open(cmd)
+		if err != nil {
 			return err
 		}
-		stories, err := render.Tell(log, record, group)
+		defer log.Close()
+		found, err := render.Find(log, record)
+		if err != nil {
+			return cli.ReadFailed(err)
+		}
+		stories, err := found.Stories(group)
 		if err != nil {
 			return cli.Failed(err)
 		}

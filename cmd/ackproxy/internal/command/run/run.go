@@ -94,7 +94,7 @@ func startUnlessSignalled(ctx context.Context, signals chan os.Signal, c config.
 		case <-starting.Done():
 		}
 	}()
-	a, err := app.New(starting, c, log)
+	a, err := app.New(starting, c, log, app.Options{})
 	cancel()
 	s, signalled := <-looked
 	switch {

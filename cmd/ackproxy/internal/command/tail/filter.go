@@ -9,12 +9,12 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/story"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 var (
 	ackTypes   = []string{"accept", "release", "reject", "renew", "gap"}
-	eventTypes = []string{"acquire", "ack", "lease_lapsed", "presumed_archived", "summary", "session", "undecodable", "policy.action", "admin.request", "audit.control"}
+	eventTypes = []string{"acquire", "ack", "lease_lapsed", "presumed_archived", "dead_letter", "summary", "session", "undecodable", "policy.action", "admin.request", "audit.control"}
 	verdicts   = []string{"accepted", "refused", "unknown", "not_sent"}
 )
 
@@ -52,6 +52,9 @@ func (f *eventFilter) check() error {
 
 // chooses reports whether an event matches. Offset and type must match the same range.
 func (f *eventFilter) chooses(e *story.Event) bool {
+	if e.Control != nil && e.Control.Kind == event.KindDigest && f.kind != event.TypeControl {
+		return false
+	}
 	t := &e.Target
 	return (f.group == "" || t.Group == f.group) &&
 		(f.topic == "" || t.Topic == f.topic || t.TopicID == f.topic) &&
@@ -72,9 +75,10 @@ func (f *eventFilter) choosesRange(e *story.Event) bool {
 	if kind == "" && f.offset < 0 {
 		return true
 	}
-	has := func(first, last audit.Offset) bool {
+	has := func(first, last event.Offset) bool {
 		return f.offset < 0 || int64(first) <= f.offset && f.offset <= int64(last)
 	}
-	return slices.ContainsFunc(e.Ack.Asked, func(r audit.Range) bool { return (kind == "" || r.Type == kind) && has(r.First, r.Last) }) ||
-		kind == "" && slices.ContainsFunc(e.Lease.Ranges, func(s audit.Delivery) bool { return has(s.First, s.Last) })
+	return kind == "" && e.Type == event.TypeDeadLetter && e.DeadLetter(f.offset) != nil ||
+		slices.ContainsFunc(e.Ack.Asked, func(r event.Range) bool { return (kind == "" || r.Type == kind) && has(r.First, r.Last) }) ||
+		kind == "" && slices.ContainsFunc(e.Lease.Ranges, func(s event.Delivery) bool { return has(s.First, s.Last) })
 }

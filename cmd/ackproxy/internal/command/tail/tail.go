@@ -2,16 +2,14 @@
 package tail
 
 import (
-	"bufio"
 	"bytes"
-	"context"
-	"errors"
 	"io"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/story"
 )
 
@@ -51,122 +49,47 @@ Exit status:
 		if lines < 0 {
 			return cli.Misused("--lines: write 0 or more")
 		}
-		if admin != "" && len(args) > 0 {
-			return cli.Misused("--admin and a file cannot be used together")
+		in := cli.LogInput{Files: args, Admin: admin, Follow: true}
+		log, err := in.Open(cmd)
+		if err != nil {
+			return err
 		}
-		t := &tail{filter: f, lines: lines, out: cmd.OutOrStdout()}
+		defer log.Close()
+		t := &tail{filter: f, lines: lines, out: cmd.OutOrStdout(), caughtUp: in.Stdin(cmd)} // a pipe does not say where its backlog ends
 		if format == cli.FormatText {
 			t.out = render.NewEventWriter(cmd.OutOrStdout(), f.group == "")
 		}
-		if err := t.follow(cli.ContextOf(cmd), cmd, append(args, "")[0], admin); err != nil {
-			return cli.Failed(err)
-		}
-		return nil
+		return cli.ReadFailed(auditlog.Each(log, t.print))
 	}
 	return cmd
 }
 
 // tail prints the events of a log that match a filter.
 type tail struct {
-	filter *eventFilter
-	lines  int // how many old events to print
-	out    io.Writer
-	at     place // place of the latest line
-	past   place // place of the last old line
+	filter   *eventFilter
+	lines    int // how many old events to print
+	out      io.Writer
+	caughtUp bool     // the old events are printed
+	pending  [][]byte // lines to print
 }
 
-// place is the position of a line in its log.
-type place struct {
-	stream string
-	seq    uint64
-}
-
-// follow prints the last old events, and then new ones.
-func (t *tail) follow(ctx context.Context, cmd *cobra.Command, file, admin string) error {
-	switch {
-	case file == "-" || file == "" && admin == "" && cli.Piped(cmd.InOrStdin()):
-		in, done := cli.Noticed(cmd)
-		defer done()
-		return t.show(in)
-	case file != "":
-		f, err := openFollowed(ctx, file)
-		if err != nil {
-			return err
+// print prints the matching lines of a batch. Of the backlog, it prints only the last ones.
+func (t *tail) print(b auditlog.Batch) error {
+	if b.Missed > 0 {
+		b.Lines = append(auditlog.SkippedLine(b.Missed), b.Lines...)
+	}
+	for line := range bytes.Lines(b.Lines) {
+		if e, err := story.Parse(line); err == nil && t.filter.chooses(e) {
+			t.pending = append(t.pending, bytes.Clone(line))
 		}
-		defer f.Close()
-		if err := t.last(io.LimitReader(f.file, f.back())); err != nil {
-			return err
-		}
-		return t.show(f)
 	}
-	old, err := cli.RecentEvents(ctx, admin, false)
-	if err != nil {
-		return err
+	if !t.caughtUp {
+		t.pending = t.pending[max(0, len(t.pending)-t.lines):]
 	}
-	defer old.Close()
-	if err := t.last(old); err != nil {
-		return err
-	}
-	events, err := cli.RecentEvents(ctx, admin, true) // starts with the same lines as old
-	if err != nil {
-		return err
-	}
-	defer events.Close()
-	return t.show(events)
-}
-
-// last prints the last matching lines of the old part of a log.
-func (t *tail) last(log io.Reader) error {
-	var kept [][]byte
-	err := t.each(log, func(line []byte) error {
-		if kept = append(kept, bytes.Clone(line)); len(kept) > t.lines {
-			kept = kept[1:]
-		}
+	if t.caughtUp = t.caughtUp || b.CaughtUp; !t.caughtUp || len(t.pending) == 0 {
 		return nil
-	})
-	if err != nil {
-		return err
 	}
-	t.past = t.at
-	_, err = t.out.Write(bytes.Join(kept, nil))
+	_, err := t.out.Write(bytes.Join(t.pending, nil))
+	t.pending = nil
 	return err
-}
-
-// show prints all matching lines that come.
-func (t *tail) show(log io.Reader) error {
-	return t.each(log, func(line []byte) error {
-		_, err := t.out.Write(line)
-		return err
-	})
-}
-
-// each calls do for each matching line that was not printed before.
-func (t *tail) each(log io.Reader, do func(line []byte) error) error {
-	r := bufio.NewReaderSize(log, 64<<10)
-	for {
-		line, err := r.ReadSlice('\n')
-		if errors.Is(err, bufio.ErrBufferFull) { // too long for an audit line; the rest of it will not match either
-			continue
-		}
-		if i := bytes.Index(line, []byte(`{"v":1,`)); i >= 0 {
-			line = line[i:]
-			if e, bad := story.Parse(line); bad == nil && t.isNew(e) && t.filter.chooses(e) {
-				if err := do(append(bytes.TrimRight(line, "\r\n"), '\n')); err != nil {
-					return err
-				}
-			}
-		}
-		if err == io.EOF {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-	}
-}
-
-// isNew stores the place of a line, and reports whether the line is new.
-func (t *tail) isNew(e *story.Event) bool {
-	t.at = place{e.Stream.ID, e.Stream.Seq}
-	return t.at.stream == "" || t.at.stream != t.past.stream || t.at.seq > t.past.seq
 }

@@ -81,8 +81,10 @@ func TestTailFile(t *testing.T) {
 	out := &lineReader{make(chan string)}
 	ended := make(chan error)
 	go func() {
-		tl := &tail{filter: &eventFilter{partition: -1, offset: -1}, lines: 2, out: out}
-		ended <- tl.follow(ctx, New(), path, "")
+		cmd := New()
+		cmd.SetArgs([]string{"-n", "2", "-o", "json", path})
+		cmd.SetOut(out)
+		ended <- cmd.ExecuteContext(ctx)
 	}()
 	expect := func(n ...int) {
 		t.Helper()

@@ -40,6 +40,8 @@ type entry struct {
 
 // book has the state of all records. It observes the proxy.
 type book struct {
+	limits *policy.DeliveryLimits
+
 	topic string
 
 	mu       sync.Mutex
@@ -130,9 +132,9 @@ func (b *book) Delivered(d *policy.Delivery) {
 	}
 }
 
-// Lapsed implements policy.LeaseObserver. By default, brokers give up a record after five deliveries.
+// Lapsed implements policy.LeaseObserver.
 func (b *book) Lapsed(l *policy.Lapse) {
-	const limit = 5
+	limit := int16(b.limits.Of(l.Group).Count)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, a := range l.Acquired {
@@ -148,10 +150,9 @@ func (b *book) Observe(o *policy.Outcome) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range o.Decision.Partitions {
-		d, took := &o.Decision.Partitions[i], false
-		for _, r := range o.Reply.Partitions {
-			took = took || r.TopicID == d.TopicID && r.Partition == d.Index && r.ErrorCode == 0 && o.Reply.State == policy.Answered && o.Reply.ErrorCode == 0
-		}
+		d := &o.Decision.Partitions[i]
+		code, answered := o.Reply.Code(d.TopicID, d.Index)
+		took := answered && code == 0
 		for _, p := range d.Pieces {
 			if p.Asked == policy.Accept {
 				b.each(d.Index, p.First, p.Last, func(e *entry) { e.accepted = true })

@@ -15,9 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
-	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 	"github.com/ackproxy/ackproxy/proxy"
 )
@@ -27,9 +27,10 @@ type stage struct {
 	cluster *kfake.Cluster // nil with --upstream
 	admin   *kadm.Client   // connects directly to the brokers
 	faults  *chaos.Policy
-	auditor *audit.Auditor
+	app     *app.App
 	server  *proxy.Server
-	served  chan error
+	served  <-chan error
+	limit   int             // the group's delivery limit; 0 if the brokers do not tell
 	ends    map[int32]int64 // end offset of each partition with records
 }
 
@@ -56,7 +57,8 @@ func newStage(ctx context.Context, o Options, b *book, lines io.Writer) (*stage,
 	if err := s.fill(ctx, cl, &o.Scenario.Traffic, b); err != nil {
 		return s, err
 	}
-	return s, s.serve(o, upstream, b, lines)
+	s.limit = deliveryLimit(ctx, cl, o.Scenario.Traffic.Group)
+	return s, s.serve(ctx, o, upstream, b, lines)
 }
 
 // fill creates the topic and the records, and makes the group start with the first record.
@@ -98,26 +100,18 @@ func earliest(ctx context.Context, cl *kgo.Client, group string) error {
 }
 
 // serve starts the proxy. From now on, it injects the faults of the scenario.
-func (s *stage) serve(o Options, upstream []string, b *book, lines io.Writer) error {
+func (s *stage) serve(ctx context.Context, o Options, upstream []string, b *book, lines io.Writer) error {
 	topicName := func(id codec.UUID) (string, bool) { return s.server.TopicName(id) }
 	s.faults = chaos.New(o.Scenario, chaos.Options{TopicName: topicName, Fault: b.fault})
-	chain, err := policy.NewChain()
-	if err != nil {
-		return err
-	}
-	if _, err := chain.Invite(policy.Member{Policy: s.faults}); err != nil {
-		return err
-	}
-	if s.auditor, err = audit.New(audit.Config{Name: "chaos", Instance: "chaos", Version: o.Version, Acquisitions: true, TopicName: topicName,
-		Sinks: []audit.Sink{{Type: audit.Writer, W: lines}}}); err != nil {
-		return err
-	}
-	if s.server, err = proxy.New(proxy.Config{Bootstrap: "127.0.0.1:0", Advertise: "127.0.0.1", Upstream: upstream, Policies: chain,
-		Observers: []policy.Observer{b, s.auditor}, DrainTimeout: time.Second, Log: zerolog.Nop()}); err != nil {
+	c := app.Embedded(upstream, lines)
+	c.Drain.Timeout = time.Second // a killed consumer may have left connections
+	var err error
+	if s.app, err = app.New(ctx, c, zerolog.Nop(), app.Options{Instance: "chaos", Observers: []policy.Observer{b}, Guest: s.faults}); err != nil {
 		return fmt.Errorf("proxy: %w", err)
 	}
-	s.served = make(chan error, 1)
-	go func() { s.served <- s.server.Serve(context.Background()) }()
+	b.limits = s.app.DeliveryLimits()
+	b.limits.Broker = func(group string) (int, bool) { return s.limit, s.limit > 0 && group == o.Scenario.Traffic.Group }
+	s.server, s.served = s.app.Server(), s.app.Start()
 	return nil
 }
 
@@ -126,14 +120,11 @@ func (s *stage) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	var errs []error
-	if s.server != nil {
-		_ = s.server.Shutdown(ctx) // a killed consumer may have left connections
+	if s.app != nil {
+		errs = append(errs, s.app.Stop(ctx))
 	}
-	if s.served != nil {
+	if len(s.served) > 0 {
 		errs = append(errs, <-s.served)
-	}
-	if s.auditor != nil {
-		errs = append(errs, s.auditor.Close(ctx))
 	}
 	if s.admin != nil {
 		s.admin.Close()
@@ -142,4 +133,29 @@ func (s *stage) close() error {
 		s.cluster.Close()
 	}
 	return errors.Join(errs...)
+}
+
+// deliveryLimit asks for the delivery limit of a group, and then for that of the brokers, because older ones have no
+// setting for groups. It returns 0 if there is no answer.
+func deliveryLimit(ctx context.Context, cl *kgo.Client, group string) int {
+	places := []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group, ConfigNames: []string{"share.delivery.count.limit"}}}
+	if brokers, err := kadm.NewClient(cl).ListBrokers(ctx); err == nil && len(brokers) > 0 {
+		places = append(places, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker,
+			ResourceName: strconv.Itoa(int(brokers[0].NodeID)), ConfigNames: []string{"group.share.delivery.count.limit"}})
+	}
+	for _, place := range places {
+		req := kmsg.NewPtrDescribeConfigsRequest()
+		req.Resources = append(req.Resources, place)
+		resp, err := req.RequestWith(ctx, cl)
+		if err != nil || len(resp.Resources) == 0 {
+			continue
+		}
+		for _, c := range resp.Resources[0].Configs {
+			if c.Name == place.ConfigNames[0] && c.Value != nil {
+				limit, _ := strconv.Atoi(*c.Value)
+				return limit
+			}
+		}
+	}
+	return 0
 }

@@ -18,7 +18,6 @@ type Options struct {
 	Command  []string  // may contain {bootstrap}, {topic} and {group}
 	Upstream []string  // Kafka brokers; empty means an embedded broker
 	Output   io.Writer // receives the output of the consumer; may be nil
-	Version  string    // version of the proxy, for the audit log
 }
 
 // trial is one test.

@@ -1,4 +1,4 @@
-package search
+package auditlog
 
 import (
 	"bytes"
@@ -13,18 +13,18 @@ import (
 	"testing/iotest"
 	"time"
 
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // find searches a log. It returns the lines about the record, without those about the log itself.
-func find(t *testing.T, record string, log io.Reader) (*Log, []string) {
+func find(t *testing.T, record string, log io.Reader) (*Search, []string) {
 	t.Helper()
 	r, err := ParseRecord(record)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := New(r)
-	if err := l.Read(log); err != nil {
+	l := NewSearch(r)
+	if err := l.Read(NewReader(log, nil)); err != nil {
 		t.Fatal(err)
 	}
 	var lines []string
@@ -38,7 +38,7 @@ func find(t *testing.T, record string, log io.Reader) (*Log, []string) {
 
 // The search finds the same lines as parsing the whole log.
 func TestFindsWhatTheAuditWrites(t *testing.T) {
-	files, err := filepath.Glob("../../../../policy/audit/testdata/*.jsonl")
+	files, err := filepath.Glob("../../policy/audit/testdata/*.jsonl")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("%v, %v", files, err)
 	}
@@ -49,7 +49,7 @@ func TestFindsWhatTheAuditWrites(t *testing.T) {
 			t.Fatal(err)
 		}
 		for line := range bytes.Lines(log) {
-			e, err := audit.ParseLine(line)
+			e, err := event.Parse(line)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -58,13 +58,13 @@ func TestFindsWhatTheAuditWrites(t *testing.T) {
 					continue
 				}
 				tried++
-				for _, offset := range []audit.Offset{r.First, r.Last} {
+				for _, offset := range []event.Offset{r.First, r.Last} {
 					record := fmt.Sprintf("%s/%d/%d", e.Target.TopicID, e.Target.Partition, offset)
 					if _, found := find(t, record, bytes.NewReader(line)); len(found) != 1 {
 						t.Errorf("%s is not found in %s", record, line)
 					}
 				}
-				if far := int64(math.MaxInt64 - 5); r.Last < audit.Offset(far) {
+				if far := int64(math.MaxInt64 - 5); r.Last < event.Offset(far) {
 					if _, found := find(t, fmt.Sprintf("%s/%d/%d", e.Target.TopicID, e.Target.Partition, far), bytes.NewReader(line)); len(found) != 0 {
 						t.Errorf("%d is found in %s", far, line)
 					}
@@ -104,7 +104,7 @@ func TestFinds(t *testing.T) {
 		"another partition":           {line(1, `"orders"`, one, 30, 5, 9) + "\n", nil},
 		"another topic":               {line(1, `"orders2"`, one, 3, 5, 9) + "\n" + line(1, `"my.orders"`, one, 3, 5, 9) + "\n", nil},
 		"no line end":                 {miss + "\n" + hit, []string{hit}},
-		"behind something":            {"2026-01-15T09:21:00Z [pod/a] " + hit + "\r\nlistening\n\n{}\n", []string{hit + "\r"}},
+		"behind something":            {"2026-01-15T09:21:00Z [pod/a] " + hit + "\r\nlistening\n\n{}\n", []string{hit}},
 		"unnamed, named later":        {unnamed + "\n" + foreign + "\n" + miss + "\n", []string{unnamed}},
 		"unnamed for good":            {unnamed + "\n", nil},
 		"behind a line without end":   {long + "\n" + hit + "\n", []string{hit}},
@@ -134,27 +134,28 @@ func TestHoles(t *testing.T) {
 	for seq := range 60 {
 		lines = append(lines, line(seq, `"orders"`, one, 3, seq, seq))
 	}
-	l := New(Record{"orders", 3, 7})
+	l := NewSearch(Record{"orders", 3, 7})
 	for _, part := range [][]string{lines[40:], lines[:10], lines[10:30], lines[5:12]} {
-		if err := l.Read(strings.NewReader(strings.Join(part, "\n"))); err != nil {
+		if err := l.Read(NewReader(strings.NewReader(strings.Join(part, "\n")), nil)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := l.Read(strings.NewReader(strings.ReplaceAll(lines[50], "s/1", "s/2"))); err != nil {
+	if err := l.Read(NewReader(strings.NewReader(strings.ReplaceAll(lines[50], "s/1", "s/2")), nil)); err != nil {
 		t.Fatal(err)
 	}
 	holes := l.Holes()
 	if len(holes) != 1 || holes[0].Stream != "s/1" || holes[0].Lines != 10 || holes[0].From.Second() != 29 || holes[0].To.Second() != 40 {
 		t.Errorf("%+v", holes)
 	}
-	if begin, end := l.Span(); begin.Second() != 0 || end.Second() != 59 {
-		t.Errorf("from %v to %v", begin, end)
+	if s := l.Streams(); len(s) != 2 || s[0].From.Second() != 0 || s[0].To.Second() != 59 {
+		t.Errorf("%v", s)
 	}
 }
 
 func TestParseRecord(t *testing.T) {
 	for text, want := range map[string]string{
 		"orders/3/1048": "orders/3/1048", "a.b-c_d/0/0": "a.b-c_d/0/0",
+		"orders-0@0": "orders/0/0", "eu-1-orders-12@7": "eu-1-orders/12/7", "orders@7": "", "-0@0": "",
 		"": "", "orders": "", "orders/3": "", "/3/4": "", "orders/-1/4": "", "orders/3/4x": "", "orders/3/4/5": "", "orders/3/99999999999999999999": "", "a/b/3/4": "", "orders/ 3/4": "",
 	} {
 		r, err := ParseRecord(text)
@@ -165,8 +166,8 @@ func TestParseRecord(t *testing.T) {
 }
 
 func TestReadErrors(t *testing.T) {
-	l := New(Record{"orders", 3, 7})
-	if err := l.Read(io.MultiReader(strings.NewReader(line(1, `"orders"`, one, 3, 5, 9)), iotest.ErrReader(io.ErrClosedPipe))); err != io.ErrClosedPipe || len(l.Lines()) != 1 {
+	l := NewSearch(Record{"orders", 3, 7})
+	if err := l.Read(NewReader(io.MultiReader(strings.NewReader(line(1, `"orders"`, one, 3, 5, 9)), iotest.ErrReader(io.ErrClosedPipe)), nil)); err != io.ErrClosedPipe || len(l.Lines()) != 1 {
 		t.Errorf("%v, %d lines", err, len(l.Lines()))
 	}
 }
@@ -179,6 +180,6 @@ func BenchmarkRead(b *testing.B) {
 	text := strings.Repeat(log.String(), 1000)
 	b.SetBytes(int64(len(text)))
 	for b.Loop() {
-		New(Record{"orders", 3, 100}).Read(strings.NewReader(text))
+		NewSearch(Record{"orders", 3, 100}).Read(NewReader(strings.NewReader(text), nil))
 	}
 }

@@ -1,22 +1,15 @@
-// Package search finds the audit lines about one record. It searches the raw bytes, and leaves parsing to the caller,
-// because most lines are about other records.
-package search
+package auditlog
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
+	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 )
-
-// blockSize is how much is read at once, in bytes. Audit lines are shorter than 8 KiB. Longer lines than a block are
-// skipped.
-const blockSize = 1 << 20
 
 // Record is the record to search for. Topic is a name, or an id in Kafka's form with 22 characters.
 type Record struct {
@@ -25,8 +18,12 @@ type Record struct {
 	Offset    int64  `json:"offset"`
 }
 
-// ParseRecord parses TOPIC/PARTITION/OFFSET.
+// kafkaRecord matches the form in which Kafka's clients and Spring log a record.
+var kafkaRecord = regexp.MustCompile(`^([^/]+)[-/](\d+)@(\d+)$`)
+
+// ParseRecord parses TOPIC/PARTITION/OFFSET or TOPIC-PARTITION@OFFSET.
 func ParseRecord(text string) (Record, error) {
+	text = kafkaRecord.ReplaceAllString(strings.TrimSpace(text), "$1/$2/$3")
 	if parts := strings.Split(text, "/"); len(parts) == 3 && parts[0] != "" {
 		partition, err1 := strconv.ParseUint(parts[1], 10, 31)
 		offset, err2 := strconv.ParseUint(parts[2], 10, 63)
@@ -34,14 +31,15 @@ func ParseRecord(text string) (Record, error) {
 			return Record{parts[0], int32(partition), int64(offset)}, nil
 		}
 	}
-	return Record{}, errors.New("write TOPIC/PARTITION/OFFSET, as in orders/3/1048")
+	return Record{}, errors.New("write TOPIC/PARTITION/OFFSET, as in orders/3/1048, or orders-3@1048")
 }
 
 // String returns the form that ParseRecord reads.
 func (r Record) String() string { return fmt.Sprintf("%s/%d/%d", r.Topic, r.Partition, r.Offset) }
 
-// Log searches one log, which may consist of several files in any order. Create it with New.
-type Log struct {
+// Search finds the lines about one record, in whatever order they come. It searches the raw bytes, and leaves parsing
+// to the caller, because most lines are about other records.
+type Search struct {
 	record Record
 	blocks sync.Pool
 
@@ -55,6 +53,7 @@ type finding struct {
 	unnamed []unnamed         // lines that may be about the record: the name of their topic was not known yet
 	ids     map[string]bool   // ids of the topic
 	runs    map[string][]*run // by stream id
+	counts  map[string]int    // highest delivery counts by group
 }
 
 // unnamed is a line that has only the id of its topic.
@@ -63,16 +62,22 @@ type unnamed struct {
 	line []byte
 }
 
-// New returns a Log that searches for r.
-func New(r Record) *Log {
-	return &Log{
-		record: r, blocks: sync.Pool{New: func() any { b := make([]byte, blockSize); return &b }},
-		found: finding{ids: map[string]bool{r.Topic: true}, runs: map[string][]*run{}},
-	}
+func newFinding() finding {
+	return finding{ids: map[string]bool{}, runs: map[string][]*run{}, counts: map[string]int{}}
 }
 
-// Read searches everything in r. Other lines than audit lines are skipped.
-func (l *Log) Read(r io.Reader) error {
+// NewSearch returns a Search for r.
+func NewSearch(r Record) *Search {
+	l := &Search{record: r, blocks: sync.Pool{New: func() any { return new([]byte) }}, found: newFinding()}
+	l.found.ids[r.Topic] = true
+	return l
+}
+
+// HighestCounts returns the highest delivery count of each group that delivered any record more than twice.
+func (l *Search) HighestCounts() map[string]int { return l.found.counts }
+
+// Read searches a Source to its end.
+func (l *Search) Read(source Source) error {
 	blocks := make(chan *[]byte, 1)
 	var searching sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
@@ -80,62 +85,34 @@ func (l *Log) Read(r io.Reader) error {
 			s := newSearcher(l.record)
 			for b := range blocks {
 				s.block(*b)
-				*b = (*b)[:blockSize]
 				l.blocks.Put(b)
 			}
 			l.merge(&s.finding)
 		})
 	}
-	err := l.split(r, blocks)
+	err := Each(source, func(b Batch) error {
+		block := l.blocks.Get().(*[]byte)
+		if *block = append((*block)[:0], b.Lines...); b.Missed > 0 {
+			*block = append(*block, SkippedLine(b.Missed)...)
+		}
+		blocks <- block
+		return nil
+	})
 	close(blocks)
 	searching.Wait()
 	return err
 }
 
-// split sends blocks of complete lines. Lines that are longer than a block are dropped.
-func (l *Log) split(r io.Reader, blocks chan<- *[]byte) error {
-	b := l.blocks.Get().(*[]byte)
-	n, inside := 0, false // inside says that a dropped line continues
-	for {
-		more, err := r.Read((*b)[n:])
-		n += more
-		if inside {
-			if end := bytes.IndexByte((*b)[:n], '\n') + 1; end > 0 {
-				n, inside = copy(*b, (*b)[end:n]), false
-			} else {
-				n = 0
-			}
-		}
-		end := bytes.LastIndexByte((*b)[:n], '\n') + 1
-		switch {
-		case err != nil:
-			end = n // the last line may lack its newline
-		case end == 0 && n == blockSize:
-			n, inside = 0, true
-		}
-		if end > 0 {
-			next := l.blocks.Get().(*[]byte)
-			n = copy(*next, (*b)[end:n])
-			*b = (*b)[:end]
-			blocks <- b
-			b = next
-		}
-		if err != nil {
-			l.blocks.Put(b)
-			if err == io.EOF {
-				return nil
-			}
-			return err
-		}
-	}
-}
-
 // merge adds the results of a searcher.
-func (l *Log) merge(f *finding) {
+func (l *Search) merge(f *finding) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.found.lines = append(l.found.lines, f.lines...)
 	l.found.unnamed = append(l.found.unnamed, f.unnamed...)
+	for group, count := range f.counts {
+		group = unquoted(group)
+		l.found.counts[group] = max(l.found.counts[group], count)
+	}
 	for id := range f.ids {
 		l.found.ids[id] = true
 	}
@@ -145,7 +122,7 @@ func (l *Log) merge(f *finding) {
 }
 
 // Lines returns the lines that may be about the record or are about the log itself, in no particular order.
-func (l *Log) Lines() [][]byte {
+func (l *Search) Lines() [][]byte {
 	lines := slices.Clone(l.found.lines)
 	for _, u := range l.found.unnamed {
 		if l.found.ids[u.id] {

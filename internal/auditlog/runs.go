@@ -1,8 +1,9 @@
-package search
+package auditlog
 
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -32,23 +33,20 @@ type Hole struct {
 	From, To time.Time // times of the lines around the hole
 }
 
+// position returns the stream of a line as JSON text, its number, and the text from there on.
+func position(line []byte) (stream []byte, seq uint64, rest []byte, ok bool) {
+	stream, rest, _ = bytes.Cut(after(line, streamKey), seqKey)
+	n, ok := number(rest)
+	return stream, uint64(n), rest, ok
+}
+
 // place stores the sequence number of a line and returns the text after it. line begins with the type of the event.
 func (s *searcher) place(line []byte) []byte {
-	rest := after(line, idKey)
-	id := text(rest)
-	if rest = bytes.TrimPrefix(rest[len(id):], streamKey); len(rest) == 0 {
-		return line
-	}
-	at := bytes.Index(rest, seqKey)
-	if at < 0 {
-		return line
-	}
-	stream := rest[:at]
-	n, ok := number(rest[at+len(seqKey):])
+	stream, seq, rest, ok := position(line)
 	if !ok {
 		return line
 	}
-	seq := uint64(n)
+	id := text(after(line[:len(line)-len(rest)], idKey))
 	if !bytes.Equal(stream, s.stream) {
 		s.stream, s.run = stream, nil
 		if runs := s.runs[string(stream)]; len(runs) > 0 {
@@ -62,32 +60,47 @@ func (s *searcher) place(line []byte) []byte {
 	}
 	s.run.last = seq
 	copy(s.run.to[:], id)
-	return rest[at:]
+	return rest
 }
 
-// Span returns the times of the first and the last line. Both are zero if there are no lines.
-func (l *Log) Span() (begin, end time.Time) {
-	for _, runs := range l.found.runs {
+// Stream is the part of one process's log that was read.
+type Stream struct {
+	ID       string
+	From, To time.Time // times of its first and its last line
+}
+
+// Streams returns the streams that were read, in order of their ids.
+func (l *Search) Streams() (all []Stream) {
+	for id, runs := range l.found.runs {
+		s := Stream{ID: unquoted(id)}
 		for _, r := range runs {
-			if from := r.from.time(); begin.IsZero() || from.Before(begin) {
-				begin = from
+			if from := r.from.time(); s.From.IsZero() || from.Before(s.From) {
+				s.From = from
 			}
-			if to := r.to.time(); to.After(end) {
-				end = to
+			if to := r.to.time(); to.After(s.To) {
+				s.To = to
 			}
 		}
+		all = append(all, s)
 	}
-	return begin, end
+	slices.SortFunc(all, func(a, b Stream) int { return strings.Compare(a.ID, b.ID) })
+	return all
+}
+
+// unquoted decodes a JSON string. It returns other text as it is.
+func unquoted(text string) string {
+	_ = json.Unmarshal([]byte(text), &text)
+	return text
 }
 
 // Holes returns the ranges of missing lines inside the streams, in order of time.
-func (l *Log) Holes() (holes []Hole) {
+func (l *Search) Holes() (holes []Hole) {
 	for stream, runs := range l.found.runs {
 		slices.SortFunc(runs, func(a, b *run) int { return cmp.Compare(a.first, b.first) })
 		before := runs[0]
 		for _, r := range runs[1:] {
 			if r.first > before.last+1 {
-				holes = append(holes, Hole{Stream: strings.Trim(stream, `"`), Lines: r.first - before.last - 1, From: before.to.time(), To: r.from.time()})
+				holes = append(holes, Hole{Stream: unquoted(stream), Lines: r.first - before.last - 1, From: before.to.time(), To: r.from.time()})
 			}
 			if r.last > before.last {
 				before = r

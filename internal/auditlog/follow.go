@@ -1,4 +1,4 @@
-package tail
+package auditlog
 
 import (
 	"context"
@@ -21,30 +21,37 @@ type followed struct {
 	path string
 	file *os.File
 	next *os.File // the file that has replaced it
+
+	backlog  io.Reader // what the file had at the start; nil once that is read
+	caughtUp bool      // nothing was read since errCaughtUp
 }
 
-// openFollowed opens the current file. The caller must close it.
-func openFollowed(ctx context.Context, path string) (*followed, error) {
+// FollowFile returns a Source for the end of a file and for all that is added to it, until ctx is cancelled.
+func FollowFile(ctx context.Context, path string, warn Warn) (Source, error) {
 	f, err := os.Open(path)
-	return &followed{ctx: ctx, path: path, file: f}, err
-}
-
-// back seeks back from the end of the file, and returns the distance.
-func (f *followed) back() int64 {
-	end, err := f.file.Seek(0, io.SeekEnd)
-	if err != nil { // a pipe cannot seek
-		return 0
+	if err != nil {
+		return nil, err
 	}
-	start := max(0, end-pastBytes)
-	f.file.Seek(start, io.SeekStart)
-	return end - start
+	end, err := f.Seek(0, io.SeekEnd)
+	if err == nil { // a pipe cannot seek, and has no backlog
+		f.Seek(max(0, end-pastBytes), io.SeekStart)
+	}
+	return newReader(&followed{ctx: ctx, path: path, file: f, backlog: io.LimitReader(f, min(end, pastBytes))}, warn), nil
 }
 
 // Read waits for more data.
 func (f *followed) Read(p []byte) (int, error) {
+	if f.backlog != nil {
+		if n, err := f.backlog.Read(p); err != io.EOF {
+			return n, err
+		}
+		f.backlog = nil
+		return 0, errCaughtUp
+	}
 	for {
 		n, err := f.file.Read(p)
 		if n > 0 || err != nil && err != io.EOF {
+			f.caughtUp = false
 			return n, err
 		}
 		if f.next != nil { // now everything is read that was written to the old file before the change
@@ -54,6 +61,10 @@ func (f *followed) Read(p []byte) (int, error) {
 		}
 		if f.moved() {
 			continue
+		}
+		if !f.caughtUp {
+			f.caughtUp = true
+			return 0, errCaughtUp
 		}
 		select {
 		case <-f.ctx.Done():

@@ -1,17 +1,22 @@
-package search
+package auditlog
 
 import (
 	"bytes"
 	"strconv"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // Parts of an audit line that ackproxy itself writes. Text from clients cannot contain them, because JSON escapes
 // quotes.
 var (
-	lineStart    = []byte(`{"v":1,"type":"`)
-	controlType  = []byte(`audit.control"`)
+	lineStart    = []byte(event.Prefix + `"type":"`)
+	controlType  = []byte(event.TypeControl + `"`)
+	digestKind   = []byte(`"control":{"kind":"` + event.KindDigest + `"`)
+	groupKey     = []byte(`"group":`)
+	countKey     = []byte(`,"count":`)
 	idKey        = []byte(`,"id":"`)
-	streamKey    = []byte(`","stream":{"id":`)
+	streamKey    = []byte(`,"stream":{"id":`)
 	seqKey       = []byte(`,"seq":`)
 	topicKey     = []byte(`"topic":`)
 	topicIDKey   = []byte(`"topic_id":"`)
@@ -32,27 +37,16 @@ type searcher struct {
 }
 
 func newSearcher(r Record) *searcher {
-	return &searcher{record: r, topic: strconv.AppendQuote(nil, r.Topic), finding: finding{ids: map[string]bool{}, runs: map[string][]*run{}}}
+	return &searcher{record: r, topic: strconv.AppendQuote(nil, r.Topic), finding: newFinding()}
 }
 
-// block searches complete lines. Only the last line may lack its newline.
+// block searches complete lines.
 func (s *searcher) block(b []byte) {
 	s.run, s.stream = nil, nil // the previous block may have belonged to another searcher
-	for len(b) > 0 {
-		line := b
-		if i := bytes.IndexByte(b, '\n'); i >= 0 {
-			line, b = b[:i], b[i+1:]
-		} else {
-			b = nil
+	for line := range bytes.Lines(b) {
+		if bytes.HasPrefix(line, lineStart) {
+			s.line(line[:len(line)-1])
 		}
-		if !bytes.HasPrefix(line, lineStart) { // other programs may have added a prefix, such as a time or the name of a pod
-			i := bytes.Index(line, lineStart)
-			if i < 0 {
-				continue
-			}
-			line = line[i:]
-		}
-		s.line(line)
 	}
 }
 
@@ -61,13 +55,16 @@ func (s *searcher) line(line []byte) {
 	control := bytes.HasPrefix(rest, controlType)
 	rest = s.place(rest)
 	if control {
-		s.lines = append(s.lines, bytes.Clone(line))
+		if !bytes.Contains(rest, digestKind) {
+			s.lines = append(s.lines, bytes.Clone(line))
+		}
 		return
 	}
 	at := bytes.Index(rest, topicKey)
 	if at < 0 {
 		return
 	}
+	s.noteCounts(rest[:at], rest[at:])
 	rest = rest[at+len(topicKey):]
 	named, nameless := bytes.HasPrefix(rest, s.topic), bytes.HasPrefix(rest, null)
 	if !named && !nameless && len(s.record.Topic) != 22 {
@@ -91,6 +88,24 @@ func (s *searcher) line(line []byte) {
 		return
 	}
 	s.lines = append(s.lines, bytes.Clone(line))
+}
+
+// noteCounts keeps the highest delivery count of each group. head is the text before the topic, and rest has the
+// ranges.
+func (s *searcher) noteCounts(head, rest []byte) {
+	const lowestLimit = 2 // lower counts say nothing about a delivery limit
+	highest := int64(0)
+	for rest = after(rest, countKey); rest != nil; rest = after(rest, countKey) {
+		count, _ := number(rest)
+		highest = max(highest, count)
+		rest = rest[:bytes.IndexByte(rest, ']')+1] // all counts are in one list
+	}
+	if highest <= lowestLimit {
+		return
+	}
+	if group := bytes.TrimSuffix(after(head, groupKey), []byte(",")); int(highest) > s.counts[string(group)] {
+		s.counts[string(group)] = int(highest)
+	}
 }
 
 // covers reports whether rest, the text after the name of the topic, has the right partition and a range with the

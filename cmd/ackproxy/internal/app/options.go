@@ -1,0 +1,40 @@
+package app
+
+import (
+	"io"
+	"net"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/proxy"
+)
+
+// Options has what a command can add to a configuration. Further sinks go into the configuration itself.
+type Options struct {
+	Instance  string            // name of the proxy in the audit log; the host name if empty
+	Cluster   string            // name of the cluster on the live page; its addresses if empty
+	Admin     net.Listener      // used instead of admin.listen; the App closes it
+	Observers []policy.Observer // in addition to those of the configuration
+	Guest     policy.Policy     // asked after the configured policies, about every share request; may be nil
+}
+
+// Embedded returns the configuration of a proxy inside another command: free ports on this machine, no files, no admin
+// port, and the audit log in lines.
+func Embedded(upstream []string, lines io.Writer) config.Config {
+	c := config.Defaults()
+	c.Listen.Bootstrap, c.Listen.BrokerPorts.Base = "127.0.0.1:0", 0
+	c.Admin.Listen, c.State.Dir, c.Upstream.Bootstrap = config.AdminNone, "", nil
+	for _, address := range upstream {
+		c.Upstream.Bootstrap = append(c.Upstream.Bootstrap, settings.HostPort(address))
+	}
+	c.Audit.Sinks = []audit.Sink{{Type: audit.Writer, W: lines}}
+	return c
+}
+
+// Server returns the proxy itself.
+func (a *App) Server() *proxy.Server { return a.server }
+
+// DeliveryLimits returns the delivery limits that all parts of the proxy use.
+func (a *App) DeliveryLimits() *policy.DeliveryLimits { return a.limits }

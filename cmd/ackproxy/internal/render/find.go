@@ -1,0 +1,88 @@
+package render
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/story"
+)
+
+// ErrNothingKnown means that a log has no story of a record.
+var ErrNothingKnown = errors.New("nothing is known")
+
+// Findings is what a log has about a record.
+type Findings struct {
+	Record auditlog.Record
+	Events []*story.Event
+	// Log has what the lines show about the log as a whole. If a source yields only some lines of its streams, replace
+	// what is wrong for it, above all the Lacks: they are the holes in the numbers of the lines.
+	Log story.Log
+}
+
+// Find searches a source to its end.
+func Find(source auditlog.Source, record auditlog.Record) (*Findings, error) {
+	search := auditlog.NewSearch(record)
+	if err := search.Read(source); err != nil {
+		return nil, err
+	}
+	f := &Findings{Record: record, Log: story.Log{HighestCounts: search.HighestCounts()}}
+	for _, line := range search.Lines() {
+		if e, err := story.Parse(line); err == nil { // skip lines that are cut off, or that only look like audit lines
+			f.Events = append(f.Events, e)
+		}
+	}
+	for _, s := range search.Streams() {
+		if f.Log.Streams = append(f.Log.Streams, story.Stream(s)); s.To.After(f.Log.End) {
+			f.Log.End = s.To
+		}
+	}
+	for _, h := range search.Holes() {
+		f.Log.Lacks = append(f.Log.Lacks, story.Lack{What: fmt.Sprintf("%d lines of %s", h.Lines, h.Stream), From: h.From, To: h.To, Proxy: story.ProxyOf(h.Stream)})
+	}
+	return f, nil
+}
+
+// Stories returns the record's stories in one group, or in all if group is empty. If there are none, the error wraps
+// ErrNothingKnown and says where else to look.
+func (f *Findings) Stories(group string) (chosen []*story.Story, err error) {
+	var others []string
+	for _, s := range story.Tell(f.Record.Offset, f.Events, f.Log) {
+		if group == "" || s.Record.Group == group {
+			chosen = append(chosen, s)
+		} else {
+			others = append(others, term.Visible(s.Record.Group))
+		}
+	}
+	nothing := fmt.Errorf("%w about %s", ErrNothingKnown, term.Visible(f.Record.String()))
+	switch {
+	case len(chosen) > 0:
+		return chosen, nil
+	case len(others) > 0:
+		return nil, fmt.Errorf("%w in group %s; groups that had it: %s. %s", nothing, term.Visible(group), strings.Join(others, ", "), Coverage(f.Log.Proxies()))
+	case len(f.Log.Streams) == 0:
+		return nil, fmt.Errorf("%w: the input has no audit log", nothing)
+	}
+	first := slices.MinFunc(f.Log.Streams, func(a, b story.Stream) int { return a.From.Compare(b.From) })
+	return nil, fmt.Errorf("%w: the log covers %s to %s. %s", nothing, moment(first.From), moment(f.Log.End), Coverage(f.Log.Proxies()))
+}
+
+// Coverage says whose logs were read.
+func Coverage(proxies []string) string {
+	const maxNames = 5
+	var names []string
+	for _, name := range proxies[:min(len(proxies), maxNames)] {
+		names = append(names, term.Visible(name))
+	}
+	if more := len(proxies) - maxNames; more > 0 {
+		names = append(names, fmt.Sprintf("%d more", more))
+	}
+	read := "Read the log of proxy "
+	if len(proxies) > 1 {
+		read = "Read the logs of the proxies "
+	}
+	return read + list(names) + ". Other proxies may know more."
+}
