@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
@@ -21,7 +21,7 @@ import (
 func exampleConsumer(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "consumer")
-	if out, err := exec.Command("go", "build", "-o", path, "../../examples/consumer-go").CombinedOutput(); err != nil {
+	if out, err := testenv.Go(t, "build", "-o", path, "../../examples/consumer-go").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	return path
@@ -85,7 +85,7 @@ func TestChaosMistakes(t *testing.T) {
 // TestWithoutChaos checks that the build tag nochaos removes fault injection.
 func TestWithoutChaos(t *testing.T) {
 	deps := func(args ...string) bool {
-		out, err := exec.Command("go", append([]string{"list", "-deps"}, args...)...).Output()
+		out, err := testenv.Go(t, append([]string{"list", "-deps"}, args...)...).Output()
 		if err != nil || !strings.Contains(string(out), "ackproxy/proxy\n") {
 			t.Fatalf("%v: %s", err, out)
 		}
@@ -94,7 +94,7 @@ func TestWithoutChaos(t *testing.T) {
 	if !deps(".") || deps("-tags", "nochaos", ".") {
 		t.Error("policy/chaos is in the wrong one")
 	}
-	if out, err := exec.Command("go", "vet", "-tags", "nochaos", ".").CombinedOutput(); err != nil {
+	if out, err := testenv.Go(t, "vet", "-tags", "nochaos", ".").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

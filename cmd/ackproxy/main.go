@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/completion"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/decode"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/demo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/dlq"
@@ -53,7 +54,7 @@ Clients connect to ackproxy as if it were a broker, and need no changes.`,
 		{"run", "Run the proxy:", []*cobra.Command{demo.New(), run.New(), validate.New(), inject.New()}},
 		{"records", "Find out what happened to records:", []*cobra.Command{explain.New(), tail.New(), dlq.New(), decode.New()}},
 		{"test", "Test consumers and policies:", []*cobra.Command{chaos.New(), plugins.New()}},
-		{"other", "Other commands:", []*cobra.Command{versioncmd.New()}},
+		{"other", "Other commands:", []*cobra.Command{versioncmd.New(), completion.New()}},
 	} {
 		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
 		for _, c := range g.commands {

@@ -2,6 +2,7 @@
 package buildinfo
 
 import (
+	"regexp"
 	"runtime"
 	"runtime/debug"
 )
@@ -36,9 +37,19 @@ func ReadVersion() Info {
 		v.Version = "unknown"
 	}
 	if v.Commit == "" {
-		v.Commit = "unknown"
+		v.Commit = commitOf(info.Main.Version)
 	}
 	return v
+}
+
+var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})\b`)
+
+// commitOf returns the commit in a module version. "go install MODULE@VERSION" records it nowhere else.
+func commitOf(moduleVersion string) string {
+	if m := pseudoVersion.FindStringSubmatch(moduleVersion); m != nil {
+		return m[1]
+	}
+	return "unknown"
 }
 
 var version, commit string
