@@ -31,6 +31,7 @@ type Options struct {
 	Advertise string // host that clients get; "": Host
 	Brokers   int    // number of brokers; their ids are 1 to this
 	Dir       string // directory for its files; the caller keeps it
+	Program   string // path of ackproxy; "": built from the checkout
 	Args      []string
 	Env       []string // added to the environment of the test
 }
@@ -50,8 +51,14 @@ type Gateway struct {
 // fails then does not fail because of the proxy. There is no audit and nothing to compare.
 func Direct() bool { return os.Getenv("E2E_DIRECT") != "" }
 
-// build builds the program once for each test binary. $E2E_ACKPROXY can name an existing one.
-var build = sync.OnceValues(func() (string, error) {
+// The program is built once for each test binary.
+var (
+	build      = sync.OnceValues(func() (string, error) { return compile(race) })
+	buildPlain = sync.OnceValues(func() (string, error) { return compile(false) })
+)
+
+// compile builds the program, unless $E2E_ACKPROXY names an existing one.
+func compile(race bool) (string, error) {
 	if bin := os.Getenv("E2E_ACKPROXY"); bin != "" {
 		return bin, nil
 	}
@@ -66,10 +73,13 @@ var build = sync.OnceValues(func() (string, error) {
 	}
 	bin := filepath.Join(root, "e2e", ".cache", mode, "ackproxy")
 	return bin, kafka.Run(context.Background(), "go", "build", flag, "-o", bin, "github.com/ackproxy/ackproxy/cmd/ackproxy")
-})
+}
 
 // Program returns the path of the program, for its other commands.
 func Program() (string, error) { return build() }
+
+// PlainProgram is like Program, but never has the race detector. It is for tests that start the program many times.
+func PlainProgram() (string, error) { return buildPlain() }
 
 // Plugin builds the example plugin in Go. It returns its path and its SHA-256, as the configuration needs them.
 func Plugin(ctx context.Context, dir string) (path, sha string, err error) {
@@ -101,10 +111,12 @@ func Start(ctx context.Context, o Options) (*Gateway, error) {
 }
 
 // Restart starts a stopped gateway again, with the same addresses and files.
-func (g *Gateway) Restart(ctx context.Context) error {
-	bin, err := build()
-	if err != nil {
-		return err
+func (g *Gateway) Restart(ctx context.Context) (err error) {
+	bin := g.Program
+	if bin == "" {
+		if bin, err = build(); err != nil {
+			return err
+		}
 	}
 	args := append([]string{"run", "--listen", g.listen(), "--upstream", g.Upstream, "--advertise", g.Advertise, "--broker-ports", fmt.Sprint(g.Port + 1),
 		"--audit", "file:" + g.Audit, "--admin", g.Admin, "--state", filepath.Join(g.Dir, "state")}, g.Args...)
