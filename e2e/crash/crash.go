@@ -1,5 +1,6 @@
 // Package crash kills ackproxy at random moments while every record is rejected and dead-lettered. Then it looks for
-// losses: a record whose Reject the broker accepted must be in the dead-letter topic, byte for byte.
+// losses: a record whose Reject the broker accepted must be in the dead-letter topic, byte for byte. Last, a
+// redrive that is killed as well must return each of these records once.
 package crash
 
 import (
@@ -54,11 +55,16 @@ type Report struct {
 	Duplicates int // dead letters with the id of an earlier one
 	Spooled    int // dead letters that were in the spool when the program ended at least once
 	Wrong      []string
+
+	RedriveKills int
+	Returned     int // records that the redrive wrote
+	NotOnce      int // records with a dead letter that it returned never, or several times
 }
 
 // String returns the report in one line.
 func (r Report) String() string {
-	return fmt.Sprintf("runs=%d rejects=%d dead_letters=%d lost=%d altered=%d duplicates=%d", r.Runs, r.Rejects, r.Letters, r.Lost, r.Altered, r.Duplicates)
+	return fmt.Sprintf("runs=%d rejects=%d dead_letters=%d lost=%d altered=%d duplicates=%d redrive_kills=%d returned=%d not_once=%d",
+		r.Runs, r.Rejects, r.Letters, r.Lost, r.Altered, r.Duplicates, r.RedriveKills, r.Returned, r.NotOnce)
 }
 
 // OK reports whether the run is a success.
@@ -114,7 +120,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		return report, err
 	}
 	r.ledger.compare(letters, &report)
-	return report, nil
+	err = r.redrive(ctx, bootstrap, &report)
+	return report, err
 }
 
 // crashes kills the program and starts it, again and again.

@@ -104,7 +104,7 @@ func (b brokers) settings(ctx context.Context, g *group) error {
 	limit := applied(own[keyGroupLimit], broker[keyBrokerLimit], broker[keyMinLimit], broker[keyMaxLimit])
 	g.read, g.denied = true, cmp.Or(ownErr, err)
 	if g.exact = limit > 0 && g.denied == nil; limit > 0 && (ownErr == nil || limit < g.limit) {
-		g.limit = limit
+		g.limit, g.stated = limit, true
 	}
 	if ms := applied(own[keyGroupLock], broker[keyBrokerLock], broker[keyMinLock], broker[keyMaxLock]); ms > 0 {
 		g.lock = time.Duration(ms) * time.Millisecond

@@ -217,9 +217,3 @@ func (d *drainer) setAside(ctx context.Context, e spool.Entry, why error) error 
 	d.notify(fmt.Sprintf("no topic accepts a dead letter for %s, so it stays in the spool: %s", d.target(), cause(why)))
 	return nil
 }
-
-// deliveredFromSpool handles a dead letter that has reached its topic. stripped says that it lost its payload there.
-func (p *Policy) deliveredFromSpool(r *letter.Record, stripped bool) {
-	p.checkTopic(r)
-	p.stored(r)
-}

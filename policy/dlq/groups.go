@@ -9,6 +9,8 @@ import (
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
+
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 const (
@@ -28,6 +30,8 @@ type group struct {
 	own   brokerQueue   // the broker's own dead-letter queue
 
 	read     bool  // the settings come from the broker, at least in part
+	readable bool  // they were read, or the first attempt has not failed yet
+	stated   bool  // limit comes from the broker, but other settings there may override it
 	exact    bool  // limit is the one that the broker applies
 	denied   error // why a part of the settings could not be read
 	doubtful bool  // the settings could not be read again, and may have changed; see doubt
@@ -41,9 +45,10 @@ func (g *group) comesAgain(deliveries int16) bool {
 
 // groups caches the settings of groups.
 type groups struct {
-	brokers   brokers       // the source of the settings; without a client, the configuration applies
-	otherwise group         // settings for groups whose own settings are not known
-	wait      time.Duration // the longest time that a decision waits for settings
+	brokers   brokers                // the source of the settings; without a client, the configuration applies
+	otherwise group                  // settings for groups whose own settings are not known
+	wait      time.Duration          // the longest time that a decision waits for settings
+	limits    *policy.DeliveryLimits // may be nil
 	tasks     *tasks
 	now       func() time.Time
 	notify    func(string)
@@ -63,8 +68,8 @@ type groupEntry struct {
 }
 
 func newGroups(c *Config, b brokers, t *tasks, d *Deps) *groups {
-	g := &groups{brokers: b, otherwise: group{limit: c.DeliveryLimit, lock: c.Lock}, wait: min(groupWait, c.Budget/4), tasks: t, now: d.Now,
-		notify: d.Notify, slots: make(chan struct{}, lookups)}
+	g := &groups{brokers: b, otherwise: group{limit: c.DeliveryLimit, lock: c.Lock, readable: b.client != nil}, wait: min(groupWait, c.Budget/4), tasks: t, now: d.Now,
+		limits: d.Limits, notify: d.Notify, slots: make(chan struct{}, lookups)}
 	g.entries, _ = lru.New[string, *groupEntry](groupsKept) // fails only for sizes below 1
 	return g
 }
@@ -89,7 +94,7 @@ func (g *groups) get(ctx context.Context, name string) group {
 			g.doubt(entry, "no answer in time")
 		}
 	}
-	return entry.group
+	return g.withFallback(entry.group)
 }
 
 // doubt handles settings that could not be read again. They may have changed, so it assumes the worst. The broker's own
@@ -116,9 +121,9 @@ func (g *groups) set(entry *groupEntry, next group) {
 	}
 }
 
-// ahead starts to read the settings of a new group, so that they are known when a record reaches its last delivery.
+// ahead starts to read the settings of a group if that is due, so that they are known when a record reaches its last delivery.
 func (g *groups) ahead(name string) {
-	if g.brokers.client != nil && !g.entries.Contains(name) {
+	if g.brokers.client != nil {
 		g.entry(name)
 	}
 }
@@ -128,7 +133,7 @@ func (g *groups) known(name string) group {
 	entry := g.entry(name)
 	entry.mu.Lock()
 	defer entry.mu.Unlock()
-	return entry.group
+	return g.withFallback(entry.group)
 }
 
 // reread returns a channel that is closed once a read of the settings has ended that began after this call.
@@ -170,9 +175,26 @@ func (g *groups) claimed(name string) group {
 	if entry, found := g.entries.Peek(name); found {
 		entry.mu.Lock()
 		defer entry.mu.Unlock()
-		return entry.group
+		return g.withFallback(entry.group)
 	}
-	return g.configured(name)
+	return g.withFallback(g.configured(name))
+}
+
+// withFallback gives a group the limit that the rest of the proxy uses, unless the broker has told the true one. Where
+// two sources disagree, the lower limit applies: a needless dead letter is better than a missing one.
+func (g *groups) withFallback(one group) group {
+	if g.limits == nil || one.exact {
+		return one
+	}
+	shared := g.limits.Fallback(one.name)
+	ownDefault := one.limit != policy.DefaultDeliveryLimit && one.limit != g.limits.Default
+	switch configured := shared.Source == policy.LimitConfigured; {
+	case one.stated && configured, !one.stated && !configured && ownDefault:
+		one.limit = min(one.limit, shared.Count)
+	case !one.stated:
+		one.limit = shared.Count
+	}
+	return one
 }
 
 // configured returns the settings for a group about which nothing is known.
@@ -184,14 +206,15 @@ func (g *groups) configured(name string) group {
 
 // entry returns the cached state of a group, and starts to read its settings if that is due.
 func (g *groups) entry(name string) *groupEntry {
-	entry := &groupEntry{group: g.configured(name), last: g.configured(name)}
-	if g.brokers.client == nil {
-		return entry
-	}
-	if before, found := g.entries.Get(name); found {
-		entry = before
-	} else if before, found, _ := g.entries.PeekOrAdd(name, entry); found {
-		entry = before
+	entry, found := g.entries.Get(name)
+	if !found {
+		entry = &groupEntry{group: g.configured(name), last: g.configured(name)}
+		if g.brokers.client == nil {
+			return entry
+		}
+		if before, found, _ := g.entries.PeekOrAdd(name, entry); found {
+			entry = before
+		}
 	}
 	entry.mu.Lock()
 	defer entry.mu.Unlock()
@@ -223,7 +246,11 @@ func (g *groups) refresh(entry *groupEntry) {
 	defer entry.mu.Unlock()
 	entry.due = g.now().Add(groupRetry)
 	if err != nil {
+		entry.group.readable = entry.last.read
 		g.doubt(entry, cause(err))
+		if !entry.last.read && entry.warned { // it may never work, and each delivery would ask again
+			entry.due = g.now().Add(groupFresh)
+		}
 	} else {
 		entry.last, entry.wait = next, time.Time{}
 		g.set(entry, next)
@@ -234,7 +261,7 @@ func (g *groups) refresh(entry *groupEntry) {
 	if why := cmp.Or(err, next.denied); why != nil && !entry.last.exact && !entry.warned && g.tasks.ctx.Err() == nil {
 		entry.warned = true
 		g.notify(fmt.Sprintf("group %q: the delivery limit is assumed to be %d, and with a lower one records get no dead letter: %s "+
-			"(source needs DescribeConfigs on the group and the cluster)", next.name, entry.group.limit, cause(why)))
+			"(source needs DescribeConfigs on the group and the cluster)", next.name, g.withFallback(entry.group).limit, cause(why)))
 	}
 	close(entry.reading)
 	entry.reading = nil

@@ -158,3 +158,22 @@ func TestWhatCancelsADeadLetter(t *testing.T) {
 		}
 	}
 }
+
+// A last delivery can end before the group's settings were read for the first time.
+func TestLapsedBeforeTheLimitIsKnown(t *testing.T) {
+	for limit, counts := range map[string][2]int16{"2": {1, 2}, "8": {5, 8}} {
+		r, lapsed := newRig(t), make(chan struct{})
+		r.describe(func() groupSettings {
+			<-lapsed
+			return groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {keyGroupLimit: limit}}}
+		})
+		r.start(map[string]any{"source": r.address(), "infer": true, "budget": "5s"})
+		r.keep(2)
+		r.policy.Lapsed(r.lapse(0, counts[0]))
+		r.policy.Lapsed(r.lapse(1, counts[1]))
+		close(lapsed)
+		if l := r.letters("dlq.orders", 1)[0]; string(l.Value) != "b" {
+			t.Errorf("limit %s: a dead letter for %q", limit, l.Value)
+		}
+	}
+}

@@ -21,9 +21,14 @@ type archivedRun struct {
 	existed  bool // each offset had a record
 }
 
-// Delivered starts to read the settings of a new group, so that its delivery limit is known when a last delivery
+// Delivered starts to read the settings of the group, so that its delivery limit is known when a last delivery
 // lapses. It returns at once.
-func (p *Policy) Delivered(d *policy.Delivery) { p.groups.ahead(d.Group) }
+func (p *Policy) Delivered(d *policy.Delivery) {
+	if p.deps.Limits != nil {
+		p.deps.Limits.Delivered(d)
+	}
+	p.groups.ahead(d.Group)
+}
 
 // Lapsed handles leases that ended without an acknowledgement. It returns at once. If the program does not call it, the
 // policy neither counts nor dead-letters records that are lost this way.
@@ -43,7 +48,7 @@ func (p *Policy) Lapsed(l *policy.Lapse) {
 		}
 		switch {
 		case g.lettered(a):
-		case int(a.DeliveryCount) >= limit:
+		case int(a.DeliveryCount) >= limit && (g.read || !g.readable): // otherwise the true limit is about to be known
 			p.archive(r)
 		case a.Forwarded != policy.Release: // a Release has been checked already
 			p.recheck(&g, r)
@@ -117,6 +122,7 @@ func (p *Policy) infer(l *letter.Letter, r *archivedRun, fetch *source.Reader) b
 	if it.fate == pending { // it could not be saved anywhere
 		it.fate = forwarded
 	}
+	p.report(it, l)
 	p.metrics.fates[it.fate].Inc()
 	return it.fate != forwarded
 }

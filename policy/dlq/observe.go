@@ -53,19 +53,11 @@ func (p *Policy) Observe(o *policy.Outcome) {
 
 // answerOf returns the broker's answer to the acknowledgements for a partition.
 func answerOf(r *policy.Reply, topic codec.UUID, partition int32) string {
-	if r.State != policy.Answered {
+	switch code, answered := r.Code(topic, partition); {
+	case !answered:
 		return answerUnknown
-	}
-	if r.ErrorCode != 0 {
+	case code != 0:
 		return answerRefused
 	}
-	for i := range r.Partitions {
-		if one := &r.Partitions[i]; one.TopicID == topic && one.Partition == partition {
-			if one.ErrorCode != 0 {
-				return answerRefused
-			}
-			return answerAccepted
-		}
-	}
-	return answerUnknown
+	return answerAccepted
 }

@@ -30,6 +30,10 @@ type Deps struct {
 	Deliveries bool
 	// Upstream is the default for the clusters of the configuration. nil: it must name them.
 	Upstream *Upstream
+	// Limits has the delivery limits of groups for which the source gives none. nil: group.delivery_limit applies.
+	Limits *policy.DeliveryLimits
+	// DeadLettered is told of dead letters that no verdict names. It must not block, and may be nil.
+	DeadLettered func(policy.DeadLetterReport)
 
 	// Deprecated: no dead letter waits for a transaction, so this has no effect.
 	Transactions bool

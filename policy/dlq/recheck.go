@@ -14,14 +14,14 @@ const recheckPause = 500 * time.Millisecond
 
 // recheck queues deliveries that ended below the known limit. No broker has a limit below 2.
 func (p *Policy) recheck(g *group, r archivedRun) {
-	if g.read && r.letter.DeliveryCount >= 2 && !p.rechecks.add(r) {
+	if g.readable && r.letter.DeliveryCount >= 2 && !p.rechecks.add(r) {
 		p.notices.say("too many records are released to check them all: if a delivery limit is lowered now, some get no dead letter", time.Hour)
 	}
 }
 
 // recheckReleases queues the Releases of the request that get no dead letter.
 func (w *work) recheckReleases() {
-	if !w.policy.config.OnReleaseAtLimit || !w.group.read {
+	if !w.policy.config.OnReleaseAtLimit || !w.group.readable {
 		return
 	}
 	for i := range w.request.Partitions {

@@ -41,6 +41,9 @@ func (w *work) verdict() policy.Verdict {
 			if it.fate == pending {
 				it.fate = w.policy.choose(it, w.group)
 			}
+			if it.durable() {
+				v.DeadLetters = appendDeadLetter(v.DeadLetters, it.deadLetter(p.asked.TopicID, p.asked.Index))
+			}
 			w.policy.remember(sharePartition{w.group.name, policy.PartitionID{Topic: p.asked.TopicID, Index: p.asked.Index}}, it, w.began)
 		}
 		if p.over {
@@ -182,10 +185,10 @@ func (w *work) tally(v *policy.Verdict) {
 		}
 		for _, it := range w.parts[i].items {
 			counts[it.fate]++
-			if it.asked == policy.Release && (it.fate == produced || it.fate == spooled) {
+			if it.asked == policy.Release && it.durable() {
 				last++
 			}
-			if it.missing != "" && (it.fate == produced || it.fate == spooled) {
+			if it.missing != "" && it.durable() {
 				bare, missing = bare+1, it.missing
 			}
 			if errs[it.fate] == nil {
@@ -205,7 +208,7 @@ func (w *work) tally(v *policy.Verdict) {
 		}
 		words = append(words, text)
 	}
-	if last > 0 { // package story looks for this text
+	if last > 0 { // explain of earlier releases looks for this text
 		words = append(words, fmt.Sprintf("%d for a release at the delivery limit", last))
 	}
 	if bare > 0 {

@@ -22,10 +22,10 @@ type Reader struct {
 	source    *Source
 	partition int32
 	topic     *topic
-	looked    bool   // the name of the topic was looked up
-	name      string // empty: the source does not say
-	err       error  // applies to the whole partition
-	answer    []byte // the memory behind batches
+	looked    bool    // the name of the topic was looked up
+	name      string  // empty: the source does not say
+	err       error   // applies to the whole partition
+	answer    *[]byte // the memory behind batches; a pointer keeps Reader comparable
 	batches   *batch.Set
 	from, to  int64 // offsets that batches covers; to is the first one after them
 	held      int64 // memory taken from the source's Room for batches
@@ -80,9 +80,9 @@ func (f *Reader) Record(ctx context.Context, offset int64) (*policy.Record, erro
 // absent returns why the last fetch has no record at an offset.
 func (f *Reader) absent(offset int64) error {
 	switch {
-	case batch.IsMarker(f.answer, offset):
+	case batch.IsMarker(*f.answer, offset):
 		return batch.ErrMarker
-	case offset < batch.Covered(f.answer):
+	case offset < batch.Covered(*f.answer):
 		return fmt.Errorf("%w: %w", errGone, batch.ErrNone)
 	}
 	return errGone
@@ -123,7 +123,7 @@ func (f *Reader) fill(ctx context.Context, offset int64) (err error) {
 		var answer []byte
 		if answer, err = f.source.fetch(ctx, f.topic, f.partition, offset); err == nil {
 			f.hold(max(0, int64(len(answer))-f.held))
-			f.answer, f.batches, f.from, f.to = answer, batch.Open(answer), offset, offset+1
+			f.answer, f.batches, f.from, f.to = &answer, batch.Open(answer), offset, offset+1
 			if last, ok := f.batches.Last(); ok { // otherwise there is no record, because of compaction or a transaction marker
 				f.to = max(f.to, last+1)
 			}

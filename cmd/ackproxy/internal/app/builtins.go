@@ -17,17 +17,19 @@ import (
 
 // builtin describes a built-in policy.
 type builtin struct {
-	check   func(p *config.Policy, state string) error // returns *policy.ConfigError, joined; starts nothing
-	warn    func(p *config.Policy, c *config.Config) error
-	decides bool
-	failure config.OnFailure // default of on_failure; empty means forward
-	timeout time.Duration    // shortest timeout that the configuration may set
-	open    func(d dependencies, name string, config []byte) (opened, error)
+	check    func(p *config.Policy, state string) error // returns *policy.ConfigError, joined; starts nothing
+	warn     func(p *config.Policy, c *config.Config) error
+	settings any // the type of its configuration, whose tags say where variables are replaced
+	decides  bool
+	failure  config.OnFailure // default of on_failure; empty means forward
+	timeout  time.Duration    // shortest timeout that the configuration may set
+	open     func(d dependencies, name string, config []byte) (opened, error)
 }
 
 // dependencies is what built-in policies get from the proxy.
 type dependencies struct {
 	stateDir     string
+	upstream     *dlq.Upstream
 	log          zerolog.Logger
 	metrics      prometheus.Registerer
 	limits       *policy.DeliveryLimits
@@ -45,8 +47,8 @@ type opened struct {
 // builtins has the built-in policies by name. If the dead-letter policy fails, no Reject reaches the broker, unless
 // on_failure says otherwise.
 var builtins = map[string]builtin{
-	"audit":     {check: checkAudit, open: openAudit},
-	"dlq":       {check: checkDLQ, warn: warnDLQ, decides: true, failure: config.OnFailureRespond, timeout: dlq.LeastTimeout, open: openDLQ},
+	"audit":     {settings: audit.LogConfig{}, check: checkAudit, open: openAudit},
+	"dlq":       {settings: dlq.Config{}, check: checkDLQ, warn: warnDLQ, decides: true, failure: config.OnFailureRespond, timeout: dlq.LeastTimeout, open: openDLQ},
 	"endpoints": {check: checkEndpoints, open: openEndpoints},
 }
 
@@ -54,7 +56,7 @@ var builtins = map[string]builtin{
 func Builtins() map[string]config.Builtin {
 	all := map[string]config.Builtin{}
 	for name, b := range builtins {
-		all[name] = config.Builtin{Check: b.check, Warn: b.warn, Decides: b.decides, Timeout: b.timeout}
+		all[name] = config.Builtin{Settings: b.settings, Check: b.check, Warn: b.warn, Decides: b.decides, Timeout: b.timeout}
 	}
 	return all
 }
@@ -88,26 +90,39 @@ func openEndpoints(_ dependencies, name string, config []byte) (opened, error) {
 }
 
 func checkDLQ(p *config.Policy, state string) error {
-	c, err := dlq.Parse(p.Config)
+	up := config.Defaults().Upstream // any will do: the real one has its own checks
+	c, err := dlq.ParseWithUpstream(p.Config, up.Client())
 	if err != nil {
 		return err
 	}
 	return errors.Join(c.CheckState(state), c.CheckClients())
 }
 
-// warnDLQ warns if dead letters could not have a payload.
+// warnDLQ warns if dead letters could not have a payload, and about a setting without effect.
 func warnDLQ(p *config.Policy, c *config.Config) error {
-	parsed, err := dlq.Parse(p.Config)
-	if err != nil || parsed.Source != nil || c.Protocol.KeepRecords > 0 {
+	parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
+	if err != nil {
 		return err
 	}
-	return &policy.ConfigError{Problem: "protocol.keep_records is 0 and there is no source, so dead letters will have no payload",
-		Hint: "set keep_records or source"}
+	//lint:ignore SA1019 this reports the deprecation
+	if parsed.QueueTransactions {
+		err = &policy.ConfigError{Key: "transactions", Problem: "is deprecated and has no effect: Rejects in a transaction pass without a dead letter",
+			Hint: "remove the key"}
+	}
+	if parsed.Source != nil || c.Protocol.KeepRecords > 0 {
+		return err
+	}
+	return errors.Join(err, &policy.ConfigError{Problem: "protocol.keep_records is 0 and there is no source, so dead letters will have no payload",
+		Hint: "set keep_records or source"})
 }
 
 // openDLQ opens the dead-letter policy. The policy is also an observer.
 func openDLQ(d dependencies, name string, config []byte) (opened, error) {
+	if c, err := dlq.ParseWithUpstream(config, d.upstream); err == nil && d.limits.Default == policy.DefaultDeliveryLimit {
+		d.limits.Default = c.DeliveryLimit // the audit then assumes the same limit
+	}
 	p, err := dlq.New(context.Background(), name, config, dlq.Deps{StateDir: d.stateDir, Metrics: d.metrics, Deliveries: true,
+		Upstream: d.upstream, Limits: d.limits, DeadLettered: d.deadLettered,
 		Notify: func(text string) { d.log.Warn().Str("policy", name).Msg(text) }})
 	if err != nil {
 		return opened{}, err

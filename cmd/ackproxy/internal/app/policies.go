@@ -87,7 +87,8 @@ func (a *App) open(ctx context.Context, p config.Policy) (o opened, err error) {
 	if p.Builtin == "" {
 		return a.startPlugin(ctx, p)
 	}
-	d := dependencies{stateDir: a.config.State.Dir, log: a.log, metrics: a.Metrics, limits: a.limits, deadLettered: a.reports.add, addLog: a.addLog}
+	d := dependencies{stateDir: a.config.State.Dir, upstream: a.config.Upstream.Client(), log: a.log, metrics: a.Metrics, limits: a.limits,
+		deadLettered: a.reports.add, addLog: a.addLog}
 	if o, err = builtins[p.Builtin].open(d, p.Name, p.Config); err != nil {
 		return o, fmt.Errorf("policy %s: %w", p.Name, err)
 	}

@@ -25,7 +25,7 @@ func Stranded(c config.Config, file string) (warnings []config.Problem) {
 		if p.Builtin != "dlq" {
 			continue
 		}
-		parsed, err := dlq.Parse(p.Config)
+		parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
 		delivered[p.Name] = err != nil || slices.Contains(parsed.OnFailure, dlq.Spool) // another check reports the error
 	}
 	for _, name := range dlq.Spools(c.State.Dir) {

@@ -28,7 +28,7 @@ func askPolicies(ctx context.Context, c config.Config) (all []policyReport) {
 			continue
 		}
 		r := policyReport{Policy: p.Name, Problems: []string{}}
-		parsed, err := dlq.Parse(p.Config)
+		parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
 		var notes []error
 		if err == nil {
 			limited, cancel := context.WithTimeout(ctx, policyTime)

@@ -1,0 +1,124 @@
+package e2e
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/e2e/deadletter"
+	"github.com/ackproxy/ackproxy/e2e/deadletter/outage"
+	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+const redriveHistory = "ackproxy-redrive.history"
+
+// TestRedriveOnce tries the ways in which a record can have several dead letters, or one that is no longer right.
+func TestRedriveOnce(t *testing.T) {
+	dlqCases(t, cluster(t, kafka.Versions[0], 1), map[string]func(*dlqFixture){
+		"late": lateRejects, "accepted": acceptedAfterLateReject, "groups": severalGroups, "positions": otherPositions,
+		"compacted": compactedTarget, "hops": hopsOfBrokerLetters,
+	})
+}
+
+// rejectLate rejects a record when the proxy has seen its lock expire for the n-th time.
+func (f *dlqFixture) rejectLate(member *outage.Hand, n int) {
+	f.fetch(member, 1)
+	until(f.T, time.Minute, "the lock to expire", func() bool { return strings.Count(kafka.Tail(f.proxy.Audit, 1000), `"share.lease_lapsed"`) >= n })
+	if f.acknowledge(member, 1, policy.Reject) {
+		f.Fatal("the broker took a late Reject")
+	}
+}
+
+func lateRejects(f *dlqFixture) {
+	f.start("")
+	f.produce(kgo.StringRecord("v"))
+	member := f.join("g", "share.record.lock.duration.ms=1000")
+	for n := range 3 {
+		f.rejectLate(member, n+1)
+	}
+	until(f.T, time.Minute, "three dead letters", func() bool { return f.metric("letters_total") >= 3 })
+	f.redrive("", 0, " 1 redriven", " duplicates")
+	f.read(f.topic, 2)
+}
+
+func acceptedAfterLateReject(f *dlqFixture) {
+	f.start("")
+	f.produce(kgo.StringRecord("v"))
+	member := f.join("g", "share.record.lock.duration.ms=5000")
+	f.rejectLate(member, 1)
+	f.settle(member, 1, policy.Accept)
+	until(f.T, time.Minute, "the dead letter, and its entry in the history", func() bool {
+		all, _ := deadletter.Read(f.ctx, f.cluster.Bootstrap(), redriveHistory) // it may not exist yet
+		return f.metric("letters_total") > 0 && slices.ContainsFunc(all, func(r *kgo.Record) bool { return bytes.HasSuffix(r.Key, []byte(member.Group)) })
+	})
+	f.redrive("", 0, " 0 redriven", "accepted the record later")
+	f.read(f.topic, 1)
+}
+
+func severalGroups(f *dlqFixture) {
+	f.start("")
+	f.produce(kgo.StringRecord("v"))
+	f.settle(f.join("a"), 1, policy.Reject)
+	f.settle(f.join("b"), 1, policy.Reject)
+	f.settle(f.join("c"), 1, policy.Accept)
+	f.must(f.cluster.Admin().CommitAllOffsets(f.ctx, f.topic+"-d", kadm.Offsets{f.topic: {0: {Topic: f.topic, At: 1, LeaderEpoch: -1}}}))
+	f.read(f.dlq, 2)
+	for _, flags := range []string{"--dry-run", ""} {
+		f.redrive(flags, 0, "(1 to "+f.topic, ": "+f.topic+"-c, "+f.topic+"-d (", "--to")
+	}
+	f.read(f.topic, 2)
+}
+
+func otherPositions(f *dlqFixture) {
+	f.start("")
+	f.produce(kgo.KeyStringRecord("a", "1"), kgo.KeyStringRecord("b", "2"), kgo.KeyStringRecord("c", "3"))
+	f.settle(f.join("g"), 3, policy.Reject)
+	id, _ := deadletter.Header(f.read(f.dlq, 3)[0], "ackproxy.dlq.id")
+	f.redrive("--filter id="+id, 0, " 1 redriven")
+	f.command("dlq inspect --letters --filter key=a -c "+f.config+" --topic "+f.dlq, 0, "returned to "+f.topic)
+	f.redrive("", 0, " 2 redriven")
+	group := "ackproxy-redrive." + f.dlq
+	_, err := f.cluster.Admin().LeaveGroup(f.ctx, kadm.LeaveGroup(group).InstanceIDs(group)) // instead of waiting for its time-out
+	f.must(err)
+	until(f.T, time.Minute, "the position to be deleted", func() bool {
+		_, err := f.cluster.Admin().DeleteGroup(f.ctx, group)
+		return err == nil
+	})
+	f.redrive("", 0, "3 records read, 0 redriven")
+	f.redrive("--group afresh", 0, " 3 redriven")
+	f.read(f.topic, 9)
+}
+
+func compactedTarget(f *dlqFixture) {
+	f.start("", "cleanup.policy=compact")
+	f.produce(kgo.KeyStringRecord("changed", "1"), kgo.KeyStringRecord("deleted", "1"), kgo.KeyStringRecord("same", "1"))
+	f.settle(f.join("g"), 3, policy.Reject)
+	f.produce(kgo.KeyStringRecord("changed", "2"), &kgo.Record{Key: []byte("deleted")})
+	f.read(f.dlq, 3)
+	f.redrive("", 1, " 1 redriven", "2 skipped: their topic is compacted")
+	if last := f.read(f.topic, 6)[5]; string(last.Key) != "same" {
+		f.Errorf("%q was returned", last.Key)
+	}
+	f.redrive("--overwrite", 0, " 2 redriven")
+}
+
+// hopsOfBrokerLetters lets the broker write the dead letters of a record that is always rejected.
+func hopsOfBrokerLetters(f *dlqFixture) {
+	f.create(f.dlq, queueAllowed+"=true")
+	f.start("")
+	f.produce(kgo.StringRecord("v"))
+	direct := deadletter.Consumer{Bootstrap: f.cluster.Bootstrap(), Topic: f.topic,
+		Group: group(f.T, f.cluster, "g", map[string]string{queueTopic: f.dlq, queueCopies: "true"})}
+	for status, text := range []string{" 1 redriven", "1 skipped: more hops"} {
+		_, err := direct.Settle(f.ctx, 1)
+		f.must(err)
+		f.read(f.dlq, status+1)
+		f.redrive("--max-hops 1", status, text)
+	}
+}

@@ -1,0 +1,53 @@
+package dlq
+
+import (
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+)
+
+// durable reports whether the item has a dead letter that survives a crash.
+func (it *item) durable() bool { return it.fate == produced || it.fate == spooled }
+
+// deadLetter describes the dead letter of an item for the audit log.
+func (it *item) deadLetter(topic codec.UUID, partition int32) policy.DeadLetter {
+	payload := letter.Full
+	if it.missing != "" {
+		payload = letter.Unavailable
+	}
+	return policy.DeadLetter{TopicID: topic, Partition: partition, First: it.offset, Last: it.offset, Topic: it.topic, Spooled: it.fate == spooled,
+		Payload: string(payload), PayloadReason: it.missing}
+}
+
+// appendDeadLetter appends l, or extends the last range if l continues it.
+func appendDeadLetter(all []policy.DeadLetter, l policy.DeadLetter) []policy.DeadLetter {
+	if n := len(all) - 1; n >= 0 {
+		before := l
+		if before.First, before.Last = all[n].First, l.First-1; before == all[n] {
+			all[n].Last = l.Last
+			return all
+		}
+	}
+	return append(all, l)
+}
+
+// report tells the program about a dead letter that no verdict names.
+func (p *Policy) report(it *item, l *letter.Letter) {
+	if p.deps.DeadLettered == nil || !it.durable() {
+		return
+	}
+	r := policy.DeadLetterReport{DeadLetter: it.deadLetter(l.TopicID, l.Partition), Group: l.Group, Member: l.Member, SourceTopic: l.Topic,
+		DeliveryCount: l.DeliveryCount}
+	r.Policy = p.name
+	p.deps.DeadLettered(r)
+}
+
+// deliveredFromSpool handles a dead letter that has reached its topic. stripped says that it lost its payload there.
+func (p *Policy) deliveredFromSpool(r *letter.Record, stripped bool) {
+	p.checkTopic(r)
+	if p.stored(r); stripped {
+		i, _ := letter.Read(r.Headers)
+		p.report(&item{offset: i.Offset, fate: produced, topic: r.Topic, missing: i.Missing},
+			&letter.Letter{Group: i.Group, Member: i.Member, Topic: i.Topic, TopicID: i.TopicID, Partition: i.Partition, DeliveryCount: i.DeliveryCount})
+	}
+}
