@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,6 +52,9 @@ func TestConfigurationsOfPages(t *testing.T) {
 func TestLogsOfPages(t *testing.T) {
 	var source strings.Builder
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && slices.Contains([]string{".git", ".ci", ".cache", "bin", "dist"}, d.Name()) && d.IsDir() {
+			return fs.SkipDir // caches have the source of earlier releases
+		}
 		if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
 			return err
 		}

@@ -1,0 +1,151 @@
+package compat
+
+import (
+	"encoding/json"
+	"flag"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+var record = flag.String("record", "", "let this `release` write its samples into testdata")
+
+// storedTopic is a dead-letter topic with three letters, after a redrive of the first one.
+type storedTopic struct {
+	Letters   []storedLetter
+	Positions map[string]storedPosition // by consumer group
+}
+
+type storedPosition struct {
+	Offset   int64
+	Metadata string
+}
+
+type storedLetter struct {
+	Value   string
+	Headers [][2]string
+}
+
+// TestStoredFormats gives the checkout what each release has stored for the rejected records one, two and three.
+func TestStoredFormats(t *testing.T) {
+	eachRelease(t, func(t *testing.T, r release) {
+		if *record == string(r) {
+			recordSamples(t, r)
+		}
+		t.Run("state", func(t *testing.T) {
+			rig := newRig(t)
+			rig.restoreState(r)
+			rig.createLetterTopic()
+			g := rig.start(current(t))
+			rig.awaitSpool(0)
+			rig.wantRecords(letterTopic, "one two three")
+			check(t, g.Stop())
+			wantAll(t, "nodes.json: field", jsonFields(t, read(t, r.sample("state/nodes.json"))), jsonFields(t, read(t, rig.state(), "nodes.json")))
+		})
+		t.Run("audit", func(t *testing.T) {
+			if out := output(t, "", current(t), "explain", "orders/0/1", r.sample("audit.jsonl")); !strings.Contains(out, "rejected it") || !strings.Contains(out, "dead letter") {
+				t.Error(out)
+			}
+		})
+		t.Run("letters and redrive position", func(t *testing.T) {
+			var topic storedTopic
+			check(t, json.Unmarshal([]byte(read(t, r.sample("letters.json"))), &topic))
+			redrive(t, current(t), topic).wantRecords(sourceTopic, "two three")
+		})
+	})
+}
+
+// TestRollback runs each release on the spool of each release and of the checkout. Afterwards, the checkout delivers
+// whatever is left.
+func TestRollback(t *testing.T) {
+	eachRelease(t, func(t *testing.T, r release) {
+		for _, writer := range append(releases(t), "checkout") {
+			if writer == r {
+				continue
+			}
+			t.Run("from "+string(writer), func(t *testing.T) {
+				older, rig := r.program(t), newRig(t)
+				t.Parallel()
+				if writer == "checkout" {
+					rig.spoolThree(current(t))
+				} else {
+					rig.restoreState(writer)
+				}
+				g := rig.start(older)
+				rig.reject(g, "four")
+				rig.awaitSpool(4)
+				rig.createLetterTopic()
+				left, want := 0, "one two three four"
+				if r == "c79d2dc" { // it does not see the files of later releases
+					left, want = 3, "four one two three"
+				}
+				rig.awaitSpool(left)
+				check(t, g.Stop())
+				rig.start(current(t))
+				rig.awaitSpool(0)
+				rig.wantRecords(letterTopic, want)
+			})
+		}
+	})
+}
+
+func (r *rig) spoolThree(program string) {
+	g := r.start(program)
+	r.reject(g, "one", "two", "three")
+	r.awaitSpool(3)
+	check(r.t, g.Stop())
+}
+
+// redrive puts a stored topic on a new broker, and redrives it.
+func redrive(t *testing.T, program string, topic storedTopic) *rig {
+	rig := newRig(t)
+	rig.createLetterTopic()
+	for _, l := range topic.Letters {
+		letter := &kgo.Record{Topic: letterTopic, Value: []byte(l.Value)}
+		for _, h := range l.Headers {
+			letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
+		}
+		check(t, rig.client.ProduceSync(rig.ctx, letter).FirstErr())
+	}
+	for group, p := range topic.Positions {
+		offsets := kadm.OffsetsList{{Topic: letterTopic, At: p.Offset, LeaderEpoch: -1, Metadata: p.Metadata}}.Offsets()
+		check(t, kadm.NewClient(rig.client).CommitAllOffsets(rig.ctx, group, offsets))
+	}
+	output(t, "", program, "dlq", "redrive", "--bootstrap", rig.broker, "--topic", letterTopic)
+	return rig
+}
+
+func recordSamples(t *testing.T, r release) {
+	rig := newRig(t)
+	rig.spoolThree(r.program(t))
+	check(t, os.RemoveAll(r.sample("state")))
+	check(t, os.CopyFS(r.sample("state"), os.DirFS(rig.state())))
+	write(t, r.sample("audit.jsonl"), strings.ReplaceAll(read(t, rig.dir, "audit.jsonl"), rig.dir, "/var/log/ackproxy"))
+
+	rig.createLetterTopic()
+	rig.start(r.program(t))
+	rig.awaitSpool(0)
+	topic := storedTopic{Positions: map[string]storedPosition{}}
+	for _, letter := range rig.wantRecords(letterTopic, "one two three") {
+		l := storedLetter{Value: string(letter.Value)}
+		for _, h := range letter.Headers {
+			l.Headers = append(l.Headers, [2]string{h.Key, string(h.Value)})
+		}
+		topic.Letters = append(topic.Letters, l)
+	}
+
+	admin := kadm.NewClient(redrive(t, r.program(t), storedTopic{Letters: topic.Letters[:1]}).client)
+	groups, err := admin.ListGroups(t.Context())
+	check(t, err)
+	for group := range groups {
+		offsets, err := admin.FetchOffsets(t.Context(), group)
+		check(t, err)
+		topic.Positions[group] = storedPosition{offsets[letterTopic][0].At, offsets[letterTopic][0].Metadata}
+	}
+	text, err := json.Marshal(topic)
+	check(t, err)
+	write(t, r.sample("letters.json"), string(text)+"\n")
+}

@@ -1,0 +1,131 @@
+package compat
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/policy/dlq"
+)
+
+const (
+	sourceTopic = "orders"
+	letterTopic = "dlq.orders"
+)
+
+// rig is an embedded broker, and a directory in which programs run one after the other. Dead letters stay in the spool
+// until createLetterTopic is called.
+type rig struct {
+	t       *testing.T
+	ctx     context.Context
+	dir     string
+	broker  string // address
+	reasons string // address
+	client  *kgo.Client
+}
+
+func newRig(t *testing.T) *rig {
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, sourceTopic),
+		kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}))
+	check(t, err)
+	t.Cleanup(broker.Close)
+	broker.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
+	port, err := kafka.FreePorts(1, "127.0.0.1")
+	check(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	t.Cleanup(cancel)
+	r := &rig{t: t, ctx: ctx, dir: t.TempDir(), broker: broker.ListenAddrs()[0], reasons: fmt.Sprint("127.0.0.1:", port)}
+	r.client = r.connect(r.broker)
+	return r
+}
+
+func (r *rig) connect(address string, options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(address), kgo.FetchMaxWait(100*time.Millisecond))...)
+	check(r.t, err)
+	r.t.Cleanup(client.Close)
+	return client
+}
+
+func (r *rig) state() string { return filepath.Join(r.dir, "state") }
+
+func (r *rig) restoreState(from release) {
+	check(r.t, os.CopyFS(r.state(), os.DirFS(from.sample("state"))))
+	// Another program may have the stored port by now.
+	nodes := filepath.Join(r.state(), "nodes.json")
+	write(r.t, nodes, regexp.MustCompile(`127\.0\.0\.1:\d+`).ReplaceAllString(read(r.t, nodes), r.broker))
+}
+
+func (r *rig) start(program string, args ...string) *gateway.Gateway {
+	config := write(r.t, filepath.Join(r.dir, "config.yaml"), fmt.Sprintf(
+		"policies: [{name: dlq, builtin: dlq, config: {cluster: {bootstrap: [%q]}, reasons: {listen: %q}}}]", r.broker, r.reasons))
+	g, err := gateway.Start(r.ctx, gateway.Options{Program: program, Upstream: r.broker, Brokers: 1, Dir: r.dir, Args: append(args, "-c", config)})
+	check(r.t, err)
+	r.t.Cleanup(func() {
+		if g.Running() {
+			g.Kill()
+		}
+		if r.t.Failed() {
+			r.t.Log(g.Logs(5))
+		}
+	})
+	return g
+}
+
+// reject produces records, and rejects them through a proxy.
+func (r *rig) reject(g *gateway.Gateway, values ...string) {
+	for _, value := range values {
+		check(r.t, r.client.ProduceSync(r.ctx, &kgo.Record{Topic: sourceTopic, Value: []byte(value)}).FirstErr())
+	}
+	consumer := r.connect(g.Bootstrap(), kgo.ConsumeTopics(sourceTopic), kgo.ShareGroup("billing"))
+	defer consumer.Close()
+	for left := len(values); left > 0; check(r.t, r.ctx.Err()) {
+		consumer.PollFetches(r.ctx).EachRecord(func(record *kgo.Record) { record.Ack(kgo.AckReject); left-- })
+	}
+	check(r.t, consumer.FlushAcks(r.ctx))
+}
+
+func (r *rig) createLetterTopic() {
+	_, err := kadm.NewClient(r.client).CreateTopic(r.ctx, 1, 1, nil, letterTopic)
+	check(r.t, err)
+}
+
+// awaitSpool waits until the spool has n dead letters.
+func (r *rig) awaitSpool(n int) {
+	r.t.Helper()
+	check(r.t, kafka.Until(r.ctx, fmt.Sprint(n, " letters in the spool"), func(context.Context) bool {
+		found := 0
+		_, err := dlq.ReadSpool(dlq.SpoolDir(r.state(), "dlq"), func(*dlq.Waiting) { found++ })
+		return err == nil && found == n
+	}))
+}
+
+// wantRecords checks the values of all records in a topic, and returns the records.
+func (r *rig) wantRecords(topic, want string) (records []*kgo.Record) {
+	r.t.Helper()
+	ends, err := kadm.NewClient(r.client).ListEndOffsets(r.ctx, topic)
+	check(r.t, err)
+	consumer := r.connect(r.broker, kgo.ConsumeTopics(topic), kgo.KeepControlRecords())
+	var values []string
+	for next := int64(0); next < ends[topic][0].Offset; check(r.t, r.ctx.Err()) {
+		consumer.PollFetches(r.ctx).EachRecord(func(record *kgo.Record) {
+			if next = record.Offset + 1; !record.Attrs.IsControl() {
+				records, values = append(records, record), append(values, string(record.Value))
+			}
+		})
+	}
+	if got := strings.Join(values, " "); got != want {
+		r.t.Fatalf("%s has %q instead of %q", topic, got, want)
+	}
+	return records
+}
