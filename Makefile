@@ -4,6 +4,7 @@ COMMIT    ?= $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
 LDFLAGS   := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 FUZZTIME  ?= 30s
 TOOL      := go tool -modfile=tools.mod
+RUNTESTS  := go run ./internal/testenv/runtests
 UNITS      = $(shell go list ./... | grep -v '/e2e')
 # all fuzz targets, as dir/FuzzName
 FUZZ       = $(sort $(shell grep -roE '^func Fuzz[A-Za-z0-9_]+' --include='*_test.go' --exclude-dir=e2e . | sed -E 's|^./(.*)/[^/]*:func |\1/|'))
@@ -11,22 +12,66 @@ IMAGE     ?= ghcr.io/ackproxy/ackproxy
 CONTAINER ?= $(shell command -v buildah || command -v docker || command -v podman)
 # time stamp of all files in the image: the commit's time, so that the same commit always gives the same image
 BUILT     ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
+# Packages and charts need a semantic version. Without one in VERSION, they are a pre-release of the charts' version.
+NEXT       = $(shell sed -n 's/^version: //p' helm/ackproxy/Chart.yaml)
+DIST_VERSION = $(if $(findstring .,$(VERSION)),$(VERSION:v%=%),$(NEXT)-dev.$(BUILT).g$(subst -,.,$(VERSION)))
 
+.PHONY: install test-all test-race background-checks test-dist compat gofmt vet staticcheck lint-scripts lint-workflows dist
 .PHONY: help build test lint golden docs bench fuzz e2e plugin-kill withhold crash restart audit-truth chaos-table cover image
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "%-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "%-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build bin/ackproxy
 	CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ackproxy ./cmd/ackproxy
 
-test: lint ## run all checks and tests, with the race detector
-	CGO_ENABLED=1 go test -race -timeout 40m ./...
+install: ## install ackproxy into Go's bin directory
+	CGO_ENABLED=0 go install -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' ./cmd/ackproxy
 
-lint: ## run gofmt, go vet and staticcheck
-	@out=$$(gofmt -l .) && test -z "$$out" || { echo "gofmt -l: $$out"; exit 1; }
-	go vet ./...
-	$(TOOL) staticcheck ./...
+test: ## run the tests that need only Go, git and make
+	$(RUNTESTS) -short -p 4 ./...
+
+test-all: ## install what is missing, and run all checks and tests, with the race detector
+	.ci/install
+	$(MAKE) --no-print-directory -k -j2 test-race background-checks; status=$$?; $(MAKE) test-dist && exit $$status
+
+# The race detector waits 1 s at the end of each process by default, and the tests start hundreds.
+test-race:
+	CGO_ENABLED=1 GORACE="atexit_sleep_ms=20 $$GORACE" $(RUNTESTS) -race -p 3 -timeout 40m ./...
+
+# These mostly compile, so they use the time in which the tests wait.
+background-checks:
+	nice -n 19 $(MAKE) -k lint lint-scripts lint-workflows dist NATIVE=1
+
+test-dist: ## run ackproxy from the packages that make dist has built, and from go install
+	go test -tags dist -count 1 ./packaging
+
+compat: ## check that nothing of a release has broken
+	go test ./e2e/compat
+
+lint: gofmt vet staticcheck ## run gofmt, go vet and staticcheck
+
+gofmt:
+	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')) && test -z "$$out" || { echo "gofmt -l: $$out"; exit 1; }
+
+vet:
+	go vet -tags dist ./...
+	go vet -C packaging/image .
+
+staticcheck:
+	$(TOOL) staticcheck -tags dist ./...
+
+lint-scripts: ## run ruff, mypy, ESLint and tsc
+	.ci/lint/run
+
+lint-workflows: ## run actionlint
+	go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yaml
+
+dist: ## build archives, deb, rpm, images and charts into dist/; with NATIVE=1, only for Linux on this processor
+	.ci/install goreleaser
+	PATH="$(CURDIR)/.ci/cache/bin:$$PATH" DIST_VERSION=$(DIST_VERSION) COMMIT=$(COMMIT) BUILT=$(BUILT) IMAGE=$(IMAGE) NATIVE=$(NATIVE) \
+	  goreleaser release --snapshot --clean --timeout 1h
+	cp bin/packaging/*.tgz dist/
 
 golden: ## update the golden files of the charts and of ackproxy inject
 	go test ./helm -update

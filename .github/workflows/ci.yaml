@@ -1,0 +1,41 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    # Debian has Chromium as a package, and Ubuntu only as a snap. The tests kill processes, which --init reaps.
+    container:
+      image: golang:1.26-bookworm
+      options: --init
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the compatibility checks build earlier releases
+          persist-credentials: false
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /go/pkg/mod
+            ~/.cache/go-build
+            e2e/.cache
+          key: ${{ hashFiles('**/*.sum', '**/requirements.txt', 'e2e/kafka/pom.xml') }}
+      - uses: goreleaser/goreleaser-action@v6
+        with:
+          install-only: true
+          version: v2.11.2
+      - run: .ci/run
+      - name: Build the packages of all systems
+        run: git config --global --add safe.directory "$PWD" && make dist
