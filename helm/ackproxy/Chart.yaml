@@ -4,8 +4,6 @@ description: A Kafka proxy for share groups that sees every acknowledgement
 type: application
 version: 0.1.0
 appVersion: 0.1.0
-home: https://github.com/ackproxy/ackproxy
-sources: [https://github.com/ackproxy/ackproxy]
 keywords: [kafka, proxy, share-groups, kip-932, audit]
 annotations:
   artifacthub.io/license: Apache-2.0

@@ -35,7 +35,7 @@ bindAddress: 0.0.0.0
 replicaCount: 1
 
 image:
-  repository: ghcr.io/ackproxy/ackproxy
+  repository: ghcr.io/ackproxy/ackproxy # a placeholder: build your own image, see docs/install.md
   tag: "" # default: the chart's appVersion
   digest: "" # sha256:…; overrides the tag
   pullPolicy: IfNotPresent
