@@ -17,6 +17,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 // patience limits how long a test waits for something.
@@ -48,6 +49,7 @@ func demo(t *testing.T, program string) string {
 // browser opens an address in a tab. Warnings and errors of the browser fail the test.
 func browser(t *testing.T, address string) context.Context {
 	t.Helper()
+	testenv.Needs(t, "Chromium")
 	if err := kafka.Need("chromium", "chromium"); err != nil {
 		t.Fatal(err)
 	}
@@ -102,6 +104,7 @@ func until[T any](t *testing.T, ctx context.Context, expression string) T {
 }
 
 func TestPage(t *testing.T) {
+	testenv.Needs(t, "Chromium")
 	program, err := gateway.Program()
 	if err != nil {
 		t.Fatal(err)

@@ -3,9 +3,9 @@
 //
 //	npx --yes @bufbuild/buf@1.75.0 lint
 //	go generate
+//	../../.ci/lint/run generate
 //
-// The versions of the generators are set here and in buf.gen.yaml. examples/plugin-python describes how to generate the
-// Python module.
+// The versions of the generators are set here and in buf.gen.yaml. The last command writes the Python package's code.
 package pluginpb
 
 //go:generate npx --yes @bufbuild/buf@1.75.0 generate
