@@ -119,6 +119,13 @@ BROKER ?= kfake
 crash: ## kill ackproxy RUNS times (100), and look for missing dead letters; BROKER=kafka uses a real broker
 	go run ./e2e/run crash -runs $(RUNS) -broker $(BROKER)
 
+.PHONY: fleet bench-fleet
+fleet: ## kill a pod, kill a proxy 100 times, and stop the audit cluster for a minute (10 minutes)
+	E2E_FLEET_RECORDS=1500 E2E_FLEET_KILLS=100 E2E_FLEET_OUTAGE=60s go test -v -count 1 -timeout 60m -run TestFleet ./e2e
+
+bench-fleet: ## measure journal, Kafka sink, fleet page and explain --from, with 10 million lines (10 minutes, 1 GB)
+	go test -v -timeout 60m -run '^$$' -bench Fleet -benchtime 1x ./e2e
+
 restart: RUNS = 20
 restart: ## restart ackproxy RUNS times (20) under load, and count redeliveries and failed acknowledgements
 	go run ./e2e/run restart -runs $(RUNS)

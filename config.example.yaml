@@ -70,17 +70,25 @@ policies: []                      # policies that decide about acknowledgements,
 
 audit:
   sinks:                          # where the audit log goes; [] writes no log and only counts in metrics
-    - type: stdout                # or type: file, with path: /var/log/ackproxy/audit.jsonl; kafka is not built yet
+    - type: stdout                # or type: file, with path: /var/log/ackproxy/audit.jsonl
+  # - {type: kafka, topic: ackproxy.audit}   # one log for many proxies: docs/fleet.md
   acquisitions: true              # also log each delivery of records (share.acquire)
   delivery_limit: 5               # assumed for a group if neither the brokers nor delivery_limits give its limit
   delivery_limits: {}             # by group, as in {billing: 8}; a dlq policy reads the limits from the brokers instead
+  instance: ""                    # name of this proxy in the log; "" is the name of the host or pod
+  journal:                        # in state.dir: docs/reference/audit-storage.md
+    max_bytes: 32MiB              # a quarter for intents, the rest for lines that wait for Kafka
+    intents: best_effort          # journal each acknowledgement first; required withholds it if that fails; off
+  digest:                         # for ackproxy audit verify
+    every: 1m                     # longest time until a line is covered; 0s writes no digests
+    key_file: ""                  # Ed25519 private key that signs them
 
 admin:
   listen: 127.0.0.1:9464          # live page, /livez, /readyz, /metrics and /events; none turns them off
   readable_from: loopback         # who can read the live page and /events: loopback (this machine) or anywhere
 
 state:
-  dir: ./ackproxy-state           # known broker addresses, and dead letters that wait; "" keeps the addresses in memory only
+  dir: ./ackproxy-state           # known broker addresses, the audit journal, and dead letters that wait; "" keeps the addresses in memory only
 
 drain:
   timeout: 35s                    # after SIGTERM, how long members may take to finish their records; locks last 30s by default

@@ -44,6 +44,30 @@ func (r *requests) decide(x *exchange, body int) ([]byte, error) {
 	d := chain.Decide(ctx, &o.Request, r.c.srv.TopicName)
 	o.Decision = d
 	r.c.srv.metrics.decided(d)
+	if d.Close != policy.CloseBefore {
+		r.intend(o)
+	}
+	return r.apply(x, body)
+}
+
+// intend tells observers what is about to be forwarded. If one refuses, the acknowledgements are withheld.
+func (r *requests) intend(o *policy.Outcome) {
+	if o.Kind != policy.Acknowledgement || !concernsAcknowledgements(&o.Request) {
+		return
+	}
+	for _, each := range r.c.srv.cfg.Observers {
+		if observer, ok := each.(policy.IntentObserver); ok {
+			if err := observer.Intend(o); err != nil {
+				o.Withhold("audit", err)
+				return
+			}
+		}
+	}
+}
+
+// apply carries out the decision about a request. Its result is that of decide.
+func (r *requests) apply(x *exchange, body int) ([]byte, error) {
+	o, d := x.outcome, x.outcome.Decision
 	if x.member != nil && d.Close != policy.CloseBefore {
 		x.member.Forward(d)
 	}

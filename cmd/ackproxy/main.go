@@ -11,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/audit"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/completion"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/decode"
@@ -18,6 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/dlq"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/explain"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/inject"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/live"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/plugins"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/run"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/tail"
@@ -52,7 +54,7 @@ Clients connect to ackproxy as if it were a broker, and need no changes.`,
 		commands  []*cobra.Command
 	}{
 		{"run", "Run the proxy:", []*cobra.Command{demo.New(), run.New(), validate.New(), inject.New()}},
-		{"records", "Find out what happened to records:", []*cobra.Command{explain.New(), tail.New(), dlq.New(), decode.New()}},
+		{"records", "Find out what happened to records:", []*cobra.Command{explain.New(), tail.New(), live.New(), audit.New(), dlq.New(), decode.New()}},
 		{"test", "Test consumers and policies:", []*cobra.Command{chaos.New(), plugins.New()}},
 		{"other", "Other commands:", []*cobra.Command{versioncmd.New(), completion.New()}},
 	} {
@@ -63,7 +65,6 @@ Clients connect to ackproxy as if it were a broker, and need no changes.`,
 		}
 	}
 	root.SetHelpCommandGroupID("other")
-	root.AddCommand(newPlannedCmds()...)
 	root.InitDefaultHelpCmd()
 	for _, c := range root.Commands() {
 		if c.Name() == "help" {

@@ -46,7 +46,7 @@ func TestExitStatuses(t *testing.T) {
 		{"run --config=", 2, "", "-c: the name of the file is empty"},
 		{"run --listen nowhere", 2, "", "flags: --listen:"},
 		{"run --audit none --audit stdout", 2, "", "flags: --audit: none stands beside other sinks"},
-		{"run --audit kafka", 2, "", "kafka is not built yet"},
+		{"run --audit kafka", 2, "", "the kafka sink has no topic"},
 		{"tail --type take", 2, "", "--type take: write accept, release"},
 		{"tail --verdict no", 2, "", "--verdict no: write accepted"},
 		{"tail -n -1", 2, "", "--lines: write 0 or more"},
@@ -55,7 +55,9 @@ func TestExitStatuses(t *testing.T) {
 		{"explain", 2, "", "requires at least 1 arg"},
 		{"explain orders", 2, "", "orders: write TOPIC/PARTITION/OFFSET"},
 		{"explain orders/3/4 --admin localhost:1 file", 2, "", "cannot be used together"},
-		{"audit verify x", 2, "", "audit is not built yet"},
+		{"audit verify x", 1, "", "no such file"},
+		{"live", 2, "", "--from is missing"},
+		{"tail x --from kafka:audit", 2, "", "cannot be used together"},
 		{"chaos", 0, "ackproxy chaos test", ""},
 		{"chaos list", 0, "lost-replies", ""},
 		{"chaos list lost-replies", 0, "phase: response", ""},
@@ -92,7 +94,7 @@ func TestExitStatuses(t *testing.T) {
 		{"dlq redrive --bootstrap localhost:1", 2, "", "--topic is missing"},
 		{"dlq redrive --bootstrap localhost:1 --topic a --to a", 2, "", "redriven to itself"},
 		{"dlq redrive --bootstrap localhost:1 --topic a --rate -1", 2, "", "must not be negative"},
-		{"audit -h", 0, "not built yet", ""},
+		{"audit -h", 0, "verify", ""},
 	} {
 		t.Run(c.args, func(t *testing.T) {
 			r := clitest.InProcess(t, strings.Fields(c.args)...)

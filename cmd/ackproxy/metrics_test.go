@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -21,6 +22,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 )
 
@@ -30,7 +32,7 @@ func withAll(t *testing.T, upstream string) string {
 	path, sum := clitest.PluginFile(t)
 	dir := clitest.Keys(t, certgen.NewCA("test").Server([]string{"127.0.0.1"}))
 	return clitest.ConfigFile(t, fmt.Sprintf("listen: {bootstrap: '127.0.0.1:0', tls: {cert: %[1]s/tls.crt, key: %[1]s/tls.key}}\nadmin: {listen: '127.0.0.1:0'}\n"+
-		"upstream: {bootstrap: [%[2]q]}\nstate: {dir: %[1]s}\npolicies:\n  - {name: letters, builtin: dlq, config: {cluster: {bootstrap: [%[2]q]}}}\n", dir, upstream)+
+		"upstream: {bootstrap: [%[2]q]}\naudit: {sinks: ['kafka:audit']}\nstate: {dir: %[1]s}\npolicies:\n  - {name: letters, builtin: dlq, config: {cluster: {bootstrap: [%[2]q]}}}\n", dir, upstream)+
 		clitest.PolicyLine("mine", path, sum, ""))
 }
 
@@ -63,7 +65,7 @@ func TestMetricsPage(t *testing.T) {
 	}
 	defer a.Close()
 	all := make(chan *prometheus.Desc)
-	go func() { a.Metrics.Describe(all); close(all) }()
+	go func() { a.Metrics.Describe(all); fleet.NewPage(nil, nil).Describe(all); close(all) }()
 	rows := map[string]string{}
 	for d := range all {
 		m := described.FindStringSubmatch(d.String())
@@ -132,6 +134,9 @@ func TestMetricsOfDashboards(t *testing.T) {
 		}
 		_, metrics = p.Get("/metrics")
 	}
+	page := httptest.NewRecorder()
+	fleet.NewPage(nil, nil).Handler(false).ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
+	metrics += page.Body.String()
 	files, _ := filepath.Glob("../../deploy/*/*")
 	for _, file := range files {
 		text, err := os.ReadFile(file)

@@ -98,3 +98,42 @@ groups:
           summary: 'A group lost records without a dead letter: policy {{ $labels.policy }} on {{ $labels.instance }}'
           action: 'Consumers did not answer before the lock of the last delivery expired. Find the records with ackproxy tail --type presumed_archived.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#recordsgivenupwithoutdeadletter
+      - alert: AckproxyAuditTopicUnreachable
+        expr: increase(ackproxy_audit_send_errors_total[2m]) > 0
+        for: 3m
+        labels: {severity: page}
+        annotations:
+          summary: '{{ $labels.instance }} cannot write to the audit topic'
+          action: 'Lines wait in the journal until it is full. ackproxy validate --online names the cause.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
+      - alert: AckproxyJournalFails
+        expr: increase(ackproxy_audit_intent_failures_total[10m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} cannot journal acknowledgements'
+          action: 'Check the disk of state.dir, or raise audit.journal.max_bytes.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyjournalfails
+      - alert: AckproxyFellSilent
+        expr: ackproxy_fleet_proxies{state="silent"} > 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The fleet page {{ $labels.instance }} misses a proxy'
+          action: 'The page names it. Find out whether its pod is gone or cannot reach the audit topic.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfellsilent
+      - alert: LastDeliveryDiedWithProxy
+        expr: ackproxy_fleet_orphaned_records > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'The fleet page {{ $labels.instance }} knows records that may be lost without a dead letter'
+          action: 'The page names them. Check whether they were processed, and produce them again if not.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#lastdeliverydiedwithproxy
+      - alert: AckproxyFleetPageCannotRead
+        expr: ackproxy_fleet_topic_up == 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The fleet page {{ $labels.instance }} cannot read the audit topic'
+          action: 'Its standard error has the cause. Until then, nobody notices silent proxies.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfleetpagecannotread

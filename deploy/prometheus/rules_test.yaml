@@ -261,3 +261,108 @@ tests:
       - alertname: RecordsGivenUpWithoutDeadLetter
         eval_time: 8m
         exp_alerts: []
+  - name: AckproxyAuditTopicUnreachable fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_audit_send_errors_total{instance="i"}', values: '0+4x20'}
+    alert_rule_test:
+      - alertname: AckproxyAuditTopicUnreachable
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: page, instance: i}
+            exp_annotations:
+              summary: 'i cannot write to the audit topic'
+              action: 'Lines wait in the journal until it is full. ackproxy validate --online names the cause.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
+  - name: AckproxyAuditTopicUnreachable is quiet
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_audit_send_errors_total{instance="i"}', values: '4x20'}
+    alert_rule_test:
+      - alertname: AckproxyAuditTopicUnreachable
+        eval_time: 8m
+        exp_alerts: []
+  - name: AckproxyJournalFails fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_audit_intent_failures_total{instance="i"}', values: '0x5 1x10'}
+    alert_rule_test:
+      - alertname: AckproxyJournalFails
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: i}
+            exp_annotations:
+              summary: 'i cannot journal acknowledgements'
+              action: 'Check the disk of state.dir, or raise audit.journal.max_bytes.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyjournalfails
+  - name: AckproxyJournalFails is quiet
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_audit_intent_failures_total{instance="i"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: AckproxyJournalFails
+        eval_time: 8m
+        exp_alerts: []
+  - name: AckproxyFellSilent fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_proxies{instance="i",state="silent"}', values: '0 1x20'}
+    alert_rule_test:
+      - alertname: AckproxyFellSilent
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: i, state: silent}
+            exp_annotations:
+              summary: 'The fleet page i misses a proxy'
+              action: 'The page names it. Find out whether its pod is gone or cannot reach the audit topic.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfellsilent
+  - name: AckproxyFellSilent is quiet
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_proxies{instance="i",state="silent"}', values: '0x7 1 0x9'}
+    alert_rule_test:
+      - alertname: AckproxyFellSilent
+        eval_time: 8m
+        exp_alerts: []
+  - name: LastDeliveryDiedWithProxy fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_orphaned_records{instance="i"}', values: '0 1x20'}
+    alert_rule_test:
+      - alertname: LastDeliveryDiedWithProxy
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: page, instance: i}
+            exp_annotations:
+              summary: 'The fleet page i knows records that may be lost without a dead letter'
+              action: 'The page names them. Check whether they were processed, and produce them again if not.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#lastdeliverydiedwithproxy
+  - name: LastDeliveryDiedWithProxy is quiet
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_orphaned_records{instance="i"}', values: '0x20'}
+    alert_rule_test:
+      - alertname: LastDeliveryDiedWithProxy
+        eval_time: 8m
+        exp_alerts: []
+  - name: AckproxyFleetPageCannotRead fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_topic_up{instance="i"}', values: '0x20'}
+    alert_rule_test:
+      - alertname: AckproxyFleetPageCannotRead
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: i}
+            exp_annotations:
+              summary: 'The fleet page i cannot read the audit topic'
+              action: 'Its standard error has the cause. Until then, nobody notices silent proxies.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfleetpagecannotread
+  - name: AckproxyFleetPageCannotRead is quiet
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_topic_up{instance="i"}', values: '0 1x20'}
+    alert_rule_test:
+      - alertname: AckproxyFleetPageCannotRead
+        eval_time: 8m
+        exp_alerts: []

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 )
 
 // Config configures an Auditor. The zero value writes no lines and registers no metrics.
@@ -26,6 +27,12 @@ type Config struct {
 	Sinks      []Sink
 	QueueBytes int64 // limit of the queue, for frames and a constant for each outcome; 64 MiB if 0
 	TopicName  func(codec.UUID) (name string, ok bool)
+
+	// StateDir is where the journal is kept, in audit/NAME. Without it there are no intents, and the lines for a Kafka
+	// sink wait in memory.
+	StateDir string
+	Journal  Journal
+	Digest   Digest
 
 	// Acquisitions turns on an event for each delivery, share.acquire.
 	Acquisitions bool
@@ -46,12 +53,15 @@ type Config struct {
 	Policies  *policy.Chain // the metrics for their edits start at 0; may be nil
 
 	// OnError is called when a sink fails, and when events were lost because the queue was full. It is called at most
-	// every 10 seconds for each of these, on the writing goroutine.
+	// every 10 seconds for each of these, one call at a time. The failure of a sink is a *SinkError.
 	OnError func(error)
 }
 
 // Auditor writes the audit log. Its methods are safe for concurrent use.
 type Auditor struct {
+	stream  string
+	journal *journalFiles
+	intents intents
 	queue   *queue
 	writer  *writer
 	metrics *metrics
@@ -80,12 +90,14 @@ type Stats struct {
 type seams struct {
 	now    func() time.Time
 	random func([]byte)
+	// sinkTimeout is how long one of several sinks may hold up the others. 0: without limit.
+	sinkTimeout time.Duration
 }
 
 // New opens the sinks, starts the writing goroutine, and logs the start. If it returns an error, it leaves nothing
 // open.
 func New(cfg Config) (*Auditor, error) {
-	return build(cfg, seams{now: time.Now, random: func(b []byte) { rand.Read(b) }})
+	return build(cfg, seams{now: time.Now, random: func(b []byte) { rand.Read(b) }, sinkTimeout: 100 * time.Millisecond})
 }
 
 func build(cfg Config, s seams) (*Auditor, error) {
@@ -93,22 +105,35 @@ func build(cfg Config, s seams) (*Auditor, error) {
 		return nil, err
 	}
 	cfg.fill()
+	key, err := cfg.Digest.key()
+	if err != nil {
+		return nil, fmt.Errorf("audit.digest.key_file: %w", err)
+	}
 	m, err := newMetrics(cfg)
 	if err != nil {
 		return nil, err
 	}
-	outs, err := openAll(cfg)
+	a := &Auditor{
+		stream: streamID(cfg.Instance, s.random),
+		queue:  newQueue(cfg.QueueBytes, m.queueBytes), metrics: m,
+		done: make(chan struct{}), now: s.now, acquisitions: cfg.Acquisitions,
+	}
+	a.recent.size = uint64(cfg.RecentBytes)
+	outs, err := a.open(cfg, s)
 	if err != nil {
 		m.unregister()
 		return nil, err
 	}
-	a := &Auditor{
-		queue: newQueue(cfg.QueueBytes, m.queueBytes), metrics: m,
-		done: make(chan struct{}), now: s.now, acquisitions: cfg.Acquisitions,
-	}
-	a.recent.size = uint64(cfg.RecentBytes)
 	a.writer = newWriter(cfg, a, outs, s)
-	a.Control("start", append([]Field{{"sinks", sinkNames(cfg.Sinks)}, {"pid", os.Getpid()}}, found(outs)...)...)
+	a.intents.init(a.writer.formatter)
+	start := append([]Field{{"sinks", sinkNames(cfg.Sinks)}, {"pid", os.Getpid()}}, found(outs)...)
+	if cfg.Digest.Every > 0 && len(outs) > 0 {
+		a.writer.digests = digester{every: cfg.Digest.Every, key: key, run: journal.Run{Stream: a.stream, First: 1}, stale: true}
+		start = append(start, Field{"digest_every_ms", cfg.Digest.Every.Milliseconds()})
+	}
+	if len(outs) > 0 {
+		a.queue.put(item{control: newControl("start", a.now(), start), start: true})
+	}
 	go a.writer.run()
 	return a, nil
 }
@@ -123,6 +148,15 @@ func (c *Config) fill() {
 	if c.QueueBytes <= 0 {
 		c.QueueBytes = 64 << 20
 	}
+	if report := c.OnError; report != nil {
+		var mu sync.Mutex
+		c.OnError = func(err error) {
+			mu.Lock()
+			defer mu.Unlock()
+			report(err)
+		}
+	}
+	c.Journal.MaxBytes = cmp.Or(max(c.Journal.MaxBytes, 0), 32<<20)
 	c.MaxSeries = cmp.Or(max(c.MaxSeries, 0), 1000)
 	if c.DeliveryLimits == nil {
 		c.DeliveryLimits = &policy.DeliveryLimits{Default: max(c.DeliveryLimit, 0)}
@@ -130,29 +164,11 @@ func (c *Config) fill() {
 	c.RecentBytes = cmp.Or(max(c.RecentBytes, 0), 4<<20)
 }
 
-func openAll(cfg Config) (outs []*output, err error) {
-	for _, s := range cfg.Sinks {
-		if s.Type == None {
-			continue
-		}
-		out, err := openSink(s)
-		if err != nil {
-			for _, o := range outs {
-				o.close()
-			}
-			return nil, err
-		}
-		out.onError = cfg.OnError
-		outs = append(outs, out)
-	}
-	return outs, nil
-}
-
-// found reports how the logs of earlier runs have ended, one entry for each file sink.
+// found reports how the logs of earlier runs have ended, one entry for each file or Kafka sink.
 func found(outs []*output) []Field {
 	var all []Previous
 	for _, o := range outs {
-		if o.file != nil {
+		if o.found.Sink != "" {
 			all = append(all, o.found)
 		}
 	}
@@ -192,11 +208,15 @@ func (a *Auditor) Observe(o *policy.Outcome) {
 	if c := o.Request.Conn; c != nil {
 		it.from = c.ID
 	}
+	it.intent = a.intents.take(o)
 	o.Retain() // the writer calls Release
 	if a.queue.put(it) {
 		return
 	}
 	o.Release()
+	if it.intent != nil && a.queue.put(item{intent: it.intent}) { // only the answer is lost
+		return
+	}
 	events, n := eventsOf(o, it.large), uint64(0)
 	for _, of := range events {
 		n += of

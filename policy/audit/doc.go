@@ -54,8 +54,11 @@
 // If the queue is full, outcomes are dropped. As soon as there is room again, a "gap" event with exact counts takes
 // their place. A failing sink is handled in a similar way. Its lines wait in a buffer of limited size, and the sink is
 // tried again. If a full disk cut off a line, the rest of that line is written first. Lines that no longer fit in the
-// buffer are lost, and a "gap" event names the sink. A sink that blocks delays the other sinks of its Auditor, but
-// never a connection.
+// buffer are lost, and a "gap" event names the sink. A sink that blocks never delays a connection, and delays other
+// sinks by at most 100 ms. The lines for a Kafka sink wait in the journal, which is in Config.StateDir.
+//
+// Intend writes an acknowledgement to the journal before the broker gets it. If the process ends before the line is
+// written, the next run writes it, with the verdict "unknown". Digests (Config.Digest) make later changes visible.
 //
 // Each observed event is written, dropped or still in the queue. Without sinks and followers no lines are written, but
 // the metrics still count.

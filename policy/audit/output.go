@@ -1,14 +1,20 @@
 package audit
 
 import (
+	"context"
+	"errors"
 	"fmt"
-	"io"
 	"time"
+
+	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/sink"
 )
 
 const (
 	// maxHeld limits the lines that wait for a failing sink, in bytes.
 	maxHeld = 1 << 20
+	// maxBehind is that limit for a sink that is only slow.
+	maxBehind = 16 << 20
 	// retryEvery is how often a failing sink is tried again.
 	retryEvery = 250 * time.Millisecond
 	// reportEvery is the shortest time between two reports of a sink's failure.
@@ -18,11 +24,12 @@ const (
 // output is an open sink. Only the writing goroutine uses it.
 type output struct {
 	name  string
-	w     io.Writer
-	close func() error
-	file  *file    // same as w, for a File sink
-	again bool     // file must be opened again
-	found Previous // what the file contained at the start
+	typ   string
+	to    sink.Sink
+	kafka *sink.Kafka     // same as to, for a Kafka sink
+	gap   *journal.Intent // keeps the counts of lost across a crash
+	again bool            // file must be opened again
+	found Previous        // what the file contained at the start
 
 	held      []byte // lines that are not written yet; may begin within a line that was cut off, and always ends with a line end
 	heldTally loss
@@ -35,7 +42,7 @@ type output struct {
 
 // mend ends a line that an earlier process has left incomplete. It returns how that process has ended its log.
 func (o *output) mend() Previous {
-	p := o.file.previous()
+	p := o.previous()
 	if p.Torn {
 		o.held = append(o.held, '\n')
 	}
@@ -44,12 +51,25 @@ func (o *output) mend() Previous {
 
 func (o *output) failing() bool { return len(o.held) > 0 || o.lost.events() > 0 }
 
+func (o *output) busy() bool { return o.failing() && errors.Is(o.err, sink.ErrBusy) }
+
+// room returns how many bytes may be held.
+func (o *output) room() int {
+	switch {
+	case errors.Is(o.err, journal.ErrFull): // the journal is the limit, and memory would not survive a crash
+		return 0
+	case errors.Is(o.err, sink.ErrBusy):
+		return maxBehind
+	}
+	return maxHeld
+}
+
 // write takes whole lines. It writes them, or keeps them for later. If there is no room to keep them, it counts them as
 // lost and returns false. While a sink fails, nothing is written out of order: once lines are lost, all later ones are
 // lost, too, until the sink works again.
 func (o *output) write(lines []byte, t *loss, now time.Time) bool {
 	if !o.failing() {
-		n, err := o.w.Write(lines)
+		n, err := o.to.Write(lines)
 		if err == nil {
 			return true
 		}
@@ -59,7 +79,7 @@ func (o *output) write(lines []byte, t *loss, now time.Time) bool {
 			return true
 		}
 	}
-	if o.lost.events() > 0 || len(o.held)+len(lines) > maxHeld {
+	if o.lost.events() > 0 || len(o.held)+len(lines) > o.room() {
 		o.lost.merge(t)
 		return false
 	}
@@ -70,18 +90,19 @@ func (o *output) write(lines []byte, t *loss, now time.Time) bool {
 
 // retry writes the lines that are held, if it is time for that or if last is true. It reports whether all were written.
 func (o *output) retry(now time.Time, last bool) bool {
-	if len(o.held) == 0 {
+	if len(o.held) == 0 && o.kafka == nil { // a Kafka sink refuses even an empty write while its journal is full
 		return true
 	}
 	if !last && now.Before(o.retryAt) {
 		return false
 	}
-	n, err := o.w.Write(o.held)
+	n, err := o.to.Write(o.held)
 	o.held = o.held[:copy(o.held, o.held[n:])]
 	if err != nil {
 		o.failed(err, now, len(o.held))
 		return false
 	}
+	o.held = nil
 	o.heldTally.reset()
 	return true
 }
@@ -90,21 +111,29 @@ func (o *output) retry(now time.Time, last bool) bool {
 // written.
 func (o *output) failed(err error, now time.Time, waiting int) {
 	o.err, o.retryAt = err, now.Add(retryEvery)
+	if errors.Is(err, sink.ErrBusy) {
+		if o.retryAt = now; o.lost.events() == 0 {
+			return
+		}
+	}
 	if o.onError == nil || now.Sub(o.reported) < reportEvery && !o.reported.IsZero() {
 		return
 	}
 	o.reported = now
-	o.onError(fmt.Errorf("audit sink %s: %w (%d bytes wait, %d events lost)", o.name, err, waiting, o.lost.events()))
+	o.onError(&SinkError{o.name, fmt.Errorf("%w (%d bytes wait, %d events lost)", err, waiting, o.lost.events())})
 }
 
-// end closes the sink. Its error says what was never written.
-func (o *output) end() error {
-	err := o.close()
-	if err != nil {
-		err = fmt.Errorf("audit sink %s: %w", o.name, err)
+// end waits for a slow sink, and closes it. Its error says what was never written.
+func (o *output) end(ctx context.Context) error {
+	for o.busy() && ctx.Err() == nil && !o.retry(time.Now(), true) {
+		time.Sleep(linger)
 	}
+	err := o.to.Close(ctx)
 	if o.failing() {
-		err = fmt.Errorf("audit sink %s: %d events not written: %w", o.name, o.heldTally.events()+o.lost.events(), o.err)
+		err = errors.Join(fmt.Errorf("%d events not written: %w", o.heldTally.events()+o.lost.events(), o.err), err)
 	}
-	return err
+	if err != nil {
+		return &SinkError{o.name, err}
+	}
+	return nil
 }

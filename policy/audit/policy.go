@@ -15,7 +15,7 @@ type Further struct{ *Auditor }
 var _ policy.Observer = Further{}
 
 // OpenFiles opens an additional audit log. config is its configuration for ReadConfig. The sinks from there replace
-// those in cfg. They must be files, because standard output already belongs to the caller.
+// those in cfg. They must be files, or Kafka topics with a cluster: standard output already belongs to the caller.
 func OpenFiles(config []byte, cfg Config) (Further, error) {
 	sinks, err := ReadConfig(config)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 )
 
 // item is one element of the queue: an outcome, a lease, a control event, a gap for outcomes that were dropped, or a
@@ -14,9 +15,11 @@ import (
 type item struct {
 	outcome *policy.Outcome
 	lease   *lease
+	intent  *journal.Intent // of the outcome; alone if the outcome did not fit
 	control *control
 	gap     *loss
 	reopen  bool
+	start   bool   // control is the start event
 	cost    int64  // in bytes: the memory that it keeps, or the size of its lines, whichever is greater
 	large   bool   // the second result of cost
 	from    string // id of the connection

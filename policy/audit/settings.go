@@ -6,37 +6,52 @@ import (
 	"io"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
 // Sink is a destination for the lines. In the configuration, it is an object with these fields, or a text: stdout,
-// file:PATH or none.
+// file:PATH, kafka:TOPIC or none.
 type Sink struct {
-	Type string    `yaml:"type" one:"stdout,file" later:"kafka" help:"where to write: standard output or a file"`
-	Path string    `yaml:"path" help:"path of the file, for type file; lines are appended, and a new file gets mode 0640"`
+	Type string    `yaml:"type" one:"stdout,file,kafka" help:"where to write: standard output, a file or a Kafka topic"`
+	Path string    `yaml:"path" expand:"path" help:"path of the file, for type file; lines are appended, and a new file gets mode 0640"`
 	W    io.Writer // for the type Writer, in tests and in the demo; gets whole lines, in one call at a time, and is never closed
+
+	Rotate *Rotate `yaml:"rotate" help:"for type file: rotate, compress and expire the file; {} takes the defaults"`
+
+	Topic        string        `yaml:"topic" expand:"text" help:"the topic, for type kafka; its index is TOPIC.index"`
+	Cluster      *Cluster      `yaml:"cluster" help:"for type kafka: the cluster and the login; the default is the upstream cluster"`
+	Create       *Create       `yaml:"create" help:"for type kafka: how topics that are missing are created"`
+	Linger       time.Duration `yaml:"linger" help:"for type kafka: how long lines are collected before they are sent, at most 3s; 1s if not set"`
+	FlushTimeout time.Duration `yaml:"flush_timeout" help:"for type kafka: how long ackproxy tries to send the last lines when it stops; 5s if not set"`
 }
 
 // String returns the text form that UnmarshalText reads.
 func (s Sink) String() string {
-	if s.Type == File {
+	switch s.Type {
+	case File:
 		return File + ":" + s.Path
+	case Kafka:
+		return Kafka + ":" + s.Topic
 	}
 	return s.Type
 }
 
-// UnmarshalText reads "stdout", "file:PATH" or "none".
+// UnmarshalText reads "stdout", "file:PATH", "kafka:TOPIC" or "none".
 func (s *Sink) UnmarshalText(b []byte) error {
-	kind, path, _ := strings.Cut(string(b), ":")
-	next := Sink{Type: kind, Path: path}
+	kind, place, _ := strings.Cut(string(b), ":")
+	next := Sink{Type: kind, Path: place}
+	if kind == Kafka {
+		next = Sink{Type: kind, Topic: place}
+	}
 	err := next.check()
 	if err == nil && (next.String() != string(b) || kind == Writer) {
 		err = settings.Bad("", "%q is no sink", b)
 	}
 	if err != nil {
 		problem, _ := settings.Explain(err)
-		return settings.Bad("write stdout, file:PATH or none", "%s", problem)
+		return settings.Bad("write stdout, file:PATH, kafka:TOPIC or none", "%s", problem)
 	}
 	*s = next
 	return nil
@@ -58,6 +73,12 @@ func (s *Sink) check() error {
 		return settings.Bad("write {type: file, path: /var/log/ackproxy/audit.jsonl}", "the file sink has no path")
 	case s.Type == Stdout && s.Path != "":
 		return settings.Bad("write {type: stdout}, or {type: file, path: …}", "stdout has no path")
+	case s.Type != File && s.Rotate != nil:
+		return settings.Bad("remove rotate", "only a file sink rotates")
+	case s.Type == Kafka:
+		return s.checkKafka()
+	case s.Topic != "" || s.Cluster != nil || s.Create != nil || s.Linger != 0 || s.FlushTimeout != 0:
+		return settings.Bad("remove them, or write type: kafka", "only a kafka sink has topic, cluster, create, linger and flush_timeout")
 	case s.Type == Writer && s.W == nil:
 		return settings.Bad("", "the sink has no writer")
 	case s.Type == None || s.Type == Writer:
@@ -92,7 +113,7 @@ func CheckSinks(sinks []Sink) error {
 
 // LogConfig is the configuration of an additional audit log, which runs as a policy.
 type LogConfig struct {
-	Sinks []Sink `yaml:"sinks" help:"where this additional audit log goes"`
+	Sinks []Sink `yaml:"sinks" expand:"path" help:"where this additional audit log goes"`
 }
 
 // Validate implements settings.Validator.

@@ -1,80 +1,79 @@
 package audit
 
 import (
+	"context"
 	"errors"
-	"fmt"
-	"os"
-	"sync"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/policy/audit/internal/sink"
 )
 
 // The types of Sink.
 const (
 	Stdout = "stdout"
 	File   = "file"
+	Kafka  = "kafka"
 	None   = "none"
 	Writer = "writer"
 )
 
-// claims are the files that auditors of this process write to. Two writers would mix their lines in one file.
-var claims struct {
-	sync.Mutex
-	files []os.FileInfo
+// SinkError is the failure of one sink.
+type SinkError struct {
+	Sink string // as Sink.String returns it
+	Err  error
 }
 
-// claim returns an error if another auditor of this process writes to the same file or pipe, even under another name.
-// Terminals and /dev/null may be shared.
-func claim(f *os.File) (release func(), err error) {
-	info, err := f.Stat()
-	if err != nil {
+// Error implements error.
+func (e *SinkError) Error() string { return "audit sink " + e.Sink + ": " + e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *SinkError) Unwrap() error { return e.Err }
+
+// open opens the journal and the sinks. After an error, nothing is left open.
+func (a *Auditor) open(cfg Config, s seams) (outs []*output, err error) {
+	cfg.Sinks = slices.DeleteFunc(slices.Clone(cfg.Sinks), func(s Sink) bool { return s.Type == None })
+	if a.journal, err = openJournal(cfg, a.metrics); err != nil {
 		return nil, err
 	}
-	if info.Mode()&os.ModeCharDevice != 0 {
-		return func() {}, nil
-	}
-	claims.Lock()
-	defer claims.Unlock()
-	for _, other := range claims.files {
-		if os.SameFile(info, other) {
-			return nil, errors.New("two writers to one file")
+	for _, each := range cfg.Sinks {
+		var out *output
+		if each.Type == Kafka {
+			out, err = a.openKafka(each, cfg)
+		} else if out, err = openSink(each); err == nil && len(cfg.Sinks) > 1 && s.sinkTimeout > 0 {
+			// A single sink may block: the queue is then the better buffer, because connections share it fairly.
+			out.to = sink.WithTimeout(out.to, s.sinkTimeout)
 		}
+		if err != nil {
+			abandon(outs)
+			return nil, errors.Join(&SinkError{each.String(), err}, a.journal.close())
+		}
+		out.onError = cfg.OnError
+		outs = append(outs, out)
 	}
-	claims.files = append(claims.files, info)
-	return func() { unclaim(info) }, nil
+	return outs, nil
 }
 
-func unclaim(info os.FileInfo) {
-	claims.Lock()
-	defer claims.Unlock()
-	for i, other := range claims.files {
-		if os.SameFile(info, other) {
-			claims.files = append(claims.files[:i], claims.files[i+1:]...)
-			return
-		}
-	}
-}
-
-// openSink opens a sink. The caller must close it.
-func openSink(s Sink) (*output, error) {
-	out := &output{name: s.String(), close: func() error { return nil }}
+// openSink opens a sink that needs no journal. The caller must close it.
+func openSink(s Sink) (out *output, err error) {
+	out = &output{name: s.String(), typ: s.Type}
 	switch s.Type {
 	case Writer:
-		out.w = s.W
-	case File:
-		f, err := openFile(s.Path)
-		if err != nil {
-			return nil, fmt.Errorf("audit sink %s: %w", s, err)
-		}
-		out.w, out.file, out.close = f, f, f.Close
-		out.found = out.mend()
+		out.to = sink.Writer(s.W)
 	case Stdout:
-		release, err := claim(os.Stdout)
-		if err != nil {
-			return nil, fmt.Errorf("audit sink %s: %w", s, err)
-		}
-		out.w, out.close = os.Stdout, sync.OnceValue(func() error { release(); return nil })
-		if s.W != nil {
-			out.w = s.W
+		out.to, err = sink.Stdout(s.W)
+	case File:
+		if out.to, err = sink.File(s.Path, (*sink.Rotation)(s.Rotate)); err == nil {
+			out.found = out.mend()
 		}
 	}
-	return out, nil
+	return out, err
+}
+
+// abandon closes sinks without waiting for their lines.
+func abandon(outs []*output) {
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	for _, o := range outs {
+		o.to.Close(ended)
+	}
 }

@@ -29,7 +29,7 @@ func TestParseSink(t *testing.T) {
 	}
 	for _, in := range []string{"", "file", "file:", "stdout:", "none:x", "kafka", "writer", "/var/log/a.log"} {
 		var got Sink
-		if err := got.UnmarshalText([]byte(in)); err == nil || !strings.Contains(err.Error(), "write stdout, file:PATH or none") {
+		if err := got.UnmarshalText([]byte(in)); err == nil || !strings.Contains(err.Error(), "write stdout, file:PATH, kafka:TOPIC or none") {
 			t.Errorf("%q: %+v, %v", in, got, err)
 		}
 	}
@@ -45,7 +45,7 @@ func TestCheckSinks(t *testing.T) {
 		{[]Sink{{Type: Stdout}, {Type: File, Path: "a"}, {Type: File, Path: "b"}}, nil},
 		{[]Sink{{Type: File, Path: "a"}, {Type: File, Path: "./x/../a"}}, []string{"two sinks write to"}},
 		{[]Sink{{Type: Stdout}, {Type: Stdout}}, []string{"two sinks write to"}},
-		{[]Sink{{Type: None}, {Type: File}, {Type: "kafka"}, {Type: Writer}}, []string{"beside", "no path", "kafka is not built yet", "no writer"}},
+		{[]Sink{{Type: None}, {Type: File}, {Type: "kafka"}, {Type: Writer}}, []string{"beside", "no path", "no topic", "no writer"}},
 	} {
 		err := CheckSinks(c.sinks)
 		if (err == nil) != (c.want == nil) {
@@ -260,12 +260,13 @@ func TestTornFile(t *testing.T) {
 // in the old file.
 func TestReopenWritesOldLinesFirst(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
-	f, err := openFile(path)
+	f, err := openSink(Sink{Type: File, Path: path})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close()
-	w := &writer{outs: []*output{{name: "file", w: f, file: f, again: true, held: []byte("of a line\n")}}, now: time.Now}
+	defer f.to.Close(t.Context())
+	f.again, f.held = true, []byte("of a line\n")
+	w := &writer{outs: []*output{f}, now: time.Now}
 	if err := os.Rename(path, path+".1"); err != nil {
 		t.Fatal(err)
 	}
@@ -388,7 +389,7 @@ func TestStdoutBehindAWriter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer out.close()
+	defer out.to.Close(t.Context())
 	if !out.write([]byte("line\n"), &loss{}, time.Now()) || b.String() != "line\n" {
 		t.Errorf("%q", &b)
 	}

@@ -1,12 +1,13 @@
 package audit
 
 import (
-	"errors"
+	"context"
 	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 )
 
 const (
@@ -39,21 +40,29 @@ type writer struct {
 	done    chan struct{} // closed when run returns
 	err     error         // result of run; read it only after done is closed
 
+	journal    *journalFiles
+	digests    digester
+	unresolved []*journal.Intent // their lines are formatted, but no sink has them yet
+	draft      bool              // this writer only formats intents: its lines stay in buf
+
 	onError    func(error) // may be nil
 	reported   time.Time   // when a gap was last reported
 	unreported uint64      // lost events since then
 
 	kept                uint64 // events that no sink has lost
 	written, held, head atomic.Uint64
-	aborted             atomic.Bool
+	ctx                 context.Context // ends when Close gives up
+	abort               context.CancelFunc
 }
 
 func newWriter(cfg Config, a *Auditor, outs []*output, s seams) *writer {
 	var seed [10]byte
 	s.random(seed[:])
+	ctx, abort := context.WithCancel(context.Background())
 	return &writer{
+		ctx: ctx, abort: abort, journal: a.journal,
 		formatter: formatter{
-			stream:    string(appendText(nil, streamID(cfg.Instance, s.random))),
+			stream:    string(appendText(nil, a.stream)),
 			instance:  string(appendText(nil, cfg.Instance)),
 			version:   string(appendText(nil, cfg.Version)),
 			ids:       newIDs(seed),
@@ -67,7 +76,7 @@ func newWriter(cfg Config, a *Auditor, outs []*output, s seams) *writer {
 }
 
 // active reports whether anybody needs the lines.
-func (w *writer) active() bool { return len(w.outs) > 0 || w.recent.followed() }
+func (w *writer) active() bool { return w.draft || len(w.outs) > 0 || w.recent.followed() }
 
 // run writes until the queue is closed and empty. Then it writes the stop event.
 func (w *writer) run() {
@@ -77,10 +86,14 @@ func (w *writer) run() {
 		w.recover(false)
 		w.reopen()
 		items = w.queue.take(items)
+		earlier := len(w.unresolved)
 		for _, it := range items {
 			w.item(it)
+			w.digestIfFull()
 		}
+		w.digestIfDue()
 		w.flush()
+		w.resolve(earlier)
 		idle := len(items) < cap(items)
 		w.queue.release(items)
 		if idle && !w.rest() {
@@ -93,19 +106,26 @@ func (w *writer) run() {
 func (w *writer) item(it item) {
 	switch {
 	case it.outcome != nil:
-		if !w.aborted.Load() {
+		if w.ctx.Err() == nil {
 			w.outcome(it.outcome, it.large)
+			if it.intent != nil {
+				w.unresolved = append(w.unresolved, it.intent)
+			}
 		}
 		it.outcome.Release()
-	case w.aborted.Load():
+	case w.ctx.Err() != nil:
 	case !w.active():
+	case it.start:
+		w.start(it.control)
+	case it.intent != nil:
+		w.replay(it.intent, false)
 	case it.lease != nil:
 		w.lease(it.lease)
 		it.lease.release()
 	case it.reopen:
 		w.flush()
 		for _, o := range w.outs {
-			o.again = o.file != nil
+			o.again = o.typ == File
 		}
 		w.reopen()
 	case it.gap != nil:
@@ -144,6 +164,9 @@ func (w *writer) line(typ eventType, events uint64, o *policy.Outcome) {
 
 // lineOf is line for events without an outcome. A zero time means now. A nil group means none.
 func (w *writer) lineOf(typ eventType, events uint64, at time.Time, group []byte) {
+	if w.draft {
+		return
+	}
 	w.seq++
 	w.tally.group(group)
 	if at.IsZero() {
@@ -169,6 +192,7 @@ func (w *writer) flush() {
 	for _, o := range w.outs {
 		kept = o.write(w.buf, &w.tally, now) && kept
 	}
+	w.hash(w.buf, now)
 	w.head.Store(w.seq)
 	w.metrics.headSeq.Set(float64(w.seq))
 	switch {
@@ -220,7 +244,7 @@ func (w *writer) reopen() {
 			continue
 		}
 		o.again = false
-		if err := o.file.reopen(); err == nil {
+		if err := o.to.Reopen(); err == nil {
 			o.mend()
 		} else if w.onError != nil {
 			w.onError(fmt.Errorf("audit sink %s: cannot be reopened, lines still go to the old file: %w", o.name, err))
@@ -229,7 +253,7 @@ func (w *writer) reopen() {
 }
 
 // rest waits for something to do, at least for linger. It returns false if the queue is closed and empty. While it
-// waits, it wakes up regularly if a sink is failing.
+// waits, it wakes up for failing sinks and for digests.
 func (w *writer) rest() bool {
 	w.timer.Reset(linger)
 	select {
@@ -240,8 +264,8 @@ func (w *writer) rest() bool {
 		return r == more
 	}
 	var retry <-chan time.Time
-	if w.failing() {
-		w.timer.Reset(retryEvery)
+	if d, ok := w.nextWakeUp(); ok {
+		w.timer.Reset(d)
 		retry = w.timer.C
 	}
 	select {
@@ -252,39 +276,15 @@ func (w *writer) rest() bool {
 	return true
 }
 
-func (w *writer) failing() bool {
+func (w *writer) nextWakeUp() (d time.Duration, ok bool) {
 	for _, o := range w.outs {
-		if o.failing() {
-			return true
+		if o.busy() {
+			return linger, true
 		}
+		ok = ok || o.failing()
 	}
-	return false
-}
-
-// stop writes the stop event, tries failing sinks one last time, and closes all sinks.
-func (w *writer) stop() {
-	w.recover(true)
-	if w.active() && !w.aborted.Load() {
-		w.controlLine(newControl("stop", w.now(), []Field{
-			{"events", w.written.Load()}, {"dropped", w.metrics.droppedN.Load()},
-		}))
-		w.flush()
-		w.recover(true)
-		w.flush()
+	if ok {
+		return retryEvery, true
 	}
-	w.recent.close()
-	var errs []error
-	for _, o := range w.outs {
-		errs = append(errs, o.end())
-	}
-	w.err = errors.Join(errs...)
-	w.metrics.release()
-}
-
-// giveUp makes run end without writing more. It closes the sinks, which ends a hanging write if the system allows it.
-func (w *writer) giveUp() {
-	w.aborted.Store(true)
-	for _, o := range w.outs {
-		o.close()
-	}
+	return w.digests.due.Sub(w.now()), !w.digests.due.IsZero()
 }

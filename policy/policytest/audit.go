@@ -144,7 +144,7 @@ func auditMistakes(t *testing.T, open func(t *testing.T, config string) (policy.
 	for config, want := range map[string]string{
 		``: "the audit log has no sink (write sinks: [{type: file, path: /var/log/ackproxy/more.jsonl}])",
 		`{"sinks": [{"type": "file"}], "sink": 1}`:                 "sinks[0]: the file sink has no path (write {type: file, path: /var/log/ackproxy/audit.jsonl})\nsink: unknown key (the nearest known key is sinks)",
-		`{"sinks": [{"type": "kafka"}]}`:                           "sinks[0].type: kafka is not built yet (write stdout or file)",
+		`{"sinks": [{"type": "kafka"}]}`:                           "sinks[0]: the kafka sink has no topic",
 		`{"sinks": [{"type": "stdout"}]}`:                          "sinks[0].type: a plugin cannot write to standard output (write {type: file, path: …})",
 		`{"sinks": [{"type": "file", "path": "/nowhere/at/all"}]}`: "no such file or directory",
 	} {

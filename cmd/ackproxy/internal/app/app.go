@@ -10,7 +10,6 @@ import (
 	"net"
 	"os"
 	"regexp"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -65,6 +64,9 @@ func (a *App) addLog(name string, sinks []audit.Sink) *auditLog {
 
 // Observe implements policy.Observer.
 func (l *auditLog) Observe(o *policy.Outcome) { l.to.Observe(o) }
+
+// Intend implements policy.IntentObserver.
+func (l *auditLog) Intend(o *policy.Outcome) error { return l.to.Intend(o) }
 
 // Delivered implements policy.LeaseObserver.
 func (l *auditLog) Delivered(d *policy.Delivery) { l.to.Delivered(d) }
@@ -183,14 +185,23 @@ func proxyConfig(c config.Config, all policies, r prometheus.Registerer, log zer
 }
 
 func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
+	var sinks []audit.Sink
+	for _, s := range forPeople(l.sinks) {
+		sinks = append(sinks, s.Resolve(a.config.Upstream.Client()))
+	}
+	journal := a.config.Audit.Journal
+	journal.MaxBytes /= int64(len(a.logs)) // the setting is the limit for all logs together
 	return audit.Config{
+		StateDir:       a.config.State.Dir,
+		Journal:        journal,
+		Digest:         a.config.Audit.Digest,
 		Name:           l.name,
 		Acquisitions:   a.config.Audit.Acquisitions,
 		DeliveryLimits: a.limits,
-		Instance:       a.options.Instance,
+		Instance:       cmp.Or(a.options.Instance, a.config.Audit.Instance),
 		Policies:       chain,
 		Version:        buildinfo.ReadVersion().Version,
-		Sinks:          forPeople(l.sinks),
+		Sinks:          sinks,
 		TopicName:      a.server.TopicName,
 		Registerer:     a.Metrics,
 		OnError:        a.sinkFailed,
@@ -200,7 +211,7 @@ func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 // sinkFailed logs that a sink cannot be written. If the reader of standard output is gone, it starts a drain.
 func (a *App) sinkFailed(err error) {
 	a.log.Error().Err(err).Msg("the audit log cannot be written")
-	if errors.Is(err, syscall.EPIPE) && strings.Contains(err.Error(), "sink stdout") {
+	if failed, ok := errors.AsType[*audit.SinkError](err); ok && failed.Sink == audit.Stdout && errors.Is(err, syscall.EPIPE) {
 		select {
 		case a.Lost <- struct{}{}:
 		default:
@@ -293,9 +304,22 @@ func (a *App) Stop(ctx context.Context) error {
 // time that sinks have before the process is killed.
 const policyCloseWait = 2 * time.Second
 
-// closeLogs writes all queued lines. Sinks have 5 seconds for that, or half a second once ctx is cancelled.
+// flushTimeout leaves a Kafka sink a moment after its own timeout, to say what it has not sent.
+func (a *App) flushTimeout() time.Duration {
+	longest := audit.DefaultFlushTimeout
+	for _, l := range a.logs {
+		for _, s := range l.sinks {
+			if s.Type == audit.Kafka {
+				longest = max(longest, cmp.Or(s.FlushTimeout, audit.DefaultFlushTimeout)+time.Second/2)
+			}
+		}
+	}
+	return longest
+}
+
+// closeLogs writes all queued lines. Sinks have flushTimeout for that, or half a second once ctx is cancelled.
 func (a *App) closeLogs(ctx context.Context) error {
-	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.flushTimeout())
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(500*time.Millisecond, cancel) })()
 	var all sync.WaitGroup

@@ -79,7 +79,7 @@ func (in LogInput) Stdin(cmd *cobra.Command) bool {
 
 // Open returns the log: files, standard input, or else the events of a running proxy. The caller must close it.
 func (in LogInput) Open(cmd *cobra.Command) (auditlog.Source, error) {
-	warn := func(text string) { cmd.PrintErrln(term.Visible(text)) }
+	warn := Warn(cmd)
 	switch {
 	case in.Admin != "" && len(in.Files) > 0:
 		return nil, Misused("--admin and files cannot be used together")

@@ -20,7 +20,7 @@ var settingFlags = []struct{ name, path, value, usage string }{
 	{"advertise", "listen.advertise", "HOST", "host name or address under which clients reach this proxy"},
 	{"broker-ports", "listen.broker_ports.base", "BASE", "serve broker N on port BASE + N"},
 	{"admin", "admin.listen", "ADDR|none", "serve the live page, metrics and health checks here; none turns them off"},
-	{"state", "state.dir", "DIR", "directory for known broker addresses and waiting dead letters"},
+	{"state", "state.dir", "DIR", "directory for known broker addresses, the audit journal and waiting dead letters"},
 	{"log-level", "log.level", "LEVEL", "log level: trace, debug, info, warn or error"},
 }
 
@@ -45,7 +45,7 @@ func AddSettingFlags(cmd *cobra.Command) {
 	for _, f := range settingFlags {
 		cmd.Flags().Var(&textValue{kind: f.value}, f.name, f.usage+" (default "+defaults[f.path]+")")
 	}
-	cmd.Flags().StringArray("audit", nil, "write the audit log to `SINK`: stdout, file:PATH or none; may be repeated (default stdout)")
+	cmd.Flags().StringArray("audit", nil, "write the audit log to `SINK`: stdout, file:PATH, kafka:TOPIC or none; may be repeated (default stdout)")
 }
 
 // AddConfigFlag adds -c.

@@ -148,5 +148,6 @@ func (l *loader) checkSinks() {
 		i, _ := strconv.Atoi(strings.Trim(err.Key, "[]"))
 		l.add(l.around(paths[i]), paths[i], err.Problem, err.Hint)
 	}
+	l.checkAuditStorage(all, paths)
 	l.config.Audit.Sinks = slices.DeleteFunc(l.config.Audit.Sinks, func(s audit.Sink) bool { return s.Type == audit.None })
 }

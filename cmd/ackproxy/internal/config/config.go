@@ -105,6 +105,10 @@ type Audit struct {
 	Acquisitions   bool           `yaml:"acquisitions" default:"true" help:"also log each delivery of records (share.acquire)"`
 	DeliveryLimit  int            `yaml:"delivery_limit" default:"5" min:"2" max:"32767" help:"delivery limit to assume for a group if neither the brokers nor delivery_limits give one; a higher delivery count that is seen replaces it"`
 	DeliveryLimits map[string]int `yaml:"delivery_limits" default:"" min:"2" max:"32767" help:"share.delivery.count.limit by group, for when no dlq policy can read it from the brokers"`
+
+	Instance string        `yaml:"instance" expand:"text" help:"name of this proxy in the audit log; the default is the name of the host or pod"`
+	Journal  audit.Journal `yaml:"journal"`
+	Digest   audit.Digest  `yaml:"digest"`
 }
 
 // Admin has the settings of the admin port.
@@ -118,7 +122,7 @@ const Anywhere = "anywhere"
 
 // State has the directory for files that must survive a restart.
 type State struct {
-	Dir string `yaml:"dir" expand:"path" default:"./ackproxy-state" help:"directory for known broker addresses and for dead letters that wait; \"\" keeps the addresses in memory, and no dead letter can wait"`
+	Dir string `yaml:"dir" expand:"path" default:"./ackproxy-state" help:"directory for known broker addresses, the audit journal, and dead letters that wait; \"\" keeps the addresses in memory, and no dead letter can wait"`
 }
 
 // Drain says how long connections may stay open after SIGTERM.

@@ -46,8 +46,8 @@ func TestExampleHasEveryKey(t *testing.T) {
 	collectPaths(tree.Docs[0].Body, "", written)
 	var missing []string
 	for _, k := range settings.Keys(Config{}) {
-		if !written[strings.ReplaceAll(k.Name, "[]", "")] && !strings.HasPrefix(k.Name, "policies[]") && k.Name != "audit.sinks[].path" {
-			missing = append(missing, k.Name) // by default, there is no policy and no file sink
+		if !written[strings.ReplaceAll(k.Name, "[]", "")] && !strings.HasPrefix(k.Name, "policies[]") && (k.Name == "audit.sinks[].type" || !strings.HasPrefix(k.Name, "audit.sinks[].")) {
+			missing = append(missing, k.Name) // by default, there is no policy and no file or Kafka sink
 		}
 	}
 	if len(missing) > 0 || len(written) < 30 {

@@ -212,9 +212,10 @@ func (l *loader) parse(path, value string) error {
 	return err
 }
 
-// audit replaces the sinks by those of --audit.
+// audit replaces the sinks by those of --audit. A sink that the file has too keeps its settings, such as its login.
 func (l *loader) audit(values []string) {
 	o := origin{file: FromFlags, key: "--audit"}
+	configured := l.config.Audit.Sinks
 	l.config.Audit.Sinks = nil
 	for _, v := range values {
 		var s audit.Sink
@@ -222,6 +223,11 @@ func (l *loader) audit(values []string) {
 			problem, hint := settings.Explain(err)
 			l.add(o, "", problem, hint)
 			continue
+		}
+		for _, c := range configured {
+			if c.String() == v {
+				s = c
+			}
 		}
 		l.config.Audit.Sinks = append(l.config.Audit.Sinks, s)
 	}

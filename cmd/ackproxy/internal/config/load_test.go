@@ -78,7 +78,7 @@ func TestProblems(t *testing.T) {
 			"c.yaml:5:14: protocol.max_frame: the size 100MB has the unit MB (write 100MiB; 1MiB is 1048576 bytes)",
 			"c.yaml:6:19: protocol.header_timeout: the duration 10 has no unit (write 10s, or another of ms, s, m, h, d)"}, "\n")},
 		{"no mode", "listen: {mode: port}\n", `c.yaml:1:16: listen.mode: "port" is not a value of this setting (write ports)`},
-		{"kafka sink", "audit: {sinks: [{type: kafka}]}\n", "c.yaml:1:24: audit.sinks[0].type: kafka is not built yet (write stdout or file)"},
+		{"kafka sink", "audit: {sinks: [{type: kafka}]}\n", "c.yaml:1:17: audit.sinks[0]: the kafka sink has no topic (write {type: kafka, topic: ackproxy.audit})"},
 		{"policies", "policies:\n  - {name: dlq, builtin: chaos}\n  - {name: dlq, builtin: chaox}\n  - {plugin: {path: p, sha256: 12}, on_failure: drop}\n  - {name: x}\n" +
 			"  - {name: y, plugin: {path: /no/such, sha256: \"" + strings.Repeat("0", 64) + "\", files: [{path: f}]}}\n", strings.Join([]string{
 			"c.yaml:2:26: policies[0].builtin: chaos is not built yet (write plugin: {path: …, sha256: …})",
@@ -208,9 +208,9 @@ func TestEnvironmentAndFlagProblems(t *testing.T) {
 		"environment: ACKPROXY_PROTOCOL_MAX_FRAME: the size 5MB has the unit MB (write 5MiB; 1MiB is 1048576 bytes)",
 		`flags: --listen: "a:b": the port "b" is out of range (write a port of 0 to 65535)`,
 		"flags: --advertise: has no value (write one, or leave it out)",
-		"flags: --audit: the file sink has no path (write stdout, file:PATH or none)",
-		"flags: --audit: kafka is not built yet (write stdout, file:PATH or none)",
-		`flags: --audit: "jsonl" is not a value of this setting (write stdout, file:PATH or none)`,
+		"flags: --audit: the file sink has no path (write stdout, file:PATH, kafka:TOPIC or none)",
+		"flags: --audit: the kafka sink has no topic (write stdout, file:PATH, kafka:TOPIC or none)",
+		`flags: --audit: "jsonl" is not a value of this setting (write stdout, file:PATH, kafka:TOPIC or none)`,
 		"flags: --audit: none stands beside other sinks (give none alone, or leave it out)",
 	}, "\n")
 	if got := strings.Join(lines(r.Problems), "\n"); got != want {

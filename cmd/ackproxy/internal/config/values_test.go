@@ -19,7 +19,7 @@ func TestSettings(t *testing.T) {
 			}
 		}
 		c, r := Load(Sources{Environ: []string{s.Env + "=no such:value"}})
-		if s.Path == "state.dir" && c.State.Dir == "no such:value" {
+		if s.Path == "state.dir" && c.State.Dir == "no such:value" || s.Path == "audit.instance" && c.Audit.Instance == "no such:value" {
 			continue
 		}
 		alone := strings.Contains(s.Path, ".tls.") && len(r.Problems) == 1 && strings.Contains(r.Problems[0].Problem, "TLS") // alone, without the settings that it needs

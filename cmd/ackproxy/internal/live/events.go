@@ -62,7 +62,11 @@ func (l *Live) limited(next http.HandlerFunc) http.HandlerFunc {
 
 // events sends the latest lines of the audit log. With follow=1 it continues until the reader leaves.
 func (l *Live) events(w http.ResponseWriter, r *http.Request) {
-	log := l.cfg.Open(r.Context())
+	open := l.cfg.Events
+	if open == nil {
+		open = l.cfg.Open
+	}
+	log := open(r.Context())
 	defer log.Close()
 	if r.URL.Query().Get("follow") != "1" {
 		log = auditlog.Backlog(log)

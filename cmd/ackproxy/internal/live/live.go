@@ -27,6 +27,8 @@ const linger = 30 * time.Second
 type Config struct {
 	// Open returns the log, from the oldest remembered event on. The Source must end when ctx is cancelled.
 	Open func(ctx context.Context) auditlog.Source
+	// Events replaces Open for the readers of /events. It may be nil.
+	Events func(ctx context.Context) auditlog.Source
 	// About describes the proxy.
 	About func() About
 	// Notes returns more problems. It is called once a second while somebody watches, and may be nil.

@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
 	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/story"
 )
 
@@ -26,6 +27,8 @@ func New() *cobra.Command {
 that audit file, also across log rotation. With - or piped input, read standard input; lines that
 are not from an audit log are skipped.
 
+` + cli.FromHelp + `
+
 Each line shows the time, the client, what it did with which offsets, and the broker's answer.
 Use -o json to see every field. Times are local; set TZ=UTC to see UTC.
 
@@ -35,12 +38,14 @@ Exit status:
   2  the command line is wrong`,
 		Example: `  ackproxy tail --group orders --verdict refused
   ackproxy tail --topic orders --partition 3 --type reject -o json
-  kubectl logs -f deploy/billing -c ackproxy | ackproxy tail`,
+  ackproxy tail --from kafka://localhost:9092/ackproxy.audit
+  kubectl logs -f -l app=billing -c ackproxy | ackproxy tail`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	f.flags(cmd)
 	cmd.Flags().IntVarP(&lines, "lines", "n", 10, "start with the last `N` events")
 	cli.AddAdminFlag(cmd, &admin)
+	from := cli.AddFromFlags(cmd)
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := f.check(); err != nil {
@@ -50,18 +55,43 @@ Exit status:
 			return cli.Misused("--lines: write 0 or more")
 		}
 		in := cli.LogInput{Files: args, Admin: admin, Follow: true}
-		log, err := in.Open(cmd)
+		log, err := open(cmd, in, from, lines)
 		if err != nil {
 			return err
 		}
 		defer log.Close()
-		t := &tail{filter: f, lines: lines, out: cmd.OutOrStdout(), caughtUp: in.Stdin(cmd)} // a pipe does not say where its backlog ends
+		t := &tail{filter: f, lines: lines, out: cmd.OutOrStdout(), caughtUp: from.URL == "" && in.Stdin(cmd)} // a pipe does not say where its backlog ends
 		if format == cli.FormatText {
 			t.out = render.NewEventWriter(cmd.OutOrStdout(), f.group == "")
 		}
 		return cli.ReadFailed(auditlog.Each(log, t.print))
 	}
 	return cmd
+}
+
+func open(cmd *cobra.Command, in cli.LogInput, from *cli.From, lines int) (auditlog.Source, error) {
+	if given, err := from.Given(cmd, in); err != nil {
+		return nil, err
+	} else if !given {
+		return in.Open(cmd)
+	}
+	topic, _, err := from.Open(cmd)
+	if err != nil {
+		return nil, err
+	}
+	options := kafkalog.FollowOptions{Backlog: int64(max(lines, kafkalog.RecentRecords)), Warn: cli.Warn(cmd)}
+	return topicSource{topic.Follow(cli.ContextOf(cmd), options), topic}, nil
+}
+
+// topicSource closes its topic, too.
+type topicSource struct {
+	auditlog.Source
+	topic *kafkalog.Topic
+}
+
+func (s topicSource) Close() error {
+	defer s.topic.Close()
+	return s.Source.Close()
 }
 
 // tail prints the events of a log that match a filter.

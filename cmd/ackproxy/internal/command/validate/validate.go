@@ -24,6 +24,7 @@ type validation struct {
 	Certificates []ownCertificate `json:"certificates,omitempty"`
 	Online       []brokerReport   `json:"online,omitempty"`
 	Policies     []policyReport   `json:"policies,omitempty"` // only policies with their own clusters
+	Sinks        []sinkReport     `json:"sinks,omitempty"`    // only Kafka sinks
 }
 
 // New returns the command.
@@ -41,7 +42,7 @@ It warns about certificates that have expired, will expire soon, or lack the nam
 clients connect.
 
 With --online it also asks the brokers: are they reachable, which versions of the share APIs do they
-have, and are share groups turned on? For each dlq policy, it checks that the policy can log in to
+have, and are share groups turned on? For each dlq policy and Kafka sink, it checks that it can log in to
 its clusters and write to its topics. If a broker requires SASL, only its API versions are checked,
 because ackproxy has no Kafka user of its own.
 
@@ -78,6 +79,10 @@ Exit status:
 			v.Online = askBrokers(cmd.Context(), c)
 			for _, b := range v.Online {
 				v.OK = v.OK && len(b.Problems) == 0
+			}
+			v.Sinks = askSinks(cmd.Context(), c)
+			for _, s := range v.Sinks {
+				v.OK = v.OK && len(s.Problems) == 0
 			}
 			v.Policies = askPolicies(cmd.Context(), c)
 			for _, p := range v.Policies {
@@ -120,6 +125,9 @@ func (v validation) print(cmd *cobra.Command, format cli.OutputFormat, what stri
 		}
 		for _, p := range v.Policies {
 			p.print(out)
+		}
+		for _, s := range v.Sinks {
+			s.print(out)
 		}
 	}
 	switch {

@@ -1,6 +1,7 @@
-package audit
+package sink
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -46,8 +47,8 @@ func (s *file) current() *os.File {
 	return s.f
 }
 
-// Close implements io.Closer. It may be called more than once.
-func (s *file) Close() error {
+// Close implements Sink.
+func (s *file) Close(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -58,8 +59,8 @@ func (s *file) Close() error {
 	return s.f.Close()
 }
 
-// reopen opens the path again, because the old file may have been renamed. If that fails, the old file stays in use.
-func (s *file) reopen() error {
+// Reopen opens the path again, because the old file may have been renamed. If that fails, the old file stays in use.
+func (s *file) Reopen() error {
 	if s.named() {
 		return nil
 	}
@@ -70,7 +71,7 @@ func (s *file) reopen() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		return next.Close()
+		return next.Close(context.Background())
 	}
 	s.release()
 	old := s.f
@@ -83,4 +84,22 @@ func (s *file) named() bool {
 	now, err1 := os.Stat(s.path)
 	open, err2 := s.current().Stat()
 	return err1 == nil && err2 == nil && os.SameFile(now, open)
+}
+
+// Tail implements Sink.
+func (s *file) Tail(n int64) []byte {
+	info, err := s.current().Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	f, err := os.OpenFile(s.path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // s.f is open for writing only
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	end := make([]byte, min(info.Size(), n))
+	if read, _ := f.ReadAt(end, info.Size()-int64(len(end))); read < len(end) { // the file was truncated in the meantime
+		return nil
+	}
+	return end
 }

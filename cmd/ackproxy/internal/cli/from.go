@@ -1,0 +1,152 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/policy/audit"
+)
+
+// FromHelp explains --from and -c in the help of a command.
+const FromHelp = `--from reads the topic to which a fleet of proxies writes (--audit kafka:TOPIC). TLS and login
+come from the kafka sink in the configuration that -c names. With kafka:TOPIC, the brokers do, too.`
+
+// From has the flags that name an audit topic.
+type From struct {
+	URL  string
+	File *string
+}
+
+// AddFromFlags adds --from and -c.
+func AddFromFlags(cmd *cobra.Command) *From {
+	f := &From{File: AddConfigFlag(cmd)}
+	cmd.Flags().StringVar(&f.URL, "from", "", "read the audit topic at `kafka://HOST:PORT/TOPIC`")
+	return f
+}
+
+// Given reports whether --from is set. It refuses other logs beside it.
+func (f *From) Given(cmd *cobra.Command, in LogInput) (bool, error) {
+	given := cmd.Flags().Changed("from")
+	if given && (len(in.Files) > 0 || in.Admin != "") {
+		return false, Misused("--from cannot be used together with files or --admin")
+	}
+	return given, nil
+}
+
+// proxyOnly matches the settings that a reader does not use, or checks only if it does. Their files are often missing
+// on its machine.
+var proxyOnly = regexp.MustCompile(`^(policies\[|listen\.|audit\.digest\.)|\.(ca|cert|key|\w+_file|token_ca)$`)
+
+// Config loads the configuration of -c.
+func (f *From) Config(cmd *cobra.Command) (config.Config, error) {
+	s, err := Sources(cmd, *f.File, nil)
+	if err != nil {
+		return config.Config{}, err
+	}
+	c, report := config.Load(s)
+	for _, p := range report.Problems {
+		if !proxyOnly.MatchString(p.Key) || p.Problem == "unknown key" {
+			cmd.PrintErrln(p)
+			err = &Exit{Status: StatusUsage}
+		}
+	}
+	return c, err
+}
+
+// Open returns the topic, and the configuration of -c. The caller must close the topic.
+func (f *From) Open(cmd *cobra.Command) (topic *kafkalog.Topic, c config.Config, err error) {
+	brokers, name, err := parseFrom(f.URL)
+	if err != nil {
+		return nil, c, Misused("--from: %s (write kafka://HOST:PORT/TOPIC)", term.Visible(err.Error()))
+	}
+	if c, err = f.Config(cmd); err != nil {
+		return nil, c, err
+	}
+	cluster := auditCluster(c, brokers, name)
+	options, err := cluster.Options("ackproxy-reader")
+	if err == nil {
+		topic, err = kafkalog.Open(name, options)
+	}
+	if err != nil {
+		return nil, c, Misused("--from: %s", term.Visible(err.Error()))
+	}
+	return topic, c, nil
+}
+
+// parseFrom reads kafka://BROKERS/TOPIC or kafka:TOPIC.
+func parseFrom(url string) (brokers, topic string, err error) {
+	scheme, topic, _ := strings.Cut(strings.TrimSuffix(strings.TrimSpace(url), "/"), ":")
+	if strings.Contains(url, "@") {
+		return "", "", errors.New("a login belongs in the file that -c names")
+	}
+	if !strings.EqualFold(scheme, audit.Kafka) {
+		return "", "", errors.New("it does not begin with kafka://")
+	}
+	if rest, ok := strings.CutPrefix(topic, "//"); ok {
+		at := strings.LastIndexByte(rest, '/')
+		if at < 0 {
+			return "", "", errors.New("the topic is missing")
+		}
+		brokers, topic = rest[:at], rest[at+1:]
+	}
+	return brokers, topic, audittopic.CheckName(topic)
+}
+
+// auditCluster returns the cluster of the sink for a topic, or else of the first Kafka sink, or else the upstream.
+// brokers replace its addresses.
+func auditCluster(c config.Config, brokers, topic string) kafkaclient.Cluster {
+	chosen := audit.Sink{Type: audit.Kafka}
+	for _, s := range c.Audit.Sinks {
+		if s.Type == audit.Kafka && (chosen.Topic == "" || s.Topic == topic) {
+			chosen = s
+		}
+	}
+	cluster := *chosen.Resolve(c.Upstream.Client()).Cluster
+	if brokers == "" {
+		return cluster
+	}
+	if _, secure, _ := cluster.Seeds(); secure {
+		cluster.TLS = cmp.Or(cluster.TLS, &kafkaclient.TLS{})
+	}
+	return kafkaclient.Cluster{Bootstrap: []string{brokers}, TLS: cluster.TLS, SASL: cluster.SASL}.Resolve(c.Upstream.Client())
+}
+
+// Warn returns a function that prints what a reader reports.
+func Warn(cmd *cobra.Command) auditlog.Warn {
+	return func(text string) { cmd.PrintErrln(term.Visible(text)) }
+}
+
+// ShowProgress says every two seconds how much of a topic is read, until stop is called.
+func ShowProgress(cmd *cobra.Command, t *kafkalog.Topic) (stop func()) {
+	done, w := make(chan struct{}), cmd.ErrOrStderr()
+	var printing sync.WaitGroup
+	printing.Go(func() {
+		erase, end := "", "\n"
+		if term.IsTerminal(w) {
+			erase, end = "\r\x1b[K", ""
+		}
+		for {
+			select {
+			case <-time.After(2 * time.Second):
+				fmt.Fprintf(w, "%sreading %s: %d of %d records, %.1f MB%s", erase, t.Name, t.Done.Load(), t.Total.Load(), float64(t.BytesRead.Load())/1e6, end)
+			case <-done:
+				fmt.Fprint(w, erase)
+				return
+			}
+		}
+	})
+	return sync.OnceFunc(func() { close(done); printing.Wait() })
+}

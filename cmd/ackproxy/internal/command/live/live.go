@@ -1,0 +1,79 @@
+// Package live is the command "ackproxy live".
+package live
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
+)
+
+// New returns the command.
+func New() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "live --from kafka://HOST:PORT/TOPIC",
+		Short: "Serve the live page for a fleet of proxies",
+		Long: `Serve the live page for all proxies that write to an audit topic. Its /metrics show what no proxy
+can report itself: that it fell silent, and that a record's last delivery died with it.
+
+` + cli.FromHelp + `
+
+As on the admin port of a proxy, only users of this machine can read the page, unless
+admin.readable_from is anywhere. If the topic cannot be read yet, live says why and waits.
+
+Exit status:
+  0  stopped by SIGTERM or Ctrl-C
+  1  the address is in use, or the topic can no longer be read
+  2  the command line or the configuration is wrong`,
+		Example: `  ackproxy live --from kafka://localhost:9092/ackproxy.audit
+  ackproxy live --from kafka:ackproxy.audit -c reader.yaml --admin 127.0.0.1:8080`,
+		Args: cobra.NoArgs,
+	}
+	from := cli.AddFromFlags(cmd)
+	cmd.Flags().String("admin", "", "serve the page, metrics and health checks at `ADDR` (default "+cli.DefaultAdmin+")")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if from.URL == "" {
+			return cli.Misused("--from is missing (write --from kafka://HOST:PORT/TOPIC; a single proxy serves its page on its admin port)")
+		}
+		topic, c, err := from.Open(cmd)
+		if err != nil {
+			return err
+		}
+		defer topic.Close()
+		if c.Admin.Listen == config.AdminNone {
+			return cli.Misused("admin.listen is none, but the page needs an address (write --admin %s)", cli.DefaultAdmin)
+		}
+		ln, err := net.Listen("tcp", string(c.Admin.Listen))
+		if err != nil {
+			return cli.Failed(fmt.Errorf("%w (choose another address with --admin)", err))
+		}
+		ctx, stop := signal.NotifyContext(cli.ContextOf(cmd), os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		cmd.PrintErrf("the page for %s is at http://%s/\n", topic.Name, ln.Addr())
+		page := fleet.NewPage(topic, cli.Warn(cmd))
+		return cli.ReadFailed(serve(ctx, page, app.NewHTTPServer(ln, page.Handler(c.Admin.ReadableFrom == config.Anywhere))))
+	}
+	return cmd
+}
+
+func serve(ctx context.Context, page *fleet.Page, server *app.AdminServer) error {
+	ctx, cancel := context.WithCancel(ctx)
+	served := make(chan error, 1)
+	go func() {
+		defer cancel()
+		served <- server.Serve()
+	}()
+	err := page.Run(ctx)
+	server.Close()
+	return errors.Join(err, <-served)
+}

@@ -1,0 +1,52 @@
+package validate
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/policy/audit"
+)
+
+// sinkReport is the result for one Kafka sink.
+type sinkReport struct {
+	Sink     string   `json:"sink"`
+	Problems []string `json:"problems"`
+	Notes    []string `json:"notes,omitempty"`
+}
+
+// askSinks checks the Kafka sinks of all audit logs.
+func askSinks(ctx context.Context, c config.Config) (all []sinkReport) {
+	sinks := slices.Clone(c.Audit.Sinks)
+	for _, p := range c.Policies {
+		if p.Builtin == "audit" {
+			more, _ := audit.ReadConfig(p.Config) // it was checked when it was loaded
+			sinks = append(sinks, more...)
+		}
+	}
+	for _, s := range sinks {
+		if s.Type == audit.Kafka {
+			limited, cancel := context.WithTimeout(ctx, policyTime)
+			problems, notes := s.Resolve(c.Upstream.Client()).CheckOnline(limited)
+			cancel()
+			all = append(all, sinkReport{s.String(), append([]string{}, problems...), notes})
+		}
+	}
+	return all
+}
+
+func (r *sinkReport) print(w io.Writer) {
+	if fmt.Fprintf(w, "audit sink %s:", r.Sink); len(r.Problems) == 0 {
+		fmt.Fprint(w, " its cluster can be reached")
+	}
+	fmt.Fprintln(w)
+	for _, n := range r.Notes {
+		fmt.Fprintf(w, "  note: %s\n", n)
+	}
+	for _, p := range r.Problems {
+		fmt.Fprintf(w, "  problem: %s\n", term.Visible(p))
+	}
+}

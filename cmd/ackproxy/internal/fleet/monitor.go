@@ -1,0 +1,216 @@
+package fleet
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
+	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+const (
+	// forgetAfter is how long a proxy that is gone stays on the page and in the metrics.
+	forgetAfter = time.Hour
+	maxRuns     = 50_000
+	maxHeld     = 100_000
+	maxNotes    = 10 // of each kind
+)
+
+// monitor watches for what no proxy can report itself. It is safe for concurrent use.
+type monitor struct {
+	mu     sync.Mutex
+	skew   time.Duration // the brokers' clock minus ours, by the latest heartbeat
+	runs   map[string]*run
+	held   map[partition]map[int64]holder // records on their last delivery
+	nHeld  int
+	lines  int64
+	status kafkalog.Status
+	swept  time.Time
+}
+
+// run is one run of a proxy.
+type run struct {
+	proxy            string
+	heard            time.Time // by the brokers' clock
+	beats            bool      // a heartbeat was seen, so silence means something
+	stopped, crashed bool      // crashed: the next run has taken over its journal
+}
+
+type partition struct {
+	group, topicID string
+	index          int32
+}
+
+type holder struct {
+	run   *run
+	topic string
+	count int
+}
+
+func newMonitor() *monitor {
+	return &monitor{runs: map[string]*run{}, held: map[partition]map[int64]holder{}}
+}
+
+func (m *monitor) now() time.Time { return time.Now().Add(m.skew) }
+
+func (m *monitor) run(stream string) *run {
+	r := m.runs[stream]
+	if r == nil {
+		r = &run{proxy: story.ProxyOf(stream), heard: m.now()}
+		if len(m.runs) < maxRuns {
+			m.runs[stream] = r
+		}
+	}
+	return r
+}
+
+func (m *monitor) heartbeat(e audittopic.Entry, stored time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.skew = time.Until(stored)
+	r := m.run(e.Stream)
+	r.heard, r.beats, r.stopped = stored, true, r.stopped || e.Stopped
+	if e.Replaces != "" {
+		m.run(e.Replaces).crashed = true
+	}
+}
+
+func (m *monitor) setStatus(s kafkalog.Status) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.status = s; time.Since(m.swept) < time.Minute {
+		return
+	}
+	m.swept = time.Now()
+	old := m.now().Add(-forgetAfter)
+	maps.DeleteFunc(m.runs, func(_ string, r *run) bool { return r.heard.Before(old) })
+	for p := range m.held {
+		m.release(p, 0, 1<<63-1, func(h holder) bool { return h.run.heard.Before(old) })
+	}
+}
+
+func (m *monitor) event(e *story.Event) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.lines++
+	p := partition{e.Target.Group, e.Target.TopicID, e.Target.Partition}
+	own := func(h holder) bool { return h.run == m.runs[e.Stream.ID] }
+	switch {
+	case e.Control != nil && e.Control.Kind == event.KindStop:
+		m.run(e.Stream.ID).stopped = true
+	case e.Type == event.TypeAcquire:
+		for _, r := range e.Lease.Ranges {
+			if r.Count > 1 {
+				m.acquire(e, p, r)
+			}
+		}
+	case e.Type == event.TypeAck && e.Verdict.State == "accepted":
+		for _, r := range e.Ack.Asked {
+			if r.Type != "renew" && !r.Superseded {
+				m.release(p, r.First, r.Last, own)
+			}
+		}
+	default: // the proxy has seen the lease end, and reports that itself
+		for _, r := range e.Lease.Ranges {
+			m.release(p, r.First, r.Last, own)
+		}
+	}
+}
+
+func (m *monitor) acquire(e *story.Event, p partition, r event.Delivery) {
+	m.release(p, r.First, r.Last, func(h holder) bool { return h.count <= r.Count })
+	if e.Lease.DeliveryLimit == 0 || r.Count < e.Lease.DeliveryLimit {
+		return
+	}
+	for offset := r.First; 0 <= offset && offset <= r.Last && m.nHeld < maxHeld; offset++ {
+		if m.held[p] == nil {
+			m.held[p] = map[int64]holder{}
+		}
+		if _, later := m.held[p][int64(offset)]; !later {
+			m.held[p][int64(offset)] = holder{m.run(e.Stream.ID), cmp.Or(e.Target.Topic, p.topicID), r.Count}
+			m.nHeld++
+		}
+	}
+}
+
+func (m *monitor) release(p partition, first, last event.Offset, ended func(holder) bool) {
+	held := m.held[p]
+	before := len(held)
+	maps.DeleteFunc(held, func(offset int64, h holder) bool { return int64(first) <= offset && offset <= int64(last) && ended(h) })
+	if m.nHeld -= before - len(held); before > 0 && len(held) == 0 {
+		delete(m.held, p)
+	}
+}
+
+// summary is the state of the fleet.
+type summary struct {
+	kafkalog.Status
+	lines, alive, orphaned int64
+	silent, orphans        []live.Note
+}
+
+func (m *monitor) summary() summary {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s, now := summary{Status: m.status, lines: m.lines}, m.now()
+	silent := func(r *run) bool { return s.Connected && r.beats && now.Sub(r.heard) > audittopic.SilentAfter }
+	for _, r := range m.runs {
+		switch {
+		case r.stopped || r.crashed || !r.beats:
+		case silent(r):
+			s.silent = append(s.silent, live.Note{Kind: "proxy_silent", Proxy: r.proxy, Time: r.heard.UnixMilli(),
+				Text: fmt.Sprintf("Proxy %s has fallen silent: it is gone, or cannot reach the audit topic", r.proxy)})
+		default:
+			s.alive++
+		}
+	}
+	for p, held := range m.held {
+		var orphans []int64
+		for offset, h := range held {
+			if !h.run.stopped && (h.run.crashed || silent(h.run)) {
+				orphans = append(orphans, offset)
+			}
+		}
+		if n := int64(len(orphans)); n > 0 {
+			first := slices.Min(orphans)
+			s.orphaned, s.orphans = s.orphaned+n, append(s.orphans, orphanNote(p, first, n, held[first]))
+		}
+	}
+	return s
+}
+
+func orphanNote(p partition, offset, records int64, h holder) live.Note {
+	more := ""
+	if records > 1 {
+		more = fmt.Sprintf(" and %d more", records-1)
+	}
+	return live.Note{
+		Kind: "last_delivery_orphaned", Proxy: h.run.proxy, Time: h.run.heard.UnixMilli(),
+		Group: p.group, Topic: h.topic, Partition: &p.index, Offset: &offset, Records: records,
+		Text: fmt.Sprintf("%s/%d/%d%s may be lost without a dead letter: the log of %s ends during the last delivery", h.topic, p.index, offset, more, h.run.proxy),
+	}
+}
+
+func (m *monitor) notes() (all []live.Note) {
+	s := m.summary()
+	if !s.Connected {
+		all = append(all, live.Note{Kind: "topic_unreadable", Text: "This page is not up to date: it waits for the audit topic"})
+	}
+	for _, notes := range [][]live.Note{s.orphans, s.silent} {
+		slices.SortFunc(notes, func(a, b live.Note) int { return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(a.Text, b.Text)) })
+		if all = append(all, notes[:min(len(notes), maxNotes)]...); len(notes) > maxNotes {
+			all = append(all, live.Note{Kind: notes[0].Kind, Text: fmt.Sprintf("There are %d more like these", len(notes)-maxNotes)})
+		}
+	}
+	for _, text := range s.Notes() {
+		all = append(all, live.Note{Kind: "topic_skipped", Text: "Audit topic: " + text})
+	}
+	return all
+}

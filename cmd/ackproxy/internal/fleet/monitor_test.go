@@ -1,0 +1,55 @@
+package fleet
+
+import (
+	"bytes"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditlog/fleettest"
+	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/story"
+)
+
+func TestMonitor(t *testing.T) {
+	m, now := newMonitor(), time.Now().Add(-time.Hour) // the brokers' clock is wrong
+	a, b := fleettest.Proxy{Name: "a", Group: "g", Topic: "orders"}, fleettest.Proxy{Name: "b", Group: "g", Topic: "orders"}
+	read := func(lines []byte) {
+		for line := range bytes.Lines(lines) {
+			e, _ := story.Parse(line)
+			m.event(e)
+		}
+	}
+	want := func(when string, silent int, orphaned int64) {
+		if s := m.summary(); len(s.silent) != silent || s.orphaned != orphaned {
+			t.Errorf("%s: %+v", when, s)
+		}
+	}
+	m.setStatus(kafkalog.Status{Connected: true})
+	m.heartbeat(audittopic.Entry{Stream: "c/1", Stopped: true}, now)
+	m.heartbeat(audittopic.Entry{Stream: a.Stream()}, now)
+	read(a.Acquire(a.Acquire(a.Settle(nil, 1, 1, 5, "accept"), 2, 2, 4), 3, 5, 5))
+	read(b.Settle(nil, 3, 5, 4, "release")) // these lines come late
+	want("all alive", 0, 0)
+	m.heartbeat(audittopic.Entry{Stream: b.Stream()}, now.Add(time.Minute))
+	want("a is silent", 1, 3)
+	read(b.Settle(nil, 3, 3, 6, "accept"))
+	want("one record came again", 1, 2)
+	m.setStatus(kafkalog.Status{})
+	want("the page itself is cut off", 0, 0)
+	m.setStatus(kafkalog.Status{Connected: true})
+	m.heartbeat(audittopic.Entry{Stream: "a/2", Replaces: a.Stream()}, now.Add(time.Minute))
+	want("a has restarted", 0, 2)
+}
+
+func TestOnlyLocalUsersReadTheLog(t *testing.T) {
+	h := NewPage(nil, nil).Handler(false)
+	for path, want := range map[string]int{"/": 403, "/live": 403, "/events": 403, "/explain": 403, "/metrics": 200, "/livez": 200, "/readyz": 503} {
+		w := httptest.NewRecorder()
+		if h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil)); w.Code != want {
+			t.Errorf("%s: %d, want %d", path, w.Code, want)
+		}
+	}
+}

@@ -1,0 +1,77 @@
+// Package fleet answers for all proxies that write to one audit topic: the story of a record, the live page, and
+// metrics about proxies that are gone.
+package fleet
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/story"
+)
+
+// pageBacklog is how many old records of each partition the page begins with.
+const pageBacklog = 10_000
+
+// Page is the live page of a fleet. It is also the collector of the fleet's metrics.
+type Page struct {
+	topic   *kafkalog.Topic
+	live    *live.Live
+	monitor *monitor
+}
+
+// NewPage returns the page for a topic. It shows nothing before Run is called.
+func NewPage(topic *kafkalog.Topic, warn auditlog.Warn) *Page {
+	p := &Page{topic: topic, monitor: newMonitor()}
+	quiet := func(string) {} // the page's own reader reports the same
+	p.live = live.New(live.Config{
+		Open: func(ctx context.Context) auditlog.Source {
+			return topic.Follow(ctx, kafkalog.FollowOptions{Backlog: pageBacklog, Wait: true, Warn: warn, Heartbeat: p.monitor.heartbeat, Status: p.monitor.setStatus})
+		},
+		Events: func(ctx context.Context) auditlog.Source {
+			return topic.Follow(ctx, kafkalog.FollowOptions{Backlog: kafkalog.RecentRecords, Warn: quiet})
+		},
+		Stories: func(ctx context.Context, record auditlog.Record, group string) ([]*story.Story, error) {
+			return Stories(ctx, topic, record, group, quiet)
+		},
+		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event,
+	})
+	return p
+}
+
+func (p *Page) about() live.About {
+	n, noun := p.monitor.summary().alive, "proxies"
+	if n == 1 {
+		noun = "proxy"
+	}
+	return live.About{Cluster: fmt.Sprintf("%s, %d %s", p.topic.Name, n, noun), Version: buildinfo.ReadVersion().Version, Bootstrap: "PROXY:PORT"}
+}
+
+// Run reads the topic until ctx is cancelled.
+func (p *Page) Run(ctx context.Context) error { return p.live.Run(ctx) }
+
+// Handler serves the paths of an admin port. Unless anywhere is set, only users of this machine may read the log.
+func (p *Page) Handler(anywhere bool) http.Handler {
+	metrics := prometheus.NewRegistry()
+	metrics.MustRegister(p, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if !p.monitor.summary().Connected {
+			http.Error(w, "waiting for the audit topic", http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
+	})
+	p.live.Routes(mux, anywhere)
+	return mux
+}

@@ -1,0 +1,107 @@
+package audittopic
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+)
+
+const (
+	// The length of a span in the log, in records. Long spans keep the index small, and short ones keep searches
+	// cheap. Between these limits, the length adapts so that a span lasts about spanTime.
+	minLength, maxLength = 1 << 10, 1 << 15
+	spanTime             = 30 * time.Second
+	// MaxSpanAge makes sure that a span does not expire long before its lines.
+	MaxSpanAge = time.Hour
+	maxReach   = 1 << 24
+	// openSpans is how many spans of a target take lines. Redeliveries lie below the newest one.
+	openSpans  = 4
+	maxTargets = 16384
+	maxGroups  = 16
+)
+
+// indexer decides which spans the lines of a proxy need.
+type indexer struct {
+	targets *simplelru.LRU[string, *tracked] // by stream and target
+	groups  []string                         // at most one more than maxGroups
+}
+
+// tracked is the state for one target.
+type tracked struct {
+	Target
+	confirmed interval
+	spans     []openSpan // the newest is last
+	length    int64      // of the next span, in the log
+	reach     int64      // how far the next span reaches beyond its first line, in source offsets
+}
+
+type openSpan struct {
+	Span
+	used   interval
+	opened time.Time
+}
+
+func newIndexer() *indexer {
+	targets, _ := simplelru.NewLRU[string, *tracked](maxTargets, nil) // the size is valid
+	return &indexer{targets: targets}
+}
+
+// add notes where a line was stored. It returns a span if no earlier one covers the line. Offsets that a client only
+// claims get no span, so that it can neither fill the index nor widen the searches of others.
+func (x *indexer) add(l *line, partition int32, offset int64, now time.Time) *Span {
+	all, confirmed := l.offsets()
+	key := string(l.stream) + string(l.target)
+	t, ok := x.targets.Get(key)
+	if !ok {
+		t = &tracked{confirmed: emptyInterval, length: minLength}
+		if t.Target, ok = l.parseTarget(); !ok || confirmed.empty() {
+			return nil
+		}
+		x.targets.Add(key, t)
+		if len(x.groups) <= maxGroups && !slices.Contains(x.groups, t.Group) {
+			x.groups = append(x.groups, t.Group)
+		}
+	}
+	t.confirmed = t.confirmed.union(confirmed)
+	about := interval{max(all.low, t.confirmed.low), min(all.high, t.confirmed.high)}
+	if about.empty() {
+		return nil
+	}
+	for i := len(t.spans) - 1; i >= 0; i-- {
+		if s := &t.spans[i]; s.reaches(partition, offset, now) && s.Low <= about.low && about.high <= s.High {
+			s.used = s.used.union(about)
+			return nil
+		}
+	}
+	return t.open(about, partition, offset, now)
+}
+
+func (s *openSpan) reaches(partition int32, offset int64, now time.Time) bool {
+	return s.LogPartition == partition && s.First <= offset && offset <= s.Last && now.Sub(s.opened) < MaxSpanAge
+}
+
+// open starts a span. Its size follows from how the previous one was used.
+func (t *tracked) open(about interval, partition int32, offset int64, now time.Time) *Span {
+	if n := len(t.spans); n > 0 {
+		last := &t.spans[n-1]
+		used := min(last.used.high-last.used.low, maxReach) + 1
+		switch age := now.Sub(last.opened); {
+		case last.reaches(partition, offset, now):
+			t.reach = max(t.reach, 2*used)
+		case age < spanTime/2 && t.length < maxLength:
+			t.length, t.reach = min(4*t.length, maxLength), 5*used
+		case age > 2*spanTime:
+			t.length, t.reach = max(t.length/2, minLength), used+used/4
+		default:
+			t.reach = used + used/4
+		}
+	}
+	s := Span{
+		Target: t.Target, Low: max(about.low-t.reach/16, 0), High: about.high + min(t.reach, math.MaxInt64-about.high),
+		LogPartition: partition, First: offset, Last: offset + t.length - 1,
+	}
+	t.spans = append(t.spans[max(len(t.spans)-openSpans+1, 0):], openSpan{s, about, now})
+	return &s
+}

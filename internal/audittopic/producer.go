@@ -1,0 +1,223 @@
+package audittopic
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	// attemptTimeout ends a produce that hangs, so that the failure is reported.
+	attemptTimeout = 15 * time.Second
+	retryEvery     = time.Second
+	// layoutEvery is shorter than indexOutlives, so the index always has a layout that is older than all lines.
+	layoutEvery = 12 * time.Hour
+)
+
+// Producer writes the lines of one proxy, and their index. Only one goroutine may use it. Its methods try again until
+// they succeed or their context ends.
+type Producer struct {
+	Topics   Topics
+	Options  []kgo.Opt
+	Stream   string
+	Replaces string      // the run before this one, if it has crashed
+	OnError  func(error) // gets every failed attempt
+
+	client     *kgo.Client // nil: not connected
+	ids        [2][16]byte // of log and index
+	partitions int32       // of the index
+	announced  time.Time   // when the layout was written
+	index      *indexer
+}
+
+// ID returns a topic id in Kafka's text form.
+func ID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
+
+// Send writes whole lines. If it returns nil, they are stored and can be found through the index.
+func (p *Producer) Send(ctx context.Context, text []byte) error {
+	var lines []line
+	var all, early, late []*kgo.Record
+	for value := range bytes.Lines(text) {
+		l := split(value)
+		if l.stream == nil || bytes.IndexByte(value, 0) >= 0 {
+			p.OnError(fmt.Errorf("%d damaged bytes in the journal were skipped", len(value)))
+			continue
+		}
+		r := &kgo.Record{Topic: p.Topics.Name, Key: l.key(), Value: bytes.TrimSuffix(value, []byte("\n"))}
+		lines, all = append(lines, l), append(all, r)
+		// A digest must not overtake its lines in other partitions. After a crash they would seem removed.
+		if kind := string(l.control); kind == "digest" || kind == "stop" {
+			late = append(late, r)
+		} else {
+			early = append(early, r)
+		}
+	}
+	for _, records := range [][]*kgo.Record{early, late} {
+		if err := p.produce(ctx, records); err != nil {
+			return err
+		}
+	}
+	return p.produce(ctx, p.entries(lines, all))
+}
+
+// entries returns the index records for lines that are stored.
+func (p *Producer) entries(lines []line, stored []*kgo.Record) (entries []*kgo.Record) {
+	now := time.Now()
+	for i, r := range stored {
+		switch l := &lines[i]; {
+		case ConcernsAll(r.Value):
+			entries = append(entries, p.record(CommonPartition, Entry{Kind: KindControl, Stream: unquote(l.stream), Line: r.Value}))
+		case l.target != nil:
+			if s := p.index.add(l, r.Partition, r.Offset, now); s != nil {
+				entries = append(entries, p.record(SpanPartition(s.Topic, s.Partition, p.partitions), Entry{Kind: KindSpan, Stream: unquote(l.stream), Span: s}))
+			}
+		}
+	}
+	return entries
+}
+
+func unquote(content []byte) (text string) {
+	if json.Unmarshal(slices.Concat([]byte(`"`), content, []byte(`"`)), &text) != nil {
+		return string(content)
+	}
+	return text
+}
+
+// Heartbeat says that all lines so far were sent. stopped says that no more will come. It makes only one attempt,
+// because later the statement may no longer be true.
+func (p *Producer) Heartbeat(ctx context.Context, stopped bool) error {
+	return p.attempt(ctx, func(ctx context.Context) error {
+		e := Entry{Kind: KindHeartbeat, Stream: p.Stream, Replaces: p.Replaces, Stopped: stopped}
+		if len(p.index.groups) <= maxGroups {
+			e.Groups = p.index.groups
+		}
+		_, err := p.produceOnce(ctx, p.record(HeartbeatPartition(p.partitions), e))
+		return err
+	})
+}
+
+func (p *Producer) record(partition int32, e Entry) *kgo.Record {
+	e.V = Version
+	var b bytes.Buffer
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false) // the copy of a line must keep its bytes
+	if err := enc.Encode(e); err != nil {
+		p.OnError(fmt.Errorf("a line in the journal is damaged: %w", err))
+	}
+	return &kgo.Record{Topic: p.Topics.Name + IndexSuffix, Partition: partition, Value: bytes.TrimSpace(b.Bytes())}
+}
+
+// produce repeats only the records that have failed, so one offline partition does not fill the others with copies.
+func (p *Producer) produce(ctx context.Context, records []*kgo.Record) error {
+	for len(records) > 0 {
+		err := p.attempt(ctx, func(ctx context.Context) (err error) {
+			records, err = p.produceOnce(ctx, records...)
+			return err
+		})
+		if err != nil && sleep(ctx, retryEvery) != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// attempt connects if necessary, and calls do. After an error it drops the client: a new one also finds topics that
+// were created again, and has a new producer id.
+func (p *Producer) attempt(parent context.Context, do func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(parent, attemptTimeout)
+	defer cancel()
+	err := p.connect(ctx)
+	if err == nil && time.Since(p.announced) > layoutEvery {
+		layout := Entry{Kind: KindLayout, Stream: p.Stream, LogID: ID(p.ids[0]), Partitions: p.partitions}
+		if _, err = p.produceOnce(ctx, p.record(CommonPartition, layout)); err == nil {
+			p.announced = time.Now()
+		}
+	}
+	if err == nil {
+		err = do(ctx)
+	}
+	if err != nil {
+		if p.Close(); parent.Err() == nil {
+			p.OnError(err)
+		}
+	}
+	return err
+}
+
+func (p *Producer) produceOnce(ctx context.Context, records ...*kgo.Record) (failed []*kgo.Record, err error) {
+	for _, r := range records {
+		r.Context, r.Timestamp = nil, time.Time{}
+		if r.Partition >= p.partitions { // the index was created again, with fewer partitions
+			r.Partition = CommonPartition
+		}
+	}
+	// An idempotent producer ignores the context once a request is on its way. Only closing it ends the wait.
+	stop := context.AfterFunc(ctx, p.client.Close)
+	for _, result := range p.client.ProduceSync(ctx, records...) {
+		if result.Err == nil && result.Record.Offset < 0 {
+			result.Err = errors.New("the broker did not name the offset")
+		}
+		if result.Err != nil {
+			failed, err = append(failed, result.Record), cmp.Or(err, Explain(result.Err, "Write", result.Record.Topic))
+		}
+	}
+	if !stop() {
+		p.client, err = nil, fmt.Errorf("the cluster has not confirmed the lines within %v", attemptTimeout)
+	}
+	return failed, err
+}
+
+func (p *Producer) connect(ctx context.Context) (err error) {
+	if p.client != nil {
+		return nil
+	}
+	p.client, err = kgo.NewClient(append([]kgo.Opt{
+		kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(256 << 10), kgo.RecordPartitioner(partitioner(p.Topics.Name)),
+	}, p.Options...)...)
+	if err != nil {
+		return err
+	}
+	var ids [2][16]byte
+	var partitions int32
+	for i, topic := range []string{p.Topics.Name, p.Topics.Name + IndexSuffix} {
+		found, err := p.Topics.ensure(ctx, p.client, topic)
+		if err == nil {
+			err = checkCleanup(ctx, p.client, topic)
+		}
+		if err != nil {
+			return err
+		}
+		ids[i], partitions = found.TopicID, int32(len(found.Partitions))
+	}
+	if ids != p.ids || partitions != p.partitions {
+		p.ids, p.partitions, p.announced, p.index = ids, partitions, time.Time{}, newIndexer()
+	}
+	return nil
+}
+
+// Close closes the connections.
+func (p *Producer) Close() {
+	if p.client != nil {
+		p.client.Close()
+		p.client = nil
+	}
+}
+
+// partitioner is the name of the log topic. Its records go by their key; those of the index name their partition.
+type partitioner string
+
+// ForTopic implements kgo.Partitioner.
+func (log partitioner) ForTopic(topic string) kgo.TopicPartitioner {
+	if topic == string(log) {
+		return kgo.StickyKeyPartitioner(nil).ForTopic(topic)
+	}
+	return kgo.ManualPartitioner().ForTopic(topic)
+}

@@ -1,0 +1,133 @@
+package audittopic
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+)
+
+// indexOutlives is how much longer the index is kept than the log, because entries describe later lines.
+const indexOutlives = 24 * time.Hour
+
+var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,243}$`)
+
+// CheckName returns an error if Kafka would refuse the name of the log topic or of its index.
+func CheckName(topic string) error {
+	if !topicName.MatchString(topic) || topic == "." || topic == ".." {
+		return fmt.Errorf("%.60q is no topic name: it needs 1 to 243 letters, digits, dots, dashes or underscores", topic)
+	}
+	return nil
+}
+
+// Topics describes a log topic and its index. The fields after Name are for creating them; zero means the default.
+type Topics struct {
+	Name              string
+	Partitions        int32
+	ReplicationFactor int16
+	Retention         time.Duration
+}
+
+// Explain adds the topic to an error, and the permission if one is missing.
+func Explain(err error, operation, topic string) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return fmt.Errorf("the user lacks the permission %s on the topic %s: %w", operation, topic, err)
+	}
+	return fmt.Errorf("topic %s: %w", topic, err)
+}
+
+// ensure describes a topic, and creates it first if it is missing.
+func (t Topics) ensure(ctx context.Context, client *kgo.Client, topic string) (*kmsg.MetadataResponseTopic, error) {
+	for created := false; ; created = true {
+		found, err := kafkaclient.Topic(ctx, client, topic)
+		if !errors.Is(err, kerr.UnknownTopicOrPartition) && !errors.Is(err, kerr.LeaderNotAvailable) {
+			return found, Explain(err, "Write", topic)
+		}
+		if created {
+			err = sleep(ctx, 100*time.Millisecond) // brokers learn of a new topic a little later
+		} else {
+			err = t.create(ctx, client, topic, false)
+		}
+		if err != nil {
+			return found, err
+		}
+	}
+}
+
+func (t Topics) create(ctx context.Context, client *kgo.Client, topic string, validateOnly bool) error {
+	partitions, retention := cmp.Or(t.Partitions, 12), cmp.Or(t.Retention, 7*24*time.Hour)
+	if topic != t.Name {
+		partitions, retention = partitions+2, retention+indexOutlives
+	}
+	create := kadm.NewClient(client).CreateTopics
+	if validateOnly {
+		create = kadm.NewClient(client).ValidateCreateTopics
+	}
+	answers, err := create(ctx, partitions, cmp.Or(t.ReplicationFactor, -1), map[string]*string{
+		"cleanup.policy": new("delete"), "message.timestamp.type": new("LogAppendTime"),
+		"retention.ms": new(strconv.FormatInt(retention.Milliseconds(), 10)),
+		"segment.ms":   new(strconv.FormatInt(indexOutlives.Milliseconds()/2, 10)), // Kafka expires whole segments
+	}, topic)
+	if a := answers[topic]; a.Err != nil && !errors.Is(a.Err, kerr.TopicAlreadyExists) {
+		err = fmt.Errorf("it is missing and cannot be created: %w %s", a.Err, a.ErrMessage)
+	}
+	return Explain(err, "Create", topic)
+}
+
+// checkCleanup returns an error for a compacted topic, which would keep only the last line of each key. A user without
+// DescribeConfigs cannot tell.
+func checkCleanup(ctx context.Context, client *kgo.Client, topic string) error {
+	configs, _ := kafkaclient.Configs(ctx, client, kmsg.ConfigResourceTypeTopic, topic, "cleanup.policy")
+	if strings.Contains(configs["cleanup.policy"], "compact") {
+		return fmt.Errorf("the topic %s is compacted, so Kafka would delete lines (set cleanup.policy=delete)", topic)
+	}
+	return nil
+}
+
+// Check returns what would keep a proxy from writing the topics, and what it could not check. It changes nothing.
+func (t Topics) Check(ctx context.Context, client *kgo.Client) (problems, notes []string) {
+	for _, topic := range []string{t.Name, t.Name + IndexSuffix} {
+		found, err := kafkaclient.Topic(ctx, client, topic)
+		switch {
+		case errors.Is(err, kerr.UnknownTopicOrPartition):
+			if err = t.create(ctx, client, topic, true); err == nil {
+				notes = append(notes, "the topic "+topic+" will be created; Write can be checked only once it exists")
+			}
+		case errors.Is(err, kerr.TopicAuthorizationFailed):
+			err = Explain(err, "Write (and Create, if it is missing)", topic)
+		case err != nil:
+			return append(problems, err.Error()), notes
+		case !kafkaclient.Permits(found, kmsg.ACLOperationWrite):
+			err = Explain(kerr.TopicAuthorizationFailed, "Write", topic)
+		default:
+			err = checkCleanup(ctx, client, topic)
+		}
+		if err != nil {
+			problems = append(problems, err.Error())
+		}
+	}
+	return problems, notes
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

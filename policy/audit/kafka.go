@@ -1,0 +1,118 @@
+package audit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/sink"
+)
+
+// DefaultFlushTimeout applies if Sink.FlushTimeout is 0.
+const DefaultFlushTimeout = 5 * time.Second
+
+type (
+	// Cluster has the settings for the connection of a Kafka sink.
+	Cluster = kafkaclient.Cluster
+	// Upstream describes the cluster behind the proxy.
+	Upstream = kafkaclient.Upstream
+	// TLS has the certificates for a Cluster.
+	TLS = kafkaclient.TLS
+	// SASL has the login for a Cluster.
+	SASL = kafkaclient.SASL
+)
+
+// Create says how a Kafka sink creates its topics. Zero values mean the defaults.
+type Create struct {
+	Partitions        int32         `yaml:"partitions" default:"12" min:"1" max:"10000" help:"partitions of the topic; the index gets two more"`
+	ReplicationFactor int16         `yaml:"replication_factor" default:"0" min:"0" max:"32767" help:"replicas of each partition; 0 takes the brokers' default"`
+	Retention         time.Duration `yaml:"retention" default:"7d" min:"1m" help:"how long Kafka keeps the lines; the index is kept one day longer"`
+}
+
+func (s *Sink) checkKafka() error {
+	const example = "write {type: kafka, topic: ackproxy.audit}"
+	switch err := audittopic.CheckName(s.Topic); {
+	case s.Path != "":
+		return settings.Bad(example, "a kafka sink has no path")
+	case s.Topic == "":
+		return settings.Bad(example, "the kafka sink has no topic")
+	case err != nil:
+		return settings.Bad(example, "%v", err)
+	case s.Linger < 0 || s.Linger > audittopic.HeartbeatEvery:
+		return settings.Bad("write linger: 1s", "linger can be at most %v", audittopic.HeartbeatEvery)
+	}
+	return nil
+}
+
+// Resolve returns the sink with what its cluster takes from the upstream. Other than Kafka sinks stay as they are.
+func (s Sink) Resolve(up *Upstream) Sink {
+	if s.Type == Kafka {
+		s.Cluster = new(cmp.Or(s.Cluster, &Cluster{}).Resolve(up))
+	}
+	return s
+}
+
+func (s Sink) topics() audittopic.Topics {
+	c := cmp.Or(s.Create, &Create{})
+	return audittopic.Topics{Name: s.Topic, Partitions: c.Partitions, ReplicationFactor: c.ReplicationFactor, Retention: c.Retention}
+}
+
+func (s Sink) clientOptions() ([]kgo.Opt, error) {
+	if s.Cluster == nil || len(s.Cluster.Bootstrap) == 0 {
+		return nil, errors.New("no brokers are known (set cluster.bootstrap)")
+	}
+	return s.Cluster.Options("ackproxy-audit")
+}
+
+// CheckOnline asks the cluster of a Kafka sink whether the sink could write. It returns what is wrong, and what could
+// not be checked. It changes nothing.
+func (s Sink) CheckOnline(ctx context.Context) (problems, notes []string) {
+	options, err := s.clientOptions()
+	if err != nil {
+		return []string{err.Error()}, nil
+	}
+	client, err := kgo.NewClient(append(options, kgo.RequestRetries(1))...)
+	if err != nil {
+		return []string{err.Error()}, nil
+	}
+	defer client.Close()
+	return s.topics().Check(ctx, client)
+}
+
+func (a *Auditor) openKafka(s Sink, cfg Config) (*output, error) {
+	options, err := s.clientOptions()
+	if err != nil {
+		return nil, err
+	}
+	backlog, err := a.journal.backlog(s)
+	if err != nil {
+		return nil, err
+	}
+	report, failures := throttled(cfg.OnError), a.journal.sendErrors.WithLabelValues(cfg.Name, s.String())
+	k := &sink.Kafka{
+		Producer: &audittopic.Producer{Topics: s.topics(), Options: options, Stream: a.stream, OnError: func(err error) {
+			failures.Inc()
+			report(&SinkError{s.String(), fmt.Errorf("%w (%d bytes wait)", err, backlog.Waiting())})
+		}},
+		Backlog: backlog, SendAt: a.journal.backlogBytes / 8, Waiting: a.journal.waiting.WithLabelValues(cfg.Name, s.String()),
+		Linger: cmp.Or(s.Linger, time.Second), FlushTimeout: cmp.Or(s.FlushTimeout, DefaultFlushTimeout),
+	}
+	out := &output{name: s.String(), typ: Kafka, to: k, kafka: k, found: Previous{Sink: s.String(), Ended: Unknown}}
+	if run := &a.journal.previous; run.Stream != "" {
+		out.found.Stream, out.found.Seq, out.found.Ended = run.Stream, run.Last(), CutOff
+		if run.Stopped {
+			out.found.Ended = Stopped
+		} else {
+			k.Producer.Replaces = run.Stream
+		}
+	}
+	k.Start()
+	return out, nil
+}

@@ -1,0 +1,56 @@
+package audit
+
+import (
+	"crypto/ed25519"
+	"errors"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditdigest"
+	"github.com/ackproxy/ackproxy/internal/settings"
+)
+
+// Rotate says when a file sink starts a new file, and how long it keeps the old ones.
+type Rotate struct {
+	MaxBytes int64         `yaml:"max_bytes" default:"100MiB" help:"start a new file at this size; 0: never"`
+	Every    time.Duration `yaml:"every" default:"1d" help:"start a new file with the first line of each such period, in UTC; 0s: never"`
+	MaxAge   time.Duration `yaml:"max_age" default:"0s" help:"remove old files after this time, rounded up to whole days; 0s keeps them"`
+	MaxFiles int           `yaml:"max_files" default:"0" min:"0" help:"keep at most so many old files; 0 keeps all"`
+	Compress string        `yaml:"compress" default:"zstd" one:"zstd,gzip,none" help:"how old files are compressed"`
+}
+
+// The values of Journal.Intents.
+const (
+	IntentsBestEffort = "best_effort"
+	IntentsRequired   = "required"
+	IntentsOff        = "off"
+)
+
+// Journal has the settings of the journal. Zero values mean the defaults.
+type Journal struct {
+	MaxBytes int64  `yaml:"max_bytes" default:"32MiB" min:"1MiB" help:"size of the journal in state.dir: a quarter for intents, the rest for lines that wait for Kafka"`
+	Intents  string `yaml:"intents" default:"best_effort" one:"best_effort,required,off" help:"journal each acknowledgement before the broker gets it, so that it has a line after a crash; if that fails, best_effort forwards it and required withholds it"`
+}
+
+// Digest has the settings for digests. The zero value writes none.
+type Digest struct {
+	Every   time.Duration `yaml:"every" default:"1m" help:"longest time until a line is covered by a digest, for ackproxy audit verify; 0s writes no digests"`
+	KeyFile string        `yaml:"key_file" expand:"path" help:"PEM file with an Ed25519 private key that signs the digests; it is read at the start"`
+}
+
+// Check returns an error, a *policy.ConfigError, if the key cannot be used.
+func (d Digest) Check() error {
+	if _, err := d.key(); err != nil {
+		return settings.Below("key_file", settings.Bad("create a key with openssl genpkey -algorithm ed25519, or remove the setting", "%v", err))
+	}
+	return nil
+}
+
+func (d Digest) key() (ed25519.PrivateKey, error) {
+	switch {
+	case d.KeyFile == "":
+		return nil, nil
+	case d.Every <= 0:
+		return nil, errors.New("there are no digests to sign, because audit.digest.every is 0s")
+	}
+	return auditdigest.ReadPrivateKey(d.KeyFile)
+}

@@ -1,0 +1,27 @@
+package policy
+
+// IntentObserver is an Observer that also sees acknowledgements before the broker does.
+//
+// Intend is called on the connection's request loop, after the policies have decided, and must return quickly. The
+// outcome has no Reply yet. Observe gets the same outcome later. If Intend returns an error, all acknowledgements of the
+// request are withheld.
+type IntentObserver interface {
+	Observer
+	Intend(*Outcome) error
+}
+
+// Withhold changes the decision so that no acknowledgement is forwarded, as if the named policy had failed with
+// FailRespond. If the request is too large to edit, the decision is to close the connection. It is for the proxy:
+// observers must not change an outcome.
+func (o *Outcome) Withhold(name string, cause error) {
+	asked, err := Asked(&o.Request)
+	if o.Decision == nil {
+		o.Decision = &Decision{Partitions: asked}
+	}
+	d, step := o.Decision, Step{Policy: name, Err: cause, Failed: FailRespond}
+	if err != nil {
+		d.Close, d.CloseAfter, step.Failed = CloseBefore, 0, FailClose
+	}
+	d.withholdRest(name)
+	d.Trail = append(d.Trail, step)
+}
