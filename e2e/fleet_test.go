@@ -159,7 +159,7 @@ func TestFleetPodDies(t *testing.T) {
 	until(t, time.Minute, "heartbeats", func() bool { return metric(`ackproxy_fleet_proxies{state="alive"}`) == 3 })
 	awaitProgress(t, fleetSize(t, "E2E_FLEET_RECORDS", 180)/6, members...)
 	killed := time.Now()
-	noError(t, pods[2].Kill(), members[2].Kill(), os.RemoveAll(pods[2].Dir))
+	noError(t, pods[2].Kill(), members[2].Kill(), os.RemoveAll(pods[2].Dir+"/state"), os.Remove(pods[2].Audit))
 	awaitProgress(t, fleetSize(t, "E2E_FLEET_RECORDS", 180)/6, members[:2]...)
 	records := stop()
 	awaitSettled(t, c, g)

@@ -262,7 +262,10 @@ func (r *requests) share(x *exchange, frame []byte, h codec.RequestHeader, body 
 		x.outcome.Request.Held = x.member.Held(x.outcome.Request.Held, x.outcome.Request.Topics)
 	}
 	if !decides {
-		return nil, nil
+		if r.intend(x.outcome); x.outcome.Decision == nil {
+			return nil, nil
+		}
+		return r.apply(x, body)
 	}
 	return r.settle(x, frame, body)
 }
