@@ -21,16 +21,18 @@ var decompressor = kgo.DefaultDecompressor()
 // cursor reads a range of one partition. It sends its own Fetch requests: a consumer would read ahead, and would not
 // say that the rest of a range has only transaction markers.
 type cursor struct {
-	topic     *Topic
-	of        *snapshot
-	partition int32
-	next, end int64
-	records   []*kgo.Record
+	topic      *Topic
+	of         *snapshot
+	partition  int32
+	next, end  int64
+	maxBytes   int32 // of a fetch
+	unreadable int   // batches
+	records    []*kgo.Record
 }
 
 // cursor returns a cursor for the offsets from first up to, but without, end.
 func (t *Topic) cursor(s *snapshot, partition int32, first, end int64) *cursor {
-	c := &cursor{topic: t, of: s, partition: partition}
+	c := &cursor{topic: t, of: s, partition: partition, maxBytes: fetchBytes}
 	if 0 <= partition && partition < s.partitions() {
 		c.next, c.end = max(first, s.start[partition]), min(end, s.end[partition])
 		c.end = max(c.end, c.next)
@@ -81,6 +83,7 @@ func (c *cursor) fetch(ctx context.Context) error {
 	read, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: c.next, Topic: c.of.name, Partition: c.partition}, p, decompressor, nil)
 	if b := p.RecordBatches; next <= c.next && read.Err != nil && len(b) >= 27 {
 		// A batch that cannot be read counts as one record that is no line. Its header has its last offset.
+		c.unreadable++
 		read.Records = []*kgo.Record{{Topic: c.of.name, Partition: c.partition, Offset: c.next}}
 		next = int64(binary.BigEndian.Uint64(b)) + int64(binary.BigEndian.Uint32(b[23:])) + 1
 	}
@@ -93,8 +96,11 @@ func (c *cursor) fetch(ctx context.Context) error {
 
 func (c *cursor) request(ctx context.Context) (*kmsg.FetchResponseTopicPartition, error) {
 	q, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = c.partition, c.next, int32(min(fetchBytes, (c.end-c.next)<<10))
-	q.MaxWaitMillis, q.MinBytes, q.MaxBytes = 500, 1, fetchBytes
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = c.partition, c.next, c.maxBytes
+	if c.end-c.next == 1 {
+		p.PartitionMaxBytes = 1 // the broker sends one batch
+	}
+	q.MaxWaitMillis, q.MinBytes, q.MaxBytes = 500, 1, c.maxBytes
 	q.Topics = []kmsg.FetchRequestTopic{{Topic: c.of.name, TopicID: c.of.id, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	answer, err := q.RequestWith(ctx, c.topic.client.Broker(int(c.of.leaders[c.partition])))
 	switch {

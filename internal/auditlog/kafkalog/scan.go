@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/auditdigest"
+	"github.com/ackproxy/ackproxy/internal/audittopic"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
@@ -41,12 +42,33 @@ func (t *Topic) Scan(ctx context.Context, since time.Time, visit func(*kgo.Recor
 	})
 }
 
+// Each calls visit for each record since a time, one partition after the other. It works for any topic. It returns the
+// id of the topic, and how many batches it could not decode.
+func (t *Topic) Each(ctx context.Context, since time.Time, visit func(*kgo.Record)) (id string, unreadable int, err error) {
+	s, err := t.snapshot(ctx, t.Name)
+	if err != nil {
+		return "", 0, err
+	}
+	first, err := t.offsetsAt(ctx, s, since)
+	for _, c := range t.cursors(s, first) {
+		if c.maxBytes = 2 << 20; err == nil {
+			err = c.each(ctx, visit)
+		}
+		unreadable += c.unreadable
+	}
+	return audittopic.ID(s.id), unreadable, err
+}
+
+func (t *Topic) cursors(s *snapshot, first []int64) (all []*cursor) {
+	for p := range s.partitions() {
+		all = append(all, t.cursor(s, p, first[p], math.MaxInt64))
+	}
+	return all
+}
+
 // merge reads all partitions from the given offsets, oldest record first.
 func (t *Topic) merge(ctx context.Context, s *snapshot, first []int64, visit func(*kgo.Record)) error {
-	var cursors []*cursor
-	for p := range s.partitions() {
-		cursors = append(cursors, t.cursor(s, p, first[p], math.MaxInt64))
-	}
+	cursors := t.cursors(s, first)
 	for {
 		var oldest *cursor
 		for _, c := range cursors {

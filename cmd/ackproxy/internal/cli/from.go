@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,7 +17,9 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/files"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -26,8 +29,9 @@ come from the kafka sink in the configuration that -c names. With kafka:TOPIC, t
 
 // From has the flags that name an audit topic.
 type From struct {
-	URL  string
-	File *string
+	URL    string
+	File   *string
+	Serves bool // the command listens on admin.listen
 }
 
 // AddFromFlags adds --from and -c.
@@ -40,6 +44,9 @@ func AddFromFlags(cmd *cobra.Command) *From {
 // Given reports whether --from is set. It refuses other logs beside it.
 func (f *From) Given(cmd *cobra.Command, in LogInput) (bool, error) {
 	given := cmd.Flags().Changed("from")
+	if _, _, err := parseFrom(f.URL); given && err != nil {
+		return false, err
+	}
 	if given && (len(in.Files) > 0 || in.Admin != "") {
 		return false, Misused("--from cannot be used together with files or --admin")
 	}
@@ -56,6 +63,9 @@ func (f *From) Config(cmd *cobra.Command) (config.Config, error) {
 	if err != nil {
 		return config.Config{}, err
 	}
+	if !f.Serves { // --admin is a proxy to ask, not a setting
+		s.Flags = slices.DeleteFunc(s.Flags, func(f config.Flag) bool { return f.Name == "--admin" })
+	}
 	c, report := config.Load(s)
 	for _, p := range report.Problems {
 		if !proxyOnly.MatchString(p.Key) || p.Problem == "unknown key" {
@@ -70,24 +80,67 @@ func (f *From) Config(cmd *cobra.Command) (config.Config, error) {
 func (f *From) Open(cmd *cobra.Command) (topic *kafkalog.Topic, c config.Config, err error) {
 	brokers, name, err := parseFrom(f.URL)
 	if err != nil {
-		return nil, c, Misused("--from: %s (write kafka://HOST:PORT/TOPIC)", term.Visible(err.Error()))
+		return nil, c, err
 	}
 	if c, err = f.Config(cmd); err != nil {
 		return nil, c, err
 	}
-	cluster := auditCluster(c, brokers, name)
+	topic, err = OpenTopic(auditCluster(c, brokers, name), name)
+	return topic, c, err
+}
+
+// OpenTopic returns a reader for a topic. The caller must close it.
+func OpenTopic(cluster kafkaclient.Cluster, name string) (topic *kafkalog.Topic, err error) {
 	options, err := cluster.Options("ackproxy-reader")
 	if err == nil {
 		topic, err = kafkalog.Open(name, options)
 	}
 	if err != nil {
-		return nil, c, Misused("--from: %s", term.Visible(err.Error()))
+		return nil, Misused("the cluster of %s", term.Visible(name+": "+err.Error()))
 	}
-	return topic, c, nil
+	return topic, nil
+}
+
+// SourceCluster returns the cluster that has the records themselves. file may describe it. Otherwise it is the
+// upstream, or the audit cluster if no upstream is set. The login for the audit cluster is sent to no other.
+func (f *From) SourceCluster(cmd *cobra.Command, file string) (cluster kafkaclient.Cluster, err error) {
+	c, err := f.Config(cmd)
+	if err != nil {
+		return cluster, err
+	}
+	up := c.Upstream.Client()
+	brokers, name, _ := parseFrom(f.URL) // Given has reported a mistake
+	cluster = auditCluster(c, "", name)
+	seeds, _, _ := cluster.Seeds()
+	if !cmd.Flags().Changed("upstream") && slices.Equal(c.Upstream.Bootstrap, config.Defaults().Upstream.Bootstrap) {
+		cluster = auditCluster(c, brokers, name)
+	} else if !slices.ContainsFunc(seeds, func(s string) bool { return slices.Contains(up.Bootstrap, s) }) {
+		cluster = kafkaclient.Cluster{}.Resolve(up)
+	}
+	if file == "" {
+		return cluster, nil
+	}
+	text, err := files.ReadText(file)
+	if err != nil {
+		return cluster, Misused("--source: %w", err)
+	}
+	own, mistakes := settings.Read[kafkaclient.Cluster](text)
+	if err := mistakes.Err(); err != nil {
+		return cluster, Misused("%s: %w", term.Visible(file), err)
+	}
+	if len(own.Bootstrap) == 0 || cmd.Flags().Changed("upstream") {
+		own.Bootstrap, own.TLS = cluster.Bootstrap, cmp.Or(own.TLS, cluster.TLS)
+	}
+	return own.Resolve(up), nil
 }
 
 // parseFrom reads kafka://BROKERS/TOPIC or kafka:TOPIC.
 func parseFrom(url string) (brokers, topic string, err error) {
+	defer func() {
+		if err != nil {
+			err = Misused("--from: %w (write kafka://HOST:PORT/TOPIC)", err)
+		}
+	}()
 	scheme, topic, _ := strings.Cut(strings.TrimSuffix(strings.TrimSpace(url), "/"), ":")
 	if strings.Contains(url, "@") {
 		return "", "", errors.New("a login belongs in the file that -c names")

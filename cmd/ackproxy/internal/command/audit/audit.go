@@ -45,7 +45,7 @@ Exit status:
 type options struct {
 	from   *cli.From
 	keys   []string
-	since  time.Duration
+	since  cli.Since
 	strict bool
 	format cli.OutputFormat
 }
@@ -62,7 +62,7 @@ func newVerify() *cobra.Command {
 	}
 	o.from = cli.AddFromFlags(cmd)
 	cmd.Flags().StringArrayVar(&o.keys, "key", nil, "PEM `FILE` with Ed25519 public keys; may be repeated")
-	cmd.Flags().DurationVar(&o.since, "since", 0, "with --from: check only the last `DURATION`")
+	cmd.Flags().Var(&o.since, "since", "with --from: check only the lines from this age or time on")
 	cmd.Flags().BoolVar(&o.strict, "strict", false, "fail unless every line is verified")
 	o.format.Flag(cmd)
 	return cmd

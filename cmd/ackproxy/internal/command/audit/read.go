@@ -35,12 +35,8 @@ func (o *options) readTopic(cmd *cobra.Command, v *verify.Verifier) (complete ti
 	}
 	defer topic.Close()
 	defer cli.ShowProgress(cmd, topic)()
-	var since time.Time
-	if o.since > 0 {
-		since = time.Now().Add(-o.since)
-	}
 	partitions := map[int32]*verify.Input{}
-	complete, err = topic.Scan(cli.ContextOf(cmd), since, func(r *kgo.Record) {
+	complete, err = topic.Scan(cli.ContextOf(cmd), o.since.Time, func(r *kgo.Record) {
 		if partitions[r.Partition] == nil {
 			partitions[r.Partition] = &verify.Input{Prefix: fmt.Sprintf("%s/%d/", r.Topic, r.Partition), Partition: true}
 		}

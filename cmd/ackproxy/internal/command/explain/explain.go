@@ -2,11 +2,15 @@
 package explain
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
 	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/story"
@@ -14,8 +18,7 @@ import (
 
 // New returns the command.
 func New() *cobra.Command {
-	var format cli.OutputFormat
-	var group, admin string
+	o := &options{}
 	cmd := &cobra.Command{
 		Use:   "explain TOPIC/PARTITION/OFFSET [FILE...]",
 		Short: "Show what happened to one record",
@@ -31,6 +34,9 @@ group. It names the proxies that it has read, the gaps in their logs, and what i
 
 ` + cli.FromHelp + `
 
+With --key, --trace or --header, write only TOPIC. explain then searches that topic with your own
+login, and tells the story of each record that meets all conditions.
+
 TOPIC is the name or the id of a topic. The form orders-3@1048 works, too. Times are local; set
 TZ=UTC to see UTC.
 
@@ -41,54 +47,72 @@ Exit status:
 		Example: `  ackproxy explain orders/3/1048
   ackproxy explain orders/3/1048 --group billing /var/log/ackproxy/audit.jsonl*
   ackproxy explain orders/3/1048 --from kafka://localhost:9092/ackproxy.audit
+  ackproxy explain orders --key order-4711 --since 2h --from kafka://localhost:9092/ackproxy.audit
   kubectl logs -l app=billing -c ackproxy --tail=-1 | ackproxy explain orders/3/1048 -o json`,
 		Args: cobra.MinimumNArgs(1),
+		RunE: o.run,
 	}
-	cmd.Flags().StringVar(&group, "group", "", "show only the share group `NAME`")
-	cli.AddAdminFlag(cmd, &admin)
-	from := cli.AddFromFlags(cmd)
-	format.Flag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		record, err := auditlog.ParseRecord(args[0])
-		if err != nil {
-			return cli.Misused("%s: %w", term.Visible(args[0]), err)
-		}
-		stories, err := find(cmd, cli.LogInput{Files: args[1:], Admin: admin}, from, record, group)
-		if err != nil {
-			return err
-		}
-		return render.PrintStories(cmd.OutOrStdout(), stories, format == cli.FormatJSON)
-	}
+	cmd.Flags().StringVar(&o.group, "group", "", "show only the share group `NAME`")
+	cli.AddAdminFlag(cmd, &o.in.Admin)
+	o.from = cli.AddFromFlags(cmd)
+	o.search.flags(cmd)
+	o.format.Flag(cmd)
 	return cmd
 }
 
-// find returns the stories of a record, from the topic or from another log.
-func find(cmd *cobra.Command, in cli.LogInput, from *cli.From, record auditlog.Record, group string) ([]*story.Story, error) {
-	if given, err := from.Given(cmd, in); err != nil {
-		return nil, err
-	} else if given {
-		topic, _, err := from.Open(cmd)
-		if err != nil {
-			return nil, err
+type options struct {
+	in     cli.LogInput
+	from   *cli.From
+	search search
+	group  string
+	format cli.OutputFormat
+}
+
+func (o *options) run(cmd *cobra.Command, args []string) error {
+	o.in.Files = args[1:]
+	inTopic, err := o.from.Given(cmd, o.in)
+	if err != nil {
+		return err
+	}
+	records, topicID, err := o.records(cmd, args[0])
+	if err != nil {
+		return err
+	}
+	var answers []answer
+	if inTopic {
+		answers, err = askTopic(cmd, o.from, records, o.group)
+	} else {
+		answers, err = askLog(cmd, o.in, records, o.group)
+	}
+	if err != nil {
+		return err
+	}
+	var stories []*story.Story
+	for i, a := range answers {
+		a.stories = slices.DeleteFunc(a.stories, func(s *story.Story) bool { return topicID != "" && s.Record.TopicID != topicID })
+		if stories = append(stories, a.stories...); len(a.stories) == 0 {
+			err = errors.Join(err, cmp.Or(a.err, fmt.Errorf("%w about %s: the log has only another topic of this name", render.ErrNothingKnown, records[i])))
 		}
-		defer topic.Close()
-		stop := cli.ShowProgress(cmd, topic)
-		defer stop()
-		stories, err := fleet.Stories(cli.ContextOf(cmd), topic, record, group, func(text string) { stop(); cli.Warn(cmd)(text) })
-		return stories, cli.ReadFailed(err)
 	}
-	log, err := in.Open(cmd)
+	if len(stories) == 0 {
+		return cli.Failed(err)
+	} else if err != nil {
+		cmd.PrintErrln(err)
+	}
+	return render.PrintStories(cmd.OutOrStdout(), stories, o.format == cli.FormatJSON)
+}
+
+// records returns the records to explain. After a search, it also returns the id of their topic.
+func (o *options) records(cmd *cobra.Command, arg string) (records []auditlog.Record, topicID string, err error) {
+	conditions, err := o.search.conditions(cmd)
 	if err != nil {
-		return nil, err
+		return nil, "", err
+	} else if conditions != nil {
+		return o.search.run(cmd, o.from, arg, conditions)
 	}
-	defer log.Close()
-	found, err := render.Find(log, record)
+	record, err := auditlog.ParseRecord(arg)
 	if err != nil {
-		return nil, cli.ReadFailed(err)
+		return nil, "", cli.Misused("%s: %w", term.Visible(arg), err)
 	}
-	stories, err := found.Stories(group)
-	if err != nil {
-		return nil, cli.Failed(err)
-	}
-	return stories, nil
+	return []auditlog.Record{record}, "", nil
 }

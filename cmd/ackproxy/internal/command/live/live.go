@@ -40,6 +40,7 @@ Exit status:
 		Args: cobra.NoArgs,
 	}
 	from := cli.AddFromFlags(cmd)
+	from.Serves = true
 	cmd.Flags().String("admin", "", "serve the page, metrics and health checks at `ADDR` (default "+cli.DefaultAdmin+")")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if from.URL == "" {

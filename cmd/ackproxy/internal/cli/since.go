@@ -1,0 +1,36 @@
+package cli
+
+import (
+	"errors"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/settings"
+)
+
+// Since is the value of --since: an age, or a time. It implements pflag.Value.
+type Since struct {
+	Time time.Time // zero if it is not set
+	text string
+}
+
+// String returns the value as it was written.
+func (s *Since) String() string { return s.text }
+
+// Type returns the placeholder for the value in the help.
+func (s *Since) Type() string { return "AGE|TIME" }
+
+// Set parses an age such as 7d, or a time, which is local unless it has a zone.
+func (s *Since) Set(text string) error {
+	s.text = text
+	if age, err := settings.ParseDuration(text); err == nil && age > 0 {
+		s.Time = time.Now().Add(-age)
+		return nil
+	}
+	for _, layout := range []string{time.RFC3339, time.DateTime, time.DateOnly, "2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02 15:04"} {
+		if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {
+			s.Time = at
+			return nil
+		}
+	}
+	return errors.New("write an age such as 90m or 7d, or a time such as 2026-01-15T09:30")
+}
