@@ -47,6 +47,7 @@ Exit status:
   1  the audit log is not right, or the demo could not finish
   2  the command line is wrong`,
 		Example: `  ackproxy demo --open
+  ackproxy demo --proxies 3 --open
   ackproxy demo --once --records 20000 -o json
   ackproxy demo --members 5 --brokers 1 --seed 7`,
 		Args: cobra.NoArgs,
@@ -54,6 +55,7 @@ Exit status:
 	cmd.Flags().Int64Var(&o.Records, "records", 0, "produce `N` records (default 5000 with --once, otherwise no limit)")
 	cmd.Flags().IntVar(&o.Members, "members", 3, "start `N` members of the share group")
 	cmd.Flags().IntVar(&o.Brokers, "brokers", 3, "start `N` brokers")
+	cmd.Flags().IntVar(&o.Proxies, "proxies", 1, "start `N` proxies; several write one audit log to a topic")
 	cmd.Flags().BoolVar(&o.Once, "once", false, "stop when every record is settled")
 	cmd.Flags().Uint64Var(&o.Seed, "seed", 1, "seed `N` of the members' random choices")
 	cmd.Flags().BoolVar(&o.TLS, "tls", false, "use TLS between clients, proxy and brokers")
@@ -77,11 +79,16 @@ Exit status:
 
 // checkDemo validates the flags and fills in defaults.
 func checkDemo(cmd *cobra.Command, o *Options) error {
+	if !cmd.Flags().Changed("members") {
+		o.Members = min(max(o.Members, o.Proxies), MaxMembers)
+	}
 	switch {
 	case cmd.Flags().Changed("records") && o.Records < 1:
 		return cli.Misused("--records: write 1 or more")
 	case o.Members < 1 || o.Members > MaxMembers:
 		return cli.Misused("--members: write 1 to %d", MaxMembers)
+	case o.Proxies < 1 || o.Proxies > o.Members:
+		return cli.Misused("--proxies: write 1 to %d, the number of members", o.Members)
 	case o.Brokers < 1 || o.Brokers > MaxBrokers:
 		return cli.Misused("--brokers: write 1 to %d", MaxBrokers)
 	}
@@ -96,6 +103,11 @@ func checkDemo(cmd *cobra.Command, o *Options) error {
 func runDemo(cmd *cobra.Command, format cli.OutputFormat, o Options) error {
 	if terminal, ok := cmd.ErrOrStderr().(*os.File); ok && term.IsTerminal(terminal) {
 		o.Screen = NewScreen(terminal, os.Getenv)
+	}
+	if o.Proxies > 1 && !o.Once && !o.TLS {
+		o.started = func(s *stage) {
+			cmd.PrintErrf("Audit topic: --from kafka://%s/%s\n", s.cluster.ListenAddrs()[0], auditTopic)
+		}
 	}
 	ctx, stop, done := interrupts(cmd.Context())
 	defer done()

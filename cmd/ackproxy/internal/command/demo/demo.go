@@ -26,6 +26,7 @@ type Options struct {
 	Records int64 // records to produce; 0 means no limit, and needs Once to be false
 	Members int   // 1 to MaxMembers
 	Brokers int   // 1 to MaxBrokers
+	Proxies int   // up to Members; more than one write to a topic, and the page is that of the fleet
 	Once    bool  // stop when every record is settled; otherwise produce at Rate until stopped
 	Rate    int64 // records a second if Once is false
 	Seed    uint64
@@ -37,7 +38,7 @@ type Options struct {
 
 	// Between, if set, wraps the writer that compares the audit log with the members. Tests use it to inject mistakes.
 	Between func(comparison io.Writer) io.Writer
-	started func(*stage) // for tests
+	started func(*stage) // called once brokers and proxies run; may be nil
 }
 
 // demo is one run of the demo.

@@ -52,6 +52,7 @@ func TestOnce(t *testing.T) {
 		{Records: 2000, Members: 3, Brokers: 3, Seed: 1},
 		{Records: 500, Members: 1, Brokers: 1, Seed: 2},
 		{Records: 1000, Members: 5, Brokers: 2, Seed: 3},
+		{Records: 500, Members: 3, Brokers: 2, Seed: 4, Proxies: 3, TLS: true},
 	} {
 		o.Once = true
 		r := perform(t, o)

@@ -86,9 +86,13 @@ func (d *demo) heading(now time.Time, l look) []line {
 	if d.Page != "" {
 		title = append(title, text(dot+d.Page))
 	}
+	proxies := "ackproxy " + d.stage.server.Addr()
+	if d.Proxies > 1 {
+		proxies = fmt.Sprintf("%d proxies", d.Proxies)
+	}
 	return []line{
 		title,
-		{text(fmt.Sprintf(" %d members %s ", d.Members, l.Arrow)), {bold, "ackproxy " + d.stage.server.Addr()},
+		{text(fmt.Sprintf(" %d members %s ", d.Members, l.Arrow)), {bold, proxies},
 			text(fmt.Sprintf(" %s %d embedded brokers", l.Arrow, d.Brokers))},
 	}
 }

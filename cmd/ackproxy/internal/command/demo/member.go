@@ -57,7 +57,8 @@ func newMember(s *stage, number int, p pattern, l *latecomer, note func(string))
 	name := memberName(number)
 	m := &member{name: name, pattern: p, rng: p.rng(number), tally: l.tally, late: l, note: note, held: map[place]bool{}}
 	var err error
-	m.cl, err = s.client(name, kgo.ConsumeTopics(topicNames...), kgo.ShareGroup(group), kgo.WithHooks(m), kgo.ShareAckCallback(m.answered),
+	m.cl, err = s.client(name, kgo.SeedBrokers(s.apps[(number-1)%len(s.apps)].Server().Addr()),
+		kgo.ConsumeTopics(topicNames...), kgo.ShareGroup(group), kgo.WithHooks(m), kgo.ShareAckCallback(m.answered),
 		kgo.ShareMaxRecords(fetchMax), kgo.ShareMaxRecordsStrict(), kgo.FetchMaxWait(fetchWait),
 		kgo.MaxConcurrentFetches(MaxBrokers)) // by default, strict clients ask one broker at a time and wait for it
 	return m, err

@@ -116,6 +116,7 @@ func (d *demo) trim(ctx context.Context, through kadm.Offsets) error {
 	if old := d.tally.snapshot().letters - keptLetters; old > 0 {
 		through.AddOffset(dlqTopic, 0, old, -1)
 	}
+	d.stage.oldLines(through)
 	deleted, err := d.admin.DeleteRecords(ctx, through)
 	if err == nil {
 		err = deleted.Error()

@@ -16,6 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
+	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/proxy"
 )
 
@@ -38,10 +39,11 @@ var topicNames = []string{"orders", "refunds"}
 type stage struct {
 	keys    keys
 	cluster *kfake.Cluster
-	app     *app.App
-	server  *proxy.Server
+	apps    []*app.App
+	fleet   *fleetReaders // nil with one proxy
+	server  *proxy.Server // of the first proxy
 	lookout *lookout
-	served  <-chan error
+	served  []<-chan error
 }
 
 // newStage starts all parts. Audit lines go to lines, and the log of the proxy goes to log. On an error, it cleans up.
@@ -67,10 +69,9 @@ func newStage(o Options, lines, log io.Writer) (s *stage, err error) {
 	c := app.Embedded(s.cluster.ListenAddrs(), lines)
 	s.keys.configure(&c)
 	c.Policies = []config.Policy{dlqPolicy(s.cluster.ListenAddrs(), &s.keys)}
-	if s.app, err = app.New(context.Background(), c, zerolog.New(log).Level(zerolog.WarnLevel), app.Options{Instance: Instance, Cluster: "demo", Admin: o.Admin}); err != nil {
-		return s, fmt.Errorf("proxy: %w", err)
+	if err := s.startProxies(o, c, lines, log); err != nil {
+		return s, err
 	}
-	s.server, s.served = s.app.Server(), s.app.Start()
 	if s.lookout, err = newLookout(s.cluster.ListenAddrs(), s.own); err != nil {
 		return s, err
 	}
@@ -78,11 +79,31 @@ func newStage(o Options, lines, log io.Writer) (s *stage, err error) {
 	return s, nil
 }
 
-// own reports whether addr belongs to the proxy.
+func (s *stage) startProxies(o Options, c config.Config, lines, log io.Writer) (err error) {
+	options := app.Options{Instance: Instance, Cluster: "demo", Admin: o.Admin}
+	for i := range max(o.Proxies, 1) {
+		if o.Proxies > 1 {
+			c.Audit.Sinks, options = []audit.Sink{fleetSink}, app.Options{Instance: fmt.Sprintf("%s-pod-%d", Instance, i+1)}
+		}
+		a, err := app.New(context.Background(), c, zerolog.New(log).Level(zerolog.WarnLevel), options)
+		if err != nil {
+			return fmt.Errorf("proxy: %w", err)
+		}
+		s.apps, s.served = append(s.apps, a), append(s.served, a.Start())
+	}
+	if s.server = s.apps[0].Server(); o.Proxies > 1 {
+		s.fleet, err = readFleet(o, c, lines)
+	}
+	return err
+}
+
+// own reports whether addr belongs to a proxy.
 func (s *stage) own(addr string) bool {
-	for _, l := range s.server.Listeners() {
-		if l.Addr == addr {
-			return true
+	for _, a := range s.apps {
+		for _, l := range a.Server().Listeners() {
+			if l.Addr == addr {
+				return true
+			}
 		}
 	}
 	return false
@@ -122,11 +143,13 @@ func (s *stage) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	var errs []error
-	if s.app != nil {
-		errs = append(errs, s.app.Stop(ctx))
+	for i, a := range s.apps {
+		if errs = append(errs, a.Stop(ctx)); len(s.served[i]) > 0 {
+			errs = append(errs, <-s.served[i])
+		}
 	}
-	if len(s.served) > 0 {
-		errs = append(errs, <-s.served)
+	if s.fleet != nil {
+		errs = append(errs, s.fleet.close(ctx))
 	}
 	if s.cluster != nil {
 		s.cluster.Close()

@@ -1,0 +1,95 @@
+package demo
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/policy/audit"
+)
+
+const (
+	auditTopic = "ackproxy.audit"
+	// keptLines is the number of audit lines that a long demo keeps.
+	keptLines = 100_000
+)
+
+// fleetSink has one partition, so that the stop of a proxy comes after all its lines.
+var fleetSink = audit.Sink{Type: audit.Kafka, Topic: auditTopic, Linger: 200 * time.Millisecond, Create: &audit.Create{Partitions: 1, ReplicationFactor: 1}}
+
+// fleetReaders read the audit topic: one for the comparison, so that it checks the whole way, and one for the page.
+type fleetReaders struct {
+	topic    *kafkalog.Topic
+	server   *app.AdminServer // nil without a page
+	cancel   context.CancelFunc
+	complete chan error // gets nil after the stops of all proxies
+	running  sync.WaitGroup
+}
+
+func readFleet(o Options, c config.Config, lines io.Writer) (*fleetReaders, error) {
+	topic, err := cli.OpenTopic(*fleetSink.Resolve(c.Upstream.Client()).Cluster, auditTopic)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	f, quiet := &fleetReaders{topic: topic, cancel: cancel, complete: make(chan error, 1)}, func(string) {}
+	f.running.Go(func() {
+		source := topic.Follow(ctx, kafkalog.FollowOptions{Backlog: keptLines, Wait: true, Warn: quiet})
+		defer source.Close()
+		f.complete <- copyLines(lines, source, o.Proxies)
+	})
+	if o.Admin != nil {
+		page := fleet.NewPage(topic, quiet)
+		f.server = app.NewHTTPServer(o.Admin, page.Handler(false))
+		f.running.Go(func() { _ = page.Run(ctx) }) // the other reader gets the same error
+		f.running.Go(func() { _ = f.server.Serve() })
+	}
+	return f, nil
+}
+
+func copyLines(to io.Writer, from auditlog.Source, stops int) error {
+	for stops > 0 {
+		b, err := from.Next()
+		if err == nil {
+			_, err = to.Write(b.Lines)
+		}
+		if err != nil {
+			return fmt.Errorf("reading %s: %w", auditTopic, err)
+		}
+		stops -= bytes.Count(b.Lines, []byte(`"control":{"kind":"stop"`))
+	}
+	return nil
+}
+
+// close waits for the last lines of the proxies, which must have stopped.
+func (f *fleetReaders) close(ctx context.Context) error {
+	defer context.AfterFunc(ctx, f.cancel)()
+	err := <-f.complete
+	if f.cancel(); f.server != nil {
+		f.server.Close()
+	}
+	f.running.Wait()
+	f.topic.Close()
+	return err
+}
+
+// oldLines adds the records of the audit topic, and the heartbeats, that a long demo no longer needs.
+func (s *stage) oldLines(through kadm.Offsets) {
+	for topic, partition := range map[string]int32{auditTopic: 0, auditTopic + audittopic.IndexSuffix: audittopic.HeartbeatPartition(3)} {
+		if p := s.cluster.PartitionInfo(topic, partition); p != nil && p.HighWatermark > keptLines {
+			through.AddOffset(topic, partition, p.HighWatermark-keptLines, -1)
+		}
+	}
+}
