@@ -19,7 +19,8 @@ func TestDocs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	commands := "set -eux\nkubectl() { [ \"$1\" = logs ] || command kubectl \"$@\"; }\n"
+	// kubectl refuses a second restart within the same second of the clock
+	commands := "set -eux\nkubectl() { [ \"$2\" != restart ] || sleep 1; [ \"$1\" = logs ] || command kubectl \"$@\"; }\n"
 	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(text), -1)
 	if len(blocks) < 8 {
 		t.Fatalf("%d blocks of commands", len(blocks))

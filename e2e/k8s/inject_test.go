@@ -4,6 +4,7 @@ package k8s
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -12,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/goccy/go-yaml"
+	"sigs.k8s.io/yaml"
 )
 
 const manifests = root + "/cmd/ackproxy/internal/inject/testdata/"
@@ -29,12 +30,13 @@ func TestManifestsAsByPolicy(t *testing.T) {
 		t.Fatalf("no manifests: %v", err)
 	}
 	joined := 0
-	for _, file := range files {
+	for _, file := range append(files, manifests+"cases.txt") {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		byHand := pods(t, run(t, string(text), ackproxy+" inject -f -"))
+		injected, _ := inject(t, string(text))
+		byHand := pods(t, injected)
 		for i, pod := range pods(t, string(text)) {
 			byPolicy, byHand := create(t, pod), create(t, byHand[i])
 			if !reflect.DeepEqual(byPolicy, byHand) {
@@ -47,6 +49,53 @@ func TestManifestsAsByPolicy(t *testing.T) {
 	}
 	if joined < 10 {
 		t.Errorf("%d pods have a sidecar", joined)
+	}
+}
+
+// inject runs the command, and returns the manifest and the texts of the warnings.
+func inject(t *testing.T, manifest string) (out string, warnings []string) {
+	t.Helper()
+	out = run(t, manifest, ackproxy+" inject -f -")
+	warning := regexp.MustCompile(`(?m)^warning: -: line \d+: [^:]+: (.*)\n`)
+	for _, m := range warning.FindAllStringSubmatch(out, -1) {
+		warnings = append(warnings, m[1])
+	}
+	return warning.ReplaceAllString(out, ""), warnings
+}
+
+// TestWarnedAsByPolicy: both give the same warnings, and kubectl shows them.
+func TestWarnedAsByPolicy(t *testing.T) {
+	install(t)
+	until(t, "Warning", `{name: KAFKA_BOOTSTRAP_SERVERS, value: "SSL://a:1"}`)
+	text, err := os.ReadFile(manifests + "cases.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for document := range strings.SplitSeq(string(text), "---\n") {
+		_, want := inject(t, document)
+		_, got, _ := strings.Cut(run(t, document, "kubectl create --dry-run=server -f -"), ": ackproxy: ")
+		if got, _, _ = strings.Cut(got, "\n"); got != strings.Join(want, "; ") {
+			t.Errorf("got %q, want %q for\n%s", got, want, document)
+		}
+	}
+}
+
+// TestLargePodAndValues: the policies stay within the API server's cost limit, and use the values of the chart.
+func TestLargePodAndValues(t *testing.T) {
+	install(t, "--set", "imagePullSecrets[0].name=registry,stateSize=1.5Gi")
+	env, containers := kafka, ""
+	for i := range 300 {
+		env += fmt.Sprintf(", {name: SOME_LONG_NAME_OF_A_SETTING_%d, value: %s}", i, strings.Repeat("x", 100))
+	}
+	for i := range 5 {
+		containers += fmt.Sprintf("{name: c%d, image: a, env: [%s]},", i, env)
+	}
+	pod := `apiVersion: v1
+kind: Pod
+metadata: {name: p, labels: {ackproxy.io/inject: "true"}, annotations: {ackproxy.io/config: "policies: [{builtin: dlq}]"}}
+spec: {containers: [` + containers + "]}"
+	if got := run(t, pod, "kubectl create --dry-run=server -f - -o", "jsonpath={.spec.imagePullSecrets[*].name} {..sizeLimit}"); got != "registry 2560Mi" {
+		t.Error(got)
 	}
 }
 

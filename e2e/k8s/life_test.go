@@ -50,7 +50,11 @@ func TestLifeOfTheChart(t *testing.T) {
 			t.Errorf("%s: there is %q", step, got)
 		}
 	}
-	restart := func() { run(t, "", "kubectl --namespace shop rollout restart deployment/billing") }
+	restarts := 0
+	restart := func() { // kubectl rollout restart sets the time instead, and refuses to do so twice within a second
+		restarts++
+		run(t, "", "kubectl --namespace shop patch deployment billing --patch", fmt.Sprintf(`{"spec":{"template":{"metadata":{"annotations":{"restarts":"%d"}}}}}`, restarts))
+	}
 	images("installed", "ackproxy:0.1.0")
 
 	run(t, "", "helm upgrade inject helm/ackproxy-inject --namespace ackproxy --set image.tag=0.2.0")

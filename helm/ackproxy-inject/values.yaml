@@ -5,6 +5,7 @@ image:
   tag: "" # default: the chart's appVersion
   digest: "" # sha256:…; overrides the tag
   pullPolicy: IfNotPresent
+imagePullSecrets: [] # as in a pod: [{name: registry}]. The Secrets must be in the namespace of each pod
 
 # Settings of every sidecar, with their names from ackproxy's configuration. The annotation set.ackproxy.io/NAME of a pod or namespace overrides them.
 settings:
@@ -19,7 +20,7 @@ resources:
   limits:
     memory: 512Mi # use 640Mi with dead letters (policy dlq)
 
-stateSize: 64Mi # size limit of the emptyDir for broker addresses
+stateSize: 64Mi # size limit of the emptyDir; the spool of each dlq policy and every max_bytes in the settings are added
 
 # The application starts after the sidecar has reached a broker.
 startupProbe:

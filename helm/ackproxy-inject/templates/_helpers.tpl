@@ -24,7 +24,11 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 - name: variable
   expression: "variables.said[?'ackproxy.io/variable'].orValue('KAFKA_BOOTSTRAP_SERVERS')"
 - name: protocol
-  expression: "variables.said[?'ackproxy.io/protocol-variable'].orValue('')"
+  expression: "variables.said[?'ackproxy.io/protocol'].orValue('')"
+- name: taken # TCP ports that the application declares
+  expression: >-
+    (object.spec.containers + object.spec.?initContainers.orValue([])).filter(c, c.name != 'ackproxy')
+    .map(c, c.?ports.orValue([]).filter(p, p.?protocol.orValue('TCP') == 'TCP').map(p, int(p.containerPort))).flatten()
 - name: upstream
   expression: "variables.said[?'ackproxy.io/upstream'].orValue('')"
 {{- end }}

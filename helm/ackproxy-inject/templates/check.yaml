@@ -27,12 +27,22 @@ spec:
       messageExpression: "'ackproxy: the address of Kafka is missing. Set ' + variables.variable + ' in the container of the application, or the annotation ackproxy.io/upstream on the pod or its namespace'"
     - expression: "!variables.kafka.exists(e, e.?value.orValue('').contains('$('))"
       messageExpression: "'ackproxy: ' + variables.variable + ' refers to other variables, which the sidecar does not have. Set the annotation ackproxy.io/upstream'"
+    - expression: >-
+        variables.kafka.exists(e, has(e.valueFrom))
+        || variables.kafka.all(e, e.?value.orValue('').matches(r'[$]|^[,\s]*(([\w%.+-]*://)?[^,;\s/]+:[0-9]+/?([,\s]+|$))+$'))
+      message: "ackproxy: the address of Kafka is not a list of host:port. Write it as in kafka-1:9092,kafka-2:9092"
     - expression: "variables.values.size() < 2 || variables.said[?'ackproxy.io/hosts'].orValue('') == 'true'"
       messageExpression: "'ackproxy: ' + variables.variable + ' names two Kafka clusters, but a sidecar serves only one. Set the annotation ackproxy.io/upstream for all containers, or ackproxy.io/variable to another name'"
     - expression: "variables.said[?'ackproxy.io/hosts'].orValue('') != 'true' || variables.upstream != ''"
       message: "ackproxy: ackproxy.io/hosts needs the annotation ackproxy.io/upstream, with the same address as in the configuration of the application"
-    - expression: "!variables.env.exists(e, e.name == variables.protocol && has(e.valueFrom))"
-      messageExpression: "'ackproxy: ' + variables.protocol + ' takes its value from elsewhere, so it cannot be changed from SSL to PLAINTEXT. Write the value directly'"
+    - expression: "variables.protocol.matches('(?i)^((sasl[_-]?)?(ssl|plaintext))?$')"
+      message: "ackproxy: ackproxy.io/protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, in the spelling of the application"
     - expression: "variables.said[?'ackproxy.io/ca'].orValue('secret/x').matches('^(secret|configmap)/[^/]+$')"
       message: "ackproxy: ackproxy.io/ca must be secret/NAME or configmap/NAME, with the CA of the brokers as ca.crt"
+    - expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').matches('^(secret/[^/]+(/[^/]+[.]crt)?)?$')"
+      message: "ackproxy: ackproxy.io/client-cert must be secret/NAME for tls.crt and tls.key, or secret/NAME/user.crt for user.crt and user.key"
+    - expression: >-
+        !variables.sidecar.exists(c, c.env.exists(e, e.name in ['ACKPROXY_ADMIN_LISTEN', 'ACKPROXY_LISTEN_BOOTSTRAP']
+        && variables.taken.exists(n, e.?value.orValue('').endsWith(':' + string(n)))))
+      message: "ackproxy: the application declares a port that the sidecar is told to use. Change set.ackproxy.io/admin.listen or set.ackproxy.io/listen.bootstrap"
 {{- include "inject.bindings" (dict "root" . "kind" "ValidatingAdmissionPolicy" "name" "ackproxy-check" "spec" (dict "validationActions" (list "Deny"))) }}

@@ -1,4 +1,5 @@
 {{- $sidecar := include "inject.sidecar" . | fromYaml }}
+{{- $withoutTLS := ".replace('SSL', 'PLAINTEXT').replace('ssl', 'plaintext').replace('Ssl', 'Plaintext')" }}
 # Adds ackproxy to pods as a native sidecar. The API server applies this policy; no webhook runs.
 #   pod label ackproxy.io/inject: "true"          this pod
 #   namespace label ackproxy.io/inject: "true"    all pods there that name Kafka, except those with the label "false"
@@ -29,50 +30,16 @@ spec:
           {{- end }}
         }
     {{- include "inject.said" . | nindent 4 }}
-    - name: ca # [secret or configmap, its name]
-      expression: "variables.said[?'ackproxy.io/ca'].orValue('').split('/')"
-    # If the application has the address in a file, /etc/hosts leads the names in ackproxy.io/upstream to the sidecar. The sidecar gets its own /etc/hosts,
-    # because it would connect to itself otherwise
-    - name: hosts
-      expression: "variables.upstream != '' && variables.said[?'ackproxy.io/hosts'].orValue('') == 'true'"
-    # the variable with Kafka's address, from each container
-    - name: given
-      expression: "object.spec.containers.map(c, c.?env.orValue([]).filter(e, e.name == variables.variable)).flatten()"
-    # its JSON paths, such as /spec/containers/0/env/3. ackproxy-check refuses the pod if another container names another cluster
-    - name: places
+    {{- include "inject.application" . | nindent 4 }}
+    {{- include "inject.settings" . | nindent 4 }}
+    {{- include "inject.warnings" . | nindent 4 }}
+    - name: annotations # to add to the pod
       expression: >-
-        object.spec.containers.transformList(i, c, c.?env.orValue([]).transformList(j, e,
-        e.name == variables.variable && (variables.upstream != '' || e == variables.given[0]),
-        '/spec/containers/' + string(i) + '/env/' + string(j))).flatten()
-    # Kafka's address can also come from envFrom. The last source with this key wins. If no source has it, the first entry remains: its value is the name of
-    # the variable, which ackproxy refuses with an error that names it
-    - name: sources
-      expression: >-
-        variables.upstream != '' || variables.given != [] ? [] : object.spec.containers.map(c, c.?envFrom.orValue([])).flatten()
-        .filter(f, variables.variable.startsWith(f.?prefix.orValue('')))
-        .map(f, {'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'valueFrom': dyn({has(f.configMapRef) ? 'configMapKeyRef' : 'secretKeyRef': {
-          'name': dyn(has(f.configMapRef) ? f.configMapRef.name : f.secretRef.name),
-          'key': dyn(variables.variable.substring(size(f.?prefix.orValue('')))), 'optional': dyn(true)}})})
-    # single settings: the annotation set.ackproxy.io/drain.timeout becomes ACKPROXY_DRAIN_TIMEOUT
-    - name: settings
-      expression: >-
-        variables.sidecar.env
-        + (variables.upstream == '' ? [] : [{'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'value': dyn(variables.upstream)}])
-        + (variables.hosts ? [{'name': dyn('ACKPROXY_LISTEN_BOOTSTRAP'), 'value': dyn('127.0.0.1:' + variables.upstream.substring(variables.upstream.lastIndexOf(':') + 1))}] : [])
-        + (variables.ca.size() != 2 ? [] : [{'name': dyn('ACKPROXY_UPSTREAM_TLS_ENABLED'), 'value': dyn('true')},
-          {'name': dyn('ACKPROXY_UPSTREAM_TLS_CA'), 'value': dyn('/secrets/kafka/ca.crt')}])
-        + variables.said.map(k, k).filter(k, k.startsWith('set.ackproxy.io/')).sort()
-          .map(k, {'name': dyn('ACKPROXY_' + k.substring(16).replace('.', '_').upperAscii()), 'value': dyn(variables.said[k])})
-    - name: env # if a setting is there several times, the last one wins
-      expression: >-
-        (variables.sources == [] ? [] : [{'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'value': dyn(variables.variable)}] + variables.sources)
-        + variables.settings.transformList(i, e, variables.settings.map(s, s.name).lastIndexOf(e.name) == i, e)
-    - name: address
-      expression: "variables.env.filter(e, e.name == 'ACKPROXY_LISTEN_BOOTSTRAP').map(e, '127.0.0.1:' + e.value.substring(e.value.lastIndexOf(':') + 1))[0]"
-    - name: admin
-      expression: "variables.env.filter(e, e.name == 'ACKPROXY_ADMIN_LISTEN').map(e, int(e.value.substring(e.value.lastIndexOf(':') + 1)))[0]"
+        ('ackproxy.io/config' in variables.own || variables.config == '' ? [] : [['config', variables.config]])
+        + (variables.warnings == [] ? [] : [['warnings', variables.warnings.join('; ')]])
   # This must be a single patch: if one mutation adds an empty list, the next one does not see it. Parts of the pod are moved with "copy", because not every
-  # version of Kubernetes can convert a part of an object to a JSON value.
+  # version of Kubernetes can convert a part of an object to a JSON value. New variables of the application come first, because $(NAME) sees only the
+  # entries before it.
   mutations:
     - patchType: JSONPatch
       jsonPatch:
@@ -88,26 +55,32 @@ spec:
             JSONPatch{op: 'add', path: '/spec/initContainers/0/ports', value: [{'name': dyn('ackproxy-admin'), 'containerPort': dyn(variables.admin)}]}
           ]
           + {{ include "inject.cel" $sidecar.volumes }}.map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v})
+          + (variables.extraDisk == 0 ? [] : [JSONPatch{op: 'replace', path: '/spec/volumes/' + string(size(object.spec.?volumes.orValue([]))) + '/emptyDir/sizeLimit',
+            value: string(int(quantity('{{ .Values.stateSize }}').asApproximateFloat()) / 1048576 + variables.extraDisk) + 'Mi'}])
           + (variables.upstream != '' || variables.places == [] ? [] : [
             JSONPatch{op: 'copy', from: variables.places[0], path: '/spec/initContainers/0/env/0'},
             JSONPatch{op: 'replace', path: '/spec/initContainers/0/env/0/name', value: 'ACKPROXY_UPSTREAM_BOOTSTRAP'}])
-          + (variables.ca.size() != 2 ? [] : [
-            JSONPatch{op: 'add', path: '/spec/initContainers/0/volumeMounts/-', value: {'name': dyn('ackproxy-kafka'), 'mountPath': dyn('/secrets/kafka'), 'readOnly': dyn(true)}},
-            JSONPatch{op: 'add', path: '/spec/volumes/-', value: variables.ca[0] == 'secret'
-              ? {'name': dyn('ackproxy-kafka'), 'secret': dyn({'secretName': variables.ca[1]})}
-              : {'name': dyn('ackproxy-kafka'), 'configMap': dyn({'name': variables.ca[1]})}}])
+          + variables.mounts.map(m, [
+            JSONPatch{op: 'add', path: '/spec/initContainers/0/volumeMounts/-', value: {'name': dyn('ackproxy-' + m[0]), 'mountPath': dyn('/secrets/' + m[0]), 'readOnly': dyn(true)}},
+            JSONPatch{op: 'add', path: '/spec/volumes/-', value: m[1] == 'secret'
+              ? {'name': dyn('ackproxy-' + m[0]), 'secret': dyn({'secretName': m[2]})}
+              : {'name': dyn('ackproxy-' + m[0]), 'configMap': dyn({'name': m[2]})}}]).flatten()
+          + (variables.pullSecrets == [] || has(object.spec.imagePullSecrets) ? [] : [JSONPatch{op: 'add', path: '/spec/imagePullSecrets', value: []}])
+          + variables.pullSecrets.map(s, JSONPatch{op: 'add', path: '/spec/imagePullSecrets/-', value: {'name': s}})
           + (!variables.hosts ? [] : (has(object.spec.hostAliases) ? [] : [JSONPatch{op: 'add', path: '/spec/hostAliases', value: []}]) + [
-            JSONPatch{op: 'add', path: '/spec/hostAliases/-', value: {'ip': dyn('127.0.0.1'), 'hostnames': dyn(variables.upstream.split(',').map(a, a.split(':')[0].trim()))}},
+            JSONPatch{op: 'add', path: '/spec/hostAliases/-', value: {'ip': dyn('127.0.0.1'), 'hostnames': dyn(variables.brokers.map(b, b.substring(0, b.lastIndexOf(':'))))}},
             JSONPatch{op: 'add', path: '/spec/initContainers/0/volumeMounts/-',
               value: {'name': dyn('ackproxy-pod'), 'mountPath': dyn('/etc/hosts'), 'subPath': dyn('hosts'), 'readOnly': dyn(true)}}])
           + (variables.hosts ? [] : variables.places.map(p, JSONPatch{op: 'replace', path: p, value: {'name': variables.variable, 'value': variables.address}}))
-          + (variables.hosts || variables.places != [] ? [] : object.spec.containers.transformList(i, c,
-              (has(c.env) ? [] : [JSONPatch{op: 'add', path: '/spec/containers/' + string(i) + '/env', value: []}])
-              + [JSONPatch{op: 'add', path: '/spec/containers/' + string(i) + '/env/-', value: {'name': variables.variable, 'value': variables.address}}]).flatten())
-          + object.spec.containers.transformList(i, c, c.?env.orValue([]).transformList(j, e, e.name == variables.protocol && has(e.value),
-              JSONPatch{op: 'replace', path: '/spec/containers/' + string(i) + '/env/' + string(j) + '/value',
-                value: e.value.replace('SSL', 'PLAINTEXT').replace('ssl', 'plaintext')})).flatten()
-          + ('ackproxy.io/config' in variables.own || !('ackproxy.io/config' in variables.said) ? []
-            : (has(object.metadata.annotations) ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}])
-            + [JSONPatch{op: 'add', path: '/metadata/annotations/ackproxy.io~1config', value: variables.said['ackproxy.io/config']}])
+          + object.spec.containers.transformList(i, c, c.name in variables.clientNames,
+              c.?env.orValue([]).transformList(j, e, e.name in variables.protocolNames && (variables.protocol != '' || has(e.value) && !e.value.contains('$(')),
+                JSONPatch{op: 'replace', path: '/spec/containers/' + string(i) + '/env/' + string(j),
+                  value: {'name': string(e.name), 'value': (variables.protocol != '' ? string(variables.protocol) : string(e.value)){{ $withoutTLS }}}})
+              + (has(c.env) ? [] : [JSONPatch{op: 'add', path: '/spec/containers/' + string(i) + '/env', value: []}])
+              + ((variables.protocol == '' || c.?env.orValue([]).exists(e, e.name in variables.protocolNames) ? []
+                  : [{'name': string(variables.protocolVariable), 'value': variables.protocol{{ $withoutTLS }}}])
+                + (variables.hosts || c.?env.orValue([]).exists(e, e.name == variables.variable) ? [] : [{'name': string(variables.variable), 'value': string(variables.address)}]))
+                .map(e, JSONPatch{op: 'add', path: '/spec/containers/' + string(i) + '/env/0', value: e})).flatten()
+          + (variables.annotations == [] || has(object.metadata.annotations) ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}])
+          + variables.annotations.map(a, JSONPatch{op: 'add', path: '/metadata/annotations/ackproxy.io~1' + a[0], value: a[1]})
 {{- include "inject.bindings" (dict "root" . "kind" "MutatingAdmissionPolicy" "name" "ackproxy-inject" "spec" dict) }}

@@ -1,14 +1,13 @@
 package inject
 
 import (
+	"encoding/json"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
-
-	"github.com/goccy/go-yaml"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -26,10 +25,7 @@ func TestGolden(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, joined, err := Manifest(manifest)
-			if err != nil {
-				t.Fatal(err)
-			}
+			got := mustInject(t, string(manifest)).Manifest
 			golden := strings.TrimSuffix(file, ".yaml") + ".golden"
 			if *update {
 				if err := os.WriteFile(golden, got, 0o644); err != nil {
@@ -41,11 +37,11 @@ func TestGolden(t *testing.T) {
 				t.Fatal(err)
 			}
 			if string(want) != string(got) {
-				t.Errorf("%d pods, not as in %s; make golden rewrites it:\n%s", joined, golden, got)
+				t.Errorf("not as in %s; make golden rewrites it:\n%s", golden, got)
 			}
-			again, joined, err := Manifest(got)
-			if err != nil || joined != 0 || string(again) != string(got) {
-				t.Errorf("the second time %d more, %v", joined, err)
+			again, err := Manifest(got)
+			if err != nil || again.Changed != 0 || string(again.Manifest) != string(got) {
+				t.Errorf("the second time %d more, %v", again.Changed, err)
 			}
 		})
 	}
@@ -60,32 +56,99 @@ func TestRefused(t *testing.T) {
 	for document := range strings.SplitSeq(string(text), "---\n") {
 		comment, _, _ := strings.Cut(document, "\n")
 		want := strings.TrimPrefix(comment, "# ")
-		if _, _, err := Manifest([]byte(document)); err == nil || !strings.HasSuffix(err.Error(), ": "+want) {
+		if _, err := Manifest([]byte(document)); err == nil || !strings.HasSuffix(err.Error(), ": "+want) {
 			t.Errorf("want %q, got %v", want, err)
 		}
 	}
 }
 
-// TestWrite checks that text stays text, also for readers of YAML 1.1.
-func TestWrite(t *testing.T) {
-	o := object{}
-	for _, s := range []string{
-		"", " ", "on", "No", "y", "NULL", "~", "1e3", "0x1F", "0644", "1_000", "12:30", ".inf", "=", "<<", "- a", "a: b", "a #b", "a:", "x:1", "/a", "%x", "@x", "*x", "&x", "!x",
-		"a\tb", "a\r\nb", "a\nb", "a\nb\n", "a\n\nb\n", "a\n b\n\n", " a\nb\n", "\na\n", "a \nb\n", "é", "<&>", "'", `"`, `\`, "a\u2028b", "\n", "x\n",
-	} {
-		o[s] = s
-	}
-	o["other"] = []any{uint64(1), -1.5, true, nil, object{}, []any{}, []any{"a", []any{"b"}}, object{"a": []any{object{"b": "c", "d": object{"e": "f"}}}}}
-	var got object
-	if err := yaml.Unmarshal(write(o), &got); err != nil {
-		t.Fatalf("%v\n%s", err, write(o))
-	}
-	if !reflect.DeepEqual(got, o) {
-		t.Errorf("want %#v\ngot %#v\n%s", o, got, write(o))
-	}
-	for _, s := range []string{"on", "No", "y", "NULL", "~", "1e3", "0x1F", "0644", "1_000", "12:30", ".inf", "=", "<<"} {
-		if got := scalar(s); got != `"`+s+`"` {
-			t.Errorf("%s is without quotes", s)
+// describe returns a pod as JSON, and a line "container NAME=value" for each variable. $(NAME) is replaced as the
+// kubelet does it: from the entries before.
+func describe(t *testing.T, manifest []byte) string {
+	t.Helper()
+	pod := mustMean(t, manifest)
+	out, _ := json.Marshal(pod)
+	for _, c := range append(objects(child(pod, "spec")["initContainers"]), objects(child(pod, "spec")["containers"])...) {
+		var earlier []string
+		for _, e := range objects(c["env"]) {
+			value := strings.NewReplacer(earlier...).Replace(text(e, "value"))
+			earlier = append(earlier, "$("+text(e, "name")+")", value)
+			out = fmt.Appendf(out, "\n%s %s=%s", c["name"], e["name"], value)
 		}
 	}
+	return string(out)
+}
+
+func mustInject(t *testing.T, manifest string) Result {
+	t.Helper()
+	r, err := Manifest([]byte(manifest))
+	if err != nil {
+		t.Fatalf("%v\n%s", err, manifest)
+	}
+	return r
+}
+
+func contains(t *testing.T, got string, all ...string) {
+	t.Helper()
+	for _, want := range all {
+		if !strings.Contains(got, want) {
+			t.Errorf("want %q in\n%s", want, got)
+		}
+	}
+}
+
+// TestCases: the comments of each pod are parts of its description, and all its warnings.
+func TestCases(t *testing.T) {
+	cases, err := os.ReadFile("testdata/cases.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for document := range strings.SplitSeq(string(cases), "---\n") {
+		r := mustInject(t, document)
+		for line := range strings.SplitSeq(document, "\n") {
+			if want, ok := strings.CutPrefix(line, "# warning: "); ok {
+				contains(t, fmt.Sprint(r.Warnings), want)
+			} else if want, ok := strings.CutPrefix(line, "# "); ok {
+				contains(t, describe(t, r.Manifest), want)
+			}
+		}
+		if again := mustInject(t, string(r.Manifest)); again.Changed > 0 || len(r.Warnings) != strings.Count(document, "# warning") {
+			t.Errorf("warnings %q, changed again: %d\n%s", r.Warnings, again.Changed, document)
+		}
+	}
+}
+
+const podSpec = `{containers: [{name: app, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: "kafka:9092"}]}]}`
+
+func TestWorkloads(t *testing.T) {
+	for manifest, want := range map[string]int{
+		"kind: Rollout\nspec: {template: {spec: %}}":                                       1,
+		"kind: ScaledJob\nspec: {jobTargetRef: {template: {spec: %}}}":                     1,
+		"kind: Own\nspec: {workers: [{podTemplate: {spec: %}}, {podTemplate: {spec: %}}]}": 2,
+		"kind: PodList\nitems: [{kind: Pod, spec: %}]":                                     1,
+		"kind: Prometheus\nspec: %":                                                        0,
+	} {
+		r := mustInject(t, strings.ReplaceAll(manifest, "%", podSpec))
+		if r.Changed != want || strings.Count(string(r.Manifest), "initContainers") != want || (want == 0) != (len(r.Warnings) > 0) {
+			t.Errorf("%s: %d pods, %q", manifest, r.Changed, r.Warnings)
+		}
+	}
+}
+
+func TestNewAnnotationsOnAnInjectedManifest(t *testing.T) {
+	injected := string(mustInject(t, "kind: Pod\nspec: "+podSpec).Manifest)
+	r := mustInject(t, injected+`metadata: {annotations: {ackproxy.io/image: "new:2", set.ackproxy.io/listen.bootstrap: "127.0.0.1:1", ackproxy.io/config: "builtin: dlq"}}`)
+	contains(t, describe(t, r.Manifest), `"image":"new:2"`, "app KAFKA_BOOTSTRAP_SERVERS=127.0.0.1:1", "ACKPROXY_UPSTREAM_BOOTSTRAP=kafka:9092", "1088Mi")
+	if n := strings.Count(string(r.Manifest), "restartPolicy"); n != 1 {
+		t.Errorf("%d sidecars", n)
+	}
+}
+
+func TestConfigMapOfTheManifest(t *testing.T) {
+	const pod = "kind: Pod\nspec:\n  containers:\n  - {name: app, envFrom: [{configMapRef: {name: m}}]}\n"
+	const configMap = "---\nkind: ConfigMap\nmetadata: {name: m}\ndata: {KAFKA_BOOTSTRAP_SERVERS: 'a:1', KAFKA_SECURITY_PROTOCOL: SASL_SSL}"
+	contains(t, describe(t, mustInject(t, pod+configMap).Manifest), "app KAFKA_SECURITY_PROTOCOL=SASL_PLAINTEXT", "TLS_ENABLED=true")
+	contains(t, fmt.Sprint(mustInject(t, pod).Warnings), "no sidecar was added")
+	_, err := Manifest([]byte(pod + "  - {name: b, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: 'b:1'}]}\n" + configMap))
+	contains(t, fmt.Sprint(err), "two Kafka clusters")
 }

@@ -2,99 +2,116 @@ package inject
 
 import (
 	"bytes"
-	_ "embed"
 	"fmt"
-	"regexp"
-
-	"github.com/goccy/go-yaml"
+	"maps"
+	"slices"
+	"strings"
 )
 
-// sidecar has the parts that are added to pods.
-type sidecar struct {
-	Container object
-	Volumes   []any
+// Result is a manifest with sidecars.
+type Result struct {
+	Manifest []byte   // UTF-8, with \n as line end
+	Changed  int      // pods that got a sidecar, or whose sidecar was updated
+	Warnings []string // what may be wrong, but cannot be told from the manifest
 }
 
-// defaults has the sidecar that the chart ackproxy-inject creates with its default values. The tests of the chart write
-// the file.
-//
-//go:embed sidecar.yaml
-var defaults []byte
-
-// separator matches the line between two documents. Inside a multi-line text, such a line would be indented.
-var separator = regexp.MustCompile(`(?m)^---(?:[ \t].*)?\r?\n`)
-
-// Manifest adds the sidecar to the pods and pod templates that need it, and returns their number. Other documents stay
-// unchanged, byte by byte.
-func Manifest(manifest []byte) (out []byte, joined int, err error) {
-	var s sidecar
-	if err := yaml.Unmarshal(defaults, &s); err != nil {
-		return nil, 0, err
-	}
-	for start := 0; start < len(manifest); {
-		end := len(manifest)
-		if next := separator.FindIndex(manifest[start:]); next != nil {
-			end = start + next[1]
-		}
-		document := manifest[start:end]
-		body := separator.ReplaceAll(document, nil)
-		changed, n, err := s.document(body)
-		if err != nil {
-			return nil, 0, fmt.Errorf("line %d: %w", 1+bytes.Count(manifest[:start], []byte("\n")), err)
-		}
-		if n > 0 {
-			document = append(changed, document[len(body):]...)
-		}
-		out = append(out, document...)
-		joined += n
-		start = end
-	}
-	return out, joined, nil
-}
-
-func (s *sidecar) document(text []byte) ([]byte, int, error) {
-	var o object
-	if err := yaml.Unmarshal(text, &o); err != nil {
-		return nil, 0, err
-	}
-	n, err := s.visit(o)
-	if n == 0 || err != nil {
-		return nil, 0, err
-	}
-	return write(o), n, nil
-}
-
-// visit adds the sidecar to the pods of a Kubernetes object.
-func (s *sidecar) visit(o object) (joined int, err error) {
-	at := o
-	switch text(o, "kind") {
-	case "List":
-		for _, item := range objects(o["items"]) {
-			n, err := s.visit(item)
-			if err != nil {
-				return 0, err
-			}
-			joined += n
-		}
-		return joined, nil
-	case "Pod":
-	case "Deployment", "StatefulSet", "DaemonSet", "Job", "ReplicaSet", "ReplicationController":
-		at = child(child(o, "spec"), "template")
-	case "CronJob":
-		at = child(child(child(child(o, "spec"), "jobTemplate"), "spec"), "template")
-	default:
-		return 0, nil
-	}
-	spec := child(at, "spec")
-	if spec == nil {
-		return 0, nil
-	}
-	ok, err := s.join(child(at, "metadata"), spec)
+// Manifest adds the sidecar to the pods and pod templates that need it. Other documents keep their text.
+func Manifest(manifest []byte) (Result, error) {
+	documents, err := read(manifest)
 	if err != nil {
-		return 0, fmt.Errorf("%s %s: %w", text(o, "kind"), text(child(o, "metadata"), "name"), err)
+		return Result{}, err
 	}
-	if ok {
-		joined = 1
+	v := visitor{configMaps: map[objectName]object{}}
+	for _, d := range documents {
+		v.collect(d.value)
 	}
-	return joined, nil
+	var out bytes.Buffer
+	for _, d := range documents {
+		v.line = d.line
+		changed, after := v.Changed, clone(d.value)
+		if err := v.visit(after, "", nil); err != nil {
+			return Result{}, err
+		}
+		if v.Changed > changed {
+			if d.text, err = d.write(after); err != nil {
+				return Result{}, fmt.Errorf("line %d: %w", d.line, err)
+			}
+		}
+		out.Write(d.text)
+		out.Write(d.separator)
+	}
+	v.Manifest = out.Bytes()
+	return v.Result, nil
+}
+
+type objectName struct{ namespace, name string }
+
+func nameOf(o object) objectName {
+	return objectName{text(child(o, "metadata"), "namespace"), text(child(o, "metadata"), "name")}
+}
+
+// visitor finds the pods of a manifest.
+type visitor struct {
+	Result
+	configMaps map[objectName]object
+	line       int // of the current document
+}
+
+func (v *visitor) collect(value any) {
+	o, _ := value.(object)
+	if text(o, "kind") == "ConfigMap" {
+		v.configMaps[nameOf(o)] = o
+	}
+	for _, item := range objects(o["items"]) {
+		v.collect(item)
+	}
+}
+
+// visit finds pod templates by their shape, so that it knows those of custom resources too. value stands under key in
+// the Kubernetes object owner.
+func (v *visitor) visit(value any, key string, owner object) error {
+	for _, item := range objects(value) {
+		if err := v.visit(item, key, owner); err != nil {
+			return err
+		}
+	}
+	o, _ := value.(object)
+	if text(o, "kind") != "" && (owner == nil || o["metadata"] != nil) {
+		owner = o
+	}
+	isPod := text(o, "kind") == "Pod" || strings.Contains(strings.ToLower(key), "template")
+	switch {
+	case o == nil, key == "status":
+		return nil
+	case isPod && objects(child(o, "spec")["containers"]) != nil:
+		return v.inject(o, owner)
+	case key == "env" && text(o, "name") == defaultVariable:
+		v.Warnings = append(v.Warnings, v.place(owner)+defaultVariable+" is outside a pod template, so there is no place for a sidecar. Use the chart ackproxy-inject")
+	}
+	for _, key := range slices.Sorted(maps.Keys(o)) {
+		if err := v.visit(o[key], key, owner); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (v *visitor) place(owner object) string {
+	return fmt.Sprintf("line %d: %s %s: ", v.line, text(owner, "kind"), nameOf(owner).name)
+}
+
+func (v *visitor) inject(template, owner object) error {
+	before := clone(template)
+	p := newPod(template, func(name string) object { return v.configMaps[objectName{nameOf(owner).namespace, name}] })
+	warnings, err := p.inject()
+	if err != nil {
+		return fmt.Errorf("%s%w", v.place(owner), err)
+	}
+	for _, w := range warnings {
+		v.Warnings = append(v.Warnings, v.place(owner)+w)
+	}
+	if !equal(before, template) {
+		v.Changed++
+	}
+	return nil
 }

@@ -1,14 +1,196 @@
 package inject
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/ackproxy/ackproxy/internal/yamltree"
 )
+
+// write returns the document with a new value. Unchanged nodes keep their comments, order and style. The result is read
+// back as Kubernetes reads it, and a value that the library's output has changed is written again in a safe form.
+func (d *document) write(want any) ([]byte, error) {
+	tree, err := d.parse(yamltree.NewBudget(maxValues))
+	if err != nil {
+		return nil, err
+	}
+	root, got := tree.Content[0], d.value
+	style := layout{indent: 2, compact: true, json: json.Valid(d.text)}
+	style.prepare(root, false)
+	for range 3 {
+		root = relink(patch(root, got, want), map[string]anchor{})
+		tree.Content[0] = root
+		out, err := yaml.Dump(tree, yaml.WithIndent(style.indent), yaml.WithCompactSeqIndent(style.compact), yaml.WithLineWidth(-1))
+		if err != nil {
+			break
+		}
+		if got, err = meaning(out); err != nil {
+			break
+		}
+		if equal(got, want) {
+			return out, nil
+		}
+	}
+	return nil, errors.New("the document cannot be written without changing its meaning (pass it through kubectl create --dry-run=client -o yaml first)")
+}
+
+// layout is how a document is indented.
+type layout struct {
+	indent  int
+	compact bool // the dashes of a list stand below its key
+	json    bool
+}
+
+// prepare learns the layout, and adjusts the nodes that the library would not write as they were.
+func (l *layout) prepare(n *yaml.Node, inFlow bool) {
+	switch {
+	case l.json && n.Tag == "!!str":
+		n.Style = build(n.Value).Style
+	case n.Style&yaml.FoldedStyle != 0: // the library adds line breaks to folded text
+		n.Style ^= yaml.FoldedStyle | yaml.LiteralStyle
+	case inFlow && n.Tag == "!!null" && n.Value == "":
+		n.Value = "null"
+	}
+	if n.Style&yaml.LiteralStyle != 0 && strings.TrimLeft(n.Value, " \t\n") != n.Value { // it would need an indentation indicator
+		n.Style ^= yaml.LiteralStyle | yaml.DoubleQuotedStyle
+	}
+	if n.Style&yaml.TaggedStyle == 0 {
+		n.Tag = "" // with a tag, the library would quote yes
+	}
+	for i, value := range n.Content {
+		if n.Kind == yaml.MappingNode && i%2 == 1 && value.Style == 0 && value.Anchor == "" && !l.json {
+			if step := value.Column - n.Content[i-1].Column; value.Kind == yaml.SequenceNode {
+				l.compact = step == 0
+			} else if value.Kind == yaml.MappingNode && step >= 2 && step <= 8 && n.Column == 1 {
+				l.indent = step
+			}
+		}
+		l.prepare(value, inFlow || n.Style&yaml.FlowStyle != 0)
+	}
+}
+
+// patch returns a node for the value after, from a node that means before. It changes no node, because aliases may
+// refer to it.
+func patch(n *yaml.Node, before, after any) *yaml.Node {
+	if equal(before, after) {
+		return n
+	}
+	source := cmp.Or(n.Alias, n)
+	out := &yaml.Node{Kind: source.Kind}
+	switch after := after.(type) {
+	case object:
+		if before, ok := before.(object); ok && source.Kind == yaml.MappingNode {
+			out.Content = patchPairs(source.Content, before, after)
+		}
+	case []any:
+		if before, ok := before.([]any); ok && source.Kind == yaml.SequenceNode && len(before) == len(source.Content) {
+			out.Content = patchItems(source.Content, before, after)
+		}
+	}
+	if out.Content == nil {
+		out = build(after)
+	} else if !slices.ContainsFunc(out.Content, func(c *yaml.Node) bool { return c.Content != nil && c.Style&yaml.FlowStyle == 0 }) {
+		out.Style = source.Style & yaml.FlowStyle
+	}
+	out.HeadComment, out.LineComment, out.FootComment = n.HeadComment, n.LineComment, n.FootComment
+	return out
+}
+
+func patchPairs(pairs []*yaml.Node, before, after object) (out []*yaml.Node) {
+	written, removed := map[string]bool{}, []string{}
+	for i := 0; i < len(pairs); i += 2 {
+		key, value := pairs[i], pairs[i+1]
+		_, had := before[key.Value]
+		want, stays := after[key.Value]
+		switch {
+		case had && !stays, key.Value == "<<" && !had: // a merge may bring a key that has to change or go, so its keys are written out
+			removed = comments(value, comments(key, removed))
+		default:
+			out = append(out, key, patch(value, before[key.Value], want))
+			written[keyName(key, had)] = true
+		}
+	}
+	for _, name := range keysInOrder(after) {
+		if !written[name] {
+			out = append(out, build(name), build(after[name]))
+		}
+	}
+	if len(removed) > 0 && len(out) > 0 {
+		key := *out[len(out)-2]
+		key.HeadComment = strings.TrimSpace(strings.Join(removed, "\n") + "\n" + key.HeadComment)
+		out[len(out)-2] = &key
+	}
+	return out
+}
+
+// keyName returns a key as Kubernetes reads it: on is "true".
+func keyName(key *yaml.Node, asWritten bool) string {
+	if asWritten {
+		return key.Value
+	}
+	name, _ := meaning([]byte(cmp.Or(key.Alias, key).Value))
+	return fmt.Sprint(name)
+}
+
+// comments appends the comments of a tree.
+func comments(n *yaml.Node, all []string) []string {
+	for _, c := range []string{n.HeadComment, n.LineComment, n.FootComment} {
+		if c != "" {
+			all = append(all, c)
+		}
+	}
+	for _, c := range n.Content {
+		all = comments(c, all)
+	}
+	return all
+}
+
+// patchItems finds the old items among the new ones by their names. The injection never changes their order.
+func patchItems(items []*yaml.Node, before, after []any) (out []*yaml.Node) {
+	name := func(v any) any { o, _ := v.(object); return o["name"] }
+	for i, want := range after {
+		if len(before) > 0 && (len(before) >= len(after)-i || equal(name(before[0]), name(want))) {
+			out = append(out, patch(items[0], before[0], want))
+			items, before = items[1:], before[1:]
+		} else {
+			out = append(out, build(want))
+		}
+	}
+	return out
+}
+
+// anchor is the node that an anchor names at some point of the output: as it was, and its copy.
+type anchor struct{ old, copied *yaml.Node }
+
+// relink copies a tree. Where patch has replaced a node with an anchor, the first alias of it gets the old value.
+func relink(n *yaml.Node, anchors map[string]anchor) *yaml.Node {
+	out := *n
+	if source := cmp.Or(n.Alias, n); source.Anchor != "" {
+		if a := anchors[source.Anchor]; a.old == source {
+			out = yaml.Node{Kind: yaml.AliasNode, Value: source.Anchor, Alias: a.copied}
+		} else {
+			out, anchors[source.Anchor] = *source, anchor{source, &out}
+		}
+		out.HeadComment, out.LineComment, out.FootComment = n.HeadComment, n.LineComment, n.FootComment
+	}
+	out.Content = slices.Clone(out.Content)
+	for i, c := range out.Content {
+		out.Content[i] = relink(c, anchors)
+	}
+	if len(out.Content) > 0 && out.Style&yaml.FlowStyle == 0 && out.LineComment != "" { // a block has no line of its own
+		first := out.Content[0]
+		first.HeadComment, out.LineComment = strings.TrimSpace(out.LineComment+"\n"+first.HeadComment), ""
+	}
+	return &out
+}
 
 // plain matches text that may need no quotes. word matches the exceptions that YAML 1.1 reads as something else.
 var (
@@ -16,86 +198,37 @@ var (
 	word  = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|true|false|null)$`)
 )
 
-// write returns o as YAML for kubectl, which reads YAML 1.1. In that version, "on" is a boolean and 1e3 is a number.
-// Libraries for YAML 1.2 do not quote all such words.
-func write(o object) []byte {
-	var b bytes.Buffer
-	writeObject(&b, o, "")
-	return b.Bytes()
-}
-
-func writeObject(b *bytes.Buffer, o object, indent string) {
-	for _, key := range slices.Sorted(maps.Keys(o)) {
-		b.WriteString(indent + scalar(key) + ":")
-		writeValue(b, o[key], indent)
-	}
-}
-
-// writeValue writes the value after a key or a dash.
-func writeValue(b *bytes.Buffer, v any, indent string) {
+// build returns new nodes for a value.
+func build(v any) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.ScalarNode}
 	switch v := v.(type) {
 	case object:
-		if len(v) > 0 {
-			b.WriteString("\n")
-			writeObject(b, v, indent+"  ")
-			return
+		n.Kind = yaml.MappingNode
+		for _, key := range keysInOrder(v) {
+			n.Content = append(n.Content, build(key), build(v[key]))
 		}
 	case []any:
-		if len(v) == 0 {
-			break
-		}
-		b.WriteString("\n")
+		n.Kind = yaml.SequenceNode
 		for _, item := range v {
-			b.WriteString(indent + "-")
-			switch item := item.(type) {
-			case object:
-				if len(item) > 0 { // the first line goes on the same line as the dash
-					var inner bytes.Buffer
-					writeObject(&inner, item, indent+"  ")
-					b.WriteString(" " + strings.TrimLeft(inner.String(), " "))
-					continue
-				}
-				writeValue(b, item, indent)
-			case []any:
-				writeValue(b, item, indent+"  ")
-			default:
-				writeValue(b, item, indent)
-			}
+			n.Content = append(n.Content, build(item))
 		}
-		return
 	case string:
-		if lines, ok := block(v); ok {
-			b.WriteString(" |\n")
-			for _, line := range lines {
-				b.WriteString(strings.TrimRight(indent+"  "+line, " ") + "\n")
-			}
-			return
+		if n.Value = v; !plain.MatchString(v) || word.MatchString(v) {
+			n.Style = yaml.DoubleQuotedStyle
 		}
+	case nil:
+		n.Value = "null"
+	default:
+		n.Value = fmt.Sprint(v)
 	}
-	b.WriteString(" " + scalar(v) + "\n")
+	return n
 }
 
-// block returns the lines of a text if it can be written as a block: it has several lines, ends with a newline, and
-// white space cannot change it.
-func block(text string) ([]string, bool) {
-	body, ended := strings.CutSuffix(text, "\n")
-	lines := strings.Split(body, "\n")
-	odd := func(line string) bool {
-		return strings.HasSuffix(line, " ") || strings.ContainsFunc(line, func(r rune) bool { return r < ' ' || r > '~' })
+// keysInOrder sorts the keys, but puts name first, as people do.
+func keysInOrder(o object) []string {
+	keys := slices.Sorted(maps.Keys(o))
+	if i := slices.Index(keys, "name"); i > 0 {
+		keys = slices.Insert(slices.Delete(keys, i, i+1), 0, "name")
 	}
-	return lines, ended && body != "" && lines[0] != "" && lines[len(lines)-1] != "" && lines[0][0] != ' ' && !slices.ContainsFunc(lines, odd)
-}
-
-// scalar returns a value on one line. JSON is valid YAML.
-func scalar(v any) string {
-	if s, ok := v.(string); ok && plain.MatchString(s) && !word.MatchString(s) {
-		return s
-	}
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(v); err != nil {
-		return fmt.Sprintf("%q", fmt.Sprint(v)) // .inf and .nan, which JSON lacks, do not occur in Kubernetes
-	}
-	return strings.TrimSuffix(b.String(), "\n")
+	return keys
 }

@@ -5,3 +5,4 @@ stateSize: 1Gi
 startupProbe: {failureThreshold: 60}
 excludedNamespaces: [kube-system, monitoring]
 commonLabels: {team: kafka}
+imagePullSecrets: [{name: registry}]

@@ -3,13 +3,14 @@ package inject
 
 import (
 	"fmt"
-	"io"
 	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/inject"
+	"github.com/ackproxy/ackproxy/internal/files"
 )
 
 // New returns the command.
@@ -28,14 +29,20 @@ A pod gets the sidecar if it has one of these:
   the label ackproxy.io/inject: "true"
 
 The label ackproxy.io/inject: "false" keeps the sidecar out. Annotations of the namespace have no
-effect here. Everything else in the manifest stays as it is.
+effect here. Pod templates of custom resources, such as a Rollout, count too. A pod that was
+injected before gets what its annotations now say, such as a new ackproxy.io/image.
+
+All other values keep their meaning, their order and their comments. In a changed document,
+empty lines go, and indentation and quotes may change. What may be wrong, but cannot be told
+from the manifest, is a warning on standard error.
 
 Exit status:
   0  the manifest was printed
   1  the file could not be read
   2  the manifest is not valid, or a pod lacks a setting`,
-		Example: `  ackproxy inject -f deployment.yaml | kubectl apply -f -`,
-		Args:    cobra.NoArgs,
+		Example: `  # the annotation ackproxy.io/image of the pod names the image that you have built
+  ackproxy inject -f deployment.yaml | kubectl apply -f -`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if file == "" {
 				return cli.Misused("-f is missing: name a manifest, or - for standard input")
@@ -57,17 +64,20 @@ func injectFile(cmd *cobra.Command, file string) error {
 		defer f.Close()
 		in = f
 	}
-	manifest, err := io.ReadAll(in)
+	manifest, err := files.ReadAll(in)
 	if err != nil {
-		return cli.Failed(err)
+		return cli.Failed(fmt.Errorf("%s: %w", file, err))
 	}
-	out, joined, err := inject.Manifest(manifest)
+	result, err := inject.Manifest(manifest)
 	if err != nil {
 		return cli.Misused("%s: %w", file, err)
 	}
-	if joined == 0 {
+	for _, warning := range result.Warnings {
+		fmt.Fprintln(cmd.ErrOrStderr(), term.Visible("warning: "+file+": "+warning))
+	}
+	if result.Changed == 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), "ackproxy: nothing to do: no pod names Kafka, or all have the sidecar already")
 	}
-	_, err = cmd.OutOrStdout().Write(out)
+	_, err = cmd.OutOrStdout().Write(result.Manifest)
 	return err
 }

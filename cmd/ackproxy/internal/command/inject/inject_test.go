@@ -15,6 +15,7 @@ func TestInject(t *testing.T) {
 	for name, text := range map[string]string{
 		"good":    strings.Replace(pod, "%", "{name: KAFKA_BOOTSTRAP_SERVERS, value: kafka:9092}", 1),
 		"lacking": "kind: Service\n---\n" + strings.Replace(pod, "%", "", 1),
+		"unsure":  strings.Replace(pod, "env: [%]", "envFrom: [{secretRef: {name: s}}]", 1),
 		"none":    "kind: Service # as it is\n",
 		"broken":  "kind: [\n",
 	} {
@@ -31,8 +32,9 @@ func TestInject(t *testing.T) {
 		{"-f nosuch", 1, "", "nosuch: no such file"},
 		{"-f %good", 0, "restartPolicy: Always", ""},
 		{"-f %lacking", 2, "", "lacking: line 3: Pod a: the address of Kafka is missing"},
+		{"-f %unsure", 0, "restartPolicy: Always", "unsure: line 1: Pod a: the security protocol"},
 		{"-f %none", 0, "kind: Service # as it is\n", "nothing to do"},
-		{"-f %broken", 2, "", "broken: line 1: "},
+		{"-f %broken", 2, "", "broken: line 1, column 1: "},
 		{"-f -", 0, "", "nothing to do"},
 	} {
 		t.Run(test.args, func(t *testing.T) {

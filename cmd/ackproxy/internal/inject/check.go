@@ -1,0 +1,121 @@
+package inject
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	// A value with $ is a placeholder, which a later step of the deployment may replace.
+	addressForm  = regexp.MustCompile(`[$]|^[,\s]*(([\w%.+-]*://)?[^,;\s/]+:[0-9]+/?([,\s]+|$))+$`)
+	protocolForm = regexp.MustCompile(`(?i)^((sasl[_-]?)?(ssl|plaintext))?$`)
+)
+
+// check refuses pods that could not start, or that would bypass ackproxy. Its texts are the same as in ackproxy-check
+// in the chart. addresses are those that the application had.
+func (p *pod) check(addresses []string) error {
+	upstream, taken := last(named(p.sidecar["env"], upstreamVariable)), p.declaredPorts()
+	switch {
+	case upstream == nil && !strings.Contains(p.said("config"), "upstream:"):
+		return fmt.Errorf("the address of Kafka is missing. Set %s in the container of the application, or the annotation ackproxy.io/upstream on the pod or its namespace", p.variable)
+	case strings.Contains(text(upstream, "value"), "$("):
+		return fmt.Errorf("%s refers to other variables, which the sidecar does not have. Set the annotation ackproxy.io/upstream", p.variable)
+	case upstream != nil && upstream["valueFrom"] == nil && !addressForm.MatchString(text(upstream, "value")):
+		return errors.New("the address of Kafka is not a list of host:port. Write it as in kafka-1:9092,kafka-2:9092")
+	case p.upstream == "" && twoClusters(addresses):
+		return fmt.Errorf("%s names two Kafka clusters, but a sidecar serves only one. Set the annotation ackproxy.io/upstream for all containers, or ackproxy.io/variable to another name", p.variable)
+	case p.hosts && p.upstream == "":
+		return errors.New("ackproxy.io/hosts needs the annotation ackproxy.io/upstream, with the same address as in the configuration of the application")
+	case !protocolForm.MatchString(p.said("protocol")):
+		return errors.New("ackproxy.io/protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, in the spelling of the application")
+	case p.said("ca") != "" && !caForm.MatchString(p.said("ca")):
+		return errors.New("ackproxy.io/ca must be secret/NAME or configmap/NAME, with the CA of the brokers as ca.crt")
+	case p.said("client-cert") != "" && !clientCertForm.MatchString(p.said("client-cert")):
+		return errors.New("ackproxy.io/client-cert must be secret/NAME for tls.crt and tls.key, or secret/NAME/user.crt for user.crt and user.key")
+	case slices.Contains(taken, port(p.setting(adminVariable))), slices.Contains(taken, port(p.setting(listenVariable))):
+		return errors.New("the application declares a port that the sidecar is told to use. Change set.ackproxy.io/admin.listen or set.ackproxy.io/listen.bootstrap")
+	}
+	return nil
+}
+
+// twoClusters reports whether an address list has no broker in common with the first one.
+func twoClusters(addresses []string) bool {
+	var first map[string]bool
+	for _, list := range addresses {
+		if first == nil {
+			first = map[string]bool{}
+			for _, b := range brokers(list) {
+				first[b] = true
+			}
+		} else if list != addresses[0] && !slices.ContainsFunc(brokers(list), func(b string) bool { return first[b] }) {
+			return true
+		}
+	}
+	return false
+}
+
+// warnings returns what may be wrong, before the application is changed. The texts are the same as in the chart.
+func (p *pod) warnings() (all []string) {
+	warn := func(applies bool, text string) {
+		if applies {
+			all = append(all, text)
+		}
+	}
+	base := cmp.Or(port(p.setting("ACKPROXY_LISTEN_BROKER_PORTS_BASE")), 19100)
+	warn(p.upstream == "" && p.severalOrigins(),
+		"containers may get "+p.variable+" from different places, and all of them now use one cluster. Set ackproxy.io/upstream to say which")
+	warn(!p.hosts && p.bypassed(),
+		"an init container, an argument or another variable has the address of Kafka, and goes round the sidecar. In a container, write $("+p.variable+") there")
+	warn(slices.ContainsFunc(p.clients, p.hidesProtocol),
+		"the security protocol of the application is not visible, and TLS to the sidecar would fail. Set ackproxy.io/protocol to its value, and ackproxy.io/protocol-variable to its variable")
+	warn(!p.servesTLS() && slices.ContainsFunc(p.clients, p.keepsTLS),
+		"a variable with the value SSL or SASL_SSL was not changed. If it is for this cluster, name it in ackproxy.io/protocol-variable")
+	warn(p.upstreamTLS() && p.setting("ACKPROXY_UPSTREAM_TLS_CA") == "" && text(p.annotations, settingPrefix+"upstream.tls.enabled") == "" && !strings.Contains(p.said("config"), "ca:"),
+		"the sidecar uses TLS to the brokers, and trusts only public CAs. Set ackproxy.io/ca for a private CA, and ackproxy.io/client-cert for a client certificate")
+	warn(slices.ContainsFunc(p.declaredPorts(), func(n int) bool { return n >= base && n < base+100 }),
+		"the application declares a port that the sidecar may need for a broker. Set set.ackproxy.io/listen.broker_ports.base")
+	warn(p.extraDisk() > 0 && slices.ContainsFunc(p.containers, func(c object) bool { return child(child(c, "resources"), "limits")["ephemeral-storage"] != nil }),
+		"the files of the sidecar count against the ephemeral-storage limit of the pod. Leave room for the volume ackproxy-state")
+	return all
+}
+
+// severalOrigins reports whether containers get Kafka's address in different ways, of which one hides the value.
+func (p *pod) severalOrigins() bool {
+	origins, hidden := map[string]bool{}, false
+	for _, c := range p.clients {
+		if e := p.entry(c); e != nil {
+			origins[fmt.Sprint(e)] = true
+		} else if from := sources(c, p.variable); from != nil {
+			origins[fmt.Sprint(from)] = true
+		}
+		_, known := p.value(c, p.variable)
+		hidden = hidden || !known
+	}
+	return hidden && len(origins) > 1
+}
+
+// bypassed reports whether the pod has Kafka's address in a place that the injection does not change.
+func (p *pod) bypassed() bool {
+	var texts []any
+	for _, c := range p.containers {
+		texts = append(texts, c["command"], c["args"])
+		for _, e := range objects(c["env"]) {
+			if text(e, "name") != p.variable {
+				texts = append(texts, e["value"])
+			}
+		}
+	}
+	upstream := brokers(p.setting(upstreamVariable))
+	return upstream != nil && strings.Contains(fmt.Sprintln(texts...), upstream[0]) ||
+		slices.ContainsFunc(objects(p.spec["initContainers"]), func(c object) bool { return p.entry(c) != nil })
+}
+
+func (p *pod) keepsTLS(c object) bool {
+	return slices.ContainsFunc(objects(c["env"]), func(e object) bool {
+		return tlsProtocol.MatchString(text(e, "value")) && !p.isProtocol(text(e, "name"))
+	})
+}

@@ -1,0 +1,126 @@
+package inject
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v4"
+	kubernetes "sigs.k8s.io/yaml"
+
+	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/internal/yamltree"
+)
+
+const (
+	maxValues    = 1_000_000 // in one document
+	maxDocuments = 100_000
+)
+
+// document is one document of a manifest.
+type document struct {
+	text, separator []byte
+	line            int
+	value           any // what the text means to Kubernetes
+}
+
+var (
+	// separator matches the line between two documents. Inside a multi-line text, such a line would be indented.
+	separator  = regexp.MustCompile(`^---[ \t]*(?:#.*)?\n?$`)
+	directives = regexp.MustCompile(`\A(?:%.*\n|[ \t]*(?:#.*)?\n)*\z`)
+)
+
+// read splits a manifest as kubectl does, and reads each document.
+func read(manifest []byte) ([]document, error) {
+	documents := split(files.Text(manifest))
+	if len(documents) > maxDocuments {
+		return nil, fmt.Errorf("there are more than %d documents (split the file)", maxDocuments)
+	}
+	budget := yamltree.NewBudget(maxValues)
+	for i := range documents {
+		d := &documents[i]
+		if directives.Match(d.text) {
+			continue
+		}
+		if _, err := d.parse(budget); err != nil { // first, because the library of Kubernetes lacks our limits
+			return nil, err
+		}
+		var err error
+		if d.value, err = meaning(d.text); err != nil {
+			return nil, fmt.Errorf("line %d: Kubernetes cannot read this document: %w", d.line, err)
+		}
+		if _, ok := d.value.(object); !ok && d.value != nil {
+			return nil, fmt.Errorf("line %d: the document is not a Kubernetes object (put several objects into a List, or write --- between them)", d.line)
+		}
+	}
+	return documents, nil
+}
+
+func split(text []byte) (documents []document) {
+	if documents = splitJSON(text); documents != nil {
+		return documents
+	}
+	start, end, first, number := 0, 0, 1, 1
+	for line := range bytes.Lines(text) {
+		if number++; bytes.HasPrefix(line, []byte("---")) && len(documents) <= maxDocuments && separator.Match(line) {
+			documents = append(documents, document{text: text[start:end], separator: line, line: first})
+			start, first = end+len(line), number
+		}
+		end += len(line)
+	}
+	return append(documents, document{text: text[start:], line: first})
+}
+
+// splitJSON splits JSON objects that follow each other, as jq prints them. It returns nil for any other text. The
+// result begins with a separator, which tells kubectl that the output is YAML.
+func splitJSON(text []byte) []document {
+	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) || json.Valid(text) {
+		return nil
+	}
+	documents, line := []document{{separator: []byte("---\n")}}, 1
+	for stream := json.NewDecoder(bytes.NewReader(text)); stream.More() && len(documents) <= maxDocuments; {
+		start := stream.InputOffset()
+		if stream.Decode(&struct{}{}) != nil {
+			return nil
+		}
+		one := text[start:stream.InputOffset()]
+		documents = append(documents, document{text: one, separator: []byte("\n---\n"), line: line})
+		line += bytes.Count(one, []byte("\n")) + 1
+	}
+	return documents
+}
+
+// parse returns the nodes of the document, with comments and styles. It returns nil if the document is empty.
+func (d *document) parse(budget *yamltree.Budget) (*yaml.Node, error) {
+	nodes, err := yamltree.Parse(d.text, budget)
+	var bad *yamltree.Error
+	switch {
+	case errors.As(err, &bad):
+		bad.Line += d.line - 1
+		return nil, bad
+	case len(nodes) > 1:
+		return nil, fmt.Errorf("line %d: kubectl needs --- on a line of its own", d.line+nodes[1].Line-1)
+	case len(nodes) == 0:
+		return nil, nil
+	}
+	return nodes[0], nil
+}
+
+// meaning reads a document as Kubernetes does. That is YAML 1.1, where yes is true and 0644 is 420.
+func meaning(text []byte) (value any, err error) {
+	if !utf8.Valid(text) { // only in comments: yamltree has refused the rest
+		text = bytes.ToValidUTF8(text, []byte("?"))
+	}
+	if !json.Valid(text) {
+		if text, err = kubernetes.YAMLToJSON(text); err != nil {
+			return nil, err
+		}
+	}
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	err = decoder.Decode(&value)
+	return value, err
+}

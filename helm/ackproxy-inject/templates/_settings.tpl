@@ -1,0 +1,56 @@
+{{/* What the sidecar of one pod gets: variables of the mutating policy. */}}
+{{- define "inject.settings" -}}
+- name: ca # [secret or configmap, its name]
+  expression: "variables.said[?'ackproxy.io/ca'].orValue('').split('/')"
+- name: cert # [secret, its name], and perhaps the file
+  expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').split('/')"
+- name: certFile
+  expression: "'/secrets/client/' + (variables.cert.size() > 2 && variables.cert[2].endsWith('.crt') ? variables.cert[2].substring(0, size(variables.cert[2]) - 4) : 'tls')"
+- name: mounts # [directory in /secrets, secret or configmap, its name]
+  expression: "(variables.ca.size() != 2 ? [] : [['kafka'] + variables.ca]) + (variables.cert.size() < 2 ? [] : [['client'] + variables.cert])"
+- name: pullSecrets
+  expression: >-
+    ('{{ range .Values.imagePullSecrets }}{{ .name }},{{ end }}' + variables.said[?'ackproxy.io/image-pull-secrets'].orValue('')).findAll(r'[^,\s]+').distinct()
+    .filter(s, !object.spec.?imagePullSecrets.orValue([]).exists(p, p.?name.orValue('') == s))
+# Pairs of a variable's name without ACKPROXY_, and its value. A default port that the application declares moves to the next free one. The annotation
+# set.ackproxy.io/drain.timeout becomes ACKPROXY_DRAIN_TIMEOUT
+- name: settings
+  expression: >-
+    variables.sidecar.env.map(e, [string(e.name).substring(9), string(e.value)])
+    + (variables.upstream == '' ? [] : [['UPSTREAM_BOOTSTRAP', string(variables.upstream)]])
+    {{- range $name := list "admin.listen" "listen.bootstrap" }}
+    {{- $address := get $.Values.settings $name }}
+    {{- $port := regexFind "[0-9]+$" $address }}
+    + [7, 6, 5, 4, 3, 2, 1, 0].filter(n, !({{ $port }} + n in variables.taken)).map(n, ['{{ $name | replace "." "_" | upper }}', {{ trimSuffix $port $address | toJson }} + string({{ $port }} + n)])
+    {{- end }}
+    + (variables.ca.size() == 2 || variables.cert.size() >= 2 || variables.speaksTLS ? [['UPSTREAM_TLS_ENABLED', 'true']] : [])
+    + (variables.ca.size() != 2 ? [] : [['UPSTREAM_TLS_CA', '/secrets/kafka/ca.crt']])
+    + (variables.cert.size() < 2 ? [] : [['UPSTREAM_TLS_CERT', variables.certFile + '.crt'], ['UPSTREAM_TLS_KEY', variables.certFile + '.key']])
+    + (variables.hosts ? variables.brokers.map(b, ['LISTEN_BOOTSTRAP', '127.0.0.1' + b.substring(b.lastIndexOf(':'))]) : [])
+    + variables.said.map(k, k).filter(k, k.startsWith('set.ackproxy.io/')).sort().map(k, [k.substring(16).replace('.', '_').upperAscii(), string(variables.said[k])])
+- name: names
+  expression: "variables.settings.map(s, string(s[0]))"
+- name: setting # values by name; the last one wins
+  expression: "variables.names.distinct().transformMapEntry(i, n, {n: string(variables.settings[variables.names.lastIndexOf(n)][1])})"
+# With envFrom, the last source that has Kafka's address wins. If no source has it, the first entry remains: its value is the name of the variable, which
+# ackproxy refuses with an error that names it
+- name: env
+  expression: >-
+    (variables.upstream != '' || variables.given != [] || variables.sourcesByContainer == [] ? []
+      : [{'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'value': dyn(variables.variable)}] + variables.sourcesByContainer.flatten()
+        .map(f, {'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'valueFrom': dyn({has(f.configMapRef) ? 'configMapKeyRef' : 'secretKeyRef': {
+          'name': dyn(has(f.configMapRef) ? f.configMapRef.name : f.secretRef.name),
+          'key': dyn(variables.variable.substring(size(f.?prefix.orValue('')))), 'optional': dyn(true)}})}))
+    + variables.names.distinct().map(n, {'name': dyn('ACKPROXY_' + n), 'value': dyn(variables.setting[n])})
+- name: address
+  expression: "'127.0.0.1:' + variables.setting['LISTEN_BOOTSTRAP'].find('[0-9]+$')"
+- name: admin
+  expression: "int(variables.setting['ADMIN_LISTEN'].find('[0-9]+$'))"
+# An upper bound in MiB for the files that the settings add: 1 GiB for each spool, and every max_bytes. CEL cannot parse YAML, and a size limit that is too
+# high reserves nothing
+- name: extraDisk
+  expression: >-
+    ([1024 * size(variables.config.findAll(r'builtin\W+dlq'))]
+    + (variables.config + variables.names.distinct().filter(n, n.endsWith('_MAX_BYTES')).map(n, ' max_bytes: ' + variables.setting[n]).join())
+      .findAll(r'max_bytes\W+[0-9]+ *([KMG]iB)?').map(m, (quantity(m.find('[0-9]+') + m.find('[KMG]i')).asInteger() + 1048575) / 1048576)).sum()
+{{- end }}

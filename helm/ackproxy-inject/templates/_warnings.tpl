@@ -1,0 +1,29 @@
+{{/* What may be wrong, but cannot be told from the pod. The command ackproxy inject has the same texts. */}}
+{{- define "inject.warnings" -}}
+- name: upstreamTLS
+  expression: >-
+    variables.setting[?'UPSTREAM_TLS_ENABLED'].orValue('') == 'true' || variables.kafka.matches(r'(?i)(ssl|tls)[^,\s]*://')
+- name: base
+  expression: "int(variables.setting[?'LISTEN_BROKER_PORTS_BASE'].orValue('19100'))"
+- name: warnings
+  expression: >-
+    (variables.upstream == '' && (variables.given == [] ? variables.sourcesByContainer.exists(s, s != variables.sourcesByContainer[0])
+      : variables.given.size() < variables.clients.size() || variables.literals.size() < variables.given.size() && variables.given.exists(e, e != variables.given[0]))
+      ? ['containers may get ' + variables.variable + ' from different places, and all of them now use one cluster. Set ackproxy.io/upstream to say which'] : [])
+    + (!variables.hosts && (object.spec.?initContainers.orValue([]).exists(c, c.?env.orValue([]).exists(e, e.name == variables.variable))
+      || variables.brokers != [] && object.spec.containers.exists(c, (c.?command.orValue([]) + c.?args.orValue([])).exists(a, a.contains(variables.brokers[0]))
+        || c.?env.orValue([]).exists(e, e.name != variables.variable && e.?value.orValue('').contains(variables.brokers[0]))))
+      ? ['an init container, an argument or another variable has the address of Kafka, and goes round the sidecar. In a container, write $(' + variables.variable + ') there'] : [])
+    + (variables.protocol == '' && variables.clients.exists(c, c.?env.orValue([]).exists(e, e.name in variables.protocolNames)
+      ? c.env.exists(e, e.name in variables.protocolNames && (!has(e.value) || e.value.contains('$(')))
+      : !variables.servesTLS && (variables.upstreamTLS || c.?envFrom.orValue([]).exists(f, variables.protocolVariable.startsWith(f.?prefix.orValue('')))))
+      ? ['the security protocol of the application is not visible, and TLS to the sidecar would fail. Set ackproxy.io/protocol to its value, and ackproxy.io/protocol-variable to its variable'] : [])
+    + (!variables.servesTLS && variables.tlsNames.exists(n, !(n in variables.protocolNames))
+      ? ['a variable with the value SSL or SASL_SSL was not changed. If it is for this cluster, name it in ackproxy.io/protocol-variable'] : [])
+    + (variables.upstreamTLS && !('UPSTREAM_TLS_CA' in variables.setting) && !('set.ackproxy.io/upstream.tls.enabled' in variables.said) && !variables.config.contains('ca:')
+      ? ['the sidecar uses TLS to the brokers, and trusts only public CAs. Set ackproxy.io/ca for a private CA, and ackproxy.io/client-cert for a client certificate'] : [])
+    + (variables.taken.exists(n, n >= variables.base && n < variables.base + 100)
+      ? ['the application declares a port that the sidecar may need for a broker. Set set.ackproxy.io/listen.broker_ports.base'] : [])
+    + (variables.extraDisk > 0 && object.spec.containers.exists(c, has(c.resources) && has(c.resources.limits) && 'ephemeral-storage' in c.resources.limits)
+      ? ['the files of the sidecar count against the ephemeral-storage limit of the pod. Leave room for the volume ackproxy-state'] : [])
+{{- end }}
