@@ -172,7 +172,11 @@ func (s *Server) learn(id int32, host string, port int32) bool {
 		return true
 	}
 	if _, _, err := net.SplitHostPort(addr); host != "" && err == nil && !s.own(id, host, port) {
+		_, known := s.nodes.addr(id)
 		if s.nodes.learn(id, addr) {
+			if !known && s.node(id) != nil { // its port has led to the bootstrap brokers so far
+				s.closeRerouted()
+			}
 			s.log.Info().Int32("node", id).Str("upstream", addr).Msg("found the address of a new broker")
 			s.saveNodes()
 		}

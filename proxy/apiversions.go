@@ -10,7 +10,7 @@ import (
 )
 
 // keyDraftTxn is the key of TxnShareAcknowledge in the newest draft of KIP-1289. The message carries acknowledgements,
-// so the key is hidden from clients unless it is configured.
+// so the key is hidden from clients if the broker can have that message, unless it is configured.
 const keyDraftTxn int16 = 95
 
 // shareVersionTxn is the level of the feature share.version at which brokers support TxnShareAcknowledge.
@@ -44,9 +44,11 @@ func (s *Server) hidden(key int16, b *brokerState) bool {
 	switch {
 	case key == codec.KeyAddRaftVoter:
 		return false
-	case key == s.cfg.TxnKey:
-		return !b.armed.Load()
+	case key == s.cfg.TxnKey && b.armed.Load():
+		return false
 	case key == keyDraftTxn:
+		return b.txnCapable.Load() || s.cfg.HideUnknownAPIs
+	case key == s.cfg.TxnKey:
 		return true
 	}
 	return s.cfg.HideUnknownAPIs && !codec.Known(key)
@@ -90,19 +92,9 @@ func (r *responses) learnFeatures(a *kmsg.ApiVersionsResponse) {
 	if a.Version < 3 {
 		return // older versions carry no features
 	}
-	level := int16(0)
-	if a.Version >= 4 {
-		for _, f := range a.SupportedFeatures {
-			if f.Name == "share.version" {
-				level = f.MaxVersion
-			}
-		}
-	} else {
-		for _, f := range a.FinalizedFeatures {
-			if f.Name == "share.version" {
-				level = f.MaxVersionLevel
-			}
-		}
+	level := shareVersion(a)
+	if a.Version >= 4 || level >= shareVersionTxn { // version 3 does not show what the broker could support
+		r.c.broker.txnCapable.Store(level >= shareVersionTxn)
 	}
 	srv := r.c.srv
 	if srv.cfg.TxnArm == ArmAuto {
@@ -118,4 +110,34 @@ func (r *responses) learnFeatures(a *kmsg.ApiVersionsResponse) {
 		srv.log.Warn().Str("upstream", r.c.info.Upstream).Int16("share.version", finalized).Bool("share_apis", share).
 			Msg("this broker does not support share groups: it needs Kafka 4.1 or later, and the feature share.version at 1 or higher")
 	}
+}
+
+// shareVersion returns the highest level of share.version that an answer shows.
+func shareVersion(a *kmsg.ApiVersionsResponse) int16 {
+	level := int16(0)
+	if a.Version >= 4 {
+		for _, f := range a.SupportedFeatures {
+			if f.Name == "share.version" {
+				level = f.MaxVersion
+			}
+		}
+	} else {
+		for _, f := range a.FinalizedFeatures {
+			if f.Name == "share.version" {
+				level = f.MaxVersionLevel
+			}
+		}
+	}
+	return level
+}
+
+// isOtherAPI reports whether a request has the key of the draft, but is something else. Its body must show that too,
+// because a client could skip ApiVersions to get acknowledgements past the policies.
+func (r *requests) isOtherAPI(frame []byte, body int) bool {
+	if b := r.c.broker; r.key != keyDraftTxn || b.txnCapable.Load() || b.armed.Load() {
+		return false
+	}
+	var txn codec.TxnShareAcknowledgeRequest
+	outcome, _ := txn.Decode(frame[body:], body, 0)
+	return outcome == codec.Anomalous
 }

@@ -61,11 +61,11 @@ func TestClamp(t *testing.T) {
 		hidden []int16
 		clamp  map[int16]int16 // in addition to the keys that are always read
 	}{
-		{cfg: Config{}, hidden: []int16{95}},
+		{cfg: Config{}},
 		{cfg: Config{TxnKey: 80}, armed: true, hidden: []int16{95}, clamp: map[int16]int16{80: 1}},
-		{cfg: Config{TxnKey: 95}, hidden: []int16{95}},
+		{cfg: Config{TxnKey: 95}},
 		{cfg: Config{TxnKey: 95}, armed: true, clamp: map[int16]int16{95: 0}},
-		{cfg: Config{TxnKey: 93}, hidden: []int16{93, 95}},
+		{cfg: Config{TxnKey: 93}, hidden: []int16{93}},
 		{cfg: Config{TxnKey: 93, TxnArm: ArmAlways}, armed: true, hidden: []int16{95}, clamp: map[int16]int16{93: 0}},
 		{cfg: Config{TxnKey: 97, HideUnknownAPIs: true}, hidden: []int16{95, 96, 97, 98, 99, 100}},
 		{cfg: Config{TxnKey: 97, HideUnknownAPIs: true}, armed: true, hidden: []int16{95, 96, 98, 99, 100}, clamp: map[int16]int16{97: 0}},
@@ -74,6 +74,7 @@ func TestClamp(t *testing.T) {
 		for version := range int16(6) {
 			conn := stubConn(s)
 			conn.broker.armed.Store(c.armed)
+			conn.broker.txnCapable.Store(c.armed && version < 3) // later versions show it themselves
 			level := int16(2)
 			if c.armed {
 				level = 3

@@ -25,6 +25,8 @@ type Config struct {
 	Advertise       string // the host name that clients are told
 	BrokerPortsBase int    // broker n is served on port base + n
 
+	BrokerPorts map[int32]int // ports by node id; they override BrokerPortsBase
+
 	Upstream    []string         // bootstrap brokers, host:port
 	Nodes       map[int32]string // addresses of brokers by node id, host:port
 	HostPattern string           // address of a broker by its id, such as "kafka-{id}:9092"; used for brokers that are not in Nodes

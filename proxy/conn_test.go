@@ -272,6 +272,7 @@ func TestUpstreamDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+	go answerProbes(ln)
 	eventually(t, "ready", func() bool { return s.Ready() == nil })
 }
 
@@ -287,6 +288,7 @@ func TestReadyByNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	go answerProbes(alive)
 	s, err := New(Config{Bootstrap: "127.0.0.1:0", Upstream: []string{dead.Addr().String()},
 		Nodes: map[int32]string{1: dead.Addr().String(), 2: alive.Addr().String()}})
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 // guide tells an edited answer which broker addresses to use, and learns addresses from it.
 type guide struct {
 	srv  *Server
-	told *advertised // addresses set for this connection; nil: none
+	told *advertised  // addresses set for this connection; nil: none
+	from *policy.Conn // the connection that the answer came over
 }
 
 // Meet learns a broker's address before any address is replaced. A table must not send the client to a broker that

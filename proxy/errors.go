@@ -23,6 +23,7 @@ var (
 	errVersion   = errors.New("request uses a version that was not offered")
 	errSASL      = errors.New("SaslHandshake v0 with an unknown mechanism (protocol.sasl_v0)")
 	errPolicy    = errors.New("closed by a policy")
+	errRerouted  = errors.New("the port now leads to another broker or cluster")
 	errParted    = errors.New("closed for the shutdown: the connection was idle")
 	errDrained   = errors.New("still open at the end of the drain (drain.timeout, or a second signal)")
 )
@@ -34,6 +35,7 @@ var reasons = []struct {
 }{
 	{errUnread, "unreadable_answer"}, {errBadFrame, "frame"}, {errTooLarge, "frame_limit"}, {errBuffered, "buffer_limit"}, {errSlow, "slow"}, {errNotKafka, "not_kafka"},
 	{errOutOfStep, "correlation"}, {errVersion, "version"}, {errSASL, "sasl_v0"}, {errIdentity, "identity"}, {errDrained, "drained"}, {errParted, "parted"}, {frames.ErrDecision, "decision"}, {errPolicy, "policy"},
+	{errRerouted, "rerouted"},
 }
 
 // reason returns the label for the error that ended a connection: a protocol rule, "io" for a socket error, or "" for a

@@ -29,6 +29,7 @@ type metrics struct {
 	buffered    prometheus.GaugeFunc
 	held        prometheus.GaugeFunc
 	lastLock    prometheus.GaugeFunc
+	unserved    prometheus.GaugeFunc
 	frames      *frameCollector
 }
 
@@ -62,6 +63,11 @@ func newMetrics(s *Server) *metrics {
 			}
 			return max(0, time.Until(until).Seconds())
 		}),
+		unserved: prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_brokers_unserved",
+			Help: "Brokers of the cluster that clients do not see, because the proxy has no port for them."}, func() float64 {
+			ids, _ := s.unserved()
+			return float64(len(ids))
+		}),
 		frames: &frameCollector{srv: s},
 	}
 	for carrier, api := range map[policy.Carrier]string{policy.ShareFetch: "ShareFetch", policy.ShareAcknowledge: "ShareAcknowledge",
@@ -85,7 +91,7 @@ func (m *metrics) begin(policies *policy.Chain) {
 }
 
 func (m *metrics) register(r prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.unmapped, m.tables, m.upstream, m.decision, m.failures, m.buffered, m.held, m.lastLock, m.frames} {
+	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.unmapped, m.tables, m.upstream, m.decision, m.failures, m.buffered, m.held, m.lastLock, m.unserved, m.frames} {
 		if err := r.Register(c); err != nil {
 			return err
 		}

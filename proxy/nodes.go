@@ -1,20 +1,13 @@
 package proxy
 
 import (
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io/fs"
 	"maps"
 	"net"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
@@ -24,16 +17,20 @@ import (
 // addresses learnt from answers. Learnt addresses are saved in the state file. After a restart, the proxy can therefore
 // open the brokers' ports before a client asks for metadata.
 type nodes struct {
-	bootstrap  []string
-	mu         sync.RWMutex
-	static     map[int32]string
-	pattern    string
-	learnt     map[int32]string
-	past       map[int32]*past // for nodes whose address has changed
-	file       string          // the state file; empty: keep in memory only
-	unsaved    atomic.Bool     // a save is scheduled
-	saving     sync.Mutex      // guards file; separate from mu, because the disk may be slow
-	generation atomic.Uint64   // grows each time an address is learnt
+	bootstrap   []string
+	mu          sync.RWMutex
+	static      map[int32]string
+	pattern     string
+	learnt      map[int32]string
+	past        map[int32]*past  // for nodes whose address has changed
+	cluster     string           // id of the cluster of the learnt addresses; empty: not known
+	unconfirmed bool             // the learnt addresses are from a file that does not name their cluster
+	former      map[int32]string // brokers of another cluster; their ports stay open, and lead to the bootstrap brokers
+	switched    time.Time        // when the cluster last changed
+	file        string           // the state file; empty: keep in memory only
+	unsaved     atomic.Bool      // a save is scheduled
+	saving      sync.Mutex       // guards file; separate from mu, because the disk may be slow
+	generation  atomic.Uint64    // grows each time an address is learnt
 }
 
 // past holds the earlier addresses of a node. A broker with several listeners may be named at different addresses in
@@ -46,88 +43,6 @@ type past struct {
 
 // settled is how long the present address stays valid after an answer has named it.
 const settled = time.Minute
-
-// createTemp is os.CreateTemp. A test replaces it to simulate a full disk.
-var createTemp = os.CreateTemp
-
-type stateFile struct {
-	Version int              `json:"version"`
-	Nodes   map[int32]string `json:"nodes"`
-}
-
-// loadNodes reads the state file, and checks that it can be written.
-func loadNodes(cfg *Config) (*nodes, error) {
-	n := &nodes{bootstrap: cfg.Upstream, static: cfg.Nodes, pattern: cfg.HostPattern, learnt: map[int32]string{}, past: map[int32]*past{}}
-	if cfg.StateDir == "" {
-		return n, nil
-	}
-	n.file = filepath.Join(cfg.StateDir, "nodes.json")
-	if err := os.MkdirAll(cfg.StateDir, 0o750); err != nil {
-		return nil, fmt.Errorf("state.dir: %w", err)
-	}
-	text, err := os.ReadFile(n.file)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-	case err != nil:
-		return nil, fmt.Errorf("state.dir: %w", err)
-	default:
-		if n.learnt, err = readState(text); err != nil {
-			return nil, fmt.Errorf("state.dir: %s is damaged, or is not a state file of ackproxy (remove it to start without known addresses): %w", n.file, err)
-		}
-	}
-	switch err := n.save(); {
-	case errors.Is(err, syscall.ENOSPC): // not fatal: the proxy has to start to empty the spool that may fill this disk
-		cfg.Log.Error().Err(err).Msg("cannot write the state file, because the disk of state.dir is full: after a restart, new brokers are unknown until an answer names them")
-	case err != nil:
-		return nil, fmt.Errorf("state.dir: %w", err)
-	}
-	return n, nil
-}
-
-func readState(text []byte) (map[int32]string, error) {
-	var s stateFile
-	if err := json.Unmarshal(text, &s); err != nil {
-		return nil, err
-	}
-	if s.Version != 1 {
-		return nil, fmt.Errorf("version %d, want 1", s.Version)
-	}
-	for id, addr := range s.Nodes {
-		if _, _, err := net.SplitHostPort(addr); err != nil || id < 0 {
-			return nil, fmt.Errorf("node %d at %q", id, addr)
-		}
-	}
-	if s.Nodes == nil {
-		s.Nodes = map[int32]string{}
-	}
-	return s.Nodes, nil
-}
-
-// save replaces the state file in one step. Lookups do not wait for it.
-func (n *nodes) save() error {
-	if n.file == "" {
-		return nil
-	}
-	n.saving.Lock()
-	defer n.saving.Unlock()
-	n.unsaved.Store(false) // addresses learnt after this point may miss this save, and schedule a new one
-	n.mu.RLock()
-	text, err := json.Marshal(stateFile{Version: 1, Nodes: n.learnt})
-	n.mu.RUnlock()
-	if err != nil {
-		return err
-	}
-	tmp, err := createTemp(filepath.Dir(n.file), "nodes-*.tmp")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(tmp.Name()) // has no effect after the rename
-	_, err = tmp.Write(append(text, '\n'))
-	if err = errors.Join(err, tmp.Sync(), tmp.Close()); err != nil { // without Sync, a power cut could leave an empty file, which is not valid
-		return err
-	}
-	return os.Rename(tmp.Name(), n.file)
-}
 
 // addr returns the address at which to dial a node, or false if it is unknown.
 func (n *nodes) addr(id int32) (string, bool) {
@@ -161,7 +76,7 @@ func (n *nodes) learn(id int32, addr string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	old, now := n.learnt[id], time.Now()
-	if old == addr {
+	if old == addr || n.former[id] == addr {
 		return false
 	}
 	if old != "" {

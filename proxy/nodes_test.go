@@ -106,7 +106,7 @@ func TestUnusableState(t *testing.T) {
 			t.Errorf("%s: %v", dir, err)
 		}
 	}
-	for _, text := range []string{"", "{", "[]", "nodes", `{"version":2}`, `{"version":1,"nodes":{"x":"a:1"}}`, `{"version":1,"nodes":{"-1":"a:1"}}`,
+	for _, text := range []string{"", "{", "[]", "nodes", `{"version":0}`, `{"version":1,"nodes":{"x":"a:1"}}`, `{"version":1,"nodes":{"-1":"a:1"}}`,
 		`{"version":1,"nodes":{"1":"no port"}}`, `{"version":1,"nodes":{"1":7}}`} {
 		dir := t.TempDir()
 		os.WriteFile(filepath.Join(dir, "nodes.json"), []byte(text), 0o600)

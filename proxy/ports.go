@@ -12,13 +12,22 @@ import (
 // on every replica and after every restart. With a base of 0, any free port is taken.
 type ports struct{ srv *Server }
 
+const portHint = "give the broker a port in listen.broker_ports.nodes, or change listen.broker_ports.base"
+
 func (p ports) endpoint(id int32) (policy.Endpoint, error) {
 	e, port := policy.Endpoint{Host: p.srv.cfg.Advertise}, p.srv.cfg.BrokerPortsBase
-	if port != 0 {
+	if own, ok := p.srv.cfg.BrokerPorts[id]; ok {
+		port = own
+	} else if port != 0 {
 		port += int(id)
+		for other, taken := range p.srv.cfg.BrokerPorts {
+			if taken == port {
+				return e, fmt.Errorf("node %d: port %d belongs to node %d (%s)", id, port, other, portHint)
+			}
+		}
 	}
 	if port > 65535 {
-		return e, fmt.Errorf("node %d: port %d is above 65535 (lower listen.broker_ports.base)", id, port)
+		return e, fmt.Errorf("node %d: port %d is above 65535 (%s)", id, port, portHint)
 	}
 	e.Port = int32(port)
 	return e, nil
@@ -32,7 +41,7 @@ func (p ports) open(id int32) (*route, error) {
 	host, _, _ := net.SplitHostPort(p.srv.cfg.Bootstrap) // valid, because the bootstrap listener is already bound
 	r, err := p.srv.listen(id, "broker-"+strconv.Itoa(int(id)), net.JoinHostPort(host, strconv.Itoa(int(e.Port))))
 	if err != nil {
-		err = fmt.Errorf("listen.broker_ports.base: %w", err)
+		err = fmt.Errorf("%w (%s)", err, portHint)
 	}
 	return r, err
 }

@@ -185,6 +185,7 @@ func (r *requests) whole(frame []byte) ([]byte, error) {
 		}
 	case r.key == codec.KeyAddRaftVoter && !r.isTxn(frame, body):
 		r.admin(&x, frame, h, body)
+	case r.isOtherAPI(frame, body):
 	case r.c.srv.carrier(r.key) == policy.TxnShareAcknowledge && (r.key != r.c.srv.cfg.TxnKey || !r.c.broker.armed.Load()):
 		r.undecodable(&x, frame, &codec.Problem{Reason: "TxnShareAcknowledge is not armed for this broker (protocol.txn_share_acknowledge)", At: 4})
 	default:

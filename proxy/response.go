@@ -33,6 +33,7 @@ func (r *responses) check(first []byte, size int32) error {
 			return err
 		}
 		r.started = true
+		r.c.srv.reached.Store(new(time.Now()))
 	}
 	return r.c.srv.limits.frame(size, 0)
 }
@@ -59,6 +60,7 @@ func (r *responses) begin(p []byte, frame int) (action, error) {
 	if !r.trusted && x.key != codec.KeyApiVersions && !isSASL(x.key) { // a broker that requires authentication answers such requests only after the client has authenticated
 		r.trusted = true
 		r.c.room.Store(&r.c.srv.limits.requests)
+		r.c.srv.noteLogin(r.c.principal.Load())
 	}
 	if x.delivers() {
 		r.came = time.Now()
@@ -140,7 +142,7 @@ func (r *responses) stream(h *half, frame int) error {
 
 // newAnswer prepares the edit of the current answer: what to change and what to collect.
 func (r *responses) newAnswer() frames.Answer {
-	r.guide = guide{r.c.srv, r.c.advertised.Load()}
+	r.guide = guide{r.c.srv, r.c.advertised.Load(), r.c.info}
 	a := frames.Answer{Key: r.x.key, Version: r.x.version, Cluster: &r.guide}
 	if r.x.outcome != nil {
 		a.Collect, a.Reply.Partitions = true, r.x.outcome.Reply.Partitions
@@ -158,6 +160,7 @@ func (r *responses) found(a *frames.Answer) {
 	if len(a.Removed) > 0 {
 		r.c.srv.metrics.unmapped.WithLabelValues(apiName(a.Key)).Add(float64(len(a.Removed)))
 	}
+	r.c.srv.noteListed(a)
 	r.verdict(a.Reply)
 	r.delivered(a)
 }
@@ -181,6 +184,9 @@ func (r *responses) addRaftVoter(frame []byte, body int) error {
 // unread ends the connection because an answer cannot be read. The answer might carry a broker's address, and that must
 // not reach the client.
 func (r *responses) unread(err error) error {
+	if errors.Is(err, errRerouted) {
+		return err
+	}
 	r.c.srv.metrics.decode.WithLabelValues(apiName(r.x.key), "response").Inc()
 	r.verdict(policy.Reply{State: policy.Unreadable})
 	return fmt.Errorf("%w: %s v%d: %w", errUnread, apiName(r.x.key), r.x.version, err)

@@ -210,6 +210,9 @@ func (r *responses) saslAnswer(x exchange, body []byte) {
 		}
 	}
 	step.accepted = true
+	if x.key == codec.KeySASLHandshake {
+		r.warnHostLogin(step.mechanism)
+	}
 	if step.principal == nil {
 		return
 	}

@@ -32,7 +32,7 @@ type Server struct {
 	watchers []policy.LeaseObserver        // observers that also want deliveries and lapsed leases
 	told     *lru.Cache[string, time.Time] // when each problem was last logged, by peer and problem
 	ids      atomic.Uint64
-	reached  atomic.Pointer[time.Time] // when an upstream last accepted a connection; nil: never
+	reached  atomic.Pointer[time.Time] // when a broker last answered on a new connection; nil: never
 	turn     atomic.Uint64
 	stage    atomic.Int32            // how far a drain has come
 	wrap     func(net.Conn) net.Conn // tests use it to hide that a connection is TCP
@@ -40,6 +40,11 @@ type Server struct {
 	farewell time.Duration           // see the constant farewell
 	few      int                     // how many connections get their own goroutines; later ones run on loops
 	loops    loops
+
+	unreached atomic.Pointer[error]   // the result of the latest probe
+	listed    atomic.Pointer[listing] // nil until a Metadata answer has named brokers
+	reroutes  atomic.Uint64           // how often closeRerouted has run
+	hostLogin atomic.Bool             // a broker has accepted a login that is bound to the host name
 
 	handshakes handshakes // TLS handshakes with clients that are under way
 	lending    bool       // brokers see the proxy's own certificate, and clients may connect from other machines
@@ -63,6 +68,8 @@ type Server struct {
 type brokerState struct {
 	addr  string
 	armed atomic.Bool // the broker's latest ApiVersions answer offers TxnShareAcknowledge
+
+	txnCapable atomic.Bool // by its share.version, the broker can have TxnShareAcknowledge under some key
 }
 
 // New binds the bootstrap listener, and one listener for each known broker whose port is free. It also checks that the
@@ -93,6 +100,9 @@ func New(cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("listen.bootstrap: %w", err)
 	}
 	s.openRoutes()
+	for id := range s.nodes.former {
+		s.openRoute(id)
+	}
 	if cfg.Registerer != nil {
 		if err = s.metrics.register(cfg.Registerer); err != nil {
 			s.closeListeners()
@@ -128,10 +138,11 @@ func (s *Server) Serve(ctx context.Context) error {
 		return nil
 	}
 	s.serving = true
+	list := s.reached.Load() == nil // read before a client can change it
 	for _, l := range s.listeners {
 		s.accept(l)
 	}
-	s.work.Go(s.probe)
+	s.work.Go(func() { s.probe(list) })
 	s.work.Go(s.sweep)
 	s.mu.Unlock()
 	select {
@@ -150,7 +161,7 @@ func (s *Server) handle(l *listener, client net.Conn) {
 		s.turnAway(client, l.route, err)
 		return
 	}
-	r := s.mode.route(l, secured)
+	r, reroutes := s.mode.route(l, secured), s.reroutes.Load()
 	broker, state, err := s.dial(r, who)
 	if err != nil {
 		s.metrics.total.WithLabelValues("broker", "dial_error").Inc()
@@ -171,6 +182,9 @@ func (s *Server) handle(l *listener, client net.Conn) {
 	s.work.Add(1) // finish calls Done
 	if !many || !s.loops.adopt(c) {
 		c.start()
+	}
+	if s.reroutes.Load() != reroutes && s.rerouted(c) { // the route has changed during the dial
+		c.fail(errRerouted)
 	}
 }
 

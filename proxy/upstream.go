@@ -1,11 +1,9 @@
 package proxy
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strconv"
 	"time"
 
@@ -77,8 +75,10 @@ func (s *Server) targets(r *route) []string {
 	if r.node == bootstrapNode {
 		return s.cfg.Upstream
 	}
-	addr, _ := s.nodes.addr(r.node) // always known, because there is a route
-	return []string{addr}
+	if addr, ok := s.nodes.addr(r.node); ok {
+		return []string{addr}
+	}
+	return s.cfg.Upstream // a broker of the former cluster: its clients find the present one here
 }
 
 // dial connects to the broker that r leads to. who is the client, or nil if the proxy connects for itself.
@@ -100,18 +100,18 @@ func (s *Server) dial(r *route, who *policy.Principal) (net.Conn, *brokerState, 
 	return nil, nil, failed
 }
 
+func (s *Server) dialer() *net.Dialer {
+	return &net.Dialer{Timeout: s.cfg.DialTimeout, KeepAliveConfig: keepAlive, Control: s.refuseOwn}
+}
+
 func (s *Server) dialAddr(addr string, who *policy.Principal) (net.Conn, error) {
-	d := net.Dialer{Timeout: s.cfg.DialTimeout, KeepAliveConfig: keepAlive, Control: s.refuseOwn}
-	c, err := d.DialContext(s.ctx, "tcp", addr)
+	c, err := s.dialer().DialContext(s.ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
 	secured, err := s.secureBroker(c, addr, who)
 	if err != nil {
 		c.Close()
-	}
-	if err == nil || errors.Is(err, errIdentity) { // the broker was reached; the client lacks an identity
-		s.reached.Store(new(time.Now()))
 	}
 	return secured, err
 }
@@ -126,68 +126,4 @@ func (s *Server) brokerAt(addr string) *brokerState {
 		s.brokers[addr] = b
 	}
 	return b
-}
-
-// fresh is how recently an upstream must have been reached for the proxy to be ready.
-const fresh = 30 * time.Second
-
-// Ready returns nil if an upstream was reached within the last 30 seconds.
-func (s *Server) Ready() error {
-	at := s.reached.Load()
-	if at == nil {
-		return errors.New("no upstream reached yet")
-	}
-	if ago := time.Since(*at); ago > fresh {
-		return fmt.Errorf("no upstream reached for %v", ago.Round(time.Second))
-	}
-	return nil
-}
-
-// reachesNode reports whether the proxy can reach a known broker that is not a bootstrap broker. If all bootstrap
-// brokers are down, the others can still be served. The proxy has to stay ready for that, or no client would be sent to
-// it.
-func (s *Server) reachesNode() bool {
-	for _, id := range s.nodes.ids() {
-		if addr, _ := s.nodes.addr(id); !slices.Contains(s.cfg.Upstream, addr) {
-			if c, err := s.dialAddr(addr, nil); err == nil {
-				c.Close()
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// probe dials an upstream if no client has caused that for a while. It also tries again to bind ports that were taken.
-func (s *Server) probe() {
-	wait, down := 100*time.Millisecond, false
-	for s.ctx.Err() == nil {
-		s.openRoutes()
-		if at := s.reached.Load(); at == nil || time.Since(*at) >= s.calm {
-			c, _, err := s.dial(s.node(bootstrapNode), nil)
-			switch {
-			case err == nil:
-				c.Close()
-			case errors.Is(err, context.Canceled):
-				return
-			case s.reachesNode():
-				if !s.quiet("bootstrap", "probe") {
-					s.log.Warn().Err(err).Msg("bootstrap brokers not reached, but others are: connected clients are served, new clients are refused")
-				}
-			default:
-				if !down {
-					s.log.Warn().Err(err).Msg("upstream not reached, trying again")
-				}
-				down = true
-				s.sleep(wait)
-				wait = min(2*wait, 5*time.Second)
-				continue
-			}
-		}
-		if down {
-			s.log.Info().Msg("upstream reached")
-		}
-		wait, down = 100*time.Millisecond, false
-		s.sleep(s.calm)
-	}
 }

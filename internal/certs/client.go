@@ -75,6 +75,9 @@ func build(files *sources, last snapshot, now time.Time) (next snapshot, wrong [
 // Lends reports whether all clients of the proxy share one certificate.
 func (c *Client) Lends() bool { return c.options.Cert != "" && c.options.Principals == "" }
 
+// OnlyPrincipals reports whether principals have certificates, but the proxy has none for its own connections.
+func (c *Client) OnlyPrincipals() bool { return c.options.Cert == "" && c.options.Principals != "" }
+
 // Config returns the configuration for one connection, from the current files. host may be empty if a tls.Dialer sets
 // it; a certificate then needs alternative names.
 func (c *Client) Config(host string) *tls.Config {

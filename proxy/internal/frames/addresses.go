@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"net"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,6 +21,9 @@ func (a *Answer) addresses(frame []byte, body int) ([]byte, error) {
 	}
 	switch m := m.(type) {
 	case *kmsg.MetadataResponse:
+		if err := a.identify(m); err != nil {
+			return nil, err
+		}
 		a.metadata(m)
 	case *kmsg.FindCoordinatorResponse:
 		a.findCoordinator(m)
@@ -64,7 +69,19 @@ func relocate[B any](a *Answer, list []B, at func(*B) (id int32, host *string, p
 	return kept
 }
 
+func (a *Answer) identify(m *kmsg.MetadataResponse) error {
+	if m.ClusterID == nil || *m.ClusterID == "" || len(m.Brokers) == 0 {
+		return nil
+	}
+	brokers := make(map[int32]string, len(m.Brokers))
+	for _, b := range m.Brokers {
+		brokers[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
+	return a.Cluster.Identify(*m.ClusterID, brokers)
+}
+
 func (a *Answer) metadata(m *kmsg.MetadataResponse) {
+	a.Listed = len(m.Brokers)
 	for _, t := range m.Topics {
 		if id := codec.UUID(t.TopicID); t.Topic != nil && id != (codec.UUID{}) {
 			a.Cluster.Name(id, *t.Topic)

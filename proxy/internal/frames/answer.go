@@ -17,6 +17,8 @@ type Cluster interface {
 	Locate(id int32, host string, port int32) (string, int32, bool)
 	// Name learns the name of a topic.
 	Name(id codec.UUID, topic string)
+	// Identify learns the id of the cluster and its brokers as host:port, before Meet. An error refuses the answer.
+	Identify(cluster string, brokers map[int32]string) error
 }
 
 // Answer is one answer from a broker: what to do with it, and what was read from it.
@@ -27,6 +29,7 @@ type Answer struct {
 	Delivers     *leases.Answer // filled in from a ShareFetch; nil: not needed
 
 	Reply   policy.Reply // the results of acknowledgements
+	Listed  int          // how many brokers a Metadata answer has named
 	Removed []int32      // brokers that clients cannot reach
 	leaders []leaderAt   // where current leaders are written; only for frames that are in memory as a whole
 }

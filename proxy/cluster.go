@@ -1,0 +1,85 @@
+package proxy
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+func (n *nodes) isBootstrap(addr string) bool {
+	return slices.ContainsFunc(n.bootstrap, func(b string) bool { return plainAddr(b) == plainAddr(addr) })
+}
+
+// identity is what a Metadata answer means for the learnt addresses.
+type identity uint8
+
+const (
+	sameCluster  identity = iota // or the answer proves nothing
+	firstCluster                 // the addresses now have a cluster id
+	newCluster                   // the addresses were those of another cluster, and are forgotten
+	oldCluster                   // the answer is from a cluster that the proxy has left
+)
+
+// identify compares the cluster of a Metadata answer with that of the learnt addresses. The answer came from the address
+// from, over a connection that is open since opened. Only a bootstrap broker decides which cluster is the right one.
+func (n *nodes) identify(cluster string, brokers map[int32]string, from string, opened time.Time) identity {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	result := sameCluster
+	switch {
+	case cluster == n.cluster:
+	case opened.Before(n.switched):
+		return oldCluster
+	case !n.isBootstrap(from):
+		return sameCluster
+	case n.cluster == "" && (!n.unconfirmed || n.knowsOneOf(brokers)):
+		result = firstCluster
+	default:
+		result = newCluster
+		n.former, n.learnt, n.past, n.switched = n.learnt, map[int32]string{}, map[int32]*past{}, time.Now()
+		n.generation.Add(1)
+	}
+	n.cluster, n.unconfirmed = cluster, false
+	maps.DeleteFunc(n.former, func(id int32, addr string) bool { return brokers[id] == addr })
+	return result
+}
+
+func (n *nodes) knowsOneOf(brokers map[int32]string) bool {
+	for id, addr := range brokers {
+		if n.learnt[id] == addr {
+			return true
+		}
+	}
+	return false
+}
+
+// Identify learns which cluster has answered. If it is a new one, clients of the old one are disconnected.
+func (g *guide) Identify(cluster string, brokers map[int32]string) error {
+	s := g.srv
+	switch s.nodes.identify(cluster, brokers, g.from.Upstream, g.from.Opened) {
+	case oldCluster:
+		return errRerouted
+	case newCluster:
+		s.log.Warn().Str("cluster", cluster).Str("upstream", g.from.Upstream).Msg("the saved broker addresses belong to another cluster: they are forgotten, and their connections closed")
+		s.closeRerouted()
+		s.saveNodes()
+	case firstCluster:
+		s.saveNodes()
+	}
+	return nil
+}
+
+// closeRerouted closes the connections whose port now leads to another broker. Their clients connect again.
+func (s *Server) closeRerouted() {
+	s.reroutes.Add(1)
+	s.mu.Lock()
+	conns := slices.Collect(maps.Keys(s.conns))
+	s.mu.Unlock()
+	for _, c := range conns {
+		if s.rerouted(c) {
+			c.fail(errRerouted)
+		}
+	}
+}
+
+func (s *Server) rerouted(c *conn) bool { return !slices.Contains(s.targets(c.on), c.broker.addr) }

@@ -1,0 +1,40 @@
+package proxy
+
+import (
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// hostLogins has the SASL mechanisms that are bound to the host name that the client has dialled, each with the
+// consequence. The arguments are the hosts of the proxy and of the broker.
+var hostLogins = map[string]string{
+	"GSSAPI":      "Kerberos clients ask for a ticket for kafka/%s, not for kafka/%s: the login fails unless the KDC and the broker know that principal",
+	"AWS_MSK_IAM": "AWS_MSK_IAM clients sign the host name %s, not %s: the login fails",
+}
+
+// warnHostLogin explains such a login once the broker has accepted the mechanism, until one has succeeded. There is no
+// failure to wait for: a client that gets no ticket sends nothing more.
+func (r *responses) warnHostLogin(mechanism string) {
+	s, cause := r.c.srv, hostLogins[mechanism]
+	if cause == "" || s.hostLogin.Load() || s.quiet("sasl", mechanism) {
+		return
+	}
+	ours := r.c.on.told.Host
+	if net.ParseIP(ours).IsLoopback() {
+		ours = "localhost"
+	}
+	broker, _, _ := net.SplitHostPort(r.c.info.Upstream)
+	if !strings.EqualFold(ours, broker) {
+		s.log.Warn().Str("mechanism", mechanism).Str("client", r.c.info.Client).Msg(fmt.Sprintf(cause, ours, broker) + " (see Logins in docs/tls.md)")
+	}
+}
+
+// noteLogin is called when a broker serves a client for the first time on a connection.
+func (s *Server) noteLogin(p *policy.Principal) {
+	if p != nil && hostLogins[strings.TrimPrefix(p.Source, "sasl:")] != "" {
+		s.hostLogin.Store(true)
+	}
+}
