@@ -170,7 +170,7 @@ func validate(t *testing.T, text string, env []string) {
 	}
 	cmd := exec.Command(program, "validate", "-c", file)
 	cmd.Env = append(os.Environ(), env...)
-	if out, err := cmd.CombinedOutput(); err != nil || strings.Contains(string(out), "no setting has this variable") {
+	if out, err := cmd.CombinedOutput(); err != nil || strings.Contains(string(out), "unknown variable") {
 		t.Errorf("ackproxy validate: %v\n%s", err, out)
 	}
 }

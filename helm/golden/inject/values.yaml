@@ -54,11 +54,15 @@ spec:
     - name: variable
       expression: "variables.said[?'ackproxy.io/variable'].orValue('KAFKA_BOOTSTRAP_SERVERS')"
     - name: protocol
-      expression: "variables.said[?'ackproxy.io/protocol-variable'].orValue('')"
+      expression: "variables.said[?'ackproxy.io/protocol'].orValue('')"
+    - name: taken # TCP ports that the application declares
+      expression: >-
+        (object.spec.containers + object.spec.?initContainers.orValue([])).filter(c, c.name != 'ackproxy')
+        .map(c, c.?ports.orValue([]).filter(p, p.?protocol.orValue('TCP') == 'TCP').map(p, int(p.containerPort))).flatten()
     - name: upstream
       expression: "variables.said[?'ackproxy.io/upstream'].orValue('')"
-    - name: ca # [secret or configmap, its name]
-      expression: "variables.said[?'ackproxy.io/ca'].orValue('').split('/')"
+    - name: config
+      expression: "string(variables.said[?'ackproxy.io/config'].orValue(''))"
     # If the application has the address in a file, /etc/hosts leads the names in ackproxy.io/upstream to the sidecar. The sidecar gets its own /etc/hosts,
     # because it would connect to itself otherwise
     - name: hosts
@@ -66,41 +70,134 @@ spec:
     # the variable with Kafka's address, from each container
     - name: given
       expression: "object.spec.containers.map(c, c.?env.orValue([]).filter(e, e.name == variables.variable)).flatten()"
-    # its JSON paths, such as /spec/containers/0/env/3. ackproxy-check refuses the pod if another container names another cluster
+    - name: literals
+      expression: "variables.given.filter(e, has(e.value) && !e.value.contains('$(')).map(e, string(e.value))"
+    - name: otherClusters # addresses that have no broker in common with the first one
+      expression: >-
+        variables.literals.filter(a, variables.upstream == '' && a != variables.literals[0]
+        && !sets.intersects(a.findAll(r'[^,\s/]+:[0-9]+'), variables.literals[0].findAll(r'[^,\s/]+:[0-9]+')))
+    # the JSON paths of the variable, such as /spec/containers/0/env/3. Another cluster's address stays, so that ackproxy-check refuses the pod
     - name: places
       expression: >-
         object.spec.containers.transformList(i, c, c.?env.orValue([]).transformList(j, e,
-        e.name == variables.variable && (variables.upstream != '' || e == variables.given[0]),
+        e.name == variables.variable && !(e.?value.orValue('') in variables.otherClusters),
         '/spec/containers/' + string(i) + '/env/' + string(j))).flatten()
-    # Kafka's address can also come from envFrom. The last source with this key wins. If no source has it, the first entry remains: its value is the name of
-    # the variable, which ackproxy refuses with an error that names it
-    - name: sources
+    - name: kafka # the address that the sidecar gets, if the pod shows it
+      expression: "string(variables.upstream != '' || variables.given == [] ? variables.upstream : variables.given[0].?value.orValue(''))"
+    - name: brokers
       expression: >-
-        variables.upstream != '' || variables.given != [] ? [] : object.spec.containers.map(c, c.?envFrom.orValue([])).flatten()
-        .filter(f, variables.variable.startsWith(f.?prefix.orValue('')))
-        .map(f, {'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'valueFrom': dyn({has(f.configMapRef) ? 'configMapKeyRef' : 'secretKeyRef': {
-          'name': dyn(has(f.configMapRef) ? f.configMapRef.name : f.secretRef.name),
-          'key': dyn(variables.variable.substring(size(f.?prefix.orValue('')))), 'optional': dyn(true)}})})
-    # single settings: the annotation set.ackproxy.io/drain.timeout becomes ACKPROXY_DRAIN_TIMEOUT
+        variables.kafka.findAll(r'[^,\s/]+:[0-9]+')
+    - name: sourcesByContainer # the entries of envFrom that may have the address
+      expression: "object.spec.containers.map(c, c.?envFrom.orValue([]).filter(f, variables.variable.startsWith(f.?prefix.orValue('')))).filter(s, s != [])"
+    - name: clients # containers that may use Kafka
+      expression: >-
+        object.spec.containers.filter(c, variables.hosts || variables.given == [] || c.?env.orValue([]).exists(e, e.name == variables.variable)
+        || c.?envFrom.orValue([]).exists(f, variables.variable.startsWith(f.?prefix.orValue(''))))
+    - name: clientNames
+      expression: "variables.clients.map(c, string(c.name))"
+    - name: servesTLS # the user has given the sidecar a certificate, so the application may keep its TLS
+      expression: >-
+        false || 'set.ackproxy.io/listen.tls.cert' in variables.said || variables.config.matches(r'(?m)^listen:.*(\n([ #].*)?)*\btls:')
+    - name: protocolVariable
+      expression: "string(variables.said[?'ackproxy.io/protocol-variable'].orValue('KAFKA_SECURITY_PROTOCOL'))"
+    # The name of the protocol's variable begins like that of the address. The protocol of another cluster must stay, or the application would send its
+    # password there in plain text
+    - name: usualNames
+      expression: >-
+        [variables.variable.upperAscii().replace('_', '').replace('.', '').split('BOOTSTRAP')[0].split('BROKER')[0]].map(s, s == '' ? 'KAFKA' : s)
+        .map(s, ['', s, s + 'PROPERTIES', 'SPRING' + s, 'SPRING' + s + 'PROPERTIES'])[0].map(s, s + 'SECURITYPROTOCOL')
+    - name: protocolNames
+      expression: >-
+        'ackproxy.io/protocol-variable' in variables.said ? [variables.protocolVariable] : variables.servesTLS ? []
+        : variables.clients.map(c, c.?env.orValue([]).filter(e, e.name.upperAscii().replace('_', '').replace('.', '') in variables.usualNames).map(e, string(e.name))).flatten()
+    - name: tlsNames # variables whose value is SSL or SASL_SSL
+      expression: >-
+        variables.clients.map(c, c.?env.orValue([]).filter(e, has(e.value) && size(e.value) < 9 && e.value.matches('(?i)^(sasl[_-]?)?ssl$')).map(e, string(e.name))).flatten()
+    - name: speaksTLS
+      expression: "variables.protocol != '' ? variables.protocol.matches('(?i)ssl$') : variables.tlsNames.exists(n, n in variables.protocolNames)"
+    - name: ca # [secret or configmap, its name]
+      expression: "variables.said[?'ackproxy.io/ca'].orValue('').split('/')"
+    - name: cert # [secret, its name], and perhaps the file
+      expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').split('/')"
+    - name: certFile
+      expression: "'/secrets/client/' + (variables.cert.size() > 2 && variables.cert[2].endsWith('.crt') ? variables.cert[2].substring(0, size(variables.cert[2]) - 4) : 'tls')"
+    - name: mounts # [directory in /secrets, secret or configmap, its name]
+      expression: "(variables.ca.size() != 2 ? [] : [['kafka'] + variables.ca]) + (variables.cert.size() < 2 ? [] : [['client'] + variables.cert])"
+    - name: pullSecrets
+      expression: >-
+        ('registry,' + variables.said[?'ackproxy.io/image-pull-secrets'].orValue('')).findAll(r'[^,\s]+').distinct()
+        .filter(s, !object.spec.?imagePullSecrets.orValue([]).exists(p, p.?name.orValue('') == s))
+    # Pairs of a variable's name without ACKPROXY_, and its value. A default port that the application declares moves to the next free one. The annotation
+    # set.ackproxy.io/drain.timeout becomes ACKPROXY_DRAIN_TIMEOUT
     - name: settings
       expression: >-
-        variables.sidecar.env
-        + (variables.upstream == '' ? [] : [{'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'value': dyn(variables.upstream)}])
-        + (variables.hosts ? [{'name': dyn('ACKPROXY_LISTEN_BOOTSTRAP'), 'value': dyn('127.0.0.1:' + variables.upstream.substring(variables.upstream.lastIndexOf(':') + 1))}] : [])
-        + (variables.ca.size() != 2 ? [] : [{'name': dyn('ACKPROXY_UPSTREAM_TLS_ENABLED'), 'value': dyn('true')},
-          {'name': dyn('ACKPROXY_UPSTREAM_TLS_CA'), 'value': dyn('/secrets/kafka/ca.crt')}])
-        + variables.said.map(k, k).filter(k, k.startsWith('set.ackproxy.io/')).sort()
-          .map(k, {'name': dyn('ACKPROXY_' + k.substring(16).replace('.', '_').upperAscii()), 'value': dyn(variables.said[k])})
-    - name: env # if a setting is there several times, the last one wins
+        variables.sidecar.env.map(e, [string(e.name).substring(9), string(e.value)])
+        + (variables.upstream == '' ? [] : [['UPSTREAM_BOOTSTRAP', string(variables.upstream)]])
+        + [7, 6, 5, 4, 3, 2, 1, 0].filter(n, !(9464 + n in variables.taken)).map(n, ['ADMIN_LISTEN', ":" + string(9464 + n)])
+        + [7, 6, 5, 4, 3, 2, 1, 0].filter(n, !(19092 + n in variables.taken)).map(n, ['LISTEN_BOOTSTRAP', "127.0.0.1:" + string(19092 + n)])
+        + (variables.ca.size() == 2 || variables.cert.size() >= 2 || variables.speaksTLS ? [['UPSTREAM_TLS_ENABLED', 'true']] : [])
+        + (variables.ca.size() != 2 ? [] : [['UPSTREAM_TLS_CA', '/secrets/kafka/ca.crt']])
+        + (variables.cert.size() < 2 ? [] : [['UPSTREAM_TLS_CERT', variables.certFile + '.crt'], ['UPSTREAM_TLS_KEY', variables.certFile + '.key']])
+        + (variables.hosts ? variables.brokers.map(b, ['LISTEN_BOOTSTRAP', '127.0.0.1' + b.substring(b.lastIndexOf(':'))]) : [])
+        + variables.said.map(k, k).filter(k, k.startsWith('set.ackproxy.io/')).sort().map(k, [k.substring(16).replace('.', '_').upperAscii(), string(variables.said[k])])
+    - name: names
+      expression: "variables.settings.map(s, string(s[0]))"
+    - name: setting # values by name; the last one wins
+      expression: "variables.names.distinct().transformMapEntry(i, n, {n: string(variables.settings[variables.names.lastIndexOf(n)][1])})"
+    # With envFrom, the last source that has Kafka's address wins. If no source has it, the first entry remains: its value is the name of the variable, which
+    # ackproxy refuses with an error that names it
+    - name: env
       expression: >-
-        (variables.sources == [] ? [] : [{'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'value': dyn(variables.variable)}] + variables.sources)
-        + variables.settings.transformList(i, e, variables.settings.map(s, s.name).lastIndexOf(e.name) == i, e)
+        (variables.upstream != '' || variables.given != [] || variables.sourcesByContainer == [] ? []
+          : [{'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'value': dyn(variables.variable)}] + variables.sourcesByContainer.flatten()
+            .map(f, {'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'valueFrom': dyn({has(f.configMapRef) ? 'configMapKeyRef' : 'secretKeyRef': {
+              'name': dyn(has(f.configMapRef) ? f.configMapRef.name : f.secretRef.name),
+              'key': dyn(variables.variable.substring(size(f.?prefix.orValue('')))), 'optional': dyn(true)}})}))
+        + variables.names.distinct().map(n, {'name': dyn('ACKPROXY_' + n), 'value': dyn(variables.setting[n])})
     - name: address
-      expression: "variables.env.filter(e, e.name == 'ACKPROXY_LISTEN_BOOTSTRAP').map(e, '127.0.0.1:' + e.value.substring(e.value.lastIndexOf(':') + 1))[0]"
+      expression: "'127.0.0.1:' + variables.setting['LISTEN_BOOTSTRAP'].find('[0-9]+$')"
     - name: admin
-      expression: "variables.env.filter(e, e.name == 'ACKPROXY_ADMIN_LISTEN').map(e, int(e.value.substring(e.value.lastIndexOf(':') + 1)))[0]"
+      expression: "int(variables.setting['ADMIN_LISTEN'].find('[0-9]+$'))"
+    # An upper bound in MiB for the files that the settings add: 1 GiB for each spool, and every max_bytes. CEL cannot parse YAML, and a size limit that is too
+    # high reserves nothing
+    - name: extraDisk
+      expression: >-
+        ([1024 * size(variables.config.findAll(r'builtin\W+dlq'))]
+        + (variables.config + variables.names.distinct().filter(n, n.endsWith('_MAX_BYTES')).map(n, ' max_bytes: ' + variables.setting[n]).join())
+          .findAll(r'max_bytes\W+[0-9]+ *([KMG]iB)?').map(m, (quantity(m.find('[0-9]+') + m.find('[KMG]i')).asInteger() + 1048575) / 1048576)).sum()
+    - name: upstreamTLS
+      expression: >-
+        variables.setting[?'UPSTREAM_TLS_ENABLED'].orValue('') == 'true' || variables.kafka.matches(r'(?i)(ssl|tls)[^,\s]*://')
+    - name: base
+      expression: "int(variables.setting[?'LISTEN_BROKER_PORTS_BASE'].orValue('19100'))"
+    - name: warnings
+      expression: >-
+        (variables.upstream == '' && (variables.given == [] ? variables.sourcesByContainer.exists(s, s != variables.sourcesByContainer[0])
+          : variables.given.size() < variables.clients.size() || variables.literals.size() < variables.given.size() && variables.given.exists(e, e != variables.given[0]))
+          ? ['containers may get ' + variables.variable + ' from different places, and all of them now use one cluster. Set ackproxy.io/upstream to say which'] : [])
+        + (!variables.hosts && (object.spec.?initContainers.orValue([]).exists(c, c.?env.orValue([]).exists(e, e.name == variables.variable))
+          || variables.brokers != [] && object.spec.containers.exists(c, (c.?command.orValue([]) + c.?args.orValue([])).exists(a, a.contains(variables.brokers[0]))
+            || c.?env.orValue([]).exists(e, e.name != variables.variable && e.?value.orValue('').contains(variables.brokers[0]))))
+          ? ['an init container, an argument or another variable has the address of Kafka, and goes round the sidecar. In a container, write $(' + variables.variable + ') there'] : [])
+        + (variables.protocol == '' && variables.clients.exists(c, c.?env.orValue([]).exists(e, e.name in variables.protocolNames)
+          ? c.env.exists(e, e.name in variables.protocolNames && (!has(e.value) || e.value.contains('$(')))
+          : !variables.servesTLS && (variables.upstreamTLS || c.?envFrom.orValue([]).exists(f, variables.protocolVariable.startsWith(f.?prefix.orValue('')))))
+          ? ['the security protocol of the application is not visible, and TLS to the sidecar would fail. Set ackproxy.io/protocol to its value, and ackproxy.io/protocol-variable to its variable'] : [])
+        + (!variables.servesTLS && variables.tlsNames.exists(n, !(n in variables.protocolNames))
+          ? ['a variable with the value SSL or SASL_SSL was not changed. If it is for this cluster, name it in ackproxy.io/protocol-variable'] : [])
+        + (variables.upstreamTLS && !('UPSTREAM_TLS_CA' in variables.setting) && !('set.ackproxy.io/upstream.tls.enabled' in variables.said) && !variables.config.contains('ca:')
+          ? ['the sidecar uses TLS to the brokers, and trusts only public CAs. Set ackproxy.io/ca for a private CA, and ackproxy.io/client-cert for a client certificate'] : [])
+        + (variables.taken.exists(n, n >= variables.base && n < variables.base + 100)
+          ? ['the application declares a port that the sidecar may need for a broker. Set set.ackproxy.io/listen.broker_ports.base'] : [])
+        + (variables.extraDisk > 0 && object.spec.containers.exists(c, has(c.resources) && has(c.resources.limits) && 'ephemeral-storage' in c.resources.limits)
+          ? ['the files of the sidecar count against the ephemeral-storage limit of the pod. Leave room for the volume ackproxy-state'] : [])
+    - name: annotations # to add to the pod
+      expression: >-
+        ('ackproxy.io/config' in variables.own || variables.config == '' ? [] : [['config', variables.config]])
+        + (variables.warnings == [] ? [] : [['warnings', variables.warnings.join('; ')]])
   # This must be a single patch: if one mutation adds an empty list, the next one does not see it. Parts of the pod are moved with "copy", because not every
-  # version of Kubernetes can convert a part of an object to a JSON value.
+  # version of Kubernetes can convert a part of an object to a JSON value. New variables of the application come first, because $(NAME) sees only the
+  # entries before it.
   mutations:
     - patchType: JSONPatch
       jsonPatch:
@@ -116,28 +213,34 @@ spec:
             JSONPatch{op: 'add', path: '/spec/initContainers/0/ports', value: [{'name': dyn('ackproxy-admin'), 'containerPort': dyn(variables.admin)}]}
           ]
           + [{"emptyDir": dyn({"sizeLimit": dyn("1Gi")}), "name": dyn("ackproxy-state")}, {"downwardAPI": dyn({"items": dyn([{"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/config']")}), "path": dyn("config.yaml")}, {"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/sidecar-hosts']")}), "path": dyn("hosts")}])}), "name": dyn("ackproxy-pod")}].map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v})
+          + (variables.extraDisk == 0 ? [] : [JSONPatch{op: 'replace', path: '/spec/volumes/' + string(size(object.spec.?volumes.orValue([]))) + '/emptyDir/sizeLimit',
+            value: string(int(quantity('1Gi').asApproximateFloat()) / 1048576 + variables.extraDisk) + 'Mi'}])
           + (variables.upstream != '' || variables.places == [] ? [] : [
             JSONPatch{op: 'copy', from: variables.places[0], path: '/spec/initContainers/0/env/0'},
             JSONPatch{op: 'replace', path: '/spec/initContainers/0/env/0/name', value: 'ACKPROXY_UPSTREAM_BOOTSTRAP'}])
-          + (variables.ca.size() != 2 ? [] : [
-            JSONPatch{op: 'add', path: '/spec/initContainers/0/volumeMounts/-', value: {'name': dyn('ackproxy-kafka'), 'mountPath': dyn('/secrets/kafka'), 'readOnly': dyn(true)}},
-            JSONPatch{op: 'add', path: '/spec/volumes/-', value: variables.ca[0] == 'secret'
-              ? {'name': dyn('ackproxy-kafka'), 'secret': dyn({'secretName': variables.ca[1]})}
-              : {'name': dyn('ackproxy-kafka'), 'configMap': dyn({'name': variables.ca[1]})}}])
+          + variables.mounts.map(m, [
+            JSONPatch{op: 'add', path: '/spec/initContainers/0/volumeMounts/-', value: {'name': dyn('ackproxy-' + m[0]), 'mountPath': dyn('/secrets/' + m[0]), 'readOnly': dyn(true)}},
+            JSONPatch{op: 'add', path: '/spec/volumes/-', value: m[1] == 'secret'
+              ? {'name': dyn('ackproxy-' + m[0]), 'secret': dyn({'secretName': m[2]})}
+              : {'name': dyn('ackproxy-' + m[0]), 'configMap': dyn({'name': m[2]})}}]).flatten()
+          + (variables.pullSecrets == [] || has(object.spec.imagePullSecrets) ? [] : [JSONPatch{op: 'add', path: '/spec/imagePullSecrets', value: []}])
+          + variables.pullSecrets.map(s, JSONPatch{op: 'add', path: '/spec/imagePullSecrets/-', value: {'name': s}})
           + (!variables.hosts ? [] : (has(object.spec.hostAliases) ? [] : [JSONPatch{op: 'add', path: '/spec/hostAliases', value: []}]) + [
-            JSONPatch{op: 'add', path: '/spec/hostAliases/-', value: {'ip': dyn('127.0.0.1'), 'hostnames': dyn(variables.upstream.split(',').map(a, a.split(':')[0].trim()))}},
+            JSONPatch{op: 'add', path: '/spec/hostAliases/-', value: {'ip': dyn('127.0.0.1'), 'hostnames': dyn(variables.brokers.map(b, b.substring(0, b.lastIndexOf(':'))))}},
             JSONPatch{op: 'add', path: '/spec/initContainers/0/volumeMounts/-',
               value: {'name': dyn('ackproxy-pod'), 'mountPath': dyn('/etc/hosts'), 'subPath': dyn('hosts'), 'readOnly': dyn(true)}}])
           + (variables.hosts ? [] : variables.places.map(p, JSONPatch{op: 'replace', path: p, value: {'name': variables.variable, 'value': variables.address}}))
-          + (variables.hosts || variables.places != [] ? [] : object.spec.containers.transformList(i, c,
-              (has(c.env) ? [] : [JSONPatch{op: 'add', path: '/spec/containers/' + string(i) + '/env', value: []}])
-              + [JSONPatch{op: 'add', path: '/spec/containers/' + string(i) + '/env/-', value: {'name': variables.variable, 'value': variables.address}}]).flatten())
-          + object.spec.containers.transformList(i, c, c.?env.orValue([]).transformList(j, e, e.name == variables.protocol && has(e.value),
-              JSONPatch{op: 'replace', path: '/spec/containers/' + string(i) + '/env/' + string(j) + '/value',
-                value: e.value.replace('SSL', 'PLAINTEXT').replace('ssl', 'plaintext')})).flatten()
-          + ('ackproxy.io/config' in variables.own || !('ackproxy.io/config' in variables.said) ? []
-            : (has(object.metadata.annotations) ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}])
-            + [JSONPatch{op: 'add', path: '/metadata/annotations/ackproxy.io~1config', value: variables.said['ackproxy.io/config']}])
+          + object.spec.containers.transformList(i, c, c.name in variables.clientNames,
+              c.?env.orValue([]).transformList(j, e, e.name in variables.protocolNames && (variables.protocol != '' || has(e.value) && !e.value.contains('$(')),
+                JSONPatch{op: 'replace', path: '/spec/containers/' + string(i) + '/env/' + string(j),
+                  value: {'name': string(e.name), 'value': (variables.protocol != '' ? string(variables.protocol) : string(e.value)).replace('SSL', 'PLAINTEXT').replace('ssl', 'plaintext').replace('Ssl', 'Plaintext')}})
+              + (has(c.env) ? [] : [JSONPatch{op: 'add', path: '/spec/containers/' + string(i) + '/env', value: []}])
+              + ((variables.protocol == '' || c.?env.orValue([]).exists(e, e.name in variables.protocolNames) ? []
+                  : [{'name': string(variables.protocolVariable), 'value': variables.protocol.replace('SSL', 'PLAINTEXT').replace('ssl', 'plaintext').replace('Ssl', 'Plaintext')}])
+                + (variables.hosts || c.?env.orValue([]).exists(e, e.name == variables.variable) ? [] : [{'name': string(variables.variable), 'value': string(variables.address)}]))
+                .map(e, JSONPatch{op: 'add', path: '/spec/containers/' + string(i) + '/env/0', value: e})).flatten()
+          + (variables.annotations == [] || has(object.metadata.annotations) ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}])
+          + variables.annotations.map(a, JSONPatch{op: 'add', path: '/metadata/annotations/ackproxy.io~1' + a[0], value: a[1]})
 ---
 # Source: ackproxy-inject/templates/policy.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -215,7 +318,11 @@ spec:
     - name: variable
       expression: "variables.said[?'ackproxy.io/variable'].orValue('KAFKA_BOOTSTRAP_SERVERS')"
     - name: protocol
-      expression: "variables.said[?'ackproxy.io/protocol-variable'].orValue('')"
+      expression: "variables.said[?'ackproxy.io/protocol'].orValue('')"
+    - name: taken # TCP ports that the application declares
+      expression: >-
+        (object.spec.containers + object.spec.?initContainers.orValue([])).filter(c, c.name != 'ackproxy')
+        .map(c, c.?ports.orValue([]).filter(p, p.?protocol.orValue('TCP') == 'TCP').map(p, int(p.containerPort))).flatten()
     - name: upstream
       expression: "variables.said[?'ackproxy.io/upstream'].orValue('')"
     - name: sidecar # made by ackproxy-inject. Sidecars that users wrote by hand are not checked
@@ -233,14 +340,46 @@ spec:
       messageExpression: "'ackproxy: the address of Kafka is missing. Set ' + variables.variable + ' in the container of the application, or the annotation ackproxy.io/upstream on the pod or its namespace'"
     - expression: "!variables.kafka.exists(e, e.?value.orValue('').contains('$('))"
       messageExpression: "'ackproxy: ' + variables.variable + ' refers to other variables, which the sidecar does not have. Set the annotation ackproxy.io/upstream'"
+    - expression: >-
+        variables.kafka.exists(e, has(e.valueFrom))
+        || variables.kafka.all(e, e.?value.orValue('').matches(r'[$]|^[,\s]*(([\w%.+-]*://)?[^,;\s/]+:[0-9]+/?([,\s]+|$))+$'))
+      message: "ackproxy: the address of Kafka is not a list of host:port. Write it as in kafka-1:9092,kafka-2:9092"
     - expression: "variables.values.size() < 2 || variables.said[?'ackproxy.io/hosts'].orValue('') == 'true'"
       messageExpression: "'ackproxy: ' + variables.variable + ' names two Kafka clusters, but a sidecar serves only one. Set the annotation ackproxy.io/upstream for all containers, or ackproxy.io/variable to another name'"
     - expression: "variables.said[?'ackproxy.io/hosts'].orValue('') != 'true' || variables.upstream != ''"
       message: "ackproxy: ackproxy.io/hosts needs the annotation ackproxy.io/upstream, with the same address as in the configuration of the application"
-    - expression: "!variables.env.exists(e, e.name == variables.protocol && has(e.valueFrom))"
-      messageExpression: "'ackproxy: ' + variables.protocol + ' takes its value from elsewhere, so it cannot be changed from SSL to PLAINTEXT. Write the value directly'"
+    - expression: "variables.protocol.matches('(?i)^((sasl[_-]?)?(ssl|plaintext))?$')"
+      message: "ackproxy: ackproxy.io/protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, in the spelling of the application"
     - expression: "variables.said[?'ackproxy.io/ca'].orValue('secret/x').matches('^(secret|configmap)/[^/]+$')"
       message: "ackproxy: ackproxy.io/ca must be secret/NAME or configmap/NAME, with the CA of the brokers as ca.crt"
+    - expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').matches('^(secret/[^/]+(/[^/]+[.]crt)?)?$')"
+      message: "ackproxy: ackproxy.io/client-cert must be secret/NAME for tls.crt and tls.key, or secret/NAME/user.crt for user.crt and user.key"
+    - expression: >-
+        !variables.sidecar.exists(c, c.env.exists(e, e.name in ['ACKPROXY_ADMIN_LISTEN', 'ACKPROXY_LISTEN_BOOTSTRAP']
+        && variables.taken.exists(n, e.?value.orValue('').endsWith(':' + string(n)))))
+      message: "ackproxy: the application declares a port that the sidecar is told to use. Change set.ackproxy.io/admin.listen or set.ackproxy.io/listen.bootstrap"
+---
+# Source: ackproxy-inject/templates/warn.yaml
+# Shows the warnings of the injection to whoever creates a pod. They also stay in the pod, since that is mostly a controller.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: ackproxy-warn
+  labels:
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/instance: inject
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ackproxy-inject-0.1.0
+    team: kafka
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
+  validations:
+    - expression: "!object.metadata.?annotations[?'ackproxy.io/warnings'].hasValue()"
+      messageExpression: "'ackproxy: ' + object.metadata.annotations['ackproxy.io/warnings']"
 ---
 # Source: ackproxy-inject/templates/check.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -281,6 +420,54 @@ spec:
   policyName: ackproxy-check
   validationActions:
   - Deny
+  matchResources:
+    namespaceSelector:
+      matchLabels: {ackproxy.io/inject: "true"}
+      matchExpressions:
+        - {key: kubernetes.io/metadata.name, operator: NotIn, values: ["kube-system","monitoring"]}
+    objectSelector:
+      matchExpressions:
+        - {key: ackproxy.io/inject, operator: NotIn, values: ["true", "false"]}
+---
+# Source: ackproxy-inject/templates/warn.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: ackproxy-warn-pod
+  labels:
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/instance: inject
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ackproxy-inject-0.1.0
+    team: kafka
+spec:
+  policyName: ackproxy-warn
+  validationActions:
+  - Warn
+  matchResources:
+    namespaceSelector:
+      matchExpressions:
+        - {key: kubernetes.io/metadata.name, operator: NotIn, values: ["kube-system","monitoring"]}
+    objectSelector:
+      matchLabels: {ackproxy.io/inject: "true"}
+---
+# Source: ackproxy-inject/templates/warn.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: ackproxy-warn-namespace
+  labels:
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/instance: inject
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ackproxy-inject-0.1.0
+    team: kafka
+spec:
+  policyName: ackproxy-warn
+  validationActions:
+  - Warn
   matchResources:
     namespaceSelector:
       matchLabels: {ackproxy.io/inject: "true"}
