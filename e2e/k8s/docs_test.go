@@ -21,6 +21,7 @@ func TestDocs(t *testing.T) {
 	}
 	// kubectl refuses a second restart within the same second of the clock
 	commands := "set -eux\nkubectl() { [ \"$2\" != restart ] || sleep 1; [ \"$1\" = logs ] || command kubectl \"$@\"; }\n"
+	commands += "make() { :; }\ndocker() { :; }\n" // nothing pulls the image
 	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(text), -1)
 	if len(blocks) < 8 {
 		t.Fatalf("%d blocks of commands", len(blocks))

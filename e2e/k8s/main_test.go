@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 const root = "../.."
@@ -73,6 +75,7 @@ func try(stdin string, args ...string) (string, error) {
 // run is like try, but the command must succeed. It splits the command at spaces.
 func run(t *testing.T, stdin, command string, more ...string) string {
 	t.Helper()
+	testenv.Track(t)
 	args := append(strings.Fields(command), more...)
 	out, err := try(stdin, args...)
 	if err != nil {

@@ -5,8 +5,6 @@ type: application
 version: 0.1.0
 appVersion: 0.1.0
 kubeVersion: ">=1.36.0-0" # MutatingAdmissionPolicy is on by default from here on
-home: https://github.com/ackproxy/ackproxy
-sources: [https://github.com/ackproxy/ackproxy]
 keywords: [kafka, proxy, share-groups, kip-932, audit, sidecar]
 annotations:
   artifacthub.io/license: Apache-2.0

@@ -1,7 +1,7 @@
-# All values with their defaults. You do not have to set any of them.
+# All values with their defaults. You have to set only image.repository.
 
 image:
-  repository: ghcr.io/ackproxy/ackproxy
+  repository: ghcr.io/ackproxy/ackproxy # a placeholder: no image is published, so name the one that you have built
   tag: "" # default: the chart's appVersion
   digest: "" # sha256:…; overrides the tag
   pullPolicy: IfNotPresent

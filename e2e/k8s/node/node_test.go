@@ -20,6 +20,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 const (
@@ -31,6 +32,7 @@ const (
 // run returns the standard output of a command.
 func run(t *testing.T, stdin, name string, args ...string) string {
 	t.Helper()
+	testenv.Track(t)
 	cmd := exec.Command(name, args...)
 	cmd.Stdin = strings.NewReader(stdin)
 	out, err := cmd.Output()

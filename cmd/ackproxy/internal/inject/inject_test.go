@@ -39,7 +39,7 @@ func TestGolden(t *testing.T) {
 			if string(want) != string(got) {
 				t.Errorf("not as in %s; make golden rewrites it:\n%s", golden, got)
 			}
-			again, err := Manifest(got)
+			again, err := Manifest(got, Options{})
 			if err != nil || again.Changed != 0 || string(again.Manifest) != string(got) {
 				t.Errorf("the second time %d more, %v", again.Changed, err)
 			}
@@ -56,7 +56,7 @@ func TestRefused(t *testing.T) {
 	for document := range strings.SplitSeq(string(text), "---\n") {
 		comment, _, _ := strings.Cut(document, "\n")
 		want := strings.TrimPrefix(comment, "# ")
-		if _, err := Manifest([]byte(document)); err == nil || !strings.HasSuffix(err.Error(), ": "+want) {
+		if _, err := Manifest([]byte(document), Options{}); err == nil || !strings.HasSuffix(err.Error(), ": "+want) {
 			t.Errorf("want %q, got %v", want, err)
 		}
 	}
@@ -81,7 +81,7 @@ func describe(t *testing.T, manifest []byte) string {
 
 func mustInject(t *testing.T, manifest string) Result {
 	t.Helper()
-	r, err := Manifest([]byte(manifest))
+	r, err := Manifest([]byte(manifest), Options{})
 	if err != nil {
 		t.Fatalf("%v\n%s", err, manifest)
 	}
@@ -149,6 +149,6 @@ func TestConfigMapOfTheManifest(t *testing.T) {
 	const configMap = "---\nkind: ConfigMap\nmetadata: {name: m}\ndata: {KAFKA_BOOTSTRAP_SERVERS: 'a:1', KAFKA_SECURITY_PROTOCOL: SASL_SSL}"
 	contains(t, describe(t, mustInject(t, pod+configMap).Manifest), "app KAFKA_SECURITY_PROTOCOL=SASL_PLAINTEXT", "TLS_ENABLED=true")
 	contains(t, fmt.Sprint(mustInject(t, pod).Warnings), "no sidecar was added")
-	_, err := Manifest([]byte(pod + "  - {name: b, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: 'b:1'}]}\n" + configMap))
+	_, err := Manifest([]byte(pod+"  - {name: b, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: 'b:1'}]}\n"+configMap), Options{})
 	contains(t, fmt.Sprint(err), "two Kafka clusters")
 }

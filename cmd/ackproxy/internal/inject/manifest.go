@@ -15,13 +15,18 @@ type Result struct {
 	Warnings []string // what may be wrong, but cannot be told from the manifest
 }
 
+// Options are the flags of the command.
+type Options struct {
+	Image string // of the sidecar, unless the pod has an annotation; empty means the default of the chart
+}
+
 // Manifest adds the sidecar to the pods and pod templates that need it. Other documents keep their text.
-func Manifest(manifest []byte) (Result, error) {
+func Manifest(manifest []byte, options Options) (Result, error) {
 	documents, err := read(manifest)
 	if err != nil {
 		return Result{}, err
 	}
-	v := visitor{configMaps: map[objectName]object{}}
+	v := visitor{options: options, configMaps: map[objectName]object{}}
 	for _, d := range documents {
 		v.collect(d.value)
 	}
@@ -53,6 +58,7 @@ func nameOf(o object) objectName {
 // visitor finds the pods of a manifest.
 type visitor struct {
 	Result
+	options    Options
 	configMaps map[objectName]object
 	line       int // of the current document
 }
@@ -102,7 +108,7 @@ func (v *visitor) place(owner object) string {
 
 func (v *visitor) inject(template, owner object) error {
 	before := clone(template)
-	p := newPod(template, func(name string) object { return v.configMaps[objectName{nameOf(owner).namespace, name}] })
+	p := newPod(template, v.options, func(name string) object { return v.configMaps[objectName{nameOf(owner).namespace, name}] })
 	warnings, err := p.inject()
 	if err != nil {
 		return fmt.Errorf("%s%w", v.place(owner), err)

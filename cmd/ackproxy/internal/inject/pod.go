@@ -14,6 +14,7 @@ const defaultVariable = "KAFKA_BOOTSTRAP_SERVERS"
 
 // pod is a pod or a pod template that gets a sidecar.
 type pod struct {
+	options     Options
 	spec        object
 	annotations object
 	label       string
@@ -28,9 +29,9 @@ type pod struct {
 	updating    bool // the sidecar is from an earlier injection
 }
 
-func newPod(template object, configMap func(string) object) *pod {
+func newPod(template object, options Options, configMap func(string) object) *pod {
 	metadata, spec := child(template, "metadata"), child(template, "spec")
-	p := &pod{spec: spec, annotations: child(metadata, "annotations"), configMap: configMap, containers: objects(spec["containers"])}
+	p := &pod{options: options, spec: spec, annotations: child(metadata, "annotations"), configMap: configMap, containers: objects(spec["containers"])}
 	p.label = text(child(metadata, "labels"), "ackproxy.io/inject")
 	p.variable = cmp.Or(p.said("variable"), defaultVariable)
 	p.upstream = p.said("upstream")

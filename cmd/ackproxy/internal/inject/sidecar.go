@@ -48,7 +48,7 @@ func (p *pod) addSidecar() {
 			put(p.spec, "volumes", "name", volume)
 		}
 	}
-	p.sidecar["image"] = cmp.Or(p.said("image"), text(p.sidecar, "image"))
+	p.sidecar["image"] = cmp.Or(p.said("image"), p.options.Image, text(p.sidecar, "image"))
 	p.setUpstream()
 	p.avoidPorts()
 	p.addTLS()

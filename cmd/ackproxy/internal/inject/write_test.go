@@ -96,7 +96,7 @@ func TestLimits(t *testing.T) {
 		strings.Repeat("---\n", maxDocuments):     "more than 100000 documents",
 		strings.Repeat(aliases, 30):               "behind aliases",
 	} {
-		_, err := Manifest([]byte(manifest))
+		_, err := Manifest([]byte(manifest), Options{})
 		contains(t, fmt.Sprint(err), want)
 	}
 }
@@ -107,7 +107,7 @@ func FuzzManifest(f *testing.F) {
 		f.Add([]byte(randomPod(rand.New(rand.NewPCG(seed, 1)))))
 	}
 	f.Fuzz(func(t *testing.T, in []byte) {
-		if r, err := Manifest(in); err == nil && r.Changed > 0 {
+		if r, err := Manifest(in, Options{}); err == nil && r.Changed > 0 {
 			if _, err := read(r.Manifest); err != nil {
 				t.Errorf("%v\n%s", err, r.Manifest)
 			}

@@ -16,6 +16,7 @@ import (
 // New returns the command.
 func New() *cobra.Command {
 	var file string
+	var options inject.Options
 	cmd := &cobra.Command{
 		Use:   "inject -f FILE",
 		Short: "Add the ackproxy sidecar to a Kubernetes manifest",
@@ -40,21 +41,21 @@ Exit status:
   0  the manifest was printed
   1  the file could not be read
   2  the manifest is not valid, or a pod lacks a setting`,
-		Example: `  # the annotation ackproxy.io/image of the pod names the image that you have built
-  ackproxy inject -f deployment.yaml | kubectl apply -f -`,
-		Args: cobra.NoArgs,
+		Example: `  ackproxy inject -f deployment.yaml --image registry.example.com/ackproxy:0.1.0 | kubectl apply -f -`,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if file == "" {
 				return cli.Misused("-f is missing: name a manifest, or - for standard input")
 			}
-			return injectFile(cmd, file)
+			return injectFile(cmd, file, options)
 		},
 	}
 	cmd.Flags().StringVarP(&file, "filename", "f", "", "manifest `FILE`, or - for standard input")
+	cmd.Flags().StringVar(&options.Image, "image", "", "`IMAGE` of the sidecar, for pods without the annotation ackproxy.io/image")
 	return cmd
 }
 
-func injectFile(cmd *cobra.Command, file string) error {
+func injectFile(cmd *cobra.Command, file string, options inject.Options) error {
 	in := cmd.InOrStdin()
 	if file != "-" {
 		f, err := os.Open(file)
@@ -68,7 +69,7 @@ func injectFile(cmd *cobra.Command, file string) error {
 	if err != nil {
 		return cli.Failed(fmt.Errorf("%s: %w", file, err))
 	}
-	result, err := inject.Manifest(manifest)
+	result, err := inject.Manifest(manifest, options)
 	if err != nil {
 		return cli.Misused("%s: %w", file, err)
 	}

@@ -33,6 +33,7 @@ func TestInject(t *testing.T) {
 		{"-f %good", 0, "restartPolicy: Always", ""},
 		{"-f %lacking", 2, "", "lacking: line 3: Pod a: the address of Kafka is missing"},
 		{"-f %unsure", 0, "restartPolicy: Always", "unsure: line 1: Pod a: the security protocol"},
+		{"-f %good --image mine:2", 0, "image: mine:2", ""},
 		{"-f %none", 0, "kind: Service # as it is\n", "nothing to do"},
 		{"-f %broken", 2, "", "broken: line 1, column 1: "},
 		{"-f -", 0, "", "nothing to do"},
