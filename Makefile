@@ -5,6 +5,8 @@ LDFLAGS   := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 FUZZTIME  ?= 30s
 TOOL      := go tool -modfile=tools.mod
 RUNTESTS  := go run ./internal/testenv/runtests
+# all packages; the slow ones start first, so that none runs alone at the end
+PACKAGES  := ./e2e ./proxy ./plugins/host ./policy/dlq ./...
 UNITS      = $(shell go list ./... | grep -v '/e2e')
 # all fuzz targets, as dir/FuzzName
 FUZZ       = $(sort $(shell grep -roE '^func Fuzz[A-Za-z0-9_]+' --include='*_test.go' --exclude-dir=e2e . | sed -E 's|^./(.*)/[^/]*:func |\1/|'))
@@ -29,7 +31,7 @@ install: ## install ackproxy into Go's bin directory
 	CGO_ENABLED=0 go install -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' ./cmd/ackproxy
 
 test: ## run the tests that need only Go, git and make
-	$(RUNTESTS) -short -p 4 ./...
+	$(RUNTESTS) -short -p 4 $(PACKAGES)
 
 test-all: ## install what is missing, and run all checks and tests, with the race detector
 	.ci/install
@@ -37,7 +39,7 @@ test-all: ## install what is missing, and run all checks and tests, with the rac
 
 # The race detector waits 1 s at the end of each process by default, and the tests start hundreds.
 test-race:
-	CGO_ENABLED=1 GORACE="atexit_sleep_ms=20 $$GORACE" $(RUNTESTS) -race -p 3 -timeout 40m ./...
+	CGO_ENABLED=1 GORACE="atexit_sleep_ms=20 $$GORACE" $(RUNTESTS) -race -p 3 -timeout 40m $(PACKAGES)
 
 # These mostly compile, so they use the time in which the tests wait.
 background-checks:

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/goccy/go-yaml"
+
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 const injectChart = "ackproxy-inject"
@@ -20,6 +22,7 @@ func injected(t *testing.T, args ...string) (stdout, stderr string, err error) {
 // TestInjectGolden compares the objects with golden/inject. The sidecar with default values must be the same as the one
 // from "ackproxy inject".
 func TestInjectGolden(t *testing.T) {
+	testenv.Needs(t, "Helm")
 	for file, render := range map[string]func() (string, string, error){
 		"golden/inject/default.yaml":                   func() (string, string, error) { return injected(t) },
 		"golden/inject/values.yaml":                    func() (string, string, error) { return injected(t, "--values", "golden/inject/values/all.yaml") },
