@@ -78,6 +78,7 @@ const (
 	ProxyStopped                        // the proxy stopped, and cut the connection
 	Redelivered                         // the member got the records again, although the lease was not known to have ended
 	BrokerClosed                        // the broker ended the connection; if the broker has stopped, it forgets this delivery, so even records on their last delivery may come again
+	LeaderChanged                       // the partition has a new leader, which delivers the records again with the same count, even if it was the last
 )
 
 // LeaseObserver is an Observer that also learns of deliveries, and of leases that lapse. Both methods must return at

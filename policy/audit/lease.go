@@ -6,17 +6,19 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // leaseReasons are the values of lease.reason for leases that lapsed.
 var leaseReasons = [...]string{
-	policy.LockExpired: "lock_timeout", policy.SessionClosed: "session_closed", policy.ConnectionClosed: "connection_closed",
-	policy.ProxyStopped: "proxy_stopped", policy.Redelivered: redelivered, policy.BrokerClosed: "broker_closed",
+	policy.LockExpired: event.ReasonLockTimeout, policy.SessionClosed: event.ReasonSessionClosed, policy.ConnectionClosed: event.ReasonConnectionClosed,
+	policy.ProxyStopped: event.ReasonProxyStopped, policy.Redelivered: redelivered, policy.BrokerClosed: event.ReasonBrokerClosed,
+	policy.LeaderChanged: event.ReasonLeaderChanged,
 }
 
 const (
-	redelivered     = "redelivered"
-	releasedAtLimit = "released" // lease.reason if a record was released after its last delivery
+	redelivered     = event.ReasonRedelivered
+	releasedAtLimit = event.ReasonReleased // lease.reason if a record was released after its last delivery
 )
 
 // maxLeases limits the ranges in a line about leases, so that the line stays below maxLine even with the longest ranges
@@ -29,7 +31,7 @@ type lease struct {
 	lapsed bool
 	why    policy.LapseReason
 	at     time.Time
-	limit  policy.DeliveryLimit     // when the leases ended
+	limit  policy.DeliveryLimit     // at that time
 	report *policy.DeadLetterReport // if set, the item is only about dead letters
 }
 
@@ -65,7 +67,7 @@ func (a *Auditor) lease(d *policy.Delivery, lapsed bool, why policy.LapseReason,
 	all := joined(l.Acquired, d.Acquired)
 	*l = lease{Delivery: *d, lapsed: lapsed, why: why, at: at}
 	l.Acquired, l.Records = all, nil
-	if lapsed && redelivery(all) {
+	if redelivery(all) {
 		l.limit = a.writer.limits.Of(d.Group)
 	}
 	events := l.events()
@@ -87,7 +89,7 @@ func (a *Auditor) lease(d *policy.Delivery, lapsed bool, why policy.LapseReason,
 
 // last reports whether the broker will not deliver the records again.
 func (l *lease) last(a policy.Acquisition) bool {
-	return l.lapsed && l.why != policy.Redelivered && isLast(a, l.limit)
+	return l.lapsed && l.why != policy.Redelivered && l.why != policy.LeaderChanged && isLast(a, l.limit)
 }
 
 // events returns how many events of each type the lease has.

@@ -117,6 +117,7 @@ func (f *formatter) leases(dst []byte, e *leaseEvent, ranges []policy.Acquisitio
 	dst = append(dst, `],"records":`...)
 	dst = appendOffset(dst, delivered(ranges))
 	if e.typ == shareAcquire {
+		dst = f.deliveryLimit(dst)
 		if ranges[0].LockUntil.IsZero() {
 			return append(dst, `,"lock_timeout_ms":null`...)
 		}

@@ -44,6 +44,8 @@ func TestLapsedAtTheLimit(t *testing.T) {
 	again := r.lapse(0, 5)
 	again.Why = policy.Redelivered
 	r.policy.Lapsed(again)
+	again.Why = policy.LeaderChanged
+	r.policy.Lapsed(again)
 	refused := r.lapse(0, 5)
 	refused.Acquired[0].Forwarded = policy.Reject // it has its dead letter, although the broker refused the Reject
 	r.policy.Lapsed(refused)

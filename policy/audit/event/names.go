@@ -59,6 +59,7 @@ const (
 	ReasonBrokerClosed     = "broker_closed"
 	ReasonProxyStopped     = "proxy_stopped"
 	ReasonRedelivered      = "redelivered"
+	ReasonLeaderChanged    = "leader_changed"
 	ReasonReleased         = "released"
 )
 

@@ -36,3 +36,18 @@ func (c *Control) LostEvents() uint64 {
 	}
 	return n
 }
+
+// Expired reports whether the lock of one of the lease's ranges had expired. A proxy waits two seconds before it gives
+// that as the reason, so a redelivery or the end of the connection may come first.
+func (l *Lease) Expired(r Delivery) bool {
+	const transitMs = 500 // the broker starts a lock before the proxy sees the delivery
+	switch {
+	case l.Reason == ReasonLockTimeout:
+		return true
+	case r.LockMs == nil || l.Reason == ReasonLeaderChanged || l.Reason == ReasonReleased:
+		return false
+	case l.Reason == ReasonRedelivered:
+		return r.HeldMs >= *r.LockMs-transitMs
+	}
+	return r.HeldMs >= *r.LockMs
+}

@@ -35,16 +35,21 @@ func (t *Tracker) sweep(h *holding, now time.Time) {
 
 // lapse marks the selected spans of a partition as lapsed, and queues the report to the observers.
 func (t *Tracker) lapse(h *holding, why policy.LapseReason, which func(*span) bool) {
-	var ended []policy.Acquisition
+	var ended, void []policy.Acquisition
 	for i := range h.spans {
 		if s := &h.spans[i]; which(s) {
 			s.lapsed = true
-			if t.lapsed != nil {
+			switch {
+			case t.lapsed == nil:
+			case s.void:
+				void = append(void, s.acquisition())
+			default:
 				ended = append(ended, s.acquisition())
 			}
 		}
 	}
 	t.tell(h, why, ended)
+	t.tell(h, policy.LeaderChanged, void)
 }
 
 // tell queues a report to the observers. unlock sends it.

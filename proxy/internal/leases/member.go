@@ -112,6 +112,7 @@ func (m *Member) deliver(at policy.PartitionID, spans []span, kept *blob, a *Ans
 		t.enter(kept, h.owner)
 	}
 	t.redelivered(h, spans)
+	h.noteLeader(spans, a)
 	h.client = a.Client
 	h.due = sooner(h.due, spans[0].due()) // all new spans have the same end
 	t.spare = overlay(t.spare[:0], h.spans, spans)
@@ -157,6 +158,7 @@ func (m *Member) holding(at policy.PartitionID, principal string) *holding {
 	m.holdings[at], m.connection.members[m.name] = h, m
 	h.owner.partitions.Add(h, struct{}{})
 	t.partitions++
+	t.join(h)
 	return h
 }
 

@@ -33,7 +33,7 @@ func (m *Member) Settle(o *policy.Outcome) {
 	if r.ClosesSession() { // the broker releases whatever this request does not acknowledge
 		defer m.release(r.Received)
 	}
-	mark := m.applied(o.Reply.Partitions)
+	mark := m.applied(o.Reply.Partitions, r.Received)
 	lock := time.Duration(o.Reply.LockTimeoutMs) * time.Millisecond
 	for i := range asked {
 		d := &asked[i]
@@ -108,17 +108,21 @@ func (m *Member) Forward(d *policy.Decision) {
 	}
 }
 
-// applied marks the partitions whose acknowledgements the broker accepted, and returns the mark.
-func (m *Member) applied(rows []policy.PartitionResult) uint64 {
+// applied marks the partitions whose acknowledgements the broker accepted, and returns the mark. It also notes which
+// partitions the broker no longer leads.
+func (m *Member) applied(rows []policy.PartitionResult, received time.Time) uint64 {
 	t := m.connection.tracker
 	t.marks++
 	mark := t.marks
 	for i := range rows {
 		t.breathe(i + 1)
-		if p := &rows[i]; p.ErrorCode == 0 {
-			if h := m.holdings[policy.PartitionID{Topic: p.TopicID, Index: p.Partition}]; h != nil {
-				h.mark = mark
-			}
+		p := &rows[i]
+		switch h := m.holdings[policy.PartitionID{Topic: p.TopicID, Index: p.Partition}]; {
+		case h == nil:
+		case p.ErrorCode == 0:
+			h.mark = mark
+		case notLeader(p.ErrorCode):
+			h.voidAt(received)
 		}
 	}
 	return mark

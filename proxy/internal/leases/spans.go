@@ -18,6 +18,7 @@ type span struct {
 	lock        time.Duration // duration of the lock; 0: unknown
 	records     *blob         // nil: not kept
 	lapsed      bool          // observers know that the lock has run out
+	void        bool          // the leader has changed since the delivery
 	forwarded   int8          // type of the last forwarded acknowledgement; 0: none
 	dense       bool          // there is a record at each offset
 }

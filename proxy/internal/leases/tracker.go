@@ -36,6 +36,7 @@ const (
 type Tracker struct {
 	mu         sync.Mutex
 	owners     map[string]*owner // by principal
+	shared     map[shareKey]*sharePartition
 	partitions int
 	spans      int
 	bytes      int64 // size of the records that are kept
@@ -61,6 +62,7 @@ type owner struct {
 type holding struct {
 	member    *Member
 	owner     *owner
+	shared    *sharePartition
 	client    *policy.Client // the client that got the latest delivery
 	partition policy.PartitionID
 	spans     []span    // sorted, without overlaps
@@ -73,7 +75,7 @@ type holding struct {
 // New returns a tracker that keeps records of up to keepRecords bytes; 0 keeps none. It calls lapsed for leases that
 // end without an acknowledgement; nil means that nobody needs to know. The caller must call Sweep regularly.
 func New(keepRecords int64, lapsed func(*policy.Lapse)) *Tracker {
-	return &Tracker{owners: make(map[string]*owner), maxBytes: keepRecords, lapsed: lapsed, now: time.Now}
+	return &Tracker{owners: make(map[string]*owner), shared: map[shareKey]*sharePartition{}, maxBytes: keepRecords, lapsed: lapsed, now: time.Now}
 }
 
 // unlock releases the lock, then reports the leases that have lapsed. It must not call observers while it holds the
@@ -115,6 +117,7 @@ func (t *Tracker) owner(name string) *owner {
 func (t *Tracker) forget(h *holding) {
 	t.replace(h, nil)
 	t.partitions--
+	t.leave(h)
 	delete(h.member.holdings, h.partition)
 	if len(h.member.holdings) == 0 {
 		delete(h.member.connection.members, h.member.name)
