@@ -64,7 +64,8 @@ func (s *searcher) line(line []byte) {
 	if at < 0 {
 		return
 	}
-	s.noteCounts(rest[:at], rest[at:])
+	head := rest[:at]
+	s.noteCounts(head, rest[at:])
 	rest = rest[at+len(topicKey):]
 	named, nameless := bytes.HasPrefix(rest, s.topic), bytes.HasPrefix(rest, null)
 	if !named && !nameless && len(s.record.Topic) != 22 {
@@ -79,6 +80,9 @@ func (s *searcher) line(line []byte) {
 		}
 	case !nameless && string(id) != s.record.Topic:
 		return
+	}
+	if !nameless || string(id) == s.record.Topic {
+		s.noteGroup(groupOf(head))
 	}
 	if !s.covers(rest) {
 		return
@@ -103,8 +107,25 @@ func (s *searcher) noteCounts(head, rest []byte) {
 	if highest <= lowestLimit {
 		return
 	}
-	if group := bytes.TrimSuffix(after(head, groupKey), []byte(",")); int(highest) > s.counts[string(group)] {
+	if group := groupOf(head); int(highest) > s.counts[string(group)] {
 		s.counts[string(group)] = int(highest)
+	}
+}
+
+// groupOf returns the group as JSON text. It is the last member of head, the text before the topic.
+func groupOf(head []byte) []byte {
+	at := bytes.LastIndex(head, groupKey)
+	if at < 0 {
+		return nil
+	}
+	return bytes.TrimSuffix(head[at+len(groupKey):], []byte(","))
+}
+
+// noteGroup notes that the current stream has served a group with the record's topic.
+func (s *searcher) noteGroup(group []byte) {
+	const maxPairs = 1 << 16 // clients can invent any number of groups
+	if len(s.served) < maxPairs && !s.served[groupStream{string(group), string(s.stream)}] {
+		s.served[groupStream{string(group), string(s.stream)}] = true
 	}
 }
 

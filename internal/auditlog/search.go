@@ -3,6 +3,7 @@ package auditlog
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"runtime"
 	"slices"
@@ -54,7 +55,11 @@ type finding struct {
 	ids     map[string]bool   // ids of the topic
 	runs    map[string][]*run // by stream id
 	counts  map[string]int    // highest delivery counts by group
+	served  map[groupStream]bool
 }
+
+// groupStream is a group and a stream, both as JSON text.
+type groupStream struct{ group, stream string }
 
 // unnamed is a line that has only the id of its topic.
 type unnamed struct {
@@ -63,7 +68,7 @@ type unnamed struct {
 }
 
 func newFinding() finding {
-	return finding{ids: map[string]bool{}, runs: map[string][]*run{}, counts: map[string]int{}}
+	return finding{ids: map[string]bool{}, runs: map[string][]*run{}, counts: map[string]int{}, served: map[groupStream]bool{}}
 }
 
 // NewSearch returns a Search for r.
@@ -71,6 +76,19 @@ func NewSearch(r Record) *Search {
 	l := &Search{record: r, blocks: sync.Pool{New: func() any { return new([]byte) }}, found: newFinding()}
 	l.found.ids[r.Topic] = true
 	return l
+}
+
+// GroupStreams returns, for each group, the streams with any of its lines about the record's topic.
+func (l *Search) GroupStreams() map[string]map[string]bool {
+	all := map[string]map[string]bool{}
+	for pair := range l.found.served {
+		group := unquoted(pair.group)
+		if all[group] == nil {
+			all[group] = map[string]bool{}
+		}
+		all[group][unquoted(pair.stream)] = true
+	}
+	return all
 }
 
 // HighestCounts returns the highest delivery count of each group that delivered any record more than twice.
@@ -113,6 +131,7 @@ func (l *Search) merge(f *finding) {
 		group = unquoted(group)
 		l.found.counts[group] = max(l.found.counts[group], count)
 	}
+	maps.Copy(l.found.served, f.served)
 	for id := range f.ids {
 		l.found.ids[id] = true
 	}

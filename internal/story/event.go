@@ -1,6 +1,8 @@
 package story
 
 import (
+	"cmp"
+
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -19,12 +21,5 @@ func Parse(line []byte) (*Event, error) {
 	return &Event{*e, line}, nil
 }
 
-// Find returns the range with this offset.
-func Find(ranges []event.Delivery, offset int64) (event.Delivery, bool) {
-	for _, r := range ranges {
-		if int64(r.First) <= offset && offset <= int64(r.Last) {
-			return r, true
-		}
-	}
-	return event.Delivery{}, false
-}
+// Origin returns the stream of the process that saw the event.
+func (e *Event) Origin() string { return cmp.Or(e.RecoveredFrom, e.Stream.ID) }

@@ -1,20 +1,20 @@
 package story
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // unseen returns the deliveries that are missing from the log, and those without an end.
 func (s *Story) unseen() (lacks []Lack) {
-	byCount := slices.Clone(s.Deliveries) // sort again, because the answer with a delivery can come after the next delivery
-	slices.SortStableFunc(byCount, func(a, b *Delivery) int { return cmp.Compare(a.Count, b.Count) })
 	before := 0
-	for _, d := range byCount {
+	for _, d := range s.Deliveries {
 		switch missing := d.Count - before - 1; {
+		case d.Count == 0:
+			continue
 		case missing == 1:
 			lacks = append(lacks, Lack{What: fmt.Sprintf("delivery %d", d.Count-1), To: d.Began()})
 		case missing > 1:
@@ -22,31 +22,61 @@ func (s *Story) unseen() (lacks []Lack) {
 		}
 		before = d.Count
 	}
-	for i, d := range s.Deliveries {
-		if d.Count > 0 && d.State == Acquired && i < len(s.Deliveries)-1 {
-			lacks = append(lacks, Lack{What: fmt.Sprintf("how delivery %d ended", d.Count), From: d.Began(), To: s.Deliveries[i+1].Began()})
+	for i, d := range s.Deliveries[:slices.Index(s.Deliveries, s.Last)] {
+		if next := s.Deliveries[i+1]; d.Count > 0 && d.State == Acquired && next.Count != d.Count {
+			lacks = append(lacks, Lack{What: fmt.Sprintf("how delivery %d ended", d.Count), From: d.Began(), To: next.Began(), Proxy: ProxyOf(d.To.Origin())})
 		}
 	}
 	return lacks
 }
 
-// lost returns the gaps that the log itself reports, for one group.
-func lost(control []*Event, group string) (lacks []Lack) {
-	for _, e := range control {
-		c := e.Control
-		switch {
-		case c == nil:
-		case c.Kind == "skipped":
-			lacks = append(lacks, Lack{What: "events that came too fast to be read"})
-		case c.Kind == "gap" && c.Sink == "" && (len(c.Groups) == 0 || c.GroupsTruncated || slices.Contains(c.Groups, group)):
-			n := uint64(0)
-			for _, of := range c.Lost {
-				n += of
+// Reported returns the gap that a control event reports, if it reports one. What a single sink has lost counts only if
+// its name begins with sink, the one that is being read: see Log.Sink.
+func Reported(e *Event, sink string) (gap Lack, ok bool) {
+	c := e.Control
+	gap = Lack{From: e.At(), To: e.At(), Stream: e.Stream.ID, Proxy: ProxyOf(e.Stream.ID)}
+	switch {
+	case c == nil:
+	case c.Kind == event.KindSkipped:
+		gap = Lack{What: "events that came too fast to be read"}
+	case c.Kind == event.KindMissed:
+		gap.What = fmt.Sprintf("%d requests that the log missed", c.LostEvents())
+	case c.Kind == event.KindGap && (c.Sink == "" || sink != "" && strings.HasPrefix(c.Sink, sink)):
+		gap.What, gap.From, gap.To = fmt.Sprintf("%d events, because the log could not keep up", c.LostEvents()), c.From, c.To
+		if len(c.Groups) > 0 && !c.GroupsTruncated {
+			gap.Groups = c.Groups
+		}
+	case c.Kind == event.KindStart:
+		if i := slices.IndexFunc(c.Previous, func(p event.Previous) bool { return p.Ended == event.CutOff }); i >= 0 {
+			if gap.What, gap.Stream = "the last events before ackproxy was killed", c.Previous[i].Stream; gap.Stream != "" {
+				gap.Proxy = ProxyOf(gap.Stream)
 			}
-			lacks = append(lacks, Lack{What: fmt.Sprintf("%d events, because the log could not keep up", n), From: c.From, To: c.To})
-		case c.Kind == "start" && slices.ContainsFunc(c.Previous, func(p event.Previous) bool { return p.Ended == event.CutOff }):
-			lacks = append(lacks, Lack{What: "the last events before ackproxy was killed", From: e.At(), To: e.At()})
 		}
 	}
-	return lacks
+	return gap, gap.What != ""
+}
+
+// of reports whether the missing events may be from a stream.
+func (l *Lack) of(stream string) bool {
+	if l.Stream != "" {
+		return l.Stream == stream
+	}
+	return l.Proxy == "" || l.Proxy == ProxyOf(stream)
+}
+
+// concerns reports whether events of a group and topic may be missing: the gap names the group, or its proxy has served
+// them.
+func (l *Lack) concerns(in *Scope) bool {
+	switch {
+	case l.Groups != nil:
+		return slices.Contains(l.Groups, in.Group)
+	case l.Stream != "":
+		return in.Streams[l.Stream]
+	}
+	for stream := range in.Streams {
+		if l.of(stream) {
+			return true
+		}
+	}
+	return false
 }

@@ -12,6 +12,11 @@ type Log struct {
 	Streams       []Stream       // that were read
 	Lacks         []Lack         // in addition to those that control events report
 	HighestCounts map[string]int // highest delivery count of any record, by group; may be nil
+	// GroupStreams has, for each group, the streams with any of its events about the record's topic. It may be nil.
+	GroupStreams map[string]map[string]bool
+	// Sink is the start of the name of the sink that was read, such as "kafka:", if the lines that it has lost are not
+	// among Lacks.
+	Sink string
 }
 
 // Stream is the part of one process's log that was read.
@@ -26,6 +31,7 @@ type Lack struct {
 	From   time.Time `json:"from,omitzero"`
 	To     time.Time `json:"to,omitzero"`
 	Proxy  string    `json:"proxy,omitempty"` // whose events are missing; empty means any proxy's
+	Stream string    `json:"-"`               // narrows Proxy to one of its processes; may be empty
 	Groups []string  `json:"-"`               // whose events may be missing; nil means any group's
 }
 

@@ -93,7 +93,7 @@ func short(s *Story) string {
 			if step.Late {
 				out += " late"
 			}
-			if step.Letter {
+			if step.Letter != nil {
 				out += " letter"
 			}
 		}
@@ -121,7 +121,7 @@ func TestTell(t *testing.T) {
 		"released":                 {new(diary).got(1, "a", 1).said(2, "a", "release", accepted), "released: 1 to a release"},
 		"the consumer was killed":  {new(diary).got(1, "a", 1).lapsed(2, "a", 1, "connection_closed"), "lapsed: 1 to a connection_closed"},
 		"rejected":                 {new(diary).got(1, "a", 1).said(2, "a", "reject", accepted), "rejected: 1 to a reject"},
-		"no such record, says it":  {new(diary).got(1, "a", 1).said(2, "a", "gap", accepted), "archived: 1 to a gap"},
+		"no such record, says it":  {new(diary).got(1, "a", 1).said(2, "a", "gap", accepted), "no_record: 1 to a gap"},
 		"a type that nobody knows": {new(diary).got(1, "a", 1).said(2, "a", "other(9)", accepted), "unknown: 1 to a other(9)"},
 		"more time":                {new(diary).got(1, "a", 1).said(25, "a", "renew", accepted).said(40, "a", "accept", accepted), "accepted: 1 to a renew accept"},
 		"refused, and still held":  {new(diary).got(1, "a", 1).said(2, "a", "accept", refused), "acquired: 1 to a accept"},
@@ -129,7 +129,7 @@ func TestTell(t *testing.T) {
 		"refused by half, and came again": {new(diary).got(1, "a", 1).said(2, "a", "accept", moving).got(3, "b", 1).lapsed(4, "b", 1, "session_closed"),
 			"lapsed: 1 to a accept, 1 to b session_closed"},
 		"an answer under way": {new(diary).got(2, "b", 2).said(3, "b", "accept", accepted).got(4, "a", 1).lapsed(9, "a", 1, "lock_timeout"),
-			"accepted: 2 to b accept, 1 to a lock_timeout"},
+			"accepted: 1 to a lock_timeout, 2 to b accept"},
 		"the group begins anew":                 {new(diary).got(2, "b", 1).said(3, "b", "accept", accepted).got(60, "a", 1), "acquired: 1 to b accept, 1 to a"},
 		"the broker ended at the last delivery": {new(diary).got(1, "a", 1).archived(2, "a", 1, "broker_closed"), "unknown: 1 to a broker_closed"},
 		"settled, and accepted anew":            {new(diary).got(1, "a", 1).said(2, "a", "reject", accepted).said(3, "a", "accept", accepted), "rejected: 1 to a reject accept late"},
@@ -151,7 +151,7 @@ func TestTell(t *testing.T) {
 		"dead letter of another":    {new(diary).got(1, "a", 1).ack(2, "a", "reject", accepted, `"same"`, letter("1 produced, 1 forwarded (no answer)")), "rejected: 1 to a reject"},
 		"too many for dead letters": {new(diary).got(1, "a", 1).ack(2, "a", "reject", accepted, `"same"`, letter("1 produced, 1 partitions without dead letters (too many)")), "rejected: 1 to a reject"},
 		"dead letter of an earlier attempt": {new(diary).got(1, "a", 1).ack(2, "a", "reject", moving, `"same"`, letter("1 produced")).said(3, "a", "reject", accepted),
-			"dead_lettered: 1 to a reject letter reject letter"},
+			"dead_lettered: 1 to a reject letter reject"},
 		"released at the limit, with a dead letter": {new(diary).got(1, "a", 5).ack(2, "a", "release", accepted, `"same"`, letter("2 produced, 1 for a release at the delivery limit")).archived(2, "a", 5, "released"),
 			"dead_lettered: 5 to a release letter released; no deliveries 1 to 4"},
 		"released at the limit, and another rejected": {new(diary).got(1, "a", 5).ack(2, "a", "release", accepted, `"same"`, letter("1 produced")).archived(2, "a", 5, "released"),

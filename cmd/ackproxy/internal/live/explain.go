@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
 	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/story"
@@ -19,26 +18,21 @@ type explainedHere struct {
 	Says       string         `json:"says"` // the state in words
 	Deliveries []toldDelivery `json:"deliveries"`
 	Next       string         `json:"next"`
-	Missing    []string       `json:"missing"` // what the log lacks
+	Coverage   string         `json:"coverage"` // whose logs were read
+	Missing    []string       `json:"missing"`  // what the log lacks
 }
 
 type toldDelivery struct {
-	Count     int        `json:"count"`
-	At        time.Time  `json:"at"`
-	LockMs    int64      `json:"lock_ms"`
-	HeldMs    int64      `json:"held_ms"` // 0 if the delivery has not ended
-	Client    string     `json:"client_id"`
-	Principal string     `json:"principal"`
-	Address   string     `json:"address"`
-	Member    *int       `json:"member,omitempty"` // number of the member on the page
-	Said      []toldStep `json:"said"`
-}
-
-type toldStep struct {
-	At   time.Time `json:"at,omitzero"`
-	Bad  bool      `json:"bad"`
-	Lead string    `json:"lead"`
-	Rest string    `json:"rest"`
+	Count     int               `json:"count"`
+	At        time.Time         `json:"at"`
+	LockMs    int64             `json:"lock_ms"`
+	HeldMs    int64             `json:"held_ms"` // 0 if the delivery has not ended
+	Client    string            `json:"client_id"`
+	Principal string            `json:"principal"`
+	Proxy     string            `json:"proxy"`
+	Address   string            `json:"address"`
+	Member    *int              `json:"member,omitempty"` // number of the member on the page
+	Said      []render.Sentence `json:"said"`
 }
 
 // explain answers with the story of one record in a group, made from recent events.
@@ -75,20 +69,14 @@ func (l *Live) stories(ctx context.Context, record auditlog.Record, group string
 }
 
 func (l *Live) explainHere(s *story.Story) explainedHere {
-	out := explainedHere{Explained: render.Explain(s), Says: render.StateWords[s.State].Text, Next: render.Next(s), Missing: []string{}}
+	out := explainedHere{Explained: render.Explain(s), Says: render.Headline(s), Coverage: render.Coverage(s.Proxies), Next: render.Next(s), Missing: []string{}}
 	for _, lack := range s.Lacks {
-		out.Missing = append(out.Missing, lack.What+render.Span(lack))
+		out.Missing = append(out.Missing, render.Lack(lack))
 	}
 	for _, d := range s.Deliveries {
 		a := &d.To.Actor
 		told := toldDelivery{Count: d.Count, At: d.Began(), LockMs: d.Lock.Milliseconds(), Client: d.To.Client(), Principal: a.Principal, Address: a.Address,
-			Member: l.Number(s.Record.Group, a.MemberID), Said: []toldStep{}}
-		t := render.Teller{Hear: func(s render.Sentence) {
-			told.Said = append(told.Said, toldStep{s.At, s.Style == term.Red || s.Style == term.Alarm, s.Lead, s.Rest})
-		}}
-		for i := range d.Steps {
-			t.Step(d, &d.Steps[i])
-		}
+			Member: l.Number(s.Record.Group, a.MemberID), Said: render.Steps(s, d), Proxy: d.To.Proxy.Instance}
 		if len(d.Steps) > 0 {
 			told.HeldMs = d.Steps[0].Held.Milliseconds()
 		}

@@ -167,8 +167,8 @@ func TestImpossibleOffsets(t *testing.T) {
 		m.add(e)
 	}
 	w := m.windows.Values()[0]
-	if first, last := w.bounds(m.end); first != 5 || last != 9 || m.runs != 1 {
-		t.Errorf("%d to %d in %d runs", first, last, m.runs)
+	if first, last := w.bounds(m.scope(w)); first != 5 || last != 9 || m.size != 1 {
+		t.Errorf("%d to %d in %d runs", first, last, m.size)
 	}
 }
 
@@ -187,8 +187,8 @@ func TestWindowIsBounded(t *testing.T) {
 		got(first)
 	}
 	w := m.windows.Values()[0]
-	if first, last := w.bounds(m.end); last-first > most || m.runs != len(w.runs) || len(w.runs) > most/100+1 {
-		t.Errorf("%d to %d in %d runs, %d counted", first, last, len(w.runs), m.runs)
+	if first, last := w.bounds(m.scope(w)); last-first > most || m.size != len(w.runs) || len(w.runs) > most/100+1 {
+		t.Errorf("%d to %d in %d runs, %d counted", first, last, len(w.runs), m.size)
 	}
 	if !slices.IsSortedFunc(w.runs, func(a, b run) int { return int(a.first - b.first) }) {
 		t.Error("runs are not ascending")
@@ -197,15 +197,17 @@ func TestWindowIsBounded(t *testing.T) {
 
 // TestRuns checks that equal neighbours form one run, that held records name their member, and that gaps are unknown.
 func TestRuns(t *testing.T) {
-	by := &member{n: 7}
-	v := runsView{end: 5000, runs: []run{
-		{1, 2, delivery{state: story.Accepted, count: 1, at: 1}}, {3, 3, delivery{state: story.Accepted, count: 1, at: 2}}, {4, 4, delivery{state: story.Accepted, count: 2}},
-		{6, 7, delivery{state: story.Acquired, count: 1, to: by, at: 1, until: 9000}}, {8, 8, delivery{state: story.Acquired, count: 1, to: by, at: 2, until: 9000}},
-		{9, 9, delivery{state: story.Released, count: 1, doubt: true}},
-	}}
-	got, err := json.Marshal(v)
-	if want := `[[1,3,"accepted",1],[4,4,"accepted",2],[5,5,"unknown",0],[6,7,"acquired",1,7,9],[8,8,"acquired",1,7,9],[9,9,"unknown",1]]`; err != nil || string(got) != want {
-		t.Errorf("%v, %s, want %s", err, got, want)
+	b, m := broker{now: time.UnixMilli(1000)}, newModel()
+	got := func(ranges string) string {
+		return b.event("share.acquire", "m", `"lease":{"ranges":[`+ranges+`],"lock_timeout_ms":8000}`)
+	}
+	feedLines(t, m, got(`{"first":9,"last":9,"count":1}`), b.gap())
+	b.now = b.now.Add(time.Microsecond)
+	feedLines(t, m, got(`{"first":1,"last":2,"count":1},{"first":6,"last":7,"count":1}`),
+		got(`{"first":3,"last":3,"count":1},{"first":4,"last":4,"count":2},{"first":8,"last":8,"count":1}`), b.ack("m", 1, 4, "accept", "", `{"state":"accepted"}`))
+	text, err := json.Marshal(m.windowView(m.windows.Values()[0], b.now).Runs)
+	if want := `[[1,3,"accepted",1],[4,4,"accepted",2],[5,5,"unknown",0],[6,7,"acquired",1,0,9000],[8,8,"acquired",1,0,9000],[9,9,"unknown",1]]`; err != nil || string(text) != want {
+		t.Errorf("%v, %s, want %s", err, text, want)
 	}
 }
 
@@ -229,4 +231,15 @@ func TestRatesOfGroup(t *testing.T) {
 
 func opener(a *audit.Auditor) func(context.Context) auditlog.Source {
 	return func(ctx context.Context) auditlog.Source { return auditlog.Follow(ctx, a.Follow()) }
+}
+
+func feedLines(t *testing.T, m *model, lines ...string) {
+	t.Helper()
+	for _, line := range lines {
+		e, err := story.Parse([]byte(line))
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.add(e)
+	}
 }

@@ -3,8 +3,6 @@ package live
 import (
 	"cmp"
 	"fmt"
-	"slices"
-	"time"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
@@ -17,7 +15,7 @@ const (
 	maxWindows = 1 << 15
 	maxMembers = 1 << 15
 	maxGroups  = 1 << 9      // groups with their own rates
-	maxRuns    = 1 << 20     // in all windows
+	maxSize    = 1 << 20     // events that the runs of all windows remember
 	maxOffset  = 1<<53 - 1   // largest exact number in JavaScript
 	maxRange   = int64(most) // records; nobody receives more at once
 )
@@ -27,12 +25,20 @@ type model struct {
 	windows *simplelru.LRU[windowKey, *window]
 	members *simplelru.LRU[memberKey, *member]
 	joined  int   // number of members so far
-	runs    int   // in all windows
+	size    int   // of all windows
 	end     int64 // time of the latest event, in microseconds
 	rates   *rates
 	groups  *simplelru.LRU[string, *rates] // rates of the latest groups
 	notes   notes
 	survey  survey
+
+	facts *simplelru.LRU[string, *groupFacts] // by group
+	sink  string                              // see story.Log.Sink
+	gaps  []story.Lack                        // that the log has reported
+	lacks []story.Lack                        // gaps, and those of Config.Lacks
+	chaos map[string]Note                     // armed scenarios by stream
+	proxy string                              // of the first member
+	fleet bool                                // members have different proxies
 }
 
 // windowKey identifies a share partition. A re-created topic has a new id.
@@ -45,10 +51,11 @@ type memberKey struct{ group, id string }
 
 // member is a member of a share group.
 type member struct {
-	n             int // unique number, which decides the letter and the colour on the page
-	group, client string
-	gone          bool  // the member has left, and no event came since
-	heard         int64 // time of its latest event, in microseconds
+	n                 int // unique number, which decides the letter and the colour on the page
+	group, id, client string
+	proxy             string
+	gone              bool  // the member has left, and no event came since
+	heard             int64 // time of its latest event, in microseconds
 	holding
 }
 
@@ -62,9 +69,10 @@ type holding struct {
 }
 
 func newModel() *model {
-	m := &model{notes: notes{}, rates: newRates()}
+	m := &model{notes: notes{}, chaos: map[string]Note{}, rates: newRates()}
 	m.groups, _ = simplelru.NewLRU[string, *rates](maxGroups, nil)
-	m.windows, _ = simplelru.NewLRU(maxWindows, func(_ windowKey, w *window) { m.runs -= len(w.runs) })
+	m.windows, _ = simplelru.NewLRU(maxWindows, func(_ windowKey, w *window) { m.size -= w.size })
+	m.facts, _ = simplelru.NewLRU[string, *groupFacts](maxWindows, nil)
 	m.members, _ = simplelru.NewLRU[memberKey, *member](maxMembers, nil)
 	return m
 }
@@ -73,15 +81,13 @@ func newModel() *model {
 func (m *model) add(e *story.Event) {
 	m.end = max(m.end, e.At().UnixMicro())
 	switch e.Type {
-	case "audit.control":
-		if c := e.Control; c != nil && c.Kind == "gap" {
-			m.gap(c, e.At())
-		}
-	case "share.session":
+	case event.TypeControl:
+		m.control(e)
+	case event.TypeSession:
 		if member, ok := m.members.Peek(memberKey{e.Target.Group, e.Actor.MemberID}); ok {
 			member.gone = true
 		}
-	case "share.acquire", "share.ack", "share.lease_lapsed", "share.presumed_archived":
+	case event.TypeAcquire, event.TypeAck, event.TypeLeaseLapsed, event.TypePresumedArchived, event.TypeDeadLetter:
 		if w := m.window(e); w != nil {
 			m.change(w, e)
 		}
@@ -90,19 +96,22 @@ func (m *model) add(e *story.Event) {
 
 // change applies an event to a window.
 func (m *model) change(w *window, e *story.Event) {
-	before := len(w.runs)
+	before := w.size
 	by := m.member(e)
+	w.learn(e)
+	m.notes.deadLetters(e, w)
 	switch e.Type {
-	case "share.acquire":
-		w.lock = cmp.Or(e.Lease.LockTimeoutMs, w.lock)
+	case event.TypeAcquire:
 		m.acquire(w, e, by)
-	case "share.ack":
+	case event.TypeAck:
 		m.ack(w, e, by)
+	case event.TypeDeadLetter:
+		m.deadLetter(w, e, by)
 	default:
 		m.lapse(w, e, by)
 	}
-	w.trim(m.end)
-	for m.runs += len(w.runs) - before; m.runs > maxRuns; {
+	w.trim(m.scope(w))
+	for m.size += w.size - before; m.size > maxSize; {
 		m.windows.RemoveOldest()
 	}
 }
@@ -123,6 +132,7 @@ func (m *model) window(e *story.Event) *window {
 	}
 	if !ok {
 		w = &window{group: t.Group, partition: t.Partition}
+		w.facts, w.streams = m.factsOf(t)
 	}
 	m.windows.Add(key, w) // marks it as the newest
 
@@ -138,12 +148,17 @@ func (m *model) member(e *story.Event) *member {
 	key := memberKey{e.Target.Group, e.Actor.MemberID}
 	by, ok := m.members.Get(key)
 	if !ok {
-		by = &member{n: m.joined, group: key.group, client: e.Client()}
-		if confirmed(e) { // an unproven member must not replace another one
+		by = &member{n: m.joined, group: key.group, id: key.id, client: e.Client()}
+		if confirmed(e) && e.Type != event.TypeDeadLetter { // an unproven member must not replace another one
 			m.joined++
 			m.members.Add(key, by)
 		}
 	}
+	if e.Type == event.TypeDeadLetter { // the member may have left long ago
+		return by
+	}
+	by.proxy, m.proxy = e.Proxy.Instance, cmp.Or(m.proxy, e.Proxy.Instance)
+	m.fleet = m.fleet || by.proxy != m.proxy
 	by.heard = e.At().UnixMicro()
 	by.gone = e.Request.ClosesSession || e.Type != "share.acquire" && by.gone || e.Lease.Reason == "connection_closed" || e.Lease.Reason == "session_closed"
 	return by
@@ -152,70 +167,6 @@ func (m *model) member(e *story.Event) *member {
 // ranged reports whether the page can show a range.
 func ranged(first, last int64) bool {
 	return 0 <= first && first <= last && last <= maxOffset && last-first < maxRange
-}
-
-func (m *model) acquire(w *window, e *story.Event, by *member) {
-	at := e.At().UnixMicro()
-	for _, r := range e.Lease.Ranges {
-		if !ranged(int64(r.First), int64(r.Last)) {
-			continue
-		}
-		got := delivery{state: story.Acquired, count: int32(r.Count), to: by, at: at}
-		if e.Lease.LockTimeoutMs > 0 {
-			got.until = at + e.Lease.LockTimeoutMs*1000
-		}
-		w.edit(int64(r.First), int64(r.Last), func(old run) delivery {
-			if old.at > at || old.at == at && old.to == by || old.over(at) { // an earlier event already has the result of this delivery
-				return old.delivery
-			}
-			return got
-		})
-		if n := int64(r.Last-r.First) + 1; r.Count > 1 {
-			w.recent.at(e.At()).Again += n
-			m.count(w, e, again, n)
-		}
-	}
-}
-
-// about returns the delivery that an event refers to. latest says whether it is the latest delivery of the run, or a
-// newer one that the log lacks.
-func about(old *delivery, by *member, held event.Delivery, e *story.Event) (d delivery, latest bool) {
-	if old.to == by && (held.Count == 0 || old.count == 0 || old.count == int32(held.Count)) {
-		return *old, true
-	}
-	d = delivery{count: int32(held.Count), to: by}
-	if held.Count > 0 {
-		d.state, d.at = story.Acquired, held.Acquired.UnixMicro()
-		if held.LockMs != nil {
-			d.until = d.at + int64(*held.LockMs*1000)
-		}
-	}
-	if old.state != "" && d.at <= old.at || old.over(cmp.Or(d.at, e.At().UnixMicro())) {
-		return d, false
-	}
-	return d, true
-}
-
-func (m *model) lapse(w *window, e *story.Event, by *member) {
-	for _, r := range e.Lease.Ranges {
-		if !ranged(int64(r.First), int64(r.Last)) {
-			continue
-		}
-		w.edit(int64(r.First), int64(r.Last), func(old run) delivery {
-			d, latest := about(&old.delivery, by, r, e)
-			if !latest {
-				return old.delivery
-			}
-			d.state = d.state.Ended(e)
-			d.spoken(e)
-			return d
-		})
-		if e.Lease.Reason == "lock_timeout" {
-			n := int64(r.Last-r.First) + 1
-			w.recent.at(e.At()).Lapsed += n
-			m.count(w, e, lapsed, n)
-		}
-	}
 }
 
 // count counts records of a window.
@@ -227,35 +178,4 @@ func (m *model) count(w *window, e *story.Event, what int, records int64) {
 	}
 	m.rates.add(e, what, records)
 	group.add(e, what, records)
-}
-
-// gap handles events that the log has lost.
-func (m *model) gap(c *event.Control, at time.Time) {
-	lost := uint64(0)
-	for _, n := range c.Lost {
-		lost += n
-	}
-	groups := c.Groups
-	if len(groups) == 0 || c.GroupsTruncated {
-		groups = nil
-	}
-	if c.Sink != "" { // only one sink lost them
-		m.notes.add(Note{Kind: "audit_gap", Lost: lost, Reason: cmp.Or(c.Reason, c.Sink)}, at)
-		return
-	}
-	m.notes.add(Note{Kind: "audit_gap", Lost: lost, Reason: cmp.Or(c.Reason, "queue_full")}, at)
-	m.miss(groups)
-}
-
-// miss handles missing events of some groups, or of all. After that, the state of unsettled records is uncertain.
-func (m *model) miss(groups []string) {
-	for _, w := range m.windows.Values() {
-		if groups != nil && !slices.Contains(groups, w.group) {
-			continue
-		}
-		for i := range w.runs {
-			w.runs[i].doubt = true
-		}
-		w.changed++
-	}
 }

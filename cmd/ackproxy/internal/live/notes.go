@@ -11,13 +11,14 @@ import (
 
 // Note is a problem that needs attention. Its kind decides which fields are set. The page writes the sentence.
 type Note struct {
-	Kind string `json:"kind"`           // lock_ending, audit_gap, page_behind, dead_letters_waiting, dead_letters_refused, policy_failed, anomaly
+	Kind string `json:"kind"`           // a key of sentences in page/panels.js, or any other with Text
 	Time int64  `json:"time,omitempty"` // the latest, in milliseconds
 
-	Group     string `json:"group,omitempty"`
-	Topic     string `json:"topic,omitempty"`
-	Partition *int32 `json:"partition,omitempty"`
-	Offset    *int64 `json:"offset,omitempty"`
+	Group     string   `json:"group,omitempty"`
+	Groups    []string `json:"groups,omitempty"` // only audit_gap
+	Topic     string   `json:"topic,omitempty"`
+	Partition *int32   `json:"partition,omitempty"`
+	Offset    *int64   `json:"offset,omitempty"`
 
 	Client  string `json:"client_id,omitempty"` // only lock_ending, like Until
 	Until   int64  `json:"until,omitempty"`
@@ -43,7 +44,7 @@ func ChaosNote(scenario string, dryRun bool, until time.Time) Note {
 }
 
 // key returns what distinguishes notes of the same kind.
-func (n *Note) key() string { return n.Policy + n.Anomaly + n.Reason }
+func (n *Note) key() string { return n.Policy + n.Anomaly + n.Reason + n.Proxy }
 
 const (
 	remembered = 10 * time.Minute
@@ -66,7 +67,10 @@ func (all notes) add(n Note, at time.Time) {
 		old = &n
 		all[key] = old
 	} else {
-		old.Lost += n.Lost
+		old.Lost, old.Records = old.Lost+n.Lost, old.Records+n.Records
+		if old.Groups = slices.Compact(slices.Sorted(slices.Values(append(old.Groups, n.Groups...)))); len(old.Groups) > maxNotes {
+			old.Groups = old.Groups[:maxNotes]
+		}
 		old.Error, old.Partition = n.Error, n.Partition
 	}
 	old.Times++
@@ -80,7 +84,20 @@ func (all notes) ack(e *story.Event, w *window) {
 	}
 	for i := range e.Policy {
 		if a := &e.Policy[i]; a.Action == "failed" {
-			all.add(Note{Kind: "policy_failed", Policy: a.Name, Error: a.Error, Did: a.Did}, e.At())
+			all.add(Note{Kind: "policy_failed", Policy: a.Name, Error: a.Error, Did: a.Did, Group: w.group}, e.At())
+		}
+	}
+}
+
+// deadLetters adds notes for dead letters without their payload.
+func (all notes) deadLetters(e *story.Event, w *window) {
+	for i := range e.DeadLetters {
+		if l := &e.DeadLetters[i]; l.LacksPayload() {
+			n := Note{Kind: "payload_missing", Reason: cmp.Or(l.PayloadReason, l.Payload), Group: w.group, Topic: w.topic, Partition: &w.partition}
+			for _, r := range l.Ranges {
+				n.Records += int64(r.Last-r.First) + 1
+			}
+			all.add(n, e.At())
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/story"
 )
 
 // survey summarises all windows. It is made once a second for all viewers.
@@ -32,6 +34,7 @@ type groupView struct {
 type memberView struct {
 	N      int    `json:"n"`
 	Client string `json:"client_id"`
+	Proxy  string `json:"proxy,omitempty"` // if there are several
 	Held   int64  `json:"held"`
 	Oldest int64  `json:"oldest_ms"`
 	Late   bool   `json:"late"`
@@ -64,20 +67,21 @@ func (m *model) surveyed(now time.Time) *survey {
 // look updates which members hold records of a window, and since when.
 func (m *model) look(w *window) {
 	w.ends = 0
+	in := m.scope(w)
 	for i := range w.runs {
 		r := &w.runs[i]
-		if r.stateAt(m.end) != "acquired" {
+		if r.Result(in).State != story.Acquired {
 			continue
 		}
 		r.to.held += r.records()
-		if r.until == 0 {
+		if r.Until == 0 {
 			continue
 		}
-		if w.ends == 0 || r.until < w.ends {
-			w.ends = r.until
+		if w.ends == 0 || r.Until < w.ends {
+			w.ends = r.Until
 		}
-		if h := &r.to.holding; h.first == 0 || r.until < h.first {
-			h.first, h.lock, h.in, h.at = r.until, w.lock, w, r.first
+		if h := &r.to.holding; h.first == 0 || r.Until < h.first {
+			h.first, h.lock, h.in, h.at = r.Until, w.lock, w, r.first
 		}
 	}
 }
@@ -105,7 +109,7 @@ func (m *model) people(members []*member, now time.Time) {
 	v := &m.survey.groups
 	v.Total, v.Rows = len(groups), make([]groupView, 0, len(groups))
 	for name, of := range groups {
-		v.Rows = append(v.Rows, groupOf(name, of, now))
+		v.Rows = append(v.Rows, m.groupOf(name, of, now))
 	}
 	if len(v.Rows) > groupRows { // keep those with the oldest locks
 		slices.SortFunc(v.Rows, func(a, b groupView) int {
@@ -116,7 +120,7 @@ func (m *model) people(members []*member, now time.Time) {
 	slices.SortFunc(v.Rows, func(a, b groupView) int { return strings.Compare(a.Group, b.Group) })
 }
 
-func groupOf(name string, of []*member, now time.Time) groupView {
+func (m *model) groupOf(name string, of []*member, now time.Time) groupView {
 	g := groupView{Group: name, Members: len(of)}
 	byN := func(a, b *member) int { return cmp.Compare(a.n, b.n) }
 	if len(of) > memberRows {
@@ -132,7 +136,7 @@ func groupOf(name string, of []*member, now time.Time) groupView {
 		if i >= memberRows {
 			continue
 		}
-		v := memberView{N: by.n, Client: by.client, Held: by.held, Late: lateLock(by.first, by.lock, now)}
+		v := memberView{N: by.n, Client: by.client, Proxy: m.named(by.proxy), Held: by.held, Late: lateLock(by.first, by.lock, now)}
 		if by.first > 0 {
 			v.Oldest = max(0, by.lock-(by.first/1000-now.UnixMilli()))
 		}

@@ -18,6 +18,7 @@ type diary struct {
 	of      map[windowKey]map[int64][]*story.Event
 	control []*story.Event
 	end     time.Time
+	highest int // delivery count
 }
 
 func (d *diary) add(e *story.Event) {
@@ -40,6 +41,7 @@ func (d *diary) add(e *story.Event) {
 		}
 	}
 	for _, r := range e.Lease.Ranges {
+		d.highest = max(d.highest, r.Count)
 		note(r.First, r.Last)
 	}
 	for _, r := range e.Ack.Asked {
@@ -60,7 +62,7 @@ func (d *diary) compare(t *testing.T, m *model, all bool) map[story.State]int {
 		shown := map[int64]story.State{}
 		for i := range w.runs {
 			for o := w.runs[i].first; o <= w.runs[i].last; o++ {
-				shown[o] = w.runs[i].stateAt(m.end)
+				shown[o] = w.runs[i].Result(m.scope(w)).State
 			}
 		}
 		for offset, events := range records {
@@ -68,16 +70,13 @@ func (d *diary) compare(t *testing.T, m *model, all bool) map[story.State]int {
 			if forgotten && !all {
 				continue
 			}
-			told := story.Tell(offset, slices.Concat(events, d.control), story.Log{End: d.end})
+			told := story.Tell(offset, slices.Concat(events, d.control), story.Log{End: d.end, HighestCounts: map[string]int{key.group: d.highest}})
 			if len(told) != 1 {
 				t.Fatalf("%d stories of %v/%d", len(told), key, offset)
 			}
 			state, ok := shown[offset]
 			if forgotten && told[0].State.Settled() {
 				continue
-			}
-			if state == story.Unknown && len(d.control) > 0 && !told[0].State.Settled() {
-				continue // after lost events, another member may have acknowledged it, which does not show who holds it
 			}
 			if state != told[0].State && (ok || told[0].State != story.Unknown) {
 				t.Errorf("%v/%d is %q on the page, and explain says %s", key, offset, state, told[0].State)

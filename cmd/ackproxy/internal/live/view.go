@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // query describes the viewer's screen.
@@ -44,6 +45,7 @@ type windowView struct {
 	Partition int32          `json:"partition"`
 	Start     int64          `json:"start"`
 	End       int64          `json:"end"`
+	InFlight  int64          `json:"in_flight"` // records that are held, or wait for their next delivery
 	Lock      int64          `json:"lock_ms"`
 	Lapsed    int64          `json:"lapsed"`
 	Refused   int64          `json:"refused"`
@@ -53,10 +55,11 @@ type windowView struct {
 }
 
 // runsView encodes runs as short arrays: first offset, last offset, state, delivery count. Held runs also have the
-// number of the member and the end of the lock.
+// number of the member and the end of the lock. Others may have two zeros there, followed by the assumed delivery limit
+// and by whether the dead letter lacks its payload.
 type runsView struct {
 	runs []run
-	end  int64
+	in   *story.Scope
 }
 
 // MarshalJSON implements json.Marshaler.
@@ -64,23 +67,26 @@ func (v runsView) MarshalJSON() ([]byte, error) {
 	b := append(make([]byte, 0, 2+60*len(v.runs)), '[')
 	for i := 0; i < len(v.runs); i++ {
 		r := &v.runs[i]
-		state, last := r.stateAt(v.end), r.last
+		result, last := r.Result(v.in), r.last
+		state := result.State
 		if i > 0 {
 			b = append(b, ',')
 			if before := v.runs[i-1].last + 1; before < r.first { // no remembered event mentions the offsets in between
 				b = fmt.Appendf(b, `[%d,%d,"unknown",0],`, before, r.first-1)
 			}
 		}
-		for ; state != "acquired" && i+1 < len(v.runs) && v.runs[i+1].alike(last, state, r.count, v.end); i++ {
+		for ; state != "acquired" && i+1 < len(v.runs) && v.runs[i+1].alike(last, r, result, v.in); i++ {
 			last = v.runs[i+1].last
 		}
 		b = append(strconv.AppendInt(append(b, '['), r.first, 10), ',')
 		b = append(strconv.AppendInt(b, last, 10), `,"`...)
 		b = append(append(b, state...), `",`...)
-		b = strconv.AppendInt(b, int64(r.count), 10)
+		b = strconv.AppendInt(b, int64(r.Count), 10)
 		if state == "acquired" {
 			b = append(strconv.AppendInt(append(b, ','), int64(r.to.n), 10), ',')
-			b = strconv.AppendInt(b, r.until/1000, 10)
+			b = strconv.AppendInt(b, r.Until/1000, 10)
+		} else if result.AssumedLimit > 0 || r.LacksPayload() {
+			b = fmt.Appendf(b, ",0,0,%d,%t", result.AssumedLimit, r.LacksPayload())
 		}
 		b = append(b, ']')
 	}
@@ -88,18 +94,24 @@ func (v runsView) MarshalJSON() ([]byte, error) {
 }
 
 // alike reports whether a run continues another one and looks the same.
-func (r *run) alike(last int64, state story.State, count int32, end int64) bool {
-	return r.first == last+1 && r.count == count && r.stateAt(end) == state
+func (r *run) alike(last int64, other *run, result story.Result, in *story.Scope) bool {
+	return r.first == last+1 && r.Count == other.Count && r.LacksPayload() == other.LacksPayload() && r.Result(in) == result
 }
 
 func (m *model) windowView(w *window, now time.Time) windowView {
-	start, end := w.bounds(m.end)
+	in := m.scope(w)
+	start, end := w.bounds(in)
 	sum := w.recent.sum(now)
 	v := windowView{ID: w.id, Group: w.group, Topic: w.topic, Partition: w.partition, Start: start, End: end, Lock: w.lock,
-		Lapsed: sum.Lapsed, Refused: sum.Refused, Again: sum.Again, Members: map[int]string{}, Runs: runsView{w.runs, m.end}}
+		Lapsed: sum.Lapsed, Refused: sum.Refused, Again: sum.Again, Members: map[int]string{}, Runs: runsView{w.runs, in}}
 	for i := range w.runs {
-		if r := &w.runs[i]; r.state == "acquired" {
+		r := &w.runs[i]
+		switch state := r.Result(in).State; {
+		case state == story.Acquired:
 			v.Members[r.to.n] = r.to.client
+			v.InFlight += r.records()
+		case state.Waiting():
+			v.InFlight += r.records()
 		}
 	}
 	return v
@@ -111,7 +123,10 @@ func (v *viewer) next(now time.Time, cfg *Config) ([]byte, error) {
 	v.feed.mu.Lock()
 	defer v.feed.mu.Unlock()
 	m := v.feed.model
-	if w := v.find(m); w != nil && w.changed != v.opened {
+	if err := v.part(parts, "behind", v.feed.behind(now)); err != nil {
+		return nil, err
+	}
+	if w := v.find(m); w != nil && (w.changed != v.opened || now.Unix() != v.second) { // gaps and time change states, too
 		v.opened = w.changed
 		if err := v.part(parts, "open", m.windowView(w, now)); err != nil {
 			return nil, err
@@ -126,6 +141,18 @@ func (v *viewer) next(now time.Time, cfg *Config) ([]byte, error) {
 	return json.Marshal(parts)
 }
 
+// behind returns by how many seconds the model lags behind the log, or 0 if it keeps up.
+func (f *feed) behind(now time.Time) int64 {
+	lag := now.Sub(time.UnixMicro(f.model.end))
+	if f.model.end == 0 {
+		lag = now.Sub(f.behindSince)
+	}
+	if f.behindSince.IsZero() || now.Sub(f.behindSince) < backlogWait {
+		return 0
+	}
+	return max(1, int64(lag.Seconds()))
+}
+
 // slow adds the parts that change once a second.
 func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config) error {
 	s := m.surveyed(now)
@@ -136,7 +163,11 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 	for _, w := range v.shown {
 		rows.Rows = append(rows.Rows, m.windowView(w, now))
 	}
-	notes := slices.Concat(s.locks[:min(2, len(s.locks))], cfg.notes(), m.notes.latest(now))
+	given := cfg.notes()
+	if !slices.ContainsFunc(given, func(n Note) bool { return n.Kind == event.KindChaosArmed }) {
+		given = append(m.chaosNotes(now), given...)
+	}
+	notes := slices.Concat(s.locks[:min(2, len(s.locks))], given, m.notes.latest(now))
 	for name, part := range map[string]any{
 		"proxy": cfg.About(), "windows": rows, "groups": s.groups, "attention": append([]Note{}, notes...), "rates": m.ratesView(v.filter, now),
 	} {
@@ -199,7 +230,7 @@ func (v *viewer) choose(m *model, now time.Time) {
 	var all []scored
 	find := strings.ToLower(v.filter)
 	for _, w := range m.windows.Values() {
-		if w.matches(find) {
+		if w.matches(find, m.scope(w)) {
 			all = append(all, scored{w, w.score(v.sort, now)})
 		}
 	}
@@ -213,11 +244,13 @@ func (v *viewer) choose(m *model, now time.Time) {
 
 // matches reports whether the text is in the name of the group or topic, or in the name of a member that holds records
 // of the window.
-func (w *window) matches(text string) bool {
+func (w *window) matches(text string, in *story.Scope) bool {
 	if text == "" || strings.Contains(strings.ToLower(w.id), text) {
 		return true
 	}
-	return slices.ContainsFunc(w.runs, func(r run) bool { return r.state == "acquired" && strings.Contains(strings.ToLower(r.to.client), text) })
+	return slices.ContainsFunc(w.runs, func(r run) bool {
+		return r.Result(in).State == story.Acquired && (strings.Contains(strings.ToLower(r.to.client), text) || strings.EqualFold(r.to.proxy, text))
+	})
 }
 
 // score returns the sort value of a window. High values come first.

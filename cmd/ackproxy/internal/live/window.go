@@ -15,13 +15,8 @@ const (
 // delivery is the latest delivery of some records, with its result. The zero value means that no event mentions the
 // records.
 type delivery struct {
-	state     story.State
-	count     int32 // 0 if the log does not have it
-	to        *member
-	at, until int64 // time of the delivery and end of the lock, in microseconds; 0 if unknown
-	settled   int64 // when the acknowledgement was sent that settled the records; 0 if none did
-	doubt     bool  // the log has lost events since the last one about these records
-	lettered  bool  // an acknowledgement so far has made a dead letter
+	story.Latest
+	to *member
 }
 
 // run is a range of records with the same delivery and state.
@@ -42,7 +37,11 @@ type window struct {
 	changed      int64 // number of changes
 	recent       recent
 	spare        []run
-	ends         int64 // when the first lock expires, in microseconds, at the time of the last survey; 0 if nothing is held
+	size         int // events that the runs remember
+	forgotten    forgotten
+	facts        *groupFacts
+	streams      map[string]bool // that have served the group with the topic
+	ends         int64           // when the first lock expires, in microseconds, at the time of the last survey; 0 if nothing is held
 }
 
 // edit calls change for each run between two offsets. change returns the new delivery. Unknown offsets come with the
@@ -86,13 +85,21 @@ func (w *window) edit(first, last int64, change func(run) delivery) {
 		w.put(w.runs[j])
 		j++
 	}
+	w.size += sizeOf(w.spare) - sizeOf(w.runs[i:j])
 	w.runs = slices.Replace(w.runs, i, j, w.spare...)
 	w.changed++
 }
 
+func sizeOf(runs []run) (n int) {
+	for i := range runs {
+		n += runs[i].Size()
+	}
+	return n
+}
+
 // put appends a run, and joins it with the previous one if possible.
 func (w *window) put(r run) {
-	if r.state == "" {
+	if r.Size() == 0 {
 		return
 	}
 	if n := len(w.spare) - 1; n >= 0 && w.spare[n].last+1 == r.first && w.spare[n].delivery == r.delivery {
@@ -102,54 +109,14 @@ func (w *window) put(r run) {
 	w.spare = append(w.spare, r)
 }
 
-// stateAt returns the state of the records at the end of the log. If their lock expired long ago, the log lacks what
-// happened, and the state is unknown.
-func (d *delivery) stateAt(end int64) story.State {
-	if d.state == story.Acquired && d.until > 0 && end-d.until > story.Noticed.Microseconds() || d.doubt && !d.state.Settled() {
-		return story.Unknown
-	}
-	return d.state.Kept(d.lettered)
-}
-
-// over reports whether a delivery at this time does not count, because it was already on its way when the broker
-// settled the record.
-func (d *delivery) over(at int64) bool {
-	return d.settled > 0 && at < d.settled+story.UnderWay.Microseconds()
-}
-
-// say applies an acknowledgement.
-func (d *delivery) say(s story.Step) {
-	d.lettered = d.lettered || s.Letter
-	s.Letter = d.lettered
-	d.state = d.state.Said(s)
-	if until := s.Renewed(); !until.IsZero() && !d.state.Settled() {
-		d.until = until.UnixMicro()
-	}
-	d.spoken(s.Event)
-}
-
-// spoken notes that an event mentioned the delivery.
-func (d *delivery) spoken(e *story.Event) {
-	d.doubt = false
-	if d.state.Final() {
-		d.settled = e.At().UnixMicro()
-	}
-}
-
-// open reports whether the group will see the records again, as far as is known.
-func (d *delivery) open(end int64) bool {
-	s := d.stateAt(end)
-	return !s.Settled() && s != story.Unknown
-}
-
 // bounds returns the first open record and the last delivered one. If no record is open, first is last + 1.
-func (w *window) bounds(end int64) (first, last int64) {
+func (w *window) bounds(in *story.Scope) (first, last int64) {
 	if len(w.runs) == 0 {
 		return 0, -1
 	}
 	last = w.runs[len(w.runs)-1].last
 	for i := range w.runs {
-		if w.runs[i].open(end) {
+		if s := w.runs[i].Result(in).State; s == story.Acquired || s.Waiting() {
 			return w.runs[i].first, last
 		}
 	}
@@ -157,16 +124,20 @@ func (w *window) bounds(end int64) (first, last int64) {
 }
 
 // trim forgets records far before the first open one.
-func (w *window) trim(end int64) {
-	first, last := w.bounds(end)
+func (w *window) trim(in *story.Scope) {
+	first, last := w.bounds(in)
 	from := max(first-trail, last-most)
-	n := 0
-	for n < len(w.runs) && w.runs[n].last < from {
-		n++
-	}
-	w.runs = slices.Delete(w.runs, 0, n)
-	if len(w.runs) > 0 {
-		w.runs[0].first = max(w.runs[0].first, from)
+	for len(w.runs) > 0 && w.runs[0].first < from {
+		r := &w.runs[0]
+		if r.Result(in).State.Settled() {
+			w.forgotten.add(r.first, min(r.last, from-1), r.Changed)
+		}
+		if r.last >= from {
+			r.first = from
+			return
+		}
+		w.size -= r.Size()
+		*r, w.runs = run{}, w.runs[1:]
 	}
 }
 

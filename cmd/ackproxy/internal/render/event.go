@@ -82,6 +82,9 @@ func (w *eventWriter) event(e *story.Event) {
 		w.ack(e, &t)
 	case "share.lease_lapsed", "share.presumed_archived":
 		w.lapse(e, &t)
+	case event.TypeDeadLetter:
+		t.what, t.style = "kept", term.Yellow
+		w.deadLetters(e, &t)
 	case "audit.control":
 		w.control(e, &t)
 	case "share.session":
@@ -136,7 +139,7 @@ func (w *eventWriter) acquire(e *story.Event, t *told) {
 	for _, r := range e.Lease.Ranges {
 		low, high = min(low, r.Count), max(high, r.Count)
 	}
-	t.offsets = w.span(e.Lease.Ranges[0].First, e.Lease.Ranges[len(e.Lease.Ranges)-1].Last)
+	t.offsets = w.delivered(e.Lease.Ranges)
 	text, style := fmt.Sprintf("delivery %d", high), term.Plain
 	if low < high {
 		text = fmt.Sprintf("deliveries %d to %d", low, high)
@@ -150,18 +153,19 @@ func (w *eventWriter) acquire(e *story.Event, t *told) {
 // ack writes the type with the most records into the columns, and other types as remarks.
 func (w *eventWriter) ack(e *story.Event, t *told) {
 	type run struct {
-		kind        string
-		first, last event.Offset
-		records     event.Offset
+		kind string
+		offsets
 	}
 	var runs []*run
 	for _, r := range e.Ack.Asked {
+		if r.Superseded {
+			continue
+		}
 		i := slices.IndexFunc(runs, func(o *run) bool { return o.kind == r.Type })
 		if i < 0 {
-			i, runs = len(runs), append(runs, &run{kind: r.Type, first: r.First})
+			i, runs = len(runs), append(runs, &run{kind: r.Type})
 		}
-		runs[i].last = r.Last
-		runs[i].records += r.Last - r.First + 1
+		runs[i].add(r.First, r.Last)
 	}
 	slices.SortStableFunc(runs, func(a, b *run) int { return int(min(max(b.records-a.records, -1), 1)) })
 	for i, r := range runs {
@@ -170,11 +174,13 @@ func (w *eventWriter) ack(e *story.Event, t *told) {
 			style, kind = term.Alarm, "malformed"
 		}
 		if i == 0 {
-			t.what, t.style, t.offsets = kind, style, w.span(r.first, r.last)
+			t.what, t.style, t.offsets = kind, style, r.format(w.look)
 		} else {
-			t.add(style, kind+" "+w.span(r.first, r.last))
+			t.add(style, kind+" "+r.format(w.look))
 		}
 	}
+	w.changes(e, t)
+	w.deadLetters(e, t)
 	w.verdict(e, t)
 	longest := 0.0
 	for _, d := range e.Ack.Delivery {
@@ -194,6 +200,12 @@ func (w *eventWriter) verdict(e *story.Event, t *told) {
 	case v.State != "accepted":
 		answer = remark{term.Alarm, strings.TrimSpace(term.Visible(words(v.State)) + " " + term.Visible(v.ErrorName+words(v.Reason)))}
 	}
+	if e.Request.Carrier == event.CarrierTransaction && e.Verdict.State == event.VerdictAccepted {
+		answer = remark{term.Yellow, "pending in a transaction"}
+	}
+	if instead := toldInstead(e); instead != "" { // in one remark, so that a narrow terminal cannot cut it off
+		answer = remark{term.Alarm, instead + " (broker: " + answer.text + ")"}
+	}
 	t.rest = append([]remark{answer}, t.rest...)
 	var names []string
 	for _, a := range e.Policy {
@@ -210,9 +222,12 @@ func (w *eventWriter) lapse(e *story.Event, t *told) {
 	t.what, t.style = "lapsed", term.Red
 	if e.Type == "share.presumed_archived" {
 		t.what, t.style = "given up", term.Alarm
+		if source := e.Lease.LimitSource; source == "" || source == event.LimitAssumed {
+			t.add(term.Yellow, fmt.Sprintf("if the limit is %d (assumed)", e.Lease.AssumedLimit))
+		}
 	}
-	if n := len(e.Lease.Ranges); n > 0 {
-		t.offsets = w.span(e.Lease.Ranges[0].First, e.Lease.Ranges[n-1].Last)
+	if len(e.Lease.Ranges) > 0 {
+		t.offsets = w.delivered(e.Lease.Ranges)
 		t.add(term.Plain, term.Visible(words(e.Lease.Reason)))
 		t.add(term.Plain, "held "+lasting(e.Lease.Ranges[0].HeldMs))
 	}
@@ -228,23 +243,11 @@ func (w *eventWriter) control(e *story.Event, t *told) {
 	switch e.Control.Kind {
 	case "gap", "skipped", "missed", "coverage":
 		t.style = term.Alarm
-		n := uint64(0)
-		for _, of := range e.Control.Lost {
-			n += of
-		}
-		if n > 0 {
+		if n := e.Control.LostEvents(); n > 0 {
 			t.add(term.Plain, fmt.Sprintf("%d events lost", n))
 		}
 		if e.Control.Reason != "" {
 			t.add(term.Plain, term.Visible(words(e.Control.Reason)))
 		}
 	}
-}
-
-// span formats a range of offsets.
-func (w *eventWriter) span(first, last event.Offset) string {
-	if first == last {
-		return fmt.Sprint(first)
-	}
-	return fmt.Sprintf("%d%s%d", first, w.look.Dash, last)
 }

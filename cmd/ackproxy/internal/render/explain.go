@@ -9,6 +9,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 func moment(t time.Time) string { return t.Local().Format(time.DateTime) }
@@ -19,16 +20,25 @@ type Explained struct {
 	State  story.State       `json:"state"`
 	Events []json.RawMessage `json:"events"` // lines of the audit log
 	Lacks  []story.Lack      `json:"lacks"`
+
+	Proxies        []string           `json:"proxies"`                 // whose logs were read
+	AssumedLimit   int                `json:"assumed_limit,omitempty"` // the state holds only if this is the group's delivery limit
+	Cause          string             `json:"cause,omitempty"`         // why the state is unknown
+	DeadLetter     *event.DeadLetters `json:"dead_letter,omitempty"`
+	OrderedByClock bool               `json:"ordered_by_clock,omitempty"`
 }
 
+// Explain returns the JSON form of a story.
 func Explain(s *story.Story) Explained {
-	out := Explained{Record: s.Record, State: s.State, Lacks: append([]story.Lack{}, s.Lacks...)}
+	out := Explained{Record: s.Record, State: s.State, Lacks: append([]story.Lack{}, s.Lacks...),
+		Proxies: s.Proxies, AssumedLimit: s.AssumedLimit, Cause: s.Cause.String(), DeadLetter: s.Letter, OrderedByClock: s.ByClock}
 	for _, e := range s.Events {
 		out.Events = append(out.Events, e.Line)
 	}
 	return out
 }
 
+// PrintStories writes stories as text, or as one line of JSON each.
 func PrintStories(w io.Writer, stories []*story.Story, asJSON bool) error {
 	for i, s := range stories {
 		if asJSON {
@@ -40,8 +50,8 @@ func PrintStories(w io.Writer, stories []*story.Story, asJSON bool) error {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
-		t := &Teller{look: term.LookOf(term.IsTerminal(w), os.Getenv), columns: term.Columns(w)}
-		if _, err := io.WriteString(w, t.story(s)); err != nil {
+		t := &teller{of: s, look: term.LookOf(term.IsTerminal(w), os.Getenv), columns: term.Columns(w)}
+		if _, err := io.WriteString(w, t.story()); err != nil {
 			return err
 		}
 	}

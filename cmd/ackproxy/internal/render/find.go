@@ -29,7 +29,7 @@ func Find(source auditlog.Source, record auditlog.Record) (*Findings, error) {
 	if err := search.Read(source); err != nil {
 		return nil, err
 	}
-	f := &Findings{Record: record, Log: story.Log{HighestCounts: search.HighestCounts()}}
+	f := &Findings{Record: record, Log: story.Log{HighestCounts: search.HighestCounts(), GroupStreams: search.GroupStreams()}}
 	for _, line := range search.Lines() {
 		if e, err := story.Parse(line); err == nil { // skip lines that are cut off, or that only look like audit lines
 			f.Events = append(f.Events, e)
@@ -41,7 +41,8 @@ func Find(source auditlog.Source, record auditlog.Record) (*Findings, error) {
 		}
 	}
 	for _, h := range search.Holes() {
-		f.Log.Lacks = append(f.Log.Lacks, story.Lack{What: fmt.Sprintf("%d lines of %s", h.Lines, h.Stream), From: h.From, To: h.To, Proxy: story.ProxyOf(h.Stream)})
+		f.Log.Lacks = append(f.Log.Lacks, story.Lack{What: fmt.Sprintf("%d lines of %s", h.Lines, h.Stream), From: h.From, To: h.To,
+			Stream: h.Stream, Proxy: story.ProxyOf(h.Stream)})
 	}
 	return f, nil
 }

@@ -2,7 +2,6 @@ package render
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
@@ -16,7 +15,7 @@ var said = map[string]struct {
 	text  string
 }{
 	"accept": {term.Green, "accepted it"}, "release": {term.Yellow, "released it"}, "reject": {term.Red, "rejected it"},
-	"renew": {term.Plain, "asked for more time"}, "gap": {term.Alarm, "reported a gap: there is no such record"},
+	"renew": {term.Plain, "asked for more time"}, "gap": {term.Plain, "reported a gap: there is no such record"},
 }
 
 // why describes the reasons for which a lease ends.
@@ -27,16 +26,43 @@ var why = map[string]string{
 	"broker_closed":     "The broker closed the connection",
 	"proxy_stopped":     "ackproxy was stopped",
 	"redelivered":       "The member got it again",
+	"leader_changed":    "The partition had moved to a new leader",
 	"released":          "It was released",
 }
 
-// Step writes one event in a delivery.
-func (t *Teller) Step(d *story.Delivery, s *story.Step) {
-	e := s.Event
-	if s.Asked == "" {
-		t.lapse(d, s)
-		return
+// Steps returns the sentences about what happened during a delivery.
+func Steps(s *story.Story, d *story.Delivery) []Sentence {
+	all := []Sentence{}
+	t := teller{of: s, hear: func(s Sentence) { all = append(all, s) }}
+	for i := range d.Steps {
+		t.step(d, &d.Steps[i])
 	}
+	return all
+}
+
+// step writes one event in a delivery.
+func (t *teller) step(d *story.Delivery, s *story.Step) {
+	switch s.Event.Type {
+	case event.TypeAck:
+		t.acknowledgement(d, s)
+	case event.TypeDeadLetter:
+		t.letter(s.At, s.Letter)
+	default:
+		t.lapse(d, s)
+	}
+}
+
+// letter writes where a dead letter went.
+func (t *teller) letter(at time.Time, l *event.DeadLetters) {
+	where := " to "
+	if l.State == event.LetterSpooled {
+		where = " to its spool, for "
+	}
+	t.row(at, term.Cyan, "Policy "+term.Visible(l.Policy)+" wrote a dead letter", where+term.Visible(l.Topic)+withoutPayload(l)+".")
+}
+
+func (t *teller) acknowledgement(d *story.Delivery, s *story.Step) {
+	e := s.Event
 	says, ok := said[s.Asked]
 	if !ok {
 		says.style, says.text = term.Alarm, "sent "+term.Visible(s.Asked)
@@ -46,13 +72,19 @@ func (t *Teller) Step(d *story.Delivery, s *story.Step) {
 		taken = " The broker reported no error."
 	}
 	if s.Late {
-		says.style, says.text = term.Alarm, says.text+" too late,"
+		says.style, says.text = term.Alarm, says.text+" too late"
+		if s.Held > 0 {
+			says.text += ","
+		}
 	}
 	t.row(s.At, says.style, term.Visible(e.Client())+" "+says.text, heldFor(d, s)+carrier(e)+"."+taken)
 	for i := range e.Policy {
-		if text := policyText(&e.Policy[i], d, s); text != "" {
+		if text := policyText(&e.Policy[i], s); text != "" {
 			t.row(time.Time{}, term.Cyan, text, "")
 		}
+	}
+	if s.Letter != nil && e.DeadLetters != nil {
+		t.letter(time.Time{}, s.Letter)
 	}
 	t.verdict(s)
 }
@@ -81,24 +113,37 @@ func carrier(e *story.Event) string {
 }
 
 // lapse writes how a lease ended without an acknowledgement.
-func (t *Teller) lapse(d *story.Delivery, s *story.Step) {
+func (t *teller) lapse(d *story.Delivery, s *story.Step) {
 	e := s.Event
 	reason, ok := why[e.Lease.Reason]
 	if !ok {
 		reason = "The lease ended (" + term.Visible(e.Lease.Reason) + ")"
 	}
+	if s.Expired {
+		reason = why[event.ReasonLockTimeout]
+	}
 	rest := heldFor(d, s) + "."
+	if e.Lease.Reason == event.ReasonLeaderChanged { // the log does not know when
+		rest = ", which does not know of this delivery."
+	}
 	if &d.Steps[0] == s {
 		rest += " " + term.Visible(e.Client()) + " had not acknowledged the record."
 	}
-	t.row(s.At, term.Red, reason, rest)
-	if e.Type == "share.presumed_archived" {
-		t.row(time.Time{}, term.Alarm, "That was its last delivery", fmt.Sprintf(", if the delivery limit is %d.", e.Lease.AssumedLimit))
+	if e.Lease.Reason != event.ReasonReleased || &d.Steps[0] == s {
+		t.row(s.At, term.Red, reason, rest)
 	}
+	if e.Type != event.TypePresumedArchived || d != t.of.Last || !t.of.State.Settled() { // otherwise the presumption was wrong
+		return
+	}
+	rest = ": the delivery limit is %d."
+	if t.of.AssumedLimit > 0 {
+		rest = ", if the delivery limit is %d."
+	}
+	t.row(time.Time{}, term.Alarm, "That was its last delivery", fmt.Sprintf(rest, e.Lease.AssumedLimit))
 }
 
 // verdict writes the answer of the broker, unless it was a plain success.
-func (t *Teller) verdict(s *story.Step) {
+func (t *teller) verdict(s *story.Step) {
 	e := s.Event
 	switch v := &e.Verdict; v.State {
 	case "accepted":
@@ -126,7 +171,7 @@ func (t *Teller) verdict(s *story.Step) {
 
 // policyText describes what a policy did with the record or its request. It is empty if the policy did something only
 // to other records.
-func policyText(a *event.Action, d *story.Delivery, s *story.Step) string {
+func policyText(a *event.Action, s *story.Step) string {
 	text := "Policy " + term.Visible(a.Name)
 	switch a.Action {
 	case "change":
@@ -146,8 +191,9 @@ func policyText(a *event.Action, d *story.Delivery, s *story.Step) string {
 	case "close":
 		return "A policy closed the connection"
 	case "pass":
-		if strings.HasPrefix(a.Reason, "dead letters: ") && s.Asked != "reject" && d.State.Kept(s.Letter) != story.DeadLettered {
-			return "" // the dead letters are for other records in the request
+		named := s.Letter != nil && s.Event.DeadLetters != nil
+		if a.CountsDeadLetters() && (named || s.Letter == nil && s.Asked != event.AckReject) {
+			return "" // the record's letter has a sentence of its own, or the letters are for other records
 		}
 	case "delay":
 		return "Policies took " + lasting(a.ForwardMs+a.ReplyMs)

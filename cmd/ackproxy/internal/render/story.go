@@ -12,30 +12,32 @@ import (
 	"github.com/ackproxy/ackproxy/internal/story"
 )
 
-// Teller writes stories as text.
-type Teller struct {
+// teller writes one story as text.
+type teller struct {
+	of      *story.Story
 	look    term.Look
 	columns int // width of the terminal; 0 means no line breaks
 	text    strings.Builder
 	day     string         // date of the previous row
-	Hear    func(Sentence) // if set, it receives the sentences, and no text is written
+	hear    func(Sentence) // if set, it receives the sentences, and no text is written
 }
 
-// Sentence is one row: a time, and a text whose first words have a style. A zero time means the time of the previous
-// sentence.
+// Sentence is one row of a story: a time, and a text whose first words stand out. A zero time means the time of the
+// previous sentence.
 type Sentence struct {
-	At         time.Time
-	Style      term.Style
-	Lead, Rest string
+	At   time.Time `json:"at,omitzero"`
+	Bad  bool      `json:"bad"`
+	Lead string    `json:"lead"`
+	Rest string    `json:"rest"`
 }
 
 // indent is the column where sentences begin, after the time.
 const indent = len("15:04:05.000  ")
 
 // row writes a sentence with its time. A zero time means the time of the previous row.
-func (t *Teller) row(at time.Time, s term.Style, lead, rest string) {
-	if t.Hear != nil {
-		t.Hear(Sentence{at, s, lead, rest})
+func (t *teller) row(at time.Time, s term.Style, lead, rest string) {
+	if t.hear != nil {
+		t.hear(Sentence{at, s == term.Red || s == term.Alarm, lead, rest})
 		return
 	}
 	when := ""
@@ -51,7 +53,7 @@ func (t *Teller) row(at time.Time, s term.Style, lead, rest string) {
 }
 
 // sentence writes text from column from on, and breaks lines that do not fit the terminal.
-func (t *Teller) sentence(from int, s term.Style, lead, rest string) {
+func (t *teller) sentence(from int, s term.Style, lead, rest string) {
 	at := from + utf8.RuneCountInString(lead)
 	t.text.WriteString(t.look.Paint(s, lead))
 	for i, word := range strings.Fields(rest) {
@@ -71,29 +73,15 @@ func (t *Teller) sentence(from int, s term.Style, lead, rest string) {
 	t.text.WriteByte('\n')
 }
 
-var StateWords = map[story.State]struct {
-	style term.Style
-	Text  string
-}{
-	story.Acquired:     {term.Bold, "a member holds it"},
-	story.Accepted:     {term.Green, "accepted"},
-	story.Released:     {term.Yellow, "released, will be delivered again"},
-	story.Lapsed:       {term.Yellow, "not acknowledged, will be delivered again"},
-	story.Rejected:     {term.Red, "rejected"},
-	story.DeadLettered: {term.Yellow, "kept as a dead letter"},
-	story.Archived:     {term.Alarm, "given up by the broker"},
-	story.Unknown:      {term.Alarm, "unknown"},
-}
-
 // story returns the whole story: the state, what happened, what comes next, and what the log lacks.
-func (t *Teller) story(s *story.Story) string {
-	r, state := &s.Record, StateWords[s.State]
+func (t *teller) story() string {
+	s, r := t.of, &t.of.Record
 	topic := r.Topic
 	if topic == "" {
 		topic = r.TopicID
 	}
 	title := fmt.Sprintf("%s/%d/%d", term.Visible(topic), r.Partition, r.Offset)
-	t.text.WriteString(t.look.Paint(term.Bold, title) + " in group " + term.Visible(r.Group) + ": " + t.look.Paint(state.style, state.Text) + "\n")
+	t.text.WriteString(t.look.Paint(term.Bold, title) + " in group " + term.Visible(r.Group) + ": " + t.look.Paint(stateWords[s.State].style, Headline(s)) + "\n")
 	t.sentence(0, term.Plain, "", summary(s))
 	t.text.WriteByte('\n')
 	t.timeline(s)
@@ -103,7 +91,7 @@ func (t *Teller) story(s *story.Story) string {
 		id := fmt.Sprintf("%s/%s/%d/%d", r.Group, r.TopicID, r.Partition, r.Offset)
 		t.text.WriteString("This command finds it:\n")
 		where := "-c ackproxy.yaml"
-		if e := s.Events[0]; e.Proxy.Instance == DemoInstance { // the demo has no configuration file
+		if e := s.Events[0]; strings.TrimRight(e.Proxy.Instance, "-0123456789") == DemoInstance { // the demo has no configuration file
 			where = "--bootstrap " + term.Visible(e.Target.Upstream)
 		}
 		t.text.WriteString("  ackproxy dlq inspect " + where + " --letters --filter " + shellQuoted("id="+term.Visible(id)) + "\n")
@@ -113,7 +101,11 @@ func (t *Teller) story(s *story.Story) string {
 			t.text.WriteString("\n" + t.look.Paint(term.Yellow, "Not in the log:") + "\n")
 		}
 		t.text.WriteString("  ")
-		t.sentence(2, term.Plain, "", term.Visible(l.What)+Span(l))
+		t.sentence(2, term.Plain, "", Lack(l))
+	}
+	if len(s.Proxies) > 0 {
+		t.text.WriteByte('\n')
+		t.sentence(0, term.Plain, "", Coverage(s.Proxies))
 	}
 	return t.text.String()
 }
@@ -121,7 +113,16 @@ func (t *Teller) story(s *story.Story) string {
 // shellQuoted quotes a text as one word for a shell. The text comes from clients, so it can contain anything.
 func shellQuoted(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
-func Span(l story.Lack) string {
+// Lack describes a gap in the log.
+func Lack(l story.Lack) string {
+	text := term.Visible(l.What)
+	if !strings.Contains(l.What, l.Proxy) {
+		text += " (proxy " + term.Visible(l.Proxy) + ")"
+	}
+	return text + span(l)
+}
+
+func span(l story.Lack) string {
 	switch {
 	case l.From.IsZero() && l.To.IsZero():
 		return ""
@@ -144,8 +145,11 @@ func summary(s *story.Story) string {
 		}
 	}
 	first, last := s.Events[0].At(), s.Events[len(s.Events)-1].At()
-	times := fmt.Sprintf("Delivered %d times", len(s.Deliveries))
-	if n := len(s.Deliveries); n < 3 {
+	n := len(s.Deliveries)
+	times := fmt.Sprintf("Delivered %d times", n)
+	if s.Last.Count > n {
+		times = fmt.Sprintf("Delivered %d times; the log has %d of them", s.Last.Count, n)
+	} else if n < 3 {
 		times = []string{"", "Delivered once", "Delivered twice"}[n]
 	}
 	if more := len(to) - 3; more > 0 {
@@ -154,6 +158,9 @@ func summary(s *story.Story) string {
 	text := times + ", to " + list(to)
 	if took := last.Sub(first); took > 0 {
 		text += ", within " + duration(took)
+	}
+	if s.ByClock {
+		text += ". Delivery counts do not tell the order, so the clocks of the proxies were used"
 	}
 	return text + "."
 }
@@ -166,31 +173,38 @@ func list(names []string) string {
 	return strings.Join(names, "")
 }
 
-// timeline writes the events in order of time. A member can still acknowledge a record when the next member already has
-// it.
-func (t *Teller) timeline(s *story.Story) {
+// timeline writes the deliveries in their order, each with its steps. A member can still acknowledge a record when the
+// next member already has it: such a step comes later, if the same clock shows that.
+func (t *teller) timeline(s *story.Story) {
 	type row struct {
-		at    time.Time
-		write func()
+		delivery *story.Delivery
+		step     *story.Step
 	}
-	var rows []row
-	for _, d := range s.Deliveries {
-		rows = append(rows, row{d.Began(), func() { t.delivery(d) }})
-		for i := range d.Steps {
-			rows = append(rows, row{d.Steps[i].At, func() { t.Step(d, &d.Steps[i]) }})
+	var waiting []row
+	for i, d := range s.Deliveries {
+		t.delivery(d)
+		for j := range d.Steps {
+			waiting = append(waiting, row{d, &d.Steps[j]})
 		}
-	}
-	slices.SortStableFunc(rows, func(a, b row) int { return a.at.Compare(b.at) })
-	for _, r := range rows {
-		r.write()
+		slices.SortStableFunc(waiting, func(a, b row) int { return a.step.At.Compare(b.step.At) })
+		for ; len(waiting) > 0; waiting = waiting[1:] {
+			if next := s.Deliveries[min(i+1, len(s.Deliveries)-1)]; next != d && next.To.Origin() == d.To.Origin() &&
+				next.Began().After(d.Began()) && waiting[0].step.At.After(next.Began()) {
+				break
+			}
+			t.step(waiting[0].delivery, waiting[0].step)
+		}
 	}
 }
 
 // delivery writes which member received the record.
-func (t *Teller) delivery(d *story.Delivery) {
+func (t *teller) delivery(d *story.Delivery) {
 	lead, rest := "Delivered", " to "+who(d.To)
 	if d.Count > 0 {
 		lead = fmt.Sprintf("Delivery %d", d.Count)
+	}
+	if len(t.of.Proxies) > 1 {
+		rest += " through " + term.Visible(story.ProxyOf(d.To.Origin()))
 	}
 	switch {
 	case d.At.IsZero():
@@ -234,28 +248,6 @@ func lasting(ms float64) string { return duration(time.Duration(ms * float64(tim
 
 // words turns a name of the log, such as lock_timeout, into words.
 func words(name string) string { return strings.ReplaceAll(name, "_", " ") }
-
-// Next says what comes next, for readers who are new to share groups.
-func Next(s *story.Story) string {
-	last := s.Deliveries[len(s.Deliveries)-1]
-	again := "A member of the group gets it again"
-	if last.Count > 0 {
-		again += fmt.Sprintf(", as delivery %d", last.Count+1)
-	}
-	return map[story.State]string{
-		story.Acquired: "Next: " + term.Visible(last.To.Client()) + " accepts, releases or rejects it. If it does not, the lock expires and the record is delivered again, " +
-			"unless this was its last delivery.",
-		story.Released:     "Next: " + lower(again) + ".",
-		story.Lapsed:       "Next: " + lower(again) + ".",
-		story.Accepted:     "Done: the group does not get it again.",
-		story.Rejected:     "Done: the group does not get it again. The log shows no dead letter.",
-		story.DeadLettered: "Done: the group does not get it again. ackproxy has kept a dead letter.",
-		story.Archived:     "Lost for this group: the broker gave the record up. Brokers do not report this. ackproxy has a dead letter only if the policy dlq has infer: true.",
-		story.Unknown:      "The log does not show what became of the record.",
-	}[s.State]
-}
-
-func lower(s string) string { return strings.ToLower(s[:1]) + s[1:] }
 
 // DemoInstance is the name of the proxy of "ackproxy demo" in the audit log.
 const DemoInstance = "demo"

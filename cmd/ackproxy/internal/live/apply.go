@@ -1,0 +1,125 @@
+package live
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// transition is a method of story.Latest that applies an event.
+type transition func(story.Latest, *story.Event, int64) story.Latest
+
+// apply applies an event to offsets that it treats alike. It returns the number of records for which the event is no
+// repetition.
+func (m *model) apply(w *window, e *story.Event, by *member, next transition, first, last int64) (records int64) {
+	if !ranged(first, last) {
+		return 0
+	}
+	if e.Type == event.TypeAcquire {
+		w.noticeReset(e, first)
+	}
+	for first <= last {
+		end, forgotten := w.forgotten.extent(first, last)
+		w.edit(first, end, func(old run) delivery {
+			d := delivery{next(old.Latest, e, old.first), old.to}
+			if d != old.delivery || old.Size() > 0 && !confirmed(e) {
+				records += old.records()
+			}
+			if expired := int64(d.Expiries-old.Expiries) * old.records(); expired > 0 && !(forgotten && e.Type == event.TypeAck) {
+				w.recent.at(e.At()).Lapsed += expired
+				m.count(w, e, lapsed, expired)
+			}
+			if forgotten { // a late line must not bring a settled record back
+				return old.delivery
+			}
+			d.to = m.holder(&d, by)
+			return d
+		})
+		first = end + 1
+	}
+	return records
+}
+
+// holder returns the member that has the latest delivery, after an event of by.
+func (m *model) holder(d *delivery, by *member) *member {
+	id := d.Holder().Member
+	if id == by.id {
+		return by
+	}
+	known, _ := m.members.Peek(memberKey{by.group, id})
+	return cmp.Or(known, d.to, by)
+}
+
+func (m *model) acquire(w *window, e *story.Event, by *member) {
+	w.lock = cmp.Or(e.Lease.LockTimeoutMs, w.lock)
+	for _, r := range e.Lease.Ranges {
+		if n := m.apply(w, e, by, story.Latest.Acquire, int64(r.First), int64(r.Last)); r.Count > 1 {
+			w.recent.at(e.At()).Again += n
+			m.count(w, e, again, n)
+		}
+	}
+}
+
+func (m *model) lapse(w *window, e *story.Event, by *member) {
+	for _, r := range e.Lease.Ranges {
+		m.apply(w, e, by, story.Latest.Lapse, int64(r.First), int64(r.Last))
+	}
+}
+
+func (m *model) deadLetter(w *window, e *story.Event, by *member) {
+	for i := range e.DeadLetters {
+		for _, r := range e.DeadLetters[i].Ranges {
+			m.apply(w, e, by, story.Latest.DeadLetter, int64(r.First), int64(r.Last))
+		}
+	}
+}
+
+// ack applies an acknowledgement to a window. Between two boundaries of its ranges, all offsets are treated alike.
+func (m *model) ack(w *window, e *story.Event, by *member) {
+	m.notes.ack(e, w)
+	cuts := cutsOf(e)
+	for i := 0; i+1 < len(cuts); i++ {
+		if asked, _ := e.Ack.Types(cuts[i]); asked != "" {
+			m.answered(w, e, asked, m.apply(w, e, by, story.Latest.Acknowledge, cuts[i], cuts[i+1]-1))
+		}
+	}
+}
+
+// cutsOf returns the boundaries of all ranges of an acknowledgement, in ascending order.
+func cutsOf(e *story.Event) (cuts []int64) {
+	add := func(first, last event.Offset) {
+		if first >= 0 && last < maxOffset {
+			cuts = append(cuts, int64(first), int64(last)+1)
+		}
+	}
+	for _, r := range e.Ack.Asked {
+		add(r.First, r.Last)
+	}
+	for _, r := range e.Ack.Forwarded.Ranges {
+		add(r.First, r.Last)
+	}
+	for _, r := range e.Ack.Delivery {
+		add(r.First, r.Last)
+	}
+	for i := range e.DeadLetters {
+		for _, r := range e.DeadLetters[i].Ranges {
+			add(r.First, r.Last)
+		}
+	}
+	slices.Sort(cuts)
+	return slices.Compact(cuts)
+}
+
+// answered counts acknowledged records.
+func (m *model) answered(w *window, e *story.Event, asked string, records int64) {
+	what, known := map[string]int{"accept": accept, "release": release, "reject": reject}[asked]
+	switch {
+	case e.Verdict.State == event.VerdictRefused:
+		w.recent.at(e.At()).Refused += records
+		m.count(w, e, refused, records)
+	case e.Verdict.State == event.VerdictAccepted && known:
+		m.count(w, e, what, records)
+	}
+}

@@ -1,0 +1,124 @@
+package live
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+const (
+	maxGaps    = 256
+	maxStreams = 1 << 14 // of a group and topic, and with armed chaos
+	maxTopics  = 1 << 12 // of a group
+)
+
+// groupFacts is what the lines of a group show beyond single records.
+type groupFacts struct {
+	highestCount int
+	streams      map[string]map[string]bool // by topic id
+}
+
+// factsOf returns the facts of a group, and the streams that have served it with a topic.
+func (m *model) factsOf(t *event.Target) (*groupFacts, map[string]bool) {
+	g, ok := m.facts.Get(t.Group)
+	if !ok || len(g.streams) >= maxTopics {
+		g = &groupFacts{streams: map[string]map[string]bool{}}
+		m.facts.Add(t.Group, g)
+	}
+	if g.streams[t.TopicID] == nil {
+		g.streams[t.TopicID] = map[string]bool{}
+	}
+	return g, g.streams[t.TopicID]
+}
+
+// learn notes what an event shows about the window's group.
+func (w *window) learn(e *story.Event) {
+	if len(w.streams) >= maxStreams { // those that still run come back with their next line
+		clear(w.streams)
+	}
+	w.streams[e.Origin()] = true
+	for _, ranges := range [...][]event.Delivery{e.Lease.Ranges, e.Ack.Delivery} {
+		for i := range ranges {
+			w.facts.highestCount = max(w.facts.highestCount, ranges[i].Count)
+		}
+	}
+}
+
+// scope returns what package story needs to judge the records of a window.
+func (m *model) scope(w *window) *story.Scope {
+	return &story.Scope{Group: w.group, End: m.end, HighestCount: w.facts.highestCount, Streams: w.streams, Lacks: m.lacks}
+}
+
+// control applies an event about the log itself.
+func (m *model) control(e *story.Event) {
+	c := e.Control
+	if c == nil {
+		return
+	}
+	if gap, ok := story.Reported(e, m.sink); ok {
+		m.addGap(gap)
+	}
+	switch c.Kind {
+	case event.KindGap, event.KindMissed:
+		m.notes.add(Note{Kind: "audit_gap", Lost: c.LostEvents(), Reason: cmp.Or(c.Reason, c.Sink, c.Kind), Groups: c.Groups, Proxy: m.named(e.Proxy.Instance)}, e.At())
+	case event.KindSkipped:
+		m.miss(nil)
+	case event.KindChaosArmed:
+		if len(m.chaos) < maxStreams {
+			m.chaos[e.Stream.ID] = ChaosNote(c.Scenario, c.DryRun, e.At().Add(time.Duration(c.ForMs)*time.Millisecond))
+		}
+	case event.KindChaosOff, event.KindStop:
+		delete(m.chaos, e.Stream.ID)
+	}
+}
+
+// named returns the name of a proxy if there are several.
+func (m *model) named(proxy string) string {
+	if !m.fleet {
+		return ""
+	}
+	return proxy
+}
+
+// chaosNotes returns a note for each scenario that the log shows as armed.
+func (m *model) chaosNotes(now time.Time) (all []Note) {
+	maps.DeleteFunc(m.chaos, func(_ string, n Note) bool { return n.Until < now.UnixMilli() })
+	for _, stream := range slices.Sorted(maps.Keys(m.chaos)) {
+		n := m.chaos[stream]
+		n.Proxy = m.named(story.ProxyOf(stream))
+		all = append(all, n)
+	}
+	return all[:min(len(all), maxNotes)]
+}
+
+// miss notes that the page has not read some events of these groups, or of all.
+func (m *model) miss(groups []string) {
+	m.addGap(story.Lack{To: time.UnixMicro(m.end), Groups: groups})
+}
+
+// addGap remembers a gap. For the state of a record only its end matters, so it replaces an earlier one of its kind.
+// If there are too many, the two oldest become one that concerns everybody.
+func (m *model) addGap(gap story.Lack) {
+	outside := m.lacks[len(m.gaps):]
+	i := slices.IndexFunc(m.gaps, func(o story.Lack) bool {
+		return o.Stream == gap.Stream && o.Proxy == gap.Proxy && slices.Equal(o.Groups, gap.Groups)
+	})
+	switch {
+	case i < 0:
+		m.gaps = append(m.gaps, gap)
+	case gap.To.After(m.gaps[i].To):
+		m.gaps[i] = gap
+	}
+	if len(m.gaps) > maxGaps {
+		slices.SortFunc(m.gaps, func(a, b story.Lack) int { return a.To.Compare(b.To) })
+		m.gaps = slices.Replace(m.gaps, 0, 2, story.Lack{To: m.gaps[1].To})
+	}
+	m.setLacks(outside)
+}
+
+// setLacks sets the gaps that no line reports.
+func (m *model) setLacks(outside []story.Lack) { m.lacks = slices.Concat(m.gaps, outside) }

@@ -1,0 +1,111 @@
+package render
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+var stateWords = map[story.State]struct {
+	style term.Style
+	text  string
+}{
+	story.Acquired:     {term.Bold, "a member holds it"},
+	story.Accepted:     {term.Green, "accepted"},
+	story.Released:     {term.Yellow, "released, will be delivered again"},
+	story.Lapsed:       {term.Yellow, "not acknowledged, will be delivered again"},
+	story.Rejected:     {term.Red, "rejected"},
+	story.DeadLettered: {term.Yellow, "kept as a dead letter"},
+	story.Archived:     {term.Alarm, "given up by the broker"},
+	story.NoRecord:     {term.Plain, "there is no record at this offset"},
+	story.Unknown:      {term.Alarm, "unknown"},
+}
+
+// Headline returns the state of a record in words, with what is assumed for it.
+func Headline(s *story.Story) string {
+	text := stateWords[s.State].text
+	switch {
+	case s.State == story.DeadLettered && s.Letter.LacksPayload():
+		text += " without its payload"
+	case s.Cause == story.InTransaction:
+		text += ", not final: it depends on a transaction"
+	}
+	if s.AssumedLimit > 0 {
+		text += fmt.Sprintf(", if the delivery limit is %d (assumed)", s.AssumedLimit)
+	}
+	return text
+}
+
+var causes = map[story.Cause]string{
+	story.Unanswered:    " The broker may have applied the last acknowledgement or not.",
+	story.InTransaction: " The acknowledgement counts only if its transaction commits. Otherwise the record is delivered again.",
+	story.NotHeld:       " The last acknowledgement came from a member that no longer held it. Brokers report no error for that if the record is settled already.",
+	story.BrokerGone:    " This was its last delivery, but a broker that has restarted delivers it once more.",
+}
+
+// Next says what comes next, for readers who are new to share groups.
+func Next(s *story.Story) string {
+	const done = "Done: the group does not get it again."
+	text := done
+	switch s.State {
+	case story.Acquired:
+		text = "Next: " + term.Visible(s.Last.To.Client()) + " accepts, releases or rejects it. If it does not, the lock expires and the record is delivered again, " +
+			"unless this was its last delivery."
+	case story.Released, story.Lapsed:
+		text = "Next: a member of the group gets it again" + nextCount(s.Last) + ". That may already have happened through another proxy."
+	case story.NoRecord:
+		text = "Nothing is missing: transaction markers have offsets, too, and compaction leaves offsets empty."
+	case story.Archived:
+		text = "Lost for this group: the broker gave the record up. Brokers do not report this."
+	case story.Unknown:
+		text = "The log does not show what became of the record." + causes[s.Cause]
+	}
+	if s.AssumedLimit > 0 && s.State.Settled() {
+		text = fmt.Sprintf("If the group's delivery limit is %d, the broker has given the record up. If it is higher, the record will be delivered again. "+
+			"Set audit.delivery_limits to tell ackproxy the limit.", s.AssumedLimit)
+	}
+	return text + aboutLetter(s)
+}
+
+// nextCount names the delivery after d, unless the broker may have forgotten d.
+func nextCount(d *story.Delivery) string {
+	forgotten := func(s story.Step) bool {
+		reason := s.Event.Lease.Reason
+		return reason == event.ReasonLeaderChanged || reason == event.ReasonBrokerClosed || s.Event.Verdict.State == event.VerdictRefused
+	}
+	if d.Count == 0 || d.State != story.Released && slices.ContainsFunc(d.Steps, forgotten) {
+		return ""
+	}
+	return fmt.Sprintf(", as delivery %d", d.Count+1)
+}
+
+// aboutLetter says whether the record has a dead letter, where that matters.
+func aboutLetter(s *story.Story) string {
+	switch {
+	case s.State == story.DeadLettered:
+		return " ackproxy has kept a dead letter" + withoutPayload(s.Letter) + "."
+	case s.Letter != nil:
+		return " A dead letter was written nonetheless" + withoutPayload(s.Letter) + "."
+	case s.State != story.Rejected && s.State != story.Archived:
+		return ""
+	case slices.ContainsFunc(s.Last.Steps, func(step story.Step) bool { return step.Event.DeadLettersUnnamed() }):
+		return " Some records of the request have a dead letter, but this log does not say which."
+	case s.State == story.Archived && s.Last.State == story.Lapsed:
+		return " The log shows no dead letter. The policy dlq writes one for such records if it has infer: true."
+	}
+	return " The log shows no dead letter."
+}
+
+// withoutPayload says that a letter lacks its payload, and why. It is empty for other letters.
+func withoutPayload(l *event.DeadLetters) string {
+	switch {
+	case !l.LacksPayload():
+		return ""
+	case l.PayloadReason == "":
+		return " without its payload (" + term.Visible(l.Payload) + ")"
+	}
+	return " without its payload (" + term.Visible(l.Payload) + ": " + term.Visible(l.PayloadReason) + ")"
+}

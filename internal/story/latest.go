@@ -1,0 +1,206 @@
+package story
+
+import (
+	"cmp"
+	"slices"
+	"time"
+	"unique"
+)
+
+// Noticed is the longest time between the end of a lock and its event in the log, on a busy machine.
+const Noticed = 10 * time.Second
+
+const (
+	defaultLimit = 5   // of brokers; assumed for lines without a limit
+	lowestLimit  = 2   // that brokers allow
+	maxFacts     = 128 // that a Latest remembers; enough for the highest limit that brokers allow, 25
+)
+
+// Latest is the latest delivery of a record, with its result. The zero value means that no event mentions the record.
+// It is a comparable value that never changes, so records with the same events can share one. The result does not
+// depend on the order of the events, and a repeated event returns an equal value.
+type Latest struct {
+	Until    int64 // end of the lock, in microseconds; 0 if unknown
+	Changed  int64 // time of the last event that counts, in microseconds
+	Count    int16 // delivery count; 0 if unknown
+	Expiries int16 // number of deliveries whose lock expired
+
+	atLeast int16 // the delivery count, or else the lowest that it can be
+	limit   int16
+	flags   flags
+	size    uint8
+	cause   Cause
+	state   State
+	holder  unique.Handle[Holder]
+	facts   *factList
+}
+
+// factList has the facts behind a Latest, because a line of another proxy can still change their order.
+type factList struct {
+	fact
+	next *factList
+}
+
+// Acquire applies a share.acquire event to the record at an offset.
+func (l Latest) Acquire(e *Event, offset int64) Latest { return l.with(acquireFact(e, offset)) }
+
+// Acknowledge applies a share.ack event.
+func (l Latest) Acknowledge(e *Event, offset int64) Latest { return l.with(ackFact(e, offset)) }
+
+// Lapse applies a share.lease_lapsed or share.presumed_archived event.
+func (l Latest) Lapse(e *Event, offset int64) Latest { return l.with(lapseFact(e, offset)) }
+
+// DeadLetter applies a share.dead_letter event.
+func (l Latest) DeadLetter(e *Event, offset int64) Latest { return l.with(letterFact(e, offset)) }
+
+func (l Latest) with(f fact, concerned bool) Latest {
+	if !concerned || f.unconfirmed() {
+		return l
+	}
+	facts := make([]*fact, 0, 8)
+	for known := l.facts; known != nil; known = known.next {
+		if known.fact == f {
+			return l
+		}
+		facts = append(facts, &known.fact)
+	}
+	list := &factList{f, l.facts}
+	if facts = append(facts, &list.fact); len(facts) > maxFacts {
+		facts, list = essential(facts), nil
+		for _, f := range facts {
+			list = &factList{*f, list}
+		}
+	}
+	var r replay
+	r.run(facts, nil)
+	l = r.latest()
+	l.facts, l.size = list, uint8(len(facts))
+	return l
+}
+
+// essential returns half of the facts. It first drops what a member can repeat at will, and then the oldest.
+func essential(facts []*fact) []*fact {
+	weight := func(f *fact) int {
+		if f.is(notHeld) || f.kind == kindRenew || f.kind != kindAcquire && f.kind < kindLapse && !f.is(noError|mayBeApplied|hasLetter) {
+			return 0
+		}
+		return 1
+	}
+	slices.SortFunc(facts, func(a, b *fact) int { return cmp.Or(weight(a)-weight(b), compareFacts(a, b)) })
+	return facts[len(facts)/2:]
+}
+
+// latest returns the result of all deliveries.
+func (r *replay) latest() Latest {
+	l := Latest{state: Unknown, cause: LinesMissing}
+	if d, stray := r.standing(); d != nil {
+		l = Latest{Until: d.until, Changed: d.changed, Count: d.count, atLeast: d.count, limit: d.limit,
+			flags: d.flags &^ (atLimit | hasLetter), cause: d.cause, state: d.state, holder: d.holder}
+		if d.count == 0 {
+			l.atLeast = r.releases()
+		}
+		switch {
+		case d.isLast(), d.count == 0 && d.state == Released && l.atLeast == cmp.Or(d.limit, defaultLimit):
+			l.flags |= atLimit
+		case stray && !d.state.Settled():
+			l.state, l.cause = Unknown, NotHeld
+		}
+	}
+	if r.letter != nil {
+		l.flags |= r.letter.flags & (hasLetter | lacksPayload)
+	}
+	for _, d := range r.leases {
+		if d.is(lockExpired) {
+			l.Expiries++
+		}
+	}
+	return l
+}
+
+// Size returns the number of events that l remembers.
+func (l *Latest) Size() int { return int(l.size) }
+
+// Holder returns who received the latest delivery.
+func (l *Latest) Holder() Holder {
+	if l.holder == (unique.Handle[Holder]{}) {
+		return Holder{}
+	}
+	return l.holder.Value()
+}
+
+// LacksPayload reports whether the record has a dead letter that does not have all of it.
+func (l *Latest) LacksPayload() bool { return l.flags&lacksPayload != 0 }
+
+// Scope is what a log shows about a group and topic, beyond the lines of one record.
+type Scope struct {
+	Group        string
+	End          int64           // time of the log's last line, in microseconds
+	HighestCount int             // highest delivery count of any record of the group
+	Streams      map[string]bool // streams with events of the group and topic
+	Lacks        []Lack
+}
+
+// Result is the state of a record at the end of a log.
+type Result struct {
+	State        State
+	Cause        Cause // why the state is Unknown
+	AssumedLimit int   // the delivery limit that the state depends on, if it is only assumed
+}
+
+// Result returns the state of the record at the end of the log.
+func (l *Latest) Result(in *Scope) Result {
+	if l.state == Accepted { // nearly all records
+		return Result{State: Accepted}
+	}
+	r := l.atDeliveryLimit(in)
+	switch {
+	case (r.State == Rejected || r.State == Archived) && l.flags&hasLetter != 0:
+		r.State = DeadLettered
+	case r.State.Settled() || r.State == Unknown:
+	case l.overdue(in) || slices.ContainsFunc(in.Lacks, func(gap Lack) bool { return l.Gap(&gap, in) }):
+		return Result{State: Unknown, Cause: LinesMissing}
+	}
+	return r
+}
+
+// atDeliveryLimit decides whether a record that was given back comes again. A limit that no broker has given yields to
+// any higher delivery count in the group.
+func (l *Latest) atDeliveryLimit(in *Scope) Result {
+	r := Result{State: l.state, Cause: l.cause}
+	known := l.flags&limitKnown != 0
+	if !l.state.Waiting() || l.flags&comesAgain != 0 || !known && in.HighestCount > int(l.atLeast) && l.Count > 0 {
+		return r
+	}
+	last := l.flags&atLimit != 0
+	if !known && l.flags&limitSet == 0 && (last || l.atLeast >= lowestLimit) {
+		r.AssumedLimit = int(max(cmp.Or(l.limit, defaultLimit), l.atLeast))
+		if !last {
+			r.AssumedLimit = max(r.AssumedLimit, int(l.atLeast)+1)
+		}
+	}
+	switch {
+	case last && l.flags&brokerClosed != 0: // a restarted broker does not know of the delivery
+		return Result{State: Unknown, Cause: BrokerGone}
+	case last:
+		r.State = Archived
+	}
+	return r
+}
+
+// overdue reports whether the lock expired long before the end of the log, which does not say what happened then.
+func (l *Latest) overdue(in *Scope) bool {
+	return l.state == Acquired && l.Until > 0 && in.End > l.Until+Noticed.Microseconds()
+}
+
+// Gap reports whether the missing events may have changed the state of a record that is not settled. While a member
+// holds the record, only its own proxy sees what happens. Afterwards, any proxy of the group may deliver it.
+func (l *Latest) Gap(gap *Lack, in *Scope) bool {
+	own, changed := gap.of(l.Holder().Stream), l.Changed
+	if !own {
+		changed -= MaxSkew.Microseconds()
+	}
+	if gap.To.IsZero() && gap.From.IsZero() || !gap.To.IsZero() && gap.To.UnixMicro() < changed {
+		return false
+	}
+	return (own || l.state != Acquired) && gap.concerns(in)
+}

@@ -1,0 +1,155 @@
+package story
+
+import (
+	"cmp"
+	"time"
+	"unique"
+)
+
+// lockTolerance is how long after the end of a lock an acknowledgement without an error still counts, in microseconds.
+// The broker's timer may be that late.
+const lockTolerance = int64(250 * time.Millisecond / time.Microsecond)
+
+// lease is one delivery of a record, and the state machine for what happens during it.
+type lease struct {
+	holder   unique.Handle[Holder]
+	seq      uint64 // of its share.acquire line
+	acquired int64
+	began    int64 // acquired, or else the time of the first fact
+	until    int64
+	changed  int64 // time of the latest fact that counts
+	broker   int32
+	count    int16
+	limit    int16
+	flags    flags // those of its facts that hold for the whole delivery
+
+	state    State // without regard to the delivery limit and dead letters; empty if nothing proves the delivery
+	cause    Cause
+	answered bool // the broker has applied an acknowledgement that ends the delivery
+	ended    bool // the member no longer holds the record
+	inDoubt  bool // an acknowledgement may have settled the record
+}
+
+func newLease(f *fact) *lease {
+	l := &lease{holder: f.holder, acquired: f.acquired, began: cmp.Or(f.acquired, f.at), broker: f.broker, count: f.count, flags: f.flags & notHeld}
+	if f.count > 0 && f.kind != kindLetter {
+		l.state = Acquired
+	}
+	return l
+}
+
+func (l *lease) is(any flags) bool { return l.flags&any != 0 }
+
+// apply applies the next fact. For an acknowledgement, it reports whether the member no longer held the record.
+func (l *lease) apply(f *fact) (late bool) {
+	if f.unconfirmed() {
+		return l.ended
+	}
+	l.until = max(l.until, f.until)
+	if f.limit > 0 && !l.is(atLimit) {
+		l.limit, l.flags = f.limit, l.flags&^(limitKnown|limitSet)|f.flags&(limitKnown|limitSet)
+	}
+	switch f.kind {
+	case kindAcquire:
+		l.seq, l.changed = f.seq, max(l.changed, f.at)
+	case kindLapse:
+		l.lapse(f)
+	case kindLetter:
+		if l.state.Waiting() && !l.is(hasLetter) && f.count == l.count { // a policy knew that this delivery was the last
+			l.flags |= atLimit
+		}
+	default:
+		late = l.acknowledge(f)
+	}
+	l.flags |= f.flags & hasLetter
+	return late
+}
+
+// acknowledge applies an acknowledgement. A broker also reports no error for a record that is settled already, so its
+// answer proves something only while the member holds the record.
+func (l *lease) acknowledge(f *fact) (late bool) {
+	deadline := l.until
+	if f.is(noError) {
+		deadline += lockTolerance
+	}
+	overdue := l.until > 0 && f.at+int64(f.delay)*1000 > deadline
+	if overdue && !l.ended && !l.inDoubt {
+		l.flags |= lockExpired
+	}
+	late = l.ended || overdue
+	if !late {
+		l.flags |= f.flags & comesAgain
+		l.changed = f.at
+	}
+	switch {
+	case late:
+		if f.is(noError) && !l.state.Settled() && !l.is(atLimit) {
+			l.doubt(NotHeld, true)
+		}
+	case f.is(transactional) && f.is(noError|mayBeApplied):
+		l.doubt(InTransaction, true)
+	case f.is(mayBeApplied) && f.kind != kindRenew:
+		l.doubt(Unanswered, f.kind != kindRelease)
+	case f.is(noError):
+		l.succeed(f)
+	}
+	return late
+}
+
+// doubt makes the state unknown. If the record may be settled, the end of the lease will not clear that up.
+func (l *lease) doubt(why Cause, maySettle bool) {
+	l.state, l.cause, l.inDoubt = Unknown, cmp.Or(l.cause, why), l.inDoubt || maySettle
+}
+
+// succeed applies an acknowledgement that the broker has applied.
+func (l *lease) succeed(f *fact) {
+	l.cause, l.inDoubt, l.flags = NoCause, false, l.flags&^comesAgain
+	switch f.kind {
+	case kindRenew:
+		l.state, l.until = Acquired, max(l.until, f.renewed)
+		return
+	case kindAccept:
+		l.state = Accepted
+	case kindReject:
+		l.state = Rejected
+	case kindGap:
+		if l.state = NoRecord; f.is(hadRecord) {
+			l.state = Archived
+		}
+	case kindRelease:
+		l.release(f)
+	default:
+		l.doubt(Unanswered, true)
+	}
+	l.answered, l.ended = true, true
+}
+
+// release applies a Release. A policy writes a dead letter for one only at the delivery limit.
+func (l *lease) release(f *fact) {
+	l.state = Released
+	switch {
+	case f.limit > 0 && l.count >= f.limit:
+		l.flags |= atLimit
+	case f.is(hasLetter) && !l.is(hasLetter|limitKnown): // the policy knows a limit that the log does not
+		l.limit, l.flags = l.count, l.flags|atLimit|limitKnown
+	}
+}
+
+// lapse applies the end of the lease.
+func (l *lease) lapse(f *fact) {
+	l.flags |= f.flags & atLimit
+	if l.ended {
+		return
+	}
+	l.ended, l.changed = true, f.at
+	l.flags |= f.flags & (comesAgain | brokerClosed | lockExpired)
+	if f.is(lockExpired) && l.until > 0 { // the proxy notices that later, when the record may long be with another member
+		l.changed = min(f.at, l.until)
+	}
+	if !l.inDoubt {
+		l.state, l.cause = Lapsed, NoCause
+	}
+}
+
+// isLast reports whether the delivery ended at the limit, so that the broker has archived the record.
+func (l *lease) isLast() bool { return l.state.Waiting() && l.is(atLimit) && !l.is(comesAgain) }

@@ -1,0 +1,133 @@
+package story
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// MaxSkew is how far the clocks of two proxies may differ where delivery counts cannot tell the order.
+const MaxSkew = 5 * time.Second
+
+// UnderWay is the longest time that a broker needs for an answer, which happens when it has lost its share coordinator.
+const UnderWay = 30 * time.Second
+
+// order puts the deliveries of a record in the order in which the broker made them. Within a stream, the numbers of the
+// lines tell. Between streams, delivery counts tell. Counts repeat when the leader changes, and start again when the
+// group is reset: only then do clocks decide, and order reports that.
+func order(leases []*lease) (byClock bool) {
+	if len(leases) < 2 {
+		return false
+	}
+	streams := byStream(leases)
+	slices.SortStableFunc(leases, func(a, b *lease) int { return cmp.Compare(a.count, b.count) })
+	if countsTell(leases, streams) {
+		return false
+	}
+	byClock = len(streams) > 1
+	var previous *lease
+	for i := range leases {
+		next := nextStream(streams, previous)
+		if leases[i] = streams[next][0]; leases[i].count > 0 {
+			previous = leases[i]
+		}
+		if streams[next] = streams[next][1:]; len(streams[next]) == 0 {
+			streams = slices.Delete(streams, next, next+1)
+		}
+		for j := i; j > 0 && wasUnderWay(leases[j], leases[:j]); j-- {
+			leases[j-1], leases[j] = leases[j], leases[j-1]
+		}
+	}
+	return byClock
+}
+
+// byStream returns the deliveries of each stream, in the order in which its proxy saw them.
+func byStream(leases []*lease) (streams [][]*lease) {
+	all := slices.Clone(leases)
+	slices.SortStableFunc(all, func(a, b *lease) int {
+		if c := cmp.Compare(a.holder.Value().Stream, b.holder.Value().Stream); c != 0 {
+			return c
+		}
+		if a.seq > 0 && b.seq > 0 { // a clock can be set back
+			return cmp.Compare(a.seq, b.seq)
+		}
+		return cmp.Compare(a.began, b.began)
+	})
+	for first, i := 0, 1; i <= len(all); i++ {
+		if i == len(all) || all[i].holder.Value().Stream != all[first].holder.Value().Stream {
+			streams, first = append(streams, all[first:i]), i
+		}
+	}
+	return streams
+}
+
+// countsTell reports whether nothing contradicts the order of the counts. A delivery that gave the record back explains
+// the next one, whatever the clocks say. Any other may be from after a reset, if it is much later.
+func countsTell(byCount []*lease, streams [][]*lease) bool {
+	for i, l := range byCount[:len(byCount)-1] {
+		next := byCount[i+1]
+		if l.count == 0 || l.count == next.count || (!l.ended || l.state.Settled()) && l.began > next.began+MaxSkew.Microseconds() {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(streams, func(s []*lease) bool {
+		return !slices.IsSortedFunc(s, func(a, b *lease) int { return cmp.Compare(a.count, b.count) })
+	})
+}
+
+// nextStream returns the stream whose first delivery comes next. Of those that may be the earliest by the clocks, it is
+// the one that continues the previous delivery best.
+func nextStream(streams [][]*lease, previous *lease) (best int) {
+	for i, s := range streams {
+		if s[0].began < streams[best][0].began {
+			best = i
+		}
+	}
+	lowest := int16(0) // count that can follow without a reset
+	if previous != nil && !previous.state.Settled() && !previous.isLast() {
+		if lowest = previous.count; previous.answered { // the broker has stored that count
+			lowest++
+		}
+	}
+	horizon := streams[best][0].began + MaxSkew.Microseconds()
+	for i, s := range streams {
+		if s[0].began <= horizon && precedes(s[0], streams[best][0], lowest) {
+			best = i
+		}
+	}
+	return best
+}
+
+// precedes reports whether a came before b, for deliveries at about the same time through different proxies.
+func precedes(a, b *lease, lowest int16) bool {
+	switch {
+	case a.count == 0 || b.count == 0:
+		if a.state.Settled() != b.state.Settled() && !a.is(notHeld) && !b.is(notHeld) {
+			return b.state.Settled()
+		}
+	case a.count < lowest != (b.count < lowest):
+		return b.count < lowest
+	case a.count != b.count:
+		return a.count < b.count
+	case a.answered != b.answered: // a count repeats only if the broker has stored nothing about it
+		return b.answered
+	case a.is(comesAgain|brokerClosed) != b.is(comesAgain|brokerClosed):
+		return a.is(comesAgain | brokerClosed)
+	}
+	return a.began < b.began
+}
+
+// wasUnderWay reports whether the answer with a delivery was overtaken by the last of the deliveries before it. If it
+// was not, a count that does not rise means a new leader or a reset.
+func wasUnderWay(l *lease, before []*lease) bool {
+	last := before[len(before)-1]
+	switch {
+	case l.count == 0 || l.count > last.count || l.began > last.changed+UnderWay.Microseconds():
+		return false
+	case l.answered && l.count == 1:
+		return false
+	case l.count < last.count && !slices.ContainsFunc(before, func(o *lease) bool { return o.count == l.count }):
+		return true
+	}
+	return last.answered && !l.answered && (l.count > 1 || l.broker != last.broker && l.is(comesAgain|brokerClosed))
+}

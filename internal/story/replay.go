@@ -1,0 +1,124 @@
+package story
+
+import (
+	"slices"
+	"unique"
+)
+
+// replay sorts the facts of a record into deliveries, and applies them.
+type replay struct {
+	leases   []*lease
+	byHolder map[unique.Handle[Holder]][]*lease // nil while there are few leases
+	letter   *fact                              // the latest fact that names a dead letter
+	byClock  bool                               // clocks of different proxies decided the order of deliveries
+}
+
+// fewLeases is the number of leases up to which a search needs no index.
+const fewLeases = 32
+
+// run applies facts, which may be in any order, and puts the leases in the order of their delivery. visit, if it is not
+// nil, learns the lease of each fact that belongs to the story.
+func (r *replay) run(facts []*fact, visit func(f *fact, l *lease, late bool)) {
+	slices.SortFunc(facts, compareFacts)
+	for i, f := range facts {
+		if i > 0 && f.is(recovered) && facts[i-1].at == f.at && facts[i-1].holder == f.holder { // the request has its own line
+			continue
+		}
+		l := r.leaseOf(f)
+		if l == nil {
+			continue
+		}
+		if f.is(hasLetter) {
+			r.letter = f
+		}
+		if late := l.apply(f); visit != nil {
+			visit(f, l, late)
+		}
+	}
+	r.byClock = order(r.leases)
+}
+
+// leaseOf returns the delivery that a fact is about. If the log lacks it, it is created from the fact. A claim of
+// somebody who never had the record has none.
+func (r *replay) leaseOf(f *fact) *lease {
+	if l := r.find(f); l != nil || f.unconfirmed() {
+		return l
+	}
+	l := newLease(f)
+	r.leases = append(r.leases, l)
+	switch {
+	case r.byHolder != nil:
+		r.byHolder[l.holder] = append(r.byHolder[l.holder], l)
+	case len(r.leases) > fewLeases:
+		r.byHolder = map[unique.Handle[Holder]][]*lease{}
+		for _, l := range r.leases {
+			r.byHolder[l.holder] = append(r.byHolder[l.holder], l)
+		}
+	}
+	return l
+}
+
+// find returns the known delivery that a fact is about, or nil. Counts can repeat, so the time of the delivery decides
+// if the fact has it.
+func (r *replay) find(f *fact) *lease {
+	if f.kind == kindLetter {
+		return r.findForLetter(f)
+	}
+	candidates := r.leases
+	if r.byHolder != nil {
+		candidates = r.byHolder[f.holder]
+	}
+	for _, l := range slices.Backward(candidates) {
+		switch {
+		case l.holder != f.holder:
+		case f.count == 0 && l.state == Released && !f.is(notHeld) && f.is(noError|mayBeApplied):
+			return nil // the member must have received the record again
+		case f.count == 0, f.count == l.count && (f.acquired == 0 || f.acquired == l.acquired):
+			return l
+		case l.count == 0 && f.acquired <= l.began && f.kind != kindAcquire: // an earlier line did not name this delivery
+			l.count, l.acquired = f.count, f.acquired
+			return l
+		}
+	}
+	return nil
+}
+
+// findForLetter returns the delivery that caused a dead letter, or else the latest. A later process may report it.
+func (r *replay) findForLetter(f *fact) (latest *lease) {
+	for _, l := range slices.Backward(r.leases) {
+		if l.holder.Value().Member == f.holder.Value().Member && (f.count == 0 || f.count == l.count) {
+			return l
+		}
+		if latest == nil {
+			latest = l
+		}
+	}
+	return latest
+}
+
+// standing returns the delivery that decides the state, or nil. stray says that the broker later reported no error to
+// a member that did not hold the record.
+func (r *replay) standing() (standing *lease, stray bool) {
+	for _, l := range r.leases {
+		switch {
+		case l.state == "":
+		case standing == nil || !l.is(notHeld) || standing.is(notHeld) && !standing.state.Settled():
+			standing, stray = l, false
+		default:
+			stray = stray || l.began > standing.changed
+		}
+	}
+	return standing, stray
+}
+
+// releases returns how often the record was released since it was last settled.
+func (r *replay) releases() (n int16) {
+	for _, l := range r.leases {
+		if l.state.Settled() {
+			n = 0
+		} else if l.state == Released && !l.is(notHeld) {
+			n++
+		}
+	}
+	return n
+}
