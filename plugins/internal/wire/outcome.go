@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
+	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -87,7 +87,8 @@ func fromReply(r *policy.Request, p *policy.Reply) *policyv1.Reply {
 
 func fromDecision(d *policy.Decision) (*policyv1.Decision, error) {
 	m := &policyv1.Decision{
-		Replies: fromReplies(d.Replies), DelayForward: duration(d.DelayForward), DelayReply: duration(d.DelayReply),
+		DeadLetters: fromDeadLetters(d.DeadLetters),
+		Replies:     fromReplies(d.Replies), DelayForward: duration(d.DelayForward), DelayReply: duration(d.DelayReply),
 		Close: policyv1.Close(d.Close), CloseAfter: int32(d.CloseAfter), Gone: d.Gone,
 	}
 	pieces := 0
@@ -168,6 +169,9 @@ func toDecision(m *policyv1.Decision) (d *policy.Decision, err error) {
 		return nil, err
 	}
 	if d.Replies, err = toReplies(m.GetReplies()); err != nil {
+		return nil, err
+	}
+	if d.DeadLetters, err = toDeadLetters(m.GetDeadLetters()); err != nil {
 		return nil, err
 	}
 	for _, q := range m.GetPartitions() {

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
+	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -59,11 +59,11 @@ func fromRequest(r *policy.Request, frame bool) *policyv1.Request {
 }
 
 func fromPrincipal(p policy.Principal) *policyv1.Principal {
-	return &policyv1.Principal{Name: text(p.Name), Source: text(p.Source), VerifiedBy: text(p.VerifiedBy)}
+	return &policyv1.Principal{Name: text(p.Name), Source: text(p.Source), VerifiedBy: text(p.VerifiedBy), Claim: text(p.Claim)}
 }
 
 func toPrincipal(m *policyv1.Principal) policy.Principal {
-	return policy.Principal{Name: m.GetName(), Source: m.GetSource(), VerifiedBy: m.GetVerifiedBy()}
+	return policy.Principal{Name: m.GetName(), Source: m.GetSource(), VerifiedBy: m.GetVerifiedBy(), Claim: m.GetClaim()}
 }
 
 func fromConn(c *policy.Conn) *policyv1.Connection {

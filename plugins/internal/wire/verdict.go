@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
+	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -36,7 +36,7 @@ func FromVerdict(v *policy.Verdict) *policyv1.Verdict {
 		}
 		m.Edits = append(m.Edits, edit)
 	}
-	m.Replies = fromReplies(v.Replies)
+	m.Replies, m.DeadLetters = fromReplies(v.Replies), fromDeadLetters(v.DeadLetters)
 	return m
 }
 
@@ -75,6 +75,9 @@ func ToVerdict(m *policyv1.Verdict) (v policy.Verdict, err error) {
 			return v, fmt.Errorf("edits[%d]: %w", i, err)
 		}
 		v.Edits = append(v.Edits, edit)
+	}
+	if v.DeadLetters, err = toDeadLetters(m.GetDeadLetters()); err != nil {
+		return v, err
 	}
 	v.Replies, err = toReplies(m.GetReplies())
 	return v, err

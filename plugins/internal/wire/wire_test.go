@@ -58,7 +58,7 @@ func asProxy(frame []byte) (*policy.Request, bool) {
 		Conn: &policy.Conn{
 			ID: "c-1", Listener: "broker-2", BrokerID: 2, Client: "1.2.3.4:5", Upstream: "k:9092", Opened: time.Unix(1700000000, 5).UTC(),
 		},
-		Principal: policy.Principal{Name: "User:alice", Source: "sasl:PLAIN", VerifiedBy: "broker"}, Software: "apache-kafka-java/4.4.0",
+		Principal: policy.Principal{Name: "User:alice", Source: "sasl:PLAIN", VerifiedBy: "broker", Claim: "sub"}, Software: "apache-kafka-java/4.4.0",
 		APIKey: h.APIKey, APIVersion: h.APIVersion, CorrelationID: h.CorrelationID, ClientID: h.ClientID, Frame: frame,
 		Received: time.Unix(1700000001, 6).UTC(),
 	}
@@ -145,6 +145,7 @@ func decision() *policy.Decision {
 			}},
 			{TopicID: codec.UUID{2}, Malformed: true},
 		},
+		DeadLetters:  []policy.DeadLetter{{TopicID: codec.UUID{3}, Partition: 4, First: 5, Last: 6, Topic: "dlq", Spooled: true, Payload: "unavailable", PayloadReason: "gone", Policy: "p"}, {First: 7, Last: 7}},
 		Replies:      []policy.ReplyEdit{{TopLevel: true, ErrorCode: -1}, {TopicID: codec.UUID{3}, Partition: 4, ErrorCode: 5, Message: "m"}},
 		DelayForward: time.Second, DelayReply: time.Nanosecond, Close: policy.CloseTruncated, CloseAfter: 9, Gone: true,
 		Trail: []policy.Step{{Policy: "a", Took: 5, Reason: "b"}, {Policy: "c", Err: errors.New("late"), Failed: policy.FailClose}},
@@ -255,6 +256,7 @@ func TestVerdicts(t *testing.T) {
 			{TopicID: codec.UUID{1}, Partition: 2, First: 3, Last: 1<<63 - 2, Type: policy.Gap, Reason: "r"},
 			{TopicID: codec.UUID{1}, Partition: 2, First: 3, Last: 3, Action: policy.Withhold, ErrorCode: 56},
 		},
+		DeadLetters:  []policy.DeadLetter{{TopicID: codec.UUID{3}, Partition: 4, First: 5, Last: 6, Topic: "dlq", Spooled: true, Payload: "unavailable", PayloadReason: "gone", Policy: "p"}, {First: 7, Last: 7}},
 		Replies:      []policy.ReplyEdit{{TopLevel: true, ErrorCode: -1}, {TopicID: codec.UUID{3}, Partition: 4, ErrorCode: 5, Message: "m"}},
 		DelayForward: time.Minute, DelayReply: time.Nanosecond, Close: policy.CloseTruncated, CloseAfter: 9, Reason: "all",
 	}

@@ -283,14 +283,16 @@ class Connection(_message.Message):
     def __init__(self, id: _Optional[str] = ..., listener: _Optional[str] = ..., broker_id: _Optional[int] = ..., client: _Optional[str] = ..., upstream: _Optional[str] = ..., opened: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class Principal(_message.Message):
-    __slots__ = ("name", "source", "verified_by")
+    __slots__ = ("name", "source", "verified_by", "claim")
     NAME_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     VERIFIED_BY_FIELD_NUMBER: _ClassVar[int]
+    CLAIM_FIELD_NUMBER: _ClassVar[int]
     name: str
     source: str
     verified_by: str
-    def __init__(self, name: _Optional[str] = ..., source: _Optional[str] = ..., verified_by: _Optional[str] = ...) -> None: ...
+    claim: str
+    def __init__(self, name: _Optional[str] = ..., source: _Optional[str] = ..., verified_by: _Optional[str] = ..., claim: _Optional[str] = ...) -> None: ...
 
 class Problem(_message.Message):
     __slots__ = ("reason", "at", "field")
@@ -345,7 +347,7 @@ class Range(_message.Message):
     def __init__(self, first: _Optional[int] = ..., last: _Optional[int] = ..., type: _Optional[_Union[AcknowledgeType, str]] = ...) -> None: ...
 
 class Verdict(_message.Message):
-    __slots__ = ("edits", "replies", "delay_forward", "delay_reply", "close", "close_after", "reason")
+    __slots__ = ("edits", "replies", "delay_forward", "delay_reply", "close", "close_after", "reason", "dead_letters")
     EDITS_FIELD_NUMBER: _ClassVar[int]
     REPLIES_FIELD_NUMBER: _ClassVar[int]
     DELAY_FORWARD_FIELD_NUMBER: _ClassVar[int]
@@ -353,6 +355,7 @@ class Verdict(_message.Message):
     CLOSE_FIELD_NUMBER: _ClassVar[int]
     CLOSE_AFTER_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    DEAD_LETTERS_FIELD_NUMBER: _ClassVar[int]
     edits: _containers.RepeatedCompositeFieldContainer[Edit]
     replies: _containers.RepeatedCompositeFieldContainer[ReplyEdit]
     delay_forward: _duration_pb2.Duration
@@ -360,7 +363,30 @@ class Verdict(_message.Message):
     close: Close
     close_after: int
     reason: str
-    def __init__(self, edits: _Optional[_Iterable[_Union[Edit, _Mapping]]] = ..., replies: _Optional[_Iterable[_Union[ReplyEdit, _Mapping]]] = ..., delay_forward: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., delay_reply: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., close: _Optional[_Union[Close, str]] = ..., close_after: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+    dead_letters: _containers.RepeatedCompositeFieldContainer[DeadLetter]
+    def __init__(self, edits: _Optional[_Iterable[_Union[Edit, _Mapping]]] = ..., replies: _Optional[_Iterable[_Union[ReplyEdit, _Mapping]]] = ..., delay_forward: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., delay_reply: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., close: _Optional[_Union[Close, str]] = ..., close_after: _Optional[int] = ..., reason: _Optional[str] = ..., dead_letters: _Optional[_Iterable[_Union[DeadLetter, _Mapping]]] = ...) -> None: ...
+
+class DeadLetter(_message.Message):
+    __slots__ = ("topic_id", "partition", "first", "last", "topic", "spooled", "payload", "payload_reason", "policy")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    FIRST_FIELD_NUMBER: _ClassVar[int]
+    LAST_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    SPOOLED_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_REASON_FIELD_NUMBER: _ClassVar[int]
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partition: int
+    first: int
+    last: int
+    topic: str
+    spooled: bool
+    payload: str
+    payload_reason: str
+    policy: str
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., first: _Optional[int] = ..., last: _Optional[int] = ..., topic: _Optional[str] = ..., spooled: _Optional[bool] = ..., payload: _Optional[str] = ..., payload_reason: _Optional[str] = ..., policy: _Optional[str] = ...) -> None: ...
 
 class Edit(_message.Message):
     __slots__ = ("topic_id", "partition", "first", "last", "change", "withhold", "reason")
@@ -443,7 +469,7 @@ class PartitionResult(_message.Message):
     def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., error_code: _Optional[int] = ..., error_message: _Optional[str] = ...) -> None: ...
 
 class Decision(_message.Message):
-    __slots__ = ("partitions", "replies", "delay_forward", "delay_reply", "close", "close_after", "trail", "gone")
+    __slots__ = ("partitions", "replies", "delay_forward", "delay_reply", "close", "close_after", "trail", "gone", "dead_letters")
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     REPLIES_FIELD_NUMBER: _ClassVar[int]
     DELAY_FORWARD_FIELD_NUMBER: _ClassVar[int]
@@ -452,6 +478,7 @@ class Decision(_message.Message):
     CLOSE_AFTER_FIELD_NUMBER: _ClassVar[int]
     TRAIL_FIELD_NUMBER: _ClassVar[int]
     GONE_FIELD_NUMBER: _ClassVar[int]
+    DEAD_LETTERS_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[DecidedPartition]
     replies: _containers.RepeatedCompositeFieldContainer[ReplyEdit]
     delay_forward: _duration_pb2.Duration
@@ -460,7 +487,8 @@ class Decision(_message.Message):
     close_after: int
     trail: _containers.RepeatedCompositeFieldContainer[Step]
     gone: bool
-    def __init__(self, partitions: _Optional[_Iterable[_Union[DecidedPartition, _Mapping]]] = ..., replies: _Optional[_Iterable[_Union[ReplyEdit, _Mapping]]] = ..., delay_forward: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., delay_reply: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., close: _Optional[_Union[Close, str]] = ..., close_after: _Optional[int] = ..., trail: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., gone: _Optional[bool] = ...) -> None: ...
+    dead_letters: _containers.RepeatedCompositeFieldContainer[DeadLetter]
+    def __init__(self, partitions: _Optional[_Iterable[_Union[DecidedPartition, _Mapping]]] = ..., replies: _Optional[_Iterable[_Union[ReplyEdit, _Mapping]]] = ..., delay_forward: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., delay_reply: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., close: _Optional[_Union[Close, str]] = ..., close_after: _Optional[int] = ..., trail: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., gone: _Optional[bool] = ..., dead_letters: _Optional[_Iterable[_Union[DeadLetter, _Mapping]]] = ...) -> None: ...
 
 class DecidedPartition(_message.Message):
     __slots__ = ("topic_id", "topic", "index", "pieces", "malformed")

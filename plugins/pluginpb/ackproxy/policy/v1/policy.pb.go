@@ -1577,7 +1577,9 @@ type Principal struct {
 	// Where the identity comes from, as in "sasl:PLAIN" or "none".
 	Source string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
 	// Who verified it: "broker" or "nobody".
-	VerifiedBy    string `protobuf:"bytes,3,opt,name=verified_by,json=verifiedBy,proto3" json:"verified_by,omitempty"`
+	VerifiedBy string `protobuf:"bytes,3,opt,name=verified_by,json=verifiedBy,proto3" json:"verified_by,omitempty"`
+	// The claim of an OAuth token that the name is from; otherwise empty.
+	Claim         string `protobuf:"bytes,4,opt,name=claim,proto3" json:"claim,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1629,6 +1631,13 @@ func (x *Principal) GetSource() string {
 func (x *Principal) GetVerifiedBy() string {
 	if x != nil {
 		return x.VerifiedBy
+	}
+	return ""
+}
+
+func (x *Principal) GetClaim() string {
+	if x != nil {
+		return x.Claim
 	}
 	return ""
 }
@@ -1951,7 +1960,9 @@ type Verdict struct {
 	// For CLOSE_TRUNCATED: number of bytes of the answer to send, including the 4 bytes of its size.
 	CloseAfter int32 `protobuf:"varint,6,opt,name=close_after,json=closeAfter,proto3" json:"close_after,omitempty"`
 	// For the audit log.
-	Reason        string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The records for which the policy has written dead letters. This changes only the audit log.
+	DeadLetters   []*DeadLetter `protobuf:"bytes,8,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2035,6 +2046,128 @@ func (x *Verdict) GetReason() string {
 	return ""
 }
 
+func (x *Verdict) GetDeadLetters() []*DeadLetter {
+	if x != nil {
+		return x.DeadLetters
+	}
+	return nil
+}
+
+// DeadLetter says that the records first to last, both included, have durable dead letters.
+type DeadLetter struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Partition.
+	TopicId   []byte `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	Partition int32  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	First     int64  `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`
+	Last      int64  `protobuf:"varint,4,opt,name=last,proto3" json:"last,omitempty"`
+	// The dead-letter topic.
+	Topic string `protobuf:"bytes,5,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The letters wait on a local disk; otherwise a broker has them.
+	Spooled bool `protobuf:"varint,6,opt,name=spooled,proto3" json:"spooled,omitempty"`
+	// "full" if the letters have key, value and headers; otherwise a word such as "unavailable".
+	Payload string `protobuf:"bytes,7,opt,name=payload,proto3" json:"payload,omitempty"`
+	// Why the payload is not full.
+	PayloadReason string `protobuf:"bytes,8,opt,name=payload_reason,json=payloadReason,proto3" json:"payload_reason,omitempty"`
+	// The policy that wrote the letters. It is set in a Decision, and ignored in a Verdict.
+	Policy        string `protobuf:"bytes,9,opt,name=policy,proto3" json:"policy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeadLetter) Reset() {
+	*x = DeadLetter{}
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeadLetter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeadLetter) ProtoMessage() {}
+
+func (x *DeadLetter) ProtoReflect() protoreflect.Message {
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
+func (*DeadLetter) Descriptor() ([]byte, []int) {
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *DeadLetter) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
+	}
+	return nil
+}
+
+func (x *DeadLetter) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *DeadLetter) GetFirst() int64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *DeadLetter) GetLast() int64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *DeadLetter) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *DeadLetter) GetSpooled() bool {
+	if x != nil {
+		return x.Spooled
+	}
+	return false
+}
+
+func (x *DeadLetter) GetPayload() string {
+	if x != nil {
+		return x.Payload
+	}
+	return ""
+}
+
+func (x *DeadLetter) GetPayloadReason() string {
+	if x != nil {
+		return x.PayloadReason
+	}
+	return ""
+}
+
+func (x *DeadLetter) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
 // Edit changes acknowledgements of one partition. It has no effect on offsets that the request does not acknowledge, or
 // that an earlier edit has withheld.
 type Edit struct {
@@ -2057,7 +2190,7 @@ type Edit struct {
 
 func (x *Edit) Reset() {
 	*x = Edit{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[20]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2069,7 +2202,7 @@ func (x *Edit) String() string {
 func (*Edit) ProtoMessage() {}
 
 func (x *Edit) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[20]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2082,7 +2215,7 @@ func (x *Edit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edit.ProtoReflect.Descriptor instead.
 func (*Edit) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{20}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Edit) GetTopicId() []byte {
@@ -2174,7 +2307,7 @@ type Withhold struct {
 
 func (x *Withhold) Reset() {
 	*x = Withhold{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[21]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2186,7 +2319,7 @@ func (x *Withhold) String() string {
 func (*Withhold) ProtoMessage() {}
 
 func (x *Withhold) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[21]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2199,7 +2332,7 @@ func (x *Withhold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Withhold.ProtoReflect.Descriptor instead.
 func (*Withhold) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{21}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Withhold) GetErrorCode() int32 {
@@ -2225,7 +2358,7 @@ type ReplyEdit struct {
 
 func (x *ReplyEdit) Reset() {
 	*x = ReplyEdit{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[22]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2370,7 @@ func (x *ReplyEdit) String() string {
 func (*ReplyEdit) ProtoMessage() {}
 
 func (x *ReplyEdit) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[22]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2383,7 @@ func (x *ReplyEdit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplyEdit.ProtoReflect.Descriptor instead.
 func (*ReplyEdit) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{22}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReplyEdit) GetTopLevel() bool {
@@ -2304,7 +2437,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[23]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2316,7 +2449,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[23]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2329,7 +2462,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{23}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Outcome) GetKind() OutcomeKind {
@@ -2385,7 +2518,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[24]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2397,7 +2530,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[24]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2410,7 +2543,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{24}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Reply) GetState() ReplyState {
@@ -2468,7 +2601,7 @@ type PartitionResult struct {
 
 func (x *PartitionResult) Reset() {
 	*x = PartitionResult{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[25]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2480,7 +2613,7 @@ func (x *PartitionResult) String() string {
 func (*PartitionResult) ProtoMessage() {}
 
 func (x *PartitionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[25]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2493,7 +2626,7 @@ func (x *PartitionResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionResult.ProtoReflect.Descriptor instead.
 func (*PartitionResult) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{25}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PartitionResult) GetTopicId() []byte {
@@ -2537,14 +2670,16 @@ type Decision struct {
 	Trail []*Step `protobuf:"bytes,7,rep,name=trail,proto3" json:"trail,omitempty"`
 	// The client disconnected before the decision was complete, or during a delay. Ignore close then: no policy closed the
 	// connection.
-	Gone          bool `protobuf:"varint,8,opt,name=gone,proto3" json:"gone,omitempty"`
+	Gone bool `protobuf:"varint,8,opt,name=gone,proto3" json:"gone,omitempty"`
+	// Of all policies, in order.
+	DeadLetters   []*DeadLetter `protobuf:"bytes,9,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Decision) Reset() {
 	*x = Decision{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[26]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2556,7 +2691,7 @@ func (x *Decision) String() string {
 func (*Decision) ProtoMessage() {}
 
 func (x *Decision) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[26]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2569,7 +2704,7 @@ func (x *Decision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decision.ProtoReflect.Descriptor instead.
 func (*Decision) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{26}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Decision) GetPartitions() []*DecidedPartition {
@@ -2628,6 +2763,13 @@ func (x *Decision) GetGone() bool {
 	return false
 }
 
+func (x *Decision) GetDeadLetters() []*DeadLetter {
+	if x != nil {
+		return x.DeadLetters
+	}
+	return nil
+}
+
 // DecidedPartition is one partition of a decision.
 type DecidedPartition struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -2644,7 +2786,7 @@ type DecidedPartition struct {
 
 func (x *DecidedPartition) Reset() {
 	*x = DecidedPartition{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[27]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2656,7 +2798,7 @@ func (x *DecidedPartition) String() string {
 func (*DecidedPartition) ProtoMessage() {}
 
 func (x *DecidedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[27]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2669,7 +2811,7 @@ func (x *DecidedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecidedPartition.ProtoReflect.Descriptor instead.
 func (*DecidedPartition) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{27}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DecidedPartition) GetTopicId() []byte {
@@ -2727,7 +2869,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[28]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2739,7 +2881,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[28]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2752,7 +2894,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{28}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Piece) GetFirst() int64 {
@@ -2827,7 +2969,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[29]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2839,7 +2981,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[29]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2852,7 +2994,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{29}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Step) GetPolicy() string {
@@ -2907,7 +3049,7 @@ type EndpointsRequest struct {
 
 func (x *EndpointsRequest) Reset() {
 	*x = EndpointsRequest{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[30]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2919,7 +3061,7 @@ func (x *EndpointsRequest) String() string {
 func (*EndpointsRequest) ProtoMessage() {}
 
 func (x *EndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[30]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2932,7 +3074,7 @@ func (x *EndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointsRequest.ProtoReflect.Descriptor instead.
 func (*EndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{30}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *EndpointsRequest) GetConnection() *Connection {
@@ -2985,7 +3127,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[31]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2997,7 +3139,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[31]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3010,7 +3152,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{31}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Node) GetId() int32 {
@@ -3056,7 +3198,7 @@ type EndpointsResponse struct {
 
 func (x *EndpointsResponse) Reset() {
 	*x = EndpointsResponse{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[32]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3068,7 +3210,7 @@ func (x *EndpointsResponse) String() string {
 func (*EndpointsResponse) ProtoMessage() {}
 
 func (x *EndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[32]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3081,7 +3223,7 @@ func (x *EndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointsResponse.ProtoReflect.Descriptor instead.
 func (*EndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{32}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *EndpointsResponse) GetNodes() []*NodeEndpoint {
@@ -3118,7 +3260,7 @@ type NodeEndpoint struct {
 
 func (x *NodeEndpoint) Reset() {
 	*x = NodeEndpoint{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[33]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3130,7 +3272,7 @@ func (x *NodeEndpoint) String() string {
 func (*NodeEndpoint) ProtoMessage() {}
 
 func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[33]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3143,7 +3285,7 @@ func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeEndpoint.ProtoReflect.Descriptor instead.
 func (*NodeEndpoint) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{33}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *NodeEndpoint) GetId() int32 {
@@ -3270,12 +3412,13 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\tbroker_id\x18\x03 \x01(\x05R\bbrokerId\x12\x16\n" +
 	"\x06client\x18\x04 \x01(\tR\x06client\x12\x1a\n" +
 	"\bupstream\x18\x05 \x01(\tR\bupstream\x122\n" +
-	"\x06opened\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x06opened\"X\n" +
+	"\x06opened\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x06opened\"n\n" +
 	"\tPrincipal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x1f\n" +
 	"\vverified_by\x18\x03 \x01(\tR\n" +
-	"verifiedBy\"G\n" +
+	"verifiedBy\x12\x14\n" +
+	"\x05claim\x18\x04 \x01(\tR\x05claim\"G\n" +
 	"\aProblem\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x05R\x02at\x12\x14\n" +
@@ -3297,7 +3440,7 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\x05Range\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\x127\n" +
-	"\x04type\x18\x03 \x01(\x0e2#.ackproxy.policy.v1.AcknowledgeTypeR\x04type\"\xd8\x02\n" +
+	"\x04type\x18\x03 \x01(\x0e2#.ackproxy.policy.v1.AcknowledgeTypeR\x04type\"\x9b\x03\n" +
 	"\aVerdict\x12.\n" +
 	"\x05edits\x18\x01 \x03(\v2\x18.ackproxy.policy.v1.EditR\x05edits\x127\n" +
 	"\areplies\x18\x02 \x03(\v2\x1d.ackproxy.policy.v1.ReplyEditR\areplies\x12>\n" +
@@ -3307,7 +3450,19 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\x05close\x18\x05 \x01(\x0e2\x19.ackproxy.policy.v1.CloseR\x05close\x12\x1f\n" +
 	"\vclose_after\x18\x06 \x01(\x05R\n" +
 	"closeAfter\x12\x16\n" +
-	"\x06reason\x18\a \x01(\tR\x06reason\"\x86\x02\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\x12A\n" +
+	"\fdead_letters\x18\b \x03(\v2\x1e.ackproxy.policy.v1.DeadLetterR\vdeadLetters\"\xf8\x01\n" +
+	"\n" +
+	"DeadLetter\x12\x19\n" +
+	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x14\n" +
+	"\x05first\x18\x03 \x01(\x03R\x05first\x12\x12\n" +
+	"\x04last\x18\x04 \x01(\x03R\x04last\x12\x14\n" +
+	"\x05topic\x18\x05 \x01(\tR\x05topic\x12\x18\n" +
+	"\aspooled\x18\x06 \x01(\bR\aspooled\x12\x18\n" +
+	"\apayload\x18\a \x01(\tR\apayload\x12%\n" +
+	"\x0epayload_reason\x18\b \x01(\tR\rpayloadReason\x12\x16\n" +
+	"\x06policy\x18\t \x01(\tR\x06policy\"\x86\x02\n" +
 	"\x04Edit\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x14\n" +
@@ -3348,7 +3503,7 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x03 \x01(\x05R\terrorCode\x12#\n" +
-	"\rerror_message\x18\x04 \x01(\tR\ferrorMessage\"\x9b\x03\n" +
+	"\rerror_message\x18\x04 \x01(\tR\ferrorMessage\"\xde\x03\n" +
 	"\bDecision\x12D\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2$.ackproxy.policy.v1.DecidedPartitionR\n" +
@@ -3361,7 +3516,8 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\vclose_after\x18\x06 \x01(\x05R\n" +
 	"closeAfter\x12.\n" +
 	"\x05trail\x18\a \x03(\v2\x18.ackproxy.policy.v1.StepR\x05trail\x12\x12\n" +
-	"\x04gone\x18\b \x01(\bR\x04gone\"\xaa\x01\n" +
+	"\x04gone\x18\b \x01(\bR\x04gone\x12A\n" +
+	"\fdead_letters\x18\t \x03(\v2\x1e.ackproxy.policy.v1.DeadLetterR\vdeadLetters\"\xaa\x01\n" +
 	"\x10DecidedPartition\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x14\n" +
@@ -3466,7 +3622,7 @@ func file_ackproxy_policy_v1_policy_proto_rawDescGZIP() []byte {
 }
 
 var file_ackproxy_policy_v1_policy_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_ackproxy_policy_v1_policy_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_ackproxy_policy_v1_policy_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_ackproxy_policy_v1_policy_proto_goTypes = []any{
 	(Carrier)(0),                  // 0: ackproxy.policy.v1.Carrier
 	(Decoding)(0),                 // 1: ackproxy.policy.v1.Decoding
@@ -3495,90 +3651,93 @@ var file_ackproxy_policy_v1_policy_proto_goTypes = []any{
 	(*Acquisition)(nil),           // 24: ackproxy.policy.v1.Acquisition
 	(*Range)(nil),                 // 25: ackproxy.policy.v1.Range
 	(*Verdict)(nil),               // 26: ackproxy.policy.v1.Verdict
-	(*Edit)(nil),                  // 27: ackproxy.policy.v1.Edit
-	(*Withhold)(nil),              // 28: ackproxy.policy.v1.Withhold
-	(*ReplyEdit)(nil),             // 29: ackproxy.policy.v1.ReplyEdit
-	(*Outcome)(nil),               // 30: ackproxy.policy.v1.Outcome
-	(*Reply)(nil),                 // 31: ackproxy.policy.v1.Reply
-	(*PartitionResult)(nil),       // 32: ackproxy.policy.v1.PartitionResult
-	(*Decision)(nil),              // 33: ackproxy.policy.v1.Decision
-	(*DecidedPartition)(nil),      // 34: ackproxy.policy.v1.DecidedPartition
-	(*Piece)(nil),                 // 35: ackproxy.policy.v1.Piece
-	(*Step)(nil),                  // 36: ackproxy.policy.v1.Step
-	(*EndpointsRequest)(nil),      // 37: ackproxy.policy.v1.EndpointsRequest
-	(*Node)(nil),                  // 38: ackproxy.policy.v1.Node
-	(*EndpointsResponse)(nil),     // 39: ackproxy.policy.v1.EndpointsResponse
-	(*NodeEndpoint)(nil),          // 40: ackproxy.policy.v1.NodeEndpoint
-	(*durationpb.Duration)(nil),   // 41: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
+	(*DeadLetter)(nil),            // 27: ackproxy.policy.v1.DeadLetter
+	(*Edit)(nil),                  // 28: ackproxy.policy.v1.Edit
+	(*Withhold)(nil),              // 29: ackproxy.policy.v1.Withhold
+	(*ReplyEdit)(nil),             // 30: ackproxy.policy.v1.ReplyEdit
+	(*Outcome)(nil),               // 31: ackproxy.policy.v1.Outcome
+	(*Reply)(nil),                 // 32: ackproxy.policy.v1.Reply
+	(*PartitionResult)(nil),       // 33: ackproxy.policy.v1.PartitionResult
+	(*Decision)(nil),              // 34: ackproxy.policy.v1.Decision
+	(*DecidedPartition)(nil),      // 35: ackproxy.policy.v1.DecidedPartition
+	(*Piece)(nil),                 // 36: ackproxy.policy.v1.Piece
+	(*Step)(nil),                  // 37: ackproxy.policy.v1.Step
+	(*EndpointsRequest)(nil),      // 38: ackproxy.policy.v1.EndpointsRequest
+	(*Node)(nil),                  // 39: ackproxy.policy.v1.Node
+	(*EndpointsResponse)(nil),     // 40: ackproxy.policy.v1.EndpointsResponse
+	(*NodeEndpoint)(nil),          // 41: ackproxy.policy.v1.NodeEndpoint
+	(*durationpb.Duration)(nil),   // 42: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 43: google.protobuf.Timestamp
 }
 var file_ackproxy_policy_v1_policy_proto_depIdxs = []int32{
-	41, // 0: ackproxy.policy.v1.ConfigureResponse.budget:type_name -> google.protobuf.Duration
+	42, // 0: ackproxy.policy.v1.ConfigureResponse.budget:type_name -> google.protobuf.Duration
 	19, // 1: ackproxy.policy.v1.DecideRequest.request:type_name -> ackproxy.policy.v1.Request
-	41, // 2: ackproxy.policy.v1.DecideRequest.time_left:type_name -> google.protobuf.Duration
+	42, // 2: ackproxy.policy.v1.DecideRequest.time_left:type_name -> google.protobuf.Duration
 	10, // 3: ackproxy.policy.v1.DecideRequest.records:type_name -> ackproxy.policy.v1.RecordsChunk
 	12, // 4: ackproxy.policy.v1.Records.records:type_name -> ackproxy.policy.v1.Record
 	13, // 5: ackproxy.policy.v1.Record.headers:type_name -> ackproxy.policy.v1.RecordHeader
 	26, // 6: ackproxy.policy.v1.DecideResponse.verdict:type_name -> ackproxy.policy.v1.Verdict
 	15, // 7: ackproxy.policy.v1.DecideResponse.records:type_name -> ackproxy.policy.v1.RecordsWanted
 	16, // 8: ackproxy.policy.v1.RecordsWanted.ranges:type_name -> ackproxy.policy.v1.OffsetRange
-	30, // 9: ackproxy.policy.v1.ObserveRequest.outcomes:type_name -> ackproxy.policy.v1.Outcome
+	31, // 9: ackproxy.policy.v1.ObserveRequest.outcomes:type_name -> ackproxy.policy.v1.Outcome
 	20, // 10: ackproxy.policy.v1.Request.connection:type_name -> ackproxy.policy.v1.Connection
 	21, // 11: ackproxy.policy.v1.Request.principal:type_name -> ackproxy.policy.v1.Principal
 	0,  // 12: ackproxy.policy.v1.Request.carrier:type_name -> ackproxy.policy.v1.Carrier
 	1,  // 13: ackproxy.policy.v1.Request.decoding:type_name -> ackproxy.policy.v1.Decoding
 	22, // 14: ackproxy.policy.v1.Request.problem:type_name -> ackproxy.policy.v1.Problem
 	23, // 15: ackproxy.policy.v1.Request.partitions:type_name -> ackproxy.policy.v1.Partition
-	42, // 16: ackproxy.policy.v1.Request.received:type_name -> google.protobuf.Timestamp
-	42, // 17: ackproxy.policy.v1.Connection.opened:type_name -> google.protobuf.Timestamp
+	43, // 16: ackproxy.policy.v1.Request.received:type_name -> google.protobuf.Timestamp
+	43, // 17: ackproxy.policy.v1.Connection.opened:type_name -> google.protobuf.Timestamp
 	25, // 18: ackproxy.policy.v1.Partition.ranges:type_name -> ackproxy.policy.v1.Range
 	24, // 19: ackproxy.policy.v1.Partition.acquired:type_name -> ackproxy.policy.v1.Acquisition
-	42, // 20: ackproxy.policy.v1.Acquisition.acquired:type_name -> google.protobuf.Timestamp
-	41, // 21: ackproxy.policy.v1.Acquisition.lock_left:type_name -> google.protobuf.Duration
+	43, // 20: ackproxy.policy.v1.Acquisition.acquired:type_name -> google.protobuf.Timestamp
+	42, // 21: ackproxy.policy.v1.Acquisition.lock_left:type_name -> google.protobuf.Duration
 	2,  // 22: ackproxy.policy.v1.Acquisition.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
 	2,  // 23: ackproxy.policy.v1.Range.type:type_name -> ackproxy.policy.v1.AcknowledgeType
-	27, // 24: ackproxy.policy.v1.Verdict.edits:type_name -> ackproxy.policy.v1.Edit
-	29, // 25: ackproxy.policy.v1.Verdict.replies:type_name -> ackproxy.policy.v1.ReplyEdit
-	41, // 26: ackproxy.policy.v1.Verdict.delay_forward:type_name -> google.protobuf.Duration
-	41, // 27: ackproxy.policy.v1.Verdict.delay_reply:type_name -> google.protobuf.Duration
+	28, // 24: ackproxy.policy.v1.Verdict.edits:type_name -> ackproxy.policy.v1.Edit
+	30, // 25: ackproxy.policy.v1.Verdict.replies:type_name -> ackproxy.policy.v1.ReplyEdit
+	42, // 26: ackproxy.policy.v1.Verdict.delay_forward:type_name -> google.protobuf.Duration
+	42, // 27: ackproxy.policy.v1.Verdict.delay_reply:type_name -> google.protobuf.Duration
 	3,  // 28: ackproxy.policy.v1.Verdict.close:type_name -> ackproxy.policy.v1.Close
-	2,  // 29: ackproxy.policy.v1.Edit.change:type_name -> ackproxy.policy.v1.AcknowledgeType
-	28, // 30: ackproxy.policy.v1.Edit.withhold:type_name -> ackproxy.policy.v1.Withhold
-	4,  // 31: ackproxy.policy.v1.Outcome.kind:type_name -> ackproxy.policy.v1.OutcomeKind
-	19, // 32: ackproxy.policy.v1.Outcome.request:type_name -> ackproxy.policy.v1.Request
-	31, // 33: ackproxy.policy.v1.Outcome.reply:type_name -> ackproxy.policy.v1.Reply
-	33, // 34: ackproxy.policy.v1.Outcome.decision:type_name -> ackproxy.policy.v1.Decision
-	5,  // 35: ackproxy.policy.v1.Reply.state:type_name -> ackproxy.policy.v1.ReplyState
-	41, // 36: ackproxy.policy.v1.Reply.after:type_name -> google.protobuf.Duration
-	32, // 37: ackproxy.policy.v1.Reply.partitions:type_name -> ackproxy.policy.v1.PartitionResult
-	34, // 38: ackproxy.policy.v1.Decision.partitions:type_name -> ackproxy.policy.v1.DecidedPartition
-	29, // 39: ackproxy.policy.v1.Decision.replies:type_name -> ackproxy.policy.v1.ReplyEdit
-	41, // 40: ackproxy.policy.v1.Decision.delay_forward:type_name -> google.protobuf.Duration
-	41, // 41: ackproxy.policy.v1.Decision.delay_reply:type_name -> google.protobuf.Duration
-	3,  // 42: ackproxy.policy.v1.Decision.close:type_name -> ackproxy.policy.v1.Close
-	36, // 43: ackproxy.policy.v1.Decision.trail:type_name -> ackproxy.policy.v1.Step
-	35, // 44: ackproxy.policy.v1.DecidedPartition.pieces:type_name -> ackproxy.policy.v1.Piece
-	2,  // 45: ackproxy.policy.v1.Piece.asked:type_name -> ackproxy.policy.v1.AcknowledgeType
-	2,  // 46: ackproxy.policy.v1.Piece.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
-	41, // 47: ackproxy.policy.v1.Step.took:type_name -> google.protobuf.Duration
-	6,  // 48: ackproxy.policy.v1.Step.failed:type_name -> ackproxy.policy.v1.FailureMode
-	20, // 49: ackproxy.policy.v1.EndpointsRequest.connection:type_name -> ackproxy.policy.v1.Connection
-	21, // 50: ackproxy.policy.v1.EndpointsRequest.principal:type_name -> ackproxy.policy.v1.Principal
-	38, // 51: ackproxy.policy.v1.EndpointsRequest.nodes:type_name -> ackproxy.policy.v1.Node
-	40, // 52: ackproxy.policy.v1.EndpointsResponse.nodes:type_name -> ackproxy.policy.v1.NodeEndpoint
-	7,  // 53: ackproxy.policy.v1.PolicyService.Configure:input_type -> ackproxy.policy.v1.ConfigureRequest
-	9,  // 54: ackproxy.policy.v1.PolicyService.Decide:input_type -> ackproxy.policy.v1.DecideRequest
-	17, // 55: ackproxy.policy.v1.PolicyService.Observe:input_type -> ackproxy.policy.v1.ObserveRequest
-	37, // 56: ackproxy.policy.v1.PolicyService.Endpoints:input_type -> ackproxy.policy.v1.EndpointsRequest
-	8,  // 57: ackproxy.policy.v1.PolicyService.Configure:output_type -> ackproxy.policy.v1.ConfigureResponse
-	14, // 58: ackproxy.policy.v1.PolicyService.Decide:output_type -> ackproxy.policy.v1.DecideResponse
-	18, // 59: ackproxy.policy.v1.PolicyService.Observe:output_type -> ackproxy.policy.v1.ObserveResponse
-	39, // 60: ackproxy.policy.v1.PolicyService.Endpoints:output_type -> ackproxy.policy.v1.EndpointsResponse
-	57, // [57:61] is the sub-list for method output_type
-	53, // [53:57] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	27, // 29: ackproxy.policy.v1.Verdict.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
+	2,  // 30: ackproxy.policy.v1.Edit.change:type_name -> ackproxy.policy.v1.AcknowledgeType
+	29, // 31: ackproxy.policy.v1.Edit.withhold:type_name -> ackproxy.policy.v1.Withhold
+	4,  // 32: ackproxy.policy.v1.Outcome.kind:type_name -> ackproxy.policy.v1.OutcomeKind
+	19, // 33: ackproxy.policy.v1.Outcome.request:type_name -> ackproxy.policy.v1.Request
+	32, // 34: ackproxy.policy.v1.Outcome.reply:type_name -> ackproxy.policy.v1.Reply
+	34, // 35: ackproxy.policy.v1.Outcome.decision:type_name -> ackproxy.policy.v1.Decision
+	5,  // 36: ackproxy.policy.v1.Reply.state:type_name -> ackproxy.policy.v1.ReplyState
+	42, // 37: ackproxy.policy.v1.Reply.after:type_name -> google.protobuf.Duration
+	33, // 38: ackproxy.policy.v1.Reply.partitions:type_name -> ackproxy.policy.v1.PartitionResult
+	35, // 39: ackproxy.policy.v1.Decision.partitions:type_name -> ackproxy.policy.v1.DecidedPartition
+	30, // 40: ackproxy.policy.v1.Decision.replies:type_name -> ackproxy.policy.v1.ReplyEdit
+	42, // 41: ackproxy.policy.v1.Decision.delay_forward:type_name -> google.protobuf.Duration
+	42, // 42: ackproxy.policy.v1.Decision.delay_reply:type_name -> google.protobuf.Duration
+	3,  // 43: ackproxy.policy.v1.Decision.close:type_name -> ackproxy.policy.v1.Close
+	37, // 44: ackproxy.policy.v1.Decision.trail:type_name -> ackproxy.policy.v1.Step
+	27, // 45: ackproxy.policy.v1.Decision.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
+	36, // 46: ackproxy.policy.v1.DecidedPartition.pieces:type_name -> ackproxy.policy.v1.Piece
+	2,  // 47: ackproxy.policy.v1.Piece.asked:type_name -> ackproxy.policy.v1.AcknowledgeType
+	2,  // 48: ackproxy.policy.v1.Piece.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
+	42, // 49: ackproxy.policy.v1.Step.took:type_name -> google.protobuf.Duration
+	6,  // 50: ackproxy.policy.v1.Step.failed:type_name -> ackproxy.policy.v1.FailureMode
+	20, // 51: ackproxy.policy.v1.EndpointsRequest.connection:type_name -> ackproxy.policy.v1.Connection
+	21, // 52: ackproxy.policy.v1.EndpointsRequest.principal:type_name -> ackproxy.policy.v1.Principal
+	39, // 53: ackproxy.policy.v1.EndpointsRequest.nodes:type_name -> ackproxy.policy.v1.Node
+	41, // 54: ackproxy.policy.v1.EndpointsResponse.nodes:type_name -> ackproxy.policy.v1.NodeEndpoint
+	7,  // 55: ackproxy.policy.v1.PolicyService.Configure:input_type -> ackproxy.policy.v1.ConfigureRequest
+	9,  // 56: ackproxy.policy.v1.PolicyService.Decide:input_type -> ackproxy.policy.v1.DecideRequest
+	17, // 57: ackproxy.policy.v1.PolicyService.Observe:input_type -> ackproxy.policy.v1.ObserveRequest
+	38, // 58: ackproxy.policy.v1.PolicyService.Endpoints:input_type -> ackproxy.policy.v1.EndpointsRequest
+	8,  // 59: ackproxy.policy.v1.PolicyService.Configure:output_type -> ackproxy.policy.v1.ConfigureResponse
+	14, // 60: ackproxy.policy.v1.PolicyService.Decide:output_type -> ackproxy.policy.v1.DecideResponse
+	18, // 61: ackproxy.policy.v1.PolicyService.Observe:output_type -> ackproxy.policy.v1.ObserveResponse
+	40, // 62: ackproxy.policy.v1.PolicyService.Endpoints:output_type -> ackproxy.policy.v1.EndpointsResponse
+	59, // [59:63] is the sub-list for method output_type
+	55, // [55:59] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_ackproxy_policy_v1_policy_proto_init() }
@@ -3594,19 +3753,19 @@ func file_ackproxy_policy_v1_policy_proto_init() {
 		(*DecideResponse_Records)(nil),
 	}
 	file_ackproxy_policy_v1_policy_proto_msgTypes[12].OneofWrappers = []any{}
-	file_ackproxy_policy_v1_policy_proto_msgTypes[20].OneofWrappers = []any{
+	file_ackproxy_policy_v1_policy_proto_msgTypes[21].OneofWrappers = []any{
 		(*Edit_Change)(nil),
 		(*Edit_Withhold)(nil),
 	}
-	file_ackproxy_policy_v1_policy_proto_msgTypes[29].OneofWrappers = []any{}
 	file_ackproxy_policy_v1_policy_proto_msgTypes[30].OneofWrappers = []any{}
+	file_ackproxy_policy_v1_policy_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ackproxy_policy_v1_policy_proto_rawDesc), len(file_ackproxy_policy_v1_policy_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

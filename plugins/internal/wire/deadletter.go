@@ -1,0 +1,35 @@
+package wire
+
+import (
+	"fmt"
+
+	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// fromDeadLetters translates dead letters. Adjacent ranges that are alike become one, to keep the message small.
+func fromDeadLetters(letters []policy.DeadLetter) (ms []*policyv1.DeadLetter) {
+	var previous policy.DeadLetter
+	for _, l := range letters {
+		if previous.First, previous.Last = previous.Last+1, l.Last; len(ms) > 0 && previous == l {
+			ms[len(ms)-1].Last = l.Last
+			continue
+		}
+		previous = l
+		ms = append(ms, &policyv1.DeadLetter{TopicId: l.TopicID[:], Partition: l.Partition, First: l.First, Last: l.Last, Topic: text(l.Topic),
+			Spooled: l.Spooled, Payload: text(l.Payload), PayloadReason: text(l.PayloadReason), Policy: text(l.Policy)})
+	}
+	return ms
+}
+
+func toDeadLetters(ms []*policyv1.DeadLetter) (letters []policy.DeadLetter, err error) {
+	for i, m := range ms {
+		l := policy.DeadLetter{Partition: m.GetPartition(), First: m.GetFirst(), Last: m.GetLast(), Topic: cut(m.GetTopic()),
+			Spooled: m.GetSpooled(), Payload: cut(m.GetPayload()), PayloadReason: cut(m.GetPayloadReason()), Policy: cut(m.GetPolicy())}
+		if l.TopicID, err = uuid(m.GetTopicId()); err != nil {
+			return nil, fmt.Errorf("dead_letters[%d]: %w", i, err)
+		}
+		letters = append(letters, l)
+	}
+	return letters, nil
+}
