@@ -83,8 +83,8 @@ func nextStream(streams [][]*lease, previous *lease) (best int) {
 			best = i
 		}
 	}
-	lowest := int16(0) // count that can follow without a reset
-	if previous != nil && !previous.state.Settled() && !previous.isLast() {
+	lowest := int16(0) // count that can follow; a reset takes time
+	if previous != nil && !previous.state.Settled() && !previous.isLast() && streams[best][0].began < previous.changed+MaxSkew.Microseconds() {
 		if lowest = previous.count; previous.answered { // the broker has stored that count
 			lowest++
 		}

@@ -35,6 +35,10 @@ type Config struct {
 	Notes func() []Note
 	// Stories finds the stories of a record for /explain. If it is nil, the backlog of Open is searched.
 	Stories func(ctx context.Context, record auditlog.Record, group string) ([]*story.Story, error)
+	// Sink names the sink that Open reads, as in story.Log. It is empty for the proxy's own memory.
+	Sink string
+	// Lacks returns gaps that no line reports, such as those of silent proxies. It is called like Notes, and may be nil.
+	Lacks func() []story.Lack
 	// OnEvent sees each event that the model reads, and must not keep it. It may be nil.
 	OnEvent func(*story.Event)
 }
@@ -83,6 +87,7 @@ func (l *Live) enter() *feed {
 	if l.now == nil {
 		ctx, stop := context.WithCancel(context.Background())
 		l.now = &feed{model: newModel(), caught: make(chan struct{}), over: make(chan struct{}), stop: stop, behindSince: time.Now()}
+		l.now.model.sink = l.cfg.Sink
 		go l.follow(ctx, l.now, l.cfg.Open(ctx))
 	}
 	if l.now.expiry != nil {
@@ -195,7 +200,7 @@ func (f *feed) read(b auditlog.Batch, events []*story.Event, paused bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if b.Missed > 0 {
-		f.model.miss(nil)
+		f.model.miss()
 		if !paused {
 			f.model.notes.add(Note{Kind: "page_behind", Lost: b.Missed}, time.Now())
 		}

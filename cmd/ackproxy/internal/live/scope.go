@@ -66,7 +66,7 @@ func (m *model) control(e *story.Event) {
 	case event.KindGap, event.KindMissed:
 		m.notes.add(Note{Kind: "audit_gap", Lost: c.LostEvents(), Reason: cmp.Or(c.Reason, c.Sink, c.Kind), Groups: c.Groups, Proxy: m.named(e.Proxy.Instance)}, e.At())
 	case event.KindSkipped:
-		m.miss(nil)
+		m.miss()
 	case event.KindChaosArmed:
 		if len(m.chaos) < maxStreams {
 			m.chaos[e.Stream.ID] = ChaosNote(c.Scenario, c.DryRun, e.At().Add(time.Duration(c.ForMs)*time.Millisecond))
@@ -95,9 +95,9 @@ func (m *model) chaosNotes(now time.Time) (all []Note) {
 	return all[:min(len(all), maxNotes)]
 }
 
-// miss notes that the page has not read some events of these groups, or of all.
-func (m *model) miss(groups []string) {
-	m.addGap(story.Lack{To: time.UnixMicro(m.end), Groups: groups})
+// miss notes that the page has not read some events.
+func (m *model) miss() {
+	m.addGap(story.Lack{To: time.UnixMicro(m.end)})
 }
 
 // addGap remembers a gap. For the state of a record only its end matters, so it replaces an earlier one of its kind.

@@ -155,6 +155,9 @@ func (f *feed) behind(now time.Time) int64 {
 
 // slow adds the parts that change once a second.
 func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config) error {
+	if cfg.Lacks != nil {
+		m.setLacks(cfg.Lacks())
+	}
 	s := m.surveyed(now)
 	if v.shown == nil || len(v.shown) < v.size && m.windows.Len() != v.of {
 		v.choose(m, now)

@@ -116,7 +116,7 @@ func shellQuoted(text string) string { return "'" + strings.ReplaceAll(text, "'"
 // Lack describes a gap in the log.
 func Lack(l story.Lack) string {
 	text := term.Visible(l.What)
-	if !strings.Contains(l.What, l.Proxy) {
+	if l.Proxy != "" && !strings.Contains(l.What, " of "+l.Proxy) {
 		text += " (proxy " + term.Visible(l.Proxy) + ")"
 	}
 	return text + span(l)

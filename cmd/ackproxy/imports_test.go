@@ -1,0 +1,85 @@
+package main
+
+import (
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// importRules say which packages must not import which. Packages below cmd/ackproxy/internal begin with @.
+var importRules = []struct{ why, from, to, except string }{
+	{"only main uses commands", `.*`, `@command/.*`, `cmd/ackproxy`},
+	{"only commands choose flags and exit statuses", `.*`, `@cli|github.com/spf13/cobra`, `cmd/ackproxy|@cli|@clitest|@command/.*`},
+	{"only commands start a proxy", `.*`, `@app`, `@command/.*`},
+	{"policies and shared packages do not know the proxy", `(policy|plugins|internal)(/.*)?`, `proxy(/.*)?`, ``},
+	{"the contract does not know its policies", `policy|proxy(/.*)?`, `policy/(audit|chaos|dlq|endpoints)(/.*)?`, ``},
+	{"built-in policies do not know each other", `policy/(audit|chaos|dlq|endpoints)(/.*)?`, `policy/(audit|chaos|dlq|endpoints)(/.*)?`, ``},
+	{"readers of the log do not know its writer", `@live|@render|internal/(story|auditlog)(/.*)?`, `proxy|policy/audit|@config`, ``},
+	{"text does not know the page", `@render`, `@live`, ``},
+	{"rules and sources meet only in render and live", `internal/(story|auditlog)(/.*)?`, `internal/(story|auditlog)(/.*)?`, ``},
+	{"formats use only the standard library", `codec|policy/audit/event`, `.*`, ``},
+}
+
+// family matches the packages that may use their own subpackages.
+var family = regexp.MustCompile(`^(@command|policy|internal)/\w+`)
+
+func matches(pattern, name string) bool {
+	return regexp.MustCompile(`^(` + pattern + `)$`).MatchString(name)
+}
+
+func TestImportRules(t *testing.T) {
+	imports := productImports(t)
+	for _, rule := range importRules {
+		applied := false
+		for from, all := range imports {
+			if !matches(rule.from, from) || matches(rule.except, from) {
+				continue
+			}
+			applied = true
+			for to := range all {
+				own := family.FindString(from) != "" && family.FindString(from) == family.FindString(to) && rule.to != `.*`
+				if !own && matches(rule.to, to) {
+					t.Errorf("%s imports %s, but %s", from, to, rule.why)
+				}
+			}
+		}
+		if !applied {
+			t.Errorf("no package matches %s", rule.from)
+		}
+	}
+}
+
+// productImports returns what each package imports from outside the standard library, for all build tags.
+func productImports(t *testing.T) map[string]map[string]bool {
+	short := strings.NewReplacer("../../", "", "github.com/ackproxy/ackproxy/", "", "cmd/ackproxy/internal/", "@", `"`, "")
+	imports := map[string]map[string]bool{}
+	visit := func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)
+		if err != nil {
+			return err
+		}
+		from := short.Replace(filepath.ToSlash(filepath.Dir(path)))
+		if imports[from] == nil {
+			imports[from] = map[string]bool{}
+		}
+		for _, i := range file.Imports {
+			if strings.Contains(i.Path.Value, ".") {
+				imports[from][short.Replace(i.Path.Value)] = true
+			}
+		}
+		return nil
+	}
+	for _, dir := range []string{"cmd", "codec", "internal", "plugins", "policy", "proxy"} {
+		if err := filepath.WalkDir("../../"+dir, visit); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return imports
+}

@@ -1,0 +1,139 @@
+package explain
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	st "github.com/ackproxy/ackproxy/internal/story/storytest"
+)
+
+// releases delivers and releases the offset 0 n times, once a second.
+func releases(p *st.Proxy, n int) {
+	for count := 1; count <= n; count++ {
+		p.Deliver(float64(count), 0, 0, count).Ack(float64(count)+0.5, "release", st.Accepted)
+	}
+}
+
+const inTransaction = `"request":{"carrier":"txn_share_acknowledge"}`
+
+// known has logs of two proxies, with the headline for orders/0/0, a text that must appear, and one that must not.
+var known = map[string]struct {
+	write                   func(a, b *st.Proxy)
+	headline, with, without string
+}{
+	"limit 2, with a letter": {func(a, _ *st.Proxy) {
+		a.Limit, a.LimitSource = 2, "broker"
+		releases(a, 1)
+		a.Deliver(2, 0, 0, 2).Ack(3, "release", st.Accepted, st.Letters(0, 0, ""))
+	}, "kept as a dead letter", "to dlq.orders", "delivery 3"},
+	"limit 2, in a log without fields": {func(a, _ *st.Proxy) {
+		releases(a, 1)
+		a.Deliver(2, 0, 0, 2).Ack(3, "release", st.Accepted, `"policy":[{"name":"dlq","action":"pass","reason":"dead letters: 1 produced, 1 for a release at the delivery limit"}]`)
+	}, "kept as a dead letter", "", "delivery 3"},
+	"limit 8":                          {func(a, _ *st.Proxy) { a.Limit, a.LimitSource = 8, "configured"; releases(a, 5) }, "released, will be delivered again", "as delivery 6", "Lost"},
+	"at a known limit":                 {func(a, _ *st.Proxy) { a.Limit, a.LimitSource = 3, "broker"; releases(a, 3) }, "given up by the broker", "Lost", "assumed"},
+	"at an assumed limit":              {func(a, _ *st.Proxy) { releases(a, 5) }, "given up by the broker, if the delivery limit is 5 (assumed)", "", "Lost"},
+	"below an assumed limit":           {func(a, _ *st.Proxy) { releases(a, 2) }, "released, will be delivered again, if the delivery limit is 5 (assumed)", "", ""},
+	"another record refutes the limit": {func(a, b *st.Proxy) { releases(a, 5); b.Deliver(7, 9, 9, 6) }, "released, will be delivered again", "", "last delivery"},
+	"another group does not":           {func(a, b *st.Proxy) { releases(a, 5); b.Group = "h"; b.Deliver(7, 9, 9, 6) }, "given up by the broker, if the delivery limit is 5 (assumed)", "", ""},
+	"a new leader repeats the count": {func(a, _ *st.Proxy) {
+		releases(a, 4)
+		old, repeated := a.Deliver(5, 0, 0, 5), a.Deliver(12, 0, 0, 5)
+		old.Lapse(19, "lock_timeout")
+		repeated.Ack(19.5, "accept", st.Accepted)
+	}, "accepted", "accepted it after 7.5 s of 12 s", "last delivery"},
+	"the old leader refuses": {func(a, _ *st.Proxy) {
+		d := a.Deliver(5, 0, 0, 5)
+		d.Ack(6, "accept", st.NotLeader)
+		d.Lapse(19, "lock_timeout")
+	}, "not acknowledged, will be delivered again", "", "delivery 6"},
+	"the group is reset": {func(a, _ *st.Proxy) {
+		releases(a, 1)
+		a.Deliver(2, 0, 0, 2).Ack(3, "accept", st.Accepted)
+		a.Deliver(6, 0, 0, 1)
+	}, "a member holds it", "", ""},
+	"a marker": {func(a, _ *st.Proxy) { a.Deliver(1, 0, 0, 1).Ack(2, "gap", st.Accepted) }, "there is no record at this offset", "", "Lost"},
+	"a gap over a record": {func(a, _ *st.Proxy) {
+		a.Deliver(1, 0, 0, 1).Ack(2, "gap", st.Accepted, `"anomalies":["gap_over_delivered"]`)
+	}, "given up by the broker", "Lost", ""},
+	"a clock is 2 s ahead": {func(a, b *st.Proxy) {
+		a.Skew = 2
+		releases(a, 1)
+		b.Deliver(1.6, 0, 0, 2).Ack(1.7, "reject", st.Accepted)
+	}, "rejected", "to a and b", "clocks"},
+	"a clock is an hour ahead": {func(a, b *st.Proxy) {
+		a.Skew = 3600
+		releases(a, 1)
+		b.Deliver(2, 0, 0, 2).Ack(3, "accept", st.Accepted)
+	}, "accepted", "proxies a and b", ""},
+	"a clock is set back": {func(a, _ *st.Proxy) {
+		releases(a, 1)
+		a.Skew = -60
+		a.Deliver(2, 0, 0, 2).Ack(3, "accept", st.Accepted)
+	}, "accepted", "", ""},
+	"one sidecar":                {func(a, _ *st.Proxy) { releases(a, 1) }, "released, will be delivered again", "Read the log of proxy a. Other proxies may know more.", ""},
+	"no error for a late Accept": {func(a, _ *st.Proxy) { a.Deliver(1, 0, 0, 1).Ack(14, "accept", st.Accepted) }, "unknown", "no longer held it", ""},
+	"no answer to the last Accept": {func(a, _ *st.Proxy) {
+		d := a.Deliver(1, 0, 0, 5)
+		d.Ack(2, "accept", st.NoAnswer)
+		d.Lapse(3, "connection_closed")
+	}, "unknown", "", "Lost"},
+	"its letter was produced":    {func(a, _ *st.Proxy) { a.Deliver(1, 0, 1, 1).Ack(2, "reject", st.Accepted, st.Letters(0, 0, "")) }, "kept as a dead letter", "", "no dead letter"},
+	"its neighbour's letter was": {func(a, _ *st.Proxy) { a.Deliver(1, 0, 1, 1).Ack(2, "reject", st.Accepted, st.Letters(1, 1, "")) }, "rejected", "no dead letter", ""},
+	"an older log does not say whose": {func(a, _ *st.Proxy) {
+		a.Deliver(1, 0, 1, 1).Ack(2, "reject", st.Accepted, `"policy":[{"action":"pass","reason":"dead letters: 1 produced, 1 forwarded"}]`)
+	}, "rejected", "does not say which", "no dead letter"},
+	"an inferred letter": {func(a, _ *st.Proxy) {
+		a.Limit, a.LimitSource = 2, "broker"
+		a.Deliver(1, 0, 0, 2).Lapse(15, "lock_timeout")
+		a.Line("share.dead_letter", 16, st.Letters(0, 0, ""))
+	}, "kept as a dead letter", "", ""},
+	"a later process drops the payload": {func(a, b *st.Proxy) {
+		a.Deliver(1, 0, 0, 1).Ack(2, "reject", st.Accepted, st.Letters(0, 0, ""))
+		b.Line("share.dead_letter", 60, st.Letters(0, 0, "too large"))
+	}, "kept as a dead letter without its payload", "too large", "twice"},
+	"missed requests":                     {func(a, _ *st.Proxy) { a.Deliver(1, 0, 0, 1); a.Control(2, `"kind":"missed","outcomes":3`) }, "unknown", "3 requests", ""},
+	"an unrelated proxy crashes":          {func(a, b *st.Proxy) { releases(a, 1); b.Group = "h"; b.Deliver(1, 9, 9, 1); b.Crash(3) }, "released, will be delivered again", "", "killed"},
+	"another proxy of the group crashes":  {func(a, b *st.Proxy) { releases(a, 1); b.Deliver(1, 9, 9, 1); b.Crash(3) }, "unknown", "killed (proxy b)", ""},
+	"it crashes while the record is held": {func(a, b *st.Proxy) { a.Deliver(1, 0, 0, 1); b.Deliver(1, 9, 9, 1); b.Crash(3) }, "a member holds it", "", "killed"},
+	"an intent that has its line": {func(a, _ *st.Proxy) {
+		d := a.Deliver(1, 0, 0, 1)
+		d.Ack(2, "accept", st.Refused)
+		d.Ack(2, "accept", st.NoAnswer, `"recovered_from":"a/1"`)
+	}, "a member holds it", "", "No answer"},
+	"an Accept in a transaction": {func(a, _ *st.Proxy) { a.Deliver(1, 0, 0, 1).Ack(2, "accept", st.Accepted, inTransaction) }, "unknown, not final: it depends on a transaction", "", "Done"},
+	"and another delivery": {func(a, b *st.Proxy) {
+		a.Deliver(1, 0, 0, 1).Ack(2, "accept", st.Accepted, inTransaction)
+		b.Deliver(3, 0, 0, 2)
+	}, "a member holds it", "", ""},
+	"a log without deliveries": {func(a, _ *st.Proxy) {
+		for at := range 5 {
+			a.Line("share.ack", float64(at), `"ack":{"asked":[{"first":0,"last":0,"type":"release"}],"forwarded":"same"},`+st.Accepted)
+		}
+	}, "given up by the broker, if the delivery limit is 5 (assumed)", "Delivered 5 times", "too late"},
+}
+
+// explain says what is known, and no more.
+func TestSaysWhatIsKnown(t *testing.T) {
+	for name, c := range known {
+		t.Run(name, func(t *testing.T) {
+			a, b := &st.Proxy{Name: "a"}, &st.Proxy{Name: "b"}
+			c.write(a, b)
+			r := clitest.Reading(strings.Join(slices.Concat(b.Lines, a.Lines, b.Lines), ""), "explain", "orders-0@0")
+			if !strings.HasPrefix(r.Out, "orders/0/0 in group g: "+c.headline+"\n") || !strings.Contains(r.Out, c.with) || c.without != "" && strings.Contains(r.Out, c.without) {
+				t.Errorf("want %q, with %q, without %q:\n%s%s", c.headline, c.with, c.without, r.Out, r.Err)
+			}
+		})
+	}
+}
+
+func TestAssumptionsInJSON(t *testing.T) {
+	a := &st.Proxy{Name: "a"}
+	releases(a, 5)
+	r := clitest.Reading(strings.Join(a.Lines, "")+`{"v":2,"type":"share.ack"}`, "explain", "orders/0/0", "-o", "json")
+	if !strings.Contains(r.Out, `"state":"archived"`) || !strings.HasSuffix(r.Out, `"lacks":[],"proxies":["a"],"assumed_limit":5}`+"\n") || !strings.Contains(r.Err, "newer") {
+		t.Error(r.Out, r.Err)
+	}
+}

@@ -1,0 +1,43 @@
+package render
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	st "github.com/ackproxy/ackproxy/internal/story/storytest"
+)
+
+// A line of tail has the true offsets, and what the client and the broker really got.
+func TestEventsSayWhatHappened(t *testing.T) {
+	ack := func(kinds ...string) string {
+		var ranges []string
+		for offset, kind := range kinds {
+			ranges = append(ranges, fmt.Sprintf(`{"first":%d,"last":%[1]d,"type":%q}`, offset, kind))
+		}
+		return `"ack":{"asked":[` + strings.Join(ranges, ",") + `]},` + st.Accepted + ","
+	}
+	for _, c := range [][3]string{
+		{"share.ack", ack("accept", "reject", "release", "accept", "reject"), "accept orders/0 0,3 ok, reject 1,4, release 2"},
+		{"share.ack", ack("accept", "gap", "accept", "gap", "accept", "gap", "gap", "accept", "accept"), "accept orders/0 5 records from 0 ok, gap 1,3,5-6"},
+		{"share.acquire", `"lease":{"ranges":[{"first":2,"last":2,"count":2},{"first":5,"last":6,"count":2}]}`, "got orders/0 2,5-6 delivery 2"},
+		{"share.ack", ack("accept") + `"policy":[{"action":"answer","error_name":"INVALID_RECORD_STATE"},{"name":"chaos","action":"pass"}]`,
+			"accept orders/0 0 client was told INVALID_RECORD_STATE (broker: ok), policy chaos"},
+		{"share.ack", ack("accept") + `"policy":[{"action":"close","at":"truncated"}]`, "accept orders/0 0 client got no answer (broker: ok)"},
+		{"share.ack", ack("reject") + `"policy":[{"name":"p","action":"change","ranges":[{"first":0,"last":0,"to":"release"}]}]`, "reject orders/0 0 ok, 0 sent as release, policy p"},
+		{"share.ack", ack("accept") + `"request":{"carrier":"txn_share_acknowledge"}`, "accept orders/0 0 pending in a transaction"},
+		{"share.ack", ack("reject", "reject") + st.Letters(1, 1, "too large"), "reject orders/0 0-1 ok, dead letter 1 without its payload (unavailable: too large)"},
+		{"share.dead_letter", st.Letters(4, 4, ""), "kept orders/0 dead letter 4"},
+	} {
+		var out bytes.Buffer
+		p := st.Proxy{Name: "a"}
+		p.Line(c[0], 0, strings.TrimSuffix(c[1], ","))
+		io.WriteString(&eventWriter{w: &out, look: term.Look{Glyphs: term.ASCII}}, p.Lines[0])
+		if got := strings.Join(strings.Fields(out.String())[2:], " "); got != c[2] {
+			t.Errorf("%s\nwant %s", got, c[2])
+		}
+	}
+}
