@@ -72,6 +72,7 @@ audit:
   sinks:                          # where the audit log goes; [] writes no log and only counts in metrics
     - type: stdout                # or type: file, with path: /var/log/ackproxy/audit.jsonl
   # - {type: kafka, topic: ackproxy.audit}   # one log for many proxies: docs/fleet.md
+  extra_sink: ""                  # one more sink, for ACKPROXY_AUDIT_EXTRA_SINK: kafka:TOPIC, or an entry of sinks on one line
   acquisitions: true              # also log each delivery of records (share.acquire)
   delivery_limit: 5               # assumed for a group if neither the brokers nor delivery_limits give its limit
   delivery_limits: {}             # by group, as in {billing: 8}; a dlq policy reads the limits from the brokers instead

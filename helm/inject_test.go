@@ -77,7 +77,7 @@ func TestInjectSettings(t *testing.T) {
 	}
 	var env []string
 	for _, v := range o.Container.Env {
-		env = append(env, v.Name+"="+v.Value)
+		env = append(env, v.Name+"="+strings.ReplaceAll(v.Value, "/secrets/audit", secrets(t)+"/kafka"))
 	}
 	validate(t, "", env)
 }
@@ -88,6 +88,10 @@ func TestInjectRefused(t *testing.T) {
 	for _, test := range []struct{ arg, value, want string }{
 		{"--set", `settings.listen\.bootstrap=19092`, "listen.bootstrap"},
 		{"--set", "image.digest=abc", "digest"},
+		{"--set", "audit.secret=s", "audit.topic is missing"},
+		{"--set", "audit.topic=a,audit.secret=s", "audit.secret is not used"},
+		{"--set", "audit.topic=a,audit.cluster.sasl.username=u", "set audit.secret"},
+		{"--set", "audit.topic=a,live.enabled=true", "needs the brokers"},
 		{"--set", "unknown=1", "unknown"},
 		{"--kube-version", "1.35", "incompatible"},
 	} {

@@ -13,6 +13,26 @@ settings:
   admin.listen: ":9464" # health checks and metrics
   drain.timeout: 5s # can be short, because the application stops before the sidecar
 
+# One audit log for all sidecars, in addition to their own sinks: docs/fleet.md
+audit:
+  topic: "" # such as ackproxy.audit
+  cluster: {} # bootstrap, tls and sasl; the default is the upstream of each sidecar, without a login
+  secret: "" # mounted at /secrets/audit; sasl uses its key password. It must be in the namespace of each pod
+  create: {} # partitions, replication_factor and retention, if the topic is missing
+
+# The live page and the metrics of the whole fleet. It needs audit.topic, and a bootstrap in either cluster.
+live:
+  enabled: false
+  cluster: {} # what differs from audit.cluster, such as a user who may read
+  secret: "" # in the namespace of this release; the default is audit.secret
+  readableFrom: loopback # use kubectl port-forward. With anywhere, every pod can read the log without a login
+  resources:
+    requests:
+      cpu: 100m
+      memory: 128Mi
+    limits:
+      memory: 512Mi
+
 resources:
   requests:
     cpu: 50m
@@ -20,7 +40,7 @@ resources:
   limits:
     memory: 512Mi # use 640Mi with dead letters (policy dlq)
 
-stateSize: 64Mi # size limit of the emptyDir; the spool of each dlq policy and every max_bytes in the settings are added
+stateSize: 64Mi # size limit of the emptyDir, at least 40Mi for the audit journal; the spool of each dlq policy and every max_bytes in the settings are added
 
 # The application starts after the sidecar has reached a broker.
 startupProbe:

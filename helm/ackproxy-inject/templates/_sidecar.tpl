@@ -8,7 +8,7 @@ container:
   {{- end }}
   args: [run, -c, /etc/ackproxy/config.yaml]
   env:
-    {{- range $name, $value := merge (dict "state.dir" "/var/lib/ackproxy") .Values.settings }}
+    {{- range $name, $value := merge (include "inject.ownSettings" . | fromYaml) .Values.settings }}
     - name: ACKPROXY_{{ $name | replace "." "_" | upper }}
       value: {{ toString $value | quote }}
     {{- end }}
@@ -41,10 +41,15 @@ container:
       mountPath: /var/run/secrets/kubernetes.io/serviceaccount
       subPath: no-token
       readOnly: true
+    {{- if (.Values.audit).secret }}
+    - name: ackproxy-audit
+      mountPath: /secrets/audit
+      readOnly: true
+    {{- end }}
 volumes:
   - name: ackproxy-state
     emptyDir:
-      sizeLimit: {{ .Values.stateSize }}
+      sizeLimit: {{ include "inject.stateSize" . }}
   - name: ackproxy-pod
     downwardAPI:
       items: # a file is empty if the pod does not have the annotation
@@ -52,6 +57,10 @@ volumes:
           fieldRef: {fieldPath: "metadata.annotations['ackproxy.io/config']"}
         - path: hosts
           fieldRef: {fieldPath: "metadata.annotations['ackproxy.io/sidecar-hosts']"}
+  {{- with (.Values.audit).secret }}
+  - name: ackproxy-audit
+    secret: {secretName: {{ quote . }}}
+  {{- end }}
 {{- end }}
 
 {{/* Converts a value to a CEL expression. dyn allows lists and maps with values of different types. */}}

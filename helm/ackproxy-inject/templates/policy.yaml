@@ -56,7 +56,7 @@ spec:
           ]
           + {{ include "inject.cel" $sidecar.volumes }}.map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v})
           + (variables.extraDisk == 0 ? [] : [JSONPatch{op: 'replace', path: '/spec/volumes/' + string(size(object.spec.?volumes.orValue([]))) + '/emptyDir/sizeLimit',
-            value: string(int(quantity('{{ .Values.stateSize }}').asApproximateFloat()) / 1048576 + variables.extraDisk) + 'Mi'}])
+            value: string(int(quantity('{{ include "inject.stateSize" . }}').asApproximateFloat()) / 1048576 + variables.extraDisk) + 'Mi'}])
           + (variables.upstream != '' || variables.places == [] ? [] : [
             JSONPatch{op: 'copy', from: variables.places[0], path: '/spec/initContainers/0/env/0'},
             JSONPatch{op: 'replace', path: '/spec/initContainers/0/env/0/name', value: 'ACKPROXY_UPSTREAM_BOOTSTRAP'}])

@@ -1,4 +1,92 @@
 ---
+# Source: ackproxy-inject/templates/live.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: ackproxy-live
+  namespace: ackproxy
+  labels:
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/instance: inject
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ackproxy-inject-0.1.0
+    team: kafka
+spec:
+  selector:
+    app.kubernetes.io/instance: inject
+    app.kubernetes.io/name: ackproxy-live
+  ports:
+    - {name: ackproxy-admin, port: 9464, targetPort: ackproxy-admin}
+---
+# Source: ackproxy-inject/templates/live.yaml
+# The live page of the fleet. One replica is enough: it keeps nothing, and no client depends on it.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: ackproxy-live
+  namespace: ackproxy
+  labels:
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/instance: inject
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ackproxy-inject-0.1.0
+    team: kafka
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/instance: inject
+      app.kubernetes.io/name: ackproxy-live
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/instance: inject
+        app.kubernetes.io/name: ackproxy-live
+        ackproxy.io/inject: "false"
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false # their variables would begin with ACKPROXY_, like settings
+      imagePullSecrets: [{"name":"registry"}]
+      containers:
+        - name: live
+          image: registry.example.com/ackproxy@sha256:0000000000000000000000000000000000000000000000000000000000000000
+          imagePullPolicy: Always
+          livenessProbe:
+            failureThreshold: 3
+            httpGet:
+              path: /livez
+              port: ackproxy-admin
+            periodSeconds: 10
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+            runAsGroup: 1337
+            runAsNonRoot: true
+            runAsUser: 1337
+            seccompProfile:
+              type: RuntimeDefault
+          args: [live, --from, "kafka:ackproxy.audit", --admin, ":9464"]
+          env:
+            - name: ACKPROXY_AUDIT_EXTRA_SINK
+              value: "{\"cluster\":{\"bootstrap\":[\"audit-kafka:9093\"],\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/secrets/audit/password\",\"username\":\"audit-reader\"},\"tls\":{}},\"topic\":\"ackproxy.audit\",\"type\":\"kafka\"}"
+            - name: ACKPROXY_ADMIN_READABLE_FROM
+              value: loopback
+          ports:
+            - {name: ackproxy-admin, containerPort: 9464}
+          readinessProbe: # not /readyz: the topic appears only with the first sidecar, and the page says when it cannot read
+            httpGet: {path: /livez, port: ackproxy-admin}
+          resources: {"limits":{"memory":"512Mi"},"requests":{"cpu":"100m","memory":"128Mi"}}
+          volumeMounts:
+            - {name: audit, mountPath: /secrets/audit, readOnly: true}
+      volumes:
+        - name: audit
+          secret: {secretName: "audit-reader"}
+---
 # Source: ackproxy-inject/templates/policy.yaml
 # Adds ackproxy to pods as a native sidecar. The API server applies this policy; no webhook runs.
 #   pod label ackproxy.io/inject: "true"          this pod
@@ -31,7 +119,7 @@ spec:
       expression: >-
         {
           "args": dyn(["run", "-c", "/etc/ackproxy/config.yaml"]),
-          "env": dyn([{"name": dyn("ACKPROXY_ADMIN_LISTEN"), "value": dyn(":9464")}, {"name": dyn("ACKPROXY_AUDIT_ACQUISITIONS"), "value": dyn("false")}, {"name": dyn("ACKPROXY_DRAIN_TIMEOUT"), "value": dyn("10s")}, {"name": dyn("ACKPROXY_LISTEN_BOOTSTRAP"), "value": dyn("127.0.0.1:19092")}, {"name": dyn("ACKPROXY_PROTOCOL_MAX_IN_FLIGHT"), "value": dyn("64")}, {"name": dyn("ACKPROXY_STATE_DIR"), "value": dyn("/var/lib/ackproxy")}]),
+          "env": dyn([{"name": dyn("ACKPROXY_ADMIN_LISTEN"), "value": dyn(":9464")}, {"name": dyn("ACKPROXY_AUDIT_ACQUISITIONS"), "value": dyn("false")}, {"name": dyn("ACKPROXY_AUDIT_EXTRA_SINK"), "value": dyn("{\"cluster\":{\"bootstrap\":[\"audit-kafka:9093\"],\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/secrets/audit/password\",\"username\":\"audit-writer\"},\"tls\":{}},\"create\":{\"partitions\":24},\"topic\":\"ackproxy.audit\",\"type\":\"kafka\"}")}, {"name": dyn("ACKPROXY_DRAIN_TIMEOUT"), "value": dyn("10s")}, {"name": dyn("ACKPROXY_LISTEN_BOOTSTRAP"), "value": dyn("127.0.0.1:19092")}, {"name": dyn("ACKPROXY_PROTOCOL_MAX_IN_FLIGHT"), "value": dyn("64")}, {"name": dyn("ACKPROXY_STATE_DIR"), "value": dyn("/var/lib/ackproxy")}]),
           "image": dyn("registry.example.com/ackproxy@sha256:0000000000000000000000000000000000000000000000000000000000000000"),
           "imagePullPolicy": dyn("Always"),
           "livenessProbe": dyn({"failureThreshold": dyn(3), "httpGet": dyn({"path": dyn("/livez"), "port": dyn("ackproxy-admin")}), "periodSeconds": dyn(10)}),
@@ -39,7 +127,7 @@ spec:
           "resources": dyn({"limits": dyn({"memory": dyn("1Gi")}), "requests": dyn({"cpu": dyn("50m"), "memory": dyn("64Mi")})}),
           "securityContext": dyn({"allowPrivilegeEscalation": dyn(false), "capabilities": dyn({"drop": dyn(["ALL"])}), "readOnlyRootFilesystem": dyn(true), "runAsGroup": dyn(1337), "runAsNonRoot": dyn(true), "runAsUser": dyn(1337), "seccompProfile": dyn({"type": dyn("RuntimeDefault")})}),
           "startupProbe": dyn({"failureThreshold": dyn(60), "httpGet": dyn({"path": dyn("/readyz"), "port": dyn("ackproxy-admin")}), "periodSeconds": dyn(1)}),
-          "volumeMounts": dyn([{"mountPath": dyn("/var/lib/ackproxy"), "name": dyn("ackproxy-state")}, {"mountPath": dyn("/etc/ackproxy"), "name": dyn("ackproxy-pod"), "readOnly": dyn(true)}, {"mountPath": dyn("/var/run/secrets/kubernetes.io/serviceaccount"), "name": dyn("ackproxy-state"), "readOnly": dyn(true), "subPath": dyn("no-token")}]),
+          "volumeMounts": dyn([{"mountPath": dyn("/var/lib/ackproxy"), "name": dyn("ackproxy-state")}, {"mountPath": dyn("/etc/ackproxy"), "name": dyn("ackproxy-pod"), "readOnly": dyn(true)}, {"mountPath": dyn("/var/run/secrets/kubernetes.io/serviceaccount"), "name": dyn("ackproxy-state"), "readOnly": dyn(true), "subPath": dyn("no-token")}, {"mountPath": dyn("/secrets/audit"), "name": dyn("ackproxy-audit"), "readOnly": dyn(true)}]),
         }
     - name: own
       expression: "object.metadata.?annotations.orValue({})"
@@ -212,7 +300,7 @@ spec:
             JSONPatch{op: 'add', path: '/spec/initContainers/0/env', value: variables.env},
             JSONPatch{op: 'add', path: '/spec/initContainers/0/ports', value: [{'name': dyn('ackproxy-admin'), 'containerPort': dyn(variables.admin)}]}
           ]
-          + [{"emptyDir": dyn({"sizeLimit": dyn("1Gi")}), "name": dyn("ackproxy-state")}, {"downwardAPI": dyn({"items": dyn([{"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/config']")}), "path": dyn("config.yaml")}, {"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/sidecar-hosts']")}), "path": dyn("hosts")}])}), "name": dyn("ackproxy-pod")}].map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v})
+          + [{"emptyDir": dyn({"sizeLimit": dyn("1Gi")}), "name": dyn("ackproxy-state")}, {"downwardAPI": dyn({"items": dyn([{"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/config']")}), "path": dyn("config.yaml")}, {"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/sidecar-hosts']")}), "path": dyn("hosts")}])}), "name": dyn("ackproxy-pod")}, {"name": dyn("ackproxy-audit"), "secret": dyn({"secretName": dyn("audit-writer")})}].map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v})
           + (variables.extraDisk == 0 ? [] : [JSONPatch{op: 'replace', path: '/spec/volumes/' + string(size(object.spec.?volumes.orValue([]))) + '/emptyDir/sizeLimit',
             value: string(int(quantity('1Gi').asApproximateFloat()) / 1048576 + variables.extraDisk) + 'Mi'}])
           + (variables.upstream != '' || variables.places == [] ? [] : [

@@ -1,9 +1,33 @@
 package config
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
+
+const extraSink = "audit.extra_sink"
+
+// addExtraSink appends audit.extra_sink to the sinks, unless they have it already or say none. With it, the injection
+// chart can add a sink although the file belongs to the pod.
+func (l *loader) addExtraSink() (s audit.Sink, added bool) {
+	a := &l.config.Audit
+	if a.ExtraSink == "" {
+		return s, false
+	}
+	read, mistakes := settings.Read[audit.Sink]([]byte(a.ExtraSink))
+	for _, m := range Mistakes(mistakes.Err()) {
+		l.add(l.around(extraSink), extraSink, strings.TrimPrefix(m.Key+": "+m.Problem, ": "), m.Hint)
+	}
+	if mistakes.Err() != nil || read.Type == audit.None ||
+		slices.ContainsFunc(a.Sinks, func(s audit.Sink) bool { return s.Type == audit.None || s.String() == read.String() }) {
+		return s, false
+	}
+	a.Sinks = append(a.Sinks, *read)
+	return *read, true
+}
 
 // checkAuditStorage checks the files that the audit log needs. paths has the key of each sink.
 func (l *loader) checkAuditStorage(sinks []audit.Sink, paths []string) {

@@ -138,6 +138,9 @@ func (l *loader) checkSinks() {
 		}
 	}
 	add(l.config.Audit.Sinks, "audit.sinks")
+	if s, ok := l.addExtraSink(); ok {
+		all, paths = append(all, s), append(paths, extraSink)
+	}
 	for i, p := range l.config.Policies {
 		if p.Builtin == "audit" && !l.failed(policyPath(i, "config")) {
 			sinks, _ := audit.ReadConfig(p.Config) // checkPolicies reports the errors

@@ -106,9 +106,10 @@ type Audit struct {
 	DeliveryLimit  int            `yaml:"delivery_limit" default:"5" min:"2" max:"32767" help:"delivery limit to assume for a group if neither the brokers nor delivery_limits give one; a higher delivery count that is seen replaces it"`
 	DeliveryLimits map[string]int `yaml:"delivery_limits" default:"" min:"2" max:"32767" help:"share.delivery.count.limit by group, for when no dlq policy can read it from the brokers"`
 
-	Instance string        `yaml:"instance" expand:"text" help:"name of this proxy in the audit log; the default is the name of the host or pod"`
-	Journal  audit.Journal `yaml:"journal"`
-	Digest   audit.Digest  `yaml:"digest"`
+	ExtraSink string        `yaml:"extra_sink" help:"one more sink, for an environment variable: as in --audit, or an entry of sinks on one line"`
+	Instance  string        `yaml:"instance" expand:"text" help:"name of this proxy in the audit log; the default is the name of the host or pod"`
+	Journal   audit.Journal `yaml:"journal"`
+	Digest    audit.Digest  `yaml:"digest"`
 }
 
 // Admin has the settings of the admin port.

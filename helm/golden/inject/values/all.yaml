@@ -6,3 +6,12 @@ startupProbe: {failureThreshold: 60}
 excludedNamespaces: [kube-system, monitoring]
 commonLabels: {team: kafka}
 imagePullSecrets: [{name: registry}]
+audit:
+  topic: ackproxy.audit
+  secret: audit-writer
+  create: {partitions: 24}
+  cluster: {bootstrap: ["audit-kafka:9093"], tls: {}, sasl: {mechanism: SCRAM-SHA-512, username: audit-writer}}
+live:
+  enabled: true
+  secret: audit-reader
+  cluster: {sasl: {username: audit-reader}}

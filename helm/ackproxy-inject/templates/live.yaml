@@ -1,0 +1,70 @@
+{{- if (.Values.live).enabled }}
+{{- $audit := .Values.audit }}
+{{- $live := .Values.live }}
+{{- $secret := $live.secret | default $audit.secret }}
+{{- $cluster := merge (deepCopy $live.cluster) (deepCopy $audit.cluster) }}
+{{- if not $cluster.bootstrap }}
+{{- fail "live.enabled needs the brokers of the audit topic: set audit.cluster.bootstrap or live.cluster.bootstrap" }}
+{{- end }}
+{{- $topic := required "live.enabled needs audit.topic" $audit.topic }}
+{{- $sidecar := (include "inject.sidecar" . | fromYaml).container }}
+{{- $selector := dict "app.kubernetes.io/name" "ackproxy-live" "app.kubernetes.io/instance" .Release.Name }}
+# The live page of the fleet. One replica is enough: it keeps nothing, and no client depends on it.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: ackproxy-live
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "inject.labels" . | nindent 4 }}
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      {{- toYaml $selector | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- toYaml $selector | nindent 8 }}
+        ackproxy.io/inject: "false"
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false # their variables would begin with ACKPROXY_, like settings
+      {{- with .Values.imagePullSecrets }}
+      imagePullSecrets: {{ toJson . }}
+      {{- end }}
+      containers:
+        - name: live
+          {{- toYaml (pick $sidecar "image" "imagePullPolicy" "securityContext" "livenessProbe") | nindent 10 }}
+          args: [live, --from, {{ printf "kafka:%s" $topic | quote }}, --admin, ":9464"]
+          env:
+            - name: ACKPROXY_AUDIT_EXTRA_SINK
+              value: {{ include "inject.sink" (dict "at" "live" "topic" $topic "cluster" $cluster "secret" $secret) | quote }}
+            - name: ACKPROXY_ADMIN_READABLE_FROM
+              value: {{ $live.readableFrom }}
+          ports:
+            - {name: ackproxy-admin, containerPort: 9464}
+          readinessProbe: # not /readyz: the topic appears only with the first sidecar, and the page says when it cannot read
+            httpGet: {path: /livez, port: ackproxy-admin}
+          resources: {{ toJson $live.resources }}
+      {{- with $secret }}
+          volumeMounts:
+            - {name: audit, mountPath: /secrets/audit, readOnly: true}
+      volumes:
+        - name: audit
+          secret: {secretName: {{ quote . }}}
+      {{- end }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: ackproxy-live
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "inject.labels" . | nindent 4 }}
+spec:
+  selector:
+    {{- toYaml $selector | nindent 4 }}
+  ports:
+    - {name: ackproxy-admin, port: 9464, targetPort: ackproxy-admin}
+{{- end }}
