@@ -58,6 +58,9 @@ type Delivery struct {
 	Partition     int32
 	Acquired      []Acquisition // as in the answer
 	Records       Records       // the member's records, as in Request; they may be dropped soon
+	// Markers has the offsets of the answer that are transaction markers and not records. It is empty in a Lapse, and for
+	// a large answer that the proxy passes on unread.
+	Markers []int64
 }
 
 // Lapse reports leases that ended without an acknowledgement. Their records are delivered again, unless this was the

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/batch"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 	"github.com/ackproxy/ackproxy/proxy/internal/leases"
@@ -85,6 +86,7 @@ func (r *responses) tell(all *leases.Answer) {
 		p := &all.Partitions[i]
 		d.TopicID, d.Partition, d.Acquired = p.Partition.Topic, p.Partition.Index, d.Acquired[:0]
 		d.Topic, _ = r.c.srv.TopicName(d.TopicID)
+		d.Markers = batch.AppendMarkers(d.Markers[:0], p.Records)
 		for _, at := range p.Ranges {
 			a := policy.Acquisition{First: at.First, Last: at.Last, DeliveryCount: at.Count, Acquired: all.At}
 			if all.Lock > 0 {
@@ -96,7 +98,7 @@ func (r *responses) tell(all *leases.Answer) {
 			o.Delivered(d)
 		}
 	}
-	*d = policy.Delivery{Acquired: d.Acquired[:0]}
+	*d = policy.Delivery{Acquired: d.Acquired[:0], Markers: d.Markers[:0]}
 	spareDeliveries.Put(d)
 }
 

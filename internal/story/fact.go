@@ -64,9 +64,10 @@ const (
 	lockExpired                     // the lease ended with its lock
 	comesAgain                      // the record is delivered again whatever its count, as after a change of the leader
 	brokerClosed                    // the broker ended the connection
+	marker                          // the offset has a transaction marker
 )
 
-func (f *fact) is(any flags) bool { return f.flags&any != 0 }
+func (f *fact) is(oneOf flags) bool { return f.flags&oneOf != 0 }
 
 func (f *fact) set(flag flags, on bool) {
 	if on {
@@ -121,7 +122,9 @@ func acquireFact(e *Event, offset int64) (fact, bool) {
 	held, ok := event.Find(e.Lease.Ranges, offset)
 	lock := float64(e.Lease.LockTimeoutMs)
 	held.Acquired, held.LockMs = e.At(), &lock
-	return newFact(kindAcquire, e, held, e.Lease.Limit), ok
+	f := newFact(kindAcquire, e, held, e.Lease.Limit)
+	f.set(marker, slices.Contains(e.Lease.Markers, event.Offset(offset)))
+	return f, ok
 }
 
 // notLeader has the errors of a broker that no longer leads a partition from which it has delivered records.

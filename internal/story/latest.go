@@ -110,6 +110,9 @@ func (r *replay) latest() Latest {
 		l.flags |= r.letter.flags & (hasLetter | lacksPayload)
 	}
 	for _, d := range r.leases {
+		if d.is(marker) {
+			l.state, l.cause = NoRecord, NoCause
+		}
 		if d.is(lockExpired) {
 			l.Expiries++
 		}

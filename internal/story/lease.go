@@ -38,7 +38,7 @@ func newLease(f *fact) *lease {
 	return l
 }
 
-func (l *lease) is(any flags) bool { return l.flags&any != 0 }
+func (l *lease) is(oneOf flags) bool { return l.flags&oneOf != 0 }
 
 // apply applies the next fact. For an acknowledgement, it reports whether the member no longer held the record.
 func (l *lease) apply(f *fact) (late bool) {
@@ -61,7 +61,7 @@ func (l *lease) apply(f *fact) (late bool) {
 	default:
 		late = l.acknowledge(f)
 	}
-	l.flags |= f.flags & hasLetter
+	l.flags |= f.flags & (hasLetter | marker)
 	return late
 }
 

@@ -66,7 +66,7 @@ func (a *Auditor) lease(d *policy.Delivery, lapsed bool, why policy.LapseReason,
 	l := leases.Get().(*lease)
 	all := joined(l.Acquired, d.Acquired)
 	*l = lease{Delivery: *d, lapsed: lapsed, why: why, at: at}
-	l.Acquired, l.Records = all, nil
+	l.Acquired, l.Records, l.Markers = all, nil, append([]int64(nil), d.Markers...)
 	if redelivery(all) {
 		l.limit = a.writer.limits.Of(d.Group)
 	}
@@ -76,7 +76,7 @@ func (a *Auditor) lease(d *policy.Delivery, lapsed bool, why policy.LapseReason,
 		return
 	}
 	lines := (len(all) + maxLeases - 1) / maxLeases
-	it := item{lease: l, seen: true, from: d.Client.Conn.ID, cost: int64(lines*(lineCost+len(d.Group)+len(d.Member)) + len(all)*2*rangeCost)}
+	it := item{lease: l, seen: true, from: d.Client.Conn.ID, cost: int64(lines*(lineCost+len(d.Group)+len(d.Member)) + len(all)*2*rangeCost + len(d.Markers)*8)}
 	if a.queue.put(it) {
 		return
 	}

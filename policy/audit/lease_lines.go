@@ -17,6 +17,7 @@ type leaseEvent struct {
 	at      time.Time
 	reason  string // why the leases ended
 	ranges  []policy.Acquisition
+	markers []int64
 }
 
 // lease writes the events for a delivery, or for leases that lapsed.
@@ -32,7 +33,7 @@ func (w *writer) lease(l *lease) {
 	if r.ClientID = append(r.ClientID[:0], l.Client.ClientID...); len(r.ClientID) == 0 {
 		r.ClientID = nil // written as null
 	}
-	e := leaseEvent{typ: shareAcquire, events: 1, request: r, target: target{l.TopicID, l.Partition}, at: l.at, ranges: l.Acquired}
+	e := leaseEvent{typ: shareAcquire, events: 1, request: r, target: target{l.TopicID, l.Partition}, at: l.at, ranges: l.Acquired, markers: l.Markers}
 	if !l.lapsed {
 		w.leaseLines(&e)
 		return
@@ -117,7 +118,7 @@ func (f *formatter) leases(dst []byte, e *leaseEvent, ranges []policy.Acquisitio
 	dst = append(dst, `],"records":`...)
 	dst = appendOffset(dst, delivered(ranges))
 	if e.typ == shareAcquire {
-		dst = f.deliveryLimit(dst)
+		dst = appendMarkers(f.deliveryLimit(dst), e.markers, ranges)
 		if ranges[0].LockUntil.IsZero() {
 			return append(dst, `,"lock_timeout_ms":null`...)
 		}
@@ -147,4 +148,19 @@ func (f *formatter) deliveryLimit(dst []byte) []byte {
 	dst = strconv.AppendInt(dst, int64(f.limit.Count), 10)
 	dst = append(dst, `,"limit_source":`...)
 	return appendText(dst, string(f.limit.Source))
+}
+
+// appendMarkers appends the transaction markers within ranges, as far as a line has room for them.
+func appendMarkers(dst []byte, markers []int64, ranges []policy.Acquisition) []byte {
+	const room = 2048 // bytes
+	start, before := len(dst), `,"markers":[`
+	for _, offset := range markers {
+		if len(dst)-start < room && slices.ContainsFunc(ranges, func(a policy.Acquisition) bool { return a.First <= offset && offset <= a.Last }) {
+			dst, before = appendOffset(append(dst, before...), offset), ","
+		}
+	}
+	if len(dst) > start {
+		dst = append(dst, ']')
+	}
+	return dst
 }

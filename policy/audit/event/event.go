@@ -118,6 +118,7 @@ type Lease struct {
 	Connection    string     `json:"connection"`
 	Ranges        []Delivery `json:"ranges"`
 	Records       Offset     `json:"records"`
+	Markers       []Offset   `json:"markers"`         // in share.acquire: offsets that are known to be transaction markers
 	LockTimeoutMs int64      `json:"lock_timeout_ms"` // in share.acquire only; the fields below are in the others only
 	Reason        string     `json:"reason"`
 	Confidence    string     `json:"confidence"`

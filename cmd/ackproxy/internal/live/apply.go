@@ -55,7 +55,15 @@ func (m *model) holder(d *delivery, by *member) *member {
 func (m *model) acquire(w *window, e *story.Event, by *member) {
 	w.lock = cmp.Or(e.Lease.LockTimeoutMs, w.lock)
 	for _, r := range e.Lease.Ranges {
-		if n := m.apply(w, e, by, story.Latest.Acquire, int64(r.First), int64(r.Last)); r.Count > 1 {
+		n := int64(0)
+		for _, marker := range e.Lease.Markers {
+			if r.First <= marker && marker <= r.Last {
+				n += m.apply(w, e, by, story.Latest.Acquire, int64(r.First), int64(marker)-1)
+				m.apply(w, e, by, story.Latest.Acquire, int64(marker), int64(marker))
+				r.First = marker + 1
+			}
+		}
+		if n += m.apply(w, e, by, story.Latest.Acquire, int64(r.First), int64(r.Last)); r.Count > 1 {
 			w.recent.at(e.At()).Again += n
 			m.count(w, e, again, n)
 		}

@@ -27,8 +27,9 @@ func TestInFlight(t *testing.T) {
 	p.Deliver(1, 0, 1, 1)
 	p.Deliver(1, 2, 90, 1).Ack(2, "accept", st.Accepted)
 	p.Deliver(1, 91, 91, 1).Ack(2, "release", st.Accepted)
-	if _, v := viewOf(t, p.Lines...); v.InFlight != 3 {
-		t.Errorf("%d in flight, want two held records and a released one", v.InFlight)
+	p.Line("share.acquire", 2, `"lease":{"ranges":[{"first":92,"last":95,"count":1}],"markers":[92,94]}`)
+	if _, v := viewOf(t, p.Lines...); v.InFlight != 5 {
+		t.Errorf("%d in flight, want four held records and a released one", v.InFlight)
 	}
 }
 

@@ -132,7 +132,7 @@ func (t *teller) lapse(d *story.Delivery, s *story.Step) {
 	if e.Lease.Reason != event.ReasonReleased || &d.Steps[0] == s {
 		t.row(s.At, term.Red, reason, rest)
 	}
-	if e.Type != event.TypePresumedArchived || d != t.of.Last || !t.of.State.Settled() { // otherwise the presumption was wrong
+	if e.Type != event.TypePresumedArchived || d != t.of.Last || t.of.State != story.Archived && t.of.State != story.DeadLettered { // otherwise the presumption was wrong
 		return
 	}
 	rest = ": the delivery limit is %d."

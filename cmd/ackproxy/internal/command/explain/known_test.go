@@ -55,6 +55,10 @@ var known = map[string]struct {
 		a.Deliver(6, 0, 0, 1)
 	}, "a member holds it", "", ""},
 	"a marker": {func(a, _ *st.Proxy) { a.Deliver(1, 0, 0, 1).Ack(2, "gap", st.Accepted) }, "there is no record at this offset", "", "Lost"},
+	"a marker that nobody acknowledges": {func(a, _ *st.Proxy) {
+		a.Line("share.acquire", 1, `"lease":{"ranges":[{"first":0,"last":1,"count":4}],"markers":[0]}`)
+		a.Deliver(20, 0, 1, 5).Lapse(34, "lock_timeout")
+	}, "there is no record at this offset", "", "last delivery"},
 	"a gap over a record": {func(a, _ *st.Proxy) {
 		a.Deliver(1, 0, 0, 1).Ack(2, "gap", st.Accepted, `"anomalies":["gap_over_delivered"]`)
 	}, "given up by the broker", "Lost", ""},
