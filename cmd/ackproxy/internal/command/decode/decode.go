@@ -40,6 +40,8 @@ The input is a FILE or standard input. It can be a capture (pcap or pcapng), hex
 frames; decode finds out which. In a capture, requests and responses are matched. Other input is
 taken as requests, unless you add --response. TLS cannot be decoded, and SASL bytes are never shown.
 
+Hex text may be a dump of xxd, hexdump, od, Wireshark or Netty, or bytes with 0x, \x or colons.
+
 Each frame gets one of these results:
   exact      decoded completely
   tolerated  a broker accepts the frame, although it does not encode back to the same bytes
@@ -50,7 +52,7 @@ Exit status:
   0  no frame is anomalous
   1  a frame is anomalous, or the input could not be read
   2  the command line is wrong`,
-		Example: `  ackproxy decode --hex 0000001c004f00010000000700056170702d31036731036d31ffffffff0100
+		Example: `  ackproxy decode --hex 0000001c004f00010000000700056170702d3100036731036d31ffffffff0100
   ackproxy decode --response --api-key 79 --api-version 2 answer.bin
   tcpdump -i any -w - port 9092 | ackproxy decode -o json`,
 		Args: cobra.MaximumNArgs(1),
@@ -98,7 +100,7 @@ func (o *decodeOptions) run(cmd *cobra.Command, args []string) error {
 	in := cmd.InOrStdin()
 	switch {
 	case cmd.Flags().Changed("hex"):
-		b, err := hex.DecodeString(string(withoutSpace([]byte(o.hex))))
+		b, err := fromHex(o.hex)
 		if err != nil || len(b) == 0 {
 			return cli.Misused("--hex: write an even number of hex digits")
 		}
@@ -143,7 +145,7 @@ func (d *decoder) decode(in *bufio.Reader) error {
 		d.live = true
 		return d.capture(in)
 	}
-	all, err := io.ReadAll(in)
+	all, err := io.ReadAll(io.LimitReader(in, maxInput+1))
 	if err != nil {
 		return cli.Failed(err)
 	}

@@ -5,52 +5,46 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/decode/capture"
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/files"
 )
 
-// withoutSpace removes white space and a leading 0x.
-func withoutSpace(b []byte) []byte {
-	b = bytes.Map(func(r rune) rune {
-		if unicode.IsSpace(r) {
-			return -1
-		}
-		return r
-	}, b)
-	return bytes.TrimPrefix(b, []byte("0x"))
-}
+// maxInput limits input that is not a capture, because it is read as a whole.
+const maxInput = 256 << 20
 
 // unpack decodes hex or base64 text. Other input is returned unchanged.
 func unpack(in []byte) ([]byte, error) {
-	if len(in) == 0 {
+	switch {
+	case len(in) == 0:
 		return nil, errors.New("the input is empty")
+	case len(in) > maxInput:
+		return nil, fmt.Errorf("the input is larger than %d MiB: split it, or decode a capture", maxInput>>20)
 	}
-	for _, b := range in {
-		if b >= 0x80 || b < 0x20 && b != '\n' && b != '\r' && b != '\t' {
-			return in, nil
-		}
+	text := files.Text(in)
+	if !utf8.Valid(text) || bytes.ContainsFunc(text, func(r rune) bool { return r < ' ' && !unicode.IsSpace(r) }) {
+		return in, nil
 	}
-	text := withoutSpace(in)
-	if len(text) > 0 && len(bytes.Trim(text, "0123456789abcdefABCDEF")) == 0 {
-		if len(text)%2 == 1 {
-			return nil, fmt.Errorf("the hex text has an odd number of digits: %d", len(text))
-		}
-		return hex.DecodeString(string(text))
+	if b, err := fromHex(string(text)); !errors.Is(err, errNotHex) {
+		return b, err
 	}
-	unpadded := bytes.TrimRight(text, "=")
+	unpadded := bytes.TrimRight(bytes.Join(bytes.Fields(text), nil), "=")
 	for _, e := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
 		if b, err := e.DecodeString(string(unpadded)); err == nil && len(b) > 0 {
 			return b, nil
 		}
 	}
-	return in, nil
+	if protocol, _ := codec.Foreign(in[:min(4, len(in))]); protocol != "" {
+		return in, nil // the decoder names the protocol
+	}
+	return nil, errors.New("the text is not hex, base64, or a hex dump that begins at offset 0; with tcpdump, use -w")
 }
 
 // lane is one direction of a captured connection.
