@@ -1,16 +1,11 @@
 package auditlog
 
 import (
-	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
-
-	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/zstd"
 )
 
 // fileList is the Source for files that are read one after the other.
@@ -21,7 +16,7 @@ type fileList struct {
 
 	title string // of the current file, for messages
 	file  io.ReadCloser
-	lines Source
+	lines *reader
 }
 
 // Files returns a Source for files, which may be compressed. The name - stands for stdin.
@@ -45,6 +40,9 @@ func (f *fileList) Next() (b Batch, err error) {
 	case errors.Is(err, io.ErrUnexpectedEOF): // a file that is still being compressed ends like this
 		f.warn(f.title + " is cut off: only the part before the cut is used")
 	case err == io.EOF:
+		if l := f.lines; l != nil && l.unwrapper.line > 0 && l.unwrapper.found+l.unwrapper.unreadable == 0 {
+			f.warn(f.title + " has no audit lines")
+		}
 	case strings.Contains(err.Error(), f.title):
 		return b, err
 	default:
@@ -83,21 +81,4 @@ func (f *fileList) Close() (err error) {
 	return err
 }
 
-// unpacked decompresses gzip and zstd. It looks at the first bytes, because the names of rotated files differ too much.
-func unpacked(in io.Reader) (io.ReadCloser, error) {
-	b := bufio.NewReader(in)
-	start, err := b.Peek(4)
-	switch {
-	case err != nil && err != io.EOF:
-		return nil, err
-	case bytes.HasPrefix(start, []byte("\x1f\x8b")):
-		return gzip.NewReader(b)
-	case bytes.Equal(start, []byte("\x28\xb5\x2f\xfd")):
-		z, err := zstd.NewReader(b)
-		if err != nil {
-			return nil, err
-		}
-		return z.IOReadCloser(), nil
-	}
-	return io.NopCloser(b), nil
-}
+func (f *fileList) tell(text string) { f.warn(text) }

@@ -4,7 +4,10 @@ import (
 	"context"
 	"io"
 	"os"
+	"regexp"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/files"
 )
 
 const (
@@ -32,11 +35,43 @@ func FollowFile(ctx context.Context, path string, warn Warn) (Source, error) {
 	if err != nil {
 		return nil, err
 	}
+	head := make([]byte, magicSize)
+	n, _ := f.ReadAt(head, 0) // a pipe has none
+	if head = head[:n]; compressionOf(head) != nil || files.Wide(head) {
+		f.Close()
+		warn(path + " is compressed or not in UTF-8: it is read once, and not followed")
+		return &readOnce{fileList: fileList{names: []string{path}, warn: warn}}, nil
+	}
+	start := int64(0)
 	end, err := f.Seek(0, io.SeekEnd)
 	if err == nil { // a pipe cannot seek, and has no backlog
-		f.Seek(max(0, end-pastBytes), io.SeekStart)
+		if !spansLines.Match(head) {
+			start = max(0, end-pastBytes)
+		}
+		f.Seek(start, io.SeekStart)
 	}
-	return newReader(&followed{ctx: ctx, path: path, file: f, backlog: io.LimitReader(f, min(end, pastBytes))}, warn), nil
+	r := newReader(&followed{ctx: ctx, path: path, file: f, backlog: io.LimitReader(f, end-start)}, warn)
+	r.midLine = start > 0
+	return r, nil
+}
+
+// spansLines matches the start of an array or of indented JSON. Neither can be read from the middle.
+var spansLines = regexp.MustCompile(`^\x{feff}?(\[\{|[\[{]\r?\n)`)
+
+// readOnce is a file that cannot be followed. All of it is backlog.
+type readOnce struct {
+	fileList
+	ended bool
+}
+
+// Next implements Source.
+func (r *readOnce) Next() (Batch, error) {
+	b, err := r.fileList.Next()
+	if err == io.EOF && !r.ended {
+		r.ended = true
+		return Batch{CaughtUp: true}, nil
+	}
+	return b, err
 }
 
 // Read waits for more data.

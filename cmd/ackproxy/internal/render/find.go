@@ -30,11 +30,13 @@ func Find(source auditlog.Source, record auditlog.Record) (*Findings, error) {
 		return nil, err
 	}
 	f := &Findings{Record: record, Log: story.Log{HighestCounts: search.HighestCounts(), GroupStreams: search.GroupStreams()}}
-	for _, line := range search.Lines() {
-		if e, err := story.Parse(line); err == nil { // skip lines that are cut off, or that only look like audit lines
+	lines := search.Lines()
+	for _, line := range lines {
+		if e, err := story.Parse(line); err == nil {
 			f.Events = append(f.Events, e)
 		}
 	}
+	auditlog.ReportDamaged(source, len(lines)-len(f.Events))
 	for _, s := range search.Streams() {
 		if f.Log.Streams = append(f.Log.Streams, story.Stream(s)); s.To.After(f.Log.End) {
 			f.Log.End = s.To

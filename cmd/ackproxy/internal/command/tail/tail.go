@@ -60,7 +60,7 @@ Exit status:
 			return err
 		}
 		defer log.Close()
-		t := &tail{filter: f, lines: lines, out: cmd.OutOrStdout(), caughtUp: from.URL == "" && in.Stdin(cmd)} // a pipe does not say where its backlog ends
+		t := &tail{source: log, filter: f, lines: lines, out: cmd.OutOrStdout(), caughtUp: from.URL == "" && in.Stdin(cmd)} // a pipe does not say where its backlog ends
 		if format == cli.FormatText {
 			t.out = render.NewEventWriter(cmd.OutOrStdout(), f.group == "")
 		}
@@ -96,6 +96,7 @@ func (s topicSource) Close() error {
 
 // tail prints the events of a log that match a filter.
 type tail struct {
+	source   auditlog.Source
 	filter   *eventFilter
 	lines    int // how many old events to print
 	out      io.Writer
@@ -108,11 +109,15 @@ func (t *tail) print(b auditlog.Batch) error {
 	if b.Missed > 0 {
 		b.Lines = append(auditlog.SkippedLine(b.Missed), b.Lines...)
 	}
+	damaged := 0
 	for line := range bytes.Lines(b.Lines) {
-		if e, err := story.Parse(line); err == nil && t.filter.chooses(e) {
+		if e, err := story.Parse(line); err != nil {
+			damaged++
+		} else if t.filter.chooses(e) {
 			t.pending = append(t.pending, bytes.Clone(line))
 		}
 	}
+	auditlog.ReportDamaged(t.source, damaged)
 	if !t.caughtUp {
 		t.pending = t.pending[max(0, len(t.pending)-t.lines):]
 	}

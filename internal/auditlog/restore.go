@@ -1,0 +1,135 @@
+package auditlog
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// untouched reports whether a text has the outline of one whole line as ackproxy writes it. It does not parse, because it
+// runs for every line. A wrong no costs only time.
+func untouched(line []byte) bool {
+	if !inOrder(line) || bytes.Contains(line[1:], []byte(`{"v"`)) || bytes.Count(line, []byte("{")) != bytes.Count(line, []byte("}")) {
+		return false
+	}
+	return bytes.HasSuffix(line, []byte(`"anomalies":[]}`)) || // otherwise a collector may have added members with our names
+		!bytes.Contains(line, []byte(`,"time":"`)) && !bytes.Contains(line, []byte(`,"stream":"`))
+}
+
+// inOrder reports whether a line has the order of keys that the search relies on, and our form of times.
+func inOrder(line []byte) bool {
+	const idSize = len(`","id":"01KF0FAT1A020G61050R3GG28B"`)
+	rest, ok := bytes.CutPrefix(line, lineStart)
+	if !ok || line[len(line)-1] != '}' || bytes.IndexByte(line, '\n') >= 0 {
+		return false
+	}
+	rest, ok = bytes.CutPrefix(rest[min(len(rest), len(text(rest))+idSize):], streamKey)
+	stream, rest, _ := bytes.Cut(rest, []byte(`},"time":{"`))
+	if !ok || bytes.Contains(stream, []byte(`\/`)) {
+		return false
+	}
+	key := len(text(rest)) + len(`":"`)
+	if len(rest) < key+len(time.DateTime) || rest[key+len(time.DateOnly)] != 'T' {
+		return false
+	}
+	target := after(rest, []byte(`get":{`)) // g is a rare letter, which makes the search fast
+	_, second, _ := bytes.Cut(target, []byte(","))
+	if bytes.HasPrefix(second, []byte(`"upstream"`)) {
+		return true
+	}
+	return !bytes.Contains(target, partitionKey) || after(after(after(target, topicKey), topicIDKey), partitionKey) != nil
+}
+
+// restore writes a line again with the order of keys, the spacing and the times of ackproxy, and without the members that
+// a collector has added. It returns nil if the result is no event.
+func restore(object []byte, members map[string]json.RawMessage) []byte {
+	var line bytes.Buffer
+	if json.Compact(&line, object) != nil || !inOrder(line.Bytes()) || !parses(line.Bytes()) {
+		known := map[string]any{}
+		for _, key := range eventShape.keys {
+			var value any
+			d := json.NewDecoder(bytes.NewReader(members[key]))
+			if d.UseNumber(); d.Decode(&value) == nil {
+				known[key] = value
+			}
+		}
+		line.Reset()
+		if eventShape.write(&line, known); !parses(line.Bytes()) {
+			return nil
+		}
+	}
+	return line.Bytes()
+}
+
+func parses(line []byte) bool {
+	_, err := event.Parse(line)
+	return err == nil
+}
+
+// shape has the order of the keys in a part of a line. It is that of the fields in package event.
+type shape struct {
+	keys   []string
+	below  map[string]shape
+	isTime bool
+}
+
+var eventShape = shapeOf(reflect.TypeFor[event.Event]())
+
+func shapeOf(t reflect.Type) (s shape) {
+	switch {
+	case t == reflect.TypeFor[time.Time]():
+		s.isTime = true
+	case t == reflect.TypeFor[event.Forwarded]():
+		return shapeOf(reflect.TypeFor[event.Range]())
+	case t.Kind() == reflect.Pointer, t.Kind() == reflect.Slice:
+		return shapeOf(t.Elem())
+	case t.Kind() == reflect.Struct:
+		s.below = map[string]shape{}
+		for _, f := range reflect.VisibleFields(t) {
+			key, _, _ := strings.Cut(cmp.Or(f.Tag.Get("json"), strings.ToLower(f.Name)), ",")
+			s.keys, s.below[key] = append(s.keys, key), shapeOf(f.Type)
+		}
+	}
+	return s
+}
+
+// write writes a value. Keys that the shape lacks come last.
+func (s shape) write(out *bytes.Buffer, value any) {
+	comma := func(i int) { out.WriteString(","[:min(i, 1)]) }
+	switch v := value.(type) {
+	case map[string]any:
+		keys := slices.SortedFunc(maps.Keys(v), func(a, b string) int {
+			return cmp.Or(cmp.Compare(uint(slices.Index(s.keys, a)), uint(slices.Index(s.keys, b))), cmp.Compare(a, b))
+		})
+		out.WriteByte('{')
+		for i, key := range keys {
+			comma(i)
+			shape{}.write(out, key)
+			out.WriteByte(':')
+			s.below[key].write(out, v[key])
+		}
+		out.WriteByte('}')
+	case []any:
+		out.WriteByte('[')
+		for i, item := range v {
+			comma(i)
+			s.write(out, item)
+		}
+		out.WriteByte(']')
+	default:
+		if text, ok := v.(string); ok && s.isTime {
+			v = strings.Replace(text, " ", "T", 1)
+		}
+		e := json.NewEncoder(out)
+		e.SetEscapeHTML(false)
+		_ = e.Encode(v) // it was decoded from JSON
+		out.Truncate(out.Len() - len("\n"))
+	}
+}
