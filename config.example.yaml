@@ -3,13 +3,15 @@
 # Check a file:  ackproxy validate -c FILE
 # Environment variables override the file, and flags override both. The variable for listen.bootstrap is
 # ACKPROXY_LISTEN_BOOTSTRAP. Durations have the units ms, s, m, h and d, sizes KiB, MiB and GiB.
+# ${NAME} in an address, a path or a user name is replaced by that environment variable.
 
 listen:
   mode: ports                     # each broker has its own port; sni is not built yet
   bootstrap: 127.0.0.1:19092      # clients connect here first; the ports for the brokers use the same host
-  advertise: 127.0.0.1            # host name or IP address under which clients reach the proxy
+  advertise: 127.0.0.1            # host name or IP address under which clients reach the proxy; unset, it follows bootstrap
   broker_ports:
     base: 19100                   # broker N has the port base + N, the same on every replica
+    nodes: {}                     # ports by broker id, for ids that are too large for base: {100001: 19101}
   tls:                            # files are read again when they change
     cert: ""                      # PEM file: certificate for the host in advertise, with intermediates; turns on TLS
     key: ""                       # PEM file: private key of cert

@@ -49,7 +49,7 @@ type Match struct {
 // broker's id. The port is ports.base plus the broker's id. nodes has complete addresses, which take precedence.
 // Settings that are left out change nothing. Every mistake is reported as a *policy.ConfigError.
 func New(name string, config []byte) (*Policy, error) {
-	c, m := settings.Read[Config](config)
+	c, m := settings.ReadOptional[Config](config)
 	if len(c.Rules) == 0 && len(m.All) == 0 {
 		m.Add("rules", "there is no rule", "write rules: [{match: {client: [10.0.0.0/8]}, advertise: kafka.example.com}]")
 	}

@@ -153,6 +153,7 @@ func proxyConfig(c config.Config, all policies, r prometheus.Registerer, log zer
 		Bootstrap:       string(c.Listen.Bootstrap),
 		Advertise:       string(c.Listen.Advertise),
 		BrokerPortsBase: int(c.Listen.BrokerPorts.Base),
+		BrokerPorts:     c.Listen.BrokerPorts.ByID(),
 		Nodes:           map[int32]string{},
 		HostPattern:     string(c.Upstream.HostPattern),
 		DialTimeout:     c.Upstream.DialTimeout,

@@ -49,7 +49,7 @@ type opened struct {
 var builtins = map[string]builtin{
 	"audit":     {settings: audit.LogConfig{}, check: checkAudit, open: openAudit},
 	"dlq":       {settings: dlq.Config{}, check: checkDLQ, warn: warnDLQ, decides: true, failure: config.OnFailureRespond, timeout: dlq.LeastTimeout, open: openDLQ},
-	"endpoints": {check: checkEndpoints, open: openEndpoints},
+	"endpoints": {settings: endpoints.Config{}, check: checkEndpoints, warn: warnEndpoints, open: openEndpoints},
 }
 
 // Builtins returns what package config needs to know about the built-in policies.

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"fmt"
 	"net"
 	"slices"
@@ -66,37 +65,8 @@ func (l *loader) checkAddresses() {
 			l.add(o, path, "the upstream "+string(u)+" is the proxy's own listener", "write the address of a broker")
 		}
 	}
-	for id, address := range c.Upstream.Nodes {
-		own := int(c.Listen.BrokerPorts.Base) + int(id)
-		path := "upstream.nodes." + strconv.Itoa(int(id))
-		if own > 65535 {
-			o, path := l.at(path)
-			l.add(o, path, fmt.Sprintf("the broker would have the port %d, which does not exist", own), "lower listen.broker_ports.base")
-		} else if same(net.JoinHostPort(host, strconv.Itoa(own)), string(address)) {
-			o, path := l.at(path)
-			l.add(o, path, "this is the proxy's own address for the broker", "write the address of the broker")
-		}
-		if clash(net.JoinHostPort(host, strconv.Itoa(own)), string(c.Admin.Listen)) {
-			o, path := l.at("listen.broker_ports.base", path)
-			l.add(o, path, fmt.Sprintf("broker %d would have the port of admin.listen, %d", id, own), "choose another base")
-		}
-		if strconv.Itoa(own) == port {
-			o, path := l.at("listen.broker_ports.base", path)
-			l.add(o, path, fmt.Sprintf("broker %d would have the port of listen.bootstrap, %s", id, port), "choose another base")
-		}
-	}
-	l.warnAdvertise(host)
-}
-
-// warnAdvertise warns if clients on other hosts would get a loopback address.
-func (l *loader) warnAdvertise(host string) {
-	advertise := string(l.config.Listen.Advertise)
-	if loopback(advertise) && !loopback(host) {
-		o, path := l.at("listen.advertise", "listen.bootstrap")
-		w := o.problem(path, "the proxy listens on "+cmp.Or(host, "every interface")+", but clients are told to connect to "+advertise,
-			"if clients run on other hosts, set listen.advertise to a name that they can reach")
-		l.report.Warnings = append(l.report.Warnings, w)
-	}
+	l.checkBrokerPorts(host, port)
+	l.checkAdvertise(host)
 }
 
 func loopback(host string) bool {

@@ -35,14 +35,15 @@ type Chaos struct {
 type Listen struct {
 	Mode        string      `yaml:"mode" default:"ports" one:"ports" later:"sni" help:"how clients reach the brokers: each broker has its own port"`
 	Bootstrap   ListenAddr  `yaml:"bootstrap" expand:"text" default:"127.0.0.1:19092" help:"address that clients connect to first; the ports for the brokers use the same host"`
-	Advertise   Host        `yaml:"advertise" expand:"text" default:"127.0.0.1" help:"host name or IP address, without a port, under which clients reach the proxy"`
+	Advertise   Host        `yaml:"advertise" expand:"text" default:"127.0.0.1" help:"host name or IP address, without a port, under which clients reach the proxy; if it is not set and bootstrap names a single host, that host"`
 	BrokerPorts BrokerPorts `yaml:"broker_ports"`
 	TLS         ListenTLS   `yaml:"tls"`
 }
 
 // BrokerPorts has the ports for the brokers.
 type BrokerPorts struct {
-	Base settings.Port `yaml:"base" default:"19100" help:"broker N has the port base + N; brokers beyond port 65535 are left out"`
+	Base  settings.Port           `yaml:"base" default:"19100" help:"broker N has the port base + N; brokers beyond port 65535 are left out"`
+	Nodes map[int32]settings.Port `yaml:"nodes" default:"" help:"ports by broker id, for ids that are too large for base, as in {100001: 19101}"`
 }
 
 // Upstream has the settings for the brokers.

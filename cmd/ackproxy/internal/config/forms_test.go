@@ -97,3 +97,31 @@ func TestLiteralDirectoryStaysInUse(t *testing.T) {
 		}
 	}
 }
+
+func TestAdvertiseFollowsTheListener(t *testing.T) {
+	for listen, want := range map[string]string{
+		"bootstrap: 127.0.0.2:1":                       "127.0.0.2 0",
+		"bootstrap: '[::1]:1'":                         "::1 0",
+		"bootstrap: proxy.example:1":                   "proxy.example 0",
+		"bootstrap: localhost:1":                       "127.0.0.1 0",
+		"bootstrap: ':1', advertise: proxy.example":    "proxy.example 0",
+		"bootstrap: ':1', advertise: 203.0.113.9":      "203.0.113.9 1",
+		"advertise: proxy.example":                     "proxy.example 1",
+		"bootstrap: 127.0.0.2:1, advertise: localhost": "localhost 1",
+		"bootstrap: '[::1]:1', advertise: 127.0.0.1":   "127.0.0.1 1",
+	} {
+		c, r := load(t, "listen: {"+listen+"}", Sources{})
+		if got := fmt.Sprintf("%s %d", c.Listen.Advertise, len(r.Warnings)); got != want || len(r.Problems) > 0 {
+			t.Errorf("%s: %s, %+v", listen, got, r)
+		}
+	}
+}
+
+func TestPortsByID(t *testing.T) {
+	for port, want := range map[string]string{"19102": "19102 []", "19101": "the port of broker 1,", "9464": "the port of admin.listen", "0": "out of range"} {
+		c, r := load(t, "upstream: {nodes: {1: a:1, 100001: b:1}}\nlisten: {broker_ports: {nodes: {100001: "+port+"}}}", Sources{})
+		if got := fmt.Sprint(c.Listen.BrokerPorts.ByID()[100001], lines(r.Problems)); !strings.Contains(got, want) {
+			t.Errorf("%s: %s", port, got)
+		}
+	}
+}

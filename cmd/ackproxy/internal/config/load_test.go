@@ -32,7 +32,7 @@ func lines(problems []Problem) []string {
 
 // builtins are similar to those of the program.
 var builtins = map[string]Builtin{
-	"chaos": {Decides: true},
+	"chaos": {Decides: true, Check: func(*Policy, string) error { return nil }},
 	"audit": {Settings: audit.LogConfig{}, Check: func(p *Policy, _ string) error {
 		_, err := audit.ReadConfig(p.Config)
 		return err
@@ -81,7 +81,6 @@ func TestProblems(t *testing.T) {
 		{"kafka sink", "audit: {sinks: [{type: kafka}]}\n", "c.yaml:1:17: audit.sinks[0]: the kafka sink has no topic (write {type: kafka, topic: ackproxy.audit})"},
 		{"policies", "policies:\n  - {name: dlq, builtin: chaos}\n  - {name: dlq, builtin: chaox}\n  - {plugin: {path: p, sha256: 12}, on_failure: drop}\n  - {name: x}\n" +
 			"  - {name: y, plugin: {path: /no/such, sha256: \"" + strings.Repeat("0", 64) + "\", files: [{path: f}]}}\n", strings.Join([]string{
-			"c.yaml:2:26: policies[0].builtin: chaos is not built yet (write plugin: {path: …, sha256: …})",
 			"c.yaml:3:12: policies[1].name: policies[0] has the same name, dlq (give each policy its own name)",
 			"c.yaml:3:26: policies[1].builtin: there is no built-in policy chaox (the nearest is chaos)",
 			"c.yaml:4:5: policies[2].name: the policy has no name (write one: the audit log uses it)",
@@ -146,7 +145,7 @@ func TestProblems(t *testing.T) {
 		{"port of admin", "upstream: {nodes: {4: a:1}}\nlisten: {broker_ports: {base: 29460}}\nadmin: {listen: \":29464\"}\n",
 			"c.yaml:2:31: listen.broker_ports.base: broker 4 would have the port of admin.listen, 29464 (choose another base)"},
 		{"port beyond the last", "upstream: {nodes: {60000: a:1}}\n",
-			"c.yaml:1:27: upstream.nodes.60000: the broker would have the port 79100, which does not exist (lower listen.broker_ports.base)"},
+			"c.yaml:1:27: upstream.nodes.60000: the broker would have the port 79100, which does not exist (give it a port in listen.broker_ports.nodes)"},
 		{"sinks", "audit:\n  sinks:\n    - {type: file}\n    - {path: /x}\n    - {type: file, path: a/../b}\n    - {type: file, path: b}\n    - {type: stdout, path: b}\n", strings.Join([]string{
 			"c.yaml:3:7: audit.sinks[0]: the file sink has no path (write {type: file, path: /var/log/ackproxy/audit.jsonl})",
 			"c.yaml:4:7: audit.sinks[1]: the sink has no type (write {type: stdout} or {type: file, path: …})",

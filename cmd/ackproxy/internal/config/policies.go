@@ -16,7 +16,7 @@ import (
 // Builtin describes a built-in policy.
 type Builtin struct {
 	// Check returns the mistakes in the configuration of a policy, as joined *policy.ConfigError. state is the state
-	// directory, or empty. Check starts nothing. It is nil if the policy is not built yet.
+	// directory, or empty. Check starts nothing.
 	Check func(p *Policy, state string) error
 	// Warn returns warnings about how the policy fits the other settings, as joined *policy.ConfigError. It may be nil.
 	Warn func(p *Policy, c *Config) error
@@ -113,9 +113,6 @@ func (l *loader) checkBuiltin(i int, p Policy, add func(field, problem, hint str
 			hint = "the nearest is " + best
 		}
 		add("builtin", "there is no built-in policy "+p.Builtin, hint)
-		return
-	case b.Check == nil:
-		add("builtin", p.Builtin+" is not built yet", "write plugin: {path: …, sha256: …}")
 		return
 	case !b.Decides && p.OnFailure != "":
 		add("on_failure", p.Builtin+" makes no decisions", "remove the key")

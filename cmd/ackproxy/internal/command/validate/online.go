@@ -55,7 +55,7 @@ func askBrokers(ctx context.Context, c config.Config) []brokerReport {
 	var reports []brokerReport
 	for _, a := range addresses {
 		r := brokerReport{Address: string(a), Problems: []string{}}
-		r.ask(ctx, by, int(c.Listen.BrokerPorts.Base))
+		r.ask(ctx, by, c.Listen.BrokerPorts)
 		reports = append(reports, r)
 	}
 	return reports
@@ -78,7 +78,7 @@ func (r *brokerReport) note(format string, args ...any) {
 	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
 }
 
-func (r *brokerReport) ask(ctx context.Context, by asker, base int) {
+func (r *brokerReport) ask(ctx context.Context, by asker, ports config.BrokerPorts) {
 	b, err := by.dial(ctx, r.Address)
 	if err != nil {
 		r.problem("not reachable: %v", err)
@@ -101,7 +101,7 @@ func (r *brokerReport) ask(ctx context.Context, by asker, base int) {
 	r.versions(versions)
 	meta, err := b.metadata()
 	if err == nil {
-		r.metadata(meta, base)
+		r.metadata(meta, ports)
 		return
 	}
 	if r.SASL, err = by.mechanisms(ctx, r.Address); err != nil {
@@ -151,14 +151,14 @@ func (r *brokerReport) versions(v *kmsg.ApiVersionsResponse) {
 	}
 }
 
-func (r *brokerReport) metadata(m *kmsg.MetadataResponse, base int) {
+func (r *brokerReport) metadata(m *kmsg.MetadataResponse, ports config.BrokerPorts) {
 	if m.ClusterID != nil {
 		r.ClusterID = *m.ClusterID
 	}
 	for _, b := range m.Brokers {
 		r.Nodes = append(r.Nodes, b.NodeID)
-		if port := base + int(b.NodeID); port > 65535 {
-			r.problem("broker %d would have the port %d: lower listen.broker_ports.base", b.NodeID, port)
+		if port := ports.Of(b.NodeID); port > 65535 {
+			r.problem("broker %d would have the port %d: lower listen.broker_ports.base, or give it a port in listen.broker_ports.nodes", b.NodeID, port)
 		}
 	}
 	slices.Sort(r.Nodes)

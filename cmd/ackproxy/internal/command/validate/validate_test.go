@@ -171,7 +171,7 @@ func serverTLS(t *testing.T) *tls.Config {
 // validate --online also asks the clusters of dead-letter policies.
 func TestValidateOnlineDLQ(t *testing.T) {
 	on := clitest.Cluster(t, kfake.SeedTopics(1, "dlq.all"))
-	const head = "upstream: {bootstrap: [%[1]q]}\npolicies:\n  - {name: edge, builtin: endpoints, config: {rules: [{advertise: edge}]}}\n" +
+	const head = "upstream: {bootstrap: [%[1]q]}\npolicies:\n  - {name: edge, builtin: endpoints, config: {rules: [{advertise: localhost}]}}\n" +
 		"  - {name: dead, builtin: dlq, config: {topic: %[2]s, cluster: {bootstrap: [%[3]q]}}}\n"
 	for name, c := range map[string]struct {
 		topic, at, want string

@@ -1,0 +1,43 @@
+package app
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/endpoints"
+)
+
+// warnEndpoints warns about rules that tell clients an address where the proxy does not listen.
+func warnEndpoints(p *config.Policy, c *config.Config) error {
+	parsed, _ := settings.ReadOptional[endpoints.Config](p.Config) // checkEndpoints has reported the mistakes
+	var all []error
+	for i, r := range parsed.Rules {
+		if told := unservedAddress(r, &c.Listen); told != "" {
+			all = append(all, &policy.ConfigError{Key: fmt.Sprintf("rules[%d]", i), Problem: "clients are told " + told + ", where the proxy does not listen",
+				Hint: "that is right only if NAT or a load balancer leads from there to a proxy"})
+		}
+	}
+	return errors.Join(all...)
+}
+
+func unservedAddress(r endpoints.Rule, listen *config.Listen) string {
+	switch {
+	case r.Advertise != "" && !listen.MayServe(r.Advertise):
+		return "the host " + r.Advertise
+	case r.Ports.Base != 0 && r.Ports.Base != listen.BrokerPorts.Base:
+		return fmt.Sprint("the ports from ", r.Ports.Base)
+	}
+	for _, id := range slices.Sorted(maps.Keys(r.Nodes)) {
+		if host, port, _ := net.SplitHostPort(r.Nodes[id]); !listen.MayServe(host) || port != strconv.Itoa(listen.BrokerPorts.Of(id)) {
+			return r.Nodes[id]
+		}
+	}
+	return ""
+}

@@ -1,0 +1,19 @@
+package app
+
+import (
+	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+)
+
+func TestEndpointsThatAreNotServed(t *testing.T) {
+	for rule, warns := range map[string]bool{
+		"advertise: localhost": false, "advertise: proxy.example": true, "ports: {base: 19100}, nodes: null": false, "ports: {base: 29100}": true,
+		"nodes: {1: 127.0.0.1:19101}": false, "nodes: {1: 127.0.0.1:19102}": true,
+	} {
+		p := &config.Policy{Config: []byte("rules: [{" + rule + "}]")}
+		if err, warning := checkEndpoints(p, ""), warnEndpoints(p, new(config.Defaults())); err != nil || (warning != nil) != warns {
+			t.Errorf("%s: %v, %v", rule, err, warning)
+		}
+	}
+}

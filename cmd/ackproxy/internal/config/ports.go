@@ -1,0 +1,56 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+)
+
+// Of returns the port of a broker. It can be above 65535.
+func (p BrokerPorts) Of(id int32) int {
+	if port, ok := p.Nodes[id]; ok {
+		return int(port)
+	}
+	return int(p.Base) + int(id)
+}
+
+// ByID returns Nodes for package proxy.
+func (p BrokerPorts) ByID() map[int32]int {
+	all := map[int32]int{}
+	for id, port := range p.Nodes {
+		all[id] = int(port)
+	}
+	return all
+}
+
+// checkBrokerPorts checks the ports of the brokers that the settings name. host and port are those of listen.bootstrap.
+func (l *loader) checkBrokerPorts(host, port string) {
+	c, taken := l.config, map[int]int32{}
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(c.Upstream.Nodes)), maps.Keys(c.Listen.BrokerPorts.Nodes))
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		own, node := c.Listen.BrokerPorts.Of(id), fmt.Sprint("upstream.nodes.", id)
+		address := net.JoinHostPort(host, strconv.Itoa(own))
+		o, path := l.at(fmt.Sprint("listen.broker_ports.nodes.", id), "listen.broker_ports.base", node)
+		hint := "choose another base"
+		if _, byID := c.Listen.BrokerPorts.Nodes[id]; byID {
+			hint = "choose another port"
+		}
+		switch other, twice := taken[own]; {
+		case own == 0: // already reported
+		case own > 65535:
+			l.add(l.around(node), node, fmt.Sprintf("the broker would have the port %d, which does not exist", own), "give it a port in listen.broker_ports.nodes")
+		case same(address, string(c.Upstream.Nodes[id])):
+			l.add(l.around(node), node, "this is the proxy's own address for the broker", "write the address of the broker")
+		case clash(address, string(c.Admin.Listen)):
+			l.add(o, path, fmt.Sprintf("broker %d would have the port of admin.listen, %d", id, own), hint)
+		case strconv.Itoa(own) == port:
+			l.add(o, path, fmt.Sprintf("broker %d would have the port of listen.bootstrap, %s", id, port), hint)
+		case twice:
+			l.add(o, path, fmt.Sprintf("broker %d would have the port of broker %d, %d", id, other, own), hint)
+		}
+		taken[own] = id
+	}
+}
