@@ -34,7 +34,7 @@ func (s *Story) unseen() (lacks []Lack) {
 // its name begins with sink, the one that is being read: see Log.Sink.
 func Reported(e *Event, sink string) (gap Lack, ok bool) {
 	c := e.Control
-	gap = Lack{From: e.At(), To: e.At(), Stream: e.Stream.ID, Proxy: ProxyOf(e.Stream.ID)}
+	gap = Lack{From: e.At(), To: e.At(), Stream: e.Origin(), Proxy: ProxyOf(e.Origin())}
 	switch {
 	case c == nil:
 	case c.Kind == event.KindSkipped:

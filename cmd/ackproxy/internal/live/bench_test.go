@@ -1,13 +1,19 @@
 package live
 
 import (
+	"bufio"
+	"context"
 	"encoding/json"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
 // crowd returns the log of 25 groups with 200 members each, which process 400 partitions. Each partition has two
@@ -70,10 +76,44 @@ func BenchmarkLines(b *testing.B) {
 	now := time.Now()
 	lines := crowd(now, 0)
 	n := strings.Count(string(lines), "\n")
-	f := &feed{model: newModel()}
 	b.SetBytes(int64(len(lines)))
 	for b.Loop() {
+		f := &feed{model: newModel()} // repeated lines would cost less
 		f.read(auditlog.Batch{}, new(Live).parse(lines), false)
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*n), "ns/line")
+}
+
+// BenchmarkFirstFrame measures how long a new viewer waits while an audit log is offered 100,000 events a second.
+func BenchmarkFirstFrame(b *testing.B) {
+	a, err := audit.New(audit.Config{Acquisitions: true, Sinks: []audit.Sink{{Type: audit.Writer, W: io.Discard}}})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer a.Close(b.Context())
+	began := time.Now()
+	go func(ctx context.Context) {
+		for offset := int64(0); ctx.Err() == nil; time.Sleep(time.Millisecond) {
+			for due := time.Since(began).Milliseconds() * 100; offset < due; offset++ {
+				a.Delivered(delivered(offset, offset))
+			}
+		}
+	}(b.Context())
+	time.Sleep(time.Second) // fills the backlog
+	var longest time.Duration
+	for b.Loop() {
+		server, asked := httptest.NewServer(New(Config{Open: opener(a), About: func() About { return About{} }})), time.Now()
+		answer, err := http.Get(server.URL)
+		if err == nil {
+			_, err = bufio.NewReader(answer.Body).ReadString('\n')
+		}
+		if err != nil {
+			b.Fatal(err)
+		}
+		longest = max(longest, time.Since(asked))
+		answer.Body.Close()
+		server.Close()
+	}
+	b.ReportMetric(longest.Seconds(), "s-longest")
+	b.ReportMetric(float64(a.Stats().Written)/time.Since(began).Seconds(), "events/s")
 }

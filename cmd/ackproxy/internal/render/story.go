@@ -91,7 +91,7 @@ func (t *teller) story() string {
 		id := fmt.Sprintf("%s/%s/%d/%d", r.Group, r.TopicID, r.Partition, r.Offset)
 		t.text.WriteString("This command finds it:\n")
 		where := "-c ackproxy.yaml"
-		if e := s.Events[0]; strings.TrimRight(e.Proxy.Instance, "-0123456789") == DemoInstance { // the demo has no configuration file
+		if e := s.Events[0]; e.Proxy.Instance == DemoInstance || strings.HasPrefix(e.Proxy.Instance, DemoInstance+"-pod-") { // the demo has no configuration file
 			where = "--bootstrap " + term.Visible(e.Target.Upstream)
 		}
 		t.text.WriteString("  ackproxy dlq inspect " + where + " --letters --filter " + shellQuoted("id="+term.Visible(id)) + "\n")

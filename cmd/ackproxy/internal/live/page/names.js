@@ -8,6 +8,8 @@ const ruler = /** @type {CanvasRenderingContext2D} */ (document.createElement('c
 const shortened = new Map();
 /** @type {Set<string>} The short forms in use, with their widths. */
 const taken = new Set();
+/** @type {Map<string, number>} The number of a name, which is the same everywhere on the page. */
+const numbers = new Map();
 
 /**
  * Returns the longest form of a name that fits, with `gap` in place of its middle.
@@ -33,10 +35,13 @@ function cut(name, width, gap) {
 export function short(name, width = 14) {
   const known = shortened.get(`${width} ${name}`);
   if (known !== undefined) return known;
-  if (shortened.size >= MAX_CACHED) { shortened.clear(); taken.clear(); }
+  if (shortened.size >= MAX_CACHED) { shortened.clear(); taken.clear(); numbers.clear(); }
   ruler.font = `600 ${UNIT}px ${getComputedStyle(document.documentElement).fontFamily}`;
   let text = ruler.measureText(name).width <= width * UNIT ? name : cut(name, width, '…');
-  for (let n = 2; text !== name && taken.has(`${width} ${text}`); n++) text = cut(name, width, `…${n}…`);
+  if (text !== name && (numbers.has(name) || taken.has(`${width} ${text}`))) {
+    numbers.set(name, numbers.get(name) ?? numbers.size + 2);
+    text = cut(name, width, `…${numbers.get(name)}…`);
+  }
   taken.add(`${width} ${text}`);
   shortened.set(`${width} ${name}`, text);
   return text;
