@@ -60,12 +60,13 @@ func (s *searcher) line(line []byte) {
 		}
 		return
 	}
+	rest = fromMember(rest, `"target":`, '{')
 	at := bytes.Index(rest, topicKey)
 	if at < 0 {
 		return
 	}
-	head := rest[:at]
-	s.noteCounts(head, rest[at:])
+	head, ranges := rest[:at], fromMember(rest[at:], `":`, '[')
+	s.noteCounts(head, ranges[:bytes.IndexByte(ranges, ']')+1]) // the first list has all counts
 	rest = rest[at+len(topicKey):]
 	named, nameless := bytes.HasPrefix(rest, s.topic), bytes.HasPrefix(rest, null)
 	if !named && !nameless && len(s.record.Topic) != 22 {
@@ -84,7 +85,7 @@ func (s *searcher) line(line []byte) {
 	if !nameless || string(id) == s.record.Topic {
 		s.noteGroup(groupOf(head))
 	}
-	if !s.covers(rest) {
+	if !s.covers(rest, ranges) {
 		return
 	}
 	if nameless {
@@ -92,6 +93,21 @@ func (s *searcher) line(line []byte) {
 		return
 	}
 	s.lines = append(s.lines, bytes.Clone(line))
+}
+
+// fromMember returns the text from the first list or object on whose key ends like this, or nil. One rare byte, its
+// bracket, is found much faster than a key.
+func fromMember(b []byte, keyEnd string, bracket byte) []byte {
+	for {
+		at := bytes.IndexByte(b, bracket)
+		if at < 0 {
+			return nil
+		}
+		if at >= len(keyEnd) && string(b[at-len(keyEnd):at]) == keyEnd {
+			return b[at:]
+		}
+		b = b[at+1:]
+	}
 }
 
 // noteCounts keeps the highest delivery count of each group. head is the text before the topic, and rest has the
@@ -102,7 +118,6 @@ func (s *searcher) noteCounts(head, rest []byte) {
 	for rest = after(rest, countKey); rest != nil; rest = after(rest, countKey) {
 		count, _ := number(rest)
 		highest = max(highest, count)
-		rest = rest[:bytes.IndexByte(rest, ']')+1] // all counts are in one list
 	}
 	if highest <= lowestLimit {
 		return
@@ -114,11 +129,7 @@ func (s *searcher) noteCounts(head, rest []byte) {
 
 // groupOf returns the group as JSON text. It is the last member of head, the text before the topic.
 func groupOf(head []byte) []byte {
-	at := bytes.LastIndex(head, groupKey)
-	if at < 0 {
-		return nil
-	}
-	return bytes.TrimSuffix(head[at+len(groupKey):], []byte(","))
+	return bytes.TrimSuffix(after(head, groupKey), []byte(","))
 }
 
 // noteGroup notes that the current stream has served a group with the record's topic.
@@ -129,14 +140,14 @@ func (s *searcher) noteGroup(group []byte) {
 	}
 }
 
-// covers reports whether rest, the text after the name of the topic, has the right partition and a range with the
+// covers reports whether rest, the text after the name of the topic, has the right partition, and ranges has the
 // offset.
-func (s *searcher) covers(rest []byte) bool {
+func (s *searcher) covers(rest, ranges []byte) bool {
 	rest = after(rest, partitionKey)
 	if p, ok := number(rest); !ok || p != int64(s.record.Partition) {
 		return false
 	}
-	for {
+	for rest = ranges; ; {
 		if rest = after(rest, firstKey); rest == nil {
 			return false
 		}

@@ -83,9 +83,9 @@ func Coverage(proxies []string) string {
 	if more := len(proxies) - maxNames; more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
-	read := "Read the log of proxy "
+	read := "The log of proxy %s was read."
 	if len(proxies) > 1 {
-		read = "Read the logs of the proxies "
+		read = "The logs of the proxies %s were read."
 	}
-	return read + list(names) + ". Other proxies may know more."
+	return fmt.Sprintf(read, list(names)) + " Other proxies may know more."
 }

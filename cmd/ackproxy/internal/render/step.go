@@ -15,7 +15,7 @@ var said = map[string]struct {
 	text  string
 }{
 	"accept": {term.Green, "accepted it"}, "release": {term.Yellow, "released it"}, "reject": {term.Red, "rejected it"},
-	"renew": {term.Plain, "asked for more time"}, "gap": {term.Plain, "reported a gap: there is no such record"},
+	"renew": {term.Plain, "asked for more time"}, "gap": {term.Plain, "reported the offset as empty"},
 }
 
 // why describes the reasons for which a lease ends.

@@ -118,7 +118,7 @@ func TestExplainRunningProxy(t *testing.T) {
 func TestNothingToExplain(t *testing.T) {
 	clitest.UTC(t)
 	for args, want := range map[string]string{
-		"orders.v1/4/9":                   "nothing is known about orders.v1/4/9: the log covers 2026-01-15 09:21:00 to 2026-01-15 09:21:40. Read the log of proxy orders-7d9f. Other proxies may know more.",
+		"orders.v1/4/9":                   "nothing is known about orders.v1/4/9: the log covers 2026-01-15 09:21:00 to 2026-01-15 09:21:40. The log of proxy orders-7d9f was read. Other proxies may know more.",
 		"orders.v1/4/1048 --group others": "in group others; groups that had it: orders, billing",
 	} {
 		if r := clitest.Reading(clitest.Trouble(t), append([]string{"explain"}, strings.Fields(args)...)...); r.Status != 1 || r.Out != "" || !strings.Contains(r.Err, want) {

@@ -77,7 +77,7 @@ var known = map[string]struct {
 		a.Skew = -60
 		a.Deliver(2, 0, 0, 2).Ack(3, "accept", st.Accepted)
 	}, "accepted", "", ""},
-	"one sidecar":                {func(a, _ *st.Proxy) { releases(a, 1) }, "released, will be delivered again", "Read the log of proxy a. Other proxies may know more.", ""},
+	"one sidecar":                {func(a, _ *st.Proxy) { releases(a, 1) }, "released, will be delivered again", "The log of proxy a was read. Other proxies may know more.", ""},
 	"no error for a late Accept": {func(a, _ *st.Proxy) { a.Deliver(1, 0, 0, 1).Ack(14, "accept", st.Accepted) }, "unknown", "no longer held it", ""},
 	"no answer to the last Accept": {func(a, _ *st.Proxy) {
 		d := a.Deliver(1, 0, 0, 5)
