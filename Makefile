@@ -132,9 +132,11 @@ restart: RUNS = 20
 restart: ## restart ackproxy RUNS times (20) under load, and count redeliveries and failed acknowledgements
 	go run ./e2e/run restart -runs $(RUNS)
 
-RECORDS ?= 50000
-audit-truth: ## check the audit log of RECORDS (50000) records while clients, brokers and ackproxy are killed (5 minutes)
-	go run ./e2e/run truth -records $(RECORDS)
+RECORDS ?= 10000
+SEEDS ?= 1 2 3 4 5 6 7 8 9 10
+ROUNDS ?= 4
+audit-truth: ## check the audit log of RECORDS (10000) records under the settings and faults of each of SEEDS (1 to 10; 4 minutes each)
+	for seed in $(SEEDS); do go run ./e2e/run truth -records $(RECORDS) -rounds $(ROUNDS) -seed $$seed || exit 1; done
 
 cover: ## print the test coverage of each package
 	go test -cover $(UNITS)

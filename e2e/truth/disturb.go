@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// silence is how long a member is frozen. Its locks expire in this time, and the proxy notices.
-const silence = lock + 3*time.Second
+// silence is how long a member stays frozen after its locks have expired. The proxy notices in this time.
+const silence = 3 * time.Second
 
 // stopping is how long a broker may take to stop.
 const stopping = 30 * time.Second
@@ -22,7 +22,7 @@ func (r *run) disturb(ctx context.Context, round int) (what string, err error) {
 		do   func() error
 	}{
 		{"killed", m.now.Kill},
-		{"frozen", func() error { return m.now.Freeze(ctx, silence) }},
+		{"frozen", func() error { return m.now.Freeze(ctx, r.plan.lock+silence) }},
 		{"stopped", m.leave},
 	}[round%3]
 	done := make(chan error)
@@ -53,8 +53,9 @@ func (r *run) restartBroker(ctx context.Context, partition int32, kill bool) (wh
 }
 
 func (r *run) restartProxy(ctx context.Context, kill bool) (what string, err error) {
+	proxy := choose(r.rng, r.proxies...)
 	if kill {
-		return "proxy killed", errors.Join(r.proxy.Kill(), r.proxy.Restart(ctx))
+		return "proxy killed", errors.Join(proxy.Kill(), proxy.Restart(ctx))
 	}
-	return "proxy stopped", errors.Join(r.proxy.Stop(), r.proxy.Restart(ctx))
+	return "proxy stopped", errors.Join(proxy.Stop(), proxy.Restart(ctx))
 }

@@ -1,16 +1,19 @@
 package truth
 
 import (
-	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/internal/story"
@@ -22,47 +25,70 @@ type log struct {
 	records map[place][]*story.Event
 	control []*story.Event // events about the log itself
 	about   story.Log
+	behind  time.Duration // how far the slowest clock is behind
 }
 
-// read reads the log. It skips a line that a kill cut off. All others must be complete.
+var timestamp = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]{15}Z`)
+
+// shifted returns a log as a proxy with a wrong clock would have written it.
+func shifted(text []byte, by time.Duration) []byte {
+	const layout = "2006-01-02T15:04:05.000000Z"
+	return timestamp.ReplaceAllFunc(text, func(old []byte) []byte {
+		at, _ := time.Parse(layout, string(old))
+		return at.Add(by).AppendFormat(nil, layout)
+	})
+}
+
+// read sets the clocks of all logs as the plan says, and reads them. All lines must be complete.
 func (r *run) read() (*log, error) {
-	f, err := os.Open(r.proxy.Audit)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	l := &log{records: map[place][]*story.Event{}}
-	scan := bufio.NewScanner(f)
-	for scan.Scan() {
-		e, err := story.Parse(slices.Clone(scan.Bytes()))
-		switch {
-		case err != nil:
-			return nil, fmt.Errorf("%w: %s", err, scan.Text())
-		case e.Type == "audit.control":
-			l.control = append(l.control, e)
-		case e.Target.Group == r.Name && e.Target.TopicID == r.topicID:
-			l.add(e)
+	l := &log{records: map[place][]*story.Event{}, about: story.Log{HighestCounts: map[string]int{}, GroupStreams: map[string]map[string]bool{r.Name: {}}}}
+	l.behind = -slices.Min(r.plan.clocks)
+	for i, g := range r.proxies {
+		text, err := os.ReadFile(g.Audit)
+		text = shifted(text, r.plan.clocks[i])
+		r.files = append(r.files, g.Audit+".shifted")
+		if err = errors.Join(err, os.WriteFile(r.files[i], text, 0o644)); err != nil {
+			return nil, err
 		}
-		if at := e.At(); at.After(l.about.End) {
-			l.about.End = at
+		for line := range bytes.Lines(text) {
+			e, err := story.Parse(bytes.TrimSpace(line))
+			switch {
+			case err != nil:
+				return nil, fmt.Errorf("%w: %s", err, line)
+			case e.Type == "audit.control":
+				l.control = append(l.control, e)
+			case e.Target.Group == r.Name && e.Target.TopicID == r.topicID:
+				l.add(e)
+			}
+			if at := e.At(); at.After(l.about.End) {
+				l.about.End = at
+			}
 		}
 	}
-	return l, scan.Err()
+	return l, nil
 }
 
 // add adds an event to each record that it is about.
 func (l *log) add(e *story.Event) {
 	about := map[place]bool{}
-	for _, a := range e.Ack.Asked {
-		for o := a.First; o <= a.Last; o++ {
+	note := func(first, last audit.Offset) {
+		for o := first; o <= last; o++ {
 			about[place{e.Target.Partition, int64(o)}] = true
 		}
+	}
+	for _, a := range e.Ack.Asked {
+		note(a.First, a.Last)
 	}
 	for _, a := range e.Lease.Ranges {
-		for o := a.First; o <= a.Last; o++ {
-			about[place{e.Target.Partition, int64(o)}] = true
+		note(a.First, a.Last)
+		l.about.HighestCounts[e.Target.Group] = max(l.about.HighestCounts[e.Target.Group], a.Count)
+	}
+	for _, letters := range e.DeadLetters {
+		for _, a := range letters.Ranges {
+			note(a.First, a.Last)
 		}
 	}
+	l.about.GroupStreams[e.Target.Group][e.Stream.ID] = true
 	for p := range about {
 		l.records[p] = append(l.records[p], e)
 	}
@@ -84,7 +110,7 @@ func (l *log) tell(p place) *story.Story {
 func (l *log) missed(got []delivery) bool {
 	return slices.ContainsFunc(l.control, func(e *story.Event) bool {
 		return slices.ContainsFunc(e.Control.Previous, func(p audit.Previous) bool { return p.Ended == audit.CutOff }) &&
-			slices.ContainsFunc(got, func(d delivery) bool { return d.at.Before(e.At()) && e.At().Sub(d.at) < story.Noticed })
+			slices.ContainsFunc(got, func(d delivery) bool { return d.at.Before(e.At().Add(l.behind)) && e.At().Sub(d.at) < story.Noticed })
 	})
 }
 
@@ -109,6 +135,8 @@ func (r *run) judge(s *seen) (*Result, error) {
 			case told == nil && l.missed(s.got[at]):
 				result.Unknown++
 				unknown["all events, because ackproxy was killed"]++
+			case wrong != "" && told != nil && told.AssumedLimit > 0 && told.AssumedLimit != s.limit:
+				result.Assumed++
 			case wrong != "":
 				result.Disagree++
 				if len(result.Wrong) < 20 {
@@ -122,7 +150,7 @@ func (r *run) judge(s *seen) (*Result, error) {
 			}
 		}
 	}
-	result.Detail = fmt.Sprintf("the log says %s; unknown are %s; %d came in the end", counts(states), counts(unknown), len(s.came))
+	result.Detail = fmt.Sprintf("%s\nthe log says %s; unknown are %s; %d came in the end", r.plan, counts(states), counts(unknown), len(s.came))
 	return result, nil
 }
 
@@ -137,7 +165,7 @@ func (r *run) explain(ctx context.Context, result *Result) error {
 	}
 	for at, want := range result.sample {
 		record := fmt.Sprintf("%s/%d/%d", r.Name, at.partition, at.offset)
-		out, err := exec.CommandContext(ctx, program, "explain", record, "-o", "json", r.proxy.Audit).Output()
+		out, err := exec.CommandContext(ctx, program, append([]string{"explain", record, "-o", "json"}, r.files...)...).Output()
 		if err != nil {
 			return fmt.Errorf("explain %s: %w", record, err)
 		}
@@ -152,60 +180,6 @@ func (r *run) explain(ctx context.Context, result *Result) error {
 		}
 	}
 	return nil
-}
-
-// check returns a record's state according to the log, and what is wrong with it; "": nothing.
-func check(told *story.Story, at place, s *seen) (state story.State, wrong string) {
-	_, came := s.came[at]
-	switch {
-	case told == nil && !came:
-		return "", "the log does not know it, and it is settled"
-	case told == nil:
-		return "", ""
-	}
-	for i, d := range told.Deliveries[:len(told.Deliveries)-1] {
-		if next := told.Deliveries[i+1]; d.State.Settled() && next.Count > d.Count { // otherwise an answer came late
-			return told.State, fmt.Sprintf("was %s as delivery %d, and came again as %d", d.State, d.Count, next.Count)
-		}
-	}
-	for _, d := range s.got[at] {
-		if len(told.Lacks) == 0 && !slices.ContainsFunc(told.Deliveries, func(by *story.Delivery) bool { return by.To.Client() == d.client && by.Count == d.count }) {
-			return told.State, fmt.Sprintf("%s got it as delivery %d, and the log does not know", d.client, d.count)
-		}
-	}
-	switch state = told.State; {
-	case state == story.Unknown:
-		if why(told) == "" {
-			wrong = "unknown without a reason"
-		}
-	case state == story.Acquired:
-		wrong = "nobody holds it any more"
-	case state.Settled() && came:
-		wrong = fmt.Sprintf("%s, and came again as delivery %d", state, s.came[at])
-	case !state.Settled() && at.offset < s.starts[at.partition]:
-		wrong = fmt.Sprintf("%s, and the group's offsets have passed it", state)
-	case !state.Settled() && !came:
-		wrong = fmt.Sprintf("%s, and did not come again", state)
-	}
-	return state, wrong
-}
-
-// why returns the cause of an unknown state; "": the log has none.
-func why(s *story.Story) string {
-	for _, step := range slices.Backward(s.Deliveries[len(s.Deliveries)-1].Steps) {
-		switch v := step.Event.Verdict; {
-		case v.State == "unknown":
-			return v.Reason
-		case v.State == "refused" && v.MayBeApplied():
-			return v.ErrorName
-		}
-	}
-	for _, l := range s.Lacks {
-		if strings.Contains(l.What, "killed") {
-			return l.What
-		}
-	}
-	return ""
 }
 
 func counts(n map[string]int) string {

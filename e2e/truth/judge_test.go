@@ -13,12 +13,13 @@ import (
 func TestCheck(t *testing.T) {
 	at := place{1, 7}
 	told := func(states ...story.State) *story.Story {
-		s := &story.Story{State: states[len(states)-1]}
+		s := &story.Story{Result: story.Result{State: states[len(states)-1]}}
 		for i, state := range states {
 			e := &story.Event{}
 			e.Actor.MemberID = "m"
 			s.Deliveries = append(s.Deliveries, &story.Delivery{Count: i + 1, State: state, To: e})
 		}
+		s.Last = s.Deliveries[len(states)-1]
 		return s
 	}
 	because := func(s *story.Story, what string) *story.Story {
@@ -43,13 +44,16 @@ func TestCheck(t *testing.T) {
 		{"never delivered, and gone", nil, false, 0, "does not know it"},
 		{"accepted after a lapse", told(story.Lapsed, story.Accepted), false, 2, ""},
 		{"accepted twice", told(story.Accepted, story.Accepted), false, 2, "was accepted"},
+		{"rejected, but the member accepted", told(story.Rejected), false, 1, "did not reject"},
+		{"given up too early", told(story.Archived), false, 1, "delivery 1 of 5"},
+		{"no record, but there is one", told(story.NoRecord), false, 1, "has one"},
 		{"still held", told(story.Acquired), true, 1, "nobody holds it"},
 		{"a delivery too many", told(story.Accepted), false, 2, "got it as delivery 2"},
 		{"no answer", unanswered, false, 1, ""},
 		{"killed", because(told(story.Unknown), "the last events before ackproxy was killed"), true, 2, ""},
 		{"unknown for no reason", told(story.Unknown), true, 1, "without a reason"},
 	} {
-		s := &seen{came: map[place]int16{}, got: map[place][]delivery{}, starts: []int64{0, 0}}
+		s := &seen{came: map[place]int16{}, got: map[place][]delivery{}, starts: []int64{0, 0}, limit: 5}
 		if c.name == "released, and left behind" {
 			s.starts[at.partition] = at.offset + 1
 		}
@@ -57,7 +61,7 @@ func TestCheck(t *testing.T) {
 			s.came[at] = 2
 		}
 		if c.got > 0 {
-			s.got[at] = []delivery{{client: "m", count: c.got}}
+			s.got[at] = []delivery{{client: "m", count: c.got, kind: "accept"}}
 		}
 		if _, wrong := check(c.told, at, s); (wrong == "") != (c.want == "") || !strings.Contains(wrong, c.want) {
 			t.Errorf("%s: %q, want %q", c.name, wrong, c.want)

@@ -44,7 +44,7 @@ func (r *run) begin(ctx context.Context, m *member) (err error) {
 		mode = client.ExplicitSync
 	}
 	id := fmt.Sprintf("%s-%d.%d", m.kind, m.number, len(m.were))
-	m.now, err = client.Start(ctx, client.Spec{Kind: m.kind, Bootstrap: r.proxy.Bootstrap(), Topic: r.Name, Group: r.Name, ID: id, Mode: mode,
+	m.now, err = client.Start(ctx, client.Spec{Kind: m.kind, Bootstrap: r.proxies[m.number%len(r.proxies)].Bootstrap(), Topic: r.Name, Group: r.Name, ID: id, Mode: mode,
 		Seed: r.rng.IntN(100), Poison: poison, MaxPoll: 10 + r.rng.IntN(90), Renew: true, RecordLimit: m.number == 2, Log: filepath.Join(r.Dir, id+".log")})
 	if err == nil {
 		m.were = append(m.were, m.now)

@@ -3,7 +3,9 @@ package truth
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
+	"github.com/ackproxy/ackproxy/e2e/deadletter"
 )
 
 // place is a record's partition and offset.
@@ -25,13 +28,22 @@ type seen struct {
 	starts []int64              // start offsets of the group: all records before them are settled
 	came   map[place]int16      // records that were not settled, with the delivery count of their final delivery
 	got    map[place][]delivery // earlier deliveries, as the members report them
+
+	markers map[place]bool // offsets with a transaction marker
+	absent  map[place]bool // offsets without a record for the group: markers, and aborted, compacted or deleted records
+	letters map[place]bool // records with a dead letter
+	limit   int            // the group's first delivery limit
+	resetAt time.Time      // when partition 0 was reset; zero: never
 }
+
+func (s *seen) wasReset(at place) bool { return at.partition == 0 && !s.resetAt.IsZero() }
 
 // delivery is a delivery to a member, as the member reports it.
 type delivery struct {
 	client string
 	count  int
 	at     time.Time
+	kind   string // of the acknowledgement
 }
 
 // heard adds a member's output.
@@ -39,7 +51,7 @@ func (s *seen) heard(id string, events []client.Event) {
 	for _, e := range events {
 		if e.Event == "ack" {
 			at := place{e.Partition, e.Offset}
-			s.got[at] = append(s.got[at], delivery{id, e.DeliveryCount, e.At})
+			s.got[at] = append(s.got[at], delivery{id, e.DeliveryCount, e.At, e.Type})
 		}
 	}
 }
@@ -50,7 +62,7 @@ func encode(id kadm.TopicID) string { return base64.RawURLEncoding.EncodeToStrin
 func (r *run) observe(ctx context.Context) (*seen, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	s := &seen{came: map[place]int16{}, got: map[place][]delivery{}}
+	s := &seen{came: map[place]int16{}, got: map[place][]delivery{}, limit: r.plan.limit, resetAt: r.resetAt}
 	for _, m := range r.members {
 		for _, c := range m.were {
 			s.heard(c.ID, c.Events())
@@ -74,7 +86,7 @@ func (r *run) observe(ctx context.Context) (*seen, error) {
 	if r.Progress != nil {
 		fmt.Fprintf(r.Progress, "%d records were left, and %d have come\n", left, len(s.came))
 	}
-	return s, nil
+	return s, errors.Join(r.readTopic(ctx, s), r.readLetters(ctx, s))
 }
 
 // drain accepts records until the group has none left.
@@ -98,4 +110,49 @@ func (r *run) drain(ctx context.Context, s *seen, left int64) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// readTopic finds out which offsets have a record, with an ordinary consumer.
+func (r *run) readTopic(ctx context.Context, s *seen) error {
+	isolation := kgo.ReadUncommitted()
+	if r.plan.isolation == "read_committed" {
+		isolation = kgo.ReadCommitted()
+	}
+	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(r.Cluster.Bootstrap(), ",")...), kgo.ConsumeTopics(r.Name), kgo.KeepControlRecords(), kgo.FetchIsolationLevel(isolation))
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	s.markers, s.absent = map[place]bool{}, map[place]bool{}
+	for next := make([]int64, partitions); !slices.Equal(next, s.ends) && ctx.Err() == nil; {
+		cl.PollFetches(ctx).EachRecord(func(record *kgo.Record) {
+			p := record.Partition
+			for o := next[p]; o < record.Offset; o++ {
+				s.absent[place{p, o}] = true
+			}
+			if next[p] = min(record.Offset+1, s.ends[p]); record.Attrs.IsControl() {
+				s.markers[place{p, record.Offset}], s.absent[place{p, record.Offset}] = true, true
+			}
+		})
+	}
+	return ctx.Err()
+}
+
+// readLetters reads the dead-letter topic, if there is one.
+func (r *run) readLetters(ctx context.Context, s *seen) error {
+	if r.plan.limitSource != limitFromBroker {
+		return nil
+	}
+	letters, err := deadletter.Read(ctx, r.Cluster.Bootstrap(), "dlq."+r.Name)
+	s.letters = map[place]bool{}
+	for _, l := range letters {
+		partition, _ := deadletter.Header(l, "__dlq.errors.partition")
+		offset, _ := deadletter.Header(l, "__dlq.errors.offset")
+		var at place
+		if _, err := fmt.Sscan(partition+" "+offset, &at.partition, &at.offset); err != nil {
+			return fmt.Errorf("dead letter %d: %w", l.Offset, err)
+		}
+		s.letters[at] = true
+	}
+	return err
 }

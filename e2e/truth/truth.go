@@ -1,6 +1,7 @@
 // Package truth shows that the audit log is right about every record. Share consumers of three libraries accept,
-// release and reject records, freeze and are killed, while brokers and the proxy restart. At the end, the package
-// compares the log's statement about each record with the records that the brokers still deliver.
+// release and reject records, freeze and are killed, while leaders move and brokers and proxies restart. A seed chooses
+// the settings (plan.go). At the end, the package compares the logs' statement about each record with the consumers'
+// ledgers, the topics, and the records that the brokers still deliver (check.go).
 package truth
 
 import (
@@ -11,6 +12,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
@@ -33,6 +36,7 @@ type Result struct {
 	Records  int
 	Agree    int
 	Unknown  int // a kill cut off an answer or a line of the log, and the log says so
+	Assumed  int // the statement names an assumed delivery limit as its condition, and fails with it
 	Disagree int
 	Wrong    []string // the first records that disagree
 	Detail   string
@@ -42,16 +46,17 @@ type Result struct {
 
 // String returns the result in one line.
 func (r *Result) String() string {
-	return fmt.Sprintf("records=%d agree=%d unknown=%d disagree=%d", r.Records, r.Agree, r.Unknown, r.Disagree)
+	return fmt.Sprintf("records=%d agree=%d unknown=%d assumed=%d disagree=%d", r.Records, r.Agree, r.Unknown, r.Assumed, r.Disagree)
 }
 
 // OK reports whether the log is right, and had records to be right about.
-func (r *Result) OK() bool { return r.Disagree == 0 && r.Agree > 0 && r.Agree+r.Unknown == r.Records }
+func (r *Result) OK() bool {
+	return r.Disagree == 0 && r.Agree > 0 && r.Agree+r.Unknown+r.Assumed == r.Records
+}
 
 const (
 	partitions = 5
 	once       = 10 * partitions // number of records that are produced together
-	lock       = 3 * time.Second // duration of a lock
 	burst      = 3 * time.Second // time in which a round's records are produced
 	patience   = 3 * time.Minute // limit for a group to continue
 )
@@ -59,27 +64,36 @@ const (
 // run is the state of one call of Run.
 type run struct {
 	Options
-	rng     *rand.Rand
-	topicID string
-	proxy   *gateway.Gateway
-	members []*member
-	made    int // number of records so far
+	rng          *rand.Rand
+	topicID      string
+	plan         plan
+	proxies      []*gateway.Gateway
+	files        []string // their logs, with shifted clocks
+	producer     *kgo.Client
+	transactions int
+	resetAt      time.Time
+	members      []*member
+	made         int // number of records so far
 }
 
 // Run runs the test. An error means that the test itself failed. Faults of the log are in the result.
 func Run(ctx context.Context, o Options) (*Result, error) {
 	r := &run{Options: o, rng: rand.New(rand.NewPCG(o.Seed, 0))}
-	if err := r.prepare(ctx); err != nil {
-		return nil, err
+	r.plan = newPlan(o.Seed, r.rng)
+	err := r.prepare(ctx)
+	if r.producer != nil {
+		defer r.producer.Close()
 	}
-	err := r.join(ctx)
+	if err == nil {
+		err = r.join(ctx)
+	}
 	if err == nil {
 		err = r.load(ctx)
 	}
 	if err != nil {
-		return nil, errors.Join(err, r.leave(), r.proxy.Kill())
+		return nil, errors.Join(err, r.leave(), r.endProxies((*gateway.Gateway).Kill))
 	}
-	if err := r.proxy.Stop(); err != nil { // writes the last lines
+	if err := r.endProxies((*gateway.Gateway).Stop); err != nil { // writes the last lines
 		return nil, err
 	}
 	seen, err := r.observe(ctx)
@@ -93,28 +107,16 @@ func Run(ctx context.Context, o Options) (*Result, error) {
 	return result, r.explain(ctx, result)
 }
 
-// prepare creates the topic and the group, and starts the proxy.
-func (r *run) prepare(ctx context.Context) error {
-	id, err := r.Cluster.CreateTopic(ctx, r.Name, partitions)
-	if err != nil {
-		return err
-	}
-	r.topicID = encode(id)
-	if err := r.Cluster.ShareGroup(ctx, r.Name, map[string]string{"share.record.lock.duration.ms": fmt.Sprint(lock.Milliseconds())}); err != nil {
-		return err
-	}
-	r.proxy, err = gateway.Start(ctx, gateway.Options{Upstream: r.Cluster.Bootstrap(), Brokers: len(r.Cluster.Nodes), Dir: r.Dir,
-		Env: []string{"ACKPROXY_DRAIN_TIMEOUT=5s"}})
-	return err
-}
-
 // load disturbs the system while the members consume. It returns when they have left. Some records are still open then.
 func (r *run) load(ctx context.Context) error {
-	part := max(once, r.Records/(r.Rounds+1)/once*once)
+	part := max(once, r.Records/(r.Rounds+4)/once*once)
+	if err := r.operate(ctx, part); err != nil {
+		return err
+	}
 	for round := range r.Rounds {
 		var what string
 		if err := r.whileProducing(ctx, part, func() (err error) {
-			what, err = r.disturb(ctx, round)
+			what, err = r.disturb(ctx, r.plan.firstFault+round)
 			return err
 		}); err != nil {
 			return fmt.Errorf("%s: %w", what, err)
@@ -130,25 +132,28 @@ func (r *run) load(ctx context.Context) error {
 	return r.whileProducing(ctx, max(once, r.Records-r.made), r.leave)
 }
 
+// operate starts the traffic, and does what operators do on an ordinary day. The group catches up after each step: a
+// proxy learns of a reset only when the records come again.
+func (r *run) operate(ctx context.Context, records int) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*patience)
+	defer cancel()
+	for _, step := range []func(context.Context) error{context.Context.Err, r.administer, r.moveLeaders} {
+		if err := r.whileProducing(ctx, records, func() error { return step(ctx) }); err != nil {
+			return err
+		}
+		if _, err := r.below(ctx, once); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // whileProducing calls do while records are produced.
 func (r *run) whileProducing(ctx context.Context, records int, do func() error) error {
 	done := make(chan error)
 	go func() { done <- do() }()
 	err := r.produce(ctx, records)
 	return errors.Join(err, <-done)
-}
-
-// produce writes about this many records over a few seconds, ten to each partition at once.
-func (r *run) produce(ctx context.Context, records int) error {
-	tick := time.NewTicker(max(time.Millisecond, burst*once/time.Duration(records)))
-	defer tick.Stop()
-	for end := r.made + records; r.made < end; r.made += once {
-		if err := r.Cluster.Produce(ctx, r.Name, partitions, 10); err != nil {
-			return err
-		}
-		<-tick.C
-	}
-	return nil
 }
 
 // below waits until the group has at most this many records left.
@@ -163,7 +168,7 @@ func (r *run) below(ctx context.Context, most int64) (lag int64, err error) {
 		return err == nil && now <= most
 	})
 	if err != nil {
-		err = fmt.Errorf("%w: %d are left; %s", err, lag, strings.TrimSpace(r.proxy.Logs(20)))
+		err = fmt.Errorf("%w: %d are left; %s", err, lag, strings.TrimSpace(r.proxies[0].Logs(20)))
 	}
 	return lag, err
 }
