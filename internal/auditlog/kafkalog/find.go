@@ -20,11 +20,12 @@ import (
 
 // Found is the result of a search.
 type Found struct {
-	Lines      [][]byte  // about the record or the log itself, each once; their numbers have holes
-	Begin, End time.Time // what the topic covers
-	Streams    []string  // those that have lines about the record's partition
-	Silent     []Silent  // proxies whose missing lines may be about the record
-	Notes      []string  // what the asker should know about the search
+	Lines        [][]byte                   // about the record or the log itself, each once; their numbers have holes
+	Begin, End   time.Time                  // what the topic covers
+	Streams      []string                   // those that have lines about the record's partition
+	GroupStreams map[string]map[string]bool // the same, by group
+	Silent       []Silent                   // proxies whose missing lines may be about the record
+	Notes        []string                   // what the asker should know about the search
 }
 
 // search is the state of one Find.
@@ -58,7 +59,7 @@ type candidate struct {
 // Find returns the lines about a record. It reads what the index points to, and what is older than the index.
 func (t *Topic) Find(ctx context.Context, q auditlog.Record) (*Found, error) {
 	s := &search{
-		Record: q, filter: newFilter(), topic: t, found: Found{End: time.Now()},
+		Record: q, filter: newFilter(), topic: t, found: Found{End: time.Now(), GroupStreams: map[string]map[string]bool{}},
 		layouts: map[int32]bool{}, ids: map[string]bool{q.Topic: true}, lines: map[lineID]candidate{}, streams: map[string]*stream{},
 	}
 	for _, step := range []func(context.Context) error{s.open, s.readIndex, s.readLog, s.findSilent} {
@@ -152,6 +153,10 @@ func (s *search) mayBe(t audittopic.Target, stream string) bool {
 	}
 	if t.Partition == s.Partition && s.ids[t.TopicID] {
 		s.stream(stream).inPartition = true
+		if s.found.GroupStreams[t.Group] == nil {
+			s.found.GroupStreams[t.Group] = map[string]bool{}
+		}
+		s.found.GroupStreams[t.Group][stream] = true
 		return true
 	}
 	return t.Partition == s.Partition && t.Topic == ""
@@ -183,7 +188,7 @@ func (s *search) plan(unindexed []int64) (cursors []*cursor) {
 	slices.SortFunc(s.spans, func(a, b audittopic.Entry) int { return cmp.Compare(a.Span.First, b.Span.First) })
 	for _, e := range s.spans {
 		if p := e.Span.LogPartition; s.ids[e.Span.TopicID] && 0 <= p && p < s.log.partitions() {
-			s.stream(e.Stream).nearRecord = true
+			s.stream(e.Stream).nearRecord = s.mayBe(e.Span.Target, e.Stream) // the id may not have been known at first
 			if c := s.topic.cursor(s.log, p, max(e.Span.First, done[p]), e.Span.Last+1); c.next < c.end {
 				cursors, done[p] = append(cursors, c), c.end
 			}

@@ -24,7 +24,7 @@ func Stories(ctx context.Context, topic *kafkalog.Topic, record auditlog.Record,
 	for _, note := range found.Notes {
 		warn(note)
 	}
-	f := render.Findings{Record: record, Log: story.Log{End: found.End}}
+	f := render.Findings{Record: record, Log: story.Log{End: found.End, GroupStreams: found.GroupStreams, Sink: sinkPrefix}}
 	for _, line := range found.Lines {
 		if e, err := story.Parse(line); err == nil {
 			f.Events = append(f.Events, e)
@@ -37,14 +37,24 @@ func Stories(ctx context.Context, topic *kafkalog.Topic, record auditlog.Record,
 		return nil, fmt.Errorf("%w about %s: the topic %s has no lines about this partition", render.ErrNothingKnown, term.Visible(record.String()), topic.Name)
 	}
 	for _, s := range found.Silent {
-		proxy := story.ProxyOf(s.Stream)
-		f.Log.Lacks = append(f.Log.Lacks, story.Lack{What: "the last events of " + proxy + ", which has fallen silent", From: s.Heard, Proxy: proxy, Groups: s.Groups})
+		f.Log.Lacks = append(f.Log.Lacks, lackOf(s))
+		for _, streams := range f.Log.GroupStreams {
+			streams[s.Stream] = true // if it named no groups, it may have joined any in its last second
+		}
 	}
 	stories, err := f.Stories(group)
 	if err != nil && len(found.Silent) > 0 {
 		err = fmt.Errorf("%w The last events of proxies that have fallen silent are missing: %s", err, latest(found.Silent))
 	}
 	return stories, err
+}
+
+// sinkPrefix begins the names of the sinks whose gaps count. The topic is left open, because a mirror has another name.
+const sinkPrefix = "kafka:"
+
+func lackOf(s kafkalog.Silent) story.Lack {
+	proxy := story.ProxyOf(s.Stream)
+	return story.Lack{What: "the last events of " + proxy + ", which has fallen silent", From: s.Heard, Proxy: proxy, Stream: s.Stream, Groups: s.Groups}
 }
 
 // latest names the proxies that fell silent last.

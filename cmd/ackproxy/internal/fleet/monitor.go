@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -39,8 +40,9 @@ type monitor struct {
 type run struct {
 	proxy            string
 	heard            time.Time // by the brokers' clock
-	beats            bool      // a heartbeat was seen, so silence means something
-	stopped, crashed bool      // crashed: the next run has taken over its journal
+	groups           []string
+	beats            bool // a heartbeat was seen, so silence means something
+	stopped, crashed bool // crashed: the next run has taken over its journal
 }
 
 type partition struct {
@@ -76,7 +78,7 @@ func (m *monitor) heartbeat(e audittopic.Entry, stored time.Time) {
 	defer m.mu.Unlock()
 	m.skew = time.Until(stored)
 	r := m.run(e.Stream)
-	r.heard, r.beats, r.stopped = stored, true, r.stopped || e.Stopped
+	r.heard, r.groups, r.beats, r.stopped = stored, e.Groups, true, r.stopped || e.Stopped
 	if e.Replaces != "" {
 		m.run(e.Replaces).crashed = true
 	}
@@ -105,6 +107,12 @@ func (m *monitor) event(e *story.Event) {
 	switch {
 	case e.Control != nil && e.Control.Kind == event.KindStop:
 		m.run(e.Stream.ID).stopped = true
+	case e.Control != nil: // a run that crashes at once sends no heartbeat that names the one before
+		for _, before := range e.Control.Previous {
+			if before.Ended == event.CutOff && strings.HasPrefix(before.Sink, sinkPrefix) {
+				m.run(before.Stream).crashed = true
+			}
+		}
 	case e.Type == event.TypeAcquire:
 		for _, r := range e.Lease.Ranges {
 			if r.Count > 1 {
@@ -154,6 +162,7 @@ type summary struct {
 	kafkalog.Status
 	lines, alive, orphaned int64
 	silent, orphans        []live.Note
+	lacks                  []story.Lack
 }
 
 func (m *monitor) summary() summary {
@@ -161,10 +170,13 @@ func (m *monitor) summary() summary {
 	defer m.mu.Unlock()
 	s, now := summary{Status: m.status, lines: m.lines}, m.now()
 	silent := func(r *run) bool { return s.Connected && r.beats && now.Sub(r.heard) > audittopic.SilentAfter }
-	for _, r := range m.runs {
+	for id, r := range m.runs {
 		switch {
 		case r.stopped || r.crashed || !r.beats:
 		case silent(r):
+			lack := lackOf(kafkalog.Silent{Stream: id, Groups: r.groups, Heard: r.heard})
+			lack.To = r.heard.Add(audittopic.SilentAfter) // as in explain, it does not concern records with later lines
+			s.lacks = append(s.lacks, lack)
 			s.silent = append(s.silent, live.Note{Kind: "proxy_silent", Proxy: r.proxy, Time: r.heard.UnixMilli(),
 				Text: fmt.Sprintf("Proxy %s has fallen silent: it is gone, or cannot reach the audit topic", r.proxy)})
 		default:

@@ -43,6 +43,7 @@ func NewPage(topic *kafkalog.Topic, warn auditlog.Warn) *Page {
 			return Stories(ctx, topic, record, group, quiet)
 		},
 		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event,
+		Sink: sinkPrefix, Lacks: func() []story.Lack { return p.monitor.summary().lacks },
 	})
 	return p
 }
