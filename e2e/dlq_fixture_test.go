@@ -111,11 +111,23 @@ func randomRecord(bytes int) *kgo.Record {
 func (f *dlqFixture) join(name string, settings ...string) *outage.Hand {
 	f.Helper()
 	all := keyValues(append([]string{"share.record.lock.duration.ms=60000"}, settings...))
-	member, err := outage.Join(f.proxy.Bootstrap(), group(f.T, f.cluster, name, all), f.topic, f.id)
+	return f.member(group(f.T, f.cluster, name, all))
+}
+
+// member joins a group, and waits for the partition as clients do. Before that, the group has no state for it.
+func (f *dlqFixture) member(group string) *outage.Hand {
+	f.Helper()
+	member, err := outage.Join(f.proxy.Bootstrap(), group, f.topic, f.id)
 	f.must(err)
 	f.Cleanup(func() { member.Close() })
 	_, err = member.Ask(&kmsg.MetadataRequest{Version: 12}) // as clients do, so that the audit has the names of topics
 	f.must(err)
+	until(f.T, time.Minute, "an assignment", func() bool {
+		answer, err := member.Ask(&kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: group, MemberID: member.ID, SubscribedTopicNames: []string{f.topic}})
+		f.must(err)
+		assigned := answer.(*kmsg.ShareGroupHeartbeatResponse).Assignment
+		return assigned != nil && len(assigned.TopicPartitions) > 0
+	})
 	return member
 }
 

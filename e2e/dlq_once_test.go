@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/deadletter/outage"
@@ -66,7 +67,10 @@ func severalGroups(f *dlqFixture) {
 	f.produce(kgo.StringRecord("v"))
 	f.settle(f.join("a"), 1, policy.Reject)
 	f.settle(f.join("b"), 1, policy.Reject)
-	f.settle(f.join("c"), 1, policy.Accept)
+	stopped := f.join("c")
+	f.settle(stopped, 1, policy.Accept)
+	_, err := stopped.Ask(&kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: stopped.Group, MemberID: stopped.ID, MemberEpoch: -1})
+	f.must(err)
 	f.must(f.cluster.Admin().CommitAllOffsets(f.ctx, f.topic+"-d", kadm.Offsets{f.topic: {0: {Topic: f.topic, At: 1, LeaderEpoch: -1}}}))
 	f.read(f.dlq, 2)
 	for _, flags := range []string{"--dry-run", ""} {

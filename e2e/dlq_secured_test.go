@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
-	"github.com/ackproxy/ackproxy/e2e/deadletter/outage"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/policy"
@@ -86,9 +85,7 @@ func (f *dlqFixture) startWithOAuth(login string, topicSettings ...string) {
 // releasedAtLimit releases a record until the broker gives up on it, and expects one dead letter, for the last delivery.
 func (f *dlqFixture) releasedAtLimit(limit int) {
 	f.produce(kgo.StringRecord("v"))
-	member, err := outage.Join(f.proxy.Bootstrap(), f.topic+"-g", f.topic, f.id)
-	f.must(err)
-	defer member.Close()
+	member := f.member(f.topic + "-g")
 	for range limit {
 		f.settle(member, 1, policy.Release)
 	}

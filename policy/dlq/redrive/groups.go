@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // bystanders finds the groups that receive a returned record although they did not reject it.
@@ -103,11 +104,11 @@ func (r *run) readers(ctx context.Context) (map[string][]string, error) {
 	}
 	admin, readers := kadm.NewClient(r.client), map[string][]string{}
 	var failed error
-	if names := byType["share"]; len(names) > 0 { // a share group has a position from its first assignment on
-		all, err := admin.DescribeShareGroupOffsets(ctx, names...)
-		failed = errors.Join(err, all.Error())
+	if names := byType["share"]; len(names) > 0 {
+		all, err := admin.DescribeShareGroups(ctx, names...)
+		failed = errors.Join(err, r.addSharePositions(ctx, readers, names))
 		for name, g := range all {
-			addReader(readers, name, g.Offsets)
+			addReader(readers, name, g.AssignedPartitions())
 		}
 	}
 	for name, g := range admin.FetchManyOffsets(ctx, byType["committing"]...) {
@@ -129,6 +130,39 @@ func (r *run) readers(ctx context.Context) (map[string][]string, error) {
 		}
 	}
 	return readers, failed
+}
+
+// addSharePositions adds the share groups that have a position in a topic. It names the topics, because the broker
+// needs seconds to calculate the lag in all of them.
+func (r *run) addSharePositions(ctx context.Context, readers map[string][]string, groups []string) error {
+	var topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic
+	for name := range r.bystanders {
+		t := kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: name}
+		for p := range r.targets[name].partitions {
+			t.Partitions = append(t.Partitions, p)
+		}
+		topics = append(topics, t)
+	}
+	q := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
+	for _, name := range groups {
+		q.Groups = append(q.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name, Topics: topics})
+	}
+	answer, err := q.RequestWith(ctx, r.client)
+	if err != nil {
+		return err
+	}
+	started := func(p kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) bool {
+		return p.ErrorCode == 0 && p.StartOffset >= 0
+	}
+	for _, g := range answer.Groups {
+		err = errors.Join(err, kerr.ErrorForCode(g.ErrorCode))
+		for _, t := range g.Topics {
+			if slices.ContainsFunc(t.Partitions, started) {
+				readers[t.Topic] = append(readers[t.Topic], g.GroupID)
+			}
+		}
+	}
+	return err
 }
 
 func addReader[V any](readers map[string][]string, group string, topics map[string]V) {

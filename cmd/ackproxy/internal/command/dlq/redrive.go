@@ -97,7 +97,7 @@ func runRedrive(cmd *cobra.Command, format cli.OutputFormat, o redrive.Options) 
 	count := newCounter(cmd, "letters read:")
 	o.Progress, o.Scanning, o.Warn = count.progress, newCounter(cmd, "reading ahead:").progress, warner(cmd)
 	if os.Getenv("GOGC") == "" { // most memory is an index without pointers, so collecting often costs little
-		defer debug.SetGCPercent(debug.SetGCPercent(50))
+		defer debug.SetGCPercent(debug.SetGCPercent(20))
 	}
 	o.Refused = func(id string, err error) { cmd.PrintErrf("%s is skipped: %v\n", term.Visible(id), err) }
 	r, err := redrive.Run(ctx, o)
