@@ -68,7 +68,7 @@ policies: []                      # policies that decide about acknowledgements,
 # - name: letters                 # rejected records go to a dead-letter topic: docs/dead-letters.md
 #   builtin: dlq
 #   on_failure: respond           # the default for dlq: if the policy fails, no Reject reaches the broker
-#   config: {cluster: {bootstrap: [localhost:9092]}, source: {bootstrap: [localhost:9092]}}
+#   config: {create: {partitions: 1}}
 
 audit:
   sinks:                          # where the audit log goes; [] writes no log and only counts in metrics

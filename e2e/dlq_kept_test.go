@@ -58,6 +58,7 @@ func topicTooSmall(f *dlqFixture) {
 	if bare, full := f.metric(`letters_total{payload="unavailable"}`), f.metric(`letters_total{payload="full"}`); bare != 1 || full != 0 {
 		f.Errorf("%v unavailable, %v full", bare, full)
 	}
+	f.command("dlq inspect --letters --filter payload=unavailable -c "+f.config+" --topic "+f.dlq, 0, f.topic+"/0/0")
 	f.must(f.proxy.Stop())
 	if headline, _, _ := strings.Cut(f.command("explain "+f.topic+"/0/0 "+f.proxy.Audit, 0, "too large"), "\n"); !strings.Contains(headline, "without") {
 		f.Errorf("explain says %q", headline)

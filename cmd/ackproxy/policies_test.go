@@ -49,9 +49,9 @@ func TestBuiltinAudit(t *testing.T) {
 // validate and run report mistakes in built-in policies with their positions.
 func TestBuiltinProblems(t *testing.T) {
 	file := clitest.ConfigFile(t, "policies:\n  - name: more\n    builtin: audit\n    config:\n      sinks:\n        - {type: file}\n        - {type: stdout}\n"+
-		"  - {name: dead, builtin: dlq}\n")
+		"  - {name: dead, builtin: dlq, config: {cluster: {bootstrap: []}}}\n")
 	want := file + ":6:11: policies[0].config.sinks[0]: the file sink has no path (write {type: file, path: /var/log/ackproxy/audit.jsonl})\n" +
-		file + ":8:5: policies[1].config.cluster.bootstrap: is missing: it says where dead letters go\n"
+		file + ":8:51: policies[1].config.cluster.bootstrap: is missing (write [kafka-1:9092, kafka-2:9092])\n"
 	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || r.Out != want {
 		t.Errorf("status %d\n%s\nwant\n%s", r.Status, r.Out, want)
 	}

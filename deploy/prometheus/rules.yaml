@@ -81,9 +81,16 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: 'The policy {{ $labels.policy }} on {{ $labels.instance }} cannot open its spool for dead letters'
-          action: 'Read the reason in the log. Usually the state directory cannot be written, or another ackproxy uses it.'
+          summary: 'The policy {{ $labels.policy }} on {{ $labels.instance }} cannot use its spool for dead letters'
+          action: 'Read the reason in the log. Usually the disk is full, the state directory cannot be written, or another ackproxy uses it.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterspoolunusable
+      - alert: DeadLettersWithoutPayload
+        expr: increase(ackproxy_dlq_letters_total{payload="unavailable"}[10m]) > 0
+        labels: {severity: page}
+        annotations:
+          summary: 'Dead letters have no key and no value: policy {{ $labels.policy }} on {{ $labels.instance }}'
+          action: 'Read the reason in the log. Usually max.message.bytes of the dead-letter topic is too small. Save the records from their source topic.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterswithoutpayload
       - alert: RejectsWithoutDeadLetter
         expr: increase(ackproxy_dlq_offsets_total{result=~"withheld|forwarded"}[10m]) > 0
         labels: {severity: page}

@@ -207,8 +207,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: i, policy: p}
             exp_annotations:
-              summary: 'The policy p on i cannot open its spool for dead letters'
-              action: 'Read the reason in the log. Usually the state directory cannot be written, or another ackproxy uses it.'
+              summary: 'The policy p on i cannot use its spool for dead letters'
+              action: 'Read the reason in the log. Usually the disk is full, the state directory cannot be written, or another ackproxy uses it.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterspoolunusable
   - name: DeadLetterSpoolUnusable is quiet
     interval: 1m
@@ -216,6 +216,28 @@ tests:
       - {series: 'ackproxy_dlq_spool_usable{instance="i",policy="p"}', values: '0x3 1x17'}
     alert_rule_test:
       - alertname: DeadLetterSpoolUnusable
+        eval_time: 12m
+        exp_alerts: []
+  - name: DeadLettersWithoutPayload fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_dlq_letters_total{instance="i",policy="p",payload="unavailable"}', values: '0x5 1x10'}
+    alert_rule_test:
+      - alertname: DeadLettersWithoutPayload
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: page, instance: i, policy: p, payload: unavailable}
+            exp_annotations:
+              summary: 'Dead letters have no key and no value: policy p on i'
+              action: 'Read the reason in the log. Usually max.message.bytes of the dead-letter topic is too small. Save the records from their source topic.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterswithoutpayload
+  - name: DeadLettersWithoutPayload is quiet
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_dlq_letters_total{instance="i",policy="p",payload="unavailable"}', values: '3x20'}
+      - {series: 'ackproxy_dlq_letters_total{instance="i",policy="p",payload="refetched"}', values: '0+5x20'}
+    alert_rule_test:
+      - alertname: DeadLettersWithoutPayload
         eval_time: 12m
         exp_alerts: []
   - name: RejectsWithoutDeadLetter fires
