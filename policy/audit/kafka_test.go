@@ -100,3 +100,25 @@ func TestKafkaOutage(t *testing.T) {
 		})
 	}
 }
+
+func TestClaimsCannotFillTheBacklog(t *testing.T) {
+	t.Parallel()
+	s, down := fakeCluster(t)
+	down.Store(true)
+	a := opened(t, Config{Sinks: []Sink{s}, Journal: Journal{MaxBytes: 1 << 20}})
+	const claims, real = 2000, 200
+	for range claims {
+		a.Observe(claimed(answered(share(t, orders(0, batch(0, 0, 1))), row(ordersID, 0, 29))))
+	}
+	settle(t, a)
+	dropped := a.Stats().Dropped
+	for i := range int64(real) {
+		a.Observe(accept(t, i))
+	}
+	settle(t, a)
+	down.Store(false)
+	stop(t, a)
+	if acks, lost := stored(t, s, a); lost != dropped || acks+lost != claims+real {
+		t.Errorf("%d lines and %d lost, of which %d are claims", acks, lost, dropped)
+	}
+}

@@ -32,6 +32,7 @@ func (w *writer) setUrgent(urgent bool) {
 func (w *writer) stop() {
 	w.setUrgent(true)
 	w.recover(true)
+	w.reportShed(true)
 	if w.active() && w.ctx.Err() == nil {
 		c := newControl("stop", w.now(), []Field{{"events", w.written.Load()}, {"dropped", w.metrics.droppedN.Load()}})
 		if w.digests.every > 0 {

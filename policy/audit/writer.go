@@ -42,6 +42,7 @@ type writer struct {
 
 	journal    *journalFiles
 	digests    digester
+	shedder    shedder
 	unresolved []*journal.Intent // their lines are formatted, but no sink has them yet
 	draft      bool              // this writer only formats intents: its lines stay in buf
 
@@ -91,6 +92,7 @@ func (w *writer) run() {
 			w.item(it)
 			w.digestIfFull()
 		}
+		w.reportShed(false)
 		w.digestIfDue()
 		w.flush()
 		w.resolve(earlier)
@@ -107,7 +109,9 @@ func (w *writer) item(it item) {
 	switch {
 	case it.outcome != nil:
 		if w.ctx.Err() == nil {
-			w.outcome(it.outcome, it.large)
+			if !w.shed(&it) {
+				w.outcome(it.outcome, it.large)
+			}
 			if it.intent != nil {
 				w.unresolved = append(w.unresolved, it.intent)
 			}
@@ -283,7 +287,7 @@ func (w *writer) nextWakeUp() (d time.Duration, ok bool) {
 		}
 		ok = ok || o.failing()
 	}
-	if ok {
+	if ok || !w.shedder.due.IsZero() {
 		return retryEvery, true
 	}
 	return w.digests.due.Sub(w.now()), !w.digests.due.IsZero()
