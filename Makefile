@@ -118,8 +118,12 @@ chaos-table: ## find out what clients do after each error, and update docs/refer
 	go run ./e2e/reactions/run -write docs/reference/chaos.md
 
 BROKER ?= kfake
-crash: ## kill ackproxy RUNS times (100), and look for missing dead letters; BROKER=kafka uses a real broker
+crash: ## kill ackproxy RUNS times (100), look for missing dead letters, and return them; BROKER=kafka uses a real broker
 	go run ./e2e/run crash -runs $(RUNS) -broker $(BROKER)
+
+.PHONY: redrive-scale
+redrive-scale: ## measure time and memory of a redrive of 100,000 and 1,000,000 dead letters (3 minutes)
+	go test -timeout 30m -run '^$$' -bench Redrive -benchtime 1x ./e2e
 
 .PHONY: fleet bench-fleet
 fleet: ## kill a pod, kill a proxy 100 times, and stop the audit cluster for a minute (10 minutes)
