@@ -34,6 +34,9 @@ type Conn struct {
 	// Certificate is the client's name from its certificate, such as "User:alice". It is empty without a certificate.
 	// Only ackproxy has checked it, not the broker.
 	Certificate string
+	// LoadBalancer is the address of the peer that has named Client in a PROXY protocol header. It is empty without
+	// one, and in plugins.
+	LoadBalancer string
 }
 
 // Principal is the proven identity of a client, and who has verified it.

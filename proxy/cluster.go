@@ -66,6 +66,7 @@ func (g *guide) Identify(cluster string, brokers map[int32]string) error {
 	case firstCluster:
 		s.saveNodes()
 	}
+	s.members.Store(&brokers)
 	return nil
 }
 

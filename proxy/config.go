@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -26,6 +27,10 @@ type Config struct {
 	BrokerPortsBase int    // broker n is served on port base + n
 
 	BrokerPorts map[int32]int // ports by node id; they override BrokerPortsBase
+
+	SNI               *SNI           // one port for all brokers, instead of Advertise and broker ports; needs ClientTLS
+	ProxyProtocolFrom []netip.Prefix // peers in these networks must send a PROXY protocol header, and no others may
+	ConnectionLimits  ConnectionLimits
 
 	Upstream    []string         // bootstrap brokers, host:port
 	Nodes       map[int32]string // addresses of brokers by node id, host:port

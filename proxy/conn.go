@@ -22,6 +22,7 @@ type conn struct {
 	info     *policy.Conn
 	up, down *half
 	answers  *responses
+	permit   *permit
 
 	mu   sync.Mutex // guards ends, which change when the connection leaves a loop
 	ends struct{ client, broker net.Conn }
@@ -197,6 +198,7 @@ func (c *conn) finish() {
 	}
 	c.leases.End(why)
 	c.leaveLoop()
+	c.permit.release()
 	c.ends.client.Close()
 	c.ends.broker.Close()
 	if c.hasFailed() {

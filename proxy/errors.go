@@ -35,7 +35,7 @@ var reasons = []struct {
 }{
 	{errUnread, "unreadable_answer"}, {errBadFrame, "frame"}, {errTooLarge, "frame_limit"}, {errBuffered, "buffer_limit"}, {errSlow, "slow"}, {errNotKafka, "not_kafka"},
 	{errOutOfStep, "correlation"}, {errVersion, "version"}, {errSASL, "sasl_v0"}, {errIdentity, "identity"}, {errDrained, "drained"}, {errParted, "parted"}, {frames.ErrDecision, "decision"}, {errPolicy, "policy"},
-	{errRerouted, "rerouted"},
+	{errRerouted, "rerouted"}, {errPrincipalLimit, "principal_limit"},
 }
 
 // reason returns the label for the error that ended a connection: a protocol rule, "io" for a socket error, or "" for a

@@ -24,14 +24,12 @@ type ClientTLS struct {
 }
 
 // admit does the TLS handshake with a client, and returns who the client is by its certificate. Without TLS it returns
-// client unchanged.
-func (s *Server) admit(client net.Conn) (net.Conn, *policy.Principal, error) {
-	t := s.cfg.ClientTLS
+// the socket unchanged.
+func (s *Server) admit(ctx context.Context, in *incoming) (net.Conn, *policy.Principal, error) {
+	client, t := in.socket, s.cfg.ClientTLS
 	if t == nil {
 		return client, &anonymous, nil
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.HeaderTimeout)
-	defer cancel()
 	if t.Optional {
 		switch secure, err := speaksTLS(ctx, client); {
 		case err != nil:
@@ -41,7 +39,14 @@ func (s *Server) admit(client net.Conn) (net.Conn, *policy.Principal, error) {
 			return client, &anonymous, nil
 		}
 	}
-	secured, err := s.handshakes.do(ctx, client, t.Certs.Config())
+	config := t.Certs.Config()
+	if s.cfg.SNI != nil && !in.healthCheck {
+		s.cfg.SNI.checkNames(config)
+	}
+	secured, err := s.handshakes.do(ctx, client, in.address.Addr().String(), config)
+	if refusalReason(err) != "" {
+		return nil, nil, err
+	}
 	if everyday(err) || errors.Is(err, io.EOF) { // health checks connect and close again
 		return nil, nil, io.ErrUnexpectedEOF
 	}
@@ -120,7 +125,8 @@ func (c *conn) identify(who *policy.Principal) {
 func (c *Config) lends() bool {
 	host, _, _ := net.SplitHostPort(c.Bootstrap)
 	ip := net.ParseIP(host)
-	return c.BrokerTLS != nil && c.BrokerTLS.Lends() && host != "localhost" && (ip == nil || !ip.IsLoopback())
+	remote := host != "localhost" && !ip.IsLoopback() || len(c.ProxyProtocolFrom) > 0
+	return c.BrokerTLS != nil && c.BrokerTLS.Lends() && remote
 }
 
 // borrowed returns an error if the broker would serve the request with the proxy's identity instead of the client's.
@@ -129,7 +135,7 @@ func (r *requests) borrowed(key int16) error {
 	if !r.c.srv.lending || key == codec.KeyApiVersions || isSASL(key) || r.c.principal.Load().VerifiedBy == "broker" {
 		return nil
 	}
-	return fmt.Errorf("%w: all clients share the certificate of the proxy (upstream.tls.cert); clients must log in with SASL first, or listen.bootstrap must be a loopback address", errIdentity)
+	return fmt.Errorf("%w: all clients share the certificate of the proxy (upstream.tls.cert); clients must log in with SASL first, or listen.bootstrap must be a loopback address without the PROXY protocol", errIdentity)
 }
 
 const (
@@ -150,8 +156,7 @@ type doorway struct {
 }
 
 // do does the TLS handshake with a client, as clientEnd does.
-func (h *handshakes) do(ctx context.Context, client net.Conn, cfg *tls.Config) (*tls.Conn, error) {
-	host, _, _ := net.SplitHostPort(client.RemoteAddr().String())
+func (h *handshakes) do(ctx context.Context, client net.Conn, host string, cfg *tls.Config) (*tls.Conn, error) {
 	places, leave := h.enter(host)
 	defer leave()
 	places <- struct{}{}

@@ -101,7 +101,11 @@ func (s *Server) own(id int32, host string, port int32) bool {
 	bind, _, _ := net.SplitHostPort(s.cfg.Bootstrap)
 	will, err := s.mode.endpoint(id)
 	named := host == will.Host || host == bind || host == "localhost"
-	if err == nil && will.Port == port && (named || isLocal(ip)) {
+	atOurHost := named || isLocal(ip)
+	if s.cfg.SNI != nil { // the port is that of a load balancer, so a broker on this machine may have the same
+		atOurHost = plainHost(host) == will.Host
+	}
+	if err == nil && will.Port == port && atOurHost {
 		return true
 	}
 	l := s.atPort(port)

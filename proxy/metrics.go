@@ -20,6 +20,7 @@ type metrics struct {
 	decode      *prometheus.CounterVec // api, reason
 	nonKafka    *prometheus.CounterVec // kind
 	ended       *prometheus.CounterVec // reason
+	refused     *prometheus.CounterVec // reason
 	unmapped    *prometheus.CounterVec // api
 	tables      *prometheus.CounterVec // policy, result
 	upstream    *prometheus.HistogramVec
@@ -43,6 +44,7 @@ func newMetrics(s *Server) *metrics {
 		decode:      counter("decode_errors_total", "Requests and answers that could not be decoded.", "api", "reason"),
 		nonKafka:    counter("non_kafka_connections_total", "Connections that did not use the Kafka protocol, by what they used.", "kind"),
 		ended:       counter("connections_closed_total", "Connections that the proxy closed, by reason.", "reason"),
+		refused:     counter("connections_refused_total", "Clients that were refused because of a limit, their server name or their PROXY header.", "reason"),
 		unmapped:    counter("endpoints_removed_total", "Broker addresses removed from answers because the proxy has no listener for the broker.", "api"),
 		tables:      counter("endpoint_tables_total", "Broker addresses requested from endpoint policies, by result.", "policy", "result"),
 		upstream: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "ackproxy_upstream_seconds",
@@ -84,6 +86,9 @@ func (m *metrics) begin(policies *policy.Chain) {
 	for _, r := range reasons {
 		m.ended.WithLabelValues(r.name)
 	}
+	for _, name := range refusals {
+		m.refused.WithLabelValues(name)
+	}
 	m.total.WithLabelValues("client", "accept_error")
 	m.total.WithLabelValues("client", "tls_error")
 	m.total.WithLabelValues("broker", "dial_error")
@@ -91,7 +96,7 @@ func (m *metrics) begin(policies *policy.Chain) {
 }
 
 func (m *metrics) register(r prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.unmapped, m.tables, m.upstream, m.decision, m.failures, m.buffered, m.held, m.lastLock, m.unserved, m.frames} {
+	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.unmapped, m.tables, m.upstream, m.decision, m.failures, m.buffered, m.held, m.lastLock, m.unserved, m.frames} {
 		if err := r.Register(c); err != nil {
 			return err
 		}

@@ -46,4 +46,6 @@ func (p ports) open(id int32) (*route, error) {
 	return r, err
 }
 
-func (p ports) route(l *listener, _ net.Conn) *route { return l.route }
+func (p ports) route(l *listener, _ net.Conn) (*route, error) { return l.route, nil }
+
+func (p ports) unreachable(*route) {}

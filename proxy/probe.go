@@ -146,6 +146,7 @@ func (s *Server) listBrokers(c net.Conn, from *policy.Conn, versions *kmsg.ApiVe
 	if body, err := frames.AnswerBody(frame, a.Key, a.Version); err == nil {
 		if _, err := a.Edit(frame, body); err == nil {
 			s.noteListed(&a)
+			s.answersMetadata.Store(true)
 		}
 	}
 }

@@ -92,7 +92,7 @@ func (r *responses) whole(frame []byte) ([]byte, error) {
 	x := r.x
 	if x.need&bareToken != 0 {
 		r.saslAnswer(x, nil)
-		return nil, nil
+		return nil, r.c.limitPrincipal()
 	}
 	if x.need&ours != 0 {
 		return []byte{}, nil
@@ -107,7 +107,7 @@ func (r *responses) whole(frame []byte) ([]byte, error) {
 		return r.versions(frame, body), nil
 	case x.need&needSASL != 0:
 		r.saslAnswer(x, frame[body:])
-		return nil, nil
+		return nil, r.c.limitPrincipal()
 	case x.key == codec.KeyShareGroupHeartbeat:
 		r.heartbeatAnswer(frame, body)
 	case x.key == codec.KeyAddRaftVoter && !x.txn:

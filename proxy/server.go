@@ -46,6 +46,10 @@ type Server struct {
 	reroutes  atomic.Uint64           // how often closeRerouted has run
 	hostLogin atomic.Bool             // a broker has accepted a login that is bound to the host name
 
+	answersMetadata atomic.Bool                      // the cluster has answered a Metadata request of our own
+	members         atomic.Pointer[map[int32]string] // the brokers of the latest Metadata answer with a cluster id
+	limiter         *connectionLimiter
+
 	handshakes handshakes // TLS handshakes with clients that are under way
 	lending    bool       // brokers see the proxy's own certificate, and clients may connect from other machines
 
@@ -81,7 +85,7 @@ func New(cfg Config) (*Server, error) {
 		routes: map[int32]*route{}, listeners: map[int32]*listener{}, conns: map[*conn]struct{}{}, brokers: map[string]*brokerState{}}
 	s.mode = ports{s}
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	s.limits = newLimits(&cfg)
+	s.limits, s.limiter = newLimits(&cfg), newConnectionLimiter(cfg.ConnectionLimits)
 	s.names, _ = lru.New[codec.UUID, string](16384)
 	s.told, _ = lru.New[string, time.Time](1024)
 	for _, o := range cfg.Observers {
@@ -98,6 +102,12 @@ func New(cfg Config) (*Server, error) {
 	}
 	if s.routes[bootstrapNode], err = s.listen(bootstrapNode, "bootstrap", cfg.Bootstrap); err != nil {
 		return nil, fmt.Errorf("listen.bootstrap: %w", err)
+	}
+	if cfg.SNI != nil {
+		if err := s.useSNI(*cfg.SNI); err != nil {
+			s.closeListeners()
+			return nil, err
+		}
 	}
 	s.openRoutes()
 	for id := range s.nodes.former {
@@ -156,26 +166,27 @@ func (s *Server) Serve(ctx context.Context) error {
 // handle finds the broker that a client wants, dials it, and starts the connection. It owns client. The connection gets
 // new goroutines, or a place on a loop, because dialling has grown the stack of this goroutine.
 func (s *Server) handle(l *listener, client net.Conn) {
-	secured, who, err := s.admit(client)
-	if err != nil {
-		s.turnAway(client, l.route, err)
+	in := &incoming{socket: client, address: addrPortOf(client.RemoteAddr()), route: l.route}
+	if err := s.screen(l, in); err != nil {
+		s.turnAway(in, err)
 		return
 	}
-	r, reroutes := s.mode.route(l, secured), s.reroutes.Load()
-	broker, state, err := s.dial(r, who)
+	reroutes := s.reroutes.Load()
+	broker, state, err := s.dial(in.route, in.principal)
 	if err != nil {
 		s.metrics.total.WithLabelValues("broker", "dial_error").Inc()
-		s.turnAway(client, r, err)
+		s.mode.unreachable(in.route)
+		s.turnAway(in, err)
 		return
 	}
 	s.metrics.total.WithLabelValues("client", "ok").Inc()
 	s.metrics.total.WithLabelValues("broker", "ok").Inc()
-	c := newConn(s, r, s.wrap(secured), s.wrap(broker), state)
-	c.identify(who)
+	c := newConn(s, in.route, s.wrap(in.secured), s.wrap(broker), state)
+	c.permit, c.info.Client, c.info.LoadBalancer = in.permit, in.address.String(), in.balancer
+	c.identify(in.principal)
 	open, many := s.enter(c)
 	if !open {
-		resetOnClose(client)
-		client.Close()
+		s.turnAway(in, net.ErrClosed)
 		c.ends.broker.Close()
 		return
 	}
@@ -185,20 +196,6 @@ func (s *Server) handle(l *listener, client net.Conn) {
 	}
 	if s.reroutes.Load() != reroutes && s.rerouted(c) { // the route has changed during the dial
 		c.fail(errRerouted)
-	}
-}
-
-// turnAway resets a client that cannot be served, so that the client tries again. Some clients give up for good after a
-// TLS alert or a FIN.
-func (s *Server) turnAway(client net.Conn, r *route, err error) {
-	resetOnClose(client)
-	client.Close()
-	what, who := "upstream not reached: clients are refused", r.name
-	if errors.Is(err, errIdentity) || errors.Is(err, errHandshake) {
-		what, who = "client refused", client.RemoteAddr().String()
-	}
-	if !everyday(err) && !s.quiet(who, what) {
-		s.log.Warn().Err(err).Str("listener", r.name).Stringer("client", client.RemoteAddr()).Msg(what)
 	}
 }
 

@@ -30,6 +30,9 @@ func sniff(first []byte, from side) error {
 				brokerSide: " (write upstream.tls.enabled: true)",
 			}[from]
 		}
+		if protocol == "PROXY" && from == clientSide {
+			what += " for this address (listen.proxy_protocol.trusted_networks)"
+		}
 		return &notKafka{strings.ToLower(protocol), what, from}
 	}
 	return nil

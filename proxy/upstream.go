@@ -33,7 +33,9 @@ type mode interface {
 	// open makes a node reachable for clients. It is called again until it succeeds. The caller holds Server.mu.
 	open(id int32) (*route, error)
 	// route returns the route for a client that has connected to l.
-	route(l *listener, client net.Conn) *route
+	route(l *listener, client net.Conn) (*route, error)
+	// unreachable is called when a route's broker could not be dialled. It does not wait.
+	unreachable(r *route)
 }
 
 // node returns the route to a broker, or nil.

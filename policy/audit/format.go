@@ -106,7 +106,11 @@ func (f *formatter) actor(dst []byte, r *policy.Request) []byte {
 	if r.Conn != nil {
 		dst = append(dst, `,"address":`...)
 		dst = appendText(dst, r.Conn.Client)
-		dst = append(dst, `,"address_source":"socket"`...)
+		if r.Conn.LoadBalancer == "" {
+			dst = append(dst, `,"address_source":"socket"`...)
+		} else {
+			dst = append(dst, `,"address_source":"proxy_protocol"`...)
+		}
 		if r.Conn.Certificate != "" {
 			dst = append(dst, `,"certificate":`...)
 			dst = appendText(dst, r.Conn.Certificate)

@@ -1,0 +1,112 @@
+package proxy
+
+import (
+	"fmt"
+	"net/netip"
+	"sync"
+
+	"golang.org/x/time/rate"
+)
+
+// ConnectionLimits limits the connections of clients. A limit of zero is off.
+type ConnectionLimits struct {
+	Total        int // including those in their TLS handshake
+	PerAddress   int // for each IP address of a client
+	PerPrincipal int // for each name that a certificate or a login has proven
+	PerSecond    int // new connections; as many may come at once
+}
+
+// connectionLimiter counts the open connections.
+type connectionLimiter struct {
+	limits ConnectionLimits
+	rate   *rate.Limiter
+
+	mu         sync.Mutex
+	total      int
+	addresses  map[netip.Addr]int
+	principals map[string]int
+}
+
+// newConnectionLimiter returns nil, which admits everybody, if all limits are off.
+func newConnectionLimiter(limits ConnectionLimits) *connectionLimiter {
+	if limits == (ConnectionLimits{}) {
+		return nil
+	}
+	return &connectionLimiter{limits: limits, rate: rate.NewLimiter(rate.Limit(limits.PerSecond), limits.PerSecond),
+		addresses: map[netip.Addr]int{}, principals: map[string]int{}}
+}
+
+// permit is what one connection counts against. It is nil without limits.
+type permit struct {
+	limiter   *connectionLimiter
+	address   netip.Addr
+	principal string
+}
+
+// acquire counts a new connection. The caller must release the permit.
+func (l *connectionLimiter) acquire(address netip.Addr) (*permit, error) {
+	if l == nil {
+		return nil, nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case atLimit(l.addresses[address], l.limits.PerAddress):
+		return nil, errAddressLimit
+	case atLimit(l.total, l.limits.Total):
+		return nil, errTotalLimit
+	case l.limits.PerSecond > 0 && !l.rate.Allow(): // last, so that refused clients do not use up the rate of others
+		return nil, errRateLimit
+	}
+	l.total++
+	l.addresses[address]++
+	return &permit{limiter: l, address: address}, nil
+}
+
+// setPrincipal counts the connection for a proven name, and no longer for the one before. No name has no limit.
+func (p *permit) setPrincipal(name string) error {
+	if p == nil || p.principal == name {
+		return nil
+	}
+	l := p.limiter
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if name != "" {
+		if atLimit(l.principals[name], l.limits.PerPrincipal) {
+			return fmt.Errorf("%q has %w", name, errPrincipalLimit)
+		}
+		l.principals[name]++
+	}
+	decrement(l.principals, p.principal)
+	p.principal = name
+	return nil
+}
+
+func (p *permit) release() {
+	if p == nil {
+		return
+	}
+	l := p.limiter
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.total--
+	decrement(l.addresses, p.address)
+	decrement(l.principals, p.principal)
+}
+
+// limitPrincipal applies the limit after the broker has answered a step of a login.
+func (c *conn) limitPrincipal() error {
+	err := c.permit.setPrincipal(c.principal.Load().Name)
+	if err != nil {
+		c.srv.metrics.refused.WithLabelValues(refusalReason(err)).Inc()
+	}
+	return err
+}
+
+func atLimit(n, limit int) bool { return limit > 0 && n >= limit }
+
+func decrement[K comparable](counts map[K]int, key K) {
+	if counts[key]--; counts[key] <= 0 {
+		delete(counts, key)
+	}
+}

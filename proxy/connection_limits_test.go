@@ -1,0 +1,75 @@
+package proxy
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/certs"
+)
+
+func TestConnectionLimitsByAddress(t *testing.T) {
+	s, log := probed(t, Config{ProxyProtocolFrom: localBalancer, ConnectionLimits: ConnectionLimits{Total: 3, PerAddress: 2}}, script(t, answering(echo)))
+	first := dial(t, s)
+	got := fmt.Sprint(servedAfter(first, headerV1), servedAfter(dial(t, s), headerV1), servedAfter(dial(t, s), headerV1), servedAfter(dial(t, s), headerV2), servedAfter(dial(t, s), headerV2))
+	if got != "true true false true false" {
+		t.Error(got)
+	}
+	wantRefused(t, s, "address_limit", 1)
+	wantRefused(t, s, "total_limit", 1)
+	wantLogged(t, log, "max_connections_per_address")
+	first.Close()
+	eventually(t, "a free place", func() bool { return servedAfter(dial(t, s), headerV1) })
+	wantNoPermits(t, s)
+}
+
+func wantNoPermits(t *testing.T, s *Server) {
+	t.Helper()
+	s.Shutdown(t.Context())
+	if l := s.limiter; l.total != 0 || len(l.addresses)+len(l.principals) != 0 {
+		t.Errorf("still counted: %d, %v, %v", l.total, l.addresses, l.principals)
+	}
+}
+
+func TestConnectionLimitsRate(t *testing.T) {
+	s, _ := probed(t, Config{ProxyProtocolFrom: localBalancer, ConnectionLimits: ConnectionLimits{PerSecond: 2}}, script(t, answering(echo)))
+	connects := func() bool { return servedAfter(dial(t, s), headerV1) }
+	if !connects() || !connects() {
+		t.Error("the burst is refused")
+	}
+	eventually(t, "a refusal", func() bool { return !connects() })
+	wantRefused(t, s, "rate_limit", 1)
+	eventually(t, "a new connection", connects)
+}
+
+func TestConnectionLimitsByLogin(t *testing.T) {
+	onBoth(t, func(t *testing.T, src source) {
+		s := start(t, Config{Upstream: []string{script(t, saslBroker)}, ConnectionLimits: ConnectionLimits{PerPrincipal: 1}, DrainTimeout: 1}, src)
+		login := func(c peer, user, password string) bool {
+			return told(c, handshake("PLAIN", 1), token(2, "\x00"+user+"\x00"+password)) == 2
+		}
+		login(dial(t, s), "alice", "wrong") // a claim takes nothing from alice
+		alice := dial(t, s)
+		got := fmt.Sprint(login(alice, "alice", secret), login(alice, "alice", secret), login(dial(t, s), "alice", secret), login(dial(t, s), "bob", secret))
+		if got != "true true false true" {
+			t.Error(got)
+		}
+		if told(dial(t, s), handshake("PLAIN", 0), frameOf([]byte("\x00alice\x00"+secret))) != 1 {
+			t.Error("SaslHandshake v0 has no limit")
+		}
+		wantRefused(t, s, "principal_limit", 2)
+		wantNoPermits(t, s)
+	})
+}
+
+func TestConnectionLimitsByCertificate(t *testing.T) {
+	i := newIdentities(t)
+	s, _ := probed(t, Config{ConnectionLimits: ConnectionLimits{PerPrincipal: 1},
+		ClientTLS: i.clients(certs.ServerOptions{ClientAuth: certs.Require, ClientCA: i.path("ca.crt")})}, script(t, answering(echo)))
+	for n, user := range []string{"alice", "alice", "bob"} {
+		if _, err := reach(t, s, i.as(i.ca.Client(user)), opaque(1, 0)); (err != nil) != (n == 1) {
+			t.Errorf("connection %d: %v", n, err)
+		}
+	}
+	wantRefused(t, s, "principal_limit", 1)
+	wantNoPermits(t, s)
+}

@@ -1,0 +1,140 @@
+package proxy
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+)
+
+// Clients choose server names before any broker has accepted them, so all that a name causes is limited.
+const (
+	refreshInterval        = 200 * time.Millisecond // between two Metadata requests of our own
+	refusedRefreshInterval = time.Minute            // the same if brokers refuse them, and count them as failed logins
+	patternProbesPerSecond = 50
+	maxUnconfirmedBrokers  = 256 // brokers that only the host pattern has named; each has counters and metrics
+)
+
+// discovery decides whether the id in a server name is that of a broker. A client may have got the name from another
+// replica, so no answer need have shown the broker to this one.
+type discovery struct {
+	srv    *Server
+	probes *rate.Limiter
+
+	mu          sync.Mutex
+	next        chan struct{} // closed at the end of the refresh that has not begun yet; nil: there is none
+	refused     time.Time     // when a broker last refused our Metadata request
+	unconfirmed map[int32]bool
+
+	refreshing sync.Mutex // held during a refresh and the pause after it
+}
+
+func newDiscovery(s *Server) *discovery {
+	return &discovery{srv: s, probes: rate.NewLimiter(patternProbesPerSecond, maxUnconfirmedBrokers), unconfirmed: map[int32]bool{}}
+}
+
+// route returns the route to a broker, or the reason why the id does not count as one.
+func (d *discovery) route(id int32) (*route, error) {
+	s := d.srv
+	if r := d.known(id); r != nil {
+		return r, nil
+	}
+	if done := d.startRefresh(); done != nil {
+		select {
+		case <-done:
+		case <-time.After(s.cfg.DialTimeout):
+		}
+	}
+	switch r := d.known(id); {
+	case r != nil:
+		return r, nil
+	case s.answersMetadata.Load():
+		return nil, errors.New("the cluster does not list this broker")
+	case s.cfg.HostPattern == "":
+		return nil, errors.New("no answer has named this broker yet (set upstream.host_pattern or upstream.nodes)")
+	case s.listed.Load() != nil && !idInHostName(s.cfg.HostPattern):
+		return nil, errors.New("no answer has named this broker yet")
+	}
+	return d.byPattern(id)
+}
+
+// known returns the route to a broker, or nil. If we can ask the cluster, a broker that has left it does not count:
+// another machine may have its address by now.
+func (d *discovery) known(id int32) *route {
+	s := d.srv
+	if members := s.members.Load(); members != nil && s.answersMetadata.Load() && s.cfg.Nodes[id] == "" && (*members)[id] == "" {
+		return nil
+	}
+	return s.node(id)
+}
+
+// startRefresh schedules a Metadata request, and returns a channel that is closed after it. All callers until it begins
+// share it. The channel is nil if the cluster has just refused such a request.
+func (d *discovery) startRefresh() <-chan struct{} {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.next == nil && time.Since(d.refused) >= refusedRefreshInterval {
+		d.next = make(chan struct{})
+		d.srv.work.Go(d.refresh)
+	}
+	return d.next
+}
+
+func (d *discovery) refresh() {
+	s := d.srv
+	d.refreshing.Lock()
+	defer d.refreshing.Unlock()
+	d.mu.Lock()
+	done := d.next
+	d.next = nil
+	d.mu.Unlock()
+	reached := s.askAny(s.cfg.Upstream, true) == nil || s.askAny(d.knownAddresses(), true) == nil
+	if reached && !s.answersMetadata.Load() {
+		d.mu.Lock()
+		d.refused = time.Now()
+		d.mu.Unlock()
+	}
+	close(done)
+	s.sleep(refreshInterval)
+}
+
+func (d *discovery) knownAddresses() (all []string) {
+	for _, id := range d.srv.nodes.ids() {
+		if addr, ok := d.srv.nodes.addr(id); ok && d.known(id) != nil {
+			all = append(all, addr)
+		}
+	}
+	return all
+}
+
+// byPattern serves a broker of a cluster that does not list its brokers for us. No byte of a client goes to the address
+// before it has answered as a broker does.
+func (d *discovery) byPattern(id int32) (*route, error) {
+	if !d.probes.Allow() {
+		return nil, errors.New("clients ask for too many unknown brokers")
+	}
+	addr, _ := d.srv.nodes.addr(id)
+	if err := d.srv.ask(addr, false); err != nil {
+		return nil, fmt.Errorf("upstream.host_pattern leads to no broker: %w", err)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.unconfirmed) >= maxUnconfirmedBrokers {
+		return nil, fmt.Errorf("upstream.host_pattern has already led to %d brokers", maxUnconfirmedBrokers)
+	}
+	d.unconfirmed[id] = true
+	return d.srv.openRoute(id), nil
+}
+
+// idInHostName reports whether a pattern makes only DNS names. Those exist only for brokers, while the next port or IP
+// address can be anything.
+func idInHostName(pattern string) bool {
+	host, port, _ := net.SplitHostPort(pattern)
+	_, err := netip.ParseAddr(strings.ReplaceAll(host, "{id}", "1"))
+	return err != nil && !strings.Contains(port, "{id}")
+}

@@ -1,0 +1,99 @@
+package proxy
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/pires/go-proxyproto"
+)
+
+const (
+	maxProxyHeaderV1    = 107
+	proxyHeaderV2Prefix = 16 // ends with the length of the rest
+)
+
+// errHealthCheck ends a connection that only tests the port. It is neither logged nor counted.
+var errHealthCheck = fmt.Errorf("health check: %w", io.ErrUnexpectedEOF)
+
+// addrPortOf returns a TCP address, with IPv4 in its short form.
+func addrPortOf(a net.Addr) netip.AddrPort {
+	at := a.(*net.TCPAddr).AddrPort()
+	return netip.AddrPortFrom(at.Addr().Unmap(), at.Port())
+}
+
+// isLoadBalancer reports whether connections from an address must begin with a PROXY header.
+func (s *Server) isLoadBalancer(a netip.Addr) bool {
+	return slices.ContainsFunc(s.cfg.ProxyProtocolFrom, func(p netip.Prefix) bool { return p.Contains(a.WithZone("")) })
+}
+
+// readProxyHeader returns the client's address from a PROXY header. If the header names no client, the load balancer
+// has connected for itself, and the result is its address.
+func readProxyHeader(ctx context.Context, c net.Conn) (netip.AddrPort, error) {
+	balancer := addrPortOf(c.RemoteAddr())
+	stop := context.AfterFunc(ctx, func() { c.SetReadDeadline(time.Unix(1, 0)) })
+	var raw bytes.Buffer
+	err := copyProxyHeader(&raw, c)
+	switch late := !stop(); {
+	case raw.Len() == 0 || errors.Is(ctx.Err(), context.Canceled):
+		return balancer, errHealthCheck
+	case late:
+		return balancer, fmt.Errorf("%w: %v", errProxyHeader, errSlow)
+	case errors.Is(err, errProxyHeader):
+		return balancer, err
+	case err != nil:
+		return balancer, fmt.Errorf("%w: it ends after %d bytes", errProxyHeader, raw.Len())
+	}
+	header, err := proxyproto.Read(bufio.NewReaderSize(&raw, raw.Len()))
+	if err != nil {
+		return balancer, fmt.Errorf("%w: %v", errProxyHeader, err)
+	}
+	if source, _, ok := header.TCPAddrs(); ok && header.Command.IsProxy() {
+		return addrPortOf(source), nil
+	}
+	return balancer, nil
+}
+
+// copyProxyHeader reads a header and not one byte more. The library reads ahead into a buffer, but the loops read from
+// the socket itself.
+func copyProxyHeader(to *bytes.Buffer, from io.Reader) error {
+	read := func(n int) error {
+		_, err := io.CopyN(to, from, int64(n))
+		return err
+	}
+	switch err := read(len(proxyproto.SIGV1)); {
+	case err != nil:
+		return err
+	case bytes.Equal(to.Bytes(), proxyproto.SIGV1):
+		for err == nil && to.Len() < maxProxyHeaderV1 && !bytes.HasSuffix(to.Bytes(), []byte("\n")) {
+			err = read(1)
+		}
+		return err
+	case !bytes.HasPrefix(proxyproto.SIGV2, to.Bytes()):
+		return fmt.Errorf("%w: every address in listen.proxy_protocol.trusted_networks must send one", errProxyHeader)
+	}
+	if err := read(proxyHeaderV2Prefix - to.Len()); err != nil {
+		return err
+	}
+	rest := binary.BigEndian.Uint16(to.Bytes()[proxyHeaderV2Prefix-2:])
+	if rest > proxyproto.MaxV2HeaderSize {
+		return fmt.Errorf("%w: %d bytes, and the limit is %d", errProxyHeader, rest, proxyproto.MaxV2HeaderSize)
+	}
+	return read(int(rest))
+}
+
+// awaitFirstByte tells a health check from a client, which speaks first. On systems that cannot peek, both are clients.
+func awaitFirstByte(ctx context.Context, c net.Conn) error {
+	if _, err := speaksTLS(ctx, c); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		return errHealthCheck
+	}
+	return nil
+}
