@@ -6,7 +6,7 @@
 # ${NAME} in an address, a path or a user name is replaced by that environment variable.
 
 listen:
-  mode: ports                     # each broker has its own port; sni is not built yet
+  mode: ports                     # ports: each broker has its own port; sni: its own name, on one port with TLS
   bootstrap: 127.0.0.1:19092      # clients connect here first; the ports for the brokers use the same host
   advertise: 127.0.0.1            # host name or IP address under which clients reach the proxy; unset, it follows bootstrap
   broker_ports:
@@ -20,6 +20,16 @@ listen:
     crl: ""                       # PEM file: revoked certificates
     principal_rules: []           # from certificate to principal, like Kafka's ssl.principal.mapping.rules; URI uses a SPIFFE id
     optional: false               # true: also accept connections without TLS on the same port, for a migration
+  sni:                            # for mode sni, instead of advertise and broker_ports
+    domain: ""                    # clients start at bootstrap.DOMAIN, and are told broker-ID.DOMAIN
+    port: 0                       # port that clients are told, such as 443 of a load balancer; 0: that of bootstrap
+  proxy_protocol:
+    trusted_networks: []          # load balancers, [10.0.0.0/24]; they must send a PROXY header, and no others may
+  limits:                         # for this process; 0: no limit
+    max_connections: 0            # open connections of all clients
+    max_connections_per_address: 0   # from one IP address
+    max_connections_per_principal: 0 # of one user, by certificate or accepted login
+    new_connections_per_second: 0    # of all clients
 
 upstream:
   bootstrap: [localhost:9092]     # Kafka brokers to connect to first; one that answers is enough

@@ -175,6 +175,7 @@ func proxyConfig(c config.Config, all policies, r prometheus.Registerer, log zer
 		Registerer:      r,
 		Log:             log,
 	}
+	p.SNI, p.ProxyProtocolFrom, p.ConnectionLimits = c.Listen.ProxySNI(), c.Listen.ProxyProtocol.Prefixes(), proxy.ConnectionLimits(c.Listen.Limits)
 	p.OAuthPrincipalClaim = c.Protocol.OAuthPrincipalClaim
 	for _, u := range c.Upstream.Bootstrap {
 		p.Upstream = append(p.Upstream, string(u))
@@ -294,6 +295,7 @@ func (a *App) Stop(ctx context.Context) error {
 	}
 	err := a.closeLogs(ctx)
 	<-closed
+	a.reportWaitingLetters()
 	if a.admin != nil {
 		a.admin.Close()
 	}

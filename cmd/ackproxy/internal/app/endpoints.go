@@ -19,7 +19,10 @@ func warnEndpoints(p *config.Policy, c *config.Config) error {
 	parsed, _ := settings.ReadOptional[endpoints.Config](p.Config) // checkEndpoints has reported the mistakes
 	var all []error
 	for i, r := range parsed.Rules {
-		if told := unservedAddress(r, &c.Listen); told != "" {
+		if c.Listen.Mode == config.ModeSNI {
+			all = append(all, &policy.ConfigError{Key: fmt.Sprintf("rules[%d]", i), Problem: "the mode sni refuses every name but broker-ID." + string(c.Listen.SNI.Domain),
+				Hint: "a rule may change only the port, or lead to another proxy"})
+		} else if told := unservedAddress(r, &c.Listen); told != "" {
 			all = append(all, &policy.ConfigError{Key: fmt.Sprintf("rules[%d]", i), Problem: "clients are told " + told + ", where the proxy does not listen",
 				Hint: "that is right only if NAT or a load balancer leads from there to a proxy"})
 		}

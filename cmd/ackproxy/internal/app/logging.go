@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
 func init() { zerolog.TimeFieldFormat = "2006-01-02T15:04:05.000Z07:00" }
@@ -50,6 +51,9 @@ func (a *App) Announce() {
 		a.log.Info().Str("listener", l.Name).Str("address", l.Addr).Str("upstream", l.Upstream).
 			Msg(fmt.Sprintf("listening on %s for %s", l.Addr, leadsTo(l.Name)))
 	}
+	if sni := a.config.Listen.ProxySNI(); sni != nil {
+		a.log.Info().Msg(fmt.Sprintf("all brokers share this port: clients start at %s, and are told broker-ID.%s", sni.BootstrapHost(), sni.Domain))
+	}
 	if a.admin != nil {
 		a.log.Info().Str("listener", "admin").Str("address", a.admin.listener.Addr().String()).Str("events_for", a.config.Admin.ReadableFrom).
 			Msg("listening for the live page, /livez, /readyz, /metrics and /events")
@@ -63,6 +67,14 @@ func (a *App) Announce() {
 	c := coverage(a.config)
 	a.log.Info().Str("audited", c.audited).Str("armed", c.armed).Str("hidden", c.hidden).Str("passed", c.passed).
 		Str("version", buildinfo.ReadVersion().Version).Msg("what is audited, armed, hidden and passed")
+}
+
+// reportWaitingLetters names the spools that a stop leaves behind. A replica that is scaled down does not come back.
+func (a *App) reportWaitingLetters() {
+	for _, name := range dlq.Spools(a.config.State.Dir) {
+		a.log.Error().Str("policy", name).Str("spool", dlq.SpoolDir(a.config.State.Dir, name)).
+			Msg("dead letters remain in the spool: keep the directory, and start ackproxy with it again")
+	}
 }
 
 // identity describes which certificate brokers see.

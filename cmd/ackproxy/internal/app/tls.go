@@ -15,7 +15,7 @@ func (a *App) secure(p *proxy.Config) error {
 		return func(err error) { a.log.Warn().Err(err).Msg(side) }
 	}
 	if t := &a.config.Listen.TLS; t.Enabled() {
-		server, err := t.Server(tell("listen.tls"), p.Advertise)
+		server, err := t.Server(tell("listen.tls"), a.config.ServerNames()...)
 		if err != nil {
 			return err
 		}

@@ -32,6 +32,7 @@ func (l *loader) check() {
 	}
 	l.applySchemes()
 	l.checkAddresses()
+	l.checkGateway()
 	l.checkTLS()
 	l.checkSinks()
 	l.checkPolicies()
@@ -65,8 +66,10 @@ func (l *loader) checkAddresses() {
 			l.add(o, path, "the upstream "+string(u)+" is the proxy's own listener", "write the address of a broker")
 		}
 	}
-	l.checkBrokerPorts(host, port)
-	l.checkAdvertise(host)
+	if c.Listen.Mode != ModeSNI {
+		l.checkBrokerPorts(host, port)
+		l.checkAdvertise(host)
+	}
 }
 
 func loopback(host string) bool {

@@ -33,11 +33,15 @@ type Chaos struct {
 
 // Listen has the settings for clients.
 type Listen struct {
-	Mode        string      `yaml:"mode" default:"ports" one:"ports" later:"sni" help:"how clients reach the brokers: each broker has its own port"`
+	Mode        string      `yaml:"mode" default:"ports" one:"ports,sni" help:"how clients reach the brokers. ports: each broker has its own port; sni: each has its own name, on one port with TLS"`
 	Bootstrap   ListenAddr  `yaml:"bootstrap" expand:"text" default:"127.0.0.1:19092" help:"address that clients connect to first; the ports for the brokers use the same host"`
 	Advertise   Host        `yaml:"advertise" expand:"text" default:"127.0.0.1" help:"host name or IP address, without a port, under which clients reach the proxy; if it is not set and bootstrap names a single host, that host"`
 	BrokerPorts BrokerPorts `yaml:"broker_ports"`
 	TLS         ListenTLS   `yaml:"tls"`
+
+	SNI           SNI           `yaml:"sni"`
+	ProxyProtocol ProxyProtocol `yaml:"proxy_protocol"`
+	Limits        Limits        `yaml:"limits"`
 }
 
 // BrokerPorts has the ports for the brokers.
@@ -50,7 +54,7 @@ type BrokerPorts struct {
 type Upstream struct {
 	Bootstrap   []settings.HostPort         `yaml:"bootstrap" default:"localhost:9092" help:"Kafka brokers to connect to first; one that answers is enough"`
 	Nodes       map[int32]settings.HostPort `yaml:"nodes" default:"" help:"addresses of brokers by node id; their ports are open from the start"`
-	HostPattern Pattern                     `yaml:"host_pattern" expand:"text" default:"" help:"address of all other brokers, as in kafka-{id}:9092; the port of a broker opens once an answer names the broker"`
+	HostPattern Pattern                     `yaml:"host_pattern" expand:"text" default:"" help:"address of all other brokers, as in kafka-{id}:9092; in mode ports, the port of a broker opens once an answer names the broker"`
 	DialTimeout time.Duration               `yaml:"dial_timeout" default:"5s" min:"1ms" help:"how long a connection to a broker may take"`
 	TLS         UpstreamTLS                 `yaml:"tls"`
 }

@@ -72,12 +72,12 @@ func TestProblems(t *testing.T) {
 		{"one node by two names", "upstream: {nodes: {1: a:1, 01: b:1}}\n",
 			"c.yaml:1:28: upstream.nodes.01: the key is written twice (keep one, the first is in line 1)"},
 		{"byte order mark", "\ufefflog: {level: warn}\n", ""},
-		{"all at once", "listen:\n  mode: sni\n  bootstrap: localhost\nprotocol:\n  max_frame: 100MB\n  header_timeout: 10\n", strings.Join([]string{
-			"c.yaml:2:9: listen.mode: sni is not built yet (write ports)",
+		{"all at once", "listen:\n  mode: tls\n  bootstrap: localhost\nprotocol:\n  max_frame: 100MB\n  header_timeout: 10\n", strings.Join([]string{
+			`c.yaml:2:9: listen.mode: "tls" is not a value of this setting (write ports or sni)`,
 			`c.yaml:3:14: listen.bootstrap: "localhost": missing port in address (write host:port, as in kafka-1:9092 or [::1]:9092)`,
 			"c.yaml:5:14: protocol.max_frame: the size 100MB has the unit MB (write 100MiB; 1MiB is 1048576 bytes)",
 			"c.yaml:6:19: protocol.header_timeout: the duration 10 has no unit (write 10s, or another of ms, s, m, h, d)"}, "\n")},
-		{"no mode", "listen: {mode: port}\n", `c.yaml:1:16: listen.mode: "port" is not a value of this setting (write ports)`},
+		{"no mode", "listen: {mode: port}\n", `c.yaml:1:16: listen.mode: "port" is not a value of this setting (write ports or sni)`},
 		{"kafka sink", "audit: {sinks: [{type: kafka}]}\n", "c.yaml:1:17: audit.sinks[0]: the kafka sink has no topic (write {type: kafka, topic: ackproxy.audit})"},
 		{"policies", "policies:\n  - {name: dlq, builtin: chaos}\n  - {name: dlq, builtin: chaox}\n  - {plugin: {path: p, sha256: 12}, on_failure: drop}\n  - {name: x}\n" +
 			"  - {name: y, plugin: {path: /no/such, sha256: \"" + strings.Repeat("0", 64) + "\", files: [{path: f}]}}\n", strings.Join([]string{
@@ -111,7 +111,7 @@ func TestProblems(t *testing.T) {
 			`c.yaml:1:41: protocol.sasl_v0: "on" is not a value of this setting (write known or relay)`,
 			`c.yaml:1:74: protocol.txn_share_acknowledge.arm: "maybe" is not a value of this setting (write auto, always or never)`}, "\n")},
 		{"wrong types", "listen: [1]\nupstream: {bootstrap: {a: b}}\nstate: {dir: 5}\nadmin: {listen: {a: b}}\n", strings.Join([]string{
-			"c.yaml:1:9: listen: is a list where keys are expected (write mode, bootstrap, advertise, broker_ports, tls below it)",
+			"c.yaml:1:9: listen: is a list where keys are expected (write mode, bootstrap, advertise, broker_ports, tls, sni, proxy_protocol, limits below it)",
 			"c.yaml:2:23: upstream.bootstrap: is a mapping where a list is expected (write [a, b], or one - a line)",
 			`c.yaml:3:14: state.dir: is a number where text is expected (write it in quotes: "5")`,
 			"c.yaml:4:17: admin.listen: is a mapping where a single value is expected (write one value)"}, "\n")},

@@ -33,7 +33,8 @@ Signals:
   SIGTERM, SIGINT  drain, then stop: members of share groups finish the records that they hold,
                    and get no new ones. drain.timeout limits how long this may take.
                    A second signal stops at once, and so does a signal during the start.
-  SIGHUP           reopen the audit files, for log rotation
+  SIGHUP           reopen the audit files, for log rotation, and say if the configuration file
+                   has changed. Only a restart applies the change.
   SIGUSR1          end the faults of "ackproxy chaos arm"
 
 Exit status:
@@ -54,6 +55,7 @@ Exit status:
 		if err != nil {
 			return err
 		}
+		started := readStartupFile(s)
 		c, report := config.Load(s)
 		if len(report.Problems) > 0 {
 			cli.PrintWarnings(cmd.ErrOrStderr(), report)
@@ -70,7 +72,7 @@ Exit status:
 			log.Warn().Msg(w.String())
 		}
 		limitMemory(memlimit.FromCgroup, log)
-		err = serve(cmd.Context(), c, log)
+		err = serve(cmd.Context(), c, started, log)
 		var policy *app.NotStarted
 		if errors.As(err, &policy) {
 			return cli.Failed(fmt.Errorf("%s: %w", report.Policies[policy.Policy], policy))
@@ -113,7 +115,7 @@ func startUnlessSignalled(ctx context.Context, signals chan os.Signal, c config.
 }
 
 // serve runs the proxy, from binding its listeners to the end of the drain.
-func serve(ctx context.Context, c config.Config, log zerolog.Logger) error {
+func serve(ctx context.Context, c config.Config, file *startupFile, log zerolog.Logger) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	defer signal.Stop(signals)
@@ -138,6 +140,7 @@ func serve(ctx context.Context, c config.Config, log zerolog.Logger) error {
 		select {
 		case s := <-moved:
 			a.ReopenFiles(s)
+			file.reportChange(log)
 			serving = true
 		case <-noFaults:
 			a.ChaosOff("a signal")

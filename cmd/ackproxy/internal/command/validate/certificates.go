@@ -18,7 +18,7 @@ func date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }
 
 // certificates returns the certificates of the proxy, with warnings: a certificate has expired, will expire soon, or
 // lacks the name that clients connect to. A running proxy logs these warnings itself.
-func certificates(c config.Config, file string) (all []ownCertificate, warnings []config.Problem) {
+func certificates(c config.Config, file string, brokers []int32) (all []ownCertificate, warnings []config.Problem) {
 	add := func(side string, status certs.Status) {
 		if !status.Expires.IsZero() {
 			all = append(all, ownCertificate{side + ".cert", status.Expires})
@@ -30,7 +30,7 @@ func certificates(c config.Config, file string) (all []ownCertificate, warnings 
 		}
 	}
 	if t := &c.Listen.TLS; t.Enabled() {
-		if server, err := t.Server(nil, string(c.Listen.Advertise)); err == nil {
+		if server, err := t.Server(nil, c.ServerNames(brokers...)...); err == nil {
 			add("listen.tls", server.Status())
 		}
 	}

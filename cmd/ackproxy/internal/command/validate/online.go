@@ -55,7 +55,7 @@ func askBrokers(ctx context.Context, c config.Config) []brokerReport {
 	var reports []brokerReport
 	for _, a := range addresses {
 		r := brokerReport{Address: string(a), Problems: []string{}}
-		r.ask(ctx, by, c.Listen.BrokerPorts)
+		r.ask(ctx, by, &c.Listen)
 		reports = append(reports, r)
 	}
 	return reports
@@ -78,7 +78,7 @@ func (r *brokerReport) note(format string, args ...any) {
 	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
 }
 
-func (r *brokerReport) ask(ctx context.Context, by asker, ports config.BrokerPorts) {
+func (r *brokerReport) ask(ctx context.Context, by asker, listen *config.Listen) {
 	b, err := by.dial(ctx, r.Address)
 	if err != nil {
 		r.problem("not reachable: %v", err)
@@ -101,7 +101,7 @@ func (r *brokerReport) ask(ctx context.Context, by asker, ports config.BrokerPor
 	r.versions(versions)
 	meta, err := b.metadata()
 	if err == nil {
-		r.metadata(meta, ports)
+		r.metadata(meta, listen)
 		return
 	}
 	if r.SASL, err = by.mechanisms(ctx, r.Address); err != nil {
@@ -151,13 +151,13 @@ func (r *brokerReport) versions(v *kmsg.ApiVersionsResponse) {
 	}
 }
 
-func (r *brokerReport) metadata(m *kmsg.MetadataResponse, ports config.BrokerPorts) {
+func (r *brokerReport) metadata(m *kmsg.MetadataResponse, listen *config.Listen) {
 	if m.ClusterID != nil {
 		r.ClusterID = *m.ClusterID
 	}
 	for _, b := range m.Brokers {
 		r.Nodes = append(r.Nodes, b.NodeID)
-		if port := ports.Of(b.NodeID); port > 65535 {
+		if port := listen.BrokerPorts.Of(b.NodeID); port > 65535 && listen.Mode != config.ModeSNI {
 			r.problem("broker %d would have the port %d: lower listen.broker_ports.base, or give it a port in listen.broker_ports.nodes", b.NodeID, port)
 		}
 	}

@@ -38,7 +38,7 @@ func New() *cobra.Command {
   file:line:column: key: problem (how to solve it)
 
 validate also starts each plugin for a moment, to see whether it works and accepts its settings.
-It warns about certificates that have expired, will expire soon, or lack the name under which
+It warns about certificates that have expired, will expire soon, or lack a name under which
 clients connect.
 
 With --online it also asks the brokers: are they reachable, which versions of the share APIs do they
@@ -71,12 +71,15 @@ Exit status:
 		}
 		if v.OK {
 			v.Warnings = append(v.Warnings, app.Stranded(c, *file)...)
+			if online {
+				v.Online = askBrokers(cmd.Context(), c)
+			}
+			source := cmp.Or(*file, "defaults and environment")
 			var warnings []config.Problem
-			v.Certificates, warnings = certificates(c, cmp.Or(*file, "defaults and environment"))
-			v.Warnings = append(v.Warnings, warnings...)
+			v.Certificates, warnings = certificates(c, source, listedBrokers(v.Online))
+			v.Warnings = append(append(v.Warnings, warnings...), discoveryWarnings(c, source, v.Online)...)
 		}
 		if v.OK && online {
-			v.Online = askBrokers(cmd.Context(), c)
 			for _, b := range v.Online {
 				v.OK = v.OK && len(b.Problems) == 0
 			}
