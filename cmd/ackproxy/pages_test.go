@@ -22,7 +22,7 @@ var (
 // TestConfigurationsOfPages checks that ackproxy accepts each configuration in the pages about running it.
 func TestConfigurationsOfPages(t *testing.T) {
 	ca := certgen.NewCA("test")
-	dir := clitest.Keys(t, ca.Server([]string{"gate.example.com"}))
+	dir := clitest.Keys(t, ca.Server([]string{"gate.example.com", "*.kafka.example.com"}))
 	if err := os.WriteFile(filepath.Join(dir, "ca.crt"), ca.Cert, 0o600); err != nil {
 		t.Fatal(err)
 	}
