@@ -7,6 +7,7 @@
 //	go run ./bench compare A.json B.json compare two runs, and show which differences are significant
 //	go run ./bench kafka                 a real broker and real clients, direct and through ackproxy
 //	go run ./bench dlq                   dead letters: throughput with and without the policy, and memory under a flood
+//	go run ./bench sni                   one port for all brokers, against one for each
 //	go run ./bench soak -minutes 30      resident memory under mixed load
 package main
 
@@ -28,6 +29,7 @@ var commands = map[string]func(context.Context, []string) error{
 	"dlq":          dlqCommand,
 	"install":      installCommand,
 	"kafka":        kafkaCommand,
+	"sni":          sniCommand,
 	"soak":         soakCommand,
 	"_load":        loadRole,
 	"_broker":      brokerRole,

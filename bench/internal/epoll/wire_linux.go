@@ -39,9 +39,9 @@ const sealed = 64 << 10
 
 // Secure does the TLS handshake of a client on a socket, and waits for it. All servers must choose TLS 1.3 with
 // AES-128-GCM, so that they can be compared.
-func Secure(fd int) (Wire, error) {
+func Secure(fd int, serverName string) (Wire, error) {
 	s := &session{socket: Socket(fd)}
-	s.tls = tls.Client(s, &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13, DynamicRecordSizingDisabled: true})
+	s.tls = tls.Client(s, &tls.Config{ServerName: serverName, InsecureSkipVerify: true, MinVersion: tls.VersionTLS13, DynamicRecordSizingDisabled: true})
 	if err := s.tls.Handshake(); err != nil {
 		return nil, fmt.Errorf("TLS handshake: %w", err)
 	}

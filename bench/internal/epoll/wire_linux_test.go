@@ -27,7 +27,7 @@ func TestSecure(t *testing.T) {
 		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, 1); err != nil { // the smallest possible size
 			t.Fatal(err)
 		}
-		w, err := Secure(fd)
+		w, err := Secure(fd, "")
 		if err != nil {
 			t.Fatal(err)
 		}

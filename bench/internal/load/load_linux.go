@@ -18,6 +18,7 @@ import (
 type Spec struct {
 	Addr         string
 	TLS          bool
+	ServerName   string // for TLS
 	Kind         frames.Kind
 	ShareVersion int16
 	Conns, Depth int            // Depth: requests outstanding on each connection
@@ -177,7 +178,7 @@ func (l *loop) connect(upTo int) error {
 		c := &conn{fd: fd, wire: epoll.Socket(fd), sent: make([]time.Time, depth), ids: make([]int32, depth)}
 		l.conns = append(l.conns, c)
 		if l.spec.TLS {
-			if c.wire, err = epoll.Secure(fd); err != nil {
+			if c.wire, err = epoll.Secure(fd, l.spec.ServerName); err != nil {
 				return err
 			}
 		}
