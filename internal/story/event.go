@@ -2,6 +2,9 @@ package story
 
 import (
 	"cmp"
+	"fmt"
+
+	"github.com/segmentio/encoding/json"
 
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -12,13 +15,14 @@ type Event struct {
 	Line []byte // original line
 }
 
-// Parse parses a line of the log. The event keeps the line.
+// Parse parses a line of the log. The event keeps the line. It does what event.Parse does, with a faster decoder,
+// because the page of a fleet parses every line of all proxies.
 func Parse(line []byte) (*Event, error) {
-	e, err := event.Parse(line)
-	if err != nil {
-		return nil, err
+	e := &Event{Line: line}
+	if err := json.Unmarshal(line, &e.Event); err != nil {
+		return nil, fmt.Errorf("audit line: %w", err)
 	}
-	return &Event{*e, line}, nil
+	return e, nil
 }
 
 // Origin returns the stream of the process that saw the event.
