@@ -61,7 +61,7 @@ func (s *searcher) line(line []byte) {
 		return
 	}
 	rest = fromMember(rest, `"target":`, '{')
-	at := bytes.Index(rest, topicKey)
+	at := indexFrom(rest, topicKey, len(`"topi`))
 	if at < 0 {
 		return
 	}
@@ -161,11 +161,26 @@ func (s *searcher) covers(rest, ranges []byte) bool {
 
 // after returns the text after a key, or nil.
 func after(b, key []byte) []byte {
-	i := bytes.Index(b, key)
+	i := indexFrom(b, key, 1+bytes.IndexByte(key, '"'))
 	if i < 0 {
 		return nil
 	}
 	return b[i+len(key):]
+}
+
+// indexFrom is like bytes.Index, but looks for the byte key[rare] first. Keys begin with quotes and commas, at each of
+// which bytes.Index would stop.
+func indexFrom(b, key []byte, rare int) int {
+	for at := 0; at+len(key) <= len(b); at++ {
+		skipped := bytes.IndexByte(b[at+rare:], key[rare])
+		if skipped < 0 {
+			break
+		}
+		if at += skipped; b[at] == key[0] && bytes.HasPrefix(b[at:], key) {
+			return at
+		}
+	}
+	return -1
 }
 
 // text returns the text before the next quote.
