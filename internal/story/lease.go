@@ -23,11 +23,12 @@ type lease struct {
 	limit    int16
 	flags    flags // those of its facts that hold for the whole delivery
 
-	state    State // without regard to the delivery limit and dead letters; empty if nothing proves the delivery
-	cause    Cause
-	answered bool // the broker has applied an acknowledgement that ends the delivery
-	ended    bool // the member no longer holds the record
-	inDoubt  bool // an acknowledgement may have settled the record
+	state     State // without regard to the delivery limit and dead letters; empty if nothing proves the delivery
+	cause     Cause
+	answered  bool // the broker has applied an acknowledgement that ends the delivery
+	ended     bool // the member no longer holds the record
+	overtaken bool // see markOvertaken
+	inDoubt   bool // an acknowledgement may have settled the record
 }
 
 func newLease(f *fact) *lease {
@@ -130,8 +131,8 @@ func (l *lease) release(f *fact) {
 	switch {
 	case f.limit > 0 && l.count >= f.limit:
 		l.flags |= atLimit
-	case f.is(hasLetter) && !l.is(hasLetter|limitKnown): // the policy knows a limit that the log does not
-		l.limit, l.flags = l.count, l.flags|atLimit|limitKnown
+	case f.is(hasLetter) && !l.is(hasLetter|limitKnown|limitSet): // the policy knows a limit that the log does not
+		l.limit, l.flags = l.count, l.flags|atLimit|limitSet
 	}
 }
 

@@ -124,10 +124,36 @@ func wasUnderWay(l *lease, before []*lease) bool {
 	switch {
 	case l.count == 0 || l.count > last.count || l.began > last.changed+UnderWay.Microseconds():
 		return false
-	case l.answered && l.count == 1:
-		return false
-	case l.count < last.count && !slices.ContainsFunc(before, func(o *lease) bool { return o.count == l.count }):
+	case l.count < last.count && !hasCount(before[:len(before)-1], l.count):
 		return true
 	}
 	return last.answered && !l.answered && (l.count > 1 || l.broker != last.broker && l.is(comesAgain|brokerClosed))
+}
+
+// hasCount reports whether one of the deliveries since the record was last settled has this count.
+func hasCount(leases []*lease, count int16) bool {
+	for _, l := range slices.Backward(leases) {
+		if l.state.Settled() {
+			return false
+		}
+		if l.count == count {
+			return true
+		}
+	}
+	return false
+}
+
+// markOvertaken finds deliveries whose answer took so long that the broker had made the next one when the member
+// acknowledged. That seems to be in time and may get no error, but has no effect.
+func markOvertaken(ordered []*lease) {
+	for i := 1; i < len(ordered); i++ {
+		l, next := ordered[i-1], ordered[i]
+		overtaken := next.began < l.changed
+		if l.holder.Value().Stream != next.holder.Value().Stream {
+			overtaken = l.state.Settled() && next.began < l.changed+MaxSkew.Microseconds()
+		}
+		if overtaken && l.answered && l.count > 0 && next.count > l.count {
+			l.state, l.overtaken = Lapsed, true
+		}
+	}
 }

@@ -36,6 +36,7 @@ func (r *replay) run(facts []*fact, visit func(f *fact, l *lease, late bool)) {
 		}
 	}
 	r.byClock = order(r.leases)
+	markOvertaken(r.leases)
 }
 
 // leaseOf returns the delivery that a fact is about. If the log lacks it, it is created from the fact. A claim of

@@ -45,6 +45,8 @@ type Delivery struct {
 	To    *Event        // event with the member
 	Steps []Step        // what happened during the delivery
 	State State         // how it ended, without regard to the delivery limit and dead letters; empty if nothing proves it
+
+	Overtaken bool // the broker had made the next delivery before the member acknowledged this one
 }
 
 // Step is an event during a delivery: an acknowledgement, possibly too late, the end of the lease, or a dead letter.
@@ -135,7 +137,7 @@ func (s *Story) replay(events map[fact]*Event) Latest {
 	})
 	for _, l := range r.leases {
 		d := told[l]
-		if d.Count, d.State = int(l.count), l.state; l.acquired > 0 {
+		if d.Count, d.State, d.Overtaken = int(l.count), l.state, l.overtaken; l.acquired > 0 {
 			d.At = time.UnixMicro(l.acquired).UTC()
 		}
 		s.Deliveries, s.Last = append(s.Deliveries, d), d

@@ -70,6 +70,9 @@ func (t *teller) acknowledgement(d *story.Delivery, s *story.Step) {
 	taken := ""
 	if e.Verdict.State == "accepted" {
 		taken = " The broker reported no error."
+		if d.Overtaken && s.Sent != event.AckRenew {
+			taken += " But it had already made the next delivery, so this had no effect."
+		}
 	}
 	if s.Late {
 		says.style, says.text = term.Alarm, says.text+" too late"

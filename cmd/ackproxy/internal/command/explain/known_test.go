@@ -32,6 +32,10 @@ var known = map[string]struct {
 		releases(a, 1)
 		a.Deliver(2, 0, 0, 2).Ack(3, "release", st.Accepted, `"policy":[{"name":"dlq","action":"pass","reason":"dead letters: 1 produced, 1 for a release at the delivery limit"}]`)
 	}, "kept as a dead letter", "", "delivery 3"},
+	"a letter does not make a refuted limit true": {func(a, _ *st.Proxy) {
+		a.Deliver(1, 0, 0, 5).Ack(2, "release", st.Accepted, st.Letters(0, 0, ""))
+		a.Deliver(3, 9, 9, 6)
+	}, "released, will be delivered again", "A dead letter was written nonetheless", ""},
 	"limit 8":                          {func(a, _ *st.Proxy) { a.Limit, a.LimitSource = 8, "configured"; releases(a, 5) }, "released, will be delivered again", "as delivery 6", "Lost"},
 	"at a known limit":                 {func(a, _ *st.Proxy) { a.Limit, a.LimitSource = 3, "broker"; releases(a, 3) }, "given up by the broker", "Lost", "assumed"},
 	"at an assumed limit":              {func(a, _ *st.Proxy) { releases(a, 5) }, "given up by the broker, if the delivery limit is 5 (assumed)", "", "Lost"},
@@ -49,6 +53,10 @@ var known = map[string]struct {
 		d.Ack(6, "accept", st.NotLeader)
 		d.Lapse(19, "lock_timeout")
 	}, "not acknowledged, will be delivered again", "", "delivery 6"},
+	"the first delivery arrives after the second": {func(a, _ *st.Proxy) {
+		a.Deliver(1, 0, 0, 2).Ack(1.02, "accept", st.Accepted)
+		a.Deliver(1.05, 0, 0, 1).Ack(1.1, "release", st.Accepted)
+	}, "accepted", "had no effect", ""},
 	"the group is reset": {func(a, _ *st.Proxy) {
 		releases(a, 1)
 		a.Deliver(2, 0, 0, 2).Ack(3, "accept", st.Accepted)
