@@ -124,14 +124,37 @@ func TestHelmValues(t *testing.T) {
 	})
 }
 
+// schemaValues returns the paths of all values in the schema of a chart.
 func schemaValues(t *testing.T, source, chart string) set {
-	var schema any
+	var schema map[string]any
 	check(t, json.Unmarshal([]byte(read(t, source, chart, "values.schema.json")), &schema))
 	values := set{}
-	walk(schema, "", func(path string, _ map[string]any, key string) {
-		if strings.HasSuffix(path, "properties."+key) {
-			values[strings.ReplaceAll(path, "properties.", "")] = true
+	var collect func(node any, path string)
+	collect = func(node any, path string) {
+		alternatives, _ := node.([]any)
+		for _, alternative := range alternatives {
+			collect(alternative, path)
 		}
-	})
+		object, ok := node.(map[string]any)
+		if !ok {
+			return
+		}
+		if ref, ok := object["$ref"].(string); ok {
+			var target any = schema
+			for _, key := range strings.Split(ref, "/")[1:] {
+				target = target.(map[string]any)[key]
+			}
+			collect(target, path)
+		}
+		for _, keyword := range []string{"items", "additionalProperties", "allOf", "anyOf", "oneOf", "then", "else"} {
+			collect(object[keyword], path)
+		}
+		properties, _ := object["properties"].(map[string]any)
+		for name, property := range properties {
+			values[path+"."+name] = true
+			collect(property, path+"."+name)
+		}
+	}
+	collect(schema, "")
 	return values
 }
