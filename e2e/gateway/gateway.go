@@ -15,6 +15,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gofrs/flock"
+
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testenv"
 )
@@ -72,6 +74,12 @@ func compile(race bool) (string, error) {
 		mode, flag = "race", "-race"
 	}
 	bin := filepath.Join(root, "e2e", ".cache", mode, "ackproxy")
+	// Packages are tested at the same time, and one must not replace the program while another starts it.
+	lock := flock.New(bin + ".lock")
+	if err := errors.Join(os.MkdirAll(filepath.Dir(bin), 0o755), lock.Lock()); err != nil {
+		return "", err
+	}
+	defer lock.Close()
 	return bin, kafka.Run(context.Background(), "go", "build", flag, "-o", bin, "github.com/ackproxy/ackproxy/cmd/ackproxy")
 }
 

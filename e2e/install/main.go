@@ -6,6 +6,7 @@ package main
 import (
 	"context"
 	"log"
+	"path/filepath"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
@@ -26,6 +27,15 @@ func main() {
 		log.Fatal(err)
 	}
 	log.Printf("clients: %v", client.Kinds)
+	root, err := kafka.ModuleRoot()
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, dir := range []string{"examples/plugin-python", "e2e/clients/chdb"} {
+		if _, err := kafka.Venv(ctx, filepath.Join(root, dir, "requirements.txt")); err != nil {
+			log.Fatal(err)
+		}
+	}
 	if _, err := page.Axe(ctx); err != nil {
 		log.Fatal(err)
 	}
