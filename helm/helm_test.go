@@ -146,6 +146,7 @@ func secrets(t *testing.T) string {
 	gate := ca.Server([]string{"edge-ackproxy.kafka.svc"}, func(c *x509.Certificate) { c.ExtKeyUsage = append(c.ExtKeyUsage, x509.ExtKeyUsageClientAuth) })
 	for name, text := range map[string][]byte{
 		"kafka/password": []byte("secret\n"), "ca/ca.crt": ca.Cert, "gate/ca.crt": ca.Cert, "gate/tls.crt": gate.Cert, "gate/tls.key": gate.Key, "users/alice/tls.crt": nil,
+		"certificate/tls.crt": gate.Cert, "certificate/tls.key": gate.Key,
 	} {
 		path := filepath.Join(dir, name)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, text, 0o600)); err != nil {
@@ -182,7 +183,15 @@ func TestRefused(t *testing.T) {
 		{"no upstream", "config.upstream.bootstrap=null", "config.upstream.bootstrap: set the address of Kafka"},
 		{"unknown key", "replicas=2", "'replicas' not allowed"},
 		{"unknown key of the configuration", "config.upstream.boostrap=x", "'boostrap' not allowed"},
-		{"what the chart sets itself", "config.listen.bootstrap=1.2.3.4:5", "'bootstrap' not allowed"},
+		{"listener that nobody reaches", "config.listen.bootstrap=1.2.3.4:5", "cannot reach 1.2.3.4:5"},
+		{"no port for probes", "config.admin.listen=none", "cannot reach none"},
+		{"sni without a domain", "config.listen.mode=sni", "the mode sni needs it"},
+		{"sni without TLS", "config.listen.mode=sni,config.listen.sni.domain=a.b", "sni needs TLS"},
+		{"route without sni", "tlsRoute.enabled=true", "set config.listen.mode to sni"},
+		{"certificate without an issuer", "certificate.enabled=true", "certificate.issuerRef.name"},
+		{"metrics that nobody reaches", "networkPolicy.enabled=true,podMonitor.enabled=true", "networkPolicy.monitoring"},
+		{"journal above its volume", "config.audit.journal.max_bytes=1GiB", "state.sizeLimit"},
+		{"large id without a port", "brokers.ids={100001}", "config.listen.broker_ports.nodes"},
 		{"node twice", "brokers.ids={1,1}", "items at 0 and 1 are equal"},
 		{"node id", "brokers.ids={-1}", "minimum"},
 		{"address without port", "config.upstream.bootstrap={kafka}", "/config/upstream/bootstrap/0"},
@@ -196,8 +205,8 @@ func TestRefused(t *testing.T) {
 		{"policy without either", "config.policies[0].name=x", "missing property 'builtin'"},
 		{"policy with a relative plugin", "config.policies[0].name=x,config.policies[0].plugin.path=p", "missing property 'sha256'"},
 		{"file sink without path", "config.audit.sinks[0].type=file", "missing property 'path'"},
-		{"policy that is not built yet", "config.policies[0].name=x,config.policies[0].builtin=chaos", "/config/policies/0/builtin"},
-		{"sink that is not built yet", "config.audit.sinks[0].type=kafka", "/config/audit/sinks/0/type"},
+		{"unknown policy", "config.policies[0].name=x,config.policies[0].builtin=chaos", "/config/policies/0/builtin"},
+		{"Kafka sink without topic", "config.audit.sinks[0].type=kafka", "missing property 'topic'"},
 		{"no memory for frames", "config.protocol.max_buffered=0", "/config/protocol/max_buffered"},
 		{"stdout sink with path", "config.audit.sinks[0].type=stdout,config.audit.sinks[0].path=/x", "'path' not allowed"},
 		{"secret in the way of the configuration", "secretMounts[0].secret=x,secretMounts[0].path=/etc/ackproxy/x", "/secretMounts/0/path"},
@@ -210,7 +219,7 @@ func TestRefused(t *testing.T) {
 		{"port of the bootstrap listener", "config.listen.broker_ports.base=19090", "port 19092 is already the port of the bootstrap listener"},
 		{"port of the admin listener", "config.listen.broker_ports.base=9463", "port 9464 is already the port of the admin listener"},
 		{"port of the Service", "service.port=19102", "port 19102 is already the port of service.port"},
-		{"volume of two", "state.persistence.enabled=true,replicaCount=2", "replicas cannot share a volume"},
+		{"volume of two", "state.persistence.enabled=true,state.persistence.existingClaim=c,replicaCount=2,config.upstream.host_pattern=k-{id}:1", "replicas cannot share a volume"},
 		{"replicas that know no node", "replicaCount=2", "those of the brokers 1, 2 are missing. Set config.upstream.host_pattern"},
 		{"label of the selector", `commonLabels.app\.kubernetes\.io/instance=x`, "/commonLabels/app.kubernetes.io~1instance"},
 		{"label of the selector at pods", `podLabels.app\.kubernetes\.io/name=x`, "/podLabels/app.kubernetes.io~1name"},
@@ -239,6 +248,14 @@ func TestRefused(t *testing.T) {
 				t.Errorf("want %q in:\n%s", test.want, diag)
 			}
 		})
+	}
+}
+
+// The alerts are in no golden file, because they would be there a third time. Their templates are not Helm's.
+func TestPrometheusRule(t *testing.T) {
+	out, diag, err := template(t, "--values", "golden/values/minimal.yaml", "--set", "prometheusRule.enabled=true")
+	if err != nil || !strings.Contains(out, "alert: DeadLettersStranded") || !strings.Contains(out, "{{ $labels.instance }}") {
+		t.Errorf("%v\n%s%s", err, diag, out)
 	}
 }
 
@@ -363,6 +380,7 @@ func TestNotesOfObjects(t *testing.T) {
 		{"claim", "", "", "If you change nameOverride"},
 		{"full", "", "get service kafka-gate --watch", budget},
 		{"tls", "", "The certificate in /secrets/gate/tls.crt must be for edge-ackproxy.", ""},
+		{"production", "", "bootstrap.servers=bootstrap.kafka.example.com:443\n  security.protocol=SSL", "WARNING"},
 		{"minimal", "", "", "security.protocol"},
 	} {
 		t.Run(test.values+" "+test.set, func(t *testing.T) {

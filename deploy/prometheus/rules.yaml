@@ -69,6 +69,16 @@ groups:
           summary: 'Dead letters of the policy {{ $labels.policy }} have waited for {{ $value | humanizeDuration }} on {{ $labels.instance }}'
           action: 'Read in the log why their topic cannot be written. Do not delete the state directory: it has the only copy of these records.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterswait
+      - alert: DeadLettersStranded
+        expr: |
+          last_over_time((max by (namespace, pod) (ackproxy_dlq_spool_age_seconds{pod=~".+-[0-9]{1,3}"} + ackproxy_dlq_spool_refused))[1d:15s]) > 0
+            unless on (namespace, pod) ackproxy_dlq_spool_age_seconds
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: 'The pod {{ $labels.pod }} is gone, and dead letters wait on its volume'
+          action: 'Scale the StatefulSet up again until they are written. Do not delete its volume claims.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersstranded
       - alert: DeadLettersRefused
         expr: ackproxy_dlq_spool_refused > 0
         labels: {severity: ticket}

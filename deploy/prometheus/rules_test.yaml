@@ -388,3 +388,24 @@ tests:
       - alertname: AckproxyFleetPageCannotRead
         eval_time: 8m
         exp_alerts: []
+  - name: DeadLettersStranded fires for gate-1, but not for gate-2, which came back and emptied its spool
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_dlq_spool_age_seconds{namespace="n",pod="gate-1",instance="a"}', values: '0 9 stale'}
+      - {series: 'ackproxy_dlq_spool_refused{namespace="n",pod="gate-1",instance="a"}', values: '0 0 stale'}
+      - {series: 'ackproxy_dlq_spool_age_seconds{namespace="n",pod="gate-2",instance="b"}', values: '0 9 stale'}
+      - {series: 'ackproxy_dlq_spool_refused{namespace="n",pod="gate-2",instance="b"}', values: '0 0 stale'}
+      - {series: 'ackproxy_dlq_spool_age_seconds{namespace="n",pod="gate-2",instance="c"}', values: '_x3 99 0 stale'}
+      - {series: 'ackproxy_dlq_spool_refused{namespace="n",pod="gate-2",instance="c"}', values: '_x3 0 0 stale'}
+    alert_rule_test:
+      - alertname: DeadLettersStranded
+        eval_time: 5m
+        exp_alerts: []
+      - alertname: DeadLettersStranded
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: page, namespace: "n", pod: gate-1}
+            exp_annotations:
+              summary: 'The pod gate-1 is gone, and dead letters wait on its volume'
+              action: 'Scale the StatefulSet up again until they are written. Do not delete its volume claims.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersstranded

@@ -1,17 +1,22 @@
-# All values with their defaults. You must set brokers.ids and config.upstream.bootstrap. Also set config.upstream.host_pattern or config.upstream.nodes, so that
-# every new pod can serve all brokers at once.
+# All values with their defaults. You must set config.upstream.bootstrap, and brokers.ids unless config.listen.mode is sni.
+# Also set config.upstream.host_pattern or config.upstream.nodes, so that every new pod can serve all brokers at once.
 
 brokers:
   # The ids of all brokers. The Service gets a port for each: config.listen.broker_ports.base + id.
   # Clients cannot reach a broker that is not in this list.
   ids: []
 
-# The configuration of ackproxy, with the keys of its configuration file. The chart sets the listen addresses and the state directory.
+# The configuration of ackproxy, with every key of its configuration file. The chart has defaults for the listen addresses and the state directory.
 config:
   listen:
+    mode: ports # or sni: one port for all brokers
+    # sni: {} # domain, and the port that clients are told; default: service.port, or 443 with a tlsRoute
+    # proxy_protocol: {} # trusted_networks
+    # limits: {} # max_connections, max_connections_per_address, max_connections_per_principal, new_connections_per_second
     advertise: "" # the host that clients connect to; default: the name of the Service, NAME.NAMESPACE.svc
     broker_ports:
       base: 19100 # the broker with the id n gets the port base + n
+      # nodes: {} # ports for large ids, for example 100001: 19101
     tls: {} # cert, key, client_ca, client_auth, crl, principal_rules, optional; mount the files with secretMounts
   upstream:
     bootstrap: [] # host:port of one or more brokers
@@ -25,7 +30,7 @@ config:
       - type: stdout
   drain:
     timeout: 35s # how long a stopping pod waits for consumers to finish their records
-    # delay: 5s # how long a stopping pod still accepts new clients; default: 5s, or 0s with a persistent volume
+    # delay: 5s # how long a stopping pod still accepts new clients; default: 5s, or 0s for a single pod with a persistent volume
   log:
     level: info
 
@@ -66,8 +71,12 @@ serviceAccount:
 state:
   sizeLimit: 64Mi # of the emptyDir, if persistence is off; includes audit files in it
   persistence:
-    enabled: false # allows only one replica; an upgrade stops the old pod before it starts the new one
-    existingClaim: ""
+    enabled: false
+    # true: a StatefulSet with a claim for each replica. false: a Deployment with one pod and one claim.
+    # auto: true once there were several replicas. Set it yourself if you use helm template, as Argo CD does.
+    perReplica: auto
+    drainedClaims: [] # claims without waiting dead letters, which an upgrade may leave without a pod
+    existingClaim: "" # only for a single pod
     keep: true # keep the claim after helm uninstall, because it can contain the only copy of dead letters
     # You cannot change these two later, except to a larger size if the storage class allows it.
     size: 2Gi # the spool uses up to 1GiB by default (spool.max_bytes)
@@ -80,6 +89,36 @@ podDisruptionBudget:
   # Set one of the two, or neither for maxUnavailable: 1. minAvailable must be lower than replicaCount. Otherwise nodes cannot be drained.
   minAvailable: ""
   maxUnavailable: ""
+
+# A certificate for clients from cert-manager, in the Secret NAME-tls. It turns on TLS.
+certificate:
+  enabled: false
+  issuerRef: {} # name, kind, group
+  extraDnsNames: [] # beside the name that clients are told
+
+# A route of the Gateway API, for the mode sni. The Gateway's listener needs the TLS mode Passthrough.
+tlsRoute:
+  enabled: false
+  apiVersion: gateway.networking.k8s.io/v1
+  parentRefs: [] # [{name: …, namespace: …, sectionName: …}]
+
+# For the Prometheus operator. labels are those by which your Prometheus selects the objects.
+podMonitor:
+  enabled: false
+  labels: {}
+  interval: "" # default: that of Prometheus
+prometheusRule:
+  enabled: false # the rules cover every ackproxy that Prometheus sees, so one release needs them
+  labels: {}
+
+networkPolicy:
+  enabled: false
+  clients: [] # peers that may reach the Kafka ports; []: everybody
+  monitoring: [] # peers that may reach the admin port; []: only the node, for the probes
+  egress: [] # rules for brokers, DNS and all else that ackproxy needs; []: no restriction
+
+openshift: false # true leaves out the user and group id 1337, so that the cluster assigns them
+podSecurityContext: {} # replaces single fields, for example runAsUser
 
 resources:
   requests:

@@ -35,27 +35,33 @@ metadata:
     helm.sh/chart: ackproxy-0.1.0
 data:
   config.yaml: |
-    listen:
-      mode: ports
-      bootstrap: "0.0.0.0:19092"
-      advertise: "edge-ackproxy.kafka.svc"
-      broker_ports:
-        base: 19100
-    upstream:
-      bootstrap:
-        - "kafka:9092"
+    admin:
+      listen: 0.0.0.0:9464
     audit:
       sinks:
       - type: stdout
     drain:
       delay: 0s
       timeout: 35s
+    listen:
+      advertise: edge-ackproxy.kafka.svc
+      bootstrap: 0.0.0.0:19092
+      broker_ports:
+        base: 19100
+      mode: ports
+      tls: {}
     log:
       level: info
-    admin:
-      listen: "0.0.0.0:9464"
+    policies: []
+    protocol: {}
     state:
       dir: /var/lib/ackproxy
+    upstream:
+      bootstrap:
+      - kafka:9092
+      host_pattern: ""
+      nodes: {}
+      tls: {}
 ---
 # Source: ackproxy/templates/service.yaml
 apiVersion: v1
@@ -109,7 +115,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 2245ee938a02940e53662857ff0b86025f5ad137c40afff638a397b2722b2bec
+        checksum/config: eeae294e5658459dadc487d9ba722714f2b805b56eaa59f4ab6e023b9aaff9d2
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
@@ -124,11 +130,11 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 40
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1337
-        runAsGroup: 1337
         fsGroup: 1337
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1337
+        runAsNonRoot: true
+        runAsUser: 1337
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -180,7 +186,7 @@ spec:
               mountPath: /etc/ackproxy
               readOnly: true
             - name: state
-              mountPath: /var/lib/ackproxy
+              mountPath: "/var/lib/ackproxy"
       volumes:
         - name: config
           configMap:

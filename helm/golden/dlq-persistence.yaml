@@ -29,18 +29,23 @@ metadata:
     helm.sh/chart: ackproxy-0.1.0
 data:
   config.yaml: |
+    admin:
+      listen: 0.0.0.0:9464
+    audit:
+      sinks:
+      - type: stdout
+    drain:
+      delay: 0s
+      timeout: 35s
     listen:
-      mode: ports
-      bootstrap: "0.0.0.0:19092"
-      advertise: "edge-ackproxy.kafka.svc"
+      advertise: edge-ackproxy.kafka.svc
+      bootstrap: 0.0.0.0:19092
       broker_ports:
         base: 19100
-    upstream:
-      bootstrap:
-        - "kafka:9092"
-    protocol:
-      keep_records: 0
-      max_buffered: 67108864
+      mode: ports
+      tls: {}
+    log:
+      level: info
     policies:
     - builtin: dlq
       config:
@@ -48,18 +53,17 @@ data:
           bootstrap:
           - kafka:9092
       name: letters
-    audit:
-      sinks:
-      - type: stdout
-    drain:
-      delay: 0s
-      timeout: 35s
-    log:
-      level: info
-    admin:
-      listen: "0.0.0.0:9464"
+    protocol:
+      keep_records: 0
+      max_buffered: 67108864
     state:
       dir: /var/lib/ackproxy
+    upstream:
+      bootstrap:
+      - kafka:9092
+      host_pattern: ""
+      nodes: {}
+      tls: {}
 ---
 # Source: ackproxy/templates/persistentvolumeclaim.yaml
 apiVersion: v1
@@ -135,7 +139,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 36cba462b78c7e1d52beaa090459e369bf942dcd74351d9f36f1df2b4bc9e06e
+        checksum/config: 6b986232246cb5a4a2cd79ff5d8ff1eae6b5c44ec2644d4c821238e56a1250f2
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
@@ -150,11 +154,11 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 40
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1337
-        runAsGroup: 1337
         fsGroup: 1337
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1337
+        runAsNonRoot: true
+        runAsUser: 1337
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -206,7 +210,7 @@ spec:
               mountPath: /etc/ackproxy
               readOnly: true
             - name: state
-              mountPath: /var/lib/ackproxy
+              mountPath: "/var/lib/ackproxy"
       volumes:
         - name: config
           configMap:

@@ -29,15 +29,23 @@ metadata:
     helm.sh/chart: ackproxy-0.1.0
 data:
   config.yaml: |
+    admin:
+      listen: 0.0.0.0:9464
+    audit:
+      sinks:
+      - type: stdout
+    drain:
+      delay: 5s
+      timeout: 35s
     listen:
-      mode: ports
-      bootstrap: "0.0.0.0:19092"
-      advertise: "edge-ackproxy.kafka.svc"
+      advertise: edge-ackproxy.kafka.svc
+      bootstrap: 0.0.0.0:19092
       broker_ports:
         base: 19100
-    upstream:
-      bootstrap:
-        - "kafka:9092"
+      mode: ports
+      tls: {}
+    log:
+      level: info
     policies:
     - builtin: dlq
       config:
@@ -81,18 +89,15 @@ data:
         rules:
         - advertise: edge
       name: edge
-    audit:
-      sinks:
-      - type: stdout
-    drain:
-      delay: 5s
-      timeout: 35s
-    log:
-      level: info
-    admin:
-      listen: "0.0.0.0:9464"
+    protocol: {}
     state:
       dir: /var/lib/ackproxy
+    upstream:
+      bootstrap:
+      - kafka:9092
+      host_pattern: ""
+      nodes: {}
+      tls: {}
 ---
 # Source: ackproxy/templates/service.yaml
 apiVersion: v1
@@ -149,7 +154,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 82f42d31c978649de025a55055481e7e5fa7fcebd9ba8bb82d0311efdea7de69
+        checksum/config: 7aa781fc582cfd5d498376a3b0ea32f182fdf95c3fced2d485d8fd4f91cf4eb4
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
@@ -164,11 +169,11 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 45
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1337
-        runAsGroup: 1337
         fsGroup: 1337
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1337
+        runAsNonRoot: true
+        runAsUser: 1337
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -220,7 +225,7 @@ spec:
               mountPath: /etc/ackproxy
               readOnly: true
             - name: state
-              mountPath: /var/lib/ackproxy
+              mountPath: "/var/lib/ackproxy"
             - name: secret-0
               mountPath: /secrets/kafka
               readOnly: true

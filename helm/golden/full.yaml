@@ -55,21 +55,27 @@ metadata:
     team: events
 data:
   config.yaml: |
+    admin:
+      listen: '[::]:9464'
+    audit:
+      sinks:
+      - type: stdout
+      - path: /var/lib/ackproxy/audit.jsonl
+        type: file
+    drain:
+      delay: 10s
+      timeout: 1m30s
     listen:
-      mode: ports
-      bootstrap: "[::]:19092"
-      advertise: "kafka.example.com"
+      advertise: kafka.example.com
+      bootstrap: '[::]:19092'
       broker_ports:
         base: 20000
-    upstream:
-      bootstrap:
-        - "kafka-2.kafka:9092"
-        - "[fd00::b]:9092"
-      nodes:
-        11: "[fd00::b]:9092"
-        2: "kafka-2.kafka:9092"
-      host_pattern: "kafka-{id}.kafka:9092"
-      dial_timeout: 2s
+      mode: ports
+      tls: {}
+    log:
+      format: text
+      level: debug
+    policies: []
     protocol:
       header_timeout: 3s
       max_buffered: 64MiB
@@ -80,21 +86,18 @@ data:
         api_key: 95
         arm: never
       unknown_apis: hide
-    audit:
-      sinks:
-      - type: stdout
-      - path: /var/lib/ackproxy/audit.jsonl
-        type: file
-    drain:
-      delay: 10s
-      timeout: 1m30s
-    log:
-      format: text
-      level: debug
-    admin:
-      listen: "[::]:9464"
     state:
       dir: /var/lib/ackproxy
+    upstream:
+      bootstrap:
+      - kafka-2.kafka:9092
+      - '[fd00::b]:9092'
+      dial_timeout: 2s
+      host_pattern: kafka-{id}.kafka:9092
+      nodes:
+        "2": kafka-2.kafka:9092
+        "11": '[fd00::b]:9092'
+      tls: {}
 ---
 # Source: ackproxy/templates/service.yaml
 apiVersion: v1
@@ -163,7 +166,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: c018ee481cdb81cfbf06dff0c5df6008d2226b29222a239bb8aef162f05486be
+        checksum/config: b949d9f8df051fce2c795fb0b6c306ac8fa07a1ef3c25f0c9228a10923fec474
         prometheus.io/scrape: "true"
       labels:
         app.kubernetes.io/name: gate
@@ -182,11 +185,11 @@ spec:
       terminationGracePeriodSeconds: 105
       priorityClassName: high
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1337
-        runAsGroup: 1337
         fsGroup: 1337
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1337
+        runAsNonRoot: true
+        runAsUser: 1337
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -249,7 +252,7 @@ spec:
               mountPath: /etc/ackproxy
               readOnly: true
             - name: state
-              mountPath: /var/lib/ackproxy
+              mountPath: "/var/lib/ackproxy"
             - mountPath: /zones
               name: zones
               readOnly: true

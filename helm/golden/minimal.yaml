@@ -29,27 +29,33 @@ metadata:
     helm.sh/chart: ackproxy-0.1.0
 data:
   config.yaml: |
-    listen:
-      mode: ports
-      bootstrap: "0.0.0.0:19092"
-      advertise: "edge-ackproxy.kafka.svc"
-      broker_ports:
-        base: 19100
-    upstream:
-      bootstrap:
-        - "kafka:9092"
+    admin:
+      listen: 0.0.0.0:9464
     audit:
       sinks:
       - type: stdout
     drain:
       delay: 5s
       timeout: 35s
+    listen:
+      advertise: edge-ackproxy.kafka.svc
+      bootstrap: 0.0.0.0:19092
+      broker_ports:
+        base: 19100
+      mode: ports
+      tls: {}
     log:
       level: info
-    admin:
-      listen: "0.0.0.0:9464"
+    policies: []
+    protocol: {}
     state:
       dir: /var/lib/ackproxy
+    upstream:
+      bootstrap:
+      - kafka:9092
+      host_pattern: ""
+      nodes: {}
+      tls: {}
 ---
 # Source: ackproxy/templates/service.yaml
 apiVersion: v1
@@ -112,7 +118,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: b09d791a89377a9fee64fc72ce630639196638ca1329b855f4dbe2881d1ab881
+        checksum/config: c5bb42d675b5b4042353aec54bac3219a7cae1ed454fd49275e8b685d71e2484
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
@@ -127,11 +133,11 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 45
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1337
-        runAsGroup: 1337
         fsGroup: 1337
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1337
+        runAsNonRoot: true
+        runAsUser: 1337
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -187,7 +193,7 @@ spec:
               mountPath: /etc/ackproxy
               readOnly: true
             - name: state
-              mountPath: /var/lib/ackproxy
+              mountPath: "/var/lib/ackproxy"
       volumes:
         - name: config
           configMap:

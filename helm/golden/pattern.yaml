@@ -29,32 +29,36 @@ metadata:
     helm.sh/chart: ackproxy-0.1.0
 data:
   config.yaml: |
-    listen:
-      mode: ports
-      bootstrap: "0.0.0.0:19092"
-      advertise: "edge-ackproxy.kafka.svc"
-      broker_ports:
-        base: 19100
-    upstream:
-      bootstrap:
-        - "kafka:9092"
-      nodes:
-        0: "kafka-0.kafka:9092"
-        1: "10.0.0.7:9094"
-        12: "kafka-12.kafka:9092"
-      host_pattern: "kafka-{id}.kafka:9092"
+    admin:
+      listen: 0.0.0.0:9464
     audit:
       sinks:
       - type: stdout
     drain:
       delay: 5s
       timeout: 35s
+    listen:
+      advertise: edge-ackproxy.kafka.svc
+      bootstrap: 0.0.0.0:19092
+      broker_ports:
+        base: 19100
+      mode: ports
+      tls: {}
     log:
       level: info
-    admin:
-      listen: "0.0.0.0:9464"
+    policies: []
+    protocol: {}
     state:
       dir: /var/lib/ackproxy
+    upstream:
+      bootstrap:
+      - kafka:9092
+      host_pattern: kafka-{id}.kafka:9092
+      nodes:
+        "0": kafka-0.kafka:9092
+        "1": 10.0.0.7:9094
+        "12": kafka-12.kafka:9092
+      tls: {}
 ---
 # Source: ackproxy/templates/service.yaml
 apiVersion: v1
@@ -117,7 +121,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: bd0f9adf506e4f357314bb576da8e3a1aa2bb23520cfe1a0a6244c0d8324e104
+        checksum/config: 2a0901b54b1c63f494916e07cb2dc426f11fcced7f986c013bc3295b899f64aa
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
@@ -132,11 +136,11 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 45
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1337
-        runAsGroup: 1337
         fsGroup: 1337
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1337
+        runAsNonRoot: true
+        runAsUser: 1337
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -192,7 +196,7 @@ spec:
               mountPath: /etc/ackproxy
               readOnly: true
             - name: state
-              mountPath: /var/lib/ackproxy
+              mountPath: "/var/lib/ackproxy"
       volumes:
         - name: config
           configMap:

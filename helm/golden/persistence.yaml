@@ -35,27 +35,33 @@ metadata:
     helm.sh/chart: ackproxy-0.1.0
 data:
   config.yaml: |
-    listen:
-      mode: ports
-      bootstrap: "0.0.0.0:19092"
-      advertise: "edge-ackproxy.kafka.svc"
-      broker_ports:
-        base: 19100
-    upstream:
-      bootstrap:
-        - "kafka:9092"
+    admin:
+      listen: 0.0.0.0:9464
     audit:
       sinks:
       - type: stdout
     drain:
       delay: 0s
       timeout: 1.5m100ms
+    listen:
+      advertise: edge-ackproxy.kafka.svc
+      bootstrap: 0.0.0.0:19092
+      broker_ports:
+        base: 19100
+      mode: ports
+      tls: {}
     log:
       level: info
-    admin:
-      listen: "0.0.0.0:9464"
+    policies: []
+    protocol: {}
     state:
       dir: /var/lib/ackproxy
+    upstream:
+      bootstrap:
+      - kafka:9092
+      host_pattern: ""
+      nodes: {}
+      tls: {}
 ---
 # Source: ackproxy/templates/persistentvolumeclaim.yaml
 apiVersion: v1
@@ -132,7 +138,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: b8d9114ef1951daadb57d678ea1ac9cab98e3337a9c5021d27218c2dbe7ee75c
+        checksum/config: 56cff67f1f40fe8655c979fdec1dd1f210e5d4f417259eff245d4fc4b6e77b3c
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
@@ -147,11 +153,11 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 96
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1337
-        runAsGroup: 1337
         fsGroup: 1337
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1337
+        runAsNonRoot: true
+        runAsUser: 1337
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -203,7 +209,7 @@ spec:
               mountPath: /etc/ackproxy
               readOnly: true
             - name: state
-              mountPath: /var/lib/ackproxy
+              mountPath: "/var/lib/ackproxy"
       volumes:
         - name: config
           configMap:

@@ -29,12 +29,20 @@ metadata:
     helm.sh/chart: ackproxy-0.1.0
 data:
   config.yaml: |
+    admin:
+      listen: 0.0.0.0:9464
+    audit:
+      sinks:
+      - type: stdout
+    drain:
+      delay: 5s
+      timeout: 35s
     listen:
-      mode: ports
-      bootstrap: "0.0.0.0:19092"
-      advertise: "edge-ackproxy.kafka.svc"
+      advertise: edge-ackproxy.kafka.svc
+      bootstrap: 0.0.0.0:19092
       broker_ports:
         base: 19100
+      mode: ports
       tls:
         cert: /secrets/gate/tls.crt
         client_auth: require
@@ -42,31 +50,25 @@ data:
         key: /secrets/gate/tls.key
         principal_rules:
         - DEFAULT
+    log:
+      level: info
+    policies: []
+    protocol: {}
+    state:
+      dir: /var/lib/ackproxy
     upstream:
       bootstrap:
-        - "kafka:9093"
+      - kafka:9093
+      host_pattern: kafka-{id}.kafka:9093
       nodes:
-        0: "kafka-0.kafka:9093"
-        1: "kafka-1.kafka:9093"
-      host_pattern: "kafka-{id}.kafka:9093"
+        "0": kafka-0.kafka:9093
+        "1": kafka-1.kafka:9093
       tls:
         ca: /secrets/ca/ca.crt
         cert: /secrets/gate/tls.crt
         enabled: true
         key: /secrets/gate/tls.key
         principals: /secrets/users
-    audit:
-      sinks:
-      - type: stdout
-    drain:
-      delay: 5s
-      timeout: 35s
-    log:
-      level: info
-    admin:
-      listen: "0.0.0.0:9464"
-    state:
-      dir: /var/lib/ackproxy
 ---
 # Source: ackproxy/templates/service.yaml
 apiVersion: v1
@@ -126,7 +128,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: b38b038ef17f37f889c1cdb772c34322289b3239a568cd4ac9713f9eb0065152
+        checksum/config: 4221231685d4180082f47bf634c03300c4d16f80458440bbe1c9f733e859d9c0
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
@@ -141,11 +143,11 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 45
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1337
-        runAsGroup: 1337
         fsGroup: 1337
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1337
+        runAsNonRoot: true
+        runAsUser: 1337
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -199,7 +201,7 @@ spec:
               mountPath: /etc/ackproxy
               readOnly: true
             - name: state
-              mountPath: /var/lib/ackproxy
+              mountPath: "/var/lib/ackproxy"
             - name: secret-0
               mountPath: /secrets/gate
               readOnly: true

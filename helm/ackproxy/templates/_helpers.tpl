@@ -1,6 +1,26 @@
 {{/* Ports inside the pod. Clients use the ports of the Service. */}}
-{{- define "ackproxy.bootstrapPort" -}}19092{{- end }}
-{{- define "ackproxy.adminPort" -}}9464{{- end }}
+{{- define "ackproxy.bootstrapPort" -}}{{ .Values.config.listen.bootstrap | default ":19092" | regexFind "[0-9]+$" }}{{- end }}
+{{- define "ackproxy.adminPort" -}}{{ (.Values.config.admin).listen | default ":9464" | regexFind "[0-9]+$" }}{{- end }}
+
+{{- define "ackproxy.stateDir" -}}{{ (.Values.config.state).dir | default "/var/lib/ackproxy" | clean }}{{- end }}
+{{- define "ackproxy.certificateDir" -}}/secrets/certificate{{- end }}
+
+{{/* The domain in the mode sni, otherwise empty. */}}
+{{- define "ackproxy.domain" -}}
+{{- if eq (.Values.config.listen.mode | default "") "sni" }}
+{{- (.Values.config.listen.sni).domain | required "config.listen.sni.domain: the mode sni needs it, for example kafka.example.com" | lower | trimAll "*." }}
+{{- end }}
+{{- end }}
+
+{{/* The port that clients are told in the mode sni. */}}
+{{- define "ackproxy.sniPort" -}}
+{{- .Values.config.listen.sni.port | default (ternary .Values.service.port 443 (not (.Values.tlsRoute).enabled)) | int }}
+{{- end }}
+
+{{/* The name that the certificate for clients needs. */}}
+{{- define "ackproxy.serverName" -}}
+{{- with include "ackproxy.domain" . }}*.{{ . }}{{ else }}{{ include "ackproxy.advertise" . }}{{ end }}
+{{- end }}
 
 {{- define "ackproxy.name" -}}
 {{- default .Chart.Name .Values.nameOverride | trunc 63 | trimSuffix "-" }}
@@ -95,68 +115,6 @@ labels:
 {{- join ", " $unknown }}
 {{- end }}
 
-{{/* Checks what the schema cannot check, and fails with an explanation. brokerPorts checks the ports. */}}
-{{- define "ackproxy.check" -}}
-{{- include "ackproxy.checkKeys" . }}
-{{- include "ackproxy.checkObjects" . }}
-{{- if not .Values.brokers.ids }}
-  {{- fail "brokers.ids: list the ids of all brokers, for example --set 'brokers.ids={0,1,2}'" }}
-{{- end }}
-{{- if not .Values.config.upstream.bootstrap }}
-  {{- fail "config.upstream.bootstrap: set the address of Kafka, for example --set 'config.upstream.bootstrap={kafka:9092}'" }}
-{{- end }}
-{{- if and .Values.state.persistence.enabled (gt (int .Values.replicaCount) 1) }}
-  {{- fail "state.persistence.enabled: replicas cannot share a volume; set replicaCount to 1" }}
-{{- end }}
-{{- if gt (int .Values.replicaCount) 1 }}
-  {{- with include "ackproxy.unknownNodes" . }}
-    {{- fail (printf "replicaCount: several replicas need the address of every broker, and those of the brokers %s are missing. Set config.upstream.host_pattern, for example to kafka-{id}.kafka:9092, or config.upstream.nodes" .) }}
-  {{- end }}
-{{- end }}
-{{- end }}
-
-{{/* Fails if a list contains a name or path twice. Helm 4 would only say "duplicate entries", and not where. */}}
-{{- define "ackproxy.checkKeys" -}}
-{{- $names := dict "extraEnv" list "imagePullSecrets" list "extraVolumes" (list "config" "state") }}
-{{- range $list, $taken := $names }}
-  {{- range get $.Values $list }}
-    {{- $taken = append $taken .name }}
-  {{- end }}
-  {{- include "ackproxy.once" (dict "list" $list "keys" $taken) }}
-{{- end }}
-{{- $paths := list "/etc/ackproxy" "/var/lib/ackproxy" }}
-{{- range .Values.secretMounts }}
-  {{- $paths = append $paths (clean .path) }}
-{{- end }}
-{{- range .Values.extraVolumeMounts }}
-  {{- $paths = append $paths (clean .mountPath) }}
-{{- end }}
-{{- include "ackproxy.once" (dict "list" "secretMounts, extraVolumeMounts" "keys" $paths) }}
-{{- end }}
-
-{{- define "ackproxy.once" -}}
-{{- range $i, $key := .keys }}
-  {{- if has $key (slice $.keys 0 $i) }}
-    {{- fail (printf "%s: %s is listed twice" $.list $key) }}
-  {{- end }}
-{{- end }}
-{{- end }}
-
-{{/* Fails if the API server would refuse a name or a limit. */}}
-{{- define "ackproxy.checkObjects" -}}
-{{- $name := include "ackproxy.fullname" . }}
-{{- if not (regexMatch "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$" $name) }}
-  {{- fail (printf "fullnameOverride: %s cannot be the name of a Service; use only a to z, 0 to 9 and -" $name) }}
-{{- end }}
-{{- $resources := .Values.resources | default dict }}
-{{- range $what, $limit := $resources.limits }}
-  {{- $request := get ($resources.requests | default dict) $what }}
-  {{- if and $request $limit (lt (include "ackproxy.mebibytes" $limit | float64) (include "ackproxy.mebibytes" $request | float64)) }}
-    {{- fail (printf "resources.limits.%s: %v is below the request of %v" $what $limit $request) }}
-  {{- end }}
-{{- end }}
-{{- end }}
-
 {{/* Not empty if the disruption budget blocks every eviction, so that nodes cannot be drained. */}}
 {{- define "ackproxy.undrainable" -}}
 {{- $replicas := int .Values.replicaCount }}
@@ -198,28 +156,30 @@ true
 {{- divf (addf $use 64) 0.9 | ceil | int }}
 {{- end }}
 
-{{/* The broker ports as a JSON array of {"id":…,"port":…}, in the order of brokers.ids. Fails if two listeners would share a port. */}}
+{{/* The broker ports as a JSON array of {"id":…,"name":…,"port":…}, in the order of brokers.ids; none in the mode sni. Fails if two listeners would share a port. */}}
 {{- define "ackproxy.brokerPorts" -}}
 {{- $ports := list }}
 {{- $taken := dict (include "ackproxy.bootstrapPort" .) "the bootstrap listener" (include "ackproxy.adminPort" .) "the admin listener" }}
 {{- $_ := set $taken (int .Values.service.port | toString) "service.port" }}
-{{- range .Values.brokers.ids }}
-  {{- $port := add $.Values.config.listen.broker_ports.base . }}
+{{- range ternary .Values.brokers.ids list (not (include "ackproxy.domain" .)) }}
+  {{- $id := int . | toString }}
+  {{- $port := get ($.Values.config.listen.broker_ports.nodes | default dict) $id | default (add $.Values.config.listen.broker_ports.base .) | int }}
   {{- if gt $port 65535 }}
-    {{- fail (printf "brokers.ids: broker %v would get the port %v; choose a lower config.listen.broker_ports.base" . $port) }}
+    {{- fail (printf "brokers.ids: broker %v would get the port %v; choose a lower config.listen.broker_ports.base, or give it a port in config.listen.broker_ports.nodes" $id $port) }}
   {{- end }}
   {{- with get $taken (toString $port) }}
-    {{- fail (printf "brokers.ids: port %v is already the port of %s; choose another config.listen.broker_ports.base" $port .) }}
+    {{- fail (printf "brokers.ids: port %v is already the port of %s; choose another config.listen.broker_ports.base, or set config.listen.broker_ports.nodes" $port .) }}
   {{- end }}
-  {{- $ports = append $ports (dict "id" (int .) "port" $port) }}
-  {{- $_ := set $taken (toString $port) (printf "node %v" .) }}
+  {{- /* the name of a port has at most 15 characters */}}
+  {{- $ports = append $ports (dict "id" $id "name" (print (ternary "b-" "broker-" (gt (len $id) 8)) $id) "port" $port) }}
+  {{- $_ := set $taken (toString $port) (printf "node %v" $id) }}
 {{- end }}
 {{- toJson $ports }}
 {{- end }}
 
-{{/* How long a stopping pod still accepts new clients. With a volume there is only one pod, so there is no reason to wait. */}}
+{{/* How long a stopping pod still accepts new clients. A single pod with a volume has no successor to wait for. */}}
 {{- define "ackproxy.delay" -}}
-{{- .Values.config.drain.delay | default (ternary "0s" "5s" .Values.state.persistence.enabled) }}
+{{- .Values.config.drain.delay | default (ternary "0s" "5s" (and .Values.state.persistence.enabled (le (int .Values.replicaCount) 1))) }}
 {{- end }}
 
 {{/* Converts a duration such as 1m30s to seconds, rounded up. */}}

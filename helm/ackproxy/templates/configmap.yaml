@@ -14,51 +14,32 @@
   {{- end }}
   {{- $policies = append $policies $policy }}
 {{- end }}
-{{- $drain := set (omit .Values.config.drain "delay") "delay" (include "ackproxy.delay" .) }}
-{{- $config := merge (dict "policies" $policies "drain" $drain) (omit .Values.config "policies" "drain") -}}
+{{- $config := set (deepCopy .Values.config) "policies" $policies }}
+
+{{- $listen := merge $config.listen (dict "mode" "ports" "bootstrap" (include "ackproxy.listenAt" (dict "root" . "port" (include "ackproxy.bootstrapPort" .)))) }}
+{{- if include "ackproxy.domain" . }}
+  {{- $_ := unset (unset $listen "advertise") "broker_ports" }}
+  {{- $_ := set $listen.sni "port" (include "ackproxy.sniPort" . | int) }}
+{{- else }}
+  {{- $_ := set $listen "advertise" (include "ackproxy.advertise" .) }}
+{{- end }}
+{{- if (.Values.certificate).enabled }}
+  {{- $dir := include "ackproxy.certificateDir" . }}
+  {{- $_ := set $listen "tls" (merge (dict "cert" (print $dir "/tls.crt") "key" (print $dir "/tls.key")) ($listen.tls | default dict)) }}
+{{- end }}
+
+{{- $_ := set $config.upstream "nodes" (include "ackproxy.nodes" . | fromJson) }}
+{{- $_ := set $config.drain "delay" (include "ackproxy.delay" .) }}
+{{- $_ := set $config "state" (set ($config.state | default dict) "dir" (include "ackproxy.stateDir" .)) }}
+{{- $_ := set $config "admin" (merge ($config.admin | default dict) (dict "listen" (include "ackproxy.listenAt" (dict "root" . "port" (include "ackproxy.adminPort" .))))) }}
+{{- if kindIs "bool" (($config.audit).journal).intents }}
+  {{- /* the value off: Helm's YAML takes it for a truth value */}}
+  {{- $_ := set $config.audit.journal "intents" "off" }}
+{{- end -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "ackproxy.metadata" . | nindent 2 }}
 data:
   config.yaml: |
-    listen:
-      mode: ports
-      bootstrap: {{ include "ackproxy.listenAt" (dict "root" . "port" (include "ackproxy.bootstrapPort" .)) | quote }}
-      advertise: {{ include "ackproxy.advertise" . | quote }}
-      broker_ports:
-        base: {{ int .Values.config.listen.broker_ports.base }}
-      {{- with .Values.config.listen.tls }}
-      {{- toYaml (dict "tls" .) | nindent 6 }}
-      {{- end }}
-    {{- with .Values.config.upstream }}
-    upstream:
-      bootstrap:
-        {{- range .bootstrap }}
-        - {{ quote . }}
-        {{- end }}
-      {{- with include "ackproxy.nodes" $ | fromJson }}
-      nodes:
-        {{- range $id, $address := . }}
-        {{ $id }}: {{ quote $address }}
-        {{- end }}
-      {{- end }}
-      {{- with .host_pattern }}
-      host_pattern: {{ quote . }}
-      {{- end }}
-      {{- with .dial_timeout }}
-      dial_timeout: {{ . }}
-      {{- end }}
-      {{- with .tls }}
-      {{- toYaml (dict "tls" .) | nindent 6 }}
-      {{- end }}
-    {{- end }}
-    {{- range $key := list "protocol" "policies" "audit" "drain" "log" }}
-    {{- with get $config $key }}
-    {{- toYaml (dict $key .) | nindent 4 }}
-    {{- end }}
-    {{- end }}
-    admin:
-      listen: {{ include "ackproxy.listenAt" (dict "root" . "port" (include "ackproxy.adminPort" .)) | quote }}
-    state:
-      dir: /var/lib/ackproxy
+    {{- toYaml $config | nindent 4 }}

@@ -1,5 +1,5 @@
 {{- with .Values.state.persistence }}
-{{- if and .enabled (not .existingClaim) }}
+{{- if and .enabled (not .existingClaim) (not (include "ackproxy.perReplica" $)) }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -9,13 +9,6 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  accessModes:
-    {{- toYaml .accessModes | nindent 4 }}
-  {{- with .storageClassName }}
-  storageClassName: {{ . }}
-  {{- end }}
-  resources:
-    requests:
-      storage: {{ .size }}
+  {{- include "ackproxy.claimSpec" . | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -20,7 +20,7 @@ spec:
       port: {{ .Values.service.port }}
       targetPort: bootstrap
     {{- range include "ackproxy.brokerPorts" . | fromJsonArray }}
-    - name: broker-{{ .id }}
+    - name: {{ .name }}
       port: {{ .port }}
-      targetPort: broker-{{ .id }}
+      targetPort: {{ .name }}
     {{- end }}
