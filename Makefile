@@ -90,8 +90,8 @@ k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
 	go mod download
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v ./e2e/k8s/node
 
-docs: ## update the generated pages in docs/reference
-	go test ./cmd/ackproxy -run 'Test(Commands|Configuration|Metrics|Chaos)Page' -update
+docs: ## update the generated pages in docs/reference, and the schema and alerts of the gateway's chart
+	go test ./cmd/ackproxy -run 'Test(Commands|Configuration|Metrics|Chaos)Page|TestChartFiles' -update
 
 bench: ## compare ackproxy with other proxies (20 minutes; with BENCH=-short, 2 minutes)
 	-go run ./bench install
