@@ -93,7 +93,7 @@ func (u *unwrapper) envelope(dst, object []byte, level int) []byte {
 			}
 		}
 	}
-	switch version, _ := strconv.Atoi(string(members["v"])); {
+	switch version, _ := strconv.Atoi(string(bytes.TrimSuffix(members["v"], []byte(".0")))); {
 	case members["type"] == nil:
 	case version > event.Version:
 		if u.found++; !u.warnedNewer {
@@ -101,6 +101,11 @@ func (u *unwrapper) envelope(dst, object []byte, level int) []byte {
 			u.tell("lines of the newer version %d are skipped: this ackproxy reads version %d, so use a newer one", version, event.Version)
 		}
 	case version == event.Version && (bytes.HasPrefix(object, lineStart) || ourType.Match(object)):
+		if u.exact {
+			var line bytes.Buffer
+			_ = json.Compact(&line, object) // membersOf has found it valid
+			return u.emit(dst, line.Bytes())
+		}
 		if line := restore(object, members); line != nil {
 			return u.emit(dst, line)
 		}

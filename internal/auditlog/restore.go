@@ -16,11 +16,13 @@ import (
 // untouched reports whether a text has the outline of one whole line as ackproxy writes it. It does not parse, because it
 // runs for every line. A wrong no costs only time.
 func untouched(line []byte) bool {
-	if !inOrder(line) || bytes.Contains(line[1:], []byte(`{"v"`)) || bytes.Count(line, []byte("{")) != bytes.Count(line, []byte("}")) {
+	if !inOrder(line) || bytes.Count(line, []byte("{")) != bytes.Count(line, []byte("}")) || bytes.Contains(line[len(lineStart):], []byte(`v":1,`)) {
 		return false
 	}
-	return bytes.HasSuffix(line, []byte(`"anomalies":[]}`)) || // otherwise a collector may have added members with our names
-		!bytes.Contains(line, []byte(`,"time":"`)) && !bytes.Contains(line, []byte(`,"stream":"`))
+	if end := line[len(line)-3:]; end[1] == ']' || end[1] == '}' && end[0] >= '0' && end[0] <= '9' { // the usual ends of our lines
+		return true
+	}
+	return !bytes.Contains(line, []byte(`,"time":"`)) && !bytes.Contains(line, []byte(`,"stream":"`)) // a collector's members
 }
 
 // inOrder reports whether a line has the order of keys that the search relies on, and our form of times.
@@ -36,7 +38,7 @@ func inOrder(line []byte) bool {
 		return false
 	}
 	key := len(text(rest)) + len(`":"`)
-	if len(rest) < key+len(time.DateTime) || rest[key+len(time.DateOnly)] != 'T' {
+	if len(rest) < key+len(time.DateTime) || rest[key+len(time.DateOnly)] != 'T' || !bytes.HasSuffix(text(rest[key:]), []byte("Z")) {
 		return false
 	}
 	target := after(rest, []byte(`get":{`)) // g is a rare letter, which makes the search fast
@@ -66,6 +68,17 @@ func restore(object []byte, members map[string]json.RawMessage) []byte {
 		}
 	}
 	return line.Bytes()
+}
+
+// inUTC converts a time with a zone. Other text stays, and makes the line unreadable: its zone would be a guess.
+func inUTC(text string) string {
+	text = strings.Replace(text, " ", "T", 1)
+	for _, zone := range []string{"-07:00", "-0700", "-07"} {
+		if t, err := time.Parse("2006-01-02T15:04:05"+zone, text); err == nil {
+			return t.UTC().Format("2006-01-02T15:04:05.000000Z")
+		}
+	}
+	return text
 }
 
 func parses(line []byte) bool {
@@ -123,9 +136,11 @@ func (s shape) write(out *bytes.Buffer, value any) {
 			s.write(out, item)
 		}
 		out.WriteByte(']')
+	case json.Number: // some stores know only floating-point numbers
+		out.WriteString(strings.TrimSuffix(v.String(), ".0"))
 	default:
 		if text, ok := v.(string); ok && s.isTime {
-			v = strings.Replace(text, " ", "T", 1)
+			v = inUTC(text)
 		}
 		e := json.NewEncoder(out)
 		e.SetEscapeHTML(false)

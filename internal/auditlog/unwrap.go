@@ -23,9 +23,11 @@ var (
 type unwrapper struct {
 	warn        Warn // may be nil
 	warnedNewer bool
+	exact       bool // for verification: only wrapping and spacing are removed
 
 	line                 int // number of the current line
 	found                int // audit lines so far
+	abandoned            int // objects that had no end
 	unreadable, reported int
 
 	inLine   bool // the current line has begun with appendPart
@@ -131,6 +133,10 @@ func (u *unwrapper) emit(dst, line []byte) []byte {
 
 // abandon gives up the object that has begun, if there is one.
 func (u *unwrapper) abandon() {
+	if u.depth == 0 {
+		return
+	}
+	u.abandoned++
 	u.skip(u.object, u.first)
 	u.object, u.depth, u.inString, u.escaped = u.object[:0], 0, false, false
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -69,8 +70,12 @@ var pipelines = map[string]func(string) string{
 	"sorted":         sortKeys,
 	"field in front": func(l string) string { return `{"topic":"logs","stream":"stdout",` + l[1:] },
 	"field behind":   func(l string) string { return l[:len(l)-1] + `,"stream":"stdout","pod":{}}` },
-	"slashes":        func(l string) string { return strings.ReplaceAll(l, "/", `\/`) },
-	"time":           func(l string) string { return regexp.MustCompile(`(-\d\d)T`).ReplaceAllString(l, "$1 ") },
+	"zone":           func(l string) string { return regexp.MustCompile(`T09(:[0-9:.]+)Z`).ReplaceAllString(l, "T11$1+0200") },
+	"floats": func(l string) string {
+		return regexp.MustCompile(`("(v|seq|partition)":\d+)`).ReplaceAllString(l, "$1.0")
+	},
+	"slashes": func(l string) string { return strings.ReplaceAll(l, "/", `\/`) },
+	"time":    func(l string) string { return regexp.MustCompile(`(-\d\d)T`).ReplaceAllString(l, "$1 ") },
 }
 
 func through(lines []string, change func(string) string) string {
@@ -181,6 +186,24 @@ func TestNotUnwrapped(t *testing.T) {
 	} {
 		if got, warnings := unwrapped(input); got != "" || !strings.Contains(warnings, want) {
 			t.Errorf("%.60q: %.60q, %q, want %q", input, got, warnings, want)
+		}
+	}
+}
+
+// Verification gets each line as it is, apart from wrapping and spacing, and also all that is no audit line.
+func TestEachNumbered(t *testing.T) {
+	l := writtenLines(t)[2]
+	added := `{"added":1,` + l[1:]
+	for input, want := range map[string][]string{
+		indented("[" + l + "," + l + "]"):          {l, l},
+		"[" + strings.Repeat(l+",", 299) + l + "]": slices.Repeat([]string{l}, 300),
+		added + "\nother\n":                        {added, "other"},
+		`{"v":1,` + "\n" + l + "\n" + `{"v":1`:     {`{"v":1,`, l, `{"v":1`},
+	} {
+		var got []string
+		err := EachNumbered("-", strings.NewReader(input), func(line []byte, _ int64) { got = append(got, string(line)) })
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("%.40q: %.20q, %v", input, got, err)
 		}
 	}
 }

@@ -16,8 +16,9 @@ var ErrNothingKnown = errors.New("nothing is known")
 
 // Findings is what a log has about a record.
 type Findings struct {
-	Record auditlog.Record
-	Events []*story.Event
+	Record  auditlog.Record
+	Events  []*story.Event
+	Damaged int // lines that may be about the record, but cannot be parsed
 	// Log has what the lines show about the log as a whole. If a source yields only some lines of its streams, replace
 	// what is wrong for it, above all the Lacks: they are the holes in the numbers of the lines.
 	Log story.Log
@@ -36,7 +37,7 @@ func Find(source auditlog.Source, record auditlog.Record) (*Findings, error) {
 			f.Events = append(f.Events, e)
 		}
 	}
-	auditlog.ReportDamaged(source, len(lines)-len(f.Events))
+	f.Damaged = len(lines) - len(f.Events)
 	for _, s := range search.Streams() {
 		if f.Log.Streams = append(f.Log.Streams, story.Stream(s)); s.To.After(f.Log.End) {
 			f.Log.End = s.To

@@ -3,6 +3,7 @@ package explain
 import (
 	"errors"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -51,10 +52,12 @@ func askLog(cmd *cobra.Command, in cli.LogInput, records []auditlog.Record, grou
 	}
 	defer log.Close()
 	answers, errs := make([]answer, len(records)), make([]error, len(records))
+	damaged := make([]int, len(records))
 	ask := func(i int, source auditlog.Source) {
 		found, err := render.Find(source, records[i])
 		if errs[i] = err; err == nil {
 			answers[i].stories, answers[i].err = found.Stories(group)
+			damaged[i] = found.Damaged
 		}
 	}
 	first := tee{Source: log}
@@ -72,6 +75,7 @@ func askLog(cmd *cobra.Command, in cli.LogInput, records []auditlog.Record, grou
 		w.Close()
 	}
 	others.Wait()
+	auditlog.ReportDamaged(log, slices.Max(damaged))
 	return answers, cli.ReadFailed(errors.Join(errs...))
 }
 
