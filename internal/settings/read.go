@@ -3,7 +3,7 @@
 //
 // The tags of a field describe a setting. yaml is its name, default is its value if the text has none, and help
 // explains it. min and max are the bounds of a number. one lists the allowed values: a string field gets the value
-// itself, any other field gets its index in the list. later lists values that are not built yet. For a list, the tags
+// itself, any other field gets its index in the list. For a list, the tags
 // apply to its elements, and default has them separated by commas. With single:"ok", a single value is accepted as a
 // list.
 //

@@ -26,7 +26,7 @@ type config struct {
 	Tags  []string         `yaml:"tags" single:"ok"`
 	Days  []time.Duration  `yaml:"days" default:"1d, 2d"`
 	Size  int64            `yaml:"size" min:"1KiB"`
-	Level uint8            `yaml:"level" default:"high" one:"low,high" later:"higher"`
+	Level uint8            `yaml:"level" default:"high" one:"low,high"`
 	Rules []rule           `yaml:"rules"`
 	Nodes map[int32]string `yaml:"nodes"`
 	More  *rule            `yaml:"more"`
@@ -54,6 +54,7 @@ func TestRead(t *testing.T) {
 		mistakes   string
 	}{
 		{"empty", " ", standard, ""},
+		{"capitals", "on: FALSE", standard, ""},
 		{"null", "null", standard, ""},
 		{
 			"JSON", `{"name":"a","base":3,"on":true,"loud":"x","tags":"one","days":["36h"],"size":"2KiB","level":"low","rules":[{"topic":"t"},{}],"nodes":{"7":"h"},` +
@@ -69,7 +70,7 @@ func TestRead(t *testing.T) {
 				"Inner: unknown key (the nearest known key is name, the keys here are name, base, on, loud, tags, days, size, level, rules, nodes, more, any)",
 				"base: the number 10 is out of range (write 1 to 9)",
 				"days: is text where a list is expected (write [a, b], or one - a line)",
-				"level: higher is not built yet (write low or high)",
+				`level: "higher" is not a value of this setting (write low or high)`,
 				"loud: is quiet (be loud)",
 				"more: has no value (write one, or remove the key)",
 				"nme: unknown key (the nearest known key is name)",

@@ -30,10 +30,10 @@ func setText(v reflect.Value, tag reflect.StructTag, in string) error {
 	}
 	in = strings.TrimSpace(in)
 	if one := tag.Get("one"); one != "" {
-		return choose(v, in, strings.Split(one, ","), strings.Split(tag.Get("later"), ","))
+		return choose(v, in, strings.Split(one, ","))
 	}
 	if v.Kind() == reflect.Bool {
-		if in != "true" && in != "false" {
+		if in = strings.ToLower(in); in != "true" && in != "false" {
 			return Bad("write true or false", "%q is neither true nor false", in)
 		}
 		v.SetBool(in == "true")
@@ -49,15 +49,12 @@ func setText(v reflect.Value, tag reflect.StructTag, in string) error {
 	return err
 }
 
-func choose(v reflect.Value, in string, values, later []string) error {
+func choose(v reflect.Value, in string, values []string) error {
 	i := slices.Index(values, in)
 	if i < 0 {
 		hint := "write " + values[0]
 		if last := len(values) - 1; last > 0 {
 			hint = "write " + strings.Join(values[:last], ", ") + " or " + values[last]
-		}
-		if in != "" && slices.Contains(later, in) {
-			return Bad(hint, "%s is not built yet", in)
 		}
 		return Bad(hint, "%q is not a value of this setting", in)
 	}

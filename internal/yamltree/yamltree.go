@@ -2,13 +2,13 @@
 package yamltree
 
 import (
-	"slices"
 	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -94,8 +94,9 @@ func syntax(err error, text []byte) *Error {
 	if last := lineAt(text, len(bytes.TrimRight(text, "\n"))); e.Line > last && strings.Contains(cause.Message, "node content") {
 		return &Error{last, 1, "not valid YAML: the text ends inside a list or mapping", "close each [ and {"}
 	}
+	var previous []byte
 	for range e.Line - 1 {
-		_, text, _ = bytes.Cut(text, []byte("\n"))
+		previous, text, _ = bytes.Cut(text, []byte("\n"))
 	}
 	line, _, _ := bytes.Cut(text, []byte("\n"))
 	switch {
@@ -103,8 +104,10 @@ func syntax(err error, text []byte) *Error {
 		return tooDeep(e.Line, e.Column)
 	case bytes.HasPrefix(bytes.TrimLeft(line, " "), []byte("\t")):
 		e.Hint = "indent with spaces, not with tabs"
-	case bytes.Contains(line, []byte("\u00a0")):
-		e.Hint = "the line has a no-break space: write an ordinary one"
+	case bytes.HasPrefix(line, []byte("```")):
+		e.Hint = "remove the ``` of Markdown"
+	case bytes.ContainsRune(line, '\u00a0'), bytes.ContainsRune(previous, '\u00a0'):
+		e.Hint = "this line or the one before has a no-break space: write an ordinary one"
 	case bytes.Contains(line, []byte("${")):
 		e.Hint = "inside [ ] and { }, write a value with ${NAME} in quotes"
 	case strings.Contains(cause.Message, "unknown anchor"), strings.Contains(cause.ContextMsg, "alias"):

@@ -11,8 +11,10 @@ var mistakes = map[string]string{
 	"a: 1\nb: caf\xe9\n":    "line 2, column 4: the text is neither UTF-8 nor UTF-16",
 	"a: 1\nb: \x01\n":       "line 2",
 	"a: [${B}]\n":           "with ${NAME} in quotes",
+	"a:\u00a01\nb: 2":       "no-break space",
+	"```yaml\na: 1":         "Markdown",
 	"group: *\n":            "begins with * in quotes",
-	"a: 1\nb:\u00a02\nc: 3": "line 2",
+	"a: 1\nb:\u00a02\nc: 3": "no-break space",
 }
 
 func TestErrorsNamePlaceAndCause(t *testing.T) {

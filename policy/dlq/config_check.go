@@ -98,7 +98,8 @@ func (r *Match) covers(o *Match) bool {
 // checkShadowed reports a rule that can never apply because an earlier rule matches everything first.
 func (c *Config) checkShadowed(r *settings.Mistakes, i int) {
 	path := fmt.Sprintf("rules[%d]", i)
-	for j := range c.Rules[:i] {
+	const compared = 1000 // comparing all pairs of a generated list would take minutes
+	for j := range min(i, compared) {
 		if !c.Rules[j].covers(&c.Rules[i].Match) {
 			continue
 		}

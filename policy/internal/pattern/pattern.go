@@ -51,7 +51,9 @@ func (p Pattern) Meets(q Pattern) bool { return p.walk(q, false) }
 
 // Covers reports whether p matches everything that q matches. It may return false by mistake if both have several
 // wildcards in a row.
-func (p Pattern) Covers(q Pattern) bool { return p.walk(q, true) }
+func (p Pattern) Covers(q Pattern) bool {
+	return p == All || p.Match(string(q)) && p.walk(q, true) // Match is much cheaper, and rules out most
+}
 
 // walk reports whether the two patterns can be matched against each other. A star may match any part of the other
 // pattern. If covers is true, only the wildcards of p count, and those of q are treated as characters.

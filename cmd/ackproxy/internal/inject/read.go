@@ -17,7 +17,7 @@ import (
 
 const (
 	maxValues    = 1_000_000 // in one document
-	maxDocuments = 100_000
+	maxDocuments = 50_000
 )
 
 // document is one document of a manifest.

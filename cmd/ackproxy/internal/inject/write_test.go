@@ -93,7 +93,7 @@ func TestLimits(t *testing.T) {
 	for manifest, want := range map[string]string{
 		"---\na: " + strings.Repeat("[", 200_000): "line 2, column 104: values are nested more than 100",
 		"a: [" + strings.Repeat("1,", maxValues):  "more than 1000000 values",
-		strings.Repeat("---\n", maxDocuments):     "more than 100000 documents",
+		strings.Repeat("---\n", maxDocuments):     "more than 50000 documents",
 		strings.Repeat(aliases, 30):               "behind aliases",
 	} {
 		_, err := Manifest([]byte(manifest), Options{})
