@@ -22,8 +22,8 @@ import (
 type Found struct {
 	Lines        [][]byte                   // about the record or the log itself, each once; their numbers have holes
 	Begin, End   time.Time                  // what the topic covers
-	Streams      []string                   // those that have lines about the record's partition
-	GroupStreams map[string]map[string]bool // the same, by group
+	Streams      []string                   // those that are alive, or have lines about the record's partition
+	GroupStreams map[string]map[string]bool // the latter, by group
 	Silent       []Silent                   // proxies whose missing lines may be about the record
 	Notes        []string                   // what the asker should know about the search
 }
@@ -71,7 +71,7 @@ func (t *Topic) Find(ctx context.Context, q auditlog.Record) (*Found, error) {
 		s.found.Lines = append(s.found.Lines, c.text)
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.streams)) {
-		if s.streams[id].inPartition {
+		if p := s.streams[id]; p.inPartition || s.found.End.Sub(p.last) < audittopic.SilentAfter {
 			s.found.Streams = append(s.found.Streams, id)
 		}
 	}

@@ -76,7 +76,7 @@ func (s *search) findSilent(ctx context.Context) error {
 	s.found.End = now
 	for _, id := range slices.Sorted(maps.Keys(s.streams)) {
 		p := s.streams[id]
-		concerned := p.inPartition
+		concerned := p.inPartition || now.Sub(p.last) < time.Hour // a new pod may have died with its first lines about the partition
 		if !lastLine.IsZero() {
 			concerned = p.nearRecord || p.last.After(lastLine.Add(-window))
 		}

@@ -1,0 +1,62 @@
+package live
+
+import (
+	"context"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/run"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
+	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
+)
+
+func TestMain(m *testing.M) { clitest.Main(m, New, run.New) }
+
+func TestLastDeliveryDiesWithItsProxy(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 4*clitest.Patience)
+	defer cancel()
+	cluster := kfake.MustCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
+	defer cluster.Close()
+	cluster.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
+	args := []string{"--upstream", cluster.ListenAddrs()[0], "--audit", "kafka:audit", "--state", t.TempDir()}
+	proxy := clitest.Start(t, args...)
+	topic, _ := kafkalog.Open("audit", []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...)})
+	defer topic.Close()
+	page := fleet.NewPage(topic, func(string) {})
+	go page.Run(ctx)
+	await := func(path, text string) {
+		for w := httptest.NewRecorder(); !strings.Contains(w.Body.String(), text); time.Sleep(50 * time.Millisecond) {
+			if ctx.Err() != nil {
+				t.Fatalf("no %s in\n%s", text, w.Body)
+			}
+			w = httptest.NewRecorder()
+			page.Handler(true).ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+		}
+	}
+
+	member, _ := kgo.NewClient(kgo.WithContext(ctx), kgo.SeedBrokers(proxy.Address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"), kgo.FetchMaxWait(50*time.Millisecond))
+	defer func() { cancel(); member.Close() }()
+	member.ProduceSync(ctx, &kgo.Record{Topic: "orders"})
+	for last := false; !last && ctx.Err() == nil; {
+		member.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+			if last = r.DeliveryCount() == 5; !last {
+				r.Ack(kgo.AckRelease)
+			}
+		})
+	}
+	const record = "/explain?topic=orders&partition=0&offset=0"
+	await(record, `"count":5`)
+	await("/metrics", "ackproxy_fleet_orphaned_records 0")
+	proxy.Signal(os.Kill)
+	proxy.Wait()
+	clitest.Start(t, args...)
+	await("/metrics", "ackproxy_fleet_orphaned_records 1")
+	await(record, `"state":"unknown"`)
+}
