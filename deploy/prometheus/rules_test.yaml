@@ -409,3 +409,24 @@ tests:
               summary: 'The pod gate-1 is gone, and dead letters wait on its volume'
               action: 'Scale the StatefulSet up again until they are written. Do not delete its volume claims.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersstranded
+  - name: AckproxyBrokerNotServed fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_brokers_unserved{instance="i"}', values: '1x5'}
+    alert_rule_test:
+      - alertname: AckproxyBrokerNotServed
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: page, instance: i}
+            exp_annotations:
+              summary: 'Clients of ackproxy i do not see every broker'
+              action: 'Read the id of the broker in the log of ackproxy, and give it a free port in listen.broker_ports.nodes.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxybrokernotserved
+  - name: AckproxyBrokerNotServed is quiet
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_brokers_unserved{instance="i"}', values: '1 0x5'}
+    alert_rule_test:
+      - alertname: AckproxyBrokerNotServed
+        eval_time: 5m
+        exp_alerts: []

@@ -21,6 +21,14 @@ groups:
           summary: 'ackproxy {{ $labels.instance }} cannot connect to a broker'
           action: 'Run ackproxy validate --online on the machine of ackproxy. It asks each broker and names the fault.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxycannotreachbrokers
+      - alert: AckproxyBrokerNotServed
+        expr: ackproxy_brokers_unserved > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: 'Clients of ackproxy {{ $labels.instance }} do not see every broker'
+          action: 'Read the id of the broker in the log of ackproxy, and give it a free port in listen.broker_ports.nodes.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxybrokernotserved
       - alert: AckproxyAuditEventsLost
         expr: increase(ackproxy_audit_events_total{result="dropped"}[10m]) > 0
         labels: {severity: page}
