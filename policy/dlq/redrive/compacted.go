@@ -7,6 +7,7 @@ import (
 	"hash/maphash"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -82,8 +83,14 @@ func (k *keyVersions) update(ctx context.Context, client *kgo.Client, progress f
 			}
 		}
 	}
+	var ends kadm.ListedOffsets // an open transaction hides everything after it, so the scan waits for its end
+	if err == nil {
+		ends, err = kadm.NewClient(client).ListEndOffsets(ctx, k.target.name)
+		err = listed(ends, err)
+	}
 	if err == nil {
 		for at, s := range now {
+			s.end = max(s.end, ends[at.topic][at.partition].Offset)
 			if before := k.read[at]; before != nil {
 				s.next = max(s.next, before.next)
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
@@ -225,4 +226,33 @@ func TestCompactedOtherTopic(t *testing.T) {
 		t.Error(got)
 	}
 	returns(t, 3, Options{Client: opts, To: "table", Overwrite: true})
+}
+
+// A newer value counts although another producer's open transaction hides it at first.
+func TestCompactedBehindOpenTransaction(t *testing.T) {
+	cluster, opts, cl := broker(t, "orders", "dlq.orders")
+	table, err := kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, "table")
+	if err != nil {
+		t.Fatal(err)
+	}
+	other, err := kgo.NewClient(append(opts, kgo.TransactionalID("other"))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	if err := other.BeginTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	put(t, other, &kgo.Record{Topic: "table", Key: []byte("unrelated")})
+	put(t, cl, &kgo.Record{Topic: "table", Key: []byte("k"), Value: []byte("newer")}, dead(0, nil))
+	var ending sync.WaitGroup
+	defer ending.Wait()
+	cluster.ControlKey(int16(kmsg.Fetch), func(q kmsg.Request) (kmsg.Response, error, bool) {
+		if topics := q.(*kmsg.FetchRequest).Topics; len(topics) > 0 && topics[0].TopicID == table.ID {
+			cluster.DropControl()
+			ending.Go(func() { _ = other.EndTransaction(t.Context(), kgo.TryAbort) }) // the redrive fails if this does
+		}
+		return nil, nil, false
+	})
+	returns(t, 0, Options{Client: opts, To: "table"})
 }
