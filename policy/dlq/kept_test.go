@@ -177,3 +177,16 @@ func TestLapsedBeforeTheLimitIsKnown(t *testing.T) {
 		}
 	}
 }
+
+func TestLapsedMarkerWithoutSource(t *testing.T) {
+	r := newRig(t)
+	r.start(map[string]any{"infer": true, "budget": "5s"})
+	l := r.lapse(0, 5)
+	l.Acquired[0].Last, l.Markers = 1, []int64{0}
+	r.policy.Delivered(&l.Delivery)
+	l.Markers = nil
+	r.policy.Lapsed(l)
+	if offset := header(r.letters("dlq.orders", 1)[0], "__dlq.errors.offset"); offset != "1" {
+		t.Errorf("a dead letter for offset %s", offset)
+	}
+}

@@ -2,8 +2,10 @@ package dlq
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/source"
@@ -21,6 +23,16 @@ type archivedRun struct {
 	existed  bool // each offset had a record
 }
 
+// marker is a transaction marker in a delivery that may be the last. When its lease lapses, the proxy may no longer
+// have the batches, and there may be no source to ask.
+type marker struct {
+	topic     codec.UUID
+	partition int32
+	offset    int64
+}
+
+const markersKept = 10_000
+
 // Delivered starts to read the settings of the group, so that its delivery limit is known when a last delivery
 // lapses. It returns at once.
 func (p *Policy) Delivered(d *policy.Delivery) {
@@ -28,6 +40,11 @@ func (p *Policy) Delivered(d *policy.Delivery) {
 		p.deps.Limits.Delivered(d)
 	}
 	p.groups.ahead(d.Group)
+	if slices.ContainsFunc(d.Acquired, func(a policy.Acquisition) bool { return a.DeliveryCount >= policy.MinDeliveryLimit }) {
+		for _, offset := range d.Markers {
+			p.markers.Add(marker{d.TopicID, d.Partition, offset}, struct{}{})
+		}
+	}
 }
 
 // Lapsed handles leases that ended without an acknowledgement. It returns at once. If the program does not call it, the
@@ -86,7 +103,9 @@ func (p *Policy) lose(r *archivedRun) {
 	}
 	write := p.config.Infer || r.letter.Reason != letter.LockExpiredAtLimit
 	for n := 0; (write || !r.existed) && n < p.config.MaxLetters && r.letter.Offset <= r.last && p.tasks.ctx.Err() == nil; n++ {
-		if one := r.letter; write && !p.infer(&one, r, fetch) || !write && payload(ctx, r.records, &one, fetch, false) {
+		switch one := r.letter; {
+		case p.markers.Contains(marker{one.TopicID, one.Partition, one.Offset}):
+		case write && !p.infer(&one, r, fetch), !write && payload(ctx, r.records, &one, fetch, false):
 			p.metrics.lostWithout.Inc()
 		}
 		r.letter.Offset++

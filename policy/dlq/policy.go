@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -57,6 +58,7 @@ type Policy struct {
 	reasons *reasons
 	notices *notifier
 	recent  *recentLetters
+	markers *lru.Cache[marker, struct{}]
 
 	archived, rechecks *workQueue[archivedRun]
 	cancellations      *workQueue[cancellation]
@@ -96,6 +98,7 @@ func New(ctx context.Context, name string, config []byte, deps Deps) (*Policy, e
 func (p *Policy) open() (err error) {
 	c := &p.config
 	p.metrics, p.notices, p.recent = newMetrics(p), newNotifier(&p.deps), newRecentLetters()
+	p.markers, _ = lru.New[marker, struct{}](markersKept) // fails only for sizes below 1
 	p.archived = &workQueue[archivedRun]{tasks: p.tasks, handle: p.loseAll}
 	p.rechecks = &workQueue[archivedRun]{tasks: p.tasks, handle: p.recheckAll}
 	p.cancellations = &workQueue[cancellation]{tasks: p.tasks, handle: p.writeCancellations}
