@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/plugin"
@@ -22,7 +23,7 @@ func TestPluginsDieWithAckproxy(t *testing.T) {
 	if gateway.Direct() {
 		t.Skip("there is no ackproxy to kill")
 	}
-	broker, err := net.Listen("tcp", "127.0.0.1:0") // it does not need to answer
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +31,7 @@ func TestPluginsDieWithAckproxy(t *testing.T) {
 	for name, make := range map[string]func(testing.TB) host.Spec{"go": plugin.Go, "python": plugin.Python} {
 		t.Run(name, func(t *testing.T) {
 			g, err := gateway.Start(t.Context(), gateway.Options{
-				Upstream: broker.Addr().String(), Brokers: 1, Dir: dir(t), Args: policies(t, make(t), "orders"),
+				Upstream: broker.ListenAddrs()[0], Brokers: 1, Dir: dir(t), Args: policies(t, make(t), "orders"),
 			})
 			if err != nil {
 				t.Fatal(err)
