@@ -9,10 +9,14 @@ import (
 
 	"github.com/ackproxy/ackproxy/bench/internal/epoll"
 	"github.com/ackproxy/ackproxy/bench/internal/frames"
+	"github.com/ackproxy/ackproxy/codec"
 )
 
 // kind is the kind of a request: its key and version.
 type kind struct{ key, version int16 }
+
+// noVersions answers ackproxy's readiness probe: ApiVersions v3, without an error and without APIs.
+var noVersions = []byte{3: 12, 10: 1, 15: 0}
 
 // conn is one connection. ids has the requests that wait for their answers. All are of the same kind.
 type conn struct {
@@ -43,6 +47,7 @@ func Run(ports []uint16, ready func(), report func(error)) error {
 	for _, p := range frames.All() {
 		l.answers[kind{p.Key, p.Version}] = epoll.NewTrain(p.Response, frames.ResponseID)
 	}
+	l.answers[kind{codec.KeyApiVersions, 3}] = epoll.NewTrain(noVersions, frames.ResponseID)
 	var err error
 	if l.poll, err = epoll.New(); err != nil {
 		return err
