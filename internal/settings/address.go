@@ -64,10 +64,13 @@ func separatesBrokers(r rune) bool { return r == ',' || unicode.IsSpace(r) }
 // SplitBrokers splits a list of addresses at commas and white space, and drops empty entries.
 func SplitBrokers(list string) []string { return strings.FieldsFunc(list, separatesBrokers) }
 
-// ParseBrokers reads lists of addresses, as flags and variables have them.
+// ParseBrokers reads lists of addresses, as flags have them. Without a port, it is 9092.
 func ParseBrokers(lists ...string) ([]HostPort, error) {
 	var all []HostPort
 	for _, text := range SplitBrokers(strings.Join(lists, ",")) {
+		if addr := HostPort(text).Addr(); !isNumber(addr) && (!strings.Contains(addr, ":") || strings.HasSuffix(addr, "]")) {
+			text = strings.TrimSuffix(text, "/") + ":9092"
+		}
 		var h HostPort
 		if err := h.UnmarshalText([]byte(text)); err != nil {
 			return nil, err

@@ -16,7 +16,8 @@ func TestBrokers(t *testing.T) {
 		"kafka+ssl://a:1":           "[a:1] true",
 		"ssl://a:1,PLAINTEXT://b:2": "asks for TLS",
 		"https://a:1":               "not the address of a broker",
-		"SSL://a":                   "missing port",
+		"SSL://a,[::1]":             "[a:9092 [::1]:9092] true",
+		"9092":                      "has no host",
 		"${KAFKA}:1":                "not allowed",
 		" , ":                       "no broker",
 	} {
