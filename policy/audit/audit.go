@@ -62,6 +62,7 @@ type Auditor struct {
 	stream  string
 	journal *journalFiles
 	intents intents
+	counter counter
 	queue   *queue
 	writer  *writer
 	metrics *metrics
@@ -125,6 +126,7 @@ func build(cfg Config, s seams) (*Auditor, error) {
 		return nil, err
 	}
 	a.writer = newWriter(cfg, a, outs, s)
+	a.counter.writer = writer{formatter: a.writer.formatter, metrics: m, recent: new(recent)}
 	a.intents.init(a.writer.formatter)
 	start := append([]Field{{"sinks", sinkNames(cfg.Sinks)}, {"pid", os.Getpid()}}, found(outs)...)
 	if cfg.Digest.Every > 0 && len(outs) > 0 {
@@ -204,16 +206,23 @@ const (
 // dropped. A request that acknowledges nothing and does not close a session has no events.
 func (a *Auditor) Observe(o *policy.Outcome) {
 	it := item{outcome: o, seen: seen(o)}
-	it.cost, it.large = cost(o)
+	if a.journal.intents != nil {
+		if it.draft = a.intents.take(o); it.draft != nil {
+			it.intent = it.draft.intent
+		}
+	}
+	if it.cost, it.large = it.draft.costOf(o); a.countNow(&it) {
+		return
+	}
 	if c := o.Request.Conn; c != nil {
 		it.from = c.ID
 	}
-	it.intent = a.intents.take(o)
 	o.Retain() // the writer calls Release
 	if a.queue.put(it) {
 		return
 	}
 	o.Release()
+	it.draft.release()
 	if it.intent != nil && a.queue.put(item{intent: it.intent}) { // only the answer is lost
 		return
 	}

@@ -60,6 +60,10 @@ func (f *formatter) open(dst []byte, typ eventType, part, parts int) []byte {
 
 // exchange appends when, where and who: all members before "target".
 func (f *formatter) exchange(dst []byte, o *policy.Outcome) []byte {
+	return f.actor(f.proxy(f.times(dst, o), o.Request.Conn), &o.Request)
+}
+
+func (f *formatter) times(dst []byte, o *policy.Outcome) []byte {
 	r := &o.Request
 	dst = append(dst, `,"time":{"request":`...)
 	dst = f.stamp.append(dst, r.Received)
@@ -75,9 +79,7 @@ func (f *formatter) exchange(dst []byte, o *policy.Outcome) []byte {
 		dst = append(dst, `,"took_ms":`...)
 		dst = appendMillis(dst, at.Sub(r.Received))
 	}
-	dst = append(dst, '}')
-	dst = f.proxy(dst, r.Conn)
-	return f.actor(dst, r)
+	return append(dst, '}')
 }
 
 func (f *formatter) proxy(dst []byte, c *policy.Conn) []byte {

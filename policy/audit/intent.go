@@ -18,22 +18,22 @@ type intents struct {
 	drafters sync.Pool // of *writer
 
 	mu   sync.Mutex
-	open map[*policy.Outcome]*journal.Intent
+	open map[*policy.Outcome]*draft
 }
 
 // init takes a formatter that was not used yet.
 func (s *intents) init(f formatter) {
-	s.open = map[*policy.Outcome]*journal.Intent{}
+	s.open = map[*policy.Outcome]*draft{}
 	s.drafters.New = func() any { return &writer{formatter: f, draft: true, metrics: &metrics{}} }
 }
 
-// take removes and returns the intent of an outcome, or nil.
-func (s *intents) take(o *policy.Outcome) *journal.Intent {
+// take removes and returns the draft of an outcome, or nil.
+func (s *intents) take(o *policy.Outcome) *draft {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	in := s.open[o]
+	d := s.open[o]
 	delete(s.open, o)
-	return in
+	return d
 }
 
 // Intend writes the acknowledgements of a request to the journal. Observe must get the outcome later. Intend returns an
@@ -61,11 +61,13 @@ func (a *Auditor) Intend(o *policy.Outcome) error {
 func (a *Auditor) addIntent(o *policy.Outcome) error {
 	w := a.intents.drafters.Get().(*writer)
 	defer a.intents.drafters.Put(w)
-	_, large := cost(o)
-	w.buf = w.buf[:0]
-	w.outcome(o, large)
+	d := drafts.Get().(*draft)
+	d.cost, d.large = cost(o)
+	w.buf, w.current = w.buf[:0], d
+	w.outcome(o, d.large)
 	w.join.reset() // it points into the frame
 	if len(w.buf) == 0 {
+		d.release()
 		return nil
 	}
 	conn := ""
@@ -74,11 +76,12 @@ func (a *Auditor) addIntent(o *policy.Outcome) error {
 	}
 	in, err := a.journal.intents.Add(w.buf, conn, seen(o))
 	if err != nil {
+		d.release()
 		return err
 	}
 	a.intents.mu.Lock()
 	defer a.intents.mu.Unlock()
-	a.intents.open[o] = in
+	d.intent, a.intents.open[o] = in, d
 	return nil
 }
 
@@ -125,9 +128,7 @@ func (w *writer) resolve(earlier int) {
 	if slices.ContainsFunc(w.outs, func(o *output) bool { return len(o.held) == 0 }) {
 		keep = 0
 	}
-	for _, in := range w.unresolved[keep:] {
-		w.journal.failed(w.journal.intents.Resolve(in))
-	}
+	w.journal.failed(w.journal.intents.Resolve(w.unresolved[keep:]...))
 	w.unresolved = w.unresolved[:keep]
 }
 

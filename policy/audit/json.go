@@ -140,9 +140,6 @@ func (s *stamper) append(dst []byte, t time.Time) []byte {
 		s.text = t.UTC().AppendFormat(s.text[:0], `"2006-01-02T15:04:05.`)
 	}
 	dst = append(dst, s.text...)
-	us := t.Nanosecond() / 1000
-	for div := 100_000; div > 0; div /= 10 {
-		dst = append(dst, byte('0'+us/div%10))
-	}
-	return append(dst, `Z"`...)
+	us := uint32(t.Nanosecond()) / 1000
+	return append(dst, byte('0'+us/1e5), byte('0'+us/1e4%10), byte('0'+us/1e3%10), byte('0'+us/100%10), byte('0'+us/10%10), byte('0'+us%10), 'Z', '"')
 }

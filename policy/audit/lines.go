@@ -121,6 +121,7 @@ func (j *joiner) each(head *entry, visit func(asked)) (sum totals) {
 
 // partition writes the event for one partition. If policies forwarded a part and withheld the rest, it writes two.
 func (w *writer) partition(o *policy.Outcome, head *entry, top *verdict) {
+	w.name, _ = w.topic(head.topic)
 	w.series = w.seriesOf(o, head, top)
 	w.judge(o, head)
 	for _, kind := range w.odd {
@@ -157,8 +158,7 @@ func (w *writer) seriesOf(o *policy.Outcome, head *entry, top *verdict) *series 
 	if head.held == nil && (top.state != accepted || !head.answered || head.code != 0) {
 		return w.metrics.unconfirmed
 	}
-	name, _ := w.topic(head.topic)
-	return w.metrics.find(o.Request.GroupID, name)
+	return w.metrics.find(o.Request.GroupID, w.name)
 }
 
 // count adds an event to the metrics.
@@ -175,15 +175,23 @@ func (w *writer) ackLines(o *policy.Outcome, head *entry, v *verdict) totals {
 	line := len(w.buf)
 	w.buf = w.open(w.buf, shareAck, 0, 0)
 	middle := len(w.buf)
-	w.buf = w.exchange(w.buf, o)
+	w.buf = w.times(w.buf, o)
+	start, end := len(w.buf), line+maxLine-tailRoom-len(w.effects)-len(w.letters)
+	if b := w.draftedBody(head, end-start); b != nil {
+		w.buf = w.ackTail(append(w.buf, w.current.text[b.from:b.to]...), o, b.records, v)
+		w.line(shareAck, 1, o)
+		return b.sum
+	}
+	w.buf = w.actor(w.proxy(w.buf, o.Request.Conn), &o.Request)
 	w.buf = w.target(w.buf, &o.Request, &head.target)
 	w.buf = w.request(w.buf, shareAck, o)
 	w.buf = w.ack(w.buf, o, head)
 	p := &w.page
 	*p = pages{dst: w.buf, start: len(w.buf), parts: 1, scratch: p.scratch}
-	p.room = maxLine - tailRoom - len(w.effects) - len(w.letters) - (p.start - line)
+	p.room = end - p.start
 	sum := w.join.each(head, p.add)
 	if p.parts == 1 {
+		w.keepBody(head, p.dst[start:], &sum)
 		w.buf = w.ackTail(p.dst, o, p.records, v)
 		w.line(shareAck, 1, o)
 		return sum

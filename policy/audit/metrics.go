@@ -20,8 +20,9 @@ const (
 )
 
 // metrics are the metrics of one auditor. It finds each series once and keeps it, so that counting needs no allocation.
-// Only the writing goroutine counts acknowledgements.
 type metrics struct {
+	counting sync.Mutex // held while an outcome is counted; guards the series
+
 	acksVec, failuresVec, anomaliesVec, editsVec *prometheus.CounterVec // nil if another auditor counts these
 
 	written, dropped    prometheus.Counter

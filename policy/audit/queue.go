@@ -16,6 +16,7 @@ type item struct {
 	outcome *policy.Outcome
 	lease   *lease
 	intent  *journal.Intent // of the outcome; alone if the outcome did not fit
+	draft   *draft          // of the intent
 	control *control
 	gap     *loss
 	reopen  bool

@@ -28,7 +28,7 @@ func (r *recent) write(p []byte, lines uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ring == nil {
-		r.ring = make([]byte, r.size)
+		r.ring = r.allocate()
 	}
 	r.lines += lines
 	for len(p) > 0 {

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -48,7 +49,7 @@ func (m *metrics) find(group []byte, topic string) *series {
 			m.groups[name] = g
 		}
 	}
-	s, ok := g.topics[topic]
+	s, ok := g.topics[cmp.Or(topic, unknownLabel)]
 	if !ok {
 		name := label(topic)
 		if s, ok = g.topics[name]; !ok {

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// flushAt is the size of the lines, in bytes, that triggers a write.
+	// flushAt is the size of the lines, in bytes, that triggers a write. Larger writes are no faster: what costs most is
+	// that the writer wakes up, and the kernel then moves threads between cores.
 	flushAt = 64 << 10
 	// takeUpTo is the number of items taken from the queue at a time.
 	takeUpTo = 128
@@ -23,11 +24,13 @@ const (
 // writer takes items from the queue, and writes their lines. Only the goroutine of run uses it, except for the atomics.
 type writer struct {
 	formatter
-	join   joiner
-	page   pages
-	series *series        // of the current partition
-	odd    []string       // anomalies of the current event
-	holder policy.Request // says which member held the current lease
+	join    joiner
+	page    pages
+	series  *series        // of the current partition
+	name    string         // of the current topic; empty if unknown
+	current *draft         // of the current outcome; may be nil
+	odd     []string       // anomalies of the current event
+	holder  policy.Request // says which member held the current lease
 
 	queue   *queue
 	metrics *metrics
@@ -110,13 +113,17 @@ func (w *writer) item(it item) {
 	case it.outcome != nil:
 		if w.ctx.Err() == nil {
 			if !w.shed(&it) {
+				w.current = it.draft
+				w.metrics.counting.Lock()
 				w.outcome(it.outcome, it.large)
+				w.metrics.counting.Unlock()
 			}
 			if it.intent != nil {
 				w.unresolved = append(w.unresolved, it.intent)
 			}
 		}
 		it.outcome.Release()
+		it.draft.release()
 	case w.ctx.Err() != nil:
 	case !w.active():
 	case it.start:

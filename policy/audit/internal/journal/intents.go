@@ -7,7 +7,6 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
-	"os"
 	"slices"
 	"sync"
 )
@@ -31,7 +30,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // A connection may use as many slots as it leaves free for all others. Intents without a known delivery, which a
 // client may have invented, get only half of that, and together at most half of the file.
 type Intents struct {
-	file *os.File
+	file mappedFile
 
 	mu      sync.Mutex
 	limit   int            // slots that may be in use
@@ -57,7 +56,7 @@ func (d *Dir) Intents(maxBytes int64) (*Intents, []*Intent, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	s := &Intents{file: f, limit: int(maxBytes / slotSize), used: map[string]int{}}
+	s := &Intents{file: mappedFile{File: f}, limit: int(maxBytes / slotSize), used: map[string]int{}}
 	open, err := s.load()
 	if err == nil && len(open) == 0 {
 		s.size, s.free, err = 0, nil, f.Truncate(0)
@@ -65,6 +64,7 @@ func (d *Dir) Intents(maxBytes int64) (*Intents, []*Intent, error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, f.Close())
 	}
+	s.file.memory = mapShared(f, maxBytes)
 	return s, open, nil
 }
 
@@ -88,7 +88,7 @@ func parseSlot(b []byte) (s slot, data []byte, ok bool) {
 
 func (s *Intents) load() (open []*Intent, err error) {
 	found := map[uint64][]slot{}
-	r, b := bufio.NewReaderSize(s.file, 64<<10), make([]byte, slotSize)
+	r, b := bufio.NewReaderSize(s.file.File, 64<<10), make([]byte, slotSize)
 	for ; ; s.size++ {
 		n, err := io.ReadFull(r, b)
 		if err == io.EOF {
@@ -136,7 +136,7 @@ func (s *Intents) Add(data []byte, conn string, seen bool) (*Intent, error) {
 		le.PutUint32(b[16:], uint32(part))
 		le.PutUint32(b[20:], uint32(len(in.slots)))
 		le.PutUint32(b[:], crc32.Checksum(b[4:slotHeader+n], castagnoli))
-		if _, err := s.file.WriteAt(b[:slotHeader+n], int64(at)*slotSize); err != nil {
+		if err := s.file.store(b[:slotHeader+n], int64(at)*slotSize); err != nil {
 			s.release(in)
 			return nil, err
 		}
@@ -170,15 +170,19 @@ func (s *Intents) reserve(in *Intent, n int) bool {
 	return true
 }
 
-func (s *Intents) release(in *Intent) {
+func (s *Intents) release(all ...*Intent) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.free = append(s.free, in.slots...)
-	if !in.seen {
-		s.claimed -= len(in.slots)
-	}
-	if s.used[in.conn] -= len(in.slots); s.used[in.conn] <= 0 {
-		delete(s.used, in.conn)
+	for _, in := range all {
+		s.free = append(s.free, in.slots...)
+		if !in.seen {
+			s.claimed -= len(in.slots)
+		}
+		if left := s.used[in.conn] - len(in.slots); left > 0 {
+			s.used[in.conn] = left
+		} else {
+			delete(s.used, in.conn)
+		}
 	}
 }
 
@@ -198,10 +202,12 @@ func (s *Intents) Read(in *Intent) (all []byte, err error) {
 
 var zeroHeader [slotHeader]byte
 
-// Resolve removes an intent. After an error, the next process may still find it.
-func (s *Intents) Resolve(in *Intent) error {
-	_, err := s.file.WriteAt(zeroHeader[:], int64(in.slots[0])*slotSize)
-	s.release(in)
+// Resolve removes intents. After an error, the next process may still find some.
+func (s *Intents) Resolve(all ...*Intent) (err error) {
+	for _, in := range all {
+		err = cmp.Or(err, s.file.store(zeroHeader[:], int64(in.slots[0])*slotSize))
+	}
+	s.release(all...)
 	return err
 }
 
