@@ -18,7 +18,7 @@ BUILT     ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 NEXT       = $(shell sed -n 's/^version: //p' helm/ackproxy/Chart.yaml)
 DIST_VERSION = $(if $(findstring .,$(VERSION)),$(VERSION:v%=%),$(NEXT)-dev.$(BUILT).g$(subst -,.,$(VERSION)))
 
-.PHONY: install test-all test-race background-checks test-dist compat gofmt vet staticcheck lint-scripts lint-workflows dist
+.PHONY: install test-all test-race test-allocations background-checks test-dist compat gofmt vet staticcheck lint-scripts lint-workflows dist
 .PHONY: help build test lint golden docs bench fuzz e2e plugin-kill withhold crash restart audit-truth chaos-table cover image
 
 help: ## list the targets
@@ -43,7 +43,11 @@ test-race:
 
 # These mostly compile, so they use the time in which the tests wait.
 background-checks:
-	nice -n 19 $(MAKE) -k lint lint-scripts lint-workflows dist NATIVE=1
+	nice -n 19 $(MAKE) -k lint lint-scripts lint-workflows dist test-allocations NATIVE=1
+
+# The race detector empties pools at random, so allocations are counted without it.
+test-allocations:
+	CGO_ENABLED=0 go test -trimpath -run Allocations ./proxy
 
 test-dist: ## run ackproxy from the packages that make dist has built, and from go install
 	go test -tags dist -count 1 ./packaging

@@ -34,7 +34,10 @@ const fewPartitions = 16
 // request names a partition several times, the last entry counts, as it does for the broker. If that entry has no
 // batches, the partition is left out. Each piece covers as many offsets with the same type as possible. The only
 // possible error is a TooManyPiecesError.
-func Asked(r *Request) ([]Decided, error) {
+func Asked(r *Request) ([]Decided, error) { return AskedInto(r, nil, nil) }
+
+// AskedInto is like Asked, but the result uses the memory of the two slices if their capacity is sufficient.
+func AskedInto(r *Request, all []Decided, pieces []Piece) ([]Decided, error) {
 	partitions, runs := measure(r)
 	if runs > MaxPieces {
 		return nil, &TooManyPiecesError{runs}
@@ -42,7 +45,10 @@ func Asked(r *Request) ([]Decided, error) {
 	if partitions == 0 {
 		return nil, nil
 	}
-	decided, pieces := entries{all: make([]Decided, 0, partitions)}, make([]Piece, 0, runs)
+	if cap(all) < partitions || cap(pieces) < runs {
+		all, pieces = make([]Decided, 0, partitions), make([]Piece, 0, runs)
+	}
+	decided, pieces := entries{all: all[:0]}, pieces[:0]
 	highest := highestType(r)
 	for t := range r.Topics.All() {
 		for p := range t.Partitions.All() {
@@ -61,7 +67,7 @@ func Asked(r *Request) ([]Decided, error) {
 			decided.add(d)
 		}
 	}
-	return fitted(decided.left(), partitions, cap(pieces)), nil
+	return fitted(decided.left(), partitions, runs), nil
 }
 
 // fitted copies the remaining entries to smaller memory if much of the memory is unused. entries and pieces say how

@@ -31,7 +31,7 @@ type Answer struct {
 	Reply   policy.Reply // the results of acknowledgements
 	Listed  int          // how many brokers a Metadata answer has named
 	Removed []int32      // brokers that clients cannot reach
-	leaders []leaderAt   // where current leaders are written; only for frames that are in memory as a whole
+	leaders []leaderAt   // where current leaders are written; collected only if it is not nil
 }
 
 // NamesBrokers reports whether answers with this key and version may contain a broker's address.
@@ -93,12 +93,23 @@ func (a *Answer) tailed(frame []byte, body int) ([]byte, error) {
 	}
 	t.endpoints = relocate(a, t.endpoints, (*endpoint).address)
 	out := t.append(slices.Clone(frame[:s.at]), 0)
-	for _, l := range a.leaders {
+	for _, l := range a.findLeaders(frame, body) {
 		if slices.Contains(a.Removed, l.id) {
 			copy(out[l.at:], "\xff\xff\xff\xff\xff\xff\xff\xff") // no leader, no epoch
 		}
 	}
 	return sized(out), nil
+}
+
+// findLeaders returns the current leaders in a frame that was read without an error, if a broker was removed. That is
+// rare, so a second walk costs less than collecting them from every answer.
+func (a *Answer) findLeaders(frame []byte, body int) []leaderAt {
+	if len(a.Removed) == 0 {
+		return nil
+	}
+	again := Answer{Key: a.Key, Version: a.Version, leaders: []leaderAt{}}
+	_ = again.walk(&scanner{p: frame, at: body})
+	return again.leaders
 }
 
 // Stream does the same as Edit for a frame of size bytes that is too large for memory. Its records pass unchanged. The

@@ -17,7 +17,7 @@ import (
 
 // walked reads the body of an answer, and returns the result and the tail.
 func walked(key, version int16, body []byte) (*Answer, *tail, error) {
-	a := &Answer{Key: key, Version: version, Collect: true, Delivers: &leases.Answer{}}
+	a := &Answer{Key: key, Version: version, Collect: true, Delivers: &leases.Answer{}, leaders: []leaderAt{}}
 	s := &scanner{p: body}
 	if err := a.walk(s); err != nil {
 		return nil, nil, err

@@ -32,7 +32,11 @@ type tagged struct {
 // readTail reads the end of an answer. Bytes that are left over are an error, because they could contain a broker's
 // address.
 func readTail(key int16, p []byte) (*tail, error) {
-	t := &tail{inTag: key != codec.KeyShareFetch}
+	t := &tail{inTag: key != codec.KeyShareFetch} // stays on the stack as long as this function is inlined
+	return t, t.read(p)
+}
+
+func (t *tail) read(p []byte) error {
 	s := &scanner{p: p}
 	if !t.inTag {
 		t.readEndpoints(s)
@@ -48,7 +52,7 @@ func readTail(key int16, p []byte) (*tail, error) {
 	if s.err == nil && s.at != len(p) {
 		s.err = fmt.Errorf("%w: %d bytes left after the body", ErrBad, len(p)-s.at)
 	}
-	return t, s.err
+	return s.err
 }
 
 func (t *tail) readEndpoints(s *scanner) {

@@ -16,7 +16,7 @@ func (a *Answer) leader(s *scanner) {
 	at := s.at
 	id := s.int32()
 	s.int32() // leader epoch
-	if s.window == nil && s.err == nil && id != -1 {
+	if a.leaders != nil && s.err == nil && id != -1 {
 		a.leaders = append(a.leaders, leaderAt{at, id})
 	}
 	s.tags(nil)

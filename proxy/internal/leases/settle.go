@@ -1,10 +1,26 @@
 package leases
 
 import (
+	"sync"
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
 )
+
+// askedBuffer has room for the acknowledgements of a usual request.
+type askedBuffer struct {
+	partitions [8]policy.Decided
+	pieces     [32]policy.Piece
+}
+
+var askedBuffers = sync.Pool{New: func() any { return new(askedBuffer) }}
+
+// read returns what a request acknowledges. A request with too many pieces settles nothing, and its leases stay until
+// their locks end.
+func (b *askedBuffer) read(r *policy.Request) []policy.Decided {
+	asked, _ := policy.AskedInto(r, b.partitions[:], b.pieces[:])
+	return asked
+}
 
 // Settle notes what a broker's answer says about acknowledgements, and about the end of a share session. Records that
 // were delivered after the request had passed are not affected.
@@ -20,7 +36,9 @@ func (m *Member) Settle(o *policy.Outcome) {
 	if o.Decision != nil {
 		asked = o.Decision.Partitions
 	} else if applied && len(r.Held) > 0 {
-		asked, _ = policy.Asked(r) // a request with too many pieces settles nothing, and its leases stay until their locks end
+		b := askedBuffers.Get().(*askedBuffer)
+		defer askedBuffers.Put(b)
+		asked = b.read(r)
 	}
 	t := m.connection.tracker
 	t.mu.Lock()
@@ -51,7 +69,9 @@ func (m *Member) Presume(r *policy.Request) {
 	if r.Carrier == policy.TxnShareAcknowledge || !m.connection.Holds() {
 		return
 	}
-	asked, _ := policy.Asked(r)
+	b := askedBuffers.Get().(*askedBuffer)
+	defer askedBuffers.Put(b)
+	asked := b.read(r)
 	t := m.connection.tracker
 	t.mu.Lock()
 	defer t.unlock()
