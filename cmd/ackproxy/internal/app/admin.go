@@ -19,7 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
-// AdminServer serves the admin port: probes, metrics, recent events and the live page. It owns its listener.
+// AdminServer serves the admin port: probes, metrics, profiles, recent events and the live page. It owns its listener.
 type AdminServer struct {
 	listener net.Listener
 	http     http.Server
@@ -44,6 +44,7 @@ func newAdminServer(ln net.Listener, a *App) *AdminServer {
 	open := func(ctx context.Context) auditlog.Source { return auditlog.Follow(ctx, a.logs[0].to.Follow()) }
 	live.New(live.Config{Open: open, About: a.about, Notes: a.notes}).Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)
 	a.serveChaos(mux)
+	servePprof(mux)
 	return NewHTTPServer(ln, mux)
 }
 

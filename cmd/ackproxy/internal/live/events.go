@@ -17,13 +17,18 @@ const mostFollowers = 16
 // header must be one too, because otherwise a web site could make a browser send the request.
 func Local(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		own, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
-		if own == nil || !loopback(own.String()) || !loopback(r.RemoteAddr) || !loopback(r.Host) {
+		if !IsLocal(r) {
 			http.Error(w, "only users of this machine can read this: use kubectl port-forward or ssh -L and connect to localhost, or set admin.readable_from: anywhere", http.StatusForbidden)
 			return
 		}
 		next(w, r)
 	}
+}
+
+// IsLocal reports whether Local would serve a request.
+func IsLocal(r *http.Request) bool {
+	own, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	return own != nil && loopback(own.String()) && loopback(r.RemoteAddr) && loopback(r.Host)
 }
 
 // loopback reports whether an address, with or without a port, is a loopback address.

@@ -88,7 +88,8 @@ func TestEventsFromElsewhere(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := clitest.Start(t, "-c", file, "--upstream", clitest.Cluster(t))
-		for path, closed := range map[string]bool{"/events": closed, "/": closed, "/live": closed, "/explain": closed, "/livez": false, "/metrics": false} {
+		for path, closed := range map[string]bool{"/events": closed, "/": closed, "/live": closed, "/explain": closed, "/livez": false, "/metrics": false,
+			"/debug/pprof/heap": true} {
 			r, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+p.Admin+path, nil)
 			if err != nil {
 				t.Fatal(err)
