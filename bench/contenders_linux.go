@@ -111,11 +111,12 @@ func installCommand(ctx context.Context, args []string) error {
 	_, envoyErr := peer.Envoy(ctx, true)
 	_, kroxyliciousErr := peer.Kroxylicious(ctx, true, false)
 	_, haproxyErr := peer.HAProxy()
+	_, kafkaErr := kafka.Jars(ctx, kafkaVersion)
 	missing := 0
 	for _, r := range []struct {
 		name string
 		err  error
-	}{{"haproxy", haproxyErr}, {"envoy", envoyErr}, {"kroxylicious", kroxyliciousErr}} {
+	}{{"haproxy", haproxyErr}, {"envoy", envoyErr}, {"kroxylicious", kroxyliciousErr}, {"kafka", kafkaErr}} {
 		if r.err != nil {
 			missing++
 			fmt.Fprintf(os.Stderr, "MISSING: %s: %v\n", r.name, r.err)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -48,11 +47,7 @@ func (f *flow) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, f.window+flowWarm+time.Minute)
 	defer cancel()
 	f.base = time.Now()
-	// Relays do not change the brokers' addresses in answers. So all connections go to the contender, whatever address
-	// the client wants.
-	through := kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, f.seeds)
-	})
+	through := dialOnly(f.seeds)
 	producer, err := kgo.NewClient(kgo.SeedBrokers(f.seeds), through, kgo.DefaultProduceTopic(f.topic), kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.MaxBufferedRecords(ahead))
 	if err != nil {

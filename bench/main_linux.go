@@ -3,6 +3,7 @@
 //
 //	go run ./bench                       all contenders, about 20 minutes
 //	go run ./bench -short                the same in about two minutes
+//	go run ./bench headline              the default configuration, about 10 minutes
 //	go run ./bench install               fetch the contenders from Maven Central and PyPI
 //	go run ./bench compare A.json B.json compare two runs, and show which differences are significant
 //	go run ./bench kafka                 a real broker and real clients, direct and through ackproxy
@@ -27,6 +28,7 @@ import (
 var commands = map[string]func(context.Context, []string) error{
 	"compare":      compareCommand,
 	"dlq":          dlqCommand,
+	"headline":     headlineCommand,
 	"install":      installCommand,
 	"kafka":        kafkaCommand,
 	"sni":          sniCommand,

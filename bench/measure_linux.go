@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/bench/internal/frames"
 	"github.com/ackproxy/ackproxy/bench/internal/load"
 	"github.com/ackproxy/ackproxy/bench/internal/peer"
 	"github.com/ackproxy/ackproxy/bench/internal/proc"
@@ -19,18 +19,13 @@ func (b *bench) run(ctx context.Context, chosen []workload, idle bool) error {
 	for _, w := range chosen {
 		b.report.Workloads = append(b.report.Workloads, w.describe())
 	}
-	if err := b.warmUp(ctx); err != nil {
+	if err := b.warmUp(ctx, chosen); err != nil {
 		return err
 	}
-	for round := range b.rounds {
-		for i, w := range chosen {
-			for _, at := range b.random.Perm(len(b.peers)) {
-				r := b.running[b.peers[at].Name]
-				b.say.now("round %d of %d, workload %d of %d: %s, %s", round+1, b.rounds, i+1, len(chosen), w.name, r.Name)
-				if err := b.measure(ctx, r, w); err != nil {
-					return err
-				}
-			}
+	budgets := append(report.Budgets("ackproxy", "ackproxy-metrics", "ackproxy-audit"), report.TLSBudgets("ackproxy-tls")...)
+	for _, w := range chosen {
+		if err := b.repeat(w.name, b.peers, budgets, func(r *peer.Running) error { return b.measure(ctx, r, w) }); err != nil {
+			return err
 		}
 	}
 	b.syscalls(ctx, chosen)
@@ -41,6 +36,25 @@ func (b *bench) run(ctx context.Context, chosen []workload, idle bool) error {
 	b.report.Seconds = time.Since(b.report.Started).Seconds()
 	b.say.done()
 	return ctx.Err()
+}
+
+// repeat lets the contenders take turns in random order. It adds rounds until the ratios of the workload are precise,
+// or the time for that is over.
+func (b *bench) repeat(name string, peers []*peer.Peer, budgets []report.Budget, measure func(*peer.Running) error) error {
+	imprecise := func(goal report.Budget) bool { return goal.Workload == name && !goal.Precise(b.report) }
+	var end time.Time
+	for round := 1; round <= b.rounds || time.Now().Before(end) && slices.ContainsFunc(budgets, imprecise); round++ {
+		for _, at := range b.random.Perm(len(peers)) {
+			b.say.now("%s, round %d: %s", name, round, peers[at].Name)
+			if err := measure(b.running[peers[at].Name]); err != nil {
+				return err
+			}
+		}
+		if round == b.rounds {
+			end = time.Now().Add(b.extend)
+		}
+	}
+	return nil
 }
 
 // spec returns the load for a workload and a contender.
@@ -117,8 +131,8 @@ func figuresOf(r load.Result, w workload, proxied bool) map[report.Metric]float6
 	return f
 }
 
-// warmUp sends some load of every kind to the contenders that need it.
-func (b *bench) warmUp(ctx context.Context) error {
+// warmUp sends each workload to the contenders that need it.
+func (b *bench) warmUp(ctx context.Context, chosen []workload) error {
 	for _, p := range b.peers {
 		if p.Warm == 0 {
 			continue
@@ -127,10 +141,10 @@ func (b *bench) warmUp(ctx context.Context) error {
 		if d < p.Warm {
 			b.report.Findings = append(b.report.Findings, fmt.Sprintf("%s had %v of load before the first round; it gets better up to %v", p.Name, d, p.Warm))
 		}
-		for _, kind := range frames.Kinds {
+		for _, w := range chosen {
 			b.say.now("warming up %s, %v", p.Name, d)
-			s := b.spec(b.running[p.Name], workload{kind: kind, conns: 16, depth: 1})
-			s.Run = d / time.Duration(len(frames.Kinds))
+			s := b.spec(b.running[p.Name], workload{kind: w.kind, conns: min(w.conns, 256), depth: 1})
+			s.Run = d / time.Duration(len(chosen))
 			if _, err := generate(ctx, s, nil); ctx.Err() != nil {
 				return err // other errors will occur again in the rounds, and are reported there
 			}
@@ -141,18 +155,22 @@ func (b *bench) warmUp(ctx context.Context) error {
 
 // addAudit adds how many audit events were written and lost since before. It then empties the audit log, which would
 // otherwise grow to gigabytes.
-func addAudit(ctx context.Context, r *peer.Running, before [2]float64, figures map[report.Metric]float64) error {
+func addAudit(ctx context.Context, r *peer.Running, before [3]float64, figures map[report.Metric]float64) error {
 	after, err := auditEvents(ctx, r)
 	if err != nil {
 		return err
 	}
 	figures[report.AuditLines], figures[report.AuditLost] = after[0]-before[0], after[1]-before[1]
-	return os.Truncate(r.Audit, 0)
+	figures[report.NoIntent] = after[2] - before[2]
+	if err := os.Truncate(r.Audit, 0); !os.IsNotExist(err) { // a Kafka sink has no file
+		return err
+	}
+	return nil
 }
 
-// auditEvents returns how many audit events a contender has written and dropped, from its metrics. It waits until the
-// queue is empty. Without an audit log, both are 0.
-func auditEvents(ctx context.Context, r *peer.Running) (events [2]float64, err error) {
+// auditEvents returns how many audit events a contender has written and dropped, and how many intents have failed. It
+// waits until the sinks have all lines. Without an audit log, all are 0.
+func auditEvents(ctx context.Context, r *peer.Running) (events [3]float64, err error) {
 	if !r.Audited {
 		return events, nil
 	}
@@ -161,11 +179,13 @@ func auditEvents(ctx context.Context, r *peer.Running) (events [2]float64, err e
 		if err != nil {
 			return events, err
 		}
-		if m["ackproxy_audit_queue_bytes"] == 0 {
-			return [2]float64{m[`ackproxy_audit_events_total{result="written"}`], m[`ackproxy_audit_events_total{result="dropped"}`]}, nil
+		waiting := m["ackproxy_audit_queue_bytes"] + m["ackproxy_audit_backlog_bytes"]
+		if waiting == 0 {
+			return [3]float64{m[`ackproxy_audit_events_total{result="written"}`], m[`ackproxy_audit_events_total{result="dropped"}`],
+				m["ackproxy_audit_intent_failures_total"]}, nil
 		}
 		if time.Now().After(end) {
-			return events, fmt.Errorf("%v bytes wait in the audit queue", m["ackproxy_audit_queue_bytes"])
+			return events, fmt.Errorf("%v bytes wait for the audit log", waiting)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}

@@ -24,7 +24,9 @@ const peersUsage = `Measure ackproxy beside other proxies, interleaved, in one r
   go run ./bench -peers haproxy-tls,ackproxy-tls -workloads ack-1,ack-16,ack-256,produce-4,fetch-4,idle
   go run ./bench -peers haproxy,ackproxy -workloads 'ack-1,ack-16*' -variant 'one=env GOMAXPROCS=1 bin/ackproxy'
 
-Further commands, each with its own -h: install, compare, kafka, soak.`
+Further commands, each with its own -h: headline, install, compare, kafka, dlq, sni, soak.`
+
+const extendUsage = "how long rounds are added to a workload while the 95 % interval of a ratio is wider than ±10 %"
 
 // peersOptions are the flags of a run.
 type peersOptions struct {
@@ -32,6 +34,7 @@ type peersOptions struct {
 	variants             variants
 	rounds, conns        int
 	window, warm         time.Duration
+	extend               time.Duration // time for further rounds of a workload
 	short                bool
 	format               string
 	jsonFile, svgFile    string
@@ -53,9 +56,10 @@ func (o *peersOptions) parse(args []string) error {
 	f.StringVar(&o.peers, "peers", strings.Join(peerNames, ","), "contenders, comma-separated")
 	f.StringVar(&o.workloads, "workloads", "", "workloads, comma-separated, a trailing * for all that begin so (default all)")
 	f.Var(&o.variants, "variant", "a further ackproxy, `NAME=COMMAND`, measured with audit off and on, or with TLS where other contenders are; may be repeated")
-	f.IntVar(&o.rounds, "rounds", 5, "how often everything is measured")
+	f.IntVar(&o.rounds, "rounds", 6, "how often everything is measured at least")
+	f.DurationVar(&o.extend, "extend", time.Minute, extendUsage)
 	f.IntVar(&o.conns, "idle-conns", 9000, "idle connections, fewer where the descriptor limit demands it")
-	f.DurationVar(&o.window, "window", 1500*time.Millisecond, "how long one measurement takes")
+	f.DurationVar(&o.window, "window", time.Second, "how long one measurement takes")
 	f.DurationVar(&o.warm, "warm", 300*time.Millisecond, "load before each measurement")
 	f.BoolVar(&o.short, "short", false, "about two minutes: 2 rounds of short windows, for a look")
 	o.reportFlags(f)
@@ -68,7 +72,7 @@ func (o *peersOptions) parse(args []string) error {
 	o.peerWarm, o.idleRounds, o.sysMilli = 30*time.Second, min(o.rounds, 3), 1000
 	if o.short {
 		o.rounds, o.idleRounds, o.window, o.warm = 2, 1, 250*time.Millisecond, 100*time.Millisecond
-		o.peerWarm, o.sysMilli = 5*time.Second, 250
+		o.peerWarm, o.sysMilli, o.extend = 5*time.Second, 250, 0
 	}
 	if o.rounds < 1 || o.window <= 0 {
 		return misuse{errors.New("-rounds and -window must be above 0")}

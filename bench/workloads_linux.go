@@ -37,6 +37,8 @@ func workloads() []workload {
 	}
 	return append(all,
 		workload{name: "ack-50k", title: ack + "16 connections, 50,000 requests/s if there are as many", kind: frames.Ack, conns: 16, depth: 32, rate: 50_000},
+		workload{name: "member-1", title: "256 members that fetch, hold and acknowledge 1 record at a time", kind: frames.Member1, conns: 256, depth: 1},
+		workload{name: "member-100", title: "256 members that fetch, hold and acknowledge 100 records at a time", kind: frames.Member100, conns: 256, depth: 1},
 		workload{name: "sharefetch-16", title: "ShareFetch with acknowledgements, answered by 100 records of 1 KiB, 16 connections",
 			kind: frames.ShareFetch, conns: 16, depth: 1, count: true},
 		workload{name: "produce-4", title: "Produce of 1 MiB, 4 connections", kind: frames.Produce, conns: 4, depth: 1, count: true},
@@ -44,7 +46,9 @@ func workloads() []workload {
 }
 
 // large reports whether bytes matter more than the number of requests.
-func (w workload) large() bool { return w.kind != frames.Ack }
+func (w workload) large() bool {
+	return w.kind == frames.ShareFetch || w.kind == frames.Produce || w.kind == frames.Fetch
+}
 
 // show returns the columns of the workload's table.
 func (w workload) show() []report.Metric {

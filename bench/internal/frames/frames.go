@@ -16,12 +16,14 @@ type Kind string
 const (
 	Ack        Kind = "ack"        // ShareAcknowledge with 201 bytes; the answer has 65
 	ShareFetch Kind = "sharefetch" // ShareFetch with acknowledgements; the answer has 100 records of 1 KiB
+	Member1    Kind = "member1"    // ShareFetch that accepts the record of the previous answer, and gets one of 100 bytes
+	Member100  Kind = "member100"  // the same with 100 records, of which it rejects one
 	Produce    Kind = "produce"    // Produce v12 with 1 MiB of records
 	Fetch      Kind = "fetch"      // Fetch v17; the answer has 1 MiB of records
 )
 
 // Kinds has all kinds.
-var Kinds = []Kind{Ack, ShareFetch, Produce, Fetch}
+var Kinds = []Kind{Ack, ShareFetch, Member1, Member100, Produce, Fetch}
 
 // The versions of the share APIs in the benchmark. Released clients use 1 and above. 0 is for proxies that support
 // nothing newer.
@@ -50,6 +52,10 @@ func Build(k Kind, shareVersion int16) (Pair, error) {
 		return ack(shareVersion), nil
 	case ShareFetch:
 		return shareFetch(shareVersion), nil
+	case Member1:
+		return holding(shareVersion, 1), nil
+	case Member100:
+		return holding(shareVersion, records), nil
 	case Produce:
 		return produce(), nil
 	case Fetch:
@@ -58,9 +64,10 @@ func Build(k Kind, shareVersion int16) (Pair, error) {
 	return Pair{}, fmt.Errorf("no such kind of exchange: %q", k)
 }
 
-// All returns the pairs that the broker stand-in can answer.
+// All returns the pairs that the broker stand-in can answer. Their requests differ in key, version or size.
 func All() []Pair {
-	return []Pair{ack(ShareVersion), ack(ShareOldest), shareFetch(ShareVersion), shareFetch(ShareOldest), produce(), fetch()}
+	return []Pair{ack(ShareVersion), ack(ShareOldest), shareFetch(ShareVersion), shareFetch(ShareOldest), produce(), fetch(),
+		holding(ShareVersion, 1), holding(ShareOldest, 1), holding(ShareVersion, records), holding(ShareOldest, records)}
 }
 
 const clientID = "orders-consumer-7"

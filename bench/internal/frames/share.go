@@ -12,15 +12,19 @@ var topicID = codec.UUID{0x6f, 0x1d, 0xc2, 0x4e, 0x0b, 0x93, 0x4a, 0x51, 0x9c, 0
 
 // topics acknowledges offsets of one partition in five batches, like a consumer that accepted most records, released
 // one and rejected one.
-func topics(maxBytes int32) (all codec.Array[codec.AckTopic]) {
-	p := codec.AckPartition{PartitionIndex: 3, PartitionMaxBytes: maxBytes}
-	for _, b := range []codec.AckBatch{
+func topics(maxBytes int32) codec.Array[codec.AckTopic] {
+	return topicsOf(maxBytes, []codec.AckBatch{
 		{FirstOffset: 1000, LastOffset: 1039, Types: []byte{1}},
 		{FirstOffset: 1040, LastOffset: 1040, Types: []byte{2}},
 		{FirstOffset: 1041, LastOffset: 1078, Types: []byte{1}},
 		{FirstOffset: 1079, LastOffset: 1079, Types: []byte{3}},
 		{FirstOffset: 1080, LastOffset: 1099, Types: []byte{1}},
-	} {
+	})
+}
+
+func topicsOf(maxBytes int32, batches []codec.AckBatch) (all codec.Array[codec.AckTopic]) {
+	p := codec.AckPartition{PartitionIndex: 3, PartitionMaxBytes: maxBytes}
+	for _, b := range batches {
 		p.Batches.Append(b)
 	}
 	t := codec.AckTopic{TopicID: topicID}
@@ -42,12 +46,26 @@ func ack(version int16) Pair {
 		Response: sized(a.Append(newResponse(), version))}
 }
 
-func shareFetch(version int16) Pair {
+func shareFetch(version int16) Pair { return delivering(version, topics(1<<20), records, 1<<10) }
+
+// holding returns a ShareFetch that acknowledges the same n offsets as its answer delivers. So when it is repeated,
+// each request ends the leases that the previous answer began.
+func holding(version int16, n int) Pair {
+	batches := []codec.AckBatch{{FirstOffset: 1100, LastOffset: 1100, Types: []byte{1}}}
+	if n > 2 {
+		batches = append(batches, codec.AckBatch{FirstOffset: 1101, LastOffset: 1101, Types: []byte{3}},
+			codec.AckBatch{FirstOffset: 1102, LastOffset: 1100 + int64(n) - 1, Types: []byte{1}})
+	}
+	return delivering(version, topicsOf(1<<20, batches), n, 100)
+}
+
+// delivering returns a ShareFetch whose answer has n records of size bytes.
+func delivering(version int16, acks codec.Array[codec.AckTopic], n, size int) Pair {
 	q := codec.ShareFetchRequest{GroupID: []byte(group), MemberID: []byte(member), ShareSessionEpoch: 57, MaxWaitMs: 500, MinBytes: 1,
-		MaxBytes: 50 << 20, MaxRecords: 500, BatchSize: 500, Topics: topics(1 << 20)}
+		MaxBytes: 50 << 20, MaxRecords: 500, BatchSize: 500, Topics: acks}
 	r := codec.NewFetchResult(3, 0)
-	r.Records = batch(1100, records, 1<<10)
-	r.AcquiredRecords.Append(codec.AcquiredRecord{FirstOffset: 1100, LastOffset: 1100 + records - 1, DeliveryCount: 1})
+	r.Records = batch(1100, n, size)
+	r.AcquiredRecords.Append(codec.AcquiredRecord{FirstOffset: 1100, LastOffset: 1100 + int64(n) - 1, DeliveryCount: 1})
 	t := codec.FetchResultTopic{TopicID: topicID}
 	t.Partitions.Append(r)
 	a := codec.ShareFetchResponse{AcquisitionLockTimeoutMs: 30_000}

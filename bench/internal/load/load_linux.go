@@ -92,9 +92,10 @@ func Run(spec Spec, gate func(word string) error) (Result, error) {
 	}
 	defer l.close()
 	if len(spec.Hold) > 0 {
-		return Result{}, l.hold(gate)
+		return Result{}, l.hold(spec.Hold, gate)
 	}
-	if err := l.connect(spec.Conns); err != nil {
+	// Each connection gets an answer first, so that the cost of connecting is not measured.
+	if err := l.hold([]int{spec.Conns}, func(string) error { return nil }); err != nil {
 		return Result{}, err
 	}
 	return l.measure(gate)
@@ -190,8 +191,8 @@ func (l *loop) connect(upTo int) error {
 }
 
 // hold keeps connections open that are idle after one answer.
-func (l *loop) hold(gate func(string) error) error {
-	for _, n := range l.spec.Hold {
+func (l *loop) hold(steps []int, gate func(string) error) error {
+	for _, n := range steps {
 		for have := len(l.conns); have < n; have = len(l.conns) { // in steps, because proxies may be slow to connect to the broker
 			if err := l.connect(min(have+64, n)); err != nil {
 				return fmt.Errorf("with %d connections: %w", have, err)

@@ -31,10 +31,11 @@ const (
 	Nothing Observed = iota
 	Metrics          // metrics, but no audit log
 	Audit            // metrics, and an audit log in a file
+	Topic            // metrics, and an audit log in a topic of the broker, which must be a real one
 )
 
 // Suffix returns the suffix for the contender's name.
-func (o Observed) Suffix() string { return [...]string{"", "-metrics", "-audit"}[o] }
+func (o Observed) Suffix() string { return [...]string{"", "-metrics", "-audit", "-kafka"}[o] }
 
 // Ackproxy returns the proxy as a contender. command may be "/bin/ackproxy" or "env GOMAXPROCS=1 /bin/ackproxy", for
 // example.
@@ -43,16 +44,19 @@ func Ackproxy(name, command string, observed Observed, flags ...string) (*Peer, 
 	if len(words) == 0 {
 		return nil, errors.New("an empty command")
 	}
-	title := name + [...]string{", metrics and audit off", ", metrics on, audit off", ", metrics on, audit to a file"}[observed]
+	title := name + [...]string{", metrics and audit off", ", metrics on, audit off", ", metrics on, audit to a file", ", metrics on, audit to Kafka"}[observed]
 	p := &Peer{Name: name + observed.Suffix(), Title: title, Version: version(words), ShareVersion: frames.ShareVersion, Descriptors: 2,
-		Audited: observed == Audit}
+		Audited: observed >= Audit}
 	p.command = func(at Place) (Command, error) {
 		sink, admin := "none", "none"
 		if observed != Nothing {
 			admin = at.admin()
 		}
-		if observed == Audit {
+		switch observed {
+		case Audit:
 			sink = "file:" + at.audit()
+		case Topic:
+			sink = "kafka:ackproxy.audit"
 		}
 		args := append(append([]string{}, words...), "run", "--listen", fmt.Sprintf("127.0.0.1:%d", at.Listen), "--upstream",
 			fmt.Sprintf("127.0.0.1:%d", at.Upstream), "--broker-ports", fmt.Sprint(at.brokers()), "--audit", sink, "--admin", admin,

@@ -121,7 +121,7 @@ func (at Place) brokers() int  { return at.Listen + 2 } // port of node 0
 
 // Listening waits until a process listens on an address.
 func Listening(ctx context.Context, p *kafka.Process, addr string) error {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	return p.Until(ctx, "a listener on "+addr, func(context.Context) bool {
 		c, err := net.DialTimeout("tcp", addr, time.Second)

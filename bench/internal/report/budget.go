@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -15,6 +16,7 @@ type Budget struct {
 	Metric   Metric
 	Peer     string   // the contender for the numerator
 	Against  []string // the better one of these is the denominator; none: the figure itself is compared
+	Baseline string   // the workload of the denominator, if it is another one
 	AtLeast  float64  // 0: no lower limit
 	AtMost   float64  // 0: no upper limit
 	Inverse  bool     // Metric is a cost, so the ratio is inverted
@@ -26,7 +28,7 @@ type Budget struct {
 // metrics, and audited has metrics and an audit log.
 func Budgets(peer, metered, audited string) []Budget {
 	hap, relay := []string{"haproxy"}, []string{"relay"}
-	return []Budget{
+	return append(DefaultBudgets(peer, metered, audited), []Budget{
 		{What: "requests/s against HAProxy, 16 connections", Workload: "ack-16", Metric: Requests, Peer: peer, Against: hap, AtLeast: .95},
 		{What: "requests/s against HAProxy, 256 connections", Workload: "ack-256", Metric: Requests, Peer: peer, Against: hap, AtLeast: .95},
 		{What: "CPU a request against HAProxy, 16 connections", Workload: "ack-16", Metric: CPURequest, Peer: peer, Against: hap, AtMost: 1.15},
@@ -43,18 +45,29 @@ func Budgets(peer, metered, audited string) []Budget {
 			Against: []string{"kroxylicious"}, AtLeast: 1.3, Inverse: true},
 		{What: "resident memory at 1,000 connections against Kroxylicious", Workload: "idle", Metric: RSS1000, Peer: peer,
 			Against: []string{"kroxylicious"}, AtMost: 1. / 6},
-		{What: "requests/s, audit on against off, 16 connections", Workload: "ack-16", Metric: Requests, Peer: audited, Against: []string{metered}, AtLeast: .9},
-		{What: "requests/s, audit on against off, 256 connections", Workload: "ack-256", Metric: Requests, Peer: audited, Against: []string{metered}, AtLeast: .9},
-		{What: "requests/s, metrics and audit on against both off, 16 connections", Workload: "ack-16", Metric: Requests, Peer: audited,
-			Against: []string{peer}, AtLeast: .9},
-		{What: "requests/s, metrics and audit on against both off, 256 connections", Workload: "ack-256", Metric: Requests, Peer: audited,
-			Against: []string{peer}, AtLeast: .9},
 		{What: "audit events dropped at 50,000 requests/s", Workload: "ack-50k", Metric: AuditLost, Peer: audited, Never: true},
 		{What: "µs that a plugin's decision adds to the median, 1 connection", Workload: "ack-1", Metric: P50, Peer: "ackproxy-plugin",
 			Against: []string{"ackproxy-metrics"}, Added: true, AtMost: 150},
 		{What: "KiB resident, idle connection", Workload: "idle", Metric: PerConn, Peer: peer, AtMost: 10},
 		{What: "descriptors, idle connection", Workload: "idle", Metric: FDsConn, Peer: peer, AtMost: 2},
+	}...)
+}
+
+// DefaultBudgets are the goals for the default configuration. The arguments are those of Budgets.
+func DefaultBudgets(peer, metered, audited string) (all []Budget) {
+	hap := []string{"haproxy"}
+	for _, w := range []string{"ack-16", "ack-256", "member-1", "member-100"} {
+		for _, b := range []Budget{
+			{What: "default: requests/s against HAProxy", Metric: Requests, Peer: audited, Against: hap, AtLeast: .8},
+			{What: "default: CPU a request against HAProxy", Metric: CPURequest, Peer: audited, Against: hap, AtMost: 1.4},
+			{What: "default: requests a CPU second against Kroxylicious", Metric: CPURequest, Peer: audited, Against: []string{"kroxylicious"}, AtLeast: 1, Inverse: true},
+			{What: "admin port alone: requests/s against both off", Metric: Requests, Peer: metered, Against: []string{peer}, AtLeast: .9},
+		} {
+			b.What, b.Workload = w+", "+b.What, w
+			all = append(all, b)
+		}
 	}
+	return all
 }
 
 // TLSBudgets are the goals for a proxy with TLS connections from clients.
@@ -118,6 +131,12 @@ func (b Budget) Judge(r *Report) (ratios []float64, met bool) {
 	return ratios, len(ratios) > 0 && (b.AtLeast == 0 || m >= b.AtLeast) && (b.AtMost == 0 || m <= b.AtMost)
 }
 
+// Precise reports whether the 95 % interval of a ratio is within ±10 %. It is also true if there is no ratio.
+func (b Budget) Precise(r *Report) bool {
+	ratios, _ := b.Judge(r)
+	return len(b.Against) == 0 || len(ratios) == 0 || stats.Interval(ratios) <= 10
+}
+
 // differences returns a - b for each round that both have.
 func differences(a, b []float64) (all []float64) {
 	for i := range min(len(a), len(b)) {
@@ -129,7 +148,7 @@ func differences(a, b []float64) (all []float64) {
 // best returns the figures of the contender in Against with the better median.
 func (b Budget) best(r *Report) (xs []float64) {
 	for _, p := range b.Against {
-		if ys := r.Figures(p, b.Workload, b.Metric); len(ys) > 0 &&
+		if ys := r.Figures(p, cmp.Or(b.Baseline, b.Workload), b.Metric); len(ys) > 0 &&
 			(xs == nil || float64(b.Metric.Better())*(stats.Median(ys)-stats.Median(xs)) > 0) {
 			xs = ys
 		}
@@ -140,7 +159,7 @@ func (b Budget) best(r *Report) (xs []float64) {
 // BudgetTable writes how the run compares with the budgets, and how many of them were not measured.
 func (r *Report) BudgetTable(w io.Writer, all []Budget) {
 	unmeasured := 0
-	rows := [][]string{{"budget", "wanted", "", "measured", "", ""}}
+	rows := [][]string{{"budget", "wanted", "", "measured", "95 % interval", "rounds", ""}}
 	for _, b := range all {
 		wanted := "-"
 		switch {
@@ -160,7 +179,16 @@ func (r *Report) BudgetTable(w io.Writer, all []Budget) {
 		if wanted == "-" {
 			verdict = ""
 		}
-		rows = append(rows, []string{b.What, wanted, "", number(stats.Median(ratios), 2), spread(ratios), verdict})
+		if !b.Precise(r) {
+			verdict += "  IMPRECISE"
+		}
+		figure, interval := stats.Median(ratios), "-"
+		if b.Never {
+			figure = slices.Max(ratios)
+		} else if percent := stats.Interval(ratios); percent >= 0 {
+			interval = fmt.Sprintf("±%.0f%%", percent)
+		}
+		rows = append(rows, []string{b.What, wanted, "", number(figure, 2), interval, fmt.Sprint(len(ratios)), verdict})
 	}
 	write(w, rows)
 	if unmeasured > 0 {

@@ -94,7 +94,9 @@ const (
 	CPUProxy    Metric = "proxy_cpu_pct" // percentage of one processor
 	CPULoad     Metric = "generator_cpu_pct"
 	CPUBroker   Metric = "broker_cpu_pct"
-	AuditLost   Metric = "audit_lost" // events that were dropped
+	AuditLost   Metric = "audit_lost"      // events that were dropped
+	NoIntent    Metric = "intent_failures" // requests that were forwarded without an intent
+	PerFetch    Metric = "records_fetch"
 	AuditLines  Metric = "audit_written"
 )
 
@@ -108,8 +110,9 @@ var metricFacts = map[Metric]struct {
 	CPURequest: {"CPU µs/req", 1, -1}, CPURecord: {"proxy CPU µs/record", 1, -1}, BrokerRec: {"broker CPU µs/record", 1, 0},
 	ClientRec: {"clients' CPU µs/record", 1, 0}, Bandwidth: {"MB/s", 0, 1}, CPUMegabyte: {"CPU ms/MB", 3, -1}, Syscalls: {"syscalls/req", 2, -1},
 	RSS: {"RSS MiB", 1, -1}, RSSIdle: {"RSS MiB at start", 1, -1}, RSS1000: {"RSS MiB, 1,000 conns", 1, -1}, PerConn: {"KiB/conn", 1, -1},
-	FDsConn: {"fds/conn", 1, -1}, Idle: {"idle conns", 0, 0}, CPUProxy: {"proxy CPU %", 0, 0}, CPULoad: {"gen. CPU %", 0, 0},
+	FDsConn: {"fds/conn", 1, -1}, Idle: {"idle conns", 0, 0}, CPUProxy: {"proxy CPU %", 1, 0}, CPULoad: {"gen. CPU %", 0, 0},
 	CPUBroker: {"broker CPU %", 0, 0}, AuditLost: {"audit lost", 0, -1}, AuditLines: {"audit written", 0, 0},
+	NoIntent: {"intent failures", 0, -1}, PerFetch: {"records/fetch", 0, 0},
 }
 
 // Head returns the column header of the metric.

@@ -98,7 +98,7 @@ func TestBudgets(t *testing.T) {
 	}
 	var w bytes.Buffer
 	r.BudgetTable(&w, Budgets("ackproxy", "ackproxy-metrics", "ackproxy-audit"))
-	contains(t, w.String(), "17 more were not measured", "MISSED", "≥ 0.95")
+	contains(t, w.String(), "29 more were not measured", "IMPRECISE", "MISSED", "≥ 0.95")
 	w.Reset()
 	r.BudgetTable(&w, []Budget{{What: "told", Workload: "ack-16", Metric: CPURequest, Peer: "ackproxy"}})
 	if !strings.Contains(w.String(), "18.00") || strings.Contains(w.String(), "met") || strings.Contains(w.String(), "≥") {

@@ -17,7 +17,7 @@ func (r *Report) Table(w io.Writer) {
 	fmt.Fprintf(w, "commit %s, %s, %s\n", r.Commit, r.Go, r.Started.Format("2006-01-02 15:04"))
 	fmt.Fprintf(w, "%d × %s, %d MiB, Linux %s; load averages before: %s\n", r.Machine.Processors, r.Machine.Processor, r.Machine.MemoryMiB,
 		r.Machine.Kernel, r.Machine.LoadBefore)
-	fmt.Fprintf(w, "medians of %d rounds; ± is half of the range\n", r.Rounds)
+	fmt.Fprintf(w, "medians of %d rounds or more; ± is half of the range\n", r.Rounds)
 	for _, p := range r.Peers {
 		fmt.Fprintf(w, "  %-14s %s\n", p.Name, joined(p.Title, p.Version, p.Note))
 	}
@@ -47,7 +47,9 @@ func (r *Report) workload(w io.Writer, load Workload) {
 			xs := r.Figures(p.Name, load.Name, m)
 			row = append(row, m.Text(stats.Median(xs)), spread(xs))
 		}
-		rows = append(rows, row)
+		if slices.ContainsFunc(r.Cells, func(c Cell) bool { return c.Peer == p.Name && c.Workload == load.Name }) {
+			rows = append(rows, row)
+		}
 	}
 	write(w, rows)
 	for _, p := range r.Peers {

@@ -12,8 +12,11 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// kind is the kind of a request: its key and version.
-type kind struct{ key, version int16 }
+// kind is the kind of a request: its key, version and size.
+type kind struct {
+	key, version int16
+	size         int
+}
 
 // noVersions answers ackproxy's readiness probe: ApiVersions v3, without an error and without APIs.
 var noVersions = []byte{3: 12, 10: 1, 15: 0}
@@ -45,7 +48,7 @@ func Run(ports []uint16, ready func(), report func(error)) error {
 	l := &loop{answers: map[kind]*epoll.Train{}, buf: make([]byte, 64<<10)}
 	l.whole = l.frame
 	for _, p := range frames.All() {
-		l.answers[kind{p.Key, p.Version}] = epoll.NewTrain(p.Response, frames.ResponseID)
+		l.answers[kind{p.Key, p.Version, len(p.Request)}] = epoll.NewTrain(p.Response, frames.ResponseID)
 	}
 	l.answers[kind{codec.KeyApiVersions, 3}] = epoll.NewTrain(noVersions, frames.ResponseID)
 	var err error
@@ -126,9 +129,12 @@ func (l *loop) serve(c *conn, events uint32) error {
 // frame notes one complete request.
 func (l *loop) frame(h *epoll.Head) error {
 	c := l.current
-	k := kind{int16(binary.BigEndian.Uint16(h[4:])), int16(binary.BigEndian.Uint16(h[6:]))}
+	k := kind{int16(binary.BigEndian.Uint16(h[4:])), int16(binary.BigEndian.Uint16(h[6:])), h.Size()}
 	if k != l.known || l.lastOut == nil {
 		out, ok := l.answers[k]
+		if k.key == codec.KeyApiVersions { // ackproxy's probe for readiness is no fault of a measurement
+			return epoll.ErrEnd
+		}
 		if !ok {
 			return fmt.Errorf("a request of key %d, version %d, which the stand-in does not answer", k.key, k.version)
 		}

@@ -32,6 +32,26 @@ func Spread(xs []float64) float64 {
 	return (slices.Max(xs) - slices.Min(xs)) / 2 / math.Abs(m) * 100
 }
 
+// Interval returns how far the 95 % confidence interval of the median reaches on its longer side, as a percentage of
+// the median. It uses order statistics, which assume no distribution. It returns NaN for fewer than 6 values.
+func Interval(xs []float64) float64 {
+	n, outside := len(xs), -1 // so many values lie beyond each end
+	for logP, tail := -float64(n)*math.Ln2, 0.0; ; outside++ {
+		if tail += math.Exp(logP); tail > .025 {
+			break
+		}
+		logP += math.Log(float64(n-outside-1) / float64(outside+2))
+	}
+	if outside < 0 {
+		return math.NaN()
+	}
+	s, m := slices.Sorted(slices.Values(xs)), Median(xs)
+	if reach := max(m-s[outside], s[n-1-outside]-m); reach > 0 {
+		return reach / math.Abs(m) * 100
+	}
+	return 0
+}
+
 // Ratios returns a / b for each round that both have.
 func Ratios(a, b []float64) []float64 {
 	var r []float64

@@ -110,3 +110,14 @@ func TestTrend(t *testing.T) {
 		t.Errorf("the 95 %% interval covers %.0f %% of the slopes, and that of Line %.0f %%", trend, line)
 	}
 }
+
+// The ranks are those of the sign test: 1 of 6, 2 of 9, 6 of 20, and 40 of 100.
+func TestInterval(t *testing.T) {
+	for n, rank := range map[int]float64{0: math.NaN(), 5: math.NaN(), 6: 1, 9: 2, 20: 6, 100: 40} {
+		var xs []float64
+		for i := range n {
+			xs = append(xs, float64(n-i))
+		}
+		near(t, "interval", Interval(xs), 100-200*rank/float64(n+1), 1e-9)
+	}
+}

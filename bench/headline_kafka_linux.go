@@ -1,0 +1,214 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/bench/internal/peer"
+	"github.com/ackproxy/ackproxy/bench/internal/proc"
+	"github.com/ackproxy/ackproxy/bench/internal/report"
+	"github.com/ackproxy/ackproxy/e2e/kafka"
+)
+
+const (
+	backlogName = "kafka-100"
+	sidecarName = "sidecar"
+	// backlogBatches is the size of a turn. Turns are short and many, because the speed of a broker drifts.
+	backlogBatches = 300
+)
+
+// realBroker replaces the stand-in by Kafka, and measures with real clients.
+func (h *headline) realBroker(ctx context.Context) error {
+	h.stop()
+	h.running, h.broker = map[string]*peer.Running{}, nil
+	sink, err := peer.Ackproxy("ackproxy", h.ackproxy, peer.Topic)
+	if err := errors.Join(err, os.Setenv("_JAVA_OPTIONS", javaOptions)); err != nil {
+		return err
+	}
+	h.report.Peers = append(h.report.Peers, report.Peer{Name: sink.Name, Title: sink.Title, Version: sink.Version})
+	h.say.now("booting Kafka %s", kafkaVersion)
+	if h.cluster, err = kafka.Boot(ctx, kafka.Options{Version: kafkaVersion, Nodes: 1}); err != nil {
+		return err
+	}
+	return errors.Join(h.backlog(ctx, append(h.named("haproxy", "ackproxy-audit"), sink)), h.sidecar(ctx, sink), h.cluster.Close())
+}
+
+// backlog measures how fast a member consumes records that are already in its topic.
+func (h *headline) backlog(ctx context.Context, peers []*peer.Peer) error {
+	h.report.Workloads = append(h.report.Workloads, report.Workload{Name: backlogName, Title: "Kafka " + kafkaVersion + ", franz-go: one member, records of 100 bytes",
+		Show: []report.Metric{report.Records, report.PerFetch, report.CPURequest, report.RSS}})
+	pipelines := map[string]*pipeline{}
+	for _, p := range peers {
+		line, err := h.newPipeline(ctx, p, p.Name)
+		if err != nil {
+			return err
+		}
+		defer line.close()
+		defer delete(h.running, p.Name)
+		if pipelines[p.Name], h.running[p.Name] = line, line.via; p.Audited {
+			h.budgets = append(h.budgets, report.Budget{What: p.Name + ": records/s from Kafka against HAProxy", Workload: backlogName,
+				Metric: report.Records, Peer: p.Name, Against: []string{"haproxy"}, AtLeast: .95})
+		}
+	}
+	for end := time.Now().Add(h.peerWarm); time.Now().Before(end); {
+		for _, p := range pipelines {
+			if err := errors.Join(p.produce(ctx, backlogBatches), p.consume(ctx)); err != nil {
+				return err
+			}
+		}
+	}
+	defer func(rounds int) { h.rounds = rounds }(h.rounds)
+	h.rounds *= 3
+	return h.repeat(backlogName, peers, h.budgets, func(r *peer.Running) error {
+		p := pipelines[r.Name]
+		if err := p.produce(ctx, backlogBatches); err != nil {
+			return err
+		}
+		return p.measure(ctx, h.report.Cell(r.Name, backlogName), func() error { return p.consume(ctx) })
+	})
+}
+
+// sidecar measures a new proxy at 1,000 records/s. It first gets ten times as many, so that its buffer of recent
+// events is full, as it is in a pod after some minutes.
+func (h *headline) sidecar(ctx context.Context, sink *peer.Peer) error {
+	h.say.now("measuring a sidecar")
+	h.report.Workloads = append(h.report.Workloads, report.Workload{Name: sidecarName, Title: "the same at 1,000 records/s",
+		Show: []report.Metric{report.Records, report.PerFetch, report.CPUProxy, report.RSS}})
+	h.budgets = append(h.budgets, report.Budget{What: "sidecar: MiB resident", Workload: sidecarName, Metric: report.RSS, Peer: sink.Name, AtMost: 48},
+		report.Budget{What: "sidecar: % of a processor", Workload: sidecarName, Metric: report.CPUProxy, Peer: sink.Name})
+	p, err := h.newPipeline(ctx, sink, sidecarName)
+	if err != nil {
+		return err
+	}
+	defer p.close()
+	err = p.pace(ctx, 10*time.Millisecond, h.peerWarm)
+	for round := 0; round < h.rounds && err == nil; round++ {
+		err = p.measure(ctx, h.report.Cell(sink.Name, sidecarName), func() error { return p.pace(ctx, 100*time.Millisecond, 2500*time.Millisecond) })
+	}
+	return err
+}
+
+// pipeline is a topic with one partition, its producer, and one member that consumes through a contender.
+type pipeline struct {
+	via                         *peer.Running
+	producer, member            *kgo.Client
+	produced, consumed, fetches int
+}
+
+// newPipeline starts a contender, and returns when the member has its first records. The caller must call close.
+func (h *headline) newPipeline(ctx context.Context, contender *peer.Peer, topic string) (*pipeline, error) {
+	_, err := h.cluster.CreateTopic(ctx, topic, 1)
+	if err := errors.Join(err, h.cluster.ShareGroup(ctx, topic, nil)); err != nil {
+		return nil, err
+	}
+	p := &pipeline{}
+	if p.via, err = contender.Start(ctx, h.dir, h.port()); err != nil {
+		return nil, err
+	}
+	p.producer, err = kgo.NewClient(kgo.SeedBrokers(h.cluster.Bootstrap()), kgo.DefaultProduceTopic(topic), kgo.ManualFlushing(),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
+	if err == nil {
+		p.member, err = kgo.NewClient(kgo.SeedBrokers(p.via.Addr), dialOnly(p.via.Addr), kgo.ConsumeTopics(topic), kgo.ShareGroup(topic), kgo.ShareMaxRecords(pollRecords))
+	}
+	if err == nil {
+		err = errors.Join(p.produce(ctx, 1), p.consume(ctx))
+	}
+	if err != nil {
+		p.close()
+		return nil, fmt.Errorf("%s: %w\n%s", contender.Name, err, p.via.Logs())
+	}
+	return p, nil
+}
+
+// dialOnly sends all connections to one address, because relays do not change the brokers' addresses in answers.
+func dialOnly(addr string) kgo.Opt {
+	return kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	})
+}
+
+func (p *pipeline) close() {
+	for _, c := range []*kgo.Client{p.member, p.producer} {
+		if c != nil {
+			c.Close()
+		}
+	}
+	_ = p.via.Stop()
+}
+
+// produce writes batches of pollRecords, because a broker delivers whole batches.
+func (p *pipeline) produce(ctx context.Context, batches int) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	value := make([]byte, 100)
+	for range batches {
+		var first kgo.FirstErrPromise
+		for range pollRecords {
+			p.producer.Produce(ctx, &kgo.Record{Value: value}, first.Promise())
+		}
+		if err := p.producer.Flush(ctx); err != nil {
+			return err
+		}
+		if err := first.Err(); err != nil {
+			return err
+		}
+		p.produced += pollRecords
+	}
+	return nil
+}
+
+// consume polls all records that were produced. Each poll accepts those of the previous one.
+func (p *pipeline) consume(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for p.consumed < p.produced {
+		fetches := p.member.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			return err
+		}
+		p.consumed, p.fetches = p.consumed+fetches.NumRecords(), p.fetches+len(fetches)
+	}
+	return nil
+}
+
+// pace produces and consumes a batch at regular times.
+func (p *pipeline) pace(ctx context.Context, every, total time.Duration) (err error) {
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	for end := time.Now().Add(total); err == nil && time.Now().Before(end); <-tick.C {
+		err = errors.Join(p.produce(ctx, 1), p.consume(ctx))
+	}
+	return err
+}
+
+// measure adds the figures of work to a cell.
+func (p *pipeline) measure(ctx context.Context, cell *report.Cell, work func() error) error {
+	events, err1 := auditEvents(ctx, p.via)
+	cpuBefore, err2 := proc.CPU(p.via.PID)
+	before, begin := *p, time.Now()
+	if err := errors.Join(err1, err2, work()); err != nil {
+		return fmt.Errorf("%s: %w\n%s", p.via.Name, err, p.via.Logs())
+	}
+	seconds, records, fetches := time.Since(begin).Seconds(), float64(p.consumed-before.consumed), float64(p.fetches-before.fetches)
+	figures := map[report.Metric]float64{report.Records: records / seconds, report.PerFetch: records / fetches}
+	if p.via.Audited {
+		if err := addAudit(ctx, p.via, events, figures); err != nil {
+			return err
+		}
+	}
+	cpuAfter, err1 := proc.CPU(p.via.PID) // includes the lines that a sink has sent after the work
+	kib, err2 := proc.RSS(p.via.PID)
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	cpu := (cpuAfter - cpuBefore).Seconds()
+	figures[report.CPURequest], figures[report.CPUProxy], figures[report.RSS] = cpu*1e6/fetches, cpu/seconds*100, kib/1024
+	cell.Add(figures)
+	return nil
+}
