@@ -25,6 +25,9 @@ const (
 
 // realBroker replaces the stand-in by Kafka, and measures with real clients.
 func (h *headline) realBroker(ctx context.Context) error {
+	if h.skips("kafka") && h.skips("sidecar") {
+		return nil
+	}
 	h.stop()
 	h.running, h.broker = map[string]*peer.Running{}, nil
 	sink, err := peer.Ackproxy("ackproxy", h.ackproxy, peer.Topic)
@@ -41,6 +44,9 @@ func (h *headline) realBroker(ctx context.Context) error {
 
 // backlog measures how fast a member consumes records that are already in its topic.
 func (h *headline) backlog(ctx context.Context, peers []*peer.Peer) error {
+	if h.skips("kafka") {
+		return nil
+	}
 	h.report.Workloads = append(h.report.Workloads, report.Workload{Name: backlogName, Title: "Kafka " + kafkaVersion + ", franz-go: one member, records of 100 bytes",
 		Show: []report.Metric{report.Records, report.PerFetch, report.CPURequest, report.RSS}})
 	pipelines := map[string]*pipeline{}
@@ -77,6 +83,9 @@ func (h *headline) backlog(ctx context.Context, peers []*peer.Peer) error {
 // sidecar measures a new proxy at 1,000 records/s. It first gets ten times as many, so that its buffer of recent
 // events is full, as it is in a pod after some minutes.
 func (h *headline) sidecar(ctx context.Context, sink *peer.Peer) error {
+	if h.skips("sidecar") {
+		return nil
+	}
 	h.say.now("measuring a sidecar")
 	h.report.Workloads = append(h.report.Workloads, report.Workload{Name: sidecarName, Title: "the same at 1,000 records/s",
 		Show: []report.Metric{report.Records, report.PerFetch, report.CPUProxy, report.RSS}})

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/bench/internal/frames"
@@ -26,6 +27,7 @@ with a real broker, and as a sidecar with the Kafka sink. Run "go run ./bench in
 type headline struct {
 	kafkaRun
 	budgets []report.Budget
+	parts   []string
 }
 
 func (h *headline) parse(args []string) error {
@@ -36,12 +38,20 @@ func (h *headline) parse(args []string) error {
 	f.DurationVar(&h.window, "window", 500*time.Millisecond, "how long one measurement takes")
 	f.DurationVar(&h.peerWarm, "warm", 30*time.Second, "load before Kroxylicious, Kafka and the sidecar are measured")
 	f.IntVar(&h.conns, "members", 10_000, "members to compare with 1,000; fewer where the descriptor limit demands it")
+	const allParts = "saturated,members,kafka,sidecar"
+	parts := f.String("parts", allParts, "what is measured, comma-separated")
 	h.reportFlags(f)
 	if err := parse(f, args, 0); err != nil {
 		return err
 	}
 	if h.rounds < 1 || h.window <= 0 || h.conns < 1 {
 		return misuse{errors.New("-rounds, -window and -members must be above 0")}
+	}
+	h.parts = strings.Split(*parts, ",")
+	for _, part := range h.parts {
+		if !slices.Contains(strings.Split(allParts, ","), part) {
+			return misuse{fmt.Errorf("no part is called %q; there are %s", part, allParts)}
+		}
 	}
 	h.peersOptions.peers, h.peersOptions.warm = "haproxy,kroxylicious,ackproxy,ackproxy-metrics,ackproxy-audit", 100*time.Millisecond
 	return nil
@@ -69,6 +79,8 @@ func headlineCommand(ctx context.Context, args []string) error {
 	return errors.Join(err, h.tell(h.budgets)) // a part that has failed does not cost the results of the others
 }
 
+func (h *headline) skips(part string) bool { return !slices.Contains(h.parts, part) }
+
 // named returns those of the contenders that were found.
 func (h *headline) named(names ...string) []*peer.Peer {
 	return slices.DeleteFunc(slices.Clone(h.peers), func(p *peer.Peer) bool { return !slices.Contains(names, p.Name) })
@@ -76,6 +88,9 @@ func (h *headline) named(names ...string) []*peer.Peer {
 
 // saturated measures how many requests each contender can forward.
 func (h *headline) saturated(ctx context.Context) error {
+	if h.skips("saturated") {
+		return nil
+	}
 	chosen, _, err := choose("ack-16,ack-256,member-*")
 	if err := errors.Join(err, h.warmUp(ctx, chosen)); err != nil {
 		return err
@@ -104,6 +119,9 @@ func (h *headline) saturated(ctx context.Context) error {
 // manyMembers sends the same number of requests from few members and from many. HAProxy shows what the connections
 // alone cost.
 func (h *headline) manyMembers(ctx context.Context) error {
+	if h.skips("members") {
+		return nil
+	}
 	members := func(name string, n int) workload {
 		w := workload{name: name, title: fmt.Sprintf("%d members with a connection each, 20,000 requests/s in all", n),
 			kind: frames.Member1, conns: n, depth: 1, rate: 20_000}

@@ -50,7 +50,7 @@ func Run(ports []uint16, ready func(), report func(error)) error {
 	for _, p := range frames.All() {
 		l.answers[kind{p.Key, p.Version, len(p.Request)}] = epoll.NewTrain(p.Response, frames.ResponseID)
 	}
-	l.answers[kind{codec.KeyApiVersions, 3}] = epoll.NewTrain(noVersions, frames.ResponseID)
+	l.answers[kind{codec.KeyApiVersions, 3, 0}] = epoll.NewTrain(noVersions, frames.ResponseID)
 	var err error
 	if l.poll, err = epoll.New(); err != nil {
 		return err
@@ -130,11 +130,11 @@ func (l *loop) serve(c *conn, events uint32) error {
 func (l *loop) frame(h *epoll.Head) error {
 	c := l.current
 	k := kind{int16(binary.BigEndian.Uint16(h[4:])), int16(binary.BigEndian.Uint16(h[6:])), h.Size()}
+	if k.key == codec.KeyApiVersions {
+		k.size = 0 // it depends on the name of the client
+	}
 	if k != l.known || l.lastOut == nil {
 		out, ok := l.answers[k]
-		if k.key == codec.KeyApiVersions { // ackproxy's probe for readiness is no fault of a measurement
-			return epoll.ErrEnd
-		}
 		if !ok {
 			return fmt.Errorf("a request of key %d, version %d, which the stand-in does not answer", k.key, k.version)
 		}
