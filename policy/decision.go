@@ -19,6 +19,7 @@ type Decision struct {
 	Close                    Close
 	CloseAfter               int
 	Gone                     bool         // ctx ended early: some policies were not asked, and Close is CloseBefore
+	Refused                  bool         // an Interceptor has withheld the whole request; Replies has its error, and Reply is not about it
 	Trail                    []Step       // one for each policy that was asked, in order
 	DeadLetters              []DeadLetter // of all policies, in order
 }

@@ -14,7 +14,7 @@ const (
 	Undecodable                 // a frame that may carry acknowledgements but cannot be read; it is forwarded unchanged if there are no policies
 	AdminRequest                // AddRaftVoter
 	CoverageGap                 // a connection, or the rest of one, that cannot be read; Note says why
-	GroupRequest                // a ShareGroupHeartbeat that a policy has interfered with; plugins do not see it
+	GroupRequest                // a ShareGroupHeartbeat, or a request outside share groups, that a policy has interfered with; plugins do not see it
 )
 
 // Outcome is one exchange, from the request to the answer. Outcomes from NewOutcome are reused after every holder has

@@ -10,13 +10,15 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/apierror"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 )
 
 // answerEdit is what policies want done with an answer. It is decided with the request: the response loop calls no
 // policy.
 type answerEdit struct {
-	merge      *frames.Merge // nil: the answer passes unchanged
+	merge      *frames.Merge  // nil: the answer passes unchanged
+	errors     *apierror.Edit // in place of merge, for a request outside share groups
 	delay      time.Duration
 	close      policy.Close
 	closeAfter int // number of bytes of the answer to send before closing

@@ -22,7 +22,7 @@ func (x *exchange) keeps() int {
 		}
 	}
 	if x.verdict != nil {
-		n += x.verdict.merge.Size()
+		n += x.verdict.merge.Size() + x.verdict.errors.Size()
 	}
 	return n
 }

@@ -23,6 +23,7 @@ const (
 	needSASL                       // it answers a step of a SASL exchange
 	bareToken                      // it answers a SASL token without a header (after SaslHandshake v0)
 	ours                           // the proxy sent the request itself, so the client must not get the answer
+	intercepted                    // an interceptor has interfered with the request
 )
 
 // needOf returns what the answer needs for a request that is not decoded.
@@ -106,7 +107,8 @@ func (r *requests) begin(p []byte, frame int) (action, error) {
 		return undecided, nil
 	}
 	count(&r.c.on.counts.requests, key, version)
-	if r.c.srv.reads(key) || isSASL(key) || key == codec.KeyApiVersions || key == codec.KeyShareGroupHeartbeat && r.c.srv.cfg.Policies.Asks(false) {
+	if r.c.srv.reads(key) || isSASL(key) || key == codec.KeyApiVersions || key == codec.KeyShareGroupHeartbeat && r.c.srv.cfg.Policies.Asks(false) ||
+		r.intercepts(key, frame) {
 		r.key, r.version = key, version
 		return r.hold(frame)
 	}
@@ -173,6 +175,7 @@ func (r *requests) whole(frame []byte) ([]byte, error) {
 	switch {
 	case outcome == codec.Anomalous: // the broker will close the connection
 		r.undecodable(&x, frame, problem)
+		return nil, r.enter(x)
 	case r.key == codec.KeyApiVersions:
 		r.learnSoftware(frame[body:])
 	case r.key == codec.KeySASLHandshake:
@@ -183,6 +186,7 @@ func (r *requests) whole(frame []byte) ([]byte, error) {
 		if err := r.heartbeat(&x, frame, h, body); err != nil {
 			return nil, err
 		}
+	case !r.c.srv.reads(r.key): // held only for an interceptor
 	case r.key == codec.KeyAddRaftVoter && !r.isTxn(frame, body):
 		r.admin(&x, frame, h, body)
 	case r.isOtherAPI(frame, body):
@@ -196,7 +200,11 @@ func (r *requests) whole(frame []byte) ([]byte, error) {
 		}
 		return instead, r.enter(x)
 	}
-	return nil, r.enter(x)
+	instead, err := r.intercept(&x, frame, h, body)
+	if err != nil {
+		return nil, err
+	}
+	return instead, r.enter(x)
 }
 
 // enter registers a request that was decoded. If the connection has ended, the observers learn that the request was not

@@ -90,6 +90,9 @@ func (r *responses) written(n int) {
 // original.
 func (r *responses) whole(frame []byte) ([]byte, error) {
 	x := r.x
+	if x.need&intercepted != 0 {
+		return r.intercepted(frame)
+	}
 	if x.need&bareToken != 0 {
 		r.saslAnswer(x, nil)
 		return nil, r.c.limitPrincipal()

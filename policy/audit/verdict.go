@@ -58,6 +58,8 @@ func requestVerdict(o *policy.Outcome) verdict {
 		return verdict{state: notSent, by: proxy, reason: "connection_ended"}
 	case closedBefore(o):
 		return verdict{state: notSent, by: proxy, reason: closedByPolicy}
+	case o.Decision != nil && o.Decision.Refused:
+		return refusedVerdict(o)
 	case r.State == policy.Lost:
 		return verdict{state: unknown, reason: "reply_lost"}
 	case r.State == policy.Unreadable:
@@ -68,6 +70,18 @@ func requestVerdict(o *policy.Outcome) verdict {
 		return verdict{state: refused, by: broker, code: r.ErrorCode, message: r.ErrorMessage}
 	}
 	return verdict{state: accepted, by: broker, message: r.ErrorMessage}
+}
+
+// refusedVerdict is for a request that the proxy has answered in place of the broker.
+func refusedVerdict(o *policy.Outcome) verdict {
+	switch d := o.Decision; {
+	case o.Reply.State != policy.Answered:
+		return verdict{state: notSent, reason: "reply_lost"}
+	case !reachesClient(d) || len(d.Replies) == 0:
+		return verdict{state: notSent, reason: closedByPolicy}
+	default:
+		return verdict{state: notSent, by: proxy, code: d.Replies[0].ErrorCode, message: d.Replies[0].Message}
+	}
 }
 
 // partitionVerdict returns the answer for one partition. If the top level was refused or is unknown, that applies.

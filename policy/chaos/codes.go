@@ -2,7 +2,9 @@ package chaos
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,13 +29,18 @@ var names = func() map[string]int16 {
 	return all
 }()
 
-// UnmarshalText reads the name of an error.
+// UnmarshalText reads the name of an error, or the number of one that has no name yet.
 func (e *errorCode) UnmarshalText(b []byte) error {
 	code, ok := names[string(b)]
-	if !ok {
+	if n, err := strconv.ParseInt(string(b), 10, 16); err == nil {
+		code = int16(n)
+		if known := kerr.TypedErrorForCode(code); known != nil && known.Code == code {
+			return settings.Bad("write "+known.Message, "the error %d has a name", n)
+		}
+	} else if !ok {
 		var known []string
-		for _, l := range legal {
-			known = append(known, l.name)
+		for _, c := range Codes() {
+			known = append(known, c.Name)
 		}
 		near, _ := settings.Closest(string(b), known)
 		return settings.Bad("the nearest possible error is "+near, "Kafka has no error %q", b)
@@ -64,7 +71,7 @@ var legal = []struct {
 	{errorCode{"INVALID_RECORD_STATE", 121}, partitionRequest | partitionResponse},
 	{errorCode{"INVALID_REQUEST", 42}, partitionRequest | partitionResponse | wholeRequest | heartbeat},
 	{errorCode{"FENCED_STATE_EPOCH", 124}, partitionRequest | partitionResponse},
-	{errorCode{"GROUP_ID_NOT_FOUND", 69}, partitionRequest | partitionResponse},
+	{errorCode{"GROUP_ID_NOT_FOUND", 69}, partitionRequest | partitionResponse | heartbeat},
 	{errorCode{"TOPIC_AUTHORIZATION_FAILED", 29}, partitionRequest | heartbeat},
 	{errorCode{"UNKNOWN_TOPIC_OR_PARTITION", 3}, partitionRequest},
 	{errorCode{"UNKNOWN_TOPIC_ID", 100}, partitionRequest},
@@ -72,15 +79,16 @@ var legal = []struct {
 	{errorCode{"FENCED_LEADER_EPOCH", 74}, partitionRequest},
 	{errorCode{"KAFKA_STORAGE_ERROR", 56}, partitionRequest},
 	{errorCode{"GROUP_AUTHORIZATION_FAILED", 30}, wholeRequest | heartbeat},
-	{errorCode{"UNSUPPORTED_VERSION", 35}, wholeRequest},
+	{errorCode{"UNSUPPORTED_VERSION", 35}, wholeRequest | heartbeat},
 	{errorCode{"SHARE_SESSION_NOT_FOUND", 122}, wholeRequest},
 	{errorCode{"INVALID_SHARE_SESSION_EPOCH", 123}, wholeRequest},
 	{errorCode{"SHARE_SESSION_LIMIT_REACHED", 133}, wholeRequest | fetchOnly},
-	{errorCode{"UNKNOWN_SERVER_ERROR", -1}, wholeResponse},
+	{errorCode{"UNKNOWN_SERVER_ERROR", -1}, partitionRequest | partitionResponse | wholeResponse | heartbeat},
+	{errorCode{"FENCED_MEMBER_EPOCH", 110}, heartbeat},
 	{errorCode{"UNKNOWN_MEMBER_ID", 25}, heartbeat},
 	{errorCode{"GROUP_MAX_SIZE_REACHED", 81}, heartbeat},
 	{errorCode{"COORDINATOR_LOAD_IN_PROGRESS", 14}, heartbeat},
-	{errorCode{"COORDINATOR_NOT_AVAILABLE", 15}, heartbeat},
+	{errorCode{"COORDINATOR_NOT_AVAILABLE", 15}, partitionRequest | partitionResponse | heartbeat},
 	{errorCode{"NOT_COORDINATOR", 16}, heartbeat},
 }
 
@@ -93,9 +101,39 @@ func place(phase Phase, whole bool) int {
 	return at << phase
 }
 
+// impossible is like illegal, for what a rule cannot even force.
+func impossible(e errorCode, api API, phase Phase, whole bool) (problem, hint string) {
+	switch t, known := traits[api]; {
+	case api == ShareGroupHeartbeat && !whole:
+		return "a heartbeat has no acknowledgements", "write top_level_error instead of error"
+	case api == ShareGroupHeartbeat && phase == OnRequest:
+		return "a heartbeat that the broker never sees has no answer", "write phase: response, or do: {disconnect: true}"
+	case !api.share() && !known:
+		return "ackproxy cannot put an error into an answer to " + api.String(), "write delay or disconnect"
+	case e.name == t.success:
+		return "a rule cannot fake success, and clients take " + e.name + " for success", "write another error"
+	}
+	return "", ""
+}
+
 // illegal returns why a broker never answers an API with error e at this place, and what to write instead. Both are
 // empty if the error is possible.
 func illegal(e errorCode, api API, phase Phase, whole bool) (problem, hint string) {
+	if api.share() {
+		return illegalForShare(e, api, phase, whole)
+	}
+	t, other := traits[api], OnResponse-phase
+	switch possible := strings.Join(t.errors(phase), ", "); {
+	case t.sends(e, phase):
+		return "", ""
+	case t.sends(e, other):
+		return fmt.Sprintf("brokers answer %s to %s only in the phase %s", e.name, api, other), fmt.Sprintf("write phase: %s, or one of %s", other, possible)
+	default:
+		return fmt.Sprintf("brokers are not known to answer %s to %s", e.name, api), "write one of " + possible
+	}
+}
+
+func illegalForShare(e errorCode, api API, phase Phase, whole bool) (problem, hint string) {
 	at := place(phase, whole)
 	i := slices.IndexFunc(legal, func(l struct {
 		errorCode
@@ -103,12 +141,7 @@ func illegal(e errorCode, api API, phase Phase, whole bool) (problem, hint strin
 	}) bool {
 		return l.code == e.code
 	})
-	switch {
-	case api == ShareGroupHeartbeat && !whole:
-		return "a heartbeat has no acknowledgements", "write top_level_error instead of error"
-	case api == ShareGroupHeartbeat && phase == OnRequest:
-		return "a heartbeat that the broker never sees has no answer", "write phase: response, or do: {disconnect: true}"
-	case api == ShareGroupHeartbeat:
+	if api == ShareGroupHeartbeat {
 		at = heartbeat
 	}
 	switch {
@@ -145,8 +178,8 @@ func about(code int16) string {
 		return "it concerns fetching from an offset, which share groups do not do"
 	case 22, 25, 27, 110, 111, 112, 113:
 		return "it concerns group membership, which is not part of these requests"
-	case 14, 15, 16:
-		return "it concerns the coordinator, which does not receive these requests"
+	case 14, 16:
+		return "they report trouble with a coordinator as COORDINATOR_NOT_AVAILABLE"
 	case 47, 48, 49, 50, 51, 52, 53, 59, 67, 90, 105, 120:
 		return "it concerns producers and transactions"
 	}
@@ -161,17 +194,25 @@ type Code struct {
 	Whole bool // for the whole request, not for one partition
 }
 
-// Codes returns all errors that rules can use.
+// Codes returns all errors that rules can use without force.
 func Codes() (all []Code) {
 	for _, l := range legal {
 		for _, whole := range []bool{false, true} {
 			for _, phase := range []Phase{OnRequest, OnResponse} {
 				for api := ShareFetch; api <= ShareGroupHeartbeat; api++ {
 					c := Code{l.name, api, phase, whole}
-					if problem, _ := illegal(l.errorCode, api, phase, whole); problem == "" {
+					never, _ := impossible(l.errorCode, api, phase, whole)
+					if problem, _ := illegal(l.errorCode, api, phase, whole); never+problem == "" {
 						all = append(all, c)
 					}
 				}
+			}
+		}
+	}
+	for _, api := range slices.Sorted(maps.Keys(traits)) {
+		for _, phase := range []Phase{OnRequest, OnResponse} {
+			for _, name := range traits[api].errors(phase) {
+				all = append(all, Code{name, api, phase, traits[api].matches == nil})
 			}
 		}
 	}

@@ -5,5 +5,5 @@
 // No rule can lose a record silently. No fault reports a success that did not happen. The client may be told that an
 // acknowledgement has failed although the broker has applied it, but never the opposite. A fault strikes only records
 // that are delivered for the first time, unless its rule names a delivery count. Otherwise repeated faults could use up
-// all deliveries of a record.
+// all deliveries of a record. Requests outside share groups, such as Produce, have no delivery count.
 package chaos

@@ -17,6 +17,7 @@ const Name = "chaos"
 // after all other policies.
 type Policy struct {
 	protect   []Protect
+	apis      []API // that the rules name
 	limits    Limits
 	dry       bool
 	topicName func(codec.UUID) (string, bool)
@@ -52,6 +53,7 @@ func New(s *Scenario, o Options) *Policy {
 	p := &Policy{protect: []Protect{s.Protect, o.Protect}, limits: o.Limits, dry: o.DryRun, topicName: o.TopicName, fault: o.Fault, now: time.Now}
 	for i := range s.Rules {
 		p.rules = append(p.rules, armed{Rule: &s.Rules[i], seed: uint64(s.Seed)})
+		p.apis = append(p.apis, s.Rules[i].Match.API...)
 	}
 	p.began = p.now()
 	return p
@@ -86,6 +88,14 @@ func (p *Policy) Decide(_ context.Context, r *policy.Request) (policy.Verdict, e
 		return policy.Verdict{}, nil
 	}
 	return s.verdict, nil
+}
+
+// nameOfTopic returns "" if the name is not known.
+func (p *Policy) nameOfTopic(id codec.UUID) (name string) {
+	if p.topicName != nil {
+		name, _ = p.topicName(id)
+	}
+	return name
 }
 
 // Count says how often a rule has matched and struck.

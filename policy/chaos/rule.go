@@ -33,7 +33,7 @@ func (p Phase) String() string { return [...]string{"request", "response"}[p] }
 // Match selects what a rule strikes. Fields that are not set match everything. If a field has several values, one of
 // them must match.
 type Match struct {
-	API              []API             `yaml:"api" single:"ok" one:"ShareFetch,ShareAcknowledge,ShareGroupHeartbeat" help:"the default is ShareFetch and ShareAcknowledge; most acknowledgements are part of a ShareFetch"`
+	API              []API             `yaml:"api" single:"ok" help:"Kafka's names, as in ShareGroupHeartbeat or Produce; the default is ShareFetch and ShareAcknowledge; most acknowledgements are part of a ShareFetch"`
 	Acknowledgements presence          `yaml:"acknowledgements" default:"any" one:"any,some,none" help:"requests with acknowledgements (some), without (none), or both (any)"`
 	Group            []pattern.Pattern `yaml:"group" single:"ok" help:"share groups; * matches any text"`
 	Topic            []pattern.Pattern `yaml:"topic" single:"ok" help:"names or ids of topics"`
@@ -52,21 +52,6 @@ type (
 	presence uint8
 	ackType  uint8
 )
-
-// API is a request type of share groups.
-type API uint8
-
-// The APIs.
-const (
-	ShareFetch API = iota
-	ShareAcknowledge
-	ShareGroupHeartbeat
-)
-
-// String returns Kafka's name for the request.
-func (a API) String() string {
-	return [...]string{"ShareFetch", "ShareAcknowledge", "ShareGroupHeartbeat"}[a]
-}
 
 const (
 	some presence = iota + 1
@@ -103,7 +88,7 @@ type When struct {
 
 // Do says what happens. An error can be combined with a delay.
 type Do struct {
-	Error         errorCode     `yaml:"error" help:"name of the error for the acknowledgements of a partition"`
+	Error         errorCode     `yaml:"error" help:"name of the error for the acknowledgements of a partition; with other APIs, for a partition, topic or group"`
 	TopLevelError errorCode     `yaml:"top_level_error" help:"name of the error for the whole request"`
 	Delay         time.Duration `yaml:"delay" min:"0s" max:"1m" help:"hold the request or its answer, and everything after it on the connection; at most half of the remaining lock time"`
 	Jitter        time.Duration `yaml:"jitter" min:"0s" max:"1m" help:"add a random time up to this"`
@@ -111,6 +96,7 @@ type Do struct {
 	Hold          time.Duration `yaml:"hold" min:"1ms" max:"1m" help:"hold the request until this long after the locks of its records have expired"`
 	Cut           int           `yaml:"cut" min:"1" help:"close the connection after this many bytes of the answer"`
 	NoAnswer      time.Duration `yaml:"no_answer" min:"1ms" max:"5m" help:"send nothing for this long, then close the connection"`
+	Force         bool          `yaml:"force" help:"allow an error that brokers do not send here, with a warning"`
 }
 
 // faults returns the keys that make something fail. A delay alone is no failure.
@@ -166,6 +152,8 @@ func (r *Rule) Validate(m *settings.Mistakes, key string) {
 		m.Add(do+".hold", "there is no lock to wait for", "write match: {acknowledgements: some}")
 	case (d.Cut > 0 || d.NoAnswer > 0) && r.Phase != OnResponse:
 		m.Add(do+"."+faults[0], "works only on answers", "write phase: response")
+	case d.Force && d.Error.name == "" && d.TopLevelError.name == "":
+		m.Add(do+".force", "there is no error to force", "remove it, or write error or top_level_error")
 	case d.Jitter > 0 && d.Delay == 0:
 		m.Add(do+".jitter", "there is no delay", "write delay as well")
 	case d.Error.name != "" && r.Match.Acknowledgements == none:
@@ -175,6 +163,7 @@ func (r *Rule) Validate(m *settings.Mistakes, key string) {
 	case r.Match.Acknowledgements == none && r.Match.selects():
 		m.Add(key+".match.acknowledgements", "topic, partitions, offsets and type need acknowledgements", "remove it, or those")
 	}
+	r.checkAPIs(m, key)
 	r.checkCode(m, do+".error", d.Error, false)
 	r.checkCode(m, do+".top_level_error", d.TopLevelError, true)
 }
@@ -186,14 +175,22 @@ func (r *Rule) checkCode(m *settings.Mistakes, key string, e errorCode, whole bo
 	if e.name == "" {
 		return
 	}
-	apis := r.Match.API
-	if apis == nil {
-		apis = standard
-	}
-	for _, api := range apis {
-		if problem, hint := illegal(e, api, r.Phase, whole); problem != "" {
+	for _, api := range r.Match.apis() {
+		problem, hint := impossible(e, api, r.Phase, whole)
+		if problem == "" && !r.Do.Force {
+			problem, hint = illegal(e, api, r.Phase, whole)
+			hint += "; force: true allows it anyway"
+		}
+		if problem != "" {
 			m.Add(key, problem, hint)
 			return
 		}
 	}
+}
+
+func (m *Match) apis() []API {
+	if m.API == nil {
+		return standard
+	}
+	return m.API
 }

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -8,7 +9,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/internal/pattern"
 )
 
-// Scenario is a file of rules. Traffic and Expect are used only by a trial run with a single consumer.
+// Scenario is a file of rules. Process, Traffic and Expect are used only by a trial, which starts the consumer.
 type Scenario struct {
 	About   string  `yaml:"about" help:"what the scenario shows, in one sentence"`
 	Seed    int     `yaml:"seed" default:"1" help:"seed for everything random: the same seed and the same requests give the same faults"`
@@ -16,6 +17,8 @@ type Scenario struct {
 	Protect Protect `yaml:"protect"`
 	Traffic Traffic `yaml:"traffic"`
 	Expect  Expect  `yaml:"expect"`
+
+	Process []ProcessFault `yaml:"process" help:"faults of the consumer's process, one after the other; only for chaos test"`
 }
 
 // Protect names what no fault may strike, even if a rule matches it.
@@ -32,13 +35,15 @@ type Traffic struct {
 	Partitions int           `yaml:"partitions" default:"2" min:"1" max:"64" help:"partitions of the topic"`
 	Records    int           `yaml:"records" default:"200" min:"1" max:"100000" help:"records in the topic"`
 	Lock       time.Duration `yaml:"lock" default:"3s" min:"1s" max:"1h" help:"how long the embedded broker locks a record for a consumer"`
+	Poison     int           `yaml:"poison" min:"0" max:"1000" help:"further records whose values cannot be parsed"`
 }
 
 // Expect describes what a consumer must achieve in a trial.
 type Expect struct {
-	Duplicates int           `yaml:"duplicates" default:"-1" min:"-1" help:"how many records may be delivered again after the consumer accepted them; -1 means any number"`
+	Duplicates int           `yaml:"duplicates" default:"-1" min:"-1" help:"how many records the consumer may process again; -1 means any number"`
 	Recovered  time.Duration `yaml:"recovered" default:"30s" min:"1ms" help:"everything must be settled this long after the last fault"`
 	Stall      time.Duration `yaml:"stall" default:"20s" min:"1ms" help:"longest time without progress while records are left"`
+	Rejected   int           `yaml:"rejected" default:"0" min:"-1" help:"how many records may be rejected or given up, besides poison records; -1 means any number"`
 }
 
 // maxRules limits the rules of a scenario, because each rule has its own metric series.
@@ -48,7 +53,7 @@ const maxRules = 64
 func Parse(in []byte) (*Scenario, *settings.Mistakes) {
 	s, m := settings.Read[Scenario](in)
 	switch {
-	case len(s.Rules) == 0 && len(m.All) == 0:
+	case len(s.Rules)+len(s.Process)+s.Traffic.Poison == 0 && len(m.All) == 0:
 		m.Add("rules", "there is no rule", "write rules: [{name: refused, do: {error: INVALID_RECORD_STATE}}]")
 	case len(s.Rules) > maxRules:
 		m.Add("rules", fmt.Sprintf("there are %d rules", len(s.Rules)), fmt.Sprintf("write %d or fewer", maxRules))
@@ -64,10 +69,32 @@ func Parse(in []byte) (*Scenario, *settings.Mistakes) {
 	return s, m
 }
 
-// CheckScope finds rules that match everybody but do not say so. Use it before arming a scenario in a proxy that others
-// use.
-func (s *Scenario) CheckScope(m *settings.Mistakes) {
+// Warnings returns a text for each rule that forces an error that brokers do not send.
+func (s *Scenario) Warnings() (all []string) {
 	for i := range s.Rules {
+		r := &s.Rules[i]
+		for _, api := range r.Match.apis() {
+			e := cmp.Or(r.Do.Error, r.Do.TopLevelError)
+			if problem, _ := illegal(e, api, r.Phase, r.Do.Error.name == ""); r.Do.Force && problem != "" {
+				all = append(all, fmt.Sprintf("the rule %s forces an error: %s", r.Name, problem))
+				break
+			}
+		}
+	}
+	return all
+}
+
+// CheckScope finds rules that match everybody but do not say so, and faults that only a trial can inject. Use it before
+// arming a scenario in a proxy that others use.
+func (s *Scenario) CheckScope(m *settings.Mistakes) {
+	if len(s.Process) > 0 {
+		m.Add("process", "a running proxy signals no process", "use ackproxy chaos test")
+	}
+	if s.Traffic.Poison > 0 {
+		m.Add("traffic.poison", "a running proxy writes no records", "use ackproxy chaos test")
+	}
+	for i := range s.Rules {
+		s.Rules[i].checkAPIs(m, fmt.Sprintf("rules[%d]", i)) // again, because of Narrow
 		if r := &s.Rules[i]; r.Match.everybody() && !r.Match.Everything {
 			m.Add(fmt.Sprintf("rules[%d]", i), "the rule affects every group and client", "name a group, a topic or a client in match, or write match: {everything: true}")
 		}

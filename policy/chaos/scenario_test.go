@@ -55,7 +55,7 @@ func TestIllegal(t *testing.T) {
 // TestPresets: each built-in scenario is valid, and says in a sentence what it shows.
 func TestPresets(t *testing.T) {
 	all := Presets()
-	if len(all) != 7 {
+	if len(all) != 12 {
 		t.Errorf("%d presets: %v", len(all), all)
 	}
 	for _, name := range all {

@@ -14,17 +14,16 @@ import (
 
 // covers reports whether a rule applies to a request. It does not look at the records that the request acknowledges.
 func (m *Match) covers(r *policy.Request) bool {
-	apis := m.API
-	if apis == nil {
-		apis = standard
-	}
-	if api, ok := apiOf[r.Carrier]; !ok || !slices.Contains(apis, api) {
+	if api, ok := apiOf[r.Carrier]; !ok || !slices.Contains(m.apis(), api) {
 		return false
 	}
 	acknowledges := len(r.Partitions) > 0
 	return (m.Acknowledgements != some || acknowledges) && (m.Acknowledgements != none || !acknowledges) &&
-		pattern.FitsAny(m.Group, string(r.GroupID)) && pattern.FitsAny(m.Member, string(r.MemberID)) &&
-		pattern.FitsAny(m.ClientID, string(r.ClientID)) && pattern.FitsAny(m.Principal, r.Principal.Name) &&
+		pattern.FitsAny(m.Group, string(r.GroupID)) && pattern.FitsAny(m.Member, string(r.MemberID)) && m.coversClient(r)
+}
+
+func (m *Match) coversClient(r *policy.Request) bool {
+	return pattern.FitsAny(m.ClientID, string(r.ClientID)) && pattern.FitsAny(m.Principal, r.Principal.Name) &&
 		(m.Source == nil || r.Conn != nil && pattern.Within(m.Source, r.Conn.Client))
 }
 

@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
@@ -20,13 +21,13 @@ type strike struct {
 
 // protected reports whether no fault may strike the request.
 func (s *strike) protected() bool {
-	for i := range s.policy.protect {
-		p := &s.policy.protect[i]
-		if p.Groups != nil && pattern.FitsAny(p.Groups, string(s.request.GroupID)) || p.Principals != nil && pattern.FitsAny(p.Principals, s.request.Principal.Name) {
-			return true
-		}
-	}
-	return false
+	return s.protectedGroup(string(s.request.GroupID)) || slices.ContainsFunc(s.policy.protect, func(p Protect) bool {
+		return p.Principals != nil && pattern.FitsAny(p.Principals, s.request.Principal.Name)
+	})
+}
+
+func (s *strike) protectedGroup(name string) bool {
+	return slices.ContainsFunc(s.policy.protect, func(p Protect) bool { return p.Groups != nil && pattern.FitsAny(p.Groups, name) })
 }
 
 // protectedTopic reports whether a topic is protected. A topic with an unknown name counts as protected, because it may
@@ -91,12 +92,20 @@ func (s *strike) whole(a *armed) {
 			about, what = true, nameOf(r, p)
 		}
 	}
-	faults := a.Do.faults()
-	frees := len(faults) > 0
+	frees := len(a.Do.faults()) > 0
 	if !about || frees && !s.mayFree(a) || a.Do.Hold > 0 && s.lockEnds() == 0 || !a.strikes(what, s.since, &s.policy.limits) {
 		return
 	}
-	if s.over = frees; !frees {
+	s.disturb(a, what)
+	if a.Do.TopLevelError.name != "" {
+		s.fail(a)
+	}
+}
+
+// disturb notes a fault of the whole request, and does what the rule does to the connection.
+func (s *strike) disturb(a *armed, what string) {
+	faults := a.Do.faults()
+	if s.over = len(faults) > 0; !s.over {
 		faults = []string{"delay"}
 	}
 	s.note(a, faults[0])
@@ -111,8 +120,6 @@ func (s *strike) whole(a *armed) {
 		s.verdict.Close, s.verdict.DelayReply = policy.CloseTruncated, d.NoAnswer
 	case d.Hold > 0:
 		s.verdict.DelayForward = s.lockEnds() + d.Hold
-	case frees:
-		s.fail(a)
 	}
 	s.delay(a, what)
 }
@@ -158,11 +165,7 @@ func (s *strike) mayFree(a *armed) bool {
 	}
 	may := true
 	held.Leases(func(_ string, at policy.PartitionID, one policy.Acquisition) bool {
-		name := ""
-		if s.policy.topicName != nil {
-			name, _ = s.policy.topicName(at.Topic)
-		}
-		may = a.Match.mayCount(one.DeliveryCount) && !s.protectedTopic(name)
+		may = a.Match.mayCount(one.DeliveryCount) && !s.protectedTopic(s.policy.nameOfTopic(at.Topic))
 		return may
 	})
 	return may

@@ -1,0 +1,45 @@
+package chaos
+
+import (
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/settings"
+)
+
+// ProcessFault is a fault of a consumer's process. Only a trial has such faults, because it starts the process.
+type ProcessFault struct {
+	Name  string        `yaml:"name" help:"name of the fault in the result"`
+	Do    ProcessAction `yaml:"do" default:"kill" one:"kill,terminate,freeze" help:"SIGKILL or SIGTERM, then a new start; or SIGSTOP until the locks have expired"`
+	After ProcessEvent  `yaml:"after" default:"delivery" one:"delivery,acknowledgement" help:"while the consumer holds a batch; or when the broker has applied an Accept, before the consumer gets the answer"`
+	Nth   int           `yaml:"nth" default:"1" min:"1" help:"the nth such event since the previous fault"`
+	Grace time.Duration `yaml:"grace" default:"30s" min:"1ms" max:"10m" help:"how long the consumer may take to stop after terminate"`
+}
+
+// ProcessAction is what happens to a process.
+type ProcessAction uint8
+
+// The actions.
+const (
+	Kill ProcessAction = iota
+	Terminate
+	Freeze
+)
+
+// ProcessEvent is what a ProcessFault waits for.
+type ProcessEvent uint8
+
+// The events.
+const (
+	AfterDelivery ProcessEvent = iota
+	AfterAcknowledgement
+)
+
+// Validate implements settings.Validator.
+func (f *ProcessFault) Validate(m *settings.Mistakes, key string) {
+	if f.Name == "" && !m.Has(key+".name") {
+		m.Add(key, "the fault has no name", "write one: the result names each fault")
+	}
+	if f.Do != Terminate && m.Written(key+".grace") {
+		m.Add(key+".grace", "only terminate has a grace period", "remove it, or write do: terminate")
+	}
+}

@@ -1,0 +1,104 @@
+package proxy
+
+import (
+	"slices"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/apierror"
+	"github.com/ackproxy/ackproxy/proxy/internal/frames"
+)
+
+// largestIntercepted limits the requests that are decoded for an interceptor.
+const largestIntercepted = 4 << 20
+
+// intercepts reports whether a request is held for an interceptor, and reserves the memory. A request that cannot be
+// held passes as usual, because it may be a bystander's.
+func (r *requests) intercepts(key int16, frame int) bool {
+	if r.c.srv.cfg.Policies.Interceptor(key) == nil || frame > largestIntercepted {
+		return false
+	}
+	_, err := r.hold(frame)
+	return err == nil && r.h.reserve(frame)
+}
+
+// intercept lets the interceptor decide about a request outside share groups, if there is one. It returns the frame to
+// forward instead, or nil to forward the original.
+func (r *requests) intercept(x *exchange, frame []byte, h codec.RequestHeader, body int) ([]byte, error) {
+	guest := r.c.srv.cfg.Policies.Interceptor(x.key)
+	if guest == nil || x.outcome != nil {
+		return nil, nil
+	}
+	request, ok := apierror.Read(x.key, x.version, frame, body)
+	if !ok {
+		return nil, nil // leave it to the broker
+	}
+	o := r.remember(policy.GroupRequest, frame[:body], h) // the body may have records or a password
+	o.Request.Carrier = policy.NoCarrier
+	v := r.askInterceptor(guest, o.Request, request.Targets)
+	d := &policy.Decision{DelayForward: v.DelayForward, DelayReply: v.DelayReply, Close: v.Close, CloseAfter: v.CloseAfter,
+		Trail: []policy.Step{{Policy: guest.Name(), Reason: v.Reason}}}
+	if !d.Disturbs() && len(v.Errors) == 0 {
+		o.Release()
+		return nil, nil
+	}
+	x.outcome, o.Decision = o, d
+	if _, err := r.apply(x, body); err != nil {
+		return nil, err
+	}
+	edit, instead := request.Fail(v.Errors)
+	d.Refused = edit.Refused()
+	for i := range request.Targets {
+		if e, ok := v.Errors[i]; ok { // observers get the first error
+			d.Replies = []policy.ReplyEdit{{TopLevel: true, ErrorCode: e.Code, Message: e.Message}}
+			break
+		}
+	}
+	x.need |= intercepted
+	x.verdict = &answerEdit{errors: edit, delay: d.DelayReply, close: d.Close, closeAfter: d.CloseAfter}
+	return instead, nil
+}
+
+// askInterceptor adds the names of topics and what is known about the connection, and asks.
+func (r *requests) askInterceptor(guest policy.Interceptor, request policy.Request, targets []policy.Target) policy.Interception {
+	request.Records = r.c.leases.Member([]byte{}, []byte{}) // any member lists the leases of the whole connection
+	if r.last != nil {
+		group, _ := r.last.Names()
+		request.GroupID = []byte(group)
+	}
+	targets = slices.Clone(targets)
+	for i, t := range targets {
+		if t.TopicID != (codec.UUID{}) {
+			targets[i].Topic, _ = r.c.srv.TopicName(t.TopicID)
+		}
+	}
+	return guest.Intercept(&request, targets)
+}
+
+// intercepted is whole for the answer to a request that the interceptor has interfered with.
+func (r *responses) intercepted(frame []byte) ([]byte, error) {
+	x, edit := r.x, r.x.verdict.errors
+	if edit.Refused() {
+		r.verdict(policy.Reply{})
+		return r.carryOut(x, frame, 0, edit.Refusal(x.correlationID))
+	}
+	body, err := frames.AnswerBody(frame, x.key, x.version)
+	if err != nil {
+		return nil, r.unread(err)
+	}
+	r.verdict(edit.Reply(frame[body:]))
+	if r.x.need, r.x.verdict = x.need&^intercepted, nil; r.x.need != 0 { // addresses, versions and logins as always
+		usual, err := r.whole(frame)
+		if err != nil {
+			return nil, err
+		}
+		if usual != nil {
+			frame = usual
+		}
+	}
+	instead, err := edit.Apply(frame, body)
+	if err != nil {
+		return nil, r.unread(err)
+	}
+	return r.carryOut(x, frame, body, instead)
+}

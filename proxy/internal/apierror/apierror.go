@@ -1,0 +1,160 @@
+// Package apierror makes requests outside share groups fail, as a whole or in parts. apis.go has what differs by API.
+package apierror
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// maxTargets limits the work that one request causes.
+const maxTargets = 4096
+
+// Request is a decoded request. It refers to the memory of its frame.
+type Request struct {
+	Targets []policy.Target // as the request names them: a topic has its name or its id
+
+	message kmsg.Request // nil if errors are not possible for the API
+	header  []byte
+}
+
+// Read decodes a request whose body begins at the given offset. It returns false if it cannot.
+func Read(key, version int16, frame []byte, body int) (Request, bool) {
+	api, known := apis[key]
+	if !known {
+		return Request{Targets: wholeRequest(nil)}, true
+	}
+	m := kmsg.RequestForKey(key)
+	if m.SetVersion(version); version < 0 || version > m.MaxVersion() || m.ReadFrom(frame[body:]) != nil {
+		return Request{}, false
+	}
+	targets := api.targets(m)
+	return Request{Targets: targets, message: m, header: frame[:body]}, len(targets) <= maxTargets
+}
+
+// Edit is the change to one answer. A nil Edit is for an answer that is not read.
+type Edit struct {
+	key, version int16
+	errors       map[policy.Target]policy.TargetError
+	all          policy.TargetError // for every result, if the request has one target; the answer need not name it
+	withheld     []policy.Target
+	refused      bool
+	size         int
+}
+
+// Fail makes targets fail. It returns the edit for the answer, and the frame to forward instead, or nil to forward the
+// original.
+func (r Request) Fail(errors map[int]policy.TargetError) (*Edit, []byte) {
+	if r.message == nil {
+		return nil, nil
+	}
+	e := &Edit{key: r.message.Key(), version: r.message.GetVersion(), errors: map[policy.Target]policy.TargetError{}}
+	api := apis[e.key]
+	for i, t := range r.Targets {
+		if err := errors[i]; err.Code != 0 && e.errors[t].Code == 0 { // a request may name a target twice
+			const entrySize = 192
+			e.errors[t], e.size = err, e.size+entrySize+len(t.Topic)+len(t.Group)+len(err.Message)
+			if err.Withhold && api.writes {
+				e.withheld = append(e.withheld, t)
+			}
+		}
+	}
+	if len(r.Targets) == 1 {
+		e.all = errors[0]
+	}
+	if len(e.withheld) == 0 {
+		return e, nil
+	}
+	keep := func(t policy.Target) bool { return !e.errors[t].Withhold }
+	if e.refused = !slices.ContainsFunc(r.Targets, keep); e.refused {
+		return e, placeholder(r.header)
+	}
+	api.filter(r.message, keep)
+	return e, encode(r.header, r.message)
+}
+
+// placeholder returns a Metadata request for no topics, with the correlation id and client id of header. It replaces a
+// refused request, so that the broker still sets the order of the answers, and still demands a login.
+func placeholder(header []byte) []byte {
+	const version, clientID = 4, 14
+	header = slices.Clone(header[:clientID+max(0, int(int16(binary.BigEndian.Uint16(header[clientID-2:]))))])
+	binary.BigEndian.PutUint16(header[4:], uint16(codec.KeyMetadata))
+	binary.BigEndian.PutUint16(header[6:], version)
+	return encode(header, &kmsg.MetadataRequest{Version: version, Topics: []kmsg.MetadataRequestTopic{}})
+}
+
+func encode(header []byte, m interface{ AppendTo([]byte) []byte }) []byte {
+	frame := m.AppendTo(slices.Clone(header))
+	codec.SetSize(frame)
+	return frame
+}
+
+// Refused reports whether the broker gets nothing of the request. The client then gets Refusal.
+func (e *Edit) Refused() bool { return e != nil && e.refused }
+
+// Size returns roughly how many bytes e occupies.
+func (e *Edit) Size() int {
+	if e == nil {
+		return 0
+	}
+	return e.size
+}
+
+// Refusal returns the answer to a refused request.
+func (e *Edit) Refusal(correlationID int32) []byte {
+	m, header := e.response(), binary.BigEndian.AppendUint32(make([]byte, 4), uint32(correlationID))
+	if m.IsFlexible() {
+		header = append(header, 0)
+	}
+	return encode(header, e.fail(m))
+}
+
+// Reply returns the broker's own result: the first error in its answer.
+func (e *Edit) Reply(body []byte) (r policy.Reply) {
+	if e == nil {
+		return policy.Reply{State: policy.Unreadable}
+	}
+	m := e.response()
+	if m.ReadFrom(body) != nil {
+		return policy.Reply{State: policy.Unreadable}
+	}
+	apis[e.key].results(m, func(_ policy.Target, code *int16, _ func(*string)) { r.ErrorCode = cmp.Or(r.ErrorCode, *code) })
+	return r
+}
+
+// Apply returns the broker's answer with the errors in it. It does not change frame.
+func (e *Edit) Apply(frame []byte, body int) ([]byte, error) {
+	if e == nil || len(e.errors) == 0 {
+		return frame, nil
+	}
+	m := e.response()
+	if err := m.ReadFrom(frame[body:]); err != nil {
+		return nil, err
+	}
+	return encode(frame[:body], e.fail(m)), nil
+}
+
+func (e *Edit) response() kmsg.Response {
+	m := kmsg.ResponseForKey(e.key)
+	m.SetVersion(e.version)
+	return m
+}
+
+func (e *Edit) fail(m kmsg.Response) kmsg.Response {
+	api := apis[e.key]
+	if api.add != nil {
+		api.add(m, e.withheld)
+	}
+	api.results(m, func(t policy.Target, code *int16, reset func(*string)) {
+		if err := cmp.Or(e.all, e.errors[t]); err.Code != 0 && *code == 0 {
+			*code = err.Code
+			reset(&err.Message)
+		}
+	})
+	return m
+}

@@ -1,0 +1,141 @@
+package apierror
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// visitor gets the result for a target. reset removes what a broker does not send with an error, and sets the message.
+type visitor func(t policy.Target, code *int16, reset func(message *string))
+
+// apis says where each API has its targets and their results. An API that writes to several targets also needs filter
+// and add.
+var apis = map[int16]struct {
+	targets func(kmsg.Request) []policy.Target
+	results func(kmsg.Response, visitor)
+	writes  bool                                                // so targets can be withheld
+	filter  func(m kmsg.Request, keep func(policy.Target) bool) // removes targets
+	add     func(kmsg.Response, []policy.Target)                // adds empty results
+}{
+	codec.KeyProduce:           {targets: produceTargets, results: produceResults, writes: true, filter: filterProduce, add: addProduceResults},
+	codec.KeyMetadata:          {targets: metadataTargets, results: metadataResults},
+	codec.KeyFindCoordinator:   {targets: coordinatorTargets, results: coordinatorResults},
+	int16(kmsg.InitProducerID): {targets: wholeRequest, results: producerIDResult, writes: true},
+	int16(kmsg.EndTxn):         {targets: wholeRequest, results: endTxnResult, writes: true},
+}
+
+func wholeRequest(kmsg.Request) []policy.Target { return []policy.Target{{}} }
+
+func produceTargets(m kmsg.Request) (all []policy.Target) {
+	for _, t := range m.(*kmsg.ProduceRequest).Topics {
+		for _, p := range t.Partitions {
+			all = append(all, policy.Target{Topic: t.Topic, TopicID: t.TopicID, Partition: p.Partition})
+		}
+	}
+	return all
+}
+
+func filterProduce(m kmsg.Request, keep func(policy.Target) bool) {
+	r := m.(*kmsg.ProduceRequest)
+	for i, t := range r.Topics {
+		r.Topics[i].Partitions = slices.DeleteFunc(t.Partitions, func(p kmsg.ProduceRequestTopicPartition) bool {
+			return !keep(policy.Target{Topic: t.Topic, TopicID: t.TopicID, Partition: p.Partition})
+		})
+	}
+	r.Topics = slices.DeleteFunc(r.Topics, func(t kmsg.ProduceRequestTopic) bool { return len(t.Partitions) == 0 })
+}
+
+func addProduceResults(m kmsg.Response, targets []policy.Target) {
+	r := m.(*kmsg.ProduceResponse)
+	for _, t := range targets {
+		i := slices.IndexFunc(r.Topics, func(o kmsg.ProduceResponseTopic) bool { return o.Topic == t.Topic && o.TopicID == t.TopicID })
+		if i < 0 {
+			i, r.Topics = len(r.Topics), append(r.Topics, kmsg.ProduceResponseTopic{Topic: t.Topic, TopicID: t.TopicID})
+		}
+		p := kmsg.NewProduceResponseTopicPartition()
+		p.Partition = t.Partition
+		r.Topics[i].Partitions = append(r.Topics[i].Partitions, p)
+	}
+}
+
+func produceResults(m kmsg.Response, visit visitor) {
+	for _, t := range m.(*kmsg.ProduceResponse).Topics {
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			visit(policy.Target{Topic: t.Topic, TopicID: t.TopicID, Partition: p.Partition}, &p.ErrorCode,
+				func(message *string) { p.BaseOffset, p.LogAppendTime, p.ErrorMessage = -1, -1, message })
+		}
+	}
+}
+
+func metadataTargets(m kmsg.Request) (all []policy.Target) {
+	r := m.(*kmsg.MetadataRequest)
+	if r.Topics == nil || r.Version == 0 && len(r.Topics) == 0 {
+		return wholeRequest(m)
+	}
+	for _, t := range r.Topics {
+		if t.TopicID != [16]byte{} {
+			all = append(all, policy.Target{TopicID: t.TopicID})
+		} else if t.Topic != nil && *t.Topic != "" {
+			all = append(all, policy.Target{Topic: *t.Topic})
+		}
+	}
+	return all
+}
+
+// metadataResults visits each topic twice, because the request may have its id or its name.
+func metadataResults(m kmsg.Response, visit visitor) {
+	topics := m.(*kmsg.MetadataResponse).Topics
+	for i := range topics {
+		t := &topics[i]
+		reset := func(*string) { t.Partitions = nil }
+		visit(policy.Target{TopicID: t.TopicID}, &t.ErrorCode, reset)
+		if t.Topic != nil {
+			visit(policy.Target{Topic: *t.Topic}, &t.ErrorCode, reset)
+		}
+	}
+}
+
+// batchedCoordinators is the first version of FindCoordinator with a list of keys.
+const batchedCoordinators = 4
+
+func coordinatorTargets(m kmsg.Request) (all []policy.Target) {
+	r := m.(*kmsg.FindCoordinatorRequest)
+	switch {
+	case r.CoordinatorType != 0: // the keys are not groups
+		return wholeRequest(m)
+	case r.Version < batchedCoordinators:
+		return []policy.Target{{Group: r.CoordinatorKey}}
+	}
+	for _, key := range r.CoordinatorKeys {
+		if key != "" {
+			all = append(all, policy.Target{Group: key})
+		}
+	}
+	return all
+}
+
+func coordinatorResults(m kmsg.Response, visit visitor) {
+	r := m.(*kmsg.FindCoordinatorResponse)
+	if r.Version < batchedCoordinators {
+		visit(policy.Target{}, &r.ErrorCode, func(message *string) { r.NodeID, r.Host, r.Port, r.ErrorMessage = -1, "", -1, message })
+	}
+	for i := range r.Coordinators {
+		c := &r.Coordinators[i]
+		visit(policy.Target{Group: c.Key}, &c.ErrorCode, func(message *string) { c.NodeID, c.Host, c.Port, c.ErrorMessage = -1, "", -1, message })
+	}
+}
+
+func producerIDResult(m kmsg.Response, visit visitor) {
+	r := m.(*kmsg.InitProducerIDResponse)
+	visit(policy.Target{}, &r.ErrorCode, func(*string) { r.ProducerID, r.ProducerEpoch = -1, -1 })
+}
+
+func endTxnResult(m kmsg.Response, visit visitor) {
+	r := m.(*kmsg.EndTxnResponse)
+	visit(policy.Target{}, &r.ErrorCode, func(*string) { r.ProducerID, r.ProducerEpoch = -1, -1 })
+}
