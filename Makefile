@@ -121,6 +121,18 @@ withhold: ## withhold random acknowledgements for SECONDS (600), and compare the
 chaos-table: ## find out what clients do after each error, and update docs/reference/chaos.md (3 minutes)
 	go run ./e2e/reactions/run -write docs/reference/chaos.md
 
+.PHONY: chaos-bugs chaos-runs chaos-spring
+chaos-bugs: ## run consumers with planted bugs through all scenarios, and update docs/reference/chaos-test.md (3 minutes)
+	go test -v -count 1 -timeout 30m ./e2e/chaos -run TestPlantedBugs -all
+
+chaos-runs: RUNS = 20
+chaos-runs: ## run the example consumers in Go, Python and Java through all scenarios RUNS times (20; 15 minutes)
+	go test -v -count 1 -timeout 120m ./e2e/chaos -run TestExamples -all -runs $(RUNS)
+
+chaos-spring: build ## run the Spring example through all scenarios (4 minutes)
+	cd examples/consumer-spring && mvn -q package && ../../bin/ackproxy chaos test all --strict --allow-duplicates \
+	  --topic purchases --group billing --records purchases.jsonl --evidence-topic invoices -- java -jar target/billing.jar
+
 BROKER ?= kfake
 crash: ## kill ackproxy RUNS times (100), look for missing dead letters, and return them; BROKER=kafka uses a real broker
 	go run ./e2e/run crash -runs $(RUNS) -broker $(BROKER)

@@ -99,6 +99,26 @@ func TestWithoutChaos(t *testing.T) {
 	}
 }
 
+// otherErrorsTable lists the errors of the APIs outside share groups.
+func otherErrorsTable() string {
+	text := "\n| other API | in both phases | only `request` | only `response` |\n|---|---|---|---|\n"
+	codes := chaos.Codes()
+	for _, api := range []chaos.API{chaos.Produce, chaos.Metadata, chaos.FindCoordinator, chaos.InitProducerID, chaos.EndTxn} {
+		var cells [3][]string
+		for _, c := range codes {
+			column := 1 + c.Phase
+			if c.Phase ^= 1; slices.Contains(codes, c) {
+				column = 0
+			}
+			if name := "`" + c.Name + "`"; c.API == api && !slices.Contains(cells[column], name) {
+				cells[column] = append(cells[column], name)
+			}
+		}
+		text += fmt.Sprintf("| %s | %s | %s | %s |\n", api, strings.Join(cells[0], ", "), strings.Join(cells[1], ", "), strings.Join(cells[2], ", "))
+	}
+	return text
+}
+
 // TestChaosPage compares the reference of scenarios with the program. It has every setting and every error.
 func TestChaosPage(t *testing.T) {
 	const page, begin, end = "../../docs/reference/chaos.md", "<!-- make docs -->\n", "<!-- end -->\n"
@@ -119,6 +139,9 @@ func TestChaosPage(t *testing.T) {
 	beats := map[string]string{}
 	var names []string
 	for _, c := range chaos.Codes() {
+		if c.API > chaos.ShareGroupHeartbeat {
+			continue
+		}
 		if !slices.Contains(names, c.Name) {
 			names = append(names, c.Name)
 		}
@@ -137,7 +160,7 @@ func TestChaosPage(t *testing.T) {
 	for _, n := range names {
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", n, strings.Join(places[false][n], ", "), strings.Join(places[true][n], ", "), beats[n])
 	}
-	compareDocument(t, page, b.String()+end+after)
+	compareDocument(t, page, b.String()+otherErrorsTable()+end+after)
 	guide, err := os.ReadFile("../../docs/chaos.md")
 	if err != nil {
 		t.Fatal(err)

@@ -61,7 +61,7 @@ func TestExitStatuses(t *testing.T) {
 		{"chaos", 0, "ackproxy chaos test", ""},
 		{"chaos list", 0, "lost-replies", ""},
 		{"chaos list lost-replies", 0, "phase: response", ""},
-		{"chaos list nosuch", 2, "", "write one of duplicate-delivery, leader-flap"},
+		{"chaos list nosuch", 2, "", "write one of consumer-crash, consumer-freeze"},
 		{"chaos test lost-replies ls", 2, "", "then -- and the command"},
 		{"chaos arm lock-expiry", 2, "", "--for"},
 		{"chaos arm lock-expiry --for 2h", 2, "", "--for: write more than 0 and at most 1h"},

@@ -1,12 +1,13 @@
 // Command consumer-go is a share consumer that works on each record exactly once, even when acknowledgements fail. Two flags add common
 // bugs: with -careless it loses records, and with -forgetful it works on some records twice. Try them with ackproxy:
 //
-//	ackproxy chaos test lost-replies -- go run ./examples/consumer-go -bootstrap {bootstrap}
-//	ackproxy chaos test lost-replies -- go run ./examples/consumer-go -bootstrap {bootstrap} -careless
-//	ackproxy chaos test duplicate-delivery -- go run ./examples/consumer-go -bootstrap {bootstrap} -forgetful
+//	ackproxy chaos test all --strict -- go run ./examples/consumer-go
+//	ackproxy chaos test lost-replies -- go run ./examples/consumer-go -careless
+//	ackproxy chaos test duplicate-delivery -- go run ./examples/consumer-go -forgetful
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -19,7 +20,7 @@ import (
 )
 
 func main() {
-	bootstrap := flag.String("bootstrap", "localhost:9092", "brokers")
+	bootstrap := flag.String("bootstrap", cmp.Or(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), "localhost:9092"), "brokers")
 	topic := flag.String("topic", "orders", "topic to consume")
 	group := flag.String("group", "orders", "share group to join")
 	careless := flag.Bool("careless", false, "acknowledge first, and work on a record only if that succeeded")

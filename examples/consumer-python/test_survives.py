@@ -3,9 +3,6 @@
 import subprocess
 import sys
 
-import pytest
 
-
-@pytest.mark.parametrize("scenario", ["lost-replies", "duplicate-delivery", "lock-expiry"])
-def test_survives(scenario):
-    subprocess.run(["ackproxy", "chaos", "test", scenario, "--", sys.executable, "consumer.py", "{bootstrap}"], check=True)
+def test_survives():
+    subprocess.run(["ackproxy", "chaos", "test", "all", "--strict", "--", sys.executable, "consumer.py", "{bootstrap}"], check=True)

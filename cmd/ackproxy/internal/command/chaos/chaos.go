@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/files"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -25,7 +26,7 @@ func New() *cobra.Command {
 		Use:   "chaos",
 		Short: "Test share consumers with injected faults",
 		Long: `Test share consumers with injected faults, such as refused acknowledgements, lost answers, expired
-locks and moving leaders.
+locks and crashes.
 
 "ackproxy chaos test" starts a broker and your consumer, and needs no cluster.
 "ackproxy chaos arm" injects faults into a running proxy.`,
@@ -70,7 +71,7 @@ Exit status:
 
 // readScenario reads a scenario from a file, or a built-in one. It prints all mistakes.
 func readScenario(cmd *cobra.Command, name string, check func(*chaos.Scenario, *settings.Mistakes)) (*chaos.Scenario, []byte, error) {
-	text, err := os.ReadFile(name)
+	text, err := readText(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		if preset, ok := chaos.Preset(name); ok {
 			text, err = preset, nil
@@ -91,5 +92,22 @@ func readScenario(cmd *cobra.Command, name string, check func(*chaos.Scenario, *
 	if len(m.All) > 0 {
 		return nil, nil, &cli.Exit{Status: cli.StatusUsage}
 	}
+	for _, warning := range s.Warnings() {
+		cmd.PrintErrf("%s: warning: %s\n", term.Visible(name), term.Visible(warning))
+	}
 	return s, text, nil
+}
+
+// readText reads a file or a pipe that the user has named.
+func readText(name string) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := files.ReadAllText(f)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", term.Visible(name), err)
+	}
+	return text, nil
 }

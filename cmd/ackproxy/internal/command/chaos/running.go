@@ -106,6 +106,9 @@ func askChaos(cmd *cobra.Command, admin, what string, in *app.ArmRequest, format
 	if err != nil {
 		return cli.Failed(err)
 	}
+	if len(body) > 1<<20 {
+		return cli.Misused("the scenario is too large: a running proxy takes at most 1 MiB")
+	}
 	method, path, _ := strings.Cut(what, " ")
 	base, err := settings.AdminURL(admin)
 	if err != nil {

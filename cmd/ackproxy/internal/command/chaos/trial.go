@@ -3,166 +3,186 @@
 package chaos
 
 import (
-	"bytes"
+	"cmp"
 	"fmt"
-	"io"
-	"os"
-	"os/signal"
-	"syscall"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
-func newChaosTestCmd() *cobra.Command {
-	var format cli.OutputFormat
-	var o tryout.Options
-	var seed int
-	var log string
-	var verbose bool
-	cmd := &cobra.Command{
-		Use:   "test SCENARIO [flags] -- COMMAND...",
-		Short: "Test a share consumer with faults",
-		Long: `Test a share consumer with faults. The command starts a broker, fills a topic, runs your consumer
-behind a proxy that injects the faults of a scenario, and checks the result.
+const testHelp = `Test a share consumer with faults. For each scenario, the command starts a broker, fills a topic,
+runs your consumer behind a proxy that injects the faults, and checks the result.
 
-SCENARIO is the name of a built-in scenario (see "ackproxy chaos list") or a file. In COMMAND, write
-{bootstrap}, {topic} and {group} where your consumer needs them. The consumer gets SIGTERM once the
-group has settled all records.
+SCENARIO is the name of a built-in scenario (see "ackproxy chaos list"), a file, or all for the
+built-in ones. all includes produce-errors only with --evidence-topic.
 
-To check that no record is lost or processed too often, let your consumer print the key of each
-record to standard output when it has processed the record. The keys are record-000000,
-record-000001 and so on. If it prints no keys, only its acknowledgements are checked.
+The consumer finds the broker in KAFKA_BOOTSTRAP_SERVERS. In commands you can also write
+{bootstrap}, {topic}, {group}, {member} (1, 2 and so on) and {dir} (an empty directory for each
+scenario). The consumer gets SIGTERM once the group has settled all records.
+
+To find lost and repeated work, the test needs evidence. Let your consumer print the key of each
+record when it has processed the record, or use --evidence-topic or --evidence-command. Without
+evidence, only acknowledgements are judged, and the other checks read "not checked".
 
 Exit status:
-  0  the consumer does what the scenario expects
+  0  the consumer does what each scenario expects
   1  the consumer does not, or could not be tested
-  2  the scenario or the command line is wrong`,
+  2  a scenario, the records or the command line are wrong`
+
+const maxMembers = 16
+
+// testCommand is "chaos test" with its flags.
+type testCommand struct {
+	tryout.Options
+	cmd                               *cobra.Command
+	format                            cli.OutputFormat
+	upstream                          []string
+	seed                              int
+	records, topic, group, log, junit string
+	verbose, allowDuplicates          bool
+}
+
+func newChaosTestCmd() *cobra.Command {
+	c := &testCommand{}
+	c.cmd = &cobra.Command{
+		Use:   "test SCENARIO... [flags] -- COMMAND...",
+		Short: "Test a share consumer with faults",
+		Long:  testHelp,
 		Example: `  ackproxy chaos test lost-replies -- ./my-consumer --bootstrap {bootstrap} --topic {topic} --group {group}
+  ackproxy chaos test all --strict --junit chaos.xml -- ./my-consumer
   ackproxy chaos test mine.yaml -o json --log audit.jsonl -- java -jar my-consumer.jar {bootstrap}`,
 		Args: cobra.MinimumNArgs(2),
+		RunE: func(_ *cobra.Command, args []string) error { return c.run(args) },
 	}
-	cmd.Flags().StringSliceVar(&o.Upstream, "upstream", nil, "use the Kafka brokers at `ADDR,ADDR` instead of starting one; the topic must not exist yet")
-	cmd.Flags().IntVar(&seed, "seed", 0, "use the seed `N` instead of the scenario's")
-	cmd.Flags().StringVar(&log, "log", "", "write the proxy's audit log to `FILE`")
-	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show the consumer's output on standard error")
-	format.Flag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if cmd.ArgsLenAtDash() != 1 {
-			return cli.Misused("write the scenario, then -- and the command that starts your consumer")
-		}
-		var err error
-		if o.Scenario, _, err = readScenario(cmd, args[0], nil); err != nil {
-			return err
-		}
-		if cmd.Flags().Changed("seed") {
-			o.Scenario.Seed = seed
-		}
-		said := &lastWords{most: 4 << 10}
-		if o.Output = said; verbose {
-			o.Output = cmd.ErrOrStderr()
-		}
-		o.Command = args[1:]
-		r, err := runTrial(cmd, o, log)
+	f := c.cmd.Flags()
+	f.BoolVar(&c.Strict, "strict", false, "fail if something was not checked")
+	f.BoolVar(&c.allowDuplicates, "allow-duplicates", false, "let the consumer process a record more than once in every scenario")
+	f.IntVar(&c.Members, "members", 1, fmt.Sprintf("run `N` processes of the consumer, at most %d", maxMembers))
+	f.StringVar(&c.records, "records", "", "fill the topic from `FILE`: JSON lines with key, value or value_base64, and headers")
+	f.StringVar(&c.topic, "topic", "", "the consumer reads the topic `NAME` instead of the scenario's (orders)")
+	f.StringVar(&c.group, "group", "", "the consumer joins the share group `NAME` instead of the scenario's (orders)")
+	f.StringSliceVar(&c.OutputTopics, "output-topic", nil, "also create the topics `NAME,NAME`, which the consumer writes to")
+	f.StringVar(&c.EvidenceTopic, "evidence-topic", "", "create the topic `NAME`, and count a record as processed if its key is there")
+	f.StringVar(&c.EvidenceCommand, "evidence-command", "", "shell `COMMAND` that prints the keys of the processed records, one a line")
+	f.StringVar(&c.SetupCommand, "setup-command", "", "shell `COMMAND` to run before each scenario, for example to empty a table")
+	f.StringSliceVar(&c.upstream, "upstream", nil, "use the Kafka brokers at `ADDR,ADDR` instead of starting one; the topic must not exist yet")
+	f.IntVar(&c.seed, "seed", 0, "use the seed `N` instead of the scenario's")
+	f.StringVar(&c.junit, "junit", "", "write a JUnit XML report to `FILE`")
+	f.StringVar(&c.log, "log", "", "write the proxy's audit log to `FILE`; several scenarios add their numbers and names to it")
+	f.BoolVarP(&c.verbose, "verbose", "v", false, "show the consumer's output on standard error")
+	c.format.Flag(c.cmd)
+	return c.cmd
+}
+
+// run checks all input before it starts anything.
+func (c *testCommand) run(args []string) error {
+	dash := c.cmd.ArgsLenAtDash()
+	if dash < 1 || dash == len(args) {
+		return cli.Misused("write the scenario, then -- and the command that starts your consumer")
+	}
+	if c.Command = args[dash:]; c.verbose {
+		c.Output = c.cmd.ErrOrStderr()
+	}
+	if err := cmp.Or(c.checkFlags(), c.readRecords()); err != nil {
+		return err
+	}
+	var reports []*report
+	for _, name := range c.expandAll(args[:dash]) {
+		s, _, err := readScenario(c.cmd, name, c.adapt)
 		if err != nil {
-			cmd.PrintErr(said)
-			return cli.Failed(err)
-		}
-		return printTrial(cmd.OutOrStdout(), r, said, format)
-	}
-	return cmd
-}
-
-// runTrial tests the consumer. If log is not empty, it writes the audit log to that file.
-func runTrial(cmd *cobra.Command, o tryout.Options, log string) (*tryout.Result, error) {
-	ctx, done := signal.NotifyContext(cli.ContextOf(cmd), os.Interrupt, syscall.SIGTERM)
-	defer done()
-	r, err := tryout.Run(ctx, o)
-	if err == nil && log != "" {
-		err = os.WriteFile(log, r.Audit, 0o640)
-	}
-	return r, err
-}
-
-// printTrial prints the result of a test. If a check failed, it also prints the story of a record that shows why.
-func printTrial(w io.Writer, r *tryout.Result, said *lastWords, format cli.OutputFormat) error {
-	if format == cli.FormatJSON {
-		if err := cli.WriteJSON(w, r); err != nil {
 			return err
 		}
-	} else {
-		look := term.LookOf(term.IsTerminal(w), os.Getenv)
-		fmt.Fprintf(w, "%d records, %d deliveries. Faults:", r.Records, r.Deliveries)
-		for i, f := range r.Faults {
-			if i > 0 {
-				fmt.Fprint(w, ",")
-			}
-			fmt.Fprintf(w, " %s %d", term.Visible(f.Rule), f.Struck)
-		}
-		fmt.Fprint(w, ".\n\n")
-		for _, c := range r.Checks {
-			mark := look.Paint(term.Green, "ok    ")
-			if !c.OK {
-				mark = look.Paint(term.Red, "FAILED")
-			}
-			fmt.Fprintf(w, "%s  %s: %s\n", mark, c.What, c.Found)
-		}
-		if !r.Effects {
-			fmt.Fprintln(w, "\nThe consumer prints no record keys, so only its acknowledgements were checked (see ackproxy chaos test -h).")
-		}
-		if err := printWitness(w, r); err != nil {
-			return err
-		}
-		if r.Ended != "" && said.text != nil {
-			fmt.Fprintf(w, "\nThe last output of the consumer:\n%s", said)
+		reports = append(reports, &report{Name: name, scenario: s})
+	}
+	if _, err := exec.LookPath(c.Command[0]); err != nil && c.SetupCommand == "" && !strings.Contains(c.Command[0], "{") {
+		return cli.Failed(fmt.Errorf("the consumer does not start: %w", err))
+	}
+	return c.runAll(reports)
+}
+
+var topicName = regexp.MustCompile(`^[\w.-]{1,249}$`)
+
+const topicHint = "write up to 249 letters, digits, dots, hyphens and underscores"
+
+func (c *testCommand) checkFlags() error {
+	switch {
+	case c.Members < 1 || c.Members > maxMembers:
+		return cli.Misused("--members: write 1 to %d", maxMembers)
+	case c.EvidenceTopic != "" && c.EvidenceCommand != "":
+		return cli.Misused("write --evidence-topic or --evidence-command, not both")
+	}
+	c.OutputTopics = strings.Fields(strings.Join(c.OutputTopics, " "))
+	for _, name := range append([]string{c.topic, c.EvidenceTopic}, c.OutputTopics...) {
+		if name != "" && !topicName.MatchString(name) {
+			return cli.Misused("%q is not the name of a topic: %s", name, topicHint)
 		}
 	}
-	if !r.OK {
-		return &cli.Exit{Status: cli.StatusNo}
+	if len(c.upstream) == 0 {
+		return nil
+	}
+	brokers, err := settings.ParseBrokers(c.upstream...)
+	if err != nil {
+		return cli.Misused("--upstream: %w", err)
+	}
+	for _, b := range brokers {
+		if b.TLS() || b.SASL() {
+			return cli.Misused("--upstream: the test uses neither TLS nor SASL: name a PLAINTEXT listener")
+		}
+		c.Upstream = append(c.Upstream, b.Addr())
 	}
 	return nil
 }
 
-// printWitness prints the story of the first record that a failed check names.
-func printWitness(w io.Writer, r *tryout.Result) error {
-	for _, c := range r.Checks {
-		if c.Place == nil {
-			continue
-		}
-		record := auditlog.Record{Topic: c.Place.Topic, Partition: c.Place.Partition, Offset: c.Place.Offset}
-		found, err := render.Find(auditlog.NewReader(bytes.NewReader(r.Audit), nil), record)
-		if err != nil {
-			return cli.Failed(err)
-		}
-		stories, err := found.Stories("")
-		if err != nil { // the record was never delivered
-			return nil
-		}
-		fmt.Fprintln(w)
-		return render.PrintStories(w, stories, false)
+func (c *testCommand) readRecords() error {
+	if c.records == "" {
+		return nil
+	}
+	text, err := readText(c.records)
+	if err == nil {
+		c.Records, err = tryout.ParseRecords(term.Visible(c.records), text)
+	}
+	if err != nil {
+		return cli.Misused("%w", err)
 	}
 	return nil
 }
 
-// lastWords keeps the end of the text that is written to it.
-type lastWords struct {
-	most int
-	text []byte
-}
-
-// Write implements io.Writer.
-func (t *lastWords) Write(p []byte) (int, error) {
-	t.text = append(t.text, p...)
-	if n := len(t.text) - t.most; n > 0 {
-		t.text = append(t.text[:0], t.text[n:]...)
+// expandAll replaces "all" with the built-in scenarios that fit, and drops repeated names.
+func (c *testCommand) expandAll(args []string) (names []string) {
+	for _, arg := range args {
+		more := []string{arg}
+		if arg == "all" {
+			more = slices.DeleteFunc(chaos.Presets(), func(name string) bool { return name == "produce-errors" && c.EvidenceTopic == "" })
+		}
+		names = append(names, slices.DeleteFunc(more, func(name string) bool { return slices.Contains(names, name) })...)
 	}
-	return len(p), nil
+	return names
 }
 
-// String returns the kept text.
-func (t *lastWords) String() string { return string(t.text) }
+// adapt applies the flags to a scenario, and checks that it can run.
+func (c *testCommand) adapt(s *chaos.Scenario, m *settings.Mistakes) {
+	s.Traffic.Topic, s.Traffic.Group = cmp.Or(c.topic, s.Traffic.Topic), cmp.Or(c.group, s.Traffic.Group)
+	if c.cmd.Flags().Changed("seed") {
+		s.Seed = c.seed
+	}
+	if c.allowDuplicates {
+		s.Expect.Duplicates = -1
+	}
+	switch {
+	case !topicName.MatchString(s.Traffic.Topic):
+		m.Add("traffic.topic", "is not the name of a topic", topicHint)
+	case s.Traffic.Topic == c.EvidenceTopic:
+		m.Add("traffic.topic", "the input is no evidence of work", "name a topic that the consumer writes to in --evidence-topic")
+	case !tryout.HasSignals && slices.ContainsFunc(s.Process, func(f chaos.ProcessFault) bool { return f.Do != chaos.Kill }):
+		m.Add("process", "this system can only kill a process", "run this scenario on Linux or macOS")
+	}
+}

@@ -2,20 +2,13 @@ package tryout
 
 import (
 	"fmt"
-	"regexp"
+	"slices"
 	"sync"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
-
-// key returns the key of record n. A consumer prints it after processing the record.
-func key(n int) string { return fmt.Sprintf("record-%06d", n) }
-
-var keys = regexp.MustCompile(`record-[0-9]{6}`)
 
 // Place is the position of a record.
 type Place struct {
@@ -29,138 +22,157 @@ func (p Place) String() string { return fmt.Sprintf("%s/%d/%d", p.Topic, p.Parti
 
 // entry is the state of a record.
 type entry struct {
-	key       string
+	Record
 	place     Place
-	printed   int // how often the consumer printed the key
 	delivered int
-	accepted  bool // the consumer accepted it, whatever the answer was
-	again     int  // deliveries after that
-	archived  bool // the broker gave it up
+	count     int  // the highest delivery count
+	result    int8 // Accept or Reject, if the broker got one for the latest delivery and has not refused it
+	confirmed bool // the broker has answered that one
+	finished  bool // the broker does not deliver it again
 }
 
-// book has the state of all records. It observes the proxy.
+func (e *entry) rejected() bool { return e.result == policy.Reject }
+func (e *entry) givenUp() bool  { return e.finished && e.result == 0 }
+func (e *entry) open() bool     { return !e.finished && e.result == 0 }
+
+// book has the state of all records, and the times that expectations are measured by.
 type book struct {
-	limits *policy.DeliveryLimits
+	entries    []*entry
+	partitions [][]*entry // by partition and offset
 
-	topic string
-
-	mu       sync.Mutex
-	entries  map[Place]*entry
-	byKey    map[string]*entry
-	effects  int // number of printed keys
-	first    time.Time
-	progress time.Time // when the broker last accepted a settling acknowledgement
-	stall    time.Duration
-	struck   time.Time // time of the last fault
+	mu    sync.Mutex
+	sent  map[int8]int // acknowledged records by type, whatever the answer was
+	clock clock
 }
 
-var _ policy.LeaseObserver = (*book)(nil)
-
-func newBook(t chaos.Traffic) *book {
-	return &book{topic: t.Topic, entries: map[Place]*entry{}, byKey: map[string]*entry{}}
+type clock struct {
+	progress time.Time     // when a record was last settled; zero before the first delivery
+	fault    time.Time     // of the last fault
+	stall    time.Duration // the longest time without progress
+	lock     time.Duration // as the broker has told it
 }
 
-// made adds a produced record.
-func (b *book) made(r *kgo.Record) {
-	e := &entry{key: string(r.Key), place: Place{r.Topic, r.Partition, r.Offset}}
-	b.entries[e.place], b.byKey[e.key] = e, e
-}
-
-// print reads a line that the consumer printed.
-func (b *book) print(line []byte) {
-	k := keys.Find(line)
-	if k == nil {
-		return
+// newBook gives each record its place in a new topic.
+func newBook(t chaos.Traffic, records []Record) *book {
+	b := &book{partitions: make([][]*entry, t.Partitions), sent: map[int8]int{}}
+	for i, r := range records {
+		p := i % t.Partitions
+		e := &entry{Record: r, place: Place{t.Topic, int32(p), int64(i / t.Partitions)}}
+		b.entries, b.partitions[p] = append(b.entries, e), append(b.partitions[p], e)
 	}
+	return b
+}
+
+// between returns the entries from first to last. Clients can claim any partition and offsets.
+func (b *book) between(partition int32, first, last int64) []*entry {
+	if partition < 0 || int(partition) >= len(b.partitions) {
+		return nil
+	}
+	all := b.partitions[partition]
+	if first, last = max(first, 0), min(last, int64(len(all))-1); first > last {
+		return nil
+	}
+	return all[first : last+1]
+}
+
+func (b *book) times() clock {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if e := b.byKey[string(k)]; e != nil {
-		if e.printed++; e.printed == 1 {
-			b.effects++
-		}
-	}
+	return b.clock
 }
 
-// printed returns the number of printed keys.
-func (b *book) printed() int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.effects
-}
-
-// fault adds an injected fault.
 func (b *book) fault(f chaos.Fault) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.struck = f.At
+	b.clock.fault = f.At
 }
 
-// times returns when the first record was delivered, when the last one was settled (or the time of the first delivery),
-// and when the last fault was injected.
-func (b *book) times() (first, progress, fault time.Time) {
+// resetClock keeps the time so far from counting against the consumer, because the test itself has held it up.
+func (b *book) resetClock() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.first, b.progress, b.struck
-}
-
-// each calls do for the entries between two offsets. The caller holds b.mu. Clients can claim any offsets, so only
-// existing entries are visited.
-func (b *book) each(partition int32, first, last int64, do func(*entry)) {
-	for at := (Place{b.topic, partition, max(first, 0)}); at.Offset <= last; at.Offset++ {
-		e := b.entries[at]
-		if e == nil {
-			return
-		}
-		do(e)
+	if c := &b.clock; !c.progress.IsZero() {
+		c.progress, c.fault = time.Now(), time.Now()
 	}
 }
 
-// Delivered implements policy.LeaseObserver.
-func (b *book) Delivered(d *policy.Delivery) {
+// advance notes progress. The caller holds b.mu.
+func (b *book) advance() {
+	if c := &b.clock; !c.progress.IsZero() {
+		c.stall, c.progress = max(c.stall, time.Since(c.progress)), time.Now()
+	}
+}
+
+func (b *book) delivered(d *policy.Delivery) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.first.IsZero() {
-		b.first = time.Now()
-		b.progress = b.first
+	if b.clock.progress.IsZero() {
+		b.clock.progress = time.Now()
 	}
 	for _, a := range d.Acquired {
-		b.each(d.Partition, a.First, a.Last, func(e *entry) {
-			if e.delivered++; e.accepted {
-				e.again++
+		b.clock.lock = max(b.clock.lock, a.LockUntil.Sub(a.Acquired))
+		for _, e := range b.between(d.Partition, a.First, a.Last) {
+			if e.delivered++; int(a.DeliveryCount) > e.count {
+				e.count, e.result, e.confirmed = int(a.DeliveryCount), 0, false
 			}
-		})
-	}
-}
-
-// Lapsed implements policy.LeaseObserver.
-func (b *book) Lapsed(l *policy.Lapse) {
-	limit := int16(b.limits.Of(l.Group).Count)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, a := range l.Acquired {
-		b.each(l.Partition, a.First, a.Last, func(e *entry) { e.archived = e.archived || a.DeliveryCount >= limit })
-	}
-}
-
-// Observe implements policy.Observer.
-func (b *book) Observe(o *policy.Outcome) {
-	if o.Decision == nil {
-		return
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for i := range o.Decision.Partitions {
-		d := &o.Decision.Partitions[i]
-		code, answered := o.Reply.Code(d.TopicID, d.Index)
-		took := answered && code == 0
-		for _, p := range d.Pieces {
-			if p.Asked == policy.Accept {
-				b.each(d.Index, p.First, p.Last, func(e *entry) { e.accepted = true })
-			}
-			if took && !p.Withheld && (p.Forwarded == policy.Accept || p.Forwarded == policy.Reject) {
-				now := time.Now()
-				b.stall, b.progress = max(b.stall, now.Sub(b.progress)), now
+			if e.Poison {
+				b.clock.fault = time.Now()
 			}
 		}
 	}
+}
+
+// acknowledged notes the acknowledgements for one partition, and reports whether the broker has applied an Accept.
+func (b *book) acknowledged(o *policy.Outcome, d *policy.Decided, limit policy.DeliveryLimit) (accepted bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	code, answered := o.Reply.Code(d.TopicID, d.Index)
+	for _, p := range d.Pieces {
+		entries := b.between(d.Index, p.First, p.Last)
+		if b.sent[p.Asked] += len(entries); code != 0 || p.Withheld || o.Decision.Close == policy.CloseBefore {
+			continue
+		}
+		for _, e := range entries {
+			switch {
+			case e.confirmed:
+			case p.Forwarded == policy.Accept || p.Forwarded == policy.Reject:
+				if e.result, e.confirmed = p.Forwarded, answered; answered {
+					accepted = accepted || e.result == policy.Accept
+					b.advance()
+				}
+			case p.Forwarded == policy.Release && answered && e.count >= limit.Count && limit.Source == policy.LimitFromBroker:
+				e.finished = true
+				b.advance()
+			}
+		}
+	}
+	return accepted
+}
+
+// startsAt notes the group's start offset, and reports whether the partition is settled. The broker has given up each
+// earlier record that nobody has accepted or rejected.
+func (b *book) startsAt(partition int32, offset int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, e := range b.between(partition, 0, offset-1) {
+		if !e.finished && !e.confirmed {
+			b.advance()
+		}
+		e.finished = true
+	}
+	return max(offset, 0) >= int64(len(b.partitions[partition]))
+}
+
+// caughtUp reports whether a partition is settled: each record is known to be, or was delivered and the group has no lag.
+func (b *book) caughtUp(partition int32, noLag bool) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !slices.ContainsFunc(b.partitions[partition], func(e *entry) bool { return !e.confirmed && !e.finished && (!noLag || e.delivered == 0) })
+}
+
+// nearLimit reports whether another fault could help to use up the deliveries of a record.
+func (b *book) nearLimit(limit int) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.ContainsFunc(b.entries, func(e *entry) bool { return e.open() && e.count >= max(policy.MinDeliveryLimit, limit-2) })
 }

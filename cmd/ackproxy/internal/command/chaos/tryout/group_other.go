@@ -2,10 +2,27 @@
 
 package tryout
 
-import "os/exec"
+import (
+	"os"
+	"os/exec"
+)
 
-func group(*exec.Cmd) {}
+// HasSignals says whether a process can be frozen, or asked to stop.
+const HasSignals = false
 
-func terminate(cmd *exec.Cmd) { _ = cmd.Process.Kill() }
+// group is only the process itself on this system.
+type group struct{ leader *os.Process }
 
-func kill(cmd *exec.Cmd) { _ = cmd.Process.Kill() }
+func startGroup(cmd *exec.Cmd, _ *os.File) (*group, error) {
+	err := cmd.Start()
+	return &group{cmd.Process}, err
+}
+
+func shell(command string) []string { return []string{"cmd", "/C", command} }
+
+func (g *group) kill()       { _ = g.leader.Kill() }
+func (g *group) terminate()  { g.kill() }
+func (*group) freeze()       {}
+func (*group) resume()       {}
+func (*group) release()      {}
+func (*group) running() bool { return false }

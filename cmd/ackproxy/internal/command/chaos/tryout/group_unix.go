@@ -3,14 +3,146 @@
 package tryout
 
 import (
+	"bytes"
+	"fmt"
+	"os"
 	"os/exec"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync"
 	"syscall"
 )
 
-// group puts a process into its own process group, so that the children of a shell or of "go run" can be stopped with
-// it.
-func group(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
+// HasSignals says whether a process can be frozen, or asked to stop.
+const HasSignals = true
 
-func terminate(cmd *exec.Cmd) { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
+// group is a process group, so that signals also reach the children of a shell or of "go run". On Linux it includes
+// descendants that have left the process group.
+type group struct {
+	id       int
+	pipe     string // the pipe that its processes inherit, as /proc names it
+	since    uint64 // start time of the first process
+	watchdog *exec.Cmd
 
-func kill(cmd *exec.Cmd) { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	mu    sync.Mutex
+	known map[int]uint64 // start times by process id, because ids are reused
+	ended bool           // id may belong to somebody else now
+}
+
+// startGroup starts cmd, whose standard error is the given pipe. The caller must call release.
+func startGroup(cmd *exec.Cmd, stderr *os.File) (*group, error) {
+	info, err := stderr.Stat()
+	if err != nil {
+		return nil, err
+	}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.ExtraFiles = []*os.File{stderr} // identifies a daemon even if it redirects its output
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	g := &group{id: cmd.Process.Pid, pipe: fmt.Sprintf("pipe:[%d]", info.Sys().(*syscall.Stat_t).Ino), known: map[int]uint64{}}
+	first, _ := readStat(g.id)
+	g.since = first.start
+	// If ackproxy itself is killed, the watchdog's input ends, and it kills the group.
+	g.watchdog = exec.Command("/bin/sh", "-c", fmt.Sprintf("read line; kill -s KILL -- -%d", g.id))
+	g.watchdog.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if _, err := g.watchdog.StdinPipe(); err != nil || g.watchdog.Start() != nil {
+		g.watchdog = nil // an image without a shell
+	}
+	return g, nil
+}
+
+func shell(command string) []string { return []string{"/bin/sh", "-c", command} }
+
+func (g *group) kill()   { g.signal(syscall.SIGKILL) }
+func (g *group) freeze() { g.signal(syscall.SIGSTOP) }
+func (g *group) resume() { g.signal(syscall.SIGCONT) }
+
+// terminate sends SIGCONT first, because stopped processes get SIGHUP when the leader of their group ends.
+func (g *group) terminate() { g.signal(syscall.SIGCONT, syscall.SIGTERM) }
+
+// signal first stops the group. So the consumer gets no further while its descendants are looked up, and no parent ends
+// before its children are known.
+func (g *group) signal(signals ...syscall.Signal) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.signalGroup(syscall.SIGSTOP)
+	members := g.members()
+	for _, s := range signals {
+		for _, p := range members {
+			if p.group != g.id {
+				_ = syscall.Kill(p.id, s) // it may have ended
+			}
+		}
+		g.signalGroup(s)
+	}
+}
+
+func (g *group) signalGroup(s syscall.Signal) { g.ended = g.ended || syscall.Kill(-g.id, s) != nil }
+
+func (g *group) running() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.signalGroup(0); runtime.GOOS == "linux" {
+		return len(g.members()) > 0 // without zombies, which nobody reaps in many containers
+	}
+	return !g.ended
+}
+
+func (g *group) release() {
+	if g.watchdog != nil {
+		_ = g.watchdog.Process.Kill()
+		_ = g.watchdog.Wait()
+	}
+}
+
+// members returns the living processes of the group. It needs the /proc of Linux. The caller holds g.mu.
+func (g *group) members() (found []stat) {
+	entries, _ := os.ReadDir("/proc")
+	children := map[int][]stat{}
+	for _, e := range entries {
+		id, _ := strconv.Atoi(e.Name())
+		p, alive := readStat(id)
+		switch start, known := g.known[id]; {
+		case !alive || p.start < g.since || id == os.Getpid():
+		case p.group == g.id && !g.ended, known && start == p.start, p.parent != os.Getpid() && g.inherited(id):
+			found = append(found, p)
+		default:
+			children[p.parent] = append(children[p.parent], p)
+		}
+	}
+	for i := 0; i < len(found); i++ {
+		g.known[found[i].id] = found[i].start
+		found = append(found, children[found[i].id]...)
+	}
+	return found
+}
+
+func (g *group) inherited(id int) bool {
+	for _, fd := range []int{2, 3} {
+		if file, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", id, fd)); file == g.pipe {
+			return true
+		}
+	}
+	return false
+}
+
+// stat is a part of /proc/PID/stat.
+type stat struct {
+	id, parent, group int
+	start             uint64
+}
+
+func readStat(id int) (p stat, alive bool) {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", id))
+	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
+	if len(fields) < 20 {
+		return p, false
+	}
+	p.id = id
+	p.parent, _ = strconv.Atoi(fields[1])
+	p.group, _ = strconv.Atoi(fields[2])
+	p.start, _ = strconv.ParseUint(fields[19], 10, 64)
+	return p, fields[0] != "Z"
+}

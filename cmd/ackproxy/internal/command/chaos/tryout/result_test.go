@@ -1,22 +1,62 @@
 package tryout
 
 import (
+	"fmt"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
-// TestNoFaults checks what a consumer hears that sent too few requests for any fault, such as one that takes all records
-// at once.
+// TestNoFaults checks what a consumer hears that sent too few requests for any fault.
 func TestNoFaults(t *testing.T) {
 	for matched, want := range map[int]string{0: "no rule matched any request", 2: "too few requests: no rule matched more than 2."} {
 		r := &Result{Faults: []chaos.Count{{Rule: "a", Matched: matched}, {Rule: "b"}}}
-		r.struck()
-		r.settled(&trial{Options: Options{Scenario: &chaos.Scenario{}}, book: newBook(chaos.Traffic{}), settled: time.Now()})
-		if len(r.Checks) != 1 || r.Checks[0].OK || !strings.HasPrefix(r.Checks[0].Found, want) {
+		r.struck(nil)
+		r.settled(clock{}, 1)
+		if r.Checks[0].Status != Failed || !strings.HasPrefix(r.Checks[0].Found, want) || r.Checks[1].Status != NotChecked {
 			t.Errorf("%d requests matched: %+v", matched, r.Checks)
+		}
+	}
+}
+
+// TestRecordChecks has two records, of which the first is accepted. want has the checks for rejects, losses and duplicates.
+func TestRecordChecks(t *testing.T) {
+	for _, c := range []struct {
+		id             string
+		result         int8
+		mayReject      int
+		stdout, stderr string
+		want           string
+	}{
+		{"b-2", policy.Accept, 0, "a-1,b-2\r", "b-2", "[ok ok ok]"},
+		{"b-2", policy.Accept, 0, "done: a-1.,done b-2", "", "[ok ok ok]"},
+		{"b-2", policy.Accept, 0, "done a-1,done b-22", "", "[ok failed ok]"},
+		{"b-2", policy.Accept, 0, "got a-1,a-1,got b-2", "", "[ok failed ok]"},
+		{"b-2", policy.Accept, 0, "started", "a-1,a-1,cannot parse b-2", "[ok failed failed]"},
+		{"2", policy.Accept, 0, "a-1 took 1 ms,2 threads", "", "[ok not checked not checked]"},
+		{"a-1", policy.Accept, 0, "a-1,a-1", "", "[ok not checked not checked]"},
+		{"a-1", policy.Accept, 0, "a-1", "", "[ok failed not checked]"},
+		{"", policy.Accept, 0, "a-1", "", "[ok not checked not checked]"},
+		{"b-2", policy.Reject, 0, "a-1,b-2", "", "[failed ok ok]"},
+		{"b-2", policy.Reject, 1, "a-1", "", "[ok ok ok]"},
+		{"b-2", 0, 0, "", "", "[failed failed not checked]"},
+	} {
+		records := []Record{{ID: "a-1"}, {ID: c.id}}
+		b, ids, printed, r := newBook(chaos.Traffic{Partitions: 1}, records), newIDSet(records, false), newPrintedKeys(), &Result{}
+		b.entries[0].result, b.entries[1].result = policy.Accept, c.result
+		b.startsAt(0, 2)
+		for stderr, text := range map[bool]string{false: c.stdout, true: c.stderr} {
+			for line := range strings.SplitSeq(text, ",") {
+				id, exact := ids.find([]byte(line))
+				printed.add(id, exact, stderr)
+			}
+		}
+		r.Effects = printed.evidence().source != ""
+		r.checkRecords(b.entries, ids, printed.evidence(), chaos.Expect{Rejected: c.mayReject})
+		if got := fmt.Sprint([]Status{r.Checks[0].Status, r.Checks[1].Status, r.Checks[2].Status}); got != c.want {
+			t.Errorf("%+v: %+v", c, r.Checks)
 		}
 	}
 }

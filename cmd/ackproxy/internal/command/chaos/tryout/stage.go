@@ -4,87 +4,150 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"math"
+	"slices"
 	"strconv"
 	"time"
 
-	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/chaos"
-	"github.com/ackproxy/ackproxy/proxy"
 )
 
-// stage has everything for a test: brokers with records, and the proxy that injects faults.
+// leastBatches is the number of batches that the records are split into. Faults strike only some requests, so a consumer
+// that took all records at once would see none.
+const leastBatches = 20
+
+// stage is the brokers of a test, with its topics. The caller must close it, even if open has failed.
 type stage struct {
-	cluster *kfake.Cluster // nil with --upstream
-	admin   *kadm.Client   // connects directly to the brokers
-	faults  *chaos.Policy
-	app     *app.App
-	server  *proxy.Server
-	served  <-chan error
-	limit   int             // the group's delivery limit; 0 if the brokers do not tell
-	ends    map[int32]int64 // end offset of each partition with records
+	chaos.Traffic
+	cluster     *kfake.Cluster // nil with --upstream
+	brokers     []string
+	client      *kgo.Client // connects directly to the brokers
+	admin       *kadm.Client
+	topicID     codec.UUID // zero until the test has created the topic
+	batch       int        // records in a batch
+	limit       int        // the group's delivery limit; 0 if the brokers do not tell
+	filled      time.Time
+	outputStart map[int32]kadm.ListedOffset // of an evidence topic that existed before
 }
 
-// newStage starts all parts and produces the records. Audit lines go to lines. The caller must close the stage, even
-// after an error.
-func newStage(ctx context.Context, o Options, b *book, lines io.Writer) (*stage, error) {
-	s, upstream := &stage{ends: map[int32]int64{}}, o.Upstream
-	if len(upstream) == 0 {
-		var err error
-		if s.cluster, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.ListenFn(listen), kfake.BrokerConfigs(map[string]string{
-			"group.share.heartbeat.interval.ms":   "1000",
-			"group.share.record.lock.duration.ms": strconv.FormatInt(o.Scenario.Traffic.Lock.Milliseconds(), 10),
-			"share.record.lock.sweep.interval.ms": "100",
-		})); err != nil {
-			return s, fmt.Errorf("embedded broker: %w", err)
+// open creates the topics, and makes the group start with the first record.
+func (s *stage) open(ctx context.Context, o *Options, records int) (err error) {
+	if s.brokers, s.batch = o.Upstream, max(1, records/leastBatches/o.Members); len(s.brokers) == 0 {
+		if err := s.embed(); err != nil {
+			return fmt.Errorf("embedded broker: %w", err)
 		}
-		upstream = s.cluster.ListenAddrs()
 	}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(upstream...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ClientID("ackproxy-chaos"))
+	if s.client, err = kgo.NewClient(kgo.SeedBrokers(s.brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ClientID("ackproxy-chaos"),
+		kgo.MetadataMinAge(time.Second)); err != nil {
+		return err
+	}
+	s.admin = kadm.NewClient(s.client)
+	made, err := s.admin.CreateTopic(ctx, int32(s.Partitions), -1, nil, s.Topic)
+	if errors.Is(err, kerr.TopicAlreadyExists) {
+		return fmt.Errorf("the topic %s already exists, and the test needs a new one: delete it, or name another with --topic", s.Topic)
+	} else if err != nil {
+		return fmt.Errorf("topic %s: %w", s.Topic, err)
+	}
+	s.topicID = codec.UUID(made.ID)
+	if err := earliest(ctx, s.client, s.Group); err != nil {
+		return fmt.Errorf("share.auto.offset.reset of group %s: %w", s.Group, err)
+	}
+	s.limit = deliveryLimit(ctx, s.client, s.Group)
+	return s.createOutputs(ctx, o)
+}
+
+func (s *stage) embed() (err error) {
+	s.cluster, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.ListenFn(listen), kfake.AllowAutoTopicCreation(), kfake.BrokerConfigs(map[string]string{
+		"group.share.heartbeat.interval.ms":   "1000",
+		"group.share.record.lock.duration.ms": strconv.FormatInt(s.Lock.Milliseconds(), 10),
+		"share.record.lock.sweep.interval.ms": "100",
+	}))
 	if err != nil {
-		return s, err
+		return err
 	}
-	s.admin = kadm.NewClient(cl)
-	if err := s.fill(ctx, cl, &o.Scenario.Traffic, b); err != nil {
-		return s, err
-	}
-	s.limit = deliveryLimit(ctx, cl, o.Scenario.Traffic.Group)
-	return s, s.serve(ctx, o, upstream, b, lines)
+	s.cluster.ControlKey(codec.KeyShareFetch, func(r kmsg.Request) (kmsg.Response, error, bool) {
+		s.cluster.KeepControl()
+		if fetch := r.(*kmsg.ShareFetchRequest); !fetch.IsRenewAck {
+			fetch.MaxRecords = min(max(fetch.MaxRecords, 1), int32(s.batch)) // this broker takes 0 for 500
+		}
+		return nil, nil, false
+	})
+	s.brokers = s.cluster.ListenAddrs()
+	return nil
 }
 
-// fill creates the topic and the records, and makes the group start with the first record.
-func (s *stage) fill(ctx context.Context, cl *kgo.Client, t *chaos.Traffic, b *book) error {
-	made, err := s.admin.CreateTopic(ctx, int32(t.Partitions), -1, nil, t.Topic)
-	if err = errors.Join(err, made.Err); err != nil {
+// createOutputs creates the topics that the consumer writes to, unless they exist.
+func (s *stage) createOutputs(ctx context.Context, o *Options) error {
+	for i, topic := range append([]string{o.EvidenceTopic}, o.OutputTopics...) {
+		if topic == "" {
+			continue
+		}
+		_, err := s.admin.CreateTopic(ctx, int32(s.Partitions), -1, nil, topic)
 		if errors.Is(err, kerr.TopicAlreadyExists) {
-			return fmt.Errorf("the topic %s already exists, and the test needs a new one: set traffic: {topic: …} in the scenario", t.Topic)
+			if err = nil; i == 0 {
+				s.outputStart, err = s.endOffsets(ctx, topic)
+			}
 		}
-		return fmt.Errorf("topic %s: %w", t.Topic, err)
-	}
-	if err := earliest(ctx, cl, t.Group); err != nil {
-		return fmt.Errorf("share.auto.offset.reset of group %s: %w", t.Group, err)
-	}
-	all := make([]*kgo.Record, t.Records)
-	for i := range all {
-		all[i] = &kgo.Record{Topic: t.Topic, Partition: int32(i % t.Partitions), Key: []byte(key(i)), Value: fmt.Appendf(nil, `{"id":%q}`, key(i))}
-	}
-	for _, r := range cl.ProduceSync(ctx, all...) {
-		if r.Err != nil {
-			return fmt.Errorf("producing: %w", r.Err)
+		if err != nil {
+			return fmt.Errorf("topic %s: %w", topic, err)
 		}
-		s.ends[r.Record.Partition] = max(s.ends[r.Record.Partition], r.Record.Offset+1)
-		b.made(r.Record)
 	}
 	return nil
+}
+
+// fill produces the records in small batches, because real brokers deliver whole batches.
+func (s *stage) fill(ctx context.Context, entries []*entry) error {
+	for part := range slices.Chunk(entries, s.batch*s.Partitions) {
+		records := make([]*kgo.Record, len(part))
+		for i, e := range part {
+			records[i] = &kgo.Record{Topic: s.Topic, Partition: e.place.Partition, Key: e.Key, Value: e.Value, Headers: e.Headers}
+		}
+		if err := s.client.ProduceSync(ctx, records...).FirstErr(); err != nil {
+			return fmt.Errorf("producing: %w", err)
+		}
+		if !slices.EqualFunc(records, part, func(r *kgo.Record, e *entry) bool { return r.Offset == e.place.Offset }) {
+			return fmt.Errorf("somebody else writes to the topic %s", s.Topic)
+		}
+	}
+	s.filled = time.Now()
+	return nil
+}
+
+// settled asks the broker whether the group has settled every record. The broker may not know the group yet.
+func (s *stage) settled(ctx context.Context, b *book) bool {
+	described, err := s.admin.DescribeShareGroupOffsets(ctx, s.Group)
+	if err != nil {
+		return false
+	}
+	all := true
+	for p := range int32(s.Partitions) {
+		at, known := described[s.Group].Offsets[s.Topic][p]
+		// The start offset that a real broker reports can stay behind. Older ones report no lag.
+		if s.cluster == nil && b.caughtUp(p, known && at.Err == nil && at.Lag == 0) {
+			at.StartOffset = math.MaxInt64
+		}
+		all = b.startsAt(p, at.StartOffset) && all
+	}
+	return all
+}
+
+// removeMembers takes the members of a dead process out of the group. Otherwise they would keep their partitions until
+// the session timeout of 45 s.
+func (s *stage) removeMembers(ids map[string]bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
+	defer cancel()
+	for id := range ids {
+		leave := kmsg.NewPtrShareGroupHeartbeatRequest()
+		leave.GroupID, leave.MemberID, leave.MemberEpoch = s.Group, id, -1
+		_, _ = leave.RequestWith(ctx, s.client) // most have left by themselves
+	}
 }
 
 // earliest makes a new share group start with the first record.
@@ -99,40 +162,21 @@ func earliest(ctx context.Context, cl *kgo.Client, group string) error {
 	return err
 }
 
-// serve starts the proxy. From now on, it injects the faults of the scenario.
-func (s *stage) serve(ctx context.Context, o Options, upstream []string, b *book, lines io.Writer) error {
-	topicName := func(id codec.UUID) (string, bool) { return s.server.TopicName(id) }
-	s.faults = chaos.New(o.Scenario, chaos.Options{TopicName: topicName, Fault: b.fault})
-	c := app.Embedded(upstream, lines)
-	c.Drain.Timeout = time.Second // a killed consumer may have left connections
-	var err error
-	if s.app, err = app.New(ctx, c, zerolog.Nop(), app.Options{Instance: "chaos", Observers: []policy.Observer{b}, Guest: s.faults}); err != nil {
-		return fmt.Errorf("proxy: %w", err)
+func (s *stage) close(deleteTopic bool) (err error) {
+	if deleteTopic && s.cluster == nil && s.topicID != (codec.UUID{}) {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		if _, err = s.admin.DeleteTopic(ctx, s.Topic); err != nil {
+			err = fmt.Errorf("deleting the topic %s for the next scenario: %w", s.Topic, err)
+		}
 	}
-	b.limits = s.app.DeliveryLimits()
-	b.limits.Broker = func(group string) (int, bool) { return s.limit, s.limit > 0 && group == o.Scenario.Traffic.Group }
-	s.server, s.served = s.app.Server(), s.app.Start()
-	return nil
-}
-
-// close stops all parts: first the proxy, then the audit log.
-func (s *stage) close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	var errs []error
-	if s.app != nil {
-		errs = append(errs, s.app.Stop(ctx))
-	}
-	if len(s.served) > 0 {
-		errs = append(errs, <-s.served)
-	}
-	if s.admin != nil {
-		s.admin.Close()
+	if s.client != nil {
+		s.client.Close()
 	}
 	if s.cluster != nil {
 		s.cluster.Close()
 	}
-	return errors.Join(errs...)
+	return err
 }
 
 // deliveryLimit asks for the delivery limit of a group, and then for that of the brokers, because older ones have no

@@ -1,137 +1,256 @@
 package tryout
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"strconv"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
-// Options configure a test.
+// Options configure a test. Commands may contain {bootstrap}, {topic}, {group}, {member} and {dir}.
 type Options struct {
-	Scenario *chaos.Scenario
-	Command  []string  // may contain {bootstrap}, {topic} and {group}
-	Upstream []string  // Kafka brokers; empty means an embedded broker
-	Output   io.Writer // receives the output of the consumer; may be nil
+	Scenario        *chaos.Scenario
+	Command         []string
+	Members         int       // processes of the consumer, at least 1
+	Records         []Record  // nil: generated ones
+	OutputTopics    []string  // further topics to create
+	EvidenceTopic   string    // has the keys of finished records; may be empty
+	EvidenceCommand string    // for the shell; prints the keys of finished records; may be empty
+	SetupCommand    string    // for the shell; runs before the consumer starts; may be empty
+	Strict          bool      // what was not checked fails the test
+	Upstream        []string  // Kafka brokers; empty means an embedded broker
+	DeleteTopic     bool      // delete the topic that the test has created, so that another test can follow
+	Output          io.Writer // receives the output of the consumer; may be nil
 }
+
+const (
+	startTimeout = 3 * time.Minute // until a consumer's first fetch; some have to be compiled first
+	joinTimeout  = time.Minute     // from its first heartbeat to its first record
+	stopTimeout  = 10 * time.Second
+	pollInterval = 100 * time.Millisecond
+)
 
 // trial is one test.
 type trial struct {
 	Options
-	stage    *stage
-	book     *book
-	consumer *consumer
-	settled  time.Time // when the group had settled everything; zero if never
-	ended    string    // why the test ended before that
+	dir     string
+	stage   *stage
+	book    *book
+	ids     idSet
+	printed *printedKeys
+	faults  *chaos.Policy
+	members []*member
+	clock   clock  // at the end of the test, before the consumer was stopped
+	ended   string // why the test ended before all records were settled
+
+	outputMu sync.Mutex
+	output   tail
+
+	mu         sync.Mutex // taken before book.mu
+	schedule   schedule
+	over       bool      // no more process faults
+	joined     time.Time // of the first share request
+	otherGroup string    // a group that the consumer has used, and that is not the scenario's
 }
 
-// patience is how long a consumer may take until its first fetch. Some have to be compiled first.
-const patience = 3 * time.Minute
-
 // Run tests a consumer and stops it. An error means that the test could not run.
-func Run(ctx context.Context, o Options) (r *Result, err error) {
-	t := &trial{Options: o, book: newBook(o.Scenario.Traffic)}
-	lines := new(bytes.Buffer)
-	if t.stage, err = newStage(ctx, o, t.book, lines); err != nil {
-		return nil, errors.Join(err, t.stage.close())
+func Run(ctx context.Context, o Options) (*Result, error) {
+	records := traffic(o.Scenario.Traffic, o.Records)
+	t := &trial{Options: o, stage: &stage{Traffic: o.Scenario.Traffic}, book: newBook(o.Scenario.Traffic, records),
+		ids: newIDSet(records, o.Records == nil), printed: newPrintedKeys()}
+	var work evidence
+	var unreadable error
+	err := t.prepare(ctx)
+	if err == nil {
+		err = t.consume(ctx)
 	}
-	if t.consumer, err = start(t.command(), o.Output, t.book); err == nil {
-		t.watch(ctx)
-		t.consumer.end()
+	if err == nil && ctx.Err() == nil {
+		work, unreadable = t.collect(ctx)
 	}
-	if err = errors.Join(err, t.stage.close()); err != nil {
-		return nil, err
+	for _, m := range t.members {
+		err = errors.Join(err, m.close())
 	}
+	err = errors.Join(err, t.stage.close(o.DeleteTopic))
+	_ = os.RemoveAll(t.dir) // files that the consumer has protected do not change the result
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("interrupted: %w", context.Cause(ctx))
 	}
-	return t.judge(lines.Bytes()), nil
+	if err != nil {
+		return nil, err
+	}
+	return t.judge(work, unreadable), nil
 }
 
-// command returns the command with its placeholders filled in.
-func (t *trial) command() []string {
-	fill := strings.NewReplacer("{bootstrap}", t.stage.server.Addr(), "{topic}", t.Scenario.Traffic.Topic, "{group}", t.Scenario.Traffic.Group)
-	var all []string
-	for _, arg := range t.Command {
-		all = append(all, fill.Replace(arg))
+// prepare starts everything but the consumer.
+func (t *trial) prepare(ctx context.Context) (err error) {
+	if t.dir, err = os.MkdirTemp("", "ackproxy-chaos-"); err != nil {
+		return err
 	}
-	return all
+	if err := t.stage.open(ctx, &t.Options, len(t.book.entries)); err != nil {
+		return err
+	}
+	if t.SetupCommand != "" {
+		if err := t.runShell(ctx, t.SetupCommand, func([]byte) {}); err != nil {
+			return fmt.Errorf("the setup command: %w", err)
+		}
+	}
+	if t.EvidenceCommand != "" {
+		if old, _ := t.collect(ctx); len(old.counts) > 0 { // it may fail until the consumer has created its tables
+			return fmt.Errorf("the evidence command prints %d keys before the consumer has started, which would hide losses: remove them with --setup-command", len(old.counts))
+		}
+	}
+	for _, f := range t.Scenario.Process {
+		t.schedule.counts = append(t.schedule.counts, chaos.Count{Rule: f.Name})
+	}
+	t.faults = chaos.New(t.Scenario, chaos.Options{TopicName: t.topicName, Fault: t.book.fault})
+	for i := range t.Members {
+		m := &member{Policy: t.faults, trial: t, number: i + 1, struck: make(chan *chaos.ProcessFault, 1)}
+		if err := m.serve(ctx); err != nil {
+			return err
+		}
+		t.members = append(t.members, m)
+	}
+	return nil
+}
+
+func (t *trial) topicName(id codec.UUID) (string, bool) {
+	for _, m := range t.members {
+		if name, ok := m.app.Server().TopicName(id); ok {
+			return name, true
+		}
+	}
+	return "", false
+}
+
+// expand fills in the placeholders of a command.
+func (t *trial) expand(text, bootstrap string, member int, quote func(string) string) string {
+	return strings.NewReplacer("{bootstrap}", quote(bootstrap), "{topic}", quote(t.stage.Topic), "{group}", quote(t.stage.Group),
+		"{member}", strconv.Itoa(member), "{dir}", quote(t.dir)).Replace(text)
+}
+
+// environment returns the variables for a command. Python would lose buffered keys when it is killed.
+func environment(bootstrap string) []string {
+	return []string{"KAFKA_BOOTSTRAP_SERVERS=" + bootstrap, "SPRING_KAFKA_BOOTSTRAP_SERVERS=" + bootstrap, "PYTHONUNBUFFERED=1"}
+}
+
+// consume runs the members until the test is decided, and stops them.
+func (t *trial) consume(ctx context.Context) error {
+	if t.Members == 1 {
+		if err := t.stage.fill(ctx, t.book.entries); err != nil {
+			return err
+		}
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	stopped := make(chan error, len(t.members))
+	for _, m := range t.members {
+		running.Go(func() {
+			if err := m.run(ctx); err != nil {
+				stopped <- err
+			}
+		})
+	}
+	err := t.watch(ctx, stopped)
+	t.mu.Lock()
+	t.over, t.clock = true, t.book.times()
+	t.mu.Unlock()
+	if c := &t.clock; t.ended != "" && !c.progress.IsZero() {
+		c.stall = max(c.stall, time.Since(c.progress))
+	}
+	if err == nil && t.ended == "" {
+		t.drain(ctx)
+	}
+	return err
 }
 
 // watch waits until the consumer is done, has stopped, or takes too long.
-func (t *trial) watch(ctx context.Context) {
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	began, expect, gone := time.Now(), &t.Scenario.Expect, t.consumer.gone
-	for {
-		done := t.through(ctx)
-		now := time.Now()
-		first, progress, fault := t.book.times()
+func (t *trial) watch(ctx context.Context, stopped <-chan error) error {
+	for t.ended == "" && sleep(ctx, pollInterval) {
+		gone := len(stopped) > 0 // before the broker is asked, so that its last acknowledgements count
+		settled := t.stage.settled(ctx, t.book)
+		faulted, starting := t.memberStates()
+		if faulted || starting > 0 {
+			t.book.resetClock()
+		}
 		switch {
-		case done:
-			t.settled = progress
-			t.drain(ctx)
-			return
-		case gone == nil:
-			t.ended = "the consumer stopped: " + t.consumer.status()
-		case first.IsZero() && now.Sub(began) > patience:
-			t.ended = fmt.Sprintf("the consumer fetched nothing within %s; it must consume the topic %s from {bootstrap}", patience, t.Scenario.Traffic.Topic)
-		case !first.IsZero() && now.Sub(progress) > expect.Stall:
-			t.ended = fmt.Sprintf("the consumer settled nothing for %s", expect.Stall)
-		case !fault.IsZero() && now.Sub(fault) > expect.Recovered:
-			t.ended = fmt.Sprintf("some records are not settled %s after the last fault", expect.Recovered)
-		}
-		if t.ended != "" {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-gone:
-			gone = nil // check once more for its last acknowledgements
-		case <-ctx.Done():
-			return
+		case settled && (!faulted || gone):
+			return nil
+		case gone:
+			t.ended = (<-stopped).Error()
+		case t.stage.filled.IsZero() && starting == 0: // only now, or the first member could take all records
+			if err := t.stage.fill(ctx, t.book.entries); err != nil {
+				return err
+			}
+		default:
+			t.ended = t.overdue(starting)
 		}
 	}
+	return nil
 }
 
-// through asks the broker whether the group has settled every record. The broker may not know the group yet.
-func (t *trial) through(ctx context.Context) bool {
-	described, err := t.stage.admin.DescribeShareGroupOffsets(ctx, t.Scenario.Traffic.Group)
-	if err != nil {
-		return false
-	}
-	at := described[t.Scenario.Traffic.Group].Offsets[t.Scenario.Traffic.Topic]
-	for p, end := range t.stage.ends {
-		if at[p].StartOffset < end {
-			return false
+// memberStates reports whether a process fault is under way, and for how long a member has been starting.
+func (t *trial) memberStates() (faulted bool, starting time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, m := range t.members {
+		if faulted = faulted || m.faulted; m.process == nil {
+			starting = max(starting, 1)
+		} else if !m.fetching {
+			starting = max(starting, time.Since(m.process.started))
 		}
 	}
-	return len(t.stage.ends) > 0
+	return faulted, starting
 }
 
-// drain waits until the consumer has printed the keys of its last records, if it prints any.
+// overdue says what has taken too long, or returns "".
+func (t *trial) overdue(starting time.Duration) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.book.times()
+	waits := c.progress.IsZero() && !t.joined.IsZero() && !t.stage.filled.IsZero()
+	switch expect := t.expect(c); {
+	case starting > startTimeout, waits && min(time.Since(t.joined), time.Since(t.stage.filled)) > max(joinTimeout, expect.Recovered):
+		why := fmt.Sprintf("the consumer fetched nothing; it must read the topic %s (--topic) in the group %s (--group) from $KAFKA_BOOTSTRAP_SERVERS or {bootstrap}", t.stage.Topic, t.stage.Group)
+		if t.otherGroup != "" {
+			why += ", but it has joined the group " + t.otherGroup
+		}
+		return why
+	case c.progress.IsZero():
+	case time.Since(c.progress) > expect.Stall:
+		return fmt.Sprintf("the consumer settled nothing for %s", expect.Stall)
+	case !c.fault.IsZero() && time.Since(c.fault) > expect.Recovered:
+		return fmt.Sprintf("some records are not settled %s after the last fault", expect.Recovered)
+	}
+	return ""
+}
+
+// expect returns the expectations. If the user's brokers lock records for longer than the scenario assumes, the
+// consumer has to wait longer for them.
+func (t *trial) expect(c clock) chaos.Expect {
+	e, longer := t.Scenario.Expect, max(0, c.lock-t.stage.Lock)
+	e.Stall, e.Recovered = e.Stall+longer, e.Recovered+longer
+	return e
+}
+
+// drain waits for the evidence of the last records, as long as more of it arrives.
 func (t *trial) drain(ctx context.Context) {
-	const quiet = 3 * time.Second // maximum time without a new key
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
+	const quiet = 3 * time.Second
 	for last, seen := time.Now(), 0; ; {
-		printed := t.book.printed()
-		if printed > seen {
-			last, seen = time.Now(), printed
+		work, err := t.collect(ctx)
+		if len(work.counts) > seen {
+			last, seen = time.Now(), len(work.counts)
 		}
-		if printed == 0 || printed >= t.Scenario.Traffic.Records || time.Since(last) > quiet {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-t.consumer.gone:
-			return
-		case <-ctx.Done():
+		if err != nil || work.source == "" || seen == len(t.ids.records) || time.Since(last) > quiet || !sleep(ctx, 3*pollInterval) {
 			return
 		}
 	}

@@ -1,0 +1,135 @@
+//go:build !nochaos
+
+package chaos
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
+)
+
+// printReport prints the result of a scenario. If a check failed, it also prints the story of a record that shows why.
+func (c *testCommand) printReport(r *report, heading bool) error {
+	w := c.cmd.OutOrStdout()
+	if heading {
+		fmt.Fprintf(w, "=== %s\n", term.Visible(r.Name))
+		defer fmt.Fprintln(w)
+	}
+	if r.Error != "" {
+		fmt.Fprintf(w, "The test could not run: %s\n", term.Visible(r.Error))
+		return nil
+	}
+	printChecks(w, r)
+	if !r.Effects && c.EvidenceTopic+c.EvidenceCommand == "" {
+		fmt.Fprintln(w, "\nThe consumer prints no record keys, so only its acknowledgements were checked (see ackproxy chaos test -h).")
+	}
+	if r.OK {
+		return nil
+	}
+	if err := printWitness(w, &r.Result); err != nil {
+		return err
+	}
+	if (r.Ended != "" || r.Rejects+r.Releases > 0) && r.Output != "" && !c.verbose {
+		fmt.Fprintln(w, "\nThe last output of the consumer:")
+		lines := slices.Collect(strings.Lines(r.Output))
+		for _, line := range lines[max(0, len(lines)-40):] {
+			fmt.Fprintf(w, "| %s\n", term.Visible(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    ")))
+		}
+	}
+	fmt.Fprintf(w, "\nTo repeat this test:\n  %s\n", r.Repeat)
+	if len(c.Upstream) > 0 {
+		fmt.Fprintf(w, "Delete the topic %s first.\n", r.scenario.Traffic.Topic)
+	}
+	return nil
+}
+
+func printChecks(w io.Writer, r *report) {
+	var faults []string
+	for _, f := range r.Faults {
+		faults = append(faults, fmt.Sprintf("%s %d", term.Visible(f.Rule), f.Struck))
+	}
+	fmt.Fprintf(w, "%d records, %d deliveries. Faults: %s.\n", r.Records, r.Deliveries, strings.Join(faults, ", "))
+	fmt.Fprintf(w, "%d accepts, %d releases, %d rejects.", r.Accepts, r.Releases, r.Rejects)
+	if r.Effects {
+		fmt.Fprintf(w, " Evidence of work: %s.", r.Evidence)
+	}
+	fmt.Fprint(w, "\n\n")
+	for _, c := range r.Checks {
+		fmt.Fprintf(w, "%s  %s: %s\n", mark(w, c.Status), c.What, term.Visible(c.Found))
+	}
+}
+
+func mark(w io.Writer, s tryout.Status) string {
+	switch look := term.LookOf(term.IsTerminal(w), os.Getenv); s {
+	case tryout.Passed:
+		return look.Paint(term.Green, "ok    ")
+	case tryout.Failed:
+		return look.Paint(term.Red, "FAILED")
+	}
+	return string(s)
+}
+
+// printSummary prints the JSON, or a line for each of several scenarios.
+func (c *testCommand) printSummary(reports []*report, ok bool) error {
+	w := c.cmd.OutOrStdout()
+	switch {
+	case c.format == cli.FormatJSON && len(reports) == 1:
+		return cli.WriteJSON(w, reports[0])
+	case c.format == cli.FormatJSON:
+		return cli.WriteJSON(w, map[string]any{"ok": ok, "scenarios": reports})
+	case len(reports) == 1:
+		return nil
+	}
+	fmt.Fprintln(w, "=== summary")
+	for _, r := range reports {
+		status, why := r.verdict()
+		fmt.Fprintln(w, strings.TrimSpace(fmt.Sprintf("%-20s %5.1f s  %s  %s", term.Visible(r.Name), r.Seconds, mark(w, status), term.Visible(why))))
+	}
+	return nil
+}
+
+// verdict returns the status of the whole scenario, and the check that has decided it.
+func (r *report) verdict() (tryout.Status, string) {
+	if r.Error != "" {
+		return tryout.NotChecked, r.Error
+	}
+	for _, status := range []tryout.Status{tryout.Failed, tryout.NotChecked} {
+		if i := slices.IndexFunc(r.Checks, func(c tryout.Check) bool { return c.Status == status }); i >= 0 {
+			if !r.OK {
+				status = tryout.Failed
+			}
+			return status, r.Checks[i].What + ": " + r.Checks[i].Found
+		}
+	}
+	return tryout.Passed, ""
+}
+
+// printWitness prints the story of the first record that a failed check names.
+func printWitness(w io.Writer, r *tryout.Result) error {
+	for _, c := range r.Checks {
+		if c.Place == nil {
+			continue
+		}
+		record := auditlog.Record{Topic: c.Place.Topic, Partition: c.Place.Partition, Offset: c.Place.Offset}
+		found, err := render.Find(auditlog.NewReader(bytes.NewReader(r.Audit), nil), record)
+		if err != nil {
+			return cli.Failed(err)
+		}
+		stories, err := found.Stories("")
+		if err != nil { // the record was never delivered
+			return nil
+		}
+		fmt.Fprintln(w)
+		return render.PrintStories(w, stories, false)
+	}
+	return nil
+}

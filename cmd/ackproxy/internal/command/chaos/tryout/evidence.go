@@ -1,0 +1,215 @@
+package tryout
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// evidence says how often the consumer has worked on each record.
+type evidence struct {
+	source string         // empty: there is none
+	counts map[string]int // by id
+}
+
+var (
+	generatedKey = regexp.MustCompile(`record-[0-9]{6}`)
+	word         = regexp.MustCompile(`[\pL\pN_-]+`)
+)
+
+// idSet finds the ids of records in text.
+type idSet struct {
+	records map[string]int // number of records with each id
+	pattern *regexp.Regexp // finds candidates inside a line; nil if ids could occur there by chance, as "7" does
+}
+
+func newIDSet(records []Record, generated bool) idSet {
+	s := idSet{map[string]int{}, word}
+	for _, r := range records {
+		if r.ID == "" || r.Poison {
+			continue
+		}
+		if s.records[r.ID]++; word.FindString(r.ID) != r.ID || !strings.ContainsFunc(r.ID, unicode.IsLetter) || !strings.ContainsFunc(r.ID, unicode.IsDigit) {
+			s.pattern = nil
+		}
+	}
+	if generated {
+		s.pattern = generatedKey
+	}
+	return s
+}
+
+// find returns the first id in text, or "". exact says that the text has nothing else.
+func (s idSet) find(text []byte) (id string, exact bool) {
+	if text = bytes.TrimSpace(text); s.records[string(text)] > 0 {
+		return string(text), true
+	}
+	if s.pattern != nil {
+		for _, candidate := range s.pattern.FindAll(text, -1) {
+			if s.records[string(candidate)] > 0 {
+				return string(candidate), false
+			}
+		}
+	}
+	return "", false
+}
+
+// printedKeys counts the ids in the consumer's output.
+type printedKeys struct {
+	mu                    sync.Mutex
+	exact, inside, stderr map[string]int
+}
+
+func newPrintedKeys() *printedKeys {
+	return &printedKeys{exact: map[string]int{}, inside: map[string]int{}, stderr: map[string]int{}}
+}
+
+// add reports whether the id counts.
+func (p *printedKeys) add(id string, exact, stderr bool) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case id == "" || stderr && !exact:
+		return false
+	case stderr:
+		p.stderr[id]++
+	case exact:
+		p.exact[id]++
+	default:
+		p.inside[id]++
+	}
+	return true
+}
+
+// evidence uses only the best kind of line, so that a log line about a record does not count beside the key itself.
+func (p *printedKeys) evidence() evidence {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, e := range []evidence{{"standard output", p.exact}, {"standard output", p.inside}, {"standard error", p.stderr}} {
+		if len(e.counts) > 0 {
+			return evidence{e.source, maps.Clone(e.counts)}
+		}
+	}
+	return evidence{}
+}
+
+// evidenceTimeout limits a command, and the reading of a topic. It is longer than the default timeout of a transaction.
+const evidenceTimeout = 90 * time.Second
+
+// collect returns the evidence so far.
+func (t *trial) collect(ctx context.Context) (e evidence, err error) {
+	e.counts = map[string]int{}
+	count := func(texts ...[]byte) {
+		for _, text := range texts {
+			if id, _ := t.ids.find(text); id != "" {
+				e.counts[id]++
+				return
+			}
+		}
+	}
+	switch {
+	case t.EvidenceCommand != "":
+		e.source, err = "the evidence command", t.runShell(ctx, t.EvidenceCommand, func(line []byte) { count(line) })
+	case t.EvidenceTopic != "":
+		e.source, err = "the topic "+t.EvidenceTopic, t.stage.readOutput(ctx, t.EvidenceTopic, func(r *kgo.Record) { count(r.Key, r.Value) })
+	default:
+		return t.printed.evidence(), nil
+	}
+	if err != nil {
+		err = fmt.Errorf("%s: %w", e.source, err)
+	}
+	return e, err
+}
+
+// runShell runs a command of the user to its end. It gets the brokers' own address, so no fault strikes it.
+func (t *trial) runShell(ctx context.Context, command string, stdout func([]byte)) error {
+	stderr, brokers := &tail{}, strings.Join(t.stage.brokers, ",")
+	p, err := startProcess(shell(t.expand(command, brokers, 0, ShellQuote)), environment(brokers), stdout, stderr.add)
+	if err != nil {
+		return err
+	}
+	select {
+	case <-p.exited:
+	case <-ctx.Done():
+	case <-time.After(evidenceTimeout):
+		err = fmt.Errorf("it did not end within %s", evidenceTimeout)
+	}
+	if p.close(); err == nil && !p.cmd.ProcessState.Success() {
+		err = fmt.Errorf("%s: %s", p.cmd.ProcessState, strings.TrimSpace(stderr.String()))
+	}
+	return err
+}
+
+var plainWord = regexp.MustCompile(`^([\w@%+=:,./-]|\{\w+\})+$`)
+
+// ShellQuote returns text as one word of a POSIX shell.
+func ShellQuote(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+// readOutput visits the committed records that a topic has got since the start of the test.
+func (s *stage) readOutput(ctx context.Context, topic string, visit func(*kgo.Record)) error {
+	ctx, cancel := context.WithTimeout(ctx, evidenceTimeout)
+	defer cancel()
+	ends, err := s.endOffsets(ctx, topic)
+	from := map[int32]kgo.Offset{}
+	for p, end := range ends {
+		if start := s.outputStart[p].Offset; start < end.Offset {
+			from[p] = kgo.NewOffset().At(start)
+		}
+	}
+	if err != nil || len(from) == 0 {
+		return err
+	}
+	cl, err := kgo.NewClient(kgo.SeedBrokers(s.brokers...), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: maps.Clone(from)}),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(pollInterval))
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	for len(from) > 0 {
+		fetches := cl.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			return fmt.Errorf("cannot read it to its end, which an open transaction can prevent: %w", err)
+		}
+		fetches.EachRecord(func(r *kgo.Record) {
+			if !r.Attrs.IsControl() {
+				visit(r)
+			}
+			if r.Offset+1 >= ends[r.Partition].Offset {
+				delete(from, r.Partition)
+			}
+		})
+	}
+	return nil
+}
+
+func (s *stage) endOffsets(ctx context.Context, topic string) (map[int32]kadm.ListedOffset, error) {
+	listed, err := s.admin.ListEndOffsets(ctx, topic)
+	return listed[topic], errors.Join(err, listed.Error())
+}
+
+// tail keeps the end of a program's output.
+type tail struct{ text []byte }
+
+func (t *tail) add(p []byte) {
+	const most = 8 << 10
+	t.text = append(t.text, p...)
+	t.text = t.text[max(0, len(t.text)-most):]
+}
+
+// String returns the kept text.
+func (t *tail) String() string { return strings.ToValidUTF8(string(t.text), "\ufffd") }

@@ -1,0 +1,107 @@
+//go:build unix
+
+package chaos
+
+import (
+	"bytes"
+	"encoding/json"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testenv"
+)
+
+var (
+	all  = flag.Bool("all", false, "run each consumer through all scenarios")
+	runs = flag.Int("runs", 1, "how often to test each careful consumer")
+)
+
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "10") // the tests mostly wait; the command line overrides this
+	os.Exit(m.Run())
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+var built sync.Map
+
+// program builds a Go program once.
+func program(t *testing.T, dir string) string {
+	t.Helper()
+	path := filepath.Join(must(kafka.ModuleRoot()), "e2e", ".cache", "chaos", filepath.Base(dir))
+	build, _ := built.LoadOrStore(dir, sync.OnceValues(testenv.Go(t, "build", "-buildvcs=false", "-o", path, dir).CombinedOutput))
+	if out, err := build.(func() ([]byte, error))(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return path
+}
+
+func command(args ...string) *exec.Cmd {
+	return exec.Command(must(gateway.Program()), append([]string{"chaos", "test"}, args...)...)
+}
+
+type result struct {
+	OK                                bool
+	Scenario, Error, Repeat, Evidence string
+	Accepts, Releases, Rejects        int
+	Seconds                           float64
+	Checks                            []struct{ Status, What, Found string }
+	Scenarios                         []result
+}
+
+// has reports whether a check begins with the text, written as "status: what: found".
+func (r result) has(text string) bool {
+	for _, c := range r.Checks {
+		if strings.HasPrefix(c.Status+": "+c.What+": "+c.Found, text) {
+			return true
+		}
+	}
+	return false
+}
+
+// try runs "chaos test" with the words in flags and further arguments, and returns the result of each scenario.
+func try(t *testing.T, flags string, args ...string) []result {
+	t.Helper()
+	cmd, stderr := command(append(strings.Fields("-o json "+flags), args...)...), new(bytes.Buffer)
+	cmd.Stderr = stderr
+	out, err := cmd.Output()
+	var r result
+	if json.Unmarshal(out, &r) != nil || r.OK != (err == nil) || stderr.Len() > 0 {
+		t.Fatalf("%v\n%s\n%s", err, out, stderr)
+	}
+	if r.Scenarios == nil {
+		return []result{r}
+	}
+	return r.Scenarios
+}
+
+func passes(t *testing.T, results []result) {
+	t.Helper()
+	seconds := 0.0
+	for _, r := range results {
+		if seconds += r.Seconds; !r.OK {
+			t.Errorf("%+v", r)
+		}
+	}
+	t.Logf("%d scenarios in %.0f s", len(results), seconds)
+}
+
+// orAll returns the scenarios of the ordinary test run, or all with -all.
+func orAll(scenarios string) string {
+	if *all {
+		return "all"
+	}
+	return scenarios
+}
