@@ -180,7 +180,7 @@ func (p *Producer) connect(ctx context.Context) (err error) {
 		return nil
 	}
 	p.client, err = kgo.NewClient(append([]kgo.Opt{
-		kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(256 << 10), kgo.RecordPartitioner(partitioner(p.Topics.Name)),
+		kgo.WithCompressor(compressor{}), kgo.ProducerBatchMaxBytes(256 << 10), kgo.RecordPartitioner(partitioner(p.Topics.Name)),
 	}, p.Options...)...)
 	if err != nil {
 		return err
