@@ -129,7 +129,7 @@ func benchExplain(b *testing.B, f *simulatedFleet, from string) {
 // BenchmarkFleetRequest measures the proxy's CPU time for one fetch with one acknowledgement, which make two lines.
 // The variants run at the same time, so that a busy machine affects all alike.
 func BenchmarkFleetRequest(b *testing.B) {
-	const records = 20000
+	const records = 8000
 	ctx := b.Context()
 	c, err := kafka.Boot(ctx, kafka.Options{Version: kafka.Versions[0], Nodes: 1, Patience: time.Minute})
 	noError(b, err)

@@ -25,7 +25,7 @@ import (
 func TestFleetKills(t *testing.T) {
 	c := cluster(t, kafka.Versions[0], 1)
 	pod := proxy(t, c, gateway.Options{Args: []string{"--audit", "kafka:" + t.Name() + ".audit"}})
-	stop, kills := steadyTraffic(t, c), fleetSize(t, "E2E_FLEET_KILLS", 3)
+	stop, kills := steadyTraffic(t, c, 1), fleetSize(t, "E2E_FLEET_KILLS", 3)
 	var members []*client.Client
 	for _, kind := range client.Kinds {
 		g := group(t, c, string(kind), map[string]string{"share.delivery.count.limit": "10"})
@@ -145,15 +145,17 @@ func TestFleetOutage(t *testing.T) {
 	says(0, "will be created", "validate", "--online", config("writer"))
 
 	pod := proxy(t, c, gateway.Options{Args: []string{config("writer"), "--audit", "kafka:audit"}})
-	stop := steadyTraffic(t, c)
-	m := start(t, client.Spec{Kind: client.Kgo, Bootstrap: pod.Bootstrap(), Topic: t.Name(), Group: group(t, c, "g", nil), ID: "kgo", Mode: client.ExplicitSync, MaxPoll: 1, RecordLimit: true})
-	awaitProgress(t, 100, m)
-	measurePace(t, "before", pod, m, outage/2)
+	stop := steadyTraffic(t, c, 30) // so each record has two lines of its own, even if a slow member fetches many at once
+	member := func(id string, pod *gateway.Gateway) *client.Client {
+		return start(t, client.Spec{Kind: client.Kgo, Bootstrap: pod.Bootstrap(), Topic: t.Name(), Group: group(t, c, id, nil), ID: id, Mode: client.ExplicitSync, Work: time.Millisecond})
+	}
+	m, control := member("dead-sink", pod), member("no-kafka-sink", proxy(t, c, gateway.Options{}))
+	awaitProgress(t, 100, m, control)
 	noError(t, second.Nodes[0].Kill())
-	measurePace(t, "outage", pod, m, outage)
+	measurePace(t, pod, outage, m, control)
 	awaitProgress(t, 10, m)
 	stop()
-	noError(t, m.Stop(), second.Nodes[0].Restart(t.Context()))
+	noError(t, m.Stop(), control.Stop(), second.Nodes[0].Restart(t.Context()))
 	awaitSent(t, pod)
 	noError(t, pod.Stop())
 	file, err := os.ReadFile(pod.Audit)
@@ -163,29 +165,31 @@ func TestFleetOutage(t *testing.T) {
 	}
 	from := "--from=kafka://" + second.Bootstrap() + "/audit"
 	says(0, "ok:", "audit", "verify", "--strict", from, config("reader"))
-	says(0, `"state":"accepted"`, "explain", t.Name()+"/0/5", "-o=json", "--from=kafka:audit", config("reader"))
+	says(0, `"state":"accepted"`, "explain", t.Name()+"/0/0", "-o=json", "--from=kafka:audit", config("reader"))
 	says(1, "lacks the permission Read", "explain", t.Name()+"/0/5", from, config("writer"))
 	says(1, "lacks the permission Write", "validate", "--online", config("reader"))
 }
 
-// measurePace logs how a member fares for a time. It asserts nothing, because the machine may be busy.
-func measurePace(t *testing.T, name string, pod *gateway.Gateway, m *client.Client, d time.Duration) {
+// measurePace logs how members fare during the same time. It asserts nothing, because the machine may be busy.
+func measurePace(t *testing.T, pod *gateway.Gateway, d time.Duration, members ...*client.Client) {
 	before, err := gateway.Sums(t.Context(), pod.Admin)
-	events, settled := len(m.Events()), m.Settled()
+	begun := time.Now()
 	noError(t, err, kafka.Sleep(t.Context(), d))
 	after, err := gateway.Sums(t.Context(), pod.Admin)
 	noError(t, err)
-	waits, asked := []time.Duration{0}, time.Time{}
-	for _, e := range m.Events()[events:] {
-		if e.Event == "ack" {
-			asked = e.At
-		} else if e.Event == "result" && !asked.IsZero() {
-			waits = append(waits, e.At.Sub(asked))
+	t.Logf("%.0f lines/s, backlog %.1f MB", (after["ackproxy_audit_head_seq"]-before["ackproxy_audit_head_seq"])/d.Seconds(), after["ackproxy_audit_backlog_bytes"]/1e6)
+	for _, m := range members {
+		waits, asked, records := []time.Duration{0}, time.Time{}, 0
+		for _, e := range m.Events() {
+			if e.Event == "ack" && e.At.After(begun) {
+				asked, records = e.At, records+1
+			} else if e.Event == "result" && records > 0 {
+				waits = append(waits, e.At.Sub(asked))
+			}
 		}
+		slices.Sort(waits)
+		t.Logf("%s: %d records, acknowledgement p50 %v p99 %v", m.ID, records, waits[len(waits)/2], waits[len(waits)*99/100])
 	}
-	slices.Sort(waits)
-	t.Logf("%s: %.0f lines/s, %.0f records/s, acknowledgement p50 %v p99 %v, backlog %.1f MB", name, (after["ackproxy_audit_head_seq"]-before["ackproxy_audit_head_seq"])/d.Seconds(),
-		float64(m.Settled()-settled)/d.Seconds(), waits[len(waits)/2], waits[len(waits)*99/100], after["ackproxy_audit_backlog_bytes"]/1e6)
 }
 
 func awaitSent(t *testing.T, pod *gateway.Gateway) {

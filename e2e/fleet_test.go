@@ -63,10 +63,10 @@ func fleetPage(t testing.TB, from string, env ...string) (p *kafka.Process, admi
 	}
 }
 
-// steadyTraffic creates a topic with one partition and produces 100 records a second. stop returns their number.
-func steadyTraffic(t *testing.T, c *kafka.Cluster) (stop func() int64) {
-	_, err := c.CreateTopic(t.Context(), t.Name(), 1)
-	producer, err2 := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()), kgo.ProducerLinger(0))
+// steadyTraffic creates a topic and produces 100 records a second. stop returns their number.
+func steadyTraffic(t *testing.T, c *kafka.Cluster, partitions int32) (stop func() int64) {
+	_, err := c.CreateTopic(t.Context(), t.Name(), partitions)
+	producer, err2 := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()), kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	noError(t, err, err2)
 	ctx, cancel := context.WithCancel(t.Context())
 	total := make(chan int64)
@@ -152,7 +152,7 @@ func TestFleetPodDies(t *testing.T) {
 		pods = append(pods, proxy(t, c, gateway.Options{Program: program, Args: []string{"--audit", "kafka:" + auditTopic},
 			Env: []string{"E2E_SKEW=" + skew, fmt.Sprint("ACKPROXY_AUDIT_INSTANCE=pod-", i)}}))
 	}
-	stop := steadyTraffic(t, c)
+	stop := steadyTraffic(t, c, 1)
 	for i, kind := range client.Kinds {
 		members = append(members, start(t, client.Spec{Kind: kind, Bootstrap: pods[i].Bootstrap(), Topic: t.Name(), Group: g, ID: string(kind), Mode: client.Explicit, Rejects: 15, Poison: 23}))
 	}
