@@ -59,6 +59,7 @@ type Spec struct {
 	Interval         time.Duration // producer only: pause between batches
 	Size             int           // producer only: size in bytes of each record in every tenth batch
 	Log              string        // file for the client's output
+	Hosts            string        // a file like /etc/hosts, with more names
 	Security
 }
 
@@ -104,6 +105,10 @@ func Start(ctx context.Context, s Spec) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	env, err := resolving(ctx, s.Hosts)
+	if err != nil {
+		return nil, err
+	}
 	log, err := os.OpenFile(s.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return nil, err
@@ -114,7 +119,7 @@ func Start(ctx context.Context, s Spec) (*Client, error) {
 	}
 	defer w.Close()
 	c := &Client{Spec: s, log: log, read: make(chan struct{}), settled: map[Record]bool{}, asked: map[Record]string{}}
-	if c.process, err = kafka.Start(program[0], append(program[1:], s.args()...), kafka.ProcessOptions{Output: log, Stdout: w}); err != nil {
+	if c.process, err = kafka.Start(program[0], append(program[1:], s.args()...), kafka.ProcessOptions{Output: log, Stdout: w, Env: env}); err != nil {
 		return nil, err
 	}
 	go c.lines(r)
