@@ -48,14 +48,17 @@ var causes = map[story.Cause]string{
 
 // Next says what comes next, for readers who are new to share groups.
 func Next(s *story.Story) string {
-	const done = "Done: the group does not get it again."
-	text := done
+	const limitHint = " Set audit.delivery_limits to tell ackproxy the limit."
+	text := "Done: the group does not get it again."
 	switch s.State {
 	case story.Acquired:
 		text = "Next: " + term.Visible(s.Last.To.Client()) + " accepts, releases or rejects it. If it does not, the lock expires and the record is delivered again, " +
 			"unless this was its last delivery."
 	case story.Released, story.Lapsed:
 		text = "Next: a member of the group gets it again" + nextCount(s.Last) + ". That may already have happened through another proxy."
+		if s.AssumedLimit > 0 {
+			text += " With a lower delivery limit, the broker may have given it up instead." + limitHint
+		}
 	case story.NoRecord:
 		text = "Nothing is missing: transaction markers have offsets, too, and compaction leaves offsets empty."
 	case story.Archived:
@@ -64,8 +67,8 @@ func Next(s *story.Story) string {
 		text = "The log does not show what became of the record." + causes[s.Cause]
 	}
 	if s.AssumedLimit > 0 && s.State.Settled() {
-		text = fmt.Sprintf("If the group's delivery limit is %d, the broker has given the record up. If it is higher, the record will be delivered again. "+
-			"Set audit.delivery_limits to tell ackproxy the limit.", s.AssumedLimit)
+		text = fmt.Sprintf("If the group's delivery limit is %d, the broker has given the record up. If it is higher, the record will be delivered again.",
+			s.AssumedLimit) + limitHint
 	}
 	return text + aboutLetter(s)
 }

@@ -39,7 +39,7 @@ var known = map[string]struct {
 	"limit 8":                          {func(a, _ *st.Proxy) { a.Limit, a.LimitSource = 8, "configured"; releases(a, 5) }, "released, will be delivered again", "as delivery 6", "Lost"},
 	"at a known limit":                 {func(a, _ *st.Proxy) { a.Limit, a.LimitSource = 3, "broker"; releases(a, 3) }, "given up by the broker", "Lost", "assumed"},
 	"at an assumed limit":              {func(a, _ *st.Proxy) { releases(a, 5) }, "given up by the broker, if the delivery limit is 5 (assumed)", "", "Lost"},
-	"below an assumed limit":           {func(a, _ *st.Proxy) { releases(a, 2) }, "released, will be delivered again, if the delivery limit is 5 (assumed)", "", ""},
+	"below an assumed limit":           {func(a, _ *st.Proxy) { releases(a, 2) }, "released, will be delivered again, if the delivery limit is 5 (assumed)", "may have given it up", ""},
 	"another record refutes the limit": {func(a, b *st.Proxy) { releases(a, 5); b.Deliver(7, 9, 9, 6) }, "released, will be delivered again", "", "last delivery"},
 	"another group does not":           {func(a, b *st.Proxy) { releases(a, 5); b.Group = "h"; b.Deliver(7, 9, 9, 6) }, "given up by the broker, if the delivery limit is 5 (assumed)", "", ""},
 	"a new leader repeats the count": {func(a, _ *st.Proxy) {
