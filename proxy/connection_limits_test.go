@@ -33,7 +33,7 @@ func wantNoPermits(t *testing.T, s *Server) {
 func TestConnectionLimitsRate(t *testing.T) {
 	s, _ := probed(t, Config{ProxyProtocolFrom: localBalancer, ConnectionLimits: ConnectionLimits{PerSecond: 2}}, script(t, answering(echo)))
 	connects := func() bool { return servedAfter(dial(t, s), headerV1) }
-	if !connects() || !connects() {
+	if first, second := connects(), connects(); !first || !second {
 		t.Error("the burst is refused")
 	}
 	eventually(t, "a refusal", func() bool { return !connects() })
