@@ -171,9 +171,9 @@ rules:
 rules:
 - name: a
   match: {group: g, api: ShareFetch}
-  phase: response
-  do: {error: UNKNOWN_SERVER_ERROR}
-#> 
+  phase: request
+  do: {error: SHARE_SESSION_NOT_FOUND}
+#> 5:15: rules[0].do.error: SHARE_SESSION_NOT_FOUND is an error for a whole request, not for a partition (write top_level_error instead of error; force: true allows it anyway)
 ---
 rules:
 - name: a
