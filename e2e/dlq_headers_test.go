@@ -60,8 +60,8 @@ func TestStockHeaders(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	kip := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "", nil)})
-	spring := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "", map[string]any{"profile": "spring", "topic": "dlq.spring.{topic}"})})
+	kip := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "", map[string]any{"stand_down": "when_effective"})})
+	spring := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "", map[string]any{"stand_down": "when_effective", "profile": "spring", "topic": "dlq.spring.{topic}"})})
 	letters := map[string][]*kgo.Record{}
 	const limit, each = "share.delivery.count.limit", 3
 	for target, way := range map[string]struct {
