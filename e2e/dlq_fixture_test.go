@@ -90,7 +90,7 @@ func (f *dlqFixture) start(policy string, topicSettings ...string) {
 }
 
 func (f *dlqFixture) producer(opts ...kgo.Opt) *kgo.Client {
-	cl, err := kgo.NewClient(append(f.cluster.Client().Opts(), append(opts, kgo.DefaultProduceTopic(f.topic), kgo.ProducerBatchMaxBytes(20<<20))...)...)
+	cl, err := f.cluster.NewClient(append(opts, kgo.DefaultProduceTopic(f.topic), kgo.ProducerBatchMaxBytes(20<<20))...)
 	f.must(err)
 	f.Cleanup(cl.Close)
 	return cl

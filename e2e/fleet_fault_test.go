@@ -102,7 +102,7 @@ func loggedAccepts(lines []string) map[loggedAccept]bool {
 func topicLines(t *testing.T, c *kafka.Cluster, topic string) (lines []string) {
 	ctx, total := within(t, 2*time.Minute), 0
 	ends, err := c.Admin().ListEndOffsets(ctx, topic)
-	consumer, err2 := kgo.NewClient(append(slices.Clone(c.Client().Opts()), kgo.ConsumeTopics(topic))...)
+	consumer, err2 := c.NewClient(kgo.ConsumeTopics(topic))
 	noError(t, err, err2, ends.Error())
 	defer consumer.Close()
 	ends.Each(func(o kadm.ListedOffset) { total += int(o.Offset) })

@@ -94,8 +94,7 @@ func (c *Cluster) boot(ctx context.Context, jars string) error {
 		}
 	}
 	var err error
-	if c.admin, err = kgo.NewClient(kgo.SeedBrokers(c.addrs((*Node).internal)...), kgo.MetadataMinAge(10*time.Millisecond),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression())); err != nil {
+	if c.admin, err = c.NewClient(); err != nil {
 		return err
 	}
 	if err := c.Ready(ctx); err != nil {
@@ -191,4 +190,10 @@ func uuid() string {
 	_, _ = rand.Read(b[:])
 	b[0] &= 0x7f // the id must not begin with a dash: command lines would read it as an option
 	return base64.RawURLEncoding.EncodeToString(b[:])
+}
+
+// NewClient returns another client like that of Client. Clients must not share options, because they write to some.
+func (c *Cluster) NewClient(opts ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.addrs((*Node).internal)...), kgo.MetadataMinAge(10 * time.Millisecond),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression())}, opts...)...)
 }
