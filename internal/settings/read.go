@@ -21,6 +21,9 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/internal/yamltree"
 )
 
 // Validator is a struct that checks its fields together, after they are read. key is the path of the struct.
@@ -39,10 +42,22 @@ func ReadExpanded[T any](in []byte, vars Variables) (*T, *Mistakes) { return rea
 func ReadOptional[T any](in []byte) (*T, *Mistakes) { return read[T](in, nil, true) }
 
 func read[T any](in []byte, vars Variables, optional bool) (*T, *Mistakes) {
+	n, err := parse(in)
+	if err != nil && len(in) <= files.MaxSize {
+		if root := yamltree.ParseLegacy(files.Text(in), yamltree.NewBudget(maxValues)); root != nil {
+			if out, m := readTree[T](convert(root, 0), nil, vars, optional); len(m.All) == 0 { // or else err says more
+				return out, m
+			}
+		}
+	}
+	return readTree[T](n, err, vars, optional)
+}
+
+// readTree reads settings from the results of parse.
+func readTree[T any](n *node, err error, vars Variables, optional bool) (*T, *Mistakes) {
 	out := new(T)
 	setDefaults(reflect.ValueOf(out).Elem())
 	m := &Mistakes{Places: map[string]Place{}, root: out, optional: optional}
-	n, err := parse(in)
 	if err != nil {
 		m.All = append(m.All, err.(*Mistake))
 		return out, m

@@ -41,7 +41,9 @@ func FuzzParse(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Add([]byte(`{"a": [1, 1e999, null, {}]}`))
+	f.Add([]byte("a: *x\nb: &x\n- ? c\n- {d, e: [f:1]}\n- |\n  g"))
 	f.Fuzz(func(t *testing.T, text []byte) {
+		ParseLegacy(text, NewBudget(1000)) // must not panic
 		var e *Error
 		if _, err := Parse(text, NewBudget(1000)); err != nil && (!errors.As(err, &e) || e.Line < 1) {
 			t.Errorf("%q: %v", text, err)
