@@ -43,7 +43,7 @@ func checkState(told *story.Story, at place, s *seen) string {
 	_, came := s.came[at]
 	switch state := told.State; {
 	case state == story.Unknown:
-		if why(told) == "" {
+		if why(told, at, s) == "" {
 			return "unknown without a reason"
 		}
 	case state == story.Acquired:
@@ -69,8 +69,20 @@ func checkLedgers(told *story.Story, at place, s *seen) string {
 	if !told.State.Settled() || told.State == story.NoRecord {
 		return ""
 	}
+	if told.ByClock && s.closeToReset(at) { // the state must be right, but either of two like deliveries may be named last
+		for _, d := range told.Deliveries {
+			if d.State == told.Last.State && checkLast(told, d, at, s) == "" {
+				return ""
+			}
+		}
+	}
+	return checkLast(told, told.Last, at, s)
+}
+
+// checkLast checks that this delivery has settled the record.
+func checkLast(told *story.Story, last *story.Delivery, at place, s *seen) string {
 	got := slices.DeleteFunc(slices.Clone(s.got[at]), func(d delivery) bool { return s.wasReset(at) && !s.absent[at] && d.at.Before(s.resetAt) })
-	last, kind := told.Last, map[story.State]string{story.Accepted: "accept", story.Rejected: "reject"}[told.Last.State]
+	kind := map[story.State]string{story.Accepted: "accept", story.Rejected: "reject"}[last.State]
 	switch {
 	case last.Count > 0 && !s.absent[at] && slices.ContainsFunc(got, func(d delivery) bool { return d.count > last.Count }):
 		return fmt.Sprintf("%s as delivery %d, and a member got a later one", told.State, last.Count)
@@ -93,8 +105,8 @@ func checkLetter(told *story.Story, at place, s *seen) string {
 	return ""
 }
 
-// why returns the cause of an unknown state, as the lines themselves show it; "": they have none.
-func why(s *story.Story) string {
+// why returns the cause of an unknown state, as lines or ledgers show it; "": they have none.
+func why(s *story.Story, at place, facts *seen) string {
 	for _, step := range slices.Backward(s.Last.Steps) {
 		switch e, v := step.Event, step.Event.Verdict; {
 		case v.State == "unknown":
@@ -111,6 +123,9 @@ func why(s *story.Story) string {
 		if strings.Contains(l.What, "killed") {
 			return l.What
 		}
+	}
+	if s.ByClock && facts.closeToReset(at) {
+		return "a reset closer than the clocks agree"
 	}
 	return ""
 }

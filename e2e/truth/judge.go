@@ -144,7 +144,7 @@ func (r *run) judge(s *seen) (*Result, error) {
 				}
 			case state == story.Unknown:
 				result.Unknown++
-				unknown[why(told)]++
+				unknown[why(told, at, s)]++
 			default:
 				result.Agree++
 			}

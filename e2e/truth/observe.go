@@ -14,6 +14,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
+	"github.com/ackproxy/ackproxy/internal/story"
 )
 
 // place is a record's partition and offset.
@@ -37,6 +38,16 @@ type seen struct {
 }
 
 func (s *seen) wasReset(at place) bool { return at.partition == 0 && !s.resetAt.IsZero() }
+
+// closeToReset reports whether members got a record before and after the reset, so close together that wrong clocks can
+// put the two within story.MaxSkew.
+func (s *seen) closeToReset(at place) bool {
+	return s.wasReset(at) && slices.ContainsFunc(s.got[at], func(before delivery) bool {
+		return before.at.Before(s.resetAt) && slices.ContainsFunc(s.got[at], func(after delivery) bool {
+			return after.at.After(s.resetAt) && after.at.Sub(before.at) < 2*story.MaxSkew
+		})
+	})
+}
 
 // delivery is a delivery to a member, as the member reports it.
 type delivery struct {

@@ -100,6 +100,8 @@ func (r *replay) latest() Latest {
 			l.atLeast = r.releases()
 		}
 		switch {
+		case r.byClock && ambiguous(r.leases, d):
+			l.state, l.cause = Unknown, AmbiguousOrder
 		case d.isLast(), d.count == 0 && d.state == Released && l.atLeast == cmp.Or(d.limit, defaultLimit):
 			l.flags |= atLimit
 		case stray && !d.state.Settled():

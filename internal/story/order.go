@@ -157,3 +157,45 @@ func markOvertaken(ordered []*lease) {
 		}
 	}
 }
+
+// ambiguous reports whether another delivery than last may be the latest, and has ended differently. That needs a
+// reset of the group between two deliveries that are closer than the clocks of their proxies agree.
+func ambiguous(ordered []*lease, last *lease) bool {
+	if !wasReset(ordered, last) {
+		return false
+	}
+	deliveries, returned := map[int16]int{}, map[int16]int{} // by count
+	for _, l := range ordered {
+		if deliveries[l.count]++; l.state.Waiting() {
+			returned[l.count]++
+		}
+	}
+	passed := map[string]bool{last.holder.Value().Stream: true} // only the latest delivery of a stream can be it
+	for _, l := range slices.Backward(ordered) {
+		stream := l.holder.Value().Stream
+		if l.count == 0 || passed[stream] {
+			continue
+		}
+		passed[stream] = true
+		final := l.state.Settled() || l.answered && l.count >= last.count && deliveries[l.count+1] < returned[l.count]
+		if final && l.began > last.began-MaxSkew.Microseconds() && (l.state != last.state || l.isLast() != last.isLast()) {
+			return true
+		}
+	}
+	return false
+}
+
+// wasReset reports whether the broker has forgotten what it had stored about the record: a count, or that it is settled.
+func wasReset(ordered []*lease, last *lease) bool {
+	stored := map[int16]bool{}
+	for _, l := range ordered {
+		if !l.answered || l.overtaken || l.count == 0 {
+			continue
+		}
+		if stored[l.count] || l != last && l.state.Settled() {
+			return true
+		}
+		stored[l.count] = true
+	}
+	return false
+}

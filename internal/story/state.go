@@ -29,15 +29,16 @@ type Cause uint8
 
 // The causes.
 const (
-	NoCause       Cause = iota
-	Unanswered          // the broker may have applied an acknowledgement or not
-	InTransaction       // the acknowledgement counts only if its transaction commits
-	NotHeld             // the broker reported no error to a member that no longer held the record
-	BrokerGone          // the broker closed the connection during the last delivery
-	LinesMissing        // see the story's Lacks
+	NoCause        Cause = iota
+	Unanswered           // the broker may have applied an acknowledgement or not
+	InTransaction        // the acknowledgement counts only if its transaction commits
+	NotHeld              // the broker reported no error to a member that no longer held the record
+	BrokerGone           // the broker closed the connection during the last delivery
+	LinesMissing         // see the story's Lacks
+	AmbiguousOrder       // the group was reset, and the clocks cannot tell which delivery came after that
 )
 
 // String returns the name of the cause in JSON.
 func (c Cause) String() string {
-	return [...]string{"", "unanswered", "in_transaction", "not_held", "broker_closed", "lines_missing"}[c]
+	return [...]string{"", "unanswered", "in_transaction", "not_held", "broker_closed", "lines_missing", "ambiguous_order"}[c]
 }

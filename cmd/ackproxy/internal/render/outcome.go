@@ -40,10 +40,11 @@ func Headline(s *story.Story) string {
 }
 
 var causes = map[story.Cause]string{
-	story.Unanswered:    " The broker may have applied the last acknowledgement or not.",
-	story.InTransaction: " The acknowledgement counts only if its transaction commits. Otherwise the record is delivered again.",
-	story.NotHeld:       " The last acknowledgement came from a member that no longer held it. Brokers report no error for that if the record is settled already.",
-	story.BrokerGone:    " This was its last delivery, but a broker that has restarted delivers it once more.",
+	story.Unanswered:     " The broker may have applied the last acknowledgement or not.",
+	story.InTransaction:  " The acknowledgement counts only if its transaction commits. Otherwise the record is delivered again.",
+	story.NotHeld:        " The last acknowledgement came from a member that no longer held it. Brokers report no error for that if the record is settled already.",
+	story.BrokerGone:     " This was its last delivery, but a broker that has restarted delivers it once more.",
+	story.AmbiguousOrder: " The group was reset between deliveries that are only seconds apart. If the clocks of their proxies agree, the last one above counts.",
 }
 
 // Next says what comes next, for readers who are new to share groups.

@@ -62,6 +62,25 @@ var known = map[string]struct {
 		a.Deliver(2, 0, 0, 2).Ack(3, "accept", st.Accepted)
 		a.Deliver(6, 0, 0, 1)
 	}, "a member holds it", "", ""},
+	"a reset is closer than clocks agree": {func(a, b *st.Proxy) {
+		a.Skew, b.Skew = 2, -2
+		a.Deliver(3, 0, 0, 1).Ack(3.1, "reject", st.Accepted)
+		b.Deliver(5, 0, 0, 1).Ack(5.1, "accept", st.Accepted)
+	}, "unknown", "The group was reset", "Lost"},
+	"and the record waits": {func(a, b *st.Proxy) {
+		a.Skew, b.Skew = 2, -2
+		a.Deliver(3, 0, 0, 1).Ack(3.1, "accept", st.Accepted)
+		b.Deliver(5, 0, 0, 1).Ack(5.1, "release", st.Accepted)
+	}, "unknown", "The group was reset", "Done"},
+	"and the order does not matter": {func(a, b *st.Proxy) {
+		a.Deliver(3, 0, 0, 1).Ack(3.1, "accept", st.Accepted)
+		b.Deliver(5, 0, 0, 1).Ack(5.1, "accept", st.Accepted)
+	}, "accepted", "clocks", ""},
+	"a reset is longer ago": {func(a, b *st.Proxy) {
+		a.Deliver(1, 0, 0, 1).Ack(1.1, "reject", st.Accepted)
+		a.Deliver(20, 0, 0, 1).Ack(20.1, "release", st.Accepted)
+		b.Deliver(21, 0, 0, 2).Ack(21.1, "accept", st.Accepted)
+	}, "accepted", "", ""},
 	"a marker": {func(a, _ *st.Proxy) { a.Deliver(1, 0, 0, 1).Ack(2, "gap", st.Accepted) }, "there is no record at this offset", "", "Lost"},
 	"a marker that nobody acknowledges": {func(a, _ *st.Proxy) {
 		a.Line("share.acquire", 1, `"lease":{"ranges":[{"first":0,"last":1,"count":4}],"markers":[0]}`)
