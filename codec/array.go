@@ -82,6 +82,7 @@ type Array[T element] struct {
 	raw    []byte
 	n      int32
 	layout layout
+	plain  bool // skim has accepted the bytes: they have no tags, and only short lengths
 }
 
 // Len returns the number of elements.
@@ -94,8 +95,17 @@ func (a Array[T]) All() iter.Seq[T] {
 }
 
 func each[T element](a Array[T], yield func(T) bool) {
-	w := a.reader()
 	var e T
+	for ; a.plain && a.n > 0; a.n-- {
+		rest, ok := readPlain(&e, a.raw, a.n, a.layout)
+		if !ok {
+			break
+		}
+		if a.raw = rest; !yield(e) || a.n == 1 {
+			return
+		}
+	}
+	w := a.reader()
 	for range a.n {
 		walkAll(&w, &e, 1)
 		if w.stopped || !yield(e) {
@@ -118,7 +128,7 @@ func (a *Array[T]) Append(e T) {
 	}
 	w := walker{appending: true, out: a.raw, layout: builtLayout}
 	walkAll(&w, &e, 1)
-	a.raw = w.out
+	a.raw, a.plain = w.out, false
 	a.n++
 }
 
@@ -133,17 +143,17 @@ func array[T element](w *walker, name string, a *Array[T], s *shape) {
 	if !ok {
 		return
 	}
-	start := w.pos
+	start, plain := w.pos, false
 	if w.care != nil {
 		w.openArray(Field{Name: name, At: at, Len: w.pos - at, Type: CompactArray, Value: int64(n), elem: s})
 		walkCarefully(w, a, n)
 		w.leave()
 	} else if end, ok := s.skim(w.fast, start, n, w.layout); ok {
-		w.pos = end
+		w.pos, plain = end, true
 	} else {
 		walkAll(w, new(T), n)
 	}
-	*a = Array[T]{raw: w.in[start:w.pos:w.pos], n: int32(n), layout: w.layout}
+	*a = Array[T]{raw: w.in[start:w.pos:w.pos], n: int32(n), layout: w.layout, plain: plain}
 }
 
 func appendArray[T element](w *walker, a *Array[T]) {
