@@ -224,69 +224,18 @@ func (r *requests) enter(x exchange) error {
 	return r.gone(x.outcome, err)
 }
 
-// share decodes a request that may carry acknowledgements. If it does, the policies decide about it, and a copy is kept
-// for the observers.
-func (r *requests) share(x *exchange, frame []byte, h codec.RequestHeader, body int, outcome codec.Outcome, problem *codec.Problem) ([]byte, error) {
-	x.need = needEndpoints
-	req := shareRequests.Get().(*policy.Request)
-	defer shareRequests.Put(req)
-	*req = policy.Request{}
-	frames.ReadRequest(req, r.c.srv.carrier(x.key), frame, body, x.version)
-	if req.Decode == codec.Exact && outcome == codec.Tolerated { // the header was tolerated, so the whole request is
-		req.Decode, req.Problem = outcome, problem
-	}
-	if req.Decode == codec.Opaque { // key 80 in a version of AddRaftVoter that KIP-1289 does not use
-		req.Problem = &codec.Problem{Reason: "a version of TxnShareAcknowledge that is not known", At: 6}
-	}
-	if req.Decode == codec.Anomalous || req.Decode == codec.Opaque {
-		r.undecodable(x, frame, req.Problem)
-		return nil, nil
-	}
-	if req.Decode == codec.Tolerated {
-		r.c.srv.metrics.decode.WithLabelValues(apiName(x.key), "tolerated").Inc()
-	}
-	x.member = r.member(req, h.ClientID)
-	if r.c.srv.stage.Load() != inService {
-		if instead := r.leave(x, req, frame, body); instead != nil {
-			return instead, nil
-		}
-	}
-	cfg, acknowledges := &r.c.srv.cfg, concernsAcknowledgements(req)
-	decides := cfg.Policies.Asks(acknowledges)
-	if !decides && !req.ClosesSession() && !acknowledges {
-		return nil, nil
-	}
-	if !decides && len(cfg.Observers) == 0 {
-		if x.member != nil {
-			req.Received = time.Now()
-			x.member.Presume(req)
-		}
-		return nil, nil
-	}
-	x.need |= needObserve
-	x.outcome = r.remember(policy.Acknowledgement, frame, h)
-	frames.ReadRequest(&x.outcome.Request, req.Carrier, x.outcome.Request.Frame, body, x.version)
-	x.outcome.Request.Decode, x.outcome.Request.Problem = req.Decode, req.Problem
-	if x.member != nil && acknowledges {
-		x.outcome.Request.Held = x.member.Held(x.outcome.Request.Held, x.outcome.Request.Topics)
-	}
-	if !decides {
-		if r.intend(x.outcome); x.outcome.Decision == nil {
-			return nil, nil
-		}
-		return r.apply(x, body)
-	}
-	return r.settle(x, frame, body)
+// remember creates an outcome with a copy of the frame.
+func (r *requests) remember(kind policy.Kind, frame []byte, h codec.RequestHeader) *policy.Outcome {
+	return r.describe(policy.NewOutcome(kind, frame), h)
 }
 
-// remember creates an outcome with a copy of the frame, and fills in everything that does not depend on the message.
-func (r *requests) remember(kind policy.Kind, frame []byte, h codec.RequestHeader) *policy.Outcome {
-	o := policy.NewOutcome(kind, frame)
+// describe fills in everything that does not depend on the message.
+func (r *requests) describe(o *policy.Outcome, h codec.RequestHeader) *policy.Outcome {
 	req := &o.Request
 	req.ClientID = clientID(req.Frame, h)
 	req.Conn, req.Principal, req.Software = r.c.info, *r.c.principal.Load(), r.software
 	req.APIKey, req.APIVersion = r.key, r.version
-	req.CorrelationID = int32(binary.BigEndian.Uint32(frame[8:]))
+	req.CorrelationID = int32(binary.BigEndian.Uint32(req.Frame[8:]))
 	req.Received = time.Now()
 	return o
 }
