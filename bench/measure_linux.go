@@ -174,7 +174,7 @@ func auditEvents(ctx context.Context, r *peer.Running) (events [3]float64, err e
 	if !r.Audited {
 		return events, nil
 	}
-	for end := time.Now().Add(10 * time.Second); ; {
+	for end, pause := time.Now().Add(10*time.Second), 20*time.Millisecond; ; pause = time.Second {
 		m, err := gateway.Sums(ctx, r.Admin)
 		if err != nil {
 			return events, err
@@ -187,6 +187,6 @@ func auditEvents(ctx context.Context, r *peer.Running) (events [3]float64, err e
 		if time.Now().After(end) {
 			return events, fmt.Errorf("%v bytes wait for the audit log", waiting)
 		}
-		time.Sleep(20 * time.Millisecond)
+		time.Sleep(pause) // each look at the metrics costs the proxy as much CPU time as many requests
 	}
 }
