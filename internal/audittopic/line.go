@@ -115,3 +115,20 @@ func ConcernsAll(text []byte) bool {
 	kind := string(split(text).control)
 	return kind == "start" || kind == "stop" || kind == "gap" || kind == "missed"
 }
+
+// HighestCount returns the highest delivery count in a line, with its group. It returns 0 for counts that are too low to
+// say anything about a delivery limit.
+func HighestCount(text []byte) (group string, count int) {
+	const lowestLimit = 2
+	l := split(text)
+	for rest, more := l.rest, true; more; {
+		_, rest, more = bytes.Cut(rest, []byte(`"count":`))
+		count = max(count, int(number(rest)))
+	}
+	if count > lowestLimit {
+		if t, ok := l.parseTarget(); ok {
+			return t.Group, count
+		}
+	}
+	return "", 0
+}

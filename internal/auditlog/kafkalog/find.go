@@ -20,12 +20,13 @@ import (
 
 // Found is the result of a search.
 type Found struct {
-	Lines        [][]byte                   // about the record or the log itself, each once; their numbers have holes
-	Begin, End   time.Time                  // what the topic covers
-	Streams      []string                   // those that are alive, or have lines about the record's partition
-	GroupStreams map[string]map[string]bool // the latter, by group
-	Silent       []Silent                   // proxies whose missing lines may be about the record
-	Notes        []string                   // what the asker should know about the search
+	Lines         [][]byte                   // about the record or the log itself, each once; their numbers have holes
+	Begin, End    time.Time                  // what the topic covers
+	Streams       []string                   // those that are alive, or have lines about the record's partition
+	GroupStreams  map[string]map[string]bool // the latter, by group
+	HighestCounts map[string]int             // of the deliveries in the lines that were read, by group
+	Silent        []Silent                   // proxies whose missing lines may be about the record
+	Notes         []string                   // what the asker should know about the search
 }
 
 // search is the state of one Find.
@@ -59,7 +60,7 @@ type candidate struct {
 // Find returns the lines about a record. It reads what the index points to, and what is older than the index.
 func (t *Topic) Find(ctx context.Context, q auditlog.Record) (*Found, error) {
 	s := &search{
-		Record: q, filter: newFilter(), topic: t, found: Found{End: time.Now(), GroupStreams: map[string]map[string]bool{}},
+		Record: q, filter: newFilter(), topic: t, found: Found{End: time.Now(), GroupStreams: map[string]map[string]bool{}, HighestCounts: map[string]int{}},
 		layouts: map[int32]bool{}, ids: map[string]bool{q.Topic: true}, lines: map[lineID]candidate{}, streams: map[string]*stream{},
 	}
 	for _, step := range []func(context.Context) error{s.open, s.readIndex, s.readLog, s.findSilent} {
@@ -203,6 +204,9 @@ func (s *search) record(r *kgo.Record) {
 	}
 	if s.found.Begin.IsZero() || r.Timestamp.Before(s.found.Begin) {
 		s.found.Begin = r.Timestamp
+	}
+	if group, count := audittopic.HighestCount(r.Value); count > s.found.HighestCounts[group] {
+		s.found.HighestCounts[group] = count
 	}
 	if audittopic.ConcernsAll(r.Value) {
 		s.keep(r, "")

@@ -141,3 +141,11 @@ func TestSilentProxies(t *testing.T) {
 		t.Error(found.Silent)
 	}
 }
+
+func TestNeighboursRefuteALimit(t *testing.T) {
+	r := newRig(t)
+	r.send(r.proxy.Settle(r.proxy.Settle(nil, 6, 6, 8, "accept"), 7, 7, 5, "release"))
+	if found := r.find("orders", 7, 2); fmt.Sprint(found.HighestCounts) != "map[billing:8]" {
+		t.Error(found.HighestCounts)
+	}
+}

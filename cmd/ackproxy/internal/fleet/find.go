@@ -24,7 +24,7 @@ func Stories(ctx context.Context, topic *kafkalog.Topic, record auditlog.Record,
 	for _, note := range found.Notes {
 		warn(note)
 	}
-	f := render.Findings{Record: record, Log: story.Log{End: found.End, GroupStreams: found.GroupStreams, Sink: sinkPrefix}}
+	f := render.Findings{Record: record, Log: story.Log{End: found.End, GroupStreams: found.GroupStreams, HighestCounts: found.HighestCounts, Sink: sinkPrefix}}
 	for _, line := range found.Lines {
 		if e, err := story.Parse(line); err == nil {
 			f.Events = append(f.Events, e)

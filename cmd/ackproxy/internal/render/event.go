@@ -21,6 +21,7 @@ type eventWriter struct {
 	look    term.Look
 	columns int    // width of the terminal; 0 means that lines are not cut
 	group   bool   // whether to show the group
+	Proxy   bool   // whether to show the proxy
 	widths  [4]int // widths of the columns; they grow with their content, up to widest
 	buf     bytes.Buffer
 }
@@ -96,6 +97,9 @@ func (w *eventWriter) event(e *story.Event) {
 	}
 	if w.group && e.Target.Group != "" {
 		t.add(term.Dim, "group "+term.Visible(e.Target.Group))
+	}
+	if w.Proxy {
+		t.add(term.Dim, "proxy "+term.Visible(story.ProxyOf(e.Origin())))
 	}
 	w.line(e.At(), &t)
 }

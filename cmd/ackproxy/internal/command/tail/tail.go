@@ -62,7 +62,8 @@ Exit status:
 		defer log.Close()
 		t := &tail{source: log, filter: f, lines: lines, out: cmd.OutOrStdout(), caughtUp: from.URL == "" && in.Stdin(cmd)} // a pipe does not say where its backlog ends
 		if format == cli.FormatText {
-			t.out = render.NewEventWriter(cmd.OutOrStdout(), f.group == "")
+			events := render.NewEventWriter(cmd.OutOrStdout(), f.group == "")
+			t.out, events.Proxy = events, from.URL != ""
 		}
 		return cli.ReadFailed(auditlog.Each(log, t.print))
 	}
@@ -89,6 +90,7 @@ type topicSource struct {
 	topic *kafkalog.Topic
 }
 
+// Close implements auditlog.Source.
 func (s topicSource) Close() error {
 	defer s.topic.Close()
 	return s.Source.Close()
