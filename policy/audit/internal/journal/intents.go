@@ -211,5 +211,12 @@ func (s *Intents) Resolve(all ...*Intent) (err error) {
 	return err
 }
 
-// Close closes the file. Open intents stay in it.
-func (s *Intents) Close() error { return s.file.Close() }
+// Close closes the file. Open intents stay in it. Without any, it is left empty.
+func (s *Intents) Close() (err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.size > 0 && len(s.free) == s.size {
+		s.size, s.free, err = 0, nil, s.file.Truncate(0)
+	}
+	return errors.Join(err, s.file.Close())
+}

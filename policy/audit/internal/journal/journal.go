@@ -16,6 +16,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -43,12 +44,34 @@ type Dir struct {
 
 // Open opens or creates a journal. If another process uses it, Open takes path.1, path.2 and so on, because proxies
 // that are started in one directory share the default state directory.
-func Open(path string) (*Dir, error) {
-	d, err := open(path)
-	for i := 1; i < maxProcesses && errors.Is(err, errLocked); i++ {
-		d, err = open(path + "." + strconv.Itoa(i))
+// A free one with unfinished work comes first, or it would wait until as many processes run again.
+func Open(path string) (d *Dir, err error) {
+	paths := []string{path}
+	for i := 1; i < maxProcesses; i++ {
+		paths = append(paths, path+"."+strconv.Itoa(i))
+	}
+	for _, path := range paths {
+		if unfinished(path) {
+			if d, err = open(path); err == nil {
+				return d, nil
+			}
+		}
+	}
+	for _, path := range paths {
+		if d, err = open(path); !errors.Is(err, errLocked) {
+			break
+		}
 	}
 	return d, err
+}
+
+// unfinished reports whether a journal may have open intents, or has a backlog.
+func unfinished(path string) bool {
+	entries, _ := os.ReadDir(path) // open reports errors
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		info, err := e.Info()
+		return e.IsDir() || err == nil && e.Name() == "intents" && info.Size() > 0
+	})
 }
 
 func open(path string) (*Dir, error) {
