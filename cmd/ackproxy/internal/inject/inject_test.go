@@ -152,3 +152,8 @@ func TestConfigMapOfTheManifest(t *testing.T) {
 	_, err := Manifest([]byte(pod+"  - {name: b, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: 'b:1'}]}\n"+configMap), Options{})
 	contains(t, fmt.Sprint(err), "two Kafka clusters")
 }
+
+func TestHostNetworkIsNotSkippedSilently(t *testing.T) {
+	r := mustInject(t, "kind: Pod\nspec: {hostNetwork: true, containers: [{name: app, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: 'a:1'}]}]}")
+	contains(t, fmt.Sprint(r.Changed, r.Warnings), "0 [", "Remove hostNetwork")
+}

@@ -57,8 +57,10 @@ func (p *pod) inject() (warnings []string, err error) {
 	switch {
 	case p.label == "true" && hostNetwork:
 		return nil, errors.New("this pod uses the network of its node, so the sidecar would take ports of the node. Remove hostNetwork, or the label ackproxy.io/inject")
-	case p.label == "false", hostNetwork, own:
+	case p.label == "false", own, hostNetwork && p.upstream == "" && len(p.given) == 0:
 		return nil, nil
+	case hostNetwork:
+		return []string{"no sidecar was added, because it would take ports of the node. Remove hostNetwork, or use a gateway"}, nil
 	case p.label != "true" && p.upstream == "" && len(p.given) == 0 && !p.updating && p.addresses() == nil:
 		if slices.ContainsFunc(p.containers, func(c object) bool { _, known := p.value(c, p.variable); return !known }) {
 			warnings = []string{`no sidecar was added. If ` + p.variable + ` comes by envFrom, set the label ackproxy.io/inject: "true"`}
