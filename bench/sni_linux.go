@@ -17,7 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 )
 
-const sniUsage = `Compare the mode sni, with all connection limits on, with TLS in the mode ports. Both proxies hold idle
+const sniUsage = `Compare the mode sni, with all connection limits on, with TLS in the mode ports. Both modes hold idle
 connections, and take turns to serve 16 busy ones. It takes about 90 seconds.
 
   go run ./bench sni
@@ -36,16 +36,17 @@ listen:
 // modeResult has the figures of one mode.
 type modeResult struct {
 	Idle      int       `json:"idle_connections"`
+	Replicas  int       `json:"replicas"`
 	KiB       float64   `json:"kib_per_connection"`
 	Rates     []float64 `json:"requests_per_second"` // for each round
 	CPUMicros []float64 `json:"cpu_us_per_request"`
 
-	spec load.Spec
+	specs []load.Spec // for each replica
 }
 
 func sniCommand(ctx context.Context, args []string) error {
 	f := newFlags(sniUsage)
-	conns := f.Int("conns", 10000, "idle connections of each proxy, as far as ulimit -n allows")
+	conns := f.Int("conns", 10000, "idle connections of each mode; replicas share them if ulimit -n is too low for one proxy")
 	rounds := f.Int("rounds", 60, "turns of each proxy, 1 to 120")
 	program := f.String("ackproxy", "", "the program; the default is built from the checkout")
 	format := f.String("o", "text", "text or json")
@@ -65,8 +66,9 @@ func sniCommand(ctx context.Context, args []string) error {
 			return err
 		}
 	}
-	idle := min(*conns, affordable(2))
-	ports, sni := &modeResult{Idle: idle}, &modeResult{Idle: idle}
+	replicas := (*conns-1)/affordable(2) + 1
+	idle := *conns / replicas * replicas
+	ports, sni := &modeResult{Idle: idle, Replicas: replicas}, &modeResult{Idle: idle, Replicas: replicas}
 	if err := ports.whileIdle(ctx, "ports", *program, dir, func() error {
 		return sni.whileIdle(ctx, "sni", *program, dir, func() error { return takeTurns(ctx, *rounds, ports, sni) })
 	}); err != nil {
@@ -79,11 +81,15 @@ func sniCommand(ctx context.Context, args []string) error {
 	return nil
 }
 
-// whileIdle starts a proxy with its own broker, measures its idle connections, and calls then while they are open.
+// whileIdle starts each replica with its own broker, measures the idle connections, and calls then while they are open.
 func (m *modeResult) whileIdle(ctx context.Context, mode, program, dir string, then func() error) error {
+	if len(m.specs) == m.Replicas {
+		return then()
+	}
+	name := fmt.Sprint(mode, "-", len(m.specs))
 	port, err := kafka.FreePorts(1, "127.0.0.1")
-	file := filepath.Join(dir, mode+".yaml")
-	p, wrong := peer.Secured(peer.Ackproxy(mode, program, peer.Nothing, "-c", file))
+	file := filepath.Join(dir, name+".yaml")
+	p, wrong := peer.Secured(peer.Ackproxy(name, program, peer.Nothing, "-c", file))
 	if err := errors.Join(err, wrong, os.WriteFile(file, fmt.Appendf(nil, modeSettings[mode], port), 0o600)); err != nil {
 		return err
 	}
@@ -101,26 +107,26 @@ func (m *modeResult) whileIdle(ctx context.Context, mode, program, dir string, t
 	if err != nil {
 		return err
 	}
-	m.spec = load.Spec{Addr: r.Addr, TLS: true, ServerName: "broker-1.kafka.test", Kind: frames.Ack, ShareVersion: p.ShareVersion,
+	hold := load.Spec{Addr: r.Addr, TLS: true, ServerName: "broker-1.kafka.test", Kind: frames.Ack, ShareVersion: p.ShareVersion,
 		Conns: 16, Depth: 1, Warm: 50 * time.Millisecond, Run: 300 * time.Millisecond, AtLeast: 100, Watch: map[string]int{"proxy": r.PID}}
-	hold := m.spec
-	hold.Hold, hold.Run = []int{m.Idle}, 8*time.Minute // with Hold, Run only extends the time limit
+	m.specs = append(m.specs, hold)
+	hold.Hold, hold.Run = []int{m.Idle / m.Replicas}, 8*time.Minute // with Hold, Run only extends the time limit
 	_, err = generate(ctx, hold, func(string) error {
 		after, err := proc.Settle(r.PID, 5*time.Second)
 		if err != nil {
 			return err
 		}
-		m.KiB = (after - before) / float64(m.Idle)
-		return then()
+		m.KiB += (after - before) / float64(m.Idle)
+		return m.whileIdle(ctx, mode, program, dir, then)
 	})
 	return err
 }
 
 // takeTurns uses short turns in changing order, so that other work on the machine hits both modes alike.
 func takeTurns(ctx context.Context, rounds int, a, b *modeResult) error {
-	for range rounds {
+	for round := range rounds {
 		for _, m := range []*modeResult{a, b} {
-			r, err := generate(ctx, m.spec, nil)
+			r, err := generate(ctx, m.specs[round/2%m.Replicas], nil)
 			if err != nil {
 				return err
 			}
@@ -133,7 +139,7 @@ func takeTurns(ctx context.Context, rounds int, a, b *modeResult) error {
 }
 
 func printModes(ports, sni *modeResult) {
-	fmt.Printf("%d idle connections each; medians of %d rounds\n%-28s %10s %10s %10s\n", sni.Idle, len(sni.Rates), "", "ports", "sni", "sni/ports")
+	fmt.Printf("%d idle connections each, replicas: %d; medians of %d rounds\n%-28s %10s %10s %10s\n", sni.Idle, sni.Replicas, len(sni.Rates), "", "ports", "sni", "sni/ports")
 	row := func(title string, a, b []float64) {
 		fmt.Printf("%-28s %10.1f %10.1f %10.3f\n", title, stats.Median(a), stats.Median(b), stats.Median(stats.Ratios(b, a)))
 	}
