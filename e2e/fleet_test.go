@@ -73,7 +73,7 @@ func steadyTraffic(t *testing.T, c *kafka.Cluster, partitions int32) (stop func(
 	go func() {
 		n := int64(0)
 		for begun := time.Now(); kafka.Sleep(ctx, time.Until(begun.Add(time.Duration(n)*10*time.Millisecond))) == nil; n++ {
-			producer.Produce(t.Context(), &kgo.Record{Topic: t.Name(), Value: []byte("x")}, nil)
+			producer.Produce(t.Context(), &kgo.Record{Topic: t.Name(), Key: fmt.Append(nil, "order-", n), Value: []byte("x")}, nil)
 		}
 		producer.Flush(t.Context())
 		producer.Close()
@@ -171,6 +171,10 @@ func TestFleetPodDies(t *testing.T) {
 	})
 	if out, _, _ := fleetCommand(t, "explain", t.Name()+"/0/1", "--admin", admin); out == "" && records < 1000 {
 		t.Error("/events of the page lacks the record")
+	}
+
+	if out, said, _ := fleetCommand(t, "explain", t.Name(), "--key", fmt.Sprint("order-", records-1), from); !strings.HasPrefix(out, fmt.Sprintf("%s/0/%d in group", t.Name(), records-1)) {
+		t.Error("explain --key:", out, said)
 	}
 
 	truth, victim := lastAcks(members...), lastAcks(members[2])
