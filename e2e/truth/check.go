@@ -107,6 +107,9 @@ func checkLetter(told *story.Story, at place, s *seen) string {
 
 // why returns the cause of an unknown state, as lines or ledgers show it; "": they have none.
 func why(s *story.Story, at place, facts *seen) string {
+	if s.Cause == story.AmbiguousOrder && facts.closeToReset(at) {
+		return "a reset closer than the clocks agree"
+	}
 	for _, step := range slices.Backward(s.Last.Steps) {
 		switch e, v := step.Event, step.Event.Verdict; {
 		case v.State == "unknown":
@@ -123,9 +126,6 @@ func why(s *story.Story, at place, facts *seen) string {
 		if strings.Contains(l.What, "killed") {
 			return l.What
 		}
-	}
-	if s.ByClock && facts.closeToReset(at) {
-		return "a reset closer than the clocks agree"
 	}
 	return ""
 }

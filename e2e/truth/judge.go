@@ -135,6 +135,9 @@ func (r *run) judge(s *seen) (*Result, error) {
 			case told == nil && l.missed(s.got[at]):
 				result.Unknown++
 				unknown["all events, because ackproxy was killed"]++
+			case told == nil && wrong != "" && len(s.got[at]) == 0 && s.atKill[at]:
+				result.Unknown++
+				unknown["all deliveries, which went to a killed proxy"]++
 			case wrong != "" && told != nil && told.AssumedLimit > 0 && told.AssumedLimit != s.limit:
 				result.Assumed++
 			case wrong != "":

@@ -33,9 +33,14 @@ type seen struct {
 	markers map[place]bool // offsets with a transaction marker
 	absent  map[place]bool // offsets without a record for the group: markers, and aborted, compacted or deleted records
 	letters map[place]bool // records with a dead letter
+	atKill  map[place]bool // records that were produced within killWindow of the kill of a proxy
 	limit   int            // the group's first delivery limit
 	resetAt time.Time      // when partition 0 was reset; zero: never
 }
+
+// killWindow covers the fetches that a killed proxy leaves at the broker. The broker does not notice that their
+// connections are gone, so each still uses up a delivery, and no process sees it.
+const killWindow = time.Second
 
 func (s *seen) wasReset(at place) bool { return at.partition == 0 && !s.resetAt.IsZero() }
 
@@ -134,10 +139,11 @@ func (r *run) readTopic(ctx context.Context, s *seen) error {
 		return err
 	}
 	defer cl.Close()
-	s.markers, s.absent = map[place]bool{}, map[place]bool{}
+	s.markers, s.absent, s.atKill = map[place]bool{}, map[place]bool{}, map[place]bool{}
 	for next := make([]int64, partitions); !slices.Equal(next, s.ends) && ctx.Err() == nil; {
 		cl.PollFetches(ctx).EachRecord(func(record *kgo.Record) {
 			p := record.Partition
+			s.atKill[place{p, record.Offset}] = slices.ContainsFunc(r.kills, func(at time.Time) bool { return record.Timestamp.Sub(at).Abs() < killWindow })
 			for o := next[p]; o < record.Offset; o++ {
 				s.absent[place{p, o}] = true
 			}

@@ -72,6 +72,7 @@ type run struct {
 	producer     *kgo.Client
 	transactions int
 	resetAt      time.Time
+	kills        []time.Time // of proxies
 	members      []*member
 	made         int // number of records so far
 }

@@ -84,7 +84,7 @@ func Tell(offset int64, events []*Event, log Log) (stories []*Story) {
 			found[of][f] = e
 		}
 	}
-	log.Lacks = append(reportedGaps(events, log.Sink), log.Lacks...)
+	log.Lacks = append(ReportedGaps(events, log.Sink), log.Lacks...)
 	proxies := log.Proxies()
 	for _, facts := range found {
 		s := &Story{Record: Record{Offset: offset}, Proxies: proxies}
@@ -103,8 +103,8 @@ func compareEvents(a, b *Event) int {
 	return cmp.Or(a.At().Compare(b.At()), cmp.Compare(a.Stream.ID, b.Stream.ID), cmp.Compare(a.Stream.Seq, b.Stream.Seq))
 }
 
-// reportedGaps returns the gaps that the log itself reports, each once.
-func reportedGaps(events []*Event, sink string) (gaps []Lack) {
+// ReportedGaps returns the gaps that the log itself reports, each once.
+func ReportedGaps(events []*Event, sink string) (gaps []Lack) {
 	control := slices.DeleteFunc(slices.Clone(events), func(e *Event) bool { return e.Control == nil })
 	slices.SortFunc(control, compareEvents)
 	for _, e := range slices.CompactFunc(control, func(a, b *Event) bool { return compareEvents(a, b) == 0 }) {

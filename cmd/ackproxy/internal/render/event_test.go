@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/story/storytest"
 )
 
 // On a terminal, each event has one line with the most important facts. Without colour, there are no escape codes.
@@ -21,5 +22,15 @@ func TestTailOnTerminals(t *testing.T) {
 		if strings.Contains(out.String(), "\x1b") != color || !strings.Contains(out.String(), "INVALID_RECORD_STATE") || strings.Contains(out.String(), "30.6 s") {
 			t.Errorf("colour %v:\n%s", color, &out)
 		}
+	}
+}
+
+func TestEventsOfAFleetNameTheirProxy(t *testing.T) {
+	pod, out := storytest.Proxy{Name: "pod-1"}, new(bytes.Buffer)
+	pod.Deliver(1, 0, 0, 1)
+	w := NewEventWriter(out, true)
+	w.Proxy = true
+	if _, err := io.WriteString(w, pod.Lines[0]); err != nil || !strings.HasSuffix(out.String(), "group g, proxy pod-1\n") {
+		t.Error(err, out)
 	}
 }

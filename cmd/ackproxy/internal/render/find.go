@@ -71,7 +71,21 @@ func (f *Findings) Stories(group string) (chosen []*story.Story, err error) {
 		return nil, fmt.Errorf("%w: the input has no audit log", nothing)
 	}
 	first := slices.MinFunc(f.Log.Streams, func(a, b story.Stream) int { return a.From.Compare(b.From) })
-	return nil, fmt.Errorf("%w: the log covers %s to %s. %s", nothing, moment(first.From), moment(f.Log.End), Coverage(f.Log.Proxies()))
+	return nil, fmt.Errorf("%w: the log covers %s to %s%s. %s", nothing, moment(first.From), moment(f.Log.End), f.gaps(), Coverage(f.Log.Proxies()))
+}
+
+// gaps names the latest gap that has ended, because all events of a record can be in one.
+func (f *Findings) gaps() string {
+	all := slices.DeleteFunc(append(story.ReportedGaps(f.Events, f.Log.Sink), f.Log.Lacks...), func(l story.Lack) bool { return l.To.IsZero() })
+	if len(all) == 0 {
+		return ""
+	}
+	latest := slices.MaxFunc(all, func(a, b story.Lack) int { return a.To.Compare(b.To) })
+	text := fmt.Sprintf(", but lacks %s (until %s)", term.Visible(latest.What), moment(latest.To))
+	if len(all) > 1 {
+		text += fmt.Sprintf(", the latest of %d gaps", len(all))
+	}
+	return text
 }
 
 // Coverage says whose logs were read.

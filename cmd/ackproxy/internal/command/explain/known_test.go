@@ -168,3 +168,14 @@ func TestAssumptionsInJSON(t *testing.T) {
 		t.Error(r.Out, r.Err)
 	}
 }
+
+func TestNothingKnownNamesGaps(t *testing.T) {
+	a := &st.Proxy{Name: "a"}
+	releases(a, 1)
+	a.Control(2, `"kind":"missed","outcomes":3`)
+	a.Crash(3)
+	r := clitest.Reading(strings.Join(a.Lines, ""), "explain", "orders/0/7")
+	if !strings.Contains(r.Err, "but lacks the last events before ackproxy was killed") || !strings.Contains(r.Err, "of 2 gaps") {
+		t.Error(r.Err)
+	}
+}
