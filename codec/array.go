@@ -82,7 +82,6 @@ type Array[T element] struct {
 	raw    []byte
 	n      int32
 	layout layout
-	plain  bool // skim has accepted the bytes: they have no tags, and only short lengths
 }
 
 // Len returns the number of elements.
@@ -96,12 +95,12 @@ func (a Array[T]) All() iter.Seq[T] {
 
 func each[T element](a Array[T], yield func(T) bool) {
 	var e T
-	for ; a.plain && a.n > 0; a.n-- {
-		rest, ok := readPlain(&e, a.raw, a.n, a.layout)
-		if !ok {
+	for ; a.n > 0; a.n-- {
+		size := readPlain(&e, a.raw, a.layout)
+		if size == 0 {
 			break
 		}
-		if a.raw = rest; !yield(e) || a.n == 1 {
+		if a.raw = a.raw[size:]; !yield(e) || a.n == 1 {
 			return
 		}
 	}
@@ -128,7 +127,7 @@ func (a *Array[T]) Append(e T) {
 	}
 	w := walker{appending: true, out: a.raw, layout: builtLayout}
 	walkAll(&w, &e, 1)
-	a.raw, a.plain = w.out, false
+	a.raw = w.out
 	a.n++
 }
 
@@ -143,17 +142,17 @@ func array[T element](w *walker, name string, a *Array[T], s *shape) {
 	if !ok {
 		return
 	}
-	start, plain := w.pos, false
+	start := w.pos
 	if w.care != nil {
 		w.openArray(Field{Name: name, At: at, Len: w.pos - at, Type: CompactArray, Value: int64(n), elem: s})
 		walkCarefully(w, a, n)
 		w.leave()
 	} else if end, ok := s.skim(w.fast, start, n, w.layout); ok {
-		w.pos, plain = end, true
+		w.pos = end
 	} else {
 		walkAll(w, new(T), n)
 	}
-	*a = Array[T]{raw: w.in[start:w.pos:w.pos], n: int32(n), layout: w.layout, plain: plain}
+	*a = Array[T]{raw: w.in[start:w.pos:w.pos], n: int32(n), layout: w.layout}
 }
 
 func appendArray[T element](w *walker, a *Array[T]) {

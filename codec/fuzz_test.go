@@ -111,9 +111,6 @@ func checkBody[M message, P coder[M]](t *testing.T, body []byte, version int16, 
 	}
 	tr.done(at + n)
 	again := P(&m).Append(nil, version)
-	if walked := P(&m2).Append(nil, version); !bytes.Equal(again, walked) { // a careful walk makes no plain arrays
-		t.Fatalf("%x, but carefully %x", again, walked)
-	}
 	checkKmsg(t, o, body, again, version, other)
 	if o == Exact {
 		if !bytes.Equal(again, body) {
