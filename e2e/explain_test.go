@@ -25,9 +25,11 @@ type storyRig struct {
 
 func newStoryRig(t *testing.T, c *kafka.Cluster, limit string) *storyRig {
 	r := &storyRig{T: t, cluster: c, group: group(t, c, "g", map[string]string{"share.delivery.count.limit": limit})}
-	r.topic, _ = topic(t, c)
-	_, err := c.CreateTopic(t.Context(), "dlq."+r.topic, 1)
-	r.must(err)
+	r.topic = strings.ReplaceAll(t.Name(), "/", "-")
+	for _, name := range []string{r.topic, "dlq." + r.topic} {
+		_, err := c.CreateTopic(t.Context(), name, 1) // with more partitions, a second member may not be assigned this one
+		r.must(err)
+	}
 	args, err := deadletter.Configure(dir(t), c.Bootstrap(), "", map[string]any{"infer": true})
 	r.must(err)
 	r.proxy = proxy(t, c, gateway.Options{Args: args})
