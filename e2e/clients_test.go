@@ -18,6 +18,11 @@ func TestClients(t *testing.T) {
 	matrix(t, cluster(t, kafka.Versions[0], 3), client.Kinds, modes)
 }
 
+// TestClientsOnOneBroker: only here is librdkafka certain to acknowledge on ShareFetch.
+func TestClientsOnOneBroker(t *testing.T) {
+	matrix(t, cluster(t, kafka.Versions[0], 1), []client.Kind{client.Python}, []string{client.Explicit, client.Implicit})
+}
+
 // perPartition is the number of records that each member of a matrix settles in each partition: 2,100 in all.
 const perPartition = 700
 
@@ -47,12 +52,12 @@ func matrix(t *testing.T, c *kafka.Cluster, kinds []client.Kind, modes []string)
 	}
 	lines := audited(t, g)
 	for _, one := range all {
-		t.Run(one.ID, func(t *testing.T) { calm(t, one, lines, id) })
+		t.Run(one.ID, func(t *testing.T) { calm(t, one, lines, id, len(c.Nodes)) })
 	}
 }
 
 // calm checks one client of a matrix. Nothing may have failed.
-func calm(t *testing.T, c *client.Client, lines []*audit.Event, topicID string) {
+func calm(t *testing.T, c *client.Client, lines []*audit.Event, topicID string, brokers int) {
 	entries := compare(t, lines, topicID, true, c)
 	if got := c.Settled(); got != partitions*perPartition {
 		t.Errorf("%d records settled", got)
@@ -64,7 +69,7 @@ func calm(t *testing.T, c *client.Client, lines []*audit.Event, topicID string) 
 	}
 	if !gateway.Direct() {
 		types(t, c, entries)
-		carriers(t, c, entries)
+		carriers(t, c, entries, brokers)
 		even(t, c, lines)
 	}
 }
@@ -110,9 +115,9 @@ func types(t *testing.T, c *client.Client, entries map[ledger.Key][]ledger.Entry
 
 // carriers checks which requests carried the acknowledgements. A client that commits uses ShareAcknowledge for all. A
 // client that only polls uses ShareFetch if its next fetch goes to the same broker, and ShareAcknowledge otherwise.
-// With three leaders, librdkafka sends most by ShareAcknowledge, because it fetches from one broker at a time. kgo
-// sends its renewals that way.
-func carriers(t *testing.T, c *client.Client, entries map[ledger.Key][]ledger.Entry) {
+// With three leaders, librdkafka sends most or all by ShareAcknowledge, because it fetches from the brokers in turn.
+// kgo sends its renewals that way.
+func carriers(t *testing.T, c *client.Client, entries map[ledger.Key][]ledger.Entry, brokers int) {
 	n := map[string]int{}
 	for _, es := range entries {
 		for _, e := range es {
@@ -121,7 +126,8 @@ func carriers(t *testing.T, c *client.Client, entries map[ledger.Key][]ledger.En
 	}
 	t.Logf("carriers: %v", n)
 	syncs := c.Mode == client.ExplicitSync || c.Mode == client.ImplicitSync
-	if syncs && n["share_fetch"] > 0 || !syncs && n["share_fetch"] == 0 {
+	rotates := c.Kind == client.Python && brokers > 1
+	if syncs && n["share_fetch"] > 0 || !syncs && !rotates && n["share_fetch"] == 0 {
 		t.Errorf("acknowledgements rode on %v", n)
 	}
 }
