@@ -30,6 +30,7 @@ const inARow = 100
 func BenchmarkDecisionLatency(b *testing.B) {
 	requests := map[string][]byte{"ack": encode(acknowledgement(), 1), "heartbeat": encode(kmsg.NewPtrHeartbeatRequest(), 4)}
 	answers := map[int16][]byte{79: answer(&kmsg.ShareAcknowledgeResponse{Version: 1}), 12: answer(&kmsg.HeartbeatResponse{Version: 4})}
+	answers[18] = answer(&kmsg.ApiVersionsResponse{Version: 3}) // any answer makes the proxy ready
 	broker, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)
