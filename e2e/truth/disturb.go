@@ -55,7 +55,9 @@ func (r *run) restartBroker(ctx context.Context, partition int32, kill bool) (wh
 func (r *run) restartProxy(ctx context.Context, kill bool) (what string, err error) {
 	proxy := choose(r.rng, r.proxies...)
 	if kill {
-		r.kills = append(r.kills, time.Now())
+		if r.membersOf(proxy) >= r.plan.limit { // each leaves at most one fetch at a broker
+			r.kills = append(r.kills, time.Now())
+		}
 		return "proxy killed", errors.Join(proxy.Kill(), proxy.Restart(ctx))
 	}
 	return "proxy stopped", errors.Join(proxy.Stop(), proxy.Restart(ctx))

@@ -137,6 +137,7 @@ func (r *run) judge(s *seen) (*Result, error) {
 				unknown["all events, because ackproxy was killed"]++
 			case told == nil && wrong != "" && len(s.got[at]) == 0 && s.atKill[at]:
 				result.Unknown++
+				result.unseen = append(result.unseen, at)
 				unknown["all deliveries, which went to a killed proxy"]++
 			case wrong != "" && told != nil && told.AssumedLimit > 0 && told.AssumedLimit != s.limit:
 				result.Assumed++
@@ -180,6 +181,15 @@ func (r *run) explain(ctx context.Context, result *Result) error {
 			result.Agree--
 			result.Disagree++
 			result.Wrong = append(result.Wrong, fmt.Sprintf("%s: explain says %s, its lines say %s", record, told.State, want))
+		}
+	}
+	for _, at := range result.unseen {
+		record := fmt.Sprintf("%s/%d/%d", r.Name, at.partition, at.offset)
+		out, _ := exec.CommandContext(ctx, program, append([]string{"explain", record}, r.files...)...).CombinedOutput()
+		if !bytes.Contains(out, []byte("before ackproxy was killed")) {
+			result.Unknown--
+			result.Disagree++
+			result.Wrong = append(result.Wrong, fmt.Sprintf("%s: it has no line, and explain does not name the kill: %s", record, out))
 		}
 	}
 	return nil

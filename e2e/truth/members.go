@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
+	"github.com/ackproxy/ackproxy/e2e/gateway"
 )
 
 // each is the number of members of each client library.
@@ -37,6 +38,17 @@ func (r *run) join(ctx context.Context) error {
 	return nil
 }
 
+func (r *run) proxyOf(m *member) *gateway.Gateway { return r.proxies[m.number%len(r.proxies)] }
+
+func (r *run) membersOf(proxy *gateway.Gateway) (n int) {
+	for _, m := range r.members {
+		if r.proxyOf(m) == proxy {
+			n++
+		}
+	}
+	return n
+}
+
 // begin starts a client in a place.
 func (r *run) begin(ctx context.Context, m *member) (err error) {
 	mode := client.Explicit
@@ -44,7 +56,7 @@ func (r *run) begin(ctx context.Context, m *member) (err error) {
 		mode = client.ExplicitSync
 	}
 	id := fmt.Sprintf("%s-%d.%d", m.kind, m.number, len(m.were))
-	m.now, err = client.Start(ctx, client.Spec{Kind: m.kind, Bootstrap: r.proxies[m.number%len(r.proxies)].Bootstrap(), Topic: r.Name, Group: r.Name, ID: id, Mode: mode,
+	m.now, err = client.Start(ctx, client.Spec{Kind: m.kind, Bootstrap: r.proxyOf(m).Bootstrap(), Topic: r.Name, Group: r.Name, ID: id, Mode: mode,
 		Seed: r.rng.IntN(100), Poison: poison, MaxPoll: 10 + r.rng.IntN(90), Renew: true, RecordLimit: m.number == 2, Log: filepath.Join(r.Dir, id+".log")})
 	if err == nil {
 		m.were = append(m.were, m.now)

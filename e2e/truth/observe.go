@@ -39,7 +39,8 @@ type seen struct {
 }
 
 // killWindow covers the fetches that a killed proxy leaves at the broker. The broker does not notice that their
-// connections are gone, so each still uses up a delivery, and no process sees it.
+// connections are gone, so each still uses up a delivery, and no process sees it. TestBrokerDeliversToClosedConnections
+// shows that without a proxy.
 const killWindow = time.Second
 
 func (s *seen) wasReset(at place) bool { return at.partition == 0 && !s.resetAt.IsZero() }

@@ -42,6 +42,7 @@ type Result struct {
 	Detail   string
 
 	sample map[place]story.State // state of some records according to the log
+	unseen []place               // records whose deliveries all went to a killed proxy
 }
 
 // String returns the result in one line.
@@ -72,7 +73,7 @@ type run struct {
 	producer     *kgo.Client
 	transactions int
 	resetAt      time.Time
-	kills        []time.Time // of proxies
+	kills        []time.Time // of proxies with enough members to use up the delivery limit
 	members      []*member
 	made         int // number of records so far
 }

@@ -1,0 +1,45 @@
+package e2e
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/e2e/attack"
+	"github.com/ackproxy/ackproxy/e2e/deadletter/outage"
+	"github.com/ackproxy/ackproxy/e2e/kafka"
+)
+
+// TestBrokerDeliversToClosedConnections has no proxy. It shows why no log can have every record after a kill: each
+// fetch that waits at the broker uses up a delivery, although its connection was closed before the record existed.
+func TestBrokerDeliversToClosedConnections(t *testing.T) {
+	const limit = 2
+	name := t.Name()
+	c, ctx := cluster(t, kafka.Versions[0], 1), within(t, 3*time.Minute)
+	id, err := c.CreateTopic(ctx, name, 1)
+	noError(t, err)
+	g := group(t, c, "g", map[string]string{"share.delivery.count.limit": fmt.Sprint(limit)})
+	var members []*outage.Hand
+	for offset := range int64(limit) { // each member opens its session with one record
+		m, err := outage.Join(c.Bootstrap(), g, name, id)
+		noError(t, err)
+		m.ID = fmt.Sprint(offset, m.ID[1:])
+		noError(t, m.Join(m.Member, name), c.Produce(ctx, name, 1, 1))
+		_, err = m.Fetch(ctx, 1, 1)
+		_, err2 := m.Acknowledge(attack.Ack{First: offset, Last: offset, Types: []int8{accepts}})
+		noError(t, err, err2)
+		members = append(members, m)
+	}
+	for _, m := range members {
+		q := m.Member.Fetch(10).(*kmsg.ShareFetchRequest)
+		q.MaxWaitMillis = 8000 // the second fetch is answered only then
+		noError(t, m.Send(q), m.Close())
+	}
+	noError(t, c.Produce(ctx, name, 1, 1))
+	until(t, time.Minute, "the broker to give up a record that nobody has received", func() bool {
+		lag, err := c.ShareLag(ctx, g, name, 1)
+		return err == nil && lag == 0
+	})
+}
