@@ -59,17 +59,17 @@ type Config struct {
 
 // Auditor writes the audit log. Its methods are safe for concurrent use.
 type Auditor struct {
-	stream  string
-	journal *journalFiles
-	intents intents
-	counter counter
-	queue   *queue
-	writer  *writer
-	metrics *metrics
-	recent  recent
-	done    chan struct{}
-	giveUp  sync.Once
-	now     func() time.Time
+	stream   string
+	journal  *journalFiles
+	intents  intents
+	counters sync.Pool // of *writer, without sinks and followers
+	queue    *queue
+	writer   *writer
+	metrics  *metrics
+	recent   recent
+	done     chan struct{}
+	giveUp   sync.Once
+	now      func() time.Time
 
 	acquisitions bool
 }
@@ -126,8 +126,9 @@ func build(cfg Config, s seams) (*Auditor, error) {
 		return nil, err
 	}
 	a.writer = newWriter(cfg, a, outs, s)
-	a.counter.writer = writer{formatter: a.writer.formatter, metrics: m, recent: new(recent)}
-	a.intents.init(a.writer.formatter)
+	unused := a.writer.formatter
+	a.counters.New = func() any { return &writer{formatter: unused, metrics: m, recent: new(recent)} }
+	a.intents.init(unused)
 	start := append([]Field{{"sinks", sinkNames(cfg.Sinks)}, {"pid", os.Getpid()}}, found(outs)...)
 	if cfg.Digest.Every > 0 && len(outs) > 0 {
 		a.writer.digests = digester{every: cfg.Digest.Every, key: key, run: journal.Run{Stream: a.stream, First: 1}, stale: true}
@@ -205,15 +206,16 @@ const (
 // Observe queues the outcome's events, and returns. It never waits. If the queue is full, the events are counted and
 // dropped. A request that acknowledges nothing and does not close a session has no events.
 func (a *Auditor) Observe(o *policy.Outcome) {
+	if a.countNow(o) {
+		return
+	}
 	it := item{outcome: o, seen: seen(o)}
 	if a.journal.intents != nil {
 		if it.draft = a.intents.take(o); it.draft != nil {
 			it.intent = it.draft.intent
 		}
 	}
-	if it.cost, it.large = it.draft.costOf(o); a.countNow(&it) {
-		return
-	}
+	it.cost, it.large = it.draft.costOf(o)
 	if c := o.Request.Conn; c != nil {
 		it.from = c.ID
 	}

@@ -1,19 +1,14 @@
 package audit
 
-import "sync"
+import "github.com/ackproxy/ackproxy/policy"
 
 // maxCountedFrame limits the requests that are counted on the goroutine of their connection, in bytes.
 const maxCountedFrame = 4 << 10
 
-// counter updates the metrics while nobody needs lines. That takes less time than passing an outcome to the writer.
-type counter struct {
-	mu     sync.Mutex
-	writer writer // has no sinks and no followers
-}
-
-// countNow adds a small outcome to the metrics. It returns false if the outcome has to be queued instead.
-func (a *Auditor) countNow(it *item) bool {
-	if a.writer.active() || it.large || len(it.outcome.Request.Frame) > maxCountedFrame {
+// countNow adds a small outcome to the metrics while nobody needs lines. That takes less time than passing it to the
+// writer. It returns false if the outcome has to be queued instead.
+func (a *Auditor) countNow(o *policy.Outcome) bool {
+	if a.writer.active() || !unedited(o) || len(o.Request.Frame) > maxCountedFrame {
 		return false
 	}
 	select {
@@ -21,13 +16,12 @@ func (a *Auditor) countNow(it *item) bool {
 		return false
 	default:
 	}
-	c := &a.counter
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !a.metrics.counting.TryLock() { // the writer may be busy with a large request
+	w := a.counters.Get().(*writer)
+	defer a.counters.Put(w)
+	if !w.ownJoin.load(&o.Request) || !a.metrics.counting.TryLock() { // the writer may be busy with a large request
 		return false
 	}
 	defer a.metrics.counting.Unlock()
-	c.writer.outcome(it.outcome, false)
+	w.loaded(o, &w.ownJoin)
 	return true
 }

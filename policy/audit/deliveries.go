@@ -81,7 +81,9 @@ func joined(dst, all []policy.Acquisition) []policy.Acquisition {
 
 // judge compares the acknowledgements for a partition with the known deliveries, and collects anomalies.
 func (w *writer) judge(o *policy.Outcome, head *entry) {
-	w.odd = w.odd[:0]
+	if w.odd = append(w.odd[:0], head.body.anomalies...); head.body.text != nil {
+		return
+	}
 	if kind := w.join.repeats(head); kind != "" {
 		w.odd = append(w.odd, kind)
 	}
@@ -95,17 +97,17 @@ func (w *writer) judge(o *policy.Outcome, head *entry) {
 		}
 		return
 	}
-	for b := range w.join.entries[head.last].batches.All() {
-		if !wellFormed(b.FirstOffset, b.LastOffset, b.Types) {
+	for _, b := range w.join.entries[head.last].batches {
+		if !wellFormed(b.first, b.last, b.types) {
 			continue
 		}
-		if bytes.IndexByte(b.Types, byte(policy.Gap)) < 0 { // for the other types, the comparison does not depend on the type
-			w.compare(span{first: b.FirstOffset, last: b.LastOffset, kind: policy.Accept}, seen, o.Request.Received)
+		if bytes.IndexByte(b.types, byte(policy.Gap)) < 0 { // for the other types, the comparison does not depend on the type
+			w.compare(span{first: b.first, last: b.last, kind: policy.Accept}, seen, o.Request.Received)
 			continue
 		}
-		for n := 0; n < len(b.Types); {
+		for n := 0; n < len(b.types); {
 			var a span
-			a, n = run(b.FirstOffset, b.LastOffset, b.Types, n)
+			a, n = run(b.first, b.last, b.types, n)
 			w.compare(a, seen, o.Request.Received)
 		}
 	}

@@ -100,7 +100,7 @@ func (w *writer) halfLines(h *half) {
 		s.lists = s.lists || changed(p)
 	}
 	parts := 1
-	h.each(&w.join, func(a *asked, p *policy.Piece) {
+	h.each(w.join, func(a *asked, p *policy.Piece) {
 		if !s.add(a, p) {
 			parts++
 			s.reset()
@@ -113,7 +113,7 @@ func (w *writer) halfLines(h *half) {
 	}
 	part := 1
 	s.reset()
-	h.each(&w.join, func(a *asked, p *policy.Piece) {
+	h.each(w.join, func(a *asked, p *policy.Piece) {
 		if !s.add(a, p) {
 			w.sheetLine(h, &s, part, parts)
 			part++

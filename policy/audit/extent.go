@@ -32,14 +32,12 @@ type extent struct {
 // measure adds up what a request acknowledges. It stops when writing it would take more than enough bytes.
 func measure(o *policy.Outcome, enough int) extent {
 	x, r := extent{enough: enough}, &o.Request
-	line := lineCost + min(len(r.ClientID), maxText) + min(len(r.GroupID), maxText) + min(len(r.MemberID), maxText) + min(len(r.Software), maxText)
 	for t := range r.Topics.All() {
 		for p := range t.Partitions.All() {
 			if p.Batches.Len() == 0 {
 				continue
 			}
-			x.partitions++
-			x.lines += line
+			x.partition(r)
 			for b := range p.Batches.All() {
 				if x.batch(b.FirstOffset, b.LastOffset, b.Types); x.lines > enough {
 					return x
@@ -51,6 +49,11 @@ func measure(o *policy.Outcome, enough int) extent {
 		x.lines *= 3
 	}
 	return x
+}
+
+func (x *extent) partition(r *policy.Request) {
+	x.partitions++
+	x.lines += lineCost + min(len(r.ClientID), maxText) + min(len(r.GroupID), maxText) + min(len(r.MemberID), maxText) + min(len(r.Software), maxText)
 }
 
 func (x *extent) batch(first, last int64, types []byte) {

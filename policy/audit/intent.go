@@ -62,11 +62,8 @@ func (a *Auditor) addIntent(o *policy.Outcome) error {
 	w := a.intents.drafters.Get().(*writer)
 	defer a.intents.drafters.Put(w)
 	d := drafts.Get().(*draft)
-	d.cost, d.large = cost(o)
-	w.buf, w.current = w.buf[:0], d
-	w.outcome(o, d.large)
-	w.join.reset() // it points into the frame
-	if len(w.buf) == 0 {
+	lines := w.fill(d, o)
+	if len(lines) == 0 {
 		d.release()
 		return nil
 	}
@@ -74,7 +71,7 @@ func (a *Auditor) addIntent(o *policy.Outcome) error {
 	if c := o.Request.Conn; c != nil {
 		conn = c.ID
 	}
-	in, err := a.journal.intents.Add(w.buf, conn, seen(o))
+	in, err := a.journal.intents.Add(lines, conn, seen(o))
 	if err != nil {
 		d.release()
 		return err

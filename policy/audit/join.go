@@ -17,7 +17,7 @@ type target struct {
 // entries of one partition form a linked list.
 type entry struct {
 	target
-	batches  codec.Array[codec.AckBatch]
+	batches  []ackBatch        // nil in a large request
 	head     bool              // the first entry of its partition; the fields below are valid only in this entry
 	next     int               // index of the next entry of the same partition, or -1
 	last     int               // index of the last one
@@ -28,6 +28,13 @@ type entry struct {
 	pieces   []policy.Piece    // written instead of the batches: the pieces of edited, or, for a large request, the parts with known deliveries
 	reply    *policy.ReplyEdit // the error that a policy has put into its row of the answer
 	held     *policy.Held      // the known deliveries; nil: none
+	body     body              // what the intent has formatted
+}
+
+// ackBatch is a decoded batch. Its types point into the frame.
+type ackBatch struct {
+	first, last int64
+	types       []byte
 }
 
 // smallRequest is the number of entries up to which a scan is faster than a map.
@@ -39,23 +46,19 @@ type joiner struct {
 	entries []entry
 	index   map[target]int // positions of head entries; nil for a small request
 	latest  int            // where the last search ended; rows often have the same order as the entries
+	decoded []ackBatch     // memory for the entries' batches
+	extent                 // of the whole request
 
-	large  bool           // only parts with known deliveries are written, and a summary; the fields below are valid only in this case
-	extent                // of the whole request
-	rest   totals         // the records in extent that only the summary covers
-	seen   []policy.Piece // memory for the entries' pieces
+	large bool                          // only parts with known deliveries are written, and a summary; the fields below are valid only in this case
+	raw   []codec.Array[codec.AckBatch] // the batches of each entry
+	rest  totals                        // the records in extent that only the summary covers
+	seen  []policy.Piece                // memory for the entries' pieces
 }
 
 // read takes a request and the policies' decision. large is the result of cost.
 func (j *joiner) read(o *policy.Outcome, large bool) {
 	if j.large = large; !large {
 		j.load(&o.Request)
-		for i := range o.Request.Held {
-			h := &o.Request.Held[i]
-			if n := j.find(target{h.TopicID, h.Partition}); n >= 0 {
-				j.entries[n].held = h
-			}
-		}
 		j.decide(o)
 		return
 	}
@@ -71,12 +74,13 @@ func (j *joiner) read(o *policy.Outcome, large bool) {
 func (j *joiner) loadHeld(r *policy.Request) {
 	j.reset()
 	for i := range r.Held {
-		j.add(target{r.Held[i].TopicID, r.Held[i].Partition}, codec.Array[codec.AckBatch]{})
+		j.add(target{r.Held[i].TopicID, r.Held[i].Partition}, nil)
+		j.raw = append(j.raw, codec.Array[codec.AckBatch]{})
 	}
 	for t := range r.Topics.All() {
 		for p := range t.Partitions.All() {
 			if n := j.find(target{t.TopicID, p.PartitionIndex}); n >= 0 {
-				j.entries[n].batches = p.Batches
+				j.raw[n] = p.Batches
 			}
 		}
 	}
@@ -94,7 +98,7 @@ func (j *joiner) keepSeen(held []policy.Held) {
 				j.seen = cut(j.seen, start, p, seen, most)
 			}
 		} else {
-			for b := range e.batches.All() {
+			for b := range j.raw[i].All() {
 				for n := 0; wellFormed(b.FirstOffset, b.LastOffset, b.Types) && n < len(b.Types); {
 					var s span
 					s, n = run(b.FirstOffset, b.LastOffset, b.Types, n)
@@ -110,39 +114,65 @@ func (j *joiner) keepSeen(held []policy.Held) {
 	}
 }
 
-// load reads all entries that carry acknowledgements. An entry without batches is skipped, unless it replaces an
-// earlier one.
-func (j *joiner) load(r *policy.Request) {
+// load decodes and measures all entries that carry acknowledgements. An entry without batches is skipped, unless it
+// replaces an earlier one. load gives up and returns false if the request is large.
+func (j *joiner) load(r *policy.Request) bool {
 	j.reset()
+	j.large, j.extent = false, extent{enough: maxDetail}
 	for t := range r.Topics.All() {
 		for p := range t.Partitions.All() {
-			if to := (target{t.TopicID, p.PartitionIndex}); p.Batches.Len() > 0 || j.acknowledges(to) {
-				j.add(to, p.Batches)
+			to, start := target{t.TopicID, p.PartitionIndex}, len(j.decoded)
+			if p.Batches.Len() > 0 {
+				j.partition(r)
+			} else if !j.acknowledges(to) {
+				continue
 			}
+			for b := range p.Batches.All() {
+				if j.batch(b.FirstOffset, b.LastOffset, b.Types); j.lines > maxDetail {
+					return false
+				}
+				j.decoded = append(j.decoded, ackBatch{b.FirstOffset, b.LastOffset, b.Types})
+			}
+			j.add(to, j.decoded[start:])
 		}
 	}
+	for i := range r.Held {
+		if n := j.find(target{r.Held[i].TopicID, r.Held[i].Partition}); n >= 0 {
+			j.entries[n].held = &r.Held[i]
+		}
+	}
+	return true
+}
+
+// unedited reports whether an outcome has acknowledgements as the client has sent them. Only then does load alone know
+// the size of its lines.
+func unedited(o *policy.Outcome) bool {
+	return o.Kind == policy.Acknowledgement && (o.Decision == nil || !o.Decision.Edited())
 }
 
 // acknowledges reports whether the entries read so far acknowledge anything in a partition.
 func (j *joiner) acknowledges(t target) bool {
 	head := j.find(t)
-	return head >= 0 && j.entries[j.entries[head].last].batches.Len() > 0
+	return head >= 0 && len(j.entries[j.entries[head].last].batches) > 0
 }
 
 func (j *joiner) reset() {
 	const keep = 4096
 	if cap(j.entries) > keep {
-		j.entries = nil
+		j.entries, j.raw = nil, nil
 	}
 	if cap(j.seen) > keep {
 		j.seen = nil
 	}
 	clear(j.entries)
 	clear(j.seen)
+	clear(j.raw)
+	clear(j.decoded)
+	j.raw, j.decoded = j.raw[:0], j.decoded[:0]
 	j.entries, j.seen, j.index, j.latest = j.entries[:0], j.seen[:0], nil, 0
 }
 
-func (j *joiner) add(t target, batches codec.Array[codec.AckBatch]) {
+func (j *joiner) add(t target, batches []ackBatch) {
 	i := len(j.entries)
 	head := j.find(t)
 	j.entries = append(j.entries, entry{target: t, batches: batches, head: head < 0, next: -1, last: i})
@@ -204,7 +234,13 @@ func (j *joiner) answer(rows []policy.PartitionResult) {
 // decide stores the policies' decisions in the entries. If the request was not forwarded, there is nothing to store.
 func (j *joiner) decide(o *policy.Outcome) {
 	d := o.Decision
-	if d == nil || closedBefore(o) {
+	if d == nil {
+		return
+	}
+	for i := range j.entries {
+		j.entries[i].reply = nil // the decision may have changed since the intent
+	}
+	if closedBefore(o) {
 		return
 	}
 	for i := range d.Partitions {

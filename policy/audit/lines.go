@@ -98,14 +98,14 @@ func (j *joiner) each(head *entry, visit func(asked)) (sum totals) {
 	}
 	for e := head; ; e = &j.entries[e.next] {
 		a := asked{superseded: e.next >= 0}
-		for b := range e.batches.All() {
-			if a.malformed = !wellFormed(b.FirstOffset, b.LastOffset, b.Types); a.malformed {
-				a.span, a.types = span{first: b.FirstOffset, last: b.LastOffset}, b.Types
+		for _, b := range e.batches {
+			if a.malformed = !wellFormed(b.first, b.last, b.types); a.malformed {
+				a.span, a.types = span{first: b.first, last: b.last}, b.types
 				visit(a)
 				continue
 			}
-			for n := 0; n < len(b.Types); {
-				a.span, n = run(b.FirstOffset, b.LastOffset, b.Types, n)
+			for n := 0; n < len(b.types); {
+				a.span, n = run(b.first, b.last, b.types, n)
 				if !a.superseded {
 					k := kindIndex(a.kind)
 					sum[k] = add(sum[k], a.records())
@@ -178,7 +178,7 @@ func (w *writer) ackLines(o *policy.Outcome, head *entry, v *verdict) totals {
 	w.buf = w.times(w.buf, o)
 	start, end := len(w.buf), line+maxLine-tailRoom-len(w.effects)-len(w.letters)
 	if b := w.draftedBody(head, end-start); b != nil {
-		w.buf = w.ackTail(append(w.buf, w.current.text[b.from:b.to]...), o, b.records, v)
+		w.buf = w.ackTail(append(w.buf, b.text...), o, b.records, v)
 		w.line(shareAck, 1, o)
 		return b.sum
 	}
@@ -278,19 +278,8 @@ func (w *writer) outcome(o *policy.Outcome, large bool) {
 	w.hashed = false
 	switch o.Kind {
 	case policy.Acknowledgement:
-		w.join.read(o, large)
-		w.join.answer(o.Reply.Partitions)
-		for i := range w.join.entries {
-			if e := &w.join.entries[i]; w.join.written(e) {
-				w.partition(o, e, &top)
-			}
-		}
-		if w.join.summarised() {
-			w.summary(o, top)
-		}
-		if typ := idle(o); len(w.join.entries) == 0 && !large && typ != eventTypes {
-			w.plainLine(typ, o, &top, "")
-		}
+		w.ownJoin.read(o, large)
+		w.acknowledgements(o, &w.ownJoin, &top)
 	case policy.Undecodable:
 		w.metrics.anomaly(w.metrics.unconfirmed, undecodable)
 		w.plainLine(shareUndecodable, o, &top, undecodable)
@@ -300,6 +289,30 @@ func (w *writer) outcome(o *policy.Outcome, large bool) {
 		w.plainLine(policyAction, o, &top, "")
 	case policy.CoverageGap:
 		w.coverageLine(o)
+	}
+}
+
+// loaded is outcome for a request that j has loaded already.
+func (w *writer) loaded(o *policy.Outcome, j *joiner) {
+	top := requestVerdict(o)
+	w.hashed = false
+	j.decide(o)
+	w.acknowledgements(o, j, &top)
+}
+
+func (w *writer) acknowledgements(o *policy.Outcome, j *joiner, top *verdict) {
+	w.join = j
+	j.answer(o.Reply.Partitions)
+	for i := range j.entries {
+		if e := &j.entries[i]; j.written(e) {
+			w.partition(o, e, top)
+		}
+	}
+	if j.summarised() {
+		w.summary(o, *top)
+	}
+	if typ := idle(o); len(j.entries) == 0 && !j.large && typ != eventTypes {
+		w.plainLine(typ, o, top, "")
 	}
 }
 

@@ -2,9 +2,8 @@ package audit
 
 import (
 	"bytes"
-	"iter"
+	"slices"
 
-	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -137,17 +136,8 @@ const (
 
 var anomalyNames = []string{missingInReply, conflictingAcks, duplicateAck, undecodable, lateAck, notHeld, gapOverRecord}
 
-func sameBatches(a, b codec.Array[codec.AckBatch]) bool {
-	if a.Len() != b.Len() {
-		return false
-	}
-	next, stop := iter.Pull(b.All())
-	defer stop()
-	for x := range a.All() {
-		y, _ := next()
-		if x.FirstOffset != y.FirstOffset || x.LastOffset != y.LastOffset || !bytes.Equal(x.Types, y.Types) {
-			return false
-		}
-	}
-	return true
+func sameBatches(a, b []ackBatch) bool {
+	return slices.EqualFunc(a, b, func(x, y ackBatch) bool {
+		return x.first == y.first && x.last == y.last && bytes.Equal(x.types, y.types)
+	})
 }

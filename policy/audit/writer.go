@@ -24,11 +24,12 @@ const (
 // writer takes items from the queue, and writes their lines. Only the goroutine of run uses it, except for the atomics.
 type writer struct {
 	formatter
-	join    joiner
+	join    *joiner // of the current outcome: ownJoin, or that of its draft
+	ownJoin joiner
 	page    pages
 	series  *series        // of the current partition
 	name    string         // of the current topic; empty if unknown
-	current *draft         // of the current outcome; may be nil
+	drafted *draft         // the draft that is being made; may be nil
 	odd     []string       // anomalies of the current event
 	holder  policy.Request // says which member held the current lease
 
@@ -113,9 +114,12 @@ func (w *writer) item(it item) {
 	case it.outcome != nil:
 		if w.ctx.Err() == nil {
 			if !w.shed(&it) {
-				w.current = it.draft
 				w.metrics.counting.Lock()
-				w.outcome(it.outcome, it.large)
+				if it.draft.covers(it.outcome) {
+					w.loaded(it.outcome, &it.draft.join)
+				} else {
+					w.outcome(it.outcome, it.large)
+				}
 				w.metrics.counting.Unlock()
 			}
 			if it.intent != nil {
