@@ -12,6 +12,7 @@ type Member struct {
 	connection *Connection
 	name
 	holdings map[policy.PartitionID]*holding // guarded by the tracker's lock
+	latest   *holding                        // the one that find has returned last; guarded likewise
 }
 
 var (
@@ -129,17 +130,28 @@ func (m *Member) deliver(at policy.PartitionID, spans []span, kept *blob, a *Ans
 // current returns the member that the connection has registered under m's name. That may be another object, if it was
 // registered before m was.
 func (m *Member) current() *Member {
+	if len(m.holdings) > 0 { // only a registered member has any
+		return m
+	}
 	if now := m.connection.members[m.name]; now != nil {
 		return now
 	}
 	return m
 }
 
+// find returns the state of a partition, or nil. A request and its answer ask for the same one five times.
+func (m *Member) find(at policy.PartitionID) *holding {
+	if m.latest == nil || m.latest.partition != at {
+		m.latest = m.holdings[at]
+	}
+	return m.latest
+}
+
 // holding returns the state of a partition, and creates it if necessary. It also marks it as the owner's most recently
 // used one.
 func (m *Member) holding(at policy.PartitionID, principal string) *holding {
 	t := m.connection.tracker
-	h := m.holdings[at]
+	h := m.find(at)
 	if h != nil && h.owner.name != principal { // the client has authenticated as another user
 		h.owner.partitions.Remove(h)
 		h = nil
@@ -181,7 +193,7 @@ func (m *Member) Held(dst []policy.Held, topics codec.Array[codec.AckTopic]) []p
 			}
 			looked++
 			t.breathe(looked)
-			h := m.holdings[policy.PartitionID{Topic: topic.TopicID, Index: p.PartitionIndex}]
+			h := m.find(policy.PartitionID{Topic: topic.TopicID, Index: p.PartitionIndex})
 			switch {
 			case h == nil || len(h.spans) == 0:
 			case h.mark != mark:

@@ -56,7 +56,7 @@ func (m *Member) Settle(o *policy.Outcome) {
 	for i := range asked {
 		d := &asked[i]
 		t.breathe(i + 1)
-		h := m.holdings[policy.PartitionID{Topic: d.TopicID, Index: d.Index}]
+		h := m.find(policy.PartitionID{Topic: d.TopicID, Index: d.Index})
 		if h != nil && h.mark == mark {
 			t.taken(h, d.Pieces, r.Received, lock)
 		}
@@ -81,7 +81,7 @@ func (m *Member) Presume(r *policy.Request) {
 	}
 	for i := range asked {
 		t.breathe(i + 1)
-		if h := m.holdings[policy.PartitionID{Topic: asked[i].TopicID, Index: asked[i].Index}]; h != nil {
+		if h := m.find(policy.PartitionID{Topic: asked[i].TopicID, Index: asked[i].Index}); h != nil {
 			t.taken(h, asked[i].Pieces, r.Received, 0)
 		}
 	}
@@ -91,7 +91,7 @@ func (m *Member) Presume(r *policy.Request) {
 func (m *Member) answered(held []policy.Held) {
 	for i := range held {
 		m.connection.tracker.breathe(i + 1)
-		if h := m.holdings[policy.PartitionID{Topic: held[i].TopicID, Index: held[i].Partition}]; h != nil && h.asked > 0 {
+		if h := m.find(policy.PartitionID{Topic: held[i].TopicID, Index: held[i].Partition}); h != nil && h.asked > 0 {
 			h.asked--
 		}
 	}
@@ -122,7 +122,7 @@ func (m *Member) Forward(d *policy.Decision) {
 	for i := range d.Partitions {
 		p := &d.Partitions[i]
 		t.breathe(i + 1)
-		if h := m.holdings[policy.PartitionID{Topic: p.TopicID, Index: p.Index}]; h != nil {
+		if h := m.find(policy.PartitionID{Topic: p.TopicID, Index: p.Index}); h != nil {
 			t.change(h, t.forwarded(p.Pieces), func(s *span, by offsets) bool { s.forwarded = by.kind; return true })
 		}
 	}
@@ -137,7 +137,7 @@ func (m *Member) applied(rows []policy.PartitionResult, received time.Time) uint
 	for i := range rows {
 		t.breathe(i + 1)
 		p := &rows[i]
-		switch h := m.holdings[policy.PartitionID{Topic: p.TopicID, Index: p.Partition}]; {
+		switch h := m.find(policy.PartitionID{Topic: p.TopicID, Index: p.Partition}); {
 		case h == nil:
 		case p.ErrorCode == 0:
 			h.mark = mark

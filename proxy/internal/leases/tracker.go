@@ -119,6 +119,7 @@ func (t *Tracker) forget(h *holding) {
 	t.partitions--
 	t.leave(h)
 	delete(h.member.holdings, h.partition)
+	h.member.latest = nil
 	if len(h.member.holdings) == 0 {
 		delete(h.member.connection.members, h.member.name)
 	}
