@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sort"
 	"strings"
 	"sync"
@@ -76,6 +77,11 @@ func (m *member) handle(records []*kgo.Record) {
 	if len(records) == 0 {
 		return
 	}
+	// A fetch can leave before the previous poll is marked. One request would then carry two batches and get one result,
+	// and the member would never reach its count.
+	if m.count > 0 && m.awaitsResult(records) {
+		m.flush()
+	}
 	say("poll", fields{})
 	for range records {
 		time.Sleep(time.Duration(m.work) * time.Millisecond)
@@ -96,6 +102,13 @@ func (m *member) handle(records []*kgo.Record) {
 	if sync {
 		m.flush()
 	}
+}
+
+// awaitsResult reports whether the partition of any record has a batch without a result.
+func (m *member) awaitsResult(records []*kgo.Record) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(records, func(r *kgo.Record) bool { return len(m.waiting[r.Partition]) > 0 })
 }
 
 // acknowledge renews some records first, waits for the results, and then gives all records their final acknowledgement.
