@@ -122,7 +122,7 @@ func (f *follower) run(ctx context.Context) error {
 	f.consumer, err = kgo.NewClient(append([]kgo.Opt{
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.name: from}), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords(),
 		kgo.FetchMaxBytes(8 * fetchBytes), kgo.FetchMaxPartitionBytes(2 * fetchBytes), kgo.FetchMaxWait(500 * time.Millisecond), kgo.MaxConcurrentFetches(6),
-	}, f.topic.options...)...)
+	}, f.topic.reader.Options()...)...)
 	if err != nil {
 		return err
 	}
@@ -214,7 +214,9 @@ func (f *follower) check(ctx context.Context) error {
 	if time.Since(f.checked) < checkEvery {
 		return nil
 	}
-	s, err := f.topic.describe(ctx, f.topic.Name)
+	limited, cancel := context.WithTimeout(ctx, checkEvery) // the consumer must go on meanwhile
+	defer cancel()
+	s, err := f.topic.describe(limited, f.topic.Name)
 	if f.checked, f.connected = time.Now(), err == nil; err != nil {
 		f.warn(err.Error() + "; trying again")
 		return nil

@@ -3,23 +3,18 @@
 package kafkalog
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/audittopic"
-	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
 )
-
-// patience is how long a reader waits for a broker or a leader.
-const patience = 15 * time.Second
 
 // Topic is an open audit topic. It is safe for concurrent use.
 type Topic struct {
@@ -27,16 +22,23 @@ type Topic struct {
 	// BytesRead counts what brokers have sent. Done and Total count the records of searches, to show progress.
 	BytesRead, Done, Total atomic.Int64
 
-	client  *kgo.Client
-	options []kgo.Opt
+	reader *kafkaread.Client
+	client *kgo.Client // that of reader
 }
 
 // Open prepares a reader. It does not connect yet. The caller must call Close.
 func Open(name string, options []kgo.Opt) (t *Topic, err error) {
-	t = &Topic{Name: name, options: options}
-	t.client, err = kgo.NewClient(append([]kgo.Opt{kgo.WithHooks(byteCounter{&t.BytesRead}), kgo.RequestRetries(3)}, options...)...)
-	return t, err
+	t = &Topic{Name: name}
+	t.reader, err = kafkaread.NewClient(options, kgo.WithHooks(byteCounter{&t.BytesRead}), kgo.RequestRetries(3))
+	if err != nil {
+		return nil, err
+	}
+	t.client = t.reader.Client
+	return t, nil
 }
+
+// Client returns the client of the topic's cluster. It is valid until Close.
+func (t *Topic) Client() *kafkaread.Client { return t.reader }
 
 // Close closes the connections.
 func (t *Topic) Close() { t.client.Close() }
@@ -58,22 +60,19 @@ type snapshot struct {
 
 func (s *snapshot) partitions() int32 { return int32(len(s.leaders)) }
 
+// topic returns the topic for kafkaread, which updates the snapshot's leaders through it.
+func (s *snapshot) topic() *kafkaread.Topic {
+	return &kafkaread.Topic{Name: s.name, ID: s.id, Leaders: s.leaders}
+}
+
 func (t *Topic) describe(ctx context.Context, name string) (*snapshot, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	found, err := kafkaclient.Topic(ctx, t.client, name)
+	found, err := t.reader.Describe(ctx, name)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return nil, missingError(name)
 	} else if err != nil {
 		return nil, audittopic.Explain(err, "Read", name)
 	}
-	s := &snapshot{name: name, id: found.TopicID, leaders: make([]int32, len(found.Partitions))}
-	for _, p := range found.Partitions {
-		if 0 <= p.Partition && p.Partition < s.partitions() {
-			s.leaders[p.Partition] = p.Leader
-		}
-	}
-	return s, nil
+	return &snapshot{name: name, id: found.ID, leaders: found.Leaders}, nil
 }
 
 // missingError is the name of a topic that does not exist.
@@ -87,7 +86,7 @@ func (name missingError) Error() string {
 func IsMissing(err error) bool { return errors.As(err, new(missingError)) }
 
 // The special timestamps of ListOffsets.
-const latest, earliest = -1, -2
+const latest, earliest = kafkaread.End, kafkaread.Start
 
 func (t *Topic) snapshot(ctx context.Context, name string) (s *snapshot, err error) {
 	if s, err = t.describe(ctx, name); err != nil {
@@ -108,34 +107,9 @@ func (t *Topic) offsetsAt(ctx context.Context, s *snapshot, at time.Time) ([]int
 }
 
 func (t *Topic) offsets(ctx context.Context, s *snapshot, millis int64) ([]int64, error) {
-	all := make([]int64, s.partitions())
-	err := retry(ctx, func(ctx context.Context) error {
-		listed, err := kadm.NewClient(t.client).ListOffsetsAfterMilli(ctx, millis, s.name)
-		for p := range all {
-			o, ok := listed.Lookup(s.name, int32(p))
-			if all[p] = o.Offset; !ok {
-				o.Err = kerr.LeaderNotAvailable
-			}
-			err = cmp.Or(err, o.Err)
-		}
-		return err
-	})
-	return all, audittopic.Explain(err, "Read", s.name)
-}
-
-// retry repeats do while it fails in a way that a change of leader explains.
-func retry(ctx context.Context, do func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	for {
-		err := do(ctx)
-		if code, ok := errors.AsType[*kerr.Error](err); err == nil || ok && !code.Retriable {
-			return err
-		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
-			return err
-		}
+	all, err := t.reader.Offsets(ctx, s.topic(), millis)
+	if err != nil {
+		return make([]int64, s.partitions()), audittopic.Explain(err, "Read", s.name)
 	}
+	return all, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -37,8 +38,12 @@ type copies struct {
 	hops       int
 }
 
-func newCatalog(ctx context.Context, client *kgo.Client) (*catalog, error) {
-	topics, err := kadm.NewClient(client).ListTopics(ctx)
+func newCatalog(ctx context.Context, client *kafkaread.Client) (*catalog, error) {
+	var topics kadm.TopicDetails
+	err := client.Retry(ctx, func() (err error) {
+		topics, err = kadm.NewClient(client.Client).ListTopics(ctx)
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("list the topics: %w", err)
 	}

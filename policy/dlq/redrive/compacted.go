@@ -7,9 +7,11 @@ import (
 	"hash/maphash"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
 )
 
 // ErrSuperseded is why a record is not returned to a compacted topic.
@@ -70,11 +72,14 @@ func (k *keyVersions) watch(l *deadLetter) {
 }
 
 // update reads what the target has gained.
-func (k *keyVersions) update(ctx context.Context, client *kgo.Client, progress func(done, total int64)) error {
+func (k *keyVersions) update(ctx context.Context, client *kafkaread.Client, progress func(done, total int64)) error {
 	if len(k.offsets) == 0 {
 		return nil
 	}
-	now, err := spans(ctx, client, []string{k.target.name}, nil)
+	now, err := spans(ctx, client, k.target.name, nil)
+	if err == nil && codec.UUID(now.topic().ID).String() != k.target.id {
+		return fmt.Errorf("topic %s: %w", k.target.name, kafkaread.ErrTopicDeleted)
+	}
 	if err == nil && k.read == nil {
 		k.read, err = spansSince(ctx, client, k.target.name, k.since)
 		for at, s := range k.read {
@@ -83,14 +88,13 @@ func (k *keyVersions) update(ctx context.Context, client *kgo.Client, progress f
 			}
 		}
 	}
-	var ends kadm.ListedOffsets // an open transaction hides everything after it, so the scan waits for its end
+	var ends []int64 // an open transaction hides everything after it, so the scan waits for its end
 	if err == nil {
-		ends, err = kadm.NewClient(client).ListEndOffsets(ctx, k.target.name)
-		err = listed(ends, err)
+		ends, err = client.Offsets(ctx, now.topic(), kafkaread.End)
 	}
 	if err == nil {
 		for at, s := range now {
-			s.end = max(s.end, ends[at.topic][at.partition].Offset)
+			s.end = max(s.end, ends[at.partition])
 			if before := k.read[at]; before != nil {
 				s.next = max(s.next, before.next)
 			}

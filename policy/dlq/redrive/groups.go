@@ -51,7 +51,7 @@ func (b bystanders) add(l *deadLetter, groups uint16) {
 func (r *run) listGroups(ctx context.Context) kadm.ListedGroups {
 	if r.groups == nil {
 		var err error
-		if r.groups, err = kadm.NewClient(r.client).ListGroups(ctx); err != nil && ctx.Err() == nil {
+		if r.groups, err = kadm.NewClient(r.client.Client).ListGroups(ctx); err != nil && ctx.Err() == nil {
 			r.warn("not all groups can be listed: " + err.Error())
 		}
 	}
@@ -86,7 +86,7 @@ func (r *run) otherGroups(ctx context.Context) map[string][]string {
 func (r *run) hidden(ctx context.Context, groups []string) bool {
 	for _, name := range groups {
 		if _, listed := r.groups[name]; !listed {
-			_, err := kadm.NewClient(r.client).FetchOffsets(ctx, name)
+			_, err := kadm.NewClient(r.client.Client).FetchOffsets(ctx, name)
 			return errors.Is(err, kerr.GroupAuthorizationFailed)
 		}
 	}
@@ -102,7 +102,7 @@ func (r *run) readers(ctx context.Context) (map[string][]string, error) {
 			byType["committing"] = append(byType["committing"], name)
 		}
 	}
-	admin, readers := kadm.NewClient(r.client), map[string][]string{}
+	admin, readers := kadm.NewClient(r.client.Client), map[string][]string{}
 	var failed error
 	if names := byType["share"]; len(names) > 0 {
 		all, err := admin.DescribeShareGroups(ctx, names...)

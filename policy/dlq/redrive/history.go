@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
 
@@ -23,7 +23,9 @@ const commitWait = 5 * time.Second
 
 // historyLog reads the history topic.
 type historyLog struct {
-	cursor
+	client             *kafkaread.Client
+	topic              *kafkaread.Topic // nil unless it is readable
+	next               int64            // the first offset that is not read yet
 	readable, writable bool
 	malformed          bool // a record that is no entry was reported
 	warn               func(string)
@@ -31,16 +33,21 @@ type historyLog struct {
 
 // openHistory finds out what the user may do with the topic. If createFor names a dead-letter topic, a missing history
 // topic is created. denied is why the cluster refuses to show or create it.
-func openHistory(ctx context.Context, client *kgo.Client, createFor string, warn func(string)) (h *historyLog, denied, err error) {
-	h = &historyLog{cursor: cursor{client: client, place: place{topic: history.Topic}}, warn: warn}
-	t, err := kafkaclient.Topic(ctx, client, history.Topic)
+func openHistory(ctx context.Context, client *kafkaread.Client, createFor string, warn func(string)) (h *historyLog, denied, err error) {
+	h = &historyLog{client: client, warn: warn}
+	_, err = client.Describe(ctx, history.Topic)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		if createFor == "" {
 			return h, nil, nil
 		}
-		if err = history.Create(ctx, client, createFor); err == nil {
-			err = retry(ctx, func() (err error) { t, err = kafkaclient.Topic(ctx, client, history.Topic); return err })
-		}
+		err = history.Create(ctx, client.Client, createFor)
+	}
+	var t *kmsg.MetadataResponseTopic
+	if err == nil {
+		err = client.Retry(ctx, func() (err error) { // brokers learn of a new topic a little later
+			t, err = kafkaclient.Topic(ctx, client, history.Topic)
+			return err
+		})
 	}
 	switch {
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed), errors.Is(err, kerr.PolicyViolation):
@@ -50,25 +57,16 @@ func openHistory(ctx context.Context, client *kgo.Client, createFor string, warn
 	case !kafkaclient.Permits(t, kmsg.ACLOperationRead):
 		return h, kerr.TopicAuthorizationFailed, nil
 	}
+	h.topic = kafkaread.TopicOf(history.Topic, t)
 	h.readable, h.writable = true, kafkaclient.Permits(t, kmsg.ACLOperationWrite)
 	return h, nil, nil
 }
 
-// retry repeats a request while brokers give errors that pass, as they do for a new topic.
-func retry(ctx context.Context, request func() error) error {
-	for began := time.Now(); ; {
-		if err := request(); !kerr.IsRetriable(err) || time.Since(began) > quiet {
-			return err
-		}
-		if err := sleep(ctx, retryPause); err != nil {
-			return err
-		}
-	}
-}
-
 // readTo calls each for the entries before an offset that were not read yet.
 func (h *historyLog) readTo(ctx context.Context, end int64, wait time.Duration, each func(*history.Entry)) error {
-	return h.scan(ctx, end, wait, func(r *kgo.Record) error {
+	c := committedCursor(h.client, h.topic, 0, h.next, end)
+	c.TransactionWait = wait
+	err := c.Each(ctx, func(r *kgo.Record) error {
 		switch e, err := history.Parse(r); {
 		case errors.Is(err, history.ErrNewer):
 			return err
@@ -80,6 +78,11 @@ func (h *historyLog) readTo(ctx context.Context, end int64, wait time.Duration, 
 		}
 		return nil
 	})
+	h.next = c.Next
+	if err != nil {
+		return fmt.Errorf("read %s: %w", history.Topic, err)
+	}
+	return nil
 }
 
 // catchUp reads to the end. If another run has an open transaction, it waits for that only if exact is set.
@@ -87,16 +90,12 @@ func (h *historyLog) catchUp(ctx context.Context, exact bool, each func(*history
 	if !h.readable {
 		return nil
 	}
-	var ends kadm.ListedOffsets
-	err := retry(ctx, func() (err error) {
-		ends, err = kadm.NewClient(h.client).ListEndOffsets(ctx, history.Topic)
-		return listed(ends, err)
-	})
+	ends, err := h.client.Offsets(ctx, h.topic, kafkaread.End)
 	if err != nil {
-		return err
+		return fmt.Errorf("topic %s: %w", history.Topic, err)
 	}
-	end := ends[history.Topic][0].Offset
-	if err = h.readTo(ctx, end, commitWait, each); !errors.Is(err, errOpenTransaction) {
+	end := ends[0]
+	if err = h.readTo(ctx, end, commitWait, each); !errors.Is(err, kafkaread.ErrOpenTransaction) {
 		return err
 	}
 	if !exact {

@@ -3,13 +3,17 @@ package redrive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"hash/maphash"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
@@ -173,16 +177,45 @@ func size(b []byte) int {
 	return len(b)
 }
 
-// Read calls each for every record that the topics contain now, in order within each partition. It reports progress.
+// Read calls each for every record that the topics contain now, in order within each partition. It reports progress. If
+// a topic does not exist, or is deleted meanwhile, Read still reads the others. IsTopicMissing recognises its error.
 func Read(ctx context.Context, opts []kgo.Opt, topics []string, each func(*kgo.Record), progress func(done, total int64)) error {
-	client, err := kgo.NewClient(opts...)
+	client, err := kafkaread.NewClient(opts)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	all, err := spans(ctx, client, topics, nil)
-	if err != nil {
-		return err
+	var missing error
+	all := positions{}
+	byTopic := map[string]positions{}
+	for _, topic := range topics {
+		byTopic[topic], err = spans(ctx, client, topic, nil)
+		if err != nil && !IsTopicMissing(err) {
+			return err
+		}
+		missing = errors.Join(missing, err)
+		maps.Copy(all, byTopic[topic])
 	}
-	return all.scan(ctx, client, func(r *kgo.Record) error { each(r); return nil }, progress)
+	visit := func(r *kgo.Record) error {
+		each(r)
+		return nil
+	}
+	report := func(_, _ int64) {
+		if progress != nil {
+			progress(all.done())
+		}
+	}
+	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
+		err := byTopic[topic].scan(ctx, client, visit, report)
+		if err != nil && !IsTopicMissing(err) {
+			return err
+		}
+		missing = errors.Join(missing, err)
+	}
+	return missing
+}
+
+// IsTopicMissing reports whether an error says that a topic does not exist, or was deleted while it was in use.
+func IsTopicMissing(err error) bool {
+	return errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kafkaread.ErrTopicDeleted)
 }

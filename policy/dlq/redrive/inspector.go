@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
 
@@ -20,7 +21,7 @@ type Inspector struct {
 
 // NewInspector reads the history of a cluster. warn is told what is missing from it.
 func NewInspector(ctx context.Context, opts []kgo.Opt, warn func(string)) (*Inspector, error) {
-	client, err := kgo.NewClient(opts...)
+	client, err := kafkaread.NewClient(opts)
 	if err != nil {
 		return nil, err
 	}

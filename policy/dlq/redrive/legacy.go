@@ -54,11 +54,12 @@ func (r *run) adoptLegacyPositions(ctx context.Context, positions positions) err
 		}
 	}
 	var unsaved []*kgo.Record
-	for group, answer := range kadm.NewClient(r.client).FetchManyOffsets(ctx, groups...) {
-		if err := answer.Err; err != nil && !errors.Is(err, kerr.GroupIDNotFound) && !errors.Is(err, kerr.GroupAuthorizationFailed) {
-			return fmt.Errorf("fetch the offsets of group %s: %w", group, err)
+	for _, group := range groups {
+		committed, err := r.committedOffsets(ctx, group)
+		if err != nil && !errors.Is(err, kerr.GroupAuthorizationFailed) {
+			return err
 		}
-		for partition, o := range answer.Fetched[r.Topic] {
+		for partition, o := range committed[r.Topic] {
 			if versionOf(o) == 1 && o.At > r.legacy[legacyKey{group, partition}] {
 				e := history.Entry{Kind: history.Position, Topic: r.Topic, TopicID: r.catalog.ids[r.Topic], Partition: partition, Group: group, Value: o.At}
 				r.addLegacyPosition(&e)
@@ -89,7 +90,7 @@ func (r *run) markLegacyReturns(ctx context.Context) error {
 	if len(r.legacy) == 0 {
 		return nil
 	}
-	before, err := spans(ctx, r.client, []string{r.Topic}, nil)
+	before, err := spans(ctx, r.client, r.Topic, nil)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package redrive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
 )
 
 // place identifies a partition.
@@ -23,6 +26,7 @@ type place struct {
 
 // span is the part of a partition that is still to be read, from next up to but not including end.
 type span struct {
+	topic            *kafkaread.Topic
 	start, next, end int64
 	younger          int64 // offsets after a dead letter that is not old enough yet; they were before end until it was found
 }
@@ -30,59 +34,74 @@ type span struct {
 // positions has the position in each partition, and its end at the beginning of the run. Later records are not read.
 type positions map[place]*span
 
-// spans returns what the topics contain now, starting from the committed offsets if there are any. A topic that does
-// not exist is an error.
-func spans(ctx context.Context, client *kgo.Client, topics []string, committed kadm.OffsetResponses) (positions, error) {
-	adm := kadm.NewClient(client)
-	starts, err := adm.ListStartOffsets(ctx, topics...)
-	if err := listed(starts, err); err != nil {
-		return nil, fmt.Errorf("list the first offsets: %w", err)
+// spans returns what a topic contains now, starting from the committed offsets if there are any. A topic that does not
+// exist is an error.
+func spans(ctx context.Context, client *kafkaread.Client, name string, committed kadm.OffsetResponses) (positions, error) {
+	topic, err := client.Describe(ctx, name)
+	if err != nil {
+		return nil, fmt.Errorf("topic %s: %w", name, err)
 	}
-	ends, err := adm.ListCommittedOffsets(ctx, topics...)
-	if err := listed(ends, err); err != nil {
-		return nil, fmt.Errorf("list the last offsets: %w", err)
+	starts, err := client.Offsets(ctx, topic, kafkaread.Start)
+	if err != nil {
+		return nil, fmt.Errorf("list the first offsets of %s: %w", name, err)
+	}
+	ends, err := client.Offsets(ctx, topic, kafkaread.StableEnd)
+	if err != nil {
+		return nil, fmt.Errorf("list the last offsets of %s: %w", name, err)
 	}
 	all := make(positions)
-	for _, topic := range topics {
-		if len(ends[topic]) == 0 {
-			return nil, fmt.Errorf("topic %s: %w", topic, kerr.UnknownTopicOrPartition)
+	for p, first := range starts {
+		if at, ok := committed.Lookup(name, int32(p)); ok {
+			first = max(first, at.At)
 		}
-		for p, end := range ends[topic] {
-			s := &span{end: end.Offset}
-			if first, ok := starts.Lookup(topic, p); ok {
-				s.next = first.Offset
-			}
-			if at, ok := committed.Lookup(topic, p); ok && at.At > s.next {
-				s.next = at.At
-			}
-			s.start = s.next
-			all[place{topic, p}] = s
-		}
+		all[place{name, int32(p)}] = &span{topic: topic, start: first, next: first, end: ends[p]}
 	}
 	return all, nil
 }
 
 // spansSince returns what a topic contains from a time on.
-func spansSince(ctx context.Context, client *kgo.Client, topic string, since time.Time) (positions, error) {
-	firsts, err := kadm.NewClient(client).ListOffsetsAfterMilli(ctx, max(since.UnixMilli(), 0), topic)
-	if err := listed(firsts, err); err != nil {
-		return nil, fmt.Errorf("list offsets by time: %w", err)
+func spansSince(ctx context.Context, client *kafkaread.Client, name string, since time.Time) (positions, error) {
+	all, err := spans(ctx, client, name, nil)
+	if err != nil {
+		return nil, err
 	}
-	all, err := spans(ctx, client, []string{topic}, nil)
+	firsts, err := client.Offsets(ctx, all.topic(), max(since.UnixMilli(), 0))
+	if err != nil {
+		return nil, fmt.Errorf("list the offsets of %s by time: %w", name, err)
+	}
 	for at, s := range all {
-		s.next = min(max(s.next, firsts[topic][at.partition].Offset), s.end)
+		s.next = min(max(s.next, firsts[at.partition]), s.end)
 	}
-	return all, err
+	return all, nil
 }
 
-// listed returns the first error in a list of offsets.
-func listed(all kadm.ListedOffsets, err error) error {
-	all.Each(func(o kadm.ListedOffset) {
-		if err == nil && o.Err != nil {
-			err = fmt.Errorf("topic %s: %w", o.Topic, o.Err)
-		}
-	})
-	return err
+// topic returns the topic of positions that are all in one.
+func (p positions) topic() *kafkaread.Topic {
+	for _, s := range p {
+		return s.topic
+	}
+	return nil
+}
+
+// skipRemoved leaves out the offsets of a topic that the brokers have removed since the start, at either end.
+func (p positions) skipRemoved(ctx context.Context, client *kafkaread.Client) error {
+	topic := p.topic()
+	if err := client.Retry(ctx, func() error { return client.Refresh(ctx, topic) }); err != nil {
+		return err
+	}
+	starts, err := client.Offsets(ctx, topic, kafkaread.Start)
+	if err != nil {
+		return err
+	}
+	ends, err := client.Offsets(ctx, topic, kafkaread.End)
+	if err != nil {
+		return err
+	}
+	for at, s := range p {
+		s.end = min(s.end, ends[at.partition])
+		s.next = max(s.next, min(starts[at.partition], s.end))
+	}
+	return nil
 }
 
 // take notes that a record was read. It reports whether the record is within its span and is not a control record.
@@ -191,21 +210,40 @@ func reading() []kgo.Opt {
 		kgo.FetchMaxBytes(fetchBytes), kgo.MaxConcurrentFetches(maxFetches)}
 }
 
-// quiet is how long a broker may send nothing although there are more records.
-const quiet = 30 * time.Second
-
 // batch is the largest number of records to read at a time.
 const batch = 1000
 
-func records(ctx context.Context, poll func(context.Context, int) kgo.Fetches, most int) ([]*kgo.Record, error) {
-	one, cancel := context.WithTimeout(ctx, quiet)
-	defer cancel()
-	f := poll(one, most)
-	if ctx.Err() != nil {
-		return nil, ctx.Err()
+// pollTime is how long the consumer may have nothing before the run checks whether its records still exist.
+const pollTime = 3 * time.Second
+
+// poll returns the next records of the consumer. It returns none if the rest was removed. A quota or a slow link can keep
+// the consumer waiting, so it waits long while the brokers answer other requests.
+func (r *run) poll(ctx context.Context, s *kgo.GroupTransactSession, positions positions, most int) ([]*kgo.Record, error) {
+	for began := time.Now(); time.Since(began) < kafkaread.QuotaTimeout; {
+		limited, cancel := context.WithTimeout(ctx, pollTime)
+		fetches := s.PollRecords(limited, most)
+		cancel()
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		for _, failed := range fetches.Errors() {
+			_, truncated := errors.AsType[*kgo.ErrDataLoss](failed.Err) // the consumer goes on by itself
+			if !truncated && !kerr.IsRetriable(failed.Err) && !errors.Is(failed.Err, context.DeadlineExceeded) {
+				return nil, failed.Err
+			}
+		}
+		if read := fetches.Records(); len(read) > 0 {
+			return read, nil
+		}
+		if err := positions.skipRemoved(ctx, r.client); err != nil {
+			return nil, fmt.Errorf("read %s: %w", r.Topic, err)
+		}
+		if positions.reached() {
+			return nil, nil
+		}
 	}
-	if one.Err() != nil {
-		return nil, fmt.Errorf("the brokers sent nothing for %s", quiet)
+	if r.client.Throttled() {
+		return nil, kafkaread.ErrQuota
 	}
-	return f.Records(), f.Err()
+	return nil, fmt.Errorf("the brokers sent nothing for %s", kafkaread.QuotaTimeout)
 }

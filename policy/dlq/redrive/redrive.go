@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
 )
 
 // DefaultMaxHops is the default for Options.MaxHops.
@@ -99,7 +101,7 @@ func (r *Result) add(o *Result) {
 type run struct {
 	Options
 	result Result
-	client *kgo.Client
+	client *kafkaread.Client
 	scope  string // the group, if the user has named it
 	begun  time.Time
 	now    time.Time // the time against which the age of all dead letters is checked
@@ -136,7 +138,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if o.To == o.Topic {
 		return r.result, fmt.Errorf("%s: a topic cannot be redriven to itself", o.Topic)
 	}
-	cl, err := kgo.NewClient(slices.Concat(o.Client, r.producer())...)
+	cl, err := kafkaread.NewClient(o.Client, r.producer()...)
 	if err != nil {
 		return r.result, err
 	}
@@ -157,7 +159,7 @@ func (r *run) redrive(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	positions, err := spans(ctx, r.client, []string{r.Topic}, committed)
+	positions, err := spans(ctx, r.client, r.Topic, committed)
 	if err != nil || positions.reached() && !legacy {
 		return err
 	}
@@ -178,13 +180,17 @@ func (r *run) position(ctx context.Context) (committed kadm.OffsetResponses, leg
 	if !r.DryRun {
 		// This aborts the open transaction of an earlier redrive that was killed, or waits until a commit is complete.
 		// Before that, the group's committed offsets may still change.
-		if _, _, err := r.client.ProducerID(ctx); err != nil {
+		err := r.client.Retry(ctx, func() error {
+			_, _, err := r.client.ProducerID(ctx)
+			return err
+		})
+		if err != nil {
 			return nil, false, fmt.Errorf("begin transaction %s: %w", r.Group, err)
 		}
 	}
-	committed, err = kadm.NewClient(r.client).FetchOffsets(ctx, r.Group)
-	if err = cmp.Or(err, committed.Error()); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return nil, false, fmt.Errorf("fetch the offsets of group %s: %w", r.Group, err)
+	committed, err = r.committedOffsets(ctx, r.Group)
+	if err != nil {
+		return nil, false, err
 	}
 	for _, o := range committed[r.Topic] {
 		if versionOf(o) > positionVersion {
@@ -193,6 +199,19 @@ func (r *run) position(ctx context.Context) (committed kadm.OffsetResponses, leg
 		legacy = legacy || versionOf(o) == 1
 	}
 	return committed, legacy, nil
+}
+
+// committedOffsets returns the offsets of a group. The first request about any group makes the brokers create their topic
+// for offsets, and they have no coordinator until that is done.
+func (r *run) committedOffsets(ctx context.Context, group string) (committed kadm.OffsetResponses, err error) {
+	err = r.client.Retry(ctx, func() error {
+		committed, err = kadm.NewClient(r.client.Client).FetchOffsets(ctx, group)
+		return cmp.Or(err, committed.Error())
+	})
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, fmt.Errorf("fetch the offsets of group %s: %w", group, err)
+	}
+	return committed, nil
 }
 
 const groupPrefix = "ackproxy-redrive."
@@ -241,7 +260,7 @@ func (r *run) look(ctx context.Context, positions positions) error {
 
 // move reads and produces, with one transaction for each batch.
 func (r *run) move(ctx context.Context, positions positions) error {
-	s, err := kgo.NewGroupTransactSession(append(append(slices.Concat(r.Client, r.producer()), reading()...), kgo.ConsumerGroup(r.Group),
+	s, err := kgo.NewGroupTransactSession(append(append(slices.Concat(r.client.Options(), r.producer()), reading()...), kgo.ConsumerGroup(r.Group),
 		kgo.InstanceID(r.Group), // replaces the member of a run that was killed; otherwise the group would wait for it to time out
 		kgo.ConsumeTopics(r.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.ProducerBatchMaxBytes(largestBatch), kgo.ProducerBatchCompression(kgo.ZstdCompression(), kgo.NoCompression()))...)
@@ -286,5 +305,5 @@ func (r *run) pace(ctx context.Context) error {
 		return nil
 	}
 	due := time.Duration(float64(r.result.Redriven) / float64(r.Rate) * float64(time.Second))
-	return sleep(ctx, time.Until(r.begun.Add(due)))
+	return kafkaread.Sleep(ctx, time.Until(r.begun.Add(due)))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 	"github.com/ackproxy/ackproxy/policy/dlq/produce"
 )
@@ -37,8 +38,8 @@ func (r *run) transaction(ctx context.Context, s *kgo.GroupTransactSession, posi
 		r.single--
 		most = 1
 	}
-	read, err := records(ctx, s.PollRecords, most)
-	if err != nil {
+	read, err := r.poll(ctx, s, positions, most)
+	if err != nil || len(read) == 0 {
 		return err
 	}
 	before := positions.copy()
@@ -64,7 +65,7 @@ func (r *run) transaction(ctx context.Context, s *kgo.GroupTransactSession, posi
 	switch { // returning nil means that the batch is read again
 	case err != nil && ctx.Err() != nil:
 		return ctx.Err()
-	case (errors.Is(err, errConflict) || errors.Is(err, errOpenTransaction)) && endErr == nil:
+	case (errors.Is(err, errConflict) || errors.Is(err, kafkaread.ErrOpenTransaction)) && endErr == nil:
 		return r.history.catchUp(ctx, true, r.apply)
 	case produce.Refused(err) && endErr == nil:
 		r.narrow(read, err)
