@@ -42,6 +42,7 @@ type recentLetter struct {
 	acquired       time.Time // of the delivery that it is about
 	written        int64     // as in its header, in milliseconds
 	cluster, topic string
+	durable        bool // it is known to be in its topic or in the spool
 }
 
 // cancellation says that a dead letter need not be returned.
@@ -94,6 +95,9 @@ func (r *recentLetters) written(at sharePartition, l recentLetter) (due []cancel
 		if found && p.letters[i].acquired.After(l.acquired) { // a cancellation covers all earlier dead letters of the record
 			l.acquired = p.letters[i].acquired
 		}
+		if found && p.letters[i].durable {
+			l.durable = true
+		}
 		for j := range p.accepts {
 			if a := &p.accepts[j]; a.First <= l.offset && l.offset <= a.Last && a.Acquired.After(l.acquired) {
 				due = append(due, l.cancel(at, a))
@@ -125,10 +129,26 @@ func (r *recentLetters) accepted(at sharePartition, a policy.Acquisition) (due [
 	return due
 }
 
+// durableIn counts the offsets from first to last that have a durable dead letter.
+func (r *recentLetters) durableIn(at sharePartition, first, last int64) (n int) {
+	r.update(at, false, func(p *recent) {
+		from, _ := p.find(first)
+		for _, l := range p.letters[from:] {
+			if l.offset > last {
+				break
+			}
+			if l.durable {
+				n++
+			}
+		}
+	})
+	return n
+}
+
 // remember notes the dead letter of an item. Even one that failed may have reached its topic.
 func (p *Policy) remember(at sharePartition, it *item, written time.Time) {
 	if it.topic != "" {
-		p.cancel(p.recent.written(at, recentLetter{it.offset, it.acquired, written.UnixMilli(), it.cluster, it.topic}))
+		p.cancel(p.recent.written(at, recentLetter{it.offset, it.acquired, written.UnixMilli(), it.cluster, it.topic, it.durable()}))
 	}
 }
 

@@ -21,6 +21,7 @@ type archivedRun struct {
 	records  policy.Records
 	acquired time.Time
 	existed  bool // each offset had a record
+	late     bool // the member is still connected, and may yet reject or release the records
 }
 
 // marker is a transaction marker in a delivery that may be the last. When its lease lapses, the proxy may no longer
@@ -63,6 +64,7 @@ func (p *Policy) Lapsed(l *policy.Lapse) {
 		if l.Client != nil { // rules may choose the topic by it
 			r.letter.Principal = l.Client.Principal.Name
 		}
+		r.late = l.Why == policy.LockExpired && l.Client != nil
 		switch {
 		case g.lettered(a):
 		case int(a.DeliveryCount) >= limit && (g.read || !g.readable): // otherwise the true limit is about to be known
@@ -76,11 +78,9 @@ func (p *Policy) Lapsed(l *policy.Lapse) {
 // archive queues a range for lose. If too many are waiting, it is only counted as lost.
 func (p *Policy) archive(r archivedRun) {
 	if !p.archived.add(r) {
-		p.metrics.lostWithout.Add(r.offsets())
+		p.noteLoss(&r, r.letter.Offset, r.last)
 	}
 }
-
-func (r *archivedRun) offsets() float64 { return float64(r.last) - float64(r.letter.Offset) + 1 }
 
 func (p *Policy) loseAll(all []archivedRun) {
 	for i := range all {
@@ -101,16 +101,25 @@ func (p *Policy) lose(r *archivedRun) {
 	if g := p.groups.get(ctx, r.letter.Group); p.config.StandDown && g.own.works(r.letter.Topic) {
 		return // the broker has written the dead letters
 	}
+	unlettered := r.letter.Offset // the offsets from here to the current one have a record, and got no dead letter
 	write := p.config.Infer || r.letter.Reason != letter.LockExpiredAtLimit
 	for n := 0; (write || !r.existed) && n < p.config.MaxLetters && r.letter.Offset <= r.last && p.tasks.ctx.Err() == nil; n++ {
-		switch one := r.letter; {
+		one := r.letter
+		var lost bool
+		switch {
 		case p.markers.Contains(marker{one.TopicID, one.Partition, one.Offset}):
-		case write && !p.infer(&one, r, fetch), !write && payload(ctx, r.records, &one, fetch, false):
-			p.metrics.lostWithout.Inc()
+		case write:
+			lost = !p.infer(&one, r, fetch)
+		default:
+			lost = payload(ctx, r.records, &one, fetch, false)
+		}
+		if !lost {
+			p.noteLoss(r, unlettered, r.letter.Offset-1)
+			unlettered = r.letter.Offset + 1
 		}
 		r.letter.Offset++
 	}
-	p.metrics.lostWithout.Add(r.offsets())
+	p.noteLoss(r, unlettered, r.last)
 }
 
 // infer writes the dead letter for one such record, if it needs one. It returns false if that was not possible.
@@ -126,7 +135,8 @@ func (p *Policy) infer(l *letter.Letter, r *archivedRun, fetch *source.Reader) b
 		}
 		return it.fate == skipped
 	}
-	p.remember(sharePartition{l.Group, policy.PartitionID{Topic: l.TopicID, Index: l.Partition}}, it, l.Time)
+	at := sharePartition{l.Group, policy.PartitionID{Topic: l.TopicID, Index: l.Partition}}
+	p.remember(at, it, l.Time)
 	if !p.store.backlog(&it.record) {
 		producing, cancel := ctx, context.CancelFunc(func() {})
 		if p.store.opened() != nil { // leave time for the spool
@@ -140,6 +150,9 @@ func (p *Policy) infer(l *letter.Letter, r *archivedRun, fetch *source.Reader) b
 	}
 	if it.fate == pending { // it could not be saved anywhere
 		it.fate = forwarded
+	}
+	if it.durable() { // a loss of the same record may wait to be counted
+		p.remember(at, it, l.Time)
 	}
 	p.report(it, l)
 	p.metrics.fates[it.fate].Inc()

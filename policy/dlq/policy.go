@@ -62,6 +62,8 @@ type Policy struct {
 
 	archived, rechecks *workQueue[archivedRun]
 	cancellations      *workQueue[cancellation]
+	losses             *workQueue[loss]
+	lateAckTime        time.Duration // how long losses wait
 }
 
 var (
@@ -101,6 +103,8 @@ func (p *Policy) open() (err error) {
 	p.markers, _ = lru.New[marker, struct{}](markersKept) // fails only for sizes below 1
 	p.archived = &workQueue[archivedRun]{tasks: p.tasks, handle: p.loseAll}
 	p.rechecks = &workQueue[archivedRun]{tasks: p.tasks, handle: p.recheckAll}
+	p.losses = &workQueue[loss]{tasks: p.tasks, handle: p.countLosses}
+	p.lateAckTime = lateAckTime
 	p.cancellations = &workQueue[cancellation]{tasks: p.tasks, handle: p.writeCancellations}
 	for name, cluster := range c.all() {
 		if p.senders[name], err = p.sender(&cluster); err != nil {

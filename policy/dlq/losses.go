@@ -1,0 +1,44 @@
+package dlq
+
+import (
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// lateAckTime is how long after the end of a lock the proxy still knows the delivery. Until then, a late Release or
+// Reject gets a dead letter.
+const lateAckTime = time.Minute
+
+// loss is a range of records that the broker has given up, and whose last delivery ended without a dead letter.
+type loss struct {
+	sharePartition
+	first, last int64
+	due         time.Time // from then on, no dead letter can come
+}
+
+// noteLoss counts some offsets of a run as lost. A counter cannot go down, and this one pages somebody. So if a late
+// acknowledgement can still bring the dead letters, the count waits for that.
+func (p *Policy) noteLoss(r *archivedRun, first, last int64) {
+	if first > last {
+		return
+	}
+	at := sharePartition{r.letter.Group, policy.PartitionID{Topic: r.letter.TopicID, Index: r.letter.Partition}}
+	l := loss{at, first, last, time.Now().Add(p.lateAckTime)}
+	if !r.late || !p.losses.add(l) {
+		p.countLoss(l)
+	}
+}
+
+// countLosses counts each loss when it is due, or when the policy is closed.
+func (p *Policy) countLosses(all []loss) {
+	for _, l := range all {
+		p.tasks.sleep(time.Until(l.due))
+		p.countLoss(l)
+	}
+}
+
+func (p *Policy) countLoss(l loss) {
+	offsets := float64(l.last) - float64(l.first) + 1
+	p.metrics.lostWithout.Add(offsets - float64(p.recent.durableIn(l.sharePartition, l.first, l.last)))
+}
