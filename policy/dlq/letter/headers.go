@@ -66,6 +66,18 @@ const (
 	springTimestampType = "kafka_dlt-original-timestamp-type"
 	springGroup         = "kafka_dlt-original-consumer-group"
 	springMessage       = "kafka_dlt-exception-message"
+	springKeyMessage    = "kafka_dlt-key-exception-message" // instead of springMessage if the key could not be deserialized
+)
+
+// Names of the headers of Spring Kafka's @RetryableTopic. They have the same encodings, and share springGroup.
+const (
+	retryTopic         = "kafka_original-topic"
+	retryPartition     = "kafka_original-partition"
+	retryOffset        = "kafka_original-offset"
+	retryTimestamp     = "kafka_original-timestamp"
+	retryTimestampType = "kafka_original-timestamp-type"
+	retryMessage       = "kafka_exception-message"
+	retryKeyMessage    = "kafka_key-exception-message"
 )
 
 // Names of Kafka Connect's headers.
@@ -74,6 +86,7 @@ const (
 	connectPartition = "__connect.errors.partition"
 	connectOffset    = "__connect.errors.offset"
 	connectMessage   = "__connect.errors.exception.message"
+	connectException = "__connect.errors.exception.class.name"
 )
 
 // written has the names of all headers that ackproxy may add.
@@ -90,6 +103,28 @@ var written = func() map[string]bool {
 	}
 	return names
 }()
+
+// foreign has the names of the headers that only other tools add to a dead letter. A returned record must not keep them.
+// Spring never replaces kafka_original-offset, so the record's next dead letter would pass for a duplicate. And it would
+// go on counting from retry_topic-attempts.
+var foreign = map[string]bool{
+	springKeyMessage:           true,
+	"kafka_dlt-exception-fqcn": true, "kafka_dlt-exception-cause-fqcn": true, "kafka_dlt-exception-stacktrace": true,
+	"kafka_dlt-key-exception-fqcn": true, "kafka_dlt-key-exception-stacktrace": true,
+
+	retryTopic: true, retryPartition: true, retryOffset: true, retryTimestamp: true, retryTimestampType: true,
+	retryMessage: true, retryKeyMessage: true,
+	"kafka_exception-fqcn": true, "kafka_exception-cause-fqcn": true, "kafka_exception-stacktrace": true,
+	"kafka_key-exception-fqcn": true, "kafka_key-exception-stacktrace": true,
+	"retry_topic-attempts": true, "retry_topic-backoff-timestamp": true, "retry_topic-original-timestamp": true,
+
+	connectException:                  true,
+	"__connect.errors.connector.name": true, "__connect.errors.task.id": true, "__connect.errors.stage": true,
+	"__connect.errors.class.name": true, "__connect.errors.exception.stacktrace": true,
+}
+
+// describesFailure reports whether ackproxy or another tool adds a header with this name to dead letters.
+func describesFailure(name string) bool { return written[name] || foreign[name] }
 
 // Headers returns the headers of the dead letter: first the original ones, then those of the profile, then ackproxy's
 // own. If the record already is a dead letter, the headers from the last time are replaced, and the count of hops goes

@@ -1,6 +1,7 @@
 package letter
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/binary"
 	"slices"
@@ -46,7 +47,7 @@ func Read(headers []policy.RecordHeader) (info Info, is bool) {
 	info.Partition, info.Offset = -1, -1
 	inherited := inheritsID(headers)
 	for _, h := range headers[added(headers):] {
-		if written[h.Key] && (!inherited || h.Key == HeaderHops || !strings.HasPrefix(h.Key, "ackproxy.")) {
+		if describesFailure(h.Key) && (!inherited || h.Key == HeaderHops || !strings.HasPrefix(h.Key, "ackproxy.")) {
 			is = true
 			info.profile(h.Key, h.Value)
 			info.facts(h.Key, string(h.Value))
@@ -70,7 +71,7 @@ func inheritsID(headers []policy.RecordHeader) bool {
 			id, topicAfter = true, false
 		case HeaderReason:
 			reason = true
-		case kipTopic, springTopic, connectTopic:
+		case kipTopic, springTopic, retryTopic, connectTopic:
 			topicBefore, topicAfter = topicBefore || !id, id
 		}
 	}
@@ -89,7 +90,7 @@ func added(headers []policy.RecordHeader) int {
 				return i
 			}
 			ours = true
-		case kipTopic, springTopic, connectTopic:
+		case kipTopic, springTopic, retryTopic, connectTopic:
 			if ours {
 				return i
 			}
@@ -100,10 +101,10 @@ func added(headers []policy.RecordHeader) int {
 }
 
 // Original returns the record's own headers. From a dead letter of another tool, it removes all headers with a name
-// that ackproxy may also write.
+// that ackproxy, a broker, Spring Kafka or Kafka Connect adds to dead letters.
 func Original(headers []policy.RecordHeader) []policy.RecordHeader {
 	at := added(headers)
-	return append(headers[:at:at], slices.DeleteFunc(slices.Clone(headers[at:]), func(h policy.RecordHeader) bool { return written[h.Key] })...)
+	return append(headers[:at:at], slices.DeleteFunc(slices.Clone(headers[at:]), func(h policy.RecordHeader) bool { return describesFailure(h.Key) })...)
 }
 
 // Redriven returns the headers for a record that returns to its topic: its own headers, and the id and hops. So the
@@ -121,21 +122,21 @@ func Redriven(headers []policy.RecordHeader, info *Info) []policy.RecordHeader {
 func (i *Info) profile(key string, value []byte) {
 	text := string(value)
 	switch key {
-	case kipTopic, springTopic, connectTopic:
+	case kipTopic, springTopic, retryTopic, connectTopic:
 		i.Topic = text
 	case kipPartition, connectPartition:
 		i.Partition = int32(number(text, 32, -1))
 	case kipOffset, connectOffset:
 		i.Offset = number(text, 64, -1)
-	case springPartition:
+	case springPartition, retryPartition:
 		if len(value) == 4 {
 			i.Partition = max(int32(binary.BigEndian.Uint32(value)), -1)
 		}
-	case springOffset:
+	case springOffset, retryOffset:
 		if len(value) == 8 {
 			i.Offset = max(int64(binary.BigEndian.Uint64(value)), -1)
 		}
-	case springTimestamp:
+	case springTimestamp, retryTimestamp:
 		if len(value) == 8 {
 			i.Timestamp = time.UnixMilli(int64(binary.BigEndian.Uint64(value))).UTC()
 		}
@@ -143,8 +144,12 @@ func (i *Info) profile(key string, value []byte) {
 		i.Group = text
 	case kipCount:
 		i.DeliveryCount = int16(number(text, 16, 0))
-	case kipMessage, springMessage, connectMessage:
+	case kipMessage, springMessage, springKeyMessage, retryMessage, retryKeyMessage:
 		i.Message = text
+	case connectException: // it comes before the message, which is null for an exception without one
+		i.Message = text
+	case connectMessage:
+		i.Message = cmp.Or(text, i.Message)
 	}
 }
 
@@ -165,7 +170,7 @@ func (i *Info) facts(key, text string) {
 		i.TopicID, _ = topicID(text)
 	case HeaderTimestamp:
 		i.Timestamp = time.UnixMilli(number(text, 64, 0)).UTC()
-	case HeaderTimestampType, springTimestampType:
+	case HeaderTimestampType, springTimestampType, retryTimestampType:
 		i.AppendTime = text == "LogAppendTime"
 	case HeaderPayload:
 		i.Payload = Payload(text)
