@@ -42,7 +42,7 @@ var numbers = map[string]func(*letter.Info) int64{
 
 // Keys returns the keys that a filter can use.
 func Keys() []string {
-	keys := []string{"older", "newer"}
+	keys := []string{"older", "newer", "template"}
 	for k := range texts {
 		keys = append(keys, k)
 	}
@@ -54,7 +54,8 @@ func Keys() []string {
 }
 
 // ParseFilter reads conditions of the form key=value. A dead letter must meet all of them. Text values are patterns
-// with *, ? and [a-z], and must match the whole text. older and newer take a duration such as 90m or 36h, counted from
+// with *, ? and [a-z], and must match the whole text. template takes a Row.Template, and is no pattern.
+// older and newer take a duration such as 90m or 36h, counted from
 // when the record was dead-lettered. All mistakes are joined.
 func ParseFilter(all []string) (Filter, error) {
 	var f Filter
@@ -75,6 +76,9 @@ func ParseFilter(all []string) (Filter, error) {
 }
 
 func parseTerm(key, value string) (func(*letter.Info, time.Time) bool, error) {
+	if key == "template" {
+		return func(i *letter.Info, _ time.Time) bool { return template(i.Message) == value }, nil
+	}
 	if of := texts[key]; of != nil {
 		if _, err := path.Match(value, ""); err != nil && key != "key" { // keys often have brackets and backslashes
 			return nil, fmt.Errorf("%q is not a pattern", value)

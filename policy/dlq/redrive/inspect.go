@@ -47,6 +47,11 @@ type Row struct {
 	Returned   int    `json:"returned"`    // dead letters whose record was returned
 	ReturnedTo string `json:"returned_to"` // the topics that they were returned to, separated by commas
 	Accepted   int    `json:"accepted"`    // dead letters whose group accepted the record afterwards
+
+	// Template is the message of the dead letters, with <*> for each number and id. The filter template= selects by it.
+	Template string `json:"template"`
+	// Mixed says that the dead letters have various templates, because there are too many for a row each.
+	Mixed bool `json:"mixed,omitempty"`
 }
 
 // Letter is one dead letter.
@@ -83,7 +88,12 @@ type Letter struct {
 type Summary struct {
 	Others int // records that are not dead letters
 	rows   map[Row]*sum
+
+	message, template string // of the latest dead letter; the next often has the same
 }
+
+// maxRows is the number of rows from which on a new template gets no row of its own. Messages can contain any text.
+const maxRows = 1000
 
 type sum struct {
 	Row
@@ -102,6 +112,13 @@ func (s *Summary) Add(r Letter, is bool) {
 		s.rows = make(map[Row]*sum)
 	}
 	key := Row{DLQ: r.DLQ, Where: r.Where, Cluster: r.Cluster, Refused: r.Refused, Topic: r.Topic, Group: r.Group, Reason: r.Reason, Payload: r.Payload}
+	if r.Message != s.message {
+		s.message, s.template = r.Message, template(r.Message)
+	}
+	key.Template = s.template
+	if s.rows[key] == nil && len(s.rows) >= maxRows {
+		key.Template, key.Mixed = "", true
+	}
 	t := s.rows[key]
 	if t == nil {
 		t = &sum{Row: key, ids: make(map[uint64]struct{})}
@@ -144,7 +161,7 @@ func (s *Summary) Rows() []Row {
 	slices.SortFunc(rows, func(a, b Row) int {
 		return cmp.Or(cmp.Compare(b.Letters, a.Letters), cmp.Compare(a.DLQ, b.DLQ), cmp.Compare(b.Where, a.Where), cmp.Compare(a.Cluster, b.Cluster),
 			cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group),
-			cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Payload, b.Payload))
+			cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Payload, b.Payload), cmp.Compare(a.Template, b.Template))
 	})
 	return rows
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -20,6 +21,13 @@ import (
 
 // DefaultMaxHops is the default for Options.MaxHops.
 const DefaultMaxHops = 3
+
+// DefaultBatchRecords is the default for Options.BatchRecords. A broker hands out whole batches, whatever a member of a
+// share group asks for, and all their locks run at once. Only a batch of one record suits every consumer.
+const DefaultBatchRecords = 1
+
+// MaxBatchRecords is the largest useful Options.BatchRecords, because a transaction has no more records.
+const MaxBatchRecords = batch
 
 // Options says what to redrive, and how.
 type Options struct {
@@ -39,6 +47,8 @@ type Options struct {
 	Overwrite bool                    // return records to a compacted topic even if their key has a newer value or was deleted
 	Warn      func(string)            // called for each of Result.Warnings; may be nil
 	Scanning  func(done, total int64) // called with offsets while the run reads ahead, or reads a target; may be nil
+
+	BatchRecords int // most records in one batch of a target; 0: DefaultBatchRecords
 }
 
 // Result says what a redrive has done, or would do.
@@ -100,11 +110,13 @@ func (r *Result) add(o *Result) {
 // run is the state of one call of Run.
 type run struct {
 	Options
-	result Result
-	client *kafkaread.Client
-	scope  string // the group, if the user has named it
-	begun  time.Time
-	now    time.Time // the time against which the age of all dead letters is checked
+	result  Result
+	client  *kafkaread.Client
+	scope   string // the group, if the user has named it
+	begun   time.Time
+	earlier int64     // records that were returned before begun
+	started bool      // its topics have existed
+	now     time.Time // the time against which the age of all dead letters is checked
 
 	catalog       *catalog
 	index         *index
@@ -115,9 +127,10 @@ type run struct {
 	groups        kadm.ListedGroups
 	bystanders    bystanders
 
-	batchBytes int                     // largest batch with several records
-	single     int                     // number of following transactions with a single record each, to find the one that its topic refuses
-	refused    map[int32]refusedLetter // the last dead letter in each partition whose record was refused
+	transactionRecords int                     // most dead letters in the next transaction
+	batchBytes         int                     // largest batch with several records
+	single             int                     // number of following transactions with a single record each, to find the one that its topic refuses
+	refused            map[int32]refusedLetter // the last dead letter in each partition whose record was refused
 }
 
 // Run redrives what the topic contains now. If it is interrupted, a later run with the same group continues from there.
@@ -129,18 +142,47 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if o.Group == "" {
 		o.Group = groupOf(o)
 	}
-	r := &run{Options: o, now: o.Now(), index: newIndex(), targets: map[string]*target{}, legacy: map[legacyKey]int64{},
-		bystanders: bystanders{}, batchBytes: smallBatch, refused: map[int32]refusedLetter{},
-		result: Result{Topic: o.Topic, Group: o.Group, DryRun: o.DryRun, To: map[string]int{}}}
+	if o.BatchRecords <= 0 {
+		o.BatchRecords = DefaultBatchRecords
+	}
+	result := Result{Topic: o.Topic, Group: o.Group, DryRun: o.DryRun, To: map[string]int{}}
+	if o.To == o.Topic {
+		return result, fmt.Errorf("%s: a topic cannot be redriven to itself", o.Topic)
+	}
+	// What a run has planned is void once one of its topics is deleted. The next one continues from the position.
+	const attempts = 3
+	for attempt := 1; ; attempt++ {
+		r := newRun(o, result)
+		err := r.execute(ctx)
+		if !IsTopicMissing(err) || !r.started || attempt == attempts {
+			return r.result, err
+		}
+		r.warn("a topic was deleted during the run, so the rest is planned again")
+		if o.DryRun { // it has no position, and counts everything again
+			result.Warnings = r.result.Warnings
+		} else {
+			result = r.result
+		}
+	}
+}
+
+// newRun returns a run that adds to a result.
+func newRun(o Options, result Result) *run {
+	r := &run{Options: o, result: result, now: o.Now(), index: newIndex(), targets: map[string]*target{}, legacy: map[legacyKey]int64{},
+		bystanders: bystanders{}, batchBytes: smallBatch, refused: map[int32]refusedLetter{}}
+	r.result.To = maps.Clone(result.To)
+	r.earlier = result.Redriven
+	r.transactionRecords = min(firstBatches*min(o.BatchRecords, batch), batch)
 	if o.Group != groupOf(o) {
 		r.scope = o.Group
 	}
-	if o.To == o.Topic {
-		return r.result, fmt.Errorf("%s: a topic cannot be redriven to itself", o.Topic)
-	}
-	cl, err := kafkaread.NewClient(o.Client, r.producer()...)
+	return r
+}
+
+func (r *run) execute(ctx context.Context) error {
+	cl, err := kafkaread.NewClient(r.Client, r.producer()...)
 	if err != nil {
-		return r.result, err
+		return err
 	}
 	defer cl.Close()
 	r.client = cl
@@ -151,7 +193,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if r.result.Done = err == nil; r.result.Done {
 		r.result.Remaining = 0
 	}
-	return r.result, err
+	return err
 }
 
 func (r *run) redrive(ctx context.Context) error {
@@ -164,6 +206,7 @@ func (r *run) redrive(ctx context.Context) error {
 		return err
 	}
 	err = r.plan(ctx, positions)
+	r.started = err == nil || errors.Is(err, kafkaread.ErrTopicDeleted) // and not, say, a wrong --to
 	_, r.result.Remaining = positions.done()
 	r.result.Younger, r.begun = positions.younger(), time.Now()
 	switch {
@@ -304,6 +347,6 @@ func (r *run) pace(ctx context.Context) error {
 	if r.Rate <= 0 {
 		return nil
 	}
-	due := time.Duration(float64(r.result.Redriven) / float64(r.Rate) * float64(time.Second))
+	due := time.Duration(float64(r.result.Redriven-r.earlier) / float64(r.Rate) * float64(time.Second))
 	return kafkaread.Sleep(ctx, time.Until(r.begun.Add(due)))
 }

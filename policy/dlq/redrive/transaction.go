@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -30,7 +31,7 @@ func (r *run) producer() []kgo.Opt {
 
 // transaction moves one batch completely, or not at all.
 func (r *run) transaction(ctx context.Context, s *kgo.GroupTransactSession, positions positions) error {
-	most := batch
+	most := r.transactionRecords
 	if r.Rate > 0 {
 		most = min(most, r.Rate)
 	}
@@ -51,7 +52,9 @@ func (r *run) transaction(ctx context.Context, s *kgo.GroupTransactSession, posi
 	if err := s.Begin(); err != nil {
 		return fmt.Errorf("begin a transaction: %w", err)
 	}
+	began := time.Now()
 	err = r.write(ctx, s, sel)
+	r.resizeTransactions(time.Since(began))
 	ending := kgo.PreTxnCommitFnContext(context.WithoutCancel(ctx), func(q *kmsg.TxnOffsetCommitRequest) error {
 		positions.bound(q, r.history.writable)
 		return nil
@@ -67,6 +70,8 @@ func (r *run) transaction(ctx context.Context, s *kgo.GroupTransactSession, posi
 		return ctx.Err()
 	case (errors.Is(err, errConflict) || errors.Is(err, kafkaread.ErrOpenTransaction)) && endErr == nil:
 		return r.history.catchUp(ctx, true, r.apply)
+	case errors.Is(err, kerr.InvalidTimestamp): // the record is not at fault, and must not be skipped
+		return fmt.Errorf("produce: %w", err)
 	case produce.Refused(err) && endErr == nil:
 		r.narrow(read, err)
 		return nil
@@ -78,6 +83,40 @@ func (r *run) transaction(ctx context.Context, s *kgo.GroupTransactSession, posi
 	return nil // a rebalance
 }
 
+// firstBatches is how many batches the first transaction has.
+const firstBatches = 20
+
+// resizeTransactions keeps transactions far below transactionTime, however slow the brokers are.
+func (r *run) resizeTransactions(took time.Duration) {
+	switch {
+	case took < transactionTime/12:
+		r.transactionRecords = min(2*r.transactionRecords, batch)
+	case took > transactionTime/4:
+		r.transactionRecords = max(r.transactionRecords/2, 1)
+	}
+}
+
+// rounds divides records so that each round has at most one batch for each partition, in their order. The Kafka client
+// cannot limit the number of records in a batch, so a round must be written before the next begins.
+func rounds(records []*kgo.Record, batchRecords, batchBytes int) (all [][]*kgo.Record) {
+	byPartition := map[place][]*kgo.Record{}
+	for _, rec := range records {
+		at := place{rec.Topic, rec.Partition}
+		byPartition[at] = append(byPartition[at], rec)
+	}
+	for _, rest := range byPartition {
+		for i := 0; len(rest) > 0; i++ {
+			if i == len(all) {
+				all = append(all, nil)
+			}
+			n := together(rest[:min(len(rest), batchRecords)], batchBytes)
+			all[i] = append(all[i], rest[:n]...)
+			rest = rest[n:]
+		}
+	}
+	return all
+}
+
 // write produces the records of a selection, and their entries in the history.
 func (r *run) write(ctx context.Context, s *kgo.GroupTransactSession, sel *selection) error {
 	remember := r.history.writable && len(sel.records) > 0
@@ -86,12 +125,10 @@ func (r *run) write(ctx context.Context, s *kgo.GroupTransactSession, sel *selec
 			return err
 		}
 	}
-	for out := sel.records; len(out) > 0; {
-		n := together(out, r.batchBytes)
-		if err := s.ProduceSync(ctx, out[:n]...).FirstErr(); err != nil {
+	for _, round := range rounds(sel.records, r.BatchRecords, r.batchBytes) {
+		if err := s.ProduceSync(ctx, round...).FirstErr(); err != nil {
 			return err
 		}
-		out = out[n:]
 	}
 	if remember {
 		return writeEntries(ctx, s, r.copiesOf(sel))
@@ -129,7 +166,7 @@ func (r *run) claim(ctx context.Context, s *kgo.GroupTransactSession, sel *selec
 
 func writeEntries(ctx context.Context, s *kgo.GroupTransactSession, entries []*kgo.Record) error {
 	err := s.ProduceSync(ctx, entries...).FirstErr()
-	if produce.Refused(err) { // not wrapped: no dead letter may be skipped for it
+	if produce.Refused(err) && !errors.Is(err, kerr.InvalidTimestamp) { // not wrapped: no dead letter may be skipped for it
 		return fmt.Errorf("%s: %v", history.Topic, err)
 	}
 	return err

@@ -101,6 +101,41 @@ func OpenTopic(cluster kafkaclient.Cluster, name string) (topic *kafkalog.Topic,
 	return topic, nil
 }
 
+// AddSourceFlags adds --upstream and --source for SourceCluster, and returns the value of the latter. of says what the
+// command reads there.
+func AddSourceFlags(cmd *cobra.Command, of string) *string {
+	cmd.Flags().String("upstream", "", "brokers of "+of+", as `ADDR,ADDR`; else upstream.bootstrap, or those of --from")
+	return cmd.Flags().String("source", "", "YAML `FILE` with bootstrap, tls and sasl for "+of+", if -c has no login for that cluster")
+}
+
+// NamesCluster reports whether a flag says where the brokers are.
+func NamesCluster(cmd *cobra.Command) bool {
+	return slices.ContainsFunc([]string{"config", "from", "upstream", "source"}, cmd.Flags().Changed)
+}
+
+// GivenFlags returns those of the named flags that the user has set, with their values. A command that ackproxy suggests
+// repeats them, so that it reaches the same place.
+func GivenFlags(cmd *cobra.Command, names ...string) (args []string) {
+	for _, name := range names {
+		flag := cmd.Flags().Lookup(name)
+		if flag == nil || !flag.Changed {
+			continue
+		}
+		written := "--" + name
+		if flag.Shorthand != "" {
+			written = "-" + flag.Shorthand
+		}
+		values := []string{flag.Value.String()}
+		if list, ok := flag.Value.(interface{ GetSlice() []string }); ok {
+			values = list.GetSlice()
+		}
+		for _, value := range values {
+			args = append(args, written, value)
+		}
+	}
+	return args
+}
+
 // SourceCluster returns the cluster that has the records themselves. file may describe it. Otherwise it is the
 // upstream, or the audit cluster if no upstream is set. The login for the audit cluster is sent to no other.
 func (f *From) SourceCluster(cmd *cobra.Command, file string) (cluster kafkaclient.Cluster, err error) {
@@ -194,7 +229,11 @@ func ShowProgress(cmd *cobra.Command, t *kafkalog.Topic) (stop func()) {
 		for {
 			select {
 			case <-time.After(2 * time.Second):
-				fmt.Fprintf(w, "%sreading %s: %d of %d records, %.1f MB%s", erase, t.Name, t.Done.Load(), t.Total.Load(), float64(t.BytesRead.Load())/1e6, end)
+				slowed := ""
+				if t.Client().Throttled() {
+					slowed = ", slowed by a quota"
+				}
+				fmt.Fprintf(w, "%sreading %s: %d of %d records, %.1f MB%s%s", erase, t.Name, t.Done.Load(), t.Total.Load(), float64(t.BytesRead.Load())/1e6, slowed, end)
 			case <-done:
 				fmt.Fprint(w, erase)
 				return

@@ -20,6 +20,8 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
@@ -31,7 +33,7 @@ func New() *cobra.Command {
 		Use:   "dlq",
 		Short: "Inspect dead letters and return them to their topics",
 		Long: `Inspect dead letters, in their topics and in the local spool, and return them to the topics they
-came from.`,
+came from.` + clusterHelp,
 		Example: `  ackproxy dlq inspect -c ackproxy.yaml
   ackproxy dlq redrive -c ackproxy.yaml --topic dlq.orders --dry-run`,
 		Args: cobra.NoArgs,
@@ -41,16 +43,25 @@ came from.`,
 	return cmd
 }
 
-// dlqFlags choose a cluster: the one of a policy in the configuration, or the one at --bootstrap.
+const clusterHelp = `
+
+The dead letters are looked for at --bootstrap, or in the cluster of the policy dlq in -c. If -c has
+no such policy, as in a reader's file, they are looked for where "ackproxy explain" looks for records.`
+
+// dlqFlags choose a cluster: the one of a policy in the configuration, the one at --bootstrap, or a reader's.
 type dlqFlags struct {
-	file      *string
-	policy    string
-	cluster   string
-	bootstrap []string
+	from         *cli.From
+	file, source *string
+	policy       string
+	cluster      string
+	bootstrap    []string
 }
 
 func (f *dlqFlags) add(cmd *cobra.Command) {
-	f.file = cli.AddConfigFlag(cmd)
+	f.from = cli.AddFromFlags(cmd)
+	f.file = f.from.File
+	f.source = cli.AddSourceFlags(cmd, "the dead letters")
+	cmd.Flags().Lookup("from").Usage = "without a policy, use the cluster of the audit topic at `kafka://HOST:PORT/TOPIC`"
 	cmd.Flags().StringVar(&f.policy, "policy", "", "`NAME` of the dlq policy, if the configuration has several")
 	cmd.Flags().StringVar(&f.cluster, "cluster", "", "`NAME` of one of the policy's clusters (default its main cluster)")
 	cmd.Flags().StringSliceVar(&f.bootstrap, "bootstrap", nil, "use the brokers at `ADDR,ADDR` instead of a configuration, without SASL; SSL://ADDR uses TLS")
@@ -65,18 +76,22 @@ type dlqPlace struct {
 
 func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
 	if len(f.bootstrap) > 0 {
-		if *f.file != "" || f.policy != "" || f.cluster != "" {
+		if cli.NamesCluster(cmd) || f.policy != "" || f.cluster != "" {
 			return dlqPlace{}, cli.Misused("--bootstrap and a configuration cannot be used together")
 		}
 		opts, err := (&dlq.Cluster{Bootstrap: f.bootstrap}).Options()
 		if err != nil {
 			return dlqPlace{}, cli.Misused("--%w", err)
 		}
-		return dlqPlace{opts: opts, prefix: "dlq."}, nil
+		return dlqPlace{opts: opts, prefix: defaultPrefix}, nil
 	}
 	c, err := f.load(cmd)
 	if err != nil {
 		return dlqPlace{}, err
+	}
+	hasPolicy := slices.ContainsFunc(c.Policies, func(p config.Policy) bool { return p.Builtin == "dlq" })
+	if !hasPolicy && cli.NamesCluster(cmd) && f.policy == "" && f.cluster == "" {
+		return f.readersPlace(cmd)
 	}
 	p, err := f.find(c.Policies)
 	if err != nil {
@@ -103,6 +118,31 @@ func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
 		at.spool = dlq.SpoolDir(c.State.Dir, p.Name)
 	}
 	return at, nil
+}
+
+// defaultPrefix begins the names of dead-letter topics unless a policy says otherwise.
+const defaultPrefix = "dlq."
+
+// readersPlace returns the cluster of the records, which is where a policy writes dead letters by default.
+func (f *dlqFlags) readersPlace(cmd *cobra.Command) (dlqPlace, error) {
+	if _, err := f.from.Given(cmd, cli.LogInput{}); err != nil {
+		return dlqPlace{}, err
+	}
+	cluster, err := f.from.SourceCluster(cmd, *f.source)
+	if err != nil {
+		return dlqPlace{}, err
+	}
+	opts, err := cluster.Options("ackproxy-reader")
+	if err != nil {
+		return dlqPlace{}, cli.Misused("the cluster of the dead letters: %s", term.Visible(err.Error()))
+	}
+	return dlqPlace{opts: opts, prefix: defaultPrefix}, nil
+}
+
+// suggestion returns a dlq command for the same cluster as that of cmd.
+func suggestion(cmd *cobra.Command, name string, args ...string) string {
+	cluster := cli.GivenFlags(cmd, "config", "policy", "cluster", "bootstrap", "from", "upstream", "source")
+	return suggest.Command(slices.Concat([]string{"dlq", name}, cluster, args)...)
 }
 
 // ofFile matches the keys of credential files, which may exist only on the machine of the proxy.
@@ -150,14 +190,12 @@ func (f *dlqFlags) find(all []config.Policy) (*config.Policy, error) {
 
 // deadLetterTopics returns the topics with the prefix, sorted.
 func deadLetterTopics(ctx context.Context, p dlqPlace) ([]string, error) {
-	cl, err := kgo.NewClient(p.opts...)
+	cl, err := kafkaread.NewClient(p.opts)
 	if err != nil {
 		return nil, err
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	all, err := kadm.NewClient(cl).ListTopics(ctx)
+	all, err := kadm.NewClient(cl.Client).ListTopics(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -211,17 +249,21 @@ var remedies = []struct {
 	err  error
 	what string
 }{
-	{kerr.SaslAuthenticationFailed, "check sasl of the policy's cluster"},
+	{kerr.SaslAuthenticationFailed, "check sasl of the cluster"},
 	{kerr.TransactionalIDAuthorizationFailed, "allow WRITE on that transactional id"},
 	{kerr.GroupAuthorizationFailed, "allow READ on that group"},
 	{kerr.TopicAuthorizationFailed, "allow READ on the dead-letter topics, and WRITE on the topics that the letters return to"},
-	{kerr.UnknownTopicOrPartition, "ackproxy dlq inspect lists the topics"},
+	{kerr.CoordinatorNotAvailable, "on a cluster with fewer than three brokers, lower offsets.topic.replication.factor, transaction.state.log.replication.factor and transaction.state.log.min.isr"},
+	{kerr.InvalidTimestamp, "the clock of this machine is too far from that of the brokers: set it, and run the command again"},
 }
 
 // interrupted turns an error into one that says how to continue, or what to do about it.
-func interrupted(err error, how string) error {
+func interrupted(cmd *cobra.Command, err error, how string) error {
 	if errors.Is(err, context.Canceled) {
 		return cli.Failed(errors.New("interrupted" + how))
+	}
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return cli.Failed(fmt.Errorf("%w (%s lists the topics)", err, suggestion(cmd, "inspect")))
 	}
 	for _, r := range remedies {
 		if errors.Is(err, r.err) {

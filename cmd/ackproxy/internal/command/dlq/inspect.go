@@ -33,8 +33,10 @@ func newInspectCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inspect",
 		Short: "Count dead letters by source, group and reason",
-		Long: `Count the dead letters in dead-letter topics, by source topic, group, reason and payload, with the
-age of the oldest and the newest. Use --letters to print each one. Keys and values are never shown.
+		Long: `Count the dead letters in dead-letter topics, by source topic, group, reason, payload and message,
+with the age of the oldest and the newest. The message is what the application gave as its reason,
+with <*> for numbers and ids. Below the table is the command that selects each row. Use --letters to
+print each dead letter with its own message. Keys and values are never shown.
 Dead letters that Kafka (KIP-1191), Spring Kafka or Kafka Connect wrote are counted too.
 RETURNED counts those whose record a redrive has returned, and names the topics. ACCEPTED counts
 those whose group accepted the record later.
@@ -47,7 +49,7 @@ DIR is STATE/dlq-NAME for a policy called NAME.
 Exit status:
   0  everything was read, even if there are no dead letters
   1  something could not be read
-  2  the configuration or the command line is wrong` + filterHelp,
+  2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
 		Example: `  ackproxy dlq inspect -c ackproxy.yaml
   ackproxy dlq inspect --bootstrap localhost:9092 --topic dlq.orders --filter newer=1h --letters -o json
   ackproxy dlq inspect --spool /var/lib/ackproxy/dlq-dlq`,
@@ -66,7 +68,7 @@ Exit status:
 			return cli.Misused("%w", err)
 		}
 		i := &inspection{cmd: cmd, format: format, filter: f, letters: letters, topics: topics, cluster: flags.cluster}
-		if spool != "" && len(flags.bootstrap) == 0 && *flags.file == "" {
+		if spool != "" && len(flags.bootstrap) == 0 && !cli.NamesCluster(cmd) {
 			if flags.policy != "" || flags.cluster != "" {
 				return cli.Misused("--policy and --cluster need a configuration (-c)")
 			}
@@ -89,6 +91,7 @@ const filterHelp = `
 Filters, as in --filter topic=orders (a dead letter must match all of them):
   id, topic, group, reason, message, member,    a pattern: *, ? or [a-z]
   client-id, principal, payload, key
+  template                                      a message with <*>, as "dlq inspect" shows it
   partition, offset, hops                       a number
   older, newer                                  a duration, as in 12h or 7d`
 
@@ -155,9 +158,10 @@ func (i *inspection) spooled(named, configured string) error {
 func (i *inspection) produced(at dlqPlace) (err error) {
 	ctx, stop := signal.NotifyContext(i.cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	if len(i.topics) == 0 {
+	named := len(i.topics) > 0
+	if !named {
 		if i.topics, err = deadLetterTopics(ctx, at); err != nil {
-			return interrupted(err, "")
+			return interrupted(i.cmd, err, "")
 		}
 		if len(i.topics) == 0 {
 			i.none = fmt.Sprintf("no topic begins with %q, or the user cannot see it", at.prefix)
@@ -166,7 +170,7 @@ func (i *inspection) produced(at dlqPlace) (err error) {
 	}
 	history, err := redrive.NewInspector(ctx, at.opts, warner(i.cmd))
 	if err != nil {
-		return interrupted(err, "")
+		return interrupted(i.cmd, err, "")
 	}
 	count := newCounter(i.cmd, "records read:")
 	err = redrive.Read(ctx, at.opts, i.topics, func(r *kgo.Record) {
@@ -174,8 +178,12 @@ func (i *inspection) produced(at dlqPlace) (err error) {
 		i.take(&l, is, chosen)
 	}, count.progress)
 	count.end()
+	if !named && redrive.IsTopicMissing(err) { // it was deleted after it was listed
+		warner(i.cmd)(strings.ReplaceAll(err.Error(), "\n", "; "))
+		return nil
+	}
 	if err != nil {
-		return interrupted(err, "")
+		return interrupted(i.cmd, err, "")
 	}
 	return nil
 }
@@ -197,8 +205,8 @@ func (i *inspection) take(l *redrive.Letter, is, chosen bool) {
 	if l.Where == redrive.InSpool {
 		at = where(l.Where, l.Cluster, l.Refused)
 	}
-	_, err := fmt.Fprintf(i.cmd.OutOrStdout(), "%s/%s\t%s/%d/%d\t%s\t%s\t%s\t%s%s\n", term.Visible(l.DLQ), at, term.Visible(l.Topic), l.SourcePartition, l.SourceOffset,
-		term.Visible(l.Group), term.Visible(l.Reason), l.Time.Format(time.RFC3339), term.Visible(l.Payload), outcome(l))
+	_, err := fmt.Fprintf(i.cmd.OutOrStdout(), "%s/%s\t%s/%d/%d\t%s\t%s\t%s\t%s\t%s%s\n", term.Visible(l.DLQ), at, term.Visible(l.Topic), l.SourcePartition, l.SourceOffset,
+		term.Visible(l.Group), term.Visible(l.Reason), l.Time.Format(time.RFC3339), term.Visible(l.Payload), dash(l.Message), outcome(l))
 	if err != nil {
 		i.err = cli.Failed(err)
 	}
@@ -243,7 +251,7 @@ func (i *inspection) print(all bool) error {
 	rows := i.sums.Rows()
 	if i.format == cli.FormatJSON {
 		for _, r := range rows {
-			if err := cli.WriteJSON(out, r); err != nil {
+			if err := cli.WriteJSON(out, rowWithFilters{r, i.filtersOf(&r, rows)}); err != nil {
 				return err
 			}
 		}
@@ -252,6 +260,7 @@ func (i *inspection) print(all bool) error {
 	switch {
 	case len(rows) > 0:
 		table(out, rows)
+		i.printCommands(out, rows)
 	case all && i.none != "":
 		fmt.Fprintf(out, "no dead letters: %s\n", i.none)
 	case all:
@@ -265,14 +274,21 @@ func (i *inspection) print(all bool) error {
 
 func table(out io.Writer, rows []redrive.Row) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "DEAD-LETTER TOPIC\tWHERE\tFROM\tGROUP\tREASON\tPAYLOAD\tLETTERS\tIDS\tBYTES\tHOPS\tOLDEST\tNEWEST\tACCEPTED\tRETURNED")
+	fmt.Fprintln(w, "DEAD-LETTER TOPIC\tWHERE\tFROM\tGROUP\tREASON\tPAYLOAD\tLETTERS\tIDS\tBYTES\tHOPS\tOLDEST\tNEWEST\tACCEPTED\tRETURNED\tMESSAGE")
 	now := time.Now()
 	for _, r := range rows {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%d\t%s\n", term.Visible(r.DLQ), where(r.Where, r.Cluster, r.Refused), dash(r.Topic),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%d\t%s\t%s\n", term.Visible(r.DLQ), where(r.Where, r.Cluster, r.Refused), dash(r.Topic),
 			dash(r.Group), dash(r.Reason), dash(r.Payload), r.Letters, r.IDs, r.Bytes, r.MaxHops, age(now, r.Oldest), age(now, r.Newest),
-			r.Accepted, returned(&r))
+			r.Accepted, returned(&r), message(&r))
 	}
 	w.Flush()
+}
+
+func message(r *redrive.Row) string {
+	if r.Mixed {
+		return "(various)"
+	}
+	return dash(r.Template)
 }
 
 func dash(s string) string {
@@ -284,7 +300,7 @@ func dash(s string) string {
 
 // age formats a duration in its largest useful unit.
 func age(now, then time.Time) string {
-	d := now.Sub(then)
+	d := max(now.Sub(then), 0) // this machine's clock may be behind
 	switch {
 	case then.IsZero():
 		return "-"

@@ -39,6 +39,10 @@ Every group of a topic receives the returned records. The command names the grou
 reject them; use --to to spare these. The target topics must be in the same cluster as the dead
 letters. The dead letters also stay in their own topic.
 
+A broker hands out whole batches, whatever max.poll.records says. So each record is written in a batch
+of its own. For many records, --batch-records is faster: choose a number that a member can process
+within its lock, on top of max.poll.records.
+
 With --filter older=TIME, the command stops in each partition at the first matching dead letter that
 is not old enough. A later run continues there.
 
@@ -53,7 +57,7 @@ same flags do not try them again. Use other flags to return them:
 Exit status:
   0  all chosen records are back, except those that are not old enough
   1  dead letters were skipped, or the command could not finish: run it again
-  2  the configuration or the command line is wrong` + filterHelp,
+  2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
 		Example: `  ackproxy dlq redrive -c ackproxy.yaml --topic dlq.orders --dry-run
   ackproxy dlq redrive --bootstrap localhost:9092 --topic dlq.orders --filter reason=client_reject --rate 500`,
 		Args: cobra.NoArgs,
@@ -64,6 +68,7 @@ Exit status:
 	cmd.Flags().StringVar(&o.To, "to", "", "return all records to this `TOPIC`")
 	cmd.Flags().StringArrayVar(&terms, "filter", nil, "choose dead letters by `KEY=VALUE`; may be repeated")
 	cmd.Flags().IntVar(&o.Rate, "rate", 0, "return at most `N` records a second (default no limit)")
+	cmd.Flags().IntVar(&o.BatchRecords, "batch-records", redrive.DefaultBatchRecords, "write up to `N` records in one batch; a member must finish a whole batch within its lock")
 	cmd.Flags().IntVar(&o.MaxHops, "max-hops", redrive.DefaultMaxHops, "skip records that were dead-lettered more than `N` times; 0 means no limit")
 	cmd.Flags().StringVar(&o.Group, "group", "",
 		"start afresh, with the position in this consumer `GROUP` (default a name made from the other flags)")
@@ -75,11 +80,13 @@ Exit status:
 		case err != nil:
 			return cli.Misused("%w", err)
 		case o.Topic == "":
-			return cli.Misused("--topic is missing (ackproxy dlq inspect lists the topics)")
+			return cli.Misused("--topic is missing (%s lists the topics)", suggestion(cmd, "inspect"))
 		case o.To == o.Topic:
 			return cli.Misused("--to: a topic cannot be redriven to itself")
 		case o.Rate < 0 || o.MaxHops < 0:
 			return cli.Misused("--rate and --max-hops must not be negative")
+		case o.BatchRecords < 1 || o.BatchRecords > redrive.MaxBatchRecords:
+			return cli.Misused("--batch-records: write 1 to %d", redrive.MaxBatchRecords)
 		}
 		at, err := flags.place(cmd)
 		if err != nil {
@@ -108,7 +115,7 @@ func runRedrive(cmd *cobra.Command, format cli.OutputFormat, o redrive.Options) 
 		printRedrive(cmd, r)
 	}
 	if err != nil {
-		return interrupted(err, ": run the command again to continue")
+		return interrupted(cmd, err, ": run the command again to continue")
 	}
 	if n := r.Skipped.Letters(); n > 0 {
 		return cli.Failed(fmt.Errorf("%d letters of %s were skipped (ackproxy dlq redrive -h says how to return them)", n, r.Topic))

@@ -1,0 +1,74 @@
+package dlq
+
+import (
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
+	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
+)
+
+// maxCommands is the number of rows for which the text output has a command. JSON has the filters of all.
+const maxCommands = 20
+
+// rowWithFilters is the JSON form of a row.
+type rowWithFilters struct {
+	redrive.Row
+	Filters []string `json:"filters"` // values of --filter that select the row in its dead-letter topic
+}
+
+// rowFields has the filter keys, other than template, by which rows differ.
+var rowFields = []struct {
+	key string
+	of  func(*redrive.Row) string
+}{
+	{"topic", func(r *redrive.Row) string { return r.Topic }},
+	{"group", func(r *redrive.Row) string { return r.Group }},
+	{"reason", func(r *redrive.Row) string { return r.Reason }},
+	{"payload", func(r *redrive.Row) string { return r.Payload }},
+}
+
+// filtersOf returns the filters that select the dead letters of a row: the user's own, the template, and what else tells
+// it from the other rows. No filter selects a mixed row.
+func (i *inspection) filtersOf(row *redrive.Row, all []redrive.Row) []string {
+	if row.Mixed {
+		return nil
+	}
+	filters, _ := i.cmd.Flags().GetStringArray("filter") // the flag exists
+	for _, field := range rowFields {
+		differs := func(other redrive.Row) bool {
+			return other.DLQ == row.DLQ && (other.Template == row.Template || other.Mixed) && field.of(&other) != field.of(row)
+		}
+		if slices.ContainsFunc(all, differs) {
+			filters = append(filters, suggest.Filter(field.key, field.of(row)))
+		}
+	}
+	if own := "template=" + row.Template; !slices.Contains(filters, own) {
+		filters = append(filters, own)
+	}
+	return filters
+}
+
+// printCommands prints for each row the command that comes next.
+func (i *inspection) printCommands(out io.Writer, rows []redrive.Row) {
+	fmt.Fprintln(out, "\nThese commands select the dead letters of each row. Without --dry-run, redrive returns them.")
+	for _, row := range rows[:min(len(rows), maxCommands)] {
+		if row.Mixed {
+			continue
+		}
+		args := []string{"--topic", row.DLQ}
+		for _, filter := range i.filtersOf(&row, rows) {
+			args = append(args, "--filter", filter)
+		}
+		command := suggestion(i.cmd, "redrive", append(args, "--dry-run")...)
+		if row.Where == redrive.InSpool { // they cannot be returned yet
+			command = suggestion(i.cmd, "inspect", slices.Concat(cli.GivenFlags(i.cmd, "spool"), args, []string{"--letters"})...)
+		}
+		fmt.Fprintf(out, "  %s\n", command)
+	}
+	if more := len(rows) - maxCommands; more > 0 {
+		fmt.Fprintf(out, "-o json has the filters of the other %d rows.\n", more)
+	}
+}

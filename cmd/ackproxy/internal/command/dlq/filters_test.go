@@ -1,0 +1,65 @@
+package dlq
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+)
+
+// Each row's command selects exactly its dead letters, whatever their groups and messages contain.
+func TestRowsByMessage(t *testing.T) {
+	broker := clitest.Cluster(t, kfake.SeedTopics(1, "orders", "dlq.orders"))
+	rows := []struct {
+		letters        int
+		group, message string
+	}{
+		{300, "billing", "cannot parse payment %d: unknown field vat_id"},
+		{70, "billing", "card declined"},
+		{9, "b*", "card declined"},
+		{8, "[a'; \x1b[2J\xff", "card declined"},
+		{7, "billing", "cannot parse payment %d"},
+		{6, "billing", "it's $(broken)\x1b[2J at\n[%d]"},
+	}
+	var records []*kgo.Record
+	for _, row := range rows {
+		for range row.letters {
+			l := letter.Letter{Group: row.group, Topic: "orders", TopicID: codec.UUID{1}, Offset: int64(len(records)), Reason: letter.ClientReject,
+				Message: strings.ReplaceAll(row.message, "%d", fmt.Sprint(len(records))), Payload: letter.Full, Time: time.Now(), Source: &policy.Record{}}
+			r := &kgo.Record{Topic: "dlq.orders", Value: []byte("v")}
+			for _, h := range l.Headers(letter.KIP1191) {
+				r.Headers = append(r.Headers, kgo.RecordHeader(h))
+			}
+			records = append(records, r)
+		}
+	}
+	client, _ := kgo.NewClient(kgo.SeedBrokers(broker))
+	defer client.Close()
+	if err := client.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+
+	reader := clitest.ConfigFile(t, fmt.Sprintf("audit: {sinks: [{type: kafka, topic: audit, cluster: {bootstrap: [%q]}}]}", broker))
+	r := clitest.InProcess(t, "dlq", "inspect", "-c", reader)
+	commands := clitest.Suggested(t, r.Out)
+	if len(commands) != len(rows) || !strings.Contains(r.Out, "cannot parse payment <*>: unknown field vat_id\n") || strings.Contains(r.Out, "\x1b") {
+		t.Fatalf("%+v", r)
+	}
+	for i, args := range commands {
+		if r := clitest.InProcess(t, args...); r.Status != 0 || !strings.Contains(r.Out, fmt.Sprintf(", %d would be redriven", rows[i].letters)) {
+			t.Errorf("%q: %+v", args, r)
+		}
+	}
+	r = clitest.InProcess(t, "dlq", "inspect", "--bootstrap", broker, "--letters")
+	if !strings.Contains(r.Out, "\tcannot parse payment 17: unknown field vat_id\n") || strings.Count(r.Out, "\n") != len(records) || strings.Contains(r.Out, "\x1b") {
+		t.Errorf("%+v", r)
+	}
+}

@@ -1,0 +1,56 @@
+// Package suggest writes command lines that a user can paste into a shell. Their words may come from clients, so they
+// can contain anything.
+package suggest
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+var plainWord = regexp.MustCompile(`^[\w@%+:,./-]+$`)
+
+// Command returns the command line of ackproxy with these arguments.
+func Command(args ...string) string {
+	words := []string{"ackproxy"}
+	for _, arg := range args {
+		words = append(words, quote(arg))
+	}
+	return strings.Join(words, " ")
+}
+
+func printable(r rune) bool { return r != utf8.RuneError && strconv.IsPrint(r) }
+
+// quote returns a text as one word for a shell.
+func quote(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	if utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	}
+	// Plain quotes would not keep a terminal from acting on control characters.
+	var escaped strings.Builder
+	for _, b := range []byte(text) {
+		fmt.Fprintf(&escaped, `\x%02x`, b)
+	}
+	return "$'" + escaped.String() + "'"
+}
+
+// Filter returns the value of --filter that selects the dead letters whose field has this text. Such filters are
+// patterns, so a character that cannot be printed becomes a question mark.
+func Filter(key, text string) string {
+	var pattern strings.Builder
+	for _, r := range text {
+		switch {
+		case !printable(r):
+			r = '?'
+		case strings.ContainsRune(`*?[\`, r):
+			pattern.WriteByte('\\')
+		}
+		pattern.WriteRune(r)
+	}
+	return key + "=" + pattern.String()
+}
