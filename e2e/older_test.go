@@ -19,6 +19,7 @@ func TestOlderBrokers(t *testing.T) {
 			}
 			matrix(t, cluster(t, v, 1), kinds, []string{client.Explicit, client.ExplicitSync})
 			t.Run("dead letters", func(t *testing.T) { clientsReject(t, cluster(t, v, 1), kinds) })
+			t.Run("lag", func(t *testing.T) { olderLag(t, cluster(t, v, 1)) })
 		})
 	}
 }

@@ -1,0 +1,151 @@
+// Package sharelag asks a cluster how far share groups have come, and how many records wait for them. Traffic does not
+// show that, so the audit log cannot tell.
+package sharelag
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Partition is what the broker says about a partition in one share group.
+type Partition struct {
+	Group string
+	Topic string
+	// TopicID has the form of the audit log. Compare it rather than the name, which another cluster may have, too.
+	TopicID   string
+	Partition int32
+	// Start is the start offset: all records before it are settled.
+	Start int64
+	// Lag is the number of offsets from Start on that are not settled, including those that members hold. It is nil if
+	// the broker does not know it, or is older than Kafka 4.2.
+	Lag *int64
+}
+
+// Read returns the partitions of groups, sorted by group, topic and number. It leaves out partitions without a start
+// offset, which no member has fetched from, and topics that the client may not describe.
+//
+// If some groups or partitions fail, Read returns all others together with the error. ctx should have a deadline,
+// because the client tries again while a coordinator is missing.
+func Read(ctx context.Context, client *kgo.Client, groups ...string) ([]Partition, error) {
+	if len(groups) == 0 {
+		return nil, nil
+	}
+	request := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
+	for _, group := range slices.Compact(slices.Sorted(slices.Values(groups))) {
+		// Without a list of topics, the broker describes all that the group has.
+		request.Groups = append(request.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: group})
+	}
+
+	var result answers
+	for _, shard := range client.RequestSharded(ctx, request) {
+		result.addShard(shard)
+	}
+	slices.SortFunc(result.partitions, func(a, b Partition) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return result.partitions, result.err()
+}
+
+// answers collects the answers of all coordinators.
+type answers struct {
+	partitions []Partition
+	failures   []error
+}
+
+func (a *answers) addShard(shard kgo.ResponseShard) {
+	if shard.Err != nil {
+		for _, group := range shard.Req.(*kmsg.DescribeShareGroupOffsetsRequest).Groups {
+			a.failGroup(group.GroupID, shard.Err)
+		}
+		return
+	}
+	for _, group := range shard.Resp.(*kmsg.DescribeShareGroupOffsetsResponse).Groups {
+		err := kerr.ErrorForCode(group.ErrorCode)
+		if err != nil {
+			a.failGroup(group.GroupID, err)
+			continue
+		}
+		for _, topic := range group.Topics {
+			a.addTopic(group.GroupID, topic)
+		}
+	}
+}
+
+func (a *answers) failGroup(group string, err error) {
+	switch {
+	case errors.Is(err, kerr.GroupIDNotFound): // it has no partitions
+	case errors.Is(err, kerr.GroupAuthorizationFailed):
+		a.failures = append(a.failures, fmt.Errorf("lag of group %q: %w (allow Describe on the group and its topics)", group, err))
+	default:
+		a.failures = append(a.failures, fmt.Errorf("lag of group %q: %w", group, err))
+	}
+}
+
+func (a *answers) addTopic(group string, topic kmsg.DescribeShareGroupOffsetsResponseGroupTopic) {
+	topicID := base64.RawURLEncoding.EncodeToString(topic.TopicID[:])
+	for _, answer := range topic.Partitions {
+		// With an error, the broker sends 0 as the start offset.
+		err := kerr.ErrorForCode(answer.ErrorCode)
+		if err != nil {
+			a.failures = append(a.failures, fmt.Errorf("lag of group %q in %s/%d: %w", group, topic.Topic, answer.Partition, err))
+			continue
+		}
+		if answer.StartOffset < 0 {
+			continue
+		}
+		partition := Partition{Group: group, Topic: topic.Topic, TopicID: topicID, Partition: answer.Partition, Start: answer.StartOffset}
+		if answer.Lag >= 0 {
+			partition.Lag = &answer.Lag
+		}
+		a.partitions = append(a.partitions, partition)
+	}
+}
+
+// err returns one failure, because a cluster that is down fails all groups alike. It is the same one in each call.
+func (a *answers) err() error {
+	if len(a.failures) == 0 {
+		return nil
+	}
+	first := slices.MinFunc(a.failures, func(a, b error) int { return cmp.Compare(a.Error(), b.Error()) })
+	if len(a.failures) == 1 {
+		return first
+	}
+	return fmt.Errorf("%w; %d more failed", first, len(a.failures)-1)
+}
+
+// Groups returns the sorted names of the share groups that the client may describe, including those without members.
+// If some brokers fail, it returns the groups of the others together with the error.
+func Groups(ctx context.Context, client *kgo.Client) ([]string, error) {
+	const shareType = "share"
+	request := kmsg.NewPtrListGroupsRequest()
+	request.TypesFilter = []string{shareType}
+
+	var names []string
+	var failure error
+	for _, shard := range client.RequestSharded(ctx, request) {
+		if shard.Err != nil {
+			failure = cmp.Or(failure, shard.Err)
+			continue
+		}
+		response := shard.Resp.(*kmsg.ListGroupsResponse)
+		failure = cmp.Or(failure, kerr.ErrorForCode(response.ErrorCode))
+		for _, group := range response.Groups {
+			if group.GroupType == shareType { // a broker without share groups ignores the filter
+				names = append(names, group.Group)
+			}
+		}
+	}
+	slices.Sort(names)
+	if failure != nil {
+		failure = fmt.Errorf("list the share groups: %w", failure)
+	}
+	return slices.Compact(names), failure
+}
