@@ -2,6 +2,7 @@ package story
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"unique"
 
@@ -104,7 +105,7 @@ func factOf(e *Event, offset int64) (fact, bool) {
 
 func newFact(k kind, e *Event, held event.Delivery, limit event.Limit) fact {
 	f := fact{kind: k, holder: unique.Make(Holder{e.Origin(), e.Actor.MemberID}), seq: e.Stream.Seq, at: e.At().UnixMicro(),
-		count: int16(held.Count), limit: int16(limit.DeliveryLimit)}
+		count: int16(min(held.Count, math.MaxInt16)), limit: int16(limit.DeliveryLimit)}
 	if e.Target.BrokerID != nil {
 		f.broker = *e.Target.BrokerID
 	}

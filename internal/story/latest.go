@@ -20,6 +20,7 @@ const (
 // It is a comparable value that never changes, so records with the same events can share one. The result does not
 // depend on the order of the events, and a repeated event returns an equal value.
 type Latest struct {
+	Since    int64 // time of the delivery, in microseconds, which Renews do not change; 0 if unknown
 	Until    int64 // end of the lock, in microseconds; 0 if unknown
 	Changed  int64 // time of the last event that counts, in microseconds
 	Count    int16 // delivery count; 0 if unknown
@@ -94,7 +95,7 @@ func essential(facts []*fact) []*fact {
 func (r *replay) latest() Latest {
 	l := Latest{state: Unknown, cause: LinesMissing}
 	if d, stray := r.standing(); d != nil {
-		l = Latest{Until: d.until, Changed: d.changed, Count: d.count, atLeast: d.count, limit: d.limit,
+		l = Latest{Since: d.acquired, Until: d.until, Changed: d.changed, Count: d.count, atLeast: d.count, limit: d.limit,
 			flags: d.flags &^ (atLimit | hasLetter), cause: d.cause, state: d.state, holder: d.holder}
 		if d.count == 0 {
 			l.atLeast = r.releases()

@@ -2,6 +2,7 @@ package story
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 )
@@ -25,20 +26,62 @@ func order(leases []*lease) (byClock bool) {
 		return false
 	}
 	byClock = len(streams) > 1
+	merging := newMerge(streams)
 	var previous *lease
 	for i := range leases {
-		next := nextStream(streams, previous)
-		if leases[i] = streams[next][0]; leases[i].count > 0 {
+		leases[i] = merging.next(previous)
+		if leases[i].count > 0 {
 			previous = leases[i]
 		}
-		if streams[next] = streams[next][1:]; len(streams[next]) == 0 {
-			streams = slices.Delete(streams, next, next+1)
-		}
-		for j := i; j > 0 && wasUnderWay(leases[j], leases[:j]); j-- {
+		for j := i; j > max(0, i-lookBack) && wasUnderWay(leases[j], leases[:j]); j-- {
 			leases[j-1], leases[j] = leases[j], leases[j-1]
 		}
 	}
 	return byClock
+}
+
+// merge takes deliveries from several streams, one at a time. It compares only streams that have begun, because a long
+// story can have thousands of them, one after the other.
+type merge struct {
+	active  [][]*lease // by the name of the stream, which breaks ties
+	pending [][]*lease // by their first delivery
+}
+
+func newMerge(streams [][]*lease) *merge {
+	slices.SortStableFunc(streams, func(a, b []*lease) int { return cmp.Compare(a[0].began, b[0].began) })
+	return &merge{pending: streams}
+}
+
+// next removes and returns the delivery that follows previous.
+func (m *merge) next(previous *lease) *lease {
+	m.activate()
+	i := nextStream(m.active, previous)
+	first := m.active[i][0]
+	m.active[i] = m.active[i][1:]
+	if len(m.active[i]) == 0 {
+		m.active = slices.Delete(m.active, i, i+1)
+	}
+	return first
+}
+
+// activate adds the streams whose first delivery may be the earliest by the clocks.
+func (m *merge) activate() {
+	earliest := int64(math.MaxInt64)
+	for _, stream := range m.active {
+		earliest = min(earliest, stream[0].began)
+	}
+	for len(m.pending) > 0 {
+		stream := m.pending[0]
+		earliest = min(earliest, stream[0].began)
+		if stream[0].began > earliest+MaxSkew.Microseconds() {
+			return
+		}
+		at, _ := slices.BinarySearchFunc(m.active, stream, func(a, b []*lease) int {
+			return cmp.Compare(a[0].holder.Value().Stream, b[0].holder.Value().Stream)
+		})
+		m.active = slices.Insert(m.active, at, stream)
+		m.pending = m.pending[1:]
+	}
 }
 
 // byStream returns the deliveries of each stream, in the order in which its proxy saw them.
@@ -132,7 +175,7 @@ func wasUnderWay(l *lease, before []*lease) bool {
 
 // hasCount reports whether one of the deliveries since the record was last settled has this count.
 func hasCount(leases []*lease, count int16) bool {
-	for _, l := range slices.Backward(leases) {
+	for _, l := range slices.Backward(recent(leases)) {
 		if l.state.Settled() {
 			return false
 		}

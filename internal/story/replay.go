@@ -16,6 +16,13 @@ type replay struct {
 // fewLeases is the number of leases up to which a search needs no index.
 const fewLeases = 32
 
+// lookBack is how many earlier deliveries a search considers, so that a story takes linear time. A record has at most
+// 25 deliveries until its group is reset, and no line or answer is that many deliveries late.
+const lookBack = 64
+
+// recent returns the leases that a search considers.
+func recent(leases []*lease) []*lease { return leases[max(0, len(leases)-lookBack):] }
+
 // run applies facts, which may be in any order, and puts the leases in the order of their delivery. visit, if it is not
 // nil, learns the lease of each fact that belongs to the story.
 func (r *replay) run(facts []*fact, visit func(f *fact, l *lease, late bool)) {
@@ -69,7 +76,7 @@ func (r *replay) find(f *fact) *lease {
 	if r.byHolder != nil {
 		candidates = r.byHolder[f.holder]
 	}
-	for _, l := range slices.Backward(candidates) {
+	for _, l := range slices.Backward(recent(candidates)) {
 		switch {
 		case l.holder != f.holder:
 		case f.count == 0 && l.state == Released && !f.is(notHeld) && f.is(noError|mayBeApplied):
@@ -86,7 +93,7 @@ func (r *replay) find(f *fact) *lease {
 
 // findForLetter returns the delivery that caused a dead letter, or else the latest. A later process may report it.
 func (r *replay) findForLetter(f *fact) (latest *lease) {
-	for _, l := range slices.Backward(r.leases) {
+	for _, l := range slices.Backward(recent(r.leases)) {
 		if l.holder.Value().Member == f.holder.Value().Member && (f.count == 0 || f.count == l.count) {
 			return l
 		}

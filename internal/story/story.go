@@ -3,7 +3,8 @@
 //
 // Each line becomes a fact about an offset (fact.go). Facts are sorted into deliveries (replay.go), each with a small
 // state machine (lease.go), and the deliveries are put in order (order.go). Latest is the result, which the live page
-// keeps for ranges of offsets. Tell adds the history of one offset.
+// keeps for ranges of offsets. Tell adds the history of one offset, and fold.go chooses the part of it that is worth
+// telling.
 package story
 
 import (
@@ -46,6 +47,10 @@ type Delivery struct {
 	Steps []Step        // what happened during the delivery
 	State State         // how it ended, without regard to the delivery limit and dead letters; empty if nothing proves it
 
+	Held     time.Duration // until the member ended the delivery or lost the record; 0 if it has not, or if that is unknown
+	Until    time.Time     // end of the lock, after all Renews; zero if unknown
+	Renewals int           // Renews that the broker has applied
+
 	Overtaken bool // the broker had made the next delivery before the member acknowledged this one
 }
 
@@ -59,6 +64,7 @@ type Step struct {
 	Letter  *event.DeadLetters // the dead letter that the event names, or nil
 	Late    bool               // whether the member no longer held the record
 	Expired bool               // whether the lease ended with its lock
+	Renewed bool               // whether an earlier Renew had extended the lock
 }
 
 // Began returns the time of the delivery, or else of the first event about it.
@@ -129,7 +135,7 @@ func (s *Story) replay(events map[fact]*Event) Latest {
 			told[l] = &Delivery{To: e, Lock: micros(max(0, f.until-f.acquired))}
 		}
 		if f.kind != kindAcquire {
-			told[l].Steps = append(told[l].Steps, newStep(e, s.Record.Offset, f, l, late))
+			told[l].addStep(newStep(e, s.Record.Offset, f, l, late), f, l)
 		}
 		s.Events = append(s.Events, e)
 		t := &e.Target // only some events have the name of the topic
@@ -140,6 +146,9 @@ func (s *Story) replay(events map[fact]*Event) Latest {
 		if d.Count, d.State, d.Overtaken = int(l.count), l.state, l.overtaken; l.acquired > 0 {
 			d.At = time.UnixMicro(l.acquired).UTC()
 		}
+		if l.until > 0 {
+			d.Until = time.UnixMicro(l.until).UTC()
+		}
 		s.Deliveries, s.Last = append(s.Deliveries, d), d
 	}
 	if l, _ := r.standing(); l != nil {
@@ -149,6 +158,19 @@ func (s *Story) replay(events map[fact]*Event) Latest {
 		s.Letter = events[*r.letter].DeadLetter(s.Record.Offset)
 	}
 	return r.latest()
+}
+
+// addStep adds the step of a fact that was just applied to the delivery's lease.
+func (d *Delivery) addStep(s Step, f *fact, l *lease) {
+	s.Renewed = d.Renewals > 0
+	d.Steps = append(d.Steps, s)
+	if f.kind == kindRenew && f.is(noError) && !s.Late {
+		d.Renewals++
+	}
+	ended := s.Late || l.state != Acquired
+	if ended && d.Held == 0 && f.kind != kindLetter {
+		d.Held = s.Held
+	}
 }
 
 func newStep(e *Event, offset int64, f *fact, l *lease, late bool) Step {
@@ -180,6 +202,7 @@ func (s *Story) end(latest *Latest, log *Log) {
 			s.Lacks = append(s.Lacks, gap)
 		}
 	}
+	s.Lacks = foldLacks(s.Lacks)
 }
 
 // overlaps reports whether a gap may hide events from before the last one of the story.

@@ -1,6 +1,7 @@
 package live
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,7 @@ import (
 // explainedHere is the answer for the live page: the output of "explain -o json", and the sentences of the text output.
 type explainedHere struct {
 	render.Explained
+	EventCount int            `json:"event_count"`
 	Says       string         `json:"says"` // the state in words
 	Deliveries []toldDelivery `json:"deliveries"`
 	Next       string         `json:"next"`
@@ -33,13 +35,24 @@ type toldDelivery struct {
 	Address   string            `json:"address"`
 	Member    *int              `json:"member,omitempty"` // number of the member on the page
 	Said      []render.Sentence `json:"said"`
+
+	Renewals int       `json:"renewals,omitempty"`
+	Until    time.Time `json:"until,omitzero"` // end of the lock, after all Renews
+	// Omitted is the number of deliveries that this entry sums up. If it is set, only At and Said are, too.
+	Omitted int `json:"omitted,omitempty"`
 }
 
-// explain answers with the story of one record in a group, made from recent events.
+// explain answers with the story of one record in a group, made from recent events. With events=none, the
+// answer has a bounded size.
 func (l *Live) explain(w http.ResponseWriter, r *http.Request) {
 	record, err := auditlog.ParseRecord(r.FormValue("topic") + "/" + r.FormValue("partition") + "/" + r.FormValue("offset"))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	events := cmp.Or(r.FormValue("events"), "all")
+	if events != "all" && events != "none" {
+		http.Error(w, "events: write all or none", http.StatusBadRequest)
 		return
 	}
 	stories, err := l.stories(r.Context(), record, r.FormValue("group"))
@@ -51,7 +64,8 @@ func (l *Live) explain(w http.ResponseWriter, r *http.Request) {
 	default:
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
-		_ = json.NewEncoder(w).Encode(l.explainHere(stories[len(stories)-1])) // if several topics had this name, the latest counts
+		latest := stories[len(stories)-1] // if several topics had this name, the latest counts
+		_ = json.NewEncoder(w).Encode(l.explainHere(latest, events == "all"))
 	}
 }
 
@@ -68,19 +82,35 @@ func (l *Live) stories(ctx context.Context, record auditlog.Record, group string
 	return found.Stories(group)
 }
 
-func (l *Live) explainHere(s *story.Story) explainedHere {
-	out := explainedHere{Explained: render.Explain(s), Says: render.Headline(s), Coverage: render.Coverage(s.Proxies), Next: render.Next(s), Missing: []string{}}
+func (l *Live) explainHere(s *story.Story, withEvents bool) explainedHere {
+	out := explainedHere{EventCount: len(s.Events), Says: render.Headline(s), Coverage: render.Coverage(s.Proxies), Next: render.Next(s), Missing: []string{}}
+	if withEvents {
+		out.Explained = render.Explain(s)
+	} else {
+		out.Explained = render.ExplainWithoutEvents(s)
+	}
 	for _, lack := range s.Lacks {
 		out.Missing = append(out.Missing, render.Lack(lack))
 	}
-	for _, d := range s.Deliveries {
-		a := &d.To.Actor
-		told := toldDelivery{Count: d.Count, At: d.Began(), LockMs: d.Lock.Milliseconds(), Client: d.To.Client(), Principal: a.Principal, Address: a.Address,
-			Member: l.Number(s.Record.Group, a.MemberID), Said: render.Steps(s, d), Proxy: d.To.Proxy.Instance}
-		if len(d.Steps) > 0 {
-			told.HeldMs = d.Steps[0].Held.Milliseconds()
+	for _, stretch := range s.FoldedDeliveries() {
+		if stretch.Omitted {
+			sum := render.OmittedDeliveries(stretch.Items)
+			out.Deliveries = append(out.Deliveries, toldDelivery{At: sum.At, Omitted: len(stretch.Items), Said: []render.Sentence{sum}})
+			continue
 		}
-		out.Deliveries = append(out.Deliveries, told)
+		for _, d := range stretch.Items {
+			out.Deliveries = append(out.Deliveries, l.tell(s, d))
+		}
 	}
 	return out
+}
+
+func (l *Live) tell(s *story.Story, d *story.Delivery) toldDelivery {
+	actor := &d.To.Actor
+	return toldDelivery{
+		Count: d.Count, At: d.Began(), Said: render.Steps(s, d),
+		LockMs: d.Lock.Milliseconds(), HeldMs: d.Held.Milliseconds(), Renewals: d.Renewals, Until: d.Until,
+		Client: d.To.Client(), Principal: actor.Principal, Address: actor.Address, Proxy: d.To.Proxy.Instance,
+		Member: l.Number(s.Record.Group, actor.MemberID),
+	}
 }

@@ -18,7 +18,7 @@ func moment(t time.Time) string { return t.Local().Format(time.DateTime) }
 type Explained struct {
 	Record story.Record      `json:"record"`
 	State  story.State       `json:"state"`
-	Events []json.RawMessage `json:"events"` // lines of the audit log
+	Events []json.RawMessage `json:"events,omitempty"` // lines of the audit log; a story has at least one
 	Lacks  []story.Lack      `json:"lacks"`
 
 	Proxies        []string           `json:"proxies"`                 // whose logs were read
@@ -28,10 +28,15 @@ type Explained struct {
 	OrderedByClock bool               `json:"ordered_by_clock,omitempty"`
 }
 
+// ExplainWithoutEvents returns the part of a story's JSON form that has a bounded size.
+func ExplainWithoutEvents(s *story.Story) Explained {
+	return Explained{Record: s.Record, State: s.State, Lacks: append([]story.Lack{}, s.Lacks...),
+		Proxies: s.Proxies, AssumedLimit: s.AssumedLimit, Cause: s.Cause.String(), DeadLetter: s.Letter, OrderedByClock: s.ByClock}
+}
+
 // Explain returns the JSON form of a story.
 func Explain(s *story.Story) Explained {
-	out := Explained{Record: s.Record, State: s.State, Lacks: append([]story.Lack{}, s.Lacks...),
-		Proxies: s.Proxies, AssumedLimit: s.AssumedLimit, Cause: s.Cause.String(), DeadLetter: s.Letter, OrderedByClock: s.ByClock}
+	out := ExplainWithoutEvents(s)
 	for _, e := range s.Events {
 		out.Events = append(out.Events, e.Line)
 	}

@@ -34,10 +34,39 @@ var why = map[string]string{
 func Steps(s *story.Story, d *story.Delivery) []Sentence {
 	all := []Sentence{}
 	t := teller{of: s, hear: func(s Sentence) { all = append(all, s) }}
-	for i := range d.Steps {
-		t.step(d, &d.Steps[i])
+	for _, e := range entriesOf(d) {
+		t.entry(e)
 	}
 	return all
+}
+
+// entry is what a story says at one time during a delivery: one step, or the sum of several that it omits.
+type entry struct {
+	delivery *story.Delivery
+	steps    []story.Step
+}
+
+// entriesOf returns a bounded number of entries for the steps of a delivery.
+func entriesOf(d *story.Delivery) []entry {
+	var entries []entry
+	for _, stretch := range d.FoldedSteps() {
+		if stretch.Omitted {
+			entries = append(entries, entry{d, stretch.Items})
+			continue
+		}
+		for i := range stretch.Items {
+			entries = append(entries, entry{d, stretch.Items[i : i+1]})
+		}
+	}
+	return entries
+}
+
+func (t *teller) entry(e entry) {
+	if len(e.steps) > 1 {
+		t.omittedSteps(e.steps)
+		return
+	}
+	t.step(e.delivery, &e.steps[0])
 }
 
 // step writes one event in a delivery.
@@ -92,12 +121,12 @@ func (t *teller) acknowledgement(d *story.Delivery, s *story.Step) {
 	t.verdict(s)
 }
 
-// heldFor describes how long the member held the record, compared with the lock.
+// heldFor describes how long the member held the record, compared with the lock unless that was renewed.
 func heldFor(d *story.Delivery, s *story.Step) string {
 	switch {
 	case s.Held <= 0:
 		return ""
-	case d.Lock > 0 && d.Lock != s.Held:
+	case d.Lock > 0 && d.Lock != s.Held && !s.Renewed:
 		return " after " + duration(s.Held) + " of " + duration(d.Lock)
 	}
 	return " after " + duration(s.Held)

@@ -138,12 +138,6 @@ func span(l story.Lack) string {
 
 // summary returns the story in one sentence.
 func summary(s *story.Story) string {
-	var to []string
-	for _, d := range s.Deliveries {
-		if name := term.Visible(d.To.Client()); !slices.Contains(to, name) {
-			to = append(to, name)
-		}
-	}
 	first, last := s.Events[0].At(), s.Events[len(s.Events)-1].At()
 	n := len(s.Deliveries)
 	times := fmt.Sprintf("Delivered %d times", n)
@@ -152,13 +146,7 @@ func summary(s *story.Story) string {
 	} else if n < 3 {
 		times = []string{"", "Delivered once", "Delivered twice"}[n]
 	}
-	if more := len(to) - 3; more > 0 {
-		to = append(to[:3], fmt.Sprintf("%d more", more))
-	}
-	text := times + ", to " + list(to)
-	if took := last.Sub(first); took > 0 {
-		text += ", within " + duration(took)
-	}
+	text := times + ", to " + recipients(s.Deliveries) + within(first, last)
 	if s.ByClock {
 		text += ". Delivery counts do not tell the order, so the clocks of the proxies were used"
 	}
@@ -176,25 +164,36 @@ func list(names []string) string {
 // timeline writes the deliveries in their order, each with its steps. A member can still acknowledge a record when the
 // next member already has it: such a step comes later, if the same clock shows that.
 func (t *teller) timeline(s *story.Story) {
-	type row struct {
-		delivery *story.Delivery
-		step     *story.Step
-	}
-	var waiting []row
-	for i, d := range s.Deliveries {
-		t.delivery(d)
-		for j := range d.Steps {
-			waiting = append(waiting, row{d, &d.Steps[j]})
+	var waiting []entry
+	for _, stretch := range s.FoldedDeliveries() {
+		if stretch.Omitted {
+			omitted := OmittedDeliveries(stretch.Items)
+			t.row(omitted.At, term.Bold, omitted.Lead, omitted.Rest)
+			continue
 		}
-		slices.SortStableFunc(waiting, func(a, b row) int { return a.step.At.Compare(b.step.At) })
-		for ; len(waiting) > 0; waiting = waiting[1:] {
-			if next := s.Deliveries[min(i+1, len(s.Deliveries)-1)]; next != d && next.To.Origin() == d.To.Origin() &&
-				next.Began().After(d.Began()) && waiting[0].step.At.After(next.Began()) {
-				break
+		for i, d := range stretch.Items {
+			t.delivery(d)
+			waiting = append(waiting, entriesOf(d)...)
+			slices.SortStableFunc(waiting, func(a, b entry) int { return a.steps[0].At.Compare(b.steps[0].At) })
+			var until time.Time
+			if i+1 < len(stretch.Items) {
+				next := stretch.Items[i+1]
+				if next.To.Origin() == d.To.Origin() && next.Began().After(d.Began()) {
+					until = next.Began()
+				}
 			}
-			t.step(waiting[0].delivery, waiting[0].step)
+			waiting = t.tellUntil(waiting, until)
 		}
 	}
+}
+
+// tellUntil writes the entries up to a time, or all if it is zero, and returns the others.
+func (t *teller) tellUntil(entries []entry, until time.Time) []entry {
+	for len(entries) > 0 && (until.IsZero() || !entries[0].steps[0].At.After(until)) {
+		t.entry(entries[0])
+		entries = entries[1:]
+	}
+	return entries
 }
 
 // delivery writes which member received the record.

@@ -1,0 +1,133 @@
+package render
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// frequencies counts texts, in the order in which they first occur.
+type frequencies struct {
+	texts  []string
+	counts map[string]int
+}
+
+func (f *frequencies) add(text string) {
+	if f.counts == nil {
+		f.counts = map[string]int{}
+	}
+	if f.counts[text] == 0 {
+		f.texts = append(f.texts, text)
+	}
+	f.counts[text]++
+}
+
+// String returns a list such as "12 released, 3 accepted".
+func (f *frequencies) String() string {
+	const maxTexts = 6
+	var parts []string
+	others := 0
+	for i, text := range f.texts {
+		if i < maxTexts {
+			parts = append(parts, fmt.Sprintf("%d %s", f.counts[text], text))
+		} else {
+			others += f.counts[text]
+		}
+	}
+	if others > 0 {
+		parts = append(parts, fmt.Sprintf("%d others", others))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// recipients names the first clients that received deliveries, and counts the others.
+func recipients(deliveries []*story.Delivery) string {
+	const maxNames = 3
+	var clients frequencies
+	for _, d := range deliveries {
+		clients.add(d.To.Client())
+	}
+	var names []string
+	for _, name := range clients.texts[:min(len(clients.texts), maxNames)] {
+		names = append(names, term.Visible(name))
+	}
+	if more := len(clients.texts) - maxNames; more > 0 {
+		names = append(names, fmt.Sprintf("%d more", more))
+	}
+	return list(names)
+}
+
+// deliveryEnds has the words for how a delivery ended.
+var deliveryEnds = map[story.State]string{
+	story.Accepted: "accepted",
+	story.Released: "released",
+	story.Lapsed:   "not acknowledged",
+	story.Rejected: "rejected",
+	story.Archived: "given up",
+	story.NoRecord: "reported as empty",
+}
+
+// OmittedDeliveries sums up deliveries that a story does not tell one by one.
+func OmittedDeliveries(deliveries []*story.Delivery) Sentence {
+	var ends frequencies
+	for _, d := range deliveries {
+		end, known := deliveryEnds[d.State]
+		if !known {
+			end = "with an unknown end"
+		}
+		ends.add(end)
+	}
+	first := deliveries[0].Began()
+	last := deliveries[len(deliveries)-1].Began()
+	return Sentence{
+		At:   first,
+		Lead: fmt.Sprintf("%d more deliveries", len(deliveries)),
+		Rest: " to " + recipients(deliveries) + within(first, last) + ": " + ends.String() + ".",
+	}
+}
+
+// omittedSteps sums up steps of one delivery that a story does not tell one by one.
+func (t *teller) omittedSteps(steps []story.Step) {
+	var kinds frequencies
+	for i := range steps {
+		kinds.add(stepName(&steps[i]))
+	}
+	first := &steps[0]
+	took := within(first.At, steps[len(steps)-1].At)
+	if len(kinds.texts) == 1 && kinds.texts[0] == event.AckRenew {
+		lead := fmt.Sprintf("%s asked for more time another %d times", term.Visible(first.Event.Client()), len(steps))
+		t.row(first.At, term.Plain, lead, took+". The broker reported no error.")
+		return
+	}
+	t.row(first.At, term.Plain, fmt.Sprintf("%d more events", len(steps)), took+": "+kinds.String()+".")
+}
+
+// stepName names a step in a few words. An acknowledgement that simply succeeded has only its type.
+func stepName(s *story.Step) string {
+	if s.Event.Type != event.TypeAck {
+		return words(strings.TrimPrefix(s.Event.Type, "share."))
+	}
+	name := term.Visible(s.Asked)
+	if s.Late {
+		name = "late " + name
+	}
+	if s.Sent != "" && s.Sent != s.Asked {
+		name += " sent as " + term.Visible(s.Sent)
+	}
+	if verdict := s.Event.Verdict.State; verdict != event.VerdictAccepted {
+		name += " (" + term.Visible(words(verdict)) + ")"
+	}
+	return name
+}
+
+// within says how long something took, after a comma. It is empty if that took no time.
+func within(first, last time.Time) string {
+	if !last.After(first) {
+		return ""
+	}
+	return ", within " + duration(last.Sub(first))
+}
