@@ -70,7 +70,7 @@ func TestLongNames(t *testing.T) {
 	}
 	ctx := browser(t, "http://"+g.Admin+"/")
 	until[bool](t, ctx, `!!document.querySelector('#story .to') && document.querySelector('#notes').textContent.includes('lock-expiry is armed')`)
-	for _, list := range []string{"#groups li li", "#legend li"} {
+	for _, list := range []string{"#member-rows tr", "#legend li"} {
 		shown := eval(t, ctx, chromedp.Evaluate[map[string]string](
 			`Object.fromEntries([...document.querySelectorAll('`+list+`')].map(e => [e.title, e.querySelector('[data-f=name]').textContent]))`))
 		if shown[clients[0]] == shown[clients[1]] || !strings.HasSuffix(shown[clients[2]], "#0-0") {

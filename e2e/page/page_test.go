@@ -141,6 +141,10 @@ func story(t *testing.T, ctx context.Context, program, address string) {
 		t.Logf("the page has\n%s\nand explain\n%s", shown, told)
 		shown = until[string](t, ctx, fmt.Sprintf(`%s !== %q && %[1]s`, raw, shown))
 	}
+	whole := eval(t, ctx, chromedp.Evaluate[int](`fetch(document.querySelector('#story details a').href).then(r => r.json()).then(s => s.events.length)`, chromedp.EvalAwaitPromise))
+	if whole < 2 {
+		t.Errorf("the download has %d events", whole)
+	}
 	said := eval(t, ctx, chromedp.Evaluate[[]string](`[...document.querySelectorAll('#story .state, #story li > p:not(.when, .to)')].map(p => p.textContent)`))
 	if len(said) < 3 {
 		t.Errorf("the page says too little: %q", said)
@@ -172,13 +176,14 @@ func command(t *testing.T, ctx context.Context) {
 	}
 }
 
-// value normalises JSON, so that equal values have equal text.
+// value normalises the JSON of a story, so that equal values have equal text. The page does not load the events.
 func value(t *testing.T, text string) string {
 	t.Helper()
-	var v any
+	var v map[string]any
 	if err := json.Unmarshal([]byte(text), &v); err != nil {
 		t.Fatal(err)
 	}
+	delete(v, "events")
 	b, _ := json.Marshal(v)
 	return string(b)
 }

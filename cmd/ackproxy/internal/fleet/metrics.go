@@ -1,6 +1,10 @@
 package fleet
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"strconv"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
 
 func describe(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("ackproxy_fleet_"+name, help+" Only from ackproxy live.", labels, nil)
@@ -12,10 +16,19 @@ var (
 	recordsDesc  = describe("records_total", "Records of the audit topic that were read, or skipped as foreign, newer or conflict.", "result")
 	lagDesc      = describe("lag_records", "Records of the audit topic that are not read yet.")
 	upDesc       = describe("topic_up", "1 while the audit topic can be read.")
+
+	shareLagDesc = describe("share_lag_records", "Records of a partition that a share group has not settled, including those that members hold. Absent while that is unknown.",
+		"group", "topic", "partition")
+	startDesc = describe("share_start_offset", "Start offset of a share group in a partition: all records before it are settled. Absent while that is unknown.",
+		"group", "topic", "partition")
 )
 
 // Describe implements prometheus.Collector.
-func (p *Page) Describe(out chan<- *prometheus.Desc) { prometheus.DescribeByCollect(p, out) }
+func (p *Page) Describe(out chan<- *prometheus.Desc) {
+	for _, desc := range []*prometheus.Desc{proxiesDesc, orphanedDesc, recordsDesc, lagDesc, upDesc, shareLagDesc, startDesc} {
+		out <- desc
+	}
+}
 
 // Collect implements prometheus.Collector.
 func (p *Page) Collect(out chan<- prometheus.Metric) {
@@ -31,6 +44,13 @@ func (p *Page) Collect(out chan<- prometheus.Metric) {
 	gauge(orphanedDesc, s.orphaned)
 	gauge(lagDesc, s.Lag)
 	gauge(upDesc, up)
+	for _, share := range p.lag.partitions() {
+		labels := []string{share.Group, share.Topic, strconv.Itoa(int(share.Partition))}
+		gauge(startDesc, share.Start, labels...)
+		if share.Lag != nil {
+			gauge(shareLagDesc, *share.Lag, labels...)
+		}
+	}
 	for result, n := range map[string]int64{"read": s.lines, "foreign": s.Foreign, "newer": s.Newer, "conflict": s.Conflicts} {
 		out <- prometheus.MustNewConstMetric(recordsDesc, prometheus.CounterValue, float64(n), result)
 	}

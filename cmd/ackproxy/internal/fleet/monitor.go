@@ -34,6 +34,7 @@ type monitor struct {
 	lines  int64
 	status kafkalog.Status
 	swept  time.Time
+	beats  bool // a heartbeat of any proxy was seen, so the index can be read
 }
 
 // run is one run of a proxy.
@@ -77,11 +78,38 @@ func (m *monitor) heartbeat(e audittopic.Entry, stored time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.skew = time.Until(stored)
+	m.beats = true
 	r := m.run(e.Stream)
 	r.heard, r.groups, r.beats, r.stopped = stored, e.Groups, true, r.stopped || e.Stopped
 	if e.Replaces != "" {
 		m.run(e.Replaces).crashed = true
 	}
+}
+
+// isGone reports whether the proxy that wrote a stream has ended or fallen silent. heard is the time of a line of it.
+func (m *monitor) isGone(stream string, heard time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r := m.runs[stream]
+	if r != nil && (r.stopped || r.crashed) {
+		return true
+	}
+	if r != nil && r.beats { // otherwise it ended before the oldest heartbeat that was read, or has just begun
+		heard = r.heard
+	}
+	return m.status.Connected && m.beats && m.now().Sub(heard) > audittopic.SilentAfter
+}
+
+// groups returns the sorted groups that the proxies name in their heartbeats.
+func (m *monitor) groups() []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var all []string
+	for _, r := range m.runs {
+		all = append(all, r.groups...)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 func (m *monitor) setStatus(s kafkalog.Status) {

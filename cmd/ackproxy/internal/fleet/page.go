@@ -26,6 +26,7 @@ type Page struct {
 	topic   *kafkalog.Topic
 	live    *live.Live
 	monitor *monitor
+	lag     lagWatcher
 }
 
 // NewPage returns the page for a topic. It shows nothing before Run is called.
@@ -43,6 +44,7 @@ func NewPage(topic *kafkalog.Topic, warn auditlog.Warn) *Page {
 			return Stories(ctx, topic, record, group, quiet)
 		},
 		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event,
+		ProxyGone: p.monitor.isGone, Lag: p.lag.lag,
 		Sink: sinkPrefix, Lacks: func() []story.Lack { return p.monitor.summary().lacks },
 	})
 	return p

@@ -29,7 +29,7 @@ func (m *model) apply(w *window, e *story.Event, by *member, next transition, fi
 			}
 			if expired := int64(d.Expiries-old.Expiries) * old.records(); expired > 0 && !(forgotten && e.Type == event.TypeAck) {
 				w.recent.at(e.At()).Lapsed += expired
-				m.count(w, e, lapsed, expired)
+				m.count(w, e, by, lapsed, expired)
 			}
 			if forgotten { // a late line must not bring a settled record back
 				return old.delivery
@@ -65,7 +65,7 @@ func (m *model) acquire(w *window, e *story.Event, by *member) {
 		}
 		if n += m.apply(w, e, by, story.Latest.Acquire, int64(r.First), int64(r.Last)); r.Count > 1 {
 			w.recent.at(e.At()).Again += n
-			m.count(w, e, again, n)
+			m.count(w, e, by, again, n)
 		}
 	}
 }
@@ -86,11 +86,12 @@ func (m *model) deadLetter(w *window, e *story.Event, by *member) {
 
 // ack applies an acknowledgement to a window. Between two boundaries of its ranges, all offsets are treated alike.
 func (m *model) ack(w *window, e *story.Event, by *member) {
+	w.lock = cmp.Or(int64(e.Ack.LockTimeoutMs), w.lock) // the delivery of a renewed record may be long ago
 	m.notes.ack(e, w)
 	cuts := cutsOf(e)
 	for i := 0; i+1 < len(cuts); i++ {
 		if asked, _ := e.Ack.Types(cuts[i]); asked != "" {
-			m.answered(w, e, asked, m.apply(w, e, by, story.Latest.Acknowledge, cuts[i], cuts[i+1]-1))
+			m.answered(w, e, by, asked, m.apply(w, e, by, story.Latest.Acknowledge, cuts[i], cuts[i+1]-1))
 		}
 	}
 }
@@ -121,13 +122,13 @@ func cutsOf(e *story.Event) (cuts []int64) {
 }
 
 // answered counts acknowledged records.
-func (m *model) answered(w *window, e *story.Event, asked string, records int64) {
+func (m *model) answered(w *window, e *story.Event, by *member, asked string, records int64) {
 	what, known := map[string]int{"accept": accept, "release": release, "reject": reject}[asked]
 	switch {
 	case e.Verdict.State == event.VerdictRefused:
 		w.recent.at(e.At()).Refused += records
-		m.count(w, e, refused, records)
+		m.count(w, e, by, refused, records)
 	case e.Verdict.State == event.VerdictAccepted && known:
-		m.count(w, e, what, records)
+		m.count(w, e, by, what, records)
 	}
 }

@@ -39,6 +39,11 @@ type Config struct {
 	Sink string
 	// Lacks returns gaps that no line reports, such as those of silent proxies. It is called like Notes, and may be nil.
 	Lacks func() []story.Lack
+	// ProxyGone reports whether the proxy that wrote a stream has ended or fallen silent. heard is the time of a line of
+	// the stream. It may be nil.
+	ProxyGone func(stream string, heard time.Time) bool
+	// Lag returns the lag of a share partition, or nil if that is not known. It may be nil.
+	Lag func(group, topicID string, partition int32) *int64
 	// OnEvent sees each event that the model reads, and must not keep it. It may be nil.
 	OnEvent func(*story.Event)
 }
@@ -88,6 +93,8 @@ func (l *Live) enter() *feed {
 		ctx, stop := context.WithCancel(context.Background())
 		l.now = &feed{model: newModel(), caught: make(chan struct{}), over: make(chan struct{}), stop: stop, behindSince: time.Now()}
 		l.now.model.sink = l.cfg.Sink
+		l.now.model.proxyGone = l.cfg.ProxyGone
+		l.now.model.lag = l.cfg.Lag
 		go l.follow(ctx, l.now, l.cfg.Open(ctx))
 	}
 	if l.now.expiry != nil {

@@ -3,6 +3,7 @@ package live
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
@@ -39,6 +40,10 @@ type model struct {
 	chaos map[string]Note                     // armed scenarios by stream
 	proxy string                              // of the first member
 	fleet bool                                // members have different proxies
+
+	ended     *simplelru.LRU[string, struct{}]                    // streams whose proxy has stopped or crashed
+	proxyGone func(stream string, heard time.Time) bool           // see Config.ProxyGone
+	lag       func(group, topicID string, partition int32) *int64 // see Config.Lag
 }
 
 // windowKey identifies a share partition. A re-created topic has a new id.
@@ -53,15 +58,17 @@ type memberKey struct{ group, id string }
 type member struct {
 	n                 int // unique number, which decides the letter and the colour on the page
 	group, id, client string
-	proxy             string
+	proxy, stream     string
 	gone              bool  // the member has left, and no event came since
 	heard             int64 // time of its latest event, in microseconds
+	rates             memberRates
 	holding
 }
 
 // holding describes the records that a member holds, at the time of the last survey.
 type holding struct {
 	held  int64
+	since int64 // when it received its oldest record, in microseconds; 0 if that is not known
 	first int64 // when the first lock expires, in microseconds; 0 if the member holds nothing
 	lock  int64 // duration of that lock, in milliseconds
 	in    *window
@@ -74,6 +81,7 @@ func newModel() *model {
 	m.windows, _ = simplelru.NewLRU(maxWindows, func(_ windowKey, w *window) { m.size -= w.size })
 	m.facts, _ = simplelru.NewLRU[string, *groupFacts](maxWindows, nil)
 	m.members, _ = simplelru.NewLRU[memberKey, *member](maxMembers, nil)
+	m.ended, _ = simplelru.NewLRU[string, struct{}](maxStreams, nil)
 	return m
 }
 
@@ -131,7 +139,7 @@ func (m *model) window(e *story.Event) *window {
 		return nil
 	}
 	if !ok {
-		w = &window{group: t.Group, partition: t.Partition}
+		w = &window{group: t.Group, topicID: t.TopicID, partition: t.Partition}
 		w.facts, w.streams = m.factsOf(t)
 	}
 	m.windows.Add(key, w) // marks it as the newest
@@ -159,6 +167,7 @@ func (m *model) member(e *story.Event) *member {
 	}
 	by.proxy, m.proxy = e.Proxy.Instance, cmp.Or(m.proxy, e.Proxy.Instance)
 	m.fleet = m.fleet || by.proxy != m.proxy
+	by.stream = e.Origin()
 	by.heard = e.At().UnixMicro()
 	by.gone = e.Request.ClosesSession || e.Type != "share.acquire" && by.gone || e.Lease.Reason == "connection_closed" || e.Lease.Reason == "session_closed"
 	return by
@@ -169,8 +178,9 @@ func ranged(first, last int64) bool {
 	return 0 <= first && first <= last && last <= maxOffset && last-first < maxRange
 }
 
-// count counts records of a window.
-func (m *model) count(w *window, e *story.Event, what int, records int64) {
+// count counts records of a window and a member.
+func (m *model) count(w *window, e *story.Event, by *member, what int, records int64) {
+	by.rates.add(e.At(), what, records)
 	group, ok := m.groups.Get(w.group)
 	if !ok {
 		group = newRates()

@@ -62,6 +62,14 @@ func (m *model) control(e *story.Event) {
 	if gap, ok := story.Reported(e, m.sink); ok {
 		m.addGap(gap)
 	}
+	if c.Kind == event.KindStop {
+		m.ended.Add(e.Stream.ID, struct{}{})
+	}
+	for _, before := range c.Previous {
+		if before.Ended == event.CutOff {
+			m.ended.Add(before.Stream, struct{}{})
+		}
+	}
 	switch c.Kind {
 	case event.KindGap, event.KindMissed:
 		m.notes.add(Note{Kind: "audit_gap", Lost: c.LostEvents(), Reason: cmp.Or(c.Reason, c.Sink, c.Kind), Groups: c.Groups, Proxy: m.named(e.Proxy.Instance)}, e.At())

@@ -3,7 +3,6 @@ package live
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/story"
@@ -13,37 +12,9 @@ import (
 type survey struct {
 	at     time.Time
 	late   int // windows with a lock that is about to expire
-	groups groupsView
+	groups []groupView
 	locks  []Note // locks that are about to expire
 }
-
-type groupsView struct {
-	Total   int         `json:"total"`
-	Members int         `json:"members"`
-	Rows    []groupView `json:"rows"`
-}
-
-type groupView struct {
-	Group   string       `json:"group"`
-	Members int          `json:"members"`
-	Held    int64        `json:"held"`
-	Worst   []memberView `json:"worst"`
-	first   int64
-}
-
-type memberView struct {
-	N      int    `json:"n"`
-	Client string `json:"client_id"`
-	Proxy  string `json:"proxy,omitempty"` // if there are several
-	Held   int64  `json:"held"`
-	Oldest int64  `json:"oldest_ms"`
-	Late   bool   `json:"late"`
-}
-
-const (
-	groupRows  = 8
-	memberRows = 3
-)
 
 // surveyed returns the survey of the current second.
 func (m *model) surveyed(now time.Time) *survey {
@@ -67,6 +38,7 @@ func (m *model) surveyed(now time.Time) *survey {
 // look updates which members hold records of a window, and since when.
 func (m *model) look(w *window) {
 	w.ends = 0
+	w.since = 0
 	in := m.scope(w)
 	for i := range w.runs {
 		r := &w.runs[i]
@@ -74,6 +46,8 @@ func (m *model) look(w *window) {
 			continue
 		}
 		r.to.held += r.records()
+		r.to.since = earliest(r.to.since, r.Since)
+		w.since = earliest(w.since, r.Since)
 		if r.Until == 0 {
 			continue
 		}
@@ -86,6 +60,14 @@ func (m *model) look(w *window) {
 	}
 }
 
+// earliest returns the earlier of two times, of which 0 means none.
+func earliest(a, b int64) int64 {
+	if a == 0 || b == 0 {
+		return max(a, b)
+	}
+	return min(a, b)
+}
+
 // lateLock reports whether four fifths of a lock have passed.
 func lateLock(ends, lock int64, now time.Time) bool {
 	return ends > 0 && ends/1000-now.UnixMilli() < lock/5
@@ -93,12 +75,9 @@ func lateLock(ends, lock int64, now time.Time) bool {
 
 // people summarises members and groups.
 func (m *model) people(members []*member, now time.Time) {
-	groups := map[string][]*member{}
+	members = slices.DeleteFunc(members, func(by *member) bool { return !m.isPresent(by, now) })
+	m.survey.groups = m.groupViews(members, now)
 	for _, by := range members {
-		if by.held > 0 || !by.gone && now.UnixMicro()-by.heard < remembered.Microseconds() {
-			groups[by.group] = append(groups[by.group], by)
-			m.survey.groups.Members++
-		}
 		if lateLock(by.first, by.lock, now) {
 			partition, offset := by.in.partition, by.at
 			m.survey.locks = append(m.survey.locks, Note{Kind: "lock_ending", Client: by.client, Records: by.held, Until: by.first / 1000,
@@ -106,46 +85,4 @@ func (m *model) people(members []*member, now time.Time) {
 		}
 	}
 	slices.SortFunc(m.survey.locks, func(a, b Note) int { return cmp.Compare(a.Until, b.Until) })
-	v := &m.survey.groups
-	v.Total, v.Rows = len(groups), make([]groupView, 0, len(groups))
-	for name, of := range groups {
-		v.Rows = append(v.Rows, m.groupOf(name, of, now))
-	}
-	if len(v.Rows) > groupRows { // keep those with the oldest locks
-		slices.SortFunc(v.Rows, func(a, b groupView) int {
-			return cmp.Or(compareLocks(a.first, b.first), strings.Compare(a.Group, b.Group))
-		})
-		v.Rows = v.Rows[:groupRows]
-	}
-	slices.SortFunc(v.Rows, func(a, b groupView) int { return strings.Compare(a.Group, b.Group) })
-}
-
-func (m *model) groupOf(name string, of []*member, now time.Time) groupView {
-	g := groupView{Group: name, Members: len(of)}
-	byN := func(a, b *member) int { return cmp.Compare(a.n, b.n) }
-	if len(of) > memberRows {
-		slices.SortFunc(of, func(a, b *member) int { return cmp.Or(compareLocks(a.first, b.first), byN(a, b)) })
-	} else {
-		slices.SortFunc(of, byN)
-	}
-	for i, by := range of {
-		g.Held += by.held
-		if by.first > 0 && (g.first == 0 || by.first < g.first) {
-			g.first = by.first
-		}
-		if i >= memberRows {
-			continue
-		}
-		v := memberView{N: by.n, Client: by.client, Proxy: m.named(by.proxy), Held: by.held, Late: lateLock(by.first, by.lock, now)}
-		if by.first > 0 {
-			v.Oldest = max(0, by.lock-(by.first/1000-now.UnixMilli()))
-		}
-		g.Worst = append(g.Worst, v)
-	}
-	return g
-}
-
-// compareLocks sorts by the end of the lock. Members without a lock come last.
-func compareLocks(a, b int64) int {
-	return cmp.Compare(uint64(a)-1, uint64(b)-1)
 }

@@ -51,15 +51,19 @@ type windowView struct {
 	Refused   int64          `json:"refused"`
 	Again     int64          `json:"again"`
 	Members   map[int]string `json:"members"`
+	Proxies   map[int]string `json:"proxies,omitempty"` // of the members, if there are several
+	Lag       *int64         `json:"lag,omitempty"`
 	Runs      runsView       `json:"runs"`
 }
 
 // runsView encodes runs as short arrays: first offset, last offset, state, delivery count. Held runs also have the
 // number of the member and the end of the lock. Others may have two zeros there, followed by the assumed delivery limit
-// and by whether the dead letter lacks its payload.
+// and by whether the dead letter lacks its payload. If a held run's lock does not have the usual duration, as after a
+// Renew, the time of its delivery comes last, at index 8.
 type runsView struct {
 	runs []run
 	in   *story.Scope
+	lock int64 // usual duration of a lock, in milliseconds
 }
 
 // MarshalJSON implements json.Marshaler.
@@ -85,6 +89,9 @@ func (v runsView) MarshalJSON() ([]byte, error) {
 		if state == "acquired" {
 			b = append(strconv.AppendInt(append(b, ','), int64(r.to.n), 10), ',')
 			b = strconv.AppendInt(b, r.Until/1000, 10)
+			if r.Since > 0 && (r.Until-r.Since)/1000 != v.lock {
+				b = fmt.Appendf(b, ",0,false,%d", r.Since/1000)
+			}
 		} else if result.AssumedLimit > 0 || r.LacksPayload() {
 			b = fmt.Appendf(b, ",0,0,%d,%t", result.AssumedLimit, r.LacksPayload())
 		}
@@ -103,12 +110,18 @@ func (m *model) windowView(w *window, now time.Time) windowView {
 	start, end := w.bounds(in)
 	sum := w.recent.sum(now)
 	v := windowView{ID: w.id, Group: w.group, Topic: w.topic, Partition: w.partition, Start: start, End: end, Lock: w.lock,
-		Lapsed: sum.Lapsed, Refused: sum.Refused, Again: sum.Again, Members: map[int]string{}, Runs: runsView{w.runs, in}}
+		Lapsed: sum.Lapsed, Refused: sum.Refused, Again: sum.Again, Members: map[int]string{}, Proxies: map[int]string{}, Runs: runsView{w.runs, in, w.lock}}
+	if m.lag != nil {
+		v.Lag = m.lag(w.group, w.topicID, w.partition)
+	}
 	for i := range w.runs {
 		r := &w.runs[i]
 		switch state := r.Result(in).State; {
 		case state == story.Acquired:
 			v.Members[r.to.n] = r.to.client
+			if m.fleet {
+				v.Proxies[r.to.n] = r.to.proxy
+			}
 			v.InFlight += r.records()
 		case state.Waiting():
 			v.InFlight += r.records()
@@ -172,7 +185,7 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 	}
 	notes := slices.Concat(s.locks[:min(2, len(s.locks))], given, m.notes.latest(now))
 	for name, part := range map[string]any{
-		"proxy": cfg.About(), "windows": rows, "groups": s.groups, "attention": append([]Note{}, notes...), "rates": m.ratesView(v.filter, now),
+		"proxy": cfg.About(), "windows": rows, "groups": s.groupsFor(v.filter), "attention": append([]Note{}, notes...), "rates": m.ratesView(v.filter, now),
 	} {
 		if err := v.part(parts, name, part); err != nil {
 			return err
@@ -252,7 +265,7 @@ func (w *window) matches(text string, in *story.Scope) bool {
 		return true
 	}
 	return slices.ContainsFunc(w.runs, func(r run) bool {
-		return r.Result(in).State == story.Acquired && (strings.Contains(strings.ToLower(r.to.client), text) || strings.EqualFold(r.to.proxy, text))
+		return r.Result(in).State == story.Acquired && namesMember(text, r.to.client, r.to.proxy, r.to.id)
 	})
 }
 
@@ -262,9 +275,13 @@ func (w *window) score(by string, now time.Time) float64 {
 	if w.ends > 0 && w.lock > 0 {
 		used = 1 - float64(w.ends/1000-now.UnixMilli())/float64(w.lock)
 	}
+	age := int64(0) // of the oldest held record, in milliseconds
+	if w.since > 0 {
+		age = now.UnixMilli() - w.since/1000
+	}
 	switch by {
 	case "oldest":
-		return used
+		return float64(age)
 	case "lapsed":
 		return float64(sum.Lapsed)
 	case "refused":
@@ -275,6 +292,9 @@ func (w *window) score(by string, now time.Time) float64 {
 	score := used + min(float64(sum.Lapsed), 9)/3 + float64(sum.Refused)/50 + float64(sum.Again)/1000
 	if used > 0.7 {
 		score += 5
+	}
+	if w.lock > 0 && age > w.lock { // the record was renewed, and may block the partition
+		score += min(float64(age)/float64(w.lock), 10)
 	}
 	return score
 }

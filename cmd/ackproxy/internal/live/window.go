@@ -31,6 +31,7 @@ func (r *run) records() int64 { return r.last - r.first + 1 }
 type window struct {
 	id           string
 	group, topic string
+	topicID      string
 	partition    int32
 	runs         []run // ascending, without overlaps
 	lock         int64 // lock duration in milliseconds
@@ -42,6 +43,7 @@ type window struct {
 	facts        *groupFacts
 	streams      map[string]bool // that have served the group with the topic
 	ends         int64           // when the first lock expires, in microseconds, at the time of the last survey; 0 if nothing is held
+	since        int64           // when the oldest held record was delivered, likewise
 }
 
 // edit calls change for each run between two offsets. change returns the new delivery. Unknown offsets come with the

@@ -8,9 +8,11 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
@@ -24,7 +26,11 @@ func New() *cobra.Command {
 		Use:   "live --from kafka://HOST:PORT/TOPIC",
 		Short: "Serve the live page for a fleet of proxies",
 		Long: `Serve the live page for all proxies that write to an audit topic. Its /metrics show what no proxy
-can report itself: that it fell silent, and that a record's last delivery died with it.
+can report itself: the findings of "ackproxy report", the lag of share groups, that a proxy fell
+silent, and that a record's last delivery died with it.
+
+The lag comes from the cluster that has the share groups: that of --upstream, or else of
+upstream.bootstrap, or else of --from. The login needs Describe on the groups and their topics.
 
 ` + cli.FromHelp + `
 
@@ -36,12 +42,15 @@ Exit status:
   1  the address is in use, or the topic can no longer be read
   2  the command line or the configuration is wrong`,
 		Example: `  ackproxy live --from kafka://localhost:9092/ackproxy.audit
-  ackproxy live --from kafka:ackproxy.audit -c reader.yaml --admin 127.0.0.1:8080`,
+  ackproxy live --from kafka:ackproxy.audit -c reader.yaml --admin 127.0.0.1:8080
+  ackproxy live --from kafka://audit-kafka:9092/ackproxy.audit --upstream kafka:9092`,
 		Args: cobra.NoArgs,
 	}
 	from := cli.AddFromFlags(cmd)
 	from.Serves = true
 	cmd.Flags().String("admin", "", "serve the page, metrics and health checks at `ADDR` (default "+cli.DefaultAdmin+")")
+	cmd.Flags().String("upstream", "", "ask the brokers `ADDR,ADDR` for the lag; else upstream.bootstrap, or those of --from")
+	sourceFile := cmd.Flags().String("source", "", "YAML `FILE` with bootstrap, tls and sasl for the lag, if -c has no login for its cluster")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if from.URL == "" {
 			return cli.Misused("--from is missing (write --from kafka://HOST:PORT/TOPIC; a single proxy serves its page on its admin port)")
@@ -54,17 +63,42 @@ Exit status:
 		if c.Admin.Listen == config.AdminNone {
 			return cli.Misused("admin.listen is none, but the page needs an address (write --admin %s)", cli.DefaultAdmin)
 		}
+		source, err := openSource(cmd, from, *sourceFile)
+		if err != nil {
+			return err
+		}
+		defer source.Close()
 		ln, err := net.Listen("tcp", string(c.Admin.Listen))
 		if err != nil {
 			return cli.Failed(fmt.Errorf("%w (choose another address with --admin)", err))
 		}
 		ctx, stop := signal.NotifyContext(cli.ContextOf(cmd), os.Interrupt, syscall.SIGTERM)
-		defer stop()
 		cmd.PrintErrf("the page for %s is at http://%s/\n", topic.Name, ln.Addr())
 		page := fleet.NewPage(topic, cli.Warn(cmd))
+		var watching sync.WaitGroup
+		defer watching.Wait()
+		defer stop()
+		watching.Go(func() { page.WatchLag(ctx, source, cli.Warn(cmd)) })
 		return cli.ReadFailed(serve(ctx, page, app.NewHTTPServer(ln, page.Handler(c.Admin.ReadableFrom == config.Anywhere))))
 	}
 	return cmd
+}
+
+// openSource returns a client for the cluster that has the share groups. The caller must close it.
+func openSource(cmd *cobra.Command, from *cli.From, file string) (*kgo.Client, error) {
+	cluster, err := from.SourceCluster(cmd, file)
+	if err != nil {
+		return nil, err
+	}
+	options, err := cluster.Options("ackproxy-reader")
+	if err != nil {
+		return nil, cli.Misused("the cluster for the lag: %w", err)
+	}
+	client, err := kgo.NewClient(options...)
+	if err != nil {
+		return nil, cli.Misused("the cluster for the lag: %w", err)
+	}
+	return client, nil
 }
 
 func serve(ctx context.Context, page *fleet.Page, server *app.AdminServer) error {

@@ -1,0 +1,195 @@
+package live
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Limits of one viewer's list. Brokers allow 1,000 members in a group. The search field reaches those beyond.
+const (
+	maxGroupRows  = 50
+	maxMemberRows = 2000
+)
+
+// A member's rates are those of the last minute, in steps of ten seconds.
+const (
+	memberStep  = 10 * time.Second
+	memberSteps = 6
+)
+
+// memberRates counts what a member did with its records, in the current step and those before it.
+type memberRates struct {
+	first time.Time // of the first count
+	steps [memberSteps + 1]struct {
+		number int64 // since 1970
+		counts [counted]int32
+	}
+}
+
+func (r *memberRates) add(at time.Time, what int, records int64) {
+	if r.first.IsZero() {
+		r.first = at
+	}
+	number := at.UnixNano() / int64(memberStep)
+	if number < 0 {
+		return
+	}
+	step := &r.steps[number%int64(len(r.steps))]
+	if number < step.number {
+		return
+	}
+	if number > step.number {
+		step.number = number
+		clear(step.counts[:])
+	}
+	step.counts[what] += int32(records)
+}
+
+// perSecond returns the rates that are not 0, by name.
+func (r *memberRates) perSecond(now time.Time) map[string]float64 {
+	oldest := now.UnixNano()/int64(memberStep) - memberSteps
+	period := now.Sub(time.Unix(0, oldest*int64(memberStep)))
+	period = max(memberStep, min(period, now.Sub(r.first)))
+
+	var sums [counted]int64
+	for _, step := range r.steps {
+		if step.number < oldest {
+			continue
+		}
+		for what, records := range step.counts {
+			sums[what] += int64(records)
+		}
+	}
+	rates := map[string]float64{}
+	for what, records := range sums {
+		if records > 0 {
+			rates[countedNames[what]] = math.Round(float64(records)/period.Seconds()*1000) / 1000
+		}
+	}
+	return rates
+}
+
+type groupsView struct {
+	Total   int         `json:"total"`
+	Members int         `json:"members"`
+	Omitted int         `json:"omitted"` // members that match the viewer's filter, but are not in Rows
+	Rows    []groupView `json:"rows"`
+}
+
+type groupView struct {
+	Group   string       `json:"group"`
+	Members int          `json:"members"`
+	Held    int64        `json:"held"`
+	List    []memberView `json:"worst"` // all members that match the filter; the one with the oldest record is first
+}
+
+type memberView struct {
+	N      int                `json:"n"`
+	ID     string             `json:"member_id"`
+	Client string             `json:"client_id"`
+	Proxy  string             `json:"proxy,omitempty"` // if there are several
+	Held   int64              `json:"held"`
+	Oldest int64              `json:"oldest_ms"` // age of its oldest record, across Renews
+	Late   bool               `json:"late"`
+	Idle   int64              `json:"idle_ms"` // time since its last event
+	Rates  map[string]float64 `json:"rates"`   // records a second
+}
+
+// isPresent reports whether a member still belongs on the page.
+func (m *model) isPresent(by *member, now time.Time) bool {
+	heard := time.UnixMicro(by.heard)
+	if m.ended.Contains(by.stream) || m.proxyGone != nil && m.proxyGone(by.stream, heard) {
+		return false
+	}
+	return by.held > 0 || !by.gone && now.Sub(heard) < remembered
+}
+
+// groupViews returns all groups with all their members. The group with the oldest record is first.
+func (m *model) groupViews(members []*member, now time.Time) []groupView {
+	byName := map[string]groupView{}
+	for _, by := range members {
+		group := byName[by.group]
+		group.Group = by.group
+		group.Members++
+		group.Held += by.held
+		group.List = append(group.List, m.memberView(by, now))
+		byName[by.group] = group
+	}
+	for _, group := range byName {
+		slices.SortFunc(group.List, func(a, b memberView) int {
+			return cmp.Or(cmp.Compare(b.Oldest, a.Oldest), cmp.Compare(a.Idle, b.Idle), cmp.Compare(a.N, b.N))
+		})
+	}
+	return slices.SortedFunc(maps.Values(byName), func(a, b groupView) int {
+		return cmp.Or(cmp.Compare(b.List[0].Oldest, a.List[0].Oldest), strings.Compare(a.Group, b.Group))
+	})
+}
+
+func (m *model) memberView(by *member, now time.Time) memberView {
+	v := memberView{
+		N: by.n, ID: by.id, Client: by.client, Proxy: m.named(by.proxy), Held: by.held,
+		Late:  lateLock(by.first, by.lock, now),
+		Idle:  max(0, now.UnixMilli()-by.heard/1000),
+		Rates: by.rates.perSecond(now),
+	}
+	if by.since > 0 {
+		v.Oldest = max(0, now.UnixMilli()-by.since/1000)
+	}
+	return v
+}
+
+// groupsFor returns the groups and members that a viewer sees. A filter that names no group and no member, such as
+// that for a topic, leaves all of them.
+func (s *survey) groupsFor(filter string) groupsView {
+	v := groupsView{Total: len(s.groups), Rows: []groupView{}}
+	var matching []groupView
+	for _, group := range s.groups {
+		v.Members += group.Members
+		group.List = group.matching(strings.ToLower(filter))
+		if len(group.List) > 0 {
+			matching = append(matching, group)
+		}
+	}
+	if len(matching) == 0 {
+		matching = s.groups
+	}
+
+	room := maxMemberRows
+	for _, group := range matching {
+		shown := min(len(group.List), room)
+		if len(v.Rows) == maxGroupRows {
+			shown = 0
+		}
+		v.Omitted += len(group.List) - shown
+		room -= shown
+		if shown > 0 {
+			group.List = group.List[:shown]
+			v.Rows = append(v.Rows, group)
+		}
+	}
+	slices.SortFunc(v.Rows, func(a, b groupView) int { return strings.Compare(a.Group, b.Group) })
+	return v
+}
+
+// matching returns the members for a text in lower case: all if it is in the name of the group.
+func (g *groupView) matching(text string) []memberView {
+	if strings.Contains(strings.ToLower(g.Group), text) {
+		return g.List
+	}
+	var members []memberView
+	for _, v := range g.List {
+		if namesMember(text, v.Client, v.Proxy, v.ID) {
+			members = append(members, v)
+		}
+	}
+	return members
+}
+
+// namesMember reports whether a search for a text in lower case finds a member.
+func namesMember(text, client, proxy, memberID string) bool {
+	return strings.Contains(strings.ToLower(client), text) || strings.EqualFold(proxy, text) || strings.EqualFold(memberID, text)
+}

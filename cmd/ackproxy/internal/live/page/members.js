@@ -1,0 +1,97 @@
+// The groups, and the table of all their members.
+import { $, ago, fill, number, plural, rate, repeat } from './dom.js';
+import { short } from './names.js';
+import { key } from './window.js';
+
+/**
+ * @typedef {object} Member
+ * @property {number} n decides its letter and its colour
+ * @property {string} member_id
+ * @property {string} client_id
+ * @property {string} [proxy] if there are several
+ * @property {number} held
+ * @property {number} oldest_ms
+ * @property {boolean} late
+ * @property {number} idle_ms
+ * @property {Record<string, number>} rates records a second; those that are 0 are absent
+ */
+/** @typedef {{ group: string, members: number, held: number, worst: Member[] }} Group */
+/** @typedef {{ total: number, members: number, omitted: number, rows: Group[] }} Groups */
+/** @typedef {Member & { group: string }} Row */
+
+const RATES = ['accept', 'release', 'reject', 'lapsed', 'refused'];
+/** A member without records and without events for this long is idle, and comes last. */
+const IDLE_MS = 60_000;
+const names = new Intl.Collator('en', { numeric: true });
+
+/** @type {(member: Member) => boolean} */
+const isIdle = member => !member.held && member.idle_ms > IDLE_MS;
+
+/**
+ * Orders members by name, so that rows keep their places.
+ * @param {Row} a
+ * @param {Row} b
+ * @returns {number}
+ */
+function byName(a, b) {
+  return names.compare(a.group, b.group) || Number(isIdle(a)) - Number(isIdle(b)) ||
+    names.compare(a.proxy ?? '', b.proxy ?? '') || names.compare(a.client_id, b.client_id) || a.n - b.n;
+}
+
+/**
+ * Returns the value by which a member is sorted. High values come first.
+ * @param {Member} member
+ * @param {string} sort
+ * @returns {number}
+ */
+function sortValue(member, sort) {
+  return sort === 'oldest' ? member.oldest_ms : member.rates[sort] ?? 0;
+}
+
+/**
+ * Shows a member in a row of the table.
+ * @param {HTMLElement} node
+ * @param {Row} member
+ * @param {string} filter
+ * @param {boolean} withGroup
+ * @returns {void}
+ */
+function showMember(node, member, filter, withGroup) {
+  const idle = isIdle(member);
+  const details = [member.proxy && short(member.client_id, 10), withGroup && short(member.group, 8), idle && `idle for ${ago(member.idle_ms)}`];
+  const { fields } = fill(node, {
+    name: short(member.proxy ?? member.client_id, 10.5),
+    details: details.filter(Boolean).join(' · '),
+    held: member.held ? number(member.held) : '',
+    oldest: member.oldest_ms ? ago(member.oldest_ms) : '',
+  });
+  for (const name of RATES) fill(node, { [name]: name in member.rates ? rate(member.rates[name]) : '' });
+  fields.oldest.className = member.late ? 'late' : '';
+  node.className = idle ? 'idle' : '';
+  node.title = member.client_id + (member.proxy ? ` through ${member.proxy}` : '');
+  const button = /** @type {HTMLElement} */ (node.querySelector('button'));
+  button.setAttribute('aria-pressed', String(filter === member.member_id));
+  key(node.querySelector('canvas'), [0, 0, 'acquired', 1, member.n, 0]);
+}
+
+/**
+ * Shows the list of groups, and the table of members.
+ * @param {Groups} all
+ * @param {string} filter
+ * @param {string} sort "name", "oldest" or the name of a rate
+ * @returns {void}
+ */
+export function showMembers(all, filter, sort) {
+  $('groups-total').textContent = number(all.total);
+  repeat($('groups'), 't-group', all.rows, (node, row) => {
+    fill(node, { name: short(row.group, 8.5), held: `${number(row.held)} held`, members: plural(row.members, 'member') });
+    node.title = row.group;
+    node.firstElementChild.setAttribute('aria-pressed', String(filter === row.group));
+  });
+
+  const rows = all.rows.flatMap(({ group, worst }) => worst.map(member => ({ ...member, group })));
+  rows.sort((a, b) => sortValue(b, sort) - sortValue(a, sort) || byName(a, b));
+  const count = rows.length < all.members ? `${number(rows.length)} of ${number(all.members)}` : number(all.members);
+  $('members-total').textContent = count + (all.omitted ? '; search to see the others' : '');
+  repeat($('member-rows'), 't-member', rows, (node, member) => showMember(node, member, filter, all.total > 1));
+}
