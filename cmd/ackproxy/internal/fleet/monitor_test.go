@@ -53,3 +53,24 @@ func TestOnlyLocalUsersReadTheLog(t *testing.T) {
 		}
 	}
 }
+
+func TestProxyIsGone(t *testing.T) {
+	m := newMonitor()
+	now := time.Now()
+	long := now.Add(-time.Hour)
+	m.setStatus(kafkalog.Status{Connected: true})
+	if m.isGone("unknown/1", long) {
+		t.Error("without any heartbeat, silence means nothing")
+	}
+	m.heartbeat(audittopic.Entry{Stream: "silent/1"}, long)
+	m.heartbeat(audittopic.Entry{Stream: "stopped/1", Stopped: true}, now)
+	m.heartbeat(audittopic.Entry{Stream: "idle/2", Replaces: "idle/1"}, now)
+	for stream, want := range map[string]bool{"silent/1": true, "stopped/1": true, "idle/1": true, "unknown/1": true, "idle/2": false} {
+		if m.isGone(stream, long) != want {
+			t.Errorf("%s: gone is not %v", stream, want)
+		}
+	}
+	if m.isGone("new/1", now) {
+		t.Error("a proxy is gone before its first heartbeat")
+	}
+}

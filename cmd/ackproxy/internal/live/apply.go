@@ -86,7 +86,7 @@ func (m *model) deadLetter(w *window, e *story.Event, by *member) {
 
 // ack applies an acknowledgement to a window. Between two boundaries of its ranges, all offsets are treated alike.
 func (m *model) ack(w *window, e *story.Event, by *member) {
-	w.lock = cmp.Or(int64(e.Ack.LockTimeoutMs), w.lock) // the delivery of a renewed record may be long ago
+	w.lock = cmp.Or(w.lock, int64(e.Ack.LockTimeoutMs)) // the delivery of a renewed record may be long ago
 	m.notes.ack(e, w)
 	cuts := cutsOf(e)
 	for i := 0; i+1 < len(cuts); i++ {

@@ -1,0 +1,71 @@
+package fleet
+
+import (
+	"context"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func metricsOf(p *Page) string {
+	w := httptest.NewRecorder()
+	p.Handler(false).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	return w.Body.String()
+}
+
+// The lag of a group without members is known, and no lag is known of a cluster that is gone.
+func TestLagMetrics(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	cluster := kfake.MustCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
+	defer cluster.Close()
+	cluster.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
+	connect := func(options ...kgo.Opt) *kgo.Client {
+		client, err := kgo.NewClient(append(options, kgo.SeedBrokers(cluster.ListenAddrs()...))...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return client
+	}
+	source := connect(kgo.RequestRetries(1))
+	defer source.Close()
+	produce := func(n int) {
+		for range n {
+			if err := source.ProduceSync(ctx, &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	produce(1)
+	member := connect(kgo.ShareGroup("billing"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(50*time.Millisecond))
+	member.PollFetches(ctx).EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckAccept) })
+	if err := member.FlushAcks(ctx); err != nil {
+		t.Fatal(err)
+	}
+	member.Close()
+	produce(7)
+
+	p := NewPage(nil, nil)
+	err := p.lag.refresh(ctx, source, nil)
+	for _, want := range []string{
+		`ackproxy_fleet_share_lag_records{group="billing",partition="0",topic="orders"} 7`,
+		`ackproxy_fleet_share_start_offset{group="billing",partition="0",topic="orders"} 1`,
+	} {
+		if text := metricsOf(p); err != nil || !strings.Contains(text, want+"\n") {
+			t.Errorf("%v, and no %s in\n%s", err, want, text)
+		}
+	}
+	if err := p.lag.refresh(ctx, source, []string{"elsewhere"}); err == nil || !strings.Contains(err.Error(), "elsewhere") {
+		t.Errorf("with a group of another cluster: %v", err)
+	}
+
+	cluster.Close()
+	err = p.lag.refresh(ctx, source, nil)
+	if text := metricsOf(p); err == nil || strings.Contains(text, "ackproxy_fleet_share_") {
+		t.Errorf("without the cluster: %v\n%s", err, text)
+	}
+}

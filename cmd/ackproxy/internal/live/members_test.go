@@ -1,0 +1,145 @@
+package live
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditlog"
+	st "github.com/ackproxy/ackproxy/internal/story/storytest"
+)
+
+func after(seconds float64) time.Time {
+	return st.Start.Add(time.Duration(seconds * float64(time.Second)))
+}
+
+// A record is as old as its delivery, even if the page has only its latest Renews.
+func TestAgeAcrossRenewals(t *testing.T) {
+	lines := st.Long["renewals"](1200)
+	for name, read := range map[string][]string{"all lines": lines, "the last lines": lines[1190:]} {
+		m := newModel()
+		feedLines(t, m, read...)
+		member := m.surveyed(after(1203)).groupsFor("").Rows[0].List[0]
+		if member.Oldest != 1203_000 || member.Late {
+			t.Errorf("%s: %+v", name, member)
+		}
+		runs, err := json.Marshal(m.windowView(m.windows.Values()[0], after(1203)).Runs)
+		want := fmt.Sprintf(`[[0,0,"acquired",1,0,%d,0,false,%d]]`, after(1200+st.Lock).UnixMilli(), st.Start.UnixMilli())
+		if err != nil || string(runs) != want {
+			t.Errorf("%s: %s, %v, want %s", name, runs, err, want)
+		}
+	}
+}
+
+func clientsOf(v groupsView) (names []string) {
+	for _, group := range v.Rows {
+		for _, member := range group.List {
+			names = append(names, member.Client)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func TestAllMembersWithRates(t *testing.T) {
+	m := newModel()
+	offset := 0
+	for i := range 50 {
+		p := &st.Proxy{Name: fmt.Sprint("pod-", i)}
+		for second := range 120 {
+			kind := "accept"
+			if i == 7 && second%4 == 0 {
+				kind = "reject"
+			}
+			p.Deliver(float64(second), offset, offset+1, 1).Ack(float64(second)+0.5, kind, st.Accepted)
+			offset += 2
+		}
+		feedLines(t, m, p.Lines...)
+	}
+	s := m.surveyed(after(120))
+	if all := s.groupsFor(""); len(clientsOf(all)) != 50 || all.Members != 50 || all.Omitted != 0 {
+		t.Errorf("%d of %d members", len(clientsOf(all)), all.Members)
+	}
+	for filter, want := range map[string]string{"pod-7": "map[accept:1.5 reject:0.5]", "POD-8": "map[accept:2]"} {
+		list := s.groupsFor(filter).Rows[0].List
+		if len(list) != 1 || fmt.Sprint(list[0].Rates) != want {
+			t.Errorf("%s: %+v, want %s", filter, list, want)
+		}
+	}
+	if n := len(clientsOf(s.groupsFor("orders/0"))); n != 50 {
+		t.Errorf("%d members with the filter for a partition", n)
+	}
+	if idle := m.surveyed(after(300)).groupsFor("pod-7").Rows[0].List[0]; len(idle.Rates) != 0 || idle.Idle < 180_000 {
+		t.Errorf("three minutes later: %+v", idle)
+	}
+}
+
+func TestSearchReachesOmittedGroups(t *testing.T) {
+	m := newModel()
+	for i := range maxGroupRows + 5 {
+		p := &st.Proxy{Name: fmt.Sprintf("pod-%02d", i), Group: fmt.Sprintf("group-%02d", i)}
+		p.Deliver(float64(i)/100, 0, 0, 1)
+		feedLines(t, m, p.Lines...)
+	}
+	s := m.surveyed(after(1))
+	if all := s.groupsFor(""); all.Omitted != 5 || slices.Contains(clientsOf(all), "pod-54") {
+		t.Errorf("%d omitted: %q", all.Omitted, clientsOf(all))
+	}
+	if found := clientsOf(s.groupsFor("group-54")); !slices.Equal(found, []string{"pod-54"}) {
+		t.Errorf("the search finds %q", found)
+	}
+}
+
+func TestMembersOfEndedProxiesAreGone(t *testing.T) {
+	m := newModel()
+	m.proxyGone = func(stream string, _ time.Time) bool { return stream == "silent/1" }
+	for i, name := range []string{"alive", "stopped", "crashed", "silent"} {
+		p := &st.Proxy{Name: name}
+		p.Deliver(1, i, i, 1).Ack(2, "accept", st.Accepted)
+		p.Deliver(2, 10+i, 10+i, 1)
+		switch name {
+		case "stopped":
+			p.Control(3, `"kind":"stop"`)
+		case "crashed":
+			p.Crash(3)
+		}
+		feedLines(t, m, p.Lines...)
+	}
+	if got := clientsOf(m.surveyed(after(4)).groupsFor("")); !slices.Equal(got, []string{"alive"}) {
+		t.Errorf("the page lists %q", got)
+	}
+}
+
+// What the page asks for has a bounded size. Without the parameter, the answer has every event.
+func TestExplainWithoutEvents(t *testing.T) {
+	for name, write := range st.Long {
+		lines := write(500)
+		l := New(Config{Open: func(context.Context) auditlog.Source {
+			return auditlog.NewReader(strings.NewReader(strings.Join(lines, "")), nil)
+		}})
+		ask := func(parameter string) *httptest.ResponseRecorder {
+			w := httptest.NewRecorder()
+			l.explain(w, httptest.NewRequest("GET", "/explain?topic=orders&partition=0&offset=0"+parameter, nil))
+			return w
+		}
+		for parameter, events := range map[string]int{"": len(lines), "&events=none": 0} {
+			body := ask(parameter).Body.Bytes()
+			var answer explainedHere
+			err := json.Unmarshal(body, &answer)
+			if err != nil || len(answer.Events) != events || answer.EventCount != len(lines) || events == 0 && len(body) > 16<<10 {
+				t.Errorf("%s%s: %d bytes, %d of %d events, %v", name, parameter, len(body), len(answer.Events), answer.EventCount, err)
+			}
+			if d := answer.Deliveries[0]; name == "renewals" && (d.HeldMs != 0 || d.Renewals != 500 || !d.Until.Equal(after(500+st.Lock))) {
+				t.Errorf("a delivery that lasts: %+v", d)
+			}
+		}
+		if code := ask("&events=no").Code; code != 400 {
+			t.Errorf("events=no: status %d", code)
+		}
+	}
+}
