@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+
+	"github.com/ackproxy/ackproxy/internal/auditline"
 )
 
 // admin is the Source for the admin port of a running proxy. The port does not mark the end of its backlog. So admin
@@ -48,11 +50,11 @@ func (a *admin) Next() (Batch, error) {
 func (a *admin) unread(lines []byte) []byte {
 	kept := lines[:0]
 	for line := range bytes.Lines(lines) {
-		switch stream, seq, _, ok := position(line); {
-		case !ok:
+		switch l := auditline.Scan(line); {
+		case !l.Numbered:
 		case !a.following:
-			a.positions[string(stream)] = seq
-		case seq <= a.positions[string(stream)]:
+			a.positions[string(l.Stream)] = l.Seq
+		case l.Seq <= a.positions[string(l.Stream)]:
 			continue
 		}
 		kept = append(kept, line...)

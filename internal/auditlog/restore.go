@@ -10,13 +10,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/auditline"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // untouched reports whether a text has the outline of one whole line as ackproxy writes it. It does not parse, because it
 // runs for every line. A wrong no costs only time.
 func untouched(line []byte) bool {
-	if !inOrder(line) || bytes.Count(line, []byte("{")) != bytes.Count(line, []byte("}")) || bytes.Contains(line[len(lineStart):], []byte(`v":1,`)) {
+	if !auditline.InOrder(line) || bytes.Count(line, []byte("{")) != bytes.Count(line, []byte("}")) || bytes.Contains(line[len(lineStart):], []byte(`v":1,`)) {
 		return false
 	}
 	if end := line[len(line)-3:]; end[1] == ']' || end[1] == '}' && end[0] >= '0' && end[0] <= '9' { // the usual ends of our lines
@@ -25,35 +26,11 @@ func untouched(line []byte) bool {
 	return !bytes.Contains(line, []byte(`,"time":"`)) && !bytes.Contains(line, []byte(`,"stream":"`)) // a collector's members
 }
 
-// inOrder reports whether a line has the order of keys that the search relies on, and our form of times.
-func inOrder(line []byte) bool {
-	const idSize = len(`","id":"01KF0FAT1A020G61050R3GG28B"`)
-	rest, ok := bytes.CutPrefix(line, lineStart)
-	if !ok || line[len(line)-1] != '}' || bytes.IndexByte(line, '\n') >= 0 {
-		return false
-	}
-	rest, ok = bytes.CutPrefix(rest[min(len(rest), len(text(rest))+idSize):], streamKey)
-	stream, rest, _ := bytes.Cut(rest, []byte(`},"time":{"`))
-	if !ok || bytes.Contains(stream, []byte(`\/`)) {
-		return false
-	}
-	key := len(text(rest)) + len(`":"`)
-	if len(rest) < key+len(time.DateTime) || rest[key+len(time.DateOnly)] != 'T' || !bytes.HasSuffix(text(rest[key:]), []byte("Z")) {
-		return false
-	}
-	target := after(rest, []byte(`get":{`)) // g is a rare letter, which makes the search fast
-	_, second, _ := bytes.Cut(target, []byte(","))
-	if bytes.HasPrefix(second, []byte(`"upstream"`)) {
-		return true
-	}
-	return !bytes.Contains(target, partitionKey) || after(after(after(target, topicKey), topicIDKey), partitionKey) != nil
-}
-
 // restore writes a line again with the order of keys, the spacing and the times of ackproxy, and without the members that
 // a collector has added. It returns nil if the result is no event.
 func restore(object []byte, members map[string]json.RawMessage) []byte {
 	var line bytes.Buffer
-	if json.Compact(&line, object) != nil || !inOrder(line.Bytes()) || !parses(line.Bytes()) {
+	if json.Compact(&line, object) != nil || !auditline.InOrder(line.Bytes()) || !parses(line.Bytes()) {
 		known := map[string]any{}
 		for _, key := range eventShape.keys {
 			var value any

@@ -3,10 +3,11 @@ package auditlog
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditline"
 )
 
 // run is a sequence of consecutive lines of one stream.
@@ -19,11 +20,8 @@ type run struct {
 type stamp [10]byte
 
 func (s stamp) time() time.Time {
-	ms := int64(0)
-	for _, c := range s {
-		ms = ms<<5 | int64(strings.IndexByte("0123456789ABCDEFGHJKMNPQRSTVWXYZ", c)&31)
-	}
-	return time.UnixMilli(ms)
+	at, _ := auditline.IDTime(s[:])
+	return at
 }
 
 // Hole is a range of missing lines: a file is missing, or lines were removed.
@@ -33,34 +31,25 @@ type Hole struct {
 	From, To time.Time // times of the lines around the hole
 }
 
-// position returns the stream of a line as JSON text, its number, and the text from there on.
-func position(line []byte) (stream []byte, seq uint64, rest []byte, ok bool) {
-	stream, rest, _ = bytes.Cut(after(line, streamKey), seqKey)
-	n, ok := number(rest)
-	return stream, uint64(n), rest, ok
-}
-
-// place stores the sequence number of a line and returns the text after it. line begins with the type of the event.
-func (s *searcher) place(line []byte) []byte {
-	stream, seq, rest, ok := position(line)
-	if !ok {
-		return line
+// place stores the sequence number of a line.
+func (s *searcher) place(line *auditline.Line) {
+	if !line.Numbered {
+		return
 	}
-	id := text(after(line[:len(line)-len(rest)], idKey))
+	stream := line.Stream
 	if !bytes.Equal(stream, s.stream) {
 		s.stream, s.run = stream, nil
 		if runs := s.runs[string(stream)]; len(runs) > 0 {
 			s.run = runs[len(runs)-1]
 		}
 	}
-	if s.run == nil || seq != s.run.last+1 {
-		s.run = &run{first: seq}
-		copy(s.run.from[:], id)
+	if s.run == nil || line.Seq != s.run.last+1 {
+		s.run = &run{first: line.Seq}
+		copy(s.run.from[:], line.ID)
 		s.runs[string(stream)] = append(s.runs[string(stream)], s.run)
 	}
-	s.run.last = seq
-	copy(s.run.to[:], id)
-	return rest
+	s.run.last = line.Seq
+	copy(s.run.to[:], line.ID)
 }
 
 // Stream is the part of one process's log that was read.
@@ -87,11 +76,8 @@ func (l *Search) Streams() (all []Stream) {
 	return all
 }
 
-// unquoted decodes a JSON string. It returns other text as it is.
-func unquoted(text string) string {
-	_ = json.Unmarshal([]byte(text), &text)
-	return text
-}
+// unquoted decodes the content of a JSON string.
+func unquoted(content string) string { return auditline.Unquote([]byte(content)) }
 
 // Holes returns the ranges of missing lines inside the streams, in order of time.
 func (l *Search) Holes() (holes []Hole) {

@@ -58,7 +58,7 @@ type finding struct {
 	served  map[groupStream]bool
 }
 
-// groupStream is a group and a stream, both as JSON text.
+// groupStream is a group and a stream, both as the contents of JSON strings.
 type groupStream struct{ group, stream string }
 
 // unnamed is a line that has only the id of its topic.

@@ -29,7 +29,7 @@ func find(t *testing.T, record string, log io.Reader) (*Search, []string) {
 	}
 	var lines []string
 	for _, line := range l.Lines() {
-		if !bytes.Contains(line, controlType) {
+		if !bytes.Contains(line, []byte(event.TypeControl)) {
 			lines = append(lines, string(line))
 		}
 	}

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"regexp"
 
+	"github.com/ackproxy/ackproxy/internal/auditline"
 	"github.com/ackproxy/ackproxy/internal/files"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 var (
 	linePrefix  = []byte(event.Prefix)
+	lineStart   = []byte(auditline.Start)
 	objectStart = regexp.MustCompile(`\{\s*("|$)`)
 	// ourType matches the type of an audit line, however it is quoted. It is used to count lines, never to read them.
 	ourType = regexp.MustCompile(`type[\\"']*\s*(:|=>?)\s*[\\"']*(share\.|audit\.control|policy\.action|admin\.request)`)

@@ -17,6 +17,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 
+	"github.com/ackproxy/ackproxy/internal/auditline"
 	"github.com/ackproxy/ackproxy/internal/files/filestest"
 )
 
@@ -108,7 +109,7 @@ func TestPipelines(t *testing.T) {
 			continue
 		}
 		for i, want := range lines {
-			if sortKeys(got[i]) != sortKeys(want) || !inOrder([]byte(got[i])) || name[0] == '=' && got[i] != want {
+			if sortKeys(got[i]) != sortKeys(want) || !auditline.InOrder([]byte(got[i])) || name[0] == '=' && got[i] != want {
 				t.Errorf("%s:\n%s\nwant\n%s", name, got[i], want)
 				break
 			}

@@ -1,0 +1,116 @@
+package auditline
+
+import (
+	"bytes"
+	"iter"
+	"math"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// Target has the members of "target". The texts are the contents of JSON strings, or nil for null.
+type Target struct {
+	Group, Topic, TopicID []byte
+	Partition             int32
+}
+
+// Target returns the partition that a line is about. ok is false if it is about none.
+func (l *Line) Target() (t Target, ok bool) {
+	for key, value := range members(container(l.rest, `"target":`, '{')) {
+		switch string(key) {
+		case "group":
+			t.Group = content(value)
+		case "topic":
+			t.Topic = content(value)
+		case "topic_id":
+			t.TopicID = content(value)
+		case "partition":
+			var partition int64
+			partition, _, ok = integer(value)
+			t.Partition = int32(partition)
+		}
+	}
+	return t, ok
+}
+
+// Range is a range of offsets, with both ends.
+type Range struct {
+	First, Last int64
+	Delivered   bool // it has a delivery count, so it comes from the broker and not from a client
+}
+
+// Ranges returns all ranges of offsets in a line: delivered, acknowledged, edited by a policy, or with dead letters.
+func (l *Line) Ranges() iter.Seq[Range] {
+	return func(yield func(Range) bool) {
+		for rest := l.rest; ; {
+			key := bytes.Index(rest, []byte(`first":`))
+			if key < 0 {
+				return
+			}
+			// A range has no objects inside, and no texts of clients.
+			begin := bytes.LastIndexByte(rest[:key], '{')
+			isRange := begin > 0 && rest[key-1] == '"' && (rest[begin-1] == '[' || rest[begin-1] == ',')
+			if isRange && !yield(readRange(rest[begin:])) {
+				return
+			}
+			rest = rest[key+1:]
+		}
+	}
+}
+
+func readRange(object []byte) (r Range) {
+	for key, value := range members(object) {
+		switch string(key) {
+		case "first":
+			r.First = offset(value)
+		case "last":
+			r.Last = offset(value)
+		case "count":
+			r.Delivered = true
+		}
+	}
+	return r
+}
+
+// offset reads an offset. Those above 2^53 are in quotes.
+func offset(value []byte) int64 {
+	value, _ = cut(value, `"`)
+	n, _, _ := integer(value)
+	return n
+}
+
+// HighestCount returns the highest delivery count in a line, or 0.
+func (l *Line) HighestCount() int {
+	const key = `"count":`
+	highest := int64(0)
+	// Counts stand only in lists, and one rare byte is found much faster than a key.
+	for rest := l.rest; ; {
+		rest = container(rest, `":`, '[')
+		end := bytes.IndexByte(rest, ']')
+		if end < 0 {
+			return int(min(highest, math.MaxInt32))
+		}
+		for list := rest[:end]; ; {
+			at := bytes.Index(list, []byte(key[1:]))
+			if at < 0 {
+				break
+			}
+			count, after, _ := integer(list[at+len(key)-1:])
+			if at > 0 && list[at-1] == '"' {
+				highest = max(highest, count)
+			}
+			list = after
+		}
+		rest = rest[end:]
+	}
+}
+
+// Confirmed reports whether the broker has confirmed more ranges than those that are marked as delivered: the line is no
+// acknowledgement, the broker has accepted it, or the line lists only some of its deliveries.
+func (l *Line) Confirmed() bool {
+	if container(l.rest, `"delivery":`, '[') == nil {
+		return true
+	}
+	state := member(container(l.rest, `"verdict":`, '{'), "state")
+	return string(content(state)) == event.VerdictAccepted || bytes.Contains(l.rest, []byte(`"delivery_omitted":`))
+}

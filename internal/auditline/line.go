@@ -1,0 +1,163 @@
+// Package auditline reads members of an audit line from its bytes, which is many times faster than event.Parse. It is the
+// only package that knows where a line has its members.
+//
+// A line must be compact and begin as ackproxy begins it, with v, type, id, stream and time. InOrder checks that. The
+// other members may come in any order. They are found by their keys, which no text of a client can imitate, because JSON
+// escapes quotes.
+package auditline
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+const (
+	// Start is how every line of the current version begins.
+	Start = event.Prefix + `"type":"`
+
+	// maxLine is far above the length of any line that ackproxy writes.
+	maxLine = 64 << 10
+	// An event id is a ULID, which begins with the milliseconds of its time.
+	idLength     = 26
+	idTimeLength = 10
+	idDigits     = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
+)
+
+// Kind says whether a text is an audit line.
+type Kind int
+
+// The kinds of text.
+const (
+	Current Kind = iota // a line that this release reads
+	Newer               // a line of a later release
+	Foreign             // anything else
+)
+
+// Line is a scanned line. Its slices point into the text. Members that were not found are zero.
+type Line struct {
+	Version  int64
+	Type     []byte
+	ID       []byte
+	Stream   []byte // the content of the JSON string
+	Seq      uint64
+	Numbered bool // the line has a stream and a number
+	Control  bool // its type is audit.control
+
+	rest []byte // what follows the members above
+}
+
+// Scan reads the start of a text as far as it has the form of an audit line. The text may be cut off.
+func Scan(text []byte) (l Line) {
+	rest, ok := cut(text, `{"v":`)
+	if !ok {
+		return l
+	}
+	l.Version, rest, _ = integer(rest)
+	l.Type, rest = stringAfter(rest, `,"type":"`)
+	if l.Type == nil {
+		return l
+	}
+	l.Control = string(l.Type) == event.TypeControl
+	l.ID, rest = stringAfter(rest, `,"id":"`)
+	l.Stream, rest = stringAfter(rest, `,"stream":{"id":"`)
+	l.rest = rest
+	rest, ok = cut(rest, `,"seq":`)
+	if !ok || len(l.Stream) == 0 {
+		return l
+	}
+	seq, rest, ok := integer(rest)
+	if ok && seq >= 0 && len(rest) > 0 && (rest[0] == '}' || rest[0] == ',') {
+		l.Seq = uint64(seq)
+		l.Numbered = true
+		l.rest = rest
+	}
+	return l
+}
+
+// Read scans a text without a line end, and says whether it is a whole audit line. It does not check for valid JSON.
+func Read(text []byte) (Line, Kind) {
+	l := Scan(text)
+	switch {
+	case l.Version > event.Version:
+		return l, Newer
+	case l.Version != event.Version || l.Seq == 0:
+		return l, Foreign
+	case len(text) > maxLine || text[len(text)-1] != '}' || bytes.IndexByte(text, '\n') >= 0:
+		return l, Foreign
+	}
+	return l, Current
+}
+
+// InOrder reports whether a text begins as ackproxy writes it, with a time in UTC. Other audit lines must be written
+// again before they can be scanned.
+func InOrder(text []byte) bool {
+	l := Scan(text)
+	if l.Version != event.Version || len(l.ID) != idLength || !l.Numbered || bytes.Contains(l.Stream, []byte(`\/`)) {
+		return false
+	}
+	at := l.timeText()
+	if len(at) < len(time.DateTime) || at[len(time.DateOnly)] != 'T' || at[len(at)-1] != 'Z' {
+		return false
+	}
+	return text[len(text)-1] == '}' && bytes.IndexByte(text, '\n') < 0
+}
+
+// StreamID returns the id of the stream.
+func (l Line) StreamID() string { return Unquote(l.Stream) }
+
+// Unquote decodes the content of a JSON string. It returns other text as it is.
+func Unquote(content []byte) (text string) {
+	if json.Unmarshal(slices.Concat([]byte(`"`), content, []byte(`"`)), &text) != nil {
+		return string(content)
+	}
+	return text
+}
+
+// IDTime returns the time in an event id. It is not before the event, and never goes back within a stream.
+func IDTime(id []byte) (at time.Time, ok bool) {
+	if len(id) < idTimeLength {
+		return at, false
+	}
+	millis := int64(0)
+	for _, c := range id[:idTimeLength] {
+		digit := strings.IndexByte(idDigits, c)
+		if digit < 0 {
+			return at, false
+		}
+		millis = millis<<5 | int64(digit)
+	}
+	return time.UnixMilli(millis), true
+}
+
+// Time returns when the event happened, as event.Event.At does.
+func (l *Line) Time() (at time.Time, ok bool) {
+	err := at.UnmarshalText(l.timeText())
+	return at, err == nil
+}
+
+// timeText returns the first member of "time", if it is the time of the event or of its request.
+func (l *Line) timeText() []byte {
+	endOfStream := bytes.IndexByte(l.rest, '}')
+	times, ok := cut(l.rest[endOfStream+1:], `,"time":{`)
+	if !ok {
+		return nil
+	}
+	text, _ := stringAfter(times, `"request":"`)
+	if text == nil {
+		text, _ = stringAfter(times, `"event":"`)
+	}
+	return text
+}
+
+// ControlKind returns control.kind, or nil if the line is no control line.
+func (l *Line) ControlKind() []byte {
+	if !l.Control {
+		return nil
+	}
+	return content(member(container(l.rest, `"control":`, '{'), "kind"))
+}
