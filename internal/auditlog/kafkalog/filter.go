@@ -35,7 +35,7 @@ func (s Skipped) Notes() (notes []string) {
 		notes = append(notes, fmt.Sprintf("skipped records of a newer version: %d (read them with a newer ackproxy)", s.Newer))
 	}
 	if s.Conflicts > 0 {
-		notes = append(notes, fmt.Sprintf("conflicts, where two different lines have the same stream and number: %d; the first is %s (the earlier line counts; run ackproxy audit verify)", s.Conflicts, s.FirstConflict))
+		notes = append(notes, fmt.Sprintf("conflicts, where two different lines have the same stream and number: %d; the first is %s (the earlier line counts; audit verify, with the same --from and -c, lists them)", s.Conflicts, s.FirstConflict))
 	}
 	return notes
 }

@@ -9,24 +9,30 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
 )
 
 // Found is the result of a search.
 type Found struct {
 	Lines         [][]byte                   // about the record or the log itself, each once; their numbers have holes
-	Begin, End    time.Time                  // what the topic covers
+	Begin, End    time.Time                  // what the topic covers, by the brokers' clock
 	Streams       []string                   // those that are alive, or have lines about the record's partition
 	GroupStreams  map[string]map[string]bool // the latter, by group
 	HighestCounts map[string]int             // of the deliveries in the lines that were read, by group
 	Silent        []Silent                   // proxies whose missing lines may be about the record
 	Notes         []string                   // what the asker should know about the search
+
+	search *search
 }
 
 // search is the state of one Find.
@@ -43,6 +49,16 @@ type search struct {
 	spans   []audittopic.Entry
 	lines   map[lineID]candidate
 	streams map[string]*stream
+
+	began    time.Time // when the index was described, by the asker's clock
+	newest   time.Time // of the newest heartbeat
+	lastLine time.Time // when the last line about the record was stored
+
+	partitionSpans  []*audittopic.Span // all that may be about the record's partition
+	groupsOfTopic   map[string]bool
+	groupsWithLines map[string]bool // about the record
+	partitionsRead  map[int32]bool  // of the index
+	slotsRead       map[int64]bool
 }
 
 type lineID struct {
@@ -54,17 +70,37 @@ type lineID struct {
 type candidate struct {
 	text    []byte
 	topicID string // empty for a line about the log
+	group   string
 	stored  time.Time
 }
 
-// Find returns the lines about a record. It reads what the index points to, and what is older than the index.
-func (t *Topic) Find(ctx context.Context, q auditlog.Record) (*Found, error) {
-	s := &search{
-		Record: q, filter: newFilter(), topic: t, found: Found{End: time.Now(), GroupStreams: map[string]map[string]bool{}, HighestCounts: map[string]int{}},
-		layouts: map[int32]bool{}, ids: map[string]bool{q.Topic: true}, lines: map[lineID]candidate{}, streams: map[string]*stream{},
+// Find returns the lines about a record. It reads what the index points to, and what is older than the index. groups
+// are known to read the record's topic, even if the log does not show it.
+func (t *Topic) Find(ctx context.Context, q auditlog.Record, groups ...string) (*Found, error) {
+	found, err := t.find(ctx, q, groups)
+	if errors.Is(err, kafkaread.ErrTopicDeleted) { // the proxies create it again
+		return t.find(ctx, q, groups)
 	}
-	for _, step := range []func(context.Context) error{s.open, s.readIndex, s.readLog, s.findSilent} {
+	return found, err
+}
+
+func (t *Topic) find(ctx context.Context, q auditlog.Record, groups []string) (*Found, error) {
+	s := &search{
+		Record: q, filter: newFilter(), topic: t, found: Found{GroupStreams: map[string]map[string]bool{}, HighestCounts: map[string]int{}},
+		layouts: map[int32]bool{}, ids: map[string]bool{q.Topic: true}, lines: map[lineID]candidate{}, streams: map[string]*stream{},
+		groupsOfTopic: map[string]bool{}, groupsWithLines: map[string]bool{}, partitionsRead: map[int32]bool{}, slotsRead: map[int64]bool{},
+	}
+	s.found.search = s
+	for _, group := range groups {
+		s.groupsOfTopic[group] = true
+	}
+	for _, step := range []func(context.Context) error{s.open, s.readIndex, s.readLog, s.readHeartbeats} {
 		if err := step(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if s.index != nil {
+		if err := s.findSilent(ctx, s.newest); err != nil {
 			return nil, err
 		}
 	}
@@ -72,7 +108,7 @@ func (t *Topic) Find(ctx context.Context, q auditlog.Record) (*Found, error) {
 		s.found.Lines = append(s.found.Lines, c.text)
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.streams)) {
-		if p := s.streams[id]; p.inPartition || s.found.End.Sub(p.last) < audittopic.SilentAfter {
+		if p := s.streams[id]; len(p.served) > 0 || s.found.End.Sub(p.last) < audittopic.SilentAfter {
 			s.found.Streams = append(s.found.Streams, id)
 		}
 	}
@@ -88,6 +124,7 @@ func (s *search) open(ctx context.Context) (err error) {
 	} else if err != nil {
 		return err
 	}
+	s.began = time.Now()
 	s.log, err = s.topic.snapshot(ctx, s.topic.Name)
 	return err
 }
@@ -96,22 +133,33 @@ func (s *search) readIndex(ctx context.Context) error {
 	if s.index == nil {
 		return nil
 	}
-	err := s.readEntries(ctx, audittopic.CommonPartition)
+	p := audittopic.HeartbeatPartition(s.index.partitions())
+	heartbeat, err := s.topic.cursor(s.index, p, s.index.end[p]-1, s.index.end[p]).peek(ctx)
+	if err != nil {
+		return err
+	}
+	if heartbeat != nil {
+		s.newest = heartbeat.Timestamp
+	}
+	err = s.readEntries(ctx, audittopic.CommonPartition)
 	wanted := map[int32]bool{}
 	for n := range s.layouts {
 		wanted[audittopic.SpanPartition(s.Topic, s.Partition, n)] = true
 	}
 	for p := range wanted {
-		if err == nil && p != audittopic.CommonPartition {
+		if err == nil {
 			err = s.readEntries(ctx, p)
 		}
 	}
 	const idLength = 22
 	if len(s.Topic) == idLength && len(s.ids) == 1 { // it is no known name, and the spans for an id can be anywhere
 		for p := int32(2); p < s.index.partitions() && err == nil; p++ {
-			if !wanted[p] {
-				err = s.readEntries(ctx, p)
-			}
+			err = s.readEntries(ctx, p)
+		}
+	}
+	if heartbeat == nil { // the proxies have only just started, or their first heartbeat is stuck behind a backlog
+		for _, p := range s.streams {
+			s.newest = later(s.newest, p.last)
 		}
 	}
 	if s.Newer > 0 { // entries that cannot be read may point anywhere
@@ -120,27 +168,67 @@ func (s *search) readIndex(ctx context.Context) error {
 	return err
 }
 
+// completeSince returns the time from which on a partition of the index has all its entries. It is zero if none has
+// expired.
+func (s *search) completeSince(ctx context.Context, partition int32) (time.Time, error) {
+	start := s.index.start[partition]
+	if start == 0 {
+		return time.Time{}, nil
+	}
+	since := time.Unix(math.MaxUint32, 0) // after all lines
+	first, err := s.topic.cursor(s.index, partition, start, start+1).peek(ctx)
+	if err != nil {
+		return since, err
+	}
+	if first != nil {
+		since = first.Timestamp
+	}
+	// In a quiet partition, the first entry may be much younger than the last one that expired.
+	limits, _ := kafkaclient.Configs(ctx, s.topic.client, kmsg.ConfigResourceTypeTopic, s.index.name, "retention.ms", "retention.bytes") // optional
+	ms, _ := strconv.ParseInt(limits["retention.ms"], 10, 64)
+	if ms <= 0 || limits["retention.bytes"] != "-1" || since.UnixMilli() <= s.newest.UnixMilli()-ms {
+		return since, nil
+	}
+	now, alive, err := s.brokerTime(ctx)
+	if alive {
+		since = time.UnixMilli(max(min(since.UnixMilli(), now.UnixMilli()-ms), 1))
+	}
+	return since, err
+}
+
+// readEntries reads a partition of the index, unless it was read before.
 func (s *search) readEntries(ctx context.Context, partition int32) error {
-	if until, err := s.topic.expiredUntil(ctx, s.index, partition, partition); err != nil {
-		return err
-	} else if !until.IsZero() && !s.indexed.IsZero() {
-		s.indexed = later(s.indexed, until.Add(audittopic.MaxSpanAge))
+	if s.partitionsRead[partition] {
+		return nil
+	}
+	s.partitionsRead[partition] = true
+	if !s.indexed.IsZero() {
+		since, err := s.completeSince(ctx, partition)
+		if err != nil {
+			return err
+		}
+		if !since.IsZero() {
+			s.indexed = later(s.indexed, since.Add(audittopic.MaxSpanAge))
+		}
 	}
 	return s.topic.cursor(s.index, partition, 0, math.MaxInt64).each(ctx, func(r *kgo.Record) {
 		switch e := s.entry(r); e.Kind {
 		case audittopic.KindLayout:
 			s.stream(e.Stream).heard(r.Timestamp)
+			s.stream(e.Stream).announced = r.Timestamp
 			if e.LogID == audittopic.ID(s.log.id) {
 				s.layouts[e.Partitions], s.indexed = true, cmp.Or(s.indexed, r.Timestamp)
 			}
 		case audittopic.KindControl:
 			r.Value = e.Line
-			s.keep(r, "")
+			s.keep(r, audittopic.Target{})
 		case audittopic.KindSpan:
 			if !s.mayBe(e.Span.Target, e.Stream) {
 				return
 			}
-			if s.stream(e.Stream).heard(r.Timestamp); e.Span.Low <= s.Offset && s.Offset <= e.Span.High {
+			s.stream(e.Stream).heard(r.Timestamp)
+			s.partitionSpans = append(s.partitionSpans, e.Span)
+			if e.Span.Low <= s.Offset && s.Offset <= e.Span.High {
 				s.spans = append(s.spans, e)
 			}
 		}
@@ -152,8 +240,13 @@ func (s *search) mayBe(t audittopic.Target, stream string) bool {
 	if t.Topic == s.Topic {
 		s.ids[t.TopicID] = true
 	}
+	if s.ids[t.TopicID] {
+		s.groupsOfTopic[t.Group] = true
+	}
 	if t.Partition == s.Partition && s.ids[t.TopicID] {
-		s.stream(stream).inPartition = true
+		if p := s.stream(stream); !s.found.GroupStreams[t.Group][stream] {
+			p.served = append(p.served, t.Group)
+		}
 		if s.found.GroupStreams[t.Group] == nil {
 			s.found.GroupStreams[t.Group] = map[string]bool{}
 		}
@@ -176,6 +269,12 @@ func (s *search) readLog(ctx context.Context) (err error) {
 		}
 	}
 	maps.DeleteFunc(s.lines, func(_ lineID, c candidate) bool { return c.topicID != "" && !s.ids[c.topicID] })
+	for _, c := range s.lines {
+		if c.topicID != "" {
+			s.lastLine = later(s.lastLine, c.stored)
+			s.groupsWithLines[c.group] = true
+		}
+	}
 	return nil
 }
 
@@ -205,19 +304,20 @@ func (s *search) record(r *kgo.Record) {
 	if s.found.Begin.IsZero() || r.Timestamp.Before(s.found.Begin) {
 		s.found.Begin = r.Timestamp
 	}
+	s.found.End = later(s.found.End, r.Timestamp)
 	if group, count := audittopic.HighestCount(r.Value); count > s.found.HighestCounts[group] {
 		s.found.HighestCounts[group] = count
 	}
 	if audittopic.ConcernsAll(r.Value) {
-		s.keep(r, "")
+		s.keep(r, audittopic.Target{})
 	} else if t, ok := audittopic.Mentions(r.Value, s.Offset); ok {
 		if h, _ := audittopic.ReadHeader(r.Value); s.mayBe(t, h.StreamID()) && t.TopicID != "" {
-			s.keep(r, t.TopicID)
+			s.keep(r, t)
 		}
 	}
 }
 
-func (s *search) keep(r *kgo.Record, topicID string) {
+func (s *search) keep(r *kgo.Record, about audittopic.Target) {
 	h, kind := audittopic.ReadHeader(r.Value)
 	var e struct{ Control control }
 	if kind != audittopic.Current || json.Unmarshal(r.Value, &e) != nil {
@@ -226,7 +326,7 @@ func (s *search) keep(r *kgo.Record, topicID string) {
 	}
 	id := lineID{h.StreamID(), h.Seq}
 	if have, ok := s.lines[id]; !ok {
-		s.lines[id] = candidate{bytes.Clone(r.Value), topicID, r.Timestamp}
+		s.lines[id] = candidate{bytes.Clone(r.Value), about.TopicID, about.Group, r.Timestamp}
 		s.noteEnds(id.stream, e.Control)
 	} else if !bytes.Equal(have.text, r.Value) {
 		s.conflict(h, r)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -14,6 +13,8 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
 )
 
 const (
@@ -26,13 +27,18 @@ const (
 	warnEvery  = 10 * time.Second
 	// heartbeatBacklog is five minutes of 1,000 proxies.
 	heartbeatBacklog = 100_000
+	// sendDelay is how long after an event its line is normally in the topic.
+	sendDelay = 3 * time.Second
 )
 
 // FollowOptions configure Follow. The functions are called on one goroutine of the follower.
 type FollowOptions struct {
-	Backlog int64 // how many old records of each partition come first
-	Wait    bool  // for a topic that cannot be read yet
-	Warn    auditlog.Warn
+	Backlog int64      // how many old records of each partition come first
+	Select  *Selection // replaces Backlog
+	// Until, if set, ends the follower once the brokers' clock has passed it, and the lines up to then are read.
+	Until time.Time
+	Wait  bool // for a topic that cannot be read yet
+	Warn  auditlog.Warn
 	// Heartbeat, if set, gets the heartbeats of the index, with the time at which they were stored.
 	Heartbeat func(e audittopic.Entry, stored time.Time)
 	// Status, if set, gets the state of the follower about once a second, or more often.
@@ -55,18 +61,29 @@ type follower struct {
 	batches chan auditlog.Batch
 	err     error // valid once batches is closed
 
-	consumer        *kgo.Client
+	consumer        *kgo.Client // nil: it must be made for the positions below
 	id              [16]byte
-	next, end       map[int32]int64 // by partition of the log
+	next, end       map[int32]int64    // by partition of the log
+	heartbeats      *heartbeatPosition // nil: the index is not followed
+	newest          time.Time          // the brokers' clock, by the latest record
+	heard           time.Time          // when the follower last got a new record, or began to wait for one
+	last            []int64            // the ends of the log when Until had passed
 	batch           auditlog.Batch
 	lent            []byte // the lines that the receiver has
 	connected       bool
-	hasIndex        bool
 	told            Skipped
 	checked, warned time.Time
 }
 
-// Follow returns a Source for the latest and all later lines, each once, until ctx is cancelled.
+// heartbeatPosition is where a follower reads heartbeats.
+type heartbeatPosition struct {
+	index     [16]byte
+	partition int32
+	next      int64
+}
+
+// Follow returns a Source for the latest and all later lines, each once, until ctx is cancelled. It goes on if the topic
+// gains partitions, or is deleted and created again.
 func (t *Topic) Follow(ctx context.Context, o FollowOptions) auditlog.Source {
 	f := &follower{
 		FollowOptions: o, filter: newFilter(), topic: t, batches: make(chan auditlog.Batch),
@@ -112,28 +129,79 @@ func (f *follower) run(ctx context.Context) error {
 		return err
 	}
 	f.id = s.id
-	first, from := slices.Clone(s.end), map[int32]kgo.Offset{}
 	for p := range s.partitions() {
-		first[p], f.next[p], from[p] = s.end[p]-f.Backlog, s.end[p], kgo.NewOffset().At(s.end[p])
+		f.next[p] = s.end[p]
 	}
-	if err := f.topic.merge(ctx, s, first, func(r *kgo.Record) { f.add(ctx, r) }); err != nil {
+	err = f.readBacklog(ctx, s)
+	if err != nil && !errors.Is(err, kafkaread.ErrTopicDeleted) { // check finds the next topic
 		return err
 	}
-	f.consumer, err = kgo.NewClient(append([]kgo.Opt{
-		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.name: from}), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords(),
-		kgo.FetchMaxBytes(8 * fetchBytes), kgo.FetchMaxPartitionBytes(2 * fetchBytes), kgo.FetchMaxWait(500 * time.Millisecond), kgo.MaxConcurrentFetches(6),
-	}, f.topic.reader.Options()...)...)
-	if err != nil {
-		return err
-	}
-	defer f.consumer.Close()
-	for err == nil && ctx.Err() == nil {
-		if err = f.check(ctx); err == nil {
-			f.report(ctx)
-			err = f.poll(ctx)
+	defer f.closeConsumer()
+	f.heard = time.Now()
+	for ctx.Err() == nil {
+		f.check(ctx)
+		f.report(ctx)
+		if f.finished(ctx) {
+			return io.EOF
+		}
+		if err := f.openConsumer(); err != nil {
+			return err
+		}
+		if err := f.poll(ctx); err != nil {
+			return err
 		}
 	}
+	return nil
+}
+
+// finished reports whether all lines up to Until were sent.
+func (f *follower) finished(ctx context.Context) bool {
+	if f.Until.IsZero() {
+		return false
+	}
+	end := f.Until.Add(sendDelay)
+	// If no proxy is alive, the asker's clock is the only one.
+	idle := time.Since(f.heard) > audittopic.SilentAfter
+	if f.last == nil && (f.newest.After(end) || idle && time.Now().After(end)) {
+		s, err := f.topic.snapshot(ctx, f.topic.Name)
+		if err != nil {
+			f.warn(err.Error() + "; trying again")
+			return false
+		}
+		f.last = s.end
+	}
+	for p, last := range f.last {
+		if f.next[int32(p)] < last {
+			return false
+		}
+	}
+	return f.last != nil
+}
+
+// openConsumer makes the consumer, unless there is one.
+func (f *follower) openConsumer() (err error) {
+	if f.consumer != nil {
+		return nil
+	}
+	from := map[string]map[int32]kgo.Offset{f.topic.Name: {}}
+	for p, next := range f.next {
+		from[f.topic.Name][p] = kgo.NewOffset().At(next)
+	}
+	if h := f.heartbeats; h != nil {
+		from[f.topic.Name+audittopic.IndexSuffix] = map[int32]kgo.Offset{h.partition: kgo.NewOffset().At(h.next)}
+	}
+	f.consumer, err = kgo.NewClient(append([]kgo.Opt{
+		kgo.ConsumePartitions(from), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords(),
+		kgo.FetchMaxBytes(8 * fetchBytes), kgo.FetchMaxPartitionBytes(2 * fetchBytes), kgo.FetchMaxWait(500 * time.Millisecond), kgo.MaxConcurrentFetches(6),
+	}, f.topic.reader.Options()...)...)
 	return err
+}
+
+func (f *follower) closeConsumer() {
+	if f.consumer != nil {
+		f.consumer.Close()
+		f.consumer = nil
+	}
 }
 
 func (f *follower) poll(ctx context.Context) (err error) {
@@ -145,8 +213,12 @@ func (f *follower) poll(ctx context.Context) (err error) {
 		} else if p.Err != nil && short.Err() == nil {
 			f.warn(fmt.Sprintf("%s/%d: %v", p.Topic, p.Partition, p.Err))
 		}
+		if len(p.Records) > 0 {
+			f.heard = time.Now()
+		}
 		for _, r := range p.Records {
 			if p.Topic != f.topic.Name {
+				f.heartbeats.next = r.Offset + 1
 				f.heartbeat(r)
 				continue
 			}
@@ -160,12 +232,14 @@ func (f *follower) poll(ctx context.Context) (err error) {
 }
 
 func (f *follower) heartbeat(r *kgo.Record) {
-	if e := f.entry(r); e.Kind == audittopic.KindHeartbeat {
+	f.newest = later(f.newest, r.Timestamp)
+	if e := f.entry(r); e.Kind == audittopic.KindHeartbeat && f.Heartbeat != nil {
 		f.Heartbeat(e, r.Timestamp)
 	}
 }
 
 func (f *follower) add(ctx context.Context, r *kgo.Record) {
+	f.newest = later(f.newest, r.Timestamp)
 	if line := f.line(r); line != nil {
 		f.batch.Lines = append(append(f.batch.Lines, line...), '\n')
 	}
@@ -209,43 +283,71 @@ func (f *follower) warn(texts ...string) bool {
 	return true
 }
 
-// check adds new partitions, and the index once it exists.
-func (f *follower) check(ctx context.Context) error {
+// check notices what has changed about the topic and its index, and that the cluster is gone.
+func (f *follower) check(ctx context.Context) {
 	if time.Since(f.checked) < checkEvery {
-		return nil
+		return
 	}
-	limited, cancel := context.WithTimeout(ctx, checkEvery) // the consumer must go on meanwhile
-	defer cancel()
-	s, err := f.topic.describe(limited, f.topic.Name)
-	if f.checked, f.connected = time.Now(), err == nil; err != nil {
+	log, err := f.probe(ctx, f.topic.Name)
+	f.checked = time.Now()
+	f.connected = err == nil
+	if err != nil {
 		f.warn(err.Error() + "; trying again")
-		return nil
+		return
 	}
-	if s.id != f.id {
-		return fmt.Errorf("the topic %s was deleted and created again", s.name)
+	if log.ID != f.id {
+		f.Warn("the topic " + log.Name + " was deleted and created again; its last lines may be missing")
+		f.id = log.ID
+		f.last = nil
+		clear(f.next)
+		clear(f.end)
 	}
-	for p := int32(len(f.next)); p < s.partitions(); p++ {
+	for p := int32(len(f.next)); int(p) < len(log.Leaders); p++ {
 		f.next[p] = 0
-		f.consumer.AddConsumePartitions(map[string]map[int32]kgo.Offset{s.name: {p: kgo.NewOffset().AtStart()}})
+		f.closeConsumer()
 	}
-	if f.Heartbeat != nil && !f.hasIndex {
-		if err := f.followIndex(ctx); err != nil {
-			f.warn("without the index, proxies that fall silent are not noticed: " + err.Error())
-		}
+	if f.Heartbeat == nil && f.Until.IsZero() {
+		return
 	}
-	return nil
+	if err := f.followIndex(ctx); err != nil && f.Heartbeat != nil {
+		f.warn("without the index, proxies that fall silent are not noticed: " + err.Error())
+	}
 }
 
+// probe describes a topic with one attempt, because the consumer must go on.
+func (f *follower) probe(ctx context.Context, name string) (*kafkaread.Topic, error) {
+	found, err := kafkaclient.Topic(ctx, f.topic.client, name)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return nil, missingError(name)
+	} else if err != nil {
+		return nil, audittopic.Explain(err, "Read", name)
+	}
+	return kafkaread.TopicOf(name, found), nil
+}
+
+// followIndex begins to read the heartbeats, or begins again if they are in another place now.
 func (f *follower) followIndex(ctx context.Context) error {
-	s, err := f.topic.snapshot(ctx, f.topic.Name+audittopic.IndexSuffix)
+	index, err := f.probe(ctx, f.topic.Name+audittopic.IndexSuffix)
 	if err != nil {
 		return err
 	}
-	p := audittopic.HeartbeatPartition(s.partitions())
-	if err := f.topic.cursor(s, p, s.end[p]-heartbeatBacklog, math.MaxInt64).each(ctx, f.heartbeat); err != nil {
+	p := audittopic.HeartbeatPartition(int32(len(index.Leaders)))
+	if h := f.heartbeats; h != nil && h.index == index.ID && h.partition == p {
+		return nil
+	}
+	s, err := f.topic.snapshot(ctx, index.Name)
+	if err != nil {
 		return err
 	}
-	f.consumer.AddConsumePartitions(map[string]map[int32]kgo.Offset{s.name: {p: kgo.NewOffset().At(s.end[p])}})
-	f.hasIndex = true
+	p = audittopic.HeartbeatPartition(s.partitions())
+	backlog := int64(heartbeatBacklog)
+	if f.Heartbeat == nil { // only the time is needed
+		backlog = 1
+	}
+	if err := f.topic.cursor(s, p, s.end[p]-backlog, math.MaxInt64).each(ctx, f.heartbeat); err != nil {
+		return err
+	}
+	f.heartbeats = &heartbeatPosition{s.id, p, s.end[p]}
+	f.closeConsumer()
 	return nil
 }

@@ -20,6 +20,7 @@ import (
 type rig struct {
 	*testing.T
 	ctx      context.Context
+	cluster  *kfake.Cluster
 	topic    *Topic
 	producer *audittopic.Producer
 	proxy    fleettest.Proxy
@@ -33,6 +34,7 @@ func newRig(t *testing.T, options ...kfake.Opt) *rig {
 	c, err := kfake.NewCluster(options...)
 	r.check(err)
 	t.Cleanup(c.Close)
+	r.cluster = c
 	seeds := []kgo.Opt{kgo.SeedBrokers(c.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)}
 	r.topic, err = Open("audit", append(seeds, kgo.RecordPartitioner(kgo.ManualPartitioner())))
 	r.check(err)

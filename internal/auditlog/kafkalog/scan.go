@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/auditdigest"
-	"github.com/ackproxy/ackproxy/internal/audittopic"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
@@ -40,23 +39,6 @@ func (t *Topic) Scan(ctx context.Context, since time.Time, visit func(*kgo.Recor
 			visit(r)
 		}
 	})
-}
-
-// Each calls visit for each record since a time, one partition after the other. It works for any topic. It returns the
-// id of the topic, and how many batches it could not decode.
-func (t *Topic) Each(ctx context.Context, since time.Time, visit func(*kgo.Record)) (id string, unreadable int, err error) {
-	s, err := t.snapshot(ctx, t.Name)
-	if err != nil {
-		return "", 0, err
-	}
-	first, err := t.offsetsAt(ctx, s, since)
-	for _, c := range t.cursors(s, first) {
-		if c.maxBytes = 2 << 20; err == nil {
-			err = c.each(ctx, visit)
-		}
-		unreadable += c.unreadable
-	}
-	return audittopic.ID(s.id), unreadable, err
 }
 
 func (t *Topic) cursors(s *snapshot, first []int64) (all []*cursor) {

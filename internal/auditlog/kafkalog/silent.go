@@ -1,8 +1,11 @@
 package kafkalog
 
 import (
+	"cmp"
 	"context"
 	"maps"
+	"math"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -16,16 +19,23 @@ import (
 type Silent struct {
 	Stream string
 	Groups []string  // empty: any
-	Heard  time.Time // the latest sign of life that the search has read, by the brokers' clock
+	Heard  time.Time // its last heartbeat, or else its start, by the brokers' clock
+	// NearRecord says that it had offsets close to the record.
+	NearRecord bool
+	// Early says that it fell silent before the record's last line. It concerns only groups without any line.
+	Early bool
 }
 
-// stream is what a search knows about one run of a proxy.
+// stream is what a search knows about one run of a proxy. All times are the brokers'.
 type stream struct {
-	last        time.Time
-	groups      []string
-	ended       bool // it has stopped, or the next run has sent its journal
-	inPartition bool
-	nearRecord  bool // one of its spans has the record
+	last      time.Time // its latest sign of life of any kind that was read
+	announced time.Time // its latest layout
+	heartbeat time.Time // its latest heartbeat that was read
+	groups    []string  // as in that heartbeat
+
+	ended      bool     // it has stopped, or the next run has sent its journal
+	served     []string // the groups to which it has delivered from the record's partition
+	nearRecord bool     // one of its spans has the record
 }
 
 func (s *stream) heard(at time.Time) { s.last = later(s.last, at) }
@@ -54,67 +64,182 @@ func (s *search) noteEnds(id string, c control) {
 	}
 }
 
-// findSilent finds the proxies that were alive at the record's last line or later, and are silent now.
-func (s *search) findSilent(ctx context.Context) error {
+// readHeartbeats reads the newest heartbeats, and those from the time of the record's last line.
+func (s *search) readHeartbeats(ctx context.Context) error {
+	const window = audittopic.SilentAfter
 	if s.index == nil {
 		return nil
 	}
-	var lastLine time.Time
-	for _, c := range s.lines {
-		if c.topicID != "" {
-			lastLine = later(lastLine, c.stored)
-		}
+	if err := s.readPeriod(ctx, s.newest.Add(-window), 2*window); err != nil {
+		return err
 	}
-	const window = audittopic.SilentAfter
-	now, err := s.brokerTime(ctx)
-	if err == nil {
-		err = s.readHeartbeats(ctx, now.Add(-window), now.Add(window))
+	if s.lastLine.IsZero() {
+		return nil
 	}
-	if err == nil && !lastLine.IsZero() {
-		err = s.readHeartbeats(ctx, lastLine.Add(-window), lastLine.Add(window))
-	}
-	s.found.End = now
-	for _, id := range slices.Sorted(maps.Keys(s.streams)) {
-		p := s.streams[id]
-		concerned := p.inPartition || now.Sub(p.last) < time.Hour // a new pod may have died with its first lines about the partition
-		if !lastLine.IsZero() {
-			concerned = p.nearRecord || p.last.After(lastLine.Add(-window))
-		}
-		if concerned && !p.ended && !p.last.IsZero() && now.Sub(p.last) > window {
-			s.found.Silent = append(s.found.Silent, Silent{id, p.groups, p.last})
-		}
-	}
-	return err
+	return s.readPeriod(ctx, s.lastLine.Add(-window), 2*window)
 }
 
-// brokerTime returns the time of the newest heartbeat. The asker's clock counts only if all proxies seem silent.
-func (s *search) brokerTime(ctx context.Context) (time.Time, error) {
-	p := audittopic.HeartbeatPartition(s.index.partitions())
-	r, err := s.topic.cursor(s.index, p, s.index.end[p]-1, s.index.end[p]).peek(ctx)
-	if r != nil && s.found.End.Sub(r.Timestamp) < audittopic.SilentAfter {
-		return r.Timestamp, nil
-	}
-	return s.found.End, err
-}
-
-func (s *search) readHeartbeats(ctx context.Context, from, to time.Time) error {
+// readPeriod reads the heartbeats of a period. It begins with the first heartbeat at or after from, so that an outage of
+// the cluster does not make all proxies look dead.
+func (s *search) readPeriod(ctx context.Context, from time.Time, length time.Duration) error {
 	first, err := s.topic.offsetsAt(ctx, s.index, from)
 	if err != nil {
 		return err
 	}
-	end, err := s.topic.offsetsAt(ctx, s.index, to)
-	p := audittopic.HeartbeatPartition(s.index.partitions())
-	if s.layouts[1] { // some proxies have seen the index with only one partition
-		p = 0
+	partitions := []int32{audittopic.HeartbeatPartition(s.index.partitions())}
+	if s.layouts[1] && partitions[0] != 0 { // some proxies have seen the index with only one partition
+		partitions = append(partitions, 0)
 	}
-	for ; p <= audittopic.HeartbeatPartition(s.index.partitions()) && err == nil; p++ {
-		err = s.topic.cursor(s.index, p, first[p], end[p]).each(ctx, func(r *kgo.Record) {
-			if e := new(Skipped).entry(r); e.Kind == audittopic.KindHeartbeat {
-				of := s.stream(e.Stream)
-				of.heard(r.Timestamp)
-				of.groups, of.ended = e.Groups, of.ended || e.Stopped
-			}
-		})
+	for _, p := range partitions {
+		c := s.topic.cursor(s.index, p, first[p], math.MaxInt64)
+		r, err := c.peek(ctx)
+		if r != nil {
+			err = s.readUntil(ctx, c, r.Timestamp.Add(length))
+		}
+		if err != nil {
+			return err
+		}
+		s.topic.Total.Add(c.next - c.end) // the rest is not read
 	}
-	return err
+	return nil
+}
+
+func (s *search) readUntil(ctx context.Context, c *cursor, until time.Time) error {
+	for {
+		r, err := c.peek(ctx)
+		if r == nil || !r.Timestamp.Before(until) {
+			return err
+		}
+		s.noteHeartbeat(r)
+		c.records = c.records[1:]
+	}
+}
+
+func (s *search) noteHeartbeat(r *kgo.Record) {
+	e := new(Skipped).entry(r)
+	if e.Kind != audittopic.KindHeartbeat {
+		return
+	}
+	p := s.stream(e.Stream)
+	p.heard(r.Timestamp)
+	p.ended = p.ended || e.Stopped
+	if e.Replaces != "" {
+		s.stream(e.Replaces).ended = true
+	}
+	if !r.Timestamp.Before(p.heartbeat) {
+		p.heartbeat = r.Timestamp
+		p.groups = e.Groups
+	}
+}
+
+// findSilent lists the proxies that are silent at a time, and whose missing lines may be about the record.
+func (s *search) findSilent(ctx context.Context, now time.Time) error {
+	s.found.End = later(s.found.End, now)
+	s.found.Silent = nil
+	for _, id := range slices.Sorted(maps.Keys(s.streams)) {
+		p := s.streams[id]
+		if p.ended || p.last.IsZero() || now.Sub(p.last) <= audittopic.SilentAfter {
+			continue
+		}
+		if !s.lastLine.IsZero() && s.silentBeforeLastLine(p) && !s.servedGroupWithoutLines(p) {
+			continue
+		}
+		if err := s.learnGroupsOfTopic(ctx); err != nil {
+			return err
+		}
+		if err := s.findLastHeartbeat(ctx, p, now); err != nil {
+			return err
+		}
+		// A pod that has had nothing from the partition can only have died with its first lines about it.
+		longAgo := s.lastLine.IsZero() && len(p.served) == 0 && now.Sub(p.last) > time.Hour
+		if p.ended || longAgo || !s.mayServe(p) {
+			continue
+		}
+		silent := Silent{Stream: id, Heard: cmp.Or(p.heartbeat, p.announced, p.last), NearRecord: p.nearRecord, Early: s.silentBeforeLastLine(p)}
+		if len(p.groups) > 0 { // it may have joined a group after its last heartbeat
+			silent.Groups = slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.groups, p.served))))
+		}
+		s.found.Silent = append(s.found.Silent, silent)
+	}
+	return nil
+}
+
+func (s *search) silentBeforeLastLine(p *stream) bool {
+	return !p.nearRecord && p.last.Before(s.lastLine.Add(-audittopic.SilentAfter))
+}
+
+func (s *search) servedGroupWithoutLines(p *stream) bool {
+	return slices.ContainsFunc(p.served, func(group string) bool { return !s.groupsWithLines[group] })
+}
+
+// mayServe reports whether a proxy may have served a group that reads the record's topic.
+func (s *search) mayServe(p *stream) bool {
+	return len(p.served) > 0 || len(p.groups) == 0 || slices.ContainsFunc(p.groups, func(group string) bool { return s.groupsOfTopic[group] })
+}
+
+// learnGroupsOfTopic reads the rest of the index if the record's partition has no spans. Only other partitions can then
+// tell which groups read the topic.
+func (s *search) learnGroupsOfTopic(ctx context.Context) error {
+	if len(s.found.GroupStreams) > 0 {
+		return nil
+	}
+	for p := int32(2); p < s.index.partitions(); p++ {
+		if err := s.readEntries(ctx, p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// slot returns the number of the period of SilentAfter that has a time. A proxy has a heartbeat in each slot of its life.
+func slot(t time.Time) int64 { return t.UnixMilli() / audittopic.SilentAfter.Milliseconds() }
+
+// findLastHeartbeat reads the last heartbeat of a silent proxy, by a binary search over slots. It gives up as soon as a
+// heartbeat shows that the proxy serves only other groups.
+func (s *search) findLastHeartbeat(ctx context.Context, p *stream, now time.Time) error {
+	alive := slot(cmp.Or(later(p.heartbeat, p.announced), p.last))
+	dead := slot(now) + 1
+	for dead-alive > 1 && s.mayServe(p) {
+		// This is the roundest number between the two, so that the searches for several proxies share their first reads.
+		shift := bits.Len64(uint64(alive^(dead-1))) - 1
+		middle := (dead - 1) >> shift << shift
+		if err := s.readSlot(ctx, middle); err != nil {
+			return err
+		}
+		if slot(p.heartbeat) >= middle {
+			alive = slot(p.heartbeat)
+		} else {
+			dead = middle
+		}
+	}
+	if !s.mayServe(p) {
+		return nil
+	}
+	return s.readSlot(ctx, alive)
+}
+
+func (s *search) readSlot(ctx context.Context, n int64) error {
+	if s.slotsRead[n] {
+		return nil
+	}
+	s.slotsRead[n] = true
+	return s.readPeriod(ctx, time.UnixMilli(n*audittopic.SilentAfter.Milliseconds()), audittopic.SilentAfter)
+}
+
+// ConfirmSilent completes Silent and End. Find takes the newest heartbeat for the present, and so cannot notice that the
+// last proxies have fallen silent, too. ConfirmSilent may wait up to audittopic.SilentAfter for another heartbeat. That is
+// needless if the record is settled.
+func (f *Found) ConfirmSilent(ctx context.Context) error {
+	s := f.search
+	seemsAlive := func(p *stream) bool {
+		return !p.ended && s.newest.Sub(p.last) <= audittopic.SilentAfter && s.mayServe(p)
+	}
+	if s.index == nil || !slices.ContainsFunc(slices.Collect(maps.Values(s.streams)), seemsAlive) {
+		return nil
+	}
+	now, _, err := s.brokerTime(ctx)
+	if err != nil {
+		return err
+	}
+	return s.findSilent(ctx, now)
 }

@@ -24,6 +24,7 @@ type Topic struct {
 
 	reader *kafkaread.Client
 	client *kgo.Client // that of reader
+	clock  brokerClock
 }
 
 // Open prepares a reader. It does not connect yet. The caller must call Close.

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,36 +18,104 @@ import (
 // Stories returns the stories of a record from the audit topic, in one group or in all. If there are none, the error
 // wraps render.ErrNothingKnown.
 func Stories(ctx context.Context, topic *kafkalog.Topic, record auditlog.Record, group string, warn auditlog.Warn) ([]*story.Story, error) {
-	found, err := topic.Find(ctx, record)
+	search, err := Find(ctx, topic, record, group, warn)
+	if err != nil {
+		return nil, err
+	}
+	return search.Stories()
+}
+
+// Search is what the audit topic has about a record.
+type Search struct {
+	Findings render.Findings
+	Found    *kafkalog.Found
+
+	topic, group string
+}
+
+// Find searches the audit topic for a record, in one group or in all.
+func Find(ctx context.Context, topic *kafkalog.Topic, record auditlog.Record, group string, warn auditlog.Warn) (*Search, error) {
+	found, err := topic.Find(ctx, record, group)
 	if err != nil {
 		return nil, err
 	}
 	for _, note := range found.Notes {
 		warn(note)
 	}
-	f := render.Findings{Record: record, Log: story.Log{End: found.End, GroupStreams: found.GroupStreams, HighestCounts: found.HighestCounts, Sink: sinkPrefix}}
+	s := &Search{Findings: render.Findings{Record: record}, Found: found, topic: topic.Name, group: group}
 	for _, line := range found.Lines {
 		if e, err := story.Parse(line); err == nil {
-			f.Events = append(f.Events, e)
+			s.Findings.Events = append(s.Findings.Events, e)
 		}
 	}
+	s.describeLog()
+	stories, _ := s.Stories()
+	if len(stories) > 0 && !slices.ContainsFunc(stories, func(s *story.Story) bool { return !s.State.Settled() }) {
+		return s, nil
+	}
+	return s, s.ConfirmSilent(ctx)
+}
+
+// ConfirmSilent makes sure that the proxies which seem to be alive are. Find leaves that out for a settled record.
+func (s *Search) ConfirmSilent(ctx context.Context) error {
+	err := s.Found.ConfirmSilent(ctx)
+	s.describeLog()
+	return err
+}
+
+func (s *Search) describeLog() {
+	found := s.Found
+	log := story.Log{End: found.End, GroupStreams: found.GroupStreams, HighestCounts: found.HighestCounts, Sink: sinkPrefix}
 	for _, id := range found.Streams {
-		f.Log.Streams = append(f.Log.Streams, story.Stream{ID: id, From: found.Begin, To: found.End})
+		log.Streams = append(log.Streams, story.Stream{ID: id, From: found.Begin, To: found.End})
 	}
-	if found.Streams == nil {
-		return nil, fmt.Errorf("%w about %s: the topic %s has no lines about this partition", render.ErrNothingKnown, term.Visible(record.String()), topic.Name)
-	}
-	for _, s := range found.Silent {
-		f.Log.Lacks = append(f.Log.Lacks, lackOf(s))
-		for _, streams := range f.Log.GroupStreams {
-			streams[s.Stream] = true // if it named no groups, it may have joined any in its last second
+	for _, silent := range found.Silent {
+		if silent.Early {
+			continue
+		}
+		log.Lacks = append(log.Lacks, lackOf(silent))
+		if len(silent.Groups) == 0 { // it may have joined any group in its last second
+			for _, streams := range log.GroupStreams {
+				streams[silent.Stream] = true
+			}
 		}
 	}
-	stories, err := f.Stories(group)
-	if err != nil && len(found.Silent) > 0 {
-		err = fmt.Errorf("%w The last events of proxies that have fallen silent are missing: %s", err, latest(found.Silent))
+	s.Findings.Log = log
+}
+
+// Stories returns the stories. If there are none, the error wraps render.ErrNothingKnown.
+func (s *Search) Stories() (stories []*story.Story, err error) {
+	if s.Found.Streams == nil {
+		why := "the topic " + s.topic + " has no lines about this partition."
+		err = fmt.Errorf("%w about %s: %s", render.ErrNothingKnown, term.Visible(s.Findings.Record.String()), why)
+	} else {
+		stories, err = s.Findings.Stories(s.group)
+	}
+	if silent := s.Silent(); err != nil && len(silent) > 0 {
+		err = fmt.Errorf("%w The last events of proxies that have fallen silent are missing: %s", err, names(silent))
 	}
 	return stories, err
+}
+
+// Silent returns the gaps of the silent proxies that can have had the record. The likeliest come first.
+func (s *Search) Silent() (lacks []story.Lack) {
+	silent := slices.DeleteFunc(slices.Clone(s.Found.Silent), func(p kafkalog.Silent) bool {
+		return s.group != "" && len(p.Groups) > 0 && !slices.Contains(p.Groups, s.group)
+	})
+	rank := func(p kafkalog.Silent) int {
+		switch {
+		case p.NearRecord:
+			return 0
+		case len(p.Groups) > 0:
+			return 1
+		}
+		return 2 // it is not known to have had any record
+	}
+	slices.SortFunc(silent, func(a, b kafkalog.Silent) int { return cmp.Or(rank(a)-rank(b), b.Heard.Compare(a.Heard)) })
+	for _, p := range silent {
+		lacks = append(lacks, lackOf(p))
+	}
+	return lacks
 }
 
 // sinkPrefix begins the names of the sinks whose gaps count. The topic is left open, because a mirror has another name.
@@ -57,16 +126,15 @@ func lackOf(s kafkalog.Silent) story.Lack {
 	return story.Lack{What: "the last events of " + proxy + ", which has fallen silent", From: s.Heard, Proxy: proxy, Stream: s.Stream, Groups: s.Groups}
 }
 
-// latest names the proxies that fell silent last.
-func latest(silent []kafkalog.Silent) string {
+// names names the first silent proxies.
+func names(silent []story.Lack) string {
 	const maxNames = 5
-	slices.SortFunc(silent, func(a, b kafkalog.Silent) int { return b.Heard.Compare(a.Heard) })
-	var names []string
+	var all []string
 	for _, s := range silent[:min(len(silent), maxNames)] {
-		names = append(names, fmt.Sprintf("%s (after %s)", term.Visible(story.ProxyOf(s.Stream)), s.Heard.Local().Format(time.DateTime)))
+		all = append(all, fmt.Sprintf("%s (after %s)", term.Visible(s.Proxy), s.From.Local().Format(time.DateTime)))
 	}
 	if len(silent) > maxNames {
-		names = append(names, fmt.Sprintf("and %d earlier ones", len(silent)-maxNames))
+		all = append(all, fmt.Sprintf("and %d others", len(silent)-maxNames))
 	}
-	return strings.Join(names, ", ")
+	return strings.Join(all, ", ")
 }
