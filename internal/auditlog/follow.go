@@ -3,6 +3,7 @@ package auditlog
 import (
 	"context"
 	"io"
+	"math"
 	"os"
 	"regexp"
 	"time"
@@ -31,6 +32,15 @@ type followed struct {
 
 // FollowFile returns a Source for the end of a file and for all that is added to it, until ctx is cancelled.
 func FollowFile(ctx context.Context, path string, warn Warn) (Source, error) {
+	return followFile(ctx, path, pastBytes, warn)
+}
+
+// FollowWholeFile is like FollowFile, but begins at the start of the file.
+func FollowWholeFile(ctx context.Context, path string, warn Warn) (Source, error) {
+	return followFile(ctx, path, math.MaxInt64, warn)
+}
+
+func followFile(ctx context.Context, path string, backlogBytes int64, warn Warn) (Source, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -46,7 +56,7 @@ func FollowFile(ctx context.Context, path string, warn Warn) (Source, error) {
 	end, err := f.Seek(0, io.SeekEnd)
 	if err == nil { // a pipe cannot seek, and has no backlog
 		if !spansLines.Match(head) {
-			start = max(0, end-pastBytes)
+			start = max(0, end-backlogBytes)
 		}
 		f.Seek(start, io.SeekStart)
 	}
