@@ -70,6 +70,7 @@ type LogInput struct {
 	Files  []string
 	Admin  string
 	Follow bool // wait for new lines; there is at most one file then
+	Whole  bool // with Follow, begin at the start of the file
 }
 
 // Stdin reports whether the log comes from standard input alone.
@@ -85,6 +86,9 @@ func (in LogInput) Open(cmd *cobra.Command) (auditlog.Source, error) {
 		return nil, Misused("--admin and files cannot be used together")
 	case in.Stdin(cmd):
 		return auditlog.Files([]string{"-"}, noticed(cmd), warn), nil
+	case len(in.Files) > 0 && in.Follow && in.Whole:
+		source, err := auditlog.FollowWholeFile(ContextOf(cmd), in.Files[0], warn)
+		return source, ReadFailed(err)
 	case len(in.Files) > 0 && in.Follow:
 		source, err := auditlog.FollowFile(ContextOf(cmd), in.Files[0], warn)
 		return source, ReadFailed(err)

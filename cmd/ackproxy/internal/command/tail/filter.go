@@ -1,13 +1,16 @@
 package tail
 
 import (
+	"bytes"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/auditline"
 	"github.com/ackproxy/ackproxy/internal/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -20,9 +23,10 @@ var (
 
 // eventFilter chooses events. Empty texts and -1 match everything.
 type eventFilter struct {
-	group, topic, client, kind, verdict string
-	partition                           int32
-	offset                              int64
+	group, topic, client, proxy, kind, verdict string
+	partition                                  int32
+	offset                                     int64
+	since, until                               cli.Since
 }
 
 func (f *eventFilter) flags(cmd *cobra.Command) {
@@ -34,6 +38,9 @@ func (f *eventFilter) flags(cmd *cobra.Command) {
 		cmd.Flags().Lookup(name).DefValue = "0" // hides the default in the help: -1 would look like a valid offset
 	}
 	cmd.Flags().StringVar(&f.client, "client", "", "show only the client `ID`")
+	cmd.Flags().StringVar(&f.proxy, "proxy", "", "show only the proxy `NAME`, which is that of its host or pod")
+	cmd.Flags().Var(&f.since, "since", "start with all events from this age or time on")
+	cmd.Flags().Var(&f.until, "until", "show no events after this age or time, and end there")
 	cmd.Flags().StringVar(&f.kind, "type", "", "show only this `TYPE` of event (acquire, ack, lease_lapsed, ...) or acknowledgement (accept, release, reject, renew, gap)")
 	cmd.Flags().StringVar(&f.verdict, "verdict", "", "show only acknowledgements with this `VERDICT` of the broker: "+strings.Join(verdicts, ", "))
 }
@@ -47,7 +54,45 @@ func (f *eventFilter) check() error {
 	if f.verdict != "" && !slices.Contains(verdicts, f.verdict) {
 		return cli.Misused("--verdict %s: write %s", term.Visible(f.verdict), strings.Join(verdicts, ", "))
 	}
+	if !f.until.Time.IsZero() && f.until.Time.Before(f.since.Time) {
+		return cli.Misused("--until is before --since")
+	}
 	return nil
+}
+
+// narrows reports whether the filter leaves out any events.
+func (f *eventFilter) narrows() bool { return *f != eventFilter{partition: -1, offset: -1} }
+
+// mayChoose rules out most lines that do not match, much faster than they can be parsed.
+func (f *eventFilter) mayChoose(line []byte) bool {
+	for _, text := range [...]string{f.group, f.topic, f.proxy, f.kind, f.verdict} {
+		if text != "" && !strings.ContainsFunc(text, mayBeEscaped) && !bytes.Contains(line, []byte(text)) {
+			return false
+		}
+	}
+	if f.since.Time.IsZero() && f.until.Time.IsZero() {
+		return true
+	}
+	scanned := auditline.Scan(line)
+	at, ok := scanned.Time()
+	return !ok || f.inPeriod(at)
+}
+
+// mayBeEscaped reports whether some writer of JSON escapes a character.
+func mayBeEscaped(r rune) bool { return r < ' ' || r > '~' || strings.ContainsRune(`"\/<>&'=+`, r) }
+
+// inPeriod is true for the zero time, which a note about skipped lines has.
+func (f *eventFilter) inPeriod(at time.Time) bool {
+	return at.IsZero() || !at.Before(f.since.Time) && (f.until.Time.IsZero() || !at.After(f.until.Time))
+}
+
+// choosesLine reports whether a line matches. The error says that it is damaged.
+func (f *eventFilter) choosesLine(line []byte) (bool, error) {
+	if !f.mayChoose(line) {
+		return false, nil
+	}
+	e, err := story.Parse(line)
+	return err == nil && f.chooses(e), err
 }
 
 // chooses reports whether an event matches. Offset and type must match the same range.
@@ -60,6 +105,8 @@ func (f *eventFilter) chooses(e *story.Event) bool {
 		(f.topic == "" || t.Topic == f.topic || t.TopicID == f.topic) &&
 		(f.partition < 0 || t.TopicID != "" && t.Partition == f.partition) &&
 		(f.client == "" || e.Client() == f.client) &&
+		(f.proxy == "" || story.ProxyOf(e.Origin()) == f.proxy) &&
+		f.inPeriod(e.At()) &&
 		(f.verdict == "" || e.Verdict.State == f.verdict) &&
 		f.choosesRange(e)
 }

@@ -3,7 +3,10 @@ package tail
 
 import (
 	"bytes"
+	"context"
 	"io"
+	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -11,7 +14,6 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
 	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
-	"github.com/ackproxy/ackproxy/internal/story"
 )
 
 // New returns the command.
@@ -29,21 +31,26 @@ are not from an audit log are skipped.
 
 ` + cli.FromHelp + `
 
+tail starts with the last -n events that match, or with all since --since. Of piped input, it shows
+all that match. --since and --until go by the times of the events. With --until, tail ends when that
+time has passed; if it has passed already, piped input is read to its end.
+
 Each line shows the time, the client, what it did with which offsets, and the broker's answer.
 Use -o json to see every field. Times are local; set TZ=UTC to see UTC.
 
 Exit status:
-  0  the log has ended
+  0  the log has ended, or --until has passed
   1  the log could not be read
   2  the command line is wrong`,
 		Example: `  ackproxy tail --group orders --verdict refused
   ackproxy tail --topic orders --partition 3 --type reject -o json
   ackproxy tail --from kafka://localhost:9092/ackproxy.audit
+  ackproxy tail --from kafka://localhost:9092/ackproxy.audit --proxy billing-7d9f --since 2h --until 1h
   kubectl logs -f -l app=billing -c ackproxy | ackproxy tail`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	f.flags(cmd)
-	cmd.Flags().IntVarP(&lines, "lines", "n", 10, "start with the last `N` events")
+	cmd.Flags().IntVarP(&lines, "lines", "n", 10, "start with the last `N` events that match")
 	cli.AddAdminFlag(cmd, &admin)
 	from := cli.AddFromFlags(cmd)
 	format.Flag(cmd)
@@ -54,56 +61,122 @@ Exit status:
 		if lines < 0 {
 			return cli.Misused("--lines: write 0 or more")
 		}
-		in := cli.LogInput{Files: args, Admin: admin, Follow: true}
-		log, err := open(cmd, in, from, lines)
+		if !f.since.Time.IsZero() && !cmd.Flags().Changed("lines") {
+			lines = allLines
+		}
+		in := cli.LogInput{Files: args, Admin: admin, Follow: true, Whole: f.narrows() || cmd.Flags().Changed("lines") && lines > 0}
+		inTopic, err := from.Given(cmd, in)
 		if err != nil {
 			return err
 		}
-		defer log.Close()
-		t := &tail{source: log, filter: f, lines: lines, out: cmd.OutOrStdout(), caughtUp: from.URL == "" && in.Stdin(cmd)} // a pipe does not say where its backlog ends
+		t := &tail{filter: f, lines: lines, out: cmd.OutOrStdout()}
 		if format == cli.FormatText {
 			events := render.NewEventWriter(cmd.OutOrStdout(), f.group == "")
-			t.out, events.Proxy = events, from.URL != ""
+			events.Proxy = inTopic
+			t.out = events
 		}
-		return cli.ReadFailed(auditlog.Each(log, t.print))
+		if inTopic {
+			return t.followTopic(cmd, from)
+		}
+		return t.followLog(cmd, in)
 	}
 	return cmd
 }
 
-func open(cmd *cobra.Command, in cli.LogInput, from *cli.From, lines int) (auditlog.Source, error) {
-	if given, err := from.Given(cmd, in); err != nil {
-		return nil, err
-	} else if !given {
-		return in.Open(cmd)
-	}
+// allLines is the number of old events if there is no limit.
+const allLines = -1
+
+func (t *tail) followTopic(cmd *cobra.Command, from *cli.From) error {
 	topic, _, err := from.Open(cmd)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	options := kafkalog.FollowOptions{Backlog: int64(max(lines, kafkalog.RecentRecords)), Warn: cli.Warn(cmd)}
-	return topicSource{topic.Follow(cli.ContextOf(cmd), options), topic}, nil
+	defer topic.Close()
+	matches := func(line []byte) bool {
+		chosen, _ := t.filter.choosesLine(line)
+		return chosen
+	}
+	stopProgress := cli.ShowProgress(cmd, topic)
+	defer stopProgress()
+	warn := func(text string) {
+		stopProgress()
+		cli.Warn(cmd)(text)
+	}
+	selection := &kafkalog.Selection{Match: matches, Last: t.lines, Since: t.filter.since.Time}
+	t.source = topic.Follow(cli.ContextOf(cmd), kafkalog.FollowOptions{Select: selection, Until: t.filter.until.Time, Warn: warn})
+	defer t.source.Close()
+	t.caughtUp = true // the follower has chosen the old events
+	return cli.ReadFailed(auditlog.Each(t.source, func(b auditlog.Batch) error {
+		stopProgress()
+		return t.print(b)
+	}))
 }
 
-// topicSource closes its topic, too.
-type topicSource struct {
-	auditlog.Source
-	topic *kafkalog.Topic
-}
+// followLog follows a file, a pipe or a running proxy.
+func (t *tail) followLog(cmd *cobra.Command, in cli.LogInput) (err error) {
+	// A line is written a moment after its event.
+	const writeDelay = 2 * time.Second
+	ctx, cancel := context.WithCancel(cli.ContextOf(cmd))
+	defer cancel()
+	cmd.SetContext(ctx)
+	t.source, err = in.Open(cmd)
+	if err != nil {
+		return err
+	}
+	until := t.filter.until.Time
+	passed := make(chan struct{})
+	awaitUntil := func() {
+		if !until.IsZero() {
+			time.AfterFunc(time.Until(until.Add(writeDelay)), func() { close(passed) })
+		}
+	}
+	if in.Stdin(cmd) { // a pipe does not say where its backlog ends
+		t.caughtUp = true
+		if until.After(time.Now()) {
+			awaitUntil()
+		}
+	}
+	t.onCaughtUp = func() { t.warnOfOlder(cmd, in) }
 
-// Close implements auditlog.Source.
-func (s topicSource) Close() error {
-	defer s.topic.Close()
-	return s.Source.Close()
+	// A read from a pipe cannot be interrupted, so it gets a goroutine that may be left behind.
+	var printing sync.Mutex
+	ended := make(chan error, 1)
+	go func() {
+		defer t.source.Close()
+		ended <- auditlog.Each(t.source, func(b auditlog.Batch) error {
+			printing.Lock()
+			defer printing.Unlock()
+			if ctx.Err() != nil {
+				return nil
+			}
+			if b.CaughtUp && !t.caughtUp {
+				defer awaitUntil()
+			}
+			return t.print(b)
+		})
+	}()
+	select {
+	case err := <-ended:
+		return cli.ReadFailed(err)
+	case <-passed:
+		printing.Lock()
+		defer printing.Unlock()
+		cancel()
+		return nil
+	}
 }
 
 // tail prints the events of a log that match a filter.
 type tail struct {
 	source   auditlog.Source
 	filter   *eventFilter
-	lines    int // how many old events to print
+	lines    int // how many old events to print, or allLines
 	out      io.Writer
 	caughtUp bool     // the old events are printed
 	pending  [][]byte // lines to print
+
+	beginning  *beginning // nil: no line was read yet
+	onCaughtUp func()     // called before the old events are printed
 }
 
 // print prints the matching lines of a batch. Of the backlog, it prints only the last ones.
@@ -113,17 +186,27 @@ func (t *tail) print(b auditlog.Batch) error {
 	}
 	damaged := 0
 	for line := range bytes.Lines(b.Lines) {
-		if e, err := story.Parse(line); err != nil {
+		if t.beginning == nil {
+			t.beginning = beginningOf(line)
+		}
+		chosen, err := t.filter.choosesLine(line)
+		if err != nil {
 			damaged++
-		} else if t.filter.chooses(e) {
+		}
+		if chosen {
 			t.pending = append(t.pending, bytes.Clone(line))
 		}
 	}
 	auditlog.ReportDamaged(t.source, damaged)
-	if !t.caughtUp {
+	limited := !t.caughtUp && t.lines != allLines
+	if limited {
 		t.pending = t.pending[max(0, len(t.pending)-t.lines):]
 	}
-	if t.caughtUp = t.caughtUp || b.CaughtUp; !t.caughtUp || len(t.pending) == 0 {
+	if b.CaughtUp && !t.caughtUp {
+		t.caughtUp = true
+		t.onCaughtUp()
+	}
+	if limited && !t.caughtUp || len(t.pending) == 0 {
 		return nil
 	}
 	_, err := t.out.Write(bytes.Join(t.pending, nil))
