@@ -47,6 +47,8 @@ type Options struct {
 	// Host is an address of this machine. If it is set, RELAYED listens and is advertised there, and needs no relay:
 	// this is for clients in other network namespaces.
 	Host string
+	// Cold leaves out the share group that Boot runs first, so that the brokers have no coordinator yet.
+	Cold bool
 }
 
 // Cluster is a running set of brokers. The caller must call Close.
@@ -102,6 +104,9 @@ func (c *Cluster) boot(ctx context.Context, jars string) error {
 	}
 	if err := c.addScram(ctx); err != nil {
 		return err
+	}
+	if c.Cold {
+		return nil
 	}
 	return c.warmUp(ctx)
 }

@@ -27,7 +27,7 @@ var (
 func template(message string) string {
 	const maxBytes = 8 * maxTemplateRunes // keeps the work small; ids shrink, so it is more than the result may have
 	text := strings.Map(func(r rune) rune {
-		if strconv.IsPrint(r) {
+		if strconv.IsPrint(r) && r != unicode.ReplacementChar {
 			return r
 		}
 		return ' '

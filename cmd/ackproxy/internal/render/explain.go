@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
@@ -55,8 +54,7 @@ func PrintStories(w io.Writer, stories []*story.Story, asJSON bool) error {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
-		t := &teller{of: s, look: term.LookOf(term.IsTerminal(w), os.Getenv), columns: term.Columns(w)}
-		if _, err := io.WriteString(w, t.story()); err != nil {
+		if err := PrintStory(w, s, nil); err != nil {
 			return err
 		}
 	}

@@ -20,6 +20,7 @@ type teller struct {
 	text    strings.Builder
 	day     string         // date of the previous row
 	hear    func(Sentence) // if set, it receives the sentences, and no text is written
+	cluster []string       // see PrintStory
 }
 
 // Sentence is one row of a story: a time, and a text whose first words stand out. A zero time means the time of the
@@ -88,13 +89,7 @@ func (t *teller) story() string {
 	t.text.WriteByte('\n')
 	t.sentence(0, term.Plain, "", Next(s))
 	if s.State == story.DeadLettered {
-		id := fmt.Sprintf("%s/%s/%d/%d", r.Group, r.TopicID, r.Partition, r.Offset)
-		t.text.WriteString("This command finds it:\n")
-		where := "-c ackproxy.yaml"
-		if e := s.Events[0]; e.Proxy.Instance == DemoInstance || strings.HasPrefix(e.Proxy.Instance, DemoInstance+"-pod-") { // the demo has no configuration file
-			where = "--bootstrap " + term.Visible(e.Target.Upstream)
-		}
-		t.text.WriteString("  ackproxy dlq inspect " + where + " --letters --filter " + shellQuoted("id="+term.Visible(id)) + "\n")
+		t.letterCommand()
 	}
 	for i, l := range s.Lacks {
 		if i == 0 {
@@ -109,9 +104,6 @@ func (t *teller) story() string {
 	}
 	return t.text.String()
 }
-
-// shellQuoted quotes a text as one word for a shell. The text comes from clients, so it can contain anything.
-func shellQuoted(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 // Lack describes a gap in the log.
 func Lack(l story.Lack) string {

@@ -151,7 +151,7 @@ func TestDLQRedrive(t *testing.T) {
 		t.Errorf("a second time: %d: %s%s", r.Status, r.Out, r.Err)
 	}
 	if r = clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.nothing"); r.Status != 1 || r.Out != "" || // the topic could not be read
-		!strings.Contains(r.Err, "dlq.nothing") || !strings.HasSuffix(r.Err, "(ackproxy dlq inspect lists the topics)\n") {
+		!strings.Contains(r.Err, "dlq.nothing") || !strings.HasSuffix(r.Err, "(ackproxy dlq inspect --bootstrap "+at+" lists the topics)\n") {
 		t.Errorf("%d: %s%s", r.Status, r.Out, r.Err)
 	}
 }
@@ -213,7 +213,7 @@ func TestDLQInspectEscapes(t *testing.T) {
 	if err := json.Unmarshal([]byte(r.Out), &one); err != nil || one.Topic != strings.ToValidUTF8(bad, "\ufffd\ufffd") {
 		t.Errorf("JSON says %q, %v", one.Topic, err)
 	}
-	for lines, args := range map[int][]string{1: {"inspect", "--letters"}, 2: {"inspect"}} {
+	for lines, args := range map[int][]string{1: {"inspect", "--letters"}, 5: {"inspect"}} {
 		for _, format := range []string{"text", "json"} {
 			r := clitest.InProcess(t, append([]string{"dlq", args[0], "--bootstrap", at, "-o", format}, args[1:]...)...)
 			if n := strings.Count(r.Out, "\n"); r.Status != 0 || strings.ContainsAny(r.Out, "\x1b\r\u202e\u009b\x7f") || format == "text" && n != lines || format == "json" && n != 1 || !strings.Contains(r.Out, "forged") {

@@ -3,9 +3,9 @@ package explain
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -13,7 +13,6 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
 	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/story"
 )
 
 // New returns the command.
@@ -34,20 +33,25 @@ group. It names the proxies that it has read, the gaps in their logs, and what i
 
 ` + cli.FromHelp + `
 
-With --key, --trace or --header, write only TOPIC. explain then searches that topic with your own
-login, and tells the story of each record that meets all conditions.
+With --key, --key-hex, --contains, --trace or --header, write only TOPIC. explain then searches that
+topic with your own login, and shows the key and the story of each record that meets all conditions.
+
+For a group of the partition that has no delivery of the record, explain says why: for example, that
+it waits behind a blocked offset. The log tells a part of that. The brokers tell more, and name
+further groups, if a search, -c, --from, --upstream or --source says where they are.
 
 TOPIC is the name or the id of a topic. The form orders-3@1048 works, too. Times are local; set
 TZ=UTC to see UTC.
 
 Exit status:
-  0  the record was found
-  1  the log has nothing about the record, or could not be read
+  0  the log has a delivery of the record
+  1  the log has none, or could not be read
   2  the command line is wrong`,
 		Example: `  ackproxy explain orders/3/1048
   ackproxy explain orders/3/1048 --group billing /var/log/ackproxy/audit.jsonl*
   ackproxy explain orders/3/1048 --from kafka://localhost:9092/ackproxy.audit
   ackproxy explain orders --key order-4711 --since 2h --from kafka://localhost:9092/ackproxy.audit
+  ackproxy explain orders --contains 4711 --upstream localhost:9092
   kubectl logs -l app=billing -c ackproxy --tail=-1 | ackproxy explain orders/3/1048 -o json`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: o.run,
@@ -56,16 +60,18 @@ Exit status:
 	cli.AddAdminFlag(cmd, &o.in.Admin)
 	o.from = cli.AddFromFlags(cmd)
 	o.search.flags(cmd)
+	o.sourceFile = cli.AddSourceFlags(cmd, "TOPIC")
 	o.format.Flag(cmd)
 	return cmd
 }
 
 type options struct {
-	in     cli.LogInput
-	from   *cli.From
-	search search
-	group  string
-	format cli.OutputFormat
+	in         cli.LogInput
+	from       *cli.From
+	sourceFile *string
+	search     search
+	group      string
+	format     cli.OutputFormat
 }
 
 func (o *options) run(cmd *cobra.Command, args []string) error {
@@ -74,45 +80,112 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	records, topicID, err := o.records(cmd, args[0])
+	x := &inquiry{options: o, cmd: cmd, warned: map[string]bool{}}
+	defer x.close()
+	subjects, err := x.subjects(args[0])
 	if err != nil {
 		return err
 	}
-	var answers []answer
+	ctx := cli.ContextOf(cmd)
+	var answers []*answer
 	if inTopic {
-		answers, err = askTopic(cmd, o.from, records, o.group)
+		answers, err = x.askTopic(ctx, subjects)
 	} else {
-		answers, err = askLog(cmd, o.in, records, o.group)
+		answers, err = askLog(cmd, o.in, subjects, o.group)
 	}
 	if err != nil {
 		return err
 	}
-	var stories []*story.Story
-	for i, a := range answers {
-		a.stories = slices.DeleteFunc(a.stories, func(s *story.Story) bool { return topicID != "" && s.Record.TopicID != topicID })
-		if stories = append(stories, a.stories...); len(a.stories) == 0 {
-			err = errors.Join(err, cmp.Or(a.err, fmt.Errorf("%w about %s: the log has only another topic of this name", render.ErrNothingKnown, records[i])))
+	for _, a := range answers {
+		if err := x.findUndelivered(ctx, a); err != nil {
+			return cli.ReadFailed(err)
 		}
 	}
-	if len(stories) == 0 {
-		return cli.Failed(err)
-	} else if err != nil {
-		cmd.PrintErrln(err)
+	if o.format == cli.FormatJSON {
+		err = x.printJSON(answers)
+	} else {
+		err = x.printText(ctx, answers)
 	}
-	return render.PrintStories(cmd.OutOrStdout(), stories, o.format == cli.FormatJSON)
+	if err != nil {
+		return err
+	}
+	return x.conclude(answers)
 }
 
-// records returns the records to explain. After a search, it also returns the id of their topic.
-func (o *options) records(cmd *cobra.Command, arg string) (records []auditlog.Record, topicID string, err error) {
-	conditions, err := o.search.conditions(cmd)
+// subjects returns the record that the argument names, or those that a search finds.
+func (x *inquiry) subjects(arg string) ([]subject, error) {
+	conditions, err := x.search.conditions(x.cmd)
 	if err != nil {
-		return nil, "", err
-	} else if conditions != nil {
-		return o.search.run(cmd, o.from, arg, conditions)
+		return nil, err
+	}
+	if conditions != nil {
+		if err := x.search.check(arg); err != nil {
+			return nil, err
+		}
+		if err := x.connect(arg); err != nil {
+			return nil, err
+		}
+		x.sourceNamed = true
+		return x.search.run(x.cmd, x.records, conditions)
 	}
 	record, err := auditlog.ParseRecord(arg)
 	if err != nil {
-		return nil, "", cli.Misused("%s: %w", term.Visible(arg), err)
+		return nil, cli.Misused("%s: %w", term.Visible(arg), err)
 	}
-	return []auditlog.Record{record}, "", nil
+	if cli.NamesCluster(x.cmd) {
+		err = x.connect(record.Topic)
+	}
+	return []subject{{Record: record}}, err
+}
+
+func (x *inquiry) askTopic(ctx context.Context, subjects []subject) (answers []*answer, err error) {
+	topic, _, err := x.from.Open(x.cmd)
+	if err != nil {
+		return nil, err
+	}
+	x.topic = &topicLog{topic: topic, group: x.group, warn: x.warn}
+	x.stopProgress = cli.ShowProgress(x.cmd, topic)
+	defer x.stopProgress()
+	for _, s := range subjects {
+		a, err := x.topic.ask(ctx, s)
+		if err != nil {
+			return nil, cli.ReadFailed(err)
+		}
+		answers = append(answers, a)
+	}
+	return answers, nil
+}
+
+// conclude reports the records without an answer, and returns the exit status.
+func (x *inquiry) conclude(answers []*answer) (err error) {
+	delivered := false
+	for _, a := range answers {
+		switch {
+		case len(a.stories) > 0:
+			delivered = true
+		case len(a.undelivered) > 0:
+			err = errors.Join(err, fmt.Errorf("the log has no delivery of %s", term.Visible(a.Record.String())))
+		default:
+			err = errors.Join(err, cmp.Or(a.err, fmt.Errorf("%w about %s: the log has only another topic of this name", render.ErrNothingKnown, a.Record)))
+		}
+	}
+	if !delivered && x.source == nil && !x.sourceNamed {
+		err = errors.Join(err, errors.New("the brokers of the record can tell more: name them with --upstream or --source"))
+	}
+	if !delivered {
+		return cli.Failed(err)
+	}
+	if err != nil {
+		x.cmd.PrintErrln(err)
+	}
+	return nil
+}
+
+func (x *inquiry) close() {
+	if x.records != nil {
+		x.records.Close()
+	}
+	if x.topic != nil {
+		x.topic.topic.Close()
+	}
 }

@@ -152,7 +152,7 @@ func TestSaysWhatIsKnown(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a, b := &st.Proxy{Name: "a"}, &st.Proxy{Name: "b"}
 			c.write(a, b)
-			r := clitest.Reading(strings.Join(slices.Concat(b.Lines, a.Lines, b.Lines), ""), "explain", "orders-0@0")
+			r := clitest.Reading(strings.Join(slices.Concat(b.Lines, a.Lines, b.Lines), ""), "explain", "orders-0@0", "--group", "g")
 			if !strings.HasPrefix(r.Out, "orders/0/0 in group g: "+c.headline+"\n") || !strings.Contains(r.Out, c.with) || c.without != "" && strings.Contains(r.Out, c.without) {
 				t.Errorf("want %q, with %q, without %q:\n%s%s", c.headline, c.with, c.without, r.Out, r.Err)
 			}
@@ -174,7 +174,7 @@ func TestNothingKnownNamesGaps(t *testing.T) {
 	releases(a, 1)
 	a.Control(2, `"kind":"missed","outcomes":3`)
 	a.Crash(3)
-	r := clitest.Reading(strings.Join(a.Lines, ""), "explain", "orders/0/7")
+	r := clitest.Reading(strings.Join(a.Lines, ""), "explain", "orders/1/7")
 	if !strings.Contains(r.Err, "but lacks the last events before ackproxy was killed") || !strings.Contains(r.Err, "of 2 gaps") {
 		t.Error(r.Err)
 	}

@@ -1,8 +1,12 @@
 package explain
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"io"
+	"maps"
+	"os"
 	"slices"
 	"sync"
 
@@ -12,57 +16,117 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
 	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/story"
 )
 
-// answer has the stories of one record, or why there are none.
+// answer is what the log has about one record.
 type answer struct {
+	subject
 	stories []*story.Story
-	err     error
+	err     error // why there are none
+
+	log         *story.Log
+	gaps        []story.Lack // the likeliest to concern the record come first
+	progress    *progress    // of the groups without a story; nil if there are none
+	undelivered []*story.Undelivered
 }
 
-func askTopic(cmd *cobra.Command, from *cli.From, records []auditlog.Record, group string) (answers []answer, err error) {
-	topic, _, err := from.Open(cmd)
+// hasStory reports whether the record has a story in a group.
+func (a *answer) hasStory(group string) bool {
+	return slices.ContainsFunc(a.stories, func(s *story.Story) bool { return s.Record.Group == group })
+}
+
+// keepOwnTopic drops the stories from an earlier topic with the same name, if the record's topic is known.
+func (a *answer) keepOwnTopic() {
+	a.stories = slices.DeleteFunc(a.stories, func(s *story.Story) bool { return a.topicID != "" && s.Record.TopicID != a.topicID })
+}
+
+// groupsWithoutStory returns the groups that have lines about the topic, but none about the record.
+func (a *answer) groupsWithoutStory(only string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(a.log.GroupStreams)), func(group string) bool {
+		return a.hasStory(group) || only != "" && group != only
+	})
+}
+
+// topicLog answers from the audit topic.
+type topicLog struct {
+	topic *kafkalog.Topic
+	group string
+	warn  auditlog.Warn
+}
+
+func (l *topicLog) ask(ctx context.Context, s subject) (*answer, error) {
+	search, err := fleet.Find(ctx, l.topic, s.Record, l.group, l.warn)
 	if err != nil {
 		return nil, err
 	}
-	defer topic.Close()
-	told := map[string]bool{}
-	for _, record := range records {
-		stop := cli.ShowProgress(cmd, topic)
-		stories, err := fleet.Stories(cli.ContextOf(cmd), topic, record, group, func(note string) {
-			if stop(); !told[note] {
-				told[note] = true
-				cli.Warn(cmd)(note)
-			}
-		})
-		if stop(); err != nil && !errors.Is(err, render.ErrNothingKnown) {
-			return nil, cli.ReadFailed(err)
+	a := &answer{subject: s, log: &search.Findings.Log}
+	a.stories, a.err = search.Stories()
+	a.keepOwnTopic()
+	if groups := a.groupsWithoutStory(l.group); len(groups) > 0 {
+		if err := search.ConfirmSilent(ctx); err != nil {
+			return nil, err
 		}
-		answers = append(answers, answer{stories, err})
+		a.progress = newProgress([]subject{s}, func(group string) bool { return slices.Contains(groups, group) })
+		if err := search.Found.Neighbours(ctx, groups, a.progress.add); err != nil {
+			return nil, err
+		}
 	}
-	return answers, nil
+	a.gaps = append(search.Silent(), latestFirst(story.ReportedGaps(search.Findings.Events, a.log.Sink))...)
+	return a, nil
+}
+
+// wholeStory returns the story of an offset from all its lines, or nil. The lines that show a group's progress are only a
+// part of them.
+func (l *topicLog) wholeStory(ctx context.Context, r story.Record, topic string) (*story.Story, error) {
+	stories, err := fleet.Stories(ctx, l.topic, auditlog.Record{Topic: topic, Partition: r.Partition, Offset: r.Offset}, r.Group, l.warn)
+	if err != nil && !errors.Is(err, render.ErrNothingKnown) {
+		return nil, err
+	}
+	for _, s := range stories {
+		if s.Record.TopicID == r.TopicID {
+			return s, nil
+		}
+	}
+	return nil, nil
+}
+
+func latestFirst(gaps []story.Lack) []story.Lack {
+	slices.SortStableFunc(gaps, func(a, b story.Lack) int { return b.From.Compare(a.From) })
+	return gaps
 }
 
 // askLog reads the log once for all records, because standard input cannot be read again.
-func askLog(cmd *cobra.Command, in cli.LogInput, records []auditlog.Record, group string) ([]answer, error) {
+func askLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group string) ([]*answer, error) {
 	log, err := in.Open(cmd)
 	if err != nil {
 		return nil, err
 	}
 	defer log.Close()
-	answers, errs := make([]answer, len(records)), make([]error, len(records))
-	damaged := make([]int, len(records))
+	answers := make([]*answer, len(subjects))
+	errs := make([]error, len(subjects))
+	damaged := make([]int, len(subjects))
 	ask := func(i int, source auditlog.Source) {
-		found, err := render.Find(source, records[i])
-		if errs[i] = err; err == nil {
-			answers[i].stories, answers[i].err = found.Stories(group)
-			damaged[i] = found.Damaged
+		found, err := render.Find(source, subjects[i].Record)
+		if err != nil {
+			errs[i] = err
+			return
 		}
+		a := &answer{subject: subjects[i], log: &found.Log, gaps: latestFirst(append(story.ReportedGaps(found.Events, ""), found.Log.Lacks...))}
+		a.stories, a.err = found.Stories(group)
+		a.keepOwnTopic()
+		answers[i] = a
+		damaged[i] = found.Damaged
 	}
+	wanted := map[string]bool{}
+	groups := newProgress(subjects, func(group string) bool { return wanted[group] })
 	first := tee{Source: log}
+	if !canReadAgain(in) {
+		first.kept = &keptLines{progress: groups}
+	}
 	var others sync.WaitGroup
-	for i := 1; i < len(records); i++ {
+	for i := 1; i < len(subjects); i++ {
 		r, w := io.Pipe()
 		first.copies = append(first.copies, w)
 		others.Go(func() {
@@ -76,13 +140,74 @@ func askLog(cmd *cobra.Command, in cli.LogInput, records []auditlog.Record, grou
 	}
 	others.Wait()
 	auditlog.ReportDamaged(log, slices.Max(damaged))
-	return answers, cli.ReadFailed(errors.Join(errs...))
+	if err := errors.Join(errs...); err != nil {
+		return nil, cli.ReadFailed(err)
+	}
+
+	// Most records have a story in each group. Only the others are worth parsing all lines of their partition.
+	for _, a := range answers {
+		a.progress = groups
+		for _, name := range a.groupsWithoutStory(group) {
+			wanted[name] = true
+		}
+	}
+	if len(wanted) == 0 {
+		return answers, nil
+	}
+	if first.kept != nil {
+		first.kept.flush()
+		return answers, nil
+	}
+	again := auditlog.Files(in.Files, nil, func(string) {}) // the first pass has warned
+	defer again.Close()
+	return answers, cli.ReadFailed(auditlog.Each(again, func(b auditlog.Batch) error {
+		groups.addAll(b.Lines)
+		return nil
+	}))
 }
 
-// tee is a Source that also writes its lines to pipes.
+func canReadAgain(in cli.LogInput) bool {
+	return len(in.Files) > 0 && !slices.ContainsFunc(in.Files, func(name string) bool {
+		info, err := os.Stat(name)
+		return name == "-" || err != nil || !info.Mode().IsRegular()
+	})
+}
+
+// keptLines has the first and the last lines about the partitions, out of a log that cannot be read again.
+type keptLines struct {
+	progress            *progress
+	first, older, newer []byte
+}
+
+func (k *keptLines) add(lines []byte) {
+	const partBytes = 8 << 20
+	for line := range bytes.Lines(lines) {
+		if _, ok := k.progress.targetOf(line); !ok {
+			continue
+		}
+		k.newer = append(k.newer, line...)
+		switch {
+		case len(k.newer) < partBytes:
+		case k.first == nil:
+			k.first = k.newer
+			k.newer = nil
+		default:
+			k.older, k.newer = k.newer, k.older[:0]
+		}
+	}
+}
+
+func (k *keptLines) flush() {
+	for _, lines := range [][]byte{k.first, k.older, k.newer} {
+		k.progress.addAll(lines)
+	}
+}
+
+// tee is a Source that also writes its lines to pipes, and may keep some.
 type tee struct {
 	auditlog.Source
 	copies []*io.PipeWriter
+	kept   *keptLines // may be nil
 }
 
 func (t tee) Next() (auditlog.Batch, error) {
@@ -91,6 +216,9 @@ func (t tee) Next() (auditlog.Batch, error) {
 		if len(b.Lines) > 0 {
 			w.Write(b.Lines) // a search that has ended reports its own error
 		}
+	}
+	if t.kept != nil {
+		t.kept.add(b.Lines)
 	}
 	return b, err
 }

@@ -2,8 +2,10 @@ package explain
 
 import (
 	"bytes"
-	"regexp"
+	"encoding/binary"
+	"encoding/hex"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,8 +14,8 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 )
 
-// traceID finds the id in a W3C traceparent, or alone.
-var traceID = regexp.MustCompile(`(?i)^(?:[0-9a-f]{2}-)?([0-9a-f]{32})(?:-[0-9a-f]{16}-[0-9a-f]{2}(?:-.*)?)?$`)
+// searchFlags names the flags that start a search, for messages.
+const searchFlags = "--key, --key-hex, --contains, --trace or --header"
 
 // condition is one thing that a record must have.
 type condition func(*kgo.Record) bool
@@ -21,17 +23,28 @@ type condition func(*kgo.Record) bool
 // conditions returns what the flags ask for, or nil if the record is named by its offset.
 func (s *search) conditions(cmd *cobra.Command) (all []condition, err error) {
 	if cmd.Flags().Changed("key") {
-		all = append(all, func(r *kgo.Record) bool { return r.Key != nil && string(r.Key) == s.key })
+		all = append(all, hasKey([]byte(s.key)))
+	}
+	if cmd.Flags().Changed("key-hex") {
+		digits := strings.NewReplacer("0x", "", " ", "", ":", "").Replace(strings.ToLower(s.keyHex))
+		key, err := hex.DecodeString(digits)
+		if err != nil {
+			return nil, cli.Misused("--key-hex: write two hex digits for each byte, as in 0000000000001267")
+		}
+		all = append(all, hasKey(key))
+	}
+	for _, text := range s.contains {
+		if text == "" {
+			return nil, cli.Misused("--contains: the text is empty")
+		}
+		all = append(all, contains(text))
 	}
 	if cmd.Flags().Changed("trace") {
-		id := traceID.FindSubmatch([]byte(strings.TrimSpace(s.trace)))
-		if id == nil {
-			return nil, cli.Misused("--trace: write the 32 hex digits of a trace id, or a whole traceparent")
+		id, ok := parseTraceID(s.trace)
+		if !ok {
+			return nil, cli.Misused("--trace: write the 16 or 32 hex digits of a trace id, or a whole traceparent or b3")
 		}
-		all = append(all, hasHeader(func(h kgo.RecordHeader) bool {
-			_, rest, _ := bytes.Cut(h.Value, []byte("-"))
-			return strings.EqualFold(h.Key, "traceparent") && len(rest) > 32 && bytes.EqualFold(rest[:32], id[1])
-		}))
+		all = append(all, hasHeader(id.in))
 	}
 	for _, header := range s.headers {
 		name, value, ok := strings.Cut(header, "=")
@@ -40,14 +53,52 @@ func (s *search) conditions(cmd *cobra.Command) (all []condition, err error) {
 		}
 		all = append(all, hasHeader(func(h kgo.RecordHeader) bool { return h.Key == name && string(h.Value) == value }))
 	}
-	for _, flag := range []string{"since", "max", "upstream", "source"} {
+	for _, flag := range []string{"since", "max"} {
 		if all == nil && cmd.Flags().Changed(flag) {
-			return nil, cli.Misused("--%s needs --key, --trace or --header", flag)
+			return nil, cli.Misused("--%s needs %s", flag, searchFlags)
 		}
 	}
 	return all, nil
 }
 
+func hasKey(key []byte) condition {
+	return func(r *kgo.Record) bool { return r.Key != nil && bytes.Equal(r.Key, key) }
+}
+
 func hasHeader(matches func(kgo.RecordHeader) bool) condition {
 	return func(r *kgo.Record) bool { return slices.ContainsFunc(r.Headers, matches) }
+}
+
+// contains looks for a text in the key, the value and the headers. If the text is a number, it also finds a key that is
+// this number in binary.
+func contains(text string) condition {
+	wanted := []byte(text)
+	number, err := strconv.ParseInt(text, 10, 64)
+	isNumber := err == nil
+	inHeader := hasHeader(func(h kgo.RecordHeader) bool { return strings.Contains(h.Key, text) || bytes.Contains(h.Value, wanted) })
+	return func(r *kgo.Record) bool {
+		if isNumber && isBinaryNumber(r.Key, number) {
+			return true
+		}
+		return bytes.Contains(r.Key, wanted) || bytes.Contains(r.Value, wanted) || inHeader(r)
+	}
+}
+
+// registryPrefix is the length of what a schema registry's serializer writes first: a zero, and the id of the schema.
+const registryPrefix = 5
+
+// isBinaryNumber reports whether a key is a number as Kafka's serializers write a long or an int, or as Avro writes it
+// behind a registry's prefix.
+func isBinaryNumber(key []byte, number int64) bool {
+	if len(key) == 8 && int64(binary.BigEndian.Uint64(key)) == number {
+		return true
+	}
+	if len(key) == 4 && int64(int32(binary.BigEndian.Uint32(key))) == number {
+		return true
+	}
+	// A small long begins with zeros, too. But no schema has the id 0.
+	if len(key) <= registryPrefix || key[0] != 0 || binary.BigEndian.Uint32(key[1:]) == 0 {
+		return false
+	}
+	return bytes.Equal(key[registryPrefix:], binary.AppendVarint(nil, number))
 }

@@ -1,18 +1,21 @@
 package explain
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
 )
 
 // maxMatches limits --max, because each match needs a search of its own in the audit log.
@@ -20,8 +23,8 @@ const maxMatches = 200
 
 // search has the flags that find records in their source topic.
 type search struct {
-	key, trace, source string
-	headers            []string
+	key, keyHex, trace string
+	contains, headers  []string
 	since              cli.Since
 	max                int
 }
@@ -29,66 +32,143 @@ type search struct {
 func (s *search) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&s.key, "key", "", "find the records of TOPIC with this `KEY`")
-	f.StringVar(&s.trace, "trace", "", "find the records whose traceparent header has this trace `ID`")
+	f.StringVar(&s.keyHex, "key-hex", "", "find the records whose key has these bytes, in `HEX`")
+	f.StringArrayVar(&s.contains, "contains", nil, "find the records with `TEXT` in their key, value or headers; may be repeated")
+	f.StringVar(&s.trace, "trace", "", "find the records with this trace `ID` in a header of W3C, B3 or Jaeger")
 	f.StringArrayVar(&s.headers, "header", nil, "find the records with the header `NAME=VALUE`; may be repeated")
 	_ = s.since.Set("24h")
 	f.Var(&s.since, "since", "search TOPIC from this age or time on, by the records' timestamps")
 	f.IntVar(&s.max, "max", 20, "explain the newest `N` matches")
-	f.String("upstream", "", "brokers of TOPIC, as `ADDR,ADDR`; else upstream.bootstrap, or those of --from")
-	f.StringVar(&s.source, "source", "", "YAML `FILE` with bootstrap, tls and sasl for TOPIC, if -c has no login for its cluster")
 }
 
-type match struct {
-	auditlog.Record
-	at time.Time
-}
-
-// run returns the newest records that meet all conditions, oldest first, and the id of their topic. It reads all
-// partitions even for a key, because producers differ in how they choose one.
-func (s *search) run(cmd *cobra.Command, from *cli.From, name string, conditions []condition) (records []auditlog.Record, id string, err error) {
-	topic, err := s.open(cmd, from, name)
-	if err != nil {
-		return nil, "", err
+func (s *search) check(topic string) error {
+	if topic == "" || strings.ContainsAny(topic, "/@") {
+		return cli.Misused("%s: with %s, write only the topic", term.Visible(topic), searchFlags)
 	}
-	defer topic.Close()
-	var newest []match
-	read, found, stop := 0, 0, cli.ShowProgress(cmd, topic)
-	id, unreadable, err := topic.Each(cli.ContextOf(cmd), s.since.Time, func(r *kgo.Record) {
-		if read++; !slices.ContainsFunc(conditions, func(met condition) bool { return !met(r) }) {
-			found, newest = found+1, append(newest, match{auditlog.Record{Topic: name, Partition: r.Partition, Offset: r.Offset}, r.Timestamp})
-			slices.SortStableFunc(newest, func(a, b match) int { return a.at.Compare(b.at) })
-			newest = newest[max(len(newest)-s.max, 0):]
-		}
-	})
-	if stop(); unreadable > 0 {
-		cmd.PrintErrf("batches that could not be read: %d\n", unreadable)
+	if s.max < 1 || s.max > maxMatches {
+		return cli.Misused("--max: write 1 to %d", maxMatches)
+	}
+	return nil
+}
+
+// subject is a record to explain. Only the match of a search has more than its place.
+type subject struct {
+	auditlog.Record
+	topicID   string
+	key       *shownKey
+	timestamp time.Time
+}
+
+// scan is one pass over a topic.
+type scan struct {
+	kafkalog.Visited
+	newest      []subject
+	read, found int
+
+	// These explain a miss. They are counted only until the first match.
+	keyless, binary int
+	binaryKey       *shownKey // an example
+	similar         int       // records that --contains would find
+}
+
+// run returns the newest records that meet all conditions, oldest first. It reads all partitions even for a key, because
+// producers differ in how they choose one.
+func (s *search) run(cmd *cobra.Command, topic *kafkalog.Topic, conditions []condition) ([]subject, error) {
+	stop := cli.ShowProgress(cmd, topic)
+	result, err := s.scan(cmd, topic, conditions)
+	if errors.Is(err, kafkaread.ErrTopicDeleted) { // another may have its name now
+		result, err = s.scan(cmd, topic, conditions)
+	}
+	stop()
+	if result.Unreadable > 0 {
+		cmd.PrintErrf("batches that could not be read: %d\n", result.Unreadable)
 	}
 	switch {
 	case kafkalog.IsMissing(err):
-		err = fmt.Errorf("the topic %s does not exist (if it is on another cluster, name that with --upstream)", name)
-	case err != nil:
+		err = fmt.Errorf("the topic %s does not exist (if it is on another cluster, name that with --upstream)", topic.Name)
+	case err != nil && (topic.Done.Load() == 0 && !errors.Is(err, kafkaread.ErrQuota) || errors.Is(err, kerr.TopicAuthorizationFailed)):
 		err = fmt.Errorf("%w (--upstream and --source set the brokers and the login for this topic)", err)
-	case found == 0:
-		err = fmt.Errorf("no match among the %d records that %s has since %s (--since looks further back)", read, name, s.since.Time.Local().Format(time.DateTime))
-	case found > s.max:
-		cmd.PrintErrf("%d records match; these are the newest %d (--max shows more)\n", found, s.max)
+	case err != nil:
+	case result.found == 0:
+		err = s.miss(cmd, topic.Name, result)
+	case result.found > s.max:
+		cmd.PrintErrf("%d records match; these are the newest %d (--max shows more)\n", result.found, s.max)
 	}
-	for _, m := range newest {
-		records = append(records, m.Record)
+	for i := range result.newest {
+		result.newest[i].topicID = result.TopicID
 	}
-	return records, id, cli.ReadFailed(err)
+	return result.newest, cli.ReadFailed(err)
 }
 
-func (s *search) open(cmd *cobra.Command, from *cli.From, name string) (*kafkalog.Topic, error) {
-	if name == "" || strings.ContainsAny(name, "/@") {
-		return nil, cli.Misused("%s: with --key, --trace or --header, write only the topic", term.Visible(name))
+func (s *search) scan(cmd *cobra.Command, topic *kafkalog.Topic, conditions []condition) (result *scan, err error) {
+	result = &scan{}
+	text := s.looseText(cmd)
+	isSimilar := contains(text)
+	result.Visited, err = topic.Records(cli.ContextOf(cmd), s.since.Time, func(r *kgo.Record) {
+		result.read++
+		if !slices.ContainsFunc(conditions, func(met condition) bool { return !met(r) }) {
+			result.addMatch(r, s.max)
+		} else if result.found == 0 {
+			result.addMiss(r, text != "" && isSimilar(r))
+		}
+	})
+	return result, err
+}
+
+func (s *scan) addMatch(r *kgo.Record, most int) {
+	s.found++
+	match := subject{Record: auditlog.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}, key: showKey(r.Key), timestamp: r.Timestamp}
+	s.newest = append(s.newest, match)
+	slices.SortStableFunc(s.newest, func(a, b subject) int { return a.timestamp.Compare(b.timestamp) })
+	s.newest = s.newest[max(len(s.newest)-most, 0):]
+}
+
+func (s *scan) addMiss(r *kgo.Record, similar bool) {
+	if similar {
+		s.similar++
 	}
-	if s.max < 1 || s.max > maxMatches {
-		return nil, cli.Misused("--max: write 1 to %d", maxMatches)
+	switch {
+	case r.Key == nil:
+		s.keyless++
+	case !isText(r.Key):
+		s.binary++
+		if s.binaryKey == nil {
+			s.binaryKey = showKey(r.Key)
+		}
 	}
-	cluster, err := from.SourceCluster(cmd, s.source)
-	if err != nil {
-		return nil, err
+}
+
+// looseText returns what the user has asked for exactly, and might find with --contains.
+func (s *search) looseText(cmd *cobra.Command) string {
+	switch {
+	case len(s.contains) > 0:
+		return ""
+	case cmd.Flags().Changed("key"):
+		return s.key
+	case cmd.Flags().Changed("trace"):
+		return strings.TrimSpace(s.trace)
+	case len(s.headers) > 0:
+		_, value, _ := strings.Cut(s.headers[0], "=")
+		return value
 	}
-	return cli.OpenTopic(cluster, name)
+	return ""
+}
+
+// miss says that nothing matches, and what the topic suggests to try instead.
+func (s *search) miss(cmd *cobra.Command, topic string, result *scan) error {
+	text := fmt.Sprintf("no match among the %d records that %s has since %s", result.read, topic, s.since.Time.Local().Format(time.DateTime))
+	byKey := cmd.Flags().Changed("key") || cmd.Flags().Changed("key-hex")
+	if result.binary > 0 && (byKey || len(s.contains) > 0) {
+		text += fmt.Sprintf(". %d of their keys are binary; one record has %s. --key-hex takes such bytes", result.binary, result.binaryKey)
+	}
+	if byKey && result.keyless > 0 {
+		text += fmt.Sprintf(". %d of them have no key", result.keyless)
+	}
+	if result.similar > 0 {
+		text += fmt.Sprintf(". With --contains instead, %d would match: it searches keys, values and headers", result.similar)
+	}
+	if result.Older > 0 {
+		text += fmt.Sprintf(". The topic has up to %d older records: --since looks further back", result.Older)
+	}
+	return errors.New(text)
 }

@@ -54,7 +54,7 @@ func TestSearchSourceTopic(t *testing.T) {
 			"orders --key a --header tag=y=1,2":        "0 [1]",
 			"orders --trace " + strings.ToUpper(trace): "0 [2]",
 			"orders --key=":                            "1 [] no match among the 4 records",
-			"orders --key undelivered":                 "1 [] nothing is known about orders/0/4",
+			"orders --key undelivered":                 "1 [4] no delivery of orders/0/4",
 			"other --key a":                            "1 [] does not exist",
 			"orders --trace 12":                        "2 [] 32 hex digits",
 			"orders/0/1 --key a":                       "2 [] only the topic",

@@ -1,0 +1,78 @@
+package explain
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
+	"github.com/ackproxy/ackproxy/internal/story"
+)
+
+// printJSON writes one object for each record and group. Those of a search have the key, too.
+func (x *inquiry) printJSON(answers []*answer) error {
+	for _, a := range answers {
+		var objects []any
+		for _, s := range a.stories {
+			objects = append(objects, struct {
+				render.Explained
+				*shownKey
+			}{render.Explain(s), a.key})
+		}
+		for _, u := range a.undelivered {
+			objects = append(objects, struct {
+				render.ExplainedUndelivered
+				*shownKey
+			}{render.ExplainUndelivered(u), a.key})
+		}
+		for _, object := range objects {
+			if err := cli.WriteJSON(x.cmd.OutOrStdout(), object); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (x *inquiry) printText(ctx context.Context, answers []*answer) error {
+	out := x.cmd.OutOrStdout()
+	separator := ""
+	paragraph := func() {
+		fmt.Fprint(out, separator)
+		separator = "\n"
+	}
+	for _, a := range answers {
+		if a.key != nil {
+			paragraph()
+			fmt.Fprintf(out, "Found %s, from %s, with %s.\n", term.Visible(a.Record.String()), a.timestamp.Local().Format(time.DateTime), a.key)
+		}
+		for _, s := range a.stories {
+			paragraph()
+			if err := render.PrintStory(out, s, x.letterCluster(ctx, s)); err != nil {
+				return err
+			}
+		}
+		for _, u := range a.undelivered {
+			paragraph()
+			if err := render.PrintUndelivered(out, u, x.explainOldest(u)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// explainOldest returns the command for the record that another waits behind. There is none if the log came from a pipe.
+func (x *inquiry) explainOldest(u *story.Undelivered) string {
+	fromPipe := x.topic == nil && (x.in.Stdin(x.cmd) || len(x.in.Files) > 0 && !canReadAgain(x.in))
+	if u.Oldest == nil || fromPipe {
+		return ""
+	}
+	record := fmt.Sprintf("%s/%d/%d", u.Record.Topic, u.Record.Partition, u.Oldest.Record.Offset)
+	flags := cli.GivenFlags(x.cmd, "config", "from", "admin")
+	return suggest.Command(slices.Concat([]string{"explain", record, "--group", u.Record.Group}, flags, x.in.Files)...)
+}

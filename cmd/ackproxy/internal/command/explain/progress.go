@@ -1,0 +1,102 @@
+package explain
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/auditline"
+	"github.com/ackproxy/ackproxy/internal/story"
+)
+
+// maxGroups limits the memory for groups, which clients can invent.
+const maxGroups = 1000
+
+// groupPartition is a partition in a group.
+type groupPartition struct {
+	group, topicID string
+	partition      int32
+}
+
+// progress collects how far groups have come in some partitions of one topic.
+type progress struct {
+	topic      string // its name or id
+	partitions []int32
+	wants      func(group string) bool
+
+	ids    map[string]bool // that the topic has had
+	groups map[groupPartition]*story.Progress
+}
+
+func newProgress(subjects []subject, wants func(group string) bool) *progress {
+	p := &progress{topic: subjects[0].Topic, wants: wants, ids: map[string]bool{subjects[0].Topic: true}, groups: map[groupPartition]*story.Progress{}}
+	for _, s := range subjects {
+		p.partitions = append(p.partitions, s.Partition)
+	}
+	return p
+}
+
+// targetOf returns the target of a line, if it may be one of the partitions.
+func (p *progress) targetOf(line []byte) (target auditline.Target, ok bool) {
+	scanned := auditline.Scan(line)
+	target, ok = scanned.Target()
+	if !ok || !slices.Contains(p.partitions, target.Partition) {
+		return target, false
+	}
+	return target, target.Topic == nil || string(target.Topic) == p.topic || string(target.TopicID) == p.topic
+}
+
+// add takes a line of any kind.
+func (p *progress) add(line []byte) {
+	target, ok := p.targetOf(line)
+	if !ok {
+		return
+	}
+	key := groupPartition{auditline.Unquote(target.Group), string(target.TopicID), target.Partition}
+	if target.Topic != nil {
+		p.ids[key.topicID] = true
+	}
+	if !p.wants(key.group) {
+		return
+	}
+	e, err := story.Parse(line)
+	if err != nil {
+		return // the search for the record has reported it
+	}
+	e.Line = nil // it is only lent
+	if p.groups[key] == nil {
+		if len(p.groups) == maxGroups || len(e.Lease.Ranges)+len(e.Ack.Delivery) == 0 && e.Verdict.State != "accepted" {
+			return
+		}
+		p.groups[key] = &story.Progress{}
+	}
+	p.groups[key].Add(e)
+}
+
+func (p *progress) addAll(lines []byte) {
+	for line := range bytes.Lines(lines) {
+		p.add(line)
+	}
+}
+
+// latestID returns the id that the topic had at the latest delivery from a partition, or "".
+func (p *progress) latestID(partition int32) (id string) {
+	var latest story.Mark
+	for key, g := range p.groups {
+		if key.partition == partition && p.ids[key.topicID] && g.Started() && g.Highest.At.After(latest.At) {
+			id = key.topicID
+			latest = g.Highest
+		}
+	}
+	return id
+}
+
+// in returns the groups that have had a delivery from a partition.
+func (p *progress) in(topicID string, partition int32) map[string]*story.Progress {
+	groups := map[string]*story.Progress{}
+	for key, g := range p.groups {
+		if key.topicID == topicID && key.partition == partition && g.Started() {
+			groups[key.group] = g
+		}
+	}
+	return groups
+}

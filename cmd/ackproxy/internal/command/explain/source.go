@@ -1,0 +1,192 @@
+package explain
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/internal/story"
+)
+
+// source asks the brokers about one topic and its share groups. It asks for each thing once.
+type source struct {
+	client *kafkaread.Client
+	topic  *kafkaread.Topic
+	id     string
+	warn   auditlog.Warn
+
+	groups    []string // all share groups that the user may describe
+	listed    bool
+	positions map[string][]sharelag.Partition // by group; missing: not asked yet
+	failed    map[string]bool                 // groups whose positions are not known
+	details   map[string]*groupDetails
+}
+
+// groupDetails is what holds for a group in all partitions.
+type groupDetails struct {
+	settings  map[string]string // nil: the user may not read them
+	described bool
+	assigned  []int32 // partitions of the topic
+}
+
+func openSource(ctx context.Context, client *kafkaread.Client, name string, warn auditlog.Warn) (*source, error) {
+	topic, err := client.Describe(ctx, name)
+	if err != nil {
+		return nil, audittopic.Explain(err, "Read", name)
+	}
+	return &source{client: client, topic: topic, id: audittopic.ID(topic.ID), warn: warn,
+		positions: map[string][]sharelag.Partition{}, failed: map[string]bool{}, details: map[string]*groupDetails{}}, nil
+}
+
+// groupsOf returns the groups that have a start offset in a partition, out of some or all. It leaves out known ones.
+func (s *source) groupsOf(ctx context.Context, partition int32, only string, known []string) (groups []string) {
+	candidates := []string{only}
+	if only == "" {
+		candidates = s.allGroups(ctx)
+	}
+	candidates = slices.DeleteFunc(slices.Clone(candidates), func(group string) bool { return slices.Contains(known, group) })
+	s.readPositions(ctx, candidates)
+	return slices.DeleteFunc(candidates, func(group string) bool { return s.position(group, partition) == nil })
+}
+
+func (s *source) allGroups(ctx context.Context) []string {
+	if !s.listed {
+		s.listed = true
+		var err error
+		s.groups, err = sharelag.Groups(ctx, s.client.Client)
+		if err != nil {
+			s.warn("some groups may be missing: " + err.Error())
+		}
+	}
+	return s.groups
+}
+
+func (s *source) readPositions(ctx context.Context, groups []string) {
+	groups = slices.DeleteFunc(slices.Clone(groups), func(group string) bool {
+		_, asked := s.positions[group]
+		return asked
+	})
+	partitions, err := sharelag.Read(ctx, s.client.Client, groups...)
+	if err != nil {
+		s.warn("the brokers do not tell where each group is: " + err.Error())
+	}
+	for _, group := range groups {
+		s.positions[group] = nil
+		s.failed[group] = err != nil
+	}
+	for _, p := range partitions {
+		if p.TopicID == s.id {
+			s.positions[p.Group] = append(s.positions[p.Group], p)
+		}
+	}
+}
+
+func (s *source) position(group string, partition int32) *sharelag.Partition {
+	for i, p := range s.positions[group] {
+		if p.Partition == partition {
+			return &s.positions[group][i]
+		}
+	}
+	return nil
+}
+
+// group returns the state of a group in a partition, or nil if the brokers do not tell.
+func (s *source) group(ctx context.Context, name string, partition int32) *story.SourceGroup {
+	s.readPositions(ctx, []string{name})
+	position := s.position(name, partition)
+	if position == nil && s.failed[name] {
+		return nil
+	}
+	details := s.detailsOf(ctx, name)
+	g := &story.SourceGroup{
+		Unassigned:    details.described && !slices.Contains(details.assigned, partition),
+		ReadCommitted: strings.EqualFold(details.settings["share.isolation.level"], "read_committed"),
+		OffsetReset:   details.settings["share.auto.offset.reset"],
+	}
+	g.Window, _ = strconv.ParseInt(details.settings["share.partition.max.record.locks"], 10, 64) // 0: not known
+	if position != nil {
+		g.Started = true
+		g.Start = position.Start
+		g.Lag = position.Lag
+	}
+	return g
+}
+
+// detailsOf asks for what only improves an answer, so it ignores errors.
+func (s *source) detailsOf(ctx context.Context, group string) *groupDetails {
+	if known := s.details[group]; known != nil {
+		return known
+	}
+	d := &groupDetails{}
+	s.details[group] = d
+	d.settings, _ = kafkaclient.Configs(ctx, s.client, kmsg.ConfigResourceTypeGroupConfig, group)
+	all, err := kadm.NewClient(s.client.Client).DescribeShareGroups(ctx, group)
+	described, ok := all[group]
+	if err != nil || !ok || described.Err != nil {
+		return d
+	}
+	d.described = true
+	for partition := range described.AssignedPartitions()[s.topic.Name] {
+		d.assigned = append(d.assigned, partition)
+	}
+	return d
+}
+
+// partition returns the state of a record's partition, and what it has at the offset.
+func (s *source) partition(ctx context.Context, r auditlog.Record) (*story.SourcePartition, error) {
+	p := &story.SourcePartition{TopicID: s.id, Partitions: int32(len(s.topic.Leaders))}
+	if r.Partition >= p.Partitions {
+		return p, nil
+	}
+	// In this order, the stable end cannot be behind a record only because that is newer.
+	for _, bound := range []struct {
+		at     int64
+		offset *int64
+	}{{kafkaread.Start, &p.Start}, {kafkaread.End, &p.End}, {kafkaread.StableEnd, &p.StableEnd}} {
+		offsets, err := s.client.Offsets(ctx, s.topic, bound.at)
+		if err != nil {
+			return nil, audittopic.Explain(err, "Read", s.topic.Name)
+		}
+		*bound.offset = offsets[r.Partition]
+	}
+	if r.Offset < p.Start || r.Offset >= p.End {
+		return p, nil
+	}
+	var err error
+	p.Content, err = s.content(ctx, r, p.StableEnd)
+	if err != nil && !errors.Is(err, context.Canceled) { // Describe is enough for the rest
+		s.warn(fmt.Sprintf("it is not known whether the offset has a record: %v", audittopic.Explain(err, "Read", s.topic.Name)))
+		return p, nil
+	}
+	return p, err
+}
+
+func (s *source) content(ctx context.Context, r auditlog.Record, stableEnd int64) (story.Content, error) {
+	records, err := s.client.Cursor(s.topic, r.Partition, r.Offset, r.Offset+1).Read(ctx)
+	switch {
+	case err != nil:
+		return story.ContentRecord, err
+	case len(records) == 0:
+		return story.ContentNone, nil
+	case !records[0].Attrs.IsTransactional() || r.Offset >= stableEnd:
+		return story.ContentRecord, nil
+	}
+	committed := s.client.Cursor(s.topic, r.Partition, r.Offset, r.Offset+1)
+	committed.Committed = true
+	records, err = committed.Read(ctx)
+	if err == nil && len(records) == 0 {
+		return story.ContentAborted, nil
+	}
+	return story.ContentRecord, err
+}

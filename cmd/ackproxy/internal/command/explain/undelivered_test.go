@@ -1,0 +1,90 @@
+package explain
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	st "github.com/ackproxy/ackproxy/internal/story/storytest"
+)
+
+// blockAt7 lets a group accept the offsets 0 to last, except 7, which it renews until a time.
+func blockAt7(p *st.Proxy, last int, until float64) {
+	p.Deliver(1, 0, 6, 1).Ack(1.1, "accept", st.Accepted)
+	held := p.Deliver(1, 7, 7, 1)
+	p.Deliver(2, 8, last, 1).Ack(2.1, "accept", st.Accepted)
+	for at := 3.0; at < until; at += 5 {
+		held.Renew(at, st.Accepted)
+	}
+}
+
+// The log alone tells why group g has no delivery of offset 3000, which group h has accepted.
+func TestUndeliveredByTheLog(t *testing.T) {
+	for name, one := range map[string]struct {
+		write func(*st.Proxy)
+		want  string // the reason, and the oldest unsettled offset
+	}{
+		"a full window":            {func(p *st.Proxy) { blockAt7(p, 2006, 4) }, "blocked 7"},
+		"a small window, for long": {func(p *st.Proxy) { blockAt7(p, 106, 60) }, "blocked 7"},
+		"a long job":               {func(p *st.Proxy) { blockAt7(p, 20, 60) }, "not_reached 7"},
+		"a busy group":             {func(p *st.Proxy) { p.Deliver(3, 0, 1999, 1) }, "not_reached 0"},
+		"a backlog":                {func(p *st.Proxy) { p.Deliver(1, 0, 9, 1).Ack(2, "accept", st.Accepted) }, "not_reached 0"},
+		"a reset": {func(p *st.Proxy) {
+			p.Deliver(1, 0, 9, 1).Ack(2, "accept", st.Accepted)
+			p.Deliver(3, 5000, 5009, 1)
+		}, "passed 0"},
+		"a later start": {func(p *st.Proxy) { p.Deliver(3, 5000, 5009, 1) }, "passed 0"},
+		"only a claim": {func(p *st.Proxy) {
+			p.Line("share.ack", 1, `"ack":{"asked":[{"first":0,"last":9,"type":"accept"}],"forwarded":"same"},`+st.Refused)
+		}, ""},
+	} {
+		g, h := &st.Proxy{Name: "a"}, &st.Proxy{Name: "b", Group: "h"}
+		one.write(g)
+		h.Deliver(1, 3000, 3000, 1).Ack(2, "accept", st.Accepted)
+		log := strings.Join(slices.Concat(g.Lines, h.Lines), "")
+		for _, input := range []string{"-", clitest.ConfigFile(t, log)} {
+			r := clitest.Reading(log, "explain", "orders/0/3000", input, "-o", "json")
+			accepted, other, _ := strings.Cut(r.Out, "\n")
+			got := ""
+			if other != "" {
+				var u struct {
+					Reason string
+					Oldest int `json:"oldest_unsettled"`
+				}
+				json.Unmarshal([]byte(other), &u)
+				got = fmt.Sprint(u.Reason, " ", u.Oldest)
+			}
+			if r.Status != 0 || !strings.Contains(accepted, `"state":"accepted"`) || got != one.want {
+				t.Errorf("%s, from %s: %q, want %q: %s%s", name, input, got, one.want, other, r.Err)
+			}
+		}
+	}
+}
+
+func TestCommandForTheBlockingRecord(t *testing.T) {
+	p := &st.Proxy{Name: "a", Group: "it's"}
+	blockAt7(p, 2006, 60)
+	r := clitest.Reading("", "explain", "orders/0/3000", clitest.ConfigFile(t, strings.Join(p.Lines, "")))
+	commands := clitest.Suggested(t, r.Out)
+	if r.Status != 1 || len(commands) != 1 || !strings.Contains(r.Out, "waits behind a blocked offset") {
+		t.Fatalf("%+v", r)
+	}
+	if r := clitest.Reading("", commands[0]...); !strings.HasPrefix(r.Out, "orders/0/7 in group it's: a member holds it") {
+		t.Errorf("%+v", r)
+	}
+}
+
+// A gap counts only if the group can have had the record during it.
+func TestUndeliveredNamesGaps(t *testing.T) {
+	p := &st.Proxy{Name: "a"}
+	p.Control(1, `"kind":"missed","outcomes":3`)
+	p.Deliver(600, 0, 9, 1).Ack(601, "accept", st.Accepted)
+	p.Crash(602)
+	r := clitest.Reading(strings.Join(p.Lines, ""), "explain", "orders/0/10")
+	if !strings.Contains(r.Out, "before ackproxy was killed") || strings.Contains(r.Out, "missed") {
+		t.Errorf("%+v", r)
+	}
+}

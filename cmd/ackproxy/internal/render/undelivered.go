@@ -1,0 +1,187 @@
+package render
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/story"
+)
+
+// NoDelivery is the state in JSON of a record of which the log has no delivery to a group.
+const NoDelivery story.State = "no_delivery"
+
+// ExplainedUndelivered is the JSON form of such a record. It begins like that of a story.
+type ExplainedUndelivered struct {
+	Record  story.Record      `json:"record"`
+	State   story.State       `json:"state"`
+	Events  []json.RawMessage `json:"events"` // always empty
+	Lacks   []story.Lack      `json:"lacks"`
+	Proxies []string          `json:"proxies"`
+
+	Reason          story.Reason `json:"reason"`
+	Text            string       `json:"text"`
+	OldestUnsettled *int64       `json:"oldest_unsettled,omitempty"`
+	StartOffset     *int64       `json:"start_offset,omitempty"`
+	Lag             *int64       `json:"lag,omitempty"`
+}
+
+// ExplainUndelivered returns the JSON form of a record without a delivery.
+func ExplainUndelivered(u *story.Undelivered) ExplainedUndelivered {
+	out := ExplainedUndelivered{Record: u.Record, State: NoDelivery, Events: []json.RawMessage{}, Lacks: append([]story.Lack{}, u.Lacks...),
+		Proxies: u.Log.Proxies(), Reason: u.Reason(), Text: strings.Join(whyUndelivered(u), " ")}
+	if u.Oldest != nil {
+		out.OldestUnsettled = &u.Oldest.Record.Offset
+	}
+	if g := u.Group; g != nil && g.Started {
+		out.StartOffset = &g.Start
+		out.Lag = g.Lag
+	}
+	return out
+}
+
+var reasonHeadlines = map[story.Reason]string{
+	story.NoSuchOffset:    "there is no such offset",
+	story.NotARecord:      "there is no record at this offset",
+	story.Expired:         "no delivery in the log, and the record has expired",
+	story.Aborted:         "not delivered, its transaction was aborted",
+	story.OpenTransaction: "not delivered yet, it waits for an open transaction",
+	story.NoGroup:         "not delivered, no share group is known to read the partition",
+	story.NotStarted:      "not delivered, the group does not read the partition",
+	story.NoMembers:       "not delivered yet, no member reads the partition",
+	story.Blocked:         "not delivered yet, it waits behind a blocked offset",
+	story.NotReached:      "no delivery yet, the group has not come this far",
+	story.Passed:          "no delivery in the log, and the group has passed it",
+}
+
+// PrintUndelivered writes why a record has no delivery. command tells the story of the oldest unsettled record, and may
+// be empty.
+func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
+	const maxLacks = 5
+	t := &teller{look: term.LookOf(term.IsTerminal(w), os.Getenv), columns: term.Columns(w)}
+	r := &u.Record
+	t.text.WriteString(t.look.Paint(term.Bold, fmt.Sprintf("%s/%d/%d", term.Visible(cmp.Or(r.Topic, r.TopicID)), r.Partition, r.Offset)))
+	if r.Group != "" {
+		t.text.WriteString(" in group " + term.Visible(r.Group))
+	}
+	t.text.WriteString(": " + t.look.Paint(term.Yellow, reasonHeadlines[u.Reason()]) + "\n")
+	for _, sentence := range whyUndelivered(u) {
+		t.sentence(0, term.Plain, "", sentence)
+	}
+	if command != "" {
+		t.text.WriteString("This command tells the story of that offset:\n  " + command + "\n")
+	}
+	for i, l := range u.Lacks[:min(len(u.Lacks), maxLacks)] {
+		if i == 0 {
+			t.text.WriteString("\n" + t.look.Paint(term.Yellow, "A delivery may be among what is not in the log:") + "\n")
+		}
+		t.text.WriteString("  ")
+		t.sentence(2, term.Plain, "", Lack(l))
+	}
+	if more := len(u.Lacks) - maxLacks; more > 0 {
+		fmt.Fprintf(&t.text, "  and %d more gaps, which -o json lists\n", more)
+	}
+	if proxies := u.Log.Proxies(); len(proxies) > 0 && r.Group != "" {
+		t.text.WriteByte('\n')
+		t.sentence(0, term.Plain, "", Coverage(proxies))
+	}
+	_, err := io.WriteString(w, t.text.String())
+	return err
+}
+
+// whyUndelivered returns the evidence for the reason, and what follows from it.
+func whyUndelivered(u *story.Undelivered) []string {
+	source := u.Source
+	switch u.Reason() {
+	case story.NoSuchOffset:
+		if u.Record.Partition >= source.Partitions {
+			return []string{fmt.Sprintf("The last partition of the topic is %d.", source.Partitions-1)}
+		}
+		return []string{fmt.Sprintf("The next record of the partition will get offset %d.", source.End)}
+	case story.NotARecord:
+		return []string{"The offset has the marker of a transaction, or its record was compacted away."}
+	case story.Expired:
+		return append([]string{fmt.Sprintf("The partition now begins at offset %d.", source.Start)}, position(u)...)
+	case story.Aborted:
+		return []string{"The group has share.isolation.level=read_committed, so it never gets this record."}
+	case story.OpenTransaction:
+		return []string{fmt.Sprintf("A producer's transaction is open since offset %d. The group has share.isolation.level=read_committed, so it gets nothing from there on until the transaction ends.", source.StableEnd)}
+	case story.NoGroup:
+		return []string{"The record is in the topic. Neither the log nor the brokers name a group for its partition. The brokers show only the groups that you may describe."}
+	case story.NotStarted:
+		return append([]string{"The record is in the topic, but the group has no start offset for its partition: no member has fetched from it."}, startOfNewGroup(u)...)
+	case story.NoMembers:
+		return append(position(u), "The record stays in the topic until a member of the group subscribes to it.")
+	case story.Blocked:
+		limit := "share.partition.max.record.locks"
+		if u.Group != nil && u.Group.Window > 0 {
+			limit = fmt.Sprintf("%d offsets (%s)", u.Group.Window, limit)
+		}
+		return append(position(u), fmt.Sprintf("The broker delivers only a window of %s, which begins at offset %d until that is settled.", limit, u.Oldest.Record.Offset))
+	case story.Passed:
+		return append(position(u), howPassed(u)...)
+	}
+	if u.Progress.Started() {
+		return position(u)
+	}
+	return append(position(u), "The log has no delivery to this group from the partition. If its members do not use these proxies, they may hold the record already.")
+}
+
+// position says how far the group has come, by the log and by the brokers.
+func position(u *story.Undelivered) (sentences []string) {
+	if p := u.Progress; p.Started() {
+		switch offset := u.Record.Offset; {
+		case p.Highest.Offset < offset:
+			sentences = append(sentences, fmt.Sprintf("The highest offset that the group got is %d, at %s.", p.Highest.Offset, moment(p.Highest.At)))
+		case p.Lowest.Offset > offset:
+			sentences = append(sentences, fmt.Sprintf("The group's deliveries in the log begin with offset %d, at %s.", p.Lowest.Offset, moment(p.Lowest.At)))
+		default:
+			sentences = append(sentences, "The log has deliveries of earlier and of later offsets.")
+		}
+	}
+	if g := u.Group; g != nil && g.Started {
+		text := fmt.Sprintf("The broker has stored %d as the group's start offset", g.Start)
+		if g.Lag != nil {
+			text += fmt.Sprintf(", and a lag of %d", *g.Lag)
+		}
+		sentences = append(sentences, text+".")
+	}
+	if s := u.Oldest; s != nil {
+		sentences = append(sentences, fmt.Sprintf("The oldest unsettled offset is %d (%s). %s got it at %s through %s.", s.Record.Offset, Headline(s),
+			term.Visible(s.Last.To.Client()), moment(s.Last.Began()), term.Visible(story.ProxyOf(s.Last.To.Origin()))))
+	}
+	return sentences
+}
+
+// howPassed names the ways in which a group gets beyond a record without a line about it.
+func howPassed(u *story.Undelivered) []string {
+	const unseen = "a member got it without these proxies"
+	if p := u.Progress; p.Started() && p.Lowest.Offset < u.Record.Offset {
+		return []string{"Either the group's offsets were reset, or " + unseen + "."}
+	}
+	text := "Either the group began after this record, or its offsets were reset, or " + unseen
+	if len(u.Log.Streams) > 0 {
+		begin := u.Log.Streams[0].From
+		for _, s := range u.Log.Streams {
+			if s.From.Before(begin) {
+				begin = s.From
+			}
+		}
+		text += " or before " + moment(begin) + ", when the log begins"
+	}
+	return append([]string{text + "."}, startOfNewGroup(u)...)
+}
+
+func startOfNewGroup(u *story.Undelivered) []string {
+	switch {
+	case u.Group == nil || u.Group.OffsetReset == "":
+		return []string{"By default, a new group begins at the end of a partition (share.auto.offset.reset)."}
+	case u.Group.OffsetReset == "earliest":
+		return nil
+	}
+	return []string{"The group has share.auto.offset.reset=" + term.Visible(u.Group.OffsetReset) + ", so it skips what is older when it begins."}
+}

@@ -1,0 +1,163 @@
+package story
+
+import (
+	"cmp"
+	"time"
+)
+
+// Reason says why the log has no delivery of a record to a group.
+type Reason string
+
+// The reasons.
+const (
+	NoSuchOffset    Reason = "no_such_offset"   // the topic has no such partition, or it ends before the offset
+	NotARecord      Reason = "no_record"        // the offset has a transaction marker, or its record was compacted away
+	Expired         Reason = "expired"          // the topic no longer has the offset
+	Aborted         Reason = "aborted"          // its transaction was aborted, and the group reads only committed records
+	OpenTransaction Reason = "open_transaction" // the group reads only committed records, and a transaction is open at or before it
+	NoGroup         Reason = "no_group"         // no share group is known to read the partition
+	NotStarted      Reason = "not_started"      // the group has never fetched from the partition
+	NoMembers       Reason = "no_members"       // the partition is assigned to no member of the group
+	Blocked         Reason = "blocked"          // an older, unsettled record keeps the group from going on
+	NotReached      Reason = "not_reached"      // the group has not come this far
+	Passed          Reason = "passed"           // the group is beyond the record: it skipped it, or got it unseen
+)
+
+// Content says what a topic has at an offset.
+type Content uint8
+
+// The contents.
+const (
+	ContentRecord Content = iota
+	ContentAborted
+	ContentNone // a transaction marker, or a gap after compaction
+)
+
+// SourcePartition is what the brokers say about the partition of a record.
+type SourcePartition struct {
+	TopicID    string
+	Partitions int32 // of the topic; the fields below are zero if it lacks the record's
+	Start, End int64
+	StableEnd  int64 // the first offset of an open transaction, or else End
+	Content    Content
+}
+
+// SourceGroup is what the brokers say about a group in the partition of a record.
+type SourceGroup struct {
+	Started bool   // it has a start offset
+	Start   int64  // all offsets before it are settled; the stored value can be behind
+	Lag     *int64 // nil: not known
+	// Unassigned says that no member has the partition. It is false if that is not known.
+	Unassigned bool
+
+	// These are the group's settings, or zero if they cannot be read.
+	Window        int64 // share.partition.max.record.locks
+	ReadCommitted bool
+	OffsetReset   string // share.auto.offset.reset
+}
+
+// Undelivered is a record of which the log has no delivery to a group.
+type Undelivered struct {
+	Record   Record           // its group is empty if the reason holds for all
+	Progress *Progress        // by the log; may be nil
+	Oldest   *Story           // the group's oldest unsettled record; may be nil
+	Source   *SourcePartition // nil: the brokers were not asked
+	Group    *SourceGroup     // nil: they have not answered for the group
+	Log      *Log
+	Lacks    []Lack // gaps in the log that may hide a delivery
+}
+
+// The values of share.partition.max.record.locks: the default, and the lowest that brokers allow by default.
+const DefaultWindow, lowestWindow = 2000, 100
+
+// Reason returns the reason, or "" if nothing tells.
+func (u *Undelivered) Reason() Reason {
+	offset, source := u.Record.Offset, u.Source
+	group := cmp.Or(u.Group, &SourceGroup{})
+	if source != nil {
+		switch {
+		case u.Record.Partition >= source.Partitions || offset >= source.End:
+			return NoSuchOffset
+		case offset < source.Start:
+			return Expired
+		case source.Content == ContentNone:
+			return NotARecord
+		case source.Content == ContentAborted && group.ReadCommitted:
+			return Aborted
+		case offset >= source.StableEnd && group.ReadCommitted:
+			return OpenTransaction
+		case u.Record.Group == "":
+			return NoGroup
+		}
+	}
+	switch {
+	case u.passed():
+		return Passed
+	case group.Unassigned && group.Started:
+		return NoMembers
+	case u.blocked():
+		return Blocked
+	case group.Started || u.Progress.Started() && u.Group == nil:
+		return NotReached
+	case u.Group != nil:
+		return NotStarted
+	}
+	return ""
+}
+
+func (u *Undelivered) passed() bool {
+	if g := u.Group; g != nil && g.Started {
+		switch {
+		case g.Start > u.Record.Offset || g.Lag != nil && *g.Lag == 0:
+			return true
+		case g.Lag != nil && *g.Lag >= u.Source.End-g.Start: // nothing is settled, as after a reset to an earlier offset
+			return false
+		}
+	}
+	return u.Progress.Started() && u.Progress.Highest.Offset > u.Record.Offset
+}
+
+// blocked reports whether the group has had all offsets that the broker hands out beyond the oldest unsettled one. A busy
+// group has that, too, but it has settled few of them, and its oldest record soon changes.
+func (u *Undelivered) blocked() bool {
+	if u.Oldest == nil || !u.Progress.Started() {
+		return false
+	}
+	oldest := u.Oldest.Record.Offset
+	inWindow := u.Progress.Highest.Offset - oldest + 1
+	stalled := u.Log.End.Sub(u.Progress.Highest.At) > Noticed
+	unsettled := int64(0)
+	for _, r := range u.Progress.unsettled(oldest) {
+		unsettled += r.last - r.first + 1
+	}
+	window := int64(DefaultWindow)
+	if u.Group != nil && u.Group.Window > 0 {
+		window = u.Group.Window
+	} else if stalled {
+		window = lowestWindow
+	}
+	return inWindow >= window && (stalled || 2*unsettled <= inWindow)
+}
+
+// FindLacks sets Lacks to those of some gaps that may hide a delivery of the record to the group.
+func (u *Undelivered) FindLacks(gaps []Lack) {
+	const clockMargin = time.Minute
+	in := Scope{Group: u.Record.Group, Streams: u.Log.GroupStreams[u.Record.Group]}
+	var from, to time.Time // when the delivery can have been, because first deliveries are in the order of offsets
+	if p := u.Progress; p.Started() {
+		for _, mark := range []Mark{p.Lowest, p.Highest} {
+			if mark.Offset < u.Record.Offset {
+				from = mark.At.Add(-clockMargin)
+			} else if to.IsZero() {
+				to = mark.At.Add(clockMargin)
+			}
+		}
+	}
+	u.Lacks = nil
+	for _, gap := range gaps {
+		end := cmp.Or(gap.To, gap.From) // a proxy that has fallen silent has most likely died then
+		if gap.concerns(&in) && (end.IsZero() || !end.Before(from)) && (to.IsZero() || !gap.From.After(to)) {
+			u.Lacks = append(u.Lacks, gap)
+		}
+	}
+}
