@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 )
 
@@ -14,22 +13,32 @@ type fileList struct {
 	stdin io.Reader
 	warn  Warn
 
+	snapshot *Snapshot // nil before the first call of Next
+	unread   []*File
+
 	title string // of the current file, for messages
 	file  io.ReadCloser
 	lines *reader
 }
 
-// Files returns a Source for files, which may be compressed. The name - stands for stdin.
+// Files returns a Source for files, which may be compressed, and may rotate meanwhile. The name - stands for stdin.
 func Files(names []string, stdin io.Reader, warn Warn) Source {
 	return &fileList{names: names, stdin: stdin, warn: warn}
 }
 
 // Next implements Source.
 func (f *fileList) Next() (b Batch, err error) {
+	if f.snapshot == nil {
+		f.snapshot, err = OpenSnapshot(f.names, f.stdin, f.warn)
+		if err != nil {
+			return b, err
+		}
+		f.unread = f.snapshot.Files
+	}
 	switch {
 	case f.lines != nil:
 		b, err = f.lines.Next()
-	case len(f.names) == 0:
+	case len(f.unread) == 0:
 		return b, io.EOF
 	default:
 		err = f.openNext()
@@ -37,7 +46,7 @@ func (f *fileList) Next() (b Batch, err error) {
 	switch {
 	case err == nil:
 		return b, nil
-	case errors.Is(err, io.ErrUnexpectedEOF): // a file that is still being compressed ends like this
+	case errors.Is(err, io.ErrUnexpectedEOF):
 		f.warn(f.title + " is cut off: only the part before the cut is used")
 	case err == io.EOF:
 		if l := f.lines; l != nil && l.unwrapper.line > 0 && l.unwrapper.found+l.unwrapper.unreadable == 0 {
@@ -48,20 +57,18 @@ func (f *fileList) Next() (b Batch, err error) {
 	default:
 		return b, fmt.Errorf("%s: %w", f.title, err)
 	}
-	return b, f.Close()
+	return b, f.closeFile()
 }
 
 func (f *fileList) openNext() error {
-	f.title, f.names = f.names[0], f.names[1:]
-	if f.title == "-" {
-		f.title, f.file = "standard input", io.NopCloser(f.stdin)
-	} else {
-		file, err := os.Open(f.title)
-		if err != nil {
-			return err
-		}
-		f.file = file
+	next := f.unread[0]
+	f.unread = f.unread[1:]
+	f.title = next.Title()
+	file, err := next.Open()
+	if err != nil {
+		return err
 	}
+	f.file = file
 	plain, err := unpacked(f.file)
 	if err == nil {
 		f.lines = newReader(plain, func(text string) { f.warn(f.title + ": " + text) })
@@ -70,7 +77,14 @@ func (f *fileList) openNext() error {
 }
 
 // Close implements Source.
-func (f *fileList) Close() (err error) {
+func (f *fileList) Close() error {
+	if f.snapshot != nil {
+		f.snapshot.Close()
+	}
+	return f.closeFile()
+}
+
+func (f *fileList) closeFile() (err error) {
 	if f.lines != nil {
 		f.lines.Close() // a decompressor only repeats its read error
 	}

@@ -3,23 +3,17 @@ package auditlog
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
-	"os"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/auditline"
 )
 
-// EachNumbered calls visit for every line of a file, with its number and without its line end. The name - stands for
-// stdin. Unlike a Source it skips nothing, and a compressed file that is cut off is an error: it is for verification.
-func EachNumbered(name string, stdin io.Reader, visit func(line []byte, number int64)) error {
-	in := stdin
-	if name != "-" {
-		f, err := os.Open(name)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		in = f
-	}
+// EachNumbered calls visit for every line of a file's bytes, with its number and without its line end. Unlike a Source it
+// skips nothing, and a compressed file that is cut off is an error: it is for verification. name is for errors.
+func EachNumbered(name string, in io.Reader, visit func(line []byte, number int64)) error {
 	plain, err := unpacked(in)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
@@ -29,6 +23,29 @@ func EachNumbered(name string, stdin io.Reader, visit func(line []byte, number i
 		return fmt.Errorf("%s:%d: %w", name, number, err)
 	}
 	return nil
+}
+
+// SortByAge puts the files in the order of their first events, which is the order in which they were written.
+func (s *Snapshot) SortByAge() {
+	firstID := map[*File]string{}
+	for _, f := range s.Files {
+		head := f.head()
+		if at := bytes.Index(head, lineStart); at >= 0 {
+			firstID[f] = string(auditline.Scan(head[at:]).ID)
+		}
+	}
+	slices.SortStableFunc(s.Files, func(a, b *File) int { return cmp.Compare(firstID[a], firstID[b]) })
+}
+
+// LooksLikeLine reports whether a text that cannot be read as an audit line seems to have been one.
+func LooksLikeLine(text []byte) bool {
+	if bytes.Contains(text, []byte(`"level":`)) && !bytes.HasPrefix(text, linePrefix) { // a message that quotes a line
+		return false
+	}
+	if !bytes.Contains(text, []byte("seq")) {
+		return false
+	}
+	return ourType.Match(text) || bytes.HasPrefix(text, linePrefix)
 }
 
 // eachNumbered visits an event that spans lines once, with the number of its last line.

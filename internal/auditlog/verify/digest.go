@@ -2,6 +2,7 @@ package verify
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"maps"
 	"slices"
@@ -9,107 +10,187 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditdigest"
 )
 
-// digest is a digest with its own line.
-type digest struct {
-	*auditdigest.Digest
-	mark
-	writer  *stream
-	trusted bool   // it has a valid signature, or none was asked for
-	next    uint64 // the first covered line that has not been read
+// block is a digest with the numbers that it covers.
+type block struct {
+	covers span
+	writer *run // after a crash, it is the next run
+	line   mark // of the digest itself
+
+	digest  *auditdigest.Digest // nil once its lines are judged
+	trusted bool                // it has a valid signature, or none was asked for
+	lacks   int                 // covered lines that have not come yet
 }
 
-func (v *Verifier) digest(s *stream, line []byte, at mark) {
-	parsed, err := auditdigest.Parse(line)
-	s.digested = true
+// maxRivals limits the second lines with a number that wait for a digest, in each run.
+const maxRivals = 1000
+
+func (v *Verifier) addDigest(l *line) {
+	writer := l.run
+	writer.digested = true
+	d, err := auditdigest.Parse(l.text)
 	if errors.Is(err, auditdigest.ErrNewer) {
-		s.newer = true
-		v.report.Newer++
-		return
-	} else if err != nil {
-		v.problem(Changed, s, at.seq, at.at, "was changed: %v", err)
+		writer.newer = l.mark()
+		if v.overlaps(l.happened, l.happened) {
+			v.counts.Newer++
+		}
 		return
 	}
-	d := &digest{Digest: parsed, mark: at, writer: s, next: parsed.First, trusted: v.keys == nil || slices.ContainsFunc(v.keys, parsed.SignedBy)}
-	if !d.trusted && d.Signature == nil {
-		v.problem(Signature, s, at.seq, at.at, "has a digest without a signature")
-	} else if !d.trusted {
-		v.problem(Signature, s, at.seq, at.at, "has a digest that none of the given keys has signed (it names the key %s)", d.KeyID)
+	if err != nil {
+		v.problem(Changed, writer, l.mark(), "was changed: %v", err)
+		return
 	}
-	of := v.stream(d.Stream)
-	of.digested, of.keyID = true, cmp.Or(of.keyID, d.KeyID)
-	of.reaches, of.digestedTo = max(of.reaches, d.Last), max(of.digestedTo, d.Last)
-	of.waiting = slices.DeleteFunc(append(of.waiting, d), func(d *digest) bool {
-		for d.next <= d.Last && of.print(d.next) != 0 {
-			d.next++
-		}
-		if d.next > d.Last {
-			v.settle(of, d)
-		}
-		return d.next > d.Last
-	})
-}
+	b := &block{covers: span{d.First, d.Last}, writer: writer, line: l.mark(), digest: d}
+	b.trusted = v.keys == nil || slices.ContainsFunc(v.keys, d.SignedBy)
+	switch {
+	case b.trusted:
+	case d.Signature == nil:
+		v.problem(Signature, writer, l.mark(), "has a digest without a signature")
+	default:
+		v.problem(Signature, writer, l.mark(), "has a digest that none of the given keys has signed (it names the key %s)", d.KeyID)
+	}
+	if l.Seq == writer.stop.seq {
+		writer.sealed = true
+	}
+	// A proxy sends a digest to Kafka only after all earlier lines.
+	writer.sentTo = max(writer.sentTo, l.Seq)
 
-// settle judges the lines of a digest. If some are missing, the others can only be compared with the short checks, and
-// do not count as verified.
-func (v *Verifier) settle(s *stream, d *digest) {
-	var hashes []byte
-	var changed []mark
-	n, fresh := uint64(0), int64(0)
+	r := v.run(d.Stream)
+	r.blocks = append(r.blocks, b)
+	r.digested = true
+	r.digestedTo = max(r.digestedTo, d.Last)
+	r.sentTo = max(r.sentTo, d.Last)
+	r.keyID = cmp.Or(r.keyID, d.KeyID)
+	r.claim(d.Last, l.mark())
 	for seq := d.First; seq <= d.Last; seq++ {
-		p, ok := s.pending[seq]
-		if !ok {
+		if r.has(seq) {
 			continue
 		}
-		delete(s.pending, seq)
-		if p.rival != nil {
-			wrong := *p.rival
-			if !d.Lists(seq, p.hash[:]) {
-				p, wrong = wrong, p
-			}
-			v.problem(Conflict, s, seq, wrong.at, "was inserted: it differs from the line with the same stream and number at %s", p.at)
-		}
-		if !d.Lists(seq, p.hash[:]) {
-			changed = append(changed, mark{seq, p.at})
-		}
-		if hashes, n = append(hashes, p.hash[:]...), n+1; !p.verified {
-			fresh++
+		b.lacks++
+		c := r.chunk(seq)
+		if len(c.waiting) == 0 || c.waiting[len(c.waiting)-1] != b {
+			c.waiting = append(c.waiting, b)
 		}
 	}
-	for _, m := range changed {
-		v.problem(Changed, s, m.seq, m.at, "was changed: it does not match the digest at %s", d.at)
-	}
-	switch {
-	case changed != nil || n <= d.Last-d.First || !d.trusted:
-	case !d.Matches(hashes):
-		v.problem(Changed, d.writer, d.seq, d.at, "was changed, or one of the lines %d to %d that its digest covers", d.First, d.Last)
-	default:
-		s.verified += fresh
-		if own, ok := d.writer.pending[d.seq]; ok {
-			own.verified = true
-			d.writer.pending[d.seq] = own
-			d.writer.verified++
-		}
-	}
-	if d.seq == d.writer.stop.seq {
-		d.writer.sealed = true
+	if b.lacks == 0 {
+		v.settle(r, b)
 	}
 }
 
-// checkCoverage finds lines that should have a digest.
-func (v *Verifier) checkCoverage(s *stream) {
-	for _, seq := range slices.Sorted(maps.Keys(s.pending)) {
-		switch p := s.pending[seq]; {
-		case p.rival != nil:
-			v.problem(Conflict, s, seq, p.rival.at, "differs from the line with the same stream and number at %s", p.at)
-		case seq < s.digestedTo && !s.bad && !s.newer && !v.expired(p.at):
-			v.problem(Changed, s, seq, p.at, "has no digest, although later lines have one")
+// addRival takes a second line with a number. If the digest is still to come, it will tell which of the two is wrong.
+func (v *Verifier) addRival(l *line) {
+	r := l.run
+	_, third := r.rivals[l.Seq]
+	waits := slices.ContainsFunc(r.chunk(l.Seq).pending, func(p pendingLine) bool { return p.seq == l.Seq })
+	if third || !waits || len(r.rivals) >= maxRivals {
+		v.problem(Conflict, r, l.mark(), "differs from another line with the same stream and number")
+	} else {
+		if r.rivals == nil {
+			r.rivals = map[uint64]pendingLine{}
+		}
+		r.rivals[l.Seq] = pendingLine{seq: l.Seq, hash: l.hash, at: l.at}
+	}
+	if v.overlaps(l.happened, l.happened) {
+		r.during = r.during.hull(span{l.Seq, l.Seq})
+	}
+}
+
+// settle judges the lines of a digest. If some are absent, the others can only be compared with the short checks, and do
+// not count as verified.
+func (v *Verifier) settle(r *run, b *block) {
+	d := b.digest
+	b.digest = nil
+	lines := v.pending.take(r, b.covers)
+	hashes := make([]byte, 0, len(lines)*sha256.Size)
+	changed := false
+	for _, l := range lines {
+		if rival, ok := r.rivals[l.seq]; ok {
+			delete(r.rivals, l.seq)
+			if !d.Lists(l.seq, l.hash[:]) {
+				l, rival = rival, l
+			}
+			v.problem(Conflict, r, mark{seq: l.seq, at: rival.at}, "was inserted: it differs from the line with the same stream and number at %s", l.at)
+		}
+		listed := d.Lists(l.seq, l.hash[:])
+		if !listed && !l.reported {
+			v.problem(Changed, r, mark{seq: l.seq, at: l.at}, "was changed: it does not match the digest at %s", b.line.at)
+		}
+		changed = changed || !listed
+		hashes = append(hashes, l.hash[:]...)
+	}
+	if changed || uint64(len(lines)) < b.covers.size() || !b.trusted {
+		return
+	}
+	if !d.Matches(hashes) {
+		v.problem(Changed, b.writer, b.line, "was changed, or one of the lines %d to %d that its digest covers", d.First, d.Last)
+		return
+	}
+	for _, l := range lines {
+		r.chunk(l.seq).verified |= bit(l.seq)
+	}
+	b.writer.chunk(b.line.seq).verified |= bit(b.line.seq)
+}
+
+// settleIncomplete judges the digests that still lack lines, and the rivals that no digest has judged.
+func (v *Verifier) settleIncomplete(r *run) {
+	for _, b := range r.blocks {
+		if b.digest != nil {
+			v.settle(r, b)
 		}
 	}
+	for _, seq := range slices.Sorted(maps.Keys(r.rivals)) {
+		v.problem(Conflict, r, mark{seq: seq, at: r.rivals[seq].at}, "differs from another line with the same stream and number")
+	}
+}
+
+// judgeCoverage finds lines that should have a digest, and counts the others that are not verified.
+func (v *Verifier) judgeCoverage(r *run) {
+	if r.scope.empty() {
+		return
+	}
+	wholeRun := mark{seq: max(r.first.seq, r.scope.first), at: r.first.at}
+	digestsMayBeGone := r.start.seq == 0 && (r.expiredTo > 0 || len(r.absent) > 0)
 	switch {
-	case s.bad:
-	case v.keys != nil && (!s.digested || s.newer):
-		v.problem(Signature, s, s.first, s.edges[s.first], "begins a run without digests that the given keys could verify")
-	case s.digested && s.stop.seq > 0 && !s.sealed && !s.newer:
-		v.problem(Changed, s, s.stop.seq, s.stop.at, "was changed: it lacks its digest")
+	case r.newer.seq > 0 && (len(r.blocks) > 0 || !r.digested):
+		v.problem(Changed, r, r.newer, "was changed: it has another version than the other lines of its run")
+	case r.hasProblem():
+	case r.start.seq > 0 && r.digested && !r.announced:
+		v.problem(Changed, r, r.start, "was changed: it does not announce the digests of its run")
+	case r.follows != nil && r.follows.digested && r.start.seq == 0 && !r.digested && !digestsMayBeGone:
+		v.problem(Inserted, r, wholeRun, "belongs to no run that has started")
+	case v.keys != nil && (r.newer.seq > 0 || !r.digested && !r.announced && !digestsMayBeGone):
+		v.problem(Signature, r, wholeRun, "begins a run without digests that the given keys could verify")
+	case r.stop.seq > 0 && (r.digested || r.announced) && !r.sealed && r.newer.seq == 0:
+		v.problem(Changed, r, r.stop, "was changed: it lacks its digest")
+	default:
+		v.findUncovered(r)
+	}
+
+	inPeriod, verified := r.count()
+	switch unverified := inPeriod - verified; {
+	case unverified == 0 || r.hasProblem():
+	case !r.digested && !r.announced:
+		v.doubt(Unverified, r, r.first, "%s is without digests: only the sequence of its %d lines was checked", r.id, inPeriod)
+	case r.during.last > r.digestedTo && !r.isVerified(r.during.last):
+		v.doubt(Unverified, r, r.last, "%d lines of %s are not verified, and no digest covers those after line %d: it is still to come, or the proxy died with its journal, or the end was removed", unverified, r.id, r.digestedTo)
+	default:
+		v.doubt(Unverified, r, r.first, "%d lines of %s are not verified: their digests also cover lines that are absent", unverified, r.id)
+	}
+}
+
+// findUncovered finds a line between two digests that neither covers. The digests of a run leave no number out, so that
+// has a reason only if the digest's own line is absent.
+func (v *Verifier) findUncovered(r *run) {
+	next := r.first.seq
+	for _, b := range r.blocks {
+		uncovered := span{next, b.covers.first - 1}.within(r.scope)
+		next = max(next, b.covers.last+1)
+		if uncovered.empty() || len(r.holesIn(span{uncovered.first, b.covers.first})) > 0 {
+			continue
+		}
+		at := mark{seq: uncovered.first, at: b.line.at}
+		for _, l := range v.pending.take(r, span{uncovered.first, uncovered.first}) {
+			at.at = l.at
+		}
+		v.problem(Changed, r, at, "has no digest, although later lines have one")
 	}
 }

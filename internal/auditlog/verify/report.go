@@ -3,14 +3,20 @@ package verify
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditdigest"
 )
 
-// maxProblems limits the problems that a report lists.
-const maxProblems = 100
+const (
+	// maxListed limits the problems, the doubts and the gap lines that a report lists.
+	maxListed = 100
+	// Above maxFindings, a problem that is close to an earlier one of its kind is only counted.
+	maxFindings = 10_000
+)
 
-// The kinds of Problem.
+// The kinds of problems.
 const (
 	Changed   = "changed"
 	Missing   = "missing"
@@ -21,68 +27,214 @@ const (
 	Signature = "signature"
 )
 
-// Report is the result of a verification.
+// The kinds of doubts.
+const (
+	Expired    = "expired"
+	Unsent     = "unsent"
+	Unverified = "unverified"
+	Silent     = "silent"
+	Torn       = "torn"
+	Dropped    = "dropped"
+	Late       = "late"
+	Skipped    = "skipped"
+)
+
+// Elsewhere is the kind of a gap line about another sink.
+const Elsewhere = "elsewhere"
+
+// Report is the result of a verification. Its counts are about the period.
 type Report struct {
+	Since        time.Time `json:"since,omitzero"`
+	Until        time.Time `json:"until,omitzero"`
 	Lines        int64     `json:"lines"`
 	Verified     int64     `json:"verified"` // lines that match a digest
 	Signatures   bool      `json:"signatures_checked"`
+	Index        bool      `json:"index_checked"`
 	Repeated     int64     `json:"repeated"`
-	Foreign      int64     `json:"foreign"`        // texts that are no audit lines
-	Newer        int64     `json:"newer"`          // lines and digests of a later release
-	Dropped      uint64    `json:"dropped_events"` // events that never got a number, by the log's gap lines
+	Foreign      int64     `json:"foreign"`               // texts that are no audit lines
+	Newer        int64     `json:"newer"`                 // lines and digests of a later release
+	Dropped      uint64    `json:"dropped_events"`        // events that never got a number, by the log's gap lines
+	Lost         uint64    `json:"lost_events"`           // events that the sink of this log lost
+	Elsewhere    uint64    `json:"lost_events_elsewhere"` // events that other sinks lost
+	WholeFrom    time.Time `json:"whole_from,omitzero"`   // the latest time at which a run begins with a digest instead of its start
 	ProblemCount int64     `json:"problem_count"`
 	Problems     []Problem `json:"problems"` // the earliest ones, in the order of the log
+	DoubtCount   int64     `json:"doubt_count"`
+	Doubts       []Problem `json:"doubts"` // likewise
+	Gaps         []Gap     `json:"gaps"`   // the first ones that were read
 	Runs         []Run     `json:"runs"`
+
+	// Authentic says that at least one line of these runs is verified, in the period or beside it.
+	Authentic bool `json:"-"`
 }
 
-// Problem is a bad place.
+// counts is what a Verifier counts before it makes its report.
+type counts struct {
+	Report
+	strays    int64 // texts that have nothing of an audit line
+	wholeFrom moment
+}
+
+// Problem is a bad place, or a doubtful one.
 type Problem struct {
 	Kind   string `json:"kind"`
 	Place  string `json:"place"`
 	Stream string `json:"stream"`
 	Seq    uint64 `json:"seq"`
 	Text   string `json:"text"`
+}
 
-	of *stream
+// Gap is what a gap line, or a missed line, counts.
+type Gap struct {
+	Kind   string    `json:"kind"` // Lost, Dropped or Elsewhere
+	Place  string    `json:"place"`
+	Stream string    `json:"stream"`
+	Reason string    `json:"reason"`
+	Sink   string    `json:"sink,omitempty"`
+	Events uint64    `json:"events"`
+	From   time.Time `json:"from,omitzero"`
+	To     time.Time `json:"to,omitzero"`
 }
 
 // Run is the result for one stream.
 type Run struct {
-	Stream   string `json:"stream"`
-	First    uint64 `json:"first_seq"`
-	Last     uint64 `json:"last_seq"`
-	Lines    int64  `json:"lines"`
-	Verified int64  `json:"verified"`
-	Digests  bool   `json:"digests"`
-	Stopped  bool   `json:"stopped"`
-	KeyID    string `json:"key_id,omitempty"` // as the log claims it
+	Stream   string    `json:"stream"`
+	First    uint64    `json:"first_seq"`
+	Last     uint64    `json:"last_seq"`
+	LastTime time.Time `json:"last_time"` // when the line Last was written
+	Lines    int64     `json:"lines"`
+	Verified int64     `json:"verified"`
+	Digests  bool      `json:"digests"`
+	Stopped  bool      `json:"stopped"`
+	Open     bool      `json:"open"`             // nothing shows that it wrote no more lines in the period
+	KeyID    string    `json:"key_id,omitempty"` // as the log claims it
 }
 
-func (v *Verifier) problem(kind string, s *stream, seq uint64, at Place, format string, args ...any) {
-	r := &v.report
-	r.ProblemCount, s.bad = r.ProblemCount+1, true
-	text := fmt.Sprintf("line %d of %s %s", seq, s.id, fmt.Sprintf(format, args...))
-	if r.Problems = append(r.Problems, Problem{kind, at.String(), s.id, seq, text, s}); len(r.Problems) > 2*maxProblems {
-		r.keepEarliest()
+// finding is a problem or a doubt.
+type finding struct {
+	kind string
+	run  *run // may be nil
+	mark
+	text  string
+	doubt bool
+	// numbers is set for a problem that counts only if the period needs one of them.
+	numbers span
+	more    int64 // further ones that are only counted
+}
+
+func (v *Verifier) add(f *finding) {
+	v.findings = append(v.findings, f)
+	if f.run != nil && !f.doubt {
+		f.run.problems = append(f.run.problems, f)
 	}
 }
 
-func (r *Report) keepEarliest() {
-	slices.SortStableFunc(r.Problems, func(a, b Problem) int { return cmp.Or(byTime(a.of, b.of), cmp.Compare(a.Seq, b.Seq)) })
-	r.Problems = append([]Problem{}, r.Problems[:min(len(r.Problems), maxProblems)]...)
-}
-
-func byTime(a, b *stream) int { return cmp.Or(cmp.Compare(a.began, b.began), cmp.Compare(a.id, b.id)) }
-
-func (v *Verifier) summary() Report {
-	r := v.report
-	r.keepEarliest()
-	r.Signatures, r.Runs = v.keys != nil, []Run{}
-	for _, s := range slices.SortedFunc(maps.Values(v.byID), byTime) {
-		if s.lines > 0 {
-			r.Lines, r.Verified = r.Lines+s.lines, r.Verified+s.verified
-			r.Runs = append(r.Runs, Run{s.id, s.first, s.last, s.lines, s.verified, s.digested, s.stop.seq > 0, s.keyID})
+// problem notes what is wrong with a line. Whether it concerns the period is known only at the end.
+func (v *Verifier) problem(kind string, r *run, at mark, format string, args ...any) {
+	if len(v.findings) >= maxFindings {
+		const kinds = 7
+		for _, f := range r.problems[max(len(r.problems)-kinds, 0):] {
+			if f.kind == kind && !f.numbers.empty() && f.seq <= at.seq && at.seq < f.seq+auditdigest.MaxLines {
+				f.numbers.last = max(f.numbers.last, at.seq)
+				f.more++
+				return
+			}
 		}
 	}
-	return r
+	text := fmt.Sprintf("line %d of %s %s", at.seq, r.id, fmt.Sprintf(format, args...))
+	v.add(&finding{kind: kind, run: r, mark: at, text: text, numbers: span{at.seq, at.seq}})
+}
+
+// doubt notes what the evidence leaves open about the period.
+func (v *Verifier) doubt(kind string, r *run, at mark, format string, args ...any) {
+	v.add(&finding{kind: kind, run: r, mark: at, text: fmt.Sprintf(format, args...), doubt: true})
+}
+
+// counts reports whether a finding concerns the period.
+func (f *finding) counts() bool { return f.numbers.empty() || f.numbers.overlaps(f.run.scope) }
+
+// hasProblem reports whether a problem of the run concerns the period.
+func (r *run) hasProblem() bool { return slices.ContainsFunc(r.problems, (*finding).counts) }
+
+// byTime orders runs by their first lines. nil and runs without lines come first.
+func byTime(a, b *run) int {
+	a = cmp.Or(a, noRun)
+	b = cmp.Or(b, noRun)
+	return cmp.Or(cmp.Compare(a.first.written, b.first.written), cmp.Compare(a.id, b.id))
+}
+
+var noRun = new(run)
+
+func (v *Verifier) report() Report {
+	report := v.counts.Report
+	report.Signatures = v.keys != nil
+	report.Index = v.topic != nil && v.topic.indexed
+	if v.since != earliest {
+		report.Since = v.since.time()
+	}
+	if v.until != latest {
+		report.Until = v.until.time()
+	}
+	if v.counts.wholeFrom != 0 {
+		report.WholeFrom = v.counts.wholeFrom.time()
+	}
+	report.Gaps = append([]Gap{}, report.Gaps...)
+	if v.counts.strays > 0 {
+		v.doubt(Skipped, nil, mark{}, "skipped texts that are no audit lines: %d", v.counts.strays)
+	}
+	if report.Newer > 0 {
+		v.doubt(Skipped, nil, mark{}, "skipped lines and digests that need a newer ackproxy: %d", report.Newer)
+	}
+	v.listFindings(&report)
+	v.listRuns(&report)
+	return report
+}
+
+func (v *Verifier) listFindings(report *Report) {
+	report.Problems = []Problem{}
+	report.Doubts = []Problem{}
+	slices.SortStableFunc(v.findings, func(a, b *finding) int { return cmp.Or(byTime(a.run, b.run), cmp.Compare(a.seq, b.seq)) })
+	for _, f := range v.findings {
+		p := Problem{Kind: f.kind, Place: f.at.String(), Stream: cmp.Or(f.run, noRun).id, Seq: f.seq, Text: f.text}
+		switch {
+		case f.doubt:
+			report.addDoubt(p)
+		case f.counts():
+			report.ProblemCount += 1 + f.more
+			if len(report.Problems) < maxListed {
+				report.Problems = append(report.Problems, p)
+			}
+		case f.run.justAfter(f.seq):
+			p.Kind = Late
+			p.Text += fmt.Sprintf(" (%s): that is just after the period, so its event may be in it", p.Place)
+			report.addDoubt(p)
+		}
+	}
+}
+
+func (r *Report) addDoubt(p Problem) {
+	r.DoubtCount++
+	if len(r.Doubts) < maxListed {
+		r.Doubts = append(r.Doubts, p)
+	}
+}
+
+func (v *Verifier) listRuns(report *Report) {
+	report.Runs = []Run{}
+	for _, r := range slices.SortedFunc(slices.Values(v.runs), byTime) {
+		if r.lines == 0 || r.scope.empty() && !r.open {
+			continue
+		}
+		run := Run{
+			Stream: r.id, First: r.first.seq, Last: r.last.seq, LastTime: r.last.written.time(),
+			Digests: r.digested || r.announced, Stopped: r.stop.seq > 0, Open: r.open, KeyID: r.keyID,
+		}
+		run.Lines, run.Verified = r.count()
+		report.Lines += run.Lines
+		report.Verified += run.Verified
+		report.Runs = append(report.Runs, run)
+		for _, c := range r.chunks {
+			report.Authentic = report.Authentic || c.verified != 0
+		}
+	}
 }

@@ -1,187 +1,257 @@
-// Package verify checks the numbers, digests and signatures of an audit log. Lines may come in any order.
+// Package verify checks an audit log against one rule: every number of every run is present, or has a reason that the
+// evidence shows. Lines may come in any order.
+//
+// While lines come, a Verifier only collects: the numbers (numbers.go), what digests say about them (digest.go), what
+// control lines and the index say (control.go, index.go), and other texts (text.go). At the end it decides which numbers
+// the period needs (scope.go), and finds the reason for each one that is absent (holes.go).
+//
+// A problem is a loss or an edit that the evidence shows. A doubt is what the evidence leaves open.
 package verify
 
 import (
-	"bytes"
-	"cmp"
 	"crypto/ed25519"
 	"crypto/sha256"
-	"encoding/binary"
-	"encoding/json"
 	"fmt"
-	"slices"
+	"hash/maphash"
+	"math"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/auditdigest"
-	"github.com/ackproxy/ackproxy/internal/audittopic"
-	"github.com/ackproxy/ackproxy/policy/audit/event"
+	fastjson "github.com/segmentio/encoding/json"
+
+	"github.com/ackproxy/ackproxy/internal/auditline"
 )
+
+// moment is a time in microseconds since 1970.
+type moment int64
+
+const (
+	earliest moment = math.MinInt64
+	latest   moment = math.MaxInt64
+	second   moment = 1_000_000
+)
+
+func momentOf(t time.Time) moment { return moment(t.UnixMicro()) }
+
+func (m moment) time() time.Time { return time.UnixMicro(int64(m)).UTC() }
+
+// String returns the time as --since and --until read it.
+func (m moment) String() string { return m.time().Format("2006-01-02T15:04:05.000Z") }
+
+// Options say what to verify.
+type Options struct {
+	// Keys may be nil. Otherwise each digest must be signed by one of them.
+	Keys []ed25519.PublicKey
+	// The period has the events from Since on and before Until. A zero time is no limit.
+	Since, Until time.Time
+}
+
+// Log is what one sink has written: a file with its rotated files, or a topic.
+type Log struct {
+	Name    string // of the file, without directory
+	Rotated bool   // there are rotated files
+	Topic   bool
+}
 
 // Input is a file, standard input, or a partition.
 type Input struct {
+	Log    *Log
 	Prefix string // a place is this text followed by a number: "audit.jsonl:" or "ackproxy.audit/3/"
-	// Ordered says that the lines are in the order in which proxies wrote them, each once.
+	// Ordered says that the lines of each run are in the order in which it wrote them, each once.
 	Ordered bool
-	// Partition says that the input is a partition of a topic.
-	Partition bool
 
-	previous *stream // of the latest audit line
-	seq      uint64  // its number
-	foreign  Place   // the first other text after it
+	previous neighbor // the latest audit line
+	texts    texts    // the other texts since then
+	oddLines []span   // the places of unreadable and newer lines in the period, counted from 1
+	listed   bool     // it is in Verifier.inputs
 }
 
 // Place is a line of a file, or an offset of a partition.
 type Place struct {
 	In     *Input
 	Number int64
-	Stored int64 // when Kafka stored the record, in milliseconds; 0 in files
 }
 
 // String returns the place as people read it.
-func (p Place) String() string { return fmt.Sprint(p.In.Prefix, p.Number) }
+func (p Place) String() string {
+	if p.In == nil {
+		return ""
+	}
+	return fmt.Sprint(p.In.Prefix, p.Number)
+}
 
-// Verifier checks one log. It needs about 10 bytes for each line, and 150 for each that waits for its digest.
+// Verifier checks one log. It needs about 6 bytes for each line, and 60 for each that waits for its digest.
 type Verifier struct {
-	keys    []ed25519.PublicKey
-	streams map[string]*stream // by the id as it is written
-	byID    map[string]*stream
-	report  Report
-	// complete is the time from which a topic has all its records, in milliseconds; 0: from its start.
-	complete int64
+	keys         []ed25519.PublicKey
+	since, until moment
+	seed         maphash.Seed
+
+	runs      []*run // in the order in which they were first named
+	byID      map[string]*run
+	byWritten map[string]*run // by the id as a line has it
+	inputs    []*Input        // those that have had other texts
+	pending   pendingLines
+	topic     *topicState // nil for files
+
+	gaps     []*gap
+	torn     []tornLine
+	findings []*finding
+	counts   counts
 }
 
-// New returns a Verifier. With keys, every digest must be signed by one of them.
-func New(keys []ed25519.PublicKey) *Verifier {
-	return &Verifier{keys: keys, streams: map[string]*stream{}, byID: map[string]*stream{}}
-}
-
-func (v *Verifier) stream(id string) *stream {
-	if v.byID[id] == nil {
-		v.byID[id] = &stream{id: id, prints: map[uint64]*[chunk]uint64{}, pending: map[uint64]pending{}, edges: map[uint64]Place{}}
+// New returns a Verifier.
+func New(o Options) *Verifier {
+	v := &Verifier{
+		keys: o.Keys, since: earliest, until: latest, seed: maphash.MakeSeed(),
+		byID: map[string]*run{}, byWritten: map[string]*run{},
 	}
-	return v.byID[id]
+	if !o.Since.IsZero() {
+		v.since = momentOf(o.Since)
+	}
+	if !o.Until.IsZero() {
+		v.until = momentOf(o.Until)
+	}
+	return v
 }
 
-// Add takes a line without its line end.
-func (v *Verifier) Add(line []byte, at Place) {
-	h, kind := audittopic.ReadHeader(line)
-	if kind != audittopic.Current || !json.Valid(line) { // a crash can cut a line anywhere
-		v.skip(line, kind, at)
+// overlaps reports whether any time from first to last is in the period.
+func (v *Verifier) overlaps(first, last moment) bool { return last >= v.since && first < v.until }
+
+// run returns the run with this id, which is new if no line has named it yet.
+func (v *Verifier) run(id string) *run {
+	r := v.byID[id]
+	if r == nil {
+		r = &run{id: id}
+		v.byID[id] = r
+		v.runs = append(v.runs, r)
+	}
+	return r
+}
+
+func (v *Verifier) runOf(l *auditline.Line) *run {
+	r := v.byWritten[string(l.Stream)]
+	if r == nil {
+		r = v.run(l.StreamID())
+		v.byWritten[string(l.Stream)] = r
+	}
+	return r
+}
+
+// line is an audit line that is being added.
+type line struct {
+	auditline.Line
+	text   []byte
+	run    *run
+	at     Place
+	hash   [sha256.Size]byte
+	damage string // why it cannot be read; empty if it can
+
+	happened moment // the time of its event
+	written  moment // no line with a lower number has a later event
+	stored   moment // by Kafka
+}
+
+// mark returns the position of the line.
+func (l *line) mark() mark { return mark{seq: l.Seq, at: l.at, written: l.written} }
+
+// readTimes reads the two times of a line. It reports whether at least one of them can be read.
+func (l *line) readTimes() bool {
+	event, hasEvent := l.Time()
+	id, hasID := auditline.IDTime(l.ID)
+	if !hasEvent {
+		l.damage = "its time cannot be read"
+		event = id
+	}
+	l.happened = momentOf(event)
+	l.written = l.happened
+	if hasID {
+		const restOfMillisecond = 999
+		l.written = max(l.written, momentOf(id)+restOfMillisecond)
+	}
+	return hasEvent || hasID
+}
+
+// Add takes a line without its line end, or any other text. stored is when Kafka stored it, or zero.
+func (v *Verifier) Add(text []byte, at Place, stored time.Time) {
+	l := line{text: text, at: at, stored: momentOf(stored)}
+	var kind auditline.Kind
+	l.Line, kind = auditline.Read(text)
+	whole := kind == auditline.Current && fastjson.Valid(text)
+	switch {
+	case kind == auditline.Newer:
+		v.addNewer(&l)
 		return
+	case !whole && (l.Seq == 0 || isTorn(text)), !l.readTimes():
+		v.addText(&l)
+		return
+	case !whole:
+		l.damage = "it is no valid audit line"
 	}
-	s := v.streams[string(h.Stream)]
-	if s == nil {
-		s = v.stream(h.StreamID())
-		v.streams[string(h.Stream)] = s
-	}
-	hash := sha256.Sum256(line)
-	print := binary.LittleEndian.Uint64(hash[:]) | 1
-	if have := s.print(h.Seq); have != 0 && have != print {
-		v.conflict(s, h.Seq, pending{hash: hash, at: at})
+	l.run = v.runOf(&l.Line)
+	l.hash = sha256.Sum256(text)
+
+	known := l.run.fingerprint(l.Seq)
+	if known != 0 && known != v.fingerprint(l.hash) {
+		v.addRival(&l)
 		return
 	}
 	before := at.In.previous
-	if v.checkOrder(s, h.Seq, at); s.print(h.Seq) != 0 {
-		v.report.Repeated++
+	v.endTexts(at.In, neighbor{l.run, l.mark()})
+	v.checkOrder(&l, known != 0)
+	if known != 0 {
+		if v.overlaps(l.happened, l.happened) {
+			v.counts.Repeated++
+		}
 		return
 	}
-	if s.add(h, print, pending{hash: hash, at: at}); h.Seq == s.first && at.In.Ordered {
-		s.follows = before
+	v.note(&l, before.run)
+	if l.damage != "" {
+		v.problem(Changed, l.run, l.mark(), "was changed: %s", l.damage)
 	}
-	if h.Control {
-		v.control(s, line, h.Seq, at)
+	v.addNumber(&l)
+	if l.Control {
+		v.addControl(&l)
 	}
 }
 
-func (v *Verifier) skip(line []byte, kind audittopic.LineKind, at Place) {
-	if len(bytes.TrimSpace(line)) == 0 && !at.In.Partition {
-		return
-	}
-	if kind == audittopic.Newer {
-		v.report.Newer++
-	} else {
-		v.report.Foreign++
-	}
-	if at.In.foreign.In == nil {
-		at.In.foreign = at
-	}
+// fingerprint tells the copy of a line from another line with its number. It is never 0. It is short, so it is seeded:
+// nobody can prepare two lines that have the same.
+func (v *Verifier) fingerprint(hash [sha256.Size]byte) uint32 {
+	return max(uint32(maphash.Comparable(v.seed, hash)), 1)
 }
 
 // checkOrder finds what a proxy cannot have written into a file.
-func (v *Verifier) checkOrder(s *stream, seq uint64, at Place) {
-	in := at.In
-	switch {
-	case !in.Ordered || in.previous != s:
-	case seq <= in.seq && s.print(seq) != 0:
-		v.problem(Inserted, s, seq, at, "is a copy of an earlier line")
-		return
-	case seq <= in.seq:
-		v.problem(Moved, s, seq, at, "stands after line %d", in.seq)
-	case seq == in.seq+1 && in.foreign.In != nil && len(s.interrupted) < maxProblems:
-		s.interrupted = append(s.interrupted, mark{seq, in.foreign})
-	}
-	in.previous, in.seq, in.foreign = s, seq, Place{}
-}
-
-// conflict notes a second line with a number. If the digest is still to come, it tells which of the two is wrong.
-func (v *Verifier) conflict(s *stream, seq uint64, second pending) {
-	if first, ok := s.pending[seq]; ok && first.rival == nil {
-		first.rival = &second
-		s.pending[seq] = first
+func (v *Verifier) checkOrder(l *line, repeated bool) {
+	previous := l.run.newest
+	l.run.newest = l.mark()
+	if !l.at.In.Ordered || previous.at.In != l.at.In || l.Seq > previous.seq {
 		return
 	}
-	v.problem(Conflict, s, seq, second.at, "differs from another line with the same stream and number")
+	if repeated {
+		v.problem(Inserted, l.run, l.mark(), "is a copy of an earlier line")
+		l.run.newest = previous
+		return
+	}
+	v.problem(Moved, l.run, l.mark(), "stands after line %d", previous.seq)
 }
 
-func (v *Verifier) control(s *stream, line []byte, seq uint64, at Place) {
-	e, err := event.Parse(line)
-	if err != nil || e.Control == nil {
-		return // its digest finds the change
+// Finish returns the result. The Verifier takes no more lines after it.
+func (v *Verifier) Finish() Report {
+	v.endInputs()
+	for _, r := range v.runs {
+		v.settleIncomplete(r)
 	}
-	switch c := e.Control; c.Kind {
-	case "start":
-		var more struct {
-			Control struct {
-				Sinks []string
-				Every *int64 `json:"digest_every_ms"`
-			}
+	v.plan()
+	v.judgeGaps()
+	v.judgeTorn()
+	for _, r := range v.runs {
+		if r.lines == 0 {
+			v.judgeAbsentRun(r)
+			continue
 		}
-		if json.Unmarshal(line, &more) == nil {
-			s.started, s.previous, s.ownsFile = true, c.Previous, !slices.Contains(more.Control.Sinks, "stdout")
-			s.digested = s.digested || more.Control.Every != nil
-		}
-	case "stop":
-		s.stop = mark{seq, at}
-	case "gap":
-		if of := v.stream(cmp.Or(e.RecoveredFrom, s.id)); c.Sink != "" {
-			of.lost = append(of.lost, [2]uint64{c.FirstSeq, c.LastSeq})
-			break
-		}
-		for _, n := range c.Lost {
-			v.report.Dropped += n
-		}
+		v.judgeHoles(r)
+		v.judgePrevious(r)
+		v.judgeEnd(r)
+		v.judgeCoverage(r)
 	}
-	if auditdigest.In(line) {
-		v.digest(s, line, mark{seq, at})
-	}
-}
-
-// Finish returns the result. complete is the time from which a topic has all its records, or zero.
-func (v *Verifier) Finish(complete time.Time) Report {
-	if !complete.IsZero() {
-		v.complete = complete.UnixMilli()
-	}
-	for _, s := range v.byID {
-		for _, d := range s.waiting {
-			v.settle(s, d)
-		}
-		v.checkPrevious(s)
-	}
-	for _, s := range v.byID {
-		if s.lines > 0 {
-			v.checkNumbers(s)
-			v.checkCoverage(s)
-		}
-	}
-	return v.summary()
+	return v.report()
 }

@@ -4,93 +4,162 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
+	"time"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/auditlog/verify"
 )
 
-// maxListed limits the problems and the runs in the text output.
+// maxListed limits the problems, the doubts and the notes in the text output.
 const maxListed = 20
 
 // result is the output of -o json.
 type result struct {
-	OK bool `json:"ok"`
+	OK      bool   `json:"ok"`
+	Verdict string `json:"verdict"` // the last line of the text output
 	verify.Report
+
+	noIndex error // why the index of a topic was not read
 }
 
-func (o *options) print(w io.Writer, r verify.Report) error {
-	verdict, ok := o.judge(r)
-	if o.format == cli.FormatJSON {
-		if err := cli.WriteJSON(w, result{ok, r}); err != nil {
-			return err
-		}
-	} else {
-		for _, p := range r.Problems[:min(len(r.Problems), maxListed)] {
-			fmt.Fprintln(w, term.Visible(p.Place+": "+p.Text))
-		}
-		for _, note := range slices.Concat(runNotes(r.Runs), notes(r)) {
-			fmt.Fprintln(w, "note: "+term.Visible(note))
-		}
-		fmt.Fprintln(w, term.Visible(verdict))
-	}
-	if !ok {
-		return &cli.Exit{Status: cli.StatusNo}
-	}
-	return nil
-}
-
-func (o *options) judge(r verify.Report) (verdict string, ok bool) {
-	counts := fmt.Sprintf("%d of %d lines are verified by digests", r.Verified, r.Lines)
+// judge sets OK and Verdict.
+func (r *result) judge(strict bool) {
+	counts := fmt.Sprintf("%d of %d lines%s are verified by digests", r.Verified, r.Lines, r.period())
 	if r.Signatures {
 		counts += " and signatures"
 	}
-	late := slices.ContainsFunc(r.Runs, func(r verify.Run) bool { return r.First > 1 })
+	doubts := count(r.DoubtCount, "doubt")
+	var verdict string
 	switch {
 	case r.ProblemCount > 0:
-		return fmt.Sprintf("failed: the first bad place is %s (%d in all)", r.Problems[0].Place, r.ProblemCount), false
-	case r.Lines == 0:
-		return "failed: the input has no audit lines that this release reads", false
-	case r.Signatures && r.Verified == 0:
-		return "failed: " + counts, false
-	case o.strict && (r.Verified < r.Lines || late || r.Foreign+r.Newer > 0 || r.Dropped > 0):
-		return "failed because of --strict: " + counts, false
+		verdict = fmt.Sprintf("failed: the first bad place is %s (%d in all)", r.Problems[0].Place, r.ProblemCount)
+	case len(r.Runs) == 0:
+		verdict = "failed: " + r.nothing()
+	case r.Signatures && !r.Authentic:
+		verdict = "failed: " + counts
+	case r.DoubtCount > 0 && strict:
+		verdict = fmt.Sprintf("failed because of --strict: %s; %s", doubts, counts)
 	case r.Verified < r.Lines:
-		return "no problem found, but only " + counts, true
+		r.OK = true
+		verdict = fmt.Sprintf("no problem found, but only %s; %s", counts, doubts)
+	case r.DoubtCount > 0:
+		r.OK = true
+		verdict = fmt.Sprintf("no problem found, but %s; %s", doubts, counts)
+	default:
+		r.OK = true
+		verdict = "ok: " + counts
 	}
-	return "ok: " + counts, true
+	r.Verdict = term.Visible(strings.Join(append([]string{verdict}, r.limits()...), "; "))
 }
 
-func runNotes(runs []verify.Run) (all []string) {
-	for _, r := range runs {
-		if !r.Digests {
-			all = append(all, fmt.Sprintf("%s is without digests: only the sequence of its %d lines was checked", r.Stream, r.Lines))
-		}
-		if r.First > 1 {
-			all = append(all, fmt.Sprintf("%s begins with line %d: earlier lines have expired, or were removed", r.Stream, r.First))
-		}
-		if !r.Stopped {
-			all = append(all, fmt.Sprintf("%s has no stop after line %d: it still runs, it crashed, or its end was removed", r.Stream, r.Last))
+// nothing says that there are no lines.
+func (r *result) nothing() string {
+	if r.period() != "" {
+		return "the input has no audit lines" + r.period()
+	}
+	return "the input has no audit lines that this release reads"
+}
+
+func (r *result) period() (text string) {
+	if !r.Since.IsZero() {
+		text += " from " + utc(r.Since)
+	}
+	if !r.Until.IsZero() {
+		text += " until " + utc(r.Until)
+	}
+	return text
+}
+
+// limits returns what belongs in the last line, whatever the verdict is.
+func (r *result) limits() (all []string) {
+	if r.Lost > 0 {
+		all = append(all, "the sink lost "+count(r.Lost, "event"))
+	}
+	if r.Dropped > 0 {
+		all = append(all, "the proxies dropped "+count(r.Dropped, "event"))
+	}
+	if r.Elsewhere > 0 {
+		all = append(all, "another sink lost "+count(r.Elsewhere, "event"))
+	}
+	if !r.OK {
+		return all
+	}
+	if !r.WholeFrom.IsZero() {
+		all = append(all, "the log is whole only from "+utc(r.WholeFrom)+" on")
+	}
+	var open []time.Time
+	for _, run := range r.Runs {
+		if run.Open {
+			open = append(open, run.LastTime)
 		}
 	}
-	if len(all) > maxListed {
-		all = append(all[:maxListed], fmt.Sprintf("%d more like these; -o json lists all runs", len(all)-maxListed))
+	if len(open) > 0 {
+		all = append(all, fmt.Sprintf("%s without a stop, known up to %s", count(len(open), "run"), utc(slices.MinFunc(open, time.Time.Compare))))
+	}
+	if r.noIndex != nil {
+		all = append(all, "the index was not read")
 	}
 	return all
 }
 
-func notes(r verify.Report) (all []string) {
-	count := func(what string, n int64) {
-		if n > 0 {
-			all = append(all, fmt.Sprintf("%s: %d", what, n))
-		}
+func (r *result) print(w io.Writer) {
+	r.printFindings(w)
+	printList(w, "note: ", r.notes(), 0)
+	fmt.Fprintln(w, r.Verdict)
+}
+
+func (r *result) printFindings(w io.Writer) {
+	var problems, doubts []string
+	for _, p := range r.Problems {
+		problems = append(problems, p.Place+": "+p.Text)
 	}
-	count("repeated lines", r.Repeated)
-	count("skipped texts that are no audit lines", r.Foreign)
-	count("skipped lines and digests that need a newer ackproxy", r.Newer)
-	count("events that the proxies dropped, by their gap lines", int64(r.Dropped))
+	for _, d := range r.Doubts {
+		doubts = append(doubts, d.Text)
+	}
+	printList(w, "", problems, r.ProblemCount)
+	printList(w, "doubt: ", doubts, r.DoubtCount)
+	if r.noIndex != nil {
+		fmt.Fprintln(w, term.Visible("note: without the index, a proxy whose lines are all gone is not noticed: "+r.noIndex.Error()))
+	}
+}
+
+// printList prints the first lines of a list. total counts the lines that the report has left out too.
+func printList(w io.Writer, prefix string, lines []string, total int64) {
+	shown := lines[:min(len(lines), maxListed)]
+	for _, line := range shown {
+		fmt.Fprintln(w, prefix+term.Visible(line))
+	}
+	if more := max(total, int64(len(lines))) - int64(len(shown)); more > 0 {
+		fmt.Fprintf(w, "%s%d more like these; audit verify -o json lists more\n", prefix, more)
+	}
+}
+
+func (r *result) notes() (all []string) {
+	if r.Repeated > 0 {
+		all = append(all, fmt.Sprintf("repeated lines: %d", r.Repeated))
+	}
 	if !r.Signatures && slices.ContainsFunc(r.Runs, func(r verify.Run) bool { return r.KeyID != "" }) {
 		all = append(all, "the log has signatures, which were not checked: use --key")
 	}
+	if !r.WholeFrom.IsZero() {
+		all = append(all, "runs begin at a digest, as in an export: earlier lines were left out, or removed; to check that a period is whole, use --since")
+	}
+	for _, run := range r.Runs {
+		if run.Open {
+			all = append(all, fmt.Sprintf("%s has no stop after line %d at %s: it still runs, it crashed, or its end was left out or removed", run.Stream, run.Last, utc(run.LastTime)))
+		}
+	}
 	return all
+}
+
+// utc returns a time as --since and --until read it.
+func utc(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.999Z") }
+
+// count returns a number with its noun.
+func count[N int | int64 | uint64](n N, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
 }

@@ -1,46 +1,124 @@
 package audit
 
 import (
+	"crypto/ed25519"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/auditlog/verify"
 )
 
-func readFiles(cmd *cobra.Command, v *verify.Verifier, names []string) error {
-	for _, name := range names {
-		in := &verify.Input{Prefix: name + ":", Ordered: true}
-		if name == "-" { // it may be several files in any order, or the dump of a topic
-			in = &verify.Input{Prefix: "standard input:"}
-		}
-		err := auditlog.EachNumbered(name, cmd.InOrStdin(), func(line []byte, number int64) {
-			v.Add(line, verify.Place{In: in, Number: number})
-		})
-		if err != nil {
-			return cli.ReadFailed(err)
-		}
-	}
-	return nil
+const periodHelp = `--since and --until choose a period by the time of the events, however late their lines were stored.
+It has the events from --since on and before --until. A time without a zone is local.`
+
+// input has the flags that name a log and a period.
+type input struct {
+	from         *cli.From
+	since, until cli.Since
 }
 
-func (o *options) readTopic(cmd *cobra.Command, v *verify.Verifier) (complete time.Time, err error) {
-	topic, _, err := o.from.Open(cmd)
-	if err != nil {
-		return complete, err
+func (in *input) addFlags(cmd *cobra.Command) {
+	in.from = cli.AddFromFlags(cmd)
+	cmd.Flags().Var(&in.since, "since", "only the events from this age or time on")
+	cmd.Flags().Var(&in.until, "until", "only the events before this age or time")
+}
+
+// openLog is a log that a command reads.
+type openLog struct {
+	*input
+	source       verify.Source
+	stopProgress func() // may be called more than once
+	closeSource  func()
+}
+
+// open opens the files or the topic, which will be read so many times. The caller must call close.
+func (in *input) open(cmd *cobra.Command, files []string, readings int64) (*openLog, error) {
+	named := cli.LogInput{Files: files}
+	isTopic, err := in.from.Given(cmd, named)
+	switch {
+	case err != nil:
+		return nil, err
+	case !in.until.Time.IsZero() && !in.until.Time.After(in.since.Time):
+		return nil, cli.Misused("--until must be later than --since (for one day, write --since 2026-01-13 --until 2026-01-14)")
+	case isTopic:
+		return in.openTopic(cmd)
+	case named.Stdin(cmd):
+		files = []string{"-"}
+	case len(files) == 0:
+		return nil, cli.Misused("name the files of the log, or its topic with --from")
 	}
-	defer topic.Close()
-	defer cli.ShowProgress(cmd, topic)()
-	partitions := map[int32]*verify.Input{}
-	complete, err = topic.Scan(cli.ContextOf(cmd), o.since.Time, func(r *kgo.Record) {
-		if partitions[r.Partition] == nil {
-			partitions[r.Partition] = &verify.Input{Prefix: fmt.Sprintf("%s/%d/", r.Topic, r.Partition), Partition: true}
+	source, err := verify.OpenFiles(files, cmd.InOrStdin(), cli.Warn(cmd))
+	if err != nil {
+		return nil, cli.ReadFailed(err)
+	}
+	source.KeepPipes = readings > 1
+	return &openLog{input: in, source: source, stopProgress: showProgress(cmd, source, readings), closeSource: source.Close}, nil
+}
+
+func (in *input) openTopic(cmd *cobra.Command) (*openLog, error) {
+	topic, _, err := in.from.Open(cmd)
+	if err != nil {
+		return nil, err
+	}
+	source, err := verify.OpenTopic(cli.ContextOf(cmd), topic)
+	if err != nil {
+		topic.Close()
+		return nil, cli.ReadFailed(err)
+	}
+	return &openLog{input: in, source: source, stopProgress: cli.ShowProgress(cmd, topic), closeSource: topic.Close}, nil
+}
+
+func (l *openLog) close() {
+	l.stopProgress()
+	l.closeSource()
+}
+
+func (l *openLog) verify(cmd *cobra.Command, keys []ed25519.PublicKey) (*verify.Verifier, *result, error) {
+	v := verify.New(verify.Options{Keys: keys, Since: l.since.Time, Until: l.until.Time})
+	if err := l.source.Feed(cli.ContextOf(cmd), v); err != nil {
+		return nil, nil, cli.ReadFailed(err)
+	}
+	r := &result{Report: v.Finish()}
+	if topic, ok := l.source.(*verify.Topic); ok {
+		r.noIndex = topic.NoIndex
+	}
+	return v, r, nil
+}
+
+// showProgress says every two seconds how much of the files is read, until stop is called.
+func showProgress(cmd *cobra.Command, files *verify.Files, readings int64) (stop func()) {
+	w := cmd.ErrOrStderr()
+	erase := ""
+	end := "\n"
+	if term.IsTerminal(w) {
+		erase = "\r\x1b[K"
+		end = ""
+	}
+	done := make(chan struct{})
+	var printing sync.WaitGroup
+	printing.Go(func() {
+		for {
+			select {
+			case <-time.After(2 * time.Second):
+				read := files.Done.Load()
+				share := ""
+				if total := readings * files.Total.Load(); total > 0 && read <= total {
+					share = fmt.Sprintf(", %d%%", 100*read/total)
+				}
+				fmt.Fprintf(w, "%sreading: %.1f MB%s%s", erase, float64(read)/1e6, share, end)
+			case <-done:
+				fmt.Fprint(w, erase)
+				return
+			}
 		}
-		v.Add(r.Value, verify.Place{In: partitions[r.Partition], Number: r.Offset, Stored: r.Timestamp.UnixMilli()})
 	})
-	return complete, cli.ReadFailed(err)
+	return sync.OnceFunc(func() {
+		close(done)
+		printing.Wait()
+	})
 }

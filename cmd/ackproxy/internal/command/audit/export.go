@@ -1,0 +1,65 @@
+package audit
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+)
+
+const exportHelp = `Write the lines of an audit log to standard output, with their exact bytes, each once, and in the
+order of their numbers. The result is an audit file: audit verify, explain and SQL read it.
+Name all files of the log, in any order. They may be compressed. FILE can be - for standard input.
+
+` + cli.FromHelp + `
+
+` + periodHelp + `
+The export also has the lines beside the period that its digests cover: about a minute at each end.
+
+Export checks the log as audit verify does without keys, and says on standard error what it has found.
+It copies a log with problems too.
+
+Exit status:
+  0  the lines were written
+  1  the log could not be read, has no lines for the period, or the output could not be written
+  2  the command line is wrong`
+
+func newExport() *cobra.Command {
+	in := &input{}
+	cmd := &cobra.Command{
+		Use:   "export [FILE...]",
+		Short: "Copy an audit log, or a period of it, so that the copy can be verified",
+		Long:  exportHelp,
+		Example: `  ackproxy audit export --from kafka://localhost:9092/ackproxy.audit --since 2026-01-13 --until 2026-01-14 > tuesday.jsonl
+  ackproxy audit export /var/log/ackproxy/audit.jsonl* --since 24h | zstd > day.jsonl.zst`,
+		RunE: func(cmd *cobra.Command, files []string) error { return export(cmd, in, files) },
+	}
+	in.addFlags(cmd)
+	return cmd
+}
+
+func export(cmd *cobra.Command, in *input, files []string) error {
+	log, err := in.open(cmd, files, 2)
+	if err != nil {
+		return err
+	}
+	defer log.close()
+	verifier, result, err := log.verify(cmd, nil)
+	if err != nil {
+		return err
+	}
+	lines, err := verifier.Export(cli.ContextOf(cmd), log.source, cmd.OutOrStdout())
+	if err != nil {
+		return cli.ReadFailed(err)
+	}
+	log.stopProgress()
+	result.judge(false)
+	result.printFindings(cmd.ErrOrStderr())
+	if lines == 0 {
+		return cli.Failed(errors.New("nothing was exported: " + result.nothing()))
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "exported %s; check of the log, without keys: %s\n", count(lines, "line"), result.Verdict)
+	return nil
+}

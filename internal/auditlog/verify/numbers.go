@@ -1,0 +1,192 @@
+package verify
+
+import (
+	"crypto/sha256"
+	"maps"
+	"math/bits"
+	"slices"
+)
+
+const (
+	chunkSize = 64
+	// Above maxPending lines that wait for a digest, the Verifier forgets the hashes of those whose digest is overdue.
+	maxPending = 1 << 19
+	// overdueAfter is a distance in lines. It is more than a digest covers, plus what a proxy sends to Kafka at a time.
+	overdueAfter = 6000
+)
+
+// numbers has the numbers of a run's lines.
+type numbers struct {
+	lines     int64
+	chunks    map[uint64]*chunk
+	afterHole map[uint64]Place // the lines whose predecessor is absent so far
+}
+
+// chunk has chunkSize consecutive numbers. Each mask has a bit for each.
+type chunk struct {
+	fingerprints                [chunkSize]uint32
+	present, inPeriod, verified uint64
+	pending                     []pendingLine // the lines that no digest has judged
+	waiting                     []*block      // digests that lack some of its lines so far
+}
+
+// pendingLine is a line that waits for its digest.
+type pendingLine struct {
+	seq      uint64
+	hash     [sha256.Size]byte
+	at       Place
+	reported bool // it is known to be changed
+}
+
+func bit(seq uint64) uint64 { return 1 << (seq % chunkSize) }
+
+// chunk returns the chunk for a number, which is new if there was none.
+func (n *numbers) chunk(seq uint64) *chunk {
+	c := n.chunks[seq/chunkSize]
+	if c != nil {
+		return c
+	}
+	if n.chunks == nil {
+		n.chunks = map[uint64]*chunk{}
+		n.afterHole = map[uint64]Place{}
+	}
+	c = new(chunk)
+	n.chunks[seq/chunkSize] = c
+	return c
+}
+
+// fingerprint returns that of a line, or 0 if the line is absent.
+func (n *numbers) fingerprint(seq uint64) uint32 {
+	if c := n.chunks[seq/chunkSize]; c != nil {
+		return c.fingerprints[seq%chunkSize]
+	}
+	return 0
+}
+
+func (n *numbers) has(seq uint64) bool { return n.fingerprint(seq) != 0 }
+
+func (n *numbers) isVerified(seq uint64) bool {
+	c := n.chunks[seq/chunkSize]
+	return c != nil && c.verified&bit(seq) != 0
+}
+
+// count returns how many lines are in the period, and how many of those are verified.
+func (n *numbers) count() (inPeriod, verified int64) {
+	for _, c := range n.chunks {
+		inPeriod += int64(bits.OnesCount64(c.inPeriod))
+		verified += int64(bits.OnesCount64(c.inPeriod & c.verified))
+	}
+	return inPeriod, verified
+}
+
+// findHoles returns the numbers from 1 to last that are absent, in order.
+func (n *numbers) findHoles(last uint64) (holes []span) {
+	next := uint64(1)
+	for _, key := range slices.Sorted(maps.Keys(n.chunks)) {
+		for present := n.chunks[key].present; present != 0; present &= present - 1 {
+			seq := key*chunkSize + uint64(bits.TrailingZeros64(present))
+			if seq > next {
+				holes = append(holes, span{next, seq - 1})
+			}
+			next = seq + 1
+		}
+	}
+	if next <= last {
+		holes = append(holes, span{next, last})
+	}
+	return holes
+}
+
+// addNumber stores a new line, and judges the digests that have waited for it.
+func (v *Verifier) addNumber(l *line) {
+	r := l.run
+	c := r.chunk(l.Seq)
+	r.lines++
+	c.present |= bit(l.Seq)
+	c.fingerprints[l.Seq%chunkSize] = v.fingerprint(l.hash)
+	if v.overlaps(l.happened, l.happened) {
+		c.inPeriod |= bit(l.Seq)
+	}
+	delete(r.afterHole, l.Seq+1)
+	if !r.has(l.Seq-1) && l.Seq > r.expiredTo { // holes among expired records are countless, and need no place
+		r.afterHole[l.Seq] = l.at
+	}
+	v.pending.add(c, l)
+	for _, b := range c.waiting {
+		if b.covers.has(l.Seq) && b.lacks > 0 {
+			b.lacks--
+			if b.lacks == 0 {
+				v.settle(r, b)
+			}
+		}
+	}
+}
+
+// pendingLines limits the memory for lines whose digest never comes: it has expired, or the run has none.
+type pendingLines struct {
+	count  int
+	oldest []pendingChunk // in the order in which they got a pending line
+}
+
+type pendingChunk struct {
+	run *run
+	*chunk
+}
+
+func (p *pendingLines) add(c *chunk, l *line) {
+	if len(c.pending) == 0 {
+		p.forgetOverdue()
+		// A pipe may have the partitions of a topic one after the other. Then no digest is overdue.
+		if l.at.In.Ordered || l.at.In.Log.Topic {
+			p.oldest = append(p.oldest, pendingChunk{l.run, c})
+		}
+	}
+	c.pending = append(c.pending, pendingLine{seq: l.Seq, hash: l.hash, at: l.at, reported: l.damage != ""})
+	p.count++
+}
+
+// forgetOverdue looks at a few of the oldest chunks, which is more than are added meanwhile.
+func (p *pendingLines) forgetOverdue() {
+	for range 4 {
+		if len(p.oldest) == 0 || len(p.oldest[0].pending) > 0 && p.count <= maxPending {
+			return
+		}
+		c := p.oldest[0]
+		p.oldest = p.oldest[1:]
+		if len(c.pending) == 0 {
+			continue
+		}
+		seq := c.pending[0].seq
+		distance := max(seq, c.run.newest.seq) - min(seq, c.run.newest.seq)
+		withoutDigests := c.run.start.seq > 0 && !c.run.announced
+		if distance < overdueAfter && !withoutDigests {
+			p.oldest = append(p.oldest, c)
+			continue
+		}
+		p.count -= len(c.pending)
+		c.pending = nil
+	}
+}
+
+// take removes and returns the pending lines among some numbers, in order.
+func (p *pendingLines) take(r *run, s span) []pendingLine {
+	var taken []pendingLine
+	for key := s.first / chunkSize; key <= s.last/chunkSize; key++ {
+		c := r.chunks[key]
+		if c == nil {
+			continue
+		}
+		var kept []pendingLine
+		for _, l := range c.pending {
+			if s.has(l.seq) {
+				taken = append(taken, l)
+			} else {
+				kept = append(kept, l)
+			}
+		}
+		c.pending = kept
+	}
+	p.count -= len(taken)
+	slices.SortFunc(taken, func(a, b pendingLine) int { return int(a.seq - b.seq) })
+	return taken
+}

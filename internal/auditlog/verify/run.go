@@ -1,0 +1,153 @@
+package verify
+
+import (
+	"strings"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// span is a range of numbers, with both ends. The zero value is empty, because numbers begin with 1.
+type span struct{ first, last uint64 }
+
+func (s span) empty() bool          { return s.first == 0 || s.first > s.last }
+func (s span) size() uint64         { return s.last - s.first + 1 }
+func (s span) has(seq uint64) bool  { return !s.empty() && s.first <= seq && seq <= s.last }
+func (s span) overlaps(o span) bool { return !s.within(o).empty() }
+
+// within returns the numbers that are in both spans.
+func (s span) within(o span) span {
+	if s.empty() || o.empty() {
+		return span{}
+	}
+	return span{max(s.first, o.first), min(s.last, o.last)}
+}
+
+// hull returns the smallest span that has both.
+func (s span) hull(o span) span {
+	switch {
+	case s.empty():
+		return o
+	case o.empty():
+		return s
+	}
+	return span{min(s.first, o.first), max(s.last, o.last)}
+}
+
+// mark is the position of a line. Its number is 0 if there is no such line.
+type mark struct {
+	seq     uint64
+	at      Place
+	written moment
+}
+
+// neighbor is the audit line before or after other texts.
+type neighbor struct {
+	run *run // nil at the ends of an input
+	mark
+}
+
+// run is what is known about one stream, from its own lines and from others.
+type run struct {
+	id string
+	numbers
+
+	// Set by note, for each line.
+	first, last mark
+	newest      mark   // the line that was read last
+	follows     *run   // the run of the line before first, in an ordered input
+	before      uint64 // the highest line that was written before the period
+	during      span   // the lines that happened or were written in the period
+	after       uint64 // the lowest line that was written after the period
+	wellAfter   uint64 // the lowest line that was written at least lateness after it
+	stored      moment // when Kafka stored the latest line
+	expiredTo   uint64 // the highest line that is as old as records that have expired
+
+	// Set by its own control lines.
+	start, stop mark
+	sinks       []string
+	previous    []event.Previous
+	announced   bool   // the start line says that there are digests
+	gaps        []*gap // that it has written
+
+	// Set by digests.
+	blocks     []*block // that cover its lines
+	digested   bool     // it has written a digest, or one covers its lines
+	digestedTo uint64
+	sealed     bool // the stop line has a digest
+	newer      mark // a line or a digest of a later release
+	keyID      string
+	rivals     map[uint64]pendingLine // second lines with a number, until a digest tells which is right
+
+	// Set by other evidence.
+	index     indexed
+	reaches   mark      // the highest number that the run is known to have given out, and the line that says so
+	sentTo    uint64    // all lines up to this one were sent to the topic
+	firstTorn uint64    // the lowest number of a line that is cut off
+	absent    []absence // by the notes of an export
+
+	// Set by plan.
+	predecessor, successor *run   // by the start line of the later one
+	cutOff                 uint64 // the last line that the successor found in this very file
+	older                  *run   // the run before it in a file that has one writer at a time
+	holes                  []span
+	core, scope            span
+
+	// Set while it is judged.
+	lost     []span    // the numbers that gap lines account for
+	excused  []absence // the holes that a copy of the lines could not explain by itself
+	open     bool      // nothing shows that it wrote no more lines in the period
+	problems []*finding
+}
+
+func (r *run) instance() string { return r.id[:strings.LastIndexByte(r.id, '/')+1] }
+
+// log returns the log that has the run's first line.
+func (r *run) log() *Log { return r.first.at.In.Log }
+
+// claim notes that the run has given out all numbers up to seq. by is the line that says so.
+func (r *run) claim(seq uint64, by mark) {
+	if seq > r.reaches.seq || seq == r.reaches.seq && by.written < r.reaches.written {
+		r.reaches = mark{seq: seq, at: by.at, written: by.written}
+	}
+}
+
+// note records where a new line stands, among the lines of its run and in time.
+func (v *Verifier) note(l *line, follows *run) {
+	r := l.run
+	if r.lines == 0 || l.Seq < r.first.seq {
+		r.first = l.mark()
+		r.follows = nil
+		if l.at.In.Ordered {
+			r.follows = follows
+		}
+	}
+	if l.Seq > r.last.seq {
+		r.last = l.mark()
+	}
+	switch {
+	case v.overlaps(l.happened, l.happened), v.overlaps(l.written, l.written):
+		r.during = r.during.hull(span{l.Seq, l.Seq})
+	case l.written < v.since:
+		r.before = max(r.before, l.Seq)
+	}
+	if l.written >= v.until {
+		r.after = lowest(r.after, l.Seq)
+	}
+	if l.written-lateness >= v.until {
+		r.wellAfter = lowest(r.wellAfter, l.Seq)
+	}
+	if v.topic != nil {
+		r.stored = max(r.stored, l.stored)
+		if v.topic.mayHaveExpired(min(l.stored, l.written)) {
+			r.expiredTo = max(r.expiredTo, l.Seq)
+		}
+	}
+}
+
+// lowest returns the lower of two numbers, of which the first is 0 if there is none yet.
+func lowest(soFar, seq uint64) uint64 {
+	if soFar == 0 {
+		return seq
+	}
+	return min(soFar, seq)
+}
