@@ -15,12 +15,13 @@ type Proxy struct {
 	Partition          int32
 	Unnamed            bool // the lines have only the id of the topic
 	Now                time.Time
+	Restarts           int // makes the id of the stream differ
 
 	seq uint64
 }
 
 // Stream returns the id of the proxy's stream.
-func (p *Proxy) Stream() string { return p.Name + "/0a1b2c3d" }
+func (p *Proxy) Stream() string { return fmt.Sprintf("%s/%08x", p.Name, 0x0a1b2c3d+p.Restarts) }
 
 // TopicID returns the id of the topic.
 func (p *Proxy) TopicID() string { return id(p.Topic) }
@@ -33,21 +34,26 @@ func id(name string) string {
 
 func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000000Z") }
 
-func (p *Proxy) open(dst []byte, typ, times string) []byte {
+// header appends the start of the next line, up to its number.
+func (p *Proxy) header(dst []byte, typ string) []byte {
 	p.seq++
-	topic := `"` + p.Topic + `"`
-	if p.Unnamed {
-		topic = "null"
-	}
 	var millis [10]byte
 	for i := range millis {
 		millis[i] = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"[p.Now.UnixMilli()>>(45-5*i)&31]
 	}
-	return fmt.Appendf(dst, `{"v":1,"type":"%s","id":"%s%016X","stream":{"id":"%s","seq":%d},"time":{%s},"proxy":{"instance":"%s","version":"1.4.0","listener":"broker-2"},`+
+	return fmt.Appendf(dst, `{"v":1,"type":"%s","id":"%s%016X","stream":{"id":"%s","seq":%d}`, typ, millis[:], p.seq, p.Stream(), p.seq)
+}
+
+func (p *Proxy) open(dst []byte, typ, times string) []byte {
+	topic := `"` + p.Topic + `"`
+	if p.Unnamed {
+		topic = "null"
+	}
+	return fmt.Appendf(p.header(dst, typ), `,"time":{%s},"proxy":{"instance":"%s","version":"1.4.0","listener":"broker-2"},`+
 		`"actor":{"principal":"User:orders-svc","principal_source":"sasl:SCRAM-SHA-512","verified_by":"broker","address":"127.0.0.1:51544","address_source":"socket",`+
 		`"claimed":{"client_id":"consumer-1","software":"apache-kafka-java/4.4.0"},"member_id":"%s"},`+
 		`"target":{"broker_id":2,"upstream":"kafka-2:9092","group":"%s","topic":%s,"topic_id":"%s","topic_name_from":"metadata-cache","partition":%d}`,
-		typ, millis[:], p.seq, p.Stream(), p.seq, times, p.Name, id(p.Name), p.Group, topic, p.TopicID(), p.Partition)
+		times, p.Name, id(p.Name), p.Group, topic, p.TopicID(), p.Partition)
 }
 
 func (p *Proxy) advance(most time.Duration) time.Duration {

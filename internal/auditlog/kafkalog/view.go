@@ -180,22 +180,20 @@ func (v *View) merge(ctx context.Context, first, end []int64, visit func(*kgo.Re
 // advance makes a cursor's next record ready, and reports whether there is one. It notices if records were skipped because
 // they have expired.
 func (v *View) advance(ctx context.Context, c *cursor) (more bool, err error) {
-	wanted := c.next
-	fetches := len(c.records) == 0 && c.next < c.end
+	before := c.expired
 	r, err := c.peek(ctx)
-	if err != nil || !fetches || r != nil && r.Offset == wanted {
+	if err != nil || c.expired == before || v.OnExpiry == nil {
 		return r != nil, err
 	}
-	start, err := v.topic.offsets(ctx, v.log, earliest)
-	if err != nil || start[c.partition] <= wanted { // the offsets belong to transaction markers
-		return r != nil, err
+	v.log.start, err = v.topic.offsets(ctx, v.log, earliest)
+	if err != nil {
+		return false, err
 	}
-	v.log.start = start
-	err = v.measureExpiry(ctx)
-	if err == nil && v.OnExpiry != nil {
-		v.OnExpiry()
+	if err := v.measureExpiry(ctx); err != nil {
+		return false, err
 	}
-	return r != nil, err
+	v.OnExpiry()
+	return r != nil, nil
 }
 
 // byFirstRecord is a heap of cursors that each have a record. It implements heap.Interface.

@@ -175,7 +175,9 @@ func (v *Verifier) judgeHoles(r *run) {
 			v.reportHole(r, hole, reason)
 			continue
 		}
-		if hole.first > 1 && hole.overlaps(r.scope) || len(r.absent) > 0 || v.topic != nil && !r.digested {
+		// A file may begin late without a note, unless the digests of the run are gone too.
+		digestsGone := !r.digested && (v.topic != nil || len(r.absent) > 0)
+		if hole.overlaps(r.scope) && (hole.first > 1 || digestsGone) {
 			excused = appendAbsence(excused, absence{hole, reason})
 		}
 		switch inPeriod := hole.within(r.core); {

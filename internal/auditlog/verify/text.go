@@ -95,7 +95,12 @@ func (v *Verifier) addNewer(l *line) {
 	if l.Seq == 0 {
 		return
 	}
-	if r := v.runOf(&l.Line); r.newer.seq == 0 {
+	if !l.readTimes() {
+		l.written = l.at.In.previous.written
+	}
+	r := v.runOf(&l.Line)
+	r.claim(l.Seq, l.mark())
+	if r.newer.seq == 0 {
 		r.newer = l.mark()
 	}
 }

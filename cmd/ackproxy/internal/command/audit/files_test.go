@@ -1,0 +1,266 @@
+package audit
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/auditlog/fleettest"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit"
+)
+
+// A line that looks like ours and cannot be read never makes a run older or smaller.
+func TestUnreadableLines(t *testing.T) {
+	r := workHours(newFleet(t).start("a", fileSink, hour(0), nil), 0, 3)
+	r.Stop()
+	lines := linesOf(r)
+	n := len(lines)
+	for name, edit := range map[string][]string{
+		"times":       {"13T", "13 ", "accept", "reject"},
+		"ids":         {`"id":"0`, `"id":"?`, "13T", "13 "},
+		"numbers":     {`"seq":`, `"seq":"`},
+		"stream":      {`"stream"`, `"Stream"`},
+		"type":        {`"type"`, `"typ"`},
+		"version":     {`{"v":1,"type"`, `{"v":2,"type"`},
+		"no version":  {`{"v":1,"type"`, `{"type"`},
+		"syntax":      {`"proxy":{`, `"proxy"{`},
+		"other types": {`"sinks":[`, `"sinks":[1,`, `"proxy":{`, `"proxy":{"x":1,`},
+	} {
+		for part, r := range map[string][2]int{"all": {0, n}, "first": {0, 1}, "beginning": {0, 8}, "last": {n - 1, n}, "end": {n - 9, n}} {
+			t.Run(name+"/"+part, func(t *testing.T) {
+				expect(t, 1, "failed", save(t, replaced(lines, r[0], r[1], edit...)))
+			})
+		}
+	}
+	judged(t, "changed", save(t, append(slices.Clone(lines[:n-1]), sortKeys(lines[n-1]))))
+	judged(t, "missing", save(t, slices.Concat([]string{lines[0][:200] + "\n"}, lines[1:])))
+	judged(t, "missing", save(t, slices.Concat(lines[:n-2], []string{lines[n-2][:200] + "\n", lines[n-1][:200]})))
+
+	old := slices.Collect(strings.Lines(string(must(os.ReadFile(clitest.Path("policy/audit/testdata/golden.jsonl"))))))
+	judged(t, "changed", save(t, replaced(old, 2, 3, "15T", "15 ")))
+}
+
+func TestTornLines(t *testing.T) {
+	f := newFleet(t)
+	crashed := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
+	for _, length := range []int{3, 60, 400} {
+		torn := linesOf(workHours(&fleettest.Run{Proxy: crashed.Proxy}, 2, 3))[0][:length]
+		judged(t, "doubt torn", save(t, append(linesOf(crashed), torn)))
+		judged(t, "ok", save(t, append(linesOf(crashed), torn)), period(0, 1))
+
+		next := &fleettest.Run{Proxy: fleettest.Proxy{Name: "a", Now: hour(3)}}
+		next.Control("start", fmt.Sprintf(`,"sinks":[%q],"digest_every_ms":1,"previous":[{"sink":%[1]q,"ended":"cut_off","stream":%q,"seq":%d,"torn":true}]`, fileSink, crashed.Stream(), crashed.Seq()))
+		next.Stop()
+		file := save(t, slices.Concat(linesOf(crashed), []string{torn + "\n"}, linesOf(next)))
+		judged(t, "ok", file)
+		if got := exported(t, file); !slices.Equal(got, linesOf(crashed, next)) {
+			t.Errorf("the export has %d lines", len(got))
+		}
+	}
+}
+
+func TestGapLines(t *testing.T) {
+	f := newFleet(t)
+	lastLineHas := func(r result, text string) {
+		t.Helper()
+		if !strings.Contains(r.Verdict, text) {
+			t.Errorf("%q lacks %q", r.Verdict, text)
+		}
+	}
+	r := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
+	r.Now = hour(2.5)
+	r.Lose(fileSink, 311)
+	workHours(r, 3, 6).Stop()
+	lines := linesOf(r)
+	for _, part := range [][]string{lines, between(lines, 2, 9)} { // the lines before the loss have expired
+		got := judged(t, "lost", save(t, part))
+		lastLineHas(got, "the sink lost 622 events")
+		if got.Lost != 622 || len(got.Gaps) != 1 || got.ProblemCount != 1 {
+			t.Errorf("%+v", got)
+		}
+	}
+	judged(t, "lost", save(t, lines), period(2, 3))
+	judged(t, "ok", save(t, lines), period(0, 1))
+	judged(t, "ok", save(t, lines), period(5, 6))
+	judged(t, "lost", save(t, exported(t, save(t, lines), period(2, 3))))
+
+	// The next run reports what a run has lost that left no line at all.
+	next := f.start("a", fileSink, hour(7), nil)
+	next.Control("gap", `,"reason":"sink_error","sink":"`+fileSink+`","first_seq":1,"last_seq":9,"lost":{"share.ack":8}},"recovered_from":"a/gone","x":{"y":1`)
+	next.Stop()
+	lastLineHas(judged(t, "lost", save(t, linesOf(next))), "lost 8 events")
+
+	for members, want := range map[string][2]string{
+		`gap ,"reason":"queue_full","lost":{"share.ack":5,"share.acquire":2}`: {"doubt dropped", "dropped 7 events"},
+		`gap ,"reason":"of a later release","lost":{"share.new":3}`:           {"doubt dropped", "dropped 3 events"},
+		`missed ,"outcomes":4`: {"doubt dropped", "dropped 4 events"},
+		`gap ,"reason":"stopped","sink":"` + fileSink + `","lost":{"share.ack":6}`:                {"lost", "lost 6 events"},
+		`gap ,"reason":"sink_error","sink":"kafka:a","first_seq":2,"last_seq":4,"lost":{"a.b":3}`: {"ok", "another sink lost 3 events"},
+	} {
+		r := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
+		kind, members, _ := strings.Cut(members, " ")
+		r.Control(kind, members)
+		r.Stop()
+		lastLineHas(judged(t, want[0], save(t, linesOf(r))), want[1])
+	}
+}
+
+// Proxies on one host have the same name. The files of one say nothing about those of another.
+func TestSeveralProxiesOnAHost(t *testing.T) {
+	f := newFleet(t)
+	early := workHours(f.start("host", "file:a.jsonl", hour(0), nil), 0, 1)
+	early.Stop()
+	other := workHours(f.start("host", "file:b.jsonl", hour(2), nil), 2, 5)
+	dir := t.TempDir()
+	judged(t, "doubt expired", saveAs(dir, "a.jsonl", linesOf(early)), saveAs(dir, "b.jsonl", linesOf(other)[3:]), f.key)
+
+	next := workHours(f.start("pod-2", "file:a.jsonl", hour(2), early), 2, 5)
+	last := workHours(f.start("pod-3", "file:a.jsonl", hour(6), next), 6, 7)
+	judged(t, "ok", saveAs(dir, "a.jsonl", linesOf(early, next, last)), f.key)
+	judged(t, "ok", saveAs(dir, "a.jsonl", linesOf(next, last)), f.key)
+	judged(t, "missing", saveAs(dir, "a.jsonl", linesOf(early, last)), f.key)
+	judged(t, "missing", saveAs(dir, "a.jsonl", slices.Concat(linesOf(early), linesOf(next)[7:])), f.key)
+}
+
+func compressed(lines []string) string {
+	var b bytes.Buffer
+	w := must(zstd.NewWriter(&b))
+	must(w.Write([]byte(strings.Join(lines, ""))))
+	must(0, w.Close())
+	return b.String()
+}
+
+// The shell expands audit.jsonl* at one step of a rotation, and the command starts at the same step or a later one.
+func TestEveryStepOfARotation(t *testing.T) {
+	f := newFleet(t)
+	lines := linesOf(workHours(f.start("a", fileSink, hour(0), nil), 0, 5))
+	part := func(h float64) []string { return between(lines, h, h+1) }
+	text := func(h float64) string { return strings.Join(part(h), "") }
+	old := func(h int) string { return fmt.Sprintf("-2026-01-13T0%d-59-00.000-size", h) }
+	type files map[string]string // by what follows audit.jsonl
+	z := func(h float64) string { return compressed(part(h)) }
+	for name, steps := range map[string][]files{
+		"ackproxy": {
+			{old(0) + ".zst": z(0), old(1) + ".zst": z(1), old(2) + ".zst": z(2), "": text(3)},
+			{old(0) + ".zst": z(0), old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3)},
+			{old(0) + ".zst": z(0), old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), "": ""},
+			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), old(3) + ".zst.tmp": z(3)[:50], "": text(4)},
+			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), old(3) + ".zst": z(3), "": text(4)},
+			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3) + ".zst": z(3), "": text(4)},
+		},
+		"logrotate": {
+			{".3.zst": z(0), ".2.zst": z(1), ".1": text(2), "": text(3)},
+			{".3.zst": z(0), ".2.zst": z(1), ".1": text(2), ".1.zst": "", "": text(3)},
+			{".3.zst": z(0), ".2.zst": z(1), ".1": text(2), ".1.zst": z(2)[:50], "": text(3)},
+			{".4.zst": z(0), ".2.zst": z(1), ".1.zst": z(2), "": text(3)},
+			{".4.zst": z(0), ".3.zst": z(1), ".2.zst": z(2), "": text(3)},
+			{".4.zst": z(0), ".3.zst": z(1), ".2.zst": z(2), ".1": text(3)},
+			{".3.zst": z(1), ".2.zst": z(2), ".1": text(3), "": text(4)},
+		},
+	} {
+		for i, listed := range steps {
+			for j, found := range steps[i:] {
+				t.Run(fmt.Sprint(name, i, "-", i+j), func(t *testing.T) {
+					dir := t.TempDir()
+					for ending, content := range found {
+						saveAs(dir, "audit.jsonl"+ending, []string{content})
+					}
+					var names []string
+					for ending := range listed {
+						names = append(names, filepath.Join(dir, "audit.jsonl"+ending))
+					}
+					slices.Sort(names)
+					if r := judged(t, "ok", names, f.key, period(2.7, 4)); r.Lines != 7 || r.Repeated > 0 {
+						t.Errorf("%d lines, %d repeated", r.Lines, r.Repeated)
+					}
+					expect(t, 0, "lines are verified", names...)
+				})
+			}
+		}
+	}
+}
+
+func TestFilesThatAreNotThere(t *testing.T) {
+	lines := linesOf(workHours(newFleet(t).start("a", fileSink, hour(0), nil), 0, 3))
+	dir := t.TempDir()
+	current := saveAs(dir, "audit.jsonl", between(lines, 2, 3))
+	oldest := saveAs(dir, "audit.jsonl-20260113", between(lines, 0, 1))
+	judged(t, "missing", current, oldest)
+	expect(t, 1, "no such file", current, oldest, current+"-20260114")
+	expect(t, 1, "no such file", current+".7")
+	expect(t, 1, "no such file", current, current+"x")
+	expect(t, 1, "unexpected EOF", current, oldest, saveAs(dir, "audit.jsonl-20260114.zst", []string{compressed(between(lines, 1, 2))[:99]}))
+}
+
+func TestWhileAProxyRotates(t *testing.T) {
+	dir := t.TempDir()
+	sink := audit.Sink{Type: audit.File, Path: dir + "/audit.jsonl", Rotate: &audit.Rotate{MaxBytes: 20_000, MaxFiles: 30, Compress: "zstd"}}
+	a := must(audit.New(audit.Config{Sinks: []audit.Sink{sink}, Acquisitions: true, Digest: audit.Digest{Every: 20 * time.Millisecond}}))
+	defer a.Close(t.Context())
+	done := make(chan struct{})
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	defer close(done)
+	writing.Go(func() {
+		for i := int64(0); ; i++ {
+			select {
+			case <-done:
+				return
+			case <-time.After(time.Millisecond):
+				a.Delivered(&policy.Delivery{Client: &policy.Client{Conn: &policy.Conn{}}, Group: "billing", Acquired: []policy.Acquisition{{First: i, Last: i, DeliveryCount: 1, Acquired: time.Now()}}})
+			}
+		}
+	})
+	for rotated := map[string]bool{}; len(rotated) < 60 && !t.Failed(); time.Sleep(time.Millisecond) {
+		names := must(filepath.Glob(sink.Path + "*"))
+		if len(names) < 3 {
+			continue
+		}
+		rotated[names[len(names)-1][:len(sink.Path)+24]] = true
+		expect(t, 0, "lines are verified", names...)
+	}
+}
+
+// manyRuns returns a log in which each run has lost its beginning.
+func manyRuns(n int) string {
+	var log bytes.Buffer
+	for i := range n {
+		r := fleettest.Run{Proxy: fleettest.Proxy{Name: fmt.Sprint("pod-", i%100), Restarts: i, Now: tuesday}}
+		r.Start("stdout", nil)
+		r.Lines = nil
+		r.Work(1)
+		r.Stop()
+		log.Write(r.Lines)
+	}
+	return log.String()
+}
+
+// BenchmarkRuns shows that the time for a run does not grow with the number of runs.
+func BenchmarkRuns(b *testing.B) {
+	for _, n := range []int{2000, 20_000, 200_000} {
+		log := manyRuns(n)
+		b.Run(fmt.Sprint(n), func(b *testing.B) {
+			for b.Loop() {
+				clitest.Reading(log, "audit", "verify", "-")
+			}
+			b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N*n), "µs/run")
+		})
+	}
+}
+
+func TestManyRuns(t *testing.T) {
+	r := clitest.Reading(manyRuns(20_000), "audit", "verify", "-")
+	if r.Status != 0 || !strings.Contains(r.Out, "of 60000 lines") || strings.Count(r.Out, "\n") > 50 {
+		t.Errorf("status %d: %.2000s%s", r.Status, r.Out, r.Err)
+	}
+}

@@ -1,0 +1,155 @@
+package audit
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+)
+
+// day returns the log of a proxy that stops at 4, crashes at 8, and still runs.
+func day(f *fleet, sink string) []string {
+	first := workHours(f.start("a", sink, hour(0), nil), 0, 4)
+	first.Stop()
+	second := workHours(f.start("a", sink, hour(4.2), first), 4, 7)
+	second.Now = hour(7.9)
+	second.Work(2)
+	third := f.start("a", sink, hour(10.2), second)
+	third.Late(hour(7.95))
+	workHours(third, 10, 14)
+	third.Now = hour(14.5)
+	third.Work(1)
+	return linesOf(first, second, third)
+}
+
+// Each period of an honest log is whole, in the log and in its export, which has all of it.
+func TestEveryPeriod(t *testing.T) {
+	f := newFleet(t)
+	lines := day(f, fileSink)
+	file := save(t, lines)
+	for from := -1.0; from < 14; from++ {
+		for _, to := range []float64{max(from+1, 1), 14} {
+			t.Run(fmt.Sprint(from, "-", to), func(t *testing.T) {
+				want := between(lines, from, to)
+				if len(want) == 0 && from >= 8 { // no proxy ran
+					expect(t, 1, "has no audit lines from", args(file, period(from, to))...)
+					return
+				}
+				export := exported(t, file, period(from, to))
+				for _, log := range []string{file, save(t, export)} {
+					if r := judged(t, "ok", log, f.key, period(from, to)); r.Verified != int64(len(want)) {
+						t.Errorf("%d lines are verified, want %d", r.Verified, len(want))
+					}
+				}
+				judged(t, "ok", save(t, export), f.key)
+				if len(without(want, export)) > 0 || len(without(export, lines)) > 0 || len(export) > len(want)+30 {
+					t.Errorf("%d lines were exported for %d", len(export), len(want))
+				}
+			})
+		}
+	}
+	judged(t, "doubt unverified", file, f.key, period(13, 15))
+	if all := exported(t, file, file); !slices.Equal(all, lines) {
+		t.Errorf("%d of %d lines were exported", len(all), len(lines))
+	}
+	expect(t, 2, "--until must be later", args(file, period(2, 2))...)
+}
+
+// No line of a period can be changed, removed, or moved out of it. Lines that are far from it do not matter.
+func TestEditsAndThePeriod(t *testing.T) {
+	f := newFleet(t)
+	lines := day(f, fileSink)
+	for _, p := range [][2]float64{{1, 3}, {7, 8}} {
+		flags := period(p[0], p[1])
+		export := exported(t, save(t, lines), flags)
+		for i, line := range lines {
+			edit := func(with ...string) string { return save(t, slices.Concat(lines[:i], with, lines[i+1:])) }
+			switch {
+			case len(between([]string{line}, p[0], p[1])) > 0:
+				judged(t, "missing", edit(), f.key, flags)
+				expect(t, 1, fmt.Sprintf("audit.jsonl:%d (", i+1), args(edit(edited(line)), f.key, flags)...)
+				for _, day := range []string{"12T", "14T"} {
+					expect(t, 1, "failed", args(edit(strings.ReplaceAll(line, "13T", day)), f.key, flags)...)
+				}
+				expect(t, 1, "failed", args(save(t, exported(t, edit(edited(line)), flags)), f.key)...)
+			case len(between([]string{line}, 12, 14)) > 0:
+				judged(t, "ok", edit(), f.key, flags)
+				judged(t, "ok", edit(edited(line)), f.key, flags)
+			}
+		}
+		for _, line := range export[:len(export)-1] {
+			expect(t, 1, "failed", save(t, without(export, []string{line})), f.key, "--strict")
+		}
+	}
+}
+
+func TestPeriodOlderThanTheLog(t *testing.T) {
+	f := newFleet(t)
+	lines := day(f, fileSink)
+	judged(t, "doubt expired", save(t, between(lines, 2, 99)), period(1, 4))
+	judged(t, "doubt expired", save(t, between(lines, 4, 99)), period(3, 6))
+	judged(t, "ok", save(t, between(lines, 1, 99)), period(3, 6))
+
+	// Without --since, the last line says where a log begins that was cut at a digest.
+	export := save(t, exported(t, save(t, lines), period(2, 3)))
+	if r := judged(t, "ok", export); !strings.Contains(r.Verdict, "whole only from 2026-01-13T01:30") {
+		t.Error(r.Verdict)
+	}
+	judged(t, "doubt expired", export, period(0, 3))
+}
+
+// The line of a request at the end of the period is written after it, and may be the only one of its digest in it.
+func TestLineJustAfterThePeriod(t *testing.T) {
+	f := newFleet(t)
+	r := workHours(f.start("a", fileSink, hour(0), nil), 0, 1)
+	r.Now = hour(1).Add(time.Second)
+	r.Work(1)
+	r.Digest()
+	r.Work(1)
+	r.Late(hour(1).Add(-time.Second))
+	late := linesOf(r)[r.Seq()-1:]
+	r.Stop()
+	judged(t, "ok", save(t, linesOf(r)), period(0, 1))
+	judged(t, "doubt late", save(t, without(linesOf(r), late)), period(0, 1))
+	if !slices.Contains(exported(t, save(t, linesOf(r)), period(0, 1)), late[0]) {
+		t.Error("the export lacks the late line")
+	}
+}
+
+// The dump of a topic has lines in any order, and repeats some. It is larger than what an export keeps in memory.
+func TestExportOfAPipe(t *testing.T) {
+	f := newFleet(t)
+	r := f.start("a", "kafka:audit", hour(0), nil)
+	r.Work(12_000)
+	r.Stop()
+	lines := linesOf(r)
+	dump := slices.Concat(lines[1:], lines[100:200], []string{"hello\n"})
+	rand.New(rand.NewPCG(1, 1)).Shuffle(len(dump), func(i, j int) { dump[i], dump[j] = dump[j], dump[i] })
+	got := clitest.Reading(strings.Join(dump, "")+lines[0], "audit", "export")
+	if got.Status != 0 || got.Out != string(r.Lines) || !strings.Contains(got.Err, fmt.Sprint("exported ", len(lines), " lines")) {
+		t.Errorf("status %d, %d of %d bytes: %s", got.Status, len(got.Out), len(r.Lines), got.Err)
+	}
+}
+
+func TestExportKeepsWhatIsWrong(t *testing.T) {
+	f := newFleet(t)
+	lines := day(f, fileSink)[:20]
+	for want, log := range map[string][]string{
+		"conflict": slices.Concat(lines[:9], []string{edited(lines[12])}, lines[9:]),
+		"changed":  slices.Concat(lines, []string{sortKeys(lines[3])}),
+		"missing":  slices.Concat(lines[:9], lines[10:]),
+	} {
+		r := clitest.Reading(strings.Join(log, ""), "audit", "export", "-")
+		if r.Status != 0 || !strings.Contains(r.Err, "failed: the first bad place") {
+			t.Errorf("%s: status %d: %s", want, r.Status, r.Err)
+		}
+		judged(t, want, save(t, []string{r.Out}))
+	}
+	if r := clitest.Reading("", args("audit", "export", save(t, lines), period(-9, -8))...); r.Status != 1 || r.Out != "" {
+		t.Errorf("status %d: %s", r.Status, r.Out)
+	}
+}
