@@ -103,13 +103,7 @@ func (r *rig) spoolThree(program string) {
 func redrive(t *testing.T, program string, topic storedTopic) *rig {
 	rig := newRig(t)
 	rig.createLetterTopic()
-	for _, l := range topic.Letters {
-		letter := &kgo.Record{Topic: letterTopic, Value: []byte(l.Value)}
-		for _, h := range l.Headers {
-			letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
-		}
-		check(t, rig.client.ProduceSync(rig.ctx, letter).FirstErr())
-	}
+	rig.produceLetters(topic.Letters)
 	for group, p := range topic.Positions {
 		offsets := kadm.OffsetsList{{Topic: letterTopic, At: p.Offset, LeaderEpoch: -1, Metadata: p.Metadata}}.Offsets()
 		check(t, kadm.NewClient(rig.client).CommitAllOffsets(rig.ctx, group, offsets))
@@ -118,12 +112,22 @@ func redrive(t *testing.T, program string, topic storedTopic) *rig {
 	return rig
 }
 
+func (r *rig) produceLetters(letters []storedLetter) {
+	for _, l := range letters {
+		letter := &kgo.Record{Topic: letterTopic, Value: []byte(l.Value)}
+		for _, h := range l.Headers {
+			letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
+		}
+		check(r.t, r.client.ProduceSync(r.ctx, letter).FirstErr())
+	}
+}
+
 func recordSamples(t *testing.T, r release) {
 	rig := newRig(t)
 	rig.spoolThree(r.program(t))
 	check(t, os.RemoveAll(r.sample("state")))
 	check(t, os.CopyFS(r.sample("state"), os.DirFS(rig.state())))
-	write(t, r.sample("audit.jsonl"), strings.ReplaceAll(read(t, rig.dir, "audit.jsonl"), rig.dir, "/var/log/ackproxy"))
+	write(t, r.sample("audit.jsonl"), read(t, rig.dir, "audit.jsonl"))
 
 	rig.createLetterTopic()
 	rig.start(r.program(t))

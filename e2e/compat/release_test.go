@@ -37,6 +37,20 @@ func eachRelease(t *testing.T, test func(*testing.T, release)) {
 	}
 }
 
+// eachReleaseWith runs a test for the releases that have a sample, and for the one that is being recorded.
+func eachReleaseWith(t *testing.T, sample string, test func(*testing.T, release)) {
+	found := false
+	for _, r := range releases(t) {
+		if _, err := os.Stat(r.sample(sample)); err == nil || *record == string(r) {
+			found = true
+			t.Run(string(r), func(t *testing.T) { test(t, r) })
+		}
+	}
+	if !found {
+		t.Fatal("no release has the sample ", sample)
+	}
+}
+
 // sample returns the path of a file that is stored for the release.
 func (r release) sample(name string) string { return filepath.Join("testdata", string(r), name) }
 

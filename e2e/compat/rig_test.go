@@ -30,9 +30,11 @@ type rig struct {
 	t       *testing.T
 	ctx     context.Context
 	dir     string
+	cluster *kfake.Cluster
 	broker  string // address
 	reasons string // address
 	client  *kgo.Client
+	env     []string // for the next program that starts
 }
 
 func newRig(t *testing.T) *rig {
@@ -45,7 +47,7 @@ func newRig(t *testing.T) *rig {
 	check(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
-	r := &rig{t: t, ctx: ctx, dir: t.TempDir(), broker: broker.ListenAddrs()[0], reasons: fmt.Sprint("127.0.0.1:", port)}
+	r := &rig{t: t, ctx: ctx, dir: t.TempDir(), cluster: broker, broker: broker.ListenAddrs()[0], reasons: fmt.Sprint("127.0.0.1:", port)}
 	r.client = r.connect(r.broker)
 	return r
 }
@@ -61,6 +63,11 @@ func (r *rig) state() string { return filepath.Join(r.dir, "state") }
 
 func (r *rig) restoreState(from release) {
 	check(r.t, os.CopyFS(r.state(), os.DirFS(from.sample("state"))))
+	r.adoptNodes()
+}
+
+// adoptNodes makes a restored nodes.json name this rig's broker.
+func (r *rig) adoptNodes() {
 	// Another program may have the stored port by now.
 	nodes := filepath.Join(r.state(), "nodes.json")
 	write(r.t, nodes, regexp.MustCompile(`127\.0\.0\.1:\d+`).ReplaceAllString(read(r.t, nodes), r.broker))
@@ -69,7 +76,7 @@ func (r *rig) restoreState(from release) {
 func (r *rig) start(program string, args ...string) *gateway.Gateway {
 	config := write(r.t, filepath.Join(r.dir, "config.yaml"), fmt.Sprintf(
 		"policies: [{name: dlq, builtin: dlq, config: {cluster: {bootstrap: [%q]}, reasons: {listen: %q}}}]", r.broker, r.reasons))
-	g, err := gateway.Start(r.ctx, gateway.Options{Program: program, Upstream: r.broker, Brokers: 1, Dir: r.dir, Args: append(args, "-c", config)})
+	g, err := gateway.Start(r.ctx, gateway.Options{Program: program, Upstream: r.broker, Brokers: 1, Dir: r.dir, Args: append(args, "-c", config), Env: r.env})
 	check(r.t, err)
 	r.t.Cleanup(func() {
 		if g.Running() {

@@ -121,6 +121,7 @@ func writeCredentials(t *testing.T, dir string) {
 	}
 	write(t, filepath.Join(dir, "crl"), string(ca.CRL(time.Now().Add(time.Hour))))
 	write(t, filepath.Join(dir, "password"), "secret")
+	writeAuditKeys(t, dir)
 }
 
 func (v validator) validate(t *testing.T, program, config string, env ...string) (string, error) {
