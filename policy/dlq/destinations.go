@@ -1,6 +1,7 @@
 package dlq
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -27,6 +28,9 @@ const (
 // configuration may stand for another cluster. Waiting dead letters must not go there, nor delay new ones.
 type destinations struct {
 	path    string
+	notify  func(string)
+	saving  sync.Mutex // for the file; taken before mu
+	saved   []byte     // what this process last left in the file; guarded by saving
 	mu      sync.Mutex
 	current map[string]*destination // by name in the configuration
 
@@ -48,18 +52,38 @@ func (d *destination) waiting(s *spool.Store) bool {
 	return slices.ContainsFunc(s.Queues(), func(q *spool.Queue) bool { return strings.HasPrefix(q.Name(), d.Queues+"@") && q.Waiting() > 0 })
 }
 
-// readDestinations reads the file. Without one, all queues are for the configured clusters.
-func readDestinations(dir string, s *spool.Store, clusters map[string]Cluster) (*destinations, error) {
-	d := &destinations{path: filepath.Join(dir, destinationsFile), Version: destinationsVersion, current: map[string]*destination{}}
-	text, err := os.ReadFile(d.path)
-	if err == nil {
-		err = json.Unmarshal(text, d)
+// errDamagedDestinations means that the file is not JSON of the right form.
+var errDamagedDestinations = errors.New("is damaged, as after a power cut")
+
+// parseDestinations returns the clusters in a file. A missing file has none.
+func parseDestinations(path string) ([]*destination, error) {
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
 	}
+	if err != nil {
+		return nil, fmt.Errorf("%w (delete it to send waiting dead letters to the configured clusters)", err)
+	}
+	var saved destinations
+	err = json.Unmarshal(text, &saved) // it reads the version even if another field has a new type
 	switch {
-	case d.Version > destinationsVersion:
-		return nil, fmt.Errorf("%s: %w", d.path, spool.ErrNewerFormat)
-	case err != nil && !errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%s: %w (delete it to send waiting dead letters to the configured clusters)", d.path, err)
+	case saved.Version > destinationsVersion:
+		return nil, fmt.Errorf("%s: %w", path, spool.ErrNewerFormat)
+	case err != nil:
+		return nil, fmt.Errorf("%s %w", path, errDamagedDestinations)
+	}
+	return saved.Clusters, nil
+}
+
+// readDestinations reads the file. If it is missing or damaged, all queues are for the configured clusters.
+func readDestinations(dir string, s *spool.Store, clusters map[string]Cluster, notify func(string)) (*destinations, error) {
+	d := &destinations{path: filepath.Join(dir, destinationsFile), notify: notify, Version: destinationsVersion, current: map[string]*destination{}}
+	var err error
+	d.Clusters, err = parseDestinations(d.path)
+	if errors.Is(err, errDamagedDestinations) {
+		notify(err.Error() + ": it is written anew, and dead letters that wait go to the configured clusters")
+	} else if err != nil {
+		return nil, err
 	}
 	d.Clusters = slices.DeleteFunc(d.Clusters, func(one *destination) bool { return one == nil || !one.waiting(s) })
 	for name, cluster := range clusters {
@@ -108,17 +132,46 @@ func (d *destinations) identify(name, id string) {
 	d.current[name].ID = id
 }
 
+// save writes the file, unless it has the right content.
 func (d *destinations) save() error {
+	d.saving.Lock()
+	defer d.saving.Unlock()
 	d.mu.Lock()
 	text, err := json.Marshal(d)
 	d.mu.Unlock()
-	if err == nil {
-		err = writeSynced(d.path+".new", text)
-	}
 	if err != nil {
 		return err
 	}
-	return os.Rename(d.path+".new", d.path)
+	found, _ := os.ReadFile(d.path) // a file that cannot be read is replaced
+	if bytes.Equal(found, text) {
+		d.saved = text
+		return nil
+	}
+	if err := writeSynced(d.path+".new", text); err != nil {
+		return err
+	}
+	if err := os.Rename(d.path+".new", d.path); err != nil {
+		return err
+	}
+	if d.saved != nil && !bytes.Equal(found, d.saved) {
+		d.notify(d.path + " was removed or changed, and is written again")
+	}
+	d.saved = text
+	return nil
+}
+
+// agrees reports whether the queues of a destination that another process has saved are for the same cluster here.
+func (d *destinations) agrees(other *destination) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	own := d.find(other.Queues)
+	switch {
+	case own == nil:
+		return false
+	case own.ID != "" && other.ID != "":
+		return own.ID == other.ID
+	}
+	return slices.Equal(own.Bootstrap, other.Bootstrap)
 }
 
 // of returns the destination of a queue, and whether its name has other addresses now.
@@ -134,20 +187,50 @@ func (d *destinations) of(queue string) (one destination, moved bool) {
 }
 
 // saveDestinations reports an error, but goes on: the spool must be delivered also from a full disk.
-func (s *store) saveDestinations() {
-	s.saving.Lock()
-	defer s.saving.Unlock()
-	if err := s.destinations.save(); err != nil {
+func (s *store) saveDestinations(opened *spool.Store) {
+	if !opened.Locked() { // the file may belong to another process now
+		return
+	}
+	err := s.destinations.save()
+	if err != nil && opened.Locked() { // otherwise the directory was just removed, which is no failure of the disk
 		_ = s.failed(err, 0)
 	}
 }
 
+// reclaim is called before the spool repairs its directory. Another ackproxy may have used it in the meantime. Its dead
+// letters can be taken over only if they are for the same clusters.
+func (s *store) reclaim() error {
+	if s.opened() == nil {
+		return errSpoolClosed
+	}
+	saved, err := parseDestinations(s.destinations.path)
+	if err != nil && !errors.Is(err, errDamagedDestinations) {
+		return err
+	}
+	for _, other := range saved {
+		if other == nil || s.destinations.agrees(other) {
+			continue
+		}
+		err := spool.Read(s.dir, func(queue string, _ spool.Entry) error {
+			if !strings.HasPrefix(queue, other.Queues+"@") {
+				return nil
+			}
+			return fmt.Errorf("the directory now has dead letters for another cluster, %s (move it away)", strings.Join(other.Bootstrap, ","))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	// The file comes before the dead letters, so that a restart never finds them without their cluster.
+	return s.destinations.save()
+}
+
 // identify asks a cluster for its id until it answers.
-func (s *store) identify(name string) {
+func (s *store) identify(opened *spool.Store, name string) {
 	for {
 		if id, err := s.clusterID(name); err == nil {
 			s.destinations.identify(name, id)
-			s.saveDestinations()
+			s.saveDestinations(opened)
 			return
 		}
 		if !s.tasks.sleep(tryEvery) {

@@ -3,6 +3,7 @@ package dlq
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -47,5 +48,17 @@ func TestFullDisk(t *testing.T) {
 	until(t, "the spool is usable", usable)
 	if v := r.decide(r.request(2, reject(0, 0))); !strings.Contains(v.Reason, "1 spooled") {
 		t.Errorf("with room: %+v", v)
+	}
+
+	// Somebody removes the spool, and there is no room to save it again.
+	limit(4096)
+	if err := os.Rename(SpoolDir(r.state, "dlq"), filepath.Join(t.TempDir(), "removed")); err != nil {
+		t.Fatal(err)
+	}
+	until(t, "a notice", func() bool { return r.notices.has("cannot be written again") && !usable() })
+	limit(1 << 30)
+	until(t, "the spool is usable", usable)
+	if waiting := Spools(r.state); len(waiting) != 1 {
+		t.Errorf("spools with dead letters: %v", waiting)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"strings"
 	"sync"
 	"time"
@@ -48,7 +49,7 @@ func (s *store) drain(q *spool.Queue) {
 type drainer struct {
 	*store
 	queue *spool.Queue
-	done  []outcome       // of the last attempt, for the first dead letters in the queue
+	done  []attempt       // for the first dead letters in the queue
 	said  map[string]bool // causes of the current outage that were reported; nil: no outage
 }
 
@@ -57,6 +58,15 @@ type outcome struct {
 	result string // empty: it must be tried again
 	err    error  // why it must be tried again, or why no topic will ever accept it
 }
+
+// attempt is the outcome for a dead letter that is still in the queue. Damage can remove dead letters from the queue, so
+// its place alone does not identify it.
+type attempt struct {
+	outcome
+	hash uint64 // of the entry
+}
+
+var entrySeed = maphash.MakeSeed()
 
 // run delivers until the queue is empty or the policy is closed.
 func (d *drainer) run() {
@@ -123,7 +133,11 @@ func (d *drainer) some() (int, error) {
 	ctx, cancel := context.WithTimeout(d.tasks.ctx, drainTimeout)
 	defer cancel()
 	outcomes := make([]outcome, len(entries))
-	copy(outcomes, d.done)
+	for i := range min(len(entries), len(d.done)) {
+		if d.done[i].hash == maphash.Bytes(entrySeed, entries[i].Data) {
+			outcomes[i] = d.done[i].outcome
+		}
+	}
 	var sent sync.WaitGroup
 	for i, e := range entries {
 		if outcomes[i].result == "" { // otherwise it would be written again with each attempt
@@ -133,7 +147,10 @@ func (d *drainer) some() (int, error) {
 	}
 	sent.Wait()
 	n, err := d.settle(entries, outcomes)
-	d.done = outcomes[n:]
+	d.done = nil
+	for i := n; i < len(entries); i++ {
+		d.done = append(d.done, attempt{outcomes[i], maphash.Bytes(entrySeed, entries[i].Data)})
+	}
 	return n, err
 }
 

@@ -19,6 +19,7 @@ type metrics struct {
 	verdicts      *prometheus.CounterVec
 	drained       *prometheus.CounterVec
 	damaged       prometheus.Counter // damaged sections of the spool
+	spoolLost     prometheus.Counter
 	transactional prometheus.Counter
 	notHeld       prometheus.Counter
 	lostWithout   prometheus.Counter
@@ -57,6 +58,7 @@ func newMetrics(p *Policy) *metrics {
 		verdicts:      vec("verdicts_total", "Rejected offsets that were forwarded, by the broker's answer.", "verdict"),
 		drained:       vec("drained_total", "Dead letters that left the spool, by result.", "result"),
 		damaged:       one("spool_damaged_total", "Damaged parts of the spool's files, found when the spool was opened."),
+		spoolLost:     one("spool_lost_total", "Dead letters that were lost from the open spool, because somebody cut, overwrote or removed their file."),
 		transactional: one("transactional_total", "Requests that rejected records in a transaction. They pass without dead letters."),
 		notHeld:       one("not_held_total", "Ranges of offsets that a client rejected although the proxy did not see it receive them. They are forwarded as Releases."),
 		lostWithout:   one("lost_without_dlq_total", "Records that were lost without a dead letter: their last delivery ended without an acknowledgement, or the delivery limit had just been lowered."),
@@ -95,8 +97,8 @@ func newMetrics(p *Policy) *metrics {
 	ofSpool("spool_refused", "Dead letters in the spool that no topic accepts.",
 		func(s *spool.Store) float64 { letters, _ := s.Aside(); return float64(letters) })
 	ofSpool("spool_refused_bytes", "Size of the dead letters in the spool that no topic accepts.", func(s *spool.Store) float64 { _, bytes := s.Aside(); return float64(bytes) })
-	gauge("spool_usable", "0 while the spool cannot be opened, or its disk is full or fails, otherwise 1.", func() float64 {
-		if p.store != nil && (p.store.opened() == nil || p.store.diskFailed.Load()) {
+	gauge("spool_usable", "0 while the spool cannot be opened, its files are gone and cannot be written again, or its disk is full or fails, otherwise 1.", func() float64 {
+		if p.store != nil && !p.store.usable() {
 			return 0
 		}
 		return 1

@@ -130,7 +130,7 @@ func (p *Policy) open() (err error) {
 		p.store = &store{
 			dir: SpoolDir(p.deps.StateDir, p.name), options: spool.Options{MaxBytes: c.SpoolBytes, MaxAge: c.SpoolAge, Now: p.deps.Now, Aside: refusedQueue},
 			tasks: p.tasks, notify: p.deps.Notify, metrics: p.metrics, senders: p.senders, maxRecord: c.MaxRecord, room: memory.New(c.beside()),
-			notices: p.notices, clusters: c.all(), delivered: p.deliveredFromSpool,
+			notices: p.notices, clusters: c.all(), delivered: p.deliveredFromSpool, lost: p.lostFromSpool,
 		}
 		p.store.open()
 	}

@@ -34,6 +34,8 @@ func (s *store) failed(err error, bytes int) error {
 	switch {
 	case errors.Is(err, context.Canceled), errors.Is(err, spool.ErrClosed):
 		return err
+	case errors.Is(err, spool.ErrDisplaced): // watch reports the cause, and when it has ended
+		return spool.ErrDisplaced
 	case errors.Is(err, context.DeadlineExceeded):
 		err = errors.New("the disk of the spool did not answer in time")
 	case disk:
@@ -44,6 +46,49 @@ func (s *store) failed(err error, bytes int) error {
 		s.tasks.run(func() { s.awaitDisk(min(max(bytes, minProbe), spoolPiece)) })
 	}
 	return err
+}
+
+// usable reports whether the spool can take dead letters, as far as its files are concerned.
+func (s *store) usable() bool {
+	opened := s.opened()
+	return opened != nil && opened.Problem() == nil && !s.diskFailed.Load()
+}
+
+// watch repairs the spool if somebody removes, replaces or changes its files. A write notices that, too, but waiting
+// dead letters must not depend on the next Reject.
+func (s *store) watch(opened *spool.Store) {
+	broken := false
+	for s.tasks.sleep(spoolRetry) {
+		if err := opened.Repair(); err != nil {
+			broken = true
+			s.notices.say(fmt.Sprintf("the spool in %s takes no dead letters: %v. "+
+				"Those that wait are still delivered, but may be lost if ackproxy stops", s.dir, err), time.Minute)
+			continue
+		}
+		if broken {
+			broken = false
+			s.notify("the spool in " + s.dir + " takes dead letters again")
+		}
+		s.saveDestinations(opened)
+		s.reportDamage(opened) // a repair may have taken over the segments of another process
+		s.drainAll(opened)
+	}
+}
+
+// reportDamage reports each damaged part of the spool once.
+func (s *store) reportDamage(opened *spool.Store) {
+	for _, d := range opened.Damaged() {
+		if s.reported[d] {
+			continue
+		}
+		if s.reported == nil {
+			s.reported = map[spool.Damage]bool{}
+		}
+		s.reported[d] = true
+		s.metrics.damaged.Inc()
+		s.notify(fmt.Sprintf("the spool is damaged: %s. Its readable dead letters are delivered. Then the file stays as *.damaged: look for more "+
+			"dead letters in it, and delete it", d))
+	}
 }
 
 // minProbe is the least room that counts as a usable disk, in bytes.

@@ -3,7 +3,6 @@ package dlq
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/url"
 	"os"
@@ -13,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/memory"
 	"github.com/ackproxy/ackproxy/policy/dlq/produce"
@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	spoolRetry   = time.Second // between two attempts to open the spool
+	spoolRetry   = time.Second // between two attempts to open the spool, and between two checks of its files
 	spoolPrefix  = "dlq-"      // prefix of the spool's directory in the state directory
 	spoolPiece   = 1 << 20     // bytes that are written to the spool at a time; on a slow disk, some dead letters of a request are then saved in time
 	refusedQueue = "!refused"  // suffix of queues with dead letters that their topic will never accept
@@ -94,11 +94,12 @@ type store struct {
 	notices   *notifier
 	clusters  map[string]Cluster
 	delivered func(r *letter.Record, stripped bool)
+	lost      func(policy.DeadLetterReport)
 
 	destinations *destinations // set before spool
-	saving       sync.Mutex    // for the file of destinations
 	unchecked    sync.Map      // names of the queues that an earlier process has left, until their cluster is confirmed
 	diskFailed   atomic.Bool
+	reported     map[spool.Damage]bool // only tryOpen and then watch use it
 
 	spool    atomic.Pointer[spool.Store] // nil until the spool is open
 	draining sync.Map                    // names of the queues that are being delivered
@@ -123,32 +124,40 @@ func (s *store) open() {
 }
 
 func (s *store) tryOpen() error {
-	opened, err := spool.Open(s.dir, s.options)
+	options := s.options
+	options.Notify = s.notify
+	options.Lost = s.reportLoss
+	options.Label = labelOf
+	options.Reclaim = s.reclaim
+	opened, err := spool.Open(s.dir, options)
 	if err != nil {
 		return err
 	}
-	if s.destinations, err = readDestinations(s.dir, opened, s.clusters); err != nil {
+	destinations, err := readDestinations(s.dir, opened, s.clusters, s.notify)
+	if err != nil {
 		return errors.Join(err, opened.Close())
 	}
-	s.saveDestinations()
+	s.destinations = destinations
+	s.saveDestinations(opened)
 	for name := range s.clusters {
-		s.tasks.run(func() { s.identify(name) })
+		s.tasks.run(func() { s.identify(opened, name) })
 	}
-	for _, d := range opened.Damaged() {
-		s.metrics.damaged.Inc()
-		s.notify(fmt.Sprintf("the spool is damaged: %s. Its readable dead letters are delivered. Then the file stays as *.damaged: look for more "+
-			"dead letters in it, and delete it", d))
-	}
+	s.reportDamage(opened)
 	for _, q := range opened.Queues() {
 		s.unchecked.Store(q.Name(), true)
 	}
 	s.spool.Store(opened)
+	s.drainAll(opened)
+	s.tasks.run(func() { s.watch(opened) })
+	return nil
+}
+
+func (s *store) drainAll(opened *spool.Store) {
 	for _, q := range opened.Queues() {
 		if q.Waiting() > 0 {
 			s.drain(q)
 		}
 	}
-	return nil
 }
 
 // opened returns the spool, or nil if there is none or if it is not open yet.

@@ -143,7 +143,7 @@ func TestFlipAnyByte(t *testing.T) {
 }
 
 // TestTornIsQuiet cuts off the last write at any byte, with or without zero bytes after it, as when a machine stops.
-// That is not reported as damage.
+// That is not reported as damage, unless the header is gone from a longer file.
 func TestTornIsQuiet(t *testing.T) {
 	whole, starts := image("first", "", strings.Repeat("second ", 20))
 	for cut := 0; cut <= len(whole); cut++ {
@@ -164,7 +164,12 @@ func TestTornIsQuiet(t *testing.T) {
 			if got := take(t, q); len(got) != n {
 				t.Fatalf("got %q", got)
 			}
-			if wantQuiet(t, s, q); t.Failed() {
+			if len(b) > len(magic) && !bytes.HasPrefix(b, []byte(magic)) { // the header is synced before the file grows
+				wantKept(t, s, q, b)
+			} else {
+				wantQuiet(t, s, q)
+			}
+			if t.Failed() {
 				t.Fatalf("cut off at byte %d, with %d zero bytes", cut, zeros)
 			}
 			s.Close()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -32,22 +31,22 @@ const (
 // Next returns the oldest undelivered entries, in order. Together they have at most maxBytes of data, but there is at
 // least one, if the queue has any. The same entries are returned again until Done is called.
 func (q *Queue) Next(maxBytes int) ([]Entry, error) {
-	q.mu.Lock()
-	at, segments := q.read, append([]segment(nil), q.segments...)
-	q.mu.Unlock()
+	q.files.Lock()
+	defer q.files.Unlock()
 	var all []Entry
-	for _, s := range segments {
-		if s.number < at.number || s.size <= int64(len(magic)) {
-			continue
-		}
-		from := int64(0)
-		if s.number == at.number {
-			from = at.at
-		}
+	for i := range q.segments {
+		s := &q.segments[i]
 		before := len(all)
 		var whole bool
 		var err error
-		if all, whole, err = readSegment(s.path(q.dir), &s, from, maxBytes, all); err != nil && len(all) == 0 {
+		all, whole, err = q.readSegment(s, maxBytes, all)
+		if len(all) == 0 && (errors.Is(err, errTorn) || errors.Is(err, errDamaged)) {
+			err = q.rescan(s)
+			if err == nil {
+				all, whole, err = q.readSegment(s, maxBytes, all)
+			}
+		}
+		if err != nil && len(all) == 0 {
 			return nil, fmt.Errorf("spool: %w", err)
 		}
 		for _, e := range all[before:] {
@@ -57,37 +56,33 @@ func (q *Queue) Next(maxBytes int) ([]Entry, error) {
 			break
 		}
 	}
-	if len(all) > 0 {
-		q.mu.Lock()
-		q.oldest = all[0].Time
-		q.mu.Unlock()
+	q.handedOut = len(all) > 0
+	if len(all) == 0 {
+		return nil, q.remove() // damage may have left segments without entries
 	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.oldest = all[0].Time
 	return all, nil
 }
 
-// readSegment reads entries of a segment, and appends them to before. It stops after maxBytes of data, but reads at
-// least one entry if before is empty. whole reports whether it has reached the end.
-func readSegment(path string, s *segment, from int64, maxBytes int, before []Entry) (all []Entry, whole bool, err error) {
-	all, from = before, s.skip(from)
-	if from >= s.size {
+// readSegment reads undelivered entries of a segment, and appends them to before. It stops after maxBytes of data, but
+// reads at least one entry if before is empty. whole reports whether it has reached the end.
+func (q *Queue) readSegment(s *segment, maxBytes int, before []Entry) (all []Entry, whole bool, err error) {
+	all = before
+	if s.waiting == 0 {
 		return all, true, nil
 	}
-	file, err := os.Open(path)
-	if err != nil {
-		return all, false, err
-	}
-	defer file.Close()
-	for from < s.size {
-		f := readFrames(file, s.marker, from, s.until(from))
-		for {
+	for from := q.firstWaiting(s); from < s.size; {
+		until := s.until(from)
+		f := readFrames(s.file, s.marker, from, until)
+		for f.at < until {
 			e, err := f.next()
-			if err == io.EOF {
-				break
-			}
 			if err != nil {
-				return all, false, fmt.Errorf("%s, at byte %d: %w; after a restart, ackproxy continues behind the damage", path, f.at, err)
+				return all, false, fmt.Errorf("%s, at byte %d: %w", s.path(q.dir), f.at, torn(err))
 			}
-			if maxBytes -= len(e.Data); maxBytes < 0 && len(all) > 0 {
+			maxBytes -= len(e.Data)
+			if maxBytes < 0 && len(all) > 0 {
 				return all, false, nil
 			}
 			all = append(all, e)
@@ -97,15 +92,29 @@ func readSegment(path string, s *segment, from int64, maxBytes int, before []Ent
 	return all, true, nil
 }
 
+// firstWaiting returns the offset of the first undelivered entry, in a segment that has one.
+func (q *Queue) firstWaiting(s *segment) int64 {
+	if s.number == q.read.number {
+		return s.skip(q.read.at)
+	}
+	return s.skip(0)
+}
+
 // Done marks entries as delivered. They must be the first ones that Next has returned.
 func (q *Queue) Done(entries []Entry) error {
+	q.files.Lock()
+	defer q.files.Unlock()
+	q.handedOut = false
 	q.mu.Lock()
-	defer q.mu.Unlock()
 	for _, e := range entries {
 		q.step(int64(len(e.Data)))
 	}
-	q.waiting -= len(entries)
-	err := q.mark()
+	q.mu.Unlock()
+
+	var err error
+	if len(entries) > 0 && q.ownsPosition() { // otherwise a repair writes the position
+		err = q.mark()
+	}
 	return errors.Join(err, q.remove())
 }
 
@@ -113,43 +122,53 @@ func (q *Queue) Done(entries []Entry) error {
 func (q *Queue) step(data int64) {
 	for i := range q.segments {
 		s := &q.segments[i]
-		if s.number > q.read.number {
-			q.read = position{s.number, int64(len(magic))}
+		if s.waiting == 0 {
+			continue
 		}
-		if s.number == q.read.number && q.read.at < s.size {
-			q.read.at = s.skip(q.read.at) + s.marker.head() + data
-			return
-		}
+		at := q.firstWaiting(s)
+		q.read = position{s.number, at + s.marker.head() + data}
+		q.store.dropLabel(s, at)
+		s.waiting--
+		q.waiting--
+		return
 	}
 }
 
-// remove deletes segments whose entries are all delivered. It keeps the last segment while something is being written.
+// remove deletes the oldest segments while they have no undelivered entries.
 func (q *Queue) remove() error {
 	var errs []error
-	for len(q.segments) > 0 {
+	for len(q.segments) > 0 && q.segments[0].waiting == 0 {
 		s := q.segments[0]
-		if !q.delivered(s) {
-			break
-		}
 		if len(q.segments) == 1 {
-			if q.busy { // the entries may be written to this segment
+			q.mu.Lock()
+			busy := q.busy
+			q.mu.Unlock()
+			if busy && q.file != nil { // the next entries can use this segment
 				break
 			}
-			if q.file != nil {
-				errs = append(errs, q.file.Close())
-				q.file = nil
-			}
+			q.seal()
 		}
-		path := s.path(q.dir)
-		if s.damaged {
-			errs = append(errs, keep(path))
-		} else {
-			errs = append(errs, os.Remove(path))
-		}
-		q.store.free(s.size - int64(len(magic)))
+		q.mu.Lock()
 		q.segments = q.segments[1:]
+		q.mu.Unlock()
+		errs = append(errs, q.discard(&s))
 	}
 	return errors.Join(errs...)
+}
+
+// discard closes a segment that has left the queue, and removes its file. Files in a directory that another process
+// may have locked stay.
+func (q *Queue) discard(s *segment) error {
+	defer s.file.Close()
+	q.store.free(s.size - int64(len(magic)))
+	path := s.path(q.dir)
+	switch {
+	case !q.store.Locked() || !isAt(s.file, path):
+		return nil
+	case s.damaged:
+		return keep(path)
+	}
+	return os.Remove(path)
 }
 
 // keep renames a damaged segment, so that somebody can examine it. It chooses a name that is not in use.
@@ -164,10 +183,6 @@ func keep(path string) error {
 	}
 }
 
-func (q *Queue) delivered(s segment) bool {
-	return s.size <= int64(len(magic)) || s.number < q.read.number || s.number == q.read.number && q.read.at >= s.size
-}
-
 func (p position) encode() []byte {
 	b := binary.LittleEndian.AppendUint64(nil, p.number)
 	b = binary.LittleEndian.AppendUint64(b, uint64(p.at))
@@ -177,19 +192,30 @@ func (p position) encode() []byte {
 // writeCheckpoint records that everything before the position is delivered. It ignores errors, so that a spool on a full
 // disk is still delivered. Without the checkpoint, entries are at worst delivered twice.
 func (q *Queue) writeCheckpoint() {
-	if f, err := os.OpenFile(filepath.Join(q.dir, checkpointFile), os.O_CREATE|os.O_WRONLY, fileMode); err == nil {
-		_, _ = f.Write(q.read.encode())
-		f.Close()
-	}
+	_ = q.writePosition(checkpointFile, 0)
 }
 
 // mark writes the position to its file.
 func (q *Queue) mark() error {
 	q.writeCheckpoint()
-	if _, err := q.marks.WriteAt(q.read.encode(), 0); err != nil {
+	if err := q.writePosition(positionFile, 0); err != nil {
 		return fmt.Errorf("spool: %w", err)
 	}
+	q.marked = q.read
 	return nil
+}
+
+// writePosition overwrites a file in place, which also works on a full disk. flags are further flags for os.OpenFile.
+func (q *Queue) writePosition(file string, flags int) error {
+	f, err := os.OpenFile(filepath.Join(q.dir, file), os.O_CREATE|os.O_WRONLY|flags, fileMode)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(q.read.encode())
+	if err == nil {
+		err = f.Truncate(positionSize) // a damaged file may be longer
+	}
+	return errors.Join(err, f.Close())
 }
 
 // readPosition reads a position file. If the file is missing or damaged, it returns the zero position.

@@ -58,4 +58,7 @@ func TestHangingDisk(t *testing.T) {
 		default:
 		}
 	}
+	if err := os.Remove(pipe); err != nil { // Close reads the position, too
+		t.Fatal(err)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"strings"
 	"sync"
@@ -25,22 +26,26 @@ type Queue struct {
 	dir    string
 	marker marker // of new segments
 
-	damage []Damage // found when the queue was opened
+	// files is held while the queue's files are read or written. It is taken before mu.
+	files     sync.Mutex
+	file      *os.File  // the last segment, for writing; nil: the next write starts a new one
+	segments  []segment // in ascending order; changed under both mutexes
+	number    uint64    // the highest segment number that was ever used
+	read      position  // of the oldest undelivered entry
+	marked    position  // what the position file should contain
+	suspect   bool      // another process may have used the directory, and no repair has succeeded since
+	handedOut bool      // Next has returned entries, and Done was not called since
 
-	mu       sync.Mutex
-	segments []segment // in ascending order; the last one is written to while file is open
-	number   uint64    // the highest segment number that was ever used
-	read     position  // of the oldest undelivered entry
-	waiting  int
-	largest  int64     // size of the largest undelivered entry, or of an earlier one
-	oldest   time.Time // when the oldest undelivered entry was appended, or earlier
-	pending  *batch    // entries that wait to be written
-	closed   bool
+	mu      sync.Mutex
+	damage  []Damage // found when segments were opened
+	waiting int
+	largest int64     // size of the largest undelivered entry, or of an earlier one
+	oldest  time.Time // when the oldest undelivered entry was appended, or earlier
+	pending *batch    // entries that wait to be written
+	busy    bool      // a goroutine writes batches
+	closed  bool
 
-	writing sync.WaitGroup // one goroutine, while there is a batch to write
-	busy    bool
-	file    *os.File // the last segment; while busy is true, only the writing goroutine uses it
-	marks   *os.File // the position file
+	writing sync.WaitGroup // that goroutine
 }
 
 // batch is a group of entries that are written and synced together.
@@ -96,9 +101,9 @@ func (q *Queue) Append(ctx context.Context, data []byte) error {
 // Write writes all entries or none. It returns nil once they are on disk. Entries that are written at the same time
 // share one sync. After an error, the entries may still have been written.
 //
-// Entries are not copied. WriteTo is called twice for each, first for the checksum, and must write the same bytes both
-// times. written is called once, when the entries are no longer needed. If ctx ends first, that may be after Write has
-// returned.
+// Entries are not copied. WriteTo is called at least twice for each, first for the checksum, and must write the same
+// bytes each time. written is called once, when the entries are no longer needed. If ctx ends first, that may be after
+// Write has returned.
 func (q *Queue) Write(ctx context.Context, entries []io.WriterTo, written func()) error {
 	return q.put(ctx, entries, written, true)
 }
@@ -134,6 +139,7 @@ func (q *Queue) enqueue(entries []io.WriterTo, written func(), bounded bool) (*b
 		if frames[i], err = newFrame(q.marker, now, e); err != nil {
 			return nil, err
 		}
+		frames[i].label = q.store.label(e)
 		size += frames[i].size
 	}
 	if err := q.store.reserve(size, bounded); err != nil {
@@ -167,36 +173,98 @@ func (q *Queue) write() {
 		q.mu.Lock()
 		b := q.pending
 		q.pending = nil
-		last := len(q.segments) - 1
-		at := int64(-1)
-		if q.file != nil && q.segments[last].size < q.store.options.SegmentBytes {
-			at = q.segments[last].size
-		}
-		next := q.number + 1
 		q.mu.Unlock()
-		if at < 0 {
-			at, b.err = q.rotate(next)
+
+		b.err = q.writeBatch(b)
+		if b.err == ErrDisplaced {
+			b.err = q.repairAndWrite(b)
 		}
-		if b.err == nil {
-			b.err = q.commit(b.frames, at)
-		}
-		more = q.committed(b)
+		more = q.finish(b)
 	}
 }
 
-// rotate closes the last segment, and starts a new one.
-func (q *Queue) rotate(number uint64) (size int64, err error) {
-	if q.file != nil {
-		q.file.Close() // everything in it is already synced
-		q.file = nil
+// repairAndWrite writes a batch that has met displaced files. It is enough that this queue was repaired.
+func (q *Queue) repairAndWrite(b *batch) error {
+	q.store.making.Lock()
+	repairErr := q.store.repairForWrite()
+	q.store.making.Unlock()
+
+	err := q.writeBatch(b)
+	if err == ErrDisplaced && repairErr != nil {
+		return repairErr
 	}
-	name := segmentName{number, q.marker}
-	f, err := os.OpenFile(name.path(q.dir), os.O_CREATE|os.O_EXCL|os.O_WRONLY, fileMode)
+	return err
+}
+
+// writeBatch appends a batch to the last segment or to a new one. It returns ErrDisplaced itself if a repair may help.
+func (q *Queue) writeBatch(b *batch) error {
+	q.files.Lock()
+	defer q.files.Unlock()
+	if !q.findable() {
+		return ErrDisplaced
+	}
+	if q.file == nil || q.last().size >= q.store.options.SegmentBytes || q.last().changed() {
+		err := q.rotate()
+		if errors.Is(err, fs.ErrNotExist) { // the directory was removed after the check
+			return ErrDisplaced
+		}
+		if err != nil {
+			return err
+		}
+	}
+
+	s := q.last()
+	err := q.commit(b.frames, s.size)
+	// The Reject follows this write. So the check is repeated for what happened during the sync.
+	if err == nil && (!q.findable() || s.fileSize() != s.size+b.size) {
+		q.seal()
+		err = ErrDisplaced
+	}
 	if err != nil {
-		q.mu.Lock()
-		q.number = number // if a file with this number exists, the next attempt uses another number
-		q.mu.Unlock()
-		return 0, fmt.Errorf("spool: %w", err)
+		q.dropIfEmpty()
+		return err
+	}
+	s.noteWritten()
+	q.count(s, b)
+	return nil
+}
+
+func (q *Queue) last() *segment { return &q.segments[len(q.segments)-1] }
+
+// seal ends the writing to the last segment, and cuts off what no caller was told to be stored.
+func (q *Queue) seal() {
+	if q.file == nil {
+		return
+	}
+	if q.last().fileSize() > q.last().size {
+		_ = q.file.Truncate(q.last().size) // if this fails, a refused entry may be delivered, which Write allows
+	}
+	q.file.Close() // everything in it is already synced
+	q.file = nil
+}
+
+// dropIfEmpty removes the last segment if a write has failed before its first entry. Otherwise each failure would
+// leave an open file.
+func (q *Queue) dropIfEmpty() {
+	s := *q.last()
+	if s.size > int64(len(magic)) || s.damaged {
+		return
+	}
+	q.mu.Lock()
+	q.segments = q.segments[:len(q.segments)-1]
+	q.mu.Unlock()
+	_ = q.discard(&s) // the next process removes an empty segment, too
+}
+
+// rotate closes the last segment, and starts a new one.
+func (q *Queue) rotate() error {
+	q.seal()
+	q.number++ // also after an error: if a file with this number exists, the next attempt uses another number
+	s := segment{segmentName: segmentName{q.number, q.marker}, size: int64(len(magic))}
+	path := s.path(q.dir)
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, fileMode)
+	if err != nil {
+		return fmt.Errorf("spool: %w", err)
 	}
 	_, err = f.WriteString(magic)
 	if err == nil {
@@ -205,15 +273,18 @@ func (q *Queue) rotate(number uint64) (size int64, err error) {
 	if err == nil {
 		err = syncDir(q.dir)
 	}
+	if err == nil {
+		s.file, err = os.Open(path)
+	}
+	if err != nil {
+		return fmt.Errorf("spool: %w", errors.Join(err, f.Close(), os.Remove(path)))
+	}
+	s.noteWritten()
+	q.file = f
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.number = number
-	if err != nil {
-		return 0, fmt.Errorf("spool: %w", errors.Join(err, f.Close(), os.Remove(f.Name())))
-	}
-	q.file = f
-	q.segments = append(q.segments, segment{segmentName: name, size: int64(len(magic))})
-	return int64(len(magic)), nil
+	q.segments = append(q.segments, s)
+	return nil
 }
 
 // commit writes frames and syncs them to disk. If that fails, the segment is never written to again, because a later
@@ -239,19 +310,27 @@ func (q *Queue) commit(frames []frame, at int64) error {
 	return err
 }
 
-// committed reports the result to the callers, and returns whether another batch is waiting.
-func (q *Queue) committed(b *batch) (more bool) {
+// count adds the entries of a batch that is on disk to its segment.
+func (q *Queue) count(s *segment, b *batch) {
 	q.mu.Lock()
-	if b.err == nil {
-		q.segments[len(q.segments)-1].size += b.size
-		if q.waiting == 0 {
-			q.oldest, q.largest = q.store.options.Now(), 0
-		}
-		q.waiting += len(b.frames)
-		for i := range b.frames {
-			q.largest = max(q.largest, b.frames[i].size)
-		}
+	defer q.mu.Unlock()
+	if q.waiting == 0 {
+		q.oldest = q.store.options.Now()
+		q.largest = 0
 	}
+	for i := range b.frames {
+		f := &b.frames[i]
+		q.store.keepLabel(s, s.size, f.label)
+		s.size += f.size
+		q.largest = max(q.largest, f.size)
+	}
+	s.waiting += len(b.frames)
+	q.waiting += len(b.frames)
+}
+
+// finish reports the result to the callers, and returns whether another batch is waiting.
+func (q *Queue) finish(b *batch) (more bool) {
+	q.mu.Lock()
 	q.busy = q.pending != nil
 	more = q.busy
 	q.mu.Unlock()
@@ -267,21 +346,37 @@ func (q *Queue) committed(b *batch) (more bool) {
 
 // size returns the total size of the segments without their file headers.
 func (q *Queue) size() (n int64) {
-	for _, s := range q.segments {
-		n += s.size - int64(len(magic))
+	for i := range q.segments {
+		n += q.segments[i].size - int64(len(magic))
 	}
 	return n
 }
 
-// close waits until everything is written, and closes the files.
-func (q *Queue) close() error {
+// stopWriting refuses further entries, and waits until the others are written.
+func (q *Queue) stopWriting() {
 	q.mu.Lock()
 	q.closed = true
 	q.mu.Unlock()
 	q.writing.Wait()
-	var err error
+
+	q.files.Lock()
+	defer q.files.Unlock()
+	q.handedOut = false // no Done follows
+}
+
+func (q *Queue) closeFiles() error {
+	q.files.Lock()
+	defer q.files.Unlock()
+	var errs []error
 	if q.file != nil {
-		err = q.file.Close()
+		errs = append(errs, q.file.Close())
+		q.file = nil
 	}
-	return errors.Join(err, q.marks.Close())
+	for _, s := range q.segments {
+		errs = append(errs, s.file.Close())
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.closed = true
+	return errors.Join(errs...)
 }

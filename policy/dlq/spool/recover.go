@@ -1,11 +1,13 @@
 package spool
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 )
 
 // openQueue opens the directory of a queue, and creates it if necessary. It cuts off an incomplete entry that a crash
@@ -15,6 +17,9 @@ func openQueue(s *Store, name string) (*Queue, error) {
 	if err := os.Mkdir(q.dir, dirMode); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err
 	}
+	if err := syncDir(s.dir); err != nil {
+		return nil, err
+	}
 	files, err := readQueueFiles(q.dir)
 	if err == nil {
 		err = files.repair()
@@ -22,50 +27,103 @@ func openQueue(s *Store, name string) (*Queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	q.read, q.number = files.position, files.highestNumber()
+	q.read = files.position
+	q.marked = files.position
+	q.number = files.highestNumber()
 	if q.read != files.checkpoint {
 		q.writeCheckpoint()
 	}
 	for i, n := range files.segments {
-		if err := q.recover(n, i == len(files.segments)-1); err != nil {
-			return nil, err
+		if err := q.recover(n, q.read, i == len(files.segments)-1); err != nil {
+			s.free(q.size())
+			return nil, errors.Join(err, q.closeFiles())
 		}
 	}
-	if q.marks, err = os.OpenFile(filepath.Join(q.dir, positionFile), os.O_CREATE|os.O_RDWR, fileMode); err != nil {
-		return nil, err
+	// removalFollowed compares times, so creating this file must not be left to an earlier release.
+	if f, err := os.OpenFile(filepath.Join(q.dir, positionFile), os.O_CREATE|os.O_RDWR, fileMode); err == nil {
+		f.Close()
+	}
+	if q.waiting > 0 && files.positionDamaged() {
+		s.options.Notify(filepath.Join(q.dir, positionFile) + " is damaged, as after a power cut: no dead letter is lost, but some may be delivered twice")
 	}
 	return q, nil
 }
 
-// recover adds a segment from an earlier process.
-func (q *Queue) recover(name segmentName, last bool) error {
+// positionDamaged reports whether a position was written, and cannot be read.
+func (f *queueFiles) positionDamaged() bool {
+	if f.position != (position{}) {
+		return false
+	}
+	content, _ := os.ReadFile(filepath.Join(f.dir, positionFile))
+	if len(content) == 0 {
+		return f.checkpoint != position{}
+	}
+	return !bytes.Equal(content, position{}.encode())
+}
+
+// recover adds a segment from another process. The entries before from are delivered.
+func (q *Queue) recover(name segmentName, from position, last bool) error {
 	path := name.path(q.dir)
-	found, err := scan(path, name.marker, last, func(e Entry, at int64) {
-		if q.read.behind(name.number, at) {
-			return
-		}
-		if q.waiting == 0 {
-			q.oldest = e.Time
-		}
-		q.waiting++
-		q.largest = max(q.largest, int64(len(e.Data)))
-	})
+	file, err := os.Open(path)
 	if err != nil {
 		return err
 	}
+	info, err := file.Stat()
+	if err != nil {
+		return errors.Join(err, file.Close())
+	}
+	s := segment{segmentName: name, file: file}
+	if from.number == name.number {
+		s.start = from.at
+	}
+	var oldest time.Time
+	var largest int64
+	found, err := scanFile(file, info.Size(), name.marker, last, func(e Entry, at int64) {
+		if from.behind(name.number, at) {
+			return
+		}
+		if s.waiting == 0 {
+			oldest = e.Time
+		}
+		s.waiting++
+		largest = max(largest, int64(len(e.Data)))
+		q.store.keepLabel(&s, at, q.store.label(Bytes(e.Data)))
+	})
+	if err != nil {
+		return errors.Join(err, file.Close())
+	}
+	// The header is synced before the first entry. So a longer file without a header has lost what it had.
+	if found.size == 0 && found.tail.to > int64(len(magic)) {
+		found.torn = false
+	}
 	switch {
 	case found.torn && found.size == 0: // not even the file header was written
-		return os.Remove(path)
+		return errors.Join(file.Close(), os.Remove(path))
 	case found.torn && len(found.gaps) == 0: // a segment with other damage is kept unchanged
 		if err := truncate(path, found.size); err != nil {
-			return fmt.Errorf("cutting off a torn tail: %w", err)
+			return errors.Join(fmt.Errorf("cutting off a torn tail: %w", err), file.Close())
 		}
+		q.store.options.Notify(fmt.Sprintf("removed %d bytes of an unfinished write from the end of %s. "+
+			"No Reject depended on them, unless the file was cut or the disk has lost data that it had confirmed", found.tail.to-found.tail.from, path))
 	}
 	unreadable := found.unreadable()
+	s.size = max(found.size, int64(len(magic)))
+	s.gaps = found.gaps
+	s.damaged = len(unreadable) > 0
+	s.noteWritten()
+	q.store.use(s.size - int64(len(magic)))
+
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	for _, g := range unreadable {
 		q.damage = append(q.damage, Damage{File: path, At: g.from, Bytes: g.to - g.from})
 	}
-	q.segments = append(q.segments, segment{name, max(found.size, int64(len(magic))), found.gaps, len(unreadable) > 0})
+	if s.waiting > 0 && (q.waiting == 0 || oldest.Before(q.oldest)) {
+		q.oldest = oldest
+	}
+	q.waiting += s.waiting
+	q.largest = max(q.largest, largest)
+	q.segments = append(q.segments, s)
 	return nil
 }
 
@@ -90,11 +148,13 @@ func (d Damage) String() string {
 	return fmt.Sprintf("%s: %d bytes from byte %d on cannot be read", d.File, d.Bytes, d.At)
 }
 
-// Damaged returns what could not be read when the spool was opened.
+// Damaged returns what could not be read in the segments of other processes, when they were opened.
 func (s *Store) Damaged() []Damage {
 	var all []Damage
 	for _, q := range s.Queues() {
+		q.mu.Lock()
 		all = append(all, q.damage...)
+		q.mu.Unlock()
 	}
 	return all
 }
@@ -103,13 +163,13 @@ func (s *Store) Damaged() []Damage {
 // has the spool open, and changes nothing. It is meant for people: entries that are written or delivered in the
 // meantime may be missing or still present. If the directory is not a spool, the error wraps fs.ErrNotExist.
 func Read(dir string, each func(queue string, e Entry) error) error {
-	if _, err := os.Stat(filepath.Join(dir, lockFile)); err != nil {
-		return fmt.Errorf("spool: %w", err)
-	}
-	if err := checkVersions(dir); err != nil {
-		return fmt.Errorf("spool: %w", err)
-	}
 	names, err := queueNames(dir)
+	if err == nil && len(names) == 0 { // a spool with queues needs no other sign: its lock may have been removed
+		_, err = os.Stat(filepath.Join(dir, lockFile))
+	}
+	if err == nil {
+		err = checkVersions(dir)
+	}
 	if err != nil {
 		return fmt.Errorf("spool: %w", err)
 	}

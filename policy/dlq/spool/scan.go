@@ -45,7 +45,11 @@ func scan(path string, m marker, last bool, each func(e Entry, at int64)) (found
 	if err != nil {
 		return found, err
 	}
-	size := info.Size()
+	return scanFile(file, info.Size(), m, last, each)
+}
+
+// scanFile is like scan, for the first size bytes of an open file.
+func scanFile(file io.ReaderAt, size int64, m marker, last bool, each func(e Entry, at int64)) (found scanned, err error) {
 	s := &scanner{r: file, size: size, marker: m}
 	at := int64(len(magic))
 	if !s.head() {

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -74,14 +75,37 @@ func parseSegment(file string) (n segmentName, is bool) {
 // segment is one file of a queue.
 type segment struct {
 	segmentName
-	size    int64 // end of the last entry in the file, in bytes
-	gaps    []gap // unreadable sections before that
-	damaged bool  // there are gaps, or unreadable bytes after the end
+	file    *os.File    // for reading; it keeps the entries readable if the path is removed
+	written fs.FileInfo // of the file when its content was last known; nil if that could not be read
+	start   int64       // entries before this offset were delivered by another process
+	size    int64       // end of the last entry in the file, in bytes
+	gaps    []gap       // unreadable sections before that
+	damaged bool        // there are gaps, or unreadable bytes after the end
+	waiting int         // undelivered entries
+	labels  []label     // of undelivered entries, in order; not all have one
+}
+
+// noteWritten records that the content of the file is as the segment describes it.
+func (s *segment) noteWritten() { s.written, _ = s.file.Stat() }
+
+// changed reports whether somebody else may have written to the file.
+func (s *segment) changed() bool {
+	now, err := s.file.Stat()
+	return err != nil || s.written == nil || now.Size() != s.written.Size() || !now.ModTime().Equal(s.written.ModTime())
+}
+
+// fileSize returns the size of the file, or -1 after an error.
+func (s *segment) fileSize() int64 {
+	info, err := s.file.Stat()
+	if err != nil {
+		return -1
+	}
+	return info.Size()
 }
 
 // skip returns at, or the end of the gap that contains it.
 func (s *segment) skip(at int64) int64 {
-	at = max(at, int64(len(magic)))
+	at = max(at, int64(len(magic)), s.start)
 	for _, g := range s.gaps {
 		if g.from <= at && at < g.to {
 			at = g.to
@@ -118,9 +142,10 @@ func segmentNames(dir string) ([]segmentName, error) {
 
 // frame is an entry to be written: its header (length, checksum, marker and time), and its data.
 type frame struct {
-	head [frameHead + markerSize + timeSize]byte
-	data io.WriterTo
-	size int64 // bytes of head and data
+	head  [frameHead + markerSize + timeSize]byte
+	data  io.WriterTo
+	size  int64 // bytes of head and data
+	label any
 }
 
 // newFrame creates a frame. It writes data once, to calculate the length and the checksum.

@@ -22,16 +22,22 @@
 // delivered again after a power failure. Segments are removed after all their entries are delivered.
 // The file named checkpoint is a copy of the position that earlier releases do not write, so it shows whether one of
 // them has run in between. The file named version, beside the queues, has the version of this layout.
+//
+// Somebody can remove or replace any of these files while the store is open. So the store keeps each segment open
+// until it is delivered, and a write succeeds only if its segment is then at the path where the next process looks for
+// it. Repair writes missing files again.
 package spool
 
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"os"
 	"path/filepath"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -44,6 +50,18 @@ type Options struct {
 	// Aside is the suffix of names of queues that are not delivered. Their entries were moved there from other queues,
 	// and wait for somebody to examine them. No limit applies to them. Empty: there are no such queues.
 	Aside string
+
+	// The following functions may be nil. They must not call methods of the store or its queues.
+
+	// Notify gets a sentence for the log when the store has mended something.
+	Notify func(text string)
+	// Lost is called when entries that were accepted can no longer be delivered.
+	Lost func(Loss)
+	// Label returns a small value that identifies an entry in a Loss. It gets what Write was given, or Bytes.
+	Label func(entry io.WriterTo) any
+	// Reclaim is called before Repair changes files, while the directory is locked. The directory may then have entries
+	// of another process, which the store would deliver as its own. An error prevents the repair.
+	Reclaim func() error
 }
 
 // Errors of Write. The entry is normally not stored, but it may be. So nothing that was accepted is lost, but an entry
@@ -53,6 +71,8 @@ var (
 	ErrAge    = errors.New("the oldest entry of the spool has waited too long")
 	ErrClosed = errors.New("the spool is closed")
 	ErrLocked = errors.New("another process has the spool")
+	// ErrDisplaced means that the entry would not be in a file that the next process finds.
+	ErrDisplaced = errors.New("files of the spool were removed or replaced")
 )
 
 const (
@@ -67,13 +87,21 @@ const (
 type Store struct {
 	dir     string
 	options Options
-	lock    *os.File
-	making  sync.Mutex // held while a queue is created, which may take long if the disk hangs; mu is never held during disk access
+	labels  atomic.Int64 // number of labels in all segments
+	closing sync.Mutex   // held during Close
 
-	mu     sync.Mutex
-	queues map[string]*Queue
-	bytes  int64 // size of all segments, and of entries that are being written
-	closed bool
+	// making is held while a queue is created or the store is repaired, which may take long if the disk hangs. It is
+	// taken before the mutexes of a queue.
+	making   sync.Mutex
+	unknown  bool      // the directory may have queues that are not open; guarded by making
+	failedAt time.Time // when the last repair failed; guarded by making
+
+	mu      sync.Mutex // never held during disk access
+	lock    *os.File   // Repair replaces it
+	problem error      // result of the last repair
+	queues  map[string]*Queue
+	bytes   int64 // size of all segments, and of entries that are being written
+	closed  bool
 }
 
 // Open opens and locks the spool in a directory, and creates it if necessary. It returns ErrLocked if another process
@@ -85,21 +113,38 @@ func Open(dir string, options Options) (*Store, error) {
 	if options.Now == nil {
 		options.Now = time.Now
 	}
-	if err := os.MkdirAll(dir, dirMode); err != nil {
-		return nil, fmt.Errorf("spool: %w", err)
+	if options.Notify == nil {
+		options.Notify = func(string) {}
 	}
-	lock, err := lockPath(filepath.Join(dir, lockFile))
+	lock, err := lockDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("spool: %s: %w", dir, err)
+		return nil, fmt.Errorf("spool: %w", err)
 	}
 	s := &Store{dir: dir, options: options, lock: lock, queues: make(map[string]*Queue)}
 	if err := s.load(); err != nil {
-		return nil, errors.Join(fmt.Errorf("spool: %w", err), s.Close())
+		return nil, errors.Join(fmt.Errorf("spool: %w", err), s.closeFiles())
 	}
 	return s, nil
 }
 
-// load opens the existing queues.
+// lockDir creates the directory of a spool if necessary, and locks it.
+func lockDir(dir string) (*os.File, error) {
+	if err := os.MkdirAll(dir, dirMode); err != nil {
+		return nil, err
+	}
+	// The directory and its parent may be new. Errors are ignored, because the directories above need not be readable.
+	parent := filepath.Dir(dir)
+	_ = syncDir(parent)
+	_ = syncDir(filepath.Dir(parent))
+
+	lock, err := lockPath(filepath.Join(dir, lockFile))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", dir, err)
+	}
+	return lock, nil
+}
+
+// load opens the queues in the directory that are not open yet.
 func (s *Store) load() error {
 	if err := checkVersions(s.dir); err != nil {
 		return err
@@ -110,17 +155,26 @@ func (s *Store) load() error {
 		return err
 	}
 	for _, name := range names {
+		if s.queues[name] != nil {
+			continue
+		}
 		q, err := openQueue(s, name)
 		if err != nil {
 			return err
 		}
-		s.queues[name] = q
-		s.bytes += q.size()
-		if err := q.remove(); err != nil {
+		err = q.remove()
+		s.add(q)
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (s *Store) add(q *Queue) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.queues[q.name] = q
 }
 
 // queueNames returns the names of the queues in a directory.
@@ -152,16 +206,19 @@ func (s *Store) Queue(name string) (*Queue, error) {
 	if q, err := s.opened(name); q != nil || err != nil {
 		return q, err
 	}
-	q, err := openQueue(s, name)
-	if err == nil {
-		err = syncDir(s.dir)
+	if s.unknown || !s.Locked() {
+		if err := s.repairForWrite(); err != nil {
+			return nil, err
+		}
+		if q, err := s.opened(name); q != nil || err != nil { // the repair may have found it
+			return q, err
+		}
 	}
+	q, err := openQueue(s, name)
 	if err != nil {
 		return nil, fmt.Errorf("spool: %w", err)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.queues[name] = q
+	s.add(q)
 	return q, nil
 }
 
@@ -235,27 +292,57 @@ func (s *Store) reserve(n int64, bounded bool) error {
 	return nil
 }
 
+// use claims n bytes that are on disk already.
+func (s *Store) use(n int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.bytes += n
+}
+
 func (s *Store) free(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.bytes -= n
 }
 
-// Close waits until everything is written, closes all files, and unlocks the spool. It may be called more than once.
+// Close waits until everything is written, repairs the spool a last time, closes all files, and unlocks the spool.
+// Entries that the next process would not find are reported as lost. Close may be called more than once.
 func (s *Store) Close() error {
+	s.closing.Lock()
+	defer s.closing.Unlock()
+	if !s.setClosed() {
+		return nil
+	}
+	// A queue that is writing may need a repair, so making is not held yet.
+	for _, q := range s.Queues() {
+		q.stopWriting()
+	}
+
+	s.making.Lock()
+	defer s.making.Unlock()
+	if err := s.repair(); err != nil {
+		for _, q := range s.Queues() {
+			q.abandon(err)
+		}
+	}
+	return s.closeFiles()
+}
+
+// setClosed waits for a queue that is being created, and refuses later ones. It reports whether the store was open.
+func (s *Store) setClosed() bool {
 	s.making.Lock()
 	defer s.making.Unlock()
 	s.mu.Lock()
-	if s.closed {
-		s.mu.Unlock()
-		return nil
-	}
+	defer s.mu.Unlock()
+	wasOpen := !s.closed
 	s.closed = true
-	queues := s.queues
-	s.mu.Unlock()
+	return wasOpen
+}
+
+func (s *Store) closeFiles() error {
 	var errs []error
-	for _, q := range queues {
-		errs = append(errs, q.close())
+	for _, q := range s.Queues() {
+		errs = append(errs, q.closeFiles())
 	}
 	return errors.Join(append(errs, s.lock.Close())...) // unlocks the spool
 }

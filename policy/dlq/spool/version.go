@@ -73,7 +73,7 @@ func readLayoutVersion(dir string) (int, error) {
 
 // writeLayoutVersion ignores errors: a missing file means the same, and a spool on a full disk must still be delivered.
 func writeLayoutVersion(dir string) {
-	if version, _ := readLayoutVersion(dir); version != layoutVersion {
+	if version, _ := readLayoutVersion(dir); version < layoutVersion {
 		_ = os.WriteFile(filepath.Join(dir, versionFile), fmt.Appendln(nil, layoutVersion), fileMode)
 	}
 }

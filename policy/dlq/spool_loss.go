@@ -1,0 +1,82 @@
+package dlq
+
+import (
+	"fmt"
+	"io"
+	"unique"
+
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+	"github.com/ackproxy/ackproxy/policy/dlq/spool"
+)
+
+// letterLabel names the record of a dead letter in the spool. It stays in memory, so that the audit log can name the
+// record if the letter is lost.
+type letterLabel struct {
+	report unique.Handle[policy.DeadLetterReport] // without offsets, so that many labels share it
+	offset int64
+}
+
+// labelOf returns the letterLabel of an entry of the spool, or nil if the entry cannot be read.
+func labelOf(entry io.WriterTo) any {
+	var record letter.Record
+	switch entry := entry.(type) {
+	case *letter.Record:
+		record = *entry
+	case spool.Bytes:
+		record, _ = letter.Decode(entry) // after an error, there are no headers
+	}
+	info, ok := letter.Read(record.Headers)
+	if !ok {
+		return nil
+	}
+	report := policy.DeadLetterReport{
+		DeadLetter:  policy.DeadLetter{TopicID: info.TopicID, Partition: info.Partition, Topic: record.Topic, Spooled: true},
+		Group:       info.Group,
+		Member:      info.Member,
+		SourceTopic: info.Topic,
+	}
+	return letterLabel{unique.Make(report), info.Offset}
+}
+
+// reportLoss counts and logs dead letters that are gone from the spool, and names their records to the audit log.
+func (s *store) reportLoss(loss spool.Loss) {
+	s.metrics.spoolLost.Add(float64(loss.Entries))
+	reports := lossReports(loss.Labels)
+	text := fmt.Sprintf("dead letters are lost from the spool: %d in %s: %v. Their Rejects have reached the broker", loss.Entries, loss.File, loss.Cause)
+	if len(reports) > 0 {
+		first := reports[0]
+		text += fmt.Sprintf(". The first is for %s/%d/%d in the group %s", first.SourceTopic, first.Partition, first.First, first.Group)
+	}
+	s.notify(text)
+	for _, r := range reports {
+		s.lost(r)
+	}
+}
+
+// lossReports joins labels with consecutive offsets.
+func lossReports(labels []any) (reports []policy.DeadLetterReport) {
+	var previous letterLabel
+	for _, value := range labels {
+		label := value.(letterLabel)
+		if label.report == previous.report && label.offset == previous.offset+1 {
+			reports[len(reports)-1].Last = label.offset
+		} else {
+			r := label.report.Value()
+			r.First = label.offset
+			r.Last = label.offset
+			r.Lost = true
+			reports = append(reports, r)
+		}
+		previous = label
+	}
+	return reports
+}
+
+// lostFromSpool tells the program about lost dead letters.
+func (p *Policy) lostFromSpool(r policy.DeadLetterReport) {
+	if p.deps.DeadLettered != nil {
+		r.Policy = p.name
+		p.deps.DeadLettered(r)
+	}
+}
