@@ -115,6 +115,9 @@ func openDeadLetters(dst []byte, l *policy.DeadLetter, count int16) []byte {
 	if l.Spooled {
 		state = event.LetterSpooled
 	}
+	if l.Lost {
+		state = event.LetterLost
+	}
 	dst = appendShort(append(dst, `{"policy":`...), l.Policy)
 	dst = appendText(append(dst, `,"topic":`...), l.Topic)
 	dst = appendText(append(dst, `,"state":`...), state)

@@ -10,7 +10,7 @@ import (
 type DeadLetters struct {
 	Policy        string `json:"policy"`
 	Topic         string `json:"topic,omitempty"`
-	State         string `json:"state,omitempty"`   // LetterProduced or LetterSpooled
+	State         string `json:"state,omitempty"`   // LetterProduced, LetterSpooled or LetterLost
 	Payload       string `json:"payload,omitempty"` // PayloadFull, or what the letters have instead
 	PayloadReason string `json:"payload_reason,omitempty"`
 	DeliveryCount int    `json:"delivery_count,omitempty"` // in share.dead_letter only, if it is known
@@ -27,6 +27,7 @@ type Span struct {
 const (
 	LetterProduced = "produced"
 	LetterSpooled  = "spooled"
+	LetterLost     = "lost" // the letters were spooled, and will never reach their topic
 	PayloadFull    = "full"
 )
 
