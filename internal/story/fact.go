@@ -177,6 +177,6 @@ func letterFact(e *Event, offset int64) (fact, bool) {
 }
 
 func (f *fact) setLetter(l *event.DeadLetters) {
-	f.set(hasLetter, l != nil)
+	f.set(hasLetter, l != nil && l.State != event.LetterLost)
 	f.set(lacksPayload, l != nil && l.LacksPayload())
 }

@@ -56,7 +56,7 @@ func (l *lease) apply(f *fact) (late bool) {
 	case kindLapse:
 		l.lapse(f)
 	case kindLetter:
-		if l.state.Waiting() && !l.is(hasLetter) && f.count == l.count { // a policy knew that this delivery was the last
+		if l.state.Waiting() && f.is(hasLetter) && !l.is(hasLetter) && f.count == l.count { // a policy knew that this delivery was the last
 			l.flags |= atLimit
 		}
 	default:

@@ -28,7 +28,7 @@ func (r *replay) run(facts []*fact, visit func(f *fact, l *lease, late bool)) {
 		if l == nil {
 			continue
 		}
-		if f.is(hasLetter) {
+		if f.is(hasLetter) || f.kind == kindLetter { // the latter may say that the letter is lost
 			r.letter = f
 		}
 		if late := l.apply(f); visit != nil {

@@ -91,6 +91,8 @@ func aboutLetter(s *story.Story) string {
 	switch {
 	case s.State == story.DeadLettered:
 		return " ackproxy has kept a dead letter" + withoutPayload(s.Letter) + "."
+	case s.Letter != nil && s.Letter.State == event.LetterLost:
+		return " Its dead letter was lost from the spool, so only the source topic has the record."
 	case s.Letter != nil:
 		return " A dead letter was written nonetheless" + withoutPayload(s.Letter) + "."
 	case s.State != story.Rejected && s.State != story.Archived:

@@ -81,7 +81,9 @@ func (w *eventWriter) deadLetters(e *story.Event, t *told) {
 		if l.State == event.LetterSpooled {
 			text += " spooled"
 		}
-		if l.LacksPayload() {
+		if l.State == event.LetterLost {
+			t.rest = slices.Insert(t.rest, 0, remark{term.Alarm, text + " lost"})
+		} else if l.LacksPayload() {
 			t.rest = slices.Insert(t.rest, 0, remark{term.Alarm, text + withoutPayload(l)})
 		} else {
 			t.add(term.Cyan, text)

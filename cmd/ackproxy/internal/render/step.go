@@ -54,6 +54,10 @@ func (t *teller) step(d *story.Delivery, s *story.Step) {
 
 // letter writes where a dead letter went.
 func (t *teller) letter(at time.Time, l *event.DeadLetters) {
+	if l.State == event.LetterLost {
+		t.row(at, term.Alarm, "Policy "+term.Visible(l.Policy)+" lost the dead letter", " from its spool.")
+		return
+	}
 	where := " to "
 	if l.State == event.LetterSpooled {
 		where = " to its spool, for "
