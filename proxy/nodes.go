@@ -30,6 +30,7 @@ type nodes struct {
 	file        string           // the state file; empty: keep in memory only
 	unsaved     atomic.Bool      // a save is scheduled
 	saving      sync.Mutex       // guards file; separate from mu, because the disk may be slow
+	failed      bool             // the last save has failed; guarded by saving
 	generation  atomic.Uint64    // grows each time an address is learnt
 }
 

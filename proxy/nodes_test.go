@@ -106,7 +106,7 @@ func TestUnusableState(t *testing.T) {
 			t.Errorf("%s: %v", dir, err)
 		}
 	}
-	for _, text := range []string{"", "{", "[]", "nodes", `{"version":0}`, `{"version":1,"nodes":{"x":"a:1"}}`, `{"version":1,"nodes":{"-1":"a:1"}}`,
+	for _, text := range []string{"{]", "[", "[]", "nodes", `{"version":0}`, `{"version":1,"nodes":{"x":"a:1"}}`, `{"version":1,"nodes":{"-1":"a:1"}}`,
 		`{"version":1,"nodes":{"1":"no port"}}`, `{"version":1,"nodes":{"1":7}}`} {
 		dir := t.TempDir()
 		os.WriteFile(filepath.Join(dir, "nodes.json"), []byte(text), 0o600)
@@ -313,7 +313,7 @@ func TestNodeMoves(t *testing.T) {
 	}
 }
 
-// If the state directory disappears, the proxy logs it and continues to rewrite answers.
+// If the state directory disappears and cannot be created again, the proxy logs it and continues to rewrite answers.
 func TestStateLost(t *testing.T) {
 	log := new(heard)
 	dir := t.TempDir()
@@ -323,6 +323,7 @@ func TestStateLost(t *testing.T) {
 	}
 	defer s.Shutdown(context.Background())
 	os.RemoveAll(filepath.Join(dir, "state"))
+	os.WriteFile(filepath.Join(dir, "state"), nil, 0o600)
 	for range 3 {
 		if _, port, ok := s.advertise(4, "kafka-4.example", 9092); !ok || port != s.node(4).told.Port {
 			t.Error("the node is not mapped")

@@ -154,6 +154,7 @@ func (s *Server) Serve(ctx context.Context) error {
 	}
 	s.work.Go(func() { s.probe(list) })
 	s.work.Go(s.sweep)
+	s.work.Go(s.watchState)
 	s.mu.Unlock()
 	select {
 	case <-ctx.Done():

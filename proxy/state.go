@@ -1,23 +1,34 @@
 package proxy
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/files"
 )
 
 // createTemp is os.CreateTemp. A test replaces it to simulate a full disk.
 var createTemp = os.CreateTemp
 
-const stateVersion = 1
+const (
+	stateVersion = 1
+	newerState   = "the state file was written by a newer ackproxy: it stays untouched, and broker addresses are kept in memory only"
+)
 
-var errNewerState = errors.New("the state file is newer than this program")
+var (
+	errNewerState = errors.New("the state file is newer than this program")
+	errTornState  = errors.New("it is empty, cut or zeroed, as after a power cut")
+)
 
 // stateFile is the content of nodes.json.
 type stateFile struct {
@@ -45,16 +56,21 @@ func loadNodes(cfg *Config) (*nodes, error) {
 	default:
 		saved, err := readState(text)
 		if errors.Is(err, errNewerState) {
-			cfg.Log.Warn().Str("path", n.file).Msg("the state file was written by a newer ackproxy: it stays untouched, and broker addresses are kept in memory only")
+			cfg.Log.Warn().Str("path", n.file).Msg(newerState)
 			n.file = ""
 			return n, nil
-		} else if err != nil {
+		}
+		if errors.Is(err, errTornState) { // it has nothing that answers of brokers will not tell again
+			cfg.Log.Warn().Str("path", n.file).Err(err).Msg("the state file is damaged, and is written anew: brokers are unknown until an answer names them")
+			break
+		}
+		if err != nil {
 			return nil, fmt.Errorf("state.dir: %s is damaged, or is not a state file of ackproxy (remove it to start without known addresses): %w", n.file, err)
 		}
 		n.restore(saved, cfg)
 	}
 	switch err := n.save(); {
-	case errors.Is(err, syscall.ENOSPC): // not fatal: the proxy has to start to empty the spool that may fill this disk
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT): // not fatal: the proxy has to start to empty the spool that may fill this disk
 		cfg.Log.Error().Err(err).Msg("cannot write the state file, because the disk of state.dir is full: after a restart, new brokers are unknown until an answer names them")
 	case err != nil:
 		return nil, fmt.Errorf("state.dir: %w", err)
@@ -83,6 +99,8 @@ func readState(text []byte) (*stateFile, error) {
 	switch {
 	case s.Version > stateVersion:
 		return nil, errNewerState
+	case err != nil && isTorn(text):
+		return nil, errTornState
 	case err != nil:
 		return nil, err
 	case s.Version != stateVersion:
@@ -99,6 +117,27 @@ func readState(text []byte) (*stateFile, error) {
 	return &s, nil
 }
 
+// isTorn reports whether a text is the beginning of a JSON object, followed by nothing or by zero bytes.
+func isTorn(text []byte) bool {
+	written, _, _ := bytes.Cut(text, []byte{0})
+	if len(written) == 0 {
+		return true
+	}
+	err := json.NewDecoder(bytes.NewReader(written)).Decode(new(json.RawMessage))
+	return written[0] == '{' && (errors.Is(err, io.ErrUnexpectedEOF) || err == nil && len(written) < len(text))
+}
+
+// encode returns what the state file should contain.
+func (n *nodes) encode() ([]byte, error) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	state := stateFile{Version: stateVersion, Nodes: n.learnt, ClusterID: n.cluster}
+	if !n.unconfirmed {
+		state.Upstream = n.bootstrap
+	}
+	return json.Marshal(state)
+}
+
 // save replaces the state file in one step. Lookups do not wait for it.
 func (n *nodes) save() error {
 	if n.file == "" {
@@ -107,14 +146,21 @@ func (n *nodes) save() error {
 	n.saving.Lock()
 	defer n.saving.Unlock()
 	n.unsaved.Store(false) // addresses learnt after this point may miss this save, and schedule a new one
-	n.mu.RLock()
-	state := stateFile{Version: stateVersion, Nodes: n.learnt, ClusterID: n.cluster}
-	if !n.unconfirmed {
-		state.Upstream = n.bootstrap
+	err := n.write()
+	n.failed = err != nil
+	return err
+}
+
+// write implements save. The caller holds saving.
+func (n *nodes) write() error {
+	if _, err := n.read(); errors.Is(err, errNewerState) {
+		return nil // watchState reports it
 	}
-	text, err := json.Marshal(state)
-	n.mu.RUnlock()
+	text, err := n.encode()
 	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(n.file), 0o750); err != nil {
 		return err
 	}
 	tmp, err := createTemp(filepath.Dir(n.file), "nodes-*.tmp")
@@ -127,4 +173,51 @@ func (n *nodes) save() error {
 		return err
 	}
 	return os.Rename(tmp.Name(), n.file)
+}
+
+func (n *nodes) read() (*stateFile, error) {
+	text, err := files.Read(n.file)
+	if err != nil {
+		return nil, err
+	}
+	return readState(text)
+}
+
+// watchState keeps the state file valid until the server stops. It logs each finding once, until another one follows.
+func (s *Server) watchState() {
+	previous := ""
+	for s.nodes.file != "" && s.ctx.Err() == nil {
+		s.sleep(time.Second)
+		finding, err := s.nodes.mend()
+		if finding != "" && finding != previous {
+			s.log.Warn().Str("path", s.nodes.file).Err(err).Msg(finding)
+		}
+		previous = finding
+	}
+}
+
+// mend writes the state file again if it is gone or damaged, or if the last save has failed. It returns what it has
+// found, in words for the log. A valid file of another process stays, or the two would replace it in turn.
+func (n *nodes) mend() (finding string, err error) {
+	n.saving.Lock()
+	defer n.saving.Unlock()
+	saved, err := n.read()
+	switch {
+	case errors.Is(err, errNewerState):
+		return newerState, nil
+	case err != nil && !n.failed:
+		finding = "the state file was removed or damaged, and is written again"
+	case n.failed:
+		finding = "the state file can be written again"
+	case len(saved.Upstream) > 0 && !slices.ContainsFunc(saved.Upstream, n.isBootstrap):
+		return "the state file was replaced by an ackproxy with other bootstrap brokers: give each ackproxy its own state.dir", nil
+	default:
+		return "", nil
+	}
+	err = n.write()
+	n.failed = err != nil
+	if err != nil {
+		return "cannot write the state file: after a restart, brokers are unknown until an answer names them", err
+	}
+	return finding, nil
 }
