@@ -283,3 +283,15 @@ func TestPluginDiesWithTheHost(t *testing.T) {
 	cmd.Wait()
 	eventually(t, "the plugin is gone", func() bool { return gone(pid) })
 }
+
+// A cleanup of /tmp removes the directory of the sockets. The plugin can still be started again.
+func TestRestartWithoutSocketDirectory(t *testing.T) {
+	p := start(t, spec(t, "sdk", nil))
+	if err := os.RemoveAll(p.sockets.dir); err != nil {
+		t.Fatal(err)
+	}
+	kills(t, p, 1)
+	if v, err := decide(p, "g", 10*time.Second); err != nil || len(v.Edits) != 1 {
+		t.Errorf("%+v, %v", v, err)
+	}
+}

@@ -83,6 +83,14 @@ func (p *Plugin) newSession() (*session, error) {
 	if err != nil {
 		return nil, err
 	}
+	sockets, err := p.sockets.renew()
+	if err != nil {
+		return nil, fmt.Errorf("the directory for its socket: %w", err)
+	}
+	if sockets != p.sockets {
+		p.log.Warn().Str("before", p.sockets.dir).Str("now", sockets.dir).Msg("the directory for the plugin's socket was removed, and there is a new one")
+		p.sockets = sockets
+	}
 	s := &session{ended: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	out := newOutput(p.log)

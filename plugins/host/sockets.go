@@ -36,6 +36,25 @@ func newSockets(dir string) (*sockets, error) {
 	return &sockets{dir: made, lock: lock}, nil
 }
 
+// renew returns s, or a new directory if s is gone, as after a cleanup of /tmp. It never creates the old name again,
+// because another user may have taken it.
+func (s *sockets) renew() (*sockets, error) {
+	locked, err := s.lock.Stat()
+	if err != nil {
+		return nil, err
+	}
+	named, err := os.Lstat(s.dir)
+	if err == nil && os.SameFile(locked, named) {
+		return s, nil
+	}
+	fresh, err := newSockets(filepath.Dir(s.dir))
+	if err != nil {
+		return nil, err
+	}
+	s.lock.Close()
+	return fresh, nil
+}
+
 // remove may be called twice.
 func (s *sockets) remove() error {
 	err := os.RemoveAll(s.dir)
