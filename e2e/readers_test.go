@@ -133,12 +133,7 @@ func explainUndelivered(f *dlqFixture) {
 	_, err := stuck.Acknowledge(attack.Ack{First: 1, Last: 99, Types: []int8{policy.Accept}})
 	f.must(err)
 
-	late := f.join("late", "share.auto.offset.reset=latest")
-	until(f.T, time.Minute, "the start offset of the late group", func() bool {
-		late.Fetch(within(f.T, time.Second), 1, 1) // it gets nothing
-		starts, _, err := f.cluster.ShareOffsets(f.ctx, late.Group, f.topic, 1)
-		return err == nil && starts[0] == 150
-	})
+	late := f.join("late", "share.auto.offset.reset=latest") // it has the partition, but nothing to acknowledge
 
 	gone := group(f.T, f.cluster, "gone", nil) // it reads from the broker, and leaves
 	cl, err := f.cluster.NewClient(kgo.ShareGroup(gone), kgo.ConsumeTopics(f.topic), kgo.ShareMaxRecords(1), kgo.ShareMaxRecordsStrict())
@@ -151,12 +146,19 @@ func explainUndelivered(f *dlqFixture) {
 	for _, log := range []string{from, " " + f.proxy.Audit + " --upstream " + f.cluster.Bootstrap()} {
 		out := f.eventually("ackproxy explain "+f.topic+" --key-hex 000000000000008c"+log, "(hex 000000000000008c)",
 			done.Group+": accepted", stuck.Group+": not delivered yet, it waits behind a blocked offset",
-			late.Group+": no delivery in the log, and the group has passed it", gone+": not delivered yet, no member reads the partition")
+			late.Group+": no delivery in the log, and the group has settled nothing", "share.auto.offset.reset=latest", gone+": not delivered yet, no member reads the partition")
 		f.eventually(suggestedLine.FindStringSubmatch(out)[1], "/0/0 in group "+stuck.Group+": a member holds it")
 	}
 	f.eventually("ackproxy explain "+f.topic+"/0/150"+from, "there is no such offset")
 	f.eventually("ackproxy explain "+f.topic+"/1/0"+from, "The last partition of the topic is 0")
-	f.eventually("ackproxy explain "+f.topic+"/0/140 --group nobody"+from, "the group does not read the partition")
+	f.eventually("ackproxy explain "+f.topic+"/0/140 --group nobody"+from, "No member has the partition")
+
+	until(f.T, time.Minute, "a record for the late group", func() bool {
+		f.produce(&kgo.Record{})
+		_, err := late.Fetch(within(f.T, 2*time.Second), 1, 1)
+		return err == nil
+	})
+	f.eventually("ackproxy explain "+f.topic+"/0/140 --group "+late.Group+from, "the group has passed it", "share.auto.offset.reset=latest")
 }
 
 // The offsets have: a record, an aborted one, its marker, and one of an open transaction.

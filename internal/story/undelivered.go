@@ -16,7 +16,7 @@ const (
 	Aborted         Reason = "aborted"          // its transaction was aborted, and the group reads only committed records
 	OpenTransaction Reason = "open_transaction" // the group reads only committed records, and a transaction is open at or before it
 	NoGroup         Reason = "no_group"         // no share group is known to read the partition
-	NotStarted      Reason = "not_started"      // the group has never fetched from the partition
+	NotStarted      Reason = "not_started"      // the group has settled nothing in the partition
 	NoMembers       Reason = "no_members"       // the partition is assigned to no member of the group
 	Blocked         Reason = "blocked"          // an older, unsettled record keeps the group from going on
 	NotReached      Reason = "not_reached"      // the group has not come this far
@@ -44,11 +44,12 @@ type SourcePartition struct {
 
 // SourceGroup is what the brokers say about a group in the partition of a record.
 type SourceGroup struct {
-	Started bool   // it has a start offset
+	// Started says that it has a start offset. A broker stores that only with the first acknowledgement.
+	Started bool
 	Start   int64  // all offsets before it are settled; the stored value can be behind
 	Lag     *int64 // nil: not known
-	// Unassigned says that no member has the partition. It is false if that is not known.
-	Unassigned bool
+	// These say whether a member has the partition. Both are false if that is not known.
+	Assigned, Unassigned bool
 
 	// These are the group's settings, or zero if they cannot be read.
 	Window        int64 // share.partition.max.record.locks
@@ -90,14 +91,15 @@ func (u *Undelivered) Reason() Reason {
 			return NoGroup
 		}
 	}
+	started := group.Started || u.Progress.Started()
 	switch {
 	case u.passed():
 		return Passed
-	case group.Unassigned && group.Started:
+	case group.Unassigned && started:
 		return NoMembers
 	case u.blocked():
 		return Blocked
-	case group.Started || u.Progress.Started() && u.Group == nil:
+	case started:
 		return NotReached
 	case u.Group != nil:
 		return NotStarted

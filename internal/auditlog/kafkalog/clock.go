@@ -53,34 +53,33 @@ func (c *brokerClock) firstSeen(end heartbeatsEnd, moment time.Time) time.Time {
 	return c.seenSince
 }
 
-// brokerTime returns the brokers' time when the search began. If no proxy is alive, the true time may be later. It waits
-// up to SilentAfter.
-func (s *search) brokerTime(ctx context.Context) (now time.Time, alive bool, err error) {
+// brokerTime returns the brokers' time when an index was described. described is that moment by the asker's clock, and
+// newest is the time of the last heartbeat. If no proxy is alive, the true time may be later. It waits up to SilentAfter.
+func (t *Topic) brokerTime(ctx context.Context, index *snapshot, described, newest time.Time) (now time.Time, alive bool, err error) {
 	const pollEvery = 200 * time.Millisecond
-	clock := &s.topic.clock
-	if clock.confirms(s.newest, s.began) {
-		return s.newest, true, nil
+	if t.clock.confirms(newest, described) {
+		return newest, true, nil
 	}
-	p := audittopic.HeartbeatPartition(s.index.partitions())
-	end := s.index.end[p]
-	since := clock.firstSeen(heartbeatsEnd{s.index.id, end}, s.began)
+	p := audittopic.HeartbeatPartition(index.partitions())
+	end := index.end[p]
+	since := t.clock.firstSeen(heartbeatsEnd{index.id, end}, described)
 	for {
 		waited := time.Since(since)
-		current := *s.index
-		current.end, err = s.topic.offsets(ctx, s.index, latest)
+		current := *index
+		current.end, err = t.offsets(ctx, index, latest)
 		if err != nil {
 			return now, false, err
 		}
-		next, err := s.topic.cursor(&current, p, end, end+1).peek(ctx)
+		next, err := t.cursor(&current, p, end, end+1).peek(ctx)
 		if err != nil {
 			return now, false, err
 		}
 		if next != nil {
-			clock.set(next.Timestamp)
+			t.clock.set(next.Timestamp)
 			return next.Timestamp, true, nil
 		}
 		if waited > audittopic.SilentAfter {
-			return s.newest.Add(waited), false, nil
+			return newest.Add(waited), false, nil
 		}
 		if err := kafkaread.Sleep(ctx, pollEvery); err != nil {
 			return now, false, err

@@ -189,7 +189,7 @@ func (s *search) completeSince(ctx context.Context, partition int32) (time.Time,
 	if ms <= 0 || limits["retention.bytes"] != "-1" || since.UnixMilli() <= s.newest.UnixMilli()-ms {
 		return since, nil
 	}
-	now, alive, err := s.brokerTime(ctx)
+	now, alive, err := s.topic.brokerTime(ctx, s.index, s.began, s.newest)
 	if alive {
 		since = time.UnixMilli(max(min(since.UnixMilli(), now.UnixMilli()-ms), 1))
 	}

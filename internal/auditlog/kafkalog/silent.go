@@ -237,7 +237,7 @@ func (f *Found) ConfirmSilent(ctx context.Context) error {
 	if s.index == nil || !slices.ContainsFunc(slices.Collect(maps.Values(s.streams)), seemsAlive) {
 		return nil
 	}
-	now, _, err := s.brokerTime(ctx)
+	now, _, err := s.topic.brokerTime(ctx, s.index, s.began, s.newest)
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ var reasonHeadlines = map[story.Reason]string{
 	story.Aborted:         "not delivered, its transaction was aborted",
 	story.OpenTransaction: "not delivered yet, it waits for an open transaction",
 	story.NoGroup:         "not delivered, no share group is known to read the partition",
-	story.NotStarted:      "not delivered, the group does not read the partition",
+	story.NotStarted:      "no delivery in the log, and the group has settled nothing in the partition",
 	story.NoMembers:       "not delivered yet, no member reads the partition",
 	story.Blocked:         "not delivered yet, it waits behind a blocked offset",
 	story.NotReached:      "no delivery yet, the group has not come this far",
@@ -113,7 +113,13 @@ func whyUndelivered(u *story.Undelivered) []string {
 	case story.NoGroup:
 		return []string{"The record is in the topic. Neither the log nor the brokers name a group for its partition. The brokers show only the groups that you may describe."}
 	case story.NotStarted:
-		return append([]string{"The record is in the topic, but the group has no start offset for its partition: no member has fetched from it."}, startOfNewGroup(u)...)
+		text := "The record is in the topic, but the group has no start offset for its partition."
+		if u.Group.Assigned {
+			text += " A member has the partition."
+		} else if u.Group.Unassigned {
+			text += " No member has the partition."
+		}
+		return append([]string{text}, startOfNewGroup(u)...)
 	case story.NoMembers:
 		return append(position(u), "The record stays in the topic until a member of the group subscribes to it.")
 	case story.Blocked:

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/auditlog"
@@ -30,14 +32,8 @@ type source struct {
 	listed    bool
 	positions map[string][]sharelag.Partition // by group; missing: not asked yet
 	failed    map[string]bool                 // groups whose positions are not known
-	details   map[string]*groupDetails
-}
-
-// groupDetails is what holds for a group in all partitions.
-type groupDetails struct {
-	settings  map[string]string // nil: the user may not read them
-	described bool
-	assigned  []int32 // partitions of the topic
+	assigned  map[string][]int32              // the topic's partitions that members have, by group; missing: not known
+	settings  map[string]map[string]string    // by group; nil: the user may not read them
 }
 
 func openSource(ctx context.Context, client *kafkaread.Client, name string, warn auditlog.Warn) (*source, error) {
@@ -46,10 +42,10 @@ func openSource(ctx context.Context, client *kafkaread.Client, name string, warn
 		return nil, audittopic.Explain(err, "Read", name)
 	}
 	return &source{client: client, topic: topic, id: audittopic.ID(topic.ID), warn: warn,
-		positions: map[string][]sharelag.Partition{}, failed: map[string]bool{}, details: map[string]*groupDetails{}}, nil
+		positions: map[string][]sharelag.Partition{}, failed: map[string]bool{}, assigned: map[string][]int32{}, settings: map[string]map[string]string{}}, nil
 }
 
-// groupsOf returns the groups that have a start offset in a partition, out of some or all. It leaves out known ones.
+// groupsOf returns the groups that have a start offset or a member in a partition, out of some or all. It leaves out known ones.
 func (s *source) groupsOf(ctx context.Context, partition int32, only string, known []string) (groups []string) {
 	candidates := []string{only}
 	if only == "" {
@@ -57,7 +53,9 @@ func (s *source) groupsOf(ctx context.Context, partition int32, only string, kno
 	}
 	candidates = slices.DeleteFunc(slices.Clone(candidates), func(group string) bool { return slices.Contains(known, group) })
 	s.readPositions(ctx, candidates)
-	return slices.DeleteFunc(candidates, func(group string) bool { return s.position(group, partition) == nil })
+	return slices.DeleteFunc(candidates, func(group string) bool {
+		return s.position(group, partition) == nil && !slices.Contains(s.assigned[group], partition)
+	})
 }
 
 func (s *source) allGroups(ctx context.Context) []string {
@@ -77,6 +75,10 @@ func (s *source) readPositions(ctx context.Context, groups []string) {
 		_, asked := s.positions[group]
 		return asked
 	})
+	if len(groups) == 0 {
+		return
+	}
+	s.readAssignments(ctx, groups)
 	partitions, err := sharelag.Read(ctx, s.client.Client, groups...)
 	if err != nil {
 		s.warn("the brokers do not tell where each group is: " + err.Error())
@@ -108,13 +110,19 @@ func (s *source) group(ctx context.Context, name string, partition int32) *story
 	if position == nil && s.failed[name] {
 		return nil
 	}
-	details := s.detailsOf(ctx, name)
-	g := &story.SourceGroup{
-		Unassigned:    details.described && !slices.Contains(details.assigned, partition),
-		ReadCommitted: strings.EqualFold(details.settings["share.isolation.level"], "read_committed"),
-		OffsetReset:   details.settings["share.auto.offset.reset"],
+	settings, asked := s.settings[name]
+	if !asked {
+		settings, _ = kafkaclient.Configs(ctx, s.client, kmsg.ConfigResourceTypeGroupConfig, name) // they only improve the answer
+		s.settings[name] = settings
 	}
-	g.Window, _ = strconv.ParseInt(details.settings["share.partition.max.record.locks"], 10, 64) // 0: not known
+	assigned, described := s.assigned[name]
+	g := &story.SourceGroup{
+		Assigned:      slices.Contains(assigned, partition),
+		Unassigned:    described && !slices.Contains(assigned, partition),
+		ReadCommitted: strings.EqualFold(settings["share.isolation.level"], "read_committed"),
+		OffsetReset:   settings["share.auto.offset.reset"],
+	}
+	g.Window, _ = strconv.ParseInt(settings["share.partition.max.record.locks"], 10, 64) // 0: not known
 	if position != nil {
 		g.Started = true
 		g.Start = position.Start
@@ -123,24 +131,14 @@ func (s *source) group(ctx context.Context, name string, partition int32) *story
 	return g
 }
 
-// detailsOf asks for what only improves an answer, so it ignores errors.
-func (s *source) detailsOf(ctx context.Context, group string) *groupDetails {
-	if known := s.details[group]; known != nil {
-		return known
+// readAssignments ignores errors, because the request for the positions needs the same permission and reports them.
+func (s *source) readAssignments(ctx context.Context, groups []string) {
+	described, _ := kadm.NewClient(s.client.Client).DescribeShareGroups(ctx, groups...)
+	for name, group := range described {
+		if group.Err == nil || errors.Is(group.Err, kerr.GroupIDNotFound) {
+			s.assigned[name] = slices.Collect(maps.Keys(group.AssignedPartitions()[s.topic.Name]))
+		}
 	}
-	d := &groupDetails{}
-	s.details[group] = d
-	d.settings, _ = kafkaclient.Configs(ctx, s.client, kmsg.ConfigResourceTypeGroupConfig, group)
-	all, err := kadm.NewClient(s.client.Client).DescribeShareGroups(ctx, group)
-	described, ok := all[group]
-	if err != nil || !ok || described.Err != nil {
-		return d
-	}
-	d.described = true
-	for partition := range described.AssignedPartitions()[s.topic.Name] {
-		d.assigned = append(d.assigned, partition)
-	}
-	return d
 }
 
 // partition returns the state of a record's partition, and what it has at the offset.
