@@ -30,14 +30,16 @@ func BenchmarkRedrive(b *testing.B) {
 	for _, one := range []struct {
 		letters int
 		cleanup string
-	}{{100_000, "delete"}, {1_000_000, "delete"}, {1_000_000, "compact"}} {
-		b.Run(fmt.Sprint(one.cleanup, "-", one.letters), func(b *testing.B) {
+		batch   int
+	}{{100_000, "delete", 1}, {100_000, "delete", 10}, {100_000, "delete", 1000}, {1_000_000, "delete", 1000}, {1_000_000, "compact", 1000}} {
+		name := fmt.Sprint(one.cleanup, "-", one.letters, "-batch-", one.batch)
+		b.Run(name, func(b *testing.B) {
 			for i := 0; b.Loop(); i++ {
 				b.StopTimer()
-				topic := fmt.Sprint(one.cleanup, "-", one.letters, "-", i)
+				topic := fmt.Sprint(name, "-", i)
 				writeLetters(b, c, topic, one.cleanup, one.letters)
 				b.StartTimer()
-				cmd := exec.CommandContext(b.Context(), program, "dlq", "redrive", "--bootstrap", c.Bootstrap(), "--topic", "dlq."+topic)
+				cmd := exec.CommandContext(b.Context(), program, "dlq", "redrive", "--bootstrap", c.Bootstrap(), "--topic", "dlq."+topic, "--batch-records", fmt.Sprint(one.batch))
 				out, peak, err := runWithPeak(cmd)
 				if err != nil || !strings.Contains(out, fmt.Sprintf(" %d redriven", one.letters)) {
 					b.Fatalf("%v\n%.2000s", err, out)

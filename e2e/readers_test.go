@@ -29,6 +29,7 @@ func TestReaders(t *testing.T) {
 	}
 	c := clusterOf(t, kafka.Options{Version: kafka.Versions[0], Nodes: 1, Patience: time.Minute, Cold: true})
 	dlqCases(t, c, map[string]func(*dlqFixture){"first-group": redriveWithoutCoordinator})
+	noError(t, c.WarmUp(t.Context()))
 	dlqCases(t, c, map[string]func(*dlqFixture){
 		"undelivered":  explainUndelivered,
 		"transactions": explainTransactions,
@@ -147,7 +148,7 @@ func explainUndelivered(f *dlqFixture) {
 		out := f.eventually("ackproxy explain "+f.topic+" --key-hex 000000000000008c"+log, "(hex 000000000000008c)",
 			done.Group+": accepted", stuck.Group+": not delivered yet, it waits behind a blocked offset",
 			late.Group+": no delivery in the log, and the group has settled nothing", "share.auto.offset.reset=latest", gone+": not delivered yet, no member reads the partition")
-		f.eventually(suggestedLine.FindStringSubmatch(out)[1], "/0/0 in group "+stuck.Group+": a member holds it")
+		f.eventually(suggestedLine.FindStringSubmatch(out)[1], "/0/0 in group "+stuck.Group+": ", "Delivery 1")
 	}
 	f.eventually("ackproxy explain "+f.topic+"/0/150"+from, "there is no such offset")
 	f.eventually("ackproxy explain "+f.topic+"/1/0"+from, "The last partition of the topic is 0")

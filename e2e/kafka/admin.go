@@ -68,8 +68,8 @@ func (n *Node) lists(ctx context.Context, brokers int) bool {
 	return err == nil && len(r.Brokers) == brokers
 }
 
-// warmUp lets a share group consume one record.
-func (c *Cluster) warmUp(ctx context.Context) error {
+// WarmUp lets a share group consume one record.
+func (c *Cluster) WarmUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	if _, err := c.CreateTopic(ctx, "warm-up", 1); err != nil {

@@ -47,7 +47,7 @@ type Options struct {
 	// Host is an address of this machine. If it is set, RELAYED listens and is advertised there, and needs no relay:
 	// this is for clients in other network namespaces.
 	Host string
-	// Cold leaves out the share group that Boot runs first, so that the brokers have no coordinator yet.
+	// Cold makes Boot leave out WarmUp, so that the brokers have no coordinator yet.
 	Cold bool
 }
 
@@ -108,7 +108,7 @@ func (c *Cluster) boot(ctx context.Context, jars string) error {
 	if c.Cold {
 		return nil
 	}
-	return c.warmUp(ctx)
+	return c.WarmUp(ctx)
 }
 
 // layOut chooses ports and writes the configuration of every node.

@@ -48,7 +48,7 @@ func (x *inquiry) printText(ctx context.Context, answers []*answer) error {
 	for _, a := range answers {
 		if a.key != nil {
 			paragraph()
-			fmt.Fprintf(out, "Found %s, from %s, with %s.\n", term.Visible(a.Record.String()), a.timestamp.Local().Format(time.DateTime), a.key)
+			fmt.Fprintf(out, "Found %s, written at %s, with %s.\n", term.Visible(a.Record.String()), a.timestamp.Local().Format(time.DateTime), a.key)
 		}
 		for _, s := range a.stories {
 			paragraph()
