@@ -121,6 +121,12 @@ func benchExplain(b *testing.B, f *simulatedFleet, from string) {
 		fmt.Sscanf(string(out[strings.LastIndex(string(out), "used "):]), "used %f %f %f", &kib, &user, &system)
 		read, peak, cpu = max(read, float64(topic.BytesRead.Swap(0))), max(peak, kib), max(cpu, user+system)
 	}
+	// A record without a delivery also needs the group's latest lines, and the last heartbeats of proxies that are silent.
+	p := &f.proxies[0]
+	found, err := topic.Find(b.Context(), auditlog.Record{Topic: p.Topic, Partition: p.Partition, Offset: f.offset + 1})
+	noError(b, err)
+	noError(b, found.ConfirmSilent(b.Context()), found.Neighbours(b.Context(), []string{p.Group}, func([]byte) {}))
+	b.ReportMetric(float64(topic.BytesRead.Load())/1e6, "undelivered-read-MB")
 	b.ReportMetric(read/1e6, "read-MB")
 	b.ReportMetric(peak/1024, "peak-MiB")
 	b.ReportMetric(cpu, "cpu-s")

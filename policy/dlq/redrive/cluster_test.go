@@ -2,6 +2,7 @@ package redrive
 
 import (
 	"encoding/binary"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -78,7 +79,10 @@ func TestTopicsChangeDuringARun(t *testing.T) {
 			_, err := kadm.NewClient(cl).CreatePartitions(t.Context(), 2, "orders", "dlq.orders")
 			return err
 		}, 30},
-		"dead letters expire":    {func(_ *testing.T, k *kfake.Cluster, _ *kgo.Client) error { return k.DeleteRecords("dlq.orders", 1, 10) }, 20},
+		"dead letters expire": {func(_ *testing.T, k *kfake.Cluster, _ *kgo.Client) error { return k.DeleteRecords("dlq.orders", 1, 10) }, 20},
+		"the target is created again": {func(_ *testing.T, k *kfake.Cluster, _ *kgo.Client) error {
+			return errors.Join(k.DeleteTopic("orders"), k.CreateTopic("orders", 1, nil))
+		}, 30},
 		"the history is deleted": {func(_ *testing.T, k *kfake.Cluster, _ *kgo.Client) error { return k.DeleteTopic(HistoryTopic) }, 30},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
 )
 
 // target is a topic that records return to.
@@ -54,6 +55,18 @@ func (r *run) target(ctx context.Context, name string) (*target, error) {
 	}
 	r.targets[name] = t
 	return t, nil
+}
+
+// deletedTarget returns an error if a target of a selection was deleted after it was looked up. The errors of the producer
+// do not tell if another topic has its name now.
+func (r *run) deletedTarget(ctx context.Context, sel *selection) error {
+	for name := range sel.counts.To {
+		now, err := r.client.Describe(ctx, name)
+		if IsTopicMissing(err) || err == nil && codec.UUID(now.ID).String() != r.targets[name].id {
+			return fmt.Errorf("topic %s: %w", name, kafkaread.ErrTopicDeleted)
+		}
+	}
+	return nil
 }
 
 // partition returns the partition that a record returns to.

@@ -1,6 +1,7 @@
 package redrive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,7 +77,7 @@ func (r *run) transaction(ctx context.Context, s *kgo.GroupTransactSession, posi
 		r.narrow(read, err)
 		return nil
 	case err != nil:
-		return fmt.Errorf("produce: %w", err)
+		return fmt.Errorf("produce: %w", cmp.Or(r.deletedTarget(ctx, sel), err))
 	case endErr != nil:
 		return fmt.Errorf("commit: %w", endErr)
 	}

@@ -41,6 +41,9 @@ func TestLastThatMatch(t *testing.T) {
 		}
 		time.Sleep(2 * time.Millisecond) // partitions are merged by the millisecond
 	}
+	if err := producer.Heartbeat(t.Context(), true); err != nil {
+		t.Fatal(err)
+	}
 	for _, input := range []string{"--from=kafka://" + broker + "/audit", clitest.ConfigFile(t, string(log))} {
 		for args, want := range map[string][]string{
 			"-n 1000":                      rejects,
