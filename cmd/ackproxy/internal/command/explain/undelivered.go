@@ -97,7 +97,7 @@ func (x *inquiry) addUndelivered(ctx context.Context, a *answer, u *story.Undeli
 
 // oldestUnsettled returns the story of the record that the group is waiting for, or nil.
 func (x *inquiry) oldestUnsettled(ctx context.Context, a *answer, u *story.Undelivered) (*story.Story, error) {
-	const maxSearches = 3
+	const maxSearches = 2 // each reads a few MB
 	from := cmp.Or(u.Group, &story.SourceGroup{}).Start
 	if x.topic == nil {
 		return u.Progress.Oldest(from, *a.log), nil
