@@ -163,7 +163,7 @@ func (x *inquiry) conclude(answers []*answer) (err error) {
 		switch {
 		case len(a.stories) > 0:
 			delivered = true
-		case len(a.undelivered) > 0:
+		case len(a.undelivered) > 0 && len(a.log.Streams) > 0: // otherwise the user should hear that the log is empty
 			err = errors.Join(err, fmt.Errorf("the log has no delivery of %s", term.Visible(a.Record.String())))
 		default:
 			err = errors.Join(err, cmp.Or(a.err, fmt.Errorf("%w about %s: the log has only another topic of this name", render.ErrNothingKnown, a.Record)))
