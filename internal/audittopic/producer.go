@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -20,6 +21,11 @@ const (
 	retryEvery     = time.Second
 	// layoutEvery is shorter than indexOutlives, so the index always has a layout that is older than all lines.
 	layoutEvery = 12 * time.Hour
+
+	// largestBatch is the usual limit of a batch, in bytes before compression. It is halved whenever a topic refuses a
+	// batch for its size, down to smallestBatch, which any one record fits in.
+	largestBatch  = 256 << 10
+	smallestBatch = 9 << 10
 )
 
 // Producer writes the lines of one proxy, and their index. Only one goroutine may use it. Its methods try again until
@@ -30,18 +36,21 @@ type Producer struct {
 	Stream   string
 	Replaces string      // the run before this one, if it has crashed
 	OnError  func(error) // gets every failed attempt
+	// OnRefused gets lines that the topic does not take even one by one, each with its line end. It may be nil.
+	OnRefused func(lines []byte, why error)
 
 	client     *kgo.Client // nil: not connected
 	ids        [2][16]byte // of log and index
 	partitions int32       // of the index
 	announced  time.Time   // when the layout was written
 	index      *indexer
+	batchBytes int32 // the present limit of a batch; 0: largestBatch
 }
 
 // ID returns a topic id in Kafka's text form.
 func ID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
-// Send writes whole lines. If it returns nil, they are stored and can be found through the index.
+// Send writes whole lines. If it returns nil, they are stored and can be found through the index, or were refused.
 func (p *Producer) Send(ctx context.Context, text []byte) error {
 	var lines []line
 	var all, early, late []*kgo.Record
@@ -73,6 +82,7 @@ func (p *Producer) entries(lines []line, stored []*kgo.Record) (entries []*kgo.R
 	now := time.Now()
 	for i, r := range stored {
 		switch l := &lines[i]; {
+		case r.Offset < 0: // refused
 		case ConcernsAll(r.Value):
 			entries = append(entries, p.record(CommonPartition, Entry{Kind: KindControl, Stream: unquote(l.stream), Line: r.Value}))
 		case l.target != nil:
@@ -122,11 +132,57 @@ func (p *Producer) produce(ctx context.Context, records []*kgo.Record) error {
 			records, err = p.produceOnce(ctx, records...)
 			return err
 		})
-		if err != nil && sleep(ctx, retryEvery) != nil {
+		switch {
+		case err == nil:
+		case tooLarge(err) && p.batchBytes != smallestBatch:
+			p.batchBytes = max(cmp.Or(p.batchBytes, largestBatch)/2, smallestBatch)
+		case tooLarge(err):
+			return p.produceSingly(ctx, records)
+		case sleep(ctx, retryEvery) != nil:
 			return err
 		}
 	}
 	return nil
+}
+
+func tooLarge(err error) bool {
+	return errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge)
+}
+
+// produceSingly finds the records that are too large by themselves. It gives them up, with the offset -1, or they would
+// hold up all later lines for ever.
+func (p *Producer) produceSingly(ctx context.Context, records []*kgo.Record) error {
+	for len(records) > 0 {
+		r := records[0]
+		var refusal error
+		err := p.attempt(ctx, func(ctx context.Context) error {
+			_, err := p.produceOnce(ctx, r)
+			if tooLarge(err) {
+				refusal = err
+				return nil
+			}
+			return err
+		})
+		if err != nil {
+			if sleep(ctx, retryEvery) != nil {
+				return err
+			}
+			continue
+		}
+		if refusal != nil {
+			p.refuse(r, fmt.Errorf("raise max.message.bytes to %d or more: %w", smallestBatch, refusal))
+		}
+		records = records[1:]
+	}
+	return nil
+}
+
+func (p *Producer) refuse(r *kgo.Record, why error) {
+	r.Offset = -1
+	p.OnError(why)
+	if r.Topic == p.Topics.Name && p.OnRefused != nil {
+		p.OnRefused(slices.Concat(r.Value, []byte("\n")), why)
+	}
 }
 
 // attempt connects if necessary, and calls do. After an error it drops the client: a new one also finds topics that
@@ -180,7 +236,8 @@ func (p *Producer) connect(ctx context.Context) (err error) {
 		return nil
 	}
 	p.client, err = kgo.NewClient(append([]kgo.Opt{
-		kgo.WithCompressor(compressor{}), kgo.ProducerBatchMaxBytes(256 << 10), kgo.RecordPartitioner(partitioner(p.Topics.Name)),
+		kgo.ProducerBatchMaxBytes(cmp.Or(p.batchBytes, largestBatch)),
+		kgo.WithCompressor(compressor{}), kgo.RecordPartitioner(partitioner(p.Topics.Name)),
 	}, p.Options...)...)
 	if err != nil {
 		return err

@@ -98,6 +98,20 @@ func checkCleanup(ctx context.Context, client *kgo.Client, topic string) error {
 	return nil
 }
 
+// checkMessageSize returns a problem if a topic would refuse a long line, and a note if it only needs small batches.
+func checkMessageSize(ctx context.Context, client *kgo.Client, topic string) (problems, notes []string) {
+	configs, _ := kafkaclient.Configs(ctx, client, kmsg.ConfigResourceTypeTopic, topic, "max.message.bytes")
+	limit, err := strconv.Atoi(configs["max.message.bytes"])
+	switch {
+	case err != nil: // a user without DescribeConfigs cannot tell
+	case limit < smallestBatch:
+		problems = append(problems, fmt.Sprintf("the topic %s has max.message.bytes=%d, so it may refuse lines, which are then lost (set it to %d or more)", topic, limit, largestBatch))
+	case limit < largestBatch:
+		notes = append(notes, fmt.Sprintf("the topic %s has max.message.bytes=%d, so a backlog is sent slowly, in small batches (set it to %d or more)", topic, limit, largestBatch))
+	}
+	return problems, notes
+}
+
 // Check returns what would keep a proxy from writing the topics, and what it could not check. It changes nothing.
 func (t Topics) Check(ctx context.Context, client *kgo.Client) (problems, notes []string) {
 	for _, topic := range []string{t.Name, t.Name + IndexSuffix} {
@@ -115,6 +129,9 @@ func (t Topics) Check(ctx context.Context, client *kgo.Client) (problems, notes 
 			err = Explain(kerr.TopicAuthorizationFailed, "Write", topic)
 		default:
 			err = checkCleanup(ctx, client, topic)
+			sizeProblems, sizeNotes := checkMessageSize(ctx, client, topic)
+			problems = append(problems, sizeProblems...)
+			notes = append(notes, sizeNotes...)
 		}
 		if err != nil {
 			problems = append(problems, err.Error())

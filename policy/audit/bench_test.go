@@ -16,46 +16,6 @@ func benchOutcome(b *testing.B) *policy.Outcome {
 	return answered(o, row(ordersID, 4, 0))
 }
 
-// BenchmarkFormat measures one event with one range, without writing it.
-func BenchmarkFormat(b *testing.B) {
-	a := benchAuditor(b, Sink{Type: Writer, W: discard{}})
-	o := benchOutcome(b)
-	w := benchWriter(a)
-	b.ReportAllocs()
-	for b.Loop() {
-		w.outcome(o, false)
-	}
-}
-
-// BenchmarkFormatRuns measures 64 offsets with a type for each, which give 21 ranges.
-func BenchmarkFormatRuns(b *testing.B) {
-	a := benchAuditor(b, Sink{Type: Writer, W: discard{}})
-	types := make([]int8, 64)
-	for i := range types {
-		types[i] = policy.Accept
-		if i%3 == 0 && i < 60 {
-			types[i] = policy.Reject
-		}
-	}
-	o := answered(share(b, orders(4, batch(0, 63, types...))), row(ordersID, 4, 0))
-	w := benchWriter(a)
-	b.ReportAllocs()
-	for b.Loop() {
-		w.outcome(o, false)
-	}
-}
-
-// BenchmarkMetricsOnly measures the same event without a sink.
-func BenchmarkMetricsOnly(b *testing.B) {
-	a := benchAuditor(b)
-	o := benchOutcome(b)
-	w := benchWriter(a)
-	b.ReportAllocs()
-	for b.Loop() {
-		w.outcome(o, false)
-	}
-}
-
 // BenchmarkObserve measures Observe on the connection's goroutine, while a file sink writes the events.
 func BenchmarkObserve(b *testing.B) {
 	a := benchAuditor(b, Sink{Type: File, Path: filepath.Join(b.TempDir(), "audit.log")})
@@ -87,31 +47,16 @@ func BenchmarkDelivered(b *testing.B) {
 	}
 }
 
-// BenchmarkObserveFull measures Observe with a full queue: the event is counted and dropped.
-func BenchmarkObserveFull(b *testing.B) {
-	v := newValve()
-	a := benchAuditor(b, Sink{Type: Writer, W: v})
-	b.Cleanup(func() { close(v.open) })
-	<-v.entered
-	o := benchOutcome(b)
-	for a.Stats().Dropped == 0 {
-		a.Observe(o)
-	}
-	b.ReportAllocs()
-	for b.Loop() {
-		a.Observe(o)
-	}
-}
-
-// BenchmarkDrain measures the whole way from the queue to the file, as fast as possible.
+// BenchmarkDrain measures the whole way from the intent to the file, as fast as possible.
 func BenchmarkDrain(b *testing.B) {
 	a := benchAuditor(b, Sink{Type: File, Path: filepath.Join(b.TempDir(), "audit.log")})
 	o := benchOutcome(b)
 	b.ReportAllocs()
 	for i := range b.N {
-		if i%10000 == 9999 {
+		if i%1000 == 999 {
 			settle(b, a)
 		}
+		a.Intend(o)
 		a.Observe(o)
 	}
 	settle(b, a)
@@ -148,42 +93,11 @@ func file50k(b *testing.B, before func(*Auditor)) {
 	}
 }
 
-type discard struct{}
-
-func (discard) Write(p []byte) (int, error) { return len(p), nil }
-
 func benchAuditor(b *testing.B, sinks ...Sink) *Auditor {
-	a, err := New(Config{Sinks: sinks, Acquisitions: true, TopicName: topicName, Instance: "orders-7d9f", Registerer: prometheus.NewRegistry()})
+	a, err := New(Config{Sinks: sinks, StateDir: b.TempDir(), Digest: Digest{Every: time.Minute}, Acquisitions: true, TopicName: topicName, Instance: "orders-7d9f", Registerer: prometheus.NewRegistry()})
 	if err != nil {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { stop(b, a) })
 	return a
-}
-
-// benchWriter returns a writer like that of the auditor, for use on the calling goroutine.
-func benchWriter(a *Auditor) *writer {
-	cfg := Config{TopicName: topicName, Instance: "orders-7d9f"}
-	return newWriter(cfg, a, a.writer.outs, seams{now: time.Now, random: func([]byte) {}})
-}
-
-// BenchmarkFormatUnedited measures the event of BenchmarkFormat when policies were asked and changed nothing.
-func BenchmarkFormatUnedited(b *testing.B) {
-	o := benchOutcome(b)
-	benchDecision(b, o, piece(1040, 1047, 1))
-}
-
-// BenchmarkFormatEdited measures the two events for an edited partition.
-func BenchmarkFormatEdited(b *testing.B) {
-	benchDecision(b, both(four(b, 0)), both(four(b, 0)).Decision.Partitions[0].Pieces...)
-}
-
-func benchDecision(b *testing.B, o *policy.Outcome, pieces ...policy.Piece) {
-	a := benchAuditor(b, Sink{Type: Writer, W: discard{}})
-	decided(o, pieces...)
-	w := benchWriter(a)
-	b.ReportAllocs()
-	for b.Loop() {
-		w.outcome(o, false)
-	}
 }

@@ -47,19 +47,13 @@
 //
 // # How it is written
 //
-// Observe puts an outcome into a queue, and returns. The size of the queue is limited in bytes, and so is the share of
-// each connection. One goroutine takes outcomes from the queue, and writes whole lines to every sink. Under load, it
-// writes many lines at once. stream.seq numbers the lines of this process without gaps.
+// Intend writes an acknowledgement to the journal before the broker gets it, and Observe adds the answer. Neither waits
+// for a sink. One goroutine takes the records from the journal, counts them in the metrics, and formats their lines.
+// stream.seq numbers the lines of this process without gaps. Digests (Config.Digest) make later changes visible.
 //
-// If the queue is full, outcomes are dropped. As soon as there is room again, a "gap" event with exact counts takes
-// their place. A failing sink is handled in a similar way. Its lines wait in a buffer of limited size, and the sink is
-// tried again. If a full disk cut off a line, the rest of that line is written first. Lines that no longer fit in the
-// buffer are lost, and a "gap" event names the sink. A sink that blocks never delays a connection, and delays other
-// sinks by at most 100 ms. The lines for a Kafka sink wait in the journal, which is in Config.StateDir.
+// Each sink follows the lines with a cursor of its own. What it does not take at once waits in its backlog, which is in
+// Config.StateDir. What does not fit there is lost for this sink alone, and a "gap" event counts it. If the process ends,
+// the next run writes the backlogs, and the lines for the records that are left in the journal.
 //
-// Intend writes an acknowledgement to the journal before the broker gets it. If the process ends before the line is
-// written, the next run writes it, with the verdict "unknown". Digests (Config.Digest) make later changes visible.
-//
-// Each observed event is written, dropped or still in the queue. Without sinks and followers no lines are written, but
-// the metrics still count.
+// Without sinks and followers no lines are written, but the metrics still count. docs/design.md names the parts.
 package audit

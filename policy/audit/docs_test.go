@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
 )
 
 // document returns the page that describes the log.
@@ -65,10 +67,10 @@ func TestDocumentedLeases(t *testing.T) {
 // TestDocumentedWords: the page contains every word that can appear in a verdict or in an element of "policy".
 func TestDocumentedWords(t *testing.T) {
 	text := document(t)
-	words := append(stateNames[:], "answered_by", "pass", "answer", "delay", "close", "failed", "omitted", "closed_by_policy", "connection_ended",
-		"released", "reply_lost", "reply_unreadable", "reply_not_seen", "ackproxy_policy_edits_total")
-	words = append(append(append(words, policy.FailForward.String(), policy.FailRespond.String(), policy.FailClose.String()), editNames[:]...), closeNames[1:]...)
-	words = append(append(words, leaseReasons[:]...), anomalyNames...)
+	words := append([]string{"accepted", "refused", "unknown", "not_sent"}, "answered_by", "pass", "answer", "delay", "close", "failed", "omitted", "closed_by_policy", "connection_ended",
+		"released", "reply_lost", "reply_unreadable", "reply_not_seen", "proxy_killed", "queue_full", "journal_full", "sink_error", "ackproxy_policy_edits_total")
+	words = append(append(append(words, policy.FailForward.String(), policy.FailRespond.String(), policy.FailClose.String()), join.EditNames[:]...), line.CloseNames[1:]...)
+	words = append(append(words, line.LeaseReasons[:]...), join.AnomalyNames...)
 	for _, w := range words {
 		if !strings.Contains(text, "`"+w+"`") && !strings.Contains(text, "."+w+"`") {
 			t.Errorf("the page does not name %q", w)

@@ -2,14 +2,14 @@ package audit
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/policy"
 )
+
+const maxPolicies = 100
 
 // TestEditMetrics: acknowledgements are counted by the requested type and by the result, and edits by policy. This
 // works with and without a sink.
@@ -52,15 +52,5 @@ func TestEditMetrics(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-// TestDecisionCost: a decision and its texts count towards the size of the queue.
-func TestDecisionCost(t *testing.T) {
-	plain, small, large := kept(four(t, 0)), both(four(t, 0)), both(four(t, 0))
-	large.Decision.Partitions[0].Pieces = slices.Repeat(large.Decision.Partitions[0].Pieces, 10)
-	large.Decision.Trail = []policy.Step{{Reason: strings.Repeat("x", 1000)}}
-	if a, b := kept(small)-plain, kept(large)-plain; a <= 0 || b < 9*a/2+1000 {
-		t.Errorf("decisions cost %d and %d", a, b)
 	}
 }

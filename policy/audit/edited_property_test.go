@@ -2,7 +2,6 @@ package audit
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
 // randomDecision returns a random decision about the request: its pieces are cut, changed and withheld at random.
@@ -99,12 +99,12 @@ func fatesOf(t testing.TB, events []*Event) (all map[Offset]fate, records int64)
 }
 
 // short returns a policy's text as the log shows it.
-func short(t testing.TB, s string) (shown string) {
-	t.Helper()
-	if err := json.Unmarshal(appendShort(nil, s), &shown); err != nil {
-		t.Fatal(err)
+func short(plain string) string {
+	const most = 192
+	if len(plain) <= most {
+		return plain
 	}
-	return shown
+	return fmt.Sprintf("%s…(+%d bytes)", plain[:most], len(plain)-most)
 }
 
 // TestEditsCover: for every random request and decision, the events show each offset once, with what was decided about
@@ -136,7 +136,7 @@ func TestEditsCover(t *testing.T) {
 				f.forwarded = ""
 			}
 			if p.Withheld || p.Asked != p.Forwarded {
-				f.by = p.Policy + short(t, p.Reason)
+				f.by = p.Policy + short(p.Reason)
 			}
 			for o := p.First; o <= p.Last; o++ {
 				want[Offset(o)] = f
@@ -157,11 +157,11 @@ func TestEditsCover(t *testing.T) {
 				}
 			}
 		}
-		ids, count := numbered(t, events), countOf(o)
-		if int(count[shareAck]+count[shareSummary]) != len(ids) {
+		ids, count := numbered(t, events), countOf(t, o)
+		if int(count[tally.Ack]+count[tally.Summary]) != len(ids) {
 			t.Fatalf("round %d: %d events, and %v would be counted as lost", round, len(ids), count)
 		}
-		if last := events[len(events)-1]; superseded+2*int(count[shareSummary]) != 2*(len(entries)-1) || count[shareSummary] == 1 && last.Type != "share.summary" {
+		if last := events[len(events)-1]; superseded+2*int(count[tally.Summary]) != 2*(len(entries)-1) || count[tally.Summary] == 1 && last.Type != "share.summary" {
 			t.Fatalf("round %d: %d ranges superseded, then %s", round, superseded, last.Type)
 		}
 		most = max(most, len(lines))
@@ -192,10 +192,8 @@ func numbered(t testing.TB, events []*Event) (ids []string) {
 
 // TestEditedEventsLost: dropped events are counted one by one, in the metrics and in the gap.
 func TestEditedEventsLost(t *testing.T) {
-	v := newValve()
-	a := start(t, Config{Sinks: []Sink{{Type: Writer, W: v}}, QueueBytes: 1})
-	<-v.entered
-	a.Observe(four(t, 0)) // fills the queue
+	var v buffer
+	a, resume := startStalled(t, Config{Sinks: []Sink{{Type: Writer, W: &v}}, QueueBytes: 8})
 	two, one, all := both(four(t, 0)), decided(four(t, 0), piece(10, 19, 1), changedPiece(20, 24, 3, 2, "p", "")),
 		decided(four(t, 0), withheldPiece(10, 24, 1, 121, "p", ""))
 	closed := lost(both(four(t, 0)))
@@ -206,10 +204,10 @@ func TestEditedEventsLost(t *testing.T) {
 	if n := a.Stats().Dropped; n != 5 {
 		t.Errorf("%d events dropped, want 5", n)
 	}
-	close(v.open)
+	resume()
 	stop(t, a)
 	gaps := uint64(0)
-	for _, l := range v.buffer.lines() {
+	for _, l := range v.lines() {
 		e, err := ParseLine([]byte(l))
 		if err != nil {
 			t.Fatal(err)

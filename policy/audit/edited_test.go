@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
 // piece returns a piece that is forwarded unchanged.
@@ -283,7 +284,7 @@ func TestStruckWithoutAcknowledgements(t *testing.T) {
 			if len(events) != 1 || events[0].Type != c.typ || events[0].Verdict.State != c.state || len(events[0].Policy) != 1 {
 				t.Fatalf("%s", lines)
 			}
-			if lost := eventsOf(o, false); lost[policyAction] != 1 {
+			if lost := countOf(t, o); lost[tally.PolicyAction] != 1 {
 				t.Errorf("lost: %v", lost)
 			}
 			if a := events[0].Policy[0]; name == "answered" && (a.Reason != "why" || a.ErrorCode != 133) {

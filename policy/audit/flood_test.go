@@ -2,13 +2,13 @@ package audit
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
 // flood returns a request for the given number of partitions, with n offsets of alternating types in each. None of them
@@ -29,16 +29,16 @@ func flood(t testing.TB, partitions, n int) *policy.Outcome {
 // TestFloodIsSummarised: a request with many acknowledgements without a known delivery gets only a few lines, with
 // totals for everything.
 func TestFloodIsSummarised(t *testing.T) {
-	for _, o := range []*policy.Outcome{flood(t, 1, 100_000), flood(t, 5_000, 1), flood(t, 100, 100)} {
-		lines, events := audit(t, o)
+	for _, size := range [][2]int{{1, 100_000}, {5_000, 1}, {100, 100}} {
+		partitions, n := size[0], size[1]
+		lines, events := audit(t, flood(t, partitions, n))
 		if len(lines) != 1 {
 			t.Fatalf("%d lines", len(lines))
 		}
 		e, s := events[0], events[0].Ack
-		want := measure(o, math.MaxInt)
-		if e.Type != "share.summary" || s.Partitions != want.partitions || s.First != 0 || int64(s.Last) != want.last ||
-			int64(s.ByType["accept"]) != want.records[policy.Accept] || int64(s.ByType["release"]) != want.records[policy.Release] {
-			t.Errorf("%s\nwant %+v", lines[0], want)
+		if e.Type != "share.summary" || s.Partitions != partitions || s.First != 0 || int(s.Last) != n-1 ||
+			int(s.ByType["accept"]) != partitions*((n+1)/2) || int(s.ByType["release"]) != partitions*(n/2) {
+			t.Errorf("%s\nwant %d partitions with %d offsets", lines[0], partitions, n)
 		}
 		if len(e.Request.FrameSHA256) != 64 || e.Verdict.State != "unknown" || e.Verdict.Reason != "summarised" || e.Target.Group != "orders" {
 			t.Errorf("%s", lines[0])
@@ -89,7 +89,7 @@ func TestJunkHidesNothing(t *testing.T) {
 			if last := events[len(events)-1]; last.Type != "share.summary" {
 				t.Errorf("a %s at the end", last.Type)
 			}
-			if n := countOf(o); int(n[shareAck]) != len(events)-1 || n[shareSummary] != 1 {
+			if n := countOf(t, o); int(n[tally.Ack]) != len(events)-1 || n[tally.Summary] != 1 {
 				t.Errorf("%v events would be counted as lost", n)
 			}
 		})
@@ -107,12 +107,11 @@ func TestOutOfOrder(t *testing.T) {
 	}
 }
 
-// TestFloodLosesOwnEvents: while a sink is blocked, a connection that floods the log loses only its own events. It keeps
+// TestFloodLosesOwnEvents: while the queue stands still, a connection that floods the log loses only its own events. It keeps
 // room for acknowledgements of delivered records.
 func TestFloodLosesOwnEvents(t *testing.T) {
-	v := newValve()
-	a := start(t, Config{Sinks: []Sink{{Type: Writer, W: v}}, QueueBytes: 1 << 20})
-	<-v.entered
+	var v buffer
+	a, resume := startStalled(t, Config{Sinks: []Sink{{Type: Writer, W: &v}}, QueueBytes: 1 << 20})
 	junk := flood(t, 1, 5000)
 	for i := range 3000 {
 		junk.Request.Conn = testConn()
@@ -130,7 +129,7 @@ func TestFloodLosesOwnEvents(t *testing.T) {
 	if s := a.Stats(); s.Dropped == 0 || s.QueuedBytes > 1<<20 {
 		t.Errorf("%+v", s)
 	}
-	close(v.open)
+	resume()
 	stop(t, a)
 	acks, gaps := 0, 0
 	for _, l := range v.lines() {

@@ -3,6 +3,7 @@ package audit
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"os"
 	"runtime"
 	"slices"
@@ -16,7 +17,12 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
+
+const maxLine = line.MaxLine
 
 var (
 	noon     = time.Date(2026, 1, 15, 9, 21, 7, 114_392_000, time.UTC)
@@ -289,13 +295,106 @@ func metric(t testing.TB, reg *prometheus.Registry, name string, labels ...strin
 
 func pid() string { return strconv.Itoa(os.Getpid()) }
 
-func costOf(o *policy.Outcome) int64 {
-	n, _ := cost(o)
-	return n
+// countOf returns how many events would be counted if o were lost.
+func countOf(t testing.TB, o *policy.Outcome) [tally.Types]uint64 {
+	a := start(t, Config{})
+	defer stop(t, a)
+	return a.sequencer.Events(record.AppendAnswer(record.AppendRequest(nil, o, nil), o), false).Counts
 }
 
-// countOf returns how many events would be counted if o were lost.
-func countOf(o *policy.Outcome) [eventTypes]uint64 {
-	_, large := cost(o)
-	return eventsOf(o, large)
+// eventually waits until a condition holds.
+func eventually(t testing.TB, what string, holds func() bool) {
+	t.Helper()
+	for begun := time.Now(); !holds(); time.Sleep(time.Millisecond) {
+		if time.Since(begun) > 30*time.Second {
+			t.Fatalf("still waiting: %s", what)
+		}
+	}
+}
+
+// formatted waits until all records have their lines, whatever the sinks do.
+func formatted(t testing.TB, a *Auditor) {
+	t.Helper()
+	eventually(t, "an empty journal", func() bool {
+		records, _ := a.journal.Queued()
+		return records == 0
+	})
+}
+
+// reports collects what an auditor reports.
+type reports struct {
+	mu  sync.Mutex
+	all []error
+}
+
+func (r *reports) add(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.all = append(r.all, err)
+}
+
+func (r *reports) String() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return fmt.Sprint(r.all)
+}
+
+func (r *reports) wait(t testing.TB, text string) {
+	t.Helper()
+	eventually(t, "a report with "+text, func() bool { return strings.Contains(r.String(), text) })
+}
+
+// account is what the lines of one sink say about acknowledgements.
+type account struct {
+	events  []*Event
+	acks    int
+	byConn  map[string]int
+	offsets map[Offset]int // how many lines have each as their first
+	lost    int            // acknowledgements in the gaps that concern the sink
+	gaps    []*Control
+}
+
+func accountOf(t testing.TB, sink string, lines []string) account {
+	t.Helper()
+	a := account{byConn: map[string]int{}, offsets: map[Offset]int{}}
+	for _, l := range lines {
+		e, err := ParseLine([]byte(l))
+		if err != nil {
+			t.Fatalf("%v: %s", err, l)
+		}
+		a.events = append(a.events, e)
+		switch c := e.Control; {
+		case e.Type == "share.ack":
+			a.acks++
+			a.byConn[e.Request.Connection]++
+			a.offsets[e.Ack.Asked[0].First]++
+		case c != nil && c.Kind == "gap" && (c.Sink == "" || c.Sink == sink):
+			a.lost += int(c.Lost["share.ack"])
+			a.gaps = append(a.gaps, c)
+		}
+	}
+	return a
+}
+
+func fileLines(t testing.TB, paths ...string) (lines []string) {
+	t.Helper()
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for l := range strings.Lines(string(text)) {
+			lines = append(lines, strings.TrimSuffix(l, "\n"))
+		}
+	}
+	return lines
+}
+
+// giveUp closes an auditor without waiting for its sinks.
+func giveUp(a *Auditor) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	_ = a.Close(ctx)
+	<-a.done
+	return a.err
 }

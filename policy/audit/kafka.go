@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -12,7 +11,6 @@ import (
 	"github.com/ackproxy/ackproxy/internal/audittopic"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
-	"github.com/ackproxy/ackproxy/policy/audit/internal/sink"
 )
 
 // DefaultFlushTimeout applies if Sink.FlushTimeout is 0.
@@ -84,35 +82,4 @@ func (s Sink) CheckOnline(ctx context.Context) (problems, notes []string) {
 	}
 	defer client.Close()
 	return s.topics().Check(ctx, client)
-}
-
-func (a *Auditor) openKafka(s Sink, cfg Config) (*output, error) {
-	options, err := s.clientOptions()
-	if err != nil {
-		return nil, err
-	}
-	backlog, err := a.journal.backlog(s)
-	if err != nil {
-		return nil, err
-	}
-	report, failures := throttled(cfg.OnError), a.journal.sendErrors.WithLabelValues(cfg.Name, s.String())
-	k := &sink.Kafka{
-		Producer: &audittopic.Producer{Topics: s.topics(), Options: options, Stream: a.stream, OnError: func(err error) {
-			failures.Inc()
-			report(&SinkError{s.String(), fmt.Errorf("%w (%d bytes wait)", err, backlog.Waiting())})
-		}},
-		Backlog: backlog, SendAt: a.journal.backlogBytes / 8, Waiting: a.journal.waiting.WithLabelValues(cfg.Name, s.String()),
-		Linger: cmp.Or(s.Linger, time.Second), FlushTimeout: cmp.Or(s.FlushTimeout, DefaultFlushTimeout),
-	}
-	out := &output{name: s.String(), typ: Kafka, to: k, kafka: k, found: Previous{Sink: s.String(), Ended: Unknown}}
-	if run := &a.journal.previous; run.Stream != "" {
-		out.found.Stream, out.found.Seq, out.found.Ended = run.Stream, run.Last(), CutOff
-		if run.Stopped {
-			out.found.Ended = Stopped
-		} else {
-			k.Producer.Replaces = run.Stream
-		}
-	}
-	k.Start()
-	return out, nil
 }

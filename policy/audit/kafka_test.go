@@ -2,6 +2,7 @@ package audit
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"net"
 	"os"
@@ -14,6 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/auditdigest"
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 // fakeCluster returns a sink for a broker in this process. While down is set, the broker closes every connection.
@@ -31,8 +35,8 @@ func fakeCluster(t *testing.T) (s Sink, down *atomic.Bool) {
 	return Sink{Type: Kafka, Topic: "audit", Cluster: &Cluster{Bootstrap: c.ListenAddrs()}, Create: &Create{Partitions: 1}, FlushTimeout: 25 * time.Second}, down
 }
 
-// stored returns the acknowledgements in the topic and those that gaps count, up to the stop of a.
-func stored(t *testing.T, s Sink, a *Auditor) (acks, lost uint64) {
+// stored returns the lines in the topic, up to the stop of a. Like readers, it ignores repeated lines.
+func stored(t *testing.T, s Sink, a *Auditor) (lines []string) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.Cluster.Bootstrap...), kgo.ConsumeTopics(s.Topic))
 	if err != nil {
@@ -41,22 +45,24 @@ func stored(t *testing.T, s Sink, a *Auditor) (acks, lost uint64) {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
+	seen := map[string]bool{}
 	for ctx.Err() == nil {
 		for r := range client.PollFetches(ctx).RecordsAll() {
-			switch e, err := ParseLine(r.Value); {
-			case err != nil:
-				t.Fatal(err)
-			case e.Control == nil && string(r.Key) == "EREREREREREREREREREREQ/0":
-				acks++
-			case e.Control.Kind == "stop" && e.Stream.ID == a.stream:
-				return acks, lost
-			default:
-				lost += e.Control.Lost["share.ack"]
+			e, err := ParseLine(r.Value)
+			if err != nil || e.Control == nil && string(r.Key) != "EREREREREREREREREREREQ/0" {
+				t.Fatalf("%v: %s has the key %s", err, r.Value, r.Key)
+			}
+			if !seen[string(r.Value)] {
+				lines = append(lines, string(r.Value))
+			}
+			seen[string(r.Value)] = true
+			if e.Control != nil && e.Control.Kind == "stop" && e.Stream.ID == a.id {
+				return lines
 			}
 		}
 	}
 	t.Fatal("the topic has no stop")
-	return 0, 0
+	return nil
 }
 
 // Every acknowledgement is in the topic or counted by a gap, however an outage ends.
@@ -94,31 +100,79 @@ func TestKafkaOutage(t *testing.T) {
 			}
 			down.Store(false)
 			stop(t, a)
-			if acks, lost := stored(t, s, a); acks < 400 || acks > 700 || acks+lost != n {
-				t.Errorf("%d lines and %d lost, of %d", acks, lost, n)
+			if got := accountOf(t, s.String(), stored(t, s, a)); got.acks < 400 || got.acks > 700 || got.acks+got.lost != n {
+				t.Errorf("%d lines and %d lost, of %d", got.acks, got.lost, n)
 			}
 		})
 	}
 }
 
-func TestClaimsCannotFillTheBacklog(t *testing.T) {
-	t.Parallel()
-	s, down := fakeCluster(t)
-	down.Store(true)
-	a := opened(t, Config{Sinks: []Sink{s}, Journal: Journal{MaxBytes: 1 << 20}})
-	const claims, real = 2000, 200
-	for range claims {
-		a.Observe(claimed(answered(share(t, orders(0, batch(0, 0, 1))), row(ordersID, 0, 29))))
+// While Kafka is down, a connection that floods loses only its own lines, and only in the topic. The lines of others can
+// still be verified there.
+func TestFloodDuringAnOutage(t *testing.T) {
+	for name, confirm := range map[string]func(*policy.Outcome) *policy.Outcome{
+		"without deliveries": claimed,
+		"with deliveries":    func(o *policy.Outcome) *policy.Outcome { return o },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, down := fakeCluster(t)
+			down.Store(true)
+			path := filepath.Join(t.TempDir(), "audit.jsonl")
+			a := opened(t, Config{StateDir: t.TempDir(), Sinks: []Sink{s, {Type: File, Path: path}}, Journal: Journal{MaxBytes: 2 << 20}, Digest: Digest{Every: time.Minute}})
+			const flood, honest = 10_000, 20
+			junk := confirm(answered(share(t, orders(0, batch(0, 0, 1))), row(ordersID, 0, 121)))
+			junk.Request.Conn.ID = "flood"
+			for i := range int64(flood) {
+				a.Observe(junk)
+				if i%(flood/honest) == 0 {
+					a.Observe(accept(t, i))
+					settle(t, a)
+				}
+			}
+			formatted(t, a)
+			down.Store(false)
+			stop(t, a)
+
+			if file := accountOf(t, "file:"+path, fileLines(t, path)); file.acks != flood+honest || len(file.gaps) > 0 {
+				t.Errorf("the file has %d lines, and the gaps %+v", file.acks, file.gaps)
+			}
+			lines := stored(t, s, a)
+			topic := accountOf(t, s.String(), lines)
+			if topic.byConn["c-17"] != honest || topic.lost == 0 || topic.acks+topic.lost != flood+honest || topic.gaps[0].Reason != "sink_error" {
+				t.Errorf("the topic has %v, and %d lost in %+v", topic.byConn, topic.lost, topic.gaps)
+			}
+			if n := verifiable(t, lines, "c-17"); name == "without deliveries" && n != honest {
+				t.Errorf("%d honest lines have a digest without holes", n)
+			}
+		})
 	}
-	settle(t, a)
-	dropped := a.Stats().Dropped
-	for i := range int64(real) {
-		a.Observe(accept(t, i))
+}
+
+// verifiable returns how many lines of a connection a digest covers that has all its lines.
+func verifiable(t *testing.T, lines []string, conn string) (n int) {
+	bySeq := map[uint64]string{}
+	for i, e := range accountOf(t, "", lines).events {
+		bySeq[e.Stream.Seq] = lines[i]
 	}
-	settle(t, a)
-	down.Store(false)
-	stop(t, a)
-	if acks, lost := stored(t, s, a); lost != dropped || acks+lost != claims+real {
-		t.Errorf("%d lines and %d lost, of which %d are claims", acks, lost, dropped)
+	for _, l := range lines {
+		if !auditdigest.In([]byte(l)) {
+			continue
+		}
+		d, err := auditdigest.Parse([]byte(l))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var hashes []byte
+		own := 0
+		for seq := d.First; seq <= d.Last; seq++ {
+			sum := sha256.Sum256([]byte(bySeq[seq]))
+			hashes = append(hashes, sum[:]...)
+			own += strings.Count(bySeq[seq], `"connection":"`+conn+`"`)
+		}
+		if d.Matches(hashes) {
+			n += own
+		}
 	}
+	return n
 }

@@ -162,9 +162,8 @@ func TestManyLeases(t *testing.T) {
 // TestLeasesAreFair: a connection that gets more deliveries than the log can take loses only its own events, and these
 // are counted.
 func TestLeasesAreFair(t *testing.T) {
-	v := newValve()
-	a := start(t, Config{Sinks: []Sink{{Type: Writer, W: v}}, QueueBytes: 1 << 20, Acquisitions: true})
-	<-v.entered
+	var v buffer
+	a, resume := startStalled(t, Config{Sinks: []Sink{{Type: Writer, W: &v}}, QueueBytes: 1 << 20, Acquisitions: true})
 	greedy, honest := delivery(acquired(0, 9, 1)), delivery(acquired(10, 19, 1))
 	greedy.Client.Conn.ID = "c-1"
 	for range 5000 {
@@ -174,9 +173,9 @@ func TestLeasesAreFair(t *testing.T) {
 	for range 50 {
 		a.Delivered(&honest)
 	}
-	dropped := a.Stats().Dropped
-	close(v.open)
+	resume()
 	stop(t, a)
+	dropped := a.Stats().Dropped
 	written, lost := map[string]uint64{}, uint64(0)
 	for _, l := range v.lines() {
 		e, err := ParseLine([]byte(l))
@@ -238,7 +237,7 @@ func TestDeliveriesOfAnAck(t *testing.T) {
 	o.Request.Held[0].Acquired[0].LockUntil = time.Time{}
 	_, events := audit(t, o)
 	a := events[0].Ack
-	if len(a.Delivery) != maxDeliveries || a.DeliveryOmitted != 2 || a.Delivery[0].LockMs != nil {
+	if len(a.Delivery) != 4 || a.DeliveryOmitted != 2 || a.Delivery[0].LockMs != nil {
 		t.Fatalf("%+v", a)
 	}
 	if d := a.Delivery[2]; d.First != 20 || d.Last != 39 || d.Count != 2 || d.HeldMs != 2112.278 || *d.LockMs != 30000 || !d.Acquired.Equal(noon.Add(-2112278*time.Microsecond)) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
 )
 
 func randomAlternating(n int) codec.AckBatch {
@@ -145,7 +146,7 @@ func TestInventedGroups(t *testing.T) {
 	if n, _ := seriesOf(t, reg, "ackproxy_share_acks_total"); n != before+2+3 && n != 2+2+3 {
 		t.Errorf("%d series, %d before", n, before)
 	}
-	if n, sum := seriesOf(t, reg, "ackproxy_share_anomalies_total"); n != len(anomalyNames) || sum != 750+250+750 { // the last ones have no known delivery
+	if n, sum := seriesOf(t, reg, "ackproxy_share_anomalies_total"); n != len(join.AnomalyNames) || sum != 750+250+750 { // the last ones have no known delivery
 		t.Errorf("%d series of anomalies that sum up to %v", n, sum)
 	}
 }
@@ -168,7 +169,7 @@ func TestSeriesBound(t *testing.T) {
 		observe("_unconfirmed") // a real group may have this name
 	}
 	stop(t, a)
-	for name, want := range map[string]int{"ackproxy_share_acks_total": 3 * 2, "ackproxy_share_ack_errors_total": 3 + 1, "ackproxy_share_anomalies_total": 3 + len(anomalyNames)} {
+	for name, want := range map[string]int{"ackproxy_share_acks_total": 3 * 2, "ackproxy_share_ack_errors_total": 3 + 1, "ackproxy_share_anomalies_total": 3 + len(join.AnomalyNames)} {
 		if n, _ := seriesOf(t, reg, name); n != want {
 			t.Errorf("%s has %d series, want %d", name, n, want)
 		}
@@ -177,24 +178,6 @@ func TestSeriesBound(t *testing.T) {
 		if got := metric(t, reg, "ackproxy_share_acks_total", "share_acknowledge", group, "orders.v1", "accept", "accepted"); got != want {
 			t.Errorf("%s: %v records, want %v", group, got, want)
 		}
-	}
-}
-
-// TestLabels: labels contain no control characters. Two names with the same label share their series until both are
-// removed.
-func TestLabels(t *testing.T) {
-	for in, want := range map[string]string{"orders": "orders", "größe 7": "größe 7", "": "_unknown", "caf\xe9": "caf\uFFFD",
-		"\x1b[2J\r\n\t\x7f": "\uFFFD[2J\uFFFD\uFFFD\uFFFD\uFFFD", "\u009b2J\u2028\u202e": "\uFFFD2J\uFFFD\uFFFD"} {
-		if got := label(in); got != want {
-			t.Errorf("%q becomes %q, want %q", in, got, want)
-		}
-	}
-	m, err := newMetrics(Config{Name: "x", MaxSeries: 2})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s := m.find([]byte("a\x1b"), "t"); s != m.find([]byte("a\x1c"), "t") || s == m.find([]byte("a"), "t") {
-		t.Error("series are not found by label")
 	}
 }
 
@@ -215,7 +198,7 @@ func TestSeriesFromStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := start(t, Config{Registerer: reg, Policies: chain})
-	for name, want := range map[string]int{"ackproxy_audit_events_total": 2, "ackproxy_share_anomalies_total": len(anomalyNames),
+	for name, want := range map[string]int{"ackproxy_audit_events_total": 2, "ackproxy_share_anomalies_total": len(join.AnomalyNames),
 		"ackproxy_policy_edits_total": 2, "ackproxy_share_ack_errors_total": 1} {
 		if n, sum := seriesOf(t, reg, name); n != want || sum != 0 {
 			t.Errorf("%s: %d series that sum up to %v, want %d", name, n, sum, want)

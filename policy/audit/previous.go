@@ -2,22 +2,65 @@ package audit
 
 import (
 	"bytes"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
 )
 
-// previous reads the end of the sink. It reads enough for one whole line and one incomplete line.
-func (o *output) previous() Previous {
-	p := Previous{Sink: o.name, Ended: Unknown}
-	end := o.to.Tail(2 * maxLine)
-	whole := bytes.LastIndexByte(end, '\n') + 1
-	p.Torn = whole < len(end)
-	line := bytes.TrimSuffix(end[:whole], []byte("\n"))
-	e, err := ParseLine(line[bytes.LastIndexByte(line, '\n')+1:])
+const (
+	// tailSize is enough for one whole line and one incomplete line.
+	tailSize = 2 * line.MaxLine
+	// resumeSize is more than a file sink writes at once.
+	resumeSize = 128 << 10
+)
+
+// noteLastLine notes the last whole line of a text, and returns it. It returns nil if that is no audit line.
+func (o *output) noteLastLine(text []byte) *Event {
+	whole := text[:max(bytes.LastIndexByte(text, '\n'), 0)]
+	e, err := ParseLine(whole[bytes.LastIndexByte(whole, '\n')+1:])
 	if err != nil || e.Stream.ID == "" {
-		return p
+		return nil
 	}
-	p.Ended, p.Stream, p.Seq = CutOff, e.Stream.ID, e.Stream.Seq
-	if !p.Torn && e.Control != nil && e.Control.Kind == "stop" {
-		p.Ended = Stopped
+	o.lastLines[e.Stream.ID] = max(o.lastLines[e.Stream.ID], e.Stream.Seq)
+	return e
+}
+
+// resumeFile finds out how the previous run has ended its log. Lines in the backlog belong to that log: the file gets them
+// before the start line.
+func (o *output) resumeFile(report func(error)) {
+	tail := o.file.Tail()
+	last := o.noteLastLine(tail)
+	torn := len(tail) > 0 && tail[len(tail)-1] != '\n'
+	if backlog := o.config.Backlog; backlog != nil && backlog.Waiting() > 0 {
+		last = o.noteLastLine(backlog.Tail(tailSize))
+		waiting, _ := backlog.Peek(make([]byte, resumeSize)) // the cursor reports damage
+		written, mended := o.file.Resume(waiting)
+		torn = torn && !mended
+		if err := backlog.Discard(int64(written)); err != nil {
+			report(err)
+		}
 	}
-	return p
+
+	o.previous = Previous{Sink: o.config.Name, Ended: Unknown, Torn: torn}
+	if last == nil {
+		return
+	}
+	o.previous.Stream = last.Stream.ID
+	o.previous.Seq = last.Stream.Seq
+	o.previous.Ended = CutOff
+	if !torn && last.Control != nil && last.Control.Kind == event.KindStop {
+		o.previous.Ended = Stopped
+	}
+}
+
+// previousRun says how the previous run has ended by the head, for a sink that cannot be read back.
+func previousRun(sink string, run *journal.Run) Previous {
+	switch {
+	case run.Stream == "":
+		return Previous{Sink: sink, Ended: Unknown}
+	case run.Stopped:
+		return Previous{Sink: sink, Ended: Stopped, Stream: run.Stream, Seq: run.Last()}
+	}
+	return Previous{Sink: sink, Ended: CutOff, Stream: run.Stream, Seq: run.Last()}
 }

@@ -93,8 +93,11 @@ func TestWrittenIsOnDisk(t *testing.T) {
 	good.wait(t, 100)
 	settle(t, a)
 	written := func() float64 { return metric(t, reg, "ackproxy_audit_events_total", "written", "audit") }
-	if n, waits := written(), metric(t, reg, "ackproxy_audit_queue_bytes", "audit"); n != 0 || waits != float64(len(good.String())) {
-		t.Errorf("%v events written, %v bytes wait, while the disk is full", n, waits)
+	eventually(t, "the gauge to have the lines of one sink", func() bool {
+		return metric(t, reg, "ackproxy_audit_queue_bytes", "audit") == float64(len(good.String()))
+	})
+	if n := written(); n != 0 {
+		t.Errorf("%v events written while the disk is full", n)
 	}
 	d.make(-1)
 	stop(t, a)

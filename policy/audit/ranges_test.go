@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -161,10 +163,14 @@ func TestMostTypes(t *testing.T) {
 
 // TestRecordsByType: the metrics do not count replaced or malformed ranges.
 func TestRecordsByType(t *testing.T) {
-	var j joiner
+	reg := prometheus.NewRegistry()
+	a := start(t, Config{Registerer: reg})
 	o := share(t, orders(4, batch(0, 9, policy.Accept)), orders(4, batch(0, 4, 0, 1, 2, 3, 4), batch(9, 3, 1), batch(20, 29, 77)))
-	j.load(&o.Request)
-	if sum := j.each(&j.entries[0], func(asked) {}); sum != (totals{1, 1, 1, 1, 1, 10}) {
-		t.Errorf("%v", sum)
+	a.Observe(answered(o, row(ordersID, 4, 0)))
+	stop(t, a)
+	for typ, want := range map[string]float64{"gap": 1, "accept": 1, "release": 1, "reject": 1, "renew": 1, "other": 10} {
+		if got := metric(t, reg, "ackproxy_share_acks_total", "share_acknowledge", "orders", "orders.v1", typ, "accepted"); got != want {
+			t.Errorf("%s: %v records, want %v", typ, got, want)
+		}
 	}
 }

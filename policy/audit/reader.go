@@ -5,6 +5,8 @@ import (
 	"io"
 
 	"github.com/ackproxy/ackproxy/policy/audit/event"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
 )
 
 // The types of a parsed line. Package event describes them.
@@ -37,7 +39,7 @@ const (
 type Reader struct{ r *bufio.Reader }
 
 // NewReader returns a Reader for r. It does not close r.
-func NewReader(r io.Reader) *Reader { return &Reader{bufio.NewReaderSize(r, 2*maxLine)} }
+func NewReader(r io.Reader) *Reader { return &Reader{bufio.NewReaderSize(r, 2*line.MaxLine)} }
 
 // Next returns the next event. At the end it returns io.EOF. If the log ends within a line, as in a file that is still
 // being written, it returns io.ErrUnexpectedEOF.
@@ -54,3 +56,10 @@ func (r *Reader) Next() (*Event, error) {
 
 // ParseLine parses one line of the log, with or without the line end.
 func ParseLine(line []byte) (*Event, error) { return event.Parse(line) }
+
+// ErrorName returns Kafka's name for an error code, such as "NONE" for 0. It returns "" for a code that this release
+// does not know.
+func ErrorName(code int16) string { return join.ErrorName(code) }
+
+// TypeName returns the name of an acknowledgement type: gap, accept, release, reject, renew, or other(n).
+func TypeName(t int8) string { return join.TypeName(t) }

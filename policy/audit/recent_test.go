@@ -3,7 +3,6 @@ package audit
 import (
 	"bytes"
 	"slices"
-	"strconv"
 	"testing"
 
 	"github.com/ackproxy/ackproxy/policy"
@@ -98,14 +97,4 @@ func TestFollowWithoutSink(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	stop(t, a)
-}
-
-// BenchmarkRecent measures the cost of keeping 64 KiB of lines in memory.
-func BenchmarkRecent(b *testing.B) {
-	r := recent{size: 4 << 20}
-	p := bytes.Repeat([]byte(strconv.Itoa(1e15)+"\n"), 4<<10)
-	b.SetBytes(int64(len(p)))
-	for b.Loop() {
-		r.write(p, 4<<10)
-	}
 }

@@ -1,11 +1,19 @@
 package audit
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
+	"path/filepath"
 	"slices"
+	"strings"
+	"time"
 
+	"github.com/ackproxy/ackproxy/internal/audittopic"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/sink"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/stream"
 )
 
 // The types of Sink.
@@ -15,6 +23,15 @@ const (
 	Kafka  = "kafka"
 	None   = "none"
 	Writer = "writer"
+)
+
+const (
+	// smallFiles is the part of the journal's room for everything but records and backlogs.
+	smallFiles = 64 << 10
+	// kafkaWeight is how much more room on disk a Kafka sink gets than another, which also has room in memory.
+	kafkaWeight = 7
+	// leastMemory lets a sink that is not behind take a burst of lines.
+	leastMemory = 256 << 10
 )
 
 // SinkError is the failure of one sink.
@@ -29,51 +46,160 @@ func (e *SinkError) Error() string { return "audit sink " + e.Sink + ": " + e.Er
 // Unwrap returns the cause.
 func (e *SinkError) Unwrap() error { return e.Err }
 
-// open opens the journal and the sinks. After an error, nothing is left open.
-func (a *Auditor) open(cfg Config, s seams) (outs []*output, err error) {
-	cfg.Sinks = slices.DeleteFunc(slices.Clone(cfg.Sinks), func(s Sink) bool { return s.Type == None })
-	if a.journal, err = openJournal(cfg, a.metrics); err != nil {
-		return nil, err
+// CheckFile returns an error if this process could write a file sink but not rotate it. It changes nothing.
+func (s Sink) CheckFile() error {
+	if s.Type != File || s.Rotate == nil {
+		return nil
 	}
-	for _, each := range cfg.Sinks {
-		var out *output
-		if each.Type == Kafka {
-			out, err = a.openKafka(each, cfg)
-		} else if out, err = openSink(each); err == nil && len(cfg.Sinks) > 1 && s.sinkTimeout > 0 {
-			// A single sink may block: the queue is then the better buffer, because connections share it fairly.
-			out.to = sink.WithTimeout(out.to, s.sinkTimeout)
+	return sink.CheckRotation(s.Path)
+}
+
+// output is an open sink with its cursor.
+type output struct {
+	sink   sink.Sink  // nil if it could not be opened
+	file   *sink.File // the same, for a file
+	config stream.CursorConfig
+	cursor *stream.Cursor // nil until the stream exists
+
+	previous  Previous          // how the log of the previous run has ended; zero if the sink cannot tell
+	lastLines map[string]uint64 // by stream: the last line that the sink or its backlog is known to have
+}
+
+// openOutputs opens the sinks and their backlogs.
+func (a *Auditor) openOutputs(cfg Config) error {
+	weights := 0
+	for _, s := range cfg.Sinks {
+		weights += s.weight()
+	}
+	var backlogs []string
+	for i, s := range cfg.Sinks {
+		room := (cfg.Journal.MaxBytes - cfg.Journal.MaxBytes/4 - smallFiles) / int64(weights) * int64(s.weight())
+		backlogs = append(backlogs, s.backlogName(i))
+		o := &output{lastLines: make(map[string]uint64)}
+		o.config.Name = s.String()
+		a.outputs = append(a.outputs, o)
+		err := a.openCursor(o, s, backlogs[i], room, cfg)
+		if err == nil {
+			err = a.openSink(o, s, room, cfg)
 		}
 		if err != nil {
-			abandon(outs)
-			return nil, errors.Join(&SinkError{each.String(), err}, a.journal.close())
+			return &SinkError{s.String(), err}
 		}
-		out.onError = cfg.OnError
-		outs = append(outs, out)
 	}
-	return outs, nil
+	if dir := a.storage.dir; dir != nil {
+		for _, name := range dir.Backlogs() {
+			if !slices.Contains(backlogs, name) {
+				a.reporter.report(strandedBacklog(dir.Path(name)))
+			}
+		}
+	}
+	return nil
 }
 
-// openSink opens a sink that needs no journal. The caller must close it.
-func openSink(s Sink) (out *output, err error) {
-	out = &output{name: s.String(), typ: s.Type}
+func (s Sink) weight() int {
+	if s.Type == Kafka {
+		return kafkaWeight
+	}
+	return 1
+}
+
+// backlogName returns the name of the sink's backlog. index is its place among the sinks.
+func (s Sink) backlogName(index int) string {
+	switch s.Type {
+	case Kafka:
+		return Kafka + "-" + s.Topic
+	case File:
+		path, _ := filepath.Abs(s.Path) // without a working directory, the file cannot be opened either
+		sum := sha256.Sum256([]byte(path))
+		return fmt.Sprintf("%s-%x", File, sum[:8])
+	case Writer:
+		return fmt.Sprint(Writer, "-", index)
+	}
+	return s.Type
+}
+
+func strandedBacklog(path string) error {
+	advice := "configure it again, or take the audit files from there and remove the directory"
+	if topic, ok := strings.CutPrefix(filepath.Base(path), Kafka+"-"); ok {
+		advice = "add kafka:" + topic + " again, or move the directory away"
+	}
+	return fmt.Errorf("audit journal: %s has lines for a sink that is no longer configured (%s)", path, advice)
+}
+
+// openCursor prepares the room of a sink. room is its share of the journal, in bytes.
+func (a *Auditor) openCursor(o *output, s Sink, backlog string, room int64, cfg Config) (err error) {
+	c := &o.config
+	c.Remote = s.Type == Kafka
+	c.Report = func(err error) { a.reporter.report(&SinkError{c.Name, err}) }
+	c.BacklogBytes = a.metrics.backlogBytes.WithLabelValues(cfg.Name, c.Name)
+	if dir := a.storage.dir; dir != nil {
+		c.Backlog, err = dir.Backlog(backlog, room)
+	}
+	if err != nil && a.storage.required {
+		return err
+	} else if err != nil {
+		a.storage.report(fmt.Errorf("%w; the lines for %s wait in memory", err, s))
+	}
+	switch {
+	case !c.Remote:
+		c.MemoryBytes = max(cfg.QueueBytes/4, leastMemory)
+	case c.Backlog == nil:
+		c.MemoryBytes = room
+	}
+	if c.Backlog != nil {
+		o.noteLastLine(c.Backlog.Tail(tailSize))
+	}
+	return nil
+}
+
+func (a *Auditor) openSink(o *output, s Sink, room int64, cfg Config) (err error) {
 	switch s.Type {
 	case Writer:
-		out.to = sink.Writer(s.W)
+		o.sink = sink.Writer(s.W)
 	case Stdout:
-		out.to, err = sink.Stdout(s.W)
+		o.sink, err = sink.Stdout(s.W)
 	case File:
-		if out.to, err = sink.File(s.Path, (*sink.Rotation)(s.Rotate)); err == nil {
-			out.found = out.mend()
+		report := func(err error) { a.reporter.throttled(&SinkError{s.String(), handled{err}}) }
+		o.file, err = sink.OpenFile(s.Path, (*sink.Rotation)(s.Rotate), report)
+		if err == nil {
+			o.sink = o.file
+			o.resumeFile(a.storage.report)
 		}
+	case Kafka:
+		err = a.openKafka(o, s, room, cfg)
 	}
-	return out, err
+	return err
 }
 
-// abandon closes sinks without waiting for their lines.
-func abandon(outs []*output) {
-	ended, cancel := context.WithCancel(context.Background())
-	cancel()
-	for _, o := range outs {
-		o.to.Close(ended)
+func (a *Auditor) openKafka(o *output, s Sink, room int64, cfg Config) error {
+	options, err := s.clientOptions()
+	if err != nil {
+		return err
 	}
+	producer := &audittopic.Producer{Topics: s.topics(), Options: options, Stream: a.id}
+	o.previous = previousRun(s.String(), &a.storage.previous)
+	if o.previous.Ended == CutOff {
+		producer.Replaces = o.previous.Stream
+	}
+	o.sink = &sink.Kafka{
+		Producer: producer, SendAt: room / 8, Linger: cmp.Or(s.Linger, time.Second), FlushTimeout: cmp.Or(s.FlushTimeout, DefaultFlushTimeout),
+		Failed: a.metrics.sendErrors.WithLabelValues(cfg.Name, s.String()).Inc,
+	}
+	return nil
+}
+
+// close closes what is open of an output. Its error says what was never written.
+func (o *output) close(ctx context.Context) (err error) {
+	if o.cursor != nil {
+		err = o.cursor.Close()
+	} else if o.config.Backlog != nil {
+		err = o.config.Backlog.Close()
+	}
+	if o.sink != nil {
+		err = errors.Join(err, o.sink.Close(ctx))
+	}
+	if err != nil {
+		return &SinkError{o.config.Name, err}
+	}
+	return nil
 }

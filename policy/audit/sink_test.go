@@ -226,10 +226,16 @@ func TestTornFile(t *testing.T) {
 	tear()
 	a := start(t, Config{Sinks: []Sink{{Type: File, Path: path}}})
 	observe(a)
+	settle(t, a)
 	if err := os.Rename(path, moved); err != nil {
 		t.Fatal(err)
 	}
-	tear()
+	if err := os.WriteFile(path+".new", []byte(torn), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(path+".new", path); err != nil {
+		t.Fatal(err)
+	}
 	a.Reopen()
 	observe(a)
 	stop(t, a)
@@ -256,36 +262,6 @@ func TestTornFile(t *testing.T) {
 	}
 }
 
-// A failing file is opened again only after all its lines are written, because the rest of an incomplete line belongs
-// in the old file.
-func TestReopenWritesOldLinesFirst(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "audit.log")
-	f, err := openSink(Sink{Type: File, Path: path})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.to.Close(t.Context())
-	f.again, f.held = true, []byte("of a line\n")
-	w := &writer{outs: []*output{f}, now: time.Now}
-	if err := os.Rename(path, path+".1"); err != nil {
-		t.Fatal(err)
-	}
-	w.reopen()
-	if _, err := os.Stat(path); err == nil {
-		t.Error("opened anew with lines that wait")
-	}
-	if !w.outs[0].retry(time.Now(), true) {
-		t.Error("not written")
-	}
-	w.reopen()
-	if b, _ := os.ReadFile(path + ".1"); string(b) != "of a line\n" {
-		t.Errorf("%q", b)
-	}
-	if _, err := os.Stat(path); err != nil {
-		t.Error(err)
-	}
-}
-
 // TestDiskFull: when there is room again, the incomplete line is finished, and the waiting lines follow. For lines that
 // could not wait there is a gap event, which names the sink and their numbers. The other sink has all lines.
 func TestDiskFull(t *testing.T) {
@@ -293,7 +269,7 @@ func TestDiskFull(t *testing.T) {
 	var mu sync.Mutex
 	var reports []error
 	a := begin(t, Config{
-		Sinks:   []Sink{{Type: Writer, W: d}, {Type: Writer, W: good}},
+		Sinks: []Sink{{Type: Writer, W: d}, {Type: Writer, W: good}}, QueueBytes: 4 << 20,
 		OnError: func(err error) { mu.Lock(); defer mu.Unlock(); reports = append(reports, err) },
 	}, seams{now: time.Now, random: fixed().random})
 	const n = 3000
@@ -301,6 +277,9 @@ func TestDiskFull(t *testing.T) {
 		o := answered(share(t, orders(0, batch(int64(i), int64(i), 1))), row(ordersID, 0, 0))
 		o.Request.GroupID = fmt.Appendf(nil, "group-%d", i%40)
 		a.Observe(o)
+		if i%500 == 0 { // the good sink has as little room
+			good.wait(t, i+2)
+		}
 	}
 	good.wait(t, n+1)
 	settle(t, a)
@@ -376,7 +355,7 @@ func TestWholeLines(t *testing.T) {
 	a.Observe(answered(long, many...))
 	stop(t, a)
 	for i, w := range d.writes {
-		if w[len(w)-1] != '\n' || len(w) > flushAt+maxLine {
+		if w[len(w)-1] != '\n' || len(w) > 64<<10+maxLine {
 			t.Errorf("write %d has %d bytes and ends in %q", i, len(w), w[len(w)-1])
 		}
 	}
@@ -384,13 +363,9 @@ func TestWholeLines(t *testing.T) {
 
 // A writer can be set in front of standard output, and gets everything that would go there.
 func TestStdoutBehindAWriter(t *testing.T) {
-	var b bytes.Buffer
-	out, err := openSink(Sink{Type: Stdout, W: &b})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer out.to.Close(t.Context())
-	if !out.write([]byte("line\n"), &loss{}, time.Now()) || b.String() != "line\n" {
-		t.Errorf("%q", &b)
+	var b buffer
+	stop(t, start(t, Config{Sinks: []Sink{{Type: Stdout, W: &b}}}))
+	if lines := b.lines(); len(lines) != 2 || !strings.Contains(lines[0], `"sinks":["stdout"]`) {
+		t.Errorf("%q", lines)
 	}
 }

@@ -27,7 +27,7 @@ const (
 
 // Journal has the settings of the journal. Zero values mean the defaults.
 type Journal struct {
-	MaxBytes int64  `yaml:"max_bytes" default:"32MiB" min:"1MiB" help:"size of the journal in state.dir: a quarter for intents, the rest for lines that wait for Kafka"`
+	MaxBytes int64  `yaml:"max_bytes" default:"32MiB" min:"1MiB" help:"size of the journal in state.dir: a quarter for intents, the rest for lines that wait for a sink"`
 	Intents  string `yaml:"intents" default:"best_effort" one:"best_effort,required,off" help:"journal each acknowledgement before the broker gets it, so that it has a line after a crash; if that fails, best_effort forwards it and required withholds it"`
 }
 

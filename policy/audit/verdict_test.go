@@ -145,7 +145,7 @@ func TestRepeatedPartition(t *testing.T) {
 // TestManyPartitions has so many partitions that the map is used. The answer has its rows in reverse order, and one is
 // missing. Replaced entries appear in the summary.
 func TestManyPartitions(t *testing.T) {
-	const n = 3 * smallRequest
+	const n = 48
 	var entries []part
 	var rows []policy.PartitionResult
 	for i := range int32(n) {

@@ -249,6 +249,7 @@ type Control struct {
 	To              time.Time         `json:"to"`
 	Groups          []string          `json:"groups"`
 	GroupsTruncated bool              `json:"groups_truncated"`
+	Detail          string            `json:"detail"` // what was wrong with Sink
 }
 
 // Offset is an offset or a count. In JSON it is a number or a string of digits.

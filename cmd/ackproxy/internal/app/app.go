@@ -212,6 +212,10 @@ func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 
 // sinkFailed logs that a sink cannot be written. If the reader of standard output is gone, it starts a drain.
 func (a *App) sinkFailed(err error) {
+	if errors.Is(err, audit.ErrHandled) {
+		a.log.Warn().Err(err).Msg("the audit log goes on")
+		return
+	}
 	a.log.Error().Err(err).Msg("the audit log cannot be written")
 	if failed, ok := errors.AsType[*audit.SinkError](err); ok && failed.Sink == audit.Stdout && errors.Is(err, syscall.EPIPE) {
 		select {

@@ -6,14 +6,20 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"io/fs"
 	"os"
 )
 
+const headName = "head"
+
 // Head stores how far a run has written its log, so that the next run can write the last digest after a crash. The
-// file has a Run as one line of JSON, and then its hashes.
+// file has a Run as one line of JSON, and then its hashes. A Head is not safe for concurrent use.
 type Head struct {
-	file *os.File
-	size int64 // 0 after an error, until the next Reset
+	dir    *Dir
+	file   *file  // nil until the first Store, and after an error
+	first  uint64 // of the run in the file
+	hashes int    // bytes of hashes in the file
+	size   int64
 }
 
 // Run is the state of one run's log.
@@ -27,15 +33,19 @@ type Run struct {
 // Last returns the number of the last line.
 func (r *Run) Last() uint64 { return r.First + uint64(len(r.Hashes)/sha256.Size) - 1 }
 
-// Head opens the file, and returns the previous run. Its Stream is empty if there is none.
+// Head returns the head, and the previous run. Its Stream is empty if there is none.
 func (d *Dir) Head() (*Head, Run, error) {
-	f, err := openFile(d.Path, "head")
-	if err != nil {
+	head := &Head{dir: d}
+	f, err := os.Open(d.Path(headName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return head, Run{}, nil
+	} else if err != nil {
 		return nil, Run{}, err
 	}
+	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, 1<<20))
 	if err != nil {
-		return nil, Run{}, errors.Join(err, f.Close())
+		return nil, Run{}, err
 	}
 	line, hashes, _ := bytes.Cut(text, []byte("\n"))
 	run := Run{Hashes: hashes[:len(hashes)-len(hashes)%sha256.Size]}
@@ -43,37 +53,62 @@ func (d *Dir) Head() (*Head, Run, error) {
 	if json.Unmarshal(line, &run) != nil || run.First == 0 || len(run.Hashes) == 0 || bytes.Contains(hashes, make([]byte, 8)) {
 		run = Run{}
 	}
-	return &Head{file: f}, run, nil
+	return head, run, nil
 }
 
-// Reset replaces the content.
-func (h *Head) Reset(run Run) error {
-	h.size = 0
-	line, err := json.Marshal(run)
+// Store stores the run. While run.First stays the same, the hashes may only grow.
+func (h *Head) Store(run *Run) error {
+	err := h.store(run)
 	if err != nil {
-		return err
-	}
-	if err := h.file.Truncate(0); err != nil {
-		return err
-	}
-	return h.write(append(append(line, '\n'), run.Hashes...))
-}
-
-// Append adds the hashes of further lines.
-func (h *Head) Append(hashes []byte) error {
-	if h.size == 0 {
-		return nil
-	}
-	return h.write(hashes)
-}
-
-func (h *Head) write(b []byte) error {
-	n, err := h.file.WriteAt(b, h.size)
-	if h.size += int64(n); err != nil {
-		h.size = 0
+		_ = h.Close() // the next call begins again
 	}
 	return err
 }
 
+func (h *Head) store(run *Run) error {
+	if h.file != nil && h.first == run.First {
+		return h.append(run.Hashes[h.hashes:], run)
+	}
+	line, err := json.Marshal(run)
+	if err != nil {
+		return err
+	}
+	if h.file == nil {
+		h.file, err = h.dir.open(headName, os.O_TRUNC)
+	} else {
+		err = h.file.Truncate(0)
+	}
+	if err != nil {
+		return err
+	}
+	h.size = 0
+	h.first = run.First
+	line = append(line, '\n')
+	return h.append(append(line, run.Hashes...), run)
+}
+
+func (h *Head) append(b []byte, run *Run) error {
+	n, err := h.file.WriteAt(b, h.size)
+	h.size += int64(n)
+	h.hashes = len(run.Hashes)
+	return err
+}
+
+// Check stores the run again if the file is missing or was cut.
+func (h *Head) Check(run *Run) error {
+	if h.file != nil && h.file.intact(h.size) {
+		return nil
+	}
+	_ = h.Close() // the file is of no use
+	return h.Store(run)
+}
+
 // Close closes the file.
-func (h *Head) Close() error { return h.file.Close() }
+func (h *Head) Close() error {
+	f := h.file
+	h.file = nil
+	if f == nil {
+		return nil
+	}
+	return f.Close()
+}

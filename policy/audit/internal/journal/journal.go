@@ -1,13 +1,16 @@
-// Package journal keeps the parts of an audit log that must survive the end of the process. A journal is a directory:
+// Package journal holds records from the moment in which they are made until their lines are safe, and keeps what must
+// survive the end of the process. That is in a directory:
 //
 //	version    "1\n"; covers all files below
 //	lock       locked by the process that uses the journal
-//	intents    acknowledgements whose lines are not written yet (Intents)
+//	records    a copy of the records (Journal)
 //	head       the hashes of the lines that no digest covers yet (Head)
-//	kafka-*/   lines that wait for a Kafka sink (Backlog)
+//	SINK/      lines that wait for a sink (Backlog)
 //
-// Nothing is synced to disk, because a sync takes milliseconds and intents are written on the request path. So the
+// Nothing is synced to disk, because a sync takes milliseconds and records are written on the request path. So the
 // journal survives kill -9, but not a power failure. That is also why it does not use the spool of dead letters.
+//
+// Somebody may remove or replace any of these files. Each part has a method Check, which notices that and repairs it.
 package journal
 
 import (
@@ -15,95 +18,407 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
 
-	"github.com/gofrs/flock"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
 const (
-	version  = "1"
-	dirMode  = 0o700
-	fileMode = 0o600
-	// maxProcesses limits the processes that share a state directory.
-	maxProcesses = 64
+	// answerRoom is reserved with each intent, in bytes. It is enough for the usual answer.
+	answerRoom = 64
+	// While the sequencer is behind, one intent in pauseEvery waits for at most maxPause.
+	pauseEvery = 32
+	maxPause   = time.Millisecond
 )
 
-// ErrFull means that there is no room.
-var ErrFull = errors.New("the journal is full")
-
-var errLocked = errors.New("other processes use the journal")
-
-// Dir is an open journal.
-type Dir struct {
-	Path string
-	lock *flock.Flock
+// Config configures a Journal.
+type Config struct {
+	Dir         *Dir   // nil: records are only in memory
+	Stream      string // of this run
+	Intents     bool   // every record gets a copy in the file; otherwise only losses, and recovered ones
+	FileBytes   int64
+	MemoryBytes int64    // limit of the records that wait for the sequencer
+	Recovered   [][]byte // records from an earlier run, which come first
 }
 
-// Open opens or creates a journal. If another process uses it, Open takes path.1, path.2 and so on, because proxies
-// that are started in one directory share the default state directory.
-// A free one with unfinished work comes first, or it would wait until as many processes run again.
-func Open(path string) (d *Dir, err error) {
-	paths := []string{path}
-	for i := 1; i < maxProcesses; i++ {
-		paths = append(paths, path+"."+strconv.Itoa(i))
+// Journal is the queue between the connections and the sequencer. It is safe for concurrent use.
+//
+// An entry is open from Intend to Complete, queued until Take, and then has its lines. It stays in the file until Settle.
+type Journal struct {
+	intents bool
+	pauseAt int64         // bytes of queued entries from which connections are slowed
+	wake    chan struct{} // one token, for the sequencer
+	taken   atomic.Int64  // entries that the sequencer is working on; it writes this
+
+	// mu guards the rest. Connections add entries, the sequencer takes them, and sinks settle them.
+	mu        sync.Mutex
+	records   *records // nil without a directory
+	open      map[*policy.Outcome]*Entry
+	unsaved   map[*policy.Outcome]uint64 // the events of open requests that the file does not have
+	queue     fifo
+	memory    fair.Ledger
+	sequenced fifo        // entries with lines that are not safe yet
+	dropped   tally.Tally // events that found no room, since the last Take
+	arrivals  int         // intents since the last pause
+	asleep    bool        // the sequencer waits for the token
+	closed    bool
+}
+
+// New returns a journal, even with an error: the error means that it has no file for now. New replaces the files that
+// the previous process has left, so cfg.Recovered must have their records. The caller must call Close.
+func New(cfg Config) (*Journal, error) {
+	j := &Journal{
+		intents: cfg.Intents && cfg.Dir != nil, pauseAt: min(cfg.FileBytes, cfg.MemoryBytes) / 8, wake: make(chan struct{}, 1),
+		open: make(map[*policy.Outcome]*Entry), unsaved: make(map[*policy.Outcome]uint64), memory: fair.Ledger{Limit: cfg.MemoryBytes},
 	}
-	for _, path := range paths {
-		if unfinished(path) {
-			if d, err = open(path); err == nil {
-				return d, nil
-			}
+	if cfg.Dir == nil {
+		return j, nil
+	}
+	j.records = &records{dir: cfg.Dir, stream: cfg.Stream, ledger: fair.Ledger{Limit: cfg.FileBytes}}
+	for _, record := range cfg.Recovered {
+		e := j.own(record)
+		j.push(e, e.memory())
+	}
+	if !j.intents && !cfg.Dir.IsOpen() {
+		return j, nil
+	}
+	return j, j.createFile()
+}
+
+// createFile also removes the file of earlier releases, whose intents are among the entries.
+func (j *Journal) createFile() error {
+	if err := j.records.create(); err != nil {
+		return err
+	}
+	if err := os.Remove(j.records.dir.Path(legacyName)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// own returns an entry of the log itself, which no limit applies to. The caller holds j.mu.
+func (j *Journal) own(record []byte) *Entry {
+	e := NewEntry(fair.Owner{Confirmed: true})
+	e.Data = append(e.Data, record...)
+	if j.records != nil {
+		_ = j.records.force(e) // if the disk is full, the entry is only in memory
+	}
+	return e
+}
+
+// Intend saves the record of a request before it is forwarded. Complete must follow. After an error, the caller still
+// owns the entry.
+func (j *Journal) Intend(request *policy.Outcome, e *Entry) error {
+	j.mu.Lock()
+	err := j.records.add(e, answerRoom)
+	if err == nil {
+		j.open[request] = e
+	}
+	pause := j.pause()
+	j.mu.Unlock()
+	if pause > 0 {
+		time.Sleep(pause)
+	}
+	return err
+}
+
+// pause slows the connections in proportion to the queue, so that they cannot outrun the sequencer. The sequencer waits
+// for no sink, so the queue grows only while the processor is the limit. The caller holds j.mu.
+func (j *Journal) pause() time.Duration {
+	excess := j.memory.Used() - j.pauseAt
+	if excess <= 0 {
+		return 0
+	}
+	j.arrivals++
+	if j.arrivals < pauseEvery {
+		return 0
+	}
+	j.arrivals = 0
+	return min(maxPause, time.Duration(float64(maxPause)*float64(excess)/float64(j.pauseAt)))
+}
+
+// Unsaved notes that a request with so many events is forwarded although Intend has failed. If the process ends before
+// they have lines, the next one knows their number.
+func (j *Journal) Unsaved(request *policy.Outcome, events uint64, at time.Time) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.unsaved[request] = events
+	u := &j.records.unsaved
+	if u.Events == 0 || at.Before(u.From) {
+		u.From = at
+	}
+	if at.After(u.To) {
+		u.To = at
+	}
+	u.Events += events
+	j.records.storeUnsaved()
+}
+
+// forgetUnsaved takes the events of an entry out of the count. The caller holds j.mu.
+func (j *Journal) forgetUnsaved(e *Entry) {
+	if e.unsaved > 0 {
+		j.records.unsaved.Events -= e.unsaved
+		j.records.storeUnsaved()
+		e.unsaved = 0
+	}
+}
+
+// Complete adds the answer to the record of a request, and queues it. It returns false if the request has no intent.
+func (j *Journal) Complete(request *policy.Outcome, answer []byte) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	e := j.open[request]
+	if e == nil {
+		return false
+	}
+	delete(j.open, request)
+	e.Data = append(e.Data, answer...)
+	j.records.extend(e)
+	if !j.closed { // otherwise the next run finds it
+		j.push(e, e.memory())
+	}
+	return true
+}
+
+// Add queues a whole record. request is nil unless the record is about one. If there is no room, Add returns false, and
+// the caller must count the events and call Drop.
+func (j *Journal) Add(request *policy.Outcome, e *Entry) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if len(j.unsaved) > 0 {
+		e.unsaved = j.unsaved[request]
+		delete(j.unsaved, request)
+	}
+	size := e.memory()
+	if j.memory.Idle() { // a record larger than any share is taken, because its memory is in use anyway
+		size = min(size, j.memory.Limit/8)
+	} else if !j.memory.Allows(e.Owner, size) {
+		return false
+	}
+	if j.closed {
+		return false
+	}
+	if j.intents && j.records.add(e, 0) == nil {
+		j.forgetUnsaved(e)
+	}
+	j.push(e, size)
+	return true
+}
+
+// AddOwn queues an entry of the log itself. It always has room.
+func (j *Journal) AddOwn(e *Entry) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.closed {
+		return
+	}
+	if j.intents {
+		_ = j.records.force(e) // if the disk is full, the entry is only in memory
+	}
+	j.push(e, 0)
+}
+
+// Drop notes the events of an entry that Add has refused, and frees the entry.
+func (j *Journal) Drop(e *Entry, events *tally.Tally) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.forgetUnsaved(e)
+	e.Free()
+	j.dropped.Merge(events)
+	j.dropped.FirstSeq = 0 // the lines were never part of the log
+	j.dropped.LastSeq = 0
+	j.rouse()
+}
+
+// push queues an entry. The caller holds j.mu.
+func (j *Journal) push(e *Entry, size int64) {
+	e.memoryRoom = j.memory.Charge(e.Owner, size)
+	j.queue.push(e)
+	j.rouse()
+}
+
+// rouse wakes the sequencer if it sleeps. The caller holds j.mu.
+func (j *Journal) rouse() {
+	if !j.asleep {
+		return
+	}
+	j.asleep = false
+	select {
+	case j.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Take moves the oldest entries to dst, as many as it has capacity for, and adds what was dropped to a tally.
+func (j *Journal) Take(dst []*Entry, dropped *tally.Tally) []*Entry {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	dst = dst[:0]
+	for len(dst) < cap(dst) && j.queue.len() > 0 {
+		dst = append(dst, j.queue.pop())
+	}
+	j.taken.Store(int64(len(dst)))
+	if j.dropped.Events() > 0 {
+		dropped.Merge(&j.dropped)
+		j.dropped.Reset()
+	}
+	return dst
+}
+
+// Sleep returns a channel that gets a token when there is something to take. It returns nil if there is something now.
+func (j *Journal) Sleep() <-chan struct{} {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.queue.len() > 0 || j.dropped.Events() > 0 {
+		return nil
+	}
+	j.asleep = true
+	return j.wake
+}
+
+// Hold saves a record of the log itself without queueing it. If the process ends, the next one writes its line. The
+// entry replaces an earlier one. Either may be nil. The caller must pass the result to Hold or Sequenced.
+func (j *Journal) Hold(record []byte, earlier *Entry) *Entry {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	var e *Entry
+	if record != nil {
+		e = j.own(record)
+	}
+	if earlier != nil && len(earlier.blocks) > 0 {
+		j.records.erase(earlier)
+	}
+	return e
+}
+
+// Sequenced says that entries have their lines. It must be called before any sink gets these.
+func (j *Journal) Sequenced(entries []*Entry) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, e := range entries {
+		j.memory.Return(e.memoryRoom)
+		switch {
+		case len(e.blocks) > 0:
+			j.records.stamp(e)
+			j.sequenced.push(e)
+		case e.unsaved > 0: // only its count has to wait
+			j.sequenced.push(&Entry{Line: e.Line, unsaved: e.unsaved})
+			e.Free()
+		default:
+			e.Free()
 		}
 	}
-	for _, path := range paths {
-		if d, err = open(path); !errors.Is(err, errLocked) {
-			break
+}
+
+// Handed says that the sinks' cursors have the lines of the last Take.
+func (j *Journal) Handed() { j.taken.Store(0) }
+
+// Settle says that the lines up to a number are safe: each sink has them, or keeps or counts them where the next run
+// finds it. Their records leave the journal.
+func (j *Journal) Settle(line uint64) {
+	if j.records == nil {
+		return
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.records.settle(line)
+	for j.sequenced.len() > 0 && j.sequenced.first().Line <= line {
+		e := j.sequenced.pop()
+		j.forgetUnsaved(e)
+		if len(e.blocks) > 0 {
+			j.records.remove(e)
+			e.Free()
 		}
 	}
-	return d, err
 }
 
-// unfinished reports whether a journal may have open intents, or has a backlog.
-func unfinished(path string) bool {
-	entries, _ := os.ReadDir(path) // open reports errors
-	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
-		info, err := e.Info()
-		return e.IsDir() || err == nil && e.Name() == "intents" && info.Size() > 0
-	})
+// Check writes the file again if it is missing or damaged. Only the sequencer calls it.
+func (j *Journal) Check() error {
+	r := j.records
+	if r == nil {
+		return nil
+	}
+	j.mu.Lock()
+	file := r.file
+	size := r.size
+	why := r.err
+	needed := j.intents || r.count > 0
+	j.mu.Unlock()
+	if file != nil { // connections go on meanwhile
+		why = damage(file.file, size)
+	}
+	if file != nil && why == nil || file == nil && !needed {
+		return nil
+	}
+
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if err := j.createFile(); err != nil {
+		return fmt.Errorf("%w; until that is repaired, a crash loses the last lines", err)
+	}
+	if why != nil {
+		r.dir.report(fmt.Errorf("%w; the journal was written again from memory", why))
+	}
+	return nil
 }
 
-func open(path string) (*Dir, error) {
-	name := filepath.Join(path, "version")
-	text, err := os.ReadFile(name)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	found := strings.TrimSpace(string(text))
-	if found != "" && found != version {
-		return nil, fmt.Errorf("%s has version %.20q and is left untouched: this release reads version %s (run the newer release, or move the directory away)", path, found, version)
-	}
-	if err := os.MkdirAll(path, dirMode); err != nil {
-		return nil, err
-	}
-	d := &Dir{Path: path, lock: flock.New(filepath.Join(path, "lock"))}
-	if locked, err := d.lock.TryLock(); err != nil {
-		return nil, err
-	} else if !locked {
-		return nil, errLocked
-	}
-	if found == "" {
-		if err := os.WriteFile(name, []byte(version+"\n"), fileMode); err != nil {
-			return nil, errors.Join(err, d.Close())
-		}
-	}
-	return d, nil
+// Durable reports whether the next run would find what the journal holds now.
+func (j *Journal) Durable() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.records != nil && j.records.file != nil
 }
 
-// Close unlocks the journal.
-func (d *Dir) Close() error { return d.lock.Unlock() }
+// Queued returns the number and the size of the entries that wait for their lines.
+func (j *Journal) Queued() (entries int, bytes int64) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.queue.len() + int(j.taken.Load()), j.memory.Used()
+}
 
-func openFile(dir, name string) (*os.File, error) {
-	return os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_RDWR, fileMode)
+// Stop makes the journal refuse further records. Those in the queue can still be taken.
+func (j *Journal) Stop() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.closed = true
+}
+
+// Close closes the file. Records that are not settled stay in it.
+func (j *Journal) Close() error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.closed = true
+	if j.records == nil {
+		return nil
+	}
+	return j.records.close()
+}
+
+// fifo is a queue of entries.
+type fifo struct {
+	entries []*Entry
+	start   int
+}
+
+func (f *fifo) len() int      { return len(f.entries) - f.start }
+func (f *fifo) first() *Entry { return f.entries[f.start] }
+
+func (f *fifo) push(e *Entry) {
+	if f.start > f.len() && len(f.entries) == cap(f.entries) {
+		f.entries = slices.Delete(f.entries, 0, f.start)
+		f.start = 0
+	}
+	f.entries = append(f.entries, e)
+}
+
+func (f *fifo) pop() *Entry {
+	e := f.entries[f.start]
+	f.entries[f.start] = nil
+	f.start++
+	return e
 }

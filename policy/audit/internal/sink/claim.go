@@ -14,11 +14,7 @@ var claims struct {
 
 // claim returns an error if another auditor of this process writes to the same file or pipe, even under another name.
 // Terminals and /dev/null may be shared.
-func claim(f *os.File) (release func(), err error) {
-	info, err := f.Stat()
-	if err != nil {
-		return nil, err
-	}
+func claim(info os.FileInfo) (release func(), err error) {
 	if info.Mode()&os.ModeCharDevice != 0 {
 		return func() {}, nil
 	}

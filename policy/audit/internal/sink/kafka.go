@@ -2,120 +2,96 @@ package sink
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/ackproxy/ackproxy/internal/audittopic"
-	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/stream"
 )
 
 // batchSize is how many bytes of lines are sent at a time. A crash repeats at most one batch.
 const batchSize = 1 << 20
 
-// Kafka is a sink that appends lines to a backlog. A goroutine sends them from there. Set the fields, then call Start.
+// Kafka is a sink that writes a topic and its index.
 type Kafka struct {
-	writeOnly
-	Producer     *audittopic.Producer
-	Backlog      *journal.Backlog
+	Producer     *audittopic.Producer // Run sets its callbacks
 	Linger       time.Duration
 	FlushTimeout time.Duration
-	SendAt       int64            // so many waiting bytes are sent without lingering
-	Waiting      prometheus.Gauge // bytes in the backlog
-	// Urgent lets Write use the reserve of the backlog, so that even a long outage leaves room for the lines that
-	// account for it.
-	Urgent bool
-
-	wake, closing, done chan struct{}
-	once                sync.Once
-	cancel              context.CancelFunc
-	err                 error // valid once done is closed
+	SendAt       int64  // so many waiting bytes are sent without lingering
+	Failed       func() // is called for each failed attempt
 }
 
-// Start begins to send. It does not wait for the cluster.
-func (k *Kafka) Start() {
-	ctx, cancel := context.WithCancel(context.Background())
-	k.wake, k.closing, k.done, k.cancel = make(chan struct{}, 1), make(chan struct{}), make(chan struct{}), cancel
-	go func() {
-		defer close(k.done)
-		k.run(ctx)
-		k.Producer.Close()
-		if n, dir := k.Backlog.Waiting(), k.Backlog.Dir(); n > 0 && dir == "" {
-			k.err = fmt.Errorf("%d bytes of lines were not sent, and are lost because there is no journal", n)
-		} else if n > 0 {
-			k.err = fmt.Errorf("%d bytes of lines were not sent, and wait in %s for the next start", n, dir)
-		}
-		k.err = errors.Join(k.err, k.Backlog.Close())
-	}()
-}
-
-// Write implements Sink. It returns journal.ErrFull if there is no room.
-func (k *Kafka) Write(p []byte) (int, error) {
-	if err := k.Backlog.Append(p, k.Urgent); err != nil {
-		return 0, err
+// Run implements Sink. It goes on trying for FlushTimeout after closing is closed.
+func (k *Kafka) Run(ctx context.Context, cursor *stream.Cursor, closing <-chan struct{}) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go k.endAfterTimeout(ctx, cancel, closing)
+	k.Producer.OnError = func(err error) {
+		k.Failed()
+		cursor.Fail(err)
 	}
-	waiting := k.Backlog.Waiting()
-	k.Waiting.Set(float64(waiting))
-	if k.Urgent || waiting >= min(k.SendAt, batchSize/2) {
-		select {
-		case k.wake <- struct{}{}:
-		default:
-		}
-	}
-	return len(p), nil
-}
+	k.Producer.OnRefused = cursor.Refuse
+	defer k.Producer.Close()
 
-func (k *Kafka) run(ctx context.Context) {
-	tick, heartbeat := time.NewTicker(k.Linger), time.NewTicker(audittopic.HeartbeatEvery)
-	defer tick.Stop()
+	linger := time.NewTicker(k.Linger)
+	defer linger.Stop()
+	heartbeat := time.NewTicker(audittopic.HeartbeatEvery)
 	defer heartbeat.Stop()
 	buf := make([]byte, batchSize)
-	for due, last := true, false; !last; {
+	started := false // the first lines do not linger
+	heartbeatDue := true
+	for ctx.Err() == nil {
 		select {
-		case <-tick.C:
-		case <-k.wake:
+		case <-linger.C:
 		case <-heartbeat.C:
-			due = true
-		case <-k.closing:
-			last = true
+			heartbeatDue = true
+		case <-closing:
+		case <-cursor.Wake():
+			if started && cursor.Waiting() < min(k.SendAt, batchSize/2) {
+				continue
+			}
 		}
+		started = true
+		last := isClosed(closing)
 		begun := time.Now()
-		if err := k.send(ctx, buf); err != nil {
-			k.Producer.OnError(err)
-		} else if last || due && time.Since(begun) < audittopic.HeartbeatEvery { // after a slow send, newer lines are overdue
+		sent := k.send(ctx, cursor, buf)
+		if sent && (last || heartbeatDue && time.Since(begun) < audittopic.HeartbeatEvery) { // after a slow send, newer lines are overdue
 			_ = k.Producer.Heartbeat(ctx, last) // the producer has reported the error
-			due = false
+			heartbeatDue = false
+		}
+		if last {
+			return
 		}
 	}
 }
 
-// send sends the lines that are waiting now.
-func (k *Kafka) send(ctx context.Context, buf []byte) error {
-	for left := k.Backlog.Waiting(); left > 0; {
-		lines, n, err := k.Backlog.Peek(buf)
-		if err == nil {
-			err = k.Producer.Send(ctx, lines)
-		}
-		if err == nil {
-			err = k.Backlog.Discard(n)
-		}
-		k.Waiting.Set(float64(k.Backlog.Waiting()))
-		if left -= n; err != nil {
-			return err
-		}
+func (k *Kafka) endAfterTimeout(ctx context.Context, end func(), closing <-chan struct{}) {
+	select {
+	case <-closing:
+	case <-ctx.Done():
+		return
 	}
-	return nil
+	select {
+	case <-time.After(k.FlushTimeout):
+		end()
+	case <-ctx.Done():
+	}
 }
 
-// Close implements Sink.
-func (k *Kafka) Close(ctx context.Context) error {
-	k.once.Do(func() { close(k.closing) })
-	ctx, cancel := context.WithTimeout(ctx, k.FlushTimeout)
-	defer cancel()
-	context.AfterFunc(ctx, k.cancel)
-	<-k.done
-	return k.err
+// send sends the lines that are waiting now. It fails only if ctx ends.
+func (k *Kafka) send(ctx context.Context, cursor *stream.Cursor, buf []byte) bool {
+	for left := cursor.Waiting(); left > 0; {
+		lines := cursor.Peek(buf)
+		if len(lines) == 0 {
+			break
+		}
+		if k.Producer.Send(ctx, lines) != nil {
+			return false
+		}
+		cursor.Advance(len(lines))
+		left -= int64(len(lines))
+	}
+	return true
 }
+
+// Close implements Sink. Run has closed the connections.
+func (k *Kafka) Close(context.Context) error { return nil }

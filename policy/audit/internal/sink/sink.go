@@ -1,65 +1,98 @@
-// Package sink has the destinations of an audit log. Trying again and counting losses is left to the caller.
+// Package sink has the destinations of an audit log. Each follows its own cursor on its own goroutine, and knows nothing
+// of the others. Keeping lines and counting losses is left to the cursor.
 package sink
 
 import (
 	"context"
-	"io"
-	"os"
-	"sync"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy/audit/internal/stream"
 )
 
-// Sink is a destination for lines. One goroutine uses it, but another may call Close while a write hangs.
+// Sink is a destination for lines.
 type Sink interface {
-	// Write takes whole lines. After an error, the next call begins with the bytes that were not written.
-	io.Writer
-	// Reopen opens the destination again, because it may have been renamed.
-	Reopen() error
-	// Tail returns up to n bytes from the end of the destination, or nil if it cannot be read back.
-	Tail(n int64) []byte
-	// Close delivers what the sink has taken, until ctx ends. It may be called more than once.
+	// Run writes the lines of a cursor. After closing is closed, it returns as soon as it has written all, or has failed
+	// once more. It stops trying when ctx ends, but a write may hang beyond that.
+	Run(ctx context.Context, cursor *stream.Cursor, closing <-chan struct{})
+	// Close releases the destination, which ends a hanging write if the system allows it. It waits for work in the
+	// background until ctx ends.
 	Close(ctx context.Context) error
 }
 
-// writeOnly has the methods for a destination that cannot be renamed or read back.
-type writeOnly struct{}
+const (
+	// writeSize limits one write, in bytes. Larger ones are no faster.
+	writeSize = 72 << 10
+	// retryEvery is how often a failing sink is tried again.
+	retryEvery = 250 * time.Millisecond
+	// checkEvery is how often a sink without new lines looks at its destination.
+	checkEvery = time.Second
+)
 
-func (writeOnly) Reopen() error     { return nil }
-func (writeOnly) Tail(int64) []byte { return nil }
-
-type stream struct {
-	io.Writer
-	writeOnly
-	release func()
+// destination is a sink on this machine.
+type destination interface {
+	// write returns the size of the whole lines that it has written, which may be fewer than all. The next call begins
+	// with the first line that was not written.
+	write(lines []byte) (int, error)
+	// check notices what others have done to the destination.
+	check()
 }
 
-func (s stream) Close(context.Context) error {
-	s.release()
-	return nil
+// run is Sink.Run for a destination.
+func run(ctx context.Context, to destination, cursor *stream.Cursor, closing <-chan struct{}) {
+	buf := make([]byte, writeSize)
+	idle := time.NewTicker(checkEvery)
+	defer idle.Stop()
+	for ctx.Err() == nil {
+		last := isClosed(closing)
+		wrote, err := drain(ctx, to, cursor, buf)
+		if err != nil {
+			cursor.Fail(err)
+		}
+		if last {
+			return
+		}
+		if !wrote {
+			to.check()
+		}
+		if err != nil {
+			select {
+			case <-time.After(retryEvery):
+			case <-closing:
+			}
+			continue
+		}
+		select {
+		case <-cursor.Wake():
+		case <-idle.C:
+		case <-closing:
+		}
+	}
 }
 
-// Writer returns a sink that writes to w, and never closes it.
-func Writer(w io.Writer) Sink { return stream{Writer: w, release: func() {}} }
-
-// Stdout returns the sink for standard output. If through is not nil, the lines go there instead.
-func Stdout(through io.Writer) (Sink, error) {
-	release, err := claim(os.Stdout)
-	if err != nil {
-		return nil, err
+// drain writes until no line waits, and reports whether there was any.
+func drain(ctx context.Context, to destination, cursor *stream.Cursor, buf []byte) (wrote bool, err error) {
+	for lines := cursor.Peek(buf); len(lines) > 0; lines = cursor.Peek(buf) {
+		wrote = true
+		for len(lines) > 0 {
+			if ctx.Err() != nil {
+				return wrote, nil
+			}
+			n, err := to.write(lines)
+			cursor.Advance(n)
+			if err != nil {
+				return wrote, err
+			}
+			lines = lines[n:]
+		}
 	}
-	if through == nil {
-		through = os.Stdout
-	}
-	return stream{Writer: through, release: sync.OnceFunc(release)}, nil
+	return wrote, nil
 }
 
-// File returns a sink that appends to a file. rotation may be nil.
-func File(path string, rotation *Rotation) (Sink, error) {
-	f, err := openFile(path)
-	if err != nil {
-		return nil, err
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
 	}
-	if rotation != nil {
-		return rotate(f, *rotation)
-	}
-	return f, nil
 }

@@ -1,0 +1,69 @@
+package validate
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/policy/audit"
+)
+
+// sinkReport is the result for one Kafka sink.
+type sinkReport struct {
+	Sink     string   `json:"sink"`
+	Problems []string `json:"problems"`
+	Notes    []string `json:"notes,omitempty"`
+}
+
+// allSinks returns the sinks of all audit logs.
+func allSinks(c config.Config) []audit.Sink {
+	sinks := slices.Clone(c.Audit.Sinks)
+	for _, p := range c.Policies {
+		if p.Builtin == "audit" {
+			more, _ := audit.ReadConfig(p.Config) // it was checked when it was loaded
+			sinks = append(sinks, more...)
+		}
+	}
+	return sinks
+}
+
+// rotationWarnings names files that could be written but not rotated. They are no mistakes, because the proxy may run on
+// another machine or as another user.
+func rotationWarnings(c config.Config, file string) (warnings []config.Problem) {
+	for _, s := range allSinks(c) {
+		if err := s.CheckFile(); err != nil {
+			warnings = append(warnings, config.Problem{File: file, Key: "audit.sinks", Problem: err.Error(),
+				Hint: "put it in a directory that ackproxy may write, mount that directory, or remove rotate"})
+		}
+	}
+	return warnings
+}
+
+// askSinks checks the Kafka sinks of all audit logs.
+func askSinks(ctx context.Context, c config.Config) (all []sinkReport) {
+	for _, s := range allSinks(c) {
+		if s.Type == audit.Kafka {
+			limited, cancel := context.WithTimeout(ctx, policyTime)
+			problems, notes := s.Resolve(c.Upstream.Client()).CheckOnline(limited)
+			cancel()
+			all = append(all, sinkReport{s.String(), append([]string{}, problems...), notes})
+		}
+	}
+	return all
+}
+
+func (r *sinkReport) print(w io.Writer) {
+	if fmt.Fprintf(w, "audit sink %s:", r.Sink); len(r.Problems) == 0 {
+		fmt.Fprint(w, " its cluster can be reached")
+	}
+	fmt.Fprintln(w)
+	for _, n := range r.Notes {
+		fmt.Fprintf(w, "  note: %s\n", n)
+	}
+	for _, p := range r.Problems {
+		fmt.Fprintf(w, "  problem: %s\n", term.Visible(p))
+	}
+}

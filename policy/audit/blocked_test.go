@@ -1,0 +1,245 @@
+package audit
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// valve is a sink that blocks until it is opened.
+type valve struct {
+	buffer
+	opened  chan struct{}
+	open    func()
+	entered chan struct{} // closed by the first write
+	enter   func()
+}
+
+func newValve(t testing.TB) *valve {
+	v := &valve{opened: make(chan struct{}), entered: make(chan struct{})}
+	v.open = sync.OnceFunc(func() { close(v.opened) })
+	v.enter = sync.OnceFunc(func() { close(v.entered) })
+	t.Cleanup(v.open)
+	return v
+}
+
+func (v *valve) Write(p []byte) (int, error) {
+	v.enter()
+	<-v.opened
+	return v.buffer.Write(p)
+}
+
+// acknowledge passes the offsets from first up to end through an auditor, as the proxy does. It leaves the journal time.
+func acknowledge(t testing.TB, a *Auditor, first, end int64) {
+	for offset := first; offset < end; offset++ {
+		o := accept(t, offset)
+		if err := intend(a, o); err != nil {
+			t.Fatal(err)
+		}
+		a.Observe(o)
+		if offset%100 == 0 {
+			formatted(t, a)
+		}
+	}
+	formatted(t, a)
+}
+
+func TestBlockedSinkDelaysNoOther(t *testing.T) {
+	slow, good := newValve(t), &buffer{}
+	a := opened(t, Config{Sinks: []Sink{{Type: Writer, W: slow}, {Type: Writer, W: good}}})
+	acknowledge(t, a, 0, 3000)
+	good.wait(t, 3001)
+	slow.open()
+	stop(t, a)
+	if !slices.Equal(slow.lines(), good.lines()) {
+		t.Errorf("the slow sink has %d lines, the other %d", len(slow.lines()), len(good.lines()))
+	}
+}
+
+// While the only sink blocks, the metrics go on, and lines wait with their verdicts for as long as the journal has room.
+func TestOnlySinkBlocks(t *testing.T) {
+	t.Parallel()
+	const n = 12_000
+	v, reg := newValve(t), prometheus.NewRegistry()
+	a := opened(t, Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: v}}, Journal: Journal{MaxBytes: 1 << 30}, QueueBytes: 1 << 20, Registerer: reg})
+	acknowledge(t, a, 0, n)
+	if got := metric(t, reg, "ackproxy_share_acks_total", "share_acknowledge", "orders", "orders.v1", "accept", "accepted"); got != n {
+		t.Errorf("%v records in the metrics", got)
+	}
+	if s := a.Stats(); s.Written != 0 || s.Dropped != 0 || metric(t, reg, "ackproxy_audit_backlog_bytes", "writer", "audit") == 0 {
+		t.Errorf("%+v, or the backlog is not measured", s)
+	}
+	v.open()
+	stop(t, a)
+	got := accountOf(t, "writer", v.lines())
+	for i, e := range got.events {
+		if e.Stream.Seq != uint64(i+1) || e.Control == nil && e.Verdict.State != "accepted" {
+			t.Fatalf("line %d: %+v", i+1, e)
+		}
+	}
+	if got.acks != n {
+		t.Errorf("%d lines", got.acks)
+	}
+}
+
+// Whatever ends a run while a sink is blocked, that sink gets each line from the next run, or its count. The other sink
+// gets nothing twice.
+func TestBlockedAtTheEnd(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		journal Journal
+		crash   bool
+		loses   bool
+	}{
+		{name: "stop"},
+		{name: "stop without intents", journal: Journal{Intents: IntentsOff}},
+		{name: "crash", crash: true},
+		{name: "stop without room", journal: Journal{MaxBytes: 1 << 20}, loses: true},
+		{name: "stop without room and intents", journal: Journal{MaxBytes: 1 << 20, Intents: IntentsOff}, loses: true},
+		{name: "crash without room", journal: Journal{MaxBytes: 1 << 20}, crash: true, loses: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			const n = 2000
+			var good, next buffer
+			cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: newValve(t)}, {Type: Writer, W: &good}}, Journal: c.journal, QueueBytes: 2 << 20}
+			a := opened(t, cfg)
+			for first := int64(0); first < n; first += 200 {
+				acknowledge(t, a, first, first+200)
+				good.wait(t, int(first)+201)
+			}
+			if c.crash {
+				eventually(t, "all lines to be secured", func() bool { return len(leftIn(t, cfg.StateDir)) == 0 })
+				cfg.StateDir = crashed(t, cfg.StateDir)
+			}
+			if err := giveUp(a); err == nil || !strings.Contains(err.Error(), "for the next start") {
+				t.Errorf("Close: %v", err)
+			}
+
+			cfg.Sinks[0].W = &next
+			stop(t, opened(t, cfg))
+			got := accountOf(t, "writer", next.lines())
+			if got.acks+got.lost != n || len(got.offsets) != got.acks || got.lost > 0 != c.loses {
+				t.Errorf("%d lines for %d offsets, and %d lost, of %d", got.acks, len(got.offsets), got.lost, n)
+			}
+			if c.loses && (got.gaps[0].Reason != "sink_error" || !strings.Contains(got.gaps[0].Detail, "blocked")) {
+				t.Errorf("%+v", got.gaps[0])
+			}
+			if other := accountOf(t, "", good.lines()); other.acks != n {
+				t.Errorf("the other sink has %d lines", other.acks)
+			}
+		})
+	}
+}
+
+// leftIn returns the records with lines that a crash would leave in a state directory.
+func leftIn(t *testing.T, dir string) (lines []uint64) {
+	s, err := openStorage(Config{Name: "audit", StateDir: crashed(t, dir), Sinks: []Sink{{Type: Stdout}}}, &reporter{reported: map[string]time.Time{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.dir.Close()
+	for _, r := range s.leftovers.Records {
+		if r.Line > 0 {
+			lines = append(lines, r.Line)
+		}
+	}
+	return lines
+}
+
+// A pipe that nobody reads ends with a whole line, and the next run goes on with the line after it.
+func TestStalledPipe(t *testing.T) {
+	t.Parallel()
+	const n = 400
+	path := filepath.Join(t.TempDir(), "pipe")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	pipe, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer pipe.Close()
+	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: File, Path: path}}}
+	a := opened(t, cfg)
+	acknowledge(t, a, 0, n)
+	giveUp(a)
+	first, _ := io.ReadAll(pipe)
+
+	a = opened(t, cfg)
+	read := make(chan []byte)
+	go func() {
+		rest, _ := io.ReadAll(pipe)
+		read <- rest
+	}()
+	stop(t, a)
+	var all buffer
+	all.Write(first)
+	all.Write(<-read)
+	// One write of up to four lines may have been under way at the stop.
+	if got := accountOf(t, "", all.lines()); len(got.offsets) != n || got.acks > n+4 || len(first) > 1<<17 {
+		t.Errorf("%d lines for %d offsets, %d bytes of them before the stop", got.acks, len(got.offsets), len(first))
+	}
+}
+
+// With required intents, a sink that blocks holds up clients before it would lose their lines.
+func TestRequiredLosesNothingToABlockedSink(t *testing.T) {
+	v := newValve(t)
+	a := opened(t, Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: v}}, Journal: Journal{1 << 20, IntentsRequired}, QueueBytes: 1 << 20})
+	forwarded := 0
+	for o := accept(t, 0); forwarded < 5000 && intend(a, o) == nil; forwarded++ {
+		a.Observe(o)
+		if forwarded%20 == 0 {
+			formatted(t, a)
+		}
+	}
+	v.open()
+	eventually(t, "room for intents", func() bool { return intend(a, accept(t, 1)) == nil })
+	stop(t, a)
+	if got := accountOf(t, "writer", v.lines()); forwarded == 5000 || got.acks != forwarded || got.lost > 0 {
+		t.Errorf("%d were forwarded, with %d lines and %d lost", forwarded, got.acks, got.lost)
+	}
+}
+
+// A standard error that blocks, as it does when it shares the pipe of standard output, holds up nothing.
+func TestBlockedReportsDelayNothing(t *testing.T) {
+	stderr, good := newValve(t), &buffer{}
+	a := opened(t, Config{Sinks: []Sink{{Type: Writer, W: &disk{}}, {Type: Writer, W: good}}, OnError: func(error) { stderr.Write(nil) }})
+	<-stderr.entered
+	acknowledge(t, a, 0, 10)
+	good.wait(t, 11)
+	stderr.open()
+	if err := giveUp(a); !errors.Is(err, syscall.ENOSPC) {
+		t.Error(err)
+	}
+}
+
+// TestCloseGivesUp: Close waits for a blocked sink only until its context ends.
+func TestCloseGivesUp(t *testing.T) {
+	v := newValve(t)
+	a := start(t, Config{Sinks: []Sink{{Type: Writer, W: v}}})
+	<-v.entered
+	a.Observe(accept(t, 0))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Nanosecond)
+	defer cancel()
+	if err := a.Close(ctx); !errors.Is(err, ctx.Err()) {
+		t.Errorf("%v", err)
+	}
+	if err := giveUp(a); !strings.Contains(err.Error(), "3 events not written, and lost") {
+		t.Errorf("%v", err)
+	}
+	a.Observe(accept(t, 1))
+	if s := a.Stats(); s.Dropped != 1 {
+		t.Errorf("observed after the close: %+v", s)
+	}
+}

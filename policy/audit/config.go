@@ -1,0 +1,71 @@
+package audit
+
+import (
+	"cmp"
+	"os"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// Config configures an Auditor. The zero value writes no lines and registers no metrics.
+type Config struct {
+	Name     string // label of the metrics, and name of the log; "audit" if empty
+	Instance string // name of this proxy; the host name if empty
+	Version  string // version of the proxy
+
+	Sinks []Sink
+	// QueueBytes limits the events that wait in memory for their lines; 64 MiB if 0. Lines that wait in memory for a file
+	// or a writer may take a quarter of that each, and at least 256 KiB.
+	QueueBytes int64
+	TopicName  func(codec.UUID) (name string, ok bool)
+
+	// StateDir is where the journal is kept, in audit/NAME. Without it there are no intents, and lines wait for their sink
+	// in memory only.
+	StateDir string
+	Journal  Journal
+	Digest   Digest
+
+	// Acquisitions turns on an event for each delivery, share.acquire.
+	Acquisitions bool
+	// DeliveryLimit is the broker's delivery limit: after so many deliveries, it no longer delivers a record. 5 if 0,
+	// which is the brokers' default.
+	DeliveryLimit int
+	// DeliveryLimits has the limit of each group. If it is nil, DeliveryLimit is assumed for all groups.
+	DeliveryLimits *policy.DeliveryLimits
+	// RecentBytes limits the latest lines that are kept in memory for Follow. 4 MiB if 0.
+	RecentBytes int
+
+	// Registerer registers the metrics. If it is nil, they are not registered. Several auditors may use the same
+	// Registerer: each has its own stream label, and only the first one counts acknowledgements.
+	Registerer prometheus.Registerer
+	// MaxSeries limits how many pairs of group and topic have metrics. 1000 if 0. A new pair replaces the least
+	// recently used one.
+	MaxSeries int
+	Policies  *policy.Chain // the metrics for their edits start at 0; may be nil
+
+	// OnError is called when a sink or the journal fails or was repaired, and when events were lost because the queue was
+	// full. It is called at most every 10 seconds for each of these, one call at a time, and delays nothing. What concerns
+	// a sink is a *SinkError.
+	OnError func(error)
+}
+
+func (c *Config) fill() {
+	if c.Name == "" {
+		c.Name = "audit"
+	}
+	if c.Instance == "" {
+		c.Instance, _ = os.Hostname()
+	}
+	if c.QueueBytes <= 0 {
+		c.QueueBytes = 64 << 20
+	}
+	c.Journal.MaxBytes = cmp.Or(max(c.Journal.MaxBytes, 0), 32<<20)
+	c.MaxSeries = cmp.Or(max(c.MaxSeries, 0), 1000)
+	if c.DeliveryLimits == nil {
+		c.DeliveryLimits = &policy.DeliveryLimits{Default: max(c.DeliveryLimit, 0)}
+	}
+	c.RecentBytes = cmp.Or(max(c.RecentBytes, 0), 4<<20)
+}

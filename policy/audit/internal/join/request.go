@@ -1,0 +1,305 @@
+package join
+
+import (
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
+)
+
+// A client can claim thousands of ranges in a few bytes. So a request has a weight, and above maxWeight it is large: only
+// offsets with a known delivery are listed, and a summary covers the rest. The weights are roughly the bytes in a line.
+const (
+	maxWeight       = 8192
+	partitionWeight = 768
+	rangeWeight     = 64
+	typeWeight      = 10  // of a type in a malformed batch
+	maxNameWeight   = 384 // of each name that the client has sent
+	editedWeight    = 3   // a factor, because each range appears as asked, as forwarded, and as edited
+)
+
+// MaxTypes limits the types that a line shows of a malformed batch.
+const MaxTypes = 64
+
+// fewEntries is the number of entries up to which a scan is faster than a map.
+const fewEntries = 16
+
+// Extent says how much a request acknowledges.
+type Extent struct {
+	Partitions  int // entries with batches; a partition may have several entries
+	Malformed   int // batches that break the array rule
+	First, Last int64
+	Records     Totals // in the other batches
+
+	batches int
+	weight  int // of the batches
+}
+
+func (x *Extent) add(b batch) {
+	if x.batches == 0 {
+		x.First = b.first
+		x.Last = b.last
+	}
+	x.batches++
+	x.First = min(x.First, b.first)
+	x.Last = max(x.Last, b.last)
+	if !b.wellFormed() {
+		x.Malformed++
+		x.weight += rangeWeight + typeWeight*min(len(b.types), MaxTypes)
+		return
+	}
+	for span := range b.spans {
+		x.Records.add(span)
+		x.weight += rangeWeight
+	}
+}
+
+// entry is one entry of a request. A request may name a partition several times: its entries then form a linked list.
+type entry struct {
+	record.Target
+	batches []batch // nil in a large request
+	next    int     // index of the next entry of the same partition, or -1
+
+	// The fields below are valid in the first entry of a partition.
+	first  bool
+	last   int                     // index of the last entry
+	held   *record.Held            // nil: no delivery is known
+	row    *policy.PartitionResult // of the answer; of several, the first with an error; nil: there is none
+	edited *policy.Decided         // nil if everything was forwarded unchanged
+	reply  *policy.ReplyEdit       // the error that a policy has put into the row
+	pieces []policy.Piece          // those of edited; in a large request, only the parts with known deliveries
+}
+
+// refused reports whether the broker's row has an error.
+func (e *entry) refused() bool { return e.row != nil && e.row.ErrorCode != 0 }
+
+// request has the entries of a request, each with what is known about it.
+type request struct {
+	entries []entry
+	extent  Extent
+	large   bool
+
+	index   map[record.Target]int // positions of first entries; nil while there are few
+	latest  int                   // where the last search ended; rows often have the same order as the entries
+	batches []batch               // memory for those of the entries
+	pieces  []policy.Piece        // of all entries of a large request
+}
+
+func (r *request) read(x *record.Exchange, actor *record.Actor) {
+	r.reset()
+	r.readEntries(x, actor)
+	if r.large {
+		r.reset()
+		for i := range x.Held {
+			r.add(x.Held[i].Target, nil)
+		}
+	}
+	for i := range x.Held {
+		if e := r.find(x.Held[i].Target); e != nil {
+			e.held = &x.Held[i]
+		}
+	}
+	r.readAnswer(x.Reply.Partitions)
+	if x.Decision != nil && !closedBefore(x) { // if the request was not forwarded, the edits had no effect
+		r.readDecision(x.Decision)
+	}
+	if r.large {
+		r.keepDelivered(x)
+	}
+}
+
+func (r *request) reset() {
+	r.entries = reuse(r.entries)
+	r.batches = reuse(r.batches)
+	r.pieces = reuse(r.pieces)
+	r.index = nil
+	r.latest = 0
+}
+
+// readEntries measures the whole request. It keeps the entries that carry acknowledgements, or that replace an earlier
+// one, until the request turns out to be large.
+func (r *request) readEntries(x *record.Exchange, actor *record.Actor) {
+	r.extent = Extent{}
+	r.large = false
+	entryWeight := partitionWeight
+	for _, size := range [...]int{len(actor.ClientID), len(actor.Group), len(actor.Member), len(actor.Software)} {
+		entryWeight += min(size, maxNameWeight)
+	}
+	limit := maxWeight
+	if x.Decision != nil && x.Decision.Edited() {
+		limit /= editedWeight
+	}
+	for topic := range x.Acknowledged.All() {
+		for partition := range topic.Partitions.All() {
+			target := record.Target{Topic: topic.TopicID, Partition: partition.PartitionIndex}
+			if partition.Batches.Len() > 0 {
+				r.extent.Partitions++
+			} else if !r.acknowledges(target) {
+				continue
+			}
+			start := len(r.batches)
+			for each := range partition.Batches.All() {
+				b := batch{each.FirstOffset, each.LastOffset, each.Types}
+				r.extent.add(b)
+				r.large = r.extent.Partitions*entryWeight+r.extent.weight > limit
+				if !r.large {
+					r.batches = append(r.batches, b)
+				}
+			}
+			if !r.large {
+				r.add(target, r.batches[start:])
+			}
+		}
+	}
+}
+
+// acknowledges reports whether the entries read so far acknowledge anything in a partition.
+func (r *request) acknowledges(t record.Target) bool {
+	e := r.find(t)
+	return e != nil && len(r.entries[e.last].batches) > 0
+}
+
+func (r *request) add(t record.Target, batches []batch) {
+	i := len(r.entries)
+	first := r.find(t)
+	if first != nil {
+		r.entries[first.last].next = i
+		first.last = i
+	}
+	r.entries = append(r.entries, entry{Target: t, batches: batches, next: -1, first: first == nil, last: i})
+	switch {
+	case r.index != nil && first == nil:
+		r.index[t] = i
+	case r.index == nil && i >= fewEntries:
+		r.index = make(map[record.Target]int, 4*fewEntries)
+		for n := range r.entries {
+			if r.entries[n].first {
+				r.index[r.entries[n].Target] = n
+			}
+		}
+	}
+}
+
+// find returns the first entry of a partition, or nil if the request acknowledges nothing there.
+func (r *request) find(t record.Target) *entry {
+	if r.index != nil {
+		if i, ok := r.index[t]; ok {
+			return &r.entries[i]
+		}
+		return nil
+	}
+	for n := range r.entries {
+		i := r.latest + n
+		if i >= len(r.entries) {
+			i -= len(r.entries)
+		}
+		if e := &r.entries[i]; e.first && e.Target == t {
+			r.latest = i
+			return e
+		}
+	}
+	return nil
+}
+
+// readAnswer ignores rows without an entry: a ShareFetch also has rows for partitions that it only fetched from.
+func (r *request) readAnswer(rows []policy.PartitionResult) {
+	for i := range rows {
+		row := &rows[i]
+		e := r.find(record.Target{Topic: row.TopicID, Partition: row.Partition})
+		if e != nil && !e.refused() {
+			e.row = row
+		}
+	}
+}
+
+func (r *request) readDecision(d *policy.Decision) {
+	for i := range d.Partitions {
+		decided := &d.Partitions[i]
+		e := r.find(record.Target{Topic: decided.TopicID, Partition: decided.Index})
+		if e != nil && decided.Edited() {
+			e.edited = decided
+			e.pieces = decided.Pieces
+		}
+	}
+	for i := range d.Replies {
+		reply := &d.Replies[i]
+		e := r.find(record.Target{Topic: reply.TopicID, Partition: reply.Partition})
+		if e != nil && !reply.TopLevel {
+			e.reply = reply
+		}
+	}
+}
+
+// keepDelivered gives each entry of a large request the pieces with known deliveries. Of several entries for a
+// partition, the last counts, as it does for the broker.
+func (r *request) keepDelivered(x *record.Exchange) {
+	if len(r.entries) == 0 {
+		return
+	}
+	asked := make(map[record.Target]codec.Array[codec.AckBatch], len(r.entries))
+	for topic := range x.Acknowledged.All() {
+		for partition := range topic.Partitions.All() {
+			target := record.Target{Topic: topic.TopicID, Partition: partition.PartitionIndex}
+			if r.find(target) != nil {
+				asked[target] = partition.Batches
+			}
+		}
+	}
+	for i := range r.entries {
+		e := &r.entries[i]
+		if !e.first {
+			continue
+		}
+		c := cutter{deliveries: e.held.Deliveries, most: Delivered(e.held.Deliveries)}
+		if e.edited != nil {
+			for _, piece := range e.edited.Pieces {
+				c.add(piece)
+			}
+		} else {
+			c.addBatches(asked[e.Target])
+		}
+		e.pieces = c.pieces
+		r.pieces = append(r.pieces, c.pieces...)
+	}
+}
+
+// cutter collects the parts of one partition's pieces that were delivered.
+type cutter struct {
+	deliveries []record.Delivery
+	// most limits the pieces to the number of delivered offsets. Only ranges in the wrong order could give more, and the
+	// broker refuses those.
+	most   int64
+	pieces []policy.Piece
+}
+
+func (c *cutter) addBatches(batches codec.Array[codec.AckBatch]) {
+	for each := range batches.All() {
+		b := batch{each.FirstOffset, each.LastOffset, each.Types}
+		if !b.wellFormed() {
+			continue
+		}
+		for span := range b.spans {
+			c.add(policy.Piece{First: span.First, Last: span.Last, Asked: span.Type, Forwarded: span.Type})
+		}
+	}
+}
+
+// add lets the later type count if a piece begins with the last offset of the one before it, as the broker does.
+func (c *cutter) add(piece policy.Piece) {
+	if last := len(c.pieces) - 1; last >= 0 && c.pieces[last].Last == piece.First {
+		c.pieces[last].Last--
+		if c.pieces[last].First > c.pieces[last].Last {
+			c.pieces = c.pieces[:last]
+		}
+	}
+	start := len(c.pieces)
+	for _, d := range within(c.deliveries, piece.First, piece.Last) {
+		part := piece
+		part.First = max(piece.First, d.First)
+		part.Last = min(piece.Last, d.Last)
+		if last := len(c.pieces) - 1; last >= start && c.pieces[last].Last+1 == part.First {
+			c.pieces[last].Last = part.Last
+		} else if int64(len(c.pieces)) < c.most {
+			c.pieces = append(c.pieces, part)
+		}
+	}
+}

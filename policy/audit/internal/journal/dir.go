@@ -1,0 +1,240 @@
+package journal
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/gofrs/flock"
+)
+
+const (
+	version  = "1"
+	dirMode  = 0o700
+	fileMode = 0o600
+	// maxProcesses limits the processes that share a state directory.
+	maxProcesses = 64
+)
+
+// ErrFull means that there is no room.
+var ErrFull = errors.New("the journal is full")
+
+// versionNumber tells the version of another release from what a power cut leaves of a file.
+var versionNumber = regexp.MustCompile(`^v?[0-9][!-~]*$`)
+
+var errLocked = errors.New("other processes use the journal")
+
+// Dir is the directory of a journal. It is safe for concurrent use.
+type Dir struct {
+	base   string
+	report func(error)
+
+	mu       sync.Mutex
+	path     string       // base, or base with a number
+	lock     *flock.Flock // nil: the directory is not in use yet
+	lockInfo fs.FileInfo
+}
+
+// NewDir returns a directory that is not open yet. report gets what the journal has noticed and repaired.
+func NewDir(path string, report func(error)) *Dir {
+	return &Dir{base: path, path: path, report: report}
+}
+
+// Open opens or creates the directory. If another process uses it, Open takes path.1, path.2 and so on, because proxies
+// that are started in one directory share the default state directory.
+func (d *Dir) Open() error {
+	if d.OpenUnfinished() {
+		return nil
+	}
+	return d.claim()
+}
+
+// OpenUnfinished opens a free directory with work that a process has left, and reports whether there was one. That work
+// would otherwise wait until as many processes run again.
+func (d *Dir) OpenUnfinished() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i := range maxProcesses {
+		if path := d.candidate(i); unfinished(path) && d.take(path) == nil {
+			return true
+		}
+	}
+	return false
+}
+
+func (d *Dir) candidate(i int) string {
+	if i == 0 {
+		return d.base
+	}
+	return d.base + "." + strconv.Itoa(i)
+}
+
+// unfinished reports whether a journal has a backlog, or may have records without lines.
+func unfinished(path string) bool {
+	entries, _ := os.ReadDir(path) // take reports errors
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		info, err := e.Info()
+		return e.IsDir() || err == nil && info.Size() > 0 && (e.Name() == recordsName || e.Name() == legacyName)
+	})
+}
+
+// claim makes sure that this process holds the lock of a directory that exists. If the lock was removed, another
+// process may have the directory by now, and claim moves on to the next.
+func (d *Dir) claim() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	moving := d.lock != nil
+	if moving {
+		if leadsTo(d.lock.Path(), d.lockInfo) {
+			return nil
+		}
+		err := d.take(d.path)
+		if !errors.Is(err, errLocked) {
+			return err
+		}
+	}
+	for i := range maxProcesses {
+		path := d.candidate(i)
+		if moving && unfinished(path) { // our files would replace that work
+			continue
+		}
+		err := d.take(path)
+		if !errors.Is(err, errLocked) {
+			return err
+		}
+	}
+	return errLocked
+}
+
+// take locks a directory in place of the present one. The caller holds d.mu.
+func (d *Dir) take(path string) error {
+	versionPath := filepath.Join(path, "version")
+	text, err := os.ReadFile(versionPath)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	found := strings.TrimSpace(string(text))
+	if found != version && versionNumber.MatchString(found) {
+		return fmt.Errorf("%s has version %.20q and is left untouched: this release reads version %s (run the newer release, or move the directory away)", path, found, version)
+	}
+	if err := os.MkdirAll(path, dirMode); err != nil {
+		return err
+	}
+	lock := flock.New(filepath.Join(path, "lock"))
+	locked, err := lock.TryLock()
+	if err != nil {
+		return err
+	}
+	if !locked {
+		return errLocked
+	}
+	info, err := os.Stat(lock.Path())
+	if err == nil && found != version {
+		err = os.WriteFile(versionPath, []byte(version+"\n"), fileMode)
+	}
+	if err != nil {
+		return errors.Join(err, lock.Unlock())
+	}
+	if found != version && found != "" {
+		d.report(fmt.Errorf("%s was damaged, as after a power cut, and was written again", versionPath))
+	}
+	if d.lock != nil {
+		_ = d.lock.Unlock() // its file is gone
+	}
+	d.path = path
+	d.lock = lock
+	d.lockInfo = info
+	return nil
+}
+
+// Check takes the lock again if somebody has removed it. Otherwise a second process could use the same files.
+func (d *Dir) Check() error {
+	if !d.IsOpen() {
+		return nil
+	}
+	return d.claim()
+}
+
+// IsOpen reports whether the directory is in use.
+func (d *Dir) IsOpen() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.lock != nil
+}
+
+// Path returns the path of a name in the directory.
+func (d *Dir) Path(name string) string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return filepath.Join(d.path, name)
+}
+
+// Close unlocks the directory.
+func (d *Dir) Close() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.lock == nil {
+		return nil
+	}
+	return d.lock.Unlock()
+}
+
+// file is an open file of a journal.
+type file struct {
+	*os.File
+	dir  *Dir
+	name string // within dir
+	info fs.FileInfo
+}
+
+// open opens a file, and creates it and its directories if necessary. flag is added to those for reading and writing.
+func (d *Dir) open(name string, flag int) (*file, error) {
+	if err := d.claim(); err != nil {
+		return nil, err
+	}
+	path := d.Path(name)
+	if err := os.MkdirAll(filepath.Dir(path), dirMode); err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|flag, fileMode)
+	if err != nil {
+		return nil, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return &file{File: f, dir: d, name: name, info: info}, nil
+}
+
+func (f *file) path() string { return f.dir.Path(f.name) }
+
+// inPlace reports whether the next process would find this file under its name.
+func (f *file) inPlace() bool { return leadsTo(f.path(), f.info) }
+
+// intact reports whether the file is in place, and has at least size bytes.
+func (f *file) intact(size int64) bool {
+	now, err := os.Stat(f.path())
+	return err == nil && os.SameFile(now, f.info) && now.Size() >= size
+}
+
+// remove closes and removes the file. It leaves another file with the same name alone.
+func (f *file) remove() error {
+	own := f.inPlace()
+	if err := f.Close(); err != nil || !own {
+		return err
+	}
+	return os.Remove(f.path())
+}
+
+func leadsTo(path string, info fs.FileInfo) bool {
+	now, err := os.Stat(path)
+	return err == nil && os.SameFile(now, info)
+}

@@ -1,0 +1,205 @@
+// Package line turns records into the lines of the audit log. It is the only formatter, also for what a later run
+// recovers. It starts no goroutine, takes no lock, and writes nowhere. docs/reference/audit.md describes the lines.
+package line
+
+import (
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
+)
+
+// MaxLine limits the length of a line, including the line end.
+const MaxLine = 8192
+
+// Config has what all lines of a run share.
+type Config struct {
+	Stream, Instance, Version string
+	Seed                      [10]byte // random bits for the ids
+	Lookup                    *record.Lookup
+	Now                       func() time.Time
+}
+
+// Lines are the lines of one record.
+type Lines struct {
+	Text  []byte
+	Tally tally.Tally // of their events and their numbers
+}
+
+// Formatter makes lines. It reuses its memory, and is for one goroutine.
+type Formatter struct {
+	stream []byte // JSON text
+	proxy  []byte // the member "proxy", without a listener and without its end
+	lookup *record.Lookup
+	now    func() time.Time
+	ids    ids
+
+	events, acquisitions calendar // apart, because deliveries are from an earlier second
+
+	// The state of one call of Format.
+	record *record.Record
+	seq    uint64 // of the next line
+	out    buffer
+	lines  Lines
+
+	// Memory for the parts of an event that all its lines have.
+	middle     buffer // from "time" up to the ranges
+	effects    buffer // the elements of "policy" that concern the request or the answer
+	letters    buffer // the member "dead_letters"
+	pager      pager
+	deliveries []record.Delivery
+}
+
+// New returns a Formatter.
+func New(cfg Config) *Formatter {
+	var proxy buffer
+	proxy.text(`,"proxy":{"instance":`, cfg.Instance)
+	proxy.text(`,"version":`, cfg.Version)
+	return &Formatter{stream: appendText(nil, cfg.Stream), proxy: proxy.b, lookup: cfg.Lookup, now: cfg.Now, ids: newIDs(cfg.Seed)}
+}
+
+// Format returns the lines of a record, with numbers from seq on. There may be none. joined is the result for an
+// exchange, and otherwise nil. The lines are valid until the next call.
+func (f *Formatter) Format(r *record.Record, joined *join.Result, seq uint64) *Lines {
+	f.record = r
+	f.seq = seq
+	if cap(f.out.b) > 16*MaxLine {
+		f.out.b = nil
+	}
+	f.out.truncate(0)
+	f.lines.Tally.Reset()
+	switch r.Kind {
+	case record.KindExchange:
+		f.exchange(joined)
+	case record.KindLease:
+		f.lease()
+	case record.KindDeadLetter:
+		f.deadLetterReport()
+	case record.KindControl:
+		f.control()
+	case record.KindGap:
+		f.gap()
+	case record.KindLines:
+		f.migrate()
+	}
+	f.lines.Text = f.out.b
+	if f.seq > seq {
+		f.lines.Tally.FirstSeq = seq
+		f.lines.Tally.LastSeq = f.seq - 1
+	}
+	return &f.lines
+}
+
+func (f *Formatter) exchange(joined *join.Result) {
+	x := &f.record.Exchange
+	for i := range joined.Partitions {
+		f.partition(&joined.Partitions[i], &joined.Verdict)
+	}
+	switch {
+	case joined.Summary != nil:
+		f.summary(joined.Summary)
+	case joined.Idle && x.ClosesSession():
+		f.wholeRequest(tally.Session, &joined.Verdict)
+	case joined.Idle && x.Decision != nil && x.Decision.Disturbs(), x.Kind == policy.GroupRequest:
+		f.wholeRequest(tally.PolicyAction, &joined.Verdict)
+	case x.Kind == policy.Undecodable:
+		f.wholeRequest(tally.Undecodable, &joined.Verdict, join.Undecodable)
+	case x.Kind == policy.AdminRequest:
+		f.wholeRequest(tally.AdminRequest, &joined.Verdict)
+	case x.Kind == policy.CoverageGap:
+		f.coverage()
+	}
+}
+
+// wholeRequest writes an event that has a request and an answer, but no partition.
+func (f *Formatter) wholeRequest(typ tally.Type, verdict *join.Verdict, anomalies ...string) {
+	f.beginRequest(typ)
+	f.out.verdict(verdict)
+	f.findEffects(verdict, nil)
+	f.policies(nil)
+	f.endWithAnomalies(anomalies)
+}
+
+// summary writes an event for all that a large request asks. The parts with known deliveries have their own events. A
+// client may have invented the rest, so the rest gets only this one line.
+func (f *Formatter) summary(s *join.Summary) {
+	f.beginRequest(tally.Summary)
+	out := &f.out
+	out.int(`,"ack":{"mode":"not_observable","partitions":`, int64(s.Partitions))
+	out.offset(`,"first":`, s.First)
+	out.offset(`,"last":`, s.Last)
+	out.raw(`,"records_by_type":{`)
+	start := out.len()
+	for i, n := range s.Records {
+		if n > 0 {
+			out.comma(start)
+			out.word("", join.TotalName(i))
+			out.offset(":", n)
+		}
+	}
+	out.int(`},"malformed":`, int64(s.Malformed))
+	out.raw("}")
+	out.verdict(&s.Verdict)
+	f.endWithAnomalies(nil)
+}
+
+// beginRequest starts the only line of an event about a whole request, up to the member "request".
+func (f *Formatter) beginRequest(typ tally.Type) {
+	f.beginEvent(typ, f.record.Exchange.At(), f.record.Actor.Group)
+	f.beginLine(typ, 1, 1)
+	f.requestTimes(&f.out)
+	f.parties(&f.out, nil, "")
+	f.out.request(typ, f.record)
+}
+
+// beginEvent counts an event, and gives it an id.
+func (f *Formatter) beginEvent(typ tally.Type, at time.Time, group []byte) {
+	f.ids.next(at)
+	if at.IsZero() {
+		at = f.now()
+	}
+	f.lines.Tally.Add(typ, at, group)
+}
+
+// beginLine starts a line of the current event: version, type, id, and position in the stream.
+func (f *Formatter) beginLine(typ tally.Type, part, parts int) {
+	out := &f.out
+	out.word(event.Prefix+`"type":`, typ.String())
+	out.raw(`,"id":"`)
+	out.b = f.ids.append(out.b)
+	out.raw(`","stream":{"id":`)
+	out.bytes(f.stream)
+	out.uint(`,"seq":`, f.seq)
+	if parts > 1 {
+		out.int(`,"part":`, int64(part))
+		out.int(`,"parts":`, int64(parts))
+	}
+	out.raw("}")
+}
+
+func (f *Formatter) endLine() {
+	if origin := f.record.Origin; origin != "" {
+		f.out.text(`,"recovered_from":`, origin)
+	}
+	f.out.raw("}\n")
+	f.seq++
+}
+
+// endWithAnomalies ends a line about an exchange.
+func (f *Formatter) endWithAnomalies(anomalies []string) {
+	out := &f.out
+	if note := f.record.Exchange.Note; note != "" {
+		out.text(`,"note":`, note)
+	}
+	out.raw(`,"anomalies":[`)
+	start := out.len()
+	for _, anomaly := range anomalies {
+		out.comma(start)
+		out.word("", anomaly)
+	}
+	out.raw("]")
+	f.endLine()
+}

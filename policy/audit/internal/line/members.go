@@ -1,0 +1,174 @@
+package line
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/hex"
+	"time"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
+)
+
+// eventTime appends the member "time" of an event without a request.
+func (f *Formatter) eventTime(at time.Time) {
+	f.out.time(`,"time":{"event":`, at, &f.events)
+	f.out.raw("}")
+}
+
+// requestTimes appends the member "time" of an exchange.
+func (f *Formatter) requestTimes(b *buffer) {
+	x := &f.record.Exchange
+	answered := x.Reply.Received
+	b.time(`,"time":{"request":`, x.Received.Wall(), &f.events)
+	switch {
+	case answered.IsZero():
+		b.raw(`,"reply":null,"took_ms":null`)
+	case x.Reply.State == policy.Lost:
+		b.time(`,"reply":null,"took_ms":null,"lost_at":`, answered.Wall(), &f.events)
+	default:
+		b.time(`,"reply":`, answered.Wall(), &f.events)
+		b.millis(`,"took_ms":`, answered.Sub(x.Received))
+	}
+	b.raw("}")
+}
+
+// parties appends the members "proxy", "actor" and "target". partition is nil if the event concerns none.
+func (f *Formatter) parties(b *buffer, partition *record.Target, topicName string) {
+	actor := &f.record.Actor
+	b.bytes(f.proxy)
+	if actor.Conn != nil {
+		b.text(`,"listener":`, actor.Conn.Listener)
+	}
+	b.raw("}")
+	b.actor(actor)
+	b.target(actor, partition, topicName)
+}
+
+func (b *buffer) actor(a *record.Actor) {
+	b.textOrNull(`,"actor":{"principal":`, a.Principal.Name)
+	b.text(`,"principal_source":`, cmp.Or(a.Principal.Source, "none"))
+	if a.Principal.Claim != "" {
+		b.short(`,"principal_claim":`, a.Principal.Claim)
+	}
+	b.text(`,"verified_by":`, cmp.Or(a.Principal.VerifiedBy, "nobody"))
+	if conn := a.Conn; conn != nil {
+		b.text(`,"address":`, conn.Client)
+		if conn.LoadBalancer == "" {
+			b.raw(`,"address_source":"socket"`)
+		} else {
+			b.raw(`,"address_source":"proxy_protocol"`)
+		}
+		if conn.Certificate != "" {
+			b.text(`,"certificate":`, conn.Certificate)
+		}
+	}
+	b.nullable(`,"claimed":{"client_id":`, a.ClientID)
+	b.textOrNull(`,"software":`, a.Software)
+	b.nullable(`},"member_id":`, a.Member)
+	b.raw("}")
+}
+
+func (b *buffer) target(a *record.Actor, partition *record.Target, topicName string) {
+	if a.Conn == nil || a.Conn.BrokerID < 0 {
+		b.null(`,"target":{"broker_id":`)
+	} else {
+		b.int(`,"target":{"broker_id":`, int64(a.Conn.BrokerID))
+	}
+	if a.Conn != nil {
+		b.text(`,"upstream":`, a.Conn.Upstream)
+	}
+	b.nullable(`,"group":`, a.Group)
+	if partition != nil {
+		b.textOrNull(`,"topic":`, topicName)
+		b.raw(`,"topic_id":"`)
+		b.b = base64.RawURLEncoding.AppendEncode(b.b, partition.Topic[:])
+		if topicName == "" {
+			b.raw(`","topic_name_from":"unknown"`)
+		} else {
+			b.raw(`","topic_name_from":"metadata-cache"`)
+		}
+		b.int(`,"partition":`, int64(partition.Partition))
+	}
+	b.raw("}")
+}
+
+// request appends what was sent. It adds the frame's hash if the event does not show the whole content.
+func (b *buffer) request(typ tally.Type, r *record.Record) {
+	x := &r.Exchange
+	b.textOrNull(`,"request":{"api":`, apiName(x))
+	if x.Kind != policy.AdminRequest && x.Kind != policy.GroupRequest {
+		b.word(`,"carrier":`, x.Carrier.String())
+	}
+	b.int(`,"api_key":`, int64(x.APIKey))
+	b.int(`,"api_version":`, int64(x.APIVersion))
+	b.int(`,"correlation_id":`, int64(x.CorrelationID))
+	if conn := r.Actor.Conn; conn != nil {
+		b.text(`,"connection":`, conn.ID)
+	}
+	if x.Kind == policy.Acknowledgement && x.Carrier != policy.TxnShareAcknowledge {
+		b.int(`,"session_epoch":`, int64(x.SessionEpoch))
+		b.bool(`,"closes_session":`, x.ClosesSession())
+		b.bool(`,"renew_ack":`, x.RenewAck)
+	}
+	b.word(`,"decode":`, x.Decode.String())
+	irregular := x.Decode != codec.Exact || typ == tally.Undecodable
+	if irregular {
+		b.problem(x.Problem)
+	}
+	if irregular || typ == tally.Summary {
+		b.int(`,"frame_bytes":`, int64(x.FrameBytes))
+		b.raw(`,"frame_sha256":"`)
+		b.b = hex.AppendEncode(b.b, x.FrameSum[:])
+		b.raw(`"`)
+	}
+	b.raw("}")
+}
+
+func (b *buffer) problem(p *codec.Problem) {
+	if p == nil {
+		b.null(`,"problem":`)
+		return
+	}
+	b.text(`,"problem":{"reason":`, p.Reason)
+	b.int(`,"at":`, int64(p.At))
+	b.textOrNull(`,"field":`, p.Field)
+	b.raw("}")
+}
+
+// apiName returns the schema name of the request. Requests that carry acknowledgements are named after the carrier,
+// because TxnShareAcknowledge has no fixed key.
+func apiName(x *record.Exchange) string {
+	switch {
+	case x.Kind == policy.AdminRequest || x.Kind == policy.GroupRequest:
+		return codec.Name(x.APIKey)
+	case x.Carrier == policy.ShareFetch:
+		return "ShareFetch"
+	case x.Carrier == policy.ShareAcknowledge:
+		return "ShareAcknowledge"
+	}
+	return "TxnShareAcknowledge"
+}
+
+var answerers = [...]string{join.Nobody: `,"answered_by":null`, join.Broker: `,"answered_by":"broker"`, join.Proxy: `,"answered_by":"proxy"`}
+
+func (b *buffer) verdict(v *join.Verdict) {
+	b.word(`,"verdict":{"state":`, v.State.String())
+	if v.Partition {
+		b.raw(`,"scope":"partition"`)
+	} else {
+		b.raw(`,"scope":"request"`)
+	}
+	b.raw(answerers[v.By])
+	if v.Reason != "" {
+		b.word(`,"error_code":null,"error_name":null,"error_message":null,"reason":`, v.Reason)
+	} else {
+		b.int(`,"error_code":`, int64(v.Code))
+		b.textOrNull(`,"error_name":`, join.ErrorName(v.Code))
+		b.textOrNull(`,"error_message":`, v.Message)
+	}
+	b.raw("}")
+}

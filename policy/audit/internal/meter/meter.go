@@ -1,0 +1,139 @@
+// Package meter has the metrics of acknowledgements. It counts each record before any sink sees it, so no sink can hold
+// up or change a count.
+package meter
+
+import (
+	"sync"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
+)
+
+const (
+	otherLabel       = "_other"       // an error code that this release does not know, or a policy beyond maxPolicies
+	unknownLabel     = "_unknown"     // an unknown name, or a group that was not sent
+	unconfirmedLabel = "_unconfirmed" // the broker has not confirmed the group and topic that the client claims
+)
+
+// maxPolicies limits the policies that have their own series. Normally the configuration sets their number. The limit
+// matters if names change with each reload.
+const maxPolicies = 100
+
+// Meter counts acknowledgements. It finds each series once and keeps it, so that counting needs no allocation. It is safe
+// for concurrent use. A nil Meter counts nothing.
+type Meter struct {
+	acksVec, failuresVec, anomaliesVec, editsVec *prometheus.CounterVec
+
+	// mu guards the rest. The sequencer counts; a connection does so only for a record that finds the journal full.
+	mu          sync.Mutex
+	edits       map[string]*editSeries
+	groups      map[string]*groupSeries           // by label
+	recent      *simplelru.LRU[*series, struct{}] // the series in groups; the least recently used one is replaced by a new one
+	unconfirmed *series                           // for everything that the broker has not confirmed
+}
+
+// owners says which open Meter counts in a vector. When it closes, the vector stays registered with its counts.
+var owners sync.Map // *prometheus.CounterVec to *Meter
+
+// editSeries has the counters of one policy, by policy.Action.
+type editSeries [len(join.EditNames)]prometheus.Counter
+
+// New registers the metrics, or uses those that are registered already. It returns nil if another open Meter counts in
+// them. maxSeries must be positive. The caller must call Close.
+func New(r *Registry, maxSeries int, policies *policy.Chain) *Meter {
+	m := &Meter{groups: make(map[string]*groupSeries), edits: make(map[string]*editSeries)}
+	m.acksVec = r.Counter("ackproxy_share_acks_total", "Acknowledged records, by type of acknowledgement and the broker's answer.",
+		"group", "topic", "type", "carrier", "verdict")
+	m.failuresVec = r.Counter("ackproxy_share_ack_errors_total", "Refused acknowledgements, one for each partition of a request, by error.",
+		"group", "topic", "error")
+	m.anomaliesVec = r.Counter("ackproxy_share_anomalies_total", "Unexpected requests and answers.", "group", "kind")
+	m.editsVec = r.Counter("ackproxy_policy_edits_total", "Records whose acknowledgement a policy changed or withheld.", "policy", "action")
+	if _, taken := owners.LoadOrStore(m.acksVec, m); taken {
+		return nil
+	}
+	m.recent, _ = simplelru.NewLRU(maxSeries, func(s *series, _ struct{}) { m.forget(s) }) // only a size below 1 fails
+
+	// Prometheus sees no increase in a series that first appears at 1, so those that do not depend on clients begin at 0.
+	m.unconfirmed = newSeries(&groupSeries{label: unconfirmedLabel, anomalies: make(map[string]prometheus.Counter)}, unconfirmedLabel)
+	m.failuresOf(m.unconfirmed, usualFailure)
+	for _, kind := range join.AnomalyNames {
+		m.anomaliesOf(m.unconfirmed.group, kind)
+	}
+	policies.Failures(func(name string, _ policy.FailureMode) { m.editsOf(name) })
+	return m
+}
+
+// Close lets a later Meter count.
+func (m *Meter) Close() {
+	if m != nil {
+		owners.CompareAndDelete(m.acksVec, m)
+	}
+}
+
+// Count counts a record of this run. joined is the result for an exchange, and otherwise nil.
+func (m *Meter) Count(r *record.Record, joined *join.Result) {
+	if m == nil || r.Origin != "" || r.Kind != record.KindExchange {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if r.Exchange.Kind == policy.Undecodable {
+		m.anomaliesOf(m.unconfirmed.group, join.Undecodable).Inc()
+	}
+	for i := range joined.Partitions {
+		m.countPartition(r, &joined.Partitions[i])
+	}
+	if s := joined.Summary; s != nil {
+		m.acks(m.unconfirmed, r.Exchange.Carrier, &s.Rest, &s.Verdict)
+	}
+}
+
+func (m *Meter) countPartition(r *record.Record, p *join.Partition) {
+	s := m.unconfirmed // a client's claim alone must not create new series
+	if p.Confirmed {
+		s = m.find(r.Actor.Group, p.TopicName)
+	}
+	for _, kind := range p.Anomalies {
+		m.anomaliesOf(s.group, kind).Inc()
+	}
+	for i := range p.Acks {
+		ack := &p.Acks[i]
+		if ack.Verdict.Reason == join.MissingInReply {
+			m.anomaliesOf(s.group, join.MissingInReply).Inc()
+		}
+		m.acks(s, r.Exchange.Carrier, &ack.Totals, &ack.Verdict)
+		if ack.Changed || ack.Unsent {
+			m.countEdits(ack.Ranges)
+		}
+	}
+}
+
+func (m *Meter) countEdits(ranges []join.Range) {
+	for i := range ranges {
+		r := &ranges[i]
+		if action, edited := r.Edit(); edited {
+			records := min(r.Records(), policy.MostCounted)
+			m.editsOf(r.Piece.Policy)[action].Add(float64(records))
+		}
+	}
+}
+
+// editsOf returns the counters of a policy. New ones start at 0.
+func (m *Meter) editsOf(name string) *editSeries {
+	if m.edits[name] == nil && len(m.edits) >= maxPolicies {
+		name = otherLabel
+	}
+	s := m.edits[name]
+	if s == nil {
+		s = new(editSeries)
+		for action, did := range join.EditNames {
+			s[action] = m.editsVec.WithLabelValues(label(name), did)
+		}
+		m.edits[name] = s
+	}
+	return s
+}

@@ -1,0 +1,153 @@
+package meter
+
+import (
+	"cmp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
+)
+
+const carriers = 3
+
+// usualFailure is the error that brokers return when a lock has run out. Its counter starts at 0.
+var usualFailure = join.ErrorName(121)
+
+// groupSeries has the series of one group.
+type groupSeries struct {
+	label     string
+	topics    map[string]*series // by label
+	anomalies map[string]prometheus.Counter
+}
+
+// series has the counters for one group and topic.
+type series struct {
+	group    *groupSeries
+	topic    string // the label
+	acks     [len(join.Totals{})][carriers][join.States]prometheus.Counter
+	failures map[string]prometheus.Counter // by error name
+}
+
+func newSeries(g *groupSeries, topic string) *series {
+	return &series{group: g, topic: topic, failures: make(map[string]prometheus.Counter)}
+}
+
+// find returns the series for a group and a topic that the broker has confirmed. Names with the same label share a
+// series.
+func (m *Meter) find(group []byte, topic string) *series {
+	g, ok := m.groups[string(group)]
+	if !ok {
+		name := label(string(group))
+		g, ok = m.groups[name]
+		if !ok {
+			g = &groupSeries{label: name, topics: make(map[string]*series), anomalies: make(map[string]prometheus.Counter)}
+			m.groups[name] = g
+		}
+	}
+	s, ok := g.topics[cmp.Or(topic, unknownLabel)]
+	if !ok {
+		name := label(topic)
+		s, ok = g.topics[name]
+		if !ok {
+			s = newSeries(g, name)
+			g.topics[name] = s
+			m.failuresOf(s, usualFailure)
+		}
+	}
+	if _, ok := m.recent.Get(s); !ok {
+		m.recent.Add(s, struct{}{})
+	}
+	return s
+}
+
+// forget deletes a series. The other series of its group stay.
+func (m *Meter) forget(s *series) {
+	g := s.group
+	delete(g.topics, s.topic)
+	for kind := range s.acks {
+		for carrier := range s.acks[kind] {
+			for state, c := range s.acks[kind][carrier] {
+				if c != nil {
+					m.acksVec.DeleteLabelValues(g.label, s.topic, join.TotalName(kind), policy.Carrier(carrier).String(), join.State(state).String())
+				}
+			}
+		}
+	}
+	for name := range s.failures {
+		m.failuresVec.DeleteLabelValues(g.label, s.topic, name)
+	}
+	if len(g.topics) == 0 {
+		delete(m.groups, g.label)
+		for kind := range g.anomalies {
+			m.anomaliesVec.DeleteLabelValues(g.label, kind)
+		}
+	}
+}
+
+// acks counts one event: its records by type and, if the broker refused them, the failure.
+func (m *Meter) acks(s *series, carrier policy.Carrier, sum *join.Totals, v *join.Verdict) {
+	for kind, n := range sum {
+		if n == 0 {
+			continue
+		}
+		m.acksOf(s, kind, carrier, join.Accepted)
+		m.acksOf(s, kind, carrier, join.Refused) // create the series at 0, so that alerts see the first refusal
+		m.acksOf(s, kind, carrier, v.State).Add(float64(min(n, policy.MostCounted)))
+	}
+	if v.State == join.Refused {
+		m.failuresOf(s, join.ErrorName(v.Code)).Inc()
+	}
+}
+
+func (m *Meter) acksOf(s *series, kind int, carrier policy.Carrier, state join.State) prometheus.Counter {
+	c := &s.acks[kind][carrier][state]
+	if *c == nil {
+		*c = m.acksVec.WithLabelValues(s.group.label, s.topic, join.TotalName(kind), carrier.String(), state.String())
+	}
+	return *c
+}
+
+func (m *Meter) failuresOf(s *series, name string) prometheus.Counter {
+	if name == "" { // not a known Kafka error code: one series for all of them
+		name = otherLabel
+	}
+	c, ok := s.failures[name]
+	if !ok {
+		c = m.failuresVec.WithLabelValues(s.group.label, s.topic, name)
+		s.failures[name] = c
+	}
+	return c
+}
+
+func (m *Meter) anomaliesOf(g *groupSeries, kind string) prometheus.Counter {
+	c, ok := g.anomalies[kind]
+	if !ok {
+		c = m.anomaliesVec.WithLabelValues(g.label, kind)
+		g.anomalies[kind] = c
+	}
+	return c
+}
+
+// label converts a text to a label value. The result is not empty, has a limited length, and contains no control
+// characters. No name can produce the label for unconfirmed groups.
+func label(s string) string {
+	const most = 255
+	switch {
+	case s == "":
+		return unknownLabel
+	case s == unconfirmedLabel:
+		return "\uFFFD" + s[1:]
+	case len(s) > most:
+		s = s[:most]
+	}
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return utf8.RuneError
+		}
+		return r
+	}, s)
+}

@@ -1,0 +1,363 @@
+package record
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"time"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
+)
+
+// Limits of the memory that a Decoder keeps.
+const (
+	maxIdentities = 4096
+	maxTexts      = 1024
+	maxCachedSize = 1024 // bytes of an identity or a text
+	maxElements   = 4096 // of a slice
+)
+
+// ErrUnreadable means that a record is incomplete, or has a section that this release does not know.
+var ErrUnreadable = errors.New("a record cannot be read")
+
+// Decoder decodes records. A usual record needs no allocation. The zero value is ready, and is for one goroutine.
+type Decoder struct {
+	rest   []byte
+	failed bool
+
+	record         Record
+	decisionMemory policy.Decision
+	deliveries     []Delivery
+	pieces         []policy.Piece
+	identities     map[string]*Identity // by their encoded form
+	texts          map[string]string
+}
+
+// Decode returns a record that is valid until the next call, and while data does not change.
+func (d *Decoder) Decode(data []byte) (*Record, error) {
+	d.rest = data
+	d.failed = false
+	d.deliveries = reuse(d.deliveries)
+	d.pieces = reuse(d.pieces)
+
+	r := &d.record
+	r.Kind = Kind(d.byte())
+	r.Origin = ""
+	switch r.Kind {
+	case KindExchange:
+		d.actor(r)
+		d.request(&r.Exchange)
+	case KindLease:
+		d.actor(r)
+		d.lease(&r.Lease)
+	case KindDeadLetter:
+		d.actor(r)
+		r.DeadLetter = DeadLetter{}
+		d.letter(&r.DeadLetter.DeadLetter)
+		r.DeadLetter.At = d.time()
+		r.DeadLetter.DeliveryCount = int16(d.int())
+	case KindControl:
+		r.Control.Kind = d.string()
+		r.Control.At = d.time()
+		r.Control.Members = d.nullable()
+	case KindGap:
+		r.Control.At = d.time()
+		d.gap(&r.Gap)
+	case KindLines:
+		r.Lines = d.nullable()
+	default:
+		d.fail()
+	}
+	for len(d.rest) > 0 {
+		switch d.byte() {
+		case tagAnswer:
+			d.answer(&r.Exchange)
+		case tagOrigin:
+			r.Origin = cmp.Or(r.Origin, d.string())
+		default:
+			d.fail()
+		}
+	}
+	if d.failed {
+		return nil, ErrUnreadable
+	}
+	return r, nil
+}
+
+// reuse empties a slice. It lets go of the memory that a very large record needed.
+func reuse[T any](s []T) []T {
+	if cap(s) > maxElements {
+		return nil
+	}
+	return s[:0]
+}
+
+func (d *Decoder) actor(r *Record) {
+	r.Actor.Identity = d.identity()
+	r.Actor.ClientID = d.nullable()
+	r.Actor.Group = d.nullable()
+	r.Actor.Member = d.nullable()
+	r.Topics = r.Topics[:0]
+	for range d.count() {
+		var topic Topic
+		topic.ID = d.uuid()
+		topic.Name = d.string()
+		r.Topics = append(r.Topics, topic)
+	}
+	r.Limit.Count = int(d.int())
+	r.Limit.Source = policy.LimitSource(d.string())
+}
+
+func (d *Decoder) identity() *Identity {
+	size := binary.LittleEndian.Uint32(d.fixed(4))
+	encoded := d.take(uint64(size))
+	if known, ok := d.identities[string(encoded)]; ok {
+		return known
+	}
+	inner := Decoder{rest: encoded}
+	id := new(Identity)
+	if inner.bool() {
+		id.Conn = new(policy.Conn)
+		id.Conn.ID = inner.copied()
+		id.Conn.Listener = inner.copied()
+		id.Conn.BrokerID = int32(inner.int())
+		id.Conn.Client = inner.copied()
+		id.Conn.Upstream = inner.copied()
+		id.Conn.Certificate = inner.copied()
+		id.Conn.LoadBalancer = inner.copied()
+	}
+	id.Principal.Name = inner.copied()
+	id.Principal.Source = inner.copied()
+	id.Principal.VerifiedBy = inner.copied()
+	id.Principal.Claim = inner.copied()
+	id.Software = inner.copied()
+	if inner.failed {
+		d.fail()
+	} else if len(encoded) <= maxCachedSize {
+		if d.identities == nil || len(d.identities) >= maxIdentities {
+			d.identities = make(map[string]*Identity)
+		}
+		d.identities[string(encoded)] = id
+	}
+	return id
+}
+
+func (d *Decoder) request(x *Exchange) {
+	x.Kind = policy.Kind(d.byte())
+	x.APIKey = int16(d.int())
+	x.APIVersion = int16(d.int())
+	x.CorrelationID = int32(d.int())
+	x.Carrier = policy.Carrier(d.byte())
+	x.SessionEpoch = int32(d.int())
+	x.RenewAck = d.bool()
+	x.Decode = codec.Outcome(d.byte())
+	x.Problem = nil
+	if d.bool() {
+		x.Problem = new(codec.Problem)
+		x.Problem.Reason = d.string()
+		x.Problem.At = int(d.int())
+		x.Problem.Field = d.string()
+	}
+	x.FrameBytes = int(d.uint())
+	copy(x.FrameSum[:], d.fixed(len(x.FrameSum)))
+	x.Received = d.time()
+	size := x.Acknowledged.Load(d.rest)
+	if size == 0 {
+		d.fail()
+	}
+	d.rest = d.rest[size:]
+	x.Held = reuse(x.Held)
+	for range d.count() {
+		x.Held = append(x.Held, d.held())
+	}
+	x.Decision = d.decision()
+	x.Note = ""
+	x.Reply = Reply{Partitions: reuse(x.Reply.Partitions)}
+}
+
+func (d *Decoder) answer(x *Exchange) {
+	x.Decision = d.decision()
+	x.Note = d.string()
+	r := &x.Reply
+	r.State = policy.ReplyState(d.byte())
+	r.Received = d.time()
+	r.ErrorCode = int16(d.int())
+	r.ErrorMessage = d.string()
+	r.LockTimeoutMs = int32(d.int())
+	for range d.count() {
+		var row policy.PartitionResult
+		row.TopicID = d.uuid()
+		row.Partition = int32(d.int())
+		row.ErrorCode = int16(d.int())
+		row.ErrorMessage = d.string()
+		r.Partitions = append(r.Partitions, row)
+	}
+}
+
+func (d *Decoder) held() (h Held) {
+	h.Topic = d.uuid()
+	h.Partition = int32(d.int())
+	start := len(d.deliveries)
+	for range d.count() {
+		var delivery Delivery
+		delivery.First = d.int()
+		delivery.Last = d.int()
+		delivery.Count = int16(d.int())
+		delivery.Acquired = d.time()
+		delivery.Dense = d.bool()
+		delivery.Locked = d.bool()
+		if delivery.Locked {
+			delivery.Lock = time.Duration(d.int())
+		}
+		d.deliveries = append(d.deliveries, delivery)
+	}
+	h.Deliveries = d.deliveries[start:]
+	return h
+}
+
+func (d *Decoder) lease(l *Lease) {
+	l.Held = d.held()
+	l.At = d.time()
+	l.Markers = reuse(l.Markers)
+	for range d.count() {
+		l.Markers = append(l.Markers, d.int())
+	}
+	l.Lapsed = d.bool()
+	l.Why = policy.LapseReason(d.byte())
+}
+
+func (d *Decoder) gap(g *tally.Gap) {
+	*g = tally.Gap{}
+	g.Reason = d.string()
+	g.Sink = d.string()
+	g.Detail = d.string()
+	for typ := range d.count() {
+		n := d.uint()
+		if typ < len(g.Counts) {
+			g.Counts[typ] = n
+		}
+	}
+	g.From = d.time().Wall()
+	g.To = d.time().Wall()
+	for range d.count() {
+		g.Groups = append(g.Groups, d.nullable())
+	}
+	g.MoreGroups = d.bool()
+	g.FirstSeq = d.uint()
+	g.LastSeq = d.uint()
+}
+
+// fail ends the decoding. All later reads return zero values.
+func (d *Decoder) fail() {
+	d.failed = true
+	d.rest = nil
+}
+
+func (d *Decoder) take(n uint64) []byte {
+	if n > uint64(len(d.rest)) {
+		d.fail()
+		return nil
+	}
+	taken := d.rest[:n:n]
+	d.rest = d.rest[n:]
+	return taken
+}
+
+// fixed is take for a field of a fixed size. It returns that many bytes even if the record ends.
+func (d *Decoder) fixed(n int) []byte {
+	if n > len(d.rest) {
+		d.fail()
+		return make([]byte, n)
+	}
+	return d.take(uint64(n))
+}
+
+func (d *Decoder) byte() byte {
+	if len(d.rest) == 0 {
+		d.fail()
+		return 0
+	}
+	v := d.rest[0]
+	d.rest = d.rest[1:]
+	return v
+}
+
+func (d *Decoder) bool() bool       { return d.byte() != 0 }
+func (d *Decoder) uuid() codec.UUID { return codec.UUID(d.fixed(len(codec.UUID{}))) }
+
+func (d *Decoder) uint() uint64 {
+	v, size := binary.Uvarint(d.rest)
+	if size <= 0 {
+		d.fail()
+		return 0
+	}
+	d.rest = d.rest[size:]
+	return v
+}
+
+func (d *Decoder) int() int64 {
+	v, size := binary.Varint(d.rest)
+	if size <= 0 {
+		d.fail()
+		return 0
+	}
+	d.rest = d.rest[size:]
+	return v
+}
+
+// count reads the length of a list. Each element has at least one byte.
+func (d *Decoder) count() int {
+	n := d.uint()
+	if n > uint64(len(d.rest)) {
+		d.fail()
+		return 0
+	}
+	return int(n)
+}
+
+func (d *Decoder) nullable() []byte {
+	n := d.uint()
+	if n == 0 {
+		return nil
+	}
+	return d.take(n - 1)
+}
+
+func (d *Decoder) string() string { return d.intern(d.take(d.uint())) }
+func (d *Decoder) copied() string { return string(d.take(d.uint())) }
+
+func (d *Decoder) repeated(before string) string {
+	text := d.nullable()
+	if text == nil {
+		return before
+	}
+	return d.intern(text)
+}
+
+// intern returns text as a string. Names and reasons repeat, so it keeps those that it has seen.
+func (d *Decoder) intern(text []byte) string {
+	if len(text) == 0 || len(text) > maxCachedSize {
+		return string(text)
+	}
+	if known, ok := d.texts[string(text)]; ok {
+		return known
+	}
+	if d.texts == nil || len(d.texts) >= maxTexts {
+		d.texts = make(map[string]string)
+	}
+	s := string(text)
+	d.texts[s] = s
+	return s
+}
+
+func (d *Decoder) time() (t Time) {
+	t.set = d.bool()
+	if t.set {
+		readings := d.fixed(16)
+		t.wall = int64(binary.LittleEndian.Uint64(readings))
+		t.steady = time.Duration(binary.LittleEndian.Uint64(readings[8:]))
+	}
+	return t
+}

@@ -1,0 +1,308 @@
+// Package sequencer is the one way from a record to its lines. A goroutine takes records from the journal in order, counts
+// them in the metrics, formats them, and appends them to the stream. It waits for no sink.
+package sequencer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/meter"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/stream"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
+)
+
+const (
+	// takeUpTo is the number of records between two flushes. Their lines fill about one write.
+	takeUpTo = 64
+	// linger is the shortest time between two looks at an empty journal. So events that come close together share one
+	// write and one wake-up.
+	linger = 4 * time.Millisecond
+	// busyEvery is how often the sequencer wakes up while lines wait for a sink.
+	busyEvery = 50 * time.Millisecond
+	// checkEvery is how often it makes sure that the journal's files are still there.
+	checkEvery = 250 * time.Millisecond
+	// gapEvery is the shortest time between two gap lines for a full queue.
+	gapEvery = time.Second
+)
+
+// Config configures a Sequencer.
+type Config struct {
+	Line    line.Config
+	Stream  stream.Config // without OpenControl
+	Journal *journal.Journal
+	Dir     *journal.Dir // may be nil
+	Meter   *meter.Meter
+	Start   []byte      // the members of the start line
+	Crashed journal.Run // what the head had at the start
+
+	QueueBytes prometheus.Gauge
+	// Report gets errors of the journal, and ReportLoss hears of a full queue. Neither may wait.
+	Report, ReportLoss func(error)
+}
+
+// Sequencer turns the records of a journal into the lines of a stream.
+type Sequencer struct {
+	cfg     Config
+	journal *journal.Journal
+	stream  *stream.Stream
+	spare   sync.Pool   // of *converter, for connections whose record finds no room
+	blocked atomic.Bool // the sequencer writes it; see Stream.Blocked
+
+	// Only the goroutine of Run uses the rest.
+	converter *converter
+	entries   []*journal.Entry
+	checked   time.Time
+	dropped   tally.Tally    // events that found the queue full, since the last gap line
+	note      *journal.Entry // keeps dropped across a crash
+	noted     uint64         // events in note
+	reported  time.Time      // when the last gap line for dropped was written
+}
+
+// New returns a Sequencer, with a new stream that has its start line.
+func New(cfg Config) *Sequencer {
+	s := &Sequencer{cfg: cfg, journal: cfg.Journal, converter: newConverter(cfg.Line), entries: make([]*journal.Entry, 0, takeUpTo)}
+	s.spare.New = func() any { return newConverter(cfg.Line) }
+	cfg.Stream.OpenControl = s.converter.formatter.OpenControl
+	s.stream = stream.New(cfg.Stream)
+	s.checked = time.Now()
+	if s.stream.Active() {
+		s.control(event.KindStart, cfg.Start)
+		s.stream.DigestPrevious(cfg.Crashed)
+		s.stream.Flush()
+	}
+	return s
+}
+
+// Stream returns the stream.
+func (s *Sequencer) Stream() *stream.Stream { return s.stream }
+
+// Blocked reports whether all sinks are blocked, and their room is running out. Any goroutine may call it.
+func (s *Sequencer) Blocked() bool { return s.blocked.Load() }
+
+// Run works until closing is closed. Then it takes the remaining records, and writes the stop line. The journal must be
+// stopped before that.
+func (s *Sequencer) Run(closing <-chan struct{}) {
+	timer := time.NewTimer(linger)
+	defer timer.Stop()
+	for {
+		worked := s.drain()
+		var wake <-chan struct{}
+		pause := linger
+		if !worked {
+			wake = s.journal.Sleep()
+			if wake == nil {
+				continue
+			}
+			pause = s.idleFor()
+		}
+		timer.Reset(pause)
+		select {
+		case <-timer.C:
+		case <-wake:
+		case <-closing:
+			s.drain()
+			s.stop()
+			return
+		}
+	}
+}
+
+func (s *Sequencer) idleFor() time.Duration {
+	if s.stream.Busy() || s.note != nil {
+		return busyEvery
+	}
+	if due := s.stream.DigestDue(); !due.IsZero() {
+		return min(checkEvery, max(linger, due.Sub(s.cfg.Line.Now())))
+	}
+	return checkEvery
+}
+
+// drain works until the journal has no full batch, and reports whether it had any record.
+func (s *Sequencer) drain() (worked bool) {
+	for {
+		s.entries = s.journal.Take(s.entries, &s.dropped)
+		taken := len(s.entries)
+		for _, e := range s.entries {
+			s.sequence(e, nil)
+		}
+		s.noteDropped(taken < takeUpTo, false)
+		s.stream.DigestIfDue()
+		s.flush()
+		s.reportSinkLosses(false)
+		if time.Since(s.checked) >= checkEvery {
+			s.check()
+		}
+		worked = worked || taken > 0
+		if taken < takeUpTo {
+			return worked
+		}
+	}
+}
+
+// sequence counts a record, and gives it its lines. For a gap of one sink, to is its cursor.
+func (s *Sequencer) sequence(e *journal.Entry, to *stream.Cursor) {
+	e.Line = s.stream.Seq()
+	r, joined, err := s.converter.read(e.Record())
+	if err != nil {
+		s.cfg.Report(err)
+		return
+	}
+	s.cfg.Meter.Count(r, joined)
+	if !s.stream.Active() {
+		return
+	}
+	switch {
+	case r.Origin != "" || r.Kind == record.KindLines: // it had its room in the earlier run
+		s.stream.AdmitAll()
+	case to != nil:
+		s.stream.AdmitTo(to)
+	default:
+		owner := e.Owner
+		owner.Confirmed = owner.Confirmed || joined != nil && confirmed(joined)
+		s.stream.Admit(owner)
+	}
+	lines := s.converter.formatter.Format(r, joined, s.stream.Seq()+1)
+	var gap *tally.Gap
+	if r.Kind == record.KindGap {
+		gap = &r.Gap
+		if r.Origin != "" { // its numbers mean nothing in this stream
+			gap.FirstSeq = 0
+			gap.LastSeq = 0
+		}
+	}
+	e.Line = s.stream.Append(lines.Text, &lines.Tally, gap)
+}
+
+// flush hands the lines of s.entries to the sinks.
+func (s *Sequencer) flush() {
+	s.journal.Sequenced(s.entries)
+	clear(s.entries)
+	s.entries = s.entries[:0]
+	s.stream.Flush()
+	s.journal.Handed()
+	s.blocked.Store(s.stream.Blocked())
+	s.measure()
+}
+
+func (s *Sequencer) measure() {
+	_, queued := s.journal.Queued()
+	s.cfg.QueueBytes.Set(float64(queued + s.stream.Stats().MemoryBytes))
+}
+
+// noteDropped keeps the count of dropped events in the journal, and writes their gap line once there is room again.
+func (s *Sequencer) noteDropped(caughtUp, ending bool) {
+	events := s.dropped.Events()
+	if events > s.noted {
+		gap := tally.Gap{Tally: s.dropped, Reason: tally.QueueFull}
+		s.note = s.journal.Hold(record.AppendGap(nil, &gap, s.cfg.Line.Now()), s.note)
+		s.noted = events
+	}
+	waited := time.Since(s.reported)
+	if events == 0 || !ending && (waited < gapEvery || !caughtUp && waited < 10*gapEvery) {
+		return
+	}
+	s.sequence(s.note, nil)
+	s.entries = append(s.entries, s.note)
+	s.cfg.ReportLoss(fmt.Errorf("audit: the queue was full: %d events lost", events))
+	s.dropped = tally.Tally{}
+	s.note = nil
+	s.noted = 0
+	s.reported = time.Now()
+}
+
+// reportSinkLosses writes a gap line for each sink that has lost lines and works again.
+func (s *Sequencer) reportSinkLosses(ending bool) {
+	for _, cursor := range s.stream.Cursors() {
+		if e := cursor.TakeGap(ending); e != nil {
+			s.sequence(e, cursor)
+			s.entries = append(s.entries, e)
+			s.flush()
+		}
+	}
+}
+
+// check repairs files that somebody has removed or replaced.
+func (s *Sequencer) check() {
+	s.checked = time.Now()
+	if s.cfg.Dir == nil {
+		return
+	}
+	err := s.cfg.Dir.Check()
+	err = errors.Join(err, s.journal.Check())
+	err = errors.Join(err, s.stream.Check())
+	if err != nil {
+		s.cfg.Report(err)
+	}
+}
+
+// control writes a line of the log itself, which no sink loses for lack of room.
+func (s *Sequencer) control(kind string, members []byte) {
+	r := record.Record{Kind: record.KindControl, Control: record.Control{Kind: kind, At: record.TimeOf(s.cfg.Line.Now()), Members: members}}
+	s.stream.AdmitAll()
+	lines := s.converter.formatter.Format(&r, nil, s.stream.Seq()+1)
+	s.stream.Append(lines.Text, &lines.Tally, nil)
+}
+
+func (s *Sequencer) stop() {
+	s.noteDropped(true, true)
+	s.flush()
+	s.reportSinkLosses(true)
+	if s.stream.Active() {
+		var members line.Members
+		members.Add("events", s.stream.Kept())
+		members.Add("dropped", s.stream.Stats().Dropped)
+		if !s.stream.Stop(members.Bytes()) {
+			s.control(event.KindStop, members.Bytes())
+		}
+		s.flush()
+	}
+	s.stream.EndFollowing()
+}
+
+// Finish follows Run. It goes on securing lines until the sinks are done, or ctx ends: the process may be killed at any
+// moment of its stop. Then it secures the rest.
+func (s *Sequencer) Finish(ctx context.Context, sinksDone <-chan struct{}) {
+	tick := time.NewTicker(busyEvery)
+	defer tick.Stop()
+	for waiting := true; waiting; {
+		select {
+		case <-tick.C:
+			s.stream.Flush()
+		case <-sinksDone:
+			waiting = false
+		case <-ctx.Done():
+			waiting = false
+		}
+	}
+	s.check()
+	s.stream.Secure()
+	s.check() // a log without intents may need its file only now
+	s.measure()
+}
+
+// Events returns the events of a record that does not pass the sequencer, as they would have been. With count, it also
+// adds the record to the metrics. Any goroutine may call it.
+func (s *Sequencer) Events(data []byte, count bool) (events tally.Tally) {
+	c := s.spare.Get().(*converter)
+	defer s.spare.Put(c)
+	r, joined, err := c.read(data)
+	if err != nil {
+		s.cfg.Report(err)
+		return events
+	}
+	if count {
+		s.cfg.Meter.Count(r, joined)
+	}
+	events.Merge(&c.formatter.Format(r, joined, 1).Tally)
+	return events
+}

@@ -1,0 +1,156 @@
+package sink
+
+import (
+	"cmp"
+	"compress/gzip"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+const (
+	zstdSuffix = ".zst"
+	gzipSuffix = ".gz"
+	day        = 24 * time.Hour
+)
+
+// oldName matches what follows the path in the name of an old file. Earlier releases compressed to NAME.tmp.
+var oldName = regexp.MustCompile(`^-(\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3})-[a-z]+(\.zst|\.gz)?(\.tmp)?$`)
+
+// oldFile is a rotated file.
+type oldFile struct {
+	path       string
+	rotated    time.Time
+	compressed bool
+}
+
+// oldFiles returns the rotated files, newest first.
+func (r *rotator) oldFiles() ([]oldFile, error) {
+	dir, base := filepath.Split(r.path)
+	entries, err := os.ReadDir(cmp.Or(dir, "."))
+	if err != nil {
+		return nil, err
+	}
+	var files []oldFile
+	for _, e := range slices.Backward(entries) {
+		rest, ours := strings.CutPrefix(e.Name(), base)
+		parts := oldName.FindStringSubmatch(rest)
+		if !ours || parts == nil || !e.Type().IsRegular() {
+			continue
+		}
+		path := filepath.Join(dir, e.Name())
+		if parts[3] != "" {
+			if exists(strings.TrimSuffix(path, parts[2]+parts[3])) {
+				_ = os.Remove(path) // its source is compressed again
+			}
+			continue
+		}
+		rotated, err := time.Parse(stampFormat, parts[1])
+		info, statErr := e.Info()
+		reserved := statErr == nil && info.Size() == 0 && parts[2] == ""
+		if err == nil && !reserved {
+			files = append(files, oldFile{path: path, rotated: rotated, compressed: parts[2] != ""})
+		}
+	}
+	return files, nil
+}
+
+func (r *rotator) compressAndExpire() error {
+	files, err := r.oldFiles()
+	errs := []error{err}
+	maxAge := (r.MaxAge + day - 1) / day * day
+	newer := 0
+	for i, f := range files {
+		if i > 0 && !f.rotated.Equal(files[i-1].rotated) { // a file and its compressed copy count as one
+			newer++
+		}
+		expired := r.MaxFiles > 0 && newer >= r.MaxFiles || maxAge > 0 && time.Since(f.rotated) > maxAge
+		if expired || !f.compressed && r.suffix() != "" {
+			errs = append(errs, r.retire(f.path, expired))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (r *rotator) suffix() string {
+	switch r.Compress {
+	case "zstd":
+		return zstdSuffix
+	case "gzip":
+		return gzipSuffix
+	}
+	return ""
+}
+
+// retire removes an old file, after compressing it unless it has expired. It leaves a file alone that a process still
+// writes or compresses.
+func (r *rotator) retire(path string, expired bool) error {
+	f, err := os.OpenFile(path, os.O_RDWR, 0) // NFS wants a writer for an exclusive lock
+	if errors.Is(err, fs.ErrPermission) {
+		f, err = os.Open(path)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer f.Close()
+	if !lockExclusive(f) {
+		r.unfinished.Store(true)
+		return nil
+	}
+	info, err := f.Stat()
+	if err != nil || unlinked(info) { // another process was faster
+		return err
+	}
+	if !expired {
+		if err := r.compress(f, info); err != nil {
+			return err
+		}
+	}
+	return removeOpen(f)
+}
+
+// compress writes the compressed copy of a file. Until that is whole, it has a name that PATH* does not match.
+func (r *rotator) compress(from *os.File, info fs.FileInfo) error {
+	dir, name := filepath.Split(from.Name() + r.suffix())
+	draft, err := os.OpenFile(filepath.Join(dir, "."+name+".tmp"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, info.Mode().Perm())
+	if err != nil {
+		return err
+	}
+	inherit(draft, info)
+	err = r.copyCompressed(draft, from)
+	if err == nil {
+		err = draft.Sync() // the original is removed next
+	}
+	err = errors.Join(err, draft.Close())
+	if err == nil {
+		err = os.Rename(draft.Name(), filepath.Join(dir, name))
+	}
+	if err != nil {
+		_ = os.Remove(draft.Name())
+	}
+	return err
+}
+
+func (r *rotator) copyCompressed(to io.Writer, from io.Reader) (err error) {
+	var w io.WriteCloser
+	if r.suffix() == gzipSuffix {
+		w = gzip.NewWriter(to)
+	} else { // a sidecar has little memory, and lines repeat within a small window
+		w, err = zstd.NewWriter(to, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(512<<10), zstd.WithLowerEncoderMem(true))
+	}
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(w, from)
+	return errors.Join(err, w.Close())
+}

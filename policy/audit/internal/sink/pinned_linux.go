@@ -1,0 +1,16 @@
+package sink
+
+import "golang.org/x/sys/unix"
+
+// pinned returns why not even root could rename a file, or "".
+func pinned(path string) string {
+	var stat unix.Statx_t
+	switch {
+	case unix.Statx(unix.AT_FDCWD, path, 0, 0, &stat) != nil:
+	case stat.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0:
+		return "it is mounted by itself"
+	case stat.Attributes&unix.STATX_ATTR_APPEND != 0:
+		return "it has the attribute append-only"
+	}
+	return ""
+}

@@ -1,0 +1,5 @@
+//go:build unix && !linux
+
+package sink
+
+func pinned(string) string { return "" }

@@ -1,0 +1,88 @@
+package sink
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"io/fs"
+	"os"
+	"sync"
+
+	"github.com/ackproxy/ackproxy/policy/audit/internal/stream"
+)
+
+// pipeAtomic is how many bytes a pipe takes either whole or not at all, on Linux.
+const pipeAtomic = 4096
+
+// lineWriter writes whole lines to something that may take only a part of one.
+type lineWriter struct {
+	// piecewise is for a pipe or a socket. If the process ends while a large write hangs there, nobody knows how much of
+	// it has arrived: lines would be cut off, and repeated by the next run.
+	piecewise bool
+	begun     int // bytes of the next line that are written already
+}
+
+func mayHang(info fs.FileInfo) bool { return info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0 }
+
+// writeTo is destination.write.
+func (w *lineWriter) writeTo(to io.Writer, lines []byte) (int, error) {
+	if w.piecewise && len(lines) > pipeAtomic {
+		end := bytes.LastIndexByte(lines[:pipeAtomic], '\n')
+		if end < 0 {
+			end = bytes.IndexByte(lines, '\n')
+		}
+		lines = lines[:end+1]
+	}
+	n, err := to.Write(lines[min(w.begun, len(lines)-1):])
+	if err == nil {
+		w.begun = 0
+		return len(lines), nil
+	}
+	written := min(w.begun+n, len(lines))
+	whole := bytes.LastIndexByte(lines[:written], '\n') + 1
+	w.begun = written - whole
+	return whole, err
+}
+
+// writer is a sink that can neither be read back nor opened again.
+type writer struct {
+	to      io.Writer
+	lines   lineWriter
+	release func()
+}
+
+// Writer returns a sink that writes to w, and never closes it.
+func Writer(w io.Writer) Sink { return &writer{to: w, release: func() {}} }
+
+// Stdout returns the sink for standard output. If through is not nil, the lines go there instead.
+func Stdout(through io.Writer) (Sink, error) {
+	info, err := os.Stdout.Stat()
+	if err != nil {
+		return nil, err
+	}
+	release, err := claim(info)
+	if err != nil {
+		return nil, err
+	}
+	w := &writer{to: through, release: sync.OnceFunc(release)}
+	if through == nil {
+		w.to = os.Stdout
+		w.lines.piecewise = mayHang(info)
+	}
+	return w, nil
+}
+
+func (w *writer) write(lines []byte) (int, error) { return w.lines.writeTo(w.to, lines) }
+
+func (w *writer) check() {}
+
+// Run implements Sink.
+func (w *writer) Run(ctx context.Context, cursor *stream.Cursor, closing <-chan struct{}) {
+	run(ctx, w, cursor, closing)
+}
+
+// Close implements Sink.
+func (w *writer) Close(context.Context) error {
+	w.release()
+	return nil
+}

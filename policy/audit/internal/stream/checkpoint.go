@@ -1,0 +1,102 @@
+package stream
+
+import (
+	"crypto/sha256"
+	"slices"
+	"sync"
+
+	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
+)
+
+// checkpoint follows the sink that is furthest behind. Lines up to there are safe, so their records can leave the
+// journal. The head gets their hashes only then, so that a digest from it never covers a line that a crash has kept
+// from being written.
+type checkpoint struct {
+	journal *journal.Journal
+	report  func(error)
+
+	// mu guards the rest. The sequencer adds hashes, and it or a sink's goroutine moves the checkpoint.
+	mu      sync.Mutex
+	reached []uint64 // by cursor: its last safe line
+	settled uint64
+	head    *journal.Head // may be nil
+	run     journal.Run   // its hashes go beyond settled
+	marks   []mark        // of the digests after settled
+}
+
+func newCheckpoint(cfg Config) *checkpoint {
+	return &checkpoint{
+		journal: cfg.Journal, report: cfg.Report, reached: make([]uint64, len(cfg.Cursors)),
+		head: cfg.Head, run: journal.Run{Stream: cfg.ID, First: 1},
+	}
+}
+
+// add takes the hashes and digests since the last call.
+func (c *checkpoint) add(d *digests) {
+	if len(d.newHashes) == 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.head != nil {
+		c.run.Hashes = append(c.run.Hashes, d.newHashes...)
+		c.marks = append(c.marks, d.newMarks...)
+	}
+	d.newHashes = d.newHashes[:0]
+	d.newMarks = d.newMarks[:0]
+}
+
+// reach notes that the lines up to a number are safe for one cursor.
+func (c *checkpoint) reach(cursor int, line uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.reached[cursor] = max(c.reached[cursor], line)
+	settled := slices.Min(c.reached)
+	if settled == c.settled {
+		return
+	}
+	c.settled = settled
+	c.journal.Settle(settled)
+	if c.head == nil {
+		return
+	}
+	for len(c.marks) > 0 && c.marks[0].line <= settled {
+		m := c.marks[0]
+		c.marks = slices.Delete(c.marks, 0, 1)
+		c.run.Hashes = slices.Delete(c.run.Hashes, 0, int(m.first-c.run.First)*sha256.Size)
+		c.run.First = m.first
+		c.run.Stopped = m.stop
+	}
+	run := c.settledRun()
+	if err := c.head.Store(&run); err != nil {
+		c.report(err)
+	}
+}
+
+// settledRun returns the run up to the checkpoint. The caller holds c.mu.
+func (c *checkpoint) settledRun() journal.Run {
+	run := c.run
+	run.Hashes = run.Hashes[:int(c.settled+1-run.First)*sha256.Size]
+	return run
+}
+
+func (c *checkpoint) check() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.head == nil || c.settled == 0 { // the file still belongs to the previous run
+		return nil
+	}
+	run := c.settledRun()
+	return c.head.Check(&run)
+}
+
+func (c *checkpoint) close() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	head := c.head
+	c.head = nil
+	if head == nil {
+		return nil
+	}
+	return head.Close()
+}

@@ -1,0 +1,251 @@
+package stream
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
+)
+
+// CursorConfig describes the room of one sink.
+type CursorConfig struct {
+	Name        string
+	Backlog     *journal.Backlog // nil: lines wait only in memory; the cursor closes it
+	MemoryBytes int64            // room in addition to that of the backlog
+	// Remote says that the sink is not expected to take lines at once. They go to the backlog immediately, and count as
+	// written there.
+	Remote       bool
+	Report       func(error) // gets the failures of the sink; must not wait
+	BacklogBytes prometheus.Gauge
+}
+
+// Cursor is the position of one sink in the stream, with the lines that it has not taken yet. The oldest of them are in
+// the backlog, and the others in memory. The sink's goroutine uses the exported methods.
+type Cursor struct {
+	stream *Stream
+	index  int
+	cfg    CursorConfig
+	intake intake
+	wake   chan struct{} // one token
+
+	// These are written with mu, and may be read without it.
+	waitingEvents atomic.Uint64
+	memoryBytes   atomic.Int64
+	failing       atomic.Bool
+
+	// mu guards the rest. The sequencer adds lines and secures them; the sink's goroutine removes them. Neither calls the
+	// sink while it holds mu.
+	mu         sync.Mutex
+	stored     []*chunk     // in the backlog
+	memory     []*chunk     // the counted ones come first
+	waiting    int64        // bytes in both
+	flushed    uint64       // the last line that the sink was given, or has lost
+	returned   []fair.Grant // of lines that are sent; the sequencer returns them to the ledger
+	backlogErr error        // why the last lines could not be stored
+	closed     bool
+	loss       loss
+	health     health
+}
+
+func newCursor(s *Stream, index int, cfg CursorConfig) *Cursor {
+	c := &Cursor{stream: s, index: index, cfg: cfg, intake: intake{sink: cfg.Name}, wake: make(chan struct{}, 1)}
+	c.intake.ledger.Limit = c.room()
+	c.health.progress = time.Now()
+	if cfg.Backlog != nil {
+		// The lines of earlier runs return their room piece by piece, like those of this run.
+		earlier := fair.Owner{Connection: "earlier runs", Confirmed: true}
+		for c.waiting < cfg.Backlog.Waiting() {
+			size := min(chunkSize, cfg.Backlog.Waiting()-c.waiting)
+			c.stored = append(c.stored, &chunk{size: size, grants: []fair.Grant{c.intake.ledger.Charge(earlier, size)}})
+			c.waiting += size
+		}
+	}
+	c.publishSizes()
+	return c
+}
+
+// Wake returns a channel that gets a token when there are new lines.
+func (c *Cursor) Wake() <-chan struct{} { return c.wake }
+
+// Rouse makes the sink's goroutine look for work. Any goroutine may call it.
+func (c *Cursor) Rouse() {
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Waiting returns the size of the lines that the sink has not taken.
+func (c *Cursor) Waiting() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.waiting
+}
+
+// Peek copies the next lines to buf, which must be longer than any line. It returns none if none wait.
+func (c *Cursor) Peek(buf []byte) []byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return nil
+	}
+	for len(c.stored) > 0 {
+		lines, damage := c.cfg.Backlog.Peek(buf)
+		if damage == nil {
+			return lines
+		}
+		c.skip(damage)
+	}
+	n := 0
+	for i := 0; i < len(c.memory) && n < len(buf); i++ {
+		n += copy(buf[n:], c.memory[i].unsent())
+	}
+	return buf[:bytes.LastIndexByte(buf[:n], '\n')+1]
+}
+
+// Advance says that the sink has the first n bytes of what Peek has returned. They must be whole lines.
+func (c *Cursor) Advance(n int) {
+	c.mu.Lock()
+	if c.closed || n == 0 {
+		c.mu.Unlock()
+		return
+	}
+	c.consume(int64(n))
+	c.health.succeeded()
+	c.loss.progressed = true
+	c.failing.Store(false)
+	c.saveNote()
+	safe := c.safe()
+	c.mu.Unlock()
+	c.stream.checkpoint.reach(c.index, safe)
+	c.stream.counts.refresh()
+}
+
+// consume removes the oldest n bytes. They may have moved to the backlog since the sink read them. The caller holds c.mu.
+func (c *Cursor) consume(n int64) {
+	c.waiting -= n
+	for n > 0 && len(c.stored) > 0 {
+		first := c.stored[0]
+		size := min(n, first.size)
+		if err := c.cfg.Backlog.Discard(size); err != nil {
+			c.stream.cfg.Report(err)
+		}
+		n -= size
+		first.size -= size
+		if first.size == 0 {
+			c.stored = c.finish(c.stored)
+		}
+	}
+	for n > 0 {
+		first := c.memory[0]
+		size := min(n, first.size)
+		n -= size
+		first.size -= size
+		c.memoryBytes.Add(-size)
+		if first.size == 0 {
+			c.loss.changed = c.loss.changed || first.counted
+			c.memory = c.finish(c.memory)
+		}
+	}
+	c.publishSizes()
+}
+
+// finish removes the first chunk of a list. The caller holds c.mu.
+func (c *Cursor) finish(chunks []*chunk) []*chunk {
+	first := chunks[0]
+	first.freeText()
+	c.waitingEvents.Add(-first.events)
+	c.returned = append(c.returned, first.grants...)
+	chunks[0] = nil
+	return chunks[1:]
+}
+
+// Fail says that the sink cannot be written. Its lines go on waiting.
+func (c *Cursor) Fail(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return
+	}
+	c.health.err = err
+	c.failing.Store(true)
+	c.report(err)
+}
+
+// Refuse counts lines as lost that the sink will never take. Call it before the Advance that passes them.
+func (c *Cursor) Refuse(lines []byte, why error) {
+	var refused tally.Tally
+	refused.AddLines(lines, c.stream.cfg.ID)
+	c.stream.Dropped(refused.Events())
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.lose(&refused, why)
+	}
+}
+
+// skip passes a damaged part of the backlog. It counts all events of the chunks in that part, so it may count too many.
+// Of an earlier run's lines it can only say that some are lost. The caller holds c.mu.
+func (c *Cursor) skip(damage *journal.Damage) {
+	if !damage.Torn {
+		var lost tally.Tally
+		for i, size := 0, int64(0); i < len(c.stored) && size < damage.Bytes; i++ {
+			c.stored[i].addTo(&lost)
+			c.stored[i].tally.Reset()
+			c.stored[i].reports.Reset()
+			size += c.stored[i].size
+		}
+		c.stream.Dropped(lost.Events())
+		c.lose(&lost, fmt.Errorf("%d bytes of lines are lost: %w", damage.Bytes, damage.Err))
+	}
+	c.consume(damage.Bytes)
+}
+
+func (c *Cursor) publishSizes() {
+	backlog := c.waiting
+	if !c.cfg.Remote {
+		backlog -= c.memoryBytes.Load()
+	}
+	c.cfg.BacklogBytes.Set(float64(backlog))
+}
+
+// Close closes the backlog. Its error says what was not written, and what becomes of it. Stream.Secure must come first.
+// A write that still hangs has no effect on the cursor afterwards.
+func (c *Cursor) Close() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	err := c.unwritten()
+	if c.cfg.Backlog != nil {
+		err = errors.Join(err, c.cfg.Backlog.Close())
+	}
+	return err
+}
+
+// unwritten describes the lines that still wait. The caller holds c.mu.
+func (c *Cursor) unwritten() error {
+	var errs []error
+	if stored := c.waiting - c.memoryBytes.Load(); stored > 0 && c.cfg.Backlog.Durable() {
+		errs = append(errs, fmt.Errorf("%d bytes of lines were not sent, and wait in %s for the next start", stored, c.cfg.Backlog.Path()))
+	} else if stored > 0 {
+		errs = append(errs, fmt.Errorf("%d bytes of lines were not sent, and are lost with %s", stored, c.cfg.Backlog.Path()))
+	}
+	lost := c.atRisk()
+	if lost.Events() > 0 && c.stream.cfg.Journal.Durable() {
+		errs = append(errs, fmt.Errorf("%d events not written; the next start writes a gap line for them", lost.Events()))
+	} else if lost.Events() > 0 {
+		errs = append(errs, fmt.Errorf("%d events not written, and lost because there is no journal", lost.Events()))
+	}
+	if len(errs) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", errors.Join(errs...), c.health.cause())
+}

@@ -1,0 +1,52 @@
+package stream
+
+import (
+	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
+)
+
+// usualLines is the size with which a record is admitted, in bytes. Its lines are not formatted by then.
+const usualLines = 1024
+
+// intake is the sequencer's side of a cursor. Only the sequencer uses it, so a line needs no lock.
+type intake struct {
+	sink   string
+	ledger fair.Ledger // of all lines that wait for the sink
+
+	takes    bool // the sink gets the lines that come next
+	hasLines bool // it has got some since the last digest
+	hasHoles bool // it has lost some since then, or that digest
+
+	// What has happened since the last flush.
+	chunks []*chunk
+	lost   tally.Tally
+}
+
+func (in *intake) admit(owner fair.Owner) { in.takes = in.ledger.Allows(owner, usualLines) }
+
+// roomy reports whether a quarter of the sink's room is free.
+func (in *intake) roomy() bool { return in.ledger.Used() < in.ledger.Limit/4*3 }
+
+func (in *intake) add(owner fair.Owner, lines []byte, events *tally.Tally, gap *tally.Gap) {
+	concerned := gap != nil && (gap.Sink == "" || gap.Sink == in.sink)
+	if !in.takes {
+		in.hasHoles = true
+		in.lost.Merge(events)
+		if concerned {
+			in.lost.Merge(&gap.Tally)
+		}
+		return
+	}
+	if n := len(in.chunks); n == 0 || len(in.chunks[n-1].text)+len(lines) > chunkSize {
+		in.chunks = append(in.chunks, newChunk())
+	}
+	c := in.chunks[len(in.chunks)-1]
+	c.text = append(c.text, lines...)
+	c.size += int64(len(lines))
+	c.events += events.Events()
+	c.tally.Merge(events)
+	if concerned {
+		c.reports.Merge(&gap.Tally)
+	}
+	c.addGrant(in.ledger.Charge(owner, int64(len(lines))))
+}

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package stream
+
+func (r *recent) allocate() []byte { return make([]byte, r.size) }

@@ -1,0 +1,194 @@
+// Package stream has the lines of one run, from their numbers to the cursors of the sinks. It adds the digests, decides
+// which sink has room for which line, and keeps the tally of what a sink has lost. It never waits for a sink.
+package stream
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"errors"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
+)
+
+// Config configures a Stream.
+type Config struct {
+	ID          string
+	Journal     *journal.Journal
+	Head        *journal.Head // nil: the next run cannot write the last digest
+	Cursors     []CursorConfig
+	RecentBytes int
+	// UnsafeBytes limits the lines of a sink whose records have to stay in the journal.
+	UnsafeBytes int64
+
+	DigestEvery time.Duration      // 0: no digests
+	Key         ed25519.PrivateKey // nil: no signatures
+	// OpenControl returns a control line whose "control" object is still open.
+	OpenControl func(kind string, at time.Time, members []byte, seq uint64) []byte
+
+	Now      func() time.Time // the time in lines
+	Report   func(error)      // gets errors of the journal; must not wait
+	Counters Counters
+}
+
+// Stream numbers lines, and passes them on. Only the sequencer uses it, except where a method says otherwise.
+type Stream struct {
+	cfg        Config
+	cursors    []*Cursor
+	recent     *recent
+	checkpoint *checkpoint
+	counts     *counts
+	digests    digests
+
+	seq    uint64     // of the last line
+	owner  fair.Owner // of the lines that come next
+	kept   uint64     // events that no sink has lost
+	staged []byte     // lines since the last Flush
+}
+
+// New returns a stream without lines. The caller must call Close.
+func New(cfg Config) *Stream {
+	s := &Stream{cfg: cfg, recent: &recent{size: uint64(cfg.RecentBytes)}, counts: &counts{counters: cfg.Counters}}
+	s.checkpoint = newCheckpoint(cfg)
+	s.digests.first = 1
+	for i, each := range cfg.Cursors {
+		s.cursors = append(s.cursors, newCursor(s, i, each))
+	}
+	s.counts.cursors = s.cursors
+	return s
+}
+
+// Cursors returns a cursor for each of Config.Cursors.
+func (s *Stream) Cursors() []*Cursor { return s.cursors }
+
+// Active reports whether anybody needs lines. Any goroutine may call it.
+func (s *Stream) Active() bool { return len(s.cursors) > 0 || s.recent.followed() }
+
+// Seq returns the number of the last line.
+func (s *Stream) Seq() uint64 { return s.seq }
+
+// Kept returns the number of events that every sink has taken.
+func (s *Stream) Kept() uint64 { return s.kept }
+
+// Admit decides which sinks get the lines of the next Append. It may add a digest, so call it before numbering them.
+func (s *Stream) Admit(owner fair.Owner) {
+	s.owner = owner
+	for _, c := range s.cursors {
+		c.intake.admit(owner)
+	}
+	s.separateHoles()
+}
+
+// AdmitAll is Admit for the few lines that every sink gets, whatever its room: those that account for the others.
+func (s *Stream) AdmitAll() {
+	s.owner = ownLines
+	for _, c := range s.cursors {
+		c.intake.takes = true
+	}
+	s.separateHoles()
+}
+
+// AdmitTo is Admit for a line that one sink gets whatever its room.
+func (s *Stream) AdmitTo(to *Cursor) {
+	s.owner = ownLines
+	for _, c := range s.cursors {
+		c.intake.admit(ownLines)
+	}
+	to.intake.takes = true
+	s.separateHoles()
+}
+
+// ownLines is the owner of the log's own lines.
+var ownLines = fair.Owner{Confirmed: true}
+
+// Append adds the lines of one record, and returns the number of the last. events is their tally. gap is the loss that
+// they report, or nil: a sink that loses a gap line must still account for what it counts.
+func (s *Stream) Append(lines []byte, events *tally.Tally, gap *tally.Gap) (last uint64) {
+	if len(lines) == 0 {
+		return s.seq
+	}
+	for _, c := range s.cursors {
+		c.intake.hasLines = c.intake.hasLines || c.intake.takes
+	}
+	s.append(lines, events, gap)
+	last = s.seq
+	s.digestIfFull()
+	return last
+}
+
+func (s *Stream) append(lines []byte, events *tally.Tally, gap *tally.Gap) {
+	for line := range bytes.Lines(lines) {
+		s.seq++
+		s.hash(line)
+	}
+	s.staged = append(s.staged, lines...)
+	kept := true
+	for _, c := range s.cursors {
+		c.intake.add(s.owner, lines, events, gap)
+		kept = kept && c.intake.takes
+	}
+	switch {
+	case len(s.cursors) == 0: // only followers get the lines
+	case kept:
+		s.kept += events.Events()
+	default:
+		s.Dropped(events.Events())
+	}
+}
+
+// Flush hands the lines since the last call to the sinks and the followers. Call it regularly even without new lines:
+// it also secures lines that a sink has not taken in time.
+func (s *Stream) Flush() {
+	if len(s.staged) > 0 {
+		s.recent.write(s.staged, s.seq-s.counts.head.Load())
+		s.staged = s.staged[:0]
+		if cap(s.staged) > 4*chunkSize {
+			s.staged = nil
+		}
+	}
+	s.checkpoint.add(&s.digests)
+	if len(s.cursors) == 0 {
+		s.cfg.Journal.Settle(s.seq)
+	}
+	now := time.Now()
+	starved := false
+	for _, c := range s.cursors {
+		starved = c.flush(s.seq, now) || starved
+	}
+	s.counts.update(s.seq, s.kept)
+	if starved {
+		runtime.Gosched() // the sink's goroutine is next on this processor
+	}
+}
+
+// Busy reports whether Flush has work to do soon.
+func (s *Stream) Busy() bool { return slices.ContainsFunc(s.cursors, (*Cursor).busy) }
+
+// Check repairs the files of the head and the backlogs.
+func (s *Stream) Check() error {
+	errs := []error{s.checkpoint.check()}
+	for _, c := range s.cursors {
+		errs = append(errs, c.check())
+	}
+	return errors.Join(errs...)
+}
+
+// Secure puts all lines that the sinks have not taken where the next run finds them, or their count.
+func (s *Stream) Secure() {
+	for _, c := range s.cursors {
+		c.secureAll()
+	}
+}
+
+// EndFollowing tells the followers that no more lines will come.
+func (s *Stream) EndFollowing() { s.recent.close() }
+
+// Close closes the head. The cursors must be closed already.
+func (s *Stream) Close() error {
+	s.counts.update(s.seq, s.kept)
+	return s.checkpoint.close()
+}

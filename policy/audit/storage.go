@@ -1,0 +1,117 @@
+package audit
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
+)
+
+// storage is the journal's directory, with what the previous run has left there. It does not change after New.
+type storage struct {
+	dir       *journal.Dir  // nil: nothing is kept on disk
+	head      *journal.Head // may be nil
+	previous  journal.Run   // what the head had
+	leftovers *journal.Leftovers
+
+	intents  bool // they are written
+	required bool // what cannot be journalled is withheld
+	broken   bool // intents are wanted, but the journal could not be opened
+	report   func(error)
+}
+
+// openStorage opens what the configuration needs. Unless intents are required, the log goes on without a journal that
+// cannot be opened.
+func openStorage(cfg Config, r *reporter) (*storage, error) {
+	mode := cfg.Journal.Intents
+	s := &storage{required: mode == IntentsRequired, leftovers: new(journal.Leftovers), report: journalReport(r.throttled)}
+	switch {
+	case len(cfg.Sinks) == 0:
+		return s, nil
+	case !slices.Contains([]string{"", IntentsBestEffort, IntentsRequired, IntentsOff}, mode):
+		return nil, fmt.Errorf("audit journal: intents is %q (write best_effort, required or off)", mode)
+	case cfg.StateDir == "" && s.required:
+		return nil, errors.New("audit journal: intents are required, but there is no state.dir")
+	case cfg.StateDir == "":
+		return s, nil
+	}
+
+	name := strings.ReplaceAll(url.PathEscape(cfg.Name), ".", "%2E")
+	dir := journal.NewDir(filepath.Join(cfg.StateDir, "audit", name), journalReport(func(err error) { r.throttled(handled{err}) }))
+	err := s.open(dir, cfg)
+	if err == nil {
+		s.dir = dir
+		s.intents = mode != IntentsOff
+		return s, nil
+	}
+	err = errors.Join(err, dir.Close())
+	if s.required {
+		return nil, fmt.Errorf("audit journal: %w", err)
+	}
+	s.report(fmt.Errorf("%w; the log goes on without a journal, so a crash loses its last lines", err))
+	return &storage{broken: mode != IntentsOff, leftovers: new(journal.Leftovers), report: s.report}, nil
+}
+
+func journalReport(report func(error)) func(error) {
+	return func(err error) { report(fmt.Errorf("audit journal: %w", err)) }
+}
+
+func (s *storage) open(dir *journal.Dir, cfg Config) (err error) {
+	off := cfg.Journal.Intents == IntentsOff
+	if off && !slices.ContainsFunc(cfg.Sinks, func(s Sink) bool { return s.Type == Kafka }) {
+		dir.OpenUnfinished() // otherwise it is created when a sink falls behind
+	} else if err := dir.Open(); err != nil {
+		return err
+	}
+	s.leftovers, err = dir.Leftovers()
+	if err == nil && !off && cfg.Digest.Every > 0 {
+		s.head, s.previous, err = dir.Head()
+	}
+	return err
+}
+
+// openJournal returns the journal, with the records that the previous run has left.
+func (s *storage) openJournal(cfg Config, stream string, outputs []*output, now time.Time) (*journal.Journal, error) {
+	j, err := journal.New(journal.Config{
+		Dir: s.dir, Stream: stream, Intents: s.intents, FileBytes: cfg.Journal.MaxBytes / 4, MemoryBytes: cfg.QueueBytes,
+		Recovered: recoveredRecords(s.leftovers, outputs, now),
+	})
+	s.leftovers = nil
+	if err != nil && s.required {
+		return j, fmt.Errorf("audit journal: %w", err)
+	}
+	if err != nil {
+		s.report(fmt.Errorf("%w; until that is repaired, a crash loses the last lines", err))
+	}
+	return j, nil
+}
+
+// recoveredRecords returns the records whose lines the previous run has not brought to every sink.
+func recoveredRecords(l *journal.Leftovers, outputs []*output, now time.Time) (records [][]byte) {
+	written := uint64(math.MaxUint64) // the sinks may have more than the journal has noted
+	for _, o := range outputs {
+		written = min(written, o.lastLines[l.Stream])
+	}
+	for _, lines := range l.Intents {
+		records = append(records, record.AppendLines(nil, lines))
+	}
+	for _, left := range l.Records {
+		if left.Line == 0 || left.Line > written {
+			records = append(records, record.AppendOrigin(left.Record, l.Stream))
+		}
+	}
+	if l.Unsaved.Events > 0 {
+		gap := tally.Gap{Reason: tally.JournalFull, Tally: tally.Tally{From: l.Unsaved.From, To: l.Unsaved.To, MoreGroups: true}}
+		gap.Counts[tally.Ack] = l.Unsaved.Events
+		records = append(records, record.AppendOrigin(record.AppendGap(nil, &gap, now), l.Stream))
+	}
+	return records
+}
