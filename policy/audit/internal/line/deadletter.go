@@ -102,6 +102,9 @@ func (b *buffer) beginLetters(l *policy.DeadLetter, count int16) {
 	if l.Spooled {
 		state = event.LetterSpooled
 	}
+	if l.Lost {
+		state = event.LetterLost
+	}
 	b.short(`{"policy":`, l.Policy)
 	b.text(`,"topic":`, l.Topic)
 	b.word(`,"state":`, state)
