@@ -24,6 +24,41 @@ var importRules = []struct{ why, from, to, except string }{
 	{"formats use only the standard library", `codec|policy/audit/event`, `.*`, ``},
 }
 
+// auditParts lists the parts of the audit's writer, each with the other parts that it may import.
+var auditParts = map[string]string{
+	"fair":      ``,
+	"tally":     ``,
+	"record":    `tally`,
+	"join":      `record`,
+	"line":      `join|record|tally`,
+	"meter":     `join|record`,
+	"journal":   `fair|tally`,
+	"stream":    `journal|record|fair|tally`,
+	"sink":      `stream`,
+	"sequencer": `stream|journal|meter|line|join|record|tally`,
+}
+
+func TestImportsOfTheAuditWriter(t *testing.T) {
+	const below = "policy/audit/internal/"
+	found := 0
+	for from, all := range productImports(t) {
+		part, ok := strings.CutPrefix(from, below)
+		if !ok {
+			continue
+		}
+		found++
+		for to := range all {
+			other, ok := strings.CutPrefix(to, below)
+			if to == "policy/audit" || ok && !matches(auditParts[part], other) {
+				t.Errorf("%s imports %s", from, to)
+			}
+		}
+	}
+	if found != len(auditParts) {
+		t.Errorf("the writer has %d parts, and %d are listed", found, len(auditParts))
+	}
+}
+
 // family matches the packages that may use their own subpackages.
 var family = regexp.MustCompile(`^(@command|policy|internal)/\w+`)
 

@@ -44,6 +44,8 @@ const (
 	kindLetter
 )
 
+func (k kind) isAck() bool { return kindWithheld <= k && k <= kindOtherAck }
+
 var ackKinds = map[string]kind{"": kindWithheld, event.AckRenew: kindRenew, event.AckRelease: kindRelease, event.AckAccept: kindAccept,
 	event.AckReject: kindReject, event.AckGap: kindGap}
 
@@ -55,7 +57,7 @@ const (
 	transactional                   // the acknowledgement is part of a transaction
 	notHeld                         // the proxy knew of no delivery of the offset over this connection
 	hadRecord                       // the client reported a gap, but there was a record
-	recovered                       // the line was written after a crash, from an intent
+	recovered                       // the line was written after a crash, from the journal
 	hasLetter                       // the line names a dead letter
 	lacksPayload                    // that letter does not have the whole record
 	limitKnown                      // a broker gave the delivery limit
@@ -113,6 +115,10 @@ func newFact(k kind, e *Event, held event.Delivery, limit event.Limit) fact {
 			f.until = f.acquired + int64(*held.LockMs*1000)
 		}
 	}
+	if e.RecoveredFrom != "" {
+		f.set(recovered, true)
+		f.seq = 0 // the number is from another stream
+	}
 	f.set(limitKnown, limit.LimitSource == event.LimitFromBroker)
 	f.set(limitSet, limit.LimitSource == event.LimitConfigured)
 	return f
@@ -142,7 +148,6 @@ func ackFact(e *Event, offset int64) (fact, bool) {
 	f.set(mayBeApplied, sent != "" && (v.State == event.VerdictUnknown || v.State == event.VerdictRefused && v.MayBeApplied()))
 	f.set(comesAgain, v.State == event.VerdictRefused && slices.Contains(notLeader, v.ErrorName))
 	f.set(transactional, e.Request.Carrier == event.CarrierTransaction)
-	f.set(recovered, e.RecoveredFrom != "")
 	f.set(notHeld, !seen && e.Ack.DeliveryOmitted == 0 && (f.is(recovered) || slices.Contains(e.Anomalies, "ack_not_held")))
 	f.set(hadRecord, k == kindGap && (asked != sent || slices.Contains(e.Anomalies, "gap_over_delivered")))
 	f.setLetter(e.DeadLetter(offset))

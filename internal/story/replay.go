@@ -21,7 +21,7 @@ const fewLeases = 32
 func (r *replay) run(facts []*fact, visit func(f *fact, l *lease, late bool)) {
 	slices.SortFunc(facts, compareFacts)
 	for i, f := range facts {
-		if i > 0 && f.is(recovered) && facts[i-1].at == f.at && facts[i-1].holder == f.holder { // the request has its own line
+		if f.is(recovered) && repeats(f, facts[:i]) {
 			continue
 		}
 		l := r.leaseOf(f)
@@ -37,6 +37,19 @@ func (r *replay) run(facts []*fact, visit func(f *fact, l *lease, late bool)) {
 	}
 	r.byClock = order(r.leases)
 	markOvertaken(r.leases)
+}
+
+// repeats reports whether the event of a recovered fact has another line, among the sorted facts before it.
+func repeats(f *fact, before []*fact) bool {
+	for _, other := range slices.Backward(before[max(0, len(before)-fewLeases):]) {
+		if other.at != f.at {
+			break
+		}
+		if other.holder == f.holder && (other.kind == f.kind || other.kind.isAck() && f.kind.isAck()) {
+			return true
+		}
+	}
+	return false
 }
 
 // leaseOf returns the delivery that a fact is about. If the log lacks it, it is created from the fact. A claim of
