@@ -28,6 +28,10 @@ type rig struct {
 }
 
 func newRig(t *testing.T) *rig {
+	program, err := gateway.PlainProgram() // before the time limit, because it may have to be built
+	if err != nil {
+		t.Fatal(err)
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
 	dir := t.TempDir()
@@ -45,8 +49,6 @@ func newRig(t *testing.T) *rig {
 	text := fmt.Sprintf(`policies: [{name: dlq, builtin: dlq, config: {cluster: {bootstrap: ["127.0.0.1:%d"]}, budget: 500ms}}]`, r.letterPort)
 	r.check(os.WriteFile(config, []byte(text), 0o600))
 
-	program, err := gateway.PlainProgram()
-	r.check(err)
 	r.proxy, err = gateway.Start(ctx, gateway.Options{Program: program, Upstream: broker.ListenAddrs()[0], Brokers: 1, Dir: dir, Args: []string{"-c", config}})
 	r.check(err)
 	t.Cleanup(func() {

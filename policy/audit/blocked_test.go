@@ -110,7 +110,7 @@ func TestBlockedAtTheEnd(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			const n = 2000
+			const n = 3000
 			var good, next buffer
 			cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: newValve(t)}, {Type: Writer, W: &good}}, Journal: c.journal, QueueBytes: 2 << 20}
 			a := opened(t, cfg)

@@ -18,7 +18,7 @@ type Config struct {
 
 	Sinks []Sink
 	// QueueBytes limits the events that wait in memory for their lines; 64 MiB if 0. Lines that wait in memory for a file
-	// or a writer may take a quarter of that each, and at least 256 KiB.
+	// or a writer may take a quarter of that each, and at least 1 MiB.
 	QueueBytes int64
 	TopicName  func(codec.UUID) (name string, ok bool)
 

@@ -196,7 +196,7 @@ func TestClaimsLeaveRoomForOthers(t *testing.T) {
 	for fit(accept(t, 1), "member") { // one member takes all that it may
 		own++
 	}
-	if !fit(accept(t, 2), "other") || claims != 256 || own < 100 { // an intent takes 512 bytes of 256 KiB
+	if !fit(accept(t, 2), "other") || claims != 239 || own < 150 { // an intent takes 512 bytes of 239 KiB
 		t.Errorf("%d claims and %d intents of one member had room, or another member had none", claims, own)
 	}
 }

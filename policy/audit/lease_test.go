@@ -163,7 +163,7 @@ func TestManyLeases(t *testing.T) {
 // are counted.
 func TestLeasesAreFair(t *testing.T) {
 	var v buffer
-	a, resume := startStalled(t, Config{Sinks: []Sink{{Type: Writer, W: &v}}, QueueBytes: 1 << 20, Acquisitions: true})
+	a, resume := startStalled(t, Config{Sinks: []Sink{{Type: Writer, W: &v}}, QueueBytes: 1 << 19, Acquisitions: true})
 	greedy, honest := delivery(acquired(0, 9, 1)), delivery(acquired(10, 19, 1))
 	greedy.Client.Conn.ID = "c-1"
 	for range 5000 {

@@ -31,7 +31,7 @@ const (
 	// kafkaWeight is how much more room on disk a Kafka sink gets than another, which also has room in memory.
 	kafkaWeight = 7
 	// leastMemory lets a sink that is not behind take a burst of lines.
-	leastMemory = 256 << 10
+	leastMemory = 1 << 20
 )
 
 // SinkError is the failure of one sink.

@@ -79,7 +79,8 @@ func New(cfg Config) (*Journal, error) {
 	if cfg.Dir == nil {
 		return j, nil
 	}
-	j.records = &records{dir: cfg.Dir, stream: cfg.Stream, ledger: fair.Ledger{Limit: cfg.FileBytes}}
+	j.records = &records{dir: cfg.Dir, stream: cfg.Stream, limit: cfg.FileBytes}
+	j.records.ledger.Limit = max(cfg.FileBytes, growBy)/growBy*growBy - headerSize - reservedBlocks*blockSize
 	for _, record := range cfg.Recovered {
 		e := j.own(record)
 		j.push(e, e.memory())

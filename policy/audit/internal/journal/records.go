@@ -66,7 +66,8 @@ type Unsaved struct {
 type records struct {
 	dir    *Dir
 	stream string
-	ledger fair.Ledger
+	limit  int64       // of the file, in bytes
+	ledger fair.Ledger // of the blocks that are not reserved
 
 	file   *mappedFile // nil: there is none, and err says why
 	err    error
@@ -119,7 +120,7 @@ func (r *records) force(e *Entry) error {
 func (r *records) grow(n int, beyondLimit bool) error {
 	for len(r.free) < n {
 		size := r.size + growBy
-		if !beyondLimit && r.size > 0 && size > r.ledger.Limit {
+		if !beyondLimit && r.size > 0 && size > r.limit {
 			return ErrFull
 		}
 		if r.file != nil {
@@ -299,7 +300,7 @@ func (r *records) fill(name string) error {
 	if err := f.Truncate(r.size); err != nil {
 		return err
 	}
-	r.file.memory = mapShared(f.File, max(r.size, r.ledger.Limit))
+	r.file.memory = mapShared(f.File, max(r.size, r.limit))
 
 	stream := r.stream[:min(len(r.stream), headerSize-streamAt-2)]
 	header := make([]byte, streamAt, headerSize)

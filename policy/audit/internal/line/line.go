@@ -112,6 +112,9 @@ func (f *Formatter) exchange(joined *join.Result) {
 	case x.Kind == policy.CoverageGap:
 		f.coverage()
 	}
+	if f.out.len() > 0 { // readers go by the time of the request
+		f.lines.Tally.Include(x.Received.Wall())
+	}
 }
 
 // wholeRequest writes an event that has a request and an answer, but no partition.

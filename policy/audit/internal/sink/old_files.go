@@ -111,18 +111,23 @@ func (r *rotator) retire(path string, expired bool) error {
 	if err != nil || unlinked(info) { // another process was faster
 		return err
 	}
-	if !expired {
-		if err := r.compress(f, info); err != nil {
-			return err
-		}
+	if expired {
+		_ = os.Remove(r.draftOf(path)) // a process may have been killed while it compressed the file
+	} else if err := r.compress(f, info); err != nil {
+		return err
 	}
 	return removeOpen(f)
 }
 
-// compress writes the compressed copy of a file. Until that is whole, it has a name that PATH* does not match.
+// draftOf returns the name of a file's compressed copy until that is whole. PATH* does not match it.
+func (r *rotator) draftOf(path string) string {
+	dir, name := filepath.Split(path)
+	return filepath.Join(dir, "."+name+r.suffix()+".tmp")
+}
+
+// compress writes the compressed copy of a file.
 func (r *rotator) compress(from *os.File, info fs.FileInfo) error {
-	dir, name := filepath.Split(from.Name() + r.suffix())
-	draft, err := os.OpenFile(filepath.Join(dir, "."+name+".tmp"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, info.Mode().Perm())
+	draft, err := os.OpenFile(r.draftOf(from.Name()), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, info.Mode().Perm())
 	if err != nil {
 		return err
 	}
@@ -133,7 +138,7 @@ func (r *rotator) compress(from *os.File, info fs.FileInfo) error {
 	}
 	err = errors.Join(err, draft.Close())
 	if err == nil {
-		err = os.Rename(draft.Name(), filepath.Join(dir, name))
+		err = os.Rename(draft.Name(), from.Name()+r.suffix())
 	}
 	if err != nil {
 		_ = os.Remove(draft.Name())

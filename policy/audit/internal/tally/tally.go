@@ -69,7 +69,7 @@ func (t *Tally) Events() (n uint64) {
 // Add counts one event. group is nil if it concerns none.
 func (t *Tally) Add(typ Type, at time.Time, group []byte) {
 	t.Counts[typ]++
-	t.addTime(at)
+	t.Include(at)
 	t.addGroup(group)
 }
 
@@ -101,8 +101,8 @@ func (t *Tally) Merge(other *Tally) {
 	for typ, n := range other.Counts {
 		t.Counts[typ] += n
 	}
-	t.addTime(other.From)
-	t.addTime(other.To)
+	t.Include(other.From)
+	t.Include(other.To)
 	for _, group := range other.Groups {
 		t.addGroup(group)
 	}
@@ -113,7 +113,8 @@ func (t *Tally) Merge(other *Tally) {
 // Reset empties the tally, but keeps its memory.
 func (t *Tally) Reset() { *t = Tally{Groups: t.Groups[:0]} }
 
-func (t *Tally) addTime(at time.Time) {
+// Include widens the time range to a time, unless that is zero.
+func (t *Tally) Include(at time.Time) {
 	if at.IsZero() {
 		return
 	}
