@@ -90,7 +90,7 @@ audit:
   delivery_limits: {}             # by group, as in {billing: 8}; a dlq policy reads the limits from the brokers instead
   instance: ""                    # name of this proxy in the log; "" is the name of the host or pod
   journal:                        # in state.dir: docs/reference/audit-storage.md
-    max_bytes: 32MiB              # a quarter for intents, the rest for lines that wait for Kafka
+    max_bytes: 32MiB              # a quarter for intents, the rest for lines that wait for a sink
     intents: best_effort          # journal each acknowledgement first; required withholds it if that fails; off
   digest:                         # for ackproxy audit verify
     every: 1m                     # longest time until a line is covered; 0s writes no digests

@@ -60,6 +60,7 @@ func TestFleetKills(t *testing.T) {
 		if t.Logf("%s: applied=%d without_a_line=%d only_from_intents=%d", name, applied, missing, recovered); missing > 0 || applied == 0 {
 			t.Fail()
 		}
+		t.Logf("%s: recovered lines by verdict: %v", name, recoveredVerdicts(lines))
 	}
 	for _, log := range []string{pod.Audit, "--from=kafka://" + c.Bootstrap() + "/" + t.Name() + ".audit"} {
 		out, said, state := fleetCommand(t, "audit", "verify", log)
@@ -67,6 +68,18 @@ func TestFleetKills(t *testing.T) {
 			t.Error(out, said)
 		}
 	}
+}
+
+// recoveredVerdicts counts the share.ack lines that a later run has written.
+func recoveredVerdicts(lines []string) map[string]int {
+	counts := map[string]int{}
+	for _, line := range lines {
+		e, err := audit.ParseLine([]byte(line))
+		if err == nil && e.RecoveredFrom != "" && e.Type == "share.ack" {
+			counts[e.Verdict.State]++
+		}
+	}
+	return counts
 }
 
 type loggedAccept struct {
