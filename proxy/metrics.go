@@ -13,7 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// metrics are the Prometheus metrics of the proxy. No value that a client chooses becomes a label.
+// metrics are the Prometheus metrics of the proxy. No value that a client merely claims becomes a label.
 type metrics struct {
 	connections *prometheus.GaugeVec   // side
 	total       *prometheus.CounterVec // side, result
@@ -32,6 +32,7 @@ type metrics struct {
 	lastLock    prometheus.GaugeFunc
 	unserved    prometheus.GaugeFunc
 	frames      *frameCollector
+	ages        ageCollector
 }
 
 func newMetrics(s *Server) *metrics {
@@ -71,6 +72,7 @@ func newMetrics(s *Server) *metrics {
 			return float64(len(ids))
 		}),
 		frames: &frameCollector{srv: s},
+		ages:   ageCollector{srv: s},
 	}
 	for carrier, api := range map[policy.Carrier]string{policy.ShareFetch: "ShareFetch", policy.ShareAcknowledge: "ShareAcknowledge",
 		policy.TxnShareAcknowledge: "TxnShareAcknowledge"} {
@@ -96,7 +98,7 @@ func (m *metrics) begin(policies *policy.Chain) {
 }
 
 func (m *metrics) register(r prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.unmapped, m.tables, m.upstream, m.decision, m.failures, m.buffered, m.held, m.lastLock, m.unserved, m.frames} {
+	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.unmapped, m.tables, m.upstream, m.decision, m.failures, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages} {
 		if err := r.Register(c); err != nil {
 			return err
 		}
