@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"math"
 	"slices"
@@ -15,15 +14,6 @@ import (
 // answers computes the expected answers to the queries of docs/queries.md, by their titles. The rows may be in any
 // order. A space separates cells, and "-" is null.
 var answers = map[string]func([]*audit.Event) []string{
-	"Who rejected most?": func(all []*audit.Event) []string {
-		sum := sums{}
-		asked(all, func(e *audit.Event, r audit.Range) {
-			if r.Type == "reject" && e.Verdict.State == "accepted" {
-				sum.add(r.First, r.Last, who(e), e.Target.Topic)
-			}
-		})
-		return sum.rows()
-	},
 	"What was refused, and why?": func(all []*audit.Event) []string {
 		sum := sums{}
 		asked(all, func(e *audit.Event, r audit.Range) {
@@ -34,10 +24,8 @@ var answers = map[string]func([]*audit.Event) []string{
 		return sum.rows()
 	},
 	"Which records were delivered more than three times?": cameOften,
-	"How long are records held?":                          held,
-	"Which locks expired, and who held them?":             ranOut,
+	"How did hold times change?":                          held,
 	"What did a member do before it crashed?":             vanished,
-	"What was never acknowledged?":                        unsettled,
 	"Which acknowledgements were late, or odd?": func(all []*audit.Event) []string {
 		sum := sums{}
 		for _, e := range all {
@@ -67,7 +55,6 @@ var answers = map[string]func([]*audit.Event) []string{
 		}
 		return sum.rows()
 	},
-	"Is anything missing from the log?": lacks,
 }
 
 // sums counts records. The key is the row's cells before the count.
@@ -95,8 +82,10 @@ func asked(all []*audit.Event, visit func(*audit.Event, audit.Range)) {
 	}
 }
 
-// who returns the client and its group.
-func who(e *audit.Event) string { return *e.Actor.Claimed.ClientID + " " + e.Target.Group }
+// who returns the proxy, the client and its group.
+func who(e *audit.Event) string {
+	return e.Proxy.Instance + " " + *e.Actor.Claimed.ClientID + " " + e.Target.Group
+}
 
 func stamp(at time.Time) string { return at.Format("2006-01-02 15:04:05.999999") }
 
@@ -125,7 +114,7 @@ func cameOften(all []*audit.Event) (rows []string) {
 	for _, e := range all {
 		for _, r := range e.Lease.Ranges {
 			for o := r.First; e.Type == "share.acquire" && r.Count > 3 && o <= r.Last; o++ {
-				often[place(e, o)] = fmt.Sprint(r.Count, " ", *e.Actor.Claimed.ClientID) // delivery counts only increase
+				often[place(e, o)] = fmt.Sprint(r.Count, " ", e.Proxy.Instance, " ", *e.Actor.Claimed.ClientID) // delivery counts only increase
 			}
 		}
 	}
@@ -135,35 +124,35 @@ func cameOften(all []*audit.Event) (rows []string) {
 	return rows
 }
 
+// held follows each delivery of a record. No lock of the log expires without a lock_timeout.
 func held(all []*audit.Event) (rows []string) {
-	times := map[string][]float64{}
+	type delivery struct{ row, record, acquired string }
+	of := func(e *audit.Event, acquired time.Time, o audit.Offset) delivery {
+		return delivery{fmt.Sprint(stamp(acquired.Truncate(time.Hour)), " ", e.Proxy.Instance, " ", e.Target.Group), place(e, o), stamp(acquired)}
+	}
+	holds := map[delivery]float64{}
+	for _, e := range all {
+		for _, d := range e.Lease.Ranges {
+			for o := d.First; e.Lease.Reason == "lock_timeout" && o <= d.Last; o++ {
+				holds[of(e, d.Acquired, o)] = *d.LockMs
+			}
+		}
+	}
 	asked(all, func(e *audit.Event, r audit.Range) {
-		for o := r.First; e.Verdict.State == "accepted" && r.Type != "renew" && o <= r.Last; o++ {
-			for _, d := range e.Ack.Delivery {
-				if d.First <= o && o <= d.Last {
-					times[*e.Actor.Claimed.ClientID] = append(times[*e.Actor.Claimed.ClientID], d.HeldMs)
-				}
+		for _, d := range e.Ack.Delivery {
+			for o := max(r.First, d.First); r.Type != "renew" && o <= min(r.Last, d.Last); o++ {
+				holds[of(e, d.Acquired, o)] = d.HeldMs
 			}
 		}
 	})
-	for client, t := range times {
+	times := map[string][]float64{}
+	for d, ms := range holds {
+		times[d.row] = append(times[d.row], ms)
+	}
+	for row, t := range times {
 		slices.Sort(t)
 		at := func(percent int) string { return millis(t[(len(t)*percent+99)/100-1]) }
-		rows = append(rows, fmt.Sprint(client, " ", len(t), " ", at(50), " ", at(99)))
-	}
-	return rows
-}
-
-func ranOut(all []*audit.Event) (rows []string) {
-	for _, e := range all { // each client has only one such event
-		if e.Lease.Reason == "lock_timeout" {
-			longest := 0.0
-			for _, r := range e.Lease.Ranges {
-				longest = max(longest, r.HeldMs)
-			}
-			rows = append(rows, fmt.Sprint(who(e), " ", e.Target.Topic, " ", e.Target.Partition, " ", strings.TrimPrefix(e.Type, "share."), " ",
-				e.Lease.Records, " ", millis(longest), " ", stamp(at(e))))
-		}
+		rows = append(rows, fmt.Sprint(row, " ", len(t), " ", at(50), " ", at(99)))
 	}
 	return rows
 }
@@ -180,7 +169,7 @@ func vanished(all []*audit.Event) (rows []string) {
 			continue
 		}
 		row := func(what string, first, last audit.Offset, state, why string) {
-			rows = append(rows, fmt.Sprint(stamp(at(e)), " ", *e.Actor.Claimed.ClientID, " ", what, " ", e.Target.Topic, " ", e.Target.Partition, " ",
+			rows = append(rows, fmt.Sprint(stamp(at(e)), " ", e.Proxy.Instance, " ", *e.Actor.Claimed.ClientID, " ", what, " ", e.Target.Topic, " ", e.Target.Partition, " ",
 				first, " ", last, " ", state, " ", why))
 		}
 		for _, r := range e.Ack.Asked {
@@ -192,54 +181,6 @@ func vanished(all []*audit.Event) (rows []string) {
 				why = "-"
 			}
 			row(strings.TrimPrefix(e.Type, "share."), r.First, r.Last, "-", why)
-		}
-	}
-	return rows
-}
-
-// unsettled follows the holder of each record.
-func unsettled(all []*audit.Event) (rows []string) {
-	holders := map[string]*audit.Event{}
-	for _, e := range all {
-		for _, r := range e.Lease.Ranges {
-			for o := r.First; o <= r.Last; o++ {
-				if e.Type == "share.acquire" {
-					holders[place(e, o)] = e
-				} else if h := holders[place(e, o)]; h != nil && h.Actor.MemberID == e.Actor.MemberID {
-					delete(holders, place(e, o))
-				}
-			}
-		}
-		for _, r := range e.Ack.Asked {
-			for o := r.First; e.Verdict.State == "accepted" && r.Type != "renew" && o <= r.Last; o++ {
-				delete(holders, place(e, o))
-			}
-		}
-	}
-	for record, e := range holders {
-		rows = append(rows, fmt.Sprint(record, " ", *e.Actor.Claimed.ClientID, " ", stamp(at(e))))
-	}
-	return rows
-}
-
-func lacks(all []*audit.Event) (rows []string) {
-	seqs := map[string]uint64{}
-	for _, e := range all {
-		missing := e.Stream.Seq - seqs[e.Stream.ID] - 1
-		seqs[e.Stream.ID] = e.Stream.Seq
-		kind, lost, before := "-", "-", "-"
-		if c := e.Control; c != nil {
-			kind, before = c.Kind, "[]"
-			if c.Lost != nil {
-				text, _ := json.Marshal(c.Lost)
-				lost = string(text)
-			}
-			if len(c.Previous) > 0 {
-				before = "[" + c.Previous[0].Ended + "]"
-			}
-		}
-		if missing > 0 || kind == "gap" || before == "[cut_off]" {
-			rows = append(rows, fmt.Sprint(stamp(at(e)), " ", e.Stream.ID, " ", e.Stream.Seq, " ", missing, " ", kind, " ", lost, " ", before))
 		}
 	}
 	return rows

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,33 +14,68 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
-// The query for expired locks finds each once, whatever the proxy noticed first.
-func TestQueryOfExpiredLocks(t *testing.T) {
-	testenv.Needs(t, "DuckDB")
+// endings writes a log in which each proxy has one way for a delivery of three records to end, and returns its folder.
+func endings(t *testing.T) string {
 	var lines []string
-	for name, end := range map[string]func(st.Delivery){
-		"timeout":     func(d st.Delivery) { d.Lapse(14, "lock_timeout"); d.Ack(15, "accept", st.Accepted) },
-		"redelivered": func(d st.Delivery) { d.Lapse(11.99, "redelivered") },
-		"closed":      func(d st.Delivery) { d.Lapse(13, "connection_closed") },
-		"late":        func(d st.Delivery) { d.Ack(13, "accept", st.Accepted) },
-		"early":       func(d st.Delivery) { d.Lapse(5, "redelivered") },
-		"moved":       func(d st.Delivery) { d.Lapse(14, "leader_changed") },
-	} {
-		p := &st.Proxy{Name: name}
+	add := func(name string, end func(st.Delivery)) {
+		p := &st.Proxy{Name: name, Group: name}
 		end(p.Deliver(0, 0, 2, 1))
 		lines = append(lines, p.Lines...)
 	}
+	add("timeout", func(d st.Delivery) { d.Lapse(14, "lock_timeout") })
+	add("refused", func(d st.Delivery) {
+		d.Lapse(14, "lock_timeout")
+		d.Ack(15, "accept", st.Refused)
+		d.Ack(16, "accept", st.Refused)
+	})
+	add("redelivered", func(d st.Delivery) { d.Lapse(11.99, "redelivered") })
+	add("closed", func(d st.Delivery) { d.Lapse(13, "connection_closed") })
+	add("late", func(d st.Delivery) { d.Ack(13, "accept", st.Accepted) })
+	add("early", func(d st.Delivery) { d.Lapse(5, "redelivered") })
+	add("moved", func(d st.Delivery) { d.Lapse(14, "leader_changed") })
+	add("renewed", func(d st.Delivery) {
+		d.Renew(6, st.Accepted)
+		d.Ack(9, "reject", st.Accepted)
+	})
+	add("retried", func(d st.Delivery) {
+		d.Ack(1, "release", st.Refused)
+		d.Ack(2, "release", st.Accepted)
+	})
+	add("unanswered", func(d st.Delivery) {
+		d.Ack(3, "accept", st.NoAnswer)
+		d.Lapse(14, "lock_timeout")
+	})
+	add("marker", func(d st.Delivery) {
+		d.Ack(1, "accept", st.Accepted)
+		d.Proxy.Line("share.acquire", 2, `"lease":{"ranges":[{"first":3,"last":3,"count":1}],"markers":[3],"lock_timeout_ms":12000}`)
+		st.Delivery{Proxy: d.Proxy, At: 2, First: 3, Last: 3, Count: 1}.Lapse(16, "lock_timeout")
+	})
+	add("unlisted", func(d st.Delivery) {
+		d.Proxy.Deliver(1, 3, 3, 1)
+		listed := `{"first":3,"last":3,"count":1,"acquired":` + d.Proxy.Time(1) + `,"held_ms":1000,"lock_ms":12000}`
+		d.Proxy.Line("share.ack", 2, `"ack":{"delivery":[`+listed+`],"delivery_omitted":1,"asked":[{"first":0,"last":3,"type":"accept"}],"forwarded":"same"},`+st.Accepted)
+	})
 	files := t.TempDir()
+	noError(t, os.WriteFile(filepath.Join(files, "audit.jsonl"), []byte(strings.Join(lines, "")), 0o644))
+	return files
+}
+
+// The query for hold times has each late or expired record once, whatever the proxy noticed first.
+func TestQueryOfHoldTimes(t *testing.T) {
+	testenv.Needs(t, "DuckDB")
 	duckdb, err := client.DuckDB(t.Context())
 	page, readErr := os.ReadFile("../docs/queries.md")
-	if err = errors.Join(err, readErr, os.WriteFile(filepath.Join(files, "audit.jsonl"), []byte(strings.Join(lines, "")), 0o644)); err != nil {
-		t.Fatal(err)
-	}
-	sql := regexp.MustCompile("(?s)```sql\n(.*?)```.*Which locks expired.*?```sql\n(.*?);\n```").FindStringSubmatch(string(page))
+	noError(t, err, readErr)
+	sql := regexp.MustCompile("(?s)```sql\n(.*?)```.*How did hold times.*?```sql\n(.*?);\n```").FindStringSubmatch(string(page))
 	cmd := exec.CommandContext(t.Context(), duckdb, "-csv", "-noheader")
-	cmd.Dir, cmd.Stdin = files, strings.NewReader(sql[1]+"SELECT client, records FROM ("+sql[2]+") ORDER BY client;")
+	cmd.Dir = endings(t)
+	cmd.Stdin = strings.NewReader(sql[1] + "SELECT proxy, records, p99_ms::INT FROM (" + sql[2] + ") ORDER BY proxy;")
 	out, err := cmd.CombinedOutput()
-	if want := []string{"closed,3", "late,3", "redelivered,3", "timeout,3"}; err != nil || !slices.Equal(strings.Fields(string(out)), want) {
+	want := []string{"closed,3,12000", "late,3,13000", "marker,3,1000", "redelivered,3,12000", "refused,3,15000", "renewed,3,9000",
+		"retried,3,1000", "timeout,3,12000", "unanswered,3,3000", "unlisted,1,1000"}
+	if err != nil || !slices.Equal(strings.Fields(string(out)), want) {
 		t.Errorf("%v\n%s\nwant %q", err, out, want)
 	}
 }
+
+func TestQueryViewsOfEndings(t *testing.T) { compareViewsWithReport(t, endings(t)) }

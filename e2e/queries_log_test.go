@@ -7,7 +7,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
@@ -18,7 +17,6 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -63,7 +61,7 @@ func newQueriesRig(t *testing.T) *queriesRig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.options = gateway.Options{Upstream: c.ListenAddrs()[0], Brokers: 1, Dir: files, Args: args}
+	r.options = gateway.Options{Upstream: c.ListenAddrs()[0], Brokers: 1, Dir: files, Args: args, Env: []string{"ACKPROXY_AUDIT_INSTANCE=pod-a"}}
 	r.start(t)
 	return r
 }
@@ -222,22 +220,22 @@ func parsed(t *testing.T, log []byte) (all []*audit.Event) {
 }
 
 // archive writes the log to a folder, in the state of a log after some time, and returns its events. The older half is
-// compressed and lacks one line. The other half has an incomplete line. The folder also has the log of another proxy
-// that was overloaded.
+// compressed. The other half has an incomplete line, and repeats some lines of the older one.
 func (r *queriesRig) archive(t *testing.T, folder string) []*audit.Event {
 	text, err := os.ReadFile(r.Audit)
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines := slices.Delete(bytes.SplitAfter(text, []byte("\n")), 3, 4)
+	lines := bytes.SplitAfter(text, []byte("\n"))
 	half := len(lines) / 2
-	older, newer, other := bytes.Join(lines[:half], nil), bytes.Join(lines[half:], nil), overloaded(t)
-	for name, log := range map[string][]byte{"audit.jsonl.2.gz": zipped(t, other), "audit.jsonl.1.gz": zipped(t, older), "audit.jsonl": append([]byte("{\"v\":1,\"typ\n"), newer...)} {
+	older := bytes.Join(lines[:half], nil)
+	newer := bytes.Join(lines[half/2:], nil)
+	for name, log := range map[string][]byte{"audit.jsonl.1.gz": zipped(t, older), "audit.jsonl": append([]byte("{\"v\":1,\"typ\n"), newer...)} {
 		if err := os.WriteFile(filepath.Join(folder, name), log, 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return parsed(t, slices.Concat(older, newer, other))
+	return parsed(t, text)
 }
 
 func zipped(t *testing.T, log []byte) []byte {
@@ -250,36 +248,4 @@ func zipped(t *testing.T, log []byte) []byte {
 		t.Fatal(err)
 	}
 	return b.Bytes()
-}
-
-// stalled is a sink that blocks until it is opened.
-type stalled struct {
-	bytes.Buffer
-	entered, open chan struct{}
-}
-
-func (s *stalled) Write(p []byte) (int, error) {
-	if s.Len() == 0 {
-		close(s.entered)
-		<-s.open
-	}
-	return s.Buffer.Write(p)
-}
-
-// overloaded returns a log with a gap.
-func overloaded(t *testing.T) []byte {
-	sink := &stalled{entered: make(chan struct{}), open: make(chan struct{})}
-	a, err := audit.New(audit.Config{Sinks: []audit.Sink{{Type: audit.Writer, W: sink}}, QueueBytes: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	<-sink.entered
-	for range 3 {
-		a.Observe(&policy.Outcome{Kind: policy.AdminRequest})
-	}
-	close(sink.open)
-	if err := a.Close(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return sink.Bytes()
 }

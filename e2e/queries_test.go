@@ -40,6 +40,8 @@ func TestQueries(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	t.Run("ClickHouse", func(t *testing.T) { compareViewsWithReport(t, files) })
+
 	left := maps.Clone(answers)
 	for _, q := range question.FindAllStringSubmatch(string(page), -1) {
 		title, query, columns := q[1], q[2], regexp.MustCompile(` *\| *`).Split(q[3], -1)
@@ -61,6 +63,7 @@ func TestQueries(t *testing.T) {
 			if !slices.Equal(rows[0], columns) {
 				t.Errorf("the page shows the columns %q, and there are %q", columns, rows[0])
 			}
+			t.Logf("%s", out)
 			var got []string
 			for _, r := range rows[1:] {
 				got = append(got, strings.Join(r, " "))

@@ -20,7 +20,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
-var screenshots = flag.String("screenshots", "", "save pictures of the page with long names in this `DIRECTORY`")
+var screenshots = flag.String("screenshots", "", "save pictures of the page in this `DIRECTORY`")
 
 // holdRecords starts a proxy, and a member for each client id that receives records and keeps them.
 func holdRecords(t *testing.T, topic, group string, clients []string) *gateway.Gateway {
