@@ -1,0 +1,204 @@
+package findings
+
+import (
+	"fmt"
+
+	"github.com/ackproxy/ackproxy/internal/story"
+)
+
+// How many locks long a partition must have stood still behind a record. The less speaks against a long job in a quiet
+// hour, the longer that is.
+const (
+	locksIfRecordsWait = 2  // the broker or another group shows records that this group has not received
+	locksIfOvertaken   = 3  // later records were delivered
+	locksIfAllQuiet    = 6  // as before, but the other partitions of the topic have stopped too
+	locksIfNewest      = 10 // the record may be the last of its partition
+
+	// defaultLock is that of brokers. It stands in where no line states the lock.
+	defaultLock = 30_000_000
+	// usualFactor is by how much a record must be older than the jobs that have finished.
+	usualFactor = 2
+)
+
+// holding is a range of records that a member holds now.
+type holding struct {
+	batch *batch
+	first int64
+	size  int64
+	part  *part
+}
+
+// heldRecords returns what is held now, by partition.
+func (v *view) heldRecords() map[*partition][]holding {
+	held := map[*partition][]holding{}
+	for _, m := range v.ordered {
+		if m.origin.stopped && m.origin.last <= v.now || v.silent(m.origin) && m.origin.last <= v.now {
+			continue
+		}
+		for _, b := range m.batches {
+			for i := range b.parts {
+				d := &b.parts[i]
+				status := d.lease.Status()
+				if status.State != story.Acquired || status.Ended || status.Expired || status.Overdue(v.Now) || d.is(finished) {
+					continue
+				}
+				for r := range d.partition.history.within(d.first, d.last) {
+					if r.value.highest <= d.count || r.value.twice > 0 {
+						held[d.partition] = append(held[d.partition], holding{b, r.first, r.size(), d})
+					}
+				}
+			}
+		}
+	}
+	return held
+}
+
+// blocked finds the partitions that stand still behind their oldest held record.
+func (v *view) blocked(held map[*partition][]holding) (found []Finding) {
+	if len(held) == 0 {
+		return nil
+	}
+	type source struct {
+		topicID string
+		index   int32
+	}
+	highest := map[source]int64{} // in any group
+	siblings := map[*topic][]*partition{}
+	for key, p := range v.partitions {
+		highest[source{key.topicID, key.index}] = max(highest[source{key.topicID, key.index}], p.highest)
+		siblings[p.topic] = append(siblings[p.topic], p)
+	}
+	usual := map[*topic]*histogram{}
+	for p, all := range held {
+		if !v.shows(p.topic) {
+			continue
+		}
+		if usual[p.topic] == nil {
+			total := p.topic.periods.sum()
+			usual[p.topic] = &total.holds
+		}
+		s := v.stallOf(p, all)
+		s.usual = usual[p.topic]
+		s.elsewhere = highest[source{p.topic.id, p.index}] - p.highest
+		if !s.longerThan(locksIfRecordsWait) {
+			continue
+		}
+		s.compareWith(siblings[p.topic], held)
+		if s.blocks() {
+			found = append(found, s.finding())
+		}
+	}
+	return found
+}
+
+// stall is a partition with its oldest held record, and what is known about the records behind it.
+type stall struct {
+	holding
+	partition *partition
+	lock      int64
+	since     int64 // the delivery of the record
+	age       int64
+	still     int64 // time since the partition last delivered a record for the first time
+	held      int64 // records of the partition
+	usual     *histogram
+
+	asked     bool  // the broker has answered
+	settled   bool  // it says that the record is settled by now
+	waiting   int64 // by its answer
+	elsewhere int64 // later offsets that only other groups have received
+
+	siblingsGoOn, siblingsQuiet bool
+}
+
+func (v *view) stallOf(p *partition, all []holding) *stall {
+	s := &stall{holding: all[0], partition: p}
+	for _, h := range all {
+		s.held += h.size
+		if h.first < s.first || h.first == s.first && h.batch.acquired > s.batch.acquired {
+			s.holding = h
+		}
+	}
+	s.lock = s.batch.lock
+	if s.lock == 0 {
+		s.lock = max(p.topic.lock, defaultLock)
+	}
+	s.since = s.batch.acquired
+	s.age = v.now - s.since
+	s.still = v.now - max(p.advanced, s.since)
+	if v.Backlog != nil {
+		var backlog Backlog
+		backlog, s.asked = v.Backlog(p.topic.group.name, p.topic.id, p.index)
+		s.settled = s.asked && backlog.StartOffset > s.first
+		s.waiting = max(backlog.Lag-s.held, 0)
+	}
+	return s
+}
+
+// compareWith looks at the other partitions of the topic. Those with held records may be blocked themselves.
+func (s *stall) compareWith(siblings []*partition, held map[*partition][]holding) {
+	stopped := s.since + s.age - s.still
+	for _, p := range siblings {
+		switch {
+		case p == s.partition:
+		case p.advanced > stopped+s.lock:
+			s.siblingsGoOn = true
+		case len(held[p]) == 0:
+			s.siblingsQuiet = true
+		}
+	}
+}
+
+func (s *stall) longerThan(locks int64) bool { return s.still >= locks*s.lock }
+
+// blocks is the rule.
+func (s *stall) blocks() bool {
+	switch {
+	case s.settled || s.asked && s.waiting == 0:
+		return false
+	case s.asked || s.elsewhere > 0:
+		return s.age > usualFactor*s.usual.quantile(0.99)
+	case s.age <= usualFactor*s.usual.quantile(1):
+		return false
+	case s.partition.highest < s.first+s.size:
+		return s.longerThan(locksIfNewest)
+	case s.siblingsQuiet && !s.siblingsGoOn:
+		return s.longerThan(locksIfAllQuiet)
+	}
+	return s.longerThan(locksIfOvertaken)
+}
+
+func (s *stall) finding() Finding {
+	p, m := s.partition, s.batch.member
+	record := p.record(s.first)
+	f := Finding{
+		Kind: Blocked, Group: m.group, Basis: Inferred,
+		Topic: record.Topic, Partition: &record.Partition, Offset: &record.Offset, Example: record,
+		Proxy: m.client.proxy, ClientID: m.client.id, Host: m.host, MemberID: m.id,
+		Since: timeOf(s.since), AgeMs: s.age / 1000, LockMs: s.lock / 1000,
+		Advice: "Find out why the member does not finish this record. If you restart it, the record goes to another member.",
+	}
+	f.Text = fmt.Sprintf("%s keeps its partition from going on: %s has held it for %s.", name(record.String()), m.client.title(), duration(s.age))
+
+	renewal := fmt.Sprintf("The member keeps renewing the lock of %s.", duration(s.lock))
+	if s.usual.records() > 0 {
+		renewal += fmt.Sprintf(" 99 %% of the other records took %s or less.", duration(s.usual.quantile(0.99)))
+	}
+	still := fmt.Sprintf("The partition has delivered nothing new for %s", duration(s.still))
+	if s.siblingsGoOn {
+		still += ", while others of the topic have"
+	}
+	waiting := "The log cannot show whether records wait: an idle producer looks the same."
+	switch {
+	case s.asked:
+		f.Basis = Seen
+		f.Records = s.waiting
+		waiting = fmt.Sprintf("The broker says that %s %s behind it.", count(s.waiting, "record"), verb(s.waiting, "waits", "wait"))
+	case s.elsewhere > 0:
+		waiting = fmt.Sprintf("Another group has received %s that this one has not.", count(s.elsewhere, "later offset"))
+	}
+	f.Evidence = []string{renewal, still + ".", waiting}
+	if s.held > 1 {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("It is the first of %s records of the partition that are held.", Number(s.held)))
+	}
+	return f
+}

@@ -1,0 +1,211 @@
+package findings
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// This file has the statistics of outliers. A suspect is compared with its peers on the same topic at the same time,
+// because bad input and an outage downstream come and go, and hit whoever works then.
+
+const (
+	// minOddsRatio and minExcess say what "far more" is: 20 % against 5 % is, and 4 % against none is not.
+	minOddsRatio = 3.5
+	minExcess    = 0.05
+	// minFaultyBatches keeps one or two bad batches from making an outlier, however large they are.
+	minFaultyBatches = 3
+	// minEvidence is the logarithm of the likelihood ratio from which a difference is not taken for chance. Chance gets
+	// there in about one of 10,000 comparisons.
+	minEvidence = 7
+)
+
+// stratum is an interval on one topic in which both the suspect and its peers have worked.
+type stratum struct {
+	start      int64
+	own, peers sample
+}
+
+// timeline has samples by topic and by the start of their interval.
+type timeline map[*topic]map[int64]*sample
+
+func (t timeline) add(m *member, f fault) {
+	for _, s := range m.series {
+		if t[s.topic] == nil {
+			t[s.topic] = map[int64]*sample{}
+		}
+		slots := t[s.topic]
+		for i := range s.cells {
+			c := &s.cells[i]
+			if c.samples[f].records == 0 {
+				continue
+			}
+			if slots[c.start] == nil {
+				slots[c.start] = new(sample)
+			}
+			slots[c.start].add(&c.samples[f])
+		}
+	}
+}
+
+// slot is an interval of a topic, with the sample of all members that are compared.
+type slot struct {
+	start int64
+	all   *sample
+}
+
+// sorted returns the slots of each topic, oldest first.
+func (t timeline) sorted() map[*topic][]slot {
+	all := map[*topic][]slot{}
+	for topic, slots := range t {
+		for start, s := range slots {
+			all[topic] = append(all[topic], slot{start, s})
+		}
+		slices.SortFunc(all[topic], func(a, b slot) int { return cmp.Compare(a.start, b.start) })
+	}
+	return all
+}
+
+// strataOf returns the strata of a suspect, oldest first. everybody includes the suspect. What the peers did more than
+// reach before its first delivery or after its last is left out: a pod that it has replaced is no peer.
+func strataOf(own timeline, everybody map[*topic][]slot, reach int64) (all []stratum) {
+	for t, slots := range own {
+		first, last := int64(math.MaxInt64), int64(0)
+		for start := range slots {
+			first = min(first, start)
+			last = max(last, start)
+		}
+		var open stratum
+		begun := len(all)
+		for _, s := range everybody[t] {
+			if s.start < first-reach || s.start > last+reach {
+				continue
+			}
+			peers := *s.all
+			if mine := slots[s.start]; mine != nil {
+				open.start = earliest(open.start, s.start)
+				open.own.add(mine)
+				peers.remove(mine)
+			}
+			open.peers.add(&peers)
+			if open.own.records > 0 && open.peers.records > 0 {
+				all = append(all, open)
+				open = stratum{}
+			}
+		}
+		// What only the suspect did at the end has nothing to be compared with.
+		if len(all) > begun && open.own.records == 0 {
+			all[len(all)-1].peers.add(&open.peers)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b stratum) int {
+		return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(a.own.first, b.own.first), cmp.Compare(a.own.records, b.own.records))
+	})
+	return all
+}
+
+func (s *sample) remove(o *sample) {
+	s.records -= o.records
+	s.faulty -= o.faulty
+	s.batches -= o.batches
+	s.squares -= o.squares
+}
+
+func (s *sample) rate() float64 { return min(float64(s.faulty)/float64(max(s.records, 1)), 1) }
+
+// comparison is the result for some strata.
+type comparison struct {
+	own, peers sample
+	// peerRate is the share of faults that the peers would have had on the suspect's mix of topics and times.
+	peerRate float64
+	// evidence is the logarithm of the likelihood ratio for "the suspect differs".
+	evidence float64
+}
+
+// compare weighs the strata as Mantel and Haenszel do. The records of a batch tend to fail together, so the evidence is
+// divided by the size of such a cluster.
+func compare(strata []stratum) (c comparison) {
+	var expected, weights, ownRate, peerRate float64
+	for i := range strata {
+		s := &strata[i]
+		c.own.add(&s.own)
+		c.peers.add(&s.peers)
+		ownShare := float64(s.own.records) / float64(s.own.records+s.peers.records)
+		expected += ownShare * float64(s.own.faulty+s.peers.faulty)
+		weight := ownShare * float64(s.peers.records)
+		weights += weight
+		ownRate += weight * s.own.rate()
+		peerRate += weight * s.peers.rate()
+	}
+	observed := float64(c.own.faulty)
+	if observed <= expected || weights == 0 {
+		c.peerRate = c.own.rate()
+		return c
+	}
+	c.peerRate = peerRate / weights
+	// Where one side has few records in each stratum, the plain rates are the more careful ones.
+	c.peerRate = max(c.peerRate, c.own.rate()*peerRate/max(ownRate, math.SmallestNonzeroFloat64))
+
+	faulty := observed + float64(c.peers.faulty)
+	c.evidence = observed * math.Log(observed/expected)
+	if rest := faulty - observed; rest > 0 {
+		c.evidence += rest * math.Log(rest/(faulty-expected))
+	}
+	c.evidence /= max((c.own.squares+c.peers.squares)/faulty, 1)
+	return c
+}
+
+// farMore reports whether the difference matters, if it is no chance.
+func farMore(own, peers float64) bool {
+	return own-peers >= minExcess && own*(1-peers) >= minOddsRatio*peers*(1-own)
+}
+
+// stands reports whether the suspect is an outlier. With more tries, chance has more opportunities.
+func (c *comparison) stands(tries int) bool {
+	return farMore(c.own.rate(), c.peerRate) && c.own.batches >= minFaultyBatches && c.evidence >= minEvidence+math.Log(float64(tries))
+}
+
+// worstPeriod returns the consecutive strata in which the suspect has the most faults beyond what is tolerable.
+func worstPeriod(strata []stratum) (from, to int) {
+	best, sum, start := 0.0, 0.0, 0
+	for i := range strata {
+		s := &strata[i]
+		tolerable := min(s.peers.rate()+minExcess, 1)
+		sum += float64(s.own.faulty) - tolerable*float64(s.own.records)
+		if sum <= 0 {
+			sum = 0
+			start = i + 1
+		} else if sum > best {
+			best = sum
+			from = start
+			to = i + 1
+		}
+	}
+	return from, to
+}
+
+// judge compares a suspect with its peers: over all the time, or else since it began to differ. A short difference that
+// is over is what a run of bad records looks like, and does not count.
+func judge(strata []stratum, suspects int) (c comparison, isOutlier bool) {
+	whole := compare(strata)
+	from, to := worstPeriod(strata)
+	period := compare(strata[from:to])
+	periodStands := period.stands(suspects * len(strata))
+	if whole.stands(suspects) {
+		// Chance alone makes some period the worst. It is the beginning only if the time before it was clearly better.
+		before := compare(strata[:from])
+		if periodStands && !farMore(before.own.rate(), before.peerRate) {
+			return period, true
+		}
+		return whole, true
+	}
+	if !periodStands {
+		return whole, false
+	}
+	if farMore(whole.own.rate(), whole.peerRate) {
+		return period, true
+	}
+	sinceThen := compare(strata[from:])
+	goesOn := len(strata)-to <= (to-from)/4
+	return sinceThen, goesOn && sinceThen.stands(suspects*len(strata))
+}

@@ -1,0 +1,387 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// suspect is a set of members that may share a fault. Member ids change and pods share client ids, so no single name
+// will do. The suspects of a group form a tree: proxies, the hosts behind each, their client ids, and members.
+type suspect struct {
+	members  []*member
+	children []*suspect // none, or at least two
+}
+
+// levels has what tells the suspects of each level of the tree apart.
+var levels = []func(*member) string{
+	func(m *member) string { return m.client.proxy },
+	func(m *member) string { return m.host },
+	func(m *member) string { return m.client.id },
+	func(m *member) string { return m.id },
+}
+
+// suspectOf builds the tree for members, and counts its nodes. It leaves out levels at which all are alike.
+func suspectOf(members []*member, level int, nodes *int) *suspect {
+	s := &suspect{members: members}
+	*nodes++
+	for ; level < len(levels) && s.children == nil; level++ {
+		parts := map[string][]*member{}
+		for _, m := range members {
+			key := levels[level](m)
+			parts[key] = append(parts[key], m)
+		}
+		if len(parts) < 2 {
+			continue
+		}
+		for _, key := range slices.Sorted(maps.Keys(parts)) {
+			s.children = append(s.children, suspectOf(parts[key], level+1, nodes))
+		}
+	}
+	return s
+}
+
+// deviation is a fault in which a suspect differs from its peers.
+type deviation struct {
+	suspect *suspect
+	fault   fault
+	comparison
+	silence int64 // for a member that hangs: the time since it last received records
+}
+
+// outliers finds the pods and clients that differ from their peers. It also returns the members that let locks expire
+// far more than others.
+func (v *view) outliers() (found []Finding, expiringMembers map[*member]bool) {
+	expiringMembers = map[*member]bool{}
+	byGroup := map[string][]*member{}
+	for _, m := range v.ordered {
+		byGroup[m.group] = append(byGroup[m.group], m)
+	}
+	for _, members := range byGroup {
+		nodes := 0
+		root := suspectOf(members, 0, &nodes)
+		var all []deviation
+		for f := range faultKinds {
+			all = append(all, v.deviations(root, f, nodes)...)
+		}
+		for _, d := range all {
+			for _, m := range d.suspect.members {
+				expiringMembers[m] = expiringMembers[m] || d.fault == expiring
+			}
+		}
+		all = append(all, v.hanging(root, expiringMembers)...)
+		for _, together := range bySuspect(all) {
+			found = append(found, v.outlierFinding(together))
+		}
+	}
+	return found, expiringMembers
+}
+
+// bySuspect puts the deviations of a suspect, and of those within it, together. The widest suspect comes first.
+func bySuspect(all []deviation) (sets [][]deviation) {
+	slices.SortStableFunc(all, func(a, b deviation) int { return len(b.suspect.members) - len(a.suspect.members) })
+	for _, d := range all {
+		i := slices.IndexFunc(sets, func(set []deviation) bool { return slices.Contains(set[0].suspect.members, d.suspect.members[0]) })
+		switch {
+		case i < 0:
+			sets = append(sets, []deviation{d})
+		case !slices.ContainsFunc(sets[i], func(o deviation) bool { return o.fault == d.fault }):
+			sets[i] = append(sets[i], d)
+		}
+	}
+	return sets
+}
+
+// search looks for the outliers of one group in one fault.
+type search struct {
+	*view
+	fault     fault
+	suspects  int
+	batches   map[*member]int64 // with the fault
+	excluded  map[*member]bool  // outliers that were found are no peers
+	everybody map[*topic][]slot
+}
+
+// deviations returns the outliers in one fault. One outlier can hide another among its peers, so the search is repeated
+// without it.
+func (v *view) deviations(root *suspect, f fault, suspects int) (all []deviation) {
+	s := search{view: v, fault: f, suspects: suspects, batches: map[*member]int64{}, excluded: map[*member]bool{}}
+	for _, m := range root.members {
+		for _, series := range m.series {
+			for i := range series.cells {
+				s.batches[m] += series.cells[i].samples[f].batches
+			}
+		}
+	}
+	const rounds = 3
+	for range rounds {
+		if !s.enoughBatches(root.members) {
+			break
+		}
+		s.everybody = s.timelineOf(root.members).sorted()
+		var found []deviation
+		for _, child := range root.children {
+			found = append(found, s.below(child)...)
+		}
+		if len(found) == 0 {
+			break
+		}
+		for _, d := range found {
+			for _, m := range d.suspect.members {
+				s.excluded[m] = true
+			}
+		}
+		all = append(all, found...)
+	}
+	return all
+}
+
+func (s *search) enoughBatches(members []*member) bool {
+	n := int64(0)
+	for _, m := range members {
+		if !s.excluded[m] {
+			n += s.batches[m]
+		}
+	}
+	return n >= minFaultyBatches
+}
+
+func (s *search) timelineOf(members []*member) timeline {
+	t := timeline{}
+	for _, m := range members {
+		if !s.excluded[m] {
+			t.add(m, s.fault)
+		}
+	}
+	maps.DeleteFunc(t, func(topic *topic, _ map[int64]*sample) bool { return !s.shows(topic) })
+	return t
+}
+
+// below returns the outliers in the tree of a suspect. It names the narrowest suspects that explain the difference.
+func (s *search) below(node *suspect) []deviation {
+	if !s.enoughBatches(node.members) {
+		return nil
+	}
+	var narrower []deviation
+	for _, child := range node.children {
+		narrower = append(narrower, s.below(child)...)
+	}
+	own := s.timelineOf(node.members)
+	reach := s.slotWidth
+	for t := range own {
+		reach = max(reach, t.lock)
+	}
+	c, isOutlier := judge(strataOf(own, s.everybody, reach), s.suspects)
+	if !isOutlier {
+		return narrower
+	}
+	whole := []deviation{{suspect: node, fault: s.fault, comparison: c}}
+	if len(narrower) == 0 {
+		return whole
+	}
+	rest := s.restOf(node, narrower)
+	if rest.records == 0 && len(narrower) > 1 || farMore(rest.rate(), c.peerRate) && rest.rate() > c.own.rate()/2 {
+		return whole
+	}
+	return narrower
+}
+
+// restOf returns the sample of a suspect without the outliers within it.
+func (s *search) restOf(node *suspect, outliers []deviation) (rest sample) {
+	within := map[*member]bool{}
+	for _, d := range outliers {
+		for _, m := range d.suspect.members {
+			within[m] = true
+		}
+	}
+	members := slices.DeleteFunc(slices.Clone(node.members), func(m *member) bool { return within[m] })
+	for _, slots := range s.timelineOf(members) {
+		for _, one := range slots {
+			rest.add(one)
+		}
+	}
+	return rest
+}
+
+const (
+	// hangLocks and hangAtLeast are how long a client must have been silent after a delivery, in locks and in time.
+	hangLocks   = 5
+	hangAtLeast = 30_000_000
+	// hangPeerBatches is how many batches its peers must have finished since its lock expired.
+	hangPeerBatches = 10
+)
+
+// hanging finds the clients that let their last lock expire and have done nothing since, while their peers go on. One that
+// hangs for good gets no more batches, so it never has enough of them for a comparison.
+func (v *view) hanging(root *suspect, known map[*member]bool) (all []deviation) {
+	type process struct {
+		client *client
+		host   string
+	}
+	processes := map[process][]*member{}
+	for _, m := range root.members {
+		key := process{m.client, m.host}
+		processes[key] = append(processes[key], m)
+	}
+	for _, m := range root.members {
+		siblings := processes[process{m.client, m.host}]
+		if known[m] || len(m.batches) == 0 || m.origin.stopped || v.silent(m.origin) {
+			continue
+		}
+		last := m.batches[len(m.batches)-1]
+		expired := slices.IndexFunc(last.parts, func(d part) bool { return d.is(countedExpiry) && !d.is(acked) && v.shows(d.partition.topic) })
+		if expired < 0 {
+			continue
+		}
+		d := &last.parts[expired]
+		status := d.lease.Status()
+		silence := v.now - last.acquired
+		active := func(o *member) bool { return o.lastAnswer > status.Until || o.closedAt > last.acquired }
+		if silence < max(hangLocks*last.lock, hangAtLeast) || slices.ContainsFunc(siblings, active) {
+			continue
+		}
+		peers := batchesSince(root.members, d.partition.topic, status.Until)
+		// If the others let locks expire as well, or take as long, this one is not special.
+		if peers.batches < hangPeerBatches || peers.samples[expiring].rate() >= minExcess {
+			continue
+		}
+		found := deviation{suspect: &suspect{members: siblings}, fault: expiring, silence: silence}
+		found.own = sample{faulty: last.faults[expiring], first: last.acquired}
+		found.peers.batches = peers.batches
+		all = append(all, found)
+	}
+	return all
+}
+
+func batchesSince(members []*member, t *topic, since int64) (total cell) {
+	for _, m := range members {
+		for _, s := range m.series {
+			for i := len(s.cells) - 1; s.topic == t && i >= 0 && s.cells[i].start >= since; i-- {
+				total.add(&s.cells[i])
+			}
+		}
+	}
+	return total
+}
+
+// common returns the value that all members have, or nothing.
+func common(members []*member, value func(*member) string) string {
+	for _, m := range members {
+		if value(m) != value(members[0]) {
+			return ""
+		}
+	}
+	return value(members[0])
+}
+
+var (
+	faultVerbs   = [faultKinds]string{"releases", "rejects", "lets locks expire"}
+	faultFormats = [faultKinds]string{
+		"It released %s of the records that it got first (%s of %s), its peers %s.",
+		"It rejected %s of its records (%s of %s), its peers %s.",
+		"It let the lock expire on %s of its records (%s of %s), its peers on %s.",
+	}
+)
+
+func (v *view) outlierFinding(all []deviation) Finding {
+	members := all[0].suspect.members
+	f := Finding{
+		Kind: Outlier, Group: members[0].group, Basis: Seen,
+		Proxy:    common(members, levels[0]),
+		Host:     common(members, levels[1]),
+		ClientID: common(members, levels[2]),
+		MemberID: common(members, levels[3]),
+		Advice:   "Compare its version, its settings and its own log with those of a peer.",
+	}
+	subject := v.subject(&f)
+	slices.SortFunc(all, func(a, b deviation) int { return cmp.Compare(a.fault, b.fault) })
+	var verbs []string
+	var since, most int64
+	topics := map[string]bool{}
+	for _, d := range all {
+		since = earliest(since, d.own.first)
+		f.Records += d.own.faulty
+		latest := latestExample(d, topics)
+		if d.own.faulty > most && latest.partition != nil {
+			most = d.own.faulty
+			f.Example = latest.partition.record(latest.offset)
+		}
+		if d.silence > 0 {
+			f.Evidence = append(f.Evidence, fmt.Sprintf("It received %s %s ago, let the lock expire, and has acknowledged nothing since. Its peers have finished %s meanwhile.",
+				count(d.own.faulty, "record"), duration(d.silence), count(d.peers.batches, "batch")))
+			continue
+		}
+		verbs = append(verbs, faultVerbs[d.fault])
+		f.Evidence = append(f.Evidence, fmt.Sprintf(faultFormats[d.fault], percent(d.own.rate()), Number(d.own.faulty), Number(d.own.records), percent(d.peerRate)))
+		if d.fault == expiring {
+			f.Evidence = append(f.Evidence, expiryEvidence(d.suspect.members))
+		}
+	}
+	f.Since = timeOf(since)
+	f.Text = fmt.Sprintf("%s %s far more than its peers.", subject, list(verbs))
+	if len(verbs) == 0 {
+		f.Basis = Inferred
+		f.Text = subject + " seems to hang, while its peers go on."
+		f.Advice = "Take a thread dump if it still runs, and restart it."
+	}
+	if len(topics) == 1 {
+		f.Topic = slices.Collect(maps.Keys(topics))[0]
+	}
+	return f
+}
+
+// subject names an outlier with no more words than tell it from the other members behind its proxy.
+func (v *view) subject(f *Finding) string {
+	sameHost, sameClient := true, true
+	for _, m := range v.ordered {
+		if m.group != f.Group || m.client.proxy != f.Proxy || m.client.id != f.ClientID {
+			continue
+		}
+		sameHost = sameHost && m.host == f.Host
+		sameClient = sameClient && (m.host != f.Host || m.id == f.MemberID)
+	}
+	words := []string{clientKey{proxy: f.Proxy, id: f.ClientID}.title()}
+	if f.Host != "" && (!sameHost || f.ClientID == "") && !isLoopback(f.Host) {
+		words = append(words, "(at "+name(f.Host)+")")
+	}
+	if f.MemberID != "" && !sameClient {
+		words = append(words, "(member "+name(f.MemberID)+")")
+	}
+	return strings.Join(words, " ")
+}
+
+func isLoopback(host string) bool { return host == "::1" || strings.HasPrefix(host, "127.") }
+
+// latestExample returns the latest record with the fault, and adds the topics that have such records.
+func latestExample(d deviation, topics map[string]bool) (latest example) {
+	for _, m := range d.suspect.members {
+		for _, s := range m.series {
+			e := s.examples[d.fault]
+			if e.partition == nil || e.at < d.own.first {
+				continue
+			}
+			topics[s.topic.title()] = true
+			if e.at > latest.at {
+				latest = e
+			}
+		}
+	}
+	return latest
+}
+
+// expiryEvidence tells slow work from a hang.
+func expiryEvidence(members []*member) string {
+	var total cell
+	for _, m := range members {
+		for _, s := range m.series {
+			sum := s.sum()
+			total.add(&sum)
+		}
+	}
+	if 2*total.Late >= total.Expired {
+		return "It acknowledged most of them afterwards, so it is slow or pauses."
+	}
+	return "It never acknowledged most of them, so it seems to hang."
+}

@@ -1,0 +1,191 @@
+package findings
+
+import "time"
+
+// Kind is a kind of finding.
+type Kind string
+
+// The kinds of findings.
+const (
+	Blocked       Kind = "blocked"        // one unsettled record keeps its partition from going on
+	Lost          Kind = "lost"           // records were rejected or given up, without a dead letter of ours
+	Outlier       Kind = "outlier"        // a pod or client releases, rejects or lets expire far more than its peers
+	LockTooShort  Kind = "lock_too_short" // members that work normally need longer than the lock
+	Repeated      Kind = "repeated"       // records came again although their holder had not released them
+	LogIncomplete Kind = "log_incomplete" // what the answer cannot cover
+)
+
+// Kinds has all kinds of findings, worst first.
+var Kinds = []Kind{Blocked, Lost, Outlier, LockTooShort, Repeated, LogIncomplete}
+
+// Rejected is no finding, but Records lists it: all records whose Reject the broker has applied.
+const Rejected Kind = "rejected"
+
+// Basis says how a finding is known.
+type Basis string
+
+// The values of Basis.
+const (
+	Seen     Basis = "seen"     // lines of the log, or the broker, state it
+	Inferred Basis = "inferred" // it is the likely explanation of the lines
+)
+
+// Report is the result of an analysis. Its lists are never nil.
+type Report struct {
+	From     time.Time `json:"from,omitzero"` // the first line that counts
+	To       time.Time `json:"to,omitzero"`   // "now"
+	Lines    int64     `json:"lines"`
+	Proxies  []string  `json:"proxies"`  // whose logs were read
+	Findings []Finding `json:"findings"` // worst first
+	Notes    []string  `json:"notes"`    // worth knowing, but no sign of a fault
+	Topics   []Topic   `json:"topics"`
+	Pods     []Pod     `json:"pods"`
+	Members  []Member  `json:"members"`
+}
+
+// Finding is something that is wrong. Fields that do not apply, or that have several values, are left out. In the
+// sentences, names with invisible characters are quoted.
+type Finding struct {
+	Kind     Kind     `json:"kind"`
+	Group    string   `json:"group"` // empty for a gap in the log that may concern several
+	Text     string   `json:"text"`  // one sentence
+	Basis    Basis    `json:"basis"`
+	Evidence []string `json:"evidence,omitempty"` // sentences
+	Advice   string   `json:"advice,omitempty"`
+
+	Topic     string    `json:"topic,omitempty"`
+	Partition *int32    `json:"partition,omitempty"`
+	Offset    *int64    `json:"offset,omitempty"`
+	Proxy     string    `json:"proxy,omitempty"`
+	ClientID  string    `json:"client_id,omitempty"`
+	Host      string    `json:"host,omitempty"` // of the client
+	MemberID  string    `json:"member_id,omitempty"`
+	Since     time.Time `json:"since,omitzero"`
+	Records   int64     `json:"records,omitempty"` // for Blocked, the records that wait, if the broker has said so
+
+	Example *Record         `json:"example,omitempty"` // a record whose story shows the problem
+	Causes  map[Cause]int64 `json:"causes,omitempty"`  // of Repeated and Lost, in records
+
+	AgeMs           int64 `json:"age_ms,omitempty"`            // of Blocked: since the delivery, across Renews
+	LockMs          int64 `json:"lock_ms,omitempty"`           // of Blocked and LockTooShort
+	EnoughLockMs    int64 `json:"enough_lock_ms,omitempty"`    // of LockTooShort
+	EnoughBatchSize int64 `json:"enough_batch_size,omitempty"` // of LockTooShort, if smaller batches would do
+}
+
+// Record names a record.
+type Record struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+}
+
+// Counts are numbers of records. A record counts once for each delivery. Transaction markers do not count.
+type Counts struct {
+	Delivered   int64 `json:"delivered"`
+	Redelivered int64 `json:"redelivered"` // of these, with a delivery count above 1
+	Accepted    int64 `json:"accepted"`    // this and the next two as the broker applied them
+	Released    int64 `json:"released"`
+	Rejected    int64 `json:"rejected"`
+	Refused     int64 `json:"refused"` // the broker refused the acknowledgement
+	Expired     int64 `json:"expired"` // the lock expired
+	Late        int64 `json:"late"`    // of these, acknowledged afterwards
+	Held        int64 `json:"held"`    // at the end
+}
+
+// Hold describes the times from a delivery to its Accept, Release or Reject, whatever the broker answered. A record
+// whose lock expired and that was never acknowledged counts with the length of its lock. Quantiles may be 2 % too high.
+type Hold struct {
+	Records int64   `json:"records"`
+	P50Ms   float64 `json:"p50_ms"`
+	P90Ms   float64 `json:"p90_ms"`
+	P99Ms   float64 `json:"p99_ms"`
+	MaxMs   float64 `json:"max_ms"`
+}
+
+// Topic is a topic in a group.
+type Topic struct {
+	Group string `json:"group"`
+	Topic string `json:"topic"` // the id, if no line has the name
+	Counts
+	GivenUp      int64 `json:"given_up"` // by the broker, at the delivery limit
+	DeadLettered int64 `json:"dead_lettered"`
+	Lost         int64 `json:"lost"`
+	Repeated     int64 `json:"repeated"`
+	// Lag is the broker's count of unsettled records, in the partitions that the log has. It is nil unless all are known.
+	Lag    *int64 `json:"lag,omitempty"`
+	LockMs int64  `json:"lock_ms,omitempty"` // of the latest delivery
+	Hold   Hold   `json:"hold"`
+	// AcceptedAtDelivery has the records that were accepted at their first delivery, at their second, and so on.
+	AcceptedAtDelivery []int64   `json:"accepted_at_delivery"`
+	LastDelivery       time.Time `json:"last_delivery,omitzero"`
+}
+
+// Pod is what one client id did behind one proxy. With sidecars, that is a pod.
+type Pod struct {
+	Group    string `json:"group"`
+	Proxy    string `json:"proxy"`
+	ClientID string `json:"client_id"`
+	Members  int    `json:"members"`
+	Counts
+	Hold Hold `json:"hold"`
+}
+
+// Member is a member of a group, as one proxy saw it.
+type Member struct {
+	Group     string `json:"group"`
+	Proxy     string `json:"proxy"`
+	ClientID  string `json:"client_id"`
+	MemberID  string `json:"member_id"`
+	Principal string `json:"principal,omitempty"`
+	Host      string `json:"host,omitempty"`
+	Counts
+	FirstSeen time.Time `json:"first_seen"`
+	LastSeen  time.Time `json:"last_seen"`
+	HeldSince time.Time `json:"held_since,omitzero"` // the delivery of the oldest record that it holds
+	// Gone says that it has closed its session or lost its connection, or that its proxy has stopped or is silent.
+	Gone bool `json:"gone"`
+}
+
+// Range is a range of records (both ends included) that Records lists.
+type Range struct {
+	Group     string `json:"group"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	First     int64  `json:"first"`
+	Last      int64  `json:"last"`
+	Cause     Cause  `json:"cause"`
+	// The fields below are about the delivery that had the cause.
+	Principal  *string   `json:"principal"` // nil if nobody has verified one
+	Proxy      string    `json:"proxy"`
+	ClientID   string    `json:"client_id"`
+	MemberID   string    `json:"member_id"`
+	Delivery   int       `json:"delivery,omitempty"` // its count
+	Time       time.Time `json:"time"`               // of its end
+	DeadLetter bool      `json:"dead_letter"`
+}
+
+// Cause says why records were repeated or lost.
+type Cause string
+
+// Causes of Repeated.
+const (
+	CauseLateAck          Cause = "late_ack"          // the lock expired, and the member acknowledged afterwards
+	CauseLockExpired      Cause = "lock_expired"      // the lock expired, and no acknowledgement followed
+	CauseConnectionClosed Cause = "connection_closed" // the member's connection ended, as in a crash
+	CauseSessionClosed    Cause = "session_closed"    // the member closed its session cleanly
+	CauseProxyStopped     Cause = "proxy_stopped"
+	CauseBrokerClosed     Cause = "broker_closed"
+	CauseLeaderChanged    Cause = "leader_changed"
+	CauseAckRefused       Cause = "ack_refused"    // the broker refused an acknowledgement that came in time
+	CauseAckUnanswered    Cause = "ack_unanswered" // the acknowledgement had no answer, or its transaction did not commit
+	CausePolicy           Cause = "policy"         // a policy withheld the acknowledgement, or made it a Release
+	CauseReplayed         Cause = "replayed"       // the record had been settled, as before a reset of the group
+	CauseEndNotLogged     Cause = "end_not_logged" // no line ends the delivery, as on a killed pod; also a cause of Lost
+)
+
+// Causes of Lost. The first is also that of Rejected.
+const (
+	CauseRejected      Cause = "rejected"
+	CauseDeliveryLimit Cause = "delivery_limit" // the broker gave the record up after its last delivery
+	CauseSkipped       Cause = "skipped"        // the client said that the offset has no record, but it had one
+)

@@ -1,0 +1,108 @@
+package findings
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// name returns a name that a client has chosen, for use in a sentence. It is quoted if it could pass for something
+// else there.
+func name(text string) string {
+	const longest = 300 // Kafka's own names have 249 characters at most
+	if len(text) > longest {
+		text = strings.ToValidUTF8(text[:longest], "") + "..."
+	}
+	odd := func(r rune) bool { return r == ' ' || r == '"' || !strconv.IsPrint(r) }
+	if text == "" || !utf8.ValidString(text) || strings.ContainsFunc(text, odd) {
+		return strconv.Quote(text)
+	}
+	return text
+}
+
+// String returns the form that "ackproxy explain" takes.
+func (r *Record) String() string { return fmt.Sprintf("%s/%d/%d", r.Topic, r.Partition, r.Offset) }
+
+// Number returns a number with commas between the thousands.
+func Number(n int64) string {
+	text := strconv.FormatInt(n, 10)
+	for i := len(text) - 3; i > 0 && text[i-1] != '-'; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
+
+// count returns a number with its noun, as in "1 record" and "2 batches".
+func count(n int64, noun string) string {
+	switch {
+	case n == 1:
+	case strings.HasSuffix(noun, "ch"):
+		noun += "es"
+	default:
+		noun += "s"
+	}
+	return Number(n) + " " + noun
+}
+
+// verb returns the form of a verb for a number of things.
+func verb(n int64, one, several string) string {
+	if n == 1 {
+		return one
+	}
+	return several
+}
+
+// Duration returns a length of time with the precision that a reader wants, as in "167 ms" and "19 min 41 s".
+func Duration(d time.Duration) string {
+	twoUnits := func(large int64, largeUnit string, small int64, smallUnit string) string {
+		if small == 0 {
+			return fmt.Sprintf("%d %s", large, largeUnit)
+		}
+		return fmt.Sprintf("%d %s %d %s", large, largeUnit, small, smallUnit)
+	}
+	switch seconds := int64(d.Round(time.Second) / time.Second); {
+	case d < time.Millisecond:
+		return "<1 ms"
+	case d.Round(time.Millisecond) < time.Second:
+		return fmt.Sprintf("%d ms", d.Round(time.Millisecond).Milliseconds())
+	case seconds < 100:
+		return strconv.FormatFloat(math.Round(d.Seconds()*10)/10, 'f', -1, 64) + " s"
+	case seconds < 3600:
+		return twoUnits(seconds/60, "min", seconds%60, "s")
+	default:
+		return twoUnits(seconds/3600, "h", seconds/60%60, "min")
+	}
+}
+
+func duration(micros int64) string { return Duration(time.Duration(micros) * time.Microsecond) }
+
+// percent returns a share, as in "25 %". Only nothing is 0 %, and only all is 100 %.
+func percent(share float64) string {
+	switch {
+	case share > 0 && share < 0.001:
+		return "<0.1 %"
+	case share > 0 && share < 0.01, share > 0.99 && share < 1:
+		return fmt.Sprintf("%.1f %%", min(share*100, 99.9))
+	}
+	return fmt.Sprintf("%.0f %%", share*100)
+}
+
+// list joins phrases, as in "a, b and c".
+func list(phrases []string) string {
+	if len(phrases) < 2 {
+		return strings.Join(phrases, "")
+	}
+	last := len(phrases) - 1
+	return strings.Join(phrases[:last], ", ") + " and " + phrases[last]
+}
+
+// title names a client in a sentence.
+func (c clientKey) title() string {
+	if c.id == "" {
+		return name(c.proxy)
+	}
+	return name(c.id) + " on " + name(c.proxy)
+}

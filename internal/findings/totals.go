@@ -1,0 +1,194 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// totalKey says which verdicts are added up.
+type totalKey struct {
+	topic  *topic
+	kind   Kind
+	cause  Cause
+	client *client
+	period int64 // its start, so that old totals can be forgotten
+}
+
+// total is the sum of verdicts.
+type total struct {
+	records      int64
+	since        int64
+	latest       example
+	partition    *partition // nil if there are several
+	assumedLimit int
+}
+
+func (t *total) add(o *total) {
+	if t.records == 0 {
+		*t = *o
+		return
+	}
+	t.records += o.records
+	t.since = min(t.since, o.since)
+	t.assumedLimit = max(t.assumedLimit, o.assumedLimit)
+	if t.partition != o.partition {
+		t.partition = nil
+	}
+	newer := cmp.Or(cmp.Compare(o.latest.at, t.latest.at), cmp.Compare(t.latest.partition.index, o.latest.partition.index), cmp.Compare(t.latest.offset, o.latest.offset))
+	if newer > 0 {
+		t.latest = o.latest
+	}
+}
+
+func addTotal[K comparable](all map[K]*total, key K, t *total) {
+	if all[key] == nil {
+		all[key] = new(total)
+	}
+	all[key].add(t)
+}
+
+func (a *Analyzer) addVerdicts(totals map[totalKey]*total, verdicts []verdict) {
+	for _, v := range verdicts {
+		key := totalKey{topic: v.partition.topic, kind: v.kind, cause: v.cause, client: v.member.client}
+		if width := a.periodWidth(); width > 0 {
+			key.period = v.at - v.at%width
+		}
+		addTotal(totals, key, &total{v.last - v.first + 1, v.at, example{v.partition, v.first, v.at}, v.partition, v.assumed})
+	}
+}
+
+// allTotals returns the totals of the deliveries that are kept, and of those that had to make room.
+func (v *view) allTotals() map[totalKey]*total {
+	all := map[totalKey]*total{}
+	for key, t := range v.totals {
+		if v.shows(key.topic) {
+			addTotal(all, key, t)
+		}
+	}
+	v.addVerdicts(all, v.allVerdicts())
+	return all
+}
+
+// causeTexts completes "N records ..." for each cause.
+var causeTexts = map[Cause]string{
+	CauseLateAck:          "acknowledged after the lock had expired, so the work was done",
+	CauseLockExpired:      "the lock expired without an acknowledgement",
+	CauseConnectionClosed: "the member's connection ended, as in a crash",
+	CauseSessionClosed:    "the member closed its session cleanly, and may never have seen them",
+	CauseProxyStopped:     "the proxy stopped",
+	CauseBrokerClosed:     "the broker closed the connection",
+	CauseLeaderChanged:    "the partition got a new leader",
+	CauseAckRefused:       "the broker refused an acknowledgement that came in time",
+	CauseAckUnanswered:    "the acknowledgement had no answer, or no commit",
+	CausePolicy:           "a policy withheld the acknowledgement, or made it a Release",
+	CauseReplayed:         "settled before, so the group was reset or the broker had not kept that",
+	CauseEndNotLogged:     "no line ends the delivery, as when a pod is killed",
+	CauseRejected:         "rejected",
+	CauseDeliveryLimit:    "given up by the broker at the delivery limit",
+	CauseSkipped:          "acknowledged as a gap, although there was a record",
+}
+
+// recordFindings returns a finding for each topic with lost records, and for each with repeated ones.
+func (v *view) recordFindings(totals map[totalKey]*total) (found []Finding) {
+	type subject struct {
+		topic *topic
+		kind  Kind
+	}
+	subjects := map[subject]map[Cause]map[*client]*total{}
+	for key, t := range totals {
+		if key.kind != Repeated && key.kind != Lost {
+			continue
+		}
+		of := subject{key.topic, key.kind}
+		if subjects[of] == nil {
+			subjects[of] = map[Cause]map[*client]*total{}
+		}
+		if subjects[of][key.cause] == nil {
+			subjects[of][key.cause] = map[*client]*total{}
+		}
+		addTotal(subjects[of][key.cause], key.client, t)
+	}
+	for of, causes := range subjects {
+		if len(causes) > 1 || causes[CauseSessionClosed] == nil {
+			found = append(found, recordFinding(of.topic, of.kind, causes))
+		}
+	}
+	return found
+}
+
+func recordFinding(t *topic, kind Kind, causes map[Cause]map[*client]*total) Finding {
+	f := Finding{Kind: kind, Group: t.group.name, Topic: t.title(), Basis: Seen, Causes: map[Cause]int64{}}
+	var all total
+	byCause := map[Cause]*total{}
+	proxies, clientIDs := map[string]bool{}, map[string]bool{}
+	for cause, clients := range causes {
+		for c, one := range clients {
+			all.add(one)
+			addTotal(byCause, cause, one)
+			f.Causes[cause] += one.records
+			proxies[c.proxy] = true
+			clientIDs[c.id] = true
+		}
+	}
+	largestFirst := slices.SortedFunc(maps.Keys(causes), func(a, b Cause) int {
+		return cmp.Or(cmp.Compare(f.Causes[b], f.Causes[a]), strings.Compare(string(a), string(b)))
+	})
+	for _, cause := range largestFirst {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("%s: %s (%s).", Number(f.Causes[cause]), causeTexts[cause], holders(causes[cause])))
+		if latest := byCause[cause].latest; f.Example == nil && cause != CauseSessionClosed {
+			f.Example = latest.partition.record(latest.offset)
+		}
+	}
+	f.Records = all.records
+	f.Since = timeOf(all.since)
+	f.Proxy = only(proxies)
+	f.ClientID = only(clientIDs)
+	if all.partition != nil {
+		index := all.partition.index
+		f.Partition = &index
+	}
+	if all.records == 1 {
+		f.Offset = &all.latest.offset
+	}
+	records := count(all.records, "record") + " of " + name(t.title())
+	if kind == Repeated {
+		f.Text = fmt.Sprintf("%s came again without a Release, and may have been processed twice.", records)
+		return f
+	}
+	f.Text = fmt.Sprintf("%s will not come again, and %s no dead letter of ours.", records, verb(all.records, "has", "have"))
+	f.Advice = "The broker's own dead-letter queue may have them, if the group has one. They stay in their topic until its retention ends."
+	if f.Causes[CauseDeliveryLimit]+f.Causes[CauseEndNotLogged] > 0 {
+		f.Basis = Inferred // no broker says that it gives up
+	}
+	if all.assumedLimit > 0 {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("The delivery limit of %d is an assumption: set audit.delivery_limits if the group has another.", all.assumedLimit))
+	}
+	return f
+}
+
+// only returns the one element of a set, or nothing.
+func only(set map[string]bool) string {
+	if len(set) != 1 {
+		return ""
+	}
+	return slices.Collect(maps.Keys(set))[0]
+}
+
+// holders names the clients with the most records.
+func holders(clients map[*client]*total) string {
+	const named = 2
+	all := slices.SortedFunc(maps.Keys(clients), func(a, b *client) int {
+		return cmp.Or(cmp.Compare(clients[b].records, clients[a].records), strings.Compare(a.title(), b.title()))
+	})
+	var names []string
+	for _, c := range all[:min(len(all), named)] {
+		names = append(names, c.title())
+	}
+	if len(all) > named {
+		names = append(names, count(int64(len(all)-named), "other"))
+	}
+	return list(names)
+}

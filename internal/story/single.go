@@ -1,0 +1,93 @@
+package story
+
+import "time"
+
+// Lease follows one delivery of a record, by the rules that Latest applies to all of them. It takes constant time and
+// memory for a line, which suits readers that count whole logs. The lines must be about this delivery. Its
+// acknowledgements must come in the order in which they were sent, as they do in the log of one proxy.
+//
+// A Lease is a value. Copy it to go on differently for some of the records that were delivered together.
+type Lease struct {
+	lease lease
+	// lapse is applied when the state is read. An acknowledgement is logged with its answer, so one that was sent before
+	// the lease ended can still follow.
+	lapse *fact
+}
+
+// LeaseStatus is what the lines so far say about a delivery.
+type LeaseStatus struct {
+	State    State // without regard to the delivery limit and dead letters
+	Cause    Cause // why the state is Unknown
+	Until    int64 // end of the lock, in microseconds; 0 if unknown
+	Changed  int64 // time of the last event that counts, in microseconds
+	Answered bool  // the broker has applied an acknowledgement that ends the delivery
+	Ended    bool  // the member no longer holds the record
+	Expired  bool  // the lock expired before an acknowledgement ended the delivery
+	Last     bool  // the delivery ended at the delivery limit, as its proxy knew it
+	Moved    bool  // the partition got a new leader, or the broker has delivered the record again
+}
+
+// Apply applies a line to the record at an offset. The first line must name the delivery. For an acknowledgement, Apply
+// reports whether the member no longer held the record.
+func (l *Lease) Apply(e *Event, offset int64) (late bool) {
+	f, concerned := factOf(e, offset)
+	if !concerned {
+		return false
+	}
+	if l.lease.began == 0 {
+		l.lease = *newLease(&f)
+	}
+	if l.lapse != nil && (f.kind == kindLapse || l.lapse.at <= f.at) {
+		l.lease.apply(l.lapse)
+		l.lapse = nil
+	}
+	if f.kind == kindLapse {
+		lapse := f
+		l.lapse = &lapse
+		return false
+	}
+	return l.lease.apply(&f)
+}
+
+func (l *Lease) current() lease {
+	now := l.lease
+	if l.lapse != nil {
+		now.apply(l.lapse)
+	}
+	return now
+}
+
+// Status returns the state of the delivery.
+func (l *Lease) Status() LeaseStatus {
+	now := l.current()
+	return LeaseStatus{
+		State:    now.state,
+		Cause:    now.cause,
+		Until:    now.until,
+		Changed:  now.changed,
+		Answered: now.answered,
+		Ended:    now.ended,
+		Expired:  now.is(lockExpired),
+		Last:     now.isLast(),
+		Moved:    now.is(comesAgain),
+	}
+}
+
+// Result returns the state of the record at the end of the log, if this delivery was its latest.
+func (l *Lease) Result(in *Scope) Result {
+	now := l.current()
+	r := replay{leases: []*lease{&now}}
+	latest := r.latest()
+	return latest.Result(in)
+}
+
+// Overdue reports whether the lock ended so long before now that a running proxy would have logged it.
+func (s *LeaseStatus) Overdue(now time.Time) bool {
+	return !s.Ended && s.Until > 0 && now.UnixMicro() > s.Until+Noticed.Microseconds()
+}
+
+// AtLimit reports whether the delivery is the last that the limit allows, however it ends.
+func (l *Lease) AtLimit() bool {
+	now := l.current()
+	return now.limit > 0 && now.count >= now.limit
+}
