@@ -1,5 +1,6 @@
 # Alerts for ackproxy. Add this file to rule_files of Prometheus. docs/alerts.md explains each alert.
 # severity: page needs somebody now, ticket can wait until the morning.
+# FILE in an action is the configuration of the proxy.
 # rules_test.yaml tests each alert: promtool test rules rules_test.yaml
 groups:
   - name: ackproxy
@@ -18,7 +19,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'ackproxy {{ $labels.instance }} cannot connect to a broker'
-          action: 'Run ackproxy validate --online on the machine of ackproxy. It asks each broker and names the fault.'
+          action: 'Run ackproxy validate -c FILE --online on the machine of ackproxy. It asks each broker and names the fault.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxycannotreachbrokers
       - alert: AckproxyBrokerNotServed
         expr: ackproxy_brokers_unserved > 0
@@ -69,6 +70,43 @@ groups:
           summary: 'Brokers refuse {{ $value | humanizePercentage }} of the acknowledgements of {{ $labels.group }} for {{ $labels.topic }}'
           action: 'Consumers probably answer after their locks have expired, and records are processed twice. Fetch fewer records at once, or increase the lock time of the group.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharegrouptooslow
+      - alert: ShareConsumerHangs
+        expr: |
+          increase(ackproxy_share_expired_locks_total[30m])
+            > 2 * increase(ackproxy_share_late_acks_total[30m])
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'A consumer of {{ $labels.group }} behind {{ $labels.instance }} lets locks of {{ $labels.topic }} expire, and does not answer'
+          action: 'Run ackproxy report to find the consumer. Take a thread dump of it, and restart it.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareconsumerhangs
+      - alert: ShareRecordHeldLong
+        expr: ackproxy_share_oldest_held_seconds > 1800
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'A consumer of {{ $labels.group }} behind {{ $labels.instance }} has held a record of {{ $labels.topic }} for {{ $value | humanizeDuration }}'
+          action: 'It keeps renewing the lock. Run ackproxy report to find the record. If your jobs take this long, raise the threshold of the alert.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharerecordheldlong
+      - alert: ShareWorkNearsLock
+        expr: |
+          1 - sum by (group, topic) (rate(ackproxy_share_lock_used_ratio_bucket{le="0.8"}[15m]))
+            / sum by (group, topic) (rate(ackproxy_share_lock_used_ratio_count[15m])) > 0.05
+          and sum by (group, topic) (increase(ackproxy_share_lock_used_ratio_count[15m])) > 50
+        for: 20m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the records of {{ $labels.topic }} take {{ $labels.group }} more than 80 % of the lock'
+          action: 'If they get a little slower, records are processed twice. Fetch fewer records at once, renew the locks, or increase the lock time of the group.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareworknearslock
+      - alert: SharePartitionBlocked
+        expr: max by (group, topic, partition) (ackproxy_fleet_blocked_seconds)
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: 'One record has kept {{ $labels.topic }}/{{ $labels.partition }} from going on in {{ $labels.group }} for {{ $value | humanizeDuration }}'
+          action: 'The fleet page names the record and its holder. If you restart that consumer, the record goes to another one.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharepartitionblocked
       - alert: DeadLettersWait
         expr: ackproxy_dlq_spool_age_seconds > 600
         for: 5m
@@ -92,7 +130,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $value }} dead letters of the policy {{ $labels.policy }} on {{ $labels.instance }} cannot be written to any topic'
-          action: 'Run ackproxy dlq inspect to see which letters, and why. Usually they are too large for their topic.'
+          action: 'Run ackproxy dlq inspect -c FILE to see which letters, and why. Usually they are too large for their topic.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersrefused
       - alert: DeadLetterSpoolUnusable
         expr: ackproxy_dlq_spool_usable == 0
@@ -114,7 +152,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'Rejected records have no dead letter: policy {{ $labels.policy }} on {{ $labels.instance }}, acknowledgements {{ $labels.result }}'
-          action: 'Repair the dead-letter topic. ackproxy validate --online checks it.'
+          action: 'Repair the dead-letter topic. ackproxy validate -c FILE --online checks it.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#rejectswithoutdeadletter
       - alert: RecordsGivenUpWithoutDeadLetter
         expr: increase(ackproxy_dlq_lost_without_dlq_total[10m]) > 0
@@ -129,7 +167,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: '{{ $labels.instance }} cannot write to the audit topic'
-          action: 'Lines wait in the journal until it is full. ackproxy validate --online names the cause.'
+          action: 'Lines wait in the journal until it is full. ackproxy validate -c FILE --online names the cause.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
       - alert: AckproxyJournalFails
         expr: increase(ackproxy_audit_intent_failures_total[10m]) > 0

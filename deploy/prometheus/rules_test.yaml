@@ -37,7 +37,7 @@ tests:
           - exp_labels: {severity: page, instance: i, side: broker, result: dial_error}
             exp_annotations:
               summary: 'ackproxy i cannot connect to a broker'
-              action: 'Run ackproxy validate --online on the machine of ackproxy. It asks each broker and names the fault.'
+              action: 'Run ackproxy validate -c FILE --online on the machine of ackproxy. It asks each broker and names the fault.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxycannotreachbrokers
   - name: AckproxyCannotReachBrokers is quiet while brokers restart one after the other
     interval: 1m
@@ -187,7 +187,7 @@ tests:
           - exp_labels: {severity: ticket, instance: i, policy: p}
             exp_annotations:
               summary: '2 dead letters of the policy p on i cannot be written to any topic'
-              action: 'Run ackproxy dlq inspect to see which letters, and why. Usually they are too large for their topic.'
+              action: 'Run ackproxy dlq inspect -c FILE to see which letters, and why. Usually they are too large for their topic.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersrefused
   - name: DeadLettersRefused is quiet
     interval: 1m
@@ -251,7 +251,7 @@ tests:
           - exp_labels: {severity: page, instance: i, policy: p, result: withheld}
             exp_annotations:
               summary: 'Rejected records have no dead letter: policy p on i, acknowledgements withheld'
-              action: 'Repair the dead-letter topic. ackproxy validate --online checks it.'
+              action: 'Repair the dead-letter topic. ackproxy validate -c FILE --online checks it.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#rejectswithoutdeadletter
   - name: RejectsWithoutDeadLetter is quiet
     interval: 1m
@@ -294,7 +294,7 @@ tests:
           - exp_labels: {severity: page, instance: i}
             exp_annotations:
               summary: 'i cannot write to the audit topic'
-              action: 'Lines wait in the journal until it is full. ackproxy validate --online names the cause.'
+              action: 'Lines wait in the journal until it is full. ackproxy validate -c FILE --online names the cause.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
   - name: AckproxyAuditTopicUnreachable is quiet
     interval: 1m
@@ -429,4 +429,128 @@ tests:
     alert_rule_test:
       - alertname: AckproxyBrokerNotServed
         eval_time: 5m
+        exp_alerts: []
+  - name: ShareConsumerHangs fires after one batch
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_share_expired_locks_total{instance="i",group="billing",topic="orders"}', values: '0x10 20x60'}
+      - {series: 'ackproxy_share_late_acks_total{instance="i",group="billing",topic="orders"}', values: '0x70'}
+    alert_rule_test:
+      - alertname: ShareConsumerHangs
+        eval_time: 12m
+        exp_alerts: []
+      - alertname: ShareConsumerHangs
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: i, group: billing, topic: orders}
+            exp_annotations:
+              summary: 'A consumer of billing behind i lets locks of orders expire, and does not answer'
+              action: 'Run ackproxy report to find the consumer. Take a thread dump of it, and restart it.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareconsumerhangs
+      - alertname: ShareConsumerHangs
+        eval_time: 50m
+        exp_alerts: []
+  - name: ShareConsumerHangs is quiet for a slow consumer that answers
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_share_expired_locks_total{instance="i",group="billing",topic="orders"}', values: '0x10 20x60'}
+      - {series: 'ackproxy_share_late_acks_total{instance="i",group="billing",topic="orders"}', values: '0x11 20x60'}
+    alert_rule_test:
+      - alertname: ShareConsumerHangs
+        eval_time: 12m
+        exp_alerts: []
+      - alertname: ShareConsumerHangs
+        eval_time: 20m
+        exp_alerts: []
+      - alertname: ShareConsumerHangs
+        eval_time: 40m
+        exp_alerts: []
+      - alertname: ShareConsumerHangs
+        eval_time: 45m
+        exp_alerts: []
+  - name: ShareRecordHeldLong fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_share_oldest_held_seconds{instance="i",group="billing",topic="orders"}', values: '0+60x40'}
+    alert_rule_test:
+      - alertname: ShareRecordHeldLong
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: i, group: billing, topic: orders}
+            exp_annotations:
+              summary: 'A consumer of billing behind i has held a record of orders for 40m 0s'
+              action: 'It keeps renewing the lock. Run ackproxy report to find the record. If your jobs take this long, raise the threshold of the alert.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharerecordheldlong
+  - name: ShareRecordHeldLong is quiet for long jobs that finish
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_share_oldest_held_seconds{instance="i",group="billing",topic="orders"}', values: '0+60x20 0+60x20'}
+    alert_rule_test:
+      - alertname: ShareRecordHeldLong
+        eval_time: 20m
+        exp_alerts: []
+      - alertname: ShareRecordHeldLong
+        eval_time: 40m
+        exp_alerts: []
+  - name: ShareWorkNearsLock fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_share_lock_used_ratio_bucket{instance="i",group="billing",topic="orders",le="0.8"}', values: '0+90x60'}
+      - {series: 'ackproxy_share_lock_used_ratio_count{instance="i",group="billing",topic="orders"}', values: '0+100x60'}
+    alert_rule_test:
+      - alertname: ShareWorkNearsLock
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: ticket, group: billing, topic: orders}
+            exp_annotations:
+              summary: '10% of the records of orders take billing more than 80 % of the lock'
+              action: 'If they get a little slower, records are processed twice. Fetch fewer records at once, renew the locks, or increase the lock time of the group.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareworknearslock
+  - name: ShareWorkNearsLock is quiet for one slow batch
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_share_lock_used_ratio_bucket{instance="i",group="billing",topic="orders",le="0.8"}', values: '0+100x20 2000+100x40'}
+      - {series: 'ackproxy_share_lock_used_ratio_count{instance="i",group="billing",topic="orders"}', values: '0+100x20 2500+100x40'}
+    alert_rule_test:
+      - alertname: ShareWorkNearsLock
+        eval_time: 25m
+        exp_alerts: []
+      - alertname: ShareWorkNearsLock
+        eval_time: 35m
+        exp_alerts: []
+      - alertname: ShareWorkNearsLock
+        eval_time: 45m
+        exp_alerts: []
+  - name: ShareWorkNearsLock is quiet for a few records
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_share_lock_used_ratio_bucket{instance="i",group="billing",topic="orders",le="0.8"}', values: '0+1x60'}
+      - {series: 'ackproxy_share_lock_used_ratio_count{instance="i",group="billing",topic="orders"}', values: '0+2x60'}
+    alert_rule_test:
+      - alertname: ShareWorkNearsLock
+        eval_time: 40m
+        exp_alerts: []
+  - name: SharePartitionBlocked fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_blocked_seconds{instance="i",group="billing",topic="orders",partition="3",proxy="pod-c"}', values: '60+60x10'}
+    alert_rule_test:
+      - alertname: SharePartitionBlocked
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {severity: page, group: billing, topic: orders, partition: "3"}
+            exp_annotations:
+              summary: 'One record has kept orders/3 from going on in billing for 10m 0s'
+              action: 'The fleet page names the record and its holder. If you restart that consumer, the record goes to another one.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharepartitionblocked
+  - name: SharePartitionBlocked is quiet if the record is settled soon
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_blocked_seconds{instance="i",group="billing",topic="orders",partition="3",proxy="pod-c"}', values: '60 120 180 stale'}
+    alert_rule_test:
+      - alertname: SharePartitionBlocked
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: SharePartitionBlocked
+        eval_time: 6m
         exp_alerts: []

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/findings"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
@@ -28,7 +28,7 @@ const (
 // lagSnapshot is one answer of the source cluster. It never changes.
 type lagSnapshot struct {
 	partitions []sharelag.Partition
-	lags       map[partition]*int64
+	backlogs   map[partition]findings.Backlog // only those with a known lag
 }
 
 // lagWatcher has the latest answer. It keeps no older one, because a stale lag would mislead an autoscaler.
@@ -45,12 +45,13 @@ func (w *lagWatcher) partitions() []sharelag.Partition {
 	return snapshot.partitions
 }
 
-func (w *lagWatcher) lag(group, topicID string, index int32) *int64 {
+func (w *lagWatcher) backlog(group, topicID string, index int32) (findings.Backlog, bool) {
 	snapshot := w.latest.Load()
 	if snapshot == nil {
-		return nil
+		return findings.Backlog{}, false
 	}
-	return snapshot.lags[partition{group, topicID, index}]
+	backlog, known := snapshot.backlogs[partition{group, topicID, index}]
+	return backlog, known
 }
 
 // WatchLag asks the source cluster for the lag of its share groups, until ctx is cancelled. It also asks for groups
@@ -88,11 +89,9 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 	var preferred, others []string
 	for _, group := range listed {
 		_, isServed := slices.BinarySearch(served, group)
-		switch {
-		case !utf8.ValidString(group): // it cannot be a label
-		case isServed:
+		if isServed {
 			preferred = append(preferred, group)
-		default:
+		} else {
 			others = append(others, group)
 		}
 	}
@@ -107,9 +106,11 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 	}
 
 	partitions, readErr := sharelag.Read(ctx, source, groups...)
-	snapshot := &lagSnapshot{partitions: partitions, lags: map[partition]*int64{}}
+	snapshot := &lagSnapshot{partitions: partitions, backlogs: map[partition]findings.Backlog{}}
 	for _, p := range partitions {
-		snapshot.lags[partition{p.Group, p.TopicID, p.Partition}] = p.Lag
+		if p.Lag != nil {
+			snapshot.backlogs[partition{p.Group, p.TopicID, p.Partition}] = findings.Backlog{StartOffset: p.Start, Lag: *p.Lag}
+		}
 	}
 	w.latest.Store(snapshot)
 	return cmp.Or(listErr, readErr, selectErr)

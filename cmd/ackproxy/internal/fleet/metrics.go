@@ -4,6 +4,9 @@ import (
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ackproxy/ackproxy/internal/findings"
+	"github.com/ackproxy/ackproxy/internal/metriclabel"
 )
 
 func describe(name, help string, labels ...string) *prometheus.Desc {
@@ -21,11 +24,15 @@ var (
 		"group", "topic", "partition")
 	startDesc = describe("share_start_offset", "Start offset of a share group in a partition: all records before it are settled. Absent while that is unknown.",
 		"group", "topic", "partition")
+	findingsDesc = describe("findings", "Findings of ackproxy report in the last ten minutes. Labels that do not apply are empty.",
+		"kind", "group", "topic", "proxy")
+	blockedDesc = describe("blocked_seconds", "Age of the record that blocks a partition, across Renews. Absent unless the partition is blocked.",
+		"group", "topic", "partition", "proxy")
 )
 
 // Describe implements prometheus.Collector.
 func (p *Page) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{proxiesDesc, orphanedDesc, recordsDesc, lagDesc, upDesc, shareLagDesc, startDesc} {
+	for _, desc := range []*prometheus.Desc{proxiesDesc, orphanedDesc, recordsDesc, lagDesc, upDesc, shareLagDesc, startDesc, findingsDesc, blockedDesc} {
 		out <- desc
 	}
 }
@@ -44,14 +51,63 @@ func (p *Page) Collect(out chan<- prometheus.Metric) {
 	gauge(orphanedDesc, s.orphaned)
 	gauge(lagDesc, s.Lag)
 	gauge(upDesc, up)
-	for _, share := range p.lag.partitions() {
-		labels := []string{share.Group, share.Topic, strconv.Itoa(int(share.Partition))}
-		gauge(startDesc, share.Start, labels...)
-		if share.Lag != nil {
-			gauge(shareLagDesc, *share.Lag, labels...)
-		}
-	}
+	p.collectLag(out)
+	p.collectFindings(out)
 	for result, n := range map[string]int64{"read": s.lines, "foreign": s.Foreign, "newer": s.Newer, "conflict": s.Conflicts} {
 		out <- prometheus.MustNewConstMetric(recordsDesc, prometheus.CounterValue, float64(n), result)
 	}
+}
+
+// gauges has the series of one metric by their label values. Different names can have the same label, and a registry
+// refuses a series that comes twice.
+type gauges map[[4]string]float64
+
+func (g gauges) collect(out chan<- prometheus.Metric, desc *prometheus.Desc, labels int) {
+	for values, value := range g {
+		out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, values[:labels]...)
+	}
+}
+
+// optionalLabel returns the label for a name, and leaves an absent name empty.
+func optionalLabel(name string) string {
+	if name == "" {
+		return ""
+	}
+	return metriclabel.Of(name)
+}
+
+func (p *Page) collectLag(out chan<- prometheus.Metric) {
+	starts := gauges{}
+	lags := gauges{}
+	for _, share := range p.lag.partitions() {
+		labels := [4]string{metriclabel.Of(share.Group), metriclabel.Of(share.Topic), strconv.Itoa(int(share.Partition))}
+		starts[labels] = float64(share.Start)
+		if share.Lag != nil {
+			lags[labels] += float64(*share.Lag)
+		}
+	}
+	starts.collect(out, startDesc, 3)
+	lags.collect(out, shareLagDesc, 3)
+}
+
+func (p *Page) collectFindings(out chan<- prometheus.Metric) {
+	const maxSeries = 1000
+	counts := gauges{}
+	blocked := gauges{}
+	for _, kind := range findings.Kinds {
+		counts[[4]string{string(kind)}] = 0 // so that a sum by kind is 0 and not absent
+	}
+	for _, f := range p.live.Findings() {
+		labels := [4]string{string(f.Kind), optionalLabel(f.Group), optionalLabel(f.Topic), optionalLabel(f.Proxy)}
+		if _, known := counts[labels]; !known && len(counts) >= maxSeries {
+			labels = [4]string{string(f.Kind)}
+		}
+		counts[labels]++
+		if f.Kind == findings.Blocked && len(blocked) < maxSeries {
+			place := [4]string{metriclabel.Of(f.Group), metriclabel.Of(f.Topic), strconv.Itoa(int(*f.Partition)), metriclabel.Of(f.Proxy)}
+			blocked[place] = float64(f.AgeMs) / 1000
+		}
+	}
+	counts.collect(out, findingsDesc, 4)
+	blocked.collect(out, blockedDesc, 4)
 }

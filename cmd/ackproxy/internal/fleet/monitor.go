@@ -100,6 +100,13 @@ func (m *monitor) isGone(stream string, heard time.Time) bool {
 	return m.status.Connected && m.beats && m.now().Sub(heard) > audittopic.SilentAfter
 }
 
+// connected reports whether the audit topic can be read.
+func (m *monitor) connected() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.status.Connected
+}
+
 // groups returns the sorted groups that the proxies name in their heartbeats.
 func (m *monitor) groups() []string {
 	m.mu.Lock()
@@ -243,7 +250,10 @@ func (m *monitor) notes() (all []live.Note) {
 	if !s.Connected {
 		all = append(all, live.Note{Kind: "topic_unreadable", Text: "This page is not up to date: it waits for the audit topic"})
 	}
-	for _, notes := range [][]live.Note{s.orphans, s.silent} {
+	// A finding names a silent proxy at first. The alert about it lasts longer, and sends its reader to this page.
+	covered := time.Now().Add(-live.FindingsWindow).UnixMilli()
+	longSilent := slices.DeleteFunc(s.silent, func(n live.Note) bool { return n.Time >= covered })
+	for _, notes := range [][]live.Note{s.orphans, longSilent} {
 		slices.SortFunc(notes, func(a, b live.Note) int { return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(a.Text, b.Text)) })
 		if all = append(all, notes[:min(len(notes), maxNotes)]...); len(notes) > maxNotes {
 			all = append(all, live.Note{Kind: notes[0].Kind, Text: fmt.Sprintf("There are %d more like these", len(notes)-maxNotes)})

@@ -44,7 +44,7 @@ func NewPage(topic *kafkalog.Topic, warn auditlog.Warn) *Page {
 			return Stories(ctx, topic, record, group, quiet)
 		},
 		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event,
-		ProxyGone: p.monitor.isGone, Lag: p.lag.lag,
+		ProxyGone: p.monitor.isGone, Backlog: p.lag.backlog, Connected: p.monitor.connected,
 		Sink: sinkPrefix, Lacks: func() []story.Lack { return p.monitor.summary().lacks },
 	})
 	return p

@@ -4,8 +4,8 @@
 // All data comes from events of the audit log. The rules for the state of a record are those of package story, so that
 // the page, "ackproxy explain" and the log agree. While somebody watches, Live reads the recent events into a model
 // (model.go). The model has a window for each share partition (window.go). Each viewer has a stream of server-sent
-// events (stream.go), with the parts of the page that have changed (view.go). Without viewers there is no model, and
-// nothing reads the log.
+// events (stream.go), with the parts of the page that have changed (view.go). Package findings says what needs a
+// look (findings.go). Without viewers there is no model, and nothing reads the log.
 package live
 
 import (
@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/findings"
 	"github.com/ackproxy/ackproxy/internal/story"
 )
 
@@ -37,13 +38,15 @@ type Config struct {
 	Stories func(ctx context.Context, record auditlog.Record, group string) ([]*story.Story, error)
 	// Sink names the sink that Open reads, as in story.Log. It is empty for the proxy's own memory.
 	Sink string
-	// Lacks returns gaps that no line reports, such as those of silent proxies. It is called like Notes, and may be nil.
+	// Lacks returns the gaps of silent proxies, which no line reports. It is called like Notes, and may be nil.
 	Lacks func() []story.Lack
 	// ProxyGone reports whether the proxy that wrote a stream has ended or fallen silent. heard is the time of a line of
 	// the stream. It may be nil.
 	ProxyGone func(stream string, heard time.Time) bool
-	// Lag returns the lag of a share partition, or nil if that is not known. It may be nil.
-	Lag func(group, topicID string, partition int32) *int64
+	// Backlog returns what the broker says about a share partition, as in findings.Outside. It may be nil.
+	Backlog func(group, topicID string, partition int32) (findings.Backlog, bool)
+	// Connected reports whether new lines can arrive. Nil means that they always can.
+	Connected func() bool
 	// OnEvent sees each event that the model reads, and must not keep it. It may be nil.
 	OnEvent func(*story.Event)
 }
@@ -94,7 +97,8 @@ func (l *Live) enter() *feed {
 		l.now = &feed{model: newModel(), caught: make(chan struct{}), over: make(chan struct{}), stop: stop, behindSince: time.Now()}
 		l.now.model.sink = l.cfg.Sink
 		l.now.model.proxyGone = l.cfg.ProxyGone
-		l.now.model.lag = l.cfg.Lag
+		l.now.model.backlog = l.cfg.Backlog
+		l.now.model.analysis = newAnalysis(l.cfg.Sink)
 		go l.follow(ctx, l.now, l.cfg.Open(ctx))
 	}
 	if l.now.expiry != nil {
@@ -178,7 +182,9 @@ func (l *Live) follow(ctx context.Context, f *feed, log auditlog.Source) {
 	defer log.Close()
 	paused := false
 	f.err = auditlog.Each(log, func(b auditlog.Batch) error {
-		if f.read(b, l.parse(b.Lines), paused); b.CaughtUp {
+		f.read(b, l.parse(b.Lines), paused)
+		if b.CaughtUp {
+			f.refreshFindings(&l.cfg)
 			caught()
 		}
 		paused = l.awaitViewer(ctx)
@@ -208,6 +214,7 @@ func (f *feed) read(b auditlog.Batch, events []*story.Event, paused bool) {
 	defer f.mu.Unlock()
 	if b.Missed > 0 {
 		f.model.miss()
+		f.model.analysis = newAnalysis(f.model.sink) // the log has these lines, so their absence must not become a finding
 		if !paused {
 			f.model.notes.add(Note{Kind: "page_behind", Lost: b.Missed}, time.Now())
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
+	"github.com/ackproxy/ackproxy/internal/findings"
 	"github.com/ackproxy/ackproxy/internal/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -33,6 +34,8 @@ type model struct {
 	notes   notes
 	survey  survey
 
+	analysis analysis
+
 	facts *simplelru.LRU[string, *groupFacts] // by group
 	sink  string                              // see story.Log.Sink
 	gaps  []story.Lack                        // that the log has reported
@@ -41,9 +44,9 @@ type model struct {
 	proxy string                              // of the first member
 	fleet bool                                // members have different proxies
 
-	ended     *simplelru.LRU[string, struct{}]                    // streams whose proxy has stopped or crashed
-	proxyGone func(stream string, heard time.Time) bool           // see Config.ProxyGone
-	lag       func(group, topicID string, partition int32) *int64 // see Config.Lag
+	ended     *simplelru.LRU[string, struct{}]                                      // streams whose proxy has stopped or crashed
+	proxyGone func(stream string, heard time.Time) bool                             // see Config.ProxyGone
+	backlog   func(group, topicID string, partition int32) (findings.Backlog, bool) // see Config.Backlog
 }
 
 // windowKey identifies a share partition. A re-created topic has a new id.
@@ -76,7 +79,7 @@ type holding struct {
 }
 
 func newModel() *model {
-	m := &model{notes: notes{}, chaos: map[string]Note{}, rates: newRates()}
+	m := &model{notes: notes{}, chaos: map[string]Note{}, rates: newRates(), analysis: newAnalysis("")}
 	m.groups, _ = simplelru.NewLRU[string, *rates](maxGroups, nil)
 	m.windows, _ = simplelru.NewLRU(maxWindows, func(_ windowKey, w *window) { m.size -= w.size })
 	m.facts, _ = simplelru.NewLRU[string, *groupFacts](maxWindows, nil)
@@ -87,6 +90,7 @@ func newModel() *model {
 
 // add applies an event.
 func (m *model) add(e *story.Event) {
+	m.analysis.analyzer.Add(e)
 	m.end = max(m.end, e.At().UnixMicro())
 	switch e.Type {
 	case event.TypeControl:

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/findings"
 	"github.com/ackproxy/ackproxy/internal/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -20,9 +21,9 @@ type Note struct {
 	Partition *int32   `json:"partition,omitempty"`
 	Offset    *int64   `json:"offset,omitempty"`
 
-	Client  string `json:"client_id,omitempty"` // only lock_ending, like Until
+	Client  string `json:"client_id,omitempty"` // only lock_ending and findings
 	Until   int64  `json:"until,omitempty"`
-	Records int64  `json:"records,omitempty"` // only lock_ending and dead_letters_refused
+	Records int64  `json:"records,omitempty"` // only lock_ending, dead letters and findings
 	Bytes   int64  `json:"bytes,omitempty"`   // only dead_letters_waiting, with Policy
 	Lost    uint64 `json:"lost,omitempty"`
 	Reason  string `json:"reason,omitempty"` // only audit_gap
@@ -36,6 +37,13 @@ type Note struct {
 	DryRun   bool   `json:"dry_run,omitempty"`
 	Proxy    string `json:"proxy,omitempty"`
 	Text     string `json:"text,omitempty"` // the sentence for a kind that the page does not know
+
+	// The fields below are set for findings only. Their kinds are those of package findings, and they have Text.
+	Basis    findings.Basis   `json:"basis,omitempty"`
+	Since    int64            `json:"since,omitempty"` // in milliseconds
+	Evidence []string         `json:"evidence,omitempty"`
+	Advice   string           `json:"advice,omitempty"`
+	Example  *findings.Record `json:"example,omitempty"` // a click on the note opens it
 }
 
 // ChaosNote returns the note for a scenario that is armed until a time.

@@ -59,7 +59,8 @@ func (m *model) control(e *story.Event) {
 	if c == nil {
 		return
 	}
-	if gap, ok := story.Reported(e, m.sink); ok {
+	gap, isFinding := story.Reported(e, m.sink)
+	if isFinding {
 		m.addGap(gap)
 	}
 	if c.Kind == event.KindStop {
@@ -71,7 +72,11 @@ func (m *model) control(e *story.Event) {
 		}
 	}
 	switch c.Kind {
-	case event.KindGap, event.KindMissed:
+	case event.KindGap:
+		if isFinding {
+			return
+		}
+		// Another sink than the one that the page reads has lost lines.
 		m.notes.add(Note{Kind: "audit_gap", Lost: c.LostEvents(), Reason: cmp.Or(c.Reason, c.Sink, c.Kind), Groups: c.Groups, Proxy: m.named(e.Proxy.Instance)}, e.At())
 	case event.KindSkipped:
 		m.miss()

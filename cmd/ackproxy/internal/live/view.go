@@ -111,8 +111,10 @@ func (m *model) windowView(w *window, now time.Time) windowView {
 	sum := w.recent.sum(now)
 	v := windowView{ID: w.id, Group: w.group, Topic: w.topic, Partition: w.partition, Start: start, End: end, Lock: w.lock,
 		Lapsed: sum.Lapsed, Refused: sum.Refused, Again: sum.Again, Members: map[int]string{}, Proxies: map[int]string{}, Runs: runsView{w.runs, in, w.lock}}
-	if m.lag != nil {
-		v.Lag = m.lag(w.group, w.topicID, w.partition)
+	if m.backlog != nil {
+		if backlog, known := m.backlog(w.group, w.topicID, w.partition); known {
+			v.Lag = &backlog.Lag
+		}
 	}
 	for i := range w.runs {
 		r := &w.runs[i]
@@ -183,7 +185,7 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 	if !slices.ContainsFunc(given, func(n Note) bool { return n.Kind == event.KindChaosArmed }) {
 		given = append(m.chaosNotes(now), given...)
 	}
-	notes := slices.Concat(s.locks[:min(2, len(s.locks))], given, m.notes.latest(now))
+	notes := slices.Concat(findingNotes(v.feed.findings(now, cfg)), s.locks[:min(2, len(s.locks))], given, m.notes.latest(now))
 	for name, part := range map[string]any{
 		"proxy": cfg.About(), "windows": rows, "groups": s.groupsFor(v.filter), "attention": append([]Note{}, notes...), "rates": m.ratesView(v.filter, now),
 	} {

@@ -1,0 +1,102 @@
+package live
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/findings"
+)
+
+// FindingsWindow is the time that findings cover. A record that is still held counts however old it is.
+const FindingsWindow = remembered
+
+const (
+	// Findings are computed at most this often, and so that they take a tenth of the time at most.
+	findingsInterval = time.Second
+	// The analyzer forgets old lines only when it computes findings, so that happens this often even if nobody asks.
+	maxFindingsInterval = time.Minute
+
+	maxFindingNotes = 20
+)
+
+// analysis computes the findings of a model.
+type analysis struct {
+	analyzer *findings.Analyzer
+	latest   []findings.Finding // never changed, so readers may keep it
+	at       time.Time
+	took     time.Duration
+}
+
+func newAnalysis(sink string) analysis {
+	return analysis{analyzer: findings.New(findings.Options{Window: FindingsWindow, Sink: sink})}
+}
+
+// Findings returns what "ackproxy report" would say about the last minutes, worst first. It returns nil unless Run is
+// running or somebody watches. The caller must not change the result.
+func (l *Live) Findings() []findings.Finding {
+	l.mu.Lock()
+	f := l.now
+	l.mu.Unlock()
+	if f == nil {
+		return nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.findings(time.Now(), &l.cfg)
+}
+
+// refreshFindings computes the findings if nobody has asked for them for a long time.
+func (f *feed) refreshFindings(cfg *Config) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if time.Since(f.model.analysis.at) > maxFindingsInterval {
+		f.findings(time.Now(), cfg)
+	}
+}
+
+// findings returns the current findings. The caller holds f.mu.
+func (f *feed) findings(now time.Time, cfg *Config) []findings.Finding {
+	a := &f.model.analysis
+	if now.Sub(a.at) < max(findingsInterval, 10*a.took) {
+		return a.latest
+	}
+	outside := findings.Outside{Backlog: cfg.Backlog, Silent: map[string]time.Time{}}
+	// While lines are missing, the present is where they end. Otherwise every lock would seem to have expired.
+	if f.behind(now) == 0 && (cfg.Connected == nil || cfg.Connected()) {
+		outside.Now = now
+	}
+	if cfg.Lacks != nil {
+		for _, silence := range cfg.Lacks() {
+			outside.Silent[silence.Stream] = silence.From
+		}
+	}
+	began := time.Now()
+	a.latest = a.analyzer.Snapshot(outside).Findings
+	a.at = now
+	a.took = time.Since(began)
+	return a.latest
+}
+
+// findingNotes returns the notes for the worst findings.
+func findingNotes(all []findings.Finding) []Note {
+	var notes []Note
+	for i := range all[:min(len(all), maxFindingNotes)] {
+		notes = append(notes, findingNote(&all[i]))
+	}
+	if more := len(all) - len(notes); more > 0 {
+		notes = append(notes, Note{Kind: "more_findings", Text: fmt.Sprintf("ackproxy report lists the other findings: %d more", more)})
+	}
+	return notes
+}
+
+func findingNote(f *findings.Finding) Note {
+	n := Note{
+		Kind: string(f.Kind), Text: f.Text, Basis: f.Basis, Evidence: f.Evidence, Advice: f.Advice,
+		Group: f.Group, Topic: f.Topic, Partition: f.Partition, Offset: f.Offset,
+		Proxy: f.Proxy, Client: f.ClientID, Records: f.Records, Example: f.Example,
+	}
+	if !f.Since.IsZero() {
+		n.Since = f.Since.UnixMilli()
+	}
+	return n
+}

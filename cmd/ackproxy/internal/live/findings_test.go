@@ -1,0 +1,95 @@
+package live
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/findings"
+	"github.com/ackproxy/ackproxy/internal/story"
+	st "github.com/ackproxy/ackproxy/internal/story/storytest"
+)
+
+// attention returns the notes that a new viewer gets at a time.
+func attention(t *testing.T, f *feed, cfg Config, now time.Time) []Note {
+	t.Helper()
+	cfg.About = func() About { return About{} }
+	v := &viewer{feed: f, sent: map[string]json.RawMessage{}, query: query{size: 1}}
+	if _, err := v.next(now, &cfg); err != nil {
+		t.Fatal(err)
+	}
+	var notes []Note
+	if err := json.Unmarshal(v.sent["attention"], &notes); err != nil {
+		t.Fatal(err)
+	}
+	return notes
+}
+
+func kindsOf(notes []Note) (kinds []string) {
+	for _, n := range notes {
+		kinds = append(kinds, n.Kind)
+	}
+	return kinds
+}
+
+func feedOf(t *testing.T, lines ...string) *feed {
+	f := &feed{model: newModel()}
+	feedLines(t, f.model, lines...)
+	return f
+}
+
+func TestBlockedPartition(t *testing.T) {
+	lines := st.Long["renewals"](1200)
+	withLag := func(lag int64) Config {
+		return Config{Backlog: func(string, string, int32) (findings.Backlog, bool) { return findings.Backlog{Lag: lag}, true }}
+	}
+	notes := attention(t, feedOf(t, lines...), withLag(501), after(1201))
+	if len(notes) != 1 {
+		t.Fatalf("%+v", notes)
+	}
+	if n := notes[0]; n.Kind != "blocked" || n.Records != 500 || n.Since != st.Start.UnixMilli() || n.Example.Offset != 0 || n.Text == "" {
+		t.Errorf("%+v", n)
+	}
+	if notes := attention(t, feedOf(t, lines...), withLag(1), after(1201)); len(notes) > 0 {
+		t.Errorf("a long job with nothing behind it: %+v", notes)
+	}
+
+	// The page, and not the proxy, has lost its connection.
+	cutOff := Config{Connected: func() bool { return false }}
+	if kinds := kindsOf(attention(t, feedOf(t, lines...), cutOff, after(1300))); !slices.Contains(kinds, "blocked") || slices.Contains(kinds, "log_incomplete") {
+		t.Errorf("without new lines: %q", kinds)
+	}
+}
+
+// Each gap has one note, which ends with the window.
+func TestGapsAreFindings(t *testing.T) {
+	p := &st.Proxy{Name: "a"}
+	p.Deliver(1, 0, 0, 1).Ack(2, "accept", st.Accepted)
+	gap := `"kind":"gap","lost":{"share.ack":7},"from":` + p.Time(2) + `,"to":` + p.Time(3)
+	p.Control(3, gap)
+	p.Control(3, gap+`,"sink":"file:audit.jsonl"`)
+	silent := Config{Lacks: func() []story.Lack { return []story.Lack{{Stream: "b/1", Proxy: "b", From: after(2), To: after(12)}} }}
+	f := feedOf(t, p.Lines...)
+	if got, want := kindsOf(attention(t, f, silent, after(20))), []string{"log_incomplete", "log_incomplete", "audit_gap"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+	if got := attention(t, f, silent, after(20).Add(FindingsWindow)); len(got) > 0 {
+		t.Errorf("later: %+v", got)
+	}
+}
+
+// Lines that only the page has missed are no fault of a proxy or a consumer.
+func TestMissedLinesAreNoFinding(t *testing.T) {
+	p := &st.Proxy{Name: "a"}
+	for i := range 3 {
+		p.Deliver(float64(i), i, i, 1).Ack(float64(i)+0.5, "accept", st.Accepted)
+	}
+	f := feedOf(t, p.Lines[0])
+	f.read(auditlog.Batch{Missed: 3, CaughtUp: true}, nil, true)
+	feedLines(t, f.model, p.Lines[4:]...)
+	if notes := attention(t, f, Config{}, after(60)); len(notes) > 0 {
+		t.Errorf("%+v", notes)
+	}
+}
