@@ -9,6 +9,9 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/settings"
+
 	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
@@ -92,6 +95,7 @@ func TestInjectRefused(t *testing.T) {
 		{"--set", "audit.topic=a,audit.secret=s", "audit.secret is not used"},
 		{"--set", "audit.topic=a,audit.cluster.sasl.username=u", "set audit.secret"},
 		{"--set", "audit.topic=a,live.enabled=true", "needs the brokers"},
+		{"--set", "audit.topic=a,audit.cluster.bootstrap={k:1},live.enabled=true,live.source.tls.ca=/secrets/audit/ca.crt", "set live.secret"},
 		{"--set", "unknown=1", "unknown"},
 		{"--kube-version", "1.35", "incompatible"},
 	} {
@@ -101,6 +105,32 @@ func TestInjectRefused(t *testing.T) {
 				t.Errorf("%v, want %q in\n%s%s", err, test.want, diag, out)
 			}
 		})
+	}
+}
+
+// TestLiveSource: the page gets live.source as a file that ackproxy can read, with a Secret that only the source needs.
+func TestLiveSource(t *testing.T) {
+	out, diag, err := injected(t, "--show-only", "templates/live.yaml", "--set",
+		"audit.topic=a,audit.cluster.bootstrap={audit:9092},live.enabled=true,live.secret=reader,live.source.bootstrap={kafka:9092},"+
+			"live.source.sasl.mechanism=PLAIN,live.source.sasl.username=u,live.source.sasl.password_file=/secrets/audit/source")
+	var deployment struct {
+		Spec struct {
+			Template struct {
+				Metadata struct{ Annotations map[string]string }
+			}
+		}
+	}
+	if err != nil || yaml.Unmarshal([]byte(out), &deployment) != nil {
+		t.Fatalf("%v\n%s%s", err, diag, out)
+	}
+	source, mistakes := settings.Read[kafkaclient.Cluster]([]byte(deployment.Spec.Template.Metadata.Annotations["ackproxy.io/source"]))
+	if mistakes.Err() != nil || source.SASL == nil || len(source.Bootstrap) != 1 {
+		t.Errorf("%+v, %v", source, mistakes.Err())
+	}
+	for _, want := range []string{"--source, /etc/ackproxy-live/source.yaml", "mountPath: /etc/ackproxy-live", `secretName: "reader"`} {
+		if !strings.Contains(out, want) {
+			t.Errorf("no %s in\n%s", want, out)
+		}
 	}
 }
 

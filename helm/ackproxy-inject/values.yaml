@@ -24,6 +24,7 @@ audit:
 live:
   enabled: false
   cluster: {} # what differs from audit.cluster, such as a user who may read
+  source: {} # bootstrap, tls and sasl for the lag, if the groups are not on the audit cluster; its files can be in /secrets/audit
   secret: "" # in the namespace of this release; the default is audit.secret
   readableFrom: loopback # use kubectl port-forward. With anywhere, every pod can read the log without a login
   resources:

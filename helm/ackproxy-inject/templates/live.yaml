@@ -7,6 +7,13 @@
 {{- fail "live.enabled needs the brokers of the audit topic: set audit.cluster.bootstrap or live.cluster.bootstrap" }}
 {{- end }}
 {{- $topic := required "live.enabled needs audit.topic" $audit.topic }}
+{{- if and (contains "/secrets/audit/" (toJson $live.source)) (not $secret) }}
+{{- fail "live.source needs a password or other files: set live.secret" }}
+{{- end }}
+{{- $sinkSecret := $secret }}
+{{- if and (contains "/secrets/audit/" (toJson $live.source)) (not $cluster.sasl) (not (contains "/secrets/audit/" (toJson $cluster))) }}
+{{- $sinkSecret = "" }}
+{{- end }}
 {{- $sidecar := (include "inject.sidecar" . | fromYaml).container }}
 {{- $selector := dict "app.kubernetes.io/name" "ackproxy-live" "app.kubernetes.io/instance" .Release.Name }}
 # The live page of the fleet. One replica is enough: it keeps nothing, and no client depends on it.
@@ -27,6 +34,10 @@ spec:
       labels:
         {{- toYaml $selector | nindent 8 }}
         ackproxy.io/inject: "false"
+      {{- with $live.source }}
+      annotations: # the volume source shows it as a file, and a change restarts the pod
+        ackproxy.io/source: {{ toJson . | quote }}
+      {{- end }}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would begin with ACKPROXY_, like settings
@@ -36,10 +47,10 @@ spec:
       containers:
         - name: live
           {{- toYaml (pick $sidecar "image" "imagePullPolicy" "securityContext" "livenessProbe") | nindent 10 }}
-          args: [live, --from, {{ printf "kafka:%s" $topic | quote }}, --admin, ":9464"]
+          args: [live, --from, {{ printf "kafka:%s" $topic | quote }}, --admin, ":9464"{{ if $live.source }}, --source, /etc/ackproxy-live/source.yaml{{ end }}]
           env:
             - name: ACKPROXY_AUDIT_EXTRA_SINK
-              value: {{ include "inject.sink" (dict "at" "live" "topic" $topic "cluster" $cluster "secret" $secret) | quote }}
+              value: {{ include "inject.sink" (dict "at" "live" "topic" $topic "cluster" $cluster "secret" $sinkSecret) | quote }}
             - name: ACKPROXY_ADMIN_READABLE_FROM
               value: {{ $live.readableFrom }}
           ports:
@@ -47,12 +58,24 @@ spec:
           readinessProbe: # not /readyz: the topic appears only with the first sidecar, and the page says when it cannot read
             httpGet: {path: /livez, port: ackproxy-admin}
           resources: {{ toJson $live.resources }}
-      {{- with $secret }}
+      {{- if or $secret $live.source }}
           volumeMounts:
+            {{- if $secret }}
             - {name: audit, mountPath: /secrets/audit, readOnly: true}
+            {{- end }}
+            {{- if $live.source }}
+            - {name: source, mountPath: /etc/ackproxy-live, readOnly: true}
+            {{- end }}
       volumes:
+        {{- with $secret }}
         - name: audit
           secret: {secretName: {{ quote . }}}
+        {{- end }}
+        {{- if $live.source }}
+        - name: source
+          downwardAPI:
+            items: [{path: source.yaml, fieldRef: {fieldPath: "metadata.annotations['ackproxy.io/source']"}}]
+        {{- end }}
       {{- end }}
 ---
 apiVersion: v1

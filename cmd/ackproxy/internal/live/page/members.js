@@ -17,7 +17,8 @@ import { key } from './window.js';
  */
 /** @typedef {{ group: string, members: number, held: number, worst: Member[] }} Group */
 /** @typedef {{ total: number, members: number, omitted: number, rows: Group[] }} Groups */
-/** @typedef {Member & { group: string }} Row */
+/** @typedef {Member & { group: string, named: boolean }} Row `named` says that a finding is about the member. */
+/** @typedef {{ kind: string, group?: string, proxy?: string, client_id?: string }} Note */
 
 const RATES = ['accept', 'release', 'reject', 'lapsed', 'refused'];
 /** A member without records and without events for this long is idle, and comes last. */
@@ -26,6 +27,19 @@ const names = new Intl.Collator('en', { numeric: true });
 
 /** @type {(member: Member) => boolean} */
 const isIdle = member => !member.held && member.idle_ms > IDLE_MS;
+
+/**
+ * Reports whether a note is a finding about a member.
+ * @param {Note} note
+ * @param {string} group
+ * @param {Member} member
+ * @returns {boolean}
+ */
+function isAbout(note, group, member) {
+  if (!['blocked', 'outlier'].includes(note.kind) || note.group !== group) return false;
+  if (note.client_id && note.client_id !== member.client_id) return false;
+  return member.proxy ? note.proxy === member.proxy : Boolean(note.client_id);
+}
 
 /**
  * Orders members by name, so that rows keep their places.
@@ -58,7 +72,8 @@ function sortValue(member, sort) {
  */
 function showMember(node, member, filter, withGroup) {
   const idle = isIdle(member);
-  const details = [member.proxy && short(member.client_id, 10), withGroup && short(member.group, 8), idle && `idle for ${ago(member.idle_ms)}`];
+  const details = [member.proxy && short(member.client_id, 10), withGroup && short(member.group, 8), idle && `idle for ${ago(member.idle_ms)}`,
+    member.named && 'needs a look'];
   const { fields } = fill(node, {
     name: short(member.proxy ?? member.client_id, 10.5),
     details: details.filter(Boolean).join(' · '),
@@ -67,7 +82,8 @@ function showMember(node, member, filter, withGroup) {
   });
   for (const name of RATES) fill(node, { [name]: name in member.rates ? rate(member.rates[name]) : '' });
   fields.oldest.className = member.late ? 'late' : '';
-  node.className = idle ? 'idle' : '';
+  node.classList.toggle('idle', idle);
+  node.classList.toggle('named', member.named);
   node.title = member.client_id + (member.proxy ? ` through ${member.proxy}` : '');
   const button = /** @type {HTMLElement} */ (node.querySelector('button'));
   button.setAttribute('aria-pressed', String(filter === member.member_id));
@@ -77,11 +93,12 @@ function showMember(node, member, filter, withGroup) {
 /**
  * Shows the list of groups, and the table of members.
  * @param {Groups} all
+ * @param {Note[]} notes
  * @param {string} filter
  * @param {string} sort "name", "oldest" or the name of a rate
  * @returns {void}
  */
-export function showMembers(all, filter, sort) {
+export function showMembers(all, notes, filter, sort) {
   $('groups-total').textContent = number(all.total);
   repeat($('groups'), 't-group', all.rows, (node, row) => {
     fill(node, { name: short(row.group, 8.5), held: `${number(row.held)} held`, members: plural(row.members, 'member') });
@@ -89,8 +106,11 @@ export function showMembers(all, filter, sort) {
     node.firstElementChild.setAttribute('aria-pressed', String(filter === row.group));
   });
 
-  const rows = all.rows.flatMap(({ group, worst }) => worst.map(member => ({ ...member, group })));
-  rows.sort((a, b) => sortValue(b, sort) - sortValue(a, sort) || byName(a, b));
+  const rows = all.rows.flatMap(({ group, worst }) => worst.map(member => {
+    const named = notes.some(note => isAbout(note, group, member));
+    return { ...member, group, named };
+  }));
+  rows.sort((a, b) => sortValue(b, sort) - sortValue(a, sort) || Number(b.named) - Number(a.named) || byName(a, b));
   const count = rows.length < all.members ? `${number(rows.length)} of ${number(all.members)}` : number(all.members);
   $('members-total').textContent = count + (all.omitted ? '; search to see the others' : '');
   repeat($('member-rows'), 't-member', rows, (node, member) => showMember(node, member, filter, all.total > 1));
