@@ -9,10 +9,14 @@ import (
 // How many locks long a partition must have stood still behind a record. The less speaks against a long job in a quiet
 // hour, the longer that is.
 const (
-	locksIfRecordsWait = 2  // the broker or another group shows records that this group has not received
+	locksIfRecordsWait = 2  // the broker or another group shows that records wait, or the window seems full
 	locksIfOvertaken   = 3  // later records were delivered
 	locksIfAllQuiet    = 6  // as before, but the other partitions of the topic have stopped too
 	locksIfNewest      = 10 // the record may be the last of its partition
+
+	// A broker delivers nothing beyond a window of offsets that begins at the first unsettled record. These are the
+	// lowest value and the default of group.share.partition.max.record.locks.
+	smallestWindow, defaultWindow = 100, 2000
 
 	// defaultLock is that of brokers. It stands in where no line states the lock.
 	defaultLock = 30_000_000
@@ -150,14 +154,19 @@ func (s *stall) compareWith(siblings []*partition, held map[*partition][]holding
 
 func (s *stall) longerThan(locks int64) bool { return s.still >= locks*s.lock }
 
+// span returns the number of offsets from the record to the latest that was delivered.
+func (s *stall) span() int64 { return s.partition.highest - s.first + 1 }
+
 // blocks is the rule.
 func (s *stall) blocks() bool {
 	switch {
 	case s.settled || s.asked && s.waiting == 0:
 		return false
-	case s.asked || s.elsewhere > 0:
-		return s.age > usualFactor*s.usual.quantile(0.99)
-	case s.age <= usualFactor*s.usual.quantile(1):
+	case s.age <= usualFactor*s.usual.quantile(0.99):
+		return false
+	case s.asked || s.elsewhere > 0 || s.span() >= defaultWindow:
+		return true
+	case s.span() < smallestWindow && s.age <= usualFactor*s.usual.quantile(1):
 		return false
 	case s.partition.highest < s.first+s.size:
 		return s.longerThan(locksIfNewest)
@@ -186,6 +195,9 @@ func (s *stall) finding() Finding {
 	still := fmt.Sprintf("The partition has delivered nothing new for %s", duration(s.still))
 	if s.siblingsGoOn {
 		still += ", while others of the topic have"
+	}
+	if s.span() >= smallestWindow {
+		still += fmt.Sprintf(". It stopped %s after this one, as it does when the broker's window is full", count(s.span()-1, "offset"))
 	}
 	waiting := "The log cannot show whether records wait: an idle producer looks the same."
 	switch {

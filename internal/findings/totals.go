@@ -184,7 +184,11 @@ func holders(clients map[*client]*total) string {
 		return cmp.Or(cmp.Compare(clients[b].records, clients[a].records), strings.Compare(a.title(), b.title()))
 	})
 	var names []string
-	for _, c := range all[:min(len(all), named)] {
+	for i, c := range all[:min(len(all), named)] {
+		if i > 0 && c.id == all[0].id && c.id != "" {
+			names = append(names, "on "+name(c.proxy))
+			continue
+		}
 		names = append(names, c.title())
 	}
 	if len(all) > named {

@@ -1,0 +1,142 @@
+package report
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/findings"
+)
+
+// next returns the command that comes after a finding, for the same log, or nothing.
+func (o *options) next(cmd *cobra.Command, a *analysis, f *findings.Finding) string {
+	words := []string{"ackproxy"}
+	switch {
+	case f.Kind == findings.Lost, f.Kind == findings.Repeated:
+		words = append(words, "report", "--records", string(f.Kind))
+		words = append(words, flag("--group", f.Group)...)
+		words = append(words, flag("--topic", f.Topic)...)
+		words = append(words, o.period(cmd, a)...)
+	case f.Example != nil:
+		record := f.Example.String()
+		if strings.HasPrefix(record, "-") { // it would pass for a flag
+			words = append(words, "explain")
+			words = append(words, flag("--group", f.Group)...)
+			return o.withLog(cmd, words, []string{record})
+		}
+		words = append(words, "explain", record)
+		words = append(words, flag("--group", f.Group)...)
+	default:
+		return ""
+	}
+	return o.withLog(cmd, words, nil)
+}
+
+// flag returns the words for a flag. A value that begins with a dash is joined to it.
+func flag(name, value string) []string {
+	if strings.HasPrefix(value, "-") {
+		return []string{name + "=" + value}
+	}
+	return []string{name, value}
+}
+
+// period returns the flags for the same period. Where ages count from the clock, they become times.
+func (o *options) period(cmd *cobra.Command, a *analysis) (words []string) {
+	moves := o.inTopic || o.asksProxy(cmd)
+	add := func(name, written string, at time.Time) {
+		switch {
+		case at.IsZero():
+		case moves:
+			words = append(words, name, at.Local().Format(time.RFC3339))
+		default:
+			words = append(words, name, written)
+		}
+	}
+	add("--since", o.since.String(), a.since)
+	add("--until", o.until.String(), a.until)
+	return words
+}
+
+// withLog completes a command with the flags and files that name the log. arguments come before the files.
+func (o *options) withLog(cmd *cobra.Command, words, arguments []string) string {
+	switch {
+	case o.inTopic:
+		words = append(words, "--from", o.from.URL)
+		if *o.from.File != "" {
+			words = append(words, "-c", *o.from.File)
+		}
+	case o.in.Admin != "":
+		words = append(words, "--admin", o.in.Admin)
+	}
+	arguments = append(arguments, o.in.Files...)
+	if slices.ContainsFunc(arguments, func(s string) bool { return len(s) > 1 && s[0] == '-' }) {
+		words = append(words, "--")
+	}
+	words = append(words, arguments...)
+	for i, word := range words {
+		words[i] = quoted(word)
+	}
+	command := strings.Join(words, " ")
+	if !o.inTopic && o.in.Stdin(cmd) {
+		command += " # with the same input"
+	}
+	return command
+}
+
+var plainWord = regexp.MustCompile(`^[\w@%+:,./-][\w@%+=:,./-]*$`)
+
+// quoted makes text one word for a shell, whatever a client has put into it.
+func quoted(word string) string {
+	if plainWord.MatchString(word) {
+		return word
+	}
+	if term.Visible(word) == word {
+		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	}
+	var escaped strings.Builder
+	for _, c := range []byte(word) {
+		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
+			fmt.Fprintf(&escaped, `\%03o`, c)
+		} else {
+			escaped.WriteByte(c)
+		}
+	}
+	return "$'" + escaped.String() + "'"
+}
+
+// nothingDelivered explains a report without any records.
+func (o *options) nothingDelivered(a *analysis) string {
+	const nothing = "There is nothing to report on: "
+	switch {
+	case o.group != "" && len(a.groups) > 0 && !a.groups[o.group]:
+		return fmt.Sprintf(nothing+"the log has no deliveries to the group %s. It has %s.", strconv.Quote(o.group), some(a.groups))
+	case o.topic != "" && len(a.topics) > 0 && !a.topics[o.topic]:
+		return fmt.Sprintf(nothing+"the log has no deliveries from the topic %s. It has %s.", strconv.Quote(o.topic), some(a.topics))
+	case o.inTopic:
+		return fmt.Sprintf(nothing+"the log has no deliveries since %s. --since looks further back.", a.since.Local().Format(time.DateTime))
+	case a.lines > 0 && (!a.since.IsZero() || !a.until.IsZero()):
+		return fmt.Sprintf(nothing+"the log has no deliveries in this period. It covers %s.", span(a.first, a.last))
+	}
+	return nothing + "the log has no deliveries. Do the consumers connect through ackproxy?"
+}
+
+// some lists a few names.
+func some(names map[string]bool) string {
+	const most = 8
+	all := slices.Sorted(maps.Keys(names))
+	shown := all[:min(len(all), most)]
+	for i := range shown {
+		shown[i] = term.Visible(shown[i])
+	}
+	if len(all) > most {
+		return strings.Join(shown, ", ") + " and more"
+	}
+	return strings.Join(shown, ", ")
+}

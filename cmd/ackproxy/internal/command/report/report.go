@@ -1,0 +1,179 @@
+// Package report is the command "ackproxy report". It reads a log (read.go) into package findings, asks the brokers what
+// waits (lag.go), and prints the result (text.go, tables.go) with the commands that come next (next.go).
+package report
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/internal/findings"
+)
+
+// New returns the command.
+func New() *cobra.Command {
+	o := &options{}
+	cmd := &cobra.Command{
+		Use:   "report [FILE...]",
+		Short: "Say what is wrong with a queue, and where to look next",
+		Long: `Read an audit log and say what is wrong, worst first: a record that blocks its partition, lost
+records, a pod that differs from its peers, a lock that is too short, records that may have been
+processed twice, and gaps in the log. Each finding has its evidence and the command that comes
+next. Tables by topic and by pod follow.
+
+Without a FILE, report asks the proxy on this machine for its recent events. Files may be in any
+order, and compressed with gzip or zstd. FILE can be - for standard input. Give report the logs of
+all proxies of a group. Files are read whole, and "now" is where the log ends: --since 10m means
+its last ten minutes.
+
+` + cli.FromHelp + `
+The default is then the last hour.
+
+With --from, --upstream or --source, report also asks the brokers how many records wait. It needs
+the permission Describe on the group and its topics for that, and works without.
+
+Times are local; set TZ=UTC to see UTC.
+
+Exit status:
+  0  the report was printed, with or without findings
+  1  the log could not be read, or has no audit lines
+  2  the command line is wrong`,
+		Example: `  ackproxy report
+  ackproxy report --from kafka://localhost:9092/ackproxy.audit --group billing
+  ackproxy report --since 2026-01-15T09:00 --until 2026-01-15T10:00 /var/log/ackproxy/audit.jsonl*
+  ackproxy report --records repeated -o json audit.jsonl
+  kubectl logs -l app=billing -c ackproxy --tail=-1 | ackproxy report`,
+		RunE: o.run,
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.group, "group", "", "look only at the share group `NAME`")
+	f.StringVar(&o.topic, "topic", "", "look only at the topic with this `NAME` or id")
+	f.Var(&o.since, "since", "begin at this age or time")
+	f.Var(&o.until, "until", "end at this age or time")
+	f.StringVar(&o.records, "records", "", "list the records that are `repeated|lost|rejected` instead")
+	f.BoolVar(&o.all, "all", false, "print all findings and rows, however many there are")
+	f.String("upstream", "", "brokers to ask what waits, as `ADDR,ADDR`; else upstream.bootstrap, or those of --from")
+	f.StringVar(&o.source, "source", "", "YAML `FILE` with bootstrap, tls and sasl for these brokers, if -c has no login for them")
+	cli.AddAdminFlag(cmd, &o.in.Admin)
+	o.from = cli.AddFromFlags(cmd)
+	o.format.Flag(cmd)
+	_ = cmd.RegisterFlagCompletionFunc("records", cobra.FixedCompletions(listed, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	return cmd
+}
+
+// listed has the values of --records.
+var listed = []string{string(findings.Repeated), string(findings.Lost), string(findings.Rejected)}
+
+type options struct {
+	in           cli.LogInput
+	from         *cli.From
+	inTopic      bool
+	group, topic string
+	since, until cli.Since
+	records      string
+	source       string
+	all          bool
+	format       cli.OutputFormat
+}
+
+// softMemoryLimit makes the garbage collector work harder before the process grows beyond it. Without it, the heap may
+// be twice as large as what package findings keeps.
+const softMemoryLimit = 200 << 20
+
+func (o *options) run(cmd *cobra.Command, args []string) error {
+	o.in.Files = args
+	if cmd.Flags().Changed("records") && !slices.Contains(listed, o.records) {
+		return cli.Misused("--records: write repeated, lost or rejected")
+	}
+	var err error
+	if o.inTopic, err = o.from.Given(cmd, o.in); err != nil {
+		return err
+	}
+	brokers, err := o.openBrokers(cmd)
+	if err != nil {
+		return err
+	}
+	if brokers != nil {
+		defer brokers.Close()
+	}
+	if before := debug.SetMemoryLimit(-1); before > softMemoryLimit && o.records == "" {
+		debug.SetMemoryLimit(softMemoryLimit)
+		defer debug.SetMemoryLimit(before)
+	}
+	log, err := o.read(cmd)
+	if err != nil {
+		return err
+	}
+	if log.lines == 0 && !o.inTopic && !o.asksProxy(cmd) {
+		return cli.Failed(errors.New("the input has no audit log"))
+	}
+
+	out := bufio.NewWriter(cmd.OutOrStdout())
+	if o.records != "" {
+		err = o.printRecords(cmd, out, log)
+	} else {
+		err = o.printReport(cmd, out, log, o.askLag(cmd, brokers, log))
+	}
+	if err != nil {
+		return err
+	}
+	if err := out.Flush(); err != nil {
+		return cli.Failed(fmt.Errorf("standard output: %w", err))
+	}
+	return nil
+}
+
+// document is the output of -o json.
+type document struct {
+	*findings.Report
+	Findings []finding `json:"findings"`
+}
+
+type finding struct {
+	findings.Finding
+	Next string `json:"next,omitempty"` // a command for a shell
+}
+
+func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analysis, lagNote string) error {
+	d := document{Report: log.Snapshot(log.outside), Findings: []finding{}}
+	if lagNote != "" {
+		d.Notes = append(d.Notes, lagNote)
+	}
+	for _, f := range d.Report.Findings {
+		d.Findings = append(d.Findings, finding{f, o.next(cmd, log, &f)})
+	}
+	if o.format == cli.FormatJSON {
+		return cli.WriteJSON(out, d)
+	}
+	o.newPrinter(cmd, out, d.Report).report(&d, o.nothingDelivered(log))
+	return nil
+}
+
+func (o *options) printRecords(cmd *cobra.Command, out *bufio.Writer, log *analysis) error {
+	ranges := log.Records(findings.Kind(o.records), log.outside)
+	report := log.Snapshot(log.outside)
+	// A list is taken for complete, so it must not be silent about gaps.
+	for _, f := range report.Findings {
+		if f.Kind == findings.LogIncomplete {
+			cli.Warn(cmd)("The list may be incomplete. " + f.Text)
+		}
+	}
+	if len(report.Topics) == 0 {
+		cli.Warn(cmd)(o.nothingDelivered(log))
+	}
+	if o.format != cli.FormatJSON {
+		o.newPrinter(cmd, out, report).ranges(ranges, o.records)
+		return nil
+	}
+	for i := range ranges {
+		if err := cli.WriteJSON(out, &ranges[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}

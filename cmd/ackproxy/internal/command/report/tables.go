@@ -1,0 +1,216 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/findings"
+)
+
+// shownRows is how many rows of a table are printed without --all.
+const shownRows = 20
+
+// table has cells of text. The first columns have names, and the others are aligned to the right.
+type table struct {
+	title string
+	names int
+	head  []string
+	rows  [][]string
+}
+
+func (p *printer) print(t table) {
+	widths := make([]int, len(t.head))
+	for _, row := range append([][]string{t.head}, t.rows...) {
+		for i, cell := range row {
+			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
+		}
+	}
+	format := func(row []string) string {
+		var line strings.Builder
+		for i, cell := range row {
+			padding := strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell))
+			if i < t.names {
+				line.WriteString(cell + padding + "  ")
+			} else {
+				line.WriteString(padding + cell + "  ")
+			}
+		}
+		return strings.TrimRight(line.String(), " ")
+	}
+	if t.title != "" {
+		fmt.Fprintf(p.w, "\n%s\n", p.look.Paint(term.Bold, t.title))
+	}
+	fmt.Fprintln(p.w, p.look.Paint(term.Dim, format(t.head)))
+	for _, row := range t.rows {
+		fmt.Fprintln(p.w, format(row))
+	}
+}
+
+// dropEmpty removes those of the named columns that have nothing but zeros and dashes.
+func (t *table) dropEmpty(heads ...string) {
+	for _, head := range heads {
+		i := slices.Index(t.head, head)
+		if slices.ContainsFunc(t.rows, func(row []string) bool { return row[i] != "0" && row[i] != none }) {
+			continue
+		}
+		t.head = slices.Delete(t.head, i, i+1)
+		for r := range t.rows {
+			t.rows[r] = slices.Delete(t.rows[r], i, i+1)
+		}
+	}
+}
+
+// none is a cell without a value.
+const none = "-"
+
+// cellOf returns a name that a client has chosen. One long name must not widen every row.
+func cellOf(name string) string {
+	const longest = 60
+	if runes := []rune(name); len(runes) > longest {
+		name = string(runes[:longest/2]) + "..." + string(runes[len(runes)-longest/2+3:])
+	}
+	return term.Visible(cmp.Or(name, none))
+}
+
+func numbers(all ...int64) (cells []string) {
+	for _, n := range all {
+		cells = append(cells, findings.Number(n))
+	}
+	return cells
+}
+
+func millis(ms float64) string {
+	return findings.Duration(time.Duration(ms * float64(time.Millisecond)))
+}
+
+func holds(h findings.Hold, times ...float64) (cells []string) {
+	for _, ms := range times {
+		if h.Records == 0 {
+			cells = append(cells, none)
+		} else {
+			cells = append(cells, millis(ms))
+		}
+	}
+	return cells
+}
+
+// mostTroubled returns the rows to print, in their order: all, or else those with the most trouble.
+func mostTroubled[Row any](p *printer, rows []Row, counts func(*Row) *findings.Counts) []Row {
+	if p.all || len(rows) <= shownRows {
+		return rows
+	}
+	trouble := func(i int) int64 {
+		c := counts(&rows[i])
+		return c.Released + c.Rejected + c.Refused + c.Expired
+	}
+	order := make([]int, len(rows))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortStableFunc(order, func(a, b int) int {
+		return cmp.Or(cmp.Compare(trouble(b), trouble(a)), cmp.Compare(counts(&rows[b]).Delivered, counts(&rows[a]).Delivered))
+	})
+	var shown []Row
+	for _, i := range slices.Sorted(slices.Values(order[:shownRows])) {
+		shown = append(shown, rows[i])
+	}
+	return shown
+}
+
+func (p *printer) leftOut(shown, all int) {
+	if shown < all {
+		fmt.Fprintf(p.w, "These are the %d of %s with the most records that were not accepted; --all prints all.\n", shown, findings.Number(int64(all)))
+	}
+}
+
+func (p *printer) tables(r *findings.Report) {
+	topics := mostTroubled(p, r.Topics, func(t *findings.Topic) *findings.Counts { return &t.Counts })
+	p.print(outcomeTable(topics))
+	p.leftOut(len(topics), len(r.Topics))
+	p.print(holdTable(topics))
+	pods := mostTroubled(p, r.Pods, func(p *findings.Pod) *findings.Counts { return &p.Counts })
+	p.print(podTable(pods))
+	p.leftOut(len(pods), len(r.Pods))
+}
+
+func outcomeTable(topics []findings.Topic) table {
+	t := table{title: "Records by topic", names: 2,
+		head: []string{"group", "topic", "delivered", "accepted", "released", "rejected", "refused", "given up", "dead letters", "held", "lag"}}
+	lagKnown := false
+	for _, row := range topics {
+		lag := none
+		if row.Lag != nil {
+			lag = findings.Number(*row.Lag)
+			lagKnown = true
+		}
+		counts := numbers(row.Delivered, row.Accepted, row.Released, row.Rejected, row.Refused, row.GivenUp, row.DeadLettered, row.Held)
+		t.rows = append(t.rows, slices.Concat([]string{cellOf(row.Group), cellOf(row.Topic)}, counts, []string{lag}))
+	}
+	t.dropEmpty("given up", "dead letters")
+	if !lagKnown {
+		t.dropEmpty("lag")
+	}
+	return t
+}
+
+func holdTable(topics []findings.Topic) table {
+	t := table{title: "Hold times, and the delivery at which records were accepted", names: 2,
+		head: []string{"group", "topic", "lock", "median", "p99", "longest", "expired", "late", "1st", "2nd", "3rd", "later"}}
+	for _, row := range topics {
+		lock := none
+		if row.LockMs > 0 {
+			lock = millis(float64(row.LockMs))
+		}
+		var accepted [4]int64
+		for i, n := range row.AcceptedAtDelivery {
+			accepted[min(i, len(accepted)-1)] += n
+		}
+		t.rows = append(t.rows, slices.Concat([]string{cellOf(row.Group), cellOf(row.Topic), lock},
+			holds(row.Hold, row.Hold.P50Ms, row.Hold.P99Ms, row.Hold.MaxMs), numbers(row.Expired, row.Late), numbers(accepted[:]...)))
+	}
+	return t
+}
+
+func podTable(pods []findings.Pod) table {
+	t := table{title: "Records by pod", names: 3,
+		head: []string{"group", "proxy", "client", "delivered", "accepted", "released", "rejected", "refused", "expired", "median", "p99"}}
+	for _, row := range pods {
+		t.rows = append(t.rows, slices.Concat([]string{cellOf(row.Group), cellOf(row.Proxy), cellOf(row.ClientID)},
+			numbers(row.Delivered, row.Accepted, row.Released, row.Rejected, row.Refused, row.Expired), holds(row.Hold, row.Hold.P50Ms, row.Hold.P99Ms)))
+	}
+	return t
+}
+
+// ranges prints the list of --records.
+func (p *printer) ranges(all []findings.Range, kind string) {
+	if len(all) == 0 {
+		fmt.Fprintf(p.w, "The log has no %s records.\n", kind)
+		return
+	}
+	t := table{names: 9, head: []string{"group", "topic/partition", "offsets", "cause", "time", "proxy", "client", "principal", "dead letter", "records"}}
+	records := int64(0)
+	for _, r := range all {
+		offsets := strconv.FormatInt(r.First, 10)
+		if r.Last > r.First {
+			offsets += "-" + strconv.FormatInt(r.Last, 10)
+		}
+		principal, letter := "", none
+		if r.Principal != nil {
+			principal = *r.Principal
+		}
+		if r.DeadLetter {
+			letter = "yes"
+		}
+		records += r.Last - r.First + 1
+		t.rows = append(t.rows, []string{cellOf(r.Group), fmt.Sprintf("%s/%d", term.Visible(r.Topic), r.Partition), offsets, string(r.Cause),
+			p.moment(r.Time), cellOf(r.Proxy), cellOf(r.ClientID), cellOf(principal), letter, findings.Number(r.Last - r.First + 1)})
+	}
+	p.print(t)
+	fmt.Fprintf(p.w, "\n%s in %s.\n", plural(records, "record", "records"), plural(int64(len(all)), "range", "ranges"))
+}

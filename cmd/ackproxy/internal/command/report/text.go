@@ -1,0 +1,173 @@
+package report
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/findings"
+)
+
+const (
+	// textWidth is the width of sentences, unless the terminal is narrower.
+	textWidth = 110
+	// shownOfKind is how many findings of a kind are printed without --all, so that one kind cannot hide the others.
+	shownOfKind = 3
+	indent      = "  "
+)
+
+// printer writes a report for a person.
+type printer struct {
+	w     io.Writer
+	look  term.Look
+	width int
+	all   bool
+	now   time.Time
+}
+
+func (o *options) newPrinter(cmd *cobra.Command, w io.Writer, r *findings.Report) *printer {
+	p := &printer{w: w, look: term.LookOf(term.IsTerminal(cmd.OutOrStdout()), os.Getenv), width: textWidth, all: o.all, now: r.To}
+	if columns := term.Columns(cmd.OutOrStdout()); columns > 0 {
+		p.width = min(max(columns-1, 40), textWidth)
+	}
+	return p
+}
+
+// report prints the document. empty is the sentence for one without records.
+func (p *printer) report(d *document, empty string) {
+	headline, style := p.headline(d)
+	if len(d.Topics) == 0 {
+		headline = empty
+		style = term.Bold
+	}
+	p.paragraph(style, "", "", headline)
+	p.findings(d.Findings)
+	if len(d.Topics) > 0 {
+		p.tables(d.Report)
+	}
+	if len(d.Notes) > 0 {
+		fmt.Fprintln(p.w)
+	}
+	for _, note := range d.Notes {
+		p.paragraph(term.Plain, "Note: ", indent, note)
+	}
+}
+
+func (p *printer) headline(d *document) (string, term.Style) {
+	var delivered int64
+	for i := range d.Topics {
+		delivered += d.Topics[i].Delivered
+	}
+	through := plural(int64(len(d.Proxies)), "proxy", "proxies")
+	if len(d.Proxies) == 1 {
+		through = term.Visible(d.Proxies[0])
+	}
+	scope := fmt.Sprintf("%s through %s, %s", plural(delivered, "delivery", "deliveries"), through, span(d.From, d.To))
+	if len(d.Findings) == 0 {
+		return "Nothing looks wrong in " + scope + ".", term.Green
+	}
+	return plural(int64(len(d.Findings)), "finding", "findings") + " in " + scope + ".", term.Bold
+}
+
+func plural(n int64, one, several string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return findings.Number(n) + " " + several
+}
+
+// span returns a period, with the date only once if it is the same.
+func span(from, to time.Time) string {
+	from, to = from.Local(), to.Local()
+	end := to.Format(time.DateTime + " MST")
+	if from.Format(time.DateOnly) == to.Format(time.DateOnly) {
+		end = to.Format(time.TimeOnly + " MST")
+	}
+	return from.Format(time.DateTime) + " to " + end
+}
+
+// moment returns a time, with its date unless that is the last day of the report.
+func (p *printer) moment(at time.Time) string {
+	if at.Local().Format(time.DateOnly) == p.now.Local().Format(time.DateOnly) {
+		return at.Local().Format(time.TimeOnly)
+	}
+	return at.Local().Format(time.DateTime)
+}
+
+var kindStyles = map[findings.Kind]term.Style{findings.Blocked: term.Alarm, findings.Lost: term.Alarm, findings.LogIncomplete: term.Bold}
+
+func (p *printer) findings(all []finding) {
+	for _, kind := range findings.Kinds {
+		ofKind := slices.DeleteFunc(slices.Clone(all), func(f finding) bool { return f.Kind != kind })
+		shown := len(ofKind)
+		if !p.all && shown > shownOfKind+1 {
+			shown = shownOfKind
+		}
+		for i := range ofKind[:shown] {
+			p.finding(&ofKind[i])
+		}
+		if more := len(ofKind) - shown; more > 0 {
+			fmt.Fprintf(p.w, "\n%s %d more; --all prints them.\n", p.label(kind), more)
+		}
+	}
+}
+
+func (p *printer) label(kind findings.Kind) string {
+	style, known := kindStyles[kind]
+	if !known {
+		style = term.Bold + ";" + term.Yellow
+	}
+	return p.look.Paint(style, strings.ToUpper(strings.ReplaceAll(string(kind), "_", " ")))
+}
+
+func (p *printer) finding(f *finding) {
+	var about []string
+	if f.Group != "" {
+		about = append(about, "group "+term.Visible(f.Group))
+	}
+	if !f.Since.IsZero() {
+		about = append(about, "since "+p.moment(f.Since))
+	}
+	about = append(about, string(f.Basis))
+	fmt.Fprintf(p.w, "\n%s  %s\n", p.label(f.Kind), p.look.Paint(term.Dim, strings.Join(about, ", ")))
+	p.paragraph(term.Bold, indent, indent, f.Text)
+	for _, evidence := range f.Evidence {
+		p.paragraph(term.Plain, indent+"- ", indent+"  ", evidence)
+	}
+	if f.Advice != "" {
+		p.paragraph(term.Plain, indent, indent, f.Advice)
+	}
+	if f.Next != "" { // on one line, so that it can be copied
+		fmt.Fprintf(p.w, "%sNext: %s\n", indent, p.look.Paint(term.Cyan, f.Next))
+	}
+}
+
+// paragraph prints text in lines of the printer's width. A number stays with the word after it.
+func (p *printer) paragraph(style term.Style, first, later, text string) {
+	prefix, line := first, ""
+	words := strings.Split(text, " ")
+	for i := 0; i < len(words); i++ {
+		word := words[i]
+		if i+1 < len(words) && word != "" && strings.Trim(word, "0123456789.,<") == "" && len(words[i+1]) <= len("min.") {
+			i++
+			word += " " + words[i]
+		}
+		if line != "" && utf8.RuneCountInString(prefix+line+" "+word) > p.width {
+			fmt.Fprintln(p.w, prefix+p.look.Paint(style, line))
+			prefix = later
+			line = ""
+		}
+		if line != "" {
+			line += " "
+		}
+		line += word
+	}
+	fmt.Fprintln(p.w, prefix+p.look.Paint(style, line))
+}
