@@ -21,6 +21,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/inject"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/live"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/plugins"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/report"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/run"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/tail"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/validate"
@@ -41,6 +42,7 @@ every acknowledgement, joins it with the broker's answer, and writes both to an 
 Clients connect to ackproxy as if it were a broker, and need no changes.`,
 		Example: `  ackproxy demo --open
   ackproxy run --listen 127.0.0.1:19092 --upstream localhost:9092
+  ackproxy report
   ackproxy explain orders/3/1048`,
 		Version:       buildinfo.ReadVersion().Version,
 		SilenceUsage:  true,
@@ -54,7 +56,7 @@ Clients connect to ackproxy as if it were a broker, and need no changes.`,
 		commands  []*cobra.Command
 	}{
 		{"run", "Run the proxy:", []*cobra.Command{demo.New(), run.New(), validate.New(), inject.New()}},
-		{"records", "Find out what happened to records:", []*cobra.Command{explain.New(), tail.New(), live.New(), audit.New(), dlq.New(), decode.New()}},
+		{"records", "Find out what happened to records:", []*cobra.Command{report.New(), explain.New(), tail.New(), live.New(), audit.New(), dlq.New(), decode.New()}},
 		{"test", "Test consumers and policies:", []*cobra.Command{chaos.New(), plugins.New()}},
 		{"other", "Other commands:", []*cobra.Command{versioncmd.New(), completion.New()}},
 	} {
