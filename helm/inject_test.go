@@ -11,7 +11,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
-
 	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
@@ -120,7 +119,8 @@ func TestLiveSource(t *testing.T) {
 			}
 		}
 	}
-	if err != nil || yaml.Unmarshal([]byte(out), &deployment) != nil {
+	_, last, _ := strings.Cut(out, "kind: Deployment\n") // Helm puts the Service first
+	if err != nil || yaml.Unmarshal([]byte(last), &deployment) != nil {
 		t.Fatalf("%v\n%s%s", err, diag, out)
 	}
 	source, mistakes := settings.Read[kafkaclient.Cluster]([]byte(deployment.Spec.Template.Metadata.Annotations["ackproxy.io/source"]))

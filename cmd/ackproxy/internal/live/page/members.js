@@ -72,8 +72,7 @@ function sortValue(member, sort) {
  */
 function showMember(node, member, filter, withGroup) {
   const idle = isIdle(member);
-  const details = [member.proxy && short(member.client_id, 10), withGroup && short(member.group, 8), idle && `idle for ${ago(member.idle_ms)}`,
-    member.named && 'needs a look'];
+  const details = [member.proxy && short(member.client_id, 10), withGroup && short(member.group, 8), idle && `idle for ${ago(member.idle_ms)}`];
   const { fields } = fill(node, {
     name: short(member.proxy ?? member.client_id, 10.5),
     details: details.filter(Boolean).join(' · '),
