@@ -13,6 +13,9 @@ import (
 	"github.com/ackproxy/ackproxy/internal/story"
 )
 
+// maxSearches limits the searches that run at the same time, because each holds all events of its record. Others wait.
+const maxSearches = 2
+
 // explainedHere is the answer for the live page: the output of "explain -o json", and the sentences of the text output.
 type explainedHere struct {
 	render.Explained
@@ -70,6 +73,12 @@ func (l *Live) explain(w http.ResponseWriter, r *http.Request) {
 }
 
 func (l *Live) stories(ctx context.Context, record auditlog.Record, group string) ([]*story.Story, error) {
+	select {
+	case l.searching <- struct{}{}:
+		defer func() { <-l.searching }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	if l.cfg.Stories != nil {
 		return l.cfg.Stories(ctx, record, group)
 	}

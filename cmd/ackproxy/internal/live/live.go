@@ -63,7 +63,8 @@ type About struct {
 // Live owns the model while somebody watches. Its methods are safe for concurrent use.
 type Live struct {
 	cfg       Config
-	followers atomic.Int32 // readers of /events and /explain
+	followers atomic.Int32  // readers of /events and /explain
+	searching chan struct{} // has a value for each search for a story
 
 	mu       sync.Mutex
 	viewers  int
@@ -72,7 +73,9 @@ type Live struct {
 }
 
 // New returns a Live. It does nothing until the first viewer comes.
-func New(cfg Config) *Live { return &Live{cfg: cfg, returned: make(chan struct{}, 1)} }
+func New(cfg Config) *Live {
+	return &Live{cfg: cfg, returned: make(chan struct{}, 1), searching: make(chan struct{}, maxSearches)}
+}
 
 // feed is a model that reads the log.
 type feed struct {
