@@ -47,8 +47,8 @@ func endings(t *testing.T) string {
 	})
 	add("marker", func(d st.Delivery) {
 		d.Ack(1, "accept", st.Accepted)
-		d.Proxy.Line("share.acquire", 2, `"lease":{"ranges":[{"first":3,"last":3,"count":1}],"markers":[3],"lock_timeout_ms":12000}`)
-		st.Delivery{Proxy: d.Proxy, At: 2, First: 3, Last: 3, Count: 1}.Lapse(16, "lock_timeout")
+		d.Proxy.Line("share.acquire", 2, `"lease":{"ranges":[{"first":7,"last":7,"count":1}],"markers":[7],"lock_timeout_ms":12000}`)
+		st.Delivery{Proxy: d.Proxy, At: 2, First: 7, Last: 7, Count: 1}.Lapse(16, "lock_timeout")
 	})
 	add("unlisted", func(d st.Delivery) {
 		d.Proxy.Deliver(1, 3, 3, 1)

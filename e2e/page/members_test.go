@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -22,23 +23,27 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// startMembers starts a proxy with n members. Each holds a record, and has settled another: worker-7 by a Reject.
-func startMembers(t *testing.T, n int) *gateway.Gateway {
+// startMembers starts a proxy with n members that hold two records each. settle[i] makes member i settle one of them.
+func startMembers(t *testing.T, n int) (g *gateway.Gateway, settle []func(types []int8)) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"),
 		kfake.BrokerConfigs(map[string]string{"group.share.record.lock.duration.ms": "600000"}))
 	must(t, err)
 	t.Cleanup(c.Close)
 	c.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
-	g, err := gateway.Start(t.Context(), gateway.Options{Upstream: c.ListenAddrs()[0], Brokers: 1, Dir: t.TempDir()})
+	g, err = gateway.Start(t.Context(), gateway.Options{Upstream: c.ListenAddrs()[0], Brokers: 1, Dir: t.TempDir()})
 	must(t, err)
 	t.Cleanup(func() { g.Kill() })
-	producer, err := kgo.NewClient(kgo.SeedBrokers(g.Bootstrap()))
+	producer, err := kgo.NewClient(kgo.SeedBrokers(g.Bootstrap()), kgo.DefaultProduceTopic("orders"))
 	must(t, err)
 	defer producer.Close()
 
+	for range 2 * n {
+		producer.Produce(t.Context(), &kgo.Record{}, nil)
+	}
+	must(t, producer.Flush(t.Context()))
+
 	topic := c.TopicInfo("orders").TopicID
 	for i := range n {
-		must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}, &kgo.Record{Topic: "orders"}).FirstErr())
 		conn, err := attack.Dial(g.Bootstrap(), "")
 		must(t, err)
 		t.Cleanup(func() { conn.Close() })
@@ -47,27 +52,27 @@ func startMembers(t *testing.T, n int) *gateway.Gateway {
 		must(t, conn.Join(member, "orders"))
 		first, err := conn.Acquire(&member, topic, 2)
 		must(t, err)
-		types := []int8{1}
-		if i == 7 {
-			types = attack.Rejects
-		}
-		_, err = conn.Ask(member.Acknowledge(attack.Ack{Topic: topic, First: first, Last: first, Types: types}))
-		must(t, err)
+		settle = append(settle, func(types []int8) {
+			must(t, conn.SetDeadline(time.Now().Add(patience)))
+			_, err := conn.Ask(member.Acknowledge(attack.Ack{Topic: topic, First: first, Last: first, Types: types}))
+			must(t, err)
+		})
 	}
-	return g
+	return g, settle
 }
 
 func TestFiftyMembers(t *testing.T) {
 	testenv.Needs(t, "Chromium")
-	ctx := browser(t, "about:blank") // first, because rates are those of the last minute
-	g := startMembers(t, 50)
-	do(t, ctx, chromedp.Navigate("http://"+g.Admin+"/"))
+	g, settle := startMembers(t, 50)
+	ctx := browser(t, "http://"+g.Admin+"/")
 	const names = `[...document.querySelectorAll('#member-rows [data-f=name]')].map(e => e.textContent)`
 	until[bool](t, ctx, names+`.length === 50 && `+names+`[10] === 'worker-10'`)
 
+	settle[3]([]int8{1})
+	settle[7](attack.Rejects)
 	do(t, ctx, chromedp.Evaluate[chromedp.Void](`{ const sort = document.querySelector('#member-sort'); sort.value = 'reject'; sort.dispatchEvent(new Event('change')); }`))
 	until[bool](t, ctx, names+`[0] === 'worker-7' && document.querySelector('#member-rows [data-f=reject]').textContent > 0`)
-	until[bool](t, ctx, `document.querySelector('#notes').textContent.includes('without a dead letter')`)
+	until[bool](t, ctx, `[...document.querySelectorAll('#notes li')].some(e => e.item.kind === 'lost' && e.textContent.includes('dead letter'))`)
 
 	for _, width := range []int64{1440, 1000, 400} {
 		do(t, ctx, chromedp.EmulateViewport(width, 900))

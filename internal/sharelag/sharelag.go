@@ -30,7 +30,8 @@ type Partition struct {
 }
 
 // Read returns the partitions of groups, sorted by group, topic and number. It leaves out partitions without a start
-// offset, which no member has fetched from, and topics that the client may not describe.
+// offset, and topics that the client may not describe. Brokers store no deliveries and no Renews, so a new group has
+// no start offset until a delivery has ended.
 //
 // If some groups or partitions fail, Read returns all others together with the error. ctx should have a deadline,
 // because the client tries again while a coordinator is missing.

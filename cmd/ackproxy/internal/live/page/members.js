@@ -84,9 +84,21 @@ function showMember(node, member, filter, withGroup) {
   node.classList.toggle('idle', idle);
   node.classList.toggle('named', member.named);
   node.title = member.client_id + (member.proxy ? ` through ${member.proxy}` : '');
-  const button = /** @type {HTMLElement} */ (node.querySelector('button'));
-  button.setAttribute('aria-pressed', String(filter === member.member_id));
+  node.querySelector('button')?.setAttribute('aria-pressed', String(filter === member.member_id));
   key(node.querySelector('canvas'), [0, 0, 'acquired', 1, member.n, 0]);
+}
+
+/**
+ * Shows a group in the list.
+ * @param {HTMLElement} node
+ * @param {Group} group
+ * @param {string} filter
+ * @returns {void}
+ */
+function showGroup(node, group, filter) {
+  fill(node, { name: short(group.group, 8.5), held: `${number(group.held)} held`, members: plural(group.members, 'member') });
+  node.title = group.group;
+  node.querySelector('button')?.setAttribute('aria-pressed', String(filter === group.group));
 }
 
 /**
@@ -98,12 +110,8 @@ function showMember(node, member, filter, withGroup) {
  * @returns {void}
  */
 export function showMembers(all, notes, filter, sort) {
-  $('groups-total').textContent = number(all.total);
-  repeat($('groups'), 't-group', all.rows, (node, row) => {
-    fill(node, { name: short(row.group, 8.5), held: `${number(row.held)} held`, members: plural(row.members, 'member') });
-    node.title = row.group;
-    node.firstElementChild.setAttribute('aria-pressed', String(filter === row.group));
-  });
+  fill($('groups-title'), { total: number(all.total) });
+  repeat($('groups'), 't-group', all.rows, (/** @type {HTMLElement} */ node, /** @type {Group} */ row) => showGroup(node, row, filter));
 
   const rows = all.rows.flatMap(({ group, worst }) => worst.map(member => {
     const named = notes.some(note => isAbout(note, group, member));
@@ -111,6 +119,6 @@ export function showMembers(all, notes, filter, sort) {
   }));
   rows.sort((a, b) => sortValue(b, sort) - sortValue(a, sort) || Number(b.named) - Number(a.named) || byName(a, b));
   const count = rows.length < all.members ? `${number(rows.length)} of ${number(all.members)}` : number(all.members);
-  $('members-total').textContent = count + (all.omitted ? '; search to see the others' : '');
-  repeat($('member-rows'), 't-member', rows, (node, member) => showMember(node, member, filter, all.total > 1));
+  fill($('members-total'), { total: count + (all.omitted ? '; search to see the others' : '') });
+  repeat($('member-rows'), 't-member', rows, (/** @type {HTMLElement} */ node, /** @type {Row} */ member) => showMember(node, member, filter, all.total > 1));
 }
