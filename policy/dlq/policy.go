@@ -62,6 +62,8 @@ type Policy struct {
 
 	archived, rechecks *workQueue[archivedRun]
 	cancellations      *workQueue[cancellation]
+	losses             *workQueue[loss]
+	lateAckTime        time.Duration // how long losses wait
 }
 
 var (
@@ -101,6 +103,8 @@ func (p *Policy) open() (err error) {
 	p.markers, _ = lru.New[marker, struct{}](markersKept) // fails only for sizes below 1
 	p.archived = &workQueue[archivedRun]{tasks: p.tasks, handle: p.loseAll}
 	p.rechecks = &workQueue[archivedRun]{tasks: p.tasks, handle: p.recheckAll}
+	p.losses = &workQueue[loss]{tasks: p.tasks, handle: p.countLosses}
+	p.lateAckTime = lateAckTime
 	p.cancellations = &workQueue[cancellation]{tasks: p.tasks, handle: p.writeCancellations}
 	for name, cluster := range c.all() {
 		if p.senders[name], err = p.sender(&cluster); err != nil {
@@ -130,7 +134,7 @@ func (p *Policy) open() (err error) {
 		p.store = &store{
 			dir: SpoolDir(p.deps.StateDir, p.name), options: spool.Options{MaxBytes: c.SpoolBytes, MaxAge: c.SpoolAge, Now: p.deps.Now, Aside: refusedQueue},
 			tasks: p.tasks, notify: p.deps.Notify, metrics: p.metrics, senders: p.senders, maxRecord: c.MaxRecord, room: memory.New(c.beside()),
-			notices: p.notices, clusters: c.all(), delivered: p.deliveredFromSpool,
+			notices: p.notices, clusters: c.all(), delivered: p.deliveredFromSpool, lost: p.lostFromSpool,
 		}
 		p.store.open()
 	}
