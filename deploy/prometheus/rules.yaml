@@ -140,6 +140,13 @@ groups:
           summary: 'The policy {{ $labels.policy }} on {{ $labels.instance }} cannot use its spool for dead letters'
           action: 'Read the reason in the log. Usually the disk is full, the state directory cannot be written, or another ackproxy uses it.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterspoolunusable
+      - alert: DeadLettersLostFromSpool
+        expr: increase(ackproxy_dlq_spool_lost_total[10m]) > 0
+        labels: {severity: page}
+        annotations:
+          summary: 'The spool of the policy {{ $labels.policy }} on {{ $labels.instance }} has lost dead letters'
+          action: 'Something has damaged or removed files in state.dir. The audit log names the records: read them from their source topic.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterslostfromspool
       - alert: DeadLettersWithoutPayload
         expr: increase(ackproxy_dlq_letters_total{payload="unavailable"}[10m]) > 0
         labels: {severity: page}

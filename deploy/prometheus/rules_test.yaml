@@ -554,3 +554,19 @@ tests:
       - alertname: SharePartitionBlocked
         eval_time: 6m
         exp_alerts: []
+  - name: DeadLettersLostFromSpool fires after a loss
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_dlq_spool_lost_total{instance="i",policy="dlq"}', values: '0x20 1x20'}
+    alert_rule_test:
+      - alertname: DeadLettersLostFromSpool
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: DeadLettersLostFromSpool
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: page, instance: i, policy: dlq}
+            exp_annotations:
+              summary: 'The spool of the policy dlq on i has lost dead letters'
+              action: 'Something has damaged or removed files in state.dir. The audit log names the records: read them from their source topic.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterslostfromspool

@@ -49,8 +49,7 @@ Exit status:
 	from := cli.AddFromFlags(cmd)
 	from.Serves = true
 	cmd.Flags().String("admin", "", "serve the page, metrics and health checks at `ADDR` (default "+cli.DefaultAdmin+")")
-	cmd.Flags().String("upstream", "", "ask the brokers `ADDR,ADDR` for the lag; else upstream.bootstrap, or those of --from")
-	sourceFile := cmd.Flags().String("source", "", "YAML `FILE` with bootstrap, tls and sasl for the lag, if -c has no login for its cluster")
+	sourceFile := cli.AddSourceFlags(cmd, "the share groups")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if from.URL == "" {
 			return cli.Misused("--from is missing (write --from kafka://HOST:PORT/TOPIC; a single proxy serves its page on its admin port)")
