@@ -38,12 +38,14 @@ func newStuckGroup(t *testing.T, c *kafka.Cluster, login ...kgo.Opt) stuckGroup 
 	if len(records) != 10 {
 		t.Fatalf("the first fetch has %d of 10 records", len(records))
 	}
-	for _, r := range records {
-		if r.Offset != 4 {
+	// A broker stores the start offset from before each write, so only the second one has 4.
+	for _, part := range [][]*kgo.Record{records[:4], records[5:]} {
+		for _, r := range part {
 			r.Ack(kgo.AckAccept)
 		}
+		noError(t, member.FlushAcks(ctx))
 	}
-	noError(t, member.FlushAcks(ctx), c.Produce(ctx, s.topic, 1, 40))
+	noError(t, c.Produce(ctx, s.topic, 1, 40))
 	return s
 }
 

@@ -22,7 +22,7 @@ type Partition struct {
 	// TopicID has the form of the audit log. Compare it rather than the name, which another cluster may have, too.
 	TopicID   string
 	Partition int32
-	// Start is the start offset: all records before it are settled.
+	// Start is the start offset: all records before it are settled. Brokers store it one acknowledgement late.
 	Start int64
 	// Lag is the number of offsets from Start on that are not settled, including those that members hold. It is nil if
 	// the broker does not know it, or is older than Kafka 4.2.
