@@ -3,6 +3,7 @@ package findings
 import (
 	"cmp"
 	"math"
+	"math/bits"
 	"slices"
 )
 
@@ -108,7 +109,9 @@ func (s *sample) remove(o *sample) {
 	s.records -= o.records
 	s.faulty -= o.faulty
 	s.batches -= o.batches
-	s.squares -= o.squares
+	s.faultySquared -= o.faultySquared
+	s.recordsSquared -= o.recordsSquared
+	s.faultyTimesRecords -= o.faultyTimesRecords
 }
 
 func (s *sample) rate() float64 { return min(float64(s.faulty)/float64(max(s.records, 1)), 1) }
@@ -151,8 +154,32 @@ func compare(strata []stratum) (c comparison) {
 	if rest := faulty - observed; rest > 0 {
 		c.evidence += rest * math.Log(rest/(faulty-expected))
 	}
-	c.evidence /= max((c.own.squares+c.peers.squares)/faulty, 1)
+	c.evidence /= clusterSize(&c.own, &c.peers)
 	return c
+}
+
+// clusterSize returns how many faulty records count as one observation: 1 if records fail one by one, and the size of a
+// batch if batches fail as a whole. Few batches cannot show which it is, so the estimate begins at the latter.
+func clusterSize(own, peers *sample) float64 {
+	const priorBatches = 2
+	whole := max((own.faultySquared+peers.faultySquared)/float64(own.faulty+peers.faulty), 1)
+	observed := min(max(own.dispersion(whole), peers.dispersion(whole), 1), whole)
+	batches := float64(max(own.batches+peers.batches, 0))
+	return (batches*observed + priorBatches*whole) / (batches + priorBatches)
+}
+
+// dispersion returns the variance of the faults between batches, in units of what independent records would give. If all
+// records have the fault, there is nothing to measure, and it returns unknown.
+func (s *sample) dispersion(unknown float64) float64 {
+	p := s.rate()
+	switch p {
+	case 0:
+		return 0
+	case 1:
+		return unknown
+	}
+	residuals := s.faultySquared - 2*p*s.faultyTimesRecords + p*p*s.recordsSquared
+	return residuals / (float64(s.records) * p * (1 - p))
 }
 
 // farMore reports whether the difference matters, if it is no chance.
@@ -190,7 +217,9 @@ func judge(strata []stratum, suspects int) (c comparison, isOutlier bool) {
 	whole := compare(strata)
 	from, to := worstPeriod(strata)
 	period := compare(strata[from:to])
-	periodStands := period.stands(suspects * len(strata))
+	// Periods that overlap are nearly the same try, so their number counts by its logarithm.
+	tries := suspects * (1 + bits.Len(uint(len(strata))))
+	periodStands := period.stands(tries)
 	if whole.stands(suspects) {
 		// Chance alone makes some period the worst. It is the beginning only if the time before it was clearly better.
 		before := compare(strata[:from])
@@ -207,5 +236,5 @@ func judge(strata []stratum, suspects int) (c comparison, isOutlier bool) {
 	}
 	sinceThen := compare(strata[from:])
 	goesOn := len(strata)-to <= (to-from)/4
-	return sinceThen, goesOn && sinceThen.stands(suspects*len(strata))
+	return sinceThen, goesOn && sinceThen.stands(tries)
 }

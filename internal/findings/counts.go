@@ -25,16 +25,19 @@ const (
 type sample struct {
 	records int64
 	faulty  int64
-	batches int64   // with faulty records
-	squares float64 // sum over the batches of the square of their faulty records
-	first   int64   // time of the first delivery with the fault; 0 if there is none
+	batches int64 // with faulty records
+	// These sums over the batches show how much the faults cluster.
+	faultySquared, recordsSquared, faultyTimesRecords float64
+	first                                             int64 // time of the first delivery with the fault; 0 if there is none
 }
 
 func (s *sample) add(o *sample) {
 	s.records += o.records
 	s.faulty += o.faulty
 	s.batches += o.batches
-	s.squares += o.squares
+	s.faultySquared += o.faultySquared
+	s.recordsSquared += o.recordsSquared
+	s.faultyTimesRecords += o.faultyTimesRecords
 	s.first = earliest(s.first, o.first)
 }
 
@@ -248,9 +251,14 @@ func (a *Analyzer) countEnd(b *batch, d *part, status *story.LeaseStatus, at int
 	if d.once(countedEnd) {
 		a.count(b.member, d, b.acquired, func(c *cell) {
 			for f := range faultKinds {
-				if f.concerns(d) {
-					c.samples[f].records += d.size()
+				if !f.concerns(d) {
+					continue
 				}
+				s, size := &c.samples[f], float64(d.size())
+				s.records += d.size()
+				s.recordsSquared += (2*float64(b.ended[f]) + size) * size
+				s.faultyTimesRecords += float64(b.faults[f]) * size
+				b.ended[f] += d.size()
 			}
 		})
 	}
@@ -291,7 +299,8 @@ func (a *Analyzer) countFault(b *batch, d *part, f fault) {
 	a.count(b.member, d, b.acquired, func(c *cell) {
 		s := &c.samples[f]
 		s.faulty += d.size()
-		s.squares += float64(2*before+d.size()) * float64(d.size())
+		s.faultySquared += float64(2*before+d.size()) * float64(d.size())
+		s.faultyTimesRecords += float64(b.ended[f]) * float64(d.size())
 		s.first = earliest(s.first, b.acquired)
 		if before == 0 {
 			s.batches++

@@ -16,7 +16,8 @@ type batch struct {
 	records  int64
 	parts    []part // those that are open, or that a rule still needs
 
-	faults   [faultKinds]int64 // records with each fault so far
+	ended    [faultKinds]int64 // records so far that could have had each fault
+	faults   [faultKinds]int64 // those that had it
 	answered bool              // the member has acknowledged some of it
 	late     *lateBatch
 }
@@ -187,8 +188,12 @@ func (a *Analyzer) acquire(e *story.Event) {
 				if d == nil {
 					d = a.deliver(b, part{partition: p, count: countOf(r)}, first, end)
 				}
-				d.flags &^= unannounced
 				d.lease.Apply(e, first)
+				if d.is(unannounced) { // it is no marker after all, so an expiry counts now
+					d.flags &^= unannounced
+					status := d.lease.Status()
+					a.countEnd(b, d, &status, status.Changed)
+				}
 				first = end + 1
 			}
 		}
@@ -219,6 +224,8 @@ func (a *Analyzer) eachNamed(e *story.Event, b *batch, p *partition, named *even
 			case marker.value:
 			case !known.value.has(like.count) || endsDelivery(e, first):
 				d = a.deliver(b, like, first, end)
+			case e.Type != event.TypeAck && e.Lease.Reason != event.ReasonReleased && b.acquired < b.member.origin.readSince:
+				d = a.deliver(b, like, first, end) // the count was that of another delivery
 			case e.Lease.Reason == event.ReasonReleased:
 				// Older releases name the delivery limit only after the Release, whose part is gone by then.
 				d = a.addPart(b, like, first, end)
@@ -277,6 +284,9 @@ func (a *Analyzer) lapse(e *story.Event) {
 					a.noteRelease(d)
 				}
 				return
+			}
+			if d.first < p.forgottenBelow {
+				a.dropped.add(at, &a.dropped.undecided, d.size())
 			}
 			cause := lapseCauses[e.Lease.Reason]
 			if e.Lease.Expired(*r) {

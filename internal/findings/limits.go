@@ -19,8 +19,8 @@ type limits struct {
 
 // usage counts the things whose number grows with the lines.
 type usage struct {
-	parts   int // about 330 bytes each, with their batch
-	cells   int // 220 bytes
+	parts   int // about 350 bytes each, with their batch
+	cells   int // 260 bytes
 	runs    int // of histories, 24 bytes
 	marks   int // runs of markers and letters, 24 bytes
 	numbers int // runs of line numbers, 24 bytes
@@ -84,18 +84,27 @@ func (a *Analyzer) enforceLimits() {
 	}
 	if a.used.runs > a.limits.runs {
 		a.total(a.used.parts, len(a.outcomes)) // while their histories are there
+		average := a.used.runs / len(a.partitions)
 		for _, p := range a.partitions {
+			if p.history.runs < max(average, 1) {
+				continue
+			}
 			a.used.runs -= p.history.runs
 			p.history.dropLowerHalf()
 			a.used.runs += p.history.runs
+			p.forgottenBelow = max(p.forgottenBelow, p.history.chunks[0][0].first)
 		}
 	}
 	if a.used.marks > a.limits.marks {
 		a.total(a.used.parts, len(a.outcomes))
+		average := a.used.marks / len(a.partitions)
 		a.used.marks = 0
 		for _, p := range a.partitions {
-			p.markers.dropLowerHalf()
-			p.letters.dropLowerHalf()
+			for _, marks := range []*rangeMap[bool]{&p.markers, &p.letters} {
+				if marks.runs >= average/2 {
+					marks.dropLowerHalf()
+				}
+			}
 			a.used.marks += p.markers.runs + p.letters.runs
 		}
 	}
@@ -146,6 +155,9 @@ func (s *series) widen(width int64) {
 	s.cells = wider
 }
 
+// lateAckWithin is how long after its end a delivery is kept if there is room, because its member may still acknowledge.
+const lateAckWithin = 20_000_000
+
 // total replaces the oldest deliveries that have ended, and the oldest outcomes, with the totals of their verdicts. Only
 // their ranges are lost by that. Deliveries that are undecided go only if the others do not make enough room.
 func (a *Analyzer) total(parts, outcomes int) {
@@ -154,7 +166,7 @@ func (a *Analyzer) total(parts, outcomes int) {
 	var decided, undecided []*batch
 	for _, m := range a.members {
 		for _, b := range m.batches {
-			if b.undecided() == 0 {
+			if b.changed()+lateAckWithin < m.origin.last && b.undecided() == 0 {
 				decided = append(decided, b)
 			} else {
 				undecided = append(undecided, b)

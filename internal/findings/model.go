@@ -46,6 +46,8 @@ type partition struct {
 	markers rangeMap[bool] // offsets without a record
 	letters rangeMap[bool] // records with a dead letter
 
+	forgottenBelow int64 // the history of lower offsets had to make room
+
 	highest      int64 // offset that was delivered
 	advanced     int64 // the latest first delivery of a record
 	lastDelivery int64

@@ -26,6 +26,8 @@ type stream struct {
 	jumps   map[int64]story.Lack
 	lastSeq int64
 	lastAt  int64
+	// readSince is the time since which its lines were read in their order, none missing.
+	readSince int64
 }
 
 // streamOf returns a stream, or nil if there are too many.
@@ -64,6 +66,9 @@ func (a *Analyzer) isNew(s *stream, seq uint64, at int64) bool {
 
 func (s *stream) noteJump(seq, at int64) {
 	const maxJumps = 64
+	if seq != s.lastSeq+1 {
+		s.readSince = at
+	}
 	if seq != s.lastSeq+1 && len(s.jumps) < maxJumps {
 		if s.jumps == nil {
 			s.jumps = map[int64]story.Lack{}

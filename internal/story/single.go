@@ -37,7 +37,7 @@ func (l *Lease) Apply(e *Event, offset int64) (late bool) {
 	if l.lease.began == 0 {
 		l.lease = *newLease(&f)
 	}
-	if l.lapse != nil && (f.kind == kindLapse || l.lapse.at <= f.at) {
+	if l.lapse != nil && (f.kind == kindLapse || l.lapse.at < f.at) {
 		l.lease.apply(l.lapse)
 		l.lapse = nil
 	}
