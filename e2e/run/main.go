@@ -3,6 +3,7 @@
 //
 //	go run ./e2e/run crash -runs 1000
 //	go run ./e2e/run crash -runs 100 -broker kafka
+//	go run ./e2e/run incidents -seed 7 -broker kafka
 //	go run ./e2e/run restart -runs 20
 //	go run ./e2e/run truth -records 50000
 //	go run ./e2e/run withhold -seconds 600
@@ -21,6 +22,7 @@ import (
 	"github.com/mattn/go-isatty"
 
 	"github.com/ackproxy/ackproxy/e2e/crash"
+	"github.com/ackproxy/ackproxy/e2e/incidents"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/restart"
 	"github.com/ackproxy/ackproxy/e2e/truth"
@@ -30,7 +32,7 @@ import (
 var (
 	seed    = flag.Uint64("seed", uint64(time.Now().UnixNano()), "of everything random")
 	runs    = flag.Int("runs", 20, "crash, restart: how often ackproxy is killed, or restarted by SIGTERM")
-	broker  = flag.String("broker", "kfake", "crash: kfake, the embedded broker, or kafka, a real one")
+	broker  = flag.String("broker", "kfake", "crash, incidents: kfake, the embedded broker, or kafka, a real one")
 	kills   = flag.Int("kills", -1, "restart: how often by SIGKILL; -1: as often")
 	rate    = flag.Int("rate", 200, "restart: records a second")
 	records = flag.Int("records", 50000, "truth: how many records are consumed")
@@ -46,12 +48,12 @@ type result interface {
 
 // tests has the tests by name. Each one keeps its files in dir. details are printed before the result.
 var tests = map[string]func(ctx context.Context, dir string) (r result, details []string, err error){
-	"crash": crashes, "restart": restarts, "truth": truths, "withhold": withholds,
+	"crash": crashes, "incidents": staged, "restart": restarts, "truth": truths, "withhold": withholds,
 }
 
 func main() {
 	if len(os.Args) < 2 || tests[os.Args[1]] == nil {
-		fmt.Fprintln(os.Stderr, "run: write crash, restart, truth or withhold, and then the flags")
+		fmt.Fprintln(os.Stderr, "run: write crash, incidents, restart, truth or withhold, and then the flags")
 		os.Exit(2)
 	}
 	_ = flag.CommandLine.Parse(os.Args[2:]) // ends the program if it fails
@@ -102,6 +104,22 @@ func crashes(ctx context.Context, dir string) (_ result, details []string, err e
 	r, err := crash.Run(ctx, o)
 	details = append(r.Wrong, fmt.Sprintf("%d further Rejects reached the broker without an answer; letters waited in the spool at %d of the kills", r.Unknown, r.Spooled))
 	return r, details, errors.Join(err, o.Broker.Close())
+}
+
+func staged(ctx context.Context, dir string) (result, []string, error) {
+	r, err := incidents.RunPatiently(ctx, dir, *seed, func() (*kafka.Cluster, error) {
+		switch *broker {
+		case "kfake":
+			return nil, nil
+		case "kafka":
+			return kafka.Boot(ctx, kafka.Options{Version: kafka.Versions[0], Nodes: 1})
+		}
+		return nil, fmt.Errorf("-broker %s: write kfake or kafka", *broker)
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	return r, append(r.Problems(), r.Disturbed...), nil
 }
 
 func restarts(ctx context.Context, dir string) (result, []string, error) {
