@@ -21,7 +21,7 @@ import (
 func crowd(now time.Time, round int) []byte {
 	var b strings.Builder
 	line := func(typ, when, member, rest string, group, partition int) {
-		fmt.Fprintf(&b, `{"v":1,"type":%q,"time":{%q:%q,"reply":%[3]q},"actor":{"member_id":%[4]q,"claimed":{"client_id":%[4]q}},"target":{"group":"group-%d","topic":"topic-%d","topic_id":"t%[6]d","partition":%d},%s}`+"\n",
+		fmt.Fprintf(&b, `{"v":1,"type":%q,"stream":{"id":"proxy/1"},"time":{%q:%q,"reply":%[3]q},"actor":{"member_id":%[4]q,"claimed":{"client_id":%[4]q}},"target":{"group":"group-%d","topic":"topic-%d","topic_id":"t%[6]d","partition":%d},%s}`+"\n",
 			typ, when, stamp(now), member, group, partition/32, partition%32, rest)
 	}
 	for group := range 25 {

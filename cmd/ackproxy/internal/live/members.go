@@ -12,7 +12,7 @@ import (
 // Limits of one viewer's list. Brokers allow 1,000 members in a group. The search field reaches those beyond.
 const (
 	maxGroupRows  = 50
-	maxMemberRows = 2000
+	maxMemberRows = 1000
 )
 
 // A member's rates are those of the last minute, in steps of ten seconds.
