@@ -64,6 +64,7 @@ func TestAttack(t *testing.T) {
 		{"acts under another name", attackPrincipal, "", "create: {partitions: 1}"},
 		{"goes round the policies", attackPieces, "", "create: {partitions: 1}"},
 		{"fills and forges what operators see", attackNames, "log: {format: text}", "create: {partitions: 1}"},
+		{"fakes findings", attackFindings, "", ""},
 		{"learns what the broker does not tell", attackAnswers, "", "create: {partitions: 1}"},
 	} {
 		t.Run(one.gain, func(t *testing.T) { one.run(t, newAttackRig(t, c, one.settings, one.letters)) })

@@ -137,10 +137,8 @@ func (a *Analyzer) applyUnnamed(e *story.Event, b *batch, d *part) {
 // applyAck applies an acknowledgement to a part.
 func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 	at := e.At().UnixMicro()
-	asked, sent := e.Ack.Types(d.first)
-	if e.DeadLetter(d.first) != nil || sent == event.AckReject && e.DeadLettersUnnamed() {
-		a.noteLetters(d.partition, d.first, d.last, at)
-	}
+	asked, _ := e.Ack.Types(d.first)
+	a.noteLettersOfAck(e, d)
 	if d.is(finished) {
 		return
 	}
@@ -169,6 +167,19 @@ func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 	a.countEnd(b, d, &status, at)
 	if status.Answered && d.once(countedAnswer) {
 		a.applyAnswer(b, d, &status, at)
+	}
+}
+
+func (a *Analyzer) noteLettersOfAck(e *story.Event, d *part) {
+	found := letterOf(e.DeadLetter(d.first))
+	// An older log may say only that some records of a request have letters. None of them is known to be lost then.
+	if found == noLetter && e.DeadLettersUnnamed() {
+		if _, sent := e.Ack.Types(d.first); sent == event.AckReject {
+			found = letterProduced
+		}
+	}
+	if found != noLetter {
+		a.noteLetters(d.partition, found, d.first, d.last, e.At().UnixMicro())
 	}
 }
 
@@ -228,9 +239,7 @@ func (a *Analyzer) countUnknownDelivery(e *story.Event, m *member, d *part) {
 	}
 	a.count(m, d, at, func(c *cell) { c.Delivered += d.size() })
 	a.countAnswer(m, d, state, at)
-	if e.DeadLetter(d.first) != nil {
-		a.noteLetters(d.partition, d.first, d.last, at)
-	}
+	a.noteLettersOfAck(e, d)
 	if state == story.Rejected {
 		a.addOutcome(rejection, m, d, d.first, d.last, at)
 	}

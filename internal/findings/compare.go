@@ -14,6 +14,8 @@ const (
 	// minOddsRatio and minExcess say what "far more" is: 20 % against 5 % is, and 4 % against none is not.
 	minOddsRatio = 3.5
 	minExcess    = 0.05
+	// minRecentExcess is for a difference that has only just begun. Picking the worst period exaggerates a small one.
+	minRecentExcess = 0.15
 	// minFaultyBatches keeps one or two bad batches from making an outlier, however large they are.
 	minFaultyBatches = 3
 	// minEvidence is the logarithm of the likelihood ratio from which a difference is not taken for chance. Chance gets
@@ -161,7 +163,7 @@ func compare(strata []stratum) (c comparison) {
 // clusterSize returns how many faulty records count as one observation: 1 if records fail one by one, and the size of a
 // batch if batches fail as a whole. Few batches cannot show which it is, so the estimate begins at the latter.
 func clusterSize(own, peers *sample) float64 {
-	const priorBatches = 2
+	const priorBatches = 1
 	whole := max((own.faultySquared+peers.faultySquared)/float64(own.faulty+peers.faulty), 1)
 	observed := min(max(own.dispersion(whole), peers.dispersion(whole), 1), whole)
 	batches := float64(max(own.batches+peers.batches, 0))
@@ -236,5 +238,6 @@ func judge(strata []stratum, suspects int) (c comparison, isOutlier bool) {
 	}
 	sinceThen := compare(strata[from:])
 	goesOn := len(strata)-to <= (to-from)/4
-	return sinceThen, goesOn && sinceThen.stands(tries)
+	large := sinceThen.own.rate()-sinceThen.peerRate >= minRecentExcess
+	return sinceThen, goesOn && large && sinceThen.stands(tries)
 }

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // history sums up the deliveries of a record. It does not depend on their order.
@@ -111,6 +112,30 @@ func (a *Analyzer) noteMarkers(p *partition, first, last int64) {
 	a.used.runs += p.history.set(first, last, plain)
 }
 
+// letter is the state of a record's dead letter. Of several lines, the one with the highest value counts.
+type letter uint8
+
+const (
+	noLetter letter = iota
+	letterSpooled
+	letterLost // from the spool
+	letterProduced
+)
+
+func (l letter) kept() bool { return l == letterSpooled || l == letterProduced }
+
+func letterOf(l *event.DeadLetters) letter {
+	switch {
+	case l == nil:
+		return noLetter
+	case l.State == event.LetterSpooled:
+		return letterSpooled
+	case l.State == event.LetterLost:
+		return letterLost
+	}
+	return letterProduced
+}
+
 // addLetters notes the dead letters that a line names.
 func (a *Analyzer) addLetters(e *story.Event) {
 	if len(e.DeadLetters) == 0 {
@@ -123,20 +148,24 @@ func (a *Analyzer) addLetters(e *story.Event) {
 	for i := range e.DeadLetters {
 		for _, r := range e.DeadLetters[i].Ranges {
 			if validRange(r.First, r.Last) {
-				a.noteLetters(p, int64(r.First), int64(r.Last), e.At().UnixMicro())
+				a.noteLetters(p, letterOf(&e.DeadLetters[i]), int64(r.First), int64(r.Last), e.At().UnixMicro())
 			}
 		}
 	}
 }
 
-func (a *Analyzer) noteLetters(p *partition, first, last, at int64) {
+func (a *Analyzer) noteLetters(p *partition, now letter, first, last, at int64) {
 	for r := range p.letters.within(first, last) {
-		if r.value {
+		if r.value >= now {
 			continue
 		}
-		a.used.marks += p.letters.set(r.first, r.last, true)
-		if a.since <= at && at <= a.until {
+		a.used.marks += p.letters.set(r.first, r.last, now)
+		switch {
+		case at < a.since || at > a.until:
+		case now.kept() && !r.value.kept():
 			a.periodOf(&p.topic.periods, at).letters += r.size()
+		case !now.kept() && r.value.kept():
+			a.periodOf(&p.topic.periods, at).letters -= r.size()
 		}
 	}
 }

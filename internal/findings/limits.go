@@ -100,10 +100,11 @@ func (a *Analyzer) enforceLimits() {
 		average := a.used.marks / len(a.partitions)
 		a.used.marks = 0
 		for _, p := range a.partitions {
-			for _, marks := range []*rangeMap[bool]{&p.markers, &p.letters} {
-				if marks.runs >= average/2 {
-					marks.dropLowerHalf()
-				}
+			if p.markers.runs >= average/2 {
+				p.markers.dropLowerHalf()
+			}
+			if p.letters.runs >= average/2 {
+				p.letters.dropLowerHalf()
 			}
 			a.used.marks += p.markers.runs + p.letters.runs
 		}

@@ -44,7 +44,7 @@ type partition struct {
 
 	history rangeMap[history]
 	markers rangeMap[bool] // offsets without a record
-	letters rangeMap[bool] // records with a dead letter
+	letters rangeMap[letter]
 
 	forgottenBelow int64 // the history of lower offsets had to make room
 

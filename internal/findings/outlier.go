@@ -279,7 +279,7 @@ func common(members []*member, value func(*member) string) string {
 var (
 	faultVerbs   = [faultKinds]string{"releases", "rejects", "lets locks expire"}
 	faultFormats = [faultKinds]string{
-		"It released %s of the records that it got first (%s of %s), its peers %s.",
+		"It released %s of its first deliveries (%s of %s), its peers %s.",
 		"It rejected %s of its records (%s of %s), its peers %s.",
 		"It let the lock expire on %s of its records (%s of %s), its peers on %s.",
 	}

@@ -33,7 +33,7 @@ func (a *Analyzer) addOutcome(kind outcomeKind, m *member, d *part, first, last,
 		return
 	}
 	if kind == rejection && !a.options.KeepRecords {
-		if letters := d.partition.letters.at(first, last); letters.value && letters.last == last {
+		if letters := d.partition.letters.at(first, last); letters.value == letterProduced && letters.last == last {
 			return
 		}
 	}
@@ -173,8 +173,12 @@ func (v *view) appendGivenUp(all []verdict, b *batch, d *part, status *story.Lea
 func appendLost(all []verdict, found verdict) []verdict {
 	found.kind = Lost
 	for r := range found.partition.letters.within(found.first, found.last) {
-		if !r.value {
-			all = append(all, found.narrowed(r.first, r.last))
+		one := found.narrowed(r.first, r.last)
+		if r.value == letterLost {
+			one.cause = CauseLetterLost
+		}
+		if !r.value.kept() {
+			all = append(all, one)
 		}
 	}
 	return all
@@ -239,7 +243,7 @@ func (a *Analyzer) Records(kind Kind, o Outside) []Range {
 			t, m := v.partition.topic, v.member
 			r := Range{
 				Group: t.group.name, Topic: t.title(), Partition: v.partition.index, First: letter.first, Last: letter.last, Cause: v.cause,
-				Proxy: m.client.proxy, ClientID: m.client.id, MemberID: m.id, Delivery: int(v.count), Time: timeOf(v.at), DeadLetter: letter.value,
+				Proxy: m.client.proxy, ClientID: m.client.id, MemberID: m.id, Delivery: int(v.count), Time: timeOf(v.at), DeadLetter: letter.value.kept(),
 			}
 			if principal := m.principal; principal != "" {
 				r.Principal = &principal

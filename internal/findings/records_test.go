@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"reflect"
+	"strings"
 	"testing"
 
 	. "github.com/ackproxy/ackproxy/internal/findings/findingstest"
@@ -113,6 +114,11 @@ func TestRepeatedAndLost(t *testing.T) {
 			d := a.Deliver(0, 0, 9, 1)
 			d.Ack(1, "reject", Accepted, d.Part(0, 6).Letters())
 		}, "lost [rejected:3]"},
+		{"the letter is lost from the spool", func(a, b Consumer) {
+			d := a.Deliver(0, 0, 9, 1)
+			d.Ack(1, "reject", Accepted, strings.Replace(d.Letters(), "produced", "spooled", 1))
+			a.Line("share.dead_letter", 30, strings.Replace(d.Part(0, 3).Letters(), "produced", "lost", 1))
+		}, "lost [letter_lost:4]"},
 		{"refused Reject", func(a, b Consumer) { a.Deliver(0, 0, 9, 1).Ack(1, "reject", Refused) }, ""},
 		{"released at the limit", func(a, b Consumer) {
 			d := untilLast(a, 0, 1)

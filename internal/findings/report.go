@@ -187,5 +187,6 @@ const (
 const (
 	CauseRejected      Cause = "rejected"
 	CauseDeliveryLimit Cause = "delivery_limit" // the broker gave the record up after its last delivery
+	CauseLetterLost    Cause = "letter_lost"    // its dead letter was spooled, and never reached its topic
 	CauseSkipped       Cause = "skipped"        // the client said that the offset has no record, but it had one
 )

@@ -90,7 +90,7 @@ func (v *view) tables(totals map[totalKey]*total, held map[*partition][]holding)
 func topicRow(t *topic) *Topic {
 	total := t.periods.sum()
 	return &Topic{
-		Group: t.group.name, Topic: t.title(), LockMs: t.lock / 1000, DeadLettered: total.letters,
+		Group: t.group.name, Topic: t.title(), LockMs: t.lock / 1000, DeadLettered: max(total.letters, 0),
 		Hold: total.holds.summary(), AcceptedAtDelivery: append([]int64{}, total.accepted...),
 	}
 }

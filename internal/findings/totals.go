@@ -72,12 +72,12 @@ func (v *view) allTotals() map[totalKey]*total {
 	return all
 }
 
-// causeTexts completes "N records ..." for each cause.
+// causeTexts explains each cause.
 var causeTexts = map[Cause]string{
 	CauseLateAck:          "acknowledged after the lock had expired, so the work was done",
 	CauseLockExpired:      "the lock expired without an acknowledgement",
 	CauseConnectionClosed: "the member's connection ended, as in a crash",
-	CauseSessionClosed:    "the member closed its session cleanly, and may never have seen them",
+	CauseSessionClosed:    "the member closed its session cleanly, perhaps before any work",
 	CauseProxyStopped:     "the proxy stopped",
 	CauseBrokerClosed:     "the broker closed the connection",
 	CauseLeaderChanged:    "the partition got a new leader",
@@ -88,6 +88,7 @@ var causeTexts = map[Cause]string{
 	CauseEndNotLogged:     "no line ends the delivery, as when a pod is killed",
 	CauseRejected:         "rejected",
 	CauseDeliveryLimit:    "given up by the broker at the delivery limit",
+	CauseLetterLost:       "the dead letter was lost from the spool",
 	CauseSkipped:          "acknowledged as a gap, although there was a record",
 }
 
@@ -137,7 +138,7 @@ func recordFinding(t *topic, kind Kind, causes map[Cause]map[*client]*total) Fin
 		return cmp.Or(cmp.Compare(f.Causes[b], f.Causes[a]), strings.Compare(string(a), string(b)))
 	})
 	for _, cause := range largestFirst {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("%s: %s (%s).", Number(f.Causes[cause]), causeTexts[cause], holders(causes[cause])))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("%s: %s (%s).", count(f.Causes[cause], "record"), causeTexts[cause], holders(causes[cause])))
 		if latest := byCause[cause].latest; f.Example == nil && cause != CauseSessionClosed {
 			f.Example = latest.partition.record(latest.offset)
 		}

@@ -39,6 +39,9 @@ Without --once, the demo prints the address of its live page and runs until Ctrl
 the open records and prints a summary. A second Ctrl-C ends it at once. With --once, the same --seed
 gives the same acknowledgements.
 
+A demo without --once has two faults: one member releases far more records than the others, and a
+consumer crashes now and then. Run "ackproxy report" in another terminal to find them.
+
 The demo listens on this machine only. It writes nothing to disk, except temporary certificates
 with --tls.
 

@@ -129,9 +129,13 @@ func (d *demo) start(ctx context.Context, stop <-chan struct{}) error {
 		}
 		if !d.Once {
 			m.hurry = stop
+			m.faulty = i > 0 && i == d.Members-1
 		}
 		d.members = append(d.members, m)
 		d.work.Go(func() { m.run(running) })
+	}
+	if !d.Once {
+		d.work.Go(func() { crashes(running, stop, d.stage, d.notes.add) })
 	}
 	return d.join(ctx)
 }

@@ -8,6 +8,7 @@
 // creates the dead-letter policy and reads its topic; the tally compares that topic with the Rejects in the audit log.
 // The lookout checks all connections of clients for broker addresses. The screen shows the tally.
 //
-// What a member does with a record depends only on the seed, the record's position and its delivery count. So the same
-// seed gives the same acknowledgements, whichever member receives a record.
+// With Options.Once, what a member does with a record depends only on the seed, the record's position and its delivery
+// count. So the same seed gives the same acknowledgements, whichever member receives a record. A demo that runs on has two
+// faults for "ackproxy report" to find: its last member releases most records, and crash.go dies while it holds some.
 package demo

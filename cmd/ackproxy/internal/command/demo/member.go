@@ -36,7 +36,8 @@ type member struct {
 
 	hurry <-chan struct{} // until this is closed, the member works slowly, so that there is something to see; may be nil
 
-	worked int // number of polls
+	faulty bool // it releases most records that it gets first
+	worked int  // number of polls
 
 	mu   sync.Mutex
 	held map[place]bool // records that the client has fetched and the member has not polled yet
@@ -142,6 +143,9 @@ func (m *member) flushes() bool {
 
 func (m *member) settle(r *kgo.Record) {
 	status := m.pattern.decide(r.Topic, r.Partition, r.Offset, r.DeliveryCount())
+	if m.faulty && m.pattern.fails(r.Topic, r.Partition, r.Offset, r.DeliveryCount()) {
+		status = kgo.AckRelease
+	}
 	m.tally.delivered(1)
 	if m.pattern.late(r.Topic, r.Partition, r.Offset, r.DeliveryCount()) {
 		if err := m.late.accept(r); err != nil {

@@ -31,6 +31,12 @@ func (p pattern) late(topic string, partition int32, offset int64, deliveries in
 	return deliveries == 1 && p.draw(topic, partition, offset, 0) < 2
 }
 
+// fails reports whether the faulty member releases a record that the others may not: two in three, at their first
+// delivery.
+func (p pattern) fails(topic string, partition int32, offset int64, deliveries int32) bool {
+	return deliveries == 1 && p.draw(topic, partition, offset, 0) >= 33
+}
+
 // draw returns a number below 100.
 func (p pattern) draw(topic string, partition int32, offset int64, deliveries int32) int {
 	h := fnv.New64a()

@@ -1,0 +1,77 @@
+package demo
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// crashName is the client id of the consumer that crashes.
+	crashName = "crashing"
+	// crashEvery is shorter than the time that the proxy's recent events cover, so that a report always has a crash.
+	crashEvery = 2 * time.Minute
+	// crashRecords is how many records it takes with it, at most.
+	crashRecords = 5
+)
+
+// crashes starts a consumer again and again, which receives a few records and dies without a word.
+func crashes(ctx context.Context, stop <-chan struct{}, s *stage, note func(string)) {
+	for n := 1; !ended(stop); n++ {
+		err := crash(ctx, stop, s, fmt.Sprintf("%s-%d", crashName, n))
+		if err != nil && ctx.Err() == nil {
+			note(crashName + ": " + err.Error())
+		}
+		if !sleep(ctx, crashEvery) {
+			return
+		}
+	}
+}
+
+// crash fetches until it holds records, and drops its connection. It sends its requests itself, because a client library
+// would close its session.
+func crash(ctx context.Context, stop <-chan struct{}, s *stage, memberID string) error {
+	cl, err := s.client(crashName)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	if _, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, cl); err != nil { // the client has to know the broker first
+		return err
+	}
+	name := topicNames[len(topicNames)-1]
+	leader := cl.Broker(int(s.cluster.LeaderFor(name, 0)))
+	req := kmsg.NewPtrShareFetchRequest()
+	req.GroupID = kmsg.StringPtr(group)
+	req.MemberID = &memberID
+	req.MaxWaitMillis = int32(fetchWait.Milliseconds())
+	req.MinBytes = 1
+	req.MaxBytes = 1 << 20
+	req.MaxRecords = crashRecords
+	req.BatchSize = crashRecords
+	req.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: s.cluster.TopicInfo(name).TopicID, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: 0}}}}
+	for ; !ended(stop); req.ShareSessionEpoch++ {
+		resp, err := req.RequestWith(ctx, leader)
+		if err == nil {
+			err = kerr.ErrorForCode(resp.ErrorCode)
+		}
+		if err != nil || holdsRecords(resp) {
+			return err
+		}
+	}
+	return nil
+}
+
+func holdsRecords(resp *kmsg.ShareFetchResponse) bool {
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if len(p.AcquiredRecords) > 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
