@@ -64,7 +64,7 @@ func (m *model) control(e *story.Event) {
 		m.addGap(gap)
 	}
 	if c.Kind == event.KindStop {
-		m.ended.Add(e.Stream.ID, struct{}{})
+		m.ended.Add(e.Origin(), struct{}{})
 	}
 	for _, before := range c.Previous {
 		if before.Ended == event.CutOff {
