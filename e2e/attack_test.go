@@ -65,6 +65,7 @@ func TestAttack(t *testing.T) {
 		{"goes round the policies", attackPieces, "", "create: {partitions: 1}"},
 		{"fills and forges what operators see", attackNames, "log: {format: text}", "create: {partitions: 1}"},
 		{"fakes findings", attackFindings, "", ""},
+		{"fakes hold times and expired locks", attackHolds, "", ""},
 		{"learns what the broker does not tell", attackAnswers, "", "create: {partitions: 1}"},
 	} {
 		t.Run(one.gain, func(t *testing.T) { one.run(t, newAttackRig(t, c, one.settings, one.letters)) })

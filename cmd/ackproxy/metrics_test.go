@@ -46,6 +46,18 @@ The table lists all metrics of ackproxy. Those of policies, plugins and injected
 
 ` + "`make docs`" + ` writes this page from the program.
 
+## Hold times and locks
+
+Hold times, redeliveries, expired locks and ages count only records that a broker has delivered over the connection that
+mentions them, each once for a delivery. They need no audit sink.
+
+- A record that is never acknowledged has no hold time, and counts as expired. So does one that is acknowledged more than a
+  minute after its lock. ` + "`ackproxy report`" + ` includes both in its hold times.
+- Transaction markers do not count, as far as the proxy [sees them](audit.md#deliveries-and-locks). Only the age of the
+  oldest held record includes a marker, until the client reports it or its lock ends.
+
+## All metrics
+
 | metric | labels | meaning |
 |---|---|---|
 `
@@ -137,6 +149,7 @@ func TestMetricsOfDashboards(t *testing.T) {
 	page := httptest.NewRecorder()
 	fleet.NewPage(nil, nil).Handler(false).ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
 	metrics += page.Body.String()
+	metrics += optionalSeries()
 	files, _ := filepath.Glob("../../deploy/*/*")
 	for _, file := range files {
 		text, err := os.ReadFile(file)
@@ -155,6 +168,19 @@ func TestMetricsOfDashboards(t *testing.T) {
 	if len(files) < 5 {
 		t.Errorf("only %q", files)
 	}
+}
+
+// optionalSeries returns a series for each metric of the fleet whose help says that it can be absent.
+func optionalSeries() (text string) {
+	all := make(chan *prometheus.Desc, 100)
+	fleet.NewPage(nil, nil).Describe(all)
+	close(all)
+	for d := range all {
+		if m := described.FindStringSubmatch(d.String()); m != nil && strings.Contains(m[2], "Absent") {
+			text += m[1] + " 0\n"
+		}
+	}
+	return text
 }
 
 // has reports whether a metric has a series with these labels.

@@ -84,7 +84,7 @@ func build(cfg Config, s seams) (*Auditor, error) {
 		reporter: newReporter(cfg.OnError), done: make(chan struct{}),
 	}
 	registry := &meter.Registry{Registerer: cfg.Registerer}
-	a.metrics = newMetrics(registry, cfg)
+	a.metrics = newMetrics(registry, cfg, a.lookup)
 	err := registry.Err
 	if err == nil {
 		err = a.assemble(cfg, s)
@@ -137,7 +137,7 @@ func (a *Auditor) assemble(cfg Config, s seams) error {
 		streamConfig.DigestEvery = max(cfg.Digest.Every, 0)
 		streamConfig.Key = key
 	}
-	lineConfig := line.Config{Stream: a.id, Instance: cfg.Instance, Version: cfg.Version, Lookup: a.lookup, Now: a.now}
+	lineConfig := line.Config{Stream: a.id, Instance: cfg.Instance, Version: cfg.Version, Lookup: a.lookup, Now: a.now, NoAcquisitions: !a.acquisitions}
 	s.random(lineConfig.Seed[:])
 	a.sequencer = sequencer.New(sequencer.Config{
 		Line: lineConfig, Stream: streamConfig, Journal: a.journal, Dir: a.storage.dir, Meter: a.metrics.meter,

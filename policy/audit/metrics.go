@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/policy/audit/internal/meter"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/stream"
 )
 
@@ -17,8 +18,8 @@ type metrics struct {
 	sendErrors     *prometheus.CounterVec // by stream and sink
 }
 
-func newMetrics(r *meter.Registry, cfg Config) *metrics {
-	m := &metrics{meter: meter.New(r, cfg.MaxSeries, cfg.Policies)}
+func newMetrics(r *meter.Registry, cfg Config, lookup *record.Lookup) *metrics {
+	m := &metrics{meter: meter.New(r, cfg.MaxSeries, cfg.Policies, lookup)}
 	events := r.Counter("ackproxy_audit_events_total", "Audit events that were written (written) or lost (dropped).", "stream", "result")
 	m.stream.Written = events.WithLabelValues(cfg.Name, "written")
 	m.stream.Dropped = events.WithLabelValues(cfg.Name, "dropped")

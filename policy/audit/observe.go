@@ -88,10 +88,11 @@ func (a *Auditor) add(request *policy.Outcome, e *journal.Entry) {
 	a.journal.Drop(e, &events)
 }
 
-// Delivered queues a share.acquire event, if those are turned on. Like Observe, it never waits.
+// Delivered queues a share.acquire event, if those are turned on, and what the metrics need. Like Observe, it never waits.
 func (a *Auditor) Delivered(d *policy.Delivery) {
 	a.lookup.Limits.Delivered(d)
-	if a.acquisitions && a.stream.Active() && len(d.Acquired) > 0 {
+	logged := a.acquisitions && a.stream.Active()
+	if len(d.Acquired) > 0 && (logged || a.metrics.meter.Needs(d)) {
 		e := journal.NewEntry(fair.Owner{Connection: d.Client.Conn.ID, Confirmed: true})
 		e.Data = record.AppendDelivery(e.Data, d, a.lookup)
 		a.add(nil, e)
@@ -100,7 +101,7 @@ func (a *Auditor) Delivered(d *policy.Delivery) {
 
 // Lapsed queues the events for leases that ended without an acknowledgement.
 func (a *Auditor) Lapsed(l *policy.Lapse) {
-	if a.stream.Active() {
+	if a.stream.Active() || a.metrics.meter != nil {
 		e := journal.NewEntry(fair.Owner{Connection: l.Client.Conn.ID, Confirmed: true})
 		e.Data = record.AppendLapse(e.Data, l, a.now(), a.lookup)
 		a.add(nil, e)

@@ -43,7 +43,7 @@ func (j *Joiner) findAnomalies(e *entry, deliveries []record.Delivery) []string 
 }
 
 func (f *findings) compare(s Span) {
-	overlapping := within(f.deliveries, s.First, s.Last)
+	overlapping := Within(f.deliveries, s.First, s.Last)
 	if n := len(overlapping); n == 0 || overlapping[0].First > s.First || overlapping[n-1].Last < s.Last {
 		f.add(NotHeld)
 	}

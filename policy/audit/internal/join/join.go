@@ -239,7 +239,7 @@ func (j *Joiner) findArchived(p *Partition) []record.Delivery {
 		if !r.Applies() || forwarded != policy.Release {
 			continue
 		}
-		for _, d := range within(p.Deliveries, r.First, r.Last) {
+		for _, d := range Within(p.Deliveries, r.First, r.Last) {
 			if IsLast(&d, p.Limit) {
 				d.First = max(d.First, r.First)
 				d.Last = min(d.Last, r.Last)

@@ -131,8 +131,8 @@ func continues(a, b *record.Delivery) bool {
 	return a.Last+1 == b.First && a.Count == b.Count && b.Acquired.Sub(a.Acquired) == 0 && a.Locked == b.Locked && a.Lock == b.Lock
 }
 
-// within returns the deliveries that overlap a range.
-func within(all []record.Delivery, first, last int64) []record.Delivery {
+// Within returns the deliveries that overlap a range.
+func Within(all []record.Delivery, first, last int64) []record.Delivery {
 	start := sort.Search(len(all), func(i int) bool { return all[i].Last >= first })
 	all = all[start:]
 	end := sort.Search(len(all), func(i int) bool { return all[i].First > last })

@@ -292,7 +292,7 @@ func (c *cutter) add(piece policy.Piece) {
 		}
 	}
 	start := len(c.pieces)
-	for _, d := range within(c.deliveries, piece.First, piece.Last) {
+	for _, d := range Within(c.deliveries, piece.First, piece.Last) {
 		part := piece
 		part.First = max(piece.First, d.First)
 		part.Last = min(piece.Last, d.Last)

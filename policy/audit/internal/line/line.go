@@ -21,6 +21,8 @@ type Config struct {
 	Seed                      [10]byte // random bits for the ids
 	Lookup                    *record.Lookup
 	Now                       func() time.Time
+	// NoAcquisitions gives the deliveries of this run no lines. Some of them still have records, for the metrics.
+	NoAcquisitions bool
 }
 
 // Lines are the lines of one record.
@@ -36,6 +38,8 @@ type Formatter struct {
 	lookup *record.Lookup
 	now    func() time.Time
 	ids    ids
+
+	noAcquisitions bool
 
 	events, acquisitions calendar // apart, because deliveries are from an earlier second
 
@@ -58,7 +62,8 @@ func New(cfg Config) *Formatter {
 	var proxy buffer
 	proxy.text(`,"proxy":{"instance":`, cfg.Instance)
 	proxy.text(`,"version":`, cfg.Version)
-	return &Formatter{stream: appendText(nil, cfg.Stream), proxy: proxy.b, lookup: cfg.Lookup, now: cfg.Now, ids: newIDs(cfg.Seed)}
+	return &Formatter{stream: appendText(nil, cfg.Stream), proxy: proxy.b, lookup: cfg.Lookup, now: cfg.Now, ids: newIDs(cfg.Seed),
+		noAcquisitions: cfg.NoAcquisitions}
 }
 
 // Format returns the lines of a record, with numbers from seq on. There may be none. joined is the result for an
@@ -75,7 +80,9 @@ func (f *Formatter) Format(r *record.Record, joined *join.Result, seq uint64) *L
 	case record.KindExchange:
 		f.exchange(joined)
 	case record.KindLease:
-		f.lease()
+		if r.Lease.Lapsed || r.Origin != "" || !f.noAcquisitions {
+			f.lease()
+		}
 	case record.KindDeadLetter:
 		f.deadLetterReport()
 	case record.KindControl:

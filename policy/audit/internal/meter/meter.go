@@ -1,4 +1,4 @@
-// Package meter has the metrics of acknowledgements. It counts each record before any sink sees it, so no sink can hold
+// Package meter has the metrics of acknowledgements and deliveries. It counts each record before any sink sees it, so no sink can hold
 // up or change a count.
 package meter
 
@@ -8,16 +8,14 @@ import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ackproxy/ackproxy/internal/metriclabel"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 )
 
-const (
-	otherLabel       = "_other"       // an error code that this release does not know, or a policy beyond maxPolicies
-	unknownLabel     = "_unknown"     // an unknown name, or a group that was not sent
-	unconfirmedLabel = "_unconfirmed" // the broker has not confirmed the group and topic that the client claims
-)
+// otherLabel stands for an error code that this release does not know, or a policy beyond maxPolicies.
+const otherLabel = "_other"
 
 // maxPolicies limits the policies that have their own series. Normally the configuration sets their number. The limit
 // matters if names change with each reload.
@@ -27,6 +25,8 @@ const maxPolicies = 100
 // for concurrent use. A nil Meter counts nothing.
 type Meter struct {
 	acksVec, failuresVec, anomaliesVec, editsVec *prometheus.CounterVec
+	holdVecs                                     holdVecs
+	lookup                                       *record.Lookup
 
 	// mu guards the rest. The sequencer counts; a connection does so only for a record that finds the journal full.
 	mu          sync.Mutex
@@ -34,6 +34,7 @@ type Meter struct {
 	groups      map[string]*groupSeries           // by label
 	recent      *simplelru.LRU[*series, struct{}] // the series in groups; the least recently used one is replaced by a new one
 	unconfirmed *series                           // for everything that the broker has not confirmed
+	counted     *countedDeliveries
 }
 
 // owners says which open Meter counts in a vector. When it closes, the vector stays registered with its counts.
@@ -44,21 +45,22 @@ type editSeries [len(join.EditNames)]prometheus.Counter
 
 // New registers the metrics, or uses those that are registered already. It returns nil if another open Meter counts in
 // them. maxSeries must be positive. The caller must call Close.
-func New(r *Registry, maxSeries int, policies *policy.Chain) *Meter {
-	m := &Meter{groups: make(map[string]*groupSeries), edits: make(map[string]*editSeries)}
+func New(r *Registry, maxSeries int, policies *policy.Chain, lookup *record.Lookup) *Meter {
+	m := &Meter{groups: make(map[string]*groupSeries), edits: make(map[string]*editSeries), lookup: lookup, counted: newCountedDeliveries()}
 	m.acksVec = r.Counter("ackproxy_share_acks_total", "Acknowledged records, by type of acknowledgement and the broker's answer.",
 		"group", "topic", "type", "carrier", "verdict")
 	m.failuresVec = r.Counter("ackproxy_share_ack_errors_total", "Refused acknowledgements, one for each partition of a request, by error.",
 		"group", "topic", "error")
 	m.anomaliesVec = r.Counter("ackproxy_share_anomalies_total", "Unexpected requests and answers.", "group", "kind")
 	m.editsVec = r.Counter("ackproxy_policy_edits_total", "Records whose acknowledgement a policy changed or withheld.", "policy", "action")
+	m.holdVecs = newHoldVecs(r)
 	if _, taken := owners.LoadOrStore(m.acksVec, m); taken {
 		return nil
 	}
 	m.recent, _ = simplelru.NewLRU(maxSeries, func(s *series, _ struct{}) { m.forget(s) }) // only a size below 1 fails
 
 	// Prometheus sees no increase in a series that first appears at 1, so those that do not depend on clients begin at 0.
-	m.unconfirmed = newSeries(&groupSeries{label: unconfirmedLabel, anomalies: make(map[string]prometheus.Counter)}, unconfirmedLabel)
+	m.unconfirmed = newSeries(&groupSeries{label: metriclabel.Unconfirmed, anomalies: make(map[string]prometheus.Counter)}, metriclabel.Unconfirmed)
 	m.failuresOf(m.unconfirmed, usualFailure)
 	for _, kind := range join.AnomalyNames {
 		m.anomaliesOf(m.unconfirmed.group, kind)
@@ -76,11 +78,30 @@ func (m *Meter) Close() {
 
 // Count counts a record of this run. joined is the result for an exchange, and otherwise nil.
 func (m *Meter) Count(r *record.Record, joined *join.Result) {
-	if m == nil || r.Origin != "" || r.Kind != record.KindExchange {
+	if m == nil || r.Origin != "" {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	switch r.Kind {
+	case record.KindExchange:
+		m.countExchange(r, joined)
+	case record.KindLease:
+		m.countLease(r)
+	}
+}
+
+// countLease counts a delivery or a lapse. Both come from a broker's answer, which confirms the group and the topic.
+func (m *Meter) countLease(r *record.Record) {
+	s := m.find(r.Actor.Group, join.TopicName(r, r.Lease.Topic, m.lookup))
+	if r.Lease.Lapsed {
+		m.countLapse(s, &r.Lease)
+	} else {
+		m.countDelivery(s, &r.Lease)
+	}
+}
+
+func (m *Meter) countExchange(r *record.Record, joined *join.Result) {
 	if r.Exchange.Kind == policy.Undecodable {
 		m.anomaliesOf(m.unconfirmed.group, join.Undecodable).Inc()
 	}
@@ -106,6 +127,9 @@ func (m *Meter) countPartition(r *record.Record, p *join.Partition) {
 			m.anomaliesOf(s.group, join.MissingInReply).Inc()
 		}
 		m.acks(s, r.Exchange.Carrier, &ack.Totals, &ack.Verdict)
+		if p.Held {
+			m.countHolds(s, &r.Exchange, p, ack)
+		}
 		if ack.Changed || ack.Unsent {
 			m.countEdits(ack.Ranges)
 		}
@@ -131,7 +155,7 @@ func (m *Meter) editsOf(name string) *editSeries {
 	if s == nil {
 		s = new(editSeries)
 		for action, did := range join.EditNames {
-			s[action] = m.editsVec.WithLabelValues(label(name), did)
+			s[action] = m.editsVec.WithLabelValues(metriclabel.Of(name), did)
 		}
 		m.edits[name] = s
 	}

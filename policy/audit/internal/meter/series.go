@@ -2,12 +2,10 @@ package meter
 
 import (
 	"cmp"
-	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ackproxy/ackproxy/internal/metriclabel"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
 )
@@ -30,6 +28,7 @@ type series struct {
 	topic    string // the label
 	acks     [len(join.Totals{})][carriers][join.States]prometheus.Counter
 	failures map[string]prometheus.Counter // by error name
+	holds    holdSeries                    // zero for the series of what is unconfirmed
 }
 
 func newSeries(g *groupSeries, topic string) *series {
@@ -41,21 +40,22 @@ func newSeries(g *groupSeries, topic string) *series {
 func (m *Meter) find(group []byte, topic string) *series {
 	g, ok := m.groups[string(group)]
 	if !ok {
-		name := label(string(group))
+		name := metriclabel.Of(string(group))
 		g, ok = m.groups[name]
 		if !ok {
 			g = &groupSeries{label: name, topics: make(map[string]*series), anomalies: make(map[string]prometheus.Counter)}
 			m.groups[name] = g
 		}
 	}
-	s, ok := g.topics[cmp.Or(topic, unknownLabel)]
+	s, ok := g.topics[cmp.Or(topic, metriclabel.Unknown)]
 	if !ok {
-		name := label(topic)
+		name := metriclabel.Of(topic)
 		s, ok = g.topics[name]
 		if !ok {
 			s = newSeries(g, name)
 			g.topics[name] = s
 			m.failuresOf(s, usualFailure)
+			s.holds = m.holdVecs.with(g.label, name)
 		}
 	}
 	if _, ok := m.recent.Get(s); !ok {
@@ -68,6 +68,7 @@ func (m *Meter) find(group []byte, topic string) *series {
 func (m *Meter) forget(s *series) {
 	g := s.group
 	delete(g.topics, s.topic)
+	m.holdVecs.delete(g.label, s.topic)
 	for kind := range s.acks {
 		for carrier := range s.acks[kind] {
 			for state, c := range s.acks[kind][carrier] {
@@ -130,24 +131,4 @@ func (m *Meter) anomaliesOf(g *groupSeries, kind string) prometheus.Counter {
 		g.anomalies[kind] = c
 	}
 	return c
-}
-
-// label converts a text to a label value. The result is not empty, has a limited length, and contains no control
-// characters. No name can produce the label for unconfirmed groups.
-func label(s string) string {
-	const most = 255
-	switch {
-	case s == "":
-		return unknownLabel
-	case s == unconfirmedLabel:
-		return "\uFFFD" + s[1:]
-	case len(s) > most:
-		s = s[:most]
-	}
-	return strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) {
-			return utf8.RuneError
-		}
-		return r
-	}, s)
 }

@@ -1,17 +1,21 @@
 package meter
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/metriclabel"
+)
 
 // TestLabels: labels contain no control characters. Two names with the same label share their series until both are
 // removed.
 func TestLabels(t *testing.T) {
 	for in, want := range map[string]string{"orders": "orders", "größe 7": "größe 7", "": "_unknown", "caf\xe9": "caf\uFFFD",
 		"\x1b[2J\r\n\t\x7f": "\uFFFD[2J\uFFFD\uFFFD\uFFFD\uFFFD", "\u009b2J\u2028\u202e": "\uFFFD2J\uFFFD\uFFFD"} {
-		if got := label(in); got != want {
+		if got := metriclabel.Of(in); got != want {
 			t.Errorf("%q becomes %q, want %q", in, got, want)
 		}
 	}
-	m := New(&Registry{}, 2, nil)
+	m := New(&Registry{}, 2, nil, nil)
 	defer m.Close()
 	if s := m.find([]byte("a\x1b"), "t"); s != m.find([]byte("a\x1c"), "t") || s == m.find([]byte("a"), "t") {
 		t.Error("series are not found by label")

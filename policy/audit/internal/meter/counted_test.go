@@ -1,0 +1,39 @@
+package meter
+
+import (
+	"math/rand/v2"
+	"testing"
+)
+
+func TestOffsetSetCountsEachOffsetOnce(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 200 {
+		var set offsetSet
+		seen := map[int64]bool{}
+		for range 20 {
+			first := random.Int64N(100)
+			last := first + random.Int64N(10)
+			before := len(seen)
+			for offset := first; offset <= last; offset++ {
+				seen[offset] = true
+			}
+			if got := set.add(first, last); got != int64(len(seen)-before) || set.count(0, 200) != int64(len(seen)) {
+				t.Fatalf("%d to %d adds %d, want %d: %v", first, last, got, len(seen)-before, set)
+			}
+		}
+	}
+}
+
+func TestCountedDeliveriesAreBounded(t *testing.T) {
+	all := newCountedDeliveries()
+	const n = 2 * maxWeight / deliveryWeight
+	for i := range int64(n) {
+		all.update(deliveryKey{acquired: i}, func(c *counted) {
+			c.hasRecords = true
+			c.ended.add(0, 9)
+		})
+	}
+	if all.weight > maxWeight || all.has(deliveryKey{acquired: 0}) || !all.has(deliveryKey{acquired: n - 1}) {
+		t.Errorf("%d entries weigh %d", all.entries.Len(), all.weight)
+	}
+}

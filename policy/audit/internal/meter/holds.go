@@ -1,0 +1,226 @@
+package meter
+
+import (
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
+)
+
+// The metrics in this file count only offsets that a broker has delivered over the connection that mentions them. So a
+// client's claim changes none of them.
+
+// These margins are those of the readers of the log, so that both count the same locks.
+const (
+	// lockTolerance is how late a broker's timer may be. An acknowledgement without an error is in time within it.
+	lockTolerance = 250 * time.Millisecond
+	// transit is how long before the proxy sees a delivery the broker may have started its lock.
+	transit = 500 * time.Millisecond
+)
+
+var (
+	holdBounds     = []float64{0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 15, 20, 30, 60, 120, 300, 900, 3600}
+	lockUsedBounds = []float64{0.25, 0.5, 0.8, 1}
+)
+
+// holdVecs are the metrics of deliveries and their locks.
+type holdVecs struct {
+	seconds, lockUsed           *histogramVec
+	redeliveries, expired, late *prometheus.CounterVec
+}
+
+// holdSeries has their series for one group and topic.
+type holdSeries struct {
+	seconds, lockUsed           *histogram
+	redeliveries, expired, late prometheus.Counter
+}
+
+func newHoldVecs(r *Registry) holdVecs {
+	return holdVecs{
+		seconds: register(r, newHistogramVec("ackproxy_share_hold_seconds",
+			"Histogram of records by the time from their delivery to their first Accept, Release or Reject, whatever the broker answered.", holdBounds)),
+		lockUsed: register(r, newHistogramVec("ackproxy_share_lock_used_ratio",
+			"Histogram of the same records by the part of their lock that had passed. After a Renew, that is the new lock.", lockUsedBounds)),
+		redeliveries: r.Counter("ackproxy_share_redeliveries_total", "Records that were delivered with a delivery count above 1.", "group", "topic"),
+		expired:      r.Counter("ackproxy_share_expired_locks_total", "Records whose lock expired before their member acknowledged them.", "group", "topic"),
+		late:         r.Counter("ackproxy_share_late_acks_total", "Records whose lock expired, and that their member acknowledged within a minute afterwards.", "group", "topic"),
+	}
+}
+
+func (v *holdVecs) with(group, topic string) holdSeries {
+	return holdSeries{
+		seconds:      v.seconds.with(group, topic),
+		lockUsed:     v.lockUsed.with(group, topic),
+		redeliveries: v.redeliveries.WithLabelValues(group, topic),
+		expired:      v.expired.WithLabelValues(group, topic),
+		late:         v.late.WithLabelValues(group, topic),
+	}
+}
+
+func (v *holdVecs) delete(group, topic string) {
+	v.seconds.delete(group, topic)
+	v.lockUsed.delete(group, topic)
+	v.redeliveries.DeleteLabelValues(group, topic)
+	v.expired.DeleteLabelValues(group, topic)
+	v.late.DeleteLabelValues(group, topic)
+}
+
+// Needs reports whether a delivery changes any metric. The usual one does not, so a log without share.acquire lines can
+// leave it out.
+func (m *Meter) Needs(d *policy.Delivery) bool {
+	isRedelivery := func(a policy.Acquisition) bool { return a.DeliveryCount > 1 }
+	return m != nil && (len(d.Markers) > 0 || slices.ContainsFunc(d.Acquired, isRedelivery))
+}
+
+// plausible reports whether a broker can have delivered a range. No count overflows then.
+func plausible(d *record.Delivery) bool {
+	return 0 <= d.First && d.First <= d.Last && d.Last-d.First < policy.MostCounted
+}
+
+// countDelivery counts redeliveries, and notes the transaction markers.
+func (m *Meter) countDelivery(s *series, lease *record.Lease) {
+	for i := range lease.Deliveries {
+		d := &lease.Deliveries[i]
+		if !plausible(d) {
+			continue
+		}
+		records := d.Last - d.First + 1
+		from, _ := slices.BinarySearch(lease.Markers, d.First)
+		for _, marker := range lease.Markers[from:] {
+			if marker > d.Last {
+				break
+			}
+			m.counted.update(keyOf(s, lease.Target, d), func(c *counted) {
+				added := c.acknowledged.add(marker, marker)
+				c.ended.add(marker, marker)
+				c.markers += added
+				records -= added
+			})
+		}
+		if d.Count > 1 && records > 0 {
+			s.holds.redeliveries.Add(float64(records))
+		}
+	}
+}
+
+// countLapse counts the records of a lapse whose lock had expired.
+func (m *Meter) countLapse(s *series, lease *record.Lease) {
+	for i := range lease.Deliveries {
+		d := &lease.Deliveries[i]
+		if !plausible(d) || !hadExpired(lease, d) {
+			continue
+		}
+		m.counted.update(keyOf(s, lease.Target, d), func(c *counted) {
+			c.hasRecords = true
+			s.holds.expired.Add(float64(c.ended.add(d.First, d.Last)))
+		})
+	}
+}
+
+// hadExpired reports whether a lock was over when its lease ended. The proxy waits two seconds before it gives that as the
+// reason, so a redelivery or the end of the connection may come first.
+func hadExpired(lease *record.Lease, d *record.Delivery) bool {
+	held := lease.At.Sub(d.Acquired)
+	switch {
+	case lease.Why == policy.LockExpired:
+		return true
+	case !d.Locked || lease.Why == policy.LeaderChanged:
+		return false
+	case lease.Why == policy.Redelivered:
+		return held >= d.Lock-transit
+	}
+	return held >= d.Lock
+}
+
+// countHolds counts the delivered records that an acknowledgement accepts, releases or rejects.
+func (m *Meter) countHolds(s *series, x *record.Exchange, p *join.Partition, ack *join.Ack) {
+	// After an acknowledgement in a transaction, the lease goes on.
+	applied := ack.Verdict.State == join.Accepted && x.Carrier != policy.TxnShareAcknowledge
+	for i := range ack.Ranges {
+		r := &ack.Ranges[i]
+		if !r.Applies() {
+			continue
+		}
+		for _, d := range join.Within(p.Deliveries, r.First, r.Last) {
+			d.First = max(d.First, r.First)
+			d.Last = min(d.Last, r.Last)
+			if !plausible(&d) {
+				continue
+			}
+			key := keyOf(s, p.Target, &d)
+			switch r.Type {
+			case policy.Accept, policy.Release, policy.Reject:
+				m.countHold(key, x, &d, applied)
+			case policy.Gap:
+				m.noteGap(key, &d, applied)
+			}
+		}
+	}
+}
+
+func (m *Meter) countHold(key deliveryKey, x *record.Exchange, d *record.Delivery, applied bool) {
+	holds := &key.series.holds
+	held := max(0, x.Received.Sub(d.Acquired))
+	deadline := d.Lock
+	if applied {
+		deadline += lockTolerance
+	}
+	late := d.Locked && held > deadline
+
+	records := d.Last - d.First + 1
+	if !applied || late || m.counted.has(key) {
+		m.counted.update(key, func(c *counted) {
+			c.hasRecords = c.hasRecords || !applied || late
+			if !c.hasRecords { // the entry is only about markers, which a client may acknowledge like records
+				markers := c.acknowledged.count(d.First, d.Last)
+				records -= markers
+				c.markers -= markers
+				return
+			}
+			records = c.acknowledged.add(d.First, d.Last)
+			ended := c.ended.add(d.First, d.Last)
+			if late {
+				holds.expired.Add(float64(ended))
+				holds.late.Add(float64(records))
+			}
+		})
+	}
+	if records == 0 {
+		return
+	}
+	holds.seconds.observe(held.Seconds(), records)
+	if d.Locked && d.Lock > 0 {
+		holds.lockUsed.observe(lockUsed(x, d, held), records)
+	}
+}
+
+// lockUsed returns the part of the current lock that has passed. d.Lock has grown with each Renew, so the length of one
+// lock comes from the answer. Brokers that know Renews state it there.
+func lockUsed(x *record.Exchange, d *record.Delivery, held time.Duration) float64 {
+	lock := d.Lock
+	if stated := time.Duration(x.Reply.LockTimeoutMs) * time.Millisecond; stated > 0 {
+		lock = min(lock, stated)
+	}
+	left := d.Lock - held
+	return max(0, 1-left.Seconds()/lock.Seconds())
+}
+
+// noteGap notes offsets that the member has reported as empty.
+func (m *Meter) noteGap(key deliveryKey, d *record.Delivery, applied bool) {
+	if applied && !m.counted.has(key) {
+		return
+	}
+	m.counted.update(key, func(c *counted) {
+		if applied {
+			c.markers -= c.acknowledged.count(d.First, d.Last)
+			return
+		}
+		c.hasRecords = true
+		c.acknowledged.add(d.First, d.Last)
+		c.ended.add(d.First, d.Last)
+	})
+}
