@@ -22,7 +22,7 @@ type Partition struct {
 	// TopicID has the form of the audit log. Compare it rather than the name, which another cluster may have, too.
 	TopicID   string
 	Partition int32
-	// Start is the start offset: all records before it are settled.
+	// Start is the start offset: all records before it are settled. Brokers store it one acknowledgement late.
 	Start int64
 	// Lag is the number of offsets from Start on that are not settled, including those that members hold. It is nil if
 	// the broker does not know it, or is older than Kafka 4.2.
@@ -30,7 +30,8 @@ type Partition struct {
 }
 
 // Read returns the partitions of groups, sorted by group, topic and number. It leaves out partitions without a start
-// offset, which no member has fetched from, and topics that the client may not describe.
+// offset, and topics that the client may not describe. Brokers store no deliveries and no Renews, so a new group has
+// no start offset until a delivery has ended.
 //
 // If some groups or partitions fail, Read returns all others together with the error. ctx should have a deadline,
 // because the client tries again while a coordinator is missing.
