@@ -148,6 +148,14 @@ fleet: ## kill a pod, kill a proxy 100 times, and stop the audit cluster for a m
 bench-fleet: ## measure journal, Kafka sink, fleet page and explain --from, with 10 million lines (10 minutes, 1 GB)
 	go test -v -timeout 60m -run '^$$' -bench Fleet -benchtime 1x ./e2e
 
+.PHONY: audit-faults bench-auditor
+audit-faults: RUNS = 1000
+audit-faults: ## run the audit's writer and verify through RUNS (1000) seeded sequences of faults; SEED=N repeats one
+	go test -count 1 -timeout 120m ./e2e/auditfaults -args -seeds $(RUNS) -seed $(or $(SEED),0)
+
+bench-auditor: ## measure audit verify and audit export with 1 and 10 million lines (10 minutes, 2 GB)
+	go test -v -timeout 120m -run '^$$' -bench Auditor -benchtime 1x ./e2e
+
 restart: RUNS = 20
 restart: ## restart ackproxy RUNS times (20) under load, and count redeliveries and failed acknowledgements
 	go run ./e2e/run restart -runs $(RUNS)
