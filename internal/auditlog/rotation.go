@@ -22,7 +22,7 @@ var rotatedPattern = regexp.MustCompile(`^(.+?)(?:` +
 	`(-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}-[\w-]+` + // ackproxy
 	`|-\d{8,10}(?:-\d+)?|-\d{4}-\d\d-\d\d(?:-\d+)?)` + // logrotate with dateext
 	`|\.(\d{1,4}))` + // logrotate
-	`(\.(?:zst|gz|bz2|lz4|xz)(?:\.tmp)?)?$`)
+	`((?:\.(?:zst|gz|bz2|lz4|xz)(?:\.tmp)?)*)$`)
 
 // fileName is the path of a file, taken apart.
 type fileName struct {
@@ -45,8 +45,9 @@ func parseFileName(path string) fileName {
 
 func (n fileName) rotated() bool { return n.stem != n.log }
 
-// temporary reports whether ackproxy is still writing this compressed copy, or has crashed while it did.
-func (n fileName) temporary() bool { return n.rotated() && strings.HasSuffix(n.path, ".tmp") }
+// temporary reports whether ackproxy is still writing this compressed copy, or has crashed while it did. Some releases then
+// compress what the crash has left, as LOG-DATE.zst.tmp.zst.
+func (n fileName) temporary() bool { return strings.Contains(n.path[len(n.stem):], ".tmp") }
 
 // newestFirst orders the files of one log. A plain file comes before its compressed copy.
 func newestFirst(a, b fileName) int {

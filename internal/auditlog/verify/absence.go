@@ -21,6 +21,26 @@ type absence struct {
 	reason  string // Expired or Unsent
 }
 
+// beginningNeedsNote reports whether an export would seem to lack the beginning of a run. Usually a file may begin late.
+func (v *Verifier) beginningNeedsNote(r *run) bool {
+	digestsGone := !r.digested && (v.topic != nil || len(r.absent) > 0)
+	return digestsGone || r.afterNamesake && !r.beginsAtDigest()
+}
+
+// findNamesakes sets run.afterNamesake. An export has all runs in one file, where those of one name look like one log.
+func (v *Verifier) findNamesakes() {
+	firstEnd := map[string]*run{}
+	for _, r := range v.runs {
+		if other := firstEnd[r.instance()]; !r.scope.empty() && (other == nil || r.last.written < other.last.written) {
+			firstEnd[r.instance()] = r
+		}
+	}
+	for _, r := range v.runs {
+		other := firstEnd[r.instance()]
+		r.afterNamesake = other != nil && other != r && other.last.written <= r.first.written
+	}
+}
+
 // appendAbsence joins a hole with the previous one if they have the same reason.
 func appendAbsence(all []absence, a absence) []absence {
 	if n := len(all); n > 0 && all[n-1].reason == a.reason {

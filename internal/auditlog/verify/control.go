@@ -128,7 +128,7 @@ func (v *Verifier) link(r *run) {
 	if r.start.seq == 0 {
 		return
 	}
-	end, own := r.previousEnd()
+	end, _ := r.previousEnd()
 	if end.Stream == "" || end.Stream == r.id {
 		return
 	}
@@ -138,9 +138,6 @@ func (v *Verifier) link(r *run) {
 	switch {
 	case v.topic == nil:
 		before.claim(end.Seq, r.start)
-		if own && end.Ended == event.CutOff {
-			before.cutOff = end.Seq
-		}
 	case r.sentTo > 0: // until then, the start line may have overtaken the earlier run's lines in other partitions
 		before.claim(end.Seq, r.start)
 		before.sentTo = max(before.sentTo, end.Seq)

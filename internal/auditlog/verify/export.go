@@ -55,10 +55,9 @@ func (v *Verifier) Export(ctx context.Context, source Source, w io.Writer) (line
 		}
 	}()
 	for _, r := range v.runs {
-		if r.scope.empty() {
-			continue
+		if !r.scope.empty() {
+			e.runs[r] = &exportedRun{next: r.nextPresent(r.scope.first), held: map[uint64][]heldLine{}}
 		}
-		e.runs[r] = &exportedRun{next: r.nextPresent(r.scope.first), held: map[uint64][]heldLine{}}
 		for _, a := range r.excused {
 			if err := e.write(a.line(r)); err != nil {
 				return 0, err

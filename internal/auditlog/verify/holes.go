@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // reason returns why numbers that no gap line accounts for are absent. This is the rule of the package: each case but the
@@ -35,10 +36,17 @@ func (v *Verifier) reason(r *run, hole span) string {
 	switch {
 	case hole.first == 1 && r.mayBeginLate(): // the files begin here, and have nothing older
 		return Expired
-	case r.cutOff > 0 && hole.first > r.cutOff: // the next run found that the file ended before them
+	case r.cutOffAfter(hole.first - 1): // the next run found that the file ended before them
 		return Lost
 	}
 	return Missing
+}
+
+// cutOffAfter reports whether the next run has found a file that ended with this line, and without a stop.
+func (r *run) cutOffAfter(seq uint64) bool {
+	return r.successor != nil && slices.ContainsFunc(r.successor.previous, func(p event.Previous) bool {
+		return p.Stream == r.id && p.Seq == seq && p.Ended == event.CutOff && strings.HasPrefix(p.Sink, "file:")
+	})
 }
 
 // mayBeginLate reports whether nothing in the files shows that the beginning of a run should be there.
@@ -120,6 +128,9 @@ func (v *Verifier) judgeGaps() {
 		default:
 			g.Kind = Elsewhere
 		}
+		if v.justAfter(g) && g.Kind != Elsewhere {
+			v.doubt(Late, g.writer, g.line, "the gap line at %s counts %d events from %v on: that is just after the period, so their requests may be in it", g.line.at, g.Events, g.from)
+		}
 		if !v.overlaps(g.from, g.to) {
 			continue
 		}
@@ -175,9 +186,7 @@ func (v *Verifier) judgeHoles(r *run) {
 			v.reportHole(r, hole, reason)
 			continue
 		}
-		// A file may begin late without a note, unless the digests of the run are gone too.
-		digestsGone := !r.digested && (v.topic != nil || len(r.absent) > 0)
-		if hole.overlaps(r.scope) && (hole.first > 1 || digestsGone) {
+		if hole.overlaps(r.scope) && (hole.first > 1 || v.beginningNeedsNote(r)) {
 			excused = appendAbsence(excused, absence{hole, reason})
 		}
 		switch inPeriod := hole.within(r.core); {
@@ -242,11 +251,18 @@ func (v *Verifier) judgePrevious(r *run) {
 		return
 	}
 	switch {
-	case before.newer.seq > 0 || before.index.at.In != nil || v.beganAfter(r):
-	case r.older != nil && r.announced:
+	case before.newer.seq > 0 || v.beganAfter(r):
+		return
+	case len(before.absent) == 0 && r.older != nil && r.announced:
 		v.add(&finding{kind: Missing, run: r, mark: r.start, text: fmt.Sprintf("line 1 of %s follows the run %s, whose lines are all missing", r.id, before.id)})
-	case v.since != earliest && (v.topic == nil || v.topic.mayHaveExpired(v.since)):
+		return
+	case before.index.at.In != nil: // judgeAbsentRun knows more
+	case len(before.absent) > 0, v.since != earliest && (v.topic == nil || v.topic.mayHaveExpired(v.since)):
 		v.doubt(Expired, r, r.start, "%s began at %v, after the run %s, whose lines have expired or were removed", r.id, r.start.written, before.id)
+	}
+	if r.afterNamesake && r.scope.has(r.start.seq) && (v.topic == nil || v.topic.expired > 0) {
+		end, _ := r.previousEnd()
+		before.excused = []absence{{span{1, end.Seq}, Expired}}
 	}
 }
 

@@ -59,6 +59,7 @@ type run struct {
 	during      span   // the lines that happened or were written in the period
 	after       uint64 // the lowest line that was written after the period
 	wellAfter   uint64 // the lowest line that was written at least lateness after it
+	longestWait moment // between an event and its line, up to lateness
 	stored      moment // when Kafka stored the latest line
 	expiredTo   uint64 // the highest line that is as old as records that have expired
 
@@ -86,17 +87,17 @@ type run struct {
 	absent    []absence // by the notes of an export
 
 	// Set by plan.
-	predecessor, successor *run   // by the start line of the later one
-	cutOff                 uint64 // the last line that the successor found in this very file
-	older                  *run   // the run before it in a file that has one writer at a time
+	predecessor, successor *run // by the start line of the later one
+	older                  *run // the run before it in a file that has one writer at a time
 	holes                  []span
 	core, scope            span
 
 	// Set while it is judged.
-	lost     []span    // the numbers that gap lines account for
-	excused  []absence // the holes that a copy of the lines could not explain by itself
-	open     bool      // nothing shows that it wrote no more lines in the period
-	problems []*finding
+	afterNamesake bool      // a run of the same instance has ended before its first line
+	lost          []span    // the numbers that gap lines account for
+	excused       []absence // the holes that a copy of the lines could not explain by itself
+	open          bool      // nothing shows that it wrote no more lines in the period
+	problems      []*finding
 }
 
 func (r *run) instance() string { return r.id[:strings.LastIndexByte(r.id, '/')+1] }
@@ -129,6 +130,9 @@ func (v *Verifier) note(l *line, follows *run) {
 		r.during = r.during.hull(span{l.Seq, l.Seq})
 	case l.written < v.since:
 		r.before = max(r.before, l.Seq)
+	}
+	if wait := l.written - l.happened; wait <= lateness {
+		r.longestWait = max(r.longestWait, wait)
 	}
 	if l.written >= v.until {
 		r.after = lowest(r.after, l.Seq)

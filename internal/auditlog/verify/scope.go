@@ -49,7 +49,7 @@ func (v *Verifier) plan() {
 		}
 	}
 	for _, g := range v.gaps {
-		if v.overlaps(g.from, g.to) {
+		if v.overlaps(g.from, g.to) || v.justAfter(g) {
 			s.include(g.writer, span{g.line.seq, g.line.seq})
 		}
 	}
@@ -195,6 +195,12 @@ func (r *run) holesIn(s span) []span {
 // justAfter reports whether a line outside the scope was written so soon after the period that its event may be in it.
 func (r *run) justAfter(seq uint64) bool {
 	return !r.scope.empty() && seq > r.scope.last && (r.wellAfter == 0 || seq < r.wellAfter)
+}
+
+// justAfter reports whether a gap begins so soon after the period that requests of the period may be in it. Some releases
+// give a gap the times of the answers.
+func (v *Verifier) justAfter(g *gap) bool {
+	return g.from >= v.until && g.from-g.of.longestWait < v.until
 }
 
 // wantsOlder reports whether lines that Kafka has stored before those that were added could change the result.

@@ -241,6 +241,7 @@ func (v *Verifier) Finish() Report {
 		v.settleIncomplete(r)
 	}
 	v.plan()
+	v.findNamesakes()
 	v.judgeGaps()
 	v.judgeTorn()
 	for _, r := range v.runs {

@@ -155,6 +155,7 @@ func TestEveryStepOfARotation(t *testing.T) {
 			{old(0) + ".zst": z(0), old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3)},
 			{old(0) + ".zst": z(0), old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), "": ""},
 			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), old(3) + ".zst.tmp": z(3)[:50], "": text(4)},
+			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), old(3) + ".zst.tmp.zst": compressed([]string{z(3)[:50]}), "": text(4)},
 			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), old(3) + ".zst": z(3), "": text(4)},
 			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3) + ".zst": z(3), "": text(4)},
 		},
