@@ -21,6 +21,8 @@ const (
 	minFetchBytes = 16 << 10
 )
 
+var endOfTime = time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC)
+
 // Expiry says what the partitions of a topic have lost from their starts.
 type Expiry struct {
 	Records int64     // how many records are gone
@@ -68,8 +70,11 @@ func (t *Topic) View(ctx context.Context) (*View, error) {
 func (v *View) measureExpiry(ctx context.Context) error {
 	until, err := v.topic.expiredUntil(ctx, v.log, 0, v.log.partitions()-1)
 	v.Expiry = Expiry{Until: until}
-	for _, start := range v.log.start {
+	for p, start := range v.log.start {
 		v.Expiry.Records += start
+		if start > 0 && start >= v.log.end[p] { // nothing shows how young its records were, and no clock can
+			v.Expiry.Until = endOfTime
+		}
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 	"strings"
+	"time"
 
 	"github.com/ackproxy/ackproxy/internal/audittopic"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -23,7 +24,7 @@ func (v *Verifier) reason(r *run, hole span) string {
 		// Partitions have lost records from their starts, and the lines were written before the oldest that are left.
 		oldEnough := hole.first-1 <= r.expiredTo && hole.size() <= v.topic.expired
 		if hole.first == 1 {
-			oldEnough = v.topic.mayHaveExpired(r.index.started) && hole.size() <= v.topic.expired
+			oldEnough = v.topic.mayHaveExpired(r.index.startStored) && hole.size() <= v.topic.expired
 		}
 		switch {
 		case oldEnough:
@@ -286,6 +287,9 @@ func (v *Verifier) judgeEnd(r *run) {
 		return
 	}
 	r.open = true
+	if v.until != latest && v.until > momentOf(time.Now()) && !r.scope.empty() {
+		v.doubt(Unsent, r, r.last, "%s may write more lines in the period, which has not ended yet", r.id)
+	}
 	if v.topic == nil || !x.ranIn(v) {
 		return
 	}

@@ -14,10 +14,11 @@ const skew = 5 * second
 
 // topicState is what is known about a topic, beside its records.
 type topicState struct {
-	now       moment // when its ends were noted
-	indexed   bool   // its index was read
-	expired   uint64 // how many records are gone from the starts of its partitions
-	expiredAt moment // none of them was stored later
+	now           moment // when its ends were noted, or the newest heartbeat if that is later
+	indexed       bool   // its index was read
+	readFromStart bool   // no older records were left unread
+	expired       uint64 // how many records are gone from the starts of its partitions
+	expiredAt     moment // none of them was stored later
 }
 
 // mayHaveExpired reports whether a line that was stored at this time or later can be among the expired records.
@@ -37,12 +38,13 @@ func (v *Verifier) expire(records int64, until time.Time) {
 // indexed is what the index says about a run. The index is not signed, so it can show that lines are missing, but it never
 // makes a line count as verified.
 type indexed struct {
-	at        Place  // of the first entry that names the run; its input is nil if there is none
-	started   moment // 0 if the start is older than the index
-	stopped   moment // 0 if there is no stop
-	heard     moment // the latest sign of life
-	heartbeat moment // when the latest one was stored
-	replaced  bool   // it has crashed, and the next run has sent its journal
+	at          Place  // of the first entry that names the run; its input is nil if there is none
+	started     moment // 0 if the start is older than the index
+	startStored moment // by the earlier of two clocks; likewise
+	stopped     moment // 0 if there is no stop
+	heard       moment // the latest sign of life
+	heartbeat   moment // when the latest one was stored
+	replaced    bool   // it has crashed, and the next run has sent its journal
 }
 
 // ranIn reports whether the index shows that the run was alive in the period.
@@ -61,10 +63,11 @@ func (v *Verifier) addEntry(e audittopic.Entry, at Place, stored time.Time) {
 	if e.Kind == audittopic.KindHeartbeat {
 		x.heartbeat = max(x.heartbeat, momentOf(stored))
 		x.heard = max(x.heard, x.heartbeat)
+		v.topic.now = max(v.topic.now, x.heartbeat)
 		if e.Replaces != "" {
 			v.run(e.Replaces).index.replaced = true
 		}
-	} else if !v.addCopy(r, e.Line, at) {
+	} else if !v.addCopy(r, e.Line, at, momentOf(stored)) {
 		return
 	}
 	if x.at.In == nil {
@@ -73,7 +76,7 @@ func (v *Verifier) addEntry(e audittopic.Entry, at Place, stored time.Time) {
 }
 
 // addCopy takes the copy of a control line. A proxy writes it once the topic has the line and all earlier ones.
-func (v *Verifier) addCopy(r *run, text []byte, at Place) (ok bool) {
+func (v *Verifier) addCopy(r *run, text []byte, at Place, stored moment) (ok bool) {
 	l := line{Line: auditline.Scan(text), at: at}
 	e, err := event.Parse(text)
 	if err != nil || e.Control == nil || e.Stream.ID != r.id || l.Seq == 0 || !l.readTimes() {
@@ -85,6 +88,7 @@ func (v *Verifier) addCopy(r *run, text []byte, at Place) (ok bool) {
 	switch e.Control.Kind {
 	case event.KindStart:
 		r.index.started = l.happened
+		r.index.startStored = min(l.happened, stored)
 	case event.KindStop:
 		r.index.stopped = l.written
 	case event.KindGap, event.KindMissed:
@@ -100,7 +104,7 @@ func (v *Verifier) judgeAbsentRun(r *run) {
 	}
 	at := mark{seq: 1, at: r.index.at}
 	switch {
-	case !v.topic.mayHaveExpired(r.index.started) || r.reaches.seq > v.topic.expired:
+	case !v.topic.mayHaveExpired(r.index.startStored) || r.reaches.seq > v.topic.expired:
 		v.add(&finding{kind: Missing, run: r, mark: at, text: "all lines of " + r.id + " are missing: the index shows that this proxy ran, and they cannot have expired"})
 	case v.topic.mayHaveExpired(v.since):
 		v.doubt(Expired, r, at, "all lines of %s have expired, or were removed: the index shows that this proxy ran", r.id)

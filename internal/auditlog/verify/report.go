@@ -57,6 +57,7 @@ type Report struct {
 	Lost         uint64    `json:"lost_events"`           // events that the sink of this log lost
 	Elsewhere    uint64    `json:"lost_events_elsewhere"` // events that other sinks lost
 	WholeFrom    time.Time `json:"whole_from,omitzero"`   // the latest time at which a run begins with a digest instead of its start
+	Begins       time.Time `json:"begins,omitzero"`       // the time of the first line, if the period begins before it
 	ProblemCount int64     `json:"problem_count"`
 	Problems     []Problem `json:"problems"` // the earliest ones, in the order of the log
 	DoubtCount   int64     `json:"doubt_count"`
@@ -221,7 +222,14 @@ func (r *Report) addDoubt(p Problem) {
 
 func (v *Verifier) listRuns(report *Report) {
 	report.Runs = []Run{}
+	if !slices.ContainsFunc(v.runs, func(r *run) bool { return !r.scope.empty() }) {
+		return // runs that may merely have been idle are no evidence about the period
+	}
+	begins := latest
 	for _, r := range slices.SortedFunc(slices.Values(v.runs), byTime) {
+		if r.lines > 0 {
+			begins = min(begins, r.first.written)
+		}
 		if r.lines == 0 || r.scope.empty() && !r.open {
 			continue
 		}
@@ -236,5 +244,8 @@ func (v *Verifier) listRuns(report *Report) {
 		for _, c := range r.chunks {
 			report.Authentic = report.Authentic || c.verified != 0
 		}
+	}
+	if v.since != earliest && begins > v.since && (v.topic == nil || v.topic.readFromStart) {
+		report.Begins = begins.time()
 	}
 }

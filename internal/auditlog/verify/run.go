@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"math"
 	"strings"
 
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -107,6 +108,7 @@ func (r *run) log() *Log { return r.first.at.In.Log }
 
 // claim notes that the run has given out all numbers up to seq. by is the line that says so.
 func (r *run) claim(seq uint64, by mark) {
+	seq = min(seq, math.MaxInt64) // no line has a higher one
 	if seq > r.reaches.seq || seq == r.reaches.seq && by.written < r.reaches.written {
 		r.reaches = mark{seq: seq, at: by.at, written: by.written}
 	}

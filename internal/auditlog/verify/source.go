@@ -211,9 +211,10 @@ func (s *Topic) Feed(ctx context.Context, v *Verifier) error {
 	if err := s.view.Scan(ctx, s.from, time.Time{}, add); err != nil {
 		return err
 	}
-	for !s.from.IsZero() && v.wantsOlder() {
+	for {
 		more, err := s.view.HasBefore(ctx, s.from)
-		if err != nil || !more {
+		v.topic.readFromStart = !more
+		if err != nil || !more || !v.wantsOlder() {
 			return err
 		}
 		v.endInputs()
@@ -227,7 +228,6 @@ func (s *Topic) Feed(ctx context.Context, v *Verifier) error {
 			return err
 		}
 	}
-	return nil
 }
 
 func (s *Topic) feedIndex(ctx context.Context, v *Verifier) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/auditlog/fleettest"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
@@ -185,6 +186,24 @@ func TestEveryStepOfARotation(t *testing.T) {
 						t.Errorf("%d lines, %d repeated", r.Lines, r.Repeated)
 					}
 					expect(t, 0, "lines are verified", names...)
+
+					// explain, tail and report read files like this.
+					read := ""
+					source := auditlog.Files(names, nil, func(warning string) {
+						if !strings.Contains(warning, "has just") {
+							t.Error(warning)
+						}
+					})
+					defer source.Close()
+					err := auditlog.Each(source, func(b auditlog.Batch) error {
+						read += string(b.Lines)
+						return nil
+					})
+					for _, line := range between(lines, 1, 4) {
+						if n := strings.Count(read, line); n != 1 || err != nil {
+							t.Fatalf("a line is read %d times: %v", n, err)
+						}
+					}
 				})
 			}
 		}

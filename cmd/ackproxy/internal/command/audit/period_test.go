@@ -94,12 +94,18 @@ func TestPeriodOlderThanTheLog(t *testing.T) {
 	judged(t, "doubt expired", save(t, between(lines, 4, 99)), period(3, 6))
 	judged(t, "ok", save(t, between(lines, 1, 99)), period(3, 6))
 
+	if r := judged(t, "ok", save(t, lines), period(-5, 3)); !strings.Contains(r.Verdict, "the log begins at 2026-01-13T00:00") {
+		t.Error(r.Verdict)
+	}
+
 	// Without --since, the last line says where a log begins that was cut at a digest.
 	export := save(t, exported(t, save(t, lines), period(2, 3)))
 	if r := judged(t, "ok", export); !strings.Contains(r.Verdict, "whole only from 2026-01-13T01:30") {
 		t.Error(r.Verdict)
 	}
 	judged(t, "doubt expired", export, period(0, 3))
+	expect(t, 1, "has no audit lines from", args(export, period(9, 10))...)
+	judged(t, "doubt unsent", export, period(2, 1e6))
 }
 
 // The line of a request at the end of the period is written after it, and may be the only one of its digest in it.

@@ -88,6 +88,9 @@ func (r *result) limits() (all []string) {
 	if !r.WholeFrom.IsZero() {
 		all = append(all, "the log is whole only from "+utc(r.WholeFrom)+" on")
 	}
+	if !r.Begins.IsZero() {
+		all = append(all, "the log begins at "+utc(r.Begins))
+	}
 	var open []time.Time
 	for _, run := range r.Runs {
 		if run.Open {
