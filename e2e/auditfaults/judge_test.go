@@ -194,10 +194,17 @@ func (w *world) judgeRunning(l log) {
 // evidence returns the gap lines whose lines this log lacks, and the events that were dropped for all sinks.
 func evidence(l log, lines []*line) (losses []*line, dropped uint64) {
 	present := byID(lines)
+	seen := map[string]bool{} // the run after a crash can repeat a gap line
 	for _, g := range present {
 		c := g.Control
+		if c.Kind != "gap" {
+			continue
+		}
+		content := fmt.Sprint(cmp.Or(g.RecoveredFrom, g.Stream.ID), c)
+		repeated := seen[content]
+		seen[content] = true
 		switch {
-		case c.Kind != "gap":
+		case repeated:
 		case c.Sink == "":
 			for _, n := range c.Lost {
 				dropped += n
@@ -355,7 +362,7 @@ func (w *world) checkEdits(l log, lines []*line, before verify.Report) {
 		report, _ := w.verifyEdited(l, lines, victim, nil)
 		w.seen.add("removals", 1)
 		if !slices.ContainsFunc(report.Problems, func(p verify.Problem) bool {
-			return p.Kind == verify.Missing && p.Stream == victim.Stream.ID && p.Seq == victim.Stream.Seq && p.Place != ""
+			return (p.Kind == verify.Missing || p.Kind == verify.Lost) && p.Stream == victim.Stream.ID && p.Seq == victim.Stream.Seq && p.Place != ""
 		}) {
 			w.errorf(l, "invariant 3: the removal of %v is not named: %+v", victim.id(), report.Problems)
 		}

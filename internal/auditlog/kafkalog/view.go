@@ -17,7 +17,7 @@ import (
 
 // The fetches of all partitions share mergeBytes, because each keeps its records until they are merged.
 const (
-	mergeBytes    = 12 * fetchBytes
+	mergeBytes    = 768 << 10
 	minFetchBytes = 16 << 10
 )
 

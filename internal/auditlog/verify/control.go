@@ -55,37 +55,6 @@ func (v *Verifier) readControl(l *line) {
 	}
 }
 
-// gap is a gap line, or a missed line.
-type gap struct {
-	writer   *run
-	line     mark
-	of       *run // whose events are lost
-	numbers  span // empty if the events never had numbers
-	from, to moment
-	copied   bool // it comes from the index
-	Gap
-}
-
-func (v *Verifier) addGap(writer *run, at mark, e *event.Event) *gap {
-	c := e.Control
-	g := &gap{writer: writer, line: at, of: v.run(cmp.Or(e.RecoveredFrom, writer.id)), numbers: span{c.FirstSeq, c.LastSeq}}
-	g.from = momentOf(c.From)
-	g.to = momentOf(c.To)
-	if c.To.IsZero() { // the events are from any time before the line
-		g.from = earliest
-		g.to = at.written
-		if c.Kind == event.KindMissed {
-			g.from = at.written - lateness
-		}
-	}
-	g.Gap = Gap{Place: at.at.String(), Stream: g.of.id, Reason: cmp.Or(c.Reason, c.Kind), Sink: c.Sink, Events: c.Outcomes, From: c.From, To: c.To}
-	for _, n := range c.Lost {
-		g.Events += n
-	}
-	v.gaps = append(v.gaps, g)
-	return g
-}
-
 // isSink reports whether the name of a sink fits a log. Files may have moved to another directory, and a topic may be a
 // mirror.
 func (l *Log) isSink(name string) bool {
@@ -128,7 +97,7 @@ func (v *Verifier) link(r *run) {
 	if r.start.seq == 0 {
 		return
 	}
-	end, _ := r.previousEnd()
+	end, own := r.previousEnd()
 	if end.Stream == "" || end.Stream == r.id {
 		return
 	}
@@ -136,6 +105,8 @@ func (v *Verifier) link(r *run) {
 	r.predecessor = before
 	before.successor = r
 	switch {
+	case !own && len(r.sinks) > 1 && end.Ended != event.Stopped:
+		// At a crash, each sink is at a line of its own. What this one lacks beyond the digests is written again.
 	case v.topic == nil:
 		before.claim(end.Seq, r.start)
 	case r.sentTo > 0: // until then, the start line may have overtaken the earlier run's lines in other partitions

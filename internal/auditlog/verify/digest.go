@@ -18,6 +18,7 @@ type block struct {
 
 	digest  *auditdigest.Digest // nil once its lines are judged
 	trusted bool                // it has a valid signature, or none was asked for
+	named   bool                // its first hole is reported, although a gap line encloses it
 	lacks   int                 // covered lines that have not come yet
 }
 
@@ -80,7 +81,7 @@ func (v *Verifier) addDigest(l *line) {
 func (v *Verifier) addRival(l *line) {
 	r := l.run
 	_, third := r.rivals[l.Seq]
-	waits := slices.ContainsFunc(r.chunk(l.Seq).pending, func(p pendingLine) bool { return p.seq == l.Seq })
+	waits := slices.ContainsFunc(r.chunk(l.Seq).pending, func(p packedLine) bool { return uint64(p.slot) == l.Seq%chunkSize })
 	if third || !waits || len(r.rivals) >= maxRivals {
 		v.problem(Conflict, r, l.mark(), "differs from another line with the same stream and number")
 	} else {

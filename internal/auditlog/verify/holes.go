@@ -1,10 +1,8 @@
 package verify
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-	"sort"
 	"strings"
 	"time"
 
@@ -68,123 +66,18 @@ func (r *run) beginsAtDigest() bool {
 	return n > 0 && r.blocks[n-1].covers.first == r.first.seq && r.isVerified(r.first.seq)
 }
 
-// otherSink reports whether a gap line is evidently about another sink than this log. Some releases write a gap line to
-// all sinks.
-func (v *Verifier) otherSink(g *gap) bool {
-	log := g.line.at.In.Log
-	known := log.Topic || g.writer.native() || log.Rotated && strings.Contains(g.Sink, ":")
-	return g.Sink != "" && known && !log.isSink(g.Sink)
-}
-
-// lostHere reports whether this log lacks what a gap line of a sink counts.
-func (v *Verifier) lostHere(g *gap) bool {
-	if g.numbers.empty() {
-		return !v.otherSink(g)
-	}
-	holes := g.of.holesIn(g.numbers)
-	if !v.otherSink(g) {
-		return len(holes) > 0
-	}
-	return g.of.lines > 0 && slices.ContainsFunc(holes, func(hole span) bool { return v.reason(g.of, hole) == Missing })
-}
-
-// distinctGaps returns each loss once. The index repeats gap lines, and so can the run after a crash.
-func (v *Verifier) distinctGaps() (gaps []*gap) {
-	type identity struct {
-		run  *run
-		sink string
-		seq  uint64
-		line bool // seq is that of the gap line, and not the first lost one
-	}
-	seen := map[identity]int{}
-	for _, g := range v.gaps {
-		if g.copied && g.writer.has(g.line.seq) {
-			continue
-		}
-		id := identity{run: g.of, sink: g.Sink, seq: g.numbers.first}
-		if g.numbers.empty() {
-			id = identity{run: g.writer, seq: g.line.seq, line: true}
-		}
-		i, repeated := seen[id]
-		switch {
-		case !repeated:
-			seen[id] = len(gaps)
-			gaps = append(gaps, g)
-		case g.numbers.last > gaps[i].numbers.last:
-			gaps[i] = g
-		}
-	}
-	return gaps
-}
-
-// judgeGaps reports all that gap lines count in the period, whatever else is known about those lines.
-func (v *Verifier) judgeGaps() {
-	for _, g := range v.distinctGaps() {
-		switch {
-		case g.Sink == "" && g.numbers.empty():
-			g.Kind = Dropped
-		case v.lostHere(g):
-			g.Kind = Lost
-			g.of.lost = append(g.of.lost, g.numbers)
-		default:
-			g.Kind = Elsewhere
-		}
-		if v.justAfter(g) && g.Kind != Elsewhere {
-			v.doubt(Late, g.writer, g.line, "the gap line at %s counts %d events from %v on: that is just after the period, so their requests may be in it", g.line.at, g.Events, g.from)
-		}
-		if !v.overlaps(g.from, g.to) {
-			continue
-		}
-		if len(v.counts.Gaps) < maxListed {
-			v.counts.Gaps = append(v.counts.Gaps, g.Gap)
-		}
-		switch g.Kind {
-		case Dropped:
-			v.counts.Dropped += g.Events
-			v.doubt(Dropped, g.writer, g.line, "%s dropped %d events (%s), says the line at %s", g.of.id, g.Events, g.Reason, g.line.at)
-		case Elsewhere:
-			v.counts.Elsewhere += g.Events
-		case Lost:
-			v.counts.Lost += g.Events
-			text := fmt.Sprintf("a gap line says that the sink %s lost %d events of %s (%s)", g.Sink, g.Events, g.of.id, g.Reason)
-			if !g.numbers.empty() {
-				text += fmt.Sprintf(": lines from %d to %d are missing", g.numbers.first, g.numbers.last)
-			}
-			v.add(&finding{kind: Lost, run: g.of, mark: mark{seq: cmp.Or(g.numbers.first, g.line.seq), at: g.line.at}, text: text})
-		}
-	}
-}
-
-// withoutLost returns the parts of the holes that no gap line accounts for.
-func (r *run) withoutLost() (rest []span) {
-	lost := slices.DeleteFunc(slices.Clone(r.lost), span.empty)
-	slices.SortFunc(lost, func(a, b span) int { return cmp.Compare(a.first, b.first) })
-	for i := 1; i < len(lost); i++ { // so that the ends are in order too
-		lost[i].last = max(lost[i].last, lost[i-1].last)
-	}
-	for _, hole := range r.holes {
-		i := sort.Search(len(lost), func(i int) bool { return lost[i].last >= hole.first })
-		for ; i < len(lost) && !hole.empty() && lost[i].first <= hole.last; i++ {
-			if lost[i].first > hole.first {
-				rest = append(rest, span{hole.first, lost[i].first - 1})
-			}
-			hole.first = lost[i].last + 1
-		}
-		if !hole.empty() {
-			rest = append(rest, hole)
-		}
-	}
-	return rest
-}
-
 // judgeHoles applies the rule to each absent number of a run.
 func (v *Verifier) judgeHoles(r *run) {
 	var expired, unsent uint64
 	var excused []absence
 	for _, hole := range r.withoutLost() {
 		reason := v.reason(r, hole)
-		if reason == Missing || reason == Lost {
-			v.reportHole(r, hole, reason)
+		switch reason {
+		case Missing:
+			v.reportHole(r, hole, Missing, "")
+			continue
+		case Lost:
+			v.reportHole(r, hole, Lost, ": the proxy ended before it could write to this file")
 			continue
 		}
 		if hole.overlaps(r.scope) && (hole.first > 1 || v.beginningNeedsNote(r)) {
@@ -214,7 +107,7 @@ func (v *Verifier) judgeHoles(r *run) {
 	}
 }
 
-func (v *Verifier) reportHole(r *run, hole span, kind string) {
+func (v *Verifier) reportHole(r *run, hole span, kind, remark string) {
 	if hole.overlaps(r.scope) {
 		hole.first = max(hole.first, r.scope.first)
 	}
@@ -226,9 +119,7 @@ func (v *Verifier) reportHole(r *run, hole span, kind string) {
 	} else if hole.last < r.last.seq {
 		where = "somewhere before this place"
 	}
-	if kind == Lost {
-		where += ": the proxy ended before it could write to this file"
-	}
+	where += remark
 	if hole.size() == 1 {
 		v.problem(kind, r, at, "is missing %s", where)
 	} else {

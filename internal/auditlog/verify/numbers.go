@@ -26,8 +26,8 @@ type numbers struct {
 type chunk struct {
 	fingerprints                [chunkSize]uint32
 	present, inPeriod, verified uint64
-	pending                     []pendingLine // the lines that no digest has judged
-	waiting                     []*block      // digests that lack some of its lines so far
+	pending                     []packedLine // the lines that no digest has judged
+	waiting                     []*block     // digests that lack some of its lines so far
 }
 
 // pendingLine is a line that waits for its digest.
@@ -36,6 +36,16 @@ type pendingLine struct {
 	hash     [sha256.Size]byte
 	at       Place
 	reported bool // it is known to be changed
+}
+
+// packedLine is a pendingLine in a chunk. A fleet has millions, so it is small, and has no pointer for the garbage collector
+// to follow.
+type packedLine struct {
+	hash     [sha256.Size]byte
+	number   int64  // of its place
+	input    uint32 // its position in pendingLines.inputs
+	slot     uint8  // its position in the chunk
+	reported bool
 }
 
 func bit(seq uint64) uint64 { return 1 << (seq % chunkSize) }
@@ -125,11 +135,13 @@ func (v *Verifier) addNumber(l *line) {
 // pendingLines limits the memory for lines whose digest never comes: it has expired, or the run has none.
 type pendingLines struct {
 	count  int
+	inputs []*Input
 	oldest []pendingChunk // in the order in which they got a pending line
 }
 
 type pendingChunk struct {
 	run *run
+	seq uint64 // a number in the chunk
 	*chunk
 }
 
@@ -138,10 +150,15 @@ func (p *pendingLines) add(c *chunk, l *line) {
 		p.forgetOverdue()
 		// A pipe may have the partitions of a topic one after the other. Then no digest is overdue.
 		if l.at.In.Ordered || l.at.In.Log.Topic {
-			p.oldest = append(p.oldest, pendingChunk{l.run, c})
+			p.oldest = append(p.oldest, pendingChunk{l.run, l.Seq, c})
 		}
 	}
-	c.pending = append(c.pending, pendingLine{seq: l.Seq, hash: l.hash, at: l.at, reported: l.damage != ""})
+	in := l.at.In
+	if in.position == 0 {
+		p.inputs = append(p.inputs, in)
+		in.position = uint32(len(p.inputs))
+	}
+	c.pending = append(c.pending, packedLine{l.hash, l.at.Number, in.position - 1, uint8(l.Seq % chunkSize), l.damage != ""})
 	p.count++
 }
 
@@ -156,8 +173,7 @@ func (p *pendingLines) forgetOverdue() {
 		if len(c.pending) == 0 {
 			continue
 		}
-		seq := c.pending[0].seq
-		distance := max(seq, c.run.newest.seq) - min(seq, c.run.newest.seq)
+		distance := max(c.seq, c.run.newest.seq) - min(c.seq, c.run.newest.seq)
 		withoutDigests := c.run.start.seq > 0 && !c.run.announced
 		if distance < overdueAfter && !withoutDigests {
 			p.oldest = append(p.oldest, c)
@@ -176,10 +192,10 @@ func (p *pendingLines) take(r *run, s span) []pendingLine {
 		if c == nil {
 			continue
 		}
-		var kept []pendingLine
+		var kept []packedLine
 		for _, l := range c.pending {
-			if s.has(l.seq) {
-				taken = append(taken, l)
+			if seq := key*chunkSize + uint64(l.slot); s.has(seq) {
+				taken = append(taken, pendingLine{seq, l.hash, Place{p.inputs[l.input], l.number}, l.reported})
 			} else {
 				kept = append(kept, l)
 			}

@@ -39,8 +39,11 @@ const (
 	Skipped    = "skipped"
 )
 
-// Elsewhere is the kind of a gap line about another sink.
-const Elsewhere = "elsewhere"
+// The kinds of gap lines, beside Lost and Dropped.
+const (
+	Elsewhere = "elsewhere" // it is about another sink
+	Arrived   = "arrived"   // its lines were in danger at a crash, but this log has them all
+)
 
 // Report is the result of a verification. Its counts are about the period.
 type Report struct {
@@ -56,6 +59,7 @@ type Report struct {
 	Dropped      uint64    `json:"dropped_events"`        // events that never got a number, by the log's gap lines
 	Lost         uint64    `json:"lost_events"`           // events that the sink of this log lost
 	Elsewhere    uint64    `json:"lost_events_elsewhere"` // events that other sinks lost
+	Arrived      uint64    `json:"arrived_events"`        // events that a gap line of this sink counts, although their lines are there
 	WholeFrom    time.Time `json:"whole_from,omitzero"`   // the latest time at which a run begins with a digest instead of its start
 	Begins       time.Time `json:"begins,omitzero"`       // the time of the first line, if the period begins before it
 	ProblemCount int64     `json:"problem_count"`
@@ -87,7 +91,7 @@ type Problem struct {
 
 // Gap is what a gap line, or a missed line, counts.
 type Gap struct {
-	Kind   string    `json:"kind"` // Lost, Dropped or Elsewhere
+	Kind   string    `json:"kind"` // Lost, Dropped, Elsewhere or Arrived
 	Place  string    `json:"place"`
 	Stream string    `json:"stream"`
 	Reason string    `json:"reason"`

@@ -2,6 +2,7 @@ package verify
 
 import (
 	"math"
+	"sort"
 	"strings"
 
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -32,6 +33,19 @@ func (s span) hull(o span) span {
 		return s
 	}
 	return span{min(s.first, o.first), max(s.last, o.last)}
+}
+
+// spans are in order, and do not overlap.
+type spans []span
+
+// in returns those that overlap some numbers.
+func (all spans) in(s span) spans {
+	if s.empty() {
+		return nil
+	}
+	from := sort.Search(len(all), func(i int) bool { return all[i].last >= s.first })
+	to := sort.Search(len(all), func(i int) bool { return all[i].first > s.last })
+	return all[from:to]
 }
 
 // mark is the position of a line. Its number is 0 if there is no such line.
@@ -90,7 +104,7 @@ type run struct {
 	// Set by plan.
 	predecessor, successor *run // by the start line of the later one
 	older                  *run // the run before it in a file that has one writer at a time
-	holes                  []span
+	holes                  spans
 	core, scope            span
 
 	// Set while it is judged.

@@ -29,7 +29,7 @@ func (v *Verifier) plan() {
 	}
 	v.findOlder()
 	for _, g := range v.gaps {
-		if !g.numbers.empty() && !v.otherSink(g) {
+		if !g.numbers.empty() && !g.otherSink() {
 			g.of.claim(g.numbers.last, g.line)
 		}
 	}
@@ -183,14 +183,7 @@ func (r *run) digestEnd(seq uint64) uint64 {
 }
 
 // holesIn returns the holes that overlap some numbers.
-func (r *run) holesIn(s span) []span {
-	if s.empty() {
-		return nil
-	}
-	from := sort.Search(len(r.holes), func(i int) bool { return r.holes[i].last >= s.first })
-	to := sort.Search(len(r.holes), func(i int) bool { return r.holes[i].first > s.last })
-	return r.holes[from:to]
-}
+func (r *run) holesIn(s span) spans { return r.holes.in(s) }
 
 // justAfter reports whether a line outside the scope was written so soon after the period that its event may be in it.
 func (r *run) justAfter(seq uint64) bool {

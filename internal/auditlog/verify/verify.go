@@ -2,7 +2,7 @@
 // evidence shows. Lines may come in any order.
 //
 // While lines come, a Verifier only collects: the numbers (numbers.go), what digests say about them (digest.go), what
-// control lines and the index say (control.go, index.go), and other texts (text.go). At the end it decides which numbers
+// control lines and the index say (control.go, gaps.go, index.go), and other texts (text.go). At the end it decides which numbers
 // the period needs (scope.go), and finds the reason for each one that is absent (holes.go).
 //
 // A problem is a loss or an edit that the evidence shows. A doubt is what the evidence leaves open.
@@ -52,7 +52,7 @@ type Log struct {
 	Topic   bool
 }
 
-// Input is a file, standard input, or a partition.
+// Input is a file, standard input, or a partition. It belongs to one Verifier.
 type Input struct {
 	Log    *Log
 	Prefix string // a place is this text followed by a number: "audit.jsonl:" or "ackproxy.audit/3/"
@@ -62,6 +62,7 @@ type Input struct {
 	previous neighbor // the latest audit line
 	texts    texts    // the other texts since then
 	oddLines []span   // the places of unreadable and newer lines in the period, counted from 1
+	position uint32   // in pendingLines.inputs, counted from 1
 	listed   bool     // it is in Verifier.inputs
 }
 
@@ -79,7 +80,7 @@ func (p Place) String() string {
 	return fmt.Sprint(p.In.Prefix, p.Number)
 }
 
-// Verifier checks one log. It needs about 6 bytes for each line, and 60 for each that waits for its digest.
+// Verifier checks one log. It needs about 6 bytes for each line, and 50 for each that waits for its digest.
 type Verifier struct {
 	keys         []ed25519.PublicKey
 	since, until moment

@@ -46,6 +46,7 @@ func export(cmd *cobra.Command, in *input, files []string) error {
 		return err
 	}
 	defer log.close()
+	defer saveMemory()()
 	verifier, result, err := log.verify(cmd, nil)
 	if err != nil {
 		return err

@@ -102,8 +102,9 @@ func TestGapLines(t *testing.T) {
 	lastLineHas(judged(t, "lost", save(t, linesOf(next))), "lost 8 events")
 
 	for members, want := range map[string][2]string{
-		`gap ,"reason":"queue_full","lost":{"share.ack":5,"share.acquire":2}`: {"doubt dropped", "dropped 7 events"},
-		`gap ,"reason":"of a later release","lost":{"share.new":3}`:           {"doubt dropped", "dropped 3 events"},
+		`gap ,"reason":"queue_full","lost":{"share.ack":5,"share.acquire":2}`:                              {"doubt dropped", "dropped 7 events"},
+		`gap ,"reason":"of a later release","lost":{"share.new":3}`:                                        {"doubt dropped", "dropped 3 events"},
+		`gap ,"reason":"sink_error","sink":"` + fileSink + `","first_seq":2,"last_seq":3,"lost":{"a.b":2}`: {"ok", "2 events whose lines are there"},
 		`missed ,"outcomes":4`: {"doubt dropped", "dropped 4 events"},
 		`gap ,"reason":"stopped","sink":"` + fileSink + `","lost":{"share.ack":6}`:                {"lost", "lost 6 events"},
 		`gap ,"reason":"sink_error","sink":"kafka:a","first_seq":2,"last_seq":4,"lost":{"a.b":3}`: {"ok", "another sink lost 3 events"},
@@ -113,6 +114,19 @@ func TestGapLines(t *testing.T) {
 		r.Control(kind, members)
 		r.Stop()
 		lastLineHas(judged(t, want[0], save(t, linesOf(r))), want[1])
+	}
+}
+
+// The numbers of a gap only enclose its lines, and a gap of another sink excuses nothing.
+func TestRemovalAmongTheNumbersOfAGap(t *testing.T) {
+	f := newFleet(t)
+	for sink, want := range map[string]string{fileSink: "lost", "kafka:audit": "missing"} {
+		r := workHours(f.start("a", fileSink, hour(0), nil), 0, 3)
+		r.Control("gap", `,"reason":"sink_error","sink":"`+sink+`","first_seq":3,"last_seq":20,"lost":{"share.ack":2}`)
+		lines := linesOf(stopped(r))
+		file := save(t, slices.Delete(lines, 10, 11))
+		judged(t, want, file)
+		expect(t, 1, "audit.jsonl:11: line 11 of "+r.Stream()+" is missing before this place", file)
 	}
 }
 

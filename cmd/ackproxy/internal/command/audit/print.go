@@ -82,6 +82,9 @@ func (r *result) limits() (all []string) {
 	if r.Elsewhere > 0 {
 		all = append(all, "another sink lost "+count(r.Elsewhere, "event"))
 	}
+	if r.Arrived > 0 {
+		all = append(all, "gap lines count "+count(r.Arrived, "event")+" whose lines are there")
+	}
 	if !r.OK {
 		return all
 	}

@@ -3,6 +3,8 @@ package audit
 import (
 	"crypto/ed25519"
 	"fmt"
+	"os"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -15,6 +17,19 @@ import (
 
 const periodHelp = `--since and --until choose a period by the time of the events, however late their lines were stored.
 It has the events from --since on and before --until. A time without a zone is local.`
+
+// gcPercent is lower than Go's default, with which a process takes twice the memory that it uses. What a verification
+// keeps has few pointers, so more collections cost little.
+const gcPercent = 25
+
+// saveMemory applies gcPercent unless the user has set GOGC, until undo is called.
+func saveMemory() (undo func()) {
+	if os.Getenv("GOGC") != "" {
+		return func() {}
+	}
+	before := debug.SetGCPercent(gcPercent)
+	return func() { debug.SetGCPercent(before) }
+}
 
 // input has the flags that name a log and a period.
 type input struct {

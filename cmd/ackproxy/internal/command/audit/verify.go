@@ -66,6 +66,7 @@ func (o *verifyOptions) run(cmd *cobra.Command, files []string) error {
 		return err
 	}
 	defer log.close()
+	defer saveMemory()()
 	_, result, err := log.verify(cmd, keys)
 	if err != nil {
 		return err

@@ -1,0 +1,204 @@
+package verify
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sort"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// gap is a gap line, or a missed line.
+type gap struct {
+	writer   *run
+	line     mark
+	of       *run // whose events are lost
+	numbers  span // empty if the events never had numbers
+	from, to moment
+	copied   bool // it comes from the index
+	Gap
+}
+
+func (v *Verifier) addGap(writer *run, at mark, e *event.Event) *gap {
+	c := e.Control
+	g := &gap{writer: writer, line: at, of: v.run(cmp.Or(e.RecoveredFrom, writer.id)), numbers: span{c.FirstSeq, c.LastSeq}}
+	g.from = momentOf(c.From)
+	g.to = momentOf(c.To)
+	if c.To.IsZero() { // the events are from any time before the line
+		g.from = earliest
+		g.to = at.written
+		if c.Kind == event.KindMissed {
+			g.from = at.written - lateness
+		}
+	}
+	g.Gap = Gap{Place: at.at.String(), Stream: g.of.id, Reason: cmp.Or(c.Reason, c.Kind), Sink: c.Sink, Events: c.Outcomes, From: c.From, To: c.To}
+	for _, n := range c.Lost {
+		g.Events += n
+	}
+	v.gaps = append(v.gaps, g)
+	return g
+}
+
+// knowsSink reports whether it is known which of the writer's sinks this log is. A dump of standard output, a renamed file
+// and an export do not say.
+func (g *gap) knowsSink() bool { return g.line.at.In.Log.Topic || g.writer.native() }
+
+// namesThisLog reports whether the name of the gap's sink fits this log.
+func (g *gap) namesThisLog() bool { return g.line.at.In.Log.isSink(g.Sink) }
+
+// otherSink reports whether a gap line is about another sink than this log. A gap line goes to all sinks.
+func (g *gap) otherSink() bool {
+	namesAnother := g.Sink != "" && !g.namesThisLog()
+	// The start of the run has expired, but only a file sink rotates under the name that such a gap would have.
+	rotatedFile := g.line.at.In.Log.Rotated && g.writer.start.seq == 0 && g.Sink != "stdout"
+	return namesAnother && (g.knowsSink() || rotatedFile)
+}
+
+// classifyGaps sets the kind of each gap, and run.lost.
+func (v *Verifier) classifyGaps(gaps []*gap) {
+	lose := func(g *gap) {
+		g.Kind = Lost
+		g.of.lost = append(g.of.lost, g.numbers)
+	}
+	var unsure []*gap
+	for _, g := range gaps {
+		g.Kind = Elsewhere
+		switch {
+		case g.Sink == "" && g.numbers.empty():
+			g.Kind = Dropped
+		case g.otherSink():
+		case g.numbers.empty():
+			lose(g)
+		case len(g.of.holesIn(g.numbers)) == 0:
+			if g.namesThisLog() {
+				g.Kind = Arrived
+			}
+		case g.namesThisLog() || !g.of.has(g.numbers.last):
+			lose(g)
+		default:
+			unsure = append(unsure, g)
+		}
+	}
+	// Such a gap is probably about another sink, unless it is the only explanation for a hole.
+	unexplained := map[*run]*spans{}
+	for _, g := range unsure {
+		if unexplained[g.of] == nil {
+			unexplained[g.of] = new(g.of.withoutLost())
+		}
+		if len(unexplained[g.of].in(g.numbers)) > 0 {
+			lose(g)
+		}
+	}
+}
+
+// distinctGaps returns each loss once. The index repeats gap lines, and so can the run after a crash.
+func (v *Verifier) distinctGaps() (gaps []*gap) {
+	type identity struct {
+		run      *run
+		sink     string
+		first    uint64
+		from, to moment // only if the events never had numbers
+		events   uint64 // likewise
+	}
+	seen := map[identity]int{}
+	for _, g := range v.gaps {
+		if g.copied && g.writer.has(g.line.seq) {
+			continue
+		}
+		id := identity{run: g.of, sink: g.Sink, first: g.numbers.first}
+		if g.numbers.empty() {
+			id = identity{run: g.of, sink: g.Sink, from: g.from, to: g.to, events: g.Events}
+		}
+		i, repeated := seen[id]
+		// Without numbers, two lines of one run are two losses, however alike they are.
+		if repeated && g.numbers.empty() && gaps[i].writer == g.writer && gaps[i].line.seq != g.line.seq {
+			repeated = false
+		}
+		switch {
+		case !repeated:
+			seen[id] = len(gaps)
+			gaps = append(gaps, g)
+		case g.numbers.last > gaps[i].numbers.last:
+			gaps[i] = g
+		}
+	}
+	return gaps
+}
+
+// judgeGaps reports all that gap lines count in the period, whatever else is known about those lines.
+func (v *Verifier) judgeGaps() {
+	gaps := v.distinctGaps()
+	v.classifyGaps(gaps)
+	for _, g := range gaps {
+		if v.justAfter(g) && (g.Kind == Lost || g.Kind == Dropped) {
+			v.doubt(Late, g.writer, g.line, "the gap line at %s counts %d events from %v on: that is just after the period, so their requests may be in it", g.line.at, g.Events, g.from)
+		}
+		if !v.overlaps(g.from, g.to) {
+			continue
+		}
+		if len(v.counts.Gaps) < maxListed {
+			v.counts.Gaps = append(v.counts.Gaps, g.Gap)
+		}
+		switch g.Kind {
+		case Dropped:
+			v.counts.Dropped += g.Events
+			v.doubt(Dropped, g.writer, g.line, "%s dropped %d events (%s), says the line at %s", g.of.id, g.Events, g.Reason, g.line.at)
+		case Elsewhere:
+			v.counts.Elsewhere += g.Events
+		case Arrived:
+			v.counts.Arrived += g.Events
+		case Lost:
+			v.counts.Lost += g.Events
+			v.reportLoss(g)
+		}
+	}
+}
+
+func (v *Verifier) reportLoss(g *gap) {
+	r := g.of
+	text := fmt.Sprintf("a gap line says that the sink %s lost %d events of %s (%s)", g.Sink, g.Events, r.id, g.Reason)
+	holes := r.holesIn(g.numbers)
+	absent := uint64(0)
+	for _, hole := range holes {
+		absent += hole.within(g.numbers).size()
+	}
+	if absent > 0 {
+		text += fmt.Sprintf(": %d of the lines %d to %d are missing", absent, g.numbers.first, g.numbers.last)
+	}
+	v.add(&finding{kind: Lost, run: r, mark: mark{seq: cmp.Or(g.numbers.first, g.line.seq), at: g.line.at}, text: text})
+	if absent == 0 || absent == g.numbers.size() {
+		return
+	}
+	// The numbers of a gap only enclose its lines, so somebody can remove one more among them. A proxy tries to keep lost
+	// lines out of the digests of others. So the places where that has not worked are the ones to look at.
+	for _, b := range r.blocks[max(r.blocksUpTo(g.numbers.first)-1, 0):r.blocksUpTo(g.numbers.last)] {
+		inside := r.holesIn(b.covers.within(g.numbers))
+		if len(inside) > 0 && uint64(b.lacks) < b.covers.size() && !b.named {
+			b.named = true
+			v.reportHole(r, inside[0].within(b.covers), Lost, ", among the numbers of a gap line")
+		}
+	}
+}
+
+// withoutLost returns the parts of the holes that no gap line accounts for.
+func (r *run) withoutLost() (rest spans) {
+	lost := slices.DeleteFunc(slices.Clone(r.lost), span.empty)
+	slices.SortFunc(lost, func(a, b span) int { return cmp.Compare(a.first, b.first) })
+	for i := 1; i < len(lost); i++ { // so that the ends are in order too
+		lost[i].last = max(lost[i].last, lost[i-1].last)
+	}
+	for _, hole := range r.holes {
+		i := sort.Search(len(lost), func(i int) bool { return lost[i].last >= hole.first })
+		for ; i < len(lost) && !hole.empty() && lost[i].first <= hole.last; i++ {
+			if lost[i].first > hole.first {
+				rest = append(rest, span{hole.first, lost[i].first - 1})
+			}
+			hole.first = lost[i].last + 1
+		}
+		if !hole.empty() {
+			rest = append(rest, hole)
+		}
+	}
+	return rest
+}
