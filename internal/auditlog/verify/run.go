@@ -1,6 +1,8 @@
 package verify
 
 import (
+	"math"
+	"sort"
 	"strings"
 
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -33,6 +35,19 @@ func (s span) hull(o span) span {
 	return span{min(s.first, o.first), max(s.last, o.last)}
 }
 
+// spans are in order, and do not overlap.
+type spans []span
+
+// in returns those that overlap some numbers.
+func (all spans) in(s span) spans {
+	if s.empty() {
+		return nil
+	}
+	from := sort.Search(len(all), func(i int) bool { return all[i].last >= s.first })
+	to := sort.Search(len(all), func(i int) bool { return all[i].first > s.last })
+	return all[from:to]
+}
+
 // mark is the position of a line. Its number is 0 if there is no such line.
 type mark struct {
 	seq     uint64
@@ -59,6 +74,7 @@ type run struct {
 	during      span   // the lines that happened or were written in the period
 	after       uint64 // the lowest line that was written after the period
 	wellAfter   uint64 // the lowest line that was written at least lateness after it
+	longestWait moment // between an event and its line, up to lateness
 	stored      moment // when Kafka stored the latest line
 	expiredTo   uint64 // the highest line that is as old as records that have expired
 
@@ -86,17 +102,17 @@ type run struct {
 	absent    []absence // by the notes of an export
 
 	// Set by plan.
-	predecessor, successor *run   // by the start line of the later one
-	cutOff                 uint64 // the last line that the successor found in this very file
-	older                  *run   // the run before it in a file that has one writer at a time
-	holes                  []span
+	predecessor, successor *run // by the start line of the later one
+	older                  *run // the run before it in a file that has one writer at a time
+	holes                  spans
 	core, scope            span
 
 	// Set while it is judged.
-	lost     []span    // the numbers that gap lines account for
-	excused  []absence // the holes that a copy of the lines could not explain by itself
-	open     bool      // nothing shows that it wrote no more lines in the period
-	problems []*finding
+	afterNamesake bool      // a run of the same instance has ended before its first line
+	lost          []span    // the numbers that gap lines account for
+	excused       []absence // the holes that a copy of the lines could not explain by itself
+	open          bool      // nothing shows that it wrote no more lines in the period
+	problems      []*finding
 }
 
 func (r *run) instance() string { return r.id[:strings.LastIndexByte(r.id, '/')+1] }
@@ -106,6 +122,7 @@ func (r *run) log() *Log { return r.first.at.In.Log }
 
 // claim notes that the run has given out all numbers up to seq. by is the line that says so.
 func (r *run) claim(seq uint64, by mark) {
+	seq = min(seq, math.MaxInt64) // no line has a higher one
 	if seq > r.reaches.seq || seq == r.reaches.seq && by.written < r.reaches.written {
 		r.reaches = mark{seq: seq, at: by.at, written: by.written}
 	}
@@ -129,6 +146,9 @@ func (v *Verifier) note(l *line, follows *run) {
 		r.during = r.during.hull(span{l.Seq, l.Seq})
 	case l.written < v.since:
 		r.before = max(r.before, l.Seq)
+	}
+	if wait := l.written - l.happened; wait <= lateness {
+		r.longestWait = max(r.longestWait, wait)
 	}
 	if l.written >= v.until {
 		r.after = lowest(r.after, l.Seq)

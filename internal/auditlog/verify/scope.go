@@ -29,7 +29,7 @@ func (v *Verifier) plan() {
 	}
 	v.findOlder()
 	for _, g := range v.gaps {
-		if !g.numbers.empty() && !v.otherSink(g) {
+		if !g.numbers.empty() && !g.otherSink() {
 			g.of.claim(g.numbers.last, g.line)
 		}
 	}
@@ -49,7 +49,7 @@ func (v *Verifier) plan() {
 		}
 	}
 	for _, g := range v.gaps {
-		if v.overlaps(g.from, g.to) {
+		if v.overlaps(g.from, g.to) || v.justAfter(g) {
 			s.include(g.writer, span{g.line.seq, g.line.seq})
 		}
 	}
@@ -183,18 +183,17 @@ func (r *run) digestEnd(seq uint64) uint64 {
 }
 
 // holesIn returns the holes that overlap some numbers.
-func (r *run) holesIn(s span) []span {
-	if s.empty() {
-		return nil
-	}
-	from := sort.Search(len(r.holes), func(i int) bool { return r.holes[i].last >= s.first })
-	to := sort.Search(len(r.holes), func(i int) bool { return r.holes[i].first > s.last })
-	return r.holes[from:to]
-}
+func (r *run) holesIn(s span) spans { return r.holes.in(s) }
 
 // justAfter reports whether a line outside the scope was written so soon after the period that its event may be in it.
 func (r *run) justAfter(seq uint64) bool {
 	return !r.scope.empty() && seq > r.scope.last && (r.wellAfter == 0 || seq < r.wellAfter)
+}
+
+// justAfter reports whether a gap begins so soon after the period that requests of the period may be in it. Some releases
+// give a gap the times of the answers.
+func (v *Verifier) justAfter(g *gap) bool {
+	return g.from >= v.until && g.from-g.of.longestWait < v.until
 }
 
 // wantsOlder reports whether lines that Kafka has stored before those that were added could change the result.

@@ -14,6 +14,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/auditlog/fleettest"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
@@ -101,8 +102,9 @@ func TestGapLines(t *testing.T) {
 	lastLineHas(judged(t, "lost", save(t, linesOf(next))), "lost 8 events")
 
 	for members, want := range map[string][2]string{
-		`gap ,"reason":"queue_full","lost":{"share.ack":5,"share.acquire":2}`: {"doubt dropped", "dropped 7 events"},
-		`gap ,"reason":"of a later release","lost":{"share.new":3}`:           {"doubt dropped", "dropped 3 events"},
+		`gap ,"reason":"queue_full","lost":{"share.ack":5,"share.acquire":2}`:                              {"doubt dropped", "dropped 7 events"},
+		`gap ,"reason":"of a later release","lost":{"share.new":3}`:                                        {"doubt dropped", "dropped 3 events"},
+		`gap ,"reason":"sink_error","sink":"` + fileSink + `","first_seq":2,"last_seq":3,"lost":{"a.b":2}`: {"ok", "2 events whose lines are there"},
 		`missed ,"outcomes":4`: {"doubt dropped", "dropped 4 events"},
 		`gap ,"reason":"stopped","sink":"` + fileSink + `","lost":{"share.ack":6}`:                {"lost", "lost 6 events"},
 		`gap ,"reason":"sink_error","sink":"kafka:a","first_seq":2,"last_seq":4,"lost":{"a.b":3}`: {"ok", "another sink lost 3 events"},
@@ -112,6 +114,19 @@ func TestGapLines(t *testing.T) {
 		r.Control(kind, members)
 		r.Stop()
 		lastLineHas(judged(t, want[0], save(t, linesOf(r))), want[1])
+	}
+}
+
+// The numbers of a gap only enclose its lines, and a gap of another sink excuses nothing.
+func TestRemovalAmongTheNumbersOfAGap(t *testing.T) {
+	f := newFleet(t)
+	for sink, want := range map[string]string{fileSink: "lost", "kafka:audit": "missing"} {
+		r := workHours(f.start("a", fileSink, hour(0), nil), 0, 3)
+		r.Control("gap", `,"reason":"sink_error","sink":"`+sink+`","first_seq":3,"last_seq":20,"lost":{"share.ack":2}`)
+		lines := linesOf(stopped(r))
+		file := save(t, slices.Delete(lines, 10, 11))
+		judged(t, want, file)
+		expect(t, 1, "audit.jsonl:11: line 11 of "+r.Stream()+" is missing before this place", file)
 	}
 }
 
@@ -155,6 +170,7 @@ func TestEveryStepOfARotation(t *testing.T) {
 			{old(0) + ".zst": z(0), old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3)},
 			{old(0) + ".zst": z(0), old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), "": ""},
 			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), old(3) + ".zst.tmp": z(3)[:50], "": text(4)},
+			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), old(3) + ".zst.tmp.zst": compressed([]string{z(3)[:50]}), "": text(4)},
 			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), old(3) + ".zst": z(3), "": text(4)},
 			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3) + ".zst": z(3), "": text(4)},
 		},
@@ -184,6 +200,24 @@ func TestEveryStepOfARotation(t *testing.T) {
 						t.Errorf("%d lines, %d repeated", r.Lines, r.Repeated)
 					}
 					expect(t, 0, "lines are verified", names...)
+
+					// explain, tail and report read files like this.
+					read := ""
+					source := auditlog.Files(names, nil, func(warning string) {
+						if !strings.Contains(warning, "has just") {
+							t.Error(warning)
+						}
+					})
+					defer source.Close()
+					err := auditlog.Each(source, func(b auditlog.Batch) error {
+						read += string(b.Lines)
+						return nil
+					})
+					for _, line := range between(lines, 1, 4) {
+						if n := strings.Count(read, line); n != 1 || err != nil {
+							t.Fatalf("a line is read %d times: %v", n, err)
+						}
+					}
 				})
 			}
 		}

@@ -82,11 +82,17 @@ func (r *result) limits() (all []string) {
 	if r.Elsewhere > 0 {
 		all = append(all, "another sink lost "+count(r.Elsewhere, "event"))
 	}
+	if r.Arrived > 0 {
+		all = append(all, "gap lines count "+count(r.Arrived, "event")+" whose lines are there")
+	}
 	if !r.OK {
 		return all
 	}
 	if !r.WholeFrom.IsZero() {
 		all = append(all, "the log is whole only from "+utc(r.WholeFrom)+" on")
+	}
+	if !r.Begins.IsZero() {
+		all = append(all, "the log begins at "+utc(r.Begins))
 	}
 	var open []time.Time
 	for _, run := range r.Runs {
