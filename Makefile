@@ -138,7 +138,7 @@ crash: ## kill ackproxy RUNS times (100), look for missing dead letters, and ret
 	go run ./e2e/run crash -runs $(RUNS) -broker $(BROKER)
 
 .PHONY: redrive-scale
-redrive-scale: ## measure time and memory of a redrive of 100,000 and 1,000,000 dead letters (3 minutes)
+redrive-scale: ## measure time and memory of a redrive of 100,000 and 1,000,000 dead letters, and the cost of small batches (5 minutes)
 	go test -timeout 30m -run '^$$' -bench Redrive -benchtime 1x ./e2e
 
 .PHONY: fleet bench-fleet
