@@ -84,7 +84,7 @@ func TestRedriveKilled(t *testing.T) {
 func redriveKilled(t *testing.T, c *kafka.Cluster, topic string, kills int) (killed int) {
 	t.Helper()
 	for {
-		r, log := redrive(t, c, "dlq."+topic)
+		r, log := redrive(t, c, "dlq."+topic, "--batch-records", "100") // the test of crashes has the default
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		done := make(chan error)
 		go func() { done <- r.Wait(ctx) }() // kills the program when ctx ends

@@ -166,14 +166,14 @@ func TestFleetPodDies(t *testing.T) {
 	noError(t, members[0].Stop(), members[1].Stop(), pods[0].Stop(), pods[1].Stop())
 	until(t, time.Minute, "the page to miss the pod", func() bool { return metric(`ackproxy_fleet_proxies{state="silent"}`) == 1 })
 	until(t, time.Minute, "explain to miss the pod", func() bool {
-		_, said, _ := fleetCommand(t, "explain", t.Name()+"/0/99999999", from)
+		_, said, _ := fleetCommand(t, "explain", "another-topic/0/0", "--group", g, from)
 		return strings.Contains(said, "fallen silent")
 	})
 	if out, _, _ := fleetCommand(t, "explain", t.Name()+"/0/1", "--admin", admin); out == "" && records < 1000 {
 		t.Error("/events of the page lacks the record")
 	}
 
-	if out, said, _ := fleetCommand(t, "explain", t.Name(), "--key", fmt.Sprint("order-", records-1), from); !strings.HasPrefix(out, fmt.Sprintf("%s/0/%d in group", t.Name(), records-1)) {
+	if out, said, _ := fleetCommand(t, "explain", t.Name(), "--key", fmt.Sprint("order-", records-1), from); !strings.Contains(out, fmt.Sprintf("\n%s/0/%d in group", t.Name(), records-1)) {
 		t.Error("explain --key:", out, said)
 	}
 
@@ -196,7 +196,7 @@ func TestFleetPodDies(t *testing.T) {
 		_, silent, _ := strings.Cut(said, "fallen silent")
 		unknown, oldest = unknown+1, max(oldest, killed.Sub(last.At))
 		diedUnseen := last.Type == "release" && last.DeliveryCount == 4 // the last delivery did not reach the member
-		if got.State != "unknown" && out != "" || !strings.Contains(string(got.Lacks)+silent, "pod-2") || victim[offset].At != last.At && !diedUnseen || oldest > 10*time.Second {
+		if got.State != "unknown" && got.State != "no_delivery" && out != "" || !strings.Contains(string(got.Lacks)+silent, "pod-2") || victim[offset].At != last.At && !diedUnseen || oldest > 10*time.Second {
 			t.Errorf("offset %d: delivery %d ended with %s, %v before the kill, but explain says %q %s %s", offset, last.DeliveryCount, last.Type, killed.Sub(last.At), got.State, got.Lacks, said)
 		}
 	}

@@ -152,7 +152,7 @@ func explainUndelivered(f *dlqFixture) {
 	}
 	f.eventually("ackproxy explain "+f.topic+"/0/150"+from, "there is no such offset")
 	f.eventually("ackproxy explain "+f.topic+"/1/0"+from, "The last partition of the topic is 0")
-	f.eventually("ackproxy explain "+f.topic+"/0/140 --group nobody"+from, "No member has the partition")
+	f.eventually("ackproxy explain "+f.topic+"/0/140 --group nobody"+from, "no such share group", done.Group)
 
 	until(f.T, time.Minute, "a record for the late group", func() bool {
 		f.produce(&kgo.Record{})

@@ -16,6 +16,7 @@ const (
 	Aborted         Reason = "aborted"          // its transaction was aborted, and the group reads only committed records
 	OpenTransaction Reason = "open_transaction" // the group reads only committed records, and a transaction is open at or before it
 	NoGroup         Reason = "no_group"         // no share group is known to read the partition
+	NoSuchGroup     Reason = "no_such_group"    // the brokers know no share group with the name
 	NotStarted      Reason = "not_started"      // the group has settled nothing in the partition
 	NoMembers       Reason = "no_members"       // the partition is assigned to no member of the group
 	Blocked         Reason = "blocked"          // an older, unsettled record keeps the group from going on
@@ -28,7 +29,8 @@ type Content uint8
 
 // The contents.
 const (
-	ContentRecord Content = iota
+	ContentUnknown Content = iota
+	ContentRecord
 	ContentAborted
 	ContentNone // a transaction marker, or a gap after compaction
 )
@@ -44,6 +46,7 @@ type SourcePartition struct {
 
 // SourceGroup is what the brokers say about a group in the partition of a record.
 type SourceGroup struct {
+	Missing bool // the brokers know no such share group
 	// Started says that it has a start offset. A broker stores that only with the first acknowledgement.
 	Started bool
 	Start   int64  // all offsets before it are settled; the stored value can be behind
@@ -52,10 +55,13 @@ type SourceGroup struct {
 	Assigned, Unassigned bool
 
 	// These are the group's settings, or zero if they cannot be read.
-	Window        int64 // share.partition.max.record.locks
-	ReadCommitted bool
-	OffsetReset   string // share.auto.offset.reset
+	Window         int64  // share.partition.max.record.locks
+	IsolationLevel string // share.isolation.level
+	OffsetReset    string // share.auto.offset.reset
 }
+
+// ReadCommitted reports whether the group is known to read only committed records. g may be nil.
+func (g *SourceGroup) ReadCommitted() bool { return g != nil && g.IsolationLevel == "read_committed" }
 
 // Undelivered is a record of which the log has no delivery to a group.
 type Undelivered struct {
@@ -64,6 +70,7 @@ type Undelivered struct {
 	Oldest   *Story           // the group's oldest unsettled record; may be nil
 	Source   *SourcePartition // nil: the brokers were not asked
 	Group    *SourceGroup     // nil: they have not answered for the group
+	Others   []string         // for a missing group: the groups that do read the partition
 	Log      *Log
 	Lacks    []Lack // gaps in the log that may hide a delivery
 }
@@ -83,9 +90,9 @@ func (u *Undelivered) Reason() Reason {
 			return Expired
 		case source.Content == ContentNone:
 			return NotARecord
-		case source.Content == ContentAborted && group.ReadCommitted:
+		case source.Content == ContentAborted && (group.ReadCommitted() || group.IsolationLevel == "" && u.passed()):
 			return Aborted
-		case offset >= source.StableEnd && group.ReadCommitted:
+		case offset >= source.StableEnd && group.ReadCommitted():
 			return OpenTransaction
 		case u.Record.Group == "":
 			return NoGroup
@@ -93,6 +100,8 @@ func (u *Undelivered) Reason() Reason {
 	}
 	started := group.Started || u.Progress.Started()
 	switch {
+	case group.Missing && !started:
+		return NoSuchGroup
 	case u.passed():
 		return Passed
 	case group.Unassigned && started:
@@ -158,7 +167,11 @@ func (u *Undelivered) FindLacks(gaps []Lack) {
 	u.Lacks = nil
 	for _, gap := range gaps {
 		end := cmp.Or(gap.To, gap.From) // a proxy that has fallen silent has most likely died then
-		if gap.concerns(&in) && (end.IsZero() || !end.Before(from)) && (to.IsZero() || !gap.From.After(to)) {
+		tooEarly := !end.IsZero() && end.Before(from)
+		tooLate := !to.IsZero() && gap.From.After(to) && !gap.From.Equal(gap.To) // a crash has only the time of the next start
+		ofAnyRun := gap                                                          // a run may have died with its first lines about the group
+		ofAnyRun.Stream = ""
+		if ofAnyRun.concerns(&in) && !tooEarly && !tooLate {
 			u.Lacks = append(u.Lacks, gap)
 		}
 	}

@@ -17,6 +17,7 @@ type Inspector struct {
 	catalog catalog
 	index   *index
 	targets map[string][]string // by source topic, sorted
+	denied  bool                // the user may not read the history
 }
 
 // NewInspector reads the history of a cluster. warn is told what is missing from it.
@@ -37,9 +38,12 @@ func NewInspector(ctx context.Context, opts []kgo.Opt, warn func(string)) (*Insp
 	if denied != nil {
 		warn("it is not known which dead letters were returned: allow Read on the topic " + history.Topic)
 	}
-	i := &Inspector{catalog: *c, index: newIndex(), targets: map[string][]string{}}
+	i := &Inspector{catalog: *c, index: newIndex(), targets: map[string][]string{}, denied: denied != nil}
 	return i, h.catchUp(ctx, false, i.add)
 }
+
+// HistoryDenied reports whether the user may not read the history. It is then not known what became of a record.
+func (i *Inspector) HistoryDenied() bool { return i.denied }
 
 func (i *Inspector) add(e *history.Entry) {
 	if e.Kind != history.Returned {

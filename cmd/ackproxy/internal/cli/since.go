@@ -19,12 +19,23 @@ func (s *Since) String() string { return s.text }
 // Type returns the placeholder for the value in the help.
 func (s *Since) Type() string { return "AGE|TIME" }
 
-// Set parses an age such as 7d, or a time, which is local unless it has a zone.
+// Set parses an age such as 7d, or a time, which is local unless it has a zone, and today's unless it has a date.
 func (s *Since) Set(text string) error {
 	s.text = text
-	if age, err := settings.ParseDuration(text); err == nil && age > 0 {
-		s.Time = time.Now().Add(-age)
+	now := time.Now()
+	if text == "now" {
+		s.Time = now
 		return nil
+	}
+	if age, err := settings.ParseDuration(text); err == nil && age > 0 {
+		s.Time = now.Add(-age)
+		return nil
+	}
+	for _, layout := range []string{time.TimeOnly, "15:04"} {
+		if at, err := time.ParseInLocation(time.DateOnly+" "+layout, now.Format(time.DateOnly)+" "+text, time.Local); err == nil {
+			s.Time = at
+			return nil
+		}
 	}
 	for _, layout := range []string{time.RFC3339, time.DateTime, time.DateOnly, "2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02 15:04"} {
 		if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {

@@ -19,11 +19,13 @@ import (
 type eventWriter struct {
 	w       io.Writer
 	look    term.Look
-	columns int    // width of the terminal; 0 means that lines are not cut
-	group   bool   // whether to show the group
-	Proxy   bool   // whether to show the proxy
-	widths  [4]int // widths of the columns; they grow with their content, up to widest
-	buf     bytes.Buffer
+	columns int  // width of the terminal; 0 means that lines are not cut
+	group   bool // whether to show the group
+	Proxy   bool // whether to show the proxy
+	// Focus, if set, chooses the ranges of an acknowledgement whose type gets the columns.
+	Focus  func(event.Range) bool
+	widths [4]int // widths of the columns; they grow with their content, up to widest
+	buf    bytes.Buffer
 }
 
 // NewEventWriter returns a writer to w, which can be a terminal. group says whether to show the group.
@@ -172,6 +174,13 @@ func (w *eventWriter) ack(e *story.Event, t *told) {
 		runs[i].add(r.First, r.Last)
 	}
 	slices.SortStableFunc(runs, func(a, b *run) int { return int(min(max(b.records-a.records, -1), 1)) })
+	if w.Focus != nil {
+		if at := slices.IndexFunc(e.Ack.Asked, w.Focus); at >= 0 {
+			if i := slices.IndexFunc(runs, func(r *run) bool { return r.kind == e.Ack.Asked[at].Type }); i > 0 {
+				runs = slices.Concat(runs[i:i+1], runs[:i], runs[i+1:])
+			}
+		}
+	}
 	for i, r := range runs {
 		style, kind := said[r.kind].style, term.Visible(r.kind)
 		if kind == "" {

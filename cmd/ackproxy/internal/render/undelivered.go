@@ -51,6 +51,7 @@ var reasonHeadlines = map[story.Reason]string{
 	story.Aborted:         "not delivered, its transaction was aborted",
 	story.OpenTransaction: "not delivered yet, it waits for an open transaction",
 	story.NoGroup:         "not delivered, no share group is known to read the partition",
+	story.NoSuchGroup:     "the brokers know no such share group",
 	story.NotStarted:      "no delivery in the log, and the group has settled nothing in the partition",
 	story.NoMembers:       "not delivered yet, no member reads the partition",
 	story.Blocked:         "not delivered yet, it waits behind a blocked offset",
@@ -106,7 +107,20 @@ func whyUndelivered(u *story.Undelivered) []string {
 		return []string{"The offset has the marker of a transaction, or its record was compacted away."}
 	case story.Expired:
 		return append([]string{fmt.Sprintf("The partition now begins at offset %d.", source.Start)}, position(u)...)
+	case story.NoSuchGroup:
+		const maxNames = 10
+		var names []string
+		for _, name := range u.Others[:min(len(u.Others), maxNames)] {
+			names = append(names, term.Visible(name))
+		}
+		if len(names) == 0 {
+			return []string{"Check the name."}
+		}
+		return []string{"Check the name. Groups of this partition include " + list(names) + "."}
 	case story.Aborted:
+		if !u.Group.ReadCommitted() {
+			return []string{"A group with share.isolation.level=read_committed never gets such a record. This group has passed it; its settings cannot be read."}
+		}
 		return []string{"The group has share.isolation.level=read_committed, so it never gets this record."}
 	case story.OpenTransaction:
 		return []string{fmt.Sprintf("A producer's transaction is open since offset %d. The group has share.isolation.level=read_committed, so it gets nothing from there on until the transaction ends.", source.StableEnd)}
@@ -114,10 +128,11 @@ func whyUndelivered(u *story.Undelivered) []string {
 		return []string{"The record is in the topic. Neither the log nor the brokers name a group for its partition. The brokers show only the groups that you may describe."}
 	case story.NotStarted:
 		text := "The record is in the topic, but the group has no start offset for its partition."
+		if u.Group.Unassigned {
+			return []string{text + " No member has the partition."}
+		}
 		if u.Group.Assigned {
 			text += " A member has the partition."
-		} else if u.Group.Unassigned {
-			text += " No member has the partition."
 		}
 		return append([]string{text}, startOfNewGroup(u)...)
 	case story.NoMembers:
@@ -149,7 +164,9 @@ func position(u *story.Undelivered) (sentences []string) {
 			sentences = append(sentences, "The log has deliveries of earlier and of later offsets.")
 		}
 	}
-	if g := u.Group; g != nil && g.Started {
+	if g := u.Group; g != nil && g.Lag != nil && *g.Lag == 0 { // the stored start offset may be behind, and would only confuse
+		sentences = append(sentences, "The broker says that the group has settled all of the partition: its lag is 0.")
+	} else if g != nil && g.Started {
 		text := fmt.Sprintf("The broker has stored %d as the group's start offset", g.Start)
 		if g.Lag != nil {
 			text += fmt.Sprintf(", and a lag of %d", *g.Lag)
@@ -167,7 +184,11 @@ func position(u *story.Undelivered) (sentences []string) {
 func howPassed(u *story.Undelivered) []string {
 	const unseen = "a member got it without these proxies"
 	if p := u.Progress; p.Started() && p.Lowest.Offset < u.Record.Offset {
-		return []string{"Either the group's offsets were reset, or " + unseen + "."}
+		text := "Either the group's offsets were reset, or " + unseen
+		if u.Source == nil || u.Source.Content == story.ContentUnknown {
+			text += ", or the offset has a transaction's marker or an aborted record"
+		}
+		return []string{text + "."}
 	}
 	text := "Either the group began after this record, or its offsets were reset, or " + unseen
 	if len(u.Log.Streams) > 0 {

@@ -104,6 +104,7 @@ type inspection struct {
 	topics  []string // chosen topics; empty means all
 	cluster string   // also chooses letters in a spool
 	none    string   // why there is no topic to read
+	unknown bool     // it is not known which dead letters were returned or accepted
 	sums    redrive.Summary
 	err     error // error while writing the output
 }
@@ -172,6 +173,7 @@ func (i *inspection) produced(at dlqPlace) (err error) {
 	if err != nil {
 		return interrupted(i.cmd, err, "")
 	}
+	i.unknown = history.HistoryDenied()
 	count := newCounter(i.cmd, "records read:")
 	err = redrive.Read(ctx, at.opts, i.topics, func(r *kgo.Record) {
 		l, is, chosen := history.Inspect(r, i.filter, time.Now())
@@ -259,7 +261,7 @@ func (i *inspection) print(all bool) error {
 	}
 	switch {
 	case len(rows) > 0:
-		table(out, rows)
+		i.table(out, rows)
 		i.printCommands(out, rows)
 	case all && i.none != "":
 		fmt.Fprintf(out, "no dead letters: %s\n", i.none)
@@ -272,14 +274,18 @@ func (i *inspection) print(all bool) error {
 	return nil
 }
 
-func table(out io.Writer, rows []redrive.Row) {
+func (i *inspection) table(out io.Writer, rows []redrive.Row) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "DEAD-LETTER TOPIC\tWHERE\tFROM\tGROUP\tREASON\tPAYLOAD\tLETTERS\tIDS\tBYTES\tHOPS\tOLDEST\tNEWEST\tACCEPTED\tRETURNED\tMESSAGE")
 	now := time.Now()
 	for _, r := range rows {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%d\t%s\t%s\n", term.Visible(r.DLQ), where(r.Where, r.Cluster, r.Refused), dash(r.Topic),
+		outcomes := fmt.Sprintf("%d\t%s", r.Accepted, returned(&r))
+		if i.unknown {
+			outcomes = "?\t?"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n", term.Visible(r.DLQ), where(r.Where, r.Cluster, r.Refused), dash(r.Topic),
 			dash(r.Group), dash(r.Reason), dash(r.Payload), r.Letters, r.IDs, r.Bytes, r.MaxHops, age(now, r.Oldest), age(now, r.Newest),
-			r.Accepted, returned(&r), message(&r))
+			outcomes, message(&r))
 	}
 	w.Flush()
 }

@@ -169,11 +169,8 @@ func (x *inquiry) conclude(answers []*answer) (err error) {
 			err = errors.Join(err, cmp.Or(a.err, fmt.Errorf("%w about %s: the log has only another topic of this name", render.ErrNothingKnown, a.Record)))
 		}
 	}
-	if !delivered && x.source == nil && !x.sourceNamed {
-		err = errors.Join(err, errors.New("the brokers of the record can tell more: name them with --upstream or --source"))
-	}
 	if !delivered {
-		return cli.Failed(err)
+		return cli.Failed(errors.Join(err, x.sourceHint(answers[0].Topic)))
 	}
 	if err != nil {
 		x.cmd.PrintErrln(err)

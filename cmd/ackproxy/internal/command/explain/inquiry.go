@@ -3,6 +3,7 @@ package explain
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
@@ -33,6 +35,7 @@ type inquiry struct {
 	sourceNamed bool                // it is more than a guess that the audit cluster has the records
 	source      *source             // nil: not asked yet, or no answer
 	sourceAsked bool
+	sourceErr   error // why there is no answer
 
 	warned       map[string]bool
 	stopProgress func()
@@ -80,13 +83,26 @@ func (x *inquiry) sourceOf(ctx context.Context, a *answer) *source {
 		defer cancel()
 		ctx = limited
 	}
-	var err error
-	x.source, err = openSource(ctx, x.records.Client(), a.Topic, x.warn)
-	notHere := errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.TopicAuthorizationFailed)
-	if err != nil && (len(a.stories) == 0 && x.sourceNamed || !notHere) {
-		x.warn("only the log was asked, not the brokers of the record: " + err.Error())
+	x.source, x.sourceErr = openSource(ctx, x.records.Client(), a.Topic, x.warn)
+	// It is normal for a reader that the audit cluster lacks the topic, or hides it.
+	notHere := errors.Is(x.sourceErr, kerr.UnknownTopicOrPartition) || errors.Is(x.sourceErr, kerr.TopicAuthorizationFailed)
+	if x.sourceErr != nil && !notHere {
+		x.warn("only the log was asked, not the brokers of the record: " + x.sourceErr.Error())
 	}
 	return x.source
+}
+
+// sourceHint says what the user can do to have the brokers asked. It is nil if they were, or if a warning has said it.
+func (x *inquiry) sourceHint(topic string) error {
+	switch {
+	case x.records == nil:
+		return errors.New("the brokers of the record can tell more: name them with --upstream or --source")
+	case errors.Is(x.sourceErr, kerr.UnknownTopicOrPartition):
+		return fmt.Errorf("the brokers have no topic %s (if it is on another cluster, name that with --upstream)", term.Visible(topic))
+	case errors.Is(x.sourceErr, kerr.TopicAuthorizationFailed):
+		return fmt.Errorf("the brokers can tell more to a user with Describe on the topic %s and its groups (--source sets the login)", term.Visible(topic))
+	}
+	return nil
 }
 
 // letterCluster returns the flags with which "ackproxy dlq" reaches the dead letter of a story, or nil if the user's flags

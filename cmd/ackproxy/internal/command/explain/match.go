@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/hex"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -23,10 +26,10 @@ type condition func(*kgo.Record) bool
 // conditions returns what the flags ask for, or nil if the record is named by its offset.
 func (s *search) conditions(cmd *cobra.Command) (all []condition, err error) {
 	if cmd.Flags().Changed("key") {
-		all = append(all, hasKey([]byte(s.key)))
+		all = append(all, hasKey([]byte(s.key.text)))
 	}
 	if cmd.Flags().Changed("key-hex") {
-		digits := strings.NewReplacer("0x", "", " ", "", ":", "").Replace(strings.ToLower(s.keyHex))
+		digits := strings.NewReplacer("0x", "", " ", "", ":", "").Replace(strings.ToLower(s.keyHex.text))
 		key, err := hex.DecodeString(digits)
 		if err != nil {
 			return nil, cli.Misused("--key-hex: write two hex digits for each byte, as in 0000000000001267")
@@ -40,7 +43,7 @@ func (s *search) conditions(cmd *cobra.Command) (all []condition, err error) {
 		all = append(all, contains(text))
 	}
 	if cmd.Flags().Changed("trace") {
-		id, ok := parseTraceID(s.trace)
+		id, ok := parseTraceID(s.trace.text)
 		if !ok {
 			return nil, cli.Misused("--trace: write the 16 or 32 hex digits of a trace id, or a whole traceparent or b3")
 		}
@@ -72,16 +75,36 @@ func hasHeader(matches func(kgo.RecordHeader) bool) condition {
 // contains looks for a text in the key, the value and the headers. If the text is a number, it also finds a key that is
 // this number in binary.
 func contains(text string) condition {
-	wanted := []byte(text)
+	forms := jsonForms(text)
+	in := func(b []byte) bool {
+		return slices.ContainsFunc(forms, func(form []byte) bool { return bytes.Contains(b, form) })
+	}
 	number, err := strconv.ParseInt(text, 10, 64)
 	isNumber := err == nil
-	inHeader := hasHeader(func(h kgo.RecordHeader) bool { return strings.Contains(h.Key, text) || bytes.Contains(h.Value, wanted) })
+	inHeader := hasHeader(func(h kgo.RecordHeader) bool { return strings.Contains(h.Key, text) || in(h.Value) })
 	return func(r *kgo.Record) bool {
 		if isNumber && isBinaryNumber(r.Key, number) {
 			return true
 		}
-		return bytes.Contains(r.Key, wanted) || bytes.Contains(r.Value, wanted) || inHeader(r)
+		return in(r.Key) || in(r.Value) || inHeader(r)
 	}
+}
+
+// jsonForms returns a text as it is, and as those writers of JSON have it that escape all but ASCII.
+func jsonForms(text string) [][]byte {
+	forms := [][]byte{[]byte(text)}
+	for _, escape := range []string{`\u%04x`, `\u%04X`} {
+		var form []byte
+		for _, unit := range utf16.Encode([]rune(text)) {
+			if unit < utf8.RuneSelf {
+				form = append(form, byte(unit))
+			} else {
+				form = fmt.Appendf(form, escape, unit)
+			}
+		}
+		forms = append(forms, form)
+	}
+	return slices.CompactFunc(forms, bytes.Equal)
 }
 
 // registryPrefix is the length of what a schema registry's serializer writes first: a zero, and the id of the schema.

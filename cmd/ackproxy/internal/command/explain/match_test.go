@@ -33,6 +33,8 @@ func TestSearchOrdinaryRecords(t *testing.T) {
 		header("b3", "1111111111111111"+low+"-e457b5a2e4d86bd1"),
 		header("b3", strings.Repeat("2", 32)+"-"+low),
 		header("b3", "0"),
+		&kgo.Record{Value: []byte(`{"name":"M\u00fcller"}`), Headers: []kgo.RecordHeader{
+			{Key: "ackproxy.dlq.id", Value: []byte("billing/AAAAAAAAAAAAAAAAAAAAAA/0/3")}, {Key: "ackproxy.dlq.hops", Value: []byte("1")}}},
 	).FirstErr()
 	if err != nil {
 		t.Fatal(err)
@@ -46,6 +48,8 @@ func TestSearchOrdinaryRecords(t *testing.T) {
 		{"--key order-4711", "", "4 of their keys are binary"},
 		{"--key order-4711", "", "With --contains instead, 3 would match"},
 		{"--key-hex 126", "", "two hex digits"},
+		{"--contains Müller", "12", "the original was offset 3 of partition 0"},
+		{"--key a --key b", "", "only one"},
 		{"--contains=", "", "empty"},
 		{"--trace " + high + low, "5 6 7 8", "with no key"},
 		{"--trace " + high + low + "-e457b5a2e4d86bd1-1", "5 6 7 8", ""},

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -49,6 +50,9 @@ func (x *inquiry) printText(ctx context.Context, answers []*answer) error {
 		if a.key != nil {
 			paragraph()
 			fmt.Fprintf(out, "Found %s, written at %s, with %s.\n", term.Visible(a.Record.String()), a.timestamp.Local().Format(time.DateTime), a.key)
+			if l := &a.letter; l.ID != "" {
+				fmt.Fprintf(out, "A redrive has returned it: the original was offset %d of partition %d, a dead letter of group %s.\n", l.Offset, l.Partition, term.Visible(cmp.Or(l.Group, "-")))
+			}
 		}
 		for _, s := range a.stories {
 			paragraph()

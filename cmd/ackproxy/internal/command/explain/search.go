@@ -16,6 +16,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/kafkaread"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
 // maxMatches limits --max, because each match needs a search of its own in the audit log.
@@ -23,18 +25,40 @@ const maxMatches = 200
 
 // search has the flags that find records in their source topic.
 type search struct {
-	key, keyHex, trace string
+	key, keyHex, trace once
 	contains, headers  []string
 	since              cli.Since
 	max                int
 }
 
+// once is the value of a flag that must not be repeated, because a record that is left out would look missing. It
+// implements pflag.Value.
+type once struct {
+	text string
+	set  bool
+}
+
+// String returns the text.
+func (o *once) String() string { return o.text }
+
+// Type returns the type for the help.
+func (o *once) Type() string { return "string" }
+
+// Set takes the first value.
+func (o *once) Set(text string) error {
+	if o.set {
+		return errors.New("a record has only one; run the command for each")
+	}
+	*o = once{text, true}
+	return nil
+}
+
 func (s *search) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&s.key, "key", "", "find the records of TOPIC with this `KEY`")
-	f.StringVar(&s.keyHex, "key-hex", "", "find the records whose key has these bytes, in `HEX`")
+	f.Var(&s.key, "key", "find the records of TOPIC with this `KEY`")
+	f.Var(&s.keyHex, "key-hex", "find the records whose key has these bytes, in `HEX`")
 	f.StringArrayVar(&s.contains, "contains", nil, "find the records with `TEXT` in their key, value or headers; may be repeated")
-	f.StringVar(&s.trace, "trace", "", "find the records with this trace `ID` in a header of W3C, B3 or Jaeger")
+	f.Var(&s.trace, "trace", "find the records with this trace `ID` in a header of W3C, B3 or Jaeger")
 	f.StringArrayVar(&s.headers, "header", nil, "find the records with the header `NAME=VALUE`; may be repeated")
 	_ = s.since.Set("24h")
 	f.Var(&s.since, "since", "search TOPIC from this age or time on, by the records' timestamps")
@@ -57,6 +81,7 @@ type subject struct {
 	topicID   string
 	key       *shownKey
 	timestamp time.Time
+	letter    letter.Info // of the dead letter from which a redrive has returned it; without an ID if none has
 }
 
 // scan is one pass over a topic.
@@ -118,6 +143,13 @@ func (s *search) scan(cmd *cobra.Command, topic *kafkalog.Topic, conditions []co
 func (s *scan) addMatch(r *kgo.Record, most int) {
 	s.found++
 	match := subject{Record: auditlog.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}, key: showKey(r.Key), timestamp: r.Timestamp}
+	var headers []policy.RecordHeader
+	for _, h := range r.Headers {
+		headers = append(headers, policy.RecordHeader(h))
+	}
+	if info, _ := letter.Read(headers); info.Topic == "" { // a dead letter itself names its topic
+		match.letter = info
+	}
 	s.newest = append(s.newest, match)
 	slices.SortStableFunc(s.newest, func(a, b subject) int { return a.timestamp.Compare(b.timestamp) })
 	s.newest = s.newest[max(len(s.newest)-most, 0):]
@@ -144,9 +176,9 @@ func (s *search) looseText(cmd *cobra.Command) string {
 	case len(s.contains) > 0:
 		return ""
 	case cmd.Flags().Changed("key"):
-		return s.key
+		return s.key.text
 	case cmd.Flags().Changed("trace"):
-		return strings.TrimSpace(s.trace)
+		return strings.TrimSpace(s.trace.text)
 	case len(s.headers) > 0:
 		_, value, _ := strings.Cut(s.headers[0], "=")
 		return value
@@ -162,13 +194,13 @@ func (s *search) miss(cmd *cobra.Command, topic string, result *scan) error {
 		text += fmt.Sprintf(". %d of their keys are binary; one record has %s. --key-hex takes such bytes", result.binary, result.binaryKey)
 	}
 	if byKey && result.keyless > 0 {
-		text += fmt.Sprintf(". %d of them have no key", result.keyless)
+		text += fmt.Sprintf(". Records without a key: %d", result.keyless)
 	}
 	if result.similar > 0 {
 		text += fmt.Sprintf(". With --contains instead, %d would match: it searches keys, values and headers", result.similar)
 	}
 	if result.Older > 0 {
-		text += fmt.Sprintf(". The topic has up to %d older records: --since looks further back", result.Older)
+		text += fmt.Sprintf(". Older offsets: %d; --since looks further back", result.Older)
 	}
 	return errors.New(text)
 }

@@ -31,6 +31,7 @@ type source struct {
 	groups    []string // all share groups that the user may describe
 	listed    bool
 	positions map[string][]sharelag.Partition // by group; missing: not asked yet
+	missing   map[string]bool                 // groups that do not exist
 	failed    map[string]bool                 // groups whose positions are not known
 	assigned  map[string][]int32              // the topic's partitions that members have, by group; missing: not known
 	settings  map[string]map[string]string    // by group; nil: the user may not read them
@@ -42,7 +43,7 @@ func openSource(ctx context.Context, client *kafkaread.Client, name string, warn
 		return nil, audittopic.Explain(err, "Read", name)
 	}
 	return &source{client: client, topic: topic, id: audittopic.ID(topic.ID), warn: warn,
-		positions: map[string][]sharelag.Partition{}, failed: map[string]bool{}, assigned: map[string][]int32{}, settings: map[string]map[string]string{}}, nil
+		positions: map[string][]sharelag.Partition{}, failed: map[string]bool{}, missing: map[string]bool{}, assigned: map[string][]int32{}, settings: map[string]map[string]string{}}, nil
 }
 
 // groupsOf returns the groups that have a start offset or a member in a partition, out of some or all. It leaves out known ones.
@@ -117,10 +118,11 @@ func (s *source) group(ctx context.Context, name string, partition int32) *story
 	}
 	assigned, described := s.assigned[name]
 	g := &story.SourceGroup{
-		Assigned:      slices.Contains(assigned, partition),
-		Unassigned:    described && !slices.Contains(assigned, partition),
-		ReadCommitted: strings.EqualFold(settings["share.isolation.level"], "read_committed"),
-		OffsetReset:   settings["share.auto.offset.reset"],
+		Assigned:       slices.Contains(assigned, partition),
+		Unassigned:     described && !slices.Contains(assigned, partition),
+		IsolationLevel: strings.ToLower(settings["share.isolation.level"]),
+		Missing:        s.missing[name],
+		OffsetReset:    settings["share.auto.offset.reset"],
 	}
 	g.Window, _ = strconv.ParseInt(settings["share.partition.max.record.locks"], 10, 64) // 0: not known
 	if position != nil {
@@ -135,7 +137,8 @@ func (s *source) group(ctx context.Context, name string, partition int32) *story
 func (s *source) readAssignments(ctx context.Context, groups []string) {
 	described, _ := kadm.NewClient(s.client.Client).DescribeShareGroups(ctx, groups...)
 	for name, group := range described {
-		if group.Err == nil || errors.Is(group.Err, kerr.GroupIDNotFound) {
+		s.missing[name] = errors.Is(group.Err, kerr.GroupIDNotFound)
+		if group.Err == nil || s.missing[name] {
 			s.assigned[name] = slices.Collect(maps.Keys(group.AssignedPartitions()[s.topic.Name]))
 		}
 	}
@@ -174,7 +177,7 @@ func (s *source) content(ctx context.Context, r auditlog.Record, stableEnd int64
 	records, err := s.client.Cursor(s.topic, r.Partition, r.Offset, r.Offset+1).Read(ctx)
 	switch {
 	case err != nil:
-		return story.ContentRecord, err
+		return story.ContentUnknown, err
 	case len(records) == 0:
 		return story.ContentNone, nil
 	case !records[0].Attrs.IsTransactional() || r.Offset >= stableEnd:
@@ -183,8 +186,11 @@ func (s *source) content(ctx context.Context, r auditlog.Record, stableEnd int64
 	committed := s.client.Cursor(s.topic, r.Partition, r.Offset, r.Offset+1)
 	committed.Committed = true
 	records, err = committed.Read(ctx)
-	if err == nil && len(records) == 0 {
+	switch {
+	case err != nil:
+		return story.ContentUnknown, err
+	case len(records) == 0:
 		return story.ContentAborted, nil
 	}
-	return story.ContentRecord, err
+	return story.ContentRecord, nil
 }

@@ -87,6 +87,9 @@ func (x *inquiry) addUndelivered(ctx context.Context, a *answer, u *story.Undeli
 			a.err = fmt.Errorf("%w %s", a.err, sentence)
 		}
 		return nil
+	case reason == story.NoSuchGroup:
+		others := slices.AppendSeq(x.source.groupsOf(ctx, a.Partition, "", nil), maps.Keys(a.log.GroupStreams))
+		u.Others = slices.Compact(slices.Sorted(slices.Values(others)))
 	case reason == story.NotReached || reason == story.NoMembers:
 		u.Oldest, err = x.oldestUnsettled(ctx, a, u)
 	}

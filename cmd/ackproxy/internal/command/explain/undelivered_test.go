@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/story"
 	st "github.com/ackproxy/ackproxy/internal/story/storytest"
 )
 
@@ -86,5 +87,25 @@ func TestUndeliveredNamesGaps(t *testing.T) {
 	r := clitest.Reading(strings.Join(p.Lines, ""), "explain", "orders/0/10")
 	if !strings.Contains(r.Out, "before ackproxy was killed") || strings.Contains(r.Out, "missed") {
 		t.Errorf("%+v", r)
+	}
+}
+
+// Without a login for the groups, an aborted record must not look as if a member had gone around the proxies.
+func TestAbortedWithUnknownSettings(t *testing.T) {
+	p := &st.Proxy{Name: "a"}
+	p.Deliver(1, 0, 1, 1)
+	p.Deliver(2, 4, 5, 1)
+	u := story.Undelivered{Record: story.Record{Group: "g", Offset: 2}, Progress: &story.Progress{}, Log: &story.Log{},
+		Source: &story.SourcePartition{Partitions: 1, End: 6, StableEnd: 6, Content: story.ContentAborted}}
+	for _, line := range p.Lines {
+		e, _ := story.Parse([]byte(line))
+		u.Progress.Add(e)
+	}
+	if got := u.Reason(); got != story.Aborted {
+		t.Error(got)
+	}
+	u.Group = &story.SourceGroup{IsolationLevel: "read_uncommitted"}
+	if got := u.Reason(); got != story.Passed {
+		t.Error(got)
 	}
 }

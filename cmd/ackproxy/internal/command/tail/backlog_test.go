@@ -11,6 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/internal/auditlog/fleettest"
 	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/story/storytest"
 )
 
 // The log has 31 Rejects, one a minute, among 12,000 lines of two proxies.
@@ -67,5 +68,21 @@ func TestLastThatMatch(t *testing.T) {
 	}
 	if r := clitest.Reading(string(log), "tail", "-o", "json", "--type", "reject", "--since", minute(3), "--until", minute(5)); r.Out != rejects[3]+rejects[4] {
 		t.Errorf("%+v", r)
+	}
+}
+
+// One Reject among Accepts leads its line if the user asks for it.
+func TestAskedAcknowledgementLeads(t *testing.T) {
+	p := &storytest.Proxy{Name: "a"}
+	p.Deliver(1, 0, 9, 1)
+	p.Line("share.ack", 2, `"ack":{"asked":[{"first":0,"last":2,"type":"accept"},{"first":3,"last":3,"type":"reject"},{"first":4,"last":9,"type":"accept"}],"forwarded":"same"},`+
+		storytest.Letters(3, 3, "")+","+storytest.Accepted)
+	for args, want := range map[string]string{
+		"--type ack": "accept", "--type reject": "reject", "--type ack --offset 3": "reject", "--type dead_letter --until now": "reject", "--type got --until 23:59": "got",
+	} {
+		r := clitest.Reading(strings.Join(p.Lines, ""), strings.Fields("tail "+args)...)
+		if words := strings.Fields(r.Out); strings.Count(r.Out, "\n") != 1 || words[2] != want {
+			t.Errorf("%s: %+v", args, r)
+		}
 	}
 }

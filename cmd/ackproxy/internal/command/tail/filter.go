@@ -2,6 +2,7 @@ package tail
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +20,8 @@ var (
 	ackTypes   = []string{"accept", "release", "reject", "renew", "gap"}
 	eventTypes = []string{"acquire", "ack", "lease_lapsed", "presumed_archived", "dead_letter", "summary", "session", "undecodable", "policy.action", "admin.request", "audit.control"}
 	verdicts   = []string{"accepted", "refused", "unknown", "not_sent"}
+	// printedTypes has the types for the words that tail prints.
+	printedTypes = map[string]string{"got": "acquire", "lapsed": "lease_lapsed", "kept": "dead_letter", "left": "session"}
 )
 
 // eventFilter chooses events. Empty texts and -1 match everything.
@@ -48,6 +51,7 @@ func (f *eventFilter) flags(cmd *cobra.Command) {
 // check refuses unknown types and verdicts.
 func (f *eventFilter) check() error {
 	f.kind = strings.TrimPrefix(f.kind, "share.")
+	f.kind = cmp.Or(printedTypes[f.kind], f.kind)
 	if kinds := append(slices.Clone(ackTypes), eventTypes...); f.kind != "" && !slices.Contains(kinds, f.kind) {
 		return cli.Misused("--type %s: write %s", term.Visible(f.kind), strings.Join(kinds, ", "))
 	}
@@ -111,8 +115,23 @@ func (f *eventFilter) chooses(e *story.Event) bool {
 		f.choosesRange(e)
 }
 
+// focuses reports whether a range of an acknowledgement is what the user has asked for.
+func (f *eventFilter) focuses(r event.Range) bool {
+	byType := slices.Contains(ackTypes, f.kind)
+	if byType && r.Type != f.kind || r.Superseded {
+		return false
+	}
+	if f.offset < 0 {
+		return byType || f.kind == "dead_letter" && r.Type == event.AckReject
+	}
+	return int64(r.First) <= f.offset && f.offset <= int64(r.Last)
+}
+
 func (f *eventFilter) choosesRange(e *story.Event) bool {
 	kind := f.kind
+	if kind == "dead_letter" { // most dead letters are named in the line of their acknowledgement
+		return f.offset < 0 && (len(e.DeadLetters) > 0 || e.Type == event.TypeDeadLetter) || e.DeadLetter(f.offset) != nil
+	}
 	if slices.Contains(eventTypes, kind) {
 		if strings.TrimPrefix(e.Type, "share.") != kind {
 			return false

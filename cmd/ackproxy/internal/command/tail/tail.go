@@ -73,6 +73,7 @@ Exit status:
 		if format == cli.FormatText {
 			events := render.NewEventWriter(cmd.OutOrStdout(), f.group == "")
 			events.Proxy = inTopic
+			events.Focus = f.focuses
 			t.out = events
 		}
 		if inTopic {
