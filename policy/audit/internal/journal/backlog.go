@@ -178,12 +178,14 @@ func (b *Backlog) Peek(buf []byte) ([]byte, *Damage) {
 	return nil, damage
 }
 
-// Discard removes the first n bytes, which Peek has returned.
+// Discard removes the first n bytes. They may be in several segments.
 func (b *Backlog) Discard(n int64) error {
 	b.offset += n
-	err := b.storePosition()
 	b.trim()
-	return err
+	if len(b.segments) == 0 {
+		return nil
+	}
+	return b.storePosition()
 }
 
 func (b *Backlog) storePosition() (err error) {
@@ -203,7 +205,7 @@ func (b *Backlog) trim() {
 		s := b.segments[0]
 		b.segments[0] = nil
 		b.segments = b.segments[1:]
-		b.offset = 0
+		b.offset -= s.size
 		b.size -= s.size
 		_ = s.remove() // if it stays, the next run sends it again, and readers ignore repeated lines
 	}

@@ -1,0 +1,43 @@
+package validate
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+)
+
+// A file in a directory such as /var/log can be written, but not renamed.
+func TestFileThatCannotBeRotated(t *testing.T) {
+	dir, err := os.MkdirTemp("", "log") // another user must be able to reach it
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	defer os.Chmod(dir, 0o700)
+	log, config, program := filepath.Join(dir, "audit.jsonl"), filepath.Join(dir, "config.yaml"), filepath.Join(dir, "ackproxy")
+	os.WriteFile(log, nil, 0o666)
+	os.WriteFile(config, []byte("audit: {sinks: [{type: file, path: "+log+", rotate: {}}]}\n"), 0o644)
+	self, err := os.ReadFile(os.Args[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	os.WriteFile(program, self, 0o755)
+
+	for mode, warns := range map[os.FileMode]bool{0o777: false, 0o555: true} {
+		os.Chmod(dir, mode)
+		cmd := clitest.Command(t, "validate", "-c", config)
+		cmd.Dir = dir
+		if os.Geteuid() == 0 { // root may write every directory
+			cmd.Path = program
+			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
+		}
+		out, err := cmd.CombinedOutput()
+		if err != nil || strings.Contains(string(out), log+" cannot be rotated") != warns {
+			t.Errorf("mode %v: %v: %s", mode, err, out)
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package fair
+
+import (
+	"fmt"
+	"testing"
+)
+
+// fill takes all that an owner may have.
+func fill(l *Ledger, owner Owner) (grants []Grant) {
+	for l.Allows(owner, 10) {
+		grants = append(grants, l.Charge(owner, 10))
+	}
+	return grants
+}
+
+func TestShares(t *testing.T) {
+	for _, c := range []struct {
+		connections int
+		confirmed   bool
+		least, most int64 // of 90,000 bytes
+	}{
+		{1, true, 80_000, 82_000},
+		{1, false, 22_000, 32_000},
+		{100, true, 89_000, 90_000},
+		{100, false, 44_000, 45_000},
+	} {
+		l := &Ledger{Limit: 90_000}
+		var grants []Grant
+		for i := range c.connections {
+			grants = append(grants, fill(l, Owner{fmt.Sprint(i), c.confirmed})...)
+		}
+		if l.Used() < c.least || l.Used() > c.most {
+			t.Errorf("%+v: %d bytes", c, l.Used())
+		}
+		for _, g := range grants {
+			l.Return(g)
+		}
+		if l.Used() != 0 || l.unconfirmed != 0 || len(l.accounts) != 0 {
+			t.Errorf("%+v: left are %+v", c, l)
+		}
+	}
+}
+
+// An owner that was refused has to wait for more than the room of one request.
+func TestRefusalLasts(t *testing.T) {
+	l := &Ledger{Limit: 90_000}
+	owner := Owner{"c", true}
+	grants := fill(l, owner)
+	returned := 0
+	for ; !l.Allows(owner, 10); returned++ {
+		l.Return(grants[len(grants)-1-returned])
+	}
+	if returned < 100 || returned > 500 {
+		t.Errorf("allowed again after %d of %d", returned, len(grants))
+	}
+}
