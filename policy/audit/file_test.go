@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gofrs/flock"
 	"github.com/klauspost/compress/zstd"
 )
 
@@ -124,6 +125,22 @@ func TestFileIsRenamed(t *testing.T) {
 	stop(t, a)
 	if old, fresh := accountOf(t, "", fileLines(t, path+".1")), accountOf(t, "", fileLines(t, path)); old.acks != 5 || fresh.acks != 3 {
 		t.Errorf("%d lines in the old file, %d in the new", old.acks, fresh.acks)
+	}
+}
+
+// A start does not report the crash of a proxy that still writes the file.
+func TestPreviousInASharedFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.jsonl")
+	os.WriteFile(path, []byte(`{"v":1,"type":"share.ack","stream":{"id":"alive/1","seq":7}}`+"\n"), 0o600)
+	other := flock.New(path)
+	if err := other.RLock(); err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	var said reports
+	stop(t, opened(t, Config{Sinks: []Sink{{Type: File, Path: path}}, OnError: said.add}))
+	if p := accountOf(t, "", fileLines(t, path)[1:]).events[0].Control.Previous[0]; p.Ended != Unknown || !strings.Contains(said.String(), "another process") {
+		t.Errorf("%+v; reports: %s", p, &said)
 	}
 }
 

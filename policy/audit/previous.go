@@ -27,29 +27,29 @@ func (o *output) noteLastLine(text []byte) *Event {
 }
 
 // resumeFile finds out how the previous run has ended its log. Lines in the backlog belong to that log: the file gets them
-// before the start line.
-func (o *output) resumeFile(report func(error)) {
-	tail := o.file.Tail()
-	last := o.noteLastLine(tail)
-	torn := len(tail) > 0 && tail[len(tail)-1] != '\n'
+// before the start line. predecessor is the stream that had the journal before, if that is known.
+func (o *output) resumeFile(predecessor string, report func(error)) {
+	last := o.noteLastLine(o.file.Tail())
+	if o.file.Shared() && last != nil && last.Stream.ID != predecessor { // that run may still be alive
+		last = nil
+	}
 	if backlog := o.config.Backlog; backlog != nil && backlog.Waiting() > 0 {
 		last = o.noteLastLine(backlog.Tail(tailSize))
 		waiting, _ := backlog.Peek(make([]byte, resumeSize)) // the cursor reports damage
-		written, mended := o.file.Resume(waiting)
-		torn = torn && !mended
+		written := o.file.Resume(waiting)
 		if err := backlog.Discard(int64(written)); err != nil {
 			report(err)
 		}
 	}
 
-	o.previous = Previous{Sink: o.config.Name, Ended: Unknown, Torn: torn}
+	o.previous = Previous{Sink: o.config.Name, Ended: Unknown, Torn: o.file.Torn()}
 	if last == nil {
 		return
 	}
 	o.previous.Stream = last.Stream.ID
 	o.previous.Seq = last.Stream.Seq
 	o.previous.Ended = CutOff
-	if !torn && last.Control != nil && last.Control.Kind == event.KindStop {
+	if !o.previous.Torn && last.Control != nil && last.Control.Kind == event.KindStop {
 		o.previous.Ended = Stopped
 	}
 }

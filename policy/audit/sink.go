@@ -46,10 +46,14 @@ func (e *SinkError) Error() string { return "audit sink " + e.Sink + ": " + e.Er
 // Unwrap returns the cause.
 func (e *SinkError) Unwrap() error { return e.Err }
 
-// CheckFile returns an error if this process could write a file sink but not rotate it. It changes nothing.
+// CheckFile returns an error if this process may not write or rotate a file sink. It changes nothing, and knows nothing
+// about a directory that does not exist yet.
 func (s Sink) CheckFile() error {
-	if s.Type != File || s.Rotate == nil {
+	if s.Type != File {
 		return nil
+	}
+	if err := sink.CheckWriting(s.Path); err != nil || s.Rotate == nil {
+		return err
 	}
 	return sink.CheckRotation(s.Path)
 }
@@ -163,7 +167,7 @@ func (a *Auditor) openSink(o *output, s Sink, room int64, cfg Config) (err error
 		o.file, err = sink.OpenFile(s.Path, (*sink.Rotation)(s.Rotate), report)
 		if err == nil {
 			o.sink = o.file
-			o.resumeFile(a.storage.report)
+			o.resumeFile(a.storage.previous.Stream, a.storage.report)
 		}
 	case Kafka:
 		err = a.openKafka(o, s, room, cfg)

@@ -78,6 +78,18 @@ func OpenFile(path string, rotation *Rotation, report func(error)) (*File, error
 	return f, nil
 }
 
+// CheckWriting returns an error if this process may neither write nor create a file. It changes nothing.
+func CheckWriting(path string) error {
+	checked := path
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		checked = filepath.Dir(path)
+	}
+	if err := mayWrite(checked); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s cannot be written by this user: %w", path, err)
+	}
+	return nil
+}
+
 func openPath(path string, mode fs.FileMode) (*openFile, error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK, mode)
 	if errors.Is(err, syscall.ENXIO) {
@@ -150,10 +162,16 @@ func (o *openFile) close() error {
 // Tail returns the end of the file, or nil if it cannot be read back. Call it before Run.
 func (f *File) Tail() []byte { return f.open.tail(tailSize) }
 
+// Torn reports whether the file ends with a part of a line that nobody will complete. Call it before Run.
+func (f *File) Torn() bool { return f.open.torn }
+
+// Shared reports whether another process was writing the file when it was opened. Call it before Run.
+func (f *File) Shared() bool { return f.open.shared }
+
 // Resume compares the first lines of the backlog with the end of the file, because the previous run may have written more
 // than it has noted. It returns the size of the lines that the file has already. If the file ends within the line after
-// them, the sink completes that line, and mended is true. Call it before Run.
-func (f *File) Resume(waiting []byte) (written int, mended bool) {
+// them, the sink completes that line. Call it before Run.
+func (f *File) Resume(waiting []byte) (written int) {
 	tail := f.Tail()
 	whole := bytes.LastIndexByte(tail, '\n') + 1
 	if whole > 0 {
@@ -166,9 +184,8 @@ func (f *File) Resume(waiting []byte) (written int, mended bool) {
 	if begun := tail[whole:]; len(begun) > 0 && bytes.HasPrefix(waiting[written:], begun) {
 		f.open.lines.begun = len(begun)
 		f.open.torn = false
-		mended = true
 	}
-	return written, mended
+	return written
 }
 
 // Reopen makes the sink open its path again before the next line. Any goroutine may call it.

@@ -12,6 +12,7 @@ import (
 func lockShared(*os.File) bool      { return true }
 func lockExclusive(*os.File) bool   { return true }
 func unlinked(fs.FileInfo) bool     { return false }
+func mayWrite(string) error         { return nil }
 func inherit(*os.File, fs.FileInfo) {}
 func whyNotRenamable(string) string { return "" }
 

@@ -37,6 +37,8 @@ func inherit(f *os.File, from fs.FileInfo) {
 	}
 }
 
+func mayWrite(path string) error { return unix.Access(path, unix.W_OK) }
+
 // whyNotRenamable returns what keeps this process from renaming a file, or "". It knows nothing about a file that does
 // not exist yet.
 func whyNotRenamable(path string) string {
@@ -47,7 +49,7 @@ func whyNotRenamable(path string) string {
 	}
 	user := uint32(os.Geteuid())
 	switch {
-	case unix.Access(parent, unix.W_OK) != nil:
+	case mayWrite(parent) != nil:
 		return "this user may not write its directory"
 	case dir.Mode&unix.S_ISVTX != 0 && user != 0 && user != file.Uid && user != dir.Uid:
 		return "it belongs to another user, in a sticky directory"

@@ -30,13 +30,13 @@ func allSinks(c config.Config) []audit.Sink {
 	return sinks
 }
 
-// rotationWarnings names files that could be written but not rotated. They are no mistakes, because the proxy may run on
+// fileWarnings names files that cannot be written or rotated. They are no mistakes, because the proxy may run on
 // another machine or as another user.
-func rotationWarnings(c config.Config, file string) (warnings []config.Problem) {
+func fileWarnings(c config.Config, file string) (warnings []config.Problem) {
 	for _, s := range allSinks(c) {
 		if err := s.CheckFile(); err != nil {
 			warnings = append(warnings, config.Problem{File: file, Key: "audit.sinks", Problem: err.Error(),
-				Hint: "put it in a directory that ackproxy may write, mount that directory, or remove rotate"})
+				Hint: "put it in a directory that ackproxy may write; in a container, mount that directory"})
 		}
 	}
 	return warnings

@@ -27,8 +27,12 @@ func TestFileThatCannotBeRotated(t *testing.T) {
 	}
 	os.WriteFile(program, self, 0o755)
 
-	for mode, warns := range map[os.FileMode]bool{0o777: false, 0o555: true} {
-		os.Chmod(dir, mode)
+	for _, c := range []struct {
+		dir, file os.FileMode
+		warning   string
+	}{{0o777, 0o666, ""}, {0o555, 0o666, "cannot be rotated"}, {0o777, 0o444, "cannot be written"}} {
+		os.Chmod(dir, c.dir)
+		os.Chmod(log, c.file)
 		cmd := clitest.Command(t, "validate", "-c", config)
 		cmd.Dir = dir
 		if os.Geteuid() == 0 { // root may write every directory
@@ -36,8 +40,8 @@ func TestFileThatCannotBeRotated(t *testing.T) {
 			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 		}
 		out, err := cmd.CombinedOutput()
-		if err != nil || strings.Contains(string(out), log+" cannot be rotated") != warns {
-			t.Errorf("mode %v: %v: %s", mode, err, out)
+		if err != nil || strings.Contains(string(out), log+" "+c.warning) != (c.warning != "") {
+			t.Errorf("%+v: %v: %s", c, err, out)
 		}
 	}
 }

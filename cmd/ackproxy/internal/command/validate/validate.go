@@ -71,7 +71,7 @@ Exit status:
 		}
 		if v.OK {
 			v.Warnings = append(v.Warnings, app.Stranded(c, *file)...)
-			v.Warnings = append(v.Warnings, rotationWarnings(c, cmp.Or(*file, "defaults and environment"))...)
+			v.Warnings = append(v.Warnings, fileWarnings(c, cmp.Or(*file, "defaults and environment"))...)
 			if online {
 				v.Online = askBrokers(cmd.Context(), c)
 			}
