@@ -217,6 +217,9 @@ func Warn(cmd *cobra.Command) auditlog.Warn {
 	return func(text string) { cmd.PrintErrln(term.Visible(text)) }
 }
 
+// QuotaAdvice is what a user should know once a quota slows a reader.
+const QuotaAdvice = "a quota of the brokers slows this command; if it makes no progress, raise consumer_byte_rate above a tenth of the topic's largest batch"
+
 // ShowProgress says every two seconds how much of a topic is read, until stop is called.
 func ShowProgress(cmd *cobra.Command, t *kafkalog.Topic) (stop func()) {
 	done, w := make(chan struct{}), cmd.ErrOrStderr()
@@ -226,11 +229,13 @@ func ShowProgress(cmd *cobra.Command, t *kafkalog.Topic) (stop func()) {
 		if term.IsTerminal(w) {
 			erase, end = "\r\x1b[K", ""
 		}
+		advise := sync.OnceFunc(func() { fmt.Fprintln(w, erase+QuotaAdvice) })
 		for {
 			select {
 			case <-time.After(2 * time.Second):
 				slowed := ""
 				if t.Client().Throttled() {
+					advise()
 					slowed = ", slowed by a quota"
 				}
 				fmt.Fprintf(w, "%sreading %s: %d of %d records, %.1f MB%s%s", erase, t.Name, t.Done.Load(), t.Total.Load(), float64(t.BytesRead.Load())/1e6, slowed, end)

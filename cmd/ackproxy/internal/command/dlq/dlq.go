@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -212,6 +213,18 @@ func deadLetterTopics(ctx context.Context, p dlqPlace) ([]string, error) {
 // warner returns a function that prints a warning.
 func warner(cmd *cobra.Command) func(string) {
 	return func(text string) { cmd.PrintErrln("warning: " + term.Visible(text)) }
+}
+
+// quotaWarning is a hook of Kafka clients that calls itself whenever a broker delays them.
+type quotaWarning func()
+
+// OnBrokerThrottle implements kgo.HookBrokerThrottle.
+func (warn quotaWarning) OnBrokerThrottle(kgo.BrokerMetadata, time.Duration, bool) { warn() }
+
+// withQuotaWarning returns options whose clients print one warning if a quota slows them.
+func withQuotaWarning(cmd *cobra.Command, opts []kgo.Opt) []kgo.Opt {
+	warn := sync.OnceFunc(func() { warner(cmd)(cli.QuotaAdvice) })
+	return append(slices.Clip(opts), kgo.WithHooks(quotaWarning(warn)))
 }
 
 // counter shows the progress of a long operation, only on a terminal.

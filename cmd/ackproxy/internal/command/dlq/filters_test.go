@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/codec"
@@ -60,6 +61,27 @@ func TestRowsByMessage(t *testing.T) {
 	}
 	r = clitest.InProcess(t, "dlq", "inspect", "--bootstrap", broker, "--letters")
 	if !strings.Contains(r.Out, "\tcannot parse payment 17: unknown field vat_id\n") || strings.Count(r.Out, "\n") != len(records) || strings.Contains(r.Out, "\x1b") {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestWarnsOfAQuota(t *testing.T) {
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "dlq.orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	client, _ := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
+	defer client.Close()
+	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "dlq.orders"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	cluster.ControlKey(int16(kmsg.Fetch), func(q kmsg.Request) (kmsg.Response, error, bool) {
+		answer := q.ResponseKind().(*kmsg.FetchResponse)
+		answer.ThrottleMillis = 10
+		return answer, nil, true
+	})
+	if r := clitest.InProcess(t, "dlq", "inspect", "--bootstrap", cluster.ListenAddrs()[0]); r.Status != 0 || !strings.Contains(r.Err, "consumer_byte_rate") {
 		t.Errorf("%+v", r)
 	}
 }

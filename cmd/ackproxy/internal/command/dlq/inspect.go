@@ -159,6 +159,7 @@ func (i *inspection) spooled(named, configured string) error {
 func (i *inspection) produced(at dlqPlace) (err error) {
 	ctx, stop := signal.NotifyContext(i.cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
+	at.opts = withQuotaWarning(i.cmd, at.opts)
 	named := len(i.topics) > 0
 	if !named {
 		if i.topics, err = deadLetterTopics(ctx, at); err != nil {
@@ -262,6 +263,9 @@ func (i *inspection) print(all bool) error {
 	switch {
 	case len(rows) > 0:
 		i.table(out, rows)
+		if !all {
+			fmt.Fprintln(out, "These counts are incomplete: not everything could be read.")
+		}
 		i.printCommands(out, rows)
 	case all && i.none != "":
 		fmt.Fprintf(out, "no dead letters: %s\n", i.none)

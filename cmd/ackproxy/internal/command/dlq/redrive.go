@@ -92,7 +92,7 @@ Exit status:
 		if err != nil {
 			return err
 		}
-		o.Client = at.opts
+		o.Client = withQuotaWarning(cmd, at.opts)
 		return runRedrive(cmd, format, o)
 	}
 	return cmd
