@@ -118,9 +118,9 @@ func lastAcks(members ...*client.Client) map[int64]client.Event {
 func skewedProgram(t *testing.T) string {
 	root, err := testenv.Root()
 	noError(t, err)
-	d, pkg := dir(t), filepath.Join(root, "policy", "audit")
-	texts := map[string]string{"skew.go": "package audit\nimport (\"os\"; \"time\")\nvar skew, _ = time.ParseDuration(os.Getenv(\"E2E_SKEW\"))\n"}
-	for name, before := range map[string]string{"json.go": "\tif sec := t.Unix();", "id.go": "\tg.ms = max("} {
+	d, pkg := dir(t), filepath.Join(root, "policy", "audit", "internal", "line")
+	texts := map[string]string{"skew.go": "package line\nimport (\"os\"; \"time\")\nvar skew, _ = time.ParseDuration(os.Getenv(\"E2E_SKEW\"))\n"}
+	for name, before := range map[string]string{"json.go": "\tif second := t.Unix();", "id.go": "\tg.ms = max("} {
 		text, err := os.ReadFile(filepath.Join(pkg, name))
 		if noError(t, err); !strings.Contains(string(text), before) {
 			t.Fatalf("%s no longer has %q", name, before)

@@ -211,6 +211,22 @@ func TestRequiredLosesNothingToABlockedSink(t *testing.T) {
 	}
 }
 
+// With required intents, clients are held up once lines have room only in memory, which a restart would lose.
+func TestRequiredNeedsRoomOnDisk(t *testing.T) {
+	a := opened(t, Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: &disk{}}}, Journal: Journal{1 << 20, IntentsRequired}})
+	defer giveUp(a)
+	forwarded := 0
+	for o := accept(t, 0); forwarded < 5000 && intend(a, o) == nil; forwarded++ {
+		a.Observe(o)
+		if forwarded%20 == 0 {
+			formatted(t, a)
+		}
+	}
+	if forwarded > 1000 { // the backlog has room for about 700 lines
+		t.Errorf("%d were forwarded", forwarded)
+	}
+}
+
 // A standard error that blocks, as it does when it shares the pipe of standard output, holds up nothing.
 func TestBlockedReportsDelayNothing(t *testing.T) {
 	stderr, good := newValve(t), &buffer{}

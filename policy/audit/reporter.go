@@ -65,7 +65,11 @@ func (r *reporter) report(err error) {
 // throttled is report for errors that may repeat. It passes on each text at most once in reportEvery. Texts that differ
 // only in numbers count as one.
 func (r *reporter) throttled(err error) {
-	text := strings.Map(withoutDigit, err.Error())
+	r.unlessRepeated(strings.Map(withoutDigit, err.Error()), err)
+}
+
+// unlessRepeated reports an error, unless one with the same text was reported within reportEvery.
+func (r *reporter) unlessRepeated(text string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Since(r.reported[text]) < reportEvery {

@@ -147,7 +147,7 @@ func (a *Auditor) openCursor(o *output, s Sink, backlog string, room int64, cfg 
 	switch {
 	case !c.Remote:
 		c.MemoryBytes = max(cfg.QueueBytes/4, leastMemory)
-	case c.Backlog == nil:
+	case c.Backlog == nil || !a.storage.dir.IsOpen():
 		c.MemoryBytes = room
 	}
 	if c.Backlog != nil {
@@ -163,7 +163,7 @@ func (a *Auditor) openSink(o *output, s Sink, room int64, cfg Config) (err error
 	case Stdout:
 		o.sink, err = sink.Stdout(s.W)
 	case File:
-		report := func(err error) { a.reporter.throttled(&SinkError{s.String(), handled{err}}) }
+		report := func(err error) { a.reporter.unlessRepeated(err.Error()+s.Path, &SinkError{s.String(), handled{err}}) }
 		o.file, err = sink.OpenFile(s.Path, (*sink.Rotation)(s.Rotate), report)
 		if err == nil {
 			o.sink = o.file

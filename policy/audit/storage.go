@@ -68,8 +68,13 @@ func (s *storage) open(dir *journal.Dir, cfg Config) (err error) {
 	off := cfg.Journal.Intents == IntentsOff
 	if off && !slices.ContainsFunc(cfg.Sinks, func(s Sink) bool { return s.Type == Kafka }) {
 		dir.OpenUnfinished() // otherwise it is created when a sink falls behind
-	} else if err := dir.Open(); err != nil {
+	} else {
+		err = dir.Open()
+	}
+	if _, newer := errors.AsType[*journal.VersionError](err); newer || err != nil && s.required {
 		return err
+	} else if err != nil { // a full disk may have room later
+		s.report(fmt.Errorf("%w; the log goes on without a journal until that is repaired, so a crash loses its last lines", err))
 	}
 	s.leftovers, err = dir.Leftovers()
 	if err == nil && !off && cfg.Digest.Every > 0 {
@@ -88,7 +93,7 @@ func (s *storage) openJournal(cfg Config, stream string, outputs []*output, now 
 	if err != nil && s.required {
 		return j, fmt.Errorf("audit journal: %w", err)
 	}
-	if err != nil {
+	if err != nil && s.dir.IsOpen() { // otherwise open has reported it
 		s.report(fmt.Errorf("%w; until that is repaired, a crash loses the last lines", err))
 	}
 	return j, nil

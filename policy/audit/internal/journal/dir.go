@@ -31,6 +31,14 @@ var versionNumber = regexp.MustCompile(`^v?[0-9][!-~]*$`)
 
 var errLocked = errors.New("other processes use the journal")
 
+// VersionError means that a newer release has written a journal.
+type VersionError struct{ Path, Version string }
+
+// Error implements error.
+func (e *VersionError) Error() string {
+	return fmt.Sprintf("%s has version %.20q and is left untouched: this release reads version %s (run the newer release, or move the directory away)", e.Path, e.Version, version)
+}
+
 // Dir is the directory of a journal. It is safe for concurrent use.
 type Dir struct {
 	base   string
@@ -53,7 +61,9 @@ func (d *Dir) Open() error {
 	if d.OpenUnfinished() {
 		return nil
 	}
-	return d.claim()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.takeFree(func(string) bool { return true })
 }
 
 // OpenUnfinished opens a free directory with work that a process has left, and reports whether there was one. That work
@@ -90,8 +100,7 @@ func unfinished(path string) bool {
 func (d *Dir) claim() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	moving := d.lock != nil
-	if moving {
+	if d.lock != nil {
 		if leadsTo(d.lock.Path(), d.lockInfo) {
 			return nil
 		}
@@ -100,9 +109,14 @@ func (d *Dir) claim() error {
 			return err
 		}
 	}
+	return d.takeFree(func(path string) bool { return !unfinished(path) }) // our files would replace that work
+}
+
+// takeFree takes the first suitable directory that no process uses. The caller holds d.mu.
+func (d *Dir) takeFree(suitable func(path string) bool) error {
 	for i := range maxProcesses {
 		path := d.candidate(i)
-		if moving && unfinished(path) { // our files would replace that work
+		if !suitable(path) {
 			continue
 		}
 		err := d.take(path)
@@ -122,7 +136,7 @@ func (d *Dir) take(path string) error {
 	}
 	found := strings.TrimSpace(string(text))
 	if found != version && versionNumber.MatchString(found) {
-		return fmt.Errorf("%s has version %.20q and is left untouched: this release reads version %s (run the newer release, or move the directory away)", path, found, version)
+		return &VersionError{Path: path, Version: found}
 	}
 	if err := os.MkdirAll(path, dirMode); err != nil {
 		return err

@@ -36,6 +36,9 @@ func (r *Run) Last() uint64 { return r.First + uint64(len(r.Hashes)/sha256.Size)
 // Head returns the head, and the previous run. Its Stream is empty if there is none.
 func (d *Dir) Head() (*Head, Run, error) {
 	head := &Head{dir: d}
+	if !d.IsOpen() {
+		return head, Run{}, nil
+	}
 	f, err := os.Open(d.Path(headName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return head, Run{}, nil

@@ -22,6 +22,8 @@ const (
 	// renamedFor is how long lines go on to a file that was renamed, while nothing has its name. logrotate creates the
 	// new file itself, and fails if that exists.
 	renamedFor = 5 * time.Second
+	// openTries limits the attempts to open a file that other processes keep rotating.
+	openTries = 100
 	// lockTries is how often a lock is asked for. Another ackproxy holds an exclusive one only for a moment.
 	lockTries = 10
 	// writeTime is how long another process may need for a write that it has begun.
@@ -90,7 +92,27 @@ func CheckWriting(path string) error {
 	return nil
 }
 
+// openPath opens and locks the file that has the path. Until the lock is held, another process may rotate and compress it.
 func openPath(path string, mode fs.FileMode) (*openFile, error) {
+	for try := 1; ; try++ {
+		open, err := openAndLock(path, mode)
+		if err != nil {
+			return nil, err
+		}
+		named, err := os.Stat(path)
+		if err == nil && os.SameFile(named, open.info) || !open.info.Mode().IsRegular() {
+			return open, nil
+		}
+		if err := open.close(); err != nil {
+			return nil, err
+		}
+		if try == openTries {
+			return nil, fmt.Errorf("%s is replaced faster than it can be opened", path)
+		}
+	}
+}
+
+func openAndLock(path string, mode fs.FileMode) (*openFile, error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK, mode)
 	if errors.Is(err, syscall.ENXIO) {
 		err = fmt.Errorf("%w: this pipe has no reader (start the reader first)", err)

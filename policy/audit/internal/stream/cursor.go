@@ -247,5 +247,8 @@ func (c *Cursor) unwritten() error {
 	if len(errs) == 0 {
 		return nil
 	}
+	if c.waiting == 0 {
+		return fmt.Errorf("%w: %s", errors.Join(errs...), c.loss.detail)
+	}
 	return fmt.Errorf("%w: %w", errors.Join(errs...), c.health.cause())
 }

@@ -13,6 +13,7 @@ type intake struct {
 	sink   string
 	ledger fair.Ledger // of all lines that wait for the sink
 
+	blocked  bool // as of the last flush; see Cursor.blocked
 	takes    bool // the sink gets the lines that come next
 	hasLines bool // it has got some since the last digest
 	hasHoles bool // it has lost some since then, or that digest

@@ -42,6 +42,7 @@ type health struct {
 	err      error     // of the last write; nil if it worked
 	progress time.Time // when the sink last took lines, or had none to take
 	reported time.Time
+	lost     uint64 // events in the whole run
 }
 
 func (h *health) succeeded() {
@@ -74,6 +75,7 @@ func (c *Cursor) lose(events *tally.Tally, why error) {
 		l.progressed = false
 	}
 	l.tally.Merge(events)
+	c.health.lost += events.Events()
 	if l.tally.From.IsZero() { // the lines are unknown, so they can be from any time before
 		l.tally.From = time.Unix(0, 0)
 		l.tally.To = c.stream.cfg.Now()
@@ -145,17 +147,32 @@ func (c *Cursor) report(err error) {
 	h := &c.health
 	if h.reported.IsZero() || time.Since(h.reported) >= reportEvery {
 		h.reported = time.Now()
-		c.cfg.Report(fmt.Errorf("%w (%d bytes wait, %d events lost)", err, c.waiting, c.loss.tally.Events()))
+		c.cfg.Report(fmt.Errorf("%w (%d bytes wait, %d events lost in this run)", err, c.waiting, h.lost))
 	}
 }
 
-// Blocked reports whether no sink takes lines although none has failed, and their room is running out. Then the journal
-// is as good as full. Only the sequencer calls it.
+// Blocked reports whether no sink could keep further lines for the next run. Then the journal is as good as full. Only
+// the sequencer calls it.
 func (s *Stream) Blocked() bool {
 	for _, c := range s.cursors {
-		if c.cfg.Remote || c.failing.Load() || c.intake.ledger.Used() < c.intake.ledger.Limit/8 {
+		if !c.intake.blocked {
 			return false
 		}
 	}
 	return len(s.cursors) > 0
+}
+
+// blocked reports whether the sink's lines are piling up where they are not safe. An outage of a remote sink does not
+// count: its lines beyond the backlog are given up. The caller holds c.mu.
+func (c *Cursor) blocked(now time.Time) bool {
+	if c.cfg.Backlog == nil {
+		return false
+	}
+	onlyInMemory := len(c.memory) > 0 && c.memory[0].counted
+	if c.cfg.Remote {
+		return onlyInMemory && c.health.err != nil && !errors.Is(c.backlogErr, journal.ErrFull)
+	}
+	stalled := c.health.err == nil && now.Sub(c.health.progress) >= secureAfter
+	slow := c.health.err == nil && c.waiting >= c.room()/8
+	return onlyInMemory || slow || stalled && c.waiting >= c.cfg.Backlog.Limit()/8
 }

@@ -51,6 +51,7 @@ func (c *Cursor) flush(seq uint64, now time.Time) (starved bool) {
 	}
 	c.returned = c.returned[:0]
 	in.ledger.Limit = c.room()
+	in.blocked = c.blocked(now)
 	safe := c.safe()
 	starved = fresh && !c.cfg.Remote && c.waiting > min(starvedAt, in.ledger.Limit/16) && now.Sub(c.health.progress) < secureAfter
 	c.mu.Unlock()
