@@ -111,7 +111,11 @@ func randomRecord(bytes int) *kgo.Record {
 func (f *dlqFixture) join(name string, settings ...string) *outage.Hand {
 	f.Helper()
 	all := keyValues(append([]string{"share.record.lock.duration.ms=60000"}, settings...))
-	return f.member(group(f.T, f.cluster, name, all))
+	created := group(f.T, f.cluster, name, all)
+	// A broker applies changes in order, so it has the settings once it has a later topic. Without them, the group would
+	// begin at the end of its partition.
+	f.create("barrier-" + rand.Text())
+	return f.member(created)
 }
 
 // member joins a group, and waits for the partition as clients do. Before that, the group has no state for it.
