@@ -6,14 +6,11 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/sink"
 )
 
-const (
-	// tailSize is enough for one whole line and one incomplete line.
-	tailSize = 2 * line.MaxLine
-	// resumeSize is more than a file sink writes at once.
-	resumeSize = 128 << 10
-)
+// tailSize is enough for one whole line and one incomplete line.
+const tailSize = 2 * line.MaxLine
 
 // noteLastLine notes the last whole line of a text, and returns it. It returns nil if that is no audit line.
 func (o *output) noteLastLine(text []byte) *Event {
@@ -35,7 +32,7 @@ func (o *output) resumeFile(predecessor string, report func(error)) {
 	}
 	if backlog := o.config.Backlog; backlog != nil && backlog.Waiting() > 0 {
 		last = o.noteLastLine(backlog.Tail(tailSize))
-		waiting, _ := backlog.Peek(make([]byte, resumeSize)) // the cursor reports damage
+		waiting, _ := backlog.Peek(make([]byte, sink.WriteSize+line.MaxLine)) // the cursor reports damage
 		written := o.file.Resume(waiting)
 		if err := backlog.Discard(int64(written)); err != nil {
 			report(err)
@@ -55,12 +52,12 @@ func (o *output) resumeFile(predecessor string, report func(error)) {
 }
 
 // previousRun says how the previous run has ended by the head, for a sink that cannot be read back.
-func previousRun(sink string, run *journal.Run) Previous {
+func previousRun(name string, run *journal.Run) Previous {
 	switch {
 	case run.Stream == "":
-		return Previous{Sink: sink, Ended: Unknown}
+		return Previous{Sink: name, Ended: Unknown}
 	case run.Stopped:
-		return Previous{Sink: sink, Ended: Stopped, Stream: run.Stream, Seq: run.Last()}
+		return Previous{Sink: name, Ended: Stopped, Stream: run.Stream, Seq: run.Last()}
 	}
-	return Previous{Sink: sink, Ended: CutOff, Stream: run.Stream, Seq: run.Last()}
+	return Previous{Sink: name, Ended: CutOff, Stream: run.Stream, Seq: run.Last()}
 }

@@ -355,7 +355,7 @@ func TestWholeLines(t *testing.T) {
 	a.Observe(answered(long, many...))
 	stop(t, a)
 	for i, w := range d.writes {
-		if w[len(w)-1] != '\n' || len(w) > 64<<10+maxLine {
+		if w[len(w)-1] != '\n' || len(w) > 256<<10 {
 			t.Errorf("write %d has %d bytes and ends in %q", i, len(w), w[len(w)-1])
 		}
 	}

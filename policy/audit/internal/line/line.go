@@ -49,6 +49,7 @@ type Formatter struct {
 	middle     buffer // from "time" up to the ranges
 	effects    buffer // the elements of "policy" that concern the request or the answer
 	letters    buffer // the member "dead_letters"
+	key        []byte // for the cache of an identity
 	pager      pager
 	deliveries []record.Delivery
 }

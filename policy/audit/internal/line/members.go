@@ -1,6 +1,7 @@
 package line
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/base64"
 	"encoding/hex"
@@ -37,7 +38,37 @@ func (f *Formatter) requestTimes(b *buffer) {
 }
 
 // parties appends the members "proxy", "actor" and "target". partition is nil if the event concerns none.
+// They are a third of a line, and repeat for a member and topic, so their text is cached up to the partition's index.
 func (f *Formatter) parties(b *buffer, partition *record.Target, topicName string) {
+	actor := &f.record.Actor
+	if partition == nil {
+		f.formatParties(b, nil, "")
+		b.raw("}")
+		return
+	}
+	key := append(f.key[:0], actor.Names...)
+	key = append(key, partition.Topic[:]...)
+	key = append(key, topicName...)
+	f.key = key
+	if cache := &actor.Cache; bytes.Equal(key, cache.Key) {
+		b.bytes(cache.Text)
+	} else {
+		start := b.len()
+		f.formatParties(b, &partition.Topic, topicName)
+		if b.len()-start+len(key) <= maxCached {
+			cache.Key = append(cache.Key[:0], key...)
+			cache.Text = append(cache.Text[:0], b.b[start:]...)
+		}
+	}
+	b.int(`,"partition":`, int64(partition.Partition))
+	b.raw("}")
+}
+
+// maxCached limits the cache of a connection, in bytes.
+const maxCached = 1536
+
+// formatParties leaves the member "target" open. topic is nil if the event concerns none.
+func (f *Formatter) formatParties(b *buffer, topic *codec.UUID, topicName string) {
 	actor := &f.record.Actor
 	b.bytes(f.proxy)
 	if actor.Conn != nil {
@@ -45,7 +76,7 @@ func (f *Formatter) parties(b *buffer, partition *record.Target, topicName strin
 	}
 	b.raw("}")
 	b.actor(actor)
-	b.target(actor, partition, topicName)
+	b.openTarget(actor, topic, topicName)
 }
 
 func (b *buffer) actor(a *record.Actor) {
@@ -72,7 +103,7 @@ func (b *buffer) actor(a *record.Actor) {
 	b.raw("}")
 }
 
-func (b *buffer) target(a *record.Actor, partition *record.Target, topicName string) {
+func (b *buffer) openTarget(a *record.Actor, topic *codec.UUID, topicName string) {
 	if a.Conn == nil || a.Conn.BrokerID < 0 {
 		b.null(`,"target":{"broker_id":`)
 	} else {
@@ -82,18 +113,16 @@ func (b *buffer) target(a *record.Actor, partition *record.Target, topicName str
 		b.text(`,"upstream":`, a.Conn.Upstream)
 	}
 	b.nullable(`,"group":`, a.Group)
-	if partition != nil {
+	if topic != nil {
 		b.textOrNull(`,"topic":`, topicName)
 		b.raw(`,"topic_id":"`)
-		b.b = base64.RawURLEncoding.AppendEncode(b.b, partition.Topic[:])
+		b.b = base64.RawURLEncoding.AppendEncode(b.b, topic[:])
 		if topicName == "" {
 			b.raw(`","topic_name_from":"unknown"`)
 		} else {
 			b.raw(`","topic_name_from":"metadata-cache"`)
 		}
-		b.int(`,"partition":`, int64(partition.Partition))
 	}
-	b.raw("}")
 }
 
 // request appends what was sent. It adds the frame's hash if the event does not show the whole content.

@@ -13,7 +13,7 @@ import (
 
 // Limits of the memory that a Decoder keeps.
 const (
-	maxIdentities = 4096
+	maxIdentities = 1 << 15
 	maxTexts      = 1024
 	maxCachedSize = 1024 // bytes of an identity or a text
 	maxElements   = 4096 // of a slice
@@ -86,6 +86,9 @@ func (d *Decoder) Decode(data []byte) (*Record, error) {
 	return r, nil
 }
 
+// Forget lets go of the identities, since those of closed connections never come again.
+func (d *Decoder) Forget() { d.identities = nil }
+
 // reuse empties a slice. It lets go of the memory that a very large record needed.
 func reuse[T any](s []T) []T {
 	if cap(s) > maxElements {
@@ -96,9 +99,11 @@ func reuse[T any](s []T) []T {
 
 func (d *Decoder) actor(r *Record) {
 	r.Actor.Identity = d.identity()
+	names := d.rest
 	r.Actor.ClientID = d.nullable()
 	r.Actor.Group = d.nullable()
 	r.Actor.Member = d.nullable()
+	r.Actor.Names = names[:len(names)-len(d.rest)]
 	r.Topics = r.Topics[:0]
 	for range d.count() {
 		var topic Topic

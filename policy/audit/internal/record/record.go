@@ -57,12 +57,18 @@ type Identity struct {
 	Conn      *policy.Conn // may be nil
 	Principal policy.Principal
 	Software  string
+	// Cache is for whoever reads the records of one Decoder. It lasts as long as the Decoder remembers the identity.
+	Cache Cache
 }
+
+// Cache has text that was made from an identity, and a key for all else that the text depends on.
+type Cache struct{ Key, Text []byte }
 
 // Actor says who caused an event. Nil slices are null in the protocol.
 type Actor struct {
 	*Identity
 	ClientID, Group, Member []byte
+	Names                   []byte // the three in their encoded form, to compare them at once
 }
 
 // Topic is the name of a topic.

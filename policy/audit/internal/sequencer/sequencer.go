@@ -23,7 +23,7 @@ import (
 
 const (
 	// takeUpTo is the number of records between two flushes. Their lines fill about one write.
-	takeUpTo = 64
+	takeUpTo = 192
 	// linger is the shortest time between two looks at an empty journal. So events that come close together share one
 	// write and one wake-up.
 	linger = 4 * time.Millisecond
@@ -31,6 +31,8 @@ const (
 	busyEvery = 50 * time.Millisecond
 	// checkEvery is how often it makes sure that the journal's files are still there.
 	checkEvery = 250 * time.Millisecond
+	// forgetEvery is how often it empties its cache of connections.
+	forgetEvery = time.Minute
 	// gapEvery is the shortest time between two gap lines for a full queue.
 	gapEvery = time.Second
 )
@@ -62,6 +64,7 @@ type Sequencer struct {
 	converter *converter
 	entries   []*journal.Entry
 	checked   time.Time
+	forgot    time.Time
 	dropped   tally.Tally    // events that found the queue full, since the last gap line
 	note      *journal.Entry // keeps dropped across a crash
 	noted     uint64         // events in note
@@ -231,9 +234,13 @@ func (s *Sequencer) reportSinkLosses(ending bool) {
 	}
 }
 
-// check repairs files that somebody has removed or replaced.
+// check does what is due from time to time. Above all, it repairs files that somebody has removed or replaced.
 func (s *Sequencer) check() {
 	s.checked = time.Now()
+	if s.checked.Sub(s.forgot) >= forgetEvery {
+		s.converter.decoder.Forget()
+		s.forgot = s.checked
+	}
 	if s.cfg.Dir == nil {
 		return
 	}

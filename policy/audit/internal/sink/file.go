@@ -227,6 +227,7 @@ func (f *File) write(lines []byte) (int, error) {
 		return 0, err
 	}
 	if f.rotator != nil && f.open.lines.begun == 0 && !f.open.torn {
+		lines = f.rotator.limit(lines)
 		f.rotate(info, len(lines))
 	}
 	open := f.open

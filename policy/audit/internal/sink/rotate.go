@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,8 @@ import (
 const (
 	// stampFormat is the time in the name of an old file: PATH-TIME-REASON, so that PATH* matches the whole log.
 	stampFormat = "2006-01-02T15-04-05.000"
+	// leastWrite keeps a tiny MaxBytes from making a file of each line, under load. It is longer than any line.
+	leastWrite = 64 << 10
 	// renameAgainAfter is the pause after a rotation has failed.
 	renameAgainAfter = 10 * time.Second
 )
@@ -65,6 +68,15 @@ func CheckRotation(path string) error {
 		return fmt.Errorf("%s cannot be rotated, because %s, so it will grow without a limit", path, why)
 	}
 	return nil
+}
+
+// limit returns the first lines that fit in a file, and at least one.
+func (r *rotator) limit(lines []byte) []byte {
+	most := max(r.MaxBytes, leastWrite)
+	if r.MaxBytes == 0 || int64(len(lines)) <= most {
+		return lines
+	}
+	return lines[:bytes.LastIndexByte(lines[:most], '\n')+1]
 }
 
 // due returns why a file must be rotated before n more bytes, or "".

@@ -20,8 +20,8 @@ type Sink interface {
 }
 
 const (
-	// writeSize limits one write, in bytes. Larger ones are no faster.
-	writeSize = 72 << 10
+	// WriteSize limits one write, in bytes. Larger ones are no faster.
+	WriteSize = 256 << 10
 	// retryEvery is how often a failing sink is tried again.
 	retryEvery = 250 * time.Millisecond
 	// checkEvery is how often a sink without new lines looks at its destination.
@@ -39,7 +39,7 @@ type destination interface {
 
 // run is Sink.Run for a destination.
 func run(ctx context.Context, to destination, cursor *stream.Cursor, closing <-chan struct{}) {
-	buf := make([]byte, writeSize)
+	buf := make([]byte, WriteSize)
 	idle := time.NewTicker(checkEvery)
 	defer idle.Stop()
 	for ctx.Err() == nil {

@@ -146,7 +146,7 @@ func (s *Stream) Flush() {
 	if len(s.staged) > 0 {
 		s.recent.write(s.staged, s.seq-s.counts.head.Load())
 		s.staged = s.staged[:0]
-		if cap(s.staged) > 4*chunkSize {
+		if cap(s.staged) > 16*chunkSize {
 			s.staged = nil
 		}
 	}
