@@ -128,6 +128,19 @@ func TestFileIsRenamed(t *testing.T) {
 	}
 }
 
+// A file that was rotated between two runs still names the run before.
+func TestPreviousInANewFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.jsonl")
+	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: File, Path: path}}, Digest: Digest{Every: time.Minute}}
+	first := opened(t, cfg)
+	stop(t, first)
+	os.Rename(path, path+".1")
+	stop(t, opened(t, cfg))
+	if p := accountOf(t, "", fileLines(t, path)).events[0].Control.Previous[0]; p.Ended != Unknown || p.Stream != first.id || p.Seq != 2 {
+		t.Errorf("%+v", p)
+	}
+}
+
 // A start does not report the crash of a proxy that still writes the file.
 func TestPreviousInASharedFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.jsonl")

@@ -24,10 +24,11 @@ func (o *output) noteLastLine(text []byte) *Event {
 }
 
 // resumeFile finds out how the previous run has ended its log. Lines in the backlog belong to that log: the file gets them
-// before the start line. predecessor is the stream that had the journal before, if that is known.
-func (o *output) resumeFile(predecessor string, report func(error)) {
-	last := o.noteLastLine(o.file.Tail())
-	if o.file.Shared() && last != nil && last.Stream.ID != predecessor { // that run may still be alive
+// before the start line. predecessor is what the head says of the run before.
+func (o *output) resumeFile(predecessor *journal.Run, report func(error)) {
+	tail := o.file.Tail()
+	last := o.noteLastLine(tail)
+	if o.file.Shared() && last != nil && last.Stream.ID != predecessor.Stream { // that run may still be alive
 		last = nil
 	}
 	if backlog := o.config.Backlog; backlog != nil && backlog.Waiting() > 0 {
@@ -41,6 +42,11 @@ func (o *output) resumeFile(predecessor string, report func(error)) {
 
 	o.previous = Previous{Sink: o.config.Name, Ended: Unknown, Torn: o.file.Torn()}
 	if last == nil {
+		// The file was rotated between the runs. Without this link, the run before could be removed without a trace.
+		if isNew := tail != nil && len(tail) == 0; isNew && predecessor.Stream != "" {
+			o.previous.Stream = predecessor.Stream
+			o.previous.Seq = predecessor.Last()
+		}
 		return
 	}
 	o.previous.Stream = last.Stream.ID
