@@ -125,6 +125,7 @@ func measureReport(b *testing.B, program string, load reportLoad, lines int) {
 	}
 	cpu := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	b.ReportMetric(float64(report.Lines)/cpu.Seconds(), "lines/cpu-s")
+	b.ReportMetric(100*cmd.ProcessState.SystemTime().Seconds()/cpu.Seconds(), "%-system")
 	b.ReportMetric(float64(cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)/1024, "MiB")
 	if load.troubled { // each refused record came again
 		b.ReportMetric(100*float64(report.Topics[0].Repeated)/float64(report.Topics[0].Refused), "%-of-repeats-found")

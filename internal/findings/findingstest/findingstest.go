@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -39,6 +40,7 @@ type Log struct {
 	lines   []line
 	numbers map[string]int
 	buffer  []byte
+	actors  map[Consumer]string // for speed
 }
 
 type line struct {
@@ -51,7 +53,7 @@ const numberPlaceholder = "\x00"
 
 func (l *Log) lock() float64 { return cmp.Or(l.Lock, 10) }
 
-func stamp(at float64) string { return Time(at).Format(`"2006-01-02T15:04:05.000000Z"`) }
+func stamp(at float64) string { return `"` + Time(at).Format(time.RFC3339Nano) + `"` }
 
 func quote(text string) string {
 	b, _ := json.Marshal(text) // a string always has a form
@@ -64,8 +66,9 @@ func (l *Log) add(proxy, typ string, at float64, rest string) {
 		when = `"request":` + stamp(at) + `,"reply":` + stamp(at) + `,"took_ms":0.000`
 	}
 	var id [10]byte
+	millis := Time(at).UnixMilli()
 	for i := range id {
-		id[i] = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"[Time(at).UnixMilli()>>(45-5*i)&31]
+		id[i] = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"[millis>>(45-5*i)&31]
 	}
 	one := line{at, proxy, `{"v":1,"type":"` + typ + `","id":"` + string(id[:]) + `0000000000000000","stream":{"id":"` + proxy + `/1","seq":` + numberPlaceholder +
 		`},"time":{` + when + `},"proxy":{"instance":"` + proxy + `","version":"test","listener":"broker-1"},` + rest + "}\n"}
@@ -123,19 +126,29 @@ func TopicID(name string) string { return (name + "AAAAAAAAAAAAAAAAAAAAAA")[:22]
 
 // Line adds a line. rest has its members after "target".
 func (m Consumer) Line(typ string, at float64, rest string) {
+	if m.Log.actors == nil {
+		m.Log.actors = map[Consumer]string{}
+	}
+	if m.Log.actors[m] == "" {
+		m.Log.actors[m] = m.actorAndTarget()
+	}
+	m.Log.add(m.Proxy, typ, at, m.Log.actors[m]+rest)
+}
+
+func (m Consumer) actorAndTarget() string {
 	topic := quote(m.Topic)
 	if m.WithoutTopicName {
 		topic = "null"
 	}
-	m.Log.add(m.Proxy, typ, at, fmt.Sprintf(`"actor":{"principal":%s,"principal_source":"sasl:SCRAM-SHA-512","verified_by":"broker","address":"%s:55832",`+
+	return fmt.Sprintf(`"actor":{"principal":%s,"principal_source":"sasl:SCRAM-SHA-512","verified_by":"broker","address":"%s:55832",`+
 		`"address_source":"socket","claimed":{"client_id":%s,"software":"apache-kafka-java/4.4.0"},"member_id":%s},"target":{"broker_id":1,"upstream":"kafka-1.kafka:9092",`+
-		`"group":%s,"topic":%s,"topic_id":%s,"topic_name_from":"metadata-cache","partition":%d},%s`,
-		quote(m.Principal), m.Host, quote(m.Client), quote(m.ID), quote(m.Group), topic, quote(TopicID(m.Topic)), m.Partition, rest))
+		`"group":%s,"topic":%s,"topic_id":%s,"topic_name_from":"metadata-cache","partition":%d},`,
+		quote(m.Principal), m.Host, quote(m.Client), quote(m.ID), quote(m.Group), topic, quote(TopicID(m.Topic)), m.Partition)
 }
 
 func request(closes bool) string {
-	return fmt.Sprintf(`"request":{"api":"ShareAcknowledge","carrier":"share_acknowledge","api_key":79,"api_version":2,"correlation_id":1418,"connection":"c-6",`+
-		`"session_epoch":1414,"closes_session":%t,"renew_ack":false,"decode":"exact"}`, closes)
+	return `"request":{"api":"ShareAcknowledge","carrier":"share_acknowledge","api_key":79,"api_version":2,"correlation_id":1418,"connection":"c-6",` +
+		`"session_epoch":1414,"closes_session":` + strconv.FormatBool(closes) + `,"renew_ack":false,"decode":"exact"}`
 }
 
 // Close adds the end of the member's session.

@@ -1,0 +1,9 @@
+package report
+
+import (
+	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+)
+
+func TestMain(m *testing.M) { clitest.Main(m, New) }
