@@ -19,7 +19,7 @@ NEXT       = $(shell sed -n 's/^version: //p' helm/ackproxy/Chart.yaml)
 DIST_VERSION = $(if $(findstring .,$(VERSION)),$(VERSION:v%=%),$(NEXT)-dev.$(BUILT).g$(subst -,.,$(VERSION)))
 
 .PHONY: install test-all test-race test-allocations background-checks test-dist compat gofmt vet staticcheck lint-scripts lint-workflows dist
-.PHONY: help build test lint golden docs bench fuzz e2e plugin-kill withhold crash restart audit-truth chaos-table cover image
+.PHONY: help build test lint golden docs bench fuzz e2e plugin-kill withhold crash restart audit-truth incidents chaos-table cover image
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "%-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -157,6 +157,9 @@ SEEDS ?= 1 2 3 4 5 6 7 8 9 10
 ROUNDS ?= 4
 audit-truth: ## check the audit log of RECORDS (10000) records under the settings and faults of each of SEEDS (1 to 10; 4 minutes each)
 	for seed in $(SEEDS); do go run ./e2e/run truth -records $(RECORDS) -rounds $(ROUNDS) -seed $$seed || exit 1; done
+
+incidents: ## stage each finding of "ackproxy report" and its healthy twins, for each of SEEDS (20 s each); BROKER=kafka uses a real broker
+	for seed in $(SEEDS); do go run ./e2e/run incidents -seed $$seed -broker $(BROKER) || exit 1; done
 
 cover: ## print the test coverage of each package
 	go test -cover $(UNITS)

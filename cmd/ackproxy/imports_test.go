@@ -18,7 +18,7 @@ var importRules = []struct{ why, from, to, except string }{
 	{"policies and shared packages do not know the proxy", `(policy|plugins|internal)(/.*)?`, `proxy(/.*)?`, ``},
 	{"the contract does not know its policies", `policy|proxy(/.*)?`, `policy/(audit|chaos|dlq|endpoints)(/.*)?`, ``},
 	{"built-in policies do not know each other", `policy/(audit|chaos|dlq|endpoints)(/.*)?`, `policy/(audit|chaos|dlq|endpoints)(/.*)?`, ``},
-	{"readers of the log do not know its writer", `@live|@render|internal/(story|auditlog)(/.*)?`, `proxy|policy/audit|@config`, ``},
+	{"readers of the log do not know its writer", `@live|@render|internal/(story|auditlog|findings)(/.*)?`, `proxy|policy/audit|@config`, ``},
 	{"text does not know the page", `@render`, `@live`, ``},
 	{"rules and sources meet only in render and live", `internal/(story|auditlog)(/.*)?`, `internal/(story|auditlog)(/.*)?`, ``},
 	{"formats use only the standard library", `codec|policy/audit/event`, `.*`, ``},
