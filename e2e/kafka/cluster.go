@@ -47,6 +47,8 @@ type Options struct {
 	// Host is an address of this machine. If it is set, RELAYED listens and is advertised there, and needs no relay:
 	// this is for clients in other network namespaces.
 	Host string
+	// Cold makes Boot leave out WarmUp, so that the brokers have no coordinator yet.
+	Cold bool
 }
 
 // Cluster is a running set of brokers. The caller must call Close.
@@ -103,7 +105,10 @@ func (c *Cluster) boot(ctx context.Context, jars string) error {
 	if err := c.addScram(ctx); err != nil {
 		return err
 	}
-	return c.warmUp(ctx)
+	if c.Cold {
+		return nil
+	}
+	return c.WarmUp(ctx)
 }
 
 // layOut chooses ports and writes the configuration of every node.

@@ -4,11 +4,14 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
 // Coverage says what the lines of a period leave open.
@@ -50,9 +53,6 @@ func (t *Topic) Lines(ctx context.Context, since, until time.Time, visit func(li
 	}
 	c.Notes = f.Notes()
 	if indexErr == nil {
-		if !until.IsZero() && until.Before(asked) {
-			asked = until
-		}
 		c.End, c.Silent, indexErr = t.heartbeats(ctx, index, since, until, asked)
 	}
 	if indexErr != nil {
@@ -78,23 +78,37 @@ func (t *Topic) narrow(ctx context.Context, s *snapshot, since, until time.Time)
 // expiredAfter returns the time until which records may have expired, if that is after since.
 func (t *Topic) expiredAfter(ctx context.Context, s *snapshot, first []int64, since time.Time) (until time.Time, err error) {
 	for p := range s.partitions() {
-		if first[p] > s.start[p] { // it still has older records
+		if s.start[p] == 0 || first[p] > s.start[p] { // it has lost nothing, or still has older records
 			continue
 		}
-		expired, err := t.expiredUntil(ctx, s, p, p)
+		oldest, err := t.cursor(s, p, s.start[p], s.start[p]+1).peek(ctx)
 		if err != nil {
 			return until, err
 		}
-		if expired.After(since) {
-			until = later(until, expired)
+		if oldest != nil {
+			until = later(until, oldest.Timestamp)
 		}
+	}
+	if until.IsZero() {
+		return until, nil
+	}
+	// In a quiet partition, the first record may be much younger than the last one that expired.
+	limits, _ := kafkaclient.Configs(ctx, t.client, kmsg.ConfigResourceTypeTopic, s.name, "retention.ms", "retention.bytes") // optional
+	ms, err := strconv.ParseInt(limits["retention.ms"], 10, 64)
+	if err == nil && ms > 0 && limits["retention.bytes"] == "-1" {
+		until = time.UnixMilli(min(until.UnixMilli(), time.Now().UnixMilli()-ms))
+	}
+	if !until.After(since) {
+		return time.Time{}, nil
 	}
 	return until, nil
 }
 
-// heartbeats returns the end of a period by the brokers' clock, and the proxies that fell silent in it. asked is the end
-// by the reader's clock, which counts only if all proxies seem silent.
+// heartbeats returns the end of a period by the brokers' clock, and the proxies that fell silent in it. asked is when the
+// index was described, by the reader's clock.
 func (t *Topic) heartbeats(ctx context.Context, index *snapshot, since, until, asked time.Time) (end time.Time, silent []Silent, err error) {
+	present := *index
+	present.end = slices.Clone(index.end)
 	first, err := t.narrow(ctx, index, since, until)
 	if err != nil {
 		return end, nil, err
@@ -115,8 +129,14 @@ func (t *Topic) heartbeats(ctx context.Context, index *snapshot, since, until, a
 	if err != nil || end.IsZero() {
 		return time.Time{}, nil, err
 	}
-	if asked.Sub(end) > audittopic.SilentAfter {
-		end = asked
+	running := slices.ContainsFunc(slices.Collect(maps.Keys(heard)), func(id string) bool { return !ended[id] })
+	switch {
+	case index.end[p] < present.end[p]: // a later heartbeat proves that the period is over
+		end = until
+	case running:
+		if end, _, err = t.brokerTime(ctx, &present, asked, end); err != nil {
+			return time.Time{}, nil, err
+		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(heard)) {
 		if !ended[id] && end.Sub(heard[id].Heard) > audittopic.SilentAfter {

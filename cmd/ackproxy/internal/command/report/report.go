@@ -34,8 +34,8 @@ its last ten minutes.
 ` + cli.FromHelp + `
 The default is then the last hour.
 
-With --from, --upstream or --source, report also asks the brokers how many records wait. It needs
-the permission Describe on the group and its topics for that, and works without.
+With --from, -c, --upstream or --source, report also asks the brokers how many records wait. It
+needs the permission Describe on the group and its topics for that, and works without.
 
 Times are local; set TZ=UTC to see UTC.
 
@@ -57,8 +57,7 @@ Exit status:
 	f.Var(&o.until, "until", "end at this age or time")
 	f.StringVar(&o.records, "records", "", "list the records that are `repeated|lost|rejected` instead")
 	f.BoolVar(&o.all, "all", false, "print all findings and rows, however many there are")
-	f.String("upstream", "", "brokers to ask what waits, as `ADDR,ADDR`; else upstream.bootstrap, or those of --from")
-	f.StringVar(&o.source, "source", "", "YAML `FILE` with bootstrap, tls and sasl for these brokers, if -c has no login for them")
+	o.source = cli.AddSourceFlags(cmd, "the groups' topics")
 	cli.AddAdminFlag(cmd, &o.in.Admin)
 	o.from = cli.AddFromFlags(cmd)
 	o.format.Flag(cmd)
@@ -76,7 +75,7 @@ type options struct {
 	group, topic string
 	since, until cli.Since
 	records      string
-	source       string
+	source       *string
 	all          bool
 	format       cli.OutputFormat
 }
@@ -141,6 +140,7 @@ type finding struct {
 
 func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analysis, lagNote string) error {
 	d := document{Report: log.Snapshot(log.outside), Findings: []finding{}}
+	d.Notes = append(d.Notes, o.unconsumed(log, d.Report)...)
 	if lagNote != "" {
 		d.Notes = append(d.Notes, lagNote)
 	}
