@@ -1,6 +1,7 @@
 package findings
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/ackproxy/ackproxy/internal/story"
@@ -24,37 +25,57 @@ const (
 	usualFactor = 2
 )
 
-// holding is a range of records that a member holds now.
+// holding is a range of records that a member holds.
 type holding struct {
 	batch *batch
 	first int64
 	size  int64
-	part  *part
+	// until is 0 if the member holds them now. Otherwise it has left at that time, or its log ends there.
+	until int64
 }
 
-// heldRecords returns what is held now, by partition.
+// justLeft is how long a record can still count as blocking after its holder has left, if the partition has not gone on.
+// People stop consumers before they collect logs, and collect them one after the other.
+const justLeft = 5 * 60_000_000
+
+// heldRecords returns by partition what is held now, and what was held until just now.
 func (v *view) heldRecords() map[*partition][]holding {
 	held := map[*partition][]holding{}
 	for _, m := range v.ordered {
-		if m.origin.stopped && m.origin.last <= v.now || v.silent(m.origin) && m.origin.last <= v.now {
-			continue
-		}
 		for _, b := range m.batches {
 			for i := range b.parts {
 				d := &b.parts[i]
-				status := d.lease.Status()
-				if status.State != story.Acquired || status.Ended || status.Expired || status.Overdue(v.Now) || d.is(finished) {
+				until, counts := v.heldUntil(m, d)
+				if !counts {
 					continue
 				}
 				for r := range d.partition.history.within(d.first, d.last) {
 					if r.value.highest <= d.count || r.value.twice > 0 {
-						held[d.partition] = append(held[d.partition], holding{b, r.first, r.size(), d})
+						held[d.partition] = append(held[d.partition], holding{b, r.first, r.size(), until})
 					}
 				}
 			}
 		}
 	}
 	return held
+}
+
+// heldUntil returns holding.until for a part, and whether it is a holding at all.
+func (v *view) heldUntil(m *member, d *part) (until int64, counts bool) {
+	status := d.lease.Status()
+	switch {
+	case d.is(finished) || status.Expired:
+		return 0, false
+	case status.State == story.Lapsed && !status.Last:
+		until = status.Changed
+	case status.State != story.Acquired:
+		return 0, false
+	case status.Overdue(v.Now) || v.hasEnded(m.origin):
+		until = min(m.origin.last, status.Until)
+	default:
+		return 0, true
+	}
+	return until, v.options.Window == 0 && !d.is(acked) && v.now-until <= justLeft && d.partition.lastDelivery <= until
 }
 
 // blocked finds the partitions that stand still behind their oldest held record.
@@ -117,7 +138,9 @@ type stall struct {
 func (v *view) stallOf(p *partition, all []holding) *stall {
 	s := &stall{holding: all[0], partition: p}
 	for _, h := range all {
-		s.held += h.size
+		if h.until == 0 {
+			s.held += h.size
+		}
 		if h.first < s.first || h.first == s.first && h.batch.acquired > s.batch.acquired {
 			s.holding = h
 		}
@@ -127,13 +150,14 @@ func (v *view) stallOf(p *partition, all []holding) *stall {
 		s.lock = max(p.topic.lock, defaultLock)
 	}
 	s.since = s.batch.acquired
-	s.age = v.now - s.since
-	s.still = v.now - max(p.advanced, s.since)
+	end := cmp.Or(s.until, v.now)
+	s.age = end - s.since
+	s.still = end - max(p.advanced, s.since)
 	if v.Backlog != nil {
 		var backlog Backlog
 		backlog, s.asked = v.Backlog(p.topic.group.name, p.topic.id, p.index)
 		s.settled = s.asked && backlog.StartOffset > s.first
-		s.waiting = max(backlog.Lag-s.held, 0)
+		s.waiting = max(backlog.Lag-max(s.held, s.size), 0)
 	}
 	return s
 }
@@ -189,6 +213,11 @@ func (s *stall) finding() Finding {
 	f.Text = fmt.Sprintf("%s keeps its partition from going on: %s has held it for %s.", name(record.String()), m.client.title(), duration(s.age))
 
 	renewal := fmt.Sprintf("The member keeps renewing the lock of %s.", duration(s.lock))
+	if s.until > 0 {
+		f.Text = fmt.Sprintf("%s has kept its partition from going on: %s held it for %s, and has just left.", name(record.String()), m.client.title(), duration(s.age))
+		f.Advice = "Find out why the member did not finish this record. It goes to the next member, and may block again."
+		renewal = fmt.Sprintf("The member renewed the lock of %s until it left, or until its log ends.", duration(s.lock))
+	}
 	if s.usual.records() > 0 {
 		renewal += fmt.Sprintf(" 99 %% of the other records took %s or less.", duration(s.usual.quantile(0.99)))
 	}

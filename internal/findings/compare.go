@@ -110,6 +110,7 @@ func strataOf(own timeline, everybody map[*topic][]slot, reach int64) (all []str
 func (s *sample) remove(o *sample) {
 	s.records -= o.records
 	s.faulty -= o.faulty
+	s.allBatches -= o.allBatches
 	s.batches -= o.batches
 	s.faultySquared -= o.faultySquared
 	s.recordsSquared -= o.recordsSquared
@@ -123,40 +124,59 @@ type comparison struct {
 	own, peers sample
 	// peerRate is the share of faults that the peers would have had on the suspect's mix of topics and times.
 	peerRate float64
-	// evidence is the logarithm of the likelihood ratio for "the suspect differs".
-	evidence float64
+	// The evidence is the logarithm of the likelihood ratio for "the suspect differs". Counting records shows more if they
+	// fail one by one. Counting batches shows more if the suspect's are much larger than those of its peers, as they are
+	// when records pile up while it hangs.
+	byRecords, byBatches float64
 }
 
-// compare weighs the strata as Mantel and Haenszel do. The records of a batch tend to fail together, so the evidence is
-// divided by the size of such a cluster.
-func compare(strata []stratum) (c comparison) {
-	var expected, weights, ownRate, peerRate float64
-	for i := range strata {
-		s := &strata[i]
-		c.own.add(&s.own)
-		c.peers.add(&s.peers)
-		ownShare := float64(s.own.records) / float64(s.own.records+s.peers.records)
-		expected += ownShare * float64(s.own.faulty+s.peers.faulty)
-		weight := ownShare * float64(s.peers.records)
-		weights += weight
-		ownRate += weight * s.own.rate()
-		peerRate += weight * s.peers.rate()
+// contrast adds up how many faults the suspect has, and how many it would have if all were alike.
+type contrast struct{ observed, expected, total float64 }
+
+func (c *contrast) add(ownFaults, ownSize, peerFaults, peerSize float64) {
+	if ownSize+peerSize > 0 {
+		c.observed += ownFaults
+		c.expected += (ownFaults + peerFaults) * ownSize / (ownSize + peerSize)
+		c.total += ownFaults + peerFaults
 	}
-	observed := float64(c.own.faulty)
-	if observed <= expected || weights == 0 {
+}
+
+func (c *contrast) evidence() float64 {
+	if c.observed <= c.expected || c.expected <= 0 {
+		return 0
+	}
+	evidence := c.observed * math.Log(c.observed/c.expected)
+	if rest := c.total - c.observed; rest > 1e-9 {
+		evidence += rest * math.Log(rest/(c.total-c.expected))
+	}
+	return evidence
+}
+
+// compare weighs the strata as Mantel and Haenszel do.
+func compare(strata []stratum) (c comparison) {
+	var records, batches contrast
+	var weights, ownRate, peerRate float64
+	for i := range strata {
+		own, peers := &strata[i].own, &strata[i].peers
+		c.own.add(own)
+		c.peers.add(peers)
+		records.add(float64(own.faulty), float64(own.records), float64(peers.faulty), float64(peers.records))
+		// A batch counts with its share of faulty records. One large batch must not stand for several.
+		ownBatches, peerBatches := float64(own.allBatches), float64(peers.allBatches)
+		batches.add(min(own.rate()*ownBatches, float64(own.batches)), ownBatches, peers.rate()*peerBatches, peerBatches)
+		weight := float64(own.records) * float64(peers.records) / float64(own.records+peers.records)
+		weights += weight
+		ownRate += weight * own.rate()
+		peerRate += weight * peers.rate()
+	}
+	if ownRate <= peerRate {
 		c.peerRate = c.own.rate()
 		return c
 	}
-	c.peerRate = peerRate / weights
-	// Where one side has few records in each stratum, the plain rates are the more careful ones.
-	c.peerRate = max(c.peerRate, c.own.rate()*peerRate/max(ownRate, math.SmallestNonzeroFloat64))
-
-	faulty := observed + float64(c.peers.faulty)
-	c.evidence = observed * math.Log(observed/expected)
-	if rest := faulty - observed; rest > 0 {
-		c.evidence += rest * math.Log(rest/(faulty-expected))
-	}
-	c.evidence /= clusterSize(&c.own, &c.peers)
+	// The suspect's plain rate may be above its weighted one. The peers' rate keeps its proportion to it.
+	c.peerRate = max(peerRate/weights, c.own.rate()*peerRate/ownRate)
+	c.byRecords = records.evidence() / clusterSize(&c.own, &c.peers)
+	c.byBatches = batches.evidence()
 	return c
 }
 
@@ -191,7 +211,7 @@ func farMore(own, peers float64) bool {
 
 // stands reports whether the suspect is an outlier. With more tries, chance has more opportunities.
 func (c *comparison) stands(tries int) bool {
-	return farMore(c.own.rate(), c.peerRate) && c.own.batches >= minFaultyBatches && c.evidence >= minEvidence+math.Log(float64(tries))
+	return farMore(c.own.rate(), c.peerRate) && c.own.batches >= minFaultyBatches && max(c.byRecords, c.byBatches) >= minEvidence+math.Log(float64(tries))
 }
 
 // worstPeriod returns the consecutive strata in which the suspect has the most faults beyond what is tolerable.

@@ -23,9 +23,10 @@ const (
 
 // sample counts the deliveries that have ended, and those of them with a fault.
 type sample struct {
-	records int64
-	faulty  int64
-	batches int64 // with faulty records
+	records    int64
+	faulty     int64
+	allBatches int64
+	batches    int64 // with faulty records
 	// These sums over the batches show how much the faults cluster.
 	faultySquared, recordsSquared, faultyTimesRecords float64
 	first                                             int64 // time of the first delivery with the fault; 0 if there is none
@@ -34,6 +35,7 @@ type sample struct {
 func (s *sample) add(o *sample) {
 	s.records += o.records
 	s.faulty += o.faulty
+	s.allBatches += o.allBatches
 	s.batches += o.batches
 	s.faultySquared += o.faultySquared
 	s.recordsSquared += o.recordsSquared
@@ -51,6 +53,7 @@ type cell struct {
 	Counts
 	batches     int64 // that the member has acknowledged
 	lateBatches int64 // of these, after the lock
+	busy        int64 // sum of the times that these batches took
 	samples     [faultKinds]sample
 }
 
@@ -58,6 +61,7 @@ func (c *cell) add(o *cell) {
 	c.Counts.add(&o.Counts)
 	c.batches += o.batches
 	c.lateBatches += o.lateBatches
+	c.busy += o.busy
 	for f := range c.samples {
 		c.samples[f].add(&o.samples[f])
 	}
@@ -228,10 +232,12 @@ func (a *Analyzer) countHold(b *batch, d *part, status *story.LeaseStatus, at in
 	}
 	a.addHold(b, d, at, d.size())
 	a.count(b.member, d, at, func(c *cell) {
-		if !b.answered {
-			b.answered = true
+		if b.took == 0 {
 			c.batches++
 		}
+		took := max(b.took, at-b.acquired, 1)
+		c.busy += took - b.took
+		b.took = took
 		if !afterLock {
 			return
 		}
@@ -256,6 +262,9 @@ func (a *Analyzer) countEnd(b *batch, d *part, status *story.LeaseStatus, at int
 				}
 				s, size := &c.samples[f], float64(d.size())
 				s.records += d.size()
+				if b.ended[f] == 0 {
+					s.allBatches++
+				}
 				s.recordsSquared += (2*float64(b.ended[f]) + size) * size
 				s.faultyTimesRecords += float64(b.faults[f]) * size
 				b.ended[f] += d.size()

@@ -16,10 +16,10 @@ type batch struct {
 	records  int64
 	parts    []part // those that are open, or that a rule still needs
 
-	ended    [faultKinds]int64 // records so far that could have had each fault
-	faults   [faultKinds]int64 // those that had it
-	answered bool              // the member has acknowledged some of it
-	late     *lateBatch
+	ended  [faultKinds]int64 // records so far that could have had each fault
+	faults [faultKinds]int64 // those that had it
+	took   int64             // until its latest acknowledgement; 0 before the first
+	late   *lateBatch
 }
 
 // part is a range of a batch whose records have had the same events.

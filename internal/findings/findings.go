@@ -205,8 +205,8 @@ func (a *Analyzer) Snapshot(o Outside) *Report {
 	held := v.heldRecords()
 	r := v.tables(totals, held)
 
-	outliers, expiring := v.outliers()
-	r.Findings = slices.Concat(v.blocked(held), outliers, v.shortLocks(expiring), v.recordFindings(totals), v.incomplete())
+	outliers, abnormal := v.outliers()
+	r.Findings = slices.Concat(v.blocked(held), outliers, v.shortLocks(abnormal), v.recordFindings(totals), v.incomplete())
 	if r.Findings == nil {
 		r.Findings = []Finding{}
 	}

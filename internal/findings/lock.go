@@ -52,12 +52,12 @@ var recurring = []struct {
 }{{2, 0.5}, {3, 0.05}, {5, 0.01}, {20, 0}}
 
 // shortLocks finds the topics whose work outlasts the lock. Only a late acknowledgement shows that a member has
-// finished its work, and did not hang. The members in expiring are outliers, and do not work normally.
-func (v *view) shortLocks(expiring map[*member]bool) (found []Finding) {
+// finished its work, and did not hang. The members in abnormal are outliers instead.
+func (v *view) shortLocks(abnormal map[*member]bool) (found []Finding) {
 	totals := map[*topic]*cell{}
 	for _, m := range v.ordered {
 		for _, s := range m.series {
-			if expiring[m] || len(s.topic.late) == 0 || !v.shows(s.topic) {
+			if abnormal[m] || len(s.topic.late) == 0 || !v.shows(s.topic) {
 				continue
 			}
 			if totals[s.topic] == nil {
@@ -68,7 +68,7 @@ func (v *view) shortLocks(expiring map[*member]bool) (found []Finding) {
 		}
 	}
 	for t, total := range totals {
-		late := slices.DeleteFunc(slices.Clone(t.late), func(b *lateBatch) bool { return expiring[b.member] })
+		late := slices.DeleteFunc(slices.Clone(t.late), func(b *lateBatch) bool { return abnormal[b.member] })
 		if total.lateBatches == 0 || len(late) == 0 {
 			continue
 		}

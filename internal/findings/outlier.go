@@ -51,10 +51,10 @@ type deviation struct {
 	silence int64 // for a member that hangs: the time since it last received records
 }
 
-// outliers finds the pods and clients that differ from their peers. It also returns the members that let locks expire
-// far more than others.
-func (v *view) outliers() (found []Finding, expiringMembers map[*member]bool) {
-	expiringMembers = map[*member]bool{}
+// outliers finds the pods and clients that differ from their peers. It also returns the members whose locks expire
+// because they hang or are slow.
+func (v *view) outliers() (found []Finding, abnormal map[*member]bool) {
+	abnormal = map[*member]bool{}
 	byGroup := map[string][]*member{}
 	for _, m := range v.ordered {
 		byGroup[m.group] = append(byGroup[m.group], m)
@@ -66,17 +66,45 @@ func (v *view) outliers() (found []Finding, expiringMembers map[*member]bool) {
 		for f := range faultKinds {
 			all = append(all, v.deviations(root, f, nodes)...)
 		}
-		for _, d := range all {
-			for _, m := range d.suspect.members {
-				expiringMembers[m] = expiringMembers[m] || d.fault == expiring
+		known := map[*member]bool{}
+		all = slices.DeleteFunc(all, func(d deviation) bool {
+			if d.fault != expiring {
+				return false
 			}
-		}
-		all = append(all, v.hanging(root, expiringMembers)...)
+			normal := worksNormally(d.suspect, root)
+			for _, m := range d.suspect.members {
+				known[m] = true
+				abnormal[m] = !normal
+			}
+			// Its peers have had nothing like its batches, so they might do no better.
+			return normal && d.byRecords < minEvidence
+		})
+		all = append(all, v.hanging(root, known)...)
 		for _, together := range bySuspect(all) {
 			found = append(found, v.outlierFinding(together))
 		}
 	}
-	return found, expiringMembers
+	return found, abnormal
+}
+
+// worksNormally reports whether a suspect finishes its work at about the pace of its peers. Its locks expire because of
+// the size of its batches then.
+func worksNormally(s, everybody *suspect) bool {
+	const tolerance = 2
+	own, all := sumOf(s.members), sumOf(everybody.members)
+	ownPace := float64(own.busy) / float64(max(own.Delivered, 1))
+	peerPace := float64(all.busy-own.busy) / float64(max(all.Delivered-own.Delivered, 1))
+	return 2*own.Late >= own.Expired && ownPace <= tolerance*peerPace
+}
+
+func sumOf(members []*member) (total cell) {
+	for _, m := range members {
+		for _, s := range m.series {
+			sum := s.sum()
+			total.add(&sum)
+		}
+	}
+	return total
 }
 
 // bySuspect puts the deviations of a suspect, and of those within it, together. The widest suspect comes first.
@@ -227,7 +255,7 @@ func (v *view) hanging(root *suspect, known map[*member]bool) (all []deviation) 
 	}
 	for _, m := range root.members {
 		siblings := processes[process{m.client, m.host}]
-		if known[m] || len(m.batches) == 0 || m.origin.stopped || v.silent(m.origin) {
+		if known[m] || len(m.batches) == 0 {
 			continue
 		}
 		last := m.batches[len(m.batches)-1]
@@ -237,8 +265,15 @@ func (v *view) hanging(root *suspect, known map[*member]bool) (all []deviation) 
 		}
 		d := &last.parts[expired]
 		status := d.lease.Status()
-		silence := v.now - last.acquired
-		active := func(o *member) bool { return o.lastAnswer > status.Until || o.closedAt > last.acquired }
+		end := v.now
+		if v.hasEnded(m.origin) {
+			end = m.origin.last
+		}
+		if m.closedAt > last.acquired {
+			end = min(end, m.closedAt)
+		}
+		silence := end - last.acquired
+		active := func(o *member) bool { return o.lastAnswer > status.Until }
 		if silence < max(hangLocks*last.lock, hangAtLeast) || slices.ContainsFunc(siblings, active) {
 			continue
 		}
@@ -309,7 +344,7 @@ func (v *view) outlierFinding(all []deviation) Finding {
 			f.Example = latest.partition.record(latest.offset)
 		}
 		if d.silence > 0 {
-			f.Evidence = append(f.Evidence, fmt.Sprintf("It received %s %s ago, let the lock expire, and has acknowledged nothing since. Its peers have finished %s meanwhile.",
+			f.Evidence = append(f.Evidence, fmt.Sprintf("It received %s, let the lock expire, and acknowledged nothing for %s. Its peers have finished %s meanwhile.",
 				count(d.own.faulty, "record"), duration(d.silence), count(d.peers.batches, "batch")))
 			continue
 		}
@@ -373,15 +408,9 @@ func latestExample(d deviation, topics map[string]bool) (latest example) {
 
 // expiryEvidence tells slow work from a hang.
 func expiryEvidence(members []*member) string {
-	var total cell
-	for _, m := range members {
-		for _, s := range m.series {
-			sum := s.sum()
-			total.add(&sum)
-		}
-	}
+	total := sumOf(members)
 	if 2*total.Late >= total.Expired {
-		return "It acknowledged most of them afterwards, so it is slow or pauses."
+		return "It acknowledged most of them afterwards, so it is slow, pauses, or takes larger batches."
 	}
 	return "It never acknowledged most of them, so it seems to hang."
 }

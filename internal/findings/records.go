@@ -148,10 +148,13 @@ func (v *view) appendGivenUp(all []verdict, b *batch, d *part, status *story.Lea
 	found := verdict{outcome: of, kind: givenUp, cause: CauseDeliveryLimit, assumed: result.AssumedLimit}
 	switch {
 	case result.State == story.Archived, result.State == story.DeadLettered:
-	case result.State == story.Acquired && int(d.count) >= g.highestCount && !status.Moved:
-		if !status.Expired {
-			found.cause = CauseEndNotLogged
-		}
+	case int(d.count) < g.highestCount || status.Moved:
+		return all
+	case status.Expired && (result.State == story.Acquired || result.Cause == story.NotHeld):
+		// The acknowledgement came after the lock, and before the proxy noticed that. A broker reports no error for a
+		// record that it has archived.
+	case result.State == story.Acquired:
+		found.cause = CauseEndNotLogged
 	default:
 		return all
 	}

@@ -126,6 +126,12 @@ func TestRepeatedAndLost(t *testing.T) {
 			d.Lapse(6, "released")
 		}, "lost [delivery_limit:2]"},
 		{"expired at the limit", func(a, b Consumer) { untilLast(a, 0, 1).Expire() }, "lost [delivery_limit:2]"},
+		{"accepted just too late at the limit", func(a, b Consumer) { untilLast(a, 0, 1).Ack(16, "accept") }, "lost [delivery_limit:2]"},
+		{"accepted without an answer at the limit", func(a, b Consumer) {
+			d := untilLast(a, 0, 1)
+			d.Ack(6, "accept", NoAnswer)
+			d.Expire()
+		}, ""},
 		{"the letter comes later", func(a, b Consumer) {
 			d := untilLast(a, 0, 1)
 			d.Expire()

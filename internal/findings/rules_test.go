@@ -55,8 +55,8 @@ func TestBlocked(t *testing.T) {
 			d.Renew(150)
 			d.Ack(151, "accept")
 		}, backlog(0, 501), ""},
-		{"its proxy is silent", 60, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) },
-			Outside{Silent: map[string]time.Time{"pod-a/1": Time(60)}}, "log_incomplete pod-a"},
+		{"its proxy has long been silent", 60, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) },
+			Outside{Now: Time(600), Silent: map[string]time.Time{"pod-a/1": Time(60)}}, "log_incomplete pod-a"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var l Log
@@ -90,6 +90,22 @@ func TestBlockedSinceBeforeTheLog(t *testing.T) {
 			t.Errorf("%s: %+v", name, r)
 		}
 	}
+}
+
+func TestBlockedUntilTheConsumersStop(t *testing.T) {
+	var l Log
+	w := newTraffic(1)
+	d := w.deliver(l.Member("pod-a"), 0, 1)
+	w.work(l.Member("pod-b"), 0, 20, 1, 10, 0)
+	d.Renew(600)
+	d.Lapse(601, "session_closed")
+	l.Control("pod-a", 602, `"kind":"stop"`)
+	if r := expect(t, &l, Options{}, Outside{}, "blocked orders/0/0 pod-a"); r.Topics[0].Held != 0 || !r.Members[0].Gone {
+		t.Errorf("%+v", r)
+	}
+	expect(t, &l, Options{Window: time.Hour}, Outside{}, "")
+	l.Member("pod-b").Deliver(603, 0, 0, 2).Ack(604, "accept")
+	expect(t, &l, Options{}, Outside{}, "")
 }
 
 func TestLongJobThatHasFinished(t *testing.T) {
@@ -236,6 +252,32 @@ var peerCases = []struct {
 			w.late(pods[0], float64(20*i), 10, 15)
 		}
 	}, "outlier pod-a/worker"},
+	{"one takes larger batches", func(w *traffic, pods []Consumer) {
+		w.all(pods[1:], 0)
+		for i := range 10 {
+			w.late(pods[0], float64(20*i), 3000, 15)
+		}
+	}, "lock_too_short"},
+	{"one hangs, and records pile up for it", func(w *traffic, pods []Consumer) {
+		w.all(pods[1:], 0)
+		for i := range 5 {
+			w.late(pods[0], float64(60*i), 500, 0)
+		}
+		w.work(pods[0], 295, 300, 5, 1, 0)
+	}, "outlier pod-a/worker"},
+	{"one fails at once, and so gets nearly all records", func(w *traffic, pods []Consumer) {
+		w.all(pods[1:], 0)
+		w.work(pods[0], 0, 300, 1, 100, 1)
+	}, "outlier pod-a/worker"},
+	{"one large batch fails, and a few records", func(w *traffic, pods []Consumer) {
+		w.all(pods, 0.01)
+		w.work(pods[0], 100, 101, 1, 500, 1)
+	}, ""},
+	{"whole batches of any size fail", func(w *traffic, pods []Consumer) {
+		for i := range 90 {
+			w.work(pods[i%3], float64(i), float64(i+1), 1, 1<<w.rng.IntN(9), float64(w.rng.IntN(6)/5))
+		}
+	}, ""},
 	{"all are slow at times", func(w *traffic, pods []Consumer) {
 		w.all(pods, 0)
 		for i := range 12 {

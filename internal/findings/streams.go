@@ -137,6 +137,9 @@ func (v *view) silent(s *stream) bool {
 	return s.killed || silent && !s.stopped
 }
 
+// hasEnded reports whether a stream had stopped or fallen silent by now.
+func (v *view) hasEnded(s *stream) bool { return (s.stopped || v.silent(s)) && s.last <= v.now }
+
 // incomplete returns a finding for each proxy whose log lacks something, and one for what the analysis has dropped.
 func (v *view) incomplete() (found []Finding) {
 	served := map[string]map[string]bool{} // groups by proxy

@@ -32,7 +32,8 @@ func (v *view) tables(totals map[totalKey]*total, held map[*partition][]holding)
 	members := map[*member]*Member{}
 	for p, all := range held {
 		for _, h := range all {
-			if m := h.batch.member; v.shows(p.topic) {
+			m := h.batch.member
+			if h.until == 0 && v.shows(p.topic) {
 				if members[m] == nil {
 					members[m] = v.memberRow(m)
 				}
@@ -97,12 +98,11 @@ func topicRow(t *topic) *Topic {
 
 func (v *view) memberRow(m *member) *Member {
 	left := max(m.closedAt, m.leftAt)
-	ended := (m.origin.stopped || v.silent(m.origin)) && m.origin.last <= v.now
 	// The lines about its last records can follow the close by a moment.
 	const afterClose = 1_000_000
 	return &Member{
 		Group: m.group, Proxy: m.client.proxy, ClientID: m.client.id, MemberID: m.id, Principal: m.principal, Host: m.host,
-		FirstSeen: timeOf(m.firstSeen), LastSeen: timeOf(m.lastSeen), Gone: ended || left+afterClose >= m.lastSeen,
+		FirstSeen: timeOf(m.firstSeen), LastSeen: timeOf(m.lastSeen), Gone: v.hasEnded(m.origin) || left+afterClose >= m.lastSeen,
 	}
 }
 

@@ -74,7 +74,7 @@ func (v *view) allTotals() map[totalKey]*total {
 
 // causeTexts explains each cause.
 var causeTexts = map[Cause]string{
-	CauseLateAck:          "acknowledged after the lock had expired, so the work was done",
+	CauseLateAck:          "the member finished after the lock had expired",
 	CauseLockExpired:      "the lock expired without an acknowledgement",
 	CauseConnectionClosed: "the member's connection ended, as in a crash",
 	CauseSessionClosed:    "the member closed its session cleanly, perhaps before any work",
