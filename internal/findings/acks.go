@@ -53,13 +53,17 @@ func (a *Analyzer) acknowledge(e *story.Event) {
 			a.eachNamed(e, current, p, &named, first, last, func(d *part) { a.applyAck(e, current, d) })
 			continue
 		}
-		for first <= last && (e.Ack.DeliveryOmitted > 0 || tooLate) {
-			b, end := m.latestWith(p, first, last)
+		held := isNamed || e.Ack.DeliveryOmitted > 0
+		for first <= last && (held || tooLate) {
+			b, end := m.latestWith(p, countOf(&named), first, last)
 			if b != nil {
 				use(b)
 				var d *part
 				d, end = a.cut(b, p, first, end)
-				a.applyUnnamed(e, b, d)
+				// While a member holds a record, the proxy knows that.
+				if held || d.lease.Status().Ended {
+					a.applyAck(e, b, d)
+				}
 			} else if !notHeld && e.Ack.DeliveryOmitted > 0 {
 				a.countUnknownDelivery(e, m, &part{partition: p, first: first, last: end})
 			}
@@ -109,13 +113,14 @@ func (a *Analyzer) cutsOf(e *story.Event) []int64 {
 	return a.cuts
 }
 
-// latestWith returns the latest batch that has an offset, or nil, and up to which offset that answer holds.
-func (m *member) latestWith(p *partition, first, last int64) (found *batch, end int64) {
+// latestWith returns the latest batch that has an offset, or nil, and up to which offset that answer holds. A count
+// of 0 matches all deliveries.
+func (m *member) latestWith(p *partition, count uint8, first, last int64) (found *batch, end int64) {
 	recent := m.batches[max(0, len(m.batches)-searchedBatches):]
 	for _, b := range slices.Backward(recent) {
 		for i := len(b.parts) - 1; i >= 0; i-- {
 			switch d := &b.parts[i]; {
-			case d.partition != p || d.last < first:
+			case d.partition != p || d.last < first || count > 0 && d.count != count:
 			case d.first > first:
 				last = min(last, d.first-1)
 			default:
@@ -124,14 +129,6 @@ func (m *member) latestWith(p *partition, first, last int64) (found *batch, end 
 		}
 	}
 	return nil, last
-}
-
-// applyUnnamed applies an acknowledgement to a delivery that its line does not name.
-func (a *Analyzer) applyUnnamed(e *story.Event, b *batch, d *part) {
-	// While a member holds a record, the proxy knows that. So only an omission explains a line without the delivery.
-	if e.Ack.DeliveryOmitted > 0 || d.lease.Status().Ended {
-		a.applyAck(e, b, d)
-	}
 }
 
 // applyAck applies an acknowledgement to a part.

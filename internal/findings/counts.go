@@ -3,6 +3,7 @@ package findings
 import (
 	"cmp"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/story"
@@ -117,9 +118,8 @@ func (a *Analyzer) count(m *member, d *part, at int64, change func(*cell)) {
 	start := at - at%a.slotWidth
 	i := len(s.cells) - 1
 	if i < 0 || s.cells[i].start != start {
-		var found bool
-		i, found = slices.BinarySearchFunc(s.cells, start, func(c cell, at int64) int { return cmp.Compare(c.start, at) })
-		if !found {
+		i = sort.Search(len(s.cells), func(i int) bool { return s.cells[i].start >= start })
+		if i == len(s.cells) || s.cells[i].start != start {
 			s.cells = slices.Insert(s.cells, i, cell{start: start})
 			a.used.cells++
 		}

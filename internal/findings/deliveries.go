@@ -67,7 +67,7 @@ func validRange(first, last event.Offset) bool {
 func validDelivery(d *event.Delivery) bool { return validRange(d.First, d.Last) && d.Count > 0 }
 
 // countOf returns the delivery count. Brokers allow 25 at most.
-func countOf(d *event.Delivery) uint8 { return uint8(min(d.Count, 250)) }
+func countOf(d *event.Delivery) uint8 { return uint8(min(max(d.Count, 0), 250)) }
 
 func (m *member) findBatch(acquired int64) (index int, found bool) {
 	return slices.BinarySearchFunc(m.batches, acquired, func(b *batch, at int64) int { return cmp.Compare(b.acquired, at) })
@@ -266,36 +266,50 @@ func (a *Analyzer) lapse(e *story.Event) {
 	if m == nil {
 		return
 	}
-	at := e.At().UnixMicro()
 	if e.Lease.Reason == event.ReasonConnectionClosed {
-		m.leftAt = max(m.leftAt, at)
+		m.leftAt = max(m.leftAt, e.At().UnixMicro())
 	}
 	for i := range e.Lease.Ranges {
 		r := &e.Lease.Ranges[i]
-		if !validDelivery(r) || r.Acquired.IsZero() {
+		if !validDelivery(r) {
 			continue
 		}
-		b := m.batchAt(r.Acquired.UnixMicro())
-		a.eachNamed(e, b, p, r, int64(r.First), int64(r.Last), func(d *part) {
-			d.lease.Apply(e, d.first)
-			if e.Lease.Reason == event.ReasonReleased {
-				d.flags &^= finished
-				if d.once(released) && !d.is(acked) {
-					a.noteRelease(d)
-				}
-				return
+		if !r.Acquired.IsZero() {
+			b := m.batchAt(r.Acquired.UnixMicro())
+			a.eachNamed(e, b, p, r, int64(r.First), int64(r.Last), func(d *part) { a.applyLapse(e, r, b, d) })
+			a.tidy(b)
+			continue
+		}
+		for first := int64(r.First); first <= int64(r.Last); {
+			b, end := m.latestWith(p, countOf(r), first, int64(r.Last))
+			if b != nil {
+				var d *part
+				d, end = a.cut(b, p, first, end)
+				a.applyLapse(e, r, b, d)
 			}
-			if d.first < p.forgottenBelow {
-				a.dropped.add(at, &a.dropped.undecided, d.size())
-			}
-			cause := lapseCauses[e.Lease.Reason]
-			if e.Lease.Expired(*r) {
-				cause = CauseLockExpired
-			}
-			d.cause = cmp.Or(d.cause, cause)
-			status := d.lease.Status()
-			a.countEnd(b, d, &status, at)
-		})
-		a.tidy(b)
+			first = end + 1
+		}
 	}
+}
+
+func (a *Analyzer) applyLapse(e *story.Event, r *event.Delivery, b *batch, d *part) {
+	at := e.At().UnixMicro()
+	d.lease.Apply(e, d.first)
+	if e.Lease.Reason == event.ReasonReleased {
+		d.flags &^= finished
+		if d.once(released) && !d.is(acked) {
+			a.noteRelease(d)
+		}
+		return
+	}
+	if d.first < d.partition.forgottenBelow {
+		a.dropped.add(at, &a.dropped.undecided, d.size())
+	}
+	cause := lapseCauses[e.Lease.Reason]
+	if e.Lease.Expired(*r) {
+		cause = CauseLockExpired
+	}
+	d.cause = cmp.Or(d.cause, cause)
+	status := d.lease.Status()
+	a.countEnd(b, d, &status, at)
 }

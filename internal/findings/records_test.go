@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -225,6 +226,19 @@ func TestOmittedDeliveries(t *testing.T) {
 	r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
 	if want := (Counts{Delivered: 6, Accepted: 5, Rejected: 1}); r.Members[0].Counts != want || brief(r) != "lost [rejected:1]" {
 		t.Errorf("%+v: %s", r.Members[0].Counts, brief(r))
+	}
+}
+
+func TestLinesWithoutTheTimeOfTheirDelivery(t *testing.T) {
+	var l Log
+	a := l.Member("pod-a")
+	first := a.Deliver(0, 0, 9, 1)
+	a.Deliver(10, 0, 9, 2).Ack(11, "reject")
+	first.Lapse(10, "redelivered")
+	analyzer := New(Options{})
+	addAll(analyzer, regexp.MustCompile(`"acquired":"[^"]*",`).ReplaceAll([]byte(l.String()), nil))
+	if got := brief(analyzer.Snapshot(Outside{})); got != "lost [rejected:10]; repeated [lock_expired:10]" {
+		t.Error(got)
 	}
 }
 

@@ -358,6 +358,8 @@ func TestLogIncomplete(t *testing.T) {
 		{"a stop", func(l *Log) { l.Control("pod-a", 20, `"kind":"stop"`) }, Options{}, ""},
 		{"a gap", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","lost":{"share.ack":3}`) }, Options{}, "log_incomplete pod-a"},
 		{"a gap of another group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["shipping"]`) }, Options{Group: "billing"}, ""},
+		{"a gap of an invented group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["invented"]`) }, Options{}, ""},
+		{"a gap of the group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["invented","billing"]`) }, Options{}, "log_incomplete pod-a"},
 		{"a gap before the period", func(l *Log) {
 			l.Control("pod-a", 20, `"kind":"gap","from":"2026-01-15T09:00:18Z","to":"2026-01-15T09:00:19Z"`)
 		}, Options{Since: Time(30)}, ""},

@@ -21,6 +21,7 @@ type stream struct {
 	stopped     bool
 	killed      bool
 	blind       int64 // acknowledgements that the broker accepted, and whose deliveries the log does not have
+	unreadAt    int64 // the latest connection that the proxy could not read
 	blindAt     int64
 	// jumps has the times around the places where the numbers of the lines have jumped, by the number after the jump.
 	jumps   map[int64]story.Lack
@@ -93,8 +94,7 @@ func (a *Analyzer) control(e *story.Event, s *stream) {
 	}
 	gap, isGap := story.Reported(e, a.options.Sink)
 	if s != nil && e.Control.Kind == event.KindCoverage {
-		gap.What = "what passed over a connection that ackproxy could not read"
-		isGap = true
+		s.unreadAt = max(s.unreadAt, e.At().UnixMicro())
 	}
 	if !isGap {
 		return
@@ -152,8 +152,7 @@ func (v *view) incomplete() (found []Finding) {
 	byProxy := map[string][]story.Lack{}
 	for _, gap := range slices.Concat(v.gaps, v.Lacks, v.holes(), v.silences()) {
 		over := !gap.To.IsZero() && gap.To.UnixMicro() < v.from
-		otherGroups := v.options.Group != "" && len(gap.Groups) > 0 && !slices.Contains(gap.Groups, v.options.Group)
-		if !over && !otherGroups && gap.From.UnixMicro() <= v.until {
+		if !over && v.concerns(&gap) && gap.From.UnixMicro() <= v.until {
 			byProxy[gap.Proxy] = append(byProxy[gap.Proxy], gap)
 		}
 	}
@@ -166,6 +165,30 @@ func (v *view) incomplete() (found []Finding) {
 		found = append(found, f)
 	}
 	return append(found, v.droppedFinding()...)
+}
+
+// concerns reports whether a gap may be about a group of the report. Anybody can flood the log under an invented name.
+func (v *view) concerns(gap *story.Lack) bool {
+	known := func(name string) bool { return v.groups[name] != nil || name != "" && name == v.options.Group }
+	return len(gap.Groups) == 0 || slices.ContainsFunc(gap.Groups, known)
+}
+
+// claimedGaps returns notes about what the log lacks, if a client without rights can have caused that.
+func (v *view) claimedGaps() (notes []string) {
+	for _, s := range v.streams {
+		if s.unreadAt > 0 && s.unreadAt >= v.from {
+			notes = append(notes, fmt.Sprintf("%s could not read a connection. What passed over it is not in the log.", name(story.ProxyOf(s.id))))
+		}
+	}
+	for _, gap := range v.gaps {
+		if v.options.Group == "" && !v.concerns(&gap) {
+			notes = append(notes, fmt.Sprintf("%s has dropped events of groups that have no delivery in the log.", name(gap.Proxy)))
+		}
+	}
+	slices.Sort(notes)
+	const most = 5
+	notes = slices.Compact(notes)
+	return notes[:min(len(notes), most)]
 }
 
 func gapFinding(proxy string, gaps []story.Lack) Finding {

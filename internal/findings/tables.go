@@ -143,6 +143,7 @@ func (v *view) notes(r *Report) []string {
 				name(t.Topic), name(t.Group), Number(*t.Lag), duration(idle)))
 		}
 	}
+	notes = append(notes, v.claimedGaps()...)
 	if unseen := v.unseenDeliveries(); unseen > 0 {
 		notes = append(notes, fmt.Sprintf("%s came again after a delivery that is not in these logs, so the cause is unknown. A proxy's log may be missing, or a broker answered a member that had just left.",
 			count(unseen, "record")))
