@@ -2,6 +2,8 @@ package report
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,10 +30,10 @@ func namesBrokers(cmd *cobra.Command) bool {
 // openBrokers returns a client for the cluster of the records, or nil if the command line names no cluster. It does not
 // connect yet, but reports mistakes before a long log is read. The caller must close it.
 func (o *options) openBrokers(cmd *cobra.Command) (*kgo.Client, error) {
-	if o.records != "" || !o.inTopic && !namesBrokers(cmd) && !cmd.Flags().Changed("config") {
+	if o.records != "" || !cli.NamesCluster(cmd) {
 		return nil, nil
 	}
-	cluster, err := o.from.SourceCluster(cmd, o.source)
+	cluster, err := o.from.SourceCluster(cmd, *o.source)
 	if err != nil {
 		return nil, err
 	}
@@ -52,6 +54,9 @@ func (o *options) openBrokers(cmd *cobra.Command) (*kgo.Client, error) {
 // askLag gives the analysis what the brokers say. It returns a note if there is something that they have not said.
 func (o *options) askLag(cmd *cobra.Command, brokers *kgo.Client, a *analysis) (note string) {
 	groups := a.Groups()
+	if o.group != "" { // a group whose consumers are all gone has no lines
+		groups = []string{o.group}
+	}
 	if brokers == nil || len(groups) == 0 {
 		return ""
 	}
@@ -65,6 +70,7 @@ func (o *options) askLag(cmd *cobra.Command, brokers *kgo.Client, a *analysis) (
 	ctx, cancel := context.WithTimeout(cli.ContextOf(cmd), lagTimeout)
 	defer cancel()
 	partitions, err := sharelag.Read(ctx, brokers, groups...)
+	a.lag = partitions
 
 	type key struct {
 		group, topicID string
@@ -88,4 +94,27 @@ func (o *options) askLag(cmd *cobra.Command, brokers *kgo.Client, a *analysis) (
 		return "The brokers did not say what waits: they do not have these groups, or are older than Kafka 4.2." + remedy
 	}
 	return ""
+}
+
+// unconsumed returns a note for each topic in which records wait for a group, and that the report has no row for.
+func (o *options) unconsumed(a *analysis, r *findings.Report) (notes []string) {
+	var lag int64
+	for i, p := range a.lag {
+		if p.Lag != nil {
+			lag += *p.Lag
+		}
+		if next := i + 1; next < len(a.lag) && a.lag[next].Group == p.Group && a.lag[next].TopicID == p.TopicID {
+			continue
+		}
+		chosen := o.topic == "" || o.topic == p.Topic || o.topic == p.TopicID
+		hasRow := slices.ContainsFunc(r.Topics, func(t findings.Topic) bool {
+			return t.Group == p.Group && (t.Topic == p.Topic || t.Topic == p.TopicID)
+		})
+		if lag > 0 && chosen && !hasRow {
+			notes = append(notes, fmt.Sprintf("The lag of %s in group %s is %s, and the log has no delivery. Is a consumer running, and does it connect through ackproxy?",
+				term.Visible(p.Topic), term.Visible(p.Group), findings.Number(lag)))
+		}
+		lag = 0
+	}
+	return notes
 }

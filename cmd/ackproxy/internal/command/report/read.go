@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/findings"
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 	"github.com/ackproxy/ackproxy/internal/story"
 )
 
@@ -36,6 +37,7 @@ type analysis struct {
 	damaged      int
 	groups       map[string]bool // that have deliveries, whatever --group says
 	topics       map[string]bool
+	lag          []sharelag.Partition
 
 	parser story.Parser
 }
@@ -244,7 +246,8 @@ func (o *options) readTopic(cmd *cobra.Command) (*analysis, error) {
 		cli.Warn(cmd)(note)
 	}
 	a.noteDamage()
-	if coverage.End.After(a.last) {
+	// The brokers' clock may differ from that of the proxies, which would make fresh locks look expired.
+	if coverage.End.Sub(a.last) > time.Minute {
 		a.outside.Now = coverage.End
 	}
 	if coverage.Expired.After(a.since) {
