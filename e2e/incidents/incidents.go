@@ -86,6 +86,10 @@ type stage struct {
 // done reports whether the members can leave.
 func (s *stage) done() (done bool) {
 	s.ledger.with(func() {
+		if s.ledger.disturbed != "" {
+			done = true
+			return
+		}
 		done = !s.endless && s.ledger.settled()
 		if !done || !s.transactions {
 			return

@@ -68,6 +68,12 @@ func (r *run) judge(ctx context.Context) (*Result, error) {
 	var killed time.Time
 	for _, s := range r.stages {
 		s.ledger.with(func() { killed = later(killed, s.ledger.killedAt) })
+		if why := s.disturbance(); why != "" {
+			result.Disturbed = append(result.Disturbed, s.name+": "+why)
+		}
+	}
+	if len(result.Disturbed) > 0 { // the run has to be repeated anyway
+		return result, nil
 	}
 	for _, log := range [][]string{files, topic} {
 		inTopic := log[0] == topic[0]
@@ -98,13 +104,15 @@ func (r *run) judge(ctx context.Context) (*Result, error) {
 		if inTopic {
 			v.source = "topic"
 		}
-		v.gaps()
 		for _, s := range r.stages {
 			if why := s.disturbance(); why != "" {
 				result.Disturbed = append(result.Disturbed, s.name+": "+why)
 			} else if judged(s) {
 				v.stage(s)
 			}
+		}
+		if len(result.Disturbed) == 0 { // a machine that stalls also stops heartbeats
+			v.gaps()
 		}
 	}
 	return result, nil
@@ -118,7 +126,12 @@ func later(a, b time.Time) time.Time {
 }
 
 func (s *stage) disturbance() (why string) {
-	s.ledger.with(func() { why = s.ledger.disturbed })
+	s.ledger.with(func() {
+		why = s.ledger.disturbed
+		if why == "" && s.ledger.mishaps < s.mishaps {
+			why = fmt.Sprintf("only %d of %d mishaps have happened", s.ledger.mishaps, s.mishaps)
+		}
+	})
 	return why
 }
 

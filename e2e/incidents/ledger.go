@@ -40,6 +40,7 @@ type ledger struct {
 	produced   map[place]bool
 	complete   bool // all records are produced
 	deliveries []*delivery
+	mishaps    int       // that have happened
 	killedAt   time.Time // of its pod
 	// disturbed says why the scenario did not go as planned, such as a busy machine that made a member late.
 	disturbed string

@@ -140,6 +140,9 @@ func (m *member) handle(ctx context.Context, n int, b *batch) error {
 	if m.mishap != nil {
 		what = m.mishap(n)
 	}
+	if what.kind != none {
+		m.stage.ledger.with(func() { m.stage.ledger.mishaps++ })
+	}
 	switch what.kind {
 	case works:
 		if err := kafka.Sleep(ctx, m.locks(what.locks)); err != nil {
@@ -257,6 +260,13 @@ func (m *member) acknowledge(b *batch, deliveries []*delivery, late bool) error 
 			d.ending = map[int8]ending{accept: accepted, release: released, reject: rejected}[types[i]]
 			if late || d.refused {
 				d.ending = abandoned
+			}
+			cameAgain := func(o *delivery) bool { return o.place == d.place && o.count > d.count }
+			switch l := &m.stage.ledger; {
+			case d.refused && !late:
+				l.disturbed = fmt.Sprintf("an acknowledgement in time got the error %d", codes[d.partition])
+			case late && !d.refused && d.count < deliveryLimit && !slices.ContainsFunc(l.deliveries, cameAgain):
+				l.disturbed = "the broker was late to end a lock"
 			}
 		}
 	})

@@ -29,6 +29,8 @@ type scenario struct {
 	// endless scenarios still run when the report is made.
 	endless bool
 	members []role
+	// mishaps is how many must happen for the scenario to be what it is meant to be.
+	mishaps int
 	// want has the findings that must be there. Those about repeated and lost records follow from the ledger instead, and
 	// log_incomplete is about the killed pod.
 	want []wanted
@@ -107,9 +109,10 @@ func scenarios(seed uint64) []*scenario {
 		return add(scenario{name: name, partitions: int32(1 + rng.IntN(3)), records: 900 + rng.IntN(600), over: 5, members: members})
 	}
 
-	s := add(scenario{name: "blocked", records: 3 * window, over: 1, endless: true, members: three(role{joins: 0.3})})
+	s := add(scenario{name: "blocked", records: 5 * window, over: 2, endless: true, members: three(role{joins: 0.3})})
 	s.members[0].joins = 0
 	s.members[0].mishap = at(1+rng.IntN(2), renews, 0)
+	s.mishaps = 1
 	s.want = []wanted{{"blocked", s.members[0].pod, "worker"}}
 
 	s = add(scenario{name: "long-job-finishes", records: 3 * window, over: 1, members: three(role{joins: 0.3})})
@@ -147,6 +150,7 @@ func scenarios(seed uint64) []*scenario {
 
 	s = add(scenario{name: "pod-hangs", records: 1200, over: 6, members: three(role{})})
 	s.members[0].mishap = func(int) mishap { return mishap{hangs, 1.3} }
+	s.mishaps = 3
 	s.want = []wanted{{"outlier", s.members[0].pod, "worker"}}
 
 	slow := between(1.4, 1.7)
@@ -156,6 +160,7 @@ func scenarios(seed uint64) []*scenario {
 		}
 		return mishap{works, slow}
 	}})})
+	s.mishaps = 6
 	s.want = []wanted{{kind: "lock_too_short"}}
 
 	nearLock := between(0.4, 0.6)
@@ -183,6 +188,7 @@ func scenarios(seed uint64) []*scenario {
 	s = busy("pod-killed", three(role{}))
 	s.members[0].pod = podKilled
 	s.members[0].mishap = at(2+rng.IntN(3), podDies, 0)
+	s.mishaps = 1
 
 	s = busy("pod-stopped", three(role{}))
 	s.members[0].pod = podStopped

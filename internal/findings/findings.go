@@ -127,6 +127,7 @@ func (a *Analyzer) Add(e *story.Event) {
 		a.begin = min(cmp.Or(a.begin, at), at)
 		a.end = max(a.end, at)
 	}
+	s.follows = s.follows || len(e.Lease.Ranges) > 0 || len(e.Ack.Delivery) > 0
 	switch {
 	case e.Type == event.TypeControl:
 		a.control(e, s)

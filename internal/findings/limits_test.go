@@ -1,17 +1,20 @@
 package findings
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
 	. "github.com/ackproxy/ackproxy/internal/findings/findingstest"
 )
 
-var seeds = flag.Int("seeds", 2, "how many logs TestPeers writes for each case")
+var seeds = flag.Int("seeds", 2, "how many logs the random tests write for each case")
 
 func TestRangeMap(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
@@ -155,19 +158,35 @@ func TestWindow(t *testing.T) {
 	}
 }
 
-// Whatever numbers a line has, the analysis ends, and counts nothing twice.
-func FuzzAdd(f *testing.F) {
-	l, _ := randomLog(1, 2)
-	f.Add([]byte(l.String()))
-	f.Fuzz(func(t *testing.T, log []byte) {
-		for _, o := range []Options{{}, {Window: time.Minute, KeepRecords: true}} {
-			a := New(o)
-			addAll(a, log)
-			a.Snapshot(Outside{})
-			a.Records(Repeated, Outside{})
-			if a.used != a.counted() {
-				t.Errorf("%+v are counted, and %+v kept", a.used, a.counted())
-			}
+// analyze checks that the analysis of any text ends, and keeps count of its memory.
+func analyze(t *testing.T, log []byte) {
+	for _, o := range []Options{{}, {Window: time.Minute, KeepRecords: true}} {
+		a := New(o)
+		addAll(a, log)
+		if _, err := json.Marshal(a.Snapshot(Outside{})); err != nil {
+			t.Error(err)
 		}
-	})
+		a.Records(Repeated, Outside{})
+		if a.used != a.counted() {
+			t.Errorf("%+v are counted, and %+v kept", a.used, a.counted())
+		}
+	}
+}
+
+func TestDamagedNumbers(t *testing.T) {
+	odd := []string{"0", "-1", "1", "7", "17", "255", "256", "65536", "4294967295", "9223372036854775806", "9223372036854775807", "null"}
+	numbers := regexp.MustCompile(`"(first|last|count|seq|lock_ms|lock_timeout_ms|delivery_limit)":[\d.]+`)
+	for seed := range uint64(*seeds * 10) {
+		rng := rand.New(rand.NewPCG(seed, 3))
+		l, _ := randomLog(seed, 5)
+		lines := l.Lines()
+		rng.Shuffle(len(lines)*int(seed%2), reflect.Swapper(lines))
+		analyze(t, []byte(numbers.ReplaceAllStringFunc(strings.Join(lines, ""), func(member string) string {
+			if rng.IntN(8) > 0 {
+				return member
+			}
+			key, _, _ := strings.Cut(member, ":")
+			return key + ":" + odd[rng.IntN(len(odd))]
+		})))
+	}
 }

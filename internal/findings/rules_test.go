@@ -367,8 +367,8 @@ func TestLogIncomplete(t *testing.T) {
 			l.Control("pod-a", 20, `"kind":"start","previous":[{"ended":"cut_off","stream":"pod-a/0"}]`)
 		}, Options{}, "log_incomplete pod-a"},
 		{"a log without deliveries", func(l *Log) {
-			l.Member("pod-a").Line("share.ack", 20, `"ack":{"asked":[{"first":0,"last":1,"type":"reject"}],"forwarded":"same"},`+Accepted)
-		}, Options{}, "log_incomplete pod-a"},
+			l.Member("pod-c").Line("share.ack", 20, `"ack":{"asked":[{"first":0,"last":1,"type":"reject"}],"forwarded":"same"},`+Accepted)
+		}, Options{}, "log_incomplete pod-c"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var l Log

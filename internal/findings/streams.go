@@ -22,6 +22,7 @@ type stream struct {
 	killed      bool
 	blind       int64 // acknowledgements that the broker accepted, and whose deliveries the log does not have
 	unreadAt    int64 // the latest connection that the proxy could not read
+	follows     bool  // some line has a delivery
 	blindAt     int64
 	// jumps has the times around the places where the numbers of the lines have jumped, by the number after the jump.
 	jumps   map[int64]story.Lack
@@ -220,7 +221,7 @@ func gapFinding(proxy string, gaps []story.Lack) Finding {
 func (v *view) holes() (gaps []story.Lack) {
 	for _, s := range v.streams {
 		proxy := story.ProxyOf(s.id)
-		if s.blind > 0 {
+		if s.blind > 0 && !s.follows {
 			what := fmt.Sprintf("the deliveries of %s, as do logs that a plugin or the first release wrote", count(s.blind, "acknowledgement"))
 			gaps = append(gaps, story.Lack{What: what, Proxy: proxy, From: timeOf(s.first), To: timeOf(s.blindAt)})
 		}
