@@ -53,6 +53,8 @@ mentions them, each once for a delivery. They need no audit sink.
 
 - A record that is never acknowledged has no hold time, and counts as expired. So does one that is acknowledged more than a
   minute after its lock. ` + "`ackproxy report`" + ` includes both in its hold times.
+- If a slow member gets its own expired records again, its acknowledgement counts as late. Its hold time counts from the new
+  delivery, as for the broker.
 - Transaction markers do not count, as far as the proxy [sees them](audit.md#deliveries-and-locks). Only the age of the
   oldest held record includes a marker, until the client reports it or its lock ends.
 

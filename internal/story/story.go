@@ -65,6 +65,7 @@ type Step struct {
 	Late    bool               // whether the member no longer held the record
 	Expired bool               // whether the lease ended with its lock
 	Renewed bool               // whether an earlier Renew had extended the lock
+	Again   bool               // whether it is late because the broker had applied another acknowledgement of this delivery
 }
 
 // Began returns the time of the delivery, or else of the first event about it.
@@ -163,6 +164,7 @@ func (s *Story) replay(events map[fact]*Event) Latest {
 // addStep adds the step of a fact that was just applied to the delivery's lease.
 func (d *Delivery) addStep(s Step, f *fact, l *lease) {
 	s.Renewed = d.Renewals > 0
+	s.Again = s.Late && l.answered
 	d.Steps = append(d.Steps, s)
 	if f.kind == kindRenew && f.is(noError) && !s.Late {
 		d.Renewals++

@@ -126,6 +126,12 @@ func TestHoldMetrics(t *testing.T) {
 			h.deliver(29.9, 1)
 			h.lapse(0, 9, policy.Redelivered)
 		}, holdCounts{expired: 10}},
+		"gets its expired records again": {func(h *holder) {
+			h.deliver(30, 1)
+			h.lapse(0, 9, policy.Redelivered)
+			h.deliver(0, 2)
+			h.ack(2, 0, 9, policy.Accept, 0)
+		}, holdCounts{held: 10, seconds: 20, redelivered: 10, expired: 10, late: 10}},
 		"a new leader": {func(h *holder) {
 			h.deliver(32, 1)
 			h.lapse(0, 9, policy.LeaderChanged)

@@ -108,7 +108,12 @@ func (t *teller) acknowledgement(d *story.Delivery, s *story.Step) {
 		}
 	}
 	if s.Late {
-		says.style, says.text = term.Alarm, says.text+" too late"
+		says.style = term.Alarm
+		if s.Again {
+			says.text += " in a second acknowledgement"
+		} else {
+			says.text += " too late"
+		}
 		if s.Held > 0 {
 			says.text += ","
 		}

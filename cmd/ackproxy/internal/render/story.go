@@ -154,7 +154,7 @@ func list(names []string) string {
 }
 
 // timeline writes the deliveries in their order, each with its steps. A member can still acknowledge a record when the
-// next member already has it: such a step comes later, if the same clock shows that.
+// next member already has it: such a step comes later.
 func (t *teller) timeline(s *story.Story) {
 	var waiting []entry
 	for _, stretch := range s.FoldedDeliveries() {
@@ -167,25 +167,25 @@ func (t *teller) timeline(s *story.Story) {
 			t.delivery(d)
 			waiting = append(waiting, entriesOf(d)...)
 			slices.SortStableFunc(waiting, func(a, b entry) int { return a.steps[0].At.Compare(b.steps[0].At) })
-			var until time.Time
+			var next *story.Delivery
 			if i+1 < len(stretch.Items) {
-				next := stretch.Items[i+1]
-				if next.To.Origin() == d.To.Origin() && next.Began().After(d.Began()) {
-					until = next.Began()
-				}
+				next = stretch.Items[i+1]
 			}
-			waiting = t.tellUntil(waiting, until)
+			for len(waiting) > 0 && !comesAfter(&waiting[0].steps[0], d, next) {
+				t.entry(waiting[0])
+				waiting = waiting[1:]
+			}
 		}
 	}
 }
 
-// tellUntil writes the entries up to a time, or all if it is zero, and returns the others.
-func (t *teller) tellUntil(entries []entry, until time.Time) []entry {
-	for len(entries) > 0 && (until.IsZero() || !entries[0].steps[0].At.After(until)) {
-		t.entry(entries[0])
-		entries = entries[1:]
+// comesAfter reports whether a step is told after next, the delivery that follows d. The clocks of two proxies may differ,
+// so between them it moves only an acknowledgement that came too late.
+func comesAfter(step *story.Step, d, next *story.Delivery) bool {
+	if next == nil || !next.Began().After(d.Began()) || !step.At.After(next.Began()) {
+		return false
 	}
-	return entries
+	return step.Late || next.To.Origin() == d.To.Origin()
 }
 
 // delivery writes which member received the record.

@@ -51,15 +51,39 @@ func (s *offsetSet) add(first, last int64) int64 {
 	return added
 }
 
-// deliveryKey identifies what one answer delivered from one partition.
+// remove removes a range, and returns how many of its offsets were in the set.
+func (s *offsetSet) remove(first, last int64) int64 {
+	removed := s.count(first, last)
+	from, to := s.overlapping(first, last)
+	if from == to {
+		return 0
+	}
+	var rest []offsetRange
+	if lowest := (*s)[from].first; lowest < first {
+		rest = append(rest, offsetRange{lowest, first - 1})
+	}
+	if highest := (*s)[to-1].last; highest > last {
+		rest = append(rest, offsetRange{last + 1, highest})
+	}
+	*s = slices.Replace(*s, from, to, rest...)
+	return removed
+}
+
+// deliveryKey identifies what one answer delivered from one partition. With a member instead of a time, it stands for all
+// deliveries to that member.
 type deliveryKey struct {
 	series *series
 	record.Target
 	acquired int64
+	member   string
 }
 
 func keyOf(s *series, target record.Target, d *record.Delivery) deliveryKey {
-	return deliveryKey{s, target, d.Acquired.Wall().UnixNano()}
+	return deliveryKey{series: s, Target: target, acquired: d.Acquired.Wall().UnixNano()}
+}
+
+func memberKeyOf(s *series, target record.Target, member []byte) deliveryKey {
+	return deliveryKey{series: s, Target: target, member: string(member)}
 }
 
 // counted has the offsets of a delivery that must not be counted any more. Transaction markers are in both sets from the
@@ -69,6 +93,7 @@ type counted struct {
 	ended        offsetSet // the lock has expired, or the member has acknowledged before that
 	markers      int64     // that the member has not acknowledged as gaps
 	hasRecords   bool      // the sets have more than the markers
+	unanswered   offsetSet // only under the key of a member: the lock has expired, and no acknowledgement has followed
 	weight       int
 }
 
@@ -99,9 +124,9 @@ func (all *countedDeliveries) update(key deliveryKey, change func(*counted)) {
 	}
 	change(c)
 	all.weight -= c.weight
-	c.weight = deliveryWeight + len(c.acknowledged) + len(c.ended)
+	c.weight = deliveryWeight + len(c.acknowledged) + len(c.ended) + len(c.unanswered)
 	all.weight += c.weight
-	if c.markers <= 0 && !c.hasRecords {
+	if c.markers <= 0 && !c.hasRecords && len(c.unanswered) == 0 {
 		all.entries.Remove(key)
 	}
 	for all.weight > maxWeight {

@@ -14,10 +14,20 @@ func TestOffsetSetCountsEachOffsetOnce(t *testing.T) {
 			first := random.Int64N(100)
 			last := first + random.Int64N(10)
 			before := len(seen)
+			removing := random.IntN(3) == 0
 			for offset := first; offset <= last; offset++ {
 				seen[offset] = true
+				if removing {
+					delete(seen, offset)
+				}
 			}
-			if got := set.add(first, last); got != int64(len(seen)-before) || set.count(0, 200) != int64(len(seen)) {
+			var got int64
+			if removing {
+				got = -set.remove(first, last)
+			} else {
+				got = set.add(first, last)
+			}
+			if got != int64(len(seen)-before) || set.count(0, 200) != int64(len(seen)) {
 				t.Fatalf("%d to %d adds %d, want %d: %v", first, last, got, len(seen)-before, set)
 			}
 		}

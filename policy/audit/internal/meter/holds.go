@@ -47,7 +47,7 @@ func newHoldVecs(r *Registry) holdVecs {
 			"Histogram of the same records by the part of their lock that had passed. After a Renew, that is the new lock.", lockUsedBounds)),
 		redeliveries: r.Counter("ackproxy_share_redeliveries_total", "Records that were delivered with a delivery count above 1.", "group", "topic"),
 		expired:      r.Counter("ackproxy_share_expired_locks_total", "Records whose lock expired before their member acknowledged them.", "group", "topic"),
-		late:         r.Counter("ackproxy_share_late_acks_total", "Records whose lock expired, and that their member acknowledged within a minute afterwards.", "group", "topic"),
+		late:         r.Counter("ackproxy_share_late_acks_total", "Records whose lock expired, and that their member acknowledged afterwards.", "group", "topic"),
 	}
 }
 
@@ -108,16 +108,21 @@ func (m *Meter) countDelivery(s *series, lease *record.Lease) {
 }
 
 // countLapse counts the records of a lapse whose lock had expired.
-func (m *Meter) countLapse(s *series, lease *record.Lease) {
+func (m *Meter) countLapse(s *series, member []byte, lease *record.Lease) {
 	for i := range lease.Deliveries {
 		d := &lease.Deliveries[i]
 		if !plausible(d) || !hadExpired(lease, d) {
 			continue
 		}
+		var expired int64
 		m.counted.update(keyOf(s, lease.Target, d), func(c *counted) {
 			c.hasRecords = true
-			s.holds.expired.Add(float64(c.ended.add(d.First, d.Last)))
+			expired = c.ended.add(d.First, d.Last)
 		})
+		if expired > 0 {
+			s.holds.expired.Add(float64(expired))
+			m.counted.update(memberKeyOf(s, lease.Target, member), func(c *counted) { c.unanswered.add(d.First, d.Last) })
+		}
 	}
 }
 
@@ -137,7 +142,8 @@ func hadExpired(lease *record.Lease, d *record.Delivery) bool {
 }
 
 // countHolds counts the delivered records that an acknowledgement accepts, releases or rejects.
-func (m *Meter) countHolds(s *series, x *record.Exchange, p *join.Partition, ack *join.Ack) {
+func (m *Meter) countHolds(s *series, exchange *record.Record, p *join.Partition, ack *join.Ack) {
+	x := &exchange.Exchange
 	// After an acknowledgement in a transaction, the lease goes on.
 	applied := ack.Verdict.State == join.Accepted && x.Carrier != policy.TxnShareAcknowledge
 	for i := range ack.Ranges {
@@ -154,7 +160,7 @@ func (m *Meter) countHolds(s *series, x *record.Exchange, p *join.Partition, ack
 			key := keyOf(s, p.Target, &d)
 			switch r.Type {
 			case policy.Accept, policy.Release, policy.Reject:
-				m.countHold(key, x, &d, applied)
+				m.countHold(key, exchange, &d, applied)
 			case policy.Gap:
 				m.noteGap(key, &d, applied)
 			}
@@ -162,7 +168,8 @@ func (m *Meter) countHolds(s *series, x *record.Exchange, p *join.Partition, ack
 	}
 }
 
-func (m *Meter) countHold(key deliveryKey, x *record.Exchange, d *record.Delivery, applied bool) {
+func (m *Meter) countHold(key deliveryKey, exchange *record.Record, d *record.Delivery, applied bool) {
+	x := &exchange.Exchange
 	holds := &key.series.holds
 	held := max(0, x.Received.Sub(d.Acquired))
 	deadline := d.Lock
@@ -185,17 +192,36 @@ func (m *Meter) countHold(key deliveryKey, x *record.Exchange, d *record.Deliver
 			ended := c.ended.add(d.First, d.Last)
 			if late {
 				holds.expired.Add(float64(ended))
-				holds.late.Add(float64(records))
 			}
 		})
 	}
 	if records == 0 {
 		return
 	}
+	// A slow member often gets its own expired records again. Its acknowledgement then seems to be in time for the new
+	// delivery, but it is the answer to the old one.
+	var answered int64
+	if late || d.Count > 1 {
+		answered = m.answer(memberKeyOf(key.series, key.Target, exchange.Actor.Member), d)
+	}
+	if late {
+		answered = records
+	}
+	if answered > 0 {
+		holds.late.Add(float64(answered))
+	}
 	holds.seconds.observe(held.Seconds(), records)
 	if d.Locked && d.Lock > 0 {
 		holds.lockUsed.observe(lockUsed(x, d, held), records)
 	}
+}
+
+// answer notes that a member has acknowledged records, and returns how many of them had expired without that.
+func (m *Meter) answer(member deliveryKey, d *record.Delivery) (records int64) {
+	if m.counted.has(member) {
+		m.counted.update(member, func(c *counted) { records = c.unanswered.remove(d.First, d.Last) })
+	}
+	return records
 }
 
 // lockUsed returns the part of the current lock that has passed. d.Lock has grown with each Renew, so the length of one

@@ -95,7 +95,7 @@ func (m *Meter) Count(r *record.Record, joined *join.Result) {
 func (m *Meter) countLease(r *record.Record) {
 	s := m.find(r.Actor.Group, join.TopicName(r, r.Lease.Topic, m.lookup))
 	if r.Lease.Lapsed {
-		m.countLapse(s, &r.Lease)
+		m.countLapse(s, r.Actor.Member, &r.Lease)
 	} else {
 		m.countDelivery(s, &r.Lease)
 	}
@@ -128,7 +128,7 @@ func (m *Meter) countPartition(r *record.Record, p *join.Partition) {
 		}
 		m.acks(s, r.Exchange.Carrier, &ack.Totals, &ack.Verdict)
 		if p.Held {
-			m.countHolds(s, &r.Exchange, p, ack)
+			m.countHolds(s, r, p, ack)
 		}
 		if ack.Changed || ack.Unsent {
 			m.countEdits(ack.Ranges)

@@ -139,6 +139,15 @@ var known = map[string]struct {
 		a.Deliver(1, 0, 0, 1).Ack(2, "accept", st.Accepted, inTransaction)
 		b.Deliver(3, 0, 0, 2)
 	}, "a member holds it", "", ""},
+	"two Accepts for a delivery": {func(a, _ *st.Proxy) {
+		d := a.Deliver(1, 0, 0, 1)
+		d.Ack(2, "accept", st.Accepted)
+		d.Ack(3, "accept", st.Accepted)
+	}, "accepted", "accepted it in a second acknowledgement, after 2 s", "too late"},
+	"a late Accept follows the next delivery": {func(a, b *st.Proxy) {
+		a.Deliver(1, 0, 0, 1).Ack(16, "accept", st.Refused)
+		b.Deliver(13, 0, 0, 2).Ack(14, "accept", st.Accepted)
+	}, "accepted", "no error.\n09:00:16.000  a accepted it too late", ""},
 	"a log without deliveries": {func(a, _ *st.Proxy) {
 		for at := range 5 {
 			a.Line("share.ack", float64(at), `"ack":{"asked":[{"first":0,"last":0,"type":"release"}],"forwarded":"same"},`+st.Accepted)
