@@ -1,11 +1,10 @@
 package proxy
 
 import (
-	"time"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/internal/metriclabel"
+	"github.com/ackproxy/ackproxy/proxy/internal/leases"
 )
 
 // maxAgeSeries limits the pairs of group and topic, as for the metrics of acknowledgements.
@@ -14,25 +13,34 @@ const maxAgeSeries = 1000
 var ageDesc = prometheus.NewDesc("ackproxy_share_oldest_held_seconds",
 	"Time since the delivery of the oldest record that a member holds, across Renews, or 0 if none is held.", []string{"group", "topic"}, nil)
 
+var unansweredDesc = prometheus.NewDesc("ackproxy_share_unanswered_seconds",
+	"Time since a lock expired whose member is still connected and has acknowledged nothing since, or 0.", []string{"group", "topic"}, nil)
+
 // ageCollector reads the leases when Prometheus asks, so connections do no work for it. Its labels are safe: only a
 // broker's answer creates a lease.
 type ageCollector struct{ srv *Server }
 
 // Describe implements prometheus.Collector.
-func (ageCollector) Describe(out chan<- *prometheus.Desc) { out <- ageDesc }
+func (ageCollector) Describe(out chan<- *prometheus.Desc) {
+	out <- ageDesc
+	out <- unansweredDesc
+}
 
 // Collect implements prometheus.Collector.
 func (c ageCollector) Collect(out chan<- prometheus.Metric) {
 	type labels struct{ group, topic string }
-	oldest := map[labels]time.Duration{}
+	oldest := map[labels]leases.Age{}
 	for _, age := range c.srv.leases.Ages() {
 		topic, _ := c.srv.TopicName(age.TopicID)
 		series := labels{metriclabel.Of(age.Group), metriclabel.Of(topic)}
 		if known, ok := oldest[series]; ok || len(oldest) < maxAgeSeries {
-			oldest[series] = max(known, age.Oldest)
+			known.Oldest = max(known.Oldest, age.Oldest)
+			known.Unanswered = max(known.Unanswered, age.Unanswered)
+			oldest[series] = known
 		}
 	}
 	for series, age := range oldest {
-		out <- prometheus.MustNewConstMetric(ageDesc, prometheus.GaugeValue, age.Seconds(), series.group, series.topic)
+		out <- prometheus.MustNewConstMetric(ageDesc, prometheus.GaugeValue, age.Oldest.Seconds(), series.group, series.topic)
+		out <- prometheus.MustNewConstMetric(unansweredDesc, prometheus.GaugeValue, age.Unanswered.Seconds(), series.group, series.topic)
 	}
 }

@@ -433,40 +433,57 @@ tests:
   - name: ShareConsumerHangs fires after one batch
     interval: 1m
     input_series:
-      - {series: 'ackproxy_share_expired_locks_total{instance="i",group="billing",topic="orders"}', values: '0x10 20x60'}
-      - {series: 'ackproxy_share_late_acks_total{instance="i",group="billing",topic="orders"}', values: '0x70'}
+      - {series: 'ackproxy_share_unanswered_seconds{instance="i",group="billing",topic="orders"}', values: '0x70 0+60x20'}
+      - {series: 'ackproxy_share_expired_locks_total{instance="i",group="billing",topic="orders"}', values: '0x70 20x20'}
     alert_rule_test:
       - alertname: ShareConsumerHangs
-        eval_time: 12m
+        eval_time: 72m
         exp_alerts: []
       - alertname: ShareConsumerHangs
-        eval_time: 20m
+        eval_time: 76m
         exp_alerts:
           - exp_labels: {severity: ticket, instance: i, group: billing, topic: orders}
             exp_annotations:
               summary: 'A consumer of billing behind i lets locks of orders expire, and does not answer'
-              action: 'Run ackproxy report to find the consumer. Take a thread dump of it, and restart it.'
+              action: 'The last lease_lapsed line of this proxy names the consumer. Take a thread dump of it, and restart it.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareconsumerhangs
-      - alertname: ShareConsumerHangs
-        eval_time: 50m
-        exp_alerts: []
-  - name: ShareConsumerHangs is quiet for a slow consumer that answers
+  - name: ShareConsumerHangs fires if the lock expired before the first scrape
     interval: 1m
     input_series:
-      - {series: 'ackproxy_share_expired_locks_total{instance="i",group="billing",topic="orders"}', values: '0x10 20x60'}
-      - {series: 'ackproxy_share_late_acks_total{instance="i",group="billing",topic="orders"}', values: '0x11 20x60'}
+      - {series: 'ackproxy_share_unanswered_seconds{instance="i",group="billing",topic="orders"}', values: '200+60x10'}
+      - {series: 'ackproxy_share_expired_locks_total{instance="i",group="billing",topic="orders"}', values: '2x10'}
+    alert_rule_test:
+      - alertname: ShareConsumerHangs
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: i, group: billing, topic: orders}
+            exp_annotations:
+              summary: 'A consumer of billing behind i lets locks of orders expire, and does not answer'
+              action: 'The last lease_lapsed line of this proxy names the consumer. Take a thread dump of it, and restart it.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareconsumerhangs
+  - name: ShareConsumerHangs is quiet for a consumer that answers late, or leaves
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_share_unanswered_seconds{instance="i",group="billing",topic="orders"}', values: '0x10 60 0x20'}
+      - {series: 'ackproxy_share_expired_locks_total{instance="i",group="billing",topic="orders"}', values: '0x10 20x20'}
     alert_rule_test:
       - alertname: ShareConsumerHangs
         eval_time: 12m
         exp_alerts: []
       - alertname: ShareConsumerHangs
-        eval_time: 20m
+        eval_time: 15m
         exp_alerts: []
       - alertname: ShareConsumerHangs
-        eval_time: 40m
+        eval_time: 25m
         exp_alerts: []
+  - name: ShareConsumerHangs is quiet for transaction markers
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_share_unanswered_seconds{instance="i",group="billing",topic="orders"}', values: '0+60x20'}
+      - {series: 'ackproxy_share_expired_locks_total{instance="i",group="billing",topic="orders"}', values: '0x20'}
+    alert_rule_test:
       - alertname: ShareConsumerHangs
-        eval_time: 45m
+        eval_time: 15m
         exp_alerts: []
   - name: ShareRecordHeldLong fires
     interval: 1m

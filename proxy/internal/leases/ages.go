@@ -2,6 +2,7 @@ package leases
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,6 +14,8 @@ type Age struct {
 	Group   string
 	TopicID codec.UUID
 	Oldest  time.Duration // since its delivery, which Renews do not change; 0 if nothing is held
+	// Unanswered is the longest time since a lock has expired, of the members that have acknowledged nothing since.
+	Unanswered time.Duration
 
 	rank int // among the ages of its principal; 0 for the highest
 }
@@ -23,7 +26,7 @@ type Age struct {
 func (t *Tracker) Ages() []Age {
 	var all []Age
 	for _, ages := range t.agesByOwner() {
-		slices.SortFunc(ages, func(a, b Age) int { return cmp.Compare(b.Oldest, a.Oldest) })
+		slices.SortFunc(ages, func(a, b Age) int { return cmp.Compare(max(b.Oldest, b.Unanswered), max(a.Oldest, a.Unanswered)) })
 		for i := range ages {
 			ages[i].rank = i
 		}
@@ -43,15 +46,26 @@ func (t *Tracker) agesByOwner() [][]Age {
 	now := t.now()
 	var byOwner [][]Age
 	for _, o := range t.owners {
-		oldest := map[key]time.Duration{}
-		for _, h := range o.partitions.Keys() {
+		holdings := o.partitions.Keys()
+		heard := map[name]time.Time{} // a member has a connection to each broker
+		for _, h := range holdings {
+			if h.member.heard.After(heard[h.member.name]) {
+				heard[h.member.name] = h.member.heard
+			}
+		}
+		byTopic := map[key]Age{}
+		for _, h := range holdings {
 			of := key{h.member.group, h.partition.Topic}
-			oldest[of] = max(oldest[of], h.age(now))
+			age := byTopic[of]
+			age.Group = of.group
+			age.TopicID = of.topic
+			age.Oldest = max(age.Oldest, h.age(now))
+			if h.expired.After(heard[h.member.name]) {
+				age.Unanswered = max(age.Unanswered, now.Sub(h.expired))
+			}
+			byTopic[of] = age
 		}
-		var ages []Age
-		for of, age := range oldest {
-			ages = append(ages, Age{Group: of.group, TopicID: of.topic, Oldest: age})
-		}
+		ages := slices.Collect(maps.Values(byTopic))
 		byOwner = append(byOwner, ages)
 	}
 	return byOwner
@@ -66,4 +80,14 @@ func (h *holding) age(now time.Time) time.Duration {
 		}
 	}
 	return oldest
+}
+
+// noteExpiry notes the end of a lock that the sweep is about to report, unless an earlier one is still unanswered.
+func (h *holding) noteExpiry(now time.Time) {
+	for i := range h.spans {
+		s := &h.spans[i]
+		if s.expires(now) && !s.void && !h.expired.After(h.member.heard) {
+			h.expired = s.until
+		}
+	}
 }

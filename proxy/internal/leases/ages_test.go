@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -53,5 +54,44 @@ func TestNoPrincipalHidesTheAgesOfAnother(t *testing.T) {
 	s.Connection().Member([]byte("alice"), []byte("m")).Deliver(answer(*now, delivery))
 	if got := s.Ages(); got[0].Group != "alice" && got[1].Group != "alice" {
 		t.Errorf("the first ages are %+v", got[:2])
+	}
+}
+
+// An expired lock is unanswered until the member acknowledges anything, over any connection, or closes its session.
+func TestUnansweredExpiry(t *testing.T) {
+	var acknowledged codec.Array[codec.AckTopic]
+	partition := codec.AckPartition{PartitionIndex: at.Index}
+	partition.Batches.Append(codec.AckBatch{Types: []byte{1}})
+	topic := codec.AckTopic{TopicID: at.Topic}
+	topic.Partitions.Append(partition)
+	acknowledged.Append(topic)
+
+	for name, answers := range map[string]func(m, elsewhere *Member, now time.Time){
+		"acknowledges": func(m, _ *Member, _ time.Time) { m.Held(nil, acknowledged) },
+		"acknowledges to another broker": func(_, elsewhere *Member, now time.Time) {
+			elsewhere.Deliver(answer(now, Delivery{Partition: policy.PartitionID{Topic: at.Topic, Index: at.Index + 1}, Ranges: []Range{{Count: 1}}}))
+			elsewhere.Held(nil, acknowledged)
+		},
+		"closes its session": func(m, _ *Member, now time.Time) {
+			closing := accepts(now, 0, 0)
+			closing.Request.SessionEpoch = -1
+			m.Settle(closing)
+		},
+	} {
+		s := New(0, nil)
+		now := clock(s)
+		m := s.Connection().Member([]byte("g"), []byte("m"))
+		for range 2 { // a client library may fetch once more while its application hangs
+			m.Deliver(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}}))
+			*now = now.Add(5 * time.Minute)
+			s.Sweep()
+		}
+		if got := s.Ages()[0].Unanswered; got != 10*time.Minute-30*time.Second {
+			t.Errorf("before it %s: %v", name, got)
+		}
+		answers(m, s.Connection().Member([]byte("g"), []byte("m")), *now)
+		if got := s.Ages()[0].Unanswered; got != 0 {
+			t.Errorf("after it %s: %v", name, got)
+		}
 	}
 }

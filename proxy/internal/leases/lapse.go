@@ -23,7 +23,8 @@ func (t *Tracker) Sweep() {
 
 // sweep does this for one partition, and notes when to look again.
 func (t *Tracker) sweep(h *holding, now time.Time) {
-	t.lapse(h, policy.LockExpired, func(s *span) bool { return !s.lapsed && !s.until.IsZero() && now.Sub(s.until) >= grace })
+	h.noteExpiry(now)
+	t.lapse(h, policy.LockExpired, func(s *span) bool { return s.expires(now) })
 	t.spare, h.due = t.spare[:0], time.Time{}
 	for _, s := range h.spans {
 		if !s.over(now) {
@@ -76,6 +77,11 @@ func (t *Tracker) redelivered(h *holding, again []span) {
 		return false
 	})
 	t.tell(h, policy.Redelivered, ended)
+}
+
+// expires reports whether it is time to report the end of the span's lock.
+func (s *span) expires(now time.Time) bool {
+	return !s.lapsed && !s.until.IsZero() && now.Sub(s.until) >= grace
 }
 
 // due returns when a span lapses. For a span that has lapsed, it returns when to forget it. Zero means that the end of

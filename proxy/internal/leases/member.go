@@ -13,6 +13,7 @@ type Member struct {
 	name
 	holdings map[policy.PartitionID]*holding // guarded by the tracker's lock
 	latest   *holding                        // the one that find has returned last; guarded likewise
+	heard    time.Time                       // when it last acknowledged anything, or closed its session; guarded likewise
 }
 
 var (
@@ -191,6 +192,7 @@ func (m *Member) Held(dst []policy.Held, topics codec.Array[codec.AckTopic]) []p
 			if p.Batches.Len() == 0 {
 				continue
 			}
+			m.heard = now
 			looked++
 			t.breathe(looked)
 			h := m.find(policy.PartitionID{Topic: topic.TopicID, Index: p.PartitionIndex})

@@ -150,6 +150,7 @@ func (m *Member) applied(rows []policy.PartitionResult, received time.Time) uint
 
 // release handles the end of the member's share session: the broker releases everything that it delivered before.
 func (m *Member) release(before time.Time) {
+	m.heard = m.connection.tracker.now()
 	all := []offsets{{first: 0, last: 1<<63 - 1}}
 	for _, h := range m.holdings {
 		m.connection.tracker.lapse(h, policy.SessionClosed, func(s *span) bool { return !s.lapsed && !s.acquired.After(before) })

@@ -67,6 +67,7 @@ type holding struct {
 	partition policy.PartitionID
 	spans     []span    // sorted, without overlaps
 	due       time.Time // when Sweep must look next; zero: no lock's end is known
+	expired   time.Time // when the first lock ended since the member was last heard, or an earlier one
 	asked     int       // unanswered requests that acknowledge some of its offsets
 	mark      uint64    // number of the last call that marked it
 	place     int       // its index in the result of Held

@@ -100,3 +100,17 @@ func findingNote(f *findings.Finding) Note {
 	}
 	return n
 }
+
+// blocks reports whether the latest findings say that a window is blocked.
+func (a *analysis) blocks(w *window) bool {
+	for i := range a.latest {
+		f := &a.latest[i]
+		if f.Kind != findings.Blocked { // they come first
+			return false
+		}
+		if *f.Partition == w.partition && f.Topic == w.topic && f.Group == w.group {
+			return true
+		}
+	}
+	return false
+}

@@ -45,8 +45,9 @@ func TestBlockedPartition(t *testing.T) {
 	withLag := func(lag int64) Config {
 		return Config{Backlog: func(string, string, int32) (findings.Backlog, bool) { return findings.Backlog{Lag: lag}, true }}
 	}
-	notes := attention(t, feedOf(t, lines...), withLag(501), after(1201))
-	if len(notes) != 1 {
+	f := feedOf(t, lines...)
+	notes := attention(t, f, withLag(501), after(1201))
+	if len(notes) != 1 || !f.model.windowView(f.model.windows.Values()[0], after(1201)).Blocked {
 		t.Fatalf("%+v", notes)
 	}
 	if n := notes[0]; n.Kind != "blocked" || n.Records != 500 || n.Since != st.Start.UnixMilli() || n.Example.Offset != 0 || n.Text == "" {

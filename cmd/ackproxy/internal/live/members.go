@@ -105,7 +105,8 @@ func (m *model) isPresent(by *member, now time.Time) bool {
 	if m.ended.Contains(by.stream) || m.proxyGone != nil && m.proxyGone(by.stream, heard) {
 		return false
 	}
-	return by.held > 0 || !by.gone && now.Sub(heard) < remembered
+	hasLeft := by.left > 0 && by.left >= by.received
+	return by.held > 0 || !hasLeft && now.Sub(heard) < remembered
 }
 
 // groupViews returns all groups with all their members. The group with the oldest record is first.

@@ -143,3 +143,16 @@ func TestExplainWithoutEvents(t *testing.T) {
 		}
 	}
 }
+
+// The audit topic has the lines of a session and those of its records in different partitions.
+func TestMemberLeavesInAnyOrderOfLines(t *testing.T) {
+	p := &st.Proxy{Name: "a"}
+	p.Deliver(1, 0, 0, 1).Ack(2, "accept", st.Accepted)
+	p.Line("share.session", 5, `"request":{"closes_session":true},`+st.Accepted)
+	p.Deliver(3, 1, 1, 1).Ack(4, "accept", st.Accepted)
+	m := newModel()
+	feedLines(t, m, p.Lines...)
+	if got := clientsOf(m.surveyed(after(6)).groupsFor("")); len(got) > 0 {
+		t.Errorf("the page lists %q", got)
+	}
+}

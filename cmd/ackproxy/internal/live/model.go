@@ -62,9 +62,10 @@ type member struct {
 	n                 int // unique number, which decides the letter and the colour on the page
 	group, id, client string
 	proxy, stream     string
-	gone              bool  // the member has left, and no event came since
-	heard             int64 // time of its latest event, in microseconds
-	rates             memberRates
+	// Lines of several partitions come in any order, so their times decide whether the member has left.
+	left, received int64 // when it last left, and last received records, in microseconds
+	heard          int64 // time of its latest event, in microseconds
+	rates          memberRates
 	holding
 }
 
@@ -96,8 +97,8 @@ func (m *model) add(e *story.Event) {
 	case event.TypeControl:
 		m.control(e)
 	case event.TypeSession:
-		if member, ok := m.members.Peek(memberKey{e.Target.Group, e.Actor.MemberID}); ok {
-			member.gone = true
+		if member, ok := m.members.Peek(memberKey{e.Target.Group, e.Actor.MemberID}); ok && e.Verdict.State == event.VerdictAccepted {
+			member.left = max(member.left, closedAt(e))
 		}
 	case event.TypeAcquire, event.TypeAck, event.TypeLeaseLapsed, event.TypePresumedArchived, event.TypeDeadLetter:
 		if w := m.window(e); w != nil {
@@ -172,9 +173,25 @@ func (m *model) member(e *story.Event) *member {
 	by.proxy, m.proxy = e.Proxy.Instance, cmp.Or(m.proxy, e.Proxy.Instance)
 	m.fleet = m.fleet || by.proxy != m.proxy
 	by.stream = e.Origin()
-	by.heard = e.At().UnixMicro()
-	by.gone = e.Request.ClosesSession || e.Type != "share.acquire" && by.gone || e.Lease.Reason == "connection_closed" || e.Lease.Reason == "session_closed"
+	at := e.At().UnixMicro()
+	by.heard = max(by.heard, at)
+	switch {
+	case e.Type == event.TypeAcquire:
+		by.received = max(by.received, at)
+	case e.Request.ClosesSession:
+		by.left = max(by.left, closedAt(e))
+	case e.Lease.Reason == event.ReasonConnectionClosed || e.Lease.Reason == event.ReasonSessionClosed:
+		by.left = max(by.left, at)
+	}
 	return by
+}
+
+// closedAt returns when a request had closed its session. A fetch may be answered until then.
+func closedAt(e *story.Event) int64 {
+	if e.Time.Reply != nil {
+		return e.Time.Reply.UnixMicro()
+	}
+	return e.At().UnixMicro()
 }
 
 // ranged reports whether the page can show a range.

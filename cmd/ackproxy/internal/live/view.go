@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,6 +54,7 @@ type windowView struct {
 	Members   map[int]string `json:"members"`
 	Proxies   map[int]string `json:"proxies,omitempty"` // of the members, if there are several
 	Lag       *int64         `json:"lag,omitempty"`
+	Blocked   bool           `json:"blocked,omitempty"`
 	Runs      runsView       `json:"runs"`
 }
 
@@ -111,6 +113,7 @@ func (m *model) windowView(w *window, now time.Time) windowView {
 	sum := w.recent.sum(now)
 	v := windowView{ID: w.id, Group: w.group, Topic: w.topic, Partition: w.partition, Start: start, End: end, Lock: w.lock,
 		Lapsed: sum.Lapsed, Refused: sum.Refused, Again: sum.Again, Members: map[int]string{}, Proxies: map[int]string{}, Runs: runsView{w.runs, in, w.lock}}
+	v.Blocked = m.analysis.blocks(w)
 	if m.backlog != nil {
 		if backlog, known := m.backlog(w.group, w.topicID, w.partition); known {
 			v.Lag = &backlog.Lag
@@ -174,6 +177,7 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 		m.setLacks(cfg.Lacks())
 	}
 	s := m.surveyed(now)
+	found := v.feed.findings(now, cfg) // before the windows are chosen, which they affect
 	if v.shown == nil || len(v.shown) < v.size && m.windows.Len() != v.of {
 		v.choose(m, now)
 	}
@@ -185,7 +189,7 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 	if !slices.ContainsFunc(given, func(n Note) bool { return n.Kind == event.KindChaosArmed }) {
 		given = append(m.chaosNotes(now), given...)
 	}
-	notes := slices.Concat(findingNotes(v.feed.findings(now, cfg)), s.locks[:min(2, len(s.locks))], given, m.notes.latest(now))
+	notes := slices.Concat(findingNotes(found), s.locks[:min(2, len(s.locks))], given, m.notes.latest(now))
 	for name, part := range map[string]any{
 		"proxy": cfg.About(), "windows": rows, "groups": s.groupsFor(v.filter), "attention": append([]Note{}, notes...), "rates": m.ratesView(v.filter, now),
 	} {
@@ -249,7 +253,7 @@ func (v *viewer) choose(m *model, now time.Time) {
 	find := strings.ToLower(v.filter)
 	for _, w := range m.windows.Values() {
 		if w.matches(find, m.scope(w)) {
-			all = append(all, scored{w, w.score(v.sort, now)})
+			all = append(all, scored{w, w.score(v.sort, now, m.analysis.blocks(w))})
 		}
 	}
 	slices.SortFunc(all, func(a, b scored) int { return cmp.Or(cmp.Compare(b.score, a.score), strings.Compare(a.w.id, b.w.id)) })
@@ -272,7 +276,7 @@ func (w *window) matches(text string, in *story.Scope) bool {
 }
 
 // score returns the sort value of a window. High values come first.
-func (w *window) score(by string, now time.Time) float64 {
+func (w *window) score(by string, now time.Time, blocked bool) float64 {
 	sum, used := w.recent.sum(now), 0.0 // part of the oldest lock that has passed
 	if w.ends > 0 && w.lock > 0 {
 		used = 1 - float64(w.ends/1000-now.UnixMilli())/float64(w.lock)
@@ -290,6 +294,9 @@ func (w *window) score(by string, now time.Time) float64 {
 		return float64(sum.Refused)
 	case "again":
 		return float64(sum.Again)
+	}
+	if blocked {
+		return math.MaxFloat64
 	}
 	score := used + min(float64(sum.Lapsed), 9)/3 + float64(sum.Refused)/50 + float64(sum.Again)/1000
 	if used > 0.7 {
