@@ -23,7 +23,8 @@ func (a *Analyzer) acknowledge(e *story.Event) {
 		if !notHeld && e.Verdict.State == event.VerdictAccepted {
 			a.noteBlind(e)
 		}
-		if !tooLate || a.members[memberKeyOf(e)] == nil || a.partitions[keyOf(&e.Target)] == nil {
+		confirmed := tooLate || e.Verdict.State == event.VerdictAccepted
+		if !confirmed || a.members[memberKeyOf(e)] == nil || a.partitions[keyOf(&e.Target)] == nil {
 			return
 		}
 	}
@@ -41,7 +42,8 @@ func (a *Analyzer) acknowledge(e *story.Event) {
 	cuts := a.cutsOf(e)
 	for i := 0; i+1 < len(cuts); i++ {
 		first, last := cuts[i], cuts[i+1]-1
-		if asked, _ := e.Ack.Types(first); asked == "" {
+		asked, _ := e.Ack.Types(first)
+		if asked == "" {
 			continue
 		}
 		named, isNamed := event.Find(e.Ack.Delivery, first)
@@ -54,6 +56,9 @@ func (a *Analyzer) acknowledge(e *story.Event) {
 			continue
 		}
 		held := isNamed || e.Ack.DeliveryOmitted > 0
+		if !held && isFinal(asked) && (tooLate || e.Verdict.State == event.VerdictAccepted) {
+			a.noteSecondAck(m, p, first, last)
+		}
 		for first <= last && (held || tooLate) {
 			b, end := m.latestWith(p, countOf(&named), first, last)
 			if b != nil {
@@ -159,6 +164,9 @@ func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 			a.countHold(b, d, &status, at, late)
 			d.flags |= acked
 			d.cause = ackCause(e, d, &status, late)
+			if d.count > 1 && !late {
+				a.noteSuccessorAck(b, d, at)
+			}
 		}
 	}
 	a.countEnd(b, d, &status, at)

@@ -121,6 +121,7 @@ type stall struct {
 	holding
 	partition *partition
 	lock      int64
+	now       int64
 	since     int64 // the delivery of the record
 	age       int64
 	still     int64 // time since the partition last delivered a record for the first time
@@ -136,7 +137,7 @@ type stall struct {
 }
 
 func (v *view) stallOf(p *partition, all []holding) *stall {
-	s := &stall{holding: all[0], partition: p}
+	s := &stall{holding: all[0], partition: p, now: v.now}
 	for _, h := range all {
 		if h.until == 0 {
 			s.held += h.size
@@ -214,9 +215,10 @@ func (s *stall) finding() Finding {
 
 	renewal := fmt.Sprintf("The member keeps renewing the lock of %s.", duration(s.lock))
 	if s.until > 0 {
-		f.Text = fmt.Sprintf("%s has kept its partition from going on: %s held it for %s, and has just left.", name(record.String()), m.client.title(), duration(s.age))
+		f.Text = fmt.Sprintf("%s has kept its partition from going on: %s held it for %s.", name(record.String()), m.client.title(), duration(s.age))
 		f.Advice = "Find out why the member did not finish this record. It goes to the next member, and may block again."
-		renewal = fmt.Sprintf("The member renewed the lock of %s until it left, or until its log ends.", duration(s.lock))
+		renewal = fmt.Sprintf("The member renewed the lock of %s until it left or its log ends, %s ago. Nobody has received the record since.",
+			duration(s.lock), duration(s.now-s.until))
 	}
 	if s.usual.records() > 0 {
 		renewal += fmt.Sprintf(" 99 %% of the other records took %s or less.", duration(s.usual.quantile(0.99)))

@@ -24,12 +24,13 @@ type batch struct {
 
 // part is a range of a batch whose records have had the same events.
 type part struct {
-	partition   *partition
-	first, last int64
-	lease       story.Lease
-	count       uint8
-	flags       partFlags
-	cause       Cause // why the records may come again, if a line has told
+	partition      *partition
+	first, last    int64
+	lease          story.Lease
+	successorAcked int64 // when the member acknowledged a later delivery of these expired records: see overlap.go
+	count          uint8
+	flags          partFlags
+	cause          Cause // why the records may come again, if a line has told
 }
 
 type partFlags uint16

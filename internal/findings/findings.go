@@ -48,7 +48,8 @@ type Outside struct {
 	Now time.Time
 	// Lacks are gaps that no line reports, other than silent proxies.
 	Lacks []story.Lack
-	// Silent has the streams whose heartbeats have stopped, with the time of the last one.
+	// Silent has the streams whose heartbeats have stopped, with the time of the last one. It is nil if there are no
+	// heartbeats to go by.
 	Silent map[string]time.Time
 	// Backlog returns what the broker says about a partition now, if that is known. The id is as in the log.
 	Backlog func(group, topicID string, partition int32) (Backlog, bool)

@@ -75,7 +75,7 @@ func (v *view) verdicts(batches []*batch, outcomes []outcome) (all []verdict) {
 				case h.highest == 0: // forgotten
 				case h.follows(d.count) && (ended || h.twice == 0):
 					if !d.is(released) && !h.totalled && d.count >= h.early {
-						repeats = append(repeats, verdict{outcome: of, kind: Repeated, cause: causeOf(b, d, end)})
+						repeats = append(repeats, verdict{outcome: of, kind: Repeated, cause: v.causeOf(b, d, &status, end)})
 					}
 				case ended && end >= v.from && h.settled == 0:
 					all = v.appendGivenUp(all, b, d, &status, of)
@@ -128,12 +128,19 @@ func (v *view) endOf(b *batch, status *story.LeaseStatus) (at int64, ended bool)
 }
 
 // causeOf returns why the records of a part came again.
-func causeOf(b *batch, d *part, end int64) Cause {
+func (v *view) causeOf(b *batch, d *part, status *story.LeaseStatus, end int64) Cause {
 	// A member that stops closes its sessions one by one, and may drop a connection on which a fetch is under way.
 	const stopping = 5_000_000
 	closedAt := b.member.closedAt
 	if d.cause == CauseConnectionClosed && end-stopping <= closedAt && closedAt <= end+stopping {
 		return CauseSessionClosed
+	}
+	// A proxy writes the line about an expired lock some seconds later. It is still to come if the proxy has outlived the
+	// lock, as its later lines or its heartbeats show.
+	origin := b.member.origin
+	alive := origin.last >= status.Until || v.Silent != nil && !v.hasEnded(origin)
+	if d.cause == "" && alive && status.Until > 0 && status.Until <= v.now && !status.Overdue(v.Now) {
+		return CauseLockExpired
 	}
 	return cmp.Or(d.cause, CauseEndNotLogged)
 }

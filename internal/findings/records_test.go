@@ -188,6 +188,12 @@ func TestPeriod(t *testing.T) {
 	}
 	expect(t, &l, Options{Until: Time(20)}, Outside{}, "repeated [connection_closed:5]")
 	expect(t, &l, Options{Until: Time(1.5)}, Outside{}, "")
+
+	// The report ends between the redelivery and the line about the lock.
+	l = Log{}
+	l.Member("pod-a").Deliver(0, 0, 9, 1).Expire()
+	l.Member("pod-b").Deliver(10.1, 0, 9, 2)
+	expect(t, &l, Options{Until: Time(11)}, Outside{}, "repeated [lock_expired:10]")
 }
 
 // A file that begins after a delivery lacks the only line that says that the offset is a marker.

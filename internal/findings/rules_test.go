@@ -333,6 +333,27 @@ func TestOutlierSince(t *testing.T) {
 	}
 }
 
+func TestSlowMemberGetsItsOwnRedeliveries(t *testing.T) {
+	for verdict, want := range map[string]string{
+		Accepted:     "lock_too_short; repeated [late_ack:30]",
+		Refused:      "lock_too_short; repeated [late_ack:30]",
+		Unauthorized: "repeated [lock_expired:30]",
+	} {
+		var l Log
+		w, m := newTraffic(1), l.Member("pod-a")
+		for at := 0.0; at < 90; at += 30 {
+			d := w.deliver(m, at, 10)
+			d.Lapse(at+10, "redelivered")
+			m.Deliver(at+10, d.First, d.Last, 2).Ack(at+14, "accept")
+			m.Claim(at+28, d.First, d.Last, "accept", verdict)
+		}
+		r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+		if brief(r) != want || verdict != Unauthorized && (r.Topics[0].Hold.MaxMs != 14000 || r.Topics[0].Late != 30 || r.Topics[0].Accepted != 30) {
+			t.Errorf("%s: %+v", brief(r), r.Topics)
+		}
+	}
+}
+
 func TestEnoughLock(t *testing.T) {
 	for size, want := range map[int]string{100: "a lock of 30 s or batches of 34 records would", 1: "a lock of 30 s would"} {
 		var l Log

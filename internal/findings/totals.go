@@ -85,7 +85,7 @@ var causeTexts = map[Cause]string{
 	CauseAckUnanswered:    "the acknowledgement had no answer, or no commit",
 	CausePolicy:           "a policy withheld the acknowledgement, or made it a Release",
 	CauseReplayed:         "settled before, so the group was reset or the broker had not kept that",
-	CauseEndNotLogged:     "no line ends the delivery, as when a pod is killed",
+	CauseEndNotLogged:     "no line ends the delivery: the pod was killed, or the log ends first",
 	CauseRejected:         "rejected",
 	CauseDeliveryLimit:    "given up by the broker at the delivery limit",
 	CauseLetterLost:       "the dead letter was lost from the spool",
@@ -156,6 +156,9 @@ func recordFinding(t *topic, kind Kind, causes map[Cause]map[*client]*total) Fin
 	}
 	records := count(all.records, "record") + " of " + name(t.title())
 	if kind == Repeated {
+		if f.Causes[CauseEndNotLogged] == all.records { // the missing line may be a Release
+			f.Basis = Inferred
+		}
 		f.Text = fmt.Sprintf("%s came again without a Release, and may have been processed twice.", records)
 		return f
 	}

@@ -253,7 +253,9 @@ func (o *options) readTopic(cmd *cobra.Command) (*analysis, error) {
 	if coverage.Expired.After(a.since) {
 		a.outside.Lacks = append(a.outside.Lacks, story.Lack{What: "its oldest lines, which the audit topic no longer has", To: coverage.Expired})
 	}
-	a.outside.Silent = map[string]time.Time{}
+	if !coverage.End.IsZero() {
+		a.outside.Silent = map[string]time.Time{}
+	}
 	for _, s := range coverage.Silent {
 		if o.group == "" || len(s.Groups) == 0 || slices.Contains(s.Groups, o.group) {
 			a.outside.Silent[s.Stream] = s.Heard

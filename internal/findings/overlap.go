@@ -1,0 +1,63 @@
+package findings
+
+import "slices"
+
+// A client fetches while its application works. So when a lock expires, the slow member often receives the records again
+// before it has finished them:
+//
+//	delivery 1 ------ lock expires
+//	                  delivery 2 ---- Accept -------- Accept
+//	                                  of the first    of the second; the member no longer holds anything
+//
+// The broker and the proxy take the first Accept for a quick one of delivery 2. Only the second shows that the member has
+// worked on both deliveries, and when it finished the first.
+
+// overlappedBatches is how many of a member's batches are searched for expired deliveries of the same records.
+const overlappedBatches = 16
+
+// noteSuccessorAck notes the time of an acknowledgement in the member's earlier deliveries of the records that expired.
+func (a *Analyzer) noteSuccessorAck(b *batch, d *part, at int64) {
+	end, _ := b.member.findBatch(b.acquired)
+	for _, earlier := range b.member.batches[max(0, end-overlappedBatches):end] {
+		a.eachExpired(earlier, d.partition, d.first, d.last, func(expired *part) {
+			expired.successorAcked = earliest(expired.successorAcked, at)
+		})
+	}
+}
+
+// noteSecondAck applies an acknowledgement of records that the member no longer holds. It proves that one more of its
+// deliveries was worked on, the oldest first.
+func (a *Analyzer) noteSecondAck(m *member, p *partition, first, last int64) {
+	var proven rangeMap[bool]
+	for _, b := range m.batches[max(0, len(m.batches)-overlappedBatches):] {
+		for open := range proven.within(first, last) {
+			if open.value {
+				continue
+			}
+			a.eachExpired(b, p, open.first, open.last, func(d *part) {
+				if d.successorAcked == 0 {
+					return
+				}
+				proven.set(d.first, d.last, true)
+				status := d.lease.Status()
+				a.countHold(b, d, &status, d.successorAcked, true)
+				d.flags |= acked
+				d.cause = CauseLateAck
+			})
+		}
+	}
+}
+
+// eachExpired calls do for the parts from first to last whose lock has expired without an acknowledgement.
+func (a *Analyzer) eachExpired(b *batch, p *partition, first, last int64, do func(*part)) {
+	wanted := func(d part) bool {
+		return d.partition == p && d.first <= last && first <= d.last && d.is(countedExpiry) && !d.is(acked)
+	}
+	for first <= last && slices.ContainsFunc(b.parts, wanted) {
+		d, end := a.cut(b, p, first, last)
+		if d != nil && wanted(*d) {
+			do(d)
+		}
+		first = end + 1
+	}
+}
