@@ -72,14 +72,16 @@ groups:
           action: 'Consumers probably answer after their locks have expired, and records are processed twice. Fetch fewer records at once, or increase the lock time of the group.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharegrouptooslow
       - alert: ShareConsumerHangs
+        # The second condition leaves out transaction markers, which some clients let expire.
         expr: |
-          increase(ackproxy_share_expired_locks_total[30m])
-            > 2 * increase(ackproxy_share_late_acks_total[30m])
-        for: 5m
+          ackproxy_share_unanswered_seconds > 120
+            and (increase(ackproxy_share_expired_locks_total[1h]) > 0
+              or (ackproxy_share_expired_locks_total > 0 unless ackproxy_share_expired_locks_total offset 1h))
+        for: 1m
         labels: {severity: ticket}
         annotations:
           summary: 'A consumer of {{ $labels.group }} behind {{ $labels.instance }} lets locks of {{ $labels.topic }} expire, and does not answer'
-          action: 'Run ackproxy report to find the consumer. Take a thread dump of it, and restart it.'
+          action: 'The last lease_lapsed line of this proxy names the consumer. Take a thread dump of it, and restart it.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareconsumerhangs
       - alert: ShareRecordHeldLong
         expr: ackproxy_share_oldest_held_seconds > 1800
