@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	holdMetric = regexp.MustCompile(`(?m)^ackproxy_share_(hold_seconds|lock_used_ratio|redeliveries|expired_locks|late_acks)\w*\{.*$`)
+	holdMetric = regexp.MustCompile(`(?m)^ackproxy_share_(hold_seconds|lock_used_ratio|redeliveries|expired_locks|late_acks|unanswered)\w*\{.*$`)
 	ageSeries  = regexp.MustCompile(`(?m)^ackproxy_share_oldest_held_seconds\{.*\}`)
 )
 
@@ -67,7 +67,7 @@ func attackHolds(t *testing.T, r *attackRig) {
 		return append(lines, ageSeries.FindAllString(metrics, -1)...)
 	}
 	want := strings.ReplaceAll(strings.Join(stable(before), "\n"), "} 1", "} 2")
-	if got := strings.Join(stable(after), "\n"); got != want || len(stable(after)) != 6 {
+	if got := strings.Join(stable(after), "\n"); got != want || len(stable(after)) != 7 {
 		t.Errorf("the metrics are\n%s\nwant\n%s", got, want)
 	}
 }

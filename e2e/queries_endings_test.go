@@ -50,6 +50,11 @@ func endings(t *testing.T) string {
 		d.Proxy.Line("share.acquire", 2, `"lease":{"ranges":[{"first":7,"last":7,"count":1}],"markers":[7],"lock_timeout_ms":12000}`)
 		st.Delivery{Proxy: d.Proxy, At: 2, First: 7, Last: 7, Count: 1}.Lapse(16, "lock_timeout")
 	})
+	add("overlap", func(d st.Delivery) {
+		d.Lapse(12, "redelivered")
+		d.Proxy.Deliver(12, 0, 2, 2).Ack(15, "accept", st.Accepted)
+		d.Proxy.Line("share.ack", 16, `"ack":{"asked":[{"first":0,"last":2,"type":"accept"}],"forwarded":"same"},"anomalies":["ack_not_held"],`+st.Accepted)
+	})
 	add("unlisted", func(d st.Delivery) {
 		d.Proxy.Deliver(1, 3, 3, 1)
 		listed := `{"first":3,"last":3,"count":1,"acquired":` + d.Proxy.Time(1) + `,"held_ms":1000,"lock_ms":12000}`
@@ -71,7 +76,7 @@ func TestQueryOfHoldTimes(t *testing.T) {
 	cmd.Dir = endings(t)
 	cmd.Stdin = strings.NewReader(sql[1] + "SELECT proxy, records, p99_ms::INT FROM (" + sql[2] + ") ORDER BY proxy;")
 	out, err := cmd.CombinedOutput()
-	want := []string{"closed,3,12000", "late,3,13000", "marker,3,1000", "redelivered,3,12000", "refused,3,15000", "renewed,3,9000",
+	want := []string{"closed,3,12000", "late,3,13000", "marker,3,1000", "overlap,6,12000", "redelivered,3,12000", "refused,3,15000", "renewed,3,9000",
 		"retried,3,1000", "timeout,3,12000", "unanswered,3,3000", "unlisted,1,1000"}
 	if err != nil || !slices.Equal(strings.Fields(string(out)), want) {
 		t.Errorf("%v\n%s\nwant %q", err, out, want)

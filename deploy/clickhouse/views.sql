@@ -11,7 +11,7 @@ WITH
         'Array(Tuple(first Int64, last Int64, count Int32, acquired String, held_ms Float64, lock_ms Float64))') AS named,
     if(JSONExtractString(line, 'ack', 'forwarded') = 'same', asked, JSONExtract(line, 'ack', 'forwarded', ack_ranges)) AS forwarded,
     -- A line names four deliveries at most, and none that ended more than a minute ago. No member holds 10,000 offsets.
-    if(JSONExtractInt(line, 'ack', 'delivery_omitted') > 0 OR error = 'INVALID_RECORD_STATE',
+    if(JSONExtractInt(line, 'ack', 'delivery_omitted') > 0 OR error = 'INVALID_RECORD_STATE' OR (verdict = 'accepted' AND empty(named)),
         arrayFilter(r -> r.first >= 0 AND r.last BETWEEN r.first AND r.first + 10000, asked), []) AS unnamed,
     arrayFirst(r -> offset BETWEEN r.first AND r.last, named) AS delivery,
     JSONExtractString(line, 'lease', 'reason') AS reason
@@ -46,11 +46,8 @@ WHERE type IN ('share.acquire', 'share.ack', 'share.lease_lapsed', 'share.presum
     AND time >= {since:DateTime64(6)} AND time < {until:DateTime64(6)} + INTERVAL 1 HOUR
     AND (type != 'share.ack' OR ack_asked != '');
 
--- One row for each delivery of a record. Transaction markers are left out.
---   applied  accept, release or reject, if the broker applied that while the member held the record
---   hold_ms  until the first Accept, Release or Reject, whatever the broker answered. If the lock expired and none
---            followed, it is the length of the lock. Otherwise it is NULL.
-CREATE OR REPLACE VIEW ackproxy.deliveries AS
+-- One row for each delivery of a record, by its own lines. Transaction markers are left out.
+CREATE OR REPLACE VIEW ackproxy.delivery_lines AS
 WITH
     ('accept', 'release', 'reject') AS final_types,
     if(max(lock) > 0, acquired + max(lock), NULL) AS lock_end,
@@ -69,8 +66,10 @@ SELECT
     if(in_time, argMinIf(ack_sent, sent_at, ack_sent IN final_types AND verdict = 'accepted' AND NOT in_transaction), '') AS applied,
     countIf(verdict = 'refused') > 0 AND (NOT in_time OR minIf(sent_at, verdict = 'refused') < confirmed_at) AS refused,
     NOT in_time AND NOT maybe_settled AND (max(lapse_expired) OR acked_after_lock) AS expired,
-    coalesce(expired AND acked_at >= least(lock_end, coalesce(lapsed_at, lock_end)), false) AS late,
-    (coalesce(acked_at, if(expired, least(lock_end, coalesce(lapsed_at, lock_end)), NULL)) - acquired) / 1000 AS hold_ms
+    coalesce(expired AND acked_at >= least(lock_end, coalesce(lapsed_at, lock_end)), false) AS acked_late,
+    (coalesce(acked_at, if(expired, least(lock_end, coalesce(lapsed_at, lock_end)), NULL)) - acquired) / 1000 AS own_hold_ms,
+    acked_at AS first_ack,
+    coalesce(maxIfOrNull(at, ack_asked IN final_types AND named_acquired = 0) > acked_at, false) AS acked_twice
 FROM (
     -- A line that does not name its delivery is about the member's latest one.
     SELECT *,
@@ -83,6 +82,25 @@ WHERE acquired > 0
     AND acquired >= toUnixTimestamp64Micro({since:DateTime64(6)}) AND acquired < toUnixTimestamp64Micro({until:DateTime64(6)})
 GROUP BY share_group, topic_id, partition, offset, origin, proxy, client_id, member_id, principal, acquired
 HAVING NOT max(is_marker);
+
+-- One row for each delivery of a record.
+--   applied  accept, release or reject, if the broker applied that while the member held the record
+--   hold_ms  until the first Accept, Release or Reject, whatever the broker answered. If the lock expired and none
+--            followed, it is the length of the lock. Otherwise it is NULL.
+-- A slow member can get its expired records again. If it then acknowledges them twice, the first time was late.
+CREATE OR REPLACE VIEW ackproxy.deliveries AS
+SELECT
+    share_group, topic_name, topic_id, partition, offset, proxy, client_id, member_id, principal, time, count, applied, refused, expired,
+    acked_late OR overlapped AS late,
+    if(overlapped, (next_ack - toUnixTimestamp64Micro(time)) / 1000, own_hold_ms) AS hold_ms
+FROM (
+    SELECT *,
+        leadInFrame(first_ack) OVER later AS next_ack,
+        expired AND first_ack IS NULL AND leadInFrame(acked_twice) OVER later AS overlapped
+    FROM ackproxy.delivery_lines(since = {since:DateTime64(6)}, until = {until:DateTime64(6)})
+    WINDOW later AS (PARTITION BY proxy, member_id, principal, share_group, topic_id, partition, offset ORDER BY time
+        ROWS BETWEEN CURRENT ROW AND 1 FOLLOWING)
+);
 
 -- What each client id did behind each proxy, in records. With sidecars, a row is a pod.
 CREATE OR REPLACE VIEW ackproxy.pods AS
