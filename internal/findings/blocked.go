@@ -3,6 +3,7 @@ package findings
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/story"
 )
@@ -10,10 +11,10 @@ import (
 // How many locks long a partition must have stood still behind a record. The less speaks against a long job in a quiet
 // hour, the longer that is.
 const (
-	locksIfRecordsWait = 2  // the broker or another group shows that records wait, or the window seems full
-	locksIfOvertaken   = 3  // later records were delivered
-	locksIfAllQuiet    = 6  // as before, but the other partitions of the topic have stopped too
-	locksIfNewest      = 10 // the record may be the last of its partition
+	locksIfRecordsWait = 2  // the window may be full, and something shows that records wait
+	locksIfOvertaken   = 3  // the window may be full, or another member is idle although records wait
+	locksIfAllQuiet    = 6  // the window may be full, but the other partitions of the topic have stopped too
+	locksIfBusy        = 10 // the window is not full, and nothing tells the record from a long job
 
 	// A broker delivers nothing beyond a window of offsets that begins at the first unsettled record. These are the
 	// lowest value and the default of group.share.partition.max.record.locks.
@@ -94,6 +95,7 @@ func (v *view) blocked(held map[*partition][]holding) (found []Finding) {
 		siblings[p.topic] = append(siblings[p.topic], p)
 	}
 	usual := map[*topic]*histogram{}
+	idle := map[*topic]bool{}
 	for p, all := range held {
 		if !v.shows(p.topic) {
 			continue
@@ -109,6 +111,10 @@ func (v *view) blocked(held map[*partition][]holding) (found []Finding) {
 			continue
 		}
 		s.compareWith(siblings[p.topic], held)
+		if _, known := idle[p.topic]; !known {
+			idle[p.topic] = v.hasIdleMember(p.topic, held)
+		}
+		s.peerIsIdle = idle[p.topic]
 		if s.blocks() {
 			found = append(found, s.finding())
 		}
@@ -128,12 +134,14 @@ type stall struct {
 	held      int64 // records of the partition
 	usual     *histogram
 
-	asked     bool  // the broker has answered
-	settled   bool  // it says that the record is settled by now
+	asked     bool // the broker has answered
+	settled   bool // it says that the record is settled by now
+	lag       int64
 	waiting   int64 // by its answer
 	elsewhere int64 // later offsets that only other groups have received
 
 	siblingsGoOn, siblingsQuiet bool
+	peerIsIdle                  bool
 }
 
 func (v *view) stallOf(p *partition, all []holding) *stall {
@@ -158,6 +166,7 @@ func (v *view) stallOf(p *partition, all []holding) *stall {
 		var backlog Backlog
 		backlog, s.asked = v.Backlog(p.topic.group.name, p.topic.id, p.index)
 		s.settled = s.asked && backlog.StartOffset > s.first
+		s.lag = backlog.Lag
 		s.waiting = max(backlog.Lag-max(s.held, s.size), 0)
 	}
 	return s
@@ -182,6 +191,10 @@ func (s *stall) longerThan(locks int64) bool { return s.still >= locks*s.lock }
 // span returns the number of offsets from the record to the latest that was delivered.
 func (s *stall) span() int64 { return s.partition.highest - s.first + 1 }
 
+// starves reports whether another member gets nothing although records wait. A broker's lag can be some acknowledgements
+// behind, so it proves that only beyond the offsets in flight.
+func (s *stall) starves() bool { return s.peerIsIdle && (s.lag > s.span() || s.elsewhere > 0) }
+
 // blocks is the rule.
 func (s *stall) blocks() bool {
 	switch {
@@ -189,16 +202,30 @@ func (s *stall) blocks() bool {
 		return false
 	case s.age <= usualFactor*s.usual.quantile(0.99):
 		return false
+	case s.span() < smallestWindow && s.starves():
+		return s.longerThan(locksIfOvertaken)
+	case s.span() < smallestWindow:
+		nothingMore := s.asked && s.lag <= s.span()
+		return !nothingMore && s.longerThan(locksIfBusy) && s.age > usualFactor*s.usual.quantile(1)
 	case s.asked || s.elsewhere > 0 || s.span() >= defaultWindow:
 		return true
-	case s.span() < smallestWindow && s.age <= usualFactor*s.usual.quantile(1):
-		return false
-	case s.partition.highest < s.first+s.size:
-		return s.longerThan(locksIfNewest)
 	case s.siblingsQuiet && !s.siblingsGoOn:
 		return s.longerThan(locksIfAllQuiet)
 	}
 	return s.longerThan(locksIfOvertaken)
+}
+
+// hasIdleMember reports whether a member of a topic is there and holds nothing.
+func (v *view) hasIdleMember(t *topic, held map[*partition][]holding) bool {
+	busy := map[*member]bool{}
+	for _, all := range held {
+		for _, h := range all {
+			busy[h.batch.member] = true
+		}
+	}
+	return slices.ContainsFunc(v.ordered, func(m *member) bool {
+		return !busy[m] && !v.isGone(m) && slices.ContainsFunc(m.series, func(s *series) bool { return s.topic == t })
+	})
 }
 
 func (s *stall) finding() Finding {
@@ -240,6 +267,10 @@ func (s *stall) finding() Finding {
 		waiting = fmt.Sprintf("Another group has received %s that this one has not.", count(s.elsewhere, "later offset"))
 	}
 	f.Evidence = []string{renewal, still + ".", waiting}
+	if s.span() < smallestWindow && !s.starves() {
+		f.Basis = Inferred
+		f.Evidence = append(f.Evidence, "The broker's window is not full. If this is only a long job, more members let the other records pass.")
+	}
 	if s.held > 1 {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("It is the first of %s records of the partition that are held.", Number(s.held)))
 	}

@@ -186,6 +186,15 @@ func (a *Analyzer) acquire(e *story.Event) {
 		for records := range p.markers.within(int64(r.First), int64(r.Last)) {
 			for first := records.first; first <= records.last && !records.value; {
 				d, end := a.cut(b, p, first, records.last)
+				if d == nil && e.RecoveredFrom != "" {
+					// After a crash, a line can be written again under a new number.
+					known := p.history.at(first, end)
+					end = known.last
+					if known.value.has(countOf(r)) {
+						first = end + 1
+						continue
+					}
+				}
 				if d == nil {
 					d = a.deliver(b, part{partition: p, count: countOf(r)}, first, end)
 				}

@@ -241,7 +241,7 @@ const (
 	hangPeerBatches = 10
 )
 
-// hanging finds the clients that let their last lock expire and have done nothing since, while their peers go on. One that
+// hanging finds the clients that let their last lock expire and have done nothing since. One that
 // hangs for good gets no more batches, so it never has enough of them for a comparison.
 func (v *view) hanging(root *suspect, known map[*member]bool) (all []deviation) {
 	type process struct {
@@ -279,7 +279,10 @@ func (v *view) hanging(root *suspect, known map[*member]bool) (all []deviation) 
 		}
 		peers := batchesSince(root.members, d.partition.topic, status.Until)
 		// If the others let locks expire as well, or take as long, this one is not special.
-		if peers.batches < hangPeerBatches || peers.samples[expiring].rate() >= minExcess {
+		peersGoOn := peers.batches >= hangPeerBatches && peers.samples[expiring].rate() < minExcess
+		// Without peers, the records show it: a member that fetched would have received them again.
+		recordsWait := peers.batches == 0 && !status.Last && !d.partition.history.at(d.first, d.first).value.follows(d.count)
+		if !peersGoOn && !recordsWait {
 			continue
 		}
 		found := deviation{suspect: &suspect{members: siblings}, fault: expiring, silence: silence}
@@ -344,8 +347,13 @@ func (v *view) outlierFinding(all []deviation) Finding {
 			f.Example = latest.partition.record(latest.offset)
 		}
 		if d.silence > 0 {
-			f.Evidence = append(f.Evidence, fmt.Sprintf("It received %s, let the lock expire, and acknowledged nothing for %s. Its peers have finished %s meanwhile.",
-				count(d.own.faulty, "record"), duration(d.silence), count(d.peers.batches, "batch")))
+			f.Evidence = append(f.Evidence, fmt.Sprintf("It received %s, let the lock expire, and acknowledged nothing for %s.",
+				count(d.own.faulty, "record"), duration(d.silence)))
+			meanwhile := "No member in these logs has received the records since."
+			if d.peers.batches > 0 {
+				meanwhile = fmt.Sprintf("Its peers have finished %s meanwhile.", count(d.peers.batches, "batch"))
+			}
+			f.Evidence = append(f.Evidence, meanwhile)
 			continue
 		}
 		verbs = append(verbs, faultVerbs[d.fault])
@@ -358,7 +366,7 @@ func (v *view) outlierFinding(all []deviation) Finding {
 	f.Text = fmt.Sprintf("%s %s far more than its peers.", subject, list(verbs))
 	if len(verbs) == 0 {
 		f.Basis = Inferred
-		f.Text = subject + " seems to hang, while its peers go on."
+		f.Text = subject + " seems to hang."
 		f.Advice = "Take a thread dump if it still runs, and restart it."
 	}
 	if len(topics) == 1 {

@@ -248,6 +248,17 @@ func TestLinesWithoutTheTimeOfTheirDelivery(t *testing.T) {
 	}
 }
 
+func TestLinesThatAreRecoveredAgain(t *testing.T) {
+	var l Log
+	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "accept")
+	again := strings.NewReplacer(`"id":"pod-a/1"`, `"id":"pod-a/2"`, `"actor":`, `"recovered_from":"pod-a/1","actor":`, Accepted, NoAnswer).Replace(l.String())
+	a := New(Options{})
+	addAll(a, []byte(l.String()+again))
+	if r := a.Snapshot(Outside{}); len(r.Findings) > 0 || r.Topics[0].Counts != (Counts{Delivered: 10, Accepted: 10}) {
+		t.Errorf("%+v", r)
+	}
+}
+
 func TestClaimsChangeNothing(t *testing.T) {
 	write := func(attacked bool) *Report {
 		var l Log

@@ -35,18 +35,23 @@ func TestBlocked(t *testing.T) {
 		{"the last record, for very long", 120, func(*traffic, Consumer) {}, Outside{}, blocked},
 		{"the broker says that nothing waits", 600, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, backlog(0, 1), ""},
 		{"the broker says that it is settled", 600, func(*traffic, Consumer) {}, backlog(1, 500), ""},
-		{"the broker says that records wait", 30, func(*traffic, Consumer) {}, backlog(0, 501), blocked},
-		{"another group has later records", 30, func(w *traffic, b Consumer) {
+		{"the broker says that records wait", 45, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, backlog(0, 501), blocked},
+		{"another member gets none of them", 35, func(w *traffic, b Consumer) { w.work(b, 0, 1, 1, 10, 0) }, backlog(0, 501), blocked},
+		{"the only member is busy", 90, func(*traffic, Consumer) {}, backlog(0, 501), ""},
+		{"the lag is some acknowledgements behind", 600, func(w *traffic, b Consumer) { w.work(b, 0, 2, 1, 10, 0) }, backlog(0, 16), ""},
+		{"a long job after a few records", 90, func(w *traffic, b Consumer) { w.work(b, 0, 2, 1, 10, 0) }, Outside{}, ""},
+		{"another group has later records", 35, func(w *traffic, b Consumer) {
+			w.work(b, 0, 1, 1, 10, 0)
 			b.Group = "shipping"
 			w.work(b, 0, 20, 1, 10, 0)
 		}, Outside{}, blocked},
 		{"all partitions are quiet", 50, func(w *traffic, b Consumer) {
-			w.work(b, 0, 5, 1, 10, 0)
+			w.work(b, 0, 5, 1, 30, 0)
 			b.Partition = 1
 			w.work(b, 0, 5, 1, 10, 0)
 		}, Outside{}, ""},
 		{"other partitions go on", 50, func(w *traffic, b Consumer) {
-			w.work(b, 0, 5, 1, 10, 0)
+			w.work(b, 0, 5, 1, 30, 0)
 			b.Partition = 1
 			w.work(b, 0, 50, 1, 10, 0)
 		}, Outside{}, blocked},
@@ -241,6 +246,11 @@ var peerCases = []struct {
 		w.all(pods[1:], 0)
 		w.work(pods[0], 0, 100, 5, 10, 0)
 		w.late(pods[0], 101, 10, 0)
+	}, "outlier pod-a/worker"},
+	{"the only one hangs", func(w *traffic, pods []Consumer) {
+		w.work(pods[0], 0, 100, 5, 10, 0)
+		w.late(pods[0], 101, 10, 0)
+		pods[0].Log.Control("pod-a", 200, `"kind":"digest"`)
 	}, "outlier pod-a/worker"},
 	{"one hangs once", func(w *traffic, pods []Consumer) {
 		w.all(pods, 0)

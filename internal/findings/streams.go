@@ -261,7 +261,7 @@ func (v *view) silences() (gaps []story.Lack) {
 			for i := range b.parts {
 				status := b.parts[i].lease.Status()
 				if status.Overdue(v.Now) && status.Until >= v.from && s.last < status.Until+story.Noticed.Microseconds() {
-					reasons[s.id] = "it ends without a stop while records were held, so the proxy was killed or the log is cut off"
+					reasons[s.id] = "it ends without a stop while records were held, so the proxy was killed, or its lines are late or cut off"
 				}
 			}
 		}

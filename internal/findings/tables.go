@@ -96,13 +96,17 @@ func topicRow(t *topic) *Topic {
 	}
 }
 
-func (v *view) memberRow(m *member) *Member {
-	left := max(m.closedAt, m.leftAt)
+// isGone reports whether a member has left, or its proxy has ended.
+func (v *view) isGone(m *member) bool {
 	// The lines about its last records can follow the close by a moment.
 	const afterClose = 1_000_000
+	return v.hasEnded(m.origin) || max(m.closedAt, m.leftAt)+afterClose >= m.lastSeen
+}
+
+func (v *view) memberRow(m *member) *Member {
 	return &Member{
 		Group: m.group, Proxy: m.client.proxy, ClientID: m.client.id, MemberID: m.id, Principal: m.principal, Host: m.host,
-		FirstSeen: timeOf(m.firstSeen), LastSeen: timeOf(m.lastSeen), Gone: v.hasEnded(m.origin) || left+afterClose >= m.lastSeen,
+		FirstSeen: timeOf(m.firstSeen), LastSeen: timeOf(m.lastSeen), Gone: v.isGone(m),
 	}
 }
 
