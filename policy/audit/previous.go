@@ -6,14 +6,11 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/sink"
 )
 
-const (
-	// tailSize is enough for one whole line and one incomplete line.
-	tailSize = 2 * line.MaxLine
-	// resumeSize is more than a file sink writes at once.
-	resumeSize = 128 << 10
-)
+// tailSize is enough for one whole line and one incomplete line.
+const tailSize = 2 * line.MaxLine
 
 // noteLastLine notes the last whole line of a text, and returns it. It returns nil if that is no audit line.
 func (o *output) noteLastLine(text []byte) *Event {
@@ -27,15 +24,16 @@ func (o *output) noteLastLine(text []byte) *Event {
 }
 
 // resumeFile finds out how the previous run has ended its log. Lines in the backlog belong to that log: the file gets them
-// before the start line. predecessor is the stream that had the journal before, if that is known.
-func (o *output) resumeFile(predecessor string, report func(error)) {
-	last := o.noteLastLine(o.file.Tail())
-	if o.file.Shared() && last != nil && last.Stream.ID != predecessor { // that run may still be alive
+// before the start line. predecessor is what the head says of the run before.
+func (o *output) resumeFile(predecessor *journal.Run, report func(error)) {
+	tail := o.file.Tail()
+	last := o.noteLastLine(tail)
+	if o.file.Shared() && last != nil && last.Stream.ID != predecessor.Stream { // that run may still be alive
 		last = nil
 	}
 	if backlog := o.config.Backlog; backlog != nil && backlog.Waiting() > 0 {
 		last = o.noteLastLine(backlog.Tail(tailSize))
-		waiting, _ := backlog.Peek(make([]byte, resumeSize)) // the cursor reports damage
+		waiting, _ := backlog.Peek(make([]byte, sink.WriteSize+line.MaxLine)) // the cursor reports damage
 		written := o.file.Resume(waiting)
 		if err := backlog.Discard(int64(written)); err != nil {
 			report(err)
@@ -44,6 +42,11 @@ func (o *output) resumeFile(predecessor string, report func(error)) {
 
 	o.previous = Previous{Sink: o.config.Name, Ended: Unknown, Torn: o.file.Torn()}
 	if last == nil {
+		// The file was rotated between the runs. Without this link, the run before could be removed without a trace.
+		if isNew := tail != nil && len(tail) == 0; isNew && predecessor.Stream != "" {
+			o.previous.Stream = predecessor.Stream
+			o.previous.Seq = predecessor.Last()
+		}
 		return
 	}
 	o.previous.Stream = last.Stream.ID
@@ -55,12 +58,12 @@ func (o *output) resumeFile(predecessor string, report func(error)) {
 }
 
 // previousRun says how the previous run has ended by the head, for a sink that cannot be read back.
-func previousRun(sink string, run *journal.Run) Previous {
+func previousRun(name string, run *journal.Run) Previous {
 	switch {
 	case run.Stream == "":
-		return Previous{Sink: sink, Ended: Unknown}
+		return Previous{Sink: name, Ended: Unknown}
 	case run.Stopped:
-		return Previous{Sink: sink, Ended: Stopped, Stream: run.Stream, Seq: run.Last()}
+		return Previous{Sink: name, Ended: Stopped, Stream: run.Stream, Seq: run.Last()}
 	}
-	return Previous{Sink: sink, Ended: CutOff, Stream: run.Stream, Seq: run.Last()}
+	return Previous{Sink: name, Ended: CutOff, Stream: run.Stream, Seq: run.Last()}
 }
