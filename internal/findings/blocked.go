@@ -1,7 +1,9 @@
 package findings
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/story"
 )
@@ -9,10 +11,10 @@ import (
 // How many locks long a partition must have stood still behind a record. The less speaks against a long job in a quiet
 // hour, the longer that is.
 const (
-	locksIfRecordsWait = 2  // the broker or another group shows that records wait, or the window seems full
-	locksIfOvertaken   = 3  // later records were delivered
-	locksIfAllQuiet    = 6  // as before, but the other partitions of the topic have stopped too
-	locksIfNewest      = 10 // the record may be the last of its partition
+	locksIfRecordsWait = 2  // the window may be full, and something shows that records wait
+	locksIfOvertaken   = 3  // the window may be full, or another member is idle although records wait
+	locksIfAllQuiet    = 6  // the window may be full, but the other partitions of the topic have stopped too
+	locksIfBusy        = 10 // the window is not full, and nothing tells the record from a long job
 
 	// A broker delivers nothing beyond a window of offsets that begins at the first unsettled record. These are the
 	// lowest value and the default of group.share.partition.max.record.locks.
@@ -24,37 +26,57 @@ const (
 	usualFactor = 2
 )
 
-// holding is a range of records that a member holds now.
+// holding is a range of records that a member holds.
 type holding struct {
 	batch *batch
 	first int64
 	size  int64
-	part  *part
+	// until is 0 if the member holds them now. Otherwise it has left at that time, or its log ends there.
+	until int64
 }
 
-// heldRecords returns what is held now, by partition.
+// justLeft is how long a record can still count as blocking after its holder has left, if the partition has not gone on.
+// People stop consumers before they collect logs, and collect them one after the other.
+const justLeft = 5 * 60_000_000
+
+// heldRecords returns by partition what is held now, and what was held until just now.
 func (v *view) heldRecords() map[*partition][]holding {
 	held := map[*partition][]holding{}
 	for _, m := range v.ordered {
-		if m.origin.stopped && m.origin.last <= v.now || v.silent(m.origin) && m.origin.last <= v.now {
-			continue
-		}
 		for _, b := range m.batches {
 			for i := range b.parts {
 				d := &b.parts[i]
-				status := d.lease.Status()
-				if status.State != story.Acquired || status.Ended || status.Expired || status.Overdue(v.Now) || d.is(finished) {
+				until, counts := v.heldUntil(m, d)
+				if !counts {
 					continue
 				}
 				for r := range d.partition.history.within(d.first, d.last) {
 					if r.value.highest <= d.count || r.value.twice > 0 {
-						held[d.partition] = append(held[d.partition], holding{b, r.first, r.size(), d})
+						held[d.partition] = append(held[d.partition], holding{b, r.first, r.size(), until})
 					}
 				}
 			}
 		}
 	}
 	return held
+}
+
+// heldUntil returns holding.until for a part, and whether it is a holding at all.
+func (v *view) heldUntil(m *member, d *part) (until int64, counts bool) {
+	status := d.lease.Status()
+	switch {
+	case d.is(finished) || status.Expired:
+		return 0, false
+	case status.State == story.Lapsed && !status.Last:
+		until = status.Changed
+	case status.State != story.Acquired:
+		return 0, false
+	case status.Overdue(v.Now) || v.hasEnded(m.origin):
+		until = min(m.origin.last, status.Until)
+	default:
+		return 0, true
+	}
+	return until, v.options.Window == 0 && !d.is(acked) && v.now-until <= justLeft && d.partition.lastDelivery <= until
 }
 
 // blocked finds the partitions that stand still behind their oldest held record.
@@ -73,6 +95,7 @@ func (v *view) blocked(held map[*partition][]holding) (found []Finding) {
 		siblings[p.topic] = append(siblings[p.topic], p)
 	}
 	usual := map[*topic]*histogram{}
+	idle := map[*topic]bool{}
 	for p, all := range held {
 		if !v.shows(p.topic) {
 			continue
@@ -88,6 +111,10 @@ func (v *view) blocked(held map[*partition][]holding) (found []Finding) {
 			continue
 		}
 		s.compareWith(siblings[p.topic], held)
+		if _, known := idle[p.topic]; !known {
+			idle[p.topic] = v.hasIdleMember(p.topic, held)
+		}
+		s.peerIsIdle = idle[p.topic]
 		if s.blocks() {
 			found = append(found, s.finding())
 		}
@@ -100,24 +127,29 @@ type stall struct {
 	holding
 	partition *partition
 	lock      int64
+	now       int64
 	since     int64 // the delivery of the record
 	age       int64
 	still     int64 // time since the partition last delivered a record for the first time
 	held      int64 // records of the partition
 	usual     *histogram
 
-	asked     bool  // the broker has answered
-	settled   bool  // it says that the record is settled by now
+	asked     bool // the broker has answered
+	settled   bool // it says that the record is settled by now
+	lag       int64
 	waiting   int64 // by its answer
 	elsewhere int64 // later offsets that only other groups have received
 
 	siblingsGoOn, siblingsQuiet bool
+	peerIsIdle                  bool
 }
 
 func (v *view) stallOf(p *partition, all []holding) *stall {
-	s := &stall{holding: all[0], partition: p}
+	s := &stall{holding: all[0], partition: p, now: v.now}
 	for _, h := range all {
-		s.held += h.size
+		if h.until == 0 {
+			s.held += h.size
+		}
 		if h.first < s.first || h.first == s.first && h.batch.acquired > s.batch.acquired {
 			s.holding = h
 		}
@@ -127,13 +159,15 @@ func (v *view) stallOf(p *partition, all []holding) *stall {
 		s.lock = max(p.topic.lock, defaultLock)
 	}
 	s.since = s.batch.acquired
-	s.age = v.now - s.since
-	s.still = v.now - max(p.advanced, s.since)
+	end := cmp.Or(s.until, v.now)
+	s.age = end - s.since
+	s.still = end - max(p.advanced, s.since)
 	if v.Backlog != nil {
 		var backlog Backlog
 		backlog, s.asked = v.Backlog(p.topic.group.name, p.topic.id, p.index)
 		s.settled = s.asked && backlog.StartOffset > s.first
-		s.waiting = max(backlog.Lag-s.held, 0)
+		s.lag = backlog.Lag
+		s.waiting = max(backlog.Lag-max(s.held, s.size), 0)
 	}
 	return s
 }
@@ -157,6 +191,10 @@ func (s *stall) longerThan(locks int64) bool { return s.still >= locks*s.lock }
 // span returns the number of offsets from the record to the latest that was delivered.
 func (s *stall) span() int64 { return s.partition.highest - s.first + 1 }
 
+// starves reports whether another member gets nothing although records wait. A broker's lag can be some acknowledgements
+// behind, so it proves that only beyond the offsets in flight.
+func (s *stall) starves() bool { return s.peerIsIdle && (s.lag > s.span() || s.elsewhere > 0) }
+
 // blocks is the rule.
 func (s *stall) blocks() bool {
 	switch {
@@ -164,16 +202,30 @@ func (s *stall) blocks() bool {
 		return false
 	case s.age <= usualFactor*s.usual.quantile(0.99):
 		return false
+	case s.span() < smallestWindow && s.starves():
+		return s.longerThan(locksIfOvertaken)
+	case s.span() < smallestWindow:
+		nothingMore := s.asked && s.lag <= s.span()
+		return !nothingMore && s.longerThan(locksIfBusy) && s.age > usualFactor*s.usual.quantile(1)
 	case s.asked || s.elsewhere > 0 || s.span() >= defaultWindow:
 		return true
-	case s.span() < smallestWindow && s.age <= usualFactor*s.usual.quantile(1):
-		return false
-	case s.partition.highest < s.first+s.size:
-		return s.longerThan(locksIfNewest)
 	case s.siblingsQuiet && !s.siblingsGoOn:
 		return s.longerThan(locksIfAllQuiet)
 	}
 	return s.longerThan(locksIfOvertaken)
+}
+
+// hasIdleMember reports whether a member of a topic is there and holds nothing.
+func (v *view) hasIdleMember(t *topic, held map[*partition][]holding) bool {
+	busy := map[*member]bool{}
+	for _, all := range held {
+		for _, h := range all {
+			busy[h.batch.member] = true
+		}
+	}
+	return slices.ContainsFunc(v.ordered, func(m *member) bool {
+		return !busy[m] && !v.isGone(m) && slices.ContainsFunc(m.series, func(s *series) bool { return s.topic == t })
+	})
 }
 
 func (s *stall) finding() Finding {
@@ -189,6 +241,12 @@ func (s *stall) finding() Finding {
 	f.Text = fmt.Sprintf("%s keeps its partition from going on: %s has held it for %s.", name(record.String()), m.client.title(), duration(s.age))
 
 	renewal := fmt.Sprintf("The member keeps renewing the lock of %s.", duration(s.lock))
+	if s.until > 0 {
+		f.Text = fmt.Sprintf("%s has kept its partition from going on: %s held it for %s.", name(record.String()), m.client.title(), duration(s.age))
+		f.Advice = "Find out why the member did not finish this record. It goes to the next member, and may block again."
+		renewal = fmt.Sprintf("The member renewed the lock of %s until it left or its log ends, %s ago. Nobody has received the record since.",
+			duration(s.lock), duration(s.now-s.until))
+	}
 	if s.usual.records() > 0 {
 		renewal += fmt.Sprintf(" 99 %% of the other records took %s or less.", duration(s.usual.quantile(0.99)))
 	}
@@ -209,6 +267,10 @@ func (s *stall) finding() Finding {
 		waiting = fmt.Sprintf("Another group has received %s that this one has not.", count(s.elsewhere, "later offset"))
 	}
 	f.Evidence = []string{renewal, still + ".", waiting}
+	if s.span() < smallestWindow && !s.starves() {
+		f.Basis = Inferred
+		f.Evidence = append(f.Evidence, "The broker's window is not full. If this is only a long job, more members let the other records pass.")
+	}
 	if s.held > 1 {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("It is the first of %s records of the partition that are held.", Number(s.held)))
 	}

@@ -16,20 +16,21 @@ type batch struct {
 	records  int64
 	parts    []part // those that are open, or that a rule still needs
 
-	ended    [faultKinds]int64 // records so far that could have had each fault
-	faults   [faultKinds]int64 // those that had it
-	answered bool              // the member has acknowledged some of it
-	late     *lateBatch
+	ended  [faultKinds]int64 // records so far that could have had each fault
+	faults [faultKinds]int64 // those that had it
+	took   int64             // until its latest acknowledgement; 0 before the first
+	late   *lateBatch
 }
 
 // part is a range of a batch whose records have had the same events.
 type part struct {
-	partition   *partition
-	first, last int64
-	lease       story.Lease
-	count       uint8
-	flags       partFlags
-	cause       Cause // why the records may come again, if a line has told
+	partition      *partition
+	first, last    int64
+	lease          story.Lease
+	successorAcked int64 // when the member acknowledged a later delivery of these expired records: see overlap.go
+	count          uint8
+	flags          partFlags
+	cause          Cause // why the records may come again, if a line has told
 }
 
 type partFlags uint16
@@ -67,7 +68,7 @@ func validRange(first, last event.Offset) bool {
 func validDelivery(d *event.Delivery) bool { return validRange(d.First, d.Last) && d.Count > 0 }
 
 // countOf returns the delivery count. Brokers allow 25 at most.
-func countOf(d *event.Delivery) uint8 { return uint8(min(d.Count, 250)) }
+func countOf(d *event.Delivery) uint8 { return uint8(min(max(d.Count, 0), 250)) }
 
 func (m *member) findBatch(acquired int64) (index int, found bool) {
 	return slices.BinarySearchFunc(m.batches, acquired, func(b *batch, at int64) int { return cmp.Compare(b.acquired, at) })
@@ -185,6 +186,15 @@ func (a *Analyzer) acquire(e *story.Event) {
 		for records := range p.markers.within(int64(r.First), int64(r.Last)) {
 			for first := records.first; first <= records.last && !records.value; {
 				d, end := a.cut(b, p, first, records.last)
+				if d == nil && e.RecoveredFrom != "" {
+					// After a crash, a line can be written again under a new number.
+					known := p.history.at(first, end)
+					end = known.last
+					if known.value.has(countOf(r)) {
+						first = end + 1
+						continue
+					}
+				}
 				if d == nil {
 					d = a.deliver(b, part{partition: p, count: countOf(r)}, first, end)
 				}
@@ -266,36 +276,50 @@ func (a *Analyzer) lapse(e *story.Event) {
 	if m == nil {
 		return
 	}
-	at := e.At().UnixMicro()
 	if e.Lease.Reason == event.ReasonConnectionClosed {
-		m.leftAt = max(m.leftAt, at)
+		m.leftAt = max(m.leftAt, e.At().UnixMicro())
 	}
 	for i := range e.Lease.Ranges {
 		r := &e.Lease.Ranges[i]
-		if !validDelivery(r) || r.Acquired.IsZero() {
+		if !validDelivery(r) {
 			continue
 		}
-		b := m.batchAt(r.Acquired.UnixMicro())
-		a.eachNamed(e, b, p, r, int64(r.First), int64(r.Last), func(d *part) {
-			d.lease.Apply(e, d.first)
-			if e.Lease.Reason == event.ReasonReleased {
-				d.flags &^= finished
-				if d.once(released) && !d.is(acked) {
-					a.noteRelease(d)
-				}
-				return
+		if !r.Acquired.IsZero() {
+			b := m.batchAt(r.Acquired.UnixMicro())
+			a.eachNamed(e, b, p, r, int64(r.First), int64(r.Last), func(d *part) { a.applyLapse(e, r, b, d) })
+			a.tidy(b)
+			continue
+		}
+		for first := int64(r.First); first <= int64(r.Last); {
+			b, end := m.latestWith(p, countOf(r), first, int64(r.Last))
+			if b != nil {
+				var d *part
+				d, end = a.cut(b, p, first, end)
+				a.applyLapse(e, r, b, d)
 			}
-			if d.first < p.forgottenBelow {
-				a.dropped.add(at, &a.dropped.undecided, d.size())
-			}
-			cause := lapseCauses[e.Lease.Reason]
-			if e.Lease.Expired(*r) {
-				cause = CauseLockExpired
-			}
-			d.cause = cmp.Or(d.cause, cause)
-			status := d.lease.Status()
-			a.countEnd(b, d, &status, at)
-		})
-		a.tidy(b)
+			first = end + 1
+		}
 	}
+}
+
+func (a *Analyzer) applyLapse(e *story.Event, r *event.Delivery, b *batch, d *part) {
+	at := e.At().UnixMicro()
+	d.lease.Apply(e, d.first)
+	if e.Lease.Reason == event.ReasonReleased {
+		d.flags &^= finished
+		if d.once(released) && !d.is(acked) {
+			a.noteRelease(d)
+		}
+		return
+	}
+	if d.first < d.partition.forgottenBelow {
+		a.dropped.add(at, &a.dropped.undecided, d.size())
+	}
+	cause := lapseCauses[e.Lease.Reason]
+	if e.Lease.Expired(*r) {
+		cause = CauseLockExpired
+	}
+	d.cause = cmp.Or(d.cause, cause)
+	status := d.lease.Status()
+	a.countEnd(b, d, &status, at)
 }

@@ -48,7 +48,8 @@ type Outside struct {
 	Now time.Time
 	// Lacks are gaps that no line reports, other than silent proxies.
 	Lacks []story.Lack
-	// Silent has the streams whose heartbeats have stopped, with the time of the last one.
+	// Silent has the streams whose heartbeats have stopped, with the time of the last one. It is nil if there are no
+	// heartbeats to go by.
 	Silent map[string]time.Time
 	// Backlog returns what the broker says about a partition now, if that is known. The id is as in the log.
 	Backlog func(group, topicID string, partition int32) (Backlog, bool)
@@ -127,6 +128,7 @@ func (a *Analyzer) Add(e *story.Event) {
 		a.begin = min(cmp.Or(a.begin, at), at)
 		a.end = max(a.end, at)
 	}
+	s.follows = s.follows || len(e.Lease.Ranges) > 0 || len(e.Ack.Delivery) > 0
 	switch {
 	case e.Type == event.TypeControl:
 		a.control(e, s)
@@ -205,8 +207,8 @@ func (a *Analyzer) Snapshot(o Outside) *Report {
 	held := v.heldRecords()
 	r := v.tables(totals, held)
 
-	outliers, expiring := v.outliers()
-	r.Findings = slices.Concat(v.blocked(held), outliers, v.shortLocks(expiring), v.recordFindings(totals), v.incomplete())
+	outliers, abnormal := v.outliers()
+	r.Findings = slices.Concat(v.blocked(held), outliers, v.shortLocks(abnormal), v.recordFindings(totals), v.incomplete())
 	if r.Findings == nil {
 		r.Findings = []Finding{}
 	}

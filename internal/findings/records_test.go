@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -126,6 +127,12 @@ func TestRepeatedAndLost(t *testing.T) {
 			d.Lapse(6, "released")
 		}, "lost [delivery_limit:2]"},
 		{"expired at the limit", func(a, b Consumer) { untilLast(a, 0, 1).Expire() }, "lost [delivery_limit:2]"},
+		{"accepted just too late at the limit", func(a, b Consumer) { untilLast(a, 0, 1).Ack(16, "accept") }, "lost [delivery_limit:2]"},
+		{"accepted without an answer at the limit", func(a, b Consumer) {
+			d := untilLast(a, 0, 1)
+			d.Ack(6, "accept", NoAnswer)
+			d.Expire()
+		}, ""},
 		{"the letter comes later", func(a, b Consumer) {
 			d := untilLast(a, 0, 1)
 			d.Expire()
@@ -181,6 +188,12 @@ func TestPeriod(t *testing.T) {
 	}
 	expect(t, &l, Options{Until: Time(20)}, Outside{}, "repeated [connection_closed:5]")
 	expect(t, &l, Options{Until: Time(1.5)}, Outside{}, "")
+
+	// The report ends between the redelivery and the line about the lock.
+	l = Log{}
+	l.Member("pod-a").Deliver(0, 0, 9, 1).Expire()
+	l.Member("pod-b").Deliver(10.1, 0, 9, 2)
+	expect(t, &l, Options{Until: Time(11)}, Outside{}, "repeated [lock_expired:10]")
 }
 
 // A file that begins after a delivery lacks the only line that says that the offset is a marker.
@@ -219,6 +232,30 @@ func TestOmittedDeliveries(t *testing.T) {
 	r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
 	if want := (Counts{Delivered: 6, Accepted: 5, Rejected: 1}); r.Members[0].Counts != want || brief(r) != "lost [rejected:1]" {
 		t.Errorf("%+v: %s", r.Members[0].Counts, brief(r))
+	}
+}
+
+func TestLinesWithoutTheTimeOfTheirDelivery(t *testing.T) {
+	var l Log
+	a := l.Member("pod-a")
+	first := a.Deliver(0, 0, 9, 1)
+	a.Deliver(10, 0, 9, 2).Ack(11, "reject")
+	first.Lapse(10, "redelivered")
+	analyzer := New(Options{})
+	addAll(analyzer, regexp.MustCompile(`"acquired":"[^"]*",`).ReplaceAll([]byte(l.String()), nil))
+	if got := brief(analyzer.Snapshot(Outside{})); got != "lost [rejected:10]; repeated [lock_expired:10]" {
+		t.Error(got)
+	}
+}
+
+func TestLinesThatAreRecoveredAgain(t *testing.T) {
+	var l Log
+	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "accept")
+	again := strings.NewReplacer(`"id":"pod-a/1"`, `"id":"pod-a/2"`, `"actor":`, `"recovered_from":"pod-a/1","actor":`, Accepted, NoAnswer).Replace(l.String())
+	a := New(Options{})
+	addAll(a, []byte(l.String()+again))
+	if r := a.Snapshot(Outside{}); len(r.Findings) > 0 || r.Topics[0].Counts != (Counts{Delivered: 10, Accepted: 10}) {
+		t.Errorf("%+v", r)
 	}
 }
 

@@ -35,18 +35,23 @@ func TestBlocked(t *testing.T) {
 		{"the last record, for very long", 120, func(*traffic, Consumer) {}, Outside{}, blocked},
 		{"the broker says that nothing waits", 600, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, backlog(0, 1), ""},
 		{"the broker says that it is settled", 600, func(*traffic, Consumer) {}, backlog(1, 500), ""},
-		{"the broker says that records wait", 30, func(*traffic, Consumer) {}, backlog(0, 501), blocked},
-		{"another group has later records", 30, func(w *traffic, b Consumer) {
+		{"the broker says that records wait", 45, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, backlog(0, 501), blocked},
+		{"another member gets none of them", 35, func(w *traffic, b Consumer) { w.work(b, 0, 1, 1, 10, 0) }, backlog(0, 501), blocked},
+		{"the only member is busy", 90, func(*traffic, Consumer) {}, backlog(0, 501), ""},
+		{"the lag is some acknowledgements behind", 600, func(w *traffic, b Consumer) { w.work(b, 0, 2, 1, 10, 0) }, backlog(0, 16), ""},
+		{"a long job after a few records", 90, func(w *traffic, b Consumer) { w.work(b, 0, 2, 1, 10, 0) }, Outside{}, ""},
+		{"another group has later records", 35, func(w *traffic, b Consumer) {
+			w.work(b, 0, 1, 1, 10, 0)
 			b.Group = "shipping"
 			w.work(b, 0, 20, 1, 10, 0)
 		}, Outside{}, blocked},
 		{"all partitions are quiet", 50, func(w *traffic, b Consumer) {
-			w.work(b, 0, 5, 1, 10, 0)
+			w.work(b, 0, 5, 1, 30, 0)
 			b.Partition = 1
 			w.work(b, 0, 5, 1, 10, 0)
 		}, Outside{}, ""},
 		{"other partitions go on", 50, func(w *traffic, b Consumer) {
-			w.work(b, 0, 5, 1, 10, 0)
+			w.work(b, 0, 5, 1, 30, 0)
 			b.Partition = 1
 			w.work(b, 0, 50, 1, 10, 0)
 		}, Outside{}, blocked},
@@ -55,8 +60,8 @@ func TestBlocked(t *testing.T) {
 			d.Renew(150)
 			d.Ack(151, "accept")
 		}, backlog(0, 501), ""},
-		{"its proxy is silent", 60, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) },
-			Outside{Silent: map[string]time.Time{"pod-a/1": Time(60)}}, "log_incomplete pod-a"},
+		{"its proxy has long been silent", 60, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) },
+			Outside{Now: Time(600), Silent: map[string]time.Time{"pod-a/1": Time(60)}}, "log_incomplete pod-a"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var l Log
@@ -90,6 +95,22 @@ func TestBlockedSinceBeforeTheLog(t *testing.T) {
 			t.Errorf("%s: %+v", name, r)
 		}
 	}
+}
+
+func TestBlockedUntilTheConsumersStop(t *testing.T) {
+	var l Log
+	w := newTraffic(1)
+	d := w.deliver(l.Member("pod-a"), 0, 1)
+	w.work(l.Member("pod-b"), 0, 20, 1, 10, 0)
+	d.Renew(600)
+	d.Lapse(601, "session_closed")
+	l.Control("pod-a", 602, `"kind":"stop"`)
+	if r := expect(t, &l, Options{}, Outside{}, "blocked orders/0/0 pod-a"); r.Topics[0].Held != 0 || !r.Members[0].Gone {
+		t.Errorf("%+v", r)
+	}
+	expect(t, &l, Options{Window: time.Hour}, Outside{}, "")
+	l.Member("pod-b").Deliver(603, 0, 0, 2).Ack(604, "accept")
+	expect(t, &l, Options{}, Outside{}, "")
 }
 
 func TestLongJobThatHasFinished(t *testing.T) {
@@ -226,6 +247,11 @@ var peerCases = []struct {
 		w.work(pods[0], 0, 100, 5, 10, 0)
 		w.late(pods[0], 101, 10, 0)
 	}, "outlier pod-a/worker"},
+	{"the only one hangs", func(w *traffic, pods []Consumer) {
+		w.work(pods[0], 0, 100, 5, 10, 0)
+		w.late(pods[0], 101, 10, 0)
+		pods[0].Log.Control("pod-a", 200, `"kind":"digest"`)
+	}, "outlier pod-a/worker"},
 	{"one hangs once", func(w *traffic, pods []Consumer) {
 		w.all(pods, 0)
 		w.late(pods[0], 101, 10, 0)
@@ -236,6 +262,32 @@ var peerCases = []struct {
 			w.late(pods[0], float64(20*i), 10, 15)
 		}
 	}, "outlier pod-a/worker"},
+	{"one takes larger batches", func(w *traffic, pods []Consumer) {
+		w.all(pods[1:], 0)
+		for i := range 10 {
+			w.late(pods[0], float64(20*i), 3000, 15)
+		}
+	}, "lock_too_short"},
+	{"one hangs, and records pile up for it", func(w *traffic, pods []Consumer) {
+		w.all(pods[1:], 0)
+		for i := range 5 {
+			w.late(pods[0], float64(60*i), 500, 0)
+		}
+		w.work(pods[0], 295, 300, 5, 1, 0)
+	}, "outlier pod-a/worker"},
+	{"one fails at once, and so gets nearly all records", func(w *traffic, pods []Consumer) {
+		w.all(pods[1:], 0)
+		w.work(pods[0], 0, 300, 1, 100, 1)
+	}, "outlier pod-a/worker"},
+	{"one large batch fails, and a few records", func(w *traffic, pods []Consumer) {
+		w.all(pods, 0.01)
+		w.work(pods[0], 100, 101, 1, 500, 1)
+	}, ""},
+	{"whole batches of any size fail", func(w *traffic, pods []Consumer) {
+		for i := range 90 {
+			w.work(pods[i%3], float64(i), float64(i+1), 1, 1<<w.rng.IntN(9), float64(w.rng.IntN(6)/5))
+		}
+	}, ""},
 	{"all are slow at times", func(w *traffic, pods []Consumer) {
 		w.all(pods, 0)
 		for i := range 12 {
@@ -291,6 +343,27 @@ func TestOutlierSince(t *testing.T) {
 	}
 }
 
+func TestSlowMemberGetsItsOwnRedeliveries(t *testing.T) {
+	for verdict, want := range map[string]string{
+		Accepted:     "lock_too_short; repeated [late_ack:30]",
+		Refused:      "lock_too_short; repeated [late_ack:30]",
+		Unauthorized: "repeated [lock_expired:30]",
+	} {
+		var l Log
+		w, m := newTraffic(1), l.Member("pod-a")
+		for at := 0.0; at < 90; at += 30 {
+			d := w.deliver(m, at, 10)
+			d.Lapse(at+10, "redelivered")
+			m.Deliver(at+10, d.First, d.Last, 2).Ack(at+14, "accept")
+			m.Claim(at+28, d.First, d.Last, "accept", verdict)
+		}
+		r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+		if brief(r) != want || verdict != Unauthorized && (r.Topics[0].Hold.MaxMs != 14000 || r.Topics[0].Late != 30 || r.Topics[0].Accepted != 30) {
+			t.Errorf("%s: %+v", brief(r), r.Topics)
+		}
+	}
+}
+
 func TestEnoughLock(t *testing.T) {
 	for size, want := range map[int]string{100: "a lock of 30 s or batches of 34 records would", 1: "a lock of 30 s would"} {
 		var l Log
@@ -316,6 +389,8 @@ func TestLogIncomplete(t *testing.T) {
 		{"a stop", func(l *Log) { l.Control("pod-a", 20, `"kind":"stop"`) }, Options{}, ""},
 		{"a gap", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","lost":{"share.ack":3}`) }, Options{}, "log_incomplete pod-a"},
 		{"a gap of another group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["shipping"]`) }, Options{Group: "billing"}, ""},
+		{"a gap of an invented group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["invented"]`) }, Options{}, ""},
+		{"a gap of the group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["invented","billing"]`) }, Options{}, "log_incomplete pod-a"},
 		{"a gap before the period", func(l *Log) {
 			l.Control("pod-a", 20, `"kind":"gap","from":"2026-01-15T09:00:18Z","to":"2026-01-15T09:00:19Z"`)
 		}, Options{Since: Time(30)}, ""},
@@ -323,8 +398,8 @@ func TestLogIncomplete(t *testing.T) {
 			l.Control("pod-a", 20, `"kind":"start","previous":[{"ended":"cut_off","stream":"pod-a/0"}]`)
 		}, Options{}, "log_incomplete pod-a"},
 		{"a log without deliveries", func(l *Log) {
-			l.Member("pod-a").Line("share.ack", 20, `"ack":{"asked":[{"first":0,"last":1,"type":"reject"}],"forwarded":"same"},`+Accepted)
-		}, Options{}, "log_incomplete pod-a"},
+			l.Member("pod-c").Line("share.ack", 20, `"ack":{"asked":[{"first":0,"last":1,"type":"reject"}],"forwarded":"same"},`+Accepted)
+		}, Options{}, "log_incomplete pod-c"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var l Log

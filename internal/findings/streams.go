@@ -21,6 +21,8 @@ type stream struct {
 	stopped     bool
 	killed      bool
 	blind       int64 // acknowledgements that the broker accepted, and whose deliveries the log does not have
+	unreadAt    int64 // the latest connection that the proxy could not read
+	follows     bool  // some line has a delivery
 	blindAt     int64
 	// jumps has the times around the places where the numbers of the lines have jumped, by the number after the jump.
 	jumps   map[int64]story.Lack
@@ -93,8 +95,7 @@ func (a *Analyzer) control(e *story.Event, s *stream) {
 	}
 	gap, isGap := story.Reported(e, a.options.Sink)
 	if s != nil && e.Control.Kind == event.KindCoverage {
-		gap.What = "what passed over a connection that ackproxy could not read"
-		isGap = true
+		s.unreadAt = max(s.unreadAt, e.At().UnixMicro())
 	}
 	if !isGap {
 		return
@@ -137,6 +138,9 @@ func (v *view) silent(s *stream) bool {
 	return s.killed || silent && !s.stopped
 }
 
+// hasEnded reports whether a stream had stopped or fallen silent by now.
+func (v *view) hasEnded(s *stream) bool { return (s.stopped || v.silent(s)) && s.last <= v.now }
+
 // incomplete returns a finding for each proxy whose log lacks something, and one for what the analysis has dropped.
 func (v *view) incomplete() (found []Finding) {
 	served := map[string]map[string]bool{} // groups by proxy
@@ -149,8 +153,7 @@ func (v *view) incomplete() (found []Finding) {
 	byProxy := map[string][]story.Lack{}
 	for _, gap := range slices.Concat(v.gaps, v.Lacks, v.holes(), v.silences()) {
 		over := !gap.To.IsZero() && gap.To.UnixMicro() < v.from
-		otherGroups := v.options.Group != "" && len(gap.Groups) > 0 && !slices.Contains(gap.Groups, v.options.Group)
-		if !over && !otherGroups && gap.From.UnixMicro() <= v.until {
+		if !over && v.concerns(&gap) && gap.From.UnixMicro() <= v.until {
 			byProxy[gap.Proxy] = append(byProxy[gap.Proxy], gap)
 		}
 	}
@@ -163,6 +166,30 @@ func (v *view) incomplete() (found []Finding) {
 		found = append(found, f)
 	}
 	return append(found, v.droppedFinding()...)
+}
+
+// concerns reports whether a gap may be about a group of the report. Anybody can flood the log under an invented name.
+func (v *view) concerns(gap *story.Lack) bool {
+	known := func(name string) bool { return v.groups[name] != nil || name != "" && name == v.options.Group }
+	return len(gap.Groups) == 0 || slices.ContainsFunc(gap.Groups, known)
+}
+
+// claimedGaps returns notes about what the log lacks, if a client without rights can have caused that.
+func (v *view) claimedGaps() (notes []string) {
+	for _, s := range v.streams {
+		if s.unreadAt > 0 && s.unreadAt >= v.from {
+			notes = append(notes, fmt.Sprintf("%s could not read a connection. What passed over it is not in the log.", name(story.ProxyOf(s.id))))
+		}
+	}
+	for _, gap := range v.gaps {
+		if v.options.Group == "" && !v.concerns(&gap) {
+			notes = append(notes, fmt.Sprintf("%s has dropped events of groups that have no delivery in the log.", name(gap.Proxy)))
+		}
+	}
+	slices.Sort(notes)
+	const most = 5
+	notes = slices.Compact(notes)
+	return notes[:min(len(notes), most)]
 }
 
 func gapFinding(proxy string, gaps []story.Lack) Finding {
@@ -194,7 +221,7 @@ func gapFinding(proxy string, gaps []story.Lack) Finding {
 func (v *view) holes() (gaps []story.Lack) {
 	for _, s := range v.streams {
 		proxy := story.ProxyOf(s.id)
-		if s.blind > 0 {
+		if s.blind > 0 && !s.follows {
 			what := fmt.Sprintf("the deliveries of %s, as do logs that a plugin or the first release wrote", count(s.blind, "acknowledgement"))
 			gaps = append(gaps, story.Lack{What: what, Proxy: proxy, From: timeOf(s.first), To: timeOf(s.blindAt)})
 		}
@@ -234,7 +261,7 @@ func (v *view) silences() (gaps []story.Lack) {
 			for i := range b.parts {
 				status := b.parts[i].lease.Status()
 				if status.Overdue(v.Now) && status.Until >= v.from && s.last < status.Until+story.Noticed.Microseconds() {
-					reasons[s.id] = "it ends without a stop while records were held, so the proxy was killed or the log is cut off"
+					reasons[s.id] = "it ends without a stop while records were held, so the proxy was killed, or its lines are late or cut off"
 				}
 			}
 		}

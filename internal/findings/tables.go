@@ -32,7 +32,8 @@ func (v *view) tables(totals map[totalKey]*total, held map[*partition][]holding)
 	members := map[*member]*Member{}
 	for p, all := range held {
 		for _, h := range all {
-			if m := h.batch.member; v.shows(p.topic) {
+			m := h.batch.member
+			if h.until == 0 && v.shows(p.topic) {
 				if members[m] == nil {
 					members[m] = v.memberRow(m)
 				}
@@ -95,14 +96,17 @@ func topicRow(t *topic) *Topic {
 	}
 }
 
-func (v *view) memberRow(m *member) *Member {
-	left := max(m.closedAt, m.leftAt)
-	ended := (m.origin.stopped || v.silent(m.origin)) && m.origin.last <= v.now
+// isGone reports whether a member has left, or its proxy has ended.
+func (v *view) isGone(m *member) bool {
 	// The lines about its last records can follow the close by a moment.
 	const afterClose = 1_000_000
+	return v.hasEnded(m.origin) || max(m.closedAt, m.leftAt)+afterClose >= m.lastSeen
+}
+
+func (v *view) memberRow(m *member) *Member {
 	return &Member{
 		Group: m.group, Proxy: m.client.proxy, ClientID: m.client.id, MemberID: m.id, Principal: m.principal, Host: m.host,
-		FirstSeen: timeOf(m.firstSeen), LastSeen: timeOf(m.lastSeen), Gone: ended || left+afterClose >= m.lastSeen,
+		FirstSeen: timeOf(m.firstSeen), LastSeen: timeOf(m.lastSeen), Gone: v.isGone(m),
 	}
 }
 
@@ -143,6 +147,7 @@ func (v *view) notes(r *Report) []string {
 				name(t.Topic), name(t.Group), Number(*t.Lag), duration(idle)))
 		}
 	}
+	notes = append(notes, v.claimedGaps()...)
 	if unseen := v.unseenDeliveries(); unseen > 0 {
 		notes = append(notes, fmt.Sprintf("%s came again after a delivery that is not in these logs, so the cause is unknown. A proxy's log may be missing, or a broker answered a member that had just left.",
 			count(unseen, "record")))

@@ -74,7 +74,7 @@ func (v *view) allTotals() map[totalKey]*total {
 
 // causeTexts explains each cause.
 var causeTexts = map[Cause]string{
-	CauseLateAck:          "acknowledged after the lock had expired, so the work was done",
+	CauseLateAck:          "the member finished after the lock had expired",
 	CauseLockExpired:      "the lock expired without an acknowledgement",
 	CauseConnectionClosed: "the member's connection ended, as in a crash",
 	CauseSessionClosed:    "the member closed its session cleanly, perhaps before any work",
@@ -85,7 +85,7 @@ var causeTexts = map[Cause]string{
 	CauseAckUnanswered:    "the acknowledgement had no answer, or no commit",
 	CausePolicy:           "a policy withheld the acknowledgement, or made it a Release",
 	CauseReplayed:         "settled before, so the group was reset or the broker had not kept that",
-	CauseEndNotLogged:     "no line ends the delivery, as when a pod is killed",
+	CauseEndNotLogged:     "no line ends the delivery: the pod was killed, or the log ends first",
 	CauseRejected:         "rejected",
 	CauseDeliveryLimit:    "given up by the broker at the delivery limit",
 	CauseLetterLost:       "the dead letter was lost from the spool",
@@ -156,6 +156,9 @@ func recordFinding(t *topic, kind Kind, causes map[Cause]map[*client]*total) Fin
 	}
 	records := count(all.records, "record") + " of " + name(t.title())
 	if kind == Repeated {
+		if f.Causes[CauseEndNotLogged] == all.records { // the missing line may be a Release
+			f.Basis = Inferred
+		}
 		f.Text = fmt.Sprintf("%s came again without a Release, and may have been processed twice.", records)
 		return f
 	}

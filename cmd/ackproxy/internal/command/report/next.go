@@ -3,7 +3,6 @@ package report
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,12 +11,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
 	"github.com/ackproxy/ackproxy/internal/findings"
 )
 
 // next returns the command that comes after a finding, for the same log, or nothing.
 func (o *options) next(cmd *cobra.Command, a *analysis, f *findings.Finding) string {
-	words := []string{"ackproxy"}
+	var words []string
 	switch {
 	case f.Kind == findings.Lost, f.Kind == findings.Repeated:
 		words = append(words, "report", "--records", string(f.Kind))
@@ -80,35 +80,11 @@ func (o *options) withLog(cmd *cobra.Command, words, arguments []string) string 
 		words = append(words, "--")
 	}
 	words = append(words, arguments...)
-	for i, word := range words {
-		words[i] = quoted(word)
-	}
-	command := strings.Join(words, " ")
+	command := suggest.Command(words...)
 	if !o.inTopic && o.in.Stdin(cmd) {
 		command += " # with the same input"
 	}
 	return command
-}
-
-var plainWord = regexp.MustCompile(`^[\w@%+:,./-][\w@%+=:,./-]*$`)
-
-// quoted makes text one word for a shell, whatever a client has put into it.
-func quoted(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	if term.Visible(word) == word {
-		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-	}
-	var escaped strings.Builder
-	for _, c := range []byte(word) {
-		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
-			fmt.Fprintf(&escaped, `\%03o`, c)
-		} else {
-			escaped.WriteByte(c)
-		}
-	}
-	return "$'" + escaped.String() + "'"
 }
 
 // nothingDelivered explains a report without any records.
