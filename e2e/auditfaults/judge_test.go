@@ -188,6 +188,13 @@ func (w *world) judgeRunning(l log) {
 		return
 	}
 	w.must(err)
+	// A gap line can come a moment after the lines that follow its hole. checkLosses looks for it.
+	report.Problems = slices.DeleteFunc(report.Problems, func(p verify.Problem) bool {
+		if p.Kind == verify.Missing {
+			w.missedEarlier[l.String()] = append(w.missedEarlier[l.String()], p)
+		}
+		return p.Kind == verify.Missing
+	})
 	w.noFalseAlarm(l, "while the proxies run", report)
 }
 
@@ -230,6 +237,16 @@ func (w *world) checkLosses(l log, lines []*line, expired bool) verify.Report {
 	report := w.verifyLog(l, verify.Options{}, &export)
 	losses, dropped := evidence(l, lines)
 	w.seen.add("gap-lines", len(losses))
+	present := byID(lines)
+	for _, p := range w.missedEarlier[l.String()] {
+		w.seen.add("missing-before-its-gap-line", 1)
+		counted := slices.ContainsFunc(losses, func(g *line) bool {
+			return cmp.Or(g.RecoveredFrom, g.Stream.ID) == p.Stream && g.Control.First <= p.Seq && p.Seq <= g.Control.Last
+		})
+		if (!counted || present[lineID{p.Stream, p.Seq}] != nil) && !w.vanished && !expired {
+			w.errorf(l, "invariant 2, while the proxies ran: %s: %s", p.Place, p.Text)
+		}
+	}
 	for when, r := range map[string]verify.Report{"at the end": report, "in the export": w.verifyExport(&export, verify.Options{})} {
 		w.noFalseAlarm(l, when, r)
 		reported := slices.ContainsFunc(r.Problems, func(p verify.Problem) bool { return p.Kind == verify.Lost })
@@ -306,7 +323,11 @@ func (w *world) checkExpiry(l log, lines []*line) {
 		w.errorf(l, "invariant 2: expiry hides a loss")
 	}
 	if report.Lines > 0 {
-		w.noFalseAlarm(l, "in the export after expiry", w.verifyExport(&export, verify.Options{}))
+		copied := w.verifyExport(&export, verify.Options{})
+		w.noFalseAlarm(l, "in the export after expiry", copied)
+		if copied.Lost != report.Lost {
+			w.errorf(l, "invariant 2: after expiry, %d events are lost, and %d in the export", report.Lost, copied.Lost)
+		}
 	}
 }
 

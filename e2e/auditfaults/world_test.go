@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/auditlog/verify"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -110,6 +111,8 @@ type world struct {
 	nextID   int64
 	calm     bool // nothing has happened that could leave a doubt
 	vanished bool // a journal has gone
+
+	missedEarlier map[string][]verify.Problem // by log: what was missing while the proxies ran
 }
 
 func (w *world) must(err error) {
@@ -134,6 +137,7 @@ func choose[T any](r *rand.Rand, all ...T) T { return all[r.IntN(len(all))] }
 
 func simulate(t *testing.T, seed uint64, seen *tally) {
 	w := &world{t: t, seed: seed, seen: seen, steps: rand.New(rand.NewPCG(seed, 1)), picks: rand.New(rand.NewPCG(seed, 2)), nextID: 1, calm: true}
+	w.missedEarlier = map[string][]verify.Problem{}
 	var err error
 	w.dir, err = os.MkdirTemp("", fmt.Sprint("ackproxy-faults-", seed, "-"))
 	w.must(err)
@@ -218,9 +222,11 @@ func (w *world) addSink(p *pod) {
 		p.File = filepath.Join(w.dir, p.name+".jsonl")
 		p.Rotate = &audit.Rotate{MaxBytes: choose[int64](w.steps, 8<<10, 200<<10), Compress: choose(w.steps, "zstd", "gzip", "none")}
 	case 4:
-		p.Stdout = true
+		p.Stdout = p.Writer == "" // nobody could tell the two logs apart, and no configuration has a writer
 	case 5:
-		p.Writer = filepath.Join(w.dir, p.name+".writer")
+		if !p.Stdout {
+			p.Writer = filepath.Join(w.dir, p.name+".writer")
+		}
 	default:
 		p.Broker = w.startBroker()
 	}

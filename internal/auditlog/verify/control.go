@@ -68,28 +68,38 @@ func (l *Log) isSink(name string) bool {
 // native reports whether the run's start line says that it has written this very log.
 func (r *run) native() bool { return r.lines > 0 && slices.ContainsFunc(r.sinks, r.log().isSink) }
 
-// previousEnd returns what the start line says about the earlier run in this log. own is false if the line has no entry
-// for this log, as in a dump of standard output. Then the entries count only if they name the same run.
+// previousEnd returns what a run says about the run before it. own is true if that is about this very log. A new file and a
+// dump of standard output have no entry of their own in the start line. Then the other sinks or a digest name the run.
 func (r *run) previousEnd() (end event.Previous, own bool) {
-	var entries []event.Previous
+	var owns, others []event.Previous
+	torn := false
 	for _, p := range r.previous {
-		if r.log().isSink(p.Sink) {
-			entries = append(entries, p)
+		isOwn := r.log().isSink(p.Sink)
+		torn = torn || p.Torn && (isOwn || !r.native())
+		switch {
+		case p.Stream == "":
+		case isOwn:
+			owns = append(owns, p)
+		case !r.log().Topic:
+			others = append(others, p)
 		}
 	}
-	own = len(entries) == 1
-	if len(entries) == 0 && !r.log().Topic {
-		entries = r.previous
+	entries := owns
+	if len(owns) == 0 {
+		entries = others
 	}
-	for i, p := range entries {
-		if i > 0 && p.Stream != end.Stream {
-			return event.Previous{}, false
-		}
-		if i == 0 || p.Seq < end.Seq {
-			end = p
-		}
+	if len(entries) > 0 {
+		end = slices.MinFunc(entries, func(a, b event.Previous) int { return cmp.Compare(a.Seq, b.Seq) })
 	}
-	return end, own
+	if slices.ContainsFunc(entries, func(p event.Previous) bool { return p.Stream != end.Stream }) {
+		end = event.Previous{}
+	}
+	if end.Stream == "" && len(r.recovered) > 0 && !r.log().Topic {
+		b := r.recovered[len(r.recovered)-1]
+		end = event.Previous{Stream: b.of.id, Seq: b.covers.last, Ended: event.CutOff}
+	}
+	end.Torn = torn
+	return end, len(owns) == 1
 }
 
 // link connects a run with the one that its start line names.

@@ -12,6 +12,7 @@ import (
 
 // block is a digest with the numbers that it covers.
 type block struct {
+	of     *run
 	covers span
 	writer *run // after a crash, it is the next run
 	line   mark // of the digest itself
@@ -56,7 +57,11 @@ func (v *Verifier) addDigest(l *line) {
 	writer.sentTo = max(writer.sentTo, l.Seq)
 
 	r := v.run(d.Stream)
+	b.of = r
 	r.blocks = append(r.blocks, b)
+	if r != writer {
+		writer.recovered = append(writer.recovered, b)
+	}
 	r.digested = true
 	r.digestedTo = max(r.digestedTo, d.Last)
 	r.sentTo = max(r.sentTo, d.Last)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"strings"
 
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -16,7 +17,8 @@ type gap struct {
 	of       *run // whose events are lost
 	numbers  span // empty if the events never had numbers
 	from, to moment
-	copied   bool // it comes from the index
+	copied   bool   // it comes from the index
+	noted    string // Lost or Elsewhere, if an export says which
 	Gap
 }
 
@@ -37,22 +39,48 @@ func (v *Verifier) addGap(writer *run, at mark, e *event.Event) *gap {
 		g.Events += n
 	}
 	v.gaps = append(v.gaps, g)
+	g.of.gapsAbout = append(g.of.gapsAbout, g)
 	return g
 }
 
-// knowsSink reports whether it is known which of the writer's sinks this log is. A dump of standard output, a renamed file
-// and an export do not say.
-func (g *gap) knowsSink() bool { return g.line.at.In.Log.Topic || g.writer.native() }
+// A gap line goes to all sinks, so it may be about this log or about another.
+type concern int
 
-// namesThisLog reports whether the name of the gap's sink fits this log.
-func (g *gap) namesThisLog() bool { return g.line.at.In.Log.isSink(g.Sink) }
+const (
+	thisSink concern = iota
+	otherSink
+	// A dump of standard output, a renamed file and an export do not say which of several sinks they are.
+	probablyThisSink
+	probablyOtherSink
+)
 
-// otherSink reports whether a gap line is about another sink than this log. A gap line goes to all sinks.
-func (g *gap) otherSink() bool {
-	namesAnother := g.Sink != "" && !g.namesThisLog()
-	// The start of the run has expired, but only a file sink rotates under the name that such a gap would have.
-	rotatedFile := g.line.at.In.Log.Rotated && g.writer.start.seq == 0 && g.Sink != "stdout"
-	return namesAnother && (g.knowsSink() || rotatedFile)
+func (g *gap) concern() concern {
+	log := g.line.at.In.Log
+	// Only a file sink rotates under the name that its gap would have. That helps if the start of the run has expired.
+	rotatedFile := log.Rotated && g.writer.start.seq == 0 && g.Sink != "stdout"
+	switch {
+	case g.Sink == "", g.noted == Lost, log.isSink(g.Sink):
+		return thisSink
+	case log.Topic, g.writer.native(), rotatedFile:
+		return otherSink
+	case g.noted == Elsewhere:
+		return probablyOtherSink
+	}
+	return g.guess()
+}
+
+// guess returns what a gap concerns in a file that does not say which sink it is.
+func (g *gap) guess() concern {
+	if len(g.writer.sinks) == 1 || !strings.Contains(g.Sink, ":") {
+		return probablyThisSink
+	}
+	return probablyOtherSink
+}
+
+// provesNumbers reports whether this log should have all lines up to the last one of the gap. At a crash, each sink is at a
+// line of its own, and gets the events of the later ones again.
+func (g *gap) provesNumbers() bool {
+	return !g.numbers.empty() && (g.concern() == thisSink || g.concern() == probablyThisSink)
 }
 
 // classifyGaps sets the kind of each gap, and run.lost.
@@ -64,32 +92,39 @@ func (v *Verifier) classifyGaps(gaps []*gap) {
 	var unsure []*gap
 	for _, g := range gaps {
 		g.Kind = Elsewhere
-		switch {
+		switch concern := g.concern(); {
 		case g.Sink == "" && g.numbers.empty():
 			g.Kind = Dropped
-		case g.otherSink():
-		case g.numbers.empty():
+		case concern == otherSink:
+		case g.numbers.empty() && g.noted != Elsewhere:
 			lose(g)
-		case len(g.of.holesIn(g.numbers)) == 0:
-			if g.namesThisLog() {
-				g.Kind = Arrived
-			}
-		case g.namesThisLog() || !g.of.has(g.numbers.last):
-			lose(g)
-		default:
+		case concern == probablyOtherSink:
 			unsure = append(unsure, g)
+		case len(g.of.holesIn(g.numbers)) > 0:
+			lose(g)
+		case concern == thisSink || len(g.writer.sinks) == 1:
+			g.Kind = Arrived
 		}
 	}
-	// Such a gap is probably about another sink, unless it is the only explanation for a hole.
+	// Such a gap is about this log after all if it is the only explanation for a hole.
 	unexplained := map[*run]*spans{}
 	for _, g := range unsure {
 		if unexplained[g.of] == nil {
 			unexplained[g.of] = new(g.of.withoutLost())
 		}
-		if len(unexplained[g.of].in(g.numbers)) > 0 {
+		explains := slices.ContainsFunc(unexplained[g.of].in(g.numbers), func(hole span) bool {
+			return g.noted != Elsewhere || v.reason(g.of, hole) == Missing
+		})
+		if explains {
 			lose(g)
 		}
 	}
+}
+
+// lacksLast reports whether the last line that a gap counts is absent, and no loss of this log accounts for that.
+func (g *gap) lacksLast() bool {
+	last := g.numbers.last
+	return !g.of.has(last) && !slices.ContainsFunc(g.of.lost, func(s span) bool { return s.has(last) })
 }
 
 // distinctGaps returns each loss once. The index repeats gap lines, and so can the run after a crash.
@@ -112,14 +147,14 @@ func (v *Verifier) distinctGaps() (gaps []*gap) {
 		}
 		i, repeated := seen[id]
 		// Without numbers, two lines of one run are two losses, however alike they are.
-		if repeated && g.numbers.empty() && gaps[i].writer == g.writer && gaps[i].line.seq != g.line.seq {
+		if repeated && g.numbers.empty() && gaps[i].writer == g.writer && gaps[i].line.seq != g.line.seq && gaps[i].line.seq != 0 {
 			repeated = false
 		}
 		switch {
 		case !repeated:
 			seen[id] = len(gaps)
 			gaps = append(gaps, g)
-		case g.numbers.last > gaps[i].numbers.last:
+		case g.numbers.last > gaps[i].numbers.last, g.numbers.last == gaps[i].numbers.last && gaps[i].line.seq == 0:
 			gaps[i] = g
 		}
 	}
@@ -131,6 +166,7 @@ func (v *Verifier) judgeGaps() {
 	gaps := v.distinctGaps()
 	v.classifyGaps(gaps)
 	for _, g := range gaps {
+		v.noteForExport(g)
 		if v.justAfter(g) && (g.Kind == Lost || g.Kind == Dropped) {
 			v.doubt(Late, g.writer, g.line, "the gap line at %s counts %d events from %v on: that is just after the period, so their requests may be in it", g.line.at, g.Events, g.from)
 		}
@@ -146,6 +182,9 @@ func (v *Verifier) judgeGaps() {
 			v.doubt(Dropped, g.writer, g.line, "%s dropped %d events (%s), says the line at %s", g.of.id, g.Events, g.Reason, g.line.at)
 		case Elsewhere:
 			v.counts.Elsewhere += g.Events
+			if g.concern() == probablyOtherSink && g.lacksLast() {
+				v.doubt(Ambiguous, g.writer, g.line, "the gap line at %s counts %d events of the sink %s. Their lines are not here, and nothing proves that this log is from another sink", g.line.at, g.Events, g.Sink)
+			}
 		case Arrived:
 			v.counts.Arrived += g.Events
 		case Lost:

@@ -20,12 +20,13 @@ func (v *Verifier) reason(r *run, hole span) string {
 	}
 	if v.topic != nil {
 		// Partitions have lost records from their starts, and the lines were written before the oldest that are left.
-		oldEnough := hole.first-1 <= r.expiredTo && hole.size() <= v.topic.expired
-		if hole.first == 1 {
-			oldEnough = v.topic.mayHaveExpired(r.index.startStored) && hole.size() <= v.topic.expired
+		lineBefore := r.holesIn(hole)[0].first - 1
+		oldEnough := lineBefore <= r.expiredTo
+		if lineBefore == 0 {
+			oldEnough = v.topic.mayHaveExpired(r.index.startStored)
 		}
 		switch {
-		case oldEnough:
+		case oldEnough && hole.size() <= v.topic.expired:
 			return Expired
 		case hole.first > r.sentTo && (hole.first > 1 || r.first.seq <= overdueAfter): // no later digest or heartbeat says that they were sent
 			return Unsent
@@ -33,7 +34,7 @@ func (v *Verifier) reason(r *run, hole span) string {
 		return Missing
 	}
 	switch {
-	case hole.first == 1 && r.mayBeginLate(): // the files begin here, and have nothing older
+	case hole.last < r.first.seq && r.mayBeginLate(): // the files begin here, and have nothing older
 		return Expired
 	case r.cutOffAfter(hole.first - 1): // the next run found that the file ended before them
 		return Lost
@@ -81,7 +82,7 @@ func (v *Verifier) judgeHoles(r *run) {
 			continue
 		}
 		if hole.overlaps(r.scope) && (hole.first > 1 || v.beginningNeedsNote(r)) {
-			excused = appendAbsence(excused, absence{hole, reason})
+			excused = appendAbsence(excused, absence{numbers: hole, reason: reason})
 		}
 		switch inPeriod := hole.within(r.core); {
 		case inPeriod.empty() || r.scope.empty():
@@ -95,7 +96,7 @@ func (v *Verifier) judgeHoles(r *run) {
 			expired += inPeriod.size()
 		}
 	}
-	r.excused = excused
+	r.excused = append(r.excused, excused...)
 	switch {
 	case expired > 0 && expired == r.first.seq-1:
 		v.doubt(Expired, r, r.first, "%s begins with line %d at %v: earlier lines have expired, or were removed", r.id, r.first.seq, r.first.written)
@@ -145,16 +146,20 @@ func (v *Verifier) judgePrevious(r *run) {
 	switch {
 	case before.newer.seq > 0 || v.beganAfter(r):
 		return
-	case len(before.absent) == 0 && r.older != nil && r.announced:
+	case len(before.lost) > 0 || before.reaches.seq == 0 && r.older != nil: // a gap line counts its lines, or this sink may have got none
+		return
+	case len(before.absent) > 0: // judgeAbsentRun reports it
+		return
+	case r.older != nil && r.announced:
 		v.add(&finding{kind: Missing, run: r, mark: r.start, text: fmt.Sprintf("line 1 of %s follows the run %s, whose lines are all missing", r.id, before.id)})
 		return
 	case before.index.at.In != nil: // judgeAbsentRun knows more
-	case len(before.absent) > 0, v.since != earliest && (v.topic == nil || v.topic.mayHaveExpired(v.since)):
+	case v.since != earliest && (v.topic == nil || v.topic.mayHaveExpired(v.since)):
 		v.doubt(Expired, r, r.start, "%s began at %v, after the run %s, whose lines have expired or were removed", r.id, r.start.written, before.id)
 	}
-	if r.afterNamesake && r.scope.has(r.start.seq) && (v.topic == nil || v.topic.expired > 0) {
+	if r.afterNamesake && !before.index.ranIn(v) && r.scope.has(r.start.seq) && (v.topic == nil || v.topic.expired > 0) {
 		end, _ := r.previousEnd()
-		before.excused = []absence{{span{1, end.Seq}, Expired}}
+		before.excused = append(before.excused, absence{numbers: span{1, end.Seq}, reason: Expired})
 	}
 }
 
@@ -186,7 +191,7 @@ func (v *Verifier) judgeEnd(r *run) {
 	}
 	const silentAfter = moment(audittopic.SilentAfter/1000) + skew
 	if heard := max(x.heard, r.stored); heard+silentAfter < v.topic.now {
-		v.doubt(Silent, r, r.last, "%s fell silent at %v, without a stop: it died with its journal, or cannot reach the topic, so its last lines may be absent", r.id, heard)
+		v.doubt(Silent, r, r.last, "%s fell silent at %v, without a stop: it died with its journal, or cannot reach the topic, so its last lines may be absent (or the clock of this machine is far ahead)", r.id, heard)
 	}
 }
 

@@ -16,6 +16,7 @@ const skew = 5 * second
 type topicState struct {
 	now           moment // when its ends were noted, or the newest heartbeat if that is later
 	indexed       bool   // its index was read
+	indexDenied   bool   // it has one that the user may not read
 	readFromStart bool   // no older records were left unread
 	expired       uint64 // how many records are gone from the starts of its partitions
 	expiredAt     moment // none of them was stored later
@@ -97,16 +98,27 @@ func (v *Verifier) addCopy(r *run, text []byte, at Place, stored moment) (ok boo
 	return true
 }
 
-// judgeAbsentRun reports a run that the index names, and of which the topic has no line.
+// judgeAbsentRun reports a run of which the log has no line, although the index names it. An export passes that on in a note.
 func (v *Verifier) judgeAbsentRun(r *run) {
-	if v.topic == nil || !r.index.ranIn(v) || r.newer.seq > 0 {
+	at := mark{seq: 1, at: r.index.at}
+	reason := ""
+	switch {
+	case len(r.absent) > 0:
+		reason = r.absent[0].reason
+		at.at = r.absent[0].at
+	case v.topic == nil || !r.index.ranIn(v) || r.newer.seq > 0:
+		return
+	case !v.topic.mayHaveExpired(r.index.startStored) || r.reaches.seq > v.topic.expired:
+		reason = Missing
+	case v.topic.mayHaveExpired(v.since):
+		reason = Expired
+	default:
 		return
 	}
-	at := mark{seq: 1, at: r.index.at}
-	switch {
-	case !v.topic.mayHaveExpired(r.index.startStored) || r.reaches.seq > v.topic.expired:
-		v.add(&finding{kind: Missing, run: r, mark: at, text: "all lines of " + r.id + " are missing: the index shows that this proxy ran, and they cannot have expired"})
-	case v.topic.mayHaveExpired(v.since):
-		v.doubt(Expired, r, at, "all lines of %s have expired, or were removed: the index shows that this proxy ran", r.id)
+	r.excused = append(r.excused, absence{numbers: span{1, max(r.reaches.seq, 1)}, reason: reason})
+	if reason == Missing {
+		v.add(&finding{kind: Missing, run: r, mark: at, text: "all lines of " + r.id + " are missing: the topic's index shows that this proxy ran, and they cannot have expired"})
+	} else {
+		v.doubt(Expired, r, at, "all lines of %s have expired, or were removed", r.id)
 	}
 }

@@ -35,6 +35,8 @@ const (
 	Silent     = "silent"
 	Torn       = "torn"
 	Dropped    = "dropped"
+	Ambiguous  = "ambiguous"
+	Empty      = "empty"
 	Late       = "late"
 	Skipped    = "skipped"
 )
@@ -69,6 +71,8 @@ type Report struct {
 	Gaps         []Gap     `json:"gaps"`   // the first ones that were read
 	Runs         []Run     `json:"runs"`
 
+	// HasLines says that the input has audit lines, in the period or not.
+	HasLines bool `json:"-"`
 	// Authentic says that at least one line of these runs is verified, in the period or beside it.
 	Authentic bool `json:"-"`
 }
@@ -112,6 +116,7 @@ type Run struct {
 	Digests  bool      `json:"digests"`
 	Stopped  bool      `json:"stopped"`
 	Open     bool      `json:"open"`             // nothing shows that it wrote no more lines in the period
+	Unlinked bool      `json:"unlinked"`         // it follows a run in its file, and does not name it: a run between them would leave no trace
 	KeyID    string    `json:"key_id,omitempty"` // as the log claims it
 }
 
@@ -190,8 +195,15 @@ func (v *Verifier) report() Report {
 	if report.Newer > 0 {
 		v.doubt(Skipped, nil, mark{}, "skipped lines and digests that need a newer ackproxy: %d", report.Newer)
 	}
-	v.listFindings(&report)
 	v.listRuns(&report)
+	report.HasLines = slices.ContainsFunc(v.runs, func(r *run) bool { return r.lines > 0 }) || v.topic != nil && (!v.topic.readFromStart || v.topic.expired > 0)
+	if report.HasLines && len(report.Runs) == 0 {
+		v.doubt(Empty, nil, mark{}, "the log has no line in the period, and no run with lines on both sides of it: no proxy ran, or all were idle, or the lines have expired or were removed")
+	}
+	if v.topic != nil && v.topic.indexDenied {
+		v.doubt(Skipped, nil, mark{}, "the index was not read, because a permission is missing")
+	}
+	v.listFindings(&report)
 	return report
 }
 
@@ -241,6 +253,7 @@ func (v *Verifier) listRuns(report *Report) {
 			Stream: r.id, First: r.first.seq, Last: r.last.seq, LastTime: r.last.written.time(),
 			Digests: r.digested || r.announced, Stopped: r.stop.seq > 0, Open: r.open, KeyID: r.keyID,
 		}
+		run.Unlinked = r.older != nil && r.predecessor == nil && r.scope.has(r.start.seq) && r.start.written >= v.since
 		run.Lines, run.Verified = r.count()
 		report.Lines += run.Lines
 		report.Verified += run.Verified

@@ -87,6 +87,7 @@ type run struct {
 
 	// Set by digests.
 	blocks     []*block // that cover its lines
+	recovered  []*block // that it has written for a run that crashed
 	digested   bool     // it has written a digest, or one covers its lines
 	digestedTo uint64
 	sealed     bool // the stop line has a digest
@@ -95,6 +96,7 @@ type run struct {
 	rivals     map[uint64]pendingLine // second lines with a number, until a digest tells which is right
 
 	// Set by other evidence.
+	gapsAbout []*gap // that count its events
 	index     indexed
 	reaches   mark      // the highest number that the run is known to have given out, and the line that says so
 	sentTo    uint64    // all lines up to this one were sent to the topic

@@ -28,8 +28,9 @@ func (v *Verifier) plan() {
 		v.link(r)
 	}
 	v.findOlder()
+	v.applyNotes()
 	for _, g := range v.gaps {
-		if !g.numbers.empty() && !g.otherSink() {
+		if g.provesNumbers() {
 			g.of.claim(g.numbers.last, g.line)
 		}
 	}
@@ -123,10 +124,26 @@ func (v *Verifier) includeEvidence(s *scopes, r *run) {
 		if b.writer != r && b.covers.overlaps(r.scope) {
 			s.include(b.writer, span{1, b.line.seq})
 		}
+		if b.writer != r && b.writer.scope.has(b.line.seq) {
+			s.include(r, b.covers)
+		}
+	}
+	for _, b := range r.recovered {
+		if !b.of.scope.empty() && r.scope.has(b.line.seq) { // the digest shows that the earlier run had these lines
+			s.include(b.of, b.covers)
+		}
+	}
+	for _, g := range r.gapsAbout {
+		if g.provesNumbers() && len(r.holesIn(g.numbers.within(r.scope))) > 0 {
+			s.include(g.writer, span{g.line.seq, g.line.seq})
+		}
 	}
 	for _, g := range r.gaps {
 		if r.scope.has(g.line.seq) {
 			s.include(g.of, g.numbers.within(span{1, g.of.last.seq}))
+			if g.of != r && !g.of.scope.empty() {
+				s.include(g.of, span{g.of.last.seq, g.of.last.seq})
+			}
 		}
 	}
 	if v.needsPredecessor(r) {

@@ -240,9 +240,10 @@ func (s *Topic) feedIndex(ctx context.Context, v *Verifier) error {
 	})
 	if errors.Is(err, kerr.TopicAuthorizationFailed) { // the user may describe the index, but not read it
 		s.NoIndex = err
-		return nil
+		err = nil
 	}
 	v.topic.indexed = s.NoIndex == nil
+	v.topic.indexDenied = errors.Is(s.NoIndex, kerr.TopicAuthorizationFailed)
 	return err
 }
 

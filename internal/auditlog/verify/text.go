@@ -72,7 +72,7 @@ func (v *Verifier) addText(l *line) {
 	switch {
 	case len(bytes.TrimSpace(l.text)) == 0 && v.topic == nil:
 		return
-	case v.topic == nil && v.addAbsence(l.text):
+	case v.topic == nil && v.addAbsence(l.text, l.at):
 		return
 	case isTorn(l.text) && len(v.torn)+len(t.torn) < maxTorn:
 		torn := tornLine{mark: mark{seq: l.Seq, at: l.at, written: l.at.In.previous.written}}

@@ -94,6 +94,7 @@ type Verifier struct {
 	topic     *topicState // nil for files
 
 	gaps     []*gap
+	gapNotes map[gapKey]string // by an export: Lost or Elsewhere
 	torn     []tornLine
 	findings []*finding
 	counts   counts
@@ -103,7 +104,7 @@ type Verifier struct {
 func New(o Options) *Verifier {
 	v := &Verifier{
 		keys: o.Keys, since: earliest, until: latest, seed: maphash.MakeSeed(),
-		byID: map[string]*run{}, byWritten: map[string]*run{},
+		byID: map[string]*run{}, byWritten: map[string]*run{}, gapNotes: map[gapKey]string{},
 	}
 	if !o.Since.IsZero() {
 		v.since = momentOf(o.Since)

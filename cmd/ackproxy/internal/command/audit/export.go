@@ -59,7 +59,7 @@ func export(cmd *cobra.Command, in *input, files []string) error {
 	result.judge(false)
 	result.printFindings(cmd.ErrOrStderr())
 	if lines == 0 {
-		return cli.Failed(errors.New("nothing was exported: " + result.nothing()))
+		return cli.Failed(errors.New("nothing was exported: the input has no audit lines" + result.period()))
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "exported %s; check of the log, without keys: %s\n", count(lines, "line"), result.Verdict)
 	return nil

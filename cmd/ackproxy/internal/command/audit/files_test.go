@@ -130,6 +130,28 @@ func TestRemovalAmongTheNumbersOfAGap(t *testing.T) {
 	}
 }
 
+// A file that was rotated while no proxy ran has no entry for the earlier run. Another sink or a digest still names it.
+func TestRunBeforeANewFile(t *testing.T) {
+	f := newFleet(t)
+	first := stopped(workHours(f.start("a", fileSink, hour(0), nil), 0, 2))
+	crashed := workHours(f.start("a", fileSink, hour(2), first), 2, 4)
+	last := stopped(workHours(f.start("a", "stdout", hour(4), crashed), 4, 6))
+	judged(t, "ok", save(t, linesOf(first, crashed, last)), f.key, period(1, 5))
+	judged(t, "missing", save(t, linesOf(first, last)), f.key, period(1, 5))
+	judged(t, "doubt expired", save(t, linesOf(last)), f.key, period(1, 5))
+
+	next := &fleettest.Run{Proxy: fleettest.Proxy{Name: "a", Now: hour(7)}}
+	next.Control("start", fmt.Sprintf(`,"sinks":[%q,"kafka:a"],"digest_every_ms":1,"previous":[{"sink":%[1]q,"ended":"unknown"},{"sink":"kafka:a","ended":"stopped","stream":%q,"seq":%d}]`, fileSink, last.Stream(), last.Seq()))
+	stopped(next)
+	judged(t, "ok", save(t, linesOf(last, next)), period(5, 8))
+	judged(t, "doubt expired", save(t, linesOf(next)), period(5, 8))
+	unlinked := stopped(f.start("a", fileSink, hour(3), nil))
+	if r := judged(t, "ok", save(t, linesOf(first, unlinked))); !strings.Contains(r.Verdict, "1 run without a link to the run before") {
+		t.Error(r.Verdict)
+	}
+	judged(t, "missing", save(t, linesOf(first, crashed, next)), period(1, 8))
+}
+
 // Proxies on one host have the same name. The files of one say nothing about those of another.
 func TestSeveralProxiesOnAHost(t *testing.T) {
 	f := newFleet(t)

@@ -36,7 +36,7 @@ func TestEveryPeriod(t *testing.T) {
 			t.Run(fmt.Sprint(from, "-", to), func(t *testing.T) {
 				want := between(lines, from, to)
 				if len(want) == 0 && from >= 8 { // no proxy ran
-					expect(t, 1, "has no audit lines from", args(file, period(from, to))...)
+					judged(t, "doubt empty", file, f.key, period(from, to))
 					return
 				}
 				export := exported(t, file, period(from, to))
@@ -104,7 +104,7 @@ func TestPeriodOlderThanTheLog(t *testing.T) {
 		t.Error(r.Verdict)
 	}
 	judged(t, "doubt expired", export, period(0, 3))
-	expect(t, 1, "has no audit lines from", args(export, period(9, 10))...)
+	judged(t, "doubt empty", export, f.key, period(9, 10))
 	judged(t, "doubt unsent", export, period(2, 1e6))
 }
 

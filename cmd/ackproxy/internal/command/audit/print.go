@@ -34,9 +34,9 @@ func (r *result) judge(strict bool) {
 	switch {
 	case r.ProblemCount > 0:
 		verdict = fmt.Sprintf("failed: the first bad place is %s (%d in all)", r.Problems[0].Place, r.ProblemCount)
-	case len(r.Runs) == 0:
-		verdict = "failed: " + r.nothing()
-	case r.Signatures && !r.Authentic:
+	case !r.HasLines:
+		verdict = "failed: the input has no audit lines that this release reads"
+	case r.Signatures && r.Lines > 0 && !r.Authentic:
 		verdict = "failed: " + counts
 	case r.DoubtCount > 0 && strict:
 		verdict = fmt.Sprintf("failed because of --strict: %s; %s", doubts, counts)
@@ -51,14 +51,6 @@ func (r *result) judge(strict bool) {
 		verdict = "ok: " + counts
 	}
 	r.Verdict = term.Visible(strings.Join(append([]string{verdict}, r.limits()...), "; "))
-}
-
-// nothing says that there are no lines.
-func (r *result) nothing() string {
-	if r.period() != "" {
-		return "the input has no audit lines" + r.period()
-	}
-	return "the input has no audit lines that this release reads"
 }
 
 func (r *result) period() (text string) {
@@ -95,10 +87,18 @@ func (r *result) limits() (all []string) {
 		all = append(all, "the log begins at "+utc(r.Begins))
 	}
 	var open []time.Time
+	unlinked := 0
 	for _, run := range r.Runs {
-		if run.Open {
+		// The index would show if a run that ended before the period had gone on.
+		if run.Open && !(r.Index && run.LastTime.Before(r.Since)) {
 			open = append(open, run.LastTime)
 		}
+		if run.Unlinked {
+			unlinked++
+		}
+	}
+	if unlinked > 0 {
+		all = append(all, count(unlinked, "run")+" without a link to the run before")
 	}
 	if len(open) > 0 {
 		all = append(all, fmt.Sprintf("%s without a stop, known up to %s", count(len(open), "run"), utc(slices.MinFunc(open, time.Time.Compare))))

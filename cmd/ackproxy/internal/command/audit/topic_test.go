@@ -173,6 +173,7 @@ func TestProxyWhoseLinesAreAllGone(t *testing.T) {
 		t.Errorf("%+v", r.Problems)
 	}
 	judged(t, "missing", k.from, period(5, 6))
+	judged(t, "missing", save(t, exported(t, k.from, period(5, 6))))
 	judged(t, "ok", k.from, period(0, 3))
 	judged(t, "ok", k.from, period(7, 9))
 	for p := range int32(4) {
@@ -183,6 +184,9 @@ func TestProxyWhoseLinesAreAllGone(t *testing.T) {
 		k.expire(p, hour(7))
 	}
 	judged(t, "doubt expired", k.from, period(5, 9))
+	if export := exported(t, k.from, period(5, 9)); !strings.Contains(strings.Join(export, ""), gone.Stream()) {
+		t.Error("the export does not name the run that has expired")
+	}
 
 	// Only heartbeats name a proxy that is older than the index.
 	judged(t, "missing", newTopic(t).put(kept).heartbeat(hour(5.5), gone).from, period(5, 6))
