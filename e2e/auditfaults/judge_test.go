@@ -20,16 +20,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditlog/verify"
 )
 
-// excuseUnjournalled applies "What is still lost" to a run that has ended before its sinks had all lines.
-func (w *world) excuseUnjournalled(p *pod) {
-	for _, a := range p.acks {
-		if a.exposed && p.Journal.Intents != "required" {
-			a.excuse = "best_effort has forwarded it although the journal had no room"
-		}
-	}
-	p.acks = nil
-}
-
+// excuseAll applies "What is still lost" to all that a pod has forwarded so far.
 func (w *world) excuseAll(p *pod, why string) {
 	w.vanished = true
 	for _, a := range w.ledger {
@@ -64,6 +55,7 @@ func (w *world) judge(l log) {
 	if len(lines) == 0 {
 		return
 	}
+	w.checkRepeats(l, lines)
 	whole := w.checkLosses(l, lines, len(expired) > 0)
 	w.checkPeriod(l, lines)
 	w.checkEdits(l, lines, whole)
@@ -109,6 +101,23 @@ func (w *world) checkLedger(l log, lines []*line) {
 		w.errorf(l, "invariant 1: %d acknowledgements have no line (%d to %d), and gap lines count %d", len(absent), absent[0], absent[len(absent)-1], counted)
 	} else if len(outside) > 0 { // verification of a period relies on the times of a gap
 		w.errorf(l, "invariant 1: %d acknowledgements without a line (%d to %d) are outside the times of all gap lines", len(outside), outside[0], outside[len(outside)-1])
+	}
+}
+
+// checkRepeats checks that only the end of a process makes standard output repeat lines. Verification allows them there.
+func (w *world) checkRepeats(l log, lines []*line) {
+	if l.path == "" || strings.HasPrefix(l.sink, "file:") {
+		return
+	}
+	repeats := 0
+	for i := 1; i < len(lines); i++ {
+		if lines[i].Stream.ID == lines[i-1].Stream.ID && lines[i].Stream.Seq <= lines[i-1].Stream.Seq {
+			repeats++
+		}
+	}
+	w.seen.add("repeats-after-a-restart", repeats)
+	if restarts := l.pods[0].runs - 1; repeats > restarts {
+		w.errorf(l, "lines are repeated at %d places, after %d restarts", repeats, restarts)
 	}
 }
 

@@ -20,6 +20,7 @@ type pod struct {
 	name   string
 	output string // the file that collects its standard output
 	errors bytes.Buffer
+	runs   int
 
 	process   *exec.Cmd // nil while it does not run
 	orders    *json.Encoder
@@ -28,9 +29,7 @@ type pod struct {
 	collected chan struct{}
 	stalled   atomic.Bool // nobody reads its standard output
 
-	troubled bool   // a sink of this run fails
-	full     bool   // the disk of this run is full
-	acks     []*ack // of this run
+	troubled bool // a sink of this run fails
 }
 
 // ack is an acknowledgement that has gone to the broker.
@@ -38,7 +37,6 @@ type ack struct {
 	id        int64
 	pod       *pod
 	requested time.Time
-	exposed   bool   // the journal may not have had room for it
 	excuse    string // the case of "What is still lost" that applies
 }
 
@@ -51,7 +49,7 @@ func (w *world) start(p *pod) {
 	stdout, stdoutEnd, err := os.Pipe()
 	w.must(err)
 	defer stdoutEnd.Close()
-	unix.FcntlInt(stdout.Fd(), unix.F_SETPIPE_SZ, 4096) // so that a few lines fill it; a larger pipe only needs more
+	unix.FcntlInt(stdout.Fd(), unix.F_SETPIPE_SZ, 16<<10) // so that a few lines fill it; a larger pipe only needs more
 
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), settingsVariable+"="+string(text), "GORACE=atexit_sleep_ms=0 halt_on_error=1")
@@ -63,6 +61,7 @@ func (w *world) start(p *pod) {
 	w.must(cmd.Start())
 	repliesEnd.Close()
 	p.process = cmd
+	p.runs++
 	p.orders = json.NewEncoder(orders)
 	p.replies = json.NewDecoder(replies)
 	p.replyPipe = replies
@@ -116,10 +115,7 @@ func (w *world) await(p *pod, forwarded int64) string {
 }
 
 func (w *world) record(p *pod, r reply) {
-	const roomFor = 40 // acknowledgements of one connection, in the smallest journal
-	a := &ack{id: r.Forwarded, pod: p, requested: r.Requested, exposed: p.full || len(p.acks) > roomFor}
-	p.acks = append(p.acks, a)
-	w.ledger = append(w.ledger, a)
+	w.ledger = append(w.ledger, &ack{id: r.Forwarded, pod: p, requested: r.Requested})
 }
 
 // reap waits for the end of a run.
@@ -141,7 +137,6 @@ func (w *world) reap(p *pod) error {
 	<-p.collected
 	p.process = nil
 	p.troubled = false
-	p.full = false
 	return err
 }
 
@@ -149,7 +144,6 @@ func (w *world) reap(p *pod) error {
 func (w *world) kill(p *pod) {
 	p.process.Process.Kill()
 	w.reap(p)
-	w.excuseUnjournalled(p)
 	w.calm = false
 }
 
@@ -167,8 +161,4 @@ func (w *world) stop(p *pod) {
 	if err := w.reap(p); err != nil {
 		w.fatalf("%s has ended with %v", p.name, err)
 	}
-	if troubled {
-		w.excuseUnjournalled(p)
-	}
-	p.acks = nil
 }

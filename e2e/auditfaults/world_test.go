@@ -37,6 +37,7 @@ const (
 
 var (
 	seeds   = flag.Int("seeds", 8, "how many seeds to run")
+	skipped = flag.Uint64("skip", 0, "how many seeds to leave out at the start")
 	oneSeed = flag.Uint64("seed", 0, "run only this seed, as often as -seeds says")
 	workers = flag.Int("workers", 8, "how many seeds run at a time; they mostly wait")
 )
@@ -59,7 +60,7 @@ func TestFaults(t *testing.T) {
 	for range *workers {
 		running.Go(func() {
 			for n := next.Add(1); n <= uint64(*seeds); n = next.Add(1) {
-				seed := n
+				seed := *skipped + n
 				if *oneSeed != 0 {
 					seed = *oneSeed
 				}
@@ -333,7 +334,6 @@ func (w *world) troubleSink(p *pod) {
 				room += info.Size()
 			}
 			w.tell(p, order{Do: "fill", N: room})
-			p.full = true
 			p.troubled = true
 		})
 	}
@@ -365,7 +365,6 @@ func (w *world) heal(p *pod) {
 	p.stalled.Store(false)
 	w.tell(p, order{Do: "heal"})
 	p.troubled = false
-	p.full = false
 }
 
 // logrotate does what the configuration in docs/sidecar.md does: missingok, nocreate, compress and delaycompress.

@@ -68,6 +68,12 @@ func (l *Log) isSink(name string) bool {
 // native reports whether the run's start line says that it has written this very log.
 func (r *run) native() bool { return r.lines > 0 && slices.ContainsFunc(r.sinks, r.log().isSink) }
 
+// mayRepeat reports whether this log can be the run's standard output. Nobody can read that back, so the next run writes
+// again what was on its way when the process ended.
+func (r *run) mayRepeat() bool {
+	return !r.native() && slices.ContainsFunc(r.sinks, func(sink string) bool { return !strings.Contains(sink, ":") })
+}
+
 // previousEnd returns what a run says about the run before it. own is true if that is about this very log. A new file and a
 // dump of standard output have no entry of their own in the start line. Then the other sinks or a digest name the run.
 func (r *run) previousEnd() (end event.Previous, own bool) {

@@ -98,6 +98,9 @@ func (s *Files) Replay(ctx context.Context, visit func(text []byte, at Place) er
 		}
 		stop(nil)
 		raw.Close()
+		if errors.Is(err, io.ErrUnexpectedEOF) {
+			return fmt.Errorf("%w: the compressed file is cut off (get a whole copy, or leave it out to see which lines are missing)", err)
+		}
 		if err != nil {
 			return err
 		}

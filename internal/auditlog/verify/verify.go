@@ -229,7 +229,9 @@ func (v *Verifier) checkOrder(l *line, repeated bool) {
 		return
 	}
 	if repeated {
-		v.problem(Inserted, l.run, l.mark(), "is a copy of an earlier line")
+		if !l.run.mayRepeat() {
+			v.problem(Inserted, l.run, l.mark(), "is a copy of an earlier line")
+		}
 		l.run.newest = previous
 		return
 	}

@@ -21,7 +21,10 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
-func TestMain(m *testing.M) { clitest.Main(m, New) }
+func TestMain(m *testing.M) {
+	os.Setenv("GOGC", "100") // thousands of small commands in one process need not save memory
+	clitest.Main(m, New)
+}
 
 func must[T any](v T, err error) T {
 	if err != nil {

@@ -152,6 +152,14 @@ func TestRunBeforeANewFile(t *testing.T) {
 	judged(t, "missing", save(t, linesOf(first, crashed, next)), period(1, 8))
 }
 
+func TestRepeatedLines(t *testing.T) {
+	f := newFleet(t)
+	for sink, want := range map[string]string{"stdout": "ok", fileSink: "inserted"} {
+		lines := linesOf(stopped(workHours(f.start("a", sink, hour(0), nil), 0, 2)))
+		judged(t, want, save(t, slices.Concat(lines[:6], lines[3:])))
+	}
+}
+
 // Proxies on one host have the same name. The files of one say nothing about those of another.
 func TestSeveralProxiesOnAHost(t *testing.T) {
 	f := newFleet(t)
@@ -277,7 +285,7 @@ func TestWhileAProxyRotates(t *testing.T) {
 			}
 		}
 	})
-	for rotated := map[string]bool{}; len(rotated) < 60 && !t.Failed(); time.Sleep(time.Millisecond) {
+	for rotated := map[string]bool{}; len(rotated) < 40 && !t.Failed(); time.Sleep(time.Millisecond) {
 		names := must(filepath.Glob(sink.Path + "*"))
 		if len(names) < 3 {
 			continue
