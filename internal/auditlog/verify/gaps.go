@@ -85,11 +85,7 @@ func (g *gap) provesNumbers() bool {
 
 // classifyGaps sets the kind of each gap, and run.lost.
 func (v *Verifier) classifyGaps(gaps []*gap) {
-	lose := func(g *gap) {
-		g.Kind = Lost
-		g.of.lost = append(g.of.lost, g.numbers)
-	}
-	var unsure []*gap
+	var unsure, noted []*gap
 	for _, g := range gaps {
 		g.Kind = Elsewhere
 		switch concern := g.concern(); {
@@ -98,6 +94,8 @@ func (v *Verifier) classifyGaps(gaps []*gap) {
 		case concern == otherSink:
 		case g.numbers.empty() && g.noted != Elsewhere:
 			lose(g)
+		case g.noted == Elsewhere:
+			noted = append(noted, g)
 		case concern == probablyOtherSink:
 			unsure = append(unsure, g)
 		case len(g.of.holesIn(g.numbers)) > 0:
@@ -106,7 +104,19 @@ func (v *Verifier) classifyGaps(gaps []*gap) {
 			g.Kind = Arrived
 		}
 	}
-	// Such a gap is about this log after all if it is the only explanation for a hole.
+	v.loseIfNeeded(unsure)
+	v.loseIfNeeded(noted)
+}
+
+// lose counts a gap as a loss of this log.
+func lose(g *gap) {
+	g.Kind = Lost
+	g.of.lost = append(g.of.lost, g.numbers)
+}
+
+// loseIfNeeded takes gaps that are probably about another sink. They are about this log after all if no loss so far explains
+// their holes.
+func (v *Verifier) loseIfNeeded(unsure []*gap) {
 	unexplained := map[*run]*spans{}
 	for _, g := range unsure {
 		if unexplained[g.of] == nil {
