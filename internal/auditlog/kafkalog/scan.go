@@ -2,16 +2,8 @@ package kafkalog
 
 import (
 	"context"
-	"math"
 	"time"
 )
-
-func (t *Topic) cursors(s *snapshot, first []int64) (all []*cursor) {
-	for p := range s.partitions() {
-		all = append(all, t.cursor(s, p, first[p], math.MaxInt64))
-	}
-	return all
-}
 
 // expiredUntil returns the time until which records of the partitions first to last may have expired, or zero if none has.
 // It goes by the first record that each partition still has. The settings of the topic say nothing about the past.
