@@ -23,6 +23,23 @@ type block struct {
 	lacks   int                 // covered lines that have not come yet
 }
 
+// ready reports whether the lines can be judged now. A digest from after a crash waits until the end: it may repeat a part of
+// the run's own last digest, which needs the same hashes.
+func (b *block) ready() bool { return b.lacks == 0 && b.writer == b.of }
+
+// sortBlocks puts the blocks of a run in order, and removes those whose lines another covers too.
+func (r *run) sortBlocks() {
+	slices.SortStableFunc(r.blocks, func(a, b *block) int {
+		return cmp.Or(cmp.Compare(a.covers.first, b.covers.first), cmp.Compare(b.covers.last, a.covers.last))
+	})
+	covered := uint64(0)
+	r.blocks = slices.DeleteFunc(r.blocks, func(b *block) bool {
+		repeats := b.covers.last <= covered && b.writer != r
+		covered = max(covered, b.covers.last)
+		return repeats
+	})
+}
+
 // maxRivals limits the second lines with a number that wait for a digest, in each run.
 const maxRivals = 1000
 
@@ -77,7 +94,7 @@ func (v *Verifier) addDigest(l *line) {
 			c.waiting = append(c.waiting, b)
 		}
 	}
-	if b.lacks == 0 {
+	if b.ready() {
 		v.settle(r, b)
 	}
 }

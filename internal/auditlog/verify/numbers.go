@@ -125,7 +125,7 @@ func (v *Verifier) addNumber(l *line) {
 	for _, b := range c.waiting {
 		if b.covers.has(l.Seq) && b.lacks > 0 {
 			b.lacks--
-			if b.lacks == 0 {
+			if b.ready() {
 				v.settle(r, b)
 			}
 		}

@@ -1,7 +1,6 @@
 package verify
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"sort"
@@ -35,7 +34,7 @@ func (v *Verifier) plan() {
 		}
 	}
 	for _, r := range v.runs {
-		slices.SortStableFunc(r.blocks, func(a, b *block) int { return cmp.Compare(a.covers.first, b.covers.first) })
+		r.sortBlocks()
 		if r.lines > 0 && r.index.heartbeat > r.stored+skew {
 			r.sentTo = max(r.sentTo, r.last.seq)
 		}

@@ -12,7 +12,7 @@ func New() *cobra.Command {
 		Short: "Verify and export audit logs",
 		Long:  "Work with stored audit logs.",
 		Example: `  ackproxy audit verify audit.jsonl*
-  ackproxy audit export audit.jsonl* --since 2026-01-13 --until 2026-01-14 > tuesday.jsonl`,
+  ackproxy audit export audit.jsonl* --since 24h > day.jsonl`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}

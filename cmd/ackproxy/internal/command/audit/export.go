@@ -32,7 +32,7 @@ func newExport() *cobra.Command {
 		Use:   "export [FILE...]",
 		Short: "Copy an audit log, or a period of it, so that the copy can be verified",
 		Long:  exportHelp,
-		Example: `  ackproxy audit export --from kafka://localhost:9092/ackproxy.audit --since 2026-01-13 --until 2026-01-14 > tuesday.jsonl
+		Example: `  ackproxy audit export --from kafka://localhost:9092/ackproxy.audit --since 24h > day.jsonl
   ackproxy audit export /var/log/ackproxy/audit.jsonl* --since 24h | zstd > day.jsonl.zst`,
 		RunE: func(cmd *cobra.Command, files []string) error { return export(cmd, in, files) },
 	}

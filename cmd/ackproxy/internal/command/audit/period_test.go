@@ -108,6 +108,22 @@ func TestPeriodOlderThanTheLog(t *testing.T) {
 	judged(t, "doubt unsent", export, period(2, 1e6))
 }
 
+// The journal can be behind the log. Then the digest after a crash repeats a part of the run's own last digest.
+func TestRepeatedDigest(t *testing.T) {
+	f := newFleet(t)
+	crashed := workHours(f.start("a", topicSink, hour(0), nil), 0, 1)
+	journal := *crashed
+	next := f.start("a", topicSink, hour(3), &journal)
+	workHours(crashed, 1, 2)
+	stopped(next)
+	for _, lines := range [][]string{linesOf(crashed, next), linesOf(next, crashed)} {
+		export := clitest.Reading(strings.Join(lines, ""), args("audit", "export", period(1, 2))...)
+		if r := judged(t, "ok", save(t, []string{export.Out}), f.key, period(1, 2)); r.Verified != 7 {
+			t.Errorf("%d lines are verified", r.Verified)
+		}
+	}
+}
+
 // The line of a request at the end of the period is written after it, and may be the only one of its digest in it.
 func TestLineJustAfterThePeriod(t *testing.T) {
 	f := newFleet(t)

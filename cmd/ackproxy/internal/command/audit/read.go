@@ -16,7 +16,8 @@ import (
 )
 
 const periodHelp = `--since and --until choose a period by the time of the events, however late their lines were stored.
-It has the events from --since on and before --until. A time without a zone is local.`
+It has the events from --since on and before --until. A time without a zone is local.
+For one day, write --since 2026-01-13 --until 2026-01-14.`
 
 // gcPercent is lower than Go's default, with which a process takes twice the memory that it uses. What a verification
 // keeps has few pointers, so more collections cost little.

@@ -41,8 +41,7 @@ func newVerify() *cobra.Command {
 		Short: "Check that an audit log is complete and unchanged",
 		Long:  verifyHelp,
 		Example: `  ackproxy audit verify /var/log/ackproxy/audit.jsonl*
-  ackproxy audit verify --from kafka://localhost:9092/ackproxy.audit --key audit.pub --since 24h
-  ackproxy audit verify tuesday.jsonl --key audit.pub --strict --since 2026-01-13 --until 2026-01-14`,
+  ackproxy audit verify --from kafka://localhost:9092/ackproxy.audit --key audit.pub --since 24h`,
 		RunE: o.run,
 	}
 	o.addFlags(cmd)
