@@ -108,7 +108,7 @@ func (v *Verifier) judgeAbsentRun(r *run) {
 		at.at = r.absent[0].at
 	case v.topic == nil || !r.index.ranIn(v) || r.newer.seq > 0:
 		return
-	case !v.topic.mayHaveExpired(r.index.startStored) || r.reaches.seq > v.topic.expired:
+	case !v.topic.mayHaveExpired(r.index.startStored) || r.reaches.seq > v.topic.expired && len(r.lost) == 0:
 		reason = Missing
 	case v.topic.mayHaveExpired(v.since):
 		reason = Expired
