@@ -20,16 +20,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditlog/verify"
 )
 
-// excuseUnjournalled applies "What is still lost" to a run that has ended before its sinks had all lines.
-func (w *world) excuseUnjournalled(p *pod) {
-	for _, a := range p.acks {
-		if a.exposed && p.Journal.Intents != "required" {
-			a.excuse = "best_effort has forwarded it although the journal had no room"
-		}
-	}
-	p.acks = nil
-}
-
+// excuseAll applies "What is still lost" to all that a pod has forwarded so far.
 func (w *world) excuseAll(p *pod, why string) {
 	w.vanished = true
 	for _, a := range w.ledger {
@@ -64,6 +55,7 @@ func (w *world) judge(l log) {
 	if len(lines) == 0 {
 		return
 	}
+	w.checkRepeats(l, lines)
 	whole := w.checkLosses(l, lines, len(expired) > 0)
 	w.checkPeriod(l, lines)
 	w.checkEdits(l, lines, whole)
@@ -109,6 +101,23 @@ func (w *world) checkLedger(l log, lines []*line) {
 		w.errorf(l, "invariant 1: %d acknowledgements have no line (%d to %d), and gap lines count %d", len(absent), absent[0], absent[len(absent)-1], counted)
 	} else if len(outside) > 0 { // verification of a period relies on the times of a gap
 		w.errorf(l, "invariant 1: %d acknowledgements without a line (%d to %d) are outside the times of all gap lines", len(outside), outside[0], outside[len(outside)-1])
+	}
+}
+
+// checkRepeats checks that only the end of a process makes standard output repeat lines. Verification allows them there.
+func (w *world) checkRepeats(l log, lines []*line) {
+	if l.path == "" || strings.HasPrefix(l.sink, "file:") {
+		return
+	}
+	repeats := 0
+	for i := 1; i < len(lines); i++ {
+		if lines[i].Stream.ID == lines[i-1].Stream.ID && lines[i].Stream.Seq <= lines[i-1].Stream.Seq {
+			repeats++
+		}
+	}
+	w.seen.add("repeats-after-a-restart", repeats)
+	if restarts := l.pods[0].runs - 1; repeats > restarts {
+		w.errorf(l, "lines are repeated at %d places, after %d restarts", repeats, restarts)
 	}
 }
 
@@ -188,6 +197,13 @@ func (w *world) judgeRunning(l log) {
 		return
 	}
 	w.must(err)
+	// A gap line can come a moment after the lines that follow its hole. checkLosses looks for it.
+	report.Problems = slices.DeleteFunc(report.Problems, func(p verify.Problem) bool {
+		if p.Kind == verify.Missing {
+			w.missedEarlier[l.String()] = append(w.missedEarlier[l.String()], p)
+		}
+		return p.Kind == verify.Missing
+	})
 	w.noFalseAlarm(l, "while the proxies run", report)
 }
 
@@ -230,6 +246,16 @@ func (w *world) checkLosses(l log, lines []*line, expired bool) verify.Report {
 	report := w.verifyLog(l, verify.Options{}, &export)
 	losses, dropped := evidence(l, lines)
 	w.seen.add("gap-lines", len(losses))
+	present := byID(lines)
+	for _, p := range w.missedEarlier[l.String()] {
+		w.seen.add("missing-before-its-gap-line", 1)
+		counted := slices.ContainsFunc(losses, func(g *line) bool {
+			return cmp.Or(g.RecoveredFrom, g.Stream.ID) == p.Stream && g.Control.First <= p.Seq && p.Seq <= g.Control.Last
+		})
+		if (!counted || present[lineID{p.Stream, p.Seq}] != nil) && !w.vanished && !expired {
+			w.errorf(l, "invariant 2, while the proxies ran: %s: %s", p.Place, p.Text)
+		}
+	}
 	for when, r := range map[string]verify.Report{"at the end": report, "in the export": w.verifyExport(&export, verify.Options{})} {
 		w.noFalseAlarm(l, when, r)
 		reported := slices.ContainsFunc(r.Problems, func(p verify.Problem) bool { return p.Kind == verify.Lost })
@@ -306,7 +332,11 @@ func (w *world) checkExpiry(l log, lines []*line) {
 		w.errorf(l, "invariant 2: expiry hides a loss")
 	}
 	if report.Lines > 0 {
-		w.noFalseAlarm(l, "in the export after expiry", w.verifyExport(&export, verify.Options{}))
+		copied := w.verifyExport(&export, verify.Options{})
+		w.noFalseAlarm(l, "in the export after expiry", copied)
+		if copied.Lost != report.Lost {
+			w.errorf(l, "invariant 2: after expiry, %d events are lost, and %d in the export", report.Lost, copied.Lost)
+		}
 	}
 }
 

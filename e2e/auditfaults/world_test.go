@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/auditlog/verify"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -36,6 +37,7 @@ const (
 
 var (
 	seeds   = flag.Int("seeds", 8, "how many seeds to run")
+	skipped = flag.Uint64("skip", 0, "how many seeds to leave out at the start")
 	oneSeed = flag.Uint64("seed", 0, "run only this seed, as often as -seeds says")
 	workers = flag.Int("workers", 8, "how many seeds run at a time; they mostly wait")
 )
@@ -58,7 +60,7 @@ func TestFaults(t *testing.T) {
 	for range *workers {
 		running.Go(func() {
 			for n := next.Add(1); n <= uint64(*seeds); n = next.Add(1) {
-				seed := n
+				seed := *skipped + n
 				if *oneSeed != 0 {
 					seed = *oneSeed
 				}
@@ -110,6 +112,8 @@ type world struct {
 	nextID   int64
 	calm     bool // nothing has happened that could leave a doubt
 	vanished bool // a journal has gone
+
+	missedEarlier map[string][]verify.Problem // by log: what was missing while the proxies ran
 }
 
 func (w *world) must(err error) {
@@ -134,6 +138,7 @@ func choose[T any](r *rand.Rand, all ...T) T { return all[r.IntN(len(all))] }
 
 func simulate(t *testing.T, seed uint64, seen *tally) {
 	w := &world{t: t, seed: seed, seen: seen, steps: rand.New(rand.NewPCG(seed, 1)), picks: rand.New(rand.NewPCG(seed, 2)), nextID: 1, calm: true}
+	w.missedEarlier = map[string][]verify.Problem{}
 	var err error
 	w.dir, err = os.MkdirTemp("", fmt.Sprint("ackproxy-faults-", seed, "-"))
 	w.must(err)
@@ -218,9 +223,11 @@ func (w *world) addSink(p *pod) {
 		p.File = filepath.Join(w.dir, p.name+".jsonl")
 		p.Rotate = &audit.Rotate{MaxBytes: choose[int64](w.steps, 8<<10, 200<<10), Compress: choose(w.steps, "zstd", "gzip", "none")}
 	case 4:
-		p.Stdout = true
+		p.Stdout = p.Writer == "" // nobody could tell the two logs apart, and no configuration has a writer
 	case 5:
-		p.Writer = filepath.Join(w.dir, p.name+".writer")
+		if !p.Stdout {
+			p.Writer = filepath.Join(w.dir, p.name+".writer")
+		}
 	default:
 		p.Broker = w.startBroker()
 	}
@@ -327,7 +334,6 @@ func (w *world) troubleSink(p *pod) {
 				room += info.Size()
 			}
 			w.tell(p, order{Do: "fill", N: room})
-			p.full = true
 			p.troubled = true
 		})
 	}
@@ -359,7 +365,6 @@ func (w *world) heal(p *pod) {
 	p.stalled.Store(false)
 	w.tell(p, order{Do: "heal"})
 	p.troubled = false
-	p.full = false
 }
 
 // logrotate does what the configuration in docs/sidecar.md does: missingok, nocreate, compress and delaycompress.

@@ -98,6 +98,9 @@ func (s *Files) Replay(ctx context.Context, visit func(text []byte, at Place) er
 		}
 		stop(nil)
 		raw.Close()
+		if errors.Is(err, io.ErrUnexpectedEOF) {
+			return fmt.Errorf("%w: the compressed file is cut off (get a whole copy, or leave it out to see which lines are missing)", err)
+		}
 		if err != nil {
 			return err
 		}
@@ -240,9 +243,10 @@ func (s *Topic) feedIndex(ctx context.Context, v *Verifier) error {
 	})
 	if errors.Is(err, kerr.TopicAuthorizationFailed) { // the user may describe the index, but not read it
 		s.NoIndex = err
-		return nil
+		err = nil
 	}
 	v.topic.indexed = s.NoIndex == nil
+	v.topic.indexDenied = errors.Is(s.NoIndex, kerr.TopicAuthorizationFailed)
 	return err
 }
 

@@ -32,7 +32,7 @@ func newExport() *cobra.Command {
 		Use:   "export [FILE...]",
 		Short: "Copy an audit log, or a period of it, so that the copy can be verified",
 		Long:  exportHelp,
-		Example: `  ackproxy audit export --from kafka://localhost:9092/ackproxy.audit --since 2026-01-13 --until 2026-01-14 > tuesday.jsonl
+		Example: `  ackproxy audit export --from kafka://localhost:9092/ackproxy.audit --since 24h > day.jsonl
   ackproxy audit export /var/log/ackproxy/audit.jsonl* --since 24h | zstd > day.jsonl.zst`,
 		RunE: func(cmd *cobra.Command, files []string) error { return export(cmd, in, files) },
 	}
@@ -59,7 +59,7 @@ func export(cmd *cobra.Command, in *input, files []string) error {
 	result.judge(false)
 	result.printFindings(cmd.ErrOrStderr())
 	if lines == 0 {
-		return cli.Failed(errors.New("nothing was exported: " + result.nothing()))
+		return cli.Failed(errors.New("nothing was exported: the input has no audit lines" + result.period()))
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "exported %s; check of the log, without keys: %s\n", count(lines, "line"), result.Verdict)
 	return nil

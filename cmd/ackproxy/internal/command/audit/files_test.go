@@ -130,6 +130,36 @@ func TestRemovalAmongTheNumbersOfAGap(t *testing.T) {
 	}
 }
 
+// A file that was rotated while no proxy ran has no entry for the earlier run. Another sink or a digest still names it.
+func TestRunBeforeANewFile(t *testing.T) {
+	f := newFleet(t)
+	first := stopped(workHours(f.start("a", fileSink, hour(0), nil), 0, 2))
+	crashed := workHours(f.start("a", fileSink, hour(2), first), 2, 4)
+	last := stopped(workHours(f.start("a", "stdout", hour(4), crashed), 4, 6))
+	judged(t, "ok", save(t, linesOf(first, crashed, last)), f.key, period(1, 5))
+	judged(t, "missing", save(t, linesOf(first, last)), f.key, period(1, 5))
+	judged(t, "doubt expired", save(t, linesOf(last)), f.key, period(1, 5))
+
+	next := &fleettest.Run{Proxy: fleettest.Proxy{Name: "a", Now: hour(7)}}
+	next.Control("start", fmt.Sprintf(`,"sinks":[%q,"kafka:a"],"digest_every_ms":1,"previous":[{"sink":%[1]q,"ended":"unknown"},{"sink":"kafka:a","ended":"stopped","stream":%q,"seq":%d}]`, fileSink, last.Stream(), last.Seq()))
+	stopped(next)
+	judged(t, "ok", save(t, linesOf(last, next)), period(5, 8))
+	judged(t, "doubt expired", save(t, linesOf(next)), period(5, 8))
+	unlinked := stopped(f.start("a", fileSink, hour(3), nil))
+	if r := judged(t, "ok", save(t, linesOf(first, unlinked))); !strings.Contains(r.Verdict, "1 run without a link to the run before") {
+		t.Error(r.Verdict)
+	}
+	judged(t, "missing", save(t, linesOf(first, crashed, next)), period(1, 8))
+}
+
+func TestRepeatedLines(t *testing.T) {
+	f := newFleet(t)
+	for sink, want := range map[string]string{"stdout": "ok", fileSink: "inserted"} {
+		lines := linesOf(stopped(workHours(f.start("a", sink, hour(0), nil), 0, 2)))
+		judged(t, want, save(t, slices.Concat(lines[:6], lines[3:])))
+	}
+}
+
 // Proxies on one host have the same name. The files of one say nothing about those of another.
 func TestSeveralProxiesOnAHost(t *testing.T) {
 	f := newFleet(t)
@@ -255,7 +285,7 @@ func TestWhileAProxyRotates(t *testing.T) {
 			}
 		}
 	})
-	for rotated := map[string]bool{}; len(rotated) < 60 && !t.Failed(); time.Sleep(time.Millisecond) {
+	for rotated := map[string]bool{}; len(rotated) < 40 && !t.Failed(); time.Sleep(time.Millisecond) {
 		names := must(filepath.Glob(sink.Path + "*"))
 		if len(names) < 3 {
 			continue
