@@ -58,7 +58,9 @@ func (r *auditCluster) login(t *testing.T, user string) string {
 		r.Bootstrap(), user, r.file(t, user, kafka.Password(user))))
 }
 
-func (r *auditCluster) from(topic string) string { return "--from=kafka://" + r.Bootstrap() + "/" + topic }
+func (r *auditCluster) from(topic string) string {
+	return "--from=kafka://" + r.Bootstrap() + "/" + topic
+}
 
 // verify checks the status, and that the output has a text. It returns the last line.
 func (r *auditCluster) verify(t *testing.T, status int, text string, args ...string) string {
