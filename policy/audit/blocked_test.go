@@ -142,6 +142,31 @@ func TestBlockedAtTheEnd(t *testing.T) {
 	}
 }
 
+// A gap keeps the numbers and the stream of its lines through further runs whose sink takes nothing.
+func TestGapOutlastsBlockedRuns(t *testing.T) {
+	t.Parallel()
+	const n = 3000
+	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: newValve(t)}}, Journal: Journal{MaxBytes: 1 << 20}}
+	first := opened(t, cfg)
+	acknowledge(t, first, 0, n)
+	giveUp(first)
+	for range 3 { // what is left of the backlog's room is soon used up
+		a := opened(t, cfg)
+		for range 20 {
+			a.Control("note", Field{"text", strings.Repeat("x", 5000)})
+		}
+		giveUp(a)
+	}
+	var out buffer
+	cfg.Sinks[0].W = &out
+	stop(t, opened(t, cfg))
+	got := accountOf(t, "writer", out.lines())
+	own := slices.DeleteFunc(got.events, func(e *Event) bool { return e.RecoveredFrom != first.id || e.Control == nil })
+	if len(own) != 1 || own[0].Control.LastSeq != n+2 || got.acks+got.lost != n {
+		t.Errorf("%d lines and %d lost, of %d; the gaps: %+v", got.acks, got.lost, n, got.gaps)
+	}
+}
+
 // leftIn returns the records with lines that a crash would leave in a state directory.
 func leftIn(t *testing.T, dir string) (lines []uint64) {
 	s, err := openStorage(Config{Name: "audit", StateDir: crashed(t, dir), Sinks: []Sink{{Type: Stdout}}}, &reporter{reported: map[string]time.Time{}})

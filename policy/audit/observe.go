@@ -2,6 +2,7 @@ package audit
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/ackproxy/ackproxy/policy"
@@ -56,7 +57,7 @@ func (a *Auditor) Observe(o *policy.Outcome) {
 	answer := record.AppendAnswer(memory[:0], o)
 	var lookup *record.Lookup
 	if a.storage.intents {
-		if a.journal.Complete(o, answer) {
+		if a.journal.Complete(o, answer, consents(&o.Reply)) {
 			return
 		}
 		lookup = a.lookup
@@ -76,6 +77,14 @@ func ownerOf(o *policy.Outcome) (owner fair.Owner) {
 		owner.Confirmed = owner.Confirmed || len(o.Request.Held[i].Acquired) > 0
 	}
 	return owner
+}
+
+// consents reports whether the broker has answered without any error.
+func consents(r *policy.Reply) bool {
+	if r.State != policy.Answered || r.Received.IsZero() || r.ErrorCode != 0 {
+		return false
+	}
+	return len(r.Partitions) > 0 && !slices.ContainsFunc(r.Partitions, func(p policy.PartitionResult) bool { return p.ErrorCode != 0 })
 }
 
 // add queues a record, or counts its events as dropped. The metrics count it either way.

@@ -64,9 +64,11 @@ type Journal struct {
 	memory    fair.Ledger
 	sequenced fifo        // entries with lines that are not safe yet
 	dropped   tally.Tally // events that found no room, since the last Take
-	arrivals  int         // intents since the last pause
-	asleep    bool        // the sequencer waits for the token
-	closed    bool
+	// The file's count of unsaved events includes dropped ones until another record has them.
+	droppedUnsaved, takenUnsaved uint64
+	arrivals                     int  // intents since the last pause
+	asleep                       bool // the sequencer waits for the token
+	closed                       bool
 }
 
 // New returns a journal, even with an error: the error means that it has no file for now. New replaces the files that
@@ -169,8 +171,9 @@ func (j *Journal) forgetUnsaved(e *Entry) {
 	}
 }
 
-// Complete adds the answer to the record of a request, and queues it. It returns false if the request has no intent.
-func (j *Journal) Complete(request *policy.Outcome, answer []byte) bool {
+// Complete adds the answer to the record of a request, and queues it. confirmed says that the answer confirms the
+// request. Complete returns false if the request has no intent.
+func (j *Journal) Complete(request *policy.Outcome, answer []byte, confirmed bool) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	e := j.open[request]
@@ -179,6 +182,10 @@ func (j *Journal) Complete(request *policy.Outcome, answer []byte) bool {
 	}
 	delete(j.open, request)
 	e.Data = append(e.Data, answer...)
+	if confirmed && !e.Owner.Confirmed {
+		e.Owner.Confirmed = true
+		j.records.recharge(e)
+	}
 	j.records.extend(e)
 	if !j.closed { // otherwise the next run finds it
 		j.push(e, e.memory())
@@ -228,7 +235,7 @@ func (j *Journal) AddOwn(e *Entry) {
 func (j *Journal) Drop(e *Entry, events *tally.Tally) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.forgetUnsaved(e)
+	j.droppedUnsaved += e.unsaved
 	e.Free()
 	j.dropped.Merge(events)
 	j.dropped.FirstSeq = 0 // the lines were never part of the log
@@ -267,6 +274,8 @@ func (j *Journal) Take(dst []*Entry, dropped *tally.Tally) []*Entry {
 	if j.dropped.Events() > 0 {
 		dropped.Merge(&j.dropped)
 		j.dropped.Reset()
+		j.takenUnsaved += j.droppedUnsaved
+		j.droppedUnsaved = 0
 	}
 	return dst
 }
@@ -287,12 +296,35 @@ func (j *Journal) Sleep() <-chan struct{} {
 func (j *Journal) Hold(record []byte, earlier *Entry) *Entry {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	return j.hold(record, earlier)
+}
+
+func (j *Journal) hold(record []byte, earlier *Entry) *Entry {
 	var e *Entry
 	if record != nil {
 		e = j.own(record)
 	}
 	if earlier != nil && len(earlier.blocks) > 0 {
 		j.records.erase(earlier)
+		if e != nil && len(e.blocks) == 0 { // the disk is full, but now there are free blocks
+			_ = j.records.force(e)
+		}
+	}
+	return e
+}
+
+// HoldDropped is Hold for the record that counts all dropped events which Take has returned.
+func (j *Journal) HoldDropped(record []byte, earlier *Entry) *Entry {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	e := j.hold(record, earlier)
+	e.unsaved = j.takenUnsaved
+	j.takenUnsaved = 0
+	if earlier != nil {
+		e.unsaved += earlier.unsaved
+	}
+	if len(e.blocks) > 0 {
+		j.forgetUnsaved(e)
 	}
 	return e
 }

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -124,8 +125,8 @@ func (r *records) grow(n int, beyondLimit bool) error {
 			return ErrFull
 		}
 		if r.file != nil {
-			if err := r.file.clear(r.size, size); err != nil {
-				return err
+			if err := r.file.clear(r.size, size); err != nil { // err has the name under which the file was created
+				return fmt.Errorf("%s cannot grow: %w", r.file.path(), cmp.Or(errors.Unwrap(err), err))
 			}
 		}
 		first := int32(len(r.owners))
@@ -164,8 +165,7 @@ func (r *records) extend(e *Entry) {
 			return
 		}
 		r.takeBlocks(e, more)
-		r.ledger.Return(e.fileRoom)
-		e.fileRoom = r.ledger.Charge(e.Owner, int64(len(e.blocks))*blockSize)
+		r.recharge(e)
 	}
 	firstChanged := e.saved / blockData
 	commit(e, 1)
@@ -173,6 +173,12 @@ func (r *records) extend(e *Entry) {
 	if firstChanged > 0 {
 		r.store(e.Data[:marksSize], offsetOf(e.blocks[0])+blockHeader)
 	}
+}
+
+// recharge renews the grant of an entry whose owner or size has changed.
+func (r *records) recharge(e *Entry) {
+	r.ledger.Return(e.fileRoom)
+	e.fileRoom = r.ledger.Charge(e.Owner, int64(len(e.blocks))*blockSize)
 }
 
 // commit sets a commit mark to all of the record.

@@ -3,6 +3,7 @@
 package sequencer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -63,6 +64,7 @@ type Sequencer struct {
 	// Only the goroutine of Run uses the rest.
 	converter *converter
 	entries   []*journal.Entry
+	stopping  bool
 	checked   time.Time
 	forgot    time.Time
 	dropped   tally.Tally    // events that found the queue full, since the last gap line
@@ -167,6 +169,8 @@ func (s *Sequencer) sequence(e *journal.Entry, to *stream.Cursor) {
 	switch {
 	case r.Origin != "" || r.Kind == record.KindLines: // it had its room in the earlier run
 		s.stream.AdmitAll()
+	case s.stopping && r.Kind == record.KindGap: // no later gap line could count it
+		s.stream.AdmitAll()
 	case to != nil:
 		s.stream.AdmitTo(to)
 	default:
@@ -175,12 +179,11 @@ func (s *Sequencer) sequence(e *journal.Entry, to *stream.Cursor) {
 		s.stream.Admit(owner)
 	}
 	lines := s.converter.formatter.Format(r, joined, s.stream.Seq()+1)
-	var gap *tally.Gap
+	var gap *stream.Gap
 	if r.Kind == record.KindGap {
-		gap = &r.Gap
-		if r.Origin != "" { // its numbers mean nothing in this stream
-			gap.FirstSeq = 0
-			gap.LastSeq = 0
+		gap = &stream.Gap{Gap: &r.Gap}
+		if r.Origin != "" && r.Gap.Sink != "" {
+			gap.Recovered = bytes.Clone(e.Record())
 		}
 	}
 	e.Line = s.stream.Append(lines.Text, &lines.Tally, gap)
@@ -207,7 +210,7 @@ func (s *Sequencer) noteDropped(caughtUp, ending bool) {
 	events := s.dropped.Events()
 	if events > s.noted {
 		gap := tally.Gap{Tally: s.dropped, Reason: tally.QueueFull}
-		s.note = s.journal.Hold(record.AppendGap(nil, &gap, s.cfg.Line.Now()), s.note)
+		s.note = s.journal.HoldDropped(record.AppendGap(nil, &gap, s.cfg.Line.Now()), s.note)
 		s.noted = events
 	}
 	waited := time.Since(s.reported)
@@ -261,6 +264,7 @@ func (s *Sequencer) control(kind string, members []byte) {
 }
 
 func (s *Sequencer) stop() {
+	s.stopping = true
 	s.noteDropped(true, true)
 	s.flush()
 	s.reportSinkLosses(true)

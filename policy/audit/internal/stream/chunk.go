@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
@@ -19,9 +20,13 @@ type chunk struct {
 	tally  tally.Tally
 	// reports has what gap lines in the chunk count for this sink. If the chunk is lost, the next gap must count it again.
 	reports tally.Tally
-	grants  []fair.Grant
-	added   time.Time
-	counted bool // the note in the journal includes it
+	// recovered has the records of such lines from earlier runs. Once the chunk is counted, they go back to the journal,
+	// as held, until it is written or stored.
+	recovered [][]byte
+	held      []*journal.Entry
+	grants    []fair.Grant
+	added     time.Time
+	counted   bool // the note in the journal includes it
 }
 
 var chunkTexts = sync.Pool{New: func() any { return new([chunkSize]byte) }}
@@ -54,6 +59,7 @@ func (c *chunk) absorb(next *chunk) {
 	c.events += next.events
 	c.tally.Merge(&next.tally)
 	c.reports.Merge(&next.reports)
+	c.recovered = append(c.recovered, next.recovered...)
 	for _, g := range next.grants {
 		c.addGrant(g)
 	}
@@ -66,6 +72,23 @@ func (c *chunk) recount(stream string) {
 		c.tally.Reset()
 		c.tally.AddLines(c.unsent(), stream)
 	}
+}
+
+// hold puts the recovered gaps of a counted chunk back in the journal.
+func (c *chunk) hold(j *journal.Journal) {
+	for _, gap := range c.recovered {
+		c.held = append(c.held, j.Hold(gap, nil))
+	}
+	c.recovered = nil
+}
+
+// release undoes hold, because the lines are safe.
+func (c *chunk) release(j *journal.Journal) {
+	for _, e := range c.held {
+		j.Hold(nil, e)
+	}
+	c.held = nil
+	c.recovered = nil
 }
 
 // addTo adds all that is lost with the chunk.

@@ -162,6 +162,7 @@ func (c *Cursor) consume(n int64) {
 func (c *Cursor) finish(chunks []*chunk) []*chunk {
 	first := chunks[0]
 	first.freeText()
+	first.release(c.stream.cfg.Journal)
 	c.waitingEvents.Add(-first.events)
 	c.returned = append(c.returned, first.grants...)
 	chunks[0] = nil

@@ -28,7 +28,7 @@ func (in *intake) admit(owner fair.Owner) { in.takes = in.ledger.Allows(owner, u
 // roomy reports whether a quarter of the sink's room is free.
 func (in *intake) roomy() bool { return in.ledger.Used() < in.ledger.Limit/4*3 }
 
-func (in *intake) add(owner fair.Owner, lines []byte, events *tally.Tally, gap *tally.Gap) {
+func (in *intake) add(owner fair.Owner, lines []byte, events *tally.Tally, gap *Gap) {
 	concerned := gap != nil && (gap.Sink == "" || gap.Sink == in.sink)
 	if !in.takes {
 		in.hasHoles = true
@@ -46,7 +46,9 @@ func (in *intake) add(owner fair.Owner, lines []byte, events *tally.Tally, gap *
 	c.size += int64(len(lines))
 	c.events += events.Events()
 	c.tally.Merge(events)
-	if concerned {
+	if concerned && gap.Recovered != nil { // every sink takes such a line
+		c.recovered = append(c.recovered, gap.Recovered)
+	} else if concerned {
 		c.reports.Merge(&gap.Tally)
 	}
 	c.addGrant(in.ledger.Charge(owner, int64(len(lines))))

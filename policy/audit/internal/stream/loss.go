@@ -104,6 +104,11 @@ func (c *Cursor) saveNote() {
 		return
 	}
 	l.changed = false
+	for _, each := range c.memory {
+		if each.counted {
+			each.hold(c.stream.cfg.Journal)
+		}
+	}
 	gap := tally.Gap{Tally: c.atRisk(), Reason: tally.SinkError, Sink: c.cfg.Name, Detail: l.detail}
 	if !l.pending {
 		gap.Detail = fmt.Sprintf("the run ended while the lines waited in memory: %v", c.health.cause())

@@ -124,6 +124,7 @@ func (c *Cursor) store(next *chunk) {
 	c.loss.changed = c.loss.changed || next.counted
 	c.memoryBytes.Add(-next.size)
 	next.freeText()
+	next.release(c.stream.cfg.Journal)
 	if c.cfg.Remote {
 		c.waitingEvents.Add(-next.events)
 		next.events = 0

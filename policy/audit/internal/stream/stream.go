@@ -105,9 +105,17 @@ func (s *Stream) AdmitTo(to *Cursor) {
 // ownLines is the owner of the log's own lines.
 var ownLines = fair.Owner{Confirmed: true}
 
+// Gap is the loss that a gap line reports.
+type Gap struct {
+	*tally.Gap
+	// Recovered is the record, if a sink's loss is from an earlier run. Its numbers belong to that run, so no gap of this run
+	// can stand in for it.
+	Recovered []byte
+}
+
 // Append adds the lines of one record, and returns the number of the last. events is their tally. gap is the loss that
 // they report, or nil: a sink that loses a gap line must still account for what it counts.
-func (s *Stream) Append(lines []byte, events *tally.Tally, gap *tally.Gap) (last uint64) {
+func (s *Stream) Append(lines []byte, events *tally.Tally, gap *Gap) (last uint64) {
 	if len(lines) == 0 {
 		return s.seq
 	}
@@ -120,7 +128,7 @@ func (s *Stream) Append(lines []byte, events *tally.Tally, gap *tally.Gap) (last
 	return last
 }
 
-func (s *Stream) append(lines []byte, events *tally.Tally, gap *tally.Gap) {
+func (s *Stream) append(lines []byte, events *tally.Tally, gap *Gap) {
 	for line := range bytes.Lines(lines) {
 		s.seq++
 		s.hash(line)
