@@ -54,6 +54,18 @@ func TestClocksDiffer(t *testing.T) {
 	}
 }
 
+func TestViewGoesByTheBrokersClock(t *testing.T) {
+	const behind = time.Hour
+	r := newRig(t, kfake.SeedTopics(3, "audit", "audit.index"))
+	r.beat(behind)
+	view, err := r.topic.View(r.ctx)
+	r.check(err)
+	now, err := view.Now(r.ctx, time.Now().Add(-behind))
+	if err != nil || (time.Since(now)-behind).Abs() > time.Minute {
+		t.Errorf("the view is %v old: %v", time.Since(now), err)
+	}
+}
+
 // await reads until a follower has sent some lines.
 func (r *rig) await(source auditlog.Source, lines []byte) {
 	r.Helper()

@@ -106,6 +106,20 @@ func (v *View) Entries(ctx context.Context, since time.Time, visit func(audittop
 	return nil
 }
 
+// Now returns when the view was taken, by the brokers' clock. newest is the time of its last heartbeat. If that looks old,
+// either no proxy is alive or the asker's clock is ahead, so Now waits for the next heartbeat.
+func (v *View) Now(ctx context.Context, newest time.Time) (time.Time, error) {
+	const maxClockError = 25 * time.Hour // a wrong time zone, or a day
+	if age := v.Taken.Sub(newest); age < audittopic.SilentAfter || age > maxClockError {
+		return later(v.Taken, newest), nil
+	}
+	now, alive, err := v.topic.brokerTime(ctx, v.index, v.Taken, newest)
+	if err != nil || !alive {
+		return v.Taken, err
+	}
+	return now, nil
+}
+
 // HasBefore reports whether the topic has records that were stored before a time.
 func (v *View) HasBefore(ctx context.Context, at time.Time) (bool, error) {
 	first, err := v.topic.offsetsAt(ctx, v.log, at)

@@ -191,7 +191,7 @@ func (v *Verifier) judgeEnd(r *run) {
 	}
 	const silentAfter = moment(audittopic.SilentAfter/1000) + skew
 	if heard := max(x.heard, r.stored); heard+silentAfter < v.topic.now {
-		v.doubt(Silent, r, r.last, "%s fell silent at %v, without a stop: it died with its journal, or cannot reach the topic, so its last lines may be absent (or the clock of this machine is far ahead)", r.id, heard)
+		v.doubt(Silent, r, r.last, "%s fell silent at %v, without a stop: it died with its journal, or cannot reach the topic, so its last lines may be absent", r.id, heard)
 	}
 }
 

@@ -247,6 +247,26 @@ func (s *Topic) feedIndex(ctx context.Context, v *Verifier) error {
 	}
 	v.topic.indexed = s.NoIndex == nil
 	v.topic.indexDenied = errors.Is(s.NoIndex, kerr.TopicAuthorizationFailed)
+	if err != nil || s.NoIndex != nil {
+		return err
+	}
+	return s.readClock(ctx, v)
+}
+
+// readClock replaces the asker's time by that of the brokers, if a run could seem silent by it.
+func (s *Topic) readClock(ctx context.Context, v *Verifier) error {
+	var newest moment
+	needed := false
+	for _, r := range v.runs {
+		x := &r.index
+		newest = max(newest, x.heartbeat)
+		needed = needed || x.heartbeat != 0 && x.heartbeat < v.until && x.stopped == 0 && !x.replaced
+	}
+	if !needed {
+		return nil
+	}
+	now, err := s.view.Now(ctx, newest.time())
+	v.topic.now = momentOf(now)
 	return err
 }
 
