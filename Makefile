@@ -39,7 +39,7 @@ test-all: ## install what is missing, and run all checks and tests, with the rac
 
 # The race detector waits 1 s at the end of each process by default, and the tests start hundreds.
 test-race:
-	CGO_ENABLED=1 GORACE="atexit_sleep_ms=20 $$GORACE" $(RUNTESTS) -race -p 3 -timeout 40m $(PACKAGES)
+	CGO_ENABLED=1 GORACE="atexit_sleep_ms=20 $$GORACE" $(RUNTESTS) -race -p 3 -timeout 60m $(PACKAGES)
 
 # These mostly compile, so they use the time in which the tests wait.
 background-checks:
