@@ -141,9 +141,9 @@ func (q *Queue) remove() error {
 		s := q.segments[0]
 		if len(q.segments) == 1 {
 			q.mu.Lock()
-			busy := q.busy
+			coming := q.coming
 			q.mu.Unlock()
-			if busy && q.file != nil { // the next entries can use this segment
+			if coming > 0 && q.file != nil { // the next entries can use this segment
 				break
 			}
 			q.seal()

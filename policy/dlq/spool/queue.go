@@ -42,6 +42,7 @@ type Queue struct {
 	largest int64     // size of the largest undelivered entry, or of an earlier one
 	oldest  time.Time // when the oldest undelivered entry was appended, or earlier
 	pending *batch    // entries that wait to be written
+	coming  int       // entries that are pending or being written, and in no segment yet
 	busy    bool      // a goroutine writes batches
 	closed  bool
 
@@ -160,6 +161,7 @@ func (q *Queue) enqueue(entries []io.WriterTo, written func(), bounded bool) (*b
 	}
 	b := q.pending
 	b.frames, b.size, b.written = append(b.frames, frames...), b.size+size, append(b.written, written)
+	q.coming += len(frames)
 	if !q.busy {
 		q.busy = true
 		q.writing.Go(q.write)
@@ -326,6 +328,7 @@ func (q *Queue) count(s *segment, b *batch) {
 	}
 	s.waiting += len(b.frames)
 	q.waiting += len(b.frames)
+	q.coming -= len(b.frames)
 }
 
 // finish reports the result to the callers, and returns whether another batch is waiting.
@@ -333,6 +336,9 @@ func (q *Queue) finish(b *batch) (more bool) {
 	q.mu.Lock()
 	q.busy = q.pending != nil
 	more = q.busy
+	if b.err != nil {
+		q.coming -= len(b.frames)
+	}
 	q.mu.Unlock()
 	if b.err != nil {
 		q.store.free(b.size)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -343,6 +344,29 @@ func TestManyAppend(t *testing.T) {
 	writing.Wait()
 	if n, _ := s.Size(); n != 0 || q.Waiting() != 0 {
 		t.Errorf("%d bytes and %d entries are left", n, q.Waiting())
+	}
+}
+
+// Entries can be delivered as soon as they are on disk, which is before their writers have heard of it.
+func TestDeliveredBeforeTheWriteReturns(t *testing.T) {
+	s := open(t, t.TempDir(), Options{})
+	q := queue(t, s, "q")
+	q.busy = true // the test takes the steps of the writing goroutine
+	b, err := q.enqueue([]io.WriterTo{Bytes("1")}, func() {}, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	q.pending = nil
+	if err := q.writeBatch(b); err != nil {
+		t.Fatal(err)
+	}
+	_, entries := next(t, q, 64)
+	if err := q.Done(entries); err != nil {
+		t.Fatal(err)
+	}
+	q.finish(b)
+	if n, _ := s.Size(); n != 0 {
+		t.Errorf("%d bytes are left", n)
 	}
 }
 
