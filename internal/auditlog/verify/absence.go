@@ -78,7 +78,7 @@ type gapKey struct {
 // beginningNeedsNote reports whether an export would seem to lack the beginning of a run. Usually a file may begin late.
 func (v *Verifier) beginningNeedsNote(r *run) bool {
 	digestsGone := !r.digested && (v.topic != nil || len(r.absent) > 0)
-	return digestsGone || r.afterNamesake && !r.beginsAtDigest()
+	return digestsGone || v.betweenDigests(r) || r.afterNamesake && !r.beginsAtDigest()
 }
 
 // findNamesakes sets run.afterNamesake. An export has all runs in one file, where those of one name look like one log.

@@ -171,7 +171,7 @@ func (v *Verifier) judgeCoverage(r *run) {
 		return
 	}
 	wholeRun := mark{seq: max(r.first.seq, r.scope.first), at: r.first.at}
-	digestsMayBeGone := r.start.seq == 0 && (r.expiredTo > 0 || len(r.absent) > 0)
+	digestsMayBeGone := r.start.seq == 0 && (r.expiredTo > 0 || len(r.absent) > 0 || v.betweenDigests(r))
 	switch {
 	case r.newer.seq > 0 && (len(r.blocks) > 0 || !r.digested):
 		v.problem(Changed, r, r.newer, "was changed: it has another version than the other lines of its run")
@@ -191,6 +191,8 @@ func (v *Verifier) judgeCoverage(r *run) {
 	inPeriod, verified := r.count()
 	switch unverified := inPeriod - verified; {
 	case unverified == 0 || r.hasProblem():
+	case v.betweenDigests(r):
+		v.doubt(Unverified, r, r.first, "%d lines of %s are not verified: the log has neither the start of their run nor a digest of it", unverified, r.id)
 	case !r.digested && !r.announced:
 		v.doubt(Unverified, r, r.first, "%s is without digests: only the sequence of its %d lines was checked", r.id, inPeriod)
 	case r.during.last > r.digestedTo && !r.isVerified(r.during.last):
@@ -198,6 +200,14 @@ func (v *Verifier) judgeCoverage(r *run) {
 	default:
 		v.doubt(Unverified, r, r.first, "%d lines of %s are not verified: their digests also cover lines that are absent", unverified, r.id)
 	}
+}
+
+// betweenDigests reports whether expiry can have left a run of a file with only the lines after its latest digest.
+func (v *Verifier) betweenDigests(r *run) bool {
+	if v.topic != nil || r.digested || r.start.seq > 0 || r.stop.seq > 0 || !r.mayBeginLate() {
+		return false
+	}
+	return r.first.seq > 1 && r.lines <= auditdigest.MaxLines
 }
 
 // findUncovered finds a line between two digests that neither covers. The digests of a run leave no number out, so that

@@ -14,6 +14,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/auditdigest"
 	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/auditlog/fleettest"
 	"github.com/ackproxy/ackproxy/policy"
@@ -150,6 +151,31 @@ func TestRunBeforeANewFile(t *testing.T) {
 		t.Error(r.Verdict)
 	}
 	judged(t, "missing", save(t, linesOf(first, crashed, next)), period(1, 8))
+}
+
+// Expiry can take the start line and all digests of a run, while the next digest is still to come or is lost.
+func TestLinesBetweenTwoDigests(t *testing.T) {
+	f := newFleet(t)
+	r := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
+	r.Now = hour(2.5)
+	r.Work(3)
+	left := between(linesOf(r), 2, 3)
+	expect(t, 1, "failed: 0 of 6 lines are verified", save(t, left), f.key)
+
+	next := f.start("a", fileSink, hour(4), nil)
+	gap := fmt.Sprintf(`,"reason":"sink_error","sink":%q,"first_seq":%d,"last_seq":%d,"lost":{"share.ack":8},"from":%q,"to":%[4]q`,
+		fileSink, r.Seq()+1, r.Seq()+9, hour(3.5).Format(time.RFC3339))
+	next.Control("gap", fmt.Sprintf(`%s},"recovered_from":%q,"x":{"y":1`, gap, r.Stream()))
+	file := save(t, slices.Concat(left, linesOf(stopped(next))))
+	judged(t, "lost", file, f.key)
+	judged(t, "doubt unverified", file, f.key, period(2, 3))
+	judged(t, "doubt unverified", save(t, exported(t, file, period(2, 3))), f.key, period(2, 3))
+
+	var tooMany []string // for one digest
+	for i := range auditdigest.MaxLines + 1 {
+		tooMany = append(tooMany, strings.Replace(left[0], `"seq":16`, fmt.Sprint(`"seq":`, 16+i), 1))
+	}
+	judged(t, "signature", save(t, tooMany), f.key)
 }
 
 func TestRepeatedLines(t *testing.T) {
