@@ -45,7 +45,7 @@ func newAdminServer(ln net.Listener, a *App) *AdminServer {
 	live.New(live.Config{Open: open, About: a.about, Notes: a.notes}).Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)
 	a.serveChaos(mux)
 	servePprof(mux)
-	return NewHTTPServer(ln, mux)
+	return NewHTTPServer(AcceptProxyHeaders(ln, a.config.Listen.ProxyProtocol.Prefixes()), mux)
 }
 
 // NewHTTPServer returns an HTTP server with limits for time and headers, so that slow clients cost little.

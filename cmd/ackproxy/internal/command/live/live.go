@@ -71,6 +71,7 @@ Exit status:
 		if err != nil {
 			return cli.Failed(fmt.Errorf("%w (choose another address with --admin)", err))
 		}
+		ln = app.AcceptProxyHeaders(ln, c.Listen.ProxyProtocol.Prefixes())
 		ctx, stop := signal.NotifyContext(cli.ContextOf(cmd), os.Interrupt, syscall.SIGTERM)
 		cmd.PrintErrf("the page for %s is at http://%s/\n", topic.Name, ln.Addr())
 		page := fleet.NewPage(topic, cli.Warn(cmd))
