@@ -32,6 +32,7 @@ var passed = []string{"PATH", "LANG", "LC_ALL", "TZ", "TMPDIR"}
 // session is one run of a process, with its streams.
 type session struct {
 	process   *process
+	socketDir string // of this process alone
 	client    *goplugin.Client
 	conn      *grpc.ClientConn // from the client
 	api       policyv1.PolicyServiceClient
@@ -92,6 +93,10 @@ func (p *Plugin) newSession() (*session, error) {
 		p.sockets = sockets
 	}
 	s := &session{ended: make(chan struct{})}
+	s.socketDir, err = os.MkdirTemp(sockets.dir, "")
+	if err != nil {
+		return nil, fmt.Errorf("the directory for its socket: %w", err)
+	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	out := newOutput(p.log)
 	env := append(environment(p.spec.Env), "PLUGIN_CLIENT_CERT="+string(public))
@@ -114,6 +119,8 @@ func (p *Plugin) newSession() (*session, error) {
 		},
 		RunnerFunc: func(_ hclog.Logger, cmd *exec.Cmd, _ string) (runner.Runner, error) {
 			s.process.cmd.Env = append(s.process.cmd.Env, cmd.Env...)
+			// The last value counts. The directory that go-plugin has made has too long a name for the usual TMPDIR of macOS.
+			s.process.cmd.Env = append(s.process.cmd.Env, goplugin.EnvUnixSocketDir+"="+s.socketDir)
 			return s.process, nil
 		},
 	})
@@ -284,6 +291,7 @@ func (s *session) stop() {
 	if s.process.running() {
 		<-s.process.done
 	}
-	s.client.Kill() // releases what go-plugin holds; the process is already gone
+	s.client.Kill()               // releases what go-plugin holds; the process is already gone
+	_ = os.RemoveAll(s.socketDir) // if that fails, it goes with the plugin's directory
 	s.workers.Wait()
 }

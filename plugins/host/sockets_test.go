@@ -6,9 +6,39 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 )
+
+// Any TMPDIR works, and no path is longer than macOS allows. 49 bytes are usual there.
+func TestLongTemporaryDirectory(t *testing.T) {
+	s := spec(t, "sdk", nil)
+	s.SocketDir = ""
+	base, err := os.MkdirTemp("/tmp", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(base)
+	for _, length := range []int{49, maxSocketDir, maxSocketDir + 1, 120} {
+		t.Run(strconv.Itoa(length), func(t *testing.T) {
+			dir := filepath.Join(base, strings.Repeat("x", length-len(base)-1))
+			if err := os.Mkdir(dir, 0o700); err != nil {
+				t.Fatal(err)
+			}
+			t.Setenv("TMPDIR", dir)
+			p := start(t, s)
+			if inside := strings.HasPrefix(p.sockets.dir, dir); inside != (length <= maxSocketDir) {
+				t.Errorf("the sockets are in %s", p.sockets.dir)
+			}
+			found, _ := filepath.Glob(p.sockets.dir + "/*/plugin*")
+			if len(found) != 1 || len(found[0]) > 103 {
+				t.Errorf("the sockets are %q", found)
+			}
+		})
+	}
+}
 
 // A host removes the directories of killed hosts. It leaves those of running hosts, new ones, and other files.
 func TestOldSocketsAreRemoved(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
 
@@ -88,10 +89,13 @@ func (s *Spec) Check() (mistakes []Mistake) {
 }
 
 func (s *Spec) socketDir() string {
-	if s.SocketDir == "" {
-		return os.TempDir()
+	switch {
+	case s.SocketDir != "":
+		return s.SocketDir
+	case tooLongForSockets(os.TempDir()):
+		return "/tmp"
 	}
-	return s.SocketDir
+	return os.TempDir()
 }
 
 func (s *Spec) fill() {
@@ -172,14 +176,22 @@ func onlyOurFolders(file string) error {
 	}
 }
 
-// maxSocketDir leaves room for the rest of a socket's path, which may have at most 104 bytes on some systems.
-const maxSocketDir = 50
+const (
+	maxSocketPath = 103 // on macOS and the BSDs; Linux allows 107
+	// maxSocketDir leaves room for the directories of the plugin and of its process, and for the name that go-plugin chooses.
+	maxSocketDir = maxSocketPath - len("/ackproxy-4294967295"+"/4294967295"+"/plugin4294967295")
+)
+
+// tooLongForSockets is false on Windows, where plugins use TCP.
+func tooLongForSockets(dir string) bool {
+	return runtime.GOOS != "windows" && len(filepath.Clean(dir)) > maxSocketDir
+}
 
 func checkSocketDir(dir string) error {
 	switch info, err := os.Stat(dir); {
 	case !filepath.IsAbs(dir):
 		return fmt.Errorf("%q is not an absolute path", dir)
-	case len(dir) > maxSocketDir:
+	case tooLongForSockets(dir):
 		return fmt.Errorf("%s is too long for sockets: %d bytes, more than %d", dir, len(dir), maxSocketDir)
 	case err != nil:
 		return err
