@@ -18,6 +18,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/internal/story"
 	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // log is the audit log, by record.
@@ -95,14 +96,36 @@ func (l *log) add(e *story.Event) {
 }
 
 // tell returns the story of a record; nil: the log does not have the record.
-func (l *log) tell(p place) *story.Story {
-	if len(l.records[p]) == 0 {
+func (l *log) tell(p place) *story.Story { return l.tellFrom(p, l.records[p]) }
+
+func (l *log) tellFrom(p place, events []*story.Event) *story.Story {
+	if len(events) == 0 {
 		return nil
 	}
-	if all := story.Tell(p.offset, slices.Concat(l.control, l.records[p]), l.about); len(all) > 0 {
+	if all := story.Tell(p.offset, slices.Concat(l.control, events), l.about); len(all) > 0 {
 		return all[0]
 	}
 	return nil
+}
+
+// tellWithLimit returns the story of a record from the lines that proxies with a configured delivery limit would have written.
+func (l *log) tellWithLimit(p place, limit int) *story.Story {
+	configured := event.Limit{DeliveryLimit: limit, LimitSource: event.LimitConfigured}
+	var events []*story.Event
+	for _, original := range l.records[p] {
+		e := *original
+		e.Ack.Limit = configured
+		e.Lease.Limit = configured
+		e.Lease.AssumedLimit = 0
+		if e.Type == event.TypeLeaseLapsed || e.Type == event.TypePresumedArchived {
+			e.Type = event.TypeLeaseLapsed
+			if held, _ := event.Find(e.Lease.Ranges, p.offset); held.Count >= limit {
+				e.Type = event.TypePresumedArchived
+			}
+		}
+		events = append(events, &e)
+	}
+	return l.tellFrom(p, events)
 }
 
 // missed reports whether a record came so shortly before ackproxy was killed that the log can lack all its events. The
@@ -127,6 +150,10 @@ func (r *run) judge(s *seen) (*Result, error) {
 			at := place{p, o}
 			told := l.tell(at)
 			state, wrong := check(told, at, s)
+			assumed := wrong != "" && told != nil && told.AssumedLimit > 0 && told.AssumedLimit != s.limit
+			if assumed {
+				_, wrong = check(l.tellWithLimit(at, s.limit), at, s)
+			}
 			states[string(state)]++
 			if result.Records++; result.Records%every == 0 && told != nil {
 				result.sample[at] = state
@@ -139,7 +166,7 @@ func (r *run) judge(s *seen) (*Result, error) {
 				result.Unknown++
 				result.unseen = append(result.unseen, at)
 				unknown["all deliveries, which went to a killed proxy"]++
-			case wrong != "" && told != nil && told.AssumedLimit > 0 && told.AssumedLimit != s.limit:
+			case assumed && wrong == "":
 				result.Assumed++
 			case wrong != "":
 				result.Disagree++

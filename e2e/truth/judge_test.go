@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/story/storytest"
 	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // TestCheck: check finds each way in which a log can be wrong about a record, and accepts correct logs.
@@ -80,6 +82,46 @@ func TestMissed(t *testing.T) {
 			if got := l.missed([]delivery{{at: start.Add(-before)}}); got != (want && ended == audit.CutOff) {
 				t.Errorf("%v before a start, the log %s: %v", before, ended, got)
 			}
+		}
+	}
+}
+
+func TestCeilings(t *testing.T) {
+	for _, c := range []struct {
+		unknown, assumed int
+		want             bool
+	}{{30, 20, true}, {31, 0, false}, {0, 21, false}, {999, 0, false}} {
+		r := Result{Records: 1000, Agree: 1000 - c.unknown - c.assumed, Unknown: c.unknown, Assumed: c.assumed}
+		if r.OK() != c.want {
+			t.Errorf("%s: %v", &r, r.OK())
+		}
+	}
+}
+
+func TestTellWithLimit(t *testing.T) {
+	for _, c := range []struct {
+		count, limit   int
+		assumed, truly story.State
+		end            func(storytest.Delivery)
+	}{
+		{2, 2, story.Released, story.Archived, func(d storytest.Delivery) { d.Ack(2, "release", storytest.Accepted) }},
+		{5, 8, story.Archived, story.Released, func(d storytest.Delivery) { d.Ack(2, "release", storytest.Accepted) }},
+		{2, 2, story.Lapsed, story.Archived, func(d storytest.Delivery) { d.Lapse(2, event.ReasonConnectionClosed) }},
+		{5, 8, story.Archived, story.Lapsed, func(d storytest.Delivery) { d.Lapse(2, event.ReasonConnectionClosed) }},
+	} {
+		p := &storytest.Proxy{Name: "a", Limit: 5, LimitSource: event.LimitAssumed}
+		c.end(p.Deliver(1, 7, 7, c.count))
+		l := &log{records: map[place][]*story.Event{}, about: story.Log{HighestCounts: map[string]int{}, GroupStreams: map[string]map[string]bool{"g": {}}}}
+		for _, line := range p.Lines {
+			e, err := story.Parse([]byte(strings.TrimSpace(line)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			l.add(e)
+		}
+		again := l.tellWithLimit(place{0, 7}, c.limit)
+		if told := l.tell(place{0, 7}); told.State != c.assumed || again.State != c.truly || again.AssumedLimit != 0 {
+			t.Errorf("delivery %d of %d: %+v, and with the true limit %+v", c.count, c.limit, told.Result, again.Result)
 		}
 	}
 }

@@ -36,7 +36,7 @@ type Result struct {
 	Records  int
 	Agree    int
 	Unknown  int // a kill cut off an answer or a line of the log, and the log says so
-	Assumed  int // the statement names an assumed delivery limit as its condition, and fails with it
+	Assumed  int // the statement fails with the assumed delivery limit that it names, and holds with the true one
 	Disagree int
 	Wrong    []string // the first records that disagree
 	Detail   string
@@ -50,8 +50,17 @@ func (r *Result) String() string {
 	return fmt.Sprintf("records=%d agree=%d unknown=%d assumed=%d disagree=%d", r.Records, r.Agree, r.Unknown, r.Assumed, r.Disagree)
 }
 
-// OK reports whether the log is right, and had records to be right about.
+// A log that says "unknown" about every record is never wrong. So these are the highest shares of the records, in percent.
+const (
+	maxUnknown = 3
+	maxAssumed = 2
+)
+
+// OK reports whether the log is right, and says something certain about nearly all records.
 func (r *Result) OK() bool {
+	if r.Unknown*100 > r.Records*maxUnknown || r.Assumed*100 > r.Records*maxAssumed {
+		return false
+	}
 	return r.Disagree == 0 && r.Agree > 0 && r.Agree+r.Unknown+r.Assumed == r.Records
 }
 
