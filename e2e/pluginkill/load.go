@@ -52,6 +52,13 @@ func (l *load) serve(c net.Conn) {
 		if err != nil {
 			return
 		}
+		if int16(binary.BigEndian.Uint16(f[4:])) == kmsg.ApiVersions.Int16() { // the proxy's readiness probe
+			answer := kmsg.ApiVersionsResponse{Version: 3}
+			if respond(c, f[8:12], &answer) != nil {
+				return
+			}
+			continue
+		}
 		l.forwarded.Add(1)
 		req := kmsg.ShareAcknowledgeRequest{Version: 2}
 		if err := req.ReadFrom(f[4+2+2+4+2+len(clientID)+1:]); err != nil { // size, key, version, correlation id, client id, no tags
@@ -69,12 +76,21 @@ func (l *load) serve(c net.Conn) {
 			}
 			answer.Topics = append(answer.Topics, topic)
 		}
-		out := answer.AppendTo(append(append(make([]byte, 4), f[8:12]...), 0))
-		binary.BigEndian.PutUint32(out, uint32(len(out)-4))
-		if _, err := c.Write(out); err != nil {
+		if respond(c, f[8:12], &answer) != nil {
 			return
 		}
 	}
+}
+
+func respond(c net.Conn, correlationID []byte, answer kmsg.Response) error {
+	out := append(make([]byte, 4), correlationID...)
+	if answer.Key() != kmsg.ApiVersions.Int16() { // whose header never has tags
+		out = append(out, 0)
+	}
+	out = answer.AppendTo(out)
+	binary.BigEndian.PutUint32(out, uint32(len(out)-4))
+	_, err := c.Write(out)
+	return err
 }
 
 // client rejects records at its share of the rate and waits for each answer.
