@@ -36,10 +36,17 @@ func (v *Verifier) reason(r *run, hole span) string {
 	switch {
 	case hole.last < r.first.seq && r.mayBeginLate(): // the files begin here, and have nothing older
 		return Expired
+	case r.diedWith(hole): // only a later run's gap line shows that the numbers were given out
+		return Unsent
 	case r.cutOffAfter(hole.first - 1): // the next run found that the file ended before them
 		return Lost
 	}
 	return Missing
+}
+
+// diedWith reports whether a run has ended without a stop, and nothing shows that these lines had left its memory.
+func (r *run) diedWith(hole span) bool {
+	return r.stop.seq == 0 && hole.first > max(r.last.seq, r.writtenTo)
 }
 
 // cutOffAfter reports whether the next run has found a file that ended with this line, and without a stop.
@@ -103,7 +110,10 @@ func (v *Verifier) judgeHoles(r *run) {
 	case expired > 0:
 		v.doubt(Expired, r, r.first, "%d lines of %s have expired, or were removed: they are as old as records that have left the topic", expired, r.id)
 	}
-	if unsent > 0 {
+	switch {
+	case unsent > 0 && v.topic == nil && len(r.absent) == 0:
+		v.doubt(Unsent, r, r.last, "%d of the last lines of %s are absent: it died before it wrote them, and the next run has written the events that its journal had", unsent, r.id)
+	case unsent > 0:
 		v.doubt(Unsent, r, r.last, "%d of the newest lines of %s are absent: they are on their way to the topic, or the proxy died with them", unsent, r.id)
 	}
 }

@@ -99,6 +99,7 @@ type run struct {
 	gapsAbout []*gap // that count its events
 	index     indexed
 	reaches   mark      // the highest number that the run is known to have given out, and the line that says so
+	writtenTo uint64    // the highest number that other evidence than a gap line shows
 	sentTo    uint64    // all lines up to this one were sent to the topic
 	firstTorn uint64    // the lowest number of a line that is cut off
 	absent    []absence // by the notes of an export
@@ -122,8 +123,14 @@ func (r *run) instance() string { return r.id[:strings.LastIndexByte(r.id, '/')+
 // log returns the log that has the run's first line.
 func (r *run) log() *Log { return r.first.at.In.Log }
 
-// claim notes that the run has given out all numbers up to seq. by is the line that says so.
+// claim notes that the run has written all numbers up to seq. by is the line that says so.
 func (r *run) claim(seq uint64, by mark) {
+	r.writtenTo = max(r.writtenTo, seq)
+	r.reach(seq, by)
+}
+
+// reach notes that the run has given out all numbers up to seq. Their lines may never have left its memory.
+func (r *run) reach(seq uint64, by mark) {
 	seq = min(seq, math.MaxInt64) // no line has a higher one
 	if seq > r.reaches.seq || seq == r.reaches.seq && by.written < r.reaches.written {
 		r.reaches = mark{seq: seq, at: by.at, written: by.written}

@@ -30,7 +30,7 @@ func (v *Verifier) plan() {
 	v.applyNotes()
 	for _, g := range v.gaps {
 		if g.provesNumbers() {
-			g.of.claim(g.numbers.last, g.line)
+			g.of.reach(g.numbers.last, g.line)
 		}
 	}
 	for _, r := range v.runs {

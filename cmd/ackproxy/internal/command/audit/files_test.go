@@ -178,6 +178,30 @@ func TestLinesBetweenTwoDigests(t *testing.T) {
 	judged(t, "signature", save(t, tooMany), f.key)
 }
 
+// The gap line that a run writes for a killed one shows that it gave out higher numbers, but not that the sink ever got those
+// before the gap. The events of such lines are written again.
+func TestNumbersThatDiedInMemory(t *testing.T) {
+	f := newFleet(t)
+	killed := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
+	killed.Now = hour(2.5)
+	killed.Work(3)
+	next := f.start("a", fileSink, hour(4), killed)
+	gap := fmt.Sprintf(`,"reason":"sink_error","sink":%q,"first_seq":%d,"last_seq":%d,"lost":{"share.ack":8},"from":%q,"to":%[4]q`,
+		fileSink, killed.Seq()+13, killed.Seq()+20, hour(3.5).Format(time.RFC3339))
+	next.Control("gap", fmt.Sprintf(`%s},"recovered_from":%q,"x":{"y":1`, gap, killed.Stream()))
+	stopped(next)
+	file := save(t, linesOf(killed, next))
+	for _, file := range []string{file, save(t, exported(t, file))} {
+		if r := judged(t, "lost", file, f.key); r.ProblemCount != 1 || r.Lost != 8 {
+			t.Errorf("%+v", r)
+		}
+	}
+	judged(t, "doubt unsent", file, f.key, period(2, 3))
+
+	lines := linesOf(killed)
+	expect(t, 1, fmt.Sprintf("line %d of %s", killed.Seq(), killed.Stream()), save(t, slices.Concat(lines[:len(lines)-1], linesOf(next))))
+}
+
 func TestRepeatedLines(t *testing.T) {
 	f := newFleet(t)
 	for sink, want := range map[string]string{"stdout": "ok", fileSink: "inserted"} {
