@@ -61,6 +61,7 @@ nfpms:
       deb: {dependencies: [passwd, procps]}
       rpm: {dependencies: [/usr/sbin/useradd, util-linux]}
     scripts:
+      preinstall: packaging/preinstall.sh
       postinstall: packaging/postinstall.sh
       preremove: packaging/preremove.sh
     umask: 0o022

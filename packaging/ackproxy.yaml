@@ -2,6 +2,10 @@
 upstream:
   bootstrap: [localhost:9092]
 audit:
-  sinks: [{type: file, path: /var/log/ackproxy/audit.jsonl}]
+  sinks:
+    - type: file
+      path: /var/log/ackproxy/audit.jsonl
+      rotate:          # each day and at 100 MiB; old files are compressed
+        max_age: 30d   # older files are deleted; 0s keeps them for ever
 state:
   dir: /var/lib/ackproxy
