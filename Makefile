@@ -18,7 +18,7 @@ BUILT     ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 NEXT       = $(shell sed -n 's/^version: //p' helm/ackproxy/Chart.yaml)
 DIST_VERSION = $(if $(findstring .,$(VERSION)),$(VERSION:v%=%),$(NEXT)-dev.$(BUILT).g$(subst -,.,$(VERSION)))
 
-.PHONY: install test-all test-race test-allocations background-checks test-dist compat gofmt vet staticcheck lint-scripts lint-workflows dist
+.PHONY: install test-all test-race test-allocations background-checks test-dist test-cel test-targets compat gofmt vet staticcheck lint-scripts lint-workflows dist
 .PHONY: help build test lint golden docs bench fuzz e2e plugin-kill withhold crash restart audit-truth incidents chaos-table cover image
 
 help: ## list the targets
@@ -35,7 +35,7 @@ test: ## run the tests that need only Go, git and make
 
 test-all: ## install what is missing, and run all checks and tests, with the race detector
 	.ci/install
-	$(MAKE) --no-print-directory -k -j2 test-race background-checks; status=$$?; $(MAKE) test-dist && exit $$status
+	$(MAKE) --no-print-directory -k -j2 test-race background-checks; status=$$?; $(MAKE) -k test-dist test-targets && exit $$status
 
 # The race detector waits 1 s at the end of each process by default, and the tests start hundreds.
 test-race:
@@ -43,7 +43,7 @@ test-race:
 
 # These mostly compile, so they use the time in which the tests wait.
 background-checks:
-	nice -n 19 $(MAKE) -k lint lint-scripts lint-workflows dist test-allocations NATIVE=1
+	nice -n 19 $(MAKE) -k lint lint-scripts lint-workflows dist test-allocations test-cel NATIVE=1
 
 # The race detector empties pools at random, so allocations are counted without it.
 test-allocations:
@@ -51,6 +51,12 @@ test-allocations:
 
 test-dist: ## run ackproxy from the packages that make dist has built, and from go install
 	go test -tags dist -count 1 ./packaging
+
+test-cel: ## check that the injection chart and ackproxy inject agree, without a cluster
+	go test -C helm/celtest -count 1 .
+
+test-targets: ## check that the make targets in the docs exist and select their tests, and run the quick ones once
+	go test -tags targets -count 1 ./e2e/targets
 
 compat: ## check that nothing of a release has broken
 	go test ./e2e/compat
@@ -61,11 +67,11 @@ gofmt:
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')) && test -z "$$out" || { echo "gofmt -l: $$out"; exit 1; }
 
 vet:
-	go vet -tags dist ./...
+	go vet -tags dist,k8s,targets ./...
 	go vet -C packaging/image .
 
 staticcheck:
-	$(TOOL) staticcheck -tags dist ./...
+	$(TOOL) staticcheck -tags dist,targets ./...
 
 lint-scripts: ## run ruff, mypy, ESLint and tsc
 	.ci/lint/run
@@ -85,7 +91,6 @@ golden: ## update the golden files of the charts and of ackproxy inject
 
 .PHONY: k8s-api k8s-pods
 k8s-api: ## test the charts on a Kubernetes API server; the first run builds it (15 minutes, 4 GB)
-	go vet -tags k8s ./e2e/k8s/...
 	go test -tags k8s -count 1 -timeout 90m -v ./e2e/k8s
 
 k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
