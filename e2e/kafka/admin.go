@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -109,7 +110,35 @@ func (c *Cluster) CreateTopic(ctx context.Context, topic string, partitions int3
 func (c *Cluster) ShareGroup(ctx context.Context, group string, settings map[string]string) error {
 	all := map[string]string{"share.auto.offset.reset": "earliest"}
 	maps.Copy(all, settings)
-	return c.alter(ctx, kmsg.ConfigResourceTypeGroupConfig, group, all)
+	if err := c.alter(ctx, kmsg.ConfigResourceTypeGroupConfig, group, all); err != nil {
+		return err
+	}
+	// The controller answers before the brokers know. A group that began now would begin at the end of its partitions.
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for _, n := range c.Nodes {
+		what := fmt.Sprintf("node %d to have the settings of %s", n.ID, group)
+		if err := Until(ctx, what, func(ctx context.Context) bool { return !n.lacks(ctx, group, all) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lacks reports whether a node answers with other settings of a group. A node that a test has stopped does not answer.
+func (n *Node) lacks(ctx context.Context, group string, settings map[string]string) bool {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	q := kmsg.NewPtrDescribeConfigsRequest()
+	q.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}}
+	r, err := q.RequestWith(ctx, n.cluster.admin.Broker(int(n.ID)))
+	if err != nil || len(r.Resources) != 1 {
+		return false
+	}
+	return slices.ContainsFunc(r.Resources[0].Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+		want, set := settings[c.Name]
+		return set && (c.Value == nil || *c.Value != want)
+	})
 }
 
 // alter changes the settings of a resource.

@@ -39,7 +39,7 @@ func read(t *testing.T, file string) string {
 var (
 	namedTarget = regexp.MustCompile("(?m)(?:^|`|sudo )make ([a-z][a-z0-9-]*)(?:`|$| [A-Z]| +#)")
 	rule        = regexp.MustCompile(`(?m)^([a-z][a-z0-9-]*):.*\n((?:\t.*\n)*)`)
-	goCommand   = regexp.MustCompile(`go (?:test|run|build|vet) [^;|&\n]*`)
+	goCommand   = regexp.MustCompile(`go (?:test|run|build|vet) [^;&\n]*`)
 	ownPackage  = regexp.MustCompile(` (\./[a-z0-9/]+)(?: |$)`)
 	selection   = regexp.MustCompile(`-(run|bench) '?([^' ]+)`)
 )

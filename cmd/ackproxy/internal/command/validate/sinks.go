@@ -2,8 +2,12 @@ package validate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
@@ -30,8 +34,8 @@ func allSinks(c config.Config) []audit.Sink {
 	return sinks
 }
 
-// fileWarnings names files that cannot be written or rotated. They are no mistakes, because the proxy may run on
-// another machine or as another user.
+// fileWarnings names files that cannot be written or rotated, and a state directory that cannot be used.
+// They are no mistakes, because the proxy may run on another machine or as another user.
 func fileWarnings(c config.Config, file string) (warnings []config.Problem) {
 	for _, s := range allSinks(c) {
 		if err := s.CheckFile(); err != nil {
@@ -39,7 +43,32 @@ func fileWarnings(c config.Config, file string) (warnings []config.Problem) {
 				Hint: "put it in a directory that ackproxy may write; in a container, mount that directory"})
 		}
 	}
+	if dir := c.State.Dir; dir != "" {
+		if err := checkDirectory(dir); err != nil {
+			warnings = append(warnings, config.Problem{File: file, Key: "state.dir", Problem: err.Error(),
+				Hint: "ackproxy run stops at this; name a directory that it may write"})
+		}
+	}
 	return warnings
+}
+
+// checkDirectory returns an error if this process could neither write a directory nor create it. It changes nothing.
+func checkDirectory(dir string) error {
+	existing := filepath.Clean(dir)
+	info, err := os.Stat(existing)
+	for errors.Is(err, fs.ErrNotExist) && existing != filepath.Dir(existing) {
+		existing = filepath.Dir(existing)
+		info, err = os.Stat(existing)
+	}
+	switch {
+	case err != nil:
+		return err
+	case !info.IsDir():
+		return fmt.Errorf("%s is not a directory", existing)
+	case (audit.Sink{Type: audit.File, Path: existing}).CheckFile() != nil:
+		return fmt.Errorf("%s cannot be written by this user", dir)
+	}
+	return nil
 }
 
 // askSinks checks the Kafka sinks of all audit logs.

@@ -43,5 +43,9 @@ func TestFileThatCannotBeRotated(t *testing.T) {
 		if err != nil || strings.Contains(string(out), log+" "+c.warning) != (c.warning != "") {
 			t.Errorf("%+v: %v: %s", c, err, out)
 		}
+		// The default is in the working directory.
+		if strings.Contains(string(out), "ackproxy-state cannot be written") != (c.dir == 0o555) {
+			t.Errorf("state.dir, %+v: %s", c, out)
+		}
 	}
 }
