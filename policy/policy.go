@@ -86,7 +86,7 @@ type Request struct {
 
 	APIKey, APIVersion int16
 	CorrelationID      int32
-	ClientID           []byte // nil: null
+	ClientID           []byte // if the request has null, the connection's latest id; nil: there is none
 	Carrier            Carrier
 	Decode             codec.Outcome
 	Problem            *codec.Problem // why Decode is not Exact; nil if it is

@@ -41,7 +41,8 @@ func (s *Server) sweep() {
 }
 
 // member returns the share group member that sent the request, or nil if its names cannot be kept.
-func (r *requests) member(req *policy.Request, clientID []byte) *leases.Member {
+func (r *requests) member(req *policy.Request) *leases.Member {
+	clientID := r.c.knownClientID()
 	who, principal := r.c.client.Load(), r.c.principal.Load()
 	if who == nil || who.Principal != *principal || who.Software != r.software || who.ClientID != string(clientID) {
 		r.c.client.Store(&policy.Client{Conn: r.c.info, Principal: *principal, Software: r.software, ClientID: string(clientID)})

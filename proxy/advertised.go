@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -61,37 +60,11 @@ func (r *requests) askEndpoints(x *exchange) error {
 		defer stop()
 		ctx = watched
 	}
-	client := policy.Client{Conn: r.c.info, Principal: *principal, Software: r.software}
-	if r.clientID != nil {
-		client.ClientID = *r.clientID
-	}
+	client := policy.Client{Conn: r.c.info, Principal: *principal, Software: r.software, ClientID: string(r.c.knownClientID())}
 	a := &advertised{principal: *principal, generation: generation}
 	a.tables, a.again = s.askEndpoints(ctx, &client)
 	r.c.advertised.Store(a)
 	return nil
-}
-
-// learnClientID notes the client id of a request. p is what has arrived of a frame of the given size. The client id is
-// an old-style nullable string in every version. It returns false if p ends before the client id does.
-func (r *requests) learnClientID(p []byte, frame int) bool {
-	if r.clientID != nil {
-		return true
-	}
-	if len(p) < min(14, frame) {
-		return false
-	}
-	id := ""
-	if frame >= 14 {
-		end := 14 + max(0, int(int16(binary.BigEndian.Uint16(p[12:]))))
-		if len(p) < min(end, frame) {
-			return false
-		}
-		if end <= frame {
-			id = string(p[14:end])
-		}
-	}
-	r.clientID = &id
-	return true
 }
 
 // askEndpoints asks every endpoint policy. again is zero unless a policy failed.

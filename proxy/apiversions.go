@@ -62,6 +62,9 @@ func (s *Server) offers(key, highest int16, b *brokerState) int16 {
 	if ours, ok := s.readVersion(key, b); ok {
 		return min(ours, highest)
 	}
+	if isLimited(key) { // a request in a newer version still passes: it has no address and no acknowledgement
+		return min(codec.MaxVersion(key), highest)
+	}
 	return highest
 }
 
@@ -69,6 +72,16 @@ func (s *Server) offers(key, highest int16, b *brokerState) int16 {
 // unchanged.
 func (r *responses) versions(frame []byte, body int) []byte {
 	a, err := frames.ReadVersions(frame[body:], r.x.version)
+	offer := func(key, highest int16) int16 { return r.c.srv.offers(key, highest, r.c.broker) }
+	if r.x.version > codec.MaxVersion(codec.KeyApiVersions) && frames.VersionsServed(frame[body:]) {
+		r.noteNewer()
+		if err != nil {
+			if keys, instead, ok := frames.ClampNewer(frame, body, offer); ok {
+				r.c.srv.learnVersions(keys, r.c.info.Upstream)
+				return instead
+			}
+		}
+	}
 	if err != nil {
 		r.c.srv.metrics.decode.WithLabelValues("ApiVersions", "response").Inc()
 		if !r.c.srv.quiet(r.c.info.Upstream, "ApiVersions") {
@@ -77,9 +90,20 @@ func (r *responses) versions(frame []byte, body int) []byte {
 		return nil
 	}
 	if a.ErrorCode == 0 {
+		r.c.srv.learnVersions(a.ApiKeys, r.c.info.Upstream)
 		r.learnFeatures(a)
 	}
-	return frames.Clamp(frame, body, a, func(key, highest int16) int16 { return r.c.srv.offers(key, highest, r.c.broker) })
+	return frames.Clamp(frame, body, a, offer)
+}
+
+// learnVersions notes the versions that a broker has.
+func (s *Server) learnVersions(keys []kmsg.ApiVersionsResponseApiKey, upstream string) {
+	for _, k := range keys {
+		s.noteOffered(k, upstream)
+		if k.ApiKey == codec.KeyMetadata {
+			s.names.noteVersions(k.MinVersion, k.MaxVersion)
+		}
+	}
 }
 
 // learnFeatures arms TxnShareAcknowledge if the broker supports it, and logs if share groups are turned off.

@@ -51,7 +51,7 @@ func asOffered(t *testing.T, c *conn, version int16, frame []byte) []byte {
 	return instead
 }
 
-var mustRead = map[int16]bool{0: true, 1: true, 3: true, 10: true, 60: true, 78: true, 79: true}
+var mustRead = map[int16]bool{0: true, 1: true, 3: true, 10: true, 17: true, 36: true, 60: true, 76: true, 78: true, 79: true}
 
 // TestClamp: only the necessary parts of an ApiVersions answer change, in every version.
 func TestClamp(t *testing.T) {
@@ -136,13 +136,16 @@ func TestVersionsPass(t *testing.T) {
 	// Answers that cannot be read are counted.
 	future := apiVersions(5, 2)
 	frames["v6 with another layout"] = sized(append([]byte{0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 3}, []byte("nobody knows")...))
-	frames["v5 with a byte left"] = sized(append(reply(future, 1), 0))
 	frames["empty"], frames["one byte"] = frameOf([]byte{0, 0, 0, 1}), frameOf([]byte{0, 0, 0, 1, 0})
 	frames["cut"] = sized(reply(future, 1)[:100])
 	for name, frame := range frames {
 		if got := asOffered(t, stubConn(s), 6, frame); !bytes.Equal(got, frame) {
 			t.Errorf("%s: %x became %x", name, frame, got)
 		}
+	}
+	byteLeft := sized(append(reply(future, 1), 0))
+	if got := asOffered(t, stubConn(s), 5, byteLeft); !bytes.Equal(got, byteLeft) {
+		t.Errorf("v5 with a byte left: %x became %x", byteLeft, got)
 	}
 }
 

@@ -34,6 +34,8 @@ type conn struct {
 	certified  *policy.Principal                // from the client's certificate
 	principal  atomic.Pointer[policy.Principal] // set by the response loop, read by the request loop
 	client     atomic.Pointer[policy.Client]    // of the last ShareFetch; set by the request loop, read by the response loop
+	clientID   atomic.Pointer[[]byte]           // the latest one that was not null; set by the request loop, read by both
+	lookup     atomic.Pointer[lookup]           // set by the response loop, read by both; nil: no name of a topic is missing
 	advertised atomic.Pointer[advertised]       // set by the request loop, read by the response loop; nil: no addresses of its own
 	spoke      atomic.Bool                      // the client has received at least one byte from the broker
 	relay      atomic.Bool                      // frames pass unread, after a SaslHandshake v0 that cannot be followed

@@ -31,6 +31,9 @@ const lookAtClient = 500 * time.Millisecond
 // decide asks the policies about a request. It returns the frame to forward instead, or nil to forward the original.
 func (r *requests) decide(x *exchange, body int) ([]byte, error) {
 	chain, o := r.c.srv.cfg.Policies, x.outcome
+	if err := r.awaitNames(&o.Request); err != nil {
+		return nil, r.gone(o, err)
+	}
 	ctx := context.Background()
 	if chain.Waits() {
 		if err := r.h.readyToWait(); err != nil {

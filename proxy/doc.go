@@ -21,14 +21,17 @@
 //   - request.go and response.go decide what happens to each frame. The request loop decides what the answer will need,
 //     and stores it in pending.go, in order. keeps.go counts the memory that this takes.
 //   - nodes.go knows the address of each broker. advertised.go knows which addresses clients are told instead.
-//   - apiversions.go and sasl.go follow the two exchanges that change which requests may come next.
+//   - apiversions.go and sasl.go follow the two exchanges that change which requests may come next. newer_versions.go
+//     reports what a newer Kafka has, and client_claims.go remembers what a client has said of itself.
+//   - topic_names.go has the names of topics. topic_lookup.go asks the broker for those that are missing.
 //
 // The subpackage internal/frames edits the bytes of frames. The subpackage internal/leases tracks which records were
 // delivered to which member.
 //
 // Rules that always hold:
 //
-//   - Bytes leave as they came, unless that message was changed on purpose.
+//   - Bytes leave as they came, unless that message was changed on purpose. The proxy adds one kind of request to a
+//     client's connection, Metadata for missing names of topics. The client never gets its answer.
 //   - Responses leave in request order. Each one is checked against its correlation id.
 //   - A broker's own address never reaches a client.
 //   - When one side closes, the other side learns of it at once. The exception is a broker that speaks TLS: it would

@@ -35,4 +35,4 @@ func (g *guide) Locate(id int32, host string, port int32) (string, int32, bool) 
 }
 
 // Name learns the name of a topic.
-func (g *guide) Name(id codec.UUID, topic string) { g.srv.names.Add(id, topic) }
+func (g *guide) Name(id codec.UUID, topic string) { g.srv.names.add(id, topic) }

@@ -263,6 +263,14 @@ func (h *half) write(p []byte) error {
 	return nil
 }
 
+// writeBack sends p to the source. The other half must not write meanwhile.
+func (h *half) writeBack(p []byte) error {
+	if h.opens != nil {
+		return h.opens.seal(p, h.sendBack)
+	}
+	return h.sendBack(p)
+}
+
 func (s side) other() side {
 	if s == clientSide {
 		return brokerSide

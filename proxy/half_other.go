@@ -36,3 +36,9 @@ func speaksTLS(context.Context, net.Conn) (bool, error) {
 
 // wasReset cannot tell on this system. The end of the connection is noticed after the wait.
 func wasReset(net.Conn) bool { return false }
+
+// sendBack is writeBack on the socket itself, below TLS.
+func (h *half) sendBack(p []byte) error {
+	_, err := h.src.Write(p)
+	return err
+}

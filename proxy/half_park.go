@@ -77,6 +77,9 @@ func (h *half) release() {
 // finish handles what is left when the source has ended. The bytes of an unfinished frame are passed on. The exception
 // is an unfinished answer that was to be edited: it may contain a broker's address.
 func (h *half) finish() error {
+	if r, ok := h.d.(*requests); ok { // a request of the proxy's own must not follow half a frame, or a FIN
+		r.c.pending.forbidOwn()
+	}
 	if err := h.flush(); err != nil {
 		return err
 	}

@@ -83,7 +83,9 @@ func (h *half) sendLarge() error {
 	if instead == nil {
 		instead = h.large
 	}
-	err = h.write(instead)
+	if len(instead) > 0 {
+		err = h.write(instead)
+	}
 	h.dropLarge()
 	h.frameDone()
 	return err

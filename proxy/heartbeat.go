@@ -3,18 +3,17 @@ package proxy
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
 // heartbeat lets the policies decide about a ShareGroupHeartbeat. It is called only if a policy wants heartbeats.
 // Observers learn only of heartbeats that a policy changes or refuses.
-func (r *requests) heartbeat(x *exchange, frame []byte, h codec.RequestHeader, body int) error {
+func (r *requests) heartbeat(x *exchange, frame []byte, body int) error {
 	m := kmsg.NewPtrShareGroupHeartbeatRequest()
 	if m.SetVersion(x.version); x.version > m.MaxVersion() || m.ReadFrom(frame[body:]) != nil {
 		return nil // leave it to the broker
 	}
-	o := r.remember(policy.GroupRequest, frame, h)
+	o := r.remember(policy.GroupRequest, frame)
 	o.Request.Carrier, o.Request.GroupID, o.Request.MemberID = policy.NoCarrier, []byte(m.GroupID), []byte(m.MemberID)
 	o.Request.Records = r.c.srv.leases.Everywhere(m.GroupID, m.MemberID) // the member's records came over other connections
 	x.outcome = o

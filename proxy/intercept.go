@@ -24,7 +24,7 @@ func (r *requests) intercepts(key int16, frame int) bool {
 
 // intercept lets the interceptor decide about a request outside share groups, if there is one. It returns the frame to
 // forward instead, or nil to forward the original.
-func (r *requests) intercept(x *exchange, frame []byte, h codec.RequestHeader, body int) ([]byte, error) {
+func (r *requests) intercept(x *exchange, frame []byte, body int) ([]byte, error) {
 	guest := r.c.srv.cfg.Policies.Interceptor(x.key)
 	if guest == nil || x.outcome != nil {
 		return nil, nil
@@ -33,7 +33,12 @@ func (r *requests) intercept(x *exchange, frame []byte, h codec.RequestHeader, b
 	if !ok {
 		return nil, nil // leave it to the broker
 	}
-	o := r.remember(policy.GroupRequest, frame[:body], h) // the body may have records or a password
+	for _, t := range request.Targets {
+		if err := r.awaitName(t.TopicID); err != nil {
+			return nil, err
+		}
+	}
+	o := r.remember(policy.GroupRequest, frame[:body]) // the body may have records or a password
 	o.Request.Carrier = policy.NoCarrier
 	v := r.askInterceptor(guest, o.Request, request.Targets)
 	d := &policy.Decision{DelayForward: v.DelayForward, DelayReply: v.DelayReply, Close: v.Close, CloseAfter: v.CloseAfter,

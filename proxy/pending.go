@@ -19,6 +19,7 @@ type exchange struct {
 	need          need
 	empty         bool            // a ShareFetch that takes no records
 	txn           bool            // with key 80: the request was a TxnShareAcknowledge
+	newer         bool            // the request was decoded, or should have been, but its version is not known
 	outcome       *policy.Outcome // for the observers; nil: they get nothing
 	verdict       *answerEdit     // what policies want done with the answer; nil: nothing
 	sasl          *saslStep       // for SaslHandshake and SaslAuthenticate
@@ -41,6 +42,9 @@ type pending struct {
 	closed  bool
 	waiting bool   // a push waits for room
 	empty   func() // called once, when the queue is empty; no exchange enters after it is set
+
+	writingOwn   bool // the response loop is writing a request of the proxy's own; the request loop must not write
+	ownForbidden bool // the request loop writes bytes that have no exchange, so the queue does not show when it writes
 
 	kept  int   // bytes that all exchanges keep, including the next one to enter
 	ahead int   // the part of kept that belongs to the next exchange
@@ -87,6 +91,43 @@ func (p *pending) push(x exchange, wait bool) (bool, error) {
 	return true, nil
 }
 
+// beginOwn adds x, a request that the response loop wants to write itself. That is possible only if the broker has begun
+// to answer every request: then the request loop has written them all, and will push before it writes again. If the
+// result is true, the caller must write the request and call endOwn.
+func (p *pending) beginOwn(x exchange) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.matched != p.next || p.closed || p.ownForbidden || p.empty != nil {
+		return false
+	}
+	if int(p.next-p.done) == len(p.ring) {
+		p.grow()
+	}
+	p.ring[p.next&uint(len(p.ring)-1)] = x
+	p.next++
+	p.writingOwn = true
+	return true
+}
+
+// endOwn lets the request loop write again.
+func (p *pending) endOwn() {
+	p.mu.Lock()
+	p.writingOwn = false
+	p.mu.Unlock()
+	p.room.Broadcast()
+}
+
+// forbidOwn makes beginOwn fail from now on, and waits for a write that is under way. The request loop calls it before
+// it writes anything without a push.
+func (p *pending) forbidOwn() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.ownForbidden = true
+	for p.writingOwn {
+		p.room.Wait()
+	}
+}
+
 // quiet reports whether every request has been answered. If wait is true, it waits for that, or until the queue is
 // closed.
 func (p *pending) quiet(wait bool) bool {
@@ -131,7 +172,7 @@ func (p *pending) isClosed() bool {
 // always has room. So a connection waits only for its own answers, never for memory that other connections hold.
 func (p *pending) full(kept int) bool {
 	inside := int(p.next - p.done)
-	return inside >= p.limit || inside > 0 && kept > 0 && p.taken.n > 0 && p.taken.in.crowded()
+	return p.writingOwn || inside >= p.limit || inside > 0 && kept > 0 && p.taken.n > 0 && p.taken.in.crowded()
 }
 
 // reserve claims memory for the next exchange before push does. Use it if the exchange will enter only after a wait.

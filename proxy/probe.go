@@ -111,7 +111,12 @@ func (s *Server) ask(addr string, list bool) error {
 	if err != nil {
 		return s.explainProbe(addr, err)
 	}
-	if versions, err := frames.ReadVersions(frame[8:], 3); list && err == nil {
+	versions, err := frames.ReadVersions(frame[8:], 3)
+	if err != nil {
+		return nil // it is a broker, and that is all that a probe has to know
+	}
+	s.learnVersions(versions.ApiKeys, addr)
+	if list {
 		if shareVersion(versions) >= shareVersionTxn { // clients with an old ApiVersions do not show it
 			s.brokerAt(addr).txnCapable.Store(true)
 		}

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
@@ -24,6 +22,7 @@ const (
 	bareToken                      // it answers a SASL token without a header (after SaslHandshake v0)
 	ours                           // the proxy sent the request itself, so the client must not get the answer
 	intercepted                    // an interceptor has interfered with the request
+	needNames                      // the proxy sent the request itself to learn names of topics; the client must not get the answer
 )
 
 // needOf returns what the answer needs for a request that is not decoded.
@@ -40,7 +39,7 @@ type requests struct {
 	h        *half
 	started  bool           // the first frame was checked
 	software string         // the client's software name and version, from ApiVersions
-	clientID *string        // from the first request whose answer may carry addresses; only endpoint policies need it
+	unacked  bool           // the client has sent a request that gets no answer
 	sasl     saslState      // the SASL exchange under way
 	last     *leases.Member // the member that sent the previous request
 	left     bool           // the connection ends once all requests are answered
@@ -92,19 +91,25 @@ func (r *requests) begin(p []byte, frame int) (action, error) {
 	if err := r.borrowed(key); err != nil {
 		return undecided, err
 	}
+	if r.c.clientID.Load() == nil || len(r.c.srv.cfg.Endpoints) > 0 && frames.NamesBrokers(key, version) {
+		if !r.learnClientID(p, frame) {
+			return undecided, nil
+		}
+	}
 	if key == codec.KeyProduce {
 		acks, ok, err := frames.ProduceAcks(p, version, frame)
 		if err != nil || !ok {
 			return undecided, err
 		}
 		if acks == 0 { // the broker sends no answer to this request
+			if !r.unacked {
+				r.unacked = true
+				r.c.pending.forbidOwn()
+			}
 			count(&r.c.on.counts.requests, key, version)
 			count(&r.c.on.counts.forwarded, key, version)
 			return passOn, nil
 		}
-	}
-	if len(r.c.srv.cfg.Endpoints) > 0 && frames.NamesBrokers(key, version) && !r.learnClientID(p, frame) {
-		return undecided, nil
 	}
 	count(&r.c.on.counts.requests, key, version)
 	if r.c.srv.reads(key) || isSASL(key) || key == codec.KeyApiVersions || key == codec.KeyShareGroupHeartbeat && r.c.srv.cfg.Policies.Asks(false) ||
@@ -172,6 +177,15 @@ func (r *requests) whole(frame []byte) ([]byte, error) {
 	if r.key == codec.KeyApiVersions {
 		x.need = needVersions
 	}
+	x.newer = r.version > codec.MaxVersion(r.key)
+	if outcome != codec.Anomalous {
+		r.c.noteClientID(h.ClientID)
+	}
+	if l := r.c.lookup.Load(); l != nil && needsLogin(r.key) {
+		if err := r.askNames(l); err != nil {
+			r.c.fail(err) // the client's request goes on to be refused, so that observers learn of it
+		}
+	}
 	switch {
 	case outcome == codec.Anomalous: // the broker will close the connection
 		r.undecodable(&x, frame, problem)
@@ -183,24 +197,24 @@ func (r *requests) whole(frame []byte) ([]byte, error) {
 	case r.key == codec.KeySASLAuthenticate:
 		r.authenticate(&x, frame[body:])
 	case r.key == codec.KeyShareGroupHeartbeat:
-		if err := r.heartbeat(&x, frame, h, body); err != nil {
+		if err := r.heartbeat(&x, frame, body); err != nil {
 			return nil, err
 		}
 	case !r.c.srv.reads(r.key): // held only for an interceptor
 	case r.key == codec.KeyAddRaftVoter && !r.isTxn(frame, body):
-		r.admin(&x, frame, h, body)
+		r.admin(&x, frame, body)
 	case r.isOtherAPI(frame, body):
 	case r.c.srv.carrier(r.key) == policy.TxnShareAcknowledge && (r.key != r.c.srv.cfg.TxnKey || !r.c.broker.armed.Load()):
 		r.undecodable(&x, frame, &codec.Problem{Reason: "TxnShareAcknowledge is not armed for this broker (protocol.txn_share_acknowledge)", At: 4})
 	default:
 		x.txn = r.key == codec.KeyAddRaftVoter
-		instead, err := r.share(&x, frame, h, body, outcome, problem)
+		instead, err := r.share(&x, frame, body, outcome, problem)
 		if err != nil {
 			return nil, err
 		}
 		return instead, r.enter(x)
 	}
-	instead, err := r.intercept(&x, frame, h, body)
+	instead, err := r.intercept(&x, frame, body)
 	if err != nil {
 		return nil, err
 	}
@@ -225,14 +239,14 @@ func (r *requests) enter(x exchange) error {
 }
 
 // remember creates an outcome with a copy of the frame.
-func (r *requests) remember(kind policy.Kind, frame []byte, h codec.RequestHeader) *policy.Outcome {
-	return r.describe(policy.NewOutcome(kind, frame), h)
+func (r *requests) remember(kind policy.Kind, frame []byte) *policy.Outcome {
+	return r.describe(policy.NewOutcome(kind, frame))
 }
 
 // describe fills in everything that does not depend on the message.
-func (r *requests) describe(o *policy.Outcome, h codec.RequestHeader) *policy.Outcome {
+func (r *requests) describe(o *policy.Outcome) *policy.Outcome {
 	req := &o.Request
-	req.ClientID = clientID(req.Frame, h)
+	req.ClientID = r.c.knownClientID()
 	req.Conn, req.Principal, req.Software = r.c.info, *r.c.principal.Load(), r.software
 	req.APIKey, req.APIVersion = r.key, r.version
 	req.CorrelationID = int32(binary.BigEndian.Uint32(req.Frame[8:]))
@@ -248,7 +262,7 @@ func (r *requests) undecodable(x *exchange, frame []byte, problem *codec.Problem
 		return
 	}
 	x.need |= needObserve
-	x.outcome = r.remember(policy.Undecodable, frame, codec.RequestHeader{})
+	x.outcome = r.remember(policy.Undecodable, frame)
 	x.outcome.Request.Carrier = r.c.srv.carrier(x.key)
 	x.outcome.Request.Decode, x.outcome.Request.Problem = codec.Anomalous, problem
 }
@@ -256,7 +270,7 @@ func (r *requests) undecodable(x *exchange, frame []byte, problem *codec.Problem
 // admin records an AddRaftVoter request, which changes the quorum. The proposed TxnShareAcknowledge uses the same key.
 // A body that can only be read as that proposal is reported as undecodable, because TxnShareAcknowledge is not armed
 // here.
-func (r *requests) admin(x *exchange, frame []byte, h codec.RequestHeader, body int) {
+func (r *requests) admin(x *exchange, frame []byte, body int) {
 	var m codec.AddRaftVoterRequest
 	outcome, problem := m.Decode(frame[body:], body, x.version)
 	if outcome == codec.Anomalous {
@@ -269,7 +283,7 @@ func (r *requests) admin(x *exchange, frame []byte, h codec.RequestHeader, body 
 		r.c.srv.metrics.decode.WithLabelValues(apiName(x.key), "anomalous").Inc()
 	}
 	x.need |= needObserve
-	x.outcome = r.remember(policy.AdminRequest, frame, h)
+	x.outcome = r.remember(policy.AdminRequest, frame)
 	x.outcome.Request.Decode, x.outcome.Request.Problem = outcome, problem
 }
 
@@ -288,17 +302,4 @@ func (r *requests) isTxn(frame []byte, body int) bool {
 	var txn codec.TxnShareAcknowledgeRequest
 	as, _ := txn.Decode(frame[body:], body, r.version)
 	return as == codec.Exact || as == codec.Tolerated
-}
-
-// learnSoftware reads the client's software name and version from ApiVersions. A body that cannot be read is left to
-// the broker.
-func (r *requests) learnSoftware(body []byte) {
-	m := kmsg.NewPtrApiVersionsRequest()
-	if r.version < 3 || r.version > m.MaxVersion() {
-		return
-	}
-	m.SetVersion(r.version)
-	if m.ReadFrom(body) == nil && len(m.ClientSoftwareName)+len(m.ClientSoftwareVersion) < longestName {
-		r.software = m.ClientSoftwareName + "/" + m.ClientSoftwareVersion
-	}
 }

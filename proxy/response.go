@@ -23,6 +23,10 @@ type responses struct {
 	came    time.Time     // when the answer began to arrive; set only if it may deliver records
 	leased  leases.Answer // records delivered by the latest answer
 	guide   guide         // for the latest answer that was edited
+
+	sessionEnds  time.Time           // when the client's SASL session expires; zero: never
+	refused      map[codec.UUID]bool // topics that the broker has refused to name since firstRefused
+	firstRefused time.Time
 }
 
 func (r *responses) headerSize() int { return 4 }
@@ -57,7 +61,7 @@ func (r *responses) begin(p []byte, frame int) (action, error) {
 	if frame < 8 && x.need&bareToken == 0 {
 		return undecided, fmt.Errorf("%w: an answer of %d bytes", errBadFrame, frame-4)
 	}
-	if !r.trusted && x.key != codec.KeyApiVersions && !isSASL(x.key) { // a broker that requires authentication answers such requests only after the client has authenticated
+	if !r.trusted && needsLogin(x.key) {
 		r.trusted = true
 		r.c.room.Store(&r.c.srv.limits.requests)
 		r.c.srv.noteLogin(r.c.principal.Load())
@@ -65,11 +69,15 @@ func (r *responses) begin(p []byte, frame int) (action, error) {
 	if x.delivers() {
 		r.came = time.Now()
 	}
-	if x.need&bareToken == 0 {
+	if x.need&(bareToken|needNames) == 0 {
 		count(&r.c.on.counts.responses, x.key, x.version)
+	}
+	if x.newer && x.key != codec.KeyApiVersions { // a broker answers ApiVersions even if it does not know the version
+		r.noteNewer()
 	}
 	switch {
 	case x.need == 0:
+		r.askNames(0)
 		return passOn, nil
 	case x.verdict != nil || r.keeps(&x, frame):
 		return holdWhole, nil
@@ -98,6 +106,10 @@ func (r *responses) whole(frame []byte) ([]byte, error) {
 		return nil, r.c.limitPrincipal()
 	}
 	if x.need&ours != 0 {
+		return []byte{}, nil
+	}
+	if x.need&needNames != 0 {
+		r.learnNames(frame)
 		return []byte{}, nil
 	}
 	body, err := frames.AnswerBody(frame, x.key, x.version)
@@ -147,6 +159,9 @@ func (r *responses) stream(h *half, frame int) error {
 func (r *responses) newAnswer() frames.Answer {
 	r.guide = guide{r.c.srv, r.c.advertised.Load(), r.c.info}
 	a := frames.Answer{Key: r.x.key, Version: r.x.version, Cluster: &r.guide}
+	if r.x.key != codec.KeyProduce || r.c.srv.cfg.Policies.Interceptor(codec.KeyProduce) != nil { // only faults need a producer's topics
+		a.Topics = r
+	}
 	if r.x.outcome != nil {
 		a.Collect, a.Reply.Partitions = true, r.x.outcome.Reply.Partitions
 	}
@@ -164,6 +179,7 @@ func (r *responses) found(a *frames.Answer) {
 		r.c.srv.metrics.unmapped.WithLabelValues(apiName(a.Key)).Add(float64(len(a.Removed)))
 	}
 	r.c.srv.noteListed(a)
+	r.askNames(time.Duration(a.ThrottleMs) * time.Millisecond)
 	r.verdict(a.Reply)
 	r.delivered(a)
 }

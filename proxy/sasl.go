@@ -7,7 +7,9 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"math"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -216,15 +218,21 @@ func (r *responses) saslAnswer(x exchange, body []byte) {
 	if step.principal == nil {
 		return
 	}
-	if step.mechanism == "OAUTHBEARER" {
-		m := kmsg.NewPtrSASLAuthenticateResponse()
-		m.SetVersion(x.version)
-		if m.ReadFrom(body) != nil || len(m.SASLAuthBytes) > 0 { // the broker has sent an error, and the client has to confirm it with another token
-			return
-		}
+	m := kmsg.NewPtrSASLAuthenticateResponse()
+	m.SetVersion(x.version)
+	err := m.ReadFrom(body)
+	if err == nil && m.SessionLifetimeMillis > 0 {
+		const longest = math.MaxInt64 / int64(time.Millisecond)
+		r.sessionEnds = time.Now().Add(time.Duration(min(m.SessionLifetimeMillis, longest)) * time.Millisecond)
+	}
+	if step.mechanism == "OAUTHBEARER" && (err != nil || len(m.SASLAuthBytes) > 0) { // the broker has sent an error, and the client has to confirm it with another token
+		return
 	}
 	r.c.principal.Store(step.principal)
 }
 
 // isSASL says whether a key belongs to a SASL exchange.
 func isSASL(key int16) bool { return key == codec.KeySASLHandshake || key == codec.KeySASLAuthenticate }
+
+// needsLogin reports whether a broker that requires a login answers requests with this key only after it.
+func needsLogin(key int16) bool { return key != codec.KeyApiVersions && !isSASL(key) }

@@ -14,7 +14,6 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/rs/zerolog"
 
-	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/leases"
 )
@@ -27,7 +26,8 @@ type Server struct {
 	metrics  *metrics
 	nodes    *nodes
 	mode     mode
-	names    *lru.Cache[codec.UUID, string] // topic names, learnt from Metadata answers
+	names    *topicNames
+	newer    newerVersions
 	leases   *leases.Tracker
 	watchers []policy.LeaseObserver        // observers that also want deliveries and lapsed leases
 	told     *lru.Cache[string, time.Time] // when each problem was last logged, by peer and problem
@@ -86,7 +86,7 @@ func New(cfg Config) (*Server, error) {
 	s.mode = ports{s}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.limits, s.limiter = newLimits(&cfg), newConnectionLimiter(cfg.ConnectionLimits)
-	s.names, _ = lru.New[codec.UUID, string](16384)
+	s.names = newTopicNames()
 	s.told, _ = lru.New[string, time.Time](1024)
 	for _, o := range cfg.Observers {
 		if w, ok := asLeaseObserver(o); ok {
@@ -221,9 +221,6 @@ func (s *Server) leave(c *conn) {
 	s.metrics.connections.WithLabelValues("client").Dec()
 	s.metrics.connections.WithLabelValues("broker").Dec()
 }
-
-// TopicName returns the name of a topic, if a Metadata answer has named its id.
-func (s *Server) TopicName(id codec.UUID) (string, bool) { return s.names.Get(id) }
 
 // observe passes an outcome to every observer, then releases it.
 func (s *Server) observe(o *policy.Outcome) {

@@ -24,14 +24,6 @@ func concernsAcknowledgements(req *policy.Request) bool {
 	return false
 }
 
-// clientID returns the client id from header h as a slice of frame. frame is a copy of the frame that h was read from.
-func clientID(frame []byte, h codec.RequestHeader) []byte {
-	if h.ClientID == nil {
-		return nil
-	}
-	return frame[14 : 14+len(h.ClientID)]
-}
-
 // carrier returns which message that carries acknowledgements a key stands for.
 func (s *Server) carrier(key int16) policy.Carrier {
 	switch key {
@@ -66,7 +58,7 @@ const maxEarlyCopy = 4 << 10
 
 // share decodes a request that may carry acknowledgements. If it does, the policies decide about it, and a copy is kept
 // for the observers.
-func (r *requests) share(x *exchange, frame []byte, h codec.RequestHeader, body int, outcome codec.Outcome, problem *codec.Problem) ([]byte, error) {
+func (r *requests) share(x *exchange, frame []byte, body int, outcome codec.Outcome, problem *codec.Problem) ([]byte, error) {
 	x.need = needEndpoints
 	// Most requests are kept, so the copy is decoded. A large frame is copied only once that is certain. During a
 	// drain, leave edits the frame first.
@@ -93,7 +85,7 @@ func (r *requests) share(x *exchange, frame []byte, h codec.RequestHeader, body 
 	if req.Decode == codec.Tolerated {
 		r.c.srv.metrics.decode.WithLabelValues(apiName(x.key), "tolerated").Inc()
 	}
-	x.member = r.member(req, h.ClientID)
+	x.member = r.member(req)
 	if draining {
 		if instead := r.leave(x, req, frame, body); instead != nil {
 			return instead, nil
@@ -118,7 +110,7 @@ func (r *requests) share(x *exchange, frame []byte, h codec.RequestHeader, body 
 		req.Decode, req.Problem = outcome, problem
 	}
 	o.Retain()
-	x.outcome = r.describe(o, h)
+	x.outcome = r.describe(o)
 	if x.member != nil && acknowledges {
 		x.outcome.Request.Held = x.member.Held(x.outcome.Request.Held, x.outcome.Request.Topics)
 	}

@@ -143,6 +143,22 @@ func (h *half) onLoop(c *conn, src, dst *socket) {
 	}
 }
 
+// sendBack is writeBack on the socket itself, below TLS.
+func (h *half) sendBack(p []byte) error {
+	if src, onLoop := h.src.(*socket); onLoop {
+		n, err := trySend(src.fd, p)
+		if err != nil || n == len(p) {
+			return err
+		}
+		if err := h.leave(); err != nil {
+			return err
+		}
+		p = p[n:]
+	}
+	_, err := h.src.Write(p)
+	return err
+}
+
 // offLoop prepares h to run on its own goroutine.
 func (h *half) offLoop(src, dst net.Conn) error {
 	h.src, h.dst, h.leave, h.in, h.deadline = src, dst, nil, inq{}, false

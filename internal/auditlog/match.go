@@ -57,6 +57,8 @@ func (s *searcher) line(text []byte) {
 	}
 	if named || hasID {
 		s.noteGroup(target.Group)
+	} else {
+		s.noteUnnamedGroup(target.TopicID, target.Group)
 	}
 	if target.Partition != s.record.Partition || !covers(&line, s.record.Offset) {
 		return
@@ -76,11 +78,20 @@ func (s *searcher) noteCount(group []byte, count int) {
 	}
 }
 
+// maxPairs limits the pairs of group and stream. Clients can invent any number of groups.
+const maxPairs = 1 << 16
+
 // noteGroup notes that the current stream has served a group with the record's topic.
 func (s *searcher) noteGroup(group []byte) {
-	const maxPairs = 1 << 16 // clients can invent any number of groups
 	if len(s.served) < maxPairs && !s.served[groupStream{string(group), string(s.stream)}] {
 		s.served[groupStream{string(group), string(s.stream)}] = true
+	}
+}
+
+// noteUnnamedGroup is noteGroup for a topic that may turn out to be the record's.
+func (s *searcher) noteUnnamedGroup(id, group []byte) {
+	if len(s.servedUnnamed) < maxPairs {
+		s.servedUnnamed[unnamedGroup{string(id), groupStream{string(group), string(s.stream)}}] = true
 	}
 }
 

@@ -56,6 +56,14 @@ type finding struct {
 	runs    map[string][]*run // by stream id
 	counts  map[string]int    // highest delivery counts by group
 	served  map[groupStream]bool
+
+	servedUnnamed map[unnamedGroup]bool
+}
+
+// unnamedGroup is a group and a stream in a line that has only the id of its topic.
+type unnamedGroup struct {
+	id string
+	groupStream
 }
 
 // groupStream is a group and a stream, both as the contents of JSON strings.
@@ -68,7 +76,8 @@ type unnamed struct {
 }
 
 func newFinding() finding {
-	return finding{ids: map[string]bool{}, runs: map[string][]*run{}, counts: map[string]int{}, served: map[groupStream]bool{}}
+	return finding{ids: map[string]bool{}, runs: map[string][]*run{}, counts: map[string]int{}, served: map[groupStream]bool{},
+		servedUnnamed: map[unnamedGroup]bool{}}
 }
 
 // NewSearch returns a Search for r.
@@ -81,7 +90,13 @@ func NewSearch(r Record) *Search {
 // GroupStreams returns, for each group, the streams with any of its lines about the record's topic.
 func (l *Search) GroupStreams() map[string]map[string]bool {
 	all := map[string]map[string]bool{}
-	for pair := range l.found.served {
+	served := maps.Clone(l.found.served)
+	for u := range l.found.servedUnnamed {
+		if l.found.ids[u.id] {
+			served[u.groupStream] = true
+		}
+	}
+	for pair := range served {
 		group := unquoted(pair.group)
 		if all[group] == nil {
 			all[group] = map[string]bool{}
@@ -132,6 +147,7 @@ func (l *Search) merge(f *finding) {
 		l.found.counts[group] = max(l.found.counts[group], count)
 	}
 	maps.Copy(l.found.served, f.served)
+	maps.Copy(l.found.servedUnnamed, f.servedUnnamed)
 	for id := range f.ids {
 		l.found.ids[id] = true
 	}

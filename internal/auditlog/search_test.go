@@ -128,6 +128,19 @@ func TestFinds(t *testing.T) {
 	}
 }
 
+// A gap in a stream concerns a group even if that stream never knew the topic's name.
+func TestStreamsOfUnnamedLines(t *testing.T) {
+	of := func(stream, group, line string) string {
+		return strings.NewReplacer("s/1", stream, `"target":{`, `"target":{"group":"`+group+`",`).Replace(line) + "\n"
+	}
+	log := of("s/2", "billing", line(1, "null", one, 3, 20, 20)) + of("s/3", "billing", line(1, "null", two, 3, 20, 20)) +
+		of("s/1", "billing", line(1, `"orders"`, one, 3, 5, 9))
+	search, _ := find(t, "orders/3/7", strings.NewReader(log))
+	if streams := search.GroupStreams()["billing"]; len(streams) != 2 || !streams["s/2"] {
+		t.Error(streams)
+	}
+}
+
 // A missing file leaves a hole, in whatever order the others are read. Other streams have none.
 func TestHoles(t *testing.T) {
 	var lines []string

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/topicname"
 	"github.com/ackproxy/ackproxy/plugins/internal/wire"
 	"github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
 	"github.com/ackproxy/ackproxy/policy"
@@ -26,6 +27,7 @@ const (
 	maxBatch        = 256
 	maxBatchBytes   = 1 << 20
 	linger          = 2 * time.Millisecond // wait for more outcomes in a batch
+	nameWait        = 2 * time.Second      // wait for the name of a topic
 )
 
 // outcomes is the queue of outcomes for a plugin. It survives restarts of the process.
@@ -64,6 +66,11 @@ func (q *outcomes) add(o *policy.Outcome) {
 func (q *outcomes) release(o *policy.Outcome) {
 	q.bytes.Add(-cost(o))
 	o.Release()
+}
+
+// crowded reports whether an eighth of the queue is in use.
+func (q *outcomes) crowded() bool {
+	return len(q.queue) > maxOutcomes/8 || q.bytes.Load() > maxOutcomeBytes/8
 }
 
 // drop empties the queue when the plugin is closed.
@@ -140,6 +147,11 @@ func (v *observation) gather() error {
 
 // add translates and releases an outcome. If the batch is full, add sends it.
 func (v *observation) add(o *policy.Outcome) error {
+	if err := v.awaitNames(o); err != nil {
+		v.release(o)
+		v.dropped.Add(1)
+		return err
+	}
 	m, err := wire.FromOutcome(o, v.wants.frame)
 	v.nameTopics(m)
 	v.release(o)
@@ -162,6 +174,48 @@ func (v *observation) add(o *policy.Outcome) error {
 		return v.flush()
 	}
 	return nil
+}
+
+// awaitNames waits until the names of an outcome's topics are known, at most until nameWait after the answer. Outcomes
+// keep their order, so later ones wait, too. The wait ends early rather than let the queue overflow.
+func (v *observation) awaitNames(o *policy.Outcome) error {
+	for v.lacksName(o) && time.Since(o.Reply.Received) < nameWait && !v.crowded() {
+		if err := v.flush(); err != nil {
+			return err
+		}
+		select {
+		case <-time.After(linger):
+		case <-v.closing:
+			return nil
+		case <-v.ended:
+			return nil
+		}
+	}
+	return nil
+}
+
+// lacksName reports whether an outcome acknowledges records of a topic whose name is not known, but may still come.
+func (v *observation) lacksName(o *policy.Outcome) bool {
+	const mostTopics = 64 // finding a code takes a pass over the answer, and clients can name any number of topics
+	if v.topicName == nil || o.Request.Topics.Len() > mostTopics {
+		return false
+	}
+	for topic := range o.Request.Topics.All() {
+		if _, known := v.topicName(topic.TopicID); known {
+			continue
+		}
+		for p := range topic.Partitions.All() {
+			if p.Batches.Len() == 0 {
+				continue
+			}
+			code, _ := o.Reply.Code(topic.TopicID, p.PartitionIndex)
+			if !topicname.Denied(code) {
+				return true
+			}
+			break // the code concerns the whole topic
+		}
+	}
+	return false
 }
 
 // nameTopics adds missing topic names. m may be nil.

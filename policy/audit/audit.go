@@ -141,7 +141,7 @@ func (a *Auditor) assemble(cfg Config, s seams) error {
 	s.random(lineConfig.Seed[:])
 	a.sequencer = sequencer.New(sequencer.Config{
 		Line: lineConfig, Stream: streamConfig, Journal: a.journal, Dir: a.storage.dir, Meter: a.metrics.meter,
-		Start: a.startMembers(streamConfig.DigestEvery), Crashed: a.storage.previous,
+		Start: a.startMembers(streamConfig.DigestEvery), Crashed: a.storage.previous, ExpectsTopicName: cfg.ExpectsTopicName,
 		QueueBytes: a.metrics.queueBytes, Report: a.storage.report, ReportLoss: a.reporter.throttled,
 	})
 	a.stream = a.sequencer.Stream()

@@ -21,6 +21,9 @@ type Config struct {
 	// or a writer may take a quarter of that each, and at least 1 MiB.
 	QueueBytes int64
 	TopicName  func(codec.UUID) (name string, ok bool)
+	// ExpectsTopicName says whether TopicName may soon know a name that it does not know now. Events about that topic then
+	// wait for it, at most 5 seconds. If it is nil, no event waits.
+	ExpectsTopicName func(codec.UUID) bool
 
 	// StateDir is where the journal is kept, in audit/NAME. Without it there are no intents, and lines wait for their sink
 	// in memory only.

@@ -68,7 +68,7 @@ func (c *Config) noName(l *letter.Letter) error {
 	if c.Source != nil {
 		hint = ", and `source` does not tell it"
 	}
-	return fmt.Errorf("the name of topic %v is not known: no Metadata answer passed by%s", l.TopicID, hint)
+	return fmt.Errorf("the name of topic %v is not known: no Metadata answer passed by%s (or allow the client to Describe the topic)", l.TopicID, hint)
 }
 
 // legal replaces characters that a topic name must not contain.

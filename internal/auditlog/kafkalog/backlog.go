@@ -21,6 +21,8 @@ type Selection struct {
 	Match func(line []byte) bool // it must check the time of the event, too
 	Last  int                    // how many of the matching lines; negative: all
 	Since time.Time              // Match accepts no earlier event; may be zero
+	// Revised reports whether Match would now accept a line that it has refused, since the last call. It may be nil.
+	Revised func() bool
 }
 
 // readBacklog sends the old lines.
@@ -41,6 +43,11 @@ func (f *follower) readBacklog(ctx context.Context, s *snapshot) error {
 		return f.topic.merge(ctx, s, first, add)
 	}
 	matches, err := f.lastMatches(ctx, s, first)
+	if err == nil && f.Select.Revised != nil && f.Select.Revised() {
+		counted := f.Skipped // the second search reads the same records
+		matches, err = f.lastMatches(ctx, s, first)
+		f.Skipped = counted
+	}
 	for _, r := range matches {
 		add(r)
 	}

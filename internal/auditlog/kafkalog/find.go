@@ -59,6 +59,12 @@ type search struct {
 	groupsWithLines map[string]bool // about the record
 	partitionsRead  map[int32]bool  // of the index
 	slotsRead       map[int64]bool
+	unnamed         map[streamTarget]bool // targets that may be the record's partition, but have only the id of their topic
+}
+
+type streamTarget struct {
+	stream string
+	target audittopic.Target
 }
 
 type lineID struct {
@@ -89,6 +95,7 @@ func (t *Topic) find(ctx context.Context, q auditlog.Record, groups []string) (*
 		Record: q, filter: newFilter(), topic: t, found: Found{GroupStreams: map[string]map[string]bool{}, HighestCounts: map[string]int{}},
 		layouts: map[int32]bool{}, ids: map[string]bool{q.Topic: true}, lines: map[lineID]candidate{}, streams: map[string]*stream{},
 		groupsOfTopic: map[string]bool{}, groupsWithLines: map[string]bool{}, partitionsRead: map[int32]bool{}, slotsRead: map[int64]bool{},
+		unnamed: map[streamTarget]bool{},
 	}
 	s.found.search = s
 	for _, group := range groups {
@@ -253,7 +260,11 @@ func (s *search) mayBe(t audittopic.Target, stream string) bool {
 		s.found.GroupStreams[t.Group][stream] = true
 		return true
 	}
-	return t.Partition == s.Partition && t.Topic == ""
+	if t.Partition != s.Partition || t.Topic != "" {
+		return false
+	}
+	s.unnamed[streamTarget{stream, t}] = true
+	return true
 }
 
 func (s *search) readLog(ctx context.Context) (err error) {
@@ -266,6 +277,11 @@ func (s *search) readLog(ctx context.Context) (err error) {
 	for _, c := range s.plan(unindexed) {
 		if err := c.each(ctx, s.record); err != nil {
 			return err
+		}
+	}
+	for u := range s.unnamed {
+		if s.ids[u.target.TopicID] { // the id was not known at first
+			s.mayBe(u.target, u.stream)
 		}
 	}
 	maps.DeleteFunc(s.lines, func(_ lineID, c candidate) bool { return c.topicID != "" && !s.ids[c.topicID] })

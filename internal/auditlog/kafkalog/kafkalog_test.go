@@ -95,6 +95,18 @@ func TestFindIsCompleteWithoutAScan(t *testing.T) {
 	r.find(r.proxy.TopicID(), 7, 8)
 }
 
+// A proxy serves a group even if it never knew the topic's name, and has no line about the record.
+func TestStreamsOfUnnamedLines(t *testing.T) {
+	r := newRig(t)
+	restarted := fleettest.Proxy{Name: "pod-b", Group: "reports", Topic: "orders", Unnamed: true}
+	r.send(r.proxy.Settle(nil, 0, 9, 1, "accept"))
+	r.send(restarted.Settle(nil, 100, 109, 1, "accept"))
+	r.check(r.producer.Heartbeat(r.ctx, true))
+	if found := r.find("orders", 7, 2); len(found.GroupStreams["reports"]) != 1 {
+		t.Error(found.GroupStreams)
+	}
+}
+
 func TestLinesFromBeforeTheIndex(t *testing.T) {
 	r := newRig(t, kfake.SeedTopics(1, "audit"))
 	r.put("audit", 0, time.Minute, string(r.proxy.Settle(nil, 7, 7, 1, "release")))

@@ -25,13 +25,15 @@ type Cluster interface {
 type Answer struct {
 	Key, Version int16
 	Cluster      Cluster
+	Topics       Topics         // nil: not needed
 	Collect      bool           // collect the results for each partition in Reply
 	Delivers     *leases.Answer // filled in from a ShareFetch; nil: not needed
 
-	Reply   policy.Reply // the results of acknowledgements
-	Listed  int          // how many brokers a Metadata answer has named
-	Removed []int32      // brokers that clients cannot reach
-	leaders []leaderAt   // where current leaders are written; collected only if it is not nil
+	Reply      policy.Reply // the results of acknowledgements
+	ThrottleMs int32        // how long the broker will not read from the connection; only from share requests and Produce
+	Listed     int          // how many brokers a Metadata answer has named
+	Removed    []int32      // brokers that clients cannot reach
+	leaders    []leaderAt   // where current leaders are written; collected only if it is not nil
 }
 
 // NamesBrokers reports whether answers with this key and version may contain a broker's address.

@@ -36,7 +36,8 @@ func (a *Answer) acknowledged(frame []byte, body int) ([]byte, error) {
 		return nil, err
 	}
 	a.Reply.ErrorCode, a.Reply.ErrorMessage, a.Reply.LockTimeoutMs = m.ErrorCode, string(m.ErrorMessage), m.AcquisitionLockTimeoutMs
-	if a.Collect {
+	a.ThrottleMs = m.ThrottleTimeMs
+	if a.Collect || a.Topics != nil {
 		a.results(m.Responses)
 	}
 	if m.NodeEndpoints.Len() == 0 && outcome == codec.Exact {
@@ -47,12 +48,19 @@ func (a *Answer) acknowledged(frame []byte, body int) ([]byte, error) {
 	return sized(wire.Append(append(make([]byte, 0, len(frame)+64), frame[:body]...), a.Version)), nil
 }
 
-// results copies the result for each partition.
+// results reads the result for each partition.
 func (a *Answer) results(topics codec.Array[codec.AckResultTopic]) {
 	for topic := range topics.All() {
+		confirmed := false
 		for p := range topic.Partitions.All() {
-			a.Reply.Partitions = append(a.Reply.Partitions,
-				policy.PartitionResult{TopicID: topic.TopicID, Partition: p.PartitionIndex, ErrorCode: p.ErrorCode, ErrorMessage: string(p.ErrorMessage)})
+			confirmed = confirmed || confirms(p.ErrorCode)
+			if a.Collect {
+				a.Reply.Partitions = append(a.Reply.Partitions,
+					policy.PartitionResult{TopicID: topic.TopicID, Partition: p.PartitionIndex, ErrorCode: p.ErrorCode, ErrorMessage: string(p.ErrorMessage)})
+			}
+		}
+		if confirmed {
+			a.confirm(topic.TopicID)
 		}
 	}
 }

@@ -2,9 +2,13 @@ package frames
 
 import (
 	"encoding/binary"
+	"regexp"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/codec"
 )
 
 // ReadVersions reads the answer to an ApiVersions request of the given version. The Version of the result says which
@@ -21,7 +25,15 @@ func ReadVersions(body []byte, version int16) (*kmsg.ApiVersionsResponse, error)
 // answer and returns the highest version to offer. Clamp returns the new frame, or nil if nothing changes. a was read
 // from the body of frame, which begins at offset body.
 func Clamp(frame []byte, body int, a *kmsg.ApiVersionsResponse, offer func(key, highest int16) int16) []byte {
-	kept, changed := a.ApiKeys[:0], false
+	if !clamp(a, offer) {
+		return nil
+	}
+	return sized(a.AppendTo(append(make([]byte, 0, len(frame)), frame[:body]...)))
+}
+
+// clamp limits the versions in a, and reports whether anything has changed.
+func clamp(a *kmsg.ApiVersionsResponse, offer func(key, highest int16) int16) (changed bool) {
+	var kept []kmsg.ApiVersionsResponseApiKey
 	for _, k := range a.ApiKeys {
 		if highest := offer(k.ApiKey, k.MaxVersion); highest != k.MaxVersion {
 			k.MaxVersion, changed = highest, true
@@ -30,9 +42,62 @@ func Clamp(frame []byte, body int, a *kmsg.ApiVersionsResponse, offer func(key, 
 			kept = append(kept, k)
 		}
 	}
-	if !changed {
-		return nil
-	}
 	a.ApiKeys = kept
-	return sized(a.AppendTo(append(make([]byte, 0, len(frame)), frame[:body]...)))
+	return changed
+}
+
+// VersionsServed reports whether the body of an ApiVersions answer has no error. The code comes first in every version.
+func VersionsServed(body []byte) bool { return len(body) >= 2 && binary.BigEndian.Uint16(body) == 0 }
+
+// ClampNewer is Clamp for a version that ReadVersions cannot read. Every version so far begins with the error code and the
+// list of keys, so only that list is read, and the rest stays as it is. It also returns the broker's list. ok is false
+// unless the list looks like a broker's: its ranges are valid, and it has ApiVersions itself.
+func ClampNewer(frame []byte, body int, offer func(key, highest int16) int16) (keys []kmsg.ApiVersionsResponseApiKey, instead []byte, ok bool) {
+	s := scanner{p: frame, at: body}
+	s.int16() // error code
+	s.each(func() { s.skip(3 * 2) })
+	if s.err != nil {
+		return nil, nil, false
+	}
+
+	// With the end of a known version, kmsg can read and write the list.
+	const known = 3
+	const knownEnd = "\x00\x00\x00\x00\x00" // no throttle time, no tags
+	a := kmsg.NewPtrApiVersionsResponse()
+	if readStrict(a, known, append(slices.Clone(frame[body:s.at]), knownEnd...)) != nil {
+		return nil, nil, false
+	}
+	keys = a.ApiKeys
+	nonsense := slices.ContainsFunc(keys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey < 0 || k.MinVersion > k.MaxVersion })
+	listsItself := slices.ContainsFunc(keys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == codec.KeyApiVersions })
+	if nonsense || !listsItself {
+		return nil, nil, false
+	}
+	if !clamp(a, offer) {
+		return keys, nil, true
+	}
+	instead = a.AppendTo(slices.Clone(frame[:body]))
+	instead = append(instead[:len(instead)-len(knownEnd)], frame[s.at:]...)
+	return keys, sized(instead), true
+}
+
+// softwareText is what brokers accept as the name and the version of a client's software.
+var softwareText = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?$`)
+
+// ClientSoftware reads the name and the version of the client's software from the body of an ApiVersions request. They
+// are the first two fields since version 3. In a version that is not known, they must look as brokers demand today.
+func ClientSoftware(body []byte, apiVersion int16) (name, version string, ok bool) {
+	m := kmsg.NewPtrApiVersionsRequest()
+	if apiVersion < 3 {
+		return "", "", false
+	}
+	if apiVersion <= m.MaxVersion() {
+		m.SetVersion(apiVersion)
+		err := m.ReadFrom(body)
+		return m.ClientSoftwareName, m.ClientSoftwareVersion, err == nil
+	}
+	s := scanner{p: body}
+	name = string(s.text())
+	version = string(s.text())
+	return name, version, s.err == nil && softwareText.MatchString(name) && softwareText.MatchString(version)
 }

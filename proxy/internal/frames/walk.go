@@ -49,18 +49,25 @@ func (a *Answer) walk(s *scanner) error {
 // produce reads ProduceResponse v10 to v13.
 func (a *Answer) produce(s *scanner) {
 	s.each(func() {
+		var topic codec.UUID
+		confirmed := false
 		if a.Version >= 13 {
-			s.uuid()
+			topic = s.uuid()
 		} else {
 			s.text()
 		}
 		s.eachKnowing(a.leaderTag(s, 0), func() {
-			s.skip(4 + 2 + 8 + 8 + 8)              // index, error, base offset, log append time, log start offset
+			s.int32() // index
+			confirmed = confirms(s.int16()) || confirmed
+			s.skip(8 + 8 + 8)                      // base offset, log append time, log start offset
 			s.each(func() { s.int32(); s.text() }) // record errors
 			s.text()                               // error message
 		})
+		if confirmed && a.Version >= 13 && s.err == nil {
+			a.confirm(topic)
+		}
 	})
-	s.int32() // throttle time
+	a.ThrottleMs = s.int32()
 }
 
 // fetch reads FetchResponse v16 to v18.
@@ -79,7 +86,7 @@ func (a *Answer) fetch(s *scanner) {
 
 // shareFetch reads ShareFetchResponse v0 to v2.
 func (a *Answer) shareFetch(s *scanner) {
-	s.int32() // throttle time
+	a.ThrottleMs = s.int32()
 	a.Reply.ErrorCode = s.int16()
 	a.Reply.ErrorMessage = string(s.text())
 	if a.Version >= 1 {
@@ -87,27 +94,33 @@ func (a *Answer) shareFetch(s *scanner) {
 	}
 	s.each(func() {
 		topic := s.uuid()
+		confirmed := false
 		s.each(func() {
 			result := policy.PartitionResult{TopicID: topic, Partition: s.int32()}
-			s.int16() // fetch error
+			fetchError := s.int16()
 			s.text()
 			result.ErrorCode = s.int16()
+			confirmed = confirmed || confirms(fetchError) && confirms(result.ErrorCode) // a broker leaves 0 for what was not asked
 			if message := s.text(); a.Collect {
 				result.ErrorMessage = string(message)
 			}
 			a.leader(s)
 			records := s.view(max(0, s.uvarint()-1))
-			a.acquired(s, policy.PartitionID{Topic: topic, Index: result.Partition}, records)
+			if a.acquired(s, policy.PartitionID{Topic: topic, Index: result.Partition}, records) {
+				confirmed = true
+			}
 			if a.Collect && s.err == nil {
 				a.Reply.Partitions = append(a.Reply.Partitions, result)
 			}
 		})
+		if confirmed && s.err == nil {
+			a.confirm(topic)
+		}
 	})
 }
 
-// acquired reads the acquired ranges of a partition.
-func (a *Answer) acquired(s *scanner, at policy.PartitionID, records []byte) {
-	begun := false
+// acquired reads the acquired ranges of a partition, and reports whether it has begun a delivery.
+func (a *Answer) acquired(s *scanner, at policy.PartitionID, records []byte) (begun bool) {
 	s.each(func() {
 		r := leases.Range{First: s.int64(), Last: s.int64(), Count: s.int16()}
 		if a.Delivers == nil {
@@ -119,4 +132,5 @@ func (a *Answer) acquired(s *scanner, at policy.PartitionID, records []byte) {
 		}
 		a.Delivers.Add(r)
 	})
+	return begun
 }

@@ -207,6 +207,8 @@ func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 		TopicName:      a.server.TopicName,
 		Registerer:     a.Metrics,
 		OnError:        a.sinkFailed,
+
+		ExpectsTopicName: a.server.ExpectsTopicName,
 	}
 }
 

@@ -23,9 +23,11 @@ type eventWriter struct {
 	group   bool // whether to show the group
 	Proxy   bool // whether to show the proxy
 	// Focus, if set, chooses the ranges of an acknowledgement whose type gets the columns.
-	Focus  func(event.Range) bool
-	widths [4]int // widths of the columns; they grow with their content, up to widest
-	buf    bytes.Buffer
+	Focus func(event.Range) bool
+	// TopicName, if set, names the topic of a line that has only its id. It may return "".
+	TopicName func(id string) string
+	widths    [4]int // widths of the columns; they grow with their content, up to widest
+	buf       bytes.Buffer
 }
 
 // NewEventWriter returns a writer to w, which can be a terminal. group says whether to show the group.
@@ -73,6 +75,9 @@ func (w *eventWriter) event(e *story.Event) {
 	t := told{who: term.Visible(e.Client())}
 	if e.Target.TopicID != "" {
 		topic := e.Target.Topic
+		if topic == "" && w.TopicName != nil {
+			topic = w.TopicName(e.Target.TopicID)
+		}
 		if topic == "" {
 			topic = e.Target.TopicID
 		}

@@ -53,4 +53,5 @@ func (e *Entry) Free() {
 	}
 }
 
-func (e *Entry) memory() int64 { return int64(cap(e.Data)) + entryOverhead }
+// Memory returns roughly how many bytes the entry takes.
+func (e *Entry) Memory() int64 { return int64(cap(e.Data)) + entryOverhead }

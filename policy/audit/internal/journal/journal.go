@@ -54,6 +54,7 @@ type Journal struct {
 	pauseAt int64         // bytes of queued entries from which connections are slowed
 	wake    chan struct{} // one token, for the sequencer
 	taken   atomic.Int64  // entries that the sequencer is working on; it writes this
+	kept    int           // the part of taken from earlier calls of Take; only the sequencer uses it
 
 	// mu guards the rest. Connections add entries, the sequencer takes them, and sinks settle them.
 	mu        sync.Mutex
@@ -85,7 +86,7 @@ func New(cfg Config) (*Journal, error) {
 	j.records.ledger.Limit = max(cfg.FileBytes, growBy)/growBy*growBy - headerSize - reservedBlocks*blockSize
 	for _, record := range cfg.Recovered {
 		e := j.own(record)
-		j.push(e, e.memory())
+		j.push(e, e.Memory())
 	}
 	if !j.intents && !cfg.Dir.IsOpen() {
 		return j, nil
@@ -188,7 +189,7 @@ func (j *Journal) Complete(request *policy.Outcome, answer []byte, confirmed boo
 	}
 	j.records.extend(e)
 	if !j.closed { // otherwise the next run finds it
-		j.push(e, e.memory())
+		j.push(e, e.Memory())
 	}
 	return true
 }
@@ -202,7 +203,7 @@ func (j *Journal) Add(request *policy.Outcome, e *Entry) bool {
 		e.unsaved = j.unsaved[request]
 		delete(j.unsaved, request)
 	}
-	size := e.memory()
+	size := e.Memory()
 	if j.memory.Idle() { // a record larger than any share is taken, because its memory is in use anyway
 		size = min(size, j.memory.Limit/8)
 	} else if !j.memory.Allows(e.Owner, size) {
@@ -270,7 +271,7 @@ func (j *Journal) Take(dst []*Entry, dropped *tally.Tally) []*Entry {
 	for len(dst) < cap(dst) && j.queue.len() > 0 {
 		dst = append(dst, j.queue.pop())
 	}
-	j.taken.Store(int64(len(dst)))
+	j.taken.Store(int64(len(dst) + j.kept))
 	if j.dropped.Events() > 0 {
 		dropped.Merge(&j.dropped)
 		j.dropped.Reset()
@@ -348,8 +349,15 @@ func (j *Journal) Sequenced(entries []*Entry) {
 	}
 }
 
-// Handed says that the sinks' cursors have the lines of the last Take.
-func (j *Journal) Handed() { j.taken.Store(0) }
+// Handed says that the sinks' cursors have the lines of all entries that were taken, except for so many that the
+// sequencer still keeps.
+func (j *Journal) Handed(kept int) {
+	j.kept = kept
+	j.taken.Store(int64(kept))
+}
+
+// MaxKept returns how many bytes of entries the sequencer may keep without slowing the connections.
+func (j *Journal) MaxKept() int64 { return j.pauseAt / 4 }
 
 // Settle says that the lines up to a number are safe: each sink has them, or keeps or counts them where the next run
 // finds it. Their records leave the journal.

@@ -13,7 +13,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/meter"
@@ -47,6 +49,8 @@ type Config struct {
 	Meter   *meter.Meter
 	Start   []byte      // the members of the start line
 	Crashed journal.Run // what the head had at the start
+	// ExpectsTopicName says whether a record should wait for a name that is not known. If it is nil, none waits.
+	ExpectsTopicName func(codec.UUID) bool
 
 	QueueBytes prometheus.Gauge
 	// Report gets errors of the journal, and ReportLoss hears of a full queue. Neither may wait.
@@ -63,7 +67,9 @@ type Sequencer struct {
 
 	// Only the goroutine of Run uses the rest.
 	converter *converter
-	entries   []*journal.Entry
+	taken     []*journal.Entry // memory for Take
+	entries   []*journal.Entry // those with lines, since the last flush
+	unnamed   unnamed
 	stopping  bool
 	checked   time.Time
 	forgot    time.Time
@@ -75,7 +81,8 @@ type Sequencer struct {
 
 // New returns a Sequencer, with a new stream that has its start line.
 func New(cfg Config) *Sequencer {
-	s := &Sequencer{cfg: cfg, journal: cfg.Journal, converter: newConverter(cfg.Line), entries: make([]*journal.Entry, 0, takeUpTo)}
+	s := &Sequencer{cfg: cfg, journal: cfg.Journal, converter: newConverter(cfg.Line), taken: make([]*journal.Entry, 0, takeUpTo)}
+	s.unnamed = unnamed{lookup: cfg.Line.Lookup, expects: cfg.ExpectsTopicName, maxBytes: cfg.Journal.MaxKept()}
 	s.spare.New = func() any { return newConverter(cfg.Line) }
 	cfg.Stream.OpenControl = s.converter.formatter.OpenControl
 	s.stream = stream.New(cfg.Stream)
@@ -123,7 +130,7 @@ func (s *Sequencer) Run(closing <-chan struct{}) {
 }
 
 func (s *Sequencer) idleFor() time.Duration {
-	if s.stream.Busy() || s.note != nil {
+	if s.stream.Busy() || s.note != nil || len(s.unnamed.records) > 0 {
 		return busyEvery
 	}
 	if due := s.stream.DigestDue(); !due.IsZero() {
@@ -135,10 +142,15 @@ func (s *Sequencer) idleFor() time.Duration {
 // drain works until the journal has no full batch, and reports whether it had any record.
 func (s *Sequencer) drain() (worked bool) {
 	for {
-		s.entries = s.journal.Take(s.entries, &s.dropped)
-		taken := len(s.entries)
-		for _, e := range s.entries {
-			s.sequence(e, nil)
+		s.taken = s.journal.Take(s.taken, &s.dropped)
+		taken := len(s.taken)
+		s.releaseNamed() // first, so that later records of the same topic follow them
+		for _, e := range s.taken {
+			s.accept(e)
+		}
+		clear(s.taken)
+		if s.unnamed.bytes > s.unnamed.maxBytes {
+			s.releaseNamed()
 		}
 		s.noteDropped(taken < takeUpTo, false)
 		s.stream.DigestIfDue()
@@ -154,10 +166,35 @@ func (s *Sequencer) drain() (worked bool) {
 	}
 }
 
+// accept is sequence for a record from the journal, which may have to wait for the name of a topic.
+func (s *Sequencer) accept(e *journal.Entry) {
+	r, joined, err := s.converter.read(e.Record())
+	if err == nil && s.unnamed.hold(e, r, joined, s.cfg.Line.Now) {
+		return
+	}
+	s.write(e, r, joined, err, nil)
+}
+
+// releaseNamed sequences the records that need not wait for a name any longer.
+func (s *Sequencer) releaseNamed() {
+	if len(s.unnamed.records) == 0 {
+		return
+	}
+	for _, e := range s.unnamed.release(s.cfg.Line.Now()) {
+		s.sequence(e, nil)
+	}
+}
+
 // sequence counts a record, and gives it its lines. For a gap of one sink, to is its cursor.
 func (s *Sequencer) sequence(e *journal.Entry, to *stream.Cursor) {
-	e.Line = s.stream.Seq()
 	r, joined, err := s.converter.read(e.Record())
+	s.write(e, r, joined, err, to)
+}
+
+// write is sequence for a record that was read, with the results of that.
+func (s *Sequencer) write(e *journal.Entry, r *record.Record, joined *join.Result, err error, to *stream.Cursor) {
+	s.entries = append(s.entries, e)
+	e.Line = s.stream.Seq()
 	if err != nil {
 		s.cfg.Report(err)
 		return
@@ -195,7 +232,7 @@ func (s *Sequencer) flush() {
 	clear(s.entries)
 	s.entries = s.entries[:0]
 	s.stream.Flush()
-	s.journal.Handed()
+	s.journal.Handed(len(s.unnamed.records))
 	s.blocked.Store(s.stream.Blocked())
 	s.measure()
 }
@@ -218,7 +255,6 @@ func (s *Sequencer) noteDropped(caughtUp, ending bool) {
 		return
 	}
 	s.sequence(s.note, nil)
-	s.entries = append(s.entries, s.note)
 	s.cfg.ReportLoss(fmt.Errorf("audit: the queue was full: %d events lost", events))
 	s.dropped = tally.Tally{}
 	s.note = nil
@@ -231,7 +267,6 @@ func (s *Sequencer) reportSinkLosses(ending bool) {
 	for _, cursor := range s.stream.Cursors() {
 		if e := cursor.TakeGap(ending); e != nil {
 			s.sequence(e, cursor)
-			s.entries = append(s.entries, e)
 			s.flush()
 		}
 	}
@@ -264,6 +299,9 @@ func (s *Sequencer) control(kind string, members []byte) {
 }
 
 func (s *Sequencer) stop() {
+	for _, e := range s.unnamed.releaseAll() {
+		s.sequence(e, nil)
+	}
 	s.stopping = true
 	s.noteDropped(true, true)
 	s.flush()

@@ -30,11 +30,13 @@ type eventFilter struct {
 	partition                                  int32
 	offset                                     int64
 	since, until                               cli.Since
+
+	topics *topicMatcher // set by check; nil without a topic
 }
 
 func (f *eventFilter) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.group, "group", "", "show only the share group `NAME`")
-	cmd.Flags().StringVar(&f.topic, "topic", "", "show only the topic `NAME`")
+	cmd.Flags().StringVar(&f.topic, "topic", "", "show only the topic with this `NAME` or id")
 	cmd.Flags().Int32Var(&f.partition, "partition", -1, "show only the partition `N`")
 	cmd.Flags().Int64Var(&f.offset, "offset", -1, "show only events about the offset `N`")
 	for _, name := range []string{"partition", "offset"} {
@@ -61,6 +63,9 @@ func (f *eventFilter) check() error {
 	if !f.until.Time.IsZero() && f.until.Time.Before(f.since.Time) {
 		return cli.Misused("--until is before --since")
 	}
+	if f.topic != "" {
+		f.topics = newTopicMatcher(f.topic)
+	}
 	return nil
 }
 
@@ -69,7 +74,10 @@ func (f *eventFilter) narrows() bool { return *f != eventFilter{partition: -1, o
 
 // mayChoose rules out most lines that do not match, much faster than they can be parsed.
 func (f *eventFilter) mayChoose(line []byte) bool {
-	for _, text := range [...]string{f.group, f.topic, f.proxy, f.kind, f.verdict} {
+	if f.topics != nil && !f.topics.mayMatch(line) {
+		return false
+	}
+	for _, text := range [...]string{f.group, f.proxy, f.kind, f.verdict} {
 		if text != "" && !strings.ContainsFunc(text, mayBeEscaped) && !bytes.Contains(line, []byte(text)) {
 			return false
 		}
@@ -90,23 +98,26 @@ func (f *eventFilter) inPeriod(at time.Time) bool {
 	return at.IsZero() || !at.Before(f.since.Time) && (f.until.Time.IsZero() || !at.After(f.until.Time))
 }
 
-// choosesLine reports whether a line matches. The error says that it is damaged.
-func (f *eventFilter) choosesLine(line []byte) (bool, error) {
+// choosesLine reports whether a line matches. The error says that it is damaged. With hold, f.topics keeps a line
+// that matches unless its topic turns out to be another.
+func (f *eventFilter) choosesLine(line []byte, hold bool) (bool, error) {
 	if !f.mayChoose(line) {
 		return false, nil
 	}
 	e, err := story.Parse(line)
-	return err == nil && f.chooses(e), err
+	if err != nil || !f.chooses(e) {
+		return false, err
+	}
+	return f.topics == nil || f.topics.match(e, line, hold), nil
 }
 
-// chooses reports whether an event matches. Offset and type must match the same range.
+// chooses reports whether an event matches, apart from its topic. Offset and type must match the same range.
 func (f *eventFilter) chooses(e *story.Event) bool {
 	if e.Control != nil && e.Control.Kind == event.KindDigest && f.kind != event.TypeControl {
 		return false
 	}
 	t := &e.Target
 	return (f.group == "" || t.Group == f.group) &&
-		(f.topic == "" || t.Topic == f.topic || t.TopicID == f.topic) &&
 		(f.partition < 0 || t.TopicID != "" && t.Partition == f.partition) &&
 		(f.client == "" || e.Client() == f.client) &&
 		(f.proxy == "" || story.ProxyOf(e.Origin()) == f.proxy) &&

@@ -12,8 +12,10 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
+	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/auditlog"
 	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
 // New returns the command.
@@ -69,13 +71,17 @@ Exit status:
 		if err != nil {
 			return err
 		}
-		t := &tail{filter: f, lines: lines, out: cmd.OutOrStdout()}
+		t := &tail{filter: f, lines: lines, out: cmd.OutOrStdout(), warn: cli.Warn(cmd)}
 		if format == cli.FormatText {
 			events := render.NewEventWriter(cmd.OutOrStdout(), f.group == "")
 			events.Proxy = inTopic
 			events.Focus = f.focuses
+			if f.topics != nil {
+				events.TopicName = f.topics.nameOf
+			}
 			t.out = events
 		}
+		defer t.warnOfUnnamed() // a pipe has no end of its backlog
 		if inTopic {
 			return t.followTopic(cmd, from)
 		}
@@ -94,7 +100,7 @@ func (t *tail) followTopic(cmd *cobra.Command, from *cli.From) error {
 	}
 	defer topic.Close()
 	matches := func(line []byte) bool {
-		chosen, _ := t.filter.choosesLine(line)
+		chosen, _ := t.filter.choosesLine(line, false)
 		return chosen
 	}
 	stopProgress := cli.ShowProgress(cmd, topic)
@@ -104,6 +110,10 @@ func (t *tail) followTopic(cmd *cobra.Command, from *cli.From) error {
 		cli.Warn(cmd)(text)
 	}
 	selection := &kafkalog.Selection{Match: matches, Last: t.lines, Since: t.filter.since.Time}
+	if topics := t.filter.topics; topics != nil {
+		selection.Revised = topics.takeRevised
+		topics.askID = func() string { return topicID(cli.ContextOf(cmd), topic, topics.wanted) }
+	}
 	t.source = topic.Follow(cli.ContextOf(cmd), kafkalog.FollowOptions{Select: selection, Until: t.filter.until.Time, Warn: warn})
 	defer t.source.Close()
 	t.caughtUp = true // the follower has chosen the old events
@@ -111,6 +121,17 @@ func (t *tail) followTopic(cmd *cobra.Command, from *cli.From) error {
 		stopProgress()
 		return t.print(b)
 	}))
+}
+
+// topicID returns the id of a topic, if the cluster of the audit topic has it and tells it. Otherwise it returns "".
+func topicID(ctx context.Context, audit *kafkalog.Topic, name string) string {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	found, err := kafkaclient.Topic(ctx, audit.Client(), name)
+	if err != nil {
+		return ""
+	}
+	return codec.UUID(found.TopicID).String()
 }
 
 // followLog follows a file, a pipe or a running proxy.
@@ -178,6 +199,19 @@ type tail struct {
 
 	beginning  *beginning // nil: no line was read yet
 	onCaughtUp func()     // called before the old events are printed
+
+	warn        func(text string)
+	warnUnnamed sync.Once
+}
+
+// warnOfUnnamed says, once, that --topic has left out lines whose topic nobody has named.
+func (t *tail) warnOfUnnamed() {
+	if t.filter.topics == nil {
+		return
+	}
+	if text := t.filter.topics.leftOut(); text != "" {
+		t.warnUnnamed.Do(func() { t.warn(text) })
+	}
 }
 
 // print prints the matching lines of a batch. Of the backlog, it prints only the last ones.
@@ -190,9 +224,12 @@ func (t *tail) print(b auditlog.Batch) error {
 		if t.beginning == nil {
 			t.beginning = beginningOf(line)
 		}
-		chosen, err := t.filter.choosesLine(line)
+		chosen, err := t.filter.choosesLine(line, true)
 		if err != nil {
 			damaged++
+		}
+		if t.filter.topics != nil {
+			t.pending = append(t.pending, t.filter.topics.takeReleased()...)
 		}
 		if chosen {
 			t.pending = append(t.pending, bytes.Clone(line))
@@ -206,6 +243,9 @@ func (t *tail) print(b auditlog.Batch) error {
 	if b.CaughtUp && !t.caughtUp {
 		t.caughtUp = true
 		t.onCaughtUp()
+	}
+	if b.CaughtUp {
+		t.warnOfUnnamed()
 	}
 	if limited && !t.caughtUp || len(t.pending) == 0 {
 		return nil

@@ -1,0 +1,191 @@
+package tail
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/auditline"
+	"github.com/ackproxy/ackproxy/internal/story"
+)
+
+const (
+	// maxHeldBytes limits the lines that wait until another line tells the name of their topic.
+	maxHeldBytes = 64 << 20
+	// maxTopicIDs limits the ids that are remembered. Clients can invent any number.
+	maxTopicIDs = 1 << 16
+)
+
+// noName is in every line that has only the id of its topic.
+var noName = []byte(`"topic":null`)
+
+// topicMatcher applies --topic. A line may have only the id of its topic, if the proxy did not know the name. Such a line
+// matches if any other line has that id with the wanted name, even a later one. It is safe for concurrent use.
+type topicMatcher struct {
+	wanted string        // a name or an id
+	askID  func() string // asks a cluster for the id of the name; called at most once; may be nil
+
+	mu        sync.Mutex
+	matches   map[string]bool   // by id, for the ids whose names are known
+	undecided map[string]*lines // by id, for the others that a line had
+	heldBytes int
+	released  [][]byte // held lines that have turned out to match
+	revised   bool     // a line has turned out to match after it was refused
+}
+
+// lines are those about one topic id that match in all other respects.
+type lines struct {
+	held    [][]byte // the oldest ones, as far as they had room
+	dropped int
+}
+
+func newTopicMatcher(wanted string) *topicMatcher {
+	return &topicMatcher{wanted: wanted, matches: map[string]bool{wanted: true}, undecided: map[string]*lines{}}
+}
+
+// mayMatch rules out most lines of other topics, much faster than they can be parsed. It learns ids on the way, so it
+// must see every line, whatever the other filters say.
+func (m *topicMatcher) mayMatch(line []byte) bool {
+	if strings.ContainsFunc(m.wanted, mayBeEscaped) {
+		return true // no topic has such a name
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	mentioned := bytes.Contains(line, []byte(m.wanted))
+	if mentioned || len(m.undecided) > 0 {
+		m.learn(line)
+	}
+	return mentioned || bytes.Contains(line, noName)
+}
+
+// learn notes the id and the name that a line has. The caller holds m.mu.
+func (m *topicMatcher) learn(line []byte) {
+	scanned := auditline.Scan(line)
+	target, ok := scanned.Target()
+	if !ok || target.Topic == nil || target.TopicID == nil {
+		return
+	}
+	if _, known := m.matches[string(target.TopicID)]; !known {
+		m.decide(string(target.TopicID), string(target.Topic) == m.wanted)
+	}
+}
+
+// decide notes whether an id is that of the wanted topic. The caller holds m.mu.
+func (m *topicMatcher) decide(id string, matches bool) {
+	if matches || len(m.matches) < maxTopicIDs {
+		m.matches[id] = matches
+	}
+	l := m.undecided[id]
+	if l == nil {
+		return
+	}
+	for _, line := range l.held {
+		m.heldBytes -= len(line)
+	}
+	if matches {
+		m.released = append(m.released, l.held...)
+		m.revised = true
+	}
+	l.held = nil
+	if !matches || l.dropped == 0 {
+		delete(m.undecided, id)
+	}
+}
+
+// match reports whether an event that all other filters accept is about the wanted topic. If that is not known yet, the
+// result is false, and with hold a copy of the line is kept for takeReleased.
+func (m *topicMatcher) match(e *story.Event, line []byte, hold bool) bool {
+	t := &e.Target
+	if t.Topic != "" || t.TopicID == "" {
+		return t.Topic == m.wanted || t.TopicID == m.wanted
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if _, known := m.matches[t.TopicID]; !known && m.askID != nil {
+		if id := m.askID(); id != "" {
+			m.decide(id, true)
+		}
+		m.askID = nil
+	}
+	if matches, known := m.matches[t.TopicID]; known {
+		return matches
+	}
+	l := m.undecided[t.TopicID]
+	if l == nil && len(m.undecided) >= maxTopicIDs {
+		return false
+	}
+	if l == nil {
+		l = &lines{}
+		m.undecided[strings.Clone(t.TopicID)] = l
+	}
+	switch {
+	case !hold:
+	case m.heldBytes+len(line) > maxHeldBytes:
+		l.dropped++
+	default:
+		l.held = append(l.held, bytes.Clone(line))
+		m.heldBytes += len(line)
+	}
+	return false
+}
+
+// takeReleased returns the held lines that have turned out to match since the last call.
+func (m *topicMatcher) takeReleased() [][]byte {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	released := m.released
+	m.released = nil
+	return released
+}
+
+// takeRevised reports whether a line has turned out to match since the last call, after match had refused it.
+func (m *topicMatcher) takeRevised() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	revised := m.revised
+	m.revised = false
+	return revised
+}
+
+// nameOf returns the wanted name for an id that belongs to it, and "" for any other.
+func (m *topicMatcher) nameOf(id string) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.matches[id] {
+		return m.wanted
+	}
+	return ""
+}
+
+// leftOut says which lines were left out although they may match. It returns "" if there are none.
+func (m *topicMatcher) leftOut() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.undecided) == 0 || len(m.wanted) == idLength && !m.foundName() {
+		return ""
+	}
+	const shown = 3
+	ids := slices.Sorted(maps.Keys(m.undecided))
+	list := term.Visible(strings.Join(ids[:min(len(ids), shown)], ", "))
+	if len(ids) > shown {
+		list += fmt.Sprintf(" and %d more", len(ids)-shown)
+	}
+	return "left out lines that have only the id of their topic (" + list + "); to see them, write --topic=ID"
+}
+
+// idLength is the length of a topic's id as text.
+const idLength = 22
+
+// foundName reports whether a line had what is wanted as the name of a topic. The caller holds m.mu.
+func (m *topicMatcher) foundName() bool {
+	for id, matches := range m.matches {
+		if matches && id != m.wanted {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,57 @@
+package proxy
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/ackproxy/ackproxy/proxy/internal/frames"
+)
+
+// A connection remembers what its client has said of itself. With KIP-1313, a client sends its id only at the start of
+// a connection, and null in all later requests.
+
+// knownClientID returns the latest client id that the proxy has read on the connection, or nil. Nobody may change it.
+func (c *conn) knownClientID() []byte {
+	if id := c.clientID.Load(); id != nil {
+		return *id
+	}
+	return nil
+}
+
+// noteClientID remembers the client id of a request, unless it is null.
+func (c *conn) noteClientID(id []byte) {
+	if id == nil {
+		return
+	}
+	if known := c.knownClientID(); known == nil || !bytes.Equal(known, id) {
+		c.clientID.Store(new(bytes.Clone(id)))
+	}
+}
+
+// learnClientID notes the client id of a request with any key. p is what has arrived of a frame of the given size. The
+// client id is an old-style nullable string in every version. It returns false if p ends before the client id does.
+func (r *requests) learnClientID(p []byte, frame int) bool {
+	const start = 14
+	if len(p) < start {
+		return frame < start
+	}
+	length := int(int16(binary.BigEndian.Uint16(p[start-2:])))
+	end := start + length
+	if length < 0 || end > frame {
+		return true
+	}
+	if len(p) < end {
+		return false
+	}
+	r.c.noteClientID(p[start:end])
+	return true
+}
+
+// learnSoftware reads the client's software name and version from ApiVersions. A body that cannot be read is left to
+// the broker.
+func (r *requests) learnSoftware(body []byte) {
+	name, version, ok := frames.ClientSoftware(body, r.version)
+	if ok && len(name)+len(version) < longestName {
+		r.software = name + "/" + version
+	}
+}

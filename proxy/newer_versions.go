@@ -1,0 +1,72 @@
+package proxy
+
+import (
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/proxy/internal/frames"
+)
+
+// The proxy skips nothing silently because a broker is newer than it is. Most APIs whose bodies it reads are offered
+// only in versions that it knows. For the others it logs what a newer version costs.
+
+// isLimited reports whether an API is offered only in the versions that the proxy knows.
+func isLimited(key int16) bool {
+	return key == codec.KeyShareGroupHeartbeat || isSASL(key) || frames.NamesBrokers(key, codec.MaxVersion(key))
+}
+
+// costOfNewer says what the proxy cannot do with a request in a version that it does not know. It returns "" for an API
+// whose body it never reads.
+func costOfNewer(key int16) string {
+	switch key {
+	case codec.KeyApiVersions:
+		return "it reads only the fields that older versions have, too"
+	case codec.KeySASLHandshake, codec.KeySASLAuthenticate:
+		return "the client's principal may be unknown"
+	case codec.KeyShareGroupHeartbeat, codec.KeyInitProducerID, codec.KeyEndTxn:
+		return "policies and faults skip these requests"
+	case codec.KeyAddRaftVoter:
+		return "the audit log does not have the answers to these requests"
+	}
+	return ""
+}
+
+// newerVersions remembers what was logged about newer versions. It is safe for concurrent use.
+type newerVersions struct {
+	offered, used sync.Map // by API key
+}
+
+// noteOffered logs, once for each API, that a broker has versions which clients are not offered.
+func (s *Server) noteOffered(k kmsg.ApiVersionsResponseApiKey, upstream string) {
+	known := codec.MaxVersion(k.ApiKey)
+	if k.MaxVersion <= known || !isLimited(k.ApiKey) {
+		return
+	}
+	if _, logged := s.newer.offered.LoadOrStore(k.ApiKey, true); logged {
+		return
+	}
+	line := s.log.Info()
+	text := "the broker has a newer version of this API than ackproxy reads: clients are offered the older ones"
+	if k.MinVersion > known {
+		line = s.log.Warn()
+		text = "the broker has only newer versions of this API than ackproxy reads: clients cannot use it (update ackproxy)"
+	}
+	line.Str("api", codec.Name(k.ApiKey)).Int16("version", k.MaxVersion).Int16("reads_up_to", known).Str("upstream", upstream).Msg(text)
+}
+
+// noteNewer logs, once for each API, that a request had a version which the proxy does not know. Call it when the broker
+// has served the request: any client can claim a version.
+func (r *responses) noteNewer() {
+	s, x := r.c.srv, &r.x
+	cost := costOfNewer(x.key)
+	if cost == "" {
+		return
+	}
+	if _, logged := s.newer.used.LoadOrStore(x.key, true); logged {
+		return
+	}
+	s.log.Warn().Str("api", codec.Name(x.key)).Int16("version", x.version).Int16("reads_up_to", codec.MaxVersion(x.key)).Str("client", r.c.info.Client).
+		Msg("a client uses a newer version of this API than ackproxy knows: " + cost + " (update ackproxy)")
+}
