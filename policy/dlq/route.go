@@ -14,10 +14,11 @@ import (
 var errLoop = errors.New("the target is the source topic")
 
 // route returns the destination of a dead letter: the name of the cluster, and the topic. If the name of the original
-// topic is not known, the dead letter has a destination only if that does not depend on the name.
+// topic is not known, the dead letter has a destination only if that does not depend on the name. It does for a
+// record that is a dead letter itself, which might return to its own topic.
 func (c *Config) route(l *letter.Letter) (cluster, topic string, err error) {
 	cluster, template, byName := c.rule(l)
-	if l.Topic == "" && (byName || strings.Contains(template, topicPlace)) {
+	if l.Topic == "" && (byName || strings.Contains(template, topicPlace) || isLetter(l)) {
 		return "", "", c.noName(l)
 	}
 	topic = strings.ReplaceAll(template, groupPlace, strings.Map(legal, l.Group))
@@ -82,7 +83,12 @@ func legal(c rune) rune {
 // again reports whether the record is already one of ackproxy's dead letters, rejected from a dead-letter topic. Such a
 // record is not dead-lettered again, unless the configuration asks for it. It stays in its topic.
 func (c *Config) again(l *letter.Letter) bool {
-	if c.Redeadletter || l.Source == nil || c.AllowedPrefix == "" || !strings.HasPrefix(l.Topic, c.AllowedPrefix) {
+	return !c.Redeadletter && c.AllowedPrefix != "" && strings.HasPrefix(l.Topic, c.AllowedPrefix) && isLetter(l)
+}
+
+// isLetter reports whether the record has the headers of one of ackproxy's dead letters.
+func isLetter(l *letter.Letter) bool {
+	if l.Source == nil {
 		return false
 	}
 	info, _ := letter.Read(l.Source.Headers)

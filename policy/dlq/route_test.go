@@ -41,6 +41,21 @@ func TestRoute(t *testing.T) {
 	}
 }
 
+// Without the name of its topic, nobody can tell whether a rejected dead letter would return to that topic.
+func TestUnnamedDeadLetterDoesNotLoop(t *testing.T) {
+	c, err := Parse([]byte(`{"cluster": {"bootstrap": ["k:1"]}, "topic": "dlq.all"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	first, err := c.record(&letter.Letter{Group: "g", Source: &policy.Record{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.record(&letter.Letter{Group: "g", Source: &policy.Record{Headers: first.Headers}}); err == nil || !strings.Contains(err.Error(), "is not known") {
+		t.Error(err)
+	}
+}
+
 // TestOtherCluster writes to two clusters, and creates the topics.
 func TestOtherCluster(t *testing.T) {
 	r, east := newRig(t), newRig(t)
