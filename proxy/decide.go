@@ -102,13 +102,17 @@ func (r *requests) apply(x *exchange, body int) ([]byte, error) {
 // fetch is changed to take none. Otherwise the records would stay locked, unseen, until their locks run out.
 func (r *requests) settle(x *exchange, frame []byte, body int) (instead []byte, err error) {
 	instead, err = r.decide(x, body)
-	if err != nil || x.key != codec.KeyShareFetch || !x.outcome.Decision.Undelivered() {
+	if err != nil || x.key != codec.KeyShareFetch {
 		return instead, err
 	}
 	if instead != nil {
 		frame = instead
 	}
-	x.empty = frames.TakeNothing(frame, body, x.version)
+	if x.outcome.Decision.Undelivered() {
+		x.empty = frames.TakeNothing(frame, body, x.version)
+	} else if x.verdict != nil {
+		r.c.srv.limits.fitAnswer(frame, body)
+	}
 	return instead, nil
 }
 

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 )
 
 // limits bounds the memory that peers can make the proxy hold. There are three separate rooms. Answers never wait or
@@ -33,6 +35,17 @@ func newLimits(c *Config) limits {
 // buffered returns how many bytes are held in all rooms.
 func (l *limits) buffered() int64 {
 	return l.answers.used.Load() + l.requests.used.Load() + l.strangers.used.Load()
+}
+
+// usualFetch is how many bytes the client libraries ask for by default.
+const usualFetch = 50 << 20
+
+// fitAnswer makes a ShareFetch ask for less if a policy changes its answer, and memory is small. That answer is held
+// whole. If it did not fit, the connection would end, and its records would lose a delivery that nobody has seen.
+func (l *limits) fitAnswer(frame []byte, body int) {
+	if l.answers.size < 2*usualFetch {
+		frames.TakeAtMost(frame, body, int32(l.answers.size/8)) // leaves room for the fetches from other brokers
+	}
 }
 
 // frame checks the size prefix of a frame. It must be at least least and at most the limit.

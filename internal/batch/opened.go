@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"math"
 	"slices"
+	"sync/atomic"
 
 	"github.com/ackproxy/ackproxy/internal/decompress"
 	"github.com/ackproxy/ackproxy/policy"
@@ -16,7 +17,16 @@ import (
 // MaxSize is the maximum size of decompressed records of one batch, in bytes.
 const MaxSize = 128 << 20
 
-var bounded = decompress.New(MaxSize)
+// bounded decompresses all batches of the process.
+var bounded atomic.Pointer[decompress.Bounded]
+
+func init() { SetLimit(MaxSize) }
+
+// SetLimit lowers the maximum size from MaxSize, for a process with little memory.
+func SetLimit(bytes int64) { bounded.Store(decompress.New(int(min(bytes, MaxSize)))) }
+
+// Limit returns the maximum size that applies now.
+func Limit() int { return bounded.Load().Limit() }
 
 var errShort = errors.New("it ends too early")
 
@@ -36,7 +46,7 @@ func open(raw []byte, h header) (*opened, error) {
 	if sum, want := crc32.Checksum(raw[atCovered:], castagnoli), binary.BigEndian.Uint32(raw[atCRC:]); sum != want {
 		return nil, fmt.Errorf("its checksum is %08x, and says %08x", sum, want)
 	}
-	records, err := bounded.Records(raw[headerSize:], h.attributes&compressionMask)
+	records, err := bounded.Load().Records(raw[headerSize:], h.attributes&compressionMask)
 	if err != nil {
 		return nil, err
 	}

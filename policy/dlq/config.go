@@ -69,8 +69,8 @@ type Config struct {
 	UnavailableFails bool          `yaml:"unavailable" default:"headers_only" one:"headers_only,on_failure" help:"if a record is no longer available: write a dead letter without key and value, or do what on_failure says"`
 	Budget           time.Duration `yaml:"budget" default:"2s" min:"10ms" help:"how long writing the dead letters of one request may take"`
 	MaxLetters       int           `yaml:"max_letters" default:"10000" min:"1" max:"100000" help:"most dead letters for one request"`
-	Memory           int64         `yaml:"memory" default:"64MiB" min:"1MiB" max:"1024GiB" help:"memory for dead letters that are being written"`
-	MaxRecord        int64         `yaml:"max_record" default:"32MiB" min:"64KiB" max:"512MiB" help:"largest dead letter"`
+	Memory           int64         `yaml:"memory" default:"64MiB" min:"1MiB" max:"1024GiB" help:"memory for dead letters that are being written. If not set, it shrinks to fit a memory limit"`
+	MaxRecord        int64         `yaml:"max_record" default:"32MiB" min:"64KiB" max:"512MiB" help:"largest dead letter. If not set, it shrinks with memory"`
 	SpoolLimits      `yaml:"spool"`
 
 	Breaker       *Breaker `yaml:"breaker" help:"protects a topic from a group that rejects everything; without this setting, there is no limit"`
@@ -142,6 +142,9 @@ type Reasons struct {
 // beside returns the limit for each of three further uses of memory, in addition to Memory: records that are fetched
 // again, dead letters that did not get memory in time, and dead letters that are read back from the spool.
 func (c *Config) beside() int64 { return max(c.Memory/4, c.MaxRecord) }
+
+// MostMemory returns how many bytes the policy's budgets allow together.
+func (c *Config) MostMemory() int64 { return c.Memory + 3*c.beside() }
 
 // Upstream says how the proxy reaches the cluster behind it.
 type Upstream = kafkaclient.Upstream

@@ -26,7 +26,7 @@
 //
 //	config*.go online*.go                       the configuration, and checks whether it works
 //	policy.go collect.go work.go settle.go      handling one request; times.go: its time limits; payload.go: its records
-//	lapsed.go recheck.go                        dead letters that are written afterwards
+//	lapsed.go recheck.go                        dead letters that are written afterwards, also by work.go
 //	observe.go accepted.go cancel.go            the brokers' answers, and Accepts that cancel a dead letter
 //	reasons.go                                  reasons from applications
 //	producing.go route.go topics.go             where dead letters go, and how (with package produce)

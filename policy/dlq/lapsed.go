@@ -124,36 +124,22 @@ func (p *Policy) lose(r *archivedRun) {
 
 // infer writes the dead letter for one such record, if it needs one. It returns false if that was not possible.
 func (p *Policy) infer(l *letter.Letter, r *archivedRun, fetch *source.Reader) bool {
-	ctx, cancel := context.WithTimeout(p.tasks.ctx, archivedTime)
-	defer cancel()
-	looking, cancelLooking := context.WithTimeout(ctx, archivedTime/2) // leaves time to write if the source does not answer
-	defer cancelLooking()
 	it := &item{offset: l.Offset, acquired: r.acquired}
-	if !p.config.fill(it, l, payload(looking, r.records, l, fetch, r.existed)) {
-		if it.fate != skipped { // a spool would not help
-			p.metrics.fates[forwarded].Inc()
-		}
-		return it.fate == skipped
-	}
-	at := sharePartition{l.Group, policy.PartitionID{Topic: l.TopicID, Index: l.Partition}}
-	p.remember(at, it, l.Time)
-	if !p.store.backlog(&it.record) {
-		producing, cancel := ctx, context.CancelFunc(func() {})
-		if p.store.opened() != nil { // leave time for the spool
-			producing, cancel = context.WithTimeout(ctx, min(p.config.Budget, archivedTime/4))
-		}
-		p.produceNow(producing, it)
-		cancel()
-	}
-	if it.fate == pending && !it.final {
-		p.store.save(ctx, []*item{it})
+	w := &work{policy: p, parts: []part{{items: []*item{it}}}}
+	producing, cancel := w.beginArchived()
+	defer cancel()
+	w.expect()
+	w.start(producing, it, &origin{letter: func(*item) *letter.Letter { return new(*l) }, records: r.records, fetch: fetch, existed: r.existed})
+	w.await(producing)
+	w.save(w.all)
+	it.drop()
+	if it.fate == skipped {
+		return true
 	}
 	if it.fate == pending { // it could not be saved anywhere
 		it.fate = forwarded
 	}
-	if it.durable() { // a loss of the same record may wait to be counted
-		p.remember(at, it, l.Time)
-	}
+	p.remember(sharePartition{l.Group, policy.PartitionID{Topic: l.TopicID, Index: l.Partition}}, it, l.Time)
 	p.report(it, l)
 	p.metrics.fates[it.fate].Inc()
 	return it.fate != forwarded

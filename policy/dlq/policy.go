@@ -116,7 +116,7 @@ func (p *Policy) open() (err error) {
 	if c.Source != nil {
 		opts, err := c.Source.Options()
 		if err == nil {
-			client, err = kgo.NewClient(opts...)
+			client, err = kgo.NewClient(append(opts, source.ClientOptions()...)...)
 		}
 		if err != nil {
 			return settings.Below("source", err)

@@ -58,9 +58,23 @@ func (w *work) begin(ctx context.Context, produce, late time.Duration) (producin
 	} else {
 		late = min(late, spoolTime)
 	}
+	return w.startTimers(ctx, produce, produce+late/2, produce+late)
+}
+
+// beginArchived is begin for an archived record. No lock and no client wait for it.
+func (w *work) beginArchived() (producing context.Context, cancel context.CancelFunc) {
+	produce := archivedTime
+	if w.policy.store.opened() != nil { // leave time for the spool
+		produce = min(w.policy.config.Budget, archivedTime/4)
+	}
+	return w.startTimers(w.policy.tasks.ctx, produce, archivedTime/2, archivedTime) // leaves time to write if the source does not answer
+}
+
+// startTimers sets the deadlines for producing, for fetching, and for everything.
+func (w *work) startTimers(ctx context.Context, produce, fetch, all time.Duration) (producing context.Context, cancel context.CancelFunc) {
 	var cancelAll, cancelFetching, cancelProducing context.CancelFunc
-	w.all, cancelAll = context.WithTimeout(ctx, produce+late)
-	w.fetching, cancelFetching = context.WithTimeout(w.all, produce+late/2)
+	w.all, cancelAll = context.WithTimeout(ctx, all)
+	w.fetching, cancelFetching = context.WithTimeout(w.all, fetch)
 	producing, cancelProducing = context.WithTimeout(w.all, produce)
 	return producing, func() { cancelProducing(); cancelFetching(); cancelAll() }
 }

@@ -50,12 +50,20 @@ type item struct {
 	final  bool  // a spool would not help
 }
 
-// work is the state of one request in the policy. Decide owns its items. The exception is an item that is being
-// produced, until its result arrives. After Decide has stopped waiting (over), late results change nothing except the
-// item's hold.
+// origin is where the dead letters of one partition come from.
+type origin struct {
+	letter  func(*item) *letter.Letter // without payload
+	records policy.Records             // as they were delivered; may be nil
+	fetch   *source.Reader             // for records that are no longer kept
+	existed bool                       // each offset had a record
+}
+
+// work writes the dead letters of one request, or of one archived record. Its creator owns its items. The exception is
+// an item that is being produced, until its result arrives. After the creator has stopped waiting (over), late results
+// change nothing except the item's hold.
 type work struct {
 	policy  *Policy
-	request *policy.Request
+	request *policy.Request // nil for an archived record
 	group   group
 	began   time.Time
 	all     context.Context // for the whole decision; the deadline for producing is earlier
@@ -64,6 +72,8 @@ type work struct {
 	fetching context.Context
 	parts    []part
 	queued   []*item // items that go to the spool after earlier dead letters; they can be written at any time
+
+	sourceAnswers int64 // how many fetches the source had answered when the work began
 
 	asked map[policy.PartitionID][]policy.Piece // what the client asked for; nil until it is needed
 
@@ -80,6 +90,7 @@ var (
 	errLarge     = errors.New("larger than max_record")
 	errNoRecord  = errors.New("there is no record at the offset")
 	errNoPayload = errors.New("the payload is not available")
+	errNoTime    = errors.New("no time was left to fetch the record again")
 )
 
 // pending iterates over the items that have no result yet.
@@ -103,23 +114,35 @@ func (w *work) deliver(ctx context.Context) {
 		if p.over {
 			continue
 		}
-		fetch := w.policy.source.Reader(p.asked.TopicID, p.asked.Index)
+		from := &origin{
+			letter:  func(it *item) *letter.Letter { return w.letter(p.asked, it) },
+			records: w.request.Records,
+			fetch:   w.policy.source.Reader(p.asked.TopicID, p.asked.Index),
+			existed: true, // clients acknowledge a gap as a gap
+		}
 		for _, it := range p.items {
-			if it.fate != pending {
-				continue
-			}
-			w.prepare(ctx, p, it, fetch)
-			if it.fate == pending && it.err == nil {
-				w.produce(ctx, it)
+			if it.fate == pending {
+				w.start(ctx, it, from)
 			}
 		}
-		fetch.Close()
+		from.fetch.Close()
 	}
 	w.await(ctx)
 }
 
+// start creates the dead letter of an item, and starts to produce it unless it must go to the spool.
+func (w *work) start(ctx context.Context, it *item, from *origin) {
+	w.prepare(ctx, it, from)
+	if it.fate == pending && it.err == nil {
+		w.produce(ctx, it)
+	}
+}
+
 // expect must be called before anything is produced. await then waits for all results, up to the deadline.
-func (w *work) expect() { w.left, w.done = 1, make(chan struct{}) }
+func (w *work) expect() {
+	w.left, w.done = 1, make(chan struct{})
+	w.sourceAnswers = w.policy.source.Answers()
+}
 
 func (w *work) await(ctx context.Context) {
 	w.mu.Lock()
@@ -135,8 +158,8 @@ func (w *work) await(ctx context.Context) {
 }
 
 // prepare creates a dead letter with its own copy of the data, and takes memory for it.
-func (w *work) prepare(ctx context.Context, p *part, it *item, fetch *source.Reader) {
-	if !w.write(ctx, p, it, fetch) {
+func (w *work) prepare(ctx context.Context, it *item, from *origin) {
+	if !w.write(ctx, it, from) {
 		return
 	}
 	if w.policy.store.backlog(&it.record) {
@@ -148,7 +171,7 @@ func (w *work) prepare(ctx context.Context, p *part, it *item, fetch *source.Rea
 		if late, ok = w.waitForRoom(ctx, it, n); !ok {
 			return
 		}
-		if !w.write(ctx, p, it, fetch) {
+		if !w.write(ctx, it, from) {
 			it.hold.End()
 			return
 		}
@@ -186,15 +209,31 @@ func (w *work) waitForRoom(ctx context.Context, it *item, n int64) (late, ok boo
 
 // write creates a dead letter, and finds its destination. The data is not copied. It returns false if there is no dead
 // letter to write.
-func (w *work) write(ctx context.Context, p *part, it *item, fetch *source.Reader) bool {
-	l := w.letter(p.asked, it)
+func (w *work) write(ctx context.Context, it *item, from *origin) bool {
+	l := from.letter(it)
 	if l.Topic == "" {
-		l.Topic = fetch.Name(ctx)
+		l.Topic = from.fetch.Name(ctx)
 	}
 	if text, ok := w.policy.reasons.find(l); ok {
 		l.Message = text
 	}
-	return w.policy.config.fill(it, l, payload(w.fetching, w.request.Records, l, fetch, true)) // clients acknowledge a gap as a gap
+	isRecord := payload(w.fetching, from.records, l, from.fetch, from.existed)
+	if l.Payload == letter.Unavailable && w.outOfTime() && w.getsAnotherChance(it) {
+		it.err, it.final = errNoTime, true
+		return false
+	}
+	return w.policy.config.fill(it, l, isRecord)
+}
+
+// outOfTime reports whether the time for fetching has ended although the source works. Records that are still missing
+// then are not unavailable: there were too many for the time or the memory.
+func (w *work) outOfTime() bool {
+	return w.fetching.Err() != nil && w.policy.source.Answers() > w.sourceAnswers
+}
+
+// getsAnotherChance reports whether the record is delivered again if it gets no dead letter now.
+func (w *work) getsAnotherChance(it *item) bool {
+	return w.group.releasable(it) && w.policy.choose(it, w.group) != forwarded
 }
 
 // fill gives an item its dead letter, or the reason why it gets none.

@@ -116,7 +116,7 @@ func (f *Reader) Close() {
 // produced return their memory without needing more, and a request that holds others back gives up after its budget.
 func (f *Reader) fill(ctx context.Context, offset int64) (err error) {
 	f.Close()
-	if f.held, err = f.source.Room.Take(ctx, fetchBytes); err != nil {
+	if f.held, err = f.source.Room.Take(ctx, max(fetchBytes, f.topic.lastAnswer.Load())); err != nil {
 		return err
 	}
 	for range 2 { // if the first attempt fails because the leader has moved, the second one looks it up again

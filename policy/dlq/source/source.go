@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/batch"
 	"github.com/ackproxy/ackproxy/policy/dlq/memory"
 )
 
@@ -27,6 +29,21 @@ type Source struct {
 	Room   *memory.Room // memory for answers and their decompressed data
 	client *kgo.Client
 	topics *lru.Cache[codec.UUID, *topic]
+
+	answers atomic.Int64
+}
+
+// ClientOptions returns the options that keep a client from reading a batch that is too large for this process.
+func ClientOptions() []kgo.Opt {
+	return []kgo.Opt{kgo.FetchMaxBytes(fetchBytes), kgo.BrokerMaxReadBytes(int32(batch.Limit()))}
+}
+
+// Answers returns how many fetches have succeeded so far.
+func (s *Source) Answers() int64 {
+	if s == nil {
+		return 0
+	}
+	return s.answers.Load()
 }
 
 // New returns a Source. The Source closes the client.
@@ -49,6 +66,8 @@ type topic struct {
 	mu      sync.Mutex
 	name    string
 	leaders map[int32]int32 // nil: not known
+
+	lastAnswer atomic.Int64 // in bytes; the next answer is likely to be as large
 }
 
 func (s *Source) topic(id codec.UUID) *topic {
@@ -126,6 +145,8 @@ func (s *Source) fetch(ctx context.Context, t *topic, partition int32, offset in
 	if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 		return nil, fmt.Errorf("fetch: %w", err)
 	}
+	s.answers.Add(1)
+	t.lastAnswer.Store(int64(len(p.RecordBatches)))
 	return p.RecordBatches, nil
 }
 

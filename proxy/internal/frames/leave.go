@@ -21,6 +21,19 @@ func TakeNothing(frame []byte, body int, version int16) bool {
 	return true
 }
 
+// TakeAtMost lowers the MaxBytes of a ShareFetch. Brokers still deliver the first batch, whatever its size.
+func TakeAtMost(frame []byte, body int, bytes int32) {
+	s := scanner{p: frame, at: body}
+	s.text()      // group id
+	s.text()      // member id
+	s.skip(3 * 4) // epoch, MaxWaitMs and MinBytes
+	if s.err != nil || len(frame)-s.at < 4 {
+		return
+	}
+	asked := int32(binary.BigEndian.Uint32(frame[s.at:]))
+	binary.BigEndian.PutUint32(frame[s.at:], uint32(min(asked, bytes)))
+}
+
 // EndSession returns a ShareAcknowledge that ends the share session of the member that sent a ShareFetch. frame is that
 // ShareFetch, and body the offset of its body. The new request has the same version and header.
 func EndSession(req *policy.Request, frame []byte, body int, version int16) []byte {

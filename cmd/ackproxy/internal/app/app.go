@@ -198,6 +198,8 @@ func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 		Journal:        journal,
 		Digest:         a.config.Audit.Digest,
 		Name:           l.name,
+		QueueBytes:     a.config.Memory.AuditQueue / int64(len(a.logs)),
+		RecentBytes:    int(a.config.Memory.RecentLines) / len(a.logs),
 		Acquisitions:   a.config.Audit.Acquisitions,
 		DeliveryLimits: a.limits,
 		Instance:       cmp.Or(a.options.Instance, a.config.Audit.Instance),

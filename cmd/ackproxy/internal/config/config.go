@@ -23,6 +23,7 @@ type Config struct {
 	Drain    Drain    `yaml:"drain"`
 	Log      Log      `yaml:"log"`
 	Chaos    Chaos    `yaml:"-"`
+	Memory   Memory   `yaml:"-"`
 }
 
 // Chaos says whether faults may be injected. Only flags can set it.
@@ -63,8 +64,8 @@ type Upstream struct {
 type Protocol struct {
 	MaxFrame            int64         `yaml:"max_frame" default:"100MiB" min:"1KiB" max:"2147483647" help:"largest request or response"`
 	MaxInFlight         int           `yaml:"max_in_flight" default:"1024" min:"1" max:"1048576" help:"unanswered requests for each connection; the proxy reads no more until one is answered"`
-	MaxBuffered         int64         `yaml:"max_buffered" default:"256MiB" min:"1MiB" help:"memory for all connections together: requests and responses that are held whole, and unanswered acknowledgements"`
-	KeepRecords         int64         `yaml:"keep_records" default:"64MiB" help:"memory for delivered records that policies need, as dead letters do, for all connections together"`
+	MaxBuffered         int64         `yaml:"max_buffered" default:"256MiB" min:"1MiB" help:"memory for all connections together: requests and responses that are held whole, and unanswered acknowledgements. If not set, it shrinks to fit a memory limit"`
+	KeepRecords         int64         `yaml:"keep_records" default:"64MiB" help:"memory for delivered records that policies need, as dead letters do, for all connections together. If not set, it shrinks to fit a memory limit"`
 	HeaderTimeout       time.Duration `yaml:"header_timeout" default:"10s" min:"1ms" help:"time limit for receiving a message once it has begun; large messages get this time for every 64KiB"`
 	UnknownAPIs         UnknownAPIs   `yaml:"unknown_apis" default:"pass" one:"pass,hide" help:"pass APIs that this version does not know, or hide them from clients"`
 	SASLv0              SASLv0        `yaml:"sasl_v0" default:"known" one:"known,relay" help:"for SaslHandshake v0. known: allow only mechanisms that the proxy can follow; relay: pass all others too, without an audit"`

@@ -33,6 +33,8 @@ type Sources struct {
 	Flags   []Flag
 	Audit   []string // values of --audit; nil if the flag is not set
 
+	Memory MemoryLimit // the budgets that are not set follow it
+
 	Builtins map[string]Builtin // by name
 	// Try starts and stops a plugin, to find out whether it works. Load calls it only if nothing else is wrong. It may
 	// be nil.
@@ -54,6 +56,9 @@ func Load(s Sources) (Config, Report) {
 		l.audit(s.Audit)
 	}
 	l.check()
+	if len(l.report.Problems) == 0 {
+		l.fitMemory(s.Memory)
+	}
 	if s.Try != nil && len(l.report.Problems) == 0 {
 		l.tryPlugins(s.Try)
 	}

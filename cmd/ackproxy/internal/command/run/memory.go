@@ -1,32 +1,27 @@
 package run
 
 import (
-	"errors"
-	"math"
-	"os"
+	"runtime/debug"
+	"strings"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/rs/zerolog"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/batch"
 )
 
-const (
-	memoryShare    = 0.9 // of the limit of the cgroup; the rest is for memory that Go does not count
-	memoryVariable = "GOMEMLIMIT"
-)
-
-// limitMemory sets Go's soft memory limit below the limit of the cgroup, so that the kernel does not kill the process.
-// GOMEMLIMIT overrides it.
-func limitMemory(cgroup memlimit.Provider, log zerolog.Logger) {
-	from := "cgroup"
-	if os.Getenv(memoryVariable) != "" {
-		from = memoryVariable
+// limitMemory applies the limits that concern the whole process, and says which budgets were lowered.
+func limitMemory(limit config.MemoryLimit, fitted config.Memory, log zerolog.Logger) {
+	if limit.Go == 0 {
+		return
 	}
-	limit, err := memlimit.Set(memlimit.WithProvider(cgroup), memlimit.WithRatio(memoryShare))
-	switch {
-	case errors.Is(err, memlimit.ErrCgroupsNotSupported), errors.Is(err, memlimit.ErrNoCgroup):
-	case err != nil:
-		log.Warn().Err(err).Msg("cannot read the memory limit of the cgroup")
-	case limit != math.MaxInt64:
-		log.Info().Int64("bytes", limit).Str("from", from).Msg("memory limit set")
+	if !limit.Overridden {
+		debug.SetMemoryLimit(limit.Go)
 	}
+	batch.SetLimit(fitted.LargestBatch)
+	event := log.Info().Int64("bytes", limit.Go).Str("from", limit.From())
+	if len(fitted.Lowered) > 0 {
+		event.Str("lowered", strings.Join(fitted.Lowered, ", "))
+	}
+	event.Msg("memory limit set")
 }

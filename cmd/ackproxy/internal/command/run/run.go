@@ -9,7 +9,6 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
@@ -55,6 +54,8 @@ Exit status:
 		if err != nil {
 			return err
 		}
+		var unread error
+		s.Memory, unread = config.ReadMemoryLimit()
 		started := readStartupFile(s)
 		c, report := config.Load(s)
 		if len(report.Problems) > 0 {
@@ -71,7 +72,10 @@ Exit status:
 		for _, w := range append(report.Warnings, app.Stranded(c, *file)...) {
 			log.Warn().Msg(w.String())
 		}
-		limitMemory(memlimit.FromCgroup, log)
+		if unread != nil {
+			log.Warn().Err(unread).Msg("cannot read the memory limit of the cgroup")
+		}
+		limitMemory(s.Memory, c.Memory, log)
 		err = serve(cmd.Context(), c, started, log)
 		var policy *app.NotStarted
 		if errors.As(err, &policy) {

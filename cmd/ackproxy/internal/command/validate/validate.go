@@ -63,6 +63,7 @@ Exit status:
 			return err
 		}
 		s.Try = tryPlugin
+		s.Memory, _ = config.ReadMemoryLimit() // a limit that cannot be read is no mistake in the configuration
 		c, report := config.Load(s)
 		v := validation{
 			OK:       len(report.Problems) == 0,

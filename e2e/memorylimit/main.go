@@ -1,0 +1,95 @@
+// Command memorylimit runs ackproxy with the policy dlq and no other settings in a cgroup, while consumers work off a
+// backlog of large records. It prints a line for each limit and scenario. The exit status is 1 if ackproxy was killed,
+// a delivery was used up unseen, or a dead letter is missing or not whole. It needs Linux and root.
+//
+//	go run ./e2e/memorylimit -limits 64,128
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/ackproxy/ackproxy/e2e/kafka"
+)
+
+var (
+	limits  = flag.String("limits", "64,128", "memory limits in MiB, separated by commas")
+	records = flag.Int("records", 600, "records in the backlog")
+	size    = flag.Int("size", 900_000, "bytes of each record")
+	brokers = flag.Int("brokers", 1, "number of brokers")
+	only    = flag.String("run", "", "regular expression that selects scenarios")
+	parent  = flag.String("parent", defaultParent(), "cgroup in which to create the cgroups")
+)
+
+func main() {
+	flag.Parse()
+	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer cancel()
+	dir, err := os.MkdirTemp("", "memorylimit-")
+	if err == nil {
+		err = runAll(ctx, dir)
+	}
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "memorylimit: %v\nfiles are kept in %s\n", err, dir)
+		os.Exit(1)
+	}
+	_ = os.RemoveAll(dir) // the result is printed
+}
+
+func runAll(ctx context.Context, dir string) error {
+	selected, err := regexp.Compile(*only)
+	if err != nil {
+		return fmt.Errorf("-run: %w", err)
+	}
+	program, err := build(ctx, dir)
+	if err != nil {
+		return err
+	}
+	cluster, err := kafka.Boot(ctx, kafka.Options{Version: kafka.Versions[0], Nodes: *brokers})
+	if err != nil {
+		return err
+	}
+	defer cluster.Close()
+	backlog, err := produceBacklog(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	var failures []error
+	for text := range strings.SplitSeq(*limits, ",") {
+		limit, err := strconv.ParseInt(text, 10, 32)
+		if err != nil {
+			return fmt.Errorf("-limits: %w", err)
+		}
+		for _, s := range scenarios {
+			if !selected.MatchString(s.name) {
+				continue
+			}
+			name := s.name + "-" + text
+			t := &trial{scenario: s, cluster: cluster, backlog: backlog, group: name, dir: filepath.Join(dir, name)}
+			result, err := t.run(ctx, program, limit<<20)
+			fmt.Printf("limit=%dMiB scenario=%s %s\n", limit, s.name, result)
+			if err != nil {
+				failures = append(failures, fmt.Errorf("%s: %w", name, err))
+			}
+		}
+	}
+	return errors.Join(failures...)
+}
+
+// build builds ackproxy as it is released, unless $E2E_ACKPROXY names a program.
+func build(ctx context.Context, dir string) (string, error) {
+	if program := os.Getenv("E2E_ACKPROXY"); program != "" {
+		return program, nil
+	}
+	program := filepath.Join(dir, "ackproxy")
+	return program, kafka.Run(ctx, "env", "CGO_ENABLED=0", "go", "build", "-ldflags=-s -w", "-o", program, "github.com/ackproxy/ackproxy/cmd/ackproxy")
+}
