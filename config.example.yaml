@@ -47,8 +47,8 @@ upstream:
 protocol:
   max_frame: 100MiB               # largest request or response; brokers have the same default
   max_in_flight: 1024             # unanswered requests for each connection; the proxy reads no more until one is answered
-  max_buffered: 256MiB            # memory for buffered messages and unanswered acknowledgements, all connections together
-  keep_records: 64MiB             # memory for delivered records, all connections together; used only if a policy needs them
+  # max_buffered: 256MiB          # memory for buffered messages and unanswered acknowledgements; if not set, it shrinks to fit a memory limit
+  # keep_records: 64MiB           # memory for delivered records, if a policy needs them; if not set, it shrinks to fit a memory limit
   header_timeout: 10s             # time limit for receiving a message once it has begun; large messages get it for every 64KiB
   unknown_apis: pass              # APIs that this version does not know: pass them, or hide them from clients
   sasl_v0: known                  # SaslHandshake v0: known allows only mechanisms that the proxy can follow; relay passes all, without an audit
@@ -102,10 +102,12 @@ admin:
 
 state:
   dir: ./ackproxy-state           # known broker addresses, the audit journal, and dead letters that wait; "" keeps the addresses in memory only
+  ephemeral: false                # true if the directory is deleted with the pod: what remains there at a stop is reported as lost
 
 drain:
   timeout: 35s                    # after SIGTERM, how long members may take to finish their records; locks last 30s by default
   delay: 0s                       # with several replicas: how long readiness fails before the drain begins
+  grace_period: 0s                # time from SIGTERM to the kill, which ackproxy uses for its last audit lines and dead letters; 0s: not known
 
 log:
   level: info                     # trace, debug, info, warn or error

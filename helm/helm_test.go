@@ -343,13 +343,30 @@ func TestPluginKeys(t *testing.T) {
 	}
 }
 
+// TestCertificateSubject: Java refuses a self-signed certificate without a subject, and cert-manager a common name of
+// more than 64 bytes.
+func TestCertificateSubject(t *testing.T) {
+	long := strings.Repeat("k", 60) + ".example.com"
+	for values, want := range map[string]string{
+		"config.listen.advertise=kafka.example.com":                             `commonName: "kafka.example.com"`,
+		"config.listen.advertise=10.0.0.1":                                      `commonName: "10.0.0.1"`,
+		"config.listen.advertise=" + long:                                       `subject: {organizations: [ackproxy]}`,
+		"certificate.extraDnsNames={k.example},config.listen.advertise=" + long: `commonName: "k.example"`,
+	} {
+		out, diag, err := template(t, "--values", "golden/values/minimal.yaml", "--show-only", "templates/certificate.yaml",
+			"--set", "certificate.enabled=true,certificate.issuerRef.name=self-signed,"+values)
+		if err != nil || !strings.Contains(out, "\n  "+want+"\n") {
+			t.Errorf("%s: %v, want %s in\n%s%s", values, err, want, diag, out)
+		}
+	}
+}
+
 // TestNotes: the notes say what happens to the spool of a dead-letter policy, and what it means if no brokers are
 // named.
 func TestNotes(t *testing.T) {
-	const memory, small = "WARNING: the memory limit of 512Mi is too low for the policy ", ", which can need 605Mi."
 	const none, warning, unknown = "The policy letters does not store dead letters on disk", "WARNING: the policy spooled", "WARNING: ackproxy does not know the addresses of the brokers"
 	for values, want := range map[string][]string{
-		"dlq": {none, warning, unknown, memory + "letters" + small, memory + "spooled" + small}, "dlq-persistence": nil, "minimal": {unknown + " 1, 2, 3."}, "pattern": nil, "tls": nil,
+		"dlq": {none, warning, unknown}, "dlq-persistence": nil, "minimal": {unknown + " 1, 2, 3."}, "pattern": nil, "tls": nil,
 	} {
 		t.Run(values, func(t *testing.T) {
 			t.Parallel()

@@ -44,6 +44,7 @@ func TestDocs(t *testing.T) {
 	}
 	t.Cleanup(func() {
 		run(t, "", "kubectl delete --ignore-not-found -f examples/kubernetes/orders.yaml")
+		run(t, "", "kubectl delete --ignore-not-found deployment,service ackproxy-live")
 		run(t, "", "kubectl delete secret --ignore-not-found kafka-ca")
 		run(t, "", "kubectl label namespace default ackproxy.io/inject-")
 		run(t, "", "kubectl annotate namespace default ackproxy.io/ca- ackproxy.io/protocol-variable- ackproxy.io/config-")
@@ -56,6 +57,7 @@ func TestDocs(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	run(t, "", "kubectl rollout status --timeout 120s deployment/billing")
+	run(t, "", "kubectl rollout status --timeout 120s deployment/ackproxy-live")
 	pods := run(t, "", "kubectl get pods --field-selector status.phase=Running -l app=billing", "-o", "jsonpath={.items[*].spec.initContainers[*].name}")
 	if !strings.Contains(pods, "ackproxy") {
 		t.Errorf("the last command gives billing a sidecar by hand; there is %q", pods)

@@ -54,6 +54,10 @@ func runAll(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
+	// The usual heap of the Java test client is too small for fetches of 50 MiB. This variable overrides its flags.
+	if err := os.Setenv("_JAVA_OPTIONS", "-Xmx512m"); err != nil {
+		return err
+	}
 	cluster, err := kafka.Boot(ctx, kafka.Options{Version: kafka.Versions[0], Nodes: *brokers})
 	if err != nil {
 		return err

@@ -34,12 +34,13 @@ live:
     limits:
       memory: 512Mi
 
+# For every sidecar. The annotations ackproxy.io/cpu-request, cpu-limit, memory-request and memory-limit override them.
 resources:
   requests:
     cpu: 50m
     memory: 64Mi
   limits:
-    memory: 512Mi # use 640Mi with dead letters (policy dlq)
+    memory: 512Mi # ackproxy fits its memory to this: see the table in docs/sidecar.md
 
 stateSize: 64Mi # size limit of the emptyDir, at least 40Mi for the audit journal; the spool of each dlq policy and every max_bytes in the settings are added
 

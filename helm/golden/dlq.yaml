@@ -36,6 +36,7 @@ data:
       - type: stdout
     drain:
       delay: 5s
+      grace_period: 45s
       timeout: 35s
     listen:
       advertise: edge-ackproxy.kafka.svc
@@ -92,6 +93,7 @@ data:
     protocol: {}
     state:
       dir: /var/lib/ackproxy
+      ephemeral: true
     upstream:
       bootstrap:
       - kafka:9092
@@ -154,7 +156,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 7aa781fc582cfd5d498376a3b0ea32f182fdf95c3fced2d485d8fd4f91cf4eb4
+        checksum/config: 9b769781a9f43aee756cc8868ccbf523fb40fbd0930fbe4c188194d57b8e506b
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge

@@ -64,6 +64,7 @@ data:
         type: file
     drain:
       delay: 10s
+      grace_period: 105s
       timeout: 1m30s
     listen:
       advertise: kafka.example.com
@@ -88,6 +89,7 @@ data:
       unknown_apis: hide
     state:
       dir: /var/lib/ackproxy
+      ephemeral: true
     upstream:
       bootstrap:
       - kafka-2.kafka:9092
@@ -166,7 +168,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: b949d9f8df051fce2c795fb0b6c306ac8fa07a1ef3c25f0c9228a10923fec474
+        checksum/config: 531fce7494f17d4ad58f9789f3c968ce5461e02f8b2f9eb62e8cce9832b8c5a2
         prometheus.io/scrape: "true"
       labels:
         app.kubernetes.io/name: gate

@@ -36,6 +36,7 @@ data:
       - type: stdout
     drain:
       delay: 5s
+      grace_period: 45s
       timeout: 35s
     listen:
       advertise: edge-ackproxy.kafka.svc
@@ -50,6 +51,7 @@ data:
     protocol: {}
     state:
       dir: /var/lib/ackproxy
+      ephemeral: true
     upstream:
       bootstrap:
       - kafka:9092
@@ -118,7 +120,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: c5bb42d675b5b4042353aec54bac3219a7cae1ed454fd49275e8b685d71e2484
+        checksum/config: cbd15140a302561337214095c0e9feb9974ed17f94095712050662e121e9bfa2
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge

@@ -36,6 +36,7 @@ data:
       - type: stdout
     drain:
       delay: 5s
+      grace_period: 45s
       timeout: 35s
     listen:
       advertise: edge-ackproxy.kafka.svc
@@ -50,6 +51,7 @@ data:
     protocol: {}
     state:
       dir: /var/lib/ackproxy
+      ephemeral: true
     upstream:
       bootstrap:
       - kafka:9092
@@ -121,7 +123,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 2a0901b54b1c63f494916e07cb2dc426f11fcced7f986c013bc3295b899f64aa
+        checksum/config: 40ffbc727a06dbae3edbf22719db695b0140e79ff2aba81ca1cd6f74fa7849c0
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge

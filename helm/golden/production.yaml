@@ -266,6 +266,7 @@ metadata:
 spec:
   secretName: edge-ackproxy-tls
   dnsNames: ["*.kafka.example.com"]
+  commonName: "*.kafka.example.com"
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
   usages: [digital signature, server auth]
   issuerRef:

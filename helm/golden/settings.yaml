@@ -73,6 +73,7 @@ data:
         type: kafka
     drain:
       delay: 5s
+      grace_period: 65s
       timeout: 35s
     listen:
       advertise: 192.0.2.1
@@ -92,6 +93,7 @@ data:
     protocol: {}
     state:
       dir: /data
+      ephemeral: true
     upstream:
       bootstrap: kafka-1:9092,kafka-2:9092,
       host_pattern: kafka-{id}:9092
@@ -162,7 +164,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 0e6ad239e9373756c41da574cda5c2ed678ca55357b9a8bdb5e4261a69863fbe
+        checksum/config: 569e402d406c7c5fab963b2d0f2e6998b7a6ca79bcd58d8a0a39e3936d528f70
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
@@ -270,6 +272,7 @@ spec:
   secretName: edge-ackproxy-tls
   ipAddresses: ["192.0.2.1"]
   dnsNames: []
+  commonName: "192.0.2.1"
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
   usages: [digital signature, server auth]
   issuerRef:

@@ -36,6 +36,7 @@ data:
       - type: stdout
     drain:
       delay: 5s
+      grace_period: 45s
       timeout: 35s
     listen:
       advertise: edge-ackproxy.kafka.svc
@@ -56,6 +57,7 @@ data:
     protocol: {}
     state:
       dir: /var/lib/ackproxy
+      ephemeral: true
     upstream:
       bootstrap:
       - kafka:9093
@@ -128,7 +130,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 4221231685d4180082f47bf634c03300c4d16f80458440bbe1c9f733e859d9c0
+        checksum/config: b4ee18c2e0f6ba06391c4981ba0844197431529293a26a1277297a6a3de84174
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge

@@ -27,6 +27,8 @@ type Config struct {
 	StateDir string
 	Journal  Journal
 	Digest   Digest
+	// Ephemeral says that StateDir is deleted with the pod. Close then reports the lines that remain there as lost.
+	Ephemeral bool
 
 	// Acquisitions turns on an event for each delivery, share.acquire.
 	Acquisitions bool

@@ -134,6 +134,7 @@ func strandedBacklog(path string) error {
 func (a *Auditor) openCursor(o *output, s Sink, backlog string, room int64, cfg Config) (err error) {
 	c := &o.config
 	c.Remote = s.Type == Kafka
+	c.Ephemeral = cfg.Ephemeral
 	c.Report = func(err error) { a.reporter.report(&SinkError{c.Name, err}) }
 	c.BacklogBytes = a.metrics.backlogBytes.WithLabelValues(cfg.Name, c.Name)
 	if dir := a.storage.dir; dir != nil {

@@ -30,7 +30,7 @@
 //	observe.go accepted.go cancel.go            the brokers' answers, and Accepts that cancel a dead letter
 //	reasons.go                                  reasons from applications
 //	producing.go route.go topics.go             where dead letters go, and how (with package produce)
-//	spool*.go drain.go destinations.go          dead letters that wait on disk (with package spool)
+//	spool*.go drain.go flush.go destinations.go dead letters that wait on disk (with package spool)
 //	groups.go brokers.go breaker.go             settings and state of groups
 //	package source                              fetches records again, and the names of topics
 //

@@ -76,7 +76,7 @@ func (d *drainer) run() {
 		switch {
 		case err != nil:
 			d.say(err)
-			d.tasks.sleep(pause)
+			d.pause(pause)
 			pause = min(2*pause, drainMaximum)
 		case n > 0:
 			pause = drainPause

@@ -156,8 +156,8 @@ const flushTime = 3 * time.Second
 // Close stops producing, and waits for everything that the policy has started. The spool keeps its content. It
 // implements io.Closer.
 func (p *Policy) Close() error {
-	for end := time.Now().Add(flushTime); time.Now().Before(end) && (p.rechecks.busy() || p.archived.busy() || p.cancellations.busy()); {
-		time.Sleep(10 * time.Millisecond)
+	for end := time.Now().Add(flushTime); time.Now().Before(end) && p.writesInBackground(); {
+		time.Sleep(flushLook)
 	}
 	p.tasks.end()
 	for _, s := range p.senders {

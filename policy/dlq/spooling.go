@@ -99,6 +99,7 @@ type store struct {
 	destinations *destinations // set before spool
 	unchecked    sync.Map      // names of the queues that an earlier process has left, until their cluster is confirmed
 	diskFailed   atomic.Bool
+	flushing     atomic.Bool           // the process is about to end
 	reported     map[spool.Damage]bool // only tryOpen and then watch use it
 
 	spool    atomic.Pointer[spool.Store] // nil until the spool is open

@@ -16,6 +16,7 @@
 {{/* The settings that the chart adds to those of the user, as YAML. */}}
 {{- define "inject.ownSettings" -}}
 state.dir: /var/lib/ackproxy
+state.ephemeral: true
 {{- with .Values.audit }}
 {{- if .topic }}
 audit.extra_sink: {{ include "inject.sink" (merge (dict "at" "audit") .) | quote }}

@@ -27,6 +27,9 @@
     + (variables.ca.size() != 2 ? [] : [['UPSTREAM_TLS_CA', '/secrets/kafka/ca.crt']])
     + (variables.cert.size() < 2 ? [] : [['UPSTREAM_TLS_CERT', variables.certFile + '.crt'], ['UPSTREAM_TLS_KEY', variables.certFile + '.key']])
     + (variables.hosts ? variables.brokers.map(b, ['LISTEN_BOOTSTRAP', '127.0.0.1' + b.substring(b.lastIndexOf(':'))]) : [])
+    {{- if not (hasKey .Values.settings "drain.grace_period") }}
+    + [['DRAIN_GRACE_PERIOD', string(object.spec.?terminationGracePeriodSeconds.orValue(30)) + 's']]
+    {{- end }}
     + variables.said.map(k, k).filter(k, k.startsWith('set.ackproxy.io/')).sort().map(k, [k.substring(16).replace('.', '_').upperAscii(), string(variables.said[k])])
 - name: names
   expression: "variables.settings.map(s, string(s[0]))"

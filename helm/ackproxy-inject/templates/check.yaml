@@ -12,6 +12,7 @@ spec:
       - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
   variables:
     {{- include "inject.said" . | nindent 4 }}
+    {{- include "inject.quantities" . | nindent 4 }}
     - name: sidecar # made by ackproxy-inject. Sidecars that users wrote by hand are not checked
       expression: "object.spec.?initContainers.orValue([]).filter(c, c.name == 'ackproxy' && c.?ports.orValue([]).exists(p, p.?name.orValue('') == 'ackproxy-admin'))"
     - name: kafka
@@ -45,4 +46,5 @@ spec:
         !variables.sidecar.exists(c, c.env.exists(e, e.name in ['ACKPROXY_ADMIN_LISTEN', 'ACKPROXY_LISTEN_BOOTSTRAP']
         && variables.taken.exists(n, e.?value.orValue('').endsWith(':' + string(n)))))
       message: "ackproxy: the application declares a port that the sidecar is told to use. Change set.ackproxy.io/admin.listen or set.ackproxy.io/listen.bootstrap"
+    {{- include "inject.resourceChecks" . | trim | nindent 4 }}
 {{- include "inject.bindings" (dict "root" . "kind" "ValidatingAdmissionPolicy" "name" "ackproxy-check" "spec" (dict "validationActions" (list "Deny"))) }}

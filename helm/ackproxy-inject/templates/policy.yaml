@@ -32,6 +32,7 @@ spec:
     {{- include "inject.said" . | nindent 4 }}
     {{- include "inject.application" . | nindent 4 }}
     {{- include "inject.settings" . | nindent 4 }}
+    {{- include "inject.resources" . | nindent 4 }}
     {{- include "inject.warnings" . | nindent 4 }}
     - name: annotations # to add to the pod
       expression: >-
@@ -54,6 +55,7 @@ spec:
             JSONPatch{op: 'add', path: '/spec/initContainers/0/env', value: variables.env},
             JSONPatch{op: 'add', path: '/spec/initContainers/0/ports', value: [{'name': dyn('ackproxy-admin'), 'containerPort': dyn(variables.admin)}]}
           ]
+          {{- include "inject.resourcePatches" . | nindent 10 }}
           + {{ include "inject.cel" $sidecar.volumes }}.map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v})
           + (variables.extraDisk == 0 ? [] : [JSONPatch{op: 'replace', path: '/spec/volumes/' + string(size(object.spec.?volumes.orValue([]))) + '/emptyDir/sizeLimit',
             value: string(int(quantity('{{ include "inject.stateSize" . }}').asApproximateFloat()) / 1048576 + variables.extraDisk) + 'Mi'}])

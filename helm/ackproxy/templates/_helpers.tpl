@@ -145,17 +145,6 @@ true
 {{- divf (mulf (regexFind "^[0-9.]+" $size) (get $unit (regexFind "[mkKMGT]i?" $size) | default 1)) 1048576 }}
 {{- end }}
 
-{{/* The memory limit in MiB that the dlq policy .policy needs. The documentation of dead letters has the formula. */}}
-{{- define "ackproxy.memoryNeeded" -}}
-{{- $protocol := .root.Values.config.protocol | default dict }}
-{{- $config := .policy.config | default dict }}
-{{- $memory := include "ackproxy.mebibytes" (dig "memory" "64MiB" $config) | float64 }}
-{{- $record := include "ackproxy.mebibytes" (dig "max_record" "32MiB" $config) | float64 }}
-{{- $use := addf (include "ackproxy.mebibytes" (dig "keep_records" "64MiB" $protocol)) (include "ackproxy.mebibytes" (dig "max_buffered" "256MiB" $protocol)) }}
-{{- $use = addf $use $memory (mulf 3 (maxf (divf $memory 4) $record)) }}
-{{- divf (addf $use 64) 0.9 | ceil | int }}
-{{- end }}
-
 {{/* The broker ports as a JSON array of {"id":…,"name":…,"port":…}, in the order of brokers.ids; none in the mode sni. Fails if two listeners would share a port. */}}
 {{- define "ackproxy.brokerPorts" -}}
 {{- $ports := list }}

@@ -31,6 +31,11 @@
 {{- $_ := set $config.upstream "nodes" (include "ackproxy.nodes" . | fromJson) }}
 {{- $_ := set $config.drain "delay" (include "ackproxy.delay" .) }}
 {{- $_ := set $config "state" (set ($config.state | default dict) "dir" (include "ackproxy.stateDir" .)) }}
+{{- if not .Values.state.persistence.enabled }}
+  {{- /* what is not sent before the pod ends is lost, so ackproxy uses all the time that it has */}}
+  {{- $_ := set $config.state "ephemeral" true }}
+  {{- $_ := merge $config.drain (dict "grace_period" (print (include "ackproxy.gracePeriod" .) "s")) }}
+{{- end }}
 {{- $_ := set $config "admin" (merge ($config.admin | default dict) (dict "listen" (include "ackproxy.listenAt" (dict "root" . "port" (include "ackproxy.adminPort" .))))) }}
 {{- if kindIs "bool" (($config.audit).journal).intents }}
   {{- /* the value off: Helm's YAML takes it for a truth value */}}

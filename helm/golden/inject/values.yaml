@@ -119,7 +119,7 @@ spec:
       expression: >-
         {
           "args": dyn(["run", "-c", "/etc/ackproxy/config.yaml"]),
-          "env": dyn([{"name": dyn("ACKPROXY_ADMIN_LISTEN"), "value": dyn(":9464")}, {"name": dyn("ACKPROXY_AUDIT_ACQUISITIONS"), "value": dyn("false")}, {"name": dyn("ACKPROXY_AUDIT_EXTRA_SINK"), "value": dyn("{\"cluster\":{\"bootstrap\":[\"audit-kafka:9093\"],\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/secrets/audit/password\",\"username\":\"audit-writer\"},\"tls\":{}},\"create\":{\"partitions\":24},\"topic\":\"ackproxy.audit\",\"type\":\"kafka\"}")}, {"name": dyn("ACKPROXY_DRAIN_TIMEOUT"), "value": dyn("10s")}, {"name": dyn("ACKPROXY_LISTEN_BOOTSTRAP"), "value": dyn("127.0.0.1:19092")}, {"name": dyn("ACKPROXY_PROTOCOL_MAX_IN_FLIGHT"), "value": dyn("64")}, {"name": dyn("ACKPROXY_STATE_DIR"), "value": dyn("/var/lib/ackproxy")}]),
+          "env": dyn([{"name": dyn("ACKPROXY_ADMIN_LISTEN"), "value": dyn(":9464")}, {"name": dyn("ACKPROXY_AUDIT_ACQUISITIONS"), "value": dyn("false")}, {"name": dyn("ACKPROXY_AUDIT_EXTRA_SINK"), "value": dyn("{\"cluster\":{\"bootstrap\":[\"audit-kafka:9093\"],\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/secrets/audit/password\",\"username\":\"audit-writer\"},\"tls\":{}},\"create\":{\"partitions\":24},\"topic\":\"ackproxy.audit\",\"type\":\"kafka\"}")}, {"name": dyn("ACKPROXY_DRAIN_TIMEOUT"), "value": dyn("10s")}, {"name": dyn("ACKPROXY_LISTEN_BOOTSTRAP"), "value": dyn("127.0.0.1:19092")}, {"name": dyn("ACKPROXY_PROTOCOL_MAX_IN_FLIGHT"), "value": dyn("64")}, {"name": dyn("ACKPROXY_STATE_DIR"), "value": dyn("/var/lib/ackproxy")}, {"name": dyn("ACKPROXY_STATE_EPHEMERAL"), "value": dyn("true")}]),
           "image": dyn("registry.example.com/ackproxy@sha256:0000000000000000000000000000000000000000000000000000000000000000"),
           "imagePullPolicy": dyn("Always"),
           "livenessProbe": dyn({"failureThreshold": dyn(3), "httpGet": dyn({"path": dyn("/livez"), "port": dyn("ackproxy-admin")}), "periodSeconds": dyn(10)}),
@@ -227,6 +227,7 @@ spec:
         + (variables.ca.size() != 2 ? [] : [['UPSTREAM_TLS_CA', '/secrets/kafka/ca.crt']])
         + (variables.cert.size() < 2 ? [] : [['UPSTREAM_TLS_CERT', variables.certFile + '.crt'], ['UPSTREAM_TLS_KEY', variables.certFile + '.key']])
         + (variables.hosts ? variables.brokers.map(b, ['LISTEN_BOOTSTRAP', '127.0.0.1' + b.substring(b.lastIndexOf(':'))]) : [])
+        + [['DRAIN_GRACE_PERIOD', string(object.spec.?terminationGracePeriodSeconds.orValue(30)) + 's']]
         + variables.said.map(k, k).filter(k, k.startsWith('set.ackproxy.io/')).sort().map(k, [k.substring(16).replace('.', '_').upperAscii(), string(variables.said[k])])
     - name: names
       expression: "variables.settings.map(s, string(s[0]))"
@@ -253,6 +254,25 @@ spec:
         ([1024 * size(variables.config.findAll(r'builtin\W+dlq'))]
         + (variables.config + variables.names.distinct().filter(n, n.endsWith('_MAX_BYTES')).map(n, ' max_bytes: ' + variables.setting[n]).join())
           .findAll(r'max_bytes\W+[0-9]+ *([KMG]iB)?').map(m, (quantity(m.find('[0-9]+') + m.find('[KMG]i')).asInteger() + 1048575) / 1048576)).sum()
+    - name: quantities # by the annotation's name; empty if it is not set, or not valid
+      expression: >-
+        ['cpu-request', 'cpu-limit', 'memory-request', 'memory-limit'].transformMapEntry(i, k, {k:
+          variables.said[?('ackproxy.io/' + k)].orValue('') == 'none' || variables.said[?('ackproxy.io/' + k)].orValue('').matches(r'^[0-9]{1,12}([.][0-9]{1,3})?(m|k|[MGT]|[KMGT]i)?$')
+          ? string(variables.said['ackproxy.io/' + k]) : ''})
+    # Triples of requests or limits, the resource, and its quantity. Kubernetes refuses a request above its limit, so the one without an annotation follows the
+    # other. If both have one, ackproxy-check refuses the pod with a better message
+    - name: resources
+      expression: >-
+        [
+          ['requests', 'cpu', (isQuantity(variables.quantities['cpu-request'] == '' ? "50m" : variables.quantities['cpu-request']) && isQuantity(variables.quantities['cpu-limit']) && quantity(variables.quantities['cpu-request'] == '' ? "50m" : variables.quantities['cpu-request']).isGreaterThan(quantity(variables.quantities['cpu-limit'])))
+            ? variables.quantities['cpu-limit'] : variables.quantities['cpu-request']],
+          ['limits', 'cpu', variables.quantities['cpu-limit'] == '' && (isQuantity(variables.quantities['cpu-request']) && isQuantity("") && quantity(variables.quantities['cpu-request']).isGreaterThan(quantity("")))
+            ? variables.quantities['cpu-request'] : variables.quantities['cpu-limit']],
+          ['requests', 'memory', (isQuantity(variables.quantities['memory-request'] == '' ? "64Mi" : variables.quantities['memory-request']) && isQuantity(variables.quantities['memory-limit']) && quantity(variables.quantities['memory-request'] == '' ? "64Mi" : variables.quantities['memory-request']).isGreaterThan(quantity(variables.quantities['memory-limit'])))
+            ? variables.quantities['memory-limit'] : variables.quantities['memory-request']],
+          ['limits', 'memory', variables.quantities['memory-limit'] == '' && (isQuantity(variables.quantities['memory-request']) && isQuantity("1Gi") && quantity(variables.quantities['memory-request']).isGreaterThan(quantity("1Gi")))
+            ? variables.quantities['memory-request'] : variables.quantities['memory-limit']]
+        ].filter(r, r[2] != '')
     - name: upstreamTLS
       expression: >-
         variables.setting[?'UPSTREAM_TLS_ENABLED'].orValue('') == 'true' || variables.kafka.matches(r'(?i)(ssl|tls)[^,\s]*://')
@@ -300,6 +320,8 @@ spec:
             JSONPatch{op: 'add', path: '/spec/initContainers/0/env', value: variables.env},
             JSONPatch{op: 'add', path: '/spec/initContainers/0/ports', value: [{'name': dyn('ackproxy-admin'), 'containerPort': dyn(variables.admin)}]}
           ]
+          + variables.resources.map(r, JSONPatch{op: 'add', path: '/spec/initContainers/0/resources/' + r[0] + '/' + r[1], value: r[2]})
+          + variables.resources.filter(r, r[2] == 'none').map(r, JSONPatch{op: 'remove', path: '/spec/initContainers/0/resources/' + r[0] + '/' + r[1]})
           + [{"emptyDir": dyn({"sizeLimit": dyn("1Gi")}), "name": dyn("ackproxy-state")}, {"downwardAPI": dyn({"items": dyn([{"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/config']")}), "path": dyn("config.yaml")}, {"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/sidecar-hosts']")}), "path": dyn("hosts")}])}), "name": dyn("ackproxy-pod")}, {"name": dyn("ackproxy-audit"), "secret": dyn({"secretName": dyn("audit-writer")})}].map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v})
           + (variables.extraDisk == 0 ? [] : [JSONPatch{op: 'replace', path: '/spec/volumes/' + string(size(object.spec.?volumes.orValue([]))) + '/emptyDir/sizeLimit',
             value: string(int(quantity('1Gi').asApproximateFloat()) / 1048576 + variables.extraDisk) + 'Mi'}])
@@ -413,6 +435,11 @@ spec:
         .map(c, c.?ports.orValue([]).filter(p, p.?protocol.orValue('TCP') == 'TCP').map(p, int(p.containerPort))).flatten()
     - name: upstream
       expression: "variables.said[?'ackproxy.io/upstream'].orValue('')"
+    - name: quantities # by the annotation's name; empty if it is not set, or not valid
+      expression: >-
+        ['cpu-request', 'cpu-limit', 'memory-request', 'memory-limit'].transformMapEntry(i, k, {k:
+          variables.said[?('ackproxy.io/' + k)].orValue('') == 'none' || variables.said[?('ackproxy.io/' + k)].orValue('').matches(r'^[0-9]{1,12}([.][0-9]{1,3})?(m|k|[MGT]|[KMGT]i)?$')
+          ? string(variables.said['ackproxy.io/' + k]) : ''})
     - name: sidecar # made by ackproxy-inject. Sidecars that users wrote by hand are not checked
       expression: "object.spec.?initContainers.orValue([]).filter(c, c.name == 'ackproxy' && c.?ports.orValue([]).exists(p, p.?name.orValue('') == 'ackproxy-admin'))"
     - name: kafka
@@ -446,6 +473,24 @@ spec:
         !variables.sidecar.exists(c, c.env.exists(e, e.name in ['ACKPROXY_ADMIN_LISTEN', 'ACKPROXY_LISTEN_BOOTSTRAP']
         && variables.taken.exists(n, e.?value.orValue('').endsWith(':' + string(n)))))
       message: "ackproxy: the application declares a port that the sidecar is told to use. Change set.ackproxy.io/admin.listen or set.ackproxy.io/listen.bootstrap"
+    - expression: "variables.sidecar == [] || variables.said[?'ackproxy.io/cpu-request'].orValue('') == variables.quantities['cpu-request']"
+      message: "ackproxy: ackproxy.io/cpu-request must be a quantity, such as 100m for cpu or 128Mi for memory, or none"
+    - expression: "variables.sidecar == [] || variables.said[?'ackproxy.io/cpu-limit'].orValue('') == variables.quantities['cpu-limit']"
+      message: "ackproxy: ackproxy.io/cpu-limit must be a quantity, such as 100m for cpu or 128Mi for memory, or none"
+    - expression: >-
+        variables.sidecar == []
+        || !(isQuantity(variables.quantities['cpu-request']) && isQuantity(variables.quantities['cpu-limit']) && quantity(variables.quantities['cpu-request']).isGreaterThan(quantity(variables.quantities['cpu-limit'])))
+      message: "ackproxy: ackproxy.io/cpu-request is above ackproxy.io/cpu-limit. Lower the request, or raise the limit"
+    - expression: "variables.sidecar == [] || variables.said[?'ackproxy.io/memory-request'].orValue('') == variables.quantities['memory-request']"
+      message: "ackproxy: ackproxy.io/memory-request must be a quantity, such as 100m for cpu or 128Mi for memory, or none"
+    - expression: "variables.sidecar == [] || variables.said[?'ackproxy.io/memory-limit'].orValue('') == variables.quantities['memory-limit']"
+      message: "ackproxy: ackproxy.io/memory-limit must be a quantity, such as 100m for cpu or 128Mi for memory, or none"
+    - expression: >-
+        variables.sidecar == []
+        || !(isQuantity(variables.quantities['memory-request']) && isQuantity(variables.quantities['memory-limit']) && quantity(variables.quantities['memory-request']).isGreaterThan(quantity(variables.quantities['memory-limit'])))
+      message: "ackproxy: ackproxy.io/memory-request is above ackproxy.io/memory-limit. Lower the request, or raise the limit"
+    - expression: "variables.sidecar == [] || !(isQuantity('40Mi') && isQuantity(variables.quantities['memory-limit']) && quantity('40Mi').isGreaterThan(quantity(variables.quantities['memory-limit'])))"
+      message: "ackproxy: ackproxy.io/memory-limit is below 40Mi, which the sidecar needs. Write it with its unit, as in 128Mi"
 ---
 # Source: ackproxy-inject/templates/warn.yaml
 # Shows the warnings of the injection to whoever creates a pod. They also stay in the pod, since that is mostly a controller.

@@ -43,6 +43,8 @@ type App struct {
 	chaos   chaosSwitch   // nil if faults are not allowed
 	Lost    chan struct{} // receives a value when the reader of standard output, an audit sink, is gone
 
+	stopTimes stopTimes // set by Drain
+
 	draining atomic.Bool
 	serving  sync.WaitGroup // goroutines of start
 }
@@ -189,12 +191,16 @@ func proxyConfig(c config.Config, all policies, r prometheus.Registerer, log zer
 func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 	var sinks []audit.Sink
 	for _, s := range forPeople(l.sinks) {
+		if s.Type == audit.Kafka && s.FlushTimeout == 0 {
+			s.FlushTimeout = a.config.Drain.GracePeriod // closeLogs ends the wait in time
+		}
 		sinks = append(sinks, s.Resolve(a.config.Upstream.Client()))
 	}
 	journal := a.config.Audit.Journal
 	journal.MaxBytes /= int64(len(a.logs)) // the setting is the limit for all logs together
 	return audit.Config{
 		StateDir:       a.config.State.Dir,
+		Ephemeral:      a.config.State.Ephemeral,
 		Journal:        journal,
 		Digest:         a.config.Audit.Digest,
 		Name:           l.name,
@@ -257,14 +263,17 @@ func (a *App) ReopenFiles(why os.Signal) {
 // A signal during the drain stops everything at once; then atOnce is true.
 func (a *App) Drain(signals <-chan os.Signal) (atOnce bool) {
 	a.draining.Store(true)
+	a.stopTimes = newStopTimes(time.Now(), a.config.Drain.GracePeriod)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
+		delaying, endDelay := a.until(ctx, a.stopTimes.connections)
+		defer endDelay()
 		select {
 		case <-time.After(a.config.Drain.Delay):
-		case <-ctx.Done():
+		case <-delaying.Done():
 		}
 		_ = a.Stop(ctx) // it has logged the error
 	}()
@@ -286,17 +295,23 @@ func (a *App) Drain(signals <-chan os.Signal) (atOnce bool) {
 // Stop stops connections, policies, audit logs and the admin server, in this order: the last dead letters still need
 // their lines. It stops waiting for clients when ctx ends. An error means that an audit log is incomplete.
 func (a *App) Stop(ctx context.Context) error {
-	if err := a.server.Shutdown(ctx); err != nil {
+	draining, cancel := a.until(ctx, a.stopTimes.connections)
+	defer cancel()
+	if err := a.server.Shutdown(draining); err != nil {
 		a.log.Warn().Err(err).Msg("the drain is not complete: open connections were closed")
 	}
+	defer a.warnIfSlow()()
+	a.flushPolicies(ctx)
 	closed := make(chan struct{})
 	go func() {
 		defer close(closed)
 		a.closePolicies()
 	}()
+	closing, endClosing := a.until(ctx, a.stopTimes.policies)
+	defer endClosing()
 	select {
 	case <-closed:
-	case <-ctx.Done():
+	case <-closing.Done():
 	case <-time.After(policyCloseWait):
 	}
 	err := a.closeLogs(ctx)
@@ -326,10 +341,15 @@ func (a *App) flushTimeout() time.Duration {
 	return longest
 }
 
-// closeLogs writes all queued lines. Sinks have flushTimeout for that, or half a second once ctx is cancelled.
+// closeLogs writes all queued lines. Sinks have the rest of the grace period for that, or else flushTimeout. Once ctx
+// is cancelled, they have half a second.
 func (a *App) closeLogs(ctx context.Context) error {
-	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.flushTimeout())
+	limited, cancel := a.until(context.WithoutCancel(ctx), a.stopTimes.lines)
 	defer cancel()
+	if a.stopTimes.lines.IsZero() {
+		limited, cancel = context.WithTimeout(limited, a.flushTimeout())
+		defer cancel()
+	}
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(500*time.Millisecond, cancel) })()
 	var all sync.WaitGroup
 	errs := make([]error, len(a.logs))

@@ -71,9 +71,12 @@ func (a *App) Announce() {
 
 // reportWaitingLetters names the spools that a stop leaves behind. A replica that is scaled down does not come back.
 func (a *App) reportWaitingLetters() {
+	fate := "keep the directory, and start ackproxy with it again"
+	if a.config.State.Ephemeral {
+		fate = "they are lost with the pod, unless only this container restarts"
+	}
 	for _, name := range dlq.Spools(a.config.State.Dir) {
-		a.log.Error().Str("policy", name).Str("spool", dlq.SpoolDir(a.config.State.Dir, name)).
-			Msg("dead letters remain in the spool: keep the directory, and start ackproxy with it again")
+		a.log.Error().Str("policy", name).Str("spool", dlq.SpoolDir(a.config.State.Dir, name)).Msg("dead letters remain in the spool: " + fate)
 	}
 }
 

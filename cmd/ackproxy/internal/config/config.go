@@ -130,12 +130,16 @@ const Anywhere = "anywhere"
 // State has the directory for files that must survive a restart.
 type State struct {
 	Dir string `yaml:"dir" expand:"path" default:"./ackproxy-state" help:"directory for known broker addresses, the audit journal, and dead letters that wait; \"\" keeps the addresses in memory, and no dead letter can wait"`
+
+	Ephemeral bool `yaml:"ephemeral" default:"false" help:"the directory is deleted with the pod, as an emptyDir is; ackproxy then reports what remains there at a stop as lost"`
 }
 
 // Drain says how long connections may stay open after SIGTERM.
 type Drain struct {
 	Timeout time.Duration `yaml:"timeout" default:"35s" help:"after SIGTERM, how long members may take to finish their records; set it a little longer than their locks"`
 	Delay   time.Duration `yaml:"delay" default:"0s" help:"with several replicas: how long readiness fails before the drain begins, so that new clients go to the other replicas"`
+
+	GracePeriod time.Duration `yaml:"grace_period" default:"0s" help:"time from SIGTERM until ackproxy is killed; it then tries for so long to send its last audit lines and spooled dead letters. 0s: not known"`
 }
 
 // Log has the settings of the program's own log.

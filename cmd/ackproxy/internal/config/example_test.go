@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -38,7 +39,12 @@ func TestExample(t *testing.T) {
 
 // The example file has every setting.
 func TestExampleHasEveryKey(t *testing.T) {
-	tree, err := parser.ParseFile(example, 0)
+	text, err := os.ReadFile(example)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Budgets stand in comments, because they follow the memory limit only if they are not set.
+	tree, err := parser.ParseBytes(regexp.MustCompile(`# (max_buffered|keep_records):`).ReplaceAll(text, []byte("$1:")), 0)
 	if err != nil {
 		t.Fatal(err)
 	}

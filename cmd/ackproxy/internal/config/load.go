@@ -121,8 +121,8 @@ func readText(file string) ([]byte, error) {
 	return files.ReadAll(f)
 }
 
-// environment applies the environment variables. An unknown variable is only a warning, because Kubernetes creates
-// variables with this prefix for a Service called ackproxy.
+// environment applies the environment variables. An unknown variable is only a warning, because others may use the
+// prefix too.
 func (l *loader) environment(environ []string) {
 	known := map[string]string{}
 	var names []string
@@ -133,29 +133,23 @@ func (l *loader) environment(environ []string) {
 	vars := slices.Sorted(slices.Values(environ))
 	for _, kv := range vars {
 		name, value, _ := strings.Cut(kv, "=")
-		if !strings.HasPrefix(name, Prefix) {
+		if !strings.HasPrefix(name, Prefix) || ofService.MatchString(kv) {
 			continue
 		}
 		path, ok := known[name]
 		if !ok {
 			o := origin{file: FromEnvironment, key: name}
-			l.report.Warnings = append(l.report.Warnings, o.problem("", "unknown variable, ignored", envHint(name, value, names)))
+			best, _ := settings.Closest(name, names)
+			l.warn(o, "", "unknown variable, ignored", "the nearest is "+best)
 		} else if value != "" {
 			l.set(path, value, origin{file: FromEnvironment, key: name})
 		}
 	}
 }
 
-// ofService matches variables that Kubernetes creates for a Service.
-var ofService = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$`)
-
-func envHint(name, value string, names []string) string {
-	if strings.Contains(value, "://") || ofService.MatchString(name) {
-		return "Kubernetes sets it for a Service with that name; set enableServiceLinks: false to stop that"
-	}
-	best, _ := settings.Closest(name, names)
-	return "the nearest is " + best
-}
+// ofService matches the variables, with their values, that Kubernetes makes for a Service whose name begins with
+// ackproxy, such as those of the charts.
+var ofService = regexp.MustCompile(`^\w*_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT=(tcp|udp|sctp)://|PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?=)`)
 
 // set sets one setting from text.
 func (l *loader) set(path, value string, o origin) {

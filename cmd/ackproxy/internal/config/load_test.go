@@ -217,7 +217,6 @@ func TestEnvironmentAndFlagProblems(t *testing.T) {
 	}
 	wantWarnings := strings.Join([]string{
 		"environment: ACKPROXY_LOG_LEVL: unknown variable, ignored (the nearest is ACKPROXY_LOG_LEVEL)",
-		"environment: ACKPROXY_PORT: unknown variable, ignored (Kubernetes sets it for a Service with that name; set enableServiceLinks: false to stop that)",
 	}, "\n")
 	if got := strings.Join(lines(r.Warnings), "\n"); got != wantWarnings {
 		t.Errorf("warnings:\n%s\nwant:\n%s", got, wantWarnings)
@@ -239,20 +238,23 @@ func TestReplacedList(t *testing.T) {
 	}
 }
 
-// A misspelt variable is not mistaken for one from Kubernetes.
+// The variables that Kubernetes makes for Services cause no warning, and a misspelt variable is not mistaken for one.
 func TestEnvironmentHints(t *testing.T) {
-	const kubernetes = "(Kubernetes sets it for a Service with that name; set enableServiceLinks: false to stop that)"
 	for variable, want := range map[string]string{
-		"ACKPROXY_LISTEN_BROKER_PORT_BASE=19100":    "(the nearest is ACKPROXY_LISTEN_BROKER_PORTS_BASE)",
-		"ACKPROXY_PORT=tcp://10.0.0.1:9092":         kubernetes,
-		"ACKPROXY_SERVICE_HOST=10.0.0.1":            kubernetes,
-		"ACKPROXY_SERVICE_PORT=9092":                kubernetes,
-		"ACKPROXY_SERVICE_PORT_BROKER_1=19101":      kubernetes,
-		"ACKPROXY_EDGE_PORT_9092_TCP_ADDR=10.0.0.1": kubernetes,
-		"ACKPROXY_EDGE_PORT_9092_TCP_PROTO=tcp":     kubernetes,
+		"ACKPROXY_LISTEN_BROKER_PORT_BASE=19100":           "(the nearest is ACKPROXY_LISTEN_BROKER_PORTS_BASE)",
+		"ACKPROXY_UPSTREAM_BOOSTRAP=SSL://kafka:9093":      "(the nearest is ACKPROXY_UPSTREAM_BOOTSTRAP)",
+		"ACKPROXY_LISTEN_SNI_PORT=tcp://10.0.0.1:9092":     "",
+		"ACKPROXY_PORT=tcp://10.0.0.1:9092":                "",
+		"ACKPROXY_SERVICE_HOST=10.0.0.1":                   "",
+		"ACKPROXY_SERVICE_PORT=9092":                       "",
+		"ACKPROXY_SERVICE_PORT_BROKER_1=19101":             "",
+		"ACKPROXY_LIVE_SERVICE_PORT_ACKPROXY_ADMIN=9464":   "",
+		"ACKPROXY_LIVE_PORT_9464_TCP=tcp://[fd00::1]:9464": "",
+		"ACKPROXY_EDGE_PORT_9092_TCP_ADDR=10.0.0.1":        "",
+		"ACKPROXY_EDGE_PORT_9092_TCP_PROTO=tcp":            "",
 	} {
 		_, r := load(t, "", Sources{Environ: []string{variable}})
-		if got := strings.Join(lines(r.Warnings), "\n"); !strings.HasSuffix(got, want) || len(r.Problems) > 0 {
+		if got := strings.Join(lines(r.Warnings), "\n"); !strings.HasSuffix(got, want) || (got == "") != (want == "") || len(r.Problems) > 0 {
 			t.Errorf("%s: %q\nwant %s", variable, got, want)
 		}
 	}

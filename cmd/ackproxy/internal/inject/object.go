@@ -16,6 +16,14 @@ func child(o object, key string) object {
 	return c
 }
 
+// ensure is child, but adds an object that is missing.
+func ensure(o object, key string) object {
+	if child(o, key) == nil {
+		o[key] = object{}
+	}
+	return child(o, key)
+}
+
 // text returns a single value as text, or "".
 func text(o object, key string) string {
 	switch v := o[key].(type) {

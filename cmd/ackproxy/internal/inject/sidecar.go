@@ -58,6 +58,8 @@ func (p *pod) addSidecar() {
 			p.set(listenVariable, "127.0.0.1:"+strconv.Itoa(port(broker)))
 		}
 	}
+	p.describePod()
+	p.setResources()
 	for _, key := range slices.Sorted(maps.Keys(p.annotations)) {
 		if name, ok := strings.CutPrefix(key, settingPrefix); ok {
 			p.set("ACKPROXY_"+strings.ToUpper(strings.ReplaceAll(name, ".", "_")), text(p.annotations, key))
@@ -68,6 +70,15 @@ func (p *pod) addSidecar() {
 	}
 	last(named(p.sidecar["ports"], adminPortName))["containerPort"] = json.Number(strconv.Itoa(port(p.setting(adminVariable))))
 	p.sizeVolume()
+}
+
+// describePod tells the sidecar how long it has after SIGTERM, and whether its files end with the pod. Users may have
+// replaced the volume.
+func (p *pod) describePod() {
+	const defaultGracePeriod = "30" // of Kubernetes
+	p.set("ACKPROXY_DRAIN_GRACE_PERIOD", cmp.Or(text(p.spec, "terminationGracePeriodSeconds"), defaultGracePeriod)+"s")
+	state := last(named(p.spec["volumes"], "ackproxy-state"))
+	p.set("ACKPROXY_STATE_EPHEMERAL", strconv.FormatBool(state["emptyDir"] != nil || state["ephemeral"] != nil))
 }
 
 func (p *pod) set(name, value string) {

@@ -14,6 +14,8 @@ container:
       value: "127.0.0.1:19092"
     - name: ACKPROXY_STATE_DIR
       value: "/var/lib/ackproxy"
+    - name: ACKPROXY_STATE_EPHEMERAL
+      value: "true"
   startupProbe:
     httpGet: {path: /readyz, port: ackproxy-admin}
     failureThreshold: 3600

@@ -23,6 +23,7 @@ type CursorConfig struct {
 	// Remote says that the sink is not expected to take lines at once. They go to the backlog immediately, and count as
 	// written there.
 	Remote       bool
+	Ephemeral    bool        // backlog and journal are deleted with the pod
 	Report       func(error) // gets the failures of the sink; must not wait
 	BacklogBytes prometheus.Gauge
 }
@@ -234,13 +235,17 @@ func (c *Cursor) Close() error {
 // unwritten describes the lines that still wait. The caller holds c.mu.
 func (c *Cursor) unwritten() error {
 	var errs []error
-	if stored := c.waiting - c.memoryBytes.Load(); stored > 0 && c.cfg.Backlog.Durable() {
+	if stored := c.waiting - c.memoryBytes.Load(); stored > 0 && c.cfg.Backlog.Durable() && c.cfg.Ephemeral {
+		errs = append(errs, fmt.Errorf("%d bytes of lines were not sent, and are lost with the pod, unless only this container restarts", stored))
+	} else if stored > 0 && c.cfg.Backlog.Durable() {
 		errs = append(errs, fmt.Errorf("%d bytes of lines were not sent, and wait in %s for the next start", stored, c.cfg.Backlog.Path()))
 	} else if stored > 0 {
 		errs = append(errs, fmt.Errorf("%d bytes of lines were not sent, and are lost with %s", stored, c.cfg.Backlog.Path()))
 	}
 	lost := c.atRisk()
-	if lost.Events() > 0 && c.stream.cfg.Journal.Durable() {
+	if lost.Events() > 0 && c.stream.cfg.Journal.Durable() && c.cfg.Ephemeral {
+		errs = append(errs, fmt.Errorf("%d events not written; they get a gap line only if this container restarts in the same pod", lost.Events()))
+	} else if lost.Events() > 0 && c.stream.cfg.Journal.Durable() {
 		errs = append(errs, fmt.Errorf("%d events not written; the next start writes a gap line for them", lost.Events()))
 	} else if lost.Events() > 0 {
 		errs = append(errs, fmt.Errorf("%d events not written, and lost because there is no journal", lost.Events()))

@@ -33,6 +33,9 @@ The label ackproxy.io/inject: "false" keeps the sidecar out. Annotations of the 
 effect here. Pod templates of custom resources, such as a Rollout, count too. A pod that was
 injected before gets what its annotations now say, such as a new ackproxy.io/image.
 
+The annotations ackproxy.io/cpu-request, cpu-limit, memory-request and memory-limit set the
+resources of the sidecar.
+
 All other values keep their meaning, their order and their comments. In a changed document,
 empty lines go, and indentation and quotes may change. What may be wrong, but cannot be told
 from the manifest, is a warning on standard error.

@@ -1,0 +1,71 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/settings"
+)
+
+// stopTimes divides drain.grace_period among the steps of a stop. Each step has its own end, so that one that hangs
+// leaves time for the later ones. Without a grace period, all are zero.
+type stopTimes struct {
+	connections, letters, policies, lines time.Time
+}
+
+const (
+	maxStep   = time.Second             // between two of the stopTimes, and from the last one to the kill
+	slowFlush = 1500 * time.Millisecond // shorter than the 2 s that Kubernetes gives every container
+)
+
+func newStopTimes(signalled time.Time, grace time.Duration) stopTimes {
+	if grace == 0 {
+		return stopTimes{}
+	}
+	kill := signalled.Add(grace)
+	step := min(grace/10, maxStep)
+	return stopTimes{connections: kill.Add(-4 * step), letters: kill.Add(-3 * step), policies: kill.Add(-2 * step), lines: kill.Add(-step)}
+}
+
+// until returns a context that ends at one of the stopTimes, unless that is zero.
+func (a *App) until(ctx context.Context, end time.Time) (context.Context, context.CancelFunc) {
+	if end.IsZero() {
+		return context.WithCancel(ctx)
+	}
+	return context.WithDeadlineCause(ctx, end, fmt.Errorf("the grace period of %s is ending", settings.FormatDuration(a.config.Drain.GracePeriod)))
+}
+
+// flushPolicies gives the policies the rest of the grace period for the dead letters in their spools.
+func (a *App) flushPolicies(ctx context.Context) {
+	if a.stopTimes.letters.IsZero() {
+		return
+	}
+	ctx, cancel := a.until(ctx, a.stopTimes.letters)
+	defer cancel()
+	var all sync.WaitGroup
+	for _, c := range a.closers {
+		if p, ok := c.(interface{ Flush(context.Context) }); ok {
+			all.Go(func() { p.Flush(ctx) })
+		}
+	}
+	all.Wait()
+}
+
+// warnIfSlow says what is at stake if the last lines and dead letters are not sent soon. It cannot wait for the end of
+// the grace period: Kubernetes begins that before it signals a sidecar, so the kill may come earlier than ackproxy
+// expects. The caller calls done when all is sent or given up.
+func (a *App) warnIfSlow() (done func() bool) {
+	if a.stopTimes.lines.IsZero() {
+		return func() bool { return false }
+	}
+	return time.AfterFunc(slowFlush, func() {
+		fate := "waits in state.dir for the next start"
+		if a.config.State.Ephemeral || a.config.State.Dir == "" {
+			fate = "is lost with the pod"
+		}
+		a.log.Warn().Dur("left_ms", time.Until(a.stopTimes.lines).Truncate(time.Millisecond)).
+			Msg("still sending audit lines or dead letters: what is not sent within the grace period " + fate)
+	}).Stop
+}

@@ -1,0 +1,109 @@
+package run
+
+import (
+	"context"
+	"io"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+)
+
+// rejectOne produces a record of some size to the topic orders, and rejects it.
+func rejectOne(t *testing.T, address string, bytes int) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), clitest.Patience)
+	defer cancel()
+	member, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"), kgo.DefaultProduceTopic("orders"),
+		kgo.ProducerBatchMaxBytes(int32(bytes+1<<10)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer member.Close()
+	if err := member.ProduceSync(ctx, kgo.SliceRecord(make([]byte, bytes))).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	var records []*kgo.Record
+	for len(records) == 0 && ctx.Err() == nil {
+		records = member.PollFetches(ctx).Records()
+	}
+	for _, r := range records {
+		r.Ack(kgo.AckReject)
+	}
+	if err := member.FlushAcks(ctx); err != nil || len(records) != 1 {
+		t.Fatalf("%d records, %v", len(records), err)
+	}
+}
+
+// stopDuringOutage signals a sidecar whose audit lines and one dead letter wait for a cluster. up ends the outage.
+func stopDuringOutage(t *testing.T, grace string) (p *clitest.Instance, k *kfake.Cluster, up func()) {
+	t.Helper()
+	k, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "dlq.orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(k.Close)
+	up = k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas, Count: -1}).Remove
+	cluster := "cluster: {bootstrap: [" + k.ListenAddrs()[0] + "]}"
+	file := clitest.ConfigFile(t, "drain: {grace_period: "+grace+"}\nstate: {ephemeral: true}\n"+
+		"audit: {sinks: [{type: kafka, topic: audit, create: {partitions: 1}, "+cluster+"}]}\n"+
+		"policies: [{name: letters, builtin: dlq, timeout: 30s, config: {budget: 100ms, "+cluster+"}}]")
+	p = clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir())
+	go io.Copy(io.Discard, p.Out)
+	rejectOne(t, p.Address, 1)
+	p.Signal(syscall.SIGTERM)
+	return p, k, up
+}
+
+// A cluster that comes back within the grace period gets all lines and dead letters.
+func TestGracePeriodIsUsed(t *testing.T) {
+	t.Parallel()
+	p, k, up := stopDuringOutage(t, "10m")
+	p.Line("message", "what is not sent within the grace period is lost with the pod")
+	up()
+	if status := p.Wait(); status != 0 {
+		t.Errorf("status %d", status)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), clitest.Patience)
+	defer cancel()
+	reader, err := kgo.NewClient(kgo.SeedBrokers(k.ListenAddrs()...), kgo.ConsumeTopics("audit", "dlq.orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	for letter, stop := false, false; !letter || !stop; {
+		for _, r := range reader.PollFetches(ctx).Records() {
+			letter = letter || r.Topic == "dlq.orders"
+			stop = stop || strings.Contains(string(r.Value), `"kind":"stop"`)
+		}
+		if ctx.Err() != nil {
+			t.Fatalf("the dead letter has arrived: %v; the last line: %v", letter, stop)
+		}
+	}
+}
+
+// What is left at the end of the grace period is reported as lost, and with no time that has not passed.
+func TestGracePeriodEnds(t *testing.T) {
+	t.Parallel()
+	p, _, _ := stopDuringOutage(t, "2s")
+	said, _ := p.Line("message", "the audit log is incomplete")["error"].(string)
+	if !strings.Contains(said, "the grace period of 2s is ending") || strings.Contains(said, "next start") || strings.Contains(said, "15s") {
+		t.Errorf("the log says %q", said)
+	}
+	p.Line("message", "dead letters remain in the spool: they are lost with the pod")
+}
+
+// A member that holds a record does not use up the time of the audit log.
+func TestGracePeriodEndsTheDrain(t *testing.T) {
+	t.Parallel()
+	p := clitest.Start(t, "-c", clitest.ConfigFile(t, "drain: {timeout: 1h, grace_period: 1s}"), "--upstream", orders(t), "--audit", "none")
+	holdOne(t, p.Address)
+	p.Signal(syscall.SIGTERM)
+	p.Line("message", "the drain is not complete")
+}

@@ -1,0 +1,81 @@
+package inject
+
+import (
+	"fmt"
+	"math/big"
+	"regexp"
+)
+
+// noQuantity is the value of an annotation that removes a request or a limit.
+const noQuantity = "none"
+
+// leastMemory is the lowest limit in which a sidecar works. A lower one is mostly a unit that is missing or wrong.
+const leastMemory = "40Mi"
+
+// quantityForm matches the usual spellings of a Kubernetes quantity.
+var quantityForm = regexp.MustCompile(`^([0-9]{1,12}(?:[.][0-9]{1,3})?)(m|k|[MGT]|[KMGT]i)?$`)
+
+// units has the value of each suffix, in thousandths.
+var units = map[string]int64{"m": 1, "": 1e3, "k": 1e6, "M": 1e9, "G": 1e12, "T": 1e15, "Ki": 1e3 << 10, "Mi": 1e3 << 20, "Gi": 1e3 << 30, "Ti": 1e3 << 40}
+
+// resourceNames are the resources that have the annotations NAME-request and NAME-limit.
+var resourceNames = []string{"cpu", "memory"}
+
+// exceeds reports whether both texts are quantities, and the first is greater.
+func exceeds(a, b string) bool {
+	var values [2]big.Rat
+	for i, quantity := range []string{a, b} {
+		parts := quantityForm.FindStringSubmatch(quantity)
+		if parts == nil {
+			return false
+		}
+		values[i].SetString(parts[1])
+		values[i].Mul(&values[i], big.NewRat(units[parts[2]], 1))
+	}
+	return values[0].Cmp(&values[1]) > 0
+}
+
+// setResources applies the annotations for requests and limits. Kubernetes refuses a request above its limit, so the
+// one without an annotation follows the other.
+func (p *pod) setResources() {
+	for _, name := range resourceNames {
+		request, limit := p.said(name+"-request"), p.said(name+"-limit")
+		resources := child(p.sidecar, "resources")
+		if request == "" && exceeds(text(child(resources, "requests"), name), limit) {
+			request = limit
+		}
+		if limit == "" && exceeds(request, text(child(resources, "limits"), name)) {
+			limit = request
+		}
+		p.setResource("requests", name, request)
+		p.setResource("limits", name, limit)
+	}
+}
+
+func (p *pod) setResource(section, name, quantity string) {
+	switch quantity {
+	case "":
+	case noQuantity:
+		delete(child(child(p.sidecar, "resources"), section), name)
+	default:
+		ensure(ensure(p.sidecar, "resources"), section)[name] = quantity
+	}
+}
+
+// checkResources refuses annotations with which the sidecar could not run. Its texts are the same as in the chart.
+func (p *pod) checkResources() error {
+	for _, name := range resourceNames {
+		for _, key := range []string{name + "-request", name + "-limit"} {
+			if value := p.said(key); value != "" && value != noQuantity && !quantityForm.MatchString(value) {
+				return fmt.Errorf("ackproxy.io/%s must be a quantity, such as 100m for cpu or 128Mi for memory, or none", key)
+			}
+		}
+		if exceeds(p.said(name+"-request"), p.said(name+"-limit")) {
+			return fmt.Errorf("ackproxy.io/%[1]s-request is above ackproxy.io/%[1]s-limit. Lower the request, or raise the limit", name)
+		}
+	}
+	if exceeds(leastMemory, p.said("memory-limit")) {
+		return fmt.Errorf("ackproxy.io/memory-limit is below %s, which the sidecar needs. Write it with its unit, as in 128Mi", leastMemory)
+	}
+	return nil
+}
