@@ -185,7 +185,7 @@ func TestBacklogMakesRoom(t *testing.T) {
 // TestLapsedWaitsForRoom: the dead letter of an archived record takes its memory from the same budget.
 func TestLapsedWaitsForRoom(t *testing.T) {
 	r := newRig(t)
-	r.start(map[string]any{"infer": true, "on_failure": []string{"withhold"}})
+	r.start(map[string]any{"infer": true, "on_failure": []string{"withhold"}, "source": r.address()})
 	r.keep(1)
 	empty := fill(t, r.policy.room)
 	r.policy.Lapsed(r.lapse(0, 5))
