@@ -11,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/portrange"
 )
 
 const (
@@ -63,9 +64,10 @@ Exit status:
 	cmd.Flags().Uint64Var(&o.Seed, "seed", 1, "seed `N` of the members' random choices")
 	cmd.Flags().BoolVar(&o.TLS, "tls", false, "use TLS between clients, proxy and brokers")
 	cmd.Flags().BoolVar(&open, "open", false, "open the live page in a browser")
+	cmd.Flags().Var(&o.Ports, "ports", portrange.Usage)
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := checkDemo(cmd, &o); err != nil {
+		if err := checkDemo(cmd, &o, !o.Once || open); err != nil {
 			return err
 		}
 		if !o.Once || open {
@@ -81,7 +83,7 @@ Exit status:
 }
 
 // checkDemo validates the flags and fills in defaults.
-func checkDemo(cmd *cobra.Command, o *Options) error {
+func checkDemo(cmd *cobra.Command, o *Options, page bool) error {
 	if !cmd.Flags().Changed("members") {
 		o.Members = min(max(o.Members, o.Proxies), MaxMembers)
 	}
@@ -94,6 +96,13 @@ func checkDemo(cmd *cobra.Command, o *Options) error {
 		return cli.Misused("--proxies: write 1 to %d, the number of members", o.Members)
 	case o.Brokers < 1 || o.Brokers > MaxBrokers:
 		return cli.Misused("--brokers: write 1 to %d", MaxBrokers)
+	}
+	ports := o.Brokers + o.Proxies*(1+o.Brokers)
+	if page {
+		ports++
+	}
+	if err := o.Ports.Require(ports); err != nil {
+		return cli.Misused("%w", err)
 	}
 	if o.Once && o.Records == 0 {
 		o.Records = demoRecords

@@ -13,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/portrange"
 )
 
 // Limits of Options.
@@ -34,7 +36,8 @@ type Options struct {
 	Screen  *Screen // where to draw the progress; may be nil
 	Page    string  // address of the live page, for the screen; may be empty
 
-	Admin net.Listener // for the live page; may be nil
+	Admin net.Listener    // for the live page; may be nil
+	Ports portrange.Range // of brokers, proxies and the page
 
 	// Between, if set, wraps the writer that compares the audit log with the members. Tests use it to inject mistakes.
 	Between func(comparison io.Writer) io.Writer

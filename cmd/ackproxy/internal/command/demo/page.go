@@ -11,14 +11,11 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 )
 
-// newDemoPage prints the address of the live page, and binds its port for the proxy. It uses the default
-// admin port if that is free, so that "ackproxy explain" and "ackproxy tail" find it.
+// newDemoPage prints the address of the live page, and binds its port for the proxy.
 func newDemoPage(cmd *cobra.Command, o *Options, open bool) (net.Listener, error) {
-	ln, err := net.Listen("tcp", cli.DefaultAdmin)
+	ln, err := listenForPage(o)
 	if err != nil {
-		if ln, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
-			return nil, fmt.Errorf("the live page: %w", err)
-		}
+		return nil, fmt.Errorf("the live page: %w", err)
 	}
 	address := "http://" + ln.Addr().String() + "/"
 	cmd.PrintErrln("Live page: " + address)
@@ -34,6 +31,16 @@ func newDemoPage(cmd *cobra.Command, o *Options, open bool) (net.Listener, error
 		}
 	}
 	return ln, nil
+}
+
+// listenForPage prefers the default admin port, so that "ackproxy explain" and "ackproxy tail" find the demo.
+func listenForPage(o *Options) (net.Listener, error) {
+	if o.Ports.Allows(cli.DefaultAdmin) {
+		if ln, err := net.Listen("tcp", cli.DefaultAdmin); err == nil {
+			return ln, nil
+		}
+	}
+	return o.Ports.Listen()
 }
 
 // browse opens an address in the browser of the user.

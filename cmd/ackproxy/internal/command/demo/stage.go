@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"time"
 
@@ -60,7 +61,8 @@ func newStage(o Options, lines, log io.Writer) (s *stage, err error) {
 			return s, fmt.Errorf("certificates: %w", err)
 		}
 	}
-	if s.cluster, err = kfake.NewCluster(kfake.NumBrokers(o.Brokers), kfake.TLS(s.keys.brokers), kfake.BrokerConfigs(map[string]string{
+	listen := func(string, string) (net.Listener, error) { return o.Ports.Listen() }
+	if s.cluster, err = kfake.NewCluster(kfake.NumBrokers(o.Brokers), kfake.ListenFn(listen), kfake.TLS(s.keys.brokers), kfake.BrokerConfigs(map[string]string{
 		"group.share.heartbeat.interval.ms": "1000", // so that members get their partitions quickly
 	})); err != nil {
 		return s, fmt.Errorf("embedded brokers: %w", err)
@@ -81,7 +83,14 @@ func newStage(o Options, lines, log io.Writer) (s *stage, err error) {
 
 func (s *stage) startProxies(o Options, c config.Config, lines, log io.Writer) (err error) {
 	options := app.Options{Instance: Instance, Cluster: "demo", Admin: o.Admin}
+	brokers := map[int32]string{}
+	for id, address := range s.cluster.ListenAddrs() {
+		brokers[int32(id)] = address
+	}
 	for i := range max(o.Proxies, 1) {
+		if err := o.Ports.Assign(&c, brokers); err != nil {
+			return err
+		}
 		if o.Proxies > 1 {
 			c.Audit.Sinks, options = []audit.Sink{fleetSink}, app.Options{Instance: fmt.Sprintf("%s-pod-%d", Instance, i+1)}
 		}
@@ -90,6 +99,9 @@ func (s *stage) startProxies(o Options, c config.Config, lines, log io.Writer) (
 			return fmt.Errorf("proxy: %w", err)
 		}
 		s.apps, s.served = append(s.apps, a), append(s.served, a.Start())
+		if len(a.Server().Listeners()) <= len(c.Upstream.Nodes) {
+			return errors.New("--ports: another program has just taken a port: try again")
+		}
 	}
 	if s.server = s.apps[0].Server(); o.Proxies > 1 {
 		s.fleet, err = readFleet(o, c, lines)
