@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
@@ -22,60 +24,121 @@ const (
 	dropped    = "failed: no record is rejected or given up"
 	duplicates = "failed: at most 0 duplicates"
 	stopped    = "failed: all records are settled within 30s after the last fault: the consumer stopped"
+	slow       = "failed: all records are settled within 30s after the last fault: it took"
 )
 
-// bugs has the bugs of ./consumer, each with a scenario that must find it.
-var bugs = []struct{ name, scenario, check string }{
-	{"none", "poison-record", ""},
-	{"none-with-output", "produce-errors", ""},
-	{"acks-first", "consumer-crash", lost},
-	{"trusts-failed-ack", "lost-replies", lost},
-	{"not-idempotent", "duplicate-delivery", duplicates},
-	{"skips-redeliveries", "consumer-crash", lost},
-	{"accepts-rest-on-sigterm", "consumer-sigterm", lost},
-	{"exits-on-failed-ack", "lock-expiry", stopped},
-	{"exits-on-poison", "poison-record", stopped},
-	{"rejects-poisoned-batch", "poison-record", dropped},
-	{"rejects-all", "lost-replies", dropped + ": 200 rejected, 0 given up"},
-	{"releases-all", "lost-replies", lost + ": 200 lost"},
-	{"ignores-failed-produce", "produce-errors", lost},
+// bug is a bug of ./consumer, with the scenario and the check that must find it.
+type bug struct {
+	name, scenario, check string
+	flags                 string // of the consumer
 }
 
-// TestPlantedBugs finds each bug, and nothing in the same consumer without one. With -all it writes the table in the
-// reference.
+const slowWithStore = "-work 75ms -store {dir}"
+
+var bugs = []bug{
+	{"none", "poison-record", "", ""},
+	{"none-with-output", "produce-errors", "", "-output results"},
+	{"none-with-store", "consumer-crash", "", slowWithStore},
+	{"acks-first", "consumer-crash", lost, ""},
+	{"trusts-failed-ack", "lost-replies", lost, ""},
+	{"not-idempotent", "duplicate-delivery", duplicates, ""},
+	{"skips-redeliveries", "consumer-crash", lost, ""},
+	{"accepts-rest-on-sigterm", "consumer-sigterm", lost, ""},
+	{"exits-on-failed-ack", "lock-expiry", stopped, ""},
+	{"exits-on-poison", "poison-record", stopped, ""},
+	{"rejects-poisoned-batch", "poison-record", dropped, ""},
+	{"rejects-all", "lost-replies", dropped + ": 200 rejected, 0 given up", ""},
+	{"releases-all", "lost-replies", lost + ": 200 lost", ""},
+	{"ignores-failed-produce", "produce-errors", lost, "-output results"},
+	{"stores-id-first", "consumer-crash", lost, slowWithStore},
+}
+
+// moreBugs run only with -all, because they need all 200 records at a slow pace.
+var moreBugs = []bug{
+	{"stores-id-before-last-step", "consumer-crash", lost, slowWithStore},
+	{"acks-each-first", "consumer-crash", lost, "-work 20ms"},
+	{"hands-to-queue", "consumer-crash", lost, "-work 20ms"},
+	{"accepts-interrupted-work", "consumer-sigterm", lost, "-work 20ms"},
+	{"skips-lower-offsets", "session-cache-full", lost, ""},
+	{"backs-off-for-good", "leader-flap", slow, ""},
+}
+
+func (b bug) try(t *testing.T, flags string) []result {
+	if b.scenario == "produce-errors" {
+		flags += " --evidence-topic=results"
+	}
+	if b.flags == slowWithStore && !*all {
+		flags += fewRecords
+	}
+	return try(t, flags+" --strict --", append([]string{program(t, "./consumer"), "-bug", b.name}, strings.Fields(b.flags)...)...)
+}
+
+// row is a line of the table in the reference.
+type row struct {
+	bug
+	results []result     // of all scenarios
+	right   atomic.Int32 // seeds with the right verdict
+}
+
+// TestPlantedBugs finds each bug in at least 9 of 10 seeds, and nothing in the same consumer without one. With -all it
+// writes the table in the reference.
 func TestPlantedBugs(t *testing.T) {
 	t.Parallel()
-	consumer, table := program(t, "./consumer"), make([][]result, len(bugs))
+	planted := bugs
+	if *all {
+		planted = slices.Concat(bugs, moreBugs)
+	}
+	table := make([]*row, len(planted))
 	t.Cleanup(func() {
-		if *all && !t.Failed() && !slices.ContainsFunc(table, func(row []result) bool { return row == nil }) {
+		if *all && !t.Failed() && !slices.ContainsFunc(table, func(r *row) bool { return r.results == nil }) {
 			writeTable(t, table)
 		}
 	})
-	for i, bug := range bugs {
-		t.Run(bug.name, func(t *testing.T) {
+	for i, b := range planted {
+		r := &row{bug: b}
+		table[i] = r
+		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
-			args := []string{"--strict", "--", consumer, "-bug", bug.name}
-			if bug.scenario == "produce-errors" {
-				args = slices.Concat([]string{"--evidence-topic=results"}, args, []string{"-output=results"})
+			t.Cleanup(func() {
+				t.Logf("right in %d of %d seeds", r.right.Load(), *runs)
+				if 10*int(r.right.Load()) < 9**runs {
+					t.Errorf("%s lacks %q", b.scenario, b.check)
+				}
+			})
+			eachSeed(t, func(t *testing.T, seed string) {
+				results := b.try(t, b.scenario+seed)
+				if b.check == "" {
+					passes(t, results)
+				}
+				if results[0].OK == (b.check == "") && results[0].has(b.check) {
+					r.right.Add(1)
+				} else {
+					t.Logf("%+v", results[0])
+				}
+			})
+			if !*all {
+				return
 			}
-			if table[i] = try(t, orAll(bug.scenario), args...); bug.check == "" {
-				passes(t, table[i])
-			} else if !slices.ContainsFunc(table[i], func(r result) bool { return r.Scenario == bug.scenario && !r.OK && r.has(bug.check) }) {
-				t.Errorf("%s lacks %q: %+v", bug.scenario, bug.check, table[i])
-			}
+			t.Run("all", func(t *testing.T) {
+				t.Parallel()
+				r.results = b.try(t, "all")
+				if b.check == "" {
+					passes(t, r.results)
+				}
+			})
 		})
 	}
 }
 
-func writeTable(t *testing.T, table [][]result) {
+func writeTable(t *testing.T, table []*row) {
 	const page, begin, end = "../../docs/reference/chaos-test.md", "<!-- make chaos-bugs -->\n", "<!-- end -->\n"
-	text := "| bug | " + strings.Join(chaos.Presets(), " | ") + " |\n|---|" + strings.Repeat("---|", len(chaos.Presets())) + "\n"
-	for i, row := range table {
+	text := "| bug | right in | " + strings.Join(chaos.Presets(), " | ") + " |\n|---|---|" + strings.Repeat("---|", len(chaos.Presets())) + "\n"
+	for _, row := range table {
 		cells := map[string]string{}
-		for _, r := range row {
+		for _, r := range row.results {
 			cells[r.Scenario] = cell(r)
 		}
-		text += "| " + bugs[i].name + " |"
+		text += fmt.Sprintf("| %s | %d of %d seeds of %s |", row.name, row.right.Load(), *runs, row.scenario)
 		for _, name := range chaos.Presets() {
 			text += " " + cmp.Or(cells[name], "-") + " |"
 		}
@@ -93,10 +156,13 @@ func cell(r result) string {
 	if r.OK {
 		return "ok"
 	}
-	for _, c := range [][2]string{{stopped, "stopped"}, {dropped, "dropped"}, {lost, "lost"}, {duplicates, "twice"}} {
+	for _, c := range [][2]string{{stopped, "stopped"}, {dropped, "dropped"}, {lost, "lost"}, {duplicates, "twice"}, {slow, "slow"}} {
 		if r.has(c[0]) {
 			return "**" + c[1] + "**"
 		}
+	}
+	if !r.has("failed") {
+		return "not checked"
 	}
 	return "**failed**"
 }
@@ -124,6 +190,14 @@ func pythonExample(t *testing.T) []string {
 
 func goExample(t *testing.T) []string { return []string{program(t, "../../examples/consumer-go")} }
 
+// atPace returns a command with which an example works on each record for the given time.
+func atPace(language string, command []string, work time.Duration) []string {
+	if language == "go" {
+		return append(slices.Clone(command), "-work="+work.String())
+	}
+	return slices.Concat([]string{"env", fmt.Sprint("WORK_MS=", work.Milliseconds())}, command)
+}
+
 // TestExamples passes the careful example consumers, and finds the records that the careless ones lose.
 func TestExamples(t *testing.T) {
 	t.Parallel()
@@ -138,12 +212,9 @@ func TestExamples(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			consumer := c.command(t)
-			for i := range *runs {
-				t.Run(fmt.Sprint("careful-", i+1), func(t *testing.T) {
-					t.Parallel()
-					passes(t, try(t, orAll(c.scenarios)+" --strict --", consumer...))
-				})
-			}
+			eachSeed(t, func(t *testing.T, seed string) {
+				passes(t, try(t, orAll(c.scenarios)+seed+"--strict --", atPace(c.name, consumer, *work)...))
+			})
 			out, err := command(slices.Concat([]string{"lost-replies", "--"}, consumer, []string{c.careless})...).CombinedOutput()
 			if err == nil || !strings.Contains(string(out), "FAILED  no record is lost") || !strings.Contains(string(out), "Policy chaos: rule ") {
 				t.Errorf("the careless one: %v\n%s", err, out)

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,8 +20,10 @@ import (
 )
 
 var (
-	all  = flag.Bool("all", false, "run each consumer through all scenarios")
-	runs = flag.Int("runs", 1, "how often to test each careful consumer")
+	all   = flag.Bool("all", false, "run each consumer through all scenarios")
+	runs  = flag.Int("runs", 1, "test each consumer with the seeds from 1 to this number")
+	tools = flag.Bool("tools", false, "start quick and slow consumers with all tools; needs Maven, Gradle, uv and npm")
+	work  = flag.Duration("work", 0, "how long the careful examples work on a record")
 )
 
 func TestMain(m *testing.M) {
@@ -97,6 +100,26 @@ func passes(t *testing.T, results []result) {
 	}
 	t.Logf("%d scenarios in %.0f s", len(results), seconds)
 }
+
+// eachSeed runs a parallel subtest for each seed. run gets the flag that sets it.
+func eachSeed(t *testing.T, run func(t *testing.T, seed string)) {
+	for i := range *runs {
+		t.Run(fmt.Sprint("seed-", i+1), func(t *testing.T) {
+			t.Parallel()
+			run(t, fmt.Sprint(" --seed=", i+1, " "))
+		})
+	}
+}
+
+// scenarioFile writes a scenario, and returns its path.
+func scenarioFile(t *testing.T, text string) string {
+	path := filepath.Join(t.TempDir(), "scenario.yaml")
+	must(0, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+// fewRecords is the flag for 40 records, with which a slow consumer is soon done.
+const fewRecords = " --records ../../examples/consumer-spring/purchases.jsonl "
 
 // orAll returns the scenarios of the ordinary test run, or all with -all.
 func orAll(scenarios string) string {

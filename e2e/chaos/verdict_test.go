@@ -27,7 +27,7 @@ func TestEvidence(t *testing.T) {
 		"database, losses": {"consumer-crash " + records, "cat {dir}/db", `"$0" -bug acks-first >>{dir}/db`, false, lost},
 		"empty database":   {"poison-record", "true", `"$0"`, false, lost + ": 200 lost"},
 		"broken database":  {"poison-record", "false", `"$0"`, false, "failed: the evidence of work can be read"},
-		"members":          {"consumer-crash --strict --members 3", "", `"$0"`, true, "ok: faults are injected: 3 were"},
+		"members":          {"consumer-crash --strict --members 3", "", `"$0"`, true, "ok: faults are injected: 9 were"},
 		"members, losses":  {"consumer-crash --members 3", "", `"$0" -bug acks-first`, false, lost},
 		"stops at once":    {"all", "", `exit 0`, false, "not checked: no stall"},
 	} {

@@ -15,6 +15,7 @@ import (
 	"os/signal"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -25,6 +26,7 @@ func main() {
 	group := flag.String("group", "orders", "share group to join")
 	careless := flag.Bool("careless", false, "acknowledge first, and work on a record only if that succeeded")
 	forgetful := flag.Bool("forgetful", false, "work on a record at each delivery")
+	work := flag.Duration("work", 0, "how long the work on a record takes")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -39,18 +41,19 @@ func main() {
 	if *careless {
 		consumeCarelessly(ctx, cl, refused)
 	} else {
-		consume(ctx, cl, *forgetful)
+		consume(ctx, cl, *work, *forgetful)
 	}
 }
 
 // consume works on a record, and then accepts it. If the record is delivered again, consume accepts it without doing the work again. A real
 // consumer saves the keys of finished records in its database, in the same transaction as its work.
-func consume(ctx context.Context, cl *kgo.Client, forgetful bool) {
+func consume(ctx context.Context, cl *kgo.Client, work time.Duration, forgetful bool) {
 	done := map[string]bool{}
 	for ctx.Err() == nil {
 		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
 			if key := string(r.Key); !done[key] || forgetful {
-				fmt.Println(key) // this is the work
+				time.Sleep(work)
+				fmt.Println(key) // the work is done
 				done[key] = true
 			}
 			r.Ack(kgo.AckAccept)

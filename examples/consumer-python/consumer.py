@@ -1,10 +1,13 @@
 """A share consumer that works on each record exactly once, even when acknowledgements fail.
 
 With "careless" as the second argument it has a common bug, and loses records.
+The environment variable WORK_MS sets how long the work on a record takes.
 """
 
+import os
 import signal
 import sys
+import time
 
 from confluent_kafka import ShareConsumer
 
@@ -24,7 +27,8 @@ def main(bootstrap, careless=False):
             continue
         for m in records:
             if m.key() not in done:
-                print(m.key().decode(), flush=True)  # this is the work
+                time.sleep(int(os.environ.get("WORK_MS", "0")) / 1000)
+                print(m.key().decode(), flush=True)  # the work is done
                 done.add(m.key())
             consumer.acknowledge(m)
     consumer.close()

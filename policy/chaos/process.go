@@ -10,9 +10,10 @@ import (
 type ProcessFault struct {
 	Name  string        `yaml:"name" help:"name of the fault in the result"`
 	Do    ProcessAction `yaml:"do" default:"kill" one:"kill,terminate,freeze" help:"SIGKILL or SIGTERM, then a new start; or SIGSTOP until the locks have expired"`
-	After ProcessEvent  `yaml:"after" default:"delivery" one:"delivery,acknowledgement" help:"while the consumer holds a batch; or when the broker has applied an Accept, before the consumer gets the answer"`
+	After ProcessEvent  `yaml:"after" default:"delivery" one:"delivery,acknowledgement,work" help:"while the consumer holds a batch; when the broker has applied an Accept, before the consumer gets the answer; or at a seeded moment of the work on a record"`
 	Nth   int           `yaml:"nth" default:"1" min:"1" help:"the nth such event since the previous fault"`
 	Grace time.Duration `yaml:"grace" default:"30s" min:"1ms" max:"10m" help:"how long the consumer may take to stop after terminate"`
+	Times int           `yaml:"times" default:"1" min:"1" max:"100" help:"how often the fault strikes; with after: work, the moments are spread over the work on a record"`
 }
 
 // ProcessAction is what happens to a process.
@@ -32,6 +33,7 @@ type ProcessEvent uint8
 const (
 	AfterDelivery ProcessEvent = iota
 	AfterAcknowledgement
+	AfterWork
 )
 
 // Validate implements settings.Validator.

@@ -31,6 +31,7 @@ func (c *testCommand) printReport(r *report, heading bool) error {
 	printChecks(w, r)
 	if !r.Effects && c.EvidenceTopic+c.EvidenceCommand == "" {
 		fmt.Fprintln(w, "\nThe consumer prints no record keys, so only its acknowledgements were checked (see ackproxy chaos test -h).")
+		fmt.Fprintln(w, "Log lines on standard error count only if they match --evidence-pattern.")
 	}
 	if r.OK {
 		return nil
@@ -61,6 +62,9 @@ func printChecks(w io.Writer, r *report) {
 	fmt.Fprintf(w, "%d accepts, %d releases, %d rejects.", r.Accepts, r.Releases, r.Rejects)
 	if r.Effects {
 		fmt.Fprintf(w, " Evidence of work: %s.", r.Evidence)
+	}
+	if r.Sample != "" {
+		fmt.Fprintf(w, "\nLines like this one count as finished work: %s", term.Visible(r.Sample))
 	}
 	fmt.Fprint(w, "\n\n")
 	for _, c := range r.Checks {

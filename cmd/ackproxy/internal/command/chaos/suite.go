@@ -68,6 +68,7 @@ func (c *testCommand) runAll(reports []*report) error {
 func (c *testCommand) runOne(ctx context.Context, r *report) error {
 	began := time.Now()
 	c.Scenario = r.scenario
+	c.FixedLock = c.fixedLock[r.scenario]
 	result, err := tryout.Run(ctx, c.Options)
 	if err != nil {
 		r.Error = err.Error()

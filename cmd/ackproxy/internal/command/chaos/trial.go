@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/portrange"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -33,6 +34,10 @@ To find lost and repeated work, the test needs evidence. Let your consumer print
 record when it has processed the record, or use --evidence-topic or --evidence-command. Without
 evidence, only acknowledgements are judged, and the other checks read "not checked".
 
+A check also reads "not checked" if a fault has not reached the consumer, or if the evidence is not
+sound, for example because each key is logged twice. It then names the cause and the remedy. To
+tell, the command may run your consumer once more without faults. In CI, use --strict.
+
 Exit status:
   0  the consumer does what each scenario expects
   1  the consumer does not, or could not be tested
@@ -48,17 +53,21 @@ type testCommand struct {
 	upstream                          []string
 	seed                              int
 	records, topic, group, log, junit string
+	pattern                           string
+	fixedLock                         map[*chaos.Scenario]bool // the scenario names its lock
 	verbose, allowDuplicates          bool
 }
 
 func newChaosTestCmd() *cobra.Command {
-	c := &testCommand{}
+	c := &testCommand{fixedLock: map[*chaos.Scenario]bool{}}
+	c.Baselines = tryout.Baselines{}
 	c.cmd = &cobra.Command{
 		Use:   "test SCENARIO... [flags] -- COMMAND...",
 		Short: "Test a share consumer with faults",
 		Long:  testHelp,
 		Example: `  ackproxy chaos test lost-replies -- ./my-consumer --bootstrap {bootstrap} --topic {topic} --group {group}
   ackproxy chaos test all --strict --junit chaos.xml -- ./my-consumer
+  ackproxy chaos test consumer-crash --evidence-pattern processed --ports 20000-20099 -- ./my-consumer
   ackproxy chaos test mine.yaml -o json --log audit.jsonl -- java -jar my-consumer.jar {bootstrap}`,
 		Args: cobra.MinimumNArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error { return c.run(args) },
@@ -73,8 +82,11 @@ func newChaosTestCmd() *cobra.Command {
 	f.StringSliceVar(&c.OutputTopics, "output-topic", nil, "also create the topics `NAME,NAME`, which the consumer writes to")
 	f.StringVar(&c.EvidenceTopic, "evidence-topic", "", "create the topic `NAME`, and count a record as processed if its key is there")
 	f.StringVar(&c.EvidenceCommand, "evidence-command", "", "shell `COMMAND` that prints the keys of the processed records, one a line")
+	f.StringVar(&c.pattern, "evidence-pattern", "", "count only the lines or output records that match `REGEXP`, as in 'processed'")
 	f.StringVar(&c.SetupCommand, "setup-command", "", "shell `COMMAND` to run before each scenario, for example to empty a table")
 	f.StringSliceVar(&c.upstream, "upstream", nil, "use the Kafka brokers at `ADDR,ADDR` instead of starting one; the topic must not exist yet")
+	f.StringVar(&c.Compression, "compression", "none", "compress the records with `CODEC`: none, gzip, snappy, lz4 or zstd")
+	f.Var(&c.Ports, "ports", portrange.Usage)
 	f.IntVar(&c.seed, "seed", 0, "use the seed `N` instead of the scenario's")
 	f.StringVar(&c.junit, "junit", "", "write a JUnit XML report to `FILE`")
 	f.StringVar(&c.log, "log", "", "write the proxy's audit log to `FILE`; several scenarios add their numbers and names to it")
@@ -92,7 +104,7 @@ func (c *testCommand) run(args []string) error {
 	if c.Command = args[dash:]; c.verbose {
 		c.Output = c.cmd.ErrOrStderr()
 	}
-	if err := cmp.Or(c.checkFlags(), c.readRecords()); err != nil {
+	if err := cmp.Or(c.checkFlags(), c.readPattern(), c.readRecords()); err != nil {
 		return err
 	}
 	var reports []*report
@@ -120,6 +132,16 @@ func (c *testCommand) checkFlags() error {
 	case c.EvidenceTopic != "" && c.EvidenceCommand != "":
 		return cli.Misused("write --evidence-topic or --evidence-command, not both")
 	}
+	if _, known := tryout.Compressions[c.Compression]; !known && c.Compression != "" {
+		return cli.Misused("--compression: write none, gzip, snappy, lz4 or zstd")
+	}
+	ports := 2 * c.Members // each member's proxy has a bootstrap port, and one for each broker
+	if len(c.upstream) == 0 {
+		ports++
+	}
+	if err := c.Ports.Require(ports); err != nil {
+		return cli.Misused("%w", err)
+	}
 	c.OutputTopics = strings.Fields(strings.Join(c.OutputTopics, " "))
 	for _, name := range append([]string{c.topic, c.EvidenceTopic}, c.OutputTopics...) {
 		if name != "" && !topicName.MatchString(name) {
@@ -138,6 +160,17 @@ func (c *testCommand) checkFlags() error {
 			return cli.Misused("--upstream: the test uses neither TLS nor SASL: name a PLAINTEXT listener")
 		}
 		c.Upstream = append(c.Upstream, b.Addr())
+	}
+	return nil
+}
+
+func (c *testCommand) readPattern() (err error) {
+	if c.pattern == "" {
+		return nil
+	}
+	c.EvidencePattern, err = regexp.Compile(c.pattern)
+	if err != nil {
+		return cli.Misused("--evidence-pattern: %w (write a regular expression; a bracket needs \\ before it)", err)
 	}
 	return nil
 }
@@ -174,6 +207,7 @@ func (c *testCommand) adapt(s *chaos.Scenario, m *settings.Mistakes) {
 	if c.cmd.Flags().Changed("seed") {
 		s.Seed = c.seed
 	}
+	c.fixedLock[s] = m.Written("traffic.lock")
 	if c.allowDuplicates {
 		s.Expect.Duplicates = -1
 	}

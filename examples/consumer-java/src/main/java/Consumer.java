@@ -12,13 +12,14 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 
 /**
  * A share consumer that works on each record exactly once, even when acknowledgements fail. With "careless" as the second argument it has a common bug, and
- * loses records.
+ * loses records. The environment variable WORK_MS sets how long the work on a record takes.
  */
 public class Consumer {
     static volatile boolean stop;
 
     public static void main(String[] args) throws Exception {
         boolean careless = args.length > 1 && args[1].equals("careless");
+        long workMs = Long.parseLong(System.getenv().getOrDefault("WORK_MS", "0"));
         Thread main = Thread.currentThread();
         Runtime.getRuntime().addShutdownHook(new Thread(() -> {
             stop = true;
@@ -39,7 +40,10 @@ public class Consumer {
                     continue;
                 }
                 for (ConsumerRecord<String, String> r : records) {
-                    if (done.add(r.key())) System.out.println(r.key()); // this is the work
+                    if (done.add(r.key())) {
+                        Thread.sleep(workMs);
+                        System.out.println(r.key()); // the work is done
+                    }
                     consumer.acknowledge(r);
                 }
             }

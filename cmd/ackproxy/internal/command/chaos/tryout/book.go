@@ -29,10 +29,15 @@ type entry struct {
 	result    int8 // Accept or Reject, if the broker got one for the latest delivery and has not refused it
 	confirmed bool // the broker has answered that one
 	finished  bool // the broker does not deliver it again
+
+	firstDelivery time.Time
+	asked         bool      // the consumer has sent an acknowledgement for it
+	settled       time.Time // when it was first confirmed or finished
 }
 
 func (e *entry) rejected() bool { return e.result == policy.Reject }
 func (e *entry) givenUp() bool  { return e.finished && e.result == 0 }
+func (e *entry) dropped() bool  { return e.rejected() || e.givenUp() }
 func (e *entry) open() bool     { return !e.finished && e.result == 0 }
 
 // book has the state of all records, and the times that expectations are measured by.
@@ -40,16 +45,19 @@ type book struct {
 	entries    []*entry
 	partitions [][]*entry // by partition and offset
 
-	mu    sync.Mutex
-	sent  map[int8]int // acknowledged records by type, whatever the answer was
-	clock clock
+	mu      sync.Mutex
+	sent    map[int8]int // acknowledged records by type, whatever the answer was
+	clock   clock
+	largest int // the most records in one delivery from a partition
 }
 
 type clock struct {
-	progress time.Time     // when a record was last settled; zero before the first delivery
-	fault    time.Time     // of the last fault
-	stall    time.Duration // the longest time without progress
-	lock     time.Duration // as the broker has told it
+	progress   time.Time // when a record was last settled; zero before the first delivery
+	began      time.Time // of the first delivery
+	firstFault time.Time
+	fault      time.Time     // of the last fault
+	stall      time.Duration // the longest time without progress
+	lock       time.Duration // as the broker has told it
 }
 
 // newBook gives each record its place in a new topic.
@@ -61,6 +69,11 @@ func newBook(t chaos.Traffic, records []Record) *book {
 		b.entries, b.partitions[p] = append(b.entries, e), append(b.partitions[p], e)
 	}
 	return b
+}
+
+// workable returns the records that the consumer has to work on.
+func (b *book) workable() []*entry {
+	return filter(b.entries, func(e *entry) bool { return !e.Poison })
 }
 
 // between returns the entries from first to last. Clients can claim any partition and offsets.
@@ -84,7 +97,14 @@ func (b *book) times() clock {
 func (b *book) fault(f chaos.Fault) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.clock.fault = f.At
+	b.clock.noteFault(f.At)
+}
+
+func (c *clock) noteFault(at time.Time) {
+	if c.firstFault.IsZero() {
+		c.firstFault = at
+	}
+	c.fault = at
 }
 
 // resetClock keeps the time so far from counting against the consumer, because the test itself has held it up.
@@ -96,30 +116,87 @@ func (b *book) resetClock() {
 	}
 }
 
-// advance notes progress. The caller holds b.mu.
-func (b *book) advance() {
+// advance notes that a record is settled. The caller holds b.mu.
+func (b *book) advance(e *entry) {
+	if e.settled.IsZero() {
+		e.settled = time.Now()
+	}
 	if c := &b.clock; !c.progress.IsZero() {
 		c.stall, c.progress = max(c.stall, time.Since(c.progress)), time.Now()
 	}
 }
 
-func (b *book) delivered(d *policy.Delivery) {
+// delivered notes a delivery, and returns the number of its records.
+func (b *book) delivered(d *policy.Delivery) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.clock.progress.IsZero() {
 		b.clock.progress = time.Now()
+		b.clock.began = b.clock.progress
 	}
+	records := 0
 	for _, a := range d.Acquired {
 		b.clock.lock = max(b.clock.lock, a.LockUntil.Sub(a.Acquired))
 		for _, e := range b.between(d.Partition, a.First, a.Last) {
+			records++
+			if e.delivered == 0 {
+				e.firstDelivery = time.Now()
+			}
 			if e.delivered++; int(a.DeliveryCount) > e.count {
 				e.count, e.result, e.confirmed = int(a.DeliveryCount), 0, false
 			}
 			if e.Poison {
-				b.clock.fault = time.Now()
+				b.clock.noteFault(time.Now())
 			}
 		}
 	}
+	b.largest = max(b.largest, records)
+	return records
+}
+
+// largestDelivery returns the most records that the consumer has got from a partition at once.
+func (b *book) largestDelivery() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.largest
+}
+
+// ask notes acknowledgements that the consumer has sent. It returns how many records had none before, and when the last
+// of those was first delivered.
+func (b *book) ask(p *policy.Partition) (records int, delivered time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, r := range p.Ranges {
+		for _, e := range b.between(p.Index, r.First, r.Last) {
+			if e.asked || e.delivered == 0 || r.Type == policy.Renew {
+				continue
+			}
+			e.asked = true
+			records++
+			delivered = later(delivered, e.firstDelivery)
+		}
+	}
+	return records, delivered
+}
+
+// settledBetween counts the records that were settled after from, and not after to. It also returns when the last one was.
+func (b *book) settledBetween(from, to time.Time) (records int, last time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, e := range b.entries {
+		if e.settled.After(from) && !e.settled.After(to) {
+			records++
+			last = later(last, e.settled)
+		}
+	}
+	return records, last
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }
 
 // acknowledged notes the acknowledgements for one partition, and reports whether the broker has applied an Accept.
@@ -138,11 +215,11 @@ func (b *book) acknowledged(o *policy.Outcome, d *policy.Decided, limit policy.D
 			case p.Forwarded == policy.Accept || p.Forwarded == policy.Reject:
 				if e.result, e.confirmed = p.Forwarded, answered; answered {
 					accepted = accepted || e.result == policy.Accept
-					b.advance()
+					b.advance(e)
 				}
 			case p.Forwarded == policy.Release && answered && e.count >= limit.Count && limit.Source == policy.LimitFromBroker:
 				e.finished = true
-				b.advance()
+				b.advance(e)
 			}
 		}
 	}
@@ -156,7 +233,7 @@ func (b *book) startsAt(partition int32, offset int64) bool {
 	defer b.mu.Unlock()
 	for _, e := range b.between(partition, 0, offset-1) {
 		if !e.finished && !e.confirmed {
-			b.advance()
+			b.advance(e)
 		}
 		e.finished = true
 	}

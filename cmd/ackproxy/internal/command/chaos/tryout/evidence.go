@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 	"unicode"
 
@@ -20,6 +20,17 @@ import (
 type evidence struct {
 	source string         // empty: there is none
 	counts map[string]int // by id
+	sample string         // one of the printed lines that count
+
+	// The rest says why the counts are not to be trusted. Each text has the cause and the remedy, and may be empty.
+	unusable  string // they say nothing about work
+	mayLack   string // a missing key proves no loss
+	mayExceed string // a key does not prove that the work was done in time
+
+	// For printed keys, the next two leave out lines that may report something else than work. nil means counts.
+	worded    map[string]int // lines with all the words that a line has without faults
+	familiar  map[string]int // lines that also have no other words than those seen without faults
+	otherLine string         // one of the lines that they leave out
 }
 
 var (
@@ -64,45 +75,6 @@ func (s idSet) find(text []byte) (id string, exact bool) {
 	return "", false
 }
 
-// printedKeys counts the ids in the consumer's output.
-type printedKeys struct {
-	mu                    sync.Mutex
-	exact, inside, stderr map[string]int
-}
-
-func newPrintedKeys() *printedKeys {
-	return &printedKeys{exact: map[string]int{}, inside: map[string]int{}, stderr: map[string]int{}}
-}
-
-// add reports whether the id counts.
-func (p *printedKeys) add(id string, exact, stderr bool) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case id == "" || stderr && !exact:
-		return false
-	case stderr:
-		p.stderr[id]++
-	case exact:
-		p.exact[id]++
-	default:
-		p.inside[id]++
-	}
-	return true
-}
-
-// evidence uses only the best kind of line, so that a log line about a record does not count beside the key itself.
-func (p *printedKeys) evidence() evidence {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, e := range []evidence{{"standard output", p.exact}, {"standard output", p.inside}, {"standard error", p.stderr}} {
-		if len(e.counts) > 0 {
-			return evidence{e.source, maps.Clone(e.counts)}
-		}
-	}
-	return evidence{}
-}
-
 // evidenceTimeout limits a command, and the reading of a topic. It is longer than the default timeout of a transaction.
 const evidenceTimeout = 90 * time.Second
 
@@ -110,6 +82,9 @@ const evidenceTimeout = 90 * time.Second
 func (t *trial) collect(ctx context.Context) (e evidence, err error) {
 	e.counts = map[string]int{}
 	count := func(texts ...[]byte) {
+		if t.EvidencePattern != nil && !slices.ContainsFunc(texts, t.EvidencePattern.Match) {
+			return
+		}
 		for _, text := range texts {
 			if id, _ := t.ids.find(text); id != "" {
 				e.counts[id]++

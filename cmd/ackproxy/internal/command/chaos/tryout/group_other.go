@@ -13,7 +13,7 @@ const HasSignals = false
 // group is only the process itself on this system.
 type group struct{ leader *os.Process }
 
-func startGroup(cmd *exec.Cmd, _ *os.File) (*group, error) {
+func startGroup(cmd *exec.Cmd, _, _ *os.File) (*group, error) {
 	err := cmd.Start()
 	return &group{cmd.Process}, err
 }
@@ -26,3 +26,11 @@ func (*group) freeze()       {}
 func (*group) resume()       {}
 func (*group) release()      {}
 func (*group) running() bool { return false }
+
+func (*group) identify(int, int) (outsider string)              { return "" }
+func (*group) killConsumer(bool) (readers []string, known bool) { return nil, false }
+func (*group) terminateConsumer() (known bool)                  { return false }
+func (*group) awaitFrozen()                                     {}
+func (*group) consumerRunning() bool                            { return false }
+func (*group) filterRunning() bool                              { return false }
+func (*group) printsDirectly() bool                             { return false }

@@ -4,6 +4,7 @@ package tryout
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -22,18 +23,23 @@ const HasSignals = true
 type group struct {
 	id       int
 	pipe     string // the pipe that its processes inherit, as /proc names it
+	stdout   string // the pipe for its standard output
 	since    uint64 // start time of the first process
 	watchdog *exec.Cmd
 
 	mu    sync.Mutex
 	known map[int]uint64 // start times by process id, because ids are reused
 	ended bool           // id may belong to somebody else now
+	// clients are the processes that have connected to the proxy, with their start times. The others are wrappers such
+	// as a shell or a build tool, or helpers.
+	clients map[int]uint64
 }
 
-// startGroup starts cmd, whose standard error is the given pipe. The caller must call release.
-func startGroup(cmd *exec.Cmd, stderr *os.File) (*group, error) {
-	info, err := stderr.Stat()
-	if err != nil {
+// startGroup starts cmd, whose output goes to the given pipes. The caller must call release.
+func startGroup(cmd *exec.Cmd, stdout, stderr *os.File) (*group, error) {
+	outName, outErr := pipeName(stdout)
+	errName, errErr := pipeName(stderr)
+	if err := errors.Join(outErr, errErr); err != nil {
 		return nil, err
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -41,7 +47,7 @@ func startGroup(cmd *exec.Cmd, stderr *os.File) (*group, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	g := &group{id: cmd.Process.Pid, pipe: fmt.Sprintf("pipe:[%d]", info.Sys().(*syscall.Stat_t).Ino), known: map[int]uint64{}}
+	g := &group{id: cmd.Process.Pid, pipe: errName, stdout: outName, known: map[int]uint64{}, clients: map[int]uint64{}}
 	first, _ := readStat(g.id)
 	g.since = first.start
 	// If ackproxy itself is killed, the watchdog's input ends, and it kills the group.
@@ -120,29 +126,44 @@ func (g *group) members() (found []stat) {
 }
 
 func (g *group) inherited(id int) bool {
-	for _, fd := range []int{2, 3} {
-		if file, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", id, fd)); file == g.pipe {
-			return true
-		}
+	return openFile(id, 2) == g.pipe || openFile(id, 3) == g.pipe
+}
+
+// openFile returns the name of a file that a process has open, or "".
+func openFile(id, fd int) string {
+	file, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", id, fd))
+	return file
+}
+
+// pipeName returns the name that /proc has for a pipe.
+func pipeName(pipe *os.File) (string, error) {
+	info, err := pipe.Stat()
+	if err != nil {
+		return "", err
 	}
-	return false
+	return fmt.Sprintf("pipe:[%d]", info.Sys().(*syscall.Stat_t).Ino), nil
 }
 
 // stat is a part of /proc/PID/stat.
 type stat struct {
 	id, parent, group int
 	start             uint64
+	name              string
+	ignoresTerm       bool
 }
 
 func readStat(id int) (p stat, alive bool) {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", id))
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
-	if len(fields) < 20 {
+	if len(fields) < 31 {
 		return p, false
 	}
 	p.id = id
 	p.parent, _ = strconv.Atoi(fields[1])
 	p.group, _ = strconv.Atoi(fields[2])
 	p.start, _ = strconv.ParseUint(fields[19], 10, 64)
+	p.name = string(text[bytes.IndexByte(text, '(')+1 : bytes.LastIndexByte(text, ')')])
+	ignored, _ := strconv.ParseUint(fields[30], 10, 64)
+	p.ignoresTerm = ignored&(1<<(syscall.SIGTERM-1)) != 0
 	return p, fields[0] != "Z"
 }

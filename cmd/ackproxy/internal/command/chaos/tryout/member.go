@@ -2,14 +2,17 @@ package tryout
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -24,14 +27,23 @@ type member struct {
 	app    *app.App
 	served <-chan error
 	audit  bytes.Buffer
-	struck chan *chaos.ProcessFault // a fault whose signal was sent
+	struck chan *strike // a fault whose signal was sent
 
 	// trial.mu guards the rest.
-	process   *process        // nil between two processes
-	fetching  bool            // the process has sent a ShareFetch
-	faulted   bool            // it is frozen, or is to be replaced
-	ids       map[string]bool // its member ids
-	batchTime time.Duration   // how long it last took from a delivery to an acknowledgement
+	current   *instance          // nil between two processes
+	fault     *strike            // the process is frozen, or is to be replaced; otherwise nil
+	struckIDs map[string]*strike // by member id: the fault that should have silenced the member
+}
+
+// instance is one start of the consumer's command. trial.mu guards its fields.
+type instance struct {
+	*process
+	ids      map[string]bool // its member ids
+	fetching bool            // it has sent a ShareFetch
+	outsider string          // the process that connects, if the command has not started it
+
+	lastKey   time.Time // when it last printed a key; zero before the first one, and after a freeze
+	busySince time.Time // its first delivery, its last acknowledgement, or the end of a freeze
 }
 
 var _ policy.LeaseObserver = (*member)(nil)
@@ -43,12 +55,33 @@ func (m *member) serve(ctx context.Context) (err error) {
 	if m.trial.Members > 1 {
 		name = fmt.Sprintf("chaos-%d", m.number)
 	}
-	if m.app, err = app.New(ctx, c, zerolog.Nop(), app.Options{Instance: name, Observers: []policy.Observer{m}, Guest: m}); err != nil {
+	// Tests that share a range of ports can choose the same one.
+	for range 5 {
+		err = m.newProxy(ctx, c, name)
+		if err == nil || !m.trial.Ports.Limited() {
+			break
+		}
+	}
+	if err != nil {
 		return fmt.Errorf("proxy: %w", err)
 	}
 	m.app.DeliveryLimits().Broker = func(group string) (int, bool) { return s.limit, s.limit > 0 && group == s.Group }
 	m.served = m.app.Start()
 	return nil
+}
+
+func (m *member) newProxy(ctx context.Context, c config.Config, name string) (err error) {
+	nodes := m.trial.stage.nodes
+	if err := m.trial.Ports.Assign(&c, nodes); err != nil {
+		return err
+	}
+	m.audit.Reset()
+	m.app, err = app.New(ctx, c, zerolog.Nop(), app.Options{Instance: name, Observers: []policy.Observer{m}, Guest: m})
+	if err == nil && len(m.app.Server().Listeners()) <= len(nodes) {
+		m.app.Close()
+		return errors.New("--ports: other programs keep taking the free ports: name a wider range")
+	}
+	return err
 }
 
 func (m *member) close() error {
@@ -72,11 +105,14 @@ func (m *member) run(ctx context.Context) error {
 		}
 		stopped := m.supervise(ctx, p)
 		t.mu.Lock()
-		ids := m.ids
-		m.process, m.fetching = nil, false
+		m.current = nil
+		fault := m.fault
 		t.mu.Unlock()
 		p.close()
-		t.stage.removeMembers(ids)
+		if fault != nil && fault.Do != chaos.Freeze {
+			m.confirmEnd(ctx, fault)
+		}
+		t.stage.removeMembers(p.ids)
 		if stopped {
 			return fmt.Errorf("the consumer stopped: %s", p.cmd.ProcessState)
 		}
@@ -84,7 +120,7 @@ func (m *member) run(ctx context.Context) error {
 	return nil
 }
 
-func (m *member) start() (p *process, err error) {
+func (m *member) start() (*instance, error) {
 	t, address := m.trial, m.app.Server().Addr()
 	var command []string
 	for _, arg := range t.Command {
@@ -92,17 +128,22 @@ func (m *member) start() (p *process, err error) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	m.ids, m.batchTime, m.faulted = map[string]bool{}, 0, false
-	m.process, err = startProcess(command, environment(address), func(line []byte) { m.print(line, false) }, func(line []byte) { m.print(line, true) })
-	return m.process, err
+	m.fault = nil
+	p, err := startProcess(command, environment(address), func(line []byte) { m.print(line, false) }, func(line []byte) { m.print(line, true) })
+	if err != nil {
+		return nil, err
+	}
+	m.current = &instance{process: p, ids: map[string]bool{}}
+	return m.current, nil
 }
 
 // supervise returns when the process is to be closed, and reports whether it has stopped by itself.
-func (m *member) supervise(ctx context.Context, p *process) (stopped bool) {
+func (m *member) supervise(ctx context.Context, p *instance) (stopped bool) {
 	for {
 		select {
-		case f := <-m.struck:
-			if m.complete(ctx, p, f); f.Do != chaos.Freeze {
+		case s := <-m.struck:
+			m.complete(ctx, p, s)
+			if s.Do != chaos.Freeze {
 				return false
 			}
 		case <-p.exited:
@@ -111,8 +152,7 @@ func (m *member) supervise(ctx context.Context, p *process) (stopped bool) {
 				return true
 			}
 		case <-ctx.Done():
-			p.terminate()
-			p.wait(context.Background(), stopTimeout)
+			p.stop(context.Background(), p.askToStop(), stopTimeout)
 			return false
 		}
 	}
@@ -120,8 +160,8 @@ func (m *member) supervise(ctx context.Context, p *process) (stopped bool) {
 
 func (m *member) print(line []byte, stderr bool) {
 	t := m.trial
-	if id, exact := t.ids.find(line); t.printed.add(id, exact, stderr) {
-		m.working()
+	if t.printed.add(line, stderr) {
+		m.printedKey()
 	}
 	t.outputMu.Lock()
 	defer t.outputMu.Unlock()
@@ -130,22 +170,41 @@ func (m *member) print(line []byte, stderr bool) {
 	}
 }
 
+// printedKey notes that the consumer has printed a key.
+func (m *member) printedKey() {
+	t, now := m.trial, time.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if m.fault != nil {
+		t.schedule.noteLateKey(m.fault, now)
+		return
+	}
+	if m.current == nil {
+		return
+	}
+	if !m.current.lastKey.IsZero() {
+		t.pace.keys.add(now.Sub(m.current.lastKey))
+	}
+	m.current.lastKey = now
+	m.event(chaos.AfterWork)
+	m.strikeIfDue()
+}
+
 // owns reports whether a connection is of the current process. The caller holds trial.mu.
 func (m *member) owns(c *policy.Conn) bool {
-	return m.process != nil && !c.Opened.Before(m.process.started)
+	return m.current != nil && !c.Opened.Before(m.current.started)
 }
 
 // Decide implements policy.Policy.
 func (m *member) Decide(ctx context.Context, r *policy.Request) (policy.Verdict, error) {
-	if f := m.requested(r); f != nil && f.Do == chaos.Kill {
-		// The consumer was faster than the signal. Without this request, it is as if it had died just before.
-		return policy.Verdict{Close: policy.CloseBefore, Reason: "fault " + f.Name}, nil
+	if s := m.requested(r); s != nil {
+		return policy.Verdict{Close: policy.CloseBefore, Reason: "fault " + s.Name}, nil
 	}
 	return m.Policy.Decide(ctx, r)
 }
 
-// requested learns from a share request. It returns the fault that the request has triggered, or nil.
-func (m *member) requested(r *policy.Request) *chaos.ProcessFault {
+// requested learns from a share request. If the request must not reach the broker, it returns the fault that is why.
+func (m *member) requested(r *policy.Request) *strike {
 	t := m.trial
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -156,29 +215,68 @@ func (m *member) requested(r *policy.Request) *chaos.ProcessFault {
 		t.otherGroup = string(r.GroupID)
 		return nil
 	}
+	id := string(r.MemberID)
+	if s := m.struckIDs[id]; s != nil {
+		t.schedule.noteRequest(s, r)
+	}
 	if !m.owns(r.Conn) {
 		return nil
 	}
-	m.ids[string(r.MemberID)] = true
-	if !m.fetching && r.Carrier == policy.ShareFetch {
-		m.fetching = true
+	p := m.current
+	if !p.ids[id] {
+		if m.fault != nil && m.fault.Do != chaos.Freeze {
+			return m.fault // a wrapper has started the consumer again, and is about to be stopped
+		}
+		p.ids[id] = true
+		p.outsider = cmp.Or(p.outsider, p.identify(portOf(r.Conn.Client), m.listenerPort(r.Conn)))
+		t.direct = p.printsDirectly()
+	}
+	if !p.fetching && r.Carrier == policy.ShareFetch {
+		p.fetching = true
 		t.book.resetClock()
 	}
 	if len(r.Partitions) == 0 {
 		return nil
 	}
-	if held := r.Partitions[0].Acquired; len(held) > 0 {
-		m.batchTime = time.Since(held[0].Acquired)
+	m.measure(r)
+	if s := m.strikeIfDue(); s != nil && s.Do == chaos.Kill {
+		return s // the consumer was faster than the signal. Without this request, it is as if it had died just before
 	}
-	return m.strikeIfDue()
+	return nil
+}
+
+// listenerPort returns the port that a client has connected to.
+func (m *member) listenerPort(c *policy.Conn) int {
+	for _, l := range m.app.Server().Listeners() {
+		if l.Name == c.Listener {
+			return portOf(l.Addr)
+		}
+	}
+	return 0
+}
+
+func portOf(address string) int {
+	parsed, _ := netip.ParseAddrPort(address) // no socket has the port 0
+	return int(parsed.Port())
 }
 
 // Delivered implements policy.LeaseObserver.
 func (m *member) Delivered(d *policy.Delivery) {
-	if s := m.trial.stage; d.Group == s.Group && d.TopicID == s.topicID {
-		m.trial.book.delivered(d)
-		m.event(chaos.AfterDelivery, d.Client.Conn)
+	t := m.trial
+	if d.Group != t.stage.Group || d.TopicID != t.stage.topicID {
+		return
 	}
+	records := t.book.delivered(d)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !m.owns(d.Client.Conn) {
+		return
+	}
+	if m.current.busySince.IsZero() {
+		m.current.busySince = time.Now()
+	}
+	m.limitWait(records)
+	m.event(chaos.AfterDelivery)
 }
 
 // Lapsed implements policy.LeaseObserver. The group's start offset tells whether the broker has given up a record.
@@ -195,7 +293,13 @@ func (m *member) Observe(o *policy.Outcome) {
 			accepted = m.trial.book.acknowledged(o, d, m.limit()) || accepted
 		}
 	}
-	if accepted {
-		m.event(chaos.AfterAcknowledgement, o.Request.Conn)
+	m.trial.mu.Lock()
+	defer m.trial.mu.Unlock()
+	if !accepted || !m.owns(o.Request.Conn) {
+		return
+	}
+	m.event(chaos.AfterAcknowledgement)
+	if !m.trial.pace.keysShowWork() {
+		m.event(chaos.AfterWork)
 	}
 }

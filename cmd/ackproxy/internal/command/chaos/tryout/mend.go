@@ -13,12 +13,6 @@ import (
 // broker answers null, which makes Java's client fail. Real brokers answer with empty records.
 type mending struct{ net.Listener }
 
-// listen creates the listener of an embedded broker.
-func listen(network, address string) (net.Listener, error) {
-	l, err := net.Listen(network, address)
-	return mending{l}, err
-}
-
 // Accept implements net.Listener.
 func (l mending) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()

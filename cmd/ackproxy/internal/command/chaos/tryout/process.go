@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,6 +19,7 @@ type process struct {
 	exited  chan struct{} // closed when the program itself has ended
 	pipes   []*os.File
 	readers sync.WaitGroup
+	printed atomic.Int64 // lines so far
 }
 
 // startProcess starts a command with further environment variables. stdout and stderr get its output line by line.
@@ -31,11 +33,16 @@ func startProcess(command, env []string, stdout, stderr func(line []byte)) (*pro
 		}
 		defer w.Close()
 		ends[i], p.pipes = w, append(p.pipes, r)
-		p.readers.Go(func() { readLines(r, each) })
+		p.readers.Go(func() {
+			readLines(r, func(line []byte) {
+				p.printed.Add(1)
+				each(line)
+			})
+		})
 	}
 	p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = append(os.Environ(), env...), ends[0], ends[1]
 	var err error
-	if p.group, err = startGroup(p.cmd, ends[1]); err != nil {
+	if p.group, err = startGroup(p.cmd, ends[0], ends[1]); err != nil {
 		return nil, err
 	}
 	go func() {
@@ -45,10 +52,12 @@ func startProcess(command, env []string, stdout, stderr func(line []byte)) (*pro
 	return p, nil
 }
 
+const maxLine = 64 << 10
+
 // readLines reads and closes a pipe. A very long line arrives in parts.
 func readLines(pipe *os.File, each func([]byte)) {
 	defer pipe.Close()
-	for lines := bufio.NewReaderSize(pipe, 64<<10); ; {
+	for lines := bufio.NewReaderSize(pipe, maxLine); ; {
 		line, err := lines.ReadSlice('\n')
 		if len(line) > 0 {
 			each(line)
@@ -74,6 +83,71 @@ func (p *process) wait(ctx context.Context, limit time.Duration) bool {
 		}
 	}
 	return true
+}
+
+func (p *process) hasExited() bool {
+	select {
+	case <-p.exited:
+		return true
+	default:
+		return false
+	}
+}
+
+// flush lets wrappers and filters pass on the last output of a consumer that has ended. They then end by themselves.
+// If they do not, flush returns once they are quiet.
+func (p *process) flush(ctx context.Context) {
+	const quiet, limit = 5 * time.Second, 30 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	lines, lastLine := p.printed.Load(), time.Now()
+	for !p.hasExited() || p.filterRunning() {
+		if now := p.printed.Load(); now != lines {
+			lines, lastLine = now, time.Now()
+		}
+		if time.Since(lastLine) > quiet || !sleep(ctx, pollInterval/10) {
+			return
+		}
+	}
+}
+
+// askToStop sends SIGTERM to the consumer's own process. If that is not known, the whole command gets it.
+func (p *process) askToStop() (whole bool) {
+	if p.terminateConsumer() {
+		return false
+	}
+	p.terminate()
+	return true
+}
+
+// stop follows askToStop, and reports whether the whole command ends in time. Wrappers get SIGTERM only after the
+// consumer has ended, because they would take its last output with them.
+func (p *process) stop(ctx context.Context, whole bool, limit time.Duration) bool {
+	if whole {
+		return p.wait(ctx, limit)
+	}
+	inTime := p.awaitStop(ctx, limit)
+	if !inTime {
+		p.killConsumer(true)
+		p.flush(context.WithoutCancel(ctx))
+	}
+	return inTime
+}
+
+func (p *process) awaitStop(ctx context.Context, limit time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for p.consumerRunning() {
+		if !sleep(ctx, pollInterval/5) {
+			return false
+		}
+	}
+	p.flush(ctx)
+	if ctx.Err() != nil {
+		return false
+	}
+	p.terminate()
+	return p.wait(ctx, limit)
 }
 
 // close kills what is left, and reads the rest of the output.

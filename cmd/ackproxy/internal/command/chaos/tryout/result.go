@@ -18,8 +18,9 @@ type Result struct {
 	Accepts    int           `json:"accepts"` // this and the next two count records as the consumer sent them
 	Releases   int           `json:"releases"`
 	Rejects    int           `json:"rejects"`
-	Effects    bool          `json:"effects"`            // there is evidence of the consumer's work
-	Evidence   string        `json:"evidence,omitempty"` // where it comes from
+	Effects    bool          `json:"effects"`                   // there is evidence of the consumer's work
+	Evidence   string        `json:"evidence,omitempty"`        // where it comes from
+	Sample     string        `json:"evidence_sample,omitempty"` // one of the printed lines that count, unless they are bare keys
 	Faults     []chaos.Count `json:"faults"`
 	Checks     []Check       `json:"checks"`
 	Ended      string        `json:"ended,omitempty"` // why the test ended before all records were settled
@@ -63,7 +64,7 @@ func passedIf(ok bool) Status {
 const notSettled = "the test ended before all records were settled"
 
 // judge compares what happened with the expectations of the scenario. Consumers and proxies have stopped.
-func (t *trial) judge(work evidence, unreadable error) *Result {
+func (t *trial) judge(recovery Check) *Result {
 	b, expect := t.book, t.expect(t.clock)
 	r := &Result{Records: len(b.entries), Accepts: b.sent[policy.Accept], Releases: b.sent[policy.Release], Rejects: b.sent[policy.Reject],
 		Faults: append(t.faults.Counts(), t.schedule.counts...), Ended: t.ended, Output: t.output.String()}
@@ -77,16 +78,24 @@ func (t *trial) judge(work evidence, unreadable error) *Result {
 		n := len(filter(b.entries, func(e *entry) bool { return e.Poison && e.delivered > 0 }))
 		r.Faults = append(r.Faults, chaos.Count{Rule: "poison", Matched: n, Struck: n})
 	}
-	r.struck(t.schedule.counts[t.schedule.next:])
-	r.settled(t.clock, expect.Recovered)
+	r.Checks = append(r.Checks, checkFaults(r.Faults, t.schedule.missed(), t.schedule.noEffect), recovery)
 	r.Checks = append(r.Checks, t.schedule.checks...)
-	if unreadable != nil {
-		r.add(Failed, "the evidence of work can be read", unreadable.Error())
+	work := t.work
+	if t.unreadable != nil {
+		r.add(Failed, "the evidence of work can be read", t.unreadable.Error())
 		work = evidence{}
 	}
 	r.Effects, r.Evidence = work.source != "", work.source
-	r.checkRecords(filter(b.entries, func(e *entry) bool { return !e.Poison }), t.ids, work, expect)
-	r.stalled(t.clock, expect.Stall)
+	r.Sample = work.sample
+	doubt := ""
+	switch {
+	case r.Ended != "":
+		doubt = notSettled
+	case !r.Checks[0].OK:
+		doubt = "not all faults have struck"
+	}
+	r.checkRecords(b.workable(), t.ids, work, expect, doubt)
+	r.stalled(t.clock, expect.Stall, t.stage.addedLock())
 	r.OK = !slices.ContainsFunc(r.Checks, func(c Check) bool { return c.Fails(t.Strict) })
 	return r
 }
@@ -95,56 +104,48 @@ func (r *Result) add(s Status, what, found string) {
 	r.Checks = append(r.Checks, newCheck(s, what, found))
 }
 
-// struck checks that faults were injected: without any, the test proves nothing.
-func (r *Result) struck(missed []chaos.Count) {
+// checkFaults checks that faults were injected: without any, the test proves nothing. missed names a process fault
+// that has not struck, and noEffect says why one has not reached the consumer. Both may be empty.
+func checkFaults(faults []chaos.Count, missed, noEffect string) Check {
 	const what, hint = "faults are injected", "Use more records, or let the consumer take fewer at a time"
 	n, matched := 0, 0
-	for _, f := range r.Faults {
+	for _, f := range faults {
 		n += f.Struck
 		matched = max(matched, f.Matched)
 	}
 	switch {
+	case noEffect != "":
+		return newCheck(NotChecked, what, noEffect)
 	case n == 0 && matched == 0:
-		r.add(Failed, what, "no rule matched any request of the consumer")
+		return newCheck(Failed, what, "no rule matched any request of the consumer")
 	case n == 0:
-		r.add(Failed, what, fmt.Sprintf("too few requests: no rule matched more than %d. %s", matched, hint))
-	case len(missed) > 0:
-		r.add(NotChecked, what, fmt.Sprintf("too few requests for %s. %s", missed[0].Rule, hint))
+		return newCheck(Failed, what, fmt.Sprintf("too few requests: no rule matched more than %d. %s", matched, hint))
+	case missed != "":
+		return newCheck(NotChecked, what, fmt.Sprintf("too few requests for %s. %s", missed, hint))
 	case n == 1:
-		r.add(Passed, what, "1 was")
-	default:
-		r.add(Passed, what, fmt.Sprintf("%d were", n))
+		return newCheck(Passed, what, "1 was")
 	}
+	return newCheck(Passed, what, fmt.Sprintf("%d were", n))
 }
 
-func (r *Result) settled(c clock, within time.Duration) {
-	what := fmt.Sprintf("all records are settled within %s after the last fault", within)
-	switch took := max(0, c.progress.Sub(c.fault)); {
-	case r.Ended != "":
-		r.add(Failed, what, r.Ended)
-	case c.fault.IsZero():
-		r.add(NotChecked, what, "there was no fault")
-	default:
-		r.add(passedIf(took <= within), what, "it took "+round(took))
-	}
-}
-
-func (r *Result) stalled(c clock, most time.Duration) {
-	what := fmt.Sprintf("no stall longer than %s", most)
-	if r.Ended != "" && c.stall <= most {
+// stalled checks the longest time without progress. addedLock is the longer wait that the test itself has caused.
+func (r *Result) stalled(c clock, most, addedLock time.Duration) {
+	what, found := fmt.Sprintf("no stall longer than %s", most), "the longest was "+round(c.stall)
+	ok := c.stall <= most+addedLock
+	if r.Ended != "" && ok {
 		r.add(NotChecked, what, notSettled)
 		return
 	}
-	r.add(passedIf(c.stall <= most), what, "the longest was "+round(c.stall))
+	if ok && c.stall > most {
+		found += fmt.Sprintf(", with a lock that was %s longer for this slow consumer", addedLock)
+	}
+	r.add(passedIf(ok), what, found)
 }
 
-// checkRecords checks what has become of the records that the consumer had to work on.
-func (r *Result) checkRecords(all []*entry, ids idSet, work evidence, expect chaos.Expect) {
-	doubt := ""
-	if r.Ended != "" {
-		doubt = notSettled
-	}
-	dropped := filter(all, func(e *entry) bool { return e.rejected() || e.givenUp() })
+// checkRecords checks what has become of the records that the consumer had to work on. doubt says why the test may have
+// missed something; it may be empty.
+func (r *Result) checkRecords(all []*entry, ids idSet, work evidence, expect chaos.Expect, doubt string) {
+	dropped := filter(all, (*entry).dropped)
 	if expect.Rejected >= 0 {
 		what, rejected := "no record is rejected or given up", len(filter(dropped, (*entry).rejected))
 		if expect.Rejected > 0 {
@@ -152,17 +153,54 @@ func (r *Result) checkRecords(all []*entry, ids idSet, work evidence, expect cha
 		}
 		r.atMost(expect.Rejected, dropped, what, fmt.Sprintf("%d rejected, %d given up", rejected, len(dropped)-rejected), doubt)
 	}
+	if work.unusable != "" {
+		doubt = cmp.Or(doubt, work.unusable)
+		work = evidence{}
+	}
 	if unclear := len(filter(all, func(e *entry) bool { return ids.records[e.ID] != 1 })); unclear > 0 {
 		doubt = cmp.Or(doubt, fmt.Sprintf(`%d records share their key or have none: give each an "id"`, unclear))
 	}
-	if !r.Effects {
+	if work.source == "" {
 		doubt = cmp.Or(doubt, "there is no evidence of work")
 	}
-	lost := work.missing(all, expect.Rejected < 0 || len(dropped) <= expect.Rejected)
-	r.atMost(0, lost, "no record is lost", fmt.Sprintf("%d lost", len(lost)), doubt)
-	if again := work.repeated(all, ids); expect.Duplicates >= 0 {
-		r.atMost(expect.Duplicates, again, fmt.Sprintf("at most %d duplicates", expect.Duplicates), fmt.Sprintf("%d processed again", len(again)), doubt)
+	r.checkLosses(all, work, expect.Rejected < 0 || len(dropped) <= expect.Rejected, doubt)
+	if expect.Duplicates >= 0 {
+		r.checkDuplicates(all, ids, work, expect.Duplicates, doubt)
 	}
+}
+
+// checkLosses fails only for a record that no line names, and passes only if each record has a line in the usual words.
+func (r *Result) checkLosses(all []*entry, work evidence, mayDrop bool, doubt string) {
+	lost := work.missing(all, mayDrop)
+	if len(lost) > 0 && work.mayLack != "" {
+		doubt = fmt.Sprintf("the keys of %d records are missing, but %s", len(lost), work.mayLack)
+		lost = filter(lost, (*entry).dropped)
+	}
+	if len(work.only(work.worded).missing(all, mayDrop)) > 0 {
+		doubt = cmp.Or(doubt, unusualLine(work.otherLine))
+	}
+	r.atMost(0, lost, "no record is lost", fmt.Sprintf("%d lost", len(lost)), cmp.Or(doubt, work.mayExceed))
+}
+
+// checkDuplicates fails only for lines in the usual words, and passes only if all lines together are few enough.
+func (r *Result) checkDuplicates(all []*entry, ids idSet, work evidence, most int, doubt string) {
+	again := work.only(work.familiar).repeated(all, ids)
+	if len(work.repeated(all, ids)) > most {
+		doubt = cmp.Or(doubt, unusualLine(work.otherLine))
+	}
+	r.atMost(most, again, fmt.Sprintf("at most %d duplicates", most), fmt.Sprintf("%d processed again", len(again)), cmp.Or(doubt, work.mayLack))
+}
+
+func unusualLine(line string) string {
+	return fmt.Sprintf("lines such as %q appear only with faults, and may or may not report work. %s", line, patternRemedy)
+}
+
+// only returns the evidence with other counts, unless these are nil.
+func (w evidence) only(counts map[string]int) evidence {
+	if counts != nil {
+		w.counts = counts
+	}
+	return w
 }
 
 // missing returns the records that do not come again, and that nobody has worked on. Without evidence, only records
@@ -170,7 +208,7 @@ func (r *Result) checkRecords(all []*entry, ids idSet, work evidence, expect cha
 func (w evidence) missing(all []*entry, mayDrop bool) []*entry {
 	needed := map[string]int{}
 	return filter(all, func(e *entry) bool {
-		dropped := e.rejected() || e.givenUp()
+		dropped := e.dropped()
 		switch {
 		case !e.finished && !e.confirmed, dropped && mayDrop:
 			return false

@@ -4,109 +4,224 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
+	"math/rand/v2"
 	"time"
 
-	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
 // schedule is the state of a scenario's process faults. trial.mu guards it.
 //
-// Events in the proxy trigger the faults, and the signal is sent before the proxy goes on. So a fault strikes at the
-// same point of the exchange on a busy machine as on an idle one.
+// Events in the proxy trigger most faults, and the signal is sent before the proxy goes on. So such a fault strikes at
+// the same point of the exchange on a busy machine as on an idle one.
 type schedule struct {
+	faults []chaos.ProcessFault
 	counts []chaos.Count // one for each fault
-	next   int
-	due    *member // gets the next fault as soon as it works on its batch
+	next   int           // the fault whose turn it is
+	events int           // for that fault, since the previous strike
+	due    *dueFault     // nil until there have been enough events
+	offset float64       // from the seed: where in the work on a record the first moment lies
+	kills  int
 	checks []Check // how the consumer has reacted to SIGTERM
+
+	// Each of these is a cause and its remedy, or empty.
+	noEffect  string // a fault has not reached the consumer, so no further one is tried
+	outputCut string // a fault may have taken printed keys with it
+	lateWork  string // work may have gone on after a kill
 }
 
-// event counts an event for the next fault, and strikes if it is time.
-func (m *member) event(e chaos.ProcessEvent, c *policy.Conn) {
+// dueFault is a fault that strikes a member as soon as that works on its batch.
+type dueFault struct {
+	member    *member
+	notBefore time.Time
+	delivered int // records that the member has got since the fault became due
+}
+
+// strike is a fault whose signal was sent.
+type strike struct {
+	*chaos.ProcessFault
+	count   *chaos.Count
+	process *process
+	at      time.Time
+	whole   bool     // the consumer's own process was not singled out, so the whole command got the signal
+	readers []string // programs that read the consumer's output, and were not killed with it
+}
+
+func newSchedule(scenario *chaos.Scenario) schedule {
+	s := schedule{faults: scenario.Process, offset: rand.New(rand.NewPCG(uint64(scenario.Seed), 0)).Float64()}
+	for _, f := range s.faults {
+		s.counts = append(s.counts, chaos.Count{Rule: f.Name})
+	}
+	return s
+}
+
+func countStrikes(faults []chaos.ProcessFault) (n int) {
+	for _, f := range faults {
+		n += f.Times
+	}
+	return n
+}
+
+// missed returns the name of a fault that has struck less than half as often as it should, or "".
+func (s *schedule) missed() string {
+	for i, count := range s.counts {
+		if 2*count.Struck < s.faults[i].Times {
+			return count.Rule
+		}
+	}
+	return ""
+}
+
+// moment returns how far the work on a record has come at the nth strike of a fault. Steps of the golden ratio spread any
+// number of moments evenly. They keep away from the end, where the work is done but its key is not printed yet.
+func (s *schedule) moment(n int) float64 {
+	const first, last = 0.03, 0.9
+	_, fraction := math.Modf(s.offset + float64(n)*math.Phi)
+	return first + fraction*(last-first)
+}
+
+// event counts an event of the current process for the next fault, and strikes if it is time. The caller holds trial.mu.
+func (m *member) event(e chaos.ProcessEvent) {
 	t, s := m.trial, &m.trial.schedule
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if s.next == len(s.counts) || s.due != nil || !m.owns(c) || m.faulted {
+	if s.next == len(s.faults) || s.due != nil || s.noEffect != "" || m.fault != nil {
 		return
 	}
-	index, f, count := s.next, &t.Scenario.Process[s.next], &s.counts[s.next]
+	f, count := &s.faults[s.next], &s.counts[s.next]
 	if f.After != e {
 		return
 	}
-	if count.Matched++; count.Matched < f.Nth {
+	count.Matched++
+	s.events++
+	if s.events < f.Nth || e == chaos.AfterWork && t.pace.perRecord() == 0 {
 		return
 	}
 	if t.book.nearLimit(m.limit().Count) {
 		count.Spared++
 		return
 	}
-	if s.due = m; e == chaos.AfterAcknowledgement || f.Do == chaos.Freeze {
+	s.due = &dueFault{member: m}
+	switch {
+	case e == chaos.AfterWork: // the consumer has just finished a record, and begins the next one
+		wait := time.Duration(s.moment(count.Struck) * float64(t.pace.perRecord()))
+		s.due.notBefore = time.Now().Add(wait)
+		m.strikeAfter(wait)
+	case e == chaos.AfterAcknowledgement || f.Do == chaos.Freeze:
 		m.strikeIfDue()
+	case !t.printed.any():
+		// The consumer does not have the batch yet. Its next key would show that it is at work, and its next
+		// acknowledgement is the latest moment. Without keys, its pace gives the middle of the batch.
+		m.strikeAfter(cmp.Or(t.pace.perRecord()*time.Duration(t.stage.batch)/2, pollInterval))
+	}
+}
+
+// strikeAfter strikes with the due fault after a while, unless it has struck by then. The caller holds trial.mu.
+func (m *member) strikeAfter(wait time.Duration) {
+	t, due := m.trial, m.trial.schedule.due
+	time.AfterFunc(wait, func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if t.schedule.due == due {
+			m.strikeIfDue()
+		}
+	})
+}
+
+// limitWait notes a delivery. If the consumer is much quicker than its pace so far, a fault that waits for its moment
+// strikes now, so that records are left for the other faults. The caller holds trial.mu.
+func (m *member) limitWait(records int) {
+	t, due := m.trial, m.trial.schedule.due
+	if due == nil || due.member != m || due.notBefore.IsZero() {
 		return
 	}
-	// The consumer does not have the batch yet. Its next key shows that it is at work, and its next acknowledgement is
-	// the latest moment. For a consumer that prints no keys, its earlier pace gives the middle of the batch.
-	if t.printed.evidence().source == "" {
-		time.AfterFunc(cmp.Or(m.batchTime/2, pollInterval), func() {
-			t.mu.Lock()
-			defer t.mu.Unlock()
-			if s.next == index {
-				m.strikeIfDue()
-			}
-		})
+	due.delivered += records
+	if due.delivered > 2*max(t.stage.batch, t.book.largestDelivery()) {
+		due.notBefore = time.Time{}
+		m.strikeIfDue()
 	}
 }
 
-// working notes that the consumer has printed a key.
-func (m *member) working() {
-	m.trial.mu.Lock()
-	defer m.trial.mu.Unlock()
-	m.strikeIfDue()
-}
-
-// strikeIfDue sends the signal of the fault that is due for the member, and returns that fault or nil. The caller holds
-// trial.mu.
-func (m *member) strikeIfDue() *chaos.ProcessFault {
-	t, s := m.trial, &m.trial.schedule
-	if s.due != m || m.process == nil || t.over {
+// strikeIfDue sends the signal of the fault that is due for the member. It returns nil if it sends none. The caller
+// holds trial.mu.
+func (m *member) strikeIfDue() *strike {
+	t, s, p := m.trial, &m.trial.schedule, m.current
+	if s.due == nil || s.due.member != m || time.Now().Before(s.due.notBefore) || p == nil || t.over {
 		return nil
 	}
-	f := &t.Scenario.Process[s.next]
-	s.counts[s.next].Struck++
-	s.next, s.due, m.faulted = s.next+1, nil, true
-	t.book.resetClock()
-	m.struck <- f // before the signal, so that the end of the process is expected
-	switch f.Do {
-	case chaos.Kill:
-		m.process.kill()
-	case chaos.Terminate:
-		m.process.terminate()
-	case chaos.Freeze:
-		m.process.freeze()
+	s.due = nil
+	if p.outsider != "" {
+		s.noEffect = fmt.Sprintf("the consumer runs in %s that the command has not started, so it got no signal. %s", p.outsider, startRemedy)
+		return nil
 	}
-	return f
+	hit := &strike{ProcessFault: &s.faults[s.next], count: &s.counts[s.next], process: p.process}
+	s.events = 0
+	hit.count.Struck++
+	if hit.count.Struck >= hit.Times {
+		s.next++
+	}
+	m.fault = hit
+	for id := range p.ids {
+		m.struckIDs[id] = hit
+	}
+	t.book.fault(chaos.Fault{At: time.Now()})
+	t.book.resetClock()
+	m.struck <- hit // before the signal, so that the end of the process is expected
+	t.signal(hit)
+	hit.at = time.Now()
+	return hit
+}
+
+// signal sends the signal of a fault. The caller holds trial.mu.
+func (t *trial) signal(s *strike) {
+	switch p := s.process; s.Do {
+	case chaos.Kill:
+		t.schedule.kills++
+		var known bool
+		s.readers, known = p.killConsumer(t.usesPrintedKeys())
+		s.whole = !known
+		if s.whole {
+			p.kill()
+		}
+	case chaos.Terminate:
+		s.whole = p.askToStop()
+	case chaos.Freeze:
+		p.freeze()
+		p.awaitFrozen()
+	}
 }
 
 // complete does what follows the signal of a fault.
-func (m *member) complete(ctx context.Context, p *process, f *chaos.ProcessFault) {
-	t, began := m.trial, time.Now()
-	switch f.Do {
+func (m *member) complete(ctx context.Context, p *instance, s *strike) {
+	t := m.trial
+	t.mu.Lock() // strikeIfDue holds it until the signal is sent
+	whole, began := s.whole, s.at
+	t.mu.Unlock()
+	switch s.Do {
+	case chaos.Kill:
+		p.flush(ctx)
 	case chaos.Freeze:
-		sleep(ctx, cmp.Or(t.book.times().lock, t.stage.Lock)+time.Second)
+		// The lock can grow while the consumer is frozen.
+		for time.Since(began) < max(t.book.times().lock, t.stage.Lock+t.stage.addedLock())+time.Second && sleep(ctx, pollInterval) {
+		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.book.resetClock()
+		for id := range p.ids {
+			delete(m.struckIDs, id)
+		}
+		p.lastKey = time.Time{}
+		p.busySince = time.Now()
 		p.resume()
-		m.faulted = false
+		m.fault = nil
 	case chaos.Terminate:
 		status, found := Failed, "it had to be killed"
-		if p.wait(ctx, f.Grace) {
+		if p.stop(ctx, whole, s.Grace) {
 			status, found = Passed, "it took "+round(time.Since(began))
 		} else if ctx.Err() != nil {
 			status, found = NotChecked, "the test ended first"
 		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.schedule.checks = append(t.schedule.checks, newCheck(status, fmt.Sprintf("the consumer stops within %s after SIGTERM", f.Grace), found))
+		t.schedule.checks = append(t.schedule.checks, newCheck(status, fmt.Sprintf("the consumer stops within %s after SIGTERM", s.Grace), found))
 	}
 }

@@ -1,12 +1,15 @@
 package tryout
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
+	"net"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -23,6 +26,13 @@ import (
 // that took all records at once would see none.
 const leastBatches = 20
 
+// batchesPerStrike is the number of batches that a process fault may use up.
+const batchesPerStrike = 4
+
+// Compressions has the values of Options.Compression.
+var Compressions = map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
+	"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
+
 // stage is the brokers of a test, with its topics. The caller must close it, even if open has failed.
 type stage struct {
 	chaos.Traffic
@@ -30,25 +40,39 @@ type stage struct {
 	brokers     []string
 	client      *kgo.Client // connects directly to the brokers
 	admin       *kadm.Client
-	topicID     codec.UUID // zero until the test has created the topic
-	batch       int        // records in a batch
-	limit       int        // the group's delivery limit; 0 if the brokers do not tell
+	topicID     codec.UUID       // zero until the test has created the topic
+	nodes       map[int32]string // the addresses of all brokers by node id; only with a range of ports
+	batch       int              // records in a batch
+	fetchLimit  atomic.Int32     // the most records that the embedded broker delivers at a time
+	added       atomic.Int64     // what fitPace has added to the lock of the scenario
+	limit       int              // the group's delivery limit; 0 if the brokers do not tell
 	filled      time.Time
 	outputStart map[int32]kadm.ListedOffset // of an evidence topic that existed before
 }
 
 // open creates the topics, and makes the group start with the first record.
 func (s *stage) open(ctx context.Context, o *Options, records int) (err error) {
-	if s.brokers, s.batch = o.Upstream, max(1, records/leastBatches/o.Members); len(s.brokers) == 0 {
-		if err := s.embed(); err != nil {
+	batches := leastBatches
+	if faults := countStrikes(o.Scenario.Process); faults > 0 {
+		batches = max(batches, batchesPerStrike*faults)
+	}
+	s.batch = max(1, records/batches/o.Members)
+	s.brokers = o.Upstream
+	if len(s.brokers) == 0 {
+		if err := s.embed(o); err != nil {
 			return fmt.Errorf("embedded broker: %w", err)
 		}
 	}
 	if s.client, err = kgo.NewClient(kgo.SeedBrokers(s.brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ClientID("ackproxy-chaos"),
-		kgo.MetadataMinAge(time.Second)); err != nil {
+		kgo.MetadataMinAge(time.Second), kgo.ProducerBatchCompression(Compressions[cmp.Or(o.Compression, "none")])); err != nil {
 		return err
 	}
 	s.admin = kadm.NewClient(s.client)
+	if o.Ports.Limited() {
+		if err := s.listNodes(ctx); err != nil {
+			return err
+		}
+	}
 	made, err := s.admin.CreateTopic(ctx, int32(s.Partitions), -1, nil, s.Topic)
 	if errors.Is(err, kerr.TopicAlreadyExists) {
 		return fmt.Errorf("the topic %s already exists, and the test needs a new one: delete it, or name another with --topic", s.Topic)
@@ -63,10 +87,29 @@ func (s *stage) open(ctx context.Context, o *Options, records int) (err error) {
 	return s.createOutputs(ctx, o)
 }
 
-func (s *stage) embed() (err error) {
+func (s *stage) listNodes(ctx context.Context) error {
+	brokers, err := s.admin.ListBrokers(ctx)
+	if err != nil {
+		return fmt.Errorf("listing the brokers: %w", err)
+	}
+	s.nodes = map[int32]string{}
+	for _, b := range brokers {
+		s.nodes[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
+	return nil
+}
+
+const lockSetting = "group.share.record.lock.duration.ms"
+
+func (s *stage) embed(o *Options) (err error) {
+	listen := func(string, string) (net.Listener, error) {
+		l, err := o.Ports.Listen()
+		return mending{l}, err
+	}
+	s.fetchLimit.Store(int32(s.batch))
 	s.cluster, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.ListenFn(listen), kfake.AllowAutoTopicCreation(), kfake.BrokerConfigs(map[string]string{
 		"group.share.heartbeat.interval.ms":   "1000",
-		"group.share.record.lock.duration.ms": strconv.FormatInt(s.Lock.Milliseconds(), 10),
+		lockSetting:                           strconv.FormatInt(s.Lock.Milliseconds(), 10),
 		"share.record.lock.sweep.interval.ms": "100",
 	}))
 	if err != nil {
@@ -75,13 +118,42 @@ func (s *stage) embed() (err error) {
 	s.cluster.ControlKey(codec.KeyShareFetch, func(r kmsg.Request) (kmsg.Response, error, bool) {
 		s.cluster.KeepControl()
 		if fetch := r.(*kmsg.ShareFetchRequest); !fetch.IsRenewAck {
-			fetch.MaxRecords = min(max(fetch.MaxRecords, 1), int32(s.batch)) // this broker takes 0 for 500
+			fetch.MaxRecords = min(max(fetch.MaxRecords, 1), s.fetchLimit.Load()) // this broker takes 0 for 500
 		}
 		return nil, nil, false
 	})
 	s.brokers = s.cluster.ListenAddrs()
 	return nil
 }
+
+// fitPace gives a slow consumer a longer lock, up to Kafka's default, and then smaller batches. The scenario's lock is
+// short only to save time. Without this, locks would expire by themselves until the broker gives up the records.
+func (s *stage) fitPace(ctx context.Context, perRecord time.Duration) error {
+	const (
+		defaultLock = 30 * time.Second
+		batches     = 3 // the one in work, one that the client has fetched ahead, and a margin
+	)
+	if s.cluster == nil || perRecord == 0 {
+		return nil
+	}
+	s.fetchLimit.Store(int32(max(1, min(int64(s.batch), int64(defaultLock/(batches*perRecord))))))
+	lock := min(defaultLock, (batches * time.Duration(s.batch) * perRecord).Round(time.Second))
+	if lock <= s.Lock+s.addedLock() {
+		return nil
+	}
+	change := kadm.AlterConfig{Name: lockSetting, Value: kadm.StringPtr(strconv.FormatInt(lock.Milliseconds(), 10))}
+	answers, err := s.admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{change})
+	for _, answer := range answers {
+		err = errors.Join(err, answer.Err)
+	}
+	if err != nil {
+		return fmt.Errorf("embedded broker: %s: %w", lockSetting, err)
+	}
+	s.added.Store(int64(lock - s.Lock))
+	return nil
+}
+
+func (s *stage) addedLock() time.Duration { return time.Duration(s.added.Load()) }
 
 // createOutputs creates the topics that the consumer writes to, unless they exist.
 func (s *stage) createOutputs(ctx context.Context, o *Options) error {

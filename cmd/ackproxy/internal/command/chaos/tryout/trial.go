@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/portrange"
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -19,16 +21,21 @@ import (
 type Options struct {
 	Scenario        *chaos.Scenario
 	Command         []string
-	Members         int       // processes of the consumer, at least 1
-	Records         []Record  // nil: generated ones
-	OutputTopics    []string  // further topics to create
-	EvidenceTopic   string    // has the keys of finished records; may be empty
-	EvidenceCommand string    // for the shell; prints the keys of finished records; may be empty
-	SetupCommand    string    // for the shell; runs before the consumer starts; may be empty
-	Strict          bool      // what was not checked fails the test
-	Upstream        []string  // Kafka brokers; empty means an embedded broker
-	DeleteTopic     bool      // delete the topic that the test has created, so that another test can follow
-	Output          io.Writer // receives the output of the consumer; may be nil
+	Members         int            // processes of the consumer, at least 1
+	Records         []Record       // nil: generated ones
+	OutputTopics    []string       // further topics to create
+	EvidenceTopic   string         // has the keys of finished records; may be empty
+	EvidenceCommand string         // for the shell; prints the keys of finished records; may be empty
+	EvidencePattern *regexp.Regexp // only lines and output records that match it are evidence; may be nil
+	SetupCommand    string         // for the shell; runs before the consumer starts; may be empty
+	Strict          bool           // what was not checked fails the test
+	Upstream        []string       // Kafka brokers; empty means an embedded broker
+	DeleteTopic     bool           // delete the topic that the test has created, so that another test can follow
+	Output          io.Writer      // receives the output of the consumer; may be nil
+	Compression     string         // of the records: a key of Compressions; empty means none
+	FixedLock       bool           // keep the lock of the scenario, even if the consumer is too slow for it
+	Ports           portrange.Range
+	Baselines       Baselines // shared by all tests of one consumer; may be nil
 }
 
 const (
@@ -41,21 +48,27 @@ const (
 // trial is one test.
 type trial struct {
 	Options
-	dir     string
-	stage   *stage
-	book    *book
-	ids     idSet
-	printed *printedKeys
-	faults  *chaos.Policy
-	members []*member
-	clock   clock  // at the end of the test, before the consumer was stopped
-	ended   string // why the test ended before all records were settled
+	dir        string
+	stage      *stage
+	book       *book
+	ids        idSet
+	printed    *printedKeys
+	faults     *chaos.Policy
+	members    []*member
+	clock      clock     // at the end of the test, before the consumer was stopped
+	ended      string    // why the test ended before all records were settled
+	crawled    bool      // it ended because the consumer had become much slower
+	stopped    time.Time // when the consumer was told to stop at the end
+	work       evidence
+	unreadable error // why there is no evidence
 
 	outputMu sync.Mutex
 	output   tail
 
 	mu         sync.Mutex // taken before book.mu
 	schedule   schedule
+	pace       pace
+	direct     bool      // no other program passes on the standard output of the consumer
 	over       bool      // no more process faults
 	joined     time.Time // of the first share request
 	otherGroup string    // a group that the consumer has used, and that is not the scenario's
@@ -63,17 +76,30 @@ type trial struct {
 
 // Run tests a consumer and stops it. An error means that the test could not run.
 func Run(ctx context.Context, o Options) (*Result, error) {
+	t, err := play(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	t.examineEvidence(ctx)
+	recovery := t.checkRecovery(ctx)
+	if ctx.Err() != nil {
+		return nil, fmt.Errorf("interrupted: %w", context.Cause(ctx))
+	}
+	return t.judge(recovery), nil
+}
+
+// play runs the consumer through a scenario, and collects the evidence. Nothing runs afterwards.
+func play(ctx context.Context, o Options) (*trial, error) {
 	records := traffic(o.Scenario.Traffic, o.Records)
 	t := &trial{Options: o, stage: &stage{Traffic: o.Scenario.Traffic}, book: newBook(o.Scenario.Traffic, records),
-		ids: newIDSet(records, o.Records == nil), printed: newPrintedKeys()}
-	var work evidence
-	var unreadable error
+		ids: newIDSet(records, o.Records == nil), schedule: newSchedule(o.Scenario)}
+	t.printed = &printedKeys{ids: t.ids, pattern: o.EvidencePattern}
 	err := t.prepare(ctx)
 	if err == nil {
 		err = t.consume(ctx)
 	}
 	if err == nil && ctx.Err() == nil {
-		work, unreadable = t.collect(ctx)
+		t.work, t.unreadable = t.collect(ctx)
 	}
 	for _, m := range t.members {
 		err = errors.Join(err, m.close())
@@ -83,10 +109,7 @@ func Run(ctx context.Context, o Options) (*Result, error) {
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("interrupted: %w", context.Cause(ctx))
 	}
-	if err != nil {
-		return nil, err
-	}
-	return t.judge(work, unreadable), nil
+	return t, err
 }
 
 // prepare starts everything but the consumer.
@@ -107,12 +130,9 @@ func (t *trial) prepare(ctx context.Context) (err error) {
 			return fmt.Errorf("the evidence command prints %d keys before the consumer has started, which would hide losses: remove them with --setup-command", len(old.counts))
 		}
 	}
-	for _, f := range t.Scenario.Process {
-		t.schedule.counts = append(t.schedule.counts, chaos.Count{Rule: f.Name})
-	}
 	t.faults = chaos.New(t.Scenario, chaos.Options{TopicName: t.topicName, Fault: t.book.fault})
 	for i := range t.Members {
-		m := &member{Policy: t.faults, trial: t, number: i + 1, struck: make(chan *chaos.ProcessFault, 1)}
+		m := &member{Policy: t.faults, trial: t, number: i + 1, struck: make(chan *strike, 1), struckIDs: map[string]*strike{}}
 		if err := m.serve(ctx); err != nil {
 			return err
 		}
@@ -170,12 +190,18 @@ func (t *trial) consume(ctx context.Context) error {
 	if err == nil && t.ended == "" {
 		t.drain(ctx)
 	}
+	t.stopped = time.Now()
 	return err
 }
 
 // watch waits until the consumer is done, has stopped, or takes too long.
 func (t *trial) watch(ctx context.Context, stopped <-chan error) error {
 	for t.ended == "" && sleep(ctx, pollInterval) {
+		if !t.FixedLock {
+			if err := t.stage.fitPace(ctx, t.currentPace()); err != nil {
+				return err
+			}
+		}
 		gone := len(stopped) > 0 // before the broker is asked, so that its last acknowledgements count
 		settled := t.stage.settled(ctx, t.book)
 		faulted, starting := t.memberStates()
@@ -203,10 +229,11 @@ func (t *trial) memberStates() (faulted bool, starting time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range t.members {
-		if faulted = faulted || m.faulted; m.process == nil {
+		faulted = faulted || m.fault != nil
+		if m.current == nil {
 			starting = max(starting, 1)
-		} else if !m.fetching {
-			starting = max(starting, time.Since(m.process.started))
+		} else if !m.current.fetching {
+			starting = max(starting, time.Since(m.current.started))
 		}
 	}
 	return faulted, starting
@@ -226,10 +253,14 @@ func (t *trial) overdue(starting time.Duration) string {
 		}
 		return why
 	case c.progress.IsZero():
-	case time.Since(c.progress) > expect.Stall:
+	case time.Since(c.progress) > expect.Stall+t.stage.addedLock():
 		return fmt.Sprintf("the consumer settled nothing for %s", expect.Stall)
-	case !c.fault.IsZero() && time.Since(c.fault) > expect.Recovered:
+	case c.fault.IsZero():
+	case time.Since(later(c.fault, c.progress)) > expect.Recovered+t.stage.addedLock():
 		return fmt.Sprintf("some records are not settled %s after the last fault", expect.Recovered)
+	case t.crawls(c):
+		t.crawled = true
+		return "the consumer has become much slower than it was before the faults"
 	}
 	return ""
 }
@@ -237,14 +268,18 @@ func (t *trial) overdue(starting time.Duration) string {
 // expect returns the expectations. If the user's brokers lock records for longer than the scenario assumes, the
 // consumer has to wait longer for them.
 func (t *trial) expect(c clock) chaos.Expect {
-	e, longer := t.Scenario.Expect, max(0, c.lock-t.stage.Lock)
-	e.Stall, e.Recovered = e.Stall+longer, e.Recovered+longer
+	e := t.Scenario.Expect
+	if t.stage.cluster == nil {
+		longer := max(0, c.lock-t.stage.Lock)
+		e.Stall += longer
+		e.Recovered += longer
+	}
 	return e
 }
 
 // drain waits for the evidence of the last records, as long as more of it arrives.
 func (t *trial) drain(ctx context.Context) {
-	const quiet = 3 * time.Second
+	quiet := max(3*time.Second, 3*t.currentPace())
 	for last, seen := time.Now(), 0; ; {
 		work, err := t.collect(ctx)
 		if len(work.counts) > seen {

@@ -1,0 +1,210 @@
+//go:build unix
+
+package tryout
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// This file tells the consumer from the wrappers around it: the consumer is the process that holds a connection to the
+// proxy. It needs the /proc of Linux. Elsewhere the consumer stays unknown.
+
+// filters are programs that only pass output on.
+var filters = []string{"tee", "cat", "grep", "egrep", "rg", "sed", "awk", "gawk", "mawk", "cut", "tr", "jq", "ts", "tail", "sort", "uniq"}
+
+func (p stat) isFilter() bool { return slices.Contains(filters, p.name) }
+
+// identify finds the process that has connected from one port to another. If the command has not started that process,
+// identify returns a description of it.
+func (g *group) identify(from, to int) (outsider string) {
+	socket := findSocket(from, to)
+	if socket == "" {
+		return ""
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	members, holders := g.members(), map[int]bool{}
+	hidden := false
+	for _, p := range members {
+		holds, err := holdsFile(p.id, socket)
+		holders[p.id] = holds
+		hidden = hidden || os.IsPermission(err)
+	}
+	found := false
+	for _, p := range members {
+		if holders[p.id] && !holders[p.parent] { // a forked worker inherits the socket
+			g.clients[p.id] = p.start
+			found = true
+		}
+	}
+	if found || hidden || findSocket(from, to) != socket {
+		return ""
+	}
+	return describeHolder(socket)
+}
+
+// findSocket returns the name that /proc has for the socket of an open connection, or "".
+func findSocket(from, to int) string {
+	const established = "01"
+	local, remote := fmt.Sprintf(":%04X", from), fmt.Sprintf(":%04X", to)
+	// Java connects to IPv4 addresses through IPv6 sockets. A table can skip a line while other sockets come and go.
+	for _, table := range slices.Repeat([]string{"tcp", "tcp6"}, 3) {
+		text, _ := os.ReadFile("/proc/net/" + table)
+		for line := range strings.Lines(string(text)) {
+			if !strings.Contains(line, local) {
+				continue
+			}
+			f := strings.Fields(line)
+			if len(f) > 9 && strings.HasSuffix(f[1], local) && strings.HasSuffix(f[2], remote) && f[3] == established {
+				return "socket:[" + f[9] + "]"
+			}
+		}
+	}
+	return ""
+}
+
+func holdsFile(id int, file string) (bool, error) {
+	dir := fmt.Sprintf("/proc/%d/fd", id)
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		name, err := os.Readlink(filepath.Join(dir, e.Name()))
+		if name == file || os.IsPermission(err) {
+			return name == file, err
+		}
+	}
+	return false, err
+}
+
+// describeHolder names the process that holds a socket, as far as this user may know it.
+func describeHolder(socket string) string {
+	entries, _ := os.ReadDir("/proc")
+	for _, e := range entries {
+		id, _ := strconv.Atoi(e.Name())
+		if holds, _ := holdsFile(id, socket); holds {
+			p, _ := readStat(id)
+			return fmt.Sprintf("process %d (%s)", id, p.name)
+		}
+	}
+	return "a process"
+}
+
+func (g *group) isClient(p stat) bool {
+	start, known := g.clients[p.id]
+	return known && start == p.start
+}
+
+// livingClients returns the consumer's own processes. The caller holds g.mu.
+func (g *group) livingClients() (found []stat) {
+	for id := range g.clients {
+		if p, alive := readStat(id); alive && g.isClient(p) {
+			found = append(found, p)
+		}
+	}
+	return found
+}
+
+func signalAll(processes []stat, s syscall.Signal) {
+	for _, p := range processes {
+		_ = syscall.Kill(p.id, s) // it may have ended
+	}
+}
+
+// killConsumer kills the consumer and its helpers. Wrappers and filters live on, because they may hold keys that the
+// consumer has printed. With spareReaders, so do other programs that read its output, and their names are returned.
+// If the consumer is not known, killConsumer does nothing.
+func (g *group) killConsumer(spareReaders bool) (readers []string, known bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	clients := g.livingClients()
+	if len(clients) == 0 {
+		return nil, false
+	}
+	signalAll(clients, syscall.SIGSTOP) // so that it gets no further while the others are looked up
+	members := g.members()
+	parents, outputs := map[int]int{}, map[string]bool{}
+	for _, p := range members {
+		parents[p.id] = p.parent
+		outputs[openFile(p.id, 1)] = true
+	}
+	wrappers := map[int]bool{}
+	for _, p := range clients {
+		for id := p.parent; id != 0 && !wrappers[id]; id = parents[id] {
+			wrappers[id] = true
+		}
+	}
+	doomed := clients
+	for _, p := range members {
+		input := openFile(p.id, 0)
+		switch {
+		case g.isClient(p), wrappers[p.id], p.isFilter():
+		case spareReaders && strings.HasPrefix(input, "pipe:") && outputs[input]:
+			readers = append(readers, p.name)
+		default:
+			doomed = append(doomed, p)
+		}
+	}
+	signalAll(doomed, syscall.SIGKILL)
+	return readers, true
+}
+
+// terminateConsumer sends SIGTERM to the consumer alone, as Kubernetes does if it is the main process of its container.
+// It does nothing if the consumer is not known, or leaves that signal to its parent.
+func (g *group) terminateConsumer() (known bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	clients := g.livingClients()
+	if len(clients) == 0 || slices.ContainsFunc(clients, func(p stat) bool { return p.ignoresTerm }) {
+		return false
+	}
+	g.members() // children are easy to find only while their parent lives
+	signalAll(clients, syscall.SIGTERM)
+	return true
+}
+
+// awaitFrozen follows freeze. On a busy machine, the threads of a process run on for a while after SIGSTOP.
+func (g *group) awaitFrozen() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	deadline := time.Now().Add(time.Second)
+	for _, p := range g.livingClients() {
+		for hasRunningThread(p.id) && time.Now().Before(deadline) {
+			time.Sleep(time.Millisecond)
+		}
+	}
+}
+
+func hasRunningThread(id int) bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", id))
+	return slices.ContainsFunc(threads, func(path string) bool {
+		text, _ := os.ReadFile(path)
+		state := text[bytes.LastIndexByte(text, ')')+1:]
+		return bytes.HasPrefix(state, []byte(" R")) || bytes.HasPrefix(state, []byte(" S"))
+	})
+}
+
+func (g *group) consumerRunning() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.livingClients()) > 0
+}
+
+func (g *group) filterRunning() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.ContainsFunc(g.members(), stat.isFilter)
+}
+
+// printsDirectly reports whether the consumer's standard output reaches the test without another program in between.
+func (g *group) printsDirectly() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.ContainsFunc(g.livingClients(), func(p stat) bool { return openFile(p.id, 1) == g.stdout })
+}

@@ -1,0 +1,84 @@
+package tryout
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/chaos"
+)
+
+// This file checks in the proxy that a signal has had its effect. That also works where the consumer's process is not
+// known.
+
+const startRemedy = "Start it without a daemon or a container in between, for example with java -jar or gradle --no-daemon run"
+
+// noteRequest looks at a request of a member that a fault has struck. The request may have been on its way already.
+func (s *schedule) noteRequest(hit *strike, r *policy.Request) {
+	switch {
+	case hit.Do == chaos.Terminate:
+		if hit.whole && hit.process.hasExited() {
+			s.outputCut = "the command ended before the consumer did, and may have taken its last output along. Start the consumer without a wrapper or a pipe"
+		}
+	case hit.Do == chaos.Kill && hit.whole && r.ClosesSession():
+		s.refute(hit, "closed its session")
+	case r.Conn.Opened.After(hit.at):
+		s.refute(hit, "connected again")
+	case acknowledgesDeliveryAfter(r, hit.at):
+		s.refute(hit, "went on working")
+	}
+}
+
+func acknowledgesDeliveryAfter(r *policy.Request, at time.Time) bool {
+	return slices.ContainsFunc(r.Partitions, func(p policy.Partition) bool {
+		return slices.ContainsFunc(p.Acquired, func(a policy.Acquisition) bool { return a.Acquired.After(at) })
+	})
+}
+
+// refute notes that a fault has not struck after all. sign says what the consumer has done.
+func (s *schedule) refute(hit *strike, sign string) {
+	if s.noEffect != "" {
+		return
+	}
+	hit.count.Struck--
+	s.noEffect = fmt.Sprintf("the consumer %s after the fault %s, so the signal has not reached it. %s", sign, hit.Name, startRemedy)
+	s.outputCut = "the consumer has outlived the command that passes its output on. " + startRemedy
+}
+
+// noteLateKey looks at a key that arrives after a fault. A program that only passes keys on does so at once.
+func (s *schedule) noteLateKey(hit *strike, at time.Time) {
+	const atOnce = 50 * time.Millisecond
+	if len(hit.readers) > 0 && at.Sub(hit.at) > atOnce {
+		s.lateWork = fmt.Sprintf("%s reads the consumer's output and printed keys after the kill, so work may have gone on. %s", hit.readers[0], storeRemedy)
+	}
+}
+
+// confirmEnd waits for the connections of a command that has ended. If the consumer's own process got the signal, its end
+// is proof enough.
+func (m *member) confirmEnd(ctx context.Context, hit *strike) {
+	if !hit.whole {
+		return
+	}
+	deadline := time.Now().Add(stopTimeout) // the proxy keeps a connection until the broker has answered a waiting fetch
+	for m.connected() && sleep(ctx, pollInterval/5) {
+		if time.Now().After(deadline) {
+			m.trial.mu.Lock()
+			defer m.trial.mu.Unlock()
+			m.trial.schedule.refute(hit, "kept its connections")
+			return
+		}
+	}
+}
+
+// connected reports whether the member's proxy has a client.
+func (m *member) connected() bool {
+	families, _ := m.app.Metrics.Gather() // the others are there even if one metric fails
+	for _, family := range families {
+		if family.GetName() == "ackproxy_connections" {
+			return len(family.Metric) > 0 && family.Metric[0].GetGauge().GetValue() > 0
+		}
+	}
+	return false
+}
