@@ -60,7 +60,7 @@ var moreBugs = []bug{
 	{"hands-to-queue", "consumer-crash", lost, "-work 20ms"},
 	{"accepts-interrupted-work", "consumer-sigterm", lost, "-work 20ms"},
 	{"skips-lower-offsets", "session-cache-full", lost, ""},
-	{"backs-off-for-good", "leader-flap", slow, ""},
+	{"backs-off-for-good", "consumer-freeze", slow, ""},
 }
 
 func (b bug) try(t *testing.T, flags string) []result {

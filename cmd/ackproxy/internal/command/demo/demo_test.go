@@ -220,3 +220,28 @@ func TestSummary(t *testing.T) {
 		t.Errorf("a mismatch is not said:\n%s", b.String())
 	}
 }
+
+func TestPorts(t *testing.T) {
+	o := Options{Records: 100, Members: 2, Brokers: 2, Proxies: 2, Once: true}
+	if err := o.Ports.Set("22000-22999"); err != nil {
+		t.Fatal(err)
+	}
+	page, err := listenForPage(&o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer page.Close()
+	addresses := []string{page.Addr().String()}
+	o.started = func(s *stage) {
+		addresses = append(addresses, s.cluster.ListenAddrs()...)
+		for _, a := range s.apps {
+			for _, l := range a.Server().Listeners() {
+				addresses = append(addresses, l.Addr)
+			}
+		}
+	}
+	outside := func(address string) bool { return address < "127.0.0.1:22000" || address > "127.0.0.1:22999" }
+	if r := perform(t, o); !r.Match || len(addresses) != 9 || slices.ContainsFunc(addresses, outside) {
+		t.Errorf("%v: %+v", addresses, r)
+	}
+}

@@ -31,6 +31,7 @@ type entry struct {
 	finished  bool // the broker does not deliver it again
 
 	firstDelivery time.Time
+	lastDelivery  time.Time
 	asked         bool      // the consumer has sent an acknowledgement for it
 	settled       time.Time // when it was first confirmed or finished
 }
@@ -139,8 +140,9 @@ func (b *book) delivered(d *policy.Delivery) int {
 		b.clock.lock = max(b.clock.lock, a.LockUntil.Sub(a.Acquired))
 		for _, e := range b.between(d.Partition, a.First, a.Last) {
 			records++
+			e.lastDelivery = time.Now()
 			if e.delivered == 0 {
-				e.firstDelivery = time.Now()
+				e.firstDelivery = e.lastDelivery
 			}
 			if e.delivered++; int(a.DeliveryCount) > e.count {
 				e.count, e.result, e.confirmed = int(a.DeliveryCount), 0, false
@@ -161,22 +163,19 @@ func (b *book) largestDelivery() int {
 	return b.largest
 }
 
-// ask notes acknowledgements that the consumer has sent. It returns how many records had none before, and when the last
-// of those was first delivered.
-func (b *book) ask(p *policy.Partition) (records int, delivered time.Time) {
+// ask notes acknowledgements that the consumer has sent. It returns copies of the records that had none before.
+func (b *book) ask(p *policy.Partition) (first []entry) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, r := range p.Ranges {
 		for _, e := range b.between(p.Index, r.First, r.Last) {
-			if e.asked || e.delivered == 0 || r.Type == policy.Renew {
-				continue
+			if !e.asked && e.delivered > 0 && r.Type != policy.Renew {
+				e.asked = true
+				first = append(first, *e)
 			}
-			e.asked = true
-			records++
-			delivered = later(delivered, e.firstDelivery)
 		}
 	}
-	return records, delivered
+	return first
 }
 
 // settledBetween counts the records that were settled after from, and not after to. It also returns when the last one was.

@@ -44,6 +44,7 @@ type instance struct {
 
 	lastKey   time.Time // when it last printed a key; zero before the first one, and after a freeze
 	busySince time.Time // its first delivery, its last acknowledgement, or the end of a freeze
+	resumed   time.Time // the end of its last freeze
 }
 
 var _ policy.LeaseObserver = (*member)(nil)

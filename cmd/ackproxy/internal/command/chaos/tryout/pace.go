@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
 // briefWork is the time for a record below which the test cannot aim at a moment of the work.
@@ -14,8 +15,9 @@ const briefWork = 10 * time.Millisecond
 
 // pace estimates how long the consumer works on a record. trial.mu guards it.
 type pace struct {
-	keys             samples // from one printed key to the next
-	acknowledgements samples // the time for an acknowledged batch, divided by its records
+	keys             samples       // from one printed key to the next
+	acknowledgements samples       // the time for an acknowledged batch, divided by its records
+	longestHold      time.Duration // from a delivery to its acknowledgement
 }
 
 // samples keeps the latest measurements.
@@ -52,15 +54,32 @@ func (t *trial) currentPace() time.Duration {
 	return max(t.pace.keys.median(), t.pace.acknowledgements.median())
 }
 
+// fitPace adapts the embedded broker to the consumer.
+func (t *trial) fitPace(ctx context.Context) error {
+	if t.FixedLock {
+		return nil
+	}
+	t.mu.Lock()
+	hold := t.pace.longestHold
+	t.mu.Unlock()
+	if slices.ContainsFunc(t.Scenario.Rules, func(r chaos.Rule) bool { return r.Do.Hold > 0 || r.Do.NoAnswer > 0 }) {
+		hold = 0 // such a fault keeps acknowledgements waiting, and a longer lock would only prolong that
+	}
+	return t.stage.fitPace(ctx, t.currentPace(), hold)
+}
+
 // measure takes a sample from a request with acknowledgements. The caller holds trial.mu.
 func (m *member) measure(r *policy.Request) {
 	t, p := m.trial, m.current
 	records, began := 0, p.busySince
 	for i := range r.Partitions {
-		if r.Partitions[i].TopicID == t.stage.topicID {
-			n, delivered := t.book.ask(&r.Partitions[i])
-			records += n
-			began = later(began, delivered)
+		if r.Partitions[i].TopicID != t.stage.topicID {
+			continue
+		}
+		for _, e := range t.book.ask(&r.Partitions[i]) {
+			records++
+			began = later(began, e.firstDelivery)
+			t.pace.longestHold = max(t.pace.longestHold, time.Since(later(e.lastDelivery, p.resumed)))
 		}
 	}
 	if records > 0 {

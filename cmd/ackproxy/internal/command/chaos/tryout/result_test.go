@@ -12,12 +12,14 @@ import (
 // TestNoFaults checks what a consumer hears that sent too few requests for any fault.
 func TestNoFaults(t *testing.T) {
 	for matched, want := range map[int]string{0: "no rule matched any request", 2: "too few requests: no rule matched more than 2."} {
-		r := &Result{Faults: []chaos.Count{{Rule: "a", Matched: matched}, {Rule: "b"}}}
-		r.struck(nil)
-		r.settled(clock{}, 1)
-		if r.Checks[0].Status != Failed || !strings.HasPrefix(r.Checks[0].Found, want) || r.Checks[1].Status != NotChecked {
-			t.Errorf("%d requests matched: %+v", matched, r.Checks)
+		c := checkFaults([]chaos.Count{{Rule: "a", Matched: matched}, {Rule: "b"}}, "", "")
+		if c.Status != Failed || !strings.HasPrefix(c.Found, want) {
+			t.Errorf("%d requests matched: %+v", matched, c)
 		}
+	}
+	none := &trial{Options: Options{Scenario: &chaos.Scenario{}}, stage: &stage{}}
+	if c := none.checkRecovery(t.Context()); c.Status != NotChecked {
+		t.Errorf("%+v", c)
 	}
 }
 
@@ -32,6 +34,7 @@ func TestRecordChecks(t *testing.T) {
 	}{
 		{"b-2", policy.Accept, 0, "a-1,b-2\r", "b-2", "[ok ok ok]"},
 		{"b-2", policy.Accept, 0, "done: a-1.,done b-2", "", "[ok ok ok]"},
+		{"b-2", policy.Accept, 0, "\x1b[0m\x1b[0ma-1,b-2", "", "[ok ok ok]"},
 		{"b-2", policy.Accept, 0, "done a-1,done b-22", "", "[ok failed ok]"},
 		{"b-2", policy.Accept, 0, "got a-1,a-1,got b-2", "", "[ok failed ok]"},
 		{"b-2", policy.Accept, 0, "started", "a-1,a-1,cannot parse b-2", "[ok failed failed]"},
@@ -44,17 +47,16 @@ func TestRecordChecks(t *testing.T) {
 		{"b-2", 0, 0, "", "", "[failed failed not checked]"},
 	} {
 		records := []Record{{ID: "a-1"}, {ID: c.id}}
-		b, ids, printed, r := newBook(chaos.Traffic{Partitions: 1}, records), newIDSet(records, false), newPrintedKeys(), &Result{}
+		b, ids, r := newBook(chaos.Traffic{Partitions: 1}, records), newIDSet(records, false), &Result{}
+		printed := &printedKeys{ids: ids}
 		b.entries[0].result, b.entries[1].result = policy.Accept, c.result
 		b.startsAt(0, 2)
 		for stderr, text := range map[bool]string{false: c.stdout, true: c.stderr} {
 			for line := range strings.SplitSeq(text, ",") {
-				id, exact := ids.find([]byte(line))
-				printed.add(id, exact, stderr)
+				printed.add([]byte(line+"\n"), stderr)
 			}
 		}
-		r.Effects = printed.evidence().source != ""
-		r.checkRecords(b.entries, ids, printed.evidence(), chaos.Expect{Rejected: c.mayReject})
+		r.checkRecords(b.entries, ids, printed.evidence(), chaos.Expect{Rejected: c.mayReject}, "")
 		if got := fmt.Sprint([]Status{r.Checks[0].Status, r.Checks[1].Status, r.Checks[2].Status}); got != c.want {
 			t.Errorf("%+v: %+v", c, r.Checks)
 		}

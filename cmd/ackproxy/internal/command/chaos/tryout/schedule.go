@@ -210,7 +210,8 @@ func (m *member) complete(ctx context.Context, p *instance, s *strike) {
 			delete(m.struckIDs, id)
 		}
 		p.lastKey = time.Time{}
-		p.busySince = time.Now()
+		p.resumed = time.Now()
+		p.busySince = p.resumed
 		p.resume()
 		m.fault = nil
 	case chaos.Terminate:

@@ -128,7 +128,7 @@ func (s *stage) embed(o *Options) (err error) {
 
 // fitPace gives a slow consumer a longer lock, up to Kafka's default, and then smaller batches. The scenario's lock is
 // short only to save time. Without this, locks would expire by themselves until the broker gives up the records.
-func (s *stage) fitPace(ctx context.Context, perRecord time.Duration) error {
+func (s *stage) fitPace(ctx context.Context, perRecord, longestHold time.Duration) error {
 	const (
 		defaultLock = 30 * time.Second
 		batches     = 3 // the one in work, one that the client has fetched ahead, and a margin
@@ -137,8 +137,12 @@ func (s *stage) fitPace(ctx context.Context, perRecord time.Duration) error {
 		return nil
 	}
 	s.fetchLimit.Store(int32(max(1, min(int64(s.batch), int64(defaultLock/(batches*perRecord))))))
-	lock := min(defaultLock, (batches * time.Duration(s.batch) * perRecord).Round(time.Second))
-	if lock <= s.Lock+s.addedLock() {
+	current, lock := s.Lock+s.addedLock(), batches*time.Duration(s.batch)*perRecord
+	if longestHold > current*3/4 { // the usual pace says nothing about the slowest batches
+		lock = max(lock, 2*longestHold)
+	}
+	lock = min(defaultLock, lock.Round(time.Second))
+	if lock <= current {
 		return nil
 	}
 	change := kadm.AlterConfig{Name: lockSetting, Value: kadm.StringPtr(strconv.FormatInt(lock.Milliseconds(), 10))}

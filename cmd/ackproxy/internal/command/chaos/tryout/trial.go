@@ -197,10 +197,8 @@ func (t *trial) consume(ctx context.Context) error {
 // watch waits until the consumer is done, has stopped, or takes too long.
 func (t *trial) watch(ctx context.Context, stopped <-chan error) error {
 	for t.ended == "" && sleep(ctx, pollInterval) {
-		if !t.FixedLock {
-			if err := t.stage.fitPace(ctx, t.currentPace()); err != nil {
-				return err
-			}
+		if err := t.fitPace(ctx); err != nil {
+			return err
 		}
 		gone := len(stopped) > 0 // before the broker is asked, so that its last acknowledgements count
 		settled := t.stage.settled(ctx, t.book)

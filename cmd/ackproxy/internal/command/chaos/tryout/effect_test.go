@@ -1,0 +1,77 @@
+package tryout
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/chaos"
+)
+
+// TestSignsOfLife tells requests that were on their way at a signal from those that only a living consumer can send.
+func TestSignsOfLife(t *testing.T) {
+	at := time.Now()
+	before, after := at.Add(-time.Second), at.Add(time.Second)
+	for _, c := range []struct {
+		do               chaos.ProcessAction
+		opened, acquired time.Time
+		epoch            int32
+		want             string
+	}{
+		{chaos.Kill, before, before, 5, ""},
+		{chaos.Kill, before, before, -1, "closed its session"},
+		{chaos.Kill, before, after, 5, "went on working"},
+		{chaos.Kill, after, before, 0, "connected again"},
+		{chaos.Freeze, before, before, 5, ""},
+		{chaos.Freeze, before, after, 5, "went on working"},
+		{chaos.Terminate, before, after, -1, ""},
+	} {
+		s := &schedule{}
+		hit := &strike{ProcessFault: &chaos.ProcessFault{Do: c.do}, count: &chaos.Count{Struck: 1}, process: &process{}, at: at, whole: true}
+		s.noteRequest(hit, &policy.Request{Conn: &policy.Conn{Opened: c.opened}, SessionEpoch: c.epoch,
+			Partitions: []policy.Partition{{Acquired: []policy.Acquisition{{Acquired: c.acquired}}}}})
+		if !strings.Contains(s.noEffect, c.want) || (hit.count.Struck == 1) != (c.want == "") || s.outputCut != "" && c.want == "" {
+			t.Errorf("%+v: %q, %+v", c, s.noEffect, hit.count)
+		}
+	}
+}
+
+// TestMomentsAreSpread: with any seed, six kills reach each of the first three quarters of the work on a record.
+func TestMomentsAreSpread(t *testing.T) {
+	firsts := map[float64]bool{}
+	for seed := range 100 {
+		s := newSchedule(&chaos.Scenario{Seed: seed})
+		var quarters [4]bool
+		for n := range 6 {
+			quarters[int(4*s.moment(n))] = true
+		}
+		firsts[s.moment(0)] = true
+		if !quarters[0] || !quarters[1] || !quarters[2] {
+			t.Errorf("seed %d: %v", seed, quarters)
+		}
+	}
+	if len(firsts) != 100 {
+		t.Errorf("100 seeds give %d first moments", len(firsts))
+	}
+}
+
+// TestKillBeforePrinting: a quick consumer may die between its commit and its line, but only once for each kill.
+func TestKillBeforePrinting(t *testing.T) {
+	again, once := &entry{delivered: 2}, &entry{delivered: 1}
+	for _, c := range []struct {
+		work    time.Duration
+		missing []*entry
+		excused bool
+	}{
+		{time.Millisecond, []*entry{again}, true},
+		{time.Millisecond, []*entry{again, again}, false},
+		{time.Millisecond, []*entry{once}, false},
+		{75 * time.Millisecond, []*entry{again}, false},
+	} {
+		test := &trial{schedule: schedule{kills: 1}, pace: pace{keys: samples{c.work}}}
+		if got := test.killedBeforePrinting(c.missing); (got != "") != c.excused {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}

@@ -1,0 +1,43 @@
+package tryout
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/ackproxy/ackproxy/policy/chaos"
+)
+
+// TestFitPace asks the embedded broker for its lock after each change of the pace.
+func TestFitPace(t *testing.T) {
+	s := &stage{Traffic: chaos.Traffic{Topic: "orders", Group: "orders", Partitions: 1, Lock: 3 * time.Second}}
+	defer s.close(false)
+	if err := s.open(t.Context(), &Options{Scenario: &chaos.Scenario{}, Members: 1}, 200); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		perRecord, hold time.Duration
+		lock            string
+		batch           int32
+	}{
+		{time.Millisecond, time.Second, "3000", 10},
+		{200 * time.Millisecond, 0, "6000", 10},
+		{time.Millisecond, 0, "6000", 10}, // a shorter lock would take records from the consumer
+		{time.Millisecond, 5 * time.Second, "10000", 10},
+		{5 * time.Second, 0, "30000", 2},
+	} {
+		if err := s.fitPace(t.Context(), c.perRecord, c.hold); err != nil {
+			t.Fatal(err)
+		}
+		brokers, err := s.admin.DescribeBrokerConfigs(t.Context(), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		has := func(setting kadm.Config) bool { return setting.Key == lockSetting && setting.MaybeValue() == c.lock }
+		if !slices.ContainsFunc(brokers[0].Configs, has) || s.fetchLimit.Load() != c.batch {
+			t.Errorf("%+v: %s added, batches of %d", c, s.addedLock(), s.fetchLimit.Load())
+		}
+	}
+}

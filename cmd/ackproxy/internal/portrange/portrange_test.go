@@ -1,0 +1,32 @@
+package portrange
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+)
+
+func TestSet(t *testing.T) {
+	for text, want := range map[string]string{"1-65535": "1-65535", "7 - 7": "7-7", "7": "", "0-9": "", "9-8": "", "1-65536": "", "-1-5": "", "a-b": "", "": ""} {
+		var r Range
+		if err := r.Set(text); (err == nil) != (want != "") || r.String() != want {
+			t.Errorf("%q: %q, %v", text, &r, err)
+		}
+	}
+}
+
+func TestNoFreePort(t *testing.T) {
+	var r Range
+	taken, err := r.Listen()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	if err := r.Set(fmt.Sprintf("%d-%[1]d", taken.Addr().(*net.TCPAddr).Port)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.Listen(); err == nil || !strings.Contains(err.Error(), "name a wider range") {
+		t.Errorf("got %v", err)
+	}
+}
