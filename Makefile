@@ -126,13 +126,17 @@ withhold: ## withhold random acknowledgements for SECONDS (600), and compare the
 chaos-table: ## find out what clients do after each error, and update docs/reference/chaos.md (3 minutes)
 	go run ./e2e/reactions/run -write docs/reference/chaos.md
 
-.PHONY: chaos-bugs chaos-runs chaos-spring
-chaos-bugs: ## run consumers with planted bugs through all scenarios, and update docs/reference/chaos-test.md (3 minutes)
-	go test -v -count 1 -timeout 30m ./e2e/chaos -run TestPlantedBugs -all
+.PHONY: chaos-bugs chaos-runs chaos-tools chaos-spring
+chaos-bugs: ## run consumers with planted bugs through all scenarios and 10 seeds, and update docs/reference/chaos-test.md (15 minutes)
+	go test -v -count 1 -timeout 60m ./e2e/chaos -run TestPlantedBugs -all -runs 10
 
-chaos-runs: RUNS = 20
-chaos-runs: ## run the example consumers in Go, Python and Java through all scenarios RUNS times (20; 15 minutes)
-	go test -v -count 1 -timeout 120m ./e2e/chaos -run TestExamples -all -runs $(RUNS)
+chaos-runs chaos-tools: RUNS = 10
+chaos-runs: WORK = 0s
+chaos-runs: ## run the example consumers in Go, Python and Java through all scenarios with RUNS seeds (10); WORK=200ms makes them slow
+	go test -v -count 1 -timeout 120m ./e2e/chaos -run TestExamples -all -runs $(RUNS) -work $(WORK)
+
+chaos-tools: ## run the examples, quick and slow, under Maven, Gradle, uv, npm and shells with RUNS seeds (10); needs these tools
+	go test -v -count 1 -timeout 240m ./e2e/chaos -run 'TestLaunchers|TestDaemon' -tools -runs $(RUNS)
 
 chaos-spring: build ## run the Spring example through all scenarios (4 minutes)
 	cd examples/consumer-spring && mvn -q package && ../../bin/ackproxy chaos test all --strict --allow-duplicates \
@@ -164,6 +168,15 @@ bench-auditor: ## measure audit verify and audit export with 1 and 10 million li
 restart: RUNS = 20
 restart: ## restart ackproxy RUNS times (20) under load, and count redeliveries and failed acknowledgements
 	go run ./e2e/run restart -runs $(RUNS)
+
+.PHONY: topic-names
+topic-names: RUNS = 10
+topic-names: ## restart ackproxy RUNS times (10) with an empty state under each client, and look for lines without a topic's name
+	E2E_NAMES_RESTARTS=$(RUNS) go test -v -count 1 -timeout 60m -run TestNames ./e2e
+
+.PHONY: memory-limit
+memory-limit: ## work off a backlog of large records in cgroups of 64 and 128 MiB, with dead letters; needs root (5 minutes)
+	go run ./e2e/memorylimit
 
 RECORDS ?= 10000
 SEEDS ?= 1 2 3 4 5 6 7 8 9 10

@@ -92,10 +92,11 @@ func TestAsByCommand(t *testing.T) {
 				if _, err := s.create(pod, labelled); err != nil {
 					t.Fatalf("pod %d of %s: %v", i+1, file, err)
 				}
-				// Only the command's result is compared. Passing it through the policies would hide a sidecar that it lacks.
+				// The command's pod does not pass the policies, which would add a sidecar that it lacks.
 				if diff := cmp.Diff(byCommand[i].Spec, pod.Spec, cmpopts.EquateEmpty()); diff != "" {
 					t.Errorf("pod %d of %s, - by the command, + by the policies:\n%s", i+1, file, diff)
 				}
+				delete(pod.Annotations, "ackproxy.io/warnings") // the command prints them instead
 				if diff := cmp.Diff(byCommand[i].Annotations, pod.Annotations, cmpopts.EquateEmpty()); diff != "" {
 					t.Errorf("the annotations of pod %d of %s, - by the command, + by the policies:\n%s", i+1, file, diff)
 				}

@@ -19,8 +19,11 @@ var ErrHandled = errors.New("the audit log goes on")
 
 type handled struct{ error }
 
+// Is makes the error match ErrHandled.
 func (h handled) Is(target error) bool { return target == ErrHandled }
-func (h handled) Unwrap() error        { return h.error }
+
+// Unwrap returns what has happened.
+func (h handled) Unwrap() error { return h.error }
 
 // reporter calls Config.OnError on a goroutine of its own, because standard error may block as standard output does.
 type reporter struct {

@@ -136,6 +136,7 @@ func (a *Auditor) openCursor(o *output, s Sink, backlog string, room int64, cfg 
 	c.Remote = s.Type == Kafka
 	c.Ephemeral = cfg.Ephemeral
 	c.Report = func(err error) { a.reporter.report(&SinkError{c.Name, err}) }
+	c.Recovered = func(news error) { a.reporter.report(handled{fmt.Errorf("audit sink %s: %w", c.Name, news)}) }
 	c.BacklogBytes = a.metrics.backlogBytes.WithLabelValues(cfg.Name, c.Name)
 	if dir := a.storage.dir; dir != nil {
 		c.Backlog, err = dir.Backlog(backlog, room)

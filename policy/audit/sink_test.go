@@ -323,8 +323,11 @@ func TestDiskFull(t *testing.T) {
 			t.Errorf("write %d does not end on a line end", i)
 		}
 	}
-	if len(reports) != 1 || !errors.Is(reports[0], syscall.ENOSPC) || strings.Contains(reports[0].Error(), "(0 bytes") {
-		t.Errorf("reports: %v", reports)
+	if len(reports) != 2 || !errors.Is(reports[0], syscall.ENOSPC) || strings.Contains(reports[0].Error(), "(0 bytes") {
+		t.Fatalf("reports: %v", reports)
+	}
+	if !errors.Is(reports[1], ErrHandled) || !strings.Contains(reports[1].Error(), fmt.Sprintf("works again, and no line waits (%d events lost", lost)) {
+		t.Errorf("the recovery: %v", reports[1])
 	}
 }
 

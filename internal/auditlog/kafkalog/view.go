@@ -218,14 +218,21 @@ func (v *View) advance(ctx context.Context, c *cursor) (more bool, err error) {
 // byFirstRecord is a heap of cursors that each have a record. It implements heap.Interface.
 type byFirstRecord []*cursor
 
-func (h byFirstRecord) Len() int      { return len(h) }
-func (h byFirstRecord) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *byFirstRecord) Push(c any)   { *h = append(*h, c.(*cursor)) }
+// Len implements heap.Interface.
+func (h byFirstRecord) Len() int { return len(h) }
 
+// Swap implements heap.Interface.
+func (h byFirstRecord) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+
+// Push implements heap.Interface.
+func (h *byFirstRecord) Push(c any) { *h = append(*h, c.(*cursor)) }
+
+// Less puts the cursor with the oldest record first.
 func (h byFirstRecord) Less(i, j int) bool {
 	return h[i].records[0].Timestamp.Before(h[j].records[0].Timestamp)
 }
 
+// Pop implements heap.Interface.
 func (h *byFirstRecord) Pop() any {
 	last := (*h)[len(*h)-1]
 	*h = (*h)[:len(*h)-1]

@@ -25,6 +25,7 @@ type CursorConfig struct {
 	Remote       bool
 	Ephemeral    bool        // backlog and journal are deleted with the pod
 	Report       func(error) // gets the failures of the sink; must not wait
+	Recovered    func(error) // gets the news that they are over; may be nil, and must not wait
 	BacklogBytes prometheus.Gauge
 }
 
@@ -121,6 +122,7 @@ func (c *Cursor) Advance(n int) {
 	}
 	c.consume(int64(n))
 	c.health.succeeded()
+	c.reportRecovery()
 	c.loss.progressed = true
 	c.failing.Store(false)
 	c.saveNote()

@@ -42,6 +42,7 @@ type health struct {
 	err      error     // of the last write; nil if it worked
 	progress time.Time // when the sink last took lines, or had none to take
 	reported time.Time
+	troubled bool   // a failure was reported, and the recovery was not
 	lost     uint64 // events in the whole run
 }
 
@@ -152,7 +153,16 @@ func (c *Cursor) report(err error) {
 	h := &c.health
 	if h.reported.IsZero() || time.Since(h.reported) >= reportEvery {
 		h.reported = time.Now()
+		h.troubled = true
 		c.cfg.Report(fmt.Errorf("%w (%d bytes wait, %d events lost in this run)", err, c.waiting, h.lost))
+	}
+}
+
+// reportRecovery follows a reported failure, once the sink has caught up. The caller holds c.mu.
+func (c *Cursor) reportRecovery() {
+	if h := &c.health; h.troubled && c.waiting == 0 && c.cfg.Recovered != nil {
+		h.troubled = false
+		c.cfg.Recovered(fmt.Errorf("it works again, and no line waits (%d events lost in this run)", h.lost))
 	}
 }
 
