@@ -148,7 +148,11 @@ func (v *Verifier) judgePrevious(r *run) {
 		// Another process may still be appending to the same file. Then the earlier run goes on after this start.
 		end, own := r.previousEnd()
 		standsBefore := before.last.at.In == r.start.at.In && before.last.at.Number < r.start.at.Number
-		if own && r.announced && r.start.at.In.Ordered && standsBefore && before.last.seq > end.Seq && !before.isVerified(before.last.seq) {
+		found := end.Seq
+		if end.Torn { // the torn line may have lacked only its line end, which the new run has added
+			found++
+		}
+		if own && r.announced && r.start.at.In.Ordered && standsBefore && before.last.seq > found && !before.isVerified(before.last.seq) {
 			v.problem(Inserted, before, before.last, "was not there when the next run started")
 		}
 		return

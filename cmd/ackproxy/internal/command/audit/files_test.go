@@ -71,6 +71,24 @@ func TestTornLines(t *testing.T) {
 	}
 }
 
+// A full disk can cut a line just before its line end. The next run calls it torn, and makes it whole by ending it.
+func TestLineThatLackedOnlyItsEnd(t *testing.T) {
+	f := newFleet(t)
+	killed := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
+	found := killed.Seq()
+	killed.Work(1)
+	lines := linesOf(killed)
+	next := func(torn bool) []string {
+		r := &fleettest.Run{Proxy: fleettest.Proxy{Name: "a", Now: hour(3), Restarts: 9}}
+		r.Control("start", fmt.Sprintf(`,"sinks":[%q],"digest_every_ms":1,"previous":[{"sink":%[1]q,"ended":"cut_off","stream":%q,"seq":%d,"torn":%t}]`,
+			fileSink, killed.Stream(), found, torn))
+		return linesOf(stopped(r))
+	}
+	judged(t, "doubt unverified", save(t, slices.Concat(lines[:found+1], next(true))))
+	judged(t, "inserted", save(t, slices.Concat(lines[:found+1], next(false))))
+	judged(t, "inserted", save(t, slices.Concat(lines[:found+2], next(true))))
+}
+
 func TestGapLines(t *testing.T) {
 	f := newFleet(t)
 	lastLineHas := func(r result, text string) {
