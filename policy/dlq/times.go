@@ -58,7 +58,8 @@ func (w *work) begin(ctx context.Context, produce, late time.Duration) (producin
 	} else {
 		late = min(late, spoolTime)
 	}
-	return w.startTimers(ctx, produce, produce+late/2, produce+late)
+	lastWrite := min(late/2, spoolTime) // for the records that were fetched last
+	return w.startTimers(ctx, produce, produce+late-lastWrite, produce+late)
 }
 
 // beginArchived is begin for an archived record. No lock and no client wait for it.
