@@ -18,7 +18,7 @@ BUILT     ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 NEXT       = $(shell sed -n 's/^version: //p' helm/ackproxy/Chart.yaml)
 DIST_VERSION = $(if $(findstring .,$(VERSION)),$(VERSION:v%=%),$(NEXT)-dev.$(BUILT).g$(subst -,.,$(VERSION)))
 
-.PHONY: install test-all test-race test-allocations background-checks test-dist compat gofmt vet staticcheck lint-scripts lint-workflows dist
+.PHONY: install test-all test-race test-allocations background-checks test-dist test-cel test-targets compat gofmt vet staticcheck lint-scripts lint-workflows dist
 .PHONY: help build test lint golden docs bench fuzz e2e plugin-kill withhold crash restart audit-truth incidents chaos-table cover image
 
 help: ## list the targets
@@ -35,7 +35,7 @@ test: ## run the tests that need only Go, git and make
 
 test-all: ## install what is missing, and run all checks and tests, with the race detector
 	.ci/install
-	$(MAKE) --no-print-directory -k -j2 test-race background-checks; status=$$?; $(MAKE) test-dist && exit $$status
+	$(MAKE) --no-print-directory -k -j2 test-race background-checks; status=$$?; $(MAKE) -k test-dist test-targets && exit $$status
 
 # The race detector waits 1 s at the end of each process by default, and the tests start hundreds.
 test-race:
@@ -43,7 +43,7 @@ test-race:
 
 # These mostly compile, so they use the time in which the tests wait.
 background-checks:
-	nice -n 19 $(MAKE) -k lint lint-scripts lint-workflows dist test-allocations NATIVE=1
+	nice -n 19 $(MAKE) -k lint lint-scripts lint-workflows dist test-allocations test-cel NATIVE=1
 
 # The race detector empties pools at random, so allocations are counted without it.
 test-allocations:
@@ -51,6 +51,12 @@ test-allocations:
 
 test-dist: ## run ackproxy from the packages that make dist has built, and from go install
 	go test -tags dist -count 1 ./packaging
+
+test-cel: ## check that the injection chart and ackproxy inject agree, without a cluster
+	go test -C helm/celtest -count 1 .
+
+test-targets: ## check that the make targets in the docs exist and select their tests, and run the quick ones once
+	go test -tags targets -count 1 ./e2e/targets
 
 compat: ## check that nothing of a release has broken
 	go test ./e2e/compat
@@ -61,11 +67,11 @@ gofmt:
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')) && test -z "$$out" || { echo "gofmt -l: $$out"; exit 1; }
 
 vet:
-	go vet -tags dist ./...
+	go vet -tags dist,k8s,targets ./...
 	go vet -C packaging/image .
 
 staticcheck:
-	$(TOOL) staticcheck -tags dist ./...
+	$(TOOL) staticcheck -tags dist,targets ./...
 
 lint-scripts: ## run ruff, mypy, ESLint and tsc
 	.ci/lint/run
@@ -85,7 +91,6 @@ golden: ## update the golden files of the charts and of ackproxy inject
 
 .PHONY: k8s-api k8s-pods
 k8s-api: ## test the charts on a Kubernetes API server; the first run builds it (15 minutes, 4 GB)
-	go vet -tags k8s ./e2e/k8s/...
 	go test -tags k8s -count 1 -timeout 90m -v ./e2e/k8s
 
 k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
@@ -121,13 +126,17 @@ withhold: ## withhold random acknowledgements for SECONDS (600), and compare the
 chaos-table: ## find out what clients do after each error, and update docs/reference/chaos.md (3 minutes)
 	go run ./e2e/reactions/run -write docs/reference/chaos.md
 
-.PHONY: chaos-bugs chaos-runs chaos-spring
-chaos-bugs: ## run consumers with planted bugs through all scenarios, and update docs/reference/chaos-test.md (3 minutes)
-	go test -v -count 1 -timeout 30m ./e2e/chaos -run TestPlantedBugs -all
+.PHONY: chaos-bugs chaos-runs chaos-tools chaos-spring
+chaos-bugs: ## run consumers with planted bugs through all scenarios and 10 seeds, and update docs/reference/chaos-test.md (15 minutes)
+	go test -v -count 1 -timeout 60m ./e2e/chaos -run TestPlantedBugs -all -runs 10
 
-chaos-runs: RUNS = 20
-chaos-runs: ## run the example consumers in Go, Python and Java through all scenarios RUNS times (20; 15 minutes)
-	go test -v -count 1 -timeout 120m ./e2e/chaos -run TestExamples -all -runs $(RUNS)
+chaos-runs chaos-tools: RUNS = 10
+chaos-runs: WORK = 0s
+chaos-runs: ## run the example consumers in Go, Python and Java through all scenarios with RUNS seeds (10); WORK=200ms makes them slow
+	go test -v -count 1 -timeout 120m ./e2e/chaos -run TestExamples -all -runs $(RUNS) -work $(WORK)
+
+chaos-tools: ## run the examples, quick and slow, under Maven, Gradle, uv, npm and shells with RUNS seeds (10); needs these tools
+	go test -v -count 1 -timeout 240m ./e2e/chaos -run 'TestLaunchers|TestDaemon' -tools -runs $(RUNS)
 
 chaos-spring: build ## run the Spring example through all scenarios (4 minutes)
 	cd examples/consumer-spring && mvn -q package && ../../bin/ackproxy chaos test all --strict --allow-duplicates \
@@ -159,6 +168,15 @@ bench-auditor: ## measure audit verify and audit export with 1 and 10 million li
 restart: RUNS = 20
 restart: ## restart ackproxy RUNS times (20) under load, and count redeliveries and failed acknowledgements
 	go run ./e2e/run restart -runs $(RUNS)
+
+.PHONY: topic-names
+topic-names: RUNS = 10
+topic-names: ## restart ackproxy RUNS times (10) with an empty state under each client, and look for lines without a topic's name
+	E2E_NAMES_RESTARTS=$(RUNS) go test -v -count 1 -timeout 60m -run TestNames ./e2e
+
+.PHONY: memory-limit
+memory-limit: ## work off a backlog of large records in cgroups of 64 and 128 MiB, with dead letters; needs root (5 minutes)
+	go run ./e2e/memorylimit
 
 RECORDS ?= 10000
 SEEDS ?= 1 2 3 4 5 6 7 8 9 10
