@@ -95,6 +95,8 @@ func TestInjectRefused(t *testing.T) {
 		{"--set", "audit.topic=a,audit.cluster.sasl.username=u", "set audit.secret"},
 		{"--set", "audit.topic=a,live.enabled=true", "needs the brokers"},
 		{"--set", "audit.topic=a,audit.cluster.bootstrap={k:1},live.enabled=true,live.source.tls.ca=/secrets/audit/ca.crt", "set live.secret"},
+		{"--set", "resources.limits.memory=48Mi", "48Mi is below the request of 64Mi; lower resources.requests.memory too"},
+		{"--set", "resources.limits.cpu=1,resources.requests.cpu=1500m", "resources.limits.cpu: 1 is below"},
 		{"--set", "unknown=1", "unknown"},
 		{"--kube-version", "1.35", "incompatible"},
 	} {

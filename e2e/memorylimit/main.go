@@ -1,4 +1,4 @@
-// Command memorylimit runs ackproxy with the policy dlq and no other settings in a cgroup, while consumers work off a
+// Command memorylimit runs ackproxy with the policy dlq and no budgets in a cgroup, while consumers work off a
 // backlog of large records. It prints a line for each limit and scenario. The exit status is 1 if ackproxy was killed,
 // a delivery was used up unseen, or a dead letter is missing or not whole. It needs Linux and root.
 //

@@ -22,7 +22,8 @@ type delivery struct {
 // scenario is a way to work off the backlog.
 type scenario struct {
 	name    string
-	outage  bool // the dead-letter topic is missing until all records are settled, so everything goes through the spool
+	outage  bool   // the dead-letter topic is missing until all records are settled, so everything goes through the spool
+	config  string // further settings of the policy
 	consume func(ctx context.Context, t *trial) ([]delivery, error)
 }
 
@@ -31,6 +32,7 @@ var scenarios = []scenario{
 	{name: "librdkafka", consume: library(client.Python)},
 	{name: "franz-go", consume: library(client.Kgo)},
 	{name: "reject-all", consume: rejectAll},
+	{name: "no-spool", consume: rejectAll, config: "on_failure: [release, withhold]"},
 	{name: "outage", consume: rejectAll, outage: true},
 }
 

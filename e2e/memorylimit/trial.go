@@ -126,7 +126,7 @@ func (t *trial) start(ctx context.Context, container *cgroup, program string) er
 		return err
 	}
 	config := filepath.Join(t.dir, "ackproxy.yaml")
-	if err := os.WriteFile(config, []byte(`policies: [{name: dlq, builtin: dlq, config: {topic: "dlq.{group}"}}]`), 0o600); err != nil {
+	if err := os.WriteFile(config, []byte(`policies: [{name: dlq, builtin: dlq, config: {topic: "dlq.{group}", `+t.config+`}}]`), 0o600); err != nil {
 		return err
 	}
 	if err := t.cluster.ShareGroup(ctx, t.group, nil); err != nil {
@@ -158,8 +158,7 @@ func (t *trial) work(ctx context.Context, r *result) error {
 	}
 	err = t.proxy.Until(ctx, "an empty spool", func(ctx context.Context) bool {
 		metrics, err := gateway.Sums(ctx, t.proxy.Admin)
-		waiting, known := metrics["ackproxy_dlq_spool_bytes"]
-		return err == nil && known && waiting == 0
+		return err == nil && metrics["ackproxy_dlq_spool_bytes"] == 0
 	})
 	if err != nil {
 		return err

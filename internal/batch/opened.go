@@ -28,6 +28,21 @@ func SetLimit(bytes int64) { bounded.Store(decompress.New(int(min(bytes, MaxSize
 // Limit returns the maximum size that applies now.
 func Limit() int { return bounded.Load().Limit() }
 
+// TooLarge returns the error for a batch above the limit. It wraps decompress.ErrTooLarge.
+func TooLarge() error { return tooLargeError{Limit()} }
+
+type tooLargeError struct{ limit int }
+
+func (e tooLargeError) Error() string {
+	text := fmt.Sprintf("the batch has more bytes than allowed, %d MiB", e.limit>>20)
+	if e.limit < MaxSize {
+		text += " under this memory limit (raise the limit, or lower the producer's batch size)"
+	}
+	return text
+}
+
+func (tooLargeError) Unwrap() error { return decompress.ErrTooLarge }
+
 var errShort = errors.New("it ends too early")
 
 // opened is a batch with decompressed and indexed records.
@@ -47,6 +62,9 @@ func open(raw []byte, h header) (*opened, error) {
 		return nil, fmt.Errorf("its checksum is %08x, and says %08x", sum, want)
 	}
 	records, err := bounded.Load().Records(raw[headerSize:], h.attributes&compressionMask)
+	if errors.Is(err, decompress.ErrTooLarge) && Limit() < MaxSize {
+		return nil, TooLarge()
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -111,7 +111,7 @@ func (p *Policy) lose(r *archivedRun) {
 		case write:
 			lost = !p.infer(&one, r, fetch)
 		default:
-			lost = payload(ctx, r.records, &one, fetch, false)
+			lost, _ = payload(ctx, r.records, &one, fetch, false)
 		}
 		if !lost {
 			p.noteLoss(r, unlettered, r.letter.Offset-1)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
-	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/memory"
 )
 
@@ -195,36 +194,4 @@ func TestLapsedWaitsForRoom(t *testing.T) {
 		t.Errorf("the value is %q", l.Value)
 	}
 	until(t, "its memory is free", func() bool { return r.policy.room.Used() == 0 })
-}
-
-// TestNoTimeToFetch: if the source works but the time runs out, a record that can come again does, and keeps its
-// payload for then. At its last delivery it gets a dead letter without payload.
-func TestNoTimeToFetch(t *testing.T) {
-	for count, want := range map[int16]fate{1: pending, 5: produced} {
-		r := newRig(t)
-		r.fill(2, kgo.NoCompression())
-		r.start(map[string]any{"source": r.address()})
-		q := r.request(count, reject(1, 1))
-		w := &work{policy: r.policy, request: q, began: r.now(), group: r.policy.groupOf(t.Context(), q)}
-		w.parts = r.policy.config.collect(q, w.group)
-		producing, cancel := w.startTimers(t.Context(), time.Minute, 0, time.Minute)
-		defer cancel()
-		w.expect()
-		other := r.policy.source.Reader(r.topic, 1)
-		if _, err := other.Record(t.Context(), 0); err != nil {
-			t.Fatal(err)
-		}
-		other.Close()
-		fill(t, r.policy.source.Room)
-		it := w.parts[0].items[0]
-		w.start(producing, it, &origin{letter: func(it *item) *letter.Letter { return w.letter(&q.Partitions[0], it) },
-			fetch: r.policy.source.Reader(r.topic, 1), existed: true})
-		w.await(producing)
-		if it.fate != want {
-			t.Errorf("delivery %d: %s, %v", count, fateNames[it.fate], it.err)
-		}
-		if v := w.verdict(); count == 1 && !strings.Contains(v.Reason, "1 released (no time was left") {
-			t.Errorf("verdict %+v", v)
-		}
-	}
 }

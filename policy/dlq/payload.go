@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ackproxy/ackproxy/internal/batch"
 	"github.com/ackproxy/ackproxy/policy"
@@ -18,32 +21,35 @@ import (
 // letter says why. A record from the topic is only valid until the Reader fetches more.
 //
 // Brokers also deliver offsets without a record: transaction markers, and gaps that compaction has left. For these,
-// payload returns false. If the record is known to have existed, a gap in the topic only means that it is gone now.
-func payload(ctx context.Context, records policy.Records, l *letter.Letter, again *source.Reader, existed bool) bool {
+// isRecord is false. If the record is known to have existed, a gap in the topic only means that it is gone now.
+// temporary is why the fetch failed, if a later one may succeed.
+func payload(ctx context.Context, records policy.Records, l *letter.Letter, again *source.Reader, existed bool) (isRecord bool, temporary error) {
 	err := policy.ErrNotKept
 	if records != nil {
 		var r policy.Record
 		if r, err = records.Record(l.TopicID, l.Partition, l.Offset); err == nil {
 			l.Payload, l.Source = letter.Full, &r
-			return true
+			return true, nil
 		}
 	}
 	if errors.Is(err, batch.ErrNone) {
-		return false
+		return false, nil
 	}
 	if again != nil {
 		r, fetchErr := again.Record(ctx, l.Offset)
 		switch {
 		case fetchErr == nil:
 			l.Payload, l.Source = letter.Refetched, r
-			return true
+			return true, nil
 		case errors.Is(fetchErr, batch.ErrMarker), errors.Is(fetchErr, batch.ErrNone) && !existed:
-			return false
+			return false, nil
+		case source.Temporary(fetchErr):
+			temporary = fmt.Errorf("the record cannot be fetched again now: %s", cause(fetchErr))
 		}
 		err = fmt.Errorf("%w; fetched again: %s", err, cause(fetchErr))
 	}
 	l.Strip(err.Error())
-	return true
+	return true, temporary
 }
 
 // payloadOf returns what the headers of a dead letter say about its payload, and why that is missing.
@@ -70,6 +76,9 @@ func (p *Policy) stored(r *letter.Record) {
 	}
 	if missing == produce.TooLarge {
 		missing += " (raise its " + keyMaxMessage + ")"
+	}
+	if strings.HasSuffix(missing, kerr.TopicAuthorizationFailed.Message) {
+		missing += " (allow the user of source to Read the topic, or keep more records: see protocol.keep_records and the memory limit)"
 	}
 	info, _ := letter.Read(r.Headers)
 	p.deps.Notify(fmt.Sprintf("dead letters in %s are written without payload, as for %s/%d/%d: %s", r.Topic, info.Topic, info.Partition, info.Offset, missing))

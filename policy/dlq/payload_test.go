@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/batch"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -92,7 +93,11 @@ func TestUnavailable(t *testing.T) {
 				fault = r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Err: c.fault, Count: -1})
 			}
 			r.start(nil)
-			if v := r.decide(r.request(1, reject(c.offset, c.offset))); !strings.HasPrefix(v.Reason, "dead letters: 1 produced, 1 without payload") {
+			count := int16(1)
+			if c.fault != nil && c.fault.Retriable {
+				count = 5 // before the last delivery, see TestFetchFailsForNow
+			}
+			if v := r.decide(r.request(count, reject(c.offset, c.offset))); !strings.HasPrefix(v.Reason, "dead letters: 1 produced, 1 without payload") {
 				t.Fatalf("verdict %+v", v)
 			}
 			if fault != nil {
@@ -104,6 +109,111 @@ func TestUnavailable(t *testing.T) {
 				t.Errorf("headers %v", l.Headers)
 			}
 		})
+	}
+}
+
+// onFetch calls each before the broker handles a Fetch. A response that is not nil replaces the broker's.
+func (r *rig) onFetch(each func(*kmsg.FetchRequest) kmsg.Response) {
+	r.cluster.ControlKey(int16(kmsg.Fetch), func(q kmsg.Request) (kmsg.Response, error, bool) {
+		r.cluster.KeepControl()
+		answer := each(q.(*kmsg.FetchRequest))
+		return answer, nil, answer != nil
+	})
+}
+
+// throttled is what a broker answers to a user who has exceeded a quota.
+func throttled(q *kmsg.FetchRequest) kmsg.Response {
+	return &kmsg.FetchResponse{Version: q.Version, ThrottleMillis: 20}
+}
+
+// TestFetchFailsForNow: a record that can be delivered again does not lose its payload to a failure that may pass.
+func TestFetchFailsForNow(t *testing.T) {
+	for name, breakSource := range map[string]func(*rig){
+		"quota": func(r *rig) { r.onFetch(throttled) },
+		"leader": func(r *rig) {
+			r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Err: kerr.NotLeaderForPartition, Count: -1})
+		},
+		"memory": func(r *rig) { fill(t, r.policy.source.Room) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			r.limit = time.Second
+			r.fill(1, kgo.NoCompression())
+			r.start(map[string]any{"source": r.address()})
+			breakSource(r)
+			if v := r.decide(r.request(1, reject(0, 0))); !strings.Contains(v.Reason, "1 released (the record cannot be fetched again now") {
+				t.Errorf("verdict %+v", v)
+			}
+			if !r.notices.has("rejected records will be delivered again, as orders/1/0") {
+				t.Error("no notice")
+			}
+		})
+	}
+}
+
+// TestThrottledFetchIsRepeated: a quota delays a dead letter, also that of a last delivery.
+func TestThrottledFetchIsRepeated(t *testing.T) {
+	r := newRig(t)
+	r.limit = time.Minute
+	r.fill(2, kgo.NoCompression())
+	r.start(map[string]any{"source": r.address(), "budget": "20s"})
+	fetches := 0
+	r.onFetch(func(q *kmsg.FetchRequest) kmsg.Response {
+		if fetches++; fetches <= 3 {
+			return throttled(q)
+		}
+		return nil
+	})
+	r.decide(r.request(5, reject(1, 1)))
+	if l := r.letters("dlq.orders", 1)[0]; header(l, "ackproxy.payload") != "refetched" {
+		t.Errorf("headers %v", l.Headers)
+	}
+}
+
+// TestFetchingProlongs: without a spool, each record that is fetched again starts the budget anew, within the lock.
+func TestFetchingProlongs(t *testing.T) {
+	r := newRig(t)
+	r.fill(1, kgo.NoCompression())
+	r.start(map[string]any{"source": r.address(), "on_failure": []string{"release", "withhold"}})
+	q := r.request(1, reject(0, 0))
+	q.Partitions[0].Acquired[0].LockUntil = r.now().Add(time.Hour)
+	w := &work{policy: r.policy, request: q, group: r.policy.groupOf(t.Context(), q)}
+	w.parts = r.policy.config.collect(q, w.group)
+	producing, cancel := w.begin(t.Context(), time.Minute, 0)
+	defer cancel()
+	defer w.allowProlonging(t.Context(), time.Minute)()
+	w.prolonged.last = time.Time{}
+	w.deliver(producing)
+	first, _ := producing.Deadline()
+	next, _ := w.fetching.Deadline()
+	limit, _ := w.prolonged.limit.Deadline()
+	if !next.After(first) || time.Until(limit) > 30*time.Minute {
+		t.Errorf("the deadline was %v, is %v, and at most %v", first, next, limit)
+	}
+}
+
+// TestBatchAboveTheLimit: a batch that is too large for the memory limit is not read, compressed or not, and the dead
+// letter names that limit.
+func TestBatchAboveTheLimit(t *testing.T) {
+	batch.SetLimit(2 << 20)
+	defer batch.SetLimit(batch.MaxSize)
+	for _, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression()} {
+		r := newRig(t, kfake.BrokerConfigs(map[string]string{"message.max.bytes": "4194304"}))
+		producer, err := kgo.NewClient(kgo.SeedBrokers(r.cluster.ListenAddrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+			kgo.ProducerBatchCompression(codec), kgo.ProducerBatchMaxBytes(4<<20))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer producer.Close()
+		if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: 1, Value: make([]byte, 3<<20)}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		r.start(map[string]any{"source": r.address()})
+		r.decide(r.request(1, reject(0, 0)))
+		if why := header(r.letters("dlq.orders", 1)[0], "ackproxy.payload.reason"); !strings.Contains(why, "2 MiB under this memory limit") {
+			t.Errorf("the reason is %q", why)
+		}
 	}
 }
 

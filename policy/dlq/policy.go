@@ -35,6 +35,8 @@ type Deps struct {
 	Limits *policy.DeliveryLimits
 	// DeadLettered is told of dead letters that no verdict names. It must not block, and may be nil.
 	DeadLettered func(policy.DeadLetterReport)
+	// Ephemeral says that StateDir is deleted with the pod. Close then reports the dead letters in the spool as lost.
+	Ephemeral bool
 
 	// Deprecated: no dead letter waits for a transaction, so this has no effect.
 	Transactions bool
@@ -47,6 +49,7 @@ type Policy struct {
 	deps    Deps
 	metrics *metrics
 	tasks   *tasks
+	started time.Time
 
 	senders map[string]*produce.Sender // by name of the cluster; "" is the policy's own cluster
 	source  *source.Source             // nil: not configured
@@ -99,6 +102,7 @@ func New(ctx context.Context, name string, config []byte, deps Deps) (*Policy, e
 // open creates the parts of the policy. The order matters, because later parts use earlier ones.
 func (p *Policy) open() (err error) {
 	c := &p.config
+	p.started = p.deps.Now()
 	p.metrics, p.notices, p.recent = newMetrics(p), newNotifier(&p.deps), newRecentLetters()
 	p.markers, _ = lru.New[marker, struct{}](markersKept) // fails only for sizes below 1
 	p.archived = &workQueue[archivedRun]{tasks: p.tasks, handle: p.loseAll}
@@ -137,6 +141,9 @@ func (p *Policy) open() (err error) {
 			notices: p.notices, clusters: c.all(), delivered: p.deliveredFromSpool, lost: p.lostFromSpool,
 		}
 		p.store.open()
+		if p.deps.Ephemeral {
+			p.deps.Notify("the spool is deleted with the pod, and so are dead letters that still wait there then (to have no spool, write on_failure: [release, withhold])")
+		}
 	}
 	return p.metrics.register(p.deps.Metrics)
 }
@@ -166,6 +173,9 @@ func (p *Policy) Close() error {
 	p.source.Close()
 	err := p.reasons.close()
 	p.tasks.wait()
+	if p.deps.Ephemeral {
+		p.store.reportRemaining()
+	}
 	err = errors.Join(err, p.store.close())
 	p.metrics.close()
 	return err
@@ -234,6 +244,9 @@ func (w *work) decide(ctx context.Context) policy.Verdict {
 	produce, late := w.times()
 	producing, cancel := w.begin(ctx, produce, late)
 	defer cancel()
+	if w.policy.store.opened() == nil && w.policy.source != nil {
+		defer w.allowProlonging(ctx, produce)()
+	}
 	w.deliver(producing)
 	w.save(w.all)
 	return w.verdict()

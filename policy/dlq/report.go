@@ -1,6 +1,8 @@
 package dlq
 
 import (
+	"time"
+
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -45,8 +47,10 @@ func (p *Policy) report(it *item, l *letter.Letter) {
 // deliveredFromSpool handles a dead letter that has reached its topic. stripped says that it lost its payload there.
 func (p *Policy) deliveredFromSpool(r *letter.Record, stripped bool) {
 	p.checkTopic(r)
-	if p.stored(r); stripped {
-		i, _ := letter.Read(r.Headers)
+	p.stored(r)
+	i, _ := letter.Read(r.Headers)
+	reportedLost := p.deps.Ephemeral && i.Time.Before(p.started.Truncate(time.Millisecond)) // by the previous process
+	if stripped || reportedLost {
 		p.report(&item{offset: i.Offset, fate: produced, topic: r.Topic, missing: i.Missing},
 			&letter.Letter{Group: i.Group, Member: i.Member, Topic: i.Topic, TopicID: i.TopicID, Partition: i.Partition, DeliveryCount: i.DeliveryCount})
 	}

@@ -1,6 +1,7 @@
 package dlq
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"unique"
@@ -53,6 +54,29 @@ func (s *store) reportLoss(loss spool.Loss) {
 		s.lost(r)
 	}
 }
+
+// reportRemaining names the dead letters of a spool that is about to be deleted. If only the container restarts, and
+// they reach their topic after all, deliveredFromSpool corrects that.
+func (s *store) reportRemaining() {
+	if s.opened() == nil {
+		return
+	}
+	var labels []any
+	err := spool.Read(s.dir, func(_ string, e spool.Entry) error {
+		if label := labelOf(spool.Bytes(e.Data)); label != nil {
+			labels = append(labels, label)
+		}
+		return nil
+	})
+	if err != nil {
+		s.notify("the dead letters that remain cannot all be named: " + err.Error())
+	}
+	if len(labels) > 0 {
+		s.reportLoss(spool.Loss{Entries: len(labels), File: s.dir, Labels: labels, Cause: errEphemeral})
+	}
+}
+
+var errEphemeral = errors.New("ackproxy stops, and the directory is deleted with the pod")
 
 // lossReports joins labels with consecutive offsets.
 func lossReports(labels []any) (reports []policy.DeadLetterReport) {

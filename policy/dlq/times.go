@@ -62,6 +62,53 @@ func (w *work) begin(ctx context.Context, produce, late time.Duration) (producin
 	return w.startTimers(ctx, produce, produce+late-lastWrite, produce+late)
 }
 
+// prolongation lets the time for producing begin anew with each record that is fetched again. Without a spool, the
+// records of a large fetch would otherwise share the time that is meant for a topic's answer.
+type prolongation struct {
+	limit context.Context // half of the lock, or the chain's deadline
+	each  time.Duration
+	last  time.Time
+	stops []context.CancelFunc
+}
+
+// allowProlonging prepares prolong. The caller must call cancel when the decision is made.
+func (w *work) allowProlonging(ctx context.Context, each time.Duration) (cancel func()) {
+	most := anyTime
+	if !w.loses() {
+		most = w.lockLeft(w.policy.deps.Now()) / 2
+	}
+	if end, ok := ctx.Deadline(); ok {
+		left := time.Until(end)
+		most = min(most, left-min(answerTime, left/10))
+	}
+	if most <= each {
+		return func() {}
+	}
+	limit, stop := context.WithTimeout(ctx, most)
+	p := &prolongation{limit: limit, each: each, last: time.Now(), stops: []context.CancelFunc{stop}}
+	w.prolonged = p
+	return func() {
+		for _, stop := range p.stops {
+			stop()
+		}
+	}
+}
+
+// prolong returns the context for the next dead letters, after a record was fetched again. A topic that takes nothing
+// still ends the wait in time: its dead letters keep their memory, so no more records are fetched.
+func (w *work) prolong(producing context.Context) context.Context {
+	p := w.prolonged
+	if p == nil || producing.Err() != nil || time.Since(p.last) < p.each/10 { // few timers for many small records
+		return producing
+	}
+	next, stop := context.WithTimeout(p.limit, p.each)
+	p.stops = append(p.stops, stop)
+	p.last = time.Now()
+	w.all = next
+	w.fetching = next
+	return next
+}
+
 // beginArchived is begin for an archived record. No lock and no client wait for it.
 func (w *work) beginArchived() (producing context.Context, cancel context.CancelFunc) {
 	produce := archivedTime

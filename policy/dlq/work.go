@@ -3,6 +3,7 @@ package dlq
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"sync"
 	"time"
@@ -73,7 +74,7 @@ type work struct {
 	parts    []part
 	queued   []*item // items that go to the spool after earlier dead letters; they can be written at any time
 
-	sourceAnswers int64 // how many fetches the source had answered when the work began
+	prolonged *prolongation // nil if the time for producing is fixed
 
 	asked map[policy.PartitionID][]policy.Piece // what the client asked for; nil until it is needed
 
@@ -90,7 +91,6 @@ var (
 	errLarge     = errors.New("larger than max_record")
 	errNoRecord  = errors.New("there is no record at the offset")
 	errNoPayload = errors.New("the payload is not available")
-	errNoTime    = errors.New("no time was left to fetch the record again")
 )
 
 // pending iterates over the items that have no result yet.
@@ -121,8 +121,12 @@ func (w *work) deliver(ctx context.Context) {
 			existed: true, // clients acknowledge a gap as a gap
 		}
 		for _, it := range p.items {
-			if it.fate == pending {
-				w.start(ctx, it, from)
+			if it.fate != pending {
+				continue
+			}
+			w.start(ctx, it, from)
+			if it.from == letter.Refetched {
+				ctx = w.prolong(ctx)
 			}
 		}
 		from.fetch.Close()
@@ -139,10 +143,7 @@ func (w *work) start(ctx context.Context, it *item, from *origin) {
 }
 
 // expect must be called before anything is produced. await then waits for all results, up to the deadline.
-func (w *work) expect() {
-	w.left, w.done = 1, make(chan struct{})
-	w.sourceAnswers = w.policy.source.Answers()
-}
+func (w *work) expect() { w.left, w.done = 1, make(chan struct{}) }
 
 func (w *work) await(ctx context.Context) {
 	w.mu.Lock()
@@ -217,18 +218,15 @@ func (w *work) write(ctx context.Context, it *item, from *origin) bool {
 	if text, ok := w.policy.reasons.find(l); ok {
 		l.Message = text
 	}
-	isRecord := payload(w.fetching, from.records, l, from.fetch, from.existed)
-	if l.Payload == letter.Unavailable && w.outOfTime() && w.getsAnotherChance(it) {
-		it.err, it.final = errNoTime, true
+	isRecord, temporary := payload(w.fetching, from.records, l, from.fetch, from.existed)
+	if temporary != nil && w.getsAnotherChance(it) { // a dead letter without payload is the last resort
+		it.err, it.final = temporary, true
+		if w.policy.notices.due("fetching again", time.Minute) {
+			w.policy.deps.Notify(fmt.Sprintf("rejected records will be delivered again, as %s/%d/%d: %v", l.Topic, l.Partition, l.Offset, temporary))
+		}
 		return false
 	}
 	return w.policy.config.fill(it, l, isRecord)
-}
-
-// outOfTime reports whether the time for fetching has ended although the source works. Records that are still missing
-// then are not unavailable: there were too many for the time or the memory.
-func (w *work) outOfTime() bool {
-	return w.fetching.Err() != nil && w.policy.source.Answers() > w.sourceAnswers
 }
 
 // getsAnotherChance reports whether the record is delivered again if it gets no dead letter now.

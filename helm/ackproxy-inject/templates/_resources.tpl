@@ -69,3 +69,21 @@ r'^[0-9]{1,12}([.][0-9]{1,3})?(m|k|[MGT]|[KMGT]i)?$'
 - expression: "variables.sidecar == [] || !{{ include "inject.exceeds" (list "'40Mi'" "variables.quantities['memory-limit']") }}"
   message: "ackproxy: ackproxy.io/memory-limit is below 40Mi, which the sidecar needs. Write it with its unit, as in 128Mi"
 {{- end }}
+
+{{/* Fails if the value resources has a request above its limit. Kubernetes would refuse every pod that gets the sidecar. */}}
+{{- define "inject.checkOwnResources" -}}
+{{- $units := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $own := .Values.resources | default dict }}
+{{- range $name, $limit := $own.limits }}
+  {{- $request := get ($own.requests | default dict) $name }}
+  {{- $values := list }}
+  {{- range list (toString $request) (toString $limit) }}
+    {{- if regexMatch "^[0-9.]+(m|k|[MGT]|[KMGT]i)?$" . }}
+      {{- $values = append $values (mulf (regexFind "^[0-9.]+" .) (get $units (regexFind "[a-zA-Z]+" .))) }}
+    {{- end }}
+  {{- end }}
+  {{- if and (eq (len $values) 2) (gt (first $values) (last $values)) }}
+    {{- fail (printf "resources.limits.%s: %v is below the request of %v; lower resources.requests.%[1]s too" $name $limit $request) }}
+  {{- end }}
+{{- end }}
+{{- end }}

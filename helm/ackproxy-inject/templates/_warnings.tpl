@@ -26,4 +26,7 @@
       ? ['the application declares a port that the sidecar may need for a broker. Set set.ackproxy.io/listen.broker_ports.base'] : [])
     + (variables.extraDisk > 0 && object.spec.containers.exists(c, has(c.resources) && has(c.resources.limits) && 'ephemeral-storage' in c.resources.limits)
       ? ['the files of the sidecar count against the ephemeral-storage limit of the pod. Leave room for the volume ackproxy-state'] : [])
+    + variables.said.map(k, k).filter(k, k.startsWith('ackproxy.io/') && !(k.substring(12) in ['ca', 'client-cert', 'config', 'cpu-limit', 'cpu-request', 'hosts', 'image', 'image-pull-secrets',
+      'memory-limit', 'memory-request', 'protocol', 'protocol-variable', 'sidecar-hosts', 'upstream', 'variable', 'warnings']))
+      .sort().map(k, 'the annotation ' + k + ' is not known, and has no effect. Check its spelling')
 {{- end }}

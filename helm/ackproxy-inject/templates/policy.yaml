@@ -1,4 +1,5 @@
 {{- $sidecar := include "inject.sidecar" . | fromYaml }}
+{{- include "inject.checkOwnResources" . }}
 {{- $withoutTLS := ".replace('SSL', 'PLAINTEXT').replace('ssl', 'plaintext').replace('Ssl', 'Plaintext')" }}
 # Adds ackproxy to pods as a native sidecar. The API server applies this policy; no webhook runs.
 #   pod label ackproxy.io/inject: "true"          this pod

@@ -119,7 +119,8 @@ func (f *Reader) fill(ctx context.Context, offset int64) (err error) {
 	if f.held, err = f.source.Room.Take(ctx, max(fetchBytes, f.topic.lastAnswer.Load())); err != nil {
 		return err
 	}
-	for range 2 { // if the first attempt fails because the leader has moved, the second one looks it up again
+	throttled := false
+	for failures := 0; failures < 2; { // if the first attempt fails because the leader has moved, the second one looks it up again
 		var answer []byte
 		if answer, err = f.source.fetch(ctx, f.topic, f.partition, offset); err == nil {
 			f.hold(max(0, int64(len(answer))-f.held))
@@ -132,7 +133,16 @@ func (f *Reader) fill(ctx context.Context, offset int64) (err error) {
 		if ctx.Err() != nil {
 			break
 		}
+		if errors.Is(err, ErrThrottled) { // the client waits as long as the broker has asked
+			throttled = true
+			continue
+		}
+		failures++
 		f.topic.forget()
+	}
+	if throttled && ctx.Err() != nil {
+		err = ErrThrottled
+		f.err = err
 	}
 	if f.Close(); permanent(err) {
 		f.err = err

@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -29,21 +32,11 @@ type Source struct {
 	Room   *memory.Room // memory for answers and their decompressed data
 	client *kgo.Client
 	topics *lru.Cache[codec.UUID, *topic]
-
-	answers atomic.Int64
 }
 
 // ClientOptions returns the options that keep a client from reading a batch that is too large for this process.
 func ClientOptions() []kgo.Opt {
 	return []kgo.Opt{kgo.FetchMaxBytes(fetchBytes), kgo.BrokerMaxReadBytes(int32(batch.Limit()))}
-}
-
-// Answers returns how many fetches have succeeded so far.
-func (s *Source) Answers() int64 {
-	if s == nil {
-		return 0
-	}
-	return s.answers.Load()
 }
 
 // New returns a Source. The Source closes the client.
@@ -131,10 +124,16 @@ func (s *Source) fetch(ctx context.Context, t *topic, partition int32, offset in
 		return nil, kerr.LeaderNotAvailable
 	}
 	answer, err := s.client.Broker(int(leader)).Request(ctx, fetchRequest(name, t.id, partition, offset))
+	if err != nil && strings.Contains(err.Error(), "BrokerMaxReadBytes") { // the library does not export this error
+		return nil, fmt.Errorf("fetch: %w", batch.TooLarge())
+	}
 	if err != nil {
 		return nil, fmt.Errorf("fetch: %w", err)
 	}
 	read := answer.(*kmsg.FetchResponse)
+	if read.ThrottleMillis > 0 && len(read.Topics) == 0 {
+		return nil, ErrThrottled
+	}
 	if err := kerr.ErrorForCode(read.ErrorCode); err != nil {
 		return nil, fmt.Errorf("fetch: %w", err)
 	}
@@ -145,7 +144,6 @@ func (s *Source) fetch(ctx context.Context, t *topic, partition int32, offset in
 	if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 		return nil, fmt.Errorf("fetch: %w", err)
 	}
-	s.answers.Add(1)
 	t.lastAnswer.Store(int64(len(p.RecordBatches)))
 	return p.RecordBatches, nil
 }
@@ -165,4 +163,13 @@ func fetchRequest(name string, id codec.UUID, partition int32, offset int64) *km
 // permanent reports whether a fetch will fail for every offset of the partition.
 func permanent(err error) bool {
 	return errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, errNoTopic)
+}
+
+// ErrThrottled means that a broker has answered without records, because of a quota.
+var ErrThrottled = errors.New("the broker throttles the policy's fetches (raise the consumer_byte_rate of its user or client id)")
+
+// Temporary reports whether a later fetch of the same record may succeed.
+func Temporary(err error) bool {
+	_, network := errors.AsType[net.Error](err) // includes context.DeadlineExceeded
+	return !permanent(err) && (network || errors.Is(err, io.EOF) || errors.Is(err, ErrThrottled) || kerr.IsRetriable(err))
 }

@@ -29,6 +29,7 @@ type builtin struct {
 // dependencies is what built-in policies get from the proxy.
 type dependencies struct {
 	stateDir     string
+	ephemeral    bool // stateDir is deleted with the pod
 	upstream     *dlq.Upstream
 	log          zerolog.Logger
 	metrics      prometheus.Registerer
@@ -122,7 +123,7 @@ func openDLQ(d dependencies, name string, config []byte) (opened, error) {
 		d.limits.Default = c.DeliveryLimit // the audit then assumes the same limit
 	}
 	p, err := dlq.New(context.Background(), name, config, dlq.Deps{StateDir: d.stateDir, Metrics: d.metrics, Deliveries: true,
-		Upstream: d.upstream, Limits: d.limits, DeadLettered: d.deadLettered,
+		Upstream: d.upstream, Limits: d.limits, DeadLettered: d.deadLettered, Ephemeral: d.ephemeral,
 		Notify: func(text string) { d.log.Warn().Str("policy", name).Msg(text) }})
 	if err != nil {
 		return opened{}, err

@@ -65,7 +65,7 @@ func (a *App) warnIfSlow() (done func() bool) {
 		if a.config.State.Ephemeral || a.config.State.Dir == "" {
 			fate = "is lost with the pod"
 		}
-		a.log.Warn().Dur("left_ms", time.Until(a.stopTimes.lines).Truncate(time.Millisecond)).
+		a.log.Warn().Dur("grace_period_ms", a.config.Drain.GracePeriod).
 			Msg("still sending audit lines or dead letters: what is not sent within the grace period " + fate)
 	}).Stop
 }

@@ -88,7 +88,7 @@ func (a *App) open(ctx context.Context, p config.Policy) (o opened, err error) {
 		return a.startPlugin(ctx, p)
 	}
 	d := dependencies{stateDir: a.config.State.Dir, upstream: a.config.Upstream.Client(), log: a.log, metrics: a.Metrics, limits: a.limits,
-		deadLettered: a.reports.add, addLog: a.addLog}
+		deadLettered: a.reports.add, addLog: a.addLog, ephemeral: a.config.State.Ephemeral}
 	if o, err = builtins[p.Builtin].open(d, p.Name, p.Config); err != nil {
 		return o, fmt.Errorf("policy %s: %w", p.Name, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -80,7 +81,17 @@ func (p *pod) warnings() (all []string) {
 		"the application declares a port that the sidecar may need for a broker. Set set.ackproxy.io/listen.broker_ports.base")
 	warn(p.extraDisk() > 0 && slices.ContainsFunc(p.containers, func(c object) bool { return child(child(c, "resources"), "limits")["ephemeral-storage"] != nil }),
 		"the files of the sidecar count against the ephemeral-storage limit of the pod. Leave room for the volume ackproxy-state")
+	for _, key := range slices.Sorted(maps.Keys(p.annotations)) {
+		name, ours := strings.CutPrefix(key, "ackproxy.io/")
+		warn(ours && !slices.Contains(annotationNames, name), "the annotation "+key+" is not known, and has no effect. Check its spelling")
+	}
 	return all
+}
+
+// annotationNames are the annotations that may follow ackproxy.io/.
+var annotationNames = []string{
+	"ca", "client-cert", "config", "cpu-limit", "cpu-request", "hosts", "image", "image-pull-secrets",
+	"memory-limit", "memory-request", "protocol", "protocol-variable", "sidecar-hosts", "upstream", "variable", "warnings",
 }
 
 // severalOrigins reports whether containers get Kafka's address in different ways, of which one hides the value.

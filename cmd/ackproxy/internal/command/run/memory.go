@@ -20,6 +20,12 @@ func limitMemory(limit config.MemoryLimit, fitted config.Memory, log zerolog.Log
 	}
 	batch.SetLimit(fitted.LargestBatch)
 	event := log.Info().Int64("bytes", limit.Go).Str("from", limit.From())
+	if limit.Container > 0 {
+		event.Int64("container_bytes", limit.Container)
+	}
+	if batch.Limit() < batch.MaxSize {
+		event.Int("largest_batch_bytes", batch.Limit())
+	}
 	if len(fitted.Lowered) > 0 {
 		event.Str("lowered", strings.Join(fitted.Lowered, ", "))
 	}

@@ -1,0 +1,50 @@
+package dlq
+
+import (
+	"encoding/json"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// Dead letters in a spool that ends with the pod are reported as lost. A container that restarts in the pod corrects that.
+func TestEphemeralSpool(t *testing.T) {
+	r := newRig(t)
+	up := r.down(kerr.NotEnoughReplicas)
+	config, err := json.Marshal(r.config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reports := make(chan policy.DeadLetterReport, 10)
+	start := func() {
+		deps := Deps{StateDir: r.state, Notify: r.notices.add, Now: r.now, Ephemeral: true, DeadLettered: func(l policy.DeadLetterReport) { reports <- l }}
+		if r.policy, err = New(t.Context(), "dlq", config, deps); err != nil {
+			t.Fatal(err)
+		}
+	}
+	start()
+	r.keep(2)
+	r.decide(r.request(1, reject(0, 1)))
+	r.policy.Close()
+	if len(reports) != 1 || !r.notices.has("dead letters are lost from the spool: 2 in") {
+		t.Fatalf("%d reports, and the notices %q", len(reports), r.notices.all)
+	}
+	if l := <-reports; !l.Lost || l.First != 0 || l.Last != 1 || l.SourceTopic != "orders" {
+		t.Errorf("%+v", l)
+	}
+
+	up()
+	r.ahead.Add(int64(time.Second))
+	start()
+	r.policy.Flush(t.Context())
+	r.policy.Close()
+	if len(reports) != 2 {
+		t.Fatalf("%d reports after the restart", len(reports))
+	}
+	if l := <-reports; l.Lost || l.Spooled {
+		t.Errorf("%+v", l)
+	}
+}
