@@ -142,6 +142,11 @@ func holdOne(t *testing.T, address string) {
 func TestHangup(t *testing.T) {
 	audit := filepath.Join(t.TempDir(), "audit.jsonl")
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "file:"+audit)
+	for end := time.Now().Add(clitest.Patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+		if text, _ := os.ReadFile(audit); len(text) > 0 { // the first line is written in the background
+			break
+		}
+	}
 	if err := os.Rename(audit, audit+".1"); err != nil {
 		t.Fatal(err)
 	}
@@ -247,7 +252,7 @@ func TestRunSources(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd := clitest.Command(t, "run", "-c", config, "--listen", "127.0.0.1:0", "--admin", "none")
-	cmd.Env = append(cmd.Env, "ACKPROXY_LOG_LEVEL=info", "ACKPROXY_PORT=tcp://10.0.0.1:9092")
+	cmd.Env = append(cmd.Env, "ACKPROXY_LOG_LEVEL=info", "ACKPROXY_LOG_LEVL=info")
 	errs, err := cmd.StderrPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -266,7 +271,7 @@ func TestRunSources(t *testing.T) {
 		t.Error(err)
 	}
 	all := strings.Join(log, "\n")
-	for _, want := range []string{"ACKPROXY_PORT: unknown variable", `"listener":"bootstrap"`, "metrics only", "stopped"} {
+	for _, want := range []string{"ACKPROXY_LOG_LEVL: unknown variable", `"listener":"bootstrap"`, "metrics only", "stopped"} {
 		if !strings.Contains(all, want) {
 			t.Errorf("the log lacks %q:\n%s", want, all)
 		}
