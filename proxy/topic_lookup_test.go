@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -445,4 +446,66 @@ func TestTopicNamesInUseStay(t *testing.T) {
 	if name, _ := names.get(ordersID); name != "orders" || names.all.Len() != maxTopicNames {
 		t.Errorf("%q, %d names", name, names.all.Len())
 	}
+}
+
+// Both loops write to the broker. Whatever the client's timing, the broker gets whole frames, the client gets exactly its
+// own answers in order, and every name is learnt.
+func TestLookupsAmongPipelinedRequests(t *testing.T) {
+	const requests = 120
+	idAt := func(n int32) codec.UUID { return codec.UUID{byte(n), byte(n >> 8), 1} }
+	answerTo := func(frame []byte) []byte {
+		h, body, _, _ := codec.DecodeRequestHeader(frame, 0)
+		switch h.APIKey {
+		case codec.KeyShareFetch:
+			return reply(delivery(0, idAt(h.CorrelationID)), h.CorrelationID)
+		case codec.KeyMetadata:
+			question := &kmsg.MetadataRequest{Version: h.APIVersion}
+			if err := question.ReadFrom(frame[body:]); err != nil {
+				t.Error(err)
+			}
+			answer := &kmsg.MetadataResponse{Version: h.APIVersion}
+			for _, topic := range question.Topics {
+				answer.Topics = append(answer.Topics, kmsg.MetadataResponseTopic{TopicID: topic.TopicID, Topic: new("a name")})
+			}
+			return reply(answer, h.CorrelationID)
+		}
+		if !bytes.Equal(frame, opaque(h.CorrelationID, len(frame)-14)) {
+			t.Errorf("the broker has got %.80x", frame)
+		}
+		return echo(frame)
+	}
+	onBoth(t, func(t *testing.T, src source) {
+		s := start(t, Config{Upstream: []string{script(t, answering(answerTo))}, MaxInFlight: 3}, src)
+		s.names.noteVersions(0, 13)
+		client := dial(t, s)
+		random := rand.New(rand.NewPCG(1, 2))
+		var fetched []codec.UUID
+		answered := int32(0)
+		for sent := int32(1); sent <= requests; sent++ {
+			size := 0
+			if random.IntN(8) == 0 {
+				size = bufferSize + 1000 // it streams
+			}
+			frame := opaque(sent, size)
+			if random.IntN(2) == 0 {
+				frame = shareFetch(sent, sent)
+				fetched = append(fetched, idAt(sent))
+			}
+			if _, err := client.Write(frame); err != nil {
+				t.Fatal(err)
+			}
+			for open := min(random.Int32N(3), requests-sent); sent-answered > open; {
+				answered++
+				if answer, err := readFrame(client); err != nil || idOf(answer, true) != answered {
+					t.Fatalf("answer %d: %.40x, %v", answered, answer, err)
+				}
+			}
+		}
+		for _, id := range fetched {
+			eventually(t, "every name", func() bool {
+				_, known := s.TopicName(id)
+				return known
+			})
+		}
+	})
 }
