@@ -47,10 +47,10 @@ func relay(t *testing.T, rs *relays, listen, target string) {
 }
 
 // TestBytes records the traffic on both sides of the proxy while share consumers of three libraries, a producer and a
-// consumer run and leaders move. Each connection to a broker carries the bytes of exactly one client connection. Each
-// answer reaches the client as the broker sent it, except for brokers' addresses. Answers have all sizes up to some
-// hundred KiB, and the proxy's host name is shorter than the brokers'. If a client connected to a broker directly, its
-// connection would be missing in front of the proxy.
+// consumer run and leaders move. Each connection to a broker carries the bytes of exactly one client connection, and
+// the proxy's lookups of topic names. Each answer reaches the client as the broker sent it, except for brokers'
+// addresses. Answers have all sizes up to some hundred KiB, and the proxy's host name is shorter than the brokers'. If
+// a client connected to a broker directly, its connection would be missing in front of the proxy.
 func TestBytes(t *testing.T) {
 	if gateway.Direct() {
 		t.Fatal("this compares the two sides of the proxy: not to be run without it")
@@ -91,7 +91,7 @@ func same(t *testing.T, front, back []*wire.Conn) {
 	t.Helper()
 	tally, problems := wire.Compare(front, back, wire.Hosts{Front: frontHost, Back: kafka.RelayHost})
 	t.Logf("%d connections, %d bytes; exchanges %v; rewritten %v, %d of them with filler; endpoints told %v; %d answers not waited for; "+
-		"the proxy's own requests %v", tally.Conns, tally.Bytes, tally.Exchanges, tally.Rewritten, tally.Filled, tally.Endpoints, tally.Cut, tally.Own)
+		"the proxy's own requests %v, and %d lookups of names", tally.Conns, tally.Bytes, tally.Exchanges, tally.Rewritten, tally.Filled, tally.Endpoints, tally.Cut, tally.Own, tally.Lookups)
 	for _, p := range problems[:min(len(problems), 10)] {
 		t.Error(p[:min(len(p), 2000)])
 	}

@@ -11,6 +11,7 @@ import (
 type Tally struct {
 	Conns     int            // client connections with a matching broker connection
 	Own       map[string]int // requests of the proxy itself: on broker connections without a client connection
+	Lookups   int            // requests of the proxy itself for names of topics, on the connections of clients
 	Exchanges map[string]int // by API
 	Rewritten map[string]int // answers that differ, only in addresses and offered versions
 	Filled    int            // those of them with a tag that makes up for a shorter address
@@ -25,12 +26,15 @@ type Hosts struct {
 	Back  string // a text that must not appear in any byte to a client; no record has it
 }
 
-// Compare finds the broker connection of each client connection. Its requests must be the same bytes. Its answers must
-// be the same, except for addresses and offered versions. Compare returns every difference.
+// Compare finds the broker connection of each client connection. Its requests must be the same bytes, apart from the
+// proxy's lookups of topic names. Its answers must be the same, except for addresses and offered versions. Compare returns
+// every difference.
 func Compare(clients, brokers []*Conn, host Hosts) (t Tally, problems []string) {
 	t = newTally()
 	waiting := map[string][]*Conn{}
 	for _, b := range brokers {
+		b, lookups := withoutLookups(b)
+		t.Lookups += lookups
 		waiting[string(b.ToServer())] = append(waiting[string(b.ToServer())], b)
 	}
 	for i, c := range clients {

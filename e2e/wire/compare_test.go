@@ -87,6 +87,8 @@ func TestCompare(t *testing.T) {
 		{"other opaque answer", heartbeat("a"), heartbeat("b"), "other bytes", 0, 0},
 		{"broker's address in an opaque answer", heartbeat("at secret:9"), heartbeat("at secret:9"), "to the client says secret", 0, 0},
 		{"other request", heartbeat("a"), metadata("broker", nil), "no broker got", 0, 0},
+		{"a lookup of a name", heartbeat("a"), followedBy(heartbeat("a"), kmsg.MetadataRequestTopic{TopicID: [16]byte{1}}), "", 0, 0},
+		{"another request that is added", heartbeat("a"), followedBy(heartbeat("a"), kmsg.MetadataRequestTopic{Topic: new("t")}), "no broker got", 0, 0},
 		{"fewer versions", versions(1), versions(2), "", 1, 0},
 		{"more versions", versions(3), versions(2), "offers key 78", 1, 0},
 	} {
@@ -104,6 +106,14 @@ func TestCompare(t *testing.T) {
 			}
 		})
 	}
+}
+
+// followedBy adds a Metadata exchange with the proxy's correlation id.
+func followedBy(c *Conn, topic kmsg.MetadataRequestTopic) *Conn {
+	added := conn(&kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{topic}}, &kmsg.MetadataResponse{Version: 12}, -1)
+	c.toServer.Write(added.ToServer())
+	c.toClient.Write(added.ToClient())
+	return c
 }
 
 func cutOff(c *Conn) *Conn {
