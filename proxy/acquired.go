@@ -40,12 +40,20 @@ func (s *Server) sweep() {
 	}
 }
 
+// clientSources is what a policy.Client is made from. The values behind the pointers never change, so comparing the
+// pointers is enough.
+type clientSources struct {
+	principal *policy.Principal
+	clientID  *[]byte
+	software  string
+}
+
 // member returns the share group member that sent the request, or nil if its names cannot be kept.
 func (r *requests) member(req *policy.Request) *leases.Member {
-	clientID := r.c.knownClientID()
-	who, principal := r.c.client.Load(), r.c.principal.Load()
-	if who == nil || who.Principal != *principal || who.Software != r.software || who.ClientID != string(clientID) {
-		r.c.client.Store(&policy.Client{Conn: r.c.info, Principal: *principal, Software: r.software, ClientID: string(clientID)})
+	now := clientSources{r.c.principal.Load(), r.c.clientID.Load(), r.software}
+	if now != r.described {
+		r.described = now
+		r.c.client.Store(&policy.Client{Conn: r.c.info, Principal: *now.principal, Software: r.software, ClientID: string(r.c.knownClientID())})
 	}
 	if r.last == nil || !r.last.Is(req.GroupID, req.MemberID) {
 		r.last = r.c.leases.Member(req.GroupID, req.MemberID)

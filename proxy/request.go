@@ -35,16 +35,17 @@ func needOf(key, version int16) need {
 
 // requests decides what happens to each frame from the client. Only the request loop uses it.
 type requests struct {
-	c        *conn
-	h        *half
-	started  bool           // the first frame was checked
-	software string         // the client's software name and version, from ApiVersions
-	unacked  bool           // the client has sent a request that gets no answer
-	sasl     saslState      // the SASL exchange under way
-	last     *leases.Member // the member that sent the previous request
-	left     bool           // the connection ends once all requests are answered
-	key      int16          // key and version of the frame that is held whole
-	version  int16
+	c         *conn
+	h         *half
+	started   bool           // the first frame was checked
+	software  string         // the client's software name and version, from ApiVersions
+	described clientSources  // of c.client
+	unacked   bool           // the client has sent a request that gets no answer
+	sasl      saslState      // the SASL exchange under way
+	last      *leases.Member // the member that sent the previous request
+	left      bool           // the connection ends once all requests are answered
+	key       int16          // key and version of the frame that is held whole
+	version   int16
 }
 
 func (r *requests) headerSize() int {
