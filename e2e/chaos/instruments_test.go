@@ -20,6 +20,7 @@ func TestLogging(t *testing.T) {
 		"twice, careful":           {"duplicate-delivery", "-log twice", "not checked: at most 0 duplicates: standard output names"},
 		"twice, a bug, selected":   {oneKill + pattern, "-log twice -bug acks-first", lost},
 		"twice, careful, selected": {"duplicate-delivery" + pattern, "-log twice", ""},
+		"two streams, a bug":       {oneKill, "-log split -bug acks-first", unsure + "standard error names"},
 		"skips, a bug":             {"lost-replies", "-log skips -bug trusts-failed-ack", unsure + "lines such as"},
 		"skips, careful":           {"duplicate-delivery", "-log skips", "not checked: at most 0 duplicates: lines such as"},
 		"colours, careful":         {"duplicate-delivery" + fewRecords, "-log colours", ""},

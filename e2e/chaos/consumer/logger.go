@@ -15,6 +15,7 @@ import (
 //
 //	(empty)   the bare key after the work
 //	twice     a line on arrival, and one after the work
+//	split     the same, but the second one on standard error
 //	skips     a line after the work, and one for each record that is skipped
 //	colours   a coloured line with the payload, which differs from record to record
 //	stderr    a line on standard error
@@ -49,7 +50,7 @@ func (l *logger) line(message string, r *kgo.Record) {
 }
 
 func (l *logger) arrived(r *kgo.Record) {
-	if l.style == "twice" {
+	if l.style == "twice" || l.style == "split" {
 		l.line("received", r)
 	}
 }
@@ -68,6 +69,8 @@ func (l *logger) finished(r *kgo.Record) {
 	case "colours":
 		colour := []string{"red", "green", "blue"}[r.Offset%3]
 		fmt.Fprintf(l.out, "\x1b[32mINFO\x1b[0m processed \x1b[1m%s\x1b[0m colour=%s\n", r.Key, colour)
+	case "split":
+		log.Printf("processed %s", r.Key)
 	case "sampled":
 		if l.records <= 100 || l.records%10 == 0 {
 			l.line("processed", r)

@@ -3,4 +3,5 @@
 about: the consumer gets SIGTERM in the middle of a batch
 process:
   - {name: terminated, do: terminate, after: delivery, nth: 2, grace: 30s}
+  - {name: terminated-at-work, do: terminate, after: work, times: 2, grace: 30s}
 expect: {recovered: 30s}

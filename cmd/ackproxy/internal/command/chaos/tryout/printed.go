@@ -36,7 +36,12 @@ type printedKeys struct {
 
 	mu     sync.Mutex
 	lines  [lineKinds][]keyLine
-	broken bool // the standard output of a process has ended in the middle of a line
+	logged map[string]bool // ids in the log lines of standard error, which are no evidence
+	broken bool            // the standard output of a process has ended in the middle of a line
+}
+
+func newPrintedKeys(ids idSet, pattern *regexp.Regexp) *printedKeys {
+	return &printedKeys{ids: ids, pattern: pattern, logged: map[string]bool{}}
 }
 
 // terminalCodes are colours and cursor movements. Loggers and build tools print them even into a pipe.
@@ -54,7 +59,11 @@ func (p *printedKeys) add(line []byte, stderr bool) bool {
 		p.broken = p.broken || !stderr && !complete && len(line) > 0
 		return false
 	}
-	if p.pattern != nil && !p.pattern.Match(line) || stderr && !exact && p.pattern == nil {
+	if p.pattern != nil && !p.pattern.Match(line) {
+		return false
+	}
+	if p.pattern == nil && stderr && !exact {
+		p.logged[id] = true
 		return false
 	}
 	kind := logLine

@@ -113,6 +113,7 @@ func checkFaults(faults []chaos.Count, missed, noEffect string) Check {
 		n += f.Struck
 		matched = max(matched, f.Matched)
 	}
+	unmatched := slices.IndexFunc(faults, func(f chaos.Count) bool { return f.Matched == 0 })
 	switch {
 	case noEffect != "":
 		return newCheck(NotChecked, what, noEffect)
@@ -122,6 +123,8 @@ func checkFaults(faults []chaos.Count, missed, noEffect string) Check {
 		return newCheck(Failed, what, fmt.Sprintf("too few requests: no rule matched more than %d. %s", matched, hint))
 	case missed != "":
 		return newCheck(NotChecked, what, fmt.Sprintf("too few requests for %s. %s", missed, hint))
+	case unmatched >= 0:
+		return newCheck(NotChecked, what, fmt.Sprintf("the rule %s matched no request. Change its match, or remove it", faults[unmatched].Rule))
 	case n == 1:
 		return newCheck(Passed, what, "1 was")
 	}

@@ -17,6 +17,9 @@ func TestNoFaults(t *testing.T) {
 			t.Errorf("%d requests matched: %+v", matched, c)
 		}
 	}
+	if c := checkFaults([]chaos.Count{{Rule: "a", Matched: 1, Struck: 1}, {Rule: "b"}}, "", ""); c.Status != NotChecked || !strings.Contains(c.Found, "rule b") {
+		t.Errorf("a rule that matches nothing: %+v", c)
+	}
 	none := &trial{Options: Options{Scenario: &chaos.Scenario{}}, stage: &stage{}}
 	if c := none.checkRecovery(t.Context()); c.Status != NotChecked {
 		t.Errorf("%+v", c)
@@ -48,7 +51,7 @@ func TestRecordChecks(t *testing.T) {
 	} {
 		records := []Record{{ID: "a-1"}, {ID: c.id}}
 		b, ids, r := newBook(chaos.Traffic{Partitions: 1}, records), newIDSet(records, false), &Result{}
-		printed := &printedKeys{ids: ids}
+		printed := newPrintedKeys(ids, nil)
 		b.entries[0].result, b.entries[1].result = policy.Accept, c.result
 		b.startsAt(0, 2)
 		for stderr, text := range map[bool]string{false: c.stdout, true: c.stderr} {

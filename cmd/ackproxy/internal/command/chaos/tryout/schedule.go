@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy/chaos"
@@ -223,6 +224,16 @@ func (m *member) complete(ctx context.Context, p *instance, s *strike) {
 		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.schedule.checks = append(t.schedule.checks, newCheck(status, fmt.Sprintf("the consumer stops within %s after SIGTERM", s.Grace), found))
+		t.schedule.noteStop(newCheck(status, fmt.Sprintf("the consumer stops within %s after SIGTERM", s.Grace), found))
+	}
+}
+
+// noteStop keeps one check for each grace period: the first one, unless a later one has failed.
+func (s *schedule) noteStop(c Check) {
+	i := slices.IndexFunc(s.checks, func(other Check) bool { return other.What == c.What })
+	if i < 0 {
+		s.checks = append(s.checks, c)
+	} else if c.Status == Failed {
+		s.checks[i] = c
 	}
 }

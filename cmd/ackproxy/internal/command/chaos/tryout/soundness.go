@@ -43,7 +43,7 @@ func (t *trial) examineEvidence(ctx context.Context) {
 		return
 	}
 
-	w.mayExceed = cmp.Or(w.mayExceed, t.schedule.lateWork)
+	w.mayExceed = cmp.Or(w.mayExceed, t.schedule.lateWork, t.streamsDisagree())
 	missing := filter(w.missing(all, true), func(e *entry) bool { return e.ID != "" })
 	if len(missing) == 0 {
 		return
@@ -91,6 +91,22 @@ func (w *evidence) compareWording(lines []keyLine, base *baseline) {
 			w.otherLine = line.text
 		}
 	}
+}
+
+// streamsDisagree returns a text if a consumer logs records on both streams, and standard error lacks some. Either stream
+// may be the one that follows the work.
+func (t *trial) streamsDisagree() string {
+	_, kind := t.printed.best()
+	logged := t.printed.logged
+	if kind != logLine || 2*len(logged) < len(t.work.counts) {
+		return ""
+	}
+	for id := range t.work.counts {
+		if !logged[id] {
+			return "standard error names most records too, but not all, so either stream may be the one that reports work. " + patternRemedy
+		}
+	}
+	return ""
 }
 
 // killedBeforePrinting returns a text if the kills alone can explain the missing keys. A careful consumer commits its

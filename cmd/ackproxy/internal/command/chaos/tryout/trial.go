@@ -93,7 +93,7 @@ func play(ctx context.Context, o Options) (*trial, error) {
 	records := traffic(o.Scenario.Traffic, o.Records)
 	t := &trial{Options: o, stage: &stage{Traffic: o.Scenario.Traffic}, book: newBook(o.Scenario.Traffic, records),
 		ids: newIDSet(records, o.Records == nil), schedule: newSchedule(o.Scenario)}
-	t.printed = &printedKeys{ids: t.ids, pattern: o.EvidencePattern}
+	t.printed = newPrintedKeys(t.ids, o.EvidencePattern)
 	err := t.prepare(ctx)
 	if err == nil {
 		err = t.consume(ctx)
