@@ -22,6 +22,8 @@ func TestLogging(t *testing.T) {
 		"twice, careful, selected": {"duplicate-delivery" + pattern, "-log twice", ""},
 		"two streams, a bug":       {oneKill, "-log split -bug acks-first", unsure + "standard error names"},
 		"skips, a bug":             {"lost-replies", "-log skips -bug trusts-failed-ack", unsure + "lines such as"},
+		"skips, a steady bug":      {"poison-record", "-log skips -bug swallows-errors", unsure + "lines such as"},
+		"silence, a steady bug":    {"poison-record", "-log colours -bug swallows-errors", lost + ": 2 lost"},
 		"skips, careful":           {"duplicate-delivery", "-log skips", "not checked: at most 0 duplicates: lines such as"},
 		"colours, careful":         {"duplicate-delivery" + fewRecords, "-log colours", ""},
 		"colours, a bug":           {"duplicate-delivery", "-log colours -bug not-idempotent", duplicates},

@@ -128,6 +128,8 @@ func (c *consumer) decide(ctx context.Context, r *kgo.Record, poisoned bool) kgo
 		return kgo.AckReject
 	case *bug == "skips-redeliveries" && r.DeliveryCount() > 1, *bug == "skips-lower-offsets" && old:
 	case *bug == "accepts-rest-on-sigterm" && ctx.Err() != nil:
+	case *bug == "swallows-errors" && r.Offset == 38:
+		c.log.skipped(r)
 	case *bug == "hands-to-queue":
 		c.queue <- r
 	case *bug == "releases-all" || c.process(ctx, r) != nil:

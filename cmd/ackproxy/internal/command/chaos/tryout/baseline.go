@@ -16,9 +16,9 @@ type Baselines map[chaos.Traffic]*baseline
 type baseline struct {
 	problem   string // why the run says nothing; if it is empty, the other fields are set
 	perRecord time.Duration
-	mayLack   string         // why keys are missing or late even without faults, and the remedy; may be empty
-	lines     int            // printed lines that name a record
-	words     map[string]int // in how many of these lines each word is
+	mayLack   string   // why keys are missing or late even without faults, and the remedy; may be empty
+	missing   []string // ids without evidence, if they are so few that no sampling logger explains them
+	wording   wording
 }
 
 // baseline runs the consumer without faults, unless that was done before. It always uses the embedded broker, so that
@@ -67,26 +67,23 @@ func (w evidence) remembered(later evidence) bool {
 // summarize describes a finished run without faults.
 func (t *trial) summarize() *baseline {
 	lines, _ := t.printed.best()
-	base := &baseline{perRecord: t.book.timePerRecord(t.clock.progress), mayLack: t.whyKeysLack(), lines: len(lines), words: map[string]int{}}
-	for _, line := range lines {
-		for _, w := range line.words {
-			base.words[w]++
+	base := &baseline{perRecord: t.book.timePerRecord(t.clock.progress), wording: newWording(lines)}
+	all := t.book.workable()
+	missing := t.work.missing(all, true)
+	base.mayLack = t.whyKeysLack(missing)
+	if len(missing) > 0 && 10*len(missing) <= len(all) && t.skipsRecords(missing) {
+		for _, e := range missing {
+			base.missing = append(base.missing, e.ID)
 		}
 	}
 	return base
 }
 
-// worded reports whether a line has all the words that every line has without faults.
-func (b *baseline) worded(line keyLine) bool {
-	for w, lines := range b.words {
-		if lines == b.lines && !slices.Contains(line.words, w) {
-			return false
-		}
+// excuse says why keys can be missing from the evidence of a scenario although no record is lost, or returns "".
+func (b *baseline) excuse(w evidence) string {
+	named := func(id string) bool { return w.counts[id] > 0 }
+	if len(b.missing) > 0 && !slices.ContainsFunc(b.missing, named) {
+		return "" // the consumer drops the same records each time
 	}
-	return true
-}
-
-// familiar reports whether a line is worded as usual, and has no word that is new.
-func (b *baseline) familiar(line keyLine) bool {
-	return b.worded(line) && !slices.ContainsFunc(line.words, func(w string) bool { return b.words[w] == 0 })
+	return b.mayLack
 }

@@ -28,7 +28,7 @@ type evidence struct {
 	mayExceed string // a key does not prove that the work was done in time
 
 	// For printed keys, the next two leave out lines that may report something else than work. nil means counts.
-	worded    map[string]int // lines with all the words that a line has without faults
+	worded    map[string]int // lines with the message that is usual without faults
 	familiar  map[string]int // lines that also have no other words than those seen without faults
 	otherLine string         // one of the lines that they leave out
 }

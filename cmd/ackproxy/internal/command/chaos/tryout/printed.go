@@ -27,6 +27,7 @@ type keyLine struct {
 	at    time.Time
 	text  string   // without colours, and shortened; empty for a bare key
 	words []string // sorted; without those that have a digit, because times, ids and threads differ from line to line
+	lead  []string // those of the words that come before the id
 }
 
 // printedKeys collects the lines of the consumer's output that name a record.
@@ -76,6 +77,8 @@ func (p *printedKeys) add(line []byte, stderr bool) bool {
 	if !exact {
 		key.text = shorten(line)
 		key.words = wordsOf(line)
+		before, _, _ := bytes.Cut(line, []byte(id))
+		key.lead = wordsOf(before)
 	}
 	if len(p.lines[kind]) < mostLines {
 		p.lines[kind] = append(p.lines[kind], key)

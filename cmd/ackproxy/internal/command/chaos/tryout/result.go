@@ -195,7 +195,7 @@ func (r *Result) checkDuplicates(all []*entry, ids idSet, work evidence, most in
 }
 
 func unusualLine(line string) string {
-	return fmt.Sprintf("lines such as %q appear only with faults, and may or may not report work. %s", line, patternRemedy)
+	return fmt.Sprintf("lines such as %q are worded unlike the others, and may or may not report work. %s", line, patternRemedy)
 }
 
 // only returns the evidence with other counts, unless these are nil.

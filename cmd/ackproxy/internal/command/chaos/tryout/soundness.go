@@ -50,7 +50,7 @@ func (t *trial) examineEvidence(ctx context.Context) {
 	}
 	w.mayLack = cmp.Or(t.schedule.outputCut, t.killedBeforePrinting(missing))
 	if w.mayLack == "" {
-		w.mayLack = t.baseline(ctx).mayLack
+		w.mayLack = t.baseline(ctx).excuse(*w)
 	}
 }
 
@@ -74,20 +74,20 @@ func (w evidence) describeExcess(excess, all []*entry) string {
 		w.source, len(excess), id, w.counts[id], deliveriesByID(all)[id])
 }
 
-// compareWording sets apart the lines that the consumer prints only with faults, such as "skipped" or "failed".
+// compareWording sets apart the lines that may report something else than work, such as "skipped" or "failed".
 func (w *evidence) compareWording(lines []keyLine, base *baseline) {
 	if base.problem != "" {
 		w.mayExceed = fmt.Sprintf("the lines differ in their words, and %s. %s", base.problem, patternRemedy)
 		return
 	}
-	w.worded = countLines(lines, base.worded)
-	w.familiar = countLines(lines, base.familiar)
+	w.worded = countLines(lines, base.wording.reportsWork)
+	w.familiar = countLines(lines, base.wording.familiar)
 	for _, line := range lines {
-		if !base.worded(line) {
+		if !base.wording.reportsWork(line) {
 			w.otherLine = line.text
 			return
 		}
-		if !base.familiar(line) {
+		if !base.wording.familiar(line) {
 			w.otherLine = line.text
 		}
 	}
@@ -121,10 +121,8 @@ func (t *trial) killedBeforePrinting(missing []*entry) string {
 }
 
 // whyKeysLack says why the output of a run without faults cannot prove a loss, or returns "".
-func (t *trial) whyKeysLack() string {
+func (t *trial) whyKeysLack(missing []*entry) string {
 	lines, kind := t.printed.best()
-	all := t.book.workable()
-	missing := t.work.missing(all, true)
 	switch {
 	case t.keysWaited(lines):
 		return "keys wait in a buffer: without faults, some came only when the consumer stopped. " + flushRemedy
@@ -132,10 +130,11 @@ func (t *trial) whyKeysLack() string {
 		return "keys wait in a buffer: without faults, they came in blocks, after their acknowledgements. " + flushRemedy
 	case len(missing) == 0:
 		return ""
-	case kind == bareKey && t.skipsRecords(missing):
+	case kind == bareKey && t.skipsRecords(missing): // no logger drops such lines
 		return ""
 	}
-	return fmt.Sprintf("%d are missing without faults too, as if a logger drops lines or one line has several keys. Print each key on a line of its own, or use --evidence-command or --evidence-topic", len(missing))
+	return fmt.Sprintf("%d are missing without faults too, such as %.80s. Either the consumer loses them, or a logger drops lines, or one line has several keys. "+
+		"Print the bare key of each record, or use --evidence-command or --evidence-topic", len(missing), missing[0].ID)
 }
 
 // keysWaited reports whether a record was first named after the consumer was told to stop.
@@ -166,8 +165,8 @@ func (t *trial) keysComeInBlocks(lines []keyLine) bool {
 	return false
 }
 
-// skipsRecords reports whether missing bare keys are the consumer's own doing: no logger drops such lines, no other line
-// names the records, and the keys of records that were settled later are there, so no buffer was lost.
+// skipsRecords reports whether missing keys can be the consumer's own doing: no other line names the
+// records, and the keys of records that were settled later are there, so no buffer was lost.
 func (t *trial) skipsRecords(missing []*entry) bool {
 	logged := countLines(t.printed.lines[logLine], func(keyLine) bool { return true })
 	if slices.ContainsFunc(missing, func(e *entry) bool { return logged[e.ID] > 0 }) {
