@@ -25,6 +25,7 @@ func TestEvidence(t *testing.T) {
 		"standard error":   {"lost-replies", "", `"$0" -bug trusts-failed-ack >&2`, false, lost},
 		"database":         {"consumer-crash --strict " + records, "cat {dir}/db", `"$0" >>{dir}/db`, true, "ok: no record is lost"},
 		"database, losses": {"consumer-crash " + records, "cat {dir}/db", `"$0" -bug acks-first >>{dir}/db`, false, lost},
+		"log file":         {"lost-replies --strict", "cat {dir}/log", `"$0" -log skips -bug trusts-failed-ack >>{dir}/log`, false, "not checked: no record is lost: lines such as"},
 		"empty database":   {"poison-record", "true", `"$0"`, false, lost + ": 200 lost"},
 		"broken database":  {"poison-record", "false", `"$0"`, false, "failed: the evidence of work can be read"},
 		"members":          {"consumer-crash --strict --members 3", "", `"$0"`, true, "ok: faults are injected: 9 were"},

@@ -29,7 +29,7 @@ func (c *testCommand) printReport(r *report, heading bool) error {
 		return nil
 	}
 	printChecks(w, r)
-	if !r.Effects && c.EvidenceTopic+c.EvidenceCommand == "" {
+	if !r.Effects && r.Deliveries > 0 && c.EvidenceTopic+c.EvidenceCommand == "" {
 		fmt.Fprintln(w, "\nThe consumer prints no record keys, so only its acknowledgements were checked (see ackproxy chaos test -h).")
 		fmt.Fprintln(w, "Log lines on standard error count only if they match --evidence-pattern.")
 	}

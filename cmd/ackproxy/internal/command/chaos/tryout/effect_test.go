@@ -56,22 +56,38 @@ func TestMomentsAreSpread(t *testing.T) {
 	}
 }
 
-// TestKillBeforePrinting: a quick consumer may die between its commit and its line, but only once for each kill.
+// TestKillBeforePrinting: a careful consumer may die between its commit and its line, but only shortly before a key.
 func TestKillBeforePrinting(t *testing.T) {
 	again, once := &entry{delivered: 2}, &entry{delivered: 1}
 	for _, c := range []struct {
-		work    time.Duration
-		missing []*entry
-		excused bool
+		work, sinceKey time.Duration
+		missing        []*entry
+		excused        bool
 	}{
-		{time.Millisecond, []*entry{again}, true},
-		{time.Millisecond, []*entry{again, again}, false},
-		{time.Millisecond, []*entry{once}, false},
-		{75 * time.Millisecond, []*entry{again}, false},
+		{time.Millisecond, 0, []*entry{again}, true},
+		{time.Millisecond, 0, []*entry{again, again}, false},
+		{time.Millisecond, 0, []*entry{once}, false},
+		{time.Hour, time.Minute, []*entry{again}, false},
+		{time.Hour, time.Hour - printDelay/2, []*entry{again}, true},
 	} {
-		test := &trial{schedule: schedule{kills: 1}, pace: pace{keys: samples{c.work}}}
+		test := &trial{pace: pace{keys: samples{c.work}}}
+		m := &member{trial: test, current: &instance{lastKey: time.Now().Add(-c.sinceKey)}}
+		if m.keyIsNear() {
+			test.schedule.lateKills++
+		}
 		if got := test.killedBeforePrinting(c.missing); (got != "") != c.excused {
 			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
+
+// TestGarbledOutput: Maven's codes excuse one missing key for each SIGTERM, and those of a logger do not.
+func TestGarbledOutput(t *testing.T) {
+	for line, excused := range map[string]bool{"\x1b[0ma-1\n": true, "\x1b[32ma-1\x1b[0m\n": false, "a-1\n": false} {
+		test := &trial{direct: true, schedule: schedule{terminations: 1}, printed: newPrintedKeys(newIDSet([]Record{{ID: "a-1"}}, false), nil)}
+		test.printed.add([]byte(line), false)
+		if got := test.garbledAtSIGTERM([]*entry{{}}); (got != "") != excused || test.garbledAtSIGTERM([]*entry{{}, {}}) != "" {
+			t.Errorf("%q: %q", line, got)
 		}
 	}
 }

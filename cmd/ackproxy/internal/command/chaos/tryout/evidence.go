@@ -20,14 +20,15 @@ import (
 type evidence struct {
 	source string         // empty: there is none
 	counts map[string]int // by id
-	sample string         // one of the printed lines that count
+	lines  []keyLine      // that were counted; none for a topic
+	hint   string         // follows the report of a loss; may be empty
 
 	// The rest says why the counts are not to be trusted. Each text has the cause and the remedy, and may be empty.
 	unusable  string // they say nothing about work
 	mayLack   string // a missing key proves no loss
 	mayExceed string // a key does not prove that the work was done in time
 
-	// For printed keys, the next two leave out lines that may report something else than work. nil means counts.
+	// The next two leave out lines that may report something else than work. nil means counts.
 	worded    map[string]int // lines with the message that is usual without faults
 	familiar  map[string]int // lines that also have no other words than those seen without faults
 	otherLine string         // one of the lines that they leave out
@@ -75,26 +76,54 @@ func (s idSet) find(text []byte) (id string, exact bool) {
 	return "", false
 }
 
+// split returns the ids of a line that has several and nothing else, or nil. Threads that print a key and its line end
+// separately make such lines.
+func (s idSet) split(line []byte) (ids []string) {
+	const longest = 256
+	if s.pattern == nil || len(line) > longest {
+		return nil
+	}
+	for len(line) > 0 {
+		end := len(line)
+		for end > 0 && s.records[string(line[:end])] == 0 {
+			end--
+		}
+		if end == 0 {
+			return nil
+		}
+		ids = append(ids, string(line[:end]))
+		line = line[end:]
+	}
+	return ids
+}
+
 // evidenceTimeout limits a command, and the reading of a topic. It is longer than the default timeout of a transaction.
 const evidenceTimeout = 90 * time.Second
 
 // collect returns the evidence so far.
 func (t *trial) collect(ctx context.Context) (e evidence, err error) {
 	e.counts = map[string]int{}
-	count := func(texts ...[]byte) {
+	count := func(texts ...[]byte) (id string, exact bool) {
 		if t.EvidencePattern != nil && !slices.ContainsFunc(texts, t.EvidencePattern.Match) {
-			return
+			return "", false
 		}
 		for _, text := range texts {
-			if id, _ := t.ids.find(text); id != "" {
+			if id, exact = t.ids.find(text); id != "" {
 				e.counts[id]++
-				return
+				break
 			}
 		}
+		return id, exact
 	}
 	switch {
 	case t.EvidenceCommand != "":
-		e.source, err = "the evidence command", t.runShell(ctx, t.EvidenceCommand, func(line []byte) { count(line) })
+		e.source = "the evidence command"
+		err = t.runShell(ctx, t.EvidenceCommand, func(line []byte) {
+			line = plainText(line)
+			if id, exact := count(line); id != "" && len(e.lines) < mostLines {
+				e.lines = append(e.lines, newKeyLine(line, id, exact))
+			}
+		})
 	case t.EvidenceTopic != "":
 		e.source, err = "the topic "+t.EvidenceTopic, t.stage.readOutput(ctx, t.EvidenceTopic, func(r *kgo.Record) { count(r.Key, r.Value) })
 	default:

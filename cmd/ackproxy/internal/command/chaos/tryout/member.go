@@ -104,7 +104,10 @@ func (m *member) run(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("the consumer does not start: %w", err)
 		}
-		stopped := m.supervise(ctx, p)
+		stopped, hint := m.supervise(ctx, p), ""
+		if stopped && p.running() {
+			hint = ". Its command has left processes in the background: keep the consumer in the foreground"
+		}
 		t.mu.Lock()
 		m.current = nil
 		fault := m.fault
@@ -115,7 +118,7 @@ func (m *member) run(ctx context.Context) error {
 		}
 		t.stage.removeMembers(p.ids)
 		if stopped {
-			return fmt.Errorf("the consumer stopped: %s", p.cmd.ProcessState)
+			return fmt.Errorf("the consumer stopped: %s%s", p.cmd.ProcessState, hint)
 		}
 	}
 	return nil
@@ -187,8 +190,10 @@ func (m *member) printedKey() {
 		t.pace.keys.add(now.Sub(m.current.lastKey))
 	}
 	m.current.lastKey = now
-	m.event(chaos.AfterWork)
-	m.strikeIfDue()
+	if !t.pace.keysComeInBursts() { // a kill in a burst would only cut off the report of finished work
+		m.event(chaos.AfterWork)
+		m.strikeIfDue()
+	}
 }
 
 // owns reports whether a connection is of the current process. The caller holds trial.mu.

@@ -13,6 +13,9 @@ import (
 // briefWork is the time for a record below which the test cannot aim at a moment of the work.
 const briefWork = 10 * time.Millisecond
 
+// printDelay is the time that a careful consumer may take from the commit of its work to the printing of the key.
+const printDelay = 15 * time.Millisecond
+
 // pace estimates how long the consumer works on a record. trial.mu guards it.
 type pace struct {
 	keys             samples       // from one printed key to the next
@@ -39,6 +42,11 @@ func (s samples) median() time.Duration {
 
 // keysShowWork reports whether keys arrive one by one, with work between them.
 func (p *pace) keysShowWork() bool { return p.keys.median() >= briefWork }
+
+// keysComeInBursts reports whether the consumer works on a batch, and then prints all its keys.
+func (p *pace) keysComeInBursts() bool {
+	return len(p.keys) > 0 && p.acknowledgements.median() > max(briefWork/5, 10*p.keys.median())
+}
 
 // perRecord returns 0 until the consumer has done some work.
 func (p *pace) perRecord() time.Duration {

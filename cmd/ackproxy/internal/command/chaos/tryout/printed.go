@@ -38,6 +38,7 @@ type printedKeys struct {
 	mu     sync.Mutex
 	lines  [lineKinds][]keyLine
 	logged map[string]bool // ids in the log lines of standard error, which are no evidence
+	shared bool            // a tool has reset the terminal through standard output
 	broken bool            // the standard output of a process has ended in the middle of a line
 }
 
@@ -48,19 +49,40 @@ func newPrintedKeys(ids idSet, pattern *regexp.Regexp) *printedKeys {
 // terminalCodes are colours and cursor movements. Loggers and build tools print them even into a pipe.
 var terminalCodes = regexp.MustCompile(`\x1b(\[[0-9;?]*[A-Za-z]|\(B)`)
 
+// plainText returns a line without terminal codes and surrounding space.
+func plainText(line []byte) []byte { return bytes.TrimSpace(terminalCodes.ReplaceAll(line, nil)) }
+
+// mostLines limits the lines that are kept. It is far more than there are deliveries.
+const mostLines = 10 * maxRecords
+
+// newKeyLine describes a line that names a record. exact says that it has nothing else.
+func newKeyLine(line []byte, id string, exact bool) keyLine {
+	key := keyLine{id: id, at: time.Now()}
+	if !exact {
+		key.text = shorten(line)
+		key.words = wordsOf(line)
+		before, _, _ := bytes.Cut(line, []byte(id))
+		key.lead = wordsOf(before)
+	}
+	return key
+}
+
 // add reports whether a line counts as evidence so far.
-func (p *printedKeys) add(line []byte, stderr bool) bool {
-	const mostLines = 10 * maxRecords // far more than there are deliveries
-	complete := bytes.HasSuffix(line, []byte("\n")) || len(line) == maxLine
-	line = bytes.TrimSpace(terminalCodes.ReplaceAll(line, nil))
+func (p *printedKeys) add(raw []byte, stderr bool) bool {
+	line := plainText(raw)
 	id, exact := p.ids.find(line)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if id == "" {
-		p.broken = p.broken || !stderr && !complete && len(line) > 0
-		return false
+	if !stderr {
+		p.noteForm(raw, line, id)
 	}
 	if p.pattern != nil && !p.pattern.Match(line) {
+		return false
+	}
+	if !stderr && !exact && p.addJoined(line) {
+		return true
+	}
+	if id == "" {
 		return false
 	}
 	if p.pattern == nil && stderr && !exact {
@@ -73,17 +95,35 @@ func (p *printedKeys) add(line []byte, stderr bool) bool {
 	} else if exact && p.pattern == nil {
 		kind = bareKey
 	}
-	key := keyLine{id: id, at: time.Now()}
-	if !exact {
-		key.text = shorten(line)
-		key.words = wordsOf(line)
-		before, _, _ := bytes.Cut(line, []byte(id))
-		key.lead = wordsOf(before)
-	}
 	if len(p.lines[kind]) < mostLines {
-		p.lines[kind] = append(p.lines[kind], key)
+		p.lines[kind] = append(p.lines[kind], newKeyLine(line, id, exact))
 	}
 	return kind == p.bestKind()
+}
+
+// noteForm looks for signs of damage in a line of standard output. The caller holds p.mu.
+func (p *printedKeys) noteForm(raw, line []byte, id string) {
+	complete := bytes.HasSuffix(raw, []byte("\n")) || len(raw) == maxLine
+	if !complete && id == "" && len(line) > 0 {
+		p.broken = true
+	}
+	// A logger puts its colours around text, and does not begin a line with their end.
+	reset := []byte("\x1b[0m")
+	if bytes.HasPrefix(raw, reset) && bytes.Count(raw, reset) == bytes.Count(raw, reset[:1]) {
+		p.shared = true
+	}
+}
+
+// addJoined adds the keys of a line that consists of several, and reports whether it does. A garbled line can repeat an
+// old key, so only new ones count. The caller holds p.mu.
+func (p *printedKeys) addJoined(line []byte) bool {
+	ids := p.ids.split(line)
+	for _, id := range ids {
+		if !slices.ContainsFunc(p.lines[bareKey], func(old keyLine) bool { return old.id == id }) {
+			p.lines[bareKey] = append(p.lines[bareKey], newKeyLine(nil, id, true))
+		}
+	}
+	return len(ids) > 0
 }
 
 func shorten(line []byte) string {
@@ -129,7 +169,7 @@ func (p *printedKeys) evidence() evidence {
 	if len(lines) == 0 {
 		return evidence{}
 	}
-	e := evidence{source: "standard output", sample: lines[0].text, counts: countLines(lines, func(keyLine) bool { return true })}
+	e := evidence{source: "standard output", lines: lines, counts: countLines(lines, func(keyLine) bool { return true })}
 	if kind == bareKeyStderr {
 		e.source = "standard error"
 	}

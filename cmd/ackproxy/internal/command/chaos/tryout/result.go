@@ -78,7 +78,11 @@ func (t *trial) judge(recovery Check) *Result {
 		n := len(filter(b.entries, func(e *entry) bool { return e.Poison && e.delivered > 0 }))
 		r.Faults = append(r.Faults, chaos.Count{Rule: "poison", Matched: n, Struck: n})
 	}
-	r.Checks = append(r.Checks, checkFaults(r.Faults, t.schedule.missed(), t.schedule.noEffect), recovery)
+	faults := checkFaults(r.Faults, t.schedule.missed(), t.schedule.noEffect)
+	if !faults.OK && r.Ended != "" && t.schedule.noEffect == "" {
+		faults = newCheck(NotChecked, faults.What, "the test ended first")
+	}
+	r.Checks = append(r.Checks, faults, recovery)
 	r.Checks = append(r.Checks, t.schedule.checks...)
 	work := t.work
 	if t.unreadable != nil {
@@ -86,7 +90,7 @@ func (t *trial) judge(recovery Check) *Result {
 		work = evidence{}
 	}
 	r.Effects, r.Evidence = work.source != "", work.source
-	r.Sample = work.sample
+	r.Sample = typicalLine(work.lines)
 	doubt := ""
 	switch {
 	case r.Ended != "":
@@ -183,6 +187,9 @@ func (r *Result) checkLosses(all []*entry, work evidence, mayDrop bool, doubt st
 		doubt = cmp.Or(doubt, unusualLine(work.otherLine))
 	}
 	r.atMost(0, lost, "no record is lost", fmt.Sprintf("%d lost", len(lost)), cmp.Or(doubt, work.mayExceed))
+	if len(lost) > 0 {
+		r.Checks[len(r.Checks)-1].Found += work.hint
+	}
 }
 
 // checkDuplicates fails only for lines in the usual words, and passes only if all lines together are few enough.

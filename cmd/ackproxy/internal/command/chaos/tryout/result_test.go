@@ -38,6 +38,7 @@ func TestRecordChecks(t *testing.T) {
 		{"b-2", policy.Accept, 0, "a-1,b-2\r", "b-2", "[ok ok ok]"},
 		{"b-2", policy.Accept, 0, "done: a-1.,done b-2", "", "[ok ok ok]"},
 		{"b-2", policy.Accept, 0, "\x1b[0m\x1b[0ma-1,b-2", "", "[ok ok ok]"},
+		{"b-2", policy.Accept, 0, "a-1,b-2a-1", "", "[ok ok ok]"},
 		{"b-2", policy.Accept, 0, "done a-1,done b-22", "", "[ok failed ok]"},
 		{"b-2", policy.Accept, 0, "got a-1,a-1,got b-2", "", "[ok failed ok]"},
 		{"b-2", policy.Accept, 0, "started", "a-1,a-1,cannot parse b-2", "[ok failed failed]"},

@@ -17,14 +17,15 @@ import (
 // Events in the proxy trigger most faults, and the signal is sent before the proxy goes on. So such a fault strikes at
 // the same point of the exchange on a busy machine as on an idle one.
 type schedule struct {
-	faults []chaos.ProcessFault
-	counts []chaos.Count // one for each fault
-	next   int           // the fault whose turn it is
-	events int           // for that fault, since the previous strike
-	due    *dueFault     // nil until there have been enough events
-	offset float64       // from the seed: where in the work on a record the first moment lies
-	kills  int
-	checks []Check // how the consumer has reacted to SIGTERM
+	faults       []chaos.ProcessFault
+	counts       []chaos.Count // one for each fault
+	next         int           // the fault whose turn it is
+	events       int           // for that fault, since the previous strike
+	due          *dueFault     // nil until there have been enough events
+	offset       float64       // from the seed: where in the work on a record the first moment lies
+	lateKills    int           // kills that may have come less than printDelay before a key
+	terminations int
+	checks       []Check // how the consumer has reacted to SIGTERM
 
 	// Each of these is a cause and its remedy, or empty.
 	noEffect  string // a fault has not reached the consumer, so no further one is tried
@@ -109,7 +110,7 @@ func (m *member) event(e chaos.ProcessEvent) {
 		m.strikeAfter(wait)
 	case e == chaos.AfterAcknowledgement || f.Do == chaos.Freeze:
 		m.strikeIfDue()
-	case !t.printed.any():
+	case !t.printed.any() || t.pace.keysComeInBursts():
 		// The consumer does not have the batch yet. Its next key would show that it is at work, and its next
 		// acknowledgement is the latest moment. Without keys, its pace gives the middle of the batch.
 		m.strikeAfter(cmp.Or(t.pace.perRecord()*time.Duration(t.stage.batch)/2, pollInterval))
@@ -160,6 +161,9 @@ func (m *member) strikeIfDue() *strike {
 	if hit.count.Struck >= hit.Times {
 		s.next++
 	}
+	if hit.Do == chaos.Kill && m.keyIsNear() {
+		s.lateKills++
+	}
 	m.fault = hit
 	for id := range p.ids {
 		m.struckIDs[id] = hit
@@ -172,11 +176,16 @@ func (m *member) strikeIfDue() *strike {
 	return hit
 }
 
+// keyIsNear reports whether the consumer may be about to print a key. The caller holds trial.mu.
+func (m *member) keyIsNear() bool {
+	p, last := &m.trial.pace, m.current.lastKey
+	return !p.keysShowWork() || last.IsZero() || p.perRecord()-time.Since(last) < printDelay
+}
+
 // signal sends the signal of a fault. The caller holds trial.mu.
 func (t *trial) signal(s *strike) {
 	switch p := s.process; s.Do {
 	case chaos.Kill:
-		t.schedule.kills++
 		var known bool
 		s.readers, known = p.killConsumer(t.usesPrintedKeys())
 		s.whole = !known
@@ -184,6 +193,7 @@ func (t *trial) signal(s *strike) {
 			p.kill()
 		}
 	case chaos.Terminate:
+		t.schedule.terminations++
 		s.whole = p.askToStop()
 	case chaos.Freeze:
 		p.freeze()

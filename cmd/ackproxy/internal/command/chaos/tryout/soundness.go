@@ -30,6 +30,9 @@ func (t *trial) examineEvidence(ctx context.Context) {
 		return
 	}
 	if !t.usesPrintedKeys() {
+		if t.EvidencePattern == nil && len(w.lines) > 0 { // the command may print a log
+			w.applyWording(w.lines, newWording(w.lines))
+		}
 		return
 	}
 
@@ -48,9 +51,12 @@ func (t *trial) examineEvidence(ctx context.Context) {
 	if len(missing) == 0 {
 		return
 	}
-	w.mayLack = cmp.Or(t.schedule.outputCut, t.killedBeforePrinting(missing))
+	w.mayLack = cmp.Or(t.schedule.outputCut, t.killedBeforePrinting(missing), t.garbledAtSIGTERM(missing))
 	if w.mayLack == "" {
 		w.mayLack = t.baseline(ctx).excuse(*w)
+	}
+	if allRedelivered(missing) && t.schedule.lateKills > 0 {
+		w.hint = ". All were skipped when they came again. If the consumer commits long before it prints, use --evidence-command"
 	}
 }
 
@@ -80,14 +86,18 @@ func (w *evidence) compareWording(lines []keyLine, base *baseline) {
 		w.mayExceed = fmt.Sprintf("the lines differ in their words, and %s. %s", base.problem, patternRemedy)
 		return
 	}
-	w.worded = countLines(lines, base.wording.reportsWork)
-	w.familiar = countLines(lines, base.wording.familiar)
+	w.applyWording(lines, base.wording)
+}
+
+func (w *evidence) applyWording(lines []keyLine, usual wording) {
+	w.worded = countLines(lines, usual.reportsWork)
+	w.familiar = countLines(lines, usual.familiar)
 	for _, line := range lines {
-		if !base.wording.reportsWork(line) {
+		if !usual.reportsWork(line) {
 			w.otherLine = line.text
 			return
 		}
-		if !base.wording.familiar(line) {
+		if !usual.familiar(line) {
 			w.otherLine = line.text
 		}
 	}
@@ -111,13 +121,25 @@ func (t *trial) streamsDisagree() string {
 
 // killedBeforePrinting returns a text if the kills alone can explain the missing keys. A careful consumer commits its
 // work with the record's id, and then prints the key. If it dies in between, it rightly skips the record when that comes
-// again. The test can keep its kills out of that gap only if the work takes much longer than the printing.
+// again.
 func (t *trial) killedBeforePrinting(missing []*entry) string {
-	deliveredOnce := func(e *entry) bool { return e.delivered < 2 }
-	if t.pace.perRecord() >= briefWork || len(missing) > t.schedule.kills || slices.ContainsFunc(missing, deliveredOnce) {
+	if len(missing) > t.schedule.lateKills || !allRedelivered(missing) {
 		return ""
 	}
-	return "a kill may have come between the work and the printing, and the consumer skipped the record when it came again. " + storeRemedy
+	return "a kill may have come between a commit and the printing, and the consumer skipped the record when it came again. " + storeRemedy
+}
+
+func allRedelivered(records []*entry) bool {
+	return !slices.ContainsFunc(records, func(e *entry) bool { return e.delivered < 2 })
+}
+
+// garbledAtSIGTERM returns a text if a tool in the consumer's own process can have overwritten the missing keys. Maven
+// resets the terminal when it gets SIGTERM, without regard to the threads that print.
+func (t *trial) garbledAtSIGTERM(missing []*entry) string {
+	if !t.direct || !t.printed.shared || len(missing) > t.schedule.terminations {
+		return ""
+	}
+	return "a tool writes terminal codes into the consumer's output, and can garble a line at SIGTERM. Run the consumer in a process of its own, as with mvn exec:exec"
 }
 
 // whyKeysLack says why the output of a run without faults cannot prove a loss, or returns "".

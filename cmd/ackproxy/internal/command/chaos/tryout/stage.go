@@ -46,6 +46,7 @@ type stage struct {
 	fetchLimit  atomic.Int32     // the most records that the embedded broker delivers at a time
 	added       atomic.Int64     // what fitPace has added to the lock of the scenario
 	limit       int              // the group's delivery limit; 0 if the brokers do not tell
+	leaves      leaves
 	filled      time.Time
 	outputStart map[int32]kadm.ListedOffset // of an evidence topic that existed before
 }
@@ -122,6 +123,7 @@ func (s *stage) embed(o *Options) (err error) {
 		}
 		return nil, nil, false
 	})
+	s.cluster.ControlKey(codec.KeyShareGroupHeartbeat, s.deferLeave)
 	s.brokers = s.cluster.ListenAddrs()
 	return nil
 }
@@ -212,18 +214,6 @@ func (s *stage) settled(ctx context.Context, b *book) bool {
 		all = b.startsAt(p, at.StartOffset) && all
 	}
 	return all
-}
-
-// removeMembers takes the members of a dead process out of the group. Otherwise they would keep their partitions until
-// the session timeout of 45 s.
-func (s *stage) removeMembers(ids map[string]bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
-	defer cancel()
-	for id := range ids {
-		leave := kmsg.NewPtrShareGroupHeartbeatRequest()
-		leave.GroupID, leave.MemberID, leave.MemberEpoch = s.Group, id, -1
-		_, _ = leave.RequestWith(ctx, s.client) // most have left by themselves
-	}
 }
 
 // earliest makes a new share group start with the first record.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -39,5 +40,30 @@ func TestFitPace(t *testing.T) {
 		if !slices.ContainsFunc(brokers[0].Configs, has) || s.fetchLimit.Load() != c.batch {
 			t.Errorf("%+v: %s added, batches of %d", c, s.addedLock(), s.fetchLimit.Load())
 		}
+	}
+}
+
+// TestLeaveKeepsSession closes a share session after its member has left the group, as librdkafka does.
+func TestLeaveKeepsSession(t *testing.T) {
+	s := &stage{Traffic: chaos.Traffic{Topic: "orders", Group: "orders", Partitions: 1, Lock: 3 * time.Second}}
+	defer s.close(false)
+	if err := s.open(t.Context(), &Options{Scenario: &chaos.Scenario{}, Members: 1}, 200); err != nil {
+		t.Fatal(err)
+	}
+	member, broker := "a", s.client.Broker(0)
+	var last kmsg.Response
+	for _, request := range []kmsg.Request{
+		&kmsg.ShareGroupHeartbeatRequest{GroupID: s.Group, MemberID: member, SubscribedTopicNames: []string{s.Topic}},
+		&kmsg.ShareFetchRequest{GroupID: &s.Group, MemberID: &member},
+		&kmsg.ShareGroupHeartbeatRequest{GroupID: s.Group, MemberID: member, MemberEpoch: leaveEpoch},
+		&kmsg.ShareAcknowledgeRequest{GroupID: &s.Group, MemberID: &member, ShareSessionEpoch: -1},
+	} {
+		var err error
+		if last, err = broker.Request(t.Context(), request); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if code := last.(*kmsg.ShareAcknowledgeResponse).ErrorCode; code != 0 {
+		t.Errorf("the closing request got the error %d", code)
 	}
 }

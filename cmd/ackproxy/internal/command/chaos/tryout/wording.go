@@ -46,3 +46,11 @@ func (w wording) reportsWork(line keyLine) bool {
 func (w wording) familiar(line keyLine) bool {
 	return w.reportsWork(line) && !slices.ContainsFunc(line.words, func(word string) bool { return w.seen[word] == 0 })
 }
+
+// typicalLine returns the text of a line in the usual words, or "".
+func typicalLine(lines []keyLine) string {
+	if i := slices.IndexFunc(lines, newWording(lines).reportsWork); i >= 0 {
+		return lines[i].text
+	}
+	return ""
+}
