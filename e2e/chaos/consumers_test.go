@@ -55,7 +55,7 @@ var bugs = []bug{
 
 // moreBugs run only with -all, because they need all 200 records at a slow pace.
 var moreBugs = []bug{
-	{"stores-id-before-last-step", "consumer-crash", lost, slowWithStore},
+	{"stores-id-before-last-step", "consumer-crash", lost, slowWithStore + " -output results"},
 	{"acks-each-first", "consumer-crash", lost, "-work 20ms"},
 	{"hands-to-queue", "consumer-crash", lost, "-work 20ms"},
 	{"accepts-interrupted-work", "consumer-sigterm", lost, "-work 20ms"},
@@ -64,7 +64,7 @@ var moreBugs = []bug{
 }
 
 func (b bug) try(t *testing.T, flags string) []result {
-	if b.scenario == "produce-errors" {
+	if strings.Contains(b.flags, "-output") {
 		flags += " --evidence-topic=results"
 	}
 	if b.flags == slowWithStore && !*all {

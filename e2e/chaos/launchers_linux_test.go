@@ -137,6 +137,7 @@ func TestWrappers(t *testing.T) {
 		"tee, SIGTERM":         {"consumer-sigterm" + fewRecords, `"$0" $1 | tee /dev/null`, "-work=50ms", ""},
 		"tee, a bug":           {"consumer-crash", `"$0" $1 | tee /dev/null`, "-bug=acks-first", lost},
 		"buffering filter":     {"consumer-crash", `"$0" | grep record`, "", ""},
+		"in the background":    {"poison-record", `"$0" -work 1s &`, "", stopped + ": exit status 0. Its command has left"},
 		"restarting wrapper":   {twoKills, `trap exit TERM; while :; do "$0"; done`, "", ""},
 		"worker in a pipe": {twoKills + fewRecords, `"$0" | while read key; do sleep 0.1; echo $key; done`, "",
 			"not checked: no record is lost: sh reads the consumer's output"},

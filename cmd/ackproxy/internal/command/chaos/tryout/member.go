@@ -104,10 +104,7 @@ func (m *member) run(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("the consumer does not start: %w", err)
 		}
-		stopped, hint := m.supervise(ctx, p), ""
-		if stopped && p.running() {
-			hint = ". Its command has left processes in the background: keep the consumer in the foreground"
-		}
+		stopped := m.supervise(ctx, p)
 		t.mu.Lock()
 		m.current = nil
 		fault := m.fault
@@ -117,8 +114,8 @@ func (m *member) run(ctx context.Context) error {
 			m.confirmEnd(ctx, fault)
 		}
 		t.stage.removeMembers(p.ids)
-		if stopped {
-			return fmt.Errorf("the consumer stopped: %s%s", p.cmd.ProcessState, hint)
+		if stopped != nil {
+			return stopped
 		}
 	}
 	return nil
@@ -141,23 +138,27 @@ func (m *member) start() (*instance, error) {
 	return m.current, nil
 }
 
-// supervise returns when the process is to be closed, and reports whether it has stopped by itself.
-func (m *member) supervise(ctx context.Context, p *instance) (stopped bool) {
+// supervise returns when the process is to be closed. An error says that it has stopped by itself.
+func (m *member) supervise(ctx context.Context, p *instance) error {
 	for {
 		select {
 		case s := <-m.struck:
 			m.complete(ctx, p, s)
 			if s.Do != chaos.Freeze {
-				return false
+				return nil
 			}
 		case <-p.exited:
 			if len(m.struck) == 0 {
+				hint := ""
+				if p.cmd.ProcessState.Success() && p.running() {
+					hint = ". Its command has left processes in the background: keep the consumer in the foreground"
+				}
 				p.wait(ctx, 2*time.Second) // for the last output of its children
-				return true
+				return fmt.Errorf("the consumer stopped: %s%s", p.cmd.ProcessState, hint)
 			}
 		case <-ctx.Done():
 			p.stop(context.Background(), p.askToStop(), stopTimeout)
-			return false
+			return nil
 		}
 	}
 }

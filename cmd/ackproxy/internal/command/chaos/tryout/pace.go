@@ -14,7 +14,7 @@ import (
 const briefWork = 10 * time.Millisecond
 
 // printDelay is the time that a careful consumer may take from the commit of its work to the printing of the key.
-const printDelay = 15 * time.Millisecond
+const printDelay = 25 * time.Millisecond
 
 // pace estimates how long the consumer works on a record. trial.mu guards it.
 type pace struct {
