@@ -78,7 +78,11 @@ func (t *trial) judge(recovery Check) *Result {
 		n := len(filter(b.entries, func(e *entry) bool { return e.Poison && e.delivered > 0 }))
 		r.Faults = append(r.Faults, chaos.Count{Rule: "poison", Matched: n, Struck: n})
 	}
-	r.Checks = append(r.Checks, checkFaults(r.Faults, t.schedule.missed(), t.schedule.noEffect), recovery)
+	faults := checkFaults(r.Faults, t.schedule.missed(), t.schedule.noEffect)
+	if !faults.OK && r.Ended != "" && t.schedule.noEffect == "" {
+		faults = newCheck(NotChecked, faults.What, "the test ended first")
+	}
+	r.Checks = append(r.Checks, faults, recovery)
 	r.Checks = append(r.Checks, t.schedule.checks...)
 	work := t.work
 	if t.unreadable != nil {
@@ -86,7 +90,7 @@ func (t *trial) judge(recovery Check) *Result {
 		work = evidence{}
 	}
 	r.Effects, r.Evidence = work.source != "", work.source
-	r.Sample = work.sample
+	r.Sample = typicalLine(work.lines)
 	doubt := ""
 	switch {
 	case r.Ended != "":
@@ -113,6 +117,7 @@ func checkFaults(faults []chaos.Count, missed, noEffect string) Check {
 		n += f.Struck
 		matched = max(matched, f.Matched)
 	}
+	unmatched := slices.IndexFunc(faults, func(f chaos.Count) bool { return f.Matched == 0 })
 	switch {
 	case noEffect != "":
 		return newCheck(NotChecked, what, noEffect)
@@ -122,6 +127,8 @@ func checkFaults(faults []chaos.Count, missed, noEffect string) Check {
 		return newCheck(Failed, what, fmt.Sprintf("too few requests: no rule matched more than %d. %s", matched, hint))
 	case missed != "":
 		return newCheck(NotChecked, what, fmt.Sprintf("too few requests for %s. %s", missed, hint))
+	case unmatched >= 0:
+		return newCheck(NotChecked, what, fmt.Sprintf("the rule %s matched no request. Change its match, or remove it", faults[unmatched].Rule))
 	case n == 1:
 		return newCheck(Passed, what, "1 was")
 	}
@@ -180,6 +187,9 @@ func (r *Result) checkLosses(all []*entry, work evidence, mayDrop bool, doubt st
 		doubt = cmp.Or(doubt, unusualLine(work.otherLine))
 	}
 	r.atMost(0, lost, "no record is lost", fmt.Sprintf("%d lost", len(lost)), cmp.Or(doubt, work.mayExceed))
+	if len(lost) > 0 {
+		r.Checks[len(r.Checks)-1].Found += work.hint
+	}
 }
 
 // checkDuplicates fails only for lines in the usual words, and passes only if all lines together are few enough.
@@ -192,7 +202,7 @@ func (r *Result) checkDuplicates(all []*entry, ids idSet, work evidence, most in
 }
 
 func unusualLine(line string) string {
-	return fmt.Sprintf("lines such as %q appear only with faults, and may or may not report work. %s", line, patternRemedy)
+	return fmt.Sprintf("lines such as %q are worded unlike the others, and may or may not report work. %s", line, patternRemedy)
 }
 
 // only returns the evidence with other counts, unless these are nil.

@@ -30,6 +30,9 @@ func (t *trial) examineEvidence(ctx context.Context) {
 		return
 	}
 	if !t.usesPrintedKeys() {
+		if t.EvidencePattern == nil && len(w.lines) > 0 { // the command may print a log
+			w.applyWording(w.lines, newWording(w.lines))
+		}
 		return
 	}
 
@@ -43,14 +46,17 @@ func (t *trial) examineEvidence(ctx context.Context) {
 		return
 	}
 
-	w.mayExceed = cmp.Or(w.mayExceed, t.schedule.lateWork)
+	w.mayExceed = cmp.Or(w.mayExceed, t.schedule.lateWork, t.streamsDisagree())
 	missing := filter(w.missing(all, true), func(e *entry) bool { return e.ID != "" })
 	if len(missing) == 0 {
 		return
 	}
-	w.mayLack = cmp.Or(t.schedule.outputCut, t.killedBeforePrinting(missing))
+	w.mayLack = cmp.Or(t.schedule.outputCut, t.killedBeforePrinting(missing), t.garbledAtSIGTERM(missing))
 	if w.mayLack == "" {
-		w.mayLack = t.baseline(ctx).mayLack
+		w.mayLack = t.baseline(ctx).excuse(*w)
+	}
+	if allRedelivered(missing) && t.schedule.lateKills > 0 {
+		w.hint = ". All were skipped when they came again. If the consumer commits long before it prints, use --evidence-command"
 	}
 }
 
@@ -74,41 +80,71 @@ func (w evidence) describeExcess(excess, all []*entry) string {
 		w.source, len(excess), id, w.counts[id], deliveriesByID(all)[id])
 }
 
-// compareWording sets apart the lines that the consumer prints only with faults, such as "skipped" or "failed".
+// compareWording sets apart the lines that may report something else than work, such as "skipped" or "failed".
 func (w *evidence) compareWording(lines []keyLine, base *baseline) {
 	if base.problem != "" {
 		w.mayExceed = fmt.Sprintf("the lines differ in their words, and %s. %s", base.problem, patternRemedy)
 		return
 	}
-	w.worded = countLines(lines, base.worded)
-	w.familiar = countLines(lines, base.familiar)
+	w.applyWording(lines, base.wording)
+}
+
+func (w *evidence) applyWording(lines []keyLine, usual wording) {
+	w.worded = countLines(lines, usual.reportsWork)
+	w.familiar = countLines(lines, usual.familiar)
 	for _, line := range lines {
-		if !base.worded(line) {
+		if !usual.reportsWork(line) {
 			w.otherLine = line.text
 			return
 		}
-		if !base.familiar(line) {
+		if !usual.familiar(line) {
 			w.otherLine = line.text
 		}
 	}
+}
+
+// streamsDisagree returns a text if a consumer logs records on both streams, and standard error lacks some. Either stream
+// may be the one that follows the work.
+func (t *trial) streamsDisagree() string {
+	_, kind := t.printed.best()
+	logged := t.printed.logged
+	if kind != logLine || 2*len(logged) < len(t.work.counts) {
+		return ""
+	}
+	for id := range t.work.counts {
+		if !logged[id] {
+			return "standard error names most records too, but not all, so either stream may be the one that reports work. " + patternRemedy
+		}
+	}
+	return ""
 }
 
 // killedBeforePrinting returns a text if the kills alone can explain the missing keys. A careful consumer commits its
 // work with the record's id, and then prints the key. If it dies in between, it rightly skips the record when that comes
-// again. The test can keep its kills out of that gap only if the work takes much longer than the printing.
+// again.
 func (t *trial) killedBeforePrinting(missing []*entry) string {
-	deliveredOnce := func(e *entry) bool { return e.delivered < 2 }
-	if t.pace.perRecord() >= briefWork || len(missing) > t.schedule.kills || slices.ContainsFunc(missing, deliveredOnce) {
+	if len(missing) > t.schedule.lateKills || !allRedelivered(missing) {
 		return ""
 	}
-	return "a kill may have come between the work and the printing, and the consumer skipped the record when it came again. " + storeRemedy
+	return "a kill may have come between a commit and the printing, and the consumer skipped the record when it came again. " + storeRemedy
+}
+
+func allRedelivered(records []*entry) bool {
+	return !slices.ContainsFunc(records, func(e *entry) bool { return e.delivered < 2 })
+}
+
+// garbledAtSIGTERM returns a text if a tool in the consumer's own process can have overwritten the missing keys. Maven
+// resets the terminal when it gets SIGTERM, without regard to the threads that print.
+func (t *trial) garbledAtSIGTERM(missing []*entry) string {
+	if !t.direct || !t.printed.shared || len(missing) > t.schedule.terminations {
+		return ""
+	}
+	return "a tool writes terminal codes into the consumer's output, and can garble a line at SIGTERM. Run the consumer in a process of its own, as with mvn exec:exec"
 }
 
 // whyKeysLack says why the output of a run without faults cannot prove a loss, or returns "".
-func (t *trial) whyKeysLack() string {
+func (t *trial) whyKeysLack(missing []*entry) string {
 	lines, kind := t.printed.best()
-	all := t.book.workable()
-	missing := t.work.missing(all, true)
 	switch {
 	case t.keysWaited(lines):
 		return "keys wait in a buffer: without faults, some came only when the consumer stopped. " + flushRemedy
@@ -116,10 +152,11 @@ func (t *trial) whyKeysLack() string {
 		return "keys wait in a buffer: without faults, they came in blocks, after their acknowledgements. " + flushRemedy
 	case len(missing) == 0:
 		return ""
-	case kind == bareKey && t.skipsRecords(missing):
+	case kind == bareKey && t.skipsRecords(missing): // no logger drops such lines
 		return ""
 	}
-	return fmt.Sprintf("%d are missing without faults too, as if a logger drops lines or one line has several keys. Print each key on a line of its own, or use --evidence-command or --evidence-topic", len(missing))
+	return fmt.Sprintf("%d are missing without faults too, such as %.80s. Either the consumer loses them, or a logger drops lines, or one line has several keys. "+
+		"Print the bare key of each record, or use --evidence-command or --evidence-topic", len(missing), missing[0].ID)
 }
 
 // keysWaited reports whether a record was first named after the consumer was told to stop.
@@ -150,8 +187,8 @@ func (t *trial) keysComeInBlocks(lines []keyLine) bool {
 	return false
 }
 
-// skipsRecords reports whether missing bare keys are the consumer's own doing: no logger drops such lines, no other line
-// names the records, and the keys of records that were settled later are there, so no buffer was lost.
+// skipsRecords reports whether missing keys can be the consumer's own doing: no other line names the
+// records, and the keys of records that were settled later are there, so no buffer was lost.
 func (t *trial) skipsRecords(missing []*entry) bool {
 	logged := countLines(t.printed.lines[logLine], func(keyLine) bool { return true })
 	if slices.ContainsFunc(missing, func(e *entry) bool { return logged[e.ID] > 0 }) {
