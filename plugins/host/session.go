@@ -117,11 +117,11 @@ func (p *Plugin) newSession() (*session, error) {
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.DefaultMessage)),
 			grpc.WithInitialWindowSize(wire.StreamWindow), grpc.WithInitialConnWindowSize(wire.ConnWindow),
 		},
-		RunnerFunc: func(_ hclog.Logger, cmd *exec.Cmd, _ string) (runner.Runner, error) {
+		RunnerFunc: func(_ hclog.Logger, cmd *exec.Cmd, unusedDir string) (runner.Runner, error) {
 			s.process.cmd.Env = append(s.process.cmd.Env, cmd.Env...)
 			// The last value counts. The directory that go-plugin has made has too long a name for the usual TMPDIR of macOS.
 			s.process.cmd.Env = append(s.process.cmd.Env, goplugin.EnvUnixSocketDir+"="+s.socketDir)
-			return s.process, nil
+			return s.process, os.Remove(unusedDir)
 		},
 	})
 	return s, nil
