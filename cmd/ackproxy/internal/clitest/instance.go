@@ -5,11 +5,13 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -43,6 +45,7 @@ func StartAs(t *testing.T, as *syscall.SysProcAttr, args ...string) *Instance {
 	t.Helper()
 	cmd := Command(t, append([]string{"run", "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0"}, args...)...)
 	cmd.SysProcAttr = as
+	cmd.Env = append(cmd.Env, "ACKPROXY_LISTEN_BROKER_PORTS_BASE="+freePort(t)) // otherwise proxies would wait for each other
 	p := &Instance{T: t, Cmd: cmd, log: make(chan map[string]any, 1000), ended: make(chan struct{})}
 	errs, err := cmd.StderrPipe()
 	if err != nil {
@@ -70,6 +73,21 @@ func StartAs(t *testing.T, as *syscall.SysProcAttr, args ...string) *Instance {
 		p.Admin = p.Line("listener", "admin")["address"].(string)
 	}
 	return p
+}
+
+// freePort returns a port that is free now. It is below the kernel's range for outgoing connections, and above that of the
+// end-to-end tests.
+func freePort(t *testing.T) string {
+	t.Helper()
+	for range 200 {
+		port := strconv.Itoa(30100 + rand.IntN(2600))
+		if l, err := net.Listen("tcp", "127.0.0.1:"+port); err == nil {
+			l.Close()
+			return port
+		}
+	}
+	t.Fatal("no port is free")
+	return ""
 }
 
 // Line waits for a log line whose field contains value.

@@ -57,6 +57,9 @@ func stopDuringOutage(t *testing.T, grace string) (p *clitest.Instance, k *kfake
 	p = clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir())
 	go io.Copy(io.Discard, p.Out)
 	rejectOne(t, p.Address, 1)
+	if _, metrics := p.Get("/metrics"); !strings.Contains(metrics, `ackproxy_dlq_offsets_total{policy="letters",result="spooled"} 1`) {
+		t.Fatalf("the dead letter is not in the spool:\n%s", metrics)
+	}
 	p.Signal(syscall.SIGTERM)
 	return p, k, up
 }
