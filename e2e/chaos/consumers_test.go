@@ -69,6 +69,7 @@ func (b bug) try(t *testing.T, flags string) []result {
 	}
 	if b.flags == slowWithStore && !*all {
 		flags += fewRecords
+		b.flags += " -work 150ms" // so that the delays of a busy machine are only a small part of the work
 	}
 	return try(t, flags+" --strict --", append([]string{program(t, "./consumer"), "-bug", b.name}, strings.Fields(b.flags)...)...)
 }

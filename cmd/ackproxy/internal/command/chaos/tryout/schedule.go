@@ -179,7 +179,10 @@ func (m *member) strikeIfDue() *strike {
 // keyIsNear reports whether the consumer may be about to print a key. The caller holds trial.mu.
 func (m *member) keyIsNear() bool {
 	p, last := &m.trial.pace, m.current.lastKey
-	return !p.keysShowWork() || last.IsZero() || p.perRecord()-time.Since(last) < printDelay
+	if last.IsZero() { // the process is at its first record
+		last = m.current.busySince
+	}
+	return !p.keysShowWork() || p.perRecord()-time.Since(last) < printDelay
 }
 
 // signal sends the signal of a fault. The caller holds trial.mu.
