@@ -182,7 +182,7 @@ func (m *member) keyIsNear() bool {
 	if last.IsZero() { // the process is at its first record
 		last = m.current.busySince
 	}
-	return !p.keysShowWork() || p.perRecord()-time.Since(last) < printDelay
+	return p.keysComeInBursts() || p.perRecord()-time.Since(last) < printDelay
 }
 
 // signal sends the signal of a fault. The caller holds trial.mu.
