@@ -128,7 +128,8 @@ func (v *Verifier) includeEvidence(s *scopes, r *run) {
 		}
 	}
 	for _, b := range r.recovered {
-		if !b.of.scope.empty() && r.scope.has(b.line.seq) { // the digest shows that the earlier run had these lines
+		// The digest shows that the earlier run had these lines. They also verify its own line, if no later digest does.
+		if r.scope.has(b.line.seq) && (!b.of.scope.empty() || !r.hasWholeDigest(b.line.seq)) {
 			s.include(b.of, b.covers)
 		}
 	}
@@ -164,6 +165,12 @@ func (v *Verifier) needsPredecessor(r *run) bool {
 // blocksUpTo returns how many blocks begin at or before a number.
 func (r *run) blocksUpTo(seq uint64) int {
 	return sort.Search(len(r.blocks), func(i int) bool { return r.blocks[i].covers.first > seq })
+}
+
+// hasWholeDigest reports whether a digest covers a line, and lacks none of the others.
+func (r *run) hasWholeDigest(seq uint64) bool {
+	n := r.blocksUpTo(seq)
+	return n > 0 && r.blocks[n-1].covers.has(seq) && len(r.holesIn(r.blocks[n-1].covers)) == 0
 }
 
 // digestStart returns the first number that is needed to verify a line.

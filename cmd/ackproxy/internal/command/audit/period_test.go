@@ -143,6 +143,21 @@ func TestLineJustAfterThePeriod(t *testing.T) {
 }
 
 // The dump of a topic has lines in any order, and repeats some. It is larger than what an export keeps in memory.
+// A run that is killed soon after its start has no digest for the line with which it has signed the run before it. That line
+// is verified by the lines that it covers, so the export needs them.
+func TestExportOfADigestForAnEarlierRun(t *testing.T) {
+	f := newFleet(t)
+	first := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
+	first.Work(2)
+	lines := linesOf(first, f.start("a", fileSink, hour(4), first))
+	digest := timeOf(lines[len(lines)-1])
+	only := []string{"--since", digest.Format(time.RFC3339Nano), "--until", digest.Add(time.Microsecond).Format(time.RFC3339Nano)}
+	file := save(t, lines)
+	for _, file := range []string{file, save(t, exported(t, file, only))} {
+		expect(t, 0, "ok: 1 of 1 lines", args(file, f.key, only)...)
+	}
+}
+
 func TestExportOfAPipe(t *testing.T) {
 	f := newFleet(t)
 	r := f.start("a", "kafka:audit", hour(0), nil)
