@@ -77,7 +77,8 @@ lint-scripts: ## run ruff, mypy, ESLint and tsc
 	.ci/lint/run
 
 lint-workflows: ## run actionlint
-	go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yaml
+	.ci/install actionlint
+	.ci/cache/bin/actionlint .github/workflows/*.yaml
 
 dist: ## build archives, deb, rpm, images and charts into dist/; with NATIVE=1, only for Linux on this processor
 	.ci/install goreleaser
