@@ -3,8 +3,6 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"math"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -68,26 +66,6 @@ func TestVariants(t *testing.T) {
 	}
 }
 
-func TestTrend(t *testing.T) {
-	rss := func(x sample) float64 { return x.RSS }
-	r := rand.New(rand.NewPCG(1, 1))
-	series := func(perHour float64) (all []sample) {
-		for i := range 1800 {
-			grown := 20 * min(1, float64(i)/100) // grows to its final size at first
-			all = append(all, sample{Seconds: float64(i), RSS: 10 + grown + r.NormFloat64() + perHour*float64(i)/3600})
-		}
-		return all
-	}
-	if flat, err := trendOf("x", series(0), rss); err != nil || !flat.Flat() || math.Abs(flat.Median-30) > .5 {
-		t.Errorf("%v, %v", flat, err)
-	}
-	if rising, err := trendOf("x", series(6), rss); err != nil || rising.Flat() || math.Abs(rising.Slope-6) > rising.Error*2 {
-		t.Errorf("%v, %v", rising, err)
-	}
-	if _, err := trendOf("x", series(0)[:40], rss); err == nil {
-		t.Error("40 samples are enough")
-	}
-}
 
 // TestPlot: the plot of a report has a bar for each figure.
 func TestPlot(t *testing.T) {

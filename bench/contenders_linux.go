@@ -15,11 +15,11 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 )
 
-// observations are the ways in which ackproxy is measured.
-var observations = []peer.Observed{peer.Nothing, peer.Metrics, peer.Audit}
+// setups are the configurations of ackproxy that -with can name.
+var setups = map[string]peer.Setup{"off": peer.Nothing, "metrics": peer.Metrics, "audit": peer.Audit}
 
 // peerNames are the contenders, in the order of tables.
-var peerNames = []string{"direct", "relay", "haproxy", "envoy", "kroxylicious", "ackproxy", "ackproxy-metrics", "ackproxy-audit", "ackproxy-plugin"}
+var peerNames = []string{"direct", "relay", "haproxy", "envoy", "kroxylicious", "ackproxy", "ackproxy-metrics", "ackproxy-audit", "ackproxy-dlq", "ackproxy-plugin"}
 
 // tlsPeerNames are the contenders that run only if they are named.
 var tlsPeerNames = []string{"haproxy-tls", "ackproxy-tls"}
@@ -27,7 +27,7 @@ var tlsPeerNames = []string{"haproxy-tls", "ackproxy-tls"}
 // find finds the chosen contenders. It reports missing ones, here and in the report.
 func (b *bench) find(ctx context.Context) error {
 	for name := range strings.SplitSeq(b.peersOptions.peers, ",") {
-		p, err := findPeer(ctx, name, b.ackproxy, b.dir)
+		p, err := b.findPeer(ctx, name)
 		if errors.As(err, &misuse{}) {
 			return err
 		}
@@ -50,17 +50,12 @@ func (b *bench) find(ctx context.Context) error {
 	return nil
 }
 
-// findVariants adds the variants of ackproxy: with TLS if other contenders use it, otherwise with each way of
-// observing.
+// findVariants adds each variant of ackproxy in each setup, with TLS if other contenders use it.
 func (b *bench) findVariants() error {
-	ways, secured := observations, strings.Contains(b.peersOptions.peers, "-tls")
-	if secured {
-		ways = ways[:1]
-	}
 	for _, v := range b.variants {
-		for _, observed := range ways {
-			p, err := peer.Ackproxy(v[0], v[1], observed)
-			if secured {
+		for _, setup := range b.setups {
+			p, err := b.ackproxyPeer(v[0], v[1], setup)
+			if strings.Contains(b.peersOptions.peers, "-tls") {
 				p, err = peer.Secured(p, err)
 			}
 			if err != nil {
@@ -72,7 +67,19 @@ func (b *bench) findVariants() error {
 	return nil
 }
 
-func findPeer(ctx context.Context, name, ackproxy, dir string) (*peer.Peer, error) {
+// ackproxyPeer returns a build of ackproxy as a contender.
+func (b *bench) ackproxyPeer(name, command string, setup peer.Setup) (*peer.Peer, error) {
+	if setup != peer.DLQ {
+		return peer.Ackproxy(name, command, setup)
+	}
+	file, err := b.policyFile()
+	if err != nil {
+		return nil, err
+	}
+	return peer.Ackproxy(name, command, setup, "--config", file)
+}
+
+func (b *bench) findPeer(ctx context.Context, name string) (*peer.Peer, error) {
 	switch name {
 	case "direct":
 		return peer.Direct(), nil
@@ -87,13 +94,13 @@ func findPeer(ctx context.Context, name, ackproxy, dir string) (*peer.Peer, erro
 	case "haproxy-tls":
 		return peer.Secured(peer.HAProxy())
 	case "ackproxy-tls":
-		return peer.Secured(peer.Ackproxy("ackproxy", ackproxy, peer.Nothing))
+		return peer.Secured(peer.Ackproxy("ackproxy", b.ackproxy, peer.Nothing))
 	case "ackproxy-plugin":
-		return peer.AckproxyPlugin(ctx, ackproxy, dir)
+		return peer.AckproxyPlugin(ctx, b.ackproxy, b.dir)
 	}
-	for _, observed := range observations {
-		if name == "ackproxy"+observed.Suffix() {
-			return peer.Ackproxy("ackproxy", ackproxy, observed)
+	for _, setup := range []peer.Setup{peer.Nothing, peer.Metrics, peer.Audit, peer.DLQ} {
+		if name == "ackproxy"+setup.Suffix() {
+			return b.ackproxyPeer("ackproxy", b.ackproxy, setup)
 		}
 	}
 	return nil, misuse{fmt.Errorf("no contender is called %q; there are %s", name, strings.Join(slices.Concat(peerNames, tlsPeerNames), ", "))}

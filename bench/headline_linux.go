@@ -26,8 +26,7 @@ with a real broker, and as a sidecar with the Kafka sink. Run "go run ./bench in
 // headline is the state of headlineCommand.
 type headline struct {
 	kafkaRun
-	budgets []report.Budget
-	parts   []string
+	parts []string
 }
 
 func (h *headline) parse(args []string) error {
@@ -53,12 +52,14 @@ func (h *headline) parse(args []string) error {
 			return misuse{fmt.Errorf("no part is called %q; there are %s", part, allParts)}
 		}
 	}
-	h.peersOptions.peers, h.peersOptions.warm = "haproxy,kroxylicious,ackproxy,ackproxy-metrics,ackproxy-audit", 100*time.Millisecond
+	h.peersOptions.peers, h.peersOptions.warm = "haproxy,kroxylicious,ackproxy,ackproxy-metrics,ackproxy-audit,ackproxy-dlq", 100*time.Millisecond
 	return nil
 }
 
 func headlineCommand(ctx context.Context, args []string) error {
-	h := &headline{budgets: report.DefaultBudgets("ackproxy", "ackproxy-metrics", "ackproxy-audit")}
+	h := &headline{}
+	h.budgets = report.DefaultBudgets("ackproxy", "ackproxy-metrics", "ackproxy-audit")
+	h.setups = []peer.Setup{peer.Audit, peer.DLQ}
 	h.running, h.say, h.random = map[string]*peer.Running{}, newProgress(), rand.New(rand.NewPCG(1, 0))
 	if err := h.parse(args); err != nil {
 		return err
@@ -97,7 +98,7 @@ func (h *headline) saturated(ctx context.Context) error {
 	}
 	others := []string{"ackproxy"}
 	for _, v := range h.variants {
-		others = append(others, v[0]+peer.Audit.Suffix())
+		others = append(others, v[0]+peer.Audit.Suffix(), v[0]+peer.DLQ.Suffix())
 	}
 	for _, w := range chosen {
 		w.count = false
@@ -108,7 +109,7 @@ func (h *headline) saturated(ctx context.Context) error {
 					Workload: w.name, Metric: m, Peer: name, Against: []string{"haproxy"}})
 			}
 		}
-		peers := h.named(slices.Concat(peerNames, others)...)
+		peers := w.takes(h.peers)
 		if err := h.repeat(w.name, peers, h.budgets, func(r *peer.Running) error { return h.bench.measure(ctx, r, w) }); err != nil {
 			return err
 		}
@@ -154,7 +155,7 @@ func awaitClosed(ctx context.Context, r *peer.Running) error {
 }
 
 // countLosses reports the work that a proxy has left out, because that makes it look faster.
-func (h *headline) countLosses() {
+func (h *bench) countLosses() {
 	for _, c := range h.report.Cells {
 		sum := func(m report.Metric) (n float64) {
 			for _, x := range c.Figures[m] {

@@ -9,7 +9,6 @@
 //	go run ./bench kafka                 a real broker and real clients, direct and through ackproxy
 //	go run ./bench dlq                   dead letters: throughput with and without the policy, and memory under a flood
 //	go run ./bench sni                   one port for all brokers, against one for each
-//	go run ./bench soak -minutes 30      resident memory under mixed load
 package main
 
 import (
@@ -32,7 +31,6 @@ var commands = map[string]func(context.Context, []string) error{
 	"install":      installCommand,
 	"kafka":        kafkaCommand,
 	"sni":          sniCommand,
-	"soak":         soakCommand,
 	"_load":        loadRole,
 	"_broker":      brokerRole,
 	peer.RelayRole: relayRole,

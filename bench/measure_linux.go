@@ -22,17 +22,18 @@ func (b *bench) run(ctx context.Context, chosen []workload, idle bool) error {
 	if err := b.warmUp(ctx, chosen); err != nil {
 		return err
 	}
-	budgets := append(report.Budgets("ackproxy", "ackproxy-metrics", "ackproxy-audit"), report.TLSBudgets("ackproxy-tls")...)
 	for _, w := range chosen {
-		if err := b.repeat(w.name, b.peers, budgets, func(r *peer.Running) error { return b.measure(ctx, r, w) }); err != nil {
+		peers := w.takes(b.peers)
+		b.budgets = append(b.budgets, ratios(w, peers)...)
+		if err := b.repeat(w.name, peers, b.budgets, func(r *peer.Running) error { return b.measure(ctx, r, w) }); err != nil {
 			return err
 		}
 	}
-	b.syscalls(ctx, chosen)
 	if idle {
 		b.idle(ctx)
 	}
 	b.finding(chosen)
+	b.countLosses()
 	b.report.Seconds = time.Since(b.report.Started).Seconds()
 	b.say.done()
 	return ctx.Err()
@@ -74,7 +75,18 @@ func (b *bench) measure(ctx context.Context, r *peer.Running, w workload) error 
 	if len(cell.Errors) > 0 {
 		return ctx.Err()
 	}
-	lostBefore, err := auditEvents(ctx, r)
+	var err error
+	if w.dlq && r.Setup == peer.DLQ && len(cell.Figures) == 0 {
+		err = b.checkRecordsKept(ctx, r)
+	}
+	var lostBefore [3]float64
+	if err == nil {
+		lostBefore, err = auditEvents(ctx, r)
+	}
+	var decidedBefore float64
+	if err == nil && r.Setup == peer.DLQ {
+		decidedBefore, err = decisions(ctx, r)
+	}
 	busyBefore, oursBefore := proc.Busy(), b.ours(r)
 	start := time.Now()
 	var got load.Result
@@ -88,6 +100,9 @@ func (b *bench) measure(ctx context.Context, r *peer.Running, w workload) error 
 	figures := figuresOf(got, w, r.PID != 0)
 	if err == nil && r.Audited {
 		err = addAudit(ctx, r, lostBefore, figures)
+	}
+	if err == nil && r.Setup == peer.DLQ {
+		err = checkDecided(ctx, r, decidedBefore, got.Requests)
 	}
 	if err == nil && r.PID != 0 {
 		var kib float64

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/ackproxy/ackproxy/bench/internal/epoll"
 	"github.com/ackproxy/ackproxy/bench/internal/peer"
@@ -32,6 +36,7 @@ const extendUsage = "how long rounds are added to a workload while the 95 % inte
 type peersOptions struct {
 	peers, workloads     string
 	variants             variants
+	setups               []peer.Setup // of each variant
 	rounds, conns        int
 	window, warm         time.Duration
 	extend               time.Duration // time for further rounds of a workload
@@ -55,7 +60,8 @@ func (o *peersOptions) parse(args []string) error {
 	f := newFlags(peersUsage)
 	f.StringVar(&o.peers, "peers", strings.Join(peerNames, ","), "contenders, comma-separated")
 	f.StringVar(&o.workloads, "workloads", "", "workloads, comma-separated, a trailing * for all that begin so (default all)")
-	f.Var(&o.variants, "variant", "a further ackproxy, `NAME=COMMAND`, measured with audit off and on, or with TLS where other contenders are; may be repeated")
+	f.Var(&o.variants, "variant", "a further ackproxy, `NAME=COMMAND`, with TLS if other contenders have it; may be repeated")
+	with := f.String("with", "audit", "the setups of each variant, comma-separated: off, metrics, audit; member-100-dlq has its own")
 	f.IntVar(&o.rounds, "rounds", 6, "how often everything is measured at least")
 	f.DurationVar(&o.extend, "extend", time.Minute, extendUsage)
 	f.IntVar(&o.conns, "idle-conns", 9000, "idle connections, fewer where the descriptor limit demands it")
@@ -68,6 +74,13 @@ func (o *peersOptions) parse(args []string) error {
 	f.Uint64Var(&o.seed, "seed", 1, "of the order of contenders in each round")
 	if err := parse(f, args, 0); err != nil {
 		return err
+	}
+	for name := range strings.SplitSeq(*with, ",") {
+		setup, known := setups[name]
+		if !known {
+			return misuse{fmt.Errorf("-with %s: off, metrics or audit", name)}
+		}
+		o.setups = append(o.setups, setup)
 	}
 	o.peerWarm, o.idleRounds, o.sysMilli = 30*time.Second, min(o.rounds, 3), 1000
 	if o.short {
@@ -99,8 +112,10 @@ func (v *variants) Set(s string) error {
 type bench struct {
 	peersOptions
 	report  *report.Report
+	budgets []report.Budget // the ratios that the run is for
 	broker  *kafka.Process
-	ports   []int // ports of the broker, one for each contender, so that each has the whole range of outgoing ports
+	letters *kfake.Cluster // the cluster of the policy dlq; nil: not needed so far
+	ports   []int          // ports of the broker, one for each contender, so that each has the whole range of outgoing ports
 	peers   []*peer.Peer
 	running map[string]*peer.Running
 	random  *rand.Rand
@@ -116,6 +131,12 @@ func peersCommand(ctx context.Context, args []string) error {
 	chosen, idle, err := choose(b.workloads)
 	if err != nil {
 		return err
+	}
+	if !idle && !slices.ContainsFunc(chosen, func(w workload) bool { return !w.dlq }) {
+		b.setups = nil
+	}
+	if slices.ContainsFunc(chosen, func(w workload) bool { return w.dlq }) {
+		b.setups = append(b.setups, peer.DLQ)
 	}
 	b.random = rand.New(rand.NewPCG(b.seed, 0))
 	if err := b.enter(ctx); err != nil {
@@ -211,6 +232,10 @@ func (b *bench) stop() {
 		if err := r.Stop(); err != nil {
 			b.say.loud("%s: %v", r.Name, err)
 		}
+	}
+	if b.letters != nil {
+		b.letters.Close()
+		b.letters = nil
 	}
 	if b.broker != nil {
 		_ = b.broker.Kill()

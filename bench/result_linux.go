@@ -95,10 +95,8 @@ func (b *bench) print() error {
 		errs = append(errs, e.Encode(b.report))
 	} else {
 		b.report.Table(os.Stdout)
-		b.budgets("ackproxy")
-		for _, v := range b.variants {
-			b.budgets(v[0])
-		}
+		fmt.Println()
+		b.report.BudgetTable(os.Stdout, b.budgets)
 	}
 	if b.jsonFile != "" {
 		errs = append(errs, b.report.Save(b.jsonFile))
@@ -107,17 +105,6 @@ func (b *bench) print() error {
 		errs = append(errs, plotFile(b.report, b.svgFile))
 	}
 	return errors.Join(errs...)
-}
-
-func (b *bench) budgets(name string) {
-	if _, ok := b.running[name]; ok {
-		fmt.Printf("\n%s\n", name)
-		b.report.BudgetTable(os.Stdout, report.Budgets(name, name+"-metrics", name+"-audit"))
-	}
-	if _, ok := b.running[name+"-tls"]; ok {
-		fmt.Printf("\n%s-tls\n", name)
-		b.report.BudgetTable(os.Stdout, report.TLSBudgets(name+"-tls"))
-	}
 }
 
 const compareUsage = `Compare two reports, figure by figure. A difference that may be chance (Mann-Whitney U test, p ≥ 0.05) is shown as "~".

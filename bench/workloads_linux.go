@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/bench/internal/frames"
+	"github.com/ackproxy/ackproxy/bench/internal/peer"
 	"github.com/ackproxy/ackproxy/bench/internal/report"
 )
 
@@ -15,6 +16,7 @@ type workload struct {
 	kind         frames.Kind
 	conns, depth int
 	rate         float64 // requests per second; 0: as many as possible
+	dlq          bool    // ackproxy runs it with the policy dlq
 	count        bool    // count its system calls
 }
 
@@ -39,15 +41,14 @@ func workloads() []workload {
 		workload{name: "ack-50k", title: ack + "16 connections, 50,000 requests/s if there are as many", kind: frames.Ack, conns: 16, depth: 32, rate: 50_000},
 		workload{name: "member-1", title: "256 members that fetch, hold and acknowledge 1 record at a time", kind: frames.Member1, conns: 256, depth: 1},
 		workload{name: "member-100", title: "256 members that fetch, hold and acknowledge 100 records at a time", kind: frames.Member100, conns: 256, depth: 1},
-		workload{name: "sharefetch-16", title: "ShareFetch with acknowledgements, answered by 100 records of 1 KiB, 16 connections",
-			kind: frames.ShareFetch, conns: 16, depth: 1, count: true},
-		workload{name: "produce-4", title: "Produce of 1 MiB, 4 connections", kind: frames.Produce, conns: 4, depth: 1, count: true},
+		workload{name: "member-100k", title: "the same with 100 records of 1 KiB at a time", kind: frames.Member100K, conns: 256, depth: 1},
+		workload{name: "member-100-dlq", title: "256 members that accept 100 records at a time; ackproxy has the policy dlq", kind: frames.Accept100, conns: 256, depth: 1, dlq: true},
 		workload{name: "fetch-4", title: "Fetch of 1 MiB, 4 connections", kind: frames.Fetch, conns: 4, depth: 1, count: true})
 }
 
 // large reports whether bytes matter more than the number of requests.
 func (w workload) large() bool {
-	return w.kind == frames.ShareFetch || w.kind == frames.Produce || w.kind == frames.Fetch
+	return w.kind == frames.Fetch
 }
 
 // show returns the columns of the workload's table.
@@ -63,6 +64,12 @@ func (w workload) show() []report.Metric {
 		m = append(m, report.AuditLost)
 	}
 	return append(m, report.CPUProxy, report.CPULoad, report.CPUBroker)
+}
+
+// takes returns those of the contenders that are measured with the workload. The policy dlq is on for its own workload,
+// and for no other.
+func (w workload) takes(peers []*peer.Peer) []*peer.Peer {
+	return slices.DeleteFunc(slices.Clone(peers), func(p *peer.Peer) bool { return p.Build != "" && (p.Setup == peer.DLQ) != w.dlq })
 }
 
 // describe returns the workload as it appears in the report.

@@ -15,15 +15,15 @@ type Kind string
 // The kinds.
 const (
 	Ack        Kind = "ack"        // ShareAcknowledge with 201 bytes; the answer has 65
-	ShareFetch Kind = "sharefetch" // ShareFetch with acknowledgements; the answer has 100 records of 1 KiB
 	Member1    Kind = "member1"    // ShareFetch that accepts the record of the previous answer, and gets one of 100 bytes
 	Member100  Kind = "member100"  // the same with 100 records, of which it rejects one
-	Produce    Kind = "produce"    // Produce v12 with 1 MiB of records
+	Member100K Kind = "member100k" // the same with records of 1 KiB
+	Accept100  Kind = "accept100"  // like Member100, but it accepts all records
 	Fetch      Kind = "fetch"      // Fetch v17; the answer has 1 MiB of records
 )
 
 // Kinds has all kinds.
-var Kinds = []Kind{Ack, ShareFetch, Member1, Member100, Produce, Fetch}
+var Kinds = []Kind{Ack, Member1, Member100, Member100K, Accept100, Fetch}
 
 // The versions of the share APIs in the benchmark. Released clients use 1 and above. 0 is for proxies that support
 // nothing newer.
@@ -50,35 +50,43 @@ func Build(k Kind, shareVersion int16) (Pair, error) {
 	switch k {
 	case Ack:
 		return ack(shareVersion), nil
-	case ShareFetch:
-		return shareFetch(shareVersion), nil
 	case Member1:
-		return holding(shareVersion, 1), nil
+		return holding(shareVersion, clientID, acceptAll(1), 100), nil
 	case Member100:
-		return holding(shareVersion, records), nil
-	case Produce:
-		return produce(), nil
+		return holding(shareVersion, clientID, rejectOne(100), 100), nil
+	case Member100K:
+		return holding(shareVersion, clientID+"0", rejectOne(100), 1<<10), nil
+	case Accept100:
+		return holding(shareVersion, clientID+"0", acceptAll(100), 100), nil
 	case Fetch:
 		return fetch(), nil
 	}
 	return Pair{}, fmt.Errorf("no such kind of exchange: %q", k)
 }
 
-// All returns the pairs that the broker stand-in can answer. Their requests differ in key, version or size.
-func All() []Pair {
-	return []Pair{ack(ShareVersion), ack(ShareOldest), shareFetch(ShareVersion), shareFetch(ShareOldest), produce(), fetch(),
-		holding(ShareVersion, 1), holding(ShareOldest, 1), holding(ShareVersion, records), holding(ShareOldest, records)}
+// All returns the pairs that the broker stand-in can answer. Requests with different answers differ in key, version
+// or size.
+func All() (all []Pair) {
+	for _, k := range Kinds {
+		for _, version := range []int16{ShareOldest, ShareVersion} {
+			p, _ := Build(k, version) // it fails only for other kinds
+			all = append(all, p)
+		}
+	}
+	return all
 }
 
+// clientID is the client id in requests. The broker stand-in tells requests apart by their size, so kinds with the same
+// acknowledgements but different answers append digits to it.
 const clientID = "orders-consumer-7"
 
 // newRequest starts a frame with header version 2.
-func newRequest(key, version int16) []byte {
+func newRequest(key, version int16, client string) []byte {
 	b := make([]byte, 4, 512)
 	b = binary.BigEndian.AppendUint16(b, uint16(key))
 	b = binary.BigEndian.AppendUint16(b, uint16(version))
-	b = append(b, 0, 0, 0, 0, 0, byte(len(clientID)))
-	b = append(b, clientID...)
+	b = append(b, 0, 0, 0, 0, 0, byte(len(client)))
+	b = append(b, client...)
 	return append(b, 0)
 }
 

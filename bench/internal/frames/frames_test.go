@@ -22,7 +22,7 @@ func TestPairsAreWholeFrames(t *testing.T) {
 		}
 		q := kmsg.RequestForKey(p.Key)
 		q.SetVersion(p.Version)
-		checkBody(t, name+" request", p.Request, 4+8+2+len(clientID)+1, q)
+		checkBody(t, name+" request", p.Request, 4+8+2+int(p.Request[13])+1, q)
 		a := kmsg.ResponseForKey(p.Key)
 		a.SetVersion(p.Version)
 		checkBody(t, name+" response", p.Response, 4+4+1, a)
@@ -53,33 +53,55 @@ func TestSizes(t *testing.T) {
 			t.Errorf("ShareAcknowledge v%d: %d bytes answered by %d", v, len(p.Request), len(p.Response))
 		}
 	}
-	if n := len(shareFetch(ShareVersion).Response); n < 100<<10 || n > 105<<10 {
+	if n := len(built(t, Member100K, ShareVersion).Response); n < 100<<10 || n > 105<<10 {
 		t.Errorf("ShareFetch answer of %d bytes", n)
 	}
-	for what, n := range map[string]int{"produce": len(produce().Request), "fetch": len(fetch().Response)} {
-		if n < 1<<20 || n > 1<<20+20<<10 {
-			t.Errorf("%s of %d bytes", what, n)
-		}
+	if n := len(fetch().Response); n < 1<<20 || n > 1<<20+20<<10 {
+		t.Errorf("Fetch answer of %d bytes", n)
 	}
 }
 
-// TestShareFramesAreExact: codec decodes each share frame exactly, with its five batches.
-func TestShareFramesAreExact(t *testing.T) {
-	for _, p := range []Pair{shareFetch(ShareVersion), shareFetch(ShareOldest)} {
-		_, body, o, problem := codec.DecodeRequestHeader(p.Request, 0)
-		if o != codec.Exact {
-			t.Fatal(o, problem)
+func built(t *testing.T, k Kind, version int16) Pair {
+	t.Helper()
+	p, err := Build(k, version)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// TestRequestsCanBeToldApart: the broker stand-in sees only key, version and size of a request.
+func TestRequestsCanBeToldApart(t *testing.T) {
+	answers := map[[3]int][]byte{}
+	for _, p := range All() {
+		seen := [3]int{int(p.Key), int(p.Version), len(p.Request)}
+		if other, found := answers[seen]; found && !bytes.Equal(other, p.Response) {
+			t.Errorf("two answers for key, version and size %v", seen)
 		}
-		var q codec.ShareFetchRequest
-		if o, problem := q.Decode(p.Request[body:], body, p.Version); o != codec.Exact {
-			t.Fatal(o, problem)
-		}
-		for topic := range q.Topics.All() {
-			for part := range topic.Partitions.All() {
-				if part.Batches.Len() != 5 {
-					t.Errorf("%d batches", part.Batches.Len())
-				}
+		answers[seen] = p.Response
+	}
+}
+
+// TestMembersAcknowledgeWhatTheyGet: a request acknowledges exactly the offsets that the answer delivers.
+func TestMembersAcknowledgeWhatTheyGet(t *testing.T) {
+	for kind, want := range map[Kind]struct{ records, rejects int64 }{Member1: {1, 0}, Member100: {100, 1}, Member100K: {100, 1}, Accept100: {100, 0}} {
+		p := built(t, kind, ShareVersion)
+		q, a := &kmsg.ShareFetchRequest{Version: p.Version}, &kmsg.ShareFetchResponse{Version: p.Version}
+		checkBody(t, string(kind), p.Request, 4+8+2+int(p.Request[13])+1, q)
+		checkBody(t, string(kind), p.Response, 4+4+1, a)
+		acquired := a.Topics[0].Partitions[0].AcquiredRecords[0]
+		next, rejects := acquired.FirstOffset, int64(0)
+		for _, b := range q.Topics[0].Partitions[0].AcknowledgementBatches {
+			if b.FirstOffset != next {
+				t.Errorf("%s: a batch begins at %d, not %d", kind, b.FirstOffset, next)
 			}
+			next = b.LastOffset + 1
+			if b.AcknowledgeTypes[0] == 3 {
+				rejects += next - b.FirstOffset
+			}
+		}
+		if next != acquired.LastOffset+1 || next-acquired.FirstOffset != want.records || rejects != want.rejects {
+			t.Errorf("%s: %+v is acknowledged below %d, with %d Rejects", kind, acquired, next, rejects)
 		}
 	}
 }

@@ -9,32 +9,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-const (
-	topicName      = "orders.v1"
-	produceVersion = 12 // the newest version that all contenders can read; it names topics
-	fetchVersion   = 17
-)
-
-func produce() Pair {
-	q := kmsg.NewPtrProduceRequest()
-	q.Version, q.Acks, q.TimeoutMillis = produceVersion, -1, 30_000
-	p := kmsg.NewProduceRequestTopicPartition()
-	p.Partition, p.Records = 3, batch(0, 1<<10, 1<<10)
-	t := kmsg.NewProduceRequestTopic()
-	t.Topic, t.Partitions = topicName, []kmsg.ProduceRequestTopicPartition{p}
-	q.Topics = []kmsg.ProduceRequestTopic{t}
-
-	a := kmsg.NewPtrProduceResponse()
-	a.Version = produceVersion
-	ap := kmsg.NewProduceResponseTopicPartition()
-	ap.Partition, ap.BaseOffset, ap.LogStartOffset = 3, 1100, 0
-	at := kmsg.NewProduceResponseTopic()
-	at.Topic, at.Partitions = topicName, []kmsg.ProduceResponseTopicPartition{ap}
-	a.Topics = []kmsg.ProduceResponseTopic{at}
-	return Pair{Key: codec.KeyProduce, Version: produceVersion,
-		Request:  sized(q.AppendTo(newRequest(codec.KeyProduce, produceVersion))),
-		Response: sized(a.AppendTo(newResponse()))}
-}
+const fetchVersion = 17
 
 func fetch() Pair {
 	q := kmsg.NewPtrFetchRequest()
@@ -54,7 +29,7 @@ func fetch() Pair {
 	at.TopicID, at.Partitions = topicID, []kmsg.FetchResponseTopicPartition{ap}
 	a.Topics = []kmsg.FetchResponseTopic{at}
 	return Pair{Key: codec.KeyFetch, Version: fetchVersion,
-		Request:  sized(q.AppendTo(newRequest(codec.KeyFetch, fetchVersion))),
+		Request:  sized(q.AppendTo(newRequest(codec.KeyFetch, fetchVersion, clientID))),
 		Response: sized(a.AppendTo(newResponse()))}
 }
 

@@ -3,9 +3,9 @@ package frames
 import "github.com/ackproxy/ackproxy/codec"
 
 const (
-	group   = "orders"
-	member  = "dGhpcyBpcyBub3QgYSByZWFsIG1lbWJlcg=="
-	records = 100 // in the answer to a ShareFetch
+	group  = "orders"
+	member = "dGhpcyBpcyBub3QgYSByZWFsIG1lbWJlcg=="
+	first  = 1100 // the offset of the first record in the answer to a ShareFetch
 )
 
 var topicID = codec.UUID{0x6f, 0x1d, 0xc2, 0x4e, 0x0b, 0x93, 0x4a, 0x51, 0x9c, 0x2e, 0x77, 0x08, 0x5d, 0xe1, 0x3f, 0xa6}
@@ -42,35 +42,38 @@ func ack(version int16) Pair {
 	var a codec.ShareAcknowledgeResponse
 	a.Responses.Append(t)
 	return Pair{Key: codec.KeyShareAcknowledge, Version: version,
-		Request:  sized(q.Append(newRequest(codec.KeyShareAcknowledge, version), version)),
+		Request:  sized(q.Append(newRequest(codec.KeyShareAcknowledge, version, clientID), version)),
 		Response: sized(a.Append(newResponse(), version))}
 }
 
-func shareFetch(version int16) Pair { return delivering(version, topics(1<<20), records, 1<<10) }
-
-// holding returns a ShareFetch that acknowledges the same n offsets as its answer delivers. So when it is repeated,
-// each request ends the leases that the previous answer began.
-func holding(version int16, n int) Pair {
-	batches := []codec.AckBatch{{FirstOffset: 1100, LastOffset: 1100, Types: []byte{1}}}
-	if n > 2 {
-		batches = append(batches, codec.AckBatch{FirstOffset: 1101, LastOffset: 1101, Types: []byte{3}},
-			codec.AckBatch{FirstOffset: 1102, LastOffset: 1100 + int64(n) - 1, Types: []byte{1}})
-	}
-	return delivering(version, topicsOf(1<<20, batches), n, 100)
+// acceptAll accepts n records.
+func acceptAll(n int64) []codec.AckBatch {
+	return []codec.AckBatch{{FirstOffset: first, LastOffset: first + n - 1, Types: []byte{1}}}
 }
 
-// delivering returns a ShareFetch whose answer has n records of size bytes.
-func delivering(version int16, acks codec.Array[codec.AckTopic], n, size int) Pair {
+// rejectOne rejects the second of n records, and accepts the others.
+func rejectOne(n int64) []codec.AckBatch {
+	return []codec.AckBatch{
+		{FirstOffset: first, LastOffset: first, Types: []byte{1}},
+		{FirstOffset: first + 1, LastOffset: first + 1, Types: []byte{3}},
+		{FirstOffset: first + 2, LastOffset: first + n - 1, Types: []byte{1}},
+	}
+}
+
+// holding returns a ShareFetch whose answer delivers the offsets that it acknowledges, as records of size bytes. So when
+// it is repeated, each request ends the leases that the previous answer began.
+func holding(version int16, client string, acks []codec.AckBatch, size int) Pair {
+	last := acks[len(acks)-1].LastOffset
 	q := codec.ShareFetchRequest{GroupID: []byte(group), MemberID: []byte(member), ShareSessionEpoch: 57, MaxWaitMs: 500, MinBytes: 1,
-		MaxBytes: 50 << 20, MaxRecords: 500, BatchSize: 500, Topics: acks}
+		MaxBytes: 50 << 20, MaxRecords: 500, BatchSize: 500, Topics: topicsOf(1<<20, acks)}
 	r := codec.NewFetchResult(3, 0)
-	r.Records = batch(1100, n, size)
-	r.AcquiredRecords.Append(codec.AcquiredRecord{FirstOffset: 1100, LastOffset: 1100 + int64(n) - 1, DeliveryCount: 1})
+	r.Records = batch(first, int(last-first+1), size)
+	r.AcquiredRecords.Append(codec.AcquiredRecord{FirstOffset: first, LastOffset: last, DeliveryCount: 1})
 	t := codec.FetchResultTopic{TopicID: topicID}
 	t.Partitions.Append(r)
 	a := codec.ShareFetchResponse{AcquisitionLockTimeoutMs: 30_000}
 	a.Responses.Append(t)
 	return Pair{Key: codec.KeyShareFetch, Version: version,
-		Request:  sized(q.Append(newRequest(codec.KeyShareFetch, version), version)),
+		Request:  sized(q.Append(newRequest(codec.KeyShareFetch, version, client), version)),
 		Response: sized(a.Append(newResponse(), version))}
 }

@@ -23,37 +23,39 @@ func BuildAckproxy(ctx context.Context, dir string) (string, error) {
 	return bin, kafka.Run(ctx, "env", "CGO_ENABLED=0", "go", "build", "-C", root, "-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", bin, "./cmd/ackproxy")
 }
 
-// Observed says what in the proxy observes acknowledgements.
-type Observed uint8
+// Setup is a configuration of ackproxy.
+type Setup uint8
 
-// The possible values.
+// The setups.
 const (
-	Nothing Observed = iota
-	Metrics          // metrics, but no audit log
-	Audit            // metrics, and an audit log in a file
-	Topic            // metrics, and an audit log in a topic of the broker, which must be a real one
+	Nothing Setup = iota
+	Metrics       // metrics, but no audit log
+	Audit         // metrics, and an audit log in a file
+	Topic         // metrics, and an audit log in a topic of the broker, which must be a real one
+	DLQ           // like Audit, with the policy dlq; the flags must name its configuration
 )
 
 // Suffix returns the suffix for the contender's name.
-func (o Observed) Suffix() string { return [...]string{"", "-metrics", "-audit", "-kafka"}[o] }
+func (s Setup) Suffix() string { return [...]string{"", "-metrics", "-audit", "-kafka", "-dlq"}[s] }
 
 // Ackproxy returns the proxy as a contender. command may be "/bin/ackproxy" or "env GOMAXPROCS=1 /bin/ackproxy", for
 // example.
-func Ackproxy(name, command string, observed Observed, flags ...string) (*Peer, error) {
+func Ackproxy(name, command string, setup Setup, flags ...string) (*Peer, error) {
 	words := strings.Fields(command)
 	if len(words) == 0 {
 		return nil, errors.New("an empty command")
 	}
-	title := name + [...]string{", metrics and audit off", ", metrics on, audit off", ", metrics on, audit to a file", ", metrics on, audit to Kafka"}[observed]
-	p := &Peer{Name: name + observed.Suffix(), Title: title, Version: version(words), ShareVersion: frames.ShareVersion, Descriptors: 2,
-		Audited: observed >= Audit}
+	title := name + [...]string{", metrics and audit off", ", metrics on, audit off", ", metrics on, audit to a file", ", metrics on, audit to Kafka",
+		", metrics on, audit to a file, policy dlq"}[setup]
+	p := &Peer{Name: name + setup.Suffix(), Title: title, Version: version(words), ShareVersion: frames.ShareVersion, Descriptors: 2,
+		Build: name, Setup: setup, Audited: setup >= Audit}
 	p.command = func(at Place) (Command, error) {
 		sink, admin := "none", "none"
-		if observed != Nothing {
+		if setup != Nothing {
 			admin = at.admin()
 		}
-		switch observed {
-		case Audit:
+		switch setup {
+		case Audit, DLQ:
 			sink = "file:" + at.audit()
 		case Topic:
 			sink = "kafka:ackproxy.audit"

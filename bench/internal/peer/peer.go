@@ -25,6 +25,9 @@ type Peer struct {
 	Version string
 	Note    string // what a reader must know about the measurement
 
+	Build string // for ackproxy: "ackproxy", or the name of a variant
+	Setup Setup  // for ackproxy
+
 	ShareVersion int16         // the version of the share APIs that it supports
 	Descriptors  int           // descriptors for each client connection
 	Warm         time.Duration // load before the measurement, because a virtual machine compiles code that runs often

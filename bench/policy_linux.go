@@ -1,0 +1,88 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/ackproxy/ackproxy/bench/internal/frames"
+	"github.com/ackproxy/ackproxy/bench/internal/load"
+	"github.com/ackproxy/ackproxy/bench/internal/peer"
+	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/e2e/kafka"
+)
+
+// sidecarPolicy is the configuration of docs/sidecar.md. It also names the dead-letter topic, because the broker
+// stand-in does not tell the name of the source topic.
+const sidecarPolicy = `policies:
+  - name: letters
+    builtin: dlq
+    config:
+      cluster: {bootstrap: [%[1]q]}
+      source: {bootstrap: [%[1]q]}
+      create: {partitions: 3}
+      on_failure: [release, withhold]
+      topic: dlq.orders
+`
+
+// policyFile writes the configuration with the policy dlq, and returns its path. The policy's own clients need a cluster
+// that answers them, so they get an embedded one.
+func (b *bench) policyFile() (path string, err error) {
+	if b.letters == nil {
+		if b.letters, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(3, "dlq.orders")); err != nil {
+			return "", err
+		}
+	}
+	path = filepath.Join(b.dir, "policy.yaml")
+	return path, os.WriteFile(path, fmt.Appendf(nil, sidecarPolicy, b.letters.ListenAddrs()[0]), 0o600)
+}
+
+// checkRecordsKept rejects a few records. No metric shows the records that a proxy keeps, but only these can give a dead
+// letter the payload "full".
+func (b *bench) checkRecordsKept(ctx context.Context, r *peer.Running) error {
+	spec := load.Spec{Addr: r.Addr, TLS: r.TLS, Kind: frames.Member100, ShareVersion: r.ShareVersion, Conns: 1, Depth: 1, AtLeast: 2}
+	if _, err := generate(ctx, spec, nil); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	return kafka.Until(ctx, "a dead letter from a record that the proxy has kept", func(ctx context.Context) bool {
+		m, err := gateway.Sums(ctx, r.Admin)
+		return err == nil && m[`ackproxy_dlq_letters_total{payload="full"}`] > 0
+	})
+}
+
+// checkDecided returns an error unless the policy has decided as many requests as were measured.
+func checkDecided(ctx context.Context, r *peer.Running, before float64, requests uint64) error {
+	after, err := decisions(ctx, r)
+	if err == nil && after-before < float64(requests) {
+		err = fmt.Errorf("the policy has decided %.0f of %d requests", after-before, requests)
+	}
+	return err
+}
+
+// decisions returns how many requests the policies of a proxy have decided.
+func decisions(ctx context.Context, r *peer.Running) (n float64, err error) {
+	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+r.Admin+"/metrics", nil)
+	if err != nil {
+		return 0, err
+	}
+	answer, err := http.DefaultClient.Do(q)
+	if err != nil {
+		return 0, err
+	}
+	defer answer.Body.Close()
+	parser := expfmt.NewTextParser(model.UTF8Validation)
+	families, err := parser.TextToMetricFamilies(answer.Body)
+	for _, m := range families["ackproxy_policy_seconds"].GetMetric() {
+		n += float64(m.GetHistogram().GetSampleCount())
+	}
+	return n, err
+}
