@@ -103,9 +103,9 @@ k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
 docs: ## update the generated pages in docs/reference, and the schema and alerts of the gateway's chart
 	go test ./cmd/ackproxy -run 'Test(Commands|Configuration|Metrics|Chaos)Page|TestChartFiles' -update
 
-bench: ## compare ackproxy with other proxies (20 minutes; with BENCH=-short, 2 minutes)
+bench: ## compare ackproxy with other proxies (12 minutes); BENCH has other arguments for go run ./bench
 	-go run ./bench install
-	go run ./bench $(BENCH)
+	go run ./bench $(or $(BENCH),headline)
 
 fuzz: $(FUZZ:%=fuzz/%) ## run each fuzz target for FUZZTIME (30s); for a single one: make fuzz/codec/FuzzName
 	@test -n '$(FUZZ)' || { echo 'no fuzz targets found'; exit 1; }

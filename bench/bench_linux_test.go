@@ -1,14 +1,17 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
-	"os"
-	"path/filepath"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/ackproxy/ackproxy/bench/internal/peer"
 	"github.com/ackproxy/ackproxy/bench/internal/report"
 )
 
@@ -22,7 +25,7 @@ func TestChoose(t *testing.T) {
 	for _, w := range some {
 		names = append(names, w.name)
 	}
-	if err != nil || idle || strings.Join(names, " ") != "ack-1 ack-16 ack-1x32 ack-16x32 fetch-4" {
+	if err != nil || idle || strings.Join(names, " ") != "ack-1 ack-16 ack-16x32 fetch-4" {
 		t.Errorf("%v, %v, %v", names, idle, err)
 	}
 	if _, idle, err = choose("idle"); err != nil || !idle {
@@ -30,27 +33,6 @@ func TestChoose(t *testing.T) {
 	}
 	if _, _, err = choose("ack-3"); err == nil {
 		t.Error("an unknown workload is taken")
-	}
-}
-
-// TestBudgetsExist: every budget names a workload and contenders that exist.
-func TestBudgetsExist(t *testing.T) {
-	known := map[string]bool{idleName: true}
-	for _, w := range workloads() {
-		known[w.name] = true
-		if d := w.describe(); len(d.Show) == 0 || d.RequestBytes == 0 {
-			t.Errorf("%+v", d)
-		}
-	}
-	for _, p := range slices.Concat(peerNames, tlsPeerNames) {
-		known[p] = true
-	}
-	for _, b := range slices.Concat(report.Budgets("ackproxy", "ackproxy-metrics", "ackproxy-audit"), report.TLSBudgets("ackproxy-tls")) {
-		for _, name := range append([]string{b.Workload, b.Peer}, b.Against...) {
-			if !known[name] {
-				t.Errorf("%s: %q is not measured", b.What, name)
-			}
-		}
 	}
 }
 
@@ -66,36 +48,71 @@ func TestVariants(t *testing.T) {
 	}
 }
 
-
-// TestPlot: the plot of a report has a bar for each figure.
-func TestPlot(t *testing.T) {
-	r := &report.Report{Rounds: 1, Peers: []report.Peer{{Name: "haproxy"}, {Name: "ackproxy"}}}
-	for _, w := range workloads() {
-		for _, p := range r.Peers {
-			r.Cell(p.Name, w.name).Add(map[report.Metric]float64{report.Requests: 1000, report.CPURequest: 12, report.P50: 50, report.P99: 90,
-				report.Bandwidth: 2000})
-		}
-	}
-	r.Cell("ackproxy", idleName).Add(map[report.Metric]float64{report.PerConn: 10})
-	path := filepath.Join(t.TempDir(), "x.svg")
-	if err := plotFile(r, path); err != nil {
-		t.Fatal(err)
-	}
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	const bars = 2*(4+4+4+4+3) + 1
-	if n := bytes.Count(b, []byte("<title>")); n != bars {
-		t.Errorf("%d bars, not %d", n, bars)
-	}
-}
-
 // TestReportIsJSON: a report can also be written if a contender has failed.
 func TestReportIsJSON(t *testing.T) {
 	r := &report.Report{Format: report.Format}
 	r.Cell("haproxy", "ack-1").Errors = []string{"gone"}
 	if _, err := json.Marshal(r); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestHeadlineRowsExist: every row names a workload and contenders that the headline has.
+func TestHeadlineRowsExist(t *testing.T) {
+	h := &headline{}
+	if err := h.parse([]string{"-variant", "v=/bin/ackproxy"}); err != nil {
+		t.Fatal(err)
+	}
+	started := strings.Split(h.peersOptions.peers, ",")
+	for _, setup := range h.setups {
+		started = append(started, h.builds(setup)...)
+	}
+	for _, l := range h.loads() {
+		if _, _, err := choose(l.workload); err != nil || h.skips(l.part) {
+			t.Errorf("%s of the part %s is not measured: %v", l.workload, l.part, err)
+		}
+		for _, row := range l.rows {
+			if row.Workload != l.workload || !slices.Contains(started, row.Peer) || !slices.Contains(started, row.Against) {
+				t.Errorf("%s is not measured", row.What)
+			}
+		}
+	}
+}
+
+// TestRoundsGoToWideIntervals: only the contenders of an imprecise ratio get further rounds, and only until it is precise.
+func TestRoundsGoToWideIntervals(t *testing.T) {
+	b := &bench{report: &report.Report{}, say: &progress{}, random: rand.New(rand.NewPCG(1, 0))}
+	turns := map[string]int{}
+	one := &trial{workload: workload{name: "w"}, peers: []*peer.Peer{{Name: "base"}, {Name: "steady"}, {Name: "noisy"}},
+		budgets: []report.Budget{ratio("w", report.Requests, "steady", "base"), ratio("w", report.Requests, "noisy", "base")}}
+	one.measure = func(name string, round int) error {
+		speed := 100.0
+		if name == "noisy" && round == 0 {
+			speed = 200
+		}
+		turns[name]++
+		b.report.Cell(name, "w").Add(round, map[report.Metric]float64{report.Requests: speed})
+		return nil
+	}
+	if err := b.repeat([]*trial{one}, 6, time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	if turns["steady"] != 6 || turns["noisy"] != 9 || turns["base"] != 9 { // the interval of 9 values leaves out the highest
+		t.Error(turns)
+	}
+}
+
+// TestMissingLinesFail: a proxy that neither writes a line nor counts it as dropped has no result.
+func TestMissingLinesFail(t *testing.T) {
+	admin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `# TYPE ackproxy_audit_events_total counter
+ackproxy_audit_events_total{result="written"} 7
+ackproxy_audit_events_total{result="dropped"} 3
+`)
+	}))
+	defer admin.Close()
+	r := &peer.Running{Peer: &peer.Peer{Audited: true}, Admin: admin.Listener.Addr().String()}
+	if got, err := readAudit(t.Context(), r); err != nil || got.incomplete(10) != nil || got.incomplete(11) == nil || got.dropped != 3 {
+		t.Errorf("%+v, %v", got, err)
 	}
 }

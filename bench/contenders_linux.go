@@ -18,11 +18,8 @@ import (
 // setups are the configurations of ackproxy that -with can name.
 var setups = map[string]peer.Setup{"off": peer.Nothing, "metrics": peer.Metrics, "audit": peer.Audit}
 
-// peerNames are the contenders, in the order of tables.
-var peerNames = []string{"direct", "relay", "haproxy", "envoy", "kroxylicious", "ackproxy", "ackproxy-metrics", "ackproxy-audit", "ackproxy-dlq", "ackproxy-plugin"}
-
-// tlsPeerNames are the contenders that run only if they are named.
-var tlsPeerNames = []string{"haproxy-tls", "ackproxy-tls"}
+// peerNames are the contenders that -peers can name.
+var peerNames = []string{"haproxy", "kroxylicious", "ackproxy", "ackproxy-metrics", "ackproxy-audit", "ackproxy-dlq", "haproxy-tls", "ackproxy-tls"}
 
 // find finds the chosen contenders. It reports missing ones, here and in the report.
 func (b *bench) find(ctx context.Context) error {
@@ -61,6 +58,9 @@ func (b *bench) findVariants() error {
 			if err != nil {
 				return misuse{fmt.Errorf("-variant %s: %w", v[0], err)}
 			}
+			if slices.ContainsFunc(b.peers, func(other *peer.Peer) bool { return other.Name == p.Name }) {
+				return misuse{fmt.Errorf("-variant %s: there is already a contender %s; choose another name", v[0], p.Name)}
+			}
 			b.peers = append(b.peers, p)
 		}
 	}
@@ -81,32 +81,24 @@ func (b *bench) ackproxyPeer(name, command string, setup peer.Setup) (*peer.Peer
 
 func (b *bench) findPeer(ctx context.Context, name string) (*peer.Peer, error) {
 	switch name {
-	case "direct":
-		return peer.Direct(), nil
-	case "relay":
-		return peer.Relay()
 	case "haproxy":
 		return peer.HAProxy()
-	case "envoy":
-		return peer.Envoy(ctx, false)
 	case "kroxylicious":
 		return peer.Kroxylicious(ctx, false, fenced())
 	case "haproxy-tls":
 		return peer.Secured(peer.HAProxy())
 	case "ackproxy-tls":
 		return peer.Secured(peer.Ackproxy("ackproxy", b.ackproxy, peer.Nothing))
-	case "ackproxy-plugin":
-		return peer.AckproxyPlugin(ctx, b.ackproxy, b.dir)
 	}
 	for _, setup := range []peer.Setup{peer.Nothing, peer.Metrics, peer.Audit, peer.DLQ} {
 		if name == "ackproxy"+setup.Suffix() {
 			return b.ackproxyPeer("ackproxy", b.ackproxy, setup)
 		}
 	}
-	return nil, misuse{fmt.Errorf("no contender is called %q; there are %s", name, strings.Join(slices.Concat(peerNames, tlsPeerNames), ", "))}
+	return nil, misuse{fmt.Errorf("no contender is called %q; there are %s", name, strings.Join(peerNames, ", "))}
 }
 
-const installUsage = `Fetch the contenders that PyPI and Maven Central have into e2e/.cache ($E2E_CACHE). HAProxy comes from Debian: apt-get install haproxy.
+const installUsage = `Fetch Kroxylicious and Kafka from Maven Central into e2e/.cache ($E2E_CACHE). HAProxy comes from Debian: apt-get install haproxy.
 
   go run ./bench install`
 
@@ -115,7 +107,6 @@ func installCommand(ctx context.Context, args []string) error {
 	if err := parse(newFlags(installUsage), args, 0); err != nil {
 		return err
 	}
-	_, envoyErr := peer.Envoy(ctx, true)
 	_, kroxyliciousErr := peer.Kroxylicious(ctx, true, false)
 	_, haproxyErr := peer.HAProxy()
 	_, kafkaErr := kafka.Jars(ctx, kafkaVersion)
@@ -123,7 +114,7 @@ func installCommand(ctx context.Context, args []string) error {
 	for _, r := range []struct {
 		name string
 		err  error
-	}{{"haproxy", haproxyErr}, {"envoy", envoyErr}, {"kroxylicious", kroxyliciousErr}, {"kafka", kafkaErr}} {
+	}{{"haproxy", haproxyErr}, {"kroxylicious", kroxyliciousErr}, {"kafka", kafkaErr}} {
 		if r.err != nil {
 			missing++
 			fmt.Fprintf(os.Stderr, "MISSING: %s: %v\n", r.name, r.err)

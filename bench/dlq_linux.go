@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -16,11 +15,10 @@ import (
 	"github.com/ackproxy/ackproxy/bench/internal/peer"
 	"github.com/ackproxy/ackproxy/bench/internal/proc"
 	"github.com/ackproxy/ackproxy/bench/internal/report"
-	"github.com/ackproxy/ackproxy/bench/internal/stats"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 )
 
-const dlqUsage = `Have a share group on a real broker work off a backlog of 1 KiB records, and reject none, 1 % and all of them: through ackproxy without a
+const dlqUsage = `Have a share group on a real broker work off a backlog of 1 KiB records, and reject some of them: through ackproxy without a
 policy, and through one whose policy writes dead letters to the same broker. Then flood the policy with large rejects while the dead-letter cluster does
 not answer, and watch the resident memory. Needs Java 17, and Maven the first time.
 
@@ -28,81 +26,99 @@ not answer, and watch the resident memory. Needs Java 17, and Maven the first ti
 
 // dlqRun is the state of dlqCommand.
 type dlqRun struct {
-	kafkaRun
-	members, backlog int
-	work             time.Duration
-	flood            float64 // in seconds
-	only             string
+	bench
+	seconds                         float64
+	warmRounds, partitions, rejects int
+	members, backlog                int
+	work                            time.Duration
+	flood                           float64 // in seconds
 }
 
 const (
-	dlqTopic  = "backlog"
-	dlqOff    = "ackproxy"
-	dlqOn     = "ackproxy-dlq"
-	dlqSilent = "ackproxy-dlq-silent" // for the flood
-	dlqSmall  = "ackproxy-dlq-small"  // for the flood
+	recordBytes = 1 << 10
+	crewWarm    = 2 * time.Second
+	rejectsName = "rejects"
+	dlqTopic    = "backlog"
+	dlqOff      = "ackproxy"
+	dlqOn       = "ackproxy-dlq"
+	dlqSilent   = "ackproxy-dlq-silent" // for the flood
+	dlqSmall    = "ackproxy-dlq-small"  // for the flood
 )
-
-// rejectShares are the percentages of rejected records.
-var rejectShares = []int{0, 1, 100}
-
-func rejectWorkload(share int) string { return "rejects-" + strconv.Itoa(share) }
 
 func (d *dlqRun) parse(args []string) error {
 	f := newFlags(dlqUsage)
 	f.Float64Var(&d.seconds, "seconds", 5, "of each measurement of a round")
 	f.IntVar(&d.rounds, "rounds", 5, "how often everything is measured")
-	f.IntVar(&d.warm, "warm", 3, warmUsage)
+	f.IntVar(&d.warmRounds, "warm", 3, "rounds before those, which do not count: Java compiles what it has done often, for a minute or more")
 	f.IntVar(&d.partitions, "partitions", 16, "of the topic")
 	f.IntVar(&d.members, "members", 16, "of the share group")
 	f.DurationVar(&d.work, "work", 0, "what a member takes for the records of a poll; with 0 broker, members and proxy are out of CPU time")
 	f.IntVar(&d.backlog, "backlog", 1_500_000, "records of 1 KiB that wait")
 	f.Float64Var(&d.flood, "flood", 20, "seconds of the flood; 0 leaves it out")
-	f.StringVar(&d.only, "rejects", "", "measure this share of rejects alone: 0, 1 or 100")
+	f.IntVar(&d.rejects, "rejects", 1, "percentage of the records that are rejected")
 	d.reportFlags(f)
 	if err := parse(f, args, 0); err != nil {
 		return err
 	}
-	if d.seconds <= 0 || d.rounds < 0 || d.warm < 0 || d.work < 0 || d.partitions < 1 || d.members < 1 || d.backlog < 1000 {
-		return misuse{errors.New("all numbers must be above 0")}
+	if d.seconds <= 0 || d.rounds < 0 || d.warmRounds < 0 || d.work < 0 || d.partitions < 1 || d.members < 1 || d.backlog < 1000 || d.rejects < 0 || d.rejects > 100 {
+		return misuse{errors.New("a number is out of range: see -h")}
 	}
 	return nil
 }
 
-func dlqCommand(ctx context.Context, args []string) error {
+func dlqCommand(ctx context.Context, args []string) (err error) {
 	d := &dlqRun{}
 	if err := d.parse(args); err != nil {
 		return err
 	}
-	return d.withBroker(ctx, "dlq", args, report.DLQBudgets(dlqOn, dlqOff), func() error {
-		if err := d.start(ctx); err != nil {
+	d.running, d.say, d.random = map[string]*peer.Running{}, newProgress(), rand.New(rand.NewPCG(1, 0))
+	if d.dir, err = os.MkdirTemp("", "ackproxy-bench-"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(d.dir)
+	d.report = d.newReport("dlq", append([]string{"dlq"}, args...))
+	if err := d.build(ctx); err != nil {
+		return err
+	}
+	if err := d.boot(ctx); err != nil {
+		return err
+	}
+	defer func() {
+		d.stop()
+		err = errors.Join(err, d.cluster.Close())
+	}()
+	if err := d.measureAll(ctx); err != nil {
+		return fmt.Errorf("%w\n%s", err, d.cluster.Logs(10))
+	}
+	return d.finish()
+}
+
+func (d *dlqRun) measureAll(ctx context.Context) error {
+	if err := d.start(ctx); err != nil {
+		return err
+	}
+	if d.rounds > 0 {
+		d.budgets = append(d.budgets, ratio(rejectsName, report.Records, dlqOn, dlqOff))
+	}
+	for round := -d.warmRounds; d.rounds > 0 && round < d.rounds; round++ {
+		if err := d.round(ctx, round); err != nil {
 			return err
 		}
-		if d.rounds == 0 {
-			d.warm = 0
-		}
-		for round := -d.warm; round < d.rounds; round++ {
-			if err := d.round(ctx, round); err != nil {
-				return err
-			}
-		}
-		d.ratios()
-		if d.flood > 0 {
-			if err := d.flooded(ctx); err != nil {
-				return fmt.Errorf("flood: %w", err)
-			}
-		}
+	}
+	if d.flood == 0 {
 		return nil
-	})
+	}
+	if err := d.flooded(ctx); err != nil {
+		return fmt.Errorf("flood: %w", err)
+	}
+	return nil
 }
 
 // start fills the backlog, and starts the proxies.
 func (d *dlqRun) start(ctx context.Context) error {
-	for _, share := range rejectShares {
-		d.report.Workloads = append(d.report.Workloads, report.Workload{Name: rejectWorkload(share), Title: fmt.Sprintf(
-			"Kafka %s, franz-go: %d members of a share group, %d records a poll, 1 KiB each, %d partitions; %d %% rejected", kafkaVersion, d.members,
-			pollRecords, d.partitions, share), Show: []report.Metric{report.Records, report.CPURecord, report.BrokerRec, report.ClientRec, report.RSS}})
-	}
+	d.report.Workloads = append(d.report.Workloads, report.Workload{Name: rejectsName, Title: fmt.Sprintf(
+		"Kafka %s, franz-go: %d members of a share group, %d records a poll, 1 KiB each, %d partitions; %d %% rejected", kafkaVersion, d.members,
+		pollRecords, d.partitions, d.rejects), Show: []report.Metric{report.Records, report.CPURecord, report.BrokerRec, report.ClientRec, report.RSS}})
 	if err := d.fill(ctx, dlqTopic, d.backlog, recordBytes); err != nil {
 		return err
 	}
@@ -179,24 +195,21 @@ func (d *dlqRun) fill(ctx context.Context, topic string, n, bytes int) error {
 	return errors.Join(cl.Flush(ctx), failed.Err())
 }
 
-// round measures all percentages through both proxies, in random order.
+// round measures both proxies, in random order. Negative rounds are for warming up.
 func (d *dlqRun) round(ctx context.Context, round int) error {
-	for _, at := range d.random.Perm(2 * len(rejectShares)) {
-		share, name := rejectShares[at/2], []string{dlqOff, dlqOn}[at%2]
-		if d.only != "" && d.only != strconv.Itoa(share) {
-			continue
-		}
-		d.say.now("%s: %s, %d %% rejected", d.nth(round), name, share)
-		if err := d.measure(ctx, d.running[name], round, share); err != nil {
-			return fmt.Errorf("%s, %d %% rejected: %w\n%s", name, share, err, d.running[name].Logs())
+	for _, at := range d.random.Perm(2) {
+		r := d.running[[]string{dlqOff, dlqOn}[at]]
+		d.say.now("round %d of %d: %s", round+1+d.warmRounds, d.rounds+d.warmRounds, r.Name)
+		if err := d.measure(ctx, r, round); err != nil {
+			return fmt.Errorf("%s: %w\n%s", r.Name, err, r.Logs())
 		}
 	}
 	return nil
 }
 
 // measure adds one measurement with a new group, and checks that the dead letters were written.
-func (d *dlqRun) measure(ctx context.Context, r *peer.Running, round, share int) error {
-	group := fmt.Sprintf("%s-%d-%d", r.Name, share, round)
+func (d *dlqRun) measure(ctx context.Context, r *peer.Running, round int) error {
+	group := fmt.Sprintf("%s-%d", r.Name, round)
 	letters := "dlq." + group
 	if err := d.cluster.ShareGroup(ctx, group, nil); err != nil {
 		return err
@@ -204,7 +217,7 @@ func (d *dlqRun) measure(ctx context.Context, r *peer.Running, round, share int)
 	if _, err := d.cluster.CreateTopic(ctx, letters, int32(d.partitions)); err != nil {
 		return err
 	}
-	c := crew{seeds: r.Addr, topic: dlqTopic, group: group, members: d.members, rejects: share, backlog: d.backlog, work: d.work, warm: flowWarm,
+	c := crew{seeds: r.Addr, topic: dlqTopic, group: group, members: d.members, rejects: d.rejects, backlog: d.backlog, work: d.work, warm: crewWarm,
 		window: time.Duration(d.seconds * float64(time.Second)), pids: d.pids(r)}
 	figures, err := c.run(ctx)
 	if err != nil {
@@ -216,7 +229,7 @@ func (d *dlqRun) measure(ctx context.Context, r *peer.Running, round, share int)
 	}
 	figures[report.RSS] = kib / 1024
 	if round >= 0 {
-		d.report.Cell(r.Name, rejectWorkload(share)).Add(figures)
+		d.report.Cell(r.Name, rejectsName).Add(round, figures)
 	}
 	if r.Name == dlqOn {
 		if err := d.complete(ctx, letters, c.rejected.Load()); err != nil {
@@ -247,16 +260,4 @@ func (d *dlqRun) complete(ctx context.Context, letters string, rejects int64) er
 		return fmt.Errorf("%d of %d: %w", n, rejects, err)
 	}
 	return nil
-}
-
-// ratios reports the cost of the policy.
-func (d *dlqRun) ratios() {
-	for _, share := range rejectShares {
-		off, on := d.report.Figures(dlqOff, rejectWorkload(share), report.Records), d.report.Figures(dlqOn, rejectWorkload(share), report.Records)
-		if len(off) == 0 || len(on) == 0 {
-			continue
-		}
-		ratio := stats.Median(stats.Ratios(on, off)) // of each round
-		d.report.Findings = append(d.report.Findings, fmt.Sprintf("%d %% rejected: with dead letters %.2f of the throughput without", share, ratio))
-	}
 }

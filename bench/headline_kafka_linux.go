@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -13,7 +12,6 @@ import (
 	"github.com/ackproxy/ackproxy/bench/internal/peer"
 	"github.com/ackproxy/ackproxy/bench/internal/proc"
 	"github.com/ackproxy/ackproxy/bench/internal/report"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
 )
 
 const (
@@ -24,60 +22,70 @@ const (
 )
 
 // realBroker replaces the stand-in by Kafka, and measures with real clients.
-func (h *headline) realBroker(ctx context.Context) error {
-	if h.skips("kafka") && h.skips("sidecar") {
+func (h *headline) realBroker(ctx context.Context, extend time.Duration) error {
+	if h.skips("kafka") && h.skips("sidecar") || ctx.Err() != nil {
 		return nil
 	}
 	h.stop()
 	h.running, h.broker = map[string]*peer.Running{}, nil
 	sink, err := peer.Ackproxy("ackproxy", h.ackproxy, peer.Topic)
-	if err := errors.Join(err, os.Setenv("_JAVA_OPTIONS", javaOptions)); err != nil {
+	if err != nil {
 		return err
 	}
 	h.report.Peers = append(h.report.Peers, report.Peer{Name: sink.Name, Title: sink.Title, Version: sink.Version})
-	h.say.now("booting Kafka %s", kafkaVersion)
-	if h.cluster, err = kafka.Boot(ctx, kafka.Options{Version: kafkaVersion, Nodes: 1}); err != nil {
+	h.peers = append(h.peers, sink)
+	if err := h.boot(ctx); err != nil {
 		return err
 	}
-	return errors.Join(h.backlog(ctx, append(h.named("haproxy", "ackproxy-audit"), sink)), h.sidecar(ctx, sink), h.cluster.Close())
+	return errors.Join(h.backlog(ctx, extend), h.sidecar(ctx, sink), h.cluster.Close())
 }
 
 // backlog measures how fast a member consumes records that are already in its topic.
-func (h *headline) backlog(ctx context.Context, peers []*peer.Peer) error {
+func (h *headline) backlog(ctx context.Context, extend time.Duration) error {
 	if h.skips("kafka") {
 		return nil
 	}
 	h.report.Workloads = append(h.report.Workloads, report.Workload{Name: backlogName, Title: "Kafka " + kafkaVersion + ", franz-go: one member, records of 100 bytes",
 		Show: []report.Metric{report.Records, report.PerFetch, report.CPURequest, report.RSS}})
-	pipelines := map[string]*pipeline{}
-	for _, p := range peers {
+	rows := h.backlogRows()
+	t := &trial{workload: workload{name: backlogName}, peers: h.needed(rows), budgets: rows}
+	pipelines := map[string]*pipeline{} // without those that have failed
+	for _, p := range t.peers {
 		line, err := h.newPipeline(ctx, p, p.Name)
 		if err != nil {
-			return err
+			h.failed(&peer.Running{Peer: p}, backlogName, err)
+			continue
 		}
 		defer line.close()
-		defer delete(h.running, p.Name)
-		if pipelines[p.Name], h.running[p.Name] = line, line.via; p.Audited {
-			h.budgets = append(h.budgets, report.Budget{What: p.Name + ": records/s from Kafka against HAProxy", Workload: backlogName,
-				Metric: report.Records, Peer: p.Name, Against: []string{"haproxy"}, AtLeast: .95})
-		}
+		pipelines[p.Name] = line
 	}
-	for end := time.Now().Add(h.peerWarm); time.Now().Before(end); {
-		for _, p := range pipelines {
-			if err := errors.Join(p.produce(ctx, backlogBatches), p.consume(ctx)); err != nil {
+	turn := func(name string, consume func(*pipeline) error) error {
+		p := pipelines[name]
+		if p == nil {
+			return ctx.Err()
+		}
+		if err := p.produce(ctx, backlogBatches); err != nil { // the producer does not use the contender
+			return err
+		}
+		if err := consume(p); err != nil && ctx.Err() == nil {
+			h.failed(p.via, backlogName, err)
+			delete(pipelines, name)
+		}
+		return ctx.Err()
+	}
+	for end := time.Now().Add(h.peerWarm); time.Now().Before(end) && len(pipelines) > 0; {
+		for name := range pipelines {
+			if err := turn(name, func(p *pipeline) error { return p.consume(ctx) }); err != nil {
 				return err
 			}
 		}
 	}
-	defer func(rounds int) { h.rounds = rounds }(h.rounds)
-	h.rounds *= 3
-	return h.repeat(backlogName, peers, h.budgets, func(r *peer.Running) error {
-		p := pipelines[r.Name]
-		if err := p.produce(ctx, backlogBatches); err != nil {
-			return err
-		}
-		return p.measure(ctx, h.report.Cell(r.Name, backlogName), func() error { return p.consume(ctx) })
-	})
+	t.measure = func(name string, round int) error {
+		return turn(name, func(p *pipeline) error {
+			return p.measure(ctx, h.report.Cell(name, backlogName), round, func() error { return p.consume(ctx) })
+		})
+	}
+	return h.repeat([]*trial{t}, 3*h.rounds, extend)
 }
 
 // sidecar measures a new proxy at 1,000 records/s. It first gets ten times as many, so that its buffer of recent
@@ -98,7 +106,7 @@ func (h *headline) sidecar(ctx context.Context, sink *peer.Peer) error {
 	defer p.close()
 	err = p.pace(ctx, 10*time.Millisecond, h.peerWarm)
 	for round := 0; round < h.rounds && err == nil; round++ {
-		err = p.measure(ctx, h.report.Cell(sink.Name, sidecarName), func() error { return p.pace(ctx, 100*time.Millisecond, 2500*time.Millisecond) })
+		err = p.measure(ctx, h.report.Cell(sink.Name, sidecarName), round, func() error { return p.pace(ctx, 100*time.Millisecond, 2500*time.Millisecond) })
 	}
 	return err
 }
@@ -197,8 +205,8 @@ func (p *pipeline) pace(ctx context.Context, every, total time.Duration) (err er
 }
 
 // measure adds the figures of work to a cell.
-func (p *pipeline) measure(ctx context.Context, cell *report.Cell, work func() error) error {
-	events, err1 := auditEvents(ctx, p.via)
+func (p *pipeline) measure(ctx context.Context, cell *report.Cell, round int, work func() error) error {
+	events, err1 := awaitAudit(ctx, p.via, 0)
 	cpuBefore, err2 := proc.CPU(p.via.PID)
 	before, begin := *p, time.Now()
 	if err := errors.Join(err1, err2, work()); err != nil {
@@ -206,10 +214,8 @@ func (p *pipeline) measure(ctx context.Context, cell *report.Cell, work func() e
 	}
 	seconds, records, fetches := time.Since(begin).Seconds(), float64(p.consumed-before.consumed), float64(p.fetches-before.fetches)
 	figures := map[report.Metric]float64{report.Records: records / seconds, report.PerFetch: records / fetches}
-	if p.via.Audited {
-		if err := addAudit(ctx, p.via, events, figures); err != nil {
-			return err
-		}
+	if err := addAudit(ctx, p.via, events, fetches, figures); err != nil { // each fetch has at least the line of its delivery
+		return err
 	}
 	cpuAfter, err1 := proc.CPU(p.via.PID) // includes the lines that a sink has sent after the work
 	kib, err2 := proc.RSS(p.via.PID)
@@ -218,6 +224,6 @@ func (p *pipeline) measure(ctx context.Context, cell *report.Cell, work func() e
 	}
 	cpu := (cpuAfter - cpuBefore).Seconds()
 	figures[report.CPURequest], figures[report.CPUProxy], figures[report.RSS] = cpu*1e6/fetches, cpu/seconds*100, kib/1024
-	cell.Add(figures)
+	cell.Add(round, figures)
 	return nil
 }

@@ -17,28 +17,33 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 )
 
-const headlineUsage = `Measure the default configuration in one run of about 10 minutes: beside HAProxy and Kroxylicious, with many members,
-with a real broker, and as a sidecar with the Kafka sink. Run "go run ./bench install" first.
+const headlineUsage = `Measure the default configuration in one run of about 12 minutes: beside HAProxy and Kroxylicious, with large answers,
+with the policy dlq, with 32 requests in flight, with a real broker, and as a sidecar. Run "go run ./bench install" first.
 
   go run ./bench headline
-  go run ./bench headline -variant old=/tmp/ackproxy-old -json headline.json`
+  go run ./bench headline -variant old=/tmp/ackproxy-old -json headline.json
+  go run ./bench headline -parts members`
+
+const (
+	usualParts = "saturated,large,dlq,pipelined,kafka,sidecar"
+	allParts   = usualParts + ",members"
+)
 
 // headline is the state of headlineCommand.
 type headline struct {
-	kafkaRun
+	bench
 	parts []string
 }
 
 func (h *headline) parse(args []string) error {
 	f := newFlags(headlineUsage)
-	f.Var(&h.variants, "variant", "a further ackproxy, `NAME=COMMAND`, measured with an audit file; may be repeated")
-	f.IntVar(&h.rounds, "rounds", 12, "how often everything is measured at least")
-	f.DurationVar(&h.extend, "extend", time.Minute, extendUsage)
-	f.DurationVar(&h.window, "window", 500*time.Millisecond, "how long one measurement takes")
+	f.Var(&h.variants, "variant", "a further ackproxy, `NAME=COMMAND`, measured with an audit file and with dlq; may be repeated")
+	f.IntVar(&h.rounds, "rounds", 8, "how often everything is measured at least")
+	f.DurationVar(&h.extend, "extend", 5*time.Minute, extendUsage)
+	f.DurationVar(&h.window, "window", 300*time.Millisecond, "how long one measurement takes")
 	f.DurationVar(&h.peerWarm, "warm", 30*time.Second, "load before Kroxylicious, Kafka and the sidecar are measured")
 	f.IntVar(&h.conns, "members", 10_000, "members to compare with 1,000; fewer where the descriptor limit demands it")
-	const allParts = "saturated,members,kafka,sidecar"
-	parts := f.String("parts", allParts, "what is measured, comma-separated")
+	parts := f.String("parts", usualParts, "what is measured, comma-separated: "+allParts)
 	h.reportFlags(f)
 	if err := parse(f, args, 0); err != nil {
 		return err
@@ -52,14 +57,19 @@ func (h *headline) parse(args []string) error {
 			return misuse{fmt.Errorf("no part is called %q; there are %s", part, allParts)}
 		}
 	}
-	h.peersOptions.peers, h.peersOptions.warm = "haproxy,kroxylicious,ackproxy,ackproxy-metrics,ackproxy-audit,ackproxy-dlq", 100*time.Millisecond
+	h.warm, h.peersOptions.peers, h.setups = 100*time.Millisecond, "haproxy,ackproxy-audit", []peer.Setup{peer.Audit}
+	if !h.skips("saturated") {
+		h.peersOptions.peers += ",kroxylicious,ackproxy"
+	}
+	if !h.skips("dlq") {
+		h.peersOptions.peers += ",ackproxy-dlq"
+		h.setups = append(h.setups, peer.DLQ)
+	}
 	return nil
 }
 
 func headlineCommand(ctx context.Context, args []string) error {
 	h := &headline{}
-	h.budgets = report.DefaultBudgets("ackproxy", "ackproxy-metrics", "ackproxy-audit")
-	h.setups = []peer.Setup{peer.Audit, peer.DLQ}
 	h.running, h.say, h.random = map[string]*peer.Running{}, newProgress(), rand.New(rand.NewPCG(1, 0))
 	if err := h.parse(args); err != nil {
 		return err
@@ -69,75 +79,69 @@ func headlineCommand(ctx context.Context, args []string) error {
 	}
 	defer os.RemoveAll(h.dir)
 	defer h.stop()
-	if err := h.bench.start(ctx, append([]string{"headline"}, args...)); err != nil {
+	if err := h.start(ctx, append([]string{"headline"}, args...)); err != nil {
 		return err
 	}
-	err := errors.Join(h.saturated(ctx), h.manyMembers(ctx), h.realBroker(ctx))
-	h.finding(nil)
-	h.countLosses()
-	h.report.Seconds = time.Since(h.report.Started).Seconds()
-	h.say.done()
-	return errors.Join(err, h.tell(h.budgets)) // a part that has failed does not cost the results of the others
+	var forKafka time.Duration // the part of -extend that is kept for the real broker
+	if !h.skips("kafka") {
+		forKafka = h.extend / 5
+	}
+	trials := h.trials(ctx)
+	err := errors.Join(h.warmUp(ctx, trials), h.repeat(trials, h.rounds, h.extend-forKafka), h.realBroker(ctx, forKafka))
+	h.budgets = append(h.budgets, lossRows(h.report)...)
+	return errors.Join(err, h.finish()) // a part that has failed does not cost the results of the others
 }
 
 func (h *headline) skips(part string) bool { return !slices.Contains(h.parts, part) }
 
-// named returns those of the contenders that were found.
-func (h *headline) named(names ...string) []*peer.Peer {
-	return slices.DeleteFunc(slices.Clone(h.peers), func(p *peer.Peer) bool { return !slices.Contains(names, p.Name) })
+// builds returns the contenders for the variants in a setup.
+func (h *headline) builds(setup peer.Setup) (names []string) {
+	for _, v := range h.variants {
+		names = append(names, v[0]+setup.Suffix())
+	}
+	return names
 }
 
-// saturated measures how many requests each contender can forward.
-func (h *headline) saturated(ctx context.Context) error {
-	if h.skips("saturated") {
-		return nil
-	}
-	chosen, _, err := choose("ack-16,ack-256,member-*")
-	if err := errors.Join(err, h.warmUp(ctx, chosen)); err != nil {
-		return err
-	}
-	others := []string{"ackproxy"}
-	for _, v := range h.variants {
-		others = append(others, v[0]+peer.Audit.Suffix(), v[0]+peer.DLQ.Suffix())
-	}
-	for _, w := range chosen {
-		w.count = false
-		h.report.Workloads = append(h.report.Workloads, w.describe())
-		for _, name := range others {
-			for _, m := range []report.Metric{report.Requests, report.CPURequest} {
-				h.budgets = append(h.budgets, report.Budget{What: fmt.Sprintf("%s, %s: %s against HAProxy", w.name, name, m.Head()),
-					Workload: w.name, Metric: m, Peer: name, Against: []string{"haproxy"}})
-			}
+// needed returns the contenders that were found, and that one of the rows compares.
+func (h *headline) needed(rows []report.Budget) []*peer.Peer {
+	return slices.DeleteFunc(slices.Clone(h.peers), func(p *peer.Peer) bool { return !compares(rows, p.Name) })
+}
+
+// trials returns the chosen parts that use the broker stand-in.
+func (h *headline) trials(ctx context.Context) (all []*trial) {
+	for _, l := range h.loads() {
+		if h.skips(l.part) {
+			continue
 		}
-		peers := w.takes(h.peers)
-		if err := h.repeat(w.name, peers, h.budgets, func(r *peer.Running) error { return h.bench.measure(ctx, r, w) }); err != nil {
-			return err
-		}
+		at := slices.IndexFunc(workloads(), func(w workload) bool { return w.name == l.workload })
+		t := h.newTrial(ctx, workloads()[at], h.needed(l.rows))
+		t.budgets = l.rows
+		all = append(all, t)
 	}
-	return nil
+	if !h.skips("members") {
+		all = append(all, h.manyMembers(ctx))
+	}
+	return all
 }
 
 // manyMembers sends the same number of requests from few members and from many. HAProxy shows what the connections
 // alone cost.
-func (h *headline) manyMembers(ctx context.Context) error {
-	if h.skips("members") {
-		return nil
-	}
+func (h *headline) manyMembers(ctx context.Context) *trial {
 	members := func(name string, n int) workload {
 		w := workload{name: name, title: fmt.Sprintf("%d members with a connection each, 20,000 requests/s in all", n),
-			kind: frames.Member1, conns: n, depth: 1, rate: 20_000}
+			kind: frames.Member1, conns: n, depth: 1, rate: 20_000, lines: 2}
 		h.report.Workloads = append(h.report.Workloads, w.describe())
 		return w
 	}
-	few, many := members("members-few", 1000), members("members-many", min(h.conns, affordable(2)))
+	few, many := members("members-few", 1000), members("members-many", min(h.conns, affordable()))
 	goal := func(name string, atMost float64) report.Budget {
 		return report.Budget{What: fmt.Sprintf("%s: CPU a request, %d members against %d", name, many.conns, few.conns),
-			Workload: many.name, Baseline: few.name, Metric: report.CPURequest, Peer: name, Against: []string{name}, AtMost: atMost}
+			Workload: many.name, Baseline: few.name, Metric: report.CPURequest, Peer: name, Against: name, AtMost: atMost}
 	}
-	h.budgets = append(h.budgets, goal("ackproxy-audit", 1.3), goal("haproxy", 0))
-	return h.repeat(many.name, h.named("ackproxy-audit", "haproxy"), h.budgets, func(r *peer.Running) error {
-		return errors.Join(h.bench.measure(ctx, r, few), h.bench.measure(ctx, r, many), awaitClosed(ctx, r))
-	})
+	rows := []report.Budget{goal(audited, 1.3), goal("haproxy", 0)}
+	return &trial{workload: many, peers: h.needed(rows), budgets: rows, measure: func(name string, round int) error {
+		return errors.Join(h.measure(ctx, name, few, round), h.measure(ctx, name, many, round), awaitClosed(ctx, h.running[name]))
+	}}
 }
 
 // awaitClosed waits until a contender has closed its connections, which would disturb the next measurement.
@@ -151,26 +155,5 @@ func awaitClosed(ctx context.Context, r *peer.Running) error {
 		if err := kafka.Sleep(ctx, 50*time.Millisecond); err != nil {
 			return fmt.Errorf("%s keeps its connections open: %w", r.Name, err)
 		}
-	}
-}
-
-// countLosses reports the work that a proxy has left out, because that makes it look faster.
-func (h *bench) countLosses() {
-	for _, c := range h.report.Cells {
-		sum := func(m report.Metric) (n float64) {
-			for _, x := range c.Figures[m] {
-				n += x
-			}
-			return n
-		}
-		if len(c.Figures[report.AuditLines]) == 0 {
-			continue
-		}
-		text := fmt.Sprintf("%s, %s: %.0f audit events written, %.0f lost, %.0f intents failed", c.Peer, c.Workload,
-			sum(report.AuditLines), sum(report.AuditLost), sum(report.NoIntent))
-		if sum(report.AuditLost)+sum(report.NoIntent) > 0 {
-			text = "WARNING: " + text
-		}
-		h.report.Findings = append(h.report.Findings, text)
 	}
 }

@@ -2,123 +2,108 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"os"
-	"slices"
 	"time"
 
 	"github.com/ackproxy/ackproxy/bench/internal/load"
 	"github.com/ackproxy/ackproxy/bench/internal/peer"
 	"github.com/ackproxy/ackproxy/bench/internal/proc"
 	"github.com/ackproxy/ackproxy/bench/internal/report"
-	"github.com/ackproxy/ackproxy/e2e/gateway"
 )
 
 // run makes all measurements.
 func (b *bench) run(ctx context.Context, chosen []workload, idle bool) error {
+	var trials []*trial
 	for _, w := range chosen {
-		b.report.Workloads = append(b.report.Workloads, w.describe())
+		t := b.newTrial(ctx, w, w.takes(b.peers))
+		t.budgets = ratios(w, t.peers)
+		trials = append(trials, t)
 	}
-	if err := b.warmUp(ctx, chosen); err != nil {
+	if err := b.warmUp(ctx, trials); err != nil {
 		return err
 	}
-	for _, w := range chosen {
-		peers := w.takes(b.peers)
-		b.budgets = append(b.budgets, ratios(w, peers)...)
-		if err := b.repeat(w.name, peers, b.budgets, func(r *peer.Running) error { return b.measure(ctx, r, w) }); err != nil {
-			return err
-		}
+	if err := b.repeat(trials, b.rounds, b.extend); err != nil {
+		return err
 	}
 	if idle {
 		b.idle(ctx)
 	}
-	b.finding(chosen)
-	b.countLosses()
-	b.report.Seconds = time.Since(b.report.Started).Seconds()
-	b.say.done()
 	return ctx.Err()
 }
 
-// repeat lets the contenders take turns in random order. It adds rounds until the ratios of the workload are precise,
-// or the time for that is over.
-func (b *bench) repeat(name string, peers []*peer.Peer, budgets []report.Budget, measure func(*peer.Running) error) error {
-	imprecise := func(goal report.Budget) bool { return goal.Workload == name && !goal.Precise(b.report) }
-	var end time.Time
-	for round := 1; round <= b.rounds || time.Now().Before(end) && slices.ContainsFunc(budgets, imprecise); round++ {
-		for _, at := range b.random.Perm(len(peers)) {
-			b.say.now("%s, round %d: %s", name, round, peers[at].Name)
-			if err := measure(b.running[peers[at].Name]); err != nil {
-				return err
-			}
-		}
-		if round == b.rounds {
-			end = time.Now().Add(b.extend)
-		}
-	}
-	return nil
+// newTrial adds a workload of the load generator to the report.
+func (b *bench) newTrial(ctx context.Context, w workload, peers []*peer.Peer) *trial {
+	b.report.Workloads = append(b.report.Workloads, w.describe())
+	return &trial{workload: w, peers: peers, measure: func(name string, round int) error { return b.measure(ctx, name, w, round) }}
 }
 
 // spec returns the load for a workload and a contender.
 func (b *bench) spec(r *peer.Running, w workload) load.Spec {
 	s := load.Spec{Addr: r.Addr, TLS: r.TLS, Kind: w.kind, ShareVersion: r.ShareVersion, Conns: w.conns, Depth: w.depth, Rate: w.rate, Warm: b.warm,
-		Run: b.window, AtLeast: 10, Watch: map[string]int{"broker": b.broker.PID()}}
-	if r.PID != 0 {
-		s.Watch["proxy"] = r.PID
+		Run: b.window, AtLeast: 10, Watch: map[string]int{"broker": b.broker.PID(), "proxy": r.PID}}
+	if w.depth > 1 { // such a load outruns the audit log, and so is too fast until the proxy's buffers are full
+		s.Warm = max(s.Warm, 500*time.Millisecond)
 	}
 	return s
 }
 
-// measure adds one measurement to the report. After a contender has failed with a workload, it is not measured with it
-// again. measure returns an error only if ctx ends.
-func (b *bench) measure(ctx context.Context, r *peer.Running, w workload) error {
-	cell := b.report.Cell(r.Name, w.name)
+// measure adds one measurement to the report. A contender that fails is not measured with that workload again. It is
+// started anew, so that its state cannot spoil the other workloads. measure returns an error only if ctx ends.
+func (b *bench) measure(ctx context.Context, name string, w workload, round int) error {
+	r, cell := b.running[name], b.report.Cell(name, w.name)
 	if len(cell.Errors) > 0 {
 		return ctx.Err()
 	}
+	var figures map[report.Metric]float64
 	var err error
-	if w.dlq && r.Setup == peer.DLQ && len(cell.Figures) == 0 {
+	if r.Setup == peer.DLQ && len(cell.Rounds) == 0 {
 		err = b.checkRecordsKept(ctx, r)
 	}
-	var lostBefore [3]float64
 	if err == nil {
-		lostBefore, err = auditEvents(ctx, r)
-	}
-	var decidedBefore float64
-	if err == nil && r.Setup == peer.DLQ {
-		decidedBefore, err = decisions(ctx, r)
-	}
-	busyBefore, oursBefore := proc.Busy(), b.ours(r)
-	start := time.Now()
-	var got load.Result
-	if err == nil {
-		got, err = generate(ctx, b.spec(r, w), nil)
-	}
-	all := time.Since(start).Seconds()
-	if err == nil && r.PID != 0 {
-		b.others = append(b.others, max(0, (proc.Busy()-busyBefore-(b.ours(r)-oursBefore)).Seconds()/all))
-	}
-	figures := figuresOf(got, w, r.PID != 0)
-	if err == nil && r.Audited {
-		err = addAudit(ctx, r, lostBefore, figures)
-	}
-	if err == nil && r.Setup == peer.DLQ {
-		err = checkDecided(ctx, r, decidedBefore, got.Requests)
-	}
-	if err == nil && r.PID != 0 {
-		var kib float64
-		kib, err = proc.RSS(r.PID)
-		figures[report.RSS] = kib / 1024
+		figures, err = b.measureOnce(ctx, r, w)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if err != nil {
-		cell.Errors = append(cell.Errors, err.Error())
-		b.say.loud("FAILED: %s with %s: %v\n%s", r.Name, w.name, err, r.Logs())
+	if err == nil {
+		cell.Add(round, figures)
 		return nil
 	}
-	cell.Add(figures)
-	return nil
+	b.failed(r, w.name, err)
+	_ = r.Stop() // it may have ended by itself
+	again, err := r.Start(ctx, b.dir, r.Upstream)
+	if err != nil { // its other workloads will fail, too
+		b.say.loud("%s was not started again: %v", name, err)
+		return ctx.Err()
+	}
+	b.running[name] = again
+	return b.warmUpOne(ctx, again)
+}
+
+// failed reports the failure of a contender with a workload.
+func (b *bench) failed(r *peer.Running, workload string, err error) {
+	cell := b.report.Cell(r.Name, workload)
+	cell.Errors = append(cell.Errors, err.Error())
+	b.say.loud("FAILED: %s with %s: %v\n%s", r.Name, workload, err, r.Logs())
+}
+
+// measureOnce runs the load, and checks that the proxy has done all of its work.
+func (b *bench) measureOnce(ctx context.Context, r *peer.Running, w workload) (map[report.Metric]float64, error) {
+	auditBefore, err1 := awaitAudit(ctx, r, 0)
+	decidedBefore, err2 := decisions(ctx, r)
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	busyBefore, oursBefore, start := proc.Busy(), b.ours(r), time.Now()
+	got, err := generate(ctx, b.spec(r, w), nil)
+	if err != nil {
+		return nil, err
+	}
+	foreign := proc.Busy() - busyBefore - (b.ours(r) - oursBefore)
+	b.others = append(b.others, max(0, foreign.Seconds()/time.Since(start).Seconds()))
+	figures := figuresOf(got)
+	return figures, errors.Join(addAudit(ctx, r, auditBefore, float64(got.Answered*w.lines), figures), checkDecided(ctx, r, decidedBefore, got.Answered))
 }
 
 // ours returns the CPU time of all processes of the benchmark except the load generator. That one has ended by then,
@@ -126,82 +111,49 @@ func (b *bench) measure(ctx context.Context, r *peer.Running, w workload) error 
 func (b *bench) ours(r *peer.Running) time.Duration {
 	sum := proc.SelfAndChildren()
 	for _, pid := range []int{b.broker.PID(), r.PID} {
-		if pid != 0 {
-			d, _ := proc.CPU(pid)
-			sum += d
-		}
+		d, _ := proc.CPU(pid)
+		sum += d
 	}
 	return sum
 }
 
-func figuresOf(r load.Result, w workload, proxied bool) map[report.Metric]float64 {
+func figuresOf(r load.Result) map[report.Metric]float64 {
 	us := func(d time.Duration) float64 { return float64(d) / 1e3 }
+	percent := func(process string) float64 { return r.CPU[process] / r.Seconds * 100 }
 	n, mb := float64(r.Requests), float64(r.BytesIn+r.BytesOut)/1e6
-	f := map[report.Metric]float64{report.Requests: n / r.Seconds, report.P50: us(r.P50), report.P99: us(r.P99), report.P999: us(r.P999),
-		report.Bandwidth: mb / r.Seconds, report.CPULoad: r.CPU[proc.Self] / r.Seconds * 100, report.CPUBroker: r.CPU["broker"] / r.Seconds * 100}
-	if proxied {
-		cpu := r.CPU["proxy"]
-		f[report.CPUProxy], f[report.CPURequest], f[report.CPUMegabyte] = cpu/r.Seconds*100, cpu*1e6/n, cpu*1e3/mb
-	}
-	return f
+	return map[report.Metric]float64{report.Requests: n / r.Seconds, report.Bandwidth: mb / r.Seconds, report.P50: us(r.P50), report.P99: us(r.P99),
+		report.CPURequest: r.CPU["proxy"] * 1e6 / n, report.CPUProxy: percent("proxy"), report.CPULoad: percent(proc.Self), report.CPUBroker: percent("broker")}
 }
 
-// warmUp sends each workload to the contenders that need it.
-func (b *bench) warmUp(ctx context.Context, chosen []workload) error {
-	for _, p := range b.peers {
-		if p.Warm == 0 {
-			continue
-		}
-		d := min(p.Warm, b.peerWarm)
-		if d < p.Warm {
-			b.report.Findings = append(b.report.Findings, fmt.Sprintf("%s had %v of load before the first round; it gets better up to %v", p.Name, d, p.Warm))
-		}
-		for _, w := range chosen {
-			b.say.now("warming up %s, %v", p.Name, d)
-			s := b.spec(b.running[p.Name], workload{kind: w.kind, conns: min(w.conns, 256), depth: 1})
-			s.Run = d / time.Duration(len(chosen))
-			if _, err := generate(ctx, s, nil); ctx.Err() != nil {
-				return err // other errors will occur again in the rounds, and are reported there
+// warmUp sends their workloads to the contenders that need it.
+func (b *bench) warmUp(ctx context.Context, trials []*trial) error {
+	b.warmLoads = map[string][]workload{}
+	for _, t := range trials {
+		for _, p := range t.peers {
+			if p.Warm > 0 {
+				b.warmLoads[p.Name] = append(b.warmLoads[p.Name], t.workload)
 			}
 		}
 	}
-	return nil
-}
-
-// addAudit adds how many audit events were written and lost since before. It then empties the audit log, which would
-// otherwise grow to gigabytes.
-func addAudit(ctx context.Context, r *peer.Running, before [3]float64, figures map[report.Metric]float64) error {
-	after, err := auditEvents(ctx, r)
-	if err != nil {
-		return err
-	}
-	figures[report.AuditLines], figures[report.AuditLost] = after[0]-before[0], after[1]-before[1]
-	figures[report.NoIntent] = after[2] - before[2]
-	if err := os.Truncate(r.Audit, 0); !os.IsNotExist(err) { // a Kafka sink has no file
-		return err
+	for name := range b.warmLoads {
+		r := b.running[name]
+		if b.peerWarm < r.Warm {
+			b.report.Findings = append(b.report.Findings, fmt.Sprintf("%s had %v of load before the first round; it gets better up to %v", name, b.peerWarm, r.Warm))
+		}
+		if err := b.warmUpOne(ctx, r); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
-// auditEvents returns how many audit events a contender has written and dropped, and how many intents have failed. It
-// waits until the sinks have all lines. Without an audit log, all are 0.
-func auditEvents(ctx context.Context, r *peer.Running) (events [3]float64, err error) {
-	if !r.Audited {
-		return events, nil
+func (b *bench) warmUpOne(ctx context.Context, r *peer.Running) error {
+	loads := b.warmLoads[r.Name]
+	for _, w := range loads {
+		b.say.now("warming up %s with %s", r.Name, w.name)
+		s := b.spec(r, w)
+		s.Run = min(r.Warm, b.peerWarm) / time.Duration(len(loads))
+		_, _ = generate(ctx, s, nil) // an error will occur again in the rounds, and is reported there
 	}
-	for end, pause := time.Now().Add(10*time.Second), 20*time.Millisecond; ; pause = time.Second {
-		m, err := gateway.Sums(ctx, r.Admin)
-		if err != nil {
-			return events, err
-		}
-		waiting := m["ackproxy_audit_queue_bytes"] + m["ackproxy_audit_backlog_bytes"]
-		if waiting == 0 {
-			return [3]float64{m[`ackproxy_audit_events_total{result="written"}`], m[`ackproxy_audit_events_total{result="dropped"}`],
-				m["ackproxy_audit_intent_failures_total"]}, nil
-		}
-		if time.Now().After(end) {
-			return events, fmt.Errorf("%v bytes wait for the audit log", waiting)
-		}
-		time.Sleep(pause) // each look at the metrics costs the proxy as much CPU time as many requests
-	}
+	return ctx.Err()
 }

@@ -23,42 +23,39 @@ import (
 
 const peersUsage = `Measure ackproxy beside other proxies, interleaved, in one run.
 
-  go run ./bench -short
-  go run ./bench -json before.json -svg performance.svg
-  go run ./bench -peers haproxy-tls,ackproxy-tls -workloads ack-1,ack-16,ack-256,produce-4,fetch-4,idle
-  go run ./bench -peers haproxy,ackproxy -workloads 'ack-1,ack-16*' -variant 'one=env GOMAXPROCS=1 bin/ackproxy'
+  go run ./bench -peers haproxy -variant old=/tmp/ackproxy-old -variant new=/tmp/ackproxy-new -workloads 'ack-16,member-*'
+  go run ./bench -peers haproxy,ackproxy -workloads 'ack-1,ack-16*' -with off -variant 'one=env GOMAXPROCS=1 bin/ackproxy'
+  go run ./bench -peers haproxy-tls,ackproxy-tls -workloads ack-16,fetch-4
 
-Further commands, each with its own -h: headline, install, compare, kafka, dlq, sni, soak.`
+Further commands, each with its own -h: headline, install, dlq, sni.`
 
-const extendUsage = "how long rounds are added to a workload while the 95 % interval of a ratio is wider than ±10 %"
+const extendUsage = "how long rounds are added, in all, for ratios whose 95 % interval is wider than ±10 %"
 
 // peersOptions are the flags of a run.
 type peersOptions struct {
-	peers, workloads     string
-	variants             variants
-	setups               []peer.Setup // of each variant
-	rounds, conns        int
-	window, warm         time.Duration
-	extend               time.Duration // time for further rounds of a workload
-	short                bool
-	format               string
-	jsonFile, svgFile    string
-	ackproxy, dir        string
-	seed                 uint64
-	peerWarm             time.Duration // longest warm-up for each contender
-	idleRounds, sysMilli int
+	peers, workloads string
+	variants         variants
+	setups           []peer.Setup // of each variant
+	rounds, conns    int
+	window, warm     time.Duration
+	extend           time.Duration // time for further rounds
+	format           string
+	jsonFile         string
+	ackproxy, dir    string
+	seed             uint64
+	peerWarm         time.Duration // longest warm-up for each contender
 }
 
 // reportFlags adds the flags that all commands with a report have.
 func (o *peersOptions) reportFlags(f *flag.FlagSet) {
 	f.StringVar(&o.format, "o", "text", "what is printed: text or json")
-	f.StringVar(&o.jsonFile, "json", "", "write the report to `FILE`, for compare")
+	f.StringVar(&o.jsonFile, "json", "", "write the report to `FILE`")
 	f.StringVar(&o.ackproxy, "ackproxy", "", "the proxy's program (default: built from this checkout)")
 }
 
 func (o *peersOptions) parse(args []string) error {
 	f := newFlags(peersUsage)
-	f.StringVar(&o.peers, "peers", strings.Join(peerNames, ","), "contenders, comma-separated")
+	f.StringVar(&o.peers, "peers", "haproxy,ackproxy,ackproxy-audit,ackproxy-dlq", "contenders, comma-separated: "+strings.Join(peerNames, ", "))
 	f.StringVar(&o.workloads, "workloads", "", "workloads, comma-separated, a trailing * for all that begin so (default all)")
 	f.Var(&o.variants, "variant", "a further ackproxy, `NAME=COMMAND`, with TLS if other contenders have it; may be repeated")
 	with := f.String("with", "audit", "the setups of each variant, comma-separated: off, metrics, audit; member-100-dlq has its own")
@@ -67,9 +64,7 @@ func (o *peersOptions) parse(args []string) error {
 	f.IntVar(&o.conns, "idle-conns", 9000, "idle connections, fewer where the descriptor limit demands it")
 	f.DurationVar(&o.window, "window", time.Second, "how long one measurement takes")
 	f.DurationVar(&o.warm, "warm", 300*time.Millisecond, "load before each measurement")
-	f.BoolVar(&o.short, "short", false, "about two minutes: 2 rounds of short windows, for a look")
 	o.reportFlags(f)
-	f.StringVar(&o.svgFile, "svg", "", "draw the figures into `FILE`")
 	f.StringVar(&o.dir, "dir", "", "where the peers' files and audit logs go (default: a temporary directory)")
 	f.Uint64Var(&o.seed, "seed", 1, "of the order of contenders in each round")
 	if err := parse(f, args, 0); err != nil {
@@ -82,11 +77,7 @@ func (o *peersOptions) parse(args []string) error {
 		}
 		o.setups = append(o.setups, setup)
 	}
-	o.peerWarm, o.idleRounds, o.sysMilli = 30*time.Second, min(o.rounds, 3), 1000
-	if o.short {
-		o.rounds, o.idleRounds, o.window, o.warm = 2, 1, 250*time.Millisecond, 100*time.Millisecond
-		o.peerWarm, o.sysMilli, o.extend = 5*time.Second, 250, 0
-	}
+	o.peerWarm = 30 * time.Second
 	if o.rounds < 1 || o.window <= 0 {
 		return misuse{errors.New("-rounds and -window must be above 0")}
 	}
@@ -111,16 +102,18 @@ func (v *variants) Set(s string) error {
 // bench is the state of a run.
 type bench struct {
 	peersOptions
-	report  *report.Report
-	budgets []report.Budget // the ratios that the run is for
-	broker  *kafka.Process
-	letters *kfake.Cluster // the cluster of the policy dlq; nil: not needed so far
-	ports   []int          // ports of the broker, one for each contender, so that each has the whole range of outgoing ports
-	peers   []*peer.Peer
-	running map[string]*peer.Running
-	random  *rand.Rand
-	say     *progress
-	others  []float64 // processors used by other processes, during each measurement
+	report    *report.Report
+	budgets   []report.Budget // the ratios that the run is for
+	broker    *kafka.Process
+	cluster   *kafka.Cluster // the real broker; nil: the stand-in is used
+	letters   *kfake.Cluster // the cluster of the policy dlq; nil: not needed so far
+	ports     []int          // ports of the broker, one for each contender, so that each has the whole range of outgoing ports
+	peers     []*peer.Peer
+	running   map[string]*peer.Running
+	warmLoads map[string][]workload // by contender: what it gets before it is measured
+	random    *rand.Rand
+	say       *progress
+	others    []float64 // processors used by other processes, during each measurement
 }
 
 func peersCommand(ctx context.Context, args []string) error {
@@ -150,7 +143,7 @@ func peersCommand(ctx context.Context, args []string) error {
 	if err := b.run(ctx, chosen, idle); err != nil {
 		return err
 	}
-	return b.print()
+	return b.finish()
 }
 
 // enter builds the proxy, and enters a network namespace. It also creates the directory for the run, which the caller

@@ -59,10 +59,10 @@ func (b *bench) checkRecordsKept(ctx context.Context, r *peer.Running) error {
 	})
 }
 
-// checkDecided returns an error unless the policy has decided as many requests as were measured.
+// checkDecided returns an error if a proxy has the policy, and that has decided fewer requests than were sent.
 func checkDecided(ctx context.Context, r *peer.Running, before float64, requests uint64) error {
 	after, err := decisions(ctx, r)
-	if err == nil && after-before < float64(requests) {
+	if err == nil && r.Setup == peer.DLQ && after-before < float64(requests) {
 		err = fmt.Errorf("the policy has decided %.0f of %d requests", after-before, requests)
 	}
 	return err
@@ -70,6 +70,9 @@ func checkDecided(ctx context.Context, r *peer.Running, before float64, requests
 
 // decisions returns how many requests the policies of a proxy have decided.
 func decisions(ctx context.Context, r *peer.Running) (n float64, err error) {
+	if r.Setup != peer.DLQ {
+		return 0, nil
+	}
 	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+r.Admin+"/metrics", nil)
 	if err != nil {
 		return 0, err

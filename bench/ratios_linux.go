@@ -7,17 +7,21 @@ import (
 	"github.com/ackproxy/ackproxy/bench/internal/report"
 )
 
-// ratios compares each ackproxy with HAProxy, and with each other build before it that has the same setup.
+// ratio is the ratio of a metric between two contenders, without a goal. For CPU time, less is better.
+func ratio(workload string, m report.Metric, name, against string) report.Budget {
+	return report.Budget{What: fmt.Sprintf("%s: %s, %s / %s", workload, m.Head(), name, against), Workload: workload, Metric: m, Peer: name, Against: against}
+}
+
+// ratios compares each ackproxy with the other proxies, with each build before it that has the same setup, and metrics
+// alone with everything off.
 func ratios(w workload, peers []*peer.Peer) (all []report.Budget) {
 	for i, p := range peers {
 		for j, other := range peers {
-			sameSetup := j < i && other.Build != "" && other.Setup == p.Setup
-			if p.Build == "" || p.TLS != other.TLS || !sameSetup && other.Name != "haproxy" && other.Name != "haproxy-tls" {
-				continue
-			}
-			for _, m := range []report.Metric{report.Requests, report.CPURequest} {
-				all = append(all, report.Budget{What: fmt.Sprintf("%s: %s, %s / %s", w.name, m.Head(), p.Name, other.Name),
-					Workload: w.name, Metric: m, Peer: p.Name, Against: []string{other.Name}})
+			foreign := other.Build == ""
+			earlierBuild := j < i && other.Setup == p.Setup
+			withoutMetrics := other.Build == p.Build && p.Setup == peer.Metrics && other.Setup == peer.Nothing
+			if p.Build != "" && p.TLS == other.TLS && (foreign || earlierBuild || withoutMetrics) {
+				all = append(all, ratio(w.name, w.show()[0], p.Name, other.Name), ratio(w.name, report.CPURequest, p.Name, other.Name))
 			}
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"strconv"
@@ -121,44 +120,4 @@ func brokerRole(_ context.Context, args []string) error {
 			fmt.Fprintln(os.Stderr, err)
 		}
 	})
-}
-
-// relayRole is a minimal relay in Go: two io.Copy for each connection, for which the standard library uses splice.
-func relayRole(_ context.Context, args []string) error {
-	if len(args) != 2 {
-		return errors.New("_relay LISTEN UPSTREAM")
-	}
-	if err := epoll.RaiseDescriptorLimit(); err != nil {
-		return err
-	}
-	l, err := net.Listen("tcp", args[0])
-	if err != nil {
-		return err
-	}
-	for {
-		client, err := l.Accept()
-		if err != nil {
-			return err
-		}
-		go relay(client.(*net.TCPConn), args[1])
-	}
-}
-
-func relay(client *net.TCPConn, upstream string) {
-	defer client.Close()
-	c, err := net.Dial("tcp", upstream)
-	if err != nil {
-		return
-	}
-	broker := c.(*net.TCPConn)
-	defer broker.Close()
-	done := make(chan struct{})
-	go func() {
-		_, _ = io.Copy(broker, client)
-		broker.CloseWrite()
-		close(done)
-	}()
-	_, _ = io.Copy(client, broker)
-	client.CloseWrite()
-	<-done
 }

@@ -66,7 +66,7 @@ func sniCommand(ctx context.Context, args []string) error {
 			return err
 		}
 	}
-	replicas := (*conns-1)/affordable(2) + 1
+	replicas := (*conns-1)/affordable() + 1
 	idle := *conns / replicas * replicas
 	ports, sni := &modeResult{Idle: idle, Replicas: replicas}, &modeResult{Idle: idle, Replicas: replicas}
 	if err := ports.whileIdle(ctx, "ports", *program, dir, func() error {

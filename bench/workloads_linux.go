@@ -17,7 +17,7 @@ type workload struct {
 	conns, depth int
 	rate         float64 // requests per second; 0: as many as possible
 	dlq          bool    // ackproxy runs it with the policy dlq
-	count        bool    // count its system calls
+	lines        uint64  // audit lines for a request
 }
 
 // idleName is the name for the measurement with idle connections.
@@ -26,44 +26,29 @@ const idleName = "idle"
 // workloads returns the workloads of a run, in order.
 func workloads() []workload {
 	const ack = "ShareAcknowledge, 201 bytes answered by 65, "
-	all := []workload{
-		{name: "ack-1", title: ack + "1 connection", kind: frames.Ack, conns: 1, depth: 1, count: true},
-		{name: "ack-16", title: ack + "16 connections", kind: frames.Ack, conns: 16, depth: 1, count: true},
-		{name: "ack-256", title: ack + "256 connections", kind: frames.Ack, conns: 256, depth: 1, count: true},
-		{name: "ack-2000", title: ack + "2,000 connections", kind: frames.Ack, conns: 2000, depth: 1, count: true},
+	const members = "256 members that fetch, hold and acknowledge "
+	return []workload{
+		{name: "ack-1", title: ack + "1 connection", kind: frames.Ack, conns: 1, depth: 1, lines: 1},
+		{name: "ack-16", title: ack + "16 connections", kind: frames.Ack, conns: 16, depth: 1, lines: 1},
+		{name: "ack-256", title: ack + "256 connections", kind: frames.Ack, conns: 256, depth: 1, lines: 1},
+		{name: "ack-16x32", title: ack + "16 connections with 32 requests in flight", kind: frames.Ack, conns: 16, depth: 32, lines: 1},
+		{name: "ack-256x32", title: ack + "256 connections with 32 requests in flight", kind: frames.Ack, conns: 256, depth: 32, lines: 1},
+		{name: "member-1", title: members + "1 record at a time", kind: frames.Member1, conns: 256, depth: 1, lines: 2},
+		{name: "member-100", title: members + "100 records at a time", kind: frames.Member100, conns: 256, depth: 1, lines: 2},
+		{name: "member-100k", title: members + "100 records of 1 KiB at a time", kind: frames.Member100K, conns: 256, depth: 1, lines: 2},
+		{name: "member-100-dlq", title: members + "100 records at a time, with the policy dlq and no Reject", kind: frames.Accept100,
+			conns: 256, depth: 1, lines: 2, dlq: true},
+		{name: "fetch-4", title: "Fetch of 1 MiB, 4 connections", kind: frames.Fetch, conns: 4, depth: 1},
 	}
-	for _, w := range all {
-		w.name, w.title, w.depth = w.name+"x32", w.title+", 32 requests in flight on each", 32
-		w.count = w.conns == 16
-		all = append(all, w)
-	}
-	return append(all,
-		workload{name: "ack-50k", title: ack + "16 connections, 50,000 requests/s if there are as many", kind: frames.Ack, conns: 16, depth: 32, rate: 50_000},
-		workload{name: "member-1", title: "256 members that fetch, hold and acknowledge 1 record at a time", kind: frames.Member1, conns: 256, depth: 1},
-		workload{name: "member-100", title: "256 members that fetch, hold and acknowledge 100 records at a time", kind: frames.Member100, conns: 256, depth: 1},
-		workload{name: "member-100k", title: "the same with 100 records of 1 KiB at a time", kind: frames.Member100K, conns: 256, depth: 1},
-		workload{name: "member-100-dlq", title: "256 members that accept 100 records at a time; ackproxy has the policy dlq", kind: frames.Accept100, conns: 256, depth: 1, dlq: true},
-		workload{name: "fetch-4", title: "Fetch of 1 MiB, 4 connections", kind: frames.Fetch, conns: 4, depth: 1, count: true})
-}
-
-// large reports whether bytes matter more than the number of requests.
-func (w workload) large() bool {
-	return w.kind == frames.Fetch
 }
 
 // show returns the columns of the workload's table.
 func (w workload) show() []report.Metric {
-	m := []report.Metric{report.Requests, report.P50, report.P99, report.P999, report.CPURequest}
-	if w.large() {
-		m = []report.Metric{report.Bandwidth, report.CPUMegabyte, report.P50, report.P99, report.P999}
+	speed := report.Requests
+	if w.kind == frames.Fetch {
+		speed = report.Bandwidth
 	}
-	if w.count {
-		m = append(m, report.Syscalls)
-	}
-	if w.rate > 0 {
-		m = append(m, report.AuditLost)
-	}
-	return append(m, report.CPUProxy, report.CPULoad, report.CPUBroker)
+	return []report.Metric{speed, report.P50, report.P99, report.CPURequest, report.CPUProxy, report.CPULoad, report.CPUBroker}
 }
 
 // takes returns those of the contenders that are measured with the workload. The policy dlq is on for its own workload,

@@ -26,19 +26,19 @@ type Spec struct {
 	Warm, Run    time.Duration  // time before and during the measurement
 	AtLeast      uint64         // the measurement continues until this many requests are answered
 	Watch        map[string]int // processes, by name, whose CPU time is measured
-	Gate         bool           // wait for a line on standard input before the start and before the end of the measurement
 	Hold         []int          // instead of load: for each step, open this many connections, send one request on each, and wait for a line
 }
 
 // Result is what was measured.
 type Result struct {
-	Error               string // if it is set, the other fields have no meaning
-	Requests            uint64
-	Seconds             float64
-	P50, P99, P999, Max time.Duration
-	CPU                 map[string]float64 // in seconds, by name; "generator" is this process
-	BytesOut            uint64             // in frames sent to the proxy during the measurement
-	BytesIn             uint64
+	Error         string // if it is set, the other fields have no meaning
+	Requests      uint64
+	Answered      uint64 // all requests, also those before and after the measurement
+	Seconds       float64
+	P50, P99, Max time.Duration
+	CPU           map[string]float64 // in seconds, by name; "generator" is this process
+	BytesOut      uint64             // in frames sent to the proxy during the measurement
+	BytesIn       uint64
 }
 
 // stall is how long to wait for any answer before the run fails.
@@ -79,7 +79,7 @@ type loop struct {
 	hist      hist.H
 }
 
-// Run generates the load. It calls gate at the points described for Spec.Gate and Spec.Hold, with a word for the point.
+// Run generates the load. It calls gate after each step of Spec.Hold.
 func Run(spec Spec, gate func(word string) error) (Result, error) {
 	pair, err := frames.Build(spec.Kind, spec.ShareVersion)
 	if err != nil {
@@ -98,10 +98,10 @@ func Run(spec Spec, gate func(word string) error) (Result, error) {
 	if err := l.hold([]int{spec.Conns}, func(string) error { return nil }); err != nil {
 		return Result{}, err
 	}
-	return l.measure(gate)
+	return l.measure()
 }
 
-func (l *loop) measure(gate func(string) error) (Result, error) {
+func (l *loop) measure() (Result, error) {
 	for _, c := range l.conns {
 		if l.spec.Rate == 0 {
 			c.owed = l.spec.Depth
@@ -112,11 +112,6 @@ func (l *loop) measure(gate func(string) error) (Result, error) {
 	}
 	if err := l.turnUntil(time.Now().Add(l.spec.Warm), 0); err != nil {
 		return Result{}, err
-	}
-	if l.spec.Gate {
-		if err := gate("warm"); err != nil {
-			return Result{}, err
-		}
 	}
 	before, err := proc.CPUOf(l.spec.Watch)
 	if err != nil {
@@ -133,21 +128,20 @@ func (l *loop) measure(gate func(string) error) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if l.spec.Gate {
-		if err := gate(fmt.Sprintf("done %d", l.hist.N())); err != nil {
-			return Result{}, err
-		}
-	}
 	r := l.result(end.Sub(start))
 	for name := range after {
 		r.CPU[name] = (after[name] - before[name]).Seconds()
 	}
-	return r, l.finish()
+	err = l.finish()
+	for _, c := range l.conns {
+		r.Answered += uint64(c.expect)
+	}
+	return r, err
 }
 
 func (l *loop) result(d time.Duration) Result {
 	h := &l.hist
-	return Result{Requests: h.N(), Seconds: d.Seconds(), P50: h.Quantile(.5), P99: h.Quantile(.99), P999: h.Quantile(.999), Max: h.Max(),
+	return Result{Requests: h.N(), Seconds: d.Seconds(), P50: h.Quantile(.5), P99: h.Quantile(.99), Max: h.Max(),
 		CPU: map[string]float64{}, BytesOut: h.N() * uint64(l.train.Frame()), BytesIn: h.N() * uint64(l.answer)}
 }
 

@@ -139,7 +139,7 @@ func everyKind(t *testing.T, spec Spec, shapes ...[2]int) {
 			for _, shape := range shapes {
 				spec.Kind, spec.ShareVersion, spec.Conns, spec.Depth = kind, version, shape[0], shape[1]
 				r, err := Run(spec, noGate)
-				if err != nil || r.Requests < 40 || r.P50 <= 0 || r.P50 > r.P99 || r.P99 > r.Max || r.CPU["me"] <= 0 {
+				if err != nil || r.Requests < 40 || r.Answered < r.Requests+uint64(shape[0]) || r.P50 <= 0 || r.P50 > r.P99 || r.P99 > r.Max || r.CPU["me"] <= 0 {
 					t.Errorf("%s v%d, %v, TLS %v: %+v, %v", kind, version, shape, spec.TLS, r, err)
 				}
 			}
@@ -156,26 +156,23 @@ func TestRate(t *testing.T) {
 	}
 }
 
-func TestHoldAndGate(t *testing.T) {
+func TestHold(t *testing.T) {
 	addr, _ := startBroker(t)
 	var words []string
 	gate := func(w string) error { words = append(words, w); return nil }
 	if _, err := Run(Spec{Addr: addr, Kind: frames.Ack, Hold: []int{3, 150}}, gate); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Run(Spec{Addr: addr, Kind: frames.Ack, Conns: 1, Depth: 1, Run: time.Millisecond, Gate: true}, gate); err != nil {
-		t.Fatal(err)
-	}
-	if got := strings.Join(words, ", "); !strings.HasPrefix(got, "held 3, held 150, warm, done ") {
+	if got := strings.Join(words, ", "); got != "held 3, held 150" {
 		t.Error(got)
 	}
 }
 
-// TestBrokerGone: a closed connection and a port without a listener cause errors.
+// TestBrokerGone: a broker that ends, and a port without a listener, cause errors.
 func TestBrokerGone(t *testing.T) {
 	addr, end := startBroker(t)
 	gate := func(string) error { end(); return nil }
-	if r, err := Run(Spec{Addr: addr, Kind: frames.Ack, Conns: 2, Depth: 2, Run: time.Hour, Gate: true}, gate); err == nil {
+	if r, err := Run(Spec{Addr: addr, Kind: frames.Ack, Hold: []int{2, 4}}, gate); err == nil {
 		t.Errorf("%+v", r)
 	}
 	if r, err := Run(Spec{Addr: addr, Kind: frames.Ack, Conns: 1, Depth: 1}, noGate); err == nil {

@@ -47,7 +47,7 @@ func Ackproxy(name, command string, setup Setup, flags ...string) (*Peer, error)
 	}
 	title := name + [...]string{", metrics and audit off", ", metrics on, audit off", ", metrics on, audit to a file", ", metrics on, audit to Kafka",
 		", metrics on, audit to a file, policy dlq"}[setup]
-	p := &Peer{Name: name + setup.Suffix(), Title: title, Version: version(words), ShareVersion: frames.ShareVersion, Descriptors: 2,
+	p := &Peer{Name: name + setup.Suffix(), Title: title, Version: version(words), ShareVersion: frames.ShareVersion,
 		Build: name, Setup: setup, Audited: setup >= Audit}
 	p.command = func(at Place) (Command, error) {
 		sink, admin := "none", "none"

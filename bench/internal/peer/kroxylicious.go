@@ -46,7 +46,12 @@ func Kroxylicious(ctx context.Context, install, fenced bool) (*Peer, error) {
 	if err := kafka.Need("java", "openjdk-17-jdk-headless"); err != nil {
 		return nil, err
 	}
-	jars, err := fetched("bench-kroxylicious-"+kroxyliciousVersion, install, func(dir string) error { return fetchKroxylicious(ctx, dir) })
+	jars, err := kafka.Cached("bench-kroxylicious-"+kroxyliciousVersion, func(dir string) error {
+		if !install {
+			return errors.New("it was not fetched yet: go run ./bench install")
+		}
+		return fetchKroxylicious(ctx, dir)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +60,7 @@ func Kroxylicious(ctx context.Context, install, fenced bool) (*Peer, error) {
 	}
 	return &Peer{Name: "kroxylicious", Title: "Kroxylicious", Version: kroxyliciousVersion,
 		Note:         "share APIs as version 0, since it closes the connection on others; Java's default options",
-		ShareVersion: frames.ShareOldest, Descriptors: 2, Warm: 30 * time.Second,
+		ShareVersion: frames.ShareOldest, Warm: 30 * time.Second,
 		command: func(at Place) (Command, error) {
 			file, err := at.write("kroxylicious.yaml", fmt.Sprintf(kroxyliciousConfig, at.Upstream, at.Listen))
 			return Command{Args: []string{"java", "-cp", jars + ":" + jars + "/*", "Main", file}}, err

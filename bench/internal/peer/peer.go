@@ -1,6 +1,6 @@
 //go:build linux
 
-// Package peer starts the contenders of the benchmark. Each relay or proxy is its own process, in front of the same
+// Package peer starts the contenders of the benchmark. Each is its own process, in front of the same
 // broker stand-in.
 package peer
 
@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/ackproxy/ackproxy/bench/internal/frames"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 )
@@ -29,12 +28,11 @@ type Peer struct {
 	Setup Setup  // for ackproxy
 
 	ShareVersion int16         // the version of the share APIs that it supports
-	Descriptors  int           // descriptors for each client connection
 	Warm         time.Duration // load before the measurement, because a virtual machine compiles code that runs often
 	Audited      bool          // it writes an audit log; see Running.Audit
 	TLS          bool          // clients use TLS
 
-	command func(at Place) (Command, error) // nil: no process; the client connects to the broker
+	command func(at Place) (Command, error)
 }
 
 // Place says where a contender runs.
@@ -54,17 +52,14 @@ type Command struct {
 type Running struct {
 	*Peer
 	Addr  string // address for clients
-	PID   int    // 0: no process
+	PID   int
 	Audit string // path of its audit log; empty: none
 	Admin string // address of its metrics; empty: none
 
+	Upstream int // port of its broker
+
 	process *kafka.Process
 	log     *os.File
-}
-
-// Direct returns the contender without a proxy.
-func Direct() *Peer {
-	return &Peer{Name: "direct", Title: "direct, no proxy", ShareVersion: frames.ShareVersion, Descriptors: 0}
 }
 
 // Secured changes a contender to use TLS with clients.
@@ -77,9 +72,6 @@ func Secured(p *Peer, err error) (*Peer, error) {
 
 // Start starts a contender, and returns when it accepts connections. Its files are below dir.
 func (p *Peer) Start(ctx context.Context, dir string, upstream int) (*Running, error) {
-	if p.command == nil {
-		return &Running{Peer: p, Addr: fmt.Sprintf("127.0.0.1:%d", upstream)}, nil
-	}
 	dir, err := os.MkdirTemp(dir, p.Name+"-")
 	if err != nil {
 		return nil, err
@@ -98,7 +90,7 @@ func (p *Peer) Start(ctx context.Context, dir string, upstream int) (*Running, e
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.Name, err)
 	}
-	r := &Running{Peer: p, Addr: fmt.Sprintf("127.0.0.1:%d", port)}
+	r := &Running{Peer: p, Upstream: upstream, Addr: fmt.Sprintf("127.0.0.1:%d", port)}
 	if p.Audited {
 		r.Audit, r.Admin = at.audit(), at.admin()
 	}
@@ -121,6 +113,12 @@ const ports = 4
 func (at Place) audit() string { return filepath.Join(at.Dir, "audit.jsonl") }
 func (at Place) admin() string { return fmt.Sprintf("127.0.0.1:%d", at.Listen+1) }
 func (at Place) brokers() int  { return at.Listen + 2 } // port of node 0
+
+// write creates a file in the contender's directory.
+func (at Place) write(name, content string) (string, error) {
+	path := filepath.Join(at.Dir, name)
+	return path, os.WriteFile(path, []byte(content), 0o644)
+}
 
 // Listening waits until a process listens on an address.
 func Listening(ctx context.Context, p *kafka.Process, addr string) error {
@@ -145,8 +143,5 @@ func (r *Running) Logs() string {
 
 // Stop ends the contender.
 func (r *Running) Stop() error {
-	if r.process == nil {
-		return nil
-	}
 	return errors.Join(r.process.Kill(), r.log.Close())
 }

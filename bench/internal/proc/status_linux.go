@@ -7,29 +7,23 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // RSS returns the resident memory of a process in KiB, summed over its mappings. The value in /proc/PID/status is only
 // approximate.
-func RSS(pid int) (float64, error) { return rollup(pid, "Rss:") }
-
-// Anonymous returns the part of the resident memory that does not belong to files, in KiB. The pages of the program
-// itself are in the page cache, and the kernel can free them at any time.
-func Anonymous(pid int) (float64, error) { return rollup(pid, "Anonymous:") }
-
-// rollup returns a sum over all mappings of a process.
-func rollup(pid int, field string) (float64, error) {
+func RSS(pid int) (float64, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
 	if err != nil {
 		return 0, fmt.Errorf("resident memory: %w", err)
 	}
 	lines := bufio.NewScanner(bytes.NewReader(b))
 	for lines.Scan() {
-		if f := strings.Fields(lines.Text()); len(f) == 3 && f[0] == field {
+		if f := strings.Fields(lines.Text()); len(f) == 3 && f[0] == "Rss:" {
 			return strconv.ParseFloat(f[1], 64)
 		}
 	}
-	return 0, fmt.Errorf("resident memory: no %s of process %d", field, pid)
+	return 0, fmt.Errorf("resident memory: no Rss of process %d", pid)
 }
 
 // Descriptors returns the number of open descriptors of a process.
@@ -67,4 +61,20 @@ func field(path, name, separator string) string {
 		}
 	}
 	return ""
+}
+
+// Settle waits until the resident memory of a process changes by less than half a per cent in a second, but at most for
+// limit. It returns the memory in KiB.
+func Settle(pid int, limit time.Duration) (float64, error) {
+	end := time.Now().Add(limit)
+	last, err := RSS(pid)
+	for err == nil && time.Now().Before(end) {
+		time.Sleep(time.Second)
+		var now float64
+		if now, err = RSS(pid); err == nil && max(now-last, last-now) < now/200 {
+			return now, nil
+		}
+		last = now
+	}
+	return last, err
 }

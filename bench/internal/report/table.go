@@ -19,10 +19,10 @@ func (r *Report) Table(w io.Writer) {
 		r.Machine.Kernel, r.Machine.LoadBefore)
 	fmt.Fprintf(w, "medians of %d rounds or more; ± is half of the range\n", r.Rounds)
 	for _, p := range r.Peers {
-		fmt.Fprintf(w, "  %-14s %s\n", p.Name, joined(p.Title, p.Version, p.Note))
+		fmt.Fprintf(w, "  %-16s %s\n", p.Name, joined(p.Title, p.Version, p.Note))
 	}
 	for _, m := range r.Missing {
-		fmt.Fprintf(w, "  %-14s LEFT OUT: %s\n", m.Name, m.Why)
+		fmt.Fprintf(w, "  %-16s LEFT OUT: %s\n", m.Name, m.Why)
 	}
 	for _, load := range r.Workloads {
 		fmt.Fprintf(w, "\n%s (%s)\n", load.Title, load.Name)
