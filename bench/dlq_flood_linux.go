@@ -2,12 +2,9 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"time"
-
-	"github.com/ackproxy/ackproxy/bench/internal/report"
 )
 
 const (
@@ -16,8 +13,8 @@ const (
 	floodCount = 16_000
 )
 
-// flooded rejects a topic of large records: once through the proxy without a policy, and then through proxies whose
-// dead-letter cluster accepts connections but never answers. It reports the peak of the resident memory.
+// flooded rejects a topic of large records through a proxy with small limits, whose dead-letter cluster accepts
+// connections but never answers. It reports the peak of the resident memory.
 func (d *dlqRun) flooded(ctx context.Context) error {
 	if err := d.fill(ctx, floodTopic, floodCount, floodBytes); err != nil {
 		return err
@@ -28,44 +25,20 @@ func (d *dlqRun) flooded(ctx context.Context) error {
 	}
 	defer silent.Close()
 	go hold(silent)
-	flooded := map[string]limits{dlqSilent: usual, dlqSmall: small}
-	for name, l := range flooded {
-		title := fmt.Sprintf("dead letters to a cluster that does not answer; keep_records, max_buffered and memory are %d MiB together", l.sum())
-		if err := d.proxy(ctx, name, title, silent.Addr().String(), l); err != nil {
-			return err
-		}
-	}
-	if err := errors.Join(d.running[dlqOff].Stop(), d.running[dlqOn].Stop()); err != nil {
+	if err := d.proxy(ctx, dlqFlooded, "dead letters to a cluster that does not answer", silent.Addr().String(), small); err != nil {
 		return err
 	}
-	delete(d.running, dlqOn)
-	off := d.running[dlqOff].Peer
-	delete(d.running, dlqOff)
-	r, err := off.Start(ctx, d.dir, d.port()) // started anew, to measure its memory from the start
-	if err != nil {
+	if err := d.cluster.ShareGroup(ctx, floodTopic, nil); err != nil {
 		return err
 	}
-	d.running[dlqOff] = r
-	for _, name := range []string{dlqOff, dlqSilent, dlqSmall} {
-		r, peak := d.running[name], 0.0
-		group := "flood-" + name
-		if err := d.cluster.ShareGroup(ctx, group, nil); err != nil {
-			return err
-		}
-		d.say.now("flood: %s", name)
-		c := crew{seeds: r.Addr, topic: floodTopic, group: group, members: d.members, rejects: 100, backlog: floodCount, pids: d.pids(r),
-			window: time.Duration(d.flood * float64(time.Second)), watch: func(mib float64) { peak = max(peak, mib) }}
-		figures, err := c.run(ctx)
-		if err != nil {
-			return fmt.Errorf("%s: %w\n%s", name, err, r.Logs())
-		}
-		finding := fmt.Sprintf("flood, %s: %d rejects of %d KiB, %.0f records/s, at most %.0f MiB resident", name, c.rejected.Load(), floodBytes>>10,
-			figures[report.Records], peak)
-		if l, bounded := flooded[name]; bounded {
-			finding += fmt.Sprintf(" of the %d that its configuration allows", l.bound())
-		}
-		d.report.Findings = append(d.report.Findings, finding)
+	d.say.now("flood")
+	r, peak := d.running[dlqFlooded], 0.0
+	c := crew{seeds: r.Addr, topic: floodTopic, group: floodTopic, members: d.members, rejects: 100, backlog: floodCount, pids: d.pids(r),
+		window: time.Duration(d.flood * float64(time.Second)), watch: func(mib float64) { peak = max(peak, mib) }}
+	if _, err := c.run(ctx); err != nil {
+		return fmt.Errorf("%w\n%s", err, r.Logs())
 	}
+	d.report.Findings = append(d.report.Findings, fmt.Sprintf("flood: %d rejects of %d KiB, at most %.0f MiB resident", c.rejected.Load(), floodBytes>>10, peak))
 	return nil
 }
 

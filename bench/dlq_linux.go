@@ -41,8 +41,7 @@ const (
 	dlqTopic    = "backlog"
 	dlqOff      = "ackproxy"
 	dlqOn       = "ackproxy-dlq"
-	dlqSilent   = "ackproxy-dlq-silent" // for the flood
-	dlqSmall    = "ackproxy-dlq-small"  // for the flood
+	dlqFlooded  = "ackproxy-flooded"
 )
 
 func (d *dlqRun) parse(args []string) error {
@@ -129,21 +128,11 @@ const dlqConfiguration = `protocol: {keep_records: %dMiB, max_buffered: %dMiB, m
 policies:
 - name: dlq
   builtin: dlq
-  config: {cluster: {bootstrap: [%q]}, source: {bootstrap: [%q]}, topic: "dlq.{group}", memory: %dMiB, max_record: %dMiB}
+  config: {cluster: {bootstrap: [%q]}, source: {bootstrap: [%q]}, topic: "dlq.{group}", memory: %dMiB, max_record: 8MiB}
 `
 
 // limits are the memory limits in the configuration, in MiB.
 type limits struct{ keepRecords, maxBuffered, memory int }
-
-const (
-	maxRecord   = 8  // MiB, in all configurations
-	programSize = 64 // MiB for everything that these limits do not cover
-)
-
-func (l limits) sum() int { return l.keepRecords + l.maxBuffered + l.memory }
-
-// bound returns the highest expected resident memory in MiB, as documented for the dead-letter policy.
-func (l limits) bound() int { return 2*(l.sum()+3*max(l.memory/4, maxRecord)) + programSize }
 
 var usual, small = limits{64, 256, 64}, limits{16, 32, 16} // usual has the defaults
 
@@ -151,7 +140,7 @@ var usual, small = limits{64, 256, 64}, limits{16, 32, 16} // usual has the defa
 func (d *dlqRun) proxy(ctx context.Context, name, title, letters string, l limits) error {
 	var flags []string
 	if letters != "" {
-		text := fmt.Sprintf(dlqConfiguration, l.keepRecords, l.maxBuffered, letters, d.cluster.Bootstrap(), l.memory, maxRecord)
+		text := fmt.Sprintf(dlqConfiguration, l.keepRecords, l.maxBuffered, letters, d.cluster.Bootstrap(), l.memory)
 		file := filepath.Join(d.dir, name+".yaml")
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			return err
