@@ -25,7 +25,8 @@ type Age struct {
 // principal push out another.
 func (t *Tracker) Ages() []Age {
 	var all []Age
-	for _, ages := range t.agesByOwner() {
+	for _, o := range t.allOwners() {
+		ages := t.agesOf(o)
 		slices.SortFunc(ages, func(a, b Age) int { return cmp.Compare(max(b.Oldest, b.Unanswered), max(a.Oldest, a.Unanswered)) })
 		for i := range ages {
 			ages[i].rank = i
@@ -36,39 +37,39 @@ func (t *Tracker) Ages() []Age {
 	return all
 }
 
-func (t *Tracker) agesByOwner() [][]Age {
+// agesOf returns the ages of one owner.
+func (t *Tracker) agesOf(o *owner) []Age {
 	type key struct {
 		group string
 		topic codec.UUID
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	now := t.now()
-	var byOwner [][]Age
-	for _, o := range t.owners {
-		holdings := o.partitions.Keys()
-		heard := map[name]time.Time{} // a member has a connection to each broker
-		for _, h := range holdings {
-			if h.member.heard.After(heard[h.member.name]) {
-				heard[h.member.name] = h.member.heard
-			}
-		}
-		byTopic := map[key]Age{}
-		for _, h := range holdings {
-			of := key{h.member.group, h.partition.Topic}
-			age := byTopic[of]
-			age.Group = of.group
-			age.TopicID = of.topic
-			age.Oldest = max(age.Oldest, h.age(now))
-			if h.expired.After(heard[h.member.name]) {
-				age.Unanswered = max(age.Unanswered, now.Sub(h.expired))
-			}
-			byTopic[of] = age
-		}
-		ages := slices.Collect(maps.Values(byTopic))
-		byOwner = append(byOwner, ages)
+	type expiry struct {
+		key
+		member name
+		at     time.Time
 	}
-	return byOwner
+	now := t.now()
+	byTopic := map[key]Age{}
+	heard := map[name]time.Time{} // a member has a connection to each broker
+	var expiries []expiry
+	t.visitOwner(o, func(h *holding) {
+		of := key{h.member.group, h.partition.Topic}
+		byTopic[of] = Age{Group: of.group, TopicID: of.topic, Oldest: max(byTopic[of].Oldest, h.age(now))}
+		if h.member.heard.After(heard[h.member.name]) {
+			heard[h.member.name] = h.member.heard
+		}
+		if h.expired.After(h.member.heard) {
+			expiries = append(expiries, expiry{of, h.member.name, h.expired})
+		}
+	})
+	for _, e := range expiries {
+		if e.at.After(heard[e.member]) {
+			age := byTopic[e.key]
+			age.Unanswered = max(age.Unanswered, now.Sub(e.at))
+			byTopic[e.key] = age
+		}
+	}
+	return slices.Collect(maps.Values(byTopic))
 }
 
 // age returns how long the oldest span that is still locked has been held.

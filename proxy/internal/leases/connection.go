@@ -1,6 +1,7 @@
 package leases
 
 import (
+	"sync"
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
@@ -10,7 +11,12 @@ import (
 // Connection holds the leases of one client connection, for all members that use it.
 type Connection struct {
 	tracker *Tracker
-	members map[name]*Member // members that hold something; guarded by the tracker's lock
+
+	// mu guards the rest, and the members with their holdings and blobs.
+	mu      sync.Mutex
+	members map[name]*Member // members that hold something
+	marks   uint64           // counter; each call that marks partitions takes the next number
+	lapses  []policy.Lapse   // reports to send when the lock is released
 }
 
 // name identifies a member.
@@ -19,14 +25,44 @@ type name struct{ group, id string }
 // Connection starts tracking a connection. The caller must call End.
 func (t *Tracker) Connection() *Connection { return &Connection{tracker: t} }
 
+// unlock releases the lock, then reports the leases that have lapsed. It must not call observers while it holds the
+// lock.
+func (c *Connection) unlock() {
+	lapses := c.lapses
+	c.lapses = nil
+	c.mu.Unlock()
+	for i := range lapses {
+		c.tracker.lapsed(&lapses[i])
+	}
+}
+
+// breathe releases the lock briefly after every 256 partitions, because a request may name a million of them.
+func (c *Connection) breathe(looked int) {
+	if looked%256 == 0 {
+		c.mu.Unlock()
+		c.mu.Lock()
+	}
+}
+
+// visit calls f for each holding, with the lock.
+func (c *Connection) visit(f func(*holding)) {
+	c.mu.Lock()
+	defer c.unlock()
+	for _, m := range c.members {
+		for _, h := range m.holdings {
+			f(h)
+		}
+	}
+}
+
 // Member returns the state of a member. It returns nil if a name is null or too long to keep.
 func (c *Connection) Member(group, member []byte) *Member {
 	if group == nil || member == nil || len(group)+len(member) > maxKey {
 		return nil
 	}
 	n := name{string(group), string(member)}
-	c.tracker.mu.Lock()
-	defer c.tracker.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if m, ok := c.members[n]; ok {
 		return m
 	}
@@ -35,16 +71,8 @@ func (c *Connection) Member(group, member []byte) *Member {
 
 // Leases implements policy.Leases.
 func (m *Member) Leases(each func(group string, at policy.PartitionID, held policy.Acquisition) bool) {
-	t := m.connection.tracker
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, m := range m.connection.members {
-		for _, h := range m.holdings {
-			if !h.each(t.now(), each) {
-				return
-			}
-		}
-	}
+	now, more := m.connection.tracker.now(), true
+	m.connection.visit(func(h *holding) { more = more && h.each(now, each) })
 }
 
 // each calls call for each current lease, until call returns false. It returns false in that case.
@@ -78,27 +106,19 @@ func (e everywhere) Record(codec.UUID, int32, int64) (policy.Record, error) {
 
 // Leases implements policy.Leases.
 func (e everywhere) Leases(each func(group string, at policy.PartitionID, held policy.Acquisition) bool) {
-	t := e.tracker
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, o := range t.owners {
-		for _, h := range o.partitions.Keys() {
-			if h.member.name == e.name && !h.each(t.now(), each) {
-				return
-			}
+	now, more := e.tracker.now(), true
+	e.tracker.visit(func(h *holding) {
+		if more && h.member.name == e.name {
+			more = h.each(now, each)
 		}
-	}
+	})
 }
 
 // End forgets everything that was delivered over the connection, because it is closed and brokers release what its
 // members held. why is the reason that observers are told.
 func (c *Connection) End(why policy.LapseReason) {
-	c.tracker.mu.Lock()
-	defer c.tracker.unlock()
-	for _, m := range c.members {
-		for _, h := range m.holdings {
-			c.tracker.lapse(h, why, func(s *span) bool { return !s.lapsed })
-			h.owner.partitions.Remove(h)
-		}
-	}
+	c.visit(func(h *holding) {
+		h.lapse(why, func(s *span) bool { return !s.lapsed })
+		h.forget()
+	})
 }

@@ -15,34 +15,32 @@ type Held struct {
 
 // Held returns what all members hold.
 func (t *Tracker) Held() (all Held) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	now, groups := t.now(), map[string]bool{}
-	for _, o := range t.owners {
-		for _, h := range o.partitions.Keys() {
-			for i := range h.spans {
-				s := &h.spans[i]
-				if !s.locked(now) {
-					continue
-				}
-				all.Records += s.last - s.first + 1
-				groups[h.member.group] = true
-				if s.until.After(all.Until) {
-					all.Until = s.until
-				}
+	t.visit(func(h *holding) {
+		for i := range h.spans {
+			s := &h.spans[i]
+			if !s.locked(now) {
+				continue
+			}
+			all.Records += s.last - s.first + 1
+			groups[h.member.group] = true
+			if s.until.After(all.Until) {
+				all.Until = s.until
 			}
 		}
-	}
+	})
 	all.Groups = slices.Sorted(maps.Keys(groups))
 	return all
 }
 
 // Holds reports whether a member holds anything that was delivered over the connection.
 func (c *Connection) Holds() bool {
-	t := c.tracker
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	now := t.now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.members) == 0 {
+		return false
+	}
+	now := c.tracker.now()
 	for _, m := range c.members {
 		for _, h := range m.holdings {
 			if slices.ContainsFunc(h.spans, func(s span) bool { return s.locked(now) }) {

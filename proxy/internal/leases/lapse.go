@@ -9,39 +9,38 @@ import (
 // Sweep finds leases whose lock has run out, and forgets those that ended long ago. Call it about once a second. It
 // skips partitions with an unanswered acknowledgement, because the broker may have accepted that in time.
 func (t *Tracker) Sweep() {
-	t.mu.Lock()
-	defer t.unlock()
 	now := t.now()
-	for _, o := range t.owners {
-		for _, h := range o.partitions.Keys() {
-			if h.asked == 0 && !h.due.IsZero() && !now.Before(h.due) {
-				t.sweep(h, now)
-			}
+	t.visit(func(h *holding) {
+		if h.asked == 0 && !h.due.IsZero() && !now.Before(h.due) {
+			h.sweep(now)
 		}
-	}
+	})
+	t.dropCandidates()
 }
 
 // sweep does this for one partition, and notes when to look again.
-func (t *Tracker) sweep(h *holding, now time.Time) {
+func (h *holding) sweep(now time.Time) {
 	h.noteExpiry(now)
-	t.lapse(h, policy.LockExpired, func(s *span) bool { return s.expires(now) })
-	t.spare, h.due = t.spare[:0], time.Time{}
+	h.lapse(policy.LockExpired, func(s *span) bool { return s.expires(now) })
+	h.due = time.Time{}
+	var current []span
 	for _, s := range h.spans {
 		if !s.over(now) {
-			t.spare, h.due = append(t.spare, s), sooner(h.due, s.due())
+			current = append(current, s)
+			h.due = sooner(h.due, s.due())
 		}
 	}
-	t.settle(h)
+	h.replace(current)
 }
 
 // lapse marks the selected spans of a partition as lapsed, and queues the report to the observers.
-func (t *Tracker) lapse(h *holding, why policy.LapseReason, which func(*span) bool) {
+func (h *holding) lapse(why policy.LapseReason, which func(*span) bool) {
 	var ended, void []policy.Acquisition
 	for i := range h.spans {
 		if s := &h.spans[i]; which(s) {
 			s.lapsed = true
 			switch {
-			case t.lapsed == nil:
+			case h.member.connection.tracker.lapsed == nil:
 			case s.void:
 				void = append(void, s.acquisition())
 			default:
@@ -49,24 +48,24 @@ func (t *Tracker) lapse(h *holding, why policy.LapseReason, which func(*span) bo
 			}
 		}
 	}
-	t.tell(h, why, ended)
-	t.tell(h, policy.LeaderChanged, void)
+	h.tell(why, ended)
+	h.tell(policy.LeaderChanged, void)
 }
 
 // tell queues a report to the observers. unlock sends it.
-func (t *Tracker) tell(h *holding, why policy.LapseReason, ended []policy.Acquisition) {
+func (h *holding) tell(why policy.LapseReason, ended []policy.Acquisition) {
 	if len(ended) > 0 {
 		l := policy.Lapse{Why: why}
 		l.Client, l.Group, l.Member, l.TopicID, l.Partition = h.client, h.member.group, h.member.id, h.partition.Topic, h.partition.Index
 		l.Acquired, l.Records = ended, h.member
-		t.lapses = append(t.lapses, l)
+		h.member.connection.lapses = append(h.member.connection.lapses, l)
 	}
 }
 
 // redelivered finds leases that must have ended unnoticed, because their offsets are delivered again. again holds the
 // new spans, which replace the old ones.
-func (t *Tracker) redelivered(h *holding, again []span) {
-	if n := len(h.spans); t.lapsed == nil || n == 0 || h.spans[n-1].last < again[0].first { // nearly always the case
+func (h *holding) redelivered(again []span) {
+	if n := len(h.spans); h.member.connection.tracker.lapsed == nil || n == 0 || h.spans[n-1].last < again[0].first { // nearly always the case
 		return
 	}
 	var ended []policy.Acquisition
@@ -76,7 +75,7 @@ func (t *Tracker) redelivered(h *holding, again []span) {
 		}
 		return false
 	})
-	t.tell(h, policy.Redelivered, ended)
+	h.tell(policy.Redelivered, ended)
 }
 
 // expires reports whether it is time to report the end of the span's lock.

@@ -2,6 +2,8 @@ package leases
 
 import (
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
@@ -17,44 +19,88 @@ type shareKey struct {
 	partition policy.PartitionID
 }
 
-// sharePartition connects the holdings of all members of a group in one partition. The tracker's lock guards it.
+// sharePartition connects the holdings of all members of a group in one partition.
 type sharePartition struct {
+	leader atomic.Int32 // the broker of the latest delivery; negative if unknown
+
+	mu       sync.Mutex
 	holdings []*holding
-	leader   int32 // the broker of the latest delivery; negative if unknown
 }
 
-// join adds a new holding to its share partition.
+// join adds a new holding to its share partition. The caller holds t.mu.
 func (t *Tracker) join(h *holding) {
 	key := shareKey{h.member.group, h.partition}
-	if h.shared = t.shared[key]; h.shared == nil {
-		h.shared = &sharePartition{leader: -1}
-		t.shared[key] = h.shared
+	p := t.shared[key]
+	if p == nil {
+		p = &sharePartition{}
+		p.leader.Store(-1)
+		t.shared[key] = p
 	}
-	h.shared.holdings = append(h.shared.holdings, h)
+	h.shared = p
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.holdings = append(p.holdings, h)
 }
 
-// leave undoes join.
+// leave undoes join. The caller holds t.mu.
 func (t *Tracker) leave(h *holding) {
-	if h.shared.holdings = slices.DeleteFunc(h.shared.holdings, func(o *holding) bool { return o == h }); len(h.shared.holdings) == 0 {
+	p := h.shared
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.holdings = slices.DeleteFunc(p.holdings, func(o *holding) bool { return o == h })
+	if len(p.holdings) == 0 {
 		delete(t.shared, shareKey{h.member.group, h.partition})
 	}
 }
 
-// noteLeader voids the leases that a delivery to h proves to be from an earlier leader: all of them if another broker
+// leaderProof is a delivery that may prove other leases to be from an earlier leader: all of them if another broker
 // delivers now, and otherwise those whose delivery count it repeats. The same broker can be elected again.
-func (h *holding) noteLeader(delivered []span, a *Answer) {
-	p, moved := h.shared, false
-	if c := a.Client.Conn; c != nil && c.BrokerID >= 0 {
-		moved, p.leader = p.leader >= 0 && p.leader != c.BrokerID, c.BrokerID
+type leaderProof struct {
+	delivered []span
+	at        time.Time
+	broker    int32
+	moved     bool
+}
+
+// noteLeader notes the broker of a delivery. doubtful is false if the delivery can void no lease, as nearly always.
+func (p *sharePartition) noteLeader(delivered []span, a *Answer) (proof leaderProof, doubtful bool) {
+	proof = leaderProof{delivered: delivered, at: a.At, broker: brokerOf(a.Client)}
+	if proof.broker >= 0 && p.leader.Load() != proof.broker {
+		before := p.leader.Swap(proof.broker)
+		proof.moved = before >= 0 && before != proof.broker
 	}
-	if !moved && !slices.ContainsFunc(delivered, func(s span) bool { return s.count >= policy.MinDeliveryLimit }) {
-		return // nearly always the case
+	return proof, proof.moved || slices.ContainsFunc(delivered, func(s span) bool { return s.count >= policy.MinDeliveryLimit })
+}
+
+func brokerOf(c *policy.Client) int32 {
+	if c == nil || c.Conn == nil {
+		return -1
 	}
-	for _, other := range p.holdings {
-		for i := range other.spans {
-			if s := &other.spans[i]; moved && s.locked(a.At) || repeats(delivered, s) {
-				s.void = true
-			}
+	return c.Conn.BrokerID
+}
+
+// void voids the leases of h that are from an earlier leader. Since the proof, h may have got records from the new one.
+// The caller holds the lock of h.
+func (p *leaderProof) void(h *holding) {
+	deposed := p.moved && brokerOf(h.client) != p.broker
+	for i := range h.spans {
+		s := &h.spans[i]
+		if !s.acquired.After(p.at) && (deposed && s.locked(p.at) || repeats(p.delivered, s)) {
+			s.void = true
+		}
+	}
+}
+
+// voidOthers does so for the other holdings of the share partition of h. The caller holds no lock.
+func (p *leaderProof) voidOthers(h *holding) {
+	h.shared.mu.Lock()
+	all := slices.Clone(h.shared.holdings)
+	h.shared.mu.Unlock()
+	for _, other := range all {
+		if other != h {
+			other.member.connection.mu.Lock()
+			p.void(other)
+			other.member.connection.mu.Unlock()
 		}
 	}
 }

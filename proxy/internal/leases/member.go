@@ -11,7 +11,7 @@ import (
 type Member struct {
 	connection *Connection
 	name
-	holdings map[policy.PartitionID]*holding // guarded by the tracker's lock
+	holdings map[policy.PartitionID]*holding // guarded by the connection's lock
 	latest   *holding                        // the one that find has returned last; guarded likewise
 	heard    time.Time                       // when it last acknowledged anything, or closed its session; guarded likewise
 }
@@ -99,33 +99,35 @@ func (m *Member) Deliver(a *Answer) {
 		}
 		markDense(made, d.Records)
 		kept := keep(made, d.Records, t.maxBytes) // done without the lock, because it copies the records
-		t.mu.Lock()
 		m.deliver(d.Partition, made, kept, a)
-		t.unlock()
+		t.fit()
 	}
 }
 
-// deliver notes what is delivered from one partition. kept holds its records, or is nil. The caller holds the tracker's
-// lock.
+// deliver notes what is delivered from one partition. kept holds its records, or is nil.
 func (m *Member) deliver(at policy.PartitionID, spans []span, kept *blob, a *Answer) {
-	t := m.connection.tracker
+	c := m.connection
+	c.mu.Lock()
 	h := m.current().holding(at, a.Client.Principal.Name)
+	h.used = h.owner.uses.Add(1)
 	if kept != nil {
-		t.enter(kept, h.owner)
+		c.tracker.enter(kept, h)
 	}
-	t.redelivered(h, spans)
-	h.noteLeader(spans, a)
+	h.redelivered(spans)
+	proof, doubtful := h.shared.noteLeader(spans, a)
+	if doubtful {
+		proof.void(h)
+	}
 	h.client = a.Client
 	h.due = sooner(h.due, spans[0].due()) // all new spans have the same end
-	t.spare = overlay(t.spare[:0], h.spans, spans)
-	if n := len(t.spare) - MaxRanges; n > 0 { // the spans with the lowest offsets are usually the oldest
-		t.spare = append(t.spare[:0], t.spare[n:]...)
-	}
-	t.settle(h)
+	h.add(spans)
 	if kept != nil && kept.spans == 0 {
-		kept.owner.blobs.Remove(kept)
+		c.tracker.drop(kept)
 	}
-	t.fit()
+	c.unlock()
+	if doubtful {
+		proof.voidOthers(h)
+	}
 }
 
 // current returns the member that the connection has registered under m's name. That may be another object, if it was
@@ -148,20 +150,17 @@ func (m *Member) find(at policy.PartitionID) *holding {
 	return m.latest
 }
 
-// holding returns the state of a partition, and creates it if necessary. It also marks it as the owner's most recently
-// used one.
+// holding returns the state of a partition, and creates it if necessary.
 func (m *Member) holding(at policy.PartitionID, principal string) *holding {
-	t := m.connection.tracker
 	h := m.find(at)
 	if h != nil && h.owner.name != principal { // the client has authenticated as another user
-		h.owner.partitions.Remove(h)
+		h.forget()
 		h = nil
 	}
 	if h != nil {
-		h.owner.partitions.Get(h)
 		return h
 	}
-	h = &holding{member: m, partition: at, owner: t.owner(principal)}
+	h = &holding{member: m, partition: at}
 	if m.holdings == nil {
 		m.holdings = map[policy.PartitionID]*holding{}
 	}
@@ -169,9 +168,7 @@ func (m *Member) holding(at policy.PartitionID, principal string) *holding {
 		m.connection.members = map[name]*Member{}
 	}
 	m.holdings[at], m.connection.members[m.name] = h, m
-	h.owner.partitions.Add(h, struct{}{})
-	t.partitions++
-	t.join(h)
+	m.connection.tracker.register(h, principal)
 	return h
 }
 
@@ -179,14 +176,14 @@ func (m *Member) holding(at policy.PartitionID, principal string) *holding {
 // name it once, the result covers the offsets from the first to the last one acknowledged. If topics name it several
 // times, the result covers everything held. Call Settle with the result once the request is answered.
 func (m *Member) Held(dst []policy.Held, topics codec.Array[codec.AckTopic]) []policy.Held {
-	t := m.connection.tracker
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	c := m.connection
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if m = m.current(); len(m.holdings) == 0 {
 		return dst
 	}
-	t.marks++
-	now, mark, looked := t.now(), t.marks, 0
+	c.marks++
+	now, mark, looked := c.tracker.now(), c.marks, 0
 	for topic := range topics.All() {
 		for p := range topic.Partitions.All() {
 			if p.Batches.Len() == 0 {
@@ -194,7 +191,7 @@ func (m *Member) Held(dst []policy.Held, topics codec.Array[codec.AckTopic]) []p
 			}
 			m.heard = now
 			looked++
-			t.breathe(looked)
+			c.breathe(looked)
 			h := m.find(policy.PartitionID{Topic: topic.TopicID, Index: p.PartitionIndex})
 			switch {
 			case h == nil || len(h.spans) == 0:

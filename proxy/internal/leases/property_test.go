@@ -107,17 +107,11 @@ func TestStoreAgainstModel(t *testing.T) {
 				t.Fatalf("seed %d, step %d", seed, step)
 			}
 		}
-		s.mu.Lock()
 		sum := 0
-		for _, o := range s.owners {
-			for _, h := range o.partitions.Keys() {
-				sum += len(h.spans)
-			}
+		s.visit(func(h *holding) { sum += len(h.spans) })
+		if counted, _ := s.Size(); sum != counted {
+			t.Fatalf("seed %d: %d spans counted, there are %d", seed, counted, sum)
 		}
-		if sum != s.spans {
-			t.Fatalf("seed %d: %d spans counted, there are %d", seed, s.spans, sum)
-		}
-		s.mu.Unlock()
 	}
 }
 

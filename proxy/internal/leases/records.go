@@ -10,7 +10,7 @@ import (
 )
 
 // blob holds the record batches of one partition from one answer. It lives as long as a span refers to it, unless newer
-// records need the memory. The tracker's lock guards it. set may be read without the lock.
+// records need the memory. The lock of its connection guards it. set may be read without the lock.
 type blob struct {
 	set     *batch.Set // nil after the blob was dropped
 	raw     []byte     // the memory behind set; reused when there are no readers
@@ -19,6 +19,7 @@ type blob struct {
 	spans   int // how many of the tracker's spans refer to it
 	readers int
 	owner   *owner
+	used    uint64 // number of its latest use, from owner.uses
 }
 
 const blobOverhead = 256 // bytes
@@ -47,14 +48,17 @@ func keep(spans []span, records []byte, most int64) *blob {
 }
 
 // enter registers the records of an answer, before spans refer to them.
-func (t *Tracker) enter(b *blob, o *owner) {
-	b.owner = o
-	o.blobs.Add(b, struct{}{})
+func (t *Tracker) enter(b *blob, h *holding) {
+	b.owner = h.owner
+	b.used = h.used
 	t.weigh(b, b.size)
 }
 
 // weigh adds n to the counted size of a blob.
-func (t *Tracker) weigh(b *blob, n int64) { t.bytes, b.owner.bytes = t.bytes+n, b.owner.bytes+n }
+func (t *Tracker) weigh(b *blob, n int64) {
+	b.owner.bytes.Add(n)
+	t.total.bytes.Add(n)
+}
 
 // Record implements policy.Records.
 func (m *Member) Record(topic codec.UUID, partition int32, offset int64) (policy.Record, error) {
@@ -62,8 +66,8 @@ func (m *Member) Record(topic codec.UUID, partition int32, offset int64) (policy
 	if set == nil {
 		return policy.Record{}, policy.ErrNotKept
 	}
-	defer m.connection.tracker.done(b)
-	r, err := set.Record(offset, func(bytes int) bool { return m.connection.tracker.grow(b, int64(bytes)) })
+	defer m.connection.done(b)
+	r, err := set.Record(offset, func(bytes int) bool { return m.connection.grow(b, int64(bytes)) })
 	if errors.Is(err, policy.ErrNotKept) && offset < b.covered { // a transaction marker, or a gap between batches
 		err = fmt.Errorf("%w: %w", err, batch.ErrNone)
 	}
@@ -73,35 +77,38 @@ func (m *Member) Record(topic codec.UUID, partition int32, offset int64) (policy
 
 // read returns the batches that contain an offset. They stay unchanged until done is called.
 func (m *Member) read(at policy.PartitionID, offset int64) (*blob, *batch.Set) {
-	t := m.connection.tracker
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	c := m.connection
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	h := m.current().holdings[at]
 	if h == nil {
 		return nil, nil
 	}
 	i := from(h.spans, offset)
-	if i == len(h.spans) || h.spans[i].first > offset || h.spans[i].over(t.now()) || h.spans[i].records == nil {
+	if i == len(h.spans) || h.spans[i].first > offset || h.spans[i].over(c.tracker.now()) || h.spans[i].records == nil {
 		return nil, nil
 	}
 	b := h.spans[i].records
 	if b.set != nil {
 		b.readers++
-		b.owner.blobs.Get(b) // marks it as most recently used
+		b.used = b.owner.uses.Add(1)
 	}
 	return b, b.set
 }
 
 // done must be called after read has returned a set and the caller has finished with it.
-func (t *Tracker) done(b *blob) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (c *Connection) done(b *blob) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	b.readers--
 	b.reuse()
 }
 
-// drop releases a blob. The caller holds t.mu.
+// drop releases a blob, unless that is done already. The caller holds the lock of its connection.
 func (t *Tracker) drop(b *blob) {
+	if b.set == nil {
+		return
+	}
 	t.weigh(b, -b.size)
 	b.set = nil
 	b.reuse()
@@ -138,14 +145,19 @@ func own(r *policy.Record) {
 
 // grow makes room for the decompressed data of a blob. It returns false if that is more than a quarter of the limit,
 // because too many other records would have to go.
-func (t *Tracker) grow(b *blob, n int64) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if b.set == nil || n > t.maxBytes/4 {
+func (c *Connection) grow(b *blob, n int64) bool {
+	t := c.tracker
+	if n > t.maxBytes/4 {
 		return false
 	}
-	b.size += n
-	t.weigh(b, n)
+	c.mu.Lock()
+	if b.set != nil {
+		b.size += n
+		t.weigh(b, n)
+	}
+	c.mu.Unlock()
 	t.fit()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	return b.set != nil
 }

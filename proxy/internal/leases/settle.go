@@ -40,9 +40,9 @@ func (m *Member) Settle(o *policy.Outcome) {
 		defer askedBuffers.Put(b)
 		asked = b.read(r)
 	}
-	t := m.connection.tracker
-	t.mu.Lock()
-	defer t.unlock()
+	c := m.connection
+	c.mu.Lock()
+	defer c.unlock()
 	m = m.current()
 	m.answered(r.Held)
 	if !applied {
@@ -55,10 +55,10 @@ func (m *Member) Settle(o *policy.Outcome) {
 	lock := time.Duration(o.Reply.LockTimeoutMs) * time.Millisecond
 	for i := range asked {
 		d := &asked[i]
-		t.breathe(i + 1)
+		c.breathe(i + 1)
 		h := m.find(policy.PartitionID{Topic: d.TopicID, Index: d.Index})
 		if h != nil && h.mark == mark {
-			t.taken(h, d.Pieces, r.Received, lock)
+			h.taken(d.Pieces, r.Received, lock)
 		}
 	}
 }
@@ -72,17 +72,17 @@ func (m *Member) Presume(r *policy.Request) {
 	b := askedBuffers.Get().(*askedBuffer)
 	defer askedBuffers.Put(b)
 	asked := b.read(r)
-	t := m.connection.tracker
-	t.mu.Lock()
-	defer t.unlock()
+	c := m.connection
+	c.mu.Lock()
+	defer c.unlock()
 	m = m.current()
 	if r.ClosesSession() {
 		defer m.release(r.Received)
 	}
 	for i := range asked {
-		t.breathe(i + 1)
+		c.breathe(i + 1)
 		if h := m.find(policy.PartitionID{Topic: asked[i].TopicID, Index: asked[i].Index}); h != nil {
-			t.taken(h, asked[i].Pieces, r.Received, 0)
+			h.taken(asked[i].Pieces, r.Received, 0)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (m *Member) Presume(r *policy.Request) {
 // answered notes that a request with acknowledgements for held has been answered.
 func (m *Member) answered(held []policy.Held) {
 	for i := range held {
-		m.connection.tracker.breathe(i + 1)
+		m.connection.breathe(i + 1)
 		if h := m.find(policy.PartitionID{Topic: held[i].TopicID, Index: held[i].Partition}); h != nil && h.asked > 0 {
 			h.asked--
 		}
@@ -99,8 +99,8 @@ func (m *Member) answered(held []policy.Held) {
 
 // taken notes the acknowledgements that the broker has accepted. received is when the proxy got the request. lock is
 // the lock duration from the answer; 0 means unchanged.
-func (t *Tracker) taken(h *holding, pieces []policy.Piece, received time.Time, lock time.Duration) {
-	t.change(h, t.forwarded(pieces), func(p *span, by offsets) bool {
+func (h *holding) taken(pieces []policy.Piece, received time.Time, lock time.Duration) {
+	h.change(pieces, func(p *span, by offsets) bool {
 		if p.acquired.After(received) {
 			return true
 		}
@@ -115,15 +115,15 @@ func (t *Tracker) taken(h *holding, pieces []policy.Piece, received time.Time, l
 // Forward notes which acknowledgements policies have forwarded. Until the broker has accepted them, a client may repeat
 // them any number of times.
 func (m *Member) Forward(d *policy.Decision) {
-	t := m.connection.tracker
-	t.mu.Lock()
-	defer t.unlock()
+	c := m.connection
+	c.mu.Lock()
+	defer c.unlock()
 	m = m.current()
 	for i := range d.Partitions {
 		p := &d.Partitions[i]
-		t.breathe(i + 1)
+		c.breathe(i + 1)
 		if h := m.find(policy.PartitionID{Topic: p.TopicID, Index: p.Index}); h != nil {
-			t.change(h, t.forwarded(p.Pieces), func(s *span, by offsets) bool { s.forwarded = by.kind; return true })
+			h.change(p.Pieces, func(s *span, by offsets) bool { s.forwarded = by.kind; return true })
 		}
 	}
 }
@@ -131,11 +131,11 @@ func (m *Member) Forward(d *policy.Decision) {
 // applied marks the partitions whose acknowledgements the broker accepted, and returns the mark. It also notes which
 // partitions the broker no longer leads.
 func (m *Member) applied(rows []policy.PartitionResult, received time.Time) uint64 {
-	t := m.connection.tracker
-	t.marks++
-	mark := t.marks
+	c := m.connection
+	c.marks++
+	mark := c.marks
 	for i := range rows {
-		t.breathe(i + 1)
+		c.breathe(i + 1)
 		p := &rows[i]
 		switch h := m.find(policy.PartitionID{Topic: p.TopicID, Index: p.Partition}); {
 		case h == nil:
@@ -151,22 +151,11 @@ func (m *Member) applied(rows []policy.PartitionResult, received time.Time) uint
 // release handles the end of the member's share session: the broker releases everything that it delivered before.
 func (m *Member) release(before time.Time) {
 	m.heard = m.connection.tracker.now()
-	all := []offsets{{first: 0, last: 1<<63 - 1}}
+	all := []policy.Piece{{First: 0, Last: 1<<63 - 1}}
 	for _, h := range m.holdings {
-		m.connection.tracker.lapse(h, policy.SessionClosed, func(s *span) bool { return !s.lapsed && !s.acquired.After(before) })
-		m.connection.tracker.change(h, all, func(p *span, _ offsets) bool { return p.acquired.After(before) })
+		h.lapse(policy.SessionClosed, func(s *span) bool { return !s.lapsed && !s.acquired.After(before) })
+		h.change(all, func(p *span, _ offsets) bool { return p.acquired.After(before) })
 	}
-}
-
-// forwarded returns what reached the broker. The result is valid until the next call.
-func (t *Tracker) forwarded(pieces []policy.Piece) []offsets {
-	t.pieces = t.pieces[:0]
-	for i := range pieces {
-		if p := &pieces[i]; !p.Withheld {
-			t.pieces = append(t.pieces, offsets{p.First, p.Last, p.Forwarded})
-		}
-	}
-	return t.pieces
 }
 
 // renew notes that a lock was renewed. The new lock lasts at least from the time when the proxy got the request.

@@ -8,13 +8,17 @@
 //
 // The size of the tracker is limited. When it is full, it forgets the oldest leases of the principal that holds the
 // most. So one principal cannot push out the leases of others.
+//
+// Each connection has a lock for its leases, and nobody holds two of those. Acknowledgements need no other lock. The
+// order of all locks is Tracker.evicting, Connection.mu, Tracker.mu, sharePartition.mu.
 package leases
 
 import (
+	"maps"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
-
-	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -32,45 +36,36 @@ const (
 	slack = time.Minute     // time after the end of a lock before the lease is forgotten
 )
 
-// Tracker holds the leases of all connections. It is safe for concurrent use.
+// Tracker knows the connections that have leases, and limits their size. It is safe for concurrent use.
 type Tracker struct {
-	mu         sync.Mutex
-	owners     map[string]*owner // by principal
-	shared     map[shareKey]*sharePartition
-	partitions int
-	spans      int
-	bytes      int64 // size of the records that are kept
-	maxBytes   int64
-	marks      uint64              // counter; each call that marks partitions takes the next number
-	lapsed     func(*policy.Lapse) // reports lapsed leases; nil: not needed
-	lapses     []policy.Lapse      // reports to send when the lock is released
-	spare      []span              // working memory for changing the spans of a partition
-	pieces     []offsets           // working memory of forwarded
-	now        func() time.Time
+	maxBytes int64
+	lapsed   func(*policy.Lapse) // reports lapsed leases; nil: not needed
+	now      func() time.Time
+
+	// mu guards the maps. They change only with a member's first delivery from a partition, and when that is forgotten.
+	mu     sync.Mutex
+	owners map[string]*owner // by principal
+	shared map[shareKey]*sharePartition
+
+	evicting sync.Mutex
+	total    usage
 }
 
-// owner is a principal that holds leases. The tracker's lock guards it.
+// usage is what the limits apply to.
+type usage struct {
+	partitions, spans atomic.Int64
+	bytes             atomic.Int64 // of the records that are kept
+}
+
+// owner is a principal that holds leases.
 type owner struct {
-	name       string
-	partitions *simplelru.LRU[*holding, struct{}]
-	blobs      *simplelru.LRU[*blob, struct{}]
-	spans      int
-	bytes      int64
-}
+	name        string
+	connections map[*Connection]int // with the number of its holdings there; guarded by Tracker.mu
 
-// holding is the state of one partition of a member. The tracker's lock guards it.
-type holding struct {
-	member    *Member
-	owner     *owner
-	shared    *sharePartition
-	client    *policy.Client // the client that got the latest delivery
-	partition policy.PartitionID
-	spans     []span    // sorted, without overlaps
-	due       time.Time // when Sweep must look next; zero: no lock's end is known
-	expired   time.Time // when the first lock ended since the member was last heard, or an earlier one
-	asked     int       // unanswered requests that acknowledge some of its offsets
-	mark      uint64    // number of the last call that marked it
-	place     int       // its index in the result of Held
+	oldHoldings, oldBlobs []candidate // guarded by Tracker.evicting
+
+	usage
+	uses atomic.Uint64 // each use of a holding or a blob takes the next number
 }
 
 // New returns a tracker that keeps records of up to keepRecords bytes; 0 keeps none. It calls lapsed for leases that
@@ -79,123 +74,69 @@ func New(keepRecords int64, lapsed func(*policy.Lapse)) *Tracker {
 	return &Tracker{owners: make(map[string]*owner), shared: map[shareKey]*sharePartition{}, maxBytes: keepRecords, lapsed: lapsed, now: time.Now}
 }
 
-// unlock releases the lock, then reports the leases that have lapsed. It must not call observers while it holds the
-// lock.
-func (t *Tracker) unlock() {
-	lapses := t.lapses
-	t.lapses = nil
-	t.mu.Unlock()
-	for i := range lapses {
-		t.lapsed(&lapses[i])
-	}
-}
-
 // KeepsRecords reports whether the tracker keeps records.
 func (t *Tracker) KeepsRecords() bool { return t.maxBytes > 0 }
 
 // Size returns the number of spans, and the size of the records that are kept.
 func (t *Tracker) Size() (spans int, bytes int64) {
+	return int(t.total.spans.Load()), t.total.bytes.Load()
+}
+
+// register makes a new holding known, and gives it its owner.
+func (t *Tracker) register(h *holding, principal string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.spans, t.bytes
-}
-
-// owner returns the state of a principal, and creates it if necessary. The caller holds t.mu. The same is true for all
-// functions below.
-func (t *Tracker) owner(name string) *owner {
-	if o := t.owners[name]; o != nil {
-		return o
+	h.owner = t.owners[principal]
+	if h.owner == nil {
+		h.owner = &owner{name: principal, connections: map[*Connection]int{}}
+		t.owners[principal] = h.owner
 	}
-	const many = 1 << 30 // no limit here: fit limits the sums over all owners
-	o := &owner{name: name}
-	o.partitions, _ = simplelru.NewLRU(many, func(h *holding, _ struct{}) { t.forget(h) })
-	o.blobs, _ = simplelru.NewLRU(many, func(b *blob, _ struct{}) { t.drop(b) })
-	t.owners[name] = o
-	return o
+	h.owner.connections[h.member.connection]++
+	h.owner.partitions.Add(1)
+	t.total.partitions.Add(1)
+	t.join(h)
 }
 
-// forget is called when a partition is removed from its owner.
-func (t *Tracker) forget(h *holding) {
-	t.replace(h, nil)
-	t.partitions--
+// unregister undoes register.
+func (t *Tracker) unregister(h *holding) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	t.leave(h)
-	delete(h.member.holdings, h.partition)
-	h.member.latest = nil
-	if len(h.member.holdings) == 0 {
-		delete(h.member.connection.members, h.member.name)
+	t.total.partitions.Add(-1)
+	o, c := h.owner, h.member.connection
+	o.partitions.Add(-1)
+	o.connections[c]--
+	if o.connections[c] == 0 {
+		delete(o.connections, c)
 	}
-	if o := h.owner; o.partitions.Len() == 0 && t.owners[o.name] == o {
+	if len(o.connections) == 0 {
 		delete(t.owners, o.name)
 	}
 }
 
-// fit removes leases and records until the tracker is within its limits.
-func (t *Tracker) fit() {
-	for t.partitions > maxPartitions || t.spans > maxSpans {
-		t.heaviest(func(o *owner) int64 { return int64(o.partitions.Len() + o.spans) }).partitions.RemoveOldest()
-	}
-	for t.bytes > t.maxBytes {
-		t.heaviest(func(o *owner) int64 { return o.bytes }).blobs.RemoveOldest()
+func (t *Tracker) allOwners() []*owner {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Values(t.owners))
+}
+
+// visit calls f for each holding, with the lock of its connection.
+func (t *Tracker) visit(f func(*holding)) {
+	for _, o := range t.allOwners() {
+		t.visitOwner(o, f)
 	}
 }
 
-func (t *Tracker) heaviest(weight func(*owner) int64) (most *owner) {
-	for _, o := range t.owners {
-		if most == nil || weight(o) > weight(most) {
-			most = o
-		}
-	}
-	return most
-}
-
-// replace sets the spans of a partition, and updates all counts. It copies spans.
-func (t *Tracker) replace(h *holding, spans []span) {
-	for i := range spans {
-		if b := spans[i].records; b != nil {
-			b.spans++
-		}
-	}
-	for i := range h.spans {
-		b := h.spans[i].records
-		if b == nil {
-			continue
-		}
-		if b.spans--; b.spans == 0 {
-			b.owner.blobs.Remove(b)
-		}
-	}
-	t.count(h, len(spans)-len(h.spans))
-	old := h.spans
-	h.spans = append(h.spans[:0], spans...)
-	if len(spans) < len(old) {
-		clear(old[len(spans):]) // drops their references to records
-	}
-}
-
-func (t *Tracker) count(h *holding, spans int) {
-	t.spans += spans
-	h.owner.spans += spans
-}
-
-// change calls edit for each part of a span that lies in pieces. If edit returns false, the part is removed. Other
-// spans stay. pieces must be sorted and must not overlap.
-func (t *Tracker) change(h *holding, pieces []offsets, edit func(*span, offsets) (stays bool)) {
-	if len(h.spans) > 0 {
-		t.spare = carve(t.spare[:0], h.spans, pieces, edit)
-		t.settle(h)
-	}
-}
-
-// settle replaces the spans of h by t.spare.
-func (t *Tracker) settle(h *holding) {
-	t.replace(h, t.spare)
-	clear(t.spare)
-}
-
-// breathe releases the lock briefly after every 256 partitions, because a request may name a million of them.
-func (t *Tracker) breathe(looked int) {
-	if looked%256 == 0 {
-		t.mu.Unlock()
-		t.mu.Lock()
+// visitOwner is visit for the holdings of one owner.
+func (t *Tracker) visitOwner(o *owner, f func(*holding)) {
+	t.mu.Lock()
+	connections := slices.Collect(maps.Keys(o.connections))
+	t.mu.Unlock()
+	for _, c := range connections {
+		c.visit(func(h *holding) {
+			if h.owner == o {
+				f(h)
+			}
+		})
 	}
 }

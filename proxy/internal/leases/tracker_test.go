@@ -152,8 +152,8 @@ func TestBounds(t *testing.T) {
 	for i := range maxPartitions + 10 {
 		c.Member([]byte("others"), fmt.Append(nil, i)).Deliver(answer(*now, Delivery{at, []Range{{0, 9, 1}}, nil}))
 	}
-	if s.partitions != maxPartitions || len(c.members) != maxPartitions {
-		t.Errorf("%d partitions, %d members", s.partitions, len(c.members))
+	if s.total.partitions.Load() != maxPartitions || len(c.members) != maxPartitions {
+		t.Errorf("%d partitions, %d members", s.total.partitions.Load(), len(c.members))
 	}
 	for _, names := range [][2][]byte{{nil, []byte("m")}, {[]byte("g"), nil}, {make([]byte, maxKey), []byte("m")}} {
 		if c.Member(names[0], names[1]) != nil {
@@ -190,8 +190,8 @@ func TestPrincipalsDoNotAffectEachOther(t *testing.T) {
 	}
 	honest.End(policy.ConnectionClosed)
 	greedy.End(policy.ConnectionClosed)
-	if spans, bytes := s.Size(); spans != 0 || bytes != 0 || s.partitions != 0 || len(s.owners) != 0 {
-		t.Errorf("after the connections' ends: %d spans, %d bytes, %d partitions, %d owners", spans, bytes, s.partitions, len(s.owners))
+	if spans, bytes := s.Size(); spans != 0 || bytes != 0 || s.total.partitions.Load() != 0 || len(s.owners) != 0 {
+		t.Errorf("after the connections' ends: %d spans, %d bytes, %d partitions, %d owners", spans, bytes, s.total.partitions.Load(), len(s.owners))
 	}
 }
 

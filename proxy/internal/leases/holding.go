@@ -1,0 +1,101 @@
+package leases
+
+import (
+	"sync"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// holding is the state of one partition of a member. The lock of the member's connection guards it, and the callers of
+// its methods hold that lock.
+type holding struct {
+	member    *Member
+	owner     *owner
+	shared    *sharePartition
+	client    *policy.Client // the client that got the latest delivery
+	partition policy.PartitionID
+	spans     []span    // sorted, without overlaps
+	due       time.Time // when Sweep must look next; zero: no lock's end is known
+	expired   time.Time // when the first lock ended since the member was last heard, or an earlier one
+	asked     int       // unanswered requests that acknowledge some of its offsets
+	mark      uint64    // number of the last call that marked it
+	place     int       // its index in the result of Held
+	used      uint64    // number of the latest delivery, from owner.uses
+	forgotten bool
+}
+
+// scratch is working memory for changing the spans of a holding. It is pooled, so that a connection keeps none.
+type scratch struct {
+	spans  []span
+	pieces []offsets
+}
+
+var scratches = sync.Pool{New: func() any { return new(scratch) }}
+
+// forget removes the holding from its member and from the tracker.
+func (h *holding) forget() {
+	m := h.member
+	h.replace(nil)
+	h.forgotten = true
+	m.connection.tracker.unregister(h)
+	delete(m.holdings, h.partition)
+	m.latest = nil
+	if len(m.holdings) == 0 {
+		delete(m.connection.members, m.name)
+	}
+}
+
+// replace sets the spans, and updates all counts. It moves the spans, so that they no longer refer to records.
+func (h *holding) replace(spans []span) {
+	t := h.member.connection.tracker
+	for i := range spans {
+		if b := spans[i].records; b != nil {
+			b.spans++
+		}
+	}
+	for i := range h.spans {
+		b := h.spans[i].records
+		if b == nil {
+			continue
+		}
+		if b.spans--; b.spans == 0 {
+			t.drop(b)
+		}
+	}
+	if more := int64(len(spans) - len(h.spans)); more != 0 {
+		h.owner.spans.Add(more)
+		t.total.spans.Add(more)
+	}
+	clear(h.spans)
+	h.spans = append(h.spans[:0], spans...)
+	clear(spans)
+}
+
+// add adds delivered spans, which replace older ones with the same offsets.
+func (h *holding) add(delivered []span) {
+	s := scratches.Get().(*scratch)
+	defer scratches.Put(s)
+	s.spans = overlay(s.spans[:0], h.spans, delivered)
+	excess := max(0, len(s.spans)-MaxRanges) // the spans with the lowest offsets are usually the oldest
+	clear(s.spans[:excess])
+	h.replace(s.spans[excess:])
+}
+
+// change calls edit for each part of a span that lies in a forwarded piece. If edit returns false, the part is removed.
+// Other spans stay. pieces must be sorted and must not overlap.
+func (h *holding) change(pieces []policy.Piece, edit func(*span, offsets) (stays bool)) {
+	if len(h.spans) == 0 {
+		return
+	}
+	s := scratches.Get().(*scratch)
+	defer scratches.Put(s)
+	s.pieces = s.pieces[:0]
+	for i := range pieces {
+		if p := &pieces[i]; !p.Withheld {
+			s.pieces = append(s.pieces, offsets{p.First, p.Last, p.Forwarded})
+		}
+	}
+	s.spans = carve(s.spans[:0], h.spans, s.pieces, edit)
+	h.replace(s.spans)
+}
