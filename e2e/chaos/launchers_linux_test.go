@@ -118,12 +118,30 @@ func TestLaunchers(t *testing.T) {
 				t.Run(pace.String(), func(t *testing.T) {
 					t.Parallel()
 					eachSeed(t, func(t *testing.T, seed string) {
-						passes(t, try(t, processFaults+seed+"--strict --", atPace(l.language, command, pace)...))
+						results := try(t, processFaults+seed+"--strict --", atPace(l.language, command, pace)...)
+						if l.name == "mvn-java" {
+							results = slices.DeleteFunc(results, garbledByMaven)
+						}
+						passes(t, results)
 					})
 				})
 			}
 		})
 	}
+}
+
+// garbledByMaven reports whether a result is "not checked" only because Maven has written into a line of the consumer, with
+// which it shares its process.
+func garbledByMaven(r result) bool {
+	garbled := false
+	for _, c := range r.Checks {
+		if c.Status == "not checked" && strings.Contains(c.Found, "can garble a line at SIGTERM") {
+			garbled = true
+		} else if c.Status != "ok" {
+			return false
+		}
+	}
+	return garbled
 }
 
 // TestWrappers starts consumers under wrappers that hold their output back, outlive them, or do the work themselves.
