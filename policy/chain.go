@@ -16,6 +16,15 @@ type Member struct {
 	Policy    Policy
 	OnFailure FailureMode
 	Timeout   time.Duration // limits each decision of a policy that waits; 0 means the policy's own budget, or DefaultBudget
+	Filter    Filter        // nil: the policy is asked about every request
+}
+
+// Filter tells at once whether a policy has anything to do with a request. That saves most of the cost of a policy that
+// waits: a goroutine, a time-out and a copy of the request.
+type Filter interface {
+	// Wants returns false if Decide would return the zero Verdict and do nothing else. It must neither wait, nor change or
+	// keep the request. The request has no Records.
+	Wants(*Request) bool
 }
 
 // Chain asks several policies about a request, one after the other. It is safe for concurrent use.
@@ -105,6 +114,16 @@ func (c *Chain) Failures(each func(policy string, done FailureMode)) {
 // When Decide returns, the caller may reuse the request and its frame. A policy that waits gets its own copy, and a
 // call that has timed out may go on using that copy. Decide sets r.Partitions while it runs, and resets it to nil.
 func (c *Chain) Decide(ctx context.Context, r *Request, topicName func(codec.UUID) (string, bool)) *Decision {
+	return c.decide(ctx, nil, r, topicName)
+}
+
+// DecideLazily is Decide for a caller that has to prepare for a wait. beforeWait is called once, before the first policy
+// that waits is asked, and returns the context from then on. If no such policy wants the request, it is not called.
+func (c *Chain) DecideLazily(beforeWait func() context.Context, r *Request, topicName func(codec.UUID) (string, bool)) *Decision {
+	return c.decide(context.Background(), beforeWait, r, topicName)
+}
+
+func (c *Chain) decide(ctx context.Context, beforeWait func() context.Context, r *Request, topicName func(codec.UUID) (string, bool)) *Decision {
 	d := &Decision{Trail: make([]Step, 0, len(c.members))}
 	partitions, unreadable := Asked(r)
 	d.Partitions = partitions
@@ -126,9 +145,18 @@ func (c *Chain) Decide(ctx context.Context, r *Request, topicName func(codec.UUI
 		members = append(slices.Clip(members), guest)
 	}
 	for _, m := range members {
+		wanted := a.wanted(m)
+		if wanted && m.waits && beforeWait != nil {
+			ctx = beforeWait()
+			beforeWait = nil
+		}
 		if ctx.Err() != nil {
 			d.Gone, d.Close, d.CloseAfter = true, CloseBefore, 0
 			break
+		}
+		if !wanted {
+			d.Trail = append(d.Trail, Step{Policy: m.name})
+			continue
 		}
 		a.ask(ctx, m)
 		if d.Close == CloseBefore {
@@ -159,6 +187,16 @@ type asking struct {
 	detached   *Request        // the copy for policies that wait; made when the first one is asked
 	kept       Records         // nil: no records
 	seen       [][]Acquisition // the deliveries of each partition of decision; nil: none
+}
+
+// wanted reports whether a policy has to be asked. A request that cannot be shown to it counts as its failure.
+func (a *asking) wanted(m *member) bool {
+	if m.filter == nil || a.unreadable != nil {
+		return true
+	}
+	a.show()
+	a.request.Records = nil
+	return m.wants(a.request)
 }
 
 // ask gets the verdict of one policy, and adds it to the decision.
@@ -193,14 +231,21 @@ func (a *asking) call(ctx context.Context, m *member) (Verdict, error) {
 		own.Partitions, own.Records = new(view).fill(a.decision.Partitions, a.seen), a.records(m)
 		return m.wait(ctx, func(ctx context.Context) (Verdict, error) { return m.decide(ctx, &own) })
 	}
-	if a.view == nil || a.stale {
-		if a.view == nil {
-			a.view = views.Get().(*view)
-		}
-		a.request.Partitions, a.stale = a.view.fill(a.decision.Partitions, a.seen), false
-	}
+	a.show()
 	a.request.Records = a.records(m)
 	return m.decide(ctx, a.request)
+}
+
+// show brings the partitions of the request up to date.
+func (a *asking) show() {
+	if a.view != nil && !a.stale {
+		return
+	}
+	if a.view == nil {
+		a.view = views.Get().(*view)
+	}
+	a.request.Partitions = a.view.fill(a.decision.Partitions, a.seen)
+	a.stale = false
 }
 
 // records returns the records that a policy may read.

@@ -209,3 +209,41 @@ func TestEmptyChain(t *testing.T) {
 		t.Errorf("%+v", d)
 	}
 }
+
+type filterFunc func(*Request) bool
+
+func (f filterFunc) Wants(r *Request) bool { return f(r) }
+
+// TestFilter: the caller prepares for a wait only if a policy that waits wants the request as earlier ones have left it.
+func TestFilter(t *testing.T) {
+	rejects := filterFunc(func(r *Request) bool {
+		return slices.ContainsFunc(r.Partitions[0].Ranges, func(r Range) bool { return r.Type == Reject })
+	})
+	for name, c := range map[string]struct {
+		sent    int8
+		earlier Verdict
+		filter  Filter
+		asked   bool
+	}{
+		"not wanted":           {Accept, Verdict{}, rejects, false},
+		"wanted":               {Reject, Verdict{}, rejects, true},
+		"wanted after an edit": {Accept, edits(change(1, 1, Reject)), rejects, true},
+		"no filter":            {Accept, Verdict{}, nil, true},
+		"a panic":              {Accept, Verdict{}, filterFunc(func(*Request) bool { panic("broken") }), true},
+	} {
+		var steps []string
+		waits := fake{"waits", Traits{Waits: true, Budget: time.Minute}, func(context.Context, *Request) (Verdict, error) {
+			steps = append(steps, "asked")
+			return Verdict{}, nil
+		}}
+		prepare := func() context.Context {
+			steps = append(steps, "prepared")
+			return t.Context()
+		}
+		r := request(t, false, entry{orders, 0, []codec.AckBatch{batch(0, 4, c.sent)}})
+		d := chain(t, says("earlier", c.earlier), Member{Policy: waits, Filter: c.filter}).DecideLazily(prepare, r, topicName)
+		if want := map[bool]string{true: "prepared asked"}[c.asked]; strings.Join(steps, " ") != want || len(d.Trail) != 2 || d.Trail[1].Err != nil {
+			t.Errorf("%s: %q, want %q; trail %+v", name, steps, want, d.Trail)
+		}
+	}
+}

@@ -21,6 +21,7 @@ var errNoAnswer = errors.New("the policy ended its goroutine without an answer")
 // member is a Member, prepared for the chain.
 type member struct {
 	policy    Policy
+	filter    Filter // may be nil
 	name      string
 	waits     bool
 	prompt    bool // it always returns when its context ends, so it needs no goroutine of its own
@@ -43,7 +44,7 @@ func newMember(m Member) (*member, error) {
 	case m.Timeout < 0 || traits.Budget < 0:
 		return nil, fmt.Errorf("%q: a negative time for decisions", name)
 	}
-	return &member{policy: m.Policy, name: name, waits: traits.Waits, prompt: traits.Prompt, records: traits.Records, onFailure: m.OnFailure,
+	return &member{policy: m.Policy, filter: m.Filter, name: name, waits: traits.Waits, prompt: traits.Prompt, records: traits.Records, onFailure: m.OnFailure,
 		timeout: cmp.Or(m.Timeout, traits.Budget, DefaultBudget)}, nil
 }
 
@@ -51,6 +52,16 @@ func newMember(m Member) (*member, error) {
 func (m *member) decide(ctx context.Context, r *Request) (v Verdict, err error) {
 	defer recovered(&v, &err)
 	return m.policy.Decide(ctx, r)
+}
+
+// wants asks the filter. After a panic, the policy is asked as if it had none.
+func (m *member) wants(r *Request) (wanted bool) {
+	defer func() {
+		if recover() != nil {
+			wanted = true
+		}
+	}()
+	return m.filter.Wants(r)
 }
 
 // recovered turns a panic into an error. Defer it before calling a policy.

@@ -317,10 +317,16 @@ func descriptors(t *testing.T) int {
 func TestNoLeaks(t *testing.T) {
 	onBoth(t, func(t *testing.T, src source) {
 		s := start(t, Config{Upstream: []string{script(t, answering(func(f []byte) []byte { return frameOf(f[8:]) }))}}, src)
-		warm := dial(t, s)
-		warm.Write(opaque(1, 0))
-		readFrame(warm)
-		warm.Close()
+		var warm []net.Conn // each starts a loop, which stays
+		for range runtime.GOMAXPROCS(0) {
+			c := dial(t, s)
+			c.Write(opaque(1, 0))
+			readFrame(c)
+			warm = append(warm, c)
+		}
+		for _, c := range warm {
+			c.Close()
+		}
 		eventually(t, "quiet", func() bool { return testutil.ToFloat64(s.metrics.connections.WithLabelValues("client")) == 0 })
 		goroutines, fds := runtime.NumGoroutine(), descriptors(t)
 		each := 100

@@ -30,29 +30,41 @@ const lookAtClient = 500 * time.Millisecond
 
 // decide asks the policies about a request. It returns the frame to forward instead, or nil to forward the original.
 func (r *requests) decide(x *exchange, body int) ([]byte, error) {
-	chain, o := r.c.srv.cfg.Policies, x.outcome
+	o := x.outcome
 	if err := r.awaitNames(&o.Request); err != nil {
 		return nil, r.gone(o, err)
-	}
-	ctx := context.Background()
-	if chain.Waits() {
-		if err := r.h.readyToWait(); err != nil {
-			return nil, r.gone(o, err)
-		}
-		watched, stop := r.c.watch()
-		defer stop()
-		ctx = watched
 	}
 	if x.member != nil {
 		o.Request.Records = x.member
 	}
-	d := chain.Decide(ctx, &o.Request, r.c.srv.TopicName)
+	d, err := r.ask(&o.Request)
 	o.Decision = d
+	if err != nil {
+		return nil, r.gone(o, err)
+	}
 	r.c.srv.metrics.decided(d)
 	if d.Close != policy.CloseBefore {
 		r.intend(o)
 	}
 	return r.apply(x, body)
+}
+
+// ask gets the decision of the policies. The half stays on its loop unless one that waits wants the request.
+func (r *requests) ask(req *policy.Request) (d *policy.Decision, err error) {
+	var stop context.CancelFunc
+	beforeWait := func() (ctx context.Context) {
+		err = r.h.readyToWait()
+		ctx, stop = r.c.watch()
+		if err != nil {
+			stop()
+		}
+		return ctx
+	}
+	d = r.c.srv.cfg.Policies.DecideLazily(beforeWait, req, r.c.srv.TopicName)
+	if stop != nil {
+		stop()
+	}
+	return d, err
 }
 
 // intend tells observers what is about to be forwarded. If one refuses, the acknowledgements are withheld.
@@ -169,8 +181,7 @@ func (c *conn) watch() (context.Context, context.CancelFunc) {
 	return ctx, w.stop
 }
 
-// guard checks the client regularly, and fails the connection if the client has reset it, until stop is called. The
-// connection must have left its loop.
+// guard checks the client regularly, and fails the connection if the client has reset it, until stop is called.
 func (c *conn) guard() (stop func()) {
 	w := &watch{c: c}
 	w.lookIn(lookAtClient)

@@ -16,7 +16,8 @@
 //   - conn.go runs the two loops of a connection: one for requests, one for responses.
 //   - half.go is the core of both loops. It reads into a pooled buffer, looks at frames in place, and writes a run of
 //     unchanged frames at once. A direction that waits for input holds no buffer.
-//   - half_linux.go reads TCP with one system call for each batch. half_conn.go reads any other net.Conn.
+//   - loop_linux.go serves the halves of many TCP connections on one goroutine, and half_linux.go is their work there.
+//     half_conn.go reads any other net.Conn, with a goroutine for each half.
 //   - tls.go encrypts and decrypts in memory, and leaves the sockets to the halves.
 //   - request.go and response.go decide what happens to each frame. The request loop decides what the answer will need,
 //     and stores it in pending.go, in order. keeps.go counts the memory that this takes.

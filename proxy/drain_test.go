@@ -146,7 +146,7 @@ func TestDrainWithoutAcknowledgement(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			seen := make(chan string, 100)
 			s := start(t, Config{Upstream: []string{script(t, handsOut(seen, lockMs))}, Observers: []policy.Observer{new(recorder)},
-				DrainTimeout: map[bool]time.Duration{true: time.Minute, false: 500 * time.Millisecond}[lockMs == 300]}, sources["tcp"])
+				DrainTimeout: map[bool]time.Duration{true: time.Minute, false: 500 * time.Millisecond}[lockMs == 300]}, sources["loop"])
 			member := dial(t, s)
 			member.Write(fetchFor(1, 0, -1))
 			if _, err := readFrame(member); err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"io"
 	"slices"
 	"testing"
 
@@ -22,7 +23,7 @@ func FuzzRequests(f *testing.F) {
 		c := stubConn(s)
 		c.broker = &brokerState{addr: "upstream:9092"}
 		c.broker.armed.Store(how&1 == 1)
-		r := &requests{c: c, h: &half{send: func([]byte) error { return nil }}}
+		r := &requests{c: c, h: &half{dst: collector{w: io.Discard}}}
 		if how&2 == 2 {
 			r.sasl = saslState{mechanism: "SCRAM-SHA-256", bare: int(how>>2) % 3}
 		}

@@ -30,7 +30,7 @@ func TestConnectionEndsBeforeRequest(t *testing.T) {
 			}}
 			s := stub(t, Config{Observers: []policy.Observer{seen}, Policies: chainOf(t, policy.FailForward, p)})
 			c := stubConn(s)
-			h := &half{side: clientSide, limits: &s.limits, send: func([]byte) error { return tc.broken }}
+			h := &half{side: clientSide, limits: &s.limits, dst: collector{w: writerFunc(func(p []byte) (int, error) { return len(p), tc.broken })}}
 			c.up = h
 			h.d = &requests{c: c, h: h}
 			h.wake()

@@ -4,11 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 )
 
-// runConn forwards until the source ends, with blocking reads. It is for connections that are not TCP, and for systems
-// other than Linux. While it waits for input, it holds a few hundred bytes instead of a full buffer.
+// runConn forwards until the source ends, with blocking reads. It is for connections that no loop can serve, as on
+// systems other than Linux. While it waits for input, it holds a few hundred bytes instead of a full buffer.
 func (h *half) runConn() error {
 	var first [512]byte
 	for {
@@ -26,7 +27,10 @@ func (h *half) runConn() error {
 				copy(h.buf[h.w:], p[:n])
 			}
 			h.got(n)
-			if err := h.drain(); err != nil {
+			if _, err := h.process(); err != nil {
+				return err
+			}
+			if err := h.flush(); err != nil {
 				return err
 			}
 			if n == len(p) && h.large == nil { // there is probably more to read, so keep the buffer
@@ -52,18 +56,9 @@ func (h *half) read(p []byte) (int, error) {
 	return h.src.Read(p)
 }
 
-// drain processes everything in the buffer, and writes it.
-func (h *half) drain() error {
-	n, err := h.look()
-	for err == nil && n != readMore {
-		if err = h.other(n); err == nil {
-			n, err = h.look()
-		}
-	}
-	if err != nil {
-		return err
-	}
-	return h.flush()
+func writeAll(c net.Conn, p []byte) error {
+	_, err := c.Write(p)
+	return err
 }
 
 // ended handles the end of the source. It returns nil after a clean end.

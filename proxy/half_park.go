@@ -2,13 +2,14 @@ package proxy
 
 import "time"
 
-// readyToWait must be called before h waits for anything but its source. It flushes, and takes the connection off its
-// loop, because all other connections on the loop would wait, too.
+// readyToWait must be called before h waits for anything but its sockets. It flushes, and takes the half off its loop,
+// because all other connections on the loop would wait, too.
 func (h *half) readyToWait() error {
-	if err := h.flush(); err != nil || h.leave == nil {
-		return err
+	err := h.flush()
+	if err == nil {
+		h.leave()
 	}
-	return h.leave()
+	return err
 }
 
 // wake takes a buffer, and restores the unfinished frame that park has kept.
@@ -78,7 +79,7 @@ func (h *half) release() {
 // is an unfinished answer that was to be edited: it may contain a broker's address.
 func (h *half) finish() error {
 	if r, ok := h.d.(*requests); ok { // a request of the proxy's own must not follow half a frame, or a FIN
-		r.c.pending.forbidOwn()
+		r.forbidOwn()
 	}
 	if err := h.flush(); err != nil {
 		return err

@@ -177,9 +177,6 @@ func (h *half) readError(err error) error {
 
 // other moves bytes in the way that step asked for.
 func (h *half) other(n next) (err error) {
-	if err := h.readyToWait(); err != nil {
-		return err
-	}
 	if h.deadline { // it was set for the start of the frame
 		if err := h.setDeadline(false); err != nil {
 			return err

@@ -3,7 +3,6 @@ package proxy
 import (
 	"context"
 	"fmt"
-	"math"
 	"net"
 	"sync"
 	"testing"
@@ -41,14 +40,13 @@ type source func(*Server)
 
 // sources has all ways to read a connection. The connection tests run with each of them.
 var sources = map[string]source{
-	"tcp":      func(s *Server) { s.few = math.MaxInt },
+	"loop":     func(*Server) {},
 	"net.Conn": func(s *Server) { s.wrap = hide },
-	"loop":     func(s *Server) { s.few = 0 },
 
 	// "client-tls" and "broker-tls" in the name of a test say which side speaks TLS.
-	"client-tls":                 func(s *Server) { s.few = math.MaxInt; speakTLS(s, clientSide) },
+	"client-tls loop":            func(s *Server) { speakTLS(s, clientSide) },
 	"broker-tls net.Conn":        func(s *Server) { s.wrap = hide; speakTLS(s, brokerSide) },
-	"client-tls broker-tls loop": func(s *Server) { s.few = 0; speakTLS(s, clientSide, brokerSide) },
+	"client-tls broker-tls loop": func(s *Server) { speakTLS(s, clientSide, brokerSide) },
 }
 
 // hidden hides that a connection is TCP.

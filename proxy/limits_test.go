@@ -212,8 +212,7 @@ func (e *endless) SetReadDeadline(t time.Time) error {
 func TestSaturatedIsNotSlow(t *testing.T) {
 	const timeout = 50 * time.Millisecond
 	src := &endless{frame: opaque(1, 1000), until: time.Now().Add(4 * timeout)}
-	h := &half{src: src, side: clientSide, d: passes{}, limits: &limits{maxFrame: 1 << 20, headerTimeout: timeout}}
-	h.send = func([]byte) error { return nil }
+	h := &half{src: src, dst: collector{w: io.Discard}, side: clientSide, d: passes{}, limits: &limits{maxFrame: 1 << 20, headerTimeout: timeout}}
 	if err := h.runConn(); err != nil {
 		t.Fatal(err)
 	}

@@ -1,70 +1,199 @@
 package proxy
 
 import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"net"
+	"runtime"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 )
 
-// join puts a connection on l. It returns the half that reads requests, and the client's socket.
-func join(t *testing.T, l *loop) (up *half, client int) {
+// notifies lets every frame pass, and calls a function after each write.
+type notifies struct {
+	passes
+	f func()
+}
+
+func (n notifies) written(int) { n.f() }
+
+// join puts a connection on l whose broker reads all, and returns the client's socket. written is called after each write.
+func join(t *testing.T, l *loop, timeout time.Duration, written func(up *half)) (client int) {
 	t.Helper()
 	c := &conn{failed: make(chan struct{})}
-	var ours [2]int
+	var ours, theirs [2]int
 	for i := range ours {
 		fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { syscall.Close(fds[0]); syscall.Close(fds[1]) })
-		ours[i], client = fds[0], fds[1]
+		ours[i], theirs[i] = fds[0], fds[1]
 	}
-	c.down = &half{}
-	c.up = &half{d: passes{}, limits: &limits{maxFrame: 1 << 20, headerTimeout: time.Hour}}
-	if err := l.take(c, [2]int{ours[1], ours[0]}); err != nil {
+	discarded := make([]byte, 4*bufferSize)
+	c.down = &half{limits: &limits{}}
+	c.up = &half{limits: &limits{maxFrame: 1 << 20, headerTimeout: timeout}, d: notifies{f: func() {
+		syscall.Read(theirs[1], discarded)
+		written(c.up)
+	}}}
+	if err := l.take(c, ours); err != nil {
 		t.Fatal(err)
 	}
-	return c.up, client
+	return theirs[0]
 }
 
-// A connection whose input never ends does not keep the others on its loop waiting.
-func TestBusyConnectionsShareTheirLoop(t *testing.T) {
+// runLoop returns a loop, and a function that ends it. Call that before the sockets are closed.
+func runLoop(t *testing.T) (*loop, func()) {
+	t.Helper()
 	var work sync.WaitGroup
 	l, err := newLoop(&work)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer work.Wait()
-	defer l.file.Close()
-	others, other := join(t, l)
-	busiest, busy := join(t, l)
-	frame := opaque(1, 1000)
-	var rest []byte // the part that did not fit
-	fill := func() {
-		for n, err := 0, error(nil); err == nil; rest = rest[max(n, 0):] {
-			if len(rest) == 0 {
-				rest = frame
-			}
-			n, err = syscall.Write(busy, rest)
-		}
+	return l, func() {
+		l.file.Close()
+		work.Wait()
 	}
-	const most = 100 * readsATurn
+}
+
+// flood writes the same frame again and again.
+type flood struct {
+	frame, rest []byte // rest did not fit
+}
+
+func (f *flood) fill(fd int) {
+	for n, err := 0, error(nil); err == nil; f.rest = f.rest[max(n, 0):] {
+		if len(f.rest) == 0 {
+			f.rest = f.frame
+		}
+		n, err = syscall.Write(fd, f.rest)
+	}
+}
+
+// A connection whose input never ends does not keep the others on its loop waiting.
+func TestBusyConnectionsShareTheirLoop(t *testing.T) {
+	l, stop := runLoop(t)
+	defer stop()
+	const most = 100 * bytesATurn / bufferSize
+	input := flood{frame: opaque(1, 1000)}
 	reads, served := 0, make(chan int, 1) // reads of the busy connection
-	l.mu.Lock()                           // the loop waits for it before it looks at the halves
-	others.send = func([]byte) error { served <- reads; return nil }
-	busiest.send = func([]byte) error {
+	other := join(t, l, time.Hour, func(*half) { served <- reads })
+	var busy int
+	busy = join(t, l, time.Hour, func(*half) {
 		if reads++; reads == 1 {
-			syscall.Write(other, frame)
+			syscall.Write(other, input.frame)
 		}
 		if reads < most {
-			fill()
+			input.fill(busy)
 		}
-		return nil
-	}
-	fill()
+	})
+	l.mu.Lock() // the loop waits for it before it looks at the halves
+	input.fill(busy)
 	l.mu.Unlock()
 	if n := <-served; n >= most {
 		t.Error("another connection was served only when the input had ended")
 	}
+}
+
+// A direction on a loop that always finds more input never parks. So it must drop the deadline of its first frame.
+func TestSaturatedOnALoopIsNotSlow(t *testing.T) {
+	l, stop := runLoop(t)
+	defer stop()
+	input := flood{frame: opaque(1, 1000)}
+	writes, deadlines := 0, make(chan bool, 3)
+	var client int
+	client = join(t, l, time.Hour, func(up *half) {
+		if writes++; writes <= cap(deadlines) {
+			deadlines <- up.deadline
+		}
+		if writes == 2 {
+			input.fill(client)
+		}
+	})
+	syscall.Write(client, append(slices.Clone(input.frame), input.frame[:500]...))
+	<-deadlines
+	l.mu.Lock()
+	input.rest = input.frame[500:]
+	input.fill(client)
+	l.mu.Unlock()
+	if !<-deadlines {
+		t.Error("half a frame has no deadline")
+	}
+	if <-deadlines {
+		t.Error("the deadline stays although its frame has passed")
+	}
+}
+
+// away returns how many halves have left their loops.
+func (s *Server) away() (n int) {
+	for _, c := range s.connections() {
+		c.mu.Lock()
+		_, seated := c.ends.client.(*socket)
+		c.mu.Unlock()
+		if !seated {
+			continue
+		}
+		l := c.up.seat.loop
+		l.mu.Lock()
+		for _, h := range []*half{c.up, c.down} {
+			if h.seat.away {
+				n++
+			}
+		}
+		l.mu.Unlock()
+	}
+	return n
+}
+
+// A client that does not read holds up no other. When it reads, it gets all answers in order, and returns to its loop.
+func TestHalvesReturnToTheirLoop(t *testing.T) {
+	for _, name := range []string{"loop", "client-tls broker-tls loop"} {
+		for _, size := range []int{3000, 100 << 10, 2 << 20} { // sent with a batch, through the buffer, and relayed
+			t.Run(fmt.Sprint(name, " ", size), func(t *testing.T) {
+				answer := func(f []byte) []byte {
+					a := binary.BigEndian.AppendUint32(nil, uint32(size))
+					return append(a, bytes.Repeat(f[8:12], size/4)...) // it begins with the correlation id
+				}
+				s := start(t, Config{Upstream: []string{script(t, answering(answer))}, MaxInFlight: 1 << 20}, sources[name])
+				exchange := func(c net.Conn, id int32) {
+					t.Helper()
+					c.Write(opaque(id, 0))
+					if got, err := readFrame(c); err != nil || !bytes.Equal(got, answer(opaque(id, 0))) {
+						t.Fatalf("answer %d: %d bytes, %v", id, len(got), err)
+					}
+				}
+				slow := dial(t, s)
+				exchange(slow, 0)
+				on := s.connections()[0]
+				asked := int32(16 << 20 / size) // more than the sockets hold
+				for id := range asked {
+					slow.Write(opaque(id, 0))
+					for on.pending.hasUnmatched() && s.away() == 0 { // one at a time, so that small answers are sent with a batch
+						runtime.Gosched()
+					}
+				}
+				eventually(t, "a half that waits", func() bool { return s.away() > 0 })
+				for range runtime.GOMAXPROCS(0) { // one of them shares the loop
+					exchange(dial(t, s), 7)
+				}
+				for id := range asked {
+					if got, err := readFrame(slow); err != nil || !bytes.Equal(got, answer(opaque(id, 0))) {
+						t.Fatalf("answer %d of %d: %d bytes, %v", id, asked, len(got), err)
+					}
+				}
+				eventually(t, "all halves on their loops", func() bool { return s.away() == 0 })
+				exchange(slow, 1)
+			})
+		}
+	}
+}
+
+func (p *pending) hasUnmatched() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.matched != p.next
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,7 @@ type metrics struct {
 	tables      *prometheus.CounterVec // policy, result
 	upstream    *prometheus.HistogramVec
 	decision    *prometheus.HistogramVec // policy
+	decisions   sync.Map                 // the series of decision, by policy: looking one up there takes a lock
 	failures    *prometheus.CounterVec   // policy, done
 	took        [3]prometheus.Observer   // the series of upstream, by carrier: looking one up would cost more than the observation
 	buffered    prometheus.GaugeFunc
@@ -110,11 +112,19 @@ func (m *metrics) register(r prometheus.Registerer) error {
 func (m *metrics) decided(d *policy.Decision) {
 	for i := range d.Trail {
 		step := &d.Trail[i]
-		m.decision.WithLabelValues(step.Policy).Observe(step.Took.Seconds())
+		m.decisionOf(step.Policy).Observe(step.Took.Seconds())
 		if step.Err != nil && !d.Gone {
 			m.failures.WithLabelValues(step.Policy, step.Failed.String()).Inc()
 		}
 	}
+}
+
+func (m *metrics) decisionOf(policy string) prometheus.Observer {
+	series, known := m.decisions.Load(policy)
+	if !known {
+		series, _ = m.decisions.LoadOrStore(policy, m.decision.WithLabelValues(policy))
+	}
+	return series.(prometheus.Observer)
 }
 
 func (m *metrics) closed(why string) {

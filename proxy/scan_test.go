@@ -24,18 +24,30 @@ type dribble struct {
 func (d dribble) Read(p []byte) (int, error)      { return d.r.Read(p) }
 func (d dribble) SetReadDeadline(time.Time) error { return nil }
 
+// collector is a connection that passes what it is sent to w.
+type collector struct {
+	net.Conn
+	w io.Writer
+}
+
+func (c collector) Write(p []byte) (int, error) { return c.w.Write(p) }
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
 // answered passes the answers in r through the response half of a connection, and returns what the client gets.
 func answered(s *Server, r io.Reader, owed ...exchange) ([]byte, error) {
 	c := stubConn(s)
 	for _, x := range owed {
 		c.pending.push(x, false)
 	}
-	var out []byte
-	h := &half{src: dribble{r: r}, side: brokerSide, limits: &s.limits}
+	var out bytes.Buffer
+	h := &half{src: dribble{r: r}, dst: collector{w: &out}, side: brokerSide, limits: &s.limits}
 	h.d = &responses{c: c, h: h}
-	h.send = func(p []byte) error { out = append(out, p...); return nil }
-	err := h.run()
-	return out, err
+	defer h.close()
+	err := h.runConn()
+	return out.Bytes(), err
 }
 
 // bigFetch returns a Fetch answer that is larger than the buffer, with an endpoint for node 1.

@@ -12,7 +12,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
-	"math"
 	"net"
 	"strings"
 	"testing"
@@ -59,7 +58,7 @@ func (c *taped) Read(p []byte) (int, error) {
 
 // When a broker closes, the client gets a close_notify and then a FIN.
 func TestClientsAreNotifiedOfTheEnd(t *testing.T) {
-	for _, name := range []string{"client-tls", "client-tls broker-tls loop"} {
+	for _, name := range []string{"client-tls loop", "client-tls broker-tls loop"} {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, Config{Upstream: []string{script(t, func(c peer) { f, _ := readFrame(c); c.Write(echo(f)) })}}, sources[name])
 			tcp, err := net.Dial("tcp", s.Addr())
@@ -142,7 +141,7 @@ func TestLargeWritesStayLarge(t *testing.T) {
 		t.Fatal(err)
 	}
 	writes := 0
-	h := &half{send: func(p []byte) error { writes++; _, err := near.Write(p); return err }}
+	h := &half{dst: collector{w: writerFunc(func(p []byte) (int, error) { writes++; return near.Write(p) })}}
 	_, h.seals = socketOf(c)
 	if err := h.write(noise); err != nil {
 		t.Fatal(err)
@@ -212,7 +211,7 @@ func (s *sealer) update() []byte {
 // A client may request new keys at any time. The half that reads from the client creates the answer, and the half that
 // writes to it sends the answer.
 func TestNewKeys(t *testing.T) {
-	for _, name := range []string{"client-tls", "client-tls broker-tls loop"} {
+	for _, name := range []string{"client-tls loop", "client-tls broker-tls loop"} {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, Config{Upstream: []string{script(t, answering(echo))}}, sources[name])
 			tcp, err := net.Dial("tcp", s.Addr())
@@ -255,7 +254,6 @@ func TestResetWithinARecord(t *testing.T) {
 	t.Run("client-tls", func(t *testing.T) {
 		reset := make(chan struct{})
 		s := start(t, Config{Upstream: []string{script(t, func(c peer) { readFrame(c) })}}, func(s *Server) {
-			s.few = math.MaxInt
 			speakTLS(s, clientSide)
 			wrap := s.wrap
 			s.wrap = func(c net.Conn) net.Conn {

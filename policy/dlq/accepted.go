@@ -2,8 +2,10 @@ package dlq
 
 import (
 	"cmp"
+	"encoding/binary"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
@@ -22,6 +24,10 @@ const (
 // recentLetters matches dead letters with Accepts of a later delivery of the same record. Such a dead letter comes from
 // a Reject that the broker refused. Either can be seen first: a slow member may reject after another has accepted.
 type recentLetters struct {
+	// ends has the offset after the highest dead letter, for all partitions that share a slot. A first delivery is
+	// usually beyond it, so its Accept needs no lock. It is written with mu.
+	ends [1024]atomic.Int64
+
 	mu         sync.Mutex
 	partitions *simplelru.LRU[sharePartition, *recent]
 	entries    int
@@ -68,6 +74,16 @@ func (p *recent) find(offset int64) (int, bool) {
 	return slices.BinarySearchFunc(p.letters, offset, func(l recentLetter, offset int64) int { return cmp.Compare(l.offset, offset) })
 }
 
+// end returns the slot of a partition in ends. Ids of topics are random.
+func (r *recentLetters) end(at policy.PartitionID) *atomic.Int64 {
+	return &r.ends[(binary.LittleEndian.Uint32(at.Topic[:])+uint32(at.Index))%uint32(len(r.ends))]
+}
+
+// mayMatch reports whether the Accept of a delivery can concern a dead letter, now or later.
+func (r *recentLetters) mayMatch(at policy.PartitionID, a *policy.Acquisition) bool {
+	return a.DeliveryCount > 1 || a.First < r.end(at).Load()
+}
+
 // update changes the entries of a partition, and then enforces the limits.
 func (r *recentLetters) update(at sharePartition, create bool, change func(*recent)) {
 	r.mu.Lock()
@@ -91,6 +107,8 @@ func (r *recentLetters) update(at sharePartition, create bool, change func(*rece
 // written notes a dead letter, and returns its cancellation if a later delivery was accepted already.
 func (r *recentLetters) written(at sharePartition, l recentLetter) (due []cancellation) {
 	r.update(at, true, func(p *recent) {
+		end := r.end(at.PartitionID)
+		end.Store(max(end.Load(), l.offset+1))
 		i, found := p.find(l.offset)
 		if found && p.letters[i].acquired.After(l.acquired) { // a cancellation covers all earlier dead letters of the record
 			l.acquired = p.letters[i].acquired
@@ -157,10 +175,12 @@ func (p *Policy) remember(at sharePartition, it *item, written time.Time) {
 func (p *Policy) observeAccept(r *policy.Request, d *policy.Decided, piece *policy.Piece) {
 	for i := range r.Held {
 		h := &r.Held[i]
-		if h.TopicID != d.TopicID || h.Partition != d.Index {
+		partition := policy.PartitionID{Topic: d.TopicID, Index: d.Index}
+		mayMatch := func(a policy.Acquisition) bool { return p.recent.mayMatch(partition, &a) }
+		if h.TopicID != d.TopicID || h.Partition != d.Index || !slices.ContainsFunc(h.Acquired, mayMatch) {
 			continue
 		}
-		at := sharePartition{string(r.GroupID), policy.PartitionID{Topic: d.TopicID, Index: d.Index}}
+		at := sharePartition{string(r.GroupID), partition}
 		for _, a := range within(h.Acquired, policy.Range{First: piece.First, Last: piece.Last}) {
 			if r.Received.Before(a.LockUntil) && a.Forwarded != policy.Release && a.Forwarded != policy.Reject {
 				p.cancel(p.recent.accepted(at, a))

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"hash/maphash"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
@@ -45,6 +47,8 @@ func (g *group) comesAgain(deliveries int16) bool {
 
 // groups caches the settings of groups.
 type groups struct {
+	checked [64]atomic.Pointer[checkedGroup] // by a hash of the name
+
 	brokers   brokers                // the source of the settings; without a client, the configuration applies
 	otherwise group                  // settings for groups whose own settings are not known
 	wait      time.Duration          // the longest time that a decision waits for settings
@@ -123,10 +127,29 @@ func (g *groups) set(entry *groupEntry, next group) {
 
 // ahead starts to read the settings of a group if that is due, so that they are known when a record reaches its last delivery.
 func (g *groups) ahead(name string) {
-	if g.brokers.client != nil {
-		g.entry(name)
+	if g.brokers.client == nil {
+		return
 	}
+	now := g.now()
+	slot := &g.checked[maphash.String(groupSeed, name)%uint64(len(g.checked))]
+	if c := slot.Load(); c != nil && c.name == name && now.Before(c.until) {
+		return
+	}
+	g.entry(name)
+	slot.Store(&checkedGroup{name: name, until: now.Add(checkGroupEvery)})
 }
+
+// checkGroupEvery is how often deliveries make sure that a group's settings are fresh. That takes locks which all
+// connections share.
+const checkGroupEvery = 10 * time.Millisecond
+
+// checkedGroup says until when deliveries to a group need no check.
+type checkedGroup struct {
+	name  string
+	until time.Time
+}
+
+var groupSeed = maphash.MakeSeed()
 
 // known returns the current settings without waiting.
 func (g *groups) known(name string) group {

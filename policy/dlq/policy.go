@@ -71,6 +71,7 @@ type Policy struct {
 
 var (
 	_ policy.Policy        = (*Policy)(nil)
+	_ policy.Filter        = (*Policy)(nil)
 	_ policy.LeaseObserver = (*Policy)(nil)
 )
 
@@ -196,6 +197,9 @@ const (
 func (p *Policy) Traits() policy.Traits {
 	return policy.Traits{Waits: true, Budget: p.config.Budget + spoolTime, Records: true}
 }
+
+// Wants implements policy.Filter: most requests have neither a Reject nor the Release of a redelivered record.
+func (p *Policy) Wants(r *policy.Request) bool { return p.config.wanted(r) }
 
 // Decide forwards the request after all rejected records are dead-lettered. For records that could not be, it does what
 // the configuration says. The time is limited, because everything else that the client sends on the connection waits,

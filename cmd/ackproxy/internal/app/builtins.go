@@ -41,6 +41,7 @@ type dependencies struct {
 // opened is an open built-in policy. If it implements io.Closer, it is closed at the end.
 type opened struct {
 	policy   policy.Policy
+	filter   policy.Filter
 	observer policy.Observer
 	maps     policy.EndpointPolicy
 }
@@ -128,5 +129,5 @@ func openDLQ(d dependencies, name string, config []byte) (opened, error) {
 	if err != nil {
 		return opened{}, err
 	}
-	return opened{policy: p, observer: p}, nil
+	return opened{policy: p, filter: p, observer: p}, nil
 }

@@ -59,7 +59,7 @@ func (a *App) startPolicies(ctx context.Context) (all policies, err error) {
 			return all, &NotStarted{i, err}
 		}
 		if o.policy != nil {
-			members = append(members, policy.Member{Policy: o.policy, OnFailure: failureModes[OnFailure(p)], Timeout: p.Timeout})
+			members = append(members, policy.Member{Policy: o.policy, Filter: o.filter, OnFailure: failureModes[OnFailure(p)], Timeout: p.Timeout})
 		}
 		if o.observer != nil {
 			all.observers = append(all.observers, o.observer)

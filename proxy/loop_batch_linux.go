@@ -1,0 +1,127 @@
+package proxy
+
+import (
+	"slices"
+	"sync"
+)
+
+// A loop serves halves in batches: it first reads from all their sockets, then lets each look at its frames, and then
+// sends for all. A system call pushes the proxy's code and data out of the processor's caches. So the same work takes much
+// less time without system calls in between.
+
+const (
+	// batchBytes is how much a batch reads before it takes no more halves.
+	batchBytes = 64 << 10
+	// mostBatched is the largest write that waits for the end of its batch. It has to be copied for that.
+	mostBatched = 16 << 10
+)
+
+// batchBuffers has what a batch has read, and what it is going to send.
+type batchBuffers struct {
+	in    [batchBytes + bufferSize]byte
+	out   []byte
+	sends []batchedSend
+}
+
+// batches are pooled, so that idle loops keep no memory.
+var batches = sync.Pool{New: func() any { return new(batchBuffers) }}
+
+// batchedSend is the last write of a half in its batch.
+type batchedSend struct {
+	h      *half
+	size   int
+	frames int // how many frames it completes
+}
+
+// readBatch moves halves from the turn to the batch, and reads for those whose next step is a read into an empty buffer.
+func (l *loop) readBatch() {
+	l.buffers = batches.Get().(*batchBuffers)
+	n, used := 0, 0
+	for ; n < len(l.turn) && used <= batchBytes; n++ {
+		if h := l.turn[n]; !h.over && h.buf == nil && h.kept == nil && h.large == nil && h.seat.unsent == nil {
+			used += h.seat.src.readAhead(l.buffers.in[used : used+bufferSize])
+		}
+	}
+	l.batch = l.turn[:n]
+	l.turn = l.turn[n:]
+}
+
+// mayBatch reports whether the half's next flush can wait for the end of the batch. An unfinished frame has a deadline,
+// which must not run while the half waits for its destination.
+func (h *half) mayBatch() bool {
+	size := h.r - h.sent
+	return !h.seat.away && size > 0 && size <= mostBatched && h.r == h.w && h.large == nil && !h.deadline
+}
+
+// flushWithBatch is flush at the end of the batch. The half must do nothing until then.
+func (h *half) flushWithBatch() error {
+	b := h.seat.loop.buffers
+	p, start := h.buf[h.sent:h.r], len(b.out)
+	h.sent = h.r
+	add := func(p []byte) error {
+		b.out = append(b.out, p...)
+		return nil
+	}
+	var err error
+	if h.seals == nil {
+		err = add(p)
+	} else {
+		err = h.seals.seal(p, add)
+	}
+	if err != nil {
+		return h.writeError(err)
+	}
+	b.sends = append(b.sends, batchedSend{h: h, size: len(b.out) - start, frames: h.complete})
+	h.complete = 0
+	return nil
+}
+
+// sendBatch sends what the halves of a batch have left for it. A half whose socket does not take all sends the rest itself.
+func (l *loop) sendBatch() {
+	b := l.buffers
+	if b == nil {
+		return
+	}
+	rest := b.out
+	for _, s := range b.sends {
+		p, h := rest[:s.size], s.h
+		rest = rest[s.size:]
+		h.calls++
+		n, err := trySend(h.seat.dst.fd, p)
+		switch {
+		case n < len(p):
+			h.complete = s.frames
+			h.seat.unsent = &unsent{bytes: slices.Clone(p[n:]), err: err}
+			l.requeue(h)
+		case s.frames > 0:
+			h.d.written(s.frames)
+		}
+	}
+	clear(b.sends)
+	b.sends = b.sends[:0]
+	b.out = b.out[:0]
+	l.buffers = nil
+	batches.Put(b)
+}
+
+// unsent is what is left of a batchedSend.
+type unsent struct {
+	bytes []byte
+	err   error // nil: the socket was full
+}
+
+// sendRest completes the half's last batchedSend, if necessary.
+func (h *half) sendRest() error {
+	u := h.seat.unsent
+	if u == nil {
+		return nil
+	}
+	h.seat.unsent = nil
+	if u.err == nil {
+		u.err = h.send(u.bytes)
+	}
+	if u.err != nil {
+		return h.writeError(u.err)
+	}
+	return h.flush()
+}

@@ -1,0 +1,102 @@
+package proxy
+
+import (
+	"cmp"
+	"net"
+	"os"
+	"runtime"
+	"slices"
+	"sync"
+	"syscall"
+)
+
+// loops are the event loops of the server, at most one for each processor that Go uses. Each starts with its first connection.
+type loops struct {
+	mu   sync.Mutex
+	all  []*loop
+	work sync.WaitGroup
+}
+
+// adopt moves c to a loop. If that is not possible, it returns false and leaves c unchanged.
+func (ls *loops) adopt(c *conn) bool {
+	client, ok := c.ends.client.(*net.TCPConn)
+	if !ok {
+		return false
+	}
+	broker, ok := c.ends.broker.(*net.TCPConn)
+	if !ok {
+		return false
+	}
+	l, err := ls.pick()
+	if err != nil {
+		return false
+	}
+	fds := [2]int{}
+	if fds[0], err = dupOf(client); err != nil {
+		return false
+	}
+	if fds[1], err = dupOf(broker); err != nil {
+		syscall.Close(fds[0])
+		return false
+	}
+	if l.take(c, fds) != nil {
+		syscall.Close(fds[0])
+		syscall.Close(fds[1])
+		return false
+	}
+	client.Close() // the loop uses duplicates, so Go's own poller no longer watches the sockets
+	broker.Close()
+	return true
+}
+
+// pick returns the loop with the fewest connections. It starts another one rather than share a loop.
+func (ls *loops) pick() (*loop, error) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if len(ls.all) > 0 {
+		l := slices.MinFunc(ls.all, func(a, b *loop) int { return cmp.Compare(a.sockets(), b.sockets()) })
+		if l.sockets() == 0 || len(ls.all) >= runtime.GOMAXPROCS(0) {
+			return l, nil
+		}
+	}
+	l, err := newLoop(&ls.work)
+	if err != nil {
+		return nil, err
+	}
+	ls.all = append(ls.all, l)
+	return l, nil
+}
+
+// close ends the loops. No connection may be on them any more.
+func (ls *loops) close() {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for _, l := range ls.all {
+		l.file.Close()
+	}
+	ls.work.Wait()
+	ls.all = nil
+}
+
+// dupOf returns a duplicate of c's descriptor that Go's poller does not watch.
+func dupOf(c *net.TCPConn) (fd int, err error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return 0, err
+	}
+	failed := raw.Control(func(old uintptr) {
+		fd, err = dup(int(old))
+	})
+	if err == nil {
+		err = failed
+	}
+	return fd, err
+}
+
+func dup(fd int) (int, error) {
+	n, _, e := syscall.RawSyscall(syscall.SYS_FCNTL, uintptr(fd), syscall.F_DUPFD_CLOEXEC, 0)
+	if e != 0 {
+		return 0, os.NewSyscallError("fcntl", e)
+	}
+	return int(n), nil
+}

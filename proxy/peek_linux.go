@@ -1,0 +1,52 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"syscall"
+	"time"
+)
+
+// speaksTLS reports whether a client begins with a TLS handshake. It looks at the first byte without consuming it. No
+// Kafka client begins with that byte.
+func speaksTLS(ctx context.Context, c net.Conn) (bool, error) {
+	raw, err := c.(*net.TCPConn).SyscallConn()
+	if err != nil {
+		return false, err
+	}
+	stop := context.AfterFunc(ctx, func() { c.SetReadDeadline(time.Unix(1, 0)) })
+	defer stop()
+	var first [1]byte
+	failed := raw.Read(func(fd uintptr) bool {
+		var n int
+		n, _, err = syscall.Recvfrom(int(fd), first[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
+		if n == 0 && err == nil {
+			err = io.ErrUnexpectedEOF // health checks connect and close again
+		}
+		return err != syscall.EAGAIN && err != syscall.EINTR
+	})
+	const handshake = 0x16 // the type of the first record of every TLS connection
+	return first[0] == handshake, errors.Join(failed, err)
+}
+
+// wasReset reports whether the peer has reset the connection. It does not read from it.
+func wasReset(c net.Conn) bool {
+	const closed = 7 // TCP_CLOSE, as in the first byte of struct tcp_info
+	var state byte
+	look := func(fd int) error {
+		info, err := syscall.GetsockoptInet4Addr(fd, syscall.IPPROTO_TCP, syscall.TCP_INFO)
+		state = info[0]
+		return err
+	}
+	switch c := c.(type) {
+	case *socket:
+		_ = c.use(look) // without a state, a read will tell
+	case *net.TCPConn:
+		if raw, err := c.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { _ = look(int(fd)) })
+		}
+	}
+	return state == closed
+}

@@ -1,0 +1,128 @@
+package proxy
+
+import (
+	"os"
+	"sync/atomic"
+)
+
+// bytesATurn is how much a half may read before the other halves on its loop get their turn.
+const bytesATurn = 256 << 10
+
+// seat is the place of a half on a loop. The goroutine that serves the half uses it, and the loop's goroutine uses it as
+// far as the fields say.
+type seat struct {
+	loop     *loop // nil: the half has a goroutine of its own, and no other field is set
+	conn     *conn
+	src, dst *socket
+
+	queued bool    // it has a place in a turn; only the loop's goroutine uses this
+	read   int     // bytes in this turn
+	unsent *unsent // nil: nothing
+
+	away  bool          // the half has taken a goroutine from the loop; written with the loop's lock
+	input atomic.Bool   // while away: the source has become readable
+	wake  chan struct{} // while away: gets a token with each event of the two sockets
+}
+
+// sit prepares h to run on a loop.
+func (h *half) sit(l *loop, c *conn, src, dst *socket) {
+	h.seat.loop = l
+	h.seat.conn = c
+	h.seat.src = src
+	h.seat.dst = dst
+	h.src = src
+	h.dst = dst
+	if h.opens != nil {
+		h.opens.Conn = src
+	}
+}
+
+// leave lets the loop go on without h, which is going to wait.
+func (h *half) leave() {
+	s := &h.seat
+	if s.loop == nil || s.away {
+		return
+	}
+	if s.wake == nil {
+		s.wake = make(chan struct{}, 1)
+	}
+	s.loop.handOver(s)
+}
+
+func (s *seat) signal() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// awaitEvent waits until something may have happened to one of the half's sockets, or the connection has failed.
+func (h *half) awaitEvent() error {
+	h.leave()
+	select {
+	case <-h.seat.wake:
+		return nil
+	case <-h.seat.conn.failed:
+		return os.ErrDeadlineExceeded
+	}
+}
+
+// awaitInput waits until the source may have more than it had at the last read.
+func (h *half) awaitInput() error {
+	for !h.seat.input.Swap(false) {
+		if err := h.awaitEvent(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// leaveIfTurnOver is for a half that cannot stop in the middle of its frame.
+func (h *half) leaveIfTurnOver() {
+	if h.seat.read >= bytesATurn {
+		h.leave()
+	}
+}
+
+// send writes p to the destination, below TLS.
+func (h *half) send(p []byte) error {
+	if h.seat.loop == nil {
+		return writeAll(h.dst, p)
+	}
+	return h.sendTo(h.seat.dst, p)
+}
+
+// sendBack is send for the source.
+func (h *half) sendBack(p []byte) error {
+	if h.seat.loop == nil {
+		return writeAll(h.src, p)
+	}
+	return h.sendTo(h.seat.src, p)
+}
+
+// sendLast is send for a half that has ended, on the goroutine of the other one. That may run a loop, so sendLast leaves
+// out what the socket has no room for.
+func (h *half) sendLast(p []byte) error {
+	if h.seat.loop == nil {
+		return writeAll(h.dst, p)
+	}
+	_, err := trySend(h.seat.dst.fd, p)
+	return err
+}
+
+// sendTo needs no lock for the descriptor, because conn closes the sockets only after both halves have ended.
+func (h *half) sendTo(to *socket, p []byte) error {
+	for {
+		n, err := trySend(to.fd, p)
+		if err != nil || n == len(p) {
+			return err
+		}
+		p = p[n:]
+		if n > 0 { // only a refusal makes sure that an event follows
+			continue
+		}
+		if err := h.awaitEvent(); err != nil {
+			return err
+		}
+	}
+}
