@@ -82,6 +82,18 @@ func TestChaosMistakes(t *testing.T) {
 	}
 }
 
+// TestScenarioOfFallbackParser checks that a scenario gets the same warning as a configuration.
+func TestScenarioOfFallbackParser(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "mine.yaml")
+	if err := os.WriteFile(file, []byte("rules:\n  - {name: a:, do: {error: NONE}}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := clitest.InProcess(t, "chaos", "test", file, "--", "true")
+	if !strings.HasPrefix(r.Err, "warning: "+file+":2:") || !strings.Contains(r.Err, "fallback parser") {
+		t.Errorf("status %d: %s", r.Status, r.Err)
+	}
+}
+
 // TestWithoutChaos checks that the build tag nochaos removes fault injection.
 func TestWithoutChaos(t *testing.T) {
 	deps := func(args ...string) bool {

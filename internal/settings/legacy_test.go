@@ -31,3 +31,33 @@ func TestInvalidYAMLOfReleases(t *testing.T) {
 		}
 	}
 }
+
+// A text gets a warning, with the place, if and only if it needs one of the two fallback parsers.
+func TestFallbackWarning(t *testing.T) {
+	type file struct {
+		A string   `yaml:"a"`
+		B []string `yaml:"b"`
+		N int      `yaml:"n"`
+	}
+	for text, line := range map[string]int{
+		"n: 3\nb: [-f, -]":               2, // the parser of Kubernetes
+		"n: 3\r\n\r\nb: [-f, -]\r\n":     3,
+		"n: 3\na: *x\nb: [&x y]":         2, // the parser of the first releases
+		"# first\nn: 3\na: ,x":           3,
+		"b: [\"-f\", \"-\"]\na: ',x'":    0,
+		"{a: :9464, b: [kafka:92, a:1]}": 0,
+		`{"a": "\ud83d\ude00"}`:          0,
+		"%YAML 1.2\n---\na: x":           0,
+		"":                               0,
+	} {
+		_, m := Read[file]([]byte(text))
+		switch {
+		case len(m.All) > 0 || len(m.Warnings) != min(line, 1):
+			t.Errorf("%q: mistakes %v, warnings %v", text, m.All, m.Warnings)
+		case line > 0:
+			if w := m.Warnings[0]; w.Line != line || w.Column < 1 || w.Hint == "" || !strings.Contains(w.Problem, "fallback parser") {
+				t.Errorf("%q: %d:%d: %v, want line %d", text, w.Line, w.Column, w, line)
+			}
+		}
+	}
+}

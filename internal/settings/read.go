@@ -42,15 +42,20 @@ func ReadExpanded[T any](in []byte, vars Variables) (*T, *Mistakes) { return rea
 func ReadOptional[T any](in []byte) (*T, *Mistakes) { return read[T](in, nil, true) }
 
 func read[T any](in []byte, vars Variables, optional bool) (*T, *Mistakes) {
-	n, err := parse(in)
+	n, tolerated, err := parse(in)
 	if err != nil && len(in) <= files.MaxSize {
 		if root := yamltree.ParseLegacy(files.Text(in), yamltree.NewBudget(maxValues)); root != nil {
 			if out, m := readTree[T](convert(root, 0), nil, vars, optional); len(m.All) == 0 { // or else err says more
+				m.Warnings = append(m.Warnings, fallbackWarning(err.(*Mistake)))
 				return out, m
 			}
 		}
 	}
-	return readTree[T](n, err, vars, optional)
+	out, m := readTree[T](n, err, vars, optional)
+	if tolerated != nil {
+		m.Warnings = append(m.Warnings, fallbackWarning(tolerated))
+	}
+	return out, m
 }
 
 // readTree reads settings from the results of parse.

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -49,22 +50,41 @@ const (
 	maxPath   = 2048 // bytes; the path of each value is stored, so long ones would multiply the size of the text
 )
 
-// parse returns the single document of a text. Empty text gives an empty node. The error is a *Mistake.
-func parse(in []byte) (*node, error) {
+// SyntaxKey is the key of mistakes and warnings about the YAML itself.
+const SyntaxKey = "YAML"
+
+// parse returns the single document of a text. Empty text gives an empty node. The error is a *Mistake. tolerated is a
+// mistake that only a fallback parser has accepted.
+func parse(in []byte) (root *node, tolerated *Mistake, err error) {
 	if len(in) > files.MaxSize {
-		return nil, mistake(Place{1, 1}, "", fmt.Sprintf("it is larger than %d MiB", files.MaxSize>>20), "")
+		return nil, nil, mistake(Place{1, 1}, "", fmt.Sprintf("it is larger than %d MiB", files.MaxSize>>20), "")
 	}
-	documents, err := yamltree.Parse(files.Text(in), yamltree.NewBudget(maxValues))
+	documents, invalid, err := yamltree.Parse(files.Text(in), yamltree.NewBudget(maxValues))
+	if invalid != nil {
+		tolerated = syntaxMistake(invalid)
+	}
 	var bad *yamltree.Error
 	switch {
 	case errors.As(err, &bad):
-		return nil, mistake(Place{bad.Line, bad.Column}, "YAML", bad.Problem, bad.Hint)
+		return nil, nil, syntaxMistake(bad)
 	case len(documents) == 0:
-		return &node{kind: empty}, nil
+		return &node{kind: empty}, tolerated, nil
 	case len(documents) > 1:
-		return nil, mistake(placeOf(documents[1].Content[0]), "YAML", "a second document in the file", "keep one document, without ---")
+		return nil, nil, mistake(placeOf(documents[1].Content[0]), SyntaxKey, "a second document in the file", "keep one document, without ---")
 	}
-	return convert(documents[0].Content[0], 0), nil
+	return convert(documents[0].Content[0], 0), tolerated, nil
+}
+
+func syntaxMistake(e *yamltree.Error) *Mistake {
+	return mistake(Place{e.Line, e.Column}, SyntaxKey, e.Problem, e.Hint)
+}
+
+// fallbackWarning returns the warning for a text that was read in spite of a mistake. No specification says what the
+// fallback parsers accept, or what they make of it.
+func fallbackWarning(tolerated *Mistake) *Mistake {
+	problem := tolerated.Problem + "; only a fallback parser can read this, and it may not read what you mean"
+	hint := cmp.Or(tolerated.Hint, "write valid YAML here; often the value needs quotes")
+	return mistake(tolerated.Place, SyntaxKey, problem, hint)
 }
 
 func placeOf(n *yaml.Node) Place { return Place{n.Line, n.Column} }

@@ -17,7 +17,7 @@ type Variables func(name string) string
 // ExpandJSON replaces variables in settings that are kept as JSON, for a later Read into the type of the struct like.
 func ExpandJSON(in json.RawMessage, like any, vars Variables) (json.RawMessage, *Mistakes) {
 	m := &Mistakes{Places: map[string]Place{}}
-	if n, err := parse(in); err == nil && n.kind == mapping { // Read reports everything else
+	if n, _, err := parse(in); err == nil && n.kind == mapping { // Read reports everything else
 		m.expand(n, reflect.TypeOf(like), "", "", vars)
 		m.raw(n, reflect.ValueOf(&in).Elem(), "")
 	}

@@ -15,7 +15,7 @@ const (
 	maxLegacyCost = 32 << 20
 )
 
-// ParseLegacy returns the only document of a small text as the releases c79d2dc and 543eeac read it, or nil. Their
+// ParseLegacy returns the only document of a small text as the releases 0.1.0 and 0.2.0 read it, or nil. Their
 // parser accepts some invalid YAML, such as an alias before its anchor, and settings in that form must keep working.
 func ParseLegacy(text []byte, budget *Budget) *yaml.Node {
 	if len(text) > maxLegacySize || !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 || checkSeparators(text, maxLegacyCost/(len(text)+1)) != nil {

@@ -35,13 +35,15 @@ func (e *Error) Error() string {
 var version12 = regexp.MustCompile(`\A((?:[ \t]*(?:#.*)?\n)*%YAML[ \t]+1\.)2`)
 
 // Parse returns the documents of a text that are not empty. The text is a result of files.Text. The error is an *Error.
-// Parse takes what the text uses from the budget.
-func Parse(text []byte, budget *Budget) ([]*yaml.Node, error) {
+// Parse takes what the text uses from the budget. If only the lenient parser can read the text, tolerated is the first
+// place that the standard parser refuses.
+func Parse(text []byte, budget *Budget) (documents []*yaml.Node, tolerated *Error, err error) {
 	if json.Valid(text) && utf8.Valid(text) {
-		return parseJSON(text, budget.values)
+		documents, err = parseJSON(text, budget.values)
+		return documents, nil, err
 	}
 	if err := checkSeparators(text, budget.values); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	c := checker{budget: budget, notUTF8: !utf8.Valid(text)}
 	if c.notUTF8 { // harmless in a comment
@@ -50,22 +52,24 @@ func Parse(text []byte, budget *Budget) ([]*yaml.Node, error) {
 	if bytes.Contains(text, []byte("%YAML")) {
 		text = version12.ReplaceAll(text, []byte("${1}1"))
 	}
-	documents, err := load(text)
+	documents, err = load(text)
 	if err != nil {
 		e := syntax(err, text)
 		if !strings.HasPrefix(e.Problem, "not valid YAML") {
-			return nil, e
+			return nil, nil, e
 		}
 		if documents, err = loadLenient(text); err != nil {
-			return nil, e
+			return nil, nil, e
 		}
+		tolerated = e
 	}
 	for _, document := range documents {
 		if err := c.check(document.Content[0], nil, 0); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	return slices.DeleteFunc(documents, func(d *yaml.Node) bool { return d.Content[0].Tag == "!!null" && d.Content[0].Value == "" }), nil
+	documents = slices.DeleteFunc(documents, func(d *yaml.Node) bool { return d.Content[0].Tag == "!!null" && d.Content[0].Value == "" })
+	return documents, tolerated, nil
 }
 
 func load(text []byte) (documents []*yaml.Node, err error) {

@@ -19,14 +19,14 @@ var mistakes = map[string]string{
 
 func TestErrorsNamePlaceAndCause(t *testing.T) {
 	for text, want := range mistakes {
-		if _, err := Parse([]byte(text), NewBudget(100)); !strings.Contains(fmt.Sprint(err), want) {
+		if _, _, err := Parse([]byte(text), NewBudget(100)); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
 	}
 }
 
 func TestJSON(t *testing.T) {
-	documents, err := Parse([]byte("{\n\t\"é\": \"\\ud83d\\ude00\"\n}"), NewBudget(100))
+	documents, _, err := Parse([]byte("{\n\t\"é\": \"\\ud83d\\ude00\"\n}"), NewBudget(100))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		ParseLegacy(text, NewBudget(1000)) // must not panic
 		var e *Error
-		if _, err := Parse(text, NewBudget(1000)); err != nil && (!errors.As(err, &e) || e.Line < 1) {
+		if _, _, err := Parse(text, NewBudget(1000)); err != nil && (!errors.As(err, &e) || e.Line < 1) {
 			t.Errorf("%q: %v", text, err)
 		}
 	})

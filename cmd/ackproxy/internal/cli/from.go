@@ -67,6 +67,7 @@ func (f *From) Config(cmd *cobra.Command) (config.Config, error) {
 		s.Flags = slices.DeleteFunc(s.Flags, func(f config.Flag) bool { return f.Name == "--admin" })
 	}
 	c, report := config.Load(s)
+	PrintSyntaxWarnings(cmd, report.Warnings)
 	for _, p := range report.Problems {
 		if !proxyOnly.MatchString(p.Key) || p.Problem == "unknown key" {
 			cmd.PrintErrln(p)
@@ -160,6 +161,7 @@ func (f *From) SourceCluster(cmd *cobra.Command, file string) (cluster kafkaclie
 		return cluster, Misused("--source: %w", err)
 	}
 	own, mistakes := settings.Read[kafkaclient.Cluster](text)
+	PrintSyntaxWarnings(cmd, config.ProblemsIn(file, mistakes.Warnings))
 	if err := mistakes.Err(); err != nil {
 		return cluster, Misused("%s: %w", term.Visible(file), err)
 	}

@@ -21,6 +21,9 @@ func (l *loader) addExtraSink() (s audit.Sink, added bool) {
 	for _, m := range Mistakes(mistakes.Err()) {
 		l.add(l.around(extraSink), extraSink, strings.TrimPrefix(m.Key+": "+m.Problem, ": "), m.Hint)
 	}
+	for _, w := range mistakes.Warnings {
+		l.warn(l.around(extraSink), extraSink, w.Problem, w.Hint)
+	}
 	if mistakes.Err() != nil || read.Type == audit.None ||
 		slices.ContainsFunc(a.Sinks, func(s audit.Sink) bool { return s.Type == audit.None || s.String() == read.String() }) {
 		return s, false

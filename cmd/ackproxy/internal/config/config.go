@@ -121,7 +121,7 @@ type Audit struct {
 // Admin has the settings of the admin port.
 type Admin struct {
 	Listen       AdminAddr `yaml:"listen" expand:"text" default:"127.0.0.1:9464" help:"address of the live page, /livez, /readyz, /metrics and /events; none turns them off"`
-	ReadableFrom string    `yaml:"readable_from" default:"loopback" one:"loopback,anywhere" help:"who can read the live page and /events: loopback means users of this machine, anywhere means everyone who reaches the port. The other paths always answer everyone"`
+	ReadableFrom string    `yaml:"readable_from" default:"loopback" one:"loopback,anywhere" help:"who can read the live page and /events: loopback means users of this machine, anywhere means everyone who reaches the port. /livez, /readyz and /metrics always answer everyone; /debug/pprof/ and /chaos only users of this machine"`
 }
 
 // Anywhere is a value of Admin.ReadableFrom.

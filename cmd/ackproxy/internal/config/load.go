@@ -107,7 +107,11 @@ func (l *loader) file(name string) {
 		l.add(origin{file: name, line: m.Line, column: m.Column}, cmp.Or(m.Key, "the file"), m.Problem, m.Hint)
 	}
 	for _, m := range found.Warnings {
-		l.warn(l.around(m.Key), m.Key, m.Problem, m.Hint)
+		at := l.around(m.Key)
+		if m.Key == settings.SyntaxKey {
+			at = origin{file: name, line: m.Line, column: m.Column}
+		}
+		l.warn(at, m.Key, m.Problem, m.Hint)
 	}
 }
 

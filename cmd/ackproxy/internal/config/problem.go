@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
 // Values of Problem.File for settings that do not come from a file.
@@ -38,6 +40,14 @@ func (p Problem) String() string {
 		b.WriteString(" (" + p.Hint + ")")
 	}
 	return b.String()
+}
+
+// ProblemsIn returns the mistakes or the warnings of a file's text as problems.
+func ProblemsIn(file string, found []*settings.Mistake) (all []Problem) {
+	for _, m := range found {
+		all = append(all, Problem{File: file, Line: m.Line, Column: m.Column, Key: m.Key, Problem: m.Problem, Hint: m.Hint})
+	}
+	return all
 }
 
 // Report has everything that Load found. Warnings do not prevent a start.

@@ -95,7 +95,7 @@ func splitJSON(text []byte) []document {
 
 // parse returns the nodes of the document, with comments and styles. It returns nil if the document is empty.
 func (d *document) parse(budget *yamltree.Budget) (*yaml.Node, error) {
-	nodes, err := yamltree.Parse(d.text, budget)
+	nodes, _, err := yamltree.Parse(d.text, budget) // what only the parser of Kubernetes reads is a good manifest
 	var bad *yamltree.Error
 	switch {
 	case errors.As(err, &bad):

@@ -86,8 +86,9 @@ func readScenario(cmd *cobra.Command, name string, check func(*chaos.Scenario, *
 	if check != nil && len(m.All) == 0 {
 		check(s, m)
 	}
-	for _, one := range m.All {
-		fmt.Fprintln(cmd.ErrOrStderr(), config.Problem{File: term.Visible(name), Line: one.Line, Column: one.Column, Key: one.Key, Problem: one.Problem, Hint: one.Hint})
+	cli.PrintSyntaxWarnings(cmd, config.ProblemsIn(name, m.Warnings))
+	for _, problem := range config.ProblemsIn(term.Visible(name), m.All) {
+		fmt.Fprintln(cmd.ErrOrStderr(), problem)
 	}
 	if len(m.All) > 0 {
 		return nil, nil, &cli.Exit{Status: cli.StatusUsage}

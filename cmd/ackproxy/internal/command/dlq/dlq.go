@@ -157,6 +157,7 @@ func (f *dlqFlags) load(cmd *cobra.Command) (c config.Config, err error) {
 		return c, err
 	}
 	c, report := config.Load(s)
+	cli.PrintSyntaxWarnings(cmd, report.Warnings)
 	for _, p := range report.Problems {
 		if !cli.OfPlugin.MatchString(p.Key) && !ofFile.MatchString(p.Key) {
 			cmd.PrintErrln(p)

@@ -86,6 +86,7 @@ func loadPolicies(cmd *cobra.Command, file string, later bool) (config.Config, e
 		return config.Config{}, err
 	}
 	c, report := config.Load(s)
+	cli.PrintSyntaxWarnings(cmd, report.Warnings)
 	refused := false
 	for _, p := range report.Problems {
 		if later && cli.OfPlugin.MatchString(p.Key) {
