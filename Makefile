@@ -1,6 +1,7 @@
 # make help lists the targets.
-VERSION   ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-COMMIT    ?= $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
+RELEASE   := $(shell sed -n 's/^const Release = "\(.*\)"$$/\1/p' cmd/ackproxy/internal/buildinfo/buildinfo.go)
+VERSION   ?= $(RELEASE)
+COMMIT    ?= $(shell git describe --always --dirty --abbrev=40 --exclude '*' 2>/dev/null || echo unknown)
 LDFLAGS   := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 FUZZTIME  ?= 30s
 TOOL      := go tool -modfile=tools.mod
@@ -14,9 +15,8 @@ IMAGE     ?= ghcr.io/ackproxy/ackproxy
 CONTAINER ?= $(shell command -v buildah || command -v docker || command -v podman)
 # time stamp of all files in the image: the commit's time, so that the same commit always gives the same image
 BUILT     ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
-# Packages and charts need a semantic version. Without one in VERSION, they are a pre-release of the charts' version.
-NEXT       = $(shell sed -n 's/^version: //p' helm/ackproxy/Chart.yaml)
-DIST_VERSION = $(if $(findstring .,$(VERSION)),$(VERSION:v%=%),$(NEXT)-dev.$(BUILT).g$(subst -,.,$(VERSION)))
+# Packages and charts need a semantic version. Without one in VERSION, they are a pre-release of RELEASE.
+DIST_VERSION = $(if $(findstring .,$(VERSION)),$(VERSION:v%=%),$(RELEASE)-dev.$(BUILT).g$(subst -,.,$(VERSION)))
 
 .PHONY: install test-all test-race test-allocations background-checks test-dist test-cel test-targets compat gofmt vet staticcheck lint-scripts lint-workflows dist
 .PHONY: help build test lint golden docs bench fuzz e2e plugin-kill withhold crash restart audit-truth incidents chaos-table cover image
@@ -100,8 +100,8 @@ k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
 	go mod download
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v ./e2e/k8s/node
 
-docs: ## update the generated pages in docs/reference, and the schema and alerts of the gateway's chart
-	go test ./cmd/ackproxy -run 'Test(Commands|Configuration|Metrics|Chaos)Page|TestChartFiles' -update
+docs: ## update the generated pages in docs/reference, the schema and alerts of the gateway's chart, and the version everywhere
+	go test ./cmd/ackproxy -run 'Test(Commands|Configuration|Metrics|Chaos)Page|TestChartFiles|TestOneVersion' -update
 
 bench: ## compare ackproxy with other proxies (20 minutes; with BENCH=-short, 2 minutes)
 	-go run ./bench install

@@ -26,6 +26,29 @@ func TestChecksums(t *testing.T) {
 	}
 }
 
+// TestVersions checks that "make dist" without VERSION gives all files the version of the charts. tryProgram checks the
+// programs in them.
+func TestVersions(t *testing.T) {
+	version := release(t)
+	for _, name := range []string{"ackproxy_V_linux_ARCH.tar.gz", "ackproxy_V_linux_ARCH.rpm", "ackproxy_V_image_ARCH.tar"} {
+		artifact(t, strings.Replace(name, "V", version, 1))
+	}
+	if got := run(t, ".", "dpkg-deb", "--field", artifact(t, "*_ARCH.deb"), "Version"); got != version+"\n" {
+		t.Errorf("the deb has the version %q, want %s", got, version)
+	}
+	for _, chart := range []string{"ackproxy", "ackproxy-inject"} {
+		text := run(t, ".", "tar", "-xOf", artifact(t, chart+"-"+version+".tgz"), chart+"/Chart.yaml")
+		if !strings.Contains(text, "\nappVersion: "+version+"\n") {
+			t.Errorf("the chart %s is not for %s:\n%s", chart, version, text)
+		}
+	}
+}
+
+// release returns the version of the charts in the checkout.
+func release(t *testing.T) string {
+	return strings.TrimSpace(run(t, "..", "sed", "-n", "s/^version: //p", "helm/ackproxy/Chart.yaml"))
+}
+
 func TestArchive(t *testing.T) {
 	dir := t.TempDir()
 	run(t, dir, "tar", "xf", artifact(t, "*_linux_ARCH.tar.gz"))
@@ -95,6 +118,9 @@ func tryProgram(t *testing.T, path string) {
 	commit := run(t, "..", "git", "rev-parse", "HEAD")[:12]
 	if version := run(t, t.TempDir(), path, "version"); !strings.Contains(version, "commit "+commit) {
 		t.Errorf("not built from %s:\n%s", commit, version)
+	}
+	if got, want := run(t, t.TempDir(), path, "--version"), "ackproxy version "+release(t)+"\n"; got != want {
+		t.Errorf("the program says %q, want %q", got, want)
 	}
 	t.Log(run(t, t.TempDir(), path, "demo", "--once", "-o", "json"))
 }

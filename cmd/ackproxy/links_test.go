@@ -22,6 +22,15 @@ func anchor(heading string) string {
 	return strings.ReplaceAll(dropped.ReplaceAllString(strings.ToLower(strings.TrimSpace(text)), ""), " ", "-")
 }
 
+// anchorsOf returns the anchors of a page's headings.
+func anchorsOf(page string) map[string]bool {
+	anchors := map[string]bool{}
+	for _, h := range heading.FindAllStringSubmatch(fence.ReplaceAllString(page, ""), -1) {
+		anchors[anchor(h[1])] = true
+	}
+	return anchors
+}
+
 // TestLinks follows each link of a document to a file of this repository, and to a heading in it.
 func TestLinks(t *testing.T) {
 	root := filepath.Join("..", "..")
@@ -42,10 +51,7 @@ func TestLinks(t *testing.T) {
 			return err
 		}
 		texts[path] = fence.ReplaceAllString(string(text), "")
-		anchors[path] = map[string]bool{}
-		for _, h := range heading.FindAllStringSubmatch(texts[path], -1) {
-			anchors[path][anchor(h[1])] = true
-		}
+		anchors[path] = anchorsOf(string(text))
 		return nil
 	})
 	if err != nil {

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
 spec:
   maxUnavailable: 0
   selector:
@@ -30,9 +30,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
 data:
   config.yaml: |
     admin:
@@ -73,9 +73,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
 spec:
   type: ClusterIP
   selector:
@@ -100,9 +100,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
 spec:
   replicas: 1
   selector:
@@ -120,9 +120,9 @@ spec:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.4.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: ackproxy-0.1.0
+        helm.sh/chart: ackproxy-0.4.0
     spec:
       serviceAccountName: own
       automountServiceAccountToken: false
@@ -139,7 +139,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.1.0
+          image: ghcr.io/ackproxy/ackproxy:0.4.0
           imagePullPolicy: IfNotPresent
           args:
             - run

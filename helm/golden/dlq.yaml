@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -24,9 +24,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
 data:
   config.yaml: |
     admin:
@@ -111,9 +111,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
 spec:
   type: ClusterIP
   selector:
@@ -138,9 +138,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
 spec:
   replicas: 1
   selector:
@@ -161,9 +161,9 @@ spec:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.4.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: ackproxy-0.1.0
+        helm.sh/chart: ackproxy-0.4.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -180,7 +180,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.1.0
+          image: ghcr.io/ackproxy/ackproxy:0.4.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
     team: events
 spec:
   minAvailable: 50%
@@ -31,9 +31,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
     team: events
   annotations:
     example.com/role: gate
@@ -49,9 +49,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
     team: events
 data:
   config.yaml: |
@@ -111,9 +111,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
     team: events
   annotations:
     example.com/internal: "true"
@@ -149,9 +149,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
     team: events
 spec:
   replicas: 3
@@ -174,9 +174,9 @@ spec:
         app.kubernetes.io/name: gate
         app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.4.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: ackproxy-0.1.0
+        helm.sh/chart: ackproxy-0.4.0
         team: events
         tier: edge
     spec:

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
 spec:
   podSelector:
     matchLabels:
@@ -36,9 +36,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -51,9 +51,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
 data:
   config.yaml: |
     admin:
@@ -113,9 +113,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
 spec:
   type: ClusterIP
   selector:
@@ -146,9 +146,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
 spec:
   replicas: 1
   selector:
@@ -169,9 +169,9 @@ spec:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.4.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: ackproxy-0.1.0
+        helm.sh/chart: ackproxy-0.4.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -188,7 +188,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.1.0
+          image: ghcr.io/ackproxy/ackproxy:0.4.0
           imagePullPolicy: IfNotPresent
           args:
             - run
@@ -265,9 +265,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.1.0
+    helm.sh/chart: ackproxy-0.4.0
 spec:
   secretName: edge-ackproxy-tls
   ipAddresses: ["192.0.2.1"]

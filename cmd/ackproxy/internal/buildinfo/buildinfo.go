@@ -2,10 +2,15 @@
 package buildinfo
 
 import (
+	"cmp"
 	"regexp"
 	"runtime"
 	"runtime/debug"
 )
+
+// Release is the version of ackproxy. The Makefile reads it from this line, and "make docs" writes it into the charts,
+// the packages and the manual.
+const Release = "0.4.0"
 
 // KafkaSchema is the Kafka release whose message schemas are read.
 const KafkaSchema = "4.4"
@@ -18,23 +23,18 @@ type Info struct {
 	GoVersion   string `json:"go_version"`
 }
 
-// ReadVersion returns the version that was set at build time, or else what the Go tool has recorded.
+// ReadVersion returns what was set at build time. Otherwise the version is Release, and the commit is the one that the Go
+// tool has recorded.
 func ReadVersion() Info {
-	v := Info{Version: version, Commit: commit, KafkaSchema: KafkaSchema, GoVersion: runtime.Version()}
+	v := Info{Version: cmp.Or(version, Release), Commit: commit, KafkaSchema: KafkaSchema, GoVersion: runtime.Version()}
 	info, _ := debug.ReadBuildInfo()
 	if info == nil {
 		info = &debug.BuildInfo{}
-	}
-	if v.Version == "" {
-		v.Version = info.Main.Version
 	}
 	for _, s := range info.Settings {
 		if s.Key == "vcs.revision" && v.Commit == "" {
 			v.Commit = s.Value
 		}
-	}
-	if v.Version == "" {
-		v.Version = "unknown"
 	}
 	if v.Commit == "" {
 		v.Commit = commitOf(info.Main.Version)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/inject"
@@ -44,7 +45,7 @@ Exit status:
   0  the manifest was printed
   1  the file could not be read
   2  the manifest is not valid, or a pod lacks a setting`,
-		Example: `  ackproxy inject -f deployment.yaml --image registry.example.com/ackproxy:0.1.0 | kubectl apply -f -`,
+		Example: `  ackproxy inject -f deployment.yaml --image registry.example.com/ackproxy:` + buildinfo.Release + ` | kubectl apply -f -`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if file == "" {
