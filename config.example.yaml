@@ -1,4 +1,5 @@
-# Every setting of ackproxy, with its default. Your own file needs only the settings that you change.
+# The settings of ackproxy, with their defaults. Your own file needs only the settings that you change.
+# docs/reference/configuration.md also has all keys of sinks and of the built-in policies.
 #
 # Check a file:  ackproxy validate -c FILE
 # Environment variables override the file, and flags override both. The variable for listen.bootstrap is

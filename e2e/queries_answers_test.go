@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -35,26 +34,31 @@ var answers = map[string]func([]*audit.Event) []string{
 		}
 		return sum.rows()
 	},
-	"What became of dead letters?": func(all []*audit.Event) []string {
-		sum, seen := sums{}, map[string]bool{}
-		for _, e := range all {
-			for _, p := range e.Policy {
-				request := fmt.Sprint(e.Stream.ID, e.Request.Connection, e.Request.CorrelationID)
-				note, ok := strings.CutPrefix(p.Reason, "dead letters: ")
-				if !ok || seen[request] {
-					continue
-				}
-				seen[request] = true
-				for part := range strings.SplitSeq(note, ", ") {
-					n, what, _ := strings.Cut(part, " ")
-					if letters, _ := strconv.Atoi(n); strings.HasPrefix(what, "produced") || strings.HasPrefix(what, "spooled") {
-						sum.add(1, audit.Offset(letters), e.Target.Group, what)
-					}
+	"What became of dead letters?": latestLetters,
+}
+
+// latestLetters counts records by what the latest line says about their dead letter.
+func latestLetters(all []*audit.Event) []string {
+	type record struct {
+		group, topicID string
+		partition      int32
+		offset         audit.Offset
+	}
+	latest := map[record][]string{}
+	for _, e := range slices.SortedStableFunc(slices.Values(all), func(a, b *audit.Event) int { return a.At().Compare(b.At()) }) {
+		for _, letters := range e.DeadLetters {
+			for _, r := range letters.Ranges {
+				for offset := r.First; offset <= r.Last; offset++ {
+					latest[record{e.Target.Group, e.Target.TopicID, e.Target.Partition, offset}] = []string{e.Target.Group, letters.Topic, letters.State, letters.Payload}
 				}
 			}
 		}
-		return sum.rows()
-	},
+	}
+	sum := sums{}
+	for _, cells := range latest {
+		sum.add(1, 1, cells...)
+	}
+	return sum.rows()
 }
 
 // sums counts records. The key is the row's cells before the count.

@@ -102,7 +102,7 @@ func writeFlags(b *strings.Builder, flags *pflag.FlagSet) {
 }
 
 // code matches parts of a help text that the page shows as code: flags, placeholders, file names, labels and settings.
-var code = regexp.MustCompile(`(^|[\s(])(--?[a-z][\w-]*(?:=\w+| [A-Z]+\b| \w+=\w+| json)?|TZ=UTC|\{\w+\}|[A-Z]+_[A-Z_]+|[a-z]+\.[a-z_.]*[a-z](?:/\w+: "\w+")?(?:=\w+)?|ackproxy\.io/\w+(?:: "\w+")?)`)
+var code = regexp.MustCompile(`(^|[\s(])(--?[a-z][\w-]*(?:=\w+| [A-Z]+\b| \w+=\w+| json| kafka:TOPIC| \d[\d-]*[a-z]?\b)?|TZ=UTC|\{\w+\}|[A-Z]+_[A-Z_]+|ackproxy\.io/[\w-]+(?:: "\w+")?|[a-z]+\.[a-z_.]*[a-z](?:=\w+)?)`)
 
 // quoted matches a command or a setting in quotes.
 var quoted = regexp.MustCompile(`"((?:ackproxy|chaos|dlq|everything)[ :][^"]*)"`)

@@ -4,10 +4,12 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/dlq"
@@ -20,13 +22,27 @@ const configurationIntro = `# Configuration
 
 Every setting, with its default. This page is generated from the program: run ` + "`make docs`" + ` to update it.
 
-[config.example.yaml](../../config.example.yaml) is a complete file with all defaults. ` + "`ackproxy validate -c FILE`" + ` checks your file.
+[config.example.yaml](../../config.example.yaml) is a file with the defaults of the first table. ` + "`ackproxy validate -c FILE`" + ` checks your file.
 
 - In a key, ` + "`[]`" + ` stands for each entry of a list, and ` + "`NAME`" + ` for a name that you choose.
 - Durations have the units ms, s, m, h and d, as in ` + "`1m30s`" + `. Sizes are numbers of bytes, or have the units KiB, MiB and GiB.
 - Most settings can also be environment variables: ` + "`listen.bootstrap` is `ACKPROXY_LISTEN_BOOTSTRAP`" + `.
   [` + "`ackproxy run -h`" + `](commands.md#ackproxy-run) lists them all.
 `
+
+// sharedSection is a section that occurs in several places. The page prints its keys once, and links there.
+type sharedSection struct {
+	title, intro string
+	of           any
+	places       []string // the keys that hold one; the page prints the keys of the first
+}
+
+var sharedSections = []sharedSection{
+	{"An audit sink", "Each entry of `sinks` in the policy `audit` has the same keys.", audit.Sink{}, []string{"audit.sinks[]", "sinks[]"}},
+	{"A cluster", "These keys say how ackproxy itself connects and logs in. They are the same below `cluster` of a Kafka sink, and below\n" +
+		"`cluster`, `source` and `clusters.NAME` of the policy `dlq`. The file of `--source` has them without `cluster.`.", kafkaclient.Cluster{},
+		[]string{"cluster", "clusters.NAME", "source"}},
+}
 
 // TestConfigurationPage compares docs/reference/configuration.md with the program. Each setting needs a help text.
 func TestConfigurationPage(t *testing.T) {
@@ -43,17 +59,54 @@ func TestConfigurationPage(t *testing.T) {
 	} {
 		fmt.Fprintf(&b, "\n## %s\n\n%s", s.title, settingsTable(t, s.of))
 	}
+	for _, s := range sharedSections {
+		keys := withoutSharedSections(t, settings.Keys(s.of))
+		for i := range keys {
+			keys[i].Name = settings.Join(s.places[0], keys[i].Name)
+		}
+		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n%s", s.title, s.intro, keysTable(t, keys))
+	}
+	if n := strings.Count(b.String(), "sasl.mechanism`"); n != 1 {
+		t.Errorf("the page has the keys of a cluster %d times: add the new place to sharedSections", n)
+	}
 	compareDocument(t, "../../docs/reference/configuration.md", b.String())
+}
+
+// withoutSharedSections replaces the keys of each shared section by a link in the help of the key that holds it.
+func withoutSharedSections(t *testing.T, keys []settings.Key) []settings.Key {
+	t.Helper()
+	for _, section := range sharedSections {
+		own := settings.Keys(section.of)
+		for _, place := range section.places {
+			first := slices.IndexFunc(keys, func(k settings.Key) bool { return strings.HasPrefix(k.Name, place+".") })
+			if first < 0 {
+				continue
+			}
+			for i, want := range own {
+				if got := keys[first+i]; got.Name != place+"."+want.Name || got.Default != want.Default {
+					t.Fatalf("%s is not the key %s of %q", got.Name, want.Name, section.title)
+				}
+			}
+			keys[first-1].Help += fmt.Sprintf(". For the keys below it, see [%s](#%s)", strings.ToLower(section.title), anchor(section.title))
+			keys = slices.Delete(keys, first, first+len(own))
+		}
+	}
+	return keys
 }
 
 // settingsTable returns a table of the settings of a struct.
 func settingsTable(t *testing.T, of any) string {
 	t.Helper()
+	return keysTable(t, withoutSharedSections(t, settings.Keys(of)))
+}
+
+func keysTable(t *testing.T, keys []settings.Key) string {
+	t.Helper()
 	var b strings.Builder
 	b.WriteString("| key | default | values | meaning |\n|---|---|---|---|\n")
-	for _, k := range settings.Keys(of) {
+	for _, k := range keys {
 		if k.Help == "" {
-			t.Errorf("%T: %s has no help", of, k.Name)
+			t.Errorf("%s has no help", k.Name)
 		}
 		standard := k.Default
 		if k.List && standard != "" {

@@ -58,7 +58,7 @@ tests:
           - exp_labels: {severity: page, instance: i, stream: audit, result: dropped}
             exp_annotations:
               summary: 'The audit log audit of i is incomplete'
-              action: 'Check the disk of the audit log: it is probably full or slow. Clients are not affected.'
+              action: 'Check the disk of the audit log: it is probably full or slow. The gap line in the audit log has the reason.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyauditeventslost
   - name: AckproxyAuditEventsLost is quiet
     interval: 1m
@@ -294,7 +294,7 @@ tests:
           - exp_labels: {severity: page, instance: i}
             exp_annotations:
               summary: 'i cannot write to the audit topic'
-              action: 'Lines wait in the journal until it is full. ackproxy validate -c FILE --online names the cause.'
+              action: 'Run ackproxy validate -c FILE --online, and repair what it names. Lines wait in the journal until it is full, so do not delete the pod.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
   - name: AckproxyAuditTopicUnreachable is quiet
     interval: 1m
@@ -378,7 +378,7 @@ tests:
           - exp_labels: {severity: ticket, instance: i}
             exp_annotations:
               summary: 'The fleet page i cannot read the audit topic'
-              action: 'Its standard error has the cause. Until then, nobody notices silent proxies.'
+              action: 'Read the cause on its standard error, and repair the connection, the login or the topic. Until then, nobody notices silent proxies.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfleetpagecannotread
   - name: AckproxyFleetPageCannotRead is quiet
     interval: 1m

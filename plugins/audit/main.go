@@ -1,5 +1,5 @@
-// Command audit runs the built-in policy audit as a plugin: an additional audit log. It writes only to files, because
-// the output of a plugin goes to ackproxy's own log.
+// Command audit runs the built-in policy audit as a plugin: an additional audit log. It writes to files and Kafka topics, but not to
+// standard output, because the output of a plugin goes to ackproxy's own log.
 package main
 
 import (

@@ -33,8 +33,10 @@ func TestDocumentedLine(t *testing.T) {
 	if err := json.Unmarshal([]byte(blocks[0][1]), &want); err != nil {
 		t.Fatal(err)
 	}
-	lines, _ := audit(t, both(four(t, 0)))
-	if err := json.Unmarshal([]byte(lines[1]), &got); err != nil {
+	// The policy dlq withholds a whole partition, with this code and such a reason.
+	withheld := withheldPiece(23, 24, 3, 56, "dlq", "no dead letter: no answer in time")
+	lines, _ := audit(t, decided(answered(share(t, orders(4, batch(23, 24, 3)))), withheld))
+	if err := json.Unmarshal([]byte(lines[0]), &got); err != nil {
 		t.Fatal(err)
 	}
 	for _, member := range []string{"type", "ack", "verdict", "policy"} {

@@ -84,7 +84,7 @@ func markdown(version string, t reactions.Table) string {
 	for _, api := range []chaos.API{chaos.ShareFetch, chaos.ShareAcknowledge, chaos.ShareGroupHeartbeat} {
 		for _, c := range chaos.Codes() {
 			if c.API == api {
-				rows = add(rows, c, t[c])
+				rows = add(rows, c, t)
 			}
 		}
 	}
@@ -106,7 +106,8 @@ func markdown(version string, t reactions.Table) string {
 }
 
 // add adds an error to the row with the same reactions, or creates that row.
-func add(rows []*row, c chaos.Code, to map[client.Kind]reactions.Reaction) []*row {
+func add(rows []*row, c chaos.Code, t reactions.Table) []*row {
+	to := t[c]
 	r := &row{to: c.API.String()}
 	switch {
 	case c.API == chaos.ShareGroupHeartbeat:
@@ -126,8 +127,22 @@ func add(rows []*row, c chaos.Code, to map[client.Kind]reactions.Reaction) []*ro
 	} else {
 		rows = append(rows, r)
 	}
-	if name := "`" + c.Name + "`"; !slices.Contains(r.errors, name) {
+	name := "`" + c.Name + "`"
+	if dependsOnPhase(c, t) {
+		name += " with `phase: " + c.Phase.String() + "`"
+	}
+	if !slices.Contains(r.errors, name) {
 		r.errors = append(r.errors, name)
 	}
 	return rows
+}
+
+// dependsOnPhase reports whether a client reacts differently to the same error in the other phase.
+func dependsOnPhase(c chaos.Code, t reactions.Table) bool {
+	other := c
+	other.Phase ^= 1
+	if t[other] == nil {
+		return false
+	}
+	return slices.ContainsFunc(clients[:], func(kind client.Kind) bool { return t[c][kind].To(c.Name) != t[other][kind].To(c.Name) })
 }

@@ -35,7 +35,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'The audit log {{ $labels.stream }} of {{ $labels.instance }} is incomplete'
-          action: 'Check the disk of the audit log: it is probably full or slow. Clients are not affected.'
+          action: 'Check the disk of the audit log: it is probably full or slow. The gap line in the audit log has the reason.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyauditeventslost
       - alert: AckproxyPolicyFails
         expr: increase(ackproxy_policy_failures_total[10m]) > 0
@@ -177,7 +177,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: '{{ $labels.instance }} cannot write to the audit topic'
-          action: 'Lines wait in the journal until it is full. ackproxy validate -c FILE --online names the cause.'
+          action: 'Run ackproxy validate -c FILE --online, and repair what it names. Lines wait in the journal until it is full, so do not delete the pod.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
       - alert: AckproxyJournalFails
         expr: increase(ackproxy_audit_intent_failures_total[10m]) > 0
@@ -208,5 +208,5 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'The fleet page {{ $labels.instance }} cannot read the audit topic'
-          action: 'Its standard error has the cause. Until then, nobody notices silent proxies.'
+          action: 'Read the cause on its standard error, and repair the connection, the login or the topic. Until then, nobody notices silent proxies.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfleetpagecannotread

@@ -25,7 +25,7 @@ func New() *cobra.Command {
 how they acknowledged it, what the broker answered, what the policies did, and what comes next.
 
 Without a FILE, explain asks the proxy on this machine for its recent events. To look further
-back, name the audit files, in any order. They may be compressed with gzip or zstd. FILE can be -
+back, name the audit files, in any order. They may be compressed, as with gzip or zstd. FILE can be -
 for standard input. Lines that are not from an audit log are skipped.
 
 A record can go to a member behind another proxy, so give explain the logs of all proxies of the

@@ -27,7 +27,7 @@ processed twice, and gaps in the log. Each finding has its evidence and the comm
 next. Tables by topic and by pod follow.
 
 Without a FILE, report asks the proxy on this machine for its recent events. Files may be in any
-order, and compressed with gzip or zstd. FILE can be - for standard input. Give report the logs of
+order, and compressed, as with gzip or zstd. FILE can be - for standard input. Give report the logs of
 all proxies of a group. Files are read whole, and "now" is where the log ends: --since 10m means
 its last ten minutes.
 

@@ -23,7 +23,10 @@ func New() *cobra.Command {
 		Use:   "run",
 		Short: "Run the proxy",
 		Long: `Run the proxy: accept Kafka clients, pass each connection on to its broker, and write the audit
-log. No configuration file is needed.
+log. No configuration file is needed. ackproxy creates the directory of --state if it is missing.
+
+If the audit log goes to standard output and its reader ends, as with "| head", ackproxy drains
+and stops, as after SIGTERM.
 
 Flags override environment variables, environment variables override the file, and the file
 overrides the defaults.
