@@ -115,7 +115,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: eeae294e5658459dadc487d9ba722714f2b805b56eaa59f4ab6e023b9aaff9d2
+        checksum/config: 926be91d1e38a13788c0703e0333571568848c1923b6ca5dfef9390dfa68f669
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge

@@ -139,7 +139,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 6b986232246cb5a4a2cd79ff5d8ff1eae6b5c44ec2644d4c821238e56a1250f2
+        checksum/config: 95a45cbaf3f213b1eb294994cc9088dd11e76805b406a6d9ab1c93775f7cb548
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge

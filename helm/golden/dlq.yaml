@@ -156,7 +156,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 9b769781a9f43aee756cc8868ccbf523fb40fbd0930fbe4c188194d57b8e506b
+        checksum/config: 75498482d0659d8d2773aa4278dd2fb231ee7d427277784b5ac2372b7a7cc29c
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge

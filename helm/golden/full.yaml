@@ -168,7 +168,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 531fce7494f17d4ad58f9789f3c968ce5461e02f8b2f9eb62e8cce9832b8c5a2
+        checksum/config: b4abd242898a8b3a69f2556bbd2472d01d3af47dc03a5e1d6257e14d5dd04ae7
         prometheus.io/scrape: "true"
       labels:
         app.kubernetes.io/name: gate

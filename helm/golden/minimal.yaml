@@ -120,7 +120,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: cbd15140a302561337214095c0e9feb9974ed17f94095712050662e121e9bfa2
+        checksum/config: d5183221c406fc13072a17dfcdb77811eb75dbf0242446e36ce38be95127265e
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge

@@ -123,7 +123,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 40ffbc727a06dbae3edbf22719db695b0140e79ff2aba81ca1cd6f74fa7849c0
+        checksum/config: 899315b275ed2429070ab2596fd9dc737902ab29a2cfb3a4c29bdc45848b5e6d
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge

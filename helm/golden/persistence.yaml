@@ -138,7 +138,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 56cff67f1f40fe8655c979fdec1dd1f210e5d4f417259eff245d4fc4b6e77b3c
+        checksum/config: ae1cfde49fc7bd6cb8639aa2aaafc4085ab0ba535d338054e4d8e102eddd242f
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge

@@ -157,7 +157,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: d73e866edf0d485c24bc7f72c3d76b84e03dc9d0ec231a85b5101d92d5555a40
+        checksum/config: d22854407bf2c397723007c1a3a32c1f412637ddc417d28ccd64546627cb8130
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge

@@ -164,7 +164,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 569e402d406c7c5fab963b2d0f2e6998b7a6ca79bcd58d8a0a39e3936d528f70
+        checksum/config: ff6145bc079d5f8210e2289bdf409d769ed3668c7a6a7e827f619047be955409
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge

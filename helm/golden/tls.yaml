@@ -130,7 +130,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: b4ee18c2e0f6ba06391c4981ba0844197431529293a26a1277297a6a3de84174
+        checksum/config: 828c5c5c3ab2cd6c5988ed728149bddb0d532115bae0608d6123157c30d14c9f
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
