@@ -43,7 +43,7 @@ func (r *requests) decide(x *exchange, body int) ([]byte, error) {
 		return nil, r.gone(o, err)
 	}
 	r.c.srv.metrics.decided(d)
-	if d.Close != policy.CloseBefore {
+	if d.Close != policy.CloseBefore && o.Kind == policy.Acknowledgement && concernsAcknowledgements(&o.Request) {
 		r.intend(o)
 	}
 	return r.apply(x, body)
@@ -67,11 +67,8 @@ func (r *requests) ask(req *policy.Request) (d *policy.Decision, err error) {
 	return d, err
 }
 
-// intend tells observers what is about to be forwarded. If one refuses, the acknowledgements are withheld.
+// intend tells observers which acknowledgements are about to be forwarded. If one refuses, the acknowledgements are withheld.
 func (r *requests) intend(o *policy.Outcome) {
-	if o.Kind != policy.Acknowledgement || !concernsAcknowledgements(&o.Request) {
-		return
-	}
 	for _, each := range r.c.srv.cfg.Observers {
 		if observer, ok := each.(policy.IntentObserver); ok {
 			if err := observer.Intend(o); err != nil {

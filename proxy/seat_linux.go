@@ -5,8 +5,12 @@ import (
 	"sync/atomic"
 )
 
-// bytesATurn is how much a half may read before the other halves on its loop get their turn.
-const bytesATurn = 256 << 10
+const (
+	// bytesATurn is how much a half may read before the other halves on its loop get their turn.
+	bytesATurn = bufferSize
+	// streamedATurn is the same within a large frame. Copying is cheap, and the half has to leave the loop to go on.
+	streamedATurn = 256 << 10
+)
 
 // seat is the place of a half on a loop. The goroutine that serves the half uses it, and the loop's goroutine uses it as
 // far as the fields say.
@@ -79,7 +83,7 @@ func (h *half) awaitInput() error {
 
 // leaveIfTurnOver is for a half that cannot stop in the middle of its frame.
 func (h *half) leaveIfTurnOver() {
-	if h.seat.read >= bytesATurn {
+	if h.seat.read >= streamedATurn {
 		h.leave()
 	}
 }

@@ -115,7 +115,10 @@ func (r *requests) share(x *exchange, frame []byte, body int, outcome codec.Outc
 		x.outcome.Request.Held = x.member.Held(x.outcome.Request.Held, x.outcome.Request.Topics)
 	}
 	if !decides {
-		if r.intend(x.outcome); x.outcome.Decision == nil {
+		if acknowledges {
+			r.intend(x.outcome)
+		}
+		if x.outcome.Decision == nil {
 			return nil, nil
 		}
 		return r.apply(x, body)

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,7 +19,8 @@ const (
 // topicNames has the names of topics by their ids, as Metadata answers have told them. It is safe for concurrent use.
 type topicNames struct {
 	all *lru.Cache[codec.UUID, *topicName]
-	// recent has the names in use. Every share request looks them up, so reading it takes no lock.
+	mu  sync.Mutex // keeps recent in step with all
+	// recent has the ids in use, also those without a name. Every share request looks them up, so reading it takes no lock.
 	recent [256]atomic.Pointer[topicName]
 	// refused says when a broker last refused to name a topic. The entry is removed when a connection asks again.
 	refused *lru.Cache[codec.UUID, time.Time]
@@ -27,8 +29,9 @@ type topicNames struct {
 }
 
 type topicName struct {
-	id   codec.UUID
-	name string
+	id      codec.UUID
+	name    string
+	unknown bool // only in recent
 }
 
 func newTopicNames() *topicNames {
@@ -43,22 +46,32 @@ func (n *topicNames) slot(id codec.UUID) *atomic.Pointer[topicName] { return &n.
 
 func (n *topicNames) get(id codec.UUID) (string, bool) {
 	slot := n.slot(id)
-	if t := slot.Load(); t != nil && t.id == id {
-		return t.name, true
+	t := slot.Load()
+	if t == nil || t.id != id {
+		t = n.load(id, slot)
 	}
+	return t.name, !t.unknown
+}
+
+// load fills the slot of an id.
+func (n *topicNames) load(id codec.UUID, slot *atomic.Pointer[topicName]) *topicName {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	t, ok := n.all.Get(id)
 	if !ok {
-		return "", false
+		t = &topicName{id: id, unknown: true}
 	}
 	slot.Store(t)
-	return t.name, true
+	return t
 }
 
 func (n *topicNames) add(id codec.UUID, name string) {
 	if old, ok := n.all.Get(id); ok && old.name == name {
 		return
 	}
-	t := &topicName{id, name}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	t := &topicName{id: id, name: name}
 	n.all.Add(id, t)
 	slot := n.slot(id)
 	if old := slot.Load(); old != nil && old.id == id {
