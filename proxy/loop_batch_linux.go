@@ -14,6 +14,8 @@ const (
 	batchBytes = 64 << 10
 	// mostBatched is the largest write that waits for the end of its batch. It has to be copied for that.
 	mostBatched = 16 << 10
+	// leastSubmitted is the number of sends from which one call for all is cheaper. It needs a second one for the results.
+	leastSubmitted = 4
 )
 
 // batchBuffers has what a batch has read, and what it is going to send.
@@ -28,22 +30,32 @@ var batches = sync.Pool{New: func() any { return new(batchBuffers) }}
 
 // batchedSend is the last write of a half in its batch.
 type batchedSend struct {
-	h      *half
-	size   int
-	frames int // how many frames it completes
+	h           *half
+	fd          int
+	start, size int // of its bytes in out
+	frames      int // how many frames it completes
+
+	sent int // bytes that the socket has taken
+	err  error
 }
 
-// readBatch moves halves from the turn to the batch, and reads for those whose next step is a read into an empty buffer.
+// readBatch moves halves from the turn to the batch, and reads for them.
 func (l *loop) readBatch() {
 	l.buffers = batches.Get().(*batchBuffers)
 	n, used := 0, 0
 	for ; n < len(l.turn) && used <= batchBytes; n++ {
-		if h := l.turn[n]; !h.over && h.buf == nil && h.kept == nil && h.large == nil && h.seat.unsent == nil {
+		if h := l.turn[n]; h.mayReadAhead() {
 			used += h.seat.src.readAhead(l.buffers.in[used : used+bufferSize])
 		}
 	}
 	l.batch = l.turn[:n]
 	l.turn = l.turn[n:]
+}
+
+// mayReadAhead reports whether the half's next step is a read into an empty buffer. The bytes have to be copied there, which
+// does not pay if they are as many as in its last turn.
+func (h *half) mayReadAhead() bool {
+	return !h.over && h.buf == nil && h.kept == nil && h.large == nil && h.seat.unsent == nil && h.seat.read <= mostBatched
 }
 
 // mayBatch reports whether the half's next flush can wait for the end of the batch. An unfinished frame has a deadline,
@@ -71,7 +83,7 @@ func (h *half) flushWithBatch() error {
 	if err != nil {
 		return h.writeError(err)
 	}
-	b.sends = append(b.sends, batchedSend{h: h, size: len(b.out) - start, frames: h.complete})
+	b.sends = append(b.sends, batchedSend{h: h, fd: h.seat.dst.fd, start: start, size: len(b.out) - start, frames: h.complete})
 	h.complete = 0
 	return nil
 }
@@ -82,16 +94,16 @@ func (l *loop) sendBatch() {
 	if b == nil {
 		return
 	}
-	rest := b.out
+	for rest := b.sends; len(rest) > 0; {
+		rest = rest[l.trySends(rest):]
+	}
 	for _, s := range b.sends {
-		p, h := rest[:s.size], s.h
-		rest = rest[s.size:]
+		h := s.h
 		h.calls++
-		n, err := trySend(h.seat.dst.fd, p)
 		switch {
-		case n < len(p):
+		case s.sent < s.size:
 			h.complete = s.frames
-			h.seat.unsent = &unsent{bytes: slices.Clone(p[n:]), err: err}
+			h.seat.unsent = &unsent{bytes: slices.Clone(b.out[s.start+s.sent : s.start+s.size]), err: s.err}
 			l.requeue(h)
 		case s.frames > 0:
 			h.d.written(s.frames)
@@ -102,6 +114,22 @@ func (l *loop) sendBatch() {
 	b.out = b.out[:0]
 	l.buffers = nil
 	batches.Put(b)
+}
+
+// trySends tries the first of the sends, or more, and returns how many.
+func (l *loop) trySends(sends []batchedSend) int {
+	out := l.buffers.out
+	if len(sends) >= leastSubmitted {
+		if l.aio == nil {
+			l.aio = new(aio)
+		}
+		if tried := l.aio.write(sends, out); tried > 0 {
+			return tried
+		}
+	}
+	s := &sends[0]
+	s.sent, s.err = trySend(s.fd, out[s.start:s.start+s.size])
+	return 1
 }
 
 // unsent is what is left of a batchedSend.

@@ -1,0 +1,103 @@
+package proxy
+
+import (
+	"os"
+	"syscall"
+	"unsafe"
+)
+
+// aio writes to many sockets with one system call, io_submit. On a socket that does not block, such a write is over when
+// the call returns. Unlike io_uring, the usual seccomp profiles of containers allow it. The zero value is ready.
+type aio struct {
+	context uintptr // 0: not set up
+	refused bool    // by the kernel, a seccomp profile, or the limit fs.aio-max-nr
+
+	blocks [harvest]controlBlock
+	list   [harvest]*controlBlock
+	events [harvest]completion
+}
+
+// controlBlock is struct iocb.
+type controlBlock struct {
+	data       uint64
+	_          uint64
+	operation  uint16
+	_          uint16
+	fd         uint32
+	address, n uint64
+	_          [3]uint64
+}
+
+// completion is struct io_event.
+type completion struct {
+	data, _   uint64
+	result, _ int64
+}
+
+// write tries each send once, as trySend does, and notes the results. It returns how many it has tried, from the first on.
+// The caller must try the others in another way.
+func (a *aio) write(sends []batchedSend, out []byte) (tried int) {
+	if !a.ready() {
+		return 0
+	}
+	const pwrite = 1 // IOCB_CMD_PWRITE
+	sends = sends[:min(len(sends), harvest)]
+	for i := range sends {
+		s := &sends[i]
+		a.blocks[i] = controlBlock{data: uint64(i), operation: pwrite, fd: uint32(s.fd), address: uint64(uintptr(unsafe.Pointer(&out[s.start]))), n: uint64(s.size)}
+		a.list[i] = &a.blocks[i]
+	}
+	n, _, e := syscall.RawSyscall(syscall.SYS_IO_SUBMIT, a.context, uintptr(len(sends)), uintptr(unsafe.Pointer(&a.list)))
+	if e != 0 {
+		a.refused = e == syscall.EPERM || e == syscall.ENOSYS
+		return 0
+	}
+	a.collect(sends[:n])
+	return int(n)
+}
+
+// collect takes the results of the sends that were submitted.
+func (a *aio) collect(sends []batchedSend) {
+	for left := uintptr(len(sends)); left > 0; {
+		n, _, e := syscall.RawSyscall6(syscall.SYS_IO_GETEVENTS, a.context, left, left, uintptr(unsafe.Pointer(&a.events)), 0, 0)
+		if e == syscall.EINTR {
+			continue
+		}
+		if e != 0 { // nobody knows what was sent, so these connections cannot go on
+			a.refused = true
+			for i := range sends {
+				sends[i].err = os.NewSyscallError("io_getevents", e)
+			}
+			return
+		}
+		for _, done := range a.events[:n] {
+			if s := &sends[done.data]; done.result >= 0 {
+				s.sent = int(done.result)
+			} else if e := syscall.Errno(-done.result); e != syscall.EAGAIN && e != syscall.EINTR {
+				s.err = os.NewSyscallError("write", e)
+			}
+		}
+		left -= n
+	}
+}
+
+// ready sets the context up if necessary, and makes sure that its results can be read.
+func (a *aio) ready() bool {
+	if a.context != 0 || a.refused {
+		return !a.refused
+	}
+	_, _, e := syscall.Syscall(syscall.SYS_IO_SETUP, harvest, uintptr(unsafe.Pointer(&a.context)), 0)
+	if e == 0 {
+		_, _, e = syscall.Syscall6(syscall.SYS_IO_GETEVENTS, a.context, 0, 1, uintptr(unsafe.Pointer(&a.events)), uintptr(unsafe.Pointer(&syscall.Timespec{})), 0)
+	}
+	a.refused = e != 0
+	return !a.refused
+}
+
+// close frees the context. That takes the kernel some milliseconds.
+func (a *aio) close() {
+	if a.context != 0 {
+		syscall.Syscall(syscall.SYS_IO_DESTROY, a.context, 0, 0)
+		a.context = 0
+	}
+}

@@ -1,0 +1,52 @@
+package proxy
+
+import (
+	"bytes"
+	"errors"
+	"syscall"
+	"testing"
+)
+
+// Both ways to send a batch have the same results, for sockets that take all, a part or nothing, or are closed.
+func TestSendsOfABatch(t *testing.T) {
+	const size, small = 1 << 20, 100
+	out := bytes.Repeat([]byte("0123456"), size/7+1)
+	for _, refused := range []bool{false, true} {
+		l := &loop{aio: &aio{refused: refused}, buffers: &batchBuffers{out: out}}
+		defer l.aio.close()
+		sends, peers := make([]batchedSend, harvest+leastSubmitted), []int{}
+		for i := range sends {
+			fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer syscall.Close(fds[0])
+			defer syscall.Close(fds[1])
+			sends[i] = batchedSend{fd: fds[0], start: i, size: small}
+			peers = append(peers, fds[1])
+		}
+		partly, full, closed := &sends[0], &sends[1], &sends[2]
+		partly.size = size
+		syscall.SetsockoptInt(partly.fd, syscall.SOL_SOCKET, syscall.SO_SNDBUF, 8<<10)
+		(&flood{frame: out}).fill(full.fd)
+		syscall.Shutdown(closed.fd, syscall.SHUT_WR)
+
+		calls := 0
+		for rest := sends; len(rest) > 0; calls++ {
+			rest = rest[l.trySends(rest):]
+		}
+		if want := map[bool]int{false: 2, true: len(sends)}[l.aio.refused]; calls != want { // a sandbox may refuse, too
+			t.Errorf("refused: %v; %d calls, want %d", l.aio.refused, calls, want)
+		}
+		if partly.sent == 0 || partly.sent == size || partly.err != nil || full.sent != 0 || full.err != nil || !errors.Is(closed.err, syscall.EPIPE) {
+			t.Errorf("refused: %v; %+v", refused, sends[:3])
+		}
+		for i := 3; i < len(sends); i++ {
+			got := make([]byte, 2*small)
+			n, _ := syscall.Read(peers[i], got)
+			if s := sends[i]; s.sent != small || s.err != nil || !bytes.Equal(got[:max(n, 0)], out[i:i+small]) {
+				t.Errorf("refused: %v; send %d: %+v, read %d bytes", refused, i, s, n)
+			}
+		}
+	}
+}
