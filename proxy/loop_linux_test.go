@@ -128,6 +128,27 @@ func TestSaturatedOnALoopIsNotSlow(t *testing.T) {
 	}
 }
 
+// A frame that came in two parts may wait for a policy or a slow client for longer than header_timeout.
+func TestAWaitHasNoDeadline(t *testing.T) {
+	l, stop := runLoop(t)
+	defer stop()
+	frame := opaque(1, 1000)
+	writes, deadlines := 0, make(chan time.Time, 3)
+	client := join(t, l, time.Hour, func(up *half) {
+		deadlines <- up.seat.src.until
+		if writes++; writes == 2 {
+			up.leave()
+			deadlines <- up.seat.src.until
+		}
+	})
+	syscall.Write(client, append(slices.Clone(frame), frame[:500]...))
+	<-deadlines
+	syscall.Write(client, frame[500:])
+	if before, after := <-deadlines, <-deadlines; before.IsZero() || !after.IsZero() {
+		t.Errorf("the deadline is %v before the wait, and %v during it", before, after)
+	}
+}
+
 // away returns how many halves have left their loops.
 func (s *Server) away() (n int) {
 	for _, c := range s.connections() {

@@ -44,7 +44,13 @@ func (h *half) sit(l *loop, c *conn, src, dst *socket) {
 // leave lets the loop go on without h, which is going to wait.
 func (h *half) leave() {
 	s := &h.seat
-	if s.loop == nil || s.away {
+	if s.loop == nil {
+		return
+	}
+	if h.deadline { // the wait is not the source's fault, and a deadline that passes ends reading for good
+		_ = h.setDeadline(false) // it fails only after the connection's end
+	}
+	if s.away {
 		return
 	}
 	if s.wake == nil {
