@@ -51,6 +51,14 @@ func compressionOf(head []byte) decompressor {
 	return nil
 }
 
+// beginsCompressed reports whether a line of a text is the beginning of a compressed file.
+func beginsCompressed(line []byte) bool {
+	if bytes.HasPrefix(line, []byte("BZh")) { // these letters alone may be text
+		return bytes.Contains(line, []byte("1AY&SY"))
+	}
+	return len(line) > 0 && line[0] != '{' && compressionOf(line) != nil
+}
+
 // unpacked returns the text of a file in UTF-8, without compression.
 func unpacked(in io.Reader) (io.ReadCloser, error) {
 	b := bufio.NewReader(in)

@@ -45,6 +45,15 @@ func parseFileName(path string) fileName {
 
 func (n fileName) rotated() bool { return n.stem != n.log }
 
+// absoluteStem is the same for ./LOG.1 and LOG.1.gz.
+func (n fileName) absoluteStem() string {
+	stem, err := filepath.Abs(n.stem)
+	if err != nil {
+		return n.stem
+	}
+	return stem
+}
+
 // temporary reports whether ackproxy is still writing this compressed copy, or has crashed while it did. Some releases then
 // compress what the crash has left, as LOG-DATE.zst.tmp.zst.
 func (n fileName) temporary() bool { return strings.Contains(n.path[len(n.stem):], ".tmp") }
@@ -58,12 +67,29 @@ func newestFirst(a, b fileName) int {
 }
 
 // rotatedFiles returns the rotated files that a log has now, if its directory has changed lately.
-func rotatedFiles(log string) (all []fileName) {
-	dir, base := filepath.Split(log)
+func rotatedFiles(log string) []fileName {
+	dir, _ := filepath.Split(log)
 	info, err := os.Stat(cmp.Or(dir, "."))
 	if err != nil || time.Since(info.ModTime()) > rotatedLately {
 		return nil
 	}
+	return listRotated(log)
+}
+
+// rotatedBeside returns the rotated files of each name that is the current file of a log.
+func rotatedBeside(names []string) map[string][]fileName {
+	beside := map[string][]fileName{}
+	for _, name := range names {
+		if name != "-" && !parseFileName(name).rotated() {
+			beside[name] = listRotated(name)
+		}
+	}
+	return beside
+}
+
+// listRotated returns the rotated files that a log has now.
+func listRotated(log string) (all []fileName) {
+	dir, base := filepath.Split(log)
 	entries, _ := os.ReadDir(cmp.Or(dir, ".")) // without the permission to list it, no shell has listed it either
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), base) {

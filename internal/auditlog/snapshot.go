@@ -3,6 +3,7 @@ package auditlog
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -52,6 +53,7 @@ func OpenSnapshot(names []string, stdin io.Reader, warn Warn) (*Snapshot, error)
 			places[n.stem] = i - len(names) // so files that were not named come last
 		}
 	}
+	beside := rotatedBeside(names) // before the files are opened, or a rotation could add one whose lines are read
 	s := &Snapshot{}
 	for _, log := range logs {
 		if log == "-" {
@@ -66,10 +68,34 @@ func OpenSnapshot(names []string, stdin io.Reader, warn Warn) (*Snapshot, error)
 		place[f] = places[parseFileName(f.Name).stem]
 	}
 	slices.SortStableFunc(s.Files, func(a, b *File) int { return place[a] - place[b] })
+	s.noteUnread(names, beside)
 	for _, note := range s.notes {
 		warn(note)
 	}
 	return s, nil
+}
+
+// noteUnread adds a note for each log whose current file is read without all its rotated ones.
+func (s *Snapshot) noteUnread(names []string, beside map[string][]fileName) {
+	covered := map[string]bool{}
+	for _, name := range names {
+		covered[parseFileName(name).absoluteStem()] = true
+	}
+	for _, f := range s.Files {
+		covered[parseFileName(f.Name).absoluteStem()] = true
+	}
+	for _, log := range names {
+		unread := 0
+		for _, n := range beside[log] {
+			if stem := n.absoluteStem(); !covered[stem] {
+				covered[stem] = true // the plain and the compressed form count once
+				unread++
+			}
+		}
+		if unread > 0 {
+			s.notes = append(s.notes, fmt.Sprintf("%s has rotated files that are not read (%d): for the whole log, write %[1]s*", log, unread))
+		}
+	}
 }
 
 // Close closes the files.
@@ -120,7 +146,7 @@ func (s *Snapshot) openLog(named []fileName) (present []fileName, err error) {
 	}
 	for _, n := range rotatedSince(named, present) {
 		rotated = append(rotated, n)
-		s.notes = append(s.notes, n.path+" is read too: the log has just rotated")
+		s.notes = append(s.notes, n.path+" is read too: it is one of the newest rotated files of this log")
 	}
 	slices.SortFunc(rotated, newestFirst)
 	rotated = slices.Compact(rotated)

@@ -23,9 +23,10 @@ var (
 // unwrapper finds the audit lines in one input, and gives them the form in which ackproxy writes them. It cuts the
 // input into JSON objects, which may follow a prefix, stand in an array, or span lines.
 type unwrapper struct {
-	warn        Warn // may be nil
-	warnedNewer bool
-	exact       bool // for verification: only wrapping and spacing are removed
+	warn             Warn // may be nil
+	warnedNewer      bool
+	warnedCompressed bool
+	exact            bool // for verification: only wrapping and spacing are removed
 
 	line                 int // number of the current line
 	found                int // audit lines so far
@@ -78,6 +79,10 @@ func (u *unwrapper) appendPart(dst, part []byte) []byte {
 func (u *unwrapper) beginLine(line []byte) []byte {
 	u.inLine = true
 	u.line++
+	if !u.warnedCompressed && beginsCompressed(line) {
+		u.warnedCompressed = true
+		u.tell("line %d begins compressed data, which is not read: the result may lack events; name the files, or unpack them before you join them", u.line)
+	}
 	rest := bytes.TrimLeft(line, " \t")
 	if u.depth > 0 && (len(rest) == 0 || len(line)-len(rest) > u.indent || bytes.ContainsAny(rest[:1], `"}]`)) {
 		return rest

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -192,14 +193,22 @@ func (v *Verifier) judgeCoverage(r *run) {
 	switch unverified := inPeriod - verified; {
 	case unverified == 0 || r.hasProblem():
 	case v.betweenDigests(r):
-		v.doubt(Unverified, r, r.first, "%d lines of %s are not verified: the log has neither the start of their run nor a digest of it", unverified, r.id)
+		v.doubt(Unverified, r, r.first, "%s: the log has neither the start of this run nor a digest of it", notVerified(r, unverified))
 	case !r.digested && !r.announced:
 		v.doubt(Unverified, r, r.first, "%s is without digests: only the sequence of its %d lines was checked", r.id, inPeriod)
-	case r.during.last > r.digestedTo && !r.isVerified(r.during.last):
-		v.doubt(Unverified, r, r.last, "%d lines of %s are not verified, and no digest covers those after line %d: it is still to come, or the proxy died with its journal, or the end was removed", unverified, r.id, r.digestedTo)
+	case r.during.first > r.digestedTo, r.during.last > r.digestedTo && !r.isVerified(r.during.last):
+		v.doubt(Unverified, r, r.last, "%s, and no digest covers the lines from %d on: it is still to come, or the proxy died with its journal, or the end was removed", notVerified(r, unverified), r.digestedTo+1)
 	default:
-		v.doubt(Unverified, r, r.first, "%d lines of %s are not verified: their digests also cover lines that are absent", unverified, r.id)
+		v.doubt(Unverified, r, r.first, "%s: the digests also cover lines that are absent", notVerified(r, unverified))
 	}
+}
+
+// notVerified begins the text of a doubt about some lines of a run.
+func notVerified(r *run, lines int64) string {
+	if lines == 1 {
+		return fmt.Sprintf("1 line of %s is not verified", r.id)
+	}
+	return fmt.Sprintf("%d lines of %s are not verified", lines, r.id)
 }
 
 // betweenDigests reports whether expiry can have left a run of a file with only the lines after its latest digest.

@@ -302,7 +302,7 @@ func TestEveryStepOfARotation(t *testing.T) {
 					// explain, tail and report read files like this.
 					read := ""
 					source := auditlog.Files(names, nil, func(warning string) {
-						if !strings.Contains(warning, "has just") {
+						if !strings.Contains(warning, "has just expired") && !strings.Contains(warning, "is read too") {
 							t.Error(warning)
 						}
 					})
@@ -395,4 +395,15 @@ func TestManyRuns(t *testing.T) {
 	if r.Status != 0 || !strings.Contains(r.Out, "of 60000 lines") || strings.Count(r.Out, "\n") > 50 {
 		t.Errorf("status %d: %.2000s%s", r.Status, r.Out, r.Err)
 	}
+}
+
+func TestBeforeTheFirstDigest(t *testing.T) {
+	f := newFleet(t)
+	killed := f.start("a", fileSink, hour(0), nil)
+	killed.Work(1)
+	expect(t, 1, "try again after its first digest", save(t, linesOf(killed)), f.key)
+
+	// The last line of the next run is verified, because it is the digest of the killed one.
+	next := f.start("a", fileSink, hour(1), killed)
+	expect(t, 0, "1 line of "+next.Stream()+" is not verified, and no digest covers the lines from 1 on: it is still to come", save(t, linesOf(killed, next)), f.key)
 }

@@ -37,7 +37,7 @@ func (r *result) judge(strict bool) {
 	case !r.HasLines:
 		verdict = "failed: the input has no audit lines that this release reads"
 	case r.Signatures && r.Lines > 0 && !r.Authentic:
-		verdict = "failed: " + counts
+		verdict = "failed: " + counts + "; --key needs at least one: if the proxy has only just started, try again after its first digest (audit.digest.every)"
 	case r.DoubtCount > 0 && strict:
 		verdict = fmt.Sprintf("failed because of --strict: %s; %s", doubts, counts)
 	case r.Verified < r.Lines:

@@ -170,12 +170,21 @@ func (x *inquiry) conclude(answers []*answer) (err error) {
 		}
 	}
 	if !delivered {
-		return cli.Failed(errors.Join(err, x.sourceHint(answers[0].Topic)))
+		return cli.Failed(errors.Join(err, x.memoryHint(err), x.sourceHint(answers[0].Topic)))
 	}
 	if err != nil {
 		x.cmd.PrintErrln(err)
 	}
 	return nil
+}
+
+// memoryHint says where older events are, if a running proxy was asked and knows nothing.
+func (x *inquiry) memoryHint(err error) error {
+	askedProxy := x.topic == nil && len(x.in.Files) == 0 && !x.in.Stdin(x.cmd)
+	if !askedProxy || !errors.Is(err, render.ErrNothingKnown) {
+		return nil
+	}
+	return errors.New("a proxy remembers only its latest events, and none from before a restart: add the audit files to the command, such as audit.jsonl*, or the audit topic with --from")
 }
 
 func (x *inquiry) close() {

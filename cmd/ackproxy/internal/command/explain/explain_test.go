@@ -149,3 +149,18 @@ func TestExplainQuotes(t *testing.T) {
 		t.Error(r.Out)
 	}
 }
+
+// A restart empties the memory of a proxy, but not its files.
+func TestProxyThatKnowsNothing(t *testing.T) {
+	const hint = "none from before a restart: add the audit files"
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/x-ndjson")
+	}))
+	defer proxy.Close()
+	if r := clitest.Reading("", "explain", "orders/0/3", "--admin", proxy.URL+"/"); r.Status != 1 || !strings.Contains(r.Err, hint) {
+		t.Errorf("%+v", r)
+	}
+	if r := clitest.Reading(clitest.Trouble(t), "explain", "orders/0/3"); r.Status != 1 || strings.Contains(r.Err, hint) {
+		t.Errorf("%+v", r)
+	}
+}

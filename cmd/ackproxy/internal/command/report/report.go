@@ -46,7 +46,7 @@ Exit status:
 		Example: `  ackproxy report
   ackproxy report --from kafka://localhost:9092/ackproxy.audit --group billing
   ackproxy report --since 2026-01-15T09:00 --until 2026-01-15T10:00 /var/log/ackproxy/audit.jsonl*
-  ackproxy report --records repeated -o json audit.jsonl
+  ackproxy report --records repeated -o json audit.jsonl*
   kubectl logs -l app=billing -c ackproxy --tail=-1 | ackproxy report`,
 		RunE: o.run,
 	}

@@ -42,6 +42,10 @@ func fileWarnings(c config.Config, file string) (warnings []config.Problem) {
 			warnings = append(warnings, config.Problem{File: file, Key: "audit.sinks", Problem: err.Error(),
 				Hint: "put it in a directory that ackproxy may write; in a container, mount that directory"})
 		}
+		if dir := filepath.Dir(s.Path); s.Type == audit.File && isMissing(dir) && !contains(dir, c.State.Dir) {
+			warnings = append(warnings, config.Problem{File: file, Key: "audit.sinks", Problem: "the directory " + dir + " does not exist",
+				Hint: "ackproxy run stops at this; create it for the user of ackproxy, unless systemd or a volume provides it"})
+		}
 	}
 	if dir := c.State.Dir; dir != "" {
 		if err := checkDirectory(dir); err != nil {
@@ -50,6 +54,17 @@ func fileWarnings(c config.Config, file string) (warnings []config.Problem) {
 		}
 	}
 	return warnings
+}
+
+func isMissing(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// contains reports whether a directory is the state directory or one of its parents. "ackproxy run" creates those.
+func contains(dir, stateDir string) bool {
+	below, err := filepath.Rel(dir, stateDir)
+	return stateDir != "" && err == nil && filepath.IsLocal(below)
 }
 
 // checkDirectory returns an error if this process could neither write a directory nor create it. It changes nothing.

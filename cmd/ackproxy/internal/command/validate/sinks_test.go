@@ -49,3 +49,14 @@ func TestFileThatCannotBeRotated(t *testing.T) {
 		}
 	}
 }
+
+func TestAuditFileWithoutItsDirectory(t *testing.T) {
+	dir := t.TempDir()
+	for sub, warns := range map[string]bool{"": false, "/missing": true, "/lib": false, "/lib/state": false, "/lib/state/log": true} {
+		config := clitest.ConfigFile(t, "state: {dir: "+dir+"/lib/state}\naudit: {sinks: [{type: file, path: "+dir+sub+"/audit.jsonl}]}\n")
+		r := clitest.InProcess(t, "validate", "-c", config)
+		if r.Status != 0 || strings.Contains(r.Err, "the directory "+dir+sub+" does not exist") != warns {
+			t.Errorf("%q: %+v", sub, r)
+		}
+	}
+}
