@@ -16,6 +16,11 @@ func (h *half) startLarge() error {
 	if err := h.flush(); err != nil {
 		return err
 	}
+	if h.side == brokerSide { // a broker sends what it announces, and an answer that cannot fit must not crowd out others first
+		if err := h.hold(h.frame); err != nil {
+			return err
+		}
+	}
 	to := spareFor(h.frame)
 	if to == nil || h.hold(cap(to)) != nil {
 		if err := h.hold(firstLarge); err != nil {

@@ -84,12 +84,17 @@ func (c *claim) set(n int) error {
 	if n == c.n {
 		return nil
 	}
-	if now := c.in.used.Add(int64(n - c.n)); n > c.n && now > c.in.size {
-		c.in.used.Add(int64(c.n - n))
-		return fmt.Errorf("%w: %d bytes wanted, %d of %d in use", errBuffered, n-c.n, now-int64(n-c.n), c.in.size)
+	for { // a claim that fails must not count even for a moment, or it makes others fail
+		before := c.in.used.Load()
+		after := before + int64(n-c.n)
+		if n > c.n && after > c.in.size {
+			return fmt.Errorf("%w: %d bytes wanted, %d of %d in use", errBuffered, n-c.n, before, c.in.size)
+		}
+		if c.in.used.CompareAndSwap(before, after) {
+			c.n = n
+			return nil
+		}
 	}
-	c.n = n
-	return nil
 }
 
 // try claims n bytes for a holder that can do without. It leaves half of the room free for others.

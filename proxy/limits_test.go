@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"encoding/binary"
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -297,4 +298,21 @@ func TestLargeFrameMinimumSpeed(t *testing.T) {
 		}
 		eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("slow")) == 1 })
 	})
+}
+
+// Answers that arrive at the same time, and do not fit together, must not take the room of a smaller one that does.
+func TestAnAnswerClaimsAllItsMemoryAtOnce(t *testing.T) {
+	answers := &room{size: 512 << 10}
+	begin := func(frame int) error {
+		h := &half{side: brokerSide, frame: frame, held: claim{of: func() *room { return answers }}}
+		h.wake()
+		t.Cleanup(h.close)
+		return h.startLarge()
+	}
+	if first, second := begin(340<<10), begin(340<<10); first != nil || !errors.Is(second, errBuffered) {
+		t.Errorf("two large answers: %v, %v", first, second)
+	}
+	if err := begin(110 << 10); err != nil {
+		t.Errorf("a smaller one: %v", err)
+	}
 }
