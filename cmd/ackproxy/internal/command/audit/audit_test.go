@@ -1,9 +1,11 @@
 package audit
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"crypto/sha256"
 	"crypto/x509"
+	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"math/rand/v2"
@@ -55,6 +57,25 @@ func run(t *testing.T, sink audit.Sink, state, key string, n int64) *audit.Audit
 	return a
 }
 
+// awaitHead waits until the journal's head has the hashes of all lines up to last. A sink counts its lines as written before
+// it stores those, and a copy from that moment would lack them.
+func awaitHead(t *testing.T, state string, last uint64) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+		for _, path := range must(filepath.Glob(state + "/audit/*/head")) {
+			line, hashes, _ := bytes.Cut(must(os.ReadFile(path)), []byte("\n"))
+			var head struct {
+				First   uint64 `json:"first_seq"`
+				Stopped bool
+			}
+			if json.Unmarshal(line, &head) == nil && !head.Stopped && head.First+uint64(len(hashes)/sha256.Size) == last+1 {
+				return
+			}
+		}
+	}
+	t.Fatalf("the head has not reached line %d", last)
+}
+
 // threeRuns returns the files of a rotated log. The second run has crashed.
 func threeRuns(t *testing.T, key, compress string, n int64) []string {
 	before, after := t.TempDir(), t.TempDir()
@@ -63,6 +84,7 @@ func threeRuns(t *testing.T, key, compress string, n int64) []string {
 	}
 	run(t, sink(before, "none"), before, key, n).Close(t.Context())
 	crashing := run(t, sink(before, "none"), before, key, n)
+	awaitHead(t, before, crashing.Stats().HeadSeq)
 	must(0, os.CopyFS(after, os.DirFS(before)))
 	crashing.Close(t.Context())
 	run(t, sink(after, compress), after, key, n).Close(t.Context())
