@@ -49,7 +49,7 @@ func stubConn(s *Server) *conn {
 	c := &conn{srv: s, on: s.node(bootstrapNode), broker: s.brokerAt("upstream:9092"), failed: make(chan struct{})}
 	c.leases = s.leases.Connection()
 	c.room.Store(&s.limits.strangers)
-	c.pending = newPending(16, c.room.Load)
+	c.pending = new(pending).init(16, c.room.Load)
 	c.info = &policy.Conn{ID: "c-0", Client: "192.0.2.1:1", Upstream: "upstream:9092"}
 	c.principal.Store(&policy.Principal{Source: "none", VerifiedBy: "nobody"})
 	c.leases = s.leases.Connection()

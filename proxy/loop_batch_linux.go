@@ -44,8 +44,17 @@ func (l *loop) readBatch() {
 	l.buffers = batches.Get().(*batchBuffers)
 	n, used := 0, 0
 	for ; n < len(l.turn) && used <= batchBytes; n++ {
-		if h := l.turn[n]; h.mayReadAhead() {
+		h := l.turn[n]
+		if n+1 < len(l.turn) { // the loads overlap with the system call
+			next := l.turn[n+1]
+			next.seat.memory.prefetchOwn(next)
+		}
+		h.seat.memory.prefetchMember(h)
+		if h.mayReadAhead() {
 			used += h.seat.src.readAhead(l.buffers.in[used : used+bufferSize])
+		}
+		if n == 0 {
+			h.seat.memory.prefetchRecord(h)
 		}
 	}
 	l.batch = l.turn[:n]

@@ -12,7 +12,7 @@ import (
 func TestPendingOrder(t *testing.T) {
 	for _, limit := range []int{1, 2, 5, 64} {
 		rnd := rand.New(rand.NewPCG(uint64(limit), 1))
-		p := newPending(limit, nil)
+		p := new(pending).init(limit, nil)
 		var next, matched, done int32
 		for range 20_000 {
 			switch rnd.IntN(3) {
@@ -64,7 +64,7 @@ func TestPendingOrder(t *testing.T) {
 
 // A wrong correlation id matches nothing, and the oldest exchange does not change.
 func TestPendingMismatch(t *testing.T) {
-	p := newPending(4, nil)
+	p := new(pending).init(4, nil)
 	p.push(exchange{correlationID: 7}, true)
 	if _, err := p.match(8); !errors.Is(err, errOutOfStep) {
 		t.Error(err)
@@ -76,7 +76,7 @@ func TestPendingMismatch(t *testing.T) {
 
 // A push that waits continues when there is room, and gives up when the connection ends.
 func TestPendingWaits(t *testing.T) {
-	p := newPending(1, nil)
+	p := new(pending).init(1, nil)
 	p.push(exchange{correlationID: 1}, true)
 	var wait sync.WaitGroup
 	wait.Go(func() {
@@ -101,7 +101,7 @@ func TestPendingWaits(t *testing.T) {
 func TestPendingClaimsMemory(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(7, 1))
 	l := &room{size: 1 << 30}
-	p := newPending(8, func() *room { return l })
+	p := new(pending).init(8, func() *room { return l })
 	var inside []int
 	var id int32
 	sum := 0
@@ -152,7 +152,7 @@ func TestPendingClaimsMemory(t *testing.T) {
 func TestPendingWaitsForMemory(t *testing.T) {
 	l := &room{size: 100 * freeKept}
 	l.used.Add(60 * freeKept)
-	p := newPending(16, func() *room { return l })
+	p := new(pending).init(16, func() *room { return l })
 	push := func(id int32, kept int, want bool) {
 		t.Helper()
 		if ok, err := p.push(exchange{correlationID: id, kept: kept}, false); ok != want || err != nil {

@@ -17,7 +17,9 @@ const (
 type seat struct {
 	loop     *loop // nil: the half has a goroutine of its own, and no other field is set
 	conn     *conn
+	memory   *connMemory // of conn
 	src, dst *socket
+	source   socket // the memory of src
 
 	queued bool    // it has a place in a turn; only the loop's goroutine uses this
 	read   int     // bytes in this turn
@@ -32,6 +34,7 @@ type seat struct {
 func (h *half) sit(l *loop, c *conn, src, dst *socket) {
 	h.seat.loop = l
 	h.seat.conn = c
+	h.seat.memory = c.memory
 	h.seat.src = src
 	h.seat.dst = dst
 	h.src = src

@@ -85,7 +85,7 @@ func (r *requests) share(x *exchange, frame []byte, body int, outcome codec.Outc
 	if req.Decode == codec.Tolerated {
 		r.c.srv.metrics.decode.WithLabelValues(apiName(x.key), "tolerated").Inc()
 	}
-	x.member = r.member(req)
+	x.member = r.member(req.GroupID, req.MemberID)
 	if draining {
 		if instead := r.leave(x, req, frame, body); instead != nil {
 			return instead, nil

@@ -32,7 +32,7 @@ var auditParts = map[string]string{
 	"join":      `record`,
 	"line":      `join|record|tally`,
 	"meter":     `join|record`,
-	"journal":   `fair|tally`,
+	"journal":   `record|fair|tally`,
 	"stream":    `journal|record|fair|tally`,
 	"sink":      `stream`,
 	"sequencer": `stream|journal|meter|line|join|record|tally`,

@@ -23,13 +23,12 @@ type holding struct {
 	place     int       // its index in the result of Held
 	used      uint64    // number of the latest delivery, from owner.uses
 	forgotten bool
+
+	spanMemory [1]span // enough for a member that acknowledges all of an answer before the next
 }
 
 // scratch is working memory for changing the spans of a holding. It is pooled, so that a connection keeps none.
-type scratch struct {
-	spans  []span
-	pieces []offsets
-}
+type scratch struct{ spans []span }
 
 var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
@@ -88,14 +87,20 @@ func (h *holding) change(pieces []policy.Piece, edit func(*span, offsets) (stays
 	if len(h.spans) == 0 {
 		return
 	}
-	s := scratches.Get().(*scratch)
-	defer scratches.Put(s)
-	s.pieces = s.pieces[:0]
+	var memory [8]offsets
+	forwarded := memory[:0]
 	for i := range pieces {
 		if p := &pieces[i]; !p.Withheld {
-			s.pieces = append(s.pieces, offsets{p.First, p.Last, p.Forwarded})
+			forwarded = append(forwarded, offsets{p.First, p.Last, p.Forwarded})
 		}
 	}
-	s.spans = carve(s.spans[:0], h.spans, s.pieces, edit)
+	h.changeOffsets(forwarded, edit)
+}
+
+// changeOffsets is change for ranges of offsets.
+func (h *holding) changeOffsets(ranges []offsets, edit func(*span, offsets) (stays bool)) {
+	s := scratches.Get().(*scratch)
+	defer scratches.Put(s)
+	s.spans = carve(s.spans[:0], h.spans, ranges, edit)
 	h.replace(s.spans)
 }

@@ -14,6 +14,9 @@ type Member struct {
 	holdings map[policy.PartitionID]*holding // guarded by the connection's lock
 	latest   *holding                        // the one that find has returned last; guarded likewise
 	heard    time.Time                       // when it last acknowledged anything, or closed its session; guarded likewise
+
+	// The memory of a member with one partition is in one piece, which can be prefetched.
+	first holding // used only once, because others may still refer to it after it is forgotten
 }
 
 var (
@@ -160,7 +163,13 @@ func (m *Member) holding(at policy.PartitionID, principal string) *holding {
 	if h != nil {
 		return h
 	}
-	h = &holding{member: m, partition: at}
+	h = &m.first
+	if h.member != nil {
+		h = new(holding)
+	}
+	h.member = m
+	h.partition = at
+	h.spans = h.spanMemory[:0]
 	if m.holdings == nil {
 		m.holdings = map[policy.PartitionID]*holding{}
 	}

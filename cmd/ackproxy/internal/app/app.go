@@ -21,6 +21,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/plain"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/proxy"
@@ -69,6 +70,11 @@ func (l *auditLog) Observe(o *policy.Outcome) { l.to.Observe(o) }
 
 // Intend implements policy.IntentObserver.
 func (l *auditLog) Intend(o *policy.Outcome) error { return l.to.Intend(o) }
+
+// Recorder implements plain.Observer.
+func (l *auditLog) Recorder(_ policy.Observer, client *policy.Client, group, member string) plain.Recorder {
+	return l.to.Recorder(l.to, client, group, member)
+}
 
 // Delivered implements policy.LeaseObserver.
 func (l *auditLog) Delivered(d *policy.Delivery) { l.to.Delivered(d) }

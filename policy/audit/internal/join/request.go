@@ -17,6 +17,20 @@ const (
 	editedWeight    = 3   // a factor, because each range appears as asked, as forwarded, and as edited
 )
 
+// PartitionWeight returns the weight of each partition that an actor acknowledges.
+func PartitionWeight(actor *record.Actor) int {
+	weight := partitionWeight
+	for _, size := range [...]int{len(actor.ClientID), len(actor.Group), len(actor.Member), len(actor.Software)} {
+		weight += min(size, maxNameWeight)
+	}
+	return weight
+}
+
+// IsLarge reports whether a request is large if its batches are well formed, and no policy has edited it.
+func IsLarge(partitions, partitionWeight, ranges int) bool {
+	return partitions*partitionWeight+ranges*rangeWeight > maxWeight
+}
+
 // MaxTypes limits the types that a line shows of a malformed batch.
 const MaxTypes = 64
 
@@ -120,10 +134,7 @@ func (r *request) reset() {
 func (r *request) readEntries(x *record.Exchange, actor *record.Actor) {
 	r.extent = Extent{}
 	r.large = false
-	entryWeight := partitionWeight
-	for _, size := range [...]int{len(actor.ClientID), len(actor.Group), len(actor.Member), len(actor.Software)} {
-		entryWeight += min(size, maxNameWeight)
-	}
+	entryWeight := PartitionWeight(actor)
 	limit := maxWeight
 	if x.Decision != nil && x.Decision.Edited() {
 		limit /= editedWeight

@@ -3,7 +3,9 @@ package journal
 import (
 	"sync"
 
+	"github.com/ackproxy/ackproxy/internal/prefetch"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 )
 
 const (
@@ -12,6 +14,8 @@ const (
 	usualEntry    = 512
 	// maxPooledEntry is the most data that an unused entry keeps memory for.
 	maxPooledEntry = 4 << 10
+	// longestList limits a list of unused entries, because only one processor can use it.
+	longestList = 32
 )
 
 // Entry is a record with its place in the journal. Its creator owns it until it hands it to the Journal. The sequencer
@@ -20,6 +24,8 @@ type Entry struct {
 	// Data begins with room for the commit marks. The creator appends the record.
 	Data  []byte
 	Owner fair.Owner
+	// Sender is what the record was made for, if that saves decoding. It may be nil.
+	Sender *record.Sender
 	// Line is the number of the record's last line. For a record without lines, it is that of the line before.
 	Line uint64
 
@@ -30,15 +36,35 @@ type Entry struct {
 	fileRoom   fair.Grant
 	memoryRoom fair.Grant
 	unsaved    uint64 // its events, if Unsaved includes them
+
+	next *Entry // in a list of unused entries
+
+	// The memory of a usual entry is in one piece, which can be prefetched.
+	blockMemory [4]int32
+	dataMemory  [usualEntry]byte
 }
 
-var entries = sync.Pool{New: func() any { return &Entry{Data: make([]byte, 0, usualEntry)} }}
+// unused has lists of entries. An entry is cold by the time it is used again, and a list tells which one comes next.
+var unused = sync.Pool{New: func() any {
+	e := new(Entry)
+	e.Data = e.dataMemory[:0]
+	e.blocks = e.blockMemory[:0]
+	return e
+}}
 
 // NewEntry returns an entry without a record.
 func NewEntry(owner fair.Owner) *Entry {
-	e := entries.Get().(*Entry)
-	e.Data = append(e.Data, zeros[:marksSize]...)
+	e := unused.Get().(*Entry)
+	if e.next != nil {
+		prefetch.Value(e.next)
+		unused.Put(e.next)
+		e.next = nil
+	}
+	e.Data = append(e.Data[:0], zeros[:marksSize]...)
 	e.Owner = owner
+	e.Sender = nil
+	e.Line = 0
+	e.unsaved = 0
 	return e
 }
 
@@ -47,10 +73,34 @@ func (e *Entry) Record() []byte { return e.Data[marksSize:] }
 
 // Free ends the use of an entry that the Journal does not have.
 func (e *Entry) Free() {
-	if cap(e.Data) <= maxPooledEntry {
-		*e = Entry{Data: e.Data[:0], blocks: e.blocks[:0]}
-		entries.Put(e)
+	var list freeList
+	list.add(e)
+	list.flush()
+}
+
+// freeList frees many entries at once. The caller must call flush.
+type freeList struct {
+	first *Entry
+	count int
+}
+
+func (l *freeList) add(e *Entry) {
+	if cap(e.Data) > maxPooledEntry {
+		return
 	}
+	e.next = l.first
+	l.first = e
+	l.count++
+	if l.count == longestList {
+		l.flush()
+	}
+}
+
+func (l *freeList) flush() {
+	if l.first != nil {
+		unused.Put(l.first)
+	}
+	*l = freeList{}
 }
 
 // Memory returns roughly how many bytes the entry takes.

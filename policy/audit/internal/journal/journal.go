@@ -115,12 +115,12 @@ func (j *Journal) own(record []byte) *Entry {
 	return e
 }
 
-// Intend saves the record of a request before it is forwarded. Complete must follow. After an error, the caller still
-// owns the entry.
+// Intend saves the record of a request before it is forwarded. Complete must follow, or CompleteEntry if request
+// is nil. After an error, the caller still owns the entry.
 func (j *Journal) Intend(request *policy.Outcome, e *Entry) error {
 	j.mu.Lock()
 	err := j.records.add(e, answerRoom)
-	if err == nil {
+	if err == nil && request != nil {
 		j.open[request] = e
 	}
 	pause := j.pause()
@@ -182,6 +182,18 @@ func (j *Journal) Complete(request *policy.Outcome, answer []byte, confirmed boo
 		return false
 	}
 	delete(j.open, request)
+	j.complete(e, answer, confirmed)
+	return true
+}
+
+// CompleteEntry is Complete for a caller that has kept the entry.
+func (j *Journal) CompleteEntry(e *Entry, answer []byte, confirmed bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.complete(e, answer, confirmed)
+}
+
+func (j *Journal) complete(e *Entry, answer []byte, confirmed bool) {
 	e.Data = append(e.Data, answer...)
 	if confirmed && !e.Owner.Confirmed {
 		e.Owner.Confirmed = true
@@ -191,7 +203,6 @@ func (j *Journal) Complete(request *policy.Outcome, answer []byte, confirmed boo
 	if !j.closed { // otherwise the next run finds it
 		j.push(e, e.Memory())
 	}
-	return true
 }
 
 // Add queues a whole record. request is nil unless the record is about one. If there is no room, Add returns false, and
@@ -334,6 +345,8 @@ func (j *Journal) HoldDropped(record []byte, earlier *Entry) *Entry {
 func (j *Journal) Sequenced(entries []*Entry) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	var free freeList
+	defer free.flush()
 	for _, e := range entries {
 		j.memory.Return(e.memoryRoom)
 		switch {
@@ -342,9 +355,9 @@ func (j *Journal) Sequenced(entries []*Entry) {
 			j.sequenced.push(e)
 		case e.unsaved > 0: // only its count has to wait
 			j.sequenced.push(&Entry{Line: e.Line, unsaved: e.unsaved})
-			e.Free()
+			free.add(e)
 		default:
-			e.Free()
+			free.add(e)
 		}
 	}
 }
@@ -368,12 +381,14 @@ func (j *Journal) Settle(line uint64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.records.settle(line)
+	var free freeList
+	defer free.flush()
 	for j.sequenced.len() > 0 && j.sequenced.first().Line <= line {
 		e := j.sequenced.pop()
 		j.forgetUnsaved(e)
 		if len(e.blocks) > 0 {
 			j.records.remove(e)
-			e.Free()
+			free.add(e)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/prefetch"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
 )
 
@@ -45,6 +46,8 @@ const (
 
 	markSize  = 8
 	marksSize = 2 * markSize
+
+	usualBlocks = 2 // of an entry
 
 	growBy = 64 << 10
 	// reservedBlocks are for answers and notes, so that a full file does not keep a loss from being noted.
@@ -148,7 +151,7 @@ func (r *records) place(e *Entry, n int) {
 	e.fileRoom = r.ledger.Charge(e.Owner, int64(n)*blockSize)
 	r.takeBlocks(e, n)
 	r.owners[e.blocks[0]] = e
-	commit(e, 0)
+	commit(e)
 	r.write(e, 0)
 }
 
@@ -156,6 +159,15 @@ func (r *records) takeBlocks(e *Entry, n int) {
 	rest := len(r.free) - n
 	e.blocks = append(e.blocks, r.free[rest:]...)
 	r.free = r.free[:rest]
+	for _, block := range r.free[max(0, rest-usualBlocks):] { // the next entry gets them
+		r.prefetch(block)
+	}
+}
+
+func (r *records) prefetch(block int32) {
+	if at := offsetOf(block); r.file != nil && at+blockSize <= int64(len(r.file.memory)) {
+		prefetch.Slice(r.file.memory[at : at+blockSize])
+	}
 }
 
 // extend saves what was appended to an entry. If there is no room, the file keeps the entry as it was.
@@ -168,7 +180,7 @@ func (r *records) extend(e *Entry) {
 		r.recharge(e)
 	}
 	firstChanged := e.saved / blockData
-	commit(e, 1)
+	commitAnswer(e)
 	r.write(e, firstChanged)
 	if firstChanged > 0 {
 		r.store(e.Data[:marksSize], offsetOf(e.blocks[0])+blockHeader)
@@ -181,11 +193,21 @@ func (r *records) recharge(e *Entry) {
 	e.fileRoom = r.ledger.Charge(e.Owner, int64(len(e.blocks))*blockSize)
 }
 
-// commit sets a commit mark to all of the record.
-func commit(e *Entry, mark int) {
+// commit sets the first commit mark.
+func commit(e *Entry) {
 	record := e.Record()
-	le.PutUint32(e.Data[mark*markSize:], uint32(len(record)))
-	le.PutUint32(e.Data[mark*markSize+4:], checksum(record, e.number))
+	le.PutUint32(e.Data, uint32(len(record)))
+	le.PutUint32(e.Data[4:], checksum(record, e.number))
+	e.saved = len(e.Data)
+}
+
+// commitAnswer sets the second commit mark. Its CRC goes on from that of the first.
+func commitAnswer(e *Entry) {
+	record := e.Record()
+	first := le.Uint32(e.Data[4:]) ^ uint32(e.number)
+	both := crc32.Update(first, castagnoli, record[le.Uint32(e.Data):])
+	le.PutUint32(e.Data[markSize:], uint32(len(record)))
+	le.PutUint32(e.Data[markSize+4:], both^uint32(e.number))
 	e.saved = len(e.Data)
 }
 

@@ -36,7 +36,10 @@ type Decoder struct {
 }
 
 // Decode returns a record that is valid until the next call, and while data does not change.
-func (d *Decoder) Decode(data []byte) (*Record, error) {
+func (d *Decoder) Decode(data []byte) (*Record, error) { return d.DecodeOf(nil, data) }
+
+// DecodeOf is Decode for a record that was made for a sender, unless that is nil.
+func (d *Decoder) DecodeOf(from *Sender, data []byte) (*Record, error) {
 	d.rest = data
 	d.failed = false
 	d.deliveries = reuse(d.deliveries)
@@ -47,13 +50,17 @@ func (d *Decoder) Decode(data []byte) (*Record, error) {
 	r.Origin = ""
 	switch r.Kind {
 	case KindExchange:
-		d.actor(r)
+		d.actor(r, from)
 		d.request(&r.Exchange)
+	case tagPlainExchange:
+		r.Kind = KindExchange
+		d.actor(r, from)
+		d.plainRequest(&r.Exchange)
 	case KindLease:
-		d.actor(r)
+		d.actor(r, from)
 		d.lease(&r.Lease)
 	case KindDeadLetter:
-		d.actor(r)
+		d.actor(r, from)
 		r.DeadLetter = DeadLetter{}
 		d.letter(&r.DeadLetter.DeadLetter)
 		r.DeadLetter.At = d.time()
@@ -97,13 +104,14 @@ func reuse[T any](s []T) []T {
 	return s[:0]
 }
 
-func (d *Decoder) actor(r *Record) {
-	r.Actor.Identity = d.identity()
-	names := d.rest
-	r.Actor.ClientID = d.nullable()
-	r.Actor.Group = d.nullable()
-	r.Actor.Member = d.nullable()
-	r.Actor.Names = names[:len(names)-len(d.rest)]
+func (d *Decoder) actor(r *Record, from *Sender) {
+	if from == nil {
+		r.Actor.Identity = d.identity()
+		d.names(&r.Actor)
+	} else {
+		r.Actor = from.Actor
+		d.take(uint64(len(from.encoded)))
+	}
 	r.Topics = r.Topics[:0]
 	for range d.count() {
 		var topic Topic
@@ -115,9 +123,21 @@ func (d *Decoder) actor(r *Record) {
 	r.Limit.Source = policy.LimitSource(d.string())
 }
 
-func (d *Decoder) identity() *Identity {
+func (d *Decoder) names(a *Actor) {
+	names := d.rest
+	a.ClientID = d.nullable()
+	a.Group = d.nullable()
+	a.Member = d.nullable()
+	a.Names = names[:len(names)-len(d.rest)]
+}
+
+func (d *Decoder) encodedIdentity() []byte {
 	size := binary.LittleEndian.Uint32(d.fixed(4))
-	encoded := d.take(uint64(size))
+	return d.take(uint64(size))
+}
+
+func (d *Decoder) identity() *Identity {
+	encoded := d.encodedIdentity()
 	if known, ok := d.identities[string(encoded)]; ok {
 		return known
 	}
@@ -167,6 +187,14 @@ func (d *Decoder) request(x *Exchange) {
 	}
 	x.FrameBytes = int(d.uint())
 	copy(x.FrameSum[:], d.fixed(len(x.FrameSum)))
+	d.acknowledgements(x)
+	x.Decision = d.decision()
+	x.Note = ""
+	x.Reply = Reply{Partitions: reuse(x.Reply.Partitions)}
+}
+
+// acknowledgements decodes when a request came, what it acknowledges, and what its member held.
+func (d *Decoder) acknowledgements(x *Exchange) {
 	x.Received = d.time()
 	size := x.Acknowledged.Load(d.rest)
 	if size == 0 {
@@ -177,9 +205,6 @@ func (d *Decoder) request(x *Exchange) {
 	for range d.count() {
 		x.Held = append(x.Held, d.held())
 	}
-	x.Decision = d.decision()
-	x.Note = ""
-	x.Reply = Reply{Partitions: reuse(x.Reply.Partitions)}
 }
 
 func (d *Decoder) answer(x *Exchange) {

@@ -3,7 +3,6 @@ package record
 import (
 	"crypto/sha256"
 	"encoding/binary"
-	"slices"
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
@@ -62,13 +61,16 @@ func AppendRequest(dst []byte, o *policy.Outcome, lookup *Lookup) []byte {
 	e.raw(sum[:])
 	e.time(r.Received)
 	e.b = r.Topics.Store(e.b)
-	e.count(len(r.Held))
-	for i := range r.Held {
-		held := &r.Held[i]
-		e.held(held.TopicID, held.Partition, held.Acquired)
-	}
+	e.allHeld(r.Held)
 	e.decision(o.Decision)
 	return e.b
+}
+
+func (e *encoder) allHeld(all []policy.Held) {
+	e.count(len(all))
+	for i := range all {
+		e.held(all[i].TopicID, all[i].Partition, all[i].Acquired)
+	}
 }
 
 // known appends the names of the request's topics, and the delivery limit if it matters.
@@ -87,11 +89,17 @@ func (e *encoder) known(r *policy.Request, lookup *Lookup) {
 			break
 		}
 	}
-	var limit policy.DeliveryLimit
-	if slices.ContainsFunc(r.Held, func(h policy.Held) bool { return redelivered(h.Acquired) }) {
-		limit = lookup.Limits.Of(string(r.GroupID))
+	e.limitOfHeld(r.Held, r.GroupID, lookup)
+}
+
+func (e *encoder) limitOfHeld(all []policy.Held, group []byte, lookup *Lookup) {
+	for i := range all {
+		if redelivered(all[i].Acquired) {
+			e.limit(lookup.Limits.Of(string(group)))
+			return
+		}
 	}
-	e.limit(limit)
+	e.limit(policy.DeliveryLimit{})
 }
 
 // redelivered reports whether any delivery is not the first. Only then does the delivery limit matter.
@@ -107,11 +115,15 @@ func redelivered(all []policy.Acquisition) bool {
 // AppendAnswer appends the second section of an exchange. It has the decision again, because that changes if the
 // request cannot be forwarded after all.
 func AppendAnswer(dst []byte, o *policy.Outcome) []byte {
-	r := &o.Reply
+	return AppendReply(dst, o.Decision, o.Note, &o.Reply)
+}
+
+// AppendReply is AppendAnswer for the parts of an outcome.
+func AppendReply(dst []byte, decision *policy.Decision, note string, r *policy.Reply) []byte {
 	e := encoder{dst}
 	e.byte(tagAnswer)
-	e.decision(o.Decision)
-	e.string(o.Note)
+	e.decision(decision)
+	e.string(note)
 	e.byte(byte(r.State))
 	e.time(r.Received)
 	e.int(int64(r.ErrorCode))
@@ -130,31 +142,42 @@ func AppendAnswer(dst []byte, o *policy.Outcome) []byte {
 // AppendDelivery appends a delivery, which must have at least one range.
 func AppendDelivery(dst []byte, d *policy.Delivery, lookup *Lookup) []byte {
 	e := encoder{dst}
+	e.byte(byte(KindLease))
+	e.member(d.Client, d.Group, d.Member)
+	e.delivery(d, lookup)
+	return e.b
+}
+
+func (e *encoder) delivery(d *policy.Delivery, lookup *Lookup) {
 	e.lease(d, d.Acquired[0].Acquired, lookup)
 	e.bool(false)
 	e.byte(0)
-	return e.b
 }
 
 // AppendLapse appends the end of leases.
 func AppendLapse(dst []byte, l *policy.Lapse, at time.Time, lookup *Lookup) []byte {
 	e := encoder{dst}
+	e.byte(byte(KindLease))
+	e.member(l.Client, l.Group, l.Member)
 	e.lease(&l.Delivery, at, lookup)
 	e.bool(true)
 	e.byte(byte(l.Why))
 	return e.b
 }
 
-func (e *encoder) lease(d *policy.Delivery, at time.Time, lookup *Lookup) {
-	e.byte(byte(KindLease))
-	e.identity(d.Client.Conn, &d.Client.Principal, d.Client.Software)
-	if d.Client.ClientID == "" {
+// member appends the actor for a member of a client.
+func (e *encoder) member(client *policy.Client, group, member string) {
+	e.identity(client.Conn, &client.Principal, client.Software)
+	if client.ClientID == "" {
 		e.nullable(nil)
 	} else {
-		e.notNull(d.Client.ClientID)
+		e.notNull(client.ClientID)
 	}
-	e.notNull(d.Group)
-	e.notNull(d.Member)
+	e.notNull(group)
+	e.notNull(member)
+}
+
+func (e *encoder) lease(d *policy.Delivery, at time.Time, lookup *Lookup) {
 	e.count(1)
 	e.topic(d.TopicID, d.Topic)
 	var limit policy.DeliveryLimit

@@ -27,6 +27,9 @@ const (
 	KindLines // an intent of a release that kept them as lines
 )
 
+// tagPlainExchange begins a record of KindExchange for a plain request, which needs fewer fields.
+const tagPlainExchange = 50
+
 // The tags of later sections.
 const (
 	tagAnswer = 100 + iota

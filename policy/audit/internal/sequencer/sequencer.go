@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/prefetch"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
@@ -145,7 +146,8 @@ func (s *Sequencer) drain() (worked bool) {
 		s.taken = s.journal.Take(s.taken, &s.dropped)
 		taken := len(s.taken)
 		s.releaseNamed() // first, so that later records of the same topic follow them
-		for _, e := range s.taken {
+		for i, e := range s.taken {
+			s.prefetchAfter(i)
 			s.accept(e)
 		}
 		clear(s.taken)
@@ -166,9 +168,19 @@ func (s *Sequencer) drain() (worked bool) {
 	}
 }
 
+// prefetchAfter prefetches for the entries that follow the one with an index. Other processors have written them.
+func (s *Sequencer) prefetchAfter(i int) {
+	if i+2 < len(s.taken) {
+		prefetch.Value(s.taken[i+2])
+	}
+	if i+1 < len(s.taken) {
+		prefetch.Value(s.taken[i+1].Sender)
+	}
+}
+
 // accept is sequence for a record from the journal, which may have to wait for the name of a topic.
 func (s *Sequencer) accept(e *journal.Entry) {
-	r, joined, err := s.converter.read(e.Record())
+	r, joined, err := s.converter.read(e.Sender, e.Record())
 	if err == nil && s.unnamed.hold(e, r, joined, s.cfg.Line.Now) {
 		return
 	}
@@ -187,7 +199,7 @@ func (s *Sequencer) releaseNamed() {
 
 // sequence counts a record, and gives it its lines. For a gap of one sink, to is its cursor.
 func (s *Sequencer) sequence(e *journal.Entry, to *stream.Cursor) {
-	r, joined, err := s.converter.read(e.Record())
+	r, joined, err := s.converter.read(e.Sender, e.Record())
 	s.write(e, r, joined, err, to)
 }
 
@@ -344,7 +356,7 @@ func (s *Sequencer) Finish(ctx context.Context, sinksDone <-chan struct{}) {
 func (s *Sequencer) Events(data []byte, count bool) (events tally.Tally) {
 	c := s.spare.Get().(*converter)
 	defer s.spare.Put(c)
-	r, joined, err := c.read(data)
+	r, joined, err := c.read(nil, data)
 	if err != nil {
 		s.cfg.Report(err)
 		return events
