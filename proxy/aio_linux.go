@@ -36,7 +36,7 @@ type completion struct {
 
 // write tries each send once, as trySend does, and notes the results. It returns how many it has tried, from the first on.
 // The caller must try the others in another way.
-func (a *aio) write(sends []batchedSend, out []byte) (tried int) {
+func (a *aio) write(sends []batchedSend) (tried int) {
 	if !a.ready() {
 		return 0
 	}
@@ -44,7 +44,7 @@ func (a *aio) write(sends []batchedSend, out []byte) (tried int) {
 	sends = sends[:min(len(sends), harvest)]
 	for i := range sends {
 		s := &sends[i]
-		a.blocks[i] = controlBlock{data: uint64(i), operation: pwrite, fd: uint32(s.fd), address: uint64(uintptr(unsafe.Pointer(&out[s.start]))), n: uint64(s.size)}
+		a.blocks[i] = controlBlock{data: uint64(i), operation: pwrite, fd: uint32(s.fd), address: uint64(uintptr(unsafe.Pointer(&s.bytes[0]))), n: uint64(len(s.bytes))}
 		a.list[i] = &a.blocks[i]
 	}
 	n, _, e := syscall.RawSyscall(syscall.SYS_IO_SUBMIT, a.context, uintptr(len(sends)), uintptr(unsafe.Pointer(&a.list)))

@@ -12,7 +12,7 @@ func TestSendsOfABatch(t *testing.T) {
 	const size, small = 1 << 20, 100
 	out := bytes.Repeat([]byte("0123456"), size/7+1)
 	for _, refused := range []bool{false, true} {
-		l := &loop{aio: &aio{refused: refused}, buffers: &batchBuffers{out: out}}
+		l := &loop{aio: &aio{refused: refused}}
 		defer l.aio.close()
 		sends, peers := make([]batchedSend, harvest+leastSubmitted), []int{}
 		for i := range sends {
@@ -22,11 +22,11 @@ func TestSendsOfABatch(t *testing.T) {
 			}
 			defer syscall.Close(fds[0])
 			defer syscall.Close(fds[1])
-			sends[i] = batchedSend{fd: fds[0], start: i, size: small}
+			sends[i] = batchedSend{fd: fds[0], bytes: out[i : i+small]}
 			peers = append(peers, fds[1])
 		}
 		partly, full, closed := &sends[0], &sends[1], &sends[2]
-		partly.size = size
+		partly.bytes = out[:size]
 		syscall.SetsockoptInt(partly.fd, syscall.SOL_SOCKET, syscall.SO_SNDBUF, 8<<10)
 		(&flood{frame: out}).fill(full.fd)
 		syscall.Shutdown(closed.fd, syscall.SHUT_WR)
@@ -39,7 +39,7 @@ func TestSendsOfABatch(t *testing.T) {
 			t.Errorf("refused: %v; %d calls, want %d", l.aio.refused, calls, want)
 		}
 		if partly.sent == 0 || partly.sent == size || partly.err != nil || full.sent != 0 || full.err != nil || !errors.Is(closed.err, syscall.EPIPE) {
-			t.Errorf("refused: %v; %+v", refused, sends[:3])
+			t.Errorf("refused: %v; sent %d and %d; errors %v, %v and %v", refused, partly.sent, full.sent, partly.err, full.err, closed.err)
 		}
 		for i := 3; i < len(sends); i++ {
 			got := make([]byte, 2*small)

@@ -23,6 +23,17 @@ func (h *half) wake() {
 	h.kept = nil
 }
 
+// ownBuffer replaces a borrowed buffer by a copy.
+func (h *half) ownBuffer() {
+	if !h.borrowed {
+		return
+	}
+	own := buffers.Get().(*[bufferSize]byte)
+	copy(own[:], h.buf[:h.w])
+	h.buf = own
+	h.borrowed = false
+}
+
 // park flushes and gives the buffer back. An unfinished frame is kept in memory of its own size, and gets a deadline.
 func (h *half) park() error {
 	if err := h.flush(); err != nil {
@@ -68,10 +79,11 @@ func (h *half) goOn() error {
 
 // release gives the buffer back to the pool.
 func (h *half) release() {
-	if h.buf != nil {
+	if h.buf != nil && !h.borrowed {
 		buffers.Put(h.buf)
-		h.buf = nil
 	}
+	h.buf = nil
+	h.borrowed = false
 	h.r, h.w, h.sent = 0, 0, 0
 }
 

@@ -182,6 +182,7 @@ func (h *half) readError(err error) error {
 
 // other moves bytes in the way that step asked for.
 func (h *half) other(n next) (err error) {
+	h.ownBuffer()
 	if h.deadline { // it was set for the start of the frame
 		if err := h.setDeadline(false); err != nil {
 			return err

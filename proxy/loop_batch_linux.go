@@ -12,7 +12,7 @@ import (
 const (
 	// batchBytes is how much a batch reads before it takes no more halves.
 	batchBytes = 64 << 10
-	// mostBatched is the largest write that waits for the end of its batch. It has to be copied for that.
+	// mostBatched is the largest write that waits for the end of its batch. Most have to be copied for that.
 	mostBatched = 16 << 10
 	// leastSubmitted is the number of sends from which one call for all is cheaper. It needs a second one for the results.
 	leastSubmitted = 4
@@ -23,6 +23,7 @@ type batchBuffers struct {
 	in    [batchBytes + bufferSize]byte
 	out   []byte
 	sends []batchedSend
+	lent  bool // a half has left the loop with a part of in, so that cannot be used again
 }
 
 // batches are pooled, so that idle loops keep no memory.
@@ -30,10 +31,10 @@ var batches = sync.Pool{New: func() any { return new(batchBuffers) }}
 
 // batchedSend is the last write of a half in its batch.
 type batchedSend struct {
-	h           *half
-	fd          int
-	start, size int // of its bytes in out
-	frames      int // how many frames it completes
+	h      *half
+	fd     int
+	bytes  []byte // in the buffers of the batch
+	frames int    // how many frames it completes
 
 	sent int // bytes that the socket has taken
 	err  error
@@ -67,6 +68,21 @@ func (h *half) mayReadAhead() bool {
 	return !h.over && h.buf == nil && h.kept == nil && h.large == nil && h.seat.unsent == nil && h.seat.read <= mostBatched
 }
 
+// borrow makes what was read ahead the half's buffer, and returns its size. That saves two copies of an answer's records.
+// Requests are not worth it: they are small, and often wait for a policy.
+func (h *half) borrow() int {
+	src := h.seat.src
+	n := len(src.ahead.bytes)
+	if n == 0 || n > mostBatched || h.side != brokerSide || h.opens != nil {
+		return 0
+	}
+	h.buf = (*[bufferSize]byte)(src.ahead.bytes[:bufferSize])
+	h.borrowed = true
+	h.seat.read += n
+	src.ahead = readResult{}
+	return n
+}
+
 // mayBatch reports whether the half's next flush can wait for the end of the batch. An unfinished frame has a deadline,
 // which must not run while the half waits for its destination.
 func (h *half) mayBatch() bool {
@@ -83,16 +99,17 @@ func (h *half) flushWithBatch() error {
 		b.out = append(b.out, p...)
 		return nil
 	}
-	var err error
-	if h.seals == nil {
-		err = add(p)
-	} else {
-		err = h.seals.seal(p, add)
+	switch {
+	case h.seals != nil:
+		if err := h.seals.seal(p, add); err != nil {
+			return h.writeError(err)
+		}
+		p = b.out[start:]
+	case !h.borrowed:
+		b.out = append(b.out, p...)
+		p = b.out[start:]
 	}
-	if err != nil {
-		return h.writeError(err)
-	}
-	b.sends = append(b.sends, batchedSend{h: h, fd: h.seat.dst.fd, start: start, size: len(b.out) - start, frames: h.complete})
+	b.sends = append(b.sends, batchedSend{h: h, fd: h.seat.dstFD, bytes: p, frames: h.complete})
 	h.complete = 0
 	return nil
 }
@@ -110,9 +127,9 @@ func (l *loop) sendBatch() {
 		h := s.h
 		h.calls++
 		switch {
-		case s.sent < s.size:
+		case s.sent < len(s.bytes):
 			h.complete = s.frames
-			h.seat.unsent = &unsent{bytes: slices.Clone(b.out[s.start+s.sent : s.start+s.size]), err: s.err}
+			h.seat.unsent = &unsent{bytes: slices.Clone(s.bytes[s.sent:]), err: s.err}
 			l.requeue(h)
 		case s.frames > 0:
 			h.d.written(s.frames)
@@ -122,22 +139,23 @@ func (l *loop) sendBatch() {
 	b.sends = b.sends[:0]
 	b.out = b.out[:0]
 	l.buffers = nil
-	batches.Put(b)
+	if !b.lent {
+		batches.Put(b)
+	}
 }
 
 // trySends tries the first of the sends, or more, and returns how many.
 func (l *loop) trySends(sends []batchedSend) int {
-	out := l.buffers.out
 	if len(sends) >= leastSubmitted {
 		if l.aio == nil {
 			l.aio = new(aio)
 		}
-		if tried := l.aio.write(sends, out); tried > 0 {
+		if tried := l.aio.write(sends); tried > 0 {
 			return tried
 		}
 	}
 	s := &sends[0]
-	s.sent, s.err = trySend(s.fd, out[s.start:s.start+s.size])
+	s.sent, s.err = trySend(s.fd, s.bytes)
 	return 1
 }
 

@@ -41,7 +41,7 @@ func (r *requests) plain(frame []byte) (handled bool, err error) {
 		p.Free()
 		return false, nil
 	}
-	p.ForgetFrame()
+	p.Names = nil // it would keep the buffer
 	x := exchange{correlationID: p.CorrelationID, key: p.Key, version: p.Version, need: needEndpoints, member: r.sender.member, plain: p}
 	err = r.register(x)
 	if err != nil && len(p.Partitions) > 0 {

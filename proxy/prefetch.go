@@ -44,6 +44,7 @@ func (m *connMemory) prefetchMember(h *half) {
 		return
 	}
 	x := m.both.pending.awaited()
+	prefetch.Value(m.both.conn.info)
 	prefetch.Value(x.member)
 	prefetch.Value(x.plain)
 	prefetch.Value(x.outcome)

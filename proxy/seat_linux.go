@@ -17,17 +17,19 @@ const (
 type seat struct {
 	loop     *loop // nil: the half has a goroutine of its own, and no other field is set
 	conn     *conn
-	memory   *connMemory // of conn
 	src, dst *socket
-	source   socket // the memory of src
+	dstFD    int // saves a look at the memory of the other half
 
-	queued bool    // it has a place in a turn; only the loop's goroutine uses this
-	read   int     // bytes in this turn
-	unsent *unsent // nil: nothing
+	memory *connMemory // of conn; beside queued, which each event touches
+	queued bool        // it has a place in a turn; only the loop's goroutine uses this
+	read   int         // bytes in this turn
+	unsent *unsent     // nil: nothing
 
 	away  bool          // the half has taken a goroutine from the loop; written with the loop's lock
 	input atomic.Bool   // while away: the source has become readable
 	wake  chan struct{} // while away: gets a token with each event of the two sockets
+
+	source socket // the memory of src
 }
 
 // sit prepares h to run on a loop.
@@ -37,6 +39,7 @@ func (h *half) sit(l *loop, c *conn, src, dst *socket) {
 	h.seat.memory = c.memory
 	h.seat.src = src
 	h.seat.dst = dst
+	h.seat.dstFD = dst.fd
 	h.src = src
 	h.dst = dst
 	if h.opens != nil {
@@ -58,6 +61,9 @@ func (h *half) leave() {
 	}
 	if s.wake == nil {
 		s.wake = make(chan struct{}, 1)
+	}
+	if h.borrowed {
+		s.loop.buffers.lent = true
 	}
 	s.loop.handOver(s)
 }

@@ -95,6 +95,6 @@ func (x *Exchange) Free() {
 	x.Client = nil
 	x.Intent = nil
 	x.Held = x.Held[:0]
-	x.ForgetFrame()
+	x.Names = nil
 	exchanges.Put(x)
 }

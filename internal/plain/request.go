@@ -28,9 +28,8 @@ type Request struct {
 	ranges        []Range     // of all partitions
 	frameSize     int
 
-	// These point into the frame.
-	Names  []byte // client id, group and member in their encoded form, to compare them at once
-	topics []byte // the array with its length
+	// Names has client id, group and member in their encoded form, to compare them at once. It points into the frame.
+	Names []byte
 }
 
 // Partition has the acknowledgements for one partition.
@@ -87,8 +86,7 @@ func (r *Request) Read(frame []byte) bool {
 	if r.SessionEpoch < 0 || at >= topicsEnd || string(frame[topicsEnd:]) != end {
 		return false
 	}
-	r.topics = frame[at:topicsEnd]
-	return r.readTopics(r.topics)
+	return r.readTopics(frame[at:topicsEnd])
 }
 
 // namesEnd returns where client id, tags of the header, group and member end, or 0 if they are not plain.
@@ -228,18 +226,4 @@ func (r *Request) SplitNames() (clientID, group, member []byte) {
 	clientID = r.Names[2:][:binary.BigEndian.Uint16(r.Names)]
 	rest := r.Names[2+len(clientID)+1:]
 	return clientID, rest[1:rest[0]], rest[1+rest[0]:]
-}
-
-// StoreTopics appends the topics as codec.Array.Store does.
-func (r *Request) StoreTopics(dst []byte) []byte {
-	const layout = 0 // no optional fields
-	dst = append(dst, layout, r.topics[0]-1)
-	dst = binary.AppendUvarint(dst, uint64(len(r.topics)-1))
-	return append(dst, r.topics[1:]...)
-}
-
-// ForgetFrame drops what points into the frame, so that its buffer is not kept while the answer takes its time.
-func (r *Request) ForgetFrame() {
-	r.Names = nil
-	r.topics = nil
 }

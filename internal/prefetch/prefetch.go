@@ -14,6 +14,9 @@ func Value[T any](p *T) {
 	}
 }
 
+// Start prefetches the first bytes of what p points to. size must not be 0.
+func Start[T any](p *T, size uintptr) { lines(unsafe.Pointer(p), size) }
+
 // Slice prefetches the elements of s.
 func Slice[T any](s []T) {
 	if len(s) > 0 {

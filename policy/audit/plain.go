@@ -1,6 +1,8 @@
 package audit
 
 import (
+	"unsafe"
+
 	"github.com/ackproxy/ackproxy/internal/plain"
 	"github.com/ackproxy/ackproxy/internal/prefetch"
 	"github.com/ackproxy/ackproxy/policy"
@@ -73,8 +75,7 @@ func (r *recorder) Delivered(d *policy.Delivery) {
 
 // Prefetch implements plain.Recorder.
 func (r *recorder) Prefetch(x *plain.Exchange) {
-	prefetch.Value(&r.auditor)
-	r.sender.PrefetchForEncoding()
+	prefetch.Start(r, unsafe.Offsetof(r.sender)+record.EncodingSize)
 	if x != nil && x.Intent != nil {
 		prefetch.Value(x.Intent.(*journal.Entry))
 	}

@@ -29,17 +29,6 @@ type scanner struct {
 // ahead returns how many bytes of the frame are left.
 func (s *scanner) ahead() int { return len(s.p) - s.at + s.left }
 
-func (s *scanner) need(n int) bool {
-	if s.err != nil {
-		return false
-	}
-	if n <= len(s.p)-s.at {
-		return true
-	}
-	s.move(0, n)
-	return s.err == nil
-}
-
 // move skips n bytes from s.at, and makes at least want further bytes visible.
 func (s *scanner) move(n, want int) {
 	ahead := s.ahead() - n
@@ -55,8 +44,13 @@ func (s *scanner) move(n, want int) {
 }
 
 func (s *scanner) take(n int) []byte {
-	if !s.need(n) {
+	if s.err != nil {
 		return nil
+	}
+	if n > len(s.p)-s.at {
+		if s.move(0, n); s.err != nil {
+			return nil
+		}
 	}
 	s.at += n
 	return s.p[s.at-n : s.at]
@@ -91,11 +85,17 @@ func (s *scanner) int64() int64 {
 }
 
 func (s *scanner) uuid() (id codec.UUID) {
-	copy(id[:], s.take(16))
+	if p := s.take(len(id)); p != nil {
+		id = codec.UUID(p)
+	}
 	return id
 }
 
 func (s *scanner) uvarint() int {
+	if s.err == nil && s.at < len(s.p) && s.p[s.at] < 0x80 {
+		s.at++
+		return int(s.p[s.at-1])
+	}
 	var v uint64
 	for shift := 0; shift < 35; shift += 7 {
 		b := s.uint8()
@@ -165,6 +165,10 @@ func (s *scanner) view(n int) []byte {
 // tags reads a section of tagged fields. known is called with each tag and its size, and returns true if it has read
 // the field. It must then have read all of it, because readers disagree on where the next field begins otherwise.
 func (s *scanner) tags(known func(tag, size int) bool) {
+	if s.err == nil && s.at < len(s.p) && s.p[s.at] == 0 {
+		s.at++
+		return
+	}
 	for range s.count0() {
 		tag, size := s.uvarint(), s.uvarint()
 		left := s.ahead()

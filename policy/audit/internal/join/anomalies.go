@@ -27,12 +27,11 @@ func (j *Joiner) findAnomalies(e *entry, deliveries []record.Delivery) []string 
 			f.compare(spanOf(&e.pieces[i]))
 		}
 	}
+	for _, r := range e.ranges {
+		f.compare(Span(r))
+	}
 	for _, b := range j.request.entries[e.last].batches {
-		switch {
-		case !b.wellFormed():
-		case bytes.IndexByte(b.types, byte(policy.Gap)) < 0: // for the other types, the comparison does not depend on the type
-			f.compare(Span{b.first, b.last, policy.Accept})
-		default:
+		if b.wellFormed() {
 			for span := range b.spans {
 				f.compare(span)
 			}

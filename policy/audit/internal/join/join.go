@@ -83,7 +83,7 @@ func (j *Joiner) Join(r *record.Record) *Result {
 	request.read(&r.Exchange, &r.Actor)
 	for i := range request.entries {
 		if e := &request.entries[i]; e.first && (!request.large || len(e.pieces) > 0) {
-			result.Partitions = append(result.Partitions, Partition{Target: e.Target})
+			result.Partitions = append(result.Partitions, Partition{})
 			j.fill(&result.Partitions[len(result.Partitions)-1], e)
 		}
 	}
@@ -117,6 +117,7 @@ func reuse[T any](s []T) []T {
 func (j *Joiner) fill(p *Partition, e *entry) {
 	x := &j.record.Exchange
 	verdict := partitionVerdict(j.result.Verdict, e)
+	p.Target = e.Target
 	p.TopicName = TopicName(j.record, e.Topic, j.Lookup)
 	if e.held != nil {
 		p.Held = true
@@ -158,6 +159,10 @@ func (j *Joiner) addUnedited(e *entry, verdict Verdict) {
 	start := len(j.ranges)
 	j.addSuperseded(e)
 	j.addBatches(j.request.entries[e.last].batches, false)
+	for _, r := range e.ranges {
+		j.ranges = append(j.ranges, Range{})
+		j.ranges[len(j.ranges)-1].Span = Span(r)
+	}
 	for i := range e.pieces { // a large request has pieces instead of batches
 		j.ranges = append(j.ranges, Range{Span: spanOf(&e.pieces[i])})
 	}
@@ -212,7 +217,11 @@ func spanOf(p *policy.Piece) Span { return Span{p.First, p.Last, p.Asked} }
 
 // addAck adds an event with the ranges from start on.
 func (j *Joiner) addAck(start int, verdict Verdict, unsent bool) {
-	ack := Ack{Ranges: j.ranges[start:], Verdict: verdict, Unsent: unsent}
+	j.acks = append(j.acks, Ack{})
+	ack := &j.acks[len(j.acks)-1]
+	ack.Ranges = j.ranges[start:]
+	ack.Verdict = verdict
+	ack.Unsent = unsent
 	for i := range ack.Ranges {
 		r := &ack.Ranges[i]
 		if r.Applies() {
@@ -222,7 +231,6 @@ func (j *Joiner) addAck(start int, verdict Verdict, unsent bool) {
 			ack.Changed = true
 		}
 	}
-	j.acks = append(j.acks, ack)
 }
 
 // findArchived returns the records that were forwarded as a Release after their last delivery.

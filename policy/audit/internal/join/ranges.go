@@ -133,6 +133,9 @@ func continues(a, b *record.Delivery) bool {
 
 // Within returns the deliveries that overlap a range.
 func Within(all []record.Delivery, first, last int64) []record.Delivery {
+	if len(all) == 0 || len(all) == 1 && all[0].Last >= first && all[0].First <= last { // nearly always
+		return all
+	}
 	start := sort.Search(len(all), func(i int) bool { return all[i].Last >= first })
 	all = all[start:]
 	end := sort.Search(len(all), func(i int) bool { return all[i].First > last })

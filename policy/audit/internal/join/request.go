@@ -2,6 +2,7 @@ package join
 
 import (
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/plain"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 )
@@ -70,8 +71,9 @@ func (x *Extent) add(b batch) {
 // entry is one entry of a request. A request may name a partition several times: its entries then form a linked list.
 type entry struct {
 	record.Target
-	batches []batch // nil in a large request
-	next    int     // index of the next entry of the same partition, or -1
+	batches []batch       // nil in a large request
+	ranges  []plain.Range // in place of batches, in a plain request
+	next    int           // index of the next entry of the same partition, or -1
 
 	// The fields below are valid in the first entry of a partition.
 	first  bool
@@ -100,7 +102,11 @@ type request struct {
 
 func (r *request) read(x *record.Exchange, actor *record.Actor) {
 	r.reset()
-	r.readEntries(x, actor)
+	if len(x.Plain) > 0 {
+		r.readPlain(x.Plain)
+	} else {
+		r.readEntries(x, actor)
+	}
 	if r.large {
 		r.reset()
 		for i := range x.Held {
@@ -127,6 +133,21 @@ func (r *request) reset() {
 	r.pieces = reuse(r.pieces)
 	r.index = nil
 	r.latest = 0
+}
+
+// readPlain is readEntries for a plain request, which is small, and names each partition once.
+func (r *request) readPlain(all []plain.Partition) {
+	r.large = false
+	for i := range all {
+		r.entries = append(r.entries, entry{})
+		e := &r.entries[i]
+		e.Topic = all[i].Topic
+		e.Partition = all[i].Index
+		e.ranges = all[i].Ranges
+		e.next = -1
+		e.first = true
+		e.last = i
+	}
 }
 
 // readEntries measures the whole request. It keeps the entries that carry acknowledgements, or that replace an earlier

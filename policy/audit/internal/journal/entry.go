@@ -64,6 +64,7 @@ func NewEntry(owner fair.Owner) *Entry {
 	e.Owner = owner
 	e.Sender = nil
 	e.Line = 0
+	e.memoryRoom = fair.Grant{}
 	e.unsaved = 0
 	return e
 }

@@ -17,15 +17,19 @@ type mappedFile struct {
 
 // store writes b at an offset within the file.
 func (f *mappedFile) store(b []byte, at int64) error {
-	if at+int64(len(b)) <= int64(len(f.memory)) && !f.faulted && f.copy(b, at) {
+	if f.change(at+int64(len(b)), func(memory []byte) { copy(memory[at:], b) }) {
 		return nil
 	}
 	_, err := f.WriteAt(b, at)
 	return err
 }
 
-// copy returns false if the kernel answers with SIGBUS: the disk is full or broken, or somebody has cut the file.
-func (f *mappedFile) copy(b []byte, at int64) (ok bool) {
+// change lets write change the first size bytes of the file in memory. It returns false if they are not mapped, or if the
+// kernel answers with SIGBUS: the disk is full or broken, or somebody has cut the file.
+func (f *mappedFile) change(size int64, write func(memory []byte)) (ok bool) {
+	if size > int64(len(f.memory)) || f.faulted {
+		return false
+	}
 	before := debug.SetPanicOnFault(true)
 	defer func() {
 		debug.SetPanicOnFault(before)
@@ -33,7 +37,7 @@ func (f *mappedFile) copy(b []byte, at int64) (ok bool) {
 			f.faulted = true
 		}
 	}()
-	copy(f.memory[at:], b)
+	write(f.memory)
 	return true
 }
 

@@ -179,12 +179,9 @@ func (r *records) extend(e *Entry) {
 		r.takeBlocks(e, more)
 		r.recharge(e)
 	}
-	firstChanged := e.saved / blockData
+	saved := e.saved
 	commitAnswer(e)
-	r.write(e, firstChanged)
-	if firstChanged > 0 {
-		r.store(e.Data[:marksSize], offsetOf(e.blocks[0])+blockHeader)
-	}
+	r.write(e, saved)
 }
 
 // recharge renews the grant of an entry whose owner or size has changed.
@@ -215,18 +212,41 @@ func checksum(record []byte, number uint64) uint32 {
 	return crc32.Checksum(record, castagnoli) ^ uint32(number)
 }
 
-// write writes the blocks of an entry, from the one with the given index on.
+// write writes the data of an entry from an offset on, and then its commit marks.
 func (r *records) write(e *Entry, from int) {
-	for i := from; i < blocksFor(e.saved); i++ {
-		tag := laterBlock | uint64(i)
-		if i == 0 {
-			tag = e.Line
-		}
-		le.PutUint64(r.block[:], e.number)
-		le.PutUint64(r.block[tagAt:], tag)
+	if r.file == nil || r.file.change(r.size, func(memory []byte) { writeMapped(memory, e, from) }) {
+		return
+	}
+	for i := blocksFor(e.saved) - 1; i >= 0; i-- {
+		putHeader(r.block[:], e, i)
 		n := copy(r.block[blockHeader:], e.Data[i*blockData:e.saved])
 		r.store(r.block[:blockHeader+n], offsetOf(e.blocks[i]))
 	}
+}
+
+func writeMapped(memory []byte, e *Entry, from int) {
+	for at := from; at < e.saved; {
+		index := at / blockData
+		within := at % blockData
+		block := memory[offsetOf(e.blocks[index]):][:blockSize]
+		if within == 0 {
+			putHeader(block, e, index)
+		}
+		at += copy(block[blockHeader+within:], e.Data[at:e.saved])
+	}
+	if from > 0 {
+		copy(memory[offsetOf(e.blocks[0])+blockHeader:], e.Data[:marksSize])
+	}
+}
+
+// putHeader puts the header of an entry's block with the given index.
+func putHeader(block []byte, e *Entry, index int) {
+	tag := laterBlock | uint64(index)
+	if index == 0 {
+		tag = e.Line
+	}
+	le.PutUint64(block, e.number)
+	le.PutUint64(block[tagAt:], tag)
 }
 
 // store writes to the file. After an error, the file is given up, and Journal.Check creates a new one.

@@ -39,7 +39,7 @@ func (f *Formatter) formatMiddle(p *join.Partition) {
 	b.truncate(0)
 	f.requestTimes(b)
 	f.parties(b, &p.Target, p.TopicName)
-	b.request(tally.Ack, f.record)
+	f.request(b, tally.Ack)
 
 	f.deliveries = join.Coalesce(f.deliveries[:0], p.Deliveries)
 	shown := min(len(f.deliveries), maxDeliveries)
@@ -94,7 +94,7 @@ func (f *Formatter) ackLine(a *join.Ack, p *page, anomalies []string) {
 		out.int(`,"lock_timeout_ms":`, int64(ms))
 	}
 	out.raw("}")
-	out.verdict(&a.Verdict)
+	f.verdict(&a.Verdict)
 	f.policies(p.edits)
 	out.bytes(f.letters.b)
 	f.endWithAnomalies(anomalies)

@@ -12,6 +12,10 @@ const crockford = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
 type ids struct {
 	ms, hi uint64 // hi has the upper 16 of the 80 bits
 	lo     uint64
+
+	// text is the id that was appended last. The next one mostly differs in the last character alone.
+	text           [26]byte
+	textMs, textLo uint64
 }
 
 // newIDs starts with 80 random bits. The highest bit is 0, so that the counter does not overflow.
@@ -30,6 +34,16 @@ func (g *ids) next(t time.Time) {
 
 // append appends the 26 characters of the current id.
 func (g *ids) append(dst []byte) []byte {
+	if g.text[0] == 0 || g.ms != g.textMs || g.lo>>5 != g.textLo>>5 {
+		g.format(g.text[:0])
+		g.textMs = g.ms
+		g.textLo = g.lo
+	}
+	dst = append(dst, g.text[:len(g.text)-1]...)
+	return append(dst, crockford[g.lo&31])
+}
+
+func (g *ids) format(dst []byte) []byte {
 	for shift := 45; shift >= 0; shift -= 5 {
 		dst = append(dst, crockford[g.ms>>shift&31])
 	}

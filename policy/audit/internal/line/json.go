@@ -1,6 +1,7 @@
 package line
 
 import (
+	"encoding/binary"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -13,8 +14,6 @@ const (
 	maxText = 384
 	// maxShort is the limit for texts from policies: names, reasons and errors.
 	maxShort = 192
-	// exact is the largest integer that every JSON reader reads exactly.
-	exact = 1 << 53
 )
 
 // plain marks the bytes that need no escaping in a JSON string.
@@ -88,32 +87,32 @@ func (b *buffer) bool(before string, v bool) {
 	b.b = strconv.AppendBool(b.b, v)
 }
 
-func (b *buffer) int(before string, v int64) {
-	b.raw(before)
-	b.b = strconv.AppendInt(b.b, v, 10)
-}
+func (b *buffer) int(before string, v int64) { b.b = appendInt(append(b.b, before...), v) }
 
-func (b *buffer) uint(before string, v uint64) {
-	b.raw(before)
-	b.b = strconv.AppendUint(b.b, v, 10)
-}
+func (b *buffer) uint(before string, v uint64) { b.b = appendUint(append(b.b, before...), v) }
 
 // offset appends a number. If a JSON number would lose digits, it appends a string.
-func (b *buffer) offset(before string, v int64) {
-	if v >= -exact && v <= exact {
-		b.int(before, v)
-		return
-	}
-	b.raw(before)
-	b.int(`"`, v)
-	b.raw(`"`)
-}
+func (b *buffer) offset(before string, v int64) { b.b = appendOffset(append(b.b, before...), v) }
 
 // millis appends d in milliseconds with three decimals.
 func (b *buffer) millis(before string, d time.Duration) {
-	us := max(d.Microseconds(), 0)
-	b.int(before, us/1000)
-	b.b = append(b.b, '.', byte('0'+us/100%10), byte('0'+us/10%10), byte('0'+us%10))
+	b.b = appendMillis(append(b.b, before...), d)
+}
+
+// memo keeps the text for the last value of something that rarely changes from line to line.
+type memo[T comparable] struct {
+	value T
+	json  buffer
+}
+
+// text returns what format appends for a value. It is valid until the next call.
+func (m *memo[T]) text(value T, format func(*buffer, T)) []byte {
+	if m.json.len() == 0 || value != m.value {
+		m.value = value
+		m.json.truncate(0)
+		format(&m.json, value)
+	}
+	return m.json.b
 }
 
 // calendar caches the text of the last second that it has formatted.
@@ -134,8 +133,8 @@ func (b *buffer) time(before string, t time.Time, c *calendar) {
 	}
 	b.raw(before)
 	b.bytes(c.text)
-	us := uint32(t.Nanosecond()) / 1000
-	b.b = append(b.b, byte('0'+us/1e5), byte('0'+us/1e4%10), byte('0'+us/1e3%10), byte('0'+us/100%10), byte('0'+us/10%10), byte('0'+us%10), 'Z', '"')
+	micros := eightDigits(uint32(t.Nanosecond()) / 1000)
+	b.b = binary.LittleEndian.AppendUint64(b.b, micros>>16|'Z'<<48|'"'<<56)
 }
 
 // appendText appends s as a JSON string of at most maxText bytes.

@@ -79,8 +79,8 @@ func (f *Formatter) leaseEvent(e *leaseEvent) {
 		f.beginLine(e.typ, i+1, parts)
 		f.eventTime(e.at.Wall())
 		f.parties(&f.out, &e.target, e.topicName)
-		if conn := f.record.Actor.Conn; conn != nil {
-			f.out.text(`,"lease":{"connection":`, conn.ID)
+		if actor := &f.record.Actor; actor.Conn != nil {
+			f.out.connection(`,"lease":{"connection":`, actor)
 		} else {
 			f.out.null(`,"lease":{"connection":`)
 		}

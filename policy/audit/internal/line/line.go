@@ -42,6 +42,8 @@ type Formatter struct {
 	noAcquisitions bool
 
 	events, acquisitions calendar // apart, because deliveries are from an earlier second
+	apis                 memo[api]
+	verdicts             memo[join.Verdict]
 
 	// The state of one call of Format.
 	record *record.Record
@@ -53,7 +55,6 @@ type Formatter struct {
 	middle     buffer // from "time" up to the ranges
 	effects    buffer // the elements of "policy" that concern the request or the answer
 	letters    buffer // the member "dead_letters"
-	key        []byte // for the cache of an identity
 	pager      pager
 	deliveries []record.Delivery
 }
@@ -128,7 +129,7 @@ func (f *Formatter) exchange(joined *join.Result) {
 // wholeRequest writes an event that has a request and an answer, but no partition.
 func (f *Formatter) wholeRequest(typ tally.Type, verdict *join.Verdict, anomalies ...string) {
 	f.beginRequest(typ)
-	f.out.verdict(verdict)
+	f.verdict(verdict)
 	f.findEffects(verdict, nil)
 	f.policies(nil)
 	f.endWithAnomalies(anomalies)
@@ -153,7 +154,7 @@ func (f *Formatter) summary(s *join.Summary) {
 	}
 	out.int(`},"malformed":`, int64(s.Malformed))
 	out.raw("}")
-	out.verdict(&s.Verdict)
+	f.verdict(&s.Verdict)
 	f.endWithAnomalies(nil)
 }
 
@@ -163,7 +164,7 @@ func (f *Formatter) beginRequest(typ tally.Type) {
 	f.beginLine(typ, 1, 1)
 	f.requestTimes(&f.out)
 	f.parties(&f.out, nil, "")
-	f.out.request(typ, f.record)
+	f.request(&f.out, typ)
 }
 
 // beginEvent counts an event, and gives it an id.

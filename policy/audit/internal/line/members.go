@@ -46,22 +46,43 @@ func (f *Formatter) parties(b *buffer, partition *record.Target, topicName strin
 		b.raw("}")
 		return
 	}
-	key := append(f.key[:0], actor.Names...)
-	key = append(key, partition.Topic[:]...)
-	key = append(key, topicName...)
-	f.key = key
-	if cache := &actor.Cache; bytes.Equal(key, cache.Key) {
-		b.bytes(cache.Text)
+	topic := record.Topic{ID: partition.Topic, Name: topicName}
+	if cache := &actor.Cache; len(cache.Text) > 0 && cache.Topic == topic && bytes.Equal(cache.Names, actor.Names) {
+		b.bytes(cache.Text[:cache.Split])
 	} else {
 		start := b.len()
-		f.formatParties(b, &partition.Topic, topicName)
-		if b.len()-start+len(key) <= maxCached {
-			cache.Key = append(cache.Key[:0], key...)
-			cache.Text = append(cache.Text[:0], b.b[start:]...)
-		}
+		f.formatParties(b, &topic.ID, topicName)
+		fillCache(actor, topic, b.b[start:])
 	}
 	b.int(`,"partition":`, int64(partition.Partition))
 	b.raw("}")
+}
+
+// fillCache keeps the text of the parties, and after it the id of the connection.
+func fillCache(actor *record.Actor, topic record.Topic, parties []byte) {
+	if len(parties)+len(actor.Names) > maxCached {
+		return
+	}
+	cache := &actor.Cache
+	if !bytes.Equal(cache.Names, actor.Names) {
+		cache.Names = bytes.Clone(actor.Names)
+	}
+	cache.Topic = topic
+	cache.Text = append(cache.Text[:0], parties...)
+	cache.Split = len(parties)
+	if actor.Conn != nil {
+		cache.Text = appendText(cache.Text, actor.Conn.ID)
+	}
+}
+
+// connection appends the id of an actor's connection, which must not be nil.
+func (b *buffer) connection(before string, actor *record.Actor) {
+	if cache := &actor.Cache; len(cache.Text) > 0 {
+		b.raw(before)
+		b.bytes(cache.Text[cache.Split:])
+	} else {
+		b.text(before, actor.Conn.ID)
+	}
 }
 
 // maxCached limits the cache of a connection, in bytes.
@@ -126,17 +147,13 @@ func (b *buffer) openTarget(a *record.Actor, topic *codec.UUID, topicName string
 }
 
 // request appends what was sent. It adds the frame's hash if the event does not show the whole content.
-func (b *buffer) request(typ tally.Type, r *record.Record) {
+func (f *Formatter) request(b *buffer, typ tally.Type) {
+	r := f.record
 	x := &r.Exchange
-	b.textOrNull(`,"request":{"api":`, apiName(x))
-	if x.Kind != policy.AdminRequest && x.Kind != policy.GroupRequest {
-		b.word(`,"carrier":`, x.Carrier.String())
-	}
-	b.int(`,"api_key":`, int64(x.APIKey))
-	b.int(`,"api_version":`, int64(x.APIVersion))
+	b.bytes(f.apis.text(api{x.Kind, x.Carrier, x.APIKey, x.APIVersion}, (*buffer).api))
 	b.int(`,"correlation_id":`, int64(x.CorrelationID))
-	if conn := r.Actor.Conn; conn != nil {
-		b.text(`,"connection":`, conn.ID)
+	if r.Actor.Conn != nil {
+		b.connection(`,"connection":`, &r.Actor)
 	}
 	if x.Kind == policy.Acknowledgement && x.Carrier != policy.TxnShareAcknowledge {
 		b.int(`,"session_epoch":`, int64(x.SessionEpoch))
@@ -157,6 +174,23 @@ func (b *buffer) request(typ tally.Type, r *record.Record) {
 	b.raw("}")
 }
 
+// api says which kind of request a line is about.
+type api struct {
+	kind         policy.Kind
+	carrier      policy.Carrier
+	key, version int16
+}
+
+// api begins the member "request".
+func (b *buffer) api(a api) {
+	b.textOrNull(`,"request":{"api":`, a.name())
+	if a.kind != policy.AdminRequest && a.kind != policy.GroupRequest {
+		b.word(`,"carrier":`, a.carrier.String())
+	}
+	b.int(`,"api_key":`, int64(a.key))
+	b.int(`,"api_version":`, int64(a.version))
+}
+
 func (b *buffer) problem(p *codec.Problem) {
 	if p == nil {
 		b.null(`,"problem":`)
@@ -168,15 +202,15 @@ func (b *buffer) problem(p *codec.Problem) {
 	b.raw("}")
 }
 
-// apiName returns the schema name of the request. Requests that carry acknowledgements are named after the carrier,
+// name returns the schema name of the request. Requests that carry acknowledgements are named after the carrier,
 // because TxnShareAcknowledge has no fixed key.
-func apiName(x *record.Exchange) string {
+func (a api) name() string {
 	switch {
-	case x.Kind == policy.AdminRequest || x.Kind == policy.GroupRequest:
-		return codec.Name(x.APIKey)
-	case x.Carrier == policy.ShareFetch:
+	case a.kind == policy.AdminRequest || a.kind == policy.GroupRequest:
+		return codec.Name(a.key)
+	case a.carrier == policy.ShareFetch:
 		return "ShareFetch"
-	case x.Carrier == policy.ShareAcknowledge:
+	case a.carrier == policy.ShareAcknowledge:
 		return "ShareAcknowledge"
 	}
 	return "TxnShareAcknowledge"
@@ -184,7 +218,9 @@ func apiName(x *record.Exchange) string {
 
 var answerers = [...]string{join.Nobody: `,"answered_by":null`, join.Broker: `,"answered_by":"broker"`, join.Proxy: `,"answered_by":"proxy"`}
 
-func (b *buffer) verdict(v *join.Verdict) {
+func (f *Formatter) verdict(v *join.Verdict) { f.out.bytes(f.verdicts.text(*v, (*buffer).verdict)) }
+
+func (b *buffer) verdict(v join.Verdict) {
 	b.word(`,"verdict":{"state":`, v.State.String())
 	if v.Partition {
 		b.raw(`,"scope":"partition"`)

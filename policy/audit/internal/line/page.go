@@ -44,6 +44,9 @@ func (p *pager) paginate(a *join.Ack, room int) []page {
 		room++ // the first range needs no comma
 	}
 	current := p.addPage()
+	if commas == 1 && current.fill(a.Ranges, room) {
+		return p.pages
+	}
 	for i := range a.Ranges {
 		r := &a.Ranges[i]
 		p.format(r, a.Changed)
@@ -59,6 +62,25 @@ func (p *pager) paginate(a *join.Ack, room int) []page {
 		}
 	}
 	return p.pages
+}
+
+// fill puts ranges that no policy has edited on an empty page. If they do not fit, it leaves the page empty.
+func (p *page) fill(ranges []join.Range, room int) (fits bool) {
+	var records int64
+	for i := range ranges {
+		r := &ranges[i]
+		p.asked.comma(0)
+		p.asked.askedRange(r)
+		if p.asked.len() >= room {
+			p.asked.truncate(0)
+			return false
+		}
+		if r.Applies() {
+			records = join.Add(records, r.Records())
+		}
+	}
+	p.records = records
+	return true
 }
 
 func (p *pager) addPage() *page {

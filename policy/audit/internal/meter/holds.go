@@ -146,10 +146,16 @@ func (m *Meter) countHolds(s *series, exchange *record.Record, p *join.Partition
 	x := &exchange.Exchange
 	// After an acknowledgement in a transaction, the lease goes on.
 	applied := ack.Verdict.State == join.Accepted && x.Carrier != policy.TxnShareAcknowledge
-	for i := range ack.Ranges {
-		r := &ack.Ranges[i]
-		if !r.Applies() {
+	for rest := ack.Ranges; len(rest) > 0; {
+		r := rest[0].Span
+		counts := rest[0].Applies()
+		rest = rest[1:]
+		if !counts {
 			continue
+		}
+		for endsHold(r.Type) && len(rest) > 0 && rest[0].Applies() && endsHold(rest[0].Type) && r.Last < rest[0].First && r.Last+1 == rest[0].First {
+			r.Last = rest[0].Last // the three types count alike
+			rest = rest[1:]
 		}
 		for _, d := range join.Within(p.Deliveries, r.First, r.Last) {
 			d.First = max(d.First, r.First)
@@ -158,14 +164,18 @@ func (m *Meter) countHolds(s *series, exchange *record.Record, p *join.Partition
 				continue
 			}
 			key := keyOf(s, p.Target, &d)
-			switch r.Type {
-			case policy.Accept, policy.Release, policy.Reject:
+			switch {
+			case endsHold(r.Type):
 				m.countHold(key, exchange, &d, applied)
-			case policy.Gap:
+			case r.Type == policy.Gap:
 				m.noteGap(key, &d, applied)
 			}
 		}
 	}
+}
+
+func endsHold(typ int8) bool {
+	return typ == policy.Accept || typ == policy.Release || typ == policy.Reject
 }
 
 func (m *Meter) countHold(key deliveryKey, exchange *record.Record, d *record.Delivery, applied bool) {

@@ -34,6 +34,7 @@ type Meter struct {
 	groups      map[string]*groupSeries           // by label
 	recent      *simplelru.LRU[*series, struct{}] // the series in groups; the least recently used one is replaced by a new one
 	unconfirmed *series                           // for everything that the broker has not confirmed
+	latest      found
 	counted     *countedDeliveries
 }
 

@@ -1,6 +1,7 @@
 package meter
 
 import (
+	"bytes"
 	"cmp"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -38,6 +39,22 @@ func newSeries(g *groupSeries, topic string) *series {
 // find returns the series for a group and a topic that the broker has confirmed. Names with the same label share a
 // series.
 func (m *Meter) find(group []byte, topic string) *series {
+	if l := &m.latest; l.series != nil && l.topic == topic && bytes.Equal(l.group, group) {
+		return l.series // it is the most recently used one already
+	}
+	s := m.lookUp(group, topic)
+	m.latest = found{series: s, group: append(m.latest.group[:0], group...), topic: topic}
+	return s
+}
+
+// found is a result of find.
+type found struct {
+	series *series
+	group  []byte
+	topic  string
+}
+
+func (m *Meter) lookUp(group []byte, topic string) *series {
 	g, ok := m.groups[string(group)]
 	if !ok {
 		name := metriclabel.Of(string(group))
@@ -95,8 +112,10 @@ func (m *Meter) acks(s *series, carrier policy.Carrier, sum *join.Totals, v *joi
 		if n == 0 {
 			continue
 		}
-		m.acksOf(s, kind, carrier, join.Accepted)
-		m.acksOf(s, kind, carrier, join.Refused) // create the series at 0, so that alerts see the first refusal
+		if s.acks[kind][carrier][v.State] == nil { // create the usual series at 0, so that alerts see the first refusal
+			m.acksOf(s, kind, carrier, join.Accepted)
+			m.acksOf(s, kind, carrier, join.Refused)
+		}
 		m.acksOf(s, kind, carrier, v.State).Add(float64(min(n, policy.MostCounted)))
 	}
 	if v.State == join.Refused {

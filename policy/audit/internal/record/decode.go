@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/plain"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
@@ -31,8 +32,10 @@ type Decoder struct {
 	decisionMemory policy.Decision
 	deliveries     []Delivery
 	pieces         []policy.Piece
+	ranges         []plain.Range
 	identities     map[string]*Identity // by their encoded form
 	texts          map[string]string
+	lastText       string // of texts; a topic's name is mostly the only one in a record
 }
 
 // Decode returns a record that is valid until the next call, and while data does not change.
@@ -114,10 +117,10 @@ func (d *Decoder) actor(r *Record, from *Sender) {
 	}
 	r.Topics = r.Topics[:0]
 	for range d.count() {
-		var topic Topic
+		r.Topics = append(r.Topics, Topic{})
+		topic := &r.Topics[len(r.Topics)-1]
 		topic.ID = d.uuid()
 		topic.Name = d.string()
-		r.Topics = append(r.Topics, topic)
 	}
 	r.Limit.Count = int(d.int())
 	r.Limit.Source = policy.LimitSource(d.string())
@@ -187,23 +190,24 @@ func (d *Decoder) request(x *Exchange) {
 	}
 	x.FrameBytes = int(d.uint())
 	copy(x.FrameSum[:], d.fixed(len(x.FrameSum)))
-	d.acknowledgements(x)
-	x.Decision = d.decision()
-	x.Note = ""
-	x.Reply = Reply{Partitions: reuse(x.Reply.Partitions)}
-}
-
-// acknowledgements decodes when a request came, what it acknowledges, and what its member held.
-func (d *Decoder) acknowledgements(x *Exchange) {
 	x.Received = d.time()
 	size := x.Acknowledged.Load(d.rest)
 	if size == 0 {
 		d.fail()
 	}
 	d.rest = d.rest[size:]
+	x.Plain = x.Plain[:0]
+	d.allHeld(x)
+	x.Decision = d.decision()
+	x.Note = ""
+	x.Reply = Reply{Partitions: reuse(x.Reply.Partitions)}
+}
+
+func (d *Decoder) allHeld(x *Exchange) {
 	x.Held = reuse(x.Held)
 	for range d.count() {
-		x.Held = append(x.Held, d.held())
+		x.Held = append(x.Held, Held{})
+		d.held(&x.Held[len(x.Held)-1])
 	}
 }
 
@@ -217,21 +221,22 @@ func (d *Decoder) answer(x *Exchange) {
 	r.ErrorMessage = d.string()
 	r.LockTimeoutMs = int32(d.int())
 	for range d.count() {
-		var row policy.PartitionResult
+		r.Partitions = append(r.Partitions, policy.PartitionResult{})
+		row := &r.Partitions[len(r.Partitions)-1]
 		row.TopicID = d.uuid()
 		row.Partition = int32(d.int())
 		row.ErrorCode = int16(d.int())
 		row.ErrorMessage = d.string()
-		r.Partitions = append(r.Partitions, row)
 	}
 }
 
-func (d *Decoder) held() (h Held) {
+func (d *Decoder) held(h *Held) {
 	h.Topic = d.uuid()
 	h.Partition = int32(d.int())
 	start := len(d.deliveries)
 	for range d.count() {
-		var delivery Delivery
+		d.deliveries = append(d.deliveries, Delivery{})
+		delivery := &d.deliveries[len(d.deliveries)-1]
 		delivery.First = d.int()
 		delivery.Last = d.int()
 		delivery.Count = int16(d.int())
@@ -241,14 +246,12 @@ func (d *Decoder) held() (h Held) {
 		if delivery.Locked {
 			delivery.Lock = time.Duration(d.int())
 		}
-		d.deliveries = append(d.deliveries, delivery)
 	}
 	h.Deliveries = d.deliveries[start:]
-	return h
 }
 
 func (d *Decoder) lease(l *Lease) {
-	l.Held = d.held()
+	d.held(&l.Held)
 	l.At = d.time()
 	l.Markers = reuse(l.Markers)
 	for range d.count() {
@@ -355,7 +358,14 @@ func (d *Decoder) nullable() []byte {
 	return d.take(n - 1)
 }
 
-func (d *Decoder) string() string { return d.intern(d.take(d.uint())) }
+func (d *Decoder) string() string {
+	if len(d.rest) > 0 && d.rest[0] == 0 {
+		d.rest = d.rest[1:]
+		return ""
+	}
+	return d.intern(d.take(d.uint()))
+}
+
 func (d *Decoder) copied() string { return string(d.take(d.uint())) }
 
 func (d *Decoder) repeated(before string) string {
@@ -371,7 +381,11 @@ func (d *Decoder) intern(text []byte) string {
 	if len(text) == 0 || len(text) > maxCachedSize {
 		return string(text)
 	}
+	if string(text) == d.lastText {
+		return d.lastText
+	}
 	if known, ok := d.texts[string(text)]; ok {
+		d.lastText = known
 		return known
 	}
 	if d.texts == nil || len(d.texts) >= maxTexts {

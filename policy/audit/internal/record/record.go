@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/plain"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
@@ -64,8 +65,13 @@ type Identity struct {
 	Cache Cache
 }
 
-// Cache has text that was made from an identity, and a key for all else that the text depends on.
-type Cache struct{ Key, Text []byte }
+// Cache has text that was made from an identity, and all else that the text depends on.
+type Cache struct {
+	Names []byte
+	Topic Topic
+	Text  []byte // empty: there is none
+	Split int    // where its second part begins
+}
 
 // Actor says who caused an event. Nil slices are null in the protocol.
 type Actor struct {
@@ -100,6 +106,7 @@ type Exchange struct {
 	FrameSum           [sha256.Size]byte
 	Received           Time
 	Acknowledged       codec.Array[codec.AckTopic]
+	Plain              []plain.Partition // in place of Acknowledged and of the frame's size and hash, for a plain request
 	Held               []Held
 
 	Decision *policy.Decision // nil without policies; it lacks the partitions that no policy has touched

@@ -1,8 +1,10 @@
 package record
 
 import (
+	"encoding/binary"
+	"unsafe"
+
 	"github.com/ackproxy/ackproxy/internal/plain"
-	"github.com/ackproxy/ackproxy/internal/prefetch"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -21,8 +23,8 @@ type encoding struct {
 	memory  [168]byte // of encoded, if the names are usual
 }
 
-// PrefetchForEncoding prefetches what is needed to make a record for s.
-func (s *Sender) PrefetchForEncoding() { prefetch.Value(&s.encoding) }
+// EncodingSize is the size of that part, which comes first.
+const EncodingSize = unsafe.Sizeof(encoding{})
 
 // Set makes s a member of a client, whose id must not be empty. s must not be copied afterwards.
 func (s *Sender) Set(client *policy.Client, group, member string) {
@@ -36,6 +38,7 @@ func (s *Sender) Set(client *policy.Client, group, member string) {
 	d := Decoder{rest: s.encoded}
 	d.encodedIdentity()
 	d.names(&s.Actor)
+	s.identity.Cache.Names = s.Actor.Names
 }
 
 // AppendPlainRequest is AppendRequest for a plain request. That must not be large, because the record has no hash of
@@ -60,20 +63,44 @@ func AppendPlainRequest(dst []byte, from *Sender, x *plain.Exchange, lookup *Loo
 	e.int(int64(x.CorrelationID))
 	e.int(int64(x.SessionEpoch))
 	e.time(x.Received)
-	e.b = x.StoreTopics(e.b)
+	e.count(len(x.Partitions))
+	for i := range x.Partitions {
+		p := &x.Partitions[i]
+		e.target(p.Topic, p.Index)
+		e.count(len(p.Ranges))
+		for _, r := range p.Ranges {
+			e.b = binary.LittleEndian.AppendUint64(e.b, uint64(r.First))
+			e.b = binary.LittleEndian.AppendUint64(e.b, uint64(r.Last))
+			e.byte(byte(r.Type))
+		}
+	}
 	e.allHeld(x.Held)
 	return e.b
 }
 
 // plainRequest decodes what AppendPlainRequest has written after the delivery limit.
 func (d *Decoder) plainRequest(x *Exchange) {
-	*x = Exchange{Held: x.Held, Reply: Reply{Partitions: reuse(x.Reply.Partitions)}}
+	*x = Exchange{Plain: x.Plain[:0], Held: x.Held, Reply: Reply{Partitions: reuse(x.Reply.Partitions)}}
 	x.Carrier = policy.Carrier(d.byte())
 	x.APIKey = int16(d.int())
 	x.APIVersion = int16(d.int())
 	x.CorrelationID = int32(d.int())
 	x.SessionEpoch = int32(d.int())
-	d.acknowledgements(x)
+	x.Received = d.time()
+	d.ranges = d.ranges[:0]
+	for range d.count() {
+		x.Plain = append(x.Plain, plain.Partition{})
+		p := &x.Plain[len(x.Plain)-1]
+		p.Topic = d.uuid()
+		p.Index = int32(d.int())
+		start := len(d.ranges)
+		for range d.count() {
+			b := d.fixed(8 + 8 + 1)
+			d.ranges = append(d.ranges, plain.Range{First: int64(binary.LittleEndian.Uint64(b)), Last: int64(binary.LittleEndian.Uint64(b[8:])), Type: int8(b[16])})
+		}
+		p.Ranges = d.ranges[start:]
+	}
+	d.allHeld(x)
 }
 
 // AppendDeliveryOf is AppendDelivery for a delivery to a sender.

@@ -36,6 +36,19 @@ func (r *recent) write(p []byte, lines uint64) {
 		r.end += uint64(n)
 		p = p[n:]
 	}
+}
+
+// prefetch prefetches the memory for the next n bytes. Only the writer may call it.
+func (r *recent) prefetch(n int) {
+	if r.ring != nil {
+		prefetchRoom(r.ring[:r.end%r.size], n)
+	}
+}
+
+// notify tells the followers that there are new lines.
+func (r *recent) notify() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.wake()
 }
 

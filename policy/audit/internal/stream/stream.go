@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/prefetch"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
@@ -44,10 +45,9 @@ type Stream struct {
 	counts     *counts
 	digests    digests
 
-	seq    uint64     // of the last line
-	owner  fair.Owner // of the lines that come next
-	kept   uint64     // events that no sink has lost
-	staged []byte     // lines since the last Flush
+	seq   uint64     // of the last line
+	owner fair.Owner // of the lines that come next
+	kept  uint64     // events that no sink has lost
 }
 
 // New returns a stream without lines. The caller must call Close.
@@ -129,11 +129,18 @@ func (s *Stream) Append(lines []byte, events *tally.Tally, gap *Gap) (last uint6
 }
 
 func (s *Stream) append(lines []byte, events *tally.Tally, gap *Gap) {
+	first := s.seq
+	s.recent.prefetch(len(lines))
+	for _, c := range s.cursors {
+		if n := len(c.intake.chunks); n > 0 {
+			prefetchRoom(c.intake.chunks[n-1].text, len(lines))
+		}
+	}
 	for line := range bytes.Lines(lines) {
 		s.seq++
 		s.hash(line)
 	}
-	s.staged = append(s.staged, lines...)
+	s.recent.write(lines, s.seq-first)
 	kept := true
 	for _, c := range s.cursors {
 		c.intake.add(s.owner, lines, events, gap)
@@ -148,15 +155,14 @@ func (s *Stream) append(lines []byte, events *tally.Tally, gap *Gap) {
 	}
 }
 
-// Flush hands the lines since the last call to the sinks and the followers. Call it regularly even without new lines:
+// prefetchRoom prefetches the memory for the next n bytes of a text. Hashing them takes long enough for that.
+func prefetchRoom(text []byte, n int) { prefetch.Slice(text[len(text):min(cap(text), len(text)+n)]) }
+
+// Flush hands the lines since the last call to the sinks, and wakes the followers. Call it regularly even without new lines:
 // it also secures lines that a sink has not taken in time.
 func (s *Stream) Flush() {
-	if len(s.staged) > 0 {
-		s.recent.write(s.staged, s.seq-s.counts.head.Load())
-		s.staged = s.staged[:0]
-		if cap(s.staged) > 16*chunkSize {
-			s.staged = nil
-		}
+	if s.seq > s.counts.head.Load() {
+		s.recent.notify()
 	}
 	s.checkpoint.add(&s.digests)
 	if len(s.cursors) == 0 {
