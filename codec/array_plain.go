@@ -2,7 +2,7 @@ package codec
 
 import "encoding/binary"
 
-// readPlain reads an element of an acknowledgement, or of its answer, that has no tags and only short lengths, and returns its size. It
+// readPlain reads an element of an acknowledgement that has no tags and only short lengths, and returns its size. It
 // returns 0 for everything else, which a walker must read.
 //
 // Leases, metrics and the audit each iterate over the acknowledgements of a request, and a walker is slow for that.
@@ -26,36 +26,11 @@ func readPlain(element any, b []byte, l layout) int {
 		if ok = length > 0 && end < len(b); ok {
 			e.FirstOffset, e.LastOffset, e.Types = int64(binary.BigEndian.Uint64(b)), int64(binary.BigEndian.Uint64(b[8:])), b[start:end:end]
 		}
-	case *AckResultTopic:
-		if e.Partitions, end, ok = plainArray[AckResult](b, len(e.TopicID), &ackResultShape, l); ok {
-			e.TopicID = UUID(b)
-		}
-	case *AckResult:
-		end, ok = plainResult(e, b, l)
 	}
 	if !ok || end >= len(b) || b[end] != 0 {
 		return 0
 	}
 	return end + 1
-}
-
-// plainResult reads a result up to its tags, and returns where these are.
-func plainResult(e *AckResult, b []byte, l layout) (end int, ok bool) {
-	length, start, ok := plainLength(b, 4+2)
-	leader := start + max(0, length-1)
-	end = leader + 4 + 4 + 1
-	if !ok || l&leaderTagged != 0 || end > len(b) || b[end-1] != 0 {
-		return 0, false
-	}
-	e.PartitionIndex = int32(binary.BigEndian.Uint32(b))
-	e.ErrorCode = int16(binary.BigEndian.Uint16(b[4:]))
-	e.ErrorMessage = nil
-	if length > 0 {
-		e.ErrorMessage = b[start:leader:leader]
-	}
-	e.CurrentLeader.LeaderID = int32(binary.BigEndian.Uint32(b[leader:]))
-	e.CurrentLeader.LeaderEpoch = int32(binary.BigEndian.Uint32(b[leader+4:]))
-	return end, true
 }
 
 // plainArray reads the array at b[at], if skim accepts it.

@@ -33,16 +33,17 @@ type Lines struct {
 
 // Formatter makes lines. It reuses its memory, and is for one goroutine.
 type Formatter struct {
-	stream []byte // JSON text
-	proxy  []byte // the member "proxy", without a listener and without its end
-	lookup *record.Lookup
-	now    func() time.Time
-	ids    ids
+	beforeSeq string // the text between the id and the number of a line
+	proxy     []byte // the member "proxy", without a listener and without its end
+	lookup    *record.Lookup
+	now       func() time.Time
+	ids       ids
 
 	noAcquisitions bool
 
 	events, acquisitions calendar // apart, because deliveries are from an earlier second
 	apis                 memo[api]
+	flags                memo[flags]
 	verdicts             memo[join.Verdict]
 
 	// The state of one call of Format.
@@ -64,7 +65,8 @@ func New(cfg Config) *Formatter {
 	var proxy buffer
 	proxy.text(`,"proxy":{"instance":`, cfg.Instance)
 	proxy.text(`,"version":`, cfg.Version)
-	return &Formatter{stream: appendText(nil, cfg.Stream), proxy: proxy.b, lookup: cfg.Lookup, now: cfg.Now, ids: newIDs(cfg.Seed),
+	beforeSeq := `","stream":{"id":` + string(appendText(nil, cfg.Stream)) + `,"seq":`
+	return &Formatter{beforeSeq: beforeSeq, proxy: proxy.b, lookup: cfg.Lookup, now: cfg.Now, ids: newIDs(cfg.Seed),
 		noAcquisitions: cfg.NoAcquisitions}
 }
 
@@ -176,15 +178,20 @@ func (f *Formatter) beginEvent(typ tally.Type, at time.Time, group []byte) {
 	f.lines.Tally.Add(typ, at, group)
 }
 
+// lineStarts has the text before the id, for each type.
+var lineStarts = func() (starts [tally.Types]string) {
+	for typ := range tally.Types {
+		starts[typ] = event.Prefix + `"type":"` + typ.String() + `","id":"`
+	}
+	return starts
+}()
+
 // beginLine starts a line of the current event: version, type, id, and position in the stream.
 func (f *Formatter) beginLine(typ tally.Type, part, parts int) {
 	out := &f.out
-	out.word(event.Prefix+`"type":`, typ.String())
-	out.raw(`,"id":"`)
+	out.raw(lineStarts[typ])
 	out.b = f.ids.append(out.b)
-	out.raw(`","stream":{"id":`)
-	out.bytes(f.stream)
-	out.uint(`,"seq":`, f.seq)
+	out.uint(f.beforeSeq, f.seq)
 	if parts > 1 {
 		out.int(`,"part":`, int64(part))
 		out.int(`,"parts":`, int64(parts))

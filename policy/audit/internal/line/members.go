@@ -151,16 +151,15 @@ func (f *Formatter) request(b *buffer, typ tally.Type) {
 	r := f.record
 	x := &r.Exchange
 	b.bytes(f.apis.text(api{x.Kind, x.Carrier, x.APIKey, x.APIVersion}, (*buffer).api))
-	b.int(`,"correlation_id":`, int64(x.CorrelationID))
+	b.int("", int64(x.CorrelationID))
 	if r.Actor.Conn != nil {
 		b.connection(`,"connection":`, &r.Actor)
 	}
-	if x.Kind == policy.Acknowledgement && x.Carrier != policy.TxnShareAcknowledge {
+	session := x.Kind == policy.Acknowledgement && x.Carrier != policy.TxnShareAcknowledge
+	if session {
 		b.int(`,"session_epoch":`, int64(x.SessionEpoch))
-		b.bool(`,"closes_session":`, x.ClosesSession())
-		b.bool(`,"renew_ack":`, x.RenewAck)
 	}
-	b.word(`,"decode":`, x.Decode.String())
+	b.bytes(f.flags.text(flags{session, x.ClosesSession(), x.RenewAck, x.Decode}, (*buffer).flags))
 	irregular := x.Decode != codec.Exact || typ == tally.Undecodable
 	if irregular {
 		b.problem(x.Problem)
@@ -181,7 +180,7 @@ type api struct {
 	key, version int16
 }
 
-// api begins the member "request".
+// api begins the member "request", up to the value of the correlation id.
 func (b *buffer) api(a api) {
 	b.textOrNull(`,"request":{"api":`, a.name())
 	if a.kind != policy.AdminRequest && a.kind != policy.GroupRequest {
@@ -189,6 +188,21 @@ func (b *buffer) api(a api) {
 	}
 	b.int(`,"api_key":`, int64(a.key))
 	b.int(`,"api_version":`, int64(a.version))
+	b.raw(`,"correlation_id":`)
+}
+
+// flags are the members of "request" after the session's epoch.
+type flags struct {
+	session, closes, renews bool
+	decode                  codec.Outcome
+}
+
+func (b *buffer) flags(f flags) {
+	if f.session {
+		b.bool(`,"closes_session":`, f.closes)
+		b.bool(`,"renew_ack":`, f.renews)
+	}
+	b.word(`,"decode":`, f.decode.String())
 }
 
 func (b *buffer) problem(p *codec.Problem) {

@@ -27,11 +27,14 @@ func eightDigits(v uint32) uint64 {
 }
 
 func appendUint(dst []byte, v uint64) []byte {
+	if v < 10 {
+		return append(dst, '0'+byte(v))
+	}
 	if v >= 1e8 {
 		return binary.LittleEndian.AppendUint64(appendUint(dst, v/1e8), eightDigits(uint32(v%1e8)))
 	}
 	digits := eightDigits(uint32(v))
-	leadingZeros := bits.TrailingZeros64(digits^eightZeros|1<<56) / 8 // the last digit always stays
+	leadingZeros := bits.TrailingZeros64(digits^eightZeros) / 8
 	dst = binary.LittleEndian.AppendUint64(dst, digits>>(8*leadingZeros))
 	return dst[:len(dst)-leadingZeros]
 }
@@ -45,7 +48,10 @@ func appendInt(dst []byte, v int64) []byte {
 
 // appendOffset appends a string if a JSON number would lose digits.
 func appendOffset(dst []byte, v int64) []byte {
-	if v >= -exact && v <= exact {
+	if uint64(v) <= exact {
+		return appendUint(dst, uint64(v))
+	}
+	if v >= -exact && v < 0 {
 		return appendInt(dst, v)
 	}
 	return append(appendInt(append(dst, '"'), v), '"')

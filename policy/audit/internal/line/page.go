@@ -153,10 +153,22 @@ func (b *buffer) element(json []byte) {
 	}
 }
 
+// rangeEnds has the end of a usual range, by its type.
+var rangeEnds = func() (ends [policy.Renew + 1]string) {
+	for typ := range ends {
+		ends[typ] = `,"type":"` + join.TypeName(int8(typ)) + `"}`
+	}
+	return ends
+}()
+
 // askedRange appends one element of ack.asked or ack.forwarded.
 func (b *buffer) askedRange(r *join.Range) {
 	b.offset(`{"first":`, r.First)
 	b.offset(`,"last":`, r.Last)
+	if !r.Malformed && !r.Superseded && uint(r.Type) < uint(len(rangeEnds)) {
+		b.raw(rangeEnds[r.Type])
+		return
+	}
 	switch {
 	case !r.Malformed:
 		b.word(`,"type":`, join.TypeName(r.Type))

@@ -2,6 +2,7 @@ package record
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"time"
@@ -25,7 +26,8 @@ var ErrUnreadable = errors.New("a record cannot be read")
 
 // Decoder decodes records. A usual record needs no allocation. The zero value is ready, and is for one goroutine.
 type Decoder struct {
-	rest   []byte
+	data   []byte
+	at     int // of the next byte
 	failed bool
 
 	record         Record
@@ -43,7 +45,8 @@ func (d *Decoder) Decode(data []byte) (*Record, error) { return d.DecodeOf(nil, 
 
 // DecodeOf is Decode for a record that was made for a sender, unless that is nil.
 func (d *Decoder) DecodeOf(from *Sender, data []byte) (*Record, error) {
-	d.rest = data
+	d.data = data
+	d.at = 0
 	d.failed = false
 	d.deliveries = reuse(d.deliveries)
 	d.pieces = reuse(d.pieces)
@@ -80,7 +83,7 @@ func (d *Decoder) DecodeOf(from *Sender, data []byte) (*Record, error) {
 	default:
 		d.fail()
 	}
-	for len(d.rest) > 0 {
+	for d.at < len(d.data) {
 		switch d.byte() {
 		case tagAnswer:
 			d.answer(&r.Exchange)
@@ -127,11 +130,11 @@ func (d *Decoder) actor(r *Record, from *Sender) {
 }
 
 func (d *Decoder) names(a *Actor) {
-	names := d.rest
+	start := d.at
 	a.ClientID = d.nullable()
 	a.Group = d.nullable()
 	a.Member = d.nullable()
-	a.Names = names[:len(names)-len(d.rest)]
+	a.Names = d.data[start:d.at]
 }
 
 func (d *Decoder) encodedIdentity() []byte {
@@ -144,7 +147,7 @@ func (d *Decoder) identity() *Identity {
 	if known, ok := d.identities[string(encoded)]; ok {
 		return known
 	}
-	inner := Decoder{rest: encoded}
+	inner := Decoder{data: encoded}
 	id := new(Identity)
 	if inner.bool() {
 		id.Conn = new(policy.Conn)
@@ -191,11 +194,11 @@ func (d *Decoder) request(x *Exchange) {
 	x.FrameBytes = int(d.uint())
 	copy(x.FrameSum[:], d.fixed(len(x.FrameSum)))
 	x.Received = d.time()
-	size := x.Acknowledged.Load(d.rest)
+	size := x.Acknowledged.Load(d.data[d.at:])
+	d.at += size
 	if size == 0 {
 		d.fail()
 	}
-	d.rest = d.rest[size:]
 	x.Plain = x.Plain[:0]
 	d.allHeld(x)
 	x.Decision = d.decision()
@@ -285,65 +288,71 @@ func (d *Decoder) gap(g *tally.Gap) {
 // fail ends the decoding. All later reads return zero values.
 func (d *Decoder) fail() {
 	d.failed = true
-	d.rest = nil
+	d.at = len(d.data)
 }
 
+func (d *Decoder) left() uint64 { return uint64(len(d.data) - d.at) }
+
 func (d *Decoder) take(n uint64) []byte {
-	if n > uint64(len(d.rest)) {
+	if n > d.left() {
 		d.fail()
 		return nil
 	}
-	taken := d.rest[:n:n]
-	d.rest = d.rest[n:]
-	return taken
+	start := d.at
+	d.at += int(n)
+	return d.data[start:d.at:d.at]
 }
+
+// zeros stands in for a field that a record lacks.
+var zeros [sha256.Size]byte
 
 // fixed is take for a field of a fixed size. It returns that many bytes even if the record ends.
 func (d *Decoder) fixed(n int) []byte {
-	if n > len(d.rest) {
+	start := d.at
+	d.at += n
+	if d.at > len(d.data) {
 		d.fail()
-		return make([]byte, n)
+		return zeros[:n]
 	}
-	return d.take(uint64(n))
+	return d.data[start:d.at]
 }
 
 func (d *Decoder) byte() byte {
-	if len(d.rest) == 0 {
-		d.fail()
+	if d.at >= len(d.data) {
+		d.failed = true
 		return 0
 	}
-	v := d.rest[0]
-	d.rest = d.rest[1:]
-	return v
+	d.at++
+	return d.data[d.at-1]
 }
 
 func (d *Decoder) bool() bool       { return d.byte() != 0 }
 func (d *Decoder) uuid() codec.UUID { return codec.UUID(d.fixed(len(codec.UUID{}))) }
 
 func (d *Decoder) uint() uint64 {
-	v, size := binary.Uvarint(d.rest)
+	if d.at < len(d.data) && d.data[d.at] < 0x80 {
+		d.at++
+		return uint64(d.data[d.at-1])
+	}
+	v, size := binary.Uvarint(d.data[d.at:])
 	if size <= 0 {
 		d.fail()
 		return 0
 	}
-	d.rest = d.rest[size:]
+	d.at += size
 	return v
 }
 
+// int undoes the zigzag encoding of binary.AppendVarint.
 func (d *Decoder) int() int64 {
-	v, size := binary.Varint(d.rest)
-	if size <= 0 {
-		d.fail()
-		return 0
-	}
-	d.rest = d.rest[size:]
-	return v
+	v := d.uint()
+	return int64(v>>1) ^ -int64(v&1)
 }
 
 // count reads the length of a list. Each element has at least one byte.
 func (d *Decoder) count() int {
 	n := d.uint()
-	if n > uint64(len(d.rest)) {
+	if n > d.left() {
 		d.fail()
 		return 0
 	}
@@ -359,11 +368,11 @@ func (d *Decoder) nullable() []byte {
 }
 
 func (d *Decoder) string() string {
-	if len(d.rest) > 0 && d.rest[0] == 0 {
-		d.rest = d.rest[1:]
+	size := d.uint()
+	if size == 0 {
 		return ""
 	}
-	return d.intern(d.take(d.uint()))
+	return d.intern(d.take(size))
 }
 
 func (d *Decoder) copied() string { return string(d.take(d.uint())) }

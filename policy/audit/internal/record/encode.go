@@ -3,6 +3,7 @@ package record
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
@@ -270,6 +271,13 @@ func (e *encoder) uint(v uint64) { e.b = binary.AppendUvarint(e.b, v) }
 func (e *encoder) int(v int64)   { e.b = binary.AppendVarint(e.b, v) }
 func (e *encoder) count(n int)   { e.uint(uint64(n)) }
 
+// fixed appends n bytes, which the caller must set.
+func (e *encoder) fixed(n int) []byte {
+	start := len(e.b)
+	e.b = slices.Grow(e.b, n)[:start+n]
+	return e.b[start:]
+}
+
 func (e *encoder) bool(v bool) {
 	if v {
 		e.byte(1)
@@ -311,8 +319,9 @@ func (e *encoder) time(at time.Time) {
 	t := TimeOf(at)
 	e.bool(t.set)
 	if t.set {
-		e.b = binary.LittleEndian.AppendUint64(e.b, uint64(t.wall))
-		e.b = binary.LittleEndian.AppendUint64(e.b, uint64(t.steady))
+		b := e.fixed(16)
+		binary.LittleEndian.PutUint64(b, uint64(t.wall))
+		binary.LittleEndian.PutUint64(b[8:], uint64(t.steady))
 	}
 }
 

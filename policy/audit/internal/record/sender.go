@@ -35,11 +35,14 @@ func (s *Sender) Set(client *policy.Client, group, member string) {
 	s.identity = Identity{Conn: client.Conn, Principal: client.Principal, Software: client.Software}
 	s.identity.Cache.Text = s.cached[:0]
 	s.Actor.Identity = &s.identity
-	d := Decoder{rest: s.encoded}
+	d := Decoder{data: s.encoded}
 	d.encodedIdentity()
 	d.names(&s.Actor)
 	s.identity.Cache.Names = s.Actor.Names
 }
+
+// rangeSize is that of a plain.Range in a record.
+const rangeSize = 8 + 8 + 1
 
 // AppendPlainRequest is AppendRequest for a plain request. That must not be large, because the record has no hash of
 // its frame.
@@ -69,9 +72,10 @@ func AppendPlainRequest(dst []byte, from *Sender, x *plain.Exchange, lookup *Loo
 		e.target(p.Topic, p.Index)
 		e.count(len(p.Ranges))
 		for _, r := range p.Ranges {
-			e.b = binary.LittleEndian.AppendUint64(e.b, uint64(r.First))
-			e.b = binary.LittleEndian.AppendUint64(e.b, uint64(r.Last))
-			e.byte(byte(r.Type))
+			b := e.fixed(rangeSize)
+			binary.LittleEndian.PutUint64(b, uint64(r.First))
+			binary.LittleEndian.PutUint64(b[8:], uint64(r.Last))
+			b[16] = byte(r.Type)
 		}
 	}
 	e.allHeld(x.Held)
@@ -95,7 +99,7 @@ func (d *Decoder) plainRequest(x *Exchange) {
 		p.Index = int32(d.int())
 		start := len(d.ranges)
 		for range d.count() {
-			b := d.fixed(8 + 8 + 1)
+			b := d.fixed(rangeSize)
 			d.ranges = append(d.ranges, plain.Range{First: int64(binary.LittleEndian.Uint64(b)), Last: int64(binary.LittleEndian.Uint64(b[8:])), Type: int8(b[16])})
 		}
 		p.Ranges = d.ranges[start:]
