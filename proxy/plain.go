@@ -36,9 +36,9 @@ func (r *requests) plain(frame []byte) (handled bool, err error) {
 	if s.plain == nil || s.cfg.Policies.Asks(true) || s.stage.Load() != inService || r.c.lookup.Load() != nil {
 		return false, nil
 	}
-	p := plain.NewExchange()
+	p := r.c.spare.Get()
 	if !p.Read(frame) || !r.intendPlain(p) {
-		p.Free()
+		r.c.spare.Put(p)
 		return false, nil
 	}
 	p.Names = nil // it would keep the buffer

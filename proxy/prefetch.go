@@ -41,6 +41,7 @@ func (m *connMemory) prefetchMember(h *half) {
 	if h == &m.up.half {
 		prefetch.Value(m.up.requests.last)
 		prefetch.Value(m.up.requests.sender)
+		m.both.conn.spare.Prefetch()
 		return
 	}
 	x := m.both.pending.awaited()

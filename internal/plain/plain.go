@@ -5,9 +5,11 @@ package plain
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
+	"github.com/ackproxy/ackproxy/internal/prefetch"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -34,8 +36,9 @@ type Recorder interface {
 // Exchange is a plain request, from its arrival to its answer.
 type Exchange struct {
 	Recorder Recorder
-	Client   *policy.Client // the one of Recorder
-	Intent   any            // for Recorder, from Intend to Observe
+	Client   *policy.Client      // the one of Recorder
+	Intent   any                 // for Recorder, from Intend to Observe
+	Targets  [2]prefetch.Address // likewise: what Observe will write to
 	Received time.Time
 
 	Request
@@ -64,9 +67,6 @@ var exchanges = sync.Pool{New: func() any {
 	return x
 }}
 
-// NewExchange returns an exchange without a request.
-func NewExchange() *Exchange { return exchanges.Get().(*Exchange) }
-
 // Lose notes that no answer will come.
 func (x *Exchange) Lose() {
 	x.Reply = policy.Reply{State: policy.Lost, Received: time.Now(), Partitions: x.Reply.Partitions[:0]}
@@ -81,20 +81,40 @@ func (x *Exchange) Size() int {
 	return n
 }
 
-// Free ends the use of the exchange. It is not required.
-func (x *Exchange) Free() {
+// Spare keeps an unused Exchange for one connection, so that it can be prefetched. It is safe for concurrent use.
+type Spare struct{ kept atomic.Pointer[Exchange] }
+
+// Get returns an exchange without a request.
+func (s *Spare) Get() *Exchange {
+	if x := s.kept.Swap(nil); x != nil {
+		return x
+	}
+	return exchanges.Get().(*Exchange)
+}
+
+// Put ends the use of an exchange. It is not required.
+func (s *Spare) Put(x *Exchange) {
+	if x.reset() && !s.kept.CompareAndSwap(nil, x) {
+		exchanges.Put(x)
+	}
+}
+
+// Prefetch prefetches what Get will return.
+func (s *Spare) Prefetch() { prefetch.Value(s.kept.Load()) }
+
+// reset empties the exchange. It returns false if that has grown too much to be kept.
+func (x *Exchange) reset() bool {
 	for i := range x.Held {
 		if cap(x.Held[i].Acquired) > keepElements {
-			return
+			return false
 		}
-	}
-	if cap(x.Reply.Partitions) > keepElements {
-		return
 	}
 	x.Recorder = nil
 	x.Client = nil
 	x.Intent = nil
-	x.Held = x.Held[:0]
 	x.Names = nil
-	exchanges.Put(x)
+	x.Held = x.Held[:0]
+	clear(x.Reply.Partitions) // a broker's messages may be long
+	x.Reply.ErrorMessage = ""
+	return cap(x.Reply.Partitions) <= keepElements
 }

@@ -2,9 +2,5 @@
 
 package prefetch
 
-import "unsafe"
-
 // lines prefetches each cache line of size bytes from p on. size must not be 0.
-//
-//go:noescape
-func lines(p unsafe.Pointer, size uintptr)
+func lines(p Address, size uintptr)

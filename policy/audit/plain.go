@@ -46,6 +46,7 @@ func (r *recorder) Intend(x *plain.Exchange) bool {
 		return false
 	}
 	x.Intent = e
+	x.Targets = e.AnswerTargets
 	return true
 }
 
@@ -78,6 +79,8 @@ func (r *recorder) Prefetch(x *plain.Exchange) {
 	prefetch.Start(r, unsafe.Offsetof(r.sender)+record.EncodingSize)
 	if x != nil && x.Intent != nil {
 		prefetch.Value(x.Intent.(*journal.Entry))
+		x.Targets[0].Prefetch()
+		x.Targets[1].Prefetch()
 	}
 }
 

@@ -28,6 +28,8 @@ type Entry struct {
 	Sender *record.Sender
 	// Line is the number of the record's last line. For a record without lines, it is that of the line before.
 	Line uint64
+	// AnswerTargets is where CompleteEntry will write to the file. Intend sets it.
+	AnswerTargets [2]prefetch.Address
 
 	// Only the Journal uses the rest, with its lock.
 	number     uint64

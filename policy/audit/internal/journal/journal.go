@@ -50,26 +50,28 @@ type Config struct {
 //
 // An entry is open from Intend to Complete, queued until Take, and then has its lines. It stays in the file until Settle.
 type Journal struct {
-	intents bool
-	pauseAt int64         // bytes of queued entries from which connections are slowed
-	wake    chan struct{} // one token, for the sequencer
-	taken   atomic.Int64  // entries that the sequencer is working on; it writes this
-	kept    int           // the part of taken from earlier calls of Take; only the sequencer uses it
+	// mu guards the fields up to wake. Connections add entries, the sequencer takes them, and sinks settle them. What
+	// connections use comes first: each cache line of it moves between the processors.
+	mu       sync.Mutex
+	asleep   bool // the sequencer waits for the token
+	closed   bool
+	intents  bool     // does not change
+	pauseAt  int64    // bytes of queued entries from which connections are slowed; does not change
+	records  *records // nil without a directory
+	queue    fifo
+	memory   fair.Ledger
+	arrivals int // intents since the last pause
 
-	// mu guards the rest. Connections add entries, the sequencer takes them, and sinks settle them.
-	mu        sync.Mutex
-	records   *records // nil without a directory
 	open      map[*policy.Outcome]*Entry
 	unsaved   map[*policy.Outcome]uint64 // the events of open requests that the file does not have
-	queue     fifo
-	memory    fair.Ledger
-	sequenced fifo        // entries with lines that are not safe yet
-	dropped   tally.Tally // events that found no room, since the last Take
+	sequenced fifo                       // entries with lines that are not safe yet
+	dropped   tally.Tally                // events that found no room, since the last Take
 	// The file's count of unsaved events includes dropped ones until another record has them.
 	droppedUnsaved, takenUnsaved uint64
-	arrivals                     int  // intents since the last pause
-	asleep                       bool // the sequencer waits for the token
-	closed                       bool
+
+	wake  chan struct{} // one token, for the sequencer
+	taken atomic.Int64  // entries that the sequencer is working on; it writes this
+	kept  int           // the part of taken from earlier calls of Take; only the sequencer uses it
 }
 
 // New returns a journal, even with an error: the error means that it has no file for now. New replaces the files that
@@ -122,6 +124,8 @@ func (j *Journal) Intend(request *policy.Outcome, e *Entry) error {
 	err := j.records.add(e, answerRoom)
 	if err == nil && request != nil {
 		j.open[request] = e
+	} else if err == nil {
+		e.AnswerTargets = j.records.answerTargets(e)
 	}
 	pause := j.pause()
 	j.mu.Unlock()
@@ -210,7 +214,7 @@ func (j *Journal) complete(e *Entry, answer []byte, confirmed bool) {
 func (j *Journal) Add(request *policy.Outcome, e *Entry) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if len(j.unsaved) > 0 {
+	if request != nil && len(j.unsaved) > 0 {
 		e.unsaved = j.unsaved[request]
 		delete(j.unsaved, request)
 	}

@@ -164,6 +164,15 @@ func (r *records) takeBlocks(e *Entry, n int) {
 	}
 }
 
+// answerTargets returns where the commit marks of a saved entry are in memory, and where its answer begins.
+func (r *records) answerTargets(e *Entry) (targets [2]prefetch.Address) {
+	if memory := r.file.memory; r.size <= int64(len(memory)) {
+		targets[0] = prefetch.AddressOf(&memory[offsetOf(e.blocks[0])])
+		targets[1] = prefetch.AddressOf(&memory[offsetOf(e.blocks[e.saved/blockData])+blockHeader+int64(e.saved%blockData)])
+	}
+	return targets
+}
+
 func (r *records) prefetch(block int32) {
 	if at := offsetOf(block); r.file != nil && at+blockSize <= int64(len(r.file.memory)) {
 		prefetch.Slice(r.file.memory[at : at+blockSize])
