@@ -21,11 +21,9 @@ type notifies struct {
 
 func (n notifies) written(int) { n.f() }
 
-// join puts a connection on l whose broker reads all, and returns the client's socket. written is called after each write.
-func join(t *testing.T, l *loop, timeout time.Duration, written func(up *half)) (client int) {
+// socketPairs returns both ends of a connection to a client, and of one to a broker.
+func socketPairs(t *testing.T) (ours, theirs [2]int) {
 	t.Helper()
-	c := &conn{failed: make(chan struct{})}
-	var ours, theirs [2]int
 	for i := range ours {
 		fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
 		if err != nil {
@@ -34,6 +32,14 @@ func join(t *testing.T, l *loop, timeout time.Duration, written func(up *half)) 
 		t.Cleanup(func() { syscall.Close(fds[0]); syscall.Close(fds[1]) })
 		ours[i], theirs[i] = fds[0], fds[1]
 	}
+	return ours, theirs
+}
+
+// join puts a connection on l whose broker reads all, and returns the client's socket. written is called after each write.
+func join(t *testing.T, l *loop, timeout time.Duration, written func(up *half)) (client int) {
+	t.Helper()
+	c := &conn{failed: make(chan struct{})}
+	ours, theirs := socketPairs(t)
 	discarded := make([]byte, 4*bufferSize)
 	c.down = &half{limits: &limits{}}
 	c.up = &half{limits: &limits{maxFrame: 1 << 20, headerTimeout: timeout}, d: notifies{f: func() {
@@ -217,4 +223,49 @@ func (p *pending) hasUnmatched() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.matched != p.next
+}
+
+// waitsInFrame is a director that leaves the loop while it has a frame.
+type waitsInFrame struct {
+	passes
+	h    *half
+	wait func()
+}
+
+func (waitsInFrame) begin([]byte, int) (action, error) { return holdWhole, nil }
+
+func (w waitsInFrame) whole([]byte) ([]byte, error) {
+	w.h.leave()
+	w.wait()
+	return nil, nil
+}
+
+// An answer stays in the memory of its batch. Later batches must not read into that while a policy delays the answer.
+func TestAnAnswerOutlastsItsBatch(t *testing.T) {
+	l, stop := runLoop(t)
+	defer stop()
+	forwarded := make(chan struct{})
+	other := join(t, l, time.Hour, func(*half) { forwarded <- struct{}{} })
+	ours, theirs := socketPairs(t)
+	c := &conn{failed: make(chan struct{}), up: &half{limits: &limits{}}, down: &half{side: brokerSide, limits: &limits{maxFrame: 1 << 20}}}
+	c.down.d = waitsInFrame{h: c.down, wait: func() {
+		for id := range int32(20) {
+			syscall.Write(other, opaque(id, 1000))
+			<-forwarded
+		}
+	}}
+	if err := l.take(c, ours); err != nil {
+		t.Fatal(err)
+	}
+	answer := frameOf(bytes.Repeat([]byte("records "), 100))
+	syscall.Write(theirs[1], answer)
+	got := make([]byte, 2*len(answer))
+	n := 0
+	eventually(t, "the answer", func() bool {
+		n, _ = syscall.Read(theirs[0], got)
+		return n > 0
+	})
+	if !bytes.Equal(got[:n], answer) {
+		t.Errorf("the client got %q", got[:n])
+	}
 }

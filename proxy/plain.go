@@ -19,14 +19,19 @@ func plainObserver(all []policy.Observer) plain.Observer {
 	return observer
 }
 
-// sender is who sent the latest plain request of a connection.
+// senderEvery is the shortest time between two senders of a connection. A sender takes memory that no limit counts, and
+// pays off only over many requests. So a client that keeps changing its names takes the general way.
+const senderEvery = time.Second
+
+// sender is the member whose plain requests a connection expects.
 type sender struct {
 	sources  clientSources
 	client   *policy.Client
 	member   *leases.Member
-	recorder plain.Recorder // nil: the requests take the general way
+	recorder plain.Recorder // nil: its requests take the general way
 	names    []byte         // as in plain.Request
-	memory   [64]byte       // of usual names
+	memory   [80]byte       // of usual names
+	created  time.Time
 }
 
 // plain handles a plain share request that no policy decides about. If handled is false, the request must take the
@@ -54,7 +59,7 @@ func (r *requests) plain(frame []byte) (handled bool, err error) {
 // intendPlain gives a request its recorder, and tells that about the acknowledgements. It reports whether that worked.
 func (r *requests) intendPlain(p *plain.Exchange) bool {
 	from := r.senderOf(&p.Request)
-	if from.recorder == nil {
+	if from == nil || from.recorder == nil {
 		return false
 	}
 	p.Recorder = from.recorder
@@ -72,15 +77,21 @@ func (r *requests) intendPlain(p *plain.Exchange) bool {
 	return true
 }
 
-// senderOf returns the sender of a request. It is nearly always that of the previous one.
+// senderOf returns the sender of a request, or nil if it is too early for a new one.
 func (r *requests) senderOf(req *plain.Request) *sender {
 	from := r.sender
-	if from != nil && from.member == r.last && from.sources == r.sources() && from.client == r.c.client.Load() && bytes.Equal(from.names, req.Names) {
+	switch {
+	case from == nil:
+	case from.sources == r.sources() && from.client == r.c.client.Load() && bytes.Equal(from.names, req.Names):
 		return from
+	case time.Since(from.created) < senderEvery:
+		return nil
 	}
 	clientID, group, member := req.SplitNames()
 	r.c.noteClientID(clientID)
-	from = &sender{member: r.member(group, member), sources: r.sources(), client: r.c.client.Load()}
+	from = &sender{member: r.member(group, member), created: time.Now()}
+	from.sources = r.described
+	from.client = r.c.client.Load()
 	from.names = append(from.memory[:0], req.Names...)
 	if from.member != nil {
 		from.recorder = r.c.srv.plain.Recorder(r.c.srv.cfg.Observers[0], from.client, string(group), string(member))

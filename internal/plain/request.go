@@ -17,7 +17,7 @@ const (
 // Request is a ShareFetch or a ShareAcknowledge of version 1 or 2 that is plain:
 //
 //   - It is exact, has no tags, and forgets no partitions. Its client id is not empty.
-//   - It neither closes the session nor renews locks.
+//   - It neither closes the session nor renews locks. A ShareAcknowledge acknowledges something.
 //   - It has only Accepts, Releases and Rejects, in ascending order, and acknowledges no partition twice.
 type Request struct {
 	Carrier       policy.Carrier
@@ -86,7 +86,7 @@ func (r *Request) Read(frame []byte) bool {
 	if r.SessionEpoch < 0 || at >= topicsEnd || string(frame[topicsEnd:]) != end {
 		return false
 	}
-	return r.readTopics(frame[at:topicsEnd])
+	return r.readTopics(frame[at:topicsEnd]) && (len(r.Partitions) > 0 || r.Carrier == policy.ShareFetch)
 }
 
 // namesEnd returns where client id, tags of the header, group and member end, or 0 if they are not plain.

@@ -81,13 +81,13 @@ func (h *holding) add(delivered []span) {
 	h.replace(s.spans[excess:])
 }
 
+// usualRanges is how many ranges of a partition need no allocation.
+const usualRanges = 16
+
 // change calls edit for each part of a span that lies in a forwarded piece. If edit returns false, the part is removed.
 // Other spans stay. pieces must be sorted and must not overlap.
 func (h *holding) change(pieces []policy.Piece, edit func(*span, offsets) (stays bool)) {
-	if len(h.spans) == 0 {
-		return
-	}
-	var memory [8]offsets
+	var memory [usualRanges]offsets
 	forwarded := memory[:0]
 	for i := range pieces {
 		if p := &pieces[i]; !p.Withheld {
@@ -99,6 +99,9 @@ func (h *holding) change(pieces []policy.Piece, edit func(*span, offsets) (stays
 
 // changeOffsets is change for ranges of offsets.
 func (h *holding) changeOffsets(ranges []offsets, edit func(*span, offsets) (stays bool)) {
+	if len(h.spans) == 0 {
+		return
+	}
 	s := scratches.Get().(*scratch)
 	defer scratches.Put(s)
 	s.spans = carve(s.spans[:0], h.spans, ranges, edit)

@@ -136,7 +136,7 @@ func (m *Member) deliver(at policy.PartitionID, spans []span, kept *blob, a *Ans
 // current returns the member that the connection has registered under m's name. That may be another object, if it was
 // registered before m was.
 func (m *Member) current() *Member {
-	if len(m.holdings) > 0 { // only a registered member has any
+	if m.hasHoldings() { // only a registered member has any
 		return m
 	}
 	if now := m.connection.members[m.name]; now != nil {
@@ -144,6 +144,9 @@ func (m *Member) current() *Member {
 	}
 	return m
 }
+
+// hasHoldings mostly needs no look at the map, which is not in the processor's cache.
+func (m *Member) hasHoldings() bool { return m.latest != nil || len(m.holdings) > 0 }
 
 // find returns the state of a partition, or nil. A request and its answer ask for the same one five times.
 func (m *Member) find(at policy.PartitionID) *holding {

@@ -1,8 +1,6 @@
 package leases
 
 import (
-	"time"
-
 	"github.com/ackproxy/ackproxy/internal/plain"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -13,7 +11,7 @@ func (m *Member) HeldPlain(x *plain.Exchange) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m = m.current()
-	if len(m.holdings) == 0 {
+	if !m.hasHoldings() {
 		return
 	}
 	m.heard = x.Received
@@ -36,35 +34,28 @@ func (m *Member) SettlePlain(x *plain.Exchange) {
 	c.mu.Lock()
 	defer c.unlock()
 	m = m.current()
-	if len(m.holdings) == 0 {
+	if !m.hasHoldings() {
 		return
 	}
 	m.answered(x.Held)
 	if reply.State != policy.Answered || reply.ErrorCode != 0 {
 		return
 	}
-	mark := m.applied(reply.Partitions, reply.Received)
+	mark := m.applied(reply.Partitions, x.Received)
 	if len(x.Held) == 0 {
 		return
 	}
 	for i := range x.Partitions {
 		p := &x.Partitions[i]
-		if h := m.find(p.PartitionID); h != nil && h.mark == mark {
-			h.end(p.Ranges, x.Received)
+		h := m.find(p.PartitionID)
+		if h == nil || h.mark != mark {
+			continue
 		}
-	}
-}
-
-// end is taken for acknowledgements that all end a lease.
-func (h *holding) end(ranges []plain.Range, received time.Time) {
-	var memory [8]offsets
-	joined := memory[:0]
-	for _, r := range ranges {
-		if last := len(joined) - 1; last >= 0 && joined[last].last+1 == r.First {
-			joined[last].last = r.Last
-		} else {
-			joined = append(joined, offsets{first: r.First, last: r.Last})
+		var memory [usualRanges]offsets
+		ranges := memory[:0]
+		for _, r := range p.Ranges {
+			ranges = appendTaken(ranges, offsets{r.First, r.Last, r.Type})
 		}
+		h.takenOffsets(ranges, x.Received, 0)
 	}
-	h.changeOffsets(joined, func(s *span, _ offsets) bool { return s.acquired.After(received) })
 }

@@ -100,7 +100,27 @@ func (m *Member) answered(held []policy.Held) {
 // taken notes the acknowledgements that the broker has accepted. received is when the proxy got the request. lock is
 // the lock duration from the answer; 0 means unchanged.
 func (h *holding) taken(pieces []policy.Piece, received time.Time, lock time.Duration) {
-	h.change(pieces, func(p *span, by offsets) bool {
+	var memory [usualRanges]offsets
+	ranges := memory[:0]
+	for i := range pieces {
+		if p := &pieces[i]; !p.Withheld {
+			ranges = appendTaken(ranges, offsets{p.First, p.Last, p.Forwarded})
+		}
+	}
+	h.takenOffsets(ranges, received, lock)
+}
+
+// appendTaken appends a range for takenOffsets. It joins neighbours that both end a lease.
+func appendTaken(ranges []offsets, next offsets) []offsets {
+	if n := len(ranges) - 1; n >= 0 && ranges[n].last+1 == next.first && ranges[n].kind != policy.Renew && next.kind != policy.Renew {
+		ranges[n].last = next.last
+		return ranges
+	}
+	return append(ranges, next)
+}
+
+func (h *holding) takenOffsets(ranges []offsets, received time.Time, lock time.Duration) {
+	h.changeOffsets(ranges, func(p *span, by offsets) bool {
 		if p.acquired.After(received) {
 			return true
 		}

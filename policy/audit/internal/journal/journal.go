@@ -353,6 +353,7 @@ func (j *Journal) Sequenced(entries []*Entry) {
 	defer free.flush()
 	for _, e := range entries {
 		j.memory.Return(e.memoryRoom)
+		e.Sender = nil
 		switch {
 		case len(e.blocks) > 0:
 			j.records.stamp(e)
