@@ -53,7 +53,7 @@ type Journal struct {
 	// mu guards the fields up to wake. Connections add entries, the sequencer takes them, and sinks settle them. What
 	// connections use comes first: each cache line of it moves between the processors.
 	mu       sync.Mutex
-	asleep   bool // the sequencer waits for the token
+	wakeAt   int32 // the sequencer waits for the token until so many entries are queued; 0: it does not wait
 	closed   bool
 	intents  bool     // does not change
 	pauseAt  int64    // bytes of queued entries from which connections are slowed; does not change
@@ -256,22 +256,29 @@ func (j *Journal) Drop(e *Entry, events *tally.Tally) {
 	j.dropped.Merge(events)
 	j.dropped.FirstSeq = 0 // the lines were never part of the log
 	j.dropped.LastSeq = 0
-	j.rouse()
+	if j.wakeAt == 1 {
+		j.rouse()
+	}
 }
 
 // push queues an entry. The caller holds j.mu.
 func (j *Journal) push(e *Entry, size int64) {
 	e.memoryRoom = j.memory.Charge(e.Owner, size)
 	j.queue.push(e)
-	j.rouse()
+	if j.wakeAt > 0 && j.worthWaking(int(j.wakeAt)) {
+		j.rouse()
+	}
 }
 
-// rouse wakes the sequencer if it sleeps. The caller holds j.mu.
+// worthWaking reports whether so many entries are queued, or so large ones that connections would soon be slowed. The
+// caller holds j.mu.
+func (j *Journal) worthWaking(entries int) bool {
+	return j.queue.len() >= entries || j.queue.len() > 0 && j.memory.Used() > j.pauseAt/2
+}
+
+// rouse wakes the sequencer. The caller holds j.mu.
 func (j *Journal) rouse() {
-	if !j.asleep {
-		return
-	}
-	j.asleep = false
+	j.wakeAt = 0
 	select {
 	case j.wake <- struct{}{}:
 	default:
@@ -296,14 +303,15 @@ func (j *Journal) Take(dst []*Entry, dropped *tally.Tally) []*Entry {
 	return dst
 }
 
-// Sleep returns a channel that gets a token when there is something to take. It returns nil if there is something now.
-func (j *Journal) Sleep() <-chan struct{} {
+// Sleep returns a channel that gets a token when there are so many entries to take. It returns nil if there are now.
+// Dropped events count as one entry.
+func (j *Journal) Sleep(entries int) <-chan struct{} {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.queue.len() > 0 || j.dropped.Events() > 0 {
+	if j.worthWaking(entries) || entries == 1 && j.dropped.Events() > 0 {
 		return nil
 	}
-	j.asleep = true
+	j.wakeAt = int32(entries)
 	return j.wake
 }
 
@@ -427,6 +435,9 @@ func (j *Journal) Check() error {
 	}
 	return nil
 }
+
+// SavesAll reports whether the next run would find each record that is queued now, if the file has room.
+func (j *Journal) SavesAll() bool { return j.intents && j.Durable() }
 
 // Durable reports whether the next run would find what the journal holds now.
 func (j *Journal) Durable() bool {

@@ -27,10 +27,12 @@ import (
 
 const (
 	// takeUpTo is the number of records between two flushes. Their lines fill about one write.
-	takeUpTo = 192
-	// linger is the shortest time between two looks at an empty journal. So events that come close together share one
-	// write and one wake-up.
-	linger = 4 * time.Millisecond
+	takeUpTo = 288
+	// linger is how long records wait for others after the sequencer has worked, unless they fill a write before. At low
+	// rates, a wake-up and a write cost more than forwarding a request does.
+	linger = 25 * time.Millisecond
+	// briefLinger is the same for records that a crash would lose.
+	briefLinger = 4 * time.Millisecond
 	// busyEvery is how often the sequencer wakes up while lines wait for a sink.
 	busyEvery = 50 * time.Millisecond
 	// checkEvery is how often it makes sure that the journal's files are still there.
@@ -108,15 +110,15 @@ func (s *Sequencer) Run(closing <-chan struct{}) {
 	timer := time.NewTimer(linger)
 	defer timer.Stop()
 	for {
-		worked := s.drain()
-		var wake <-chan struct{}
-		pause := linger
-		if !worked {
-			wake = s.journal.Sleep()
-			if wake == nil {
-				continue
-			}
-			pause = s.idleFor()
+		entries, pause := takeUpTo, linger
+		if worked := s.drain(); !worked {
+			entries, pause = 1, s.idleFor()
+		} else if !s.journal.SavesAll() {
+			pause = briefLinger
+		}
+		wake := s.journal.Sleep(entries)
+		if wake == nil {
+			continue
 		}
 		timer.Reset(pause)
 		select {
@@ -135,7 +137,7 @@ func (s *Sequencer) idleFor() time.Duration {
 		return busyEvery
 	}
 	if due := s.stream.DigestDue(); !due.IsZero() {
-		return min(checkEvery, max(linger, due.Sub(s.cfg.Line.Now())))
+		return min(checkEvery, max(briefLinger, due.Sub(s.cfg.Line.Now())))
 	}
 	return checkEvery
 }
