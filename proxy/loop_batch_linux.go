@@ -3,6 +3,8 @@ package proxy
 import (
 	"slices"
 	"sync"
+
+	"github.com/ackproxy/ackproxy/internal/prefetch"
 )
 
 // A loop serves halves in batches: it first reads from all their sockets, then lets each look at its frames, and then
@@ -46,20 +48,28 @@ func (l *loop) readBatch() {
 	n, used := 0, 0
 	for ; n < len(l.turn) && used <= batchBytes; n++ {
 		h := l.turn[n]
-		if n+1 < len(l.turn) { // the loads overlap with the system call
-			next := l.turn[n+1]
-			next.seat.memory.prefetchOwn(next)
+		if n+1 < len(l.turn) {
+			prefetch.Value(l.turn[n+1])
 		}
-		h.seat.memory.prefetchMember(h)
+		if n < prefetchSteps { // the first halves of the batch have nobody before them; the system call takes as long
+			for i, first := range l.turn[:n+1] {
+				first.prefetch(n - i)
+			}
+		}
 		if h.mayReadAhead() {
 			used += h.seat.src.readAhead(l.buffers.in[used : used+bufferSize])
-		}
-		if n == 0 {
-			h.seat.memory.prefetchRecord(h)
 		}
 	}
 	l.batch = l.turn[:n]
 	l.turn = l.turn[n:]
+}
+
+// prefetchAhead takes one step of prefetching for each of the halves that are served next. So what they need arrives just
+// in time.
+func prefetchAhead(next []*half) {
+	for i, h := range next[:min(len(next), prefetchSteps)] {
+		h.prefetch(prefetchSteps - 1 - i)
+	}
 }
 
 // mayReadAhead reports whether the half's next step is a read into an empty buffer. The bytes have to be copied there, which
