@@ -89,7 +89,9 @@ func (s *Spare) Get() *Exchange {
 	if x := s.kept.Swap(nil); x != nil {
 		return x
 	}
-	return exchanges.Get().(*Exchange)
+	x := exchanges.Get().(*Exchange)
+	prefetch.Value(x) // at least its cache lines arrive together
+	return x
 }
 
 // Put ends the use of an exchange. It is not required.
