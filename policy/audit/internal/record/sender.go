@@ -20,7 +20,8 @@ type Sender struct {
 // encoding is the part of a Sender that connections read.
 type encoding struct {
 	encoded []byte
-	memory  [168]byte // of encoded, if the names are usual
+	group   []byte
+	memory  [160]byte // of encoded, if the names are usual
 }
 
 // EncodingSize is the size of that part, which comes first.
@@ -38,6 +39,7 @@ func (s *Sender) Set(client *policy.Client, group, member string) {
 	d := Decoder{data: s.encoded}
 	d.encodedIdentity()
 	d.names(&s.Actor)
+	s.group = s.Actor.Group
 	s.identity.Cache.Names = s.Actor.Names
 }
 
@@ -58,7 +60,7 @@ func AppendPlainRequest(dst []byte, from *Sender, x *plain.Exchange, lookup *Loo
 			e.b[countAt]++
 		}
 	}
-	e.limitOfHeld(x.Held, from.Actor.Group, lookup)
+	e.limitOfHeld(x.Held, from.group, lookup)
 
 	e.byte(byte(x.Carrier))
 	e.int(int64(x.Key))
