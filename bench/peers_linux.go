@@ -173,7 +173,7 @@ func (b *bench) enter(ctx context.Context) error {
 // build builds the proxy, unless the user has named a program.
 func (b *bench) build(ctx context.Context) (err error) {
 	if b.ackproxy == "" {
-		b.say.now("building ackproxy")
+		b.say.loud("building ackproxy (-ackproxy takes a built one)")
 		b.ackproxy, err = peer.BuildAckproxy(ctx, b.dir)
 	}
 	return err

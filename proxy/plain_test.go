@@ -92,7 +92,7 @@ func (c *conversation) exchange() (request, answer []byte) {
 	if c.rarely() {
 		a.ErrorCode = 123
 	}
-	if c.rarely() && c.rarely() {
+	if c.IntN(144) == 0 {
 		q.ShareSessionEpoch = -1
 	}
 
@@ -232,7 +232,7 @@ func converse(t *testing.T, seed uint64, general bool) (result transcript) {
 
 // interfere does what happens between requests.
 func (c *conversation) interfere(e *exchanger) {
-	if c.rarely() && c.rarely() {
+	if c.IntN(144) == 0 {
 		e.c.principal.Store(&policy.Principal{Name: fmt.Sprint("User:", c.IntN(2)), Source: "sasl:PLAIN", VerifiedBy: "broker"})
 	}
 	if from := e.up.sender; c.IntN(2) == 0 && from != nil {
@@ -304,7 +304,7 @@ func TestPlainRequestsGiveTheSameLogAndMetrics(t *testing.T) {
 }
 
 func FuzzPlainAgainstGeneral(f *testing.F) {
-	f.Add(uint64(1099511627401)) // a delivery overtakes a request whose ranges cut it
+	f.Add(uint64(1 << 40))
 	f.Fuzz(func(t *testing.T, seed uint64) { compareWays(t, seed) })
 }
 

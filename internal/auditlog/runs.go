@@ -79,6 +79,16 @@ func (l *Search) Streams() (all []Stream) {
 // unquoted decodes the content of a JSON string.
 func unquoted(content string) string { return auditline.Unquote([]byte(content)) }
 
+// Has reports whether the line of a stream with a number was read.
+func (l *Search) Has(stream string, seq uint64) bool {
+	for id, runs := range l.found.runs {
+		if unquoted(id) == stream && slices.ContainsFunc(runs, func(r *run) bool { return r.first <= seq && seq <= r.last }) {
+			return true
+		}
+	}
+	return false
+}
+
 // Holes returns the ranges of missing lines inside the streams, in order of time.
 func (l *Search) Holes() (holes []Hole) {
 	for stream, runs := range l.found.runs {

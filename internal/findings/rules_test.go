@@ -2,11 +2,13 @@ package findings
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	. "github.com/ackproxy/ackproxy/internal/findings/findingstest"
+	"github.com/ackproxy/ackproxy/internal/story"
 )
 
 func TestBlocked(t *testing.T) {
@@ -409,6 +411,27 @@ func TestLogIncomplete(t *testing.T) {
 			c.write(&l)
 			expect(t, &l, c.options, Outside{}, c.want)
 		})
+	}
+}
+
+// Lines at the end of a run leave no hole. Only the next run reports them, to all its sinks.
+func TestLinesThatASinkLostAtTheEnd(t *testing.T) {
+	var l Log
+	newTraffic(1).work(l.Member("pod-a"), 0, 100, 5, 1, 0)
+	lines := l.Lines()
+	last, err := story.Parse([]byte(lines[len(lines)-1]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	gap := fmt.Sprintf(`{"v":1,"type":"audit.control","stream":{"id":"pod-a/next","seq":2},"time":{"event":"2026-01-15T09:01:41Z"},`+
+		`"control":{"kind":"gap","reason":"sink_error","sink":"stdout","first_seq":%d,"last_seq":%d,"lost":{"share.ack":10},`+
+		`"from":"2026-01-15T09:01:15Z","to":"2026-01-15T09:01:40Z"},"recovered_from":%q}`, last.Stream.Seq-9, last.Stream.Seq, last.Stream.ID)
+	r := read(t, New(Options{}), append(slices.Clone(lines[:len(lines)-10]), gap)).Snapshot(Outside{})
+	if !strings.Contains(fmt.Sprint(r.Findings), "10 events, which the sink stdout did not take") {
+		t.Errorf("the sink that lost them: %+v", r.Findings)
+	}
+	if r := read(t, New(Options{}), append(lines, gap)).Snapshot(Outside{}); len(r.Findings) > 0 {
+		t.Errorf("another sink: %+v", r.Findings)
 	}
 }
 

@@ -30,6 +30,8 @@ type stream struct {
 	lastAt  int64
 	// readSince is the time since which its lines were read in their order, none missing.
 	readSince int64
+	// lostEnds has what sinks had lost when the process ended, by the number of the last line of that.
+	lostEnds map[int64]story.Lack
 }
 
 // streamOf returns a stream, or nil if there are too many.
@@ -93,6 +95,7 @@ func (a *Analyzer) control(e *story.Event, s *stream) {
 	if s != nil && e.Control.Kind == event.KindStop {
 		s.stopped = true
 	}
+	a.noteLostEnd(e)
 	gap, isGap := story.Reported(e, a.options.Sink)
 	if s != nil && e.Control.Kind == event.KindCoverage {
 		s.unreadAt = max(s.unreadAt, e.At().UnixMicro())
@@ -111,16 +114,38 @@ func (a *Analyzer) control(e *story.Event, s *stream) {
 	if gap.To.UnixMicro() < a.since {
 		return
 	}
+	if len(a.gaps) >= a.limits.gaps {
+		a.gaps = slices.Delete(a.gaps, 0, len(a.gaps)/2)
+	}
+	a.gaps = append(a.gaps, cloned(gap))
+}
+
+// cloned returns a gap that keeps nothing of its line in memory.
+func cloned(gap story.Lack) story.Lack {
 	gap.Stream = strings.Clone(gap.Stream)
 	gap.Proxy = strings.Clone(gap.Proxy)
 	gap.Groups = slices.Clone(gap.Groups)
 	for i := range gap.Groups {
 		gap.Groups[i] = strings.Clone(gap.Groups[i])
 	}
-	if len(a.gaps) >= a.limits.gaps {
-		a.gaps = slices.Delete(a.gaps, 0, len(a.gaps)/2)
+	return gap
+}
+
+// noteLostEnd keeps what a sink had lost at the end of a run. Whether that is missing shows once all lines are read.
+func (a *Analyzer) noteLostEnd(e *story.Event) {
+	const mostSinks = 8
+	gap, last, ok := story.LostEnd(e)
+	if !ok || a.options.Sink != "" || last > maxOffset {
+		return
 	}
-	a.gaps = append(a.gaps, gap)
+	s := a.streamOf(gap.Stream)
+	if s == nil || len(s.lostEnds) >= mostSinks {
+		return
+	}
+	if s.lostEnds == nil {
+		s.lostEnds = map[int64]story.Lack{}
+	}
+	s.lostEnds[int64(last)] = cloned(gap)
 }
 
 // noteBlind notes an acknowledgement from a log that follows no deliveries.
@@ -217,7 +242,7 @@ func gapFinding(proxy string, gaps []story.Lack) Finding {
 	return f
 }
 
-// holes returns the lines that are missing between those that were read.
+// holes returns the lines that are missing between those that were read, or after them.
 func (v *view) holes() (gaps []story.Lack) {
 	for _, s := range v.streams {
 		proxy := story.ProxyOf(s.id)
@@ -227,6 +252,11 @@ func (v *view) holes() (gaps []story.Lack) {
 		}
 		if v.options.Sink != "" {
 			continue
+		}
+		for last, gap := range s.lostEnds {
+			if !s.read.at(last, last).value {
+				gaps = append(gaps, gap)
+			}
 		}
 		all := story.Lack{Proxy: proxy}
 		missing, previous := int64(0), int64(0)

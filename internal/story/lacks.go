@@ -42,10 +42,7 @@ func Reported(e *Event, sink string) (gap Lack, ok bool) {
 	case c.Kind == event.KindMissed:
 		gap.What = fmt.Sprintf("%d requests that the log missed", c.LostEvents())
 	case c.Kind == event.KindGap && (c.Sink == "" || sink != "" && strings.HasPrefix(c.Sink, sink)):
-		gap.What, gap.From, gap.To = fmt.Sprintf("%d events, because the log could not keep up", c.LostEvents()), c.From, c.To
-		if len(c.Groups) > 0 && !c.GroupsTruncated {
-			gap.Groups = c.Groups
-		}
+		gap = lost(e, "because the log could not keep up")
 	case c.Kind == event.KindStart:
 		if i := slices.IndexFunc(c.Previous, func(p event.Previous) bool { return p.Ended == event.CutOff }); i >= 0 {
 			if gap.What, gap.Stream = "the last events before ackproxy was killed", c.Previous[i].Stream; gap.Stream != "" {
@@ -54,6 +51,30 @@ func Reported(e *Event, sink string) (gap Lack, ok bool) {
 		}
 	}
 	return gap, gap.What != ""
+}
+
+// lost returns the gap of a gap line.
+func lost(e *Event, why string) Lack {
+	c := e.Control
+	events := fmt.Sprintf("%d events", c.LostEvents())
+	if c.LostEvents() == 1 {
+		events = "1 event"
+	}
+	gap := Lack{What: events + ", " + why, From: c.From, To: c.To, Stream: e.Origin(), Proxy: ProxyOf(e.Origin())}
+	if len(c.Groups) > 0 && !c.GroupsTruncated {
+		gap.Groups = c.Groups
+	}
+	return gap
+}
+
+// LostEnd returns what one sink had lost when an earlier run ended, if an event reports that. Such lines leave no hole in
+// the numbers. The gap concerns a reader that has not read the line with the number last of gap.Stream.
+func LostEnd(e *Event) (gap Lack, last uint64, ok bool) {
+	c := e.Control
+	if c == nil || c.Kind != event.KindGap || c.Sink == "" || e.RecoveredFrom == "" || c.LastSeq == 0 {
+		return Lack{}, 0, false
+	}
+	return lost(e, "which the sink "+c.Sink+" did not take"), c.LastSeq, true
 }
 
 // of reports whether the missing events may be from a stream.

@@ -197,7 +197,7 @@ func (v *Verifier) judgeCoverage(r *run) {
 	case !r.digested && !r.announced:
 		v.doubt(Unverified, r, r.first, "%s is without digests: only the sequence of its %d lines was checked", r.id, inPeriod)
 	case r.during.first > r.digestedTo, r.during.last > r.digestedTo && !r.isVerified(r.during.last):
-		v.doubt(Unverified, r, r.last, "%s, and no digest covers the lines from %d on: it is still to come, or the proxy died with its journal, or the end was removed", notVerified(r, unverified), r.digestedTo+1)
+		v.doubt(Unverified, r, r.last, "%s, and no digest covers the lines from %d on: it is still to come, or the proxy died with its journal or just after it wrote them, or the end was removed", notVerified(r, unverified), r.digestedTo+1)
 	default:
 		v.doubt(Unverified, r, r.first, "%s: the digests also cover lines that are absent", notVerified(r, unverified))
 	}

@@ -47,6 +47,13 @@ func Find(source auditlog.Source, record auditlog.Record) (*Findings, error) {
 		f.Log.Lacks = append(f.Log.Lacks, story.Lack{What: fmt.Sprintf("%d lines of %s", h.Lines, h.Stream), From: h.From, To: h.To,
 			Stream: h.Stream, Proxy: story.ProxyOf(h.Stream)})
 	}
+	for _, e := range f.Events {
+		gap, last, ok := story.LostEnd(e)
+		repeated := func(l story.Lack) bool { return l.What == gap.What && l.Stream == gap.Stream && l.To.Equal(gap.To) }
+		if ok && !search.Has(gap.Stream, last) && !slices.ContainsFunc(f.Log.Lacks, repeated) {
+			f.Log.Lacks = append(f.Log.Lacks, gap)
+		}
+	}
 	return f, nil
 }
 

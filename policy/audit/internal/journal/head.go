@@ -99,11 +99,19 @@ func (h *Head) append(b []byte, run *Run) error {
 
 // Check stores the run again if the file is missing or was cut.
 func (h *Head) Check(run *Run) error {
-	if h.file != nil && h.file.intact(h.size) {
+	if h.file != nil && h.file.intact(h.size) && h.endsAsWritten(run) {
 		return nil
 	}
 	_ = h.Close() // the file is of no use
 	return h.Store(run)
+}
+
+// endsAsWritten reports whether the file has all hashes of the run. A file that was cut has its size again after the next
+// write, but with a hole.
+func (h *Head) endsAsWritten(run *Run) bool {
+	stored := make([]byte, h.hashes)
+	_, err := h.file.ReadAt(stored, h.size-int64(h.hashes))
+	return err == nil && bytes.HasPrefix(run.Hashes, stored)
 }
 
 // Close closes the file.

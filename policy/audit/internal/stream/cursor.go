@@ -122,6 +122,9 @@ func (c *Cursor) Advance(n int) {
 	}
 	c.consume(int64(n))
 	c.health.succeeded()
+	if c.waiting == 0 {
+		c.health.failure = nil
+	}
 	c.reportRecovery()
 	c.loss.progressed = true
 	c.failing.Store(false)
@@ -180,6 +183,7 @@ func (c *Cursor) Fail(err error) {
 		return
 	}
 	c.health.err = err
+	c.health.failure = err
 	c.failing.Store(true)
 	c.report(err)
 }

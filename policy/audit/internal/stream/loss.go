@@ -40,6 +40,7 @@ type loss struct {
 // health is the state of a sink.
 type health struct {
 	err      error     // of the last write; nil if it worked
+	failure  error     // of the latest write that has failed since no line waited
 	progress time.Time // when the sink last took lines, or had none to take
 	reported time.Time
 	troubled bool   // a failure was reported, and the recovery was not
@@ -53,10 +54,10 @@ func (h *health) succeeded() {
 
 // cause returns why lines wait.
 func (h *health) cause() error {
-	if h.err == nil {
+	if h.failure == nil {
 		return errSlow
 	}
-	return h.err
+	return h.failure
 }
 
 // noRoom returns why lines were not admitted. The caller holds c.mu.

@@ -1,11 +1,14 @@
 package explain
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/story"
 	st "github.com/ackproxy/ackproxy/internal/story/storytest"
 )
 
@@ -175,6 +178,25 @@ func TestAssumptionsInJSON(t *testing.T) {
 	r := clitest.Reading(strings.Join(a.Lines, "")+`{"v":2,"type":"share.ack"}`, "explain", "orders/0/0", "-o", "json")
 	if !strings.Contains(r.Out, `"state":"archived"`) || !strings.HasSuffix(r.Out, `"lacks":[],"proxies":["a"],"assumed_limit":5}`+"\n") || !strings.Contains(r.Err, "newer") {
 		t.Error(r.Out, r.Err)
+	}
+}
+
+// Lines at the end of a run leave no hole. Only the next run reports them, to all its sinks.
+func TestLinesThatASinkLostAtTheEnd(t *testing.T) {
+	a := &st.Proxy{Name: "a"}
+	releases(a, 2)
+	last, err := story.Parse([]byte(a.Lines[len(a.Lines)-1]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	gap := fmt.Sprintf(`{"v":1,"type":"audit.control","stream":{"id":"a/next","seq":2},"time":{"event":%[1]q},"control":{"kind":"gap",`+
+		`"reason":"sink_error","sink":"stdout","first_seq":%[2]d,"last_seq":%[2]d,"lost":{"share.ack":1},"from":%[1]q,"to":%[1]q},"recovered_from":%[3]q}`,
+		last.At().Format(time.RFC3339Nano), last.Stream.Seq, last.Stream.ID)
+	for kept, lacks := range map[int]bool{len(a.Lines) - 1: true, len(a.Lines): false} {
+		r := clitest.Reading(strings.Join(a.Lines[:kept], "")+gap+"\n", "explain", "orders/0/0")
+		if strings.Contains(r.Out, "1 event, which the sink stdout did not take") != lacks {
+			t.Errorf("with %d lines: %s%s", kept, r.Out, r.Err)
+		}
 	}
 }
 
