@@ -424,10 +424,10 @@ func TestLinesThatASinkLostAtTheEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	gap := fmt.Sprintf(`{"v":1,"type":"audit.control","stream":{"id":"pod-a/next","seq":2},"time":{"event":"2026-01-15T09:01:41Z"},`+
-		`"control":{"kind":"gap","reason":"sink_error","sink":"stdout","first_seq":%d,"last_seq":%d,"lost":{"share.ack":10},`+
+		`"control":{"kind":"gap","reason":"sink_error","sink":"std\u001bout","first_seq":%d,"last_seq":%d,"lost":{"share.ack":10},`+
 		`"from":"2026-01-15T09:01:15Z","to":"2026-01-15T09:01:40Z"},"recovered_from":%q}`, last.Stream.Seq-9, last.Stream.Seq, last.Stream.ID)
 	r := read(t, New(Options{}), append(slices.Clone(lines[:len(lines)-10]), gap)).Snapshot(Outside{})
-	if !strings.Contains(fmt.Sprint(r.Findings), "10 events, which the sink stdout did not take") {
+	if !strings.Contains(fmt.Sprint(r.Findings), `10 events, which the sink "std\x1bout" did not take`) {
 		t.Errorf("the sink that lost them: %+v", r.Findings)
 	}
 	if r := read(t, New(Options{}), append(lines, gap)).Snapshot(Outside{}); len(r.Findings) > 0 {

@@ -74,7 +74,7 @@ func LostEnd(e *Event) (gap Lack, last uint64, ok bool) {
 	if c == nil || c.Kind != event.KindGap || c.Sink == "" || e.RecoveredFrom == "" || c.LastSeq == 0 {
 		return Lack{}, 0, false
 	}
-	return lost(e, "which the sink "+c.Sink+" did not take"), c.LastSeq, true
+	return lost(e, fmt.Sprintf("which the sink %.200q did not take", c.Sink)), c.LastSeq, true
 }
 
 // of reports whether the missing events may be from a stream.

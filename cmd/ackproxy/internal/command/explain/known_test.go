@@ -194,7 +194,7 @@ func TestLinesThatASinkLostAtTheEnd(t *testing.T) {
 		last.At().Format(time.RFC3339Nano), last.Stream.Seq, last.Stream.ID)
 	for kept, lacks := range map[int]bool{len(a.Lines) - 1: true, len(a.Lines): false} {
 		r := clitest.Reading(strings.Join(a.Lines[:kept], "")+gap+"\n", "explain", "orders/0/0")
-		if strings.Contains(r.Out, "1 event, which the sink stdout did not take") != lacks {
+		if strings.Contains(r.Out, `1 event, which the sink "stdout" did not take`) != lacks {
 			t.Errorf("with %d lines: %s%s", kept, r.Out, r.Err)
 		}
 	}
