@@ -74,7 +74,8 @@ func (x *Exchange) Lose() {
 
 // Size returns roughly how many bytes the exchange keeps until its answer, with the record of its Recorder.
 func (x *Exchange) Size() int {
-	n := int(unsafe.Sizeof(*x)) + x.frameSize + cap(x.ranges)*int(unsafe.Sizeof(Range{}))
+	const usualRecord = 768
+	n := int(unsafe.Sizeof(*x)) + usualRecord + x.frameSize + cap(x.ranges)*int(unsafe.Sizeof(Range{}))
 	for i := range x.Held {
 		n += cap(x.Held[i].Acquired) * int(unsafe.Sizeof(policy.Acquisition{}))
 	}

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"sync"
+	"unsafe"
 
 	"github.com/ackproxy/ackproxy/internal/prefetch"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
@@ -9,9 +10,8 @@ import (
 )
 
 const (
-	// entryOverhead is roughly the memory of an entry without its data, in bytes.
-	entryOverhead = 192
-	usualEntry    = 512
+	// usualEntry is the room for data that an entry has in itself, in bytes.
+	usualEntry = 512
 	// maxPooledEntry is the most data that an unused entry keeps memory for.
 	maxPooledEntry = 4 << 10
 	// longestList limits a list of unused entries, because only one processor can use it.
@@ -107,4 +107,10 @@ func (l *freeList) flush() {
 }
 
 // Memory returns roughly how many bytes the entry takes.
-func (e *Entry) Memory() int64 { return int64(cap(e.Data)) + entryOverhead }
+func (e *Entry) Memory() int64 {
+	size := int64(unsafe.Sizeof(*e))
+	if cap(e.Data) > usualEntry {
+		size += int64(cap(e.Data))
+	}
+	return size
+}
