@@ -179,12 +179,26 @@ func TestFleetPodDies(t *testing.T) {
 
 	truth, victim := lastAcks(members...), lastAcks(members[2])
 	asked, unknown, oldest, all := 0, 0, time.Duration(0), os.Getenv("E2E_FLEET_RECORDS") != ""
+	answers := make([]*[2]string, records) // what explain has printed and said; nil: not asked
+	var explaining sync.WaitGroup
+	slots := make(chan struct{}, 16) // explain mostly waits
 	for offset := range records {
-		last := truth[offset]
-		if !all && last.At.Sub(killed).Abs() > 300*time.Millisecond && offset%29 != 0 {
+		if !all && truth[offset].At.Sub(killed).Abs() > 300*time.Millisecond && offset%29 != 0 {
 			continue
 		}
-		out, said, _ := fleetCommand(t, "explain", fmt.Sprint(t.Name(), "/0/", offset), from, "-o", "json")
+		slots <- struct{}{}
+		explaining.Go(func() {
+			defer func() { <-slots }()
+			out, said, _ := fleetCommand(t, "explain", fmt.Sprint(t.Name(), "/0/", offset), from, "-o", "json")
+			answers[offset] = &[2]string{out, said}
+		})
+	}
+	explaining.Wait()
+	for offset := range records {
+		if answers[offset] == nil {
+			continue
+		}
+		last, out, said := truth[offset], answers[offset][0], answers[offset][1]
 		var got struct {
 			State string
 			Lacks json.RawMessage

@@ -147,6 +147,7 @@ func (s *Sequencer) drain() (worked bool) {
 	for {
 		s.taken = s.journal.Take(s.taken, &s.dropped)
 		taken := len(s.taken)
+		s.stream.ReturnRoom()
 		s.releaseNamed() // first, so that later records of the same topic follow them
 		for i, e := range s.taken {
 			s.prefetchAfter(i)

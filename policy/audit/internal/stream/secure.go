@@ -46,10 +46,7 @@ func (c *Cursor) flush(seq uint64, now time.Time) (starved bool) {
 	c.saveNote()
 	c.watch(now)
 	c.publishSizes()
-	for _, grant := range c.returned {
-		in.ledger.Return(grant)
-	}
-	c.returned = c.returned[:0]
+	c.returnRoom()
 	in.ledger.Limit = c.room()
 	in.blocked = c.blocked(now)
 	safe := c.safe()
@@ -61,6 +58,14 @@ func (c *Cursor) flush(seq uint64, now time.Time) (starved bool) {
 	}
 	c.stream.checkpoint.reach(c.index, safe)
 	return starved
+}
+
+// returnRoom frees the room of the lines that are sent. Only the sequencer calls it, with c.mu.
+func (c *Cursor) returnRoom() {
+	for _, grant := range c.returned {
+		c.intake.ledger.Return(grant)
+	}
+	c.returned = c.returned[:0]
 }
 
 // push adds a chunk. Small ones are joined while the sink is behind, or each would keep a whole buffer. The caller holds

@@ -74,6 +74,15 @@ func (s *Stream) Seq() uint64 { return s.seq }
 // Kept returns the number of events that every sink has taken.
 func (s *Stream) Kept() uint64 { return s.kept }
 
+// ReturnRoom frees the room of the lines that sinks have taken since the last Flush. Call it before admitting more.
+func (s *Stream) ReturnRoom() {
+	for _, c := range s.cursors {
+		c.mu.Lock()
+		c.returnRoom()
+		c.mu.Unlock()
+	}
+}
+
 // Admit decides which sinks get the lines of the next Append. It may add a digest, so call it before numbering them.
 func (s *Stream) Admit(owner fair.Owner) {
 	s.owner = owner
