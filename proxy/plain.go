@@ -15,8 +15,7 @@ func plainObserver(all []policy.Observer) plain.Observer {
 	if len(all) != 1 {
 		return nil
 	}
-	observer, _ := all[0].(plain.Observer)
-	return observer
+	return plain.ObserverOf(all[0])
 }
 
 // senderEvery is the shortest time between two senders of a connection. A sender takes memory that no limit counts, and
@@ -94,7 +93,7 @@ func (r *requests) senderOf(req *plain.Request) *sender {
 	from.client = r.c.client.Load()
 	from.names = append(from.memory[:0], req.Names...)
 	if from.member != nil {
-		from.recorder = r.c.srv.plain.Recorder(r.c.srv.cfg.Observers[0], from.client, string(group), string(member))
+		from.recorder = r.c.srv.plain.Recorder(from.client, string(group), string(member))
 	}
 	r.sender = from
 	return from

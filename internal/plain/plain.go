@@ -15,9 +15,20 @@ import (
 
 // Observer is an observer that takes plain requests without an outcome.
 type Observer interface {
-	// Recorder returns the Recorder for one member of a client, or nil if the observer needs outcomes. self is the observer
-	// that the caller has. So a type that embeds an Observer, and has methods of its own, keeps getting all calls.
-	Recorder(self policy.Observer, client *policy.Client, group, member string) Recorder
+	// Recorder returns the Recorder for one member of a client.
+	Recorder(client *policy.Client, group, member string) Recorder
+}
+
+// Adapt returns the Observer for an auditor, and nil for anything else. Package audit sets it when it is initialised. An
+// exported method would be public, and would bypass the methods of a type that embeds an auditor.
+var Adapt = func(policy.Observer) Observer { return nil }
+
+// ObserverOf returns nil if an observer needs outcomes.
+func ObserverOf(o policy.Observer) Observer {
+	if own, ok := o.(Observer); ok {
+		return own
+	}
+	return Adapt(o)
 }
 
 // Recorder stands in for the methods of an observer. The request loop calls Intend, and the response loop the others.

@@ -12,13 +12,21 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 )
 
-// Recorder lets package proxy log the usual request without an Outcome. Other programs need not call it. It returns nil
-// unless self is a, so a type that embeds an Auditor still gets all calls of its own methods.
-func (a *Auditor) Recorder(self policy.Observer, client *policy.Client, group, member string) plain.Recorder {
-	if own, _ := self.(*Auditor); own != a {
+func init() {
+	plain.Adapt = func(o policy.Observer) plain.Observer {
+		if a, ok := o.(*Auditor); ok {
+			return plainObserver{a}
+		}
 		return nil
 	}
-	r := &recorder{auditor: a, connection: client.Conn.ID}
+}
+
+// plainObserver lets package proxy log the usual request without an Outcome.
+type plainObserver struct{ auditor *Auditor }
+
+// Recorder implements plain.Observer.
+func (o plainObserver) Recorder(client *policy.Client, group, member string) plain.Recorder {
+	r := &recorder{auditor: o.auditor, connection: client.Conn.ID}
 	r.sender.Set(client, group, member)
 	r.partitionWeight = join.PartitionWeight(&r.sender.Actor)
 	return r

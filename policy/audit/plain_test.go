@@ -15,7 +15,7 @@ import (
 
 func recorderFor(a *Auditor, r *policy.Request) plain.Recorder {
 	client := &policy.Client{Conn: r.Conn, Principal: r.Principal, Software: r.Software, ClientID: string(r.ClientID)}
-	return a.Recorder(a, client, string(r.GroupID), string(r.MemberID))
+	return plain.ObserverOf(a).Recorder(client, string(r.GroupID), string(r.MemberID))
 }
 
 // plainOf returns an outcome as a plain exchange, or nil if it is none.

@@ -72,8 +72,8 @@ func (l *auditLog) Observe(o *policy.Outcome) { l.to.Observe(o) }
 func (l *auditLog) Intend(o *policy.Outcome) error { return l.to.Intend(o) }
 
 // Recorder implements plain.Observer.
-func (l *auditLog) Recorder(_ policy.Observer, client *policy.Client, group, member string) plain.Recorder {
-	return l.to.Recorder(l.to, client, group, member)
+func (l *auditLog) Recorder(client *policy.Client, group, member string) plain.Recorder {
+	return plain.ObserverOf(l.to).Recorder(client, group, member)
 }
 
 // Delivered implements policy.LeaseObserver.
