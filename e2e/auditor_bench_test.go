@@ -16,8 +16,8 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
-	"github.com/ackproxy/ackproxy/internal/auditlog/fleettest"
-	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
 )
 
 // BenchmarkAuditor measures verify and export on the signed log of 1,000 proxies, in a file and in a topic. The digests of

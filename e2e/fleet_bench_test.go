@@ -19,10 +19,10 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/auditlog/fleettest"
-	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
-	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 )
 
 // simulatedFleet has 1,000 proxies with a source partition each. They write through the real producer and index.
@@ -110,7 +110,7 @@ func benchExplain(b *testing.B, f *simulatedFleet, from string) {
 	var read, peak, cpu float64
 	for i := range int64(20) {
 		p := &f.proxies[i*51]
-		record := auditlog.Record{Topic: p.Topic, Partition: p.Partition, Offset: (f.offset - 1) * i / 19}
+		record := source.Record{Topic: p.Topic, Partition: p.Partition, Offset: (f.offset - 1) * i / 19}
 		_, err := topic.Find(b.Context(), record)
 		// The peak memory of a direct child would include that of this process.
 		out, err2 := exec.CommandContext(b.Context(), "time", "-f", "used %M %U %S", program, "explain", record.String(), from, "-o=json").CombinedOutput()
@@ -123,7 +123,7 @@ func benchExplain(b *testing.B, f *simulatedFleet, from string) {
 	}
 	// A record without a delivery also needs the group's latest lines, and the last heartbeats of proxies that are silent.
 	p := &f.proxies[0]
-	found, err := topic.Find(b.Context(), auditlog.Record{Topic: p.Topic, Partition: p.Partition, Offset: f.offset + 1})
+	found, err := topic.Find(b.Context(), source.Record{Topic: p.Topic, Partition: p.Partition, Offset: f.offset + 1})
 	noError(b, err)
 	noError(b, found.ConfirmSilent(b.Context()), found.Neighbours(b.Context(), []string{p.Group}, func([]byte) {}))
 	b.ReportMetric(float64(topic.BytesRead.Load())/1e6, "undelivered-read-MB")

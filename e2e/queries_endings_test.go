@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
-	st "github.com/ackproxy/ackproxy/internal/story/storytest"
+	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/internal/findings/findingstest"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings/findingstest"
 )
 
 // reportLoad is a kind of log for BenchmarkReport: 50 pods on 12 partitions, with batches of 20 records.

@@ -18,9 +18,10 @@ var importRules = []struct{ why, from, to, except string }{
 	{"policies and shared packages do not know the proxy", `(policy|plugins|internal)(/.*)?`, `proxy(/.*)?`, ``},
 	{"the contract does not know its policies", `policy|proxy(/.*)?`, `policy/(audit|chaos|dlq|endpoints)(/.*)?`, ``},
 	{"built-in policies do not know each other", `policy/(audit|chaos|dlq|endpoints)(/.*)?`, `policy/(audit|chaos|dlq|endpoints)(/.*)?`, ``},
-	{"readers of the log do not know its writer", `@live|@render|internal/(story|auditlog|findings)(/.*)?`, `proxy|policy/audit|@config`, ``},
+	{"readers of the log do not know its writer", `@live|@render|internal/inspect/.*`, `proxy|policy/audit|@config`, ``},
 	{"text does not know the page", `@render`, `@live`, ``},
-	{"rules and sources meet only in render and live", `internal/(story|auditlog)(/.*)?`, `internal/(story|auditlog)(/.*)?`, ``},
+	{"rules and sources meet only in render and live", `internal/inspect/(story|source)(/.*)?`, `internal/inspect/(story|source)(/.*)?`, ``},
+	{"nothing that forwards reads the log", `codec|(proxy|policy|plugins|internal/auditformat)(/.*)?`, `internal/inspect/.*`, ``},
 	{"formats use only the standard library", `codec|policy/audit/event`, `.*`, ``},
 }
 
@@ -60,7 +61,7 @@ func TestImportsOfTheAuditWriter(t *testing.T) {
 }
 
 // family matches the packages that may use their own subpackages.
-var family = regexp.MustCompile(`^(@command|policy|internal)/\w+`)
+var family = regexp.MustCompile(`^(@command|policy|internal/inspect|internal)/\w+`)
 
 func matches(pattern, name string) bool {
 	return regexp.MustCompile(`^(` + pattern + `)$`).MatchString(name)

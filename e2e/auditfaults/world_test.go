@@ -24,7 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ackproxy/ackproxy/internal/auditlog/verify"
+	"github.com/ackproxy/ackproxy/internal/inspect/verify"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 

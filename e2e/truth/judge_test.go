@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/story"
-	"github.com/ackproxy/ackproxy/internal/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )

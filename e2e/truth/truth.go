@@ -17,7 +17,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 // Options say how to run the test.

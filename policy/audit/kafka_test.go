@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ackproxy/ackproxy/internal/auditdigest"
+	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
 	"github.com/ackproxy/ackproxy/policy"
 )
 

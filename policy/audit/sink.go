@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/sink"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/stream"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/auditdigest"
+	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 

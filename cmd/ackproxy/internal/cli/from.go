@@ -14,10 +14,10 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
-	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
 	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/audit"
@@ -215,7 +215,7 @@ func auditCluster(c config.Config, brokers, topic string) kafkaclient.Cluster {
 }
 
 // Warn returns a function that prints what a reader reports.
-func Warn(cmd *cobra.Command) auditlog.Warn {
+func Warn(cmd *cobra.Command) source.Warn {
 	return func(text string) { cmd.PrintErrln(term.Visible(text)) }
 }
 

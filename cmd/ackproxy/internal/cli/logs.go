@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
@@ -79,31 +79,31 @@ func (in LogInput) Stdin(cmd *cobra.Command) bool {
 }
 
 // Open returns the log: files, standard input, or else the events of a running proxy. The caller must close it.
-func (in LogInput) Open(cmd *cobra.Command) (auditlog.Source, error) {
+func (in LogInput) Open(cmd *cobra.Command) (source.Source, error) {
 	warn := Warn(cmd)
 	switch {
 	case in.Admin != "" && len(in.Files) > 0:
 		return nil, Misused("--admin and files cannot be used together")
 	case in.Stdin(cmd):
-		return auditlog.Files([]string{"-"}, noticed(cmd), warn), nil
+		return source.Files([]string{"-"}, noticed(cmd), warn), nil
 	case len(in.Files) > 0 && in.Follow && in.Whole:
-		source, err := auditlog.FollowWholeFile(ContextOf(cmd), in.Files[0], warn)
-		return source, ReadFailed(err)
+		src, err := source.FollowWholeFile(ContextOf(cmd), in.Files[0], warn)
+		return src, ReadFailed(err)
 	case len(in.Files) > 0 && in.Follow:
-		source, err := auditlog.FollowFile(ContextOf(cmd), in.Files[0], warn)
-		return source, ReadFailed(err)
+		src, err := source.FollowFile(ContextOf(cmd), in.Files[0], warn)
+		return src, ReadFailed(err)
 	case len(in.Files) > 0:
-		return auditlog.Files(in.Files, noticed(cmd), warn), nil
+		return source.Files(in.Files, noticed(cmd), warn), nil
 	}
 	base, err := settings.AdminURL(cmp.Or(in.Admin, DefaultAdmin))
 	if err != nil {
 		return nil, Misused("--admin: %w", err)
 	}
-	source := auditlog.Admin(ContextOf(cmd), base, warn)
+	src := source.Admin(ContextOf(cmd), base, warn)
 	if in.Follow {
-		return source, nil
+		return src, nil
 	}
-	return auditlog.Backlog(source), nil
+	return source.Backlog(src), nil
 }
 
 // ReadFailed ends a command with the error of a log, which may repeat text from anywhere. It returns nil for nil.

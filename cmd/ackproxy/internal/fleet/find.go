@@ -10,14 +10,14 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 // Stories returns the stories of a record from the audit topic, in one group or in all. If there are none, the error
 // wraps render.ErrNothingKnown.
-func Stories(ctx context.Context, topic *kafkalog.Topic, record auditlog.Record, group string, warn auditlog.Warn) ([]*story.Story, error) {
+func Stories(ctx context.Context, topic *kafkalog.Topic, record source.Record, group string, warn source.Warn) ([]*story.Story, error) {
 	search, err := Find(ctx, topic, record, group, warn)
 	if err != nil {
 		return nil, err
@@ -34,7 +34,7 @@ type Search struct {
 }
 
 // Find searches the audit topic for a record, in one group or in all.
-func Find(ctx context.Context, topic *kafkalog.Topic, record auditlog.Record, group string, warn auditlog.Warn) (*Search, error) {
+func Find(ctx context.Context, topic *kafkalog.Topic, record source.Record, group string, warn source.Warn) (*Search, error) {
 	found, err := topic.Find(ctx, record, group)
 	if err != nil {
 		return nil, err

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
@@ -56,7 +56,7 @@ func (w *lagWatcher) backlog(group, topicID string, index int32) (findings.Backl
 
 // WatchLag asks the source cluster for the lag of its share groups, until ctx is cancelled. It also asks for groups
 // without members, which no proxy sees, so that an autoscaler can start their first member.
-func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn auditlog.Warn) {
+func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.Warn) {
 	failures := 0
 	for ctx.Err() == nil {
 		began := time.Now()

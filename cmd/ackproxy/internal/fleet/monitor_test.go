@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/auditlog/fleettest"
-	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
-	"github.com/ackproxy/ackproxy/internal/audittopic"
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 func TestMonitor(t *testing.T) {

@@ -13,9 +13,9 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 // pageBacklog is how many old records of each partition the page begins with.
@@ -30,17 +30,17 @@ type Page struct {
 }
 
 // NewPage returns the page for a topic. It shows nothing before Run is called.
-func NewPage(topic *kafkalog.Topic, warn auditlog.Warn) *Page {
+func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 	p := &Page{topic: topic, monitor: newMonitor()}
 	quiet := func(string) {} // the page's own reader reports the same
 	p.live = live.New(live.Config{
-		Open: func(ctx context.Context) auditlog.Source {
+		Open: func(ctx context.Context) source.Source {
 			return topic.Follow(ctx, kafkalog.FollowOptions{Backlog: pageBacklog, Wait: true, Warn: warn, Heartbeat: p.monitor.heartbeat, Status: p.monitor.setStatus})
 		},
-		Events: func(ctx context.Context) auditlog.Source {
+		Events: func(ctx context.Context) source.Source {
 			return topic.Follow(ctx, kafkalog.FollowOptions{Backlog: kafkalog.RecentRecords, Warn: quiet})
 		},
-		Stories: func(ctx context.Context, record auditlog.Record, group string) ([]*story.Story, error) {
+		Stories: func(ctx context.Context, record source.Record, group string) ([]*story.Story, error) {
 			return Stories(ctx, topic, record, group, quiet)
 		},
 		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event,

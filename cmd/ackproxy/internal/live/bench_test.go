@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -45,7 +45,7 @@ func crowd(now time.Time, round int) []byte {
 func crowded(tb testing.TB, now time.Time) *feed {
 	f := &feed{model: newModel()}
 	for round := range 3 {
-		f.read(auditlog.Batch{}, new(Live).parse(crowd(now, round)), false)
+		f.read(source.Batch{}, new(Live).parse(crowd(now, round)), false)
 	}
 	if n, members := f.model.windows.Len(), f.model.members.Len(); n != 10_000 || members != 5000 {
 		tb.Fatalf("%d windows, %d members", n, members)
@@ -79,7 +79,7 @@ func BenchmarkLines(b *testing.B) {
 	b.SetBytes(int64(len(lines)))
 	for b.Loop() {
 		f := &feed{model: newModel()} // repeated lines would cost less
-		f.read(auditlog.Batch{}, new(Live).parse(lines), false)
+		f.read(source.Batch{}, new(Live).parse(lines), false)
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*n), "ns/line")
 }

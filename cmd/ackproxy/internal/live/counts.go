@@ -3,7 +3,7 @@ package live
 import (
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 // What is counted.

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
 )
 
 // mostFollowers limits how many clients read recent events at the same time, because each needs a buffer.
@@ -74,15 +74,15 @@ func (l *Live) events(w http.ResponseWriter, r *http.Request) {
 	log := open(r.Context())
 	defer log.Close()
 	if r.URL.Query().Get("follow") != "1" {
-		log = auditlog.Backlog(log)
+		log = source.Backlog(log)
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	c := http.NewResponseController(w)
 	_ = c.SetReadDeadline(time.Time{}) // the deadline of the server would cancel the context
-	_ = auditlog.Each(log, func(b auditlog.Batch) error {
+	_ = source.Each(log, func(b source.Batch) error {
 		_ = c.SetWriteDeadline(time.Now().Add(30 * time.Second)) // for a client that has stopped reading
 		if b.Missed > 0 {
-			w.Write(auditlog.SkippedLine(b.Missed))
+			w.Write(source.SkippedLine(b.Missed))
 		}
 		if _, err := w.Write(b.Lines); err != nil || !b.CaughtUp {
 			return err

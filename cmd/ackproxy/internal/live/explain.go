@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 // maxSearches limits the searches that run at the same time, because each holds all events of its record. Others wait.
@@ -48,7 +48,7 @@ type toldDelivery struct {
 // explain answers with the story of one record in a group, made from recent events. With events=none, the
 // answer has a bounded size.
 func (l *Live) explain(w http.ResponseWriter, r *http.Request) {
-	record, err := auditlog.ParseRecord(r.FormValue("topic") + "/" + r.FormValue("partition") + "/" + r.FormValue("offset"))
+	record, err := source.ParseRecord(r.FormValue("topic") + "/" + r.FormValue("partition") + "/" + r.FormValue("offset"))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
@@ -72,7 +72,7 @@ func (l *Live) explain(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (l *Live) stories(ctx context.Context, record auditlog.Record, group string) ([]*story.Story, error) {
+func (l *Live) stories(ctx context.Context, record source.Record, group string) ([]*story.Story, error) {
 	select {
 	case l.searching <- struct{}{}:
 		defer func() { <-l.searching }()
@@ -82,7 +82,7 @@ func (l *Live) stories(ctx context.Context, record auditlog.Record, group string
 	if l.cfg.Stories != nil {
 		return l.cfg.Stories(ctx, record, group)
 	}
-	log := auditlog.Backlog(l.cfg.Open(ctx))
+	log := source.Backlog(l.cfg.Open(ctx))
 	defer log.Close()
 	found, err := render.Find(log, record)
 	if err != nil {

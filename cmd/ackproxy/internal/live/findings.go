@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
 
 // FindingsWindow is the time that findings cover. A record that is still held counts however old it is.

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/findings"
-	"github.com/ackproxy/ackproxy/internal/story"
-	st "github.com/ackproxy/ackproxy/internal/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 )
 
 // attention returns the notes that a new viewer gets at a time.
@@ -88,7 +88,7 @@ func TestMissedLinesAreNoFinding(t *testing.T) {
 		p.Deliver(float64(i), i, i, 1).Ack(float64(i)+0.5, "accept", st.Accepted)
 	}
 	f := feedOf(t, p.Lines[0])
-	f.read(auditlog.Batch{Missed: 3, CaughtUp: true}, nil, true)
+	f.read(source.Batch{Missed: 3, CaughtUp: true}, nil, true)
 	feedLines(t, f.model, p.Lines[4:]...)
 	if notes := attention(t, f, Config{}, after(60)); len(notes) > 0 {
 		t.Errorf("%+v", notes)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 

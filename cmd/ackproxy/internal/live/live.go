@@ -15,9 +15,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/findings"
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 // linger is how long the model lives after the last viewer has left, because pages are often reloaded or hidden only
@@ -27,15 +27,15 @@ const linger = 30 * time.Second
 // Config has the dependencies of a Live.
 type Config struct {
 	// Open returns the log, from the oldest remembered event on. The Source must end when ctx is cancelled.
-	Open func(ctx context.Context) auditlog.Source
+	Open func(ctx context.Context) source.Source
 	// Events replaces Open for the readers of /events. It may be nil.
-	Events func(ctx context.Context) auditlog.Source
+	Events func(ctx context.Context) source.Source
 	// About describes the proxy.
 	About func() About
 	// Notes returns more problems. It is called once a second while somebody watches, and may be nil.
 	Notes func() []Note
 	// Stories finds the stories of a record for /explain. If it is nil, the backlog of Open is searched.
-	Stories func(ctx context.Context, record auditlog.Record, group string) ([]*story.Story, error)
+	Stories func(ctx context.Context, record source.Record, group string) ([]*story.Story, error)
 	// Sink names the sink that Open reads, as in story.Log. It is empty for the proxy's own memory.
 	Sink string
 	// Lacks returns the gaps of silent proxies, which no line reports. It is called like Notes, and may be nil.
@@ -178,13 +178,13 @@ func (l *Live) viewerCount() int {
 }
 
 // follow reads events into the model until the feed stops or the log ends.
-func (l *Live) follow(ctx context.Context, f *feed, log auditlog.Source) {
+func (l *Live) follow(ctx context.Context, f *feed, log source.Source) {
 	caught := sync.OnceFunc(func() { close(f.caught) })
 	defer close(f.over)
 	defer caught()
 	defer log.Close()
 	paused := false
-	f.err = auditlog.Each(log, func(b auditlog.Batch) error {
+	f.err = source.Each(log, func(b source.Batch) error {
 		f.read(b, l.parse(b.Lines), paused)
 		if b.CaughtUp {
 			f.refreshFindings(&l.cfg)
@@ -212,7 +212,7 @@ func (l *Live) parse(lines []byte) (events []*story.Event) {
 }
 
 // read applies the events of a batch. After a pause, missed lines do not mean that the page is too slow.
-func (f *feed) read(b auditlog.Batch, events []*story.Event, paused bool) {
+func (f *feed) read(b source.Batch, events []*story.Event, paused bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if b.Missed > 0 {

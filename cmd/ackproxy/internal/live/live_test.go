@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
@@ -49,7 +49,7 @@ func TestNoViewers(t *testing.T) {
 		a := auditor(t)
 		defer a.Close(t.Context())
 		followers := 0
-		l := New(Config{Open: func(ctx context.Context) auditlog.Source { followers++; return auditlog.Follow(ctx, a.Follow()) }})
+		l := New(Config{Open: func(ctx context.Context) source.Source { followers++; return source.Follow(ctx, a.Follow()) }})
 		synctest.Wait()
 		if followers != 0 {
 			t.Error("somebody follows before anybody looks")
@@ -229,8 +229,8 @@ func TestRatesOfGroup(t *testing.T) {
 	}
 }
 
-func opener(a *audit.Auditor) func(context.Context) auditlog.Source {
-	return func(ctx context.Context) auditlog.Source { return auditlog.Follow(ctx, a.Follow()) }
+func opener(a *audit.Auditor) func(context.Context) source.Source {
+	return func(ctx context.Context) source.Source { return source.Follow(ctx, a.Follow()) }
 }
 
 func feedLines(t *testing.T, m *model, lines ...string) {

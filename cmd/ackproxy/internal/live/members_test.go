@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	st "github.com/ackproxy/ackproxy/internal/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 )
 
 func after(seconds float64) time.Time {
@@ -119,8 +119,8 @@ func TestMembersOfEndedProxiesAreGone(t *testing.T) {
 func TestExplainWithoutEvents(t *testing.T) {
 	for name, write := range st.Long {
 		lines := write(500)
-		l := New(Config{Open: func(context.Context) auditlog.Source {
-			return auditlog.NewReader(strings.NewReader(strings.Join(lines, "")), nil)
+		l := New(Config{Open: func(context.Context) source.Source {
+			return source.NewReader(strings.NewReader(strings.Join(lines, "")), nil)
 		}})
 		ask := func(parameter string) *httptest.ResponseRecorder {
 			w := httptest.NewRecorder()

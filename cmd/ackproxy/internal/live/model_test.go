@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/story"
-	st "github.com/ackproxy/ackproxy/internal/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 )
 
 func viewOf(t *testing.T, lines ...string) (*model, windowView) {
@@ -100,10 +100,10 @@ func TestNotes(t *testing.T) {
 // endless is a log that a reader never catches up with.
 type endless struct{ batches atomic.Int64 }
 
-func (e *endless) Next() (auditlog.Batch, error) {
+func (e *endless) Next() (source.Batch, error) {
 	time.Sleep(10 * time.Millisecond)
 	e.batches.Add(1)
-	return auditlog.Batch{}, nil
+	return source.Batch{}, nil
 }
 
 func (*endless) Close() error { return nil }
@@ -112,7 +112,7 @@ func (*endless) Close() error { return nil }
 func TestNeverCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, w := new(endless), httptest.NewRecorder()
-		l := New(Config{Open: func(context.Context) auditlog.Source { return log }, About: func() About { return About{} }})
+		l := New(Config{Open: func(context.Context) source.Source { return log }, About: func() About { return About{} }})
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		l.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", "/live", nil))

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/findings"
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 

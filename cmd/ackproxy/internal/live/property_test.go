@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/story"
-	st "github.com/ackproxy/ackproxy/internal/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 )
 
 // simulation plays a broker with members behind proxies whose clocks differ. It knows the true state of each offset.
@@ -107,7 +107,7 @@ func TestAnyOrderOfFiles(t *testing.T) {
 		feedLines(t, m, s.files()...)
 		w := m.windows.Values()[0]
 		for _, r := range w.runs {
-			found, err := render.Find(auditlog.NewReader(strings.NewReader(strings.Join(s.files(), "")), nil), auditlog.Record{Topic: "orders", Offset: r.last})
+			found, err := render.Find(source.NewReader(strings.NewReader(strings.Join(s.files(), "")), nil), source.Record{Topic: "orders", Offset: r.last})
 			if err != nil {
 				t.Fatal(err)
 			}

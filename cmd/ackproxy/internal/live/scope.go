@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 

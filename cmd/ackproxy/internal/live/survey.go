@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 // survey summarises all windows. It is made once a second for all viewers.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
-	"github.com/ackproxy/ackproxy/internal/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 )
 
 // On a terminal, each event has one line with the most important facts. Without colour, there are no escape codes.

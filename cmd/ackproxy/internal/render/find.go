@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 // ErrNothingKnown means that a log has no story of a record.
@@ -16,7 +16,7 @@ var ErrNothingKnown = errors.New("nothing is known")
 
 // Findings is what a log has about a record.
 type Findings struct {
-	Record  auditlog.Record
+	Record  source.Record
 	Events  []*story.Event
 	Damaged int // lines that may be about the record, but cannot be parsed
 	// Log has what the lines show about the log as a whole. If a source yields only some lines of its streams, replace
@@ -25,9 +25,9 @@ type Findings struct {
 }
 
 // Find searches a source to its end.
-func Find(source auditlog.Source, record auditlog.Record) (*Findings, error) {
-	search := auditlog.NewSearch(record)
-	if err := search.Read(source); err != nil {
+func Find(src source.Source, record source.Record) (*Findings, error) {
+	search := source.NewSearch(record)
+	if err := search.Read(src); err != nil {
 		return nil, err
 	}
 	f := &Findings{Record: record, Log: story.Log{HighestCounts: search.HighestCounts(), GroupStreams: search.GroupStreams()}}

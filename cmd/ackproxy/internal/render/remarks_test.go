@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	st "github.com/ackproxy/ackproxy/internal/story/storytest"
+	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 )
 
 // A line of tail has the true offsets, and what the client and the broker really got.

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 // teller writes one story as text.

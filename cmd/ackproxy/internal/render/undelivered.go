@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 // NoDelivery is the state in JSON of a record of which the log has no delivery to a group.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/stream"
 )
 

@@ -14,9 +14,9 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
-	"github.com/ackproxy/ackproxy/internal/auditdigest"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/auditlog/fleettest"
+	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
@@ -301,13 +301,13 @@ func TestEveryStepOfARotation(t *testing.T) {
 
 					// explain, tail and report read files like this.
 					read := ""
-					source := auditlog.Files(names, nil, func(warning string) {
+					src := source.Files(names, nil, func(warning string) {
 						if !strings.Contains(warning, "has just expired") && !strings.Contains(warning, "is read too") {
 							t.Error(warning)
 						}
 					})
-					defer source.Close()
-					err := auditlog.Each(source, func(b auditlog.Batch) error {
+					defer src.Close()
+					err := source.Each(src, func(b source.Batch) error {
 						read += string(b.Lines)
 						return nil
 					})

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/auditlog/verify"
+	"github.com/ackproxy/ackproxy/internal/inspect/verify"
 )
 
 // maxListed limits the problems, the doubts and the notes in the text output.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/auditlog/verify"
+	"github.com/ackproxy/ackproxy/internal/inspect/verify"
 )
 
 const periodHelp = `--since and --until choose a period by the time of the events, however late their lines were stored.

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
-	"github.com/ackproxy/ackproxy/internal/auditdigest"
+	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
 )
 
 const verifyHelp = `Check that no line of an audit log was lost, changed, removed or inserted, and name the first bad place.

@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
 )
 
 // printReport prints the result of a scenario. If a check failed, it also prints the story of a record that shows why.
@@ -123,8 +123,8 @@ func printWitness(w io.Writer, r *tryout.Result) error {
 		if c.Place == nil {
 			continue
 		}
-		record := auditlog.Record{Topic: c.Place.Topic, Partition: c.Place.Partition, Offset: c.Place.Offset}
-		found, err := render.Find(auditlog.NewReader(bytes.NewReader(r.Audit), nil), record)
+		record := source.Record{Topic: c.Place.Topic, Partition: c.Place.Partition, Offset: c.Place.Offset}
+		found, err := render.Find(source.NewReader(bytes.NewReader(r.Audit), nil), record)
 		if err != nil {
 			return cli.Failed(err)
 		}

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/findings"
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 // examiner passes the audit log on, and closes found once it shows both faults of the demo.

@@ -14,9 +14,9 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
-	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -59,7 +59,7 @@ func readFleet(o Options, c config.Config, lines io.Writer) (*fleetReaders, erro
 	return f, nil
 }
 
-func copyLines(to io.Writer, from auditlog.Source, stops int) error {
+func copyLines(to io.Writer, from source.Source, stops int) error {
 	for stops > 0 {
 		b, err := from.Next()
 		if err == nil {

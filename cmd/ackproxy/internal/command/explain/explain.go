@@ -12,7 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
 )
 
 // New returns the command.
@@ -128,7 +128,7 @@ func (x *inquiry) subjects(arg string) ([]subject, error) {
 		x.sourceNamed = true
 		return x.search.run(x.cmd, x.records, conditions)
 	}
-	record, err := auditlog.ParseRecord(arg)
+	record, err := source.ParseRecord(arg)
 	if err != nil {
 		return nil, cli.Misused("%s: %w", term.Visible(arg), err)
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
-	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
-	"github.com/ackproxy/ackproxy/internal/story"
 )
 
 // firstContactTime limits the wait for the brokers of the records when the log has an answer already. A reader often
@@ -33,7 +33,7 @@ type inquiry struct {
 	cluster     kafkaclient.Cluster // of the records
 	records     *kafkalog.Topic     // nil: no flag names that cluster, so nothing connects to it
 	sourceNamed bool                // it is more than a guess that the audit cluster has the records
-	source      *source             // nil: not asked yet, or no answer
+	source      *sourceTopic        // nil: not asked yet, or no answer
 	sourceAsked bool
 	sourceErr   error // why there is no answer
 
@@ -70,7 +70,7 @@ func (x *inquiry) warn(text string) {
 }
 
 // sourceOf returns the brokers of a record's topic, or nil.
-func (x *inquiry) sourceOf(ctx context.Context, a *answer) *source {
+func (x *inquiry) sourceOf(ctx context.Context, a *answer) *sourceTopic {
 	if x.records == nil || x.sourceAsked {
 		return x.source
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
-	"github.com/ackproxy/ackproxy/internal/story"
-	st "github.com/ackproxy/ackproxy/internal/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 )
 
 // releases delivers and releases the offset 0 n times, once a second.

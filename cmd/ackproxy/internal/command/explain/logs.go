@@ -15,9 +15,9 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 // answer is what the log has about one record.
@@ -53,7 +53,7 @@ func (a *answer) groupsWithoutStory(only string) []string {
 type topicLog struct {
 	topic *kafkalog.Topic
 	group string
-	warn  auditlog.Warn
+	warn  source.Warn
 }
 
 func (l *topicLog) ask(ctx context.Context, s subject) (*answer, error) {
@@ -80,7 +80,7 @@ func (l *topicLog) ask(ctx context.Context, s subject) (*answer, error) {
 // wholeStory returns the story of an offset from all its lines, or nil. The lines that show a group's progress are only a
 // part of them.
 func (l *topicLog) wholeStory(ctx context.Context, r story.Record, topic string) (*story.Story, error) {
-	stories, err := fleet.Stories(ctx, l.topic, auditlog.Record{Topic: topic, Partition: r.Partition, Offset: r.Offset}, r.Group, l.warn)
+	stories, err := fleet.Stories(ctx, l.topic, source.Record{Topic: topic, Partition: r.Partition, Offset: r.Offset}, r.Group, l.warn)
 	if err != nil && !errors.Is(err, render.ErrNothingKnown) {
 		return nil, err
 	}
@@ -107,8 +107,8 @@ func askLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group strin
 	answers := make([]*answer, len(subjects))
 	errs := make([]error, len(subjects))
 	damaged := make([]int, len(subjects))
-	ask := func(i int, source auditlog.Source) {
-		found, err := render.Find(source, subjects[i].Record)
+	ask := func(i int, src source.Source) {
+		found, err := render.Find(src, subjects[i].Record)
 		if err != nil {
 			errs[i] = err
 			return
@@ -131,7 +131,7 @@ func askLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group strin
 		first.copies = append(first.copies, w)
 		others.Go(func() {
 			defer r.Close()
-			ask(i, auditlog.NewReader(r, nil))
+			ask(i, source.NewReader(r, nil))
 		})
 	}
 	ask(0, first)
@@ -139,7 +139,7 @@ func askLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group strin
 		w.Close()
 	}
 	others.Wait()
-	auditlog.ReportDamaged(log, slices.Max(damaged))
+	source.ReportDamaged(log, slices.Max(damaged))
 	if err := errors.Join(errs...); err != nil {
 		return nil, cli.ReadFailed(err)
 	}
@@ -158,9 +158,9 @@ func askLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group strin
 		first.kept.flush()
 		return answers, nil
 	}
-	again := auditlog.Files(in.Files, nil, func(string) {}) // the first pass has warned
+	again := source.Files(in.Files, nil, func(string) {}) // the first pass has warned
 	defer again.Close()
-	return answers, cli.ReadFailed(auditlog.Each(again, func(b auditlog.Batch) error {
+	return answers, cli.ReadFailed(source.Each(again, func(b source.Batch) error {
 		groups.addAll(b.Lines)
 		return nil
 	}))
@@ -205,12 +205,12 @@ func (k *keptLines) flush() {
 
 // tee is a Source that also writes its lines to pipes, and may keep some.
 type tee struct {
-	auditlog.Source
+	source.Source
 	copies []*io.PipeWriter
 	kept   *keptLines // may be nil
 }
 
-func (t tee) Next() (auditlog.Batch, error) {
+func (t tee) Next() (source.Batch, error) {
 	b, err := t.Source.Next()
 	for _, w := range t.copies {
 		if len(b.Lines) > 0 {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
-	st "github.com/ackproxy/ackproxy/internal/story/storytest"
+	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 )
 
 // Whatever repeats itself, the text stays short and says how often, and the JSON keeps every event.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/kafkaread"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -77,7 +77,7 @@ func (s *search) check(topic string) error {
 
 // subject is a record to explain. Only the match of a search has more than its place.
 type subject struct {
-	auditlog.Record
+	source.Record
 	topicID   string
 	key       *shownKey
 	timestamp time.Time
@@ -142,7 +142,7 @@ func (s *search) scan(cmd *cobra.Command, topic *kafkalog.Topic, conditions []co
 
 func (s *scan) addMatch(r *kgo.Record, most int) {
 	s.found++
-	match := subject{Record: auditlog.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}, key: showKey(r.Key), timestamp: r.Timestamp}
+	match := subject{Record: source.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}, key: showKey(r.Key), timestamp: r.Timestamp}
 	var headers []policy.RecordHeader
 	for _, h := range r.Headers {
 		headers = append(headers, policy.RecordHeader(h))

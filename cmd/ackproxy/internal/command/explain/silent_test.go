@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
-	"github.com/ackproxy/ackproxy/internal/auditlog/fleettest"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
 )
 
 // A pod of billing has died, and then seven pods of other groups. Only the first is named, always with one time.

@@ -13,20 +13,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/audittopic"
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafkaread"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
-	"github.com/ackproxy/ackproxy/internal/story"
 )
 
-// source asks the brokers about one topic and its share groups. It asks for each thing once.
-type source struct {
+// sourceTopic asks the brokers about one topic and its share groups. It asks for each thing once.
+type sourceTopic struct {
 	client *kafkaread.Client
 	topic  *kafkaread.Topic
 	id     string
-	warn   auditlog.Warn
+	warn   source.Warn
 
 	groups    []string // all share groups that the user may describe
 	listed    bool
@@ -37,17 +37,17 @@ type source struct {
 	settings  map[string]map[string]string    // by group; nil: the user may not read them
 }
 
-func openSource(ctx context.Context, client *kafkaread.Client, name string, warn auditlog.Warn) (*source, error) {
+func openSource(ctx context.Context, client *kafkaread.Client, name string, warn source.Warn) (*sourceTopic, error) {
 	topic, err := client.Describe(ctx, name)
 	if err != nil {
 		return nil, audittopic.Explain(err, "Read", name)
 	}
-	return &source{client: client, topic: topic, id: audittopic.ID(topic.ID), warn: warn,
+	return &sourceTopic{client: client, topic: topic, id: audittopic.ID(topic.ID), warn: warn,
 		positions: map[string][]sharelag.Partition{}, failed: map[string]bool{}, missing: map[string]bool{}, assigned: map[string][]int32{}, settings: map[string]map[string]string{}}, nil
 }
 
 // groupsOf returns the groups that have a start offset or a member in a partition, out of some or all. It leaves out known ones.
-func (s *source) groupsOf(ctx context.Context, partition int32, only string, known []string) (groups []string) {
+func (s *sourceTopic) groupsOf(ctx context.Context, partition int32, only string, known []string) (groups []string) {
 	candidates := []string{only}
 	if only == "" {
 		candidates = s.allGroups(ctx)
@@ -59,7 +59,7 @@ func (s *source) groupsOf(ctx context.Context, partition int32, only string, kno
 	})
 }
 
-func (s *source) allGroups(ctx context.Context) []string {
+func (s *sourceTopic) allGroups(ctx context.Context) []string {
 	if !s.listed {
 		s.listed = true
 		var err error
@@ -71,7 +71,7 @@ func (s *source) allGroups(ctx context.Context) []string {
 	return s.groups
 }
 
-func (s *source) readPositions(ctx context.Context, groups []string) {
+func (s *sourceTopic) readPositions(ctx context.Context, groups []string) {
 	groups = slices.DeleteFunc(slices.Clone(groups), func(group string) bool {
 		_, asked := s.positions[group]
 		return asked
@@ -95,7 +95,7 @@ func (s *source) readPositions(ctx context.Context, groups []string) {
 	}
 }
 
-func (s *source) position(group string, partition int32) *sharelag.Partition {
+func (s *sourceTopic) position(group string, partition int32) *sharelag.Partition {
 	for i, p := range s.positions[group] {
 		if p.Partition == partition {
 			return &s.positions[group][i]
@@ -105,7 +105,7 @@ func (s *source) position(group string, partition int32) *sharelag.Partition {
 }
 
 // group returns the state of a group in a partition, or nil if the brokers do not tell.
-func (s *source) group(ctx context.Context, name string, partition int32) *story.SourceGroup {
+func (s *sourceTopic) group(ctx context.Context, name string, partition int32) *story.SourceGroup {
 	s.readPositions(ctx, []string{name})
 	position := s.position(name, partition)
 	if position == nil && s.failed[name] {
@@ -134,7 +134,7 @@ func (s *source) group(ctx context.Context, name string, partition int32) *story
 }
 
 // readAssignments ignores errors, because the request for the positions needs the same permission and reports them.
-func (s *source) readAssignments(ctx context.Context, groups []string) {
+func (s *sourceTopic) readAssignments(ctx context.Context, groups []string) {
 	described, _ := kadm.NewClient(s.client.Client).DescribeShareGroups(ctx, groups...)
 	for name, group := range described {
 		s.missing[name] = errors.Is(group.Err, kerr.GroupIDNotFound)
@@ -145,7 +145,7 @@ func (s *source) readAssignments(ctx context.Context, groups []string) {
 }
 
 // partition returns the state of a record's partition, and what it has at the offset.
-func (s *source) partition(ctx context.Context, r auditlog.Record) (*story.SourcePartition, error) {
+func (s *sourceTopic) partition(ctx context.Context, r source.Record) (*story.SourcePartition, error) {
 	p := &story.SourcePartition{TopicID: s.id, Partitions: int32(len(s.topic.Leaders))}
 	if r.Partition >= p.Partitions {
 		return p, nil
@@ -173,7 +173,7 @@ func (s *source) partition(ctx context.Context, r auditlog.Record) (*story.Sourc
 	return p, err
 }
 
-func (s *source) content(ctx context.Context, r auditlog.Record, stableEnd int64) (story.Content, error) {
+func (s *sourceTopic) content(ctx context.Context, r source.Record, stableEnd int64) (story.Content, error) {
 	records, err := s.client.Cursor(s.topic, r.Partition, r.Offset, r.Offset+1).Read(ctx)
 	switch {
 	case err != nil:

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
 // findUndelivered says for each group without a story why it has none, as far as the log or the brokers can tell.

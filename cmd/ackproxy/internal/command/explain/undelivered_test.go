@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
-	"github.com/ackproxy/ackproxy/internal/story"
-	st "github.com/ackproxy/ackproxy/internal/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 )
 
 // blockAt7 lets a group accept the offsets 0 to last, except 7, which it renews until a time.

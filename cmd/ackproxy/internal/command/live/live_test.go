@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/run"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
-	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 )
 
 func TestMain(m *testing.M) { clitest.Main(m, New, run.New) }

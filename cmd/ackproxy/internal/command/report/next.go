@@ -12,7 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
-	"github.com/ackproxy/ackproxy/internal/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
 
 // next returns the command that comes after a finding, for the same log, or nothing.

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
 
 // progress says every two seconds how much has been read. On a terminal it keeps to one line.

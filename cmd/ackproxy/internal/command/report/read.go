@@ -12,11 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
-	"github.com/ackproxy/ackproxy/internal/story"
 )
 
 const (
@@ -132,30 +132,30 @@ func (o *options) read(cmd *cobra.Command) (*analysis, error) {
 			return nil, err
 		}
 		if copied != nil {
-			return o.readSource(cmd, auditlog.Files([]string{"-"}, copied, func(string) {}), end)
+			return o.readSource(cmd, source.Files([]string{"-"}, copied, func(string) {}), end)
 		}
-		source := auditlog.Files(o.in.Files, nil, func(string) {}) // the first pass has given the warnings
-		return o.readSource(cmd, source, end)
+		src := source.Files(o.in.Files, nil, func(string) {}) // the first pass has given the warnings
+		return o.readSource(cmd, src, end)
 	}
-	source, err := o.in.Open(cmd)
+	src, err := o.in.Open(cmd)
 	if err != nil {
 		return nil, err
 	}
-	return o.readSource(cmd, source, time.Now())
+	return o.readSource(cmd, src, time.Now())
 }
 
 // readSource reads a source to its end, and closes it.
-func (o *options) readSource(cmd *cobra.Command, source auditlog.Source, now time.Time) (*analysis, error) {
-	defer source.Close()
+func (o *options) readSource(cmd *cobra.Command, src source.Source, now time.Time) (*analysis, error) {
+	defer src.Close()
 	a, err := o.begin(now)
 	if err != nil {
 		return nil, err
 	}
 	progress := newProgress(cmd, "reading")
 	defer progress.clear()
-	err = auditlog.Each(source, func(b auditlog.Batch) error {
+	err = source.Each(src, func(b source.Batch) error {
 		if b.Missed > 0 {
-			a.add(auditlog.SkippedLine(b.Missed))
+			a.add(source.SkippedLine(b.Missed))
 		}
 		for line := range bytes.Lines(b.Lines) {
 			a.add(line)
@@ -170,11 +170,11 @@ func (o *options) readSource(cmd *cobra.Command, source auditlog.Source, now tim
 // findEnd reads the log once to find the time of its last line, from which ages count. If a part of the input cannot be
 // read again, as a pipe, it returns a copy of all lines. The caller must close that, even with an error.
 func (o *options) findEnd(cmd *cobra.Command) (copied io.ReadCloser, end time.Time, err error) {
-	source, err := o.in.Open(cmd)
+	src, err := o.in.Open(cmd)
 	if err != nil {
 		return nil, end, err
 	}
-	defer source.Close()
+	defer src.Close()
 	var spool *spool
 	if o.in.Stdin(cmd) || slices.ContainsFunc(o.in.Files, isStream) {
 		if spool, err = newSpool(); err != nil {
@@ -185,7 +185,7 @@ func (o *options) findEnd(cmd *cobra.Command) (copied io.ReadCloser, end time.Ti
 	progress := newProgress(cmd, "looking for the end of the log")
 	defer progress.clear()
 	lines := int64(0)
-	err = auditlog.Each(source, func(b auditlog.Batch) error {
+	err = source.Each(src, func(b source.Batch) error {
 		for line := range bytes.Lines(b.Lines) {
 			lines++
 			if at := timeOfLine(line); at.After(end) {

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
-	"github.com/ackproxy/ackproxy/internal/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
 
 // New returns the command.

@@ -19,8 +19,8 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
-	"github.com/ackproxy/ackproxy/internal/findings"
-	"github.com/ackproxy/ackproxy/internal/findings/findingstest"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings/findingstest"
 )
 
 // healthy returns ten minutes of two pods. The next offset is 1000.

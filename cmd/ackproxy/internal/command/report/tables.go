@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
 
 // shownRows is how many rows of a table are printed without --all.

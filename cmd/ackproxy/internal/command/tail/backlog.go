@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
-	"github.com/ackproxy/ackproxy/internal/auditline"
+	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 )
 
 // beginning is the first line of a file, or of what a running proxy remembers.

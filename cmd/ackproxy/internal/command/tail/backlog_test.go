@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
-	"github.com/ackproxy/ackproxy/internal/auditlog/fleettest"
-	"github.com/ackproxy/ackproxy/internal/audittopic"
-	"github.com/ackproxy/ackproxy/internal/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
+	"github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 )
 
 // The log has 31 Rejects, one a minute, among 12,000 lines of two proxies.

@@ -13,8 +13,8 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/auditlog"
-	"github.com/ackproxy/ackproxy/internal/auditlog/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
@@ -117,7 +117,7 @@ func (t *tail) followTopic(cmd *cobra.Command, from *cli.From) error {
 	t.source = topic.Follow(cli.ContextOf(cmd), kafkalog.FollowOptions{Select: selection, Until: t.filter.until.Time, Warn: warn})
 	defer t.source.Close()
 	t.caughtUp = true // the follower has chosen the old events
-	return cli.ReadFailed(auditlog.Each(t.source, func(b auditlog.Batch) error {
+	return cli.ReadFailed(source.Each(t.source, func(b source.Batch) error {
 		stopProgress()
 		return t.print(b)
 	}))
@@ -165,7 +165,7 @@ func (t *tail) followLog(cmd *cobra.Command, in cli.LogInput) (err error) {
 	ended := make(chan error, 1)
 	go func() {
 		defer t.source.Close()
-		ended <- auditlog.Each(t.source, func(b auditlog.Batch) error {
+		ended <- source.Each(t.source, func(b source.Batch) error {
 			printing.Lock()
 			defer printing.Unlock()
 			if ctx.Err() != nil {
@@ -190,7 +190,7 @@ func (t *tail) followLog(cmd *cobra.Command, in cli.LogInput) (err error) {
 
 // tail prints the events of a log that match a filter.
 type tail struct {
-	source   auditlog.Source
+	source   source.Source
 	filter   *eventFilter
 	lines    int // how many old events to print, or allLines
 	out      io.Writer
@@ -215,9 +215,9 @@ func (t *tail) warnOfUnnamed() {
 }
 
 // print prints the matching lines of a batch. Of the backlog, it prints only the last ones.
-func (t *tail) print(b auditlog.Batch) error {
+func (t *tail) print(b source.Batch) error {
 	if b.Missed > 0 {
-		b.Lines = append(auditlog.SkippedLine(b.Missed), b.Lines...)
+		b.Lines = append(source.SkippedLine(b.Missed), b.Lines...)
 	}
 	damaged := 0
 	for line := range bytes.Lines(b.Lines) {
@@ -235,7 +235,7 @@ func (t *tail) print(b auditlog.Batch) error {
 			t.pending = append(t.pending, bytes.Clone(line))
 		}
 	}
-	auditlog.ReportDamaged(t.source, damaged)
+	source.ReportDamaged(t.source, damaged)
 	limited := !t.caughtUp && t.lines != allLines
 	if limited {
 		t.pending = t.pending[max(0, len(t.pending)-t.lines):]

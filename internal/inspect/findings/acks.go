@@ -1,0 +1,251 @@
+package findings
+
+import (
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+const (
+	// invalidRecordState is the error for an acknowledgement that is too late. The broker checks rights before that.
+	invalidRecordState = 121
+	// searchedBatches is how many of a member's latest batches are searched for a delivery that a line does not name.
+	searchedBatches = 256
+)
+
+// acknowledge applies a share.ack line, as far as it is about records that were delivered to its sender.
+func (a *Analyzer) acknowledge(e *story.Event) {
+	notHeld := slices.Contains(e.Anomalies, "ack_not_held")
+	// A proxy forgets a delivery some time after its end. The broker's error then proves that the sender has rights.
+	tooLate := e.Verdict.State == event.VerdictRefused && e.Verdict.ErrorCode != nil && *e.Verdict.ErrorCode == invalidRecordState
+	if len(e.Ack.Delivery) == 0 {
+		if !notHeld && e.Verdict.State == event.VerdictAccepted {
+			a.noteBlind(e)
+		}
+		confirmed := tooLate || e.Verdict.State == event.VerdictAccepted
+		if !confirmed || a.members[memberKeyOf(e)] == nil || a.partitions[keyOf(&e.Target)] == nil {
+			return
+		}
+	}
+	p, m := a.subjectOf(e)
+	if m == nil {
+		return
+	}
+	var current *batch // is tidied when the line goes on to another one
+	use := func(b *batch) {
+		if current != nil && current != b {
+			a.tidy(current)
+		}
+		current = b
+	}
+	cuts := a.cutsOf(e)
+	for i := 0; i+1 < len(cuts); i++ {
+		first, last := cuts[i], cuts[i+1]-1
+		asked, _ := e.Ack.Types(first)
+		if asked == "" {
+			continue
+		}
+		named, isNamed := event.Find(e.Ack.Delivery, first)
+		if isNamed && validDelivery(&named) && !named.Acquired.IsZero() {
+			use(m.batchAt(named.Acquired.UnixMicro()))
+			if current.lock == 0 {
+				current.noteLock(p.topic, lockOf(e, &named))
+			}
+			a.eachNamed(e, current, p, &named, first, last, func(d *part) { a.applyAck(e, current, d) })
+			continue
+		}
+		held := isNamed || e.Ack.DeliveryOmitted > 0
+		if !held && isFinal(asked) && (tooLate || e.Verdict.State == event.VerdictAccepted) {
+			a.noteSecondAck(m, p, first, last)
+		}
+		for first <= last && (held || tooLate) {
+			b, end := m.latestWith(p, countOf(&named), first, last)
+			if b != nil {
+				use(b)
+				var d *part
+				d, end = a.cut(b, p, first, end)
+				// While a member holds a record, the proxy knows that.
+				if held || d.lease.Status().Ended {
+					a.applyAck(e, b, d)
+				}
+			} else if !notHeld && e.Ack.DeliveryOmitted > 0 {
+				a.countUnknownDelivery(e, m, &part{partition: p, first: first, last: end})
+			}
+			first = end + 1
+		}
+	}
+	use(nil)
+}
+
+// lockOf returns the length of a lock for a delivery whose own line is missing.
+func lockOf(e *story.Event, named *event.Delivery) int64 {
+	if e.Ack.LockTimeoutMs > 0 {
+		return int64(e.Ack.LockTimeoutMs) * 1000
+	}
+	// Locks are set in whole milliseconds. One that was renewed hardly ever has such a length.
+	if lock := named.LockMs; lock != nil && *lock == float64(int64(*lock)) {
+		return int64(*lock) * 1000
+	}
+	return 0
+}
+
+// cutsOf returns the boundaries of all ranges of an acknowledgement, in ascending order. Between two of them, the line
+// says the same about all offsets.
+func (a *Analyzer) cutsOf(e *story.Event) []int64 {
+	cuts := a.cuts[:0]
+	add := func(first, last event.Offset) {
+		if 0 <= first && first <= last {
+			cuts = append(cuts, int64(first), min(int64(last), maxOffset)+1)
+		}
+	}
+	for i := range e.Ack.Asked {
+		add(e.Ack.Asked[i].First, e.Ack.Asked[i].Last)
+	}
+	for i := range e.Ack.Forwarded.Ranges {
+		add(e.Ack.Forwarded.Ranges[i].First, e.Ack.Forwarded.Ranges[i].Last)
+	}
+	for i := range e.Ack.Delivery {
+		add(e.Ack.Delivery[i].First, e.Ack.Delivery[i].Last)
+	}
+	for i := range e.DeadLetters {
+		for _, r := range e.DeadLetters[i].Ranges {
+			add(r.First, r.Last)
+		}
+	}
+	slices.Sort(cuts)
+	a.cuts = slices.Compact(cuts)
+	return a.cuts
+}
+
+// latestWith returns the latest batch that has an offset, or nil, and up to which offset that answer holds. A count
+// of 0 matches all deliveries.
+func (m *member) latestWith(p *partition, count uint8, first, last int64) (found *batch, end int64) {
+	recent := m.batches[max(0, len(m.batches)-searchedBatches):]
+	for _, b := range slices.Backward(recent) {
+		for i := len(b.parts) - 1; i >= 0; i-- {
+			switch d := &b.parts[i]; {
+			case d.partition != p || d.last < first || count > 0 && d.count != count:
+			case d.first > first:
+				last = min(last, d.first-1)
+			default:
+				return b, min(last, d.last)
+			}
+		}
+	}
+	return nil, last
+}
+
+// applyAck applies an acknowledgement to a part.
+func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
+	at := e.At().UnixMicro()
+	asked, _ := e.Ack.Types(d.first)
+	a.noteLettersOfAck(e, d)
+	if d.is(finished) {
+		return
+	}
+	late := d.lease.Apply(e, d.first)
+	status := d.lease.Status()
+	if status.State == story.NoRecord {
+		a.uncountDelivery(b, d)
+		a.noteMarkers(d.partition, d.first, d.last)
+		d.flags |= finished
+		return
+	}
+	if e.Verdict.State == event.VerdictRefused && d.once(countedRefusal) {
+		a.count(b.member, d, at, func(c *cell) { c.Refused += d.size() })
+	}
+	if isFinal(asked) {
+		b.member.lastAnswer = max(b.member.lastAnswer, at)
+		if asked == event.AckRelease && !late && d.once(released) {
+			a.noteRelease(d)
+		}
+		if !d.is(acked) {
+			a.countHold(b, d, &status, at, late)
+			d.flags |= acked
+			d.cause = ackCause(e, d, &status, late)
+			if d.count > 1 && !late {
+				a.noteSuccessorAck(b, d, at)
+			}
+		}
+	}
+	a.countEnd(b, d, &status, at)
+	if status.Answered && d.once(countedAnswer) {
+		a.applyAnswer(b, d, &status, at)
+	}
+}
+
+func (a *Analyzer) noteLettersOfAck(e *story.Event, d *part) {
+	found := letterOf(e.DeadLetter(d.first))
+	// An older log may say only that some records of a request have letters. None of them is known to be lost then.
+	if found == noLetter && e.DeadLettersUnnamed() {
+		if _, sent := e.Ack.Types(d.first); sent == event.AckReject {
+			found = letterProduced
+		}
+	}
+	if found != noLetter {
+		a.noteLetters(d.partition, found, d.first, d.last, e.At().UnixMicro())
+	}
+}
+
+// ackCause returns why records would come again after their first Accept, Release or Reject.
+func ackCause(e *story.Event, d *part, status *story.LeaseStatus, late bool) Cause {
+	asked, sent := e.Ack.Types(d.first)
+	switch {
+	case late && (d.cause == CauseLockExpired || d.cause == "" && status.Expired):
+		return CauseLateAck
+	case late:
+		return d.cause
+	case asked != sent:
+		return CausePolicy
+	case e.Verdict.State != event.VerdictRefused:
+		return CauseAckUnanswered
+	case status.Moved:
+		return CauseLeaderChanged
+	}
+	return CauseAckRefused
+}
+
+// applyAnswer notes an acknowledgement that the broker has applied, and that ends the delivery.
+func (a *Analyzer) applyAnswer(b *batch, d *part, status *story.LeaseStatus, at int64) {
+	a.countAnswer(b.member, d, status.State, at)
+	switch status.State {
+	case story.Released:
+		a.countFault(b, d, releasing)
+		if d.is(released) && !status.Last {
+			d.flags |= finished
+		}
+		return
+	case story.Rejected:
+		a.countFault(b, d, rejecting)
+		a.addOutcome(rejection, b.member, d, d.first, d.last, at)
+	case story.Archived:
+		a.addOutcome(skip, b.member, d, d.first, d.last, at)
+	case story.Accepted:
+	default:
+		return
+	}
+	a.noteSettled(b, d, at)
+	d.flags |= finished
+}
+
+// countUnknownDelivery counts records that the proxy saw delivered, although no line says when: the acknowledgement has
+// more deliveries than it lists, and the log has no share.acquire lines.
+func (a *Analyzer) countUnknownDelivery(e *story.Event, m *member, d *part) {
+	asked, _ := e.Ack.Types(d.first)
+	if !isFinal(asked) || d.size() > maxRange {
+		return
+	}
+	at := e.At().UnixMicro()
+	d.lease.Apply(e, d.first)
+	state := d.lease.Status().State
+	if e.Verdict.State == event.VerdictRefused {
+		a.count(m, d, at, func(c *cell) { c.Refused += d.size() })
+	}
+	a.count(m, d, at, func(c *cell) { c.Delivered += d.size() })
+	a.countAnswer(m, d, state, at)
+	a.noteLettersOfAck(e, d)
+	if state == story.Rejected {
+		a.addOutcome(rejection, m, d, d.first, d.last, at)
+	}
+}

@@ -1,0 +1,325 @@
+package findings
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// batch has the records that a member received with one answer of a broker.
+type batch struct {
+	member   *member
+	acquired int64
+	lock     int64 // without renewals; 0 if unknown
+	records  int64
+	parts    []part // those that are open, or that a rule still needs
+
+	ended  [faultKinds]int64 // records so far that could have had each fault
+	faults [faultKinds]int64 // those that had it
+	took   int64             // until its latest acknowledgement; 0 before the first
+	late   *lateBatch
+}
+
+// part is a range of a batch whose records have had the same events.
+type part struct {
+	partition      *partition
+	first, last    int64
+	lease          story.Lease
+	successorAcked int64 // when the member acknowledged a later delivery of these expired records: see overlap.go
+	count          uint8
+	flags          partFlags
+	cause          Cause // why the records may come again, if a line has told
+}
+
+type partFlags uint16
+
+const (
+	unannounced partFlags = 1 << iota // its share.acquire has not been read
+	acked                             // the member has sent an Accept, a Release or a Reject
+	released                          // it has sent a Release while it held the records
+	finished                          // no rule needs the part any more
+	// The flags below say what was counted, so that a second line does not count it again.
+	countedEnd
+	countedAnswer
+	countedExpiry
+	countedRefusal
+)
+
+func (d *part) is(oneOf partFlags) bool { return d.flags&oneOf != 0 }
+
+// once sets a flag, and reports whether it was not set before.
+func (d *part) once(flag partFlags) bool {
+	was := d.is(flag)
+	d.flags |= flag
+	return !was
+}
+
+func (d *part) size() int64 { return d.last - d.first + 1 }
+
+// maxRange is more records than a broker delivers at once. A longer range is damage, and would overflow the counts.
+const maxRange = 1 << 32
+
+func validRange(first, last event.Offset) bool {
+	return 0 <= first && first <= last && last <= maxOffset && last-first < maxRange
+}
+
+func validDelivery(d *event.Delivery) bool { return validRange(d.First, d.Last) && d.Count > 0 }
+
+// countOf returns the delivery count. Brokers allow 25 at most.
+func countOf(d *event.Delivery) uint8 { return uint8(min(max(d.Count, 0), 250)) }
+
+func (m *member) findBatch(acquired int64) (index int, found bool) {
+	return slices.BinarySearchFunc(m.batches, acquired, func(b *batch, at int64) int { return cmp.Compare(b.acquired, at) })
+}
+
+// batchAt returns the batch that was delivered at a time. Call tidy when done with it.
+func (m *member) batchAt(acquired int64) *batch {
+	i, found := m.findBatch(acquired)
+	if !found {
+		m.batches = slices.Insert(m.batches, i, &batch{member: m, acquired: acquired})
+	}
+	return m.batches[i]
+}
+
+// tidy removes the finished parts, and the batch if none is left. A part whose share.acquire may still be read stays, as
+// when files come newest first. Otherwise that line would look like another delivery.
+func (a *Analyzer) tidy(b *batch) {
+	before := len(b.parts)
+	b.parts = slices.DeleteFunc(b.parts, func(d part) bool { return d.is(finished) && !d.is(unannounced) })
+	a.used.parts -= before - len(b.parts)
+	if len(b.parts) > 0 {
+		if cap(b.parts) > 4*len(b.parts) {
+			b.parts = slices.Clone(b.parts)
+		}
+		return
+	}
+	if i, found := b.member.findBatch(b.acquired); found {
+		b.member.batches = slices.Delete(b.member.batches, i, i+1)
+	}
+}
+
+// cut returns the part that begins at first and ends at last or before, and splits a larger one for that. If no part
+// has first, it returns nil. In both cases, end is the last offset for which the answer holds. The part is valid until
+// the next change of the batch.
+func (a *Analyzer) cut(b *batch, p *partition, first, last int64) (d *part, end int64) {
+	// An acknowledgement goes through its offsets in order, so the rest of the latest split is the likely one.
+	for i := len(b.parts) - 1; i >= 0; i-- {
+		found := &b.parts[i]
+		if found.partition != p || found.last < first {
+			continue
+		}
+		if found.first > first {
+			last = min(last, found.first-1)
+			continue
+		}
+		whole := *found
+		found.first = first
+		found.last = min(last, whole.last)
+		end = found.last
+		if whole.first < first {
+			a.addPart(b, whole, whole.first, first-1)
+		}
+		if whole.last > end {
+			a.addPart(b, whole, end+1, whole.last)
+		}
+		return &b.parts[i], end
+	}
+	return nil, last
+}
+
+func (a *Analyzer) addPart(b *batch, like part, first, last int64) *part {
+	like.first = first
+	like.last = last
+	b.parts = append(b.parts, like)
+	a.used.parts++
+	return &b.parts[len(b.parts)-1]
+}
+
+// deliver adds a part for a delivery that is new.
+func (a *Analyzer) deliver(b *batch, like part, first, last int64) *part {
+	d := a.addPart(b, like, first, last)
+	p := d.partition
+	b.records += d.size()
+	p.highest = max(p.highest, last)
+	p.lastDelivery = max(p.lastDelivery, b.acquired)
+	if d.count == 1 {
+		p.advanced = max(p.advanced, b.acquired)
+	}
+	p.topic.group.highestCount = max(p.topic.group.highestCount, int(d.count))
+	a.noteDelivery(b, d)
+	a.countDelivery(b, d)
+	return d
+}
+
+// noteLock notes the length of a lock without renewals.
+func (b *batch) noteLock(t *topic, lock int64) {
+	if lock <= 0 {
+		return
+	}
+	b.lock = lock
+	if b.acquired >= t.lockAt {
+		t.lock = lock
+		t.lockAt = b.acquired
+	}
+}
+
+// acquire applies a share.acquire line.
+func (a *Analyzer) acquire(e *story.Event) {
+	p, m := a.subjectOf(e)
+	if m == nil {
+		return
+	}
+	for _, offset := range e.Lease.Markers {
+		if validRange(offset, offset) {
+			a.noteMarkers(p, int64(offset), int64(offset))
+		}
+	}
+	b := m.batchAt(e.At().UnixMicro())
+	b.noteLock(p.topic, e.Lease.LockTimeoutMs*1000)
+	for i := range e.Lease.Ranges {
+		r := &e.Lease.Ranges[i]
+		if !validDelivery(r) {
+			continue
+		}
+		for records := range p.markers.within(int64(r.First), int64(r.Last)) {
+			for first := records.first; first <= records.last && !records.value; {
+				d, end := a.cut(b, p, first, records.last)
+				if d == nil && e.RecoveredFrom != "" {
+					// After a crash, a line can be written again under a new number.
+					known := p.history.at(first, end)
+					end = known.last
+					if known.value.has(countOf(r)) {
+						first = end + 1
+						continue
+					}
+				}
+				if d == nil {
+					d = a.deliver(b, part{partition: p, count: countOf(r)}, first, end)
+				}
+				d.lease.Apply(e, first)
+				if d.is(unannounced) { // it is no marker after all, so an expiry counts now
+					d.flags &^= unannounced
+					status := d.lease.Status()
+					a.countEnd(b, d, &status, status.Changed)
+				}
+				first = end + 1
+			}
+		}
+	}
+	a.tidy(b)
+}
+
+// subjectOf returns the partition and the member of a line. The member is nil if a limit is reached.
+func (a *Analyzer) subjectOf(e *story.Event) (*partition, *member) {
+	p := a.partitionOf(e)
+	if p == nil {
+		return nil, nil
+	}
+	return p, a.memberOf(e)
+}
+
+// eachNamed calls apply for the parts of a delivery that a line names, from first to last. It adds those that the log
+// has not shown yet.
+func (a *Analyzer) eachNamed(e *story.Event, b *batch, p *partition, named *event.Delivery, first, last int64, apply func(*part)) {
+	like := part{partition: p, count: countOf(named), flags: unannounced}
+	for first <= last {
+		d, end := a.cut(b, p, first, last)
+		if d == nil {
+			marker := p.markers.at(first, end)
+			known := p.history.at(first, marker.last)
+			end = known.last
+			switch {
+			case marker.value:
+			case !known.value.has(like.count) || endsDelivery(e, first):
+				d = a.deliver(b, like, first, end)
+			case e.Type != event.TypeAck && e.Lease.Reason != event.ReasonReleased && b.acquired < b.member.origin.readSince:
+				d = a.deliver(b, like, first, end) // the count was that of another delivery
+			case e.Lease.Reason == event.ReasonReleased:
+				// Older releases name the delivery limit only after the Release, whose part is gone by then.
+				d = a.addPart(b, like, first, end)
+				d.flags = acked | released | countedEnd | countedAnswer
+			} // Any other line is about a delivery that has ended.
+		}
+		if d != nil {
+			apply(d)
+		}
+		first = end + 1
+	}
+}
+
+// endsDelivery reports whether a line has an acknowledgement that can succeed only once for each delivery.
+func endsDelivery(e *story.Event, offset int64) bool {
+	_, sent := e.Ack.Types(offset)
+	return e.Verdict.State == event.VerdictAccepted && isFinal(sent)
+}
+
+func isFinal(ackType string) bool {
+	return ackType == event.AckAccept || ackType == event.AckRelease || ackType == event.AckReject
+}
+
+// lapseCauses has the causes by the reason of a lapse, if the lock had not expired. A record comes again before that
+// only from a new leader.
+var lapseCauses = map[string]Cause{
+	event.ReasonSessionClosed:    CauseSessionClosed,
+	event.ReasonConnectionClosed: CauseConnectionClosed,
+	event.ReasonBrokerClosed:     CauseBrokerClosed,
+	event.ReasonProxyStopped:     CauseProxyStopped,
+	event.ReasonLeaderChanged:    CauseLeaderChanged,
+	event.ReasonRedelivered:      CauseLeaderChanged,
+}
+
+// lapse applies a share.lease_lapsed or share.presumed_archived line.
+func (a *Analyzer) lapse(e *story.Event) {
+	p, m := a.subjectOf(e)
+	if m == nil {
+		return
+	}
+	if e.Lease.Reason == event.ReasonConnectionClosed {
+		m.leftAt = max(m.leftAt, e.At().UnixMicro())
+	}
+	for i := range e.Lease.Ranges {
+		r := &e.Lease.Ranges[i]
+		if !validDelivery(r) {
+			continue
+		}
+		if !r.Acquired.IsZero() {
+			b := m.batchAt(r.Acquired.UnixMicro())
+			a.eachNamed(e, b, p, r, int64(r.First), int64(r.Last), func(d *part) { a.applyLapse(e, r, b, d) })
+			a.tidy(b)
+			continue
+		}
+		for first := int64(r.First); first <= int64(r.Last); {
+			b, end := m.latestWith(p, countOf(r), first, int64(r.Last))
+			if b != nil {
+				var d *part
+				d, end = a.cut(b, p, first, end)
+				a.applyLapse(e, r, b, d)
+			}
+			first = end + 1
+		}
+	}
+}
+
+func (a *Analyzer) applyLapse(e *story.Event, r *event.Delivery, b *batch, d *part) {
+	at := e.At().UnixMicro()
+	d.lease.Apply(e, d.first)
+	if e.Lease.Reason == event.ReasonReleased {
+		d.flags &^= finished
+		if d.once(released) && !d.is(acked) {
+			a.noteRelease(d)
+		}
+		return
+	}
+	if d.first < d.partition.forgottenBelow {
+		a.dropped.add(at, &a.dropped.undecided, d.size())
+	}
+	cause := lapseCauses[e.Lease.Reason]
+	if e.Lease.Expired(*r) {
+		cause = CauseLockExpired
+	}
+	d.cause = cmp.Or(d.cause, cause)
+	status := d.lease.Status()
+	a.countEnd(b, d, &status, at)
+}

@@ -1,0 +1,228 @@
+// Package findings says what is wrong with share groups, from their audit log. It serves "ackproxy report", the live
+// page and the metrics of "ackproxy live". docs/reference/report.md has the rules.
+//
+// An Analyzer reads each line once, and keeps three things:
+//
+//   - The deliveries that are open, or did not end plainly (deliveries.go). Package story has the rules for their state.
+//   - A few bytes of history for each range of offsets (history.go). Ranges that were settled plainly join into one.
+//   - Counts for each member, topic and interval of time (counts.go).
+//
+// A delivery begins and ends in the log of one proxy, and a history does not depend on the order of its deliveries. So
+// the logs of several proxies may be mixed or follow each other. limits.go keeps the memory bounded. Snapshot applies the
+// rules, of which each kind has a file.
+package findings
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// Options select what an Analyzer looks at. The zero value selects everything.
+type Options struct {
+	// Since and Until limit the time. Earlier lines are not counted, but should be added: they tell how long a record has
+	// been held, and which offsets are transaction markers.
+	Since, Until time.Time
+	Group        string
+	Topic        string // a name or an id
+
+	// Window is for a log without an end. Snapshot then forgets what is older than this, apart from records that are
+	// still held.
+	Window time.Duration
+	// Sink is "kafka:" if the lines are from an audit topic: see story.Log.Sink. The partitions of a topic begin and end
+	// at different lines, so missing line numbers are no gap then.
+	Sink string
+	// KeepRecords keeps every range that Records lists. Memory then grows with their number.
+	KeepRecords bool
+}
+
+// Outside is what the caller knows beyond the lines. All fields are optional.
+type Outside struct {
+	// Now is the present. If it is zero, it is where the log ends.
+	Now time.Time
+	// Lacks are gaps that no line reports, other than silent proxies.
+	Lacks []story.Lack
+	// Silent has the streams whose heartbeats have stopped, with the time of the last one. It is nil if there are no
+	// heartbeats to go by.
+	Silent map[string]time.Time
+	// Backlog returns what the broker says about a partition now, if that is known. The id is as in the log.
+	Backlog func(group, topicID string, partition int32) (Backlog, bool)
+}
+
+// Backlog is the broker's view of a partition in a group.
+type Backlog struct {
+	StartOffset int64 // all records before it are settled
+	Lag         int64 // records that are not settled, held ones included
+}
+
+// Analyzer computes findings from the lines of an audit log. Only one goroutine may use it at a time.
+type Analyzer struct {
+	options      Options
+	since, until int64 // in microseconds, as all times inside the package
+	begin, end   int64 // of the first and the last line in that time
+	lines        int64
+
+	streams    map[string]*stream
+	groups     map[string]*group
+	partitions map[partitionKey]*partition
+	members    map[memberKey]*member
+	clients    map[clientKey]*client
+	outcomes   []outcome
+	totals     map[totalKey]*total
+	gaps       []story.Lack
+
+	slotWidth int64
+	limits    limits
+	used      usage
+	dropped   dropped
+	cuts      []int64 // scratch space of acknowledge
+}
+
+// New returns an Analyzer without lines.
+func New(o Options) *Analyzer {
+	a := &Analyzer{
+		options:    o,
+		until:      math.MaxInt64,
+		streams:    map[string]*stream{},
+		groups:     map[string]*group{},
+		partitions: map[partitionKey]*partition{},
+		members:    map[memberKey]*member{},
+		clients:    map[clientKey]*client{},
+		totals:     map[totalKey]*total{},
+		slotWidth:  firstSlotWidth,
+		limits:     limitsFor(o),
+	}
+	if !o.Since.IsZero() {
+		a.since = o.Since.UnixMicro()
+	}
+	if !o.Until.IsZero() {
+		a.until = o.Until.UnixMicro()
+	}
+	return a
+}
+
+// Add adds a line. A line that was added before has no effect. The Analyzer keeps nothing of e, so the caller may reuse
+// it and the memory of its strings.
+func (a *Analyzer) Add(e *story.Event) {
+	at := e.At().UnixMicro()
+	if e.Stream.ID == "" || at <= 0 {
+		a.control(e, nil) // a reader's own note about lines that it has missed
+		return
+	}
+	s := a.streamOf(e.Stream.ID)
+	if s == nil || !a.isNew(s, e.Stream.Seq, at) {
+		return
+	}
+	if at > a.until {
+		a.addLater(e)
+		return
+	}
+	if at >= a.since {
+		a.lines++
+		a.begin = min(cmp.Or(a.begin, at), at)
+		a.end = max(a.end, at)
+	}
+	s.follows = s.follows || len(e.Lease.Ranges) > 0 || len(e.Ack.Delivery) > 0
+	switch {
+	case e.Type == event.TypeControl:
+		a.control(e, s)
+	case !a.selects(&e.Target):
+	case e.Type == event.TypeAcquire:
+		a.acquire(e)
+	case e.Type == event.TypeAck:
+		a.acknowledge(e)
+		a.noteClose(e)
+	case e.Type == event.TypeLeaseLapsed, e.Type == event.TypePresumedArchived:
+		a.lapse(e)
+	case e.Type == event.TypeDeadLetter:
+		a.addLetters(e)
+	case e.Type == event.TypeSession:
+		a.noteClose(e)
+	}
+	a.enforceLimits()
+}
+
+// addLater takes from a line after Options.Until what is true of earlier records: they have got a dead letter.
+func (a *Analyzer) addLater(e *story.Event) {
+	if a.end > 0 {
+		a.end = a.until
+	}
+	if a.partitions[keyOf(&e.Target)] != nil || e.Type == event.TypeDeadLetter && a.selects(&e.Target) {
+		a.addLetters(e)
+		a.enforceLimits()
+	}
+}
+
+// selects reports whether a line may be about the chosen group and topic. A line without the name of its topic may be.
+func (a *Analyzer) selects(t *event.Target) bool {
+	if a.options.Group != "" && t.Group != a.options.Group {
+		return false
+	}
+	wanted := a.options.Topic
+	return wanted == "" || t.Topic == "" || t.Topic == wanted || t.TopicID == wanted
+}
+
+// shows reports whether a topic is the chosen one, now that all lines have had their chance to name it.
+func (a *Analyzer) shows(t *topic) bool {
+	return a.options.Topic == "" || a.options.Topic == t.name || a.options.Topic == t.id
+}
+
+// Groups returns the sorted names of the groups that have received records.
+func (a *Analyzer) Groups() []string { return slices.Sorted(maps.Keys(a.groups)) }
+
+// view is one moment at which the rules are applied.
+type view struct {
+	*Analyzer
+	Outside
+	now     int64
+	from    int64     // nothing before it counts
+	ordered []*member // in a stable order
+}
+
+func (a *Analyzer) viewOf(o Outside) *view {
+	v := &view{Analyzer: a, Outside: o, now: a.end, from: a.since}
+	if !o.Now.IsZero() {
+		v.now = min(o.Now.UnixMicro(), a.until)
+	}
+	v.Now = time.UnixMicro(v.now)
+	if a.options.Window > 0 {
+		v.from = max(v.from, v.now-a.options.Window.Microseconds())
+		a.forgetBefore(v.from)
+	}
+	v.ordered = slices.SortedFunc(maps.Values(a.members), compareMembers)
+	return v
+}
+
+// Snapshot returns the findings and tables for the lines so far. The result shares no memory with the Analyzer. It takes
+// time in proportion to what the Analyzer holds, so call it about once a second at most.
+func (a *Analyzer) Snapshot(o Outside) *Report {
+	v := a.viewOf(o)
+	totals := v.allTotals()
+	held := v.heldRecords()
+	r := v.tables(totals, held)
+
+	outliers, abnormal := v.outliers()
+	r.Findings = slices.Concat(v.blocked(held), outliers, v.shortLocks(abnormal), v.recordFindings(totals), v.incomplete())
+	if r.Findings == nil {
+		r.Findings = []Finding{}
+	}
+	slices.SortStableFunc(r.Findings, compareFindings)
+	r.Notes = v.notes(r)
+	return r
+}
+
+// compareFindings puts the worst first.
+func compareFindings(a, b Finding) int {
+	return cmp.Or(
+		cmp.Compare(slices.Index(Kinds, a.Kind), slices.Index(Kinds, b.Kind)),
+		cmp.Compare(b.Records, a.Records),
+		strings.Compare(a.Group, b.Group),
+		strings.Compare(a.Text, b.Text),
+	)
+}

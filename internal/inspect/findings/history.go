@@ -1,0 +1,171 @@
+package findings
+
+import (
+	"math"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// history sums up the deliveries of a record. It does not depend on their order.
+type history struct {
+	counts     uint16 // bit n-1 is set if a delivery had the count n
+	highest    uint8  // count
+	twice      uint8  // the highest count that two deliveries had: the leader has changed, or the group was reset
+	settled    uint8  // the count of the delivery that settled the record
+	early      uint8  // the highest count before Options.Since
+	unreleased uint8  // number of deliveries that their holder has not released
+	totalled   bool   // the record is in the totals of repeated records already
+}
+
+// plain is the history of every record whose deliveries are all known, and were all released but for the one that settled
+// it. So neighbours join, and a healthy partition needs one run.
+var plain = history{counts: math.MaxUint16, highest: 1, settled: 1, unreleased: 1}
+
+// countBit returns the bit of a delivery count. Counts above 16 have none.
+func countBit(count uint8) uint16 { return 1 << (count - 1) }
+
+func (h history) has(count uint8) bool {
+	if countBit(count) == 0 {
+		return count <= h.highest
+	}
+	return h.counts&countBit(count) != 0
+}
+
+// complete reports whether every count up to the highest was seen.
+func (h history) complete() bool {
+	all := countBit(h.highest+1) - 1
+	return h.counts&all == all
+}
+
+// normal returns plain if nothing in h needs to be remembered.
+func (h history) normal() history {
+	if h.settled == h.highest && h.unreleased == 1 && h.twice == 0 && h.complete() {
+		return plain
+	}
+	return h
+}
+
+// replayed reports whether the record was delivered again after it had been settled.
+func (h history) replayed() bool {
+	return h.settled > 0 && (h.unreleased > 1 || h.twice == 0 && h.highest > h.settled)
+}
+
+// follows reports whether another delivery came after one that has ended without a Release.
+func (h history) follows(count uint8) bool {
+	return h.highest > count || h.twice == count && h.unreleased > 1
+}
+
+func (a *Analyzer) setHistory(p *partition, r run[history]) {
+	a.used.runs += p.history.set(r.first, r.last, r.value.normal())
+}
+
+// noteDelivery adds a delivery to the history of its records.
+func (a *Analyzer) noteDelivery(b *batch, d *part) {
+	for r := range d.partition.history.within(d.first, d.last) {
+		h := &r.value
+		again := h.counts&countBit(d.count) != 0
+		if h.settled > 0 && (again || d.count > h.settled) {
+			a.addOutcome(replay, b.member, d, r.first, r.last, b.acquired)
+		}
+		if again {
+			h.twice = max(h.twice, d.count)
+		}
+		if b.acquired < a.since {
+			h.early = max(h.early, d.count)
+		}
+		h.counts |= countBit(d.count)
+		h.highest = max(h.highest, d.count)
+		h.unreleased = min(h.unreleased, math.MaxUint8-1) + 1
+		a.setHistory(d.partition, r)
+	}
+}
+
+// noteRelease adds to the history that the holder has given records back.
+func (a *Analyzer) noteRelease(d *part) {
+	for r := range d.partition.history.within(d.first, d.last) {
+		if r.value.unreleased > 0 {
+			r.value.unreleased--
+			a.setHistory(d.partition, r)
+		}
+	}
+}
+
+// noteSettled adds to the history that the broker has applied an Accept or a Reject.
+func (a *Analyzer) noteSettled(b *batch, d *part, at int64) {
+	for r := range d.partition.history.within(d.first, d.last) {
+		h := &r.value
+		if h.highest == 0 { // forgotten
+			continue
+		}
+		if h.settled == 0 && (h.highest > d.count || h.twice == d.count) { // the other delivery was read first
+			a.addOutcome(replay, b.member, d, r.first, r.last, at)
+		}
+		h.settled = max(h.settled, d.count)
+		a.setHistory(d.partition, r)
+	}
+}
+
+// noteMarkers notes offsets that have no record.
+func (a *Analyzer) noteMarkers(p *partition, first, last int64) {
+	a.used.marks += p.markers.set(first, last, true)
+	a.used.runs += p.history.set(first, last, plain)
+}
+
+// letter is the state of a record's dead letter. Of several lines, the one with the highest value counts.
+type letter uint8
+
+const (
+	noLetter letter = iota
+	letterSpooled
+	letterLost // from the spool
+	letterProduced
+)
+
+func (l letter) kept() bool { return l == letterSpooled || l == letterProduced }
+
+func letterOf(l *event.DeadLetters) letter {
+	switch {
+	case l == nil:
+		return noLetter
+	case l.State == event.LetterSpooled:
+		return letterSpooled
+	case l.State == event.LetterLost:
+		return letterLost
+	}
+	return letterProduced
+}
+
+// addLetters notes the dead letters that a line names.
+func (a *Analyzer) addLetters(e *story.Event) {
+	if len(e.DeadLetters) == 0 {
+		return
+	}
+	p := a.partitionOf(e)
+	if p == nil {
+		return
+	}
+	for i := range e.DeadLetters {
+		for _, r := range e.DeadLetters[i].Ranges {
+			if validRange(r.First, r.Last) {
+				a.noteLetters(p, letterOf(&e.DeadLetters[i]), int64(r.First), int64(r.Last), e.At().UnixMicro())
+			}
+		}
+	}
+}
+
+func (a *Analyzer) noteLetters(p *partition, now letter, first, last, at int64) {
+	for r := range p.letters.within(first, last) {
+		if r.value >= now {
+			continue
+		}
+		a.used.marks += p.letters.set(r.first, r.last, now)
+		switch {
+		case at < a.since || at > a.until:
+		case now.kept() && !r.value.kept():
+			a.periodOf(&p.topic.periods, at).letters += r.size()
+		case !now.kept() && r.value.kept():
+			a.periodOf(&p.topic.periods, at).letters -= r.size()
+		}
+	}
+}

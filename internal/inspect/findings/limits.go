@@ -1,0 +1,330 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+)
+
+// limits bound what an Analyzer keeps. A healthy log in the order of time stays far below all but that of the cells.
+type limits struct {
+	usage
+	outcomes                           int
+	partitions, members, streams, gaps int
+}
+
+// usage counts the things whose number grows with the lines.
+type usage struct {
+	parts   int // about 350 bytes each, with their batch
+	cells   int // 260 bytes
+	runs    int // of histories, 24 bytes
+	marks   int // runs of markers and letters, 24 bytes
+	numbers int // runs of line numbers, 24 bytes
+}
+
+func limitsFor(o Options) limits {
+	l := limits{
+		usage:    usage{parts: 60_000, cells: 40_000, runs: 2_500_000, marks: 400_000, numbers: 200_000},
+		outcomes: 60_000, partitions: 50_000, members: 10_000, streams: 50_000, gaps: 1000,
+	}
+	if o.Window > 0 { // lines come in the order of time
+		l.runs = 250_000
+		l.marks = 100_000
+	}
+	if o.KeepRecords {
+		l.parts = math.MaxInt
+		l.outcomes = math.MaxInt
+		l.marks = math.MaxInt
+		l.runs = math.MaxInt
+	}
+	return l
+}
+
+// dropped says what the limits have cost.
+type dropped struct {
+	lines     int64 // that were not applied
+	undecided int64 // records that were forgotten before the log said whether they came again
+	last      int64 // time
+}
+
+func (d *dropped) add(at int64, counter *int64, n int64) {
+	*counter += n
+	d.last = max(d.last, at)
+}
+
+func (v *view) droppedFinding() []Finding {
+	f := Finding{
+		Kind: LogIncomplete, Group: v.options.Group, Basis: Seen,
+		Text:   "The log has more than the analysis keeps in memory, so findings may be missing.",
+		Advice: "Choose a group, a topic or a shorter time.",
+	}
+	if n := v.dropped.lines; n > 0 {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("%s of further partitions, members or proxies were left out.", count(n, "line")))
+	}
+	if n := v.dropped.undecided; n > 0 {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("%s were forgotten before the log showed whether they came again.", count(n, "record")))
+	}
+	if f.Evidence == nil {
+		return nil
+	}
+	return []Finding{f}
+}
+
+// enforceLimits makes room. Each step halves what it shrinks, so its cost is constant for each line on average.
+func (a *Analyzer) enforceLimits() {
+	if a.used.cells > a.limits.cells {
+		a.widenSlots()
+	}
+	if a.used.parts > a.limits.parts || len(a.outcomes) > a.limits.outcomes {
+		a.total(a.used.parts/2, len(a.outcomes)/2)
+	}
+	if a.used.runs > a.limits.runs {
+		a.total(a.used.parts, len(a.outcomes)) // while their histories are there
+		average := a.used.runs / len(a.partitions)
+		for _, p := range a.partitions {
+			if p.history.runs < max(average, 1) {
+				continue
+			}
+			a.used.runs -= p.history.runs
+			p.history.dropLowerHalf()
+			a.used.runs += p.history.runs
+			p.forgottenBelow = max(p.forgottenBelow, p.history.chunks[0][0].first)
+		}
+	}
+	if a.used.marks > a.limits.marks {
+		a.total(a.used.parts, len(a.outcomes))
+		average := a.used.marks / len(a.partitions)
+		a.used.marks = 0
+		for _, p := range a.partitions {
+			if p.markers.runs >= average/2 {
+				p.markers.dropLowerHalf()
+			}
+			if p.letters.runs >= average/2 {
+				p.letters.dropLowerHalf()
+			}
+			a.used.marks += p.markers.runs + p.letters.runs
+		}
+	}
+	if a.used.numbers > a.limits.numbers {
+		a.used.numbers = 0
+		for _, s := range a.streams {
+			s.read.dropLowerHalf()
+			a.used.numbers += s.read.runs
+		}
+	}
+}
+
+// widenSlots doubles the intervals of the cells until half of the room is free.
+func (a *Analyzer) widenSlots() {
+	const widest = 1 << 50 // 35 years: each series has one cell then
+	for a.used.cells > a.limits.cells/2 && a.slotWidth < widest {
+		before := a.used.cells
+		a.slotWidth *= 2
+		a.used.cells = 0
+		series := 0
+		for _, m := range a.members {
+			for _, s := range m.series {
+				s.widen(a.slotWidth)
+				a.used.cells += len(s.cells)
+				series++
+			}
+		}
+		// Wider slots do not help against many series, and a window needs several slots.
+		crowded := a.used.cells <= 2*series || a.options.Window > 0 && a.slotWidth >= a.periodWidth()
+		if crowded {
+			a.limits.cells = max(a.limits.cells, 2*min(before, a.used.cells))
+			return
+		}
+	}
+}
+
+func (s *series) widen(width int64) {
+	var wider []cell
+	for i := range s.cells {
+		c := &s.cells[i]
+		c.start -= c.start % width
+		if n := len(wider) - 1; n >= 0 && wider[n].start == c.start {
+			wider[n].add(c)
+		} else {
+			wider = append(wider, *c)
+		}
+	}
+	s.cells = wider
+}
+
+// lateAckWithin is how long after its end a delivery is kept if there is room, because its member may still acknowledge.
+const lateAckWithin = 20_000_000
+
+// total replaces the oldest deliveries that have ended, and the oldest outcomes, with the totals of their verdicts. Only
+// their ranges are lost by that. Deliveries that are undecided go only if the others do not make enough room.
+func (a *Analyzer) total(parts, outcomes int) {
+	v := &view{Analyzer: a, now: a.end, from: a.since}
+	v.Now = timeOf(a.end)
+	var decided, undecided []*batch
+	for _, m := range a.members {
+		for _, b := range m.batches {
+			if b.changed()+lateAckWithin < m.origin.last && b.undecided() == 0 {
+				decided = append(decided, b)
+			} else {
+				undecided = append(undecided, b)
+			}
+		}
+	}
+	chosen := oldest(decided, parts)
+	left := a.used.parts - partsOf(chosen)
+	if excess := left - a.limits.parts*3/4; excess > 0 {
+		chosen = append(chosen, oldest(undecided, excess)...)
+	}
+
+	verdicts := v.verdicts(chosen, a.outcomes[:outcomes])
+	a.addVerdicts(a.totals, verdicts)
+	for _, one := range verdicts {
+		for r := range one.partition.history.within(one.first, one.last) {
+			if one.kind == Repeated {
+				r.value.totalled = true
+				a.setHistory(one.partition, r)
+			}
+		}
+	}
+	a.outcomes = slices.Delete(a.outcomes, 0, outcomes)
+	for _, b := range chosen {
+		if n := b.undecided(); n > 0 {
+			a.dropped.add(a.end, &a.dropped.undecided, n)
+		}
+		a.used.parts -= len(b.parts)
+		b.parts = nil
+	}
+	for _, m := range a.members {
+		m.batches = slices.DeleteFunc(m.batches, func(b *batch) bool { return b.parts == nil })
+	}
+}
+
+// undecided returns the records of a batch of which a later line can still say that they came again.
+func (b *batch) undecided() (records int64) {
+	for i := range b.parts {
+		d := &b.parts[i]
+		status := d.lease.Status()
+		if d.is(finished) || status.Last || status.Ended && d.is(released) || status.Cause == story.InTransaction {
+			continue
+		}
+		for r := range d.partition.history.within(d.first, d.last) {
+			if !r.value.follows(d.count) {
+				records += r.size()
+			}
+		}
+	}
+	return records
+}
+
+// oldest returns the batches with the oldest last lines, until they have this many parts.
+func oldest(batches []*batch, parts int) []*batch {
+	changed := make(map[*batch]int64, len(batches))
+	for _, b := range batches {
+		changed[b] = b.changed()
+	}
+	slices.SortFunc(batches, func(a, b *batch) int { return cmp.Compare(changed[a], changed[b]) })
+	n := 0
+	for ; n < len(batches) && parts > 0; n++ {
+		parts -= len(batches[n].parts)
+	}
+	return batches[:n:n]
+}
+
+// changed returns the time of the last event of a batch, or the end of its lock if that is later.
+func (b *batch) changed() (at int64) {
+	for i := range b.parts {
+		status := b.parts[i].lease.Status()
+		at = max(at, status.Changed)
+		if !status.Ended {
+			at = max(at, status.Until)
+		}
+	}
+	return at
+}
+
+func partsOf(batches []*batch) (n int) {
+	for _, b := range batches {
+		n += len(b.parts)
+	}
+	return n
+}
+
+// forgetBefore drops what has left the window.
+func (a *Analyzer) forgetBefore(from int64) {
+	oldPeriod := func(p *period) bool { return p.start+a.periodWidth() <= from }
+	a.outcomes = slices.DeleteFunc(a.outcomes, func(o outcome) bool { return o.at < from })
+	a.gaps = slices.DeleteFunc(a.gaps, func(gap story.Lack) bool { return gap.To.UnixMicro() < from })
+	maps.DeleteFunc(a.totals, func(key totalKey, _ *total) bool { return key.period+a.periodWidth() <= from })
+	if a.dropped.last < from {
+		a.dropped = dropped{}
+	}
+
+	clients, streams, topics := map[*client]bool{}, map[*stream]bool{}, map[*topic]bool{}
+	partitions := map[*partition]bool{}
+	for key, m := range a.members {
+		a.forgetOf(m, from)
+		if m.lastSeen < from && len(m.batches) == 0 && len(m.series) == 0 {
+			delete(a.members, key)
+			continue
+		}
+		clients[m.client] = true
+		streams[m.origin] = true
+		for _, b := range m.batches {
+			for i := range b.parts {
+				partitions[b.parts[i].partition] = true
+			}
+		}
+	}
+	maps.DeleteFunc(a.clients, func(_ clientKey, c *client) bool {
+		c.periods = slices.DeleteFunc(c.periods, oldPeriod)
+		return !clients[c]
+	})
+	for id, s := range a.streams {
+		if s.last < from && !streams[s] {
+			a.used.numbers -= s.read.runs
+			delete(a.streams, id)
+		}
+	}
+	for key, p := range a.partitions {
+		if p.lastLine+a.periodWidth() >= from || partitions[p] {
+			topics[p.topic] = true
+			continue
+		}
+		a.used.runs -= p.history.runs
+		a.used.marks -= p.markers.runs + p.letters.runs
+		delete(a.partitions, key)
+	}
+	maps.DeleteFunc(a.groups, func(_ string, g *group) bool {
+		maps.DeleteFunc(g.topics, func(_ string, t *topic) bool {
+			t.periods = slices.DeleteFunc(t.periods, oldPeriod)
+			t.late = slices.DeleteFunc(t.late, func(b *lateBatch) bool { return b.acquired+b.hold < from })
+			return !topics[t]
+		})
+		return len(g.topics) == 0
+	})
+	// A burst, or a backlog that was longer than the window, must not leave the intervals wide for ever. Old cells stay
+	// as they are, because a wide interval begins where a narrow one does.
+	if a.used.cells < a.limits.cells/8 && a.slotWidth > firstSlotWidth {
+		a.slotWidth /= 2
+	}
+}
+
+func (a *Analyzer) forgetOf(m *member, from int64) {
+	m.batches = slices.DeleteFunc(m.batches, func(b *batch) bool {
+		if b.changed() >= from {
+			return false
+		}
+		a.used.parts -= len(b.parts)
+		return true
+	})
+	m.series = slices.DeleteFunc(m.series, func(s *series) bool {
+		before := len(s.cells)
+		s.cells = slices.DeleteFunc(s.cells, func(c cell) bool { return c.start+a.slotWidth <= from })
+		a.used.cells -= before - len(s.cells)
+		return len(s.cells) == 0
+	})
+}

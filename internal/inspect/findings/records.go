@@ -1,0 +1,279 @@
+package findings
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+)
+
+// This file decides which records were repeated, lost or rejected.
+
+// outcome is the end of a delivery that may matter later, in less room than a part takes.
+type outcome struct {
+	partition   *partition
+	member      *member
+	first, last int64
+	at          int64
+	count       uint8
+	kind        outcomeKind
+}
+
+type outcomeKind uint8
+
+const (
+	rejection outcomeKind = iota
+	skip                  // a gap over a record
+	replay                // one of two deliveries, of which the earlier has settled the record
+)
+
+func (a *Analyzer) addOutcome(kind outcomeKind, m *member, d *part, first, last, at int64) {
+	if at < a.since {
+		return
+	}
+	if kind == rejection && !a.options.KeepRecords {
+		if letters := d.partition.letters.at(first, last); letters.value == letterProduced && letters.last == last {
+			return
+		}
+	}
+	a.outcomes = append(a.outcomes, outcome{d.partition, m, first, last, at, d.count, kind})
+}
+
+// givenUp is no finding, but a column of the table of topics.
+const givenUp Kind = "given_up"
+
+// verdict says that something is true of a range of records, because of one delivery.
+type verdict struct {
+	outcome
+	kind    Kind
+	cause   Cause
+	assumed int // the delivery limit that it depends on, if that is only assumed
+}
+
+// verdicts returns the verdicts for some batches and outcomes. No record has two of one kind.
+func (v *view) verdicts(batches []*batch, outcomes []outcome) (all []verdict) {
+	var repeats []verdict
+	for _, b := range batches {
+		for i := range b.parts {
+			d := &b.parts[i]
+			if d.is(finished) || !v.shows(d.partition.topic) {
+				continue
+			}
+			status := d.lease.Status()
+			end, ended := v.endOf(b, &status)
+			// The line about a lapse comes a moment after the next delivery, and a cause that changes would mislead.
+			if !ended && v.options.Window > 0 {
+				continue
+			}
+			of := outcome{d.partition, b.member, d.first, d.last, end, d.count, 0}
+			for r := range d.partition.history.within(d.first, d.last) {
+				of.first = r.first
+				of.last = r.last
+				h := r.value
+				switch {
+				case h.highest == 0: // forgotten
+				case h.follows(d.count) && (ended || h.twice == 0):
+					if !d.is(released) && !h.totalled && d.count >= h.early {
+						repeats = append(repeats, verdict{outcome: of, kind: Repeated, cause: v.causeOf(b, d, &status, end)})
+					}
+				case ended && end >= v.from && h.settled == 0:
+					all = v.appendGivenUp(all, b, d, &status, of)
+				}
+			}
+		}
+	}
+	for _, o := range outcomes {
+		if !v.shows(o.partition.topic) {
+			continue
+		}
+		switch o.kind {
+		case rejection:
+			if v.options.KeepRecords {
+				all = append(all, verdict{outcome: o, kind: Rejected, cause: CauseRejected})
+			}
+			all = appendLost(all, verdict{outcome: o, cause: CauseRejected})
+		case skip:
+			all = appendLost(all, verdict{outcome: o, cause: CauseSkipped})
+		case replay:
+			for r := range o.partition.history.within(o.first, o.last) {
+				if r.value.replayed() && !r.value.totalled {
+					repeats = append(repeats, verdict{outcome: o, kind: Repeated, cause: CauseReplayed}.narrowed(r.first, r.last))
+				}
+			}
+		}
+	}
+	return distinct(append(all, repeats...))
+}
+
+func (r verdict) narrowed(first, last int64) verdict {
+	r.first = first
+	r.last = last
+	return r
+}
+
+// endOf returns when a delivery ended. One without a line about its end has ended with its lock, or with its proxy.
+// For a delivery that may still be open, it returns the time of its last line.
+func (v *view) endOf(b *batch, status *story.LeaseStatus) (at int64, ended bool) {
+	origin := b.member.origin
+	switch {
+	case status.Ended:
+		return status.Changed, true
+	case status.Expired, status.Overdue(v.Now):
+		return status.Until, true
+	case v.silent(origin) && origin.last <= v.now:
+		return max(origin.last, status.Changed), true
+	}
+	return status.Changed, false
+}
+
+// causeOf returns why the records of a part came again.
+func (v *view) causeOf(b *batch, d *part, status *story.LeaseStatus, end int64) Cause {
+	// A member that stops closes its sessions one by one, and may drop a connection on which a fetch is under way.
+	const stopping = 5_000_000
+	closedAt := b.member.closedAt
+	if d.cause == CauseConnectionClosed && end-stopping <= closedAt && closedAt <= end+stopping {
+		return CauseSessionClosed
+	}
+	// A proxy writes the line about an expired lock some seconds later. It is still to come if the proxy has outlived the
+	// lock, as its later lines or its heartbeats show.
+	origin := b.member.origin
+	alive := origin.last >= status.Until || v.Silent != nil && !v.hasEnded(origin)
+	if d.cause == "" && alive && status.Until > 0 && status.Until <= v.now && !status.Overdue(v.Now) {
+		return CauseLockExpired
+	}
+	return cmp.Or(d.cause, CauseEndNotLogged)
+}
+
+// appendGivenUp adds the verdicts for records whose latest delivery has ended without settling them, if that was the last.
+func (v *view) appendGivenUp(all []verdict, b *batch, d *part, status *story.LeaseStatus, of outcome) []verdict {
+	if !d.lease.AtLimit() && !status.Last || v.mayBeMarker(b, d) {
+		return all
+	}
+	g := d.partition.topic.group
+	result := d.lease.Result(&story.Scope{Group: g.name, HighestCount: g.highestCount})
+	found := verdict{outcome: of, kind: givenUp, cause: CauseDeliveryLimit, assumed: result.AssumedLimit}
+	switch {
+	case result.State == story.Archived, result.State == story.DeadLettered:
+	case int(d.count) < g.highestCount || status.Moved:
+		return all
+	case status.Expired && (result.State == story.Acquired || result.Cause == story.NotHeld):
+		// The acknowledgement came after the lock, and before the proxy noticed that. A broker reports no error for a
+		// record that it has archived.
+	case result.State == story.Acquired:
+		found.cause = CauseEndNotLogged
+	default:
+		return all
+	}
+	// A policy writes the letter for a lapse a moment after the line about it.
+	pending := v.options.Window > 0 && !d.is(released) && v.now < of.at+story.Noticed.Microseconds()
+	for r := range of.partition.markers.within(of.first, of.last) {
+		if r.value {
+			continue
+		}
+		all = append(all, found.narrowed(r.first, r.last))
+		if !pending {
+			all = appendLost(all, found.narrowed(r.first, r.last))
+		}
+	}
+	return all
+}
+
+// appendLost adds those of some records that have no dead letter.
+func appendLost(all []verdict, found verdict) []verdict {
+	found.kind = Lost
+	for r := range found.partition.letters.within(found.first, found.last) {
+		one := found.narrowed(r.first, r.last)
+		if r.value == letterLost {
+			one.cause = CauseLetterLost
+		}
+		if !r.value.kept() {
+			all = append(all, one)
+		}
+	}
+	return all
+}
+
+// causeRank says which cause names a record that came again several times: the first one that is a fault.
+func causeRank(c Cause) int {
+	switch c {
+	case CauseReplayed: // the history also shows this for some records that have a better explanation
+		return 2
+	case CauseSessionClosed:
+		return 1
+	}
+	return 0
+}
+
+// distinct leaves each record one verdict of each kind.
+func distinct(all []verdict) []verdict {
+	slices.SortFunc(all, func(a, b verdict) int {
+		return cmp.Or(causeRank(a.cause)-causeRank(b.cause), cmp.Compare(a.count, b.count), cmp.Compare(a.at, b.at), cmp.Compare(a.first, b.first))
+	})
+	type subject struct {
+		partition *partition
+		kind      Kind
+	}
+	taken := map[subject]*rangeMap[bool]{}
+	kept := make([]verdict, 0, len(all))
+	for _, one := range all {
+		key := subject{one.partition, one.kind}
+		if taken[key] == nil {
+			taken[key] = new(rangeMap[bool])
+		}
+		for r := range taken[key].within(one.first, one.last) {
+			if !r.value {
+				taken[key].set(r.first, r.last, true)
+				kept = append(kept, one.narrowed(r.first, r.last))
+			}
+		}
+	}
+	return kept
+}
+
+func (v *view) allVerdicts() []verdict {
+	var batches []*batch
+	for _, m := range v.ordered {
+		batches = append(batches, m.batches...)
+	}
+	return v.verdicts(batches, v.outcomes)
+}
+
+// Records returns the records that are Repeated, Lost or Rejected, each once, in the order of their groups, topics,
+// partitions and offsets. The list is complete only with Options.KeepRecords.
+func (a *Analyzer) Records(kind Kind, o Outside) []Range {
+	all := slices.DeleteFunc(a.viewOf(o).allVerdicts(), func(v verdict) bool { return v.kind != kind })
+	slices.SortFunc(all, func(a, b verdict) int {
+		return cmp.Or(comparePartitions(a.partition, b.partition), cmp.Compare(a.first, b.first))
+	})
+	ranges := make([]Range, 0, len(all))
+	var previous verdict
+	for _, v := range all {
+		for letter := range v.partition.letters.within(v.first, v.last) {
+			t, m := v.partition.topic, v.member
+			r := Range{
+				Group: t.group.name, Topic: t.title(), Partition: v.partition.index, First: letter.first, Last: letter.last, Cause: v.cause,
+				Proxy: m.client.proxy, ClientID: m.client.id, MemberID: m.id, Delivery: int(v.count), Time: timeOf(v.at), DeadLetter: letter.value.kept(),
+			}
+			if principal := m.principal; principal != "" {
+				r.Principal = &principal
+			}
+			n := len(ranges) - 1
+			if v.narrowed(0, 0) == previous.narrowed(0, 0) && ranges[n].Last+1 == r.First && ranges[n].DeadLetter == r.DeadLetter {
+				ranges[n].Last = r.Last
+			} else {
+				ranges = append(ranges, r)
+			}
+			previous = v
+		}
+	}
+	return ranges
+}
+
+func compareTopics(a, b *topic) int {
+	return cmp.Or(strings.Compare(a.group.name, b.group.name), strings.Compare(a.title(), b.title()), strings.Compare(a.id, b.id))
+}
+
+func comparePartitions(a, b *partition) int {
+	return cmp.Or(compareTopics(a.topic, b.topic), cmp.Compare(a.index, b.index))
+}

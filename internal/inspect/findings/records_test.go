@@ -1,0 +1,376 @@
+package findings
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+
+	. "github.com/ackproxy/ackproxy/internal/inspect/findings/findingstest"
+)
+
+// untilLast releases records until their last delivery, which it returns.
+func untilLast(m Consumer, first, last int64) *Delivery {
+	for count := 1; count < Limit; count++ {
+		m.Deliver(float64(count), first, last, count).Ack(float64(count)+0.5, "release")
+	}
+	return m.Deliver(Limit, first, last, Limit)
+}
+
+func TestRepeatedAndLost(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		write func(a, b Consumer)
+		want  string
+	}{
+		{"released", func(a, b Consumer) {
+			a.Deliver(0, 0, 9, 1).Ack(1, "release")
+			b.Deliver(2, 0, 9, 2).Ack(3, "accept")
+		}, ""},
+		{"released without an answer", func(a, b Consumer) {
+			a.Deliver(0, 0, 9, 1).Ack(1, "release", NoAnswer)
+			b.Deliver(2, 0, 9, 2).Ack(3, "accept")
+		}, ""},
+		{"expired, and has not come again", func(a, b Consumer) { a.Deliver(0, 0, 9, 1).Expire() }, ""},
+		{"expired, and some came again", func(a, b Consumer) {
+			a.Deliver(0, 0, 9, 1).Expire()
+			b.Deliver(10, 0, 3, 2).Ack(11, "accept")
+		}, "repeated [lock_expired:4]"},
+		{"late Accept", func(a, b Consumer) {
+			d := a.Deliver(0, 0, 9, 1)
+			d.Part(0, 4).Ack(5, "accept")
+			d.Part(5, 9).Expire()
+			d.Part(5, 9).Ack(15, "accept", Refused)
+			b.Deliver(10, 5, 9, 2).Ack(11, "accept")
+		}, "repeated [late_ack:5]"},
+		{"late Accept without an error", func(a, b Consumer) {
+			a.Deliver(0, 0, 9, 1).Ack(11.5, "accept")
+			b.Deliver(10, 0, 9, 2).Ack(11, "accept")
+		}, "repeated [late_ack:10]"},
+		{"twice counts once", func(a, b Consumer) {
+			a.Deliver(0, 0, 9, 1).Lapse(1, "connection_closed")
+			b.Deliver(2, 0, 9, 2).Expire()
+			a.Deliver(12, 0, 9, 3).Ack(13, "accept")
+		}, "repeated [connection_closed:10]"},
+		{"clean close", func(a, b Consumer) {
+			a.Deliver(0, 0, 9, 1).Lapse(1, "session_closed")
+			b.Deliver(2, 0, 9, 2).Ack(3, "accept")
+		}, ""},
+		{"clean close that drops a connection", func(a, b Consumer) {
+			a.Deliver(0, 0, 9, 1).Lapse(1, "connection_closed")
+			a.Close(0.9, Accepted)
+			b.Deliver(2, 0, 9, 2).Ack(3, "accept")
+		}, ""},
+		{"clean close beside a crash", func(a, b Consumer) {
+			a.Deliver(0, 0, 9, 1).Lapse(1, "session_closed")
+			b.Deliver(2, 0, 2, 2).Lapse(3, "connection_closed")
+			b.Deliver(4, 0, 2, 3).Ack(5, "accept")
+			b.Deliver(6, 3, 9, 2).Ack(7, "accept")
+		}, "repeated [connection_closed:3 session_closed:7]"},
+		{"killed pod", func(a, b Consumer) {
+			a.Deliver(0, 0, 9, 1)
+			b.Deliver(30, 0, 9, 2).Ack(31, "accept")
+		}, "repeated [end_not_logged:10]; log_incomplete pod-a"},
+		{"new leader", func(a, b Consumer) {
+			a.Deliver(0, 0, 9, 1).Lapse(4, "leader_changed")
+			b.Deliver(2, 0, 9, 1).Ack(3, "accept")
+		}, "repeated [leader_changed:10]"},
+		{"reset", func(a, b Consumer) {
+			a.Deliver(0, 0, 9, 1).Ack(1, "accept")
+			b.Deliver(60, 5, 14, 1).Ack(61, "accept")
+		}, "repeated [replayed:5]"},
+		{"Accept without an answer that was applied", func(a, b Consumer) {
+			d := a.Deliver(0, 0, 9, 1)
+			d.Ack(1, "accept", NoAnswer)
+			d.Lapse(1.1, "connection_closed")
+		}, ""},
+		{"Accept without an answer that was not", func(a, b Consumer) {
+			a.Deliver(0, 0, 9, 1).Ack(1, "accept", NoAnswer)
+			b.Deliver(2, 0, 9, 2).Ack(3, "accept")
+		}, "repeated [ack_unanswered:10]"},
+		{"policy", func(a, b Consumer) {
+			a.Deliver(0, 0, 9, 1).Changed(1, "accept", "release")
+			b.Deliver(2, 0, 9, 2).Ack(3, "accept")
+		}, "repeated [policy:10]"},
+		{"first delivery before the log", func(a, b Consumer) { b.Deliver(2, 0, 9, 2).Ack(3, "accept") }, ""},
+		{"other group and other topic", func(a, b Consumer) {
+			a.Deliver(0, 0, 9, 1).Ack(1, "accept")
+			b.Group = "shipping"
+			b.Deliver(2, 0, 9, 1).Ack(3, "accept")
+			a.Topic = "refunds"
+			a.Deliver(4, 0, 9, 1).Ack(5, "accept")
+		}, ""},
+		{"without lines about deliveries", func(a, b Consumer) {
+			a.WithoutAcquireLine = true
+			b.WithoutAcquireLine = true
+			a.Deliver(0, 0, 9, 1).Expire()
+			b.Deliver(10, 0, 9, 2).Ack(11, "reject")
+		}, "lost [rejected:10]; repeated [lock_expired:10]"},
+
+		{"rejected", func(a, b Consumer) { a.Deliver(0, 0, 9, 1).Ack(1, "reject") }, "lost [rejected:10]"},
+		{"some have a letter", func(a, b Consumer) {
+			d := a.Deliver(0, 0, 9, 1)
+			d.Ack(1, "reject", Accepted, d.Part(0, 6).Letters())
+		}, "lost [rejected:3]"},
+		{"the letter is lost from the spool", func(a, b Consumer) {
+			d := a.Deliver(0, 0, 9, 1)
+			d.Ack(1, "reject", Accepted, strings.Replace(d.Letters(), "produced", "spooled", 1))
+			a.Line("share.dead_letter", 30, strings.Replace(d.Part(0, 3).Letters(), "produced", "lost", 1))
+		}, "lost [letter_lost:4]"},
+		{"refused Reject", func(a, b Consumer) { a.Deliver(0, 0, 9, 1).Ack(1, "reject", Refused) }, ""},
+		{"released at the limit", func(a, b Consumer) {
+			d := untilLast(a, 0, 1)
+			d.Ack(6, "release")
+			d.Lapse(6, "released")
+		}, "lost [delivery_limit:2]"},
+		{"expired at the limit", func(a, b Consumer) { untilLast(a, 0, 1).Expire() }, "lost [delivery_limit:2]"},
+		{"accepted just too late at the limit", func(a, b Consumer) { untilLast(a, 0, 1).Ack(16, "accept") }, "lost [delivery_limit:2]"},
+		{"accepted without an answer at the limit", func(a, b Consumer) {
+			d := untilLast(a, 0, 1)
+			d.Ack(6, "accept", NoAnswer)
+			d.Expire()
+		}, ""},
+		{"the letter comes later", func(a, b Consumer) {
+			d := untilLast(a, 0, 1)
+			d.Expire()
+			a.Line("share.dead_letter", 18, d.Letters())
+		}, ""},
+		{"the last delivery is held", func(a, b Consumer) { untilLast(a, 0, 1) }, ""},
+		{"the last delivery dies with its pod", func(a, b Consumer) {
+			untilLast(a, 0, 1)
+			b.Deliver(60, 2, 2, 1).Ack(61, "accept")
+		}, "lost [end_not_logged:2]; log_incomplete pod-a"},
+		{"a restarted broker delivers once more", func(a, b Consumer) {
+			untilLast(a, 0, 1).Lapse(6, "connection_closed")
+			b.Deliver(9, 0, 1, Limit).Ack(10, "accept")
+		}, "repeated [connection_closed:2]"},
+		{"marker", func(a, b Consumer) {
+			for count := 1; count <= Limit; count++ {
+				[]Consumer{a, b}[count%2].Deliver(float64(count)*10, 7, 7, count, 7).Expire()
+			}
+		}, ""},
+		{"marker that only the last delivery names", func(a, b Consumer) {
+			for count := 1; count < Limit; count++ {
+				a.Deliver(float64(count)*10, 7, 7, count).Expire()
+			}
+			b.Deliver(50, 7, 7, Limit, 7).Expire()
+		}, ""},
+		{"marker that only a gap shows", func(a, b Consumer) {
+			a.Deliver(0, 7, 7, 1).Expire()
+			b.Deliver(10, 7, 7, 2).Ack(11, "gap")
+		}, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var l Log
+			c.write(l.Member("pod-a"), l.Member("pod-b"))
+			expect(t, &l, Options{}, Outside{}, c.want)
+		})
+	}
+}
+
+func TestPeriod(t *testing.T) {
+	var l Log
+	a, b := l.Member("pod-a"), l.Member("pod-b")
+	a.Deliver(0, 0, 9, 1).Lapse(1, "connection_closed")
+	b.Deliver(2, 0, 4, 2).Ack(3, "accept")
+	b.Deliver(100, 5, 9, 2).Ack(101, "accept")
+	a.Deliver(45, 10, 10, Limit, 10).Expire()
+	d := untilLast(a, 20, 20)
+	d.Expire()
+	a.Line("share.dead_letter", 30, d.Letters())
+
+	r := expect(t, &l, Options{Since: Time(50)}, Outside{}, "repeated [connection_closed:5]")
+	if want := (Counts{Delivered: 5, Redelivered: 5, Accepted: 5}); len(r.Members) != 1 || r.Members[0].Counts != want {
+		t.Errorf("%+v", r.Members)
+	}
+	expect(t, &l, Options{Until: Time(20)}, Outside{}, "repeated [connection_closed:5]")
+	expect(t, &l, Options{Until: Time(1.5)}, Outside{}, "")
+
+	// The report ends between the redelivery and the line about the lock.
+	l = Log{}
+	l.Member("pod-a").Deliver(0, 0, 9, 1).Expire()
+	l.Member("pod-b").Deliver(10.1, 0, 9, 2)
+	expect(t, &l, Options{Until: Time(11)}, Outside{}, "repeated [lock_expired:10]")
+}
+
+// A file that begins after a delivery lacks the only line that says that the offset is a marker.
+func TestLogBeginsAfterTheDeliveryOfAMarker(t *testing.T) {
+	var l Log
+	l.Member("pod-a").Deliver(0, 7, 7, Limit, 7).Expire()
+	if r := read(t, New(Options{}), l.Lines()[1:]).Snapshot(Outside{}); len(r.Findings) > 0 {
+		t.Error(brief(r))
+	}
+}
+
+func TestTopicIsNamedLater(t *testing.T) {
+	var l Log
+	a := l.Member("pod-a")
+	a.WithoutTopicName = true
+	a.Deliver(0, 0, 9, 1).Ack(1, "reject")
+	l.Member("pod-a").Deliver(2, 10, 10, 1).Ack(3, "accept")
+	a.Topic = "refunds"
+	a.Deliver(4, 0, 2, 1).Ack(5, "reject")
+	r := expect(t, &l, Options{Topic: "orders"}, Outside{}, "lost [rejected:10]")
+	if r.Findings[0].Topic != "orders" || len(r.Topics) != 1 || r.Members[0].Delivered != 11 {
+		t.Errorf("%+v", r)
+	}
+	expect(t, &l, Options{Topic: TopicID("refunds")}, Outside{}, "lost [rejected:3]")
+}
+
+// A line names at most four deliveries, however many it acknowledges.
+func TestOmittedDeliveries(t *testing.T) {
+	var l Log
+	a := l.Member("pod-a")
+	for i := range int64(3) {
+		a.Deliver(float64(i), 2*i, 2*i+1, 1)
+	}
+	a.Line("share.ack", 4, `"ack":{"delivery":[{"first":0,"last":1,"count":1,"acquired":"2026-01-15T09:00:00Z","lock_ms":10000}],"delivery_omitted":2,`+
+		`"asked":[{"first":0,"last":4,"type":"accept"},{"first":5,"last":5,"type":"reject"}],"forwarded":"same"},`+Accepted)
+	r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+	if want := (Counts{Delivered: 6, Accepted: 5, Rejected: 1}); r.Members[0].Counts != want || brief(r) != "lost [rejected:1]" {
+		t.Errorf("%+v: %s", r.Members[0].Counts, brief(r))
+	}
+}
+
+func TestLinesWithoutTheTimeOfTheirDelivery(t *testing.T) {
+	var l Log
+	a := l.Member("pod-a")
+	first := a.Deliver(0, 0, 9, 1)
+	a.Deliver(10, 0, 9, 2).Ack(11, "reject")
+	first.Lapse(10, "redelivered")
+	analyzer := New(Options{})
+	addAll(analyzer, regexp.MustCompile(`"acquired":"[^"]*",`).ReplaceAll([]byte(l.String()), nil))
+	if got := brief(analyzer.Snapshot(Outside{})); got != "lost [rejected:10]; repeated [lock_expired:10]" {
+		t.Error(got)
+	}
+}
+
+func TestLinesThatAreRecoveredAgain(t *testing.T) {
+	var l Log
+	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "accept")
+	again := strings.NewReplacer(`"id":"pod-a/1"`, `"id":"pod-a/2"`, `"actor":`, `"recovered_from":"pod-a/1","actor":`, Accepted, NoAnswer).Replace(l.String())
+	a := New(Options{})
+	addAll(a, []byte(l.String()+again))
+	if r := a.Snapshot(Outside{}); len(r.Findings) > 0 || r.Topics[0].Counts != (Counts{Delivered: 10, Accepted: 10}) {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestClaimsChangeNothing(t *testing.T) {
+	write := func(attacked bool) *Report {
+		var l Log
+		a := l.Member("pod-a")
+		a.Deliver(0, 0, 9, 1).Lapse(5, "connection_closed")
+		a.Deliver(6, 0, 9, 2).Expire()
+		a.Deliver(30, 0, 9, 3).Ack(31, "accept")
+		for i := 0; attacked && i < 20; i++ {
+			for _, verdict := range []string{Unauthorized, NoAnswer} {
+				at := float64(1 + i)
+				a.Claim(at, 0, math.MaxInt64-1, "reject", verdict)
+				a.Close(at, verdict)
+				other := a
+				other.Principal = "User:mallory"
+				other.Claim(at, 0, 9, "accept", Refused)
+				other.Close(at, Accepted)
+				other.Group = fmt.Sprint("invented-", i)
+				other.Claim(at, 0, 9, "reject", Accepted)
+			}
+		}
+		r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+		r.Lines = 0
+		return r
+	}
+	if calm, attacked := write(false), write(true); !reflect.DeepEqual(calm, attacked) {
+		t.Errorf("%+v\n%+v", calm, attacked)
+	}
+}
+
+// randomLog delivers batches until each record is settled, and returns the truth about each offset.
+func randomLog(seed uint64, batches int) (l *Log, truth map[Kind]map[int64]bool) {
+	rng := rand.New(rand.NewPCG(seed, 2))
+	l = new(Log)
+	truth = map[Kind]map[int64]bool{Repeated: {}, Lost: {}, Rejected: {}}
+	mark := func(kind Kind, d *Delivery) {
+		for offset := d.First; offset <= d.Last; offset++ {
+			truth[kind][offset] = true
+		}
+	}
+	var deliver func(at float64, first, last int64, count int)
+	deliver = func(at float64, first, last int64, count int) {
+		whole := l.Member(fmt.Sprint("pod-", rng.IntN(3))).Deliver(at, first, last, count)
+		for first <= last {
+			d := whole.Part(first, first+rng.Int64N(last-first+1))
+			first = d.Last + 1
+			switch rng.IntN(7) {
+			case 0:
+				d.Ack(at+1, "reject", Accepted, d.Letters())
+				mark(Rejected, d)
+				continue
+			case 1:
+				d.Ack(at+1, "reject")
+				mark(Rejected, d)
+				mark(Lost, d)
+				continue
+			case 2, 3:
+				d.Ack(at+1, "release")
+				if count == Limit {
+					d.Lapse(at+1, "released")
+				}
+			case 4:
+				d.Expire()
+				if rng.IntN(2) == 0 {
+					d.Ack(at+13, "accept", Refused)
+				}
+				if count < Limit {
+					mark(Repeated, d)
+				}
+			default:
+				d.Ack(at+1, "accept")
+				continue
+			}
+			if count == Limit {
+				mark(Lost, d)
+			} else {
+				deliver(at+10+rng.Float64(), d.First, d.Last, count+1)
+			}
+		}
+	}
+	for i := range int64(batches) {
+		deliver(float64(i)+rng.Float64(), 10*i, 10*i+9, 1)
+	}
+	return l, truth
+}
+
+func TestRandomLogs(t *testing.T) {
+	for seed := range uint64(5) {
+		l, truth := randomLog(seed, 40)
+		var first *Report
+		for order, lines := range orders(l.Lines()) {
+			a := read(t, New(Options{KeepRecords: true}), lines)
+			for kind, want := range truth {
+				got := map[int64]bool{}
+				for _, r := range a.Records(kind, Outside{}) {
+					for offset := r.First; offset <= r.Last; offset++ {
+						if got[offset] {
+							t.Errorf("seed %d, %s: %d is %s twice", seed, order, offset, kind)
+						}
+						got[offset] = true
+					}
+				}
+				if !reflect.DeepEqual(got, want) {
+					t.Errorf("seed %d, %s: %d records are %s, and not %d", seed, order, len(got), kind, len(want))
+				}
+			}
+			r := a.Snapshot(Outside{})
+			if first == nil {
+				first = r
+			}
+			if r.Topics[0].Counts != first.Topics[0].Counts || r.Topics[0].Hold.Records != r.Topics[0].Delivered {
+				t.Errorf("seed %d, %s:\n%+v\n%+v", seed, order, r.Topics[0], first.Topics[0])
+			}
+		}
+	}
+}

@@ -1,0 +1,323 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// stream is the log of one process of a proxy.
+type stream struct {
+	id          string
+	read        rangeMap[bool] // numbers of its lines
+	first, last int64          // times of its lines; 0 if only another stream has named it
+	lines       int64          // in the chosen time
+	stopped     bool
+	killed      bool
+	blind       int64 // acknowledgements that the broker accepted, and whose deliveries the log does not have
+	unreadAt    int64 // the latest connection that the proxy could not read
+	follows     bool  // some line has a delivery
+	blindAt     int64
+	// jumps has the times around the places where the numbers of the lines have jumped, by the number after the jump.
+	jumps   map[int64]story.Lack
+	lastSeq int64
+	lastAt  int64
+	// readSince is the time since which its lines were read in their order, none missing.
+	readSince int64
+	// lostEnds has what sinks had lost when the process ended, by the number of the last line of that.
+	lostEnds map[int64]story.Lack
+}
+
+// streamOf returns a stream, or nil if there are too many.
+func (a *Analyzer) streamOf(id string) *stream {
+	s := a.streams[id]
+	if s == nil {
+		if len(a.streams) >= a.limits.streams {
+			a.dropped.add(a.end, &a.dropped.lines, 1)
+			return nil
+		}
+		s = &stream{id: strings.Clone(id)}
+		a.streams[s.id] = s
+	}
+	return s
+}
+
+// isNew notes the number and the time of a line, and reports whether it is read for the first time.
+func (a *Analyzer) isNew(s *stream, seq uint64, at int64) bool {
+	if 0 < seq && seq <= maxOffset {
+		n := int64(seq)
+		if s.read.at(n, n).value {
+			return false
+		}
+		a.used.numbers += s.read.set(n, n, true)
+		if a.options.Sink == "" {
+			s.noteJump(n, at)
+		}
+	}
+	s.first = earliest(s.first, at)
+	s.last = max(s.last, at)
+	if a.since <= at && at <= a.until {
+		s.lines++
+	}
+	return true
+}
+
+func (s *stream) noteJump(seq, at int64) {
+	const maxJumps = 64
+	if seq != s.lastSeq+1 {
+		s.readSince = at
+	}
+	if seq != s.lastSeq+1 && len(s.jumps) < maxJumps {
+		if s.jumps == nil {
+			s.jumps = map[int64]story.Lack{}
+		}
+		jump := story.Lack{To: timeOf(at)}
+		if seq > s.lastSeq {
+			jump.From = timeOf(s.lastAt)
+		}
+		s.jumps[seq] = jump
+	}
+	s.lastSeq = seq
+	s.lastAt = at
+}
+
+// control applies a line about the log itself. s is nil for a reader's own note.
+func (a *Analyzer) control(e *story.Event, s *stream) {
+	if e.Control == nil {
+		return
+	}
+	if s != nil && e.Control.Kind == event.KindStop {
+		s.stopped = true
+	}
+	a.noteLostEnd(e)
+	gap, isGap := story.Reported(e, a.options.Sink)
+	if s != nil && e.Control.Kind == event.KindCoverage {
+		s.unreadAt = max(s.unreadAt, e.At().UnixMicro())
+	}
+	if !isGap {
+		return
+	}
+	if e.Control.Kind == event.KindStart && gap.Stream != "" {
+		if killed := a.streamOf(gap.Stream); killed != nil {
+			killed.killed = true
+		}
+	}
+	if gap.To.IsZero() {
+		gap.To = timeOf(a.end)
+	}
+	if gap.To.UnixMicro() < a.since {
+		return
+	}
+	if len(a.gaps) >= a.limits.gaps {
+		a.gaps = slices.Delete(a.gaps, 0, len(a.gaps)/2)
+	}
+	a.gaps = append(a.gaps, cloned(gap))
+}
+
+// cloned returns a gap that keeps nothing of its line in memory.
+func cloned(gap story.Lack) story.Lack {
+	gap.Stream = strings.Clone(gap.Stream)
+	gap.Proxy = strings.Clone(gap.Proxy)
+	gap.Groups = slices.Clone(gap.Groups)
+	for i := range gap.Groups {
+		gap.Groups[i] = strings.Clone(gap.Groups[i])
+	}
+	return gap
+}
+
+// noteLostEnd keeps what a sink had lost at the end of a run. Whether that is missing shows once all lines are read.
+func (a *Analyzer) noteLostEnd(e *story.Event) {
+	const mostSinks = 8
+	gap, last, ok := story.LostEnd(e)
+	if !ok || a.options.Sink != "" || last > maxOffset {
+		return
+	}
+	s := a.streamOf(gap.Stream)
+	if s == nil || len(s.lostEnds) >= mostSinks {
+		return
+	}
+	if s.lostEnds == nil {
+		s.lostEnds = map[int64]story.Lack{}
+	}
+	s.lostEnds[int64(last)] = cloned(gap)
+}
+
+// noteBlind notes an acknowledgement from a log that follows no deliveries.
+func (a *Analyzer) noteBlind(e *story.Event) {
+	at := e.At().UnixMicro()
+	if s := a.streams[e.Stream.ID]; s != nil && at >= a.since {
+		s.blind++
+		s.blindAt = max(s.blindAt, at)
+	}
+}
+
+// silent reports whether a stream has ended without a stop line, as far as a line or the heartbeats tell.
+func (v *view) silent(s *stream) bool {
+	_, silent := v.Silent[s.id]
+	return s.killed || silent && !s.stopped
+}
+
+// hasEnded reports whether a stream had stopped or fallen silent by now.
+func (v *view) hasEnded(s *stream) bool { return (s.stopped || v.silent(s)) && s.last <= v.now }
+
+// incomplete returns a finding for each proxy whose log lacks something, and one for what the analysis has dropped.
+func (v *view) incomplete() (found []Finding) {
+	served := map[string]map[string]bool{} // groups by proxy
+	for key := range v.clients {
+		if served[key.proxy] == nil {
+			served[key.proxy] = map[string]bool{}
+		}
+		served[key.proxy][key.group] = true
+	}
+	byProxy := map[string][]story.Lack{}
+	for _, gap := range slices.Concat(v.gaps, v.Lacks, v.holes(), v.silences()) {
+		over := !gap.To.IsZero() && gap.To.UnixMicro() < v.from
+		if !over && v.concerns(&gap) && gap.From.UnixMicro() <= v.until {
+			byProxy[gap.Proxy] = append(byProxy[gap.Proxy], gap)
+		}
+	}
+	for proxy, gaps := range byProxy {
+		f := gapFinding(proxy, gaps)
+		f.Group = v.options.Group
+		if groups := served[proxy]; len(groups) == 1 {
+			f.Group = slices.Collect(maps.Keys(groups))[0]
+		}
+		found = append(found, f)
+	}
+	return append(found, v.droppedFinding()...)
+}
+
+// concerns reports whether a gap may be about a group of the report. Anybody can flood the log under an invented name.
+func (v *view) concerns(gap *story.Lack) bool {
+	known := func(name string) bool { return v.groups[name] != nil || name != "" && name == v.options.Group }
+	return len(gap.Groups) == 0 || slices.ContainsFunc(gap.Groups, known)
+}
+
+// claimedGaps returns notes about what the log lacks, if a client without rights can have caused that.
+func (v *view) claimedGaps() (notes []string) {
+	for _, s := range v.streams {
+		if s.unreadAt > 0 && s.unreadAt >= v.from {
+			notes = append(notes, fmt.Sprintf("%s could not read a connection. What passed over it is not in the log.", name(story.ProxyOf(s.id))))
+		}
+	}
+	for _, gap := range v.gaps {
+		if v.options.Group == "" && !v.concerns(&gap) {
+			notes = append(notes, fmt.Sprintf("%s has dropped events of groups that have no delivery in the log.", name(gap.Proxy)))
+		}
+	}
+	slices.Sort(notes)
+	const most = 5
+	notes = slices.Compact(notes)
+	return notes[:min(len(notes), most)]
+}
+
+func gapFinding(proxy string, gaps []story.Lack) Finding {
+	f := Finding{Kind: LogIncomplete, Proxy: proxy, Basis: Seen, Advice: "What happened there is in no finding and no count."}
+	slices.SortStableFunc(gaps, func(a, b story.Lack) int {
+		return cmp.Or(cmp.Or(a.From, a.To).Compare(cmp.Or(b.From, b.To)), strings.Compare(a.What, b.What))
+	})
+	f.Since = cmp.Or(gaps[0].From, gaps[0].To).UTC()
+	if !slices.ContainsFunc(gaps, func(gap story.Lack) bool { return !strings.HasPrefix(gap.What, lastEvents) }) {
+		f.Basis = Inferred
+	}
+	subject := "The log"
+	if proxy != "" {
+		subject = "The log of " + name(proxy)
+	}
+	f.Text = fmt.Sprintf("%s lacks %s.", subject, gaps[0].What)
+	const listed = 3
+	rest := gaps[1:]
+	for _, gap := range rest[:min(len(rest), listed)] {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("It also lacks %s.", gap.What))
+	}
+	if len(rest) > listed {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("It has %s.", count(int64(len(rest)-listed), "more gap")))
+	}
+	return f
+}
+
+// holes returns the lines that are missing between those that were read, or after them.
+func (v *view) holes() (gaps []story.Lack) {
+	for _, s := range v.streams {
+		proxy := story.ProxyOf(s.id)
+		if s.blind > 0 && !s.follows {
+			what := fmt.Sprintf("the deliveries of %s, as do logs that a plugin or the first release wrote", count(s.blind, "acknowledgement"))
+			gaps = append(gaps, story.Lack{What: what, Proxy: proxy, From: timeOf(s.first), To: timeOf(s.blindAt)})
+		}
+		if v.options.Sink != "" {
+			continue
+		}
+		for last, gap := range s.lostEnds {
+			if !s.read.at(last, last).value {
+				gaps = append(gaps, gap)
+			}
+		}
+		all := story.Lack{Proxy: proxy}
+		missing, previous := int64(0), int64(0)
+		for r := range s.read.all() {
+			jump := s.jumps[r.first]
+			outside := !jump.To.IsZero() && jump.To.UnixMicro() < v.from || jump.From.UnixMicro() > v.until
+			if previous > 0 && !outside {
+				missing += r.first - previous - 1
+				all.From = cmp.Or(all.From, jump.From)
+				all.To = jump.To
+			}
+			previous = r.last
+		}
+		if missing > 0 {
+			all.What = count(missing, "line") + " between those that were read"
+			gaps = append(gaps, all)
+		}
+	}
+	return gaps
+}
+
+// lastEvents begins the gap of a silent proxy.
+const lastEvents = "everything after its last line"
+
+// silences returns the proxies that have fallen silent. An idle proxy writes no lines either. So without heartbeats,
+// silence shows only in a lock whose end the proxy should have logged.
+func (v *view) silences() (gaps []story.Lack) {
+	reasons := map[string]string{}
+	for _, m := range v.ordered {
+		s := m.origin
+		for _, b := range m.batches {
+			for i := range b.parts {
+				status := b.parts[i].lease.Status()
+				if status.Overdue(v.Now) && status.Until >= v.from && s.last < status.Until+story.Noticed.Microseconds() {
+					reasons[s.id] = "it ends without a stop while records were held, so the proxy was killed, or its lines are late or cut off"
+				}
+			}
+		}
+	}
+	for id, heard := range v.Silent {
+		if heard.UnixMicro() >= v.from && heard.UnixMicro() <= v.until {
+			reasons[id] = "its heartbeats have stopped, so the proxy is gone or cannot reach the audit topic"
+		}
+	}
+	for id, reason := range reasons {
+		gap := story.Lack{What: lastEvents + ": " + reason, Proxy: story.ProxyOf(id), From: v.Silent[id]}
+		if s := v.streams[id]; s != nil {
+			if s.stopped || s.killed { // a later line reports the kill
+				continue
+			}
+			gap.From = cmp.Or(gap.From, timeOf(s.last))
+		}
+		gaps = append(gaps, gap)
+	}
+	return gaps
+}
+
+// timeOf returns a time in UTC, and the zero time for 0.
+func timeOf(micros int64) time.Time {
+	if micros == 0 {
+		return time.Time{}
+	}
+	return time.UnixMicro(micros).UTC()
+}

@@ -1,0 +1,174 @@
+package findings
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+)
+
+// tables returns a report without findings and notes.
+func (v *view) tables(totals map[totalKey]*total, held map[*partition][]holding) *Report {
+	r := &Report{From: timeOf(v.begin), To: timeOf(v.now), Lines: v.lines, Proxies: []string{}, Topics: []Topic{}, Pods: []Pod{}, Members: []Member{}}
+	if v.begin > 0 && v.begin < v.from {
+		r.From = timeOf(v.from)
+	}
+	for _, s := range v.streams {
+		if s.lines > 0 {
+			r.Proxies = append(r.Proxies, story.ProxyOf(s.id))
+		}
+	}
+	slices.Sort(r.Proxies)
+	r.Proxies = slices.Compact(r.Proxies)
+
+	topics := map[*topic]*Topic{}
+	row := func(t *topic) *Topic {
+		if topics[t] == nil {
+			topics[t] = topicRow(t)
+		}
+		return topics[t]
+	}
+	members := map[*member]*Member{}
+	for p, all := range held {
+		for _, h := range all {
+			m := h.batch.member
+			if h.until == 0 && v.shows(p.topic) {
+				if members[m] == nil {
+					members[m] = v.memberRow(m)
+				}
+				members[m].Held += h.size
+				if since := timeOf(h.batch.acquired); members[m].HeldSince.IsZero() || since.Before(members[m].HeldSince) {
+					members[m].HeldSince = since
+				}
+				row(p.topic).Held += h.size
+			}
+		}
+	}
+	var previous *client
+	for _, m := range v.ordered {
+		for _, s := range m.series {
+			if !v.shows(s.topic) || len(s.cells) == 0 {
+				continue
+			}
+			if members[m] == nil {
+				members[m] = v.memberRow(m)
+			}
+			sum := s.sum()
+			members[m].Counts.add(&sum.Counts)
+			row(s.topic).Counts.add(&sum.Counts)
+		}
+		if members[m] == nil {
+			continue
+		}
+		r.Members = append(r.Members, *members[m])
+		if m.client != previous {
+			total := m.client.periods.sum()
+			r.Pods = append(r.Pods, Pod{Group: m.group, Proxy: m.client.proxy, ClientID: m.client.id, Hold: total.holds.summary()})
+			previous = m.client
+		}
+		pod := &r.Pods[len(r.Pods)-1]
+		pod.Members++
+		pod.Counts.add(&members[m].Counts)
+	}
+	for key, t := range totals {
+		switch key.kind {
+		case Repeated:
+			row(key.topic).Repeated += t.records
+		case Lost:
+			row(key.topic).Lost += t.records
+		case givenUp:
+			row(key.topic).GivenUp += t.records
+		}
+	}
+	v.addPartitions(topics)
+	for _, t := range slices.SortedFunc(maps.Keys(topics), compareTopics) {
+		r.Topics = append(r.Topics, *topics[t])
+	}
+	return r
+}
+
+func topicRow(t *topic) *Topic {
+	total := t.periods.sum()
+	return &Topic{
+		Group: t.group.name, Topic: t.title(), LockMs: t.lock / 1000, DeadLettered: max(total.letters, 0),
+		Hold: total.holds.summary(), AcceptedAtDelivery: append([]int64{}, total.accepted...),
+	}
+}
+
+// isGone reports whether a member has left, or its proxy has ended.
+func (v *view) isGone(m *member) bool {
+	// The lines about its last records can follow the close by a moment.
+	const afterClose = 1_000_000
+	return v.hasEnded(m.origin) || max(m.closedAt, m.leftAt)+afterClose >= m.lastSeen
+}
+
+func (v *view) memberRow(m *member) *Member {
+	return &Member{
+		Group: m.group, Proxy: m.client.proxy, ClientID: m.client.id, MemberID: m.id, Principal: m.principal, Host: m.host,
+		FirstSeen: timeOf(m.firstSeen), LastSeen: timeOf(m.lastSeen), Gone: v.isGone(m),
+	}
+}
+
+// addPartitions adds to the rows of topics what is kept for each partition.
+func (v *view) addPartitions(topics map[*topic]*Topic) {
+	unknown := map[*topic]bool{}
+	for _, p := range v.partitions {
+		row := topics[p.topic]
+		if row == nil {
+			continue
+		}
+		if at := timeOf(p.lastDelivery); at.After(row.LastDelivery) {
+			row.LastDelivery = at
+		}
+		if v.Backlog == nil || unknown[p.topic] {
+			continue
+		}
+		backlog, known := v.Backlog(p.topic.group.name, p.topic.id, p.index)
+		if !known {
+			unknown[p.topic] = true
+			row.Lag = nil
+			continue
+		}
+		if row.Lag == nil {
+			row.Lag = new(int64)
+		}
+		*row.Lag += backlog.Lag
+	}
+}
+
+// notes returns what a reader should know, although it may be normal.
+func (v *view) notes(r *Report) []string {
+	notes := []string{}
+	for _, t := range r.Topics {
+		idle := v.Now.Sub(t.LastDelivery).Microseconds()
+		if t.Lag != nil && *t.Lag > 0 && t.Held == 0 && !t.LastDelivery.IsZero() && idle > max(t.LockMs*1000, defaultLock) {
+			notes = append(notes, fmt.Sprintf("The lag of %s in group %s is %s, and the log has no delivery for %s. Is a consumer running?",
+				name(t.Topic), name(t.Group), Number(*t.Lag), duration(idle)))
+		}
+	}
+	notes = append(notes, v.claimedGaps()...)
+	if unseen := v.unseenDeliveries(); unseen > 0 {
+		notes = append(notes, fmt.Sprintf("%s came again after a delivery that is not in these logs, so the cause is unknown. A proxy's log may be missing, or a broker answered a member that had just left.",
+			count(unseen, "record")))
+	}
+	return notes
+}
+
+// unseenDeliveries counts the records that lack a delivery from the time that the log covers. First deliveries ascend, so
+// those are the records behind one whose first delivery is there.
+func (v *view) unseenDeliveries() (records int64) {
+	if v.options.Window > 0 { // a history has no time
+		return 0
+	}
+	for _, p := range v.partitions {
+		covered := false
+		for r := range p.history.all() {
+			if covered && !r.value.complete() && r.value.early < r.value.highest && v.shows(p.topic) {
+				records += r.size()
+			}
+			covered = covered || r.value.has(1)
+		}
+	}
+	return records
+}

@@ -1,0 +1,79 @@
+package source
+
+import (
+	"bufio"
+	"bytes"
+	"compress/bzip2"
+	"fmt"
+	"io"
+
+	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/s2"
+	"github.com/klauspost/compress/zstd"
+	"github.com/pierrec/lz4/v4"
+
+	"github.com/ackproxy/ackproxy/internal/files"
+)
+
+const magicSize = 6
+
+type decompressor func(io.Reader) (io.ReadCloser, error)
+
+// compressions are known by their first bytes, because the names of rotated files differ too much.
+var compressions = map[string]decompressor{
+	"\x1f\x8b":           func(r io.Reader) (io.ReadCloser, error) { return gzip.NewReader(r) },
+	"BZh":                func(r io.Reader) (io.ReadCloser, error) { return io.NopCloser(bzip2.NewReader(r)), nil },
+	"\x04\x22\x4d\x18":   func(r io.Reader) (io.ReadCloser, error) { return io.NopCloser(lz4.NewReader(r)), nil },
+	"\xff\x06\x00\x00sN": func(r io.Reader) (io.ReadCloser, error) { return io.NopCloser(s2.NewReader(r)), nil },
+	"\x28\xb5\x2f\xfd": func(r io.Reader) (io.ReadCloser, error) {
+		z, err := zstd.NewReader(r)
+		if err != nil {
+			return nil, err
+		}
+		return z.IOReadCloser(), nil
+	},
+	"\xfd7zXZ":   unsupported("xz", "xz -dc"),
+	"PK\x03\x04": unsupported("zip", "unzip -p"),
+}
+
+func unsupported(name, command string) decompressor {
+	return func(io.Reader) (io.ReadCloser, error) {
+		return nil, fmt.Errorf("it is compressed with %s: pipe the output of %s FILE into ackproxy", name, command)
+	}
+}
+
+func compressionOf(head []byte) decompressor {
+	for magic, open := range compressions {
+		if bytes.HasPrefix(head, []byte(magic)) {
+			return open
+		}
+	}
+	return nil
+}
+
+// beginsCompressed reports whether a line of a text is the beginning of a compressed file.
+func beginsCompressed(line []byte) bool {
+	if bytes.HasPrefix(line, []byte("BZh")) { // these letters alone may be text
+		return bytes.Contains(line, []byte("1AY&SY"))
+	}
+	return len(line) > 0 && line[0] != '{' && compressionOf(line) != nil
+}
+
+// unpacked returns the text of a file in UTF-8, without compression.
+func unpacked(in io.Reader) (io.ReadCloser, error) {
+	b := bufio.NewReader(in)
+	head, err := b.Peek(magicSize)
+	if err != nil && err != io.EOF {
+		return nil, err
+	}
+	plain := io.NopCloser(b)
+	if open := compressionOf(head); open != nil {
+		if plain, err = open(b); err != nil {
+			return nil, err
+		}
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{files.NewTextReader(plain), plain}, nil
+}

@@ -1,0 +1,114 @@
+package source
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// messageFields are the fields in which collectors put a whole line, or a list of their own records. No other field is
+// read, and no part of a field: a client can get its own text into the logs of other programs.
+var messageFields = []string{
+	"log", "log_processed", // Docker, Fluentd, Fluent Bit
+	"MESSAGE",                              // journald
+	"message", "@message", "msg", "events", // Vector, Logstash, Filebeat, CloudWatch
+	"textPayload", "jsonPayload", // Google Cloud
+	"line",            // Loki
+	"hits", "_source", // Elasticsearch
+	"result", "_raw", "event", // Splunk
+	"resourceLogs", "scopeLogs", "logRecords", "body", "Body", "stringValue", // OpenTelemetry
+}
+
+// maxEnvelopes limits the objects, lists and strings around a line. Each level is parsed again.
+const maxEnvelopes = 12
+
+// membersOf returns the members of a JSON object, or nil if it is not valid. Of two values for a key, it keeps an
+// object: collectors add their own "time" and "stream".
+func membersOf(object []byte) map[string]json.RawMessage {
+	all, d := map[string]json.RawMessage{}, json.NewDecoder(bytes.NewReader(object))
+	_, err := d.Token()
+	for err == nil && d.More() {
+		var value json.RawMessage
+		token, _ := d.Token()
+		key, ok := token.(string)
+		if !ok || d.Decode(&value) != nil {
+			return nil
+		}
+		if all[key] == nil || value[0] == '{' {
+			all[key] = value
+		}
+	}
+	if _, err = d.Token(); err != nil || int(d.InputOffset()) != len(object) {
+		return nil
+	}
+	return all
+}
+
+// value appends the audit lines that a JSON value is or wraps, and counts those that it cannot read.
+func (u *unwrapper) value(dst, value []byte, level int) []byte {
+	value = bytes.TrimSpace(value)
+	before := u.found + u.unreadable
+	var text string
+	var raw []byte
+	var items []json.RawMessage
+	switch {
+	case len(value) == 0 || level > maxEnvelopes:
+	case untouched(value) && json.Valid(value):
+		return u.emit(dst, value)
+	case value[0] == '{':
+		dst = u.envelope(dst, value, level)
+	case value[0] == '"' && json.Unmarshal(value, &text) == nil:
+		dst = u.value(dst, []byte(text), level+1)
+	case value[0] == '[' && json.Unmarshal(value, &raw) == nil: // journald writes unusual text as numbers
+		dst = u.value(dst, raw, level+1)
+	case value[0] == '[' && bytes.IndexByte(value, '{') > 0 && json.Unmarshal(value, &items) == nil:
+		for _, item := range items {
+			dst = u.value(dst, item, level+1)
+		}
+	}
+	if u.found+u.unreadable == before {
+		u.skip(value, u.first)
+	}
+	return dst
+}
+
+// envelope reads an object: a collector's record, or an audit line that a pipeline has written again.
+func (u *unwrapper) envelope(dst, object []byte, level int) []byte {
+	members, before := membersOf(object), u.found
+	if members["level"] != nil && members["time"] != nil { // the program's own log, which repeats what plugins print
+		delete(members, "message")
+	}
+	if string(members["MESSAGE"]) == "null" {
+		if u.unreadable == 0 {
+			u.tell("journalctl has left out a long message: run it with --all")
+		}
+		u.count(1, u.first)
+	}
+	for _, field := range messageFields {
+		if m := members[field]; m != nil {
+			if dst = u.value(dst, m, level+1); u.found > before {
+				return dst
+			}
+		}
+	}
+	switch version, _ := strconv.Atoi(string(bytes.TrimSuffix(members["v"], []byte(".0")))); {
+	case members["type"] == nil:
+	case version > event.Version:
+		if u.found++; !u.warnedNewer {
+			u.warnedNewer = true
+			u.tell("lines of the newer version %d are skipped: this ackproxy reads version %d, so use a newer one", version, event.Version)
+		}
+	case version == event.Version && (bytes.HasPrefix(object, lineStart) || ourType.Match(object)):
+		if u.exact {
+			var line bytes.Buffer
+			_ = json.Compact(&line, object) // membersOf has found it valid
+			return u.emit(dst, line.Bytes())
+		}
+		if line := restore(object, members); line != nil {
+			return u.emit(dst, line)
+		}
+	}
+	return dst
+}

@@ -1,0 +1,98 @@
+package source
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+)
+
+// fileList is the Source for files that are read one after the other.
+type fileList struct {
+	names []string
+	stdin io.Reader
+	warn  Warn
+
+	snapshot *Snapshot // nil before the first call of Next
+	unread   []*File
+
+	title string // of the current file, for messages
+	file  io.ReadCloser
+	lines *reader
+}
+
+// Files returns a Source for files, which may be compressed, and may rotate meanwhile. The name - stands for stdin.
+func Files(names []string, stdin io.Reader, warn Warn) Source {
+	return &fileList{names: names, stdin: stdin, warn: warn}
+}
+
+// Next implements Source.
+func (f *fileList) Next() (b Batch, err error) {
+	if f.snapshot == nil {
+		f.snapshot, err = OpenSnapshot(f.names, f.stdin, f.warn)
+		if err != nil {
+			return b, err
+		}
+		f.unread = f.snapshot.Files
+	}
+	switch {
+	case f.lines != nil:
+		b, err = f.lines.Next()
+	case len(f.unread) == 0:
+		return b, io.EOF
+	default:
+		err = f.openNext()
+	}
+	switch {
+	case err == nil:
+		return b, nil
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		f.warn(f.title + " is cut off: only the part before the cut is used")
+	case err == io.EOF:
+		if l := f.lines; l != nil && l.unwrapper.line > 0 && l.unwrapper.found+l.unwrapper.unreadable == 0 {
+			f.warn(f.title + " has no audit lines")
+		}
+	case strings.Contains(err.Error(), f.title):
+		return b, err
+	default:
+		return b, fmt.Errorf("%s: %w", f.title, err)
+	}
+	return b, f.closeFile()
+}
+
+func (f *fileList) openNext() error {
+	next := f.unread[0]
+	f.unread = f.unread[1:]
+	f.title = next.Title()
+	file, err := next.Open()
+	if err != nil {
+		return err
+	}
+	f.file = file
+	plain, err := unpacked(f.file)
+	if err == nil {
+		f.lines = newReader(plain, func(text string) { f.warn(f.title + ": " + text) })
+	}
+	return err
+}
+
+// Close implements Source.
+func (f *fileList) Close() error {
+	if f.snapshot != nil {
+		f.snapshot.Close()
+	}
+	return f.closeFile()
+}
+
+func (f *fileList) closeFile() (err error) {
+	if f.lines != nil {
+		f.lines.Close() // a decompressor only repeats its read error
+	}
+	if f.file != nil {
+		err = f.file.Close()
+	}
+	f.lines, f.file = nil, nil
+	return err
+}
+
+func (f *fileList) tell(text string) { f.warn(text) }

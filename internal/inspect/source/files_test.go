@@ -1,0 +1,68 @@
+package source
+
+import (
+	"bytes"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/zstd"
+)
+
+// warningsOf reads files to their end.
+func warningsOf(t *testing.T, names []string, stdin io.Reader) (warnings []string) {
+	t.Helper()
+	source := Files(names, stdin, func(text string) { warnings = append(warnings, text) })
+	defer source.Close()
+	if err := Each(source, func(Batch) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	return warnings
+}
+
+func TestRotatedFilesThatAreNotRead(t *testing.T) {
+	line := writtenLines(t)[0] + "\n"
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"a.jsonl", "a.jsonl.1", "a.jsonl-20260113", "a.jsonl.bak", "b.jsonl"} {
+		if err := os.WriteFile(name, []byte(line), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.Chtimes(".", time.Time{}, time.Now().Add(-time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+	for names, want := range map[string][]string{
+		"a.jsonl":                              {"a.jsonl has rotated files that are not read (2): for the whole log, write a.jsonl*"},
+		"a.jsonl a.jsonl.1":                    {"a.jsonl has rotated files that are not read (1): for the whole log, write a.jsonl*"},
+		"./a.jsonl a.jsonl.1 a.jsonl-20260113": nil,
+		"a.jsonl.1":                            nil,
+		"b.jsonl":                              nil,
+	} {
+		if got := warningsOf(t, strings.Fields(names), nil); !slices.Equal(got, want) {
+			t.Errorf("%s: %q", names, got)
+		}
+	}
+}
+
+// "cat audit.jsonl*" writes the plain file, and then the compressed ones.
+func TestCompressedDataAfterText(t *testing.T) {
+	text := strings.Join(writtenLines(t), "\n") + "\n"
+	var gzipped bytes.Buffer
+	g := gzip.NewWriter(&gzipped)
+	io.WriteString(g, text)
+	g.Close()
+	z, err := zstd.NewWriter(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for rest, warns := range map[string]bool{gzipped.String(): true, string(z.EncodeAll([]byte(text), nil)): true, "BZh is text\n": false} {
+		got := warningsOf(t, []string{"-"}, strings.NewReader(text+rest))
+		if strings.Contains(strings.Join(got, "\n"), "begins compressed data, which is not read") != warns {
+			t.Errorf("%.4q: %q", rest, got)
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package fleettest
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"crypto/sha256"
+	"fmt"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
+)
+
+// Run is a Proxy whose log has a start, digests and a stop. Its clock is Proxy.Now, so a test can write days in a moment.
+type Run struct {
+	Proxy
+	Key ed25519.PrivateKey // may be nil
+	// Lines has what was written since it was last emptied.
+	Lines []byte
+
+	digested uint64 // the last line that a digest covers
+	hashes   []byte // of the lines after it
+	offset   int64
+}
+
+// Seq returns the number of the last line.
+func (r *Run) Seq() uint64 { return r.seq }
+
+func (r *Run) write(lines []byte) {
+	r.Lines = append(r.Lines, lines...)
+	for line := range bytes.Lines(lines) {
+		sum := sha256.Sum256(line[:len(line)-1])
+		r.hashes = append(r.hashes, sum[:]...)
+	}
+}
+
+func (r *Run) openControl(kind, members string) []byte {
+	r.advance(time.Millisecond)
+	return fmt.Appendf(r.header(nil, "audit.control"), `,"time":{"event":"%s"},"proxy":{"instance":"%s","version":"1.4.0"},"control":{"kind":"%s"%s`,
+		stamp(r.Now), r.Name, kind, members)
+}
+
+// Control writes a control line. members is empty, or JSON members that each follow a comma.
+func (r *Run) Control(kind, members string) {
+	r.write(append(r.openControl(kind, members), "}}\n"...))
+}
+
+// Start writes the start line. previous is the run before it in the same sink, or nil. If that has not stopped, Start also
+// writes its last digest.
+func (r *Run) Start(sink string, previous *Run) {
+	members := fmt.Sprintf(`,"sinks":[%q],"digest_every_ms":60000`, sink)
+	if previous == nil {
+		r.Control("start", members)
+		return
+	}
+	crashed := len(previous.hashes) > 0
+	ended := "stopped"
+	if crashed {
+		ended = "cut_off"
+	}
+	r.Control("start", members+fmt.Sprintf(`,"previous":[{"sink":%q,"ended":%q,"stream":%q,"seq":%d}]`, sink, ended, previous.Stream(), previous.seq))
+	if crashed {
+		r.write(auditdigest.Append(r.openControl("digest", ""), previous.Stream(), previous.digested+1, previous.hashes, r.Key))
+	}
+}
+
+// Work writes the two lines of each of n fetches.
+func (r *Run) Work(n int) {
+	for range n {
+		r.write(r.Settle(nil, r.offset, r.offset+9, 1, "accept"))
+		r.offset += 10
+		if r.seq-r.digested >= 1000 {
+			r.Digest()
+		}
+	}
+}
+
+// Late writes the line of an acknowledgement that was requested at an earlier time.
+func (r *Run) Late(requested time.Time) {
+	r.advance(time.Millisecond)
+	line := r.open(nil, "share.ack", fmt.Sprintf(`"request":"%s","reply":null`, stamp(requested)))
+	r.write(append(line, `,"ack":{"delivery":[],"asked":[{"first":7,"last":7,"type":"reject"}]},"verdict":{"state":"unknown"}}`+"\n"...))
+}
+
+// Lose lets a sink lose the lines of n fetches, and writes the gap line.
+func (r *Run) Lose(sink string, n int) {
+	kept := len(r.Lines)
+	first := r.seq + 1
+	from := r.Now
+	r.Work(n)
+	r.Lines = r.Lines[:kept]
+	r.Control("gap", fmt.Sprintf(`,"reason":"sink_error","sink":%q,"first_seq":%d,"last_seq":%d,"lost":{"share.ack":%d,"share.acquire":%d},"from":"%s","to":"%s"`,
+		sink, first, r.seq, n, n, stamp(from), stamp(r.Now)))
+}
+
+// Digest writes a digest of the lines that have none.
+func (r *Run) Digest() { r.digest("digest") }
+
+// Stop writes the stop line.
+func (r *Run) Stop() {
+	r.digest("stop")
+	r.hashes = nil
+}
+
+func (r *Run) digest(kind string) {
+	line := auditdigest.Append(r.openControl(kind, ""), r.Stream(), r.digested+1, r.hashes, r.Key)
+	r.digested = r.seq - 1
+	r.hashes = r.hashes[:0]
+	r.write(line)
+}

@@ -1,0 +1,88 @@
+package kafkalog
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
+)
+
+// No request returns the time of a broker, and the asker's clock may be far from it. The newest heartbeat has that time,
+// but only while some proxy is alive. So a reader that is in doubt waits for the next heartbeat.
+
+// brokerClock keeps what such waits have shown, so that further searches need not wait again.
+type brokerClock struct {
+	mu    sync.Mutex
+	ahead time.Duration // the brokers' clock minus the asker's
+
+	lastEnd   heartbeatsEnd
+	seenSince time.Time // when lastEnd was first seen
+}
+
+// heartbeatsEnd is the end of the heartbeats in an index.
+type heartbeatsEnd struct {
+	index  [16]byte
+	offset int64
+}
+
+// confirms reports whether the asker's clock agrees that a heartbeat was recent at a moment.
+func (c *brokerClock) confirms(heartbeat, moment time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	age := moment.Add(c.ahead).Sub(heartbeat)
+	return -audittopic.HeartbeatEvery < age && age < audittopic.SilentAfter
+}
+
+// set notes a heartbeat that has just been stored.
+func (c *brokerClock) set(heartbeat time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.ahead = time.Until(heartbeat)
+}
+
+// firstSeen returns since when the heartbeats are known to end where they did at a moment.
+func (c *brokerClock) firstSeen(end heartbeatsEnd, moment time.Time) time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.lastEnd != end {
+		c.lastEnd = end
+		c.seenSince = moment
+	}
+	return c.seenSince
+}
+
+// brokerTime returns the brokers' time when an index was described. described is that moment by the asker's clock, and
+// newest is the time of the last heartbeat. If no proxy is alive, the true time may be later. It waits up to SilentAfter.
+func (t *Topic) brokerTime(ctx context.Context, index *snapshot, described, newest time.Time) (now time.Time, alive bool, err error) {
+	const pollEvery = 200 * time.Millisecond
+	if t.clock.confirms(newest, described) {
+		return newest, true, nil
+	}
+	p := audittopic.HeartbeatPartition(index.partitions())
+	end := index.end[p]
+	since := t.clock.firstSeen(heartbeatsEnd{index.id, end}, described)
+	for {
+		waited := time.Since(since)
+		current := *index
+		current.end, err = t.offsets(ctx, index, latest)
+		if err != nil {
+			return now, false, err
+		}
+		next, err := t.cursor(&current, p, end, end+1).peek(ctx)
+		if err != nil {
+			return now, false, err
+		}
+		if next != nil {
+			t.clock.set(next.Timestamp)
+			return next.Timestamp, true, nil
+		}
+		if waited > audittopic.SilentAfter {
+			return newest.Add(waited), false, nil
+		}
+		if err := kafkaread.Sleep(ctx, pollEvery); err != nil {
+			return now, false, err
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package kafkalog
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"hash/maphash"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+)
+
+const (
+	// remembered is how many lines of each stream are compared with later ones. A proxy repeats at most 1 MiB.
+	remembered = 2048
+	maxStreams = 4096
+)
+
+// Skipped counts the records that a reader did not use.
+type Skipped struct {
+	Foreign       int64  // no audit lines, or no index entries
+	Newer         int64  // from a later release
+	Conflicts     int64  // different from an earlier line with the same stream and number
+	FirstConflict string // its stream, number and place
+}
+
+// Notes returns a sentence for each count that is not zero.
+func (s Skipped) Notes() (notes []string) {
+	if s.Foreign > 0 {
+		notes = append(notes, fmt.Sprintf("skipped records that are no audit lines: %d", s.Foreign))
+	}
+	if s.Newer > 0 {
+		notes = append(notes, fmt.Sprintf("skipped records of a newer version: %d (read them with a newer ackproxy)", s.Newer))
+	}
+	if s.Conflicts > 0 {
+		notes = append(notes, fmt.Sprintf("conflicts, where two different lines have the same stream and number: %d; the first is %s (the earlier line counts; audit verify, with the same --from and -c, lists them)", s.Conflicts, s.FirstConflict))
+	}
+	return notes
+}
+
+// filter passes each audit line once. It does not go by the highest number of a stream: lines overtake each other
+// between partitions, and one forged number would hide all later lines.
+type filter struct {
+	Skipped
+	seed    maphash.Seed
+	streams *simplelru.LRU[uint64, *[remembered]mark] // by the hash of the id
+}
+
+type mark struct{ lap, hash uint32 }
+
+func newFilter() *filter {
+	streams, _ := simplelru.NewLRU[uint64, *[remembered]mark](maxStreams, nil) // the size is valid
+	return &filter{seed: maphash.MakeSeed(), streams: streams}
+}
+
+// line returns the audit line of a record, or nil if it has none or repeats one.
+func (f *filter) line(r *kgo.Record) []byte {
+	line := bytes.TrimSpace(r.Value)
+	h, kind := audittopic.ReadHeader(line)
+	switch kind {
+	case audittopic.Newer:
+		f.Newer++
+		return nil
+	case audittopic.Foreign:
+		f.Foreign++
+		return nil
+	}
+	key := maphash.Bytes(f.seed, h.Stream)
+	marks, ok := f.streams.Get(key)
+	if !ok {
+		marks = new([remembered]mark)
+		f.streams.Add(key, marks)
+	}
+	old, now := &marks[h.Seq%remembered], mark{uint32(h.Seq/remembered) + 1, uint32(maphash.Bytes(f.seed, line))}
+	if old.lap != now.lap {
+		*old = now
+		return line
+	}
+	if old.hash != now.hash {
+		f.conflict(h, r)
+	}
+	return nil
+}
+
+func (s *Skipped) conflict(h audittopic.Header, r *kgo.Record) {
+	if s.Conflicts++; s.Conflicts == 1 {
+		s.FirstConflict = fmt.Sprintf("line %d of %.100q at %s/%d/%d", h.Seq, h.Stream, r.Topic, r.Partition, r.Offset)
+	}
+}
+
+// entry returns the index entry of a record. Its kind is empty if there is none.
+func (s *Skipped) entry(r *kgo.Record) (e audittopic.Entry) {
+	switch err := json.Unmarshal(r.Value, &e); {
+	case e.V > audittopic.Version:
+		s.Newer++
+	case err != nil || e.V < 1 || e.Stream == "" || len(e.Stream) > 1024 || e.Kind == audittopic.KindSpan && e.Span == nil:
+		s.Foreign++
+	default:
+		return e
+	}
+	return audittopic.Entry{}
+}

@@ -1,0 +1,350 @@
+package kafkalog
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
+)
+
+// Found is the result of a search.
+type Found struct {
+	Lines         [][]byte                   // about the record or the log itself, each once; their numbers have holes
+	Begin, End    time.Time                  // what the topic covers, by the brokers' clock
+	Streams       []string                   // those that are alive, or have lines about the record's partition
+	GroupStreams  map[string]map[string]bool // the latter, by group
+	HighestCounts map[string]int             // of the deliveries in the lines that were read, by group
+	Silent        []Silent                   // proxies whose missing lines may be about the record
+	Notes         []string                   // what the asker should know about the search
+
+	search *search
+}
+
+// search is the state of one Find.
+type search struct {
+	source.Record
+	*filter
+	topic      *Topic
+	log, index *snapshot // index is nil if there is none
+	found      Found
+
+	indexed time.Time       // the index covers the lines from this time on; zero: none
+	layouts map[int32]bool  // numbers of partitions that the index has had
+	ids     map[string]bool // of the source topic
+	spans   []audittopic.Entry
+	lines   map[lineID]candidate
+	streams map[string]*stream
+
+	began    time.Time // when the index was described, by the asker's clock
+	newest   time.Time // of the newest heartbeat
+	lastLine time.Time // when the last line about the record was stored
+
+	partitionSpans  []*audittopic.Span // all that may be about the record's partition
+	groupsOfTopic   map[string]bool
+	groupsWithLines map[string]bool // about the record
+	partitionsRead  map[int32]bool  // of the index
+	slotsRead       map[int64]bool
+	unnamed         map[streamTarget]bool // targets that may be the record's partition, but have only the id of their topic
+}
+
+type streamTarget struct {
+	stream string
+	target audittopic.Target
+}
+
+type lineID struct {
+	stream string
+	seq    uint64
+}
+
+// candidate is a line that is about the record if its topic id turns out to be the right one.
+type candidate struct {
+	text    []byte
+	topicID string // empty for a line about the log
+	group   string
+	stored  time.Time
+}
+
+// Find returns the lines about a record. It reads what the index points to, and what is older than the index. groups
+// are known to read the record's topic, even if the log does not show it.
+func (t *Topic) Find(ctx context.Context, q source.Record, groups ...string) (*Found, error) {
+	found, err := t.find(ctx, q, groups)
+	if errors.Is(err, kafkaread.ErrTopicDeleted) { // the proxies create it again
+		return t.find(ctx, q, groups)
+	}
+	return found, err
+}
+
+func (t *Topic) find(ctx context.Context, q source.Record, groups []string) (*Found, error) {
+	s := &search{
+		Record: q, filter: newFilter(), topic: t, found: Found{GroupStreams: map[string]map[string]bool{}, HighestCounts: map[string]int{}},
+		layouts: map[int32]bool{}, ids: map[string]bool{q.Topic: true}, lines: map[lineID]candidate{}, streams: map[string]*stream{},
+		groupsOfTopic: map[string]bool{}, groupsWithLines: map[string]bool{}, partitionsRead: map[int32]bool{}, slotsRead: map[int64]bool{},
+		unnamed: map[streamTarget]bool{},
+	}
+	s.found.search = s
+	for _, group := range groups {
+		s.groupsOfTopic[group] = true
+	}
+	for _, step := range []func(context.Context) error{s.open, s.readIndex, s.readLog, s.readHeartbeats} {
+		if err := step(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if s.index != nil {
+		if err := s.findSilent(ctx, s.newest); err != nil {
+			return nil, err
+		}
+	}
+	for _, c := range s.lines {
+		s.found.Lines = append(s.found.Lines, c.text)
+	}
+	for _, id := range slices.Sorted(maps.Keys(s.streams)) {
+		if p := s.streams[id]; len(p.served) > 0 || s.found.End.Sub(p.last) < audittopic.SilentAfter {
+			s.found.Streams = append(s.found.Streams, id)
+		}
+	}
+	s.found.Notes = append(s.found.Notes, s.Notes()...)
+	return &s.found, nil
+}
+
+// open looks at the index first, so that the log has everything that the index says.
+func (s *search) open(ctx context.Context) (err error) {
+	s.index, err = s.topic.snapshot(ctx, s.topic.Name+audittopic.IndexSuffix)
+	if IsMissing(err) || errors.Is(err, kerr.TopicAuthorizationFailed) {
+		s.index, s.found.Notes = nil, []string{"without the index, proxies that fell silent are not noticed: " + err.Error()}
+	} else if err != nil {
+		return err
+	}
+	s.began = time.Now()
+	s.log, err = s.topic.snapshot(ctx, s.topic.Name)
+	return err
+}
+
+func (s *search) readIndex(ctx context.Context) error {
+	if s.index == nil {
+		return nil
+	}
+	p := audittopic.HeartbeatPartition(s.index.partitions())
+	heartbeat, err := s.topic.cursor(s.index, p, s.index.end[p]-1, s.index.end[p]).peek(ctx)
+	if err != nil {
+		return err
+	}
+	if heartbeat != nil {
+		s.newest = heartbeat.Timestamp
+	}
+	err = s.readEntries(ctx, audittopic.CommonPartition)
+	wanted := map[int32]bool{}
+	for n := range s.layouts {
+		wanted[audittopic.SpanPartition(s.Topic, s.Partition, n)] = true
+	}
+	for p := range wanted {
+		if err == nil {
+			err = s.readEntries(ctx, p)
+		}
+	}
+	const idLength = 22
+	if len(s.Topic) == idLength && len(s.ids) == 1 { // it is no known name, and the spans for an id can be anywhere
+		for p := int32(2); p < s.index.partitions() && err == nil; p++ {
+			err = s.readEntries(ctx, p)
+		}
+	}
+	if heartbeat == nil { // the proxies have only just started, or their first heartbeat is stuck behind a backlog
+		for _, p := range s.streams {
+			s.newest = later(s.newest, p.last)
+		}
+	}
+	if s.Newer > 0 { // entries that cannot be read may point anywhere
+		s.indexed = time.Time{}
+	}
+	return err
+}
+
+// completeSince returns the time from which on a partition of the index has all its entries. It is zero if none has
+// expired.
+func (s *search) completeSince(ctx context.Context, partition int32) (time.Time, error) {
+	start := s.index.start[partition]
+	if start == 0 {
+		return time.Time{}, nil
+	}
+	since := time.Unix(math.MaxUint32, 0) // after all lines
+	first, err := s.topic.cursor(s.index, partition, start, start+1).peek(ctx)
+	if err != nil {
+		return since, err
+	}
+	if first != nil {
+		since = first.Timestamp
+	}
+	// In a quiet partition, the first entry may be much younger than the last one that expired.
+	limits, _ := kafkaclient.Configs(ctx, s.topic.client, kmsg.ConfigResourceTypeTopic, s.index.name, "retention.ms", "retention.bytes") // optional
+	ms, _ := strconv.ParseInt(limits["retention.ms"], 10, 64)
+	if ms <= 0 || limits["retention.bytes"] != "-1" || since.UnixMilli() <= s.newest.UnixMilli()-ms {
+		return since, nil
+	}
+	now, alive, err := s.topic.brokerTime(ctx, s.index, s.began, s.newest)
+	if alive {
+		since = time.UnixMilli(max(min(since.UnixMilli(), now.UnixMilli()-ms), 1))
+	}
+	return since, err
+}
+
+// readEntries reads a partition of the index, unless it was read before.
+func (s *search) readEntries(ctx context.Context, partition int32) error {
+	if s.partitionsRead[partition] {
+		return nil
+	}
+	s.partitionsRead[partition] = true
+	if !s.indexed.IsZero() {
+		since, err := s.completeSince(ctx, partition)
+		if err != nil {
+			return err
+		}
+		if !since.IsZero() {
+			s.indexed = later(s.indexed, since.Add(audittopic.MaxSpanAge))
+		}
+	}
+	return s.topic.cursor(s.index, partition, 0, math.MaxInt64).each(ctx, func(r *kgo.Record) {
+		switch e := s.entry(r); e.Kind {
+		case audittopic.KindLayout:
+			s.stream(e.Stream).heard(r.Timestamp)
+			s.stream(e.Stream).announced = r.Timestamp
+			if e.LogID == audittopic.ID(s.log.id) {
+				s.layouts[e.Partitions], s.indexed = true, cmp.Or(s.indexed, r.Timestamp)
+			}
+		case audittopic.KindControl:
+			r.Value = e.Line
+			s.keep(r, audittopic.Target{})
+		case audittopic.KindSpan:
+			if !s.mayBe(e.Span.Target, e.Stream) {
+				return
+			}
+			s.stream(e.Stream).heard(r.Timestamp)
+			s.partitionSpans = append(s.partitionSpans, e.Span)
+			if e.Span.Low <= s.Offset && s.Offset <= e.Span.High {
+				s.spans = append(s.spans, e)
+			}
+		}
+	})
+}
+
+// mayBe reports whether a target may be the record's partition. It learns the ids of the topic on the way.
+func (s *search) mayBe(t audittopic.Target, stream string) bool {
+	if t.Topic == s.Topic {
+		s.ids[t.TopicID] = true
+	}
+	if s.ids[t.TopicID] {
+		s.groupsOfTopic[t.Group] = true
+	}
+	if t.Partition == s.Partition && s.ids[t.TopicID] {
+		if p := s.stream(stream); !s.found.GroupStreams[t.Group][stream] {
+			p.served = append(p.served, t.Group)
+		}
+		if s.found.GroupStreams[t.Group] == nil {
+			s.found.GroupStreams[t.Group] = map[string]bool{}
+		}
+		s.found.GroupStreams[t.Group][stream] = true
+		return true
+	}
+	if t.Partition != s.Partition || t.Topic != "" {
+		return false
+	}
+	s.unnamed[streamTarget{stream, t}] = true
+	return true
+}
+
+func (s *search) readLog(ctx context.Context) (err error) {
+	unindexed := s.log.end
+	if s.indexed.IsZero() {
+		s.found.Notes = append(s.found.Notes, "the topic has no usable index, so all of it was read")
+	} else if unindexed, err = s.topic.offsetsAt(ctx, s.log, s.indexed); err != nil {
+		return err
+	}
+	for _, c := range s.plan(unindexed) {
+		if err := c.each(ctx, s.record); err != nil {
+			return err
+		}
+	}
+	for u := range s.unnamed {
+		if s.ids[u.target.TopicID] { // the id was not known at first
+			s.mayBe(u.target, u.stream)
+		}
+	}
+	maps.DeleteFunc(s.lines, func(_ lineID, c candidate) bool { return c.topicID != "" && !s.ids[c.topicID] })
+	for _, c := range s.lines {
+		if c.topicID != "" {
+			s.lastLine = later(s.lastLine, c.stored)
+			s.groupsWithLines[c.group] = true
+		}
+	}
+	return nil
+}
+
+// plan returns cursors that read each wanted record once.
+func (s *search) plan(unindexed []int64) (cursors []*cursor) {
+	done := slices.Clone(unindexed)
+	for p := range s.log.partitions() {
+		done[p] = max(done[p], s.log.start[p]+1) // the first record tells when the log begins
+		cursors = append(cursors, s.topic.cursor(s.log, p, 0, done[p]))
+	}
+	slices.SortFunc(s.spans, func(a, b audittopic.Entry) int { return cmp.Compare(a.Span.First, b.Span.First) })
+	for _, e := range s.spans {
+		if p := e.Span.LogPartition; s.ids[e.Span.TopicID] && 0 <= p && p < s.log.partitions() {
+			s.stream(e.Stream).nearRecord = s.mayBe(e.Span.Target, e.Stream) // the id may not have been known at first
+			if c := s.topic.cursor(s.log, p, max(e.Span.First, done[p]), e.Span.Last+1); c.next < c.end {
+				cursors, done[p] = append(cursors, c), c.end
+			}
+		}
+	}
+	return cursors
+}
+
+func (s *search) record(r *kgo.Record) {
+	if r.Value = s.line(r); r.Value == nil {
+		return
+	}
+	if s.found.Begin.IsZero() || r.Timestamp.Before(s.found.Begin) {
+		s.found.Begin = r.Timestamp
+	}
+	s.found.End = later(s.found.End, r.Timestamp)
+	if group, count := audittopic.HighestCount(r.Value); count > s.found.HighestCounts[group] {
+		s.found.HighestCounts[group] = count
+	}
+	if audittopic.ConcernsAll(r.Value) {
+		s.keep(r, audittopic.Target{})
+	} else if t, ok := audittopic.Mentions(r.Value, s.Offset); ok {
+		if h, _ := audittopic.ReadHeader(r.Value); s.mayBe(t, h.StreamID()) && t.TopicID != "" {
+			s.keep(r, t)
+		}
+	}
+}
+
+func (s *search) keep(r *kgo.Record, about audittopic.Target) {
+	h, kind := audittopic.ReadHeader(r.Value)
+	var e struct{ Control control }
+	if kind != audittopic.Current || json.Unmarshal(r.Value, &e) != nil {
+		s.Foreign++
+		return
+	}
+	id := lineID{h.StreamID(), h.Seq}
+	if have, ok := s.lines[id]; !ok {
+		s.lines[id] = candidate{bytes.Clone(r.Value), about.TopicID, about.Group, r.Timestamp}
+		s.noteEnds(id.stream, e.Control)
+	} else if !bytes.Equal(have.text, r.Value) {
+		s.conflict(h, r)
+	}
+}

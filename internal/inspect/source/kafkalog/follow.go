@@ -1,0 +1,353 @@
+package kafkalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
+)
+
+const (
+	// RecentRecords is a backlog of about the size that the admin port of a proxy has.
+	RecentRecords = 4000
+
+	batchBytes = 256 << 10
+	// checkEvery is how often a follower looks for new partitions, and so notices that the cluster is gone.
+	checkEvery = 5 * time.Second
+	warnEvery  = 10 * time.Second
+	// heartbeatBacklog is five minutes of 1,000 proxies.
+	heartbeatBacklog = 100_000
+	// sendDelay is how long after an event its line is normally in the topic.
+	sendDelay = 3 * time.Second
+)
+
+// FollowOptions configure Follow. The functions are called on one goroutine of the follower.
+type FollowOptions struct {
+	Backlog int64      // how many old records of each partition come first
+	Select  *Selection // replaces Backlog
+	// Until, if set, ends the follower once the brokers' clock has passed it, and the lines up to then are read.
+	Until time.Time
+	Wait  bool // for a topic that cannot be read yet
+	Warn  source.Warn
+	// Heartbeat, if set, gets the heartbeats of the index, with the time at which they were stored.
+	Heartbeat func(e audittopic.Entry, stored time.Time)
+	// Status, if set, gets the state of the follower about once a second, or more often.
+	Status func(Status)
+}
+
+// Status is the state of a follower that has read its backlog.
+type Status struct {
+	Skipped
+	Connected bool
+	Lag       int64 // records that are not read yet
+}
+
+// follower is the source.Source for a topic.
+type follower struct {
+	FollowOptions
+	*filter
+	topic   *Topic
+	cancel  context.CancelFunc
+	batches chan source.Batch
+	err     error // valid once batches is closed
+
+	consumer        *kgo.Client // nil: it must be made for the positions below
+	id              [16]byte
+	next, end       map[int32]int64    // by partition of the log
+	heartbeats      *heartbeatPosition // nil: the index is not followed
+	newest          time.Time          // the brokers' clock, by the latest record
+	heard           time.Time          // when the follower last got a new record, or began to wait for one
+	last            []int64            // the ends of the log when Until had passed
+	batch           source.Batch
+	lent            []byte // the lines that the receiver has
+	connected       bool
+	told            Skipped
+	checked, warned time.Time
+}
+
+// heartbeatPosition is where a follower reads heartbeats.
+type heartbeatPosition struct {
+	index     [16]byte
+	partition int32
+	next      int64
+}
+
+// Follow returns a Source for the latest and all later lines, each once, until ctx is cancelled. It goes on if the topic
+// gains partitions, or is deleted and created again.
+func (t *Topic) Follow(ctx context.Context, o FollowOptions) source.Source {
+	f := &follower{
+		FollowOptions: o, filter: newFilter(), topic: t, batches: make(chan source.Batch),
+		next: map[int32]int64{}, end: map[int32]int64{}, connected: true,
+	}
+	ctx, f.cancel = context.WithCancel(ctx)
+	go func() {
+		defer close(f.batches)
+		if f.err = f.run(ctx); ctx.Err() != nil {
+			f.err = io.EOF
+		}
+	}()
+	return f
+}
+
+// Next implements source.Source.
+func (f *follower) Next() (source.Batch, error) {
+	if b, ok := <-f.batches; ok {
+		return b, nil
+	}
+	return source.Batch{}, f.err
+}
+
+// Close implements source.Source.
+func (f *follower) Close() error {
+	f.cancel()
+	for range f.batches {
+	}
+	return nil
+}
+
+func (f *follower) run(ctx context.Context) error {
+	s, err := f.topic.snapshot(ctx, f.topic.Name)
+	for err != nil && f.Wait && ctx.Err() == nil {
+		f.warn(err.Error() + "; trying again")
+		select {
+		case <-time.After(time.Second):
+			s, err = f.topic.snapshot(ctx, f.topic.Name)
+		case <-ctx.Done():
+		}
+	}
+	if err != nil {
+		return err
+	}
+	f.id = s.id
+	for p := range s.partitions() {
+		f.next[p] = s.end[p]
+	}
+	err = f.readBacklog(ctx, s)
+	if err != nil && !errors.Is(err, kafkaread.ErrTopicDeleted) { // check finds the next topic
+		return err
+	}
+	defer f.closeConsumer()
+	f.heard = time.Now()
+	for ctx.Err() == nil {
+		f.check(ctx)
+		f.report(ctx)
+		if f.finished(ctx) {
+			return io.EOF
+		}
+		if err := f.openConsumer(); err != nil {
+			return err
+		}
+		if err := f.poll(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// finished reports whether all lines up to Until were sent.
+func (f *follower) finished(ctx context.Context) bool {
+	if f.Until.IsZero() {
+		return false
+	}
+	end := f.Until.Add(sendDelay)
+	// If no proxy is alive, the asker's clock is the only one.
+	idle := time.Since(f.heard) > audittopic.SilentAfter
+	if f.last == nil && (f.newest.After(end) || idle && time.Now().After(end)) {
+		s, err := f.topic.snapshot(ctx, f.topic.Name)
+		if err != nil {
+			f.warn(err.Error() + "; trying again")
+			return false
+		}
+		f.last = s.end
+	}
+	for p, last := range f.last {
+		if f.next[int32(p)] < last {
+			return false
+		}
+	}
+	return f.last != nil
+}
+
+// openConsumer makes the consumer, unless there is one.
+func (f *follower) openConsumer() (err error) {
+	if f.consumer != nil {
+		return nil
+	}
+	from := map[string]map[int32]kgo.Offset{f.topic.Name: {}}
+	for p, next := range f.next {
+		from[f.topic.Name][p] = kgo.NewOffset().At(next)
+	}
+	if h := f.heartbeats; h != nil {
+		from[f.topic.Name+audittopic.IndexSuffix] = map[int32]kgo.Offset{h.partition: kgo.NewOffset().At(h.next)}
+	}
+	f.consumer, err = kgo.NewClient(append([]kgo.Opt{
+		kgo.ConsumePartitions(from), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords(),
+		kgo.FetchMaxBytes(8 * fetchBytes), kgo.FetchMaxPartitionBytes(2 * fetchBytes), kgo.FetchMaxWait(500 * time.Millisecond), kgo.MaxConcurrentFetches(6),
+	}, f.topic.reader.Options()...)...)
+	return err
+}
+
+func (f *follower) closeConsumer() {
+	if f.consumer != nil {
+		f.consumer.Close()
+		f.consumer = nil
+	}
+}
+
+func (f *follower) poll(ctx context.Context) (err error) {
+	short, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	f.consumer.PollFetches(short).EachPartition(func(p kgo.FetchTopicPartition) {
+		if errors.Is(p.Err, kerr.TopicAuthorizationFailed) {
+			err = audittopic.Explain(p.Err, "Read", p.Topic)
+		} else if p.Err != nil && short.Err() == nil {
+			f.warn(fmt.Sprintf("%s/%d: %v", p.Topic, p.Partition, p.Err))
+		}
+		if len(p.Records) > 0 {
+			f.heard = time.Now()
+		}
+		for _, r := range p.Records {
+			if p.Topic != f.topic.Name {
+				f.heartbeats.next = r.Offset + 1
+				f.heartbeat(r)
+				continue
+			}
+			f.batch.Missed += uint64(max(r.Offset-f.next[p.Partition], 0))
+			if f.next[p.Partition], f.end[p.Partition] = r.Offset+1, p.HighWatermark; !r.Attrs.IsControl() {
+				f.add(ctx, r)
+			}
+		}
+	})
+	return err
+}
+
+func (f *follower) heartbeat(r *kgo.Record) {
+	f.newest = later(f.newest, r.Timestamp)
+	if e := f.entry(r); e.Kind == audittopic.KindHeartbeat && f.Heartbeat != nil {
+		f.Heartbeat(e, r.Timestamp)
+	}
+}
+
+func (f *follower) add(ctx context.Context, r *kgo.Record) {
+	f.newest = later(f.newest, r.Timestamp)
+	if line := f.line(r); line != nil {
+		f.batch.Lines = append(append(f.batch.Lines, line...), '\n')
+	}
+	if len(f.batch.Lines) >= batchBytes {
+		f.send(ctx)
+	}
+}
+
+// send hands over the batch. By taking it, the receiver gives back the memory of the one before.
+func (f *follower) send(ctx context.Context) {
+	select {
+	case f.batches <- f.batch:
+		f.batch, f.lent = source.Batch{Lines: f.lent[:0]}, f.batch.Lines
+	case <-ctx.Done():
+		f.batch = source.Batch{}
+	}
+}
+
+func (f *follower) report(ctx context.Context) {
+	lag := int64(0)
+	for p, end := range f.end {
+		lag += max(end-f.next[p], 0)
+	}
+	if f.Skipped != f.told && f.warn(f.Notes()...) {
+		f.told = f.Skipped
+	}
+	f.batch.CaughtUp = lag == 0
+	if f.send(ctx); f.Status != nil {
+		f.Status(Status{f.Skipped, f.connected, lag})
+	}
+}
+
+func (f *follower) warn(texts ...string) bool {
+	if time.Since(f.warned) < warnEvery {
+		return false
+	}
+	f.warned = time.Now()
+	for _, text := range texts {
+		f.Warn(text)
+	}
+	return true
+}
+
+// check notices what has changed about the topic and its index, and that the cluster is gone.
+func (f *follower) check(ctx context.Context) {
+	if time.Since(f.checked) < checkEvery {
+		return
+	}
+	log, err := f.probe(ctx, f.topic.Name)
+	f.checked = time.Now()
+	f.connected = err == nil
+	if err != nil {
+		f.warn(err.Error() + "; trying again")
+		return
+	}
+	if log.ID != f.id {
+		f.Warn("the topic " + log.Name + " was deleted and created again; its last lines may be missing")
+		f.id = log.ID
+		f.last = nil
+		clear(f.next)
+		clear(f.end)
+	}
+	for p := int32(len(f.next)); int(p) < len(log.Leaders); p++ {
+		f.next[p] = 0
+		f.closeConsumer()
+	}
+	if f.Heartbeat == nil && f.Until.IsZero() {
+		return
+	}
+	if err := f.followIndex(ctx); err != nil && f.Heartbeat != nil {
+		f.warn("without the index, proxies that fall silent are not noticed: " + err.Error())
+	}
+}
+
+// probe describes a topic with one attempt, because the consumer must go on.
+func (f *follower) probe(ctx context.Context, name string) (*kafkaread.Topic, error) {
+	found, err := kafkaclient.Topic(ctx, f.topic.client, name)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return nil, missingError(name)
+	} else if err != nil {
+		return nil, audittopic.Explain(err, "Read", name)
+	}
+	return kafkaread.TopicOf(name, found), nil
+}
+
+// followIndex begins to read the heartbeats, or begins again if they are in another place now.
+func (f *follower) followIndex(ctx context.Context) error {
+	index, err := f.probe(ctx, f.topic.Name+audittopic.IndexSuffix)
+	if err != nil {
+		return err
+	}
+	p := audittopic.HeartbeatPartition(int32(len(index.Leaders)))
+	if h := f.heartbeats; h != nil && h.index == index.ID && h.partition == p {
+		return nil
+	}
+	s, err := f.topic.snapshot(ctx, index.Name)
+	if err != nil {
+		return err
+	}
+	p = audittopic.HeartbeatPartition(s.partitions())
+	backlog := int64(heartbeatBacklog)
+	if f.Heartbeat == nil { // only the time is needed
+		backlog = 1
+	}
+	if err := f.topic.cursor(s, p, s.end[p]-backlog, math.MaxInt64).each(ctx, f.heartbeat); err != nil {
+		return err
+	}
+	f.heartbeats = &heartbeatPosition{s.id, p, s.end[p]}
+	f.closeConsumer()
+	return nil
+}

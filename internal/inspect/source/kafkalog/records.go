@@ -1,0 +1,45 @@
+package kafkalog
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+)
+
+// Visited describes what Records has read.
+type Visited struct {
+	TopicID    string
+	Older      int64 // offsets from before the time
+	Unreadable int   // batches that could not be decoded
+}
+
+// Records calls visit for each record since a time, one partition after the other. It works for any topic.
+func (t *Topic) Records(ctx context.Context, since time.Time, visit func(*kgo.Record)) (Visited, error) {
+	const maxBytes = 1 << 20 // other records compress less than audit lines
+	s, err := t.snapshot(ctx, t.Name)
+	if err != nil {
+		return Visited{}, err
+	}
+	first, err := t.offsetsAt(ctx, s, since)
+	if err != nil {
+		return Visited{}, err
+	}
+	v := Visited{TopicID: audittopic.ID(s.id)}
+	var cursors []*cursor // all at once, so that the progress has its total
+	for p := range s.partitions() {
+		v.Older += max(first[p]-s.start[p], 0)
+		cursors = append(cursors, t.cursor(s, p, first[p], math.MaxInt64))
+	}
+	for _, c := range cursors {
+		c.maxBytes = maxBytes
+		if err := c.each(ctx, visit); err != nil {
+			return v, err
+		}
+		v.Unreadable += c.unreadable
+	}
+	return v, nil
+}

@@ -1,0 +1,116 @@
+// Package kafkalog reads an audit log from a Kafka topic. Readers join no group, and need only the permission Read on
+// the topic and its index.
+package kafkalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/kafkaread"
+)
+
+// Topic is an open audit topic. It is safe for concurrent use.
+type Topic struct {
+	Name string
+	// BytesRead counts what brokers have sent. Done and Total count the records of searches, to show progress.
+	BytesRead, Done, Total atomic.Int64
+
+	reader *kafkaread.Client
+	client *kgo.Client // that of reader
+	clock  brokerClock
+}
+
+// Open prepares a reader. It does not connect yet. The caller must call Close.
+func Open(name string, options []kgo.Opt) (t *Topic, err error) {
+	t = &Topic{Name: name}
+	t.reader, err = kafkaread.NewClient(options, kgo.WithHooks(byteCounter{&t.BytesRead}), kgo.RequestRetries(3))
+	if err != nil {
+		return nil, err
+	}
+	t.client = t.reader.Client
+	return t, nil
+}
+
+// Client returns the client of the topic's cluster. It is valid until Close.
+func (t *Topic) Client() *kafkaread.Client { return t.reader }
+
+// Close closes the connections.
+func (t *Topic) Close() { t.client.Close() }
+
+type byteCounter struct{ n *atomic.Int64 }
+
+// OnBrokerRead implements kgo.HookBrokerRead.
+func (c byteCounter) OnBrokerRead(_ kgo.BrokerMetadata, _ int16, n int, _, _ time.Duration, _ error) {
+	c.n.Add(int64(n))
+}
+
+// snapshot is the state of a topic at one moment. The slices are indexed by partition.
+type snapshot struct {
+	name       string
+	id         [16]byte
+	leaders    []int32
+	start, end []int64
+}
+
+func (s *snapshot) partitions() int32 { return int32(len(s.leaders)) }
+
+// topic returns the topic for kafkaread, which updates the snapshot's leaders through it.
+func (s *snapshot) topic() *kafkaread.Topic {
+	return &kafkaread.Topic{Name: s.name, ID: s.id, Leaders: s.leaders}
+}
+
+func (t *Topic) describe(ctx context.Context, name string) (*snapshot, error) {
+	found, err := t.reader.Describe(ctx, name)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return nil, missingError(name)
+	} else if err != nil {
+		return nil, audittopic.Explain(err, "Read", name)
+	}
+	return &snapshot{name: name, id: found.ID, leaders: found.Leaders}, nil
+}
+
+// missingError is the name of a topic that does not exist.
+type missingError string
+
+func (name missingError) Error() string {
+	return fmt.Sprintf("the topic %s does not exist (check the name; the first proxy that writes to it creates it)", string(name))
+}
+
+// IsMissing reports whether an error says that a topic does not exist.
+func IsMissing(err error) bool { return errors.As(err, new(missingError)) }
+
+// The special timestamps of ListOffsets.
+const latest, earliest = kafkaread.End, kafkaread.Start
+
+func (t *Topic) snapshot(ctx context.Context, name string) (s *snapshot, err error) {
+	if s, err = t.describe(ctx, name); err != nil {
+		return nil, err
+	}
+	if s.start, err = t.offsets(ctx, s, earliest); err == nil {
+		s.end, err = t.offsets(ctx, s, latest)
+	}
+	return s, err
+}
+
+// offsetsAt returns the first offset at or after a time in each partition, or its end.
+func (t *Topic) offsetsAt(ctx context.Context, s *snapshot, at time.Time) ([]int64, error) {
+	if at.UnixMilli() <= 0 {
+		return s.start, nil
+	}
+	return t.offsets(ctx, s, at.UnixMilli())
+}
+
+func (t *Topic) offsets(ctx context.Context, s *snapshot, millis int64) ([]int64, error) {
+	all, err := t.reader.Offsets(ctx, s.topic(), millis)
+	if err != nil {
+		return make([]int64, s.partitions()), audittopic.Explain(err, "Read", s.name)
+	}
+	return all, nil
+}

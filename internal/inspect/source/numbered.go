@@ -1,0 +1,89 @@
+package source
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+)
+
+// EachNumbered calls visit for every line of a file's bytes, with its number and without its line end. Unlike a Source it
+// skips nothing, and a compressed file that is cut off is an error: it is for verification. name is for errors.
+func EachNumbered(name string, in io.Reader, visit func(line []byte, number int64)) error {
+	plain, err := unpacked(in)
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	defer plain.Close()
+	if number, err := eachNumbered(plain, visit); err != nil {
+		return fmt.Errorf("%s:%d: %w", name, number, err)
+	}
+	return nil
+}
+
+// SortByAge puts the files in the order of their first events, which is the order in which they were written.
+func (s *Snapshot) SortByAge() {
+	firstID := map[*File]string{}
+	for _, f := range s.Files {
+		head := f.head()
+		if at := bytes.Index(head, lineStart); at >= 0 {
+			firstID[f] = string(auditline.Scan(head[at:]).ID)
+		}
+	}
+	slices.SortStableFunc(s.Files, func(a, b *File) int { return cmp.Compare(firstID[a], firstID[b]) })
+}
+
+// LooksLikeLine reports whether a text that cannot be read as an audit line seems to have been one.
+func LooksLikeLine(text []byte) bool {
+	if bytes.Contains(text, []byte(`"level":`)) && !bytes.HasPrefix(text, linePrefix) { // a message that quotes a line
+		return false
+	}
+	if !bytes.Contains(text, []byte("seq")) {
+		return false
+	}
+	return ourType.Match(text) || bytes.HasPrefix(text, linePrefix)
+}
+
+// eachNumbered visits an event that spans lines once, with the number of its last line.
+func eachNumbered(plain io.Reader, visit func(line []byte, number int64)) (int64, error) {
+	u, r := unwrapper{exact: true}, bufio.NewReaderSize(plain, blockSize)
+	var found, opening []byte // opening is the first line of an object that has not ended
+	for number := int64(1); ; {
+		line, err := r.ReadSlice('\n')
+		first, abandoned := u.first, u.abandoned
+		if err == bufio.ErrBufferFull {
+			found = u.appendPart(found[:0], line)
+		} else {
+			line = bytes.TrimRight(line, "\r\n")
+			found = u.append(found[:0], line)
+		}
+		if opening != nil && (u.abandoned > abandoned || err == io.EOF && u.depth > 0) {
+			visit(opening, int64(first))
+		}
+		for one := range bytes.Lines(found) {
+			visit(one[:len(one)-1], number)
+		}
+		switch begins := u.first == int(number); {
+		case u.depth > 0 && begins && err == nil:
+			opening = bytes.Clone(line)
+		case u.depth > 0 && !begins:
+		default:
+			if opening = nil; len(found) == 0 && len(bytes.Trim(line, "[] ")) > 0 {
+				visit(line, number)
+			}
+		}
+		if err == bufio.ErrBufferFull {
+			continue
+		}
+		if err == io.EOF {
+			return number, nil
+		} else if err != nil {
+			return number, err
+		}
+		number++
+	}
+}

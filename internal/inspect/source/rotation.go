@@ -1,0 +1,131 @@
+package source
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// rotatedLately is how long after the last change of a directory a list of its files may be out of date.
+const rotatedLately = time.Minute
+
+// compressedEndings are what a rotated file may get added to its name.
+var compressedEndings = []string{".zst", ".gz", ".bz2", ".lz4", ".xz"}
+
+// rotatedPattern matches the names that rotation gives to old files.
+var rotatedPattern = regexp.MustCompile(`^(.+?)(?:` +
+	`(-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}-[\w-]+` + // ackproxy
+	`|-\d{8,10}(?:-\d+)?|-\d{4}-\d\d-\d\d(?:-\d+)?)` + // logrotate with dateext
+	`|\.(\d{1,4}))` + // logrotate
+	`((?:\.(?:zst|gz|bz2|lz4|xz)(?:\.tmp)?)*)$`)
+
+// fileName is the path of a file, taken apart.
+type fileName struct {
+	path   string
+	log    string // the path to which proxies write
+	stem   string // the path before the file was compressed
+	date   string // in the name of a rotated file
+	number int    // in the name of a rotated file without a date; it grows with each rotation
+}
+
+func parseFileName(path string) fileName {
+	parts := rotatedPattern.FindStringSubmatch(path)
+	if parts == nil {
+		return fileName{path: path, log: path, stem: path}
+	}
+	n := fileName{path: path, log: parts[1], date: parts[2], stem: strings.TrimSuffix(path, parts[4])}
+	n.number, _ = strconv.Atoi(parts[3]) // 0 if there is a date
+	return n
+}
+
+func (n fileName) rotated() bool { return n.stem != n.log }
+
+// absoluteStem is the same for ./LOG.1 and LOG.1.gz.
+func (n fileName) absoluteStem() string {
+	stem, err := filepath.Abs(n.stem)
+	if err != nil {
+		return n.stem
+	}
+	return stem
+}
+
+// temporary reports whether ackproxy is still writing this compressed copy, or has crashed while it did. Some releases then
+// compress what the crash has left, as LOG-DATE.zst.tmp.zst.
+func (n fileName) temporary() bool { return strings.Contains(n.path[len(n.stem):], ".tmp") }
+
+// newestFirst orders the files of one log. A plain file comes before its compressed copy.
+func newestFirst(a, b fileName) int {
+	if a.rotated() != b.rotated() {
+		return cmp.Compare(len(a.stem), len(b.stem))
+	}
+	return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(b.date, a.date), cmp.Compare(a.path, b.path))
+}
+
+// rotatedFiles returns the rotated files that a log has now, if its directory has changed lately.
+func rotatedFiles(log string) []fileName {
+	dir, _ := filepath.Split(log)
+	info, err := os.Stat(cmp.Or(dir, "."))
+	if err != nil || time.Since(info.ModTime()) > rotatedLately {
+		return nil
+	}
+	return listRotated(log)
+}
+
+// rotatedBeside returns the rotated files of each name that is the current file of a log.
+func rotatedBeside(names []string) map[string][]fileName {
+	beside := map[string][]fileName{}
+	for _, name := range names {
+		if name != "-" && !parseFileName(name).rotated() {
+			beside[name] = listRotated(name)
+		}
+	}
+	return beside
+}
+
+// listRotated returns the rotated files that a log has now.
+func listRotated(log string) (all []fileName) {
+	dir, base := filepath.Split(log)
+	entries, _ := os.ReadDir(cmp.Or(dir, ".")) // without the permission to list it, no shell has listed it either
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), base) {
+			continue
+		}
+		n := parseFileName(dir + e.Name())
+		if n.log == log && n.rotated() && !n.temporary() {
+			all = append(all, n)
+		}
+	}
+	return all
+}
+
+// rotatedSince returns the files that rotation has added to a log since a shell expanded LOG* to these names. It returns
+// none if the names are a choice: LOG* begins with LOG, and leaves out no old file.
+func rotatedSince(named, present []fileName) (added []fileName) {
+	if named[0].rotated() {
+		return nil
+	}
+	stems := map[string]bool{}
+	newestDate := ""
+	highestNumber := 0
+	for _, n := range named {
+		stems[n.stem] = true
+		newestDate = max(newestDate, n.date)
+		highestNumber = max(highestNumber, n.number)
+	}
+	for _, n := range present {
+		switch {
+		case stems[n.stem]:
+		case n.date != "" && n.date > newestDate, n.date == "" && n.number <= highestNumber+1:
+			added = append(added, n)
+		default:
+			return nil
+		}
+	}
+	slices.SortFunc(added, newestFirst)
+	return added
+}

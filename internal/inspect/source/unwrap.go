@@ -1,0 +1,180 @@
+package source
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+var (
+	linePrefix  = []byte(event.Prefix)
+	lineStart   = []byte(auditline.Start)
+	objectStart = regexp.MustCompile(`\{\s*("|$)`)
+	// ourType matches the type of an audit line, however it is quoted. It is used to count lines, never to read them.
+	ourType = regexp.MustCompile(`type[\\"']*\s*(:|=>?)\s*[\\"']*(share\.|audit\.control|policy\.action|admin\.request)`)
+	// ourStart matches a line that is cut off before its type.
+	ourStart = regexp.MustCompile(`^\{\s*"(v"\s*:\s*1(\s*,[^}]*)?$|(ack|actor|control)"\s*:\s*\{\s*"(asked|address|kind)")`)
+)
+
+// unwrapper finds the audit lines in one input, and gives them the form in which ackproxy writes them. It cuts the
+// input into JSON objects, which may follow a prefix, stand in an array, or span lines.
+type unwrapper struct {
+	warn             Warn // may be nil
+	warnedNewer      bool
+	warnedCompressed bool
+	exact            bool // for verification: only wrapping and spacing are removed
+
+	line                 int // number of the current line
+	found                int // audit lines so far
+	abandoned            int // objects that had no end
+	unreadable, reported int
+
+	inLine   bool // the current line has begun with appendPart
+	skipping bool // and it is not JSON
+
+	object            []byte // an object that has begun
+	first, indent     int    // its first line, and the column where it begins; -1 if it must end in that line
+	depth             int
+	inString, escaped bool
+}
+
+// append takes a line of input without its line end. It appends the audit lines that end there, each with a newline.
+func (u *unwrapper) append(dst, line []byte) []byte {
+	if at := bytes.IndexByte(line, '{'); at >= 0 && !u.inLine && u.depth == 0 && untouched(line[at:]) {
+		u.line++
+		return u.emit(dst, line[at:])
+	}
+	for !u.inLine && bytes.HasPrefix(line, linePrefix) { // after a crash, the next process continues a line that is cut off
+		next := 1 + bytes.Index(line[1:], lineStart)
+		if next == 0 {
+			break
+		}
+		dst, line = u.append(dst, line[:next]), line[next:]
+		u.line--
+	}
+	dst = u.appendPart(dst, line)
+	if u.inLine, u.skipping = false, false; u.inString || u.indent < 0 {
+		u.abandon()
+	}
+	return dst
+}
+
+// appendPart is like append, for a part of a line whose end is still to come.
+func (u *unwrapper) appendPart(dst, part []byte) []byte {
+	if !u.inLine {
+		part = u.beginLine(part)
+	}
+	if u.skipping {
+		u.skip(part, u.line)
+		return dst
+	}
+	return u.scan(dst, part)
+}
+
+// beginLine returns a line without what other programs have put in front, such as a time or the name of a pod.
+func (u *unwrapper) beginLine(line []byte) []byte {
+	u.inLine = true
+	u.line++
+	if !u.warnedCompressed && beginsCompressed(line) {
+		u.warnedCompressed = true
+		u.tell("line %d begins compressed data, which is not read: the result may lack events; name the files, or unpack them before you join them", u.line)
+	}
+	rest := bytes.TrimLeft(line, " \t")
+	if u.depth > 0 && (len(rest) == 0 || len(line)-len(rest) > u.indent || bytes.ContainsAny(rest[:1], `"}]`)) {
+		return rest
+	}
+	u.abandon()
+	at := objectStart.FindIndex(line)
+	if u.skipping = at == nil; u.skipping {
+		return line
+	}
+	if u.indent = len(line) - len(rest); len(bytes.Trim(line[:at[0]], " \t[,\ufeff")) > 0 {
+		u.indent = -1
+		u.skip(line[:at[0]], u.line)
+	}
+	return line[at[0]:]
+}
+
+// scan follows braces and strings, and reads each object that ends in text.
+func (u *unwrapper) scan(dst, text []byte) []byte {
+	start := 0
+	for i, c := range text {
+		switch {
+		case u.escaped:
+			u.escaped = false
+		case u.inString:
+			u.escaped, u.inString = c == '\\', c != '"'
+		case c == '{':
+			if u.depth++; u.depth == 1 {
+				start, u.first = i, u.line
+			}
+		case u.depth == 0:
+		case c == '"':
+			u.inString = true
+		case c == '}':
+			if u.depth--; u.depth == 0 {
+				u.object = append(u.object, text[start:i+1]...)
+				dst, u.object = u.value(dst, u.object, 0), u.object[:0]
+			}
+		}
+	}
+	if u.depth > 0 {
+		u.object = append(u.object, text[start:]...)
+	}
+	if len(u.object) > files.MaxSize {
+		u.tell("line %d: a JSON object is larger than %d MiB: write one event a line, as jq -c does", u.first, files.MaxSize>>20)
+		u.abandon()
+		u.skipping = true
+	}
+	return dst
+}
+
+func (u *unwrapper) emit(dst, line []byte) []byte {
+	u.found++
+	return append(append(dst, line...), '\n')
+}
+
+// abandon gives up the object that has begun, if there is one.
+func (u *unwrapper) abandon() {
+	if u.depth == 0 {
+		return
+	}
+	u.abandoned++
+	u.skip(u.object, u.first)
+	u.object, u.depth, u.inString, u.escaped = u.object[:0], 0, false, false
+}
+
+// skip counts the audit lines in a text that cannot be read.
+func (u *unwrapper) skip(text []byte, line int) {
+	if n := len(ourType.FindAllIndex(text, -1)); n > 0 || ourStart.Match(text) {
+		u.count(max(1, n), line)
+	}
+}
+
+// count reports the first unreadable line at once, and the total whenever it has grown tenfold: a pipe may never end.
+func (u *unwrapper) count(n, line int) {
+	if u.unreadable == 0 {
+		u.tell("line %d looks like an audit line, but is cut off or cannot be read: the result may lack events", line)
+		u.reported = 1
+	}
+	if u.unreadable += n; u.unreadable >= 10*u.reported {
+		u.report()
+	}
+}
+
+func (u *unwrapper) report() {
+	if u.unreadable > u.reported {
+		u.reported = u.unreadable
+		u.tell("%d audit lines cannot be read; if a collector has wrapped them, take them out with jq -c or jq -r", u.unreadable)
+	}
+}
+
+func (u *unwrapper) tell(format string, args ...any) {
+	if u.warn != nil {
+		u.warn(fmt.Sprintf(format, args...))
+	}
+}

@@ -1,0 +1,158 @@
+package verify
+
+import (
+	"cmp"
+	"encoding/json"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// addControl takes what a control line says about the log.
+func (v *Verifier) addControl(l *line) {
+	if l.damage == "" && string(l.ControlKind()) != event.KindDigest {
+		v.readControl(l)
+	}
+	if auditdigest.In(l.text) {
+		v.addDigest(l)
+	}
+}
+
+func (v *Verifier) readControl(l *line) {
+	r := l.run
+	e, err := event.Parse(l.text)
+	if err != nil || e.Control == nil {
+		// Programs that embed the proxy write control lines of their own kinds, with any members.
+		kinds := []string{"", event.KindStart, event.KindStop, event.KindGap, event.KindMissed}
+		if slices.Contains(kinds, string(l.ControlKind())) {
+			v.problem(Changed, r, l.mark(), "was changed: it is a control line that cannot be read")
+		}
+		return
+	}
+	switch e.Control.Kind {
+	case event.KindStart:
+		var more struct {
+			Control struct {
+				Sinks []string
+				Every *int64 `json:"digest_every_ms"`
+			}
+		}
+		if json.Unmarshal(l.text, &more) != nil {
+			v.problem(Changed, r, l.mark(), "was changed: it is a start line that cannot be read")
+			return
+		}
+		r.start = l.mark()
+		r.sinks = more.Control.Sinks
+		r.announced = more.Control.Every != nil
+		r.previous = e.Control.Previous
+	case event.KindStop:
+		r.stop = l.mark()
+	case event.KindGap, event.KindMissed:
+		r.gaps = append(r.gaps, v.addGap(r, l.mark(), e))
+	}
+}
+
+// isSink reports whether the name of a sink fits a log. Files may have moved to another directory, and a topic may be a
+// mirror.
+func (l *Log) isSink(name string) bool {
+	if l.Topic {
+		return strings.HasPrefix(name, "kafka:")
+	}
+	file, ok := strings.CutPrefix(name, "file:")
+	return ok && path.Base(strings.ReplaceAll(file, `\`, "/")) == l.Name
+}
+
+// native reports whether the run's start line says that it has written this very log.
+func (r *run) native() bool { return r.lines > 0 && slices.ContainsFunc(r.sinks, r.log().isSink) }
+
+// mayRepeat reports whether this log can be the run's standard output. Nobody can read that back, so the next run writes
+// again what was on its way when the process ended.
+func (r *run) mayRepeat() bool {
+	return !r.native() && slices.ContainsFunc(r.sinks, func(sink string) bool { return !strings.Contains(sink, ":") })
+}
+
+// previousEnd returns what a run says about the run before it. own is true if that is about this very log. A new file and a
+// dump of standard output have no entry of their own in the start line. Then the other sinks or a digest name the run.
+func (r *run) previousEnd() (end event.Previous, own bool) {
+	var owns, others []event.Previous
+	torn := false
+	for _, p := range r.previous {
+		isOwn := r.log().isSink(p.Sink)
+		torn = torn || p.Torn && (isOwn || !r.native())
+		switch {
+		case p.Stream == "":
+		case isOwn:
+			owns = append(owns, p)
+		case !r.log().Topic:
+			others = append(others, p)
+		}
+	}
+	entries := owns
+	if len(owns) == 0 {
+		entries = others
+	}
+	if len(entries) > 0 {
+		end = slices.MinFunc(entries, func(a, b event.Previous) int { return cmp.Compare(a.Seq, b.Seq) })
+	}
+	if slices.ContainsFunc(entries, func(p event.Previous) bool { return p.Stream != end.Stream }) {
+		end = event.Previous{}
+	}
+	if end.Stream == "" && len(r.recovered) > 0 && !r.log().Topic {
+		b := r.recovered[len(r.recovered)-1]
+		end = event.Previous{Stream: b.of.id, Seq: b.covers.last, Ended: event.CutOff}
+	}
+	end.Torn = torn
+	return end, len(owns) == 1
+}
+
+// link connects a run with the one that its start line names.
+func (v *Verifier) link(r *run) {
+	if r.start.seq == 0 {
+		return
+	}
+	end, own := r.previousEnd()
+	if end.Stream == "" || end.Stream == r.id {
+		return
+	}
+	before := v.run(end.Stream)
+	r.predecessor = before
+	before.successor = r
+	switch {
+	case !own && len(r.sinks) > 1 && end.Ended != event.Stopped:
+		// At a crash, each sink is at a line of its own. What this one lacks beyond the digests is written again.
+	case v.topic == nil:
+		before.claim(end.Seq, r.start)
+	case r.sentTo > 0: // until then, the start line may have overtaken the earlier run's lines in other partitions
+		before.claim(end.Seq, r.start)
+		before.sentTo = max(before.sentTo, end.Seq)
+	}
+}
+
+// findOlder sets run.older. Rotation removes the oldest file first. So if a log has one writer at a time, and has lines of
+// an older run, no line of a later run can have expired.
+func (v *Verifier) findOlder() {
+	byLog := map[*Log][]*run{}
+	for _, r := range v.runs {
+		if r.lines > 0 && !r.log().Topic {
+			byLog[r.log()] = append(byLog[r.log()], r)
+		}
+	}
+	for _, runs := range byLog {
+		slices.SortStableFunc(runs, func(a, b *run) int {
+			return cmp.Or(cmp.Compare(a.first.written, b.first.written), cmp.Compare(a.last.written, b.last.written))
+		})
+		shared := false
+		for i := 1; i < len(runs); i++ {
+			shared = shared || runs[i].first.written < runs[i-1].last.written
+		}
+		for i := 1; i < len(runs); i++ {
+			runs[i].older = nil
+			if older := runs[i-1]; !shared && (older.native() || older.instance() == runs[i].instance()) {
+				runs[i].older = older
+			}
+		}
+	}
+}
