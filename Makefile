@@ -4,7 +4,6 @@ VERSION   ?= $(RELEASE)
 COMMIT    ?= $(shell git describe --always --dirty --abbrev=40 --exclude '*' 2>/dev/null || echo unknown)
 LDFLAGS   := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 FUZZTIME  ?= 30s
-TOOL      := go tool -modfile=tools.mod
 RUNTESTS  := go run ./internal/testenv/runtests
 # all packages; the slow ones start first, so that none runs alone at the end
 PACKAGES  := ./e2e ./proxy ./plugins/host ./policy/dlq ./...
@@ -71,19 +70,17 @@ vet:
 	go vet -C packaging/image .
 
 staticcheck:
-	$(TOOL) staticcheck -tags dist,targets ./...
+	.ci/tool staticcheck -tags dist,targets ./...
 
 lint-scripts: ## run ruff, mypy, ESLint and tsc
 	.ci/lint/run
 
 lint-workflows: ## run actionlint
-	.ci/install actionlint
-	.ci/cache/bin/actionlint .github/workflows/*.yaml
+	.ci/tool actionlint .github/workflows/*.yaml
 
 dist: ## build archives, deb, rpm, images and charts into dist/; with NATIVE=1, only for Linux on this processor
-	.ci/install goreleaser
-	PATH="$(CURDIR)/.ci/cache/bin:$$PATH" DIST_VERSION=$(DIST_VERSION) COMMIT=$(COMMIT) BUILT=$(BUILT) IMAGE=$(IMAGE) NATIVE=$(NATIVE) \
-	  goreleaser release --snapshot --clean --timeout 1h
+	DIST_VERSION=$(DIST_VERSION) COMMIT=$(COMMIT) BUILT=$(BUILT) IMAGE=$(IMAGE) NATIVE=$(NATIVE) \
+	  .ci/tool goreleaser release --snapshot --clean --timeout 1h
 	cp bin/packaging/*.tgz dist/
 
 golden: ## update the golden files of the charts and of ackproxy inject

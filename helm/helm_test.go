@@ -31,7 +31,7 @@ func helm(t *testing.T, args ...string) (stdout, stderr string, err error) {
 	t.Helper()
 	testenv.Needs(t, "Helm")
 	home := t.TempDir()
-	cmd := exec.Command("go", append([]string{"tool", "-modfile=../tools.mod", "helm"}, args...)...)
+	cmd := exec.Command("../.ci/tool", append([]string{"helm"}, args...)...)
 	for _, v := range os.Environ() {
 		if !strings.HasPrefix(v, "HELM_") && !strings.HasPrefix(v, "KUBE") {
 			cmd.Env = append(cmd.Env, v)
@@ -284,7 +284,7 @@ func TestReadmeCommand(t *testing.T) {
 	if !bytes.Contains(command[1], []byte("--create-namespace")) {
 		t.Errorf("fails in a new cluster: %s", command[1])
 	}
-	cmd := exec.Command("sh", "-c", "go tool -modfile=tools.mod helm template "+string(command[1]))
+	cmd := exec.Command("sh", "-c", ".ci/tool helm template "+string(command[1]))
 	cmd.Dir = ".."
 	if out, err := cmd.CombinedOutput(); err != nil || !bytes.Contains(out, []byte("name: gate-ackproxy")) {
 		t.Errorf("%v\n%s", err, out)

@@ -9,4 +9,4 @@ for shell in bash zsh fish; do
   $out/ackproxy completion $shell >$out/completions/ackproxy.$shell
 done
 $out/ackproxy completion powershell >$out/completions/ackproxy.ps1
-go tool -modfile=tools.mod helm package --version "$1" --app-version "$1" --destination $out helm/ackproxy helm/ackproxy-inject
+.ci/tool helm package --version "$1" --app-version "$1" --destination $out helm/ackproxy helm/ackproxy-inject

@@ -108,7 +108,7 @@ func TestPluginProtocol(t *testing.T) {
 // TestHelmValues compares the schemas of the charts, and renders the checkout's charts with the values of the release.
 func TestHelmValues(t *testing.T) {
 	eachRelease(t, func(t *testing.T, r release) {
-		source, helm := r.source(t), tool(t, "helm")
+		source, pinned := r.source(t), filepath.Join(root(t), ".ci/tool")
 		for chart, samples := range map[string]string{"helm/ackproxy": "helm/golden/values", "helm/ackproxy-inject": "helm/golden/inject/values"} {
 			if _, err := os.Stat(filepath.Join(source, chart)); err != nil {
 				continue // the chart came later
@@ -117,7 +117,7 @@ func TestHelmValues(t *testing.T) {
 			files, err := os.ReadDir(filepath.Join(source, samples))
 			check(t, err)
 			for _, f := range files {
-				output(t, source, helm, "template", "test", filepath.Join(root(t), chart), "--kube-version", "1.36.0",
+				output(t, source, pinned, "helm", "template", "test", filepath.Join(root(t), chart), "--kube-version", "1.36.0",
 					"-f", filepath.Join(chart, "values.yaml"), "-f", filepath.Join(samples, f.Name()))
 			}
 		}

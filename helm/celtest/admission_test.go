@@ -72,7 +72,7 @@ func documents(t *testing.T, manifest string) (all [][]byte) {
 // chart returns the objects of the chart, with the defaults that an API server gives to policies.
 func chart(t *testing.T, flags ...string) (objects []runtime.Object) {
 	t.Helper()
-	command := []string{"go", "tool", "-modfile=tools.mod", "helm", "template", "inject", "helm/ackproxy-inject", "--kube-version", "1.37.0"}
+	command := []string{".ci/tool", "helm", "template", "inject", "helm/ackproxy-inject", "--kube-version", "1.37.0"}
 	manifest, stderr, err := run("", append(command, flags...)...)
 	if err != nil {
 		t.Fatalf("%v: %s", err, stderr)

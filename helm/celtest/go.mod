@@ -2,8 +2,6 @@ module github.com/ackproxy/ackproxy/helm/celtest
 
 go 1.26.0
 
-// Libraries that tools.mod has too are of the same versions. So they are compiled only once, with Helm.
-
 require (
 	github.com/google/go-cmp v0.7.0
 	k8s.io/api v0.37.0
