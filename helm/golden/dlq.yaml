@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -24,9 +24,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
 data:
   config.yaml: |
     admin:
@@ -111,9 +111,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
 spec:
   type: ClusterIP
   selector:
@@ -138,9 +138,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
 spec:
   replicas: 1
   selector:
@@ -156,14 +156,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 75498482d0659d8d2773aa4278dd2fb231ee7d427277784b5ac2372b7a7cc29c
+        checksum/config: ccbb5e198900d0fccdc44e887c00aaa690b432218cca4f7347e15c658a2c3973
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.4.0"
+        app.kubernetes.io/version: "0.5.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: ackproxy-0.4.0
+        helm.sh/chart: ackproxy-0.5.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -180,7 +180,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.4.0
+          image: ghcr.io/ackproxy/ackproxy:0.5.0
           imagePullPolicy: IfNotPresent
           args:
             - run

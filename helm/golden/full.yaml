@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
     team: events
 spec:
   minAvailable: 50%
@@ -31,9 +31,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
     team: events
   annotations:
     example.com/role: gate
@@ -49,9 +49,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
     team: events
 data:
   config.yaml: |
@@ -111,9 +111,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
     team: events
   annotations:
     example.com/internal: "true"
@@ -149,9 +149,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
     team: events
 spec:
   replicas: 3
@@ -168,15 +168,15 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: b4abd242898a8b3a69f2556bbd2472d01d3af47dc03a5e1d6257e14d5dd04ae7
+        checksum/config: e44bb6680e281abe4490966c2b4bc469ac5371636974d953b1282b8696f317f7
         prometheus.io/scrape: "true"
       labels:
         app.kubernetes.io/name: gate
         app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.4.0"
+        app.kubernetes.io/version: "0.5.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: ackproxy-0.4.0
+        helm.sh/chart: ackproxy-0.5.0
         team: events
         tier: edge
     spec:

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -24,9 +24,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
 data:
   config.yaml: |
     admin:
@@ -69,9 +69,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
 spec:
   type: ClusterIP
   selector:
@@ -102,9 +102,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
 spec:
   replicas: 1
   selector:
@@ -120,14 +120,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: d5183221c406fc13072a17dfcdb77811eb75dbf0242446e36ce38be95127265e
+        checksum/config: daa550b818235ec399be058758aa015f72375809ab5f015380c954632f32eac0
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.4.0"
+        app.kubernetes.io/version: "0.5.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: ackproxy-0.4.0
+        helm.sh/chart: ackproxy-0.5.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -144,7 +144,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.4.0
+          image: ghcr.io/ackproxy/ackproxy:0.5.0
           imagePullPolicy: IfNotPresent
           args:
             - run

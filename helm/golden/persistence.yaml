@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
 spec:
   maxUnavailable: 1
   selector:
@@ -30,9 +30,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
 data:
   config.yaml: |
     admin:
@@ -73,9 +73,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
   annotations:
     example.com/backup: "true"
 spec:
@@ -96,9 +96,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
 spec:
   type: ClusterIP
   selector:
@@ -123,9 +123,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.4.0
+    helm.sh/chart: ackproxy-0.5.0
 spec:
   replicas: 1
   selector:
@@ -138,14 +138,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: ae1cfde49fc7bd6cb8639aa2aaafc4085ab0ba535d338054e4d8e102eddd242f
+        checksum/config: 8332b735419ffb77dcad5d74d70304bdc8de4841b943c78ff1d41cf19bf5e6c0
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.4.0"
+        app.kubernetes.io/version: "0.5.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: ackproxy-0.4.0
+        helm.sh/chart: ackproxy-0.5.0
     spec:
       serviceAccountName: default
       automountServiceAccountToken: false
@@ -162,7 +162,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.4.0
+          image: ghcr.io/ackproxy/ackproxy:0.5.0
           imagePullPolicy: IfNotPresent
           args:
             - run

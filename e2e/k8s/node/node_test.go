@@ -93,14 +93,14 @@ func images(t *testing.T, dir string) {
 		{"localhost/pause:1", "./app", "pause"},
 		{"registry.example.com/broker:1", "./app", "broker"},
 		{"registry.example.com/client:1", "../../clients/kgo", ""},
-		{"ghcr.io/ackproxy/ackproxy:0.4.0", root + "/cmd/ackproxy", ""},
+		{"ghcr.io/ackproxy/ackproxy:0.5.0", root + "/cmd/ackproxy", ""},
 	} {
 		program := filepath.Join(dir, filepath.Base(image.source))
 		run(t, "", "env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", program, image.source)
 		run(t, "", "python3", append(append([]string{"image.py", image.name, filepath.Join(dir, filepath.Base(image.name)+".tar"), "/program"},
 			strings.Fields(image.entry)...), "--", program+"=/program")...)
 	}
-	if image, err := os.Stat(filepath.Join(dir, "ackproxy:0.4.0.tar")); err != nil || image.Size() > 30e6 {
+	if image, err := os.Stat(filepath.Join(dir, "ackproxy:0.5.0.tar")); err != nil || image.Size() > 30e6 {
 		t.Errorf("the image has to stay below 30 MB: %v, %v", image, err)
 	}
 }

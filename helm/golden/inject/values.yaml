@@ -8,9 +8,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.4.0
+    helm.sh/chart: ackproxy-inject-0.5.0
     team: kafka
 spec:
   selector:
@@ -29,9 +29,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.4.0
+    helm.sh/chart: ackproxy-inject-0.5.0
     team: kafka
 spec:
   replicas: 1
@@ -99,9 +99,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.4.0
+    helm.sh/chart: ackproxy-inject-0.5.0
     team: kafka
 spec:
   failurePolicy: Fail
@@ -363,9 +363,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.4.0
+    helm.sh/chart: ackproxy-inject-0.5.0
     team: kafka
 spec:
   policyName: ackproxy-inject
@@ -384,9 +384,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.4.0
+    helm.sh/chart: ackproxy-inject-0.5.0
     team: kafka
 spec:
   policyName: ackproxy-inject
@@ -408,9 +408,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.4.0
+    helm.sh/chart: ackproxy-inject-0.5.0
     team: kafka
 spec:
   failurePolicy: Fail
@@ -504,9 +504,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.4.0
+    helm.sh/chart: ackproxy-inject-0.5.0
     team: kafka
 spec:
   failurePolicy: Ignore
@@ -525,9 +525,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.4.0
+    helm.sh/chart: ackproxy-inject-0.5.0
     team: kafka
 spec:
   policyName: ackproxy-check
@@ -548,9 +548,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.4.0
+    helm.sh/chart: ackproxy-inject-0.5.0
     team: kafka
 spec:
   policyName: ackproxy-check
@@ -573,9 +573,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.4.0
+    helm.sh/chart: ackproxy-inject-0.5.0
     team: kafka
 spec:
   policyName: ackproxy-warn
@@ -596,9 +596,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.4.0
+    helm.sh/chart: ackproxy-inject-0.5.0
     team: kafka
 spec:
   policyName: ackproxy-warn
