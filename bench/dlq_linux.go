@@ -15,7 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/bench/internal/peer"
 	"github.com/ackproxy/ackproxy/bench/internal/proc"
 	"github.com/ackproxy/ackproxy/bench/internal/report"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 const dlqUsage = `Have a share group on a real broker work off a backlog of 1 KiB records, and reject some of them: through ackproxy without a
@@ -239,7 +239,7 @@ func (d *dlqRun) complete(ctx context.Context, letters string, rejects int64) er
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	var n int64
-	err := kafka.Until(ctx, "dead letters", func(ctx context.Context) bool {
+	err := testkit.Until(ctx, "dead letters", func(ctx context.Context) bool {
 		ends, err := d.cluster.Admin().ListEndOffsets(ctx, letters)
 		n = 0
 		ends.Each(func(o kadm.ListedOffset) { n += o.Offset })

@@ -19,6 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/bench/internal/proc"
 	"github.com/ackproxy/ackproxy/bench/internal/report"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 const peersUsage = `Measure ackproxy beside other proxies, interleaved, in one run.
@@ -209,7 +210,7 @@ func (b *bench) start(ctx context.Context, args []string) error {
 
 // startBroker starts the broker stand-in.
 func (b *bench) startBroker(ctx context.Context) error {
-	base, err := kafka.FreePorts(len(b.peers), "127.0.0.1")
+	base, err := testkit.ReservePorts(len(b.peers))
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/bench/internal/load"
 	"github.com/ackproxy/ackproxy/bench/internal/peer"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // sidecarPolicy is the configuration of docs/kubernetes.md. It also names the dead-letter topic, because the broker
@@ -36,7 +36,7 @@ const sidecarPolicy = `policies:
 // that answers them, so they get an embedded one.
 func (b *bench) policyFile() (path string, err error) {
 	if b.letters == nil {
-		if b.letters, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(3, "dlq.orders")); err != nil {
+		if b.letters, err = testkit.NewBroker(kfake.SeedTopics(3, "dlq.orders")); err != nil {
 			return "", err
 		}
 	}
@@ -53,7 +53,7 @@ func (b *bench) checkRecordsKept(ctx context.Context, r *peer.Running) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	return kafka.Until(ctx, "a dead letter from a record that the proxy has kept", func(ctx context.Context) bool {
+	return testkit.Until(ctx, "a dead letter from a record that the proxy has kept", func(ctx context.Context) bool {
 		m, err := gateway.Sums(ctx, r.Admin)
 		return err == nil && m[`ackproxy_dlq_letters_total{payload="full"}`] > 0
 	})

@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/bench/internal/peer"
 	"github.com/ackproxy/ackproxy/bench/internal/proc"
 	"github.com/ackproxy/ackproxy/bench/internal/stats"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 const sniUsage = `Compare the mode sni, with all connection limits on, with TLS in the mode ports. Both modes hold idle
@@ -87,7 +87,7 @@ func (m *modeResult) whileIdle(ctx context.Context, mode, program, dir string, t
 		return then()
 	}
 	name := fmt.Sprint(mode, "-", len(m.specs))
-	port, err := kafka.FreePorts(1, "127.0.0.1")
+	port, err := testkit.ReservePorts(1)
 	file := filepath.Join(dir, name+".yaml")
 	p, wrong := peer.Secured(peer.Ackproxy(name, program, peer.Nothing, "-c", file))
 	if err := errors.Join(err, wrong, os.WriteFile(file, fmt.Appendf(nil, modeSettings[mode], port), 0o600)); err != nil {

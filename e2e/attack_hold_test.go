@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/e2e/attack"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // attackMemory has strangers hold large, unfinished frames and keep them alive: first large ones, then smaller ones for
@@ -168,7 +169,7 @@ func (r *attackRig) unended(t *testing.T) {
 // attackSockets waits until ackproxy ends connections whose clients ignore that the broker has closed.
 func attackSockets(t *testing.T, r *attackRig) {
 	for _, side := range []string{"client", "broker"} {
-		until(t, 80*time.Second, "ackproxy to give up "+side+" connections that their broker has closed", func() bool {
+		testkit.Within(t, 80*time.Second, "ackproxy to give up "+side+" connections that their broker has closed", func() bool {
 			text, err := r.Metrics(t.Context())
 			if err != nil {
 				t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/e2e/attack"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 var (
@@ -38,7 +39,7 @@ func attackHolds(t *testing.T, r *attackRig) {
 		hers.Epoch++
 		accepts++
 		count := fmt.Sprintf("ackproxy_share_hold_seconds_count{group=%q,topic=%q} ", r.group, r.topic)
-		until(t, time.Minute, "the metric of Alice's Accept", func() bool {
+		testkit.Within(t, time.Minute, "the metric of Alice's Accept", func() bool {
 			metrics, err = r.Metrics(t.Context())
 			return err == nil && strings.Contains(metrics, count) && !strings.Contains(metrics, fmt.Sprint(count, accepts-1, "\n"))
 		})

@@ -24,6 +24,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
 	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -118,7 +119,7 @@ func (r *auditCluster) testExport(t *testing.T) {
 		for _, m := range members {
 			waiting[m] = m.Settled()
 		}
-		until(t, d+3*time.Minute, "all members to settle records", func() bool {
+		testkit.Within(t, d+3*time.Minute, "all members to settle records", func() bool {
 			noError(t, r.Produce(t.Context(), "orders", 3, 10))
 			return time.Since(begun) > d && !slices.ContainsFunc(members, func(m *client.Client) bool { return m.Settled() == waiting[m] })
 		})
@@ -133,7 +134,7 @@ func (r *auditCluster) testExport(t *testing.T) {
 
 	// The last digests of the period are still on their way.
 	var export, file string
-	until(t, 2*time.Minute, "a verified export", func() bool {
+	testkit.Within(t, 2*time.Minute, "a verified export", func() bool {
 		out, _, _ := fleetCommand(t, append([]string{"audit", "export"}, topic...)...)
 		export = out
 		file = r.file(t, "export.jsonl", export)
@@ -246,7 +247,7 @@ func (r *auditCluster) testRetention(t *testing.T) {
 		run.Control("reload", "")
 		run.Work(5)
 	})
-	until(t, time.Minute, "a partition to expire", func() bool {
+	testkit.Within(t, time.Minute, "a partition to expire", func() bool {
 		send(run.Digest) // this keeps the partition of the control lines, with the start of the run
 		starts, err := r.Admin().ListStartOffsets(t.Context(), topic)
 		emptied := false
@@ -255,7 +256,7 @@ func (r *auditCluster) testRetention(t *testing.T) {
 	})
 	_, err := r.Admin().AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "retention.ms", Value: new("604800000")}}, topic)
 	noError(t, err)
-	until(t, time.Minute, "the new retention", func() bool {
+	testkit.Within(t, time.Minute, "the new retention", func() bool {
 		configs, err := r.Admin().DescribeTopicConfigs(t.Context(), topic)
 		return err == nil && slices.ContainsFunc(configs[0].Configs, func(c kadm.Config) bool { return c.Key == "retention.ms" && c.MaybeValue() == "604800000" })
 	})

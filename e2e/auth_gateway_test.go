@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -73,7 +74,7 @@ func (g *gate) renewed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	until(t, time.Minute, "the new certificate before "+string(g.to), func() bool {
+	testkit.Within(t, time.Minute, "the new certificate before "+string(g.to), func() bool {
 		var shown *x509.Certificate
 		config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}, VerifyConnection: func(s tls.ConnectionState) error {
 			shown = s.PeerCertificates[0]

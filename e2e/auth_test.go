@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // way is a way to authenticate.
@@ -88,7 +89,7 @@ func settleAll(t *testing.T, c *kafka.Cluster, topic string, clients map[*client
 		t.Fatal(err)
 	}
 	for one := range clients {
-		until(t, time.Minute, one.ID+" to settle what is there", func() bool { return one.Settled() >= partitions*perSecured/2 })
+		testkit.Within(t, time.Minute, one.ID+" to settle what is there", func() bool { return one.Settled() >= partitions*perSecured/2 })
 	}
 	for one, w := range clients {
 		if w.at == kafka.SASLS {
@@ -121,7 +122,7 @@ func settleAll(t *testing.T, c *kafka.Cluster, topic string, clients map[*client
 // a login lasts.
 func again(t *testing.T, c *kafka.Cluster, id string) {
 	t.Helper()
-	if err := kafka.Until(within(t, time.Minute), id+" to authenticate again", func(context.Context) bool {
+	if err := testkit.Until(within(t, time.Minute), id+" to authenticate again", func(context.Context) bool {
 		all, err := c.Requests(id)
 		if err != nil {
 			t.Fatal(err)

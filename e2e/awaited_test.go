@@ -14,6 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // holder is a member that holds one record when ackproxy gets the signal to stop.
@@ -157,7 +158,7 @@ func renews(_ *testing.T, h *holder) {
 }
 
 func signalled(t *testing.T, h *holder) {
-	until(t, time.Minute, "the first signal to be taken", func() bool { return strings.Contains(h.gate.Logs(1000), `"message":"draining`) })
+	testkit.Within(t, time.Minute, "the first signal to be taken", func() bool { return strings.Contains(h.gate.Logs(1000), `"message":"draining`) })
 	if err := syscall.Kill(h.gate.PID(), syscall.SIGTERM); err != nil {
 		t.Error(err)
 	}
@@ -179,7 +180,7 @@ func stopped(t *testing.T, h *holder) {
 	if err := syscall.Kill(-h.broker.PID(), syscall.SIGSTOP); err != nil {
 		t.Error(err)
 	}
-	until(t, time.Minute, "no answer", func() bool { return h.acknowledges(renew) != nil }) // the threads of the broker stop one by one
+	testkit.Within(t, time.Minute, "no answer", func() bool { return h.acknowledges(renew) != nil }) // the threads of the broker stop one by one
 	<-h.ended
 	if err := syscall.Kill(-h.broker.PID(), syscall.SIGCONT); err != nil {
 		t.Error(err)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // stuckGroup is a group that has settled the offsets 0 to 9 of 50, except for 4.
@@ -55,7 +56,7 @@ func (s stuckGroup) await(t *testing.T, client *kgo.Client, done func(sharelag.P
 	var got []sharelag.Partition
 	var err error
 	defer func() { t.Logf("the last answer: %+v, %v", got, err) }()
-	until(t, time.Minute, "the offsets of "+s.group, func() bool {
+	testkit.Within(t, time.Minute, "the offsets of "+s.group, func() bool {
 		got, err = sharelag.Read(within(t, time.Minute), client, s.group, "alice-unknown")
 		return err == nil && len(got) == 1 && got[0].Topic == s.topic && got[0].TopicID == s.topicID && done(got[0])
 	})

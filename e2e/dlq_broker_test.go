@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 const (
@@ -80,7 +81,7 @@ func TestBrokersOwnQueue(t *testing.T) {
 				if _, err := (deadletter.Consumer{Bootstrap: one.proxy.Bootstrap(), Group: g, Topic: one.name}).Settle(ctx, n/2); err != nil {
 					t.Fatal(err)
 				}
-				until(t, 30*time.Second, "letters", func() bool { // the broker writes them after it has answered
+				testkit.Within(t, 30*time.Second, "letters", func() bool { // the broker writes them after it has answered
 					ours, broker := writers(t, ctx, c, target)
 					return len(ours)+len(broker) >= half*(one.ours+one.broker)/2
 				})

@@ -13,6 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // largest is the size of the largest value. Its topics accept a little more.
@@ -110,7 +111,7 @@ func write(t *testing.T, ctx context.Context, c *kafka.Cluster, topic string, co
 	}
 	want := len(samples(topic, true)) + len(samples(topic, false))
 	var all []*kgo.Record
-	until(t, time.Minute, "the transaction's end", func() (whole bool) { // the broker writes the transaction's markers after it has answered
+	testkit.Within(t, time.Minute, "the transaction's end", func() (whole bool) { // the broker writes the transaction's markers after it has answered
 		var err error
 		if all, err = deadletter.Read(ctx, c.Bootstrap(), topic); err != nil {
 			t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // TestDeadLettersOfClients: a record gets a dead letter if any client rejects it, on either carrier, or if it is
@@ -146,7 +147,7 @@ func TestNoLoops(t *testing.T) {
 		if _, err := (deadletter.Consumer{Bootstrap: p.Bootstrap(), Group: g, Topic: topic}).Settle(ctx, n); err != nil {
 			t.Fatal(err)
 		}
-		until(t, 20*time.Second, "all to be settled", func() bool {
+		testkit.Within(t, 20*time.Second, "all to be settled", func() bool {
 			lag, err := c.ShareLag(ctx, g, topic, 1)
 			return err == nil && lag == 0
 		})

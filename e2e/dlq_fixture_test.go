@@ -19,6 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter/outage"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // dlqFixture is a source topic with one partition, and a proxy that writes its dead letters.
@@ -66,7 +67,7 @@ func keyValues(settings []string) map[string]string {
 func (f *dlqFixture) create(topic string, settings ...string) (id [16]byte) {
 	f.Helper()
 	f.must(deadletter.Topic(f.ctx, f.cluster.Client(), topic, 1, keyValues(settings)))
-	until(f.T, time.Minute, "the topic", func() bool {
+	testkit.Within(f.T, time.Minute, "the topic", func() bool {
 		all, err := f.cluster.Admin().ListTopics(f.ctx, topic)
 		id = all[topic].ID
 		return err == nil && all[topic].Err == nil
@@ -126,7 +127,7 @@ func (f *dlqFixture) member(group string) *outage.Hand {
 	f.Cleanup(func() { member.Close() })
 	_, err = member.Ask(&kmsg.MetadataRequest{Version: 12}) // as clients do, so that the audit has the names of topics
 	f.must(err)
-	until(f.T, time.Minute, "an assignment", func() bool {
+	testkit.Within(f.T, time.Minute, "an assignment", func() bool {
 		answer, err := member.Ask(&kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: group, MemberID: member.ID, SubscribedTopicNames: []string{f.topic}})
 		f.must(err)
 		assigned := answer.(*kmsg.ShareGroupHeartbeatResponse).Assignment
@@ -164,7 +165,7 @@ func (f *dlqFixture) settle(member *outage.Hand, n int, kind int8) {
 // read waits for n records of a topic, and fails if it has more.
 func (f *dlqFixture) read(topic string, n int) (all []*kgo.Record) {
 	f.Helper()
-	until(f.T, time.Minute, "records in "+topic, func() bool {
+	testkit.Within(f.T, time.Minute, "records in "+topic, func() bool {
 		all, _ = deadletter.Read(f.ctx, f.cluster.Client().OptValue(kgo.SeedBrokers).([]string)[0], topic) // it may not exist yet
 		return len(all) >= n
 	})
@@ -182,7 +183,7 @@ func (f *dlqFixture) metric(name string) float64 {
 
 func (f *dlqFixture) logged(text string) {
 	f.Helper()
-	until(f.T, time.Minute, text+" in the log", func() bool { return strings.Contains(f.proxy.Logs(1000), text) })
+	testkit.Within(f.T, time.Minute, text+" in the log", func() bool { return strings.Contains(f.proxy.Logs(1000), text) })
 }
 
 // command runs ackproxy, and checks its exit status and that it prints some texts.

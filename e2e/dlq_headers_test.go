@@ -13,6 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // settle rejects the first record of each partition, rejects the second when it is redelivered, and releases the third
@@ -77,7 +78,7 @@ func TestStockHeaders(t *testing.T) {
 		if _, err := consumer.Settle(ctx, partitions*(1+2+2)); err != nil {
 			t.Fatal(err)
 		}
-		until(t, 30*time.Second, "letters in "+target, func() bool {
+		testkit.Within(t, 30*time.Second, "letters in "+target, func() bool {
 			all, err := deadletter.Read(ctx, c.Bootstrap(), target)
 			if err != nil {
 				t.Fatal(err)

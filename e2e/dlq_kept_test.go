@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -94,7 +95,7 @@ func topicNames(f *dlqFixture) {
 	f.start(`rules: [{match: {group: "*-collides"}, topic: dlq.a_b}]`)
 	f.produce(kgo.StringRecord("v"))
 	f.settle(f.join("g"), 1, policy.Reject)
-	until(f.T, time.Minute, "the dead letter", func() bool { return f.metric(`letters_total{payload="full"}`) == 1 })
+	testkit.Within(f.T, time.Minute, "the dead letter", func() bool { return f.metric(`letters_total{payload="full"}`) == 1 })
 	f.settle(f.join("collides"), 1, policy.Reject)
 	f.logged("collides with")
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/deadletter/outage"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -30,7 +31,7 @@ func TestRedriveOnce(t *testing.T) {
 // rejectLate rejects a record when the proxy has seen its lock expire for the n-th time.
 func (f *dlqFixture) rejectLate(member *outage.Hand, n int) {
 	f.fetch(member, 1)
-	until(f.T, time.Minute, "the lock to expire", func() bool { return strings.Count(kafka.Tail(f.proxy.Audit, 1000), `"share.lease_lapsed"`) >= n })
+	testkit.Within(f.T, time.Minute, "the lock to expire", func() bool { return strings.Count(kafka.Tail(f.proxy.Audit, 1000), `"share.lease_lapsed"`) >= n })
 	if f.acknowledge(member, 1, policy.Reject) {
 		f.Fatal("the broker took a late Reject")
 	}
@@ -43,7 +44,7 @@ func lateRejects(f *dlqFixture) {
 	for n := range 3 {
 		f.rejectLate(member, n+1)
 	}
-	until(f.T, time.Minute, "three dead letters", func() bool { return f.metric("letters_total") >= 3 })
+	testkit.Within(f.T, time.Minute, "three dead letters", func() bool { return f.metric("letters_total") >= 3 })
 	f.redrive("", 0, " 1 redriven", " duplicates")
 	f.read(f.topic, 2)
 }
@@ -54,7 +55,7 @@ func acceptedAfterLateReject(f *dlqFixture) {
 	member := f.join("g", "share.record.lock.duration.ms=5000")
 	f.rejectLate(member, 1)
 	f.settle(member, 1, policy.Accept)
-	until(f.T, time.Minute, "the dead letter, and its entry in the history", func() bool {
+	testkit.Within(f.T, time.Minute, "the dead letter, and its entry in the history", func() bool {
 		all, _ := deadletter.Read(f.ctx, f.cluster.Bootstrap(), redriveHistory) // it may not exist yet
 		return f.metric("letters_total") > 0 && slices.ContainsFunc(all, func(r *kgo.Record) bool { return bytes.HasSuffix(r.Key, []byte(member.Group)) })
 	})
@@ -90,7 +91,7 @@ func otherPositions(f *dlqFixture) {
 	group := "ackproxy-redrive." + f.dlq
 	_, err := f.cluster.Admin().LeaveGroup(f.ctx, kadm.LeaveGroup(group).InstanceIDs(group)) // instead of waiting for its time-out
 	f.must(err)
-	until(f.T, time.Minute, "the position to be deleted", func() bool {
+	testkit.Within(f.T, time.Minute, "the position to be deleted", func() bool {
 		_, err := f.cluster.Admin().DeleteGroup(f.ctx, group)
 		return err == nil
 	})

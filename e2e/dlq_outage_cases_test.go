@@ -9,8 +9,8 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/deadletter/outage"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/tap"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // The acknowledgement types.
@@ -146,7 +146,7 @@ func (c *modeCase) drained() {
 		c.wrong("%v", err)
 		return
 	}
-	if err := kafka.Until(within(c.t, time.Minute), "the letters to be delivered", func(ctx context.Context) bool {
+	if err := testkit.Until(within(c.t, time.Minute), "the letters to be delivered", func(ctx context.Context) bool {
 		kept, _, err := outage.Spooled(c.spoolDir())
 		return err == nil && !kept[c.lettersOf()[0]] && !kept[c.lettersOf()[1]]
 	}); err != nil {

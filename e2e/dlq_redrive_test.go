@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // number reads a number from an environment variable.
@@ -245,7 +246,7 @@ func TestRedriveTwice(t *testing.T) {
 		t.Fatal(err)
 	}
 	slow, slowLog := redrive(t, c, "dlq."+name, "--rate", "50")
-	until(t, 20*time.Second, "the first redrive to have begun", func() bool {
+	testkit.Within(t, 20*time.Second, "the first redrive to have begun", func() bool {
 		all, err := deadletter.Read(ctx, c.Bootstrap(), name)
 		return err == nil && len(all) > partitions*each
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -89,7 +90,7 @@ func (f *dlqFixture) releasedAtLimit(limit int) {
 	for range limit {
 		f.settle(member, 1, policy.Release)
 	}
-	until(f.T, time.Minute, "the broker to give up", func() bool {
+	testkit.Within(f.T, time.Minute, "the broker to give up", func() bool {
 		lag, err := f.cluster.ShareLag(f.ctx, member.Group, f.topic, 1)
 		return err == nil && lag == 0
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter/outage"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // TestDeadLetterSettings tests what is off by default: topics that the policy creates, and dead letters of records that
@@ -41,7 +42,7 @@ func missingTopic(t *testing.T, c *kafka.Cluster) {
 		t.Fatal(err)
 	}
 	target := "dlq." + name
-	until(t, 30*time.Second, "letters", func() bool {
+	testkit.Within(t, 30*time.Second, "letters", func() bool {
 		all, err := c.Admin().ListEndOffsets(ctx, target)
 		return err == nil && len(all[target]) == made && all[target][0].Offset+all[target][1].Offset >= partitions*each
 	})
@@ -108,7 +109,7 @@ func lastLockExpires(t *testing.T, c *kafka.Cluster) {
 			}
 		}
 	}
-	until(t, 30*time.Second, "letters", func() bool {
+	testkit.Within(t, 30*time.Second, "letters", func() bool {
 		lag, err := c.ShareLag(ctx, g, name, 1)
 		ends, endsErr := c.Admin().ListEndOffsets(ctx, "dlq."+name)
 		return err == nil && endsErr == nil && lag == 0 && ends["dlq."+name][0].Offset >= n

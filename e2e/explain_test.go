@@ -13,6 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // storyRig is a proxy with dead letters, and a group whose topic has one record and its commit marker.
@@ -70,7 +71,7 @@ func (r *storyRig) says(offset int, headline, logged string) (log string) {
 	r.must(err)
 	var out []byte
 	defer func() { r.Logf("%s", out) }()
-	until(r.T, time.Minute, headline+", and "+logged, func() bool {
+	testkit.Within(r.T, time.Minute, headline+", and "+logged, func() bool {
 		out, _ = exec.Command(program, "explain", fmt.Sprintf("%s-0@%d", r.topic, offset), r.proxy.Audit).CombinedOutput()
 		lines, _ := os.ReadFile(r.proxy.Audit)
 		log = string(lines)

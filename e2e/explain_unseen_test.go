@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/deadletter/outage"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // TestBrokerDeliversToClosedConnections has no proxy. It shows why no log can have every record after a kill: each
@@ -38,7 +39,7 @@ func TestBrokerDeliversToClosedConnections(t *testing.T) {
 		noError(t, m.Send(q), m.Close())
 	}
 	noError(t, c.Produce(ctx, name, 1, 1))
-	until(t, time.Minute, "the broker to give up a record that nobody has received", func() bool {
+	testkit.Within(t, time.Minute, "the broker to give up a record that nobody has received", func() bool {
 		lag, err := c.ShareLag(ctx, g, name, 1)
 		return err == nil && lag == 0
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -206,7 +207,7 @@ func measurePace(t *testing.T, pod *gateway.Gateway, d time.Duration, members ..
 }
 
 func awaitSent(t *testing.T, pod *gateway.Gateway) {
-	until(t, 2*time.Minute, "an empty backlog", func() bool {
+	testkit.Within(t, 2*time.Minute, "an empty backlog", func() bool {
 		sums, err := gateway.Sums(t.Context(), pod.Admin)
 		return err == nil && sums["ackproxy_audit_backlog_bytes"] == 0
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -22,7 +23,7 @@ func TestSmallAuditTopic(t *testing.T) {
 			noError(t, err)
 		}
 		sink := audit.Sink{Type: audit.Kafka, Topic: topic, Cluster: &audit.Cluster{Bootstrap: []string{c.Bootstrap()}}, FlushTimeout: 2 * time.Minute}
-		until(t, time.Minute, "validate to name the limit", func() bool {
+		testkit.Within(t, time.Minute, "validate to name the limit", func() bool {
 			problems, notes := sink.CheckOnline(t.Context())
 			if tooLarge > 0 {
 				notes = problems
@@ -42,7 +43,7 @@ func TestSmallAuditTopic(t *testing.T) {
 			random.Read(text)
 			a.Control("note", audit.Field{Name: "text", Value: text})
 		}
-		until(t, 2*time.Minute, "all lines, or their gap", func() bool {
+		testkit.Within(t, 2*time.Minute, "all lines, or their gap", func() bool {
 			stored, lost := 0, 0
 			for _, line := range topicLines(t, c, topic) {
 				e, err := audit.ParseLine([]byte(line))

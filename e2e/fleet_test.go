@@ -22,6 +22,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 func noError(t testing.TB, errs ...error) {
@@ -52,10 +53,9 @@ func fleetCommand(t testing.TB, args ...string) (out, said string, state *os.Pro
 // fleetPage starts "ackproxy live".
 func fleetPage(t testing.TB, from string, env ...string) (p *kafka.Process, admin string, metric func(string) float64) {
 	program, err := gateway.Program()
-	port, err2 := kafka.FreePorts(1, "127.0.0.1")
-	admin = fmt.Sprint("127.0.0.1:", port)
-	p, err3 := kafka.Start(program, []string{"live", from, "--admin", admin}, kafka.ProcessOptions{Output: t.Output(), Env: env})
-	noError(t, err, err2, err3)
+	admin = testkit.UnusedAddress(t)
+	p, err2 := kafka.Start(program, []string{"live", from, "--admin", admin}, kafka.ProcessOptions{Output: t.Output(), Env: env})
+	noError(t, err, err2)
 	t.Cleanup(func() { noError(t, p.Stop(time.Minute)) })
 	return p, admin, func(name string) float64 {
 		sums, _ := gateway.Sums(t.Context(), admin)
@@ -85,7 +85,7 @@ func steadyTraffic(t *testing.T, c *kafka.Cluster, partitions int32) (stop func(
 }
 
 func awaitSettled(t *testing.T, c *kafka.Cluster, group string) {
-	until(t, 3*time.Minute, "the broker to have settled all records of "+group, func() bool {
+	testkit.Within(t, 3*time.Minute, "the broker to have settled all records of "+group, func() bool {
 		lag, err := c.ShareLag(t.Context(), group, t.Name(), 1)
 		return err == nil && lag == 0
 	})
@@ -97,7 +97,7 @@ func awaitProgress(t *testing.T, records int, members ...*client.Client) {
 		before = append(before, m.Settled())
 	}
 	for i, m := range members {
-		until(t, 3*time.Minute, m.ID+" to settle records", func() bool { return m.Settled() >= before[i]+records })
+		testkit.Within(t, 3*time.Minute, m.ID+" to settle records", func() bool { return m.Settled() >= before[i]+records })
 	}
 }
 
@@ -156,7 +156,7 @@ func TestFleetPodDies(t *testing.T) {
 	for i, kind := range client.Kinds {
 		members = append(members, start(t, client.Spec{Kind: kind, Bootstrap: pods[i].Bootstrap(), Topic: t.Name(), Group: g, ID: string(kind), Mode: client.Explicit, Rejects: 15, Poison: 23}))
 	}
-	until(t, time.Minute, "heartbeats", func() bool { return metric(`ackproxy_fleet_proxies{state="alive"}`) == 3 })
+	testkit.Within(t, time.Minute, "heartbeats", func() bool { return metric(`ackproxy_fleet_proxies{state="alive"}`) == 3 })
 	awaitProgress(t, fleetSize(t, "E2E_FLEET_RECORDS", 180)/6, members...)
 	killed := time.Now()
 	noError(t, pods[2].Kill(), members[2].Kill(), os.RemoveAll(pods[2].Dir+"/state"), os.Remove(pods[2].Audit))
@@ -164,8 +164,8 @@ func TestFleetPodDies(t *testing.T) {
 	records := stop()
 	awaitSettled(t, c, g)
 	noError(t, members[0].Stop(), members[1].Stop(), pods[0].Stop(), pods[1].Stop())
-	until(t, time.Minute, "the page to miss the pod", func() bool { return metric(`ackproxy_fleet_proxies{state="silent"}`) == 1 })
-	until(t, time.Minute, "explain to miss the pod", func() bool {
+	testkit.Within(t, time.Minute, "the page to miss the pod", func() bool { return metric(`ackproxy_fleet_proxies{state="silent"}`) == 1 })
+	testkit.Within(t, time.Minute, "explain to miss the pod", func() bool {
 		_, said, _ := fleetCommand(t, "explain", "another-topic/0/0", "--group", g, from)
 		return strings.Contains(said, "fallen silent")
 	})

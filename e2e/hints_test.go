@@ -11,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // hints requests answers that clients get only by chance: large ShareFetch and Fetch answers that end in the address of
@@ -43,11 +44,11 @@ func hints(t *testing.T, c *kafka.Cluster, g *gateway.Gateway) {
 	if err := c.MoveLeader(ctx, name, 1, 2); err != nil {
 		t.Fatal(err)
 	}
-	if err := kafka.Until(ctx, "node 1 to know that it does not lead", func(ctx context.Context) bool { return !leads(ctx, cl, name, 1) }); err != nil {
+	if err := testkit.Until(ctx, "node 1 to know that it does not lead", func(ctx context.Context) bool { return !leads(ctx, cl, name, 1) }); err != nil {
 		t.Fatal(err)
 	}
 	q.MaxRecords, q.MaxBytes, q.BatchSize = 500, 50<<20, 500
-	if err := kafka.Until(ctx, "records and an address in one ShareFetch", func(context.Context) bool {
+	if err := testkit.Until(ctx, "records and an address in one ShareFetch", func(context.Context) bool {
 		r := shareFetch(t, cl, q)
 		return len(r.NodeEndpoints) == 1 && len(r.AppendTo(nil)) > 20*20_000 // there are no records until the share partition is loaded
 	}); err != nil {
@@ -68,7 +69,7 @@ func shareSession(t *testing.T, c *kafka.Cluster, cl *kgo.Client, topic string, 
 	q.GroupID, q.MemberID, q.MaxBytes = &name, &member, 1
 	h := kmsg.NewPtrShareGroupHeartbeatRequest()
 	h.GroupID, h.MemberID, h.SubscribedTopicNames = name, member, []string{topic}
-	if err := kafka.Until(ctx, "an assignment", func(ctx context.Context) bool {
+	if err := testkit.Until(ctx, "an assignment", func(ctx context.Context) bool {
 		r, err := h.RequestWith(ctx, cl)
 		return err == nil && r.ErrorCode == 0 && r.Assignment != nil && len(r.Assignment.TopicPartitions) == 1
 	}); err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/ledger"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -43,9 +44,8 @@ func (b *balanced) write(t *testing.T, name, text string) string {
 }
 
 func startBalanced(t *testing.T, c *kafka.Cluster) *balanced {
-	port, err := kafka.FreePorts(1, balancerHost)
-	b, ca := &balanced{dir: dir(t), port: port}, certgen.NewCA("test")
-	if err := errors.Join(err, ca.Server([]string{"*.kafka.test"}).Write(b.dir)); err != nil {
+	b, ca := &balanced{dir: dir(t), port: testkit.Ports(t, 1)}, certgen.NewCA("test")
+	if err := ca.Server([]string{"*.kafka.test"}).Write(b.dir); err != nil {
 		t.Fatal(err)
 	}
 	b.write(t, "ca.crt", string(ca.Cert))
@@ -57,7 +57,7 @@ listen:
   tls: {cert: %q, key: %q}
   proxy_protocol: {trusted_networks: [%s]}
 drain: {delay: 2s}
-`, port, b.path("tls.crt"), b.path("tls.key"), balancerHost))
+`, b.port, b.path("tls.crt"), b.path("tls.key"), balancerHost))
 	for range 2 {
 		b.replicas = append(b.replicas, proxy(t, c, gateway.Options{Args: []string{"-c", file}}))
 	}
@@ -117,18 +117,18 @@ func (b *balanced) startLoad(t *testing.T, c *kafka.Cluster) (l load) {
 func (b *balanced) replace(t *testing.T, i int, meanwhile func()) {
 	g, stopped := b.replicas[i], make(chan error, 1)
 	go func() { stopped <- g.Stop() }()
-	until(t, 2*time.Minute, "the replica to stop", func() bool { meanwhile(); return len(stopped) > 0 })
+	testkit.Within(t, 2*time.Minute, "the replica to stop", func() bool { meanwhile(); return len(stopped) > 0 })
 	lines, err := ledger.ReadAudit(g.Audit)
 	b.lines = append(b.lines, lines...)
 	up := func() bool {
 		log, server := b.haproxyLog(), fmt.Sprintf("kafka/%c is ", 'a'+i)
 		return strings.LastIndex(log, server+"UP") >= strings.LastIndex(log, server+"DOWN")
 	}
-	until(t, time.Minute, "HAProxy to miss the replica", func() bool { return !up() })
+	testkit.Within(t, time.Minute, "HAProxy to miss the replica", func() bool { return !up() })
 	if err := errors.Join(<-stopped, err, os.Remove(g.Audit), os.RemoveAll(filepath.Join(g.Dir, "state")), g.Restart(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	until(t, time.Minute, "HAProxy to use the replica", up)
+	testkit.Within(t, time.Minute, "HAProxy to use the replica", up)
 }
 
 // TestLoadBalancer replaces both replicas twice under load. Leaders move only the second time, because Kafka itself
@@ -173,7 +173,7 @@ func wantNoRedelivery(t *testing.T, c *kafka.Cluster, l load) {
 		t.Fatal(err)
 	}
 	for _, m := range l.members {
-		until(t, 2*time.Minute, m.ID+" to catch up", func() bool {
+		testkit.Within(t, 2*time.Minute, m.ID+" to catch up", func() bool {
 			starts, _, err := c.ShareOffsets(t.Context(), m.Group, l.topic, partitions)
 			for p, start := range starts {
 				if start < ends[l.topic][int32(p)].Offset {

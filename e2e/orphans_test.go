@@ -10,10 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
-
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/plugin"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/plugins/host"
 )
 
@@ -23,11 +22,7 @@ func TestPluginsDieWithAckproxy(t *testing.T) {
 	if gateway.Direct() {
 		t.Skip("there is no ackproxy to kill")
 	}
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { broker.Close() })
+	broker := testkit.Broker(t)
 	for name, make := range map[string]func(testing.TB) host.Spec{"go": plugin.Go, "python": plugin.Python} {
 		t.Run(name, func(t *testing.T) {
 			g, err := gateway.Start(t.Context(), gateway.Options{
@@ -44,7 +39,7 @@ func TestPluginsDieWithAckproxy(t *testing.T) {
 			if err := syscall.Kill(g.PID(), syscall.SIGKILL); err != nil {
 				t.Fatal(err)
 			}
-			until(t, 20*time.Second, "the end of the plugin", func() bool {
+			testkit.Within(t, 20*time.Second, "the end of the plugin", func() bool {
 				left = slices.DeleteFunc(left, func(pid int) bool { return parent(pid) < 0 })
 				return len(left) == 0
 			})

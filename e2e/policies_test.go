@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/plugin"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/plugins/host"
 )
 
@@ -95,7 +96,7 @@ func TestPluginTurnsRejectIntoRelease(t *testing.T) {
 				t.Errorf("deliveries %v, want 10 and 5", times)
 			}
 			for _, topic := range []string{saved, gone} {
-				if err := kafka.Until(ctx, "no lag of "+topic, func(ctx context.Context) bool {
+				if err := testkit.Until(ctx, "no lag of "+topic, func(ctx context.Context) bool {
 					lag, err := c.ShareLag(ctx, group, topic, 1)
 					return err == nil && lag == 0
 				}); err != nil {

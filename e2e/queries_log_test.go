@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -36,12 +37,8 @@ type queriesRig struct {
 
 // newQueriesRig starts the broker and the gateway.
 func newQueriesRig(t *testing.T) *queriesRig {
-	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, queriesTopic),
+	c := testkit.Broker(t, kfake.SeedTopics(1, queriesTopic),
 		kfake.BrokerConfigs(map[string]string{"group.share.record.lock.duration.ms": "5000", "share.record.lock.sweep.interval.ms": "100"}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
 	for _, group := range []string{"billing", "shipping"} {
 		c.SetGroupConfigs(group, map[string]string{"share.auto.offset.reset": "earliest"})
 	}
@@ -189,7 +186,7 @@ func (r *queriesRig) spooled(f func()) {
 // logged waits until the log has a matching event.
 func (r *queriesRig) logged(t *testing.T, is func(*audit.Event) bool) {
 	t.Helper()
-	until(t, time.Minute, "an event of the log", func() bool {
+	testkit.Within(t, time.Minute, "an event of the log", func() bool {
 		for _, e := range r.events(t) {
 			if is(e) {
 				return true

@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
@@ -56,7 +57,7 @@ func (f *dlqFixture) eventually(line string, texts ...string) (out string) {
 	program, err := gateway.PlainProgram()
 	f.must(err)
 	defer func() { f.Logf("$ %s\n%.3000s", line, out) }()
-	until(f.T, time.Minute, fmt.Sprintf("%q", texts), func() bool {
+	testkit.Within(f.T, time.Minute, fmt.Sprintf("%q", texts), func() bool {
 		printed, _ := exec.CommandContext(f.ctx, "bash", "-c", `ackproxy() { "$0" "$@"; }; `+line, program).CombinedOutput()
 		out = string(printed)
 		for _, text := range texts {
@@ -154,7 +155,7 @@ func explainUndelivered(f *dlqFixture) {
 	f.eventually("ackproxy explain "+f.topic+"/1/0"+from, "The last partition of the topic is 0")
 	f.eventually("ackproxy explain "+f.topic+"/0/140 --group nobody"+from, "no such share group", done.Group)
 
-	until(f.T, time.Minute, "a record for the late group", func() bool {
+	testkit.Within(f.T, time.Minute, "a record for the late group", func() bool {
 		f.produce(&kgo.Record{})
 		_, err := late.Fetch(within(f.T, 2*time.Second), 1, 1)
 		return err == nil

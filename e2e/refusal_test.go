@@ -14,6 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/restart"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // The limit for a principal ends a connection in its login. No library may take that for a wrong password and give up.
@@ -35,7 +36,7 @@ func TestRefusedClientsComeBack(t *testing.T) {
 		release := holdLogins(t, g, limit)
 		members = append(members, start(t, client.Spec{Kind: kind, Bootstrap: g.Bootstrap(), Topic: name, ID: string(kind), Group: group(t, c, string(kind), nil),
 			Mode: client.ImplicitSync, Count: partitions, Security: client.Security{Mechanism: "PLAIN", User: "alice", Password: kafka.Password("alice")}}))
-		until(t, time.Minute, string(kind)+" to be refused twice", func() bool {
+		testkit.Within(t, time.Minute, string(kind)+" to be refused twice", func() bool {
 			text, _ := g.Metrics(t.Context())
 			return refused.MatchString(text)
 		})

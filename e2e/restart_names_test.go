@@ -22,6 +22,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/restart"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -103,7 +104,7 @@ func restartUnder(t *testing.T, c *kafka.Cluster, kind client.Kind, name string,
 		if run > 0 {
 			noError(t, g.Restart(t.Context()))
 		}
-		until(t, 3*time.Minute, "accepted acknowledgements in the audit log", func() bool {
+		testkit.Within(t, 3*time.Minute, "accepted acknowledgements in the audit log", func() bool {
 			text, _ := os.ReadFile(g.Audit)
 			return bytes.Count(text, []byte(`"state":"accepted"`)) >= 10
 		})
@@ -207,7 +208,7 @@ func TestNamesWithoutMetadata(t *testing.T) {
 
 // joinAtCoordinator makes a member join its group, past the proxy.
 func joinAtCoordinator(t *testing.T, c *kafka.Cluster, m attack.Member, topic string) {
-	until(t, time.Minute, "the member to join", func() bool {
+	testkit.Within(t, time.Minute, "the member to join", func() bool {
 		q := kmsg.NewPtrShareGroupHeartbeatRequest()
 		q.GroupID, q.MemberID, q.SubscribedTopicNames = m.Group, m.ID, []string{topic}
 		answer, err := q.RequestWith(t.Context(), c.Client())

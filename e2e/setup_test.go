@@ -162,14 +162,6 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// until waits for a condition.
-func until(t *testing.T, d time.Duration, what string, ok func() bool) {
-	t.Helper()
-	if err := kafka.Until(within(t, d), what, func(context.Context) bool { return ok() }); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // compare compares the output of the clients of one group with the audit, record by record.
 func compare(t *testing.T, lines []*audit.Event, topicID string, calm bool, clients ...*client.Client) map[ledger.Key][]ledger.Entry {
 	t.Helper()

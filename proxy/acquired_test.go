@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -250,7 +251,7 @@ func TestKeptAnswersShareRoom(t *testing.T) {
 			})
 		}
 		clients.Wait()
-		eventually(t, "held bytes given back", func() bool { return s.limits.buffered() == 0 })
+		testkit.Eventually(t, "held bytes given back", func() bool { return s.limits.buffered() == 0 })
 	})
 }
 
@@ -290,12 +291,12 @@ func TestDeliveriesEndWithTheConnection(t *testing.T) {
 				}
 			}
 			other.Close()
-			eventually(t, "the other connection is gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 1 })
+			testkit.Eventually(t, "the other connection is gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 1 })
 			if spans, _ := s.leases.Size(); spans != 1 {
 				t.Errorf("%d spans after the end of a connection that opened nothing", spans)
 			}
 			opener.Close()
-			eventually(t, "what was delivered is forgotten", func() bool { spans, _ := s.leases.Size(); return spans == 0 })
+			testkit.Eventually(t, "what was delivered is forgotten", func() bool { spans, _ := s.leases.Size(); return spans == 0 })
 		})
 	}
 }

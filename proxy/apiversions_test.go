@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/proxy/internal/frametest"
 )
 
@@ -211,7 +212,7 @@ func TestVersionsNotOffered(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	eventually(t, "every one counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("version")) == ended })
+	testkit.Eventually(t, "every one counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("version")) == ended })
 	for _, key := range []int16{2, 12, 18, 10001} {
 		c := dial(t, s)
 		c.Write(bare(key, 99))

@@ -3,6 +3,8 @@ package proxy
 import (
 	"strings"
 	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // TestSystemCalls: a request and its answer need two system calls in each direction, a read and a write. The system
@@ -34,7 +36,7 @@ func TestSystemCalls(t *testing.T) {
 			}
 			c.CloseWrite()
 			closedBy(c)
-			eventually(t, "ended", func() bool { return on.left.Load() == 0 })
+			testkit.Eventually(t, "ended", func() bool { return on.left.Load() == 0 })
 			const ends = 8 // the first read finds nothing, and the last one finds a FIN
 			if calls := on.up.calls + on.down.calls; calls > 4*n+ends || calls < 4*n {
 				t.Errorf("%d system calls for %d requests", calls, n)

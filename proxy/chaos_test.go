@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -43,11 +44,7 @@ func (c *consumer) settled() string {
 // struck starts a broker with the topics a and b, and a proxy that injects faults by the given rules.
 func struck(t *testing.T, rules string, src source, settings ...kfake.Opt) (*consumer, *recorder, *Server) {
 	t.Helper()
-	k, err := kfake.NewCluster(append(append(brokerOpts(t), kfake.NumBrokers(1), kfake.SeedTopics(1, "a", "b")), settings...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(k.Close)
+	k := testkit.Broker(t, append(append(brokerOpts(t), kfake.SeedTopics(1, "a", "b")), settings...)...)
 	c := &consumer{t: t, topics: map[string][16]byte{}}
 	k.ControlKey(int16(kmsg.ShareFetch), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
@@ -212,7 +209,7 @@ func TestFaultOfOnePartition(t *testing.T) {
 				if whole, codes := c.accept(on); whole != 0 || codes["a"] != 0 || c.settled() != "a 4, b 4" {
 					t.Errorf("again: %d, %v, settled: %s", whole, codes, c.settled())
 				}
-				eventually(t, "the observers know", func() bool { return len(seen.seen()) >= 2 })
+				testkit.Eventually(t, "the observers know", func() bool { return len(seen.seen()) >= 2 })
 				for _, o := range seen.seen() {
 					for _, r := range o.Reply.Partitions {
 						if r.ErrorCode == 69 {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -62,7 +63,7 @@ func TestFINInsideFrame(t *testing.T) {
 			if p := <-got; !bytes.Equal(p, f) {
 				t.Errorf("the broker got %d bytes of the %d sent", len(p), len(f))
 			}
-			eventually(t, "held bytes given back", func() bool { return s.limits.buffered() == 0 })
+			testkit.Eventually(t, "held bytes given back", func() bool { return s.limits.buffered() == 0 })
 		}
 	})
 }
@@ -85,7 +86,7 @@ func TestBrokerCloses(t *testing.T) {
 		if err != nil || len(p) != 18 {
 			t.Fatalf("%v, %d bytes", err, len(p))
 		}
-		eventually(t, "the lost acknowledgement observed", func() bool { return len(seen.seen()) == 1 })
+		testkit.Eventually(t, "the lost acknowledgement observed", func() bool { return len(seen.seen()) == 1 })
 		if o := seen.seen()[0]; o.Reply.State != policy.Lost || string(o.Request.GroupID) != "g" {
 			t.Errorf("%+v", o)
 		}
@@ -156,7 +157,7 @@ func TestBackpressure(t *testing.T) {
 				c.Write(opaque(i, 50))
 			}
 		}()
-		eventually(t, "as many requests as the limit at the broker", func() bool { return received.Load() == limit })
+		testkit.Eventually(t, "as many requests as the limit at the broker", func() bool { return received.Load() == limit })
 		close(open)
 		for i := range int32(requests) {
 			if f, err := readFrame(c); err != nil || idOf(f, true) != i {
@@ -214,11 +215,11 @@ func TestShutdown(t *testing.T) {
 		<-polling
 		stuck.Write(opaque(2, 0))
 		<-polling
-		eventually(t, "both are connected", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 2 })
+		testkit.Eventually(t, "both are connected", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 2 })
 		ctx, cancel := context.WithCancel(t.Context())
 		stopped := make(chan error, 1)
 		go func() { stopped <- s.Shutdown(ctx) }()
-		eventually(t, "no new connections", func() bool {
+		testkit.Eventually(t, "no new connections", func() bool {
 			late, err := net.Dial("tcp", c.RemoteAddr().String())
 			if err == nil {
 				late.Close()
@@ -226,7 +227,7 @@ func TestShutdown(t *testing.T) {
 			return err != nil
 		})
 		answer <- true // for one of them
-		eventually(t, "one is left", func() bool { return len(s.connections()) == 1 })
+		testkit.Eventually(t, "one is left", func() bool { return len(s.connections()) == 1 })
 		select {
 		case err := <-stopped:
 			t.Fatal("stopped although a connection is open: ", err)
@@ -246,12 +247,7 @@ func TestShutdown(t *testing.T) {
 
 // While no broker can be reached, clients are disconnected instead of waiting, and the server is not ready.
 func TestUpstreamDown(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := ln.Addr().String()
-	ln.Close()
+	addr := testkit.UnusedAddress(t)
 	s, err := New(Config{Bootstrap: "127.0.0.1:0", Upstream: []string{addr}})
 	if err != nil {
 		t.Fatal(err)
@@ -268,34 +264,31 @@ func TestUpstreamDown(t *testing.T) {
 	if s.Ready() == nil {
 		t.Error("ready")
 	}
-	if ln, err = net.Listen("tcp", addr); err != nil {
+	ln, err := net.Listen("tcp", addr)
+	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
 	go answerProbes(ln)
-	eventually(t, "ready", func() bool { return s.Ready() == nil })
+	testkit.Eventually(t, "ready", func() bool { return s.Ready() == nil })
 }
 
 // The proxy is ready if it can reach any broker, even if that is not a bootstrap broker. Clients that are sent to it
 // are served.
 func TestReadyByNode(t *testing.T) {
-	dead, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dead.Close()
+	dead := testkit.UnusedAddress(t)
 	alive, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	go answerProbes(alive)
-	s, err := New(Config{Bootstrap: "127.0.0.1:0", Upstream: []string{dead.Addr().String()},
-		Nodes: map[int32]string{1: dead.Addr().String(), 2: alive.Addr().String()}})
+	s, err := New(Config{Bootstrap: "127.0.0.1:0", Upstream: []string{dead},
+		Nodes: map[int32]string{1: dead, 2: alive.Addr().String()}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	serve(t, s)
-	eventually(t, "ready", func() bool { return s.Ready() == nil })
+	testkit.Eventually(t, "ready", func() bool { return s.Ready() == nil })
 	alive.Close()
 	if s.reachesNode() {
 		t.Error("a node is reached that is not there")
@@ -327,7 +320,7 @@ func TestNoLeaks(t *testing.T) {
 		for _, c := range warm {
 			c.Close()
 		}
-		eventually(t, "quiet", func() bool { return testutil.ToFloat64(s.metrics.connections.WithLabelValues("client")) == 0 })
+		testkit.Eventually(t, "quiet", func() bool { return testutil.ToFloat64(s.metrics.connections.WithLabelValues("client")) == 0 })
 		goroutines, fds := runtime.NumGoroutine(), descriptors(t)
 		each := 100
 		if overTLS(t, clientSide) || overTLS(t, brokerSide) {
@@ -345,9 +338,9 @@ func TestNoLeaks(t *testing.T) {
 			})
 		}
 		work.Wait()
-		eventually(t, "all connections ended", func() bool { return testutil.ToFloat64(s.metrics.connections.WithLabelValues("client")) == 0 })
-		eventually(t, fmt.Sprint("goroutines back to ", goroutines), func() bool { return runtime.NumGoroutine() <= goroutines })
-		eventually(t, fmt.Sprint("descriptors back to ", fds), func() bool { return descriptors(t) <= fds })
+		testkit.Eventually(t, "all connections ended", func() bool { return testutil.ToFloat64(s.metrics.connections.WithLabelValues("client")) == 0 })
+		testkit.Eventually(t, fmt.Sprint("goroutines back to ", goroutines), func() bool { return runtime.NumGoroutine() <= goroutines })
+		testkit.Eventually(t, fmt.Sprint("descriptors back to ", fds), func() bool { return descriptors(t) <= fds })
 	})
 }
 
@@ -399,7 +392,7 @@ func TestClientResetsWhileItsRequestWaitsForRoom(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		c.SetLinger(0)
 		c.Close()
-		eventually(t, "the connection's end", func() bool { return s.open() == 0 })
+		testkit.Eventually(t, "the connection's end", func() bool { return s.open() == 0 })
 	})
 }
 

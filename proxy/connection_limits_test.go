@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 func TestConnectionLimitsByAddress(t *testing.T) {
@@ -18,7 +19,7 @@ func TestConnectionLimitsByAddress(t *testing.T) {
 	wantRefused(t, s, "total_limit", 1)
 	wantLogged(t, log, "max_connections_per_address")
 	first.Close()
-	eventually(t, "a free place", func() bool { return servedAfter(dial(t, s), headerV1) })
+	testkit.Eventually(t, "a free place", func() bool { return servedAfter(dial(t, s), headerV1) })
 	wantNoPermits(t, s)
 }
 
@@ -36,9 +37,9 @@ func TestConnectionLimitsRate(t *testing.T) {
 	if first, second := connects(), connects(); !first || !second {
 		t.Error("the burst is refused")
 	}
-	eventually(t, "a refusal", func() bool { return !connects() })
+	testkit.Eventually(t, "a refusal", func() bool { return !connects() })
 	wantRefused(t, s, "rate_limit", 1)
-	eventually(t, "a new connection", connects)
+	testkit.Eventually(t, "a new connection", connects)
 }
 
 func TestConnectionLimitsByLogin(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -73,12 +74,12 @@ func TestCutAnswers(t *testing.T) {
 						t.Errorf("%s: %v, the client got %d bytes that end with %q", what, err, len(p), p[max(0, len(p)-60):])
 					}
 					if v.key == codec.KeyShareFetch || v.key == codec.KeyShareAcknowledge {
-						eventually(t, "an outcome of "+what, func() bool { return len(seen.seen()) > 0 })
+						testkit.Eventually(t, "an outcome of "+what, func() bool { return len(seen.seen()) > 0 })
 						if o := seen.seen(); len(o) != 1 || o[0].Reply.State != policy.Lost {
 							t.Errorf("%s: %d outcomes, %+v", what, len(o), o[0].Reply)
 						}
 					}
-					eventually(t, "memory given back after "+what, func() bool { return s.limits.buffered() == 0 })
+					testkit.Eventually(t, "memory given back after "+what, func() bool { return s.limits.buffered() == 0 })
 				}
 			}
 		}
@@ -94,7 +95,7 @@ func TestIgnoredClose(t *testing.T) {
 			s := start(t, Config{Upstream: []string{script(t, func(c peer) { f, _ := readFrame(c); c.Write(echo(f)) })}}, soon)
 			c := dial(t, s)
 			told(c, opaque(1, 10))
-			eventually(t, "the connection's end", func() bool { return s.open() == 0 })
+			testkit.Eventually(t, "the connection's end", func() bool { return s.open() == 0 })
 		})
 		t.Run("by a broker", func(t *testing.T) {
 			over, answer := make(chan struct{}), make(chan struct{})
@@ -114,13 +115,13 @@ func TestIgnoredClose(t *testing.T) {
 				c := dial(t, s)
 				told(c, opaque(1, 10))
 				c.CloseWrite()
-				eventually(t, "the end of a connection to which nothing is owed", func() bool { return s.open() == 1 })
+				testkit.Eventually(t, "the end of a connection to which nothing is owed", func() bool { return s.open() == 1 })
 			}
 			close(answer)
 			if f, err := readFrame(waits); err != nil || idOf(f, true) != 2 {
 				t.Error("the answer that was owed: ", err)
 			}
-			eventually(t, "the connection's end", func() bool { return s.open() == 0 })
+			testkit.Eventually(t, "the connection's end", func() bool { return s.open() == 0 })
 		})
 	})
 }

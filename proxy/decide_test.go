@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -135,7 +136,7 @@ func TestVerdictsReachBrokerAndClient(t *testing.T) {
 						}
 					}
 				}
-				eventually(t, "observed", func() bool { return len(seen.seen()) == 3 })
+				testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 3 })
 				for _, o := range seen.seen() {
 					if o.Decision == nil || len(o.Decision.Trail) != 1 {
 						t.Fatalf("decision: %+v", o.Decision)
@@ -178,7 +179,7 @@ func TestFailureModes(t *testing.T) {
 		if p, err := closedBy(c); err != nil || len(p) > 0 || forwarded.Load() {
 			t.Errorf("close: %d bytes, %v, forwarded %v", len(p), err, forwarded.Load())
 		}
-		eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
+		testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
 		if o := seen.seen()[0]; o.Decision.Close != policy.CloseBefore || o.Reply.State != policy.Lost {
 			t.Errorf("%+v", o)
 		}
@@ -252,7 +253,7 @@ func TestWhileAPolicyWaits(t *testing.T) {
 			case <-time.After(time.Minute):
 				t.Fatal("the broker's side goes on")
 			}
-			eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
+			testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
 			if d := seen.seen()[0].Decision; !d.Gone {
 				t.Errorf("%+v", d)
 			}
@@ -286,7 +287,7 @@ func TestDelayEndsWithTheConnection(t *testing.T) {
 			go c.fail(errClosed)
 		}
 		s.mu.Unlock()
-		eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
+		testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
 		if o := seen.seen()[0]; !o.Decision.Gone || o.Decision.Close != policy.CloseBefore || o.Reply.State != policy.Lost {
 			t.Errorf("%+v, %+v", o.Decision, o.Reply)
 		}
@@ -384,7 +385,7 @@ func TestTooLateToBeForwarded(t *testing.T) {
 			if !policies {
 				c.Write(shareAck(2, 1, 1))
 			}
-			eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
+			testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
 			if o := seen.seen()[0]; !o.Decision.Gone || o.Decision.Close != policy.CloseBefore || o.Reply.State != policy.Lost {
 				t.Errorf("%+v, %+v", o.Decision, o.Reply)
 			}
@@ -433,11 +434,11 @@ func TestClientResetsDuringADelay(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 				client.SetLinger(0)
 				client.Close()
-				eventually(t, "the connection's end", func() bool { return s.open() == 0 })
+				testkit.Eventually(t, "the connection's end", func() bool { return s.open() == 0 })
 				if n := <-got; n != c.requests {
 					t.Errorf("the broker got %d requests, want %d", n, c.requests)
 				}
-				eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
+				testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
 				if d := seen.seen()[0].Decision; d.Gone != (c.verdict.DelayForward > 0) {
 					t.Errorf("%+v", d)
 				}

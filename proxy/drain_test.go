@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -106,10 +107,10 @@ func TestDrainEmptiesMembers(t *testing.T) {
 				}
 				ask(fetchFor(1, 0, -1), "fetch")
 				stopped := stopping(t.Context(), s)
-				eventually(t, "the drain begins", func() bool { return s.stage.Load() != inService })
+				testkit.Eventually(t, "the drain begins", func() bool { return s.stage.Load() != inService })
 				ask(fetchFor(2, 1, -1), "fetch of nothing")
 				if successors {
-					eventually(t, "no new connections", func() bool { return !reachable(s) })
+					testkit.Eventually(t, "no new connections", func() bool { return !reachable(s) })
 				} else {
 					other := dial(t, s)
 					other.Write(opaque(7, 10))
@@ -118,7 +119,7 @@ func TestDrainEmptiesMembers(t *testing.T) {
 					}
 				}
 				ask(fetchFor(3, 2, 9), "fetch of nothing with acknowledgements")
-				eventually(t, "connections close", func() bool { return s.stage.Load() == parting })
+				testkit.Eventually(t, "connections close", func() bool { return s.stage.Load() == parting })
 				ask(fetchFor(4, 3, -1), "end of session")
 				if rest, err := closedBy(member); err != nil || len(rest) > 0 {
 					t.Errorf("%d bytes, %v: want an end", len(rest), err)
@@ -214,7 +215,7 @@ func TestDrainIgnoresBadFetches(t *testing.T) {
 			c.Write(fetch)
 			<-asked
 			stopped := stopping(t.Context(), s)
-			eventually(t, "connections close", func() bool { return s.stage.Load() == parting })
+			testkit.Eventually(t, "connections close", func() bool { return s.stage.Load() == parting })
 			asked <- true
 			if err := <-stopped; err != nil {
 				t.Error(err)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -68,7 +69,7 @@ func TestAnswersWithoutAnID(t *testing.T) {
 		if p, err := closedBy(c); err != nil || len(p) > 0 {
 			t.Fatalf("%v, %x", err, p)
 		}
-		eventually(t, "the loss observed", func() bool { return len(seen.seen()) == 1 })
+		testkit.Eventually(t, "the loss observed", func() bool { return len(seen.seen()) == 1 })
 		if o := seen.seen()[0]; o.Reply.State != policy.Lost || string(o.Request.GroupID) != "g" {
 			t.Errorf("%+v", o)
 		}

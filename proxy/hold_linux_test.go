@@ -5,6 +5,8 @@ import (
 	"net"
 	"syscall"
 	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // A broker that speaks TLS drops answers under way when its client closes. So it is told of the close only after the
@@ -35,7 +37,7 @@ func TestTheClientsEndWaitsForAnswers(t *testing.T) {
 				c.Write(opaque(id, 10))
 			}
 			c.CloseWrite()
-			eventually(t, "the end of the client's half", func() bool { return oneHalf(s) })
+			testkit.Eventually(t, "the end of the client's half", func() bool { return oneHalf(s) })
 			close(ended)
 			for id := range int32(requests) {
 				if f, err := readFrame(c); err != nil || idOf(f, true) != id {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // identities has the files and certificates for a test in which both sides use TLS.
@@ -152,7 +153,7 @@ func TestClientsTurnedAway(t *testing.T) {
 			if f, err := reach(t, s, c.config, c.first); err == nil {
 				t.Errorf("answered with %q", f)
 			}
-			eventually(t, "a line in the log", func() bool { return log.String() != "" })
+			testkit.Eventually(t, "a line in the log", func() bool { return log.String() != "" })
 			if text := log.String(); !strings.Contains(text, c.want) || !strings.Contains(text, "client refused") || strings.Count(text, "\n") != 1 {
 				t.Error(text)
 			}
@@ -214,7 +215,7 @@ func TestBrokersWithoutTLS(t *testing.T) {
 			if c.tls != nil && !errors.Is(err, syscall.ECONNRESET) || err == nil {
 				t.Errorf("the client saw %v, not a reset", err)
 			}
-			eventually(t, "a line in the log", func() bool { return log.String() != "" })
+			testkit.Eventually(t, "a line in the log", func() bool { return log.String() != "" })
 			if text := log.String(); !strings.Contains(text, c.want) || strings.Count(text, "\n") != 1 {
 				t.Error(text)
 			}
@@ -246,7 +247,7 @@ func TestPrincipals(t *testing.T) {
 	if _, err := reach(t, s, i.as(i.ca.Client("bob")), opaque(1, 0)); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("%v, not a reset", err)
 	}
-	eventually(t, "a line in the log", func() bool { return log.String() != "" })
+	testkit.Eventually(t, "a line in the log", func() bool { return log.String() != "" })
 	if text := log.String(); !strings.Contains(text, "there is no certificate for User:bob") || !strings.Contains(text, i.path("bob")) || len(seen) > 0 {
 		t.Error(text, len(seen))
 	}
@@ -311,7 +312,7 @@ func TestProxyCertificateRequiresLogin(t *testing.T) {
 		client.Close()
 		<-seen
 	}
-	eventually(t, "all gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
+	testkit.Eventually(t, "all gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
 	if text := log.String(); strings.Count(text, "clients must log in with SASL first") != 1 {
 		t.Error(text)
 	}
@@ -330,7 +331,7 @@ func TestStalledHandshakes(t *testing.T) {
 		c := dial(t, s)
 		c.Write([]byte("\x16\x03\x01\x01\x00\x01")[:n%7]) // the beginning of a ClientHello
 	}
-	eventually(t, "all have come", func() bool {
+	testkit.Eventually(t, "all have come", func() bool {
 		s.handshakes.mu.Lock()
 		defer s.handshakes.mu.Unlock()
 		d := s.handshakes.of["127.0.0.1"]
@@ -354,7 +355,7 @@ func TestEndlessHandshake(t *testing.T) {
 	if _, err := reach(t, s, large, opaque(1, 0)); err == nil {
 		t.Error("it was served")
 	}
-	eventually(t, "a line in the log", func() bool { return log.String() != "" })
+	testkit.Eventually(t, "a line in the log", func() bool { return log.String() != "" })
 	if text := log.String(); !strings.Contains(text, "more than 65536 bytes") {
 		t.Error(text)
 	}

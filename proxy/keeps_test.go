@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -98,7 +99,7 @@ func TestUnansweredRequestsAreBounded(t *testing.T) {
 						}
 					}
 				}()
-				eventually(t, "half of the room", func() bool { return s.limits.buffered() > bound/2 })
+				testkit.Eventually(t, "half of the room", func() bool { return s.limits.buffered() > bound/2 })
 				time.Sleep(200 * time.Millisecond)
 				if now := heapInUse() - before; now > 2*bound {
 					t.Errorf("%d MiB more on the heap", now>>20)
@@ -113,7 +114,7 @@ func TestUnansweredRequestsAreBounded(t *testing.T) {
 						t.Fatal(i, err)
 					}
 				}
-				eventually(t, "all given back", func() bool { return s.limits.buffered() == 0 })
+				testkit.Eventually(t, "all given back", func() bool { return s.limits.buffered() == 0 })
 			})
 		})
 	}
@@ -148,13 +149,13 @@ func TestMemoryIsReleased(t *testing.T) {
 			if verdict.DelayForward == 0 {
 				least = 8 << 20
 			}
-			eventually(t, name, func() bool { return s.limits.buffered() > least })
+			testkit.Eventually(t, name, func() bool { return s.limits.buffered() > least })
 			s.mu.Lock()
 			for c := range s.conns {
 				go c.fail(errClosed)
 			}
 			s.mu.Unlock()
-			eventually(t, name+", given back", func() bool { return s.open() == 0 && s.limits.buffered() == 0 })
+			testkit.Eventually(t, name+", given back", func() bool { return s.open() == 0 && s.limits.buffered() == 0 })
 		}
 	})
 }
@@ -169,8 +170,8 @@ func TestNoRoomToKeep(t *testing.T) {
 		if p, err := closedBy(c); err != nil || len(p) > 0 {
 			t.Fatal(len(p), err)
 		}
-		eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("buffer_limit")) == 1 })
-		eventually(t, "given back", func() bool { return s.limits.buffered() == 0 })
+		testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("buffer_limit")) == 1 })
+		testkit.Eventually(t, "given back", func() bool { return s.limits.buffered() == 0 })
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frametest"
 )
@@ -129,7 +130,7 @@ func TestKey80(t *testing.T) {
 				readFrame(client)
 				c.want = admin(codec.Exact)
 			}
-			eventually(t, "an outcome", func() bool { return len(got.seen()) > 0 })
+			testkit.Eventually(t, "an outcome", func() bool { return len(got.seen()) > 0 })
 			o := got.seen()[0]
 			if is := (seen{o.Kind, o.Request.Carrier, o.Request.Decode, o.Reply.State, o.Reply.ErrorCode}); is != *c.want || len(got.seen()) != 1 {
 				t.Errorf("%d outcomes, the first %+v, want %+v (%v)", len(got.seen()), is, *c.want, o.Request.Problem)
@@ -151,7 +152,7 @@ func TestUndecodableHeader(t *testing.T) {
 		c := dial(t, s)
 		c.Write(f)
 		closedBy(c)
-		eventually(t, "an outcome", func() bool { return len(got.seen()) == 1 })
+		testkit.Eventually(t, "an outcome", func() bool { return len(got.seen()) == 1 })
 		if o := got.seen()[0]; o.Kind != policy.Undecodable || o.Reply.State != policy.Lost || !bytes.Equal(o.Request.Frame, f) {
 			t.Errorf("%+v", o)
 		}
@@ -180,7 +181,7 @@ func TestVoterAnswers(t *testing.T) {
 		if f, err := readFrame(client); c.passes != (err == nil) || c.passes && !bytes.Equal(f, answer) {
 			t.Errorf("%s: %v, %x", what, err, f)
 		}
-		eventually(t, "an outcome", func() bool { return len(got.seen()) == 1 })
+		testkit.Eventually(t, "an outcome", func() bool { return len(got.seen()) == 1 })
 		if o := got.seen()[0]; o.Kind != policy.AdminRequest || o.Reply.State != policy.Unreadable {
 			t.Errorf("%s: %+v", what, o)
 		}

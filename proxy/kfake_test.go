@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -102,12 +103,7 @@ func serve(t *testing.T, s *Server) {
 
 func cluster(t *testing.T, brokers int, topics ...string) *kfake.Cluster {
 	t.Helper()
-	c, err := kfake.NewCluster(append(brokerOpts(t), kfake.NumBrokers(brokers), kfake.SeedTopics(3, topics...))...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
+	return testkit.Broker(t, append(brokerOpts(t), kfake.NumBrokers(brokers), kfake.SeedTopics(3, topics...))...)
 }
 
 func client(t *testing.T, opts ...kgo.Opt) *kgo.Client {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -78,13 +79,13 @@ func TestHolders(t *testing.T) {
 				return func() bool { b.mu.Lock(); defer b.mu.Unlock(); return len(b.told) == n }
 			}
 			fetch(1).Close()
-			eventually(t, "the consumer is known to be gone", told(2))
+			testkit.Eventually(t, "the consumer is known to be gone", told(2))
 			c := fetch(last)
 			if _, err := readFrame(c); err == nil {
 				t.Error("the connection goes on without the broker")
 			}
 			c.Close()
-			eventually(t, "the broker is known to be gone", told(4))
+			testkit.Eventually(t, "the broker is known to be gone", told(4))
 			fetch(1)
 			_ = s.Shutdown(t.Context()) // the error says that a connection was cut
 			var want []string

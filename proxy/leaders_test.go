@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 )
@@ -214,14 +215,10 @@ func leaderMoves(t *testing.T, moves int, endpoints []policy.EndpointMember) {
 	const partitions = 6
 	var kp atomic.Pointer[kfake.Cluster]
 	var hints [100]atomic.Int32
-	k, err := kfake.NewCluster(kfake.NumBrokers(3), kfake.SeedTopics(partitions, "orders"), kfake.ListenFn(func(network, addr string) (net.Listener, error) {
+	k := testkit.Broker(t, kfake.NumBrokers(3), kfake.SeedTopics(partitions, "orders"), kfake.ListenFn(func(network, addr string) (net.Listener, error) {
 		ln, err := net.Listen(network, addr)
 		return hinting{ln, &kp, &hints}, err
 	}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer k.Close()
 	kp.Store(k)
 	seen := new(recorder)
 	s := start(t, Config{Upstream: k.ListenAddrs(), Observers: []policy.Observer{seen}, Endpoints: endpoints, StateDir: t.TempDir()}, nil)
@@ -252,7 +249,7 @@ func leaderMoves(t *testing.T, moves int, endpoints []policy.EndpointMember) {
 			t.Fatal(err)
 		}
 		before := settled.Load()
-		eventually(t, fmt.Sprint("20 records after move ", moved), func() bool { return settled.Load() >= before+20 })
+		testkit.Eventually(t, fmt.Sprint("20 records after move ", moved), func() bool { return settled.Load() >= before+20 })
 	}
 	stop()
 	work.Wait()

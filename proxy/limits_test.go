@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // Bytes that cannot be a request close the connection, and are counted by reason. The broker gets none of them.
@@ -39,7 +40,7 @@ func TestBadFrames(t *testing.T) {
 				if p, err := closedBy(client); err != nil || len(p) > 0 {
 					t.Fatalf("%v %x", err, p)
 				}
-				eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues(c.reason)) == 1 })
+				testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues(c.reason)) == 1 })
 				if n := atBroker.Load(); n != 0 {
 					t.Errorf("%d bytes reached the broker", n)
 				}
@@ -89,8 +90,8 @@ func TestBufferedLimit(t *testing.T) {
 		if f, err := readFrame(modest); err != nil || idOf(f, true) != 2 {
 			t.Fatal(err, f)
 		}
-		eventually(t, "one end counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("buffer_limit")) == 1 })
-		eventually(t, "held bytes given back", func() bool { return s.limits.buffered() == 0 })
+		testkit.Eventually(t, "one end counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("buffer_limit")) == 1 })
+		testkit.Eventually(t, "held bytes given back", func() bool { return s.limits.buffered() == 0 })
 	})
 }
 
@@ -143,7 +144,7 @@ func TestSlowIsAboutOneFrame(t *testing.T) {
 			if p, err := closedBy(c); err != nil || len(p) > 0 {
 				t.Fatalf("%v %x", err, p)
 			}
-			eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("slow")) == 1 })
+			testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("slow")) == 1 })
 		})
 		t.Run("a large frame that grows", func(t *testing.T) {
 			t.Parallel()
@@ -163,7 +164,7 @@ func TestSlowIsAboutOneFrame(t *testing.T) {
 			if _, err := closedBy(c); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("slow")) == 1 })
+			testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("slow")) == 1 })
 		})
 	})
 }
@@ -260,7 +261,7 @@ func TestUnauthenticatedLargeFrames(t *testing.T) {
 			c := dial(t, s)
 			go c.Write(large[:len(large)-10])
 		}
-		eventually(t, "as much held as may be", func() bool {
+		testkit.Eventually(t, "as much held as may be", func() bool {
 			return testutil.ToFloat64(s.metrics.ended.WithLabelValues("buffer_limit")) == 19 && s.limits.strangers.used.Load() >= int64(len(large))
 		})
 		first := dial(t, s)
@@ -275,7 +276,7 @@ func TestUnauthenticatedLargeFrames(t *testing.T) {
 		if _, err := closedBy(tooLarge); err != nil {
 			t.Error("a stranger's larger frame: ", err)
 		}
-		eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("frame_limit")) == 1 })
+		testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("frame_limit")) == 1 })
 	})
 }
 
@@ -296,7 +297,7 @@ func TestLargeFrameMinimumSpeed(t *testing.T) {
 		if sent == len(f)-1 {
 			t.Error("it was waited for to the end")
 		}
-		eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("slow")) == 1 })
+		testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("slow")) == 1 })
 	})
 }
 

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // notifies lets every frame pass, and calls a function after each write.
@@ -203,7 +205,7 @@ func TestHalvesReturnToTheirLoop(t *testing.T) {
 						runtime.Gosched()
 					}
 				}
-				eventually(t, "a half that waits", func() bool { return s.away() > 0 })
+				testkit.Eventually(t, "a half that waits", func() bool { return s.away() > 0 })
 				for range runtime.GOMAXPROCS(0) { // one of them shares the loop
 					exchange(dial(t, s), 7)
 				}
@@ -212,7 +214,7 @@ func TestHalvesReturnToTheirLoop(t *testing.T) {
 						t.Fatalf("answer %d of %d: %d bytes, %v", id, asked, len(got), err)
 					}
 				}
-				eventually(t, "all halves on their loops", func() bool { return s.away() == 0 })
+				testkit.Eventually(t, "all halves on their loops", func() bool { return s.away() == 0 })
 				exchange(slow, 1)
 			})
 		}
@@ -261,7 +263,7 @@ func TestAnAnswerOutlastsItsBatch(t *testing.T) {
 	syscall.Write(theirs[1], answer)
 	got := make([]byte, 2*len(answer))
 	n := 0
-	eventually(t, "the answer", func() bool {
+	testkit.Eventually(t, "the answer", func() bool {
 		n, _ = syscall.Read(theirs[0], got)
 		return n > 0
 	})

@@ -3,7 +3,6 @@ package proxy
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -16,27 +15,9 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
-
-// freePort returns a port on 127.0.0.1 that was free a moment ago. It is below the range from which the system assigns
-// free ports.
-func freePort(t *testing.T, span int) int {
-	t.Helper()
-next:
-	for port := 20000 + rand.IntN(10_000); port < 32000; port += span + 1 {
-		for i := range span {
-			ln, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port+i))
-			if err != nil {
-				continue next
-			}
-			ln.Close()
-		}
-		return port
-	}
-	t.Fatal("no free port")
-	return 0
-}
 
 // nothingBound fails the test if one of the ports is still in use.
 func nothingBound(t *testing.T, ports ...int) {
@@ -54,7 +35,7 @@ func nothingBound(t *testing.T, ports ...int) {
 // After a restart, the proxy opens the brokers' ports again, with the same numbers, before a client asks for metadata.
 func TestStateFileServesNodesAtOnce(t *testing.T) {
 	dir := t.TempDir()
-	base := freePort(t, 8)
+	base := testkit.Ports(t, 8)
 	cfg := Config{Bootstrap: fmt.Sprint("127.0.0.1:", base), Advertise: "127.0.0.1", BrokerPortsBase: base + 1, StateDir: dir}
 	first, second := script(t, answering(echo)), script(t, answering(echo))
 	s, err := New(cfg)
@@ -95,7 +76,7 @@ func TestStateFileServesNodesAtOnce(t *testing.T) {
 
 // If the state directory or file cannot be used, the error says what to do, and no port stays bound.
 func TestUnusableState(t *testing.T) {
-	port := freePort(t, 1)
+	port := testkit.Ports(t, 1)
 	file := filepath.Join(t.TempDir(), "file")
 	os.WriteFile(file, nil, 0o600)
 	asDir := t.TempDir()
@@ -214,7 +195,7 @@ func TestNodeWithTwoListeners(t *testing.T) {
 // If another program uses a broker's port, the proxy still starts, and serves the other brokers. It binds the port once
 // it is free.
 func TestPortInUse(t *testing.T) {
-	base, log := freePort(t, 4), new(heard)
+	base, log := testkit.Ports(t, 4), new(heard)
 	taken, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", base+3))
 	if err != nil {
 		t.Fatal(err)
@@ -235,7 +216,7 @@ func TestPortInUse(t *testing.T) {
 	s.calm = time.Millisecond
 	serve(t, s)
 	taken.Close()
-	eventually(t, "the port is bound", func() bool { return s.node(3) != nil })
+	testkit.Eventually(t, "the port is bound", func() bool { return s.node(3) != nil })
 }
 
 // A broker without a valid port is left out of answers. It does not prevent a start.

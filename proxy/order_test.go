@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 )
@@ -139,7 +140,7 @@ func order(t *testing.T, src source, limit int) {
 	if got := len(seen.seen()); got != acks {
 		t.Errorf("%d outcomes observed, %d acknowledgements sent", got, acks)
 	}
-	eventually(t, "held bytes given back", func() bool { return s.limits.buffered() == 0 })
+	testkit.Eventually(t, "held bytes given back", func() bool { return s.limits.buffered() == 0 })
 }
 
 // TestAnswersPassUnchanged: if nothing has to be changed in an answer, the client gets exactly the bytes that the
@@ -220,7 +221,7 @@ func TestRefusalComesInOrder(t *testing.T) {
 			if _, err := c.Write(bad); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "the refusal", func() bool { return oneHalf(s) })
+			testkit.Eventually(t, "the refusal", func() bool { return oneHalf(s) })
 			close(answer)
 			for id := int32(1); id <= 2; id++ {
 				if f, err := readFrame(c); err != nil || idOf(f, true) != id {

@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // The proxy never learns one of its own addresses as a broker's address, even if the listener does not exist yet. The
 // static configuration can override such an address.
 func TestOwnAddress(t *testing.T) {
-	base := freePort(t, 4)
+	base := testkit.Ports(t, 4)
 	s, err := New(Config{Bootstrap: fmt.Sprint("127.0.0.1:", base), Advertise: "proxy.test", BrokerPortsBase: base, Nodes: map[int32]string{3: "kafka-3:9092"}})
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +89,7 @@ func TestDialsItself(t *testing.T) {
 			t.Errorf("%v %q", err, p)
 		}
 	}
-	eventually(t, "the refusal", func() bool { return testutil.ToFloat64(s.metrics.total.WithLabelValues("broker", "dial_error")) > 0 })
+	testkit.Eventually(t, "the refusal", func() bool { return testutil.ToFloat64(s.metrics.total.WithLabelValues("broker", "dial_error")) > 0 })
 	if n := testutil.ToFloat64(s.metrics.total.WithLabelValues("broker", "ok")); n != 0 {
 		t.Errorf("connected to itself %v times", n)
 	}

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // Whatever the order of push, match and finish, exchanges leave in the order in which they entered. There are never
@@ -91,7 +93,7 @@ func TestPendingWaits(t *testing.T) {
 		t.Error(err)
 	}
 	p.finish(1)
-	eventually(t, "the second exchange", func() bool { _, err := p.match(2); return err == nil })
+	testkit.Eventually(t, "the second exchange", func() bool { _, err := p.match(2); return err == nil })
 	p.close()
 	wait.Wait()
 }

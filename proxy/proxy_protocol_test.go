@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -139,5 +140,5 @@ func TestProxyProtocolLendsNoCertificate(t *testing.T) {
 	if servedAfter(dial(t, s), headerV1) {
 		t.Error("served with the identity of the proxy")
 	}
-	eventually(t, "the reason", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("identity")) == 1 })
+	testkit.Eventually(t, "the reason", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("identity")) == 1 })
 }

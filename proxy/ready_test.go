@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -69,7 +70,7 @@ func probed(t *testing.T, cfg Config, upstream string) (*Server, *heard) {
 		t.Fatal(err)
 	}
 	serve(t, s)
-	eventually(t, "the first probe", func() bool { return s.unreached.Load() != nil })
+	testkit.Eventually(t, "the first probe", func() bool { return s.unreached.Load() != nil })
 	return s, log
 }
 
@@ -110,7 +111,7 @@ func TestLargeBrokerIDs(t *testing.T) {
 	if err := s.Ready(); !strings.Contains(fmt.Sprint(err), "listen.broker_ports.nodes") || !strings.Contains(log.String(), "listen.broker_ports.nodes") {
 		t.Errorf("%v\n%s", err, log)
 	}
-	port := freePort(t, 1)
+	port := testkit.Ports(t, 1)
 	s, _ = probed(t, Config{BrokerPortsBase: port - 1, BrokerPorts: map[int32]int{100001: port}}, upstream)
 	if n := testutil.ToFloat64(s.metrics.unserved); s.Ready() != nil || n != 1 || answerTo(dialNode(t, s, 100001), opaque(1, 0)) != "a" {
 		t.Errorf("%v, %v brokers are not served", s.Ready(), n)

@@ -184,21 +184,6 @@ func dial(t *testing.T, s *Server) peer {
 	return atClient(t, c)
 }
 
-// eventually waits until ok returns true. After a minute, it fails the test, and reports what it was waiting for.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	end := time.After(time.Minute)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-end:
-			t.Fatal("not within a minute: ", what)
-		}
-	}
-}
-
 // closedBy reads until the connection ends, and returns the bytes that it got.
 func closedBy(c net.Conn) ([]byte, error) {
 	p, err := io.ReadAll(c)

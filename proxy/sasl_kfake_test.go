@@ -11,17 +11,14 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
 // TestSASLClients logs in with real clients through the proxy, and checks the names in the outcomes.
 func TestSASLClients(t *testing.T) {
-	k, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"), kfake.EnableSASL(), kfake.Superuser("PLAIN", "ann", secret),
+	k := testkit.Broker(t, kfake.SeedTopics(1, "orders"), kfake.EnableSASL(), kfake.Superuser("PLAIN", "ann", secret),
 		kfake.Superuser("SCRAM-SHA-256", "bob", secret), kfake.Superuser("SCRAM-SHA-512", "eve", secret))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer k.Close()
 	for want, mechanism := range map[policy.Principal]sasl.Mechanism{
 		{Name: "User:ann", Source: "sasl:PLAIN", VerifiedBy: "broker"}:         plain.Auth{User: "ann", Pass: secret}.AsMechanism(),
 		{Name: "User:bob", Source: "sasl:SCRAM-SHA-256", VerifiedBy: "broker"}: scram.Auth{User: "bob", Pass: secret}.AsSha256Mechanism(),

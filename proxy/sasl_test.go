@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -214,8 +215,8 @@ func TestPrincipal(t *testing.T) {
 				t.Fatalf("%d outcomes, %+v, want %+v", len(o), o[0].Request.Principal, c.want)
 			}
 			client.Close()
-			eventually(t, "the end of the connection", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
-			eventually(t, "its line in the log", func() bool { return strings.Contains(log.String(), "connection ended") })
+			testkit.Eventually(t, "the end of the connection", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
+			testkit.Eventually(t, "its line in the log", func() bool { return strings.Contains(log.String(), "connection ended") })
 			if text := log.String() + fmt.Sprintf("%+v %q", seen.seen()[0], seen.seen()[0].Request.Frame); strings.Contains(text, secret) {
 				t.Errorf("a secret got out: %s", text)
 			}
@@ -328,7 +329,7 @@ func TestHandshakeV0Unknown(t *testing.T) {
 		if p, err := closedBy(c); err != nil || len(p) > 0 {
 			t.Errorf("%v, %x", err, p)
 		}
-		eventually(t, "the counter", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("sasl_v0")) == 1 })
+		testkit.Eventually(t, "the counter", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("sasl_v0")) == 1 })
 		seen := new(recorder)
 		s = start(t, Config{Upstream: []string{script(t, saslBroker)}, SASLv0Relay: true, Observers: []policy.Observer{seen}}, src)
 		c = dial(t, s)
@@ -356,7 +357,7 @@ func TestHandshakeV0Unanswered(t *testing.T) {
 			t.Errorf("%v, %x", err, p)
 		}
 		c.Close()
-		eventually(t, "no connection left", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
+		testkit.Eventually(t, "no connection left", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // sniRig is a server in mode sni, in front of a cluster whose brokers the test can change.
@@ -91,12 +92,12 @@ func (r *sniRig) metadata() (m kmsg.MetadataResponse) {
 
 func wantRefused(t *testing.T, s *Server, reason string, n int) {
 	t.Helper()
-	eventually(t, fmt.Sprint(n, " refusals for ", reason), func() bool { return testutil.ToFloat64(s.metrics.refused.WithLabelValues(reason)) == float64(n) })
+	testkit.Eventually(t, fmt.Sprint(n, " refusals for ", reason), func() bool { return testutil.ToFloat64(s.metrics.refused.WithLabelValues(reason)) == float64(n) })
 }
 
 func wantLogged(t *testing.T, log *heard, text string) {
 	t.Helper()
-	eventually(t, "one line with "+text, func() bool { return strings.Count(log.String(), text) == 1 })
+	testkit.Eventually(t, "one line with "+text, func() bool { return strings.Count(log.String(), text) == 1 })
 }
 
 func TestSNIFollowsTheCluster(t *testing.T) {
@@ -111,10 +112,10 @@ func TestSNIFollowsTheCluster(t *testing.T) {
 	r.want(2147483647, "new")
 	r.want(1, "closed")
 
-	r.brokers.Store(int32(3), int32(freePort(t, 1)))
+	r.brokers.Store(int32(3), int32(testkit.Ports(t, 1)))
 	r.want(3, "closed")
 	r.addBroker(3, "moved")
-	eventually(t, "the new address", func() bool { return r.broker(3) == "moved" })
+	testkit.Eventually(t, "the new address", func() bool { return r.broker(3) == "moved" })
 	if r.own(1, "127.0.0.1", 443) || !r.own(1, "broker-1.kafka.test", 443) {
 		t.Error("only our name makes the load balancer's port our own")
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/rs/zerolog"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/proxy/internal/frametest"
 )
 
@@ -64,9 +65,9 @@ func TestNotKafka(t *testing.T) {
 						t.Errorf("%q from the %s: the broker got %d bytes", f.bytes, from, n)
 					}
 				}
-				eventually(t, "both counted", func() bool { return testutil.ToFloat64(s.metrics.nonKafka.WithLabelValues(f.kind)) == 2 })
-				eventually(t, "a line in the log", func() bool { return heardOf.String() != "" })
-				eventually(t, "both connections gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
+				testkit.Eventually(t, "both counted", func() bool { return testutil.ToFloat64(s.metrics.nonKafka.WithLabelValues(f.kind)) == 2 })
+				testkit.Eventually(t, "a line in the log", func() bool { return heardOf.String() != "" })
+				testkit.Eventually(t, "both connections gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
 				if text := heardOf.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, f.words) || !strings.Contains(text, "from the "+string(from)) {
 					t.Errorf("%q from the %s: logged %s", f.bytes, from, text)
 				}
@@ -98,8 +99,8 @@ func TestNotKafkaPeers(t *testing.T) {
 			c.Write(first)
 			closedBy(c)
 		}
-		eventually(t, "all counted", func() bool { return testutil.ToFloat64(s.metrics.nonKafka.WithLabelValues("http")) == 3 })
-		eventually(t, "all gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
+		testkit.Eventually(t, "all counted", func() bool { return testutil.ToFloat64(s.metrics.nonKafka.WithLabelValues("http")) == 3 })
+		testkit.Eventually(t, "all gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
 		if n := strings.Count(log.String(), "\n"); n != want {
 			t.Errorf("from the %s: %d lines, want %d: %s", from, n, want, log)
 		}
@@ -134,7 +135,7 @@ func TestProbes(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	eventually(t, "all gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
+	testkit.Eventually(t, "all gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
 	if log.String() != "" {
 		t.Error(log)
 	}

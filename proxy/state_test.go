@@ -6,9 +6,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 func TestTornStateDoesNotPreventAStart(t *testing.T) {
@@ -61,10 +62,8 @@ func TestStateIsMended(t *testing.T) {
 func TestRunningProxyWatchesItsState(t *testing.T) {
 	upstream, _ := namedCluster(t, "a", false, 1)
 	s, log := probed(t, Config{StateDir: t.TempDir()}, upstream)
-	for end := time.Now().Add(time.Minute); !strings.Contains(log.String(), "is written again"); time.Sleep(10 * time.Millisecond) {
+	testkit.Eventually(t, "the file to be written again", func() bool {
 		os.Remove(s.nodes.file) // repeated, because a save of new brokers may come in between
-		if time.Now().After(end) {
-			t.Fatal(log)
-		}
-	}
+		return strings.Contains(log.String(), "is written again")
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 )
@@ -157,7 +158,7 @@ func TestStreamed(t *testing.T) {
 					checkLarge(t, s, fmt.Sprint(name, v, hosts), frame, got, m, hosts)
 				}
 			}
-			eventually(t, "12 outcomes", func() bool { return len(seen.seen()) == 12 })
+			testkit.Eventually(t, "12 outcomes", func() bool { return len(seen.seen()) == 12 })
 			for _, o := range seen.seen() {
 				checkVerdicts(t, o)
 			}
@@ -258,7 +259,7 @@ func TestUnreadAnswers(t *testing.T) {
 			if err != nil || bytes.Contains(p, []byte(upstreamHosts)) {
 				t.Errorf("%v: %v, %d bytes, %q", v, err, len(p), p[max(0, len(p)-50):])
 			}
-			eventually(t, fmt.Sprint("the counter of ", v), func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("unreadable_answer")) == 1 })
+			testkit.Eventually(t, fmt.Sprint("the counter of ", v), func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("unreadable_answer")) == 1 })
 			for _, o := range seen.seen() {
 				if o.Reply.State != policy.Unreadable {
 					t.Errorf("%v: %+v", v, o.Reply)

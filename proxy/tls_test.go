@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // A client that does not read its answers does not block a drain.
@@ -244,7 +246,7 @@ func TestNewKeys(t *testing.T) {
 			for _, b := range opaque(9, 500)[:500] { // there is no answer yet, so the requests pile up
 				tcp.Write(append(out.update(), out.seal(0x17, []byte{b})...))
 			}
-			eventually(t, "the end of a client that asks for new keys again and again", func() bool { return s.open() == 0 })
+			testkit.Eventually(t, "the end of a client that asks for new keys again and again", func() bool { return s.open() == 0 })
 		})
 	}
 }
@@ -272,6 +274,6 @@ func TestResetWithinARecord(t *testing.T) {
 		c.tcp.SetLinger(0)
 		c.tcp.Close()
 		close(reset)
-		eventually(t, "the connection's end", func() bool { return s.open() == 0 && s.ids.Load() == 1 })
+		testkit.Eventually(t, "the connection's end", func() bool { return s.open() == 0 && s.ids.Load() == 1 })
 	})
 }

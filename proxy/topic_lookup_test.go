@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -107,7 +108,7 @@ func (d *dialogue) expectLookup(ids ...codec.UUID) (answer *kmsg.MetadataRespons
 
 func (d *dialogue) awaitName(id codec.UUID) {
 	d.Helper()
-	eventually(d.T, "the name", func() bool {
+	testkit.Eventually(d.T, "the name", func() bool {
 		name, _ := d.srv.TopicName(id)
 		return name == fmt.Sprint("topic-", id[0])
 	})
@@ -382,7 +383,7 @@ func TestLookupDuringADrain(t *testing.T) {
 		d.send(shareAck(2, 1, 1))
 		drained := make(chan error, 1)
 		go func() { drained <- d.srv.Shutdown(context.Background()) }()
-		eventually(t, "the drain", func() bool { return d.srv.stage.Load() == parting })
+		testkit.Eventually(t, "the drain", func() bool { return d.srv.stage.Load() == parting })
 		d.answer(shareAckReply(2, 0))
 		d.write(d.broker, reply(d.expectLookup(ordersID), -1))
 		d.awaitName(ordersID)
@@ -502,7 +503,7 @@ func TestLookupsAmongPipelinedRequests(t *testing.T) {
 			}
 		}
 		for _, id := range fetched {
-			eventually(t, "every name", func() bool {
+			testkit.Eventually(t, "every name", func() bool {
 				_, known := s.TopicName(id)
 				return known
 			})

@@ -24,6 +24,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // withAll returns a configuration with everything that has metrics.
@@ -110,11 +111,7 @@ var (
 
 // TestMetricsOfDashboards checks that each metric in a dashboard or an alert exists once a consumer has accepted a record, before any error.
 func TestMetricsOfDashboards(t *testing.T) {
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer broker.Close()
+	broker := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
 	broker.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 	p := clitest.Start(t, "-c", withAll(t, broker.ListenAddrs()[0]))
 	here := func(ctx context.Context, network, address string) (net.Conn, error) { // the plugin sends clients to another host

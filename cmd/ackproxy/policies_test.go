@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -177,11 +178,7 @@ func TestDocumentedPolicies(t *testing.T) {
 
 // TestDeadLettersPage follows docs/dead-letters.md: a consumer rejects a record, inspect shows it, and redrive would return it.
 func TestDeadLettersPage(t *testing.T) {
-	k, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(k.Close)
+	k := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
 	k.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 	state := t.TempDir()
 	file := clitest.ConfigFile(t, strings.ReplaceAll(yamlOf(t, "../../docs/dead-letters.md", "## Set it up"), "localhost:9092", k.ListenAddrs()[0])+

@@ -25,6 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/verify"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -236,7 +237,7 @@ func (w *world) addSink(p *pod) {
 func (w *world) startBroker() string {
 	if w.broker == nil {
 		var err error
-		w.broker, err = kfake.NewCluster(kfake.NumBrokers(1))
+		w.broker, err = testkit.NewBroker()
 		w.must(err)
 		w.broker.ControlKey(kmsg.Produce.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
 			w.broker.KeepControl()

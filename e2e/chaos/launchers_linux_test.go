@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 const (
@@ -199,7 +200,7 @@ func TestDaemon(t *testing.T) {
 			t.Parallel()
 			command := withGradle(t, "--daemon", "run", "--args={bootstrap} careless")
 			for seed := range *runs { // one after the other, because a busy daemon makes Gradle start another one
-				until(t, "an idle daemon", func() bool {
+				testkit.Within(t, 2*time.Minute, "an idle daemon", func() bool {
 					status, _ := exec.Command(command[0], append(slices.Clone(command[1:4]), "--status")...).Output()
 					return strings.Contains(string(status), "IDLE")
 				})

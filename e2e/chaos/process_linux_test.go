@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"context"
 	"os"
 	"os/exec"
 	"strconv"
@@ -10,17 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
-
-func until(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	if err := kafka.Until(ctx, what, func(context.Context) bool { return ok() }); err != nil {
-		t.Fatal(err)
-	}
-}
 
 func alive(pid string) bool {
 	stat, err := os.ReadFile("/proc/" + pid + "/stat")
@@ -42,7 +32,7 @@ func TestNoProcessIsLeft(t *testing.T) {
 			cmd.Env, cmd.Stderr = append(os.Environ(), "TMPDIR="+dir), log
 			must(0, cmd.Start())
 			words := func(name string) []string { text, _ := os.ReadFile(dir + name); return strings.Fields(string(text)) }
-			until(t, "the consumer's start", func() bool { return len(words("/pids")) >= 2 && len(words("/log")) > 0 })
+			testkit.Within(t, 2*time.Minute, "the consumer's start", func() bool { return len(words("/pids")) >= 2 && len(words("/log")) > 0 })
 			must(0, bystander.Start())
 			defer func() { _, _ = bystander.Process.Kill(), bystander.Wait() }()
 			must(0, cmd.Process.Signal(signal))
@@ -50,7 +40,7 @@ func TestNoProcessIsLeft(t *testing.T) {
 				t.Errorf("the test ended with %v", err)
 			}
 			for _, pid := range words("/pids") {
-				until(t, "the end of "+pid, func() bool { return !alive(pid) })
+				testkit.Within(t, 2*time.Minute, "the end of "+pid, func() bool { return !alive(pid) })
 			}
 			if !alive(strconv.Itoa(bystander.Process.Pid)) {
 				t.Error("the bystander has ended")

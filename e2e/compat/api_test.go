@@ -9,10 +9,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 var (
@@ -71,7 +73,7 @@ func TestEmbedWithTLS(t *testing.T) {
 	testenv.Track(t)
 	dir := otherModule(t, root(t), read(t, "embedded/main.go"))
 	writeCredentials(t, dir)
-	if got := output(t, dir, "go", "run", "."); got != "produced offset 0\n" {
+	if got := output(t, dir, "go", "run", ".", strconv.Itoa(testkit.Ports(t, 1))); got != "produced offset 0\n" {
 		t.Error(got)
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -99,8 +99,7 @@ func (r *auditRig) topicSink() string {
 
 // unreachableSink returns the sink for the audit topic on a port where nothing listens.
 func (r *auditRig) unreachableSink() string {
-	port, err := kafka.FreePorts(1, "127.0.0.1")
-	check(r.t, err)
+	port := testkit.Ports(r.t, 1)
 	return fmt.Sprintf(`{type: kafka, topic: %s, cluster: {bootstrap: ["127.0.0.1:%d"]}, flush_timeout: 100ms}`, auditTopic, port)
 }
 

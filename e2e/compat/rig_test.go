@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
@@ -38,16 +38,11 @@ type rig struct {
 }
 
 func newRig(t *testing.T) *rig {
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, sourceTopic),
-		kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}))
-	check(t, err)
-	t.Cleanup(broker.Close)
+	broker := testkit.Broker(t, kfake.SeedTopics(1, sourceTopic))
 	broker.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
-	port, err := kafka.FreePorts(1, "127.0.0.1")
-	check(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
-	r := &rig{t: t, ctx: ctx, dir: t.TempDir(), cluster: broker, broker: broker.ListenAddrs()[0], reasons: fmt.Sprint("127.0.0.1:", port)}
+	r := &rig{t: t, ctx: ctx, dir: t.TempDir(), cluster: broker, broker: broker.ListenAddrs()[0], reasons: testkit.UnusedAddress(t)}
 	r.client = r.connect(r.broker)
 	return r
 }
@@ -110,7 +105,7 @@ func (r *rig) createLetterTopic() {
 // awaitSpool waits until the spool has n dead letters.
 func (r *rig) awaitSpool(n int) {
 	r.t.Helper()
-	check(r.t, kafka.Until(r.ctx, fmt.Sprint(n, " letters in the spool"), func(context.Context) bool {
+	check(r.t, testkit.Until(r.ctx, fmt.Sprint(n, " letters in the spool"), func(context.Context) bool {
 		found := 0
 		_, err := dlq.ReadSpool(dlq.SpoolDir(r.state(), "dlq"), func(*dlq.Waiting) { found++ })
 		return err == nil && found == n

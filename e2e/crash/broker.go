@@ -14,6 +14,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/tap"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // brokers is the number of brokers.
@@ -63,7 +64,7 @@ const slow = 2 * budget
 // NewFake starts the embedded broker. slowPart is the share of dead letters, from 0 to 1, that it answers slowly.
 func NewFake(slowPart float64) (*Fake, error) {
 	f := &Fake{}
-	c, err := kfake.NewCluster(kfake.NumBrokers(brokers), kfake.SeedTopics(partitions, source, letters), kfake.ListenFn(f.listen),
+	c, err := testkit.NewBroker(kfake.NumBrokers(brokers), kfake.SeedTopics(partitions, source, letters), kfake.ListenFn(f.listen),
 		kfake.BrokerConfigs(map[string]string{"group.share.heartbeat.interval.ms": "1000", "group.share.delivery.count.limit": fmt.Sprint(limit)}))
 	if err != nil {
 		return nil, err

@@ -19,6 +19,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // Host is the address of gateways. No broker uses it, so a leaked broker address is visible.
@@ -110,7 +111,7 @@ func Start(ctx context.Context, o Options) (*Gateway, error) {
 	if o.Advertise == "" {
 		o.Advertise = Host
 	}
-	port, err := kafka.FreePorts(o.Brokers+3, Host, o.Advertise) // an embedded broker has the id 0
+	port, err := testkit.ReservePorts(o.Brokers + 3) // an embedded broker has the id 0
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +159,7 @@ func (g *Gateway) PID() int { return g.process.PID() }
 // Running reports whether the process is still running.
 func (g *Gateway) Running() bool { return g.process.Running() }
 
-// Until is like kafka.Until, but fails as soon as the gateway has ended.
+// Until is like testkit.Until, but fails as soon as the gateway has ended.
 func (g *Gateway) Until(ctx context.Context, what string, ok func(context.Context) bool) error {
 	return g.process.Until(ctx, what, ok)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 const (
@@ -153,7 +154,7 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	if r.Cluster != nil {
 		r.bootstrap = r.Cluster.Bootstrap()
 	} else {
-		r.fake, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.BrokerConfigs(map[string]string{
+		r.fake, err = testkit.NewBroker(kfake.BrokerConfigs(map[string]string{
 			"group.share.record.lock.duration.ms":    lock,
 			"share.record.lock.sweep.interval.ms":    "50",
 			"group.share.partition.max.record.locks": strconv.Itoa(window),
@@ -213,7 +214,7 @@ func (r *run) createGroups(ctx context.Context) error {
 	defer conn.Close()
 	admin := kadm.NewClient(r.client)
 	for _, s := range r.stages {
-		err := kafka.Until(ctx, "the group "+s.name, func(ctx context.Context) bool {
+		err := testkit.Until(ctx, "the group "+s.name, func(ctx context.Context) bool {
 			admin.FindGroupCoordinators(ctx, s.name) // makes the broker create its internal topic
 			return conn.Join(attack.Member{Group: s.name, ID: "AAAAAAAAAAAAAAAAAAAAAQ"}, s.name) == nil
 		})
@@ -222,7 +223,7 @@ func (r *run) createGroups(ctx context.Context) error {
 		}
 	}
 	for _, s := range r.stages {
-		err := kafka.Until(ctx, "the partitions of "+s.name, func(ctx context.Context) bool {
+		err := testkit.Until(ctx, "the partitions of "+s.name, func(ctx context.Context) bool {
 			if r.fake != nil {
 				return true
 			}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // report is the output of "ackproxy report -o json".
@@ -82,7 +83,7 @@ func (r *run) judge(ctx context.Context) (*Result, error) {
 		var err error
 		// Lines are written in the background. If they never add up, the judge says how.
 		waiting, cancel := context.WithTimeout(ctx, time.Minute)
-		_ = kafka.Until(waiting, "the log", func(context.Context) bool {
+		_ = testkit.Until(waiting, "the log", func(context.Context) bool {
 			got, err = r.report(ctx, log)
 			if err != nil || got.To.After(killed.Add(r.Lock+noticed)) && !slices.ContainsFunc(r.stages, func(s *stage) bool {
 				return judged(s) && s.disturbance() == "" && len(s.wrongCounts(got)) > 0

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // Types of acknowledgements.
@@ -304,7 +305,7 @@ func (m *member) killPod(ctx context.Context, b *batch) error {
 	pod := m.pods[m.pod]
 	var want int
 	m.stage.ledger.with(func() { want = m.stage.ledger.counts()[m.identity.ID].Delivered })
-	err := kafka.Until(ctx, "the delivery to be logged", func(context.Context) bool {
+	err := testkit.Until(ctx, "the delivery to be logged", func(context.Context) bool {
 		log, _ := os.ReadFile(pod.Audit) // the next try shows a lasting error
 		return deliveredIn(string(log)) >= want
 	})

@@ -14,7 +14,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/proxy"
@@ -36,7 +36,7 @@ type Proxy struct {
 // Start runs a proxy in front of the brokers. Their ids must be 1 to their number. The log and the audit log go to dir.
 // The others observe in addition to the audit.
 func Start(upstream []string, dir string, chain *policy.Chain, others ...policy.Observer) (*Proxy, error) {
-	port, err := kafka.FreePorts(len(upstream)+1, gateway.Host)
+	port, err := testkit.ReservePorts(len(upstream) + 1)
 	if err != nil {
 		return nil, err
 	}

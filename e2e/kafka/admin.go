@@ -12,24 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
-
-// poll is the time between two checks of a condition.
-const poll = 20 * time.Millisecond
-
-// Until calls ok until it returns true. If ctx ends first, the error says what Until waited for.
-func Until(ctx context.Context, what string, ok func(context.Context) bool) error {
-	tick := time.NewTicker(poll)
-	defer tick.Stop()
-	for !ok(ctx) {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("waiting for %s: %w", what, context.Cause(ctx))
-		}
-	}
-	return nil
-}
 
 // Sleep waits for a time. It returns an error if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) error {
@@ -98,7 +83,7 @@ func (c *Cluster) CreateTopic(ctx context.Context, topic string, partitions int3
 		return kadm.TopicID{}, fmt.Errorf("create %s: %w", topic, err)
 	}
 	var id kadm.TopicID
-	err := Until(ctx, "leaders of "+topic, func(ctx context.Context) bool {
+	err := testkit.Until(ctx, "leaders of "+topic, func(ctx context.Context) bool {
 		all, err := c.Admin().ListTopics(ctx, topic)
 		id = all[topic].ID
 		return err == nil && len(all[topic].Partitions) == int(partitions) && all[topic].Partitions.Sorted()[0].Leader > 0
@@ -118,7 +103,7 @@ func (c *Cluster) ShareGroup(ctx context.Context, group string, settings map[str
 	defer cancel()
 	for _, n := range c.Nodes {
 		what := fmt.Sprintf("node %d to have the settings of %s", n.ID, group)
-		if err := Until(ctx, what, func(ctx context.Context) bool { return !n.lacks(ctx, group, all) }); err != nil {
+		if err := testkit.Until(ctx, what, func(ctx context.Context) bool { return !n.lacks(ctx, group, all) }); err != nil {
 			return err
 		}
 	}
@@ -193,7 +178,7 @@ func (c *Cluster) MoveLeader(ctx context.Context, topic string, partition, to in
 	set := kadm.TopicsSet{}
 	set.Add(topic, partition)
 	what := fmt.Sprintf("node %d to lead %s-%d", to, topic, partition)
-	return Until(ctx, what, func(ctx context.Context) bool {
+	return testkit.Until(ctx, what, func(ctx context.Context) bool {
 		if r, err := adm.ElectLeaders(ctx, kadm.ElectPreferredReplica, set); err != nil ||
 			r[topic][partition].Err != nil && !errors.Is(r[topic][partition].Err, kerr.ElectionNotNeeded) {
 			return false

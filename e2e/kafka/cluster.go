@@ -27,6 +27,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // RelayHost is the advertised host of RELAYED listeners. The ports are the same as on 127.0.0.1. It is longer than any
@@ -117,7 +118,7 @@ func (c *Cluster) layOut(jars string) error {
 		return err
 	}
 	ports := 4 + len(secure)
-	base, err := FreePorts(ports*c.Options.Nodes, "127.0.0.1", c.relayHost())
+	base, err := testkit.ReservePorts(ports * c.Options.Nodes)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // Process is a child process in its own process group. The kernel kills it when the test binary dies for any reason.
@@ -80,9 +82,9 @@ func (p *Process) Running() bool {
 	}
 }
 
-// Until is like the function Until, but fails as soon as the child has ended.
+// Until is like testkit.Until, but fails as soon as the child has ended.
 func (p *Process) Until(ctx context.Context, what string, ok func(context.Context) bool) error {
-	err := Until(ctx, what, func(ctx context.Context) bool { return !p.Running() || ok(ctx) })
+	err := testkit.Until(ctx, what, func(ctx context.Context) bool { return !p.Running() || ok(ctx) })
 	if err == nil && !p.Running() {
 		err = fmt.Errorf("waiting for %s: the process has ended", what)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // Password returns the password of a user in Options.Users.
@@ -66,7 +67,7 @@ func (c *Cluster) Allow(ctx context.Context, rights ...*kadm.ACLBuilder) error {
 		if err != nil {
 			return fmt.Errorf("rights: %w", err)
 		}
-		if err := Until(ctx, "rights", func(ctx context.Context) bool {
+		if err := testkit.Until(ctx, "rights", func(ctx context.Context) bool {
 			all, err := c.Admin().DescribeACLs(ctx, r)
 			for _, one := range all {
 				if one.Err != nil || len(one.Described) == 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 func must(t *testing.T, err error) {
@@ -25,12 +26,10 @@ func must(t *testing.T, err error) {
 
 // startMembers starts a proxy with n members that hold two records each. settle[i] makes member i settle one of them.
 func startMembers(t *testing.T, n int) (g *gateway.Gateway, settle []func(types []int8)) {
-	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"),
+	c := testkit.Broker(t, kfake.SeedTopics(1, "orders"),
 		kfake.BrokerConfigs(map[string]string{"group.share.record.lock.duration.ms": "600000"}))
-	must(t, err)
-	t.Cleanup(c.Close)
 	c.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
-	g, err = gateway.Start(t.Context(), gateway.Options{Upstream: c.ListenAddrs()[0], Brokers: 1, Dir: t.TempDir()})
+	g, err := gateway.Start(t.Context(), gateway.Options{Upstream: c.ListenAddrs()[0], Brokers: 1, Dir: t.TempDir()})
 	must(t, err)
 	t.Cleanup(func() { g.Kill() })
 	producer, err := kgo.NewClient(kgo.SeedBrokers(g.Bootstrap()), kgo.DefaultProduceTopic("orders"))

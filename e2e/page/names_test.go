@@ -18,18 +18,15 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 var screenshots = flag.String("screenshots", "", "save pictures of the page in this `DIRECTORY`")
 
 // holdRecords starts a proxy, and a member for each client id that receives records and keeps them.
 func holdRecords(t *testing.T, topic, group string, clients []string) *gateway.Gateway {
-	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, topic), kfake.BrokerConfigs(map[string]string{"group.share.heartbeat.interval.ms": "200",
+	c := testkit.Broker(t, kfake.SeedTopics(1, topic), kfake.BrokerConfigs(map[string]string{"group.share.heartbeat.interval.ms": "200",
 		"group.share.record.lock.duration.ms": "600000"}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
 	c.SetGroupConfigs(group, map[string]string{"share.auto.offset.reset": "earliest"})
 	g, err := gateway.Start(t.Context(), gateway.Options{Upstream: c.ListenAddrs()[0], Brokers: 1, Dir: t.TempDir(), Args: []string{"--allow-chaos"}})
 	if err != nil {

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -120,7 +120,7 @@ func (w *watch) struck(ctx context.Context, most time.Duration) time.Time {
 func (w *watch) until(ctx context.Context, most time.Duration, ok func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
-	return kafka.Until(ctx, "", func(context.Context) bool {
+	return testkit.Until(ctx, "", func(context.Context) bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		return ok()

@@ -18,6 +18,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/ledger"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -142,7 +143,7 @@ func (r *rig) each(ctx context.Context, what string, holds func(context.Context,
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	for _, m := range r.members {
-		if err := kafka.Until(ctx, m.ID+" "+what, func(ctx context.Context) bool { return holds(ctx, m) || !m.Running() }); err != nil {
+		if err := testkit.Until(ctx, m.ID+" "+what, func(ctx context.Context) bool { return holds(ctx, m) || !m.Running() }); err != nil {
 			return fmt.Errorf("%w\n%s", err, kafka.Tail(m.Log, 10))
 		}
 		if !m.Running() {

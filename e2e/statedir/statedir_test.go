@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // rig is a proxy in front of an embedded broker. Nothing listens on letterPort until a test starts a broker there.
@@ -37,14 +37,10 @@ func newRig(t *testing.T) *rig {
 	dir := t.TempDir()
 	r := &rig{t: t, ctx: ctx, state: filepath.Join(dir, "state")}
 
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"),
-		kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}))
-	r.check(err)
-	t.Cleanup(broker.Close)
+	broker := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
 	broker.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 
-	r.letterPort, err = kafka.FreePorts(1, "127.0.0.1")
-	r.check(err)
+	r.letterPort = testkit.Ports(t, 1)
 	config := filepath.Join(dir, "config.yaml")
 	text := fmt.Sprintf(`policies: [{name: dlq, builtin: dlq, config: {cluster: {bootstrap: ["127.0.0.1:%d"]}, budget: 500ms}}]`, r.letterPort)
 	r.check(os.WriteFile(config, []byte(text), 0o600))
@@ -124,9 +120,7 @@ func TestRemovedDuringAnOutage(t *testing.T) {
 	r.awaitMetric("ackproxy_dlq_spool_usable", 1)
 	r.check(r.proxy.Kill())
 
-	letters, err := kfake.NewCluster(kfake.Ports(r.letterPort), kfake.SeedTopics(1, "dlq.orders"))
-	r.check(err)
-	defer letters.Close()
+	letters := testkit.Broker(t, kfake.Ports(r.letterPort), kfake.SeedTopics(1, "dlq.orders"))
 	r.check(r.proxy.Restart(r.ctx))
 	r.awaitMetric("ackproxy_dlq_spool_bytes", 0)
 	if n := letters.PartitionInfo("dlq.orders", 0).HighWatermark; n != 400 {

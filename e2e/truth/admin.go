@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // administer does what the plan says.
@@ -27,7 +27,7 @@ func (r *run) administer(ctx context.Context) error {
 	time.Sleep(burst / 2) // so that members hold some of the records
 	var all kadm.Offsets
 	all.AddOffset(r.Name, 0, -1, -1) // up to the high watermark
-	return kafka.Until(ctx, "records to be deleted", func(ctx context.Context) bool {
+	return testkit.Until(ctx, "records to be deleted", func(ctx context.Context) bool {
 		deleted, err := r.Cluster.Admin().DeleteRecords(ctx, all)
 		return err == nil && deleted.Error() == nil
 	})
@@ -44,7 +44,7 @@ func (r *run) reset(ctx context.Context) error {
 	q.GroupID = r.Name
 	q.Topics = []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: r.Name, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{}}}}
 	var refusal error
-	if err := kafka.Until(ctx, "the reset", func(ctx context.Context) bool {
+	if err := testkit.Until(ctx, "the reset", func(ctx context.Context) bool {
 		answer, err := q.RequestWith(ctx, r.Cluster.Client())
 		if refusal = err; err == nil {
 			refusal = kerr.ErrorForCode(answer.ErrorCode)

@@ -18,6 +18,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // Options say how to run the test.
@@ -171,7 +172,7 @@ func (r *run) whileProducing(ctx context.Context, records int, do func() error) 
 func (r *run) below(ctx context.Context, most int64) (lag int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	err = kafka.Until(ctx, fmt.Sprintf("all but %d records to be settled", most), func(ctx context.Context) bool {
+	err = testkit.Until(ctx, fmt.Sprintf("all but %d records to be settled", most), func(ctx context.Context) bool {
 		now, err := r.Cluster.ShareLag(ctx, r.Name, r.Name, partitions)
 		if err == nil {
 			lag = now

@@ -14,6 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/inprocess"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/tap"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -210,7 +211,7 @@ func (r *run) drain(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	err := kafka.Until(ctx, "all records to be settled", func(ctx context.Context) bool {
+	err := testkit.Until(ctx, "all records to be settled", func(ctx context.Context) bool {
 		if r.book.open() > 0 {
 			return false
 		}

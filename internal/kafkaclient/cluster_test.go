@@ -15,6 +15,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // TestCluster connects to a broker that requires a client certificate and a login.
@@ -27,12 +28,8 @@ func TestCluster(t *testing.T) {
 	}
 	pool := x509.NewCertPool()
 	pool.AddCert(ca.Leaf)
-	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-256", "alice", "secret"),
+	cluster := testkit.Broker(t, kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-256", "alice", "secret"),
 		kfake.TLS(&tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: pool}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cluster.Close()
 	for name, text := range map[string][]byte{"ca": ca.Cert, "cert": own.Cert, "key": own.Key, "password": []byte("secret\n")} {
 		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
 			t.Fatal(err)

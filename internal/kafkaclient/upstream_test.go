@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // misadvertised is a listener that names a loopback address where nothing listens.
@@ -41,17 +42,13 @@ func TestUpstreamNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	up := &Upstream{Nodes: map[int32]string{}, TLS: &TLS{CA: writeFile(t, string(ca.Cert)), ServerName: "kafka.test"}}
-	k, err := kfake.NewCluster(kfake.NumBrokers(3), kfake.SeedTopics(3, "t"), kfake.ListenFn(func(network, address string) (net.Listener, error) {
+	k := testkit.Broker(t, kfake.NumBrokers(3), kfake.SeedTopics(3, "t"), kfake.ListenFn(func(network, address string) (net.Listener, error) {
 		l, err := tls.Listen(network, address, &tls.Config{Certificates: []tls.Certificate{pair}})
 		if err == nil {
 			up.Nodes[int32(len(up.Nodes))] = l.Addr().String()
 		}
 		return misadvertised{l}, err
 	}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer k.Close()
 	up.Bootstrap = []string{up.Nodes[0]}
 	for _, c := range []Cluster{{}, {Bootstrap: []string{"SSL://" + up.Nodes[0] + ","}, TLS: &TLS{CA: up.TLS.CA}}} {
 		c = c.Resolve(up)

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 type rig struct {
@@ -27,9 +29,7 @@ func newRig(t *testing.T, timeout time.Duration, options ...kgo.Opt) *rig {
 	t.Parallel()
 	r := &rig{T: t}
 	var err error
-	r.cluster, err = kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, "orders"))
-	r.must(err)
-	t.Cleanup(r.cluster.Close)
+	r.cluster = testkit.Broker(t, kfake.NumBrokers(2), kfake.SeedTopics(1, "orders"))
 	r.client, err = newClient(timeout, append(options, kgo.SeedBrokers(r.cluster.ListenAddrs()...)))
 	r.must(err)
 	t.Cleanup(r.client.Close)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/plugins/sdk"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -73,7 +74,7 @@ func TestEndpoints(t *testing.T) {
 	if _, err := ask("exit", 20*time.Second); err == nil {
 		t.Error("one that ended has answered")
 	}
-	eventually(t, "another process", func() bool {
+	testkit.Eventually(t, "another process", func() bool {
 		_, err := ask("id", 20*time.Second)
 		return err == nil
 	})

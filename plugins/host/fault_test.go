@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 func (p *Plugin) pid(t testing.TB) int {
@@ -76,16 +78,16 @@ func kills(t *testing.T, p *Plugin, n int) (failed int64) {
 		})
 	}
 	for i := range n {
-		eventually(t, "healthy", func() bool { return p.session.Load() != nil })
+		testkit.Eventually(t, "healthy", func() bool { return p.session.Load() != nil })
 		seen := calls.Load()
-		eventually(t, "calls", func() bool { return calls.Load() > seen+8 })
+		testkit.Eventually(t, "calls", func() bool { return calls.Load() > seen+8 })
 		starts := p.Stats().Starts
 		syscall.Kill(p.pid(t), syscall.SIGKILL)
-		eventually(t, fmt.Sprintf("start after kill %d", i+1), func() bool { return p.Stats().Starts > starts })
+		testkit.Eventually(t, fmt.Sprintf("start after kill %d", i+1), func() bool { return p.Stats().Starts > starts })
 	}
 	cancel()
 	load.Wait()
-	eventually(t, "healthy at last", func() bool { return p.session.Load() != nil })
+	testkit.Eventually(t, "healthy at last", func() bool { return p.session.Load() != nil })
 	return failures.Load()
 }
 
@@ -97,8 +99,8 @@ func TestHundredKills(t *testing.T) {
 	if failed == 0 {
 		t.Error("no call was hit")
 	}
-	eventually(t, "goroutines as before", func() bool { return runtime.NumGoroutine() <= goroutines })
-	eventually(t, "descriptors as before", func() bool { return descriptors(t) <= fds })
+	testkit.Eventually(t, "goroutines as before", func() bool { return runtime.NumGoroutine() <= goroutines })
+	testkit.Eventually(t, "descriptors as before", func() bool { return descriptors(t) <= fds })
 	if s := p.Stats(); s.FailedStarts != 0 || s.Starts != 101 {
 		t.Errorf("%+v", s)
 	}
@@ -118,7 +120,7 @@ func TestBreaker(t *testing.T) {
 		t.Fatal(err)
 	}
 	syscall.Kill(p.pid(t), syscall.SIGKILL)
-	eventually(t, "the breaker opens", func() bool {
+	testkit.Eventually(t, "the breaker opens", func() bool {
 		err := p.Ready()
 		return err != nil && strings.Contains(err.Error(), "failed to start 5 times")
 	})
@@ -140,11 +142,11 @@ func TestRecoveryAfterFailedStarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	syscall.Kill(p.pid(t), syscall.SIGKILL)
-	eventually(t, "20 failed starts", func() bool { return p.Stats().FailedStarts >= 20 })
+	testkit.Eventually(t, "20 failed starts", func() bool { return p.Stats().FailedStarts >= 20 })
 	if err := os.Remove(exists); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "healthy again", func() bool { return p.Ready() == nil })
+	testkit.Eventually(t, "healthy again", func() bool { return p.Ready() == nil })
 }
 
 func TestRhythm(t *testing.T) {
@@ -169,11 +171,11 @@ func TestStoppedProcessIsReplaced(t *testing.T) {
 	p := start(t, s)
 	stopped := p.pid(t)
 	syscall.Kill(stopped, syscall.SIGSTOP)
-	eventually(t, "no answer", func() bool { // the signal takes a moment
+	testkit.Eventually(t, "no answer", func() bool { // the signal takes a moment
 		_, err := decide(p, "g", 50*time.Millisecond)
 		return err != nil
 	})
-	eventually(t, "another process", func() bool {
+	testkit.Eventually(t, "another process", func() bool {
 		_, err := decide(p, "g", time.Second)
 		return err == nil && gone(stopped)
 	})
@@ -192,7 +194,7 @@ func TestChangedFileIsNotStarted(t *testing.T) {
 		t.Fatal(err)
 	}
 	syscall.Kill(p.pid(t), syscall.SIGKILL)
-	eventually(t, "the checksum stops it", func() bool {
+	testkit.Eventually(t, "the checksum stops it", func() bool {
 		err := p.Ready()
 		return err != nil && strings.Contains(err.Error(), "sha256: "+own.Path+" has ")
 	})
@@ -228,7 +230,7 @@ func TestFlood(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	eventually(t, "it is said", func() bool { return log.has("some output of the plugin was not logged") })
+	testkit.Eventually(t, "it is said", func() bool { return log.has("some output of the plugin was not logged") })
 	if err := p.Close(); err != nil {
 		t.Error(err)
 	}
@@ -244,7 +246,7 @@ func TestUnusualOutput(t *testing.T) {
 		if _, err := decide(p, "g", 10*time.Second); err != nil {
 			t.Error(err)
 		}
-		eventually(t, "logged", func() bool { log.mu.Lock(); defer log.mu.Unlock(); return len(log.text) >= 2 })
+		testkit.Eventually(t, "logged", func() bool { log.mu.Lock(); defer log.mu.Unlock(); return len(log.text) >= 2 })
 		if err := p.Close(); err != nil || log.has("\x1b") {
 			t.Errorf("%v %q", err, log.text)
 		}
@@ -281,7 +283,7 @@ func TestPluginDiesWithTheHost(t *testing.T) {
 	}
 	cmd.Process.Kill()
 	cmd.Wait()
-	eventually(t, "the plugin is gone", func() bool { return gone(pid) })
+	testkit.Eventually(t, "the plugin is gone", func() bool { return gone(pid) })
 }
 
 // A cleanup of /tmp removes the directory of the sockets. The plugin can still be started again.

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/plugins/sdk"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -68,7 +69,7 @@ func TestOutcomesArriveInOrder(t *testing.T) {
 		p.Observe(o)
 		o.Release()
 	}
-	eventually(t, "all observed", func() bool { return p.Stats().Observed == n })
+	testkit.Eventually(t, "all observed", func() bool { return p.Stats().Observed == n })
 	if v, err := decide(p, "seen", 10*time.Second); err != nil || v.Reason != fmt.Sprintf("seen=%d dropped=0 disorder=0", n) {
 		t.Errorf("%q, %v", v.Reason, err)
 	}
@@ -110,7 +111,7 @@ func TestDroppedOutcomesAreReported(t *testing.T) {
 	o.Request.CorrelationID = 3
 	p.Observe(o)
 	o.Release()
-	eventually(t, "observed", func() bool { return p.Stats().Observed == 1 })
+	testkit.Eventually(t, "observed", func() bool { return p.Stats().Observed == 1 })
 	if v, err := decide(p, "seen", 10*time.Second); err != nil || v.Reason != "seen=1 dropped=2 disorder=0" {
 		t.Errorf("%q, %v", v.Reason, err)
 	}
@@ -195,7 +196,7 @@ func TestObserverOnly(t *testing.T) {
 		t.Errorf("%+v, %v", v, err)
 	}
 	p.Observe(&policy.Outcome{})
-	eventually(t, "observed", func() bool { return p.Stats().Observed == 1 })
+	testkit.Eventually(t, "observed", func() bool { return p.Stats().Observed == 1 })
 }
 
 // The queue counts the memory of decisions, because each byte of a request can become a piece.

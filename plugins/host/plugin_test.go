@@ -204,17 +204,6 @@ func request(group string) *policy.Request {
 	}
 }
 
-// eventually waits until a condition is true.
-func eventually(t testing.TB, what string, is func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !is(); {
-		if time.Now().After(end) {
-			t.Fatal("never: ", what)
-		}
-		time.Sleep(time.Millisecond)
-	}
-}
-
 func decide(p *Plugin, order string, within time.Duration) (policy.Verdict, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()

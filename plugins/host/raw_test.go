@@ -13,8 +13,9 @@ import (
 	goplugin "github.com/hashicorp/go-plugin"
 	"google.golang.org/grpc"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/plugins/internal/wire"
-	"github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
+	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
 )
 
 func init() { plugins["raw"] = serveRaw }
@@ -94,11 +95,11 @@ func TestInvalidAnswers(t *testing.T) {
 	if v, err := decide(p, "twice", 10*time.Second); err != nil || v.Reason != "twice" {
 		t.Errorf("%+v, %v", v, err)
 	}
-	eventually(t, "the second answer is counted", func() bool { return p.Stats().Late == 1 })
+	testkit.Eventually(t, "the second answer is counted", func() bool { return p.Stats().Late == 1 })
 	if _, err := decide(p, "other id", 200*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
-	eventually(t, "others are counted", func() bool { return p.Stats().Unknown == 1001 })
+	testkit.Eventually(t, "others are counted", func() bool { return p.Stats().Unknown == 1001 })
 	if v, err := decide(p, "g", 10*time.Second); err != nil || v.Reason != "g" {
 		t.Errorf("afterwards: %+v, %v", v, err)
 	}
@@ -113,7 +114,7 @@ func TestStreamThatEndsIsANewProcess(t *testing.T) {
 		if _, err := decide(p, order, 10*time.Second); !errors.Is(err, ErrDown) {
 			t.Errorf("%s: %v", order, err)
 		}
-		eventually(t, "a new one", func() bool { return p.Stats().Starts == uint64(i+2) && p.Ready() == nil })
+		testkit.Eventually(t, "a new one", func() bool { return p.Stats().Starts == uint64(i+2) && p.Ready() == nil })
 	}
 	if v, err := decide(p, "g", 10*time.Second); err != nil || v.Reason != "g" {
 		t.Errorf("%+v, %v", v, err)

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // valve is a sink that blocks until it is opened.
@@ -119,7 +121,7 @@ func TestBlockedAtTheEnd(t *testing.T) {
 				good.wait(t, int(first)+201)
 			}
 			if c.crash {
-				eventually(t, "all lines to be secured", func() bool { return len(leftIn(t, cfg.StateDir)) == 0 })
+				testkit.Eventually(t, "all lines to be secured", func() bool { return len(leftIn(t, cfg.StateDir)) == 0 })
 				cfg.StateDir = crashed(t, cfg.StateDir)
 			}
 			if err := giveUp(a); err == nil || !strings.Contains(err.Error(), "for the next start") {
@@ -229,7 +231,7 @@ func TestRequiredLosesNothingToABlockedSink(t *testing.T) {
 		}
 	}
 	v.open()
-	eventually(t, "room for intents", func() bool { return intend(a, accept(t, 1)) == nil })
+	testkit.Eventually(t, "room for intents", func() bool { return intend(a, accept(t, 1)) == nil })
 	stop(t, a)
 	if got := accountOf(t, "writer", v.lines()); forwarded == 5000 || got.acks != forwarded || got.lost > 0 {
 		t.Errorf("%d were forwarded, with %d lines and %d lost", forwarded, got.acks, got.lost)

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
@@ -229,8 +230,8 @@ func stop(t testing.TB, a *Auditor) {
 // settle waits until the queue is empty and all its lines were given to the sinks.
 func settle(t testing.TB, a *Auditor) {
 	t.Helper()
-	for begun := time.Now(); a.Stats().Queued > 0; runtime.Gosched() {
-		if time.Since(begun) > 30*time.Second {
+	for begun := time.Now(); a.Stats().Queued > 0; runtime.Gosched() { // a pause would count in the benchmarks
+		if time.Since(begun) > testkit.Patience {
 			t.Fatalf("still queued: %+v", a.Stats())
 		}
 	}
@@ -302,20 +303,10 @@ func countOf(t testing.TB, o *policy.Outcome) [tally.Types]uint64 {
 	return a.sequencer.Events(record.AppendAnswer(record.AppendRequest(nil, o, nil), o), false).Counts
 }
 
-// eventually waits until a condition holds.
-func eventually(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	for begun := time.Now(); !holds(); time.Sleep(time.Millisecond) {
-		if time.Since(begun) > 30*time.Second {
-			t.Fatalf("still waiting: %s", what)
-		}
-	}
-}
-
 // formatted waits until all records have their lines, whatever the sinks do.
 func formatted(t testing.TB, a *Auditor) {
 	t.Helper()
-	eventually(t, "an empty journal", func() bool {
+	testkit.Eventually(t, "an empty journal", func() bool {
 		records, _ := a.journal.Queued()
 		return records == 0
 	})
@@ -341,7 +332,7 @@ func (r *reports) String() string {
 
 func (r *reports) wait(t testing.TB, text string) {
 	t.Helper()
-	eventually(t, "a report with "+text, func() bool { return strings.Contains(r.String(), text) })
+	testkit.Eventually(t, "a report with "+text, func() bool { return strings.Contains(r.String(), text) })
 }
 
 // account is what the lines of one sink say about acknowledgements.

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -273,7 +274,7 @@ func TestJournalIsRepaired(t *testing.T) {
 			defer giveUp(a)
 			a.Observe(accept(t, 1))
 			intend(a, accept(t, 2))
-			eventually(t, "a line in the backlog", func() bool {
+			testkit.Eventually(t, "a line in the backlog", func() bool {
 				segments, _ := filepath.Glob(journal + "/writer-0/*.jsonl")
 				return a.Stats().QueuedBytes == 0 && len(segments) > 0
 			})

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // TestPrevious: the start event says how the earlier log in the file has ended, and which line was its last complete
@@ -93,7 +95,7 @@ func TestWrittenIsOnDisk(t *testing.T) {
 	good.wait(t, 100)
 	settle(t, a)
 	written := func() float64 { return metric(t, reg, "ackproxy_audit_events_total", "written", "audit") }
-	eventually(t, "the gauge to have the lines of one sink", func() bool {
+	testkit.Eventually(t, "the gauge to have the lines of one sink", func() bool {
 		return metric(t, reg, "ackproxy_audit_queue_bytes", "audit") == float64(len(good.String()))
 	})
 	if n := written(); n != 0 {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -45,7 +46,7 @@ func TestLittleTime(t *testing.T) {
 		r.keep(2)
 		r.decide(r.request(1, reject(0, 0))) // opens the connection
 		r.limit = limit
-		until(t, "a letter in "+limit.String(), func() bool { return r.decide(r.request(1, reject(1, 1))).Reason == "dead letters: 1 produced" })
+		testkit.Eventually(t, "a letter in "+limit.String(), func() bool { return r.decide(r.request(1, reject(1, 1))).Reason == "dead letters: 1 produced" })
 	}
 }
 

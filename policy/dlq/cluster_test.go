@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 func TestSASL(t *testing.T) {
@@ -22,14 +24,14 @@ func TestSASL(t *testing.T) {
 			cluster["sasl"] = map[string]any{"mechanism": mechanism, "username": "alice", "password_file": password}
 			r.start(map[string]any{"cluster": cluster, "budget": "5s"})
 			r.keep(2)
-			until(t, "the cluster has been tried", func() bool { return r.notices.has("dead letters cannot be written") })
+			testkit.Eventually(t, "the cluster has been tried", func() bool { return r.notices.has("dead letters cannot be written") })
 			if v := r.decide(r.request(5, reject(0, 0))); len(v.Edits) > 0 || len(r.spool()) != 1 {
 				t.Fatalf("with a wrong password: verdict %+v", v)
 			}
 			if err := os.WriteFile(password, []byte("secret\n"), 0o600); err != nil { // the change needs no restart
 				t.Fatal(err)
 			}
-			until(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
+			testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 			if v := r.decide(r.request(5, reject(1, 1))); v.Reason != "dead letters: 1 produced" {
 				t.Errorf("verdict %+v", v)
 			}

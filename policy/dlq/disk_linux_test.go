@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -45,7 +46,7 @@ func TestFullDisk(t *testing.T) {
 		t.Errorf("verdict %+v, usable %v", v, usable())
 	}
 	limit(1 << 30)
-	until(t, "the spool is usable", usable)
+	testkit.Eventually(t, "the spool is usable", usable)
 	if v := r.decide(r.request(2, reject(0, 0))); !strings.Contains(v.Reason, "1 spooled") {
 		t.Errorf("with room: %+v", v)
 	}
@@ -55,9 +56,9 @@ func TestFullDisk(t *testing.T) {
 	if err := os.Rename(SpoolDir(r.state, "dlq"), filepath.Join(t.TempDir(), "removed")); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "a notice", func() bool { return r.notices.has("cannot be written again") && !usable() })
+	testkit.Eventually(t, "a notice", func() bool { return r.notices.has("cannot be written again") && !usable() })
 	limit(1 << 30)
-	until(t, "the spool is usable", usable)
+	testkit.Eventually(t, "the spool is usable", usable)
 	if waiting := Spools(r.state); len(waiting) != 1 {
 		t.Errorf("spools with dead letters: %v", waiting)
 	}

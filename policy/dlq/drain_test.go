@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // spoolLarge puts a dead letter of 700 KiB and two small ones into the spool. Their topic refuses more than 10 kB with
@@ -55,12 +57,12 @@ func TestRefusedInFullSpool(t *testing.T) {
 			r := newRig(t)
 			r.spoolLarge(map[string]any{"too_large": "on_failure", "on_failure": []string{"spool", "withhold"}, "budget": "50ms",
 				"spool": map[string]any{"max_bytes": c.size}}, c.err)
-			until(t, "only one letter is left", func() bool { return len(r.spool()) == 1 })
+			testkit.Eventually(t, "only one letter is left", func() bool { return len(r.spool()) == 1 })
 			got, want := r.distinct("dlq.orders", 2), r.ids(1, 2)
 			if slices.Sort(got); !slices.Equal(got, want) { // they were in one batch with the large one, and are then sent one by one, in any order
 				t.Errorf("dead letters %v instead of %v", got, want)
 			}
-			until(t, "all are counted", func() bool { return r.drained("delivered")+r.drained("refused") >= 3 })
+			testkit.Eventually(t, "all are counted", func() bool { return r.drained("delivered")+r.drained("refused") >= 3 })
 			if d, f := r.drained("delivered"), r.drained("refused"); d != 2 || f != 1 {
 				t.Errorf("%v delivered and %v refused of three, one of them too large", d, f)
 			}
@@ -75,8 +77,8 @@ func TestRefusedInFullSpool(t *testing.T) {
 func TestDrainedWithoutPayload(t *testing.T) {
 	r := newRig(t)
 	r.spoolLarge(map[string]any{"budget": "50ms"}, kerr.MessageTooLarge)
-	until(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
-	until(t, "all are counted", func() bool { return r.drained("delivered")+r.drained("without_payload") >= 3 })
+	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
+	testkit.Eventually(t, "all are counted", func() bool { return r.drained("delivered")+r.drained("without_payload") >= 3 })
 	if d, w := r.drained("delivered"), r.drained("without_payload"); d != 2 || w != 1 {
 		t.Errorf("%v delivered and %v without payload of three", d, w)
 	}
@@ -102,7 +104,7 @@ func TestPartitionDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	down.Remove()
-	until(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
+	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 	ends, err := r.admin().ListEndOffsets(t.Context(), "dlq.orders")
 	if err != nil {
 		t.Fatal(err)
@@ -119,7 +121,7 @@ func TestPartitionDown(t *testing.T) {
 func TestSettleInOrder(t *testing.T) {
 	r := newRig(t)
 	r.start(nil)
-	until(t, "the spool is open", r.spoolOpen)
+	testkit.Eventually(t, "the spool is open", r.spoolOpen)
 	q, err := r.policy.store.opened().Queue("@dlq.orders")
 	if err != nil {
 		t.Fatal(err)
@@ -197,5 +199,5 @@ func TestSpoolDamageIsReported(t *testing.T) {
 		t.Errorf("dead letters %v instead of %v", got, want)
 	}
 	kept := strings.TrimSuffix(files[0], ".spool") + ".damaged"
-	until(t, "the file is kept", func() bool { _, err := os.Stat(kept); return err == nil })
+	testkit.Eventually(t, "the file is kept", func() bool { _, err := os.Stat(kept); return err == nil })
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
@@ -74,7 +75,7 @@ func TestSpool(t *testing.T) {
 			if want := r.ids(0, 1, 3); !slices.Equal(seen, want) {
 				t.Errorf("dead letters %v instead of %v", seen, want)
 			}
-			until(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
+			testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 		})
 	}
 }
@@ -96,7 +97,7 @@ func TestSpoolSurvivesRestart(t *testing.T) {
 	if got, want := r.distinct("dlq.orders", 3), r.ids(0, 1, 2); !slices.Equal(got, want) {
 		t.Errorf("dead letters %v instead of %v", got, want)
 	}
-	until(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
+	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 }
 
 func TestFailureModes(t *testing.T) {
@@ -172,7 +173,7 @@ func TestLockedSpool(t *testing.T) {
 	if err := other.Close(); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the spool is open", r.spoolOpen)
+	testkit.Eventually(t, "the spool is open", r.spoolOpen)
 	spoolUsable(t, r.policy.metrics.all, 1)
 	if v := r.decide(r.request(5, reject(0, 0))); len(v.Edits) != 0 {
 		t.Errorf("verdict %+v", v)
@@ -240,7 +241,7 @@ func TestSpoolTakesLargeLettersInPieces(t *testing.T) {
 	if !strings.HasPrefix(v.Reason, "dead letters: 3 spooled") || len(v.Edits) != 1 || v.Edits[0].First != 3 || v.Edits[0].Type != policy.Release {
 		t.Errorf("verdict %+v", v)
 	}
-	until(t, "no memory is taken", func() bool { return r.policy.room.Used() == 0 })
+	testkit.Eventually(t, "no memory is taken", func() bool { return r.policy.room.Used() == 0 })
 }
 
 // TestSpooledTooLate: the spool writes a dead letter after its request has given up. It must then be delivered without
@@ -327,8 +328,8 @@ func TestFullSpool(t *testing.T) {
 	}
 	up()
 	r.limit = 10 * time.Second
-	until(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
-	until(t, "the third is produced", func() bool { return r.decide(r.request(5, reject(2, 2))).Reason == "dead letters: 1 produced" })
+	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
+	testkit.Eventually(t, "the third is produced", func() bool { return r.decide(r.request(5, reject(2, 2))).Reason == "dead letters: 1 produced" })
 }
 
 // TestRefused: dead letters that the topic does not accept are set aside, and do not block others. After the topic was
@@ -348,7 +349,7 @@ func TestRefused(t *testing.T) {
 			return got == n && !r.policy.store.backlog(&letter.Record{Topic: "dlq.orders"})
 		}
 	}
-	until(t, "two are set aside", aside(2))
+	testkit.Eventually(t, "two are set aside", aside(2))
 	if bytes, age := r.policy.store.opened().Size(); bytes == 0 || age != 0 {
 		t.Errorf("%d bytes wait, for %v", bytes, age)
 	}
@@ -370,7 +371,7 @@ func TestRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.start(further)
-	until(t, "none is set aside", aside(0))
+	testkit.Eventually(t, "none is set aside", aside(0))
 	got := r.distinct("dlq.orders", 3)
 	slices.Sort(got)
 	if want := r.ids(0, 1, 2); !slices.Equal(got, want) {

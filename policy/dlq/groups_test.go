@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -279,7 +280,7 @@ func TestWaitsAgain(t *testing.T) {
 	for range lookups {
 		<-r.policy.groups.slots
 	}
-	until(t, "they are read", func() bool { g := r.policy.groups.known("g1"); return g.own.works("orders") })
+	testkit.Eventually(t, "they are read", func() bool { g := r.policy.groups.known("g1"); return g.own.works("orders") })
 	now.Store(groupSettings{})
 	r.ahead.Store(int64(3 * groupRetry))
 	if g := r.policy.groups.get(t.Context(), "g1"); g.own.works("orders") {

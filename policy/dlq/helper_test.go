@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -65,12 +66,8 @@ func (r records) Record(_ codec.UUID, _ int32, offset int64) (policy.Record, err
 // newRig starts a cluster with the topic orders and a dead-letter topic. It does not create the policy yet.
 func newRig(t testing.TB, opts ...kfake.Opt) *rig {
 	t.Helper()
-	opts = append([]kfake.Opt{kfake.NumBrokers(1), kfake.SeedTopics(3, "orders", "dlq.orders")}, opts...)
-	c, err := kfake.NewCluster(opts...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
+	opts = append([]kfake.Opt{kfake.SeedTopics(3, "orders", "dlq.orders")}, opts...)
+	c := testkit.Broker(t, opts...)
 	r := &rig{t: t, cluster: c, state: t.TempDir(), kept: records{}, limit: 10 * time.Second}
 	r.topic = codec.UUID(c.TopicInfo("orders").TopicID)
 	r.config = map[string]any{"cluster": r.address(), "budget": "500ms"}
@@ -177,16 +174,6 @@ func header(r *kgo.Record, key string) string {
 		}
 	}
 	return value
-}
-
-// until waits for something that happens on another goroutine.
-func until(t testing.TB, what string, is func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !is(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("never: " + what)
-		}
-	}
 }
 
 var codecZero codec.UUID

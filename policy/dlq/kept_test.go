@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
@@ -39,7 +40,7 @@ func TestCountedAfterTheLastFallback(t *testing.T) {
 					t.Errorf("verdict %+v", v)
 				}
 			}
-			until(t, "a notice", func() bool { return r.notices.has("without payload, as for orders/1/0") })
+			testkit.Eventually(t, "a notice", func() bool { return r.notices.has("without payload, as for orders/1/0") })
 			if counts := r.policy.metrics.payloads; value(counts[letter.Unavailable]) != 1 || value(counts[letter.Full]) != 0 {
 				t.Errorf("%v unavailable, %v full", value(counts[letter.Unavailable]), value(counts[letter.Full]))
 			}
@@ -88,7 +89,7 @@ func TestLongestTopicNameFitsTheSpool(t *testing.T) {
 		t.Fatalf("verdict %+v", v)
 	}
 	up()
-	until(t, "it is delivered", func() bool { return value(r.policy.metrics.payloads[letter.Full]) == 1 })
+	testkit.Eventually(t, "it is delivered", func() bool { return value(r.policy.metrics.payloads[letter.Full]) == 1 })
 }
 
 func TestSpoolBelongsToItsCluster(t *testing.T) {
@@ -99,14 +100,14 @@ func TestSpoolBelongsToItsCluster(t *testing.T) {
 	up := old.down(kerr.TopicAuthorizationFailed)
 	old.start(nil)
 	old.decide(old.request(1, reject(0, 0)))
-	until(t, "the cluster's id is saved", func() bool {
+	testkit.Eventually(t, "the cluster's id is saved", func() bool {
 		text, _ := os.ReadFile(filepath.Join(SpoolDir(old.state, "dlq"), destinationsFile))
 		return strings.Contains(string(text), `"old"`)
 	})
 	old.policy.Close()
 
 	other.start(map[string]any{"budget": "5s"})
-	until(t, "a notice", func() bool { return other.notices.has("they are for the cluster old") })
+	testkit.Eventually(t, "a notice", func() bool { return other.notices.has("they are for the cluster old") })
 	if v := other.decide(other.request(1, reject(1, 1))); v.Reason != "dead letters: 1 produced" {
 		t.Errorf("a new dead letter: %+v", v)
 	}

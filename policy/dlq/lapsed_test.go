@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -80,7 +81,7 @@ func TestLostWithoutDeadLetter(t *testing.T) {
 		run := r.lapse(0, 5)
 		run.Acquired[0].Last = 2
 		r.policy.Lapsed(run)
-		until(t, "three are lost", func() bool { return value(r.policy.metrics.lostWithout) == 3 })
+		testkit.Eventually(t, "three are lost", func() bool { return value(r.policy.metrics.lostWithout) == 3 })
 	}
 }
 
@@ -93,7 +94,7 @@ func TestLapsedOfUnknownTopic(t *testing.T) {
 	l := r.lapse(0, 5)
 	l.Topic, l.Records = "", nil
 	r.policy.Delivered(&l.Delivery)
-	until(t, "the group's settings are looked for", func() bool { return r.policy.groups.entries.Contains("g1") })
+	testkit.Eventually(t, "the group's settings are looked for", func() bool { return r.policy.groups.entries.Contains("g1") })
 	r.policy.Lapsed(l)
 	if l := r.letters("dlq.orders", 1)[0]; header(l, "__dlq.errors.topic") != "orders" || header(l, "ackproxy.payload") != "refetched" {
 		t.Errorf("headers %v", l.Headers)
@@ -107,7 +108,7 @@ func TestInferredIntoSpool(t *testing.T) {
 	r.start(map[string]any{"infer": true, "on_failure": []string{"spool", "withhold"}, "budget": "50ms"})
 	r.keep(1)
 	r.policy.Lapsed(r.lapse(0, 5))
-	until(t, "the letter is spooled", func() bool { return value(r.policy.metrics.fates[spooled]) == 1 })
+	testkit.Eventually(t, "the letter is spooled", func() bool { return value(r.policy.metrics.fates[spooled]) == 1 })
 	if got := value(r.policy.metrics.fates[forwarded]); got != 0 {
 		t.Errorf("%v are forwarded", got)
 	}
@@ -125,7 +126,7 @@ func TestInferredWithoutSpool(t *testing.T) {
 	for offset := range int64(2) {
 		r.policy.Lapsed(r.lapse(offset, 5))
 	}
-	until(t, "both are produced", func() bool { return value(r.policy.metrics.fates[produced]) == 2 })
+	testkit.Eventually(t, "both are produced", func() bool { return value(r.policy.metrics.fates[produced]) == 2 })
 	payloads := map[string]string{}
 	for _, l := range r.letters("dlq.made", 2) {
 		payloads[header(l, "__dlq.errors.offset")] = header(l, "ackproxy.payload")

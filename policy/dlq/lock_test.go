@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -77,7 +78,7 @@ func TestExpiredLock(t *testing.T) {
 	r.start(map[string]any{"on_failure": []string{"release", "withhold"}})
 	r.keep(2)
 	r.decide(r.request(1, reject(0, 0))) // opens the connection
-	until(t, "a letter", func() bool {
+	testkit.Eventually(t, "a letter", func() bool {
 		q := r.request(1, reject(1, 1))
 		q.Partitions[0].Acquired[0].LockUntil = time.Now().Add(-time.Second)
 		return r.decide(q).Reason == "dead letters: 1 produced"

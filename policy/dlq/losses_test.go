@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -17,14 +18,14 @@ func TestLateAcknowledgementIsNoLoss(t *testing.T) {
 	expired.Client = &policy.Client{}
 	r.policy.lateAckTime = time.Hour
 	r.policy.Lapsed(expired)
-	until(t, "the loss waits", r.policy.losses.busy)
+	testkit.Eventually(t, "the loss waits", r.policy.losses.busy)
 	r.decide(r.request(5, release(1, 1), reject(2, 2)))
 	r.letters("dlq.orders", 2)
 	if n := value(r.policy.metrics.lostWithout); n != 0 {
 		t.Errorf("%v are lost while a late acknowledgement can come", n)
 	}
 	r.policy.tasks.end() // ends the wait
-	until(t, "the loss is counted", func() bool { return !r.policy.losses.busy() })
+	testkit.Eventually(t, "the loss is counted", func() bool { return !r.policy.losses.busy() })
 	if n := value(r.policy.metrics.lostWithout); n != 2 {
 		t.Errorf("%v are lost", n)
 	}
@@ -38,5 +39,5 @@ func TestLossIsCountedWhenItIsDue(t *testing.T) {
 	expired.Client = &policy.Client{}
 	r.policy.lateAckTime = 50 * time.Millisecond
 	r.policy.Lapsed(expired)
-	until(t, "one is lost", func() bool { return value(r.policy.metrics.lostWithout) == 1 })
+	testkit.Eventually(t, "one is lost", func() bool { return value(r.policy.metrics.lostWithout) == 1 })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -46,7 +47,7 @@ func TestMany(t *testing.T) {
 	if len(got) != connections*each {
 		t.Errorf("%d letters", len(got))
 	}
-	until(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
+	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 	r.empty()
 }
 
@@ -64,7 +65,7 @@ func TestCloseWhileDeciding(t *testing.T) {
 		v, _ := r.policy.Decide(context.Background(), r.request(5, reject(0, 0)))
 		verdicts <- v
 	}()
-	until(t, "a letter is under way", func() bool { return r.policy.room.Used() > 0 })
+	testkit.Eventually(t, "a letter is under way", func() bool { return r.policy.room.Used() > 0 })
 	if err := r.policy.Close(); err != nil {
 		t.Fatal(err)
 	}

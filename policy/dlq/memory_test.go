@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/memory"
 )
@@ -37,7 +38,7 @@ func (r *rig) empty() {
 	if r.policy.source != nil {
 		rooms = append(rooms, r.policy.source.Room)
 	}
-	until(r.t, "nothing is in memory", func() bool {
+	testkit.Eventually(r.t, "nothing is in memory", func() bool {
 		for _, one := range rooms {
 			if one.Used() != 0 {
 				return false
@@ -82,7 +83,7 @@ func TestNoRoom(t *testing.T) {
 	q.Records = seen
 	empty := fill(t, r.policy.room)
 	verdict := r.deciding(q)
-	until(t, "a letter waits", waits(r.policy.room))
+	testkit.Eventually(t, "a letter waits", waits(r.policy.room))
 	if n := seen.n.Load(); n != 1 {
 		t.Errorf("looked up %d times before it waits", n)
 	}
@@ -114,7 +115,7 @@ func TestNoRoomInTime(t *testing.T) {
 				t.Errorf("verdict %+v", v)
 			}
 			if c.late {
-				until(t, "the place of the late is free", func() bool { return r.policy.late.Used() == 0 })
+				testkit.Eventually(t, "the place of the late is free", func() bool { return r.policy.late.Used() == 0 })
 			}
 		})
 	}
@@ -129,7 +130,7 @@ func TestNoRoomToFetch(t *testing.T) {
 	q.Partitions[0].Acquired[0].LockUntil = time.Now().Add(time.Hour)
 	empty := fill(t, r.policy.source.Room)
 	verdict := r.deciding(q)
-	until(t, "a fetch waits", waits(r.policy.source.Room))
+	testkit.Eventually(t, "a fetch waits", waits(r.policy.source.Room))
 	empty()
 	if v := <-verdict; v.Reason != "dead letters: 2 produced" {
 		t.Errorf("verdict %+v", v)
@@ -150,7 +151,7 @@ func TestNoRoomToDrain(t *testing.T) {
 	r.keep(1)
 	empty := fill(t, r.policy.store.room)
 	r.decide(r.request(1, reject(0, 0)))
-	until(t, "a drain waits", waits(r.policy.store.room))
+	testkit.Eventually(t, "a drain waits", waits(r.policy.store.room))
 	up()
 	if n := len(r.spool()); n != 1 {
 		t.Errorf("%d letters in the spool", n)
@@ -188,10 +189,10 @@ func TestLapsedWaitsForRoom(t *testing.T) {
 	r.keep(1)
 	empty := fill(t, r.policy.room)
 	r.policy.Lapsed(r.lapse(0, 5))
-	until(t, "the letter waits", waits(r.policy.room))
+	testkit.Eventually(t, "the letter waits", waits(r.policy.room))
 	empty()
 	if l := r.letters("dlq.orders", 1)[0]; string(l.Value) != "a" {
 		t.Errorf("the value is %q", l.Value)
 	}
-	until(t, "its memory is free", func() bool { return r.policy.room.Used() == 0 })
+	testkit.Eventually(t, "its memory is free", func() bool { return r.policy.room.Used() == 0 })
 }

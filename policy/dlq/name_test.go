@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -114,7 +115,7 @@ func TestInferredWithoutName(t *testing.T) {
 	l := r.lapse(0, 5)
 	l.Topic = ""
 	r.policy.Lapsed(l)
-	until(t, "it is counted", func() bool { return value(r.policy.metrics.fates[forwarded]) > 0 })
+	testkit.Eventually(t, "it is counted", func() bool { return value(r.policy.metrics.fates[forwarded]) > 0 })
 	if n := value(r.policy.metrics.fates[forwarded]); n != 1 || value(r.policy.metrics.lostWithout) != 1 || len(r.spool()) > 0 {
 		t.Errorf("%v count as lost, and %d are spooled", n, len(r.spool()))
 	}

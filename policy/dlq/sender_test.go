@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -29,13 +30,13 @@ func TestLargeLettersOfOtherTopics(t *testing.T) {
 			t.Errorf("%s: verdict %+v", when, v)
 		}
 	}
-	until(t, "it is produced", func() bool { return refused.Hits() > 0 })
+	testkit.Eventually(t, "it is produced", func() bool { return refused.Hits() > 0 })
 	other("while another is produced")
 	if v := <-stuck; !strings.HasPrefix(v.Reason, "dead letters: 1 spooled") {
 		t.Fatalf("verdict %+v", v)
 	}
 	before := refused.Hits()
-	until(t, "it is produced by the drainer", func() bool { return refused.Hits() > before })
+	testkit.Eventually(t, "it is produced by the drainer", func() bool { return refused.Hits() > before })
 	other("while another is drained")
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -81,7 +82,7 @@ func (r *outageRig) removeState() {
 
 // replaceState puts a link to target in the place of the state directory.
 func (r *outageRig) replaceState(target string) {
-	until(r.t, "the link is in place", func() bool { // the policy can create the directory between the two steps
+	testkit.Eventually(r.t, "the link is in place", func() bool { // the policy can create the directory between the two steps
 		r.removeState()
 		return os.Symlink(target, r.state) == nil
 	})
@@ -103,7 +104,7 @@ func (r *outageRig) wantLost(first, last int64) {
 	r.t.Helper()
 	want := policy.DeadLetterReport{Group: "g1", Member: "m1", SourceTopic: "orders", DeadLetter: policy.DeadLetter{
 		TopicID: r.topic, Partition: 1, First: first, Last: last, Topic: "dlq.orders", Spooled: true, Lost: true, Policy: "dlq"}}
-	until(r.t, "a report", func() bool {
+	testkit.Eventually(r.t, "a report", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return len(r.reports) > 0
@@ -121,7 +122,7 @@ func TestStateRemovedWhileIdle(t *testing.T) {
 	t.Parallel()
 	r := newOutageRig(t)
 	r.removeState()
-	until(t, "the repair", func() bool { return r.notices.has("saved again: 3") })
+	testkit.Eventually(t, "the repair", func() bool { return r.notices.has("saved again: 3") })
 	if _, err := os.Stat(filepath.Join(r.dir(), destinationsFile)); err != nil || r.onDisk() != 3 || !r.policy.store.usable() {
 		t.Errorf("%v, %d on disk", err, r.onDisk())
 	}
@@ -138,10 +139,10 @@ func TestStateCannotBeCreatedAgain(t *testing.T) {
 	if r.policy.store.usable() {
 		t.Error("the spool counts as usable")
 	}
-	until(t, "a notice", func() bool { return r.notices.has("may be lost if ackproxy stops") })
+	testkit.Eventually(t, "a notice", func() bool { return r.notices.has("may be lost if ackproxy stops") })
 
 	r.check(os.Remove(r.state))
-	until(t, "the repair", func() bool { return r.notices.has("takes dead letters again") && r.policy.store.usable() })
+	testkit.Eventually(t, "the repair", func() bool { return r.notices.has("takes dead letters again") && r.policy.store.usable() })
 	r.wantReason(reject(3, 3), "1 spooled")
 	if r.onDisk() != 4 {
 		t.Errorf("%d on disk", r.onDisk())
@@ -154,7 +155,7 @@ func TestDeliveryFromRemovedFiles(t *testing.T) {
 	r.blockState()
 	r.up()
 	r.letters("dlq.orders", 3)
-	until(t, "the spool is empty", func() bool { bytes, _, _ := r.policy.Waiting(); return bytes == 0 })
+	testkit.Eventually(t, "the spool is empty", func() bool { bytes, _, _ := r.policy.Waiting(); return bytes == 0 })
 	r.check(r.policy.Close())
 	if len(r.reports) > 0 {
 		t.Errorf("reports: %+v", r.reports)
@@ -201,7 +202,7 @@ func TestSpoolOfAnotherProxy(t *testing.T) {
 		other := &rig{t: t, cluster: r.cluster, state: t.TempDir(), config: r.config, kept: records{}, topic: r.topic, limit: r.limit}
 		leave(other)
 		r.replaceState(other.state)
-		until(t, "all are on disk", func() bool { return r.onDisk() == 4 })
+		testkit.Eventually(t, "all are on disk", func() bool { return r.onDisk() == 4 })
 		r.up()
 		r.letters("dlq.orders", 4)
 	})
@@ -212,7 +213,7 @@ func TestSpoolOfAnotherProxy(t *testing.T) {
 		other.down(kerr.TopicAuthorizationFailed)
 		leave(other)
 		r.replaceState(other.state)
-		until(t, "a notice", func() bool { return r.notices.has("dead letters for another cluster") })
+		testkit.Eventually(t, "a notice", func() bool { return r.notices.has("dead letters for another cluster") })
 		r.up()
 		r.letters("dlq.orders", 3)
 		if r.onDisk() != 1 || r.policy.store.usable() {
@@ -247,7 +248,7 @@ func TestClustersFileRemoved(t *testing.T) {
 		text, _ := os.ReadFile(path)
 		return strings.Contains(string(text), `"own"`)
 	}
-	until(t, "the cluster's id is saved", hasID)
+	testkit.Eventually(t, "the cluster's id is saved", hasID)
 	r.check(os.Remove(path))
-	until(t, "it is saved again", func() bool { return hasID() && r.notices.has("clusters.json was removed") })
+	testkit.Eventually(t, "it is saved again", func() bool { return hasID() && r.notices.has("clusters.json was removed") })
 }

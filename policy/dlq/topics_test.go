@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -45,7 +46,7 @@ func TestTopicIsMadeAnew(t *testing.T) {
 		if v := r.decide(r.request(5, reject(offset, offset))); len(v.Edits) != 0 {
 			t.Fatalf("verdict %+v", v)
 		}
-		until(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
+		testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 	}
 	if v := r.decide(r.request(5, reject(2, 2))); v.Reason != "dead letters: 1 produced" {
 		t.Errorf("verdict %+v", v)
@@ -65,7 +66,7 @@ func TestTopicIsMadeAgain(t *testing.T) {
 	if _, err := r.admin().DeleteTopic(t.Context(), "dlq.made"); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "a letter is produced", func() bool { return r.decide(r.request(5, reject(1, 1))).Reason == "dead letters: 1 produced" })
+	testkit.Eventually(t, "a letter is produced", func() bool { return r.decide(r.request(5, reject(1, 1))).Reason == "dead letters: 1 produced" })
 }
 
 // TestTopicCannotBeMade: the reason says why the topic could not be created, not only that it is missing.

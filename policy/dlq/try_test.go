@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // TestWrongPassword: a wrong password is reported at the start, and the first Reject goes to the spool at once. After
@@ -28,13 +30,13 @@ func TestWrongPassword(t *testing.T) {
 	cluster := r.address()
 	cluster["sasl"] = map[string]any{"mechanism": "PLAIN", "username": "letters", "password_file": password}
 	r.start(map[string]any{"cluster": cluster, "budget": "1h"}) // a request that waited for the login would wait for ever
-	until(t, "a notice", func() bool { return r.notices.has("cluster: dead letters cannot be written") })
+	testkit.Eventually(t, "a notice", func() bool { return r.notices.has("cluster: dead letters cannot be written") })
 	r.keep(1)
 	if v := r.decide(r.request(1, reject(0, 0))); !strings.HasPrefix(v.Reason, "dead letters: 1 spooled (the broker closed the connection") {
 		t.Errorf("verdict %+v", v)
 	}
 	write("right")
-	until(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
+	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 }
 
 // TestUnreachableBroker: the text distinguishes a wrong password from an unreachable broker.

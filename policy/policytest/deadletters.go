@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -50,11 +51,7 @@ func (s shelf) Record(_ codec.UUID, partition int32, offset int64) (policy.Recor
 
 func newLetterbox(t *testing.T) *letterbox {
 	t.Helper()
-	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(3, "orders", "dlq.orders"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
+	c := testkit.Broker(t, kfake.SeedTopics(3, "orders", "dlq.orders"))
 	large := strings.Repeat("0123456789abcdef", 3<<16) // larger than one chunk of the plugin protocol
 	return &letterbox{t, c, shelf{
 		0: {Offset: 0, Timestamp: 1_700_000_000_000, Key: []byte("k\xff"), Value: []byte("v"), Headers: []policy.RecordHeader{{Key: "h", Value: []byte{0}}, {Key: "n"}}},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // Peer is one contender.
@@ -76,7 +77,7 @@ func (p *Peer) Start(ctx context.Context, dir string, upstream int) (*Running, e
 	if err != nil {
 		return nil, err
 	}
-	port, err := kafka.FreePorts(ports, "127.0.0.1")
+	port, err := testkit.ReservePorts(ports)
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,8 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log"
-	"net"
+	"os"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -23,7 +24,7 @@ func main() {
 	broker := must(kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"), kfake.TLS(&tls.Config{Certificates: []tls.Certificate{pair}})))
 
 	config := proxy.Defaults()
-	config.Bootstrap, config.BrokerPortsBase, config.Upstream, config.StateDir = "127.0.0.1:0", freePort(), broker.ListenAddrs(), ""
+	config.Bootstrap, config.BrokerPortsBase, config.Upstream, config.StateDir = "127.0.0.1:0", must(strconv.Atoi(os.Args[1])), broker.ListenAddrs(), ""
 	config.BrokerTLS = must(proxy.NewBrokerTLS(proxy.BrokerTLSOptions{CA: "ca/tls.crt"}))
 	config.ClientTLS = &proxy.ClientTLS{Certs: must(proxy.NewListenerCerts(proxy.ListenerCertsOptions{
 		Cert: "server/tls.crt", Key: "server/tls.key", ClientAuth: proxy.ClientAuthRequire, ClientCA: "ca/tls.crt",
@@ -34,12 +35,6 @@ func main() {
 	identity := must(proxy.NewBrokerTLS(proxy.BrokerTLSOptions{CA: "ca/tls.crt", Cert: "client/tls.crt", Key: "client/tls.key"}))
 	client := must(kgo.NewClient(kgo.SeedBrokers(server.Addr()), kgo.DialTLSConfig(identity.Config("127.0.0.1"))))
 	fmt.Println("produced offset", must(client.ProduceSync(ctx, &kgo.Record{Topic: "orders"}).First()).Offset)
-}
-
-func freePort() int {
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
 }
 
 func must[T any](value T, err error) T {

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 const (
@@ -35,7 +36,7 @@ type Fakes struct {
 func NewFakes() (*Fakes, error) {
 	f := &Fakes{clusters: map[string]*kfake.Cluster{}}
 	for _, name := range []string{"slow", "missing", "unauthorised", "large"} {
-		c, err := kfake.NewCluster(kfake.NumBrokers(1))
+		c, err := testkit.NewBroker()
 		if err != nil {
 			f.Close()
 			return nil, err

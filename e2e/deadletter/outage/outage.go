@@ -18,6 +18,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/tap"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // Options say how to run the test. Both clusters have one node.
@@ -141,7 +142,7 @@ func (r *run) join(ctx context.Context, kind client.Kind, mode string) error {
 // outage lets the load run, kills the dead-letter broker, checks the spool during the outage, and starts the broker
 // again.
 func (r *run) outage(ctx context.Context) (*Result, error) {
-	if err := kafka.Until(ctx, "all members to reject", func(context.Context) bool { return r.book.allReject() }); err != nil {
+	if err := testkit.Until(ctx, "all members to reject", func(context.Context) bool { return r.book.allReject() }); err != nil {
 		return nil, err
 	}
 	if err := kafka.Sleep(ctx, r.Before); err != nil {
@@ -173,10 +174,10 @@ func (r *run) finish(ctx context.Context, result *Result) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	start := time.Now()
-	if err := kafka.Until(ctx, "all records to be settled", r.settled); err != nil {
+	if err := testkit.Until(ctx, "all records to be settled", r.settled); err != nil {
 		return err
 	}
-	if err := kafka.Until(ctx, "the spool to be empty", func(ctx context.Context) bool {
+	if err := testkit.Until(ctx, "the spool to be empty", func(ctx context.Context) bool {
 		empty, err := SpoolEmpty(ctx, r.gateway)
 		return err == nil && empty
 	}); err != nil {

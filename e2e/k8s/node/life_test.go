@@ -13,6 +13,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 const (
@@ -88,7 +89,7 @@ func life(t *testing.T, logs string) {
 	}
 	run(t, "", "kubectl", "delete", "pod/producer", "--timeout", "60s")
 	for _, group := range groups {
-		within(t, group+" settles all records", func() bool {
+		testkit.Within(t, 2*time.Minute, group+" settles all records", func() bool {
 			lag, err := c.ShareLag(t.Context(), group, "work", 4)
 			return err == nil && lag == 0
 		})
@@ -190,7 +191,7 @@ func killed(t *testing.T) {
 	if !found {
 		t.Fatal("the sidecar has no process")
 	}
-	within(t, "the sidecar is back", func() bool {
+	testkit.Within(t, 2*time.Minute, "the sidecar is back", func() bool {
 		return of("status.initContainerStatuses[0].restartCount") == "1" && of("status.initContainerStatuses[0].ready") == "true"
 	})
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 const (
@@ -103,17 +104,6 @@ func images(t *testing.T, dir string) {
 	if image, err := os.Stat(filepath.Join(dir, "ackproxy:0.5.0.tar")); err != nil || image.Size() > 30e6 {
 		t.Errorf("the image has to stay below 30 MB: %v, %v", image, err)
 	}
-}
-
-// within waits until ok returns true, for two minutes at most.
-func within(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		if ok() {
-			return
-		}
-	}
-	t.Fatalf("%s: not in time", what)
 }
 
 // audited reports whether the sidecar of a pod has audited an accepted record. pod is the beginning of the pod's name.
@@ -328,7 +318,7 @@ func pods(t *testing.T, logs string) {
 	for _, kind := range []string{"configmap", "secret generic"} {
 		run(t, "", "kubectl", append(append([]string{"create"}, strings.Fields(kind)...), "settings", "--from-literal", "KAFKA_BOOTSTRAP_SERVERS="+ip+":9092")...)
 	}
-	within(t, "the policy", func() bool {
+	testkit.Within(t, 2*time.Minute, "the policy", func() bool {
 		cmd := exec.Command("kubectl", "create", "--dry-run=server", "-f", "-")
 		cmd.Stdin = strings.NewReader(`{apiVersion: v1, kind: Pod, metadata: {name: p, labels: {ackproxy.io/inject: "true"}}, spec: {containers: [{name: a, image: a}]}}`)
 		out, _ := cmd.CombinedOutput()
@@ -336,7 +326,7 @@ func pods(t *testing.T, logs string) {
 	})
 	run(t, strings.NewReplacer("BROKER", ip, "SECURE", secure, "NODE", nodeIP).Replace(manifests), "kubectl", "apply", "-f", "-")
 	for _, name := range []string{"billing", "file", "dns", "secure", "three"} {
-		within(t, "an audited record of "+name, func() bool { return audited(logs, name+"-") })
+		testkit.Within(t, 2*time.Minute, "an audited record of "+name, func() bool { return audited(logs, name+"-") })
 	}
 	run(t, "", "kubectl", "wait", "--for", "condition=Complete", "--timeout", "120s", "job/once")
 	if !audited(logs, "once-") {

@@ -14,17 +14,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
 // open starts a cluster with a topic, and a Sender for it.
 func open(t *testing.T, topic string) (*kfake.Cluster, *Sender) {
 	t.Helper()
-	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, topic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
+	c := testkit.Broker(t, kfake.SeedTopics(1, topic))
 	small, alone := Clients([]kgo.Opt{kgo.SeedBrokers(c.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)}, 64<<20, 32<<20)
 	s, err := New(Options{Small: small, Alone: alone, Run: func(f func()) bool { go f(); return true }})
 	if err != nil {
@@ -87,12 +84,10 @@ func TestMissingTopic(t *testing.T) {
 	if err := <-s.letter(t, "dlq.missing", 1); !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(time.Minute); asked.Load() == 0 || others.Load() < 10; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("there are never ten requests without the topic")
-		}
+	testkit.Eventually(t, "ten requests without the topic", func() bool {
 		s.small.get().ForceMetadataRefresh()
-	}
+		return asked.Load() > 0 && others.Load() >= 10
+	})
 }
 
 // TestTurns: each topic has one user at a time, and unused topics are forgotten.

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
@@ -32,14 +33,10 @@ func brokers(t *testing.T, topics ...string) (opts []kgo.Opt, cl *kgo.Client) {
 // broker does the same for tests that answer some requests themselves.
 func broker(t *testing.T, topics ...string) (k *kfake.Cluster, opts []kgo.Opt, cl *kgo.Client) {
 	t.Helper()
-	k, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(3, topics...),
-		kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(k.Close)
+	k = testkit.Broker(t, kfake.SeedTopics(3, topics...))
 	opts = []kgo.Opt{kgo.SeedBrokers(k.ListenAddrs()...)}
-	if cl, err = kgo.NewClient(append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))...); err != nil {
+	cl, err := kgo.NewClient(append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(cl.Close)

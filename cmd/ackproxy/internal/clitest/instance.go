@@ -4,20 +4,21 @@ import (
 	"bufio"
 	"encoding/binary"
 	"encoding/json"
+	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // Patience is the maximum time for something that must happen.
@@ -45,7 +46,7 @@ func StartAs(t *testing.T, as *syscall.SysProcAttr, args ...string) *Instance {
 	t.Helper()
 	cmd := Command(t, append([]string{"run", "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0"}, args...)...)
 	cmd.SysProcAttr = as
-	cmd.Env = append(cmd.Env, "ACKPROXY_LISTEN_BROKER_PORTS_BASE="+freePort(t)) // otherwise proxies would wait for each other
+	cmd.Env = append(cmd.Env, fmt.Sprint("ACKPROXY_LISTEN_BROKER_PORTS_BASE=", testkit.Ports(t, 4))) // otherwise proxies would wait for each other
 	p := &Instance{T: t, Cmd: cmd, log: make(chan map[string]any, 1000), ended: make(chan struct{})}
 	errs, err := cmd.StderrPipe()
 	if err != nil {
@@ -73,21 +74,6 @@ func StartAs(t *testing.T, as *syscall.SysProcAttr, args ...string) *Instance {
 		p.Admin = p.Line("listener", "admin")["address"].(string)
 	}
 	return p
-}
-
-// freePort returns a port that is free now. It is below the kernel's range for outgoing connections, and above that of the
-// end-to-end tests.
-func freePort(t *testing.T) string {
-	t.Helper()
-	for range 200 {
-		port := strconv.Itoa(30100 + rand.IntN(2600))
-		if l, err := net.Listen("tcp", "127.0.0.1:"+port); err == nil {
-			l.Close()
-			return port
-		}
-	}
-	t.Fatal("no port is free")
-	return ""
 }
 
 // Line waits for a log line whose field contains value.
@@ -145,18 +131,10 @@ func (p *Instance) Get(path string) (int, string) {
 // Answers waits until a path of the admin port returns this status.
 func (p *Instance) Answers(path string, want int) {
 	p.T.Helper()
-	tick, late := time.NewTicker(10*time.Millisecond), time.After(Patience)
-	defer tick.Stop()
-	for {
-		if status, _ := p.Get(path); status == want {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-late:
-			p.T.Fatalf("%s is never %d", path, want)
-		}
-	}
+	testkit.Eventually(p.T, fmt.Sprint(path, " to be ", want), func() bool {
+		status, _ := p.Get(path)
+		return status == want
+	})
 }
 
 // Dial connects a client.
@@ -191,12 +169,7 @@ func Ask(t *testing.T, c net.Conn, request []byte) []byte {
 // Cluster starts an embedded broker and returns its address.
 func Cluster(t *testing.T, options ...kfake.Opt) string {
 	t.Helper()
-	c, err := kfake.NewCluster(append([]kfake.Opt{kfake.NumBrokers(1)}, options...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c.ListenAddrs()[0]
+	return testkit.Broker(t, options...).ListenAddrs()[0]
 }
 
 // HangsUp returns the address of a broker that closes every connection. Clients give up on it faster than on an address

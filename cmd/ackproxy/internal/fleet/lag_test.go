@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 func metricsOf(p *Page) string {
@@ -21,8 +23,7 @@ func metricsOf(p *Page) string {
 func TestLagMetrics(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	cluster := kfake.MustCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
-	defer cluster.Close()
+	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
 	cluster.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 	connect := func(options ...kgo.Opt) *kgo.Client {
 		client, err := kgo.NewClient(append(options, kgo.SeedBrokers(cluster.ListenAddrs()...))...)

@@ -11,6 +11,8 @@ import (
 	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 func main() {
@@ -19,11 +21,11 @@ func main() {
 		listen := func(network, _ string) (net.Listener, error) {
 			return net.Listen(network, net.JoinHostPort(os.Getenv("POD_IP"), "9092"))
 		}
-		opts := []kfake.Opt{kfake.NumBrokers(1), kfake.ListenFn(listen), kfake.SeedTopics(1, "orders")}
+		opts := []kfake.Opt{kfake.ListenFn(listen), kfake.SeedTopics(1, "orders")}
 		if pair, err := tls.LoadX509KeyPair("/tls/tls.crt", "/tls/tls.key"); err == nil {
 			opts = append(opts, kfake.TLS(&tls.Config{Certificates: []tls.Certificate{pair}}))
 		}
-		c, err := kfake.NewCluster(opts...)
+		c, err := testkit.NewBroker(opts...)
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)

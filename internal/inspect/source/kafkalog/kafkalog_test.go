@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 type rig struct {
@@ -31,11 +32,10 @@ func newRig(t *testing.T, options ...kfake.Opt) *rig {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
 	r := &rig{T: t, ctx: ctx, proxy: fleettest.Proxy{Name: "pod-a", Group: "billing", Topic: "orders"}}
-	c, err := kfake.NewCluster(options...)
-	r.check(err)
-	t.Cleanup(c.Close)
+	c := testkit.Broker(t, append(options, kfake.NumBrokers(3))...)
 	r.cluster = c
 	seeds := []kgo.Opt{kgo.SeedBrokers(c.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)}
+	var err error
 	r.topic, err = Open("audit", append(seeds, kgo.RecordPartitioner(kgo.ManualPartitioner())))
 	r.check(err)
 	r.producer = &audittopic.Producer{Topics: audittopic.Topics{Name: "audit", Partitions: 1}, Options: seeds, Stream: r.proxy.Stream(), OnError: func(err error) { t.Log(err) }}

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
@@ -61,7 +62,7 @@ func run(t *testing.T, sink audit.Sink, state, key string, n int64) *audit.Audit
 // it stores those, and a copy from that moment would lack them.
 func awaitHead(t *testing.T, state string, last uint64) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	testkit.Eventually(t, fmt.Sprint("the head to reach line ", last), func() bool {
 		for _, path := range must(filepath.Glob(state + "/audit/*/head")) {
 			line, hashes, _ := bytes.Cut(must(os.ReadFile(path)), []byte("\n"))
 			var head struct {
@@ -69,11 +70,11 @@ func awaitHead(t *testing.T, state string, last uint64) {
 				Stopped bool
 			}
 			if json.Unmarshal(line, &head) == nil && !head.Stopped && head.First+uint64(len(hashes)/sha256.Size) == last+1 {
-				return
+				return true
 			}
 		}
-	}
-	t.Fatalf("the head has not reached line %d", last)
+		return false
+	})
 }
 
 // threeRuns returns the files of a rotated log. The second run has crashed.

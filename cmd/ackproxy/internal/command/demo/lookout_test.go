@@ -9,15 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // A client without a proxy receives all broker addresses. The lookout finds them in the answers.
 func TestLookoutReadsAnswers(t *testing.T) {
-	k, err := kfake.NewCluster(kfake.NumBrokers(3))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer k.Close()
+	k := testkit.Broker(t, kfake.NumBrokers(3))
 	l, err := newLookout(k.ListenAddrs(), func(string) bool { return true })
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
@@ -20,12 +21,7 @@ import (
 // withLetters starts a broker with n dead letters from the topic orders, and returns its address.
 func withLetters(t *testing.T, n int) string {
 	t.Helper()
-	k, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders", "dlq.orders"),
-		kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(k.Close)
+	k := testkit.Broker(t, kfake.SeedTopics(1, "orders", "dlq.orders"))
 	cl, err := kgo.NewClient(kgo.SeedBrokers(k.ListenAddrs()...))
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
@@ -66,11 +67,7 @@ func TestRowsByMessage(t *testing.T) {
 }
 
 func TestWarnsOfAQuota(t *testing.T) {
-	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "dlq.orders"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cluster.Close()
+	cluster := testkit.Broker(t, kfake.SeedTopics(1, "dlq.orders"))
 	client, _ := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
 	defer client.Close()
 	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "dlq.orders"}).FirstErr(); err != nil {

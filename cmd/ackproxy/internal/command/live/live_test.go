@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/run"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 func TestMain(m *testing.M) { clitest.Main(m, New, run.New) }
@@ -22,8 +23,7 @@ func TestMain(m *testing.M) { clitest.Main(m, New, run.New) }
 func TestLastDeliveryDiesWithItsProxy(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*clitest.Patience)
 	defer cancel()
-	cluster := kfake.MustCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
-	defer cluster.Close()
+	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
 	cluster.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 	args := []string{"--upstream", cluster.ListenAddrs()[0], "--audit", "kafka:audit", "--state", t.TempDir()}
 	proxy := clitest.Start(t, args...)
@@ -32,13 +32,11 @@ func TestLastDeliveryDiesWithItsProxy(t *testing.T) {
 	page := fleet.NewPage(topic, func(string) {})
 	go page.Run(ctx)
 	await := func(path, text string) {
-		for w := httptest.NewRecorder(); !strings.Contains(w.Body.String(), text); time.Sleep(50 * time.Millisecond) {
-			if ctx.Err() != nil {
-				t.Fatalf("no %s in\n%s", text, w.Body)
-			}
-			w = httptest.NewRecorder()
+		testkit.Within(t, 4*clitest.Patience, text+" in "+path, func() bool {
+			w := httptest.NewRecorder()
 			page.Handler(true).ServeHTTP(w, httptest.NewRequest("GET", path, nil))
-		}
+			return strings.Contains(w.Body.String(), text)
+		})
 	}
 
 	member, _ := kgo.NewClient(kgo.WithContext(ctx), kgo.SeedBrokers(proxy.Address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"), kgo.FetchMaxWait(50*time.Millisecond))

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 func TestPluginsList(t *testing.T) {
@@ -121,17 +121,8 @@ func TestPluginsDieWithAckproxy(t *testing.T) {
 		}
 		p.Signal(s)
 		p.Wait()
-		end := time.After(clitest.Patience)
-		tick := time.NewTicker(10 * time.Millisecond)
-		defer tick.Stop()
 		for _, pid := range pids {
-			for alive(pid) {
-				select {
-				case <-tick.C:
-				case <-end:
-					t.Fatalf("plugin %d runs on after %v", pid, s)
-				}
-			}
+			testkit.Eventually(t, fmt.Sprintf("plugin %d to end after %v", pid, s), func() bool { return !alive(pid) })
 		}
 	}
 }
@@ -158,13 +149,10 @@ func TestSignalWhileStarting(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cmd.Process.Kill()
-	for late := time.Now().Add(clitest.Patience); ; time.Sleep(5 * time.Millisecond) {
-		if _, err := os.Stat(up); err == nil {
-			break
-		} else if time.Now().After(late) {
-			t.Fatal("the plugin was not started")
-		}
-	}
+	testkit.Eventually(t, "the plugin to start", func() bool {
+		_, err := os.Stat(up)
+		return err == nil
+	})
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings/findingstest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // healthy returns ten minutes of two pods. The next offset is 1000.
@@ -223,11 +224,7 @@ func TestAdminPort(t *testing.T) {
 
 // The topic has lines that were stored when they happened, long ago, and no index.
 func TestTopic(t *testing.T) {
-	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(3, "audit"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cluster.Close()
+	cluster := testkit.Broker(t, kfake.SeedTopics(3, "audit"))
 	producer, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	if err != nil {
 		t.Fatal(err)

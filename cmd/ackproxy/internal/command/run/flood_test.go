@@ -8,10 +8,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // madeUp returns a ShareAcknowledge request for n offsets of alternating types that were never delivered, in an unknown
@@ -43,11 +43,10 @@ func TestFlood(t *testing.T) {
 		clitest.Ask(t, c, madeUp(fmt.Sprintf("invented\x1b[31m-%d", i), each))
 	}
 	metrics, written := "", fmt.Sprintf(`ackproxy_audit_events_total{result="written",stream="audit"} %d`, 1+requests)
-	for begun := time.Now(); !strings.Contains(metrics, written); _, metrics = p.Get("/metrics") {
-		if time.Since(begun) > clitest.Patience {
-			t.Fatalf("still waiting for %s in\n%s", written, metrics)
-		}
-	}
+	testkit.Eventually(t, written, func() bool {
+		_, metrics = p.Get("/metrics")
+		return strings.Contains(metrics, written)
+	})
 	if strings.Contains(metrics, "invented") || strings.Contains(metrics, "\x1b") {
 		t.Error("an invented group has series")
 	}

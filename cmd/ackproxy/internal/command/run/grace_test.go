@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // rejectOne produces a record of some size to the topic orders, and rejects it.
@@ -44,11 +45,7 @@ func rejectOne(t *testing.T, address string, bytes int) {
 // stopDuringOutage signals a sidecar whose audit lines and one dead letter wait for a cluster. up ends the outage.
 func stopDuringOutage(t *testing.T, grace string) (p *clitest.Instance, k *kfake.Cluster, up func()) {
 	t.Helper()
-	k, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "dlq.orders"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(k.Close)
+	k = testkit.Broker(t, kfake.SeedTopics(1, "dlq.orders"))
 	up = k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas, Count: -1}).Remove
 	cluster := "cluster: {bootstrap: [" + k.ListenAddrs()[0] + "]}"
 	file := clitest.ConfigFile(t, "drain: {grace_period: "+grace+"}\nstate: {ephemeral: true}\n"+

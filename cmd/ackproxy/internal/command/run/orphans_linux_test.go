@@ -4,9 +4,9 @@ import (
 	"os"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // In a container, ackproxy is PID 1 and inherits orphaned processes. Processes that plugins leave behind do not stay
@@ -30,14 +30,7 @@ func TestOrphansOfPlugins(t *testing.T) {
 			t.Errorf("the plugin is down: %v", why)
 		}
 		p.Line("message", "plugin runs")
-		tick, late := time.NewTicker(5*time.Millisecond), time.After(clitest.Patience)
-		for len(clitest.Children(t, p.Cmd.Process.Pid)) > 1 {
-			select {
-			case <-tick.C:
-			case <-late:
-				t.Fatalf("children %v, want the plugin only", clitest.Children(t, p.Cmd.Process.Pid))
-			}
-		}
+		testkit.Eventually(t, "the plugin to be the only child", func() bool { return len(clitest.Children(t, p.Cmd.Process.Pid)) <= 1 })
 	}
 	p.Signal(syscall.SIGTERM)
 	if status := p.Wait(); status != 0 {

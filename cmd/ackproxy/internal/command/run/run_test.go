@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 func TestRun(t *testing.T) {
@@ -109,11 +110,7 @@ func TestDrainUnseen(t *testing.T) {
 // orders starts a cluster with the topic orders. The group billing reads it from the start.
 func orders(t *testing.T) (address string) {
 	t.Helper()
-	k, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(k.Close)
+	k := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
 	k.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 	return k.ListenAddrs()[0]
 }
@@ -142,11 +139,10 @@ func holdOne(t *testing.T, address string) {
 func TestHangup(t *testing.T) {
 	audit := filepath.Join(t.TempDir(), "audit.jsonl")
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "file:"+audit)
-	for end := time.Now().Add(clitest.Patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		if text, _ := os.ReadFile(audit); len(text) > 0 { // the first line is written in the background
-			break
-		}
-	}
+	testkit.Eventually(t, "the first line, which is written in the background", func() bool {
+		text, _ := os.ReadFile(audit)
+		return len(text) > 0
+	})
 	if err := os.Rename(audit, audit+".1"); err != nil {
 		t.Fatal(err)
 	}
@@ -166,12 +162,7 @@ func TestHangup(t *testing.T) {
 
 // Without an upstream, the proxy runs but is not ready.
 func TestNoUpstream(t *testing.T) {
-	dead, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := dead.Addr().String()
-	dead.Close()
+	address := testkit.UnusedAddress(t)
 	p := clitest.Start(t, "--upstream", address, "--audit", "none")
 	p.Line("message", "upstream not reached")
 	if status, body := p.Get("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(body, "no upstream") {

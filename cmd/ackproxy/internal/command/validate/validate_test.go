@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 func TestValidateText(t *testing.T) {
@@ -68,12 +69,7 @@ func TestValidateEnvironment(t *testing.T) {
 }
 
 func TestValidateOnline(t *testing.T) {
-	dead, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	nobody := dead.Addr().String()
-	dead.Close()
+	nobody := testkit.UnusedAddress(t)
 	on, off := clitest.Cluster(t), clitest.Cluster(t, kfake.MaxVersions(kversion.V4_1_0()))
 	old := clitest.Cluster(t, kfake.MaxVersions(kversion.V3_9_0()))
 	sasl, encrypted := clitest.Cluster(t, kfake.EnableSASL(), kfake.ListenFn(listenStrictly)), clitest.Cluster(t, kfake.TLS(serverTLS(t)))

@@ -1,0 +1,78 @@
+package testkit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+)
+
+const claimVariable = "TESTKIT_CLAIM_PORT"
+
+// TestMain can be the other process of TestPortsOfTwoProcesses. That exits with 3 if it cannot get a port.
+func TestMain(m *testing.M) {
+	port, err := strconv.Atoi(os.Getenv(claimVariable))
+	if err != nil {
+		os.Exit(m.Run())
+	}
+	if (&reservation{first: port}).claim(1) != nil {
+		os.Exit(3)
+	}
+}
+
+func TestPortsOfTwoProcesses(t *testing.T) {
+	first := Ports(t, 3)
+	for port := first; port < first+3; port++ {
+		other := exec.Command(os.Args[0])
+		other.Env = append(os.Environ(), fmt.Sprint(claimVariable, "=", port))
+		if err := other.Run(); other.ProcessState.ExitCode() != 3 {
+			t.Errorf("another process was not refused port %d: %v", port, err)
+		}
+		listener, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
+		if err != nil {
+			t.Fatal(err)
+		}
+		listener.Close()
+	}
+}
+
+func TestPortOfAnotherProgram(t *testing.T) {
+	port := Ports(t, 1)
+	if err := checkUnused(port); err != nil {
+		t.Fatal(err)
+	}
+	listener, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	if checkUnused(port) == nil {
+		t.Error("a port with a listener counts as unused")
+	}
+}
+
+func TestUntil(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		calls := 0
+		Eventually(t, "the third call", func() bool {
+			calls++
+			return calls == 3
+		})
+		if calls != 3 {
+			t.Errorf("%d calls", calls)
+		}
+
+		ctx, cancel := context.WithTimeout(t.Context(), Patience)
+		defer cancel()
+		err := Until(ctx, "a miracle", func(context.Context) bool { return false })
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "waiting for a miracle") {
+			t.Error(err)
+		}
+	})
+}
