@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 	"github.com/ackproxy/ackproxy/policy/audit"
@@ -25,7 +26,7 @@ func TestCheck(t *testing.T) {
 		return s
 	}
 	because := func(s *story.Story, what string) *story.Story {
-		s.Lacks = append(s.Lacks, story.Lack{What: what})
+		s.Lacks = append(s.Lacks, coverage.Gap{What: what})
 		return s
 	}
 	unanswered := told(story.Unknown)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -96,7 +97,7 @@ func (a *Analyzer) cutsOf(e *story.Event) []int64 {
 	cuts := a.cuts[:0]
 	add := func(first, last event.Offset) {
 		if 0 <= first && first <= last {
-			cuts = append(cuts, int64(first), min(int64(last), maxOffset)+1)
+			cuts = append(cuts, int64(first), min(int64(last), ranges.Max)+1)
 		}
 	}
 	for i := range e.Ack.Asked {

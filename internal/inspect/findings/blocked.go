@@ -50,9 +50,9 @@ func (v *view) heldRecords() map[*partition][]holding {
 				if !counts {
 					continue
 				}
-				for r := range d.partition.history.within(d.first, d.last) {
-					if r.value.highest <= d.count || r.value.twice > 0 {
-						held[d.partition] = append(held[d.partition], holding{b, r.first, r.size(), until})
+				for r := range d.partition.history.Within(d.first, d.last) {
+					if r.Value.highest <= d.count || r.Value.twice > 0 {
+						held[d.partition] = append(held[d.partition], holding{b, r.First, r.Size(), until})
 					}
 				}
 			}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -62,7 +63,7 @@ func (d *part) size() int64 { return d.last - d.first + 1 }
 const maxRange = 1 << 32
 
 func validRange(first, last event.Offset) bool {
-	return 0 <= first && first <= last && last <= maxOffset && last-first < maxRange
+	return 0 <= first && first <= last && last <= ranges.Max && last-first < maxRange
 }
 
 func validDelivery(d *event.Delivery) bool { return validRange(d.First, d.Last) && d.Count > 0 }
@@ -183,14 +184,14 @@ func (a *Analyzer) acquire(e *story.Event) {
 		if !validDelivery(r) {
 			continue
 		}
-		for records := range p.markers.within(int64(r.First), int64(r.Last)) {
-			for first := records.first; first <= records.last && !records.value; {
-				d, end := a.cut(b, p, first, records.last)
+		for records := range p.markers.Within(int64(r.First), int64(r.Last)) {
+			for first := records.First; first <= records.Last && !records.Value; {
+				d, end := a.cut(b, p, first, records.Last)
 				if d == nil && e.RecoveredFrom != "" {
 					// After a crash, a line can be written again under a new number.
-					known := p.history.at(first, end)
-					end = known.last
-					if known.value.has(countOf(r)) {
+					known := p.history.At(first, end)
+					end = known.Last
+					if known.Value.has(countOf(r)) {
 						first = end + 1
 						continue
 					}
@@ -227,12 +228,12 @@ func (a *Analyzer) eachNamed(e *story.Event, b *batch, p *partition, named *even
 	for first <= last {
 		d, end := a.cut(b, p, first, last)
 		if d == nil {
-			marker := p.markers.at(first, end)
-			known := p.history.at(first, marker.last)
-			end = known.last
+			marker := p.markers.At(first, end)
+			known := p.history.At(first, marker.Last)
+			end = known.Last
 			switch {
-			case marker.value:
-			case !known.value.has(like.count) || endsDelivery(e, first):
+			case marker.Value:
+			case !known.Value.has(like.count) || endsDelivery(e, first):
 				d = a.deliver(b, like, first, end)
 			case e.Type != event.TypeAck && e.Lease.Reason != event.ReasonReleased && b.acquired < b.member.origin.readSince:
 				d = a.deliver(b, like, first, end) // the count was that of another delivery

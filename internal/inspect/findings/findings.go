@@ -20,6 +20,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -47,7 +48,7 @@ type Outside struct {
 	// Now is the present. If it is zero, it is where the log ends.
 	Now time.Time
 	// Lacks are gaps that no line reports, other than silent proxies.
-	Lacks []story.Lack
+	Lacks []coverage.Gap
 	// Silent has the streams whose heartbeats have stopped, with the time of the last one. It is nil if there are no
 	// heartbeats to go by.
 	Silent map[string]time.Time
@@ -75,7 +76,7 @@ type Analyzer struct {
 	clients    map[clientKey]*client
 	outcomes   []outcome
 	totals     map[totalKey]*total
-	gaps       []story.Lack
+	gaps       []coverage.Gap
 
 	slotWidth int64
 	limits    limits

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -56,17 +57,17 @@ func (h history) follows(count uint8) bool {
 	return h.highest > count || h.twice == count && h.unreleased > 1
 }
 
-func (a *Analyzer) setHistory(p *partition, r run[history]) {
-	a.used.runs += p.history.set(r.first, r.last, r.value.normal())
+func (a *Analyzer) setHistory(p *partition, r ranges.Run[history]) {
+	a.used.runs += p.history.Set(r.First, r.Last, r.Value.normal())
 }
 
 // noteDelivery adds a delivery to the history of its records.
 func (a *Analyzer) noteDelivery(b *batch, d *part) {
-	for r := range d.partition.history.within(d.first, d.last) {
-		h := &r.value
+	for r := range d.partition.history.Within(d.first, d.last) {
+		h := &r.Value
 		again := h.counts&countBit(d.count) != 0
 		if h.settled > 0 && (again || d.count > h.settled) {
-			a.addOutcome(replay, b.member, d, r.first, r.last, b.acquired)
+			a.addOutcome(replay, b.member, d, r.First, r.Last, b.acquired)
 		}
 		if again {
 			h.twice = max(h.twice, d.count)
@@ -83,9 +84,9 @@ func (a *Analyzer) noteDelivery(b *batch, d *part) {
 
 // noteRelease adds to the history that the holder has given records back.
 func (a *Analyzer) noteRelease(d *part) {
-	for r := range d.partition.history.within(d.first, d.last) {
-		if r.value.unreleased > 0 {
-			r.value.unreleased--
+	for r := range d.partition.history.Within(d.first, d.last) {
+		if r.Value.unreleased > 0 {
+			r.Value.unreleased--
 			a.setHistory(d.partition, r)
 		}
 	}
@@ -93,13 +94,13 @@ func (a *Analyzer) noteRelease(d *part) {
 
 // noteSettled adds to the history that the broker has applied an Accept or a Reject.
 func (a *Analyzer) noteSettled(b *batch, d *part, at int64) {
-	for r := range d.partition.history.within(d.first, d.last) {
-		h := &r.value
+	for r := range d.partition.history.Within(d.first, d.last) {
+		h := &r.Value
 		if h.highest == 0 { // forgotten
 			continue
 		}
 		if h.settled == 0 && (h.highest > d.count || h.twice == d.count) { // the other delivery was read first
-			a.addOutcome(replay, b.member, d, r.first, r.last, at)
+			a.addOutcome(replay, b.member, d, r.First, r.Last, at)
 		}
 		h.settled = max(h.settled, d.count)
 		a.setHistory(d.partition, r)
@@ -108,8 +109,8 @@ func (a *Analyzer) noteSettled(b *batch, d *part, at int64) {
 
 // noteMarkers notes offsets that have no record.
 func (a *Analyzer) noteMarkers(p *partition, first, last int64) {
-	a.used.marks += p.markers.set(first, last, true)
-	a.used.runs += p.history.set(first, last, plain)
+	a.used.marks += p.markers.Set(first, last, true)
+	a.used.runs += p.history.Set(first, last, plain)
 }
 
 // letter is the state of a record's dead letter. Of several lines, the one with the highest value counts.
@@ -155,17 +156,17 @@ func (a *Analyzer) addLetters(e *story.Event) {
 }
 
 func (a *Analyzer) noteLetters(p *partition, now letter, first, last, at int64) {
-	for r := range p.letters.within(first, last) {
-		if r.value >= now {
+	for r := range p.letters.Within(first, last) {
+		if r.Value >= now {
 			continue
 		}
-		a.used.marks += p.letters.set(r.first, r.last, now)
+		a.used.marks += p.letters.Set(r.First, r.Last, now)
 		switch {
 		case at < a.since || at > a.until:
-		case now.kept() && !r.value.kept():
-			a.periodOf(&p.topic.periods, at).letters += r.size()
-		case !now.kept() && r.value.kept():
-			a.periodOf(&p.topic.periods, at).letters -= r.size()
+		case now.kept() && !r.Value.kept():
+			a.periodOf(&p.topic.periods, at).letters += r.Size()
+		case !now.kept() && r.Value.kept():
+			a.periodOf(&p.topic.periods, at).letters -= r.Size()
 		}
 	}
 }

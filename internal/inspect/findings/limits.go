@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
@@ -86,13 +87,12 @@ func (a *Analyzer) enforceLimits() {
 		a.total(a.used.parts, len(a.outcomes)) // while their histories are there
 		average := a.used.runs / len(a.partitions)
 		for _, p := range a.partitions {
-			if p.history.runs < max(average, 1) {
+			if p.history.Len() < max(average, 1) {
 				continue
 			}
-			a.used.runs -= p.history.runs
-			p.history.dropLowerHalf()
-			a.used.runs += p.history.runs
-			p.forgottenBelow = max(p.forgottenBelow, p.history.chunks[0][0].first)
+			a.used.runs -= p.history.Len()
+			p.forgottenBelow = max(p.forgottenBelow, p.history.DropLowerHalf())
+			a.used.runs += p.history.Len()
 		}
 	}
 	if a.used.marks > a.limits.marks {
@@ -100,20 +100,20 @@ func (a *Analyzer) enforceLimits() {
 		average := a.used.marks / len(a.partitions)
 		a.used.marks = 0
 		for _, p := range a.partitions {
-			if p.markers.runs >= average/2 {
-				p.markers.dropLowerHalf()
+			if p.markers.Len() >= average/2 {
+				p.markers.DropLowerHalf()
 			}
-			if p.letters.runs >= average/2 {
-				p.letters.dropLowerHalf()
+			if p.letters.Len() >= average/2 {
+				p.letters.DropLowerHalf()
 			}
-			a.used.marks += p.markers.runs + p.letters.runs
+			a.used.marks += p.markers.Len() + p.letters.Len()
 		}
 	}
 	if a.used.numbers > a.limits.numbers {
 		a.used.numbers = 0
 		for _, s := range a.streams {
-			s.read.dropLowerHalf()
-			a.used.numbers += s.read.runs
+			s.read.DropLowerHalf()
+			a.used.numbers += s.read.Len()
 		}
 	}
 }
@@ -183,9 +183,9 @@ func (a *Analyzer) total(parts, outcomes int) {
 	verdicts := v.verdicts(chosen, a.outcomes[:outcomes])
 	a.addVerdicts(a.totals, verdicts)
 	for _, one := range verdicts {
-		for r := range one.partition.history.within(one.first, one.last) {
+		for r := range one.partition.history.Within(one.first, one.last) {
 			if one.kind == Repeated {
-				r.value.totalled = true
+				r.Value.totalled = true
 				a.setHistory(one.partition, r)
 			}
 		}
@@ -211,9 +211,9 @@ func (b *batch) undecided() (records int64) {
 		if d.is(finished) || status.Last || status.Ended && d.is(released) || status.Cause == story.InTransaction {
 			continue
 		}
-		for r := range d.partition.history.within(d.first, d.last) {
-			if !r.value.follows(d.count) {
-				records += r.size()
+		for r := range d.partition.history.Within(d.first, d.last) {
+			if !r.Value.follows(d.count) {
+				records += r.Size()
 			}
 		}
 	}
@@ -257,7 +257,7 @@ func partsOf(batches []*batch) (n int) {
 func (a *Analyzer) forgetBefore(from int64) {
 	oldPeriod := func(p *period) bool { return p.start+a.periodWidth() <= from }
 	a.outcomes = slices.DeleteFunc(a.outcomes, func(o outcome) bool { return o.at < from })
-	a.gaps = slices.DeleteFunc(a.gaps, func(gap story.Lack) bool { return gap.To.UnixMicro() < from })
+	a.gaps = slices.DeleteFunc(a.gaps, func(gap coverage.Gap) bool { return gap.To.UnixMicro() < from })
 	maps.DeleteFunc(a.totals, func(key totalKey, _ *total) bool { return key.period+a.periodWidth() <= from })
 	if a.dropped.last < from {
 		a.dropped = dropped{}
@@ -285,7 +285,7 @@ func (a *Analyzer) forgetBefore(from int64) {
 	})
 	for id, s := range a.streams {
 		if s.last < from && !streams[s] {
-			a.used.numbers -= s.read.runs
+			a.used.numbers -= s.read.Len()
 			delete(a.streams, id)
 		}
 	}
@@ -294,8 +294,8 @@ func (a *Analyzer) forgetBefore(from int64) {
 			topics[p.topic] = true
 			continue
 		}
-		a.used.runs -= p.history.runs
-		a.used.marks -= p.markers.runs + p.letters.runs
+		a.used.runs -= p.history.Len()
+		a.used.marks -= p.markers.Len() + p.letters.Len()
 		delete(a.partitions, key)
 	}
 	maps.DeleteFunc(a.groups, func(_ string, g *group) bool {

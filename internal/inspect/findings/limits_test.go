@@ -16,38 +16,6 @@ import (
 
 var seeds = flag.Int("seeds", 2, "how many logs the random tests write for each case")
 
-func TestRangeMap(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 1))
-	var m rangeMap[int]
-	plain := make([]int, 3000)
-	for i := range 6000 {
-		first, length := rng.IntN(len(plain)), rng.IntN(3)
-		if i > 5000 {
-			length = rng.IntN(100)
-		}
-		last, value := min(first+length, len(plain)-1), 1+rng.IntN(2)
-		m.set(int64(first), int64(last), value)
-		for n := first; n <= last; n++ {
-			plain[n] = value
-		}
-		if i%200 != 0 {
-			continue
-		}
-		runs := 0
-		for n, want := range plain {
-			if got := m.at(int64(n), int64(n)).value; got != want {
-				t.Fatalf("step %d: %d has %d, and not %d", i, n, got, want)
-			}
-			if want != 0 && (n == 0 || plain[n-1] != want) {
-				runs++
-			}
-		}
-		if m.runs != runs {
-			t.Fatalf("step %d: %d runs, and not %d", i, m.runs, runs)
-		}
-	}
-}
-
 // counted counts what an Analyzer really keeps.
 func (a *Analyzer) counted() (u usage) {
 	for _, m := range a.members {
@@ -59,11 +27,11 @@ func (a *Analyzer) counted() (u usage) {
 		}
 	}
 	for _, p := range a.partitions {
-		u.runs += p.history.runs
-		u.marks += p.markers.runs + p.letters.runs
+		u.runs += p.history.Len()
+		u.marks += p.markers.Len() + p.letters.Len()
 	}
 	for _, s := range a.streams {
-		u.numbers += s.read.runs
+		u.numbers += s.read.Len()
 	}
 	return u
 }

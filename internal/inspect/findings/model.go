@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -42,9 +44,9 @@ type partition struct {
 	topic *topic
 	index int32
 
-	history rangeMap[history]
-	markers rangeMap[bool] // offsets without a record
-	letters rangeMap[letter]
+	history ranges.Map[history]
+	markers ranges.Set // offsets without a record
+	letters ranges.Map[letter]
 
 	forgottenBelow int64 // the history of lower offsets had to make room
 
@@ -169,7 +171,7 @@ func (a *Analyzer) memberOf(e *story.Event) *member {
 
 func (a *Analyzer) newMember(key memberKey, origin *stream, address string) *member {
 	key = memberKey{strings.Clone(key.group), origin.id, strings.Clone(key.id), strings.Clone(key.clientID), strings.Clone(key.principal)}
-	of := clientKey{key.group, story.ProxyOf(key.stream), key.clientID}
+	of := clientKey{key.group, coverage.ProxyOf(key.stream), key.clientID}
 	if a.clients[of] == nil {
 		a.clients[of] = &client{clientKey: of}
 	}

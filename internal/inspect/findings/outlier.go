@@ -281,7 +281,7 @@ func (v *view) hanging(root *suspect, known map[*member]bool) (all []deviation) 
 		// If the others let locks expire as well, or take as long, this one is not special.
 		peersGoOn := peers.batches >= hangPeerBatches && peers.samples[expiring].rate() < minExcess
 		// Without peers, the records show it: a member that fetched would have received them again.
-		recordsWait := peers.batches == 0 && !status.Last && !d.partition.history.at(d.first, d.first).value.follows(d.count)
+		recordsWait := peers.batches == 0 && !status.Last && !d.partition.history.At(d.first, d.first).Value.follows(d.count)
 		if !peersGoOn && !recordsWait {
 			continue
 		}

@@ -1,6 +1,10 @@
 package findings
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/ranges"
+)
 
 // A client fetches while its application works. So when a lock expires, the slow member often receives the records again
 // before it has finished them:
@@ -28,17 +32,17 @@ func (a *Analyzer) noteSuccessorAck(b *batch, d *part, at int64) {
 // noteSecondAck applies an acknowledgement of records that the member no longer holds. It proves that one more of its
 // deliveries was worked on, the oldest first.
 func (a *Analyzer) noteSecondAck(m *member, p *partition, first, last int64) {
-	var proven rangeMap[bool]
+	var proven ranges.Set
 	for _, b := range m.batches[max(0, len(m.batches)-overlappedBatches):] {
-		for open := range proven.within(first, last) {
-			if open.value {
+		for open := range proven.Within(first, last) {
+			if open.Value {
 				continue
 			}
-			a.eachExpired(b, p, open.first, open.last, func(d *part) {
+			a.eachExpired(b, p, open.First, open.Last, func(d *part) {
 				if d.successorAcked == 0 {
 					return
 				}
-				proven.set(d.first, d.last, true)
+				proven.Set(d.first, d.last, true)
 				status := d.lease.Status()
 				a.countHold(b, d, &status, d.successorAcked, true)
 				d.flags |= acked

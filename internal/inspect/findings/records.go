@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/ranges"
 )
 
 // This file decides which records were repeated, lost or rejected.
@@ -33,7 +34,7 @@ func (a *Analyzer) addOutcome(kind outcomeKind, m *member, d *part, first, last,
 		return
 	}
 	if kind == rejection && !a.options.KeepRecords {
-		if letters := d.partition.letters.at(first, last); letters.value == letterProduced && letters.last == last {
+		if letters := d.partition.letters.At(first, last); letters.Value == letterProduced && letters.Last == last {
 			return
 		}
 	}
@@ -67,10 +68,10 @@ func (v *view) verdicts(batches []*batch, outcomes []outcome) (all []verdict) {
 				continue
 			}
 			of := outcome{d.partition, b.member, d.first, d.last, end, d.count, 0}
-			for r := range d.partition.history.within(d.first, d.last) {
-				of.first = r.first
-				of.last = r.last
-				h := r.value
+			for r := range d.partition.history.Within(d.first, d.last) {
+				of.first = r.First
+				of.last = r.Last
+				h := r.Value
 				switch {
 				case h.highest == 0: // forgotten
 				case h.follows(d.count) && (ended || h.twice == 0):
@@ -96,9 +97,9 @@ func (v *view) verdicts(batches []*batch, outcomes []outcome) (all []verdict) {
 		case skip:
 			all = appendLost(all, verdict{outcome: o, cause: CauseSkipped})
 		case replay:
-			for r := range o.partition.history.within(o.first, o.last) {
-				if r.value.replayed() && !r.value.totalled {
-					repeats = append(repeats, verdict{outcome: o, kind: Repeated, cause: CauseReplayed}.narrowed(r.first, r.last))
+			for r := range o.partition.history.Within(o.first, o.last) {
+				if r.Value.replayed() && !r.Value.totalled {
+					repeats = append(repeats, verdict{outcome: o, kind: Repeated, cause: CauseReplayed}.narrowed(r.First, r.Last))
 				}
 			}
 		}
@@ -167,13 +168,13 @@ func (v *view) appendGivenUp(all []verdict, b *batch, d *part, status *story.Lea
 	}
 	// A policy writes the letter for a lapse a moment after the line about it.
 	pending := v.options.Window > 0 && !d.is(released) && v.now < of.at+story.Noticed.Microseconds()
-	for r := range of.partition.markers.within(of.first, of.last) {
-		if r.value {
+	for r := range of.partition.markers.Within(of.first, of.last) {
+		if r.Value {
 			continue
 		}
-		all = append(all, found.narrowed(r.first, r.last))
+		all = append(all, found.narrowed(r.First, r.Last))
 		if !pending {
-			all = appendLost(all, found.narrowed(r.first, r.last))
+			all = appendLost(all, found.narrowed(r.First, r.Last))
 		}
 	}
 	return all
@@ -182,12 +183,12 @@ func (v *view) appendGivenUp(all []verdict, b *batch, d *part, status *story.Lea
 // appendLost adds those of some records that have no dead letter.
 func appendLost(all []verdict, found verdict) []verdict {
 	found.kind = Lost
-	for r := range found.partition.letters.within(found.first, found.last) {
-		one := found.narrowed(r.first, r.last)
-		if r.value == letterLost {
+	for r := range found.partition.letters.Within(found.first, found.last) {
+		one := found.narrowed(r.First, r.Last)
+		if r.Value == letterLost {
 			one.cause = CauseLetterLost
 		}
-		if !r.value.kept() {
+		if !r.Value.kept() {
 			all = append(all, one)
 		}
 	}
@@ -214,17 +215,17 @@ func distinct(all []verdict) []verdict {
 		partition *partition
 		kind      Kind
 	}
-	taken := map[subject]*rangeMap[bool]{}
+	taken := map[subject]*ranges.Set{}
 	kept := make([]verdict, 0, len(all))
 	for _, one := range all {
 		key := subject{one.partition, one.kind}
 		if taken[key] == nil {
-			taken[key] = new(rangeMap[bool])
+			taken[key] = new(ranges.Set)
 		}
-		for r := range taken[key].within(one.first, one.last) {
-			if !r.value {
-				taken[key].set(r.first, r.last, true)
-				kept = append(kept, one.narrowed(r.first, r.last))
+		for r := range taken[key].Within(one.first, one.last) {
+			if !r.Value {
+				taken[key].Set(r.First, r.Last, true)
+				kept = append(kept, one.narrowed(r.First, r.Last))
 			}
 		}
 	}
@@ -246,28 +247,28 @@ func (a *Analyzer) Records(kind Kind, o Outside) []Range {
 	slices.SortFunc(all, func(a, b verdict) int {
 		return cmp.Or(comparePartitions(a.partition, b.partition), cmp.Compare(a.first, b.first))
 	})
-	ranges := make([]Range, 0, len(all))
+	listed := make([]Range, 0, len(all))
 	var previous verdict
 	for _, v := range all {
-		for letter := range v.partition.letters.within(v.first, v.last) {
+		for letter := range v.partition.letters.Within(v.first, v.last) {
 			t, m := v.partition.topic, v.member
 			r := Range{
-				Group: t.group.name, Topic: t.title(), Partition: v.partition.index, First: letter.first, Last: letter.last, Cause: v.cause,
-				Proxy: m.client.proxy, ClientID: m.client.id, MemberID: m.id, Delivery: int(v.count), Time: timeOf(v.at), DeadLetter: letter.value.kept(),
+				Group: t.group.name, Topic: t.title(), Partition: v.partition.index, First: letter.First, Last: letter.Last, Cause: v.cause,
+				Proxy: m.client.proxy, ClientID: m.client.id, MemberID: m.id, Delivery: int(v.count), Time: timeOf(v.at), DeadLetter: letter.Value.kept(),
 			}
 			if principal := m.principal; principal != "" {
 				r.Principal = &principal
 			}
-			n := len(ranges) - 1
-			if v.narrowed(0, 0) == previous.narrowed(0, 0) && ranges[n].Last+1 == r.First && ranges[n].DeadLetter == r.DeadLetter {
-				ranges[n].Last = r.Last
+			n := len(listed) - 1
+			if v.narrowed(0, 0) == previous.narrowed(0, 0) && listed[n].Last+1 == r.First && listed[n].DeadLetter == r.DeadLetter {
+				listed[n].Last = r.Last
 			} else {
-				ranges = append(ranges, r)
+				listed = append(listed, r)
 			}
 			previous = v
 		}
 	}
-	return ranges
+	return listed
 }
 
 func compareTopics(a, b *topic) int {

@@ -8,16 +8,18 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // stream is the log of one process of a proxy.
 type stream struct {
 	id          string
-	read        rangeMap[bool] // numbers of its lines
-	first, last int64          // times of its lines; 0 if only another stream has named it
-	lines       int64          // in the chosen time
+	read        ranges.Set // numbers of its lines
+	first, last int64      // times of its lines; 0 if only another stream has named it
+	lines       int64      // in the chosen time
 	stopped     bool
 	killed      bool
 	blind       int64 // acknowledgements that the broker accepted, and whose deliveries the log does not have
@@ -25,13 +27,13 @@ type stream struct {
 	follows     bool  // some line has a delivery
 	blindAt     int64
 	// jumps has the times around the places where the numbers of the lines have jumped, by the number after the jump.
-	jumps   map[int64]story.Lack
+	jumps   map[int64]coverage.Gap
 	lastSeq int64
 	lastAt  int64
 	// readSince is the time since which its lines were read in their order, none missing.
 	readSince int64
 	// lostEnds has what sinks had lost when the process ended, by the number of the last line of that.
-	lostEnds map[int64]story.Lack
+	lostEnds map[int64]coverage.Gap
 }
 
 // streamOf returns a stream, or nil if there are too many.
@@ -50,12 +52,12 @@ func (a *Analyzer) streamOf(id string) *stream {
 
 // isNew notes the number and the time of a line, and reports whether it is read for the first time.
 func (a *Analyzer) isNew(s *stream, seq uint64, at int64) bool {
-	if 0 < seq && seq <= maxOffset {
+	if 0 < seq && seq <= ranges.Max {
 		n := int64(seq)
-		if s.read.at(n, n).value {
+		if s.read.At(n, n).Value {
 			return false
 		}
-		a.used.numbers += s.read.set(n, n, true)
+		a.used.numbers += s.read.Set(n, n, true)
 		if a.options.Sink == "" {
 			s.noteJump(n, at)
 		}
@@ -75,9 +77,9 @@ func (s *stream) noteJump(seq, at int64) {
 	}
 	if seq != s.lastSeq+1 && len(s.jumps) < maxJumps {
 		if s.jumps == nil {
-			s.jumps = map[int64]story.Lack{}
+			s.jumps = map[int64]coverage.Gap{}
 		}
-		jump := story.Lack{To: timeOf(at)}
+		jump := coverage.Gap{To: timeOf(at)}
 		if seq > s.lastSeq {
 			jump.From = timeOf(s.lastAt)
 		}
@@ -96,7 +98,7 @@ func (a *Analyzer) control(e *story.Event, s *stream) {
 		s.stopped = true
 	}
 	a.noteLostEnd(e)
-	gap, isGap := story.Reported(e, a.options.Sink)
+	gap, isGap := coverage.Reported(&e.Event, a.options.Sink)
 	if s != nil && e.Control.Kind == event.KindCoverage {
 		s.unreadAt = max(s.unreadAt, e.At().UnixMicro())
 	}
@@ -121,7 +123,7 @@ func (a *Analyzer) control(e *story.Event, s *stream) {
 }
 
 // cloned returns a gap that keeps nothing of its line in memory.
-func cloned(gap story.Lack) story.Lack {
+func cloned(gap coverage.Gap) coverage.Gap {
 	gap.Stream = strings.Clone(gap.Stream)
 	gap.Proxy = strings.Clone(gap.Proxy)
 	gap.Groups = slices.Clone(gap.Groups)
@@ -134,8 +136,8 @@ func cloned(gap story.Lack) story.Lack {
 // noteLostEnd keeps what a sink had lost at the end of a run. Whether that is missing shows once all lines are read.
 func (a *Analyzer) noteLostEnd(e *story.Event) {
 	const mostSinks = 8
-	gap, last, ok := story.LostEnd(e)
-	if !ok || a.options.Sink != "" || last > maxOffset {
+	gap, last, ok := coverage.LostEnd(&e.Event)
+	if !ok || a.options.Sink != "" || last > ranges.Max {
 		return
 	}
 	s := a.streamOf(gap.Stream)
@@ -143,7 +145,7 @@ func (a *Analyzer) noteLostEnd(e *story.Event) {
 		return
 	}
 	if s.lostEnds == nil {
-		s.lostEnds = map[int64]story.Lack{}
+		s.lostEnds = map[int64]coverage.Gap{}
 	}
 	s.lostEnds[int64(last)] = cloned(gap)
 }
@@ -175,7 +177,7 @@ func (v *view) incomplete() (found []Finding) {
 		}
 		served[key.proxy][key.group] = true
 	}
-	byProxy := map[string][]story.Lack{}
+	byProxy := map[string][]coverage.Gap{}
 	for _, gap := range slices.Concat(v.gaps, v.Lacks, v.holes(), v.silences()) {
 		over := !gap.To.IsZero() && gap.To.UnixMicro() < v.from
 		if !over && v.concerns(&gap) && gap.From.UnixMicro() <= v.until {
@@ -194,7 +196,7 @@ func (v *view) incomplete() (found []Finding) {
 }
 
 // concerns reports whether a gap may be about a group of the report. Anybody can flood the log under an invented name.
-func (v *view) concerns(gap *story.Lack) bool {
+func (v *view) concerns(gap *coverage.Gap) bool {
 	known := func(name string) bool { return v.groups[name] != nil || name != "" && name == v.options.Group }
 	return len(gap.Groups) == 0 || slices.ContainsFunc(gap.Groups, known)
 }
@@ -203,7 +205,7 @@ func (v *view) concerns(gap *story.Lack) bool {
 func (v *view) claimedGaps() (notes []string) {
 	for _, s := range v.streams {
 		if s.unreadAt > 0 && s.unreadAt >= v.from {
-			notes = append(notes, fmt.Sprintf("%s could not read a connection. What passed over it is not in the log.", name(story.ProxyOf(s.id))))
+			notes = append(notes, fmt.Sprintf("%s could not read a connection. What passed over it is not in the log.", name(coverage.ProxyOf(s.id))))
 		}
 	}
 	for _, gap := range v.gaps {
@@ -217,24 +219,25 @@ func (v *view) claimedGaps() (notes []string) {
 	return notes[:min(len(notes), most)]
 }
 
-func gapFinding(proxy string, gaps []story.Lack) Finding {
+func gapFinding(proxy string, gaps []coverage.Gap) Finding {
 	f := Finding{Kind: LogIncomplete, Proxy: proxy, Basis: Seen, Advice: "What happened there is in no finding and no count."}
-	slices.SortStableFunc(gaps, func(a, b story.Lack) int {
+	slices.SortStableFunc(gaps, func(a, b coverage.Gap) int {
 		return cmp.Or(cmp.Or(a.From, a.To).Compare(cmp.Or(b.From, b.To)), strings.Compare(a.What, b.What))
 	})
 	f.Since = cmp.Or(gaps[0].From, gaps[0].To).UTC()
-	if !slices.ContainsFunc(gaps, func(gap story.Lack) bool { return !strings.HasPrefix(gap.What, lastEvents) }) {
+	if !slices.ContainsFunc(gaps, func(gap coverage.Gap) bool { return gap.Kind != coverage.Silent }) {
 		f.Basis = Inferred
+		f.Evidence = []string{"The proxy was killed or cannot reach the audit topic, or its lines are late or cut off."}
 	}
 	subject := "The log"
 	if proxy != "" {
 		subject = "The log of " + name(proxy)
 	}
-	f.Text = fmt.Sprintf("%s lacks %s.", subject, gaps[0].What)
+	f.Text = fmt.Sprintf("%s lacks %s.", subject, visible(gaps[0].What))
 	const listed = 3
 	rest := gaps[1:]
 	for _, gap := range rest[:min(len(rest), listed)] {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("It also lacks %s.", gap.What))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("It also lacks %s.", visible(gap.What)))
 	}
 	if len(rest) > listed {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("It has %s.", count(int64(len(rest)-listed), "more gap")))
@@ -243,66 +246,53 @@ func gapFinding(proxy string, gaps []story.Lack) Finding {
 }
 
 // holes returns the lines that are missing between those that were read, or after them.
-func (v *view) holes() (gaps []story.Lack) {
+func (v *view) holes() (gaps []coverage.Gap) {
 	for _, s := range v.streams {
-		proxy := story.ProxyOf(s.id)
 		if s.blind > 0 && !s.follows {
-			what := fmt.Sprintf("the deliveries of %s, as do logs that a plugin or the first release wrote", count(s.blind, "acknowledgement"))
-			gaps = append(gaps, story.Lack{What: what, Proxy: proxy, From: timeOf(s.first), To: timeOf(s.blindAt)})
+			gaps = append(gaps, coverage.WithoutDeliveries(s.id, uint64(s.blind), timeOf(s.first), timeOf(s.blindAt)))
 		}
 		if v.options.Sink != "" {
 			continue
 		}
 		for last, gap := range s.lostEnds {
-			if !s.read.at(last, last).value {
+			if !s.read.At(last, last).Value {
 				gaps = append(gaps, gap)
 			}
 		}
-		all := story.Lack{Proxy: proxy}
-		missing, previous := int64(0), int64(0)
-		for r := range s.read.all() {
-			jump := s.jumps[r.first]
-			outside := !jump.To.IsZero() && jump.To.UnixMicro() < v.from || jump.From.UnixMicro() > v.until
-			if previous > 0 && !outside {
-				missing += r.first - previous - 1
-				all.From = cmp.Or(all.From, jump.From)
-				all.To = jump.To
+		previous := int64(0)
+		for r := range s.read.All() {
+			jump := s.jumps[r.First]
+			if previous > 0 {
+				gaps = append(gaps, coverage.MissingLines(s.id, uint64(r.First-previous-1), jump.From, jump.To))
 			}
-			previous = r.last
-		}
-		if missing > 0 {
-			all.What = count(missing, "line") + " between those that were read"
-			gaps = append(gaps, all)
+			previous = r.Last
 		}
 	}
 	return gaps
 }
 
-// lastEvents begins the gap of a silent proxy.
-const lastEvents = "everything after its last line"
-
 // silences returns the proxies that have fallen silent. An idle proxy writes no lines either. So without heartbeats,
 // silence shows only in a lock whose end the proxy should have logged.
-func (v *view) silences() (gaps []story.Lack) {
-	reasons := map[string]string{}
+func (v *view) silences() (gaps []coverage.Gap) {
+	silent := map[string]bool{}
 	for _, m := range v.ordered {
 		s := m.origin
 		for _, b := range m.batches {
 			for i := range b.parts {
 				status := b.parts[i].lease.Status()
 				if status.Overdue(v.Now) && status.Until >= v.from && s.last < status.Until+story.Noticed.Microseconds() {
-					reasons[s.id] = "it ends without a stop while records were held, so the proxy was killed, or its lines are late or cut off"
+					silent[s.id] = true
 				}
 			}
 		}
 	}
 	for id, heard := range v.Silent {
 		if heard.UnixMicro() >= v.from && heard.UnixMicro() <= v.until {
-			reasons[id] = "its heartbeats have stopped, so the proxy is gone or cannot reach the audit topic"
+			silent[id] = true
 		}
 	}
-	for id, reason := range reasons {
-		gap := story.Lack{What: lastEvents + ": " + reason, Proxy: story.ProxyOf(id), From: v.Silent[id]}
+	for id := range silent {
+		gap := coverage.Silence(id, v.Silent[id], nil)
 		if s := v.streams[id]; s != nil {
 			if s.stopped || s.killed { // a later line reports the kill
 				continue

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 )
 
 // tables returns a report without findings and notes.
@@ -16,7 +16,7 @@ func (v *view) tables(totals map[totalKey]*total, held map[*partition][]holding)
 	}
 	for _, s := range v.streams {
 		if s.lines > 0 {
-			r.Proxies = append(r.Proxies, story.ProxyOf(s.id))
+			r.Proxies = append(r.Proxies, coverage.ProxyOf(s.id))
 		}
 	}
 	slices.Sort(r.Proxies)
@@ -163,11 +163,11 @@ func (v *view) unseenDeliveries() (records int64) {
 	}
 	for _, p := range v.partitions {
 		covered := false
-		for r := range p.history.all() {
-			if covered && !r.value.complete() && r.value.early < r.value.highest && v.shows(p.topic) {
-				records += r.size()
+		for r := range p.history.All() {
+			if covered && !r.Value.complete() && r.Value.early < r.Value.highest && v.shows(p.topic) {
+				records += r.Size()
 			}
-			covered = covered || r.value.has(1)
+			covered = covered || r.Value.has(1)
 		}
 	}
 	return records

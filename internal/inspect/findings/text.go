@@ -23,6 +23,14 @@ func name(text string) string {
 	return text
 }
 
+// visible returns a text from outside for use in a sentence. It is quoted if it has characters that cannot be printed.
+func visible(text string) string {
+	if !utf8.ValidString(text) || strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return strconv.Quote(text)
+	}
+	return text
+}
+
 // String returns the form that "ackproxy explain" takes.
 func (r *Record) String() string { return fmt.Sprintf("%s/%d/%d", r.Topic, r.Partition, r.Offset) }
 

@@ -3,6 +3,8 @@ package story
 import (
 	"fmt"
 	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 )
 
 // Limits of a folded list.
@@ -110,13 +112,13 @@ func reveal(stretches []Stretch[*Delivery], wanted *Delivery) []Stretch[*Deliver
 }
 
 // foldLacks replaces the middle of a long list of gaps with one gap that covers their time.
-func foldLacks(lacks []Lack) []Lack {
+func foldLacks(lacks []coverage.Gap) []coverage.Gap {
 	const edge = 10
 	if len(lacks) < 2*edge+minOmitted {
 		return lacks
 	}
 	middle := lacks[edge : len(lacks)-edge]
-	all := Lack{What: fmt.Sprintf("what %d more gaps hide", len(middle)), From: middle[0].From, To: middle[0].To, Proxy: middle[0].Proxy}
+	all := coverage.Gap{What: fmt.Sprintf("what %d more gaps hide", len(middle)), From: middle[0].From, To: middle[0].To, Proxy: middle[0].Proxy}
 	for _, gap := range middle[1:] {
 		// A zero time is unknown, and makes that end of the sum unknown, too.
 		if gap.From.Before(all.From) {
@@ -129,5 +131,5 @@ func foldLacks(lacks []Lack) []Lack {
 			all.Proxy = ""
 		}
 	}
-	return slices.Concat(lacks[:edge], []Lack{all}, lacks[len(lacks)-edge:])
+	return slices.Concat(lacks[:edge], []coverage.Gap{all}, lacks[len(lacks)-edge:])
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 	"unique"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 )
 
 // Noticed is the longest time between the end of a lock and its event in the log, on a busy machine.
@@ -143,7 +145,7 @@ type Scope struct {
 	End          int64           // time of the log's last line, in microseconds
 	HighestCount int             // highest delivery count of any record of the group
 	Streams      map[string]bool // streams with events of the group and topic
-	Lacks        []Lack
+	Lacks        []coverage.Gap
 }
 
 // Result is the state of a record at the end of a log.
@@ -163,7 +165,7 @@ func (l *Latest) Result(in *Scope) Result {
 	case (r.State == Rejected || r.State == Archived) && l.flags&hasLetter != 0:
 		r.State = DeadLettered
 	case r.State.Settled() || r.State == Unknown:
-	case l.overdue(in) || slices.ContainsFunc(in.Lacks, func(gap Lack) bool { return l.Gap(&gap, in) }):
+	case l.overdue(in) || slices.ContainsFunc(in.Lacks, func(gap coverage.Gap) bool { return l.Gap(&gap, in) }):
 		return Result{State: Unknown, Cause: LinesMissing}
 	}
 	return r
@@ -200,13 +202,13 @@ func (l *Latest) overdue(in *Scope) bool {
 
 // Gap reports whether the missing events may have changed the state of a record that is not settled. While a member
 // holds the record, only its own proxy sees what happens. Afterwards, any proxy of the group may deliver it.
-func (l *Latest) Gap(gap *Lack, in *Scope) bool {
-	own, changed := gap.of(l.Holder().Stream), l.Changed
+func (l *Latest) Gap(gap *coverage.Gap, in *Scope) bool {
+	own, changed := gap.Of(l.Holder().Stream), l.Changed
 	if !own {
 		changed -= MaxSkew.Microseconds()
 	}
 	if gap.To.IsZero() && gap.From.IsZero() || !gap.To.IsZero() && gap.To.UnixMicro() < changed {
 		return false
 	}
-	return (own || l.state != Acquired) && gap.concerns(in)
+	return (own || l.state != Acquired) && gap.Concerns(in.Group, in.Streams)
 }

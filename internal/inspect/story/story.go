@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -34,7 +35,7 @@ type Story struct {
 	Letter     *event.DeadLetters // the record's latest dead letter, or nil
 	ByClock    bool               // delivery counts did not tell the order, so clocks of different proxies did
 	Proxies    []string           // whose logs were read
-	Lacks      []Lack             // gaps in the log that may concern the record
+	Lacks      []coverage.Gap     // gaps in the log that may concern the record
 	Events     []*Event           // the events of the story, in order of time
 }
 
@@ -111,11 +112,11 @@ func compareEvents(a, b *Event) int {
 }
 
 // ReportedGaps returns the gaps that the log itself reports, each once.
-func ReportedGaps(events []*Event, sink string) (gaps []Lack) {
+func ReportedGaps(events []*Event, sink string) (gaps []coverage.Gap) {
 	control := slices.DeleteFunc(slices.Clone(events), func(e *Event) bool { return e.Control == nil })
 	slices.SortFunc(control, compareEvents)
 	for _, e := range slices.CompactFunc(control, func(a, b *Event) bool { return compareEvents(a, b) == 0 }) {
-		if gap, ok := Reported(e, sink); ok {
+		if gap, ok := coverage.Reported(&e.Event, sink); ok {
 			gaps = append(gaps, gap)
 		}
 	}
@@ -197,10 +198,10 @@ func (s *Story) end(latest *Latest, log *Log) {
 	}
 	s.Result, s.Lacks = latest.Result(&in), s.unseen()
 	if latest.overdue(&in) {
-		s.Lacks = append(s.Lacks, Lack{What: "what happened when the lock expired", From: time.UnixMicro(latest.Until).UTC(), Proxy: ProxyOf(latest.Holder().Stream)})
+		s.Lacks = append(s.Lacks, coverage.Gap{What: "what happened when the lock expired", From: time.UnixMicro(latest.Until).UTC(), Proxy: coverage.ProxyOf(latest.Holder().Stream)})
 	}
 	for _, gap := range log.Lacks {
-		if !s.State.Settled() && latest.Gap(&gap, &in) || gap.concerns(&in) && s.overlaps(&gap) {
+		if !s.State.Settled() && latest.Gap(&gap, &in) || gap.Concerns(in.Group, in.Streams) && s.overlaps(&gap) {
 			s.Lacks = append(s.Lacks, gap)
 		}
 	}
@@ -208,13 +209,13 @@ func (s *Story) end(latest *Latest, log *Log) {
 }
 
 // overlaps reports whether a gap may hide events from before the last one of the story.
-func (s *Story) overlaps(gap *Lack) bool {
+func (s *Story) overlaps(gap *coverage.Gap) bool {
 	first := s.Deliveries[0]
 	if first.Count == 1 && !gap.To.IsZero() && gap.To.Before(first.Began()) || gap.From.After(s.Events[len(s.Events)-1].At()) {
 		return false
 	}
 	for i, d := range s.Deliveries { // another proxy can only have had a delivery that the story lacks
-		if d.Count != i+1 || gap.of(d.To.Origin()) {
+		if d.Count != i+1 || gap.Of(d.To.Origin()) {
 			return true
 		}
 	}

@@ -3,6 +3,9 @@ package story
 import (
 	"cmp"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/ranges"
 )
 
 // Reason says why the log has no delivery of a record to a group.
@@ -72,7 +75,7 @@ type Undelivered struct {
 	Group    *SourceGroup     // nil: they have not answered for the group
 	Others   []string         // for a missing group: the groups that do read the partition
 	Log      *Log
-	Lacks    []Lack // gaps in the log that may hide a delivery
+	Lacks    []coverage.Gap // gaps in the log that may hide a delivery
 }
 
 // The values of share.partition.max.record.locks: the default, and the lowest that brokers allow by default.
@@ -138,8 +141,8 @@ func (u *Undelivered) blocked() bool {
 	inWindow := u.Progress.Highest.Offset - oldest + 1
 	stalled := u.Log.End.Sub(u.Progress.Highest.At) > Noticed
 	unsettled := int64(0)
-	for _, r := range u.Progress.unsettled(oldest) {
-		unsettled += r.last - r.first + 1
+	for _, r := range u.Progress.unsettled(oldest, ranges.Max) {
+		unsettled += r.Size()
 	}
 	window := int64(DefaultWindow)
 	if u.Group != nil && u.Group.Window > 0 {
@@ -151,7 +154,7 @@ func (u *Undelivered) blocked() bool {
 }
 
 // FindLacks sets Lacks to those of some gaps that may hide a delivery of the record to the group.
-func (u *Undelivered) FindLacks(gaps []Lack) {
+func (u *Undelivered) FindLacks(gaps []coverage.Gap) {
 	const clockMargin = time.Minute
 	in := Scope{Group: u.Record.Group, Streams: u.Log.GroupStreams[u.Record.Group]}
 	var from, to time.Time // when the delivery can have been, because first deliveries are in the order of offsets
@@ -171,7 +174,7 @@ func (u *Undelivered) FindLacks(gaps []Lack) {
 		tooLate := !to.IsZero() && gap.From.After(to) && !gap.From.Equal(gap.To) // a crash has only the time of the next start
 		ofAnyRun := gap                                                          // a run may have died with its first lines about the group
 		ofAnyRun.Stream = ""
-		if ofAnyRun.concerns(&in) && !tooEarly && !tooLate {
+		if ofAnyRun.Concerns(in.Group, in.Streams) && !tooEarly && !tooLate {
 			u.Lacks = append(u.Lacks, gap)
 		}
 	}

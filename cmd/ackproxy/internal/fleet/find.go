@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
@@ -98,7 +99,7 @@ func (s *Search) Stories() (stories []*story.Story, err error) {
 }
 
 // Silent returns the gaps of the silent proxies that can have had the record. The likeliest come first.
-func (s *Search) Silent() (lacks []story.Lack) {
+func (s *Search) Silent() (lacks []coverage.Gap) {
 	silent := slices.DeleteFunc(slices.Clone(s.Found.Silent), func(p kafkalog.Silent) bool {
 		return s.group != "" && len(p.Groups) > 0 && !slices.Contains(p.Groups, s.group)
 	})
@@ -121,13 +122,12 @@ func (s *Search) Silent() (lacks []story.Lack) {
 // sinkPrefix begins the names of the sinks whose gaps count. The topic is left open, because a mirror has another name.
 const sinkPrefix = "kafka:"
 
-func lackOf(s kafkalog.Silent) story.Lack {
-	proxy := story.ProxyOf(s.Stream)
-	return story.Lack{What: "the last events of " + proxy + ", which has fallen silent", From: s.Heard, Proxy: proxy, Stream: s.Stream, Groups: s.Groups}
+func lackOf(s kafkalog.Silent) coverage.Gap {
+	return coverage.Silence(s.Stream, s.Heard, s.Groups)
 }
 
 // names names the first silent proxies.
-func names(silent []story.Lack) string {
+func names(silent []coverage.Gap) string {
 	const maxNames = 5
 	var all []string
 	for _, s := range silent[:min(len(silent), maxNames)] {

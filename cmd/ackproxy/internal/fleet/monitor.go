@@ -11,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -66,7 +67,7 @@ func (m *monitor) now() time.Time { return time.Now().Add(m.skew) }
 func (m *monitor) run(stream string) *run {
 	r := m.runs[stream]
 	if r == nil {
-		r = &run{proxy: story.ProxyOf(stream), heard: m.now()}
+		r = &run{proxy: coverage.ProxyOf(stream), heard: m.now()}
 		if len(m.runs) < maxRuns {
 			m.runs[stream] = r
 		}
@@ -197,7 +198,7 @@ type summary struct {
 	kafkalog.Status
 	lines, alive, orphaned int64
 	silent, orphans        []live.Note
-	lacks                  []story.Lack
+	lacks                  []coverage.Gap
 }
 
 func (m *monitor) summary() summary {

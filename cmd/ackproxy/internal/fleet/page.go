@@ -13,6 +13,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
@@ -45,7 +46,7 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 		},
 		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event,
 		ProxyGone: p.monitor.isGone, Backlog: p.lag.backlog, Connected: p.monitor.connected,
-		Sink: sinkPrefix, Lacks: func() []story.Lack { return p.monitor.summary().lacks },
+		Sink: sinkPrefix, Lacks: func() []coverage.Gap { return p.monitor.summary().lacks },
 	})
 	return p
 }

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
-	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 )
 
@@ -71,7 +71,9 @@ func TestGapsAreFindings(t *testing.T) {
 	gap := `"kind":"gap","lost":{"share.ack":7},"from":` + p.Time(2) + `,"to":` + p.Time(3)
 	p.Control(3, gap)
 	p.Control(3, gap+`,"sink":"file:audit.jsonl"`)
-	silent := Config{Lacks: func() []story.Lack { return []story.Lack{{Stream: "b/1", Proxy: "b", From: after(2), To: after(12)}} }}
+	silent := Config{Lacks: func() []coverage.Gap {
+		return []coverage.Gap{{Stream: "b/1", Proxy: "b", From: after(2), To: after(12)}}
+	}}
 	f := feedOf(t, p.Lines...)
 	if got, want := kindsOf(attention(t, f, silent, after(20))), []string{"log_incomplete", "log_incomplete", "audit_gap"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
@@ -39,7 +40,7 @@ type Config struct {
 	// Sink names the sink that Open reads, as in story.Log. It is empty for the proxy's own memory.
 	Sink string
 	// Lacks returns the gaps of silent proxies, which no line reports. It is called like Notes, and may be nil.
-	Lacks func() []story.Lack
+	Lacks func() []coverage.Gap
 	// ProxyGone reports whether the proxy that wrote a stream has ended or fallen silent. heard is the time of a line of
 	// the stream. It may be nil.
 	ProxyGone func(stream string, heard time.Time) bool

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -38,8 +39,8 @@ type model struct {
 
 	facts *simplelru.LRU[string, *groupFacts] // by group
 	sink  string                              // see story.Log.Sink
-	gaps  []story.Lack                        // that the log has reported
-	lacks []story.Lack                        // gaps, and those of Config.Lacks
+	gaps  []coverage.Gap                      // that the log has reported
+	lacks []coverage.Gap                      // gaps, and those of Config.Lacks
 	chaos map[string]Note                     // armed scenarios by stream
 	proxy string                              // of the first member
 	fleet bool                                // members have different proxies

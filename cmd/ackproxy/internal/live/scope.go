@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -59,7 +60,7 @@ func (m *model) control(e *story.Event) {
 	if c == nil {
 		return
 	}
-	gap, isFinding := story.Reported(e, m.sink)
+	gap, isFinding := coverage.Reported(&e.Event, m.sink)
 	if isFinding {
 		m.addGap(gap)
 	}
@@ -102,7 +103,7 @@ func (m *model) chaosNotes(now time.Time) (all []Note) {
 	maps.DeleteFunc(m.chaos, func(_ string, n Note) bool { return n.Until < now.UnixMilli() })
 	for _, stream := range slices.Sorted(maps.Keys(m.chaos)) {
 		n := m.chaos[stream]
-		n.Proxy = m.named(story.ProxyOf(stream))
+		n.Proxy = m.named(coverage.ProxyOf(stream))
 		all = append(all, n)
 	}
 	return all[:min(len(all), maxNotes)]
@@ -110,14 +111,14 @@ func (m *model) chaosNotes(now time.Time) (all []Note) {
 
 // miss notes that the page has not read some events.
 func (m *model) miss() {
-	m.addGap(story.Lack{To: time.UnixMicro(m.end)})
+	m.addGap(coverage.Gap{To: time.UnixMicro(m.end)})
 }
 
 // addGap remembers a gap. For the state of a record only its end matters, so it replaces an earlier one of its kind.
 // If there are too many, the two oldest become one that concerns everybody.
-func (m *model) addGap(gap story.Lack) {
+func (m *model) addGap(gap coverage.Gap) {
 	outside := m.lacks[len(m.gaps):]
-	i := slices.IndexFunc(m.gaps, func(o story.Lack) bool {
+	i := slices.IndexFunc(m.gaps, func(o coverage.Gap) bool {
 		return o.Stream == gap.Stream && o.Proxy == gap.Proxy && slices.Equal(o.Groups, gap.Groups)
 	})
 	switch {
@@ -127,11 +128,11 @@ func (m *model) addGap(gap story.Lack) {
 		m.gaps[i] = gap
 	}
 	if len(m.gaps) > maxGaps {
-		slices.SortFunc(m.gaps, func(a, b story.Lack) int { return a.To.Compare(b.To) })
-		m.gaps = slices.Replace(m.gaps, 0, 2, story.Lack{To: m.gaps[1].To})
+		slices.SortFunc(m.gaps, func(a, b coverage.Gap) int { return a.To.Compare(b.To) })
+		m.gaps = slices.Replace(m.gaps, 0, 2, coverage.Gap{To: m.gaps[1].To})
 	}
 	m.setLacks(outside)
 }
 
 // setLacks sets the gaps that no line reports.
-func (m *model) setLacks(outside []story.Lack) { m.lacks = slices.Concat(m.gaps, outside) }
+func (m *model) setLacks(outside []coverage.Gap) { m.lacks = slices.Concat(m.gaps, outside) }

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -106,7 +107,7 @@ func (w *eventWriter) event(e *story.Event) {
 		t.add(term.Dim, "group "+term.Visible(e.Target.Group))
 	}
 	if w.Proxy {
-		t.add(term.Dim, "proxy "+term.Visible(story.ProxyOf(e.Origin())))
+		t.add(term.Dim, "proxy "+term.Visible(coverage.ProxyOf(e.Origin())))
 	}
 	w.line(e.At(), &t)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -18,7 +19,7 @@ type Explained struct {
 	Record story.Record      `json:"record"`
 	State  story.State       `json:"state"`
 	Events []json.RawMessage `json:"events,omitempty"` // lines of the audit log; a story has at least one
-	Lacks  []story.Lack      `json:"lacks"`
+	Lacks  []coverage.Gap    `json:"lacks"`
 
 	Proxies        []string           `json:"proxies"`                 // whose logs were read
 	AssumedLimit   int                `json:"assumed_limit,omitempty"` // the state holds only if this is the group's delivery limit
@@ -29,7 +30,7 @@ type Explained struct {
 
 // ExplainWithoutEvents returns the part of a story's JSON form that has a bounded size.
 func ExplainWithoutEvents(s *story.Story) Explained {
-	return Explained{Record: s.Record, State: s.State, Lacks: append([]story.Lack{}, s.Lacks...),
+	return Explained{Record: s.Record, State: s.State, Lacks: append([]coverage.Gap{}, s.Lacks...),
 		Proxies: s.Proxies, AssumedLimit: s.AssumedLimit, Cause: s.Cause.String(), DeadLetter: s.Letter, OrderedByClock: s.ByClock}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
@@ -44,12 +45,11 @@ func Find(src source.Source, record source.Record) (*Findings, error) {
 		}
 	}
 	for _, h := range search.Holes() {
-		f.Log.Lacks = append(f.Log.Lacks, story.Lack{What: fmt.Sprintf("%d lines of %s", h.Lines, h.Stream), From: h.From, To: h.To,
-			Stream: h.Stream, Proxy: story.ProxyOf(h.Stream)})
+		f.Log.Lacks = append(f.Log.Lacks, coverage.MissingLines(h.Stream, h.Lines, h.From, h.To))
 	}
 	for _, e := range f.Events {
-		gap, last, ok := story.LostEnd(e)
-		repeated := func(l story.Lack) bool { return l.What == gap.What && l.Stream == gap.Stream && l.To.Equal(gap.To) }
+		gap, last, ok := coverage.LostEnd(&e.Event)
+		repeated := func(l coverage.Gap) bool { return l.What == gap.What && l.Stream == gap.Stream && l.To.Equal(gap.To) }
 		if ok && !search.Has(gap.Stream, last) && !slices.ContainsFunc(f.Log.Lacks, repeated) {
 			f.Log.Lacks = append(f.Log.Lacks, gap)
 		}
@@ -83,11 +83,11 @@ func (f *Findings) Stories(group string) (chosen []*story.Story, err error) {
 
 // gaps names the latest gap that has ended, because all events of a record can be in one.
 func (f *Findings) gaps() string {
-	all := slices.DeleteFunc(append(story.ReportedGaps(f.Events, f.Log.Sink), f.Log.Lacks...), func(l story.Lack) bool { return l.To.IsZero() })
+	all := slices.DeleteFunc(append(story.ReportedGaps(f.Events, f.Log.Sink), f.Log.Lacks...), func(l coverage.Gap) bool { return l.To.IsZero() })
 	if len(all) == 0 {
 		return ""
 	}
-	latest := slices.MaxFunc(all, func(a, b story.Lack) int { return a.To.Compare(b.To) })
+	latest := slices.MaxFunc(all, func(a, b coverage.Gap) int { return a.To.Compare(b.To) })
 	text := fmt.Sprintf(", but lacks %s (until %s)", term.Visible(latest.What), moment(latest.To))
 	if len(all) > 1 {
 		text += fmt.Sprintf(", the latest of %d gaps", len(all))

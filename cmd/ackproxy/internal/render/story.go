@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
@@ -106,7 +107,7 @@ func (t *teller) story() string {
 }
 
 // Lack describes a gap in the log.
-func Lack(l story.Lack) string {
+func Lack(l coverage.Gap) string {
 	text := term.Visible(l.What)
 	if l.Proxy != "" && !strings.Contains(l.What, " of "+l.Proxy) {
 		text += " (proxy " + term.Visible(l.Proxy) + ")"
@@ -114,7 +115,7 @@ func Lack(l story.Lack) string {
 	return text + span(l)
 }
 
-func span(l story.Lack) string {
+func span(l coverage.Gap) string {
 	switch {
 	case l.From.IsZero() && l.To.IsZero():
 		return ""
@@ -195,7 +196,7 @@ func (t *teller) delivery(d *story.Delivery) {
 		lead = fmt.Sprintf("Delivery %d", d.Count)
 	}
 	if len(t.of.Proxies) > 1 {
-		rest += " through " + term.Visible(story.ProxyOf(d.To.Origin()))
+		rest += " through " + term.Visible(coverage.ProxyOf(d.To.Origin()))
 	}
 	switch {
 	case d.At.IsZero():

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
@@ -20,7 +21,7 @@ type ExplainedUndelivered struct {
 	Record  story.Record      `json:"record"`
 	State   story.State       `json:"state"`
 	Events  []json.RawMessage `json:"events"` // always empty
-	Lacks   []story.Lack      `json:"lacks"`
+	Lacks   []coverage.Gap    `json:"lacks"`
 	Proxies []string          `json:"proxies"`
 
 	Reason          story.Reason `json:"reason"`
@@ -32,7 +33,7 @@ type ExplainedUndelivered struct {
 
 // ExplainUndelivered returns the JSON form of a record without a delivery.
 func ExplainUndelivered(u *story.Undelivered) ExplainedUndelivered {
-	out := ExplainedUndelivered{Record: u.Record, State: NoDelivery, Events: []json.RawMessage{}, Lacks: append([]story.Lack{}, u.Lacks...),
+	out := ExplainedUndelivered{Record: u.Record, State: NoDelivery, Events: []json.RawMessage{}, Lacks: append([]coverage.Gap{}, u.Lacks...),
 		Proxies: u.Log.Proxies(), Reason: u.Reason(), Text: strings.Join(whyUndelivered(u), " ")}
 	if u.Oldest != nil {
 		out.OldestUnsettled = &u.Oldest.Record.Offset
@@ -175,7 +176,7 @@ func position(u *story.Undelivered) (sentences []string) {
 	}
 	if s := u.Oldest; s != nil {
 		sentences = append(sentences, fmt.Sprintf("The oldest unsettled offset is %d (%s). %s got it at %s through %s.", s.Record.Offset, Headline(s),
-			term.Visible(s.Last.To.Client()), moment(s.Last.Began()), term.Visible(story.ProxyOf(s.Last.To.Origin()))))
+			term.Visible(s.Last.To.Client()), moment(s.Last.Began()), term.Visible(coverage.ProxyOf(s.Last.To.Origin()))))
 	}
 	return sentences
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
@@ -27,8 +28,8 @@ type answer struct {
 	err     error // why there are none
 
 	log         *story.Log
-	gaps        []story.Lack // the likeliest to concern the record come first
-	progress    *progress    // of the groups without a story; nil if there are none
+	gaps        []coverage.Gap // the likeliest to concern the record come first
+	progress    *progress      // of the groups without a story; nil if there are none
 	undelivered []*story.Undelivered
 }
 
@@ -92,8 +93,8 @@ func (l *topicLog) wholeStory(ctx context.Context, r story.Record, topic string)
 	return nil, nil
 }
 
-func latestFirst(gaps []story.Lack) []story.Lack {
-	slices.SortStableFunc(gaps, func(a, b story.Lack) int { return b.From.Compare(a.From) })
+func latestFirst(gaps []coverage.Gap) []coverage.Gap {
+	slices.SortStableFunc(gaps, func(a, b coverage.Gap) int { return b.From.Compare(a.From) })
 	return gaps
 }
 

@@ -2,7 +2,6 @@ package report
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
@@ -107,8 +107,7 @@ func remember(names map[string]bool, name string) {
 
 func (a *analysis) noteDamage() {
 	if a.damaged > 0 {
-		what := fmt.Sprintf("lines that are damaged and cannot be read (%s)", findings.Number(int64(a.damaged)))
-		a.outside.Lacks = append(a.outside.Lacks, story.Lack{What: what})
+		a.outside.Lacks = append(a.outside.Lacks, coverage.DamagedLines(a.damaged))
 	}
 }
 
@@ -237,26 +236,26 @@ func (o *options) readTopic(cmd *cobra.Command) (*analysis, error) {
 		until = a.until.Add(margin)
 	}
 	stop := cli.ShowProgress(cmd, topic)
-	coverage, err := topic.Lines(cli.ContextOf(cmd), a.since.Add(-margin), until, a.add)
+	read, err := topic.Lines(cli.ContextOf(cmd), a.since.Add(-margin), until, a.add)
 	stop()
 	if err != nil {
 		return nil, cli.ReadFailed(err)
 	}
-	for _, note := range coverage.Notes {
+	for _, note := range read.Notes {
 		cli.Warn(cmd)(note)
 	}
 	a.noteDamage()
 	// The brokers' clock may differ from that of the proxies, which would make fresh locks look expired.
-	if coverage.End.Sub(a.last) > time.Minute {
-		a.outside.Now = coverage.End
+	if read.End.Sub(a.last) > time.Minute {
+		a.outside.Now = read.End
 	}
-	if coverage.Expired.After(a.since) {
-		a.outside.Lacks = append(a.outside.Lacks, story.Lack{What: "its oldest lines, which the audit topic no longer has", To: coverage.Expired})
+	if read.Expired.After(a.since) {
+		a.outside.Lacks = append(a.outside.Lacks, coverage.ExpiredLines(read.Expired))
 	}
-	if !coverage.End.IsZero() {
+	if !read.End.IsZero() {
 		a.outside.Silent = map[string]time.Time{}
 	}
-	for _, s := range coverage.Silent {
+	for _, s := range read.Silent {
 		if o.group == "" || len(s.Groups) == 0 || slices.Contains(s.Groups, o.group) {
 			a.outside.Silent[s.Stream] = s.Heard
 		}

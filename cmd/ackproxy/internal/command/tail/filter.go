@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -120,7 +121,7 @@ func (f *eventFilter) chooses(e *story.Event) bool {
 	return (f.group == "" || t.Group == f.group) &&
 		(f.partition < 0 || t.TopicID != "" && t.Partition == f.partition) &&
 		(f.client == "" || e.Client() == f.client) &&
-		(f.proxy == "" || story.ProxyOf(e.Origin()) == f.proxy) &&
+		(f.proxy == "" || coverage.ProxyOf(e.Origin()) == f.proxy) &&
 		f.inPeriod(e.At()) &&
 		(f.verdict == "" || e.Verdict.State == f.verdict) &&
 		f.choosesRange(e)

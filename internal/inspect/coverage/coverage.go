@@ -1,0 +1,157 @@
+// Package coverage is the one model of what an audit log lacks. Every reader makes its gaps here, so explain, report and
+// the page say the same about one gap. Code decides by Kind, never by the wording.
+package coverage
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// Kind says why events are missing.
+type Kind uint8
+
+// The kinds of gaps.
+const (
+	OfRecord     Kind = iota // the lines of one record show that another line about it is missing
+	Dropped                  // the proxy reports events that did not reach the log, or one of its sinks
+	Skipped                  // the reader was too slow
+	Killed                   // the next run reports that the log ends without a stop
+	Silent                   // the proxy has stopped writing without a stop; no line states that
+	Hole                     // line numbers are missing
+	Damaged                  // lines cannot be parsed
+	Expired                  // the audit topic no longer has the lines
+	NoDeliveries             // the log has acknowledgements only
+)
+
+// Gap is something that a log lacks. Zero times are unknown: with From alone, the gap lasts until now.
+type Gap struct {
+	Kind   Kind      `json:"-"`
+	What   string    `json:"what"` // completes "The log lacks"
+	From   time.Time `json:"from,omitzero"`
+	To     time.Time `json:"to,omitzero"`
+	Proxy  string    `json:"proxy,omitempty"` // whose events are missing; empty means any proxy's
+	Stream string    `json:"-"`               // narrows Proxy to one of its processes; may be empty
+	Groups []string  `json:"-"`               // whose events may be missing; nil means any group's
+}
+
+// ProxyOf returns the name of the proxy that wrote a stream.
+func ProxyOf(stream string) string {
+	if slash := strings.LastIndexByte(stream, '/'); slash >= 0 {
+		return stream[:slash]
+	}
+	return stream
+}
+
+// Of reports whether the missing events may be from a stream.
+func (g *Gap) Of(stream string) bool {
+	if g.Stream != "" {
+		return g.Stream == stream
+	}
+	return g.Proxy == "" || g.Proxy == ProxyOf(stream)
+}
+
+// Concerns reports whether events of a group may be missing: the gap names the group, or is of one of the streams that
+// have served it.
+func (g *Gap) Concerns(group string, streams map[string]bool) bool {
+	switch {
+	case g.Groups != nil:
+		return slices.Contains(g.Groups, group)
+	case g.Stream != "":
+		return streams[g.Stream]
+	}
+	for stream := range streams {
+		if g.Of(stream) {
+			return true
+		}
+	}
+	return false
+}
+
+func inStream(kind Kind, stream, what string, from, to time.Time) Gap {
+	return Gap{Kind: kind, What: what, From: from, To: to, Stream: stream, Proxy: ProxyOf(stream)}
+}
+
+func count(n uint64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// MissingLines returns the gap between two lines of a stream whose numbers do not follow each other.
+func MissingLines(stream string, lines uint64, from, to time.Time) Gap {
+	return inStream(Hole, stream, count(lines, "line")+" of "+stream, from, to)
+}
+
+// Silence returns the gap of a stream that was last heard at a time. groups may be nil.
+func Silence(stream string, heard time.Time, groups []string) Gap {
+	gap := inStream(Silent, stream, "the last events of "+ProxyOf(stream)+", which has fallen silent", heard, time.Time{})
+	gap.Groups = groups
+	return gap
+}
+
+// DamagedLines returns the gap of lines that cannot be parsed.
+func DamagedLines(lines int) Gap {
+	return Gap{Kind: Damaged, What: fmt.Sprintf("lines that are damaged and cannot be read (%d)", lines)}
+}
+
+// ExpiredLines returns the gap of an audit topic whose retention has removed the lines before a time.
+func ExpiredLines(before time.Time) Gap {
+	return Gap{Kind: Expired, What: "its oldest lines, which the audit topic no longer has", To: before}
+}
+
+// WithoutDeliveries returns the gap of a stream that has acknowledgements, and no deliveries.
+func WithoutDeliveries(stream string, acks uint64, from, to time.Time) Gap {
+	what := fmt.Sprintf("the deliveries of %s, as do logs that a plugin or the first release wrote", count(acks, "acknowledgement"))
+	return inStream(NoDeliveries, stream, what, from, to)
+}
+
+// Reported returns the gap that a control event reports, if it reports one. What a single sink has lost counts only if
+// its name begins with sink, the one that is being read.
+func Reported(e *event.Event, sink string) (gap Gap, ok bool) {
+	c := e.Control
+	switch {
+	case c == nil:
+	case c.Kind == event.KindSkipped:
+		return Gap{Kind: Skipped, What: "events that came too fast to be read"}, true
+	case c.Kind == event.KindMissed:
+		return inStream(Dropped, origin(e), fmt.Sprintf("%d requests that the log missed", c.LostEvents()), e.At(), e.At()), true
+	case c.Kind == event.KindGap && (c.Sink == "" || sink != "" && strings.HasPrefix(c.Sink, sink)):
+		return dropped(e, "because the log could not keep up"), true
+	case c.Kind == event.KindStart:
+		i := slices.IndexFunc(c.Previous, func(p event.Previous) bool { return p.Ended == event.CutOff })
+		if i >= 0 {
+			gap = inStream(Killed, c.Previous[i].Stream, "the last events before ackproxy was killed", e.At(), e.At())
+			gap.Proxy = cmp.Or(gap.Proxy, ProxyOf(origin(e)))
+			return gap, true
+		}
+	}
+	return Gap{}, false
+}
+
+// LostEnd returns what one sink had lost when an earlier run ended, if an event reports that. Such lines leave no hole in
+// the numbers. The gap concerns a reader that has not read the line with the number last of gap.Stream.
+func LostEnd(e *event.Event) (gap Gap, last uint64, ok bool) {
+	c := e.Control
+	if c == nil || c.Kind != event.KindGap || c.Sink == "" || e.RecoveredFrom == "" || c.LastSeq == 0 {
+		return Gap{}, 0, false
+	}
+	return dropped(e, fmt.Sprintf("which the sink %.200q did not take", c.Sink)), c.LastSeq, true
+}
+
+func origin(e *event.Event) string { return cmp.Or(e.RecoveredFrom, e.Stream.ID) }
+
+// dropped returns the gap of a gap line.
+func dropped(e *event.Event, why string) Gap {
+	c := e.Control
+	gap := inStream(Dropped, origin(e), count(c.LostEvents(), "event")+", "+why, c.From, c.To)
+	if len(c.Groups) > 0 && !c.GroupsTruncated {
+		gap.Groups = c.Groups
+	}
+	return gap
+}
