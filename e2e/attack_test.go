@@ -31,7 +31,7 @@ const (
 )
 
 // secured describes brokers with these users.
-var secured = kafka.Options{Version: kafka.Versions[0], Nodes: 1, Users: strings.Join([]string{proxyUser, alice, bob, nobody}, ",")}
+var secured = kafka.Options{Version: kafka.Versions[0], Nodes: 1, Patience: time.Minute, Users: strings.Join([]string{proxyUser, alice, bob, nobody}, ",")}
 
 // attackers are the users that must not reach Alice's data.
 var attackers = map[string]string{"without credentials": stranger, "without rights": nobody, "with rights on other topics": bob}
@@ -42,7 +42,7 @@ func TestAttack(t *testing.T) {
 	if gateway.Direct() {
 		t.Skip("there is no ackproxy to attack")
 	}
-	c := clusterOf(t, secured)
+	c := sharedCluster(t, secured)
 	if err := c.Allow(t.Context(), attackRights()...); err != nil {
 		t.Fatal(err)
 	}

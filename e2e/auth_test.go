@@ -51,12 +51,13 @@ const perSecured = 100
 // right principal at the broker and in the audit. The clients stay connected when they have to authenticate again and
 // while certificates are renewed.
 func TestTLS(t *testing.T) {
-	c := clusterOf(t, secured)
+	c := exclusiveCluster(t, secured)
 	name, id := topic(t, c)
-	if err := errors.Join(c.LogRequests(t.Context()), c.Allow(t.Context(), kadm.NewACLs().Allow("User:"+alice).AllowHosts().
+	if err := errors.Join(c.LogRequests(t.Context(), true), c.Allow(t.Context(), kadm.NewACLs().Allow("User:"+alice).AllowHosts().
 		ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpRead, kadm.OpDescribe).Topics(name).Groups(name))); err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { noError(t, c.LogRequests(context.Background(), false)) })
 	gates := map[kafka.Listener]*gate{}
 	for _, l := range []kafka.Listener{kafka.TLS, kafka.SASLS, kafka.MTLS} {
 		gates[l] = newGate(t, c, l)

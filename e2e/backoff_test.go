@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/e2e/inprocess"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/plugin"
 	"github.com/ackproxy/ackproxy/plugins/host"
 	"github.com/ackproxy/ackproxy/policy"
@@ -20,7 +19,7 @@ import (
 
 // TestBackoffPlugin runs examples/plugin-backoff. A consumer releases everything during an outage of 5 s.
 func TestBackoffPlugin(t *testing.T) {
-	r, spec := &faultRig{T: t, cluster: cluster(t, kafka.Versions[0], 1)}, plugin.Python(t)
+	r, spec := &faultRig{T: t, cluster: exclusiveCluster(t, oneBroker)}, plugin.Python(t)
 	script, err := os.ReadFile("../examples/plugin-backoff/backoff.py")
 	r.check(err)
 	sdk, err := filepath.Abs("../plugins/python")

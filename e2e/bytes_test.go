@@ -55,7 +55,7 @@ func TestBytes(t *testing.T) {
 	if gateway.Direct() {
 		t.Fatal("this compares the two sides of the proxy: not to be run without it")
 	}
-	c := cluster(t, kafka.Versions[0], 3)
+	c := sharedCluster(t, threeBrokers)
 	var front, back relays
 	for _, n := range c.Nodes {
 		relay(t, &back, n.Relayed(), n.RelayTarget())

@@ -134,7 +134,7 @@ func (r *faultRig) transactionState(id string) string {
 
 // TestChaosOtherAPIs injects each error of each API outside share groups, in the oldest and the newest version.
 func TestChaosOtherAPIs(t *testing.T) {
-	r := &faultRig{T: t, cluster: cluster(t, kafka.Versions[0], 1)}
+	r := &faultRig{T: t, cluster: sharedCluster(t, oneBroker)}
 	chain, err := policy.NewChain()
 	r.check(err)
 	for _, topic := range []string{faultTopic + "-txn", faultTopic} {
@@ -185,7 +185,7 @@ func (r *faultRig) compare(c chaos.Code) {
 
 // TestChaosJavaProducer arms a running proxy. Java's producer reports the injected error of each API.
 func TestChaosJavaProducer(t *testing.T) {
-	r := &faultRig{T: t, cluster: cluster(t, kafka.Versions[0], 1)}
+	r := &faultRig{T: t, cluster: sharedCluster(t, oneBroker)}
 	_, err := r.cluster.CreateTopic(t.Context(), "faults-java", 1)
 	r.check(err)
 	jars, err := kafka.Jars(t.Context(), kafka.Versions[0])
@@ -218,7 +218,7 @@ func TestChaosJavaProducer(t *testing.T) {
 
 // TestChaosTestUpstream runs "chaos test" on a real broker, which tells in another way that records are settled.
 func TestChaosTestUpstream(t *testing.T) {
-	r, consumer := &faultRig{T: t, cluster: cluster(t, kafka.Versions[0], 1)}, filepath.Join(t.TempDir(), "consumer")
+	r, consumer := &faultRig{T: t, cluster: sharedCluster(t, oneBroker)}, filepath.Join(t.TempDir(), "consumer")
 	ackproxy, err := gateway.Program()
 	r.check(err)
 	r.check(testenv.Go(t, "build", "-buildvcs=false", "-o", consumer, "./chaos/consumer").Run())

@@ -15,12 +15,12 @@ import (
 // type, order and the broker's answer match what the client saw.
 func TestClients(t *testing.T) {
 	modes := []string{client.Explicit, client.ExplicitSync, client.Implicit, client.ImplicitSync}
-	matrix(t, cluster(t, kafka.Versions[0], 3), client.Kinds, modes)
+	matrix(t, sharedCluster(t, threeBrokers), client.Kinds, modes)
 }
 
 // TestClientsOnOneBroker: only here is librdkafka certain to acknowledge on ShareFetch.
 func TestClientsOnOneBroker(t *testing.T) {
-	matrix(t, cluster(t, kafka.Versions[0], 1), []client.Kind{client.Python}, []string{client.Explicit, client.Implicit})
+	matrix(t, sharedCluster(t, oneBroker), []client.Kind{client.Python}, []string{client.Explicit, client.Implicit})
 }
 
 // perPartition is the number of records that each member of a matrix settles in each partition: 2,100 in all.

@@ -124,7 +124,7 @@ func write(t *testing.T, ctx context.Context, c *kafka.Cluster, topic string, co
 // TestDeadLetterBytes: a dead letter has the same bytes as its record, on both carriers and in all compressions,
 // whether ackproxy kept the record or had to fetch it again.
 func TestDeadLetterBytes(t *testing.T) {
-	c := cluster(t, kafka.Versions[0], 1)
+	c := sharedCluster(t, oneBroker)
 	ctx := within(t, 2*time.Minute)
 	kept := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "256MiB", map[string]any{"topic": "dlq.{topic}.{group}", "budget": "10s"})})
 	none := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "0", map[string]any{"topic": "dlq.{topic}.{group}", "budget": "10s"})})

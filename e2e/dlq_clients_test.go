@@ -22,7 +22,7 @@ import (
 // released at the delivery limit. No other record gets one. TestOlderBrokers runs the same on older releases, which
 // have no dead-letter queue.
 func TestDeadLettersOfClients(t *testing.T) {
-	clientsReject(t, cluster(t, kafka.Versions[0], 1), client.Kinds)
+	clientsReject(t, sharedCluster(t, oneBroker), client.Kinds)
 }
 
 // clientsReject runs a client of each library, and Java on both carriers. It compares the dead letters with the Rejects
@@ -119,7 +119,7 @@ func releaseToTheEnd(t *testing.T, ctx context.Context, c *kafka.Cluster, bootst
 // TestNoLoops: the policy writes no dead letter to the topic that the record is in. A rejected dead letter stays where
 // it is.
 func TestNoLoops(t *testing.T) {
-	c := cluster(t, kafka.Versions[0], 1)
+	c := sharedCluster(t, oneBroker)
 	ctx := within(t, time.Minute)
 	for _, name := range []string{"loop", "dlq.loop"} {
 		if err := deadletter.Topic(ctx, c.Client(), name, 1, nil); err != nil {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
@@ -43,7 +42,7 @@ func stock(r *kgo.Record) (place, facts string) {
 // TestStockHeaders: tools that read the broker's own dead letters see the same in ackproxy's. With the profile spring,
 // dead letters have the headers that Spring reads.
 func TestStockHeaders(t *testing.T) {
-	c := cluster(t, kafka.Versions[0], 1)
+	c := sharedCluster(t, oneBroker)
 	ctx := within(t, time.Minute)
 	name, _ := topic(t, c)
 	for p := range int32(partitions) {

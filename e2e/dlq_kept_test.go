@@ -9,14 +9,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
 // TestPayloadIsKept tries the settings of topics and groups that can make a dead letter vanish or shrink.
 func TestPayloadIsKept(t *testing.T) {
-	dlqCases(t, cluster(t, kafka.Versions[0], 1), map[string]func(*dlqFixture){
+	dlqCases(t, sharedCluster(t, oneBroker), map[string]func(*dlqFixture){
 		"large":   func(f *dlqFixture) { f.start("", "max.message.bytes=10000000"); f.keeps(randomRecord(3_000_000), 1) },
 		"largest": func(f *dlqFixture) { f.start(""); f.keeps(randomRecord(1_048_300), 1) },
 		"queue-without-copy": func(f *dlqFixture) {

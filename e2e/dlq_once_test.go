@@ -22,7 +22,7 @@ const redriveHistory = "ackproxy-redrive.history"
 
 // TestRedriveOnce tries the ways in which a record can have several dead letters, or one that is no longer right.
 func TestRedriveOnce(t *testing.T) {
-	dlqCases(t, cluster(t, kafka.Versions[0], 1), map[string]func(*dlqFixture){
+	dlqCases(t, sharedCluster(t, oneBroker), map[string]func(*dlqFixture){
 		"late": lateRejects, "accepted": acceptedAfterLateReject, "groups": severalGroups, "positions": otherPositions,
 		"compacted": compactedTarget, "hops": hopsOfBrokerLetters,
 	})

@@ -104,7 +104,7 @@ func TestDeadLetterFailures(t *testing.T) {
 }
 
 func newModesRig(t *testing.T) *modesRig {
-	r := &modesRig{source: cluster(t, kafka.Versions[0], 1), reached: map[string]*tap.Exchange{}, ready: map[string]*gateway.Gateway{}}
+	r := &modesRig{source: exclusiveCluster(t, oneBroker), reached: map[string]*tap.Exchange{}, ready: map[string]*gateway.Gateway{}}
 	node := r.source.Nodes[0]
 	seen, err := tap.Listen(node.Relayed(), node.RelayTarget(), nil, func(x *tap.Exchange) {
 		r.mu.Lock()

@@ -19,7 +19,7 @@ func TestDeadLetterOutage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	source := cluster(t, kafka.Versions[0], 1)
+	source := exclusiveCluster(t, oneBroker)
 	letters, err := kafka.Boot(t.Context(), kafka.Options{Version: kafka.Versions[0], Nodes: 1})
 	if err != nil {
 		t.Fatal(err)

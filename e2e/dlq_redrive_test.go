@@ -38,7 +38,7 @@ func number(t *testing.T, name string, otherwise int) int {
 // record comes back exactly once. If it is rejected again, its dead letter has one set of headers, and one more hop.
 func TestRedriveKilled(t *testing.T) {
 	letters, kills := number(t, "E2E_DLQ_LETTERS", 4000), number(t, "E2E_DLQ_KILLS", 5)
-	c := cluster(t, kafka.Versions[0], 1)
+	c := sharedCluster(t, oneBroker)
 	name, _ := topic(t, c)
 	if _, err := c.CreateTopic(t.Context(), "dlq."+name, partitions); err != nil {
 		t.Fatal(err)
@@ -230,7 +230,7 @@ func deadLetters(t *testing.T, c *kafka.Cluster, keepRecords string, further map
 // TestRedriveTwice: of two redrives at the same time, the later one ends the earlier one, which reports it. Each record
 // comes back once.
 func TestRedriveTwice(t *testing.T) {
-	c := cluster(t, kafka.Versions[0], 1)
+	c := sharedCluster(t, oneBroker)
 	ctx := within(t, time.Minute)
 	name, _ := topic(t, c)
 	if _, err := c.CreateTopic(ctx, "dlq."+name, partitions); err != nil {
@@ -263,7 +263,7 @@ func TestRedriveTwice(t *testing.T) {
 // TestRedriveOlder repeats a redrive with a minimum age while records are rejected. Each record reaches the other topic
 // once. No dead letter is skipped for good because it was too young.
 func TestRedriveOlder(t *testing.T) {
-	c := cluster(t, kafka.Versions[0], 1)
+	c := sharedCluster(t, oneBroker)
 	ctx := within(t, time.Minute)
 	name, _ := topic(t, c)
 	for _, other := range []string{"dlq." + name, name + ".again"} {
@@ -315,7 +315,7 @@ func TestRedriveOlder(t *testing.T) {
 // TestRedriveAgain: a redrive right after another one finds nothing to do, and does not wait for the records that the
 // first one brought back.
 func TestRedriveAgain(t *testing.T) {
-	c := cluster(t, kafka.Versions[0], 1)
+	c := sharedCluster(t, oneBroker)
 	ctx := within(t, 2*time.Minute)
 	name, _ := topic(t, c)
 	if _, err := c.CreateTopic(ctx, "dlq."+name, partitions); err != nil {

@@ -21,7 +21,7 @@ import (
 
 // TestDeadLettersOnStrictBroker has a broker with OAuth, ACLs, and defaults that do not suit dead letters.
 func TestDeadLettersOnStrictBroker(t *testing.T) {
-	c := clusterOf(t, kafka.Options{Version: kafka.Versions[0], Nodes: 1, Users: "guide,earlier"}) // no other test has these users, so none shares the broker
+	c := sharedCluster(t, kafka.Options{Version: kafka.Versions[0], Nodes: 1, Users: "guide,earlier"}) // no other test has these users, so none shares the broker
 	f := newDLQFixture(t, c)
 	f.must(c.ShareGroup(f.ctx, f.topic+"-bounded-g", map[string]string{"share.delivery.count.limit": "8"})) // the broker refuses it after the restart
 	f.must(c.Nodes[0].Reconfigure(f.ctx, "group.share.max.delivery.count.limit=5", "group.share.delivery.count.limit=3",

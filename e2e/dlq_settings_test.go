@@ -16,7 +16,7 @@ import (
 // TestDeadLetterSettings tests what is off by default: topics that the policy creates, and dead letters of records that
 // nobody acknowledged.
 func TestDeadLetterSettings(t *testing.T) {
-	c := cluster(t, kafka.Versions[0], 1)
+	c := sharedCluster(t, oneBroker)
 	t.Run("create", func(t *testing.T) {
 		t.Parallel()
 		missingTopic(t, c)

@@ -86,7 +86,7 @@ func TestExplainOnKafka(t *testing.T) {
 		t.Log("direct: there is no audit")
 		return
 	}
-	c := cluster(t, kafka.Versions[0], 3)
+	c := sharedCluster(t, threeBrokers)
 	t.Run("limit2", func(t *testing.T) {
 		r := newStoryRig(t, c, "2")
 		cl, record := r.hold(2)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/deadletter/outage"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
@@ -18,7 +17,7 @@ import (
 func TestBrokerDeliversToClosedConnections(t *testing.T) {
 	const limit = 2
 	name := t.Name()
-	c, ctx := cluster(t, kafka.Versions[0], 1), within(t, 3*time.Minute)
+	c, ctx := sharedCluster(t, oneBroker), within(t, 3*time.Minute)
 	id, err := c.CreateTopic(ctx, name, 1)
 	noError(t, err)
 	g := group(t, c, "g", map[string]string{"share.delivery.count.limit": fmt.Sprint(limit)})

@@ -24,7 +24,7 @@ import (
 // TestFleetKills: the members accept everything, and in the end the broker has settled everything. So it has applied
 // the Accept of each record's last delivery, and that must have a line.
 func TestFleetKills(t *testing.T) {
-	c := cluster(t, kafka.Versions[0], 1)
+	c := sharedCluster(t, oneBroker)
 	pod := proxy(t, c, gateway.Options{Args: []string{"--audit", "kafka:" + t.Name() + ".audit"}})
 	stop, kills := steadyTraffic(t, c, 1), fleetSize(t, "E2E_FLEET_KILLS", 3)
 	var members []*client.Client
@@ -129,7 +129,7 @@ func topicLines(t *testing.T, c *kafka.Cluster, topic string) (lines []string) {
 
 // TestFleetOutage: the audit topic is on a second cluster, with logins and permissions, which is killed for a while.
 func TestFleetOutage(t *testing.T) {
-	c := cluster(t, kafka.Versions[0], 1)
+	c := sharedCluster(t, oneBroker)
 	outage, err := time.ParseDuration(cmp.Or(os.Getenv("E2E_FLEET_OUTAGE"), "1s"))
 	second, err2 := kafka.Boot(t.Context(), kafka.Options{Version: kafka.Versions[0], Nodes: 1, Users: "writer,reader", Patience: 15 * time.Second})
 	noError(t, err, err2)

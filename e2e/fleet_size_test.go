@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
@@ -15,7 +14,7 @@ import (
 // TestSmallAuditTopic: a backlog reaches a topic with a small max.message.bytes. Lines that are too large by themselves
 // are counted, and hold up no others.
 func TestSmallAuditTopic(t *testing.T) {
-	c := cluster(t, kafka.Versions[0], 1)
+	c := sharedCluster(t, oneBroker)
 	for limit, tooLarge := range map[string]int{"10240": 0, "2048": 3} {
 		topic := t.Name() + limit
 		for _, name := range []string{topic, topic + ".index"} {

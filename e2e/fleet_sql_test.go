@@ -20,7 +20,7 @@ import (
 // TestFleetClickHouse: the tables read the topic through the Kafka engine, and the query of docs/fleet.md agrees with
 // the member's ledger, although every line is there twice.
 func TestFleetClickHouse(t *testing.T) {
-	c := cluster(t, kafka.Versions[0], 1)
+	c := sharedCluster(t, oneBroker)
 	testenv.Track(t)
 	ctx, auditTopic := within(t, 10*time.Minute), t.Name()+".audit"
 	name, _ := topic(t, c)

@@ -121,7 +121,7 @@ func (l load) check(t *testing.T, g *gateway.Gateway, records int) {
 // broker's address. The audit has every acknowledgement that succeeded for a client.
 func TestLeaderMoves(t *testing.T) {
 	const moves = 100
-	c := cluster(t, kafka.Versions[0], 3)
+	c := sharedCluster(t, threeBrokers)
 	g := proxy(t, c, gateway.Options{})
 	l := startLoad(t, c, g, client.Explicit)
 	pids := []int{l.producer.PID()}

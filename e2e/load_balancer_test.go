@@ -134,7 +134,7 @@ func (b *balanced) replace(t *testing.T, i int, meanwhile func()) {
 // TestLoadBalancer replaces both replicas twice under load. Leaders move only the second time, because Kafka itself
 // redelivers records when they do.
 func TestLoadBalancer(t *testing.T) {
-	c := cluster(t, kafka.Versions[0], 3)
+	c := sharedCluster(t, threeBrokers)
 	b := startBalanced(t, c)
 	l := b.startLoad(t, c)
 	everyone, pids := append([]*client.Client{l.producer}, l.members...), []int{}

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"testing"
+	"time"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
@@ -9,17 +10,19 @@ import (
 
 // TestOlderBrokers runs TestClients on the older releases that have share groups.
 func TestOlderBrokers(t *testing.T) {
+	t.Parallel()
 	for _, v := range kafka.Versions[1:] {
 		t.Run(v, func(t *testing.T) {
+			c := sharedCluster(t, kafka.Options{Version: v, Nodes: 1, Patience: time.Minute})
 			kinds := client.Kinds
 			if v < "4.2" {
 				// 4.1 requires member ids in the URL form of base64. librdkafka 2.16.0 uses the standard form. About
 				// every second member has a + or a / in its id and gets nothing but UNKNOWN_SERVER_ERROR.
 				kinds = []client.Kind{client.Java, client.Kgo}
 			}
-			matrix(t, cluster(t, v, 1), kinds, []string{client.Explicit, client.ExplicitSync})
-			t.Run("dead letters", func(t *testing.T) { clientsReject(t, cluster(t, v, 1), kinds) })
-			t.Run("lag", func(t *testing.T) { olderLag(t, cluster(t, v, 1)) })
+			matrix(t, c, kinds, []string{client.Explicit, client.ExplicitSync})
+			t.Run("dead letters", func(t *testing.T) { clientsReject(t, c, kinds) })
+			t.Run("lag", func(t *testing.T) { olderLag(t, c) })
 		})
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/plugin"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/plugins/host"
@@ -50,7 +49,7 @@ func policies(t testing.TB, s host.Spec, topic string) []string {
 func TestPluginTurnsRejectIntoRelease(t *testing.T) {
 	for name, make := range map[string]func(testing.TB) host.Spec{"go": plugin.Go, "python": plugin.Python} {
 		t.Run(name, func(t *testing.T) {
-			c := cluster(t, kafka.Versions[0], 1)
+			c := exclusiveCluster(t, oneBroker)
 			saved, gone := "saved-"+name, "gone-"+name
 			for _, topic := range []string{saved, gone} {
 				if _, err := c.CreateTopic(t.Context(), topic, 1); err != nil {

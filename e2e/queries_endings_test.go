@@ -67,6 +67,7 @@ func endings(t *testing.T) string {
 
 // The query for hold times has each late or expired record once, whatever the proxy noticed first.
 func TestQueryOfHoldTimes(t *testing.T) {
+	t.Parallel()
 	testenv.Needs(t, "DuckDB")
 	duckdb, err := client.DuckDB(t.Context())
 	page, readErr := os.ReadFile("../docs/queries.md")
@@ -83,4 +84,7 @@ func TestQueryOfHoldTimes(t *testing.T) {
 	}
 }
 
-func TestQueryViewsOfEndings(t *testing.T) { compareViewsWithReport(t, endings(t)) }
+func TestQueryViewsOfEndings(t *testing.T) {
+	t.Parallel()
+	compareViewsWithReport(t, endings(t))
+}

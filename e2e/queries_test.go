@@ -21,6 +21,7 @@ var question = regexp.MustCompile("(?s)\n## ([^\n]*\\?)\n.*?```sql\n(.*?)```\n\n
 // TestQueries runs the queries of docs/queries.md as they stand there, on a log that has all that they ask for, and compares their answers with those that
 // Go finds in the same lines.
 func TestQueries(t *testing.T) {
+	t.Parallel()
 	testenv.Needs(t, "DuckDB")
 	duckdb, err := client.DuckDB(t.Context())
 	if err != nil {

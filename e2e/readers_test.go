@@ -28,7 +28,7 @@ func TestReaders(t *testing.T) {
 		t.Log("direct: there is no audit")
 		return
 	}
-	c := clusterOf(t, kafka.Options{Version: kafka.Versions[0], Nodes: 1, Patience: time.Minute, Cold: true})
+	c := sharedCluster(t, kafka.Options{Version: kafka.Versions[0], Nodes: 1, Patience: time.Minute, Cold: true})
 	dlqCases(t, c, map[string]func(*dlqFixture){"first-group": redriveWithoutCoordinator})
 	noError(t, c.WarmUp(t.Context()))
 	dlqCases(t, c, map[string]func(*dlqFixture){

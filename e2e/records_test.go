@@ -12,7 +12,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/policy"
 	inside "github.com/ackproxy/ackproxy/proxy"
 )
@@ -66,7 +65,7 @@ func show(r policy.Record) string {
 // TestPoliciesSeeRecords: policies see acknowledged records exactly as their producers wrote them, in every
 // compression. The delivery counts match those that the consumer got.
 func TestPoliciesSeeRecords(t *testing.T) {
-	c := cluster(t, kafka.Versions[0], 1)
+	c := sharedCluster(t, oneBroker)
 	topic := "records"
 	if _, err := c.CreateTopic(t.Context(), topic, 1); err != nil {
 		t.Fatal(err)

@@ -19,7 +19,7 @@ import (
 
 // The limit for a principal ends a connection in its login. No library may take that for a wrong password and give up.
 func TestRefusedClientsComeBack(t *testing.T) {
-	c := clusterOf(t, restart.Brokers)
+	c := sharedCluster(t, restart.Brokers)
 	if err := c.Allow(t.Context(), kadm.NewACLs().Allow("User:alice").AllowHosts().ResourcePatternType(kadm.ACLPatternPrefixed).
 		Operations(kadm.OpRead, kadm.OpDescribe).Topics(t.Name()).Groups(t.Name())); err != nil {
 		t.Fatal(err)

@@ -31,7 +31,7 @@ func namesCluster(t *testing.T) *kafka.Cluster {
 	if gateway.Direct() {
 		t.Skip("only ackproxy looks up names")
 	}
-	c := clusterOf(t, restart.Brokers)
+	c := sharedCluster(t, restart.Brokers)
 	noError(t, c.Allow(t.Context(), kadm.NewACLs().Allow("User:"+alice).AllowHosts().ResourcePatternType(kadm.ACLPatternPrefixed).
 		Operations(kadm.OpRead).Topics(t.Name()).Groups(t.Name())))
 	return c

@@ -14,7 +14,7 @@ func TestRestart(t *testing.T) {
 	if gateway.Direct() {
 		t.Fatal("there is nothing to restart without ackproxy")
 	}
-	c := clusterOf(t, restart.Brokers)
+	c := sharedCluster(t, restart.Brokers)
 	r, err := restart.Run(within(t, 10*time.Minute), restart.Options{Cluster: c, Dir: dir(t), Runs: 3, Rate: 200, Seed: uint64(time.Now().UnixNano()), Progress: t.Output()})
 	if err != nil {
 		t.Fatal(err)

@@ -108,7 +108,7 @@ type rewriteID struct {
 }
 
 func newRewriteRig(t *testing.T) *rewriteRig {
-	r := &rewriteRig{cluster: cluster(t, kafka.Versions[0], 1), verdicts: map[rewriteID]policy.Verdict{}, reached: map[rewriteID]*tap.Exchange{}}
+	r := &rewriteRig{cluster: exclusiveCluster(t, oneBroker), verdicts: map[rewriteID]policy.Verdict{}, reached: map[rewriteID]*tap.Exchange{}}
 	for i := range rewriteTopics {
 		name := fmt.Sprintf("%s-%d", t.Name(), i)
 		id, err := r.cluster.CreateTopic(t.Context(), name, partitions)

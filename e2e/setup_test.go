@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"encoding/base64"
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -15,57 +14,8 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/ledger"
-	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
-
-// shared is the running cluster. Consecutive tests that need the same cluster share it, because a new one takes
-// seconds.
-var shared *kafka.Cluster
-
-func TestMain(m *testing.M) {
-	code := m.Run()
-	if shared != nil {
-		if err := shared.Close(); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			code = 1
-		}
-	}
-	os.Exit(code)
-}
-
-// cluster returns a running cluster of a release and size. If the test fails, it shows the cluster's logs.
-func cluster(t *testing.T, version string, nodes int) *kafka.Cluster {
-	t.Helper()
-	return clusterOf(t, kafka.Options{Version: version, Nodes: nodes})
-}
-
-func clusterOf(t *testing.T, want kafka.Options) *kafka.Cluster {
-	t.Helper()
-	testenv.Needs(t, "Kafka")
-	if shared != nil && shared.Options != want {
-		if err := shared.Close(); err != nil {
-			t.Fatal(err)
-		}
-		shared = nil
-	}
-	if shared == nil {
-		start := time.Now()
-		c, err := kafka.Boot(t.Context(), want)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Logf("booted in %v", time.Since(start).Round(time.Millisecond))
-		shared = c
-	}
-	t.Logf("Apache Kafka %s, %d node(s), cluster %s", want.Version, want.Nodes, shared.ID)
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Log(shared.Logs(20))
-		}
-	})
-	return shared
-}
 
 // proxy starts a gateway in front of a cluster. It stops with the test, unless the test has stopped it before.
 func proxy(t *testing.T, c *kafka.Cluster, o gateway.Options) *gateway.Gateway {

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/truth"
 )
 
@@ -15,7 +14,7 @@ func TestAuditTruth(t *testing.T) {
 		t.Log("direct: there is no audit")
 		return
 	}
-	r, err := truth.Run(t.Context(), truth.Options{Cluster: cluster(t, kafka.Versions[0], 3), Name: t.Name(), Dir: dir(t), Records: 5000, Rounds: 4, Seed: 1})
+	r, err := truth.Run(t.Context(), truth.Options{Cluster: exclusiveCluster(t, failingBrokers), Name: t.Name(), Dir: dir(t), Records: 5000, Rounds: 4, Seed: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

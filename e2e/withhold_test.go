@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/withhold"
 )
 
@@ -12,7 +11,7 @@ import (
 // client libraries, whose members leave and return.
 func TestWithhold(t *testing.T) {
 	r, err := withhold.Run(t.Context(), withhold.Options{
-		Cluster: cluster(t, kafka.Versions[0], 1), Name: t.Name(), Dir: dir(t), Time: 15 * time.Second, Stay: 4 * time.Second, Seed: 7,
+		Cluster: exclusiveCluster(t, oneBroker), Name: t.Name(), Dir: dir(t), Time: 15 * time.Second, Stay: 4 * time.Second, Seed: 7,
 	})
 	if err != nil {
 		t.Fatal(err)

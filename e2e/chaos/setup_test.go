@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 var (
@@ -27,7 +28,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "10") // the tests mostly wait; the command line overrides this
+	testkit.Parallelism(10)
 	os.Exit(m.Run())
 }
 

@@ -70,9 +70,9 @@ func compile(race bool) (string, error) {
 		return "", err
 	}
 	// The program is not in $E2E_CACHE, because several checkouts may share that directory.
-	mode, flag := "plain", "-race=false"
+	mode, build := "plain", []string{"go", "build"}
 	if race {
-		mode, flag = "race", "-race"
+		mode, build = "race", []string{"CGO_ENABLED=1", "go", "build", "-race"}
 	}
 	bin := filepath.Join(root, "e2e", ".cache", mode, "ackproxy")
 	// Packages are tested at the same time, and one must not replace the program while another starts it.
@@ -81,7 +81,9 @@ func compile(race bool) (string, error) {
 		return "", err
 	}
 	defer lock.Close()
-	return bin, kafka.Run(context.Background(), "go", "build", flag, "-o", bin, "github.com/ackproxy/ackproxy/cmd/ackproxy")
+	// Without debug information, linking is much quicker. Stack traces keep their lines.
+	build = append(build, "-ldflags=-w", "-o", bin, "github.com/ackproxy/ackproxy/cmd/ackproxy")
+	return bin, kafka.Run(context.Background(), "env", build...)
 }
 
 // Program returns the path of the program, for its other commands.

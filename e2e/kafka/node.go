@@ -27,7 +27,7 @@ var log4j2 []byte
 var bootstrapCheckpoint []byte
 
 // jvm has options for a small broker with a fast start.
-var jvm = []string{"-Xmx300m", "-Xms32m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"}
+var jvm = []string{"-Xmx600m", "-Xms128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"}
 
 // Node is one broker and controller. Use it from one goroutine at a time.
 type Node struct {

@@ -23,10 +23,14 @@ type Request struct {
 	Principal  string // principal, as the broker sees it
 }
 
-// LogRequests makes the brokers log every request from now on. Requests reads that log.
-func (c *Cluster) LogRequests(ctx context.Context) error {
+// LogRequests makes the brokers log every request from now on, or no longer. Requests reads that log.
+func (c *Cluster) LogRequests(ctx context.Context, on bool) error {
+	level := "WARN"
+	if on {
+		level = "DEBUG"
+	}
 	for _, n := range c.Nodes {
-		if err := c.alter(ctx, kmsg.ConfigResourceTypeBrokerLogger, strconv.Itoa(int(n.ID)), map[string]string{requestLogger: "DEBUG"}); err != nil {
+		if err := c.alter(ctx, kmsg.ConfigResourceTypeBrokerLogger, strconv.Itoa(int(n.ID)), map[string]string{requestLogger: level}); err != nil {
 			return err
 		}
 	}
