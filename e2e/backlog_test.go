@@ -64,7 +64,7 @@ func (s stuckGroup) await(t *testing.T, client *kgo.Client, done func(sharelag.P
 
 // TestShareLag: start offsets and lag are right, and a login learns only those that it may describe.
 func TestShareLag(t *testing.T) {
-	c := sharedCluster(t, secured)
+	c := exclusiveCluster(t, secured) // its topic and permissions would change the answers that TestAttack compares
 	ctx := within(t, 5*time.Minute)
 	noError(t, c.Allow(ctx, attackRights()...))
 	s := newStuckGroup(t, c, as(alice))

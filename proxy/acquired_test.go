@@ -93,6 +93,7 @@ func (b *deliveryBook) Delivered(d *policy.Delivery) {
 // TestDeliveries delivers records to a share consumer. It compares what a policy finds for each acknowledged offset
 // with what the consumer got.
 func TestDeliveries(t *testing.T) {
+	t.Parallel()
 	for name, src := range sources {
 		for _, records := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, " records ", records), func(t *testing.T) { deliveries(t, src, records) })
@@ -170,6 +171,7 @@ func deliveries(t *testing.T, src source, withRecords bool) {
 // TestHostileDeliveries: an answer passes unchanged, whatever deliveries it claims, and the tracker keeps only a
 // limited part of them.
 func TestHostileDeliveries(t *testing.T) {
+	t.Parallel()
 	const ranges = 1 << 20
 	r := kmsg.NewPtrShareFetchResponse()
 	r.SetVersion(2)
@@ -209,6 +211,7 @@ func TestHostileDeliveries(t *testing.T) {
 // TestKeptAnswersShareRoom: answers that are held for their records never need more memory than there is. Answers that
 // find no memory are streamed, and all arrive.
 func TestKeptAnswersShareRoom(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		const n = 6
 		r := kmsg.NewPtrShareFetchResponse()
@@ -266,6 +269,7 @@ func shareFetch(id, epoch int32) []byte {
 // TestDeliveriesEndWithTheConnection: deliveries are forgotten when the connection that opened the share session ends,
 // and only then.
 func TestDeliveriesEndWithTheConnection(t *testing.T) {
+	t.Parallel()
 	for name, src := range sources {
 		t.Run(name, func(t *testing.T) {
 			r := kmsg.NewPtrShareFetchResponse()

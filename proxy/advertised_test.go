@@ -110,6 +110,7 @@ func ask(t *testing.T, s *Server, c net.Conn) string {
 // Clients are told the addresses that the policies have set. That includes the first answer of a proxy that does not
 // know any broker yet.
 func TestAdvertised(t *testing.T) {
+	t.Parallel()
 	const builtin = "1=127.0.0.1:own 2=127.0.0.1:own"
 	table := func(tab policy.Table) func(context.Context, *policy.Client, []policy.Node) (policy.Table, error) {
 		return func(context.Context, *policy.Client, []policy.Node) (policy.Table, error) { return tab, nil }
@@ -170,6 +171,7 @@ func tables(f ...func(context.Context, *policy.Client, []policy.Node) (policy.Ta
 // A policy is asked when a connection first needs addresses, and again when the client logs in or new brokers are
 // found.
 func TestAdvertisedAgain(t *testing.T) {
+	t.Parallel()
 	onBothCalls(t, func(t *testing.T, src source, waits bool) {
 		var asked atomic.Int32
 		p := mapping{waits: waits, budget: 20 * time.Second, asked: &asked, table: func(_ context.Context, c *policy.Client, nodes []policy.Node) (policy.Table, error) {
@@ -209,6 +211,7 @@ func TestAdvertisedAgain(t *testing.T) {
 
 // If a policy does not answer, the request waits only until the deadline. Later requests do not wait again at once.
 func TestAdvertisedLate(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		var asked atomic.Int32
 		p := mapping{waits: true, budget: 20 * time.Millisecond, asked: &asked, table: func(ctx context.Context, _ *policy.Client, _ []policy.Node) (policy.Table, error) {
@@ -236,6 +239,7 @@ func TestAdvertisedLate(t *testing.T) {
 // No upstream address reaches the client, whatever is in the connection's table. The table may be older than the list
 // of known brokers.
 func TestAdvertisedDoesNotLeak(t *testing.T) {
+	t.Parallel()
 	s := stub(t, Config{})
 	all := addresses(s)
 	leaky := &advertised{tables: []policy.Table{{Host: "b{id}" + upstreamHosts, PortBase: 31280, Nodes: map[int32]policy.Endpoint{}}}}
@@ -277,6 +281,7 @@ func carries(p []byte, a addressed) bool {
 }
 
 func TestMade(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		pattern, addr string
 		want          bool

@@ -9,6 +9,7 @@ import (
 
 // Both ways to send a batch have the same results, for sockets that take all, a part or nothing, or are closed.
 func TestSendsOfABatch(t *testing.T) {
+	t.Parallel()
 	const size, small = 1 << 20, 100
 	out := bytes.Repeat([]byte("0123456"), size/7+1)
 	for _, refused := range []bool{false, true} {

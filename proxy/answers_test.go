@@ -32,6 +32,7 @@ func unmappable(t testing.TB) *Server {
 // TestGoldenAnswers sends real answers of brokers through a proxy that has addresses for all nodes, and through one
 // that has none.
 func TestGoldenAnswers(t *testing.T) {
+	t.Parallel()
 	open, shut := stub(t, Config{}), unmappable(t)
 	seen := map[int16]int{}
 	for _, g := range frametest.Golden(t) {
@@ -80,6 +81,7 @@ func TestGoldenAnswers(t *testing.T) {
 
 // Answers with an error have no node, no host, and port -1. These are not addresses, so the answers pass unchanged.
 func TestErrorAnswers(t *testing.T) {
+	t.Parallel()
 	s := stub(t, Config{})
 	f := kmsg.NewPtrFindCoordinatorResponse()
 	f.ErrorCode, f.NodeID, f.Port = 15, -1, -1
@@ -131,6 +133,7 @@ func headed(m interface{ Append([]byte, int16) []byte }) []byte {
 }
 
 func TestTxnEndpoints(t *testing.T) {
+	t.Parallel()
 	s := stub(t, Config{TxnKey: keyDraftTxn, TxnArm: ArmAlways})
 	all := addresses(s)
 	want := txnAnswer(all)
@@ -168,6 +171,7 @@ func TestTxnEndpoints(t *testing.T) {
 // Readers may disagree about some answers, and one of them might find an address that we did not see. Examples are
 // bytes after the body, and a tagged field that appears twice. Such an answer must never pass unchanged.
 func TestAmbiguousAnswers(t *testing.T) {
+	t.Parallel()
 	s := stub(t, Config{TxnKey: keyDraftTxn, TxnArm: ArmAlways})
 	a := addresses(s)[0]
 	value := binary.BigEndian.AppendUint32([]byte{2}, uint32(a.id))
@@ -200,6 +204,7 @@ func TestAmbiguousAnswers(t *testing.T) {
 
 // Removed brokers are counted, and the log says why, at most once a minute.
 func TestRemovedIsCounted(t *testing.T) {
+	t.Parallel()
 	log := new(heard)
 	s := stub(t, Config{Log: zerolog.New(log).Level(zerolog.ErrorLevel)})
 	m := kmsg.NewPtrMetadataResponse()

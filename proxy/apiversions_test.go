@@ -56,6 +56,7 @@ var mustRead = map[int16]bool{0: true, 1: true, 3: true, 10: true, 17: true, 36:
 
 // TestClamp: only the necessary parts of an ApiVersions answer change, in every version.
 func TestClamp(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		cfg    Config
 		armed  bool
@@ -99,6 +100,7 @@ func TestClamp(t *testing.T) {
 
 // A key is hidden if the broker offers only versions that the proxy cannot read.
 func TestClampAway(t *testing.T) {
+	t.Parallel()
 	m := kmsg.NewPtrApiVersionsResponse()
 	m.SetVersion(4)
 	for _, key := range []int16{2, 3, 78} {
@@ -114,6 +116,7 @@ func TestClampAway(t *testing.T) {
 // Some answers pass unchanged: those of today's brokers, errors in the format of the first or the newest version, and
 // answers that cannot be read.
 func TestVersionsPass(t *testing.T) {
+	t.Parallel()
 	s := stub(t, Config{})
 	frames := map[string][]byte{}
 	version := map[string]int16{}
@@ -152,6 +155,7 @@ func TestVersionsPass(t *testing.T) {
 
 // TestArming sends several answers of one broker, and checks after each whether TxnShareAcknowledge is armed.
 func TestArming(t *testing.T) {
+	t.Parallel()
 	without := func(m *kmsg.ApiVersionsResponse, key int16) *kmsg.ApiVersionsResponse {
 		m.ApiKeys = slices.DeleteFunc(m.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == key })
 		return m
@@ -197,6 +201,7 @@ func TestArming(t *testing.T) {
 
 // A request in a version that was not offered ends the connection, as it would with a broker. Offered versions pass.
 func TestVersionsNotOffered(t *testing.T) {
+	t.Parallel()
 	s := start(t, Config{Upstream: []string{script(t, answering(echo))}, TxnKey: 95, TxnArm: ArmAlways}, nil)
 	ended := 0.0
 	for key, highest := range map[int16]int16{0: 13, 1: 18, 3: 13, 10: 6, 60: 2, 78: 2, 79: 2, 95: 0} {

@@ -10,6 +10,7 @@ import (
 // TestSystemCalls: a request and its answer need two system calls in each direction, a read and a write. The system
 // calls of Go's poller are not included. The benchmark counts those.
 func TestSystemCalls(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"loop", "client-tls loop", "client-tls broker-tls loop"} {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, Config{Upstream: []string{script(t, answering(func(f []byte) []byte { return shareAckReply(idOf(f, false), 0) }))}}, sources[name])

@@ -195,6 +195,7 @@ func (c *consumer) accept(on policy.Carrier) (whole int16, codes map[string]int1
 // TestFaultOfOnePartition makes the acknowledgements for topic a fail, in either phase. Those for b in the same request
 // are applied. The broker's state shows in which phase the fault struck.
 func TestFaultOfOnePartition(t *testing.T) {
+	t.Parallel()
 	for phase, settled := range map[string]string{"request": "a 0, b 4", "response": "a 4, b 4"} {
 		for _, on := range []policy.Carrier{policy.ShareFetch, policy.ShareAcknowledge} {
 			t.Run(phase+" "+on.String(), func(t *testing.T) {
@@ -224,6 +225,7 @@ func TestFaultOfOnePartition(t *testing.T) {
 
 // TestFaultOfRequest makes whole requests fail, including their acknowledgements and their fetches.
 func TestFaultOfRequest(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct {
 		phase, name string
 		code        int16
@@ -249,6 +251,7 @@ func TestFaultOfRequest(t *testing.T) {
 
 // TestFaultWithoutAcknowledgements makes a fetch fail that acknowledges nothing.
 func TestFaultWithoutAcknowledgements(t *testing.T) {
+	t.Parallel()
 	c, seen, _ := struck(t, `{rules: [{name: full, match: {api: ShareFetch, acknowledgements: none}, when: {once: true}, do: {top_level_error: SHARE_SESSION_LIMIT_REACHED}}]}`, nil)
 	req, resp := c.fetch(nil)
 	c.ask(req, 2, resp)
@@ -259,6 +262,7 @@ func TestFaultWithoutAcknowledgements(t *testing.T) {
 
 // TestFaultDisconnects ends connections before a request is forwarded, instead of its answer, and within its answer.
 func TestFaultDisconnects(t *testing.T) {
+	t.Parallel()
 	for name, src := range sources {
 		for _, tc := range []struct{ phase, do, settled string }{
 			{"request", "disconnect: true", "a 0, b 0"},
@@ -279,6 +283,7 @@ func TestFaultDisconnects(t *testing.T) {
 
 // TestFaultHolds: the broker gets an acknowledgement after the lock has run out, and refuses it.
 func TestFaultHolds(t *testing.T) {
+	t.Parallel()
 	c, _, _ := struck(t, `{rules: [{name: late, match: {topic: a}, when: {once: true}, do: {hold: 500ms}}]}`, nil,
 		kfake.BrokerConfigs(map[string]string{"group.share.record.lock.duration.ms": "1000", "share.record.lock.sweep.interval.ms": "10"}))
 	c.take()
@@ -289,6 +294,7 @@ func TestFaultHolds(t *testing.T) {
 
 // TestUnarmedDecidesNothing: a chain without policies makes decisions only while a scenario is armed.
 func TestUnarmedDecidesNothing(t *testing.T) {
+	t.Parallel()
 	c, seen, s := struck(t, `{rules: [{name: x, match: {group: nobody}, do: {disconnect: true}}]}`, nil)
 	c.take()
 	c.accept(policy.ShareAcknowledge)
@@ -311,6 +317,7 @@ func TestUnarmedDecidesNothing(t *testing.T) {
 // TestFaultOfHeartbeat tells a member that the group does not know it, although the broker does. Heartbeats that no
 // rule matches pass unread.
 func TestFaultOfHeartbeat(t *testing.T) {
+	t.Parallel()
 	c, seen, _ := struck(t, `{rules: [{name: unknown, match: {api: ShareGroupHeartbeat}, when: {nth: 2}, phase: response, do: {top_level_error: UNKNOWN_MEMBER_ID}}]}`, nil)
 	beat := func(epoch int32) *kmsg.ShareGroupHeartbeatResponse {
 		req, resp := kmsg.NewPtrShareGroupHeartbeatRequest(), kmsg.NewPtrShareGroupHeartbeatResponse()

@@ -32,6 +32,7 @@ func onBoth(t *testing.T, test func(t *testing.T, src source)) {
 
 // A client that sends a request followed by a FIN gets its answer, and then the broker's FIN.
 func TestHalfClose(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		s := start(t, Config{Upstream: []string{script(t, answering(echo))}}, src)
 		for i := range int32(300) {
@@ -53,6 +54,7 @@ func TestHalfClose(t *testing.T) {
 // If a FIN cuts off a frame, the bytes that have arrived still reach the broker. The broker decides what to do with
 // them.
 func TestFINInsideFrame(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		for _, f := range [][]byte{opaque(1, 20)[:7], opaque(1, 20)[:25], shareAck(1, 1, 10)[:50], shareAck(1, 1, 9000)[:120_000]} {
 			got := make(chan []byte, 1)
@@ -71,6 +73,7 @@ func TestFINInsideFrame(t *testing.T) {
 // When a broker closes its connection, the client gets the answers that were sent before, and then its own connection
 // is closed.
 func TestBrokerCloses(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		seen := new(recorder)
 		addr := script(t, func(c peer) {
@@ -95,6 +98,7 @@ func TestBrokerCloses(t *testing.T) {
 
 // If a broker resets the connection before its first answer, the client sees a reset, too.
 func TestBrokerResets(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		addr := script(t, func(c peer) { readFrame(c); c.SetLinger(0) })
 		c := dial(t, start(t, Config{Upstream: []string{addr}}, src))
@@ -108,6 +112,7 @@ func TestBrokerResets(t *testing.T) {
 // If a client resets its connection during a long poll, the broker learns of it at once. Only then does it release the
 // client's records.
 func TestClientResets(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		polling, gone := make(chan bool), make(chan error, 1)
 		addr := script(t, func(c peer) {
@@ -129,6 +134,7 @@ func TestClientResets(t *testing.T) {
 
 // If a broker answers slowly, the queue fills up and the client has to wait. Its connection is not closed.
 func TestBackpressure(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		const requests, limit = 400, 16
 		var received atomic.Int32
@@ -169,6 +175,7 @@ func TestBackpressure(t *testing.T) {
 
 // An answer that does not belong to the oldest request ends the connection. Passing it on would be worse.
 func TestOutOfStep(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		for name, answer := range map[string]func(f []byte) []byte{
 			"wrong id": func(f []byte) []byte { return opaqueReply(idOf(f, false)+1, 4) },
@@ -191,6 +198,7 @@ func TestOutOfStep(t *testing.T) {
 
 // If Shutdown comes before Serve, Serve returns without an error. A signal may come at any time.
 func TestServeAfterShutdown(t *testing.T) {
+	t.Parallel()
 	s, err := New(Config{Upstream: []string{"127.0.0.1:1"}, Bootstrap: "127.0.0.1:0", Advertise: "127.0.0.1"})
 	if err != nil {
 		t.Fatal(err)
@@ -205,6 +213,7 @@ func TestServeAfterShutdown(t *testing.T) {
 
 // Shutdown waits for requests that are under way, and cuts connections that do not end.
 func TestShutdown(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		polling, answer := make(chan bool), make(chan bool)
 		defer close(answer)
@@ -247,6 +256,7 @@ func TestShutdown(t *testing.T) {
 
 // While no broker can be reached, clients are disconnected instead of waiting, and the server is not ready.
 func TestUpstreamDown(t *testing.T) {
+	t.Parallel()
 	addr := testkit.UnusedAddress(t)
 	s, err := New(Config{Bootstrap: "127.0.0.1:0", Upstream: []string{addr}})
 	if err != nil {
@@ -276,6 +286,7 @@ func TestUpstreamDown(t *testing.T) {
 // The proxy is ready if it can reach any broker, even if that is not a bootstrap broker. Clients that are sent to it
 // are served.
 func TestReadyByNode(t *testing.T) {
+	t.Parallel()
 	dead := testkit.UnusedAddress(t)
 	alive, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -380,6 +391,7 @@ func oneConnection(t *testing.T, addr string, id int32) error {
 // If a client resets its connection while its next request waits for room in the queue, the connection ends, even if
 // the broker answers nothing.
 func TestClientResetsWhileItsRequestWaitsForRoom(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		got := make(chan struct{}, 1)
 		s := start(t, Config{MaxInFlight: 1, Upstream: []string{script(t, answering(func([]byte) []byte { got <- struct{}{}; return nil }))}}, src)
@@ -398,6 +410,7 @@ func TestClientResetsWhileItsRequestWaitsForRoom(t *testing.T) {
 
 // The time since an upstream was last reached does not depend on changes of the system clock.
 func TestReachedIgnoresSystemClock(t *testing.T) {
+	t.Parallel()
 	s := start(t, Config{Upstream: []string{script(t, answering(echo))}}, nil)
 	s.reached.Store(nil)
 	told(dial(t, s), opaque(1, 10))

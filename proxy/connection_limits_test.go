@@ -9,6 +9,7 @@ import (
 )
 
 func TestConnectionLimitsByAddress(t *testing.T) {
+	t.Parallel()
 	s, log := probed(t, Config{ProxyProtocolFrom: localBalancer, ConnectionLimits: ConnectionLimits{Total: 3, PerAddress: 2}}, script(t, answering(echo)))
 	first := dial(t, s)
 	got := fmt.Sprint(servedAfter(first, headerV1), servedAfter(dial(t, s), headerV1), servedAfter(dial(t, s), headerV1), servedAfter(dial(t, s), headerV2), servedAfter(dial(t, s), headerV2))
@@ -32,6 +33,7 @@ func wantNoPermits(t *testing.T, s *Server) {
 }
 
 func TestConnectionLimitsRate(t *testing.T) {
+	t.Parallel()
 	s, _ := probed(t, Config{ProxyProtocolFrom: localBalancer, ConnectionLimits: ConnectionLimits{PerSecond: 2}}, script(t, answering(echo)))
 	connects := func() bool { return servedAfter(dial(t, s), headerV1) }
 	if first, second := connects(), connects(); !first || !second {
@@ -43,6 +45,7 @@ func TestConnectionLimitsRate(t *testing.T) {
 }
 
 func TestConnectionLimitsByLogin(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		s := start(t, Config{Upstream: []string{script(t, saslBroker)}, ConnectionLimits: ConnectionLimits{PerPrincipal: 1}, DrainTimeout: 1}, src)
 		login := func(c peer, user, password string) bool {
@@ -63,6 +66,7 @@ func TestConnectionLimitsByLogin(t *testing.T) {
 }
 
 func TestConnectionLimitsByCertificate(t *testing.T) {
+	t.Parallel()
 	i := newIdentities(t)
 	s, _ := probed(t, Config{ConnectionLimits: ConnectionLimits{PerPrincipal: 1},
 		ClientTLS: i.clients(certs.ServerOptions{ClientAuth: certs.Require, ClientCA: i.path("ca.crt")})}, script(t, answering(echo)))

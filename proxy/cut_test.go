@@ -55,6 +55,7 @@ func withEndpoint(key, version int16, big bool) []byte {
 // TestCutAnswers closes the broker's connection within an answer. The client gets no broker address from the part that
 // has arrived, even if that part could not be parsed. The result of the acknowledgements is unknown.
 func TestCutAnswers(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		for _, v := range []struct{ key, version int16 }{{3, 12}, {79, 2}, {78, 2}, {1, 18}, {0, 12}} {
 			for _, big := range []bool{false, true} {
@@ -89,6 +90,7 @@ func TestCutAnswers(t *testing.T) {
 // If one side has closed and the other side owes no answer, the proxy does not wait for ever until it closes, too. It
 // does wait for a broker that owes an answer.
 func TestIgnoredClose(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		soon := func(s *Server) { src(s); s.farewell = time.Millisecond }
 		t.Run("by a client", func(t *testing.T) {

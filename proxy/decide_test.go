@@ -88,6 +88,7 @@ func codeTold(t *testing.T, frame []byte) int16 {
 }
 
 func TestVerdictsReachBrokerAndClient(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		verdict policy.Verdict
 		want    map[int64]int8 // what the broker gets; the client accepts offsets 0 to 2
@@ -154,6 +155,7 @@ func empty() *kmsg.ShareAcknowledgeResponse {
 }
 
 func TestFailureModes(t *testing.T) {
+	t.Parallel()
 	fail := func(context.Context, *policy.Request) (policy.Verdict, error) {
 		return policy.Verdict{}, errors.New("broken")
 	}
@@ -187,6 +189,7 @@ func TestFailureModes(t *testing.T) {
 }
 
 func TestPoliciesCutAnswers(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		whole := len(shareAckReply(1, 0))
 		for name, c := range map[string]struct {
@@ -211,6 +214,7 @@ func TestPoliciesCutAnswers(t *testing.T) {
 // While a policy waits, earlier requests are not delayed. A reset by the client ends the wait, and the client learns
 // when the broker closes.
 func TestWhileAPolicyWaits(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		wait := func(ctx context.Context, _ *policy.Request) (policy.Verdict, error) {
 			<-ctx.Done()
@@ -271,6 +275,7 @@ func TestWhileAPolicyWaits(t *testing.T) {
 
 // If a connection ends during a delay, no policy is blamed, and the request is reported as not sent.
 func TestDelayEndsWithTheConnection(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		asked := make(chan struct{}, 1)
 		p := fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
@@ -296,6 +301,7 @@ func TestDelayEndsWithTheConnection(t *testing.T) {
 
 // A request that a policy holds back counts as received, but not as forwarded.
 func TestForwardedIsCounted(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		reg := prometheus.NewRegistry()
 		p := fixed{decide: func(_ context.Context, r *policy.Request) (v policy.Verdict, _ error) {
@@ -325,6 +331,7 @@ func TestForwardedIsCounted(t *testing.T) {
 
 // The series that alerts may watch exist from the start, with the value 0.
 func TestFailureSeriesFromStart(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	s, err := New(Config{Upstream: []string{"127.0.0.1:1"}, Bootstrap: "127.0.0.1:0", Advertise: "127.0.0.1", Registerer: reg,
 		Policies: chainOf(t, policy.FailRespond, fixed{})})
@@ -356,6 +363,7 @@ func TestFailureSeriesFromStart(t *testing.T) {
 
 // If the broker's side has already ended when a request is read, the request is reported as not sent.
 func TestTooLateToBeForwarded(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		for _, policies := range []bool{true, false} {
 			asked, decided := make(chan struct{}), make(chan struct{})
@@ -396,6 +404,7 @@ func TestTooLateToBeForwarded(t *testing.T) {
 // If a client resets its connection during a delay, the delay ends, whether or not a policy may wait. The broker's
 // connection closes, and the broker gets no more requests.
 func TestClientResetsDuringADelay(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		verdict  policy.Verdict
 		half     bool // the client has already sent a FIN
@@ -449,6 +458,7 @@ func TestClientResetsDuringADelay(t *testing.T) {
 
 // A client that has closed its half gets a delayed answer even if the broker has gone in the meantime.
 func TestHalfClosedClientsGetDelayedAnswers(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		t.Parallel()
 		p := fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) {

@@ -82,6 +82,7 @@ func stopping(ctx context.Context, s *Server) <-chan error {
 // and after that its connection. Until then, other clients are served, including new ones, unless successors serve
 // them. None of this depends on observers.
 func TestDrainEmptiesMembers(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		for _, successors := range []bool{false, true} {
 			t.Run(map[bool]string{true: "successors", false: "alone"}[successors], func(t *testing.T) {
@@ -143,6 +144,7 @@ func reachable(s *Server) bool {
 // If a member acknowledges nothing, the drain ends when its lock runs out. If the lock lasts longer than the deadline,
 // the connection is cut, and the error says what will be redelivered.
 func TestDrainWithoutAcknowledgement(t *testing.T) {
+	t.Parallel()
 	for name, lockMs := range map[string]int32{"its lock ends": 300, "the deadline comes first": 60_000} {
 		t.Run(name, func(t *testing.T) {
 			seen := make(chan string, 100)
@@ -167,6 +169,7 @@ func TestDrainWithoutAcknowledgement(t *testing.T) {
 // A client that holds no records cannot prolong a drain by always having another request under way, even if it claims to
 // be a member.
 func TestDrainWithoutPause(t *testing.T) {
+	t.Parallel()
 	s := start(t, Config{DrainTimeout: 20 * time.Second, Upstream: []string{script(t, answering(func(f []byte) []byte {
 		if int16(f[4])<<8|int16(f[5]) == codec.KeyShareFetch {
 			r := kmsg.NewPtrShareFetchResponse()
@@ -200,6 +203,7 @@ func TestDrainWithoutPause(t *testing.T) {
 // Before clients are turned away, a drain waits for fetches that may bring records. It does not wait for those that no
 // broker serves.
 func TestDrainIgnoresBadFetches(t *testing.T) {
+	t.Parallel()
 	early, asked := kmsg.NewPtrShareFetchRequest(), make(chan bool)
 	early.GroupID, early.MemberID = kmsg.StringPtr("g"), kmsg.StringPtr("m")
 	cut := fetchFor(1, 0, -1)
@@ -226,6 +230,7 @@ func TestDrainIgnoresBadFetches(t *testing.T) {
 
 // The drain does not wait for a member whose broker has gone, because its locks have gone, too.
 func TestDrainWithoutABroker(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		t.Parallel()
 		hands := handsOut(make(chan string, 100), 60_000)
@@ -268,6 +273,7 @@ func (c *once) Write(p []byte) (int, error) {
 // Requests that are under way are answered before their connection closes. Requests that a client sends in the meantime
 // reach no broker, so the client can safely repeat them.
 func TestDrainAnswersPendingRequests(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		asked, answer := make(chan int32, 10), make(chan bool)
 		s := start(t, Config{DrainTimeout: time.Minute, Upstream: []string{script(t, answering(func(f []byte) []byte {

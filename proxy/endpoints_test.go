@@ -188,6 +188,7 @@ func noUpstream(t *testing.T, p []byte, all []addressed) {
 // TestEndpoints creates random answers of every type and version that contains addresses. It compares the result with
 // the same answer written by kmsg with the proxy's addresses. Nothing else may change.
 func TestEndpoints(t *testing.T) {
+	t.Parallel()
 	s := stub(t, Config{})
 	all := addresses(s)
 	for _, span := range []struct{ key, from, to int16 }{
@@ -238,6 +239,7 @@ func rewritten(t *testing.T, frame []byte, m kmsg.Response) []byte {
 
 // Answers in versions without endpoints pass unread.
 func TestVersionsWithoutEndpoints(t *testing.T) {
+	t.Parallel()
 	for _, x := range []exchange{{key: codec.KeyProduce, version: 9}, {key: codec.KeyFetch, version: 15}, {key: codec.KeyHeartbeat, version: 4}} {
 		if n := needOf(x.key, x.version); n != 0 {
 			t.Errorf("%s v%d: need %b", codec.Name(x.key), x.version, n)

@@ -10,6 +10,7 @@ import (
 
 // When a connection fails, reading ends, even if a half removes a deadline at the same moment.
 func TestFailureOutlivesDeadlines(t *testing.T) {
+	t.Parallel()
 	s := stub(t, Config{})
 	for _, on := range []bool{false, true} {
 		client, far := pair(t)
@@ -55,6 +56,7 @@ func pair(t *testing.T) (a, b net.Conn) {
 // When the server stops, it resets clients that have not received any byte yet. To them it looks as if the broker is
 // down. Some clients give up for good after a FIN.
 func TestStopsBeforeTheFirstAnswer(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		t.Run("while the broker is dialled", func(t *testing.T) {
 			addr, connected := script(t, answering(echo)), make(chan struct{})

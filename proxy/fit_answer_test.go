@@ -11,6 +11,7 @@ import (
 
 // If a policy changes the answer to a fetch, that answer must fit in memory. Other fetches pass as they are.
 func TestEditedAnswersFit(t *testing.T) {
+	t.Parallel()
 	withhold := edit(0, 0, policy.Withhold, 0)
 	for name, c := range map[string]struct {
 		verdict  policy.Verdict

@@ -14,6 +14,7 @@ import (
 // If the connection turns out to have ended, the request is reported as not sent, and no policy is blamed. This may be
 // noticed when earlier requests are written, before waiting policies are asked, or when the request is delayed.
 func TestConnectionEndsBeforeRequest(t *testing.T) {
+	t.Parallel()
 	for name, tc := range map[string]struct {
 		waits, asked bool
 		broken       error // the error from writing to the broker
@@ -61,6 +62,7 @@ func TestConnectionEndsBeforeRequest(t *testing.T) {
 
 // An answer that is too short to have a correlation id ends its request.
 func TestAnswersWithoutAnID(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		seen := &recorder{}
 		addr := script(t, answering(func([]byte) []byte { return frameOf([]byte{0, 0}) }))

@@ -12,6 +12,7 @@ import (
 // A broker that speaks TLS drops answers under way when its client closes. So it is told of the close only after the
 // last answer.
 func TestTheClientsEndWaitsForAnswers(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"broker-tls net.Conn", "client-tls broker-tls loop"} {
 		t.Run(name, func(t *testing.T) {
 			const requests = 40

@@ -118,6 +118,7 @@ func reach(t *testing.T, s *Server, config *tls.Config, request []byte) ([]byte,
 
 // If the TLS handshake with a client fails, the log says why.
 func TestClientsTurnedAway(t *testing.T) {
+	t.Parallel()
 	i := newIdentities(t)
 	stranger, revoked := certgen.NewCA("stranger"), i.ca.Client("mallory")
 	i.write("crl", i.ca.CRL(time.Now().Add(time.Hour), revoked))
@@ -166,6 +167,7 @@ func TestClientsTurnedAway(t *testing.T) {
 
 // When our certificate has expired, clients are reset, so that they try again until it is renewed.
 func TestExpiredCertificate(t *testing.T) {
+	t.Parallel()
 	i := newIdentities(t)
 	i.write("own", i.ca.Server([]string{"127.0.0.1"}, certgen.Valid(time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour))))
 	s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Log: zerolog.New(new(heard)), ClientTLS: i.clients(certs.ServerOptions{})}, nil)
@@ -177,6 +179,7 @@ func TestExpiredCertificate(t *testing.T) {
 // A client without TLS would read a TLS alert as the size of a frame. The Java client would then try to allocate that
 // much memory.
 func TestNoAlertWithoutTLS(t *testing.T) {
+	t.Parallel()
 	i := newIdentities(t)
 	s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Log: zerolog.New(new(heard)), ClientTLS: i.clients(certs.ServerOptions{})}, nil)
 	c := dial(t, s)
@@ -189,6 +192,7 @@ func TestNoAlertWithoutTLS(t *testing.T) {
 // If the TLS handshake with a broker fails, the log says why, and the client is reset. Some clients would give up for
 // good after an alert or a clean close.
 func TestBrokersWithoutTLS(t *testing.T) {
+	t.Parallel()
 	i := newIdentities(t)
 	good := i.as(i.ca.Server([]string{"127.0.0.1"}))
 	demanding := good.Clone()
@@ -226,6 +230,7 @@ func TestBrokersWithoutTLS(t *testing.T) {
 // A client without a certificate for the broker gets no connection. It never gets the certificate of another client. A
 // client with one is known to the broker.
 func TestPrincipals(t *testing.T) {
+	t.Parallel()
 	i := newIdentities(t)
 	i.write("alice", i.ca.Client("alice"))
 	config, seen := i.as(i.ca.Server([]string{"127.0.0.1"})), make(chan string, 10)
@@ -256,6 +261,7 @@ func TestPrincipals(t *testing.T) {
 // With optional TLS, clients with and without TLS use the same port, and those without are counted. A client that only
 // connects causes no warning.
 func TestOptionalTLS(t *testing.T) {
+	t.Parallel()
 	i, log := newIdentities(t), new(heard)
 	clients := i.clients(certs.ServerOptions{})
 	clients.Optional = true
@@ -278,6 +284,7 @@ func TestOptionalTLS(t *testing.T) {
 
 // If brokers see the proxy's own certificate, clients from other machines must log in before they are served.
 func TestProxyCertificateRequiresLogin(t *testing.T) {
+	t.Parallel()
 	i := newIdentities(t)
 	own := i.brokers(certs.ClientOptions{Cert: i.path("proxy/tls.crt"), Key: i.path("proxy/tls.key")})
 	for address, lends := range map[string]bool{"127.0.0.1:1": false, "localhost:1": false, "[::1]:1": false, ":1": true, "0.0.0.0:1": true, "kafka.example:1": true} {
@@ -324,6 +331,7 @@ func TestProxyCertificateRequiresLogin(t *testing.T) {
 // Clients that do not continue their handshake, or that fail, do not keep out others with the same address. They can be
 // behind the same load balancer.
 func TestStalledHandshakes(t *testing.T) {
+	t.Parallel()
 	i := newIdentities(t)
 	s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Log: zerolog.New(new(heard)), HeaderTimeout: time.Minute,
 		ClientTLS: i.clients(certs.ServerOptions{})}, nil)
@@ -344,6 +352,7 @@ func TestStalledHandshakes(t *testing.T) {
 
 // A client can make the proxy keep only a limited part of a handshake.
 func TestEndlessHandshake(t *testing.T) {
+	t.Parallel()
 	i, log := newIdentities(t), new(heard)
 	clients := i.clients(certs.ServerOptions{ClientAuth: certs.Want, ClientCA: i.path("ca.crt")})
 	clients.Rules, _ = certs.ParseRules()

@@ -23,6 +23,7 @@ func (i *intender) Intend(*policy.Outcome) error {
 }
 
 func TestIntentComesFirstAndCanWithhold(t *testing.T) {
+	t.Parallel()
 	pass := fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) { return policy.Verdict{}, nil }}
 	for _, chain := range []*policy.Chain{nil, chainOf(t, policy.FailForward, pass)} {
 		onBoth(t, func(t *testing.T, src source) {

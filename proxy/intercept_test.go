@@ -25,6 +25,7 @@ func intercepting(t *testing.T, rule string, src source) *Server {
 
 // TestInterceptProduce refuses the records of one topic at each size. Requests beyond the limit pass.
 func TestInterceptProduce(t *testing.T) {
+	t.Parallel()
 	for name, src := range sources {
 		t.Run(name, func(t *testing.T) {
 			s := intercepting(t, "match: {api: Produce, topic: a}, do: {error: INVALID_RECORD}", src)
@@ -48,6 +49,7 @@ func TestInterceptProduce(t *testing.T) {
 
 // TestInterceptAnyAPI delays and disconnects in both phases, with APIs whose answers take different paths.
 func TestInterceptAnyAPI(t *testing.T) {
+	t.Parallel()
 	const delay = 20 * time.Millisecond
 	for name, src := range sources {
 		t.Run(name, func(t *testing.T) {
@@ -70,6 +72,7 @@ func TestInterceptAnyAPI(t *testing.T) {
 }
 
 func TestUnarmedHoldsNothing(t *testing.T) {
+	t.Parallel()
 	chain, _ := policy.NewChain()
 	leave := arm(t, chain, "rules: [{name: a, match: {api: Produce}, do: {delay: 1s}}]", new(Server))
 	if chain.Interceptor(0) == nil || chain.Interceptor(3) != nil || chain.Interceptor(256) != nil {

@@ -128,6 +128,7 @@ func (discard) Observe(*policy.Outcome) {}
 // When a connection ends, the memory of its requests is released. It does not matter whether they are unanswered,
 // delayed, or waiting for room.
 func TestMemoryIsReleased(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		for name, verdict := range map[string]policy.Verdict{"unanswered": {}, "delayed": {DelayForward: time.Hour}} {
 			chain := chainOf(t, policy.FailForward, fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) { return verdict, nil }})
@@ -162,6 +163,7 @@ func TestMemoryIsReleased(t *testing.T) {
 
 // A request that would keep more memory than available closes its connection.
 func TestNoRoomToKeep(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		chain := chainOf(t, policy.FailForward, fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) { return policy.Verdict{}, nil }})
 		s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Policies: chain, MaxBuffered: 1 << 20}, src)

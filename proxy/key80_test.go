@@ -66,6 +66,7 @@ func named(t *testing.T, name string, key ...int16) []byte {
 // TestKey80 sends different messages with the key of AddRaftVoter, to brokers with and without TxnShareAcknowledge. It
 // checks what the observers get, and the answers.
 func TestKey80(t *testing.T) {
+	t.Parallel()
 	txn, voter0, voter1 := named(t, "txn_share_ack_req_v0_key80"), named(t, "add_raft_voter_req_v0"), named(t, "add_raft_voter_req_v1")
 	trailing := sized(append(slices.Clone(voter1), 0))
 	txn1 := slices.Clone(txn)
@@ -144,6 +145,7 @@ func TestKey80(t *testing.T) {
 
 // If the header of a frame with the configured key cannot be read, the frame still counts as one with acknowledgements.
 func TestUndecodableHeader(t *testing.T) {
+	t.Parallel()
 	for _, key := range []int16{codec.KeyShareFetch, codec.KeyShareAcknowledge, 80} {
 		got := new(recorder)
 		s := start(t, Config{Upstream: []string{script(t, func(c peer) { readFrame(c) })}, Observers: []policy.Observer{got}}, nil)
@@ -162,6 +164,7 @@ func TestUndecodableHeader(t *testing.T) {
 // An answer to AddRaftVoter has no addresses. So it passes even if it cannot be read, unless its request may have been
 // another message.
 func TestVoterAnswers(t *testing.T) {
+	t.Parallel()
 	unreadable := []byte{0, 0, 0, 0, 0, 0, 0, 9, 0, 1, 2}
 	newer := sized(append(bare(codec.KeyAddRaftVoter, 2), 0, 1, 2, 3))
 	newer[11] = 9

@@ -119,6 +119,7 @@ func client(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 // TestShareConsumer delivers records to share consumers through the proxy. It compares what they acknowledged with what
 // was observed.
 func TestShareConsumer(t *testing.T) {
+	t.Parallel()
 	for name, src := range sources {
 		t.Run(name, func(t *testing.T) { shareConsumer(t, src) })
 	}

@@ -41,6 +41,7 @@ func (b *leaseBook) note(what string, d *policy.Delivery) {
 // TestHolders: observers learn which records were delivered to whom. They also learn if the client disappeared, or
 // if the broker or the proxy ended the connection.
 func TestHolders(t *testing.T) {
+	t.Parallel()
 	for name, src := range sources {
 		t.Run(name, func(t *testing.T) {
 			r := kmsg.NewPtrShareFetchResponse()
@@ -104,6 +105,7 @@ func TestHolders(t *testing.T) {
 // TestEndOfSession: observers first see the last request of a session with its acknowledgements, and then what it did
 // not acknowledge.
 func TestEndOfSession(t *testing.T) {
+	t.Parallel()
 	r := kmsg.NewPtrShareFetchResponse()
 	r.SetVersion(2)
 	part := kmsg.NewShareFetchResponseTopicPartition()

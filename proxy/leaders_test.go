@@ -202,10 +202,14 @@ func tally(req *policy.Request, codes map[string]int16, sent, agreed map[string]
 
 // TestLeaderMoves moves leaders a hundred times under load. Clients connect only to the proxy, and every
 // acknowledgement that was confirmed to them was observed.
-func TestLeaderMoves(t *testing.T) { leaderMoves(t, 100, nil) }
+func TestLeaderMoves(t *testing.T) {
+	t.Parallel()
+	leaderMoves(t, 100, nil)
+}
 
 // TestLeaderMovesMapped does the same with a policy that gives each broker a name. Clients connect to no other name.
 func TestLeaderMovesMapped(t *testing.T) {
+	t.Parallel()
 	leaderMoves(t, 20, members(mapping{waits: true, budget: 20 * time.Second, table: func(context.Context, *policy.Client, []policy.Node) (policy.Table, error) {
 		return policy.Table{Host: "{id}.zone"}, nil
 	}}))

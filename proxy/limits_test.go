@@ -19,6 +19,7 @@ import (
 
 // Bytes that cannot be a request close the connection, and are counted by reason. The broker gets none of them.
 func TestBadFrames(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		size := func(n uint32) []byte { return binary.BigEndian.AppendUint32(nil, n) }
 		for _, c := range []struct {
@@ -51,6 +52,7 @@ func TestBadFrames(t *testing.T) {
 
 // Frames of the largest allowed size pass, even one byte at a time.
 func TestAnyPace(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		s := start(t, Config{Upstream: []string{script(t, answering(mixedAnswer))}, MaxFrame: 1 << 20}, src)
 		c := dial(t, s)
@@ -77,6 +79,7 @@ func TestAnyPace(t *testing.T) {
 // The memory for frames that are held whole is limited for the whole process. Only the connection that needs more is
 // closed.
 func TestBufferedLimit(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		s := start(t, Config{Upstream: []string{script(t, answering(mixedAnswer))}, MaxBuffered: 1 << 20}, src)
 		greedy, modest := dial(t, s), dial(t, s)
@@ -98,6 +101,7 @@ func TestBufferedLimit(t *testing.T) {
 // A client is slow if a single frame stays incomplete for too long. It is not slow only because each of its segments
 // ends within a frame.
 func TestSlowIsAboutOneFrame(t *testing.T) {
+	t.Parallel()
 	const timeout, step = time.Second, 250 * time.Millisecond
 	const steps = 6 // more than one timeout in total
 	onBoth(t, func(t *testing.T, src source) {
@@ -212,6 +216,7 @@ func (e *endless) SetReadDeadline(t time.Time) error {
 
 // A direction whose reads are always full never parks. It must not count as slow.
 func TestSaturatedIsNotSlow(t *testing.T) {
+	t.Parallel()
 	const timeout = 50 * time.Millisecond
 	src := &endless{frame: opaque(1, 1000), until: time.Now().Add(4 * timeout)}
 	h := &half{src: src, dst: collector{w: io.Discard}, side: clientSide, d: passes{}, limits: &limits{maxFrame: 1 << 20, headerTimeout: timeout}}
@@ -233,6 +238,7 @@ func (passes) headerSize() int                   { return 12 }
 // Clients that have not logged in may send large frames that never end. That must not affect others: neither answers,
 // nor requests of clients that the broker trusts, nor a Produce that is the first request of its connection.
 func TestUnauthenticatedLargeFrames(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		metadata := kmsg.NewPtrMetadataResponse()
 		metadata.SetVersion(9)
@@ -282,6 +288,7 @@ func TestUnauthenticatedLargeFrames(t *testing.T) {
 
 // A large frame that is held in memory must arrive at a minimum speed.
 func TestLargeFrameMinimumSpeed(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		s := start(t, Config{Upstream: []string{script(t, answering(mixedAnswer))}, HeaderTimeout: 200 * time.Millisecond}, src)
 		c := dial(t, s)
@@ -303,6 +310,7 @@ func TestLargeFrameMinimumSpeed(t *testing.T) {
 
 // Answers that arrive at the same time, and do not fit together, must not take the room of a smaller one that does.
 func TestAnAnswerClaimsAllItsMemoryAtOnce(t *testing.T) {
+	t.Parallel()
 	answers := &room{size: 512 << 10}
 	begin := func(frame int) error {
 		h := &half{side: brokerSide, frame: frame, held: claim{of: func() *room { return answers }}}

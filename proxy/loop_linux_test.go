@@ -84,6 +84,7 @@ func (f *flood) fill(fd int) {
 
 // A connection whose input never ends does not keep the others on its loop waiting.
 func TestBusyConnectionsShareTheirLoop(t *testing.T) {
+	t.Parallel()
 	l, stop := runLoop(t)
 	defer stop()
 	const most = 100 * bytesATurn / bufferSize
@@ -109,6 +110,7 @@ func TestBusyConnectionsShareTheirLoop(t *testing.T) {
 
 // A direction on a loop that always finds more input never parks. So it must drop the deadline of its first frame.
 func TestSaturatedOnALoopIsNotSlow(t *testing.T) {
+	t.Parallel()
 	l, stop := runLoop(t)
 	defer stop()
 	input := flood{frame: opaque(1, 1000)}
@@ -138,6 +140,7 @@ func TestSaturatedOnALoopIsNotSlow(t *testing.T) {
 
 // A frame that came in two parts may wait for a policy or a slow client for longer than header_timeout.
 func TestAWaitHasNoDeadline(t *testing.T) {
+	t.Parallel()
 	l, stop := runLoop(t)
 	defer stop()
 	frame := opaque(1, 1000)
@@ -180,6 +183,7 @@ func (s *Server) away() (n int) {
 
 // A client that does not read holds up no other. When it reads, it gets all answers in order, and returns to its loop.
 func TestHalvesReturnToTheirLoop(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"loop", "client-tls broker-tls loop"} {
 		for _, size := range []int{3000, 100 << 10, 2 << 20} { // sent with a batch, through the buffer, and relayed
 			t.Run(fmt.Sprint(name, " ", size), func(t *testing.T) {
@@ -244,6 +248,7 @@ func (w waitsInFrame) whole([]byte) ([]byte, error) {
 
 // An answer stays in the memory of its batch. Later batches must not read into that while a policy delays the answer.
 func TestAnAnswerOutlastsItsBatch(t *testing.T) {
+	t.Parallel()
 	l, stop := runLoop(t)
 	defer stop()
 	forwarded := make(chan struct{})

@@ -35,6 +35,7 @@ func inVersion(frame []byte, version int16) []byte {
 
 // With KIP-1313, only the first request of a connection has the client id.
 func TestClientIDIsRemembered(t *testing.T) {
+	t.Parallel()
 	for name, first := range map[string][]byte{
 		"ApiVersions":           request(&kmsg.ApiVersionsRequest{}, 3, 1),
 		"a request that passes": request(&kmsg.HeartbeatRequest{}, 4, 1),
@@ -67,6 +68,7 @@ func (c *clientsOfDeliveries) Delivered(d *policy.Delivery) { c.ids <- d.Client.
 // In a newer ApiVersions, the proxy still reads the client's software and limits the versions. It says so once, and only
 // when a broker has served the version.
 func TestNewerApiVersions(t *testing.T) {
+	t.Parallel()
 	seen := &recorder{}
 	d := connect(t, Config{Observers: []policy.Observer{seen}}, nil)
 	newer := inVersion(request(&kmsg.ApiVersionsRequest{ClientSoftwareName: "apache-kafka-java", ClientSoftwareVersion: "4.5.0"}, 5, 1), 6)
@@ -107,6 +109,7 @@ func (everything) Intercept(*policy.Request, []policy.Target) policy.Interceptio
 
 // A newer request that policies have to skip passes, and is logged once.
 func TestNewerRequestsAreLoggedOnce(t *testing.T) {
+	t.Parallel()
 	for _, key := range []int16{codec.KeyShareGroupHeartbeat, codec.KeyInitProducerID, codec.KeyEndTxn, codec.KeySASLAuthenticate, codec.KeyAddRaftVoter} {
 		chain, err := policy.NewChain()
 		if err == nil {
@@ -132,6 +135,7 @@ func TestNewerRequestsAreLoggedOnce(t *testing.T) {
 
 // The table of versions and the library that reads the bodies must agree, or a version would be offered and not read.
 func TestKnownVersionsAreRead(t *testing.T) {
+	t.Parallel()
 	for key := int16(0); codec.Known(key); key++ {
 		if !isLimited(key) && costOfNewer(key) == "" {
 			continue

@@ -34,6 +34,7 @@ func nothingBound(t *testing.T, ports ...int) {
 
 // After a restart, the proxy opens the brokers' ports again, with the same numbers, before a client asks for metadata.
 func TestStateFileServesNodesAtOnce(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	base := testkit.Ports(t, 8)
 	cfg := Config{Bootstrap: fmt.Sprint("127.0.0.1:", base), Advertise: "127.0.0.1", BrokerPortsBase: base + 1, StateDir: dir}
@@ -76,6 +77,7 @@ func TestStateFileServesNodesAtOnce(t *testing.T) {
 
 // If the state directory or file cannot be used, the error says what to do, and no port stays bound.
 func TestUnusableState(t *testing.T) {
+	t.Parallel()
 	port := testkit.Ports(t, 1)
 	file := filepath.Join(t.TempDir(), "file")
 	os.WriteFile(file, nil, 0o600)
@@ -167,6 +169,7 @@ func TestStateDiskHangs(t *testing.T) {
 // stays with the latest new address. If the broker has really moved back, the proxy uses the earlier address once the
 // other one is no longer named.
 func TestNodeWithTwoListeners(t *testing.T) {
+	t.Parallel()
 	s, err := New(Config{Bootstrap: "127.0.0.1:0", StateDir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
@@ -195,6 +198,7 @@ func TestNodeWithTwoListeners(t *testing.T) {
 // If another program uses a broker's port, the proxy still starts, and serves the other brokers. It binds the port once
 // it is free.
 func TestPortInUse(t *testing.T) {
+	t.Parallel()
 	base, log := testkit.Ports(t, 4), new(heard)
 	taken, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", base+3))
 	if err != nil {
@@ -221,6 +225,7 @@ func TestPortInUse(t *testing.T) {
 
 // A broker without a valid port is left out of answers. It does not prevent a start.
 func TestNodeBeyondLastPort(t *testing.T) {
+	t.Parallel()
 	cfg := Config{Bootstrap: "127.0.0.1:0", BrokerPortsBase: 60000, StateDir: t.TempDir(), Nodes: map[int32]string{5536: "static:1"}}
 	for range 2 {
 		s, err := New(cfg)
@@ -237,6 +242,7 @@ func TestNodeBeyondLastPort(t *testing.T) {
 }
 
 func TestPrecedence(t *testing.T) {
+	t.Parallel()
 	n := &nodes{static: map[int32]string{1: "static:1"}, pattern: "kafka-{id}.{id}:9092", learnt: map[int32]string{1: "learnt:1", 2: "learnt:2", 3: "learnt:3"}}
 	for id, want := range map[int32]string{1: "static:1", 2: "kafka-2.2:9092", 7: "kafka-7.7:9092"} {
 		if addr, ok := n.addr(id); !ok || addr != want {
@@ -255,6 +261,7 @@ func TestPrecedence(t *testing.T) {
 // If an answer names a broker at a new address, new connections go there. The broker's port on the proxy stays the
 // same.
 func TestNodeMoves(t *testing.T) {
+	t.Parallel()
 	hello := func(name string) string {
 		return script(t, answering(func(f []byte) []byte { return frameOf(append(f[8:12:12], name...)) }))
 	}
@@ -296,6 +303,7 @@ func TestNodeMoves(t *testing.T) {
 
 // If the state directory disappears and cannot be created again, the proxy logs it and continues to rewrite answers.
 func TestStateLost(t *testing.T) {
+	t.Parallel()
 	log := new(heard)
 	dir := t.TempDir()
 	s, err := New(Config{Bootstrap: "127.0.0.1:0", StateDir: filepath.Join(dir, "state"), Log: zerolog.New(log)})

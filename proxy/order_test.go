@@ -84,6 +84,7 @@ func mixedAnswer(frame []byte) []byte {
 // that were sent. The answers must arrive in order, with the right correlation ids, even after requests that get no
 // answer.
 func TestOrder(t *testing.T) {
+	t.Parallel()
 	for name, src := range sources {
 		for _, limit := range []int{1024, 3} {
 			t.Run(fmt.Sprint(name, "/in flight ", limit), func(t *testing.T) { order(t, src, limit) })
@@ -146,6 +147,7 @@ func order(t *testing.T, src source, limit int) {
 // TestAnswersPassUnchanged: if nothing has to be changed in an answer, the client gets exactly the bytes that the
 // broker sent.
 func TestAnswersPassUnchanged(t *testing.T) {
+	t.Parallel()
 	for name, src := range sources {
 		t.Run(name, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(3, 4))
@@ -197,6 +199,7 @@ func oneHalf(s *Server) bool {
 // When the proxy refuses a request, the client first gets the answers to all earlier requests, as it would from a
 // broker.
 func TestRefusalComesInOrder(t *testing.T) {
+	t.Parallel()
 	for name, src := range sources {
 		t.Run(name, func(t *testing.T) {
 			asked, answer := make(chan struct{}), make(chan struct{})

@@ -16,6 +16,7 @@ import (
 // The proxy never learns one of its own addresses as a broker's address, even if the listener does not exist yet. The
 // static configuration can override such an address.
 func TestOwnAddress(t *testing.T) {
+	t.Parallel()
 	base := testkit.Ports(t, 4)
 	s, err := New(Config{Bootstrap: fmt.Sprint("127.0.0.1:", base), Advertise: "proxy.test", BrokerPortsBase: base, Nodes: map[int32]string{3: "kafka-3:9092"}})
 	if err != nil {
@@ -44,6 +45,7 @@ func TestOwnAddress(t *testing.T) {
 
 // If the proxy listens on all addresses of the machine, each of them counts as its own.
 func TestOwnAddressUnspecified(t *testing.T) {
+	t.Parallel()
 	s, err := New(Config{Bootstrap: "0.0.0.0:0", Advertise: "proxy.test"})
 	if err != nil {
 		t.Fatal(err)
@@ -73,6 +75,7 @@ func TestOwnAddressUnspecified(t *testing.T) {
 
 // If the proxy is configured with its own listener as upstream, under any name, it does not connect to itself.
 func TestDialsItself(t *testing.T) {
+	t.Parallel()
 	s, err := New(Config{Bootstrap: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
@@ -97,6 +100,7 @@ func TestDialsItself(t *testing.T) {
 
 // A host name that does not give a valid address is not stored, because the state file must stay readable.
 func TestOddHosts(t *testing.T) {
+	t.Parallel()
 	cfg := Config{Bootstrap: "127.0.0.1:0", StateDir: t.TempDir()}
 	for _, host := range []string{"a]b", "[", "a b", "::1", "\xff", strings.Repeat("h", 3000)} {
 		s, err := New(cfg)

@@ -12,6 +12,7 @@ import (
 // Whatever the order of push, match and finish, exchanges leave in the order in which they entered. There are never
 // more than the limit.
 func TestPendingOrder(t *testing.T) {
+	t.Parallel()
 	for _, limit := range []int{1, 2, 5, 64} {
 		rnd := rand.New(rand.NewPCG(uint64(limit), 1))
 		p := new(pending).init(limit, nil)
@@ -66,6 +67,7 @@ func TestPendingOrder(t *testing.T) {
 
 // A wrong correlation id matches nothing, and the oldest exchange does not change.
 func TestPendingMismatch(t *testing.T) {
+	t.Parallel()
 	p := new(pending).init(4, nil)
 	p.push(exchange{correlationID: 7}, true)
 	if _, err := p.match(8); !errors.Is(err, errOutOfStep) {
@@ -78,6 +80,7 @@ func TestPendingMismatch(t *testing.T) {
 
 // A push that waits continues when there is room, and gives up when the connection ends.
 func TestPendingWaits(t *testing.T) {
+	t.Parallel()
 	p := new(pending).init(1, nil)
 	p.push(exchange{correlationID: 1}, true)
 	var wait sync.WaitGroup
@@ -101,6 +104,7 @@ func TestPendingWaits(t *testing.T) {
 // What exchanges keep beyond freeKept is claimed from the limits, and returned at the end, whatever the order of
 // operations.
 func TestPendingClaimsMemory(t *testing.T) {
+	t.Parallel()
 	rnd := rand.New(rand.NewPCG(7, 1))
 	l := &room{size: 1 << 30}
 	p := new(pending).init(8, func() *room { return l })
@@ -152,6 +156,7 @@ func TestPendingClaimsMemory(t *testing.T) {
 // If others use half of the memory, a queue that keeps much accepts only one exchange at a time. A queue that keeps
 // little is not affected. No connection waits for other connections.
 func TestPendingWaitsForMemory(t *testing.T) {
+	t.Parallel()
 	l := &room{size: 100 * freeKept}
 	l.used.Add(60 * freeKept)
 	p := new(pending).init(16, func() *room { return l })

@@ -290,6 +290,7 @@ func compareWays(t *testing.T, seed uint64) (short, general transcript) {
 }
 
 func TestPlainRequestsGiveTheSameLogAndMetrics(t *testing.T) {
+	t.Parallel()
 	var plain, lines, lapses, recovered int
 	for seed := range uint64(30) {
 		short, _ := compareWays(t, seed)
@@ -310,6 +311,7 @@ func FuzzPlainAgainstGeneral(f *testing.F) {
 
 // Each sender takes memory that stays as long as its requests do.
 func TestChangingNamesMakeFewSenders(t *testing.T) {
+	t.Parallel()
 	log := openLog(t, audit.Config{}, io.Discard)
 	defer log.Close(context.Background())
 	e := newExchanger(t, log)

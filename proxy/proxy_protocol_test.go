@@ -29,6 +29,7 @@ func servedAfter(c peer, header string) bool {
 }
 
 func TestProxyHeaderNamesTheClient(t *testing.T) {
+	t.Parallel()
 	for header, want := range map[string]string{
 		headerV1: "192.0.2.1:4000", headerV2: "192.0.2.2:4000", localHeader: "", "PROXY UNKNOWN\r\n": "",
 		"PROXY TCP6 2001:db8::1 2001:db8::9 4000 443\r\n":           "[2001:db8::1]:4000",
@@ -52,6 +53,7 @@ func TestProxyHeaderNamesTheClient(t *testing.T) {
 }
 
 func TestProxyHeaderRefused(t *testing.T) {
+	t.Parallel()
 	s, log := probed(t, Config{ProxyProtocolFrom: localBalancer}, script(t, answering(echo)))
 	other := dial(t, s)
 	servedAfter(other, headerV1)
@@ -122,6 +124,7 @@ func wantNoNoise(t *testing.T, s *Server, log *heard) {
 }
 
 func TestProxyHealthChecks(t *testing.T) {
+	t.Parallel()
 	s, log := probed(t, Config{ProxyProtocolFrom: localBalancer, ConnectionLimits: ConnectionLimits{PerSecond: 1}}, script(t, answering(echo)))
 	for _, header := range []string{"", localHeader, "PROXY UNKNOWN\r\n", headerV1, "", localHeader} {
 		c := dial(t, s)
@@ -134,6 +137,7 @@ func TestProxyHealthChecks(t *testing.T) {
 
 // A load balancer on the same machine brings clients from everywhere to a loopback address.
 func TestProxyProtocolLendsNoCertificate(t *testing.T) {
+	t.Parallel()
 	i := newIdentities(t)
 	s := start(t, Config{ProxyProtocolFrom: localBalancer, Upstream: []string{secureScript(t, i.as(i.ca.Server([]string{"127.0.0.1"})), answering(echo))},
 		BrokerTLS: i.brokers(certs.ClientOptions{Cert: i.path("proxy/tls.crt"), Key: i.path("proxy/tls.key")})}, nil)

@@ -96,6 +96,7 @@ func answerTo(c net.Conn, request []byte) string {
 }
 
 func TestNotReadyWithoutAKafkaAnswer(t *testing.T) {
+	t.Parallel()
 	for answer, want := range map[string]string{"\x15\x03\x03\x00\x02\x02\x50": "upstream.tls.enabled", "": "upstream.tls.enabled", "HTTP/1.1 400\r\n": "HTTP"} {
 		s, _ := probed(t, Config{}, script(t, func(c peer) { readFrame(c); c.Write([]byte(answer)) }))
 		answerTo(dial(t, s), opaque(1, 0))
@@ -106,6 +107,7 @@ func TestNotReadyWithoutAKafkaAnswer(t *testing.T) {
 }
 
 func TestLargeBrokerIDs(t *testing.T) {
+	t.Parallel()
 	upstream, _ := namedCluster(t, "a", false, 100001, 100002)
 	s, log := probed(t, Config{BrokerPortsBase: 19100}, upstream)
 	if err := s.Ready(); !strings.Contains(fmt.Sprint(err), "listen.broker_ports.nodes") || !strings.Contains(log.String(), "listen.broker_ports.nodes") {
@@ -122,6 +124,7 @@ func TestLargeBrokerIDs(t *testing.T) {
 }
 
 func TestStateBelongsToItsCluster(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name, fields string
 		login        bool
@@ -162,6 +165,7 @@ func TestStateBelongsToItsCluster(t *testing.T) {
 
 // An answer that is still on its way from the old cluster cannot bring its brokers back.
 func TestLateAnswerOfTheOldCluster(t *testing.T) {
+	t.Parallel()
 	n := &nodes{bootstrap: []string{"b:1"}, cluster: "old", learnt: map[int32]string{1: "old:1"}}
 	before := time.Now().Add(-time.Second)
 	n.identify("new", map[int32]string{1: "new:1"}, "b:1", time.Now())
@@ -171,6 +175,7 @@ func TestLateAnswerOfTheOldCluster(t *testing.T) {
 }
 
 func TestConfirmedStateKeepsBrokersThatAreDown(t *testing.T) {
+	t.Parallel()
 	upstream, broker := namedCluster(t, "a", false, 1)
 	dir := t.TempDir()
 	os.WriteFile(filepath.Join(dir, "nodes.json"), fmt.Appendf(nil, `{"version":1,"nodes":{"1":%q,"2":"down.example:1"}}`, broker), 0o600)
@@ -181,6 +186,7 @@ func TestConfirmedStateKeepsBrokersThatAreDown(t *testing.T) {
 }
 
 func TestNewerStateStaysUntouched(t *testing.T) {
+	t.Parallel()
 	const newer = `{"nodes":[1],"version":2}`
 	upstream, _ := namedCluster(t, "a", false, 1)
 	file := filepath.Join(t.TempDir(), "nodes.json")
@@ -193,6 +199,7 @@ func TestNewerStateStaysUntouched(t *testing.T) {
 }
 
 func TestKey95OfAnotherAPI(t *testing.T) {
+	t.Parallel()
 	upstream, _ := namedCluster(t, "a", false, 1)
 	observed := new(recorder)
 	s, _ := probed(t, Config{Observers: []policy.Observer{observed}}, upstream)
@@ -203,6 +210,7 @@ func TestKey95OfAnotherAPI(t *testing.T) {
 }
 
 func TestLoginBoundToTheHostName(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		mechanism, text string
 		code            int16

@@ -17,6 +17,7 @@ import (
 
 // TestSASLClients logs in with real clients through the proxy, and checks the names in the outcomes.
 func TestSASLClients(t *testing.T) {
+	t.Parallel()
 	k := testkit.Broker(t, kfake.SeedTopics(1, "orders"), kfake.EnableSASL(), kfake.Superuser("PLAIN", "ann", secret),
 		kfake.Superuser("SCRAM-SHA-256", "bob", secret), kfake.Superuser("SCRAM-SHA-512", "eve", secret))
 	for want, mechanism := range map[policy.Principal]sasl.Mechanism{

@@ -147,6 +147,7 @@ func told(c net.Conn, frames ...[]byte) int {
 
 // TestPrincipal follows SaslAuthenticate exchanges. A client's name counts only after the broker has accepted it.
 func TestPrincipal(t *testing.T) {
+	t.Parallel()
 	plain := "\x00%s\x00" + secret
 	scram := func(user string) [][]byte {
 		return [][]byte{handshake("SCRAM-SHA-512", 1), token(2, "n,,n="+user+",r=nonce"+secret), token(2, "c=biws,r=nonce,p="+secret)}
@@ -226,6 +227,7 @@ func TestPrincipal(t *testing.T) {
 
 // A connection keeps no long names: a client could fill the memory with them without any permission.
 func TestLongNames(t *testing.T) {
+	t.Parallel()
 	seen, long := new(recorder), strings.Repeat("x", 100<<10)
 	s := start(t, Config{Upstream: []string{script(t, saslBroker)}, Observers: []policy.Observer{seen}}, nil)
 	versions := kmsg.NewPtrApiVersionsRequest()
@@ -242,6 +244,7 @@ func TestLongNames(t *testing.T) {
 // If a client sends a whole login and a request without waiting, the request is handled under the new name. Policies
 // and observers see that name, too.
 func TestPrincipalOfPipelinedRequests(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		seen, decided := new(recorder), make(chan policy.Principal, 3)
 		p := fixed{decide: func(_ context.Context, r *policy.Request) (policy.Verdict, error) {
@@ -268,6 +271,7 @@ func TestPrincipalOfPipelinedRequests(t *testing.T) {
 // If a client logs in again while a request is under way, that request still belongs to the earlier name, and the next
 // one to the new name.
 func TestPrincipalChangesBehindRequests(t *testing.T) {
+	t.Parallel()
 	seen := new(recorder)
 	c := dial(t, start(t, Config{Upstream: []string{script(t, saslBroker)}, Observers: []policy.Observer{seen}}, nil))
 	told(c, handshake("PLAIN", 1), token(2, "\x00alice\x00"+secret))
@@ -285,6 +289,7 @@ func TestPrincipalChangesBehindRequests(t *testing.T) {
 
 // TestHandshakeV0 follows logins with tokens that have no header, and the requests after them.
 func TestHandshakeV0(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		scram := [][]byte{handshake("SCRAM-SHA-256", 0), frameOf([]byte("n,,n=alice,r=nonce" + secret)), frameOf([]byte("c=biws,r=nonce,p=" + secret))}
 		for what, frames := range map[string][][]byte{
@@ -319,6 +324,7 @@ func TestHandshakeV0(t *testing.T) {
 // If the number of tokens of a mechanism is not known, the connection is closed, or forwarded unread. Observers learn
 // about the second case.
 func TestHandshakeV0Unknown(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		s := start(t, Config{Upstream: []string{script(t, saslBroker)}}, src)
 		c := dial(t, s)
@@ -349,6 +355,7 @@ func TestHandshakeV0Unknown(t *testing.T) {
 
 // If a broker closes the connection instead of answering a handshake, the proxy does not keep waiting.
 func TestHandshakeV0Unanswered(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		s := start(t, Config{Upstream: []string{script(t, func(c peer) { readFrame(c) })}}, src)
 		c := dial(t, s)
@@ -363,6 +370,7 @@ func TestHandshakeV0Unanswered(t *testing.T) {
 
 // With another claim, sub is never used: the broker does not use it either.
 func TestOAuthPrincipalClaim(t *testing.T) {
+	t.Parallel()
 	for claims, want := range map[string]string{`{"sub":"f81d4fae","preferred_username":"alice"}`: "User:alice", `{"sub":"f81d4fae"}`: ""} {
 		seen := new(recorder)
 		s := start(t, Config{Upstream: []string{script(t, saslBroker)}, Observers: []policy.Observer{seen}, OAuthPrincipalClaim: "preferred_username"}, nil)

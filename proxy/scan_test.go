@@ -70,6 +70,7 @@ func bigFetch(version int16, records ...int) *kmsg.FetchResponse {
 
 // An answer that arrives byte by byte is handled like one that arrives at once.
 func TestByteByByte(t *testing.T) {
+	t.Parallel()
 	s := stub(t, Config{})
 	frame := reply(bigFetch(17, 10, bufferSize, 0, 70), 77)
 	tagged := sized(slices.Concat(frame[:8], []byte{1, 100, 3, 'a', 'b', 'c'}, frame[9:])) // with a tagged field in the header
@@ -103,6 +104,7 @@ func checkStreamed(t *testing.T, s *Server, frame, got []byte) {
 // Everything after the last topic must fit in the buffer. Otherwise it cannot be rewritten with the same size, and the
 // connection ends.
 func TestStreamedEndTooLong(t *testing.T) {
+	t.Parallel()
 	s := stub(t, Config{})
 	m := bigFetch(17, bufferSize)
 	for range 3000 {

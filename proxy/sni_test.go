@@ -101,6 +101,7 @@ func wantLogged(t *testing.T, log *heard, text string) {
 }
 
 func TestSNIFollowsTheCluster(t *testing.T) {
+	t.Parallel()
 	r := startSNI(t, Config{}, false)
 	r.want(1, "one")
 	if b := r.metadata().Brokers[0]; b.Host != "broker-1.kafka.test" || b.Port != 443 || len(r.Listeners()) != 1 {
@@ -122,6 +123,7 @@ func TestSNIFollowsTheCluster(t *testing.T) {
 }
 
 func TestSNIRefusesOtherNames(t *testing.T) {
+	t.Parallel()
 	r := startSNI(t, Config{}, false)
 	names := []string{"127.0.0.1", "kafka.test", "1.kafka.test", "broker-01.kafka.test", "broker--1.kafka.test", "broker-+1.kafka.test",
 		"broker-4294967297.kafka.test", "broker-1.x.kafka.test", "broker-1.kafka.test.x", "broker-1", "a\nb"}
@@ -138,6 +140,7 @@ func TestSNIRefusesOtherNames(t *testing.T) {
 }
 
 func TestSNIDialsOnlyListedBrokers(t *testing.T) {
+	t.Parallel()
 	other := scriptPort(t, func(peer) { t.Error("a server outside the cluster was dialled") })
 	for _, login := range []bool{false, true} {
 		r := startSNI(t, Config{HostPattern: "127.0.0.1:{id}"}, login)
@@ -152,6 +155,7 @@ func TestSNIDialsOnlyListedBrokers(t *testing.T) {
 }
 
 func TestSNIWithLogin(t *testing.T) {
+	t.Parallel()
 	r := startSNI(t, Config{HostPattern: "127.0.0.1:{id}"}, true)
 	r.want(scriptPort(t, answersWith("by pattern")), "by pattern")
 	r.want(scriptPort(t, func(c peer) {
@@ -178,6 +182,7 @@ func TestSNIWithLogin(t *testing.T) {
 }
 
 func TestSNIHealthCheckWithTLS(t *testing.T) {
+	t.Parallel()
 	r := startSNI(t, Config{ProxyProtocolFrom: localBalancer}, false)
 	var c net.Conn = dial(t, r.Server)
 	c.Write([]byte(localHeader))

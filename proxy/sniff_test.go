@@ -38,6 +38,7 @@ var foreignBytes = []struct{ bytes, words, kind string }{
 // TestNotKafka sends bytes of other protocols, from a client or a broker. The connection ends, and nothing is passed
 // on. The log names the protocol once, and each case is counted.
 func TestNotKafka(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		for _, f := range foreignBytes {
 			for _, from := range []side{clientSide, brokerSide} {
@@ -78,6 +79,7 @@ func TestNotKafka(t *testing.T) {
 
 // The log has one line for each peer: two for two clients, and one for the broker behind both.
 func TestNotKafkaPeers(t *testing.T) {
+	t.Parallel()
 	for from, want := range map[side]int{clientSide: 2, brokerSide: 1} {
 		log := new(heard)
 		s := start(t, Config{Upstream: []string{script(t, func(c peer) {
@@ -110,6 +112,7 @@ func TestNotKafkaPeers(t *testing.T) {
 // The first bytes of Kafka clients and brokers are never mistaken for another protocol. Later bytes are not checked at
 // all.
 func TestKafkaIsKafka(t *testing.T) {
+	t.Parallel()
 	for _, g := range frametest.Golden(t) {
 		if err := sniff(g.Bytes, clientSide); err != nil {
 			t.Errorf("%s: %v", g.Name, err)
@@ -125,6 +128,7 @@ func TestKafkaIsKafka(t *testing.T) {
 
 // A probe that connects and closes, possibly after a few bytes, causes no warning.
 func TestProbes(t *testing.T) {
+	t.Parallel()
 	log := new(heard)
 	s := start(t, Config{Upstream: []string{script(t, func(c peer) { io.Copy(io.Discard, c) })}, Log: zerolog.New(log).Level(zerolog.WarnLevel)}, nil)
 	for _, text := range []string{"", "G", "\x16\x03"} {

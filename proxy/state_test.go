@@ -13,6 +13,7 @@ import (
 )
 
 func TestTornStateDoesNotPreventAStart(t *testing.T) {
+	t.Parallel()
 	const whole = `{"version":1,"nodes":{"7":"kafka-7.example:9092"}}`
 	zeros := strings.Repeat("\x00", 20)
 	for _, text := range []string{"", "{", whole[:30], zeros, whole[:30] + zeros, whole + zeros} {
@@ -31,6 +32,7 @@ func TestTornStateDoesNotPreventAStart(t *testing.T) {
 }
 
 func TestStateIsMended(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "state")
 	n, err := loadNodes(&Config{StateDir: dir, Upstream: []string{"kafka:9092"}})
 	if err != nil {
@@ -60,6 +62,7 @@ func TestStateIsMended(t *testing.T) {
 }
 
 func TestRunningProxyWatchesItsState(t *testing.T) {
+	t.Parallel()
 	upstream, _ := namedCluster(t, "a", false, 1)
 	s, log := probed(t, Config{StateDir: t.TempDir()}, upstream)
 	testkit.Eventually(t, "the file to be written again", func() bool {

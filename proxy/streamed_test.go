@@ -126,6 +126,7 @@ func asked(key, version int16, id int32) []byte {
 // TestStreamed sends answers larger than the buffer through a server, with endpoints that fit and some that do not. The
 // records and the size stay the same, the brokers' addresses are replaced, and the observers get the results.
 func TestStreamed(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		for name, write := range in {
 			answers := make(chan []byte, 1)
@@ -236,6 +237,7 @@ func checkVerdicts(t *testing.T, o *policy.Outcome) {
 // TestUnreadAnswers: an answer that may contain addresses but cannot be read ends the connection, whether it is held or
 // streamed. The client gets no part of it that may contain an address.
 func TestUnreadAnswers(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		rnd := rand.New(rand.NewPCG(13, 14))
 		for _, v := range []struct{ key, version int16 }{{3, 12}, {10, 6}, {60, 2}, {0, 12}, {1, 18}, {78, 2}, {79, 2}} {

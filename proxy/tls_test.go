@@ -22,6 +22,7 @@ import (
 
 // A client that does not read its answers does not block a drain.
 func TestDrainWithAClientThatDoesNotRead(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		answering, answer := make(chan struct{}), opaqueReply(1, 64<<20)
 		s := start(t, Config{DrainTimeout: 200 * time.Millisecond, Upstream: []string{script(t, func(c peer) {
@@ -60,6 +61,7 @@ func (c *taped) Read(p []byte) (int, error) {
 
 // When a broker closes, the client gets a close_notify and then a FIN.
 func TestClientsAreNotifiedOfTheEnd(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"client-tls loop", "client-tls broker-tls loop"} {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, Config{Upstream: []string{script(t, func(c peer) { f, _ := readFrame(c); c.Write(echo(f)) })}}, sources[name])
@@ -105,6 +107,7 @@ func (c *heldBack) Write(p []byte) (int, error) {
 // A request that arrives in the same segment as the end of the handshake is served. This also works on a loop, which
 // waits for the socket.
 func TestRequestsRightBehindTheHandshake(t *testing.T) {
+	t.Parallel()
 	for name, src := range sources {
 		if !strings.Contains(name, "client-tls") {
 			continue
@@ -131,6 +134,7 @@ func TestRequestsRightBehindTheHandshake(t *testing.T) {
 
 // A large write needs only one write to the socket, although it has many TLS records.
 func TestLargeWritesStayLarge(t *testing.T) {
+	t.Parallel()
 	near, far := pair(t)
 	got := make(chan []byte, 1)
 	go func() {
@@ -158,6 +162,7 @@ func TestLargeWritesStayLarge(t *testing.T) {
 
 // A handshake ends in time, and the error names the protocol of the other side.
 func TestHandshakesThatFail(t *testing.T) {
+	t.Parallel()
 	for first, want := range map[string]string{"": "at once", "GET / HTTP/1.1\r\n\r\n": "HTTP request", string(opaque(1, 10)): "not look like a TLS handshake"} {
 		near, far := pair(t)
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -213,6 +218,7 @@ func (s *sealer) update() []byte {
 // A client may request new keys at any time. The half that reads from the client creates the answer, and the half that
 // writes to it sends the answer.
 func TestNewKeys(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"client-tls loop", "client-tls broker-tls loop"} {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, Config{Upstream: []string{script(t, answering(echo))}}, sources[name])
@@ -253,6 +259,7 @@ func TestNewKeys(t *testing.T) {
 
 // A client that resets its connection within a TLS record, before the proxy reads from it, is noticed.
 func TestResetWithinARecord(t *testing.T) {
+	t.Parallel()
 	t.Run("client-tls", func(t *testing.T) {
 		reset := make(chan struct{})
 		s := start(t, Config{Upstream: []string{script(t, func(c peer) { readFrame(c) })}}, func(s *Server) {

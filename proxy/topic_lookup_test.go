@@ -136,6 +136,7 @@ func topicsSeen(t *testing.T) (*policy.Chain, <-chan string) {
 
 // The proxy asks while the client is silent, only once, and the client gets nothing of it. The connection keeps its loop.
 func TestLookupOfTopicNames(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		d := newDialogue(t, Config{}, src)
 		onLoop := func() bool {
@@ -166,6 +167,7 @@ func TestLookupOfTopicNames(t *testing.T) {
 }
 
 func TestLookupOfManyTopics(t *testing.T) {
+	t.Parallel()
 	d := newDialogue(t, Config{}, nil)
 	var ids []codec.UUID
 	for i := range idsPerLookup + 3 {
@@ -181,6 +183,7 @@ func TestLookupOfManyTopics(t *testing.T) {
 
 // An id that only the client has named causes no request, and no wait.
 func TestNoLookupForClaims(t *testing.T) {
+	t.Parallel()
 	chain, names := topicsSeen(t)
 	d := newDialogue(t, Config{Policies: chain}, nil)
 	for _, refusal := range []*kerr.Error{kerr.UnknownTopicID, kerr.TopicAuthorizationFailed, kerr.UnknownTopicOrPartition, kerr.InvalidRequest} {
@@ -199,6 +202,7 @@ func TestNoLookupForClaims(t *testing.T) {
 
 // Brokers close the connection if they do not know a version.
 func TestNoLookupWithoutVersion(t *testing.T) {
+	t.Parallel()
 	for _, offered := range []kmsg.ApiVersionsResponseApiKey{{MaxVersion: 11}, {MinVersion: 14, MaxVersion: 14}} {
 		d := connect(t, Config{}, nil)
 		d.srv.names.noteVersions(offered.MinVersion, offered.MaxVersion)
@@ -212,6 +216,7 @@ func TestNoLookupWithoutVersion(t *testing.T) {
 
 // The client acknowledges before the broker has answered the lookup. The policy must still get the name.
 func TestPoliciesWaitForTopicNames(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		chain, names := topicsSeen(t)
 		d := newDialogue(t, Config{Policies: chain}, src)
@@ -248,6 +253,7 @@ func TestPoliciesWaitForABoundedTime(t *testing.T) {
 
 // A client may have Read without Describe. The proxy says so, and does not ask with every request.
 func TestLookupRefused(t *testing.T) {
+	t.Parallel()
 	denied := &kmsg.MetadataResponse{Version: 12, Topics: []kmsg.MetadataResponseTopic{{TopicID: ordersID, ErrorCode: kerr.TopicAuthorizationFailed.Code}}}
 	for name, answer := range map[string][]byte{"denied": reply(denied, -1), "unreadable": opaqueReply(-1, 3)} {
 		t.Run(name, func(t *testing.T) {
@@ -272,6 +278,7 @@ func TestLookupRefused(t *testing.T) {
 // The response loop must not write while the request loop may be writing, or while a login is under way. Then the lookup
 // goes ahead of the next share request, or follows a later answer.
 func TestLookupFindsItsMoment(t *testing.T) {
+	t.Parallel()
 	delivered := reply(delivery(0, ordersID), 2)
 	throttled := delivery(0, ordersID)
 	throttled.ThrottleMillis = 3_600_000
@@ -352,6 +359,7 @@ func TestLookupFindsItsMoment(t *testing.T) {
 
 // A lookup after half a request would complete it, and the broker would serve what no policy has seen.
 func TestNoLookupAfterHalfARequest(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		d := newDialogue(t, Config{}, src)
 		d.send(shareFetch(2, 0))
@@ -378,6 +386,7 @@ func (p *pending) forbidsOwn() bool {
 
 // A drain waits for the answer to a lookup, so that the last lines get their names.
 func TestLookupDuringADrain(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		d := newDialogue(t, Config{Successors: true}, src)
 		d.send(shareAck(2, 1, 1))
@@ -410,6 +419,7 @@ func (w produceWatcher) Intercept(_ *policy.Request, targets []policy.Target) po
 
 // Producers name topics by id, too. Their names are looked up only while faults need them.
 func TestLookupForProducers(t *testing.T) {
+	t.Parallel()
 	chain, err := policy.NewChain()
 	if err != nil {
 		t.Fatal(err)
@@ -438,6 +448,7 @@ func TestLookupForProducers(t *testing.T) {
 
 // A client that lists all topics of a large cluster does not push out the names in use.
 func TestTopicNamesInUseStay(t *testing.T) {
+	t.Parallel()
 	names := newTopicNames()
 	names.add(ordersID, "orders")
 	names.get(ordersID)
@@ -452,6 +463,7 @@ func TestTopicNamesInUseStay(t *testing.T) {
 // Both loops write to the broker. Whatever the client's timing, the broker gets whole frames, the client gets exactly its
 // own answers in order, and every name is learnt.
 func TestLookupsAmongPipelinedRequests(t *testing.T) {
+	t.Parallel()
 	const requests = 120
 	idAt := func(n int32) codec.UUID { return codec.UUID{byte(n), byte(n >> 8), 1} }
 	answerTo := func(frame []byte) []byte {

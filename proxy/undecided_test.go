@@ -13,6 +13,7 @@ import (
 // A request that may carry acknowledgements but cannot be read never passes the policies, even if their failure mode is
 // forward. A broker might be able to read it.
 func TestUnreadableRequestDoesNotPass(t *testing.T) {
+	t.Parallel()
 	header := func(key int16) []byte {
 		f := bare(key, 0)
 		f[12], f[13] = 0x7f, 0xff // makes the client id longer than the frame

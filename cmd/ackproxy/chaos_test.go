@@ -29,6 +29,7 @@ func exampleConsumer(t *testing.T) string {
 
 // TestChaosTest finds the mistakes of careless consumers, and none in a careful one.
 func TestChaosTest(t *testing.T) {
+	t.Parallel()
 	consumer := exampleConsumer(t)
 	for _, c := range []struct {
 		scenario, how string
@@ -96,6 +97,7 @@ func TestScenarioOfFallbackParser(t *testing.T) {
 
 // TestWithoutChaos checks that the build tag nochaos removes fault injection.
 func TestWithoutChaos(t *testing.T) {
+	t.Parallel()
 	deps := func(args ...string) bool {
 		out, err := testenv.Go(t, append([]string{"list", "-deps"}, args...)...).Output()
 		if err != nil || !strings.Contains(string(out), "ackproxy/proxy\n") {
@@ -133,6 +135,7 @@ func otherErrorsTable() string {
 
 // TestChaosPage compares the reference of scenarios with the program. It has every setting and every error.
 func TestChaosPage(t *testing.T) {
+	t.Parallel()
 	const page, begin, end = "../../docs/reference/chaos.md", "<!-- make docs -->\n", "<!-- end -->\n"
 	text, err := os.ReadFile(page)
 	if err != nil {

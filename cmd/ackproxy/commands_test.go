@@ -27,6 +27,7 @@ All commands follow the same rules:
 
 // TestCommandsPage compares docs/reference/commands.md with the program. Each command must list its exit statuses.
 func TestCommandsPage(t *testing.T) {
+	t.Parallel()
 	var b strings.Builder
 	b.WriteString(commandsIntro)
 	root := newRootCmd()

@@ -8,6 +8,7 @@ import (
 )
 
 func TestCompletion(t *testing.T) {
+	t.Parallel()
 	for shell, want := range map[string]int{"bash": 0, "zsh": 0, "fish": 0, "powershell": 0, "csh": 2, "": 2} {
 		var out, diagnostics strings.Builder
 		status := cli.Execute(newRootCmd(), strings.Fields("completion "+shell), strings.NewReader(""), &out, &diagnostics)

@@ -46,6 +46,7 @@ var sharedSections = []sharedSection{
 
 // TestConfigurationPage compares docs/reference/configuration.md with the program. Each setting needs a help text.
 func TestConfigurationPage(t *testing.T) {
+	t.Parallel()
 	var b strings.Builder
 	b.WriteString(configurationIntro)
 	for _, s := range []struct {

@@ -154,6 +154,7 @@ func (w *exampleWorld) run(t *testing.T, example string) (status int, output str
 
 // TestHelpExamples runs the examples of all help texts.
 func TestHelpExamples(t *testing.T) {
+	t.Parallel()
 	w := newExampleWorld(t)
 	for _, example := range examplesOf(newRootCmd()) {
 		t.Run(example, func(t *testing.T) {

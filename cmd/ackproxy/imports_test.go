@@ -40,6 +40,7 @@ var auditParts = map[string]string{
 }
 
 func TestImportsOfTheAuditWriter(t *testing.T) {
+	t.Parallel()
 	const below = "policy/audit/internal/"
 	found := 0
 	for from, all := range productImports(t) {
@@ -68,6 +69,7 @@ func matches(pattern, name string) bool {
 }
 
 func TestImportRules(t *testing.T) {
+	t.Parallel()
 	imports := productImports(t)
 	for _, rule := range importRules {
 		applied := false

@@ -33,6 +33,7 @@ func anchorsOf(page string) map[string]bool {
 
 // TestLinks follows each link of a document to a file of this repository, and to a heading in it.
 func TestLinks(t *testing.T) {
+	t.Parallel()
 	root := filepath.Join("..", "..")
 	anchors := map[string]map[string]bool{}
 	texts := map[string]string{}

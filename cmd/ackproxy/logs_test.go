@@ -9,6 +9,7 @@ import (
 )
 
 func TestReadersOfAChangedLog(t *testing.T) {
+	t.Parallel()
 	log, wrapped := clitest.Trouble(t), ""
 	for line := range strings.Lines(log) {
 		wrapped += fmt.Sprintf(`{"log": %s}`+"\n", `{"pod": "a", `+strings.TrimSpace(line)[1:])

@@ -113,6 +113,7 @@ func TestExitStatuses(t *testing.T) {
 
 // Every command has an example and a description.
 func TestHelp(t *testing.T) {
+	t.Parallel()
 	root := newRootCmd()
 	all := append(root.Commands(), root)
 	for _, c := range root.Commands() {
@@ -143,6 +144,7 @@ func TestVersionJSON(t *testing.T) {
 
 // If the reader of the output closes the pipe, the command ends without a message.
 func TestBrokenPipe(t *testing.T) {
+	t.Parallel()
 	cmd := clitest.Command(t, "decode")
 	cmd.Stdin = strings.NewReader(strings.Repeat(clitest.Golden(t)["share_ack_req_v1_mixed_gap"].Hex, 2000))
 	var errs bytes.Buffer
@@ -169,6 +171,7 @@ func TestBrokenPipe(t *testing.T) {
 
 // If the output cannot be written, the command reports an error.
 func TestNothingCanBePrinted(t *testing.T) {
+	t.Parallel()
 	for _, args := range [][]string{{"version"}, {"version", "-o", "json"}, {"decode", "--hex", "0000001c004f00010000000700056170702d31036731036d31ffffffff0100"}, {"validate"}, {"-h"}} {
 		var errs bytes.Buffer
 		if status := clitest.Execute(args, strings.NewReader(""), fullDisk{}, &errs); status != cli.StatusNo || !strings.Contains(errs.String(), "no space left") {

@@ -72,6 +72,7 @@ func commitsIn(text string) []string {
 
 // TestNoCommitInManual checks that releases are called by their numbers. One table says which commits they are.
 func TestNoCommitInManual(t *testing.T) {
+	t.Parallel()
 	table := releaseTable.FindString(readFromRoot(t, "docs/compatibility.md"))
 	released := commitsIn(table)
 	samples, err := os.ReadDir("../../e2e/compat/testdata")
@@ -104,6 +105,7 @@ func TestNoCommitInManual(t *testing.T) {
 
 // TestPagesThatOthersName follows the links from messages, comments, charts and alerts into the manual.
 func TestPagesThatOthersName(t *testing.T) {
+	t.Parallel()
 	mention := regexp.MustCompile(`\b(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
 	pages, followed := manualPages(t), 0
 	for _, file := range append(shippedFiles(t), programFiles(t)...) {
@@ -120,6 +122,7 @@ func TestPagesThatOthersName(t *testing.T) {
 }
 
 func TestIndexHasEveryPage(t *testing.T) {
+	t.Parallel()
 	index := readFromRoot(t, "docs/README.md")
 	for _, page := range manualPages(t) {
 		if name, ok := strings.CutPrefix(page, "docs/"); ok && name != "README.md" && !strings.Contains(index, "]("+name+")") {

@@ -69,6 +69,7 @@ var described = regexp.MustCompile(`^Desc\{fqName: "(ackproxy_\w+)", help: "(.*?
 
 // TestMetricsPage compares docs/reference/metrics.md with the metrics of the program.
 func TestMetricsPage(t *testing.T) {
+	t.Parallel()
 	c, report := config.Load(config.Sources{File: withAll(t, clitest.Cluster(t)), Builtins: app.Builtins()})
 	if len(report.Problems) > 0 {
 		t.Fatal(report.Problems)
@@ -111,6 +112,7 @@ var (
 
 // TestMetricsOfDashboards checks that each metric in a dashboard or an alert exists once a consumer has accepted a record, before any error.
 func TestMetricsOfDashboards(t *testing.T) {
+	t.Parallel()
 	broker := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
 	broker.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 	p := clitest.Start(t, "-c", withAll(t, broker.ListenAddrs()[0]))

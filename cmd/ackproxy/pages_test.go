@@ -50,6 +50,7 @@ func TestConfigurationsOfPages(t *testing.T) {
 
 // TestLogsOfPages checks that the program still has each log message that a troubleshooting table quotes.
 func TestLogsOfPages(t *testing.T) {
+	t.Parallel()
 	var source strings.Builder
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		if err == nil && slices.Contains([]string{".git", ".ci", ".cache", "bin", "dist"}, d.Name()) && d.IsDir() {

@@ -22,6 +22,7 @@ import (
 
 // An audit policy writes another log with the same events, and has its own metrics.
 func TestBuiltinAudit(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	main, more := filepath.Join(dir, "main.jsonl"), filepath.Join(dir, "audit.jsonl")
 	file := clitest.ConfigFile(t, "upstream: {bootstrap: ["+`"`+clitest.Cluster(t)+`"`+"]}\naudit: {sinks: [{type: file, path: "+main+"}]}\n"+
@@ -102,6 +103,7 @@ func TestNoPayloads(t *testing.T) {
 // The first matching rule decides which addresses a client gets, both built-in and as a plugin. Addresses without a
 // rule stay unchanged.
 func TestEndpointPolicies(t *testing.T) {
+	t.Parallel()
 	broker := clitest.Cluster(t)
 	path, sum := clitest.PluginFile(t)
 	rules := "  - {name: zones, builtin: endpoints, config: {rules: [{match: {client_id: app-*, client: 127.0.0.0/8}, advertise: \"{id}.zone.example.com\", ports: {base: 500}}]}}\n"

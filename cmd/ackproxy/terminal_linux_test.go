@@ -37,6 +37,7 @@ func terminal(t *testing.T) (end, tty *os.File) {
 
 // On a terminal, the audit log has readable lines instead of JSON.
 func TestRunInTerminal(t *testing.T) {
+	t.Parallel()
 	end, tty := terminal(t)
 	cmd := clitest.Command(t, "run", "--listen", "127.0.0.1:0", "--upstream", "127.0.0.1:1", "--admin", "none", "--state", "", "--audit", "stdout")
 	cmd.Stdout = tty

@@ -23,6 +23,7 @@ var versionedFiles = []string{
 // TestOneVersion compares the version in the charts, the packages and the manual with that of the program. With -update
 // it writes that version into them.
 func TestOneVersion(t *testing.T) {
+	t.Parallel()
 	for _, file := range versionedFiles {
 		if !ownVersion.MatchString(readFromRoot(t, file)) {
 			t.Errorf("%s names no version", file)
@@ -46,6 +47,7 @@ func TestVersionOfProgram(t *testing.T) {
 }
 
 func TestVersionOfBuildsAndRelease(t *testing.T) {
+	t.Parallel()
 	// The variables of a make that runs this test must not reach the inner one.
 	out, err := exec.CommandContext(t.Context(), "env", "-u", "MAKEFLAGS", "-u", "VERSION", "make", "-C", "../..", "-n", "build", "dist").CombinedOutput()
 	for _, want := range []string{"-X main.version=" + buildinfo.Release + " ", "DIST_VERSION=" + buildinfo.Release + " "} {

@@ -32,6 +32,7 @@ func moved(line string) bool {
 // TestAPIDiff runs apidiff. It reports a type that moved behind an alias as changed, so TestEveryNameCompiles judges
 // those.
 func TestAPIDiff(t *testing.T) {
+	t.Parallel()
 	testenv.Needs(t, "builds of the releases")
 	apidiff, now := tool(t, "apidiff"), filepath.Join(t.TempDir(), "api")
 	output(t, root(t), apidiff, "-m", "-w", now, module)
@@ -49,6 +50,7 @@ func TestAPIDiff(t *testing.T) {
 
 // TestEveryNameCompiles compiles a generated program that uses each exported name of a release with its type.
 func TestEveryNameCompiles(t *testing.T) {
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		program := usageProgram(publicPackages(t, r.source(t)))
 		for _, source := range []string{r.source(t), root(t)} {
@@ -59,6 +61,7 @@ func TestEveryNameCompiles(t *testing.T) {
 
 // TestPrograms runs the program that was written for a release. It prints the same with the checkout.
 func TestPrograms(t *testing.T) {
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		program := read(t, r.sample("program/main.go"))
 		want := output(t, otherModule(t, r.source(t), program), "go", "run", ".")
@@ -70,6 +73,7 @@ func TestPrograms(t *testing.T) {
 
 // TestEmbedWithTLS runs the proxy in another module, with TLS on both sides.
 func TestEmbedWithTLS(t *testing.T) {
+	t.Parallel()
 	testenv.Track(t)
 	dir := otherModule(t, root(t), read(t, "embedded/main.go"))
 	writeCredentials(t, dir)
@@ -80,6 +84,7 @@ func TestEmbedWithTLS(t *testing.T) {
 
 // TestTypesCanBeNamed looks for internal and unexported types without a public alias in exported declarations.
 func TestTypesCanBeNamed(t *testing.T) {
+	t.Parallel()
 	testenv.Track(t)
 	packages := publicPackages(t, root(t))
 	names := publicNames(packages)

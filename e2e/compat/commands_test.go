@@ -13,6 +13,7 @@ import (
 
 // TestFlags tries each command and flag of a release. It does not compare help texts, which omit deprecated flags.
 func TestFlags(t *testing.T) {
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		if n := compareFlags(t, r.program(t), ""); n < 50 {
 			t.Errorf("found only %d flags", n)
@@ -63,6 +64,7 @@ func flagKind(program, command, flag string) string {
 
 // TestJSONFields compares the names and types of the fields that commands print with -o json.
 func TestJSONFields(t *testing.T) {
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		config := write(t, filepath.Join(t.TempDir(), "config.yaml"), "policies: [{name: p, config: {topic: orders}, plugin: "+r.plugin(t)+"}]")
 		for _, command := range lines(read(t, r.sample("commands.txt"))) {
@@ -99,6 +101,7 @@ func (r release) plugin(t *testing.T) string {
 
 // TestPluginProtocol runs buf breaking. TestJSONFields runs a plugin of each release with "plugins check".
 func TestPluginProtocol(t *testing.T) {
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		const dir = "plugins/pluginpb"
 		output(t, filepath.Join(root(t), dir), "npx", "--yes", "@bufbuild/buf@1.75.0", "breaking", "--against", filepath.Join(r.source(t), dir))
@@ -107,6 +110,7 @@ func TestPluginProtocol(t *testing.T) {
 
 // TestHelmValues compares the schemas of the charts, and renders the checkout's charts with the values of the release.
 func TestHelmValues(t *testing.T) {
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		source, pinned := r.source(t), filepath.Join(root(t), ".ci/tool")
 		for chart, samples := range map[string]string{"helm/ackproxy": "helm/golden/values", "helm/ackproxy-inject": "helm/golden/inject/values"} {

@@ -31,6 +31,7 @@ type storedLetter struct {
 
 // TestStoredFormats gives the checkout what each release has stored for the rejected records one, two and three.
 func TestStoredFormats(t *testing.T) {
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		if *record == string(r) {
 			recordSamples(t, r)
@@ -61,6 +62,7 @@ func TestStoredFormats(t *testing.T) {
 // TestRollback runs each release on the spool of each release and of the checkout. Afterwards, the checkout delivers
 // whatever is left.
 func TestRollback(t *testing.T) {
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		for _, writer := range append(releases(t), "checkout") {
 			if writer == r {

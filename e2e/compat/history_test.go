@@ -11,6 +11,7 @@ const historyTopic = "ackproxy-redrive.history"
 // Then the release and the checkout take turns. Each run has other flags, and so no position: only the history keeps it
 // from returning a record again.
 func TestStoredHistory(t *testing.T) {
+	t.Parallel()
 	eachReleaseWith(t, "history.jsonl", func(t *testing.T, r release) {
 		var topic storedTopic
 		check(t, json.Unmarshal([]byte(read(t, r.sample("letters.json"))), &topic))

@@ -10,6 +10,7 @@ import (
 // TestStoredJournal starts the checkout on what a killed release has left: open intents, lines that no digest covers,
 // and a backlog for Kafka that ends within a line.
 func TestStoredJournal(t *testing.T) {
+	t.Parallel()
 	eachReleaseWith(t, "killed", func(t *testing.T, r release) {
 		if *record == string(r) {
 			recordJournal(t, r)
@@ -47,6 +48,7 @@ func recordJournal(t *testing.T, r release) {
 // The release need not know all that the checkout has journalled, so only the end counts: each acknowledgement has one
 // line in each sink.
 func TestJournalRollback(t *testing.T) {
+	t.Parallel()
 	eachReleaseWith(t, "killed", func(t *testing.T, r release) {
 		older, newer := r.program(t), current(t)
 		t.Run("after kills", func(t *testing.T) {

@@ -17,6 +17,7 @@ var sampleGroups = []string{"group-1", "group-2", "group-3"}
 // TestStoredRotatedLog reads a signed log that a release has rotated and compressed. Then the checkout and the release
 // continue it in turn.
 func TestStoredRotatedLog(t *testing.T) {
+	t.Parallel()
 	eachReleaseWith(t, "rotated", func(t *testing.T, r release) {
 		if *record == string(r) {
 			rig := newAuditRig(t)
@@ -71,6 +72,7 @@ func (r *auditRig) rotatedFiles() []string {
 
 // TestStoredAuditTopic reads an audit topic of a release by its index. Then the checkout and the release add to both.
 func TestStoredAuditTopic(t *testing.T) {
+	t.Parallel()
 	eachReleaseWith(t, "topic", func(t *testing.T, r release) {
 		if *record == string(r) {
 			rig := newAuditRig(t)

@@ -15,6 +15,7 @@ import (
 // TestMetricNames compares metrics.txt with the reference, which another test keeps equal to the program. The reference
 // also has the metrics that a proxy shows only after a failure.
 func TestMetricNames(t *testing.T) {
+	t.Parallel()
 	now := set{}
 	for _, row := range regexp.MustCompile("(?m)^\\| `ackproxy_\\w+` \\|[^|]*").FindAllString(read(t, root(t), "docs/reference/metrics.md"), -1) {
 		now.addMetric(row)
@@ -41,6 +42,7 @@ func (s set) addMetric(text string) {
 
 // TestRunningProxy lets a release and the checkout do the same work, and compares what they show.
 func TestRunningProxy(t *testing.T) {
+	t.Parallel()
 	testenv.Needs(t, "builds of the releases")
 	eachRelease(t, func(t *testing.T, r release) {
 		routes := lines(read(t, r.sample("routes.txt")))

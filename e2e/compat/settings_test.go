@@ -16,6 +16,7 @@ import (
 // TestSettings validates the configurations in settings.txt, and variants of them: each key without a value, and with
 // each of its documented values. The checkout must accept whatever any release accepts.
 func TestSettings(t *testing.T) {
+	t.Parallel()
 	v, documented, tried := newValidator(t), documentedSettings(t), set{}
 	eachRelease(t, func(t *testing.T, r release) {
 		v.compare(t, "config.example.yaml", read(t, r.source(t), "config.example.yaml"))
@@ -63,6 +64,7 @@ func variants(original any, choices []string) []any {
 
 // TestVariables checks that each setting keeps its environment variable.
 func TestVariables(t *testing.T) {
+	t.Parallel()
 	v, env := newValidator(t), []string{"ACKPROXY_NO_SUCH_SETTING=1"}
 	for name := range documentedSettings(t) {
 		if !strings.Contains(name, "[") {

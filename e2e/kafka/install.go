@@ -11,6 +11,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"github.com/gofrs/flock"
 )
 
 // pom lists the jars of a release. Its property kafka.version selects the release.
@@ -93,6 +95,14 @@ func Cached(name string, fill func(dir string) error) (string, error) {
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", err
 	}
+	lock := flock.New(dir + ".lock") // tests that run side by side fill it once
+	if err := lock.Lock(); err != nil {
+		return "", err
+	}
+	defer lock.Close()
+	if exists(dir) {
+		return dir, nil
+	}
 	tmp, err := os.MkdirTemp(cache, "."+name+"-")
 	if err != nil {
 		return "", err
@@ -101,10 +111,7 @@ func Cached(name string, fill func(dir string) error) (string, error) {
 	if err := fill(tmp); err != nil {
 		return "", fmt.Errorf("filling %s: %w", dir, err)
 	}
-	if err := os.Rename(tmp, dir); err != nil && !exists(dir) { // another test binary may have been faster
-		return "", err
-	}
-	return dir, nil
+	return dir, os.Rename(tmp, dir)
 }
 
 func exists(path string) bool {

@@ -43,6 +43,7 @@ func (mapped) Endpoints(ctx context.Context, c *policy.Client, nodes []policy.No
 }
 
 func TestEndpoints(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "maps", nil))
 	if !p.MapsEndpoints() || p.Decides() || p.Observes() || p.Traits() != (policy.Traits{Waits: true, Prompt: true, Budget: 3 * time.Second}) {
 		t.Errorf("%v %v %v %+v", p.MapsEndpoints(), p.Decides(), p.Observes(), p.Traits())
@@ -83,6 +84,7 @@ func TestEndpoints(t *testing.T) {
 
 // A plugin without endpoints is not asked. If a plugin declares endpoints but lacks the call, it has failed.
 func TestEndpointsOfOthers(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "sdk", nil))
 	if got, err := p.Endpoints(t.Context(), &policy.Client{}, nil); err != nil || !reflect.DeepEqual(got, policy.Table{}) || p.MapsEndpoints() {
 		t.Errorf("%+v, %v", got, err)

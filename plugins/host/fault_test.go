@@ -113,6 +113,7 @@ func TestHundredKills(t *testing.T) {
 }
 
 func TestBreaker(t *testing.T) {
+	t.Parallel()
 	exists := filepath.Join(t.TempDir(), "go")
 	s := spec(t, "sdk", &tried{Exists: exists})
 	p := start(t, s)
@@ -134,6 +135,7 @@ func TestBreaker(t *testing.T) {
 }
 
 func TestRecoveryAfterFailedStarts(t *testing.T) {
+	t.Parallel()
 	exists := filepath.Join(t.TempDir(), "go")
 	s := spec(t, "sdk", &tried{Exists: exists})
 	s.Backoff.Break = time.Millisecond
@@ -150,6 +152,7 @@ func TestRecoveryAfterFailedStarts(t *testing.T) {
 }
 
 func TestRhythm(t *testing.T) {
+	t.Parallel()
 	r := rhythm{Backoff: Backoff{Min: 1, Max: 6, Break: 100}}
 	var got []time.Duration
 	for _, c := range []struct {
@@ -166,6 +169,7 @@ func TestRhythm(t *testing.T) {
 }
 
 func TestStoppedProcessIsReplaced(t *testing.T) {
+	t.Parallel()
 	s := spec(t, "sdk", nil)
 	s.healthEvery = 100 * time.Millisecond
 	p := start(t, s)
@@ -182,6 +186,7 @@ func TestStoppedProcessIsReplaced(t *testing.T) {
 }
 
 func TestChangedFileIsNotStarted(t *testing.T) {
+	t.Parallel()
 	own, err := copySelf(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -220,6 +225,7 @@ func (l *lines) has(s string) bool {
 }
 
 func TestFlood(t *testing.T) {
+	t.Parallel()
 	var log lines
 	p, err := Start(t.Context(), spec(t, "sdk", &tried{Floods: true}), zerolog.New(&log))
 	if err != nil {
@@ -237,6 +243,7 @@ func TestFlood(t *testing.T) {
 }
 
 func TestUnusualOutput(t *testing.T) {
+	t.Parallel()
 	for _, line := range []string{`{"@message":1}`, `{"@message":"m","@level":{}}`, `{"@timestamp":7}`, "\x1b[2J", strings.Repeat("x", 1<<17)} {
 		var log lines
 		p, err := Start(t.Context(), spec(t, "sdk", &tried{Says: line}), zerolog.New(&log))
@@ -268,6 +275,7 @@ func serveAsHost() {
 }
 
 func TestPluginDiesWithTheHost(t *testing.T) {
+	t.Parallel()
 	cmd := exec.Command(self.Path, "plugin=host", self.Path, self.SHA256, filepath.Dir(self.Path))
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -288,6 +296,7 @@ func TestPluginDiesWithTheHost(t *testing.T) {
 
 // A cleanup of /tmp removes the directory of the sockets. The plugin can still be started again.
 func TestRestartWithoutSocketDirectory(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "sdk", nil))
 	if err := os.RemoveAll(p.sockets.dir); err != nil {
 		t.Fatal(err)

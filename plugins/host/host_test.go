@@ -18,6 +18,7 @@ import (
 )
 
 func TestDecidesAsInProcess(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "sdk", &tried{Budget: 70 * time.Millisecond}))
 	got, err := decide(p, "g", 10*time.Second)
 	if want := release(request("g")); err != nil || !reflect.DeepEqual(got, want) || len(want.Edits) != 1 {
@@ -29,6 +30,7 @@ func TestDecidesAsInProcess(t *testing.T) {
 }
 
 func TestFailuresAreIndependent(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "sdk", nil))
 	pid := p.session.Load().process.ID()
 	var asleep sync.WaitGroup
@@ -54,6 +56,7 @@ func TestFailuresAreIndependent(t *testing.T) {
 }
 
 func TestNoDeadlineIsTheBudget(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "sdk", &tried{Budget: 20 * time.Millisecond}))
 	if _, err := p.Decide(context.Background(), request("sleep")); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
@@ -61,6 +64,7 @@ func TestNoDeadlineIsTheBudget(t *testing.T) {
 }
 
 func TestOutcomesArriveInOrder(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "sdk", nil))
 	const n = 3000
 	for i := range n {
@@ -79,6 +83,7 @@ func TestOutcomesArriveInOrder(t *testing.T) {
 }
 
 func TestObserverThatHangs(t *testing.T) {
+	t.Parallel()
 	p, err := Start(context.Background(), spec(t, "sdk", nil), logTo(t))
 	if err != nil {
 		t.Fatal(err)
@@ -105,6 +110,7 @@ func TestObserverThatHangs(t *testing.T) {
 }
 
 func TestDroppedOutcomesAreReported(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "sdk", nil))
 	p.outcomes.dropped.Add(2)
 	o := policy.NewOutcome(policy.Acknowledgement, nil)
@@ -118,6 +124,7 @@ func TestDroppedOutcomesAreReported(t *testing.T) {
 }
 
 func TestCloseLetsThePluginFinish(t *testing.T) {
+	t.Parallel()
 	mark := filepath.Join(t.TempDir(), "closed")
 	p, err := Start(context.Background(), spec(t, "sdk", &tried{Closed: mark}), logTo(t))
 	if err != nil {
@@ -168,6 +175,7 @@ func TestEnvironmentIsAllowed(t *testing.T) {
 }
 
 func TestTooLarge(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "sdk", nil))
 	r := request("g")
 	r.Partitions[0].Ranges = make([]policy.Range, 1<<18)
@@ -188,6 +196,7 @@ func (watcher) Observe(*policy.Outcome) {}
 func openWatcher([]byte) (policy.Observer, error) { return watcher{}, nil }
 
 func TestObserverOnly(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "observer", nil))
 	if p.Decides() || !p.Observes() {
 		t.Errorf("decides %v, observes %v", p.Decides(), p.Observes())
@@ -201,6 +210,7 @@ func TestObserverOnly(t *testing.T) {
 
 // The queue counts the memory of decisions, because each byte of a request can become a piece.
 func TestDecisionsCountInTheQueue(t *testing.T) {
+	t.Parallel()
 	q := newOutcomes()
 	for range 1 << 10 {
 		o := &policy.Outcome{Decision: &policy.Decision{Partitions: []policy.Decided{{Pieces: make([]policy.Piece, 60_000)}}}}

@@ -7,11 +7,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
+	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
 func TestOutcomesWaitForTopicNames(t *testing.T) {
+	t.Parallel()
 	const knownAtLook = 3
 	future := time.Now().Add(time.Hour) // the wait does not end by time, however busy the machine is
 	for _, c := range []struct {

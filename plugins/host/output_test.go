@@ -11,6 +11,7 @@ import (
 )
 
 func TestOutput(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ printed, want string }{
 		{"one\ntwo", `{"level":"info","message":"one"}|{"level":"info","message":"two"}`},
 		{`{"@level":"warn","@message":"m","b":2,"a":"x","@timestamp":"t"}`, `{"level":"warn","message":"m a=x b=2"}`},
@@ -33,6 +34,7 @@ func TestOutput(t *testing.T) {
 }
 
 func TestOutputIsBounded(t *testing.T) {
+	t.Parallel()
 	var log bytes.Buffer
 	o := newOutput(zerolog.New(&log))
 	now, slept := time.Unix(0, 0), 0

@@ -18,6 +18,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/plugins/sdk"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -34,6 +35,7 @@ func TestMain(m *testing.M) {
 			os.Exit(0)
 		}
 	}
+	testkit.Parallelism(4)
 	dir, err := os.MkdirTemp("", "ackproxy-host-test-")
 	if err != nil {
 		panic(err)

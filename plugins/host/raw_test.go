@@ -84,6 +84,7 @@ func (r *raw) Decide(stream grpc.BidiStreamingServer[policyv1.DecideRequest, pol
 }
 
 func TestInvalidAnswers(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "raw", nil))
 	for order, want := range map[string]string{
 		"nothing": "neither a verdict nor an error", "half an edit": "neither change nor withhold", "short id": "3 bytes", "bad type": "unknown type 9",
@@ -109,6 +110,7 @@ func TestInvalidAnswers(t *testing.T) {
 }
 
 func TestStreamThatEndsIsANewProcess(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "raw", nil))
 	for i, order := range []string{"end", "huge"} {
 		if _, err := decide(p, order, 10*time.Second); !errors.Is(err, ErrDown) {
@@ -151,6 +153,7 @@ func init() {
 }
 
 func TestStartsThatFail(t *testing.T) {
+	t.Parallel()
 	for plugin, want := range map[string]string{
 		"silent":  "not healthy within 500ms",
 		"chatty":  `no handshake: the first line it printed is "Hello, I am a plugin.\n"`,
@@ -178,12 +181,14 @@ func TestStartsThatFail(t *testing.T) {
 
 // A plugin without a configuration gets {}.
 func TestNoConfiguration(t *testing.T) {
+	t.Parallel()
 	if got := start(t, spec(t, "raw", nil)).Declared().Program; got != "{}" {
 		t.Errorf("the plugin got %q", got)
 	}
 }
 
 func TestConfigurationIsRefused(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ plugin, config, want string }{
 		{"sdk", `{"Says": 7}`, "it refuses its configuration: json: cannot unmarshal"},
 		{"raw", "nothing", "it declares that it does nothing"},
@@ -197,6 +202,7 @@ func TestConfigurationIsRefused(t *testing.T) {
 }
 
 func TestStartEndsWithItsContext(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := Start(ctx, spec(t, "silent", nil), logTo(t)); !errors.Is(err, context.DeadlineExceeded) {
@@ -222,6 +228,7 @@ func (d *deaf) GRPCServer(_ *goplugin.GRPCBroker, g *grpc.Server) error {
 func serveDeaf() { servePlugin(&deaf{}) }
 
 func TestPluginThatNeverReads(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "deaf", nil))
 	group := strings.Repeat("x", 1<<10)
 	var calls sync.WaitGroup

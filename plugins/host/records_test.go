@@ -16,7 +16,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/plugins/internal/wire"
-	"github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
+	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
 	"github.com/ackproxy/ackproxy/plugins/sdk"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -89,6 +89,7 @@ func wanting(first, last int64, records policy.Records) *policy.Request {
 
 // TestRecordsGoToAPlugin checks that records arrive unchanged, whatever their size, and with their errors.
 func TestRecordsGoToAPlugin(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "records", nil))
 	if !p.Traits().Records {
 		t.Fatalf("%+v", p.Traits())
@@ -117,6 +118,7 @@ func TestRecordsGoToAPlugin(t *testing.T) {
 
 // TestRecordsOfOneDecisionAreBounded checks the size limit: further records are missing, and the decision continues.
 func TestRecordsOfOneDecisionAreBounded(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "records", nil))
 	s := shelf{}
 	for i := range int64(5) {
@@ -184,6 +186,7 @@ func (r *rawReader) Decide(stream grpc.BidiStreamingServer[policyv1.DecideReques
 // TestUnusualRecordRequests checks endless ranges, unknown partitions, and requests that do not wait for the previous
 // answer.
 func TestUnusualRecordRequests(t *testing.T) {
+	t.Parallel()
 	p := start(t, spec(t, "raw records", nil))
 	s := shelf{}
 	for i := range int64(30) {
@@ -218,6 +221,7 @@ func TestUnusualRecordRequests(t *testing.T) {
 
 // TestRecordRequestsEndWithTheDecision checks that requests for records end with the decision, even if no record exists.
 func TestRecordRequestsEndWithTheDecision(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	nowhere := &policyv1.RecordsWanted{Ranges: []*policyv1.OffsetRange{{TopicId: []byte{1}}}}

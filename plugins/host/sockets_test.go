@@ -42,6 +42,7 @@ func TestLongTemporaryDirectory(t *testing.T) {
 
 // A host removes the directories of killed hosts. It leaves those of running hosts, new ones, and other files.
 func TestOldSocketsAreRemoved(t *testing.T) {
+	t.Parallel()
 	dir, err := os.MkdirTemp("", "s") // the path of t.TempDir is too long for sockets
 	if err != nil {
 		t.Fatal(err)

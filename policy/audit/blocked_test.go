@@ -57,6 +57,7 @@ func acknowledge(t testing.TB, a *Auditor, first, end int64) {
 }
 
 func TestBlockedSinkDelaysNoOther(t *testing.T) {
+	t.Parallel()
 	slow, good := newValve(t), &buffer{}
 	a := opened(t, Config{Sinks: []Sink{{Type: Writer, W: slow}, {Type: Writer, W: good}}})
 	acknowledge(t, a, 0, 3000)
@@ -97,6 +98,7 @@ func TestOnlySinkBlocks(t *testing.T) {
 // Whatever ends a run while a sink is blocked, that sink gets each line from the next run, or its count. The other sink
 // gets nothing twice.
 func TestBlockedAtTheEnd(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name    string
 		journal Journal
@@ -221,6 +223,7 @@ func TestStalledPipe(t *testing.T) {
 
 // With required intents, a sink that blocks holds up clients before it would lose their lines.
 func TestRequiredLosesNothingToABlockedSink(t *testing.T) {
+	t.Parallel()
 	v := newValve(t)
 	a := opened(t, Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: v}}, Journal: Journal{1 << 20, IntentsRequired}, QueueBytes: 1 << 20})
 	forwarded := 0
@@ -240,6 +243,7 @@ func TestRequiredLosesNothingToABlockedSink(t *testing.T) {
 
 // With required intents, clients are held up once lines have room only in memory, which a restart would lose.
 func TestRequiredNeedsRoomOnDisk(t *testing.T) {
+	t.Parallel()
 	a := opened(t, Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: &disk{}}}, Journal: Journal{1 << 20, IntentsRequired}})
 	defer giveUp(a)
 	forwarded := 0
@@ -256,6 +260,7 @@ func TestRequiredNeedsRoomOnDisk(t *testing.T) {
 
 // A standard error that blocks, as it does when it shares the pipe of standard output, holds up nothing.
 func TestBlockedReportsDelayNothing(t *testing.T) {
+	t.Parallel()
 	stderr, good := newValve(t), &buffer{}
 	a := opened(t, Config{Sinks: []Sink{{Type: Writer, W: &disk{}}, {Type: Writer, W: good}}, OnError: func(error) { stderr.Write(nil) }})
 	<-stderr.entered
@@ -269,6 +274,7 @@ func TestBlockedReportsDelayNothing(t *testing.T) {
 
 // TestCloseGivesUp: Close waits for a blocked sink only until its context ends.
 func TestCloseGivesUp(t *testing.T) {
+	t.Parallel()
 	v := newValve(t)
 	a := start(t, Config{Sinks: []Sink{{Type: Writer, W: v}}})
 	<-v.entered

@@ -10,6 +10,7 @@ import (
 
 // Every letter is named, however many there are, and no other record seems to have one.
 func TestDeadLettersByOffset(t *testing.T) {
+	t.Parallel()
 	for _, last := range []int64{1, 2000} {
 		o := decided(answered(share(t, orders(4, batch(0, last, 3)), orders(5, batch(0, 0, 3))), row(ordersID, 4, 0), row(ordersID, 5, 0)), piece(0, last, 3))
 		o.Decision.Partitions = append(o.Decision.Partitions, policy.Decided{TopicID: ordersID, Index: 5, Pieces: []policy.Piece{piece(0, 0, 3)}})
@@ -34,6 +35,7 @@ func TestDeadLettersByOffset(t *testing.T) {
 }
 
 func TestDeadLetterReport(t *testing.T) {
+	t.Parallel()
 	lines, _ := logged(t, Config{}, func(a *Auditor) {
 		a.DeadLettered(policy.DeadLetterReport{Group: "g", Member: "m", SourceTopic: "refunds", DeliveryCount: 5,
 			DeadLetter: policy.DeadLetter{First: 7, Last: 7, Topic: "dlq.refunds", Payload: "unavailable", PayloadReason: "too large", Policy: "dlq"}})
@@ -47,6 +49,7 @@ func TestDeadLetterReport(t *testing.T) {
 }
 
 func TestPrincipalClaim(t *testing.T) {
+	t.Parallel()
 	o := four(t, 0)
 	o.Request.Principal.Claim = "preferred_username"
 	if _, events := logged(t, Config{}, func(a *Auditor) { a.Observe(o) }); events[0].Actor.PrincipalClaim != "preferred_username" {

@@ -25,6 +25,7 @@ func document(t *testing.T) string {
 
 // TestDocumentedLine: the example on the page is a real line of the log, shortened.
 func TestDocumentedLine(t *testing.T) {
+	t.Parallel()
 	blocks := regexp.MustCompile("(?s)```json\n(.*?)```").FindAllStringSubmatch(document(t), -1)
 	if len(blocks) != 1 {
 		t.Fatalf("%d examples, want 1", len(blocks))
@@ -51,6 +52,7 @@ func TestDocumentedLine(t *testing.T) {
 
 // TestDocumentedLeases checks the examples for leases in the same way.
 func TestDocumentedLeases(t *testing.T) {
+	t.Parallel()
 	d := delivery(acquired(1044, 1047, 1), acquired(1048, 1048, 5))
 	lines, _ := logged(t, Config{Acquisitions: true}, func(a *Auditor) {
 		a.Delivered(&d)
@@ -68,6 +70,7 @@ func TestDocumentedLeases(t *testing.T) {
 
 // TestDocumentedWords: the page contains every word that can appear in a verdict or in an element of "policy".
 func TestDocumentedWords(t *testing.T) {
+	t.Parallel()
 	text := document(t)
 	words := append([]string{"accepted", "refused", "unknown", "not_sent"}, "answered_by", "pass", "answer", "delay", "close", "failed", "omitted", "closed_by_policy", "connection_ended",
 		"released", "reply_lost", "reply_unreadable", "reply_not_seen", "proxy_killed", "queue_full", "journal_full", "sink_error", "ackproxy_policy_edits_total")

@@ -14,6 +14,7 @@ const maxPolicies = 100
 // TestEditMetrics: acknowledgements are counted by the requested type and by the result, and edits by policy. This
 // works with and without a sink.
 func TestEditMetrics(t *testing.T) {
+	t.Parallel()
 	for name, sinks := range map[string][]Sink{"no sinks": nil, "a sink": {{Type: Writer, W: &buffer{}}}} {
 		t.Run(name, func(t *testing.T) {
 			reg := prometheus.NewRegistry()

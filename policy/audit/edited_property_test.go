@@ -111,6 +111,7 @@ func short(plain string) string {
 // it. The numbers of records add up, the number of events is the same as for lost events, and the parts of each event
 // are numbered.
 func TestEditsCover(t *testing.T) {
+	t.Parallel()
 	rnd := rand.New(rand.NewPCG(3, 4))
 	most := 0
 	for round := range 60 {
@@ -192,6 +193,7 @@ func numbered(t testing.TB, events []*Event) (ids []string) {
 
 // TestEditedEventsLost: dropped events are counted one by one, in the metrics and in the gap.
 func TestEditedEventsLost(t *testing.T) {
+	t.Parallel()
 	var v buffer
 	a, resume := startStalled(t, Config{Sinks: []Sink{{Type: Writer, W: &v}}, QueueBytes: 8})
 	two, one, all := both(four(t, 0)), decided(four(t, 0), piece(10, 19, 1), changedPiece(20, 24, 3, 2, "p", "")),
@@ -223,6 +225,7 @@ func TestEditedEventsLost(t *testing.T) {
 
 // TestWrittenEvents: an event with many lines counts once, and both events of an edited partition count.
 func TestWrittenEvents(t *testing.T) {
+	t.Parallel()
 	rnd := rand.New(rand.NewPCG(5, 6))
 	o := answered(share(t, orders(4, randomAlternating(2000))), row(ordersID, 4, 0))
 	o.Decision = randomDecision(t, rnd, &o.Request, 5)
@@ -241,6 +244,7 @@ func TestWrittenEvents(t *testing.T) {
 // TestLongTexts: even with very long names, reasons, errors and texts from clients, lines stay below their limit (audit
 // checks that), and no range is lost.
 func TestLongTexts(t *testing.T) {
+	t.Parallel()
 	const n = 300
 	long := strings.Repeat("\x01", 5000)
 	var asked []codec.AckBatch

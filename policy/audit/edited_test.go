@@ -55,6 +55,7 @@ func failing(mode policy.FailureMode) []policy.Step {
 
 // TestGoldenEdits compares the lines about policies byte by byte.
 func TestGoldenEdits(t *testing.T) {
+	t.Parallel()
 	changed := decided(four(t, 0), piece(10, 19, 1), changedPiece(20, 24, 3, 2, "retry", ""))
 	refused := both(four(t, 42))
 	session := both(four(t, 0))
@@ -78,6 +79,7 @@ func TestGoldenEdits(t *testing.T) {
 
 // TestUnedited: if policies change nothing and nothing else happened, the lines are the same as without policies.
 func TestUnedited(t *testing.T) {
+	t.Parallel()
 	outcomes := func(d *policy.Decision) (all []*policy.Outcome) {
 		for _, o := range goldenOutcomes(t) {
 			o.Decision = d
@@ -100,6 +102,7 @@ func TestUnedited(t *testing.T) {
 // is how dead letters are reported. It also works if the policy has edited a part for another reason. A reason that is
 // shown with an edit is not repeated, and a policy that failed is named only once. The space for this is limited.
 func TestPassReasons(t *testing.T) {
+	t.Parallel()
 	o := decided(four(t, 0), piece(10, 19, 1), changedPiece(20, 22, 3, 2, "retry", "not poison"), changedPiece(23, 24, 3, 2, "letters", "not held"))
 	o.Decision.Trail = []policy.Step{{Policy: "retry", Reason: "not poison"}, {Policy: "quiet"}, {Policy: "letters", Reason: "dead letters: 5 produced"},
 		{Policy: "gone", Reason: "half said", Err: errors.New("late")}}
@@ -120,6 +123,7 @@ func TestPassReasons(t *testing.T) {
 
 // TestWithheldVerdict lists what a client is told about withheld acknowledgements.
 func TestWithheldVerdict(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name string
 		set  func(*policy.Outcome)
@@ -164,6 +168,7 @@ func TestWithheldVerdict(t *testing.T) {
 // TestAnswers: an error that a policy put into the answer is shown if it reached the client. The verdict stays that of
 // the broker.
 func TestAnswers(t *testing.T) {
+	t.Parallel()
 	one, whole := policy.ReplyEdit{TopicID: ordersID, Partition: 4, ErrorCode: 6}, policy.ReplyEdit{TopLevel: true, ErrorCode: 41}
 	for _, c := range []struct {
 		name    string
@@ -216,6 +221,7 @@ func TestAnswers(t *testing.T) {
 // TestWithheldRepeated: if a request names a partition twice, the event for the forwarded part shows the replaced
 // ranges. If nothing was forwarded, the other event shows them.
 func TestWithheldRepeated(t *testing.T) {
+	t.Parallel()
 	again := func() *policy.Outcome {
 		return answered(share(t, orders(4, batch(0, 9, 3)), orders(4, batch(10, 19, 1), batch(20, 24, 3))), row(ordersID, 4, 0))
 	}
@@ -238,6 +244,7 @@ func TestWithheldRepeated(t *testing.T) {
 
 // TestManyFailures: a line shows some failed steps, and counts the rest.
 func TestManyFailures(t *testing.T) {
+	t.Parallel()
 	o := both(four(t, 0))
 	for i := range 40 {
 		o.Decision.Trail = append(o.Decision.Trail, policy.Step{Policy: fmt.Sprint("p", i), Err: errors.New(strings.Repeat("\x01", 500))})
@@ -260,6 +267,7 @@ func TestManyFailures(t *testing.T) {
 // TestStruckWithoutAcknowledgements: a request that acknowledges nothing has an event if a policy interfered with it.
 // If that event is lost, it is counted.
 func TestStruckWithoutAcknowledgements(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		d     *policy.Decision
 		typ   string

@@ -39,6 +39,7 @@ func allLines(t *testing.T, path string) (lines []string) {
 }
 
 func TestRotationByAge(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	expired := path + "-2020-01-01T00-00-00.000-size.gz"
 	cfg := Config{Sinks: []Sink{{Type: File, Path: path, Rotate: &Rotate{Every: 24 * time.Hour, MaxAge: time.Hour, Compress: "gzip"}}}}
@@ -55,6 +56,7 @@ func TestRotationByAge(t *testing.T) {
 }
 
 func TestRotationKeepsTheNewestFiles(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	foreign := path + "-notes.txt"
 	os.WriteFile(foreign, nil, 0o600)
@@ -73,6 +75,7 @@ func TestRotationKeepsTheNewestFiles(t *testing.T) {
 
 // The name of an old file would be too long, which stops even root from renaming.
 func TestFileCannotBeRotated(t *testing.T) {
+	t.Parallel()
 	var said reports
 	path := filepath.Join(t.TempDir(), strings.Repeat("a", 250))
 	a := opened(t, Config{Sinks: []Sink{{Type: File, Path: path, Rotate: &Rotate{MaxBytes: 2000}}}, OnError: said.add})
@@ -85,6 +88,7 @@ func TestFileCannotBeRotated(t *testing.T) {
 }
 
 func TestFileIsRemovedOrReplaced(t *testing.T) {
+	t.Parallel()
 	for name, damage := range map[string]func(path string) error{
 		"removed":            os.Remove,
 		"with its directory": func(path string) error { return os.RemoveAll(filepath.Dir(path)) },
@@ -130,6 +134,7 @@ func TestFileIsRenamed(t *testing.T) {
 
 // A file that was rotated between two runs still names the run before.
 func TestPreviousInANewFile(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: File, Path: path}}, Digest: Digest{Every: time.Minute}}
 	first := opened(t, cfg)
@@ -143,6 +148,7 @@ func TestPreviousInANewFile(t *testing.T) {
 
 // A start does not report the crash of a proxy that still writes the file.
 func TestPreviousInASharedFile(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	os.WriteFile(path, []byte(`{"v":1,"type":"share.ack","stream":{"id":"alive/1","seq":7}}`+"\n"), 0o600)
 	other := flock.New(path)
@@ -159,6 +165,7 @@ func TestPreviousInASharedFile(t *testing.T) {
 
 // The next run completes a line that a full disk has cut, and repeats none that the file has already.
 func TestBacklogResumesInTheFile(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: newValve(t)}}}
 	a := opened(t, cfg)

@@ -29,6 +29,7 @@ func flood(t testing.TB, partitions, n int) *policy.Outcome {
 // TestFloodIsSummarised: a request with many acknowledgements without a known delivery gets only a few lines, with
 // totals for everything.
 func TestFloodIsSummarised(t *testing.T) {
+	t.Parallel()
 	for _, size := range [][2]int{{1, 100_000}, {5_000, 1}, {100, 100}} {
 		partitions, n := size[0], size[1]
 		lines, events := audit(t, flood(t, partitions, n))
@@ -49,6 +50,7 @@ func TestFloodIsSummarised(t *testing.T) {
 // TestJunkHidesNothing: each acknowledgement of a delivered offset is logged with the type that counts, whatever
 // else the request contains.
 func TestJunkHidesNothing(t *testing.T) {
+	t.Parallel()
 	junk := func(from int64, n int) (all []codec.AckBatch) {
 		for i := range int64(n) {
 			all = append(all, batch(from+i, from+i, int8(1+i%2)))
@@ -99,6 +101,7 @@ func TestJunkHidesNothing(t *testing.T) {
 // TestOutOfOrder: if the ranges are in the wrong order, which the broker refuses, the log has at most as many ranges as
 // there are delivered offsets.
 func TestOutOfOrder(t *testing.T) {
+	t.Parallel()
 	o := answered(share(t, orders(4, slices.Repeat([]codec.AckBatch{batch(7, 9, 1), batch(0, 5, 2)}, 5000)...)), row(ordersID, 4, 42))
 	o.Request.Held = []policy.Held{{TopicID: ordersID, Partition: 4, Acquired: []policy.Acquisition{{First: 0, Last: 9}}}}
 	_, events := audit(t, o)
@@ -110,6 +113,7 @@ func TestOutOfOrder(t *testing.T) {
 // TestFloodLosesOwnEvents: while the queue stands still, a connection that floods the log loses only its own events. It keeps
 // room for acknowledgements of delivered records.
 func TestFloodLosesOwnEvents(t *testing.T) {
+	t.Parallel()
 	var v buffer
 	a, resume := startStalled(t, Config{Sinks: []Sink{{Type: Writer, W: &v}}, QueueBytes: 1 << 20})
 	junk := flood(t, 1, 5000)

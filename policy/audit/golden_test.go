@@ -16,6 +16,7 @@ var update = flag.Bool("update", false, "write the golden lines anew")
 
 // TestGolden compares every kind of line byte by byte.
 func TestGolden(t *testing.T) {
+	t.Parallel()
 	golden(t, "golden.jsonl", goldenOutcomes(t)...)
 }
 

@@ -77,6 +77,7 @@ func holdCountsOf(t *testing.T, reg *prometheus.Registry) (c holdCounts) {
 }
 
 func TestHoldMetrics(t *testing.T) {
+	t.Parallel()
 	const refused = 121
 	cases := map[string]struct {
 		play func(h *holder)

@@ -68,6 +68,7 @@ func recovered(t *testing.T, dir string) (events []*Event) {
 }
 
 func TestOpenIntentsBecomeLines(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	a := opened(t, Config{StateDir: dir, Sinks: []Sink{{Type: Writer, W: io.Discard}}})
 	defer stop(t, a)
@@ -95,6 +96,7 @@ func TestOpenIntentsBecomeLines(t *testing.T) {
 }
 
 func TestNothingIsJournalled(t *testing.T) {
+	t.Parallel()
 	for _, cfg := range []Config{{Sinks: []Sink{{Type: None}}}, {Sinks: []Sink{{Type: Writer, W: io.Discard}}, Journal: Journal{Intents: IntentsOff}}} {
 		cfg.StateDir, cfg.Digest.Every = t.TempDir(), time.Minute
 		a := opened(t, cfg)
@@ -107,6 +109,7 @@ func TestNothingIsJournalled(t *testing.T) {
 }
 
 func TestNewerJournalIsLeftAlone(t *testing.T) {
+	t.Parallel()
 	var said error
 	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: io.Discard}}, OnError: func(err error) { said = err }}
 	dir := filepath.Join(cfg.StateDir, "audit", "audit")
@@ -121,6 +124,7 @@ func TestNewerJournalIsLeftAlone(t *testing.T) {
 }
 
 func TestTwoProxiesShareAStateDir(t *testing.T) {
+	t.Parallel()
 	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: io.Discard}}, Journal: Journal{Intents: IntentsRequired}}
 	a := opened(t, cfg)
 	defer stop(t, a)
@@ -134,6 +138,7 @@ func TestTwoProxiesShareAStateDir(t *testing.T) {
 // Every kind of event is recovered as it would have been written, although the next run knows no topic and no limit yet.
 // A crash during the recovery changes nothing.
 func TestRecoveredLinesAreTrue(t *testing.T) {
+	t.Parallel()
 	var out buffer
 	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: &out}}, Acquisitions: true, DeliveryLimit: 3}
 	a, resume := startStalled(t, cfg)
@@ -182,6 +187,7 @@ func TestRecoveredLinesAreTrue(t *testing.T) {
 }
 
 func TestClaimsLeaveRoomForOthers(t *testing.T) {
+	t.Parallel()
 	a := opened(t, Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: io.Discard}}, Journal: Journal{1 << 20, IntentsRequired}})
 	defer stop(t, a)
 	fit := func(o *policy.Outcome, conn string) bool {
@@ -204,6 +210,7 @@ func TestClaimsLeaveRoomForOthers(t *testing.T) {
 
 // An acknowledgement that was forwarded without an intent has its line, or after a crash its count.
 func TestWhatDoesNotFitIsCounted(t *testing.T) {
+	t.Parallel()
 	var out buffer
 	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: &out}}, Journal: Journal{MaxBytes: 1 << 20}}
 	a := opened(t, cfg)
@@ -231,6 +238,7 @@ func TestWhatDoesNotFitIsCounted(t *testing.T) {
 
 // A power cut can leave zeros in any file.
 func TestZeroedJournal(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	a := opened(t, Config{StateDir: dir, Sinks: []Sink{{Type: Writer, W: io.Discard}}, Digest: Digest{Every: time.Minute}})
 	defer stop(t, a)
@@ -253,6 +261,7 @@ func TestZeroedJournal(t *testing.T) {
 
 // The journal is written again, with its open intents and its backlog, whatever somebody does to its files.
 func TestJournalIsRepaired(t *testing.T) {
+	t.Parallel()
 	for name, damage := range map[string]func(state, journal string) error{
 		"state.dir is removed": func(state, _ string) error { return os.Rename(state, filepath.Join(t.TempDir(), "gone")) },
 		"records is removed":   func(_, journal string) error { return os.Remove(journal + "/records") },
@@ -303,6 +312,7 @@ func TestJournalIsRepaired(t *testing.T) {
 
 // A journal that cannot be created at the start is created once that is possible.
 func TestJournalIsOpenedLater(t *testing.T) {
+	t.Parallel()
 	var said reports
 	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: io.Discard}}, OnError: said.add}
 	obstacle := filepath.Join(cfg.StateDir, "audit")
@@ -320,6 +330,7 @@ func TestJournalIsOpenedLater(t *testing.T) {
 
 // A process that starts while its predecessor drains gets the second journal. Its successor must find that one.
 func TestUnfinishedJournalComesFirst(t *testing.T) {
+	t.Parallel()
 	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: io.Discard}}}
 	first, second := opened(t, cfg), opened(t, cfg)
 	intend(second, accept(t, 1))

@@ -63,6 +63,7 @@ func stored(t *testing.T, s Sink, a *Auditor) (lines []string) {
 
 // Every acknowledgement is in the topic or counted by a gap, however an outage ends.
 func TestKafkaOutage(t *testing.T) {
+	t.Parallel()
 	for _, end := range []string{"cluster returns", "no state.dir", "stop", "crash"} {
 		t.Run(end, func(t *testing.T) {
 			t.Parallel()
@@ -106,6 +107,7 @@ func TestKafkaOutage(t *testing.T) {
 // While Kafka is down, a connection that floods loses only its own lines, and only in the topic. The lines of others can
 // still be verified there.
 func TestFloodDuringAnOutage(t *testing.T) {
+	t.Parallel()
 	for name, confirm := range map[string]func(*policy.Outcome) *policy.Outcome{
 		"without deliveries": claimed,
 		"with deliveries":    func(o *policy.Outcome) *policy.Outcome { return o },

@@ -54,6 +54,7 @@ func told(e *Event) string {
 // TestLeaseEvents: each delivery has an event, and so has each lease that ends without an acknowledgement. The event
 // says whether the record has reached the delivery limit.
 func TestLeaseEvents(t *testing.T) {
+	t.Parallel()
 	d := delivery(acquired(3, 5, 1), acquired(6, 8, 1), acquired(9, 8, 1), acquired(9, 9, 2), acquired(12, 12, 5))
 	lapse := func(why policy.LapseReason) *policy.Lapse { return &policy.Lapse{Delivery: d, Why: why} }
 	for _, c := range []struct {
@@ -93,6 +94,7 @@ func TestLeaseEvents(t *testing.T) {
 
 // TestLeaseLinesAreSeparate: a line contains nothing about the member of the line before.
 func TestLeaseLinesAreSeparate(t *testing.T) {
+	t.Parallel()
 	known, unknown := delivery(acquired(0, 9, 1)), delivery(acquired(0, 9, 1))
 	unknown.Client, unknown.Group, unknown.Member = &policy.Client{Conn: testConn()}, "g", "m"
 	_, events := logged(t, Config{Acquisitions: true}, func(a *Auditor) {
@@ -110,6 +112,7 @@ func TestLeaseLinesAreSeparate(t *testing.T) {
 // TestReleasedAtTheLimit: if the broker accepts a Release after the last delivery, the log says that the record will
 // not come again. Only the forwarded part counts.
 func TestReleasedAtTheLimit(t *testing.T) {
+	t.Parallel()
 	request := func(code int16, batches ...part) *policy.Outcome {
 		o := answered(share(t, batches...), row(ordersID, 4, code))
 		o.Request.Held = []policy.Held{{TopicID: ordersID, Partition: 4, Acquired: []policy.Acquisition{acquired(0, 9, 4), acquired(10, 19, 5)}}}
@@ -136,6 +139,7 @@ func TestReleasedAtTheLimit(t *testing.T) {
 
 // TestManyLeases: a delivery with many ranges and long names is split into short lines, and counts once.
 func TestManyLeases(t *testing.T) {
+	t.Parallel()
 	long := strings.Repeat("\x01", 1000)
 	var all []policy.Acquisition
 	for i := range int64(1000) {
@@ -162,6 +166,7 @@ func TestManyLeases(t *testing.T) {
 // TestLeasesAreFair: a connection that gets more deliveries than the log can take loses only its own events, and these
 // are counted.
 func TestLeasesAreFair(t *testing.T) {
+	t.Parallel()
 	var v buffer
 	a, resume := startStalled(t, Config{Sinks: []Sink{{Type: Writer, W: &v}}, QueueBytes: 1 << 19, Acquisitions: true})
 	greedy, honest := delivery(acquired(0, 9, 1)), delivery(acquired(10, 19, 1))
@@ -170,7 +175,9 @@ func TestLeasesAreFair(t *testing.T) {
 		a.Delivered(&greedy)
 		a.Lapsed(&policy.Lapse{Delivery: greedy})
 	}
-	for range 50 {
+	// The flood leaves a ninth of the sink's room. More lines than fit there would need a sink that is quick enough.
+	const honestLines = 10
+	for range honestLines {
 		a.Delivered(&honest)
 	}
 	resume()
@@ -187,13 +194,14 @@ func TestLeasesAreFair(t *testing.T) {
 			lost += e.Control.Lost["share.acquire"] + e.Control.Lost["share.lease_lapsed"]
 		}
 	}
-	if written["c-17"] != 50 || dropped == 0 || lost != dropped || written["c-1"]+lost != 10_000 {
+	if written["c-17"] != honestLines || dropped == 0 || lost != dropped || written["c-1"]+lost != 10_000 {
 		t.Errorf("written %v, dropped %d, named as lost %d", written, dropped, lost)
 	}
 }
 
 // TestAnomalies: anomalies are found by comparing an acknowledgement with the known deliveries.
 func TestAnomalies(t *testing.T) {
+	t.Parallel()
 	late := acquired(0, 9, 1)
 	late.LockUntil = noon.Add(-time.Millisecond)
 	dense := acquired(0, 9, 1)
@@ -229,6 +237,7 @@ func TestAnomalies(t *testing.T) {
 // TestDeliveriesOfAnAck: the event of an acknowledgement shows the delivery count, the time and the lock of its
 // offsets, for a few deliveries at most.
 func TestDeliveriesOfAnAck(t *testing.T) {
+	t.Parallel()
 	o := answered(share(t, orders(4, batch(0, 99, 1))), row(ordersID, 4, 0))
 	o.Request.Held[0].Acquired = nil
 	for i := range int64(10) {

@@ -23,6 +23,7 @@ func randomAlternating(n int) codec.AckBatch {
 
 // TestMetrics: the counts are the same with and without a sink.
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	for name, sinks := range map[string][]Sink{"none": {{Type: None}}, "no sinks": nil, "a sink": {{Type: Writer, W: &buffer{}}}} {
 		t.Run(name, func(t *testing.T) {
 			reg := prometheus.NewRegistry()
@@ -72,6 +73,7 @@ func TestMetrics(t *testing.T) {
 
 // A range that a client has invented cannot raise a counter so far that it can no longer grow by one.
 func TestMadeUpRange(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	a := start(t, Config{Registerer: reg})
 	for _, last := range []int64{math.MaxInt64 - 1, 0} {
@@ -104,6 +106,7 @@ func seriesOf(t *testing.T, reg *prometheus.Registry, name string) (n int, sum f
 // TestInventedGroups: groups that clients invent do not push out the series of real groups, even if they have the same
 // name.
 func TestInventedGroups(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	a := start(t, Config{Registerer: reg, MaxSeries: 10})
 	real := func() *policy.Outcome { return answered(share(t, orders(0, batch(0, 0, 1))), row(ordersID, 0, 0)) }
@@ -153,6 +156,7 @@ func TestInventedGroups(t *testing.T) {
 
 // TestSeriesBound: a new pair of group and topic replaces the least recently used one. The others keep counting.
 func TestSeriesBound(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	a := start(t, Config{Registerer: reg, MaxSeries: 3})
 	observe := func(group string) {
@@ -192,6 +196,7 @@ func (letters) Decide(context.Context, *policy.Request) (policy.Verdict, error) 
 
 // TestSeriesFromStart: the series that alerts watch exist before anything happens.
 func TestSeriesFromStart(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	chain, err := policy.NewChain(policy.Member{Policy: letters{}})
 	if err != nil {
@@ -217,6 +222,7 @@ func TestSeriesFromStart(t *testing.T) {
 // TestSharedRegisterer: two auditors with one registerer have separate metrics for their logs, and count
 // acknowledgements once. After an auditor is closed, a new one continues its counts.
 func TestSharedRegisterer(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	records := func() float64 {
 		return metric(t, reg, "ackproxy_share_acks_total", "share_acknowledge", "orders", "orders.v1", "accept", "accepted")
@@ -247,6 +253,7 @@ func TestSharedRegisterer(t *testing.T) {
 
 // TestForeignMetric: if another metric already has one of the names, New returns an error, and registers nothing.
 func TestForeignMetric(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	foreign := prometheus.NewGauge(prometheus.GaugeOpts{Name: "ackproxy_audit_head_seq", Help: "not ours"})
 	reg.MustRegister(foreign)

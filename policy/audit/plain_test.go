@@ -58,6 +58,7 @@ func usualOutcome(t *testing.T, v variety) *policy.Outcome {
 
 // Package proxy compares the two ways as a whole, but cannot set the clock.
 func TestPlainExchangesHaveTheSameLines(t *testing.T) {
+	t.Parallel()
 	var logs [2]buffer
 	general := start(t, Config{Sinks: []Sink{{Type: Writer, W: &logs[0]}}})
 	short := start(t, Config{Sinks: []Sink{{Type: Writer, W: &logs[1]}}})
@@ -93,6 +94,7 @@ func TestPlainExchangesHaveTheSameLines(t *testing.T) {
 
 // What the journal refuses must take the general way, which counts it, and withholds it if intents are required.
 func TestPlainIntentsThatDoNotFit(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	a := opened(t, Config{StateDir: dir, Sinks: []Sink{{Type: Writer, W: io.Discard}}, Journal: Journal{MaxBytes: 1 << 20}})
 	defer stop(t, a)

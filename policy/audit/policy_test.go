@@ -10,6 +10,7 @@ import (
 )
 
 func TestPolicy(t *testing.T) {
+	t.Parallel()
 	policytest.Audit(t, func(_ *testing.T, config string) (policy.Observer, io.Closer, error) {
 		f, err := audit.OpenFiles([]byte(config), audit.Config{TopicName: policytest.TopicName})
 		return f, f, err

@@ -16,6 +16,7 @@ import (
 // TestPrevious: the start event says how the earlier log in the file has ended, and which line was its last complete
 // one.
 func TestPrevious(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	ended := filepath.Join(dir, "ended.log")
 	a := start(t, Config{Sinks: []Sink{{Type: File, Path: ended}}})
@@ -65,6 +66,7 @@ func TestPrevious(t *testing.T) {
 
 // TestPipe: opening a pipe never waits. If the pipe has a reader, it gets the lines. Otherwise New returns an error.
 func TestPipe(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)
@@ -87,6 +89,7 @@ func TestPipe(t *testing.T) {
 
 // TestWrittenIsOnDisk: lines that wait for a failing sink do not count as written, but as waiting bytes.
 func TestWrittenIsOnDisk(t *testing.T) {
+	t.Parallel()
 	d, good, reg := &disk{}, &buffer{}, prometheus.NewRegistry()
 	a := start(t, Config{Sinks: []Sink{{Type: Writer, W: d}, {Type: Writer, W: good}}, Registerer: reg})
 	for range 99 {

@@ -16,6 +16,7 @@ import (
 
 // TestRanges lists how batches are shown.
 func TestRanges(t *testing.T) {
+	t.Parallel()
 	long := make([]int8, 100)
 	for _, c := range []struct {
 		name    string
@@ -58,6 +59,7 @@ func TestRanges(t *testing.T) {
 // TestRangesCover: the ranges in the lines give the same offsets and types as the request, in the same order. Some of
 // the random requests need several lines.
 func TestRangesCover(t *testing.T) {
+	t.Parallel()
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for round := range 60 {
 		batches := randomBatches(rnd, 1+rnd.IntN(60))
@@ -114,6 +116,7 @@ func unfold(asked []Range) (offsets []string) {
 
 // TestManyRanges: 5,000 ranges are split into lines of at most 8 KiB, each with the verdict.
 func TestManyRanges(t *testing.T) {
+	t.Parallel()
 	var batches []codec.AckBatch
 	for i := range int64(5000) {
 		batches = append(batches, batch(10*i, 10*i+7, int8(i%5)))
@@ -143,6 +146,7 @@ func TestManyRanges(t *testing.T) {
 // TestMostTypes: the longest list of types that codec accepts costs no more than its lines, whether or not the batch is
 // valid.
 func TestMostTypes(t *testing.T) {
+	t.Parallel()
 	const n = 200_000
 	types := make([]int8, n)
 	for i := range types {
@@ -163,6 +167,7 @@ func TestMostTypes(t *testing.T) {
 
 // TestRecordsByType: the metrics do not count replaced or malformed ranges.
 func TestRecordsByType(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	a := start(t, Config{Registerer: reg})
 	o := share(t, orders(4, batch(0, 9, policy.Accept)), orders(4, batch(0, 4, 0, 1, 2, 3, 4), batch(9, 3, 1), batch(20, 29, 77)))

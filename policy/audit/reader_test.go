@@ -14,6 +14,7 @@ import (
 
 // TestReader parses the golden lines.
 func TestReader(t *testing.T) {
+	t.Parallel()
 	f, err := os.Open("testdata/golden.jsonl")
 	if err != nil {
 		t.Fatal(err)
@@ -45,6 +46,7 @@ func TestReader(t *testing.T) {
 }
 
 func TestReaderErrors(t *testing.T) {
+	t.Parallel()
 	r := NewReader(strings.NewReader("{\"v\":1,\"ack\":{\"records\":\"12\"}}\n{\"ack\":{\"records\":\"x\"}}\n{\"v\":"))
 	if e, err := r.Next(); err != nil || e.Ack.Records != 12 {
 		t.Errorf("%+v, %v", e, err)
@@ -59,6 +61,7 @@ func TestReaderErrors(t *testing.T) {
 
 // TestReaderEdits parses what policies did.
 func TestReaderEdits(t *testing.T) {
+	t.Parallel()
 	o := both(four(t, 0))
 	o.Decision.DelayReply, o.Decision.Close = 1500*time.Microsecond, policy.CloseReplied
 	o.Decision.Trail = failing(policy.FailForward)

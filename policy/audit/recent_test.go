@@ -33,6 +33,7 @@ func follow(t *testing.T, f *Follower) (seqs []uint64, missed uint64) {
 // TestFollow: a follower gets each line once and complete, beginning with the oldest one in memory, and knows how many
 // it has missed.
 func TestFollow(t *testing.T) {
+	t.Parallel()
 	var out buffer
 	a := start(t, Config{Sinks: []Sink{{Type: Writer, W: &out}}, RecentBytes: 20_000})
 	early := a.Follow()
@@ -73,6 +74,7 @@ func TestFollow(t *testing.T) {
 
 // TestFollowWithoutSink: without sinks, lines are written only while there is a follower.
 func TestFollowWithoutSink(t *testing.T) {
+	t.Parallel()
 	a := start(t, Config{Acquisitions: true})
 	d := delivery(acquired(0, 9, 1))
 	tell := func() {

@@ -19,6 +19,7 @@ import (
 )
 
 func TestParseSink(t *testing.T) {
+	t.Parallel()
 	for in, want := range map[string]Sink{
 		"stdout": {Type: Stdout}, "none": {Type: None}, "file:/var/log/a.log": {Type: File, Path: "/var/log/a.log"}, "file:a:b": {Type: File, Path: "a:b"},
 	} {
@@ -36,6 +37,7 @@ func TestParseSink(t *testing.T) {
 }
 
 func TestCheckSinks(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		sinks []Sink
 		want  []string // texts in the error; nil: no error
@@ -62,6 +64,7 @@ func TestCheckSinks(t *testing.T) {
 
 // TestFile: a file is created with mode 0640, appended to, and complete after Close.
 func TestFile(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.log")
 	for round := range 2 {
 		a := start(t, Config{Sinks: []Sink{{Type: File, Path: path}}})
@@ -88,6 +91,7 @@ func TestFile(t *testing.T) {
 
 // TestOneWriter: a file can have only one writer, even under different names. After Close it can be used again.
 func TestOneWriter(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	path, link := filepath.Join(dir, "audit.log"), filepath.Join(dir, "link.log")
 	a := start(t, Config{Sinks: []Sink{{Type: File, Path: path}}})
@@ -103,6 +107,7 @@ func TestOneWriter(t *testing.T) {
 
 // TestNewClosesSinks: if one sink cannot be opened, the others are closed again.
 func TestNewClosesSinks(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	good := Sink{Type: File, Path: filepath.Join(dir, "audit.log")}
 	_, err := New(Config{Sinks: []Sink{good, {Type: File, Path: filepath.Join(dir, "no", "dir.log")}}})
@@ -145,6 +150,7 @@ func (d *disk) make(room int) {
 // TestReopen: after Reopen, lines go to a new file if the old one was renamed. They stay in the same file if it was
 // not, or if no new file can be created. No line is lost or cut.
 func TestReopen(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "log")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -214,6 +220,7 @@ func TestReopen(t *testing.T) {
 
 // TestTornFile: if an earlier process has left an incomplete line, only that line is lost.
 func TestTornFile(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	path, moved := filepath.Join(dir, "audit.log"), filepath.Join(dir, "audit.log.1")
 	const torn = `{"v":1,"type":"share.ack","id":"01K`
@@ -265,6 +272,7 @@ func TestTornFile(t *testing.T) {
 // TestDiskFull: when there is room again, the incomplete line is finished, and the waiting lines follow. For lines that
 // could not wait there is a gap event, which names the sink and their numbers. The other sink has all lines.
 func TestDiskFull(t *testing.T) {
+	t.Parallel()
 	d, good := &disk{free: 700}, &buffer{}
 	var mu sync.Mutex
 	var reports []error
@@ -333,6 +341,7 @@ func TestDiskFull(t *testing.T) {
 
 // TestDiskStaysFull: the error from Close says what was not written.
 func TestDiskStaysFull(t *testing.T) {
+	t.Parallel()
 	d := &disk{free: 100}
 	a := start(t, Config{Sinks: []Sink{{Type: Writer, W: d}}})
 	a.Observe(share(t, orders(0, batch(0, 0, 1))))
@@ -348,6 +357,7 @@ func TestDiskStaysFull(t *testing.T) {
 
 // TestWholeLines: every write ends with a line end, so a program that follows the file never sees a part of a line.
 func TestWholeLines(t *testing.T) {
+	t.Parallel()
 	d := &disk{free: -1}
 	a := start(t, Config{Sinks: []Sink{{Type: Writer, W: d}}})
 	for i := range int64(2000) {
@@ -366,6 +376,7 @@ func TestWholeLines(t *testing.T) {
 
 // A writer can be set in front of standard output, and gets everything that would go there.
 func TestStdoutBehindAWriter(t *testing.T) {
+	t.Parallel()
 	var b buffer
 	stop(t, start(t, Config{Sinks: []Sink{{Type: Stdout, W: &b}}}))
 	if lines := b.lines(); len(lines) != 2 || !strings.Contains(lines[0], `"sinks":["stdout"]`) {

@@ -12,6 +12,7 @@ import (
 )
 
 func TestErrorNames(t *testing.T) {
+	t.Parallel()
 	for code, want := range map[int16]string{
 		-1: "UNKNOWN_SERVER_ERROR", 0: "NONE", 6: "NOT_LEADER_OR_FOLLOWER", 42: "INVALID_REQUEST", 100: "UNKNOWN_TOPIC_ID",
 		121: "INVALID_RECORD_STATE", 133: "SHARE_SESSION_LIMIT_REACHED", 254: "", 255: "", 30000: "", -2: "", math.MinInt16: "",

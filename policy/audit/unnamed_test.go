@@ -77,6 +77,7 @@ func (l *lateName) want(t *testing.T, want ...string) {
 
 // A connection's lines keep their order, and other connections do not wait.
 func TestLinesWaitForTheName(t *testing.T) {
+	t.Parallel()
 	l := startLateName(t)
 	l.Delivered(&policy.Delivery{Client: &policy.Client{Conn: testConn(), ClientID: "c-17"}, Group: "orders", Member: "m1", TopicID: otherID,
 		Acquired: []policy.Acquisition{acquired(1, 1, 1)}})
@@ -98,6 +99,7 @@ func TestLinesWaitForTheName(t *testing.T) {
 
 // An acknowledgement in a session that a restart has ended gets its name from the next session. It delays no other line.
 func TestRefusedLinesWaitAlone(t *testing.T) {
+	t.Parallel()
 	l := startLateName(t)
 	l.ack(t, "c-17", otherID, kerr.ShareSessionNotFound.Code)
 	l.ack(t, "c-17", otherID, kerr.TopicAuthorizationFailed.Code)
@@ -108,6 +110,7 @@ func TestRefusedLinesWaitAlone(t *testing.T) {
 }
 
 func TestWaitForANameEnds(t *testing.T) {
+	t.Parallel()
 	for name, end := range map[string]func(*testing.T, *lateName){
 		"time":    func(_ *testing.T, l *lateName) { l.elapsed.Store(int64(5 * time.Second)) },
 		"refusal": func(_ *testing.T, l *lateName) { l.refused.Store(true) },
@@ -126,6 +129,7 @@ func TestWaitForANameEnds(t *testing.T) {
 
 // A flood of invented ids loses no line, takes little memory, and does not end the wait of another connection.
 func TestInventedIDsDelayNobodyElse(t *testing.T) {
+	t.Parallel()
 	const flood = 5000
 	l := startLateName(t)
 	l.ack(t, "c-17", otherID, 0)

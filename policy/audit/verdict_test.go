@@ -9,6 +9,7 @@ import (
 
 // TestVerdicts lists how the broker's answers are interpreted.
 func TestVerdicts(t *testing.T) {
+	t.Parallel()
 	ok, bad := row(ordersID, 4, 0), row(ordersID, 4, 121)
 	for _, c := range []struct {
 		name         string
@@ -76,6 +77,7 @@ func top(code int16) func(*policy.Reply) {
 
 // TestOneEventAPartition: each partition with acknowledgements has one event. Entries without batches have none.
 func TestOneEventAPartition(t *testing.T) {
+	t.Parallel()
 	o := share(t, orders(0, batch(0, 1, 1)), orders(1), part{otherID, 0, orders(0, batch(5, 5, 2), batch(6, 9, 3)).batches})
 	o.Request.Carrier, o.Request.APIKey = policy.ShareFetch, 78
 	answered(o, row(otherID, 0, 0), row(ordersID, 0, 121), row(ordersID, 1, 0))
@@ -104,6 +106,7 @@ func TestOneEventAPartition(t *testing.T) {
 // TestRepeatedPartition: a partition that appears several times in a request has one event with one verdict. Replaced
 // ranges are not counted.
 func TestRepeatedPartition(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name    string
 		entries []part
@@ -145,6 +148,7 @@ func TestRepeatedPartition(t *testing.T) {
 // TestManyPartitions has so many partitions that the map is used. The answer has its rows in reverse order, and one is
 // missing. Replaced entries appear in the summary.
 func TestManyPartitions(t *testing.T) {
+	t.Parallel()
 	const n = 48
 	var entries []part
 	var rows []policy.PartitionResult
@@ -172,6 +176,7 @@ func TestManyPartitions(t *testing.T) {
 
 // TestNoEvent: a fetch without acknowledgements has no event, but the end of a session has one.
 func TestNoEvent(t *testing.T) {
+	t.Parallel()
 	poll := share(t, orders(0), orders(1))
 	closing := share(t)
 	closing.Request.SessionEpoch = -1

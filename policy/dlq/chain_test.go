@@ -40,6 +40,7 @@ func (r *rig) decoded(kind int8) *policy.Request {
 // TestLittleTime: if a chain gives the policy less time than any configuration allows, the policy does what is possible
 // in that time.
 func TestLittleTime(t *testing.T) {
+	t.Parallel()
 	for _, limit := range []time.Duration{100 * time.Millisecond, 50 * time.Millisecond} {
 		r := newRig(t)
 		r.start(map[string]any{"on_failure": []string{"release", "withhold"}})
@@ -53,6 +54,7 @@ func TestLittleTime(t *testing.T) {
 // TestInAChain: the dead letter says that a policy has rejected the record. The verdict arrives in time, even if the
 // chain allows less time than the policy's budget.
 func TestInAChain(t *testing.T) {
+	t.Parallel()
 	for name, down := range map[string]bool{"up": false, "down": true} {
 		r := newRig(t)
 		if down {

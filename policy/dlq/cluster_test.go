@@ -13,6 +13,7 @@ import (
 )
 
 func TestSASL(t *testing.T) {
+	t.Parallel()
 	for _, mechanism := range []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"} {
 		t.Run(mechanism, func(t *testing.T) {
 			r := newRig(t, kfake.EnableSASL(), kfake.Superuser(mechanism, "alice", "secret"), kfake.Superuser("PLAIN", "reader", "r"))

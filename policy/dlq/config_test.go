@@ -15,6 +15,7 @@ import (
 )
 
 func TestParse(t *testing.T) {
+	t.Parallel()
 	c, err := Parse([]byte(`{
 		"cluster": {"bootstrap": ["k:9092"], "tls": {"ca": "/ca"}, "sasl": {"mechanism": "SCRAM-SHA-512", "username": "u", "password_file": "/p"}},
 		"clusters": {"east": {"bootstrap": ["e:1"]}}, "source": {"bootstrap": ["s:1"]},
@@ -48,6 +49,7 @@ func TestParse(t *testing.T) {
 }
 
 func TestMistakes(t *testing.T) {
+	t.Parallel()
 	const good = `"cluster": {"bootstrap": ["k:9092"]}`
 	for config, keys := range map[string]string{
 		``:      "cluster.bootstrap",
@@ -100,6 +102,7 @@ func mistaken(t *testing.T, err error) (keys []string) {
 // TestNewFails: the error names the key whose file is missing, and New leaves nothing open. CheckClients finds the same
 // mistakes.
 func TestNewFails(t *testing.T) {
+	t.Parallel()
 	missing := filepath.Join(t.TempDir(), "missing")
 	rubbish := filepath.Join(t.TempDir(), "rubbish")
 	if err := os.WriteFile(rubbish, []byte("rubbish"), 0o600); err != nil {
@@ -141,6 +144,7 @@ func TestNewFails(t *testing.T) {
 
 // TestShadowed: the error names the earlier rule that makes a rule useless.
 func TestShadowed(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ earlier, later, says string }{
 		{``, `"topic": "a"`, "is for everyone"},
 		{`"topic": "*", "group": "**"`, `"topic": "a"`, "is for everyone"},
@@ -172,6 +176,7 @@ func TestShadowed(t *testing.T) {
 
 // Clients can be created for every configuration that Parse accepts.
 func TestLargest(t *testing.T) {
+	t.Parallel()
 	config := []byte(`{"cluster": {"bootstrap": ["k:1"]}, "on_failure": ["withhold"], "memory": "1024GiB", "max_record": "512MiB"}`)
 	p, err := New(t.Context(), "dlq", config, Deps{})
 	if err != nil {
@@ -193,6 +198,7 @@ func FuzzParse(f *testing.F) {
 }
 
 func TestUpstreamIsTheDefault(t *testing.T) {
+	t.Parallel()
 	up := &Upstream{Bootstrap: []string{"up:1"}, TLS: &TLS{CA: "/ca"}}
 	for _, config := range []string{``, `{"cluster": null, "rules": null, "create": null, "budget": null, "transactions": "queue"}`,
 		`{"cluster": {"sasl": {"mechanism": "OAUTHBEARER", "token_file": "/t"}}, "stand_down": "when_effective"}`} {

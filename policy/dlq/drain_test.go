@@ -45,6 +45,7 @@ func (r *rig) drained(result string) float64 {
 // TestRefusedInFullSpool: a dead letter that its topic will never accept is set aside, even if the spool has no room
 // for a second copy. The dead letters after it are delivered. Each one counts once.
 func TestRefusedInFullSpool(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		size  string
 		err   *kerr.Error
@@ -75,6 +76,7 @@ func TestRefusedInFullSpool(t *testing.T) {
 
 // TestDrainedWithoutPayload: a dead letter that has lost its payload on the way counts once.
 func TestDrainedWithoutPayload(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.spoolLarge(map[string]any{"budget": "50ms"}, kerr.MessageTooLarge)
 	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
@@ -87,6 +89,7 @@ func TestDrainedWithoutPayload(t *testing.T) {
 // TestPartitionDown: while one partition of a dead-letter topic accepts nothing, the dead letters for the others are
 // written once, and not again with each attempt.
 func TestPartitionDown(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	up := r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"budget": "50ms"})
@@ -119,6 +122,7 @@ func TestPartitionDown(t *testing.T) {
 // TestSettleInOrder: a dead letter is set aside only after those before it are done. Otherwise it would be set aside
 // again with each attempt.
 func TestSettleInOrder(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(nil)
 	testkit.Eventually(t, "the spool is open", r.spoolOpen)
@@ -147,6 +151,7 @@ func TestSettleInOrder(t *testing.T) {
 
 // TestDrainReportsEachCause: each cause of an outage is reported once, even if the causes alternate.
 func TestDrainReportsEachCause(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(nil)
 	q, err := r.policy.store.opened().Queue("@dlq.orders")
@@ -170,6 +175,7 @@ func TestDrainReportsEachCause(t *testing.T) {
 
 // TestSpoolDamageIsReported: a wrong bit on the disk affects only one dead letter, and the operator is told.
 func TestSpoolDamageIsReported(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	up := r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"budget": "50ms"})

@@ -49,6 +49,7 @@ var ways = map[string]func(r *rig) (up func()){
 }
 
 func TestSpool(t *testing.T) {
+	t.Parallel()
 	for name, way := range ways {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -81,6 +82,7 @@ func TestSpool(t *testing.T) {
 }
 
 func TestSpoolSurvivesRestart(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	up := r.down(kerr.NotEnoughReplicas)
 	r.start(nil)
@@ -101,6 +103,7 @@ func TestSpoolSurvivesRestart(t *testing.T) {
 }
 
 func TestFailureModes(t *testing.T) {
+	t.Parallel()
 	change := func(first, last int64) policy.Edit {
 		return policy.Edit{Partition: 1, First: first, Last: last, Action: policy.Change, Type: policy.Release}
 	}
@@ -155,6 +158,7 @@ func block(t *testing.T, dir string) {
 }
 
 func TestLockedSpool(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.down(kerr.NotEnoughReplicas)
 	other, err := spool.Open(SpoolDir(r.state, "dlq"), spool.Options{MaxBytes: 1 << 20})
@@ -181,6 +185,7 @@ func TestLockedSpool(t *testing.T) {
 }
 
 func TestTooLarge(t *testing.T) {
+	t.Parallel()
 	for _, size := range []int{200, 2 << 20} { // the first size shares a batch, the second one does not
 		for _, c := range []struct{ mode, fate string }{{"headers_only", "3 produced"}, {"on_failure", "2 produced, 1 withheld"}} {
 			r := newRig(t)
@@ -231,6 +236,7 @@ func refuseAbove(q *kmsg.ProduceRequest, limit int, err *kerr.Error) (kmsg.Respo
 // TestSpoolTakesLargeLettersInPieces: writing to the spool does not need the same memory a second time. If not
 // everything fits, the spool keeps what does.
 func TestSpoolTakesLargeLettersInPieces(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"budget": "50ms", "spool": map[string]any{"max_bytes": "3MiB"}})
@@ -247,6 +253,7 @@ func TestSpoolTakesLargeLettersInPieces(t *testing.T) {
 // TestSpooledTooLate: the spool writes a dead letter after its request has given up. It must then be delivered without
 // waiting for another one.
 func TestSpooledTooLate(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(nil)
 	over, cancel := context.WithCancel(t.Context())
@@ -294,6 +301,7 @@ func (r *rig) ids(offsets ...int64) []string {
 // TestOrderOfChoices has the choices release, then spool. The spool is then used only for records that a Release would
 // lose.
 func TestOrderOfChoices(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"on_failure": []string{"release", "spool", "withhold"}, "budget": "50ms"})
@@ -309,6 +317,7 @@ func TestOrderOfChoices(t *testing.T) {
 // TestFullSpool: if the spool is full, dead letters are produced in the remaining time. If that fails, too, the next
 // choice applies.
 func TestFullSpool(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	up := r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"spool": map[string]any{"max_bytes": "1MiB"}, "budget": "50ms"})
@@ -335,6 +344,7 @@ func TestFullSpool(t *testing.T) {
 // TestRefused: dead letters that the topic does not accept are set aside, and do not block others. After the topic was
 // changed, an operator can put them back as the documentation says.
 func TestRefused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	up := r.down(kerr.NotEnoughReplicas)
 	further := map[string]any{"too_large": "on_failure", "on_failure": []string{"spool", "withhold"}, "budget": "50ms"}
@@ -381,6 +391,7 @@ func TestRefused(t *testing.T) {
 
 // TestProducerIDRefused: for a while, the cluster refuses the producer id that idempotence needs.
 func TestProducerIDRefused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	fault := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.ClusterAuthorizationFailed, Count: -1, TopLevel: true})
 	r.start(nil)
@@ -397,6 +408,7 @@ func TestProducerIDRefused(t *testing.T) {
 
 // TestReleaseAtLimitWithholds: if a Release would lose one offset, the whole partition is withheld.
 func TestReleaseAtLimitWithholds(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"on_failure": []string{"release", "withhold"}, "budget": "50ms"})

@@ -66,6 +66,7 @@ func (r *rig) finalize(level int16) {
 }
 
 func TestStandDown(t *testing.T) {
+	t.Parallel()
 	group := func(topic string) map[string]string {
 		return map[string]string{keyQueueTopic: topic, keyQueueCopy: "true"}
 	}
@@ -121,6 +122,7 @@ func TestStandDown(t *testing.T) {
 }
 
 func TestGroupSettings(t *testing.T) {
+	t.Parallel()
 	group, broker := map[string]string{keyGroupLimit: "3", keyGroupLock: "20000"}, map[string]string{keyBrokerLimit: "7", keyBrokerLock: "40000"}
 	for name, c := range map[string]struct {
 		groupSettings groupSettings
@@ -144,6 +146,7 @@ func TestGroupSettings(t *testing.T) {
 
 // TestGroupSettingsUnreadable: if the settings cannot be read, those from the configuration apply.
 func TestGroupSettingsUnreadable(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeConfigs}, Err: kerr.GroupAuthorizationFailed, Count: -1})
 	r.start(map[string]any{"source": r.address()})
@@ -159,6 +162,7 @@ func TestGroupSettingsUnreadable(t *testing.T) {
 // TestBrokerQueueTurnedOff: the policy writes dead letters again after the broker's queue was turned off, or when its
 // state is not known. This starts with the first Reject after a quiet time.
 func TestBrokerQueueTurnedOff(t *testing.T) {
+	t.Parallel()
 	for _, quiet := range []time.Duration{2*groupRetry + time.Millisecond, time.Hour} {
 		for _, how := range []string{"off", "unreadable", "silent"} {
 			r := newRig(t)
@@ -199,6 +203,7 @@ func TestBrokerQueueTurnedOff(t *testing.T) {
 // TestLimitIsLowered: the delivery limit is lowered during a quiet time. The old limit must not apply to the first
 // Reject or Release after it.
 func TestLimitIsLowered(t *testing.T) {
+	t.Parallel()
 	for _, silent := range []bool{false, true} {
 		r := newRig(t)
 		var limit atomic.Value
@@ -231,6 +236,7 @@ func TestLimitIsLowered(t *testing.T) {
 // TestBusyGroupDoesNotWait: while settings are read again, decisions use the old ones. If the source does not answer,
 // only one decision waits for it.
 func TestBusyGroupDoesNotWait(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	var silent atomic.Bool
 	r.cluster.ControlKey(int16(kmsg.DescribeConfigs), func(kmsg.Request) (kmsg.Response, error, bool) {
@@ -265,6 +271,7 @@ func TestBusyGroupDoesNotWait(t *testing.T) {
 // TestWaitsAgain: after a read that was late, the settings become too old again in the next quiet time, and a decision
 // waits again.
 func TestWaitsAgain(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	on := groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {keyQueueTopic: "dlq.g", keyQueueCopy: "true"}},
 		kmsg.ConfigResourceTypeTopic: {"dlq.g": {keyQueueAllow: "true"}}}
@@ -290,6 +297,7 @@ func TestWaitsAgain(t *testing.T) {
 
 // TestReleaseAtTheLimit: the group's own delivery limit applies.
 func TestReleaseAtTheLimit(t *testing.T) {
+	t.Parallel()
 	for limit, text := range map[int]string{2: "dead letters: 2 produced, 2 for a release at the delivery limit", 3: ""} {
 		for _, on := range [][]string{{"reject", "release_at_limit"}, {"reject"}} {
 			r := newRig(t)
@@ -317,6 +325,7 @@ func TestReleaseAtTheLimit(t *testing.T) {
 }
 
 func TestBreaker(t *testing.T) {
+	t.Parallel()
 	for _, open := range []string{"release", "pass"} {
 		r := newRig(t)
 		now := time.Now()
@@ -363,6 +372,7 @@ func (r *rig) rejected(q *policy.Request, code int16) {
 
 // TestRefusedRejectsDoNotOpenBreaker: Rejects that the broker refused or never saw do not count for the group.
 func TestRefusedRejectsDoNotOpenBreaker(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"breaker": map[string]any{"rate": 2, "window": "1m", "open": "pass"}})
 	r.keep(2)
@@ -377,6 +387,7 @@ func TestRefusedRejectsDoNotOpenBreaker(t *testing.T) {
 }
 
 func TestBreakerStaysOpen(t *testing.T) {
+	t.Parallel()
 	c := &Breaker{Rate: 10, Window: time.Second, Probe: 5 * time.Second}
 	now := time.Now()
 	b := &breaker{start: now}
@@ -397,6 +408,7 @@ func TestBreakerStaysOpen(t *testing.T) {
 
 // TestBreakerAfterQuiet: a breaker closes at the first request after a quiet window, if a probe is due.
 func TestBreakerAfterQuiet(t *testing.T) {
+	t.Parallel()
 	c := &Breaker{Rate: 10, Window: time.Second, Probe: 5 * time.Second}
 	for quiet, open := range map[time.Duration]bool{1500 * time.Millisecond: true, 4 * time.Second: true, time.Hour: false} {
 		now := time.Now()
@@ -413,6 +425,7 @@ func TestBreakerAfterQuiet(t *testing.T) {
 
 // Without a source, the policy has the limits of the rest of the proxy.
 func TestSharedLimits(t *testing.T) {
+	t.Parallel()
 	limits := &policy.DeliveryLimits{Default: 7, Groups: map[string]int{"set": 9}}
 	limits.Delivered(&policy.Delivery{Group: "seen", Acquired: []policy.Acquisition{{DeliveryCount: 8}}})
 	for own, want := range map[int][3]int{5: {7, 9, 8}, 7: {7, 9, 8}, 3: {3, 9, 3}} {

@@ -20,6 +20,7 @@ import (
 
 // However a dead letter loses its payload, it is counted once, as unavailable, and the log says so.
 func TestCountedAfterTheLastFallback(t *testing.T) {
+	t.Parallel()
 	for _, way := range []string{"topic", "max_record", "spool", "infer"} {
 		t.Run(way, func(t *testing.T) {
 			r := newRig(t)
@@ -50,6 +51,7 @@ func TestCountedAfterTheLastFallback(t *testing.T) {
 
 // A hosted cluster limits the size of messages. The topic gets as much as it allows.
 func TestCreateWithinClusterPolicy(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	sizes := make(chan int, 1)
 	r.cluster.ControlKey(int16(kmsg.CreateTopics), func(q kmsg.Request) (kmsg.Response, error, bool) {
@@ -79,6 +81,7 @@ func TestCreateWithinClusterPolicy(t *testing.T) {
 }
 
 func TestLongestTopicNameFitsTheSpool(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	up := r.down(kerr.TopicAuthorizationFailed)
 	r.start(map[string]any{"create": map[string]any{}, "clusters": map[string]any{"archive": r.address()}, "rules": []any{map[string]any{"cluster": "archive"}}})
@@ -93,6 +96,7 @@ func TestLongestTopicNameFitsTheSpool(t *testing.T) {
 }
 
 func TestSpoolBelongsToItsCluster(t *testing.T) {
+	t.Parallel()
 	old, other := newRig(t, kfake.ClusterID("old")), newRig(t, kfake.ClusterID("other"))
 	other.state = old.state
 	old.keep(2)
@@ -125,6 +129,7 @@ func TestSpoolBelongsToItsCluster(t *testing.T) {
 
 // Only a confirmed Accept by the holder of a later delivery cancels a dead letter, whichever is seen first.
 func TestWhatCancelsADeadLetter(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(*policy.Outcome, *policy.Acquisition){
 		"cancels":          func(*policy.Outcome, *policy.Acquisition) {},
 		"refused":          func(o *policy.Outcome, _ *policy.Acquisition) { o.Reply.Partitions[0].ErrorCode = 121 },
@@ -162,6 +167,7 @@ func TestWhatCancelsADeadLetter(t *testing.T) {
 
 // A last delivery can end before the group's settings were read for the first time.
 func TestLapsedBeforeTheLimitIsKnown(t *testing.T) {
+	t.Parallel()
 	for limit, counts := range map[string][2]int16{"2": {1, 2}, "8": {5, 8}} {
 		r, lapsed := newRig(t), make(chan struct{})
 		r.describe(func() groupSettings {
@@ -180,6 +186,7 @@ func TestLapsedBeforeTheLimitIsKnown(t *testing.T) {
 }
 
 func TestLapsedMarkerWithoutSource(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"infer": true, "budget": "5s"})
 	l := r.lapse(0, 5)

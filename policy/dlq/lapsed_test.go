@@ -39,6 +39,7 @@ func (r *rig) answered(offset int64, kind int8, code int16, now time.Time) *poli
 
 // TestLapsedAtTheLimit: a record without an acknowledgement is lost only if this was its last delivery.
 func TestLapsedAtTheLimit(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"infer": true, "on_failure": []string{"spool", "withhold"}})
 	r.keep(9)
@@ -69,6 +70,7 @@ func TestLapsedAtTheLimit(t *testing.T) {
 // TestLostWithoutDeadLetter: records count as lost if there is no dead letter, whether none is configured or none could
 // be written.
 func TestLostWithoutDeadLetter(t *testing.T) {
+	t.Parallel()
 	for _, infer := range []bool{false, true} {
 		r := newRig(t)
 		r.down(kerr.TopicAuthorizationFailed)
@@ -88,6 +90,7 @@ func TestLostWithoutDeadLetter(t *testing.T) {
 // TestLapsedOfUnknownTopic: the policy asks the source for the topic's name, and knows the group's own limit before a
 // record reaches it.
 func TestLapsedOfUnknownTopic(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.fill(1, kgo.NoCompression())
 	r.start(map[string]any{"infer": true, "source": r.address()})
@@ -103,6 +106,7 @@ func TestLapsedOfUnknownTopic(t *testing.T) {
 
 // TestInferredIntoSpool: a dead letter that the cluster did not accept in time counts as spooled.
 func TestInferredIntoSpool(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	up := ways["silent"](r)
 	r.start(map[string]any{"infer": true, "on_failure": []string{"spool", "withhold"}, "budget": "50ms"})
@@ -118,6 +122,7 @@ func TestInferredIntoSpool(t *testing.T) {
 
 // TestInferredWithoutSpool: a missing topic is created, and a payload that the topic would not accept is removed.
 func TestInferredWithoutSpool(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"infer": true, "source": r.address(), "on_failure": []string{"withhold"}, "topic": "dlq.made",
 		"create": map[string]any{"replication": 1}, "max_record": "64KiB"})
@@ -137,6 +142,7 @@ func TestInferredWithoutSpool(t *testing.T) {
 }
 
 func TestVerdicts(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(nil)
 	o := r.answered(0, policy.Reject, 0, time.Now())

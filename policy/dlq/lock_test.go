@@ -14,6 +14,7 @@ import (
 )
 
 func TestTimes(t *testing.T) {
+	t.Parallel()
 	const ms, s = time.Millisecond, time.Second
 	for _, c := range []struct {
 		left          time.Duration // remaining time of the lock
@@ -52,6 +53,7 @@ func TestTimes(t *testing.T) {
 // TestSourceDoesNotAnswerInTime: the source does not answer. The records that are accepted in the same request must
 // still be in time.
 func TestSourceDoesNotAnswerInTime(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.fill(3, kgo.NoCompression())
 	r.cluster.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
@@ -74,6 +76,7 @@ func TestSourceDoesNotAnswerInTime(t *testing.T) {
 
 // TestExpiredLock: the dead letter is written even if the lock has already run out, if that is quick.
 func TestExpiredLock(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"on_failure": []string{"release", "withhold"}})
 	r.keep(2)
@@ -88,6 +91,7 @@ func TestExpiredLock(t *testing.T) {
 // TestLastDeliveryBeforeTheLock: if a record would be lost without its dead letter, the policy waits for it longer than
 // for others.
 func TestLastDeliveryBeforeTheLock(t *testing.T) {
+	t.Parallel()
 	for _, count := range []int16{1, 5} {
 		r := newRig(t)
 		up := r.down(kerr.NotEnoughReplicas)

@@ -10,6 +10,7 @@ import (
 
 // Four last deliveries expire. The member releases one late and rejects another, so only two records are lost.
 func TestLateAcknowledgementIsNoLoss(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(nil)
 	r.keep(4)
@@ -32,6 +33,7 @@ func TestLateAcknowledgementIsNoLoss(t *testing.T) {
 }
 
 func TestLossIsCountedWhenItIsDue(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(nil)
 	r.keep(1)

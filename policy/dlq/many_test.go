@@ -19,6 +19,7 @@ import (
 // TestMany: many connections reject records, the cluster fails one request in three, and there is memory for only a few
 // dead letters. Each forwarded Reject has its dead letter, with the payload.
 func TestMany(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	turn := 0
 	r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas, Count: -1, When: func(kmsg.Request) bool {
@@ -53,6 +54,7 @@ func TestMany(t *testing.T) {
 
 // TestCloseWhileDeciding: Close ends decisions at once, and the rejected records are withheld or spooled.
 func TestCloseWhileDeciding(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		r.cluster.KeepControl()
@@ -76,6 +78,7 @@ func TestCloseWhileDeciding(t *testing.T) {
 
 // TestClientGone: a decision ends with its context.
 func TestClientGone(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"budget": "1m"})
@@ -90,6 +93,7 @@ func TestClientGone(t *testing.T) {
 }
 
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	registry := prometheus.NewRegistry()
 	config := []byte(`{"cluster": {"bootstrap": ["127.0.0.1:1"]}}`)
 	deps := Deps{StateDir: t.TempDir(), Metrics: registry}

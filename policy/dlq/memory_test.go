@@ -74,6 +74,7 @@ func (l *counted) Record(topic codec.UUID, partition int32, offset int64) (polic
 // TestNoRoom: a request does not hold the record while it waits for memory. If it gets none in time, the dead letter
 // goes to the spool.
 func TestNoRoom(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"budget": "1m"})
 	r.keep(2)
@@ -98,6 +99,7 @@ func TestNoRoom(t *testing.T) {
 }
 
 func TestNoRoomInTime(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		late bool // there is memory for late dead letters
 		want string
@@ -123,6 +125,7 @@ func TestNoRoomInTime(t *testing.T) {
 
 // TestNoRoomToFetch: fetching waits until others no longer need their answers.
 func TestNoRoomToFetch(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.fill(3, kgo.GzipCompression())
 	r.start(map[string]any{"source": r.address(), "budget": "1m"})
@@ -145,6 +148,7 @@ func TestNoRoomToFetch(t *testing.T) {
 
 // TestNoRoomToDrain: dead letters that are read back from the spool have their own memory.
 func TestNoRoomToDrain(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	up := r.down(kerr.NotEnoughReplicas)
 	r.start(nil)
@@ -164,6 +168,7 @@ func TestNoRoomToDrain(t *testing.T) {
 // TestBacklogMakesRoom: dead letters that wait because of others in the spool go there at once when memory is short.
 // They do not block the next one of the same request.
 func TestBacklogMakesRoom(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"memory": "1MiB", "max_record": "128KiB"})
@@ -184,6 +189,7 @@ func TestBacklogMakesRoom(t *testing.T) {
 
 // TestLapsedWaitsForRoom: the dead letter of an archived record takes its memory from the same budget.
 func TestLapsedWaitsForRoom(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"infer": true, "on_failure": []string{"withhold"}, "source": r.address()})
 	r.keep(1)

@@ -12,6 +12,7 @@ import (
 // The series that alerts may watch exist from the start, with the value 0. Prometheus sees no increase in a series that
 // first appears at 1.
 func TestSeriesFromTheStart(t *testing.T) {
+	t.Parallel()
 	registry := prometheus.NewRegistry()
 	p, err := New(t.Context(), "dlq", []byte(`{"cluster": {"bootstrap": ["127.0.0.1:1"]}, "on_failure": ["withhold"]}`), Deps{Metrics: registry})
 	if err != nil {

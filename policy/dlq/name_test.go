@@ -16,6 +16,7 @@ import (
 // TestUnknownName rejects records of a topic whose name the proxy has not seen. No dead letter may go to a topic that
 // is named after an id.
 func TestUnknownName(t *testing.T) {
+	t.Parallel()
 	rule := func(match map[string]any, target string) map[string]any {
 		return map[string]any{"match": match, "topic": target}
 	}
@@ -59,6 +60,7 @@ func TestUnknownName(t *testing.T) {
 
 // TestUnknownNameAtTheLimit: the acknowledgement is withheld, because the record would be lost.
 func TestUnknownNameAtTheLimit(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(nil)
 	r.keep(1)
@@ -71,6 +73,7 @@ func TestUnknownNameAtTheLimit(t *testing.T) {
 
 // TestUnknownNameIsAskedOnce: the source is asked only once for all records of a partition.
 func TestUnknownNameIsAskedOnce(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"source": r.address()})
 	r.keep(3)
@@ -92,6 +95,7 @@ func TestUnknownNameIsAskedOnce(t *testing.T) {
 // TestSourceIsSilent: if the source does not answer and the name is not needed, the dead letter is written without it,
 // while there is still time.
 func TestSourceIsSilent(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, kfake.SeedTopics(3, "dlq.all"))
 	r.cluster.ControlKey(int16(kmsg.Metadata), func(q kmsg.Request) (kmsg.Response, error, bool) {
 		r.cluster.KeepControl()
@@ -109,6 +113,7 @@ func TestSourceIsSilent(t *testing.T) {
 
 // TestInferredWithoutName: dead letters that cannot be written are counted.
 func TestInferredWithoutName(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"infer": true, "on_failure": []string{"spool", "withhold"}})
 	r.keep(1)

@@ -17,6 +17,7 @@ import (
 )
 
 func TestCheck(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	for name, configs := range map[string]map[string]*string{"dead.large": {keyMaxMessage: new("2000000")},
 		"dead.compact": {"cleanup.policy": new("compact,delete")}, "dead.short": {"retention.ms": new("60000"), "retention.bytes": new("1000000")}} {
@@ -56,6 +57,7 @@ func TestCheck(t *testing.T) {
 
 // Missing permissions are reported for topics that exist.
 func TestCheckPermissions(t *testing.T) {
+	t.Parallel()
 	topic := func(name string, pattern kmsg.ACLResourcePatternType, op kmsg.ACLOperation) kfake.ACL {
 		return kfake.ACL{Resource: kmsg.ACLResourceTypeTopic, Name: name, Pattern: pattern, Operation: op, Allow: true}
 	}

@@ -43,6 +43,7 @@ func (r *rig) fill(n int, codec kgo.CompressionCodec) []*kgo.Record {
 }
 
 func TestFetchedAgain(t *testing.T) {
+	t.Parallel()
 	codecs := map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
 		"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
 	for name, codec := range codecs {
@@ -71,6 +72,7 @@ func TestFetchedAgain(t *testing.T) {
 }
 
 func TestUnavailable(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		source bool
 		fault  *kerr.Error
@@ -128,6 +130,7 @@ func throttled(q *kmsg.FetchRequest) kmsg.Response {
 
 // TestFetchFailsForNow: a record that can be delivered again does not lose its payload to a failure that may pass.
 func TestFetchFailsForNow(t *testing.T) {
+	t.Parallel()
 	for name, breakSource := range map[string]func(*rig){
 		"quota": func(r *rig) { r.onFetch(throttled) },
 		"leader": func(r *rig) {
@@ -154,6 +157,7 @@ func TestFetchFailsForNow(t *testing.T) {
 
 // TestThrottledFetchIsRepeated: a quota delays a dead letter, also that of a last delivery.
 func TestThrottledFetchIsRepeated(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.limit = time.Minute
 	r.fill(2, kgo.NoCompression())
@@ -173,6 +177,7 @@ func TestThrottledFetchIsRepeated(t *testing.T) {
 
 // TestFetchingProlongs: without a spool, each record that is fetched again starts the budget anew, within the lock.
 func TestFetchingProlongs(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.fill(1, kgo.NoCompression())
 	r.start(map[string]any{"source": r.address(), "on_failure": []string{"release", "withhold"}})
@@ -196,6 +201,7 @@ func TestFetchingProlongs(t *testing.T) {
 // TestBatchAboveTheLimit: a batch that is too large for the memory limit is not read, compressed or not, and the dead
 // letter names that limit.
 func TestBatchAboveTheLimit(t *testing.T) {
+	t.Parallel()
 	batch.SetLimit(2 << 20)
 	defer batch.SetLimit(batch.MaxSize)
 	for _, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression()} {
@@ -219,6 +225,7 @@ func TestBatchAboveTheLimit(t *testing.T) {
 
 // TestUnavailableFails: with this setting, a record that cannot be found counts as a failure. A spool would not help.
 func TestUnavailableFails(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"unavailable": "on_failure"})
 	if v := r.decide(r.request(1, reject(0, 0))); len(v.Edits) != 1 || v.Edits[0].Type != policy.Release || len(r.spool()) != 0 {
@@ -228,6 +235,7 @@ func TestUnavailableFails(t *testing.T) {
 
 // TestLeaderMoves: the policy looks up the new leader, and fetches again.
 func TestLeaderMoves(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, kfake.NumBrokers(2))
 	r.fill(2, kgo.NoCompression())
 	r.start(map[string]any{"source": r.address()})

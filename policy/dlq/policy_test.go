@@ -9,6 +9,7 @@ import (
 )
 
 func TestRejectIsDeadLettered(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(nil)
 	r.keep(3)
@@ -27,6 +28,7 @@ func TestRejectIsDeadLettered(t *testing.T) {
 }
 
 func TestNothingToDo(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(nil)
 	for name, q := range map[string]*policy.Request{
@@ -42,6 +44,7 @@ func TestNothingToDo(t *testing.T) {
 
 // TestPolicy runs the tests that the plugin also has to pass.
 func TestPolicy(t *testing.T) {
+	t.Parallel()
 	policytest.DeadLetters(t, func(t *testing.T, config, state string) (policy.Policy, io.Closer, error) {
 		p, err := New(t.Context(), "dlq", []byte(config), Deps{StateDir: state})
 		if err == nil {

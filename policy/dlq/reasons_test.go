@@ -12,6 +12,7 @@ import (
 )
 
 func TestReasons(t *testing.T) {
+	t.Parallel()
 	socket := filepath.Join(t.TempDir(), "reasons.sock")
 	client := &http.Client{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 		return net.Dial("unix",
@@ -64,6 +65,7 @@ func TestReasons(t *testing.T) {
 
 // TestReasonsSocket: a socket that another process listens to stays, and an abandoned one is replaced.
 func TestReasonsSocket(t *testing.T) {
+	t.Parallel()
 	socket := filepath.Join(t.TempDir(), "reasons.sock")
 	first, err := newReasons(&Reasons{Listen: socket, Keep: 1})
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 // TestClaimedRecords: a client that only claims to hold a record cannot make the policy use its own permissions.
 // Nothing is fetched, written, created or asked for.
 func TestClaimedRecords(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	asked := 0 // except for the first check of the connection
 	r.cluster.Control(func(q kmsg.Request) (kmsg.Response, error, bool) {
@@ -38,6 +39,7 @@ func TestClaimedRecords(t *testing.T) {
 // TestOneLetterForEachDelivery: a client can repeat a Reject that the broker refuses, but that must not write another
 // dead letter each time. A record that was only released before has none yet.
 func TestOneLetterForEachDelivery(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(nil)
 	r.keep(2)

@@ -13,6 +13,7 @@ import (
 )
 
 func TestRoute(t *testing.T) {
+	t.Parallel()
 	c, err := Parse([]byte(`{"cluster": {"bootstrap": ["k:1"]}, "clusters": {"east": {"bootstrap": ["k:2"]}}, "topic": "dlq.{topic}", "rules": [
 		{"match": {"topic": "pay.*", "principal": "User:a*"}, "topic": "dlq.{group}.{topic}"},
 		{"match": {"topic": "pay.*"}, "cluster": "east"},
@@ -43,6 +44,7 @@ func TestRoute(t *testing.T) {
 
 // Without the name of its topic, nobody can tell whether a rejected dead letter would return to that topic.
 func TestUnnamedDeadLetterDoesNotLoop(t *testing.T) {
+	t.Parallel()
 	c, err := Parse([]byte(`{"cluster": {"bootstrap": ["k:1"]}, "topic": "dlq.all"}`))
 	if err != nil {
 		t.Fatal(err)
@@ -58,6 +60,7 @@ func TestUnnamedDeadLetterDoesNotLoop(t *testing.T) {
 
 // TestOtherCluster writes to two clusters, and creates the topics.
 func TestOtherCluster(t *testing.T) {
+	t.Parallel()
 	r, east := newRig(t), newRig(t)
 	r.start(map[string]any{"clusters": map[string]any{"east": east.address()}, "create": map[string]any{"partitions": 4, "replication": 1,
 		"retention": "30d"},
@@ -84,6 +87,7 @@ func TestOtherCluster(t *testing.T) {
 
 // TestAgain rejects a dead letter from a dead-letter topic.
 func TestAgain(t *testing.T) {
+	t.Parallel()
 	for _, again := range []bool{false, true} {
 		r := newRig(t)
 		r.start(map[string]any{"redeadletter": again, "create": map[string]any{"replication": 1}})
@@ -108,6 +112,7 @@ func TestAgain(t *testing.T) {
 }
 
 func TestLoopIsRefused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"topic": "dlq.orders"})
 	r.keep(1)
@@ -121,6 +126,7 @@ func TestLoopIsRefused(t *testing.T) {
 
 // TestRangesOfAnyLength: very long ranges are not expanded.
 func TestRangesOfAnyLength(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"max_letters": 10})
 	r.keep(9)
@@ -163,6 +169,7 @@ func TestRangesOfAnyLength(t *testing.T) {
 }
 
 func TestTransaction(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(nil)
 	q := r.request(1, reject(0, 0))
@@ -173,6 +180,7 @@ func TestTransaction(t *testing.T) {
 }
 
 func TestLockLeft(t *testing.T) {
+	t.Parallel()
 	now := time.Now()
 	parts := []part{{items: []*item{{}, {lockUntil: now.Add(40 * time.Second)}}}, {items: []*item{{lockUntil: now.Add(9 * time.Second)}}}}
 	if d := lockLeft(parts, now, 30*time.Second); d != 9*time.Second {

@@ -15,6 +15,7 @@ import (
 // TestLargeLettersOfOtherTopics: a topic that accepts nothing does not delay large dead letters for other topics,
 // neither new ones nor those from the spool.
 func TestLargeLettersOfOtherTopics(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, kfake.SeedTopics(3, "other", "dlq.other"))
 	refused := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "dlq.orders", Err: kerr.NotEnoughReplicas, Count: -1})
 	r.start(map[string]any{"budget": "5s", "on_failure": []string{"spool", "withhold"}})
@@ -42,6 +43,7 @@ func TestLargeLettersOfOtherTopics(t *testing.T) {
 
 // TestLargestRecord: the policy starts with the largest values that the configuration allows.
 func TestLargestRecord(t *testing.T) {
+	t.Parallel()
 	const config = `{"cluster": {"bootstrap": ["127.0.0.1:1"]}, "max_record": "512MiB", "memory": "1024GiB", "on_failure": ["withhold"]}`
 	p, err := New(t.Context(), "dlq", []byte(config), Deps{})
 	if err != nil {

@@ -26,6 +26,7 @@ func (r *rig) admin() *kadm.Client {
 
 // TestTopicIsMadeAnew: an operator empties a dead-letter topic by deleting it and creating it again.
 func TestTopicIsMadeAnew(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"on_failure": []string{"spool", "withhold"}})
 	r.keep(3)
@@ -56,6 +57,7 @@ func TestTopicIsMadeAnew(t *testing.T) {
 
 // TestTopicIsMadeAgain: the policy creates a topic again that it created before and somebody has deleted.
 func TestTopicIsMadeAgain(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"topic": "dlq.made", "create": map[string]any{"replication": 1}, "on_failure": []string{"withhold"},
 		"budget": "5s"}) // enough time for the client to learn that the topic is gone
@@ -71,6 +73,7 @@ func TestTopicIsMadeAgain(t *testing.T) {
 
 // TestTopicCannotBeMade: the reason says why the topic could not be created, not only that it is missing.
 func TestTopicCannotBeMade(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.TopicAuthorizationFailed, Count: -1})
 	r.start(map[string]any{"topic": "dlq.made", "budget": "5s", "create": map[string]any{"replication": 1}, "on_failure": []string{"withhold"}})
@@ -84,6 +87,7 @@ func TestTopicCannotBeMade(t *testing.T) {
 // TestTopicIsThereAlready: if the topic exists, the policy needs no permission to create it, and does not try again
 // with each dead letter.
 func TestTopicIsThereAlready(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	fault := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.TopicAuthorizationFailed, Count: -1})
 	r.start(map[string]any{"create": map[string]any{"replication": 1}, "on_failure": []string{"withhold"}})

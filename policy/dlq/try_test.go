@@ -19,6 +19,7 @@ import (
 // TestWrongPassword: a wrong password is reported at the start, and the first Reject goes to the spool at once. After
 // the password is corrected, dead letters are written.
 func TestWrongPassword(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, kfake.EnableSASL(), kfake.User("PLAIN", "letters", "right"))
 	password := filepath.Join(t.TempDir(), "password")
 	write := func(text string) {
@@ -41,6 +42,7 @@ func TestWrongPassword(t *testing.T) {
 
 // TestUnreachableBroker: the text distinguishes a wrong password from an unreachable broker.
 func TestUnreachableBroker(t *testing.T) {
+	t.Parallel()
 	const closed = "the broker closed the connection (it may want tls or sasl, or none)"
 	for _, c := range []struct {
 		err  error

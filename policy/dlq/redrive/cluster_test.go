@@ -33,6 +33,7 @@ func (l *largestWritten) OnProduceBatchWritten(_ kgo.BrokerMetadata, topic strin
 }
 
 func TestBatchRecords(t *testing.T) {
+	t.Parallel()
 	for asked, want := range map[int]int64{0: 1, 7: 7} {
 		opts, cl := brokers(t, "orders", "dlq.orders")
 		putLetters(t, cl, 300)
@@ -48,6 +49,7 @@ func TestBatchRecords(t *testing.T) {
 }
 
 func TestCoordinatorComesLate(t *testing.T) {
+	t.Parallel()
 	cluster, opts, cl := broker(t, "orders", "dlq.orders")
 	putLetters(t, cl, 5)
 	refusals := 0
@@ -71,6 +73,7 @@ func TestCoordinatorComesLate(t *testing.T) {
 
 // Each change happens between the plan and the first transaction.
 func TestTopicsChangeDuringARun(t *testing.T) {
+	t.Parallel()
 	for name, one := range map[string]struct {
 		change   func(*testing.T, *kfake.Cluster, *kgo.Client) error
 		redriven int
@@ -109,6 +112,7 @@ func TestTopicsChangeDuringARun(t *testing.T) {
 }
 
 func TestReadGoesOnAfterADeletedTopic(t *testing.T) {
+	t.Parallel()
 	cluster, opts, cl := broker(t, "dlq.a", "dlq.b", "dlq.orders")
 	put(t, cl, &kgo.Record{Topic: "dlq.a"}, &kgo.Record{Topic: "dlq.b"}, dead(0, nil))
 	var read []string
@@ -123,6 +127,7 @@ func TestReadGoesOnAfterADeletedTopic(t *testing.T) {
 
 // The headers are those that DeadLetterPublishingRecoverer and DeadLetterQueueReporter add, in their order.
 func TestLettersOfOtherWriters(t *testing.T) {
+	t.Parallel()
 	text := func(pairs ...string) (headers []kgo.RecordHeader) {
 		for pair := range slices.Chunk(pairs, 2) {
 			headers = append(headers, kgo.RecordHeader{Key: pair[0], Value: []byte(pair[1])})

@@ -55,6 +55,7 @@ func values(records []*kgo.Record) string {
 }
 
 func TestFullestLetterOnce(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders", "dlq.other")
 	elsewhere := dead(0, func(l *letter.Letter) { l.Group = "other" })
 	elsewhere.Topic = "dlq.other"
@@ -73,6 +74,7 @@ func TestFullestLetterOnce(t *testing.T) {
 }
 
 func TestRecreatedTopicHasOtherRecords(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	put(t, cl, dead(0, nil), foreign(3, "old"))
 	returns(t, 2, Options{Client: opts})
@@ -85,6 +87,7 @@ func TestRecreatedTopicHasOtherRecords(t *testing.T) {
 }
 
 func TestHistorySpansFlags(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "retry", "dlq.orders")
 	put(t, cl, dead(0, func(l *letter.Letter) { l.Source.Key = []byte(`["a"`) }), dead(1, nil), dead(2, func(l *letter.Letter) { l.Topic = "later" }))
 	returns(t, 1, Options{Client: opts}, `key=["a"`)
@@ -111,6 +114,7 @@ func TestHistorySpansFlags(t *testing.T) {
 }
 
 func TestConcurrentFilters(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	var letters []*kgo.Record
 	for i := range 3000 {
@@ -132,6 +136,7 @@ func TestConcurrentFilters(t *testing.T) {
 
 // Spring and Connect copy the headers of a returned record to its next dead letter. Brokers do not.
 func TestHopsOfOtherTools(t *testing.T) {
+	t.Parallel()
 	for _, copiesHeaders := range []bool{true, false} {
 		opts, cl := brokers(t, "orders", "dlq.orders")
 		put(t, cl, foreign(1000, "poison"))
@@ -152,6 +157,7 @@ func TestHopsOfOtherTools(t *testing.T) {
 
 // An Accept cancels the earlier dead letters of its own group only.
 func TestAcceptedLater(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders", HistoryTopic)
 	for _, offset := range []int64{0, 3, 6} {
 		e := history.Entry{Kind: history.Accepted, TopicID: codec.UUID{1}.String(), Offset: offset, Group: "billing", Value: time.Now().Add(-time.Minute).UnixMilli()}
@@ -166,6 +172,7 @@ func TestAcceptedLater(t *testing.T) {
 
 // An earlier release has read two dead letters. It returned 0, and skipped 3.
 func TestLegacyPosition(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	info, _, _ := infoOf(dead(0, nil))
 	put(t, cl, dead(0, nil), dead(3, nil), dead(0, nil), dead(6, nil), &kgo.Record{Topic: "orders", Value: []byte("0"),
@@ -187,6 +194,7 @@ func TestLegacyPosition(t *testing.T) {
 }
 
 func TestNewerFormats(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	newer := dead(0, nil)
 	newer.Headers = append(newer.Headers, kgo.RecordHeader{Key: letter.HeaderVersion, Value: []byte("2")})
@@ -209,6 +217,7 @@ func TestNewerFormats(t *testing.T) {
 
 // In another compacted topic, timestamps say what is newer, but returned records keep the order of their source.
 func TestCompactedOtherTopic(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	if _, err := kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, "table"); err != nil {
 		t.Fatal(err)
@@ -230,6 +239,7 @@ func TestCompactedOtherTopic(t *testing.T) {
 
 // A newer value counts although another producer's open transaction hides it at first.
 func TestCompactedBehindOpenTransaction(t *testing.T) {
+	t.Parallel()
 	cluster, opts, cl := broker(t, "orders", "dlq.orders")
 	table, err := kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, "table")
 	if err != nil {

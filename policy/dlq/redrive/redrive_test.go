@@ -96,6 +96,7 @@ func once(t *testing.T, records []*kgo.Record, n int) {
 }
 
 func TestRedrive(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	for i := range 500 {
 		put(t, cl, dead(i, nil))
@@ -131,6 +132,7 @@ func TestRedrive(t *testing.T) {
 
 // Dead letters of any size are returned, in order. A large one has its own batch.
 func TestRedriveLarge(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	large, err := kgo.NewClient(append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(8<<20))...)
 	if err != nil {
@@ -159,6 +161,7 @@ func TestRedriveLarge(t *testing.T) {
 }
 
 func TestTogether(t *testing.T) {
+	t.Parallel()
 	of := func(sizes ...int) (records []*kgo.Record) {
 		for _, n := range sizes {
 			records = append(records, &kgo.Record{Value: make([]byte, n)})
@@ -180,6 +183,7 @@ func TestTogether(t *testing.T) {
 
 // A redrive that is interrupted at any moment continues later from the same place.
 func TestRedriveInterrupted(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	const n = 3000
 	var letters []*kgo.Record
@@ -216,6 +220,7 @@ func TestRedriveInterrupted(t *testing.T) {
 }
 
 func TestRedriveChooses(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "again", "dlq.orders")
 	put(t, cl,
 		dead(0, nil),
@@ -257,6 +262,7 @@ func hops(t *testing.T, n int) []policy.RecordHeader {
 // If a dead letter is too young for the filter, a later run selects it, and everything after it. The timestamp of the
 // original record does not matter.
 func TestRedriveYoung(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	now := time.Now()
 	var letters []*kgo.Record
@@ -292,6 +298,7 @@ func TestRedriveYoung(t *testing.T) {
 
 // Dead letters that arrive during a redrive are left for the next one.
 func TestRedriveMeanwhile(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	n := 0
 	for ; n < 30; n++ {
@@ -314,6 +321,7 @@ func TestRedriveMeanwhile(t *testing.T) {
 
 // Dead letters with too many hops are returned when a later run allows more.
 func TestRedriveMoreHops(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	put(t, cl, dead(0, nil), dead(4, func(l *letter.Letter) { l.Source.Headers = hops(t, 3) }))
 	groups := make(map[string]bool)
@@ -332,6 +340,7 @@ func TestRedriveMoreHops(t *testing.T) {
 
 // A later run of the same group stops an earlier one, so that no dead letter is returned twice.
 func TestRedriveTwice(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	const n = 400
 	for i := range n {
@@ -360,6 +369,7 @@ func TestRedriveTwice(t *testing.T) {
 }
 
 func TestSummary(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	put(t, cl, dead(0, nil), dead(0, nil), dead(1, nil), dead(2, func(l *letter.Letter) { l.Strip("gone") }), &kgo.Record{Topic: "dlq.orders"})
 	var s Summary
@@ -382,6 +392,7 @@ func TestSummary(t *testing.T) {
 }
 
 func TestFilter(t *testing.T) {
+	t.Parallel()
 	now := time.Now()
 	info := &letter.Info{Topic: "orders", Group: "a/b", Reason: letter.ClientReject, Hops: 2, Partition: 1, Time: now.Add(-2 * time.Hour), Principal: "User:ann"}
 	for terms, want := range map[string]bool{
@@ -415,6 +426,7 @@ func TestFilter(t *testing.T) {
 // TestRedriveRefused: a record that its topic does not accept is skipped, and does not block others. A topic that
 // accepts only small batches gets only those.
 func TestRedriveRefused(t *testing.T) {
+	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	limit := strconv.Itoa(20_000)
 	if _, err := kadm.NewClient(cl).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "max.message.bytes", Value: &limit}}, "orders"); err != nil {
@@ -451,6 +463,7 @@ func random(n int) []byte {
 // moment has to wait for them. Otherwise it would wait for dead letters that it never gets, because it reads from a
 // later position.
 func TestRedriveAtOnce(t *testing.T) {
+	t.Parallel()
 	cluster, opts, cl := broker(t, "orders", "dlq.orders")
 	for i := range 18 {
 		put(t, cl, dead(i, nil))

@@ -6,6 +6,7 @@ import (
 )
 
 func TestTemplate(t *testing.T) {
+	t.Parallel()
 	for want, messages := range map[string][]string{
 		"cannot parse payment <*>: unknown field vat_id": {"cannot parse payment 7: unknown field vat_id", "cannot parse payment 4711: unknown field vat_id"},
 		"no order <*>": {"no order 3f2504e0-4f89-11d3-9a0c-0305e82c3301", "no order abcdefab-cdef-abcd-efab-cdefabcdefab", "no order ORD4711",
@@ -25,6 +26,7 @@ func TestTemplate(t *testing.T) {
 }
 
 func TestRowsAreLimited(t *testing.T) {
+	t.Parallel()
 	var s Summary
 	for i := range 3 * maxRows {
 		s.Add(Letter{Message: "no customer " + string(rune('一'+i))}, true)

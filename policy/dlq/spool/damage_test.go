@@ -93,6 +93,7 @@ func wantQuiet(t *testing.T, s *Store, q *Queue) {
 // TestDamagedLength: if the length of an entry is wrong, the entries after it are still delivered. They must not be
 // taken for the result of an interrupted write.
 func TestDamagedLength(t *testing.T) {
+	t.Parallel()
 	b, starts := image("first", "second", "third")
 	b[starts[1]+2] ^= 1 // makes the length 64 KiB greater
 	s, q := reopen(t, b)
@@ -107,6 +108,7 @@ func TestDamagedLength(t *testing.T) {
 // TestFlipAnyByte changes any single byte, in the last segment and in an earlier one. All other entries are delivered,
 // the segment is kept, and the damage is reported.
 func TestFlipAnyByte(t *testing.T) {
+	t.Parallel()
 	texts := []string{"first", "", "a longer one, with \x00 in it", strings.Repeat("x", 40), "\x00\x00\x00\x00", "last"}
 	whole, starts := image(texts...)
 	other, _ := image("other")
@@ -145,6 +147,7 @@ func TestFlipAnyByte(t *testing.T) {
 // TestTornIsQuiet cuts off the last write at any byte, with or without zero bytes after it, as when a machine stops.
 // That is not reported as damage, unless the header is gone from a longer file.
 func TestTornIsQuiet(t *testing.T) {
+	t.Parallel()
 	whole, starts := image("first", "", strings.Repeat("second ", 20))
 	for cut := 0; cut <= len(whole); cut++ {
 		for _, zeros := range []int{0, 1, 100, 5000} {
@@ -179,6 +182,7 @@ func TestTornIsQuiet(t *testing.T) {
 
 // TestTornTwice: what was cut off does not appear again after the next start.
 func TestTornTwice(t *testing.T) {
+	t.Parallel()
 	whole, _ := image("first", "second")
 	s, q := reopen(t, whole[:len(whole)-1])
 	appendAll(t, q, "third")
@@ -194,6 +198,7 @@ func TestTornTwice(t *testing.T) {
 // TestTornInTheMiddle: an incomplete entry in an earlier segment is damage, because only the last segment is written
 // to.
 func TestTornInTheMiddle(t *testing.T) {
+	t.Parallel()
 	whole, _ := image("first", "second")
 	other, _ := image("other")
 	torn := whole[:len(whole)-1]
@@ -204,6 +209,7 @@ func TestTornInTheMiddle(t *testing.T) {
 
 // TestNotTorn has endings that no interrupted write can leave.
 func TestNotTorn(t *testing.T) {
+	t.Parallel()
 	whole, starts := image("first", "second", "third")
 	lengthAndData := slices.Clone(whole)
 	lengthAndData[starts[1]+2] ^= 1
@@ -227,6 +233,7 @@ func TestNotTorn(t *testing.T) {
 
 // TestDamagedTwice: several entries are damaged, those in between are good, and the last one is incomplete.
 func TestDamagedTwice(t *testing.T) {
+	t.Parallel()
 	whole, starts := image("0", "1", "2", "3", "4", "5")
 	b := slices.Clone(whole[:len(whole)-1])
 	b[starts[1]+entryHead] ^= 1
@@ -250,6 +257,7 @@ func TestDamagedTwice(t *testing.T) {
 // TestDamageBehindPosition: damage in entries that were already delivered does not matter. Later entries are delivered,
 // wherever the damage seems to end.
 func TestDamageBehindPosition(t *testing.T) {
+	t.Parallel()
 	whole, starts := image("0", "1", "2", "3", "4")
 	s, q := reopen(t, whole)
 	_, entries := next(t, q, 3)
@@ -272,6 +280,7 @@ func TestDamageBehindPosition(t *testing.T) {
 // TestDamageAndRestart delivers some entries of a damaged segment, before and after the gap, and the rest after a
 // restart. The segment is still kept.
 func TestDamageAndRestart(t *testing.T) {
+	t.Parallel()
 	for delivered := range 4 {
 		b, starts := image("0", "1", "2", "3")
 		b[starts[1]+1] ^= 1
@@ -289,6 +298,7 @@ func TestDamageAndRestart(t *testing.T) {
 
 // TestDamageKeepsEarlier: a damaged segment does not replace an earlier one with the same number.
 func TestDamageKeepsEarlier(t *testing.T) {
+	t.Parallel()
 	b, starts := image("first")
 	b[starts[0]+entryHead] ^= 1
 	s, q := reopen(t, b)
@@ -304,6 +314,7 @@ func TestDamageKeepsEarlier(t *testing.T) {
 // TestForgedEntry: if the length of an entry is damaged, its data cannot pass for other entries, even if somebody made
 // it look like them.
 func TestForgedEntry(t *testing.T) {
+	t.Parallel()
 	forged := string(appendFrame(nil, newMarker(), "forged"))
 	cut := string(binary.LittleEndian.AppendUint32(nil, 1<<31))
 	for _, data := range []string{forged, "data " + forged + forged + " data", forged + cut, strings.Repeat(forged, 100)} {
@@ -317,6 +328,7 @@ func TestForgedEntry(t *testing.T) {
 
 // TestForgedInTornTail: the same is true if a write was cut off after data that looks like an entry.
 func TestForgedInTornTail(t *testing.T) {
+	t.Parallel()
 	forged := string(appendFrame(nil, newMarker(), "forged"))
 	whole, starts := image("first", strings.Repeat(forged, 5)+" headers")
 	for cut := starts[1]; cut < len(whole); cut++ {
@@ -329,6 +341,7 @@ func TestForgedInTornTail(t *testing.T) {
 // TestSearchIsBounded: opening the spool does not take too long, even if the data looks like the start of an entry at
 // every byte.
 func TestSearchIsBounded(t *testing.T) {
+	t.Parallel()
 	const size = 4 << 20
 	head := binary.LittleEndian.AppendUint32(nil, size/2)
 	head = append(head, make([]byte, 4+timeSize)...)

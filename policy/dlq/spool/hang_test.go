@@ -14,6 +14,7 @@ import (
 // TestHangingDisk: creating a queue may wait for the disk, but other callers do not wait. The hanging disk is simulated
 // with a FIFO in place of the position file: opening it waits for a writer.
 func TestHangingDisk(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, dir, Options{})
 	other := queue(t, s, "@other")

@@ -70,6 +70,7 @@ func last(t *testing.T, dir string, said int) int {
 // TestKill repeatedly kills a process that appends and delivers. Every entry that it reported as stored is delivered,
 // in order, and some of them twice.
 func TestKill(t *testing.T) {
+	t.Parallel()
 	dir, next := t.TempDir(), 1
 	delivered := 0
 	for round := 0; round < 15 || delivered == 0; round++ { // on a busy machine, the first processes may deliver nothing

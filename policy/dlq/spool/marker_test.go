@@ -14,6 +14,7 @@ import (
 
 // TestDamageAnywhere damages a section of any size, anywhere in a segment. All other entries are delivered.
 func TestDamageAnywhere(t *testing.T) {
+	t.Parallel()
 	random := rand.NewChaCha8([32]byte{1})
 	var texts []string
 	for _, n := range []int{0, 5, 700, 40, 3000, 1, 100_000, 9, 9, 9, 600, 600, 20_000, 4} {
@@ -70,6 +71,7 @@ func unmarked(texts ...string) []byte {
 // TestUnmarked delivers the entries of an earlier version, some of them after a restart. If such a segment is damaged,
 // entries after the damage cannot be recognised, and are only kept.
 func TestUnmarked(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		segment []byte
 		want    []string

@@ -25,6 +25,7 @@ func (s *stuck) WriteTo(w io.Writer) (int64, error) {
 
 // TestDiskHangs: Write does not wait longer than its context, and reports later when the entries are no longer needed.
 func TestDiskHangs(t *testing.T) {
+	t.Parallel()
 	s := open(t, t.TempDir(), Options{})
 	q := queue(t, s, "q")
 	e := &stuck{Bytes("late"), make(chan struct{}), make(chan struct{})}
@@ -50,6 +51,7 @@ func TestDiskHangs(t *testing.T) {
 
 // TestLargest: the queue knows how much memory is needed to read its entries.
 func TestLargest(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, dir, Options{})
 	q := queue(t, s, "q")

@@ -118,6 +118,7 @@ var displacements = map[string]func(*testing.T, *watched){
 }
 
 func TestDisplacedFilesAreWrittenAgain(t *testing.T) {
+	t.Parallel()
 	for name, displace := range displacements {
 		for _, by := range []string{"Repair", "Write", "Close"} {
 			t.Run(name+"/"+by, func(t *testing.T) {
@@ -153,6 +154,7 @@ func TestDisplacedFilesAreWrittenAgain(t *testing.T) {
 }
 
 func TestRepairLeavesAnIntactSpoolAlone(t *testing.T) {
+	t.Parallel()
 	w := newWatched(t)
 	must(t, w.Repair())
 	appendAll(t, w.q, "f")
@@ -164,6 +166,7 @@ func TestRepairLeavesAnIntactSpoolAlone(t *testing.T) {
 }
 
 func TestNewQueueInRemovedDirectory(t *testing.T) {
+	t.Parallel()
 	w := newWatched(t)
 	must(t, os.RemoveAll(w.dir))
 	appendAll(t, queue(t, w.Store, "new"), "x")
@@ -174,6 +177,7 @@ func TestNewQueueInRemovedDirectory(t *testing.T) {
 
 // The directory goes after the write has checked it.
 func TestRemovedDuringWrite(t *testing.T) {
+	t.Parallel()
 	w := newWatched(t)
 	e := &stuck{Bytes("f"), make(chan struct{}, 2), make(chan struct{})}
 	ended := make(chan error)
@@ -192,6 +196,7 @@ func (w *watched) block(t *testing.T) {
 }
 
 func TestDirectoryCannotBeCreated(t *testing.T) {
+	t.Parallel()
 	w := newWatched(t)
 	w.block(t)
 	if err := w.q.Append(t.Context(), []byte("refused")); !errors.Is(err, ErrDisplaced) || w.Problem() == nil {
@@ -214,6 +219,7 @@ func TestDirectoryCannotBeCreated(t *testing.T) {
 
 // A second process has locked the new directory first. Its files stay untouched until it ends.
 func TestAnotherProcessTakesTheDirectory(t *testing.T) {
+	t.Parallel()
 	w := newWatched(t)
 	must(t, os.RemoveAll(w.dir))
 	second := openWatched(t, w.dir)
@@ -241,6 +247,7 @@ func TestAnotherProcessTakesTheDirectory(t *testing.T) {
 }
 
 func TestNewerSpoolInOurPlaceIsUntouched(t *testing.T) {
+	t.Parallel()
 	w := newWatched(t)
 	must(t, os.RemoveAll(w.dir))
 	must(t, os.Mkdir(w.dir, dirMode))
@@ -254,6 +261,7 @@ func TestNewerSpoolInOurPlaceIsUntouched(t *testing.T) {
 }
 
 func TestOverwrittenEntriesAreReported(t *testing.T) {
+	t.Parallel()
 	const entry = entryHead + 1
 	cut := func(size int) func(string) error {
 		return func(path string) error { return os.Truncate(path, int64(size)) }
@@ -309,6 +317,7 @@ func TestOverwrittenEntriesAreReported(t *testing.T) {
 
 // Entries that were read before their file was cut are delivered, so they are not lost.
 func TestCutDuringDelivery(t *testing.T) {
+	t.Parallel()
 	w := newWatched(t)
 	texts, entries := next(t, w.q, 2)
 	want(t, texts, "b", "c")
@@ -321,6 +330,7 @@ func TestCutDuringDelivery(t *testing.T) {
 }
 
 func TestPowerCut(t *testing.T) {
+	t.Parallel()
 	zero := func(t *testing.T, path string) {
 		info, err := os.Stat(path)
 		must(t, err)
@@ -352,6 +362,7 @@ func TestPowerCut(t *testing.T) {
 }
 
 func TestReadWithoutLockFile(t *testing.T) {
+	t.Parallel()
 	w := newWatched(t)
 	must(t, w.Close())
 	must(t, os.Remove(filepath.Join(w.dir, lockFile)))
@@ -364,6 +375,7 @@ func TestReadWithoutLockFile(t *testing.T) {
 
 // Writers and a deliverer run while the directory is taken away again and again. Each accepted entry is delivered once.
 func TestDisplacedUnderLoad(t *testing.T) {
+	t.Parallel()
 	w := openWatched(t, filepath.Join(t.TempDir(), "spool"))
 	trash := t.TempDir()
 	var accepted sync.Map

@@ -24,6 +24,7 @@ func stored(t *testing.T, files map[string][]byte) string {
 }
 
 func TestRollback(t *testing.T) {
+	t.Parallel()
 	type files = map[string][]byte
 	abc, starts := image("a", "b", "c")
 	d, _ := image("d")
@@ -89,6 +90,7 @@ func deliverWithRestarts(t *testing.T, dir string) (delivered string) {
 }
 
 func TestNewerFormatIsUntouched(t *testing.T) {
+	t.Parallel()
 	known, _ := image("a", "b")
 	for name, content := range map[string]string{
 		"../" + versionFile:             "3\n",

@@ -76,6 +76,7 @@ func segmentsOf(t *testing.T, q *Queue) []string {
 }
 
 func TestOrderAndRestart(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, dir, Options{SegmentBytes: 40}) // starts a new segment after about two entries
 	q := queue(t, s, "@dlq.orders")
@@ -116,6 +117,7 @@ func TestOrderAndRestart(t *testing.T) {
 
 // TestTornTail cuts off a segment at every byte, as a crash might.
 func TestTornTail(t *testing.T) {
+	t.Parallel()
 	s := open(t, t.TempDir(), Options{})
 	q := queue(t, s, "q")
 	appendAll(t, q, "first", "second")
@@ -143,6 +145,7 @@ func TestTornTail(t *testing.T) {
 }
 
 func TestDamageIsKept(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, dir, Options{})
 	q := queue(t, s, "q")
@@ -177,6 +180,7 @@ func TestDamageIsKept(t *testing.T) {
 }
 
 func TestLock(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, dir, Options{})
 	if _, err := Open(dir, Options{MaxBytes: 1}); !errors.Is(err, ErrLocked) {
@@ -189,6 +193,7 @@ func TestLock(t *testing.T) {
 }
 
 func TestBounds(t *testing.T) {
+	t.Parallel()
 	now := time.Now()
 	s := open(t, t.TempDir(), Options{MaxBytes: 110, MaxAge: time.Minute, Now: func() time.Time { return now }})
 	q, other := queue(t, s, "q"), queue(t, s, "other")
@@ -217,6 +222,7 @@ func TestBounds(t *testing.T) {
 // TestAside: no limit applies to entries that were set aside, and they do not block other queues. Their size still
 // counts for the others, even after a restart.
 func TestAside(t *testing.T) {
+	t.Parallel()
 	now, dir := time.Now(), t.TempDir()
 	o := Options{MaxBytes: 100, MaxAge: time.Minute, Now: func() time.Time { return now }, Aside: "!no"}
 	s := open(t, dir, o)
@@ -248,6 +254,7 @@ func TestAside(t *testing.T) {
 
 // TestMove: an entry can be moved to another queue even if the spool is full or has an entry that is too old.
 func TestMove(t *testing.T) {
+	t.Parallel()
 	now := time.Now()
 	s := open(t, t.TempDir(), Options{MaxBytes: 100, MaxAge: time.Hour, Now: func() time.Time { return now }})
 	q, aside := queue(t, s, "q"), queue(t, s, "q!refused")
@@ -272,6 +279,7 @@ func TestMove(t *testing.T) {
 
 // TestMoveAndCrash: after a crash before the entry is removed from its old queue, both queues have it.
 func TestMoveAndCrash(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, dir, Options{})
 	q := queue(t, s, "q")
@@ -289,6 +297,7 @@ func TestMoveAndCrash(t *testing.T) {
 
 // TestDiskFails: writing to the segment fails, and works again later.
 func TestDiskFails(t *testing.T) {
+	t.Parallel()
 	s := open(t, t.TempDir(), Options{})
 	q := queue(t, s, "q")
 	appendAll(t, q, "a")
@@ -309,6 +318,7 @@ func TestDiskFails(t *testing.T) {
 
 // TestManyAppend: many goroutines append while one delivers.
 func TestManyAppend(t *testing.T) {
+	t.Parallel()
 	s := open(t, t.TempDir(), Options{SegmentBytes: 512})
 	q := queue(t, s, "q")
 	const writers, each = 8, 25
@@ -349,6 +359,7 @@ func TestManyAppend(t *testing.T) {
 
 // Entries can be delivered as soon as they are on disk, which is before their writers have heard of it.
 func TestDeliveredBeforeTheWriteReturns(t *testing.T) {
+	t.Parallel()
 	s := open(t, t.TempDir(), Options{})
 	q := queue(t, s, "q")
 	q.busy = true // the test takes the steps of the writing goroutine
@@ -371,6 +382,7 @@ func TestDeliveredBeforeTheWriteReturns(t *testing.T) {
 }
 
 func TestRead(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, dir, Options{})
 	appendAll(t, queue(t, s, "east@dlq.a"), "1", "2", "3")

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // newRoot returns the command tree under test.
@@ -37,6 +38,7 @@ func MainOf(m *testing.M, root func() *cobra.Command) {
 	if os.Getenv("TEST_AS_ACKPROXY") != "" {
 		os.Exit(Execute(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
+	testkit.Parallelism(4)
 	os.Exit(m.Run())
 }
 

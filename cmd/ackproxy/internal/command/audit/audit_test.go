@@ -104,6 +104,7 @@ func expect(t *testing.T, status int, text string, args ...string) {
 }
 
 func TestIntactLog(t *testing.T) {
+	t.Parallel()
 	key, public := keyFiles(t)
 	_, other := keyFiles(t)
 	files := threeRuns(t, key, "zstd", 1200)
@@ -117,6 +118,7 @@ func TestIntactLog(t *testing.T) {
 
 // Each line of the log is edited in each way.
 func TestEveryEditIsFound(t *testing.T) {
+	t.Parallel()
 	files := threeRuns(t, "", "none", 10)
 	for f, file := range files {
 		lines := slices.Collect(strings.Lines(string(must(os.ReadFile(file)))))
@@ -153,6 +155,7 @@ func shortHash(line string) [2]byte {
 }
 
 func TestLogWithoutDigests(t *testing.T) {
+	t.Parallel()
 	old := clitest.Path("policy/audit/testdata/golden.jsonl")
 	_, public := keyFiles(t)
 	expect(t, 0, "is without digests", old)
@@ -161,6 +164,7 @@ func TestLogWithoutDigests(t *testing.T) {
 }
 
 func TestTopic(t *testing.T) {
+	t.Parallel()
 	broker, state := clitest.Cluster(t), t.TempDir()
 	key, public := keyFiles(t)
 	for range 2 {

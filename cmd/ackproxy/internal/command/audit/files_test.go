@@ -23,6 +23,7 @@ import (
 
 // A line that looks like ours and cannot be read never makes a run older or smaller.
 func TestUnreadableLines(t *testing.T) {
+	t.Parallel()
 	r := workHours(newFleet(t).start("a", fileSink, hour(0), nil), 0, 3)
 	r.Stop()
 	lines := linesOf(r)
@@ -53,6 +54,7 @@ func TestUnreadableLines(t *testing.T) {
 }
 
 func TestTornLines(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	crashed := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
 	for _, length := range []int{3, 60, 400} {
@@ -73,6 +75,7 @@ func TestTornLines(t *testing.T) {
 
 // A full disk can cut a line just before its line end. The next run calls it torn, and makes it whole by ending it.
 func TestLineThatLackedOnlyItsEnd(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	killed := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
 	found := killed.Seq()
@@ -90,6 +93,7 @@ func TestLineThatLackedOnlyItsEnd(t *testing.T) {
 }
 
 func TestGapLines(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	lastLineHas := func(r result, text string) {
 		t.Helper()
@@ -138,6 +142,7 @@ func TestGapLines(t *testing.T) {
 
 // The numbers of a gap only enclose its lines, and a gap of another sink excuses nothing.
 func TestRemovalAmongTheNumbersOfAGap(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	for sink, want := range map[string]string{fileSink: "lost", "kafka:audit": "missing"} {
 		r := workHours(f.start("a", fileSink, hour(0), nil), 0, 3)
@@ -151,6 +156,7 @@ func TestRemovalAmongTheNumbersOfAGap(t *testing.T) {
 
 // A file that was rotated while no proxy ran has no entry for the earlier run. Another sink or a digest still names it.
 func TestRunBeforeANewFile(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	first := stopped(workHours(f.start("a", fileSink, hour(0), nil), 0, 2))
 	crashed := workHours(f.start("a", fileSink, hour(2), first), 2, 4)
@@ -173,6 +179,7 @@ func TestRunBeforeANewFile(t *testing.T) {
 
 // Expiry can take the start line and all digests of a run, while the next digest is still to come or is lost.
 func TestLinesBetweenTwoDigests(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	r := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
 	r.Now = hour(2.5)
@@ -199,6 +206,7 @@ func TestLinesBetweenTwoDigests(t *testing.T) {
 // The gap line that a run writes for a killed one shows that it gave out higher numbers, but not that the sink ever got those
 // before the gap. The events of such lines are written again.
 func TestNumbersThatDiedInMemory(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	killed := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
 	killed.Now = hour(2.5)
@@ -221,6 +229,7 @@ func TestNumbersThatDiedInMemory(t *testing.T) {
 }
 
 func TestRepeatedLines(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	for sink, want := range map[string]string{"stdout": "ok", fileSink: "inserted"} {
 		lines := linesOf(stopped(workHours(f.start("a", sink, hour(0), nil), 0, 2)))
@@ -230,6 +239,7 @@ func TestRepeatedLines(t *testing.T) {
 
 // Proxies on one host have the same name. The files of one say nothing about those of another.
 func TestSeveralProxiesOnAHost(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	early := workHours(f.start("host", "file:a.jsonl", hour(0), nil), 0, 1)
 	early.Stop()
@@ -255,6 +265,7 @@ func compressed(lines []string) string {
 
 // The shell expands audit.jsonl* at one step of a rotation, and the command starts at the same step or a later one.
 func TestEveryStepOfARotation(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	lines := linesOf(workHours(f.start("a", fileSink, hour(0), nil), 0, 5))
 	part := func(h float64) []string { return between(lines, h, h+1) }
@@ -323,6 +334,7 @@ func TestEveryStepOfARotation(t *testing.T) {
 }
 
 func TestFilesThatAreNotThere(t *testing.T) {
+	t.Parallel()
 	lines := linesOf(workHours(newFleet(t).start("a", fileSink, hour(0), nil), 0, 3))
 	dir := t.TempDir()
 	current := saveAs(dir, "audit.jsonl", between(lines, 2, 3))
@@ -335,6 +347,7 @@ func TestFilesThatAreNotThere(t *testing.T) {
 }
 
 func TestWhileAProxyRotates(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	sink := audit.Sink{Type: audit.File, Path: dir + "/audit.jsonl", Rotate: &audit.Rotate{MaxBytes: 20_000, MaxFiles: 30, Compress: "zstd"}}
 	a := must(audit.New(audit.Config{Sinks: []audit.Sink{sink}, Acquisitions: true, Digest: audit.Digest{Every: 20 * time.Millisecond}}))
@@ -391,6 +404,7 @@ func BenchmarkRuns(b *testing.B) {
 }
 
 func TestManyRuns(t *testing.T) {
+	t.Parallel()
 	r := clitest.Reading(manyRuns(20_000), "audit", "verify", "-")
 	if r.Status != 0 || !strings.Contains(r.Out, "of 60000 lines") || strings.Count(r.Out, "\n") > 50 {
 		t.Errorf("status %d: %.2000s%s", r.Status, r.Out, r.Err)
@@ -398,6 +412,7 @@ func TestManyRuns(t *testing.T) {
 }
 
 func TestBeforeTheFirstDigest(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	killed := f.start("a", fileSink, hour(0), nil)
 	killed.Work(1)

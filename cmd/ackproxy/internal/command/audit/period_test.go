@@ -28,6 +28,7 @@ func day(f *fleet, sink string) []string {
 
 // Each period of an honest log is whole, in the log and in its export, which has all of it.
 func TestEveryPeriod(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	lines := day(f, fileSink)
 	file := save(t, lines)
@@ -61,6 +62,7 @@ func TestEveryPeriod(t *testing.T) {
 
 // No line of a period can be changed, removed, or moved out of it. Lines that are far from it do not matter.
 func TestEditsAndThePeriod(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	lines := day(f, fileSink)
 	for _, p := range [][2]float64{{1, 3}, {7, 8}} {
@@ -88,6 +90,7 @@ func TestEditsAndThePeriod(t *testing.T) {
 }
 
 func TestPeriodOlderThanTheLog(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	lines := day(f, fileSink)
 	judged(t, "doubt expired", save(t, between(lines, 2, 99)), period(1, 4))
@@ -110,6 +113,7 @@ func TestPeriodOlderThanTheLog(t *testing.T) {
 
 // The journal can be behind the log. Then the digest after a crash repeats a part of the run's own last digest.
 func TestRepeatedDigest(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	crashed := workHours(f.start("a", topicSink, hour(0), nil), 0, 1)
 	journal := *crashed
@@ -126,6 +130,7 @@ func TestRepeatedDigest(t *testing.T) {
 
 // The line of a request at the end of the period is written after it, and may be the only one of its digest in it.
 func TestLineJustAfterThePeriod(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	r := workHours(f.start("a", fileSink, hour(0), nil), 0, 1)
 	r.Now = hour(1).Add(time.Second)
@@ -146,6 +151,7 @@ func TestLineJustAfterThePeriod(t *testing.T) {
 // A run that is killed soon after its start has no digest for the line with which it has signed the run before it. That line
 // is verified by the lines that it covers, so the export needs them.
 func TestExportOfADigestForAnEarlierRun(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	first := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
 	first.Work(2)
@@ -159,6 +165,7 @@ func TestExportOfADigestForAnEarlierRun(t *testing.T) {
 }
 
 func TestExportOfAPipe(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	r := f.start("a", "kafka:audit", hour(0), nil)
 	r.Work(12_000)
@@ -173,6 +180,7 @@ func TestExportOfAPipe(t *testing.T) {
 }
 
 func TestExportKeepsWhatIsWrong(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	lines := day(f, fileSink)[:20]
 	for want, log := range map[string][]string{

@@ -105,6 +105,7 @@ func stopped(r *fleettest.Run) *fleettest.Run {
 }
 
 func TestPeriodsOfATopic(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	lines := day(f, topicSink)
 	idle := workHours(f.start("a", topicSink, hour(0.1), nil), 0, 1)
@@ -130,6 +131,7 @@ func TestPeriodsOfATopic(t *testing.T) {
 }
 
 func TestExpiryInATopic(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	lines := linesOf(stopped(workHours(f.start("a", topicSink, hour(0), nil), 0, 12)))
 	k := newTopic(t).put(lines).expire(1, hour(3)).expire(0, hour(1))
@@ -152,6 +154,7 @@ func TestExpiryInATopic(t *testing.T) {
 }
 
 func TestLossBesideAnEmptyPartition(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	r := workHours(f.start("a", topicSink, hour(0), nil), 0, 2)
 	r.Lose(topicSink, 311)
@@ -165,6 +168,7 @@ func TestLossBesideAnEmptyPartition(t *testing.T) {
 }
 
 func TestProxyWhoseLinesAreAllGone(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	kept := linesOf(stopped(workHours(f.start("a", topicSink, hour(0), nil), 0, 12)))
 	gone := stopped(workHours(f.start("b", topicSink, hour(4), nil), 4, 6))
@@ -200,6 +204,7 @@ func TestProxyWhoseLinesAreAllGone(t *testing.T) {
 }
 
 func TestNewestLinesOfATopic(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	r := workHours(f.start("a", topicSink, hour(0), nil), 0, 3)
 	r.Now = hour(3.5)

@@ -21,6 +21,7 @@ var demoLine = regexp.MustCompile(`^\{"records":2000,"deliveries":\d+,"acks":\{"
 	`"dead_letters":\d+,"unlettered":0,"unaudited":0,"invented":0,"escapes":0,"match":true\}$`)
 
 func TestDemoOnce(t *testing.T) {
+	t.Parallel()
 	var results [2]Result
 	for i := range results {
 		var out, errs bytes.Buffer
@@ -71,6 +72,7 @@ func (l *lost) Write(lines []byte) (int, error) {
 }
 
 func TestDemoFaultsAreStatus1(t *testing.T) {
+	t.Parallel()
 	for name, twice := range map[string]bool{"unaudited": false, "invented": true} {
 		t.Run(name, func(t *testing.T) {
 			cmd := New()
@@ -95,6 +97,7 @@ func TestDemoFaultsAreStatus1(t *testing.T) {
 }
 
 func TestDemoStatus(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		result Result
 		err    error
@@ -125,6 +128,7 @@ func TestDemoTLS(t *testing.T) {
 }
 
 func TestDemoText(t *testing.T) {
+	t.Parallel()
 	var out, errs bytes.Buffer
 	if status := clitest.Execute([]string{"demo", "--once", "--records", "50"}, nil, &out, &errs); status != 0 {
 		t.Fatalf("status %d\n%s%s", status, &out, &errs)
@@ -135,6 +139,7 @@ func TestDemoText(t *testing.T) {
 }
 
 func TestDemoMisused(t *testing.T) {
+	t.Parallel()
 	for _, args := range [][]string{
 		{"--records", "0"}, {"--records", "-1"}, {"--records", "many"}, {"--members", "0"}, {"--members", "33"}, {"--brokers", "0"}, {"--brokers", "17"},
 		{"--seed", "-1"}, {"-o", "yaml"}, {"--twice"}, {"now"},
@@ -147,6 +152,7 @@ func TestDemoMisused(t *testing.T) {
 }
 
 func TestDemoHelp(t *testing.T) {
+	t.Parallel()
 	var out bytes.Buffer
 	if status := clitest.Execute([]string{"demo", "-h"}, nil, &out, io.Discard); status != 0 || !strings.Contains(out.String(), "ackproxy demo --once") {
 		t.Errorf("status %d: %s", status, &out)

@@ -39,6 +39,7 @@ func (x *examiner) Write(lines []byte) (int, error) {
 }
 
 func TestReportFindsTheFaults(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	x := &examiner{analyzer: findings.New(findings.Options{}), found: make(chan struct{})}

@@ -48,6 +48,7 @@ func expected(o Options) (c Types, late int64) {
 }
 
 func TestOnce(t *testing.T) {
+	t.Parallel()
 	for _, o := range []Options{
 		{Records: 2000, Members: 3, Brokers: 3, Seed: 1},
 		{Records: 500, Members: 1, Brokers: 1, Seed: 2},
@@ -93,6 +94,7 @@ func (f *faulty) Write(lines []byte) (int, error) {
 }
 
 func TestFaultsAreFound(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		change func(line []byte) [][]byte
 		want   func(n int64) Result
@@ -117,6 +119,7 @@ func TestFaultsAreFound(t *testing.T) {
 }
 
 func TestEscapeIsFound(t *testing.T) {
+	t.Parallel()
 	dial := func(s *stage) {
 		c, err := s.lookout.dialer("stray")(t.Context(), "tcp", s.cluster.ListenAddrs()[0])
 		if err != nil {
@@ -133,6 +136,7 @@ func TestEscapeIsFound(t *testing.T) {
 
 // With TLS, both the proxy and the brokers use it.
 func TestTLS(t *testing.T) {
+	t.Parallel()
 	greet := func(s *stage) {
 		for _, addr := range append(s.cluster.ListenAddrs(), s.server.Addr()) {
 			c, err := tls.Dial("tcp", addr, s.keys.clients)
@@ -168,6 +172,7 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // A demo without a limit settles its records after a stop.
 func TestStop(t *testing.T) {
+	t.Parallel()
 	stop := make(chan struct{})
 	r, rep, err := Run(t.Context(), stop, Options{Members: 3, Brokers: 2, Rate: 5000, Between: after(50, func() { close(stop) })})
 	if err != nil || !r.Match || r.Records == 0 || r.Client.Accept+r.Client.Reject != r.Records+r.Verdicts.Refused {
@@ -177,6 +182,7 @@ func TestStop(t *testing.T) {
 
 // Members that must leave early release their records, and both sides count that.
 func TestInterrupted(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	r, rep, err := Run(ctx, make(chan struct{}), Options{Records: 50_000, Members: 3, Brokers: 2, Once: true, Between: after(100, cancel)})
@@ -197,6 +203,7 @@ func TestInterrupted(t *testing.T) {
 }
 
 func TestSummary(t *testing.T) {
+	t.Parallel()
 	tl, lines := played()
 	r := outcome(tl, lines)
 	tl.letter(deadLetter(4))
@@ -222,6 +229,7 @@ func TestSummary(t *testing.T) {
 }
 
 func TestPorts(t *testing.T) {
+	t.Parallel()
 	o := Options{Records: 100, Members: 2, Brokers: 2, Proxies: 2, Once: true}
 	if err := o.Ports.Set("22000-22999"); err != nil {
 		t.Fatal(err)

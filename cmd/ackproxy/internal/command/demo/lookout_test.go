@@ -15,6 +15,7 @@ import (
 
 // A client without a proxy receives all broker addresses. The lookout finds them in the answers.
 func TestLookoutReadsAnswers(t *testing.T) {
+	t.Parallel()
 	k := testkit.Broker(t, kfake.NumBrokers(3))
 	l, err := newLookout(k.ListenAddrs(), func(string) bool { return true })
 	if err != nil {
@@ -34,6 +35,7 @@ func TestLookoutReadsAnswers(t *testing.T) {
 }
 
 func TestLookoutCountsDials(t *testing.T) {
+	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -63,6 +65,7 @@ func address(host string, port uint32) []byte {
 }
 
 func TestLookoutFindsSplitAddresses(t *testing.T) {
+	t.Parallel()
 	l, err := newLookout([]string{"127.0.0.1:9092", "127.0.0.1:9093"}, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 )
 
 func TestPattern(t *testing.T) {
+	t.Parallel()
 	counts := map[kgo.AckStatus]int{}
 	other := 0
 	for offset := range int64(10_000) {

@@ -9,6 +9,7 @@ import (
 )
 
 func TestScreenStaysInPlace(t *testing.T) {
+	t.Parallel()
 	var b strings.Builder
 	s := &Screen{w: &b}
 	s.draw([]line{{text("one")}, {text("two and more")}, {text("three")}}, 7, 2)
@@ -23,6 +24,7 @@ func TestScreenStaysInPlace(t *testing.T) {
 }
 
 func TestColorTakesNoRoom(t *testing.T) {
+	t.Parallel()
 	l := line{{green, "abc"}, text("def"), {red, "ghi"}}
 	if got, want := l.render(true, 5), "\x1b[32mabc\x1b[0mde"; got != want {
 		t.Errorf("%q, want %q", got, want)
@@ -34,6 +36,7 @@ func TestColorTakesNoRoom(t *testing.T) {
 
 // The table keeps its shape, fits into 80 columns, and also shows unexpected rows.
 func TestTable(t *testing.T) {
+	t.Parallel()
 	none := ackTable(nil, 0, term.Box)
 	some := ackTable(map[row]int64{
 		{group, "orders", "share_fetch", "accept", "accepted"}: 1234567,
@@ -62,6 +65,7 @@ func TestTable(t *testing.T) {
 
 // Even on a small screen, refusals and actions of policies are shown. The latest events follow if there is room.
 func TestEvents(t *testing.T) {
+	t.Parallel()
 	tl, lines := played()
 	outcome(tl, append(lines, auditLine(lateName, "orders", 0, 2, 2, "accept", "share_acknowledge", "refused"),
 		auditLine("id1", "orders", 0, 8, 8, "accept", "share_fetch", "accepted"), auditLine("id1", "orders", 0, 9, 9, "accept", "share_fetch", "accepted")))
@@ -82,6 +86,7 @@ func TestEvents(t *testing.T) {
 }
 
 func TestRates(t *testing.T) {
+	t.Parallel()
 	var h history
 	at := time.Unix(0, 0)
 	for i := range int64(100) {
@@ -100,6 +105,7 @@ func TestRates(t *testing.T) {
 
 // The last frame before the end has the comparison.
 func TestScreenShowsARun(t *testing.T) {
+	t.Parallel()
 	var b strings.Builder
 	s := &Screen{w: &b, size: func() (int, int) { return 120, 40 }, look: look{Glyphs: term.Box}}
 	perform(t, Options{Records: 300, Members: 2, Brokers: 1, Once: true, Screen: s, Page: "http://page/"})
@@ -111,6 +117,7 @@ func TestScreenShowsARun(t *testing.T) {
 }
 
 func TestNumbers(t *testing.T) {
+	t.Parallel()
 	for n, want := range map[int64]string{0: "0", 999: "999", 1000: "1,000", 1234567: "1,234,567", -1000: "-1,000", -100: "-100"} {
 		if got := itoa(n); got != want {
 			t.Errorf("%d: %s", n, got)

@@ -51,6 +51,7 @@ func outcome(t *tally, lines []string) Result {
 }
 
 func TestTallyMatches(t *testing.T) {
+	t.Parallel()
 	got := outcome(played())
 	want := Result{Deliveries: 6, Acks: Types{4, 1, 1}, Carriers: Carriers{5, 1}, Verdicts: Verdicts{5, 1, 0}, Client: Types{4, 1, 1}, Match: true}
 	if got != want {
@@ -70,6 +71,7 @@ func deadLetter(offset int64) *kgo.Record {
 
 // Each rejected record needs its own dead letter.
 func TestUnlettered(t *testing.T) {
+	t.Parallel()
 	tl := newTally()
 	tl.enrol(map[string]string{"id1": "member-1"})
 	tl.acknowledged(ack{group, "orders", 0, 7, "reject", "member-1"})
@@ -89,6 +91,7 @@ func TestUnlettered(t *testing.T) {
 
 // The broker must refuse the latecomer always, and others never.
 func TestUnexpectedVerdicts(t *testing.T) {
+	t.Parallel()
 	for who, verdict := range map[string]string{"member-1": "refused", lateName: "accepted"} {
 		tl := newTally()
 		tl.Write([]byte(auditLine(who, "orders", 0, 1, 1, "accept", "share_fetch", verdict)))
@@ -100,6 +103,7 @@ func TestUnexpectedVerdicts(t *testing.T) {
 
 // The audit log may be ahead of the members.
 func TestTallyAuditFirst(t *testing.T) {
+	t.Parallel()
 	_, lines := played()
 	late := newTally()
 	late.enrol(map[string]string{"id1": "member-1", "id2": "member-2"})
@@ -118,6 +122,7 @@ func TestTallyAuditFirst(t *testing.T) {
 }
 
 func TestTallyFaults(t *testing.T) {
+	t.Parallel()
 	line := auditLine
 	for _, c := range []struct {
 		name                         string
@@ -155,6 +160,7 @@ func TestTallyFaults(t *testing.T) {
 }
 
 func TestEscapeDoesNotMatch(t *testing.T) {
+	t.Parallel()
 	r := outcome(played())
 	r.Escapes = 1
 	if r.judge(); r.Match {
@@ -164,6 +170,7 @@ func TestEscapeDoesNotMatch(t *testing.T) {
 
 // Equal sums do not hide different records.
 func TestTallyNotOfSums(t *testing.T) {
+	t.Parallel()
 	tl := newTally()
 	tl.enrol(map[string]string{"id1": "member-1"})
 	tl.acknowledged(ack{"demo", "orders", 0, 1, "accept", "member-1"})
@@ -174,6 +181,7 @@ func TestTallyNotOfSums(t *testing.T) {
 }
 
 func TestTallyIsBounded(t *testing.T) {
+	t.Parallel()
 	tl := newTally()
 	for i := range int64(maxDifferences + 5) {
 		tl.acknowledged(ack{"demo", "orders", 0, i, "accept", "member-1"})

@@ -30,6 +30,7 @@ func statusAfter(t *testing.T, address, header, request string) int {
 }
 
 func TestProxyHeaderOnTheAdminPort(t *testing.T) {
+	t.Parallel()
 	format := func(h *proxyproto.Header) string {
 		b, err := h.Format()
 		if err != nil {

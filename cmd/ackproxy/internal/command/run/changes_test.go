@@ -13,6 +13,7 @@ import (
 )
 
 func TestHangupReportsChanges(t *testing.T) {
+	t.Parallel()
 	file := clitest.ConfigFile(t, "drain: {timeout: 1s}\n")
 	var unchanged strings.Builder
 	readStartupFile(config.Sources{File: file}).reportChange(zerolog.New(&unchanged))
@@ -34,6 +35,7 @@ func TestHangupReportsChanges(t *testing.T) {
 
 // A replica that is scaled down never starts again, so the stop is the last chance to tell.
 func TestStopReportsWaitingLetters(t *testing.T) {
+	t.Parallel()
 	state := t.TempDir()
 	if err := os.CopyFS(state+"/dlq-dlq", os.DirFS("../../../../../e2e/compat/testdata/543eeac/state/dlq-dlq")); err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 // TestWhoMayReadEvents checks that only users of this machine can read events, and that a web site cannot read them
 // through a browser.
 func TestWhoMayReadEvents(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		own, remote, host string
 		want              int
@@ -50,6 +51,7 @@ func TestWhoMayReadEvents(t *testing.T) {
 
 // TestEvents reads recent events, and follows them until the proxy ends.
 func TestEvents(t *testing.T) {
+	t.Parallel()
 	for _, sink := range []string{"stdout", "none"} {
 		t.Run(sink, func(t *testing.T) {
 			p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", sink)
@@ -82,6 +84,7 @@ func TestEvents(t *testing.T) {
 
 // TestEventsFromElsewhere checks that clients with another host name get nothing, unless the configuration allows it.
 func TestEventsFromElsewhere(t *testing.T) {
+	t.Parallel()
 	for from, closed := range map[string]bool{"loopback": true, "anywhere": false} {
 		file := filepath.Join(t.TempDir(), "c.yaml")
 		if err := os.WriteFile(file, []byte("admin: {readable_from: "+from+"}"), 0o600); err != nil {

@@ -35,6 +35,7 @@ func madeUp(group string, n int) []byte {
 
 // False claims of clients each cost one audit line. They create no metrics, and cannot control a terminal.
 func TestFlood(t *testing.T) {
+	t.Parallel()
 	audit := filepath.Join(t.TempDir(), "audit.jsonl")
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "file:"+audit)
 	c := p.Dial()

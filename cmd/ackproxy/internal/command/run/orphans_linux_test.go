@@ -12,6 +12,7 @@ import (
 // In a container, ackproxy is PID 1 and inherits orphaned processes. Processes that plugins leave behind do not stay
 // zombies, and the exit status of a plugin is still known.
 func TestOrphansOfPlugins(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Log("only root can make a PID namespace")
 		return

@@ -22,6 +22,7 @@ import (
 )
 
 func TestRun(t *testing.T) {
+	t.Parallel()
 	audit := filepath.Join(t.TempDir(), "audit.jsonl")
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "file:"+audit, "--state", "st")
 	l := p.Line("message", "audited, armed, hidden and passed")
@@ -72,6 +73,7 @@ func TestRun(t *testing.T) {
 // While a member holds records, the proxy drains and serves other connections. A second signal closes them, but the
 // audit log is complete.
 func TestSecondSignal(t *testing.T) {
+	t.Parallel()
 	audit := filepath.Join(t.TempDir(), "audit.jsonl")
 	p := clitest.Start(t, "--upstream", orders(t), "--audit", "file:"+audit)
 	holdOne(t, p.Address)
@@ -98,6 +100,7 @@ func TestSecondSignal(t *testing.T) {
 
 // The drain waits for members even without an audit log and policies.
 func TestDrainUnseen(t *testing.T) {
+	t.Parallel()
 	p := clitest.Start(t, "--upstream", orders(t), "--audit", "none", "--admin", "none")
 	holdOne(t, p.Address)
 	p.Signal(syscall.SIGTERM)
@@ -137,6 +140,7 @@ func holdOne(t *testing.T, address string) {
 
 // SIGHUP reopens the audit file for log rotation.
 func TestHangup(t *testing.T) {
+	t.Parallel()
 	audit := filepath.Join(t.TempDir(), "audit.jsonl")
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "file:"+audit)
 	testkit.Eventually(t, "the first line, which is written in the background", func() bool {
@@ -162,6 +166,7 @@ func TestHangup(t *testing.T) {
 
 // Without an upstream, the proxy runs but is not ready.
 func TestNoUpstream(t *testing.T) {
+	t.Parallel()
 	address := testkit.UnusedAddress(t)
 	p := clitest.Start(t, "--upstream", address, "--audit", "none")
 	p.Line("message", "upstream not reached")
@@ -184,6 +189,7 @@ func TestNoUpstream(t *testing.T) {
 
 // A failed start leaves nothing behind.
 func TestCannotStart(t *testing.T) {
+	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -219,6 +225,7 @@ func TestCannotStart(t *testing.T) {
 // If the reader of the audit log on standard output goes away, the proxy drains. It neither dies nor continues without
 // an audit.
 func TestAuditReaderLeaves(t *testing.T) {
+	t.Parallel()
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "stdout")
 	p.Answers("/readyz", http.StatusOK)
 	if line, err := bufio.NewReader(p.Out).ReadString('\n'); err != nil { // read the first line, so that the proxy notices the missing reader only later
@@ -236,6 +243,7 @@ func TestAuditReaderLeaves(t *testing.T) {
 
 // Both the environment and the file are used, and there are warnings about unknown variables.
 func TestRunSources(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	config := filepath.Join(dir, "c.yaml")
 	text := fmt.Sprintf("upstream: {bootstrap: [%s]}\nlog: {level: error}\naudit: {sinks: []}\n", clitest.Cluster(t))

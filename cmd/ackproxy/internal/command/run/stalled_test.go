@@ -12,6 +12,7 @@ import (
 
 // Nobody reads standard output until the proxy has ended. The next start writes the rest, from the next whole line on.
 func TestStalledStandardOutput(t *testing.T) {
+	t.Parallel()
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		t.Run(signal.String(), func(t *testing.T) {
 			t.Parallel()
