@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // answersNo has the examples that may end with status 1 here, each with the reason that it must print. The cluster of
@@ -67,9 +68,7 @@ func newExampleWorld(t *testing.T) *exampleWorld {
 		"audit.key":       string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: privateDER})),
 		"mine":            mine, "my-consumer": "#!/bin/sh\nexit 3", "java": "#!/bin/sh\nexit 3", "xdg-open": "#!/bin/sh\n", "open": "#!/bin/sh\n",
 	} {
-		if err := os.WriteFile(filepath.Join(w.dir, name), []byte(text), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		testkit.WriteProgram(t, filepath.Join(w.dir, name), []byte(text))
 	}
 	config := clitest.ConfigFile(t, upstream+"policies: [{name: dlq, builtin: dlq}]\naudit: {digest: {key_file: "+w.dir+"/audit.key}}")
 	earlier := clitest.Start(t, "-c", config, "--state", w.dir, "--audit", "file:"+w.dir+"/audit.jsonl", "--audit", "kafka:ackproxy.audit")

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/x509"
@@ -32,7 +33,8 @@ const (
 // that record and comes from a group of its own, so the group tells which acknowledgement a line is about.
 type auditRig struct {
 	*rig
-	unanswered sync.Map // by group: a channel that gets a value when the broker has ignored an acknowledgement
+	unanswered sync.Map                 // by group: a channel that gets a value when the broker has ignored an acknowledgement
+	ackTypes   map[string]kgo.AckStatus // by group; the default is Accept
 }
 
 func newAuditRig(t *testing.T) *auditRig {
@@ -83,13 +85,13 @@ func acknowledgingGroup(request kmsg.Request) string {
 }
 
 // startWith starts a proxy that writes to audit.jsonl, and to one more sink.
-func (r *auditRig) startWith(program, sink string) *gateway.Gateway {
+func (r *auditRig) startWith(program, sink string, args ...string) *gateway.Gateway {
 	r.env = []string{
 		"ACKPROXY_AUDIT_INSTANCE=proxy",
 		"ACKPROXY_AUDIT_DIGEST_KEY_FILE=" + filepath.Join(r.dir, "audit.key"),
 		"ACKPROXY_AUDIT_EXTRA_SINK=" + sink,
 	}
-	return r.start(program)
+	return r.start(program, args...)
 }
 
 // topicSink returns the sink for the audit topic on the rig's broker.
@@ -99,11 +101,10 @@ func (r *auditRig) topicSink() string {
 
 // unreachableSink returns the sink for the audit topic on a port where nothing listens.
 func (r *auditRig) unreachableSink() string {
-	port := testkit.Ports(r.t, 1)
-	return fmt.Sprintf(`{type: kafka, topic: %s, cluster: {bootstrap: ["127.0.0.1:%d"]}, flush_timeout: 100ms}`, auditTopic, port)
+	return fmt.Sprintf(`{type: kafka, topic: %s, cluster: {bootstrap: [%q]}, flush_timeout: 100ms}`, auditTopic, testkit.UnusedAddress(r.t))
 }
 
-// receive lets a new member of a group receive the record, and mark it as accepted. leave ends the member.
+// receive lets a new member of a group receive the record, and mark it with the type of the group. leave ends the member.
 func (r *auditRig) receive(g *gateway.Gateway, group string) (member *kgo.Client, leave func()) {
 	r.cluster.SetGroupConfigs(group, map[string]string{"share.auto.offset.reset": "earliest"})
 	ctx, leave := context.WithCancel(r.ctx)
@@ -115,7 +116,7 @@ func (r *auditRig) receive(g *gateway.Gateway, group string) (member *kgo.Client
 		records = member.PollFetches(ctx).Records()
 	}
 	r.awaitLine(g, "share.acquire", group)
-	records[0].Ack(kgo.AckAccept)
+	records[0].Ack(cmp.Or(r.ackTypes[group], kgo.AckAccept))
 	return member, leave
 }
 

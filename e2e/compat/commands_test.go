@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // TestFlags tries each command and flag of a release. It does not compare help texts, which omit deprecated flags.
@@ -94,7 +96,7 @@ func (r release) plugin(t *testing.T) string {
 	program, dir := []byte(read(t, r.build(t, "./examples/plugin-go"))), t.TempDir()
 	path := filepath.Join(dir, "plugin")
 	check(t, os.Chmod(dir, 0o700))
-	check(t, os.WriteFile(path, program, 0o700))
+	testkit.WriteProgram(t, path, program)
 	file := fmt.Sprintf(`"path": %q, "sha256": "%x"`, path, sha256.Sum256(program))
 	return fmt.Sprintf(`{%s, "files": [{%[1]s}], "args": [], "env": ["HOME"], "socket_dir": "/tmp"}`, file)
 }

@@ -69,8 +69,8 @@ func TestRollback(t *testing.T) {
 				continue
 			}
 			t.Run("from "+string(writer), func(t *testing.T) {
-				older, rig := r.program(t), newRig(t)
 				t.Parallel()
+				older, rig := r.program(t), newRig(t)
 				if writer == "checkout" {
 					rig.spoolThree(current(t))
 				} else {

@@ -78,7 +78,7 @@ func (r release) build(t *testing.T, pkg string) string {
 	t.Helper()
 	source, name := r.source(t), filepath.Base(pkg)
 	dir, err := kafka.Cached("release-"+string(r)+"-"+name, func(dir string) error {
-		return kafka.Run(t.Context(), "go", "build", "-C", source, "-buildvcs=false", "-o", dir, pkg)
+		return kafka.Run(t.Context(), "go", "build", "-C", source, "-buildvcs=false", "-ldflags=-w", "-o", dir, pkg)
 	})
 	check(t, err)
 	return filepath.Join(dir, name)

@@ -2,7 +2,9 @@ package compat
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -34,15 +36,19 @@ type rig struct {
 	broker  string // address
 	reasons string // address
 	client  *kgo.Client
-	env     []string // for the next program that starts
+
+	// These apply to the next program that starts.
+	env      []string
+	policies string // as YAML
 }
 
 func newRig(t *testing.T) *rig {
 	broker := testkit.Broker(t, kfake.SeedTopics(1, sourceTopic))
 	broker.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // the rig may wait for the build of a release
 	t.Cleanup(cancel)
 	r := &rig{t: t, ctx: ctx, dir: t.TempDir(), cluster: broker, broker: broker.ListenAddrs()[0], reasons: testkit.UnusedAddress(t)}
+	r.policies = fmt.Sprintf("[{name: dlq, builtin: dlq, config: {cluster: {bootstrap: [%q]}, reasons: {listen: %q}}}]", r.broker, r.reasons)
 	r.client = r.connect(r.broker)
 	return r
 }
@@ -61,16 +67,20 @@ func (r *rig) restoreState(from release) {
 	r.adoptNodes()
 }
 
-// adoptNodes makes a restored nodes.json name this rig's broker.
+// adoptNodes makes the files of a restored state.dir name this rig's broker. Another program may have the stored port by
+// now, and dead letters for another address are in another queue.
 func (r *rig) adoptNodes() {
-	// Another program may have the stored port by now.
-	nodes := filepath.Join(r.state(), "nodes.json")
-	write(r.t, nodes, regexp.MustCompile(`127\.0\.0\.1:\d+`).ReplaceAllString(read(r.t, nodes), r.broker))
+	for _, name := range []string{"nodes.json", "dlq-dlq/clusters.json"} {
+		path := filepath.Join(r.state(), name)
+		if text, err := os.ReadFile(path); !errors.Is(err, fs.ErrNotExist) {
+			check(r.t, err)
+			write(r.t, path, regexp.MustCompile(`127\.0\.0\.1:\d+`).ReplaceAllString(string(text), r.broker))
+		}
+	}
 }
 
 func (r *rig) start(program string, args ...string) *gateway.Gateway {
-	config := write(r.t, filepath.Join(r.dir, "config.yaml"), fmt.Sprintf(
-		"policies: [{name: dlq, builtin: dlq, config: {cluster: {bootstrap: [%q]}, reasons: {listen: %q}}}]", r.broker, r.reasons))
+	config := write(r.t, filepath.Join(r.dir, "config.yaml"), "policies: "+r.policies)
 	g, err := gateway.Start(r.ctx, gateway.Options{Program: program, Upstream: r.broker, Brokers: 1, Dir: r.dir, Args: append(args, "-c", config), Env: r.env})
 	check(r.t, err)
 	r.t.Cleanup(func() {
@@ -85,14 +95,21 @@ func (r *rig) start(program string, args ...string) *gateway.Gateway {
 }
 
 // reject produces records, and rejects them through a proxy.
-func (r *rig) reject(g *gateway.Gateway, values ...string) {
+func (r *rig) reject(g *gateway.Gateway, values ...string) { r.holdAndReject(g, func() {}, values...) }
+
+// holdAndReject is like reject, and calls whileHeld before each Reject.
+func (r *rig) holdAndReject(g *gateway.Gateway, whileHeld func(), values ...string) {
 	for _, value := range values {
 		check(r.t, r.client.ProduceSync(r.ctx, &kgo.Record{Topic: sourceTopic, Value: []byte(value)}).FirstErr())
 	}
 	consumer := r.connect(g.Bootstrap(), kgo.ConsumeTopics(sourceTopic), kgo.ShareGroup("billing"))
 	defer consumer.Close()
 	for left := len(values); left > 0; check(r.t, r.ctx.Err()) {
-		consumer.PollFetches(r.ctx).EachRecord(func(record *kgo.Record) { record.Ack(kgo.AckReject); left-- })
+		consumer.PollFetches(r.ctx).EachRecord(func(record *kgo.Record) {
+			whileHeld()
+			record.Ack(kgo.AckReject)
+			left--
+		})
 	}
 	check(r.t, consumer.FlushAcks(r.ctx))
 }

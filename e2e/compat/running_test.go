@@ -61,7 +61,13 @@ func observe(t *testing.T, program string, routes []string) map[string]set {
 		args = []string{"--allow-chaos"}
 	}
 	g := rig.start(program, args...)
-	rig.reject(g, "one")
+	var whileHeld string // some series exist only then
+	rig.holdAndReject(g, func() {
+		check(t, g.Until(rig.ctx, "the held record in the metrics", func(ctx context.Context) bool {
+			whileHeld, _ = g.Metrics(ctx)
+			return whileHeld != "" && !strings.Contains(whileHeld, "\nackproxy_records_held 0\n")
+		}))
+	}, "one")
 	seen := map[string]set{"route": {}, "metric": {}, "header of dead letters": {}}
 	var metrics string
 	check(t, g.Until(rig.ctx, "the Reject in the metrics and the audit log", func(ctx context.Context) bool {
@@ -70,7 +76,7 @@ func observe(t *testing.T, program string, routes []string) map[string]set {
 		return audited && strings.Contains(metrics, `type="reject"`)
 	}))
 	values := regexp.MustCompile(`="[^"]*"| \S+$`)
-	for _, line := range lines(metrics) {
+	for _, line := range lines(whileHeld + metrics) {
 		if strings.HasPrefix(line, "ackproxy_") {
 			seen["metric"].addMetric(values.ReplaceAllString(line, ""))
 		}

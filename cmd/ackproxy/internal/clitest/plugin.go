@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/plugins/sdk"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -93,7 +94,8 @@ func PluginFile(t *testing.T) (path, sum string) {
 	}
 	dir := t.TempDir()
 	path = filepath.Join(dir, "plugin")
-	if err := errors.Join(os.WriteFile(path, content, 0o700), os.Chmod(dir, 0o700), os.Chmod(path, 0o700)); err != nil {
+	testkit.WriteProgram(t, path, content)
+	if err := os.Chmod(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	s := sha256.Sum256(content)
