@@ -4,9 +4,10 @@ VERSION   ?= $(RELEASE)
 COMMIT    ?= $(shell git describe --always --dirty --abbrev=40 --exclude '*' 2>/dev/null || echo unknown)
 LDFLAGS   := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 FUZZTIME  ?= 30s
-RUNTESTS  := go run ./internal/testenv/runtests
+# "make vet" has all checks of the vet in "go test".
+RUNTESTS   = go run ./internal/testenv/runtests $@ -vet=off $(TESTFLAGS)
 # all packages; the slow ones start first, so that none runs alone at the end
-PACKAGES  := ./e2e ./proxy ./plugins/host ./policy/dlq ./...
+PACKAGES  := ./e2e ./proxy ./e2e/chaos ./e2e/compat ./plugins/host ./...
 UNITS      = $(shell go list ./... | grep -v '/e2e')
 # all fuzz targets, as dir/FuzzName
 FUZZ       = $(sort $(shell grep -roE '^func Fuzz[A-Za-z0-9_]+' --include='*_test.go' --exclude-dir=e2e . | sed -E 's|^./(.*)/[^/]*:func |\1/|'))
@@ -17,45 +18,55 @@ BUILT     ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 # Packages and charts need a semantic version. Without one in VERSION, they are a pre-release of RELEASE.
 DIST_VERSION = $(if $(findstring .,$(VERSION)),$(VERSION:v%=%),$(RELEASE)-dev.$(BUILT).g$(subst -,.,$(VERSION)))
 
-.PHONY: install test-all test-race test-allocations background-checks test-dist test-cel test-targets compat gofmt vet staticcheck lint-scripts lint-workflows dist
+# Everything but the race detector is compiled as the released program is. So each package is compiled once, and another
+# checkout finds it in Go's cache. The programs that tests build inherit this.
+export CGO_ENABLED := 0
+export GOFLAGS := $(shell go env GOFLAGS) -trimpath -buildvcs=false
+
+.PHONY: compile compile-race install-tools install-clients
+.PHONY: install test-all test-race test-allocations test-dist test-cel test-targets compat gofmt vet staticcheck lint-scripts lint-workflows dist
 .PHONY: help build test lint golden docs bench fuzz e2e plugin-kill withhold crash restart audit-truth incidents chaos-table cover image
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "%-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build bin/ackproxy
-	CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ackproxy ./cmd/ackproxy
+	go build -ldflags '$(LDFLAGS)' -o bin/ackproxy ./cmd/ackproxy
 
 install: ## install ackproxy into Go's bin directory
-	CGO_ENABLED=0 go install -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' ./cmd/ackproxy
+	go install -ldflags '$(LDFLAGS)' ./cmd/ackproxy
 
-test: ## run the tests that need only Go, git and make
-	$(RUNTESTS) -short -p 4 $(PACKAGES)
+test: ## run the tests that need only Go, git and make; ONLY='proxy:TestOrder policy/dlq' chooses some
+	$(RUNTESTS) -short -p 6 $(PACKAGES)
 
 test-all: ## install what is missing, and run all checks and tests, with the race detector
-	.ci/install
-	$(MAKE) --no-print-directory -k -j2 test-race background-checks; status=$$?; $(MAKE) -k test-dist test-targets && exit $$status
+	.ci/run --no-short
 
 # The race detector waits 1 s at the end of each process by default, and the tests start hundreds.
-test-race:
-	CGO_ENABLED=1 GORACE="atexit_sleep_ms=20 $$GORACE" $(RUNTESTS) -race -p 3 -timeout 60m $(PACKAGES)
-
-# These mostly compile, so they use the time in which the tests wait.
-background-checks:
-	nice -n 19 $(MAKE) -k lint lint-scripts lint-workflows dist test-allocations test-cel NATIVE=1
+test-race: ## run all tests with the race detector, real Kafka and real clients; takes ONLY, too
+	GORACE="atexit_sleep_ms=20 $$GORACE" $(RUNTESTS) -race -p 3 -timeout 45m $(PACKAGES)
 
 # The race detector empties pools at random, so allocations are counted without it.
 test-allocations:
-	CGO_ENABLED=0 go test -trimpath -run Allocations ./proxy
+	go test -vet=off -count 1 -run Allocations ./proxy
+
+compile:
+	go build ./...
+
+compile-race:
+	CGO_ENABLED=1 go build -race -o /dev/null -ldflags=-w ./cmd/ackproxy
+
+install-tools install-clients:
+	.ci/install $(@:install-%=%)
 
 test-dist: ## run ackproxy from the packages that make dist has built, and from go install
-	go test -tags dist -count 1 ./packaging
+	go test -vet=off -tags dist -count 1 ./packaging
 
 test-cel: ## check that the injection chart and ackproxy inject agree, without a cluster
-	go test -C helm/celtest -count 1 .
+	go test -C helm/celtest -vet=off -count 1 .
 
 test-targets: ## check that the make targets in the docs exist and select their tests, and run the quick ones once
-	go test -tags targets -count 1 ./e2e/targets
+	go test -vet=off -tags targets -count 1 ./e2e/targets
 
 compat: ## check that nothing of a release has broken
 	go test ./e2e/compat
@@ -111,7 +122,7 @@ fuzz/%:
 	go test -run '^$$' -fuzz '^$(@F)$$' -fuzztime $(FUZZTIME) ./$(*D)
 
 e2e: ## run only the end-to-end tests
-	CGO_ENABLED=1 go test -race -timeout 40m -v ./e2e/...
+	CGO_ENABLED=1 go test -race -exec 'env CGO_ENABLED=0' -timeout 40m -v ./e2e/...
 
 RUNS ?= 100
 plugin-kill: ## kill a plugin RUNS times (100) under load, and count lost acknowledgements

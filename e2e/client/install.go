@@ -105,5 +105,6 @@ func goProgram(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	program := filepath.Join(cache, "kgo-client")
-	return []string{program}, kafka.Run(ctx, "go", "build", "-o", program, "github.com/ackproxy/ackproxy/e2e/clients/kgo")
+	// Only with cgo does the client look up names through the C library, where a test can give it hosts of its own.
+	return []string{program}, kafka.Run(ctx, "env", "CGO_ENABLED=1", "go", "build", "-ldflags=-w", "-o", program, "github.com/ackproxy/ackproxy/e2e/clients/kgo")
 }

@@ -41,7 +41,7 @@ func Track(t testing.TB) {
 	}
 }
 
-// TrackSources makes the cached result of the running test depend on every file of the checkout. "go test" notices
+// TrackSources makes the cached result of the running test depend on the sources of the checkout. "go test" notices
 // only the files that the test process itself uses, and not those that a compiler or another child process reads.
 //
 // It has no effect in TestMain before m.Run, because "go test" does not record files yet.
@@ -55,15 +55,16 @@ func TrackSources() error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // a temporary directory of another test
 			return nil
-		case err == nil && d.IsDir() && path != root && isGenerated(d.Name()):
+		case err == nil && d.IsDir() && path != root && isNoSource(d.Name()):
 			return fs.SkipDir
 		}
 		return err
 	})
 }
 
-func isGenerated(dir string) bool {
-	return strings.HasPrefix(dir, ".") || dir == "bin" || dir == "dist" || dir == "node_modules"
+// isNoSource reports whether no program is built from a directory. A test that uses the manual reads it by itself.
+func isNoSource(dir string) bool {
+	return strings.HasPrefix(dir, ".") || dir == "docs" || dir == "bin" || dir == "dist" || dir == "node_modules"
 }
 
 // startDir is read before a test can change the working directory.

@@ -1,118 +1,104 @@
-// Command runtests runs "go test" with its arguments. It ends with the slowest tests, what -short left out, and the
-// names of all failures.
+// Command runtests runs "go test" for a target of the Makefile. It ends with the slowest tests, what -short left out,
+// and the command that repeats what failed.
+//
+//	runtests TARGET [flags of go test] PACKAGE...
+//
+// $ONLY replaces the packages with single tests, as in ONLY='proxy:TestOrder policy/dlq'. If $TEST_RESULTS names a file,
+// each result is appended to it, for the summary of a run with several targets.
 package main
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log"
-	"maps"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
-
-	"github.com/ackproxy/ackproxy/internal/testenv"
 )
-
-const slowestShown = 10
 
 func main() {
 	log.SetFlags(0)
-	if err := run(os.Stdout, append([]string{"test", "-json"}, os.Args[1:]...)); err != nil {
-		log.Fatal("go test: ", err)
+	if len(os.Args) < 3 {
+		log.Fatal("usage: runtests TARGET [flags of go test] PACKAGE...")
+	}
+	r := newReport(os.Stdout, os.Args[1])
+	err := run(r, os.Args[2:], os.Getenv("ONLY"))
+	r.summarize()
+	if path := os.Getenv("TEST_RESULTS"); path != "" {
+		err = errors.Join(err, r.appendResults(path))
+	}
+	if err != nil {
+		os.Exit(1)
 	}
 }
 
-func run(out io.Writer, args []string) error {
-	cmd := exec.Command("go", args...)
+// run runs all packages in args, or the tests in only.
+func run(r *report, args []string, only string) error {
+	if only == "" {
+		return goTest(r, args)
+	}
+	flags := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return strings.HasPrefix(arg, "./") })
+	var packages []string
+	tests := map[string][]string{} // by package; "" stands for all
+	for word := range strings.FieldsSeq(only) {
+		pkg, test, _ := strings.Cut(strings.TrimPrefix(word, "./"), ":")
+		if tests[pkg] == nil {
+			packages = append(packages, pkg)
+		}
+		tests[pkg] = append(tests[pkg], test)
+	}
+
+	var errs []error
+	for _, pkg := range packages {
+		selection := []string{"-count=1", "./" + pkg} // a cached pass repeats nothing
+		if !slices.Contains(tests[pkg], "") {
+			selection = append(selection, "-run", "^("+strings.Join(tests[pkg], "|")+")$")
+		}
+		errs = append(errs, goTest(r, slices.Concat(flags, selection)))
+		// "go test" also succeeds if it finds no test of a name.
+		for _, test := range tests[pkg] {
+			if test != "" && !r.started[testName{pkg, test}] {
+				err := fmt.Errorf("ONLY: %s has not run, so check its package and name", testName{pkg, test})
+				fmt.Fprintln(r.out, err)
+				errs = append(errs, err)
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// goTest gives the events of one "go test" to the report.
+func goTest(r *report, args []string) error {
+	cmd := exec.Command("go", append([]string{"test", "-json"}, args...)...)
 	cmd.Stderr = os.Stderr
+	// A test that starts make or runtests must not inherit the selection, or add to the results.
+	cmd.Env = append(os.Environ(), "ONLY=", "TEST_RESULTS=", "MAKEFLAGS=")
+	if slices.Contains(args, "-race") {
+		// The race detector needs cgo. The programs that the tests build do not, and would be compiled once more with it.
+		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
+		cmd.Args = slices.Insert(cmd.Args, 2, "-exec=env CGO_ENABLED=0")
+	}
 	events, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
 	}
 	if err != nil {
+		fmt.Fprintln(r.out, err)
 		return err
 	}
-	r := report{out: out, output: map[string][]event{}, leftOut: map[string]int{}}
-	for d := json.NewDecoder(events); d.More(); {
+	for decoder := json.NewDecoder(events); ; {
 		var e event
-		if err := d.Decode(&e); err != nil {
+		err := decoder.Decode(&e)
+		if err == io.EOF {
+			return cmd.Wait()
+		}
+		if err != nil {
+			fmt.Fprintln(r.out, "the output of go test:", err)
 			return errors.Join(err, cmd.Process.Kill(), cmd.Wait())
 		}
 		r.add(e)
-	}
-	r.summarize()
-	return cmd.Wait()
-}
-
-// event is a line of "go test -json".
-type event struct {
-	Action, Package, Test, Output string
-	Elapsed                       float64
-}
-
-func (e event) name() string {
-	return strings.TrimPrefix(e.Package, "github.com/ackproxy/ackproxy/") + " " + e.Test
-}
-
-type report struct {
-	out            io.Writer
-	output         map[string][]event // by package; without the tests that have passed or were skipped
-	leftOut        map[string]int     // tests by what they need
-	passed, failed []event
-}
-
-func (r *report) add(e event) {
-	switch e.Action {
-	case "build-output":
-		fmt.Fprint(r.out, e.Output)
-	case "output":
-		if _, tool, found := strings.Cut(e.Output, testenv.SkipPrefix); found {
-			r.leftOut[strings.TrimSpace(tool)]++
-		}
-		if e.Output != "PASS\n" && !strings.HasPrefix(e.Output, "=== ") {
-			r.output[e.Package] = append(r.output[e.Package], e)
-		}
-	case "pass", "skip", "fail":
-		r.finish(e)
-	}
-}
-
-func (r *report) finish(e event) {
-	switch {
-	case e.Action == "fail":
-		r.failed = append(r.failed, e)
-	case e.Action == "skip" || e.Test != "":
-		r.output[e.Package] = slices.DeleteFunc(r.output[e.Package], func(line event) bool { return line.Test == e.Test })
-		if e.Action == "pass" && !strings.Contains(e.Test, "/") {
-			r.passed = append(r.passed, e)
-		}
-	}
-	if e.Test == "" || e.Action == "fail" { // a package can run for minutes after a failure
-		for _, line := range r.output[e.Package] {
-			fmt.Fprint(r.out, line.Output)
-		}
-		delete(r.output, e.Package)
-	}
-}
-
-func (r *report) summarize() {
-	slices.SortFunc(r.passed, func(a, b event) int { return cmp.Compare(b.Elapsed, a.Elapsed) })
-	fmt.Fprintf(r.out, "\n%d tests passed. The slowest:\n", len(r.passed))
-	for _, e := range r.passed[:min(slowestShown, len(r.passed))] {
-		fmt.Fprintf(r.out, "%5.0fs %s\n", e.Elapsed, e.name())
-	}
-	if len(r.leftOut) > 0 {
-		fmt.Fprintln(r.out, "\nLeft out (make test-all runs them): the race detector, the linters, the packages, and tests that need")
-	}
-	for _, tool := range slices.Sorted(maps.Keys(r.leftOut)) {
-		fmt.Fprintf(r.out, "  %s (%d)\n", tool, r.leftOut[tool])
-	}
-	for _, e := range r.failed {
-		fmt.Fprintln(r.out, "FAILED:", e.name())
 	}
 }
