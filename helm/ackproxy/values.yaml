@@ -67,9 +67,9 @@ serviceAccount:
   annotations: {}
 
 # The state directory: known broker addresses, and dead letters that are not written yet (the spool of a policy dlq).
-# Without persistence it is deleted with the pod. A policy dlq without on_failure then gets on_failure: [release, withhold].
+# Without persistence it is deleted with the pod.
 state:
-  sizeLimit: 64Mi # of the emptyDir, if persistence is off; includes audit files in it
+  sizeLimit: "" # of the emptyDir, if persistence is off; includes audit files in it. Default: 64Mi, plus the spool of each policy dlq
   persistence:
     enabled: false
     # true: a StatefulSet with a claim for each replica. false: a Deployment with one pod and one claim.

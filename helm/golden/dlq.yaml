@@ -62,9 +62,6 @@ data:
         max_letters: 20000
         "on":
         - reject
-        on_failure:
-        - release
-        - withhold
         source:
           bootstrap:
           - kafka:9093
@@ -156,7 +153,7 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: ccbb5e198900d0fccdc44e887c00aaa690b432218cca4f7347e15c658a2c3973
+        checksum/config: 8e16232072e3f45d162e3ae003ec9fdfa09c8f1b34d9dcb580a78d8c63459b0b
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
@@ -240,7 +237,7 @@ spec:
             name: edge-ackproxy
         - name: state
           emptyDir:
-            sizeLimit: 64Mi
+            sizeLimit: 2112Mi
         - name: secret-0
           secret:
             secretName: kafka-dlq

@@ -24,7 +24,7 @@ type Upstream struct {
 
 // Resolve returns the cluster with what it takes from the upstream, which may be nil. Without a bootstrap, the cluster
 // is the upstream, and has its TLS unless it has its own. A cluster that shares a bootstrap address with the upstream
-// finds the brokers as the proxy does, but never borrows its certificate.
+// finds and checks the brokers as the proxy does, but never borrows its certificate.
 func (c Cluster) Resolve(up *Upstream) Cluster {
 	if up == nil {
 		return c
@@ -39,6 +39,9 @@ func (c Cluster) Resolve(up *Upstream) Cluster {
 		return c
 	}
 	c.upstream = up
+	if c.TLS == nil && up.TLS != nil { // that address does not speak plain text
+		c.TLS = &TLS{CA: up.TLS.CA}
+	}
 	if c.TLS != nil && c.TLS.ServerName == "" && up.TLS != nil {
 		c.TLS = new(*c.TLS)
 		c.TLS.ServerName = up.TLS.ServerName

@@ -129,15 +129,6 @@ true
 {{- end }}
 {{- end }}
 
-{{/* Not empty if .policy is a dlq policy without on_failure, and the pod has no persistent volume for its spool. */}}
-{{- define "ackproxy.withoutSpool" -}}
-{{- with .policy }}
-{{- if and (eq (.builtin | default "") "dlq") (not (hasKey (.config | default dict) "on_failure")) (not $.root.Values.state.persistence.enabled) -}}
-{{ .name }}
-{{- end }}
-{{- end }}
-{{- end }}
-
 {{/* Converts a size or quantity (65536, 64MiB, 512Mi, 1G, 100m) to MiB. */}}
 {{- define "ackproxy.mebibytes" -}}
 {{- $unit := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}

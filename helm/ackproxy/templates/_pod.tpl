@@ -109,7 +109,7 @@ spec:
         claimName: {{ include "ackproxy.claimName" . }}
       {{- else }}
       emptyDir:
-        sizeLimit: {{ .Values.state.sizeLimit }}
+        sizeLimit: {{ get (include "ackproxy.disk" . | fromJson) "sizeLimit" }}
       {{- end }}
     {{- end }}
     {{- if (.Values.certificate).enabled }}

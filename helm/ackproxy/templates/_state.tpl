@@ -44,6 +44,42 @@
 {{- toJson $claims }}
 {{- end }}
 
+{{/* Not empty if a policy keeps dead letters in a spool. */}}
+{{- define "ackproxy.spools" -}}
+{{- if and (eq (.builtin | default "") "dlq") (has "spool" ((.config).on_failure | default (list "spool"))) -}}
+true
+{{- end }}
+{{- end }}
+
+{{/*
+The room in the emptyDir, as JSON with sizeLimit and spoolBytes. Kubernetes evicts a pod that exceeds a limit, and that deletes
+the spools. So without a limit of the user, sizeLimit has room for all of them. With one, spoolBytes is the max_bytes of each
+spool that has none: together they get half of what the journal and the other spools leave.
+*/}}
+{{- define "ackproxy.disk" -}}
+{{- $sized := 0.0 }}
+{{- $unsized := 0 }}
+{{- range .Values.config.policies }}
+  {{- if not (include "ackproxy.spools" .) }}
+  {{- else if ((.config).spool).max_bytes }}
+    {{- $sized = addf $sized (include "ackproxy.mebibytes" .config.spool.max_bytes) }}
+  {{- else }}
+    {{- $unsized = add1 $unsized }}
+  {{- end }}
+{{- end }}
+{{- $disk := dict "sizeLimit" (.Values.state.sizeLimit | default (printf "%dMi" (add 64 (ceil $sized) (mul 1024 $unsized)))) }}
+{{- $limits := compact (list .Values.state.sizeLimit (get ((.Values.resources).limits | default dict) "ephemeral-storage")) }}
+{{- if and $limits $unsized (not .Values.state.persistence.enabled) }}
+  {{- $journal := include "ackproxy.mebibytes" (((.Values.config.audit).journal).max_bytes | default "32MiB") }}
+  {{- $each := 1024 }}
+  {{- range $limits }}
+    {{- $each = min $each (divf (subf (include "ackproxy.mebibytes" .) $journal $sized) 2 $unsized | floor) }}
+  {{- end }}
+  {{- $_ := set $disk "spoolBytes" (printf "%dMiB" (max 1 $each)) }}
+{{- end }}
+{{- toJson $disk }}
+{{- end }}
+
 {{- define "ackproxy.checkState" -}}
 {{- $perReplica := include "ackproxy.perReplica" . }}
 {{- with .Values.state.persistence }}
@@ -57,7 +93,7 @@
     {{- end }}
   {{- end }}
   {{- $journal := (($.Values.config.audit).journal).max_bytes }}
-  {{- if and $journal (not .enabled) (ge (include "ackproxy.mebibytes" $journal | float64) (include "ackproxy.mebibytes" $.Values.state.sizeLimit | float64)) }}
+  {{- if and $journal (not .enabled) (ge (include "ackproxy.mebibytes" $journal | float64) (include "ackproxy.mebibytes" (get (include "ackproxy.disk" $ | fromJson) "sizeLimit") | float64)) }}
     {{- fail "state.sizeLimit: must be above config.audit.journal.max_bytes, or Kubernetes evicts the pod" }}
   {{- end }}
 {{- end }}

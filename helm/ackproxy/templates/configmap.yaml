@@ -1,4 +1,5 @@
 {{- $policies := list }}
+{{- $spoolBytes := get (include "ackproxy.disk" . | fromJson) "spoolBytes" }}
 {{- range .Values.config.policies }}
   {{- $policy := . }}
   {{- if eq (.builtin | default "") "dlq" }}
@@ -7,8 +8,8 @@
       {{- /* the key on: Helm's YAML takes it for a truth value */}}
       {{- $own = set (omit $own "true") "on" (get $own "true") }}
     {{- end }}
-    {{- if include "ackproxy.withoutSpool" (dict "root" $ "policy" .) }}
-      {{- $own = set (omit $own "on_failure") "on_failure" (list "release" "withhold") }}
+    {{- if and $spoolBytes (include "ackproxy.spools" .) (not ($own.spool).max_bytes) }}
+      {{- $own = set (omit $own "spool") "spool" (merge (dict "max_bytes" $spoolBytes) ($own.spool | default dict)) }}
     {{- end }}
     {{- $policy = set (omit . "config") "config" $own }}
   {{- end }}

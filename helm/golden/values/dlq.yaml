@@ -1,4 +1,4 @@
-# dead letters without a volume: no spool, but where somebody wants one
+# dead letters without a volume: the emptyDir has room for both spools
 brokers: {ids: [0]}
 secretMounts:
   - {secret: kafka-dlq, path: /secrets/kafka}

@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -100,7 +101,7 @@ func checkDLQ(p *config.Policy, state string) error {
 	return errors.Join(c.CheckState(state), c.CheckClients())
 }
 
-// warnDLQ warns if dead letters could not have a payload, and about a setting without effect.
+// warnDLQ warns if dead letters could be lost or have no payload, and about a setting without effect.
 func warnDLQ(p *config.Policy, c *config.Config) error {
 	parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
 	if err != nil {
@@ -110,6 +111,10 @@ func warnDLQ(p *config.Policy, c *config.Config) error {
 	if parsed.QueueTransactions {
 		err = &policy.ConfigError{Key: "transactions", Problem: "is deprecated and has no effect: Rejects in a transaction pass without a dead letter",
 			Hint: "remove the key"}
+	}
+	if c.State.Dir != "" && slices.Contains(parsed.OnFailure, dlq.Release) && !slices.Contains(parsed.OnFailure, dlq.Spool) {
+		err = errors.Join(err, &policy.ConfigError{Key: "on_failure", Hint: "put spool first, or remove the key",
+			Problem: "has no spool: while the dead-letter topic is away, a rejected record uses up its deliveries at once, and is lost"})
 	}
 	if parsed.Source != nil || c.Protocol.KeepRecords > 0 {
 		return err
