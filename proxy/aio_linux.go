@@ -35,7 +35,7 @@ type completion struct {
 }
 
 // write tries each send once, as trySend does, and notes the results. It returns how many it has tried, from the first on.
-// The caller must try the others in another way.
+// The caller must try the others in another way. However the kernel refuses, each send gets the result of its socket.
 func (a *aio) write(sends []batchedSend) (tried int) {
 	if !a.ready() {
 		return 0
@@ -49,7 +49,7 @@ func (a *aio) write(sends []batchedSend) (tried int) {
 	}
 	n, _, e := syscall.RawSyscall(syscall.SYS_IO_SUBMIT, a.context, uintptr(len(sends)), uintptr(unsafe.Pointer(&a.list)))
 	if e != 0 {
-		a.refused = e == syscall.EPERM || e == syscall.ENOSYS
+		a.refused = e != syscall.EAGAIN && e != syscall.EINTR
 		return 0
 	}
 	a.collect(sends[:n])
@@ -71,13 +71,25 @@ func (a *aio) collect(sends []batchedSend) {
 			return
 		}
 		for _, done := range a.events[:n] {
-			if s := &sends[done.data]; done.result >= 0 {
-				s.sent = int(done.result)
-			} else if e := syscall.Errno(-done.result); e != syscall.EAGAIN && e != syscall.EINTR {
-				s.err = os.NewSyscallError("write", e)
-			}
+			a.note(&sends[done.data], done.result)
 		}
 		left -= n
+	}
+}
+
+// note gives a send its result, which is a number of bytes or a negative errno.
+func (a *aio) note(s *batchedSend, result int64) {
+	if result >= 0 {
+		s.sent = int(result)
+		return
+	}
+	switch e := syscall.Errno(-result); e {
+	case syscall.EAGAIN, syscall.EINTR:
+	case syscall.EPIPE, syscall.ECONNRESET, syscall.ETIMEDOUT:
+		s.err = os.NewSyscallError("write", e)
+	default: // gVisor accepts the call, and fails each write with ESPIPE
+		s.sent, s.err = trySend(s.fd, s.bytes)
+		a.refused = a.refused || s.err == nil
 	}
 }
 

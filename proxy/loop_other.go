@@ -6,5 +6,6 @@ package proxy
 type loops struct{}
 
 func (*loops) adopt(*conn) bool { return false }
+func (*loops) awaitProgress()   {}
 func (*loops) close()           {}
 func (*conn) leaveLoop()        {}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"syscall"
+	"time"
 )
 
 // loops are the event loops of the server, at most one for each processor that Go uses. Each starts with its first connection.
@@ -65,6 +66,19 @@ func (ls *loops) pick() (*loop, error) {
 	}
 	ls.all = append(ls.all, l)
 	return l, nil
+}
+
+// awaitProgress returns when each loop has been idle, or has finished a batch.
+func (ls *loops) awaitProgress() {
+	ls.mu.Lock()
+	all := slices.Clone(ls.all)
+	ls.mu.Unlock()
+	for _, l := range all {
+		before := l.progress.Load()
+		for before%2 == 1 && l.progress.Load() == before {
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
 }
 
 // close ends the loops. No connection may be on them any more.

@@ -38,7 +38,8 @@ func (p ports) open(id int32) (*route, error) {
 	if err != nil {
 		return nil, err
 	}
-	host, _, _ := net.SplitHostPort(p.srv.cfg.Bootstrap) // valid, because the bootstrap listener is already bound
+	// The configured host may be a name. An event loop calls this, and must not wait for DNS.
+	host, _, _ := net.SplitHostPort(p.srv.listeners[p.srv.routes[bootstrapNode].told.Port].Addr().String())
 	r, err := p.srv.listen(id, "broker-"+strconv.Itoa(int(id)), net.JoinHostPort(host, strconv.Itoa(int(e.Port))))
 	if err != nil {
 		err = fmt.Errorf("%w (%s)", err, portHint)

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pires/go-proxyproto"
@@ -52,6 +53,9 @@ func readProxyHeader(ctx context.Context, c net.Conn) (netip.AddrPort, error) {
 	case err != nil:
 		return balancer, fmt.Errorf("%w: it ends after %d bytes", errProxyHeader, raw.Len())
 	}
+	if source, ok := mixedV1Source(raw.String()); ok {
+		return source, nil
+	}
 	header, err := proxyproto.Read(bufio.NewReaderSize(&raw, raw.Len()))
 	if err != nil {
 		return balancer, fmt.Errorf("%w: %v", errProxyHeader, err)
@@ -60,6 +64,23 @@ func readProxyHeader(ctx context.Context, c net.Conn) (netip.AddrPort, error) {
 		return addrPortOf(source), nil
 	}
 	return balancer, nil
+}
+
+// mixedV1Source returns the client of a header of version 1 whose addresses are of different families. The library refuses
+// that, but a load balancer that has learnt its client from another one can send it.
+func mixedV1Source(header string) (source netip.AddrPort, ok bool) {
+	line, whole := strings.CutSuffix(header, "\r\n")
+	fields := strings.Split(line, " ")
+	if !whole || len(fields) != 6 || fields[0] != "PROXY" || fields[1] != "TCP4" && fields[1] != "TCP6" {
+		return source, false
+	}
+	source, sourceErr := netip.ParseAddrPort(net.JoinHostPort(fields[2], fields[4]))
+	destination, destinationErr := netip.ParseAddrPort(net.JoinHostPort(fields[3], fields[5]))
+	mixed := source.Addr().Is4() != destination.Addr().Is4()
+	if sourceErr != nil || destinationErr != nil || !mixed || strings.Contains(line, "%") {
+		return source, false
+	}
+	return netip.AddrPortFrom(source.Addr().Unmap(), source.Port()), true
 }
 
 // copyProxyHeader reads a header and not one byte more. The library reads ahead into a buffer, but the loops read from

@@ -5,8 +5,13 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/liveness"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 )
+
+func init() {
+	liveness.LoopProbe = func(server any) func() { return server.(*Server).loops.awaitProgress }
+}
 
 // fresh is how recently a broker must have answered for the proxy to be ready.
 const fresh = 30 * time.Second

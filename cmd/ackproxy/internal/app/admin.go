@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"net"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/rs/zerolog"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
@@ -28,24 +30,30 @@ type AdminServer struct {
 // newAdminServer returns a server for ln. It answers nothing until serve is called.
 func newAdminServer(ln net.Listener, a *App) *AdminServer {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { answerProbe(w, a.watchdog.Err()) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		err := errors.Join(a.server.Ready(), a.pluginsReady())
 		if a.draining.Load() {
 			err = errors.New("draining")
 		}
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		fmt.Fprintln(w, "ok")
+		answerProbe(w, err)
 	})
 	mux.Handle("GET /metrics", promhttp.HandlerFor(a.Metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	open := func(ctx context.Context) source.Source { return source.Follow(ctx, a.logs[0].to.Follow()) }
 	live.New(live.Config{Open: open, About: a.about, Notes: a.notes}).Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)
 	a.serveChaos(mux)
 	servePprof(mux)
-	return NewHTTPServer(AcceptProxyHeaders(ln, a.config.Listen.ProxyProtocol.Prefixes()), mux)
+	server := NewHTTPServer(AcceptProxyHeaders(ln, a.config.Listen.ProxyProtocol.Prefixes()), mux)
+	server.http.ErrorLog = log.New(a.log.With().Str(zerolog.LevelFieldName, "warn").Logger(), "", 0) // the default waits for standard error
+	return server
+}
+
+func answerProbe(w http.ResponseWriter, err error) {
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	fmt.Fprintln(w, "ok")
 }
 
 // NewHTTPServer returns an HTTP server with limits for time and headers, so that slow clients cost little.

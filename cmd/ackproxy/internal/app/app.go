@@ -21,6 +21,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/liveness"
 	"github.com/ackproxy/ackproxy/internal/plain"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
@@ -44,6 +45,7 @@ type App struct {
 	chaos   chaosSwitch   // nil if faults are not allowed
 	Lost    chan struct{} // receives a value when the reader of standard output, an audit sink, is gone
 
+	watchdog  *liveness.Watchdog
 	stopTimes stopTimes // set by Drain
 
 	draining atomic.Bool
@@ -86,6 +88,8 @@ func (l *auditLog) Lapsed(e *policy.Lapse) { l.to.Lapsed(e) }
 // it early.
 func New(ctx context.Context, c config.Config, log zerolog.Logger, o Options) (*App, error) {
 	a := &App{config: c, options: o, log: log, Metrics: newRegistry(), Lost: make(chan struct{}, 1)}
+	a.watchdog = liveness.New(log, time.Second)
+	a.Metrics.MustRegister(o.Log.droppedMetric())
 	a.limits = &policy.DeliveryLimits{Broker: a.brokerLimit, Groups: c.Audit.DeliveryLimits, Default: c.Audit.DeliveryLimit}
 	if o.Admin != nil {
 		a.admin = newAdminServer(o.Admin, a)
@@ -243,6 +247,11 @@ func (a *App) sinkFailed(err error) {
 
 // Start serves in the background. The channel receives the error of a part that stops by itself.
 func (a *App) Start() <-chan error {
+	for _, l := range a.logs {
+		// Stats takes the journal's lock. Its holder may wait for the disk, but never for a sink.
+		a.watchdog.Watch(fmt.Sprintf("the journal of the log %q cannot write to state.dir %q", l.name, a.config.State.Dir), func() { l.to.Stats() })
+	}
+	a.watchdog.Watch("an event loop is stuck", liveness.LoopProbe(a.server))
 	ended := make(chan error, 2)
 	a.serving.Go(func() {
 		if err := a.server.Serve(context.Background()); err != nil {
@@ -303,6 +312,7 @@ func (a *App) Drain(signals <-chan os.Signal) (atOnce bool) {
 // Stop stops connections, policies, audit logs and the admin server, in this order: the last dead letters still need
 // their lines. It stops waiting for clients when ctx ends. An error means that an audit log is incomplete.
 func (a *App) Stop(ctx context.Context) error {
+	defer a.watchdog.Stop()
 	draining, cancel := a.until(ctx, a.stopTimes.connections)
 	defer cancel()
 	if err := a.server.Shutdown(draining); err != nil {

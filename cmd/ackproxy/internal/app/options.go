@@ -17,6 +17,7 @@ type Options struct {
 	Cluster   string            // name of the cluster on the live page; its addresses if empty
 	Admin     net.Listener      // used instead of admin.listen; the App closes it
 	Observers []policy.Observer // in addition to those of the configuration
+	Log       *LogQueue         // counts the lines that the log has dropped; may be nil
 	Guest     policy.Policy     // asked after the configured policies, about every share request; may be nil
 }
 

@@ -82,7 +82,12 @@ func Execute(root *cobra.Command, args []string, in io.Reader, out, errs io.Writ
 		e = &Exit{Status: StatusUsage, Err: fmt.Errorf("%w (see %s -h)", err, cmd.CommandPath())}
 	}
 	if e.Err != nil {
-		fmt.Fprintln(errs, "ackproxy: "+strings.TrimSuffix(e.Err.Error(), "\n"))
+		PrintError(errs, e.Err)
 	}
 	return e.Status
+}
+
+// PrintError prints the error with which a command ends.
+func PrintError(w io.Writer, err error) {
+	fmt.Fprintln(w, "ackproxy: "+strings.TrimSuffix(err.Error(), "\n"))
 }

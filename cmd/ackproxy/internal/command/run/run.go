@@ -9,7 +9,6 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
@@ -71,7 +70,9 @@ Exit status:
 		if c.Chaos, err = faults(); err != nil {
 			return err
 		}
-		log := app.NewLogger(cmd.ErrOrStderr(), c.Log)
+		queue := app.NewLogQueue(cmd.ErrOrStderr(), c.Log)
+		defer queue.Close()
+		log := queue.Logger
 		for _, w := range append(report.Warnings, app.Stranded(c, *file)...) {
 			log.Warn().Msg(w.String())
 		}
@@ -79,19 +80,23 @@ Exit status:
 			log.Warn().Err(unread).Msg("cannot read the memory limit of the cgroup")
 		}
 		limitMemory(s.Memory, c.Memory, log)
-		err = serve(cmd.Context(), c, started, log)
-		var policy *app.NotStarted
-		if errors.As(err, &policy) {
-			return cli.Failed(fmt.Errorf("%s: %w", report.Policies[policy.Policy], policy))
+		err = serve(cmd.Context(), c, started, queue)
+		if err == nil {
+			return nil
 		}
-		return err
+		if policy, ok := errors.AsType[*app.NotStarted](err); ok {
+			err = fmt.Errorf("%s: %w", report.Policies[policy.Policy], policy)
+		}
+		cli.PrintError(queue, err) // standard error itself could keep the process from ending
+		return &cli.Exit{Status: cli.StatusNo}
 	}
 	return cmd
 }
 
 // startUnlessSignalled creates the app. A signal interrupts the wait for slow plugins; then it returns neither an app
 // nor an error. If the signal comes when the app is already complete, it stays in the channel for the caller.
-func startUnlessSignalled(ctx context.Context, signals chan os.Signal, c config.Config, log zerolog.Logger) (*app.App, error) {
+func startUnlessSignalled(ctx context.Context, signals chan os.Signal, c config.Config, queue *app.LogQueue) (*app.App, error) {
+	log := queue.Logger
 	starting, cancel := context.WithCancel(ctx)
 	looked := make(chan os.Signal, 1)
 	go func() {
@@ -103,7 +108,7 @@ func startUnlessSignalled(ctx context.Context, signals chan os.Signal, c config.
 		case <-starting.Done():
 		}
 	}()
-	a, err := app.New(starting, c, log, app.Options{})
+	a, err := app.New(starting, c, log, app.Options{Log: queue})
 	cancel()
 	s, signalled := <-looked
 	switch {
@@ -116,13 +121,14 @@ func startUnlessSignalled(ctx context.Context, signals chan os.Signal, c config.
 		log.Warn().Stringer("signal", s).Err(err).Msg("stopped during the start")
 		return nil, nil
 	case err != nil:
-		return nil, cli.Failed(err)
+		return nil, err
 	}
 	return a, nil
 }
 
 // serve runs the proxy, from binding its listeners to the end of the drain.
-func serve(ctx context.Context, c config.Config, file *startupFile, log zerolog.Logger) error {
+func serve(ctx context.Context, c config.Config, file *startupFile, queue *app.LogQueue) error {
+	log := queue.Logger
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	defer signal.Stop(signals)
@@ -136,7 +142,7 @@ func serve(ctx context.Context, c config.Config, file *startupFile, log zerolog.
 	defer signal.Stop(noFaults)
 	orphaned := orphans()
 	defer signal.Stop(orphaned)
-	a, err := startUnlessSignalled(ctx, signals, c, log)
+	a, err := startUnlessSignalled(ctx, signals, c, queue)
 	if a == nil || err != nil {
 		return err
 	}
@@ -166,11 +172,8 @@ func serve(ctx context.Context, c config.Config, file *startupFile, log zerolog.
 	}
 	a.ChaosOff("ackproxy stops")
 	atOnce := a.Drain(signals)
-	switch {
-	case err != nil:
-		return cli.Failed(err)
-	case atOnce:
-		return cli.Failed(fmt.Errorf("stopped by a second signal"))
+	if err == nil && atOnce {
+		return errors.New("stopped by a second signal")
 	}
-	return nil
+	return err
 }

@@ -1,0 +1,102 @@
+package run
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+)
+
+// withHungReader starts a proxy whose standard output and error go to one full pipe. It has dropped lines of its log.
+func withHungReader(t *testing.T) (p *clitest.Instance, output *os.File) {
+	port := testkit.Ports(t, 3)
+	p = &clitest.Instance{T: t, Address: fmt.Sprint("127.0.0.1:", port), Admin: fmt.Sprint("127.0.0.1:", port+1)}
+	p.Cmd = clitest.Command(t, "run", "--listen", p.Address, "--admin", p.Admin, "--broker-ports", fmt.Sprint(port+2),
+		"--upstream", testkit.Broker(t).ListenAddrs()[0])
+	p.Cmd.Env = append(p.Cmd.Env, "ACKPROXY_LOG_LEVEL=debug")
+	output, input, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer input.Close()
+	p.Cmd.Stdout, p.Cmd.Stderr = input, input
+	if err := p.Cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		p.Cmd.Process.Kill()
+		p.Cmd.Wait()
+		output.Close()
+	})
+	output.SetReadDeadline(time.Now().Add(10 * clitest.Patience))
+	awaitText(t, output, "what is audited")
+
+	dropped := regexp.MustCompile(`(?m)^ackproxy_log_lines_dropped_total [1-9]`)
+	testkit.Within(t, 10*clitest.Patience, "dropped lines", func() bool {
+		for range 500 { // each logs its end on an event loop
+			c, err := net.Dial("tcp", p.Address)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.SetDeadline(time.Now().Add(clitest.Patience))
+			clitest.Ask(t, c, madeUp("billing", 1))
+			c.(*net.TCPConn).SetLinger(0)
+			c.Close()
+		}
+		_, metrics := p.Get("/metrics")
+		return dropped.MatchString(metrics)
+	})
+	return p, output
+}
+
+func awaitText(t *testing.T, from io.Reader, text string) {
+	t.Helper()
+	for lines := bufio.NewScanner(from); lines.Scan(); {
+		if strings.Contains(lines.Text(), text) {
+			return
+		}
+	}
+	t.Fatalf("no line with %q", text)
+}
+
+func TestHungReaderOfTheLog(t *testing.T) {
+	t.Parallel()
+	for name, signals := range map[string][]os.Signal{"stop": {syscall.SIGTERM}, "second signal": {syscall.SIGTERM, syscall.SIGINT}, "recovery": nil} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p, output := withHungReader(t)
+			p.Answers("/livez", 200)
+			if signals == nil {
+				awaitText(t, output, "lines of this log were dropped")
+				return
+			}
+			for _, s := range signals {
+				p.Signal(s)
+			}
+			defer time.AfterFunc(2*clitest.Patience, func() { p.Cmd.Process.Kill() }).Stop()
+			p.Cmd.Wait()
+			if status := p.Cmd.ProcessState.ExitCode(); status != len(signals)-1 {
+				t.Errorf("status %d", status)
+			}
+		})
+	}
+}
+
+func TestWarnsOfReleaseWithoutSpool(t *testing.T) {
+	t.Parallel()
+	file := clitest.ConfigFile(t, "policies: [{name: letters, builtin: dlq, config: {on_failure: [release, withhold]}}]")
+	taken := testkit.Broker(t).ListenAddrs()[0] // so the proxy ends after its warnings
+	p := clitest.Command(t, "run", "-c", file, "--admin", taken)
+	if out, _ := p.CombinedOutput(); !strings.Contains(string(out), "has no spool") {
+		t.Errorf("no warning:\n%s", out)
+	}
+}
