@@ -77,7 +77,7 @@ gofmt:
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')) && test -z "$$out" || { echo "gofmt -l: $$out"; exit 1; }
 
 vet:
-	go vet -tags dist,k8s,targets ./...
+	go vet -tags dist,k8s,machine,targets ./...
 	go vet -C packaging/image .
 
 staticcheck:
@@ -182,6 +182,11 @@ restart: ## restart ackproxy RUNS times (20) under load, and count redeliveries 
 topic-names: RUNS = 10
 topic-names: ## restart ackproxy RUNS times (10) with an empty state under each client, and look for lines without a topic's name
 	E2E_NAMES_RESTARTS=$(RUNS) go test -v -count 1 -timeout 60m -run TestNames ./e2e
+
+.PHONY: long-outage
+long-outage: OUTAGE = 10m
+long-outage: ## refuse dead letters for OUTAGE (10m), with the manual's settings for a sidecar, and count those that arrive
+	go test -tags machine -v -count 1 -timeout 120m -run TestLongOutage ./e2e/machine -outage $(OUTAGE)
 
 .PHONY: memory-limit
 memory-limit: ## work off a backlog of large records in cgroups of 64 and 128 MiB, with dead letters; needs root (5 minutes)
