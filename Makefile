@@ -183,7 +183,10 @@ topic-names: RUNS = 10
 topic-names: ## restart ackproxy RUNS times (10) with an empty state under each client, and look for lines without a topic's name
 	E2E_NAMES_RESTARTS=$(RUNS) go test -v -count 1 -timeout 60m -run TestNames ./e2e
 
-.PHONY: long-outage
+.PHONY: machine-faults long-outage
+machine-faults: ## run ackproxy in gVisor, and on disks that fill, freeze and turn read-only; needs root, runsc and mkfs.ext4 (1 minute)
+	go test -tags machine -v -count 1 -run 'TestSandbox|TestDisk' ./e2e/machine
+
 long-outage: OUTAGE = 10m
 long-outage: ## refuse dead letters for OUTAGE (10m), with the manual's settings for a sidecar, and count those that arrive
 	go test -tags machine -v -count 1 -timeout 120m -run TestLongOutage ./e2e/machine -outage $(OUTAGE)

@@ -127,7 +127,7 @@ func (a *Auditor) assemble(cfg Config, s seams) error {
 	}
 
 	streamConfig := stream.Config{
-		ID: a.id, Journal: a.journal, Head: a.storage.head, RecentBytes: cfg.RecentBytes, UnsafeBytes: cfg.Journal.MaxBytes / 16,
+		ID: a.id, Journal: a.journal, Head: a.storage.head, Offered: a.storage.offeredHead, RecentBytes: cfg.RecentBytes, UnsafeBytes: cfg.Journal.MaxBytes / 16,
 		Now: a.now, Report: a.storage.report, Counters: a.metrics.stream,
 	}
 	for _, o := range a.outputs {
@@ -141,7 +141,7 @@ func (a *Auditor) assemble(cfg Config, s seams) error {
 	s.random(lineConfig.Seed[:])
 	a.sequencer = sequencer.New(sequencer.Config{
 		Line: lineConfig, Stream: streamConfig, Journal: a.journal, Dir: a.storage.dir, Meter: a.metrics.meter,
-		Start: a.startMembers(streamConfig.DigestEvery), Crashed: a.storage.previous, ExpectsTopicName: cfg.ExpectsTopicName,
+		Start: a.startMembers(streamConfig.DigestEvery), Crashed: a.storage.lastDigests(a.outputs), ExpectsTopicName: cfg.ExpectsTopicName,
 		QueueBytes: a.metrics.queueBytes, Report: a.storage.report, ReportLoss: a.reporter.throttled,
 	})
 	a.stream = a.sequencer.Stream()
@@ -169,6 +169,9 @@ func (a *Auditor) startMembers(digestEvery time.Duration) []byte {
 	}
 	if digestEvery > 0 {
 		members.Add("digest_every_ms", digestEvery.Milliseconds())
+	}
+	if run := a.storage.unknownEnd(a.outputs); run != "" && digestEvery > 0 {
+		members.Add("unknown_end", run)
 	}
 	return members.Bytes()
 }

@@ -176,6 +176,7 @@ func TestBacklogResumesInTheFile(t *testing.T) {
 	want := fileLines(t, segments...)
 	cfg.Sinks = []Sink{{Type: File, Path: path}}
 	os.Rename(journal+"/writer-0", filepath.Join(journal, cfg.Sinks[0].backlogName(0)))
+	os.Remove(journal + "/owner") // it names the writer
 	os.WriteFile(path, []byte(strings.Join(want[:3], "\n")+"\n"+want[3][:100]), 0o600)
 
 	stop(t, opened(t, cfg))

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -164,6 +165,11 @@ func (a *Auditor) openSink(o *output, s Sink, room int64, cfg Config) (err error
 		o.sink = sink.Writer(s.W)
 	case Stdout:
 		o.sink, err = sink.Stdout(s.W)
+		if s.W == nil {
+			for line := range bytes.Lines(sink.StdoutTail()) { // the program's own log may follow the last audit line
+				o.noteLastLine(line)
+			}
+		}
 	case File:
 		report := func(err error) { a.reporter.unlessRepeated(err.Error()+s.Path, &SinkError{s.String(), handled{err}}) }
 		o.file, err = sink.OpenFile(s.Path, (*sink.Rotation)(s.Rotate), report)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/sink"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
@@ -21,6 +22,9 @@ type storage struct {
 	head      *journal.Head // may be nil
 	previous  journal.Run   // what the head had
 	leftovers *journal.Leftovers
+
+	offeredHead *journal.Head // nil if head is
+	offered     journal.Run   // what it had
 
 	intents  bool // they are written
 	required bool // what cannot be journalled is withheld
@@ -46,6 +50,7 @@ func openStorage(cfg Config, r *reporter) (*storage, error) {
 
 	name := strings.ReplaceAll(url.PathEscape(cfg.Name), ".", "%2E")
 	dir := journal.NewDir(filepath.Join(cfg.StateDir, "audit", name), journalReport(func(err error) { r.throttled(handled{err}) }))
+	dir.Owner = journalOwner(cfg)
 	err := s.open(dir, cfg)
 	if err == nil {
 		s.dir = dir
@@ -58,6 +63,24 @@ func openStorage(cfg Config, r *reporter) (*storage, error) {
 	}
 	s.report(fmt.Errorf("%w; the log goes on without a journal, so a crash loses its last lines", err))
 	return &storage{broken: mode != IntentsOff, leftovers: new(journal.Leftovers), report: s.report}, nil
+}
+
+// journalOwner describes the sinks, so that the next start with them finds their journal.
+func journalOwner(cfg Config) (owner journal.Owner) {
+	owner.StateDir, _ = filepath.Abs(cfg.StateDir) // without a working directory, nothing relative can be opened either
+	for _, s := range cfg.Sinks {
+		switch {
+		case s.Type == File:
+			s.Path, _ = filepath.Abs(s.Path)
+		case s.Type == Stdout:
+			owner.Hint += sink.StdoutPath()
+		case s.Type == Kafka && s.Cluster != nil:
+			owner.Hint += strings.Join(s.Cluster.Bootstrap, ",")
+		}
+		owner.Sinks = append(owner.Sinks, s.String())
+	}
+	slices.Sort(owner.Sinks)
+	return owner
 }
 
 func journalReport(report func(error)) func(error) {
@@ -78,7 +101,10 @@ func (s *storage) open(dir *journal.Dir, cfg Config) (err error) {
 	}
 	s.leftovers, err = dir.Leftovers()
 	if err == nil && !off && cfg.Digest.Every > 0 {
+		var offeredErr error
 		s.head, s.previous, err = dir.Head()
+		s.offeredHead, s.offered, offeredErr = dir.Offered()
+		err = errors.Join(err, offeredErr)
 	}
 	return err
 }

@@ -72,8 +72,24 @@ func unpacked(in io.Reader) (io.ReadCloser, error) {
 			return nil, err
 		}
 	}
+	text := bufio.NewReader(plain)
+	if start, _ := text.Peek(2); string(start) == "\x00\x00" { // a single one may begin UTF-16
+		_ = skipZeros(text) // a file or a decompressor repeats its error at the next read
+	}
 	return struct {
 		io.Reader
 		io.Closer
-	}{files.NewTextReader(plain), plain}, nil
+	}{files.NewTextReader(text), plain}, nil
+}
+
+// skipZeros is trimZeros for a stream. The hole that copytruncate leaves is as large as the file was.
+func skipZeros(r *bufio.Reader) error {
+	for {
+		next, err := r.Peek(1)
+		if err != nil || next[0] != 0 {
+			return err
+		}
+		buffered, _ := r.Peek(r.Buffered())
+		_, _ = r.Discard(len(buffered) - len(trimZeros(buffered))) // they are in the buffer
+	}
 }

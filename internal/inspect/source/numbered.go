@@ -53,6 +53,11 @@ func eachNumbered(plain io.Reader, visit func(line []byte, number int64)) (int64
 	u, r := unwrapper{exact: true}, bufio.NewReaderSize(plain, blockSize)
 	var found, opening []byte // opening is the first line of an object that has not ended
 	for number := int64(1); ; {
+		if !u.inLine {
+			if err := skipZeros(r); err != nil && err != io.EOF {
+				return number, err
+			}
+		}
 		line, err := r.ReadSlice('\n')
 		first, abandoned := u.first, u.abandoned
 		if err == bufio.ErrBufferFull {

@@ -44,6 +44,9 @@ type unwrapper struct {
 
 // append takes a line of input without its line end. It appends the audit lines that end there, each with a newline.
 func (u *unwrapper) append(dst, line []byte) []byte {
+	if !u.inLine {
+		line = trimZeros(line)
+	}
 	if at := bytes.IndexByte(line, '{'); at >= 0 && !u.inLine && u.depth == 0 && untouched(line[at:]) {
 		u.line++
 		return u.emit(dst, line[at:])
@@ -66,7 +69,11 @@ func (u *unwrapper) append(dst, line []byte) []byte {
 // appendPart is like append, for a part of a line whose end is still to come.
 func (u *unwrapper) appendPart(dst, part []byte) []byte {
 	if !u.inLine {
-		part = u.beginLine(part)
+		rest := trimZeros(part)
+		if len(rest) == 0 && len(part) > 0 {
+			return dst
+		}
+		part = u.beginLine(rest)
 	}
 	if u.skipping {
 		u.skip(part, u.line)
@@ -74,6 +81,9 @@ func (u *unwrapper) appendPart(dst, part []byte) []byte {
 	}
 	return u.scan(dst, part)
 }
+
+// trimZeros removes the zero bytes in front of a line. copytruncate leaves them if the writer does not append.
+func trimZeros(line []byte) []byte { return bytes.TrimLeft(line, "\x00") }
 
 // beginLine returns a line without what other programs have put in front, such as a time or the name of a pod.
 func (u *unwrapper) beginLine(line []byte) []byte {

@@ -36,8 +36,9 @@ func (v *Verifier) readControl(l *line) {
 	case event.KindStart:
 		var more struct {
 			Control struct {
-				Sinks []string
-				Every *int64 `json:"digest_every_ms"`
+				Sinks      []string
+				Every      *int64 `json:"digest_every_ms"`
+				UnknownEnd string `json:"unknown_end"`
 			}
 		}
 		if json.Unmarshal(l.text, &more) != nil {
@@ -48,6 +49,7 @@ func (v *Verifier) readControl(l *line) {
 		r.sinks = more.Control.Sinks
 		r.announced = more.Control.Every != nil
 		r.previous = e.Control.Previous
+		r.unknownEnd = more.Control.UnknownEnd
 	case event.KindStop:
 		r.stop = l.mark()
 	case event.KindGap, event.KindMissed:

@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"errors"
@@ -74,6 +75,28 @@ func (v *Verifier) addDigest(l *line) {
 	// A proxy sends a digest to Kafka only after all earlier lines.
 	writer.sentTo = max(writer.sentTo, l.Seq)
 
+	if bytes.Contains(l.text, []byte(`"unconfirmed":true`)) {
+		v.unconfirmed = append(v.unconfirmed, b)
+		return
+	}
+	v.addBlock(b)
+}
+
+// addUnconfirmed takes the digests of lines that were on their way at a crash. They prove nothing about a sink that lacks
+// these lines, whose events the next run has written again. So they count only if the lines are there.
+func (v *Verifier) addUnconfirmed() {
+	for _, b := range v.unconfirmed {
+		if r := v.byID[b.digest.Stream]; r != nil && r.has(b.covers.last) {
+			v.addBlock(b)
+		}
+	}
+	v.unconfirmed = nil
+}
+
+// addBlock gives a digest to the run whose lines it covers.
+func (v *Verifier) addBlock(b *block) {
+	d := b.digest
+	writer := b.writer
 	r := v.run(d.Stream)
 	b.of = r
 	r.blocks = append(r.blocks, b)
@@ -84,7 +107,7 @@ func (v *Verifier) addDigest(l *line) {
 	r.digestedTo = max(r.digestedTo, d.Last)
 	r.sentTo = max(r.sentTo, d.Last)
 	r.keyID = cmp.Or(r.keyID, d.KeyID)
-	r.claim(d.Last, l.mark())
+	r.claim(d.Last, b.line)
 	for seq := d.First; seq <= d.Last; seq++ {
 		if r.has(seq) {
 			continue

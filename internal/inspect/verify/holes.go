@@ -177,6 +177,16 @@ func (v *Verifier) judgePrevious(r *run) {
 	}
 }
 
+// judgeUnknownEnd doubts the time before a run that could not tell what its predecessor did last.
+func (v *Verifier) judgeUnknownEnd(r *run) {
+	before := v.byID[r.unknownEnd]
+	if before == nil || before.lines == 0 || before.stop.seq > 0 || !v.overlaps(before.last.written, r.start.written) {
+		return
+	}
+	v.doubt(UnknownEnd, before, before.last, "%s may have forwarded acknowledgements without a trace between %v and %v: it has no stop, and its journal was missing, or its disk was mounted again, as after a power cut or a disk that turned read-only",
+		before.id, before.last.written, r.start.written)
+}
+
 // judgeEnd looks at what follows the last line of a run.
 func (v *Verifier) judgeEnd(r *run) {
 	if r.stop.seq > 0 {
@@ -193,6 +203,7 @@ func (v *Verifier) judgeEnd(r *run) {
 	}
 	x := &r.index
 	ended := r.successor != nil || x.replaced || x.stopped != 0 || r.endedByDigest()
+	r.cutOff = ended && x.stopped == 0 && r.after == 0
 	if ended || r.after > 0 || x.heartbeat >= v.until {
 		return
 	}

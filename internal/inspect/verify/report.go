@@ -39,6 +39,7 @@ const (
 	Empty      = "empty"
 	Late       = "late"
 	Skipped    = "skipped"
+	UnknownEnd = "unknown_end"
 )
 
 // The kinds of gap lines, beside Lost and Dropped.
@@ -64,6 +65,7 @@ type Report struct {
 	Arrived      uint64    `json:"arrived_events"`        // events that a gap line of this sink counts, although their lines are there
 	WholeFrom    time.Time `json:"whole_from,omitzero"`   // the latest time at which a run begins with a digest instead of its start
 	Begins       time.Time `json:"begins,omitzero"`       // the time of the first line, if the period begins before it
+	Ends         time.Time `json:"ends,omitzero"`         // the time of the last line, if the period ends after it
 	ProblemCount int64     `json:"problem_count"`
 	Problems     []Problem `json:"problems"` // the earliest ones, in the order of the log
 	DoubtCount   int64     `json:"doubt_count"`
@@ -116,6 +118,7 @@ type Run struct {
 	Digests  bool      `json:"digests"`
 	Stopped  bool      `json:"stopped"`
 	Open     bool      `json:"open"`             // nothing shows that it wrote no more lines in the period
+	CutOff   bool      `json:"cut_off"`          // it has ended without a stop
 	Unlinked bool      `json:"unlinked"`         // it follows a run in its file, and does not name it: a run between them would leave no trace
 	KeyID    string    `json:"key_id,omitempty"` // as the log claims it
 }
@@ -242,16 +245,18 @@ func (v *Verifier) listRuns(report *Report) {
 		return // runs that may merely have been idle are no evidence about the period
 	}
 	begins := latest
+	ends := earliest
 	for _, r := range slices.SortedFunc(slices.Values(v.runs), byTime) {
 		if r.lines > 0 {
 			begins = min(begins, r.first.written)
+			ends = max(ends, r.last.written, r.index.heartbeat)
 		}
 		if r.lines == 0 || r.scope.empty() && !r.open {
 			continue
 		}
 		run := Run{
 			Stream: r.id, First: r.first.seq, Last: r.last.seq, LastTime: r.last.written.time(),
-			Digests: r.digested || r.announced, Stopped: r.stop.seq > 0, Open: r.open, KeyID: r.keyID,
+			Digests: r.digested || r.announced, Stopped: r.stop.seq > 0, Open: r.open, CutOff: r.cutOff, KeyID: r.keyID,
 		}
 		run.Unlinked = r.older != nil && r.predecessor == nil && r.scope.has(r.start.seq) && r.start.written >= v.since
 		run.Lines, run.Verified = r.count()
@@ -264,5 +269,8 @@ func (v *Verifier) listRuns(report *Report) {
 	}
 	if v.since != earliest && begins > v.since && (v.topic == nil || v.topic.readFromStart) {
 		report.Begins = begins.time()
+	}
+	if (v.since != earliest || v.until != latest) && ends < v.until {
+		report.Ends = ends.time()
 	}
 }

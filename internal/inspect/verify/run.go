@@ -82,6 +82,7 @@ type run struct {
 	start, stop mark
 	sinks       []string
 	previous    []event.Previous
+	unknownEnd  string // the run before it, if its journal cannot vouch for how that ended
 	announced   bool   // the start line says that there are digests
 	gaps        []*gap // that it has written
 
@@ -115,6 +116,7 @@ type run struct {
 	lost          []span    // the numbers that gap lines account for
 	excused       []absence // the holes that a copy of the lines could not explain by itself
 	open          bool      // nothing shows that it wrote no more lines in the period
+	cutOff        bool      // it has ended without a stop, and may have done so in the period
 	problems      []*finding
 }
 

@@ -93,6 +93,8 @@ type Verifier struct {
 	pending   pendingLines
 	topic     *topicState // nil for files
 
+	unconfirmed []*block // they wait until all lines are read
+
 	gaps     []*gap
 	gapNotes map[gapKey]string // by an export: Lost or Elsewhere
 	torn     []tornLine
@@ -241,6 +243,7 @@ func (v *Verifier) checkOrder(l *line, repeated bool) {
 // Finish returns the result. The Verifier takes no more lines after it.
 func (v *Verifier) Finish() Report {
 	v.endInputs()
+	v.addUnconfirmed()
 	for _, r := range v.runs {
 		v.settleIncomplete(r)
 	}
@@ -255,6 +258,7 @@ func (v *Verifier) Finish() Report {
 		}
 		v.judgeHoles(r)
 		v.judgePrevious(r)
+		v.judgeUnknownEnd(r)
 		v.judgeEnd(r)
 		v.judgeCoverage(r)
 	}

@@ -3,6 +3,7 @@
 package event
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -271,6 +272,7 @@ func (o *Offset) UnmarshalJSON(b []byte) error {
 // Parse parses one line of the log, with or without the line end.
 func Parse(line []byte) (*Event, error) {
 	e := new(Event)
+	line = bytes.TrimLeft(line, "\x00") // copytruncate leaves these in front
 	if err := json.Unmarshal(line, e); err != nil {
 		return nil, fmt.Errorf("audit line: %w", err)
 	}

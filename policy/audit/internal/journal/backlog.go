@@ -268,8 +268,8 @@ func (b *Backlog) Waiting() int64 { return b.size - b.offset }
 // Limit returns the most bytes that the backlog takes.
 func (b *Backlog) Limit() int64 { return b.limit }
 
-// Durable reports whether the next run would find the lines, as of the last Check.
-func (b *Backlog) Durable() bool { return b.lost == nil }
+// Durable reports whether the next run would find the lines, as of the last Check. It asks the disk.
+func (b *Backlog) Durable() bool { return b.lost == nil && b.dir.writable() }
 
 // Path returns the backlog's directory.
 func (b *Backlog) Path() string { return b.dir.Path(b.name) }

@@ -41,6 +41,8 @@ func (e *VersionError) Error() string {
 
 // Dir is the directory of a journal. It is safe for concurrent use.
 type Dir struct {
+	Owner Owner // set it before Open
+
 	base   string
 	report func(error)
 
@@ -48,6 +50,7 @@ type Dir struct {
 	path     string       // base, or base with a number
 	lock     *flock.Flock // nil: the directory is not in use yet
 	lockInfo fs.FileInfo
+	adopted  bool // the directory was that of a proxy with other sinks
 }
 
 // NewDir returns a directory that is not open yet. report gets what the journal has noticed and repaired.
@@ -58,25 +61,22 @@ func NewDir(path string, report func(error)) *Dir {
 // Open opens or creates the directory. If another process uses it, Open takes path.1, path.2 and so on, because proxies
 // that are started in one directory share the default state directory.
 func (d *Dir) Open() error {
-	if d.OpenUnfinished() {
-		return nil
-	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.takeFree(func(string) bool { return true })
+	if d.takeOwn(false) {
+		return nil
+	}
+	return d.takeFree(func(path string) bool {
+		return !unfinished(path) || readOwner(path).related(d.Owner) // take then says why takeOwn has failed
+	})
 }
 
-// OpenUnfinished opens a free directory with work that a process has left, and reports whether there was one. That work
-// would otherwise wait until as many processes run again.
+// OpenUnfinished opens a free directory with work that a process with our sinks has left, and reports whether there was
+// one. That work would otherwise wait until as many processes run again.
 func (d *Dir) OpenUnfinished() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for i := range maxProcesses {
-		if path := d.candidate(i); unfinished(path) && d.take(path) == nil {
-			return true
-		}
-	}
-	return false
+	return d.takeOwn(true)
 }
 
 func (d *Dir) candidate(i int) string {
@@ -162,6 +162,8 @@ func (d *Dir) take(path string) error {
 	if d.lock != nil {
 		_ = d.lock.Unlock() // its file is gone
 	}
+	d.adopted = !readOwner(path).related(d.Owner)
+	d.storeOwner(path)
 	d.path = path
 	d.lock = lock
 	d.lockInfo = info
@@ -175,6 +177,19 @@ func (d *Dir) Check() error {
 	}
 	return d.claim()
 }
+
+// writable reports whether the disk still takes a write. Mapped memory does not tell that it has turned read-only.
+func (d *Dir) writable() bool {
+	f, err := os.OpenFile(d.Path("version"), os.O_WRONLY, 0)
+	if err != nil {
+		return false
+	}
+	_, err = f.WriteString(version) // in place, so it needs no room
+	return errors.Join(err, f.Close()) == nil
+}
+
+// Mount returns a text that changes when the directory's file system is mounted again. It is empty if that is not known.
+func (d *Dir) Mount() string { return mountOf(d.Path("")) }
 
 // IsOpen reports whether the directory is in use.
 func (d *Dir) IsOpen() bool {

@@ -10,12 +10,18 @@ import (
 	"os"
 )
 
-const headName = "head"
+const (
+	headName    = "head"
+	offeredName = "offered"
+)
 
 // Head stores how far a run has written its log, so that the next run can write the last digest after a crash. The
 // file has a Run as one line of JSON, and then its hashes. A Head is not safe for concurrent use.
 type Head struct {
 	dir    *Dir
+	name   string
+	mount  string
+	ends   int    // how many DigestEnds the file has
 	file   *file  // nil until the first Store, and after an error
 	first  uint64 // of the run in the file
 	hashes int    // bytes of hashes in the file
@@ -28,18 +34,27 @@ type Run struct {
 	First   uint64 `json:"first_seq"` // number of the line with the first hash
 	Stopped bool   `json:"stopped"`
 	Hashes  []byte `json:"-"` // the SHA-256 of each line
+
+	Mount       string   `json:"mount,omitempty"`       // as Dir.Mount returned it; Store sets it
+	DigestEnds  []uint64 `json:"digest_ends,omitempty"` // the last line of each digest that the run has made of these lines
+	Unconfirmed bool     `json:"-"`                     // a sink may lack the lines
 }
 
 // Last returns the number of the last line.
 func (r *Run) Last() uint64 { return r.First + uint64(len(r.Hashes)/sha256.Size) - 1 }
 
 // Head returns the head, and the previous run. Its Stream is empty if there is none.
-func (d *Dir) Head() (*Head, Run, error) {
-	head := &Head{dir: d}
-	if !d.IsOpen() {
+func (d *Dir) Head() (*Head, Run, error) { return d.readHead(headName) }
+
+// Offered is like Head for a second file. That gets each hash before any sink gets the line.
+func (d *Dir) Offered() (*Head, Run, error) { return d.readHead(offeredName) }
+
+func (d *Dir) readHead(name string) (*Head, Run, error) {
+	head := &Head{dir: d, name: name}
+	if !d.IsOpen() || d.adopted {
 		return head, Run{}, nil
 	}
-	f, err := os.Open(d.Path(headName))
+	f, err := os.Open(d.Path(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return head, Run{}, nil
 	} else if err != nil {
@@ -69,23 +84,28 @@ func (h *Head) Store(run *Run) error {
 }
 
 func (h *Head) store(run *Run) error {
-	if h.file != nil && h.first == run.First {
+	if h.file != nil && h.first == run.First && h.ends == len(run.DigestEnds) {
 		return h.append(run.Hashes[h.hashes:], run)
 	}
-	line, err := json.Marshal(run)
-	if err != nil {
-		return err
-	}
+	var err error
 	if h.file == nil {
-		h.file, err = h.dir.open(headName, os.O_TRUNC)
+		h.file, err = h.dir.open(h.name, os.O_TRUNC)
+		h.mount = h.dir.Mount()
 	} else {
 		err = h.file.Truncate(0)
 	}
 	if err != nil {
 		return err
 	}
+	stored := *run
+	stored.Mount = h.mount
+	line, err := json.Marshal(stored)
+	if err != nil {
+		return err
+	}
 	h.size = 0
 	h.first = run.First
+	h.ends = len(run.DigestEnds)
 	line = append(line, '\n')
 	return h.append(append(line, run.Hashes...), run)
 }

@@ -3,8 +3,10 @@
 //
 //	version    "1\n"; covers all files below
 //	lock       locked by the process that uses the journal
-//	records    a copy of the records (Journal)
-//	head       the hashes of the lines that no digest covers yet (Head)
+//	owner      the sinks that the journal is for (Owner)
+//	records    a copy of the records (Journal); after a clean stop, records.new keeps its room
+//	head       the hashes of the safe lines that no digest covers yet (Head)
+//	offered    the same, with the lines that are on their way to the sinks
 //	SINK/      lines that wait for a sink (Backlog)
 //
 // Nothing is synced to disk, because a sync takes milliseconds and records are written on the request path. So the
@@ -444,6 +446,14 @@ func (j *Journal) Durable() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.records != nil && j.records.file != nil
+}
+
+// Keeps reports whether the next run would find an entry. It asks the disk, so it is for the end of a run.
+func (j *Journal) Keeps(e *Entry) bool {
+	j.mu.Lock()
+	saved := e != nil && len(e.blocks) > 0 && j.records.file != nil
+	j.mu.Unlock()
+	return saved && j.records.dir.writable()
 }
 
 // Queued returns the number and the size of the entries that wait for their lines.

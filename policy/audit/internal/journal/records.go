@@ -30,6 +30,7 @@ import (
 // added, the second for the record with its answer.
 const (
 	recordsName = "records"
+	draftName   = recordsName + ".new"
 	magicPrefix = "ackproxy records "
 	magic       = magicPrefix + "1\n"
 
@@ -320,10 +321,9 @@ func (r *records) create() error {
 	if err := r.grow(reservedBlocks, true); err != nil {
 		return err
 	}
-	const draft = recordsName + ".new"
-	err := r.fill(draft)
+	err := r.fill(draftName)
 	if err == nil {
-		err = os.Rename(r.dir.Path(draft), r.dir.Path(recordsName))
+		err = os.Rename(r.dir.Path(draftName), r.dir.Path(recordsName))
 	}
 	if err == nil {
 		r.file.name = recordsName
@@ -333,7 +333,7 @@ func (r *records) create() error {
 	if !r.dir.IsOpen() || r.dir.Check() != nil { // the directory is not ours
 		return err
 	}
-	_ = os.Remove(r.dir.Path(draft)) // it may not exist
+	_ = os.Remove(r.dir.Path(draftName)) // it may not exist
 	if r.fill(recordsName) == nil {
 		return nil
 	}
@@ -390,7 +390,8 @@ func damage(f *file, size int64) error {
 	return nil
 }
 
-// close closes the file. It removes it if the next process would find nothing in it.
+// close closes the file. If the next process would find nothing in it, it becomes the draft of that process.
+// So that has room to count its losses, even if the disk fills in between.
 func (r *records) close() error {
 	f := r.file
 	r.file = nil
@@ -398,8 +399,15 @@ func (r *records) close() error {
 	switch {
 	case f == nil:
 		return nil
-	case r.count > 0 || r.unsaved.Events > 0:
+	case r.count > 0 || r.unsaved.Events > 0 || !f.inPlace():
 		return f.Close()
 	}
-	return errors.Join(f.unmap(), f.remove())
+	if err := f.Close(); err != nil {
+		return err
+	}
+	draft := r.dir.Path(draftName)
+	if os.Rename(f.path(), draft) == nil { // otherwise the next process finds the file, and nothing in it
+		_ = os.Truncate(draft, growBy) // a larger one does as well
+	}
+	return nil
 }

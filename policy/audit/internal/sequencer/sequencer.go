@@ -50,8 +50,8 @@ type Config struct {
 	Journal *journal.Journal
 	Dir     *journal.Dir // may be nil
 	Meter   *meter.Meter
-	Start   []byte      // the members of the start line
-	Crashed journal.Run // what the head had at the start
+	Start   []byte        // the members of the start line
+	Crashed []journal.Run // lines of earlier runs that need a digest
 	// ExpectsTopicName says whether a record should wait for a name that is not known. If it is nil, none waits.
 	ExpectsTopicName func(codec.UUID) bool
 
@@ -92,7 +92,13 @@ func New(cfg Config) *Sequencer {
 	s.checked = time.Now()
 	if s.stream.Active() {
 		s.control(event.KindStart, cfg.Start)
-		s.stream.DigestPrevious(cfg.Crashed)
+		for _, run := range cfg.Crashed {
+			var members line.Members
+			if run.Unconfirmed {
+				members.Add("unconfirmed", true)
+			}
+			s.stream.DigestPrevious(run, members.Bytes())
+		}
 		s.stream.Flush()
 	}
 	return s

@@ -72,6 +72,26 @@ func Stdout(through io.Writer) (Sink, error) {
 	return w, nil
 }
 
+// StdoutPath returns the file that standard output is redirected to. It is empty if there is none, or if the system does
+// not tell.
+func StdoutPath() string {
+	if info, err := os.Stdout.Stat(); err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	path, _ := os.Readlink("/proc/self/fd/1")
+	return path
+}
+
+// StdoutTail returns the end of that file, or nil.
+func StdoutTail() []byte {
+	f, err := os.Open(StdoutPath())
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	return (&openFile{File: f}).tail(tailSize)
+}
+
 func (w *writer) write(lines []byte) (int, error) { return w.lines.writeTo(w.to, lines) }
 
 func (w *writer) check() {}

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"crypto/sha256"
+	"errors"
 	"slices"
 	"sync"
 
@@ -10,7 +11,7 @@ import (
 
 // checkpoint follows the sink that is furthest behind. Lines up to there are safe, so their records can leave the
 // journal. The head gets their hashes only then, so that a digest from it never covers a line that a crash has kept
-// from being written.
+// from being written. A second file gets them at once, for the lines that the next run finds in a sink beyond that.
 type checkpoint struct {
 	journal *journal.Journal
 	report  func(error)
@@ -20,6 +21,7 @@ type checkpoint struct {
 	reached []uint64 // by cursor: its last safe line
 	settled uint64
 	head    *journal.Head // may be nil
+	offered *journal.Head // nil if head is
 	run     journal.Run   // its hashes go beyond settled
 	marks   []mark        // of the digests after settled
 }
@@ -27,7 +29,7 @@ type checkpoint struct {
 func newCheckpoint(cfg Config) *checkpoint {
 	return &checkpoint{
 		journal: cfg.Journal, report: cfg.Report, reached: make([]uint64, len(cfg.Cursors)),
-		head: cfg.Head, run: journal.Run{Stream: cfg.ID, First: 1},
+		head: cfg.Head, offered: cfg.Offered, run: journal.Run{Stream: cfg.ID, First: 1},
 	}
 }
 
@@ -41,6 +43,7 @@ func (c *checkpoint) add(d *digests) {
 	if c.head != nil {
 		c.run.Hashes = append(c.run.Hashes, d.newHashes...)
 		c.marks = append(c.marks, d.newMarks...)
+		_ = c.offered.Store(c.offeredRun()) // the head reports a disk that fails
 	}
 	d.newHashes = d.newHashes[:0]
 	d.newMarks = d.newMarks[:0]
@@ -73,6 +76,15 @@ func (c *checkpoint) reach(cursor int, line uint64) {
 	}
 }
 
+// offeredRun returns the whole run. The caller holds c.mu.
+func (c *checkpoint) offeredRun() *journal.Run {
+	run := c.run
+	for _, m := range c.marks {
+		run.DigestEnds = append(run.DigestEnds, m.first-1)
+	}
+	return &run
+}
+
 // settledRun returns the run up to the checkpoint. The caller holds c.mu.
 func (c *checkpoint) settledRun() journal.Run {
 	run := c.run
@@ -86,6 +98,7 @@ func (c *checkpoint) check() error {
 	if c.head == nil || c.settled == 0 { // the file still belongs to the previous run
 		return nil
 	}
+	_ = c.offered.Check(c.offeredRun()) // as in add
 	run := c.settledRun()
 	return c.head.Check(&run)
 }
@@ -98,5 +111,5 @@ func (c *checkpoint) close() error {
 	if head == nil {
 		return nil
 	}
-	return head.Close()
+	return errors.Join(head.Close(), c.offered.Close())
 }

@@ -249,12 +249,13 @@ func (c *Cursor) unwritten() error {
 		errs = append(errs, fmt.Errorf("%d bytes of lines were not sent, and are lost with %s", stored, c.cfg.Backlog.Path()))
 	}
 	lost := c.atRisk()
-	if lost.Events() > 0 && c.stream.cfg.Journal.Durable() && c.cfg.Ephemeral {
+	noted := c.stream.cfg.Journal.Keeps(c.loss.note)
+	if lost.Events() > 0 && noted && c.cfg.Ephemeral {
 		errs = append(errs, fmt.Errorf("%d events not written; they get a gap line only if this container restarts in the same pod", lost.Events()))
-	} else if lost.Events() > 0 && c.stream.cfg.Journal.Durable() {
+	} else if lost.Events() > 0 && noted {
 		errs = append(errs, fmt.Errorf("%d events not written; the next start writes a gap line for them", lost.Events()))
 	} else if lost.Events() > 0 {
-		errs = append(errs, fmt.Errorf("%d events not written, and lost because there is no journal", lost.Events()))
+		errs = append(errs, fmt.Errorf("%d events not written, and lost because there is no journal that can be written", lost.Events()))
 	}
 	if len(errs) == 0 {
 		return nil

@@ -117,11 +117,11 @@ func (s *Stream) digest(kind string, members []byte, beforeLines bool) {
 	}
 }
 
-// DigestPrevious writes the digests that a crash has kept the previous run from writing.
-func (s *Stream) DigestPrevious(run journal.Run) {
+// DigestPrevious writes the digests that a crash has kept the previous run from writing. members are for their lines.
+func (s *Stream) DigestPrevious(run journal.Run, members []byte) {
 	for !run.Stopped && len(run.Hashes) > 0 {
 		s.AdmitAll()
-		line, events := s.digestLine(event.KindDigest, nil, &run)
+		line, events := s.digestLine(event.KindDigest, members, &run)
 		s.Append(line, events, nil)
 	}
 }

@@ -21,6 +21,7 @@ type Config struct {
 	ID          string
 	Journal     *journal.Journal
 	Head        *journal.Head // nil: the next run cannot write the last digest
+	Offered     *journal.Head // nil if Head is
 	Cursors     []CursorConfig
 	RecentBytes int
 	// UnsafeBytes limits the lines of a sink whose records have to stay in the journal.

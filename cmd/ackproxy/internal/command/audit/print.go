@@ -86,7 +86,11 @@ func (r *result) limits() (all []string) {
 	if !r.Begins.IsZero() {
 		all = append(all, "the log begins at "+utc(r.Begins))
 	}
+	if !r.Ends.IsZero() {
+		all = append(all, "the log ends at "+utc(r.Ends))
+	}
 	var open []time.Time
+	cutOff := 0
 	unlinked := 0
 	for _, run := range r.Runs {
 		// The index would show if a run that ended before the period had gone on.
@@ -96,6 +100,12 @@ func (r *result) limits() (all []string) {
 		if run.Unlinked {
 			unlinked++
 		}
+		if run.CutOff {
+			cutOff++
+		}
+	}
+	if cutOff > 0 {
+		all = append(all, count(cutOff, "run")+" ended without a stop, known only as far as the journal could be written")
 	}
 	if unlinked > 0 {
 		all = append(all, count(unlinked, "run")+" without a link to the run before")
