@@ -571,6 +571,72 @@ tests:
       - alertname: SharePartitionBlocked
         eval_time: 6m
         exp_alerts: []
+  - name: ShareWorkFails fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_findings{instance="i",kind="failing",group="billing",topic="orders"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: ShareWorkFails
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {severity: page, kind: failing, group: billing, topic: orders}
+            exp_annotations:
+              summary: 'ackproxy live finds failing in orders of billing'
+              action: 'Run ackproxy report for the group. It says since when, on which pods, or which record is the cause.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareworkfails
+  - name: ShareWorkFails is quiet without such a finding
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_findings{instance="i",kind="failing"}', values: '0x20'}
+      - {series: 'ackproxy_fleet_findings{instance="i",kind="repeated",group="billing",topic="orders"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: ShareWorkFails
+        eval_time: 18m
+        exp_alerts: []
+  - name: ShareGroupFallsBehind fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_findings{instance="i",kind="behind",group="billing",topic="orders"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: ShareGroupFallsBehind
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {severity: ticket, kind: behind, group: billing, topic: orders}
+            exp_annotations:
+              summary: 'billing is behind on orders'
+              action: 'Run ackproxy report for the group. It has the rates, and says whether more pods will help.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharegroupfallsbehind
+  - name: ShareGroupFallsBehind is quiet without such a finding
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_findings{instance="i",kind="behind"}', values: '0x20'}
+      - {series: 'ackproxy_fleet_findings{instance="i",kind="repeated",group="billing",topic="orders"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: ShareGroupFallsBehind
+        eval_time: 18m
+        exp_alerts: []
+  - name: ShareRecordsUnseen fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_findings{instance="i",kind="unseen",group="billing",topic="orders"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: ShareRecordsUnseen
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {severity: ticket, kind: unseen, group: billing, topic: orders}
+            exp_annotations:
+              summary: 'billing has passed records of orders that no proxy saw delivered'
+              action: 'Look for a pod without a sidecar, a proxy that cannot reach the audit topic, or a retention that is too short.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharerecordsunseen
+  - name: ShareRecordsUnseen is quiet without such a finding
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_findings{instance="i",kind="unseen"}', values: '0x20'}
+      - {series: 'ackproxy_fleet_findings{instance="i",kind="repeated",group="billing",topic="orders"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: ShareRecordsUnseen
+        eval_time: 18m
+        exp_alerts: []
   - name: DeadLettersLostFromSpool fires after a loss
     interval: 1m
     input_series:

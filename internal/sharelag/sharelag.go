@@ -8,7 +8,9 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -27,6 +29,9 @@ type Partition struct {
 	// Lag is the number of offsets from Start on that are not settled, including those that members hold. It is nil if
 	// the broker does not know it, or is older than Kafka 4.2.
 	Lag *int64
+	// Deleted counts the records that were deleted before the group had settled them. They are not in Lag.
+	Deleted int64
+	Log     *Log // nil if its leader has not answered
 }
 
 // Read returns the partitions of groups, sorted by group, topic and number. It leaves out partitions without a start
@@ -39,26 +44,40 @@ func Read(ctx context.Context, client *kgo.Client, groups ...string) ([]Partitio
 	if len(groups) == 0 {
 		return nil, nil
 	}
+	result := describeOffsets(ctx, client, groups)
+	partitions := slices.DeleteFunc(result.partitions, func(p Partition) bool { return p.Start < 0 })
+	addLogs(ctx, client, partitions, time.Now(), nil)
+	return partitions, result.err()
+}
+
+func describeOffsets(ctx context.Context, client *kgo.Client, groups []string) *answers {
 	request := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	for _, group := range slices.Compact(slices.Sorted(slices.Values(groups))) {
 		// Without a list of topics, the broker describes all that the group has.
 		request.Groups = append(request.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: group})
 	}
 
-	var result answers
+	result := &answers{}
 	for _, shard := range client.RequestSharded(ctx, request) {
 		result.addShard(shard)
 	}
 	slices.SortFunc(result.partitions, func(a, b Partition) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
-	return result.partitions, result.err()
+	return result
 }
 
 // answers collects the answers of all coordinators.
 type answers struct {
 	partitions []Partition
-	failures   []error
+	failures   map[string]error // the first of each group
+}
+
+func (a *answers) fail(group string, err error) {
+	if a.failures == nil {
+		a.failures = map[string]error{}
+	}
+	a.failures[group] = cmp.Or(a.failures[group], err)
 }
 
 func (a *answers) addShard(shard kgo.ResponseShard) {
@@ -84,9 +103,9 @@ func (a *answers) failGroup(group string, err error) {
 	switch {
 	case errors.Is(err, kerr.GroupIDNotFound): // it has no partitions
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
-		a.failures = append(a.failures, fmt.Errorf("lag of group %q: %w (allow Describe on the group and its topics)", group, err))
+		a.fail(group, fmt.Errorf("lag of group %q: %w (allow Describe on the group and its topics)", group, err))
 	default:
-		a.failures = append(a.failures, fmt.Errorf("lag of group %q: %w", group, err))
+		a.fail(group, fmt.Errorf("lag of group %q: %w", group, err))
 	}
 }
 
@@ -96,14 +115,11 @@ func (a *answers) addTopic(group string, topic kmsg.DescribeShareGroupOffsetsRes
 		// With an error, the broker sends 0 as the start offset.
 		err := kerr.ErrorForCode(answer.ErrorCode)
 		if err != nil {
-			a.failures = append(a.failures, fmt.Errorf("lag of group %q in %s/%d: %w", group, topic.Topic, answer.Partition, err))
-			continue
-		}
-		if answer.StartOffset < 0 {
+			a.fail(group, fmt.Errorf("lag of group %q in %s/%d: %w", group, topic.Topic, answer.Partition, err))
 			continue
 		}
 		partition := Partition{Group: group, Topic: topic.Topic, TopicID: topicID, Partition: answer.Partition, Start: answer.StartOffset}
-		if answer.Lag >= 0 {
+		if answer.StartOffset >= 0 && answer.Lag >= 0 {
 			partition.Lag = &answer.Lag
 		}
 		a.partitions = append(a.partitions, partition)
@@ -115,7 +131,7 @@ func (a *answers) err() error {
 	if len(a.failures) == 0 {
 		return nil
 	}
-	first := slices.MinFunc(a.failures, func(a, b error) int { return cmp.Compare(a.Error(), b.Error()) })
+	first := a.failures[slices.Min(slices.Collect(maps.Keys(a.failures)))]
 	if len(a.failures) == 1 {
 		return first
 	}

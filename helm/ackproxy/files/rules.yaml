@@ -110,6 +110,30 @@ groups:
           summary: 'One record has kept {{ $labels.topic }}/{{ $labels.partition }} from going on in {{ $labels.group }} for {{ $value | humanizeDuration }}'
           action: 'The fleet page names the record and its holder. If you restart that consumer, the record goes to another one.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharepartitionblocked
+      - alert: ShareWorkFails
+        expr: max by (kind, group, topic) (ackproxy_fleet_findings{kind=~"failing|poison"}) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: 'ackproxy live finds {{ $labels.kind }} in {{ $labels.topic }} of {{ $labels.group }}'
+          action: 'Run ackproxy report for the group. It says since when, on which pods, or which record is the cause.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareworkfails
+      - alert: ShareGroupFallsBehind
+        expr: max by (kind, group, topic) (ackproxy_fleet_findings{kind=~"behind|slow"}) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.group }} is {{ $labels.kind }} on {{ $labels.topic }}'
+          action: 'Run ackproxy report for the group. It has the rates, and says whether more pods will help.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharegroupfallsbehind
+      - alert: ShareRecordsUnseen
+        expr: max by (kind, group, topic) (ackproxy_fleet_findings{kind="unseen"}) > 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.group }} has passed records of {{ $labels.topic }} that no proxy saw delivered'
+          action: 'Look for a pod without a sidecar, a proxy that cannot reach the audit topic, or a retention that is too short.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharerecordsunseen
       - alert: DeadLettersWait
         expr: ackproxy_dlq_spool_age_seconds > 600
         for: 5m

@@ -1,7 +1,9 @@
 package findings
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/ranges"
@@ -11,6 +13,8 @@ import (
 const (
 	// invalidRecordState is the error for an acknowledgement that is too late. The broker checks rights before that.
 	invalidRecordState = 121
+	// connectionEnded is why an acknowledgement was not sent, if no policy had a part in that.
+	connectionEnded = "connection_ended"
 	// searchedBatches is how many of a member's latest batches are searched for a delivery that a line does not name.
 	searchedBatches = 256
 )
@@ -155,6 +159,7 @@ func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 	}
 	if e.Verdict.State == event.VerdictRefused && d.once(countedRefusal) {
 		a.count(b.member, d, at, func(c *cell) { c.Refused += d.size() })
+		a.noteRefusal(e, d.partition.topic, asked, late)
 	}
 	if isFinal(asked) {
 		b.member.lastAnswer = max(b.member.lastAnswer, at)
@@ -164,6 +169,12 @@ func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 		if !d.is(acked) {
 			a.countHold(b, d, &status, at, late)
 			d.flags |= acked
+			if asked == event.AckAccept {
+				a.countPace(b, d, at)
+			}
+			if asked == event.AckAccept && late {
+				a.noteLateAccept(d)
+			}
 			d.cause = ackCause(e, d, &status, late)
 			if d.count > 1 && !late {
 				a.noteSuccessorAck(b, d, at)
@@ -174,6 +185,33 @@ func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 	if status.Answered && d.once(countedAnswer) {
 		a.applyAnswer(b, d, &status, at)
 	}
+}
+
+// refusal is the latest error with which the broker has refused an acknowledgement that came in time.
+type refusal struct {
+	at      int64
+	ackType string
+	text    string
+}
+
+func (a *Analyzer) noteRefusal(e *story.Event, t *topic, ackType string, late bool) {
+	at := e.At().UnixMicro()
+	if late || at < max(a.since, t.refusal.at) {
+		return
+	}
+	text := name(e.Verdict.ErrorName)
+	if message := e.Verdict.ErrorMessage; message != nil && *message != "" {
+		text += fmt.Sprintf(" (%.300q)", *message)
+	}
+	t.refusal = refusal{at, strings.Clone(ackType), strings.Clone(text)}
+}
+
+// evidence returns a sentence about the refusal, if there was one since a time.
+func (r *refusal) evidence(since int64) []string {
+	if r.at == 0 || r.at < since {
+		return nil
+	}
+	return []string{fmt.Sprintf("The broker refused an acknowledgement of the type %s that came in time: %s.", name(r.ackType), r.text)}
 }
 
 func (a *Analyzer) noteLettersOfAck(e *story.Event, d *part) {
@@ -197,6 +235,8 @@ func ackCause(e *story.Event, d *part, status *story.LeaseStatus, late bool) Cau
 		return CauseLateAck
 	case late:
 		return d.cause
+	case e.Verdict.State == event.VerdictNotSent && e.Verdict.Reason == connectionEnded:
+		return d.cause // the line about the lapse says who closed the connection
 	case asked != sent:
 		return CausePolicy
 	case e.Verdict.State != event.VerdictRefused:
@@ -215,6 +255,10 @@ func (a *Analyzer) applyAnswer(b *batch, d *part, status *story.LeaseStatus, at 
 		a.countFault(b, d, releasing)
 		if d.is(released) && !status.Last {
 			d.flags |= finished
+			a.noteReturned(b, d, at)
+		}
+		if status.Last {
+			a.count(b.member, d, at, func(c *cell) { c.lastReleased += d.size() })
 		}
 		return
 	case story.Rejected:

@@ -162,12 +162,11 @@ func (v *view) stallOf(p *partition, all []holding) *stall {
 	end := cmp.Or(s.until, v.now)
 	s.age = end - s.since
 	s.still = end - max(p.advanced, s.since)
-	if v.Backlog != nil {
-		var backlog Backlog
-		backlog, s.asked = v.Backlog(p.topic.group.name, p.topic.id, p.index)
-		s.settled = s.asked && backlog.StartOffset > s.first
-		s.lag = backlog.Lag
-		s.waiting = max(backlog.Lag-max(s.held, s.size), 0)
+	if told := v.Brokers.Partition(p.topic.group.name, p.topic.id, p.index); told != nil && told.Lag != nil {
+		s.asked = true
+		s.settled = told.Start > s.first
+		s.lag = *told.Lag
+		s.waiting = max(s.lag-max(s.held, s.size), 0)
 	}
 	return s
 }
@@ -224,7 +223,7 @@ func (v *view) hasIdleMember(t *topic, held map[*partition][]holding) bool {
 		}
 	}
 	return slices.ContainsFunc(v.ordered, func(m *member) bool {
-		return !busy[m] && !v.isGone(m) && slices.ContainsFunc(m.series, func(s *series) bool { return s.topic == t })
+		return !busy[m] && !v.isGone(m) && m.worksOn(t)
 	})
 }
 

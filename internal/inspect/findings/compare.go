@@ -115,6 +115,7 @@ func (s *sample) remove(o *sample) {
 	s.faultySquared -= o.faultySquared
 	s.recordsSquared -= o.recordsSquared
 	s.faultyTimesRecords -= o.faultyTimesRecords
+	s.pace.add(&o.pace, -1)
 }
 
 func (s *sample) rate() float64 { return min(float64(s.faulty)/float64(max(s.records, 1)), 1) }
@@ -211,36 +212,57 @@ func farMore(own, peers float64) bool {
 
 // stands reports whether the suspect is an outlier. With more tries, chance has more opportunities.
 func (c *comparison) stands(tries int) bool {
-	return farMore(c.own.rate(), c.peerRate) && c.own.batches >= minFaultyBatches && max(c.byRecords, c.byBatches) >= minEvidence+math.Log(float64(tries))
+	return farMore(c.own.rate(), c.peerRate) && c.own.batches >= minFaultyBatches && max(c.byRecords, c.byBatches) >= enoughEvidence(tries)
 }
 
-// worstPeriod returns the consecutive strata in which the suspect has the most faults beyond what is tolerable.
-func worstPeriod(strata []stratum) (from, to int) {
+func enoughEvidence(tries int) float64 { return minEvidence + math.Log(float64(tries)) }
+
+// periodTries returns how many tries the choice of a period counts for. Periods that overlap are nearly the same try,
+// so their number counts by its logarithm.
+func periodTries(strata []stratum) int { return 1 + bits.Len(uint(len(strata))) }
+
+func sumStrata(strata []stratum) (own, peers sample) {
+	for i := range strata {
+		own.add(&strata[i].own)
+		peers.add(&strata[i].peers)
+	}
+	return own, peers
+}
+
+// stretch is the strata from one index up to another.
+type stretch struct {
+	from, to int
+	goesOn   bool // few strata follow
+}
+
+// worstPeriod returns the consecutive strata with the highest sum of excess, which is what goes beyond the tolerable.
+func worstPeriod(strata []stratum, excess func(*stratum) float64) (worst stretch) {
 	best, sum, start := 0.0, 0.0, 0
 	for i := range strata {
-		s := &strata[i]
-		tolerable := min(s.peers.rate()+minExcess, 1)
-		sum += float64(s.own.faulty) - tolerable*float64(s.own.records)
+		sum += excess(&strata[i])
 		if sum <= 0 {
 			sum = 0
 			start = i + 1
 		} else if sum > best {
 			best = sum
-			from = start
-			to = i + 1
+			worst = stretch{from: start, to: i + 1}
 		}
 	}
-	return from, to
+	worst.goesOn = len(strata)-worst.to <= (worst.to-worst.from)/4
+	return worst
 }
 
 // judge compares a suspect with its peers: over all the time, or else since it began to differ. A short difference that
 // is over is what a run of bad records looks like, and does not count.
 func judge(strata []stratum, suspects int) (c comparison, isOutlier bool) {
 	whole := compare(strata)
-	from, to := worstPeriod(strata)
+	worst := worstPeriod(strata, func(s *stratum) float64 {
+		tolerable := min(s.peers.rate()+minExcess, 1)
+		return float64(s.own.faulty) - tolerable*float64(s.own.records)
+	})
+	from, to := worst.from, worst.to
 	period := compare(strata[from:to])
-	// Periods that overlap are nearly the same try, so their number counts by its logarithm.
-	tries := suspects * (1 + bits.Len(uint(len(strata))))
+	tries := suspects * periodTries(strata)
 	periodStands := period.stands(tries)
 	if whole.stands(suspects) {
 		// Chance alone makes some period the worst. It is the beginning only if the time before it was clearly better.
@@ -257,7 +279,6 @@ func judge(strata []stratum, suspects int) (c comparison, isOutlier bool) {
 		return period, true
 	}
 	sinceThen := compare(strata[from:])
-	goesOn := len(strata)-to <= (to-from)/4
 	large := sinceThen.own.rate()-sinceThen.peerRate >= minRecentExcess
-	return sinceThen, goesOn && large && sinceThen.stands(tries)
+	return sinceThen, worst.goesOn && large && sinceThen.stands(tries)
 }

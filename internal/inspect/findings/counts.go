@@ -19,6 +19,7 @@ const (
 	releasing fault = iota
 	rejecting
 	expiring
+	slowness // its sample has the accepted records, and the times of their batches
 	faultKinds
 )
 
@@ -31,6 +32,7 @@ type sample struct {
 	// These sums over the batches show how much the faults cluster.
 	faultySquared, recordsSquared, faultyTimesRecords float64
 	first                                             int64 // time of the first delivery with the fault; 0 if there is none
+	pace                                              pace
 }
 
 func (s *sample) add(o *sample) {
@@ -42,20 +44,23 @@ func (s *sample) add(o *sample) {
 	s.recordsSquared += o.recordsSquared
 	s.faultyTimesRecords += o.faultyTimesRecords
 	s.first = earliest(s.first, o.first)
+	s.pace.add(&o.pace, 1)
 }
 
 // earliest returns the earlier of two times, of which 0 is none.
 func earliest(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-// cell has the counts of a member and a topic in one interval. The samples count by the time of the delivery, so that
+// cell has the counts of a member and a partition in one interval. The samples count by the time of the delivery, so that
 // members are compared on the same input. All else counts by the time of its line.
 type cell struct {
 	start int64
 	Counts
-	batches     int64 // that the member has acknowledged
-	lateBatches int64 // of these, after the lock
-	busy        int64 // sum of the times that these batches took
-	samples     [faultKinds]sample
+	batches      int64 // that the member has acknowledged
+	lateBatches  int64 // of these, after the lock
+	busy         int64 // sum of the times that these batches took
+	lastReleased int64 // records that were released at the delivery limit
+	samples      [faultKinds]sample
+	extent       extent
 }
 
 func (c *cell) add(o *cell) {
@@ -63,6 +68,8 @@ func (c *cell) add(o *cell) {
 	c.batches += o.batches
 	c.lateBatches += o.lateBatches
 	c.busy += o.busy
+	c.lastReleased += o.lastReleased
+	c.extent.add(&o.extent)
 	for f := range c.samples {
 		c.samples[f].add(&o.samples[f])
 	}
@@ -80,11 +87,13 @@ func (c *Counts) add(o *Counts) {
 	c.Held += o.Held
 }
 
-// series has the cells of a member and a topic, oldest first.
+// series has the cells of a member and a partition, oldest first.
 type series struct {
-	topic    *topic
-	cells    []cell
-	examples [faultKinds]example // the latest record with each fault
+	member    *member
+	topic     *topic
+	partition *partition
+	cells     []cell
+	examples  [faultKinds]example // the latest record with each fault
 }
 
 type example struct {
@@ -92,21 +101,20 @@ type example struct {
 	offset, at int64
 }
 
-func (s *series) sum() (all cell) {
-	for i := range s.cells {
-		all.add(&s.cells[i])
+func (s *series) sum() cell { return sumCells(s.cells) }
+
+func (s *series) noteExample(f fault, e example) {
+	if e.at > s.examples[f].at {
+		s.examples[f] = e
 	}
-	return all
 }
 
-func (m *member) seriesOf(t *topic) *series {
-	for _, s := range m.series {
-		if s.topic == t {
-			return s
-		}
+func (m *member) seriesOf(p *partition) *series {
+	i, found := slices.BinarySearchFunc(m.series, p.serial, func(s *series, serial int) int { return s.partition.serial - serial })
+	if !found {
+		m.series = slices.Insert(m.series, i, &series{member: m, topic: p.topic, partition: p})
 	}
-	m.series = append(m.series, &series{topic: t})
-	return m.series[len(m.series)-1]
+	return m.series[i]
 }
 
 // count lets change edit the cell for a time, unless that is before Options.Since.
@@ -114,7 +122,7 @@ func (a *Analyzer) count(m *member, d *part, at int64, change func(*cell)) {
 	if at < a.since {
 		return
 	}
-	s := m.seriesOf(d.partition.topic)
+	s := m.seriesOf(d.partition)
 	start := at - at%a.slotWidth
 	i := len(s.cells) - 1
 	if i < 0 || s.cells[i].start != start {
@@ -188,6 +196,7 @@ func (a *Analyzer) uncountDelivery(b *batch, d *part) {
 func (a *Analyzer) addDelivered(b *batch, d *part, records int64) {
 	a.count(b.member, d, b.acquired, func(c *cell) {
 		c.Delivered += records
+		c.extent.add(&extent{lowest: d.first + 1})
 		if d.count > 1 {
 			c.Redelivered += records
 		}
@@ -256,7 +265,7 @@ func (a *Analyzer) countEnd(b *batch, d *part, status *story.LeaseStatus, at int
 	}
 	if d.once(countedEnd) {
 		a.count(b.member, d, b.acquired, func(c *cell) {
-			for f := range faultKinds {
+			for f := range slowness {
 				if !f.concerns(d) {
 					continue
 				}
@@ -314,8 +323,6 @@ func (a *Analyzer) countFault(b *batch, d *part, f fault) {
 		if before == 0 {
 			s.batches++
 		}
-		if latest := &b.member.seriesOf(d.partition.topic).examples[f]; b.acquired > latest.at {
-			*latest = example{d.partition, d.first, b.acquired}
-		}
+		b.member.seriesOf(d.partition).noteExample(f, example{d.partition, d.first, b.acquired})
 	})
 }

@@ -21,6 +21,10 @@ type batch struct {
 	faults [faultKinds]int64 // those that had it
 	took   int64             // until its latest acknowledgement; 0 before the first
 	late   *lateBatch
+
+	accepted int64      // records so far
+	pace     pace       // as it was counted
+	paced    *partition // in whose series it was counted
 }
 
 // part is a range of a batch whose records have had the same events.
@@ -179,10 +183,18 @@ func (a *Analyzer) acquire(e *story.Event) {
 	}
 	b := m.batchAt(e.At().UnixMicro())
 	b.noteLock(p.topic, e.Lease.LockTimeoutMs*1000)
+	p.topic.announced = true
+	if e.Lease.LimitSource == event.LimitFromBroker {
+		p.topic.limitKnown = true
+	}
 	for i := range e.Lease.Ranges {
 		r := &e.Lease.Ranges[i]
 		if !validDelivery(r) {
 			continue
+		}
+		if r.Count == 1 {
+			first := int64(r.First) + 1
+			a.count(m, &part{partition: p}, b.acquired, func(c *cell) { c.extent.add(&extent{first, first, int64(r.Last) + 1, b.acquired}) })
 		}
 		for records := range p.markers.Within(int64(r.First), int64(r.Last)) {
 			for first := records.First; first <= records.Last && !records.Value; {

@@ -9,7 +9,7 @@
 //
 // A delivery begins and ends in the log of one proxy, and a history does not depend on the order of its deliveries. So
 // the logs of several proxies may be mixed or follow each other. limits.go keeps the memory bounded. Snapshot applies the
-// rules, of which each kind has a file.
+// rules, of which each kind has a file, and answers three questions for each topic (checks.go).
 package findings
 
 import (
@@ -22,6 +22,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -52,14 +53,14 @@ type Outside struct {
 	// Silent has the streams whose heartbeats have stopped, with the time of the last one. It is nil if there are no
 	// heartbeats to go by.
 	Silent map[string]time.Time
-	// Backlog returns what the broker says about a partition now, if that is known. The id is as in the log.
-	Backlog func(group, topicID string, partition int32) (Backlog, bool)
-}
-
-// Backlog is the broker's view of a partition in a group.
-type Backlog struct {
-	StartOffset int64 // all records before it are settled
-	Lag         int64 // records that are not settled, held ones included
+	// OneProxy says that the lines are those of one proxy, of which the group may have several.
+	OneProxy bool
+	// CompleteSince is the time from which on the lines of all partitions were read, if that is later than the first line.
+	CompleteSince time.Time
+	// Brokers is what the brokers say now. Each of its groups gets rows, even without a line.
+	Brokers *sharelag.Survey
+	// NotAsked is a sentence about what it would take, for a group that Brokers does not have.
+	NotAsked string
 }
 
 // Analyzer computes findings from the lines of an audit log. Only one goroutine may use it at a time.
@@ -78,6 +79,7 @@ type Analyzer struct {
 	totals     map[totalKey]*total
 	gaps       []coverage.Gap
 
+	serial    int // of the latest partition
 	slotWidth int64
 	limits    limits
 	used      usage
@@ -184,6 +186,16 @@ type view struct {
 	now     int64
 	from    int64     // nothing before it counts
 	ordered []*member // in a stable order
+
+	// upToDate says that the log was read to its end, and that lines reach it as they are written.
+	upToDate bool
+	accounts map[*topic][]*account
+
+	// The rules run from the narrowest cause to the widest, and leave here what they have explained.
+	poisonedBatches map[*batch]bool
+	hasPoison       map[*topic]bool
+	outlying        map[*member]bool
+	doubts          map[*topic]string // differences whose cause the log cannot tell
 }
 
 func (a *Analyzer) viewOf(o Outside) *view {
@@ -191,34 +203,85 @@ func (a *Analyzer) viewOf(o Outside) *view {
 	if !o.Now.IsZero() {
 		v.now = min(o.Now.UnixMicro(), a.until)
 	}
+	v.upToDate = v.growing() && a.options.Until.IsZero() && (a.options.Window == 0 || !o.Now.IsZero())
 	v.Now = time.UnixMicro(v.now)
 	if a.options.Window > 0 {
 		v.from = max(v.from, v.now-a.options.Window.Microseconds())
 		a.forgetBefore(v.from)
 	}
 	v.ordered = slices.SortedFunc(maps.Values(a.members), compareMembers)
+	v.accounts = v.openAccounts()
+	v.poisonedBatches = map[*batch]bool{}
+	v.hasPoison = map[*topic]bool{}
+	v.outlying = map[*member]bool{}
+	v.doubts = map[*topic]string{}
 	return v
 }
+
+// topics returns the topics that are shown, in a stable order.
+func (v *view) topics() []*topic { return slices.SortedFunc(maps.Keys(v.accounts), compareTopics) }
 
 // Snapshot returns the findings and tables for the lines so far. The result shares no memory with the Analyzer. It takes
 // time in proportion to what the Analyzer holds, so call it about once a second at most.
 func (a *Analyzer) Snapshot(o Outside) *Report {
 	v := a.viewOf(o)
-	totals := v.allTotals()
+	verdicts := v.allVerdicts()
+	v.closeAccounts(verdicts)
+	totals := v.allTotals(verdicts)
 	held := v.heldRecords()
-	r := v.tables(totals, held)
+	r, rows := v.tables(totals, held)
+	topics := v.topics()
 
-	outliers, abnormal := v.outliers()
-	r.Findings = slices.Concat(v.blocked(held), outliers, v.shortLocks(abnormal), v.recordFindings(totals), v.incomplete())
-	if r.Findings == nil {
-		r.Findings = []Finding{}
+	// First come single records, and then single members.
+	found := v.blocked(held)
+	victims := v.victims()
+	for _, t := range topics {
+		poison := v.poisoned(t, victims)
+		v.hasPoison[t] = len(poison) > 0
+		found = append(found, poison...)
 	}
+	outliers, abnormal := v.outliers()
+	found = slices.Concat(found, outliers, v.shortLocks(abnormal), v.recordFindings(totals), v.incomplete())
+
+	// What is left is common to a partition or a topic.
+	byTopic := v.seriesByTopic()
+	works := map[*topic]*work{}
+	keepsUp := map[*topic]answer{}
+	for _, t := range topics {
+		if rows[t] == nil {
+			continue
+		}
+		works[t] = workOf(t, nil, byTopic[t], v.hasPoison[t])
+		var behind []Finding
+		keepsUp[t], behind = v.keepsUp(t, rows[t], works[t])
+		found = append(found, slices.Concat(v.hoarders(t, byTopic[t]), v.changes(works[t]), behind, v.unseen(t))...)
+	}
+	r.Findings = append([]Finding{}, found...)
 	slices.SortStableFunc(r.Findings, compareFindings)
-	r.Notes = v.notes(r)
+	linkEffects(r.Findings)
+
+	for _, t := range topics {
+		if rows[t] != nil {
+			v.check(t, rows[t], works[t], keepsUp[t], r.Findings)
+			r.Topics = append(r.Topics, *rows[t])
+		}
+	}
+	r.Checks = Worst(r.Topics)
+	r.Notes = v.notes()
 	return r
 }
 
-// compareFindings puts the worst first.
+func (v *view) seriesByTopic() map[*topic][]*series {
+	all := map[*topic][]*series{}
+	for _, m := range v.ordered {
+		for _, s := range m.series {
+			all[s.topic] = append(all[s.topic], s)
+		}
+	}
+	return all
+}
+
+// compareFindings puts causes before their effects, and the larger first.
 func compareFindings(a, b Finding) int {
 	return cmp.Or(
 		cmp.Compare(slices.Index(Kinds, a.Kind), slices.Index(Kinds, b.Kind)),

@@ -10,13 +10,15 @@ import (
 
 // history sums up the deliveries of a record. It does not depend on their order.
 type history struct {
-	counts     uint16 // bit n-1 is set if a delivery had the count n
-	highest    uint8  // count
-	twice      uint8  // the highest count that two deliveries had: the leader has changed, or the group was reset
-	settled    uint8  // the count of the delivery that settled the record
-	early      uint8  // the highest count before Options.Since
-	unreleased uint8  // number of deliveries that their holder has not released
-	totalled   bool   // the record is in the totals of repeated records already
+	counts       uint16 // bit n-1 is set if a delivery had the count n
+	highest      uint8  // count
+	twice        uint8  // the highest count that two deliveries had: the leader has changed, or the group was reset
+	settled      uint8  // the count of the delivery that settled the record
+	early        uint8  // the highest count before Options.Since
+	unreleased   uint8  // number of deliveries that their holder has not released
+	totalled     bool   // the record is in the totals of repeated records already
+	recent       bool   // a delivery was at or after Options.Since
+	acceptedLate bool   // a member has sent an Accept after its lock
 }
 
 // plain is the history of every record whose deliveries are all known, and were all released but for the one that settled
@@ -63,6 +65,11 @@ func (a *Analyzer) setHistory(p *partition, r ranges.Run[history]) {
 
 // noteDelivery adds a delivery to the history of its records.
 func (a *Analyzer) noteDelivery(b *batch, d *part) {
+	for r := range d.partition.released.Within(d.first, d.last) {
+		if r.Value.count > 0 && (r.Value.count < d.count || r.Value.at < b.acquired) {
+			a.used.marks += d.partition.released.Set(r.First, r.Last, pending{})
+		}
+	}
 	for r := range d.partition.history.Within(d.first, d.last) {
 		h := &r.Value
 		again := h.counts&countBit(d.count) != 0
@@ -74,6 +81,8 @@ func (a *Analyzer) noteDelivery(b *batch, d *part) {
 		}
 		if b.acquired < a.since {
 			h.early = max(h.early, d.count)
+		} else {
+			h.recent = true
 		}
 		h.counts |= countBit(d.count)
 		h.highest = max(h.highest, d.count)
@@ -87,6 +96,25 @@ func (a *Analyzer) noteRelease(d *part) {
 	for r := range d.partition.history.Within(d.first, d.last) {
 		if r.Value.unreleased > 0 {
 			r.Value.unreleased--
+			a.setHistory(d.partition, r)
+		}
+	}
+}
+
+// noteReturned notes that the broker has applied a Release, unless a later delivery is known.
+func (a *Analyzer) noteReturned(b *batch, d *part, at int64) {
+	for r := range d.partition.history.Within(d.first, d.last) {
+		if r.Value.highest == d.count && r.Value.settled == 0 {
+			a.used.marks += d.partition.released.Set(r.First, r.Last, pending{b.member, at, d.count, returned})
+		}
+	}
+}
+
+// noteLateAccept adds to the history that a member has finished the records, but too late.
+func (a *Analyzer) noteLateAccept(d *part) {
+	for r := range d.partition.history.Within(d.first, d.last) {
+		if r.Value.highest > 0 && r.Value != plain {
+			r.Value.acceptedLate = true
 			a.setHistory(d.partition, r)
 		}
 	}
@@ -117,7 +145,8 @@ func (a *Analyzer) noteMarkers(p *partition, first, last int64) {
 type letter uint8
 
 const (
-	noLetter letter = iota
+	noLetter      letter = iota
+	letterMissing        // the record was rejected or given up, and no line has named a letter yet
 	letterSpooled
 	letterLost // from the spool
 	letterProduced

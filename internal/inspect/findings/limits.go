@@ -21,9 +21,9 @@ type limits struct {
 // usage counts the things whose number grows with the lines.
 type usage struct {
 	parts   int // about 350 bytes each, with their batch
-	cells   int // 260 bytes
+	cells   int // 500 bytes
 	runs    int // of histories, 24 bytes
-	marks   int // runs of markers and letters, 24 bytes
+	marks   int // runs of markers, letters and releases, about 24 bytes
 	numbers int // runs of line numbers, 24 bytes
 }
 
@@ -75,6 +75,8 @@ func (v *view) droppedFinding() []Finding {
 	return []Finding{f}
 }
 
+func (p *partition) marks() int { return p.markers.Len() + p.letters.Len() + p.released.Len() }
+
 // enforceLimits makes room. Each step halves what it shrinks, so its cost is constant for each line on average.
 func (a *Analyzer) enforceLimits() {
 	if a.used.cells > a.limits.cells {
@@ -101,12 +103,15 @@ func (a *Analyzer) enforceLimits() {
 		a.used.marks = 0
 		for _, p := range a.partitions {
 			if p.markers.Len() >= average/2 {
-				p.markers.DropLowerHalf()
+				p.unmarkedBelow = max(p.unmarkedBelow, p.markers.DropLowerHalf())
 			}
 			if p.letters.Len() >= average/2 {
-				p.letters.DropLowerHalf()
+				p.unmarkedBelow = max(p.unmarkedBelow, p.letters.DropLowerHalf())
 			}
-			a.used.marks += p.markers.Len() + p.letters.Len()
+			if p.released.Len() >= average/2 {
+				p.released.DropLowerHalf()
+			}
+			a.used.marks += p.marks()
 		}
 	}
 	if a.used.numbers > a.limits.numbers {
@@ -183,6 +188,9 @@ func (a *Analyzer) total(parts, outcomes int) {
 	verdicts := v.verdicts(chosen, a.outcomes[:outcomes])
 	a.addVerdicts(a.totals, verdicts)
 	for _, one := range verdicts {
+		if one.kind == givenUp {
+			a.noteLetters(one.partition, letterMissing, one.first, one.last, one.at)
+		}
 		for r := range one.partition.history.Within(one.first, one.last) {
 			if one.kind == Repeated {
 				r.Value.totalled = true
@@ -273,6 +281,9 @@ func (a *Analyzer) forgetBefore(from int64) {
 		}
 		clients[m.client] = true
 		streams[m.origin] = true
+		for _, s := range m.series {
+			partitions[s.partition] = true
+		}
 		for _, b := range m.batches {
 			for i := range b.parts {
 				partitions[b.parts[i].partition] = true
@@ -295,7 +306,7 @@ func (a *Analyzer) forgetBefore(from int64) {
 			continue
 		}
 		a.used.runs -= p.history.Len()
-		a.used.marks -= p.markers.Len() + p.letters.Len()
+		a.used.marks -= p.marks()
 		delete(a.partitions, key)
 	}
 	maps.DeleteFunc(a.groups, func(_ string, g *group) bool {

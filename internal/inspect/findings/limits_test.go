@@ -28,7 +28,7 @@ func (a *Analyzer) counted() (u usage) {
 	}
 	for _, p := range a.partitions {
 		u.runs += p.history.Len()
-		u.marks += p.markers.Len() + p.letters.Len()
+		u.marks += p.markers.Len() + p.letters.Len() + p.released.Len()
 	}
 	for _, s := range a.streams {
 		u.numbers += s.read.Len()

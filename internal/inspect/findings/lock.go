@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // lateBatch is a batch that its member finished after the lock had expired.
@@ -78,7 +80,7 @@ func (v *view) shortLocks(abnormal map[*member]bool) (found []Finding) {
 		seen := occasions(late)
 		for _, enough := range recurring {
 			if seen >= enough.occasions && share >= enough.share {
-				found = append(found, shortLockFinding(t, total, late))
+				found = append(found, v.shortLockFinding(t, total, late))
 				break
 			}
 		}
@@ -106,7 +108,7 @@ const headroom = 1.2
 // longestBrokerLock is the default of the brokers' group.share.max.record.lock.duration.ms.
 const longestBrokerLock = time.Minute
 
-func shortLockFinding(t *topic, total *cell, late []*lateBatch) Finding {
+func (v *view) shortLockFinding(t *topic, total *cell, late []*lateBatch) Finding {
 	latest := late[len(late)-1]
 	longest := slices.MaxFunc(late, func(a, b *lateBatch) int { return cmp.Compare(a.hold, b.hold) })
 	lock := latest.lock
@@ -130,9 +132,15 @@ func shortLockFinding(t *topic, total *cell, late []*lateBatch) Finding {
 	}
 	if size > 0 {
 		remedy += " or batches of " + count(size, "record")
-		f.Advice += fmt.Sprintf(", or the clients' max.poll.records to %d with share.acquire.mode=record_limit", size)
+		f.Advice += ", or " + longest.member.library.batchSetting(size)
 	}
-	f.Advice += ", or renew the lock during long work."
+	switch {
+	case v.configOf(t)[sharelag.RenewEnabled] == "false" || t.refusal.ackType == event.AckRenew:
+		f.Advice += ". Renewing the lock needs " + sharelag.RenewEnabled + "=true for the group"
+	case longest.member.library.canRenew():
+		f.Advice += ", or renew the lock during long work"
+	}
+	f.Advice += "."
 	f.Text = fmt.Sprintf("Work on %s takes longer than the lock of %s: %s would have been enough.", name(t.title()), duration(lock), remedy)
 
 	by := count(int64(len(clients)), "pod")
@@ -144,6 +152,7 @@ func shortLockFinding(t *topic, total *cell, late []*lateBatch) Finding {
 			Number(total.lateBatches), count(max(total.batches, total.lateBatches), "batch"), count(total.Late, "record"), verb(total.lateBatches, "was", "were"), by),
 		fmt.Sprintf("The slowest had %s and took %s.", count(longest.records, "record"), duration(longest.hold)),
 	}
+	f.Evidence = append(f.Evidence, t.refusal.evidence(v.from)...)
 	if t.lock > lock && t.lockAt > latest.acquired {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("Since then, the lock has been raised to %s.", duration(t.lock)))
 	}

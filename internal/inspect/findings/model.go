@@ -2,6 +2,7 @@ package findings
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
@@ -28,6 +29,11 @@ type topic struct {
 	lockAt   int64
 	periods  periods
 	late     []*lateBatch // the latest ones
+
+	announced  bool // it has share.acquire lines
+	blind      bool // it has acknowledgements from a log without deliveries
+	limitKnown bool // a line has the delivery limit from the brokers
+	refusal    refusal
 }
 
 func (t *topic) title() string { return cmp.Or(t.name, t.id) }
@@ -41,20 +47,27 @@ func keyOf(t *event.Target) partitionKey { return partitionKey{t.Group, t.TopicI
 
 // partition is a partition in a group.
 type partition struct {
-	topic *topic
-	index int32
+	topic  *topic
+	index  int32
+	serial int // orders the series of a member
 
 	history ranges.Map[history]
 	markers ranges.Set // offsets without a record
 	letters ranges.Map[letter]
+	// released has the records whose latest delivery was released. Such a delivery needs no part.
+	released ranges.Map[pending]
 
 	forgottenBelow int64 // the history of lower offsets had to make room
+	unmarkedBelow  int64 // so had their markers and letters
 
 	highest      int64 // offset that was delivered
 	advanced     int64 // the latest first delivery of a record
 	lastDelivery int64
 	lastLine     int64
 }
+
+// floor returns the lowest offset about which nothing was forgotten.
+func (p *partition) floor() int64 { return max(p.forgottenBelow, p.unmarkedBelow) }
 
 func (p *partition) record(offset int64) *Record { return &Record{p.topic.title(), p.index, offset} }
 
@@ -72,17 +85,22 @@ type memberKey struct{ group, stream, id, clientID, principal string }
 // member is a member of a group, as one process of a proxy saw it.
 type member struct {
 	memberKey
-	client *client
-	origin *stream
-	host   string
+	client  *client
+	origin  *stream
+	host    string
+	library library
 
 	batches []*batch  // that still have parts, by the time of their delivery
-	series  []*series // one for each topic
+	series  []*series // one for each partition, by its serial
 
 	firstSeen, lastSeen int64
 	lastAnswer          int64 // when it last acknowledged a record, in time or not
 	closedAt            int64 // when it last closed a session
 	leftAt              int64 // when it last lost a connection while it held records
+}
+
+func (m *member) worksOn(t *topic) bool {
+	return slices.ContainsFunc(m.series, func(s *series) bool { return s.topic == t })
 }
 
 func compareMembers(a, b *member) int {
@@ -109,7 +127,8 @@ func (a *Analyzer) partitionOf(e *story.Event) *partition {
 			return nil
 		}
 		t := a.topicOf(&e.Target)
-		p = &partition{topic: t, index: e.Target.Partition, highest: -1}
+		a.serial++
+		p = &partition{topic: t, index: e.Target.Partition, serial: a.serial, highest: -1}
 		a.partitions[partitionKey{t.group.name, t.id, p.index}] = p
 	}
 	if p.topic.name == "" {
@@ -163,6 +182,7 @@ func (a *Analyzer) memberOf(e *story.Event) *member {
 		}
 		m = a.newMember(key, origin, e.Actor.Address)
 		m.firstSeen = at
+		m.library = libraryOf(e.Actor.Claimed.Software)
 	}
 	m.firstSeen = min(m.firstSeen, at)
 	m.lastSeen = max(m.lastSeen, at)

@@ -48,7 +48,8 @@ type deviation struct {
 	suspect *suspect
 	fault   fault
 	comparison
-	silence int64 // for a member that hangs: the time since it last received records
+	silence int64      // for a member that hangs: the time since it last received records
+	alone   *partition // if no peer had the partition in which it differs
 }
 
 // outliers finds the pods and clients that differ from their peers. It also returns the members whose locks expire
@@ -64,12 +65,19 @@ func (v *view) outliers() (found []Finding, abnormal map[*member]bool) {
 		root := suspectOf(members, 0, &nodes)
 		var all []deviation
 		for f := range faultKinds {
-			all = append(all, v.deviations(root, f, nodes)...)
+			for _, d := range v.deviations(root, f, nodes) {
+				if v.blamesSuspect(&d, members) {
+					all = append(all, d)
+				}
+			}
 		}
 		known := map[*member]bool{}
 		all = slices.DeleteFunc(all, func(d deviation) bool {
 			if d.fault != expiring {
 				return false
+			}
+			if 2*v.poisonedBatchesOf(d.suspect) >= d.own.batches {
+				return true
 			}
 			normal := worksNormally(d.suspect, root)
 			for _, m := range d.suspect.members {
@@ -82,9 +90,21 @@ func (v *view) outliers() (found []Finding, abnormal map[*member]bool) {
 		all = append(all, v.hanging(root, known)...)
 		for _, together := range bySuspect(all) {
 			found = append(found, v.outlierFinding(together))
+			for _, m := range together[0].suspect.members {
+				v.outlying[m] = true
+			}
 		}
 	}
 	return found, abnormal
+}
+
+func (v *view) poisonedBatchesOf(s *suspect) (n int64) {
+	for b := range v.poisonedBatches {
+		if slices.Contains(s.members, b.member) {
+			n++
+		}
+	}
+	return n
 }
 
 // worksNormally reports whether a suspect finishes its work at about the pace of its peers. Its locks expire because of
@@ -201,7 +221,11 @@ func (s *search) below(node *suspect) []deviation {
 	for t := range own {
 		reach = max(reach, t.lock)
 	}
-	c, isOutlier := judge(strataOf(own, s.everybody, reach), s.suspects)
+	test := judge
+	if s.fault == slowness {
+		test = judgePace
+	}
+	c, isOutlier := test(strataOf(own, s.everybody, reach), s.suspects)
 	if !isOutlier {
 		return narrower
 	}
@@ -260,7 +284,7 @@ func (v *view) hanging(root *suspect, known map[*member]bool) (all []deviation) 
 		}
 		last := m.batches[len(m.batches)-1]
 		expired := slices.IndexFunc(last.parts, func(d part) bool { return d.is(countedExpiry) && !d.is(acked) && v.shows(d.partition.topic) })
-		if expired < 0 {
+		if expired < 0 || v.poisonedBatches[last] {
 			continue
 		}
 		d := &last.parts[expired]
@@ -274,7 +298,7 @@ func (v *view) hanging(root *suspect, known map[*member]bool) (all []deviation) 
 		}
 		silence := end - last.acquired
 		active := func(o *member) bool { return o.lastAnswer > status.Until }
-		if silence < max(hangLocks*last.lock, hangAtLeast) || slices.ContainsFunc(siblings, active) {
+		if end < v.from || silence < max(hangLocks*last.lock, hangAtLeast) || slices.ContainsFunc(siblings, active) {
 			continue
 		}
 		peers := batchesSince(root.members, d.partition.topic, status.Until)
@@ -323,9 +347,9 @@ var (
 	}
 )
 
-func (v *view) outlierFinding(all []deviation) Finding {
-	members := all[0].suspect.members
-	f := Finding{
+// outlierOf begins the finding about some members.
+func outlierOf(members []*member) Finding {
+	return Finding{
 		Kind: Outlier, Group: members[0].group, Basis: Seen,
 		Proxy:    common(members, levels[0]),
 		Host:     common(members, levels[1]),
@@ -333,16 +357,21 @@ func (v *view) outlierFinding(all []deviation) Finding {
 		MemberID: common(members, levels[3]),
 		Advice:   "Compare its version, its settings and its own log with those of a peer.",
 	}
+}
+
+func (v *view) outlierFinding(all []deviation) Finding {
+	f := outlierOf(all[0].suspect.members)
 	subject := v.subject(&f)
 	slices.SortFunc(all, func(a, b deviation) int { return cmp.Compare(a.fault, b.fault) })
 	var verbs []string
+	slow := false
 	var since, most int64
 	topics := map[string]bool{}
 	for _, d := range all {
 		since = earliest(since, d.own.first)
 		f.Records += d.own.faulty
 		latest := latestExample(d, topics)
-		if d.own.faulty > most && latest.partition != nil {
+		if (d.own.faulty > most || f.Example == nil) && latest.partition != nil {
 			most = d.own.faulty
 			f.Example = latest.partition.record(latest.offset)
 		}
@@ -356,6 +385,15 @@ func (v *view) outlierFinding(all []deviation) Finding {
 			f.Evidence = append(f.Evidence, meanwhile)
 			continue
 		}
+		if d.alone != nil {
+			f.Basis = Inferred
+			f.Evidence = append(f.Evidence, fmt.Sprintf("No peer has worked on its partition %d, so the cause may also be in those records.", d.alone.index))
+		}
+		if d.fault == slowness {
+			slow = true
+			f.Evidence = append(f.Evidence, paceEvidence(&d.own, &d.peers, "for its peers"))
+			continue
+		}
 		verbs = append(verbs, faultVerbs[d.fault])
 		f.Evidence = append(f.Evidence, fmt.Sprintf(faultFormats[d.fault], percent(d.own.rate()), Number(d.own.faulty), Number(d.own.records), percent(d.peerRate)))
 		if d.fault == expiring {
@@ -364,7 +402,10 @@ func (v *view) outlierFinding(all []deviation) Finding {
 	}
 	f.Since = timeOf(since)
 	f.Text = fmt.Sprintf("%s %s far more than its peers.", subject, list(verbs))
-	if len(verbs) == 0 {
+	hangs := slices.ContainsFunc(all, func(d deviation) bool { return d.silence > 0 })
+	if len(verbs) == 0 && slow && !hangs {
+		f.Text = subject + " is far slower than its peers."
+	} else if len(verbs) == 0 {
 		f.Basis = Inferred
 		f.Text = subject + " seems to hang."
 		f.Advice = "Take a thread dump if it still runs, and restart it."

@@ -30,6 +30,9 @@ const (
 )
 
 func (a *Analyzer) addOutcome(kind outcomeKind, m *member, d *part, first, last, at int64) {
+	if kind != replay {
+		a.noteLetters(d.partition, letterMissing, first, last, at)
+	}
 	if at < a.since {
 		return
 	}
@@ -63,8 +66,8 @@ func (v *view) verdicts(batches []*batch, outcomes []outcome) (all []verdict) {
 			}
 			status := d.lease.Status()
 			end, ended := v.endOf(b, &status)
-			// The line about a lapse comes a moment after the next delivery, and a cause that changes would mislead.
-			if !ended && v.options.Window > 0 {
+			// The line about a Release or a lapse comes a moment after the next delivery.
+			if !ended && v.mayStillBeLogged(b, d, &status) {
 				continue
 			}
 			of := outcome{d.partition, b.member, d.first, d.last, end, d.count, 0}
@@ -75,7 +78,7 @@ func (v *view) verdicts(batches []*batch, outcomes []outcome) (all []verdict) {
 				switch {
 				case h.highest == 0: // forgotten
 				case h.follows(d.count) && (ended || h.twice == 0):
-					if !d.is(released) && !h.totalled && d.count >= h.early {
+					if !d.is(released) && !h.totalled && h.recent && d.count >= h.early {
 						repeats = append(repeats, verdict{outcome: of, kind: Repeated, cause: v.causeOf(b, d, &status, end)})
 					}
 				case ended && end >= v.from && h.settled == 0:
@@ -126,6 +129,18 @@ func (v *view) endOf(b *batch, status *story.LeaseStatus) (at int64, ended bool)
 		return max(origin.last, status.Changed), true
 	}
 	return status.Changed, false
+}
+
+// mayStillBeLogged reports whether the end of an open delivery may be on its way to the log.
+func (v *view) mayStillBeLogged(b *batch, d *part, status *story.LeaseStatus) bool {
+	origin := b.member.origin
+	switch {
+	case v.options.Window > 0: // a cause that changes would mislead
+		return true
+	case d.is(acked), v.hasEnded(origin), status.Until > 0 && status.Until <= v.now:
+		return false
+	}
+	return v.growing() || v.now-origin.last < story.Noticed.Microseconds()
 }
 
 // causeOf returns why the records of a part came again.
@@ -188,8 +203,15 @@ func appendLost(all []verdict, found verdict) []verdict {
 		if r.Value == letterLost {
 			one.cause = CauseLetterLost
 		}
-		if !r.Value.kept() {
-			all = append(all, one)
+		if r.Value.kept() {
+			continue
+		}
+		for h := range found.partition.history.Within(r.First, r.Last) {
+			lost := one.narrowed(h.First, h.Last)
+			if h.Value.acceptedLate && lost.cause == CauseDeliveryLimit {
+				lost.cause = CauseAcceptedLate
+			}
+			all = append(all, lost)
 		}
 	}
 	return all
@@ -237,12 +259,15 @@ func (v *view) allVerdicts() []verdict {
 	for _, m := range v.ordered {
 		batches = append(batches, m.batches...)
 	}
-	return v.verdicts(batches, v.outcomes)
+	return distinct(append(v.verdicts(batches, v.outcomes), v.belowAssumedLimit()...))
 }
 
-// Records returns the records that are Repeated, Lost or Rejected, each once, in the order of their groups, topics,
+// Records returns the records that are Repeated, Lost, Rejected or Unseen, each once, in the order of their groups, topics,
 // partitions and offsets. The list is complete only with Options.KeepRecords.
 func (a *Analyzer) Records(kind Kind, o Outside) []Range {
+	if kind == Unseen {
+		return a.viewOf(o).unseenRanges()
+	}
 	all := slices.DeleteFunc(a.viewOf(o).allVerdicts(), func(v verdict) bool { return v.kind != kind })
 	slices.SortFunc(all, func(a, b verdict) int {
 		return cmp.Or(comparePartitions(a.partition, b.partition), cmp.Compare(a.first, b.first))

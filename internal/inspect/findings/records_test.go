@@ -127,7 +127,7 @@ func TestRepeatedAndLost(t *testing.T) {
 			d.Lapse(6, "released")
 		}, "lost [delivery_limit:2]"},
 		{"expired at the limit", func(a, b Consumer) { untilLast(a, 0, 1).Expire() }, "lost [delivery_limit:2]"},
-		{"accepted just too late at the limit", func(a, b Consumer) { untilLast(a, 0, 1).Ack(16, "accept") }, "lost [delivery_limit:2]"},
+		{"accepted just too late at the limit", func(a, b Consumer) { untilLast(a, 0, 1).Ack(16, "accept") }, "lost [accepted_late:2]"},
 		{"accepted without an answer at the limit", func(a, b Consumer) {
 			d := untilLast(a, 0, 1)
 			d.Ack(6, "accept", NoAnswer)
@@ -177,8 +177,8 @@ func TestPeriod(t *testing.T) {
 	a.Deliver(0, 0, 9, 1).Lapse(1, "connection_closed")
 	b.Deliver(2, 0, 4, 2).Ack(3, "accept")
 	b.Deliver(100, 5, 9, 2).Ack(101, "accept")
-	a.Deliver(45, 10, 10, Limit, 10).Expire()
-	d := untilLast(a, 20, 20)
+	a.Deliver(45, 11, 11, Limit, 11).Expire()
+	d := untilLast(a, 10, 10)
 	d.Expire()
 	a.Line("share.dead_letter", 30, d.Letters())
 

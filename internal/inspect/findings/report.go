@@ -9,14 +9,58 @@ type Kind string
 const (
 	Blocked       Kind = "blocked"        // one unsettled record keeps its partition from going on
 	Lost          Kind = "lost"           // records were rejected or given up, without a dead letter of ours
-	Outlier       Kind = "outlier"        // a pod or client releases, rejects or lets expire far more than its peers
+	Outlier       Kind = "outlier"        // a pod or client releases, rejects or lets expire far more than its peers, or is far slower
 	LockTooShort  Kind = "lock_too_short" // members that work normally need longer than the lock
 	Repeated      Kind = "repeated"       // records came again although their holder had not released them
 	LogIncomplete Kind = "log_incomplete" // what the answer cannot cover
+	Unseen        Kind = "unseen"         // the group has passed records without a delivery in the logs
+	Failing       Kind = "failing"        // far more fails than before, or almost everything does
+	Slow          Kind = "slow"           // the work takes far longer than before
+	Behind        Kind = "behind"         // the backlog does not drain
+	Poison        Kind = "poison"         // a record hangs or crashes whoever gets it
 )
 
-// Kinds has all kinds of findings, worst first.
-var Kinds = []Kind{Blocked, Lost, Outlier, LockTooShort, Repeated, LogIncomplete}
+// Kinds has all kinds of findings, causes before their effects.
+var Kinds = []Kind{Blocked, Poison, Failing, Outlier, LockTooShort, Slow, Behind, Unseen, Lost, Repeated, LogIncomplete}
+
+// Question is what a report asks about each topic of each group.
+type Question string
+
+// The questions.
+const (
+	Accounted Question = "accounted" // does every record reach a known end?
+	Succeeds  Question = "succeeds"  // does the work succeed as it did before?
+	KeepsUp   Question = "keeps_up"  // does the backlog drain?
+)
+
+// Questions has all questions.
+var Questions = []Question{Accounted, Succeeds, KeepsUp}
+
+// Answer is the answer to a Question.
+type Answer string
+
+// The answers.
+const (
+	OK         Answer = "ok"
+	Found      Answer = "finding"
+	NotChecked Answer = "not_checked"
+)
+
+// Answers has all answers.
+var Answers = []Answer{OK, Found, NotChecked}
+
+// Balance has each offset of a topic in exactly one class.
+type Balance struct {
+	Offsets    int64 `json:"offsets"` // the sum of the others
+	Accepted   int64 `json:"accepted"`
+	DeadLetter int64 `json:"dead_letter"`
+	Lost       int64 `json:"lost"`
+	InFlight   int64 `json:"in_flight"`
+	Waiting    int64 `json:"waiting"`
+	NoRecord   int64 `json:"no_record"`
+	Unseen     int64 `json:"unseen"`
+	Unknown    int64 `json:"unknown"`
+}
 
 // Rejected is no finding, but Records lists it: all records whose Reject the broker has applied.
 const Rejected Kind = "rejected"
@@ -32,15 +76,16 @@ const (
 
 // Report is the result of an analysis. Its lists are never nil.
 type Report struct {
-	From     time.Time `json:"from,omitzero"` // the first line that counts
-	To       time.Time `json:"to,omitzero"`   // "now"
-	Lines    int64     `json:"lines"`
-	Proxies  []string  `json:"proxies"`  // whose logs were read
-	Findings []Finding `json:"findings"` // worst first
-	Notes    []string  `json:"notes"`    // worth knowing, but no sign of a fault
-	Topics   []Topic   `json:"topics"`
-	Pods     []Pod     `json:"pods"`
-	Members  []Member  `json:"members"`
+	From     time.Time           `json:"from,omitzero"` // the first line that counts
+	To       time.Time           `json:"to,omitzero"`   // "now"
+	Lines    int64               `json:"lines"`
+	Proxies  []string            `json:"proxies"`  // whose logs were read
+	Checks   map[Question]Answer `json:"checks"`   // the worst answer of all topics
+	Findings []Finding           `json:"findings"` // in the order of Kinds
+	Notes    []string            `json:"notes"`    // worth knowing, but no sign of a fault
+	Topics   []Topic             `json:"topics"`
+	Pods     []Pod               `json:"pods"`
+	Members  []Member            `json:"members"`
 }
 
 // Finding is something that is wrong. Fields that do not apply, or that have several values, are left out. In the
@@ -52,6 +97,7 @@ type Finding struct {
 	Basis    Basis    `json:"basis"`
 	Evidence []string `json:"evidence,omitempty"` // sentences
 	Advice   string   `json:"advice,omitempty"`
+	EffectOf Kind     `json:"effect_of,omitempty"` // of Lost and Repeated: a finding in the topic that began before them
 
 	Topic     string    `json:"topic,omitempty"`
 	Partition *int32    `json:"partition,omitempty"`
@@ -61,10 +107,11 @@ type Finding struct {
 	Host      string    `json:"host,omitempty"` // of the client
 	MemberID  string    `json:"member_id,omitempty"`
 	Since     time.Time `json:"since,omitzero"`
+	Until     time.Time `json:"until,omitzero"`    // of Failing and Slow, if that is over
 	Records   int64     `json:"records,omitempty"` // for Blocked, the records that wait, if the broker has said so
 
 	Example *Record         `json:"example,omitempty"` // a record whose story shows the problem
-	Causes  map[Cause]int64 `json:"causes,omitempty"`  // of Repeated and Lost, in records
+	Causes  map[Cause]int64 `json:"causes,omitempty"`  // of Repeated, Lost and Unseen, in records
 
 	AgeMs           int64 `json:"age_ms,omitempty"`            // of Blocked: since the delivery, across Renews
 	LockMs          int64 `json:"lock_ms,omitempty"`           // of Blocked and LockTooShort
@@ -104,14 +151,17 @@ type Hold struct {
 
 // Topic is a topic in a group.
 type Topic struct {
-	Group string `json:"group"`
-	Topic string `json:"topic"` // the id, if no line has the name
+	Group   string              `json:"group"`
+	Topic   string              `json:"topic"` // the id, if no line has the name
+	Checks  map[Question]Answer `json:"checks"`
+	Reasons map[Question]string `json:"reasons"` // sentences with the numbers, or with what it would take
+	Balance Balance             `json:"balance"`
 	Counts
 	GivenUp      int64 `json:"given_up"` // by the broker, at the delivery limit
 	DeadLettered int64 `json:"dead_lettered"`
 	Lost         int64 `json:"lost"`
 	Repeated     int64 `json:"repeated"`
-	// Lag is the broker's count of unsettled records, in the partitions that the log has. It is nil unless all are known.
+	// Lag is the broker's count of unsettled records. It is nil unless that of every partition with a delivery is known.
 	Lag    *int64 `json:"lag,omitempty"`
 	LockMs int64  `json:"lock_ms,omitempty"` // of the latest delivery
 	Hold   Hold   `json:"hold"`
@@ -189,4 +239,11 @@ const (
 	CauseDeliveryLimit Cause = "delivery_limit" // the broker gave the record up after its last delivery
 	CauseLetterLost    Cause = "letter_lost"    // its dead letter was spooled, and never reached its topic
 	CauseSkipped       Cause = "skipped"        // the client said that the offset has no record, but it had one
+	CauseAcceptedLate  Cause = "accepted_late"  // given up at the limit, but a member had finished it and accepted it after its lock
+)
+
+// Causes of Unseen.
+const (
+	CauseNotLogged Cause = "not_logged" // a log is missing, a member has no proxy, or the cause is unknown
+	CauseDeleted   Cause = "deleted"    // the topic no longer has the records
 )

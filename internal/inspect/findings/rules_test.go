@@ -9,14 +9,14 @@ import (
 
 	. "github.com/ackproxy/ackproxy/internal/inspect/findings/findingstest"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 func TestBlocked(t *testing.T) {
 	const blocked = "blocked orders/0/0 pod-a"
 	backlog := func(start, lag int64) Outside {
-		return Outside{Backlog: func(_, id string, p int32) (Backlog, bool) {
-			return Backlog{start, lag}, id == TopicID("orders") && p == 0
-		}}
+		told := &sharelag.Group{Partitions: []sharelag.Partition{{Topic: "orders", TopicID: TopicID("orders"), Start: start, Lag: &lag}}}
+		return Outside{Brokers: &sharelag.Survey{Groups: map[string]*sharelag.Group{"billing": told}}}
 	}
 	// In each case, pod-a renews offset 0 from time 0 until the log ends. The lock is 10 s.
 	for _, c := range []struct {
@@ -31,7 +31,7 @@ func TestBlocked(t *testing.T) {
 		{"the partition goes on", 600, func(w *traffic, b Consumer) { w.work(b, 0, 600, 5, 1, 0) }, Outside{}, ""},
 		{"only redeliveries go on", 60, func(w *traffic, b Consumer) {
 			w.work(b, 0, 20, 1, 10, 0)
-			b.Deliver(55, 500, 500, 2).Ack(56, "accept")
+			b.Deliver(55, w.next, w.next, 2).Ack(56, "accept")
 		}, Outside{}, blocked},
 		{"the last record", 60, func(*traffic, Consumer) {}, Outside{}, ""},
 		{"the last record, for very long", 120, func(*traffic, Consumer) {}, Outside{}, blocked},
@@ -75,7 +75,7 @@ func TestBlocked(t *testing.T) {
 				return
 			}
 			f := r.Findings[0]
-			asked := c.outside.Backlog != nil
+			asked := c.outside.Brokers != nil
 			if !f.Since.Equal(Time(0)) || f.AgeMs != int64(c.end*1000) || (f.Basis == Seen) != asked || (f.Records == 500) != asked {
 				t.Errorf("%+v", f)
 			}
@@ -191,11 +191,11 @@ var peerCases = []struct {
 		w.all(pods[1:], 0)
 		w.work(pods[0], 300, 400, 1, 10, 0.9)
 		w.work(pods[1], 300, 400, 20, 10, 0.9)
-	}, ""},
+	}, "failing"},
 	{"an outage after a deploy", func(w *traffic, pods []Consumer) {
 		w.work(pods[0], 0, 300, 5, 10, 0)
 		w.work(pods[1], 400, 700, 5, 10, 0.5)
-	}, ""},
+	}, "failing"},
 	{"one has another topic", func(w *traffic, pods []Consumer) {
 		w.all(pods, 0)
 		pods[0].Topic = "retries"
@@ -205,7 +205,7 @@ var peerCases = []struct {
 		for _, m := range pods {
 			w.work(m, 0, 20, 1, 1, 0)
 		}
-		d := untilLast(pods[0], 100, 100)
+		d := untilLast(pods[0], w.next, w.next)
 		d.Ack(6, "release", Accepted, d.Letters())
 	}, ""},
 	{"two of five", func(w *traffic, pods []Consumer) {
@@ -441,7 +441,7 @@ func TestMissingFile(t *testing.T) {
 	lines := l.Lines()
 	lines = append(lines[:10:10], lines[20:]...)
 	r := read(t, New(Options{}), lines).Snapshot(Outside{})
-	if brief(r) != "log_incomplete pod-a" || !strings.Contains(r.Findings[0].Text, "10 lines") {
+	if brief(r) != "unseen; log_incomplete pod-a" || !strings.Contains(r.Findings[1].Text, "10 lines") {
 		t.Errorf("%+v", r.Findings)
 	}
 	if r := read(t, New(Options{Since: Time(80)}), lines).Snapshot(Outside{}); len(r.Findings) > 0 {

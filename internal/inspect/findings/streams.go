@@ -156,6 +156,12 @@ func (a *Analyzer) noteBlind(e *story.Event) {
 	if s := a.streams[e.Stream.ID]; s != nil && at >= a.since {
 		s.blind++
 		s.blindAt = max(s.blindAt, at)
+		if s.follows {
+			return
+		}
+		if p := a.partitionOf(e); p != nil {
+			p.topic.blind = true
+		}
 	}
 }
 

@@ -2,14 +2,13 @@ package findings
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 )
 
-// tables returns a report without findings and notes.
-func (v *view) tables(totals map[totalKey]*total, held map[*partition][]holding) *Report {
+// tables returns a report with only its pods and members, and the rows of its topics without their answers.
+func (v *view) tables(totals map[totalKey]*total, held map[*partition][]holding) (*Report, map[*topic]*Topic) {
 	r := &Report{From: timeOf(v.begin), To: timeOf(v.now), Lines: v.lines, Proxies: []string{}, Topics: []Topic{}, Pods: []Pod{}, Members: []Member{}}
 	if v.begin > 0 && v.begin < v.from {
 		r.From = timeOf(v.from)
@@ -81,11 +80,12 @@ func (v *view) tables(totals map[totalKey]*total, held map[*partition][]holding)
 			row(key.topic).GivenUp += t.records
 		}
 	}
-	v.addPartitions(topics)
-	for _, t := range slices.SortedFunc(maps.Keys(topics), compareTopics) {
-		r.Topics = append(r.Topics, *topics[t])
+	for t, accounts := range v.accounts {
+		if topics[t] != nil || t.blind || v.groupOf(t) != nil {
+			row(t).addAccounts(accounts)
+		}
 	}
-	return r
+	return r, topics
 }
 
 func topicRow(t *topic) *Topic {
@@ -110,41 +110,38 @@ func (v *view) memberRow(m *member) *Member {
 	}
 }
 
-// addPartitions adds to the rows of topics what is kept for each partition.
-func (v *view) addPartitions(topics map[*topic]*Topic) {
-	unknown := map[*topic]bool{}
-	for _, p := range v.partitions {
-		row := topics[p.topic]
-		if row == nil {
-			continue
-		}
-		if at := timeOf(p.lastDelivery); at.After(row.LastDelivery) {
+// addAccounts adds to the row of a topic what is kept for each partition.
+func (row *Topic) addAccounts(accounts []*account) {
+	var lag int64
+	known, unknown := false, false
+	for _, c := range accounts {
+		row.Balance.add(&c.balance)
+		if at := timeOf(c.lastDelivery); at.After(row.LastDelivery) {
 			row.LastDelivery = at
 		}
-		if v.Backlog == nil || unknown[p.topic] {
-			continue
+		if c.broker != nil && c.broker.Lag != nil {
+			lag += *c.broker.Lag
+			known = true
+		} else if c.lastDelivery > 0 {
+			unknown = true
 		}
-		backlog, known := v.Backlog(p.topic.group.name, p.topic.id, p.index)
-		if !known {
-			unknown[p.topic] = true
-			row.Lag = nil
-			continue
-		}
-		if row.Lag == nil {
-			row.Lag = new(int64)
-		}
-		*row.Lag += backlog.Lag
+	}
+	if known && !unknown {
+		row.Lag = &lag
 	}
 }
 
 // notes returns what a reader should know, although it may be normal.
-func (v *view) notes(r *Report) []string {
+func (v *view) notes() []string {
 	notes := []string{}
-	for _, t := range r.Topics {
-		idle := v.Now.Sub(t.LastDelivery).Microseconds()
-		if t.Lag != nil && *t.Lag > 0 && t.Held == 0 && !t.LastDelivery.IsZero() && idle > max(t.LockMs*1000, defaultLock) {
-			notes = append(notes, fmt.Sprintf("The lag of %s in group %s is %s, and the log has no delivery for %s. Is a consumer running?",
-				name(t.Topic), name(t.Group), Number(*t.Lag), duration(idle)))
+	for _, t := range v.topics() {
+		var late int64
+		for _, c := range v.accounts[t] {
+			late += c.lateLetters
+		}
+		if late > 0 {
+			notes = append(notes, fmt.Sprintf("%s of %s in group %s got a dead letter although a member had finished the work and accepted late. A redrive runs that work again.",
+				count(late, "record"), name(t.title()), name(t.group.name)))
 		}
 	}
 	notes = append(notes, v.claimedGaps()...)

@@ -47,6 +47,8 @@ func Number(n int64) string {
 func count(n int64, noun string) string {
 	switch {
 	case n == 1:
+	case strings.HasSuffix(noun, "ry"):
+		noun = strings.TrimSuffix(noun, "y") + "ies"
 	case strings.HasSuffix(noun, "ch"):
 		noun += "es"
 	default:
@@ -105,6 +107,15 @@ func list(phrases []string) string {
 	}
 	last := len(phrases) - 1
 	return strings.Join(phrases[:last], ", ") + " and " + phrases[last]
+}
+
+// few is list for many phrases, of which it keeps the first.
+func few(phrases []string) string {
+	const most = 4
+	if len(phrases) > most {
+		phrases = append(phrases[:most-1:most-1], count(int64(len(phrases)-most+1), "other"))
+	}
+	return list(phrases)
 }
 
 // title names a client in a sentence.

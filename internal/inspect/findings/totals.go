@@ -61,14 +61,14 @@ func (a *Analyzer) addVerdicts(totals map[totalKey]*total, verdicts []verdict) {
 }
 
 // allTotals returns the totals of the deliveries that are kept, and of those that had to make room.
-func (v *view) allTotals() map[totalKey]*total {
+func (v *view) allTotals(verdicts []verdict) map[totalKey]*total {
 	all := map[totalKey]*total{}
 	for key, t := range v.totals {
 		if v.shows(key.topic) {
 			addTotal(all, key, t)
 		}
 	}
-	v.addVerdicts(all, v.allVerdicts())
+	v.addVerdicts(all, verdicts)
 	return all
 }
 
@@ -89,6 +89,7 @@ var causeTexts = map[Cause]string{
 	CauseRejected:         "rejected",
 	CauseDeliveryLimit:    "given up by the broker at the delivery limit",
 	CauseLetterLost:       "the dead letter was lost from the spool",
+	CauseAcceptedLate:     "given up at the delivery limit, although a member had finished the work and accepted late",
 	CauseSkipped:          "acknowledged as a gap, although there was a record",
 }
 
@@ -114,7 +115,9 @@ func (v *view) recordFindings(totals map[totalKey]*total) (found []Finding) {
 	}
 	for of, causes := range subjects {
 		if len(causes) > 1 || causes[CauseSessionClosed] == nil {
-			found = append(found, recordFinding(of.topic, of.kind, causes))
+			f := recordFinding(of.topic, of.kind, causes)
+			f.Evidence = append(f.Evidence, of.topic.refusal.evidence(v.from)...)
+			found = append(found, f)
 		}
 	}
 	return found
@@ -164,8 +167,11 @@ func recordFinding(t *topic, kind Kind, causes map[Cause]map[*client]*total) Fin
 	}
 	f.Text = fmt.Sprintf("%s will not come again, and %s no dead letter of ours.", records, verb(all.records, "has", "have"))
 	f.Advice = "The broker's own dead-letter queue may have them, if the group has one. They stay in their topic until its retention ends."
-	if f.Causes[CauseDeliveryLimit]+f.Causes[CauseEndNotLogged] > 0 {
+	if f.Causes[CauseDeliveryLimit]+f.Causes[CauseAcceptedLate]+f.Causes[CauseEndNotLogged] > 0 {
 		f.Basis = Inferred // no broker says that it gives up
+	}
+	if f.Causes[CauseAcceptedLate] > 0 {
+		f.Advice += " Those that were accepted late have been processed: do not run them again."
 	}
 	if all.assumedLimit > 0 {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("The delivery limit of %d is an assumption: set audit.delivery_limits if the group has another.", all.assumedLimit))

@@ -54,6 +54,7 @@ type SourceGroup struct {
 	Started bool
 	Start   int64  // all offsets before it are settled; the stored value can be behind
 	Lag     *int64 // nil: not known
+	Deleted int64  // unsettled offsets that the partition no longer has; they are not in Lag
 	// These say whether a member has the partition. Both are false if that is not known.
 	Assigned, Unassigned bool
 
@@ -122,9 +123,9 @@ func (u *Undelivered) Reason() Reason {
 func (u *Undelivered) passed() bool {
 	if g := u.Group; g != nil && g.Started {
 		switch {
-		case g.Start > u.Record.Offset || g.Lag != nil && *g.Lag == 0:
+		case g.Start > u.Record.Offset || g.Lag != nil && *g.Lag+g.Deleted == 0:
 			return true
-		case g.Lag != nil && *g.Lag >= u.Source.End-g.Start: // nothing is settled, as after a reset to an earlier offset
+		case g.Lag != nil && *g.Lag+g.Deleted >= u.Source.End-g.Start: // nothing is settled, as after a reset to an earlier offset
 			return false
 		}
 	}

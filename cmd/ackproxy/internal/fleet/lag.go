@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
@@ -20,38 +20,38 @@ const (
 	maxLagInterval = time.Minute
 	lagTimeout     = 10 * time.Second
 	maxLagGroups   = 1000
+	// rateInterval is the time over which the difference of two answers gives the rates of a group.
+	rateInterval = 30 * time.Second
 	// lagPatience is how many answers in a row must have a problem before it is reported. A new cluster needs some time
 	// for its coordinators.
 	lagPatience = 3
 )
 
-// lagSnapshot is one answer of the source cluster. It never changes.
-type lagSnapshot struct {
-	partitions []sharelag.Partition
-	backlogs   map[partition]findings.Backlog // only those with a known lag
-}
-
-// lagWatcher has the latest answer. It keeps no older one, because a stale lag would mislead an autoscaler.
+// lagWatcher has the latest answer. It keeps no older lag, because a stale one would mislead an autoscaler.
 type lagWatcher struct {
-	latest atomic.Pointer[lagSnapshot]
+	latest atomic.Pointer[sharelag.Survey] // never changed
+	recent []*sharelag.Survey              // without their Earlier, oldest first; only refresh uses them
 }
 
-// partitions returns the latest answer. The caller must not change it.
-func (w *lagWatcher) partitions() []sharelag.Partition {
-	snapshot := w.latest.Load()
-	if snapshot == nil {
+// partitions returns those of the latest answer that have a start offset.
+func (w *lagWatcher) partitions() (all []sharelag.Partition) {
+	survey := w.latest.Load()
+	if survey == nil {
 		return nil
 	}
-	return snapshot.partitions
+	for _, g := range survey.Groups {
+		all = append(all, g.Partitions...)
+	}
+	return slices.DeleteFunc(all, func(p sharelag.Partition) bool { return p.Start < 0 })
 }
 
-func (w *lagWatcher) backlog(group, topicID string, index int32) (findings.Backlog, bool) {
-	snapshot := w.latest.Load()
-	if snapshot == nil {
-		return findings.Backlog{}, false
+// notes says on the page why the brokers have not answered.
+func (w *lagWatcher) notes() []live.Note {
+	survey := w.latest.Load()
+	if survey == nil || survey.Err == nil {
+		return nil
 	}
-	backlog, known := snapshot.backlogs[partition{group, topicID, index}]
-	return backlog, known
+	return []live.Note{{Kind: "brokers_unreadable", Text: "The brokers did not tell everything: " + survey.Err.Error()}}
 }
 
 // WatchLag asks the source cluster for the lag of its share groups, until ctx is cancelled. It also asks for groups
@@ -60,7 +60,11 @@ func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.War
 	failures := 0
 	for ctx.Err() == nil {
 		began := time.Now()
-		err := p.lag.refresh(ctx, source, p.monitor.groups())
+		var served []string
+		if p.monitor != nil {
+			served = p.monitor.groups()
+		}
+		err := p.lag.refresh(ctx, source, served)
 		pause := lagInterval
 		if err == nil {
 			failures = 0
@@ -105,13 +109,16 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 		selectErr = fmt.Errorf("the cluster does not have the group %q, or does not allow Describe on it", served[0])
 	}
 
-	partitions, readErr := sharelag.Read(ctx, source, groups...)
-	snapshot := &lagSnapshot{partitions: partitions, backlogs: map[partition]findings.Backlog{}}
-	for _, p := range partitions {
-		if p.Lag != nil {
-			snapshot.backlogs[partition{p.Group, p.TopicID, p.Partition}] = findings.Backlog{StartOffset: p.Start, Lag: *p.Lag}
-		}
+	survey := sharelag.Ask(ctx, source, groups...)
+	for len(w.recent) > 1 && survey.At.Sub(w.recent[1].At) >= rateInterval {
+		w.recent = slices.Delete(w.recent, 0, 1)
 	}
-	w.latest.Store(snapshot)
-	return cmp.Or(listErr, readErr, selectErr)
+	latest := *survey
+	if len(w.recent) > 0 {
+		latest.Earlier = w.recent[0]
+	}
+	latest.Err = cmp.Or(listErr, survey.Err, selectErr)
+	w.recent = append(w.recent, survey)
+	w.latest.Store(&latest)
+	return latest.Err
 }

@@ -26,19 +26,28 @@ var (
 		"group", "topic", "partition")
 	findingsDesc = describe("findings", "Findings of ackproxy report in the last ten minutes. Labels that do not apply are empty.",
 		"kind", "group", "topic", "proxy")
+	checkDesc = describe("check", "1 for the answer of ackproxy report to a question (accounted, succeeds, keeps_up) about the last ten minutes: ok, finding or not_checked.",
+		"group", "topic", "question", "answer")
 	blockedDesc = describe("blocked_seconds", "Age of the record that blocks a partition, across Renews. Absent unless the partition is blocked.",
 		"group", "topic", "partition", "proxy")
 )
 
 // Describe implements prometheus.Collector.
 func (p *Page) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{proxiesDesc, orphanedDesc, recordsDesc, lagDesc, upDesc, shareLagDesc, startDesc, findingsDesc, blockedDesc} {
+	for _, desc := range []*prometheus.Desc{proxiesDesc, orphanedDesc, recordsDesc, lagDesc, upDesc, shareLagDesc, startDesc, findingsDesc, checkDesc, blockedDesc} {
 		out <- desc
 	}
 }
 
 // Collect implements prometheus.Collector.
 func (p *Page) Collect(out chan<- prometheus.Metric) {
+	p.collectLag(out)
+	report := p.live.Report()
+	collectFindings(out, report.Findings)
+	collectChecks(out, report.Topics)
+	if p.monitor == nil {
+		return
+	}
 	s, up := p.monitor.summary(), int64(0)
 	if s.Connected {
 		up = 1
@@ -51,8 +60,6 @@ func (p *Page) Collect(out chan<- prometheus.Metric) {
 	gauge(orphanedDesc, s.orphaned)
 	gauge(lagDesc, s.Lag)
 	gauge(upDesc, up)
-	p.collectLag(out)
-	p.collectFindings(out)
 	for result, n := range map[string]int64{"read": s.lines, "foreign": s.Foreign, "newer": s.Newer, "conflict": s.Conflicts} {
 		out <- prometheus.MustNewConstMetric(recordsDesc, prometheus.CounterValue, float64(n), result)
 	}
@@ -90,14 +97,26 @@ func (p *Page) collectLag(out chan<- prometheus.Metric) {
 	lags.collect(out, shareLagDesc, 3)
 }
 
-func (p *Page) collectFindings(out chan<- prometheus.Metric) {
-	const maxSeries = 1000
+// maxSeries bounds the series of a metric whose labels come from the log.
+const maxSeries = 1000
+
+func collectChecks(out chan<- prometheus.Metric, topics []findings.Topic) {
+	checks := gauges{}
+	for _, t := range topics[:min(len(topics), maxSeries)] {
+		for question, answer := range t.Checks {
+			checks[[4]string{metriclabel.Of(t.Group), metriclabel.Of(t.Topic), string(question), string(answer)}] = 1
+		}
+	}
+	checks.collect(out, checkDesc, 4)
+}
+
+func collectFindings(out chan<- prometheus.Metric, found []findings.Finding) {
 	counts := gauges{}
 	blocked := gauges{}
 	for _, kind := range findings.Kinds {
 		counts[[4]string{string(kind)}] = 0 // so that a sum by kind is 0 and not absent
 	}
-	for _, f := range p.live.Findings() {
+	for _, f := range found {
 		labels := [4]string{string(f.Kind), optionalLabel(f.Group), optionalLabel(f.Topic), optionalLabel(f.Proxy)}
 		if _, known := counts[labels]; !known && len(counts) >= maxSeries {
 			labels = [4]string{string(f.Kind)}

@@ -26,8 +26,40 @@ const pageBacklog = 10_000
 type Page struct {
 	topic   *kafkalog.Topic
 	live    *live.Live
-	monitor *monitor
+	monitor *monitor // nil without a topic
 	lag     lagWatcher
+}
+
+// noLog is the log of a page without an audit topic. It never has a line.
+type noLog struct {
+	ctx   context.Context
+	begun bool
+}
+
+// Next implements source.Source.
+func (l *noLog) Next() (source.Batch, error) {
+	if l.begun {
+		<-l.ctx.Done()
+	}
+	l.begun = true
+	return source.Batch{CaughtUp: true}, l.ctx.Err()
+}
+
+// Close implements source.Source.
+func (*noLog) Close() error { return nil }
+
+// NewBrokersPage returns a page with what the brokers alone know. It shows nothing before Run and WatchLag are called.
+func NewBrokersPage() *Page {
+	p := &Page{}
+	p.live = live.New(live.Config{
+		Open:    func(ctx context.Context) source.Source { return &noLog{ctx: ctx} },
+		Brokers: p.lag.latest.Load,
+		Notes:   p.lag.notes,
+		About: func() live.About {
+			return live.About{Cluster: "the brokers alone, without an audit topic", Version: buildinfo.ReadVersion().Version, Bootstrap: "HOST:PORT"}
+		},
+	})
+	return p
 }
 
 // NewPage returns the page for a topic. It shows nothing before Run is called.
@@ -45,7 +77,7 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 			return Stories(ctx, topic, record, group, quiet)
 		},
 		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event,
-		ProxyGone: p.monitor.isGone, Backlog: p.lag.backlog, Connected: p.monitor.connected,
+		ProxyGone: p.monitor.isGone, Brokers: p.lag.latest.Load, Connected: p.monitor.connected,
 		Sink: sinkPrefix, Lacks: func() []coverage.Gap { return p.monitor.summary().lacks },
 	})
 	return p
@@ -70,7 +102,7 @@ func (p *Page) Handler(anywhere bool) http.Handler {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if !p.monitor.summary().Connected {
+		if p.monitor != nil && !p.monitor.summary().Connected {
 			http.Error(w, "waiting for the audit topic", http.StatusServiceUnavailable)
 			return
 		}

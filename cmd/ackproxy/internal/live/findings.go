@@ -22,27 +22,28 @@ const (
 // analysis computes the findings of a model.
 type analysis struct {
 	analyzer *findings.Analyzer
-	latest   []findings.Finding // never changed, so readers may keep it
+	latest   *findings.Report // never changed, so readers may keep it
+	began    time.Time        // earlier lines are a backlog, which reaches back further for some partitions than for others
 	at       time.Time
 	took     time.Duration
 }
 
 func newAnalysis(sink string) analysis {
-	return analysis{analyzer: findings.New(findings.Options{Window: FindingsWindow, Sink: sink})}
+	return analysis{analyzer: findings.New(findings.Options{Window: FindingsWindow, Sink: sink}), latest: &findings.Report{}, began: time.Now()}
 }
 
-// Findings returns what "ackproxy report" would say about the last minutes, worst first. It returns nil unless Run is
+// Report returns what "ackproxy report" would say about the last minutes. It is empty unless Run is
 // running or somebody watches. The caller must not change the result.
-func (l *Live) Findings() []findings.Finding {
+func (l *Live) Report() *findings.Report {
 	l.mu.Lock()
 	f := l.now
 	l.mu.Unlock()
 	if f == nil {
-		return nil
+		return &findings.Report{}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.findings(time.Now(), &l.cfg)
+	return f.report(time.Now(), &l.cfg)
 }
 
 // refreshFindings computes the findings if nobody has asked for them for a long time.
@@ -50,17 +51,24 @@ func (f *feed) refreshFindings(cfg *Config) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if time.Since(f.model.analysis.at) > maxFindingsInterval {
-		f.findings(time.Now(), cfg)
+		f.report(time.Now(), cfg)
 	}
 }
 
-// findings returns the current findings. The caller holds f.mu.
-func (f *feed) findings(now time.Time, cfg *Config) []findings.Finding {
+// report returns the current report. The caller holds f.mu.
+func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	a := &f.model.analysis
 	if now.Sub(a.at) < max(findingsInterval, 10*a.took) {
 		return a.latest
 	}
-	outside := findings.Outside{Backlog: cfg.Backlog, Silent: map[string]time.Time{}}
+	outside := findings.Outside{
+		Silent: map[string]time.Time{}, OneProxy: cfg.Sink == "", CompleteSince: a.began,
+		NotAsked: "It takes the brokers: run ackproxy live, or ackproxy report, with --upstream HOST:PORT.",
+	}
+	if cfg.Brokers != nil {
+		outside.Brokers = cfg.Brokers()
+		outside.NotAsked = "The brokers have not listed the group. It takes the cluster of the records, and Describe on the group."
+	}
 	// While lines are missing, the present is where they end. Otherwise every lock would seem to have expired.
 	if f.behind(now) == 0 && (cfg.Connected == nil || cfg.Connected()) {
 		outside.Now = now
@@ -71,7 +79,7 @@ func (f *feed) findings(now time.Time, cfg *Config) []findings.Finding {
 		}
 	}
 	began := time.Now()
-	a.latest = a.analyzer.Snapshot(outside).Findings
+	a.latest = a.analyzer.Snapshot(outside)
 	a.at = now
 	a.took = time.Since(began)
 	return a.latest
@@ -103,8 +111,8 @@ func findingNote(f *findings.Finding) Note {
 
 // blocks reports whether the latest findings say that a window is blocked.
 func (a *analysis) blocks(w *window) bool {
-	for i := range a.latest {
-		f := &a.latest[i]
+	for i := range a.latest.Findings {
+		f := &a.latest.Findings[i]
 		if f.Kind != findings.Blocked { // they come first
 			return false
 		}

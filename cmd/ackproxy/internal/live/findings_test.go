@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
-	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 // attention returns the notes that a new viewer gets at a time.
@@ -43,7 +43,9 @@ func feedOf(t *testing.T, lines ...string) *feed {
 func TestBlockedPartition(t *testing.T) {
 	lines := st.Long["renewals"](1200)
 	withLag := func(lag int64) Config {
-		return Config{Backlog: func(string, string, int32) (findings.Backlog, bool) { return findings.Backlog{Lag: lag}, true }}
+		w := feedOf(t, lines...).model.windows.Values()[0]
+		told := &sharelag.Group{Partitions: []sharelag.Partition{{Topic: w.topic, TopicID: w.topicID, Partition: w.partition, Lag: &lag}}}
+		return Config{Brokers: func() *sharelag.Survey { return &sharelag.Survey{Groups: map[string]*sharelag.Group{w.group: told}} }}
 	}
 	f := feedOf(t, lines...)
 	notes := attention(t, f, withLag(501), after(1201))

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
-	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 // linger is how long the model lives after the last viewer has left, because pages are often reloaded or hidden only
@@ -44,8 +44,8 @@ type Config struct {
 	// ProxyGone reports whether the proxy that wrote a stream has ended or fallen silent. heard is the time of a line of
 	// the stream. It may be nil.
 	ProxyGone func(stream string, heard time.Time) bool
-	// Backlog returns what the broker says about a share partition, as in findings.Outside. It may be nil.
-	Backlog func(group, topicID string, partition int32) (findings.Backlog, bool)
+	// Brokers returns what the brokers have said last, or nil. It may be nil.
+	Brokers func() *sharelag.Survey
 	// Connected reports whether new lines can arrive. Nil means that they always can.
 	Connected func() bool
 	// OnEvent sees each event that the model reads, and must not keep it. It may be nil.
@@ -101,7 +101,7 @@ func (l *Live) enter() *feed {
 		l.now = &feed{model: newModel(), caught: make(chan struct{}), over: make(chan struct{}), stop: stop, behindSince: time.Now()}
 		l.now.model.sink = l.cfg.Sink
 		l.now.model.proxyGone = l.cfg.ProxyGone
-		l.now.model.backlog = l.cfg.Backlog
+		l.now.model.brokers = l.cfg.Brokers
 		l.now.model.analysis = newAnalysis(l.cfg.Sink)
 		go l.follow(ctx, l.now, l.cfg.Open(ctx))
 	}

@@ -78,6 +78,8 @@ type groupsView struct {
 	Members int         `json:"members"`
 	Omitted int         `json:"omitted"` // members that match the viewer's filter, but are not in Rows
 	Rows    []groupView `json:"rows"`
+
+	withMembers map[string]bool // all groups that have some
 }
 
 type groupView struct {
@@ -146,10 +148,11 @@ func (m *model) memberView(by *member, now time.Time) memberView {
 // groupsFor returns the groups and members that a viewer sees. A filter that names no group and no member, such as
 // that for a topic, leaves all of them.
 func (s *survey) groupsFor(filter string) groupsView {
-	v := groupsView{Total: len(s.groups), Rows: []groupView{}}
+	v := groupsView{Total: len(s.groups), Rows: []groupView{}, withMembers: map[string]bool{}}
 	var matching []groupView
 	for _, group := range s.groups {
 		v.Members += group.Members
+		v.withMembers[group.Group] = true
 		group.List = group.matching(strings.ToLower(filter))
 		if len(group.List) > 0 {
 			matching = append(matching, group)

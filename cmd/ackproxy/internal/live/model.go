@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
-	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -45,9 +45,9 @@ type model struct {
 	proxy string                              // of the first member
 	fleet bool                                // members have different proxies
 
-	ended     *simplelru.LRU[string, struct{}]                                      // streams whose proxy has stopped or crashed
-	proxyGone func(stream string, heard time.Time) bool                             // see Config.ProxyGone
-	backlog   func(group, topicID string, partition int32) (findings.Backlog, bool) // see Config.Backlog
+	ended     *simplelru.LRU[string, struct{}]          // streams whose proxy has stopped or crashed
+	proxyGone func(stream string, heard time.Time) bool // see Config.ProxyGone
+	brokers   func() *sharelag.Survey                   // see Config.Brokers
 }
 
 // windowKey identifies a share partition. A re-created topic has a new id.

@@ -114,9 +114,9 @@ func (m *model) windowView(w *window, now time.Time) windowView {
 	v := windowView{ID: w.id, Group: w.group, Topic: w.topic, Partition: w.partition, Start: start, End: end, Lock: w.lock,
 		Lapsed: sum.Lapsed, Refused: sum.Refused, Again: sum.Again, Members: map[int]string{}, Proxies: map[int]string{}, Runs: runsView{w.runs, in, w.lock}}
 	v.Blocked = m.analysis.blocks(w)
-	if m.backlog != nil {
-		if backlog, known := m.backlog(w.group, w.topicID, w.partition); known {
-			v.Lag = &backlog.Lag
+	if m.brokers != nil {
+		if told := m.brokers().Partition(w.group, w.topicID, w.partition); told != nil {
+			v.Lag = told.Lag
 		}
 	}
 	for i := range w.runs {
@@ -177,7 +177,7 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 		m.setLacks(cfg.Lacks())
 	}
 	s := m.surveyed(now)
-	found := v.feed.findings(now, cfg) // before the windows are chosen, which they affect
+	report := v.feed.report(now, cfg) // before the windows are chosen, which they affect
 	if v.shown == nil || len(v.shown) < v.size && m.windows.Len() != v.of {
 		v.choose(m, now)
 	}
@@ -189,9 +189,11 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 	if !slices.ContainsFunc(given, func(n Note) bool { return n.Kind == event.KindChaosArmed }) {
 		given = append(m.chaosNotes(now), given...)
 	}
-	notes := slices.Concat(findingNotes(found), s.locks[:min(2, len(s.locks))], given, m.notes.latest(now))
+	notes := slices.Concat(findingNotes(report.Findings), s.locks[:min(2, len(s.locks))], given, m.notes.latest(now))
+	groups := s.groupsFor(v.filter)
 	for name, part := range map[string]any{
-		"proxy": cfg.About(), "windows": rows, "groups": s.groupsFor(v.filter), "attention": append([]Note{}, notes...), "rates": m.ratesView(v.filter, now),
+		"proxy": cfg.About(), "windows": rows, "groups": groups, "checks": checksFor(report.Topics, groups, v.filter),
+		"attention": append([]Note{}, notes...), "rates": m.ratesView(v.filter, now),
 	} {
 		if err := v.part(parts, name, part); err != nil {
 			return err

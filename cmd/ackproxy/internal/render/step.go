@@ -193,6 +193,9 @@ func (t *teller) verdict(s *story.Step) {
 		switch {
 		case s.Late:
 			rest += " " + term.Visible(e.Client()) + " no longer held the record."
+		case v.ErrorMessage != nil && *v.ErrorMessage != "" && (s.Sent == event.AckRenew || v.ErrorName != "INVALID_RECORD_STATE"):
+			// For other acknowledgements, the message of that error says less than the sentences below.
+			rest += fmt.Sprintf(" It said: %.300q", *v.ErrorMessage)
 		case v.Scope == "request":
 			rest += " The error applies to the whole request."
 		case e.Ack.Records > 1:

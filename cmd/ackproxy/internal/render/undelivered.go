@@ -165,7 +165,9 @@ func position(u *story.Undelivered) (sentences []string) {
 			sentences = append(sentences, "The log has deliveries of earlier and of later offsets.")
 		}
 	}
-	if g := u.Group; g != nil && g.Lag != nil && *g.Lag == 0 { // the stored start offset may be behind, and would only confuse
+	if g := u.Group; g != nil && g.Deleted > 0 {
+		sentences = append(sentences, fmt.Sprintf("The broker says that %d offsets were deleted before the group had settled them. Its lag is %d.", g.Deleted, *g.Lag))
+	} else if g != nil && g.Lag != nil && *g.Lag == 0 { // the stored start offset may be behind, and would only confuse
 		sentences = append(sentences, "The broker says that the group has settled all of the partition: its lag is 0.")
 	} else if g != nil && g.Started {
 		text := fmt.Sprintf("The broker has stored %d as the group's start offset", g.Start)

@@ -21,6 +21,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/policy/dlq"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -265,6 +266,9 @@ func (i *inspection) print(all bool) error {
 		i.table(out, rows)
 		if !all {
 			fmt.Fprintln(out, "These counts are incomplete: not everything could be read.")
+		}
+		if slices.ContainsFunc(rows, func(r redrive.Row) bool { return r.Reason == string(letter.LockExpiredAtLimit) }) {
+			fmt.Fprintln(out, "A member may have finished a record whose lock expired, and accepted it late. ackproxy report says whether one has.")
 		}
 		i.printCommands(out, rows)
 	case all && i.none != "":

@@ -33,7 +33,8 @@ Each record returns to a topic once, however many dead letters it has, whatever 
 if the command is interrupted and run again. The topic ackproxy-redrive.history remembers that.
 --group NAME starts afresh, and returns records again. A record that its group has accepted since is
 not returned. Share groups need share.isolation.level=read_committed, or they also receive what an
-interrupted run wrote.
+interrupted run wrote. A record that was accepted only after its lock had expired is returned, and
+so runs again: "ackproxy report" says whether there are such records.
 
 Every group of a topic receives the returned records. The command names the groups that did not
 reject them; use --to to spare these. The target topics must be in the same cluster as the dead

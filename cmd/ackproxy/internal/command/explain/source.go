@@ -129,6 +129,7 @@ func (s *sourceTopic) group(ctx context.Context, name string, partition int32) *
 		g.Started = true
 		g.Start = position.Start
 		g.Lag = position.Lag
+		g.Deleted = position.Deleted
 	}
 	return g
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 )
 
 // New returns the command.
@@ -26,11 +27,12 @@ func New() *cobra.Command {
 		Use:   "live --from kafka://HOST:PORT/TOPIC",
 		Short: "Serve the live page for a fleet of proxies",
 		Long: `Serve the live page for all proxies that write to an audit topic. Its /metrics show what no proxy
-can report itself: the findings of "ackproxy report", the lag of share groups, that a proxy fell
-silent, and that a record's last delivery died with it.
+can report itself: the answers and findings of "ackproxy report", the lag of share groups, that a
+proxy fell silent, and that a record's last delivery died with it.
 
 The lag comes from the cluster that has the share groups: that of --upstream, or else of
 upstream.bootstrap, or else of --from. The login needs Describe on the groups and their topics.
+With --upstream and no --from, live shows what the brokers alone know, and needs no proxy.
 
 ` + cli.FromHelp + `
 
@@ -43,7 +45,8 @@ Exit status:
   2  the command line or the configuration is wrong`,
 		Example: `  ackproxy live --from kafka://localhost:9092/ackproxy.audit
   ackproxy live --from kafka:ackproxy.audit -c reader.yaml --admin 127.0.0.1:8080
-  ackproxy live --from kafka://audit-kafka:9092/ackproxy.audit --upstream kafka:9092`,
+  ackproxy live --from kafka://audit-kafka:9092/ackproxy.audit --upstream kafka:9092
+  ackproxy live --upstream localhost:9092`,
 		Args: cobra.NoArgs,
 	}
 	from := cli.AddFromFlags(cmd)
@@ -51,14 +54,27 @@ Exit status:
 	cmd.Flags().String("admin", "", "serve the page, metrics and health checks at `ADDR` (default "+cli.DefaultAdmin+")")
 	sourceFile := cli.AddSourceFlags(cmd, "the share groups")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if from.URL == "" {
-			return cli.Misused("--from is missing (write --from kafka://HOST:PORT/TOPIC; a single proxy serves its page on its admin port)")
+		if from.URL == "" && !cmd.Flags().Changed("upstream") && !cmd.Flags().Changed("source") {
+			return cli.Misused("--from is missing (write --from kafka://HOST:PORT/TOPIC, or --upstream HOST:PORT for what the brokers alone know; " +
+				"a single proxy serves its page on its admin port)")
 		}
-		topic, c, err := from.Open(cmd)
+		var c config.Config
+		var err error
+		page, subject := fleet.NewBrokersPage(), "the brokers"
+		if from.URL == "" {
+			c, err = from.Config(cmd)
+		} else {
+			var topic *kafkalog.Topic
+			topic, c, err = from.Open(cmd)
+			if err == nil {
+				defer topic.Close()
+				page = fleet.NewPage(topic, cli.Warn(cmd))
+				subject = topic.Name
+			}
+		}
 		if err != nil {
 			return err
 		}
-		defer topic.Close()
 		if c.Admin.Listen == config.AdminNone {
 			return cli.Misused("admin.listen is none, but the page needs an address (write --admin %s)", cli.DefaultAdmin)
 		}
@@ -73,8 +89,7 @@ Exit status:
 		}
 		ln = app.AcceptProxyHeaders(ln, c.Listen.ProxyProtocol.Prefixes())
 		ctx, stop := signal.NotifyContext(cli.ContextOf(cmd), os.Interrupt, syscall.SIGTERM)
-		cmd.PrintErrf("the page for %s is at http://%s/\n", topic.Name, ln.Addr())
-		page := fleet.NewPage(topic, cli.Warn(cmd))
+		cmd.PrintErrf("the page for %s is at http://%s/\n", subject, ln.Addr())
 		var watching sync.WaitGroup
 		defer watching.Wait()
 		defer stop()

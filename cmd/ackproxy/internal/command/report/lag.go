@@ -1,8 +1,8 @@
 package report
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -11,7 +11,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
@@ -20,6 +19,9 @@ const (
 	lagTimeout = 10 * time.Second
 	// freshFor is how long after the end of a log the brokers' present state is taken to be that of the log.
 	freshFor = 5 * time.Minute
+	// secondLookAfter is the time between two surveys, whose difference shows how fast a backlog drains.
+	secondLookAfter = 5 * time.Second
+	remedy          = " --upstream and --source set the brokers and the login."
 )
 
 // namesBrokers reports whether the user has named the cluster of the records for this command.
@@ -30,7 +32,7 @@ func namesBrokers(cmd *cobra.Command) bool {
 // openBrokers returns a client for the cluster of the records, or nil if the command line names no cluster. It does not
 // connect yet, but reports mistakes before a long log is read. The caller must close it.
 func (o *options) openBrokers(cmd *cobra.Command) (*kgo.Client, error) {
-	if o.records != "" || !cli.NamesCluster(cmd) {
+	if !cli.NamesCluster(cmd) {
 		return nil, nil
 	}
 	cluster, err := o.from.SourceCluster(cmd, *o.source)
@@ -51,70 +53,69 @@ func (o *options) openBrokers(cmd *cobra.Command) (*kgo.Client, error) {
 	return client, nil
 }
 
-// askLag gives the analysis what the brokers say. It returns a note if there is something that they have not said.
-func (o *options) askLag(cmd *cobra.Command, brokers *kgo.Client, a *analysis) (note string) {
-	groups := a.Groups()
-	if o.group != "" { // a group whose consumers are all gone has no lines
-		groups = []string{o.group}
-	}
-	if brokers == nil || len(groups) == 0 {
-		return ""
-	}
-	past := !a.until.IsZero() && time.Since(a.until) > freshFor
-	if old := !o.inTopic && !o.asksProxy(cmd) && time.Since(a.last) > freshFor; past || old {
-		if !namesBrokers(cmd) {
-			return ""
-		}
-		return "The brokers were not asked what waits, because they know only the present and this report ends earlier."
-	}
+// survey asks the brokers about the group of --group, or else about the given groups. With all, it adds every group
+// that they list, because one whose consumers are all gone has no lines.
+func (o *options) survey(cmd *cobra.Command, brokers *kgo.Client, groups []string, all bool) *sharelag.Survey {
 	ctx, cancel := context.WithTimeout(cli.ContextOf(cmd), lagTimeout)
 	defer cancel()
-	partitions, err := sharelag.Read(ctx, brokers, groups...)
-	a.lag = partitions
-
-	type key struct {
-		group, topicID string
-		partition      int32
+	if o.group != "" {
+		return sharelag.Ask(ctx, brokers, o.group)
 	}
-	known := map[key]findings.Backlog{}
-	for _, p := range partitions {
-		if p.Lag != nil {
-			known[key{p.Group, p.TopicID, p.Partition}] = findings.Backlog{StartOffset: p.Start, Lag: *p.Lag}
-		}
+	if !all {
+		return sharelag.Ask(ctx, brokers, groups...)
 	}
-	a.outside.Backlog = func(group, topicID string, partition int32) (findings.Backlog, bool) {
-		backlog, ok := known[key{group, topicID, partition}]
-		return backlog, ok
+	listed, err := sharelag.Groups(ctx, brokers)
+	if err != nil && len(listed) == 0 {
+		return &sharelag.Survey{At: time.Now(), Err: err}
 	}
-	const remedy = " --upstream and --source set the brokers and the login."
-	switch {
-	case err != nil:
-		return "The brokers did not say what waits: " + term.Visible(err.Error()) + "." + remedy
-	case len(known) == 0:
-		return "The brokers did not say what waits: they do not have these groups, or are older than Kafka 4.2." + remedy
-	}
-	return ""
+	s := sharelag.Ask(ctx, brokers, slices.Concat(groups, listed)...)
+	s.Err = cmp.Or(s.Err, err)
+	return s
 }
 
-// unconsumed returns a note for each topic in which records wait for a group, and that the report has no row for.
-func (o *options) unconsumed(a *analysis, r *findings.Report) (notes []string) {
-	var lag int64
-	for i, p := range a.lag {
-		if p.Lag != nil {
-			lag += *p.Lag
-		}
-		if next := i + 1; next < len(a.lag) && a.lag[next].Group == p.Group && a.lag[next].TopicID == p.TopicID {
-			continue
-		}
-		chosen := o.topic == "" || o.topic == p.Topic || o.topic == p.TopicID
-		hasRow := slices.ContainsFunc(r.Topics, func(t findings.Topic) bool {
-			return t.Group == p.Group && (t.Topic == p.Topic || t.Topic == p.TopicID)
-		})
-		if lag > 0 && chosen && !hasRow {
-			notes = append(notes, fmt.Sprintf("The lag of %s in group %s is %s, and the log has no delivery. Is a consumer running, and does it connect through ackproxy?",
-				term.Visible(p.Topic), term.Visible(p.Group), findings.Number(lag)))
-		}
-		lag = 0
+// surveyBeforeReading asks the brokers before the audit topic is read, so that the topic has all that they call
+// settled. It returns nil for other logs, whose groups are not known yet.
+func (o *options) surveyBeforeReading(cmd *cobra.Command, brokers *kgo.Client) *sharelag.Survey {
+	if brokers == nil || !o.inTopic || isPast(resolve(&o.until, time.Now())) {
+		return nil
 	}
-	return notes
+	return o.survey(cmd, brokers, nil, true)
+}
+
+func isPast(end time.Time) bool { return !end.IsZero() && time.Since(end) > freshFor }
+
+// askBrokers gives the analysis what the brokers say. first is the survey from before the log was read, or nil. It
+// returns a note if there is something that they have not said.
+func (o *options) askBrokers(cmd *cobra.Command, brokers *kgo.Client, a *analysis, first *sharelag.Survey) (note string) {
+	if brokers == nil {
+		return ""
+	}
+	if old := !o.inTopic && !a.outside.OneProxy && isPast(a.last); old || isPast(a.until) {
+		a.outside.NotAsked = "The brokers know only the present, and this report ends earlier."
+		return ""
+	}
+	groups := a.Groups()
+	all := o.inTopic || len(groups) == 0
+	if first == nil {
+		first = o.survey(cmd, brokers, groups, all)
+	}
+	latest := first
+	unasked := slices.ContainsFunc(groups, func(name string) bool { return first.Groups[name] == nil })
+	waits := first.HasBacklog() && o.records == ""
+	if waits {
+		select {
+		case <-time.After(time.Until(first.At.Add(secondLookAfter))):
+		case <-cli.ContextOf(cmd).Done():
+		}
+	}
+	if waits || unasked && first.Err == nil {
+		latest = o.survey(cmd, brokers, groups, all)
+		latest.Earlier = first
+	}
+	a.outside.Brokers = latest
+	if latest.Err != nil {
+		note = "The brokers did not tell everything: " + term.Visible(latest.Err.Error()) + "." + remedy
+	}
+	a.outside.NotAsked = note
+	return note
 }

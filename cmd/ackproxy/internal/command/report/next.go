@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
@@ -19,11 +20,12 @@ import (
 func (o *options) next(cmd *cobra.Command, a *analysis, f *findings.Finding) string {
 	var words []string
 	switch {
-	case f.Kind == findings.Lost, f.Kind == findings.Repeated:
+	case f.Kind == findings.Lost, f.Kind == findings.Repeated, f.Kind == findings.Unseen:
 		words = append(words, "report", "--records", string(f.Kind))
 		words = append(words, flag("--group", f.Group)...)
 		words = append(words, flag("--topic", f.Topic)...)
 		words = append(words, o.period(cmd, a)...)
+		words = append(words, cli.GivenFlags(cmd, "upstream", "source")...)
 	case f.Example != nil:
 		record := f.Example.String()
 		if strings.HasPrefix(record, "-") { // it would pass for a flag
@@ -81,7 +83,7 @@ func (o *options) withLog(cmd *cobra.Command, words, arguments []string) string 
 	}
 	words = append(words, arguments...)
 	command := suggest.Command(words...)
-	if !o.inTopic && o.in.Stdin(cmd) {
+	if !o.inTopic && !o.onlyBrokers && o.in.Stdin(cmd) {
 		command += " # with the same input"
 	}
 	return command
@@ -91,6 +93,10 @@ func (o *options) withLog(cmd *cobra.Command, words, arguments []string) string 
 func (o *options) nothingDelivered(a *analysis) string {
 	const nothing = "There is nothing to report on: "
 	switch {
+	case o.onlyBrokers && o.group != "" && a.outside.Brokers != nil && a.outside.Brokers.Groups[o.group].Problem != "":
+		return nothing + "there is no log, and " + term.Visible(a.outside.Brokers.Groups[o.group].Problem) + "."
+	case o.onlyBrokers:
+		return nothing + "there is no log, and the brokers list no such topic of a share group that this login may describe."
 	case o.group != "" && len(a.groups) > 0 && !a.groups[o.group]:
 		return fmt.Sprintf(nothing+"the log has no deliveries to the group %s. It has %s.", strconv.Quote(o.group), some(a.groups))
 	case o.topic != "" && len(a.topics) > 0 && !a.topics[o.topic]:

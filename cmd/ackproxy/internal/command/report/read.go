@@ -16,7 +16,6 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/settings"
-	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 const (
@@ -37,7 +36,6 @@ type analysis struct {
 	damaged      int
 	groups       map[string]bool // that have deliveries, whatever --group says
 	topics       map[string]bool
-	lag          []sharelag.Partition
 
 	parser story.Parser
 }

@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
 
@@ -21,10 +23,11 @@ func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "report [FILE...]",
 		Short: "Say what is wrong with a queue, and where to look next",
-		Long: `Read an audit log and say what is wrong, worst first: a record that blocks its partition, lost
-records, a pod that differs from its peers, a lock that is too short, records that may have been
-processed twice, and gaps in the log. Each finding has its evidence and the command that comes
-next. Tables by topic and by pod follow.
+		Long: `Read an audit log and answer three questions for each group and topic: does every record reach a
+known end (accounted), does the work succeed as it did before (succeeds), and does the backlog
+drain (keeps up)? Each answer is ok, a finding, or not checked, with what that would take.
+Findings follow, causes first, each with its evidence and the command that comes next. Tables by
+topic and by pod come last.
 
 Without a FILE, report asks the proxy on this machine for its recent events. Files may be in any
 order, and compressed, as with gzip or zstd. FILE can be - for standard input. Give report the logs of
@@ -34,16 +37,19 @@ its last ten minutes.
 ` + cli.FromHelp + `
 The default is then the last hour.
 
-With --from, -c, --upstream or --source, report also asks the brokers how many records wait. It
-needs the permission Describe on the group and its topics for that, and works without.
+With --from, -c, --upstream or --source, report also asks the brokers, which "keeps up" needs. That
+takes Describe on the group and its topics, and DescribeConfigs for their settings. With a backlog,
+it looks twice, five seconds apart. With --upstream and no log to read, it reports what the brokers
+alone know.
 
 Times are local; set TZ=UTC to see UTC.
 
 Exit status:
   0  the report was printed, with or without findings
-  1  the log could not be read, or has no audit lines
+  1  the log could not be read, or has no audit lines; without a log, the brokers did not answer
   2  the command line is wrong`,
 		Example: `  ackproxy report
+  ackproxy report --upstream localhost:9092
   ackproxy report --from kafka://localhost:9092/ackproxy.audit --group billing
   ackproxy report --since 2026-01-15T09:00 --until 2026-01-15T10:00 /var/log/ackproxy/audit.jsonl*
   ackproxy report --records repeated -o json audit.jsonl*
@@ -55,7 +61,7 @@ Exit status:
 	f.StringVar(&o.topic, "topic", "", "look only at the topic with this `NAME` or id")
 	f.Var(&o.since, "since", "begin at this age or time")
 	f.Var(&o.until, "until", "end at this age or time")
-	f.StringVar(&o.records, "records", "", "list the records that are `repeated|lost|rejected` instead")
+	f.StringVar(&o.records, "records", "", "list the records that are `repeated|lost|rejected|unseen` instead")
 	f.BoolVar(&o.all, "all", false, "print all findings and rows, however many there are")
 	o.source = cli.AddSourceFlags(cmd, "the groups' topics")
 	cli.AddAdminFlag(cmd, &o.in.Admin)
@@ -66,12 +72,13 @@ Exit status:
 }
 
 // listed has the values of --records.
-var listed = []string{string(findings.Repeated), string(findings.Lost), string(findings.Rejected)}
+var listed = []string{string(findings.Repeated), string(findings.Lost), string(findings.Rejected), string(findings.Unseen)}
 
 type options struct {
 	in           cli.LogInput
 	from         *cli.From
 	inTopic      bool
+	onlyBrokers  bool // there is no log
 	group, topic string
 	since, until cli.Since
 	records      string
@@ -87,7 +94,7 @@ const softMemoryLimit = 200 << 20
 func (o *options) run(cmd *cobra.Command, args []string) error {
 	o.in.Files = args
 	if cmd.Flags().Changed("records") && !slices.Contains(listed, o.records) {
-		return cli.Misused("--records: write repeated, lost or rejected")
+		return cli.Misused("--records: write repeated, lost, rejected or unseen")
 	}
 	var err error
 	if o.inTopic, err = o.from.Given(cmd, o.in); err != nil {
@@ -104,19 +111,29 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 		debug.SetMemoryLimit(softMemoryLimit)
 		defer debug.SetMemoryLimit(before)
 	}
+	first := o.surveyBeforeReading(cmd, brokers)
 	log, err := o.read(cmd)
+	if o.hasOnlyBrokers(cmd, log, err) {
+		o.onlyBrokers = true
+		log, err = o.begin(time.Now())
+	}
 	if err != nil {
 		return err
 	}
-	if log.lines == 0 && !o.inTopic && !o.asksProxy(cmd) {
+	if log.lines == 0 && !o.inTopic && !o.asksProxy(cmd) && !o.onlyBrokers {
 		return cli.Failed(errors.New("the input has no audit log"))
+	}
+	log.outside.OneProxy = o.asksProxy(cmd)
+	note := o.askBrokers(cmd, brokers, log, first)
+	if told := log.outside.Brokers; o.onlyBrokers && told != nil && told.Err != nil && !told.Answered() {
+		return cli.Failed(errors.New("there is no log to read. " + note))
 	}
 
 	out := bufio.NewWriter(cmd.OutOrStdout())
 	if o.records != "" {
 		err = o.printRecords(cmd, out, log)
 	} else {
-		err = o.printReport(cmd, out, log, o.askLag(cmd, brokers, log))
+		err = o.printReport(cmd, out, log, note)
 	}
 	if err != nil {
 		return err
@@ -125,6 +142,18 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 		return cli.Failed(fmt.Errorf("standard output: %w", err))
 	}
 	return nil
+}
+
+// hasOnlyBrokers reports whether the user has named brokers and no log, and there is neither a proxy on this machine nor
+// anything in a pipe. log and err are the result of reading.
+func (o *options) hasOnlyBrokers(cmd *cobra.Command, log *analysis, err error) bool {
+	if !namesBrokers(cmd) || o.inTopic || len(o.in.Files) > 0 || o.in.Admin != "" {
+		return false
+	}
+	if o.asksProxy(cmd) {
+		return err != nil
+	}
+	return err == nil && log.lines == 0 && log.damaged == 0
 }
 
 // document is the output of -o json.
@@ -140,7 +169,6 @@ type finding struct {
 
 func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analysis, lagNote string) error {
 	d := document{Report: log.Snapshot(log.outside), Findings: []finding{}}
-	d.Notes = append(d.Notes, o.unconsumed(log, d.Report)...)
 	if lagNote != "" {
 		d.Notes = append(d.Notes, lagNote)
 	}
@@ -161,6 +189,12 @@ func (o *options) printRecords(cmd *cobra.Command, out *bufio.Writer, log *analy
 	for _, f := range report.Findings {
 		if f.Kind == findings.LogIncomplete {
 			cli.Warn(cmd)("The list may be incomplete. " + f.Text)
+		}
+	}
+	for _, t := range report.Topics {
+		if t.Balance.Unknown > 0 {
+			cli.Warn(cmd)(fmt.Sprintf("The list may be incomplete. The end of %s of %s in group %s is unknown.",
+				plural(t.Balance.Unknown, "offset", "offsets"), term.Visible(t.Topic), term.Visible(t.Group)))
 		}
 	}
 	if len(report.Topics) == 0 {

@@ -33,12 +33,15 @@ func healthy() *findingstest.Log {
 	return l
 }
 
-// troubled adds a crash in the first minute, and a Reject in the last.
+// troubled adds another partition, with a crash in the first minute and a Reject in the last.
 func troubled() *findingstest.Log {
 	l := healthy()
-	l.Member("pod-a").Deliver(20, 1000, 1004, 1).Lapse(21, "connection_closed")
-	l.Member("pod-b").Deliver(22, 1000, 1004, 2).Ack(23, "accept")
-	l.Member("pod-b").Deliver(590, 1005, 1005, 1).Ack(591, "reject")
+	a, b := l.Member("pod-a"), l.Member("pod-b")
+	a.Partition = 1
+	b.Partition = 1
+	a.Deliver(20, 1000, 1004, 1).Lapse(21, "connection_closed")
+	b.Deliver(22, 1000, 1004, 2).Ack(23, "accept")
+	b.Deliver(590, 1005, 1005, 1).Ack(591, "reject")
 	return l
 }
 
@@ -67,7 +70,13 @@ func parse(t *testing.T, r clitest.Result) (d struct {
 
 func TestHealthy(t *testing.T) {
 	clitest.UTC(t)
-	const want = `Nothing looks wrong in 1,000 deliveries through 2 proxies, 2026-01-15 09:00:00 to 09:09:54 UTC.
+	const want = `No finding in 1,000 deliveries through 2 proxies, 2026-01-15 09:00:00 to 09:09:54 UTC. Not checked: keeps up.
+
+group billing, topic orders
+  accounted  ok           1,000 offsets: 1,000 accepted.
+  succeeds   ok           100 % of 1,000 deliveries accepted, in a median of 250 ms. No pod, partition or
+                          period stands out.
+  keeps up   not checked  It takes the brokers: add --upstream HOST:PORT.
 
 Records by topic
 group    topic   delivered  accepted  released  rejected  refused  held
@@ -97,7 +106,7 @@ func TestNextCommandListsTheRecords(t *testing.T) {
 		t.Fatal(kinds)
 	}
 	r := clitest.Reading("", append(strings.Fields(d.Findings[1].Next)[1:], "-o", "json")...)
-	const want = `{"group":"billing","topic":"orders","partition":0,"first":1000,"last":1004,"cause":"connection_closed","principal":"User:billing",` +
+	const want = `{"group":"billing","topic":"orders","partition":1,"first":1000,"last":1004,"cause":"connection_closed","principal":"User:billing",` +
 		`"proxy":"pod-a","client_id":"worker","member_id":"member-of-pod-a","delivery":1,"time":"2026-01-15T09:00:21Z","dead_letter":false}` + "\n"
 	if r != (clitest.Result{Out: want}) {
 		t.Errorf("%+v", r)
@@ -139,7 +148,7 @@ func TestNothingToReportOnIsNotCalm(t *testing.T) {
 		"--since 2026-02-01": "It covers 2026-01-15 09:00:00 to 09:09:54 UTC.",
 	} {
 		r := clitest.Reading(healthy().String(), strings.Fields("report "+flags)...)
-		if !strings.Contains(strings.ReplaceAll(r.Out, "\n", " "), want) || strings.Contains(r.Out, "Nothing looks wrong") {
+		if !strings.Contains(strings.ReplaceAll(r.Out, "\n", " "), want) || strings.Contains(r.Out, " ok ") {
 			t.Errorf("%s: %+v", flags, r)
 		}
 	}
@@ -231,7 +240,7 @@ func TestTopic(t *testing.T) {
 	}
 	defer producer.Close()
 	l := troubled()
-	l.Member("pod-a").Deliver(295, 2000, 2000, findingstest.Limit, 2000).Expire() // a marker, just before --since
+	l.Member("pod-a").Deliver(295, 1000, 1000, findingstest.Limit, 1000).Expire() // a marker, just before --since
 	var records []*kgo.Record
 	for i, line := range l.Lines() {
 		records = append(records, &kgo.Record{Topic: "audit", Value: []byte(line), Timestamp: timeOfLine([]byte(line)).Add(time.Duration(i) * time.Millisecond)})

@@ -20,7 +20,9 @@ const (
 	textWidth = 110
 	// shownOfKind is how many findings of a kind are printed without --all, so that one kind cannot hide the others.
 	shownOfKind = 3
-	indent      = "  "
+	// shownAnswers is for how many topics the answers are printed without --all.
+	shownAnswers = 10
+	indent       = "  "
 )
 
 // printer writes a report for a person.
@@ -48,15 +50,16 @@ func (p *printer) report(d *document, empty string) {
 		style = term.Bold
 	}
 	p.paragraph(style, "", "", headline)
+	p.answers(d.Topics)
 	p.findings(d.Findings)
-	if len(d.Topics) > 0 {
+	if len(d.Pods) > 0 {
 		p.tables(d.Report)
 	}
 	if len(d.Notes) > 0 {
 		fmt.Fprintln(p.w)
 	}
 	for _, note := range d.Notes {
-		p.paragraph(term.Plain, "Note: ", indent, note)
+		p.paragraph(term.Plain, "Note: ", "      ", note)
 	}
 }
 
@@ -70,10 +73,53 @@ func (p *printer) headline(d *document) (string, term.Style) {
 		through = term.Visible(d.Proxies[0])
 	}
 	scope := fmt.Sprintf("%s through %s, %s", plural(delivered, "delivery", "deliveries"), through, span(d.From, d.To))
-	if len(d.Findings) == 0 {
-		return "Nothing looks wrong in " + scope + ".", term.Green
+	if d.Lines == 0 {
+		scope = "what the brokers alone know"
 	}
-	return plural(int64(len(d.Findings)), "finding", "findings") + " in " + scope + ".", term.Bold
+	var open []string
+	for _, q := range findings.Questions {
+		if d.Checks[q] != findings.OK {
+			open = append(open, words(q))
+		}
+	}
+	switch {
+	case len(d.Findings) > 0:
+		return plural(int64(len(d.Findings)), "finding", "findings") + " in " + scope + ".", term.Bold
+	case len(open) > 0:
+		return "No finding in " + scope + ". Not checked: " + strings.Join(open, ", ") + ".", term.Bold
+	}
+	return "All three answers are ok for " + scope + ".", term.Green
+}
+
+// words returns a name of the JSON output for a person.
+func words[Name ~string](name Name) string { return strings.ReplaceAll(string(name), "_", " ") }
+
+var answerStyles = map[findings.Answer]term.Style{findings.OK: term.Green, findings.Found: term.Alarm, findings.NotChecked: term.Yellow}
+
+// answers prints the three answers of each topic, the worst topics first.
+func (p *printer) answers(topics []findings.Topic) {
+	badness := func(t findings.Topic) (n int) {
+		for _, answer := range t.Checks {
+			n += map[findings.Answer]int{findings.NotChecked: 1, findings.Found: len(findings.Questions) + 1}[answer]
+		}
+		return n
+	}
+	shown := slices.Clone(topics)
+	slices.SortStableFunc(shown, func(a, b findings.Topic) int { return badness(b) - badness(a) })
+	if !p.all {
+		shown = shown[:min(len(shown), shownAnswers)]
+	}
+	for _, t := range shown {
+		fmt.Fprintf(p.w, "\n%s\n", p.look.Paint(term.Bold, "group "+term.Visible(t.Group)+", topic "+term.Visible(t.Topic)))
+		for _, q := range findings.Questions {
+			answer := fmt.Sprintf("%-13s", words(t.Checks[q]))
+			question := fmt.Sprintf("%s%-11s", indent, words(q))
+			p.paragraph(term.Plain, question+p.look.Paint(answerStyles[t.Checks[q]], answer), strings.Repeat(" ", len(question+answer)), t.Reasons[q])
+		}
+	}
+	if more := len(topics) - len(shown); more > 0 {
+		fmt.Fprintf(p.w, "\nThe answers of %s are no worse; --all prints them.\n", plural(int64(more), "more topic", "more topics"))
+	}
 }
 
 func plural(n int64, one, several string) string {
@@ -101,7 +147,10 @@ func (p *printer) moment(at time.Time) string {
 	return at.Local().Format(time.DateTime)
 }
 
-var kindStyles = map[findings.Kind]term.Style{findings.Blocked: term.Alarm, findings.Lost: term.Alarm, findings.LogIncomplete: term.Bold}
+var kindStyles = map[findings.Kind]term.Style{
+	findings.Blocked: term.Alarm, findings.Poison: term.Alarm, findings.Failing: term.Alarm,
+	findings.Lost: term.Alarm, findings.LogIncomplete: term.Bold,
+}
 
 func (p *printer) findings(all []finding) {
 	for _, kind := range findings.Kinds {
@@ -124,7 +173,7 @@ func (p *printer) label(kind findings.Kind) string {
 	if !known {
 		style = term.Bold + ";" + term.Yellow
 	}
-	return p.look.Paint(style, strings.ToUpper(strings.ReplaceAll(string(kind), "_", " ")))
+	return p.look.Paint(style, strings.ToUpper(words(kind)))
 }
 
 func (p *printer) finding(f *finding) {
@@ -136,6 +185,9 @@ func (p *printer) finding(f *finding) {
 		about = append(about, "since "+p.moment(f.Since))
 	}
 	about = append(about, string(f.Basis))
+	if f.EffectOf != "" {
+		about = append(about, "probably an effect of "+strings.ToUpper(words(f.EffectOf)))
+	}
 	fmt.Fprintf(p.w, "\n%s  %s\n", p.label(f.Kind), p.look.Paint(term.Dim, strings.Join(about, ", ")))
 	p.paragraph(term.Bold, indent, indent, f.Text)
 	for _, evidence := range f.Evidence {
@@ -149,7 +201,7 @@ func (p *printer) finding(f *finding) {
 	}
 }
 
-// paragraph prints text in lines of the printer's width. A number stays with the word after it.
+// paragraph prints text in lines of the printer's width. first is as wide as later. A number stays with the word after it.
 func (p *printer) paragraph(style term.Style, first, later, text string) {
 	prefix, line := first, ""
 	words := strings.Split(text, " ")
@@ -159,7 +211,7 @@ func (p *printer) paragraph(style term.Style, first, later, text string) {
 			i++
 			word += " " + words[i]
 		}
-		if line != "" && utf8.RuneCountInString(prefix+line+" "+word) > p.width {
+		if line != "" && len(later)+utf8.RuneCountInString(line+" "+word) > p.width {
 			fmt.Fprintln(p.w, prefix+p.look.Paint(style, line))
 			prefix = later
 			line = ""

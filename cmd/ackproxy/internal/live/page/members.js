@@ -16,10 +16,12 @@ import { key } from './window.js';
  * @property {Record<string, number>} rates records a second; those that are 0 are absent
  */
 /** @typedef {{ group: string, members: number, held: number, worst: Member[] }} Group */
+/** @typedef {{ group: string, checks: Record<string, string>, reasons: Record<string, string>, lag?: number }} Checks */
 /** @typedef {{ total: number, members: number, omitted: number, rows: Group[] }} Groups */
 /** @typedef {Member & { group: string, named: boolean }} Row `named` says that a finding is about the member. */
 /** @typedef {{ kind: string, group?: string, proxy?: string, client_id?: string }} Note */
 
+const QUESTIONS = ['accounted', 'succeeds', 'keeps_up'];
 const RATES = ['accept', 'release', 'reject', 'lapsed', 'refused'];
 /** A member without records and without events for this long is idle, and comes last. */
 const IDLE_MS = 60_000;
@@ -92,11 +94,20 @@ function showMember(node, member, filter, withGroup) {
  * Shows a group in the list.
  * @param {HTMLElement} node
  * @param {Group} group
+ * @param {Checks | undefined} answers
  * @param {string} filter
  * @returns {void}
  */
-function showGroup(node, group, filter) {
-  fill(node, { name: short(group.group, 8.5), held: `${number(group.held)} held`, members: plural(group.members, 'member') });
+function showGroup(node, group, answers, filter) {
+  const lag = answers?.lag === undefined ? '' : `, lag ${number(answers.lag)}`;
+  const members = group.members ? plural(group.members, 'member') : 'no member seen';
+  const { fields } = fill(node, { name: short(group.group, 8.5), held: group.members ? `${number(group.held)} held` : '', members: members + lag });
+  for (const question of QUESTIONS) {
+    const answer = answers?.checks[question] ?? 'not_checked';
+    fill(node, { [question]: answer.replace('_', ' ') });
+    fields[question].className = answer;
+    fields[question].parentNode.title = answers?.reasons[question] ?? 'The group has had no delivery in the last 10 minutes.';
+  }
   node.title = group.group;
   node.querySelector('button')?.setAttribute('aria-pressed', String(filter === group.group));
 }
@@ -104,14 +115,18 @@ function showGroup(node, group, filter) {
 /**
  * Shows the list of groups, and the table of members.
  * @param {Groups} all
+ * @param {Checks[]} checks also of groups whose members have gone
  * @param {Note[]} notes
  * @param {string} filter
  * @param {string} sort "name", "oldest" or the name of a rate
  * @returns {void}
  */
-export function showMembers(all, notes, filter, sort) {
-  fill($('groups-title'), { total: number(all.total) });
-  repeat($('groups'), 't-group', all.rows, (/** @type {HTMLElement} */ node, /** @type {Group} */ row) => showGroup(node, row, filter));
+export function showMembers(all, checks, notes, filter, sort) {
+  const answers = new Map(checks.map(one => [one.group, one]));
+  const empty = checks.filter(one => !all.rows.some(row => row.group === one.group)).map(({ group }) => ({ group, members: 0, held: 0, worst: [] }));
+  const groups = [...all.rows, ...empty].sort((a, b) => names.compare(a.group, b.group));
+  fill($('groups-title'), { total: number(all.total + empty.length) });
+  repeat($('groups'), 't-group', groups, (/** @type {HTMLElement} */ node, /** @type {Group} */ row) => showGroup(node, row, answers.get(row.group), filter));
 
   const rows = all.rows.flatMap(({ group, worst }) => worst.map(member => {
     const named = notes.some(note => isAbout(note, group, member));

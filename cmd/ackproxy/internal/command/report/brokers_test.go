@@ -1,0 +1,58 @@
+package report
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+)
+
+func TestOnlyBrokers(t *testing.T) {
+	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
+	cluster.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
+	address := cluster.ListenAddrs()[0]
+	member, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ShareGroup("billing"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(50*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer member.Close()
+	if err := member.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	member.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckAccept) })
+	if err := member.FlushAcks(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	d, kinds := parse(t, clitest.Reading("", "report", "-o", "json", "--upstream", address))
+	if kinds != "" || len(d.Topics) != 1 || d.Checks[findings.KeepsUp] != findings.OK || d.Checks[findings.Accounted] != findings.NotChecked {
+		t.Errorf("%+v", d)
+	}
+	if r := clitest.Reading("", "report", "--upstream", address, "--group", "biling"); !strings.Contains(r.Out, "no such share group") {
+		t.Errorf("%+v", r)
+	}
+	if r := clitest.Reading("", "report", "--upstream", testkit.UnusedAddress(t)); r.Status != cli.StatusNo || r.Out != "" {
+		t.Errorf("without brokers: %+v", r)
+	}
+}
+
+func TestUnseenRecordsAreListed(t *testing.T) {
+	l := healthy()
+	l.Member("pod-a").Deliver(600, 1010, 1019, 1).Ack(601, "accept")
+	l.Member("pod-b").Deliver(602, 1020, 1029, 1).Ack(603, "accept")
+	d, kinds := parse(t, clitest.Reading("", "report", "-o", "json", write(t, "audit.jsonl", l.String())))
+	if kinds != "unseen" {
+		t.Fatal(kinds)
+	}
+	r := clitest.Reading("", append(strings.Fields(d.Findings[0].Next)[1:], "-o", "json")...)
+	if !strings.Contains(r.Out, `"first":1000,"last":1009,"cause":"not_logged"`) {
+		t.Errorf("%+v", r)
+	}
+}

@@ -1,0 +1,62 @@
+package live
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+)
+
+// checksView has the answers of "ackproxy report" for a group, which need not have members.
+type checksView struct {
+	Group   string                                `json:"group"`
+	Checks  map[findings.Question]findings.Answer `json:"checks"`  // the worst of its topics
+	Reasons map[findings.Question]string          `json:"reasons"` // of a topic with that answer
+	Lag     *int64                                `json:"lag,omitempty"`
+
+	troubles int // answers that are findings
+}
+
+// checksFor returns the answers for the groups that a viewer sees, and for the worst of those that have no members.
+// topics are sorted by group.
+func checksFor(topics []findings.Topic, shown groupsView, filter string) []checksView {
+	listed, others := []checksView{}, []checksView{}
+	for len(topics) > 0 {
+		group := topics[0].Group
+		n := slices.IndexFunc(topics, func(t findings.Topic) bool { return t.Group != group })
+		if n < 0 {
+			n = len(topics)
+		}
+		switch {
+		case slices.ContainsFunc(shown.Rows, func(g groupView) bool { return g.Group == group }):
+			listed = append(listed, checksOf(topics[:n]))
+		case !shown.withMembers[group] && strings.Contains(strings.ToLower(group), strings.ToLower(filter)):
+			others = append(others, checksOf(topics[:n]))
+		}
+		topics = topics[n:]
+	}
+	slices.SortStableFunc(others, func(a, b checksView) int { return cmp.Compare(b.troubles, a.troubles) })
+	return append(listed, others[:min(len(others), maxGroupRows)]...)
+}
+
+// checksOf sums up the topics of one group.
+func checksOf(topics []findings.Topic) checksView {
+	v := checksView{Group: topics[0].Group, Checks: findings.Worst(topics), Reasons: map[findings.Question]string{}}
+	for question, answer := range v.Checks {
+		t := topics[slices.IndexFunc(topics, func(t findings.Topic) bool { return t.Checks[question] == answer })]
+		v.Reasons[question] = t.Topic + ": " + t.Reasons[question]
+		if answer == findings.Found {
+			v.troubles++
+		}
+	}
+	var lag int64
+	for _, t := range topics {
+		if t.Lag == nil {
+			return v
+		}
+		lag += *t.Lag
+	}
+	v.Lag = &lag
+	return v
+}

@@ -1,0 +1,25 @@
+package live
+
+import (
+	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+)
+
+func TestChecksKeepAGroupWithoutMembers(t *testing.T) {
+	t.Parallel()
+	topic := func(group, name string, lag int64, keepsUp findings.Answer) findings.Topic {
+		checks := map[findings.Question]findings.Answer{findings.Accounted: findings.OK, findings.Succeeds: findings.OK, findings.KeepsUp: keepsUp}
+		return findings.Topic{Group: group, Topic: name, Lag: &lag, Checks: checks, Reasons: map[findings.Question]string{findings.KeepsUp: "why"}}
+	}
+	topics := []findings.Topic{topic("billing", "orders", 1, findings.OK), topic("gone", "a", 2, findings.OK), topic("gone", "b", 3, findings.Found)}
+	shown := groupsView{Rows: []groupView{{Group: "billing"}}, withMembers: map[string]bool{"billing": true}}
+
+	got := checksFor(topics, shown, "")
+	if len(got) != 2 || got[1].Group != "gone" || *got[1].Lag != 5 || got[1].Checks[findings.KeepsUp] != findings.Found || got[1].Reasons[findings.KeepsUp] != "b: why" {
+		t.Errorf("%+v", got)
+	}
+	if got := checksFor(topics, shown, "bill"); len(got) != 1 {
+		t.Errorf("with a filter: %+v", got)
+	}
+}

@@ -1,0 +1,297 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/sharelag"
+)
+
+// This file answers whether the backlog of a topic drains. A large lag alone says nothing: a nightly batch has one, too.
+
+// Indexes of sharelag.Ages.
+const (
+	age10s = iota
+	age30s
+	age1m
+)
+
+// rateMargin is the factor by which one rate must exceed another to count as higher.
+const rateMargin = 1.1
+
+// backlog is what the brokers and the log say about the records that wait in a topic.
+type backlog struct {
+	topic *topic
+	group *sharelag.Group
+
+	lag, held int64
+	older     []int64 // by age: records that have waited for longer, without those that the log shows as held
+	arrived   []int64 // by age
+	unstarted int     // partitions that have records, and have had no acknowledgement
+
+	subscribed, assigned int // members
+	partitions           int
+	now                  int64 // up to which the log goes, if logged
+	logged               bool  // the log has the work of the whole group, up to now
+
+	arrivalRate, finishRate float64       // records a second, lately
+	measuredFor             time.Duration // how far back the rates go at most; 0 if they are unknown
+}
+
+// keepsUp returns the answer for a topic, and its finding if there is one.
+func (v *view) keepsUp(t *topic, row *Topic, w *work) (answer, []Finding) {
+	g := v.groupOf(t)
+	if g == nil {
+		return notChecked("%s", cmp.Or(v.NotAsked, "It takes the brokers: add --upstream HOST:PORT.")), nil
+	}
+	b := &backlog{topic: t, group: g, held: row.Held}
+	for _, m := range g.Members {
+		if slices.Contains(m.Subscribed, t.name) {
+			b.subscribed++
+		}
+		if len(m.Assigned[t.name]) > 0 {
+			b.assigned++
+		}
+	}
+	if b.subscribed > 0 && b.assigned == 0 && v.Brokers.NoStateTopic != "" {
+		f := b.finding("%s of %s %s connected, and %s no partition.", count(int64(b.subscribed), "member"), name(t.title()), verb(int64(b.subscribed), "is", "are"), verb(int64(b.subscribed), "gets", "get"))
+		f.Evidence = []string{"The topic " + v.Brokers.NoStateTopic + "."}
+		f.Advice = "Add brokers, or set share.coordinator.state.topic.replication.factor and share.coordinator.state.topic.min.isr to at most their number."
+		return answer{}, []Finding{f}
+	}
+	if problem := v.addLag(b); problem != "" {
+		return notChecked("%s", problem), nil
+	}
+	// A file may be an older copy. The audit topic was read after the earlier survey, however old its last line is.
+	asked := cmp.Or(v.Brokers.Earlier, v.Brokers).At.UnixMicro()
+	current := v.upToDate || asked-v.now < sharelag.Ages[age10s].Microseconds()
+	b.now = max(v.now, asked)
+	b.logged = row.Delivered+row.Held > 0 && !v.OneProxy && row.Balance.Unseen == 0 && current
+	v.addRates(b, w)
+	return v.judgeBacklog(b, w)
+}
+
+// addLag adds up the partitions, or says why that is not possible.
+func (v *view) addLag(b *backlog) (problem string) {
+	b.older = make([]int64, len(sharelag.Ages))
+	b.arrived = make([]int64, len(sharelag.Ages))
+	for _, c := range v.accounts[b.topic] {
+		p := c.broker
+		switch {
+		case p == nil && b.group.Problem != "":
+			return "The brokers did not tell the lag: " + visible(b.group.Problem) + "."
+		case p == nil:
+			return "The brokers do not list the topic in this group. It takes the cluster of the records, and Describe on the topic."
+		case p.Start >= 0 && p.Lag == nil:
+			return "The brokers did not tell the lag. It takes Kafka 4.2."
+		case p.Log == nil || p.Log.Arrived == nil:
+			return fmt.Sprintf("The leader of partition %d did not tell its offsets.", c.index)
+		case p.Start < 0:
+			// Old records may be from before the group began, which by default begins at the end.
+			if c.lowest > 0 || slices.Max(p.Log.Arrived) > p.Log.Arrived[age10s] {
+				b.unstarted++
+			}
+			continue
+		}
+		b.partitions++
+		b.lag += *p.Lag
+		waiting := min(*p.Lag, c.unsettledFrom(max(p.Start, p.Log.Start), p.Log.End))
+		for age, arrived := range p.Log.Arrived {
+			b.arrived[age] += arrived
+			b.older[age] += max(waiting-arrived, 0)
+		}
+	}
+	switch {
+	case b.partitions > 0:
+		return ""
+	case b.group.Problem != "":
+		return "The brokers did not tell the lag: " + visible(b.group.Problem) + "."
+	case b.subscribed > 0 && b.assigned == 0:
+		return "The members have no partition of the topic yet. Does it exist? Look again in a minute."
+	}
+	return "The brokers know the lag only after the group's first acknowledgement."
+}
+
+// unsettledFrom counts the offsets from first up to end that the log shows neither as settled nor as held. The broker's
+// lag can still have some of those, such as markers that a client never acknowledges.
+func (c *account) unsettledFrom(first, end int64) (offsets int64) {
+	for r := range c.history.Within(first, end-1) {
+		for latest := range c.pending.Within(r.First, r.Last) {
+			if r.Value.settled == 0 && latest.Value.state != inFlight {
+				offsets += latest.Size()
+			}
+		}
+	}
+	return offsets
+}
+
+// addRates measures how fast records arrive and are finished.
+func (v *view) addRates(b *backlog, w *work) {
+	b.arrivalRate = b.arrivalRateAt(age10s)
+	if earlier := v.Brokers.Earlier; earlier != nil {
+		var arrived, finished int64
+		for _, c := range v.accounts[b.topic] {
+			now, then := c.broker, earlier.Partition(b.topic.group.name, b.topic.id, c.index)
+			if now.Lag != nil && then != nil && then.Lag != nil && then.Log != nil {
+				arrived += now.Log.End - then.Log.End
+				finished += now.Log.End - then.Log.End - (*now.Lag + now.Deleted - *then.Lag - then.Deleted)
+			}
+		}
+		if seconds := v.Brokers.At.Sub(earlier.At).Seconds(); seconds >= 1 {
+			b.arrivalRate = max(b.arrivalRate, float64(arrived)/seconds) // timestamps may be backdated
+			b.finishRate = float64(max(finished, 0)) / seconds
+			b.measuredFor = v.Brokers.At.Sub(earlier.At)
+		}
+	}
+	if !b.logged {
+		return
+	}
+	// The log covers a longer time, which evens out large batches. The shortest time with a few of them is the latest rate.
+	b.measuredFor = slices.Max(sharelag.Ages)
+	for _, age := range sharelag.Ages {
+		from := max(b.now-age.Microseconds(), v.begin)
+		from -= from % v.slotWidth
+		recent := w.between(from, b.now)
+		b.finishRate = float64(recent.Accepted+recent.Rejected+recent.lastReleased) * 1e6 / float64(max(b.now-from, 1))
+		if recent.batches >= 4*int64(max(b.assigned, 1)) {
+			break
+		}
+	}
+}
+
+// arrivalRateAt returns the records a second that arrived between an age and the one before it.
+func (b *backlog) arrivalRateAt(age int) float64 {
+	records, length := b.arrived[age], sharelag.Ages[age]
+	if age > 0 {
+		records -= b.arrived[age-1]
+		length -= sharelag.Ages[age-1]
+	}
+	return float64(records) / length.Seconds()
+}
+
+// grows reports whether more arrives than is finished, and not only in one burst. If so, it returns that rate.
+func (b *backlog) grows() (rate float64, grows bool) {
+	exceeds := func(rate float64) bool { return rate > rateMargin*b.finishRate }
+	if exceeds(b.arrivalRate) && exceeds(b.arrivalRateAt(age30s)) {
+		return b.arrivalRate, true
+	}
+	intervals := 0
+	for age := range sharelag.Ages {
+		if exceeds(b.arrivalRateAt(age)) {
+			intervals++
+		}
+		rate = float64(b.arrived[age]) / sharelag.Ages[age].Seconds()
+		if intervals >= 3 && exceeds(rate) && b.older[age30s] > 0 {
+			return rate, true
+		}
+	}
+	return 0, false
+}
+
+// judgeBacklog is the rule.
+func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
+	found := func(f Finding) (answer, []Finding) { return answer{}, []Finding{f} }
+	topic := name(b.topic.title())
+	noMembers := b.group.Described && b.assigned == 0
+	// Without the log, the lag includes held records, and a job may take a while.
+	overdue := b.older[age1m] > 0 || b.logged && b.older[age10s] > 0
+	// Each member may hold a long job, and a marker that ends a partition can stay unsettled for good.
+	mayBeHeld := !b.logged && !noMembers && b.older[age10s] <= int64(b.partitions+b.assigned)
+	idle := b.logged && b.held == 0 && b.now-b.lastDelivery(v) > sharelag.Ages[age30s].Microseconds()
+	rate, grows := b.grows()
+	crowded := v.crowdedWindow(b, w)
+
+	switch {
+	case b.older[age10s] == 0 && b.unstarted > 0:
+		return notChecked("The brokers know the lag of %s only after a first acknowledgement there.", count(int64(b.unstarted), "partition")), nil
+	case b.older[age10s] == 0 && noMembers && b.lag > 0, b.older[age30s] == 0 && b.older[age10s] > 0 && noMembers:
+		return notChecked("The group has no member, and the records are new. Look again in a minute."), nil
+	case b.older[age10s] == 0:
+		return ok("No record has waited for more than %s.", Duration(sharelag.Ages[age10s])), nil
+	case mayBeHeld:
+		return notChecked("That may be transaction markers, or jobs that are held. It takes the audit log to tell."), nil
+	case noMembers, idle && b.older[age30s] > 0:
+		f := b.finding("Nobody fetches from %s, and %s %s.", topic, count(b.lag, "record"), verb(b.lag, "waits", "wait"))
+		f.Advice = "Start the consumers, or find out why they do not poll."
+		return found(f)
+	case b.measuredFor == 0:
+		return notChecked("It takes a second look at the brokers, some seconds later."), nil
+	case b.finishRate == 0 && b.measuredFor < sharelag.Ages[age30s]:
+		return notChecked("Nothing was finished within %s. Large batches look like that, too. It takes the audit log, or ackproxy live.", Duration(b.measuredFor)), nil
+	case crowded != nil && b.older[age30s] > 0:
+		return found(*crowded)
+	case grows && overdue:
+		return found(b.rateFinding("More arrives in %s than is finished: %s against %s.", rate))
+	case b.finishRate > rateMargin*b.arrivalRate:
+		left := time.Duration(float64(b.lag) / (b.finishRate - b.arrivalRate) * float64(time.Second))
+		return ok("It drains in about %s: %s arrive, and %s are finished.", Duration(left.Round(time.Second)), perSecond(b.arrivalRate), perSecond(b.finishRate)), nil
+	case b.older[age1m] > 0 && (b.finishRate > 0 || b.arrivalRate > 0):
+		return found(b.rateFinding("The backlog of %s does not drain: %s arrive, and %s are finished.", b.arrivalRate))
+	case b.finishRate == 0:
+		return notChecked("Nothing was finished lately. Long jobs look like that, too. Look again in a minute."), nil
+	}
+	return notChecked("It does not drain yet: %s arrive, and %s are finished. Look again in a minute.", perSecond(b.arrivalRate), perSecond(b.finishRate)), nil
+}
+
+func (b *backlog) lastDelivery(v *view) (at int64) {
+	for _, c := range v.accounts[b.topic] {
+		at = max(at, c.lastDelivery)
+	}
+	return at
+}
+
+// crowdedWindow returns a finding if the batches of a few members fill the broker's window, so that the others get none.
+func (v *view) crowdedWindow(b *backlog, w *work) *Finding {
+	window := b.group.Config.Number(sharelag.Window)
+	recent := w.between(v.now-sharelag.Ages[age1m].Microseconds(), v.now)
+	deliveries := recent.samples[rejecting] // counts every delivery that has ended
+	if window == 0 || deliveries.allBatches == 0 {
+		return nil
+	}
+	size := deliveries.records / deliveries.allBatches
+	room := window * int64(b.partitions)
+	working := (room + size - 1) / max(size, 1)
+	if 3*working > 2*int64(b.assigned) {
+		return nil
+	}
+	f := b.finding("More pods will not help %s: %s of %s fill the broker's window, and the group has %s.",
+		name(b.topic.title()), count(working, "batch"), count(size, "record"), count(int64(b.assigned), "member"))
+	f.Evidence = append(f.Evidence, fmt.Sprintf("A broker has at most %s of a partition in flight, and the topic has %s. %s arrive, and %s are finished.",
+		count(window, "offset"), count(int64(b.partitions), "partition"), perSecond(b.arrivalRate), perSecond(b.finishRate)))
+	f.Advice = fmt.Sprintf("Set %s, or raise the group's %s (before Kafka 4.3, the brokers' group.%[2]s), or add partitions.",
+		w.series[0].member.library.batchSetting(max(room/int64(2*b.assigned), 1)), sharelag.Window)
+	return &f
+}
+
+func (b *backlog) rateFinding(format string, arrivalRate float64) Finding {
+	f := b.finding(format, name(b.topic.title()), perSecond(arrivalRate), perSecond(b.finishRate))
+	f.Advice = "Add members, or make the work faster."
+	if b.group.Config == nil {
+		f.Advice += " More members do not help if the broker's window is full, and it takes DescribeConfigs on the group to check that."
+	}
+	return f
+}
+
+func (b *backlog) finding(format string, args ...any) Finding {
+	f := Finding{Kind: Behind, Group: b.topic.group.name, Topic: b.topic.title(), Basis: Seen, Records: b.lag, Text: fmt.Sprintf(format, args...)}
+	for age, older := range slices.Backward(b.older) {
+		if older > 0 {
+			f.Evidence = append(f.Evidence, fmt.Sprintf("The lag is %s. At least %s older than %s.",
+				Number(b.lag), count(older, "record")+verb(older, " is", " are"), Duration(sharelag.Ages[age])))
+			break
+		}
+	}
+	if b.group.Described {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("The group is %s, and has %s with a partition of the topic.", name(b.group.State), count(int64(b.assigned), "member")))
+	}
+	return f
+}
+
+func perSecond(records float64) string {
+	if records > 0 && records < 10 {
+		return fmt.Sprintf("%.2g a second", records)
+	}
+	return Number(int64(records+0.5)) + " a second"
+}

@@ -1,0 +1,210 @@
+package findings
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// This file answers the three questions. An answer is OK only if its evidence is there and good. It is never what
+// remains when no rule has matched.
+
+// question returns the question that a kind of finding answers, or "" for one that only casts doubt.
+func (k Kind) question() Question {
+	switch k {
+	case Lost, Unseen:
+		return Accounted
+	case Blocked, Behind:
+		return KeepsUp
+	case LogIncomplete:
+		return ""
+	}
+	return Succeeds
+}
+
+// answer is an answer with its reason, which has the numbers, or says what it would take.
+type answer struct {
+	Answer
+	reason string
+}
+
+func ok(format string, args ...any) answer { return answer{OK, fmt.Sprintf(format, args...)} }
+
+func notChecked(format string, args ...any) answer {
+	return answer{NotChecked, fmt.Sprintf(format, args...)}
+}
+
+// check sets the answers of a row.
+func (v *view) check(t *topic, row *Topic, w *work, keepsUp answer, found []Finding) {
+	kinds := map[Question][]string{}
+	for i := range found {
+		f := &found[i]
+		about := (f.Group == row.Group || f.Group == "") && (f.Topic == row.Topic || f.Topic == "")
+		if q := f.Kind.question(); about && !slices.Contains(kinds[q], string(f.Kind)) {
+			kinds[q] = append(kinds[q], string(f.Kind))
+		}
+	}
+	answers := map[Question]answer{Accounted: v.accounted(t, row, kinds[""] != nil), Succeeds: v.succeeds(t, row, w), KeepsUp: keepsUp}
+	numbers := map[Question]string{Accounted: row.Balance.String(), Succeeds: outcomes(row)}
+	if row.Lag != nil {
+		numbers[KeepsUp] = fmt.Sprintf("The lag is %s.", Number(*row.Lag))
+	}
+	row.Checks = map[Question]Answer{}
+	row.Reasons = map[Question]string{}
+	for q, a := range answers {
+		if kinds[q] != nil {
+			a = answer{Found, "See " + list(kinds[q]) + "."}
+		}
+		row.Checks[q] = a.Answer
+		row.Reasons[q] = strings.TrimSpace(numbers[q] + " " + a.reason)
+	}
+}
+
+// String returns a sentence with the classes that have offsets, or "" if none has.
+func (b Balance) String() string {
+	var parts []string
+	for _, class := range []struct {
+		offsets int64
+		name    string
+	}{
+		{b.Accepted, "accepted"}, {b.DeadLetter, "with a dead letter"}, {b.Lost, "lost"}, {b.InFlight, "in flight"},
+		{b.Waiting, "waiting"}, {b.NoRecord, "without a record"}, {b.Unseen, "unseen"}, {b.Unknown, "unknown"},
+	} {
+		if class.offsets > 0 {
+			parts = append(parts, Number(class.offsets)+" "+class.name)
+		}
+	}
+	if parts == nil {
+		return ""
+	}
+	return count(b.Offsets, "offset") + ": " + strings.Join(parts, ", ") + "."
+}
+
+func outcomes(row *Topic) string {
+	ended := row.Accepted + row.Released + row.Rejected + row.Expired
+	if ended == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s of %s accepted, in a median of %s.", percent(float64(row.Accepted)/float64(ended)), count(ended, "delivery"), duration(int64(row.Hold.P50Ms*1000)))
+}
+
+// withoutDeliveries returns the answer for a topic of which the log has no delivery.
+func (v *view) withoutDeliveries(t *topic) answer {
+	switch {
+	case t.blind:
+		return notChecked("The log has acknowledgements and no deliveries, as that of the audit plugin. It takes the proxy's own audit log.")
+	case len(v.streams) == 0:
+		return notChecked("It takes the audit log of proxies in front of the members.")
+	}
+	return notChecked("The log has no delivery in this period. Do the members connect through ackproxy?")
+}
+
+func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {
+	accounts := v.accounts[t]
+	if !slices.ContainsFunc(accounts, func(c *account) bool { return c.lowest > 0 }) {
+		return v.withoutDeliveries(t)
+	}
+	var reasons []string
+	unexplained := row.Balance.Unknown
+	explain := func(offsets int64, why string) {
+		if offsets > 0 {
+			reasons = append(reasons, fmt.Sprintf("%s %s.", Number(offsets), why))
+			unexplained -= offsets
+		}
+	}
+	var byKind [holeOutsideLog + 1]int64
+	var passed, forgotten int64
+	for _, c := range accounts {
+		for _, h := range c.holes {
+			byKind[h.kind] += h.last - h.first + 1
+		}
+		passed += c.passedWaiting
+		if c.lowest > 0 {
+			forgotten += max(min(c.floor(), c.top())-c.lowest+1, 0)
+		}
+	}
+	for kind := holeOtherProxy; kind <= holeOutsideLog; kind++ {
+		explain(byKind[kind], holeDoubts[kind])
+	}
+	explain(passed, "were given back and have not come again in these logs. Give the logs of all proxies, and --upstream with DescribeConfigs on the group for its delivery limit")
+	explain(forgotten, "are beyond what the analysis keeps in memory. Choose a group, a topic or a shorter time")
+	explain(unexplained, "have no known end, because an answer or a line is missing")
+	switch {
+	case reasons != nil:
+		return notChecked("%s", strings.Join(reasons, " "))
+	case logHasGaps:
+		return notChecked("The log has gaps: see log_incomplete.")
+	case row.Balance.Lost > 0: // before the period, so that it is in no finding
+		return notChecked("They were lost before the period. An earlier --since shows why.")
+	}
+	return ok("")
+}
+
+func (v *view) succeeds(t *topic, row *Topic, w *work) answer {
+	// What has failed since the latest Accept may be the beginning of an outage.
+	accepted := len(w.cells)
+	for accepted > 0 && w.cells[accepted-1].Accepted == 0 {
+		accepted--
+	}
+	before, since := sumCells(w.cells[:accepted]), sumCells(w.cells[accepted:])
+	failing := since.Expired > 0
+	for _, f := range []fault{releasing, rejecting} {
+		failing = failing || since.samples[f].batches >= minFaultyBatches && before.samples[f].rate() < 0.5
+	}
+	failed := row.Released + row.Rejected + row.Expired
+	switch {
+	case row.Delivered+row.Accepted+row.Held+failed == 0:
+		return v.withoutDeliveries(t)
+	case row.Accepted == 0:
+		return notChecked("No record has been accepted yet.")
+	case float64(failed) > almostAll*float64(failed+row.Accepted):
+		return notChecked("Almost nothing is accepted, but the log has too few records to tell why.")
+	case row.Rejected+row.GivenUp > row.Accepted:
+		return notChecked("Most records are rejected or given up, throughout. It takes a log from a better time to tell whether that is normal.")
+	case v.doubts[t] != "":
+		return notChecked("%s", v.doubts[t])
+	case failing:
+		return notChecked("The latest deliveries have all failed, for too short a time to tell. Look again in a minute.")
+	}
+	return ok("No pod, partition or period stands out.")
+}
+
+// Worst returns the worst answer of some topics to each question.
+func Worst(topics []Topic) map[Question]Answer {
+	worst := map[Question]Answer{}
+	for _, q := range Questions {
+		has := func(a Answer) bool {
+			return slices.ContainsFunc(topics, func(t Topic) bool { return t.Checks[q] == a })
+		}
+		switch {
+		case has(Found):
+			worst[q] = Found
+		case has(NotChecked) || len(topics) == 0:
+			worst[q] = NotChecked
+		default:
+			worst[q] = OK
+		}
+	}
+	return worst
+}
+
+// linkEffects marks lost and repeated records as effects of the latest finding in their topic that began before them.
+func linkEffects(found []Finding) {
+	causes := []Kind{Poison, Failing, Outlier, LockTooShort, Slow}
+	for i := range found {
+		effect := &found[i]
+		if effect.Kind != Lost && effect.Kind != Repeated {
+			continue
+		}
+		var latest time.Time
+		for _, cause := range found {
+			near := cause.Group == effect.Group && (cause.Topic == effect.Topic || cause.Topic == "")
+			over := !cause.Until.IsZero() && effect.Since.Sub(cause.Until) > time.Minute
+			if slices.Contains(causes, cause.Kind) && near && !over && !cause.Since.After(effect.Since) && cause.Since.After(latest) {
+				effect.EffectOf = cause.Kind
+				latest = cause.Since
+			}
+		}
+	}
+}

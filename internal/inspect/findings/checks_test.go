@@ -1,0 +1,264 @@
+package findings
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	. "github.com/ackproxy/ackproxy/internal/inspect/findings/findingstest"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
+)
+
+// answers returns the findings and the three answers of the first topic, in a form that a test can write.
+func answers(r *Report) string {
+	c := r.Topics[0].Checks
+	return strings.TrimSpace(fmt.Sprint(c[Accounted], " ", c[Succeeds], " ", c[KeepsUp], " ", brief(r)))
+}
+
+func checkAnswers(t *testing.T, r *Report, want, text string) {
+	t.Helper()
+	if got := answers(r); got != want || !strings.Contains(fmt.Sprint(r), text) {
+		t.Errorf("got %q, want %q with %q in\n%+v", got, want, text, r)
+	}
+}
+
+// flow describes a partition at the time 300, which has had steady rates, in records a second.
+type flow struct {
+	arrive, finish int64
+	backlog        int64 // at the time 0
+	logStart       int64
+	members        int
+	config         sharelag.Config
+	topic          sharelag.Config
+}
+
+func (f flow) survey(at int64) *sharelag.Survey {
+	end, start := f.backlog+f.arrive*at, f.finish*at
+	lag := end - start
+	p := sharelag.Partition{Group: "billing", Topic: "orders", TopicID: TopicID("orders"), Start: start, Lag: &lag, Log: &sharelag.Log{Start: f.logStart, End: end}}
+	for _, age := range sharelag.Ages {
+		p.Log.Arrived = append(p.Log.Arrived, f.arrive*min(int64(age.Seconds()), at))
+	}
+	g := &sharelag.Group{Described: true, State: "Stable", Partitions: []sharelag.Partition{p}, Config: f.config}
+	for i := range f.members {
+		g.Members = append(g.Members, sharelag.Member{ID: fmt.Sprint(i), ClientID: "direct\x1b", Subscribed: []string{"orders"}, Assigned: map[string][]int32{"orders": {0}}})
+	}
+	return &sharelag.Survey{At: Time(float64(at)), Groups: map[string]*sharelag.Group{"billing": g}, Topics: map[string]sharelag.Config{"orders": f.topic}}
+}
+
+func (f flow) brokers() Outside {
+	s := f.survey(305)
+	s.Earlier = f.survey(300)
+	return Outside{Brokers: s}
+}
+
+// log writes a batch for each second, except for those that skip names.
+func (f flow) log(skip func(second int64) bool) *Log {
+	l := new(Log)
+	for i := int64(0); i < 300 && f.finish > 0; i++ {
+		if skip == nil || !skip(i) {
+			l.Member("pod-a").Deliver(float64(i), i*f.finish, (i+1)*f.finish-1, 1).Ack(float64(i)+0.5, "accept")
+		}
+	}
+	l.Control("pod-a", 300, `"kind":"digest"`)
+	return l
+}
+
+func TestKeepsUp(t *testing.T) {
+	t.Parallel()
+	window := sharelag.Config{sharelag.Window: "2000"}
+	for name, c := range map[string]struct {
+		flow
+		withLog, alone, text string
+	}{
+		"healthy":            {flow{arrive: 10, finish: 10, members: 2}, "ok ok ok", "not_checked not_checked ok", "No record has waited"},
+		"a nightly batch":    {flow{arrive: 1, finish: 10, backlog: 9000, members: 2}, "ok ok ok", "not_checked not_checked ok", "It drains"},
+		"too much arrives":   {flow{arrive: 20, finish: 10, members: 2}, "ok ok finding behind", "not_checked not_checked finding behind", "20 a second against 10"},
+		"a standing lag":     {flow{arrive: 10, finish: 10, backlog: 9000, members: 2}, "ok ok finding behind", "not_checked not_checked finding behind", "does not drain"},
+		"no members":         {flow{backlog: 4280}, "not_checked not_checked finding behind", "not_checked not_checked finding behind", "Nobody fetches"},
+		"a long job":         {flow{backlog: 1, members: 1}, "not_checked not_checked not_checked", "not_checked not_checked not_checked", "jobs that are held"},
+		"a full window":      {flow{finish: 500, backlog: 1e6, members: 12, config: window}, "ok ok finding behind", "not_checked not_checked ok", "The lag is 847,500"},
+		"room in the window": {flow{finish: 500, backlog: 1e6, members: 4, config: window}, "ok ok ok", "not_checked not_checked ok", "It drains"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			checkAnswers(t, read(t, New(Options{}), c.log(nil).Lines()).Snapshot(c.brokers()), c.withLog, c.text)
+			checkAnswers(t, New(Options{}).Snapshot(c.brokers()), c.alone, c.text)
+		})
+	}
+}
+
+func TestHoles(t *testing.T) {
+	t.Parallel()
+	middle := func(second int64) bool { return second/10 == 10 }
+	healthy := flow{arrive: 10, finish: 10, members: 1}
+	with := func(change func(*flow)) Outside {
+		f := healthy
+		change(&f)
+		return f.brokers()
+	}
+	for name, c := range map[string]struct {
+		skip       func(int64) bool
+		options    Options
+		outside    Outside
+		want, text string
+	}{
+		"files":                  {middle, Options{}, Outside{}, "finding ok not_checked unseen", "passed 100 records"},
+		"one proxy":              {middle, Options{}, Outside{OneProxy: true}, "not_checked ok not_checked", "100 are not in this proxy's log"},
+		"before the period":      {middle, Options{Since: Time(200)}, Outside{}, "ok ok not_checked", "1,000 accepted"},
+		"a line on its way":      {func(s int64) bool { return s == 298 }, Options{Sink: "kafka:"}, Outside{}, "ok ok not_checked", "10 in flight"},
+		"no proxy":               {middle, Options{}, healthy.brokers(), "finding ok ok unseen", `"direct\x1b"`},
+		"retention":              {middle, Options{}, with(func(f *flow) { f.logStart = 2000 }), "finding ok ok unseen", "100 records of orders were deleted"},
+		"compaction":             {middle, Options{}, with(func(f *flow) { f.topic = sharelag.Config{sharelag.CleanupPolicy: "compact"} }), "not_checked ok ok", "compacted"},
+		"the last proxy is gone": {func(s int64) bool { return s >= 200 }, Options{}, healthy.brokers(), "finding ok ok unseen", "passed 1,000 records"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			checkAnswers(t, read(t, New(c.options), healthy.log(c.skip).Lines()).Snapshot(c.outside), c.want, c.text)
+		})
+	}
+}
+
+// A pod without a proxy that has a partition to itself leaves no hole in the log.
+func TestPartitionThatNoProxySaw(t *testing.T) {
+	t.Parallel()
+	var l Log
+	m := l.Member("pod-a")
+	m.Partition = 1
+	newTraffic(1).work(m, 0, 300, 1, 5, 0)
+	outside := flow{arrive: 10, finish: 10, members: 1}.brokers()
+	checkAnswers(t, read(t, New(Options{}), l.Lines()).Snapshot(outside), "finding ok not_checked unseen", "passed 1,200 records")
+	outside.CompleteSince = Time(295)
+	checkAnswers(t, read(t, New(Options{}), l.Lines()).Snapshot(outside), "not_checked ok not_checked", "1,200 were passed")
+}
+
+func TestAnswersFromTheLog(t *testing.T) {
+	t.Parallel()
+	const clear = "ok ok not_checked"
+	steady := func(w *traffic, m Consumer, from, to float64) { w.work(m, from, to, 1, 5, 0) }
+	badRecords := func(w *traffic, m Consumer, share float64) {
+		for at := range 100 {
+			d := w.deliver(m, float64(at), 10)
+			d.AckEach(float64(at)+0.05, func(int64) string { return map[bool]string{true: "reject", false: "accept"}[w.rng.Float64() < share] }, Accepted, d.Letters())
+		}
+	}
+	for name, c := range map[string]struct {
+		write      func(w *traffic, a, b Consumer)
+		options    Options
+		want, text string
+	}{
+		"everything is rejected from the start": {write: func(w *traffic, a, b Consumer) { badRecords(w, a, 1) }, want: "ok finding not_checked failing", text: "no better time"},
+		"most is rejected from the start":       {write: func(w *traffic, a, b Consumer) { badRecords(w, a, 0.7) }, want: "ok not_checked not_checked", text: "Most records"},
+		"an outage has just begun": {write: func(w *traffic, a, b Consumer) {
+			steady(w, a, 0, 100)
+			w.work(a, 101, 105, 1, 5, 1)
+		}, want: "ok not_checked not_checked", text: "too short a time"},
+		"a pod is alone with bad records": {write: func(w *traffic, a, b Consumer) {
+			badRecords(w, a, 0.2)
+			b.Partition = 1
+			steady(w, b, 0, 100)
+		}, want: "ok not_checked not_checked", text: "either the records or that pod"},
+		"a pod does well on its other partition": {write: func(w *traffic, a, b Consumer) {
+			badRecords(w, a, 0.5)
+			a.Partition = 1
+			steady(w, a, 0, 100)
+			b.Partition = 2
+			steady(w, b, 0, 100)
+		}, want: clear},
+		"one takes nearly all": {write: func(w *traffic, a, b Consumer) {
+			for at := 0.0; at < 100; at += 10 {
+				w.deliver(a, at, 400).Ack(at+8, "accept")
+				w.deliver(b, at, 10).Ack(at+0.2, "accept")
+			}
+		}, want: "ok finding not_checked outlier pod-a/worker", text: "max.poll.records to 10"},
+		"a broker restarts before the period": {write: func(w *traffic, a, b Consumer) {
+			w.deliver(a, 0, 5).Lapse(1, "broker_closed")
+			b.Deliver(9, 0, 4, 1).Ack(10, "accept")
+			steady(w, b, 20, 100)
+		}, options: Options{Since: Time(50)}, want: clear},
+		"a Release is on its way": {write: func(w *traffic, a, b Consumer) {
+			steady(w, b, 0, 100)
+			d := w.deliver(a, 100, 5)
+			b.Deliver(101, d.First, d.Last, 2)
+		}, options: Options{Sink: "kafka:"}, want: clear},
+		"a member hung and closed before the period": {write: func(w *traffic, a, b Consumer) {
+			d := w.deliver(a, 0, 5)
+			d.Expire()
+			b.Deliver(10, d.First, d.Last, 2).Ack(11, "accept")
+			a.Close(70, Accepted)
+			steady(w, b, 12, 300)
+		}, options: Options{Since: Time(200)}, want: clear},
+		"a late Accept got a dead letter": {write: func(w *traffic, a, b Consumer) {
+			d := untilLast(a, 0, 0)
+			d.Expire()
+			a.Line("share.dead_letter", 18, d.Letters())
+			d.Ack(19, "accept")
+			w.next = 1
+			steady(w, b, 20, 100)
+		}, want: clear, text: "A redrive runs that work again"},
+		"the log of a plugin": {write: func(w *traffic, a, b Consumer) {
+			a.Line("share.ack", 20, `"ack":{"asked":[{"first":0,"last":1,"type":"accept"}],"forwarded":"same"},`+Accepted)
+		}, want: "not_checked not_checked not_checked log_incomplete pod-a", text: "audit plugin"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var l Log
+			c.write(newTraffic(1), l.Member("pod-a"), l.Member("pod-b"))
+			checkAnswers(t, read(t, New(c.options), l.Lines()).Snapshot(Outside{}), c.want, c.text)
+		})
+	}
+}
+
+func TestAcknowledgementThatABrokerNeverGot(t *testing.T) {
+	t.Parallel()
+	var l Log
+	d := l.Member("pod-a").Deliver(0, 0, 9, 1)
+	d.Ack(2, "accept", `"verdict":{"state":"not_sent","scope":"request","answered_by":"proxy","reason":"connection_ended"}`)
+	d.Lapse(2.1, "broker_closed")
+	l.Member("pod-b").Deliver(60, 0, 9, 1).Ack(61, "accept")
+	a := New(Options{})
+	addAll(a, []byte(strings.Replace(l.String(), `"forwarded":"same"`, `"forwarded":[]`, 1)))
+	if got := brief(a.Snapshot(Outside{})); got != "repeated [broker_closed:10]" {
+		t.Error(got)
+	}
+}
+
+// The proxy assumes a limit of 5, and the group has 3.
+func TestLowerDeliveryLimit(t *testing.T) {
+	t.Parallel()
+	var l Log
+	w, m := newTraffic(1), l.Member("pod-a")
+	w.next = 5
+	for count := 1; count <= 3; count++ {
+		m.Deliver(float64(count), 0, 4, count).Ack(float64(count)+0.5, "release")
+	}
+	w.work(m, 4, 60, 1, 5, 0)
+	a := New(Options{})
+	addAll(a, []byte(strings.ReplaceAll(l.String(), `"limit_source":"broker"`, `"limit_source":"assumed"`)))
+	limit := func(n string) Outside {
+		return Outside{Brokers: &sharelag.Survey{Groups: map[string]*sharelag.Group{"billing": {Config: sharelag.Config{sharelag.DeliveryLimit: n}}}}}
+	}
+	checkAnswers(t, a.Snapshot(Outside{}), "finding ok not_checked lost [delivery_limit:5]", "limit of 3 is an assumption")
+	checkAnswers(t, a.Snapshot(limit("3")), "finding ok not_checked lost [delivery_limit:5]", "")
+	checkAnswers(t, a.Snapshot(limit("5")), "not_checked ok not_checked", "5 were given back")
+	checkAnswers(t, a.Snapshot(Outside{OneProxy: true}), "not_checked ok not_checked", "DescribeConfigs")
+}
+
+func TestAdviceFitsTheClient(t *testing.T) {
+	t.Parallel()
+	var l Log
+	w := newTraffic(1)
+	for i := range 3 {
+		w.late(l.Member("pod-a"), float64(30*i), 100, 15)
+	}
+	for software, want := range map[string][3]bool{ // share.acquire.mode, renew, kgo
+		"apache-kafka-java/4.4.0":                      {true, true, false},
+		"confluent-kafka-python/2.16.1-rdkafka-2.16.0": {false, false, false},
+		"kgo/v1.22.3": {false, true, true},
+	} {
+		a := New(Options{Window: time.Hour})
+		addAll(a, []byte(strings.ReplaceAll(l.String(), "apache-kafka-java/4.4.0", software)))
+		advice := a.Snapshot(Outside{}).Findings[0].Advice
+		if want != [3]bool{strings.Contains(advice, "share.acquire.mode"), strings.Contains(advice, "renew"), strings.Contains(advice, "kgo.")} {
+			t.Errorf("%s: %s", software, advice)
+		}
+	}
+}

@@ -1,0 +1,166 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/ranges"
+)
+
+// victim is a delivery whose member hung or crashed with the records, and never acknowledged them.
+type victim struct {
+	batch       *batch
+	first, last int64
+	crashed     bool
+}
+
+// poisoned finds the records of a topic that hang or crash whoever gets them. It adds the batches in which they came
+// to v.poisonedBatches, because their members are not to blame.
+func (v *view) poisoned(t *topic, victims map[*partition][]victim) (found []Finding) {
+	for _, c := range v.accounts[t] {
+		for _, suspect := range c.mostAbandoned(victims[c.partition]) {
+			own := slices.DeleteFunc(slices.Clone(victims[c.partition]), func(one victim) bool { return one.last < suspect.First || one.first > suspect.First })
+			slices.SortFunc(own, func(a, b victim) int { return cmp.Compare(a.batch.acquired, b.batch.acquired) })
+			if !v.blamesRecord(t, own) {
+				continue
+			}
+			for _, one := range own {
+				v.poisonedBatches[one.batch] = true
+			}
+			found = append(found, c.poisonFinding(suspect, own))
+		}
+	}
+	return found
+}
+
+// victims returns the deliveries that ended in a hang or a crash.
+func (v *view) victims() map[*partition][]victim {
+	all := map[*partition][]victim{}
+	for _, m := range v.ordered {
+		for _, b := range m.batches {
+			for i := range b.parts {
+				d := &b.parts[i]
+				if d.is(finished|acked) || v.mayBeMarker(b, d) {
+					continue
+				}
+				status := d.lease.Status()
+				end, ended := v.endOf(b, &status)
+				if !ended || end < v.from {
+					continue
+				}
+				switch cause := v.causeOf(b, d, &status, end); cause {
+				case CauseLockExpired, CauseConnectionClosed, CauseEndNotLogged:
+					all[d.partition] = append(all[d.partition], victim{b, d.first, d.last, cause != CauseLockExpired})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// mostAbandoned returns the records that were abandoned at least twice and never accepted. Of neighbours it returns
+// those with the most victims, because the others have only shared some batches with them.
+func (c *account) mostAbandoned(victims []victim) (worst []ranges.Run[int]) {
+	var times ranges.Map[int]
+	for _, one := range victims {
+		for r := range times.Within(one.first, one.last) {
+			times.Set(r.First, r.Last, r.Value+1)
+		}
+	}
+	const most = 20 // more than that is an outage, and each costs a pass over the victims
+	end := int64(-2)
+	for r := range times.All() {
+		for first := r.First; r.Value > 1 && first <= r.Last; {
+			h := c.history.At(first, r.Last)
+			letter := c.letters.At(first, h.Last)
+			run := ranges.Run[int]{First: first, Last: letter.Last, Value: r.Value}
+			first = run.Last + 1
+			if h.Value.settled > 0 && letter.Value == noLetter || h.Value.highest == 0 {
+				continue
+			}
+			switch n := len(worst) - 1; {
+			case run.First != end+1:
+				worst = append(worst, run)
+			case run.Value > worst[n].Value:
+				worst[n] = run
+			case run.Value == worst[n].Value && run.First == worst[n].Last+1:
+				worst[n].Last = run.Last
+			}
+			end = run.Last
+		}
+	}
+	slices.SortStableFunc(worst, func(a, b ranges.Run[int]) int { return b.Value - a.Value })
+	return worst[:min(len(worst), most)]
+}
+
+// blamesRecord reports whether the record explains its victims better than a fault of their own does.
+func (v *view) blamesRecord(t *topic, victims []victim) bool {
+	first := victims[0].batch
+	var all, ofFirst cell // the work since the first victim
+	members := map[*member]bool{}
+	oneProcess, crashed := true, true
+	for _, one := range victims {
+		m := one.batch.member
+		members[m] = true
+		oneProcess = oneProcess && m.client == first.member.client && m.host == first.member.host
+		crashed = crashed && one.crashed
+	}
+	for _, m := range v.ordered {
+		since := batchesSince([]*member{m}, t, first.acquired)
+		all.add(&since)
+		if m.client == first.member.client {
+			ofFirst.add(&since)
+		}
+	}
+	others := all.samples[expiring].batches - int64(len(victims)) // batches that expired without this record
+	switch {
+	case len(victims) < 3 && len(members) < 2:
+		return false
+	case 2*all.Late > all.Expired: // the members are slow, and may still acknowledge
+		return false
+	case all.samples[slowness].batches <= others && others > 0: // nothing else succeeds either
+		return false
+	case oneProcess && !crashed: // a process that hangs on everything gets the same records again, too
+		return ofFirst.samples[slowness].batches > 0
+	}
+	return true
+}
+
+func (c *account) poisonFinding(suspect ranges.Run[int], victims []victim) Finding {
+	record := c.record(suspect.First)
+	f := Finding{
+		Kind: Poison, Group: c.topic.group.name, Topic: record.Topic, Partition: &record.Partition, Basis: Inferred,
+		Example: record, Records: suspect.Size(), Since: timeOf(victims[0].batch.acquired),
+		Advice: "Look at the record, and make the application reject it. A restart does not help until the broker has given the record up.",
+	}
+	var holders []string
+	var crashes int64
+	for _, one := range victims {
+		if title := one.batch.member.client.title(); !slices.Contains(holders, title) {
+			holders = append(holders, title)
+		}
+		if one.crashed {
+			crashes++
+		}
+	}
+	harm := "hang or crash"
+	switch crashes {
+	case 0:
+		harm = "hang"
+	case int64(len(victims)):
+		harm = "crash"
+	}
+	f.Evidence = []string{fmt.Sprintf("%s ended without an acknowledgement, on %s.", count(int64(len(victims)), "delivery"), few(holders))}
+	if suspect.Size() == 1 {
+		f.Offset = &record.Offset
+		f.Text = fmt.Sprintf("%s seems to %s each member that gets it.", name(record.String()), harm)
+	} else {
+		f.Text = fmt.Sprintf("One of the records %s to %d seems to %s each member that gets it.", name(record.String()), suspect.Last, harm)
+		f.Evidence = append(f.Evidence, fmt.Sprintf("These %s always came together.", count(suspect.Size(), "record")))
+	}
+	if len(holders) == 1 {
+		f.Evidence = append(f.Evidence, "No other client has received it, so the fault may also be that of this one.")
+	}
+	return f
+}

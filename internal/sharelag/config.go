@@ -1,0 +1,137 @@
+package sharelag
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Config has the settings of a group or topic that the brokers have told. It is nil without DescribeConfigs.
+type Config map[string]string
+
+// Settings of groups and topics.
+const (
+	Window         = "share.partition.max.record.locks"
+	DeliveryLimit  = "share.delivery.count.limit"
+	IsolationLevel = "share.isolation.level"
+	RenewEnabled   = "share.renew.acknowledge.enable"
+	CleanupPolicy  = "cleanup.policy"
+)
+
+// brokerPrefix turns a setting of a group into that of the brokers, which is the only one before Kafka 4.3.
+const brokerPrefix = "group."
+
+// Number returns a setting, or 0 if it is unknown.
+func (c Config) Number(key string) int64 {
+	n, _ := strconv.ParseInt(c[key], 10, 64) // 0 if there is none
+	return n
+}
+
+// Compacted reports whether the topic is known to be compacted.
+func (c Config) Compacted() bool { return strings.Contains(c[CleanupPolicy], "compact") }
+
+func (s *Survey) describeConfigs(ctx context.Context, client *kgo.Client) {
+	var groups, topics []string
+	for name := range s.Groups {
+		groups = append(groups, name)
+	}
+	for name := range s.Topics {
+		topics = append(topics, name)
+	}
+	s.Topics = configsOf(ctx, client, kmsg.ConfigResourceTypeTopic, topics, CleanupPolicy)
+
+	var ofBroker Config
+	for name, c := range configsOf(ctx, client, kmsg.ConfigResourceTypeGroupConfig, groups, Window, DeliveryLimit, IsolationLevel, RenewEnabled) {
+		if s.Groups[name] == nil {
+			continue
+		}
+		s.Groups[name].Config = c
+		if c[Window] != "" {
+			continue
+		}
+		if ofBroker == nil {
+			ofBroker, _ = brokerConfig(ctx, client, brokerPrefix+Window, brokerPrefix+DeliveryLimit)
+		}
+		c[Window] = ofBroker[brokerPrefix+Window]
+		c[DeliveryLimit] = ofBroker[brokerPrefix+DeliveryLimit]
+	}
+}
+
+// configsOf returns some settings by the name of their resource. It leaves out resources that fail.
+func configsOf(ctx context.Context, client *kgo.Client, kind kmsg.ConfigResourceType, names []string, keys ...string) map[string]Config {
+	all := map[string]Config{}
+	if len(names) == 0 {
+		return all
+	}
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	for _, name := range names {
+		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: keys})
+	}
+	for _, shard := range client.RequestSharded(ctx, request) {
+		if shard.Err != nil {
+			continue
+		}
+		for _, resource := range shard.Resp.(*kmsg.DescribeConfigsResponse).Resources {
+			if resource.ErrorCode != 0 {
+				continue
+			}
+			c := Config{}
+			for _, entry := range resource.Configs {
+				if entry.Value != nil {
+					c[entry.Name] = *entry.Value
+				}
+			}
+			all[resource.ResourceName] = c
+		}
+	}
+	return all
+}
+
+// brokerConfig returns settings of one broker, which are empty without DescribeConfigs on the cluster, and the number
+// of brokers.
+func brokerConfig(ctx context.Context, client *kgo.Client, keys ...string) (c Config, brokers int) {
+	request := kmsg.NewPtrMetadataRequest()
+	request.Topics = []kmsg.MetadataRequestTopic{} // nil would ask for all
+	response, err := request.RequestWith(ctx, client)
+	if err != nil || len(response.Brokers) == 0 {
+		return Config{}, 0
+	}
+	id := strconv.Itoa(int(response.Brokers[0].NodeID))
+	c = configsOf(ctx, client, kmsg.ConfigResourceTypeBroker, []string{id}, keys...)[id]
+	if c == nil {
+		c = Config{}
+	}
+	return c, len(response.Brokers)
+}
+
+// stateTopicProblem says why the topic for the state of share groups does not exist, or returns "" if it does or that
+// is unknown.
+func stateTopicProblem(ctx context.Context, client *kgo.Client) string {
+	const (
+		stateTopic = "__share_group_state"
+		replicas   = "share.coordinator.state.topic.replication.factor"
+	)
+	request := kmsg.NewPtrMetadataRequest()
+	request.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(stateTopic)}}
+	response, err := request.RequestWith(ctx, client)
+	if err != nil || len(response.Topics) != 1 {
+		return ""
+	}
+	if !errors.Is(kerr.ErrorForCode(response.Topics[0].ErrorCode), kerr.UnknownTopicOrPartition) {
+		return ""
+	}
+	c, brokers := brokerConfig(ctx, client, replicas)
+	switch needed := c.Number(replicas); {
+	case needed > int64(brokers):
+		return fmt.Sprintf("%s does not exist: it needs %d brokers (%s), and the cluster has %d", stateTopic, needed, replicas, brokers)
+	case needed == 0 && brokers < 3:
+		return fmt.Sprintf("%s does not exist: it needs 3 brokers unless %s is lower, and the cluster has %d", stateTopic, replicas, brokers)
+	}
+	return "" // a new cluster is still creating it
+}

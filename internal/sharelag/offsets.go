@@ -1,0 +1,110 @@
+package sharelag
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Ages are the lengths of time for which a Survey counts the records that have arrived.
+var Ages = []time.Duration{10 * time.Second, 30 * time.Second, time.Minute, 2 * time.Minute, 5 * time.Minute}
+
+// Log is what a partition has, whichever group reads it.
+type Log struct {
+	Start, End int64 // the first offset, and the one after the last
+	// Arrived has, for each of Ages, the offsets that are younger than that. It goes by the timestamps of the records,
+	// which a producer may backdate. Only a Survey has it.
+	Arrived []int64
+}
+
+// The timestamps with which ListOffsets asks for the ends of a log.
+const latest, earliest = -1, -2
+
+type place struct {
+	topic     string
+	partition int32
+}
+
+// addLogs sets Log in the partitions whose leaders answer, and takes deleted records out of their lag.
+func addLogs(ctx context.Context, client *kgo.Client, partitions []Partition, now time.Time, ages []time.Duration) {
+	if len(partitions) == 0 {
+		return
+	}
+	starts := listOffsets(ctx, client, partitions, earliest)
+	var byAge []map[place]int64
+	for _, age := range ages {
+		byAge = append(byAge, listOffsets(ctx, client, partitions, now.Add(-age).UnixMilli()))
+	}
+	ends := listOffsets(ctx, client, partitions, latest)
+
+	for i := range partitions {
+		p := &partitions[i]
+		at := place{p.Topic, p.Partition}
+		start, hasStart := starts[at]
+		end, hasEnd := ends[at]
+		if !hasStart || !hasEnd {
+			continue
+		}
+		p.Log = &Log{Start: start, End: end, Arrived: arrivals(byAge, at, end)}
+		// A broker counts deleted records until the group's next acknowledgement, which never comes if the topic is empty.
+		if p.Lag != nil && p.Start < start {
+			lag := min(*p.Lag, max(end-start, 0))
+			p.Deleted = min(*p.Lag-lag, start-p.Start)
+			p.Lag = &lag
+		}
+	}
+}
+
+// arrivals returns Log.Arrived, or nil if an answer is missing.
+func arrivals(byAge []map[place]int64, at place, end int64) (arrived []int64) {
+	for _, offsets := range byAge {
+		first, answered := offsets[at]
+		if !answered {
+			return nil
+		}
+		if first < 0 { // no record is that young
+			first = end
+		}
+		arrived = append(arrived, max(end-first, 0))
+	}
+	return arrived
+}
+
+// listOffsets returns the first offsets at or after a timestamp. It leaves out partitions that fail.
+func listOffsets(ctx context.Context, client *kgo.Client, partitions []Partition, timestamp int64) map[place]int64 {
+	byTopic := map[string][]int32{}
+	for _, p := range partitions {
+		byTopic[p.Topic] = append(byTopic[p.Topic], p.Partition)
+	}
+	request := kmsg.NewPtrListOffsetsRequest()
+	for name, indexes := range byTopic {
+		topic := kmsg.NewListOffsetsRequestTopic()
+		topic.Topic = name
+		slices.Sort(indexes)
+		for _, index := range slices.Compact(indexes) { // a broker refuses a partition that is named twice
+			partition := kmsg.NewListOffsetsRequestTopicPartition()
+			partition.Partition = index
+			partition.Timestamp = timestamp
+			topic.Partitions = append(topic.Partitions, partition)
+		}
+		request.Topics = append(request.Topics, topic)
+	}
+
+	offsets := map[place]int64{}
+	for _, shard := range client.RequestSharded(ctx, request) {
+		if shard.Err != nil {
+			continue
+		}
+		for _, topic := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
+			for _, answer := range topic.Partitions {
+				if answer.ErrorCode == 0 {
+					offsets[place{topic.Topic, answer.Partition}] = answer.Offset
+				}
+			}
+		}
+	}
+	return offsets
+}
