@@ -37,14 +37,15 @@ install: ## install ackproxy into Go's bin directory
 	go install -ldflags '$(LDFLAGS)' ./cmd/ackproxy
 
 test: ## run the tests that need only Go, git and make; ONLY='proxy:TestOrder policy/dlq' chooses some
-	$(RUNTESTS) -short -p 6 $(PACKAGES)
+	$(RUNTESTS) -short -p 5 $(PACKAGES)
 
 test-all: ## install what is missing, and run all checks and tests, with the race detector
 	.ci/run --no-short
 
 # The race detector waits 1 s at the end of each process by default, and the tests start hundreds.
+test-race: JOBS = 3
 test-race: ## run all tests with the race detector, real Kafka and real clients; takes ONLY, too
-	GORACE="atexit_sleep_ms=20 $$GORACE" $(RUNTESTS) -race -p 3 -timeout 45m $(PACKAGES)
+	GORACE="atexit_sleep_ms=20 $$GORACE" $(RUNTESTS) -race -p $(JOBS) -timeout 45m $(PACKAGES)
 
 # The race detector empties pools at random, so allocations are counted without it.
 test-allocations:
@@ -54,7 +55,7 @@ compile:
 	go build ./...
 
 compile-race:
-	CGO_ENABLED=1 go build -race -o /dev/null -ldflags=-w ./cmd/ackproxy
+	CGO_ENABLED=1 go build -race ./cmd/ackproxy/internal/...
 
 install-tools install-clients:
 	.ci/install $(@:install-%=%)

@@ -32,10 +32,9 @@ jobs:
             ~/.cache/go-build
             e2e/.cache
           key: ${{ hashFiles('**/*.sum', '**/requirements.txt', 'e2e/kafka/pom.xml') }}
-      - uses: goreleaser/goreleaser-action@v6
+      - uses: mamba-org/setup-micromamba@v2 # .ci/tool downloads Helm and the linters with it
         with:
-          install-only: true
-          version: v2.11.2
+          init-shell: none
       - run: .ci/run
       - name: Build the packages of all systems
         run: git config --global --add safe.directory "$PWD" && make dist

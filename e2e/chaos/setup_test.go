@@ -28,7 +28,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	testkit.Parallelism(10)
+	testkit.Parallelism(8)
 	os.Exit(m.Run())
 }
 
