@@ -92,7 +92,9 @@ func TestEndpointsOfOthers(t *testing.T) {
 	s := spec(t, "raw", nil)
 	s.Config = []byte("maps")
 	p = start(t, s)
-	if _, err := p.Endpoints(t.Context(), &policy.Client{}, nil); err == nil || !strings.Contains(err.Error(), "not implemented") {
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience) // without a deadline, it has only its budget
+	defer cancel()
+	if _, err := p.Endpoints(ctx, &policy.Client{}, nil); err == nil || !strings.Contains(err.Error(), "not implemented") {
 		t.Error(err)
 	}
 }

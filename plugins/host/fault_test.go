@@ -144,7 +144,9 @@ func TestRecoveryAfterFailedStarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	syscall.Kill(p.pid(t), syscall.SIGKILL)
-	testkit.Eventually(t, "20 failed starts", func() bool { return p.Stats().FailedStarts >= 20 })
+	for n := range uint64(20) { // each start takes its time
+		testkit.Eventually(t, "another failed start", func() bool { return uint64(p.Stats().FailedStarts) > n })
+	}
 	if err := os.Remove(exists); err != nil {
 		t.Fatal(err)
 	}

@@ -42,7 +42,11 @@ func TestFailuresAreIndependent(t *testing.T) {
 		})
 	}
 	for order, want := range map[string]string{"fail": "no mood", "panic": "at the disco", "deadline": "deadline"} {
-		if _, err := decide(p, order, 200*time.Millisecond); err == nil || !strings.Contains(err.Error(), want) {
+		within := testkit.Patience
+		if order == "deadline" { // only this one waits for it
+			within = 200 * time.Millisecond
+		}
+		if _, err := decide(p, order, within); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", order, err)
 		}
 	}
@@ -201,7 +205,7 @@ func TestObserverOnly(t *testing.T) {
 	if p.Decides() || !p.Observes() {
 		t.Errorf("decides %v, observes %v", p.Decides(), p.Observes())
 	}
-	if v, err := decide(p, "g", time.Second); err != nil || !reflect.DeepEqual(v, policy.Verdict{}) {
+	if v, err := decide(p, "g", testkit.Patience); err != nil || !reflect.DeepEqual(v, policy.Verdict{}) {
 		t.Errorf("%+v, %v", v, err)
 	}
 	p.Observe(&policy.Outcome{})

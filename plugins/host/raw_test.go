@@ -167,7 +167,10 @@ func TestStartsThatFail(t *testing.T) {
 	} {
 		t.Run(plugin, func(t *testing.T) {
 			s := spec(t, plugin, nil)
-			s.StartTimeout = 500 * time.Millisecond
+			s.StartTimeout = testkit.Patience
+			if plugin == "silent" { // the others must get to say their line, however busy the machine is
+				s.StartTimeout = 500 * time.Millisecond
+			}
 			p, err := Start(t.Context(), s, logTo(t))
 			if err == nil {
 				p.Close()

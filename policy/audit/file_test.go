@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -117,19 +118,21 @@ func TestFileIsRemovedOrReplaced(t *testing.T) {
 // A file that was renamed without a signal gets the lines for a moment, and then a new one does.
 func TestFileIsRenamed(t *testing.T) {
 	t.Parallel()
-	var said reports
-	path := filepath.Join(t.TempDir(), "audit.jsonl")
-	a := opened(t, Config{Sinks: []Sink{{Type: File, Path: path}}, OnError: said.add})
-	if err := os.Rename(path, path+".1"); err != nil {
-		t.Fatal(err)
-	}
-	acknowledge(t, a, 0, 5)
-	said.wait(t, "was renamed")
-	acknowledge(t, a, 5, 8)
-	stop(t, a)
-	if old, fresh := accountOf(t, "", fileLines(t, path+".1")), accountOf(t, "", fileLines(t, path)); old.acks != 5 || fresh.acks != 3 {
-		t.Errorf("%d lines in the old file, %d in the new", old.acks, fresh.acks)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		var said reports
+		path := filepath.Join(t.TempDir(), "audit.jsonl")
+		a := opened(t, Config{Sinks: []Sink{{Type: File, Path: path}}, OnError: said.add})
+		if err := os.Rename(path, path+".1"); err != nil {
+			t.Fatal(err)
+		}
+		acknowledge(t, a, 0, 5)
+		said.wait(t, "was renamed")
+		acknowledge(t, a, 5, 8)
+		stop(t, a)
+		if old, fresh := accountOf(t, "", fileLines(t, path+".1")), accountOf(t, "", fileLines(t, path)); old.acks != 5 || fresh.acks != 3 {
+			t.Errorf("%d lines in the old file, %d in the new", old.acks, fresh.acks)
+		}
+	})
 }
 
 // A file that was rotated between two runs still names the run before.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
@@ -313,19 +314,21 @@ func TestJournalIsRepaired(t *testing.T) {
 // A journal that cannot be created at the start is created once that is possible.
 func TestJournalIsOpenedLater(t *testing.T) {
 	t.Parallel()
-	var said reports
-	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: io.Discard}}, OnError: said.add}
-	obstacle := filepath.Join(cfg.StateDir, "audit")
-	os.WriteFile(obstacle, nil, 0o600)
-	a := opened(t, cfg)
-	defer stop(t, a)
-	said.wait(t, "without a journal")
-	os.Remove(obstacle)
-	said.wait(t, "written again")
-	intend(a, accept(t, 1))
-	if n := len(recovered(t, crashed(t, cfg.StateDir))); n != 1 {
-		t.Errorf("%d lines were recovered", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		var said reports
+		cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: io.Discard}}, OnError: said.add}
+		obstacle := filepath.Join(cfg.StateDir, "audit")
+		os.WriteFile(obstacle, nil, 0o600)
+		a := opened(t, cfg)
+		defer stop(t, a)
+		said.wait(t, "without a journal")
+		os.Remove(obstacle)
+		said.wait(t, "written again")
+		intend(a, accept(t, 1))
+		if n := len(recovered(t, crashed(t, cfg.StateDir))); n != 1 {
+			t.Errorf("%d lines were recovered", n)
+		}
+	})
 }
 
 // A process that starts while its predecessor drains gets the second journal. Its successor must find that one.

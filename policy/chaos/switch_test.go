@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unsafe"
 
@@ -53,46 +54,50 @@ func waitFor(t *testing.T, s *Switch, ended <-chan string, why string) {
 }
 
 func TestKillSwitches(t *testing.T) {
-	s, ended := newSwitch(t)
-	for _, kill := range []struct {
-		why string
-		do  func()
-	}{
-		{"somebody", func() { s.Off("somebody wants that") }},
-		{"exists", func() {
-			if err := os.WriteFile(s.Kill, nil, 0o600); err != nil {
-				t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		s, ended := newSwitch(t)
+		for _, kill := range []struct {
+			why string
+			do  func()
+		}{
+			{"somebody", func() { s.Off("somebody wants that") }},
+			{"exists", func() {
+				if err := os.WriteFile(s.Kill, nil, 0o600); err != nil {
+					t.Error(err)
+				}
+			}},
+		} {
+			if err := s.Arm("x", scenario(t), Terms{For: time.Hour}); err != nil {
+				t.Fatal(err)
 			}
-		}},
-	} {
-		if err := s.Arm("x", scenario(t), Terms{For: time.Hour}); err != nil {
-			t.Fatal(err)
+			if now := s.Status(); !now.Armed || now.Left <= 0 || !s.Chain.Asks(false) {
+				t.Errorf("%+v", now)
+			}
+			if err := s.Arm("y", scenario(t), Terms{For: time.Hour}); err == nil {
+				t.Error("two scenarios are armed")
+			}
+			kill.do()
+			waitFor(t, s, ended, kill.why)
 		}
-		if now := s.Status(); !now.Armed || now.Left <= 0 || !s.Chain.Asks(false) {
-			t.Errorf("%+v", now)
+		if err := s.Arm("x", scenario(t), Terms{For: time.Hour}); err == nil || !strings.Contains(err.Error(), "chaos.off forbids it") {
+			t.Errorf("armed beside the file: %v", err)
 		}
-		if err := s.Arm("y", scenario(t), Terms{For: time.Hour}); err == nil {
-			t.Error("two scenarios are armed")
-		}
-		kill.do()
-		waitFor(t, s, ended, kill.why)
-	}
-	if err := s.Arm("x", scenario(t), Terms{For: time.Hour}); err == nil || !strings.Contains(err.Error(), "chaos.off forbids it") {
-		t.Errorf("armed beside the file: %v", err)
-	}
+	})
 }
 
 func TestAlwaysATimeLimit(t *testing.T) {
-	s, ended := newSwitch(t)
-	for _, d := range []time.Duration{0, -1, Longest + 1} {
-		if err := s.Arm("x", scenario(t), Terms{For: d}); err == nil {
-			t.Errorf("armed for %s", d)
+	synctest.Test(t, func(t *testing.T) {
+		s, ended := newSwitch(t)
+		for _, d := range []time.Duration{0, -1, Longest + 1} {
+			if err := s.Arm("x", scenario(t), Terms{For: d}); err == nil {
+				t.Errorf("armed for %s", d)
+			}
 		}
-	}
-	if err := s.Arm("x", scenario(t), Terms{For: time.Millisecond}); err != nil {
-		t.Fatal(err)
-	}
-	waitFor(t, s, ended, "time is over")
+		if err := s.Arm("x", scenario(t), Terms{For: time.Millisecond}); err != nil {
+			t.Fatal(err)
+		}
+		waitFor(t, s, ended, "time is over")
+	})
 }
 
 // jumped returns a time as if somebody had changed the wall clock, but not the monotonic clock. Package time has no
