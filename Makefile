@@ -185,8 +185,8 @@ topic-names: ## restart ackproxy RUNS times (10) with an empty state under each 
 	E2E_NAMES_RESTARTS=$(RUNS) go test -v -count 1 -timeout 60m -run TestNames ./e2e
 
 .PHONY: machine-faults long-outage
-machine-faults: ## run ackproxy in gVisor, and on disks that fill, freeze and turn read-only; needs root, runsc and mkfs.ext4 (1 minute)
-	go test -tags machine -v -count 1 -run 'TestSandbox|TestDisk' ./e2e/machine
+machine-faults: ## run ackproxy in gVisor, on disks that fill, freeze and turn read-only, and kill it RUNS times (100); needs root, runsc and mkfs.ext4 (2 minutes)
+	go test -tags machine -v -count 1 -timeout 60m -run 'TestSandbox|TestDisk|TestKills' ./e2e/machine -kills $(RUNS)
 
 long-outage: OUTAGE = 10m
 long-outage: ## refuse dead letters for OUTAGE (10m), with the manual's settings for a sidecar, and count those that arrive

@@ -44,9 +44,9 @@ func TestLongOutage(t *testing.T) {
 	c, err := kafka.Boot(ctx, kafka.Options{Version: "4.4.0", Nodes: 1, Users: "sidecar", Patience: time.Minute})
 	check(t, err)
 	defer c.Close()
-	everything := kadm.NewACLs().Allow("User:sidecar").Topics("*").Groups("*").Clusters().Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral)
+	everything := kadm.NewACLs().Allow("User:sidecar").AllowHosts().Topics("*").Groups("*").Clusters().Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral)
 	check(t, c.Allow(ctx, everything))
-	denial := kadm.NewACLs().Deny("User:sidecar").Topics("dlq.").Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternPrefixed)
+	denial := kadm.NewACLs().Deny("User:sidecar").DenyHosts().Topics("dlq.").Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternPrefixed)
 	check(t, c.Allow(ctx, denial))
 
 	start := func(topic string) *gateway.Gateway {
@@ -94,7 +94,7 @@ func TestLongOutage(t *testing.T) {
 		t.Errorf("the audit log names no lost dead letter:\n%s", lines)
 	}
 
-	_, err = c.Admin().DeleteACLs(ctx, denial.DenyHosts())
+	_, err = c.Admin().DeleteACLs(ctx, denial)
 	check(t, err)
 	check(t, lives.Until(ctx, "an empty spool", func(ctx context.Context) bool {
 		sums, err := gateway.Sums(ctx, lives.Admin)
