@@ -23,7 +23,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	testkit.Parallelism(4)
+	testkit.Parallelism(3)
 	code := m.Run()
 	if err := clusters.closeUnused(); err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -75,8 +75,8 @@ func java(ctx context.Context) ([]string, error) {
 		return kafka.Run(ctx, "javac", "-Xlint:all", "-Werror", "-proc:none", "-cp", jars+"/*", "-d", dir, file)
 	})
 	log4j := filepath.Join(filepath.Dir(file), "log4j2.yaml")
-	return []string{"java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dlog4j2.configurationFile=" + log4j,
-		"-cp", classes + ":" + jars + "/*", "ShareClient"}, err
+	own := []string{"-Xmx128m", "-Dlog4j2.configurationFile=" + log4j, "-cp", classes + ":" + jars + "/*", "ShareClient"}
+	return slices.Concat([]string{"java"}, kafka.QuickStart, own), err
 }
 
 func python(ctx context.Context) ([]string, error) {

@@ -26,8 +26,12 @@ var log4j2 []byte
 //go:embed template/bootstrap-4.4.0.checkpoint
 var bootstrapCheckpoint []byte
 
-// jvm has options for a small broker with a fast start.
-var jvm = []string{"-Xmx600m", "-Xms128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"}
+// QuickStart has options for a JVM that lives for minutes at most. Checking the bytecode of Kafka's own jars would take a
+// quarter of a broker's start.
+var QuickStart = []string{"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"}
+
+// jvm has the options of a broker.
+var jvm = append([]string{"-Xmx600m", "-Xms128m"}, QuickStart...)
 
 // Node is one broker and controller. Use it from one goroutine at a time.
 type Node struct {
