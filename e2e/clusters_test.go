@@ -11,7 +11,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testenv"
-	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // The shapes of clusters that several tests use. Their patience keeps a busy machine from looking like a failed broker.
@@ -23,7 +22,6 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	testkit.Parallelism(3)
 	code := m.Run()
 	if err := clusters.closeUnused(); err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -29,7 +29,7 @@ func Sleep(ctx context.Context, d time.Duration) error {
 // Ready waits until every node answers Metadata and lists all nodes, on new connections. A TCP connection alone proves
 // nothing right after a broker was killed.
 func (c *Cluster) Ready(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute) // it only catches a hang: a node that ends is noticed at once
 	defer cancel()
 	for _, n := range c.Nodes {
 		what := fmt.Sprintf("node %d to list %d brokers", n.ID, len(c.Nodes))

@@ -389,3 +389,10 @@ func giveUp(a *Auditor) error {
 	<-a.done
 	return a.err
 }
+
+// useNewEntries empties the pool of the journal's entries, for a test that is not parallel and has a queue of a few
+// kilobytes. An entry counts with its capacity, which an earlier use may have enlarged.
+func useNewEntries() {
+	runtime.GC()
+	runtime.GC() // the first run only marks what pools hold
+}

@@ -128,7 +128,7 @@ func count(t *testing.T, lines []string) (acks, bad uint64, lost map[string]uint
 // TestGapInPlace: the gap event comes after what was queued before the loss, and before what was observed later. It is
 // written as soon as there is room.
 func TestGapInPlace(t *testing.T) {
-	t.Parallel()
+	useNewEntries()
 	var v buffer
 	a, resume := startStalled(t, Config{Sinks: []Sink{{Type: Writer, W: &v}}, QueueBytes: 4 << 10})
 	var seen []*policy.Outcome
@@ -170,7 +170,7 @@ func TestGapInPlace(t *testing.T) {
 // TestLargeOutcome: a request that is larger than the queue is accepted if the queue is nearly empty, because its memory
 // is in use anyway. Other connections still have room.
 func TestLargeOutcome(t *testing.T) {
-	t.Parallel()
+	useNewEntries()
 	var v buffer
 	a, resume := startStalled(t, Config{Sinks: []Sink{{Type: Writer, W: &v}}, QueueBytes: 9000})
 	large := share(t, orders(0, randomAlternating(50000)))
