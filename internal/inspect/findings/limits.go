@@ -29,7 +29,7 @@ type usage struct {
 
 func limitsFor(o Options) limits {
 	l := limits{
-		usage:    usage{parts: 60_000, cells: 40_000, runs: 2_500_000, marks: 400_000, numbers: 200_000},
+		usage:    usage{parts: 60_000, cells: 16_000, runs: 2_500_000, marks: 400_000, numbers: 200_000},
 		outcomes: 60_000, partitions: 50_000, members: 10_000, streams: 50_000, gaps: 1000,
 	}
 	if o.Window > 0 { // lines come in the order of time
@@ -148,7 +148,7 @@ func (a *Analyzer) widenSlots() {
 }
 
 func (s *series) widen(width int64) {
-	var wider []cell
+	wider := s.cells[:0] // in place, because a copy of all cells would set the peak of the memory
 	for i := range s.cells {
 		c := &s.cells[i]
 		c.start -= c.start % width
@@ -159,6 +159,9 @@ func (s *series) widen(width int64) {
 		}
 	}
 	s.cells = wider
+	if cap(wider) > 4*len(wider) { // a member that has left never fills the room again
+		s.cells = slices.Clone(wider)
+	}
 }
 
 // lateAckWithin is how long after its end a delivery is kept if there is room, because its member may still acknowledge.
