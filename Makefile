@@ -205,6 +205,10 @@ audit-truth: ## check the audit log of RECORDS (10000) records under the setting
 incidents: ## stage each finding of "ackproxy report" and its healthy twins, for each of SEEDS (20 s each); BROKER=kafka uses a real broker
 	for seed in $(SEEDS); do go run ./e2e/run incidents -seed $$seed -broker $(BROKER) || exit 1; done
 
+.PHONY: simulation
+simulation: ## compare the answers of "ackproxy report" with the ledgers of 630 simulated runs
+	go test ./internal/inspect/findings -run Simulated -seeds 15
+
 cover: ## print the test coverage of each package
 	go test -cover $(UNITS)
 

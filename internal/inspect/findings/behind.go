@@ -97,7 +97,7 @@ func (v *view) addLag(b *backlog) (problem string) {
 		}
 		b.partitions++
 		b.lag += *p.Lag
-		waiting := min(*p.Lag, c.unsettledFrom(max(p.Start, p.Log.Start), p.Log.End))
+		waiting := c.waiting()
 		for age, arrived := range p.Log.Arrived {
 			b.arrived[age] += arrived
 			b.older[age] += max(waiting-arrived, 0)
@@ -114,17 +114,18 @@ func (v *view) addLag(b *backlog) (problem string) {
 	return "The brokers know the lag only after the group's first acknowledgement."
 }
 
-// unsettledFrom counts the offsets from first up to end that the log shows neither as settled nor as held. The broker's
+// waiting counts the offsets of the lag that the log shows neither as settled nor as held. The broker's
 // lag can still have some of those, such as markers that a client never acknowledges.
-func (c *account) unsettledFrom(first, end int64) (offsets int64) {
-	for r := range c.history.Within(first, end-1) {
+func (c *account) waiting() (offsets int64) {
+	p := c.broker
+	for r := range c.history.Within(max(p.Start, p.Log.Start), p.Log.End-1) {
 		for latest := range c.pending.Within(r.First, r.Last) {
 			if r.Value.settled == 0 && latest.Value.state != inFlight {
 				offsets += latest.Size()
 			}
 		}
 	}
-	return offsets
+	return min(offsets, *p.Lag)
 }
 
 // addRates measures how fast records arrive and are finished.
@@ -202,6 +203,7 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 	idle := b.logged && b.held == 0 && b.now-b.lastDelivery(v) > sharelag.Ages[age30s].Microseconds()
 	rate, grows := b.grows()
 	crowded := v.crowdedWindow(b, w)
+	neglected := v.neglectedPartition(b)
 
 	switch {
 	case b.older[age10s] == 0 && b.unstarted > 0:
@@ -215,6 +217,11 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 	case noMembers, idle && b.older[age30s] > 0:
 		f := b.finding("Nobody fetches from %s, and %s %s.", topic, count(b.lag, "record"), verb(b.lag, "waits", "wait"))
 		f.Advice = "Start the consumers, or find out why they do not poll."
+		return found(f)
+	case neglected != nil:
+		f := b.finding("Nobody fetches from partition %d of %s, where records have waited for more than %s.", neglected.index, topic, Duration(sharelag.Ages[age1m]))
+		f.Partition = &neglected.index
+		f.Advice = "Look at the members to which the partition is assigned, and at its leader."
 		return found(f)
 	case b.measuredFor == 0:
 		return notChecked("It takes a second look at the brokers, some seconds later."), nil
@@ -233,6 +240,21 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 		return notChecked("Nothing was finished lately. Long jobs look like that, too. Look again in a minute."), nil
 	}
 	return notChecked("It does not drain yet: %s arrive, and %s are finished. Look again in a minute.", perSecond(b.arrivalRate), perSecond(b.finishRate)), nil
+}
+
+// neglectedPartition returns a partition in which old records wait, although none is held or was delivered lately. The
+// rates of the whole topic would hide it.
+func (v *view) neglectedPartition(b *backlog) *account {
+	for _, c := range v.accounts[b.topic] {
+		p := c.broker
+		if !b.logged || p.Lag == nil || c.balance.InFlight > 0 || b.now-max(c.lastDelivery, v.begin) < sharelag.Ages[age1m].Microseconds() {
+			continue
+		}
+		if c.waiting()-p.Log.Arrived[age1m] > 1 { // one may be a marker
+			return c
+		}
+	}
+	return nil
 }
 
 func (b *backlog) lastDelivery(v *view) (at int64) {

@@ -130,7 +130,8 @@ func (w *work) between(from, to int64) (total cell) {
 	return total
 }
 
-// failure returns the period in which far more fails than before, or in which almost everything does.
+// failure returns the period in which far more fails than before, or in which almost everything does. If too
+// few batches show that, it notes a doubt.
 func (v *view) failure(w *work, tries int) (worst change, found bool) {
 	for _, f := range []fault{releasing, rejecting, expiring, unaccepted} {
 		if f == expiring && !w.hangs {
@@ -151,7 +152,11 @@ func (v *view) failure(w *work, tries int) (worst change, found bool) {
 			ended := during.Rejected + during.lastReleased
 			harmed := ended >= enoughRecords && 2*ended >= during.samples[releasing].faulty
 			always := f == unaccepted && c.before.records < enoughRecords && during.Delivered-during.Redelivered >= enoughRecords
-			differs := c.own.allBatches >= minFaultyBatches && c.evidence >= enoughEvidence(tries*periodTries(strata))
+			enough := enoughEvidence(tries * periodTries(strata))
+			differs := c.own.allBatches >= minFaultyBatches && c.evidence >= enough
+			if harmed && !differs && f != unaccepted && c.rises() && c.evidenceOf(c.own.records, c.before.records) >= enough {
+				v.doubts[w.topic] = fmt.Sprintf("%s failed for good in a few batches. That may be a short outage, or a run of bad records: look at their dead letters.", count(ended, "record"))
+			}
 			matters := c.to+v.slotWidth-c.from >= lasting || harmed
 			if (always || differs) && matters && (!found || c.evidence > worst.evidence) {
 				worst = c
@@ -162,25 +167,37 @@ func (v *view) failure(w *work, tries int) (worst change, found bool) {
 	return worst, found
 }
 
+// rises reports whether the failures have risen by enough to matter, if that is no chance.
+func (c *change) rises() bool {
+	own, before := c.own.rate(), c.before.rate()
+	return c.before.records >= enoughRecords && own-before >= minRise && farMore(own, before)
+}
+
 // weigh returns the evidence for a rise of failures, which is 0 unless the rise matters.
 func (c *change) weigh() float64 {
-	own, before := c.own.rate(), c.before.rate()
-	if c.before.records < enoughRecords || own-before < minRise || !farMore(own, before) {
+	if !c.rises() {
 		return 0
 	}
 	// Each batch counts as one trial, which fails with its share of failed records.
-	n, m := float64(c.own.allBatches), float64(c.before.allBatches)
+	evidence := c.evidenceOf(c.own.allBatches, c.before.allBatches)
+	if c.fault == unaccepted {
+		return evidence
+	}
+	return max(evidence, compare([]stratum{{own: c.own, peers: c.before}}).byRecords)
+}
+
+// evidenceOf returns the logarithm of the likelihood ratio for "the rates differ", if they are those of this many
+// independent trials.
+func (c *change) evidenceOf(ownTrials, earlierTrials int64) float64 {
 	entropy := func(p float64) float64 {
 		if p <= 0 || p >= 1 {
 			return 0
 		}
 		return -p*math.Log(p) - (1-p)*math.Log(1-p)
 	}
-	evidence := (n+m)*entropy((n*own+m*before)/max(n+m, 1)) - n*entropy(own) - m*entropy(before)
-	if c.fault == unaccepted {
-		return evidence
-	}
-	return max(evidence, compare([]stratum{{own: c.own, peers: c.before}}).byRecords)
+	own, before := c.own.rate(), c.before.rate()
+	n, m := float64(ownTrials), float64(earlierTrials)
+	return (n+m)*entropy((n*own+m*before)/max(n+m, 1)) - n*entropy(own) - m*entropy(before)
 }
 
 // slowdown returns the period in which the work is far slower than before.

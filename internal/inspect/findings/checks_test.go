@@ -88,6 +88,18 @@ func TestKeepsUp(t *testing.T) {
 	}
 }
 
+func TestNeglectedPartition(t *testing.T) {
+	t.Parallel()
+	draining := flow{arrive: 1, finish: 10, backlog: 9000, members: 2}
+	outside := draining.brokers()
+	for _, s := range []*sharelag.Survey{outside.Brokers, outside.Brokers.Earlier} {
+		stalled := flow{backlog: 50}.survey(300).Groups["billing"].Partitions[0]
+		stalled.Partition = 1
+		s.Groups["billing"].Partitions = append(s.Groups["billing"].Partitions, stalled)
+	}
+	checkAnswers(t, read(t, New(Options{}), draining.log(nil).Lines()).Snapshot(outside), "ok ok finding behind", "partition 1 of orders")
+}
+
 func TestHoles(t *testing.T) {
 	t.Parallel()
 	middle := func(second int64) bool { return second/10 == 10 }

@@ -93,7 +93,7 @@ func slowExcess(s *sample, usual float64) float64 {
 
 // slowStands reports whether a slow period is no chance. One that is over must be longer, because any log has streaks.
 func slowStands(own, peers *sample, goesOn bool, tries int) bool {
-	const batchesIfOver = 10
+	const batchesIfOver = 6
 	enough := own.batches >= batchesIfOver || goesOn && own.batches >= minFaultyBatches
 	return enough && peers.batches >= minFaultyBatches && farSlower(own, peers) && slowEvidence(own, peers) >= enoughEvidence(tries)
 }
