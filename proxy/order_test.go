@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -122,6 +123,7 @@ func order(t *testing.T, src source, limit int) {
 	wrote := make(chan error, 1)
 	go func() { _, err := io.Copy(c, bytes.NewReader(sent)); wrote <- err }()
 	for i, id := range owed {
+		c.SetDeadline(time.Now().Add(testkit.Patience)) // for each answer, however many there are
 		f, err := readFrame(c)
 		if err != nil {
 			t.Fatalf("answer %d of %d: %v", i, len(owed), err)

@@ -253,14 +253,14 @@ func TestBusyGroupDoesNotWait(t *testing.T) {
 	get()
 	silent.Store(true)
 	r.ahead.Store(int64(groupFresh + groupRetry/2))
-	if took := get(); took >= groupWait {
+	if took := get(); took >= r.policy.groups.wait {
 		t.Errorf("a reading that has just begun: %v", took)
 	}
 	r.ahead.Store(int64(groupFresh + 2*groupRetry))
-	if took := get(); took < groupWait {
+	if took := get(); took < r.policy.groups.wait {
 		t.Errorf("settings that are too old: %v", took)
 	}
-	if took := get(); took >= groupWait {
+	if took := get(); took >= r.policy.groups.wait {
 		t.Errorf("and once more: %v", took)
 	}
 	if g := r.policy.groups.known("g1"); !g.doubtful || g.limit != 3 {

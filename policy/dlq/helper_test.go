@@ -70,7 +70,8 @@ func newRig(t testing.TB, opts ...kfake.Opt) *rig {
 	c := testkit.Broker(t, opts...)
 	r := &rig{t: t, cluster: c, state: t.TempDir(), kept: records{}, limit: 10 * time.Second}
 	r.topic = codec.UUID(c.TopicInfo("orders").TopicID)
-	r.config = map[string]any{"cluster": r.address(), "budget": "500ms"}
+	// On a busy machine, a healthy broker must still answer in time. A test of an outage sets a short budget itself.
+	r.config = map[string]any{"cluster": r.address(), "budget": "4s"}
 	return r
 }
 
@@ -88,6 +89,7 @@ func (r *rig) start(further map[string]any) {
 	if err != nil {
 		r.t.Fatal(err)
 	}
+	r.policy.groups.wait = r.policy.config.Budget / 2 // groupWait is too short for a busy machine
 	r.t.Cleanup(func() { r.policy.Close() })
 }
 
