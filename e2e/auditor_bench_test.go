@@ -17,7 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
-	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // BenchmarkAuditor measures verify and export on the signed log of 1,000 proxies, in a file and in a topic. The digests of
@@ -31,9 +31,9 @@ func BenchmarkAuditor(b *testing.B) {
 	producer := audittopic.Producer{Topics: audittopic.Topics{Name: "audit"}, Stream: "pod-0/0a1b2c3d", OnError: func(err error) { b.Log(err) },
 		Options: []kgo.Opt{kgo.SeedBrokers(c.Bootstrap()), kgo.ProducerBatchMaxBytes(50 << 10)}} // a batch is one second of one proxy
 	defer producer.Close()
-	runs := make([]fleettest.Run, 1000)
+	runs := make([]logtest.Run, 1000)
 	for i := range runs {
-		runs[i] = fleettest.Run{Key: key, Proxy: fleettest.Proxy{Name: fmt.Sprint("pod-", i), Group: fmt.Sprint("group-", i/50), Topic: fmt.Sprint("orders-", i/50), Partition: int32(i % 50)}}
+		runs[i] = logtest.Run{Key: key, Proxy: logtest.Proxy{Name: fmt.Sprint("pod-", i), Group: fmt.Sprint("group-", i/50), Topic: fmt.Sprint("orders-", i/50), Partition: int32(i % 50)}}
 		runs[i].Start("kafka:audit", nil)
 	}
 	file, err := os.Create(filepath.Join(d, "audit.jsonl.zst"))

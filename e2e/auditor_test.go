@@ -22,9 +22,9 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
-	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
 	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -231,7 +231,7 @@ func (r *auditCluster) copyTopics(t *testing.T, from, to, leftOut string) {
 // testRetention lets the broker expire one partition to empty, and then raises the retention.
 func (r *auditCluster) testRetention(t *testing.T) {
 	const topic = "audit-expiring"
-	run := &fleettest.Run{Proxy: fleettest.Proxy{Name: "pod", Group: "billing", Topic: "orders"}, Key: r.key}
+	run := &logtest.Run{Proxy: logtest.Proxy{Name: "pod", Group: "billing", Topic: "orders"}, Key: r.key}
 	producer := audittopic.Producer{
 		Topics: audittopic.Topics{Name: topic, Retention: 2 * time.Second}, Stream: run.Stream(), OnError: func(err error) { t.Log(err) },
 		Options: []kgo.Opt{kgo.SeedBrokers(r.Bootstrap()), kgo.SASL(scram.Auth{User: "writer", Pass: kafka.Password("writer")}.AsSha256Mechanism())},

@@ -21,13 +21,13 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
-	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // simulatedFleet has 1,000 proxies with a source partition each. They write through the real producer and index.
 type simulatedFleet struct {
-	proxies  [1000]fleettest.Proxy
+	proxies  [1000]logtest.Proxy
 	producer audittopic.Producer
 	lines    int
 	offset   int64
@@ -58,7 +58,7 @@ func BenchmarkFleet(b *testing.B) {
 		Options: []kgo.Opt{kgo.SeedBrokers(c.Bootstrap()), kgo.ProducerBatchMaxBytes(50 << 10)}}} // a batch is one second of one proxy
 	defer f.producer.Close()
 	for i := range f.proxies {
-		f.proxies[i] = fleettest.Proxy{Name: fmt.Sprint("pod-", i), Group: fmt.Sprint("group-", i/50), Topic: fmt.Sprint("orders-", i/50), Partition: int32(i % 50)}
+		f.proxies[i] = logtest.Proxy{Name: fmt.Sprint("pod-", i), Group: fmt.Sprint("group-", i/50), Topic: fmt.Sprint("orders-", i/50), Partition: int32(i % 50)}
 	}
 	noError(b, f.producer.Heartbeat(b.Context(), false))
 	from := "--from=kafka://" + c.Bootstrap() + "/audit"

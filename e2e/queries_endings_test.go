@@ -10,55 +10,56 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
-	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // endings writes a log in which each proxy has one way for a delivery of three records to end, and returns its folder.
 func endings(t *testing.T) string {
 	var lines []string
-	add := func(name string, end func(st.Delivery)) {
-		p := &st.Proxy{Name: name, Group: name}
+	add := func(name string, end func(*logtest.Delivery)) {
+		p := logtest.Sidecar(name).In(name)
 		end(p.Deliver(0, 0, 2, 1))
-		lines = append(lines, p.Lines...)
+		lines = append(lines, p.Written()...)
 	}
-	add("timeout", func(d st.Delivery) { d.Lapse(14, "lock_timeout") })
-	add("refused", func(d st.Delivery) {
+	add("timeout", func(d *logtest.Delivery) { d.Lapse(14, "lock_timeout") })
+	add("refused", func(d *logtest.Delivery) {
 		d.Lapse(14, "lock_timeout")
-		d.Ack(15, "accept", st.Refused)
-		d.Ack(16, "accept", st.Refused)
+		d.Ack(15, "accept", logtest.Refused)
+		d.Ack(16, "accept", logtest.Refused)
 	})
-	add("redelivered", func(d st.Delivery) { d.Lapse(11.99, "redelivered") })
-	add("closed", func(d st.Delivery) { d.Lapse(13, "connection_closed") })
-	add("late", func(d st.Delivery) { d.Ack(13, "accept", st.Accepted) })
-	add("early", func(d st.Delivery) { d.Lapse(5, "redelivered") })
-	add("moved", func(d st.Delivery) { d.Lapse(14, "leader_changed") })
-	add("renewed", func(d st.Delivery) {
-		d.Renew(6, st.Accepted)
-		d.Ack(9, "reject", st.Accepted)
+	add("redelivered", func(d *logtest.Delivery) { d.Lapse(11.99, "redelivered") })
+	add("closed", func(d *logtest.Delivery) { d.Lapse(13, "connection_closed") })
+	add("late", func(d *logtest.Delivery) { d.Ack(13, "accept", logtest.Accepted) })
+	add("early", func(d *logtest.Delivery) { d.Lapse(5, "redelivered") })
+	add("moved", func(d *logtest.Delivery) { d.Lapse(14, "leader_changed") })
+	add("renewed", func(d *logtest.Delivery) {
+		d.RenewAt(6, logtest.Accepted)
+		d.Ack(9, "reject", logtest.Accepted)
 	})
-	add("retried", func(d st.Delivery) {
-		d.Ack(1, "release", st.Refused)
-		d.Ack(2, "release", st.Accepted)
+	add("retried", func(d *logtest.Delivery) {
+		d.Ack(1, "release", logtest.Refused)
+		d.Ack(2, "release", logtest.Accepted)
 	})
-	add("unanswered", func(d st.Delivery) {
-		d.Ack(3, "accept", st.NoAnswer)
+	add("unanswered", func(d *logtest.Delivery) {
+		d.Ack(3, "accept", logtest.NoAnswer)
 		d.Lapse(14, "lock_timeout")
 	})
-	add("marker", func(d st.Delivery) {
-		d.Ack(1, "accept", st.Accepted)
-		d.Proxy.Line("share.acquire", 2, `"lease":{"ranges":[{"first":7,"last":7,"count":1}],"markers":[7],"lock_timeout_ms":12000}`)
-		st.Delivery{Proxy: d.Proxy, At: 2, First: 7, Last: 7, Count: 1}.Lapse(16, "lock_timeout")
+	add("marker", func(d *logtest.Delivery) {
+		d.Ack(1, "accept", logtest.Accepted)
+		d.Line("share.acquire", 2, `"lease":{"ranges":[{"first":7,"last":7,"count":1}],"markers":[7],"lock_timeout_ms":12000}`)
+		marker := logtest.Delivery{Consumer: d.Consumer, At: 2, First: 7, Last: 7, Count: 1, Until: 14}
+		marker.Lapse(16, "lock_timeout")
 	})
-	add("overlap", func(d st.Delivery) {
+	add("overlap", func(d *logtest.Delivery) {
 		d.Lapse(12, "redelivered")
-		d.Proxy.Deliver(12, 0, 2, 2).Ack(15, "accept", st.Accepted)
-		d.Proxy.Line("share.ack", 16, `"ack":{"asked":[{"first":0,"last":2,"type":"accept"}],"forwarded":"same"},"anomalies":["ack_not_held"],`+st.Accepted)
+		d.Deliver(12, 0, 2, 2).Ack(15, "accept", logtest.Accepted)
+		d.Line("share.ack", 16, `"ack":{"asked":[{"first":0,"last":2,"type":"accept"}],"forwarded":"same"},"anomalies":["ack_not_held"],`+logtest.Accepted)
 	})
-	add("unlisted", func(d st.Delivery) {
-		d.Proxy.Deliver(1, 3, 3, 1)
-		listed := `{"first":3,"last":3,"count":1,"acquired":` + d.Proxy.Time(1) + `,"held_ms":1000,"lock_ms":12000}`
-		d.Proxy.Line("share.ack", 2, `"ack":{"delivery":[`+listed+`],"delivery_omitted":1,"asked":[{"first":0,"last":3,"type":"accept"}],"forwarded":"same"},`+st.Accepted)
+	add("unlisted", func(d *logtest.Delivery) {
+		d.Deliver(1, 3, 3, 1)
+		listed := `{"first":3,"last":3,"count":1,"acquired":` + d.Stamp(1) + `,"held_ms":1000,"lock_ms":12000}`
+		d.Line("share.ack", 2, `"ack":{"delivery":[`+listed+`],"delivery_omitted":1,"asked":[{"first":0,"last":3,"type":"accept"}],"forwarded":"same"},`+logtest.Accepted)
 	})
 	files := t.TempDir()
 	noError(t, os.WriteFile(filepath.Join(files, "audit.jsonl"), []byte(strings.Join(lines, "")), 0o644))

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/internal/inspect/findings/findingstest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // reportLoad is a kind of log for BenchmarkReport: 50 pods on 12 partitions, with batches of 20 records.
@@ -26,7 +26,7 @@ type reportLoad struct {
 // write writes about this many lines, and returns how many records they accept.
 func (load reportLoad) write(to io.Writer, lines int) (accepted int64) {
 	const pods, partitions, size = 50, 12, 20
-	log := &findingstest.Log{To: to}
+	log := &logtest.Log{To: to}
 	batches, passes := lines/2, 1
 	if load.troubled {
 		batches = lines * 20 / 46
@@ -34,7 +34,7 @@ func (load reportLoad) write(to io.Writer, lines int) (accepted int64) {
 	if load.byPod {
 		passes = pods
 	}
-	var members []findingstest.Consumer
+	var members []logtest.Consumer
 	for i := range pods {
 		members = append(members, log.Member(fmt.Sprint("billing-7d9f8b6c5-", i)))
 	}
@@ -66,12 +66,12 @@ func (load reportLoad) write(to io.Writer, lines int) (accepted int64) {
 	return accepted
 }
 
-func firstDelivery(d *findingstest.Delivery, fate int) (accepted int64) {
+func firstDelivery(d *logtest.Delivery, fate int) (accepted int64) {
 	size := d.Last - d.First + 1
 	switch fate {
 	case 0:
 		d.Expire()
-		d.Ack(d.At+13, "accept", findingstest.Refused)
+		d.Ack(d.At+13, "accept", logtest.Refused)
 		return 0
 	case 1, 2:
 		d.AckEach(d.At+0.1, func(offset int64) string {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
-	"github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -103,17 +103,19 @@ func TestTellWithLimit(t *testing.T) {
 	for _, c := range []struct {
 		count, limit   int
 		assumed, truly story.State
-		end            func(storytest.Delivery)
+		end            func(*logtest.Delivery)
 	}{
-		{2, 2, story.Released, story.Archived, func(d storytest.Delivery) { d.Ack(2, "release", storytest.Accepted) }},
-		{5, 8, story.Archived, story.Released, func(d storytest.Delivery) { d.Ack(2, "release", storytest.Accepted) }},
-		{2, 2, story.Lapsed, story.Archived, func(d storytest.Delivery) { d.Lapse(2, event.ReasonConnectionClosed) }},
-		{5, 8, story.Archived, story.Lapsed, func(d storytest.Delivery) { d.Lapse(2, event.ReasonConnectionClosed) }},
+		{2, 2, story.Released, story.Archived, func(d *logtest.Delivery) { d.Ack(2, "release", logtest.Accepted) }},
+		{5, 8, story.Archived, story.Released, func(d *logtest.Delivery) { d.Ack(2, "release", logtest.Accepted) }},
+		{2, 2, story.Lapsed, story.Archived, func(d *logtest.Delivery) { d.Lapse(2, event.ReasonConnectionClosed) }},
+		{5, 8, story.Archived, story.Lapsed, func(d *logtest.Delivery) { d.Lapse(2, event.ReasonConnectionClosed) }},
 	} {
-		p := &storytest.Proxy{Name: "a", Limit: 5, LimitSource: event.LimitAssumed}
+		p := logtest.Sidecar("a")
+		p.Limit = 5
+		p.LimitSource = event.LimitAssumed
 		c.end(p.Deliver(1, 7, 7, c.count))
 		l := &log{records: map[place][]*story.Event{}, about: story.Log{HighestCounts: map[string]int{}, GroupStreams: map[string]map[string]bool{"g": {}}}}
-		for _, line := range p.Lines {
+		for _, line := range p.Written() {
 			e, err := story.Parse([]byte(strings.TrimSpace(line)))
 			if err != nil {
 				t.Fatal(err)

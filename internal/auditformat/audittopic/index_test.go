@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 func TestEveryLineLiesInASpan(t *testing.T) {
 	for seed := range uint64(10) {
-		r, x, p := rand.New(rand.NewPCG(seed, 1)), newIndexer(), fleettest.Proxy{Name: "a", Group: `g\",\"partition\":9}`, Topic: "orders"}
+		r, x, p := rand.New(rand.NewPCG(seed, 1)), newIndexer(), logtest.Proxy{Name: "a", Group: `g\",\"partition\":9}`, Topic: "orders"}
 		var spans []*Span
 		now, source, offset, partition := time.Now(), int64(0), int64(0), int32(0)
 		for range 2000 {
@@ -45,7 +45,7 @@ func TestEveryLineLiesInASpan(t *testing.T) {
 }
 
 func TestClaimsGetNoSpans(t *testing.T) {
-	x, p := newIndexer(), fleettest.Proxy{Name: "a", Group: "g", Topic: "orders"}
+	x, p := newIndexer(), logtest.Proxy{Name: "a", Group: "g", Topic: "orders"}
 	acquire, ack, _ := bytes.Cut(p.Settle(nil, 10, 19, 1, "accept"), []byte("\n"))
 	head, _, _ := bytes.Cut(ack, []byte(`"delivery":`))
 	claim := split(append(head, `"delivery":[],"asked":[{"first":0,"last":"9223372036854775806","type":"accept"}]},"verdict":{"state":"unknown"}}`...))

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	. "github.com/ackproxy/ackproxy/internal/inspect/findings/findingstest"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // answers returns the findings and the three answers of the first topic, in a form that a test can write.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	. "github.com/ackproxy/ackproxy/internal/inspect/findings/findingstest"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // read adds lines as the command does, and then destroys them, so that a string that was not copied shows.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	. "github.com/ackproxy/ackproxy/internal/inspect/findings/findingstest"
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 var seeds = flag.Int("seeds", 2, "how many logs the random tests write for each case")

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	. "github.com/ackproxy/ackproxy/internal/inspect/findings/findingstest"
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // untilLast releases records until their last delivery, which it returns.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	. "github.com/ackproxy/ackproxy/internal/inspect/findings/findingstest"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 func TestBlocked(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	. "github.com/ackproxy/ackproxy/internal/inspect/findings/findingstest"
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // This file simulates a broker and its members. Its ledger uses none of the rules of the package.

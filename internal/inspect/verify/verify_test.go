@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // The tests of the command "audit" have the cases. These are about the limits of the package.
@@ -29,9 +29,9 @@ func TestHashesAreForgotten(t *testing.T) {
 	v := New(Options{})
 	v.pending.count = maxPending // as if many other lines waited
 	in := &Input{Log: &Log{}, Ordered: true}
-	honest := &fleettest.Run{Proxy: fleettest.Proxy{Name: "a", Now: noon}}
+	honest := &logtest.Run{Proxy: logtest.Proxy{Name: "a", Now: noon}}
 	honest.Start("stdout", nil)
-	undigested := fleettest.Proxy{Name: "b", Now: noon}
+	undigested := logtest.Proxy{Name: "b", Now: noon}
 	for range 3 * overdueAfter / 200 {
 		honest.Work(100)
 		for range 200 {
@@ -50,7 +50,7 @@ func TestHashesAreForgotten(t *testing.T) {
 
 // However many lines are changed, the first is named and all are counted, in little memory.
 func TestCountlessProblems(t *testing.T) {
-	r := &fleettest.Run{Proxy: fleettest.Proxy{Name: "a", Now: noon}}
+	r := &logtest.Run{Proxy: logtest.Proxy{Name: "a", Now: noon}}
 	r.Start("stdout", nil)
 	r.Work(2 * maxFindings)
 	r.Stop()
@@ -66,14 +66,14 @@ func TestCountlessProblems(t *testing.T) {
 // Whatever replaces a part of a signed log, no line that differs counts as verified, and an export has what was verified.
 func FuzzEdit(f *testing.F) {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-	first := &fleettest.Run{Proxy: fleettest.Proxy{Name: "a", Now: noon}, Key: key}
+	first := &logtest.Run{Proxy: logtest.Proxy{Name: "a", Now: noon}, Key: key}
 	first.Start("file:log", nil)
 	first.Work(1)
 	first.Digest()
 	first.Lose("file:log", 1)
 	first.Digest()
 	first.Work(1)
-	next := &fleettest.Run{Proxy: fleettest.Proxy{Name: "a", Now: noon.Add(time.Hour), Restarts: 1}, Key: key}
+	next := &logtest.Run{Proxy: logtest.Proxy{Name: "a", Now: noon.Add(time.Hour), Restarts: 1}, Key: key}
 	next.Start("file:log", first)
 	next.Work(1)
 	next.Stop()

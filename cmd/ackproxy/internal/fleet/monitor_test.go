@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
-	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 func TestMonitor(t *testing.T) {
 	m, now := newMonitor(), time.Now().Add(-time.Hour) // the brokers' clock is wrong
-	a, b := fleettest.Proxy{Name: "a", Group: "g", Topic: "orders"}, fleettest.Proxy{Name: "b", Group: "g", Topic: "orders"}
+	a, b := logtest.Proxy{Name: "a", Group: "g", Topic: "orders"}, logtest.Proxy{Name: "b", Group: "g", Topic: "orders"}
 	read := func(lines []byte) {
 		for line := range bytes.Lines(lines) {
 			e, _ := story.Parse(line)

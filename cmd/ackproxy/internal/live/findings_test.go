@@ -8,8 +8,8 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
-	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // attention returns the notes that a new viewer gets at a time.
@@ -41,7 +41,7 @@ func feedOf(t *testing.T, lines ...string) *feed {
 }
 
 func TestBlockedPartition(t *testing.T) {
-	lines := st.Long["renewals"](1200)
+	lines := logtest.Long["renewals"](1200)
 	withLag := func(lag int64) Config {
 		w := feedOf(t, lines...).model.windows.Values()[0]
 		told := &sharelag.Group{Partitions: []sharelag.Partition{{Topic: w.topic, TopicID: w.topicID, Partition: w.partition, Lag: &lag}}}
@@ -52,7 +52,7 @@ func TestBlockedPartition(t *testing.T) {
 	if len(notes) != 1 || !f.model.windowView(f.model.windows.Values()[0], after(1201)).Blocked {
 		t.Fatalf("%+v", notes)
 	}
-	if n := notes[0]; n.Kind != "blocked" || n.Records != 500 || n.Since != st.Start.UnixMilli() || n.Example.Offset != 0 || n.Text == "" {
+	if n := notes[0]; n.Kind != "blocked" || n.Records != 500 || n.Since != logtest.Start.UnixMilli() || n.Example.Offset != 0 || n.Text == "" {
 		t.Errorf("%+v", n)
 	}
 	if notes := attention(t, feedOf(t, lines...), withLag(1), after(1201)); len(notes) > 0 {
@@ -68,15 +68,15 @@ func TestBlockedPartition(t *testing.T) {
 
 // Each gap has one note, which ends with the window.
 func TestGapsAreFindings(t *testing.T) {
-	p := &st.Proxy{Name: "a"}
-	p.Deliver(1, 0, 0, 1).Ack(2, "accept", st.Accepted)
-	gap := `"kind":"gap","lost":{"share.ack":7},"from":` + p.Time(2) + `,"to":` + p.Time(3)
+	p := logtest.Sidecar("a")
+	p.Deliver(1, 0, 0, 1).Ack(2, "accept", logtest.Accepted)
+	gap := `"kind":"gap","lost":{"share.ack":7},"from":` + p.Stamp(2) + `,"to":` + p.Stamp(3)
 	p.Control(3, gap)
 	p.Control(3, gap+`,"sink":"file:audit.jsonl"`)
 	silent := Config{Lacks: func() []coverage.Gap {
 		return []coverage.Gap{{Stream: "b/1", Proxy: "b", From: after(2), To: after(12)}}
 	}}
-	f := feedOf(t, p.Lines...)
+	f := feedOf(t, p.Written()...)
 	if got, want := kindsOf(attention(t, f, silent, after(20))), []string{"log_incomplete", "log_incomplete", "audit_gap"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
@@ -87,13 +87,13 @@ func TestGapsAreFindings(t *testing.T) {
 
 // Lines that only the page has missed are no fault of a proxy or a consumer.
 func TestMissedLinesAreNoFinding(t *testing.T) {
-	p := &st.Proxy{Name: "a"}
-	for i := range 3 {
-		p.Deliver(float64(i), i, i, 1).Ack(float64(i)+0.5, "accept", st.Accepted)
+	p := logtest.Sidecar("a")
+	for i := range int64(3) {
+		p.Deliver(float64(i), i, i, 1).Ack(float64(i)+0.5, "accept", logtest.Accepted)
 	}
-	f := feedOf(t, p.Lines[0])
+	f := feedOf(t, p.Written()[0])
 	f.read(source.Batch{Missed: 3, CaughtUp: true}, nil, true)
-	feedLines(t, f.model, p.Lines[4:]...)
+	feedLines(t, f.model, p.Written()[4:]...)
 	if notes := attention(t, f, Config{}, after(60)); len(notes) > 0 {
 		t.Errorf("%+v", notes)
 	}

@@ -11,16 +11,16 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
-	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 func after(seconds float64) time.Time {
-	return st.Start.Add(time.Duration(seconds * float64(time.Second)))
+	return logtest.Start.Add(time.Duration(seconds * float64(time.Second)))
 }
 
 // A record is as old as its delivery, even if the page has only its latest Renews.
 func TestAgeAcrossRenewals(t *testing.T) {
-	lines := st.Long["renewals"](1200)
+	lines := logtest.Long["renewals"](1200)
 	for name, read := range map[string][]string{"all lines": lines, "the last lines": lines[1190:]} {
 		m := newModel()
 		feedLines(t, m, read...)
@@ -29,7 +29,7 @@ func TestAgeAcrossRenewals(t *testing.T) {
 			t.Errorf("%s: %+v", name, member)
 		}
 		runs, err := json.Marshal(m.windowView(m.windows.Values()[0], after(1203)).Runs)
-		want := fmt.Sprintf(`[[0,0,"acquired",1,0,%d,0,false,%d]]`, after(1200+st.Lock).UnixMilli(), st.Start.UnixMilli())
+		want := fmt.Sprintf(`[[0,0,"acquired",1,0,%d,0,false,%d]]`, after(1200+logtest.SidecarLock).UnixMilli(), logtest.Start.UnixMilli())
 		if err != nil || string(runs) != want {
 			t.Errorf("%s: %s, %v, want %s", name, runs, err, want)
 		}
@@ -48,18 +48,18 @@ func clientsOf(v groupsView) (names []string) {
 
 func TestAllMembersWithRates(t *testing.T) {
 	m := newModel()
-	offset := 0
+	offset := int64(0)
 	for i := range 50 {
-		p := &st.Proxy{Name: fmt.Sprint("pod-", i)}
+		p := logtest.Sidecar(fmt.Sprint("pod-", i))
 		for second := range 120 {
 			kind := "accept"
 			if i == 7 && second%4 == 0 {
 				kind = "reject"
 			}
-			p.Deliver(float64(second), offset, offset+1, 1).Ack(float64(second)+0.5, kind, st.Accepted)
+			p.Deliver(float64(second), offset, offset+1, 1).Ack(float64(second)+0.5, kind, logtest.Accepted)
 			offset += 2
 		}
-		feedLines(t, m, p.Lines...)
+		feedLines(t, m, p.Written()...)
 	}
 	s := m.surveyed(after(120))
 	if all := s.groupsFor(""); len(clientsOf(all)) != 50 || all.Members != 50 || all.Omitted != 0 {
@@ -82,9 +82,9 @@ func TestAllMembersWithRates(t *testing.T) {
 func TestSearchReachesOmittedGroups(t *testing.T) {
 	m := newModel()
 	for i := range maxGroupRows + 5 {
-		p := &st.Proxy{Name: fmt.Sprintf("pod-%02d", i), Group: fmt.Sprintf("group-%02d", i)}
+		p := logtest.Sidecar(fmt.Sprintf("pod-%02d", i)).In(fmt.Sprintf("group-%02d", i))
 		p.Deliver(float64(i)/100, 0, 0, 1)
-		feedLines(t, m, p.Lines...)
+		feedLines(t, m, p.Written()...)
 	}
 	s := m.surveyed(after(1))
 	if all := s.groupsFor(""); all.Omitted != 5 || slices.Contains(clientsOf(all), "pod-54") {
@@ -99,16 +99,17 @@ func TestMembersOfEndedProxiesAreGone(t *testing.T) {
 	m := newModel()
 	m.proxyGone = func(stream string, _ time.Time) bool { return stream == "silent/1" }
 	for i, name := range []string{"alive", "stopped", "crashed", "silent"} {
-		p := &st.Proxy{Name: name}
-		p.Deliver(1, i, i, 1).Ack(2, "accept", st.Accepted)
-		p.Deliver(2, 10+i, 10+i, 1)
+		p := logtest.Sidecar(name)
+		offset := int64(i)
+		p.Deliver(1, offset, offset, 1).Ack(2, "accept", logtest.Accepted)
+		p.Deliver(2, 10+offset, 10+offset, 1)
 		switch name {
 		case "stopped":
 			p.Control(3, `"kind":"stop"`)
 		case "crashed":
 			p.Crash(3)
 		}
-		feedLines(t, m, p.Lines...)
+		feedLines(t, m, p.Written()...)
 	}
 	if got := clientsOf(m.surveyed(after(4)).groupsFor("")); !slices.Equal(got, []string{"alive"}) {
 		t.Errorf("the page lists %q", got)
@@ -117,7 +118,7 @@ func TestMembersOfEndedProxiesAreGone(t *testing.T) {
 
 // What the page asks for has a bounded size. Without the parameter, the answer has every event.
 func TestExplainWithoutEvents(t *testing.T) {
-	for name, write := range st.Long {
+	for name, write := range logtest.Long {
 		lines := write(500)
 		l := New(Config{Open: func(context.Context) source.Source {
 			return source.NewReader(strings.NewReader(strings.Join(lines, "")), nil)
@@ -134,7 +135,7 @@ func TestExplainWithoutEvents(t *testing.T) {
 			if err != nil || len(answer.Events) != events || answer.EventCount != len(lines) || events == 0 && len(body) > 16<<10 {
 				t.Errorf("%s%s: %d bytes, %d of %d events, %v", name, parameter, len(body), len(answer.Events), answer.EventCount, err)
 			}
-			if d := answer.Deliveries[0]; name == "renewals" && (d.HeldMs != 0 || d.Renewals != 500 || !d.Until.Equal(after(500+st.Lock))) {
+			if d := answer.Deliveries[0]; name == "renewals" && (d.HeldMs != 0 || d.Renewals != 500 || !d.Until.Equal(after(500+logtest.SidecarLock))) {
 				t.Errorf("a delivery that lasts: %+v", d)
 			}
 		}
@@ -146,12 +147,12 @@ func TestExplainWithoutEvents(t *testing.T) {
 
 // The audit topic has the lines of a session and those of its records in different partitions.
 func TestMemberLeavesInAnyOrderOfLines(t *testing.T) {
-	p := &st.Proxy{Name: "a"}
-	p.Deliver(1, 0, 0, 1).Ack(2, "accept", st.Accepted)
-	p.Line("share.session", 5, `"request":{"closes_session":true},`+st.Accepted)
-	p.Deliver(3, 1, 1, 1).Ack(4, "accept", st.Accepted)
+	p := logtest.Sidecar("a")
+	p.Deliver(1, 0, 0, 1).Ack(2, "accept", logtest.Accepted)
+	p.Line("share.session", 5, `"request":{"closes_session":true},`+logtest.Accepted)
+	p.Deliver(3, 1, 1, 1).Ack(4, "accept", logtest.Accepted)
 	m := newModel()
-	feedLines(t, m, p.Lines...)
+	feedLines(t, m, p.Written()...)
 	if got := clientsOf(m.surveyed(after(6)).groupsFor("")); len(got) > 0 {
 		t.Errorf("the page lists %q", got)
 	}

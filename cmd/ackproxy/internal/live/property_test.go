@@ -10,13 +10,13 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
-	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // simulation plays a broker with members behind proxies whose clocks differ. It knows the true state of each offset.
 type simulation struct {
 	*rand.Rand
-	proxies []*st.Proxy
+	proxies []*logtest.Consumer
 	limit   int
 	now     float64
 	truth   [12]story.State
@@ -26,22 +26,25 @@ func simulate(seed uint64) *simulation {
 	s := &simulation{Rand: rand.New(rand.NewPCG(seed, 7))}
 	s.limit = 2 + s.IntN(5)
 	for i := range 1 + s.IntN(3) {
-		s.proxies = append(s.proxies, &st.Proxy{Name: fmt.Sprint("p", i), Skew: float64(s.IntN(5) - 2), Limit: s.limit, LimitSource: "broker"})
+		p := logtest.Sidecar(fmt.Sprint("p", i))
+		p.Skew = float64(s.IntN(5) - 2)
+		p.Limit = s.limit
+		s.proxies = append(s.proxies, p)
 	}
 	for range 1 + s.IntN(2) { // the second time, the group was reset
-		s.deliver(0, len(s.truth)-1, 1)
+		s.deliver(0, int64(len(s.truth)-1), 1)
 		s.now += 60
 	}
 	return s
 }
 
 // deliver delivers offsets, and lets each part of them end in its own way.
-func (s *simulation) deliver(first, last, count int) {
+func (s *simulation) deliver(first, last int64, count int) {
 	s.now += 0.01 + s.Float64()/2
 	d := s.proxies[s.IntN(len(s.proxies))].Deliver(s.now, first, last, count)
 	end := s.now
 	for ; d.First <= last; d.First = d.Last + 1 {
-		d.Last, s.now = d.First+s.IntN(last-d.First+1), d.At+0.01+s.Float64()/2
+		d.Last, s.now = d.First+s.Int64N(last-d.First+1), d.At+0.01+s.Float64()/2
 		state, next := s.end(d)
 		if state.Waiting() && next > s.limit {
 			state = story.Archived
@@ -58,28 +61,28 @@ func (s *simulation) deliver(first, last, count int) {
 }
 
 // end ends a delivery. It returns the state, and the count of the next delivery.
-func (s *simulation) end(d st.Delivery) (story.State, int) {
+func (s *simulation) end(d *logtest.Delivery) (story.State, int) {
 	switch s.IntN(10) {
 	case 0:
-		d.Ack(s.now, "accept", st.Accepted)
+		d.Ack(s.now, "accept", logtest.Accepted)
 		return story.Accepted, 0
 	case 1:
-		d.Ack(s.now, "reject", st.Accepted)
+		d.Ack(s.now, "reject", logtest.Accepted)
 		return story.Rejected, 0
 	case 2:
-		d.Ack(s.now, "accept", st.NotLeader)
-		d.Lapse(d.At+st.Lock+2, "leader_changed")
+		d.Ack(s.now, "accept", logtest.NotLeader)
+		d.Lapse(d.At+logtest.SidecarLock+2, "leader_changed")
 		return story.Lapsed, d.Count
 	case 3:
-		s.now = d.At + st.Lock
-		d.Ack(s.now+1, "accept", st.Refused)
+		s.now = d.At + logtest.SidecarLock
+		d.Ack(s.now+1, "accept", logtest.Refused)
 		d.Lapse(s.now+2, "lock_timeout")
 		return story.Lapsed, d.Count + 1
 	case 4:
 		d.Lapse(s.now, "connection_closed")
 		return story.Lapsed, d.Count + 1
 	}
-	d.Ack(s.now, "release", st.Accepted)
+	d.Ack(s.now, "release", logtest.Accepted)
 	return story.Released, d.Count + 1
 }
 
@@ -87,7 +90,7 @@ func (s *simulation) end(d st.Delivery) (story.State, int) {
 func (s *simulation) files() []string {
 	var files [][]string
 	for _, p := range s.proxies {
-		for file := range slices.Chunk(p.Lines, 1+s.IntN(10)) {
+		for file := range slices.Chunk(p.Written(), 1+s.IntN(10)) {
 			files = append(files, file, file[s.IntN(len(file)+1):])
 		}
 	}

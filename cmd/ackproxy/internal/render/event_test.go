@@ -8,7 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
-	"github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // On a terminal, each event has one line with the most important facts. Without colour, there are no escape codes.
@@ -26,11 +26,11 @@ func TestTailOnTerminals(t *testing.T) {
 }
 
 func TestEventsOfAFleetNameTheirProxy(t *testing.T) {
-	pod, out := storytest.Proxy{Name: "pod-1"}, new(bytes.Buffer)
+	pod, out := logtest.Sidecar("pod-1"), new(bytes.Buffer)
 	pod.Deliver(1, 0, 0, 1)
 	w := NewEventWriter(out, true)
 	w.Proxy = true
-	if _, err := io.WriteString(w, pod.Lines[0]); err != nil || !strings.HasSuffix(out.String(), "group g, proxy pod-1\n") {
+	if _, err := io.WriteString(w, pod.Written()[0]); err != nil || !strings.HasSuffix(out.String(), "group g, proxy pod-1\n") {
 		t.Error(err, out)
 	}
 }

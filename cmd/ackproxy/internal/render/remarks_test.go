@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // A line of tail has the true offsets, and what the client and the broker really got.
@@ -18,7 +18,7 @@ func TestEventsSayWhatHappened(t *testing.T) {
 		for offset, kind := range kinds {
 			ranges = append(ranges, fmt.Sprintf(`{"first":%d,"last":%[1]d,"type":%q}`, offset, kind))
 		}
-		return `"ack":{"asked":[` + strings.Join(ranges, ",") + `]},` + st.Accepted + ","
+		return `"ack":{"asked":[` + strings.Join(ranges, ",") + `]},` + logtest.Accepted + ","
 	}
 	for _, c := range [][3]string{
 		{"share.ack", ack("accept", "reject", "release", "accept", "reject"), "accept orders/0 0,3 ok, reject 1,4, release 2"},
@@ -29,13 +29,13 @@ func TestEventsSayWhatHappened(t *testing.T) {
 		{"share.ack", ack("accept") + `"policy":[{"action":"close","at":"truncated"}]`, "accept orders/0 0 client got no answer (broker: ok)"},
 		{"share.ack", ack("reject") + `"policy":[{"name":"p","action":"change","ranges":[{"first":0,"last":0,"to":"release"}]}]`, "reject orders/0 0 ok, 0 sent as release, policy p"},
 		{"share.ack", ack("accept") + `"request":{"carrier":"txn_share_acknowledge"}`, "accept orders/0 0 pending in a transaction"},
-		{"share.ack", ack("reject", "reject") + st.Letters(1, 1, "too large"), "reject orders/0 0-1 ok, dead letter 1 without its payload (unavailable: too large)"},
-		{"share.dead_letter", st.Letters(4, 4, ""), "kept orders/0 dead letter 4"},
+		{"share.ack", ack("reject", "reject") + logtest.Letters(1, 1, "too large"), "reject orders/0 0-1 ok, dead letter 1 without its payload (unavailable: too large)"},
+		{"share.dead_letter", logtest.Letters(4, 4, ""), "kept orders/0 dead letter 4"},
 	} {
 		var out bytes.Buffer
-		p := st.Proxy{Name: "a"}
+		p := logtest.Sidecar("a")
 		p.Line(c[0], 0, strings.TrimSuffix(c[1], ","))
-		io.WriteString(&eventWriter{w: &out, look: term.Look{Glyphs: term.ASCII}}, p.Lines[0])
+		io.WriteString(&eventWriter{w: &out, look: term.Look{Glyphs: term.ASCII}}, p.Written()[0])
 		if got := strings.Join(strings.Fields(out.String())[2:], " "); got != c[2] {
 			t.Errorf("%s\nwant %s", got, c[2])
 		}

@@ -14,8 +14,8 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
-	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 type rig struct {
@@ -24,14 +24,14 @@ type rig struct {
 	cluster  *kfake.Cluster
 	topic    *Topic
 	producer *audittopic.Producer
-	proxy    fleettest.Proxy
+	proxy    logtest.Proxy
 }
 
 func newRig(t *testing.T, options ...kfake.Opt) *rig {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
-	r := &rig{T: t, ctx: ctx, proxy: fleettest.Proxy{Name: "pod-a", Group: "billing", Topic: "orders"}}
+	r := &rig{T: t, ctx: ctx, proxy: logtest.Proxy{Name: "pod-a", Group: "billing", Topic: "orders"}}
 	c := testkit.Broker(t, append(options, kfake.NumBrokers(3))...)
 	r.cluster = c
 	seeds := []kgo.Opt{kgo.SeedBrokers(c.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)}
@@ -77,9 +77,9 @@ func TestFindIsCompleteWithoutAScan(t *testing.T) {
 		}
 		r.send(lines)
 	}
-	lagging := fleettest.Proxy{Name: "pod-b", Group: "reports", Topic: "orders", Unnamed: true}
-	late := fleettest.Proxy{Name: "pod-c", Group: "billing", Topic: "orders", Now: time.Now().Add(-time.Hour)}
-	other := fleettest.Proxy{Name: "pod-d", Group: "billing", Topic: "refunds", Unnamed: true}
+	lagging := logtest.Proxy{Name: "pod-b", Group: "reports", Topic: "orders", Unnamed: true}
+	late := logtest.Proxy{Name: "pod-c", Group: "billing", Topic: "orders", Now: time.Now().Add(-time.Hour)}
+	other := logtest.Proxy{Name: "pod-d", Group: "billing", Topic: "refunds", Unnamed: true}
 	traffic(0)
 	r.send(other.Settle(lagging.Settle(nil, 0, 9, 1, "accept"), 0, 9, 1, "accept"))
 	traffic(4000)
@@ -98,7 +98,7 @@ func TestFindIsCompleteWithoutAScan(t *testing.T) {
 // A proxy serves a group even if it never knew the topic's name, and has no line about the record.
 func TestStreamsOfUnnamedLines(t *testing.T) {
 	r := newRig(t)
-	restarted := fleettest.Proxy{Name: "pod-b", Group: "reports", Topic: "orders", Unnamed: true}
+	restarted := logtest.Proxy{Name: "pod-b", Group: "reports", Topic: "orders", Unnamed: true}
 	r.send(r.proxy.Settle(nil, 0, 9, 1, "accept"))
 	r.send(restarted.Settle(nil, 100, 109, 1, "accept"))
 	r.check(r.producer.Heartbeat(r.ctx, true))

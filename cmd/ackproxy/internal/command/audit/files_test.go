@@ -16,7 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
-	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
@@ -58,11 +58,11 @@ func TestTornLines(t *testing.T) {
 	f := newFleet(t)
 	crashed := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
 	for _, length := range []int{3, 60, 400} {
-		torn := linesOf(workHours(&fleettest.Run{Proxy: crashed.Proxy}, 2, 3))[0][:length]
+		torn := linesOf(workHours(&logtest.Run{Proxy: crashed.Proxy}, 2, 3))[0][:length]
 		judged(t, "doubt torn", save(t, append(linesOf(crashed), torn)))
 		judged(t, "ok", save(t, append(linesOf(crashed), torn)), period(0, 1))
 
-		next := &fleettest.Run{Proxy: fleettest.Proxy{Name: "a", Now: hour(3)}}
+		next := &logtest.Run{Proxy: logtest.Proxy{Name: "a", Now: hour(3)}}
 		next.Control("start", fmt.Sprintf(`,"sinks":[%q],"digest_every_ms":1,"previous":[{"sink":%[1]q,"ended":"cut_off","stream":%q,"seq":%d,"torn":true}]`, fileSink, crashed.Stream(), crashed.Seq()))
 		next.Stop()
 		file := save(t, slices.Concat(linesOf(crashed), []string{torn + "\n"}, linesOf(next)))
@@ -82,7 +82,7 @@ func TestLineThatLackedOnlyItsEnd(t *testing.T) {
 	killed.Work(1)
 	lines := linesOf(killed)
 	next := func(torn bool) []string {
-		r := &fleettest.Run{Proxy: fleettest.Proxy{Name: "a", Now: hour(3), Restarts: 9}}
+		r := &logtest.Run{Proxy: logtest.Proxy{Name: "a", Now: hour(3), Restarts: 9}}
 		r.Control("start", fmt.Sprintf(`,"sinks":[%q],"digest_every_ms":1,"previous":[{"sink":%[1]q,"ended":"cut_off","stream":%q,"seq":%d,"torn":%t}]`,
 			fileSink, killed.Stream(), found, torn))
 		return linesOf(stopped(r))
@@ -165,7 +165,7 @@ func TestRunBeforeANewFile(t *testing.T) {
 	judged(t, "missing", save(t, linesOf(first, last)), f.key, period(1, 5))
 	judged(t, "doubt expired", save(t, linesOf(last)), f.key, period(1, 5))
 
-	next := &fleettest.Run{Proxy: fleettest.Proxy{Name: "a", Now: hour(7)}}
+	next := &logtest.Run{Proxy: logtest.Proxy{Name: "a", Now: hour(7)}}
 	next.Control("start", fmt.Sprintf(`,"sinks":[%q,"kafka:a"],"digest_every_ms":1,"previous":[{"sink":%[1]q,"ended":"unknown"},{"sink":"kafka:a","ended":"stopped","stream":%q,"seq":%d}]`, fileSink, last.Stream(), last.Seq()))
 	stopped(next)
 	judged(t, "ok", save(t, linesOf(last, next)), period(5, 8))
@@ -380,7 +380,7 @@ func TestWhileAProxyRotates(t *testing.T) {
 func manyRuns(n int) string {
 	var log bytes.Buffer
 	for i := range n {
-		r := fleettest.Run{Proxy: fleettest.Proxy{Name: fmt.Sprint("pod-", i%100), Restarts: i, Now: tuesday}}
+		r := logtest.Run{Proxy: logtest.Proxy{Name: fmt.Sprint("pod-", i%100), Restarts: i, Now: tuesday}}
 		r.Start("stdout", nil)
 		r.Lines = nil
 		r.Work(1)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
-	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -38,16 +38,16 @@ func newFleet(t *testing.T) *fleet {
 	return &fleet{t: t, private: private, key: "--key=" + public}
 }
 
-func (f *fleet) start(name, sink string, at time.Time, previous *fleettest.Run) *fleettest.Run {
+func (f *fleet) start(name, sink string, at time.Time, previous *logtest.Run) *logtest.Run {
 	f.runs++
-	r := &fleettest.Run{Key: must(auditdigest.ReadPrivateKey(f.private))}
-	r.Proxy = fleettest.Proxy{Name: name, Group: "billing", Topic: "orders", Partition: int32(f.runs), Now: at, Restarts: f.runs}
+	r := &logtest.Run{Key: must(auditdigest.ReadPrivateKey(f.private))}
+	r.Proxy = logtest.Proxy{Name: name, Group: "billing", Topic: "orders", Partition: int32(f.runs), Now: at, Restarts: f.runs}
 	r.Start(sink, previous)
 	return r
 }
 
 // workHours writes six lines and a digest at half past each of these hours.
-func workHours(r *fleettest.Run, from, to int) *fleettest.Run {
+func workHours(r *logtest.Run, from, to int) *logtest.Run {
 	for h := from; h < to; h++ {
 		r.Now = hour(float64(h) + 0.5)
 		r.Work(3)
@@ -56,7 +56,7 @@ func workHours(r *fleettest.Run, from, to int) *fleettest.Run {
 	return r
 }
 
-func linesOf(runs ...*fleettest.Run) (lines []string) {
+func linesOf(runs ...*logtest.Run) (lines []string) {
 	for _, r := range runs {
 		lines = slices.AppendSeq(lines, strings.Lines(string(r.Lines)))
 	}

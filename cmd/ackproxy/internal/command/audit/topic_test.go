@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
-	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 const topicSink = "kafka:audit"
@@ -80,7 +80,7 @@ func (k *topic) index(lines []string) *topic {
 	return k
 }
 
-func (k *topic) heartbeat(at time.Time, runs ...*fleettest.Run) *topic {
+func (k *topic) heartbeat(at time.Time, runs ...*logtest.Run) *topic {
 	for _, r := range runs {
 		k.produce(entry(1, at, audittopic.Entry{Kind: audittopic.KindHeartbeat, Stream: r.Stream()}))
 	}
@@ -99,7 +99,7 @@ func (k *topic) expire(partition int32, before time.Time) *topic {
 	return k
 }
 
-func stopped(r *fleettest.Run) *fleettest.Run {
+func stopped(r *logtest.Run) *logtest.Run {
 	r.Stop()
 	return r
 }

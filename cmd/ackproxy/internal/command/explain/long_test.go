@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
-	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // Whatever repeats itself, the text stays short and says how often, and the JSON keeps every event.
@@ -23,7 +23,7 @@ func TestLongStories(t *testing.T) {
 		"no ends":        {"990 with an unknown end", "more gaps hide"},
 		"late responses": {"the log has 1000 of them"},
 	}
-	for name, write := range st.Long {
+	for name, write := range logtest.Long {
 		t.Run(name, func(t *testing.T) {
 			lines := write(n)
 			log := strings.Join(lines, "")
@@ -51,7 +51,7 @@ func TestLongStories(t *testing.T) {
 
 // BenchmarkLongStory shows that the time for each repetition does not grow with their number.
 func BenchmarkLongStory(b *testing.B) {
-	for name, write := range st.Long {
+	for name, write := range logtest.Long {
 		for _, n := range []int{10_000, 100_000} {
 			b.Run(fmt.Sprint(name, "/", n), func(b *testing.B) {
 				log := strings.Join(write(n), "")

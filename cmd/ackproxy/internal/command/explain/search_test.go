@@ -13,8 +13,8 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
-	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 func TestSearchSourceTopic(t *testing.T) {
@@ -35,7 +35,7 @@ func TestSearchSourceTopic(t *testing.T) {
 		}
 	}
 	topic, _ := kafkaclient.Topic(t.Context(), client, "orders")
-	p := fleettest.Proxy{Name: "pod", Group: "billing", Topic: "orders"}
+	p := logtest.Proxy{Name: "pod", Group: "billing", Topic: "orders"}
 	log := string(p.Settle(nil, 0, 9, 1, "reject")) // of an earlier topic with the same name
 	log += strings.ReplaceAll(string(p.Settle(nil, 0, 3, 1, "accept")), p.TopicID(), audittopic.ID(topic.TopicID))
 	producer := audittopic.Producer{Topics: audittopic.Topics{Name: "audit"}, Options: options, Stream: p.Stream(), OnError: func(err error) { t.Fatal(err) }}

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
-	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // A pod of billing has died, and then seven pods of other groups. Only the first is named, always with one time.
@@ -29,7 +29,7 @@ func TestOnlyPodsThatCanConcernTheRecord(t *testing.T) {
 	beat := func(at time.Time, pod, group string) {
 		put("audit.index", 1, at, fmt.Sprintf(`{"v":1,"kind":"heartbeat","stream":"%s/0a1b2c3d","groups":[%q]}`, pod, group))
 	}
-	p := fleettest.Proxy{Name: "billing-1", Group: "billing", Topic: "orders", Now: start}
+	p := logtest.Proxy{Name: "billing-1", Group: "billing", Topic: "orders", Now: start}
 	put("audit", 0, start, string(p.Settle(nil, 1, 1, 1, "release")))
 	p.Now = start.Add(100 * time.Second)
 	put("audit", 0, p.Now, string(p.Settle(nil, 2, 2, 1, "release")))

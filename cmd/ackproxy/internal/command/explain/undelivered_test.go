@@ -9,43 +9,43 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
-	st "github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // blockAt7 lets a group accept the offsets 0 to last, except 7, which it renews until a time.
-func blockAt7(p *st.Proxy, last int, until float64) {
-	p.Deliver(1, 0, 6, 1).Ack(1.1, "accept", st.Accepted)
+func blockAt7(p *logtest.Consumer, last int64, until float64) {
+	p.Deliver(1, 0, 6, 1).Ack(1.1, "accept", logtest.Accepted)
 	held := p.Deliver(1, 7, 7, 1)
-	p.Deliver(2, 8, last, 1).Ack(2.1, "accept", st.Accepted)
+	p.Deliver(2, 8, last, 1).Ack(2.1, "accept", logtest.Accepted)
 	for at := 3.0; at < until; at += 5 {
-		held.Renew(at, st.Accepted)
+		held.RenewAt(at, logtest.Accepted)
 	}
 }
 
 // The log alone tells why group g has no delivery of offset 3000, which group h has accepted.
 func TestUndeliveredByTheLog(t *testing.T) {
 	for name, one := range map[string]struct {
-		write func(*st.Proxy)
+		write func(*logtest.Consumer)
 		want  string // the reason, and the oldest unsettled offset
 	}{
-		"a full window":            {func(p *st.Proxy) { blockAt7(p, 2006, 4) }, "blocked 7"},
-		"a small window, for long": {func(p *st.Proxy) { blockAt7(p, 106, 60) }, "blocked 7"},
-		"a long job":               {func(p *st.Proxy) { blockAt7(p, 20, 60) }, "not_reached 7"},
-		"a busy group":             {func(p *st.Proxy) { p.Deliver(3, 0, 1999, 1) }, "not_reached 0"},
-		"a backlog":                {func(p *st.Proxy) { p.Deliver(1, 0, 9, 1).Ack(2, "accept", st.Accepted) }, "not_reached 0"},
-		"a reset": {func(p *st.Proxy) {
-			p.Deliver(1, 0, 9, 1).Ack(2, "accept", st.Accepted)
+		"a full window":            {func(p *logtest.Consumer) { blockAt7(p, 2006, 4) }, "blocked 7"},
+		"a small window, for long": {func(p *logtest.Consumer) { blockAt7(p, 106, 60) }, "blocked 7"},
+		"a long job":               {func(p *logtest.Consumer) { blockAt7(p, 20, 60) }, "not_reached 7"},
+		"a busy group":             {func(p *logtest.Consumer) { p.Deliver(3, 0, 1999, 1) }, "not_reached 0"},
+		"a backlog":                {func(p *logtest.Consumer) { p.Deliver(1, 0, 9, 1).Ack(2, "accept", logtest.Accepted) }, "not_reached 0"},
+		"a reset": {func(p *logtest.Consumer) {
+			p.Deliver(1, 0, 9, 1).Ack(2, "accept", logtest.Accepted)
 			p.Deliver(3, 5000, 5009, 1)
 		}, "passed 0"},
-		"a later start": {func(p *st.Proxy) { p.Deliver(3, 5000, 5009, 1) }, "passed 0"},
-		"only a claim": {func(p *st.Proxy) {
-			p.Line("share.ack", 1, `"ack":{"asked":[{"first":0,"last":9,"type":"accept"}],"forwarded":"same"},`+st.Refused)
+		"a later start": {func(p *logtest.Consumer) { p.Deliver(3, 5000, 5009, 1) }, "passed 0"},
+		"only a claim": {func(p *logtest.Consumer) {
+			p.Line("share.ack", 1, `"ack":{"asked":[{"first":0,"last":9,"type":"accept"}],"forwarded":"same"},`+logtest.Refused)
 		}, ""},
 	} {
-		g, h := &st.Proxy{Name: "a"}, &st.Proxy{Name: "b", Group: "h"}
+		g, h := logtest.Sidecar("a"), logtest.Sidecar("b").In("h")
 		one.write(g)
-		h.Deliver(1, 3000, 3000, 1).Ack(2, "accept", st.Accepted)
-		log := strings.Join(slices.Concat(g.Lines, h.Lines), "")
+		h.Deliver(1, 3000, 3000, 1).Ack(2, "accept", logtest.Accepted)
+		log := strings.Join(slices.Concat(g.Written(), h.Written()), "")
 		for _, input := range []string{"-", clitest.ConfigFile(t, log)} {
 			r := clitest.Reading(log, "explain", "orders/0/3000", input, "-o", "json")
 			accepted, other, _ := strings.Cut(r.Out, "\n")
@@ -66,9 +66,9 @@ func TestUndeliveredByTheLog(t *testing.T) {
 }
 
 func TestCommandForTheBlockingRecord(t *testing.T) {
-	p := &st.Proxy{Name: "a", Group: "it's"}
+	p := logtest.Sidecar("a").In("it's")
 	blockAt7(p, 2006, 60)
-	r := clitest.Reading("", "explain", "orders/0/3000", clitest.ConfigFile(t, strings.Join(p.Lines, "")))
+	r := clitest.Reading("", "explain", "orders/0/3000", clitest.ConfigFile(t, strings.Join(p.Written(), "")))
 	commands := clitest.Suggested(t, r.Out)
 	if r.Status != 1 || len(commands) != 1 || !strings.Contains(r.Out, "waits behind a blocked offset") {
 		t.Fatalf("%+v", r)
@@ -80,11 +80,11 @@ func TestCommandForTheBlockingRecord(t *testing.T) {
 
 // A gap counts only if the group can have had the record during it.
 func TestUndeliveredNamesGaps(t *testing.T) {
-	p := &st.Proxy{Name: "a"}
+	p := logtest.Sidecar("a")
 	p.Control(1, `"kind":"missed","outcomes":3`)
-	p.Deliver(600, 0, 9, 1).Ack(601, "accept", st.Accepted)
+	p.Deliver(600, 0, 9, 1).Ack(601, "accept", logtest.Accepted)
 	p.Crash(602)
-	r := clitest.Reading(strings.Join(p.Lines, ""), "explain", "orders/0/10")
+	r := clitest.Reading(strings.Join(p.Written(), ""), "explain", "orders/0/10")
 	if !strings.Contains(r.Out, "before ackproxy was killed") || strings.Contains(r.Out, "missed") {
 		t.Errorf("%+v", r)
 	}
@@ -92,12 +92,12 @@ func TestUndeliveredNamesGaps(t *testing.T) {
 
 // Without a login for the groups, an aborted record must not look as if a member had gone around the proxies.
 func TestAbortedWithUnknownSettings(t *testing.T) {
-	p := &st.Proxy{Name: "a"}
+	p := logtest.Sidecar("a")
 	p.Deliver(1, 0, 1, 1)
 	p.Deliver(2, 4, 5, 1)
 	u := story.Undelivered{Record: story.Record{Group: "g", Offset: 2}, Progress: &story.Progress{}, Log: &story.Log{},
 		Source: &story.SourcePartition{Partitions: 1, End: 6, StableEnd: 6, Content: story.ContentAborted}}
-	for _, line := range p.Lines {
+	for _, line := range p.Written() {
 		e, _ := story.Parse([]byte(line))
 		u.Progress.Add(e)
 	}

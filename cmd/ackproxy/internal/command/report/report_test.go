@@ -20,13 +20,13 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
-	"github.com/ackproxy/ackproxy/internal/inspect/findings/findingstest"
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // healthy returns ten minutes of two pods. The next offset is 1000.
-func healthy() *findingstest.Log {
-	l := new(findingstest.Log)
+func healthy() *logtest.Log {
+	l := new(logtest.Log)
 	for i := range int64(100) {
 		l.Member([]string{"pod-a", "pod-b"}[i%2]).Deliver(float64(6*i), 10*i, 10*i+9, 1).Ack(float64(6*i)+0.25, "accept")
 	}
@@ -34,7 +34,7 @@ func healthy() *findingstest.Log {
 }
 
 // troubled adds another partition, with a crash in the first minute and a Reject in the last.
-func troubled() *findingstest.Log {
+func troubled() *logtest.Log {
 	l := healthy()
 	a, b := l.Member("pod-a"), l.Member("pod-b")
 	a.Partition = 1
@@ -183,7 +183,7 @@ func TestStatuses(t *testing.T) {
 
 func TestNamesStayText(t *testing.T) {
 	for _, name := range []string{"a b", "it's $(echo x) `echo y`", "--all", "x\x1b[2J\nLOST \u202e'\\", "=x", "~"} {
-		var l findingstest.Log
+		var l logtest.Log
 		m := l.Member("pod-a")
 		m.Group = name
 		m.Client = name
@@ -207,7 +207,7 @@ func TestNamesStayText(t *testing.T) {
 }
 
 func TestLongReportIsCut(t *testing.T) {
-	var l findingstest.Log
+	var l logtest.Log
 	for i := range 30 {
 		m := l.Member(fmt.Sprint("pod-", i))
 		m.Topic = fmt.Sprint("topic-", i)
@@ -240,7 +240,7 @@ func TestTopic(t *testing.T) {
 	}
 	defer producer.Close()
 	l := troubled()
-	l.Member("pod-a").Deliver(295, 1000, 1000, findingstest.Limit, 1000).Expire() // a marker, just before --since
+	l.Member("pod-a").Deliver(295, 1000, 1000, logtest.Limit, 1000).Expire() // a marker, just before --since
 	var records []*kgo.Record
 	for i, line := range l.Lines() {
 		records = append(records, &kgo.Record{Topic: "audit", Value: []byte(line), Timestamp: timeOfLine([]byte(line)).Add(time.Duration(i) * time.Millisecond)})

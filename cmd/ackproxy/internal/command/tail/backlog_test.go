@@ -10,8 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
-	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
-	"github.com/ackproxy/ackproxy/internal/inspect/story/storytest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // The log has 31 Rejects, one a minute, among 12,000 lines of two proxies.
@@ -20,7 +19,7 @@ func TestLastThatMatch(t *testing.T) {
 	producer := audittopic.Producer{Topics: audittopic.Topics{Name: "audit", Partitions: 2}, Options: []kgo.Opt{kgo.SeedBrokers(broker)},
 		Stream: "a/0a1b2c3d", OnError: func(err error) { t.Log(err) }}
 	defer producer.Close()
-	proxies := []*fleettest.Proxy{{Name: "a", Group: "billing", Topic: "orders"}, {Name: "b", Group: "billing", Topic: "orders", Partition: 1}}
+	proxies := []*logtest.Proxy{{Name: "a", Group: "billing", Topic: "orders"}, {Name: "b", Group: "billing", Topic: "orders", Partition: 1}}
 	start := time.Now().Add(-time.Hour).Truncate(time.Second)
 	minute := func(n int) string { return start.Add(time.Duration(n) * time.Minute).Format(time.RFC3339) }
 	var log []byte
@@ -73,14 +72,14 @@ func TestLastThatMatch(t *testing.T) {
 
 // One Reject among Accepts leads its line if the user asks for it.
 func TestAskedAcknowledgementLeads(t *testing.T) {
-	p := &storytest.Proxy{Name: "a"}
+	p := logtest.Sidecar("a")
 	p.Deliver(1, 0, 9, 1)
 	p.Line("share.ack", 2, `"ack":{"asked":[{"first":0,"last":2,"type":"accept"},{"first":3,"last":3,"type":"reject"},{"first":4,"last":9,"type":"accept"}],"forwarded":"same"},`+
-		storytest.Letters(3, 3, "")+","+storytest.Accepted)
+		logtest.Letters(3, 3, "")+","+logtest.Accepted)
 	for args, want := range map[string]string{
 		"--type ack": "accept", "--type reject": "reject", "--type ack --offset 3": "reject", "--type dead_letter --until now": "reject", "--type got --until 23:59": "got",
 	} {
-		r := clitest.Reading(strings.Join(p.Lines, ""), strings.Fields("tail "+args)...)
+		r := clitest.Reading(strings.Join(p.Written(), ""), strings.Fields("tail "+args)...)
 		if words := strings.Fields(r.Out); strings.Count(r.Out, "\n") != 1 || words[2] != want {
 			t.Errorf("%s: %+v", args, r)
 		}

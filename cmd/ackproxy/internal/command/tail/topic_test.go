@@ -12,7 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
-	"github.com/ackproxy/ackproxy/internal/inspect/source/fleettest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // auditTopic stores lines in the topic audit, in their order, and returns the flag that reads it.
@@ -32,7 +32,7 @@ func auditTopic(t *testing.T, broker string, lines ...string) string {
 // A line without the name of its topic matches by its id, wherever the line with the name is, and whatever the other
 // filters say about that line.
 func TestTopicOfUnnamedLines(t *testing.T) {
-	p := &fleettest.Proxy{Name: "a", Now: time.Now().Add(-time.Hour)}
+	p := &logtest.Proxy{Name: "a", Now: time.Now().Add(-time.Hour)}
 	offset := int64(0)
 	line := func(group, topic string, named bool) string {
 		p.Group, p.Topic, p.Unnamed = group, topic, !named
@@ -92,7 +92,7 @@ func TestTopicIDFromTheCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &fleettest.Proxy{Name: "a", Group: "billing", Topic: "shipments", Unnamed: true, Now: time.Now().Add(-time.Hour)}
+	p := &logtest.Proxy{Name: "a", Group: "billing", Topic: "shipments", Unnamed: true, Now: time.Now().Add(-time.Hour)}
 	line := strings.Replace(string(p.Acquire(nil, 1, 1, 1)), p.TopicID(), codec.UUID(created.ID).String(), 1)
 	args := []string{"tail", auditTopic(t, broker, line), "-o", "json", "--until", "1m", "--topic"}
 	for topic, want := range map[string]string{"shipments": line, "another": ""} {

@@ -1,4 +1,4 @@
-package fleettest
+package logtest
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // Run is a Proxy whose log has a start, digests and a stop. Its clock is Proxy.Now, so a test can write days in a moment.
@@ -33,9 +34,14 @@ func (r *Run) write(lines []byte) {
 	}
 }
 
+func (r *Run) nextHeader(typ string) []byte {
+	r.seq++
+	return appendHeader(nil, typ, r.Now, r.Stream(), r.seq)
+}
+
 func (r *Run) openControl(kind, members string) []byte {
 	r.advance(time.Millisecond)
-	return fmt.Appendf(r.header(nil, "audit.control"), `,"time":{"event":"%s"},"proxy":{"instance":"%s","version":"1.4.0"},"control":{"kind":"%s"%s`,
+	return fmt.Appendf(r.nextHeader(event.TypeControl), `,"time":{"event":%s},"proxy":{"instance":%q,"version":"test"},"control":{"kind":%q%s`,
 		stamp(r.Now), r.Name, kind, members)
 }
 
@@ -77,8 +83,11 @@ func (r *Run) Work(n int) {
 // Late writes the line of an acknowledgement that was requested at an earlier time.
 func (r *Run) Late(requested time.Time) {
 	r.advance(time.Millisecond)
-	line := r.open(nil, "share.ack", fmt.Sprintf(`"request":"%s","reply":null`, stamp(requested)))
-	r.write(append(line, `,"ack":{"delivery":[],"asked":[{"first":7,"last":7,"type":"reject"}]},"verdict":{"state":"unknown"}}`+"\n"...))
+	m := new(Log).Member(r.Name)
+	m.Group = r.Group
+	m.Topic = r.Topic
+	r.write(fmt.Appendf(r.nextHeader(event.TypeAck), `,"time":{"request":%s,"reply":null},"proxy":{"instance":%q,"version":"test"},%s`+
+		`"ack":{"delivery":[],"asked":[{"first":7,"last":7,"type":"reject"}]},"verdict":{"state":"unknown"}}`+"\n", stamp(requested), r.Name, m.actorAndTarget()))
 }
 
 // Lose lets a sink lose the lines of n fetches, and writes the gap line.
@@ -88,7 +97,7 @@ func (r *Run) Lose(sink string, n int) {
 	from := r.Now
 	r.Work(n)
 	r.Lines = r.Lines[:kept]
-	r.Control("gap", fmt.Sprintf(`,"reason":"sink_error","sink":%q,"first_seq":%d,"last_seq":%d,"lost":{"share.ack":%d,"share.acquire":%d},"from":"%s","to":"%s"`,
+	r.Control("gap", fmt.Sprintf(`,"reason":"sink_error","sink":%q,"first_seq":%d,"last_seq":%d,"lost":{"share.ack":%d,"share.acquire":%d},"from":%s,"to":%s`,
 		sink, first, r.seq, n, n, stamp(from), stamp(r.Now)))
 }
 

@@ -1,0 +1,93 @@
+package logtest
+
+import (
+	"fmt"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// Consumer is a member that works on one partition. Change the fields of a copy for another one.
+type Consumer struct {
+	*Log
+	Proxy, Host, Client, ID, Principal   string
+	Group, Topic                         string
+	Partition                            int
+	WithoutTopicName, WithoutAcquireLine bool
+}
+
+// Member returns a member of the group billing behind a sidecar, on partition 0 of the topic orders.
+func (l *Log) Member(proxy string) Consumer {
+	return Consumer{Log: l, Proxy: proxy, Host: "127.0.0.1", Client: "worker", ID: "member-of-" + proxy, Principal: "User:billing", Group: "billing", Topic: "orders"}
+}
+
+// SidecarLock is the duration of the locks of a Sidecar, in seconds.
+const SidecarLock = 12
+
+// Sidecar returns the one member of a new log, in the group g. Proxy, client and member have the same name. The log has
+// the delivery limit only once Limit is set.
+func Sidecar(name string) *Consumer {
+	log := &Log{Lock: SidecarLock, omitsUsualLimit: true, infersEnds: true}
+	m := log.Member(name)
+	m.Client = name
+	m.ID = name
+	m.Group = "g"
+	return &m
+}
+
+// In moves the member to another group, and returns it.
+func (m *Consumer) In(group string) *Consumer {
+	m.Group = group
+	return m
+}
+
+// Control adds a control line of the member's proxy.
+func (m Consumer) Control(at float64, members string) { m.Log.Control(m.Proxy, at, members) }
+
+// Crash adds the line that reports that the member's proxy was killed.
+func (m Consumer) Crash(at float64) {
+	m.Control(at, `"kind":"start","previous":[{"ended":"cut_off","stream":"`+m.Proxy+`/1"}]`)
+}
+
+// TopicID returns the id of a topic.
+func TopicID(name string) string { return (name + "AAAAAAAAAAAAAAAAAAAAAA")[:22] }
+
+// Line adds a line. rest has its members after "target".
+func (m Consumer) Line(typ string, at float64, rest string) { m.line(typ, at, 0, rest) }
+
+func (m Consumer) line(typ string, at, took float64, rest string) {
+	if m.actors == nil {
+		m.actors = map[Consumer]string{}
+	}
+	if m.actors[m] == "" {
+		m.actors[m] = m.actorAndTarget()
+	}
+	m.add(m.Proxy, typ, at, took, m.actors[m]+rest)
+}
+
+func (m Consumer) actorAndTarget() string {
+	topic := quote(m.Topic)
+	if m.WithoutTopicName {
+		topic = "null"
+	}
+	return fmt.Sprintf(`"actor":{"principal":%s,"principal_source":"sasl:SCRAM-SHA-512","verified_by":"broker","address":"%s:55832",`+
+		`"address_source":"socket","claimed":{"client_id":%s,"software":"apache-kafka-java/4.4.0"},"member_id":%s},"target":{"broker_id":1,"upstream":"kafka-1.kafka:9092",`+
+		`"group":%s,"topic":%s,"topic_id":%s,"topic_name_from":"metadata-cache","partition":%d},`,
+		quote(m.Principal), m.Host, quote(m.Client), quote(m.ID), quote(m.Group), topic, quote(TopicID(m.Topic)), m.Partition)
+}
+
+// request returns the member of a line for the nth request of a session.
+func request(n int64, closes bool) string {
+	return fmt.Sprintf(`"request":{"api":"ShareAcknowledge","carrier":"share_acknowledge","api_key":79,"api_version":2,"correlation_id":%d,"connection":"c-6",`+
+		`"session_epoch":%d,"closes_session":%t,"renew_ack":false,"decode":"exact"}`, n+17, n+1, closes)
+}
+
+// Close adds the end of the member's session.
+func (m Consumer) Close(at float64, verdict string) {
+	m.Line(event.TypeSession, at, request(1413, true)+","+verdict+`,"anomalies":[]`)
+}
+
+// Claim adds an acknowledgement of records that the proxy has not seen delivered.
+func (m Consumer) Claim(at float64, first, last int64, kind, verdict string) {
+	m.Line(event.TypeAck, at, fmt.Sprintf(`%s,"ack":{"delivery":[],"asked":[{"first":%d,"last":%d,"type":%q}],"forwarded":"same"},%s,"anomalies":["ack_not_held"]`,
+		request(1413, false), first, last, kind, verdict))
+}
