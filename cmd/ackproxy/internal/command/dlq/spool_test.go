@@ -161,7 +161,8 @@ func TestStrandedSpool(t *testing.T) {
 	} {
 		r := clitest.InProcess(t, "validate", "-c", clitest.ConfigFile(t, fmt.Sprintf("state: {dir: %q}\n", state)+c.policies))
 		want := "state.dir: dead letters wait in " + filepath.Join(state, "dlq-dead") + ", but no policy delivers them (keep a dlq policy with the name \"dead\""
-		if got := strings.Contains(r.Err, want); got != c.warned || strings.Count(r.Err, "\n") > 1 {
+		lines := strings.Count(r.Err, "\n") - strings.Count(r.Err, "on_failure: has no spool") // that warning has its own test
+		if got := strings.Contains(r.Err, want); got != c.warned || lines > 1 {
 			t.Errorf("%s: status %d: %s%s", name, r.Status, r.Out, r.Err)
 		}
 	}
