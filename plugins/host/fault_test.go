@@ -29,6 +29,7 @@ func (p *Plugin) pid(t testing.TB) int {
 	s := p.session.Load()
 	if s == nil {
 		t.Fatal(p.Ready())
+		return 0 // staticcheck does not know that Fatal of an interface ends the test
 	}
 	pid, err := strconv.Atoi(s.process.ID())
 	if err != nil {
