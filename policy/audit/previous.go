@@ -24,8 +24,9 @@ func (o *output) noteLastLine(text []byte) *Event {
 }
 
 // resumeFile finds out how the previous run has ended its log. Lines in the backlog belong to that log: the file gets them
-// before the start line. predecessor is what the head says of the run before.
-func (o *output) resumeFile(predecessor *journal.Run, report func(error)) {
+// before the start line. The head says which run was the one before.
+func (o *output) resumeFile(s *storage) {
+	predecessor := &s.previous
 	tail := o.file.Tail()
 	last := o.noteLastLine(tail)
 	if o.file.Shared() && last != nil && last.Stream.ID != predecessor.Stream { // that run may still be alive
@@ -36,17 +37,21 @@ func (o *output) resumeFile(predecessor *journal.Run, report func(error)) {
 		waiting, _ := backlog.Peek(make([]byte, sink.WriteSize+line.MaxLine)) // the cursor reports damage
 		written := o.file.Resume(waiting)
 		if err := backlog.Discard(int64(written)); err != nil {
-			report(err)
+			s.report(err)
 		}
 	}
 
 	o.previous = Previous{Sink: o.config.Name, Ended: Unknown, Torn: o.file.Torn()}
-	if last == nil {
-		// The file was rotated between the runs. Without this link, the run before could be removed without a trace.
-		if isNew := tail != nil && len(tail) == 0; isNew && predecessor.Stream != "" {
+	rotated := last == nil && tail != nil && len(tail) == 0
+	if rotated || last != nil && s.wroteAfter(last) {
+		// Without this link, the lines of the run before could be gone without a trace.
+		if predecessor.Stream != "" {
 			o.previous.Stream = predecessor.Stream
 			o.previous.Seq = predecessor.Last()
 		}
+		return
+	}
+	if last == nil {
 		return
 	}
 	o.previous.Stream = last.Stream.ID
@@ -55,6 +60,20 @@ func (o *output) resumeFile(predecessor *journal.Run, report func(error)) {
 	if !o.previous.Torn && last.Control != nil && last.Control.Kind == event.KindStop {
 		o.previous.Ended = Stopped
 	}
+}
+
+// wroteAfter reports whether the run before has written lines that should follow the last one of a file. Then the file is an
+// older copy, or that run has written elsewhere, as below the mount point of a volume that was missing.
+func (s *storage) wroteAfter(last *Event) bool {
+	run := &s.previous
+	switch {
+	case run.Stored.IsZero():
+		return false
+	case last.Stream.ID != run.Stream:
+		return last.At().Before(run.Stored)
+	}
+	// A file that had no room ends early, too. Then the journal still has the count of the loss.
+	return run.Stopped && last.Stream.Seq < run.Last() && len(s.leftovers.Records) == 0 && s.leftovers.Unsaved.Events == 0
 }
 
 // previousRun says how the previous run has ended by the head, for a sink that cannot be read back.

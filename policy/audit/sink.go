@@ -175,7 +175,7 @@ func (a *Auditor) openSink(o *output, s Sink, room int64, cfg Config) (err error
 		o.file, err = sink.OpenFile(s.Path, (*sink.Rotation)(s.Rotate), report)
 		if err == nil {
 			o.sink = o.file
-			o.resumeFile(&a.storage.previous, a.storage.report)
+			o.resumeFile(a.storage)
 		}
 	case Kafka:
 		err = a.openKafka(o, s, room, cfg)

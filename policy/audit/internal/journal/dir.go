@@ -51,6 +51,7 @@ type Dir struct {
 	lock     *flock.Flock // nil: the directory is not in use yet
 	lockInfo fs.FileInfo
 	adopted  bool // the directory was that of a proxy with other sinks
+	resumed  bool // its last user is known to have had the same sinks
 }
 
 // NewDir returns a directory that is not open yet. report gets what the journal has noticed and repaired.
@@ -162,7 +163,9 @@ func (d *Dir) take(path string) error {
 	if d.lock != nil {
 		_ = d.lock.Unlock() // its file is gone
 	}
-	d.adopted = !readOwner(path).related(d.Owner)
+	former := readOwner(path)
+	d.adopted = !former.related(d.Owner)
+	d.resumed = former.equal(d.Owner) && former.StateDir == d.Owner.StateDir
 	d.storeOwner(path)
 	d.path = path
 	d.lock = lock

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"time"
 )
 
 const (
@@ -38,6 +39,9 @@ type Run struct {
 	Mount       string   `json:"mount,omitempty"`       // as Dir.Mount returned it; Store sets it
 	DigestEnds  []uint64 `json:"digest_ends,omitempty"` // the last line of each digest that the run has made of these lines
 	Unconfirmed bool     `json:"-"`                     // a sink may lack the lines
+
+	// Stored is when the run last wrote its head. It is zero unless the run is known to have had the same sinks.
+	Stored time.Time `json:"-"`
 }
 
 // Last returns the number of the last line.
@@ -69,7 +73,10 @@ func (d *Dir) readHead(name string) (*Head, Run, error) {
 	run := Run{Hashes: hashes[:len(hashes)-len(hashes)%sha256.Size]}
 	// A power failure can leave zeros. A digest over them would call intact lines changed.
 	if json.Unmarshal(line, &run) != nil || run.First == 0 || len(run.Hashes) == 0 || bytes.Contains(hashes, make([]byte, 8)) {
-		run = Run{}
+		return head, Run{}, nil
+	}
+	if info, err := f.Stat(); err == nil && d.resumed {
+		run.Stored = info.ModTime()
 	}
 	return head, run, nil
 }

@@ -108,3 +108,32 @@ func TestZerosInFront(t *testing.T) {
 		}
 	}
 }
+
+// The file of a log is replaced by an older copy while the proxy is stopped. Only the journal knows of the later lines.
+func TestFileIsRestoredFromABackup(t *testing.T) {
+	t.Parallel()
+	for name, cut := range map[string]func(firstRun, both string) string{
+		"a run is gone": func(firstRun, _ string) string { return firstRun },
+		"a run lacks its end": func(firstRun, both string) string {
+			return firstRun + strings.SplitAfter(both[len(firstRun):], "\n")[0]
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			sink := audit.Sink{Type: audit.File, Path: dir + "/audit.jsonl"}
+			logAfterRun := func() string {
+				must(0, run(t, sink, dir, "", 5).Close(t.Context()))
+				return string(must(os.ReadFile(sink.Path)))
+			}
+			firstRun := logAfterRun()
+			both := logAfterRun()
+			expect(t, 0, "ok: 14 of 14 lines", "--strict", sink.Path)
+			// File times are as coarse as the kernel's tick, and these runs are shorter.
+			must(0, os.Chtimes(dir+"/audit/audit/head", time.Time{}, time.Now()))
+
+			must(0, os.WriteFile(sink.Path, []byte(cut(firstRun, both)), 0o600))
+			logAfterRun()
+			expect(t, 1, "missing", sink.Path)
+		})
+	}
+}
