@@ -40,5 +40,9 @@ func (p *Policy) countLosses(all []loss) {
 
 func (p *Policy) countLoss(l loss) {
 	offsets := float64(l.last) - float64(l.first) + 1
-	p.metrics.lostWithout.Add(offsets - float64(p.recent.durableIn(l.sharePartition, l.first, l.last)))
+	lost := offsets - float64(p.recent.durableIn(l.sharePartition, l.first, l.last))
+	p.metrics.lostWithout.Add(lost)
+	if lost > 0 {
+		p.notices.say("the broker has given up records that have no dead letter (ackproxy report --records lost lists them)", time.Minute)
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -56,6 +57,21 @@ func (w *work) verdict() policy.Verdict {
 		v.Edits = nil // nothing is forwarded
 	}
 	return v
+}
+
+// unwrittenEffects says what each choice of on_failure means for the operator.
+var unwrittenEffects = map[fate]string{
+	released:  "rejected records are released, and use up their deliveries",
+	withheld:  "acknowledgements of their partitions are withheld, which also holds up other records",
+	forwarded: "rejected records are lost",
+	closed:    "connections are closed",
+}
+
+// warnUnwritten logs why dead letters reach neither their topic nor the spool. The breaker logs by itself.
+func (p *Policy) warnUnwritten(f fate, err error) {
+	if effect := unwrittenEffects[f]; effect != "" && err != nil && !errors.Is(err, errBreaker) {
+		p.notices.say(fmt.Sprintf("dead letters cannot be written (%s), so %s", cause(err), effect), time.Minute)
+	}
 }
 
 // wantsSpool reports whether the spool is the first choice that may work.
@@ -207,6 +223,7 @@ func (w *work) tally(v *policy.Verdict) {
 			text += " (" + cause(errs[f]) + ")"
 		}
 		words = append(words, text)
+		w.policy.warnUnwritten(fate(f), errs[f])
 	}
 	if last > 0 { // explain of earlier releases looks for this text
 		words = append(words, fmt.Sprintf("%d for a release at the delivery limit", last))

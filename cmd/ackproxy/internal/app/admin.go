@@ -32,7 +32,7 @@ func newAdminServer(ln net.Listener, a *App) *AdminServer {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { answerProbe(w, a.watchdog.Err()) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		err := errors.Join(a.server.Ready(), a.pluginsReady())
+		err := errors.Join(a.server.Ready(), a.pluginsReady(), a.watchdog.Err())
 		if a.draining.Load() {
 			err = errors.New("draining")
 		}

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
+
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
@@ -182,5 +184,19 @@ func TestStrandedSpool(t *testing.T) {
 	out, _ := clitest.Command(t, "run", "--listen", clitest.HangsUp(t), "--admin", "none", "--audit", "none", "--state", state).CombinedOutput()
 	if !strings.Contains(string(out), `"level":"warn"`) || !strings.Contains(string(out), "no policy delivers them") {
 		t.Errorf("run says %s", out)
+	}
+}
+
+// Another topic matches the template, so only the spool tells that this one is needed.
+func TestValidateChecksTheTopicsOfTheSpool(t *testing.T) {
+	const config = "state: {dir: %q}\nupstream: {bootstrap: [%q]}\npolicies: [{name: dead, builtin: dlq}]\n"
+	cluster := clitest.Cluster(t, kfake.SeedTopics(1, "dlq.other"))
+	r := clitest.InProcess(t, "validate", "--online", "-c", clitest.ConfigFile(t, fmt.Sprintf(config, withSpool(t), cluster)))
+	if r.Status != 1 || !strings.Contains(r.Out, "dlq.orders: UNKNOWN_TOPIC_OR_PARTITION") {
+		t.Errorf("%+v", r)
+	}
+	r = clitest.InProcess(t, "validate", "--online", "-c", clitest.ConfigFile(t, fmt.Sprintf(config, t.TempDir(), cluster)))
+	if r.Status != 0 || !strings.Contains(r.Out, "not checked whether each consumed topic has its dlq.{topic}") {
+		t.Errorf("with an empty spool: %+v", r)
 	}
 }

@@ -2,9 +2,12 @@ package validate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
@@ -33,6 +36,9 @@ func askPolicies(ctx context.Context, c config.Config) (all []policyReport) {
 		if err == nil {
 			limited, cancel := context.WithTimeout(ctx, policyTime)
 			notes, err = parsed.Check(limited)
+			if err == nil && c.State.Dir != "" {
+				err = checkSpooledTopics(limited, parsed, dlq.SpoolDir(c.State.Dir, p.Name))
+			}
 			cancel()
 		}
 		for _, m := range config.Mistakes(err) {
@@ -41,10 +47,32 @@ func askPolicies(ctx context.Context, c config.Config) (all []policyReport) {
 		for _, n := range notes {
 			r.Notes = append(r.Notes, fmt.Sprintf("policies[%d].config.%v", i, n))
 		}
+		if err == nil && parsed.Create == nil && strings.Contains(parsed.Topic, "{") {
+			r.Notes = append(r.Notes, fmt.Sprintf("policies[%d].config.topic: not checked whether each consumed topic has its %s, "+
+				"because only consumers know their topics (add the setting create, or create them)", i, parsed.Topic))
+		}
 		slices.Sort(r.Problems)
 		all = append(all, r)
 	}
 	return all
+}
+
+// checkSpooledTopics checks the topics for which dead letters wait. A template does not tell that they are needed.
+func checkSpooledTopics(ctx context.Context, c dlq.Config, spoolDir string) error {
+	if len(c.Clusters) > 0 { // a waiting dead letter does not name its cluster
+		return nil
+	}
+	topics := map[string]bool{}
+	_, _ = dlq.ReadSpool(spoolDir, func(w *dlq.Waiting) { topics[w.Topic] = true }) // there may be no spool on this machine
+	c.Rules = nil
+	c.Source = nil
+	var problems []error
+	for _, topic := range slices.Sorted(maps.Keys(topics)) {
+		c.Topic = topic
+		_, err := c.Check(ctx)
+		problems = append(problems, err)
+	}
+	return errors.Join(problems...)
 }
 
 func (r *policyReport) print(w io.Writer) {

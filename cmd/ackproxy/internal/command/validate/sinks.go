@@ -42,6 +42,9 @@ func fileWarnings(c config.Config, file string) (warnings []config.Problem) {
 			warnings = append(warnings, config.Problem{File: file, Key: "audit.sinks", Problem: err.Error(),
 				Hint: "put it in a directory that ackproxy may write; in a container, mount that directory"})
 		}
+		if why := whyNoFile(s.Path); why != "" {
+			warnings = append(warnings, config.Problem{File: file, Key: "audit.sinks", Problem: why, Hint: "ackproxy run stops at this; name a file"})
+		}
 		if dir := filepath.Dir(s.Path); s.Type == audit.File && isMissing(dir) && !contains(dir, c.State.Dir) {
 			warnings = append(warnings, config.Problem{File: file, Key: "audit.sinks", Problem: "the directory " + dir + " does not exist",
 				Hint: "ackproxy run stops at this; create it for the user of ackproxy, unless systemd or a volume provides it"})
@@ -51,6 +54,9 @@ func fileWarnings(c config.Config, file string) (warnings []config.Problem) {
 		if err := checkDirectory(dir); err != nil {
 			warnings = append(warnings, config.Problem{File: file, Key: "state.dir", Problem: err.Error(),
 				Hint: "ackproxy run stops at this; name a directory that it may write"})
+		} else if path := firstUnwritable(dir); path != "" {
+			warnings = append(warnings, config.Problem{File: file, Key: "state.dir", Problem: path + " cannot be written by this user",
+				Hint: "ackproxy run then stops, or has no spool or journal; give all of state.dir to its user, as with chown -R"})
 		}
 	}
 	return warnings
@@ -80,10 +86,49 @@ func checkDirectory(dir string) error {
 		return err
 	case !info.IsDir():
 		return fmt.Errorf("%s is not a directory", existing)
-	case (audit.Sink{Type: audit.File, Path: existing}).CheckFile() != nil:
+	case !isWritable(existing):
 		return fmt.Errorf("%s cannot be written by this user", dir)
 	}
 	return nil
+}
+
+func isWritable(path string) bool {
+	return (audit.Sink{Type: audit.File, Path: path}).CheckFile() == nil
+}
+
+// firstUnwritable returns a file or directory of ackproxy in the state directory that this process may not write, or "".
+// A single run as root leaves such files.
+func firstUnwritable(stateDir string) (found string) {
+	for _, pattern := range []string{"nodes.json", "audit", "dlq-*"} {
+		names, _ := fs.Glob(os.DirFS(stateDir), pattern) // it fails only for a malformed pattern
+		for _, name := range names {
+			_ = filepath.WalkDir(filepath.Join(stateDir, name), func(path string, _ fs.DirEntry, _ error) error {
+				if found == "" && !isWritable(path) {
+					found = path
+				}
+				return nil
+			})
+		}
+	}
+	return found
+}
+
+// whyNoFile says why a path cannot be an audit file, whoever opens it, or returns "".
+func whyNoFile(path string) string {
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		return path + " is a directory"
+	}
+	target, err := os.Readlink(path)
+	if err != nil {
+		return ""
+	}
+	if !filepath.IsAbs(target) {
+		target = filepath.Join(filepath.Dir(path), target)
+	}
+	if isMissing(path) && isMissing(filepath.Dir(target)) {
+		return path + " is a link into " + filepath.Dir(target) + ", which does not exist"
+	}
+	return ""
 }
 
 // askSinks checks the Kafka sinks of all audit logs.

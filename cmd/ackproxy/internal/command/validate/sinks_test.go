@@ -1,6 +1,7 @@
 package validate
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,6 +27,15 @@ func TestFileThatCannotBeRotated(t *testing.T) {
 		t.Fatal(err)
 	}
 	os.WriteFile(program, self, 0o755)
+	validate := func() ([]byte, error) {
+		cmd := clitest.Command(t, "validate", "-c", config)
+		cmd.Dir = dir
+		if os.Geteuid() == 0 { // root may write every directory
+			cmd.Path = program
+			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
+		}
+		return cmd.CombinedOutput()
+	}
 
 	for _, c := range []struct {
 		dir, file os.FileMode
@@ -33,13 +43,7 @@ func TestFileThatCannotBeRotated(t *testing.T) {
 	}{{0o777, 0o666, ""}, {0o555, 0o666, "cannot be rotated"}, {0o777, 0o444, "cannot be written"}} {
 		os.Chmod(dir, c.dir)
 		os.Chmod(log, c.file)
-		cmd := clitest.Command(t, "validate", "-c", config)
-		cmd.Dir = dir
-		if os.Geteuid() == 0 { // root may write every directory
-			cmd.Path = program
-			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
-		}
-		out, err := cmd.CombinedOutput()
+		out, err := validate()
 		if err != nil || strings.Contains(string(out), log+" "+c.warning) != (c.warning != "") {
 			t.Errorf("%+v: %v: %s", c, err, out)
 		}
@@ -47,6 +51,16 @@ func TestFileThatCannotBeRotated(t *testing.T) {
 		if strings.Contains(string(out), "ackproxy-state cannot be written") != (c.dir == 0o555) {
 			t.Errorf("state.dir, %+v: %s", c, out)
 		}
+	}
+
+	// An earlier run as another user has left its journal.
+	os.Chmod(dir, 0o777)
+	journal := filepath.Join(dir, "ackproxy-state", "audit")
+	if err := errors.Join(os.MkdirAll(journal, 0o755), os.Chmod(filepath.Dir(journal), 0o777), os.Chmod(journal, 0o555)); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := validate(); err != nil || !strings.Contains(string(out), "ackproxy-state/audit cannot be written by this user") {
+		t.Errorf("%v: %s", err, out)
 	}
 }
 
@@ -57,6 +71,19 @@ func TestAuditFileWithoutItsDirectory(t *testing.T) {
 		r := clitest.InProcess(t, "validate", "-c", config)
 		if r.Status != 0 || strings.Contains(r.Err, "the directory "+dir+sub+" does not exist") != warns {
 			t.Errorf("%q: %+v", sub, r)
+		}
+	}
+}
+
+func TestAuditPathIsNoFile(t *testing.T) {
+	dir := t.TempDir()
+	if err := errors.Join(os.Symlink("gone/audit.jsonl", dir+"/dangling"), os.Symlink("audit.jsonl", dir+"/new")); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{"": "is a directory", "/dangling": "gone, which does not exist", "/new": ""} {
+		r := clitest.InProcess(t, "validate", "-c", clitest.ConfigFile(t, "audit: {sinks: [{type: file, path: "+dir+name+"}]}\n"))
+		if r.Status != 0 || !strings.Contains(r.Err, want) || want == "" && r.Err != "" {
+			t.Errorf("%q: %+v", name, r)
 		}
 	}
 }
