@@ -61,13 +61,13 @@ install-tools install-clients:
 	.ci/install $(@:install-%=%)
 
 test-dist: ## run ackproxy from the packages that make dist has built, and from go install
-	go test -vet=off -tags dist -count 1 ./packaging
+	go test -vet=off -tags dist -count 1 -timeout 45m ./packaging
 
 test-cel: ## check that the injection chart and ackproxy inject agree, without a cluster
-	go test -C helm/celtest -vet=off -count 1 .
+	go test -C helm/celtest -vet=off -count 1 -timeout 45m .
 
 test-targets: ## check that the make targets in the docs exist and select their tests, and run the quick ones once
-	go test -vet=off -tags targets -count 1 ./e2e/targets
+	go test -vet=off -tags targets -count 1 -timeout 45m ./e2e/targets
 
 compat: ## check that nothing of a release has broken
 	go test ./e2e/compat

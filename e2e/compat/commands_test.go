@@ -68,7 +68,8 @@ func flagKind(program, command, flag string) string {
 func TestJSONFields(t *testing.T) {
 	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
-		config := write(t, filepath.Join(t.TempDir(), "config.yaml"), "policies: [{name: p, config: {topic: orders}, plugin: "+r.plugin(t)+"}]")
+		// The plugin declares a budget of 50 ms, which a busy machine does not keep.
+		config := write(t, filepath.Join(t.TempDir(), "config.yaml"), "policies: [{name: p, timeout: 20s, config: {topic: orders}, plugin: "+r.plugin(t)+"}]")
 		for _, command := range lines(read(t, r.sample("commands.txt"))) {
 			args := strings.Fields(strings.ReplaceAll(command, "CONFIG", config) + " -o json")
 			wantAll(t, command+": field", jsonFields(t, output(t, r.sample(""), r.program(t), args...)), jsonFields(t, output(t, r.sample(""), current(t), args...)))
