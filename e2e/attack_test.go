@@ -31,7 +31,7 @@ const (
 )
 
 // secured describes brokers with these users.
-var secured = kafka.Options{Version: kafka.Versions[0], Nodes: 1, Patience: time.Minute, Users: strings.Join([]string{proxyUser, alice, bob, nobody}, ",")}
+var secured = kafka.Options{Version: kafka.Versions[0], Nodes: 1, Patience: 10 * time.Second, Users: strings.Join([]string{proxyUser, alice, bob, nobody}, ",")}
 
 // attackers are the users that must not reach Alice's data.
 var attackers = map[string]string{"without credentials": stranger, "without rights": nobody, "with rights on other topics": bob}

@@ -33,7 +33,7 @@ const never = "1h"
 
 // TestAwaited: when ackproxy stops, it waits for a member that holds a record, but not longer than drain.timeout.
 func TestAwaited(t *testing.T) {
-	c := sharedCluster(t, secured)
+	c := exclusiveCluster(t, secured) // it freezes and kills the broker
 	t.Run("members", func(t *testing.T) {
 		for _, w := range []wait{
 			{name: "works for 5 s", lock: 30 * time.Second, timeout: never, do: works},

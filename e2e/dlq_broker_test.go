@@ -24,7 +24,7 @@ const (
 // TestBrokersOwnQueue: with when_effective, ackproxy leaves a group to the broker's dead-letter queue if that works. If
 // the queue is set but does not work, ackproxy writes the dead letters and says why.
 func TestBrokersOwnQueue(t *testing.T) {
-	c := sharedCluster(t, oneBroker)
+	c := exclusiveCluster(t, oneBroker) // it changes share.version
 	ctx := within(t, 2*time.Minute)
 	beside := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "", map[string]any{"stand_down": "when_effective"})})
 	always := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "", nil)})

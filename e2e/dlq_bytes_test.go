@@ -125,7 +125,6 @@ func write(t *testing.T, ctx context.Context, c *kafka.Cluster, topic string, co
 // whether ackproxy kept the record or had to fetch it again.
 func TestDeadLetterBytes(t *testing.T) {
 	c := sharedCluster(t, oneBroker)
-	ctx := within(t, 2*time.Minute)
 	kept := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "256MiB", map[string]any{"topic": "dlq.{topic}.{group}", "budget": "10s"})})
 	none := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "0", map[string]any{"topic": "dlq.{topic}.{group}", "budget": "10s"})})
 	some := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "1MiB", map[string]any{"topic": "dlq.{topic}.{group}", "budget": "10s"})})
@@ -143,6 +142,7 @@ func TestDeadLetterBytes(t *testing.T) {
 	for name, codec := range codecs {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			ctx := within(t, 5*time.Minute) // only now: the subtest may have waited behind other tests
 			topic := "bytes-" + name
 			large(t, c, topic, name)
 			written := write(t, ctx, c, topic, codec)
