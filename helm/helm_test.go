@@ -364,9 +364,9 @@ func TestCertificateSubject(t *testing.T) {
 // TestNotes: the notes say what happens to the spool of a dead-letter policy, and what it means if no brokers are
 // named.
 func TestNotes(t *testing.T) {
-	const none, warning, unknown = "The policy letters does not store dead letters on disk", "WARNING: the policy spooled", "WARNING: ackproxy does not know the addresses of the brokers"
+	const onDisk, unknown = " keeps dead letters on the pod's disk", "WARNING: ackproxy does not know the addresses of the brokers"
 	for values, want := range map[string][]string{
-		"dlq": {none, warning, unknown}, "dlq-persistence": nil, "minimal": {unknown + " 1, 2, 3."}, "pattern": nil, "tls": nil,
+		"dlq": {"letters" + onDisk, "spooled" + onDisk, unknown}, "dlq-persistence": nil, "minimal": {unknown + " 1, 2, 3."}, "pattern": nil, "tls": nil,
 	} {
 		t.Run(values, func(t *testing.T) {
 			t.Parallel()
@@ -376,7 +376,7 @@ func TestNotes(t *testing.T) {
 					t.Errorf("%q is not there:\n%s", text, got)
 				}
 			}
-			if n := strings.Count(got, "The policy ") + strings.Count(got, "WARNING: "); n != len(want) {
+			if n := strings.Count(got, onDisk) + strings.Count(got, "WARNING: "); n != len(want) {
 				t.Errorf("%d remarks, want %d:\n%s", n, len(want), got)
 			}
 		})
