@@ -41,7 +41,7 @@ type Conn struct {
 
 // Principal is the proven identity of a client, and who has verified it.
 type Principal struct {
-	Name       string // "User:alice"; empty if unknown
+	Name       string // "User:alice", or "AWSAccessKeyId:ASIA…" for Amazon MSK's IAM; empty if unknown
 	Source     string // "sasl:PLAIN", "sasl:SCRAM-SHA-256", "mtls", "none"
 	VerifiedBy string // "broker", "proxy" (by a certificate) or "nobody"
 	Claim      string // the claim of an OAuth token that Name was taken from; otherwise empty

@@ -18,6 +18,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/endpoints"
 )
 
 // answerProbes answers the first request of each connection, until ln is closed.
@@ -211,12 +212,21 @@ func TestKey95OfAnotherAPI(t *testing.T) {
 
 func TestLoginBoundToTheHostName(t *testing.T) {
 	t.Parallel()
+	names, err := endpoints.New("names", []byte(`{"rules": [{"advertise": "kafka{id}.example.test"}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ownNames := []policy.EndpointMember{{Policy: names}}
 	for _, c := range []struct {
 		mechanism, text string
 		code            int16
 		lines           int
-	}{{"GSSAPI", "kafka/localhost", 0, 1}, {"AWS_MSK_IAM", "sign the host name", 0, 1}, {"GSSAPI", "Logins", 33, 0}, {"PLAIN", "Logins", 0, 0}} {
-		s, log := probed(t, Config{}, script(t, answering(func(f []byte) []byte {
+		endpoints       []policy.EndpointMember
+	}{
+		{"GSSAPI", "kafka/localhost", 0, 1, nil}, {"AWS_MSK_IAM", "sign the host name", 0, 1, nil}, {"GSSAPI", "Logins", 33, 0, nil}, {"PLAIN", "Logins", 0, 0, nil},
+		{"GSSAPI", "Logins", 0, 0, ownNames}, {"AWS_MSK_IAM", "Logins", 0, 0, ownNames},
+	} {
+		s, log := probed(t, Config{Endpoints: c.endpoints}, script(t, answering(func(f []byte) []byte {
 			return reply(&kmsg.SASLHandshakeResponse{Version: 1, ErrorCode: c.code}, idOf(f, false))
 		})))
 		for range 2 {

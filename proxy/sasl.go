@@ -114,6 +114,9 @@ func (r *requests) token(x *exchange, token []byte) {
 	if name != "" && len(name) <= longestName {
 		r.sasl.name = "User:" + name
 	}
+	if key := accessKeyID(r.sasl.mechanism, token); key != "" {
+		r.sasl.name = accessKeyType + key
+	}
 	if last {
 		step.principal = r.claimed()
 	}
@@ -122,7 +125,10 @@ func (r *requests) token(x *exchange, token []byte) {
 
 func (r *requests) claimed() *policy.Principal {
 	p := &policy.Principal{Name: r.sasl.name, Source: r.sasl.source, VerifiedBy: "broker"}
-	if r.sasl.mechanism == "OAUTHBEARER" {
+	switch {
+	case strings.HasPrefix(p.Name, accessKeyType):
+		p.Claim = credentialField
+	case r.sasl.mechanism == "OAUTHBEARER":
 		p.Claim = r.oauthClaim()
 	}
 	return p
@@ -174,11 +180,16 @@ func lastValue(pairs, separator, key string) (value string) {
 	return value
 }
 
+// bearer returns what follows the word Bearer in an OAUTHBEARER token.
+func bearer(token []byte) string {
+	_, value, _ := strings.Cut(lastValue(string(token), "\x01", "auth"), " ")
+	return value
+}
+
 // tokenSubject returns a claim of the JWT in an OAUTHBEARER token. It returns "" for an opaque token, because a
 // wrong name would be worse than none.
 func tokenSubject(token []byte, claim string) string {
-	_, jwt, _ := strings.Cut(lastValue(string(token), "\x01", "auth"), " ") // after the word Bearer
-	parts := strings.Split(jwt, ".")
+	parts := strings.Split(bearer(token), ".")
 	if len(parts) != 3 {
 		return ""
 	}

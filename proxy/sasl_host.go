@@ -9,17 +9,18 @@ import (
 )
 
 // hostLogins has the SASL mechanisms that are bound to the host name that the client has dialled, each with the
-// consequence. The arguments are the hosts of the proxy and of the broker.
+// consequence. The argument is the host name that clients are told.
 var hostLogins = map[string]string{
-	"GSSAPI":      "Kerberos clients ask for a ticket for kafka/%s, not for kafka/%s: the login fails unless the KDC and the broker know that principal",
-	"AWS_MSK_IAM": "AWS_MSK_IAM clients sign the host name %s, not %s: the login fails",
+	"GSSAPI": "Kerberos clients ask for a ticket for kafka/%s: the login fails unless the KDC and the broker know that principal",
+	mskIAM:   "AWS_MSK_IAM clients sign the host name %s: the login fails unless that is the broker's own name. IAM over OAUTHBEARER works with any name",
 }
 
 // warnHostLogin explains such a login once the broker has accepted the mechanism, until one has succeeded. There is no
-// failure to wait for: a client that gets no ticket sends nothing more.
+// failure to wait for: a client that gets no ticket sends nothing more. With endpoint policies it says nothing, because
+// the client may have been told the broker's own name.
 func (r *responses) warnHostLogin(mechanism string) {
 	s, cause := r.c.srv, hostLogins[mechanism]
-	if cause == "" || s.hostLogin.Load() || s.quiet("sasl", mechanism) {
+	if cause == "" || len(s.cfg.Endpoints) > 0 || s.hostLogin.Load() || s.quiet("sasl", mechanism) {
 		return
 	}
 	ours := r.c.on.told.Host
@@ -28,7 +29,7 @@ func (r *responses) warnHostLogin(mechanism string) {
 	}
 	broker, _, _ := net.SplitHostPort(r.c.info.Upstream)
 	if !strings.EqualFold(ours, broker) {
-		s.log.Warn().Str("mechanism", mechanism).Str("client", r.c.info.Client).Msg(fmt.Sprintf(cause, ours, broker) + " (see Logins in docs/tls.md)")
+		s.log.Warn().Str("mechanism", mechanism).Str("client", r.c.info.Client).Msg(fmt.Sprintf(cause, ours) + " (see Logins in docs/tls.md)")
 	}
 }
 

@@ -156,10 +156,29 @@ func TestPrincipal(t *testing.T) {
 	who := func(name, mechanism string) policy.Principal {
 		return policy.Principal{Name: name, Source: "sasl:" + mechanism, VerifiedBy: "broker", Claim: map[string]string{"OAUTHBEARER": "sub"}[mechanism]}
 	}
+	const key, scope = "ASIAEXAMPLEEXAMPLE12", "/20260101/eu-west-1/kafka-cluster/aws4_request"
+	presigned := func(query string) [][]byte {
+		address := "https://kafka.eu-west-1.amazonaws.com/?Action=kafka-cluster%3AConnect&X-Amz-Signature=" + secret + "&" + strings.ReplaceAll(query, "/", "%2F")
+		return [][]byte{handshake("OAUTHBEARER", 1), token(2, "n,,\x01auth=Bearer "+base64.RawURLEncoding.EncodeToString([]byte(address))+"\x01\x01")}
+	}
+	signed := func(members string) [][]byte {
+		return [][]byte{handshake("AWS_MSK_IAM", 1), token(2, `{"x-amz-signature":"`+secret+`",`+members+`}`)}
+	}
+	byKey := func(mechanism string) policy.Principal {
+		return policy.Principal{Name: "AWSAccessKeyId:" + key, Source: "sasl:" + mechanism, VerifiedBy: "broker", Claim: "X-Amz-Credential"}
+	}
 	for what, c := range map[string]struct {
 		frames [][]byte
 		want   policy.Principal
 	}{
+		"IAM":                   {presigned("X-Amz-Credential=" + key + scope), byKey("OAUTHBEARER")},
+		"IAM, two keys":         {presigned("X-Amz-Credential=" + key + scope + "&x-amz-%63redential=B" + key + scope), who("", "OAUTHBEARER")},
+		"IAM, no key id":        {presigned("X-Amz-Credential=User:alice" + key + scope), who("", "OAUTHBEARER")},
+		"IAM, another service":  {presigned("X-Amz-Credential=" + key + "/20260101/eu-west-1/s3/aws4_request"), who("", "OAUTHBEARER")},
+		"AWS_MSK_IAM":           {signed(`"x-amz-credential":"` + key + scope + `"`), byKey("AWS_MSK_IAM")},
+		"AWS_MSK_IAM, refused":  {signed(`"x-amz-credential":"` + key + scope + `","host":"wrong"`), none},
+		"AWS_MSK_IAM, two keys": {signed(`"x-amz-credential":"B` + key + scope + `","x-amz-credential":"` + key + scope + `"`), who("", "AWS_MSK_IAM")},
+
 		"nothing":        {nil, none},
 		"handshake only": {[][]byte{handshake("PLAIN", 1)}, none},
 		"PLAIN":          {[][]byte{handshake("PLAIN", 1), token(0, fmt.Sprintf(plain, "alice"))}, who("User:alice", "PLAIN")},
