@@ -1,7 +1,6 @@
 package line
 
 import (
-	"encoding/binary"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -129,12 +128,12 @@ func (b *buffer) time(before string, t time.Time, c *calendar) {
 	}
 	if second := t.Unix(); c.text == nil || second != c.second {
 		c.second = second
-		c.text = t.UTC().AppendFormat(c.text[:0], `"2006-01-02T15:04:05.`)
+		c.text = t.UTC().AppendFormat(c.text[:0], `"2006-01-02T15:04:05`)
 	}
 	b.raw(before)
 	b.bytes(c.text)
-	micros := eightDigits(uint32(t.Nanosecond()) / 1000)
-	b.b = binary.LittleEndian.AppendUint64(b.b, micros>>16|'Z'<<48|'"'<<56)
+	b.b = appendDecimals(b.b, uint64(t.Nanosecond()/1000), 1e6)
+	b.raw(`Z"`)
 }
 
 // appendText appends s as a JSON string of at most maxText bytes.
