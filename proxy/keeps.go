@@ -21,9 +21,6 @@ func (x *exchange) keeps() int {
 			n += int(unsafe.Sizeof(policy.Held{})) + int(unsafe.Sizeof(policy.Acquisition{}))*cap(x.outcome.Request.Held[i].Acquired)
 		}
 	}
-	if x.plain != nil {
-		n += x.plain.Size()
-	}
 	if x.verdict != nil {
 		n += x.verdict.merge.Size() + x.verdict.errors.Size()
 	}

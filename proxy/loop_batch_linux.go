@@ -3,8 +3,6 @@ package proxy
 import (
 	"slices"
 	"sync"
-
-	"github.com/ackproxy/ackproxy/internal/prefetch"
 )
 
 // A loop serves halves in batches: it first reads from all their sockets, then lets each look at its frames, and then
@@ -48,28 +46,12 @@ func (l *loop) readBatch() {
 	n, used := 0, 0
 	for ; n < len(l.turn) && used <= batchBytes; n++ {
 		h := l.turn[n]
-		if n+1 < len(l.turn) {
-			prefetch.Value(l.turn[n+1])
-		}
-		if n < prefetchSteps { // the first halves of the batch have nobody before them; the system call takes as long
-			for i, first := range l.turn[:n+1] {
-				first.prefetch(n - i)
-			}
-		}
 		if h.mayReadAhead() {
 			used += h.seat.src.readAhead(l.buffers.in[used : used+bufferSize])
 		}
 	}
 	l.batch = l.turn[:n]
 	l.turn = l.turn[n:]
-}
-
-// prefetchAhead takes one step of prefetching for each of the halves that are served next. So what they need arrives just
-// in time.
-func prefetchAhead(next []*half) {
-	for i, h := range next[:min(len(next), prefetchSteps)] {
-		h.prefetch(prefetchSteps - 1 - i)
-	}
 }
 
 // mayReadAhead reports whether the half's next step is a read into an empty buffer. The bytes have to be copied there, which
@@ -119,7 +101,7 @@ func (h *half) flushWithBatch() error {
 		b.out = append(b.out, p...)
 		p = b.out[start:]
 	}
-	b.sends = append(b.sends, batchedSend{h: h, fd: h.seat.dstFD, bytes: p, frames: h.complete})
+	b.sends = append(b.sends, batchedSend{h: h, fd: h.seat.dst.fd, bytes: p, frames: h.complete})
 	h.complete = 0
 	return nil
 }

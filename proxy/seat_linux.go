@@ -18,12 +18,10 @@ type seat struct {
 	loop     *loop // nil: the half has a goroutine of its own, and no other field is set
 	conn     *conn
 	src, dst *socket
-	dstFD    int // saves a look at the memory of the other half
 
-	memory *connMemory // of conn; beside queued, which each event touches
-	queued bool        // it has a place in a turn; only the loop's goroutine uses this
-	read   int         // bytes in this turn
-	unsent *unsent     // nil: nothing
+	queued bool    // it has a place in a turn; only the loop's goroutine uses this
+	read   int     // bytes in this turn
+	unsent *unsent // nil: nothing
 
 	away  bool          // the half has taken a goroutine from the loop; written with the loop's lock
 	input atomic.Bool   // while away: the source has become readable
@@ -36,10 +34,8 @@ type seat struct {
 func (h *half) sit(l *loop, c *conn, src, dst *socket) {
 	h.seat.loop = l
 	h.seat.conn = c
-	h.seat.memory = c.memory
 	h.seat.src = src
 	h.seat.dst = dst
-	h.seat.dstFD = dst.fd
 	h.src = src
 	h.dst = dst
 	if h.opens != nil {

@@ -48,6 +48,9 @@ func apiName(key int16) string {
 // message carries acknowledgements, so the proxy looks at it even if it cannot decode it.
 func (s *Server) mayBeTxn(key int16) bool { return key == s.cfg.TxnKey || key == keyDraftTxn }
 
+// isShare reports whether a key is that of ShareFetch or ShareAcknowledge.
+func isShare(key int16) bool { return key == codec.KeyShareFetch || key == codec.KeyShareAcknowledge }
+
 // reads reports whether requests with this key are decoded.
 func (s *Server) reads(key int16) bool {
 	return key == codec.KeyShareFetch || key == codec.KeyShareAcknowledge || key == codec.KeyAddRaftVoter || s.mayBeTxn(key)

@@ -73,17 +73,8 @@ func ownerOf(o *policy.Outcome) (owner fair.Owner) {
 	if conn := o.Request.Conn; conn != nil {
 		owner.Connection = conn.ID
 	}
-	owner.Confirmed = anyDelivered(o.Request.Held)
+	owner.Confirmed = slices.ContainsFunc(o.Request.Held, func(h policy.Held) bool { return len(h.Acquired) > 0 })
 	return owner
-}
-
-func anyDelivered(all []policy.Held) bool {
-	for i := range all {
-		if len(all[i].Acquired) > 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // consents reports whether the broker has answered without any error.
@@ -106,18 +97,13 @@ func (a *Auditor) add(request *policy.Outcome, e *journal.Entry) {
 
 // Delivered queues a share.acquire event, if those are turned on, and what the metrics need. Like Observe, it never waits.
 func (a *Auditor) Delivered(d *policy.Delivery) {
-	if a.learn(d) {
+	a.lookup.Limits.Delivered(d)
+	logged := a.acquisitions && a.stream.Active()
+	if len(d.Acquired) > 0 && (logged || a.metrics.meter.Needs(d)) {
 		e := journal.NewEntry(fair.Owner{Connection: d.Client.Conn.ID, Confirmed: true})
 		e.Data = record.AppendDelivery(e.Data, d, a.lookup)
 		a.add(nil, e)
 	}
-}
-
-// learn notes what a delivery says about the delivery limit, and reports whether it needs a record.
-func (a *Auditor) learn(d *policy.Delivery) bool {
-	a.lookup.Limits.Delivered(d)
-	logged := a.acquisitions && a.stream.Active()
-	return len(d.Acquired) > 0 && (logged || a.metrics.meter.Needs(d))
 }
 
 // Lapsed queues the events for leases that ended without an acknowledgement.

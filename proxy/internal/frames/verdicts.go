@@ -28,14 +28,6 @@ func onWire(m *codec.ShareAcknowledgeResponse, txn bool) message {
 
 // acknowledged edits the answer to a ShareAcknowledge or a TxnShareAcknowledge.
 func (a *Answer) acknowledged(frame []byte, body int) ([]byte, error) {
-	if a.plainResults(frame[body:]) {
-		return nil, nil
-	}
-	return a.decodeResults(frame, body)
-}
-
-// decodeResults is acknowledged for any answer.
-func (a *Answer) decodeResults(frame []byte, body int) ([]byte, error) {
 	m := verdicts.Get().(*codec.ShareAcknowledgeResponse)
 	defer verdicts.Put(m)
 	wire := onWire(m, a.Key != codec.KeyShareAcknowledge)

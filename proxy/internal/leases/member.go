@@ -15,7 +15,7 @@ type Member struct {
 	latest   *holding                        // the one that find has returned last; guarded likewise
 	heard    time.Time                       // when it last acknowledged anything, or closed its session; guarded likewise
 
-	// The memory of a member with one partition is in one piece, which can be prefetched.
+	// A member with one partition needs no further allocation.
 	first holding // used only once, because others may still refer to it after it is forgotten
 }
 

@@ -103,23 +103,17 @@ func (h *holding) taken(pieces []policy.Piece, received time.Time, lock time.Dur
 	var memory [usualRanges]offsets
 	ranges := memory[:0]
 	for i := range pieces {
-		if p := &pieces[i]; !p.Withheld {
-			ranges = appendTaken(ranges, offsets{p.First, p.Last, p.Forwarded})
+		p := &pieces[i]
+		if p.Withheld {
+			continue
+		}
+		last := len(ranges) - 1
+		if last >= 0 && ranges[last].last+1 == p.First && ranges[last].kind != policy.Renew && p.Forwarded != policy.Renew {
+			ranges[last].last = p.Last // neighbours that both end a lease are one range
+		} else {
+			ranges = append(ranges, offsets{p.First, p.Last, p.Forwarded})
 		}
 	}
-	h.takenOffsets(ranges, received, lock)
-}
-
-// appendTaken appends a range for takenOffsets. It joins neighbours that both end a lease.
-func appendTaken(ranges []offsets, next offsets) []offsets {
-	if n := len(ranges) - 1; n >= 0 && ranges[n].last+1 == next.first && ranges[n].kind != policy.Renew && next.kind != policy.Renew {
-		ranges[n].last = next.last
-		return ranges
-	}
-	return append(ranges, next)
-}
-
-func (h *holding) takenOffsets(ranges []offsets, received time.Time, lock time.Duration) {
 	h.changeOffsets(ranges, func(p *span, by offsets) bool {
 		if p.acquired.After(received) {
 			return true

@@ -22,7 +22,6 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/liveness"
-	"github.com/ackproxy/ackproxy/internal/plain"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/proxy"
@@ -72,11 +71,6 @@ func (l *auditLog) Observe(o *policy.Outcome) { l.to.Observe(o) }
 
 // Intend implements policy.IntentObserver.
 func (l *auditLog) Intend(o *policy.Outcome) error { return l.to.Intend(o) }
-
-// Recorder implements plain.Observer.
-func (l *auditLog) Recorder(client *policy.Client, group, member string) plain.Recorder {
-	return plain.ObserverOf(l.to).Recorder(client, group, member)
-}
 
 // Delivered implements policy.LeaseObserver.
 func (l *auditLog) Delivered(d *policy.Delivery) { l.to.Delivered(d) }

@@ -27,9 +27,6 @@ func (j *Joiner) findAnomalies(e *entry, deliveries []record.Delivery) []string 
 			f.compare(spanOf(&e.pieces[i]))
 		}
 	}
-	for _, r := range e.ranges {
-		f.compare(Span(r))
-	}
 	for _, b := range j.request.entries[e.last].batches {
 		if b.wellFormed() {
 			for span := range b.spans {

@@ -159,10 +159,6 @@ func (j *Joiner) addUnedited(e *entry, verdict Verdict) {
 	start := len(j.ranges)
 	j.addSuperseded(e)
 	j.addBatches(j.request.entries[e.last].batches, false)
-	for _, r := range e.ranges {
-		j.ranges = append(j.ranges, Range{})
-		j.ranges[len(j.ranges)-1].Span = Span(r)
-	}
 	for i := range e.pieces { // a large request has pieces instead of batches
 		j.ranges = append(j.ranges, Range{Span: spanOf(&e.pieces[i])})
 	}

@@ -2,7 +2,6 @@ package join
 
 import (
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/plain"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 )
@@ -18,18 +17,13 @@ const (
 	editedWeight    = 3   // a factor, because each range appears as asked, as forwarded, and as edited
 )
 
-// PartitionWeight returns the weight of each partition that an actor acknowledges.
-func PartitionWeight(actor *record.Actor) int {
+// entryWeight returns the weight of each partition that an actor acknowledges.
+func entryWeight(actor *record.Actor) int {
 	weight := partitionWeight
 	for _, size := range [...]int{len(actor.ClientID), len(actor.Group), len(actor.Member), len(actor.Software)} {
 		weight += min(size, maxNameWeight)
 	}
 	return weight
-}
-
-// IsLarge reports whether a request is large if its batches are well formed, and no policy has edited it.
-func IsLarge(partitions, partitionWeight, ranges int) bool {
-	return partitions*partitionWeight+ranges*rangeWeight > maxWeight
 }
 
 // MaxTypes limits the types that a line shows of a malformed batch.
@@ -71,9 +65,8 @@ func (x *Extent) add(b batch) {
 // entry is one entry of a request. A request may name a partition several times: its entries then form a linked list.
 type entry struct {
 	record.Target
-	batches []batch       // nil in a large request
-	ranges  []plain.Range // in place of batches, in a plain request
-	next    int           // index of the next entry of the same partition, or -1
+	batches []batch // nil in a large request
+	next    int     // index of the next entry of the same partition, or -1
 
 	// The fields below are valid in the first entry of a partition.
 	first  bool
@@ -102,11 +95,7 @@ type request struct {
 
 func (r *request) read(x *record.Exchange, actor *record.Actor) {
 	r.reset()
-	if len(x.Plain) > 0 {
-		r.readPlain(x.Plain)
-	} else {
-		r.readEntries(x, actor)
-	}
+	r.readEntries(x, actor)
 	if r.large {
 		r.reset()
 		for i := range x.Held {
@@ -135,27 +124,12 @@ func (r *request) reset() {
 	r.latest = 0
 }
 
-// readPlain is readEntries for a plain request, which is small, and names each partition once.
-func (r *request) readPlain(all []plain.Partition) {
-	r.large = false
-	for i := range all {
-		r.entries = append(r.entries, entry{})
-		e := &r.entries[i]
-		e.Topic = all[i].Topic
-		e.Partition = all[i].Index
-		e.ranges = all[i].Ranges
-		e.next = -1
-		e.first = true
-		e.last = i
-	}
-}
-
 // readEntries measures the whole request. It keeps the entries that carry acknowledgements, or that replace an earlier
 // one, until the request turns out to be large.
 func (r *request) readEntries(x *record.Exchange, actor *record.Actor) {
 	r.extent = Extent{}
 	r.large = false
-	entryWeight := PartitionWeight(actor)
+	eachEntry := entryWeight(actor)
 	limit := maxWeight
 	if x.Decision != nil && x.Decision.Edited() {
 		limit /= editedWeight
@@ -172,7 +146,7 @@ func (r *request) readEntries(x *record.Exchange, actor *record.Actor) {
 			for each := range partition.Batches.All() {
 				b := batch{each.FirstOffset, each.LastOffset, each.Types}
 				r.extent.add(b)
-				r.large = r.extent.Partitions*entryWeight+r.extent.weight > limit
+				r.large = r.extent.Partitions*eachEntry+r.extent.weight > limit
 				if !r.large {
 					r.batches = append(r.batches, b)
 				}

@@ -4,9 +4,7 @@ import (
 	"sync"
 	"unsafe"
 
-	"github.com/ackproxy/ackproxy/internal/prefetch"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
-	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 )
 
 const (
@@ -24,12 +22,8 @@ type Entry struct {
 	// Data begins with room for the commit marks. The creator appends the record.
 	Data  []byte
 	Owner fair.Owner
-	// Sender is what the record was made for, if that saves decoding. It may be nil.
-	Sender *record.Sender
 	// Line is the number of the record's last line. For a record without lines, it is that of the line before.
 	Line uint64
-	// AnswerTargets is where CompleteEntry will write to the file. Intend sets it.
-	AnswerTargets [2]prefetch.Address
 
 	// Only the Journal uses the rest, with its lock.
 	number     uint64
@@ -41,12 +35,12 @@ type Entry struct {
 
 	next *Entry // in a list of unused entries
 
-	// The memory of a usual entry is in one piece, which can be prefetched.
+	// A usual entry needs no further allocation.
 	blockMemory [4]int32
 	dataMemory  [usualEntry]byte
 }
 
-// unused has lists of entries. An entry is cold by the time it is used again, and a list tells which one comes next.
+// unused has lists of entries. The sequencer frees many at once, and a list needs one call of the pool.
 var unused = sync.Pool{New: func() any {
 	e := new(Entry)
 	e.Data = e.dataMemory[:0]
@@ -58,13 +52,11 @@ var unused = sync.Pool{New: func() any {
 func NewEntry(owner fair.Owner) *Entry {
 	e := unused.Get().(*Entry)
 	if e.next != nil {
-		prefetch.Value(e.next)
 		unused.Put(e.next)
 		e.next = nil
 	}
 	e.Data = append(e.Data[:0], zeros[:marksSize]...)
 	e.Owner = owner
-	e.Sender = nil
 	e.Line = 0
 	e.memoryRoom = fair.Grant{}
 	e.unsaved = 0

@@ -119,15 +119,13 @@ func (j *Journal) own(record []byte) *Entry {
 	return e
 }
 
-// Intend saves the record of a request before it is forwarded. Complete must follow, or CompleteEntry if request
-// is nil. After an error, the caller still owns the entry.
+// Intend saves the record of a request before it is forwarded. Complete must follow. After an error, the caller
+// still owns the entry.
 func (j *Journal) Intend(request *policy.Outcome, e *Entry) error {
 	j.mu.Lock()
 	err := j.records.add(e, answerRoom)
-	if err == nil && request != nil {
+	if err == nil {
 		j.open[request] = e
-	} else if err == nil {
-		e.AnswerTargets = j.records.answerTargets(e)
 	}
 	pause := j.pause()
 	j.mu.Unlock()
@@ -188,18 +186,6 @@ func (j *Journal) Complete(request *policy.Outcome, answer []byte, confirmed boo
 		return false
 	}
 	delete(j.open, request)
-	j.complete(e, answer, confirmed)
-	return true
-}
-
-// CompleteEntry is Complete for a caller that has kept the entry.
-func (j *Journal) CompleteEntry(e *Entry, answer []byte, confirmed bool) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.complete(e, answer, confirmed)
-}
-
-func (j *Journal) complete(e *Entry, answer []byte, confirmed bool) {
 	e.Data = append(e.Data, answer...)
 	if confirmed && !e.Owner.Confirmed {
 		e.Owner.Confirmed = true
@@ -209,6 +195,7 @@ func (j *Journal) complete(e *Entry, answer []byte, confirmed bool) {
 	if !j.closed { // otherwise the next run finds it
 		j.push(e, e.Memory())
 	}
+	return true
 }
 
 // Add queues a whole record. request is nil unless the record is about one. If there is no room, Add returns false, and
@@ -363,7 +350,6 @@ func (j *Journal) Sequenced(entries []*Entry) {
 	defer free.flush()
 	for _, e := range entries {
 		j.memory.Return(e.memoryRoom)
-		e.Sender = nil
 		switch {
 		case len(e.blocks) > 0:
 			j.records.stamp(e)

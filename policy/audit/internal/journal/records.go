@@ -10,7 +10,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/prefetch"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
 )
 
@@ -47,8 +46,6 @@ const (
 
 	markSize  = 8
 	marksSize = 2 * markSize
-
-	usualBlocks = 2 // of an entry
 
 	growBy = 64 << 10
 	// reservedBlocks are for answers and notes, so that a full file does not keep a loss from being noted.
@@ -160,24 +157,6 @@ func (r *records) takeBlocks(e *Entry, n int) {
 	rest := len(r.free) - n
 	e.blocks = append(e.blocks, r.free[rest:]...)
 	r.free = r.free[:rest]
-	for _, block := range r.free[max(0, rest-usualBlocks):] { // the next entry gets them
-		r.prefetch(block)
-	}
-}
-
-// answerTargets returns where the commit marks of a saved entry are in memory, and where its answer begins.
-func (r *records) answerTargets(e *Entry) (targets [2]prefetch.Address) {
-	if memory := r.file.memory; r.size <= int64(len(memory)) {
-		targets[0] = prefetch.AddressOf(&memory[offsetOf(e.blocks[0])])
-		targets[1] = prefetch.AddressOf(&memory[offsetOf(e.blocks[e.saved/blockData])+blockHeader+int64(e.saved%blockData)])
-	}
-	return targets
-}
-
-func (r *records) prefetch(block int32) {
-	if at := offsetOf(block); r.file != nil && at+blockSize <= int64(len(r.file.memory)) {
-		prefetch.Slice(r.file.memory[at : at+blockSize])
-	}
 }
 
 // extend saves what was appended to an entry. If there is no room, the file keeps the entry as it was.

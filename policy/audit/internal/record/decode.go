@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/plain"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
@@ -34,17 +33,13 @@ type Decoder struct {
 	decisionMemory policy.Decision
 	deliveries     []Delivery
 	pieces         []policy.Piece
-	ranges         []plain.Range
 	identities     map[string]*Identity // by their encoded form
 	texts          map[string]string
 	lastText       string // of texts; a topic's name is mostly the only one in a record
 }
 
 // Decode returns a record that is valid until the next call, and while data does not change.
-func (d *Decoder) Decode(data []byte) (*Record, error) { return d.DecodeOf(nil, data) }
-
-// DecodeOf is Decode for a record that was made for a sender, unless that is nil.
-func (d *Decoder) DecodeOf(from *Sender, data []byte) (*Record, error) {
+func (d *Decoder) Decode(data []byte) (*Record, error) {
 	d.data = data
 	d.at = 0
 	d.failed = false
@@ -56,17 +51,17 @@ func (d *Decoder) DecodeOf(from *Sender, data []byte) (*Record, error) {
 	r.Origin = ""
 	switch r.Kind {
 	case KindExchange:
-		d.actor(r, from)
+		d.actor(r)
 		d.request(&r.Exchange)
 	case tagPlainExchange:
 		r.Kind = KindExchange
-		d.actor(r, from)
+		d.actor(r)
 		d.plainRequest(&r.Exchange)
 	case KindLease:
-		d.actor(r, from)
+		d.actor(r)
 		d.lease(&r.Lease)
 	case KindDeadLetter:
-		d.actor(r, from)
+		d.actor(r)
 		r.DeadLetter = DeadLetter{}
 		d.letter(&r.DeadLetter.DeadLetter)
 		r.DeadLetter.At = d.time()
@@ -110,14 +105,13 @@ func reuse[T any](s []T) []T {
 	return s[:0]
 }
 
-func (d *Decoder) actor(r *Record, from *Sender) {
-	if from == nil {
-		r.Actor.Identity = d.identity()
-		d.names(&r.Actor)
-	} else {
-		r.Actor = from.Actor
-		d.take(uint64(len(from.encoded)))
-	}
+func (d *Decoder) actor(r *Record) {
+	r.Actor.Identity = d.identity()
+	start := d.at
+	r.Actor.ClientID = d.nullable()
+	r.Actor.Group = d.nullable()
+	r.Actor.Member = d.nullable()
+	r.Actor.Names = d.data[start:d.at]
 	r.Topics = r.Topics[:0]
 	for range d.count() {
 		r.Topics = append(r.Topics, Topic{})
@@ -129,21 +123,9 @@ func (d *Decoder) actor(r *Record, from *Sender) {
 	r.Limit.Source = policy.LimitSource(d.string())
 }
 
-func (d *Decoder) names(a *Actor) {
-	start := d.at
-	a.ClientID = d.nullable()
-	a.Group = d.nullable()
-	a.Member = d.nullable()
-	a.Names = d.data[start:d.at]
-}
-
-func (d *Decoder) encodedIdentity() []byte {
-	size := binary.LittleEndian.Uint32(d.fixed(4))
-	return d.take(uint64(size))
-}
-
 func (d *Decoder) identity() *Identity {
-	encoded := d.encodedIdentity()
+	size := binary.LittleEndian.Uint32(d.fixed(4))
+	encoded := d.take(uint64(size))
 	if known, ok := d.identities[string(encoded)]; ok {
 		return known
 	}
@@ -199,7 +181,6 @@ func (d *Decoder) request(x *Exchange) {
 	if size == 0 {
 		d.fail()
 	}
-	x.Plain = x.Plain[:0]
 	d.allHeld(x)
 	x.Decision = d.decision()
 	x.Note = ""

@@ -62,16 +62,12 @@ func AppendRequest(dst []byte, o *policy.Outcome, lookup *Lookup) []byte {
 	e.raw(sum[:])
 	e.time(r.Received)
 	e.b = r.Topics.Store(e.b)
-	e.allHeld(r.Held)
+	e.count(len(r.Held))
+	for i := range r.Held {
+		e.held(r.Held[i].TopicID, r.Held[i].Partition, r.Held[i].Acquired)
+	}
 	e.decision(o.Decision)
 	return e.b
-}
-
-func (e *encoder) allHeld(all []policy.Held) {
-	e.count(len(all))
-	for i := range all {
-		e.held(all[i].TopicID, all[i].Partition, all[i].Acquired)
-	}
 }
 
 // known appends the names of the request's topics, and the delivery limit if it matters.
@@ -90,13 +86,9 @@ func (e *encoder) known(r *policy.Request, lookup *Lookup) {
 			break
 		}
 	}
-	e.limitOfHeld(r.Held, r.GroupID, lookup)
-}
-
-func (e *encoder) limitOfHeld(all []policy.Held, group []byte, lookup *Lookup) {
-	for i := range all {
-		if redelivered(all[i].Acquired) {
-			e.limit(lookup.Limits.Of(string(group)))
+	for i := range r.Held {
+		if redelivered(r.Held[i].Acquired) {
+			e.limit(lookup.Limits.Of(string(r.GroupID)))
 			return
 		}
 	}
@@ -116,15 +108,11 @@ func redelivered(all []policy.Acquisition) bool {
 // AppendAnswer appends the second section of an exchange. It has the decision again, because that changes if the
 // request cannot be forwarded after all.
 func AppendAnswer(dst []byte, o *policy.Outcome) []byte {
-	return AppendReply(dst, o.Decision, o.Note, &o.Reply)
-}
-
-// AppendReply is AppendAnswer for the parts of an outcome.
-func AppendReply(dst []byte, decision *policy.Decision, note string, r *policy.Reply) []byte {
+	r := &o.Reply
 	e := encoder{dst}
 	e.byte(tagAnswer)
-	e.decision(decision)
-	e.string(note)
+	e.decision(o.Decision)
+	e.string(o.Note)
 	e.byte(byte(r.State))
 	e.time(r.Received)
 	e.int(int64(r.ErrorCode))
@@ -145,14 +133,10 @@ func AppendDelivery(dst []byte, d *policy.Delivery, lookup *Lookup) []byte {
 	e := encoder{dst}
 	e.byte(byte(KindLease))
 	e.member(d.Client, d.Group, d.Member)
-	e.delivery(d, lookup)
-	return e.b
-}
-
-func (e *encoder) delivery(d *policy.Delivery, lookup *Lookup) {
 	e.lease(d, d.Acquired[0].Acquired, lookup)
 	e.bool(false)
 	e.byte(0)
+	return e.b
 }
 
 // AppendLapse appends the end of leases.

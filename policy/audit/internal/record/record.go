@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/plain"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
@@ -27,9 +26,6 @@ const (
 	KindGap
 	KindLines // an intent of a release that kept them as lines
 )
-
-// tagPlainExchange begins a record of KindExchange for a plain request, which needs fewer fields.
-const tagPlainExchange = 50
 
 // The tags of later sections.
 const (
@@ -106,7 +102,6 @@ type Exchange struct {
 	FrameSum           [sha256.Size]byte
 	Received           Time
 	Acknowledged       codec.Array[codec.AckTopic]
-	Plain              []plain.Partition // in place of Acknowledged and of the frame's size and hash, for a plain request
 	Held               []Held
 
 	Decision *policy.Decision // nil without policies; it lacks the partitions that no policy has touched

@@ -17,10 +17,9 @@ func newConverter(cfg line.Config) *converter {
 	return &converter{joiner: join.Joiner{Lookup: cfg.Lookup}, formatter: line.New(cfg)}
 }
 
-// read decodes a record, and joins it if it is an exchange. The results are valid until the next call. Only the
-// sequencer's own converter may be given a sender, because it writes to its cache.
-func (c *converter) read(from *record.Sender, data []byte) (*record.Record, *join.Result, error) {
-	r, err := c.decoder.DecodeOf(from, data)
+// read decodes a record, and joins it if it is an exchange. The results are valid until the next call.
+func (c *converter) read(data []byte) (*record.Record, *join.Result, error) {
+	r, err := c.decoder.Decode(data)
 	if err != nil || r.Kind != record.KindExchange {
 		return r, nil, err
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/prefetch"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
@@ -155,8 +154,7 @@ func (s *Sequencer) drain() (worked bool) {
 		taken := len(s.taken)
 		s.stream.ReturnRoom()
 		s.releaseNamed() // first, so that later records of the same topic follow them
-		for i, e := range s.taken {
-			s.prefetchAfter(i)
+		for _, e := range s.taken {
 			s.accept(e)
 		}
 		clear(s.taken)
@@ -177,19 +175,9 @@ func (s *Sequencer) drain() (worked bool) {
 	}
 }
 
-// prefetchAfter prefetches for the entries that follow the one with an index. Other processors have written them.
-func (s *Sequencer) prefetchAfter(i int) {
-	if i+2 < len(s.taken) {
-		prefetch.Value(s.taken[i+2])
-	}
-	if i+1 < len(s.taken) {
-		prefetch.Value(s.taken[i+1].Sender)
-	}
-}
-
 // accept is sequence for a record from the journal, which may have to wait for the name of a topic.
 func (s *Sequencer) accept(e *journal.Entry) {
-	r, joined, err := s.converter.read(e.Sender, e.Record())
+	r, joined, err := s.converter.read(e.Record())
 	if err == nil && s.unnamed.hold(e, r, joined, s.cfg.Line.Now) {
 		return
 	}
@@ -208,7 +196,7 @@ func (s *Sequencer) releaseNamed() {
 
 // sequence counts a record, and gives it its lines. For a gap of one sink, to is its cursor.
 func (s *Sequencer) sequence(e *journal.Entry, to *stream.Cursor) {
-	r, joined, err := s.converter.read(e.Sender, e.Record())
+	r, joined, err := s.converter.read(e.Record())
 	s.write(e, r, joined, err, to)
 }
 
@@ -365,7 +353,7 @@ func (s *Sequencer) Finish(ctx context.Context, sinksDone <-chan struct{}) {
 func (s *Sequencer) Events(data []byte, count bool) (events tally.Tally) {
 	c := s.spare.Get().(*converter)
 	defer s.spare.Put(c)
-	r, joined, err := c.read(nil, data)
+	r, joined, err := c.read(data)
 	if err != nil {
 		s.cfg.Report(err)
 		return events

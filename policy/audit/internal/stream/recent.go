@@ -38,13 +38,6 @@ func (r *recent) write(p []byte, lines uint64) {
 	}
 }
 
-// prefetch prefetches the memory for the next n bytes. Only the writer may call it.
-func (r *recent) prefetch(n int) {
-	if r.ring != nil {
-		prefetchRoom(r.ring[:r.end%r.size], n)
-	}
-}
-
 // notify tells the followers that there are new lines.
 func (r *recent) notify() {
 	r.mu.Lock()

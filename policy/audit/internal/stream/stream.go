@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/prefetch"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
@@ -140,12 +139,6 @@ func (s *Stream) Append(lines []byte, events *tally.Tally, gap *Gap) (last uint6
 
 func (s *Stream) append(lines []byte, events *tally.Tally, gap *Gap) {
 	first := s.seq
-	s.recent.prefetch(len(lines))
-	for _, c := range s.cursors {
-		if n := len(c.intake.chunks); n > 0 {
-			prefetchRoom(c.intake.chunks[n-1].text, len(lines))
-		}
-	}
 	for line := range bytes.Lines(lines) {
 		s.seq++
 		s.hash(line)
@@ -164,9 +157,6 @@ func (s *Stream) append(lines []byte, events *tally.Tally, gap *Gap) {
 		s.Dropped(events.Events())
 	}
 }
-
-// prefetchRoom prefetches the memory for the next n bytes of a text. Hashing them takes long enough for that.
-func prefetchRoom(text []byte, n int) { prefetch.Slice(text[len(text):min(cap(text), len(text)+n)]) }
 
 // Flush hands the lines since the last call to the sinks, and wakes the followers. Call it regularly even without new lines:
 // it also secures lines that a sink has not taken in time.

@@ -1,0 +1,66 @@
+package record
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// e2e/compat opens a journal that the release has written itself. This record has more partitions and ranges.
+func TestPlainExchangeOfAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	var e encoder
+	e.byte(tagPlainExchange)
+	e.member(&policy.Client{ClientID: "worker"}, "billing", "m")
+	e.count(0) // names of topics
+	e.limit(policy.DeliveryLimit{})
+	e.byte(byte(policy.ShareFetch))
+	for _, keyVersionCorrelationEpoch := range []int64{78, 2, 7, 3} {
+		e.int(keyVersionCorrelationEpoch)
+	}
+	e.time(time.Now())
+	e.count(2)
+	for partition := range int32(2) {
+		e.target(codec.UUID{9}, partition)
+		e.count(2)
+		for _, r := range [][3]uint64{{10, 14, 1}, {15, 15, 3}} {
+			e.b = binary.LittleEndian.AppendUint64(e.b, r[0])
+			e.b = binary.LittleEndian.AppendUint64(e.b, r[1])
+			e.byte(byte(r[2]))
+		}
+	}
+	e.count(1)
+	e.held(codec.UUID{9}, 1, []policy.Acquisition{{First: 10, Last: 15, DeliveryCount: 2}})
+
+	var d Decoder
+	r, err := d.Decode(e.b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	x := &r.Exchange
+	var got []string
+	for topic := range x.Acknowledged.All() {
+		for partition := range topic.Partitions.All() {
+			for b := range partition.Batches.All() {
+				got = append(got, fmt.Sprint(topic.TopicID[0], partition.PartitionIndex, b.FirstOffset, b.LastOffset, b.Types))
+			}
+		}
+	}
+	if want := []string{"9 0 10 14 [1]", "9 0 15 15 [3]", "9 1 10 14 [1]", "9 1 15 15 [3]"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+	if r.Kind != KindExchange || string(r.Actor.Group) != "billing" || x.APIKey != 78 || x.CorrelationID != 7 || x.SessionEpoch != 3 || len(x.Held) != 1 {
+		t.Errorf("%+v", r)
+	}
+	for size := range len(e.b) {
+		if _, err := d.Decode(e.b[:size]); !errors.Is(err, ErrUnreadable) {
+			t.Fatalf("the first %d bytes: %v", size, err)
+		}
+	}
+}
