@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -114,10 +115,14 @@ func deliveries(t *testing.T, src source, withRecords bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
 	p := client(t, kgo.SeedBrokers(s.Addr()), kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	var all []*kgo.Record
 	for i := range records {
 		r := kgo.StringRecord(fmt.Sprint(i, strings.Repeat("x", i*10))) // gives answers below and above 64 KiB
 		r.Key, r.Headers = []byte("k"), []kgo.RecordHeader{{Key: "h", Value: []byte{byte(i)}}}
-		if err := p.ProduceSync(ctx, r).FirstErr(); err != nil {
+		all = append(all, r)
+	}
+	for batch := range slices.Chunk(all, 20) { // on a busy machine, a round trip for each record would use up the time
+		if err := p.ProduceSync(ctx, batch...).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -56,7 +56,7 @@ func (r *requests) askEndpoints(x *exchange) error {
 		if err := r.h.readyToWait(); err != nil {
 			return err
 		}
-		watched, stop := r.c.watch()
+		watched, stop := r.c.link.watch()
 		defer stop()
 		ctx = watched
 	}

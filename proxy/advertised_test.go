@@ -259,7 +259,7 @@ func TestAdvertisedDoesNotLeak(t *testing.T) {
 				c.advertised.Store(leaky)
 				x := exchange{correlationID: 77, key: span.key, version: version, need: needOf(span.key, version)}
 				r := &responses{c: c, x: x}
-				got, err := r.whole(reply(m, 77))
+				got, err := r.Whole(reply(m, 77))
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -51,3 +51,28 @@ func TestSendsOfABatch(t *testing.T) {
 		}
 	}
 }
+
+// Whatever error a sandbox gives a submitted write, the bytes arrive once, and later batches take the other way.
+func TestRefusedWriteFallsBack(t *testing.T) {
+	t.Parallel()
+	for _, refusal := range []syscall.Errno{syscall.ESPIPE, syscall.EINVAL, syscall.EOPNOTSUPP, syscall.EPERM, syscall.EBADF} {
+		fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer syscall.Close(fds[0])
+		defer syscall.Close(fds[1])
+		var a aio
+		s := batchedSend{fd: fds[0], bytes: []byte("frame")}
+		a.note(&s, -int64(refusal))
+		n, _ := syscall.Read(fds[1], make([]byte, 100))
+		if s.sent != 5 || s.err != nil || n != 5 || !a.refused {
+			t.Errorf("%v: sent %d, read %d, error %v, refused: %v", refusal, s.sent, n, s.err, a.refused)
+		}
+		syscall.Shutdown(fds[0], syscall.SHUT_WR)
+		a.note(&s, -int64(refusal))
+		if !errors.Is(s.err, syscall.EPIPE) {
+			t.Errorf("%v: a closed socket has the error %v", refusal, s.err)
+		}
+	}
+}

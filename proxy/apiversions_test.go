@@ -42,7 +42,7 @@ func apiVersions(version, shareVersion int16) *kmsg.ApiVersionsResponse {
 func asOffered(t *testing.T, c *conn, version int16, frame []byte) []byte {
 	t.Helper()
 	r := &responses{c: c, x: exchange{key: codec.KeyApiVersions, version: version, need: needVersions}}
-	instead, err := r.whole(slices.Clone(frame))
+	instead, err := r.Whole(slices.Clone(frame))
 	if err != nil {
 		t.Fatal(err)
 	}

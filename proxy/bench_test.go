@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"testing"
@@ -24,7 +23,6 @@ func (idle) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 
 
 // exchanger passes requests and answers through both directors of a connection, without sockets.
 type exchanger struct {
-	c    *conn
 	up   *requests
 	down *responses
 }
@@ -36,13 +34,13 @@ func newExchanger(b testing.TB, observers ...policy.Observer) *exchanger {
 	}
 	b.Cleanup(s.closeListeners)
 	c := newConn(s, s.node(bootstrapNode), idle{}, idle{}, s.brokerAt("b"))
-	return &exchanger{c, &requests{c: c, h: &half{}}, &responses{c: c, h: &half{}}}
+	return &exchanger{&requests{c: c, h: &c.link.up}, c.answers}
 }
 
 func (e *exchanger) pass(b testing.TB, d director, frame []byte) {
-	act, err := d.begin(frame, len(frame))
+	act, err := d.Begin(frame, len(frame))
 	if err == nil && act != passOn {
-		_, err = d.whole(frame)
+		_, err = d.Whole(frame)
 	}
 	if err != nil {
 		b.Fatal(err)
@@ -52,42 +50,10 @@ func (e *exchanger) pass(b testing.TB, d director, frame []byte) {
 func (e *exchanger) exchange(b testing.TB, request, answer []byte) {
 	e.pass(b, e.up, request)
 	e.pass(b, e.down, answer)
-	e.down.written(1)
+	e.down.Written(1)
 }
 
-// sealedPair returns both TLS sessions of a connection that was closed. Each can decrypt what the other one encrypts.
-func sealedPair(b *testing.B) (client, proxy *session) {
-	near, far := net.Pipe()
-	defer near.Close()
-	done := make(chan error, 1)
-	go func() {
-		c, err := brokerEnd(b.Context(), far, configs()[brokerSide])
-		_, client = socketOf(c)
-		done <- err
-	}()
-	c, err := clientEnd(b.Context(), near, configs()[clientSide])
-	if err := errors.Join(err, <-done); err != nil {
-		b.Fatal(err)
-	}
-	_, proxy = socketOf(c)
-	return client, proxy
-}
-
-// carry encrypts p with one session, decrypts it with the other one, and returns it in buf.
-func carry(b *testing.B, from, to *session, p, buf []byte) []byte {
-	var n int
-	err := from.seal(p, func(sealed []byte) (err error) {
-		n, _, err = to.open(buf, func(q []byte) (int, bool, error) { return copy(q, sealed), false, nil })
-		return err
-	})
-	if err != nil || n != len(p) {
-		b.Fatal(n, err)
-	}
-	return buf[:n]
-}
-
-// BenchmarkExchange measures the work for one request and its answer, without system calls. With TLS it includes the
-// client's encryption and decryption.
+// BenchmarkExchange measures the work for one request and its answer, without system calls.
 func BenchmarkExchange(b *testing.B) {
 	for _, bench := range []struct {
 		name            string
@@ -102,15 +68,6 @@ func BenchmarkExchange(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				e.exchange(b, bench.request, bench.answer)
-			}
-		})
-		b.Run(bench.name+" TLS", func(b *testing.B) {
-			e, buf := newExchanger(b, nobody{}), make([]byte, bufferSize)
-			client, proxy := sealedPair(b)
-			b.ReportAllocs()
-			for b.Loop() {
-				e.exchange(b, carry(b, client, proxy, bench.request, buf), bench.answer)
-				carry(b, proxy, client, bench.answer, buf)
 			}
 		})
 	}
@@ -137,7 +94,7 @@ func BenchmarkAnswers(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				r.x = exchange{key: m.Key(), version: m.GetVersion(), need: needEndpoints}
-				if _, err := r.whole(frame); err != nil {
+				if _, err := r.Whole(frame); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"sync"
-	"syscall"
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
@@ -23,10 +21,6 @@ type answerEdit struct {
 	close      policy.Close
 	closeAfter int // number of bytes of the answer to send before closing
 }
-
-// lookAtClient is how often the proxy checks that a client is still there while its connection waits for a policy, a
-// delay, or room in the queue. Nothing reads from the client during that time.
-const lookAtClient = 500 * time.Millisecond
 
 // decide asks the policies about a request. It returns the frame to forward instead, or nil to forward the original.
 func (r *requests) decide(x *exchange, body int) ([]byte, error) {
@@ -54,7 +48,7 @@ func (r *requests) ask(req *policy.Request) (d *policy.Decision, err error) {
 	var stop context.CancelFunc
 	beforeWait := func() (ctx context.Context) {
 		err = r.h.readyToWait()
-		ctx, stop = r.c.watch()
+		ctx, stop = r.c.link.watch()
 		if err != nil {
 			stop()
 		}
@@ -91,7 +85,7 @@ func (r *requests) apply(x *exchange, body int) ([]byte, error) {
 	if d.DelayForward > 0 {
 		err := r.c.pending.reserve(x.keeps())
 		if err == nil {
-			err = r.c.delay(r.h, d.DelayForward)
+			err = r.h.delay(d.DelayForward)
 		}
 		if err != nil {
 			return nil, r.gone(o, err)
@@ -162,91 +156,6 @@ func (r *requests) unsent(o *policy.Outcome, err error) error {
 	return err
 }
 
-// watch returns a context for a decision that may take time. The context ends when the connection fails, or soon after
-// the client has reset it. A FIN from the client does not end it: the decision is completed, and the request is
-// forwarded. Most decisions arrive before the first check of the client.
-func (c *conn) watch() (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(context.Background())
-	w := &watch{c: c, cancel: cancel}
-	c.watching.Store(w)
-	select {
-	case <-c.failed: // fail ran before it could see w
-		cancel()
-	default:
-		w.lookIn(lookAtClient)
-	}
-	return ctx, w.stop
-}
-
-// guard checks the client regularly, and fails the connection if the client has reset it, until stop is called.
-func (c *conn) guard() (stop func()) {
-	w := &watch{c: c}
-	w.lookIn(lookAtClient)
-	return w.stop
-}
-
-// watch checks a client while its connection waits for something else.
-type watch struct {
-	c      *conn
-	cancel context.CancelFunc // ends the context of a decision; nil if no decision is awaited
-
-	mu   sync.Mutex
-	next *time.Timer // nil: stopped
-	over bool
-}
-
-func (w *watch) lookIn(d time.Duration) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.over {
-		w.next = time.AfterFunc(d, w.look)
-	}
-}
-
-func (w *watch) look() {
-	if wasReset(w.c.up.src) {
-		w.c.fail(errReset)
-		return
-	}
-	w.lookIn(lookAtClient)
-}
-
-func (w *watch) stop() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.over = true
-	if w.next != nil {
-		w.next.Stop()
-	}
-	if w.cancel != nil {
-		w.cancel()
-		w.c.watching.CompareAndSwap(w, nil)
-	}
-}
-
-// errReset is the error that a read from the client would return if the proxy were reading.
-var errReset = fmt.Errorf("read from %w: %w", clientSide, syscall.ECONNRESET)
-
-// delay makes h wait for d. It ends early if the connection fails, or soon after the client has reset it. The delayed
-// data is then not sent.
-func (c *conn) delay(h *half, d time.Duration) error {
-	if err := h.readyToWait(); err != nil {
-		return err
-	}
-	defer c.guard()()
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-c.failed:
-		return errClosed
-	case <-t.C:
-	}
-	if wasReset(c.up.src) { // the client may have reset the connection since the last check
-		return errReset
-	}
-	return nil
-}
-
 // carryOut does what policies want done with an answer. It starts from instead if that is not nil, else from frame. The
 // body starts at the same offset in both.
 func (r *responses) carryOut(x exchange, frame []byte, body int, instead []byte) ([]byte, error) {
@@ -268,7 +177,7 @@ func (r *responses) carryOut(x exchange, frame []byte, body int, instead []byte)
 		}
 	}
 	if v.delay > 0 {
-		if err := r.c.delay(r.h, v.delay); err != nil {
+		if err := r.h.delay(v.delay); err != nil {
 			return nil, err
 		}
 	}

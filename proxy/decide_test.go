@@ -462,7 +462,7 @@ func TestHalfClosedClientsGetDelayedAnswers(t *testing.T) {
 	onBoth(t, func(t *testing.T, src source) {
 		t.Parallel()
 		p := fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
-			return policy.Verdict{DelayReply: 2 * lookAtClient}, nil
+			return policy.Verdict{DelayReply: time.Second}, nil
 		}}
 		s := start(t, Config{Upstream: []string{script(t, answering(func(f []byte) []byte { return shareAckReply(idOf(f, false), 0) }))},
 			Policies: chainOf(t, policy.FailForward, p)}, src)

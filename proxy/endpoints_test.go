@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frametest"
 )
 
@@ -45,21 +44,17 @@ func stub(t testing.TB, cfg Config) *Server {
 }
 
 // stubConn returns a connection without sockets.
-func stubConn(s *Server) *conn {
-	c := &conn{srv: s, on: s.node(bootstrapNode), broker: s.brokerAt("upstream:9092"), failed: make(chan struct{})}
-	c.leases = s.leases.Connection()
-	c.room.Store(&s.limits.strangers)
-	c.pending = new(pending).init(16, c.room.Load)
-	c.info = &policy.Conn{ID: "c-0", Client: "192.0.2.1:1", Upstream: "upstream:9092"}
-	c.principal.Store(&policy.Principal{Source: "none", VerifiedBy: "nobody"})
-	c.leases = s.leases.Connection()
-	return c
+func stubConn(s *Server) *conn { return connOver(s, idle{}, idle{}) }
+
+// connOver returns a connection that is not started.
+func connOver(s *Server, client, broker net.Conn) *conn {
+	return newConn(s, s.node(bootstrapNode), client, broker, s.brokerAt("upstream:9092"))
 }
 
 // through returns what a client gets for an answer.
 func through(s *Server, x exchange, frame []byte) ([]byte, error) {
 	r := &responses{c: stubConn(s), x: x}
-	instead, err := r.whole(frame)
+	instead, err := r.Whole(frame)
 	if instead == nil {
 		instead = frame
 	}

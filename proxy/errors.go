@@ -1,22 +1,14 @@
 package proxy
 
 import (
-	"context"
 	"errors"
-	"io"
-	"net"
-	"os"
-	"syscall"
 
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 )
 
 // Protocol errors. Each one closes the connection, is counted by its reason, and names the rule that was broken.
 var (
-	errBadFrame  = frames.ErrBad
 	errTooLarge  = errors.New("frame larger than the limit")
-	errBuffered  = errors.New("out of buffer memory (protocol.max_buffered)")
-	errSlow      = errors.New("too slow (protocol.header_timeout)")
 	errNotKafka  = errors.New("not the Kafka protocol")
 	errOutOfStep = errors.New("answer does not match a request")
 	errUnread    = errors.New("cannot read an answer that may contain broker addresses")
@@ -33,7 +25,7 @@ var reasons = []struct {
 	err  error
 	name string
 }{
-	{errUnread, "unreadable_answer"}, {errBadFrame, "frame"}, {errTooLarge, "frame_limit"}, {errBuffered, "buffer_limit"}, {errSlow, "slow"}, {errNotKafka, "not_kafka"},
+	{errUnread, "unreadable_answer"}, {errBadFrame, "frame"}, {frames.ErrBad, "frame"}, {errTooLarge, "frame_limit"}, {errBuffered, "buffer_limit"}, {errSlow, "slow"}, {errNotKafka, "not_kafka"},
 	{errOutOfStep, "correlation"}, {errVersion, "version"}, {errSASL, "sasl_v0"}, {errIdentity, "identity"}, {errDrained, "drained"}, {errParted, "parted"}, {frames.ErrDecision, "decision"}, {errPolicy, "policy"},
 	{errRerouted, "rerouted"}, {errPrincipalLimit, "principal_limit"},
 }
@@ -58,12 +50,5 @@ func gone(err error) bool {
 	return why == "io" || why == "drained" || why == "parted"
 }
 
-// everyday reports whether err is an ordinary end of a connection: a reset, a broken pipe, a closed socket.
-func everyday(err error) bool {
-	for _, e := range []error{syscall.ECONNRESET, syscall.EPIPE, net.ErrClosed, os.ErrDeadlineExceeded, io.ErrUnexpectedEOF, errClosed, context.Canceled, syscall.ENOTCONN, errParted} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
-}
+// everyday reports whether err is an ordinary end of a connection, which is not worth a warning.
+func everyday(err error) bool { return isDisconnect(err) || errors.Is(err, errParted) }

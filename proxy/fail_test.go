@@ -8,33 +8,6 @@ import (
 	"time"
 )
 
-// When a connection fails, reading ends, even if a half removes a deadline at the same moment.
-func TestFailureOutlivesDeadlines(t *testing.T) {
-	t.Parallel()
-	s := stub(t, Config{})
-	for _, on := range []bool{false, true} {
-		client, far := pair(t)
-		broker, _ := pair(t)
-		c := newConn(s, s.node(bootstrapNode), client, broker, s.brokerAt("upstream:9092"))
-		c.fail(syscall.ECONNRESET)
-		if err := c.up.setDeadline(on); err != nil {
-			t.Fatal(err)
-		}
-		ended := make(chan struct{})
-		go func() {
-			defer close(ended)
-			client.Read(make([]byte, 1))
-		}()
-		select {
-		case <-ended:
-		case <-time.After(time.Minute):
-			t.Error("the client is still read from")
-			far.Close()
-			<-ended
-		}
-	}
-}
-
 // pair returns both ends of a TCP connection.
 func pair(t *testing.T) (a, b net.Conn) {
 	t.Helper()

@@ -20,10 +20,10 @@ func FuzzRequests(f *testing.F) {
 	s := unmappable(f)
 	f.Fuzz(func(t *testing.T, how uint8, first uint16, payload []byte) {
 		frame := frameOf(payload)
-		c := stubConn(s)
+		c := connOver(s, idle{}, collector{w: io.Discard})
 		c.broker = &brokerState{addr: "upstream:9092"}
 		c.broker.armed.Store(how&1 == 1)
-		r := &requests{c: c, h: &half{dst: collector{w: io.Discard}}}
+		r := &requests{c: c, h: &c.link.up}
 		if how&2 == 2 {
 			r.sasl = saslState{mechanism: "SCRAM-SHA-256", bare: int(how>>2) % 3}
 		}
@@ -31,7 +31,7 @@ func FuzzRequests(f *testing.F) {
 		act, err := taken(r, frame, int(first))
 		if err == nil && act == holdWhole {
 			var instead []byte
-			if instead, err = r.whole(frame); instead != nil {
+			if instead, err = r.Whole(frame); instead != nil {
 				t.Fatalf("%x became %x", frame, instead)
 			}
 		}
@@ -66,13 +66,13 @@ func FuzzRequests(f *testing.F) {
 // taken shows a frame to the request loop as a half would: first n bytes, then all.
 func taken(r *requests, frame []byte, n int) (action, error) {
 	for _, p := range [][]byte{frame[:min(len(frame), max(4, n))], frame} {
-		if err := r.check(p, int32(len(frame)-4)); err != nil {
+		if err := r.Check(p, int32(len(frame)-4)); err != nil {
 			return undecided, err
 		}
-		if len(p) < r.headerSize() {
+		if len(p) < r.HeaderSize() {
 			continue
 		}
-		if act, err := r.begin(p, len(frame)); err != nil || act != undecided {
+		if act, err := r.Begin(p, len(frame)); err != nil || act != undecided {
 			return act, err
 		}
 	}

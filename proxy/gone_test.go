@@ -1,8 +1,10 @@
 package proxy
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"io"
 	"syscall"
 	"testing"
 	"time"
@@ -31,22 +33,16 @@ func TestConnectionEndsBeforeRequest(t *testing.T) {
 				return policy.Verdict{DelayForward: time.Hour}, nil
 			}}
 			s := stub(t, Config{Observers: []policy.Observer{seen}, Policies: chainOf(t, policy.FailForward, p)})
-			c := stubConn(s)
-			h := &half{side: clientSide, limits: &s.limits, dst: collector{w: writerFunc(func(p []byte) (int, error) { return len(p), tc.broken })}}
-			c.up = h
-			h.d = &requests{c: c, h: h}
-			h.wake()
-			defer h.close()
-			first := opaque(1, 10)
-			h.got(copy(h.buf[:], first))
-			if n, err := h.look(); n != readMore || err != nil {
-				t.Fatal(n, err)
+			var c *conn
+			input := io.Reader(bytes.NewReader(append(opaque(1, 10), shareAck(2, 1, 1)...)))
+			if tc.broken == nil { // the connection ends between the two requests
+				input = io.MultiReader(io.LimitReader(input, int64(len(opaque(1, 10)))), readerFunc(func([]byte) (int, error) {
+					c.pending.close()
+					return 0, io.EOF
+				}), input)
 			}
-			if tc.broken == nil {
-				c.pending.close()
-			}
-			h.got(copy(h.buf[h.w:], shareAck(2, 1, 1)))
-			if _, err := h.look(); !errors.Is(err, tc.want) {
+			c = connOver(s, dribble{r: input}, collector{w: writerFunc(func(p []byte) (int, error) { return len(p), tc.broken })})
+			if err := c.link.up.runConn(); !errors.Is(err, tc.want) {
 				t.Fatalf("%v, want %v", err, tc.want)
 			}
 			all := seen.seen()

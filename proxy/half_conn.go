@@ -74,5 +74,5 @@ func (h *half) ended(err error) error {
 }
 
 func (h *half) tooSlow() error {
-	return fmt.Errorf("read from %w: %w: the rest of a frame took longer than %v", h.side, errSlow, h.limits.headerTimeout)
+	return fmt.Errorf("read from %w: %w: the rest of a frame took longer than %v", h.side, errSlow, h.frameTimeout)
 }

@@ -55,7 +55,7 @@ func (h *half) setDeadline(on bool) error {
 	h.deadline, h.passed, h.due = on, false, len(h.large)+slowest
 	at := time.Time{}
 	if on {
-		at = time.Now().Add(h.limits.headerTimeout)
+		at = time.Now().Add(h.frameTimeout)
 	}
 	return h.src.SetReadDeadline(at)
 }
@@ -87,12 +87,9 @@ func (h *half) release() {
 	h.r, h.w, h.sent = 0, 0, 0
 }
 
-// finish handles what is left when the source has ended. The bytes of an unfinished frame are passed on. The exception
-// is an unfinished answer that was to be edited: it may contain a broker's address.
+// finish handles what is left when the source has ended.
 func (h *half) finish() error {
-	if r, ok := h.d.(*requests); ok { // a request of the proxy's own must not follow half a frame, or a FIN
-		r.forbidOwn()
-	}
+	forward := h.d.EOF(h.act)
 	if err := h.flush(); err != nil {
 		return err
 	}
@@ -100,10 +97,7 @@ func (h *half) finish() error {
 	if h.buf != nil && h.large == nil {
 		rest = h.buf[h.r:h.w]
 	}
-	if h.side == brokerSide && (h.act == holdWhole || h.act == walkForward) {
-		rest = nil
-	}
-	if len(rest) > 0 {
+	if forward && len(rest) > 0 {
 		if err := h.write(rest); err != nil {
 			return err
 		}

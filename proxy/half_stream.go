@@ -7,8 +7,6 @@ import (
 	"math/bits"
 	"sync"
 	"weak"
-
-	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 )
 
 // startLarge moves the frame at r to its own memory, which grows as bytes arrive.
@@ -81,7 +79,7 @@ func (h *half) growLarge() error {
 }
 
 func (h *half) sendLarge() error {
-	instead, err := h.d.whole(h.large)
+	instead, err := h.d.Whole(h.large)
 	if err != nil {
 		return err
 	}
@@ -189,8 +187,7 @@ func (h *half) other(n next) (err error) {
 		}
 	}
 	if n == streamRest {
-		frame := h.frame
-		if err = h.d.stream(h, frame); err == nil {
+		if err = h.d.Stream(h.frame); err == nil {
 			h.frameDone()
 		}
 		return err
@@ -203,11 +200,11 @@ func (h *half) other(n next) (err error) {
 }
 
 // window returns a view of the frame at r while it streams. Bytes are sent on as the window moves.
-func (h *half) window(frame int) frames.Window {
+func (h *half) window(frame int) func(done, want int) ([]byte, error) {
 	ahead := frame // bytes of the frame after h.r
 	return func(done, want int) ([]byte, error) {
 		if want > bufferSize {
-			return nil, fmt.Errorf("%w: %d bytes after the last topic", errBadFrame, want) // no field before the end is that long
+			return nil, fmt.Errorf("%w: %d bytes of it would have to be in memory at once", errBadFrame, want)
 		}
 		ahead -= done
 		err := h.jump(done)

@@ -53,7 +53,7 @@ func (s *Server) admit(ctx context.Context, in *incoming) (net.Conn, *policy.Pri
 	if err != nil {
 		s.metrics.total.WithLabelValues("client", "tls_error").Inc()
 		s.sleep(penalty)
-		return nil, nil, fmt.Errorf("%w the client: %s", errHandshake, certs.Explain(err))
+		return nil, nil, fmt.Errorf("%w the client: %s", errHandshake, certs.Explain(sniffHandshake(err, clientSide)))
 	}
 	who, err := t.principal(secured.ConnectionState())
 	return secured, who, err
@@ -97,7 +97,7 @@ func (s *Server) secureBroker(broker net.Conn, addr string, who *policy.Principa
 	defer cancel()
 	secured, err := brokerEnd(ctx, broker, config)
 	if err != nil {
-		return nil, fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.Explain(err))
+		return nil, fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.Explain(sniffHandshake(err, brokerSide)))
 	}
 	return secured, nil
 }
@@ -163,7 +163,7 @@ func (h *handshakes) do(ctx context.Context, client net.Conn, host string, cfg *
 	defer func() { <-places }()
 	secured, err := clientEnd(ctx, &visitor{TCPConn: client.(*net.TCPConn), places: places}, cfg)
 	if err == nil {
-		secured.NetConn().(*session).Conn = client
+		replaceSocket(secured, client)
 	}
 	return secured, err
 }

@@ -93,7 +93,7 @@ func (r *responses) intercepted(frame []byte) ([]byte, error) {
 	}
 	r.verdict(edit.Reply(frame[body:]))
 	if r.x.need, r.x.verdict = x.need&^intercepted, nil; r.x.need != 0 { // addresses, versions and logins as always
-		usual, err := r.whole(frame)
+		usual, err := r.Whole(frame)
 		if err != nil {
 			return nil, err
 		}

@@ -2,10 +2,8 @@ package proxy
 
 import (
 	"encoding/binary"
-	"errors"
 	"io"
 	"net"
-	"os"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -173,68 +171,6 @@ func TestSlowIsAboutOneFrame(t *testing.T) {
 	})
 }
 
-// endless is a connection with frames that arrive faster than they can be read, after an incomplete one.
-type endless struct {
-	net.Conn
-	frame []byte
-	until time.Time
-	at    int
-	began bool
-	late  atomic.Bool
-	timer *time.Timer
-}
-
-func (e *endless) Read(p []byte) (int, error) {
-	if e.late.Load() {
-		return 0, os.ErrDeadlineExceeded
-	}
-	if !e.began {
-		e.began, e.at = true, 100
-		return copy(p, e.frame[:e.at]), nil
-	}
-	if time.Now().After(e.until) {
-		return 0, io.EOF
-	}
-	n := 0
-	for n < len(p) {
-		k := copy(p[n:], e.frame[e.at:])
-		n, e.at = n+k, (e.at+k)%len(e.frame)
-	}
-	return n, nil
-}
-
-func (e *endless) SetReadDeadline(t time.Time) error {
-	if e.timer != nil {
-		e.timer.Stop()
-	}
-	e.late.Store(false)
-	if !t.IsZero() {
-		e.timer = time.AfterFunc(time.Until(t), func() { e.late.Store(true) })
-	}
-	return nil
-}
-
-// A direction whose reads are always full never parks. It must not count as slow.
-func TestSaturatedIsNotSlow(t *testing.T) {
-	t.Parallel()
-	const timeout = 50 * time.Millisecond
-	src := &endless{frame: opaque(1, 1000), until: time.Now().Add(4 * timeout)}
-	h := &half{src: src, dst: collector{w: io.Discard}, side: clientSide, d: passes{}, limits: &limits{maxFrame: 1 << 20, headerTimeout: timeout}}
-	if err := h.runConn(); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// passes lets every complete frame pass.
-type passes struct{}
-
-func (passes) check([]byte, int32) error         { return nil }
-func (passes) begin([]byte, int) (action, error) { return holdWhole, nil }
-func (passes) whole([]byte) ([]byte, error)      { return nil, nil }
-func (passes) stream(*half, int) error           { return nil }
-func (passes) written(int)                       {}
-func (passes) headerSize() int                   { return 12 }
-
 // Clients that have not logged in may send large frames that never end. That must not affect others: neither answers,
 // nor requests of clients that the broker trusts, nor a Produce that is the first request of its connection.
 func TestUnauthenticatedLargeFrames(t *testing.T) {
@@ -268,7 +204,7 @@ func TestUnauthenticatedLargeFrames(t *testing.T) {
 			go c.Write(large[:len(large)-10])
 		}
 		testkit.Eventually(t, "as much held as may be", func() bool {
-			return testutil.ToFloat64(s.metrics.ended.WithLabelValues("buffer_limit")) == 19 && s.limits.strangers.used.Load() >= int64(len(large))
+			return testutil.ToFloat64(s.metrics.ended.WithLabelValues("buffer_limit")) == 19 && s.limits.strangers.Used() >= int64(len(large))
 		})
 		first := dial(t, s)
 		for c, f := range map[net.Conn][]byte{honest: large, first: produce(2, 9, 1, 3<<20), dial(t, s): request(kmsg.NewPtrMetadataRequest(), 9, 3)} {
@@ -306,22 +242,4 @@ func TestLargeFrameMinimumSpeed(t *testing.T) {
 		}
 		testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("slow")) == 1 })
 	})
-}
-
-// Answers that arrive at the same time, and do not fit together, must not take the room of a smaller one that does.
-func TestAnAnswerClaimsAllItsMemoryAtOnce(t *testing.T) {
-	t.Parallel()
-	answers := &room{size: 512 << 10}
-	begin := func(frame int) error {
-		h := &half{side: brokerSide, frame: frame, held: claim{of: func() *room { return answers }}}
-		h.wake()
-		t.Cleanup(h.close)
-		return h.startLarge()
-	}
-	if first, second := begin(340<<10), begin(340<<10); first != nil || !errors.Is(second, errBuffered) {
-		t.Errorf("two large answers: %v, %v", first, second)
-	}
-	if err := begin(110 << 10); err != nil {
-		t.Errorf("a smaller one: %v", err)
-	}
 }

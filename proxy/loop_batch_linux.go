@@ -124,7 +124,7 @@ func (l *loop) sendBatch() {
 			h.seat.unsent = &unsent{bytes: slices.Clone(s.bytes[s.sent:]), err: s.err}
 			l.requeue(h)
 		case s.frames > 0:
-			h.d.written(s.frames)
+			h.d.Written(s.frames)
 		}
 	}
 	clear(b.sends)

@@ -2,12 +2,11 @@ package proxy
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
-	"net"
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -21,7 +20,7 @@ type notifies struct {
 	f func()
 }
 
-func (n notifies) written(int) { n.f() }
+func (n notifies) Written(int) { n.f() }
 
 // socketPairs returns both ends of a connection to a client, and of one to a broker.
 func socketPairs(t *testing.T) (ours, theirs [2]int) {
@@ -40,14 +39,13 @@ func socketPairs(t *testing.T) (ours, theirs [2]int) {
 // join puts a connection on l whose broker reads all, and returns the client's socket. written is called after each write.
 func join(t *testing.T, l *loop, timeout time.Duration, written func(up *half)) (client int) {
 	t.Helper()
-	c := &conn{failed: make(chan struct{})}
+	c, _ := newTestLink(nil, nil, timeout)
 	ours, theirs := socketPairs(t)
 	discarded := make([]byte, 4*bufferSize)
-	c.down = &half{limits: &limits{}}
-	c.up = &half{limits: &limits{maxFrame: 1 << 20, headerTimeout: timeout}, d: notifies{f: func() {
+	c.up.Handle(notifies{f: func() {
 		syscall.Read(theirs[1], discarded)
-		written(c.up)
-	}}}
+		written(&c.up)
+	}}, unlimited)
 	if err := l.take(c, ours); err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +86,7 @@ func TestBusyConnectionsShareTheirLoop(t *testing.T) {
 	l, stop := runLoop(t)
 	defer stop()
 	const most = 100 * bytesATurn / bufferSize
-	input := flood{frame: opaque(1, 1000)}
+	input := flood{frame: filled(1, 1000)}
 	reads, served := 0, make(chan int, 1) // reads of the busy connection
 	other := join(t, l, time.Hour, func(*half) { served <- reads })
 	var busy int
@@ -113,7 +111,7 @@ func TestSaturatedOnALoopIsNotSlow(t *testing.T) {
 	t.Parallel()
 	l, stop := runLoop(t)
 	defer stop()
-	input := flood{frame: opaque(1, 1000)}
+	input := flood{frame: filled(1, 1000)}
 	writes, deadlines := 0, make(chan bool, 3)
 	var client int
 	client = join(t, l, time.Hour, func(up *half) {
@@ -143,7 +141,7 @@ func TestAWaitHasNoDeadline(t *testing.T) {
 	t.Parallel()
 	l, stop := runLoop(t)
 	defer stop()
-	frame := opaque(1, 1000)
+	frame := filled(1, 1000)
 	writes, deadlines := 0, make(chan time.Time, 3)
 	client := join(t, l, time.Hour, func(up *half) {
 		deadlines <- up.seat.src.until
@@ -160,75 +158,77 @@ func TestAWaitHasNoDeadline(t *testing.T) {
 	}
 }
 
-// away returns how many halves have left their loops.
-func (s *Server) away() (n int) {
-	for _, c := range s.connections() {
-		c.mu.Lock()
-		_, seated := c.ends.client.(*socket)
-		c.mu.Unlock()
-		if !seated {
-			continue
-		}
-		l := c.up.seat.loop
-		l.mu.Lock()
-		for _, h := range []*half{c.up, c.down} {
-			if h.seat.away {
-				n++
-			}
-		}
-		l.mu.Unlock()
-	}
-	return n
+// hasLeft reports whether a half has left its loop.
+func (h *half) hasLeft() bool {
+	h.seat.loop.mu.Lock()
+	defer h.seat.loop.mu.Unlock()
+	return h.seat.away
 }
 
-// A client that does not read holds up no other. When it reads, it gets all answers in order, and returns to its loop.
+// counting is a handler that looks at no frame, and counts those that have begun.
+type counting struct {
+	passes
+	begun *atomic.Int64
+}
+
+func (c counting) Begin([]byte, int) (action, error) {
+	c.begun.Add(1)
+	return passOn, nil
+}
+
+// A client that does not read holds up no other. When it reads, it gets all frames in order, and returns to its loop.
 func TestHalvesReturnToTheirLoop(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"loop", "client-tls broker-tls loop"} {
-		for _, size := range []int{3000, 100 << 10, 2 << 20} { // sent with a batch, through the buffer, and relayed
-			t.Run(fmt.Sprint(name, " ", size), func(t *testing.T) {
-				answer := func(f []byte) []byte {
-					a := binary.BigEndian.AppendUint32(nil, uint32(size))
-					return append(a, bytes.Repeat(f[8:12], size/4)...) // it begins with the correlation id
-				}
-				s := start(t, Config{Upstream: []string{script(t, answering(answer))}, MaxInFlight: 1 << 20}, sources[name])
-				exchange := func(c net.Conn, id int32) {
-					t.Helper()
-					c.Write(opaque(id, 0))
-					if got, err := readFrame(c); err != nil || !bytes.Equal(got, answer(opaque(id, 0))) {
-						t.Fatalf("answer %d: %d bytes, %v", id, len(got), err)
+	for _, tr := range []transport{{}, {tls: true}} {
+		for _, size := range []int{3000, 100 << 10, 2 << 20} { // sent with a batch, through the buffer, and copied through
+			t.Run(fmt.Sprintf("%+v %d", tr, size), func(t *testing.T) {
+				ls := testLoops(t)
+				var begun atomic.Int64
+				slow := tr.connect(t, ls, func(c *link) { c.down.Handle(counting{begun: &begun}, unlimited) })
+				frames := 16 << 20 / size // more than the sockets hold
+				go func() {
+					for i := range frames {
+						slow.brokerPeer.Write(filled(byte(i), size))
+						for begun.Load() <= int64(i) && !slow.down.hasLeft() && slow.Err() == nil { // one at a time, so that small frames are sent with a batch
+							runtime.Gosched()
+						}
 					}
-				}
-				slow := dial(t, s)
-				exchange(slow, 0)
-				on := s.connections()[0]
-				asked := int32(16 << 20 / size) // more than the sockets hold
-				for id := range asked {
-					slow.Write(opaque(id, 0))
-					for on.pending.hasUnmatched() && s.away() == 0 { // one at a time, so that small answers are sent with a batch
-						runtime.Gosched()
-					}
-				}
-				testkit.Eventually(t, "a half that waits", func() bool { return s.away() > 0 })
+				}()
+				testkit.Eventually(t, "a half that waits", slow.down.hasLeft)
 				for range runtime.GOMAXPROCS(0) { // one of them shares the loop
-					exchange(dial(t, s), 7)
+					other := tr.connect(t, ls, nil)
+					carry(t, other.brokerPeer, other.clientPeer, filled(7, size))
 				}
-				for id := range asked {
-					if got, err := readFrame(slow); err != nil || !bytes.Equal(got, answer(opaque(id, 0))) {
-						t.Fatalf("answer %d of %d: %d bytes, %v", id, asked, len(got), err)
-					}
+				for i := range frames {
+					expect(t, slow.clientPeer, filled(byte(i), size))
 				}
-				testkit.Eventually(t, "all halves on their loops", func() bool { return s.away() == 0 })
-				exchange(slow, 1)
+				testkit.Eventually(t, "the half on its loop", func() bool { return !slow.down.hasLeft() })
+				carry(t, slow.brokerPeer, slow.clientPeer, filled(1, size))
 			})
 		}
 	}
 }
 
-func (p *pending) hasUnmatched() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.matched != p.next
+// A frame needs two system calls, a read and a write. Those of Go's poller are not included: the benchmark counts them.
+func TestSystemCalls(t *testing.T) {
+	t.Parallel()
+	for _, tr := range []transport{{}, {tls: true}} {
+		t.Run(fmt.Sprintf("%+v", tr), func(t *testing.T) {
+			c := tr.connect(t, testLoops(t), nil)
+			const n = 200
+			for range n {
+				carry(t, c.clientPeer, c.brokerPeer, filled(1, 100))
+				carry(t, c.brokerPeer, c.clientPeer, filled(2, 50))
+			}
+			c.clientPeer.Close()
+			c.brokerPeer.Close()
+			<-c.done
+			const ends = 8 // the first read finds nothing, and the last one finds a FIN
+			if calls := c.up.calls + c.down.calls; calls > 4*n+ends || calls < 4*n {
+				t.Errorf("%d system calls for %d frames in each direction", calls, n)
+			}
+		})
+	}
 }
 
 // waitsInFrame is a director that leaves the loop while it has a frame.
@@ -238,9 +238,9 @@ type waitsInFrame struct {
 	wait func()
 }
 
-func (waitsInFrame) begin([]byte, int) (action, error) { return holdWhole, nil }
+func (waitsInFrame) Begin([]byte, int) (action, error) { return holdWhole, nil }
 
-func (w waitsInFrame) whole([]byte) ([]byte, error) {
+func (w waitsInFrame) Whole([]byte) ([]byte, error) {
 	w.h.leave()
 	w.wait()
 	return nil, nil
@@ -254,17 +254,17 @@ func TestAnAnswerOutlastsItsBatch(t *testing.T) {
 	forwarded := make(chan struct{})
 	other := join(t, l, time.Hour, func(*half) { forwarded <- struct{}{} })
 	ours, theirs := socketPairs(t)
-	c := &conn{failed: make(chan struct{}), up: &half{limits: &limits{}}, down: &half{side: brokerSide, limits: &limits{maxFrame: 1 << 20}}}
-	c.down.d = waitsInFrame{h: c.down, wait: func() {
-		for id := range int32(20) {
-			syscall.Write(other, opaque(id, 1000))
+	c, _ := newTestLink(nil, nil, time.Hour)
+	c.down.d = waitsInFrame{h: &c.down, wait: func() {
+		for id := range byte(20) {
+			syscall.Write(other, filled(id, 1000))
 			<-forwarded
 		}
 	}}
 	if err := l.take(c, ours); err != nil {
 		t.Fatal(err)
 	}
-	answer := frameOf(bytes.Repeat([]byte("records "), 100))
+	answer := filled('r', 800)
 	syscall.Write(theirs[1], answer)
 	got := make([]byte, 2*len(answer))
 	n := 0
@@ -275,4 +275,42 @@ func TestAnAnswerOutlastsItsBatch(t *testing.T) {
 	if !bytes.Equal(got[:n], answer) {
 		t.Errorf("the client got %q", got[:n])
 	}
+}
+
+func TestProbeWaitsForAStuckLoop(t *testing.T) {
+	t.Parallel()
+	var ls loops
+	l, err := ls.pick()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ls.close()
+	testkit.Eventually(t, "an idle loop", func() bool { return l.progress.Load()%2 == 0 })
+	ls.awaitProgress()
+
+	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Close(fds[0])
+	defer syscall.Close(fds[1])
+	l.mu.Lock() // the loop needs the lock for the event of the new socket
+	unlock := sync.OnceFunc(l.mu.Unlock)
+	defer unlock()
+	if err := l.add(&socket{fd: fds[0]}, nil); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "a busy loop", func() bool { return l.progress.Load()%2 == 1 })
+	returned := make(chan struct{})
+	go func() {
+		ls.awaitProgress()
+		close(returned)
+	}()
+	select {
+	case <-returned:
+		t.Error("the probe has returned while the loop is stuck")
+	case <-time.After(100 * time.Millisecond):
+	}
+	unlock()
+	<-returned
 }

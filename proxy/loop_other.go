@@ -5,7 +5,7 @@ package proxy
 // loops exist on Linux only. Elsewhere every connection has its own goroutines.
 type loops struct{}
 
-func (*loops) adopt(*conn) bool { return false }
+func (*loops) adopt(*link) bool { return false }
 func (*loops) awaitProgress()   {}
 func (*loops) close()           {}
-func (*conn) leaveLoop()        {}
+func (*link) leaveLoop()        {}

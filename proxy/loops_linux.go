@@ -19,12 +19,12 @@ type loops struct {
 }
 
 // adopt moves c to a loop. If that is not possible, it returns false and leaves c unchanged.
-func (ls *loops) adopt(c *conn) bool {
-	client, ok := c.ends.client.(*net.TCPConn)
+func (ls *loops) adopt(c *link) bool {
+	client, ok := c.client.(*net.TCPConn)
 	if !ok {
 		return false
 	}
-	broker, ok := c.ends.broker.(*net.TCPConn)
+	broker, ok := c.broker.(*net.TCPConn)
 	if !ok {
 		return false
 	}

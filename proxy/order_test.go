@@ -191,7 +191,7 @@ func oneHalf(s *Server) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
-		if c.left.Load() == 1 {
+		if c.endedHalves.Load() == 1 {
 			return true
 		}
 	}

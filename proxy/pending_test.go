@@ -134,7 +134,7 @@ func TestPendingClaimsMemory(t *testing.T) {
 			inside = inside[n:]
 			p.finish(n)
 		}
-		if got, want := int(l.used.Load()), max(0, sum-freeKept); got != want {
+		if got, want := int(l.Used()), max(0, sum-freeKept); got != want {
 			t.Fatalf("%d taken, want %d", got, want)
 		}
 	}
@@ -145,8 +145,8 @@ func TestPendingClaimsMemory(t *testing.T) {
 	if err := p.reserve(freeKept); err != nil {
 		t.Fatal(err)
 	}
-	if p.unanswered(); l.used.Load() != 0 {
-		t.Errorf("%d bytes are still taken", l.used.Load())
+	if p.unanswered(); l.Used() != 0 {
+		t.Errorf("%d bytes are still taken", l.Used())
 	}
 	if err := p.reserve(freeKept); !errors.Is(err, errClosed) {
 		t.Error(err)
@@ -158,7 +158,10 @@ func TestPendingClaimsMemory(t *testing.T) {
 func TestPendingWaitsForMemory(t *testing.T) {
 	t.Parallel()
 	l := &room{size: 100 * freeKept}
-	l.used.Add(60 * freeKept)
+	others := claim{of: func() *room { return l }}
+	if err := others.set(60 * freeKept); err != nil {
+		t.Fatal(err)
+	}
 	p := new(pending).init(16, func() *room { return l })
 	push := func(id int32, kept int, want bool) {
 		t.Helper()
@@ -184,7 +187,7 @@ func TestPendingWaitsForMemory(t *testing.T) {
 	wait.Wait()
 	push(4, 0, true) // keeps nothing
 	push(5, 1, false)
-	if got := l.used.Load(); got != 64*freeKept+1 {
+	if got := l.Used(); got != 64*freeKept+1 {
 		t.Errorf("%d bytes taken", got)
 	}
 	if _, err := p.push(exchange{correlationID: 5, kept: 50 * freeKept}, false); !errors.Is(err, errBuffered) {
@@ -196,7 +199,7 @@ func TestPendingWaitsForMemory(t *testing.T) {
 		}
 		p.finish(1)
 	}
-	if got := l.used.Load(); got != 60*freeKept {
+	if got := l.Used(); got != 60*freeKept {
 		t.Errorf("%d bytes taken", got)
 	}
 }

@@ -66,7 +66,7 @@ func (r *requests) awaitStep() error {
 		if err := r.h.readyToWait(); err != nil {
 			return err
 		}
-		stop := r.c.guard()
+		stop := r.c.link.guard()
 		answered := r.c.pending.quiet(true)
 		stop()
 		if !answered {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"net"
 	"slices"
 	"testing"
 	"testing/iotest"
@@ -17,7 +16,7 @@ import (
 
 // dribble is a connection that reads from an io.Reader.
 type dribble struct {
-	net.Conn
+	idle
 	r io.Reader
 }
 
@@ -26,11 +25,15 @@ func (d dribble) SetReadDeadline(time.Time) error { return nil }
 
 // collector is a connection that passes what it is sent to w.
 type collector struct {
-	net.Conn
+	idle
 	w io.Writer
 }
 
 func (c collector) Write(p []byte) (int, error) { return c.w.Write(p) }
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 type writerFunc func([]byte) (int, error)
 
@@ -38,15 +41,12 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // answered passes the answers in r through the response half of a connection, and returns what the client gets.
 func answered(s *Server, r io.Reader, owed ...exchange) ([]byte, error) {
-	c := stubConn(s)
+	var out bytes.Buffer
+	c := connOver(s, collector{w: &out}, dribble{r: r})
 	for _, x := range owed {
 		c.pending.push(x, false)
 	}
-	var out bytes.Buffer
-	h := &half{src: dribble{r: r}, dst: collector{w: &out}, side: brokerSide, limits: &s.limits}
-	h.d = &responses{c: c, h: h}
-	defer h.close()
-	err := h.runConn()
+	err := c.link.down.runConn()
 	return out.Bytes(), err
 }
 

@@ -16,7 +16,6 @@ const (
 // far as the fields say.
 type seat struct {
 	loop     *loop // nil: the half has a goroutine of its own, and no other field is set
-	conn     *conn
 	src, dst *socket
 
 	queued bool    // it has a place in a turn; only the loop's goroutine uses this
@@ -31,9 +30,8 @@ type seat struct {
 }
 
 // sit prepares h to run on a loop.
-func (h *half) sit(l *loop, c *conn, src, dst *socket) {
+func (h *half) sit(l *loop, src, dst *socket) {
 	h.seat.loop = l
-	h.seat.conn = c
 	h.seat.src = src
 	h.seat.dst = dst
 	h.src = src
@@ -77,7 +75,7 @@ func (h *half) awaitEvent() error {
 	select {
 	case <-h.seat.wake:
 		return nil
-	case <-h.seat.conn.failed:
+	case <-h.conn.failed:
 		return os.ErrDeadlineExceeded
 	}
 }

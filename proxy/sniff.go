@@ -1,6 +1,9 @@
 package proxy
 
 import (
+	"cmp"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -36,4 +39,13 @@ func sniff(first []byte, from side) error {
 		return &notKafka{strings.ToLower(protocol), what, from}
 	}
 	return nil
+}
+
+// sniffHandshake replaces the error of a TLS handshake if the peer speaks a protocol that sniff knows.
+func sniffHandshake(err error, from side) error {
+	var first tls.RecordHeaderError
+	if errors.As(err, &first) {
+		return cmp.Or(sniff(first.RecordHeader[:], from), err)
+	}
+	return err
 }

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
@@ -34,10 +33,6 @@ func secure(ctx context.Context, c net.Conn, cfg *tls.Config, as func(net.Conn, 
 		err = errors.Join(context.Cause(ctx), err)
 	}
 	if err != nil {
-		var first tls.RecordHeaderError
-		if errors.As(err, &first) {
-			err = cmp.Or(sniff(first.RecordHeader[:], with), err)
-		}
 		return nil, fmt.Errorf("TLS handshake with the %s: %w", with, err)
 	}
 	s.ready = true
@@ -74,6 +69,9 @@ func socketOf(c net.Conn) (net.Conn, *session) {
 	}
 	return c, nil
 }
+
+// replaceSocket puts a socket in the place of the wrapper over which a handshake has run. Loops take only bare sockets.
+func replaceSocket(secured *tls.Conn, socket net.Conn) { secured.NetConn().(*session).Conn = socket }
 
 // nothing is the error of a non-blocking read when no input has arrived. It must be a time-out, because any other error
 // would make the tls.Conn unusable.

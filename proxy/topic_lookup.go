@@ -250,7 +250,7 @@ func (r *requests) awaitName(id codec.UUID) error {
 		select {
 		case <-answered:
 		case <-time.After(time.Until(l.deadline)):
-		case <-r.c.failed:
+		case <-r.c.link.Failed():
 			return fmt.Errorf("wait for the name of a topic: %w", errClosed)
 		}
 	}

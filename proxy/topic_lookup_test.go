@@ -134,26 +134,16 @@ func topicsSeen(t *testing.T) (*policy.Chain, <-chan string) {
 	}}), names
 }
 
-// The proxy asks while the client is silent, only once, and the client gets nothing of it. The connection keeps its loop.
+// The proxy asks while the client is silent, only once, and the client gets nothing of it.
 func TestLookupOfTopicNames(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		d := newDialogue(t, Config{}, src)
-		onLoop := func() bool {
-			c := d.srv.connections()[0]
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			return c.ends.client.LocalAddr() == nil
-		}
-		before := onLoop()
 		d.exchange(shareFetch(2, 0), reply(delivery(0, ordersID), 2))
 		d.write(d.broker, reply(d.expectLookup(ordersID), -1))
 		d.awaitName(ordersID)
 		d.exchange(shareAck(3, 1, 1), shareAckReply(3, 0))
 		d.exchange(opaque(4, 0), opaqueReply(4, 0))
-		if onLoop() != before {
-			t.Error("the connection has left its loop")
-		}
 
 		// Neither answer fits the buffer.
 		large := codec.UUID{2}

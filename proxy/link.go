@@ -1,0 +1,161 @@
+package proxy
+
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// owner is told how a connection ends. Its methods may run on an event loop, so they must not wait.
+type owner interface {
+	// HalfEnded is called once for each half. err is nil after a clean end of its source. The other half goes on, until
+	// the owner passes the end on with CloseWrite, or calls Fail.
+	HalfEnded(h *half, err error)
+	// Failing is called by the first Fail, before the sockets are shut down. It returns whether the client gets a reset
+	// instead of a FIN.
+	Failing(err error) (reset bool)
+	// Ended is called after both halves have ended. The owner must call Close.
+	Ended()
+}
+
+// link is a client's socket and a broker's socket, with a half for each direction. It owns both sockets. They are
+// closed only after both halves have ended, so that the kernel cannot reuse a descriptor number that a half still uses.
+type link struct {
+	up   half // from the client to the broker
+	down half // from the broker to the client
+
+	owner    owner
+	running  atomic.Int32          // halves that have not ended
+	watching atomic.Pointer[watch] // set between Watch and its stop
+
+	mu     sync.Mutex // guards the sockets, which change when a loop takes the connection
+	client net.Conn
+	broker net.Conn
+
+	once   sync.Once
+	failed chan struct{} // closed by Fail
+	err    error         // the reason; read it only after failed is closed
+}
+
+// newLink takes two sockets. Each may be the result of a TLS handshake of this package. frameTimeout limits how long the
+// rest of a frame may take. Both halves need a handler before Start.
+func newLink(client, broker net.Conn, o owner, frameTimeout time.Duration) *link {
+	client, clientTLS := socketOf(client)
+	broker, brokerTLS := socketOf(broker)
+	c := &link{owner: o, client: client, broker: broker, failed: make(chan struct{})}
+	c.up = half{conn: c, side: clientSide, src: client, opens: clientTLS, dst: broker, seals: brokerTLS, frameTimeout: frameTimeout}
+	c.down = half{conn: c, side: brokerSide, src: broker, opens: brokerTLS, dst: client, seals: clientTLS, frameTimeout: frameTimeout}
+	c.running.Store(2)
+	return c
+}
+
+// start runs both halves on one of the loops. Where that is not possible, each gets a goroutine.
+func (c *link) start(on *loops) {
+	if on.adopt(c) {
+		return
+	}
+	for _, h := range []*half{&c.up, &c.down} {
+		go func() { c.ended(h, h.runConn()) }()
+	}
+}
+
+// ended is called once for each half.
+func (c *link) ended(h *half, err error) {
+	h.over = true
+	h.close()
+	c.owner.HalfEnded(h, err)
+	if c.running.Add(-1) == 0 {
+		c.owner.Ended()
+	}
+}
+
+// fail shuts down both sockets, which wakes and ends both halves. Only the first call counts.
+func (c *link) fail(err error) {
+	c.once.Do(func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.err = err
+		close(c.failed)
+		if w := c.watching.Load(); w != nil {
+			w.cancel()
+		}
+		reset := c.owner.Failing(err)
+		for _, socket := range []net.Conn{c.client, c.broker} {
+			if tcp, ok := socket.(interface{ CloseRead() error }); ok {
+				tcp.CloseRead() // a deadline is not enough: the half may be about to set its own
+			}
+			if socket == c.client && reset {
+				resetOnClose(socket)
+			} else {
+				closeWrite(socket)
+			}
+			socket.SetDeadline(time.Unix(1, 0))
+		}
+	})
+}
+
+// Failed returns a channel that Fail closes.
+func (c *link) Failed() <-chan struct{} { return c.failed }
+
+// Err returns the error of the first Fail, or nil.
+func (c *link) Err() error {
+	select {
+	case <-c.failed:
+		return c.err
+	default:
+		return nil
+	}
+}
+
+// Close closes both sockets. Call it after both halves have ended, or instead of Start.
+func (c *link) Close() {
+	for _, h := range []*half{&c.up, &c.down} {
+		if h.patience != nil {
+			h.patience.Stop()
+		}
+	}
+	c.leaveLoop()
+	c.client.Close()
+	c.broker.Close()
+}
+
+// FailAfter fails the connection unless the other half ends in time. Call it once, for a half that has ended.
+func (h *half) FailAfter(d time.Duration, err error) {
+	h.patience = time.AfterFunc(d, func() { h.conn.fail(err) })
+}
+
+// CloseWrite tells the destination that the source has closed.
+func (h *half) CloseWrite() error { return h.closeWriteWith(h.send) }
+
+// CloseWriteLater does the same on the goroutine of the other half.
+func (h *half) CloseWriteLater() error { return h.closeWriteWith(h.sendLast) }
+
+func (h *half) closeWriteWith(send func([]byte) error) error {
+	if h.seals != nil {
+		h.seals.end(send) // if this fails, the FIN still tells the peer
+	}
+	return closeWrite(h.dst)
+}
+
+// closeWrite sends a FIN. If the connection cannot close one direction alone, closeWrite closes it.
+func closeWrite(c net.Conn) error {
+	tcp, ok := c.(interface{ CloseWrite() error })
+	if !ok {
+		return c.Close()
+	}
+	err := tcp.CloseWrite()
+	if isDisconnect(err) {
+		return nil // the other side has already gone
+	}
+	return err
+}
+
+// resetOnClose makes c end with a reset (RST) when it is closed. To the client it then looks as if the broker is down.
+// Clients take a FIN before the first answer for a misconfiguration, and some give up for good.
+func resetOnClose(c net.Conn) {
+	c, _ = socketOf(c)
+	if tcp, ok := c.(interface{ SetLinger(int) error }); ok {
+		tcp.SetLinger(0)
+	}
+}

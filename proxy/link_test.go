@@ -1,0 +1,223 @@
+package proxy
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"os"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// byFirstByte is a handler whose frames say what happens to them.
+type byFirstByte struct {
+	passes
+	half    *half
+	written *atomic.Int64
+}
+
+const (
+	forwarded = iota
+	held
+	replaced
+	dropped
+	streamed
+	delayed
+	treatments
+)
+
+func (byFirstByte) Begin(p []byte, _ int) (action, error) {
+	switch p[4] {
+	case forwarded:
+		return passOn, nil
+	case streamed:
+		return walkForward, nil
+	}
+	return holdWhole, nil
+}
+
+func (b byFirstByte) Whole(frame []byte) ([]byte, error) {
+	switch frame[4] {
+	case replaced:
+		return filled('r', 7), nil
+	case dropped:
+		return []byte{}, nil
+	case delayed:
+		return nil, b.half.delay(time.Microsecond)
+	}
+	return nil, nil
+}
+
+// Stream changes the last byte of a frame.
+func (b byFirstByte) Stream(frame int) error {
+	window := b.half.window(frame)
+	last, err := window(frame-1, 1)
+	if err != nil {
+		return err
+	}
+	last[0] = 's'
+	_, err = window(1, 0)
+	return err
+}
+
+func (b byFirstByte) Written(n int) { b.written.Add(int64(n)) }
+
+// randomFrames returns frames for byFirstByte, and what must become of them.
+func randomFrames(random *rand.Rand, count int) (in, out []byte) {
+	for range count {
+		size := 1 + random.IntN(300)
+		if random.IntN(12) == 0 {
+			size = []int{bufferSize - 4, bufferSize - 3, 2 * bufferSize, relayMin + bufferSize}[random.IntN(4)]
+		}
+		frame := filled(byte(random.IntN(treatments)), size)
+		in = append(in, frame...)
+		switch {
+		case frame[4] == replaced:
+			frame = filled('r', 7)
+		case frame[4] == dropped:
+			frame = nil
+		case frame[4] == streamed && len(frame) > bufferSize:
+			frame[len(frame)-1] = 's'
+		}
+		out = append(out, frame...)
+	}
+	return in, out
+}
+
+// However the bytes are cut, each frame gets its treatment, in order. A FIN is passed on.
+func TestFramesKeepTheirOrder(t *testing.T) {
+	t.Parallel()
+	for seed, tr := range []transport{{}, {tls: true}, {goroutines: true}, {goroutines: true, tls: true}} {
+		t.Run(fmt.Sprintf("%+v", tr), func(t *testing.T) {
+			const count = 200
+			var written atomic.Int64
+			c := tr.connect(t, testLoops(t), func(c *link) {
+				c.up.Handle(byFirstByte{half: &c.up, written: &written}, unlimited)
+				c.down.Handle(byFirstByte{half: &c.down, written: &written}, unlimited)
+			})
+			random := rand.New(rand.NewPCG(uint64(seed), 1))
+			for _, peers := range [][2]net.Conn{{c.brokerPeer, c.clientPeer}, {c.clientPeer, c.brokerPeer}} {
+				in, want := randomFrames(random, count)
+				cuts := rand.New(rand.NewPCG(random.Uint64(), 2))
+				go func() {
+					for len(in) > 0 {
+						n := min(len(in), 1+cuts.IntN(1<<cuts.IntN(18)))
+						peers[0].Write(in[:n])
+						in = in[n:]
+					}
+				}()
+				expect(t, peers[1], want)
+			}
+			for _, peers := range [][2]net.Conn{{c.brokerPeer, c.clientPeer}, {c.clientPeer, c.brokerPeer}} {
+				peers[0].(interface{ CloseWrite() error }).CloseWrite()
+				if rest, err := io.ReadAll(peers[1]); err != nil || len(rest) > 0 {
+					t.Fatalf("%d more bytes; %v", len(rest), err)
+				}
+			}
+			<-c.done
+			if c.Err() != nil || written.Load() != 2*count {
+				t.Errorf("%d frames were reported as written; %v", written.Load(), c.Err())
+			}
+		})
+	}
+}
+
+// When a connection fails, reading ends, even if a half removes a deadline at the same moment.
+func TestFailureOutlivesDeadlines(t *testing.T) {
+	t.Parallel()
+	for _, on := range []bool{false, true} {
+		client, far := tcpPair(t)
+		broker, _ := tcpPair(t)
+		c, _ := newTestLink(client, broker, time.Hour)
+		c.fail(syscall.ECONNRESET)
+		if err := c.up.setDeadline(on); err != nil {
+			t.Fatal(err)
+		}
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			client.Read(make([]byte, 1))
+		}()
+		select {
+		case <-ended:
+		case <-time.After(time.Minute):
+			t.Error("the client is still read from")
+			far.Close()
+			<-ended
+		}
+	}
+}
+
+// endless is a connection with frames that arrive faster than they can be read, after an incomplete one.
+type endless struct {
+	net.Conn
+	frame []byte
+	until time.Time
+	at    int
+	began bool
+	late  atomic.Bool
+	timer *time.Timer
+}
+
+func (e *endless) Read(p []byte) (int, error) {
+	if e.late.Load() {
+		return 0, os.ErrDeadlineExceeded
+	}
+	if !e.began {
+		e.began, e.at = true, 100
+		return copy(p, e.frame[:e.at]), nil
+	}
+	if time.Now().After(e.until) {
+		return 0, io.EOF
+	}
+	n := 0
+	for n < len(p) {
+		k := copy(p[n:], e.frame[e.at:])
+		n, e.at = n+k, (e.at+k)%len(e.frame)
+	}
+	return n, nil
+}
+
+func (e *endless) SetReadDeadline(t time.Time) error {
+	if e.timer != nil {
+		e.timer.Stop()
+	}
+	e.late.Store(false)
+	if !t.IsZero() {
+		e.timer = time.AfterFunc(time.Until(t), func() { e.late.Store(true) })
+	}
+	return nil
+}
+
+// A direction whose reads are always full never parks. It must not count as slow.
+func TestSaturatedIsNotSlow(t *testing.T) {
+	t.Parallel()
+	const timeout = 50 * time.Millisecond
+	src := &endless{frame: filled(1, 1000), until: time.Now().Add(4 * timeout)}
+	c, _ := newTestLink(src, sink{write: io.Discard.Write}, timeout)
+	if err := c.up.runConn(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Answers that arrive at the same time, and do not fit together, must not take the room of a smaller one that does.
+func TestAnAnswerClaimsAllItsMemoryAtOnce(t *testing.T) {
+	t.Parallel()
+	answers := &room{size: 512 << 10}
+	begin := func(frame int) error {
+		h := &half{side: brokerSide, frame: frame, held: claim{of: func() *room { return answers }}}
+		h.wake()
+		t.Cleanup(h.close)
+		return h.startLarge()
+	}
+	if first, second := begin(340<<10), begin(340<<10); first != nil || !errors.Is(second, errBuffered) {
+		t.Errorf("two large answers: %v, %v", first, second)
+	}
+	if err := begin(110 << 10); err != nil {
+		t.Errorf("a smaller one: %v", err)
+	}
+}

@@ -1,0 +1,99 @@
+package proxy
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// lookAtClient is how often the proxy checks that a client is still there while its connection waits for a policy, a
+// delay, or room in the queue. Nothing reads from the client during that time.
+const lookAtClient = 500 * time.Millisecond
+
+// watch returns a context for a decision that may take time. The context ends when the connection fails, or soon after
+// the client has reset it. A FIN from the client does not end it: the decision is completed, and the request is
+// forwarded. Most decisions arrive before the first check of the client.
+func (c *link) watch() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.Background())
+	w := &watch{c: c, cancel: cancel}
+	c.watching.Store(w)
+	select {
+	case <-c.failed: // fail ran before it could see w
+		cancel()
+	default:
+		w.lookIn(lookAtClient)
+	}
+	return ctx, w.stop
+}
+
+// guard checks the client regularly, and fails the connection if the client has reset it, until stop is called.
+func (c *link) guard() (stop func()) {
+	w := &watch{c: c}
+	w.lookIn(lookAtClient)
+	return w.stop
+}
+
+// watch checks a client while its connection waits for something else.
+type watch struct {
+	c      *link
+	cancel context.CancelFunc // ends the context of a decision; nil if no decision is awaited
+
+	mu   sync.Mutex
+	next *time.Timer // nil: stopped
+	over bool
+}
+
+func (w *watch) lookIn(d time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.over {
+		w.next = time.AfterFunc(d, w.look)
+	}
+}
+
+func (w *watch) look() {
+	if wasReset(w.c.up.src) {
+		w.c.fail(errReset)
+		return
+	}
+	w.lookIn(lookAtClient)
+}
+
+func (w *watch) stop() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.over = true
+	if w.next != nil {
+		w.next.Stop()
+	}
+	if w.cancel != nil {
+		w.cancel()
+		w.c.watching.CompareAndSwap(w, nil)
+	}
+}
+
+// errReset is the error that a read from the client would return if the proxy were reading.
+var errReset = fmt.Errorf("read from %w: %w", clientSide, syscall.ECONNRESET)
+
+// delay makes h wait for d. It ends early if the connection fails, or soon after the client has reset it. The delayed
+// data is then not sent.
+func (h *half) delay(d time.Duration) error {
+	c := h.conn
+	if err := h.readyToWait(); err != nil {
+		return err
+	}
+	defer c.guard()()
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-c.failed:
+		return errClosed
+	case <-t.C:
+	}
+	if wasReset(c.up.src) { // the client may have reset the connection since the last check
+		return errReset
+	}
+	return nil
+}
