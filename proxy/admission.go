@@ -7,6 +7,7 @@ import (
 	"net/netip"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // Why a client is refused.
@@ -100,7 +101,7 @@ func (in *incoming) readAddress(ctx context.Context) error {
 func (s *Server) turnAway(in *incoming, err error) {
 	in.permit.release()
 	if err != errHealthCheck {
-		resetOnClose(in.socket)
+		relay.ResetOnClose(in.socket)
 	}
 	in.socket.Close()
 	what, who, why := "upstream not reached: clients are refused", in.route.name, refusalReason(err)

@@ -53,10 +53,10 @@ func (r *requests) askEndpoints(x *exchange) error {
 	}
 	ctx := context.Background()
 	if s.endpointsWait {
-		if err := r.h.readyToWait(); err != nil {
+		if err := r.h.PrepareWait(); err != nil {
 			return err
 		}
-		watched, stop := r.c.link.watch()
+		watched, stop := r.c.link.Watch()
 		defer stop()
 		ctx = watched
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // nobody is an observer that does nothing.
@@ -34,12 +35,12 @@ func newExchanger(b testing.TB, observers ...policy.Observer) *exchanger {
 	}
 	b.Cleanup(s.closeListeners)
 	c := newConn(s, s.node(bootstrapNode), idle{}, idle{}, s.brokerAt("b"))
-	return &exchanger{&requests{c: c, h: &c.link.up}, c.answers}
+	return &exchanger{&requests{c: c, h: &c.link.Up}, c.answers}
 }
 
-func (e *exchanger) pass(b testing.TB, d director, frame []byte) {
+func (e *exchanger) pass(b testing.TB, d relay.Handler, frame []byte) {
 	act, err := d.Begin(frame, len(frame))
-	if err == nil && act != passOn {
+	if err == nil && act != relay.Forward {
 		_, err = d.Whole(frame)
 	}
 	if err != nil {

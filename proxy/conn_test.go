@@ -21,6 +21,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // onBoth runs a test with each kind of connection.
@@ -334,7 +335,7 @@ func TestNoLeaks(t *testing.T) {
 		testkit.Eventually(t, "quiet", func() bool { return testutil.ToFloat64(s.metrics.connections.WithLabelValues("client")) == 0 })
 		goroutines, fds := runtime.NumGoroutine(), descriptors(t)
 		each := 100
-		if overTLS(t, clientSide) || overTLS(t, brokerSide) {
+		if overTLS(t, relay.Client) || overTLS(t, relay.Broker) {
 			each = 20
 		}
 		var work sync.WaitGroup

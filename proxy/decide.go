@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/apierror"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // answerEdit is what policies want done with an answer. It is decided with the request: the response loop calls no
@@ -47,8 +48,8 @@ func (r *requests) decide(x *exchange, body int) ([]byte, error) {
 func (r *requests) ask(req *policy.Request) (d *policy.Decision, err error) {
 	var stop context.CancelFunc
 	beforeWait := func() (ctx context.Context) {
-		err = r.h.readyToWait()
-		ctx, stop = r.c.link.watch()
+		err = r.h.PrepareWait()
+		ctx, stop = r.c.link.Watch()
 		if err != nil {
 			stop()
 		}
@@ -85,7 +86,7 @@ func (r *requests) apply(x *exchange, body int) ([]byte, error) {
 	if d.DelayForward > 0 {
 		err := r.c.pending.reserve(x.keeps())
 		if err == nil {
-			err = r.h.delay(d.DelayForward)
+			err = r.h.Delay(d.DelayForward)
 		}
 		if err != nil {
 			return nil, r.gone(o, err)
@@ -125,7 +126,7 @@ func (r *requests) settle(x *exchange, frame []byte, body int) (instead []byte, 
 // refusal returns the reason why a request is not forwarded.
 func refusal(d *policy.Decision) error {
 	if d.Gone {
-		return fmt.Errorf("read from %w: %w", clientSide, io.ErrUnexpectedEOF)
+		return fmt.Errorf("read from %w: %w", relay.Client, io.ErrUnexpectedEOF)
 	}
 	by := "the chain"
 	if n := len(d.Trail); n > 0 {
@@ -177,7 +178,7 @@ func (r *responses) carryOut(x exchange, frame []byte, body int, instead []byte)
 		}
 	}
 	if v.delay > 0 {
-		if err := r.h.delay(v.delay); err != nil {
+		if err := r.h.Delay(v.delay); err != nil {
 			return nil, err
 		}
 	}
@@ -190,11 +191,11 @@ func (r *responses) carryOut(x exchange, frame []byte, body int, instead []byte)
 	if v.close == policy.CloseTruncated {
 		instead = instead[:min(max(v.closeAfter, 0), len(instead))]
 	}
-	if err := r.h.flush(); err != nil {
+	if err := r.h.Flush(); err != nil {
 		return nil, err
 	}
 	if len(instead) > 0 {
-		if err := r.h.write(instead); err != nil {
+		if err := r.h.Write(instead); err != nil {
 			return nil, err
 		}
 	}

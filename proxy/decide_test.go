@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // fixed is a policy that always returns the same verdict.
@@ -248,7 +248,7 @@ func TestWhileAPolicyWaits(t *testing.T) {
 			if !seesResets(t) { // the proxy cannot see the reset, so the wait goes on
 				s.mu.Lock()
 				for c := range s.conns {
-					go c.fail(errClosed)
+					go c.fail(relay.ErrClosed)
 				}
 				s.mu.Unlock()
 			}
@@ -289,7 +289,7 @@ func TestDelayEndsWithTheConnection(t *testing.T) {
 		<-asked
 		s.mu.Lock()
 		for c := range s.conns {
-			go c.fail(errClosed)
+			go c.fail(relay.ErrClosed)
 		}
 		s.mu.Unlock()
 		testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })

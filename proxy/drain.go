@@ -84,7 +84,7 @@ func (s *Server) close() <-chan struct{} {
 	idle := make(chan struct{})
 	go func() {
 		s.work.Wait()
-		s.loops.close()
+		s.loops.Close()
 		close(idle)
 	}()
 	return idle

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // Protocol errors. Each one closes the connection, is counted by its reason, and names the rule that was broken.
@@ -25,7 +26,7 @@ var reasons = []struct {
 	err  error
 	name string
 }{
-	{errUnread, "unreadable_answer"}, {errBadFrame, "frame"}, {frames.ErrBad, "frame"}, {errTooLarge, "frame_limit"}, {errBuffered, "buffer_limit"}, {errSlow, "slow"}, {errNotKafka, "not_kafka"},
+	{errUnread, "unreadable_answer"}, {relay.ErrBadFrame, "frame"}, {frames.ErrBad, "frame"}, {errTooLarge, "frame_limit"}, {relay.ErrBuffered, "buffer_limit"}, {relay.ErrSlow, "slow"}, {errNotKafka, "not_kafka"},
 	{errOutOfStep, "correlation"}, {errVersion, "version"}, {errSASL, "sasl_v0"}, {errIdentity, "identity"}, {errDrained, "drained"}, {errParted, "parted"}, {frames.ErrDecision, "decision"}, {errPolicy, "policy"},
 	{errRerouted, "rerouted"}, {errPrincipalLimit, "principal_limit"},
 }
@@ -51,4 +52,4 @@ func gone(err error) bool {
 }
 
 // everyday reports whether err is an ordinary end of a connection, which is not worth a warning.
-func everyday(err error) bool { return isDisconnect(err) || errors.Is(err, errParted) }
+func everyday(err error) bool { return relay.IsDisconnect(err) || errors.Is(err, errParted) }

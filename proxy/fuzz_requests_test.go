@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/proxy/internal/frametest"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // FuzzRequests passes any bytes as a client's request, first a part and then the whole frame. The code must not panic
@@ -23,13 +24,13 @@ func FuzzRequests(f *testing.F) {
 		c := connOver(s, idle{}, collector{w: io.Discard})
 		c.broker = &brokerState{addr: "upstream:9092"}
 		c.broker.armed.Store(how&1 == 1)
-		r := &requests{c: c, h: &c.link.up}
+		r := &requests{c: c, h: &c.link.Up}
 		if how&2 == 2 {
 			r.sasl = saslState{mechanism: "SCRAM-SHA-256", bare: int(how>>2) % 3}
 		}
 		before := slices.Clone(frame)
 		act, err := taken(r, frame, int(first))
-		if err == nil && act == holdWhole {
+		if err == nil && act == relay.Buffer {
 			var instead []byte
 			if instead, err = r.Whole(frame); instead != nil {
 				t.Fatalf("%x became %x", frame, instead)
@@ -39,7 +40,7 @@ func FuzzRequests(f *testing.F) {
 			t.Fatalf("%x was written to: %x", before, frame)
 		}
 		if err != nil {
-			if !errors.Is(err, errBadFrame) && !errors.Is(err, errVersion) && !errors.Is(err, errNotKafka) {
+			if !errors.Is(err, relay.ErrBadFrame) && !errors.Is(err, errVersion) && !errors.Is(err, errNotKafka) {
 				t.Fatal(err)
 			}
 			return
@@ -64,17 +65,17 @@ func FuzzRequests(f *testing.F) {
 }
 
 // taken shows a frame to the request loop as a half would: first n bytes, then all.
-func taken(r *requests, frame []byte, n int) (action, error) {
+func taken(r *requests, frame []byte, n int) (relay.Action, error) {
 	for _, p := range [][]byte{frame[:min(len(frame), max(4, n))], frame} {
 		if err := r.Check(p, int32(len(frame)-4)); err != nil {
-			return undecided, err
+			return relay.Undecided, err
 		}
 		if len(p) < r.HeaderSize() {
 			continue
 		}
-		if act, err := r.Begin(p, len(frame)); err != nil || act != undecided {
+		if act, err := r.Begin(p, len(frame)); err != nil || act != relay.Undecided {
 			return act, err
 		}
 	}
-	return undecided, errBadFrame
+	return relay.Undecided, relay.ErrBadFrame
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // If the connection turns out to have ended, the request is reported as not sent, and no policy is blamed. This may be
@@ -23,8 +24,8 @@ func TestConnectionEndsBeforeRequest(t *testing.T) {
 		want         error
 	}{
 		"before a policy that waits": {waits: true, broken: syscall.EPIPE, want: syscall.EPIPE},
-		"before a delay":             {asked: true, want: errClosed},
-		"while a policy waits":       {waits: true, asked: true, want: errClosed},
+		"before a delay":             {asked: true, want: relay.ErrClosed},
+		"while a policy waits":       {waits: true, asked: true, want: relay.ErrClosed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			seen, asked := &recorder{}, false
@@ -42,7 +43,7 @@ func TestConnectionEndsBeforeRequest(t *testing.T) {
 				}), input)
 			}
 			c = connOver(s, dribble{r: input}, collector{w: writerFunc(func(p []byte) (int, error) { return len(p), tc.broken })})
-			if err := c.link.up.runConn(); !errors.Is(err, tc.want) {
+			if err := c.link.Up.Run(); !errors.Is(err, tc.want) {
 				t.Fatalf("%v, want %v", err, tc.want)
 			}
 			all := seen.seen()

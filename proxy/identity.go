@@ -14,6 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // ClientTLS configures TLS with clients.
@@ -31,7 +32,7 @@ func (s *Server) admit(ctx context.Context, in *incoming) (net.Conn, *policy.Pri
 		return client, &anonymous, nil
 	}
 	if t.Optional {
-		switch secure, err := speaksTLS(ctx, client); {
+		switch secure, err := relay.SpeaksTLS(ctx, client); {
 		case err != nil:
 			return nil, nil, err
 		case !secure:
@@ -53,7 +54,7 @@ func (s *Server) admit(ctx context.Context, in *incoming) (net.Conn, *policy.Pri
 	if err != nil {
 		s.metrics.total.WithLabelValues("client", "tls_error").Inc()
 		s.sleep(penalty)
-		return nil, nil, fmt.Errorf("%w the client: %s", errHandshake, certs.Explain(sniffHandshake(err, clientSide)))
+		return nil, nil, fmt.Errorf("%w the client: %s", errHandshake, certs.Explain(sniffHandshake(err, relay.Client)))
 	}
 	who, err := t.principal(secured.ConnectionState())
 	return secured, who, err
@@ -95,9 +96,9 @@ func (s *Server) secureBroker(broker net.Conn, addr string, who *policy.Principa
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.DialTimeout)
 	defer cancel()
-	secured, err := brokerEnd(ctx, broker, config)
+	secured, err := relay.ConnectTLS(ctx, broker, config)
 	if err != nil {
-		return nil, fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.Explain(sniffHandshake(err, brokerSide)))
+		return nil, fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.Explain(sniffHandshake(err, relay.Broker)))
 	}
 	return secured, nil
 }
@@ -161,9 +162,9 @@ func (h *handshakes) do(ctx context.Context, client net.Conn, host string, cfg *
 	defer leave()
 	places <- struct{}{}
 	defer func() { <-places }()
-	secured, err := clientEnd(ctx, &visitor{TCPConn: client.(*net.TCPConn), places: places}, cfg)
+	secured, err := relay.AcceptTLS(ctx, &visitor{TCPConn: client.(*net.TCPConn), places: places}, cfg)
 	if err == nil {
-		replaceSocket(secured, client)
+		relay.ReplaceSocket(secured, client)
 	}
 	return secured, err
 }

@@ -19,7 +19,7 @@ func (r *requests) intercepts(key int16, frame int) bool {
 		return false
 	}
 	_, err := r.hold(frame)
-	return err == nil && r.h.reserve(frame)
+	return err == nil && r.h.Reserve(frame)
 }
 
 // intercept lets the interceptor decide about a request outside share groups, if there is one. It returns the frame to

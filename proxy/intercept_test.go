@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // intercepting starts a broker with the topics a and b, and a proxy with one rule.
@@ -30,7 +31,7 @@ func TestInterceptProduce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := intercepting(t, "match: {api: Produce, topic: a}, do: {error: INVALID_RECORD}", src)
 			cl := client(t, kgo.SeedBrokers(s.Addr()), kgo.ProducerBatchMaxBytes(2*largestIntercepted), kgo.DisableIdempotentWrite())
-			for i, size := range []int{1, 2 * bufferSize, 1 << 20, largestIntercepted} {
+			for i, size := range []int{1, 2 * relay.BufferSize, 1 << 20, largestIntercepted} {
 				value := make([]byte, size)
 				rand.Read(value)
 				for _, r := range cl.ProduceSync(t.Context(), &kgo.Record{Topic: "a", Value: value}, &kgo.Record{Topic: "b", Value: value}) {

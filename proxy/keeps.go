@@ -4,11 +4,12 @@ import (
 	"unsafe"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // freeKept is how many bytes the unanswered requests of a connection may keep without being counted. Beyond it, they
 // count towards protocol.max_buffered, as frames that are held whole do. Few clients reach it.
-const freeKept = bufferSize
+const freeKept = relay.BufferSize
 
 // keeps returns how many bytes x keeps until its answer is written: a copy of the request, and what was decided about
 // it.

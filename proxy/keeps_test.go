@@ -14,6 +14,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // typedAck returns a ShareAcknowledge v1 with n offsets and a type for each. With turns, the types alternate between 1
@@ -153,7 +154,7 @@ func TestMemoryIsReleased(t *testing.T) {
 			testkit.Eventually(t, name, func() bool { return s.limits.buffered() > least })
 			s.mu.Lock()
 			for c := range s.conns {
-				go c.fail(errClosed)
+				go c.fail(relay.ErrClosed)
 			}
 			s.mu.Unlock()
 			testkit.Eventually(t, name+", given back", func() bool { return s.open() == 0 && s.limits.buffered() == 0 })

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // recorder is an observer that keeps all outcomes.
@@ -45,9 +46,9 @@ var sources = map[string]source{
 	"net.Conn": func(s *Server) { s.wrap = hide },
 
 	// "client-tls" and "broker-tls" in the name of a test say which side speaks TLS.
-	"client-tls loop":            func(s *Server) { speakTLS(s, clientSide) },
-	"broker-tls net.Conn":        func(s *Server) { s.wrap = hide; speakTLS(s, brokerSide) },
-	"client-tls broker-tls loop": func(s *Server) { speakTLS(s, clientSide, brokerSide) },
+	"client-tls loop":            func(s *Server) { speakTLS(s, relay.Client) },
+	"broker-tls net.Conn":        func(s *Server) { s.wrap = hide; speakTLS(s, relay.Broker) },
+	"client-tls broker-tls loop": func(s *Server) { speakTLS(s, relay.Client, relay.Broker) },
 }
 
 // hidden hides that a connection is TCP.

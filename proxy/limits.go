@@ -4,15 +4,16 @@ import (
 	"fmt"
 
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // limits bounds the memory that peers can make the proxy hold. There are three separate rooms. Answers never wait or
 // fail because of memory that requests hold. Trusted clients never wait or fail because of memory that strangers hold.
 type limits struct {
 	maxFrame  int
-	answers   room
-	requests  room
-	strangers room // requests on connections whose client the broker does not trust yet
+	answers   relay.Budget
+	requests  relay.Budget
+	strangers relay.Budget // requests on connections whose client the broker does not trust yet
 }
 
 // largestOfStrangers is the largest frame that is held whole for a client that the broker does not trust yet. Brokers
@@ -25,8 +26,8 @@ const longestName = 1 << 10
 
 func newLimits(c *Config) limits {
 	strangers := c.MaxBuffered / 16
-	return limits{maxFrame: c.MaxFrame, answers: room{size: c.MaxBuffered / 2},
-		requests: room{size: c.MaxBuffered/2 - strangers}, strangers: room{size: strangers}}
+	return limits{maxFrame: c.MaxFrame, answers: relay.Budget{Size: c.MaxBuffered / 2},
+		requests: relay.Budget{Size: c.MaxBuffered/2 - strangers}, strangers: relay.Budget{Size: strangers}}
 }
 
 // buffered returns how many bytes are held in all rooms.
@@ -40,8 +41,8 @@ const usualFetch = 50 << 20
 // fitAnswer makes a ShareFetch ask for less if a policy changes its answer, and memory is small. That answer is held
 // whole. If it did not fit, the connection would end, and its records would lose a delivery that nobody has seen.
 func (l *limits) fitAnswer(frame []byte, body int) {
-	if l.answers.size < 2*usualFetch {
-		frames.TakeAtMost(frame, body, int32(l.answers.size/8)) // leaves room for the fetches from other brokers
+	if l.answers.Size < 2*usualFetch {
+		frames.TakeAtMost(frame, body, int32(l.answers.Size/8)) // leaves room for the fetches from other brokers
 	}
 }
 
@@ -49,7 +50,7 @@ func (l *limits) fitAnswer(frame []byte, body int) {
 func (l *limits) frame(size int32, least int) error {
 	switch {
 	case int(size) < least:
-		return fmt.Errorf("%w: size %d, at least %d expected", errBadFrame, size, least)
+		return fmt.Errorf("%w: size %d, at least %d expected", relay.ErrBadFrame, size, least)
 	case int(size) > l.maxFrame:
 		return fmt.Errorf("%w: size %d, limit %d (protocol.max_frame)", errTooLarge, size, l.maxFrame)
 	}

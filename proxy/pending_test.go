@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // Whatever the order of push, match and finish, exchanges leave in the order in which they entered. There are never
@@ -88,7 +89,7 @@ func TestPendingWaits(t *testing.T) {
 		if ok, err := p.push(exchange{correlationID: 2}, true); !ok || err != nil {
 			t.Error(ok, err)
 		}
-		if _, err := p.push(exchange{correlationID: 3}, true); !errors.Is(err, errClosed) {
+		if _, err := p.push(exchange{correlationID: 3}, true); !errors.Is(err, relay.ErrClosed) {
 			t.Error(err)
 		}
 	})
@@ -106,8 +107,8 @@ func TestPendingWaits(t *testing.T) {
 func TestPendingClaimsMemory(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(7, 1))
-	l := &room{size: 1 << 30}
-	p := new(pending).init(8, func() *room { return l })
+	l := &relay.Budget{Size: 1 << 30}
+	p := new(pending).init(8, func() *relay.Budget { return l })
 	var inside []int
 	var id int32
 	sum := 0
@@ -148,7 +149,7 @@ func TestPendingClaimsMemory(t *testing.T) {
 	if p.unanswered(); l.Used() != 0 {
 		t.Errorf("%d bytes are still taken", l.Used())
 	}
-	if err := p.reserve(freeKept); !errors.Is(err, errClosed) {
+	if err := p.reserve(freeKept); !errors.Is(err, relay.ErrClosed) {
 		t.Error(err)
 	}
 }
@@ -157,12 +158,12 @@ func TestPendingClaimsMemory(t *testing.T) {
 // little is not affected. No connection waits for other connections.
 func TestPendingWaitsForMemory(t *testing.T) {
 	t.Parallel()
-	l := &room{size: 100 * freeKept}
-	others := claim{of: func() *room { return l }}
-	if err := others.set(60 * freeKept); err != nil {
+	l := &relay.Budget{Size: 100 * freeKept}
+	others := relay.Reservation{From: func() *relay.Budget { return l }}
+	if err := others.Set(60 * freeKept); err != nil {
 		t.Fatal(err)
 	}
-	p := new(pending).init(16, func() *room { return l })
+	p := new(pending).init(16, func() *relay.Budget { return l })
 	push := func(id int32, kept int, want bool) {
 		t.Helper()
 		if ok, err := p.push(exchange{correlationID: id, kept: kept}, false); ok != want || err != nil {
@@ -190,7 +191,7 @@ func TestPendingWaitsForMemory(t *testing.T) {
 	if got := l.Used(); got != 64*freeKept+1 {
 		t.Errorf("%d bytes taken", got)
 	}
-	if _, err := p.push(exchange{correlationID: 5, kept: 50 * freeKept}, false); !errors.Is(err, errBuffered) {
+	if _, err := p.push(exchange{correlationID: 5, kept: 50 * freeKept}, false); !errors.Is(err, relay.ErrBuffered) {
 		t.Error(err)
 	}
 	for id := range int32(2) { // exchanges that did not enter are not counted

@@ -18,6 +18,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 const maxProbeAnswer = 1 << 20
@@ -166,7 +167,7 @@ func roundTrip(c net.Conn, r kmsg.Request) ([]byte, error) {
 	if _, err := io.ReadFull(c, frame); err != nil {
 		return nil, err
 	}
-	if err := sniff(frame, brokerSide); err != nil {
+	if err := sniff(frame, relay.Broker); err != nil {
 		return nil, err
 	}
 	size := binary.BigEndian.Uint32(frame)

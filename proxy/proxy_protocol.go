@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/pires/go-proxyproto"
+
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 const (
@@ -47,7 +49,7 @@ func readProxyHeader(ctx context.Context, c net.Conn) (netip.AddrPort, error) {
 	case raw.Len() == 0 || errors.Is(ctx.Err(), context.Canceled):
 		return balancer, errHealthCheck
 	case late:
-		return balancer, fmt.Errorf("%w: %v", errProxyHeader, errSlow)
+		return balancer, fmt.Errorf("%w: %v", errProxyHeader, relay.ErrSlow)
 	case errors.Is(err, errProxyHeader):
 		return balancer, err
 	case err != nil:
@@ -113,7 +115,7 @@ func copyProxyHeader(to *bytes.Buffer, from io.Reader) error {
 
 // awaitFirstByte tells a health check from a client, which speaks first. On systems that cannot peek, both are clients.
 func awaitFirstByte(ctx context.Context, c net.Conn) error {
-	if _, err := speaksTLS(ctx, c); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+	if _, err := relay.SpeaksTLS(ctx, c); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return errHealthCheck
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 )
 
 func init() {
-	liveness.LoopProbe = func(server any) func() { return server.(*Server).loops.awaitProgress }
+	liveness.LoopProbe = func(server any) func() { return server.(*Server).loops.AwaitProgress }
 }
 
 // fresh is how recently a broker must have answered for the proxy to be ready.

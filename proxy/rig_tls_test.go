@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // peer is a client or a scripted broker, with or without TLS.
@@ -49,7 +50,7 @@ func (p *tlsPeer) Close() error {
 }
 
 // configs has the TLS configurations of both sides, with one certificate. They are like those from package certs.
-var configs = sync.OnceValue(func() map[side]*tls.Config {
+var configs = sync.OnceValue(func() map[relay.Side]*tls.Config {
 	ca := certgen.NewCA("test")
 	server := ca.Server([]string{"localhost", "127.0.0.1"})
 	pair, err := tls.X509KeyPair(server.Cert, server.Key)
@@ -58,19 +59,19 @@ var configs = sync.OnceValue(func() map[side]*tls.Config {
 	}
 	trusted := x509.NewCertPool()
 	trusted.AddCert(ca.Leaf)
-	return map[side]*tls.Config{
-		clientSide: {Certificates: []tls.Certificate{pair}, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true}, // for connections from clients
-		brokerSide: {RootCAs: trusted, ServerName: "localhost", DynamicRecordSizingDisabled: true},                           // for connections to brokers
+	return map[relay.Side]*tls.Config{
+		relay.Client: {Certificates: []tls.Certificate{pair}, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true}, // for connections from clients
+		relay.Broker: {RootCAs: trusted, ServerName: "localhost", DynamicRecordSizingDisabled: true},                           // for connections to brokers
 	}
 })
 
 // speakTLS makes the server use TLS on the given sides.
-func speakTLS(s *Server, ends ...side) {
+func speakTLS(s *Server, ends ...relay.Side) {
 	wrap := s.wrap
 	s.wrap = func(c net.Conn) net.Conn {
-		end, secure := brokerSide, brokerEnd
+		end, secure := relay.Broker, relay.ConnectTLS
 		if s.atPort(int32(c.LocalAddr().(*net.TCPAddr).Port)) != nil {
-			end, secure = clientSide, clientEnd
+			end, secure = relay.Client, relay.AcceptTLS
 		}
 		wrapped := wrap(c)
 		if !slices.Contains(ends, end) {
@@ -80,7 +81,7 @@ func speakTLS(s *Server, ends ...side) {
 		defer cancel()
 		t, err := secure(ctx, wrapped, configs()[end])
 		if err != nil { // the next read will end the connection
-			resetOnClose(c)
+			relay.ResetOnClose(c)
 			c.Close()
 			return c
 		}
@@ -88,24 +89,26 @@ func speakTLS(s *Server, ends ...side) {
 	}
 }
 
-func overTLS(t *testing.T, who side) bool { return strings.Contains(t.Name(), string(who)+"-tls") }
+func overTLS(t *testing.T, who relay.Side) bool {
+	return strings.Contains(t.Name(), string(who)+"-tls")
+}
 
 // atClient returns a client's side of a connection to the proxy.
 func atClient(t *testing.T, c net.Conn) peer {
-	if !overTLS(t, clientSide) {
+	if !overTLS(t, relay.Client) {
 		return c.(*net.TCPConn)
 	}
-	p := &tlsPeer{Conn: tls.Client(c, configs()[brokerSide]), tcp: c.(*net.TCPConn)}
+	p := &tlsPeer{Conn: tls.Client(c, configs()[relay.Broker]), tcp: c.(*net.TCPConn)}
 	go p.Handshake()
 	return p
 }
 
 // atBroker returns a broker's side of a connection, or nil if the proxy closed it during the handshake.
 func atBroker(t *testing.T, c net.Conn) peer {
-	if !overTLS(t, brokerSide) {
+	if !overTLS(t, relay.Broker) {
 		return c.(*net.TCPConn)
 	}
-	p := &tlsPeer{Conn: tls.Server(c, configs()[clientSide]), tcp: c.(*net.TCPConn)}
+	p := &tlsPeer{Conn: tls.Server(c, configs()[relay.Client]), tcp: c.(*net.TCPConn)}
 	if p.Handshake() != nil {
 		return nil
 	}
@@ -113,15 +116,15 @@ func atBroker(t *testing.T, c net.Conn) peer {
 }
 
 func clientOpts(t *testing.T) []kgo.Opt {
-	if !overTLS(t, clientSide) {
+	if !overTLS(t, relay.Client) {
 		return nil
 	}
-	return []kgo.Opt{kgo.DialTLSConfig(configs()[brokerSide])}
+	return []kgo.Opt{kgo.DialTLSConfig(configs()[relay.Broker])}
 }
 
 func brokerOpts(t *testing.T) []kfake.Opt {
-	if !overTLS(t, brokerSide) {
+	if !overTLS(t, relay.Broker) {
 		return nil
 	}
-	return []kfake.Opt{kfake.TLS(configs()[clientSide])}
+	return []kfake.Opt{kfake.TLS(configs()[relay.Client])}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // anonymous is a client that has not authenticated.
@@ -63,14 +64,14 @@ func (r *requests) expect(x *exchange, step *saslStep) {
 // request. Well-behaved clients wait for it, too, so normally it has already been written.
 func (r *requests) awaitStep() error {
 	if !r.c.pending.quiet(false) {
-		if err := r.h.readyToWait(); err != nil {
+		if err := r.h.PrepareWait(); err != nil {
 			return err
 		}
-		stop := r.c.link.guard()
+		stop := r.c.link.Guard()
 		answered := r.c.pending.quiet(true)
 		stop()
 		if !answered {
-			return errClosed
+			return relay.ErrClosed
 		}
 	}
 	step := r.sasl.step

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // dribble is a connection that reads from an io.Reader.
@@ -46,7 +47,7 @@ func answered(s *Server, r io.Reader, owed ...exchange) ([]byte, error) {
 	for _, x := range owed {
 		c.pending.push(x, false)
 	}
-	err := c.link.down.runConn()
+	err := c.link.Down.Run()
 	return out.Bytes(), err
 }
 
@@ -72,7 +73,7 @@ func bigFetch(version int16, records ...int) *kmsg.FetchResponse {
 func TestByteByByte(t *testing.T) {
 	t.Parallel()
 	s := stub(t, Config{})
-	frame := reply(bigFetch(17, 10, bufferSize, 0, 70), 77)
+	frame := reply(bigFetch(17, 10, relay.BufferSize, 0, 70), 77)
 	tagged := sized(slices.Concat(frame[:8], []byte{1, 100, 3, 'a', 'b', 'c'}, frame[9:])) // with a tagged field in the header
 	got, err := answered(s, iotest.OneByteReader(bytes.NewReader(tagged)), exchange{correlationID: 77, key: codec.KeyFetch, version: 17, need: needEndpoints})
 	if err != nil || len(got) != len(tagged) || !bytes.Equal(got[:14], tagged[:14]) {
@@ -106,7 +107,7 @@ func checkStreamed(t *testing.T, s *Server, frame, got []byte) {
 func TestStreamedEndTooLong(t *testing.T) {
 	t.Parallel()
 	s := stub(t, Config{})
-	m := bigFetch(17, bufferSize)
+	m := bigFetch(17, relay.BufferSize)
 	for range 3000 {
 		m.Brokers = append(m.Brokers, m.Brokers[0])
 	}

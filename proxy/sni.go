@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // SNI serves all brokers on the bootstrap listener. The server name in a client's TLS handshake chooses the broker.
@@ -49,7 +50,7 @@ func (n SNI) checkNames(config *tls.Config) {
 	next := config.GetConfigForClient
 	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if _, err := n.node(hello.ServerName); err != nil {
-			resetOnClose(hello.Conn)
+			relay.ResetOnClose(hello.Conn)
 			hello.Conn.Close()
 			return nil, err
 		}

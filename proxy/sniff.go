@@ -8,12 +8,13 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // notKafka is the error for a peer that speaks another protocol.
 type notKafka struct {
 	kind, what string
-	from       side
+	from       relay.Side
 }
 
 // Error names the protocol and the peer.
@@ -25,15 +26,15 @@ func (e *notKafka) Error() string {
 func (e *notKafka) Unwrap() error { return errNotKafka }
 
 // sniff checks the first four bytes from a peer, and returns an error if they belong to another protocol.
-func sniff(first []byte, from side) error {
+func sniff(first []byte, from relay.Side) error {
 	if protocol, what := codec.Foreign(first); protocol != "" {
 		if protocol == "TLS" {
-			what += map[side]string{
-				clientSide: " (name a certificate in listen.tls, or have clients use security.protocol=PLAINTEXT or SASL_PLAINTEXT)",
-				brokerSide: " (write upstream.tls.enabled: true)",
+			what += map[relay.Side]string{
+				relay.Client: " (name a certificate in listen.tls, or have clients use security.protocol=PLAINTEXT or SASL_PLAINTEXT)",
+				relay.Broker: " (write upstream.tls.enabled: true)",
 			}[from]
 		}
-		if protocol == "PROXY" && from == clientSide {
+		if protocol == "PROXY" && from == relay.Client {
 			what += " for this address (listen.proxy_protocol.trusted_networks)"
 		}
 		return &notKafka{strings.ToLower(protocol), what, from}
@@ -42,7 +43,7 @@ func sniff(first []byte, from side) error {
 }
 
 // sniffHandshake replaces the error of a TLS handshake if the peer speaks a protocol that sniff knows.
-func sniffHandshake(err error, from side) error {
+func sniffHandshake(err error, from relay.Side) error {
 	var first tls.RecordHeaderError
 	if errors.As(err, &first) {
 		return cmp.Or(sniff(first.RecordHeader[:], from), err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/proxy/internal/frametest"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // foreignBytes has the first bytes of other protocols, the text for the log, and the label for the metric.
@@ -41,10 +42,10 @@ func TestNotKafka(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		for _, f := range foreignBytes {
-			for _, from := range []side{clientSide, brokerSide} {
+			for _, from := range []relay.Side{relay.Client, relay.Broker} {
 				heardOf, passed := new(heard), make(chan int, 2)
 				addr := script(t, func(c peer) {
-					if from == brokerSide {
+					if from == relay.Broker {
 						readFrame(c)
 						c.Write([]byte(f.bytes))
 					}
@@ -54,7 +55,7 @@ func TestNotKafka(t *testing.T) {
 				s := start(t, Config{Upstream: []string{addr}, Log: zerolog.New(heardOf).Level(zerolog.WarnLevel)}, src)
 				for range 2 {
 					c := dial(t, s)
-					if from == clientSide {
+					if from == relay.Client {
 						c.Write([]byte(f.bytes))
 					} else {
 						c.Write(opaque(1, 0))
@@ -80,14 +81,14 @@ func TestNotKafka(t *testing.T) {
 // The log has one line for each peer: two for two clients, and one for the broker behind both.
 func TestNotKafkaPeers(t *testing.T) {
 	t.Parallel()
-	for from, want := range map[side]int{clientSide: 2, brokerSide: 1} {
+	for from, want := range map[relay.Side]int{relay.Client: 2, relay.Broker: 1} {
 		log := new(heard)
 		s := start(t, Config{Upstream: []string{script(t, func(c peer) {
 			readFrame(c)
 			c.Write([]byte("HTTP/1.1 400 Bad Request\r\n"))
 		})}, Log: zerolog.New(log).Level(zerolog.WarnLevel)}, nil)
 		first := opaque(1, 0)
-		if from == clientSide {
+		if from == relay.Client {
 			first = []byte("GET / HTTP/1.1\r\n")
 		}
 		for _, host := range []string{"127.0.0.2", "127.0.0.3", "127.0.0.2"} {
@@ -114,7 +115,7 @@ func TestNotKafkaPeers(t *testing.T) {
 func TestKafkaIsKafka(t *testing.T) {
 	t.Parallel()
 	for _, g := range frametest.Golden(t) {
-		if err := sniff(g.Bytes, clientSide); err != nil {
+		if err := sniff(g.Bytes, relay.Client); err != nil {
 			t.Errorf("%s: %v", g.Name, err)
 		}
 	}

@@ -17,10 +17,11 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // recordSizes has sizes around every limit: 0, the size of the buffer, the start of relaying, and much larger.
-var recordSizes = []int{0, 1, bufferSize - 1, bufferSize, bufferSize + 1, relayMin - 1, relayMin, relayMin + 1, 1<<20 + 7, 3}
+var recordSizes = []int{0, 1, relay.BufferSize - 1, relay.BufferSize, relay.BufferSize + 1, relay.CopyThreshold - 1, relay.CopyThreshold, relay.CopyThreshold + 1, 1<<20 + 7, 3}
 
 // noise has random bytes that are used as records.
 var noise = func() []byte {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // A client that does not read its answers does not block a drain.
@@ -70,7 +71,7 @@ func TestClientsAreNotifiedOfTheEnd(t *testing.T) {
 				t.Fatal(err)
 			}
 			tape := &taped{Conn: tcp}
-			c := tls.Client(tape, configs()[brokerSide])
+			c := tls.Client(tape, configs()[relay.Broker])
 			defer c.Close()
 			c.Write(opaque(1, 10))
 			if p, err := io.ReadAll(c); err != nil || len(p) != 18 {
@@ -120,7 +121,7 @@ func TestRequestsRightBehindTheHandshake(t *testing.T) {
 			defer tcp.Close()
 			tcp.SetDeadline(time.Now().Add(10 * time.Second))
 			held := &heldBack{Conn: tcp}
-			c := tls.Client(held, configs()[brokerSide])
+			c := tls.Client(held, configs()[relay.Broker])
 			if _, err := c.Write(opaque(1, 10)); err != nil {
 				t.Fatal(err)
 			}
@@ -142,7 +143,7 @@ func TestHandshakesThatFail(t *testing.T) {
 			cancel(errors.New("at once"))
 		}
 		far.Write([]byte(first))
-		if _, err := clientEnd(ctx, near, configs()[clientSide]); err == nil || !strings.Contains(sniffHandshake(err, clientSide).Error(), want) {
+		if _, err := relay.AcceptTLS(ctx, near, configs()[relay.Client]); err == nil || !strings.Contains(sniffHandshake(err, relay.Client).Error(), want) {
 			t.Errorf("%q: %v", first, err)
 		}
 		cancel(nil)
@@ -201,7 +202,7 @@ func TestNewKeys(t *testing.T) {
 			defer tcp.Close()
 			tcp.SetDeadline(time.Now().Add(time.Minute))
 			var keys strings.Builder
-			cfg := configs()[brokerSide].Clone()
+			cfg := configs()[relay.Broker].Clone()
 			cfg.KeyLogWriter = &keys
 			c := tls.Client(tcp, cfg)
 			if err := c.Handshake(); err != nil {
@@ -235,7 +236,7 @@ func TestResetWithinARecord(t *testing.T) {
 	t.Run("client-tls", func(t *testing.T) {
 		reset := make(chan struct{})
 		s := start(t, Config{Upstream: []string{script(t, func(c peer) { readFrame(c) })}}, func(s *Server) {
-			speakTLS(s, clientSide)
+			speakTLS(s, relay.Client)
 			wrap := s.wrap
 			s.wrap = func(c net.Conn) net.Conn {
 				c = wrap(c)

@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // Share requests name topics only by id, and a client that reconnects need not ask for Metadata again. The proxy has no
@@ -147,9 +148,9 @@ func (r *responses) askNames(throttle time.Duration) {
 		return
 	}
 	defer r.c.pending.endOwn()
-	err := r.h.writeBack(r.c.lookupRequest(&x, ids))
+	err := r.h.WriteBack(r.c.lookupRequest(&x, ids))
 	if err != nil && !everyday(err) { // if the broker has gone, a read will tell, and the client still gets this answer
-		r.c.fail(fmt.Errorf("write to %w: %w", brokerSide, err))
+		r.c.fail(fmt.Errorf("write to %w: %w", relay.Broker, err))
 	}
 }
 
@@ -197,7 +198,7 @@ func (r *requests) askNames(l *lookup) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	if err := r.h.flush(); err != nil {
+	if err := r.h.Flush(); err != nil {
 		return err
 	}
 	entered, err := r.c.pending.push(x, false)
@@ -207,7 +208,7 @@ func (r *requests) askNames(l *lookup) error {
 	if err != nil {
 		return err
 	}
-	return r.h.write(r.c.lookupRequest(&x, ids))
+	return r.h.Write(r.c.lookupRequest(&x, ids))
 }
 
 // awaitNames waits for the names that policies need for a request, if the connection is looking them up.
@@ -244,14 +245,14 @@ func (r *requests) awaitName(id codec.UUID) error {
 		if err := r.askNames(l); err != nil {
 			return err
 		}
-		if err := r.h.readyToWait(); err != nil {
+		if err := r.h.PrepareWait(); err != nil {
 			return err
 		}
 		select {
 		case <-answered:
 		case <-time.After(time.Until(l.deadline)):
 		case <-r.c.link.Failed():
-			return fmt.Errorf("wait for the name of a topic: %w", errClosed)
+			return fmt.Errorf("wait for the name of a topic: %w", relay.ErrClosed)
 		}
 	}
 }

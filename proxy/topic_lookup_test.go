@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // ordersID is the topic of shareAck.
@@ -487,7 +488,7 @@ func TestLookupsAmongPipelinedRequests(t *testing.T) {
 		for sent := int32(1); sent <= requests; sent++ {
 			size := 0
 			if random.IntN(8) == 0 {
-				size = bufferSize + 1000 // it streams
+				size = relay.BufferSize + 1000 // it streams
 			}
 			frame := opaque(sent, size)
 			if random.IntN(2) == 0 {

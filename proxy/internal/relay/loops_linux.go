@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"cmp"
@@ -11,15 +11,15 @@ import (
 	"time"
 )
 
-// loops are the event loops of the server, at most one for each processor that Go uses. Each starts with its first connection.
-type loops struct {
+// Loops are the event loops of the server, at most one for each processor that Go uses. Each starts with its first connection.
+type Loops struct {
 	mu   sync.Mutex
 	all  []*loop
 	work sync.WaitGroup
 }
 
 // adopt moves c to a loop. If that is not possible, it returns false and leaves c unchanged.
-func (ls *loops) adopt(c *link) bool {
+func (ls *Loops) adopt(c *Conn) bool {
 	client, ok := c.client.(*net.TCPConn)
 	if !ok {
 		return false
@@ -51,7 +51,7 @@ func (ls *loops) adopt(c *link) bool {
 }
 
 // pick returns the loop with the fewest connections. It starts another one rather than share a loop.
-func (ls *loops) pick() (*loop, error) {
+func (ls *Loops) pick() (*loop, error) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if len(ls.all) > 0 {
@@ -68,8 +68,8 @@ func (ls *loops) pick() (*loop, error) {
 	return l, nil
 }
 
-// awaitProgress returns when each loop has been idle, or has finished a batch.
-func (ls *loops) awaitProgress() {
+// AwaitProgress returns when each loop has been idle, or has finished a batch.
+func (ls *Loops) AwaitProgress() {
 	ls.mu.Lock()
 	all := slices.Clone(ls.all)
 	ls.mu.Unlock()
@@ -81,8 +81,8 @@ func (ls *loops) awaitProgress() {
 	}
 }
 
-// close ends the loops. No connection may be on them any more.
-func (ls *loops) close() {
+// Close ends the loops. No connection may be on them any more.
+func (ls *Loops) Close() {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	for _, l := range ls.all {

@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"errors"
@@ -8,12 +8,12 @@ import (
 	"os"
 )
 
-// runConn forwards until the source ends, with blocking reads. It is for connections that no loop can serve, as on
+// Run forwards until the source ends, with blocking reads. It is for connections that no loop can serve, as on
 // systems other than Linux. While it waits for input, it holds a few hundred bytes instead of a full buffer.
-func (h *half) runConn() error {
+func (h *Half) Run() error {
 	var first [512]byte
 	for {
-		p, err := first[:min(len(first), bufferSize-len(h.kept))], error(nil)
+		p, err := first[:min(len(first), BufferSize-len(h.kept))], error(nil)
 		if h.buf != nil || h.large != nil {
 			if p, err = h.room(); err != nil {
 				return err
@@ -30,7 +30,7 @@ func (h *half) runConn() error {
 			if _, err := h.process(); err != nil {
 				return err
 			}
-			if err := h.flush(); err != nil {
+			if err := h.Flush(); err != nil {
 				return err
 			}
 			if n == len(p) && h.large == nil { // there is probably more to read, so keep the buffer
@@ -49,7 +49,7 @@ func (h *half) runConn() error {
 }
 
 // read waits for input.
-func (h *half) read(p []byte) (int, error) {
+func (h *Half) read(p []byte) (int, error) {
 	if h.opens != nil {
 		return h.opens.tls.Read(p)
 	}
@@ -62,7 +62,7 @@ func writeAll(c net.Conn, p []byte) error {
 }
 
 // ended handles the end of the source. It returns nil after a clean end.
-func (h *half) ended(err error) error {
+func (h *Half) ended(err error) error {
 	if errors.Is(err, io.EOF) {
 		h.wake()
 		return h.finish()
@@ -73,6 +73,6 @@ func (h *half) ended(err error) error {
 	return fmt.Errorf("read from %w: %w", h.side, err)
 }
 
-func (h *half) tooSlow() error {
-	return fmt.Errorf("read from %w: %w: the rest of a frame took longer than %v", h.side, errSlow, h.frameTimeout)
+func (h *Half) tooSlow() error {
+	return fmt.Errorf("read from %w: %w: the rest of a frame took longer than %v", h.side, ErrSlow, h.frameTimeout)
 }

@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"slices"
@@ -20,7 +20,7 @@ const (
 
 // batchBuffers has what a batch has read, and what it is going to send.
 type batchBuffers struct {
-	in    [batchBytes + bufferSize]byte
+	in    [batchBytes + BufferSize]byte
 	out   []byte
 	sends []batchedSend
 	lent  bool // a half has left the loop with a part of in, so that cannot be used again
@@ -31,7 +31,7 @@ var batches = sync.Pool{New: func() any { return new(batchBuffers) }}
 
 // batchedSend is the last write of a half in its batch.
 type batchedSend struct {
-	h      *half
+	h      *Half
 	fd     int
 	bytes  []byte // in the buffers of the batch
 	frames int    // how many frames it completes
@@ -47,7 +47,7 @@ func (l *loop) readBatch() {
 	for ; n < len(l.turn) && used <= batchBytes; n++ {
 		h := l.turn[n]
 		if h.mayReadAhead() {
-			used += h.seat.src.readAhead(l.buffers.in[used : used+bufferSize])
+			used += h.seat.src.readAhead(l.buffers.in[used : used+BufferSize])
 		}
 	}
 	l.batch = l.turn[:n]
@@ -56,19 +56,19 @@ func (l *loop) readBatch() {
 
 // mayReadAhead reports whether the half's next step is a read into an empty buffer. The bytes have to be copied there, which
 // does not pay if they are as many as in its last turn.
-func (h *half) mayReadAhead() bool {
+func (h *Half) mayReadAhead() bool {
 	return !h.over && h.buf == nil && h.kept == nil && h.large == nil && h.seat.unsent == nil && h.seat.read <= mostBatched
 }
 
 // borrow makes what was read ahead the half's buffer, and returns its size. That saves two copies of an answer's records.
 // Requests are not worth it: they are small, and often wait for a policy.
-func (h *half) borrow() int {
+func (h *Half) borrow() int {
 	src := h.seat.src
 	n := len(src.ahead.bytes)
-	if n == 0 || n > mostBatched || h.side != brokerSide || h.opens != nil {
+	if n == 0 || n > mostBatched || h.side != Broker || h.opens != nil {
 		return 0
 	}
-	h.buf = (*[bufferSize]byte)(src.ahead.bytes[:bufferSize])
+	h.buf = (*[BufferSize]byte)(src.ahead.bytes[:BufferSize])
 	h.borrowed = true
 	h.seat.read += n
 	src.ahead = readResult{}
@@ -77,13 +77,13 @@ func (h *half) borrow() int {
 
 // mayBatch reports whether the half's next flush can wait for the end of the batch. An unfinished frame has a deadline,
 // which must not run while the half waits for its destination.
-func (h *half) mayBatch() bool {
+func (h *Half) mayBatch() bool {
 	size := h.r - h.sent
 	return !h.seat.away && size > 0 && size <= mostBatched && h.r == h.w && h.large == nil && !h.deadline
 }
 
 // flushWithBatch is flush at the end of the batch. The half must do nothing until then.
-func (h *half) flushWithBatch() error {
+func (h *Half) flushWithBatch() error {
 	b := h.seat.loop.buffers
 	p, start := h.buf[h.sent:h.r], len(b.out)
 	h.sent = h.r
@@ -158,7 +158,7 @@ type unsent struct {
 }
 
 // sendRest completes the half's last batchedSend, if necessary.
-func (h *half) sendRest() error {
+func (h *Half) sendRest() error {
 	u := h.seat.unsent
 	if u == nil {
 		return nil
@@ -170,5 +170,5 @@ func (h *half) sendRest() error {
 	if u.err != nil {
 		return h.writeError(u.err)
 	}
-	return h.flush()
+	return h.Flush()
 }

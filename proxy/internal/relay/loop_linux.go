@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"os"
@@ -47,10 +47,10 @@ type loop struct {
 	// Only the goroutine that runs the loop uses the rest.
 	events    [harvest]syscall.EpollEvent
 	n         int           // how many events poll took
-	ready     []*half       // the memory of turn and batch
-	turn      []*half       // halves that are still to be served before the next poll
-	batch     []*half       // those that come before turn
-	later     []*half       // halves that have more to do in the next turn
+	ready     []*Half       // the memory of turn and batch
+	turn      []*Half       // halves that are still to be served before the next poll
+	batch     []*Half       // those that come before turn
+	later     []*Half       // halves that have more to do in the next turn
 	busySince time.Time     // when it last waited or yielded
 	waited    bool          // in this call of gather
 	aio       *aio          // nil until a batch has many sends
@@ -59,7 +59,7 @@ type loop struct {
 
 // slot is the place of one socket on a loop. Slots are reused: round tells whether an event belongs to an earlier socket.
 type slot struct {
-	reader, writer *half
+	reader, writer *Half
 	round          int32
 }
 
@@ -171,13 +171,13 @@ func (l *loop) dispatch(s *slot, events uint32) {
 }
 
 // requeue gives a half a place in the next turn.
-func (l *loop) requeue(h *half) {
+func (l *loop) requeue(h *Half) {
 	h.seat.queued = true
 	l.later = append(l.later, h)
 }
 
 // serve lets a half read and forward. It returns false if the half has taken the goroutine.
-func (l *loop) serve(h *half) bool {
+func (l *loop) serve(h *Half) bool {
 	s := &h.seat
 	s.queued = false
 	s.read = 0
@@ -213,21 +213,21 @@ func (l *loop) takeBack(s *seat) bool {
 }
 
 // take registers both halves of c. If it returns an error, nothing has changed.
-func (l *loop) take(c *link, fds [2]int) error {
-	client, broker := &c.up.seat.source, &c.down.seat.source
-	*client = socket{fd: fds[0], reader: &c.up}
-	*broker = socket{fd: fds[1], reader: &c.down}
+func (l *loop) take(c *Conn, fds [2]int) error {
+	client, broker := &c.Up.seat.source, &c.Down.seat.source
+	*client = socket{fd: fds[0], reader: &c.Up}
+	*broker = socket{fd: fds[1], reader: &c.Down}
 	l.mu.Lock() // keeps gather from looking up events in the meantime
 	defer l.mu.Unlock()
-	if err := l.add(client, &c.down); err != nil {
+	if err := l.add(client, &c.Down); err != nil {
 		return err
 	}
-	if err := l.add(broker, &c.up); err != nil {
+	if err := l.add(broker, &c.Up); err != nil {
 		l.remove(client)
 		return err
 	}
-	c.up.sit(l, client, broker)
-	c.down.sit(l, broker, client)
+	c.Up.sit(l, client, broker)
+	c.Down.sit(l, broker, client)
 	c.swap(client, broker)
 	return nil
 }
@@ -240,7 +240,7 @@ func (l *loop) sockets() int {
 }
 
 // add gives a socket a slot, and registers it. The caller holds l.mu.
-func (l *loop) add(s *socket, writer *half) error {
+func (l *loop) add(s *socket, writer *Half) error {
 	if len(l.free) == 0 {
 		l.free = append(l.free, int32(len(l.slots)))
 		l.slots = append(l.slots, slot{})
@@ -265,7 +265,7 @@ func (l *loop) remove(s *socket) {
 }
 
 // swap replaces both ends of the connection by duplicates of their sockets. These share a shutdown that fail has done.
-func (c *link) swap(client, broker *socket) {
+func (c *Conn) swap(client, broker *socket) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.client = client
@@ -273,8 +273,8 @@ func (c *link) swap(client, broker *socket) {
 }
 
 // leaveLoop removes a connection that has ended from its loop, if it has one.
-func (c *link) leaveLoop() {
-	s := &c.up.seat
+func (c *Conn) leaveLoop() {
+	s := &c.Up.seat
 	if s.loop == nil {
 		return
 	}

@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"context"
@@ -12,10 +12,10 @@ import (
 // delay, or room in the queue. Nothing reads from the client during that time.
 const lookAtClient = 500 * time.Millisecond
 
-// watch returns a context for a decision that may take time. The context ends when the connection fails, or soon after
+// Watch returns a context for a decision that may take time. The context ends when the connection fails, or soon after
 // the client has reset it. A FIN from the client does not end it: the decision is completed, and the request is
 // forwarded. Most decisions arrive before the first check of the client.
-func (c *link) watch() (context.Context, context.CancelFunc) {
+func (c *Conn) Watch() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &watch{c: c, cancel: cancel}
 	c.watching.Store(w)
@@ -28,8 +28,8 @@ func (c *link) watch() (context.Context, context.CancelFunc) {
 	return ctx, w.stop
 }
 
-// guard checks the client regularly, and fails the connection if the client has reset it, until stop is called.
-func (c *link) guard() (stop func()) {
+// Guard checks the client regularly, and fails the connection if the client has reset it, until stop is called.
+func (c *Conn) Guard() (stop func()) {
 	w := &watch{c: c}
 	w.lookIn(lookAtClient)
 	return w.stop
@@ -37,7 +37,7 @@ func (c *link) guard() (stop func()) {
 
 // watch checks a client while its connection waits for something else.
 type watch struct {
-	c      *link
+	c      *Conn
 	cancel context.CancelFunc // ends the context of a decision; nil if no decision is awaited
 
 	mu   sync.Mutex
@@ -54,8 +54,8 @@ func (w *watch) lookIn(d time.Duration) {
 }
 
 func (w *watch) look() {
-	if wasReset(w.c.up.src) {
-		w.c.fail(errReset)
+	if wasReset(w.c.Up.src) {
+		w.c.Fail(errReset)
 		return
 	}
 	w.lookIn(lookAtClient)
@@ -75,24 +75,24 @@ func (w *watch) stop() {
 }
 
 // errReset is the error that a read from the client would return if the proxy were reading.
-var errReset = fmt.Errorf("read from %w: %w", clientSide, syscall.ECONNRESET)
+var errReset = fmt.Errorf("read from %w: %w", Client, syscall.ECONNRESET)
 
-// delay makes h wait for d. It ends early if the connection fails, or soon after the client has reset it. The delayed
+// Delay makes h wait for d. It ends early if the connection fails, or soon after the client has reset it. The delayed
 // data is then not sent.
-func (h *half) delay(d time.Duration) error {
+func (h *Half) Delay(d time.Duration) error {
 	c := h.conn
-	if err := h.readyToWait(); err != nil {
+	if err := h.PrepareWait(); err != nil {
 		return err
 	}
-	defer c.guard()()
+	defer c.Guard()()
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-c.failed:
-		return errClosed
+		return ErrClosed
 	case <-t.C:
 	}
-	if wasReset(c.up.src) { // the client may have reset the connection since the last check
+	if wasReset(c.Up.src) { // the client may have reset the connection since the last check
 		return errReset
 	}
 	return nil

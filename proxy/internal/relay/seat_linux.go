@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"os"
@@ -7,7 +7,7 @@ import (
 
 const (
 	// bytesATurn is how much a half may read before the other halves on its loop get their turn.
-	bytesATurn = bufferSize
+	bytesATurn = BufferSize
 	// streamedATurn is the same within a large frame. Copying is cheap, and the half has to leave the loop to go on.
 	streamedATurn = 256 << 10
 )
@@ -30,7 +30,7 @@ type seat struct {
 }
 
 // sit prepares h to run on a loop.
-func (h *half) sit(l *loop, src, dst *socket) {
+func (h *Half) sit(l *loop, src, dst *socket) {
 	h.seat.loop = l
 	h.seat.src = src
 	h.seat.dst = dst
@@ -41,8 +41,8 @@ func (h *half) sit(l *loop, src, dst *socket) {
 	}
 }
 
-// leave lets the loop go on without h, which is going to wait.
-func (h *half) leave() {
+// Detach lets the loop go on without h, which is going to wait.
+func (h *Half) Detach() {
 	s := &h.seat
 	if s.loop == nil {
 		return
@@ -70,8 +70,8 @@ func (s *seat) signal() {
 }
 
 // awaitEvent waits until something may have happened to one of the half's sockets, or the connection has failed.
-func (h *half) awaitEvent() error {
-	h.leave()
+func (h *Half) awaitEvent() error {
+	h.Detach()
 	select {
 	case <-h.seat.wake:
 		return nil
@@ -81,7 +81,7 @@ func (h *half) awaitEvent() error {
 }
 
 // awaitInput waits until the source may have more than it had at the last read.
-func (h *half) awaitInput() error {
+func (h *Half) awaitInput() error {
 	for !h.seat.input.Swap(false) {
 		if err := h.awaitEvent(); err != nil {
 			return err
@@ -91,14 +91,14 @@ func (h *half) awaitInput() error {
 }
 
 // leaveIfTurnOver is for a half that cannot stop in the middle of its frame.
-func (h *half) leaveIfTurnOver() {
+func (h *Half) leaveIfTurnOver() {
 	if h.seat.read >= streamedATurn {
-		h.leave()
+		h.Detach()
 	}
 }
 
 // send writes p to the destination, below TLS.
-func (h *half) send(p []byte) error {
+func (h *Half) send(p []byte) error {
 	if h.seat.loop == nil {
 		return writeAll(h.dst, p)
 	}
@@ -106,7 +106,7 @@ func (h *half) send(p []byte) error {
 }
 
 // sendBack is send for the source.
-func (h *half) sendBack(p []byte) error {
+func (h *Half) sendBack(p []byte) error {
 	if h.seat.loop == nil {
 		return writeAll(h.src, p)
 	}
@@ -115,7 +115,7 @@ func (h *half) sendBack(p []byte) error {
 
 // sendLast is send for a half that has ended, on the goroutine of the other one. That may run a loop, so sendLast leaves
 // out what the socket has no room for.
-func (h *half) sendLast(p []byte) error {
+func (h *Half) sendLast(p []byte) error {
 	if h.seat.loop == nil {
 		return writeAll(h.dst, p)
 	}
@@ -124,7 +124,7 @@ func (h *half) sendLast(p []byte) error {
 }
 
 // sendTo needs no lock for the descriptor, because conn closes the sockets only after both halves have ended.
-func (h *half) sendTo(to *socket, p []byte) error {
+func (h *Half) sendTo(to *socket, p []byte) error {
 	for {
 		n, err := trySend(to.fd, p)
 		if err != nil || n == len(p) {

@@ -1,10 +1,10 @@
-package proxy
+package relay
 
 import "fmt"
 
 // work is what a half does on a loop: it forwards until it has to wait for the next frame, or for its next turn. If parked
 // is false, the half has ended, and err is nil after a clean end.
-func (h *half) work() (parked bool, err error) {
+func (h *Half) work() (parked bool, err error) {
 	if err := h.sendRest(); err != nil {
 		return false, err
 	}
@@ -31,7 +31,7 @@ func (h *half) work() (parked bool, err error) {
 		if !left {
 			return h.parkOnLoop()
 		}
-		if err := h.flush(); err != nil {
+		if err := h.Flush(); err != nil {
 			return false, err
 		}
 		if err := h.goOn(); err != nil {
@@ -45,7 +45,7 @@ func (h *half) work() (parked bool, err error) {
 }
 
 // input makes new bytes available after those in the buffer. Its results are those of recv.
-func (h *half) input() (n int, left bool, err error) {
+func (h *Half) input() (n int, left bool, err error) {
 	if n := h.borrow(); n > 0 {
 		return n, h.seat.src.left, nil
 	}
@@ -62,7 +62,7 @@ func (h *half) input() (n int, left bool, err error) {
 }
 
 // parkOnLoop is park with the results of work.
-func (h *half) parkOnLoop() (parked bool, err error) {
+func (h *Half) parkOnLoop() (parked bool, err error) {
 	if h.mayBatch() {
 		err = h.flushWithBatch()
 	}
@@ -73,7 +73,7 @@ func (h *half) parkOnLoop() (parked bool, err error) {
 }
 
 // recv reads what has arrived, without waiting. left is true if there may be more. n is 0 at the end of the input.
-func (h *half) recv(p []byte) (n int, left bool, err error) {
+func (h *Half) recv(p []byte) (n int, left bool, err error) {
 	if h.opens == nil {
 		return h.seat.src.recv(p)
 	}
@@ -81,8 +81,8 @@ func (h *half) recv(p []byte) (n int, left bool, err error) {
 }
 
 // relay copies n bytes of a frame from source to destination. It holds no buffer while it waits for input.
-func (h *half) relay(n int) error {
-	if err := h.flush(); err != nil {
+func (h *Half) relay(n int) error {
+	if err := h.Flush(); err != nil {
 		return err
 	}
 	if h.seat.loop == nil {
@@ -100,7 +100,7 @@ func (h *half) relay(n int) error {
 }
 
 // relaySome copies what has arrived, and returns how many bytes are left to copy.
-func (h *half) relaySome(n int) (rest int, err error) {
+func (h *Half) relaySome(n int) (rest int, err error) {
 	b := relays.Get().(*relayed)
 	defer relays.Put(b)
 	for n > 0 {
@@ -112,7 +112,7 @@ func (h *half) relaySome(n int) (rest int, err error) {
 		case err != nil || k == 0:
 			return n, h.readError(err)
 		}
-		if err := h.write(b[:k]); err != nil {
+		if err := h.Write(b[:k]); err != nil {
 			return n, err
 		}
 		n -= k

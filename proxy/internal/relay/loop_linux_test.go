@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"bytes"
@@ -37,14 +37,14 @@ func socketPairs(t *testing.T) (ours, theirs [2]int) {
 }
 
 // join puts a connection on l whose broker reads all, and returns the client's socket. written is called after each write.
-func join(t *testing.T, l *loop, timeout time.Duration, written func(up *half)) (client int) {
+func join(t *testing.T, l *loop, timeout time.Duration, written func(up *Half)) (client int) {
 	t.Helper()
 	c, _ := newTestLink(nil, nil, timeout)
 	ours, theirs := socketPairs(t)
-	discarded := make([]byte, 4*bufferSize)
-	c.up.Handle(notifies{f: func() {
+	discarded := make([]byte, 4*BufferSize)
+	c.Up.Handle(notifies{f: func() {
 		syscall.Read(theirs[1], discarded)
-		written(&c.up)
+		written(&c.Up)
 	}}, unlimited)
 	if err := l.take(c, ours); err != nil {
 		t.Fatal(err)
@@ -85,12 +85,12 @@ func TestBusyConnectionsShareTheirLoop(t *testing.T) {
 	t.Parallel()
 	l, stop := runLoop(t)
 	defer stop()
-	const most = 100 * bytesATurn / bufferSize
+	const most = 100 * bytesATurn / BufferSize
 	input := flood{frame: filled(1, 1000)}
 	reads, served := 0, make(chan int, 1) // reads of the busy connection
-	other := join(t, l, time.Hour, func(*half) { served <- reads })
+	other := join(t, l, time.Hour, func(*Half) { served <- reads })
 	var busy int
-	busy = join(t, l, time.Hour, func(*half) {
+	busy = join(t, l, time.Hour, func(*Half) {
 		if reads++; reads == 1 {
 			syscall.Write(other, input.frame)
 		}
@@ -114,7 +114,7 @@ func TestSaturatedOnALoopIsNotSlow(t *testing.T) {
 	input := flood{frame: filled(1, 1000)}
 	writes, deadlines := 0, make(chan bool, 3)
 	var client int
-	client = join(t, l, time.Hour, func(up *half) {
+	client = join(t, l, time.Hour, func(up *Half) {
 		if writes++; writes <= cap(deadlines) {
 			deadlines <- up.deadline
 		}
@@ -143,10 +143,10 @@ func TestAWaitHasNoDeadline(t *testing.T) {
 	defer stop()
 	frame := filled(1, 1000)
 	writes, deadlines := 0, make(chan time.Time, 3)
-	client := join(t, l, time.Hour, func(up *half) {
+	client := join(t, l, time.Hour, func(up *Half) {
 		deadlines <- up.seat.src.until
 		if writes++; writes == 2 {
-			up.leave()
+			up.Detach()
 			deadlines <- up.seat.src.until
 		}
 	})
@@ -159,7 +159,7 @@ func TestAWaitHasNoDeadline(t *testing.T) {
 }
 
 // hasLeft reports whether a half has left its loop.
-func (h *half) hasLeft() bool {
+func (h *Half) hasLeft() bool {
 	h.seat.loop.mu.Lock()
 	defer h.seat.loop.mu.Unlock()
 	return h.seat.away
@@ -171,9 +171,9 @@ type counting struct {
 	begun *atomic.Int64
 }
 
-func (c counting) Begin([]byte, int) (action, error) {
+func (c counting) Begin([]byte, int) (Action, error) {
 	c.begun.Add(1)
-	return passOn, nil
+	return Forward, nil
 }
 
 // A client that does not read holds up no other. When it reads, it gets all frames in order, and returns to its loop.
@@ -184,17 +184,17 @@ func TestHalvesReturnToTheirLoop(t *testing.T) {
 			t.Run(fmt.Sprintf("%+v %d", tr, size), func(t *testing.T) {
 				ls := testLoops(t)
 				var begun atomic.Int64
-				slow := tr.connect(t, ls, func(c *link) { c.down.Handle(counting{begun: &begun}, unlimited) })
+				slow := tr.connect(t, ls, func(c *Conn) { c.Down.Handle(counting{begun: &begun}, unlimited) })
 				frames := 16 << 20 / size // more than the sockets hold
 				go func() {
 					for i := range frames {
 						slow.brokerPeer.Write(filled(byte(i), size))
-						for begun.Load() <= int64(i) && !slow.down.hasLeft() && slow.Err() == nil { // one at a time, so that small frames are sent with a batch
+						for begun.Load() <= int64(i) && !slow.Down.hasLeft() && slow.Err() == nil { // one at a time, so that small frames are sent with a batch
 							runtime.Gosched()
 						}
 					}
 				}()
-				testkit.Eventually(t, "a half that waits", slow.down.hasLeft)
+				testkit.Eventually(t, "a half that waits", slow.Down.hasLeft)
 				for range runtime.GOMAXPROCS(0) { // one of them shares the loop
 					other := tr.connect(t, ls, nil)
 					carry(t, other.brokerPeer, other.clientPeer, filled(7, size))
@@ -202,7 +202,7 @@ func TestHalvesReturnToTheirLoop(t *testing.T) {
 				for i := range frames {
 					expect(t, slow.clientPeer, filled(byte(i), size))
 				}
-				testkit.Eventually(t, "the half on its loop", func() bool { return !slow.down.hasLeft() })
+				testkit.Eventually(t, "the half on its loop", func() bool { return !slow.Down.hasLeft() })
 				carry(t, slow.brokerPeer, slow.clientPeer, filled(1, size))
 			})
 		}
@@ -224,7 +224,7 @@ func TestSystemCalls(t *testing.T) {
 			c.brokerPeer.Close()
 			<-c.done
 			const ends = 8 // the first read finds nothing, and the last one finds a FIN
-			if calls := c.up.calls + c.down.calls; calls > 4*n+ends || calls < 4*n {
+			if calls := c.Up.calls + c.Down.calls; calls > 4*n+ends || calls < 4*n {
 				t.Errorf("%d system calls for %d frames in each direction", calls, n)
 			}
 		})
@@ -234,14 +234,14 @@ func TestSystemCalls(t *testing.T) {
 // waitsInFrame is a director that leaves the loop while it has a frame.
 type waitsInFrame struct {
 	passes
-	h    *half
+	h    *Half
 	wait func()
 }
 
-func (waitsInFrame) Begin([]byte, int) (action, error) { return holdWhole, nil }
+func (waitsInFrame) Begin([]byte, int) (Action, error) { return Buffer, nil }
 
 func (w waitsInFrame) Whole([]byte) ([]byte, error) {
-	w.h.leave()
+	w.h.Detach()
 	w.wait()
 	return nil, nil
 }
@@ -252,10 +252,10 @@ func TestAnAnswerOutlastsItsBatch(t *testing.T) {
 	l, stop := runLoop(t)
 	defer stop()
 	forwarded := make(chan struct{})
-	other := join(t, l, time.Hour, func(*half) { forwarded <- struct{}{} })
+	other := join(t, l, time.Hour, func(*Half) { forwarded <- struct{}{} })
 	ours, theirs := socketPairs(t)
 	c, _ := newTestLink(nil, nil, time.Hour)
-	c.down.d = waitsInFrame{h: &c.down, wait: func() {
+	c.Down.d = waitsInFrame{h: &c.Down, wait: func() {
 		for id := range byte(20) {
 			syscall.Write(other, filled(id, 1000))
 			<-forwarded
@@ -279,14 +279,14 @@ func TestAnAnswerOutlastsItsBatch(t *testing.T) {
 
 func TestProbeWaitsForAStuckLoop(t *testing.T) {
 	t.Parallel()
-	var ls loops
+	var ls Loops
 	l, err := ls.pick()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer ls.close()
+	defer ls.Close()
 	testkit.Eventually(t, "an idle loop", func() bool { return l.progress.Load()%2 == 0 })
-	ls.awaitProgress()
+	ls.AwaitProgress()
 
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -303,7 +303,7 @@ func TestProbeWaitsForAStuckLoop(t *testing.T) {
 	testkit.Eventually(t, "a busy loop", func() bool { return l.progress.Load()%2 == 1 })
 	returned := make(chan struct{})
 	go func() {
-		ls.awaitProgress()
+		ls.AwaitProgress()
 		close(returned)
 	}()
 	select {

@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"errors"
@@ -17,7 +17,7 @@ import (
 // socket is one end of a connection on a loop. Go's poller does not watch its descriptor. The connection owns it. Only
 // its halves read and write. All other methods may be called from any goroutine.
 type socket struct {
-	reader *half
+	reader *Half
 	slot   int32 // its number on the loop
 
 	// The goroutine that serves the reader uses these. epoll reports a FIN, so a short read means that the socket is empty.

@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"net"
@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// owner is told how a connection ends. Its methods may run on an event loop, so they must not wait.
-type owner interface {
+// Owner is told how a connection ends. Its methods may run on an event loop, so they must not wait.
+type Owner interface {
 	// HalfEnded is called once for each half. err is nil after a clean end of its source. The other half goes on, until
 	// the owner passes the end on with CloseWrite, or calls Fail.
-	HalfEnded(h *half, err error)
+	HalfEnded(h *Half, err error)
 	// Failing is called by the first Fail, before the sockets are shut down. It returns whether the client gets a reset
 	// instead of a FIN.
 	Failing(err error) (reset bool)
@@ -19,13 +19,13 @@ type owner interface {
 	Ended()
 }
 
-// link is a client's socket and a broker's socket, with a half for each direction. It owns both sockets. They are
+// Conn is a client's socket and a broker's socket, with a half for each direction. It owns both sockets. They are
 // closed only after both halves have ended, so that the kernel cannot reuse a descriptor number that a half still uses.
-type link struct {
-	up   half // from the client to the broker
-	down half // from the broker to the client
+type Conn struct {
+	Up   Half // from the client to the broker
+	Down Half // from the broker to the client
 
-	owner    owner
+	owner    Owner
 	running  atomic.Int32          // halves that have not ended
 	watching atomic.Pointer[watch] // set between Watch and its stop
 
@@ -38,30 +38,30 @@ type link struct {
 	err    error         // the reason; read it only after failed is closed
 }
 
-// newLink takes two sockets. Each may be the result of a TLS handshake of this package. frameTimeout limits how long the
+// NewConn takes two sockets. Each may be the result of a TLS handshake of this package. frameTimeout limits how long the
 // rest of a frame may take. Both halves need a handler before Start.
-func newLink(client, broker net.Conn, o owner, frameTimeout time.Duration) *link {
+func NewConn(client, broker net.Conn, o Owner, frameTimeout time.Duration) *Conn {
 	client, clientTLS := socketOf(client)
 	broker, brokerTLS := socketOf(broker)
-	c := &link{owner: o, client: client, broker: broker, failed: make(chan struct{})}
-	c.up = half{conn: c, side: clientSide, src: client, opens: clientTLS, dst: broker, seals: brokerTLS, frameTimeout: frameTimeout}
-	c.down = half{conn: c, side: brokerSide, src: broker, opens: brokerTLS, dst: client, seals: clientTLS, frameTimeout: frameTimeout}
+	c := &Conn{owner: o, client: client, broker: broker, failed: make(chan struct{})}
+	c.Up = Half{conn: c, side: Client, src: client, opens: clientTLS, dst: broker, seals: brokerTLS, frameTimeout: frameTimeout}
+	c.Down = Half{conn: c, side: Broker, src: broker, opens: brokerTLS, dst: client, seals: clientTLS, frameTimeout: frameTimeout}
 	c.running.Store(2)
 	return c
 }
 
-// start runs both halves on one of the loops. Where that is not possible, each gets a goroutine.
-func (c *link) start(on *loops) {
+// Start runs both halves on one of the loops. Where that is not possible, each gets a goroutine.
+func (c *Conn) Start(on *Loops) {
 	if on.adopt(c) {
 		return
 	}
-	for _, h := range []*half{&c.up, &c.down} {
-		go func() { c.ended(h, h.runConn()) }()
+	for _, h := range []*Half{&c.Up, &c.Down} {
+		go func() { c.ended(h, h.Run()) }()
 	}
 }
 
 // ended is called once for each half.
-func (c *link) ended(h *half, err error) {
+func (c *Conn) ended(h *Half, err error) {
 	h.over = true
 	h.close()
 	c.owner.HalfEnded(h, err)
@@ -70,8 +70,8 @@ func (c *link) ended(h *half, err error) {
 	}
 }
 
-// fail shuts down both sockets, which wakes and ends both halves. Only the first call counts.
-func (c *link) fail(err error) {
+// Fail shuts down both sockets, which wakes and ends both halves. Only the first call counts.
+func (c *Conn) Fail(err error) {
 	c.once.Do(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -86,7 +86,7 @@ func (c *link) fail(err error) {
 				tcp.CloseRead() // a deadline is not enough: the half may be about to set its own
 			}
 			if socket == c.client && reset {
-				resetOnClose(socket)
+				ResetOnClose(socket)
 			} else {
 				closeWrite(socket)
 			}
@@ -96,10 +96,10 @@ func (c *link) fail(err error) {
 }
 
 // Failed returns a channel that Fail closes.
-func (c *link) Failed() <-chan struct{} { return c.failed }
+func (c *Conn) Failed() <-chan struct{} { return c.failed }
 
 // Err returns the error of the first Fail, or nil.
-func (c *link) Err() error {
+func (c *Conn) Err() error {
 	select {
 	case <-c.failed:
 		return c.err
@@ -109,8 +109,8 @@ func (c *link) Err() error {
 }
 
 // Close closes both sockets. Call it after both halves have ended, or instead of Start.
-func (c *link) Close() {
-	for _, h := range []*half{&c.up, &c.down} {
+func (c *Conn) Close() {
+	for _, h := range []*Half{&c.Up, &c.Down} {
 		if h.patience != nil {
 			h.patience.Stop()
 		}
@@ -121,17 +121,17 @@ func (c *link) Close() {
 }
 
 // FailAfter fails the connection unless the other half ends in time. Call it once, for a half that has ended.
-func (h *half) FailAfter(d time.Duration, err error) {
-	h.patience = time.AfterFunc(d, func() { h.conn.fail(err) })
+func (h *Half) FailAfter(d time.Duration, err error) {
+	h.patience = time.AfterFunc(d, func() { h.conn.Fail(err) })
 }
 
 // CloseWrite tells the destination that the source has closed.
-func (h *half) CloseWrite() error { return h.closeWriteWith(h.send) }
+func (h *Half) CloseWrite() error { return h.closeWriteWith(h.send) }
 
 // CloseWriteLater does the same on the goroutine of the other half.
-func (h *half) CloseWriteLater() error { return h.closeWriteWith(h.sendLast) }
+func (h *Half) CloseWriteLater() error { return h.closeWriteWith(h.sendLast) }
 
-func (h *half) closeWriteWith(send func([]byte) error) error {
+func (h *Half) closeWriteWith(send func([]byte) error) error {
 	if h.seals != nil {
 		h.seals.end(send) // if this fails, the FIN still tells the peer
 	}
@@ -145,15 +145,15 @@ func closeWrite(c net.Conn) error {
 		return c.Close()
 	}
 	err := tcp.CloseWrite()
-	if isDisconnect(err) {
+	if IsDisconnect(err) {
 		return nil // the other side has already gone
 	}
 	return err
 }
 
-// resetOnClose makes c end with a reset (RST) when it is closed. To the client it then looks as if the broker is down.
+// ResetOnClose makes c end with a reset (RST) when it is closed. To the client it then looks as if the broker is down.
 // Clients take a FIN before the first answer for a misconfiguration, and some give up for good.
-func resetOnClose(c net.Conn) {
+func ResetOnClose(c net.Conn) {
 	c, _ = socketOf(c)
 	if tcp, ok := c.(interface{ SetLinger(int) error }); ok {
 		tcp.SetLinger(0)

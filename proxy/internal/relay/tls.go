@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"context"
@@ -13,18 +13,18 @@ import (
 	"time"
 )
 
-// clientEnd does the TLS handshake with a client, and returns a connection for newConn. The handshake may take until
+// AcceptTLS does the TLS handshake with a client, and returns a connection for newConn. The handshake may take until
 // ctx ends. The caller still owns c, and has to close only c after an error.
-func clientEnd(ctx context.Context, c net.Conn, cfg *tls.Config) (*tls.Conn, error) {
-	return secure(ctx, c, cfg, tls.Server, clientSide)
+func AcceptTLS(ctx context.Context, c net.Conn, cfg *tls.Config) (*tls.Conn, error) {
+	return secure(ctx, c, cfg, tls.Server, Client)
 }
 
-// brokerEnd does the same with a broker. cfg names the host that the broker's certificate must be valid for.
-func brokerEnd(ctx context.Context, c net.Conn, cfg *tls.Config) (*tls.Conn, error) {
-	return secure(ctx, c, cfg, tls.Client, brokerSide)
+// ConnectTLS does the same with a broker. cfg names the host that the broker's certificate must be valid for.
+func ConnectTLS(ctx context.Context, c net.Conn, cfg *tls.Config) (*tls.Conn, error) {
+	return secure(ctx, c, cfg, tls.Client, Broker)
 }
 
-func secure(ctx context.Context, c net.Conn, cfg *tls.Config, as func(net.Conn, *tls.Config) *tls.Conn, with side) (*tls.Conn, error) {
+func secure(ctx context.Context, c net.Conn, cfg *tls.Config, as func(net.Conn, *tls.Config) *tls.Conn, with Side) (*tls.Conn, error) {
 	s := &session{Conn: c}
 	s.tls = as(s, cfg)
 	stop := context.AfterFunc(ctx, func() { c.SetDeadline(time.Unix(1, 0)) })
@@ -49,7 +49,7 @@ type session struct {
 
 	// Used by the half that reads.
 	polled bool              // reads must not wait
-	in     *[bufferSize]byte // in[r:w] has arrived; nil: nothing has
+	in     *[BufferSize]byte // in[r:w] has arrived; nil: nothing has
 	r, w   int
 	fault  error   // the error or EOF that ended reading from the socket
 	head   [5]byte // header of the record that tls is reading
@@ -70,8 +70,8 @@ func socketOf(c net.Conn) (net.Conn, *session) {
 	return c, nil
 }
 
-// replaceSocket puts a socket in the place of the wrapper over which a handshake has run. Loops take only bare sockets.
-func replaceSocket(secured *tls.Conn, socket net.Conn) { secured.NetConn().(*session).Conn = socket }
+// ReplaceSocket puts a socket in the place of the wrapper over which a handshake has run. Loops take only bare sockets.
+func ReplaceSocket(secured *tls.Conn, socket net.Conn) { secured.NetConn().(*session).Conn = socket }
 
 // nothing is the error of a non-blocking read when no input has arrived. It must be a time-out, because any other error
 // would make the tls.Conn unusable.
@@ -140,7 +140,7 @@ func (s *session) open(p []byte, poll func([]byte) (int, bool, error)) (n int, l
 
 // fill reads what the socket has, and reports whether there may be more.
 func (s *session) fill(poll func([]byte) (int, bool, error)) bool {
-	b := buffers.Get().(*[bufferSize]byte)
+	b := buffers.Get().(*[BufferSize]byte)
 	n, left, err := poll(b[:])
 	if n > 0 {
 		s.in, s.r, s.w = b, 0, n
@@ -190,7 +190,7 @@ func (s *session) SetWriteDeadline(time.Time) error { return nil }
 var sealed = sync.Pool{New: func() any { return new([]byte) }}
 
 // seal encrypts and sends p. It does so in blocks of up to 256 KiB, with one write for each.
-func (h *half) seal(p []byte) error {
+func (h *Half) seal(p []byte) error {
 	for len(p) > 0 {
 		n := min(len(p), len(relayed{}))
 		if err := h.seals.seal(p[:n], h.send); err != nil {

@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"net"
@@ -9,15 +9,15 @@ import (
 func TestLargeWritesStayLarge(t *testing.T) {
 	t.Parallel()
 	near, far := tcpPair(t)
-	ours, theirs := secured(t, near, far, clientSide)
+	ours, theirs := secured(t, near, far, Client)
 	const blocks = 16
 	large := filled('x', blocks*len(relayed{})-4)
 	writes := make(chan int, 1)
 	go func() {
 		n := 0
-		h := &half{dst: sink{write: func(p []byte) (int, error) { n++; return near.Write(p) }}}
+		h := &Half{dst: sink{write: func(p []byte) (int, error) { n++; return near.Write(p) }}}
 		_, h.seals = socketOf(ours)
-		if err := h.write(large); err != nil {
+		if err := h.Write(large); err != nil {
 			t.Error(err)
 		}
 		writes <- n
@@ -35,16 +35,16 @@ func BenchmarkTLS(b *testing.B) {
 	serverConfig, clientConfig := tlsConfigs()
 	clients := make(chan net.Conn, 1)
 	go func() {
-		c, _ := brokerEnd(b.Context(), far, clientConfig)
+		c, _ := ConnectTLS(b.Context(), far, clientConfig)
 		clients <- c
 	}()
-	server, err := clientEnd(b.Context(), near, serverConfig)
+	server, err := AcceptTLS(b.Context(), near, serverConfig)
 	if err != nil {
 		b.Fatal(err)
 	}
 	_, from := socketOf(<-clients)
 	_, to := socketOf(server)
-	frame, buffer := filled('x', 150), make([]byte, bufferSize)
+	frame, buffer := filled('x', 150), make([]byte, BufferSize)
 	b.ReportAllocs()
 	for b.Loop() {
 		err := from.seal(frame, func(encrypted []byte) error {

@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"context"
@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// speaksTLS reports whether a client begins with a TLS handshake. It looks at the first byte without consuming it. No
+// SpeaksTLS reports whether a client begins with a TLS handshake. It looks at the first byte without consuming it. No
 // Kafka client begins with that byte.
-func speaksTLS(ctx context.Context, c net.Conn) (bool, error) {
+func SpeaksTLS(ctx context.Context, c net.Conn) (bool, error) {
 	raw, err := c.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		return false, err

@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"errors"
@@ -16,7 +16,7 @@ import (
 // byFirstByte is a handler whose frames say what happens to them.
 type byFirstByte struct {
 	passes
-	half    *half
+	half    *Half
 	written *atomic.Int64
 }
 
@@ -30,14 +30,14 @@ const (
 	treatments
 )
 
-func (byFirstByte) Begin(p []byte, _ int) (action, error) {
+func (byFirstByte) Begin(p []byte, _ int) (Action, error) {
 	switch p[4] {
 	case forwarded:
-		return passOn, nil
+		return Forward, nil
 	case streamed:
-		return walkForward, nil
+		return Stream, nil
 	}
-	return holdWhole, nil
+	return Buffer, nil
 }
 
 func (b byFirstByte) Whole(frame []byte) ([]byte, error) {
@@ -47,14 +47,14 @@ func (b byFirstByte) Whole(frame []byte) ([]byte, error) {
 	case dropped:
 		return []byte{}, nil
 	case delayed:
-		return nil, b.half.delay(time.Microsecond)
+		return nil, b.half.Delay(time.Microsecond)
 	}
 	return nil, nil
 }
 
 // Stream changes the last byte of a frame.
 func (b byFirstByte) Stream(frame int) error {
-	window := b.half.window(frame)
+	window := b.half.Window(frame)
 	last, err := window(frame-1, 1)
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func randomFrames(random *rand.Rand, count int) (in, out []byte) {
 	for range count {
 		size := 1 + random.IntN(300)
 		if random.IntN(12) == 0 {
-			size = []int{bufferSize - 4, bufferSize - 3, 2 * bufferSize, relayMin + bufferSize}[random.IntN(4)]
+			size = []int{BufferSize - 4, BufferSize - 3, 2 * BufferSize, CopyThreshold + BufferSize}[random.IntN(4)]
 		}
 		frame := filled(byte(random.IntN(treatments)), size)
 		in = append(in, frame...)
@@ -80,7 +80,7 @@ func randomFrames(random *rand.Rand, count int) (in, out []byte) {
 			frame = filled('r', 7)
 		case frame[4] == dropped:
 			frame = nil
-		case frame[4] == streamed && len(frame) > bufferSize:
+		case frame[4] == streamed && len(frame) > BufferSize:
 			frame[len(frame)-1] = 's'
 		}
 		out = append(out, frame...)
@@ -95,9 +95,9 @@ func TestFramesKeepTheirOrder(t *testing.T) {
 		t.Run(fmt.Sprintf("%+v", tr), func(t *testing.T) {
 			const count = 200
 			var written atomic.Int64
-			c := tr.connect(t, testLoops(t), func(c *link) {
-				c.up.Handle(byFirstByte{half: &c.up, written: &written}, unlimited)
-				c.down.Handle(byFirstByte{half: &c.down, written: &written}, unlimited)
+			c := tr.connect(t, testLoops(t), func(c *Conn) {
+				c.Up.Handle(byFirstByte{half: &c.Up, written: &written}, unlimited)
+				c.Down.Handle(byFirstByte{half: &c.Down, written: &written}, unlimited)
 			})
 			random := rand.New(rand.NewPCG(uint64(seed), 1))
 			for _, peers := range [][2]net.Conn{{c.brokerPeer, c.clientPeer}, {c.clientPeer, c.brokerPeer}} {
@@ -133,8 +133,8 @@ func TestFailureOutlivesDeadlines(t *testing.T) {
 		client, far := tcpPair(t)
 		broker, _ := tcpPair(t)
 		c, _ := newTestLink(client, broker, time.Hour)
-		c.fail(syscall.ECONNRESET)
-		if err := c.up.setDeadline(on); err != nil {
+		c.Fail(syscall.ECONNRESET)
+		if err := c.Up.setDeadline(on); err != nil {
 			t.Fatal(err)
 		}
 		ended := make(chan struct{})
@@ -199,7 +199,7 @@ func TestSaturatedIsNotSlow(t *testing.T) {
 	const timeout = 50 * time.Millisecond
 	src := &endless{frame: filled(1, 1000), until: time.Now().Add(4 * timeout)}
 	c, _ := newTestLink(src, sink{write: io.Discard.Write}, timeout)
-	if err := c.up.runConn(); err != nil {
+	if err := c.Up.Run(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -207,14 +207,14 @@ func TestSaturatedIsNotSlow(t *testing.T) {
 // Answers that arrive at the same time, and do not fit together, must not take the room of a smaller one that does.
 func TestAnAnswerClaimsAllItsMemoryAtOnce(t *testing.T) {
 	t.Parallel()
-	answers := &room{size: 512 << 10}
+	answers := &Budget{Size: 512 << 10}
 	begin := func(frame int) error {
-		h := &half{side: brokerSide, frame: frame, held: claim{of: func() *room { return answers }}}
+		h := &Half{side: Broker, frame: frame, held: Reservation{From: func() *Budget { return answers }}}
 		h.wake()
 		t.Cleanup(h.close)
 		return h.startLarge()
 	}
-	if first, second := begin(340<<10), begin(340<<10); first != nil || !errors.Is(second, errBuffered) {
+	if first, second := begin(340<<10), begin(340<<10); first != nil || !errors.Is(second, ErrBuffered) {
 		t.Errorf("two large answers: %v, %v", first, second)
 	}
 	if err := begin(110 << 10); err != nil {

@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"crypto/tls"
@@ -27,24 +27,24 @@ type passes struct{}
 
 func (passes) HeaderSize() int                   { return 5 }
 func (passes) Check([]byte, int32) error         { return nil }
-func (passes) Begin([]byte, int) (action, error) { return holdWhole, nil }
+func (passes) Begin([]byte, int) (Action, error) { return Buffer, nil }
 func (passes) Whole([]byte) ([]byte, error)      { return nil, nil }
 func (passes) Stream(int) error                  { return nil }
 func (passes) Written(int)                       {}
-func (passes) EOF(action) bool                   { return true }
+func (passes) EOF(Action) bool                   { return true }
 
 // ends is an owner that passes each end on.
 type ends struct {
-	conn *link
+	conn *Conn
 	done chan struct{}
 }
 
-func (e *ends) HalfEnded(h *half, err error) {
+func (e *ends) HalfEnded(h *Half, err error) {
 	if err == nil {
 		err = h.CloseWrite()
 	}
 	if err != nil {
-		e.conn.fail(err)
+		e.conn.Fail(err)
 	}
 }
 
@@ -55,14 +55,14 @@ func (e *ends) Ended() {
 	close(e.done)
 }
 
-func unlimited() *room { return &room{size: 1 << 40} }
+func unlimited() *Budget { return &Budget{Size: 1 << 40} }
 
 // newTestLink returns a connection whose halves pass all frames.
-func newTestLink(client, broker net.Conn, frameTimeout time.Duration) (*link, <-chan struct{}) {
+func newTestLink(client, broker net.Conn, frameTimeout time.Duration) (*Conn, <-chan struct{}) {
 	e := &ends{done: make(chan struct{})}
-	e.conn = newLink(client, broker, e, frameTimeout)
-	e.conn.up.Handle(passes{}, unlimited)
-	e.conn.down.Handle(passes{}, unlimited)
+	e.conn = NewConn(client, broker, e, frameTimeout)
+	e.conn.Up.Handle(passes{}, unlimited)
+	e.conn.Down.Handle(passes{}, unlimited)
 	return e.conn, e.done
 }
 
@@ -99,12 +99,12 @@ var tlsConfigs = sync.OnceValues(func() (server, client *tls.Config) {
 })
 
 // secured does the TLS handshake with a peer over a pair of sockets.
-func secured(t testing.TB, near, far net.Conn, with side) (ours, theirs net.Conn) {
+func secured(t testing.TB, near, far net.Conn, with Side) (ours, theirs net.Conn) {
 	t.Helper()
 	server, client := tlsConfigs()
-	handshake, config, peer := clientEnd, server, tls.Client(far, client)
-	if with == brokerSide {
-		handshake, config, peer = brokerEnd, client, tls.Server(far, server)
+	handshake, config, peer := AcceptTLS, server, tls.Client(far, client)
+	if with == Broker {
+		handshake, config, peer = ConnectTLS, client, tls.Server(far, server)
 	}
 	go peer.Handshake()
 	ours, err := handshake(t.Context(), near, config)
@@ -125,16 +125,16 @@ type notTCP struct{ *net.TCPConn }
 
 // running is a started connection, with its two peers.
 type running struct {
-	*link
+	*Conn
 	clientPeer, brokerPeer net.Conn
 	done                   <-chan struct{}
 }
 
 // connect starts a connection. handle may replace the handlers.
-func (tr transport) connect(t *testing.T, on *loops, handle func(*link)) running {
+func (tr transport) connect(t *testing.T, on *Loops, handle func(*Conn)) running {
 	t.Helper()
 	var ours, theirs [2]net.Conn
-	for i, with := range []side{clientSide, brokerSide} {
+	for i, with := range []Side{Client, Broker} {
 		ours[i], theirs[i] = tcpPair(t)
 		if tr.goroutines {
 			ours[i] = notTCP{ours[i].(*net.TCPConn)}
@@ -147,18 +147,18 @@ func (tr transport) connect(t *testing.T, on *loops, handle func(*link)) running
 	if handle != nil {
 		handle(c)
 	}
-	c.start(on)
+	c.Start(on)
 	t.Cleanup(func() {
-		c.fail(errClosed)
+		c.Fail(ErrClosed)
 		<-done
 	})
 	return running{c, theirs[0], theirs[1], done}
 }
 
 // testLoops returns loops that end with the test, after its connections.
-func testLoops(t *testing.T) *loops {
-	ls := new(loops)
-	t.Cleanup(ls.close)
+func testLoops(t *testing.T) *Loops {
+	ls := new(Loops)
+	t.Cleanup(ls.Close)
 	return ls
 }
 

@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"encoding/binary"
@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	bufferSize = 64 << 10
-	relayMin   = 256 << 10 // if more than this is left of a frame, it is copied through a larger buffer
+	BufferSize    = 64 << 10
+	CopyThreshold = 256 << 10 // if more than this is left of a frame, it is copied through a larger buffer
 )
 
-var buffers = sync.Pool{New: func() any { return new([bufferSize]byte) }}
+var buffers = sync.Pool{New: func() any { return new([BufferSize]byte) }}
 
-// action is what happens to a frame. It is decided from the first bytes of the frame.
-type action uint8
+// Action is what happens to a frame. It is decided from the first bytes of the frame.
+type Action uint8
 
 const (
-	undecided   action = iota // more bytes are needed to decide
-	passOn                    // forward as it arrives, whatever its size
-	holdWhole                 // keep the whole frame in memory
-	walkForward               // only the structure matters: hold the frame if it fits the buffer, else process it while it streams
+	Undecided Action = iota // more bytes are needed to decide
+	Forward                 // forward as it arrives, whatever its size
+	Buffer                  // keep the whole frame in memory
+	Stream                  // only the structure matters: hold the frame if it fits the buffer, else process it while it streams
 )
 
 // next is what a direction has to do after it has looked at its buffer.
@@ -35,16 +35,16 @@ const (
 	streamRest      // process the frame at the start of the buffer while it streams
 )
 
-// director decides what happens to the frames of one direction. Its methods may run on an event loop: before one waits,
+// Handler decides what happens to the frames of one direction. Its methods may run on an event loop: before one waits,
 // it must call the half's PrepareWait.
-type director interface {
+type Handler interface {
 	// HeaderSize is the least number of bytes that Begin needs, including the size prefix.
 	HeaderSize() int
 	// Check checks the size prefix, and the first bytes of the frame as far as they have arrived.
 	Check(first []byte, size int32) error
 	// Begin decides what to do with a frame. p is what has arrived so far, at least the header. It is called again with
 	// more bytes until it has decided.
-	Begin(p []byte, frame int) (action, error)
+	Begin(p []byte, frame int) (Action, error)
 	// Whole returns the frame to send instead, or nil to send the original. An empty slice sends nothing.
 	Whole(frame []byte) ([]byte, error)
 	// Stream processes a frame that does not fit in the buffer, through the half's Window.
@@ -53,29 +53,29 @@ type director interface {
 	Written(n int)
 	// EOF is called when the source has closed, with the action for the frame that is unfinished, if any. It returns
 	// whether the bytes of that frame are passed on.
-	EOF(unfinished action) (forward bool)
+	EOF(unfinished Action) (forward bool)
 }
 
-// half is one direction of a connection. It does not own the sockets: conn closes both after both halves have returned.
-type half struct {
-	conn         *link
+// Half is one direction of a connection. It does not own the sockets: conn closes both after both halves have returned.
+type Half struct {
+	conn         *Conn
 	src, dst     net.Conn
-	side         side // the peer that src reads from
-	d            director
+	side         Side // the peer that src reads from
+	d            Handler
 	opens        *session // TLS on src; nil: no TLS
 	seals        *session // TLS on dst; nil: no TLS
 	frameTimeout time.Duration
 	seat         seat
 
-	buf      *[bufferSize]byte // nil while the direction waits for input
+	buf      *[BufferSize]byte // nil while the direction waits for input
 	borrowed bool              // buf is a part of a loop's batch, with other halves' input after w
 	sent     int               // buf[sent:r] was looked at, but is not written yet
 	r, w     int               // buf[r:w] was read, but not looked at yet
 	skip     int               // bytes of the current frame that still pass without a look
-	act      action            // for the frame at r
+	act      Action            // for the frame at r
 	frame    int               // length of that frame, including the size prefix
 	large    []byte            // a frame that is held whole and does not fit in buf
-	held     claim             // memory claimed for that frame
+	held     Reservation       // memory claimed for that frame
 	due      int               // bytes of the large frame that must have arrived before its deadline is renewed
 	kept     []byte            // an unfinished frame, while there is no buffer
 	complete int               // frames that passed since the last flush
@@ -87,36 +87,36 @@ type half struct {
 }
 
 // Handle sets the half's handler. memory returns the budget for frames that are held whole.
-func (h *half) Handle(d director, memory func() *room) {
+func (h *Half) Handle(d Handler, memory func() *Budget) {
 	h.d = d
-	h.held = claim{of: memory}
+	h.held = Reservation{From: memory}
 }
 
 // Side returns the peer that the half reads from.
-func (h *half) Side() side { return h.side }
+func (h *Half) Side() Side { return h.side }
 
 // Encrypts reports whether the destination speaks TLS.
-func (h *half) Encrypts() bool { return h.seals != nil }
+func (h *Half) Encrypts() bool { return h.seals != nil }
 
 // InFrame reports whether the handler has begun a frame that has not ended.
-func (h *half) InFrame() bool { return h.act != undecided }
+func (h *Half) InFrame() bool { return h.act != Undecided }
 
 // look handles the frames in the buffer. If one of them fails, the frames before it are still sent.
-func (h *half) look() (next, error) {
+func (h *Half) look() (next, error) {
 	n, err := h.step()
 	if err != nil {
-		err = errors.Join(err, h.flush())
+		err = errors.Join(err, h.Flush())
 	}
 	return n, err
 }
 
 // step looks at the buffer, frame by frame, until it needs more bytes or another way to move them.
-func (h *half) step() (next, error) {
+func (h *Half) step() (next, error) {
 	for {
 		if h.skip > 0 {
 			n := min(h.skip, h.w-h.r)
 			h.r, h.skip = h.r+n, h.skip-n
-			if h.skip >= relayMin {
+			if h.skip >= CopyThreshold {
 				return relayRest, nil
 			}
 			if h.skip > 0 {
@@ -133,21 +133,21 @@ func (h *half) step() (next, error) {
 			}
 			continue
 		}
-		if h.act == undecided {
+		if h.act == Undecided {
 			if ok, err := h.begin(); err != nil || !ok {
 				return readMore, err
 			}
 		}
 		switch {
-		case h.act == passOn:
+		case h.act == Forward:
 			h.skip = h.frame
 		case h.frame <= h.w-h.r:
 			if err := h.whole(); err != nil {
 				return readMore, err
 			}
-		case h.frame <= bufferSize:
+		case h.frame <= BufferSize:
 			return readMore, nil
-		case h.act == walkForward:
+		case h.act == Stream:
 			return streamRest, nil
 		default:
 			if err := h.startLarge(); err != nil {
@@ -158,7 +158,7 @@ func (h *half) step() (next, error) {
 }
 
 // begin decides what to do with the frame at r. It returns false if it needs more bytes first.
-func (h *half) begin() (bool, error) {
+func (h *Half) begin() (bool, error) {
 	p := h.buf[h.r:h.w]
 	if len(p) < 4 {
 		return false, nil
@@ -175,15 +175,15 @@ func (h *half) begin() (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if act == undecided && len(p) >= min(h.frame, bufferSize) {
-		return false, fmt.Errorf("%w: its header does not end within %d bytes", errBadFrame, len(p))
+	if act == Undecided && len(p) >= min(h.frame, BufferSize) {
+		return false, fmt.Errorf("%w: its header does not end within %d bytes", ErrBadFrame, len(p))
 	}
 	h.act = act
-	return act != undecided, nil
+	return act != Undecided, nil
 }
 
 // whole passes the complete frame at r to the director.
-func (h *half) whole() error {
+func (h *Half) whole() error {
 	instead, err := h.d.Whole(h.buf[h.r : h.r+h.frame])
 	if err != nil {
 		return err
@@ -193,13 +193,13 @@ func (h *half) whole() error {
 		h.frameDone()
 		return nil
 	}
-	if err := h.flush(); err != nil {
+	if err := h.Flush(); err != nil {
 		return err
 	}
 	h.r += h.frame
 	h.sent = h.r
 	if len(instead) > 0 {
-		if err := h.write(instead); err != nil {
+		if err := h.Write(instead); err != nil {
 			return err
 		}
 	}
@@ -207,14 +207,14 @@ func (h *half) whole() error {
 	return nil
 }
 
-func (h *half) frameDone() {
-	h.act = undecided
+func (h *Half) frameDone() {
+	h.act = Undecided
 	h.passed = true
 	h.complete++
 }
 
 // room returns the memory for the next read. All bytes that were looked at must be written before.
-func (h *half) room() ([]byte, error) {
+func (h *Half) room() ([]byte, error) {
 	h.ownBuffer()
 	if h.large != nil {
 		if len(h.large) == cap(h.large) {
@@ -232,7 +232,7 @@ func (h *half) room() ([]byte, error) {
 }
 
 // got notes that n bytes were read into the memory from room.
-func (h *half) got(n int) {
+func (h *Half) got(n int) {
 	if h.large != nil {
 		h.large = h.large[:len(h.large)+n]
 		return
@@ -240,12 +240,12 @@ func (h *half) got(n int) {
 	h.w += n
 }
 
-// flush writes the bytes that were looked at, and tells the director which frames are complete.
-func (h *half) flush() error {
+// Flush writes the bytes that were looked at, and tells the director which frames are complete.
+func (h *Half) Flush() error {
 	if h.buf != nil && h.sent < h.r {
 		p := h.buf[h.sent:h.r]
 		h.sent = h.r
-		if err := h.write(p); err != nil {
+		if err := h.Write(p); err != nil {
 			return err
 		}
 	}
@@ -256,8 +256,8 @@ func (h *half) flush() error {
 	return nil
 }
 
-// write sends p to the destination. An error names the side that failed.
-func (h *half) write(p []byte) error {
+// Write sends p to the destination. An error names the side that failed.
+func (h *Half) Write(p []byte) error {
 	h.calls++
 	if h.seals != nil {
 		return h.writeError(h.seal(p))
@@ -265,15 +265,15 @@ func (h *half) write(p []byte) error {
 	return h.writeError(h.send(p))
 }
 
-func (h *half) writeError(err error) error {
+func (h *Half) writeError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("write to %w: %w", h.side.other(), err)
+	return fmt.Errorf("write to %w: %w", h.side.Other(), err)
 }
 
 // process handles everything in the buffer. streamed is true if it had to read the rest of a large frame for that.
-func (h *half) process() (streamed bool, err error) {
+func (h *Half) process() (streamed bool, err error) {
 	n, err := h.look()
 	for err == nil && n != readMore {
 		streamed = true
@@ -284,8 +284,8 @@ func (h *half) process() (streamed bool, err error) {
 	return streamed, err
 }
 
-// writeBack sends p to the source. The other half must not write meanwhile.
-func (h *half) writeBack(p []byte) error {
+// WriteBack sends p to the source. The other half must not write meanwhile.
+func (h *Half) WriteBack(p []byte) error {
 	if h.opens != nil {
 		return h.opens.seal(p, h.sendBack)
 	}

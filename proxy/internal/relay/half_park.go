@@ -1,42 +1,42 @@
-package proxy
+package relay
 
 import "time"
 
-// readyToWait must be called before h waits for anything but its sockets. It flushes, and takes the half off its loop,
+// PrepareWait must be called before h waits for anything but its sockets. It flushes, and takes the half off its loop,
 // because all other connections on the loop would wait, too.
-func (h *half) readyToWait() error {
-	err := h.flush()
+func (h *Half) PrepareWait() error {
+	err := h.Flush()
 	if err == nil {
-		h.leave()
+		h.Detach()
 	}
 	return err
 }
 
 // wake takes a buffer, and restores the unfinished frame that park has kept.
-func (h *half) wake() {
+func (h *Half) wake() {
 	if h.buf != nil {
 		return
 	}
-	h.buf = buffers.Get().(*[bufferSize]byte)
+	h.buf = buffers.Get().(*[BufferSize]byte)
 	h.r, h.sent = 0, 0
 	h.w = copy(h.buf[:], h.kept)
 	h.kept = nil
 }
 
 // ownBuffer replaces a borrowed buffer by a copy.
-func (h *half) ownBuffer() {
+func (h *Half) ownBuffer() {
 	if !h.borrowed {
 		return
 	}
-	own := buffers.Get().(*[bufferSize]byte)
+	own := buffers.Get().(*[BufferSize]byte)
 	copy(own[:], h.buf[:h.w])
 	h.buf = own
 	h.borrowed = false
 }
 
 // park flushes and gives the buffer back. An unfinished frame is kept in memory of its own size, and gets a deadline.
-func (h *half) park() error {
-	if err := h.flush(); err != nil {
+func (h *Half) park() error {
+	if err := h.Flush(); err != nil {
 		return err
 	}
 	if h.buf != nil && h.r < h.w {
@@ -51,7 +51,7 @@ func (h *half) park() error {
 }
 
 // setDeadline sets the read deadline for an unfinished frame, or removes an earlier one.
-func (h *half) setDeadline(on bool) error {
+func (h *Half) setDeadline(on bool) error {
 	h.deadline, h.passed, h.due = on, false, len(h.large)+slowest
 	at := time.Time{}
 	if on {
@@ -62,15 +62,15 @@ func (h *half) setDeadline(on bool) error {
 
 // slowest is how many bytes of a large frame must arrive within each header_timeout. Slow frames hold memory that other
 // connections may need.
-const slowest = bufferSize
+const slowest = BufferSize
 
 // progress reports whether the deadline can be renewed or removed: its frame has passed, or enough of a large frame has
 // arrived.
-func (h *half) progress() bool { return h.passed || h.large != nil && len(h.large) >= h.due }
+func (h *Half) progress() bool { return h.passed || h.large != nil && len(h.large) >= h.due }
 
 // goOn is called when a direction keeps reading without parking. It removes a deadline that the source has met, which
 // would otherwise end the connection.
-func (h *half) goOn() error {
+func (h *Half) goOn() error {
 	if h.deadline && h.progress() {
 		return h.setDeadline(false)
 	}
@@ -78,7 +78,7 @@ func (h *half) goOn() error {
 }
 
 // release gives the buffer back to the pool.
-func (h *half) release() {
+func (h *Half) release() {
 	if h.buf != nil && !h.borrowed {
 		buffers.Put(h.buf)
 	}
@@ -88,9 +88,9 @@ func (h *half) release() {
 }
 
 // finish handles what is left when the source has ended.
-func (h *half) finish() error {
+func (h *Half) finish() error {
 	forward := h.d.EOF(h.act)
-	if err := h.flush(); err != nil {
+	if err := h.Flush(); err != nil {
 		return err
 	}
 	rest := h.large
@@ -98,7 +98,7 @@ func (h *half) finish() error {
 		rest = h.buf[h.r:h.w]
 	}
 	if forward && len(rest) > 0 {
-		if err := h.write(rest); err != nil {
+		if err := h.Write(rest); err != nil {
 			return err
 		}
 	}
@@ -107,7 +107,7 @@ func (h *half) finish() error {
 }
 
 // close gives back the memory that the half holds.
-func (h *half) close() {
+func (h *Half) close() {
 	h.release()
 	if h.large != nil {
 		h.dropLarge()

@@ -1,4 +1,4 @@
-package proxy
+package relay
 
 import (
 	"errors"
@@ -10,11 +10,11 @@ import (
 )
 
 // startLarge moves the frame at r to its own memory, which grows as bytes arrive.
-func (h *half) startLarge() error {
-	if err := h.flush(); err != nil {
+func (h *Half) startLarge() error {
+	if err := h.Flush(); err != nil {
 		return err
 	}
-	if h.side == brokerSide { // a broker sends what it announces, and an answer that cannot fit must not crowd out others first
+	if h.side == Broker { // a broker sends what it announces, and an answer that cannot fit must not crowd out others first
 		if err := h.hold(h.frame); err != nil {
 			return err
 		}
@@ -37,7 +37,7 @@ func (h *half) startLarge() error {
 var spares [maxSpare + 1]sync.Pool // of *[]byte; from weakSpare on, of *weak.Pointer[[]byte]
 
 const (
-	firstLarge = 2*bufferSize - 1 // the largest size in its class, so that it fits the next frame, too
+	firstLarge = 2*BufferSize - 1 // the largest size in its class, so that it fits the next frame, too
 	weakSpare  = 19               // 512 KiB to 1 MiB
 	maxSpare   = 22               // 4 to 8 MiB
 )
@@ -69,7 +69,7 @@ func keepSpare(b []byte) {
 	}
 }
 
-func (h *half) growLarge() error {
+func (h *Half) growLarge() error {
 	size := min(4*cap(h.large), h.frame)
 	if err := h.hold(size); err != nil {
 		return err
@@ -78,7 +78,7 @@ func (h *half) growLarge() error {
 	return nil
 }
 
-func (h *half) sendLarge() error {
+func (h *Half) sendLarge() error {
 	instead, err := h.d.Whole(h.large)
 	if err != nil {
 		return err
@@ -87,14 +87,14 @@ func (h *half) sendLarge() error {
 		instead = h.large
 	}
 	if len(instead) > 0 {
-		err = h.write(instead)
+		err = h.Write(instead)
 	}
 	h.dropLarge()
 	h.frameDone()
 	return err
 }
 
-func (h *half) dropLarge() {
+func (h *Half) dropLarge() {
 	keepSpare(h.large)
 	h.large = nil
 	h.letGo()
@@ -102,16 +102,16 @@ func (h *half) dropLarge() {
 
 // hold claims size bytes of memory for a frame. reserve claims all that the frame will need, if there is plenty; if it
 // fails, the frame can be streamed instead. letGo gives the memory back.
-func (h *half) hold(size int) error { return h.held.set(max(size, h.held.n)) }
+func (h *Half) hold(size int) error { return h.held.Set(max(size, h.held.n)) }
 
-func (h *half) reserve(frame int) bool { return frame <= bufferSize || h.held.try(frame) }
+func (h *Half) Reserve(frame int) bool { return frame <= BufferSize || h.held.try(frame) }
 
-func (h *half) letGo() { _ = h.held.set(0) }
+func (h *Half) letGo() { _ = h.held.Set(0) }
 
 // more reads at least one byte into the buffer, and waits for it. It is for frames that are processed while they
 // stream.
-func (h *half) more() error {
-	if err := h.flush(); err != nil {
+func (h *Half) more() error {
+	if err := h.Flush(); err != nil {
 		return err
 	}
 	p, err := h.room()
@@ -127,13 +127,13 @@ func (h *half) more() error {
 }
 
 // jump passes n bytes on without looking at them: first what is buffered, then the rest.
-func (h *half) jump(n int) error {
+func (h *Half) jump(n int) error {
 	buffered := min(n, h.w-h.r)
 	h.r += buffered
 	if n -= buffered; n == 0 {
 		return nil
 	}
-	if n >= relayMin {
+	if n >= CopyThreshold {
 		return h.relay(n)
 	}
 	for n > 0 {
@@ -153,13 +153,13 @@ type relayed [256 << 10]byte
 var relays = sync.Pool{New: func() any { return new(relayed) }}
 
 // relayConn is relay with blocking reads.
-func (h *half) relayConn(n int) error {
+func (h *Half) relayConn(n int) error {
 	b := relays.Get().(*relayed)
 	defer relays.Put(b)
 	for n > 0 {
 		k, err := h.read(b[:min(n, len(b))])
 		if k > 0 {
-			if err := h.write(b[:k]); err != nil {
+			if err := h.Write(b[:k]); err != nil {
 				return err
 			}
 			n -= k
@@ -171,7 +171,7 @@ func (h *half) relayConn(n int) error {
 	return nil
 }
 
-func (h *half) readError(err error) error {
+func (h *Half) readError(err error) error {
 	if err == nil || errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
 	}
@@ -179,7 +179,7 @@ func (h *half) readError(err error) error {
 }
 
 // other moves bytes in the way that step asked for.
-func (h *half) other(n next) (err error) {
+func (h *Half) other(n next) (err error) {
 	h.ownBuffer()
 	if h.deadline { // it was set for the start of the frame
 		if err := h.setDeadline(false); err != nil {
@@ -199,12 +199,12 @@ func (h *half) other(n next) (err error) {
 	return err
 }
 
-// window returns a view of the frame at r while it streams. Bytes are sent on as the window moves.
-func (h *half) window(frame int) func(done, want int) ([]byte, error) {
+// Window returns a view of the frame at r while it streams. Bytes are sent on as the window moves.
+func (h *Half) Window(frame int) func(done, want int) ([]byte, error) {
 	ahead := frame // bytes of the frame after h.r
 	return func(done, want int) ([]byte, error) {
-		if want > bufferSize {
-			return nil, fmt.Errorf("%w: %d bytes of it would have to be in memory at once", errBadFrame, want)
+		if want > BufferSize {
+			return nil, fmt.Errorf("%w: %d bytes of it would have to be in memory at once", ErrBadFrame, want)
 		}
 		ahead -= done
 		err := h.jump(done)
