@@ -26,7 +26,7 @@ var reasons = []struct {
 	err  error
 	name string
 }{
-	{errUnread, "unreadable_answer"}, {relay.ErrBadFrame, "frame"}, {frames.ErrBad, "frame"}, {errTooLarge, "frame_limit"}, {relay.ErrBuffered, "buffer_limit"}, {relay.ErrSlow, "slow"}, {errNotKafka, "not_kafka"},
+	{errUnread, "unreadable_answer"}, {relay.ErrBadFrame, "frame"}, {errTooLarge, "frame_limit"}, {relay.ErrBuffered, "buffer_limit"}, {relay.ErrSlow, "slow"}, {errNotKafka, "not_kafka"},
 	{errOutOfStep, "correlation"}, {errVersion, "version"}, {errSASL, "sasl_v0"}, {errIdentity, "identity"}, {errDrained, "drained"}, {errParted, "parted"}, {frames.ErrDecision, "decision"}, {errPolicy, "policy"},
 	{errRerouted, "rerouted"}, {errPrincipalLimit, "principal_limit"},
 }

@@ -4,7 +4,7 @@
 // addresses, and a Window shows it frames that are too large to hold.
 package frames
 
-import "errors"
+import "github.com/ackproxy/ackproxy/proxy/internal/relay"
 
 // ErrBad means that a frame breaks the rules of the protocol.
-var ErrBad = errors.New("bad frame")
+var ErrBad = relay.ErrBadFrame

@@ -12,9 +12,9 @@ type aio struct {
 	context uintptr // 0: not set up
 	refused bool    // by the kernel, a seccomp profile, or the limit fs.aio-max-nr
 
-	blocks [harvest]controlBlock
-	list   [harvest]*controlBlock
-	events [harvest]completion
+	blocks [maxEvents]controlBlock
+	list   [maxEvents]*controlBlock
+	events [maxEvents]completion
 }
 
 // controlBlock is struct iocb.
@@ -41,7 +41,7 @@ func (a *aio) write(sends []batchedSend) (tried int) {
 		return 0
 	}
 	const pwrite = 1 // IOCB_CMD_PWRITE
-	sends = sends[:min(len(sends), harvest)]
+	sends = sends[:min(len(sends), maxEvents)]
 	for i := range sends {
 		s := &sends[i]
 		a.blocks[i] = controlBlock{data: uint64(i), operation: pwrite, fd: uint32(s.fd), address: uint64(uintptr(unsafe.Pointer(&s.bytes[0]))), n: uint64(len(s.bytes))}
@@ -98,7 +98,7 @@ func (a *aio) ready() bool {
 	if a.context != 0 || a.refused {
 		return !a.refused
 	}
-	_, _, e := syscall.Syscall(syscall.SYS_IO_SETUP, harvest, uintptr(unsafe.Pointer(&a.context)), 0)
+	_, _, e := syscall.Syscall(syscall.SYS_IO_SETUP, maxEvents, uintptr(unsafe.Pointer(&a.context)), 0)
 	if e == 0 {
 		_, _, e = syscall.Syscall6(syscall.SYS_IO_GETEVENTS, a.context, 0, 1, uintptr(unsafe.Pointer(&a.events)), uintptr(unsafe.Pointer(&syscall.Timespec{})), 0)
 	}

@@ -15,7 +15,7 @@ func TestSendsOfABatch(t *testing.T) {
 	for _, refused := range []bool{false, true} {
 		l := &loop{aio: &aio{refused: refused}}
 		defer l.aio.close()
-		sends, peers := make([]batchedSend, harvest+leastSubmitted), []int{}
+		sends, peers := make([]batchedSend, maxEvents+minSubmitted), []int{}
 		for i := range sends {
 			fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
 			if err != nil {

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
+// Sizes in bytes.
 const (
-	BufferSize    = 64 << 10
+	BufferSize    = 64 << 10  // of the buffer that a half reads into
 	CopyThreshold = 256 << 10 // if more than this is left of a frame, it is copied through a larger buffer
 )
 
@@ -19,6 +20,7 @@ var buffers = sync.Pool{New: func() any { return new([BufferSize]byte) }}
 // Action is what happens to a frame. It is decided from the first bytes of the frame.
 type Action uint8
 
+// The actions.
 const (
 	Undecided Action = iota // more bytes are needed to decide
 	Forward                 // forward as it arrives, whatever its size
@@ -31,7 +33,7 @@ type next uint8
 
 const (
 	readMore   next = iota
-	relayRest       // copy the rest of a large frame without looking at it
+	copyRest        // copy the rest of a large frame without looking at it
 	streamRest      // process the frame at the start of the buffer while it streams
 )
 
@@ -56,16 +58,16 @@ type Handler interface {
 	EOF(unfinished Action) (forward bool)
 }
 
-// Half is one direction of a connection. It does not own the sockets: conn closes both after both halves have returned.
+// Half is one direction of a connection. It does not own the sockets: its Conn closes both after both halves have returned.
 type Half struct {
 	conn         *Conn
 	src, dst     net.Conn
 	side         Side // the peer that src reads from
-	d            Handler
-	opens        *session // TLS on src; nil: no TLS
-	seals        *session // TLS on dst; nil: no TLS
+	handler      Handler
+	srcTLS       *tlsSession // TLS on src; nil: no TLS
+	dstTLS       *tlsSession // TLS on dst; nil: no TLS
 	frameTimeout time.Duration
-	seat         seat
+	reg          registration
 
 	buf      *[BufferSize]byte // nil while the direction waits for input
 	borrowed bool              // buf is a part of a loop's batch, with other halves' input after w
@@ -75,49 +77,49 @@ type Half struct {
 	act      Action            // for the frame at r
 	frame    int               // length of that frame, including the size prefix
 	large    []byte            // a frame that is held whole and does not fit in buf
-	held     Reservation       // memory claimed for that frame
+	memory   Reservation       // reserved for that frame
 	due      int               // bytes of the large frame that must have arrived before its deadline is renewed
-	kept     []byte            // an unfinished frame, while there is no buffer
+	partial  []byte            // an unfinished frame, while there is no buffer
 	complete int               // frames that passed since the last flush
 	deadline bool              // a read deadline is set, for the frame that was unfinished then
 	passed   bool              // a frame has ended since the deadline was set
-	over     bool
-	patience *time.Timer // limits how long the connection waits for something after the half has ended
+	done     bool
+	endTimer *time.Timer // limits how long the connection waits for something after the half has ended
 	calls    int         // reads and writes of sockets; for tests
 }
 
 // Handle sets the half's handler. memory returns the budget for frames that are held whole.
 func (h *Half) Handle(d Handler, memory func() *Budget) {
-	h.d = d
-	h.held = Reservation{From: memory}
+	h.handler = d
+	h.memory = Reservation{From: memory}
 }
 
 // Side returns the peer that the half reads from.
 func (h *Half) Side() Side { return h.side }
 
 // Encrypts reports whether the destination speaks TLS.
-func (h *Half) Encrypts() bool { return h.seals != nil }
+func (h *Half) Encrypts() bool { return h.dstTLS != nil }
 
 // InFrame reports whether the handler has begun a frame that has not ended.
 func (h *Half) InFrame() bool { return h.act != Undecided }
 
-// look handles the frames in the buffer. If one of them fails, the frames before it are still sent.
-func (h *Half) look() (next, error) {
-	n, err := h.step()
+// scan handles the frames in the buffer. If one of them fails, the frames before it are still sent.
+func (h *Half) scan() (next, error) {
+	n, err := h.scanFrames()
 	if err != nil {
 		err = errors.Join(err, h.Flush())
 	}
 	return n, err
 }
 
-// step looks at the buffer, frame by frame, until it needs more bytes or another way to move them.
-func (h *Half) step() (next, error) {
+// scanFrames looks at the buffer, frame by frame, until it needs more bytes or another way to move them.
+func (h *Half) scanFrames() (next, error) {
 	for {
 		if h.skip > 0 {
 			n := min(h.skip, h.w-h.r)
 			h.r, h.skip = h.r+n, h.skip-n
 			if h.skip >= CopyThreshold {
-				return relayRest, nil
+				return copyRest, nil
 			}
 			if h.skip > 0 {
 				return readMore, nil
@@ -164,14 +166,14 @@ func (h *Half) begin() (bool, error) {
 		return false, nil
 	}
 	size := int32(binary.BigEndian.Uint32(p))
-	if err := h.d.Check(p, size); err != nil {
+	if err := h.handler.Check(p, size); err != nil {
 		return false, err
 	}
-	if len(p) < h.d.HeaderSize() {
+	if len(p) < h.handler.HeaderSize() {
 		return false, nil
 	}
 	h.frame = int(size) + 4
-	act, err := h.d.Begin(p[:min(len(p), h.frame)], h.frame)
+	act, err := h.handler.Begin(p[:min(len(p), h.frame)], h.frame)
 	if err != nil {
 		return false, err
 	}
@@ -182,9 +184,9 @@ func (h *Half) begin() (bool, error) {
 	return act != Undecided, nil
 }
 
-// whole passes the complete frame at r to the director.
+// whole passes the complete frame at r to the handler.
 func (h *Half) whole() error {
-	instead, err := h.d.Whole(h.buf[h.r : h.r+h.frame])
+	instead, err := h.handler.Whole(h.buf[h.r : h.r+h.frame])
 	if err != nil {
 		return err
 	}
@@ -213,8 +215,8 @@ func (h *Half) frameDone() {
 	h.complete++
 }
 
-// room returns the memory for the next read. All bytes that were looked at must be written before.
-func (h *Half) room() ([]byte, error) {
+// readBuffer returns the memory for the next read. All bytes that were looked at must be written before.
+func (h *Half) readBuffer() ([]byte, error) {
 	h.ownBuffer()
 	if h.large != nil {
 		if len(h.large) == cap(h.large) {
@@ -231,8 +233,8 @@ func (h *Half) room() ([]byte, error) {
 	return h.buf[h.w:], nil
 }
 
-// got notes that n bytes were read into the memory from room.
-func (h *Half) got(n int) {
+// received notes that n bytes were read into the memory from readBuffer.
+func (h *Half) received(n int) {
 	if h.large != nil {
 		h.large = h.large[:len(h.large)+n]
 		return
@@ -240,7 +242,7 @@ func (h *Half) got(n int) {
 	h.w += n
 }
 
-// Flush writes the bytes that were looked at, and tells the director which frames are complete.
+// Flush writes the bytes that were looked at, and tells the handler which frames are complete.
 func (h *Half) Flush() error {
 	if h.buf != nil && h.sent < h.r {
 		p := h.buf[h.sent:h.r]
@@ -250,7 +252,7 @@ func (h *Half) Flush() error {
 		}
 	}
 	if h.complete > 0 {
-		h.d.Written(h.complete)
+		h.handler.Written(h.complete)
 		h.complete = 0
 	}
 	return nil
@@ -259,8 +261,8 @@ func (h *Half) Flush() error {
 // Write sends p to the destination. An error names the side that failed.
 func (h *Half) Write(p []byte) error {
 	h.calls++
-	if h.seals != nil {
-		return h.writeError(h.seal(p))
+	if h.dstTLS != nil {
+		return h.writeError(h.writeEncrypted(p))
 	}
 	return h.writeError(h.send(p))
 }
@@ -274,11 +276,11 @@ func (h *Half) writeError(err error) error {
 
 // process handles everything in the buffer. streamed is true if it had to read the rest of a large frame for that.
 func (h *Half) process() (streamed bool, err error) {
-	n, err := h.look()
+	n, err := h.scan()
 	for err == nil && n != readMore {
 		streamed = true
-		if err = h.other(n); err == nil {
-			n, err = h.look()
+		if err = h.passLarge(n); err == nil {
+			n, err = h.scan()
 		}
 	}
 	return streamed, err
@@ -286,8 +288,8 @@ func (h *Half) process() (streamed bool, err error) {
 
 // WriteBack sends p to the source. The other half must not write meanwhile.
 func (h *Half) WriteBack(p []byte) error {
-	if h.opens != nil {
-		return h.opens.seal(p, h.sendBack)
+	if h.srcTLS != nil {
+		return h.srcTLS.encrypt(p, h.sendBack)
 	}
 	return h.sendBack(p)
 }

@@ -11,22 +11,22 @@ func (h *Half) work() (parked bool, err error) {
 	for {
 		k, left, err := h.input()
 		switch {
-		case err == nothing:
+		case err == errWouldBlock:
 			return h.parkOnLoop()
 		case err != nil:
 			return false, err
-		case k == 0 && h.seat.src.late.Load():
+		case k == 0 && h.reg.src.late.Load():
 			return false, h.tooSlow()
 		case k == 0:
 			return false, h.finish()
 		}
-		h.got(k)
+		h.received(k)
 		streamed, err := h.process()
 		if err != nil {
 			return false, err
 		}
 		if streamed { // it has read more since
-			left = h.opens != nil || h.seat.src.left
+			left = h.srcTLS != nil || h.reg.src.left
 		}
 		if !left {
 			return h.parkOnLoop()
@@ -34,11 +34,11 @@ func (h *Half) work() (parked bool, err error) {
 		if err := h.Flush(); err != nil {
 			return false, err
 		}
-		if err := h.goOn(); err != nil {
+		if err := h.clearMetDeadline(); err != nil {
 			return false, err
 		}
-		if !h.seat.away && h.seat.read >= bytesATurn {
-			h.seat.loop.requeue(h)
+		if !h.reg.detached && h.reg.read >= bytesPerTurn {
+			h.reg.loop.requeue(h)
 			return true, nil
 		}
 	}
@@ -47,21 +47,21 @@ func (h *Half) work() (parked bool, err error) {
 // input makes new bytes available after those in the buffer. Its results are those of recv.
 func (h *Half) input() (n int, left bool, err error) {
 	if n := h.borrow(); n > 0 {
-		return n, h.seat.src.left, nil
+		return n, h.reg.src.left, nil
 	}
-	h.wake()
-	p, err := h.room()
+	h.unpark()
+	p, err := h.readBuffer()
 	if err != nil {
 		return 0, false, err
 	}
 	n, left, err = h.recv(p)
-	if err != nil && err != nothing {
+	if err != nil && err != errWouldBlock {
 		err = fmt.Errorf("read from %w: %w", h.side, err)
 	}
 	return n, left, err
 }
 
-// parkOnLoop is park with the results of work.
+// parkOnLoop parks the half, and leaves its last write to the batch if possible.
 func (h *Half) parkOnLoop() (parked bool, err error) {
 	if h.mayBatch() {
 		err = h.flushWithBatch()
@@ -74,23 +74,23 @@ func (h *Half) parkOnLoop() (parked bool, err error) {
 
 // recv reads what has arrived, without waiting. left is true if there may be more. n is 0 at the end of the input.
 func (h *Half) recv(p []byte) (n int, left bool, err error) {
-	if h.opens == nil {
-		return h.seat.src.recv(p)
+	if h.srcTLS == nil {
+		return h.reg.src.recv(p)
 	}
-	return h.opens.open(p, h.seat.src.recv)
+	return h.srcTLS.decrypt(p, h.reg.src.recv)
 }
 
-// relay copies n bytes of a frame from source to destination. It holds no buffer while it waits for input.
-func (h *Half) relay(n int) error {
+// copyThrough copies n bytes of a frame from source to destination. It holds no buffer while it waits for input.
+func (h *Half) copyThrough(n int) error {
 	if err := h.Flush(); err != nil {
 		return err
 	}
-	if h.seat.loop == nil {
-		return h.relayConn(n)
+	if h.reg.loop == nil {
+		return h.copyBlocking(n)
 	}
 	for {
 		var err error
-		if n, err = h.relaySome(n); err != nil || n == 0 {
+		if n, err = h.copySome(n); err != nil || n == 0 {
 			return err
 		}
 		if err := h.awaitInput(); err != nil {
@@ -99,15 +99,15 @@ func (h *Half) relay(n int) error {
 	}
 }
 
-// relaySome copies what has arrived, and returns how many bytes are left to copy.
-func (h *Half) relaySome(n int) (rest int, err error) {
-	b := relays.Get().(*relayed)
-	defer relays.Put(b)
+// copySome copies what has arrived, and returns how many bytes are left to copy.
+func (h *Half) copySome(n int) (rest int, err error) {
+	b := copyBuffers.Get().(*copyBuffer)
+	defer copyBuffers.Put(b)
 	for n > 0 {
-		h.leaveIfTurnOver()
+		h.detachIfTurnOver()
 		k, left, err := h.recv(b[:min(n, len(b))])
 		switch {
-		case err == nothing:
+		case err == errWouldBlock:
 			return n, nil
 		case err != nil || k == 0:
 			return n, h.readError(err)

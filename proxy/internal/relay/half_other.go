@@ -9,19 +9,21 @@ import (
 	"net"
 )
 
-// seat is used on Linux only.
-type seat struct{}
+// registration is used on Linux only.
+type registration struct{}
 
-func (h *Half) Detach()                 {}
+// Detach does nothing, because each half has a goroutine.
+func (h *Half) Detach() {}
+
 func (h *Half) send(p []byte) error     { return writeAll(h.dst, p) }
 func (h *Half) sendLast(p []byte) error { return writeAll(h.dst, p) }
 func (h *Half) sendBack(p []byte) error { return writeAll(h.src, p) }
 
-func (h *Half) relay(n int) error {
+func (h *Half) copyThrough(n int) error {
 	if err := h.flush(); err != nil {
 		return err
 	}
-	return h.relayConn(n)
+	return h.copyBlocking(n)
 }
 
 // SpeaksTLS is not supported here: it could not look at the first byte without consuming it.

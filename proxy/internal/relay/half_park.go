@@ -2,7 +2,7 @@ package relay
 
 import "time"
 
-// PrepareWait must be called before h waits for anything but its sockets. It flushes, and takes the half off its loop,
+// PrepareWait must be called before h waits for anything but its sockets. It flushes, and detaches the half from its loop,
 // because all other connections on the loop would wait, too.
 func (h *Half) PrepareWait() error {
 	err := h.Flush()
@@ -12,15 +12,15 @@ func (h *Half) PrepareWait() error {
 	return err
 }
 
-// wake takes a buffer, and restores the unfinished frame that park has kept.
-func (h *Half) wake() {
+// unpark takes a buffer, and restores the unfinished frame that park has kept.
+func (h *Half) unpark() {
 	if h.buf != nil {
 		return
 	}
 	h.buf = buffers.Get().(*[BufferSize]byte)
 	h.r, h.sent = 0, 0
-	h.w = copy(h.buf[:], h.kept)
-	h.kept = nil
+	h.w = copy(h.buf[:], h.partial)
+	h.partial = nil
 }
 
 // ownBuffer replaces a borrowed buffer by a copy.
@@ -40,10 +40,10 @@ func (h *Half) park() error {
 		return err
 	}
 	if h.buf != nil && h.r < h.w {
-		h.kept = append([]byte(nil), h.buf[h.r:h.w]...)
+		h.partial = append([]byte(nil), h.buf[h.r:h.w]...)
 	}
 	h.release()
-	waiting := h.kept != nil || h.large != nil
+	waiting := h.partial != nil || h.large != nil
 	if waiting != h.deadline || waiting && h.progress() {
 		return h.setDeadline(waiting)
 	}
@@ -52,7 +52,7 @@ func (h *Half) park() error {
 
 // setDeadline sets the read deadline for an unfinished frame, or removes an earlier one.
 func (h *Half) setDeadline(on bool) error {
-	h.deadline, h.passed, h.due = on, false, len(h.large)+slowest
+	h.deadline, h.passed, h.due = on, false, len(h.large)+minProgress
 	at := time.Time{}
 	if on {
 		at = time.Now().Add(h.frameTimeout)
@@ -60,17 +60,17 @@ func (h *Half) setDeadline(on bool) error {
 	return h.src.SetReadDeadline(at)
 }
 
-// slowest is how many bytes of a large frame must arrive within each header_timeout. Slow frames hold memory that other
+// minProgress is how many bytes of a large frame must arrive within each frameTimeout. Slow frames hold memory that other
 // connections may need.
-const slowest = BufferSize
+const minProgress = BufferSize
 
 // progress reports whether the deadline can be renewed or removed: its frame has passed, or enough of a large frame has
 // arrived.
 func (h *Half) progress() bool { return h.passed || h.large != nil && len(h.large) >= h.due }
 
-// goOn is called when a direction keeps reading without parking. It removes a deadline that the source has met, which
+// clearMetDeadline is called when a direction keeps reading without parking. It removes a deadline that the source has met, which
 // would otherwise end the connection.
-func (h *Half) goOn() error {
+func (h *Half) clearMetDeadline() error {
 	if h.deadline && h.progress() {
 		return h.setDeadline(false)
 	}
@@ -89,7 +89,7 @@ func (h *Half) release() {
 
 // finish handles what is left when the source has ended.
 func (h *Half) finish() error {
-	forward := h.d.EOF(h.act)
+	forward := h.handler.EOF(h.act)
 	if err := h.Flush(); err != nil {
 		return err
 	}
@@ -112,5 +112,5 @@ func (h *Half) close() {
 	if h.large != nil {
 		h.dropLarge()
 	}
-	h.letGo()
+	h.unreserve()
 }

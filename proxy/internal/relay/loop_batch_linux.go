@@ -12,10 +12,10 @@ import (
 const (
 	// batchBytes is how much a batch reads before it takes no more halves.
 	batchBytes = 64 << 10
-	// mostBatched is the largest write that waits for the end of its batch. Most have to be copied for that.
-	mostBatched = 16 << 10
-	// leastSubmitted is the number of sends from which one call for all is cheaper. It needs a second one for the results.
-	leastSubmitted = 4
+	// maxBatchedWrite is the largest write that waits for the end of its batch. Most have to be copied for that.
+	maxBatchedWrite = 16 << 10
+	// minSubmitted is the number of sends from which one call for all is cheaper. It needs a second one for the results.
+	minSubmitted = 4
 )
 
 // batchBuffers has what a batch has read, and what it is going to send.
@@ -47,7 +47,7 @@ func (l *loop) readBatch() {
 	for ; n < len(l.turn) && used <= batchBytes; n++ {
 		h := l.turn[n]
 		if h.mayReadAhead() {
-			used += h.seat.src.readAhead(l.buffers.in[used : used+BufferSize])
+			used += h.reg.src.readAhead(l.buffers.in[used : used+BufferSize])
 		}
 	}
 	l.batch = l.turn[:n]
@@ -57,20 +57,20 @@ func (l *loop) readBatch() {
 // mayReadAhead reports whether the half's next step is a read into an empty buffer. The bytes have to be copied there, which
 // does not pay if they are as many as in its last turn.
 func (h *Half) mayReadAhead() bool {
-	return !h.over && h.buf == nil && h.kept == nil && h.large == nil && h.seat.unsent == nil && h.seat.read <= mostBatched
+	return !h.done && h.buf == nil && h.partial == nil && h.large == nil && h.reg.unsent == nil && h.reg.read <= maxBatchedWrite
 }
 
 // borrow makes what was read ahead the half's buffer, and returns its size. That saves two copies of an answer's records.
 // Requests are not worth it: they are small, and often wait for a policy.
 func (h *Half) borrow() int {
-	src := h.seat.src
+	src := h.reg.src
 	n := len(src.ahead.bytes)
-	if n == 0 || n > mostBatched || h.side != Broker || h.opens != nil {
+	if n == 0 || n > maxBatchedWrite || h.side != Broker || h.srcTLS != nil {
 		return 0
 	}
 	h.buf = (*[BufferSize]byte)(src.ahead.bytes[:BufferSize])
 	h.borrowed = true
-	h.seat.read += n
+	h.reg.read += n
 	src.ahead = readResult{}
 	return n
 }
@@ -79,12 +79,12 @@ func (h *Half) borrow() int {
 // which must not run while the half waits for its destination.
 func (h *Half) mayBatch() bool {
 	size := h.r - h.sent
-	return !h.seat.away && size > 0 && size <= mostBatched && h.r == h.w && h.large == nil && !h.deadline
+	return !h.reg.detached && size > 0 && size <= maxBatchedWrite && h.r == h.w && h.large == nil && !h.deadline
 }
 
-// flushWithBatch is flush at the end of the batch. The half must do nothing until then.
+// flushWithBatch puts off the flush until the end of the batch. The half must do nothing until then.
 func (h *Half) flushWithBatch() error {
-	b := h.seat.loop.buffers
+	b := h.reg.loop.buffers
 	p, start := h.buf[h.sent:h.r], len(b.out)
 	h.sent = h.r
 	add := func(p []byte) error {
@@ -92,8 +92,8 @@ func (h *Half) flushWithBatch() error {
 		return nil
 	}
 	switch {
-	case h.seals != nil:
-		if err := h.seals.seal(p, add); err != nil {
+	case h.dstTLS != nil:
+		if err := h.dstTLS.encrypt(p, add); err != nil {
 			return h.writeError(err)
 		}
 		p = b.out[start:]
@@ -101,7 +101,7 @@ func (h *Half) flushWithBatch() error {
 		b.out = append(b.out, p...)
 		p = b.out[start:]
 	}
-	b.sends = append(b.sends, batchedSend{h: h, fd: h.seat.dst.fd, bytes: p, frames: h.complete})
+	b.sends = append(b.sends, batchedSend{h: h, fd: h.reg.dst.fd, bytes: p, frames: h.complete})
 	h.complete = 0
 	return nil
 }
@@ -121,10 +121,10 @@ func (l *loop) sendBatch() {
 		switch {
 		case s.sent < len(s.bytes):
 			h.complete = s.frames
-			h.seat.unsent = &unsent{bytes: slices.Clone(s.bytes[s.sent:]), err: s.err}
+			h.reg.unsent = &unsent{bytes: slices.Clone(s.bytes[s.sent:]), err: s.err}
 			l.requeue(h)
 		case s.frames > 0:
-			h.d.Written(s.frames)
+			h.handler.Written(s.frames)
 		}
 	}
 	clear(b.sends)
@@ -138,7 +138,7 @@ func (l *loop) sendBatch() {
 
 // trySends tries the first of the sends, or more, and returns how many.
 func (l *loop) trySends(sends []batchedSend) int {
-	if len(sends) >= leastSubmitted {
+	if len(sends) >= minSubmitted {
 		if l.aio == nil {
 			l.aio = new(aio)
 		}
@@ -159,11 +159,11 @@ type unsent struct {
 
 // sendRest completes the half's last batchedSend, if necessary.
 func (h *Half) sendRest() error {
-	u := h.seat.unsent
+	u := h.reg.unsent
 	if u == nil {
 		return nil
 	}
-	h.seat.unsent = nil
+	h.reg.unsent = nil
 	if u.err == nil {
 		u.err = h.send(u.bytes)
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// harvest is how many events a loop takes at a time.
-	harvest = 128
+	// maxEvents is how many events a loop takes at a time.
+	maxEvents = 128
 	// yieldEvery is how long a busy loop keeps its processor. Accept loops and the audit need it, too.
 	yieldEvery = time.Millisecond
 )
@@ -27,9 +27,6 @@ const (
 
 // loop serves many connections on one goroutine, both halves of each. One wake-up serves all that are ready, and an idle
 // connection needs no stack.
-//
-// A half that has to wait for anything but the next frame leaves: it takes the goroutine with it, and the loop goes on with
-// a new one. Its sockets stay with the loop, which passes their events on. It returns when it has nothing more to read.
 type loop struct {
 	epfd   int
 	file   *os.File // owns epfd; Go's poller watches it, so that an idle loop occupies no thread
@@ -45,7 +42,7 @@ type loop struct {
 	free  []int32
 
 	// Only the goroutine that runs the loop uses the rest.
-	events    [harvest]syscall.EpollEvent
+	events    [maxEvents]syscall.EpollEvent
 	n         int           // how many events poll took
 	ready     []*Half       // the memory of turn and batch
 	turn      []*Half       // halves that are still to be served before the next poll
@@ -151,15 +148,15 @@ func (l *loop) poll(fd uintptr) bool {
 
 // dispatch passes the events of a socket to its halves. The caller holds l.mu.
 func (l *loop) dispatch(s *slot, events uint32) {
-	if w := &s.writer.seat; w.away && events&writable != 0 {
+	if w := &s.writer.reg; w.detached && events&writable != 0 {
 		w.signal()
 	}
-	r := &s.reader.seat
+	r := &s.reader.reg
 	if events&hungUp != 0 {
 		r.src.hungUp.Store(true)
 	}
 	switch {
-	case r.away:
+	case r.detached:
 		if events&readable != 0 {
 			r.input.Store(true)
 		}
@@ -172,49 +169,49 @@ func (l *loop) dispatch(s *slot, events uint32) {
 
 // requeue gives a half a place in the next turn.
 func (l *loop) requeue(h *Half) {
-	h.seat.queued = true
+	h.reg.queued = true
 	l.later = append(l.later, h)
 }
 
 // serve lets a half read and forward. It returns false if the half has taken the goroutine.
 func (l *loop) serve(h *Half) bool {
-	s := &h.seat
+	s := &h.reg
 	s.queued = false
 	s.read = 0
-	for !h.over {
+	for !h.done {
 		parked, err := h.work()
 		switch {
 		case !parked:
-			h.conn.ended(h, err)
-		case !s.away:
+			h.conn.halfEnded(h, err)
+		case !s.detached:
 			return true
-		case l.takeBack(s):
+		case l.reattach(s):
 			return false
 		}
 	}
-	return !s.away
+	return !s.detached
 }
 
-// handOver continues the loop on a new goroutine, because the calling one stays with a half.
-func (l *loop) handOver(s *seat) {
+// detach continues the loop on a new goroutine, because the calling one stays with a half.
+func (l *loop) detach(s *registration) {
 	l.mu.Lock()
-	s.away = true
+	s.detached = true
 	l.mu.Unlock()
 	l.work.Add(1)
 	go l.run()
 }
 
-// takeBack returns a half to the loop, unless it has new input. After that, the caller must not use the half.
-func (l *loop) takeBack(s *seat) bool {
+// reattach returns a half to the loop, unless it has new input. After that, the caller must not use the half.
+func (l *loop) reattach(s *registration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.away = s.input.Swap(false)
-	return !s.away
+	s.detached = s.input.Swap(false)
+	return !s.detached
 }
 
-// take registers both halves of c. If it returns an error, nothing has changed.
-func (l *loop) take(c *Conn, fds [2]int) error {
-	client, broker := &c.Up.seat.source, &c.Down.seat.source
+// register registers both halves of c. If it returns an error, nothing has changed.
+func (l *loop) register(c *Conn, fds [2]int) error {
+	client, broker := &c.Up.reg.source, &c.Down.reg.source
 	*client = socket{fd: fds[0], reader: &c.Up}
 	*broker = socket{fd: fds[1], reader: &c.Down}
 	l.mu.Lock() // keeps gather from looking up events in the meantime
@@ -226,8 +223,8 @@ func (l *loop) take(c *Conn, fds [2]int) error {
 		l.remove(client)
 		return err
 	}
-	c.Up.sit(l, client, broker)
-	c.Down.sit(l, broker, client)
+	c.Up.register(l, client, broker)
+	c.Down.register(l, broker, client)
 	c.swap(client, broker)
 	return nil
 }
@@ -264,7 +261,7 @@ func (l *loop) remove(s *socket) {
 	l.free = append(l.free, s.slot)
 }
 
-// swap replaces both ends of the connection by duplicates of their sockets. These share a shutdown that fail has done.
+// swap replaces both ends of the connection by duplicates of their sockets. These share a shutdown that Fail has done.
 func (c *Conn) swap(client, broker *socket) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -272,9 +269,9 @@ func (c *Conn) swap(client, broker *socket) {
 	c.broker = broker
 }
 
-// leaveLoop removes a connection that has ended from its loop, if it has one.
-func (c *Conn) leaveLoop() {
-	s := &c.Up.seat
+// unregister removes a connection that has ended from its loop, if it has one.
+func (c *Conn) unregister() {
+	s := &c.Up.reg
 	if s.loop == nil {
 		return
 	}

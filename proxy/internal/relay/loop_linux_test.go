@@ -39,14 +39,14 @@ func socketPairs(t *testing.T) (ours, theirs [2]int) {
 // join puts a connection on l whose broker reads all, and returns the client's socket. written is called after each write.
 func join(t *testing.T, l *loop, timeout time.Duration, written func(up *Half)) (client int) {
 	t.Helper()
-	c, _ := newTestLink(nil, nil, timeout)
+	c, _ := newTestConn(nil, nil, timeout)
 	ours, theirs := socketPairs(t)
 	discarded := make([]byte, 4*BufferSize)
 	c.Up.Handle(notifies{f: func() {
 		syscall.Read(theirs[1], discarded)
 		written(&c.Up)
 	}}, unlimited)
-	if err := l.take(c, ours); err != nil {
+	if err := l.register(c, ours); err != nil {
 		t.Fatal(err)
 	}
 	return theirs[0]
@@ -85,7 +85,7 @@ func TestBusyConnectionsShareTheirLoop(t *testing.T) {
 	t.Parallel()
 	l, stop := runLoop(t)
 	defer stop()
-	const most = 100 * bytesATurn / BufferSize
+	const most = 100 * bytesPerTurn / BufferSize
 	input := flood{frame: filled(1, 1000)}
 	reads, served := 0, make(chan int, 1) // reads of the busy connection
 	other := join(t, l, time.Hour, func(*Half) { served <- reads })
@@ -144,10 +144,10 @@ func TestAWaitHasNoDeadline(t *testing.T) {
 	frame := filled(1, 1000)
 	writes, deadlines := 0, make(chan time.Time, 3)
 	client := join(t, l, time.Hour, func(up *Half) {
-		deadlines <- up.seat.src.until
+		deadlines <- up.reg.src.until
 		if writes++; writes == 2 {
 			up.Detach()
-			deadlines <- up.seat.src.until
+			deadlines <- up.reg.src.until
 		}
 	})
 	syscall.Write(client, append(slices.Clone(frame), frame[:500]...))
@@ -158,11 +158,11 @@ func TestAWaitHasNoDeadline(t *testing.T) {
 	}
 }
 
-// hasLeft reports whether a half has left its loop.
-func (h *Half) hasLeft() bool {
-	h.seat.loop.mu.Lock()
-	defer h.seat.loop.mu.Unlock()
-	return h.seat.away
+// isDetached reports whether a half has left its loop.
+func (h *Half) isDetached() bool {
+	h.reg.loop.mu.Lock()
+	defer h.reg.loop.mu.Unlock()
+	return h.reg.detached
 }
 
 // counting is a handler that looks at no frame, and counts those that have begun.
@@ -189,12 +189,12 @@ func TestHalvesReturnToTheirLoop(t *testing.T) {
 				go func() {
 					for i := range frames {
 						slow.brokerPeer.Write(filled(byte(i), size))
-						for begun.Load() <= int64(i) && !slow.Down.hasLeft() && slow.Err() == nil { // one at a time, so that small frames are sent with a batch
+						for begun.Load() <= int64(i) && !slow.Down.isDetached() && slow.Err() == nil { // one at a time, so that small frames are sent with a batch
 							runtime.Gosched()
 						}
 					}
 				}()
-				testkit.Eventually(t, "a half that waits", slow.Down.hasLeft)
+				testkit.Eventually(t, "a half that waits", slow.Down.isDetached)
 				for range runtime.GOMAXPROCS(0) { // one of them shares the loop
 					other := tr.connect(t, ls, nil)
 					carry(t, other.brokerPeer, other.clientPeer, filled(7, size))
@@ -202,7 +202,7 @@ func TestHalvesReturnToTheirLoop(t *testing.T) {
 				for i := range frames {
 					expect(t, slow.clientPeer, filled(byte(i), size))
 				}
-				testkit.Eventually(t, "the half on its loop", func() bool { return !slow.Down.hasLeft() })
+				testkit.Eventually(t, "the half on its loop", func() bool { return !slow.Down.isDetached() })
 				carry(t, slow.brokerPeer, slow.clientPeer, filled(1, size))
 			})
 		}
@@ -231,7 +231,7 @@ func TestSystemCalls(t *testing.T) {
 	}
 }
 
-// waitsInFrame is a director that leaves the loop while it has a frame.
+// waitsInFrame is a handler that detaches while it has a frame.
 type waitsInFrame struct {
 	passes
 	h    *Half
@@ -254,14 +254,14 @@ func TestAnAnswerOutlastsItsBatch(t *testing.T) {
 	forwarded := make(chan struct{})
 	other := join(t, l, time.Hour, func(*Half) { forwarded <- struct{}{} })
 	ours, theirs := socketPairs(t)
-	c, _ := newTestLink(nil, nil, time.Hour)
-	c.Down.d = waitsInFrame{h: &c.Down, wait: func() {
+	c, _ := newTestConn(nil, nil, time.Hour)
+	c.Down.handler = waitsInFrame{h: &c.Down, wait: func() {
 		for id := range byte(20) {
 			syscall.Write(other, filled(id, 1000))
 			<-forwarded
 		}
 	}}
-	if err := l.take(c, ours); err != nil {
+	if err := l.register(c, ours); err != nil {
 		t.Fatal(err)
 	}
 	answer := filled('r', 800)

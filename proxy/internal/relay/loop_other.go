@@ -5,7 +5,11 @@ package relay
 // Loops exist on Linux only. Elsewhere every connection has its own goroutines.
 type Loops struct{}
 
-func (*Loops) adopt(*Conn) bool { return false }
-func (*Loops) AwaitProgress()   {}
-func (*Loops) Close()           {}
-func (*Conn) leaveLoop()        {}
+func (*Loops) add(*Conn) bool { return false }
+func (*Conn) unregister()     {}
+
+// AwaitProgress returns at once.
+func (*Loops) AwaitProgress() {}
+
+// Close does nothing.
+func (*Loops) Close() {}

@@ -11,15 +11,15 @@ import (
 	"time"
 )
 
-// Loops are the event loops of the server, at most one for each processor that Go uses. Each starts with its first connection.
+// Loops are the event loops of a server, at most one for each processor that Go uses. Each starts with its first connection.
 type Loops struct {
 	mu   sync.Mutex
 	all  []*loop
 	work sync.WaitGroup
 }
 
-// adopt moves c to a loop. If that is not possible, it returns false and leaves c unchanged.
-func (ls *Loops) adopt(c *Conn) bool {
+// add moves c to a loop. If that is not possible, it returns false and leaves c unchanged.
+func (ls *Loops) add(c *Conn) bool {
 	client, ok := c.client.(*net.TCPConn)
 	if !ok {
 		return false
@@ -40,7 +40,7 @@ func (ls *Loops) adopt(c *Conn) bool {
 		syscall.Close(fds[0])
 		return false
 	}
-	if l.take(c, fds) != nil {
+	if l.register(c, fds) != nil {
 		syscall.Close(fds[0])
 		syscall.Close(fds[1])
 		return false

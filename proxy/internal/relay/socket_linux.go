@@ -140,7 +140,7 @@ func (s *socket) recv(p []byte) (n int, left bool, err error) {
 	} else {
 		n, err = s.recvNow(p)
 	}
-	s.reader.seat.read += n
+	s.reader.reg.read += n
 	return n, s.left, err
 }
 
@@ -153,7 +153,7 @@ func (s *socket) recvNow(p []byte) (int, error) {
 		case 0:
 			return int(n), nil
 		case syscall.EAGAIN:
-			return 0, nothing
+			return 0, errWouldBlock
 		case syscall.EINTR:
 		default:
 			return 0, os.NewSyscallError("recvfrom", e)
@@ -163,13 +163,13 @@ func (s *socket) recvNow(p []byte) (int, error) {
 
 // Read waits for input. Only the half that reads from the socket may call it.
 func (s *socket) Read(p []byte) (int, error) {
-	s.reader.leaveIfTurnOver()
+	s.reader.detachIfTurnOver()
 	for {
 		n, _, err := s.recv(p)
 		if n == 0 && err == nil {
 			return 0, io.EOF
 		}
-		if err != nothing {
+		if err != errWouldBlock {
 			return n, err
 		}
 		if err := s.reader.awaitInput(); err != nil {

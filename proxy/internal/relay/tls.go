@@ -13,19 +13,19 @@ import (
 	"time"
 )
 
-// AcceptTLS does the TLS handshake with a client, and returns a connection for newConn. The handshake may take until
+// AcceptTLS does the TLS handshake with a client, and returns a connection for NewConn. The handshake may take until
 // ctx ends. The caller still owns c, and has to close only c after an error.
 func AcceptTLS(ctx context.Context, c net.Conn, cfg *tls.Config) (*tls.Conn, error) {
-	return secure(ctx, c, cfg, tls.Server, Client)
+	return handshake(ctx, c, cfg, tls.Server, Client)
 }
 
 // ConnectTLS does the same with a broker. cfg names the host that the broker's certificate must be valid for.
 func ConnectTLS(ctx context.Context, c net.Conn, cfg *tls.Config) (*tls.Conn, error) {
-	return secure(ctx, c, cfg, tls.Client, Broker)
+	return handshake(ctx, c, cfg, tls.Client, Broker)
 }
 
-func secure(ctx context.Context, c net.Conn, cfg *tls.Config, as func(net.Conn, *tls.Config) *tls.Conn, with Side) (*tls.Conn, error) {
-	s := &session{Conn: c}
+func handshake(ctx context.Context, c net.Conn, cfg *tls.Config, as func(net.Conn, *tls.Config) *tls.Conn, with Side) (*tls.Conn, error) {
+	s := &tlsSession{Conn: c}
 	s.tls = as(s, cfg)
 	stop := context.AfterFunc(ctx, func() { c.SetDeadline(time.Unix(1, 0)) })
 	err := s.tls.Handshake()
@@ -39,10 +39,10 @@ func secure(ctx context.Context, c net.Conn, cfg *tls.Config, as func(net.Conn, 
 	return s.tls, nil
 }
 
-// session is the TLS state of one end of a connection, separate from the socket. After the handshake, its tls.Conn
+// tlsSession is the TLS state of one end of a connection, separate from the socket. After the handshake, its tls.Conn
 // reads bytes that a half has received. What it writes waits in memory until a half sends it. So waiting, loops, resets
 // and closing work on the socket as they do without TLS.
-type session struct {
+type tlsSession struct {
 	net.Conn // the socket; used for the handshake and for blocking reads
 	tls      *tls.Conn
 	ready    bool // the handshake is complete
@@ -61,9 +61,9 @@ type session struct {
 }
 
 // socketOf returns the socket below c, and its TLS session, which is nil without TLS.
-func socketOf(c net.Conn) (net.Conn, *session) {
+func socketOf(c net.Conn) (net.Conn, *tlsSession) {
 	if t, ok := c.(*tls.Conn); ok {
-		if s, ok := t.NetConn().(*session); ok {
+		if s, ok := t.NetConn().(*tlsSession); ok {
 			return s.Conn, s
 		}
 	}
@@ -71,16 +71,16 @@ func socketOf(c net.Conn) (net.Conn, *session) {
 }
 
 // ReplaceSocket puts a socket in the place of the wrapper over which a handshake has run. Loops take only bare sockets.
-func ReplaceSocket(secured *tls.Conn, socket net.Conn) { secured.NetConn().(*session).Conn = socket }
+func ReplaceSocket(secured *tls.Conn, socket net.Conn) { secured.NetConn().(*tlsSession).Conn = socket }
 
-// nothing is the error of a non-blocking read when no input has arrived. It must be a time-out, because any other error
+// errWouldBlock is the error of a non-blocking read when no input has arrived. It must be a time-out, because any other error
 // would make the tls.Conn unusable.
-var nothing = os.ErrDeadlineExceeded
+var errWouldBlock = os.ErrDeadlineExceeded
 
 // Read is called by tls. It never reads past the end of a record. Otherwise tls would buffer the rest, and a request
 // that directly follows the handshake would no longer be found in the socket.
-func (s *session) Read(p []byte) (n int, err error) {
-	p = p[:min(len(p), s.rest())]
+func (s *tlsSession) Read(p []byte) (n int, err error) {
+	p = p[:min(len(p), s.recordLeft())]
 	if s.in == nil && !s.polled && s.ready && s.passed >= len(s.head) {
 		s.fill(func(p []byte) (int, bool, error) { n, err := s.Conn.Read(p); return n, true, err })
 	}
@@ -94,43 +94,43 @@ func (s *session) Read(p []byte) (n int, err error) {
 	case s.fault != nil:
 		return 0, s.fault
 	case s.polled:
-		return 0, nothing
+		return 0, errWouldBlock
 	default: // waits for the header of a record without a buffer
 		n, err = s.Conn.Read(p)
 	}
 	if s.passed < len(s.head) {
 		copy(s.head[s.passed:], p[:n])
 	}
-	if s.passed += n; s.rest() == 0 {
+	if s.passed += n; s.recordLeft() == 0 {
 		s.passed = 0
 	}
 	return n, err
 }
 
-// rest returns how many bytes are left of the record that tls reads. Before the header is complete, it returns what is
+// recordLeft returns how many bytes are left of the record that tls reads. Before the header is complete, it returns what is
 // left of the header.
-func (s *session) rest() int {
+func (s *tlsSession) recordLeft() int {
 	if s.passed < len(s.head) {
 		return len(s.head) - s.passed
 	}
 	return len(s.head) + int(binary.BigEndian.Uint16(s.head[3:])) - s.passed
 }
 
-// open decrypts what has arrived, until p is full, because a large frame takes many records. poll reads from the
+// decrypt decrypts what has arrived, until p is full, because a large frame takes many records. poll reads from the
 // socket. The results are the same as for poll.
-func (s *session) open(p []byte, poll func([]byte) (int, bool, error)) (n int, left bool, err error) {
+func (s *tlsSession) decrypt(p []byte, poll func([]byte) (int, bool, error)) (n int, left bool, err error) {
 	s.polled, left = true, true
 	for n < len(p) && err == nil {
 		var k int
 		k, err = s.tls.Read(p[n:])
 		n += k
-		if err == nothing && left {
+		if err == errWouldBlock && left {
 			left, err = s.fill(poll), nil
 		}
 	}
 	s.polled = false
 	if n > 0 {
-		return n, err != nothing, nil // any other error will be returned again by the next call
+		return n, err != errWouldBlock, nil // any other error will be returned again by the next call
 	}
 	if err == io.EOF {
 		err = nil
@@ -139,7 +139,7 @@ func (s *session) open(p []byte, poll func([]byte) (int, bool, error)) (n int, l
 }
 
 // fill reads what the socket has, and reports whether there may be more.
-func (s *session) fill(poll func([]byte) (int, bool, error)) bool {
+func (s *tlsSession) fill(poll func([]byte) (int, bool, error)) bool {
 	b := buffers.Get().(*[BufferSize]byte)
 	n, left, err := poll(b[:])
 	if n > 0 {
@@ -150,26 +150,26 @@ func (s *session) fill(poll func([]byte) (int, bool, error)) bool {
 	if err == nil {
 		err = io.EOF
 	}
-	if err != nothing {
+	if err != errWouldBlock {
 		s.fault = err
 	}
 	return false
 }
 
-// mostOwed limits the bytes that wait for the sending half while it has nothing to send. It is enough for about a
+// maxUnsent limits the bytes that wait for the sending half while it has nothing to send. It is enough for about a
 // hundred answers to KeyUpdates.
-const mostOwed = 4 << 10
+const maxUnsent = 4 << 10
 
 var errKeyUpdates = errors.New("tls: too many requests for new keys")
 
 // Write is called by tls. It never waits.
-func (s *session) Write(p []byte) (int, error) {
+func (s *tlsSession) Write(p []byte) (int, error) {
 	if !s.ready {
 		return s.Conn.Write(p)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.sending && len(s.out)+len(p) > mostOwed {
+	if !s.sending && len(s.out)+len(p) > maxUnsent {
 		return 0, errKeyUpdates
 	}
 	s.out = append(s.out, p...)
@@ -177,7 +177,7 @@ func (s *session) Write(p []byte) (int, error) {
 }
 
 // SetLinger is called by package certs, to reset a client.
-func (s *session) SetLinger(sec int) error {
+func (s *tlsSession) SetLinger(sec int) error {
 	if tcp, ok := s.Conn.(interface{ SetLinger(int) error }); ok {
 		return tcp.SetLinger(sec)
 	}
@@ -185,15 +185,15 @@ func (s *session) SetLinger(sec int) error {
 }
 
 // SetWriteDeadline is called by tls. It does nothing, because writes never wait.
-func (s *session) SetWriteDeadline(time.Time) error { return nil }
+func (s *tlsSession) SetWriteDeadline(time.Time) error { return nil }
 
-var sealed = sync.Pool{New: func() any { return new([]byte) }}
+var encrypted = sync.Pool{New: func() any { return new([]byte) }}
 
-// seal encrypts and sends p. It does so in blocks of up to 256 KiB, with one write for each.
-func (h *Half) seal(p []byte) error {
+// writeEncrypted encrypts and sends p. It does so in blocks of up to 256 KiB, with one write for each.
+func (h *Half) writeEncrypted(p []byte) error {
 	for len(p) > 0 {
-		n := min(len(p), len(relayed{}))
-		if err := h.seals.seal(p[:n], h.send); err != nil {
+		n := min(len(p), len(copyBuffer{}))
+		if err := h.dstTLS.encrypt(p[:n], h.send); err != nil {
 			return err
 		}
 		p = p[n:]
@@ -201,10 +201,10 @@ func (h *Half) seal(p []byte) error {
 	return nil
 }
 
-// seal encrypts and sends p. Anything that the reading half has left for the peer goes first.
-func (s *session) seal(p []byte, send func([]byte) error) error {
-	b := sealed.Get().(*[]byte)
-	defer sealed.Put(b)
+// encrypt encrypts and sends p. Anything that the reading half has left for the peer goes first.
+func (s *tlsSession) encrypt(p []byte, send func([]byte) error) error {
+	b := encrypted.Get().(*[]byte)
+	defer encrypted.Put(b)
 	s.mu.Lock()
 	s.out, s.sending = append((*b)[:0], s.out...), true
 	s.mu.Unlock()
@@ -217,14 +217,14 @@ func (s *session) seal(p []byte, send func([]byte) error) error {
 }
 
 // end sends a close_notify.
-func (s *session) end(send func([]byte) error) error {
+func (s *tlsSession) end(send func([]byte) error) error {
 	if err := s.tls.CloseWrite(); err != nil {
 		return err
 	}
 	return send(s.take())
 }
 
-func (s *session) take() []byte {
+func (s *tlsSession) take() []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := s.out

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// lookAtClient is how often the proxy checks that a client is still there while its connection waits for a policy, a
+// clientCheckInterval is how often the proxy checks that a client is still there while its connection waits for a policy, a
 // delay, or room in the queue. Nothing reads from the client during that time.
-const lookAtClient = 500 * time.Millisecond
+const clientCheckInterval = 500 * time.Millisecond
 
 // Watch returns a context for a decision that may take time. The context ends when the connection fails, or soon after
 // the client has reset it. A FIN from the client does not end it: the decision is completed, and the request is
@@ -20,10 +20,10 @@ func (c *Conn) Watch() (context.Context, context.CancelFunc) {
 	w := &watch{c: c, cancel: cancel}
 	c.watching.Store(w)
 	select {
-	case <-c.failed: // fail ran before it could see w
+	case <-c.failed: // Fail ran before it could see w
 		cancel()
 	default:
-		w.lookIn(lookAtClient)
+		w.checkIn(clientCheckInterval)
 	}
 	return ctx, w.stop
 }
@@ -31,7 +31,7 @@ func (c *Conn) Watch() (context.Context, context.CancelFunc) {
 // Guard checks the client regularly, and fails the connection if the client has reset it, until stop is called.
 func (c *Conn) Guard() (stop func()) {
 	w := &watch{c: c}
-	w.lookIn(lookAtClient)
+	w.checkIn(clientCheckInterval)
 	return w.stop
 }
 
@@ -40,31 +40,31 @@ type watch struct {
 	c      *Conn
 	cancel context.CancelFunc // ends the context of a decision; nil if no decision is awaited
 
-	mu   sync.Mutex
-	next *time.Timer // nil: stopped
-	over bool
+	mu      sync.Mutex
+	next    *time.Timer // nil: stopped
+	stopped bool
 }
 
-func (w *watch) lookIn(d time.Duration) {
+func (w *watch) checkIn(d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.over {
-		w.next = time.AfterFunc(d, w.look)
+	if !w.stopped {
+		w.next = time.AfterFunc(d, w.check)
 	}
 }
 
-func (w *watch) look() {
+func (w *watch) check() {
 	if wasReset(w.c.Up.src) {
 		w.c.Fail(errReset)
 		return
 	}
-	w.lookIn(lookAtClient)
+	w.checkIn(clientCheckInterval)
 }
 
 func (w *watch) stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.over = true
+	w.stopped = true
 	if w.next != nil {
 		w.next.Stop()
 	}

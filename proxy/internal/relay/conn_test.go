@@ -132,7 +132,7 @@ func TestFailureOutlivesDeadlines(t *testing.T) {
 	for _, on := range []bool{false, true} {
 		client, far := tcpPair(t)
 		broker, _ := tcpPair(t)
-		c, _ := newTestLink(client, broker, time.Hour)
+		c, _ := newTestConn(client, broker, time.Hour)
 		c.Fail(syscall.ECONNRESET)
 		if err := c.Up.setDeadline(on); err != nil {
 			t.Fatal(err)
@@ -198,7 +198,7 @@ func TestSaturatedIsNotSlow(t *testing.T) {
 	t.Parallel()
 	const timeout = 50 * time.Millisecond
 	src := &endless{frame: filled(1, 1000), until: time.Now().Add(4 * timeout)}
-	c, _ := newTestLink(src, sink{write: io.Discard.Write}, timeout)
+	c, _ := newTestConn(src, sink{write: io.Discard.Write}, timeout)
 	if err := c.Up.Run(); err != nil {
 		t.Fatal(err)
 	}
@@ -209,8 +209,8 @@ func TestAnAnswerClaimsAllItsMemoryAtOnce(t *testing.T) {
 	t.Parallel()
 	answers := &Budget{Size: 512 << 10}
 	begin := func(frame int) error {
-		h := &Half{side: Broker, frame: frame, held: Reservation{From: func() *Budget { return answers }}}
-		h.wake()
+		h := &Half{side: Broker, frame: frame, memory: Reservation{From: func() *Budget { return answers }}}
+		h.unpark()
 		t.Cleanup(h.close)
 		return h.startLarge()
 	}

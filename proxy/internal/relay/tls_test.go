@@ -11,12 +11,12 @@ func TestLargeWritesStayLarge(t *testing.T) {
 	near, far := tcpPair(t)
 	ours, theirs := secured(t, near, far, Client)
 	const blocks = 16
-	large := filled('x', blocks*len(relayed{})-4)
+	large := filled('x', blocks*len(copyBuffer{})-4)
 	writes := make(chan int, 1)
 	go func() {
 		n := 0
 		h := &Half{dst: sink{write: func(p []byte) (int, error) { n++; return near.Write(p) }}}
-		_, h.seals = socketOf(ours)
+		_, h.dstTLS = socketOf(ours)
 		if err := h.Write(large); err != nil {
 			t.Error(err)
 		}
@@ -47,8 +47,8 @@ func BenchmarkTLS(b *testing.B) {
 	frame, buffer := filled('x', 150), make([]byte, BufferSize)
 	b.ReportAllocs()
 	for b.Loop() {
-		err := from.seal(frame, func(encrypted []byte) error {
-			_, _, err := to.open(buffer, func(p []byte) (int, bool, error) { return copy(p, encrypted), false, nil })
+		err := from.encrypt(frame, func(encrypted []byte) error {
+			_, _, err := to.decrypt(buffer, func(p []byte) (int, bool, error) { return copy(p, encrypted), false, nil })
 			return err
 		})
 		if err != nil {

@@ -44,25 +44,25 @@ func NewConn(client, broker net.Conn, o Owner, frameTimeout time.Duration) *Conn
 	client, clientTLS := socketOf(client)
 	broker, brokerTLS := socketOf(broker)
 	c := &Conn{owner: o, client: client, broker: broker, failed: make(chan struct{})}
-	c.Up = Half{conn: c, side: Client, src: client, opens: clientTLS, dst: broker, seals: brokerTLS, frameTimeout: frameTimeout}
-	c.Down = Half{conn: c, side: Broker, src: broker, opens: brokerTLS, dst: client, seals: clientTLS, frameTimeout: frameTimeout}
+	c.Up = Half{conn: c, side: Client, src: client, srcTLS: clientTLS, dst: broker, dstTLS: brokerTLS, frameTimeout: frameTimeout}
+	c.Down = Half{conn: c, side: Broker, src: broker, srcTLS: brokerTLS, dst: client, dstTLS: clientTLS, frameTimeout: frameTimeout}
 	c.running.Store(2)
 	return c
 }
 
 // Start runs both halves on one of the loops. Where that is not possible, each gets a goroutine.
 func (c *Conn) Start(on *Loops) {
-	if on.adopt(c) {
+	if on.add(c) {
 		return
 	}
 	for _, h := range []*Half{&c.Up, &c.Down} {
-		go func() { c.ended(h, h.Run()) }()
+		go func() { c.halfEnded(h, h.Run()) }()
 	}
 }
 
-// ended is called once for each half.
-func (c *Conn) ended(h *Half, err error) {
-	h.over = true
+// halfEnded is called once for each half.
+func (c *Conn) halfEnded(h *Half, err error) {
+	h.done = true
 	h.close()
 	c.owner.HalfEnded(h, err)
 	if c.running.Add(-1) == 0 {
@@ -111,18 +111,18 @@ func (c *Conn) Err() error {
 // Close closes both sockets. Call it after both halves have ended, or instead of Start.
 func (c *Conn) Close() {
 	for _, h := range []*Half{&c.Up, &c.Down} {
-		if h.patience != nil {
-			h.patience.Stop()
+		if h.endTimer != nil {
+			h.endTimer.Stop()
 		}
 	}
-	c.leaveLoop()
+	c.unregister()
 	c.client.Close()
 	c.broker.Close()
 }
 
 // FailAfter fails the connection unless the other half ends in time. Call it once, for a half that has ended.
 func (h *Half) FailAfter(d time.Duration, err error) {
-	h.patience = time.AfterFunc(d, func() { h.conn.Fail(err) })
+	h.endTimer = time.AfterFunc(d, func() { h.conn.Fail(err) })
 }
 
 // CloseWrite tells the destination that the source has closed.
@@ -132,8 +132,8 @@ func (h *Half) CloseWrite() error { return h.closeWriteWith(h.send) }
 func (h *Half) CloseWriteLater() error { return h.closeWriteWith(h.sendLast) }
 
 func (h *Half) closeWriteWith(send func([]byte) error) error {
-	if h.seals != nil {
-		h.seals.end(send) // if this fails, the FIN still tells the peer
+	if h.dstTLS != nil {
+		h.dstTLS.end(send) // if this fails, the FIN still tells the peer
 	}
 	return closeWrite(h.dst)
 }

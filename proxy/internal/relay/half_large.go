@@ -15,13 +15,13 @@ func (h *Half) startLarge() error {
 		return err
 	}
 	if h.side == Broker { // a broker sends what it announces, and an answer that cannot fit must not crowd out others first
-		if err := h.hold(h.frame); err != nil {
+		if err := h.reserveAtLeast(h.frame); err != nil {
 			return err
 		}
 	}
-	to := spareFor(h.frame)
-	if to == nil || h.hold(cap(to)) != nil {
-		if err := h.hold(firstLarge); err != nil {
+	to := largeBufferFor(h.frame)
+	if to == nil || h.reserveAtLeast(cap(to)) != nil {
+		if err := h.reserveAtLeast(firstLarge); err != nil {
 			return err
 		}
 		to = make([]byte, 0, firstLarge)
@@ -31,24 +31,24 @@ func (h *Half) startLarge() error {
 	return nil
 }
 
-// spares are buffers of earlier large frames, by the logarithm of their size. With them, a steady stream of large
+// largeBuffers are buffers of earlier large frames, by the logarithm of their size. With them, a steady stream of large
 // frames allocates almost nothing. They are not counted in any limit, so the larger ones are weak pointers, which the
-// next garbage collection frees. Buffers above maxSpare are not kept.
-var spares [maxSpare + 1]sync.Pool // of *[]byte; from weakSpare on, of *weak.Pointer[[]byte]
+// next garbage collection frees. Buffers above maxClass are not kept.
+var largeBuffers [maxClass + 1]sync.Pool // of *[]byte; from weakClass on, of *weak.Pointer[[]byte]
 
 const (
 	firstLarge = 2*BufferSize - 1 // the largest size in its class, so that it fits the next frame, too
-	weakSpare  = 19               // 512 KiB to 1 MiB
-	maxSpare   = 22               // 4 to 8 MiB
+	weakClass  = 19               // 512 KiB to 1 MiB
+	maxClass   = 22               // 4 to 8 MiB
 )
 
-// spareFor returns an empty buffer for about size bytes, or nil if there is none.
-func spareFor(size int) []byte {
+// largeBufferFor returns an empty buffer for about size bytes, or nil if there is none.
+func largeBufferFor(size int) []byte {
 	class := bits.Len(uint(size)) - 1
-	if class > maxSpare {
+	if class > maxClass {
 		return nil
 	}
-	switch spare := spares[class].Get().(type) {
+	switch spare := largeBuffers[class].Get().(type) {
 	case *[]byte:
 		return (*spare)[:0]
 	case *weak.Pointer[[]byte]:
@@ -59,27 +59,27 @@ func spareFor(size int) []byte {
 	return nil
 }
 
-func keepSpare(b []byte) {
+func recycleLarge(b []byte) {
 	switch class := bits.Len(uint(cap(b))) - 1; {
-	case class < weakSpare:
-		spares[class].Put(&b)
-	case class <= maxSpare:
+	case class < weakClass:
+		largeBuffers[class].Put(&b)
+	case class <= maxClass:
 		spare := weak.Make(&b)
-		spares[class].Put(&spare)
+		largeBuffers[class].Put(&spare)
 	}
 }
 
 func (h *Half) growLarge() error {
 	size := min(4*cap(h.large), h.frame)
-	if err := h.hold(size); err != nil {
+	if err := h.reserveAtLeast(size); err != nil {
 		return err
 	}
-	h.large = append(make([]byte, 0, size), h.large...) // the old buffer is not kept as a spare, because the next frame of this size starts with a larger one
+	h.large = append(make([]byte, 0, size), h.large...) // the old buffer is not recycled, because the next frame of this size starts with a larger one
 	return nil
 }
 
 func (h *Half) sendLarge() error {
-	instead, err := h.d.Whole(h.large)
+	instead, err := h.handler.Whole(h.large)
 	if err != nil {
 		return err
 	}
@@ -95,49 +95,49 @@ func (h *Half) sendLarge() error {
 }
 
 func (h *Half) dropLarge() {
-	keepSpare(h.large)
+	recycleLarge(h.large)
 	h.large = nil
-	h.letGo()
+	h.unreserve()
 }
 
-// hold claims size bytes of memory for a frame. reserve claims all that the frame will need, if there is plenty; if it
-// fails, the frame can be streamed instead. letGo gives the memory back.
-func (h *Half) hold(size int) error { return h.held.Set(max(size, h.held.n)) }
+// reserveAtLeast reserves size bytes for the current frame.
+func (h *Half) reserveAtLeast(size int) error { return h.memory.Set(max(size, h.memory.size)) }
 
-func (h *Half) Reserve(frame int) bool { return frame <= BufferSize || h.held.try(frame) }
+// Reserve reserves all the memory that a frame will need, if there is plenty. If it fails, the frame can be streamed instead.
+func (h *Half) Reserve(frame int) bool { return frame <= BufferSize || h.memory.try(frame) }
 
-func (h *Half) letGo() { _ = h.held.Set(0) }
+func (h *Half) unreserve() { _ = h.memory.Set(0) }
 
-// more reads at least one byte into the buffer, and waits for it. It is for frames that are processed while they
+// readAtLeastOne reads at least one byte into the buffer, and waits for it. It is for frames that are processed while they
 // stream.
-func (h *Half) more() error {
+func (h *Half) readAtLeastOne() error {
 	if err := h.Flush(); err != nil {
 		return err
 	}
-	p, err := h.room()
+	p, err := h.readBuffer()
 	if err != nil {
 		return err
 	}
 	n, err := h.read(p)
-	h.got(n)
+	h.received(n)
 	if n > 0 {
 		return nil
 	}
 	return h.readError(err)
 }
 
-// jump passes n bytes on without looking at them: first what is buffered, then the rest.
-func (h *Half) jump(n int) error {
+// skipBytes passes n bytes on without looking at them: first what is buffered, then the rest.
+func (h *Half) skipBytes(n int) error {
 	buffered := min(n, h.w-h.r)
 	h.r += buffered
 	if n -= buffered; n == 0 {
 		return nil
 	}
 	if n >= CopyThreshold {
-		return h.relay(n)
+		return h.copyThrough(n)
 	}
 	for n > 0 {
-		if err := h.more(); err != nil {
+		if err := h.readAtLeastOne(); err != nil {
 			return err
 		}
 		k := min(n, h.w-h.r)
@@ -146,16 +146,16 @@ func (h *Half) jump(n int) error {
 	return nil
 }
 
-// relayed is the buffer for copying large frames. One read of a socket rarely brings more, and it fits in a core's
+// copyBuffer is the buffer for copying large frames. One read of a socket rarely brings more, and it fits in a core's
 // cache. Copying through it is up to 30 % faster than splice.
-type relayed [256 << 10]byte
+type copyBuffer [256 << 10]byte
 
-var relays = sync.Pool{New: func() any { return new(relayed) }}
+var copyBuffers = sync.Pool{New: func() any { return new(copyBuffer) }}
 
-// relayConn is relay with blocking reads.
-func (h *Half) relayConn(n int) error {
-	b := relays.Get().(*relayed)
-	defer relays.Put(b)
+// copyBlocking copies n bytes of a frame from source to destination, with blocking reads.
+func (h *Half) copyBlocking(n int) error {
+	b := copyBuffers.Get().(*copyBuffer)
+	defer copyBuffers.Put(b)
 	for n > 0 {
 		k, err := h.read(b[:min(n, len(b))])
 		if k > 0 {
@@ -178,8 +178,8 @@ func (h *Half) readError(err error) error {
 	return fmt.Errorf("read from %w: %w", h.side, err)
 }
 
-// other moves bytes in the way that step asked for.
-func (h *Half) other(n next) (err error) {
+// passLarge moves bytes in the way that scan asked for.
+func (h *Half) passLarge(n next) (err error) {
 	h.ownBuffer()
 	if h.deadline { // it was set for the start of the frame
 		if err := h.setDeadline(false); err != nil {
@@ -187,12 +187,12 @@ func (h *Half) other(n next) (err error) {
 		}
 	}
 	if n == streamRest {
-		if err = h.d.Stream(h.frame); err == nil {
+		if err = h.handler.Stream(h.frame); err == nil {
 			h.frameDone()
 		}
 		return err
 	}
-	if err = h.relay(h.skip); err == nil {
+	if err = h.copyThrough(h.skip); err == nil {
 		h.skip = 0
 		h.frameDone()
 	}
@@ -207,9 +207,9 @@ func (h *Half) Window(frame int) func(done, want int) ([]byte, error) {
 			return nil, fmt.Errorf("%w: %d bytes of it would have to be in memory at once", ErrBadFrame, want)
 		}
 		ahead -= done
-		err := h.jump(done)
+		err := h.skipBytes(done)
 		for err == nil && h.w-h.r < want {
-			err = h.more()
+			err = h.readAtLeastOne()
 		}
 		return h.buf[h.r:min(h.w, h.r+ahead)], err
 	}

@@ -6,15 +6,15 @@ import (
 )
 
 const (
-	// bytesATurn is how much a half may read before the other halves on its loop get their turn.
-	bytesATurn = BufferSize
-	// streamedATurn is the same within a large frame. Copying is cheap, and the half has to leave the loop to go on.
-	streamedATurn = 256 << 10
+	// bytesPerTurn is how much a half may read before the other halves on its loop get their turn.
+	bytesPerTurn = BufferSize
+	// streamedPerTurn is the same within a large frame. Copying is cheap, and the half has to detach to go on.
+	streamedPerTurn = 256 << 10
 )
 
-// seat is the place of a half on a loop. The goroutine that serves the half uses it, and the loop's goroutine uses it as
+// registration is the place of a half on a loop. The goroutine that serves the half uses it, and the loop's goroutine uses it as
 // far as the fields say.
-type seat struct {
+type registration struct {
 	loop     *loop // nil: the half has a goroutine of its own, and no other field is set
 	src, dst *socket
 
@@ -22,35 +22,35 @@ type seat struct {
 	read   int     // bytes in this turn
 	unsent *unsent // nil: nothing
 
-	away  bool          // the half has taken a goroutine from the loop; written with the loop's lock
-	input atomic.Bool   // while away: the source has become readable
-	wake  chan struct{} // while away: gets a token with each event of the two sockets
+	detached bool          // the half has taken a goroutine from the loop; written with the loop's lock
+	input    atomic.Bool   // while detached: the source has become readable
+	wake     chan struct{} // while detached: gets a token with each event of the two sockets
 
 	source socket // the memory of src
 }
 
-// sit prepares h to run on a loop.
-func (h *Half) sit(l *loop, src, dst *socket) {
-	h.seat.loop = l
-	h.seat.src = src
-	h.seat.dst = dst
+// register prepares h to run on a loop.
+func (h *Half) register(l *loop, src, dst *socket) {
+	h.reg.loop = l
+	h.reg.src = src
+	h.reg.dst = dst
 	h.src = src
 	h.dst = dst
-	if h.opens != nil {
-		h.opens.Conn = src
+	if h.srcTLS != nil {
+		h.srcTLS.Conn = src
 	}
 }
 
 // Detach lets the loop go on without h, which is going to wait.
 func (h *Half) Detach() {
-	s := &h.seat
+	s := &h.reg
 	if s.loop == nil {
 		return
 	}
 	if h.deadline { // the wait is not the source's fault, and a deadline that passes ends reading for good
 		_ = h.setDeadline(false) // it fails only after the connection's end
 	}
-	if s.away {
+	if s.detached {
 		return
 	}
 	if s.wake == nil {
@@ -59,10 +59,10 @@ func (h *Half) Detach() {
 	if h.borrowed {
 		s.loop.buffers.lent = true
 	}
-	s.loop.handOver(s)
+	s.loop.detach(s)
 }
 
-func (s *seat) signal() {
+func (s *registration) signal() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -73,7 +73,7 @@ func (s *seat) signal() {
 func (h *Half) awaitEvent() error {
 	h.Detach()
 	select {
-	case <-h.seat.wake:
+	case <-h.reg.wake:
 		return nil
 	case <-h.conn.failed:
 		return os.ErrDeadlineExceeded
@@ -82,7 +82,7 @@ func (h *Half) awaitEvent() error {
 
 // awaitInput waits until the source may have more than it had at the last read.
 func (h *Half) awaitInput() error {
-	for !h.seat.input.Swap(false) {
+	for !h.reg.input.Swap(false) {
 		if err := h.awaitEvent(); err != nil {
 			return err
 		}
@@ -90,40 +90,40 @@ func (h *Half) awaitInput() error {
 	return nil
 }
 
-// leaveIfTurnOver is for a half that cannot stop in the middle of its frame.
-func (h *Half) leaveIfTurnOver() {
-	if h.seat.read >= streamedATurn {
+// detachIfTurnOver is for a half that cannot stop in the middle of its frame.
+func (h *Half) detachIfTurnOver() {
+	if h.reg.read >= streamedPerTurn {
 		h.Detach()
 	}
 }
 
 // send writes p to the destination, below TLS.
 func (h *Half) send(p []byte) error {
-	if h.seat.loop == nil {
+	if h.reg.loop == nil {
 		return writeAll(h.dst, p)
 	}
-	return h.sendTo(h.seat.dst, p)
+	return h.sendTo(h.reg.dst, p)
 }
 
-// sendBack is send for the source.
+// sendBack writes p to the source, below TLS.
 func (h *Half) sendBack(p []byte) error {
-	if h.seat.loop == nil {
+	if h.reg.loop == nil {
 		return writeAll(h.src, p)
 	}
-	return h.sendTo(h.seat.src, p)
+	return h.sendTo(h.reg.src, p)
 }
 
-// sendLast is send for a half that has ended, on the goroutine of the other one. That may run a loop, so sendLast leaves
+// sendLast sends for a half that has ended, on the goroutine of the other one. That may run a loop, so sendLast leaves
 // out what the socket has no room for.
 func (h *Half) sendLast(p []byte) error {
-	if h.seat.loop == nil {
+	if h.reg.loop == nil {
 		return writeAll(h.dst, p)
 	}
-	_, err := trySend(h.seat.dst.fd, p)
+	_, err := trySend(h.reg.dst.fd, p)
 	return err
 }
 
-// sendTo needs no lock for the descriptor, because conn closes the sockets only after both halves have ended.
+// sendTo needs no lock for the descriptor, because Conn closes the sockets only after both halves have ended.
 func (h *Half) sendTo(to *socket, p []byte) error {
 	for {
 		n, err := trySend(to.fd, p)

@@ -13,20 +13,20 @@ import (
 func (h *Half) Run() error {
 	var first [512]byte
 	for {
-		p, err := first[:min(len(first), BufferSize-len(h.kept))], error(nil)
+		p, err := first[:min(len(first), BufferSize-len(h.partial))], error(nil)
 		if h.buf != nil || h.large != nil {
-			if p, err = h.room(); err != nil {
+			if p, err = h.readBuffer(); err != nil {
 				return err
 			}
 		}
 		n, readErr := h.read(p)
 		if n > 0 {
 			straight := h.buf != nil || h.large != nil
-			h.wake()
+			h.unpark()
 			if !straight {
 				copy(h.buf[h.w:], p[:n])
 			}
-			h.got(n)
+			h.received(n)
 			if _, err := h.process(); err != nil {
 				return err
 			}
@@ -34,7 +34,7 @@ func (h *Half) Run() error {
 				return err
 			}
 			if n == len(p) && h.large == nil { // there is probably more to read, so keep the buffer
-				err = h.goOn()
+				err = h.clearMetDeadline()
 			} else {
 				err = h.park()
 			}
@@ -43,15 +43,15 @@ func (h *Half) Run() error {
 			}
 		}
 		if readErr != nil {
-			return h.ended(readErr)
+			return h.sourceEnded(readErr)
 		}
 	}
 }
 
 // read waits for input.
 func (h *Half) read(p []byte) (int, error) {
-	if h.opens != nil {
-		return h.opens.tls.Read(p)
+	if h.srcTLS != nil {
+		return h.srcTLS.tls.Read(p)
 	}
 	return h.src.Read(p)
 }
@@ -61,10 +61,10 @@ func writeAll(c net.Conn, p []byte) error {
 	return err
 }
 
-// ended handles the end of the source. It returns nil after a clean end.
-func (h *Half) ended(err error) error {
+// sourceEnded handles the end of the source. It returns nil after a clean end.
+func (h *Half) sourceEnded(err error) error {
 	if errors.Is(err, io.EOF) {
-		h.wake()
+		h.unpark()
 		return h.finish()
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) && h.deadline {

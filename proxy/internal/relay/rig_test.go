@@ -57,8 +57,8 @@ func (e *ends) Ended() {
 
 func unlimited() *Budget { return &Budget{Size: 1 << 40} }
 
-// newTestLink returns a connection whose halves pass all frames.
-func newTestLink(client, broker net.Conn, frameTimeout time.Duration) (*Conn, <-chan struct{}) {
+// newTestConn returns a connection whose halves pass all frames.
+func newTestConn(client, broker net.Conn, frameTimeout time.Duration) (*Conn, <-chan struct{}) {
 	e := &ends{done: make(chan struct{})}
 	e.conn = NewConn(client, broker, e, frameTimeout)
 	e.conn.Up.Handle(passes{}, unlimited)
@@ -143,7 +143,7 @@ func (tr transport) connect(t *testing.T, on *Loops, handle func(*Conn)) running
 			ours[i], theirs[i] = secured(t, ours[i], theirs[i], with)
 		}
 	}
-	c, done := newTestLink(ours[0], ours[1], time.Minute)
+	c, done := newTestConn(ours[0], ours[1], time.Minute)
 	if handle != nil {
 		handle(c)
 	}
