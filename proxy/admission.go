@@ -2,10 +2,14 @@ package proxy
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
+	"time"
 
+	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
@@ -37,50 +41,108 @@ func refusalReason(err error) string {
 	return ""
 }
 
-// incoming is a client that has no broker connection yet. Each step of screen adds what it has found.
+// errHandshake means that the TLS handshake with a client has failed.
+var errHandshake = errors.New("TLS handshake failed with the client")
+
+// anonymous is a client that has not authenticated.
+var anonymous = policy.Principal{Source: "none", VerifiedBy: "nobody"}
+
+// handshakeBackoff is the delay after a failed handshake: a client that rejects our certificate tries again at once.
+const handshakeBackoff = time.Second
+
+// admissionConfig says which clients are admitted.
+type admissionConfig struct {
+	LoadBalancers []netip.Prefix // peers in these networks must send a PROXY header
+	Limits        connectionLimits
+	Timeout       time.Duration // for all steps together
+
+	Certs       *certs.Server // nil: no TLS
+	Rules       certs.Rules   // derive a client's name from its certificate; nil: the whole subject
+	TLSOptional bool
+	Domain      domain // empty: server names are not checked
+
+	Count func(result string) // counts a connection in ackproxy_connections_total
+}
+
+// controller admits clients. It is safe for concurrent use.
+type controller struct {
+	cfg        admissionConfig
+	limiter    *connectionLimiter
+	handshakes handshakes
+}
+
+// newController returns a Controller without connections.
+func newController(cfg admissionConfig) *controller {
+	return &controller{cfg: cfg, limiter: newConnectionLimiter(cfg.Limits)}
+}
+
+// incoming is a client that has no broker connection yet. Each step of Admit adds what it has found.
 type incoming struct {
 	socket      net.Conn
+	secured     net.Conn       // the socket, or TLS on it
 	address     netip.AddrPort // from the PROXY header, if there is one
 	balancer    string         // who sent that header
 	healthCheck bool           // a load balancer has connected for itself
 	permit      *permit
-	secured     net.Conn // socket, or TLS on it
 	principal   *policy.Principal
-	route       *route
+	node        int32 // the broker in the server name, or AnyBroker
 }
 
-// screen decides whether a client is served, and by which broker. The cheap steps come first. After an error, the
-// caller must call turnAway.
-func (s *Server) screen(l *listener, in *incoming) (err error) {
-	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.HeaderTimeout)
+// Admit decides whether the client on a socket is served. The cheap steps come first. It returns the client after an
+// error too: then the caller must call Refuse.
+func (c *controller) Admit(server context.Context, socket net.Conn) (in *incoming, err error) {
+	in = &incoming{socket: socket, secured: socket, address: addrPortOf(socket.RemoteAddr()), principal: &anonymous, node: anyBroker}
+	ctx, cancel := context.WithTimeout(server, c.cfg.Timeout)
 	defer cancel()
-	if s.isLoadBalancer(in.address.Addr()) {
+
+	// A load balancer begins with the address of the real client.
+	peer := in.address.Addr().WithZone("")
+	if slices.ContainsFunc(c.cfg.LoadBalancers, func(p netip.Prefix) bool { return p.Contains(peer) }) {
 		if err := in.readAddress(ctx); err != nil {
-			return err
+			return in, err
 		}
 	}
-	if in.permit, err = s.limiter.acquire(in.address.Addr()); err != nil {
-		return err
+
+	// The limits that need only this address apply before any handshake.
+	if in.permit, err = c.limiter.acquire(in.address.Addr()); err != nil {
+		return in, err
 	}
 	if in.balancer != "" { // some health checks name a client
-		if err := awaitFirstByte(ctx, in.socket); err != nil {
-			return err
+		if err := awaitFirstByte(ctx, socket); err != nil {
+			return in, err
 		}
 	}
-	if in.secured, in.principal, err = s.admit(ctx, in); err != nil {
-		return err
+
+	// The TLS handshake may prove a name, which has a limit of its own.
+	err = c.handshake(ctx, in)
+	if errors.Is(err, errHandshake) {
+		select {
+		case <-time.After(handshakeBackoff):
+		case <-server.Done():
+		}
+	}
+	if err != nil {
+		return in, err
 	}
 	if err := in.permit.setPrincipal(in.principal.Name); err != nil {
-		return err
+		return in, err
 	}
-	r, err := s.mode.route(l, in.secured)
-	switch {
-	case err == nil:
-		in.route = r
-	case in.healthCheck: // it has tried a TLS handshake, for which it needs no name
-		return errHealthCheck
+
+	// The server name says which broker the client wants.
+	if c.cfg.Domain != "" {
+		in.node, err = c.cfg.Domain.node(in.secured.(*tls.Conn).ConnectionState().ServerName)
 	}
-	return err
+	return in, err
+}
+
+// Refuse closes the socket with a reset, so that the client tries again. Some clients give up for good after a TLS alert or
+// a FIN.
+func (in *incoming) Refuse(why error) {
+	in.permit.release()
+	if why != errHealthCheck {
+		relay.ResetOnClose(in.socket)
+	}
+	in.socket.Close()
 }
 
 // readAddress takes the client's address from the PROXY header. Most health checks end here, before any limit.
@@ -94,27 +156,4 @@ func (in *incoming) readAddress(ctx context.Context) error {
 	}
 	in.address, in.balancer = client, in.address.String()
 	return nil
-}
-
-// turnAway resets a client that cannot be served, so that the client tries again. Some clients give up for good after a
-// TLS alert or a FIN.
-func (s *Server) turnAway(in *incoming, err error) {
-	in.permit.release()
-	if err != errHealthCheck {
-		relay.ResetOnClose(in.socket)
-	}
-	in.socket.Close()
-	what, who, why := "upstream not reached: clients are refused", in.route.name, refusalReason(err)
-	if why != "" {
-		s.metrics.refused.WithLabelValues(why).Inc()
-	}
-	switch {
-	case errors.Is(err, errTotalLimit), errors.Is(err, errRateLimit): // one line for all clients
-		what = "client refused"
-	case why != "", errors.Is(err, errIdentity), errors.Is(err, errHandshake):
-		what, who = "client refused", in.address.String()
-	}
-	if !everyday(err) && !s.quiet(who, what+why) {
-		s.log.Warn().Err(err).Str("listener", in.route.name).Stringer("client", in.address).Msg(what)
-	}
 }

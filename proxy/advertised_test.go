@@ -221,7 +221,7 @@ func TestAdvertisedLate(t *testing.T) {
 		addr := script(t, metadataBroker)
 		s := start(t, Config{Upstream: []string{addr}, Nodes: map[int32]string{1: "b1" + upstreamHosts + ":31281", 2: "b2" + upstreamHosts + ":31282"},
 			Endpoints: members(p)}, src)
-		s.askAgain = time.Hour
+		s.topology.askAgain = time.Hour
 		c := dial(t, s)
 		ask(t, s, c) // the proxy learns the brokers
 		n := asked.Load()
@@ -240,8 +240,6 @@ func TestAdvertisedLate(t *testing.T) {
 // of known brokers.
 func TestAdvertisedDoesNotLeak(t *testing.T) {
 	t.Parallel()
-	s := stub(t, Config{})
-	all := addresses(s)
 	leaky := &advertised{tables: []policy.Table{{Host: "b{id}" + upstreamHosts, PortBase: 31280, Nodes: map[int32]policy.Endpoint{}}}}
 	leaky.tables[0].Nodes[1] = policy.Endpoint{Host: "B3" + strings.ToUpper(upstreamHosts), Port: 31283}
 	for _, span := range []struct{ key, from, to int16 }{
@@ -251,7 +249,8 @@ func TestAdvertisedDoesNotLeak(t *testing.T) {
 		for version := span.from; version <= span.to; version++ {
 			rnd := rand.New(rand.NewPCG(uint64(span.key), uint64(version)))
 			for range 50 {
-				s.nodes.learnt = map[int32]string{} // so that the answers teach them again
+				s := stub(t, Config{}) // a new one, so that the answers teach the addresses again
+				all := addresses(s)
 				m := kmsg.ResponseForKey(span.key)
 				randomize(rnd, m, all)
 				m.SetVersion(version)
@@ -265,10 +264,11 @@ func TestAdvertisedDoesNotLeak(t *testing.T) {
 				}
 				for _, a := range all { // compares host and port together, because a table may contain the host alone
 					addr := net.JoinHostPort(a.host, fmt.Sprint(a.port))
-					if learnt := s.nodes.upstream(policy.Endpoint{Host: a.host, Port: a.port}); learnt && carries(bytes.ToLower(got), a) {
+					if learnt := s.topology.IsBroker(policy.Endpoint{Host: a.host, Port: a.port}); learnt && carries(bytes.ToLower(got), a) {
 						t.Fatalf("%s v%d: %s got through: %q", codec.Name(span.key), version, addr, got)
 					}
 				}
+				s.Shutdown(t.Context())
 			}
 		}
 	}
@@ -278,19 +278,4 @@ func TestAdvertisedDoesNotLeak(t *testing.T) {
 func carries(p []byte, a addressed) bool {
 	port := binary.BigEndian.AppendUint32(nil, uint32(a.port))
 	return bytes.Contains(p, append([]byte(a.host), port...))
-}
-
-func TestMade(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		pattern, addr string
-		want          bool
-	}{
-		{"kafka-{id}:9092", "kafka-12:9092", true}, {"kafka-{id}:9092", "kafka-x:9092", false}, {"kafka-{id}:9092", "kafka-:9092", false},
-		{"kafka-{id}:9092", "kafka-1:9093", false}, {"k{id}.z{id}:1", "k7.z7:1", true}, {"k{id}.z{id}:1", "k7.z8:1", false}, {"k{id}0:1", "k70:1", true},
-	} {
-		if got := made(c.pattern, c.addr); got != c.want {
-			t.Errorf("%s makes %s: %v", c.pattern, c.addr, got)
-		}
-	}
 }

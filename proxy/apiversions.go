@@ -101,7 +101,7 @@ func (s *Server) learnVersions(keys []kmsg.ApiVersionsResponseApiKey, upstream s
 	for _, k := range keys {
 		s.noteOffered(k, upstream)
 		if k.ApiKey == codec.KeyMetadata {
-			s.names.noteVersions(k.MinVersion, k.MaxVersion)
+			s.topology.names.noteVersions(k.MinVersion, k.MaxVersion)
 		}
 	}
 }
@@ -164,4 +164,12 @@ func (r *requests) isOtherAPI(frame []byte, body int) bool {
 	var txn codec.TxnShareAcknowledgeRequest
 	outcome, _ := txn.Decode(frame[body:], body, 0)
 	return outcome == codec.Anomalous
+}
+
+// probed learns from the answer to a probe. If the probe lists the brokers, it is the first one, and reads the features too.
+func (s *Server) probed(addr string, a *kmsg.ApiVersionsResponse, lists bool) {
+	s.learnVersions(a.ApiKeys, addr)
+	if lists && shareVersion(a) >= shareVersionTxn { // clients with an old ApiVersions do not show it
+		s.brokerAt(addr).txnCapable.Store(true)
+	}
 }

@@ -33,7 +33,7 @@ func newExchanger(b testing.TB, observers ...policy.Observer) *exchanger {
 	if err != nil {
 		b.Fatal(err)
 	}
-	b.Cleanup(s.closeListeners)
+	b.Cleanup(s.topology.closeListeners)
 	c := newConn(s, s.node(bootstrapNode), idle{}, idle{}, s.brokerAt("b"))
 	return &exchanger{&requests{c: c, h: &c.link.Up}, c.answers}
 }

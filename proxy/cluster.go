@@ -1,10 +1,14 @@
 package proxy
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"time"
 )
+
+// errRerouted ends a connection to a broker that its route no longer leads to.
+var errRerouted = errors.New("the port now leads to another broker or cluster")
 
 func (n *nodes) isBootstrap(addr string) bool {
 	return slices.ContainsFunc(n.bootstrap, func(b string) bool { return plainAddr(b) == plainAddr(addr) })
@@ -55,32 +59,17 @@ func (n *nodes) knowsOneOf(brokers map[int32]string) bool {
 
 // Identify learns which cluster has answered. If it is a new one, clients of the old one are disconnected.
 func (g *guide) Identify(cluster string, brokers map[int32]string) error {
-	s := g.srv
-	switch s.nodes.identify(cluster, brokers, g.from.Upstream, g.from.Opened) {
+	t := g.topology
+	switch t.nodes.identify(cluster, brokers, g.from.Upstream, g.from.Opened) {
 	case oldCluster:
 		return errRerouted
 	case newCluster:
-		s.log.Warn().Str("cluster", cluster).Str("upstream", g.from.Upstream).Msg("the saved broker addresses belong to another cluster: they are forgotten, and their connections closed")
-		s.closeRerouted()
-		s.saveNodes()
+		t.cfg.Log.Warn().Str("cluster", cluster).Str("upstream", g.from.Upstream).Msg("the saved broker addresses belong to another cluster: they are forgotten, and their connections closed")
+		t.cfg.Rerouted()
+		t.saveNodes()
 	case firstCluster:
-		s.saveNodes()
+		t.saveNodes()
 	}
-	s.members.Store(&brokers)
+	t.members.Store(&brokers)
 	return nil
 }
-
-// closeRerouted closes the connections whose port now leads to another broker. Their clients connect again.
-func (s *Server) closeRerouted() {
-	s.reroutes.Add(1)
-	s.mu.Lock()
-	conns := slices.Collect(maps.Keys(s.conns))
-	s.mu.Unlock()
-	for _, c := range conns {
-		if s.rerouted(c) {
-			c.fail(errRerouted)
-		}
-	}
-}
-
-func (s *Server) rerouted(c *conn) bool { return !slices.Contains(s.targets(c.on), c.broker.addr) }

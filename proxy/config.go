@@ -83,3 +83,30 @@ func Defaults() Config {
 		Log:             zerolog.Nop(),
 	}
 }
+
+// ClientTLS configures TLS with clients.
+type ClientTLS struct {
+	Certs    *ListenerCerts
+	Rules    PrincipalRules // derive a client's name from its certificate; nil: the whole subject
+	Optional bool           // clients may also connect without TLS, on the same port
+}
+
+// ConnectionLimits limits the connections of clients. A limit of zero is off.
+type ConnectionLimits struct {
+	Total        int // including those in their TLS handshake
+	PerAddress   int // for each IP address of a client
+	PerPrincipal int // for each name that a certificate or a login has proven
+	PerSecond    int // new connections; as many may come at once
+}
+
+// SNI serves all brokers on the bootstrap listener. The server name in a client's TLS handshake chooses the broker.
+type SNI struct {
+	Domain string // clients start at bootstrap.Domain, and are told broker-ID.Domain
+	Port   int    // the port that clients are told; 0: that of the listener
+}
+
+// BootstrapHost returns the name that clients start at.
+func (n SNI) BootstrapHost() string { return domain(n.Domain).BootstrapHost() }
+
+// BrokerHost returns the name that clients are told for a broker.
+func (n SNI) BrokerHost(id int32) string { return domain(n.Domain).BrokerHost(id) }

@@ -10,7 +10,6 @@ import (
 	"net"
 	"os"
 	"runtime"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -302,9 +301,6 @@ func TestReadyByNode(t *testing.T) {
 	serve(t, s)
 	testkit.Eventually(t, "ready", func() bool { return s.Ready() == nil })
 	alive.Close()
-	if s.reachesNode() {
-		t.Error("a node is reached that is not there")
-	}
 }
 
 func descriptors(t *testing.T) int {
@@ -407,19 +403,4 @@ func TestClientResetsWhileItsRequestWaitsForRoom(t *testing.T) {
 		c.Close()
 		testkit.Eventually(t, "the connection's end", func() bool { return s.open() == 0 })
 	})
-}
-
-// The time since an upstream was last reached does not depend on changes of the system clock.
-func TestReachedIgnoresSystemClock(t *testing.T) {
-	t.Parallel()
-	s := start(t, Config{Upstream: []string{script(t, answering(echo))}}, nil)
-	s.reached.Store(nil)
-	told(dial(t, s), opaque(1, 10))
-	at := s.reached.Load()
-	if at == nil || !strings.Contains(at.String(), " m=") {
-		t.Error(at)
-	}
-	if err := s.Ready(); err != nil {
-		t.Error(err)
-	}
 }

@@ -8,17 +8,12 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// ConnectionLimits limits the connections of clients. A limit of zero is off.
-type ConnectionLimits struct {
-	Total        int // including those in their TLS handshake
-	PerAddress   int // for each IP address of a client
-	PerPrincipal int // for each name that a certificate or a login has proven
-	PerSecond    int // new connections; as many may come at once
-}
+// connectionLimits limits the connections of clients. A limit of zero is off. proxy.ConnectionLimits describes the fields.
+type connectionLimits struct{ Total, PerAddress, PerPrincipal, PerSecond int }
 
 // connectionLimiter counts the open connections.
 type connectionLimiter struct {
-	limits ConnectionLimits
+	limits connectionLimits
 	rate   *rate.Limiter
 
 	mu         sync.Mutex
@@ -28,8 +23,8 @@ type connectionLimiter struct {
 }
 
 // newConnectionLimiter returns nil, which admits everybody, if all limits are off.
-func newConnectionLimiter(limits ConnectionLimits) *connectionLimiter {
-	if limits == (ConnectionLimits{}) {
+func newConnectionLimiter(limits connectionLimits) *connectionLimiter {
+	if limits == (connectionLimits{}) {
 		return nil
 	}
 	return &connectionLimiter{limits: limits, rate: rate.NewLimiter(rate.Limit(limits.PerSecond), limits.PerSecond),
@@ -82,6 +77,7 @@ func (p *permit) setPrincipal(name string) error {
 	return nil
 }
 
+// release stops counting the connection.
 func (p *permit) release() {
 	if p == nil {
 		return
@@ -94,19 +90,18 @@ func (p *permit) release() {
 	decrement(l.principals, p.principal)
 }
 
-// limitPrincipal applies the limit after the broker has answered a step of a login.
-func (c *conn) limitPrincipal() error {
-	err := c.permit.setPrincipal(c.principal.Load().Name)
-	if err != nil {
-		c.srv.metrics.refused.WithLabelValues(refusalReason(err)).Inc()
-	}
-	return err
-}
-
 func atLimit(n, limit int) bool { return limit > 0 && n >= limit }
 
 func decrement[K comparable](counts map[K]int, key K) {
 	if counts[key]--; counts[key] <= 0 {
 		delete(counts, key)
 	}
+}
+
+// Counted returns how many connections, addresses and names the limits keep count of. Tests use it to find leaks.
+func (c *controller) Counted() int {
+	l := c.limiter
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.total + len(l.addresses) + len(l.principals)
 }

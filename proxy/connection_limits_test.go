@@ -27,8 +27,8 @@ func TestConnectionLimitsByAddress(t *testing.T) {
 func wantNoPermits(t *testing.T, s *Server) {
 	t.Helper()
 	s.Shutdown(t.Context())
-	if l := s.limiter; l.total != 0 || len(l.addresses)+len(l.principals) != 0 {
-		t.Errorf("still counted: %d, %v, %v", l.total, l.addresses, l.principals)
+	if n := s.admission.Counted(); n != 0 {
+		t.Errorf("%d connections, addresses and names are still counted", n)
 	}
 }
 

@@ -23,8 +23,8 @@ const (
 // discovery decides whether the id in a server name is that of a broker. A client may have got the name from another
 // replica, so no answer need have shown the broker to this one.
 type discovery struct {
-	srv    *Server
-	probes *rate.Limiter
+	topology *topology
+	probes   *rate.Limiter
 
 	mu          sync.Mutex
 	next        chan struct{} // closed at the end of the refresh that has not begun yet; nil: there is none
@@ -34,30 +34,30 @@ type discovery struct {
 	refreshing sync.Mutex // held during a refresh and the pause after it
 }
 
-func newDiscovery(s *Server) *discovery {
-	return &discovery{srv: s, probes: rate.NewLimiter(patternProbesPerSecond, maxUnconfirmedBrokers), unconfirmed: map[int32]bool{}}
+func newDiscovery(t *topology) *discovery {
+	return &discovery{topology: t, probes: rate.NewLimiter(patternProbesPerSecond, maxUnconfirmedBrokers), unconfirmed: map[int32]bool{}}
 }
 
 // route returns the route to a broker, or the reason why the id does not count as one.
 func (d *discovery) route(id int32) (*route, error) {
-	s := d.srv
+	t := d.topology
 	if r := d.known(id); r != nil {
 		return r, nil
 	}
 	if done := d.startRefresh(); done != nil {
 		select {
 		case <-done:
-		case <-time.After(s.cfg.DialTimeout):
+		case <-time.After(t.cfg.DialTimeout):
 		}
 	}
 	switch r := d.known(id); {
 	case r != nil:
 		return r, nil
-	case s.answersMetadata.Load():
+	case t.answersMetadata.Load():
 		return nil, errors.New("the cluster does not list this broker")
-	case s.cfg.HostPattern == "":
+	case t.cfg.HostPattern == "":
 		return nil, errors.New("no answer has named this broker yet (set upstream.host_pattern or upstream.nodes)")
-	case s.listed.Load() != nil && !idInHostName(s.cfg.HostPattern):
+	case t.listed.Load() != nil && !idInHostName(t.cfg.HostPattern):
 		return nil, errors.New("no answer has named this broker yet")
 	}
 	return d.byPattern(id)
@@ -66,11 +66,11 @@ func (d *discovery) route(id int32) (*route, error) {
 // known returns the route to a broker, or nil. If we can ask the cluster, a broker that has left it does not count:
 // another machine may have its address by now.
 func (d *discovery) known(id int32) *route {
-	s := d.srv
-	if members := s.members.Load(); members != nil && s.answersMetadata.Load() && s.cfg.Nodes[id] == "" && (*members)[id] == "" {
+	t := d.topology
+	if members := t.members.Load(); members != nil && t.answersMetadata.Load() && t.cfg.Nodes[id] == "" && (*members)[id] == "" {
 		return nil
 	}
-	return s.node(id)
+	return t.node(id)
 }
 
 // startRefresh schedules a Metadata request, and returns a channel that is closed after it. All callers until it begins
@@ -80,32 +80,32 @@ func (d *discovery) startRefresh() <-chan struct{} {
 	defer d.mu.Unlock()
 	if d.next == nil && time.Since(d.refused) >= refusedRefreshInterval {
 		d.next = make(chan struct{})
-		d.srv.work.Go(d.refresh)
+		d.topology.cfg.Work.Go(d.refresh)
 	}
 	return d.next
 }
 
 func (d *discovery) refresh() {
-	s := d.srv
+	t := d.topology
 	d.refreshing.Lock()
 	defer d.refreshing.Unlock()
 	d.mu.Lock()
 	done := d.next
 	d.next = nil
 	d.mu.Unlock()
-	reached := s.askAny(s.cfg.Upstream, true) == nil || s.askAny(d.knownAddresses(), true) == nil
-	if reached && !s.answersMetadata.Load() {
+	reached := t.askAny(t.cfg.Upstream, true) == nil || t.askAny(d.knownAddresses(), true) == nil
+	if reached && !t.answersMetadata.Load() {
 		d.mu.Lock()
 		d.refused = time.Now()
 		d.mu.Unlock()
 	}
 	close(done)
-	s.sleep(refreshInterval)
+	t.sleep(refreshInterval)
 }
 
 func (d *discovery) knownAddresses() (all []string) {
-	for _, id := range d.srv.nodes.ids() {
-		if addr, ok := d.srv.nodes.addr(id); ok && d.known(id) != nil {
+	for _, id := range d.topology.nodes.ids() {
+		if addr, ok := d.topology.nodes.addr(id); ok && d.known(id) != nil {
 			all = append(all, addr)
 		}
 	}
@@ -118,8 +118,8 @@ func (d *discovery) byPattern(id int32) (*route, error) {
 	if !d.probes.Allow() {
 		return nil, errors.New("clients ask for too many unknown brokers")
 	}
-	addr, _ := d.srv.nodes.addr(id)
-	if err := d.srv.ask(addr, false); err != nil {
+	addr, _ := d.topology.nodes.addr(id)
+	if err := d.topology.ask(addr, false); err != nil {
 		return nil, fmt.Errorf("upstream.host_pattern leads to no broker: %w", err)
 	}
 	d.mu.Lock()
@@ -128,7 +128,7 @@ func (d *discovery) byPattern(id int32) (*route, error) {
 		return nil, fmt.Errorf("upstream.host_pattern has already led to %d brokers", maxUnconfirmedBrokers)
 	}
 	d.unconfirmed[id] = true
-	return d.srv.openRoute(id), nil
+	return d.topology.openRoute(id), nil
 }
 
 // idInHostName reports whether a pattern makes only DNS names. Those exist only for brokers, while the next port or IP

@@ -79,8 +79,8 @@ func (s *Server) close() <-chan struct{} {
 	s.mu.Lock()
 	s.stopped = true
 	s.mu.Unlock()
-	s.closeListeners()
-	s.stop()
+	s.stop() // first, so that no listener is opened afterwards
+	s.topology.closeListeners()
 	idle := make(chan struct{})
 	go func() {
 		s.work.Wait()

@@ -7,32 +7,37 @@ import (
 
 // guide tells an edited answer which broker addresses to use, and learns addresses from it.
 type guide struct {
-	srv  *Server
-	told *advertised  // addresses set for this connection; nil: none
-	from *policy.Conn // the connection that the answer came over
+	topology *topology
+	told     *advertised  // addresses set for this connection; nil: none
+	from     *policy.Conn // the connection that the answer came over
+}
+
+// Guide returns the guide for an answer that has come over a connection. told may be nil.
+func (t *topology) Guide(from *policy.Conn, told *advertised) guide {
+	return guide{topology: t, told: told, from: from}
 }
 
 // Meet learns a broker's address before any address is replaced. A table must not send the client to a broker that
 // comes later in the same answer.
 func (g *guide) Meet(id int32, host string, port int32) {
 	if g.told != nil && host != "" {
-		g.srv.learn(id, host, port)
+		g.topology.learn(id, host, port)
 	}
 }
 
 // Locate returns the address that the client is told for a broker, or false if there is none.
 func (g *guide) Locate(id int32, host string, port int32) (string, int32, bool) {
-	host, port, ok := g.srv.advertise(id, host, port)
+	host, port, ok := g.topology.advertise(id, host, port)
 	if !ok || g.told == nil {
 		return host, port, ok
 	}
 	without := policy.Endpoint{Host: host, Port: port}
 	e := g.told.of(id, without)
-	if e != without && g.srv.nodes.upstream(e) { // this answer may have shown that the address is a broker's own
+	if e != without && g.topology.IsBroker(e) { // this answer may have shown that the address is a broker's own
 		e = without
 	}
 	return e.Host, e.Port, true
 }
 
 // Name learns the name of a topic.
-func (g *guide) Name(id codec.UUID, topic string) { g.srv.names.add(id, topic) }
+func (g *guide) Name(id codec.UUID, topic string) { g.topology.names.add(id, topic) }

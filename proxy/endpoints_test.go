@@ -27,6 +27,7 @@ func stub(t testing.TB, cfg Config) *Server {
 	}
 	cfg.Bootstrap, cfg.Advertise = "127.0.0.1:0", "proxy.test"
 	cfg.BrokerPortsBase = taken.Addr().(*net.TCPAddr).Port - 7
+	cfg.BrokerPorts = anyPorts
 	s, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -35,13 +36,23 @@ func stub(t testing.TB, cfg Config) *Server {
 		s.Shutdown(context.Background())
 		taken.Close()
 	})
-	for id := range int32(3) {
-		if s.routes[id+1], err = s.listen(id+1, fmt.Sprint("broker-", id+1), "127.0.0.1:0"); err != nil {
-			t.Fatal(err)
-		}
-	}
+	openThree(t, s)
 	return s
 }
+
+// anyPorts gives nodes 1 to 3 any free port.
+var anyPorts = map[int32]int{1: 0, 2: 0, 3: 0}
+
+func openThree(t testing.TB, s *Server) {
+	for id := range anyPorts {
+		if s.topology.openRoute(id) == nil {
+			t.Fatalf("node %d has no port", id)
+		}
+	}
+}
+
+// node returns the route to a broker, or nil.
+func (s *Server) node(id int32) *route { return s.topology.node(id) }
 
 // stubConn returns a connection without sockets.
 func stubConn(s *Server) *conn { return connOver(s, idle{}, idle{}) }

@@ -3,6 +3,7 @@ package proxy
 import (
 	"errors"
 
+	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
@@ -10,13 +11,11 @@ import (
 // Protocol errors. Each one closes the connection, is counted by its reason, and names the rule that was broken.
 var (
 	errTooLarge  = errors.New("frame larger than the limit")
-	errNotKafka  = errors.New("not the Kafka protocol")
 	errOutOfStep = errors.New("answer does not match a request")
 	errUnread    = errors.New("cannot read an answer that may contain broker addresses")
 	errVersion   = errors.New("request uses a version that was not offered")
 	errSASL      = errors.New("SaslHandshake v0 with an unknown mechanism (protocol.sasl_v0)")
 	errPolicy    = errors.New("closed by a policy")
-	errRerouted  = errors.New("the port now leads to another broker or cluster")
 	errParted    = errors.New("closed for the shutdown: the connection was idle")
 	errDrained   = errors.New("still open at the end of the drain (drain.timeout, or a second signal)")
 )
@@ -27,7 +26,7 @@ var reasons = []struct {
 	name string
 }{
 	{errUnread, "unreadable_answer"}, {relay.ErrBadFrame, "frame"}, {errTooLarge, "frame_limit"}, {relay.ErrBuffered, "buffer_limit"}, {relay.ErrSlow, "slow"}, {errNotKafka, "not_kafka"},
-	{errOutOfStep, "correlation"}, {errVersion, "version"}, {errSASL, "sasl_v0"}, {errIdentity, "identity"}, {errDrained, "drained"}, {errParted, "parted"}, {frames.ErrDecision, "decision"}, {errPolicy, "policy"},
+	{errOutOfStep, "correlation"}, {errVersion, "version"}, {errSASL, "sasl_v0"}, {certs.ErrIdentity, "identity"}, {errDrained, "drained"}, {errParted, "parted"}, {frames.ErrDecision, "decision"}, {errPolicy, "policy"},
 	{errRerouted, "rerouted"}, {errPrincipalLimit, "principal_limit"},
 }
 

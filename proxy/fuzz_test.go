@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"reflect"
 	"slices"
@@ -48,14 +49,12 @@ func FuzzResponses(f *testing.F) {
 			f.Add(uint8(i), uint8(g.Version), g.Bytes)
 		}
 	})
-	s := unmappable(f)
-	for id := range int32(3) {
-		r, err := s.listen(id+1, "broker", "127.0.0.1:0")
-		if err != nil {
-			f.Fatal(err)
-		}
-		s.routes[id+1] = r
+	s, err := New(Config{Bootstrap: "127.0.0.1:0", Advertise: "proxy.test", BrokerPortsBase: 65536, BrokerPorts: anyPorts})
+	if err != nil {
+		f.Fatal(err)
 	}
+	f.Cleanup(func() { s.Shutdown(context.Background()) })
+	openThree(f, s)
 	ports := map[int64]bool{-1: true}
 	for id := range int32(4) {
 		if r := s.node(id); r != nil {

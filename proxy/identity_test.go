@@ -334,17 +334,12 @@ func TestStalledHandshakes(t *testing.T) {
 	t.Parallel()
 	i := newIdentities(t)
 	s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Log: zerolog.New(new(heard)), HeaderTimeout: time.Minute,
-		ClientTLS: i.clients(certs.ServerOptions{})}, nil)
+		ConnectionLimits: ConnectionLimits{Total: 1000}, ClientTLS: i.clients(certs.ServerOptions{})}, nil)
 	for n := range 3 * handshakesEach {
 		c := dial(t, s)
 		c.Write([]byte("\x16\x03\x01\x01\x00\x01")[:n%7]) // the beginning of a ClientHello
 	}
-	testkit.Eventually(t, "all have come", func() bool {
-		s.handshakes.mu.Lock()
-		defer s.handshakes.mu.Unlock()
-		d := s.handshakes.of["127.0.0.1"]
-		return d != nil && d.users == 3*handshakesEach
-	})
+	testkit.Eventually(t, "all have come", func() bool { return s.admission.Counted() > 3*handshakesEach })
 	if _, err := reach(t, s, i.as(), opaque(1, 0)); err != nil {
 		t.Error(err)
 	}

@@ -81,8 +81,8 @@ func start(t *testing.T, cfg Config, src source) *Server {
 	if src != nil {
 		src(s)
 	}
-	s.calm = time.Hour // prevents connections by the prober, because scripted brokers count their connections
-	s.reached.Store(new(time.Now()))
+	s.topology.calm = time.Hour // prevents connections by the prober, because scripted brokers count their connections
+	s.topology.NoteReached()
 	serve(t, s)
 	return s
 }

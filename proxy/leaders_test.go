@@ -260,7 +260,8 @@ func leaderMoves(t *testing.T, moves int, endpoints []policy.EndpointMember) {
 	t.Logf("%d moves, %d records, answers with addresses: Produce %d, Fetch %d, ShareFetch %d, ShareAcknowledge %d", moved, settled.Load(),
 		hints[0].Load(), hints[1].Load(), hints[78].Load(), hints[79].Load())
 	ours := map[string]bool{}
-	for id, r := range s.routes {
+	for _, l := range s.topology.Listeners() {
+		id, r := l.route.node, l.route
 		addr := r.told.String()
 		if endpoints != nil && id != bootstrapNode {
 			addr = fmt.Sprintf("%d.zone:%d", id, r.told.Port)

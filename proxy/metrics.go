@@ -1,8 +1,6 @@
 package proxy
 
 import (
-	"maps"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -70,7 +68,7 @@ func newMetrics(s *Server) *metrics {
 		}),
 		unserved: prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_brokers_unserved",
 			Help: "Brokers of the cluster that clients do not see, because the proxy has no port for them."}, func() float64 {
-			ids, _ := s.unserved()
+			ids, _ := s.topology.unserved()
 			return float64(len(ids))
 		}),
 		frames: &frameCollector{srv: s},
@@ -93,7 +91,6 @@ func (m *metrics) begin(policies *policy.Chain) {
 	for _, name := range refusals {
 		m.refused.WithLabelValues(name)
 	}
-	m.total.WithLabelValues("client", "accept_error")
 	m.total.WithLabelValues("client", "tls_error")
 	m.total.WithLabelValues("broker", "dial_error")
 	policies.Failures(func(name string, done policy.FailureMode) { m.failures.WithLabelValues(name, done.String()) })
@@ -153,7 +150,19 @@ func count(table *[countedKeys + 1][countedVersions]atomic.Uint64, key, version 
 }
 
 // frameCollector turns the counts of all routes into metrics when Prometheus scrapes them.
-type frameCollector struct{ srv *Server }
+type frameCollector struct {
+	srv    *Server
+	routes sync.Map // *counts by route, from its first connection on
+}
+
+// of returns the counts of a route.
+func (f *frameCollector) of(r *route) *counts {
+	known, ok := f.routes.Load(r)
+	if !ok {
+		known, _ = f.routes.LoadOrStore(r, new(counts))
+	}
+	return known.(*counts)
+}
 
 var (
 	frameLabels   = []string{"listener", "node_id", "api", "api_version", "decoded", "answered_by"}
@@ -171,13 +180,11 @@ func (f *frameCollector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (f *frameCollector) Collect(ch chan<- prometheus.Metric) {
-	f.srv.mu.Lock()
-	routes := slices.Collect(maps.Values(f.srv.routes))
-	f.srv.mu.Unlock()
-	for _, r := range routes {
-		f.table(ch, requestsDesc, r, &r.counts.requests)
-		f.table(ch, forwardedDesc, r, &r.counts.forwarded)
-		f.table(ch, responsesDesc, r, &r.counts.responses)
+	for key, value := range f.routes.Range {
+		r, c := key.(*route), value.(*counts)
+		f.table(ch, requestsDesc, r, &c.requests)
+		f.table(ch, forwardedDesc, r, &c.forwarded)
+		f.table(ch, responsesDesc, r, &c.responses)
 	}
 }
 

@@ -7,16 +7,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
-	"github.com/ackproxy/ackproxy/policy"
 )
 
 // nothingBound fails the test if one of the ports is still in use.
@@ -43,9 +41,10 @@ func TestStateFileServesNodesAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	guide := s.topology.Guide(nil, nil)
 	for id, addr := range map[int32]string{2: first, 5: second} {
 		to, _ := net.ResolveTCPAddr("tcp", addr)
-		if host, port, ok := s.advertise(id, "127.0.0.1", int32(to.Port)); !ok || host != "127.0.0.1" || int(port) != base+1+int(id) {
+		if host, port, ok := guide.Locate(id, "127.0.0.1", int32(to.Port)); !ok || host != "127.0.0.1" || int(port) != base+1+int(id) {
 			t.Fatal(host, port, ok)
 		}
 	}
@@ -104,97 +103,6 @@ func TestUnusableState(t *testing.T) {
 	nothingBound(t, port)
 }
 
-// A full disk does not prevent a start. The proxy keeps the nodes that it knows.
-func TestStateDiskFull(t *testing.T) {
-	createTemp = func(dir, _ string) (*os.File, error) {
-		return nil, &os.PathError{Op: "open", Path: dir, Err: syscall.ENOSPC}
-	}
-	defer func() { createTemp = os.CreateTemp }()
-	dir, log := t.TempDir(), new(heard)
-	known := `{"version":1,"nodes":{"7":"kafka-7.example:9092"}}`
-	os.WriteFile(filepath.Join(dir, "nodes.json"), []byte(known), 0o600)
-	s, err := New(Config{Bootstrap: "127.0.0.1:0", StateDir: dir, Log: zerolog.New(log)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Shutdown(context.Background())
-	if s.node(7) == nil || !strings.Contains(log.String(), "disk of state.dir is full") {
-		t.Errorf("%+v\n%s", s.Listeners(), log)
-	}
-	if left, _ := os.ReadFile(filepath.Join(dir, "nodes.json")); string(left) != known {
-		t.Errorf("the state is %q", left)
-	}
-}
-
-// If the disk is slow to save the state file, no request waits for it, and many new brokers cause only a few writes.
-func TestStateDiskHangs(t *testing.T) {
-	const brokers = 300
-	m := kmsg.NewPtrMetadataResponse()
-	m.SetVersion(9)
-	for id := range int32(brokers) {
-		b := kmsg.NewMetadataResponseBroker()
-		b.NodeID, b.Host, b.Port = id, fmt.Sprint("kafka-", id, ".example"), 9092
-		m.Brokers = append(m.Brokers, b)
-	}
-	s := start(t, Config{Upstream: []string{script(t, answering(func(f []byte) []byte { return reply(m, idOf(f, false)) }))}, StateDir: t.TempDir()}, nil)
-	written := make(chan struct{})
-	var files atomic.Int64
-	createTemp = func(dir, pattern string) (*os.File, error) {
-		files.Add(1)
-		<-written
-		return os.CreateTemp(dir, pattern)
-	}
-	defer func() { createTemp = os.CreateTemp }()
-	c := dial(t, s)
-	c.SetDeadline(time.Now().Add(20 * time.Second))
-	c.Write(request(kmsg.NewPtrMetadataRequest(), 9, 1))
-	f, err := readFrame(c)
-	close(written)
-	got := kmsg.NewPtrMetadataResponse()
-	got.SetVersion(9)
-	if err != nil || got.ReadFrom(f[9:]) != nil || len(got.Brokers) != brokers {
-		t.Errorf("%v, %d brokers", err, len(got.Brokers))
-	}
-	c.Close()
-	if err := s.Shutdown(t.Context()); err != nil {
-		t.Error(err)
-	}
-	text, err := os.ReadFile(s.nodes.file)
-	if err != nil || strings.Count(string(text), ".example:9092") != brokers || files.Load() > 3 {
-		t.Errorf("%q, %v, written %d times", text, err, files.Load())
-	}
-}
-
-// If upstream.bootstrap has two listeners of a broker, answers name the broker at two addresses in turn. The proxy then
-// stays with the latest new address. If the broker has really moved back, the proxy uses the earlier address once the
-// other one is no longer named.
-func TestNodeWithTwoListeners(t *testing.T) {
-	t.Parallel()
-	s, err := New(Config{Bootstrap: "127.0.0.1:0", StateDir: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Shutdown(context.Background())
-	for range 5 {
-		for _, port := range []int32{9092, 9093, 9094} {
-			if _, _, ok := s.advertise(1, "kafka.example", port); !ok {
-				t.Error("not mapped")
-			}
-		}
-	}
-	if addr, _ := s.nodes.addr(1); addr != "kafka.example:9094" || s.nodes.generation.Load() != 3 {
-		t.Errorf("at %s after %d changes", addr, s.nodes.generation.Load())
-	}
-	if !s.nodes.upstream(policy.Endpoint{Host: "kafka.example", Port: 9092}) {
-		t.Error("its other listener is taken for nobody's")
-	}
-	s.nodes.past[1].named.Store(new(time.Now().Add(-2 * settled)))
-	s.advertise(1, "kafka.example", 9092)
-	if addr, _ := s.nodes.addr(1); addr != "kafka.example:9092" {
-		t.Errorf("at %s, where it was", addr)
-	}
-}
-
 // If another program uses a broker's port, the proxy still starts, and serves the other brokers. It binds the port once
 // it is free.
 func TestPortInUse(t *testing.T) {
@@ -217,45 +125,10 @@ func TestPortInUse(t *testing.T) {
 	if _, err := New(cfg); err == nil || !strings.Contains(err.Error(), "listen.bootstrap") {
 		t.Errorf("a second one on the same port: %v", err)
 	}
-	s.calm = time.Millisecond
+	s.topology.calm = time.Millisecond
 	serve(t, s)
 	taken.Close()
 	testkit.Eventually(t, "the port is bound", func() bool { return s.node(3) != nil })
-}
-
-// A broker without a valid port is left out of answers. It does not prevent a start.
-func TestNodeBeyondLastPort(t *testing.T) {
-	t.Parallel()
-	cfg := Config{Bootstrap: "127.0.0.1:0", BrokerPortsBase: 60000, StateDir: t.TempDir(), Nodes: map[int32]string{5536: "static:1"}}
-	for range 2 {
-		s, err := New(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, id := range []int32{5536, 2147483647} {
-			if _, _, ok := s.advertise(id, "far.example", 9092); ok {
-				t.Errorf("node %d is mapped", id)
-			}
-		}
-		s.Shutdown(context.Background())
-	}
-}
-
-func TestPrecedence(t *testing.T) {
-	t.Parallel()
-	n := &nodes{static: map[int32]string{1: "static:1"}, pattern: "kafka-{id}.{id}:9092", learnt: map[int32]string{1: "learnt:1", 2: "learnt:2", 3: "learnt:3"}}
-	for id, want := range map[int32]string{1: "static:1", 2: "kafka-2.2:9092", 7: "kafka-7.7:9092"} {
-		if addr, ok := n.addr(id); !ok || addr != want {
-			t.Errorf("node %d at %q, want %q", id, addr, want)
-		}
-	}
-	n.pattern = ""
-	if addr, ok := n.addr(3); !ok || addr != "learnt:3" {
-		t.Errorf("%q %v", addr, ok)
-	}
-	if addr, ok := n.addr(7); ok {
-		t.Errorf("node 7 at %q, of which nobody told", addr)
-	}
 }
 
 // If an answer names a broker at a new address, new connections go there. The broker's port on the proxy stays the
@@ -301,25 +174,26 @@ func TestNodeMoves(t *testing.T) {
 	}
 }
 
-// If the state directory disappears and cannot be created again, the proxy logs it and continues to rewrite answers.
-func TestStateLost(t *testing.T) {
+// If the proxy is configured with its own listener as upstream, under any name, it does not connect to itself.
+func TestDialsItself(t *testing.T) {
 	t.Parallel()
-	log := new(heard)
-	dir := t.TempDir()
-	s, err := New(Config{Bootstrap: "127.0.0.1:0", StateDir: filepath.Join(dir, "state"), Log: zerolog.New(log)})
+	port := testkit.Ports(t, 1)
+	s, err := New(Config{Bootstrap: fmt.Sprint("127.0.0.1:", port), Upstream: []string{fmt.Sprint("localhost:", port)}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Shutdown(context.Background())
-	os.RemoveAll(filepath.Join(dir, "state"))
-	os.WriteFile(filepath.Join(dir, "state"), nil, 0o600)
-	for range 3 {
-		if _, port, ok := s.advertise(4, "kafka-4.example", 9092); !ok || port != s.node(4).told.Port {
-			t.Error("the node is not mapped")
+	s.topology.calm = time.Hour
+	s.topology.NoteReached()
+	serve(t, s)
+	if c, err := net.Dial("tcp", s.Addr()); err == nil { // fails if the connection is reset at once
+		defer c.Close()
+		c.SetDeadline(time.Now().Add(time.Minute))
+		if p, err := closedBy(c); err != nil || len(p) != 0 {
+			t.Errorf("%v %q", err, p)
 		}
 	}
-	s.Shutdown(context.Background())
-	if n := strings.Count(log.String(), "cannot write the state file"); n != 1 {
-		t.Errorf("%d lines: %s", n, log)
+	testkit.Eventually(t, "the refusal", func() bool { return testutil.ToFloat64(s.metrics.total.WithLabelValues("broker", "dial_error")) > 0 })
+	if n := testutil.ToFloat64(s.metrics.total.WithLabelValues("broker", "ok")); n != 0 {
+		t.Errorf("connected to itself %v times", n)
 	}
 }

@@ -10,17 +10,17 @@ import (
 
 // ports is the mode in which each broker has its own port. The port depends only on the broker's id, so it is the same
 // on every replica and after every restart. With a base of 0, any free port is taken.
-type ports struct{ srv *Server }
+type ports struct{ topology *topology }
 
 const portHint = "give the broker a port in listen.broker_ports.nodes, or change listen.broker_ports.base"
 
 func (p ports) endpoint(id int32) (policy.Endpoint, error) {
-	e, port := policy.Endpoint{Host: p.srv.cfg.Advertise}, p.srv.cfg.BrokerPortsBase
-	if own, ok := p.srv.cfg.BrokerPorts[id]; ok {
+	e, port := policy.Endpoint{Host: p.topology.cfg.Advertise}, p.topology.cfg.BrokerPortsBase
+	if own, ok := p.topology.cfg.BrokerPorts[id]; ok {
 		port = own
 	} else if port != 0 {
 		port += int(id)
-		for other, taken := range p.srv.cfg.BrokerPorts {
+		for other, taken := range p.topology.cfg.BrokerPorts {
 			if taken == port {
 				return e, fmt.Errorf("node %d: port %d belongs to node %d (%s)", id, port, other, portHint)
 			}
@@ -39,14 +39,10 @@ func (p ports) open(id int32) (*route, error) {
 		return nil, err
 	}
 	// The configured host may be a name. An event loop calls this, and must not wait for DNS.
-	host, _, _ := net.SplitHostPort(p.srv.listeners[p.srv.routes[bootstrapNode].told.Port].Addr().String())
-	r, err := p.srv.listen(id, "broker-"+strconv.Itoa(int(id)), net.JoinHostPort(host, strconv.Itoa(int(e.Port))))
+	host, _, _ := net.SplitHostPort(p.topology.listeners[p.topology.routes[bootstrapNode].told.Port].Addr().String())
+	r, err := p.topology.listen(id, "broker-"+strconv.Itoa(int(id)), net.JoinHostPort(host, strconv.Itoa(int(e.Port))))
 	if err != nil {
 		err = fmt.Errorf("%w (%s)", err, portHint)
 	}
 	return r, err
 }
-
-func (p ports) route(l *listener, _ net.Conn) (*route, error) { return l.route, nil }
-
-func (p ports) unreachable(*route) {}

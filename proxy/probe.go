@@ -27,61 +27,61 @@ const maxProbeAnswer = 1 << 20
 //
 // If list is set, the first probe asks for the brokers too. Later ones do so only while no broker can be served,
 // because a broker that requires a login counts the question as a failed one.
-func (s *Server) probe(list bool) {
+func (t *topology) probe(list bool) {
 	wait, down := 100*time.Millisecond, false
-	for s.ctx.Err() == nil {
-		s.openRoutes()
-		list = list || s.servesBrokers() != nil
-		if at := s.reached.Load(); list || at == nil || time.Since(*at) >= s.calm {
-			err := s.askAny(s.cfg.Upstream, list)
-			s.unreached.Store(&err)
+	for t.ctx.Err() == nil {
+		t.openRoutes()
+		list = list || t.servesBrokers() != nil
+		if at := t.reached.Load(); list || at == nil || time.Since(*at) >= t.calm {
+			err := t.askAny(t.cfg.Upstream, list)
+			t.unreached.Store(&err)
 			switch {
 			case err == nil:
 				list = false
-			case s.ctx.Err() != nil:
+			case t.ctx.Err() != nil:
 				return
-			case s.reachesNode():
-				if !s.quiet("bootstrap", "probe") {
-					s.log.Warn().Err(err).Msg("bootstrap brokers not reached, but others are: connected clients are served, new clients are refused")
+			case t.reachesNode():
+				if !t.cfg.Quiet("bootstrap", "probe") {
+					t.cfg.Log.Warn().Err(err).Msg("bootstrap brokers not reached, but others are: connected clients are served, new clients are refused")
 				}
 			default:
 				if !down {
-					s.log.Warn().Err(err).Msg("upstream not reached, trying again")
+					t.cfg.Log.Warn().Err(err).Msg("upstream not reached, trying again")
 				}
 				down = true
-				s.sleep(wait)
+				t.sleep(wait)
 				wait = min(2*wait, 5*time.Second)
 				continue
 			}
 		}
 		if down {
-			s.log.Info().Msg("upstream reached")
+			t.cfg.Log.Info().Msg("upstream reached")
 		}
 		wait, down = 100*time.Millisecond, false
-		s.sleep(s.calm)
+		t.sleep(t.calm)
 	}
 }
 
 // reachesNode reports whether the proxy can reach a known broker that is not a bootstrap broker. If all bootstrap
 // brokers are down, the others can still be served. The proxy has to stay ready for that, or no client would be sent to
 // it.
-func (s *Server) reachesNode() bool {
-	return slices.ContainsFunc(s.nodes.ids(), func(id int32) bool {
-		addr, _ := s.nodes.addr(id)
-		return !s.nodes.isBootstrap(addr) && s.askAny([]string{addr}, false) == nil
+func (t *topology) reachesNode() bool {
+	return slices.ContainsFunc(t.nodes.ids(), func(id int32) bool {
+		addr, _ := t.nodes.addr(id)
+		return !t.nodes.isBootstrap(addr) && t.askAny([]string{addr}, false) == nil
 	})
 }
 
 // askAny asks the brokers in turn, until one answers.
-func (s *Server) askAny(addrs []string, list bool) (failed error) {
+func (t *topology) askAny(addrs []string, list bool) (failed error) {
 	if len(addrs) == 0 {
 		return errors.New("upstream.bootstrap is empty")
 	}
-	first := int(s.turn.Add(1))
+	first := int(t.turn.Add(1))
 	for i := range addrs {
-		err := s.ask(addrs[(first+i)%len(addrs)], list)
+		err := t.ask(addrs[(first+i)%len(addrs)], list)
 		if err == nil {
-			s.reached.Store(new(time.Now()))
+			t.NoteReached()
 			return nil
 		}
 		failed = errors.Join(failed, err)
@@ -90,69 +90,66 @@ func (s *Server) askAny(addrs []string, list bool) (failed error) {
 }
 
 // ask sends ApiVersions, which brokers answer without a login. With list, it sends Metadata too.
-func (s *Server) ask(addr string, list bool) error {
+func (t *topology) ask(addr string, list bool) error {
 	from := &policy.Conn{Upstream: addr, Opened: time.Now()}
-	socket, err := s.dialer().DialContext(s.ctx, "tcp", addr)
+	socket, err := t.dialer().DialContext(t.ctx, "tcp", addr)
 	if err != nil {
 		return err
 	}
 	defer socket.Close()
-	defer context.AfterFunc(s.ctx, func() { socket.Close() })()
-	socket.SetDeadline(time.Now().Add(s.cfg.DialTimeout))
+	defer context.AfterFunc(t.ctx, func() { socket.Close() })()
+	socket.SetDeadline(time.Now().Add(t.cfg.DialTimeout))
 	c := socket
-	if s.cfg.BrokerTLS != nil {
+	if t.cfg.BrokerTLS != nil {
 		host, _, _ := net.SplitHostPort(addr)
-		secured := tls.Client(socket, s.cfg.BrokerTLS.Config(host))
+		secured := tls.Client(socket, t.cfg.BrokerTLS.Config(host))
 		if err := secured.Handshake(); err != nil {
-			return fmt.Errorf("%w %s: %s", errHandshake, addr, certs.Explain(err))
+			return fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.Explain(err))
 		}
 		c = secured
 	}
 	frame, err := roundTrip(c, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "ackproxy", ClientSoftwareVersion: "probe"})
 	if err != nil {
-		return s.explainProbe(addr, err)
+		return t.explainProbe(addr, err)
 	}
 	versions, err := frames.ReadVersions(frame[8:], 3)
 	if err != nil {
 		return nil // it is a broker, and that is all that a probe has to know
 	}
-	s.learnVersions(versions.ApiKeys, addr)
+	t.cfg.Probed(addr, versions, list)
 	if list {
-		if shareVersion(versions) >= shareVersionTxn { // clients with an old ApiVersions do not show it
-			s.brokerAt(addr).txnCapable.Store(true)
-		}
-		s.listBrokers(c, from, versions)
+		t.listBrokers(c, from, versions)
 	}
 	return nil
 }
 
 // explainProbe names the likely reason why a broker has not answered. It returns nil if clients are not affected.
-func (s *Server) explainProbe(addr string, err error) error {
+func (t *topology) explainProbe(addr string, err error) error {
 	switch {
 	case errors.Is(err, errNotKafka), errors.Is(err, os.ErrDeadlineExceeded):
-	case s.cfg.BrokerTLS == nil:
+	case t.cfg.BrokerTLS == nil:
 		err = fmt.Errorf("%w (if this port uses TLS, write upstream.tls.enabled: true)", err)
-	case s.cfg.BrokerTLS.OnlyPrincipals(): // the broker may require a certificate, and only clients have one
+	case t.cfg.BrokerTLS.OnlyPrincipals(): // the broker may require a certificate, and only clients have one
 		return nil
 	}
-	return fmt.Errorf("%s does not answer ApiVersions: %w", addr, plainly(err))
+	return fmt.Errorf("%s does not answer ApiVersions: %w", addr, certs.ExplainLateAlert(err))
 }
 
 // listBrokers learns the cluster and its brokers. If the broker refuses, the first client's Metadata does the same.
-func (s *Server) listBrokers(c net.Conn, from *policy.Conn, versions *kmsg.ApiVersionsResponse) {
+func (t *topology) listBrokers(c net.Conn, from *policy.Conn, versions *kmsg.ApiVersionsResponse) {
 	i := slices.IndexFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == codec.KeyMetadata })
 	if i < 0 {
 		return
 	}
-	a := frames.Answer{Key: codec.KeyMetadata, Version: min(versions.ApiKeys[i].MaxVersion, codec.MaxVersion(codec.KeyMetadata)), Cluster: &guide{srv: s, from: from}}
+	a := frames.Answer{Key: codec.KeyMetadata, Version: min(versions.ApiKeys[i].MaxVersion, codec.MaxVersion(codec.KeyMetadata)), Cluster: &guide{topology: t, from: from}}
 	frame, err := roundTrip(c, &kmsg.MetadataRequest{Version: a.Version, Topics: []kmsg.MetadataRequestTopic{}})
 	if err != nil {
 		return
 	}
 	if body, err := frames.AnswerBody(frame, a.Key, a.Version); err == nil {
 		if _, err := a.Edit(frame, body); err == nil {
-			s.noteListed(&a)
-			s.answersMetadata.Store(true)
+			t.NoteListed(&a)
+			t.answersMetadata.Store(true)
 		}
 	}
 }

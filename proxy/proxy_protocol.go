@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
@@ -31,11 +30,6 @@ var errHealthCheck = fmt.Errorf("health check: %w", io.ErrUnexpectedEOF)
 func addrPortOf(a net.Addr) netip.AddrPort {
 	at := a.(*net.TCPAddr).AddrPort()
 	return netip.AddrPortFrom(at.Addr().Unmap(), at.Port())
-}
-
-// isLoadBalancer reports whether connections from an address must begin with a PROXY header.
-func (s *Server) isLoadBalancer(a netip.Addr) bool {
-	return slices.ContainsFunc(s.cfg.ProxyProtocolFrom, func(p netip.Prefix) bool { return p.Contains(a.WithZone("")) })
 }
 
 // readProxyHeader returns the client's address from a PROXY header. If the header names no client, the load balancer

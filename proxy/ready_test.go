@@ -71,7 +71,7 @@ func probed(t *testing.T, cfg Config, upstream string) (*Server, *heard) {
 		t.Fatal(err)
 	}
 	serve(t, s)
-	testkit.Eventually(t, "the first probe", func() bool { return s.unreached.Load() != nil })
+	testkit.Eventually(t, "the first probe", func() bool { ended, _ := s.topology.LastProbe(); return ended })
 	return s, log
 }
 
@@ -115,11 +115,11 @@ func TestLargeBrokerIDs(t *testing.T) {
 		t.Errorf("%v\n%s", err, log)
 	}
 	port := testkit.Ports(t, 1)
-	s, _ = probed(t, Config{BrokerPortsBase: port - 1, BrokerPorts: map[int32]int{100001: port}}, upstream)
+	s, log = probed(t, Config{BrokerPortsBase: port - 1, BrokerPorts: map[int32]int{100001: port}}, upstream)
 	if n := testutil.ToFloat64(s.metrics.unserved); s.Ready() != nil || n != 1 || answerTo(dialNode(t, s, 100001), opaque(1, 0)) != "a" {
 		t.Errorf("%v, %v brokers are not served", s.Ready(), n)
 	}
-	if _, err := s.mode.endpoint(1); err == nil {
+	if s.topology.openRoute(1) != nil || !strings.Contains(log.String(), "belongs to node 100001") {
 		t.Error("node 1 may take the port of node 100001")
 	}
 }
@@ -164,24 +164,13 @@ func TestStateBelongsToItsCluster(t *testing.T) {
 	}
 }
 
-// An answer that is still on its way from the old cluster cannot bring its brokers back.
-func TestLateAnswerOfTheOldCluster(t *testing.T) {
-	t.Parallel()
-	n := &nodes{bootstrap: []string{"b:1"}, cluster: "old", learnt: map[int32]string{1: "old:1"}}
-	before := time.Now().Add(-time.Second)
-	n.identify("new", map[int32]string{1: "new:1"}, "b:1", time.Now())
-	if n.identify("old", map[int32]string{1: "old:1"}, "b:1", before) != oldCluster || n.learn(1, "old:1") || !n.learn(1, "new:1") {
-		t.Error(n.cluster, n.learnt)
-	}
-}
-
 func TestConfirmedStateKeepsBrokersThatAreDown(t *testing.T) {
 	t.Parallel()
 	upstream, broker := namedCluster(t, "a", false, 1)
 	dir := t.TempDir()
 	os.WriteFile(filepath.Join(dir, "nodes.json"), fmt.Appendf(nil, `{"version":1,"nodes":{"1":%q,"2":"down.example:1"}}`, broker), 0o600)
 	s, _ := probed(t, Config{StateDir: dir}, upstream)
-	if addr, _ := s.nodes.addr(2); addr != "down.example:1" {
+	if addr := fmt.Sprint(s.topology.Targets(s.node(2))); addr != "[down.example:1]" {
 		t.Errorf("node 2 is at %q", addr)
 	}
 }
@@ -236,4 +225,32 @@ func TestLoginBoundToTheHostName(t *testing.T) {
 			t.Errorf("%+v:\n%s", c, log)
 		}
 	}
+}
+
+// A broker that does not answer the probes still counts as reached once it has answered a client.
+func TestReadyByAClientsAnswer(t *testing.T) {
+	t.Parallel()
+	s, _ := probed(t, Config{}, script(t, func(c peer) {
+		if f, err := readFrame(c); err == nil && !strings.Contains(string(f), "ackproxy-probe") {
+			c.Write(echo(f))
+		}
+	}))
+	if s.Ready() == nil {
+		t.Error("ready before any answer")
+	}
+	told(dial(t, s), opaque(1, 10))
+	if err := s.Ready(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestRunningProxyWatchesItsState(t *testing.T) {
+	t.Parallel()
+	upstream, _ := namedCluster(t, "a", false, 1)
+	dir := t.TempDir()
+	_, log := probed(t, Config{StateDir: dir}, upstream)
+	testkit.Eventually(t, "the file to be written again", func() bool {
+		os.Remove(filepath.Join(dir, "nodes.json")) // repeated, because a save of new brokers may come in between
+		return strings.Contains(log.String(), "is written again")
+	})
 }

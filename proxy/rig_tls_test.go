@@ -70,7 +70,7 @@ func speakTLS(s *Server, ends ...relay.Side) {
 	wrap := s.wrap
 	s.wrap = func(c net.Conn) net.Conn {
 		end, secure := relay.Broker, relay.ConnectTLS
-		if s.atPort(int32(c.LocalAddr().(*net.TCPAddr).Port)) != nil {
+		if slices.ContainsFunc(s.Listeners(), func(l ListenerInfo) bool { return l.Addr == c.LocalAddr().String() }) {
 			end, secure = relay.Client, relay.AcceptTLS
 		}
 		wrapped := wrap(c)

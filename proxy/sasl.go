@@ -18,9 +18,6 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
-// anonymous is a client that has not authenticated.
-var anonymous = policy.Principal{Source: "none", VerifiedBy: "nobody"}
-
 // illegalSASLState is the error code with which a broker refuses a step that it does not expect, such as a second login
 // when sessions do not expire. The client keeps its earlier identity.
 const illegalSASLState = 34

@@ -117,9 +117,6 @@ func TestSNIFollowsTheCluster(t *testing.T) {
 	r.want(3, "closed")
 	r.addBroker(3, "moved")
 	testkit.Eventually(t, "the new address", func() bool { return r.broker(3) == "moved" })
-	if r.own(1, "127.0.0.1", 443) || !r.own(1, "broker-1.kafka.test", 443) {
-		t.Error("only our name makes the load balancer's port our own")
-	}
 }
 
 func TestSNIRefusesOtherNames(t *testing.T) {
@@ -173,12 +170,6 @@ func TestSNIWithLogin(t *testing.T) {
 	wantLogged(t, r.heard, "set upstream.host_pattern")
 	r.metadata()
 	r.want(1, "one")
-
-	for pattern, want := range map[string]bool{"kafka-{id}.kafka:9092": true, "kafka:909{id}": false, "192.0.2.1{id}:9092": false, "[2001:db8::{id}]:9092": false} {
-		if idInHostName(pattern) != want {
-			t.Errorf("%s: want %v", pattern, want)
-		}
-	}
 }
 
 func TestSNIHealthCheckWithTLS(t *testing.T) {

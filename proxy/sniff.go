@@ -11,6 +11,9 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
+// errNotKafka means that a peer does not speak the Kafka protocol.
+var errNotKafka = errors.New("not the Kafka protocol")
+
 // notKafka is the error for a peer that speaks another protocol.
 type notKafka struct {
 	kind, what string

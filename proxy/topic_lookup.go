@@ -95,7 +95,7 @@ func (l *lookup) finish() (asked []codec.UUID, more bool) {
 // no harm if the client uses the same correlation id.
 func (s *Server) lookupExchange() (x exchange, possible bool) {
 	const correlationID = -1
-	version := int16(s.names.version.Load())
+	version := s.topology.names.MetadataVersion()
 	return exchange{correlationID: correlationID, key: codec.KeyMetadata, version: version, need: needNames}, version > 0
 }
 
@@ -106,15 +106,15 @@ func (c *conn) lookupRequest(x *exchange, ids []codec.UUID) []byte {
 
 // Confirm implements frames.Topics.
 func (r *responses) Confirm(id codec.UUID) {
-	if _, known := r.c.srv.names.get(id); !known {
+	if _, known := r.c.srv.topology.names.get(id); !known {
 		r.wantName(id)
 	}
 }
 
 // wantName notes an id whose name the connection has to learn.
 func (r *responses) wantName(id codec.UUID) {
-	names := r.c.srv.names
-	if id == (codec.UUID{}) || names.version.Load() == 0 { // a broker takes the zero id for a request by name
+	names := r.c.srv.topology.names
+	if id == (codec.UUID{}) || names.MetadataVersion() == 0 { // a broker takes the zero id for a request by name
 		return
 	}
 	if r.refused != nil && time.Since(r.firstRefused) >= refusalLasts {
@@ -129,7 +129,7 @@ func (r *responses) wantName(id codec.UUID) {
 		r.c.lookup.Store(l)
 	}
 	l.want(id)
-	names.refused.Remove(id) // this client may have more rights than the one that was refused
+	names.NoteAsked(id)
 }
 
 // askNames sends the next request of a lookup from the response loop, if that is possible now. throttle is how long the
@@ -160,7 +160,7 @@ func (r *responses) learnNames(frame []byte) {
 	found, unreadable := frames.ReadTopicNames(frame, r.x.version)
 	for id, topic := range found {
 		if topic.Name != "" {
-			s.names.add(id, topic.Name)
+			s.topology.names.add(id, topic.Name)
 		}
 	}
 	asked, more := r.c.lookup.Load().finish()
@@ -183,7 +183,7 @@ func (r *responses) noteRefusal(id codec.UUID, why error) {
 		r.firstRefused = time.Now()
 	}
 	r.refused[id] = true
-	s.names.refused.Add(id, time.Now())
+	s.topology.names.NoteRefused(id)
 	if !s.quiet(r.c.info.Client, "topic name") {
 		s.log.Warn().Err(why).Stringer("topic_id", id).Str("client", r.c.info.Client).Str("principal", r.c.principal.Load().Name).
 			Msg("the broker does not tell this client the name of a topic: lines have only its id, and rules by name do not match (allow Describe on the topic)")
@@ -233,7 +233,7 @@ func (r *requests) awaitName(id codec.UUID) error {
 			return nil
 		}
 		answered := l.awaits(id)
-		if _, known := r.c.srv.names.get(id); known || answered == nil {
+		if _, known := r.c.srv.topology.names.get(id); known || answered == nil {
 			return nil
 		}
 		if l.deadline.IsZero() {

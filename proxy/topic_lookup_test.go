@@ -196,7 +196,7 @@ func TestNoLookupWithoutVersion(t *testing.T) {
 	t.Parallel()
 	for _, offered := range []kmsg.ApiVersionsResponseApiKey{{MaxVersion: 11}, {MinVersion: 14, MaxVersion: 14}} {
 		d := connect(t, Config{}, nil)
-		d.srv.names.noteVersions(offered.MinVersion, offered.MaxVersion)
+		d.srv.topology.names.noteVersions(offered.MinVersion, offered.MaxVersion)
 		d.exchange(shareFetch(2, 0), reply(delivery(0, ordersID), 2))
 		d.exchange(shareAck(3, 1, 1), shareAckReply(3, 0))
 		if d.srv.ExpectsTopicName(ordersID) {
@@ -437,20 +437,6 @@ func TestLookupForProducers(t *testing.T) {
 	}
 }
 
-// A client that lists all topics of a large cluster does not push out the names in use.
-func TestTopicNamesInUseStay(t *testing.T) {
-	t.Parallel()
-	names := newTopicNames()
-	names.add(ordersID, "orders")
-	names.get(ordersID)
-	for i := range 2 * maxTopicNames {
-		names.add(codec.UUID{2, byte(i), byte(i >> 8)}, "other")
-	}
-	if name, _ := names.get(ordersID); name != "orders" || names.all.Len() != maxTopicNames {
-		t.Errorf("%q, %d names", name, names.all.Len())
-	}
-}
-
 // Both loops write to the broker. Whatever the client's timing, the broker gets whole frames, the client gets exactly its
 // own answers in order, and every name is learnt.
 func TestLookupsAmongPipelinedRequests(t *testing.T) {
@@ -480,7 +466,7 @@ func TestLookupsAmongPipelinedRequests(t *testing.T) {
 	}
 	onBoth(t, func(t *testing.T, src source) {
 		s := start(t, Config{Upstream: []string{script(t, answering(answerTo))}, MaxInFlight: 3}, src)
-		s.names.noteVersions(0, 13)
+		s.topology.names.noteVersions(0, 13)
 		client := dial(t, s)
 		random := rand.New(rand.NewPCG(1, 2))
 		var fetched []codec.UUID

@@ -44,6 +44,7 @@ func newTopicNames() *topicNames {
 // slot returns the place of an id in recent. Ids are random.
 func (n *topicNames) slot(id codec.UUID) *atomic.Pointer[topicName] { return &n.recent[id[0]^id[15]] }
 
+// get returns the name of a topic, if it is known.
 func (n *topicNames) get(id codec.UUID) (string, bool) {
 	slot := n.slot(id)
 	t := slot.Load()
@@ -65,6 +66,7 @@ func (n *topicNames) load(id codec.UUID, slot *atomic.Pointer[topicName]) *topic
 	return t
 }
 
+// add notes the name of a topic.
 func (n *topicNames) add(id codec.UUID, name string) {
 	if old, ok := n.all.Get(id); ok && old.name == name {
 		return
@@ -89,16 +91,20 @@ func (n *topicNames) noteVersions(lowest, highest int16) {
 	n.version.Store(int32(version))
 }
 
-// TopicName returns the name of a topic, if a Metadata answer has named its id.
-func (s *Server) TopicName(id codec.UUID) (string, bool) { return s.names.get(id) }
-
-// ExpectsTopicName reports whether it is worth waiting for a name that TopicName does not know. The server asks for the
-// name as soon as a broker has confirmed the id to a client. The result is false if brokers cannot be asked, or if one
-// has just refused.
-func (s *Server) ExpectsTopicName(id codec.UUID) bool {
-	if s.names.version.Load() == 0 {
+// expects reports whether a name that is not known may still come: brokers can be asked, and none has just refused.
+func (n *topicNames) expects(id codec.UUID) bool {
+	if n.MetadataVersion() == 0 {
 		return false
 	}
-	at, refused := s.names.refused.Peek(id)
+	at, refused := n.refused.Peek(id)
 	return !refused || time.Since(at) >= refusalLasts
 }
+
+// MetadataVersion returns the version of Metadata for asking by id, or 0 if no broker has offered one.
+func (n *topicNames) MetadataVersion() int16 { return int16(n.version.Load()) }
+
+// NoteAsked notes that a connection is going to ask for a name. Its client may have more rights than one that was refused.
+func (n *topicNames) NoteAsked(id codec.UUID) { n.refused.Remove(id) }
+
+// NoteRefused notes that a broker has not told a name.
+func (n *topicNames) NoteRefused(id codec.UUID) { n.refused.Add(id, time.Now()) }

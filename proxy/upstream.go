@@ -1,13 +1,16 @@
 package proxy
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"strconv"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // keepAlive finds peers that vanished without closing. The proxy has no other limit on idle connections: brokers close
@@ -19,10 +22,9 @@ const bootstrapNode int32 = -1
 
 // route leads clients to one broker, or to any of the bootstrap brokers.
 type route struct {
-	name   string
-	node   int32
-	told   policy.Endpoint // the address that clients are told
-	counts counts
+	name string
+	node int32
+	told policy.Endpoint // the address that clients are told
 }
 
 // mode defines how clients reach the broker that they want.
@@ -30,102 +32,109 @@ type mode interface {
 	// endpoint returns the address that clients will be told for a node. An error means that the node can never be
 	// served.
 	endpoint(id int32) (policy.Endpoint, error)
-	// open makes a node reachable for clients. It is called again until it succeeds. The caller holds Server.mu.
+	// open makes a node reachable for clients. It is called again until it succeeds. The caller holds Topology.mu.
 	open(id int32) (*route, error)
-	// route returns the route for a client that has connected to l.
-	route(l *listener, client net.Conn) (*route, error)
-	// unreachable is called when a route's broker could not be dialled. It does not wait.
-	unreachable(r *route)
 }
 
 // node returns the route to a broker, or nil.
-func (s *Server) node(id int32) *route {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.routes[id]
+func (t *topology) node(id int32) *route {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.routes[id]
 }
 
 // openRoute returns the route to a broker, and opens it if necessary. It returns nil if that fails, for example because
 // another program uses the port. The broker is then left out of answers.
-func (s *Server) openRoute(id int32) *route {
-	s.mu.Lock()
-	r, err := s.routes[id], error(nil)
+func (t *topology) openRoute(id int32) *route {
+	t.mu.Lock()
+	r, err := t.routes[id], error(nil)
 	if r == nil {
-		if r, err = s.mode.open(id); err == nil {
-			s.routes[id] = r
+		if r, err = t.mode.open(id); err == nil {
+			t.routes[id] = r
 		}
 	}
-	s.mu.Unlock()
-	if err != nil && !s.quiet("node "+strconv.Itoa(int(id)), "listen") {
-		s.log.Error().Err(err).Int32("node", id).Msg("cannot open a port for this broker: clients do not see it")
+	t.mu.Unlock()
+	if err != nil && !t.cfg.Quiet("node "+strconv.Itoa(int(id)), "listen") {
+		t.cfg.Log.Error().Err(err).Int32("node", id).Msg("cannot open a port for this broker: clients do not see it")
 	}
 	return r
 }
 
 // openRoutes opens the routes to all known brokers, as far as possible.
-func (s *Server) openRoutes() {
-	for _, id := range s.nodes.ids() {
-		if _, err := s.mode.endpoint(id); err == nil {
-			s.openRoute(id)
+func (t *topology) openRoutes() {
+	for _, id := range t.nodes.ids() {
+		if _, err := t.mode.endpoint(id); err == nil {
+			t.openRoute(id)
 		}
 	}
 }
 
-// targets returns the addresses that a route leads to: one broker, or all bootstrap brokers. For those, dial starts
+// Targets returns the addresses that a route leads to: one broker, or all bootstrap brokers. For those, Dial starts
 // with a different one each time.
-func (s *Server) targets(r *route) []string {
+func (t *topology) Targets(r *route) []string {
 	if r.node == bootstrapNode {
-		return s.cfg.Upstream
+		return t.cfg.Upstream
 	}
-	if addr, ok := s.nodes.addr(r.node); ok {
+	if addr, ok := t.nodes.addr(r.node); ok {
 		return []string{addr}
 	}
-	return s.cfg.Upstream // a broker of the former cluster: its clients find the present one here
+	return t.cfg.Upstream // a broker of the former cluster: its clients find the present one here
 }
 
-// dial connects to the broker that r leads to. who is the client, or nil if the proxy connects for itself.
-func (s *Server) dial(r *route, who *policy.Principal) (net.Conn, *brokerState, error) {
-	targets := s.targets(r)
+// Dial connects to the broker that r leads to. who is the client. addr is where the broker was reached.
+func (t *topology) Dial(r *route, who *policy.Principal) (broker net.Conn, addr string, err error) {
+	targets := t.Targets(r)
 	if len(targets) == 0 {
-		return nil, nil, fmt.Errorf("no address is known for %s", r.name)
+		return nil, "", fmt.Errorf("no address is known for %s", r.name)
 	}
-	first := int(s.turn.Add(1))
+	first := int(t.turn.Add(1))
 	var failed error
 	for i := range targets {
 		addr := targets[(first+i)%len(targets)]
-		c, err := s.dialAddr(addr, who)
+		c, err := t.dialAddr(addr, who)
 		if err == nil {
-			return c, s.brokerAt(addr), nil
+			return c, addr, nil
 		}
 		failed = errors.Join(failed, err)
 	}
-	return nil, nil, failed
+	if t.discovery != nil && r.node != bootstrapNode {
+		t.discovery.startRefresh() // the broker may have moved, and the clients' Metadata may all pass other replicas
+	}
+	return nil, "", failed
 }
 
-func (s *Server) dialer() *net.Dialer {
-	return &net.Dialer{Timeout: s.cfg.DialTimeout, KeepAliveConfig: keepAlive, Control: s.refuseOwn}
+func (t *topology) dialer() *net.Dialer {
+	return &net.Dialer{Timeout: t.cfg.DialTimeout, KeepAliveConfig: keepAlive, Control: t.refuseOwn}
 }
 
-func (s *Server) dialAddr(addr string, who *policy.Principal) (net.Conn, error) {
-	c, err := s.dialer().DialContext(s.ctx, "tcp", addr)
+func (t *topology) dialAddr(addr string, who *policy.Principal) (net.Conn, error) {
+	c, err := t.dialer().DialContext(t.ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	secured, err := s.secureBroker(c, addr, who)
+	secured, err := t.secureBroker(c, addr, who)
 	if err != nil {
 		c.Close()
 	}
 	return secured, err
 }
 
-func (s *Server) brokerAt(addr string) *brokerState {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	b := s.brokers[addr]
-	if b == nil {
-		b = &brokerState{addr: addr}
-		b.armed.Store(s.cfg.TxnArm == ArmAlways)
-		s.brokers[addr] = b
+// secureBroker does the TLS handshake with a broker on behalf of a client.
+// A client without a certificate of its own gets an error. It never gets another client's certificate.
+func (t *topology) secureBroker(broker net.Conn, addr string, who *policy.Principal) (net.Conn, error) {
+	if t.cfg.BrokerTLS == nil {
+		return broker, nil
 	}
-	return b
+	host, _, _ := net.SplitHostPort(addr)
+	config, err := t.cfg.BrokerTLS.ConfigFor(who.Name, host)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", certs.ErrIdentity, err)
+	}
+	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.DialTimeout)
+	defer cancel()
+	secured, err := relay.ConnectTLS(ctx, broker, config)
+	if err != nil {
+		return nil, fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.Explain(sniffHandshake(err, relay.Broker)))
+	}
+	return secured, nil
 }

@@ -5,10 +5,14 @@ import (
 	"crypto/x509"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"strings"
 	"syscall"
 )
+
+// ErrIdentity means that a connection is refused because the broker would take its client for somebody else.
+var ErrIdentity = errors.New("the broker could not tell who the client is")
 
 // Explain says why a handshake failed, and what to do about it if that is known. In the text, "it" is the other side,
 // which the caller must name first.
@@ -68,3 +72,13 @@ func alert(err error) string {
 }
 
 const refused = "it refuses our certificate (check its name, its dates and its CA)"
+
+// ExplainLateAlert explains a TLS alert that came after the handshake. In TLS 1.3, a broker checks the proxy's certificate only
+// then.
+func ExplainLateAlert(err error) error {
+	var alert *net.OpError
+	if errors.As(err, &alert) && alert.Op == "remote error" {
+		return errors.New(strings.Replace(err.Error(), alert.Error(), Explain(alert), 1))
+	}
+	return err
+}

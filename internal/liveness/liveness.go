@@ -2,6 +2,7 @@
 package liveness
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -18,9 +19,18 @@ const (
 	warnAfter = 3
 )
 
-// LoopProbe returns the probe for the event loops of a *proxy.Server. Package proxy sets it, because an exported method
-// would be public.
-var LoopProbe func(server any) func()
+type contextKey struct{}
+
+// NewContext returns a context that carries a Watchdog. A public package can so add its probes without an exported name.
+func NewContext(ctx context.Context, w *Watchdog) context.Context {
+	return context.WithValue(ctx, contextKey{}, w)
+}
+
+// FromContext returns the Watchdog of a context, or nil.
+func FromContext(ctx context.Context) *Watchdog {
+	w, _ := ctx.Value(contextKey{}).(*Watchdog)
+	return w
+}
 
 // Watchdog calls each probe once a tick, and notices one that does not return. It is safe for concurrent use.
 type Watchdog struct {

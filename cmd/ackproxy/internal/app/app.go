@@ -245,10 +245,9 @@ func (a *App) Start() <-chan error {
 		// Stats takes the journal's lock. Its holder may wait for the disk, but never for a sink.
 		a.watchdog.Watch(fmt.Sprintf("the journal of the log %q cannot write to state.dir %q", l.name, a.config.State.Dir), func() { l.to.Stats() })
 	}
-	a.watchdog.Watch("an event loop is stuck", liveness.LoopProbe(a.server))
 	ended := make(chan error, 2)
 	a.serving.Go(func() {
-		if err := a.server.Serve(context.Background()); err != nil {
+		if err := a.server.Serve(liveness.NewContext(context.Background(), a.watchdog)); err != nil {
 			ended <- err
 		}
 	})

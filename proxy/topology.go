@@ -1,0 +1,112 @@
+package proxy
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// topologyConfig has the settings of a Topology, and its ways to reach its user. proxy.Config describes the settings.
+type topologyConfig struct {
+	Bootstrap       string
+	Advertise       string
+	BrokerPortsBase int
+	BrokerPorts     map[int32]int
+	SNI             *sniConfig // nil: each broker has a port
+	Upstream        []string
+	Nodes           map[int32]string
+	HostPattern     string
+	DialTimeout     time.Duration
+	BrokerTLS       *certs.Client
+	StateDir        string
+	Endpoints       []policy.EndpointMember
+
+	Log   zerolog.Logger
+	Quiet func(who, what string) bool // reports whether a problem was logged a moment ago
+	Work  *sync.WaitGroup             // counts all goroutines
+
+	Accept       func(on *route, client net.Conn) // runs on a goroutine of its own, and owns the socket
+	AcceptFailed func()
+	Rerouted     func() // a route has changed its Targets
+	Probed       func(addr string, versions *kmsg.ApiVersionsResponse, lists bool)
+	CountTable   func(policy, result string) // an endpoint policy was asked
+}
+
+// topology is the map of one cluster, with a route to each of its brokers. It is safe for concurrent use.
+type topology struct {
+	names *topicNames
+
+	// Tests may change these before Start.
+	calm     time.Duration // a broker is probed after this long without a new connection to one
+	askAgain time.Duration // a failed endpoint policy is asked again after this long
+
+	cfg       topologyConfig
+	ctx       context.Context
+	nodes     *nodes
+	mode      mode
+	discovery *discovery    // nil unless the mode is sni
+	turn      atomic.Uint64 // chooses the bootstrap broker that is dialled first
+
+	reached         atomic.Pointer[time.Time]        // when a broker last answered on a new connection; nil: never
+	unreached       atomic.Pointer[error]            // the result of the latest probe
+	listed          atomic.Pointer[listing]          // nil until a Metadata answer has named brokers
+	members         atomic.Pointer[map[int32]string] // the brokers of the latest Metadata answer with a cluster id
+	answersMetadata atomic.Bool                      // the cluster has answered a Metadata request of our own
+
+	mu        sync.Mutex
+	routes    map[int32]*route    // by node id
+	listeners map[int32]*listener // by port
+	serving   bool
+}
+
+// newTopology reads the state file, and binds the bootstrap listener and the free ports of all known brokers. After an error,
+// nothing is open. To stop everything, end ctx, call CloseListeners, and wait for cfg.Work.
+func newTopology(ctx context.Context, cfg topologyConfig) (t *topology, err error) {
+	t = &topology{names: newTopicNames(), calm: 10 * time.Second, askAgain: time.Second, cfg: cfg, ctx: ctx,
+		routes: map[int32]*route{}, listeners: map[int32]*listener{}}
+	t.mode = ports{t}
+	if t.nodes, err = loadNodes(&cfg); err != nil {
+		return nil, err
+	}
+	if t.routes[bootstrapNode], err = t.listen(bootstrapNode, "bootstrap", cfg.Bootstrap); err != nil {
+		return nil, fmt.Errorf("listen.bootstrap: %w", err)
+	}
+	if cfg.SNI != nil {
+		t.useSNI(*cfg.SNI)
+	}
+	t.openRoutes()
+	for id := range t.nodes.former {
+		t.openRoute(id)
+	}
+	return t, nil
+}
+
+// Start begins to accept clients, to probe the brokers, and to watch the state file.
+func (t *topology) Start() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.serving = true
+	list := t.reached.Load() == nil // read before a client can change it
+	for _, l := range t.listeners {
+		t.accept(l)
+	}
+	t.cfg.Work.Go(func() { t.probe(list) })
+	t.cfg.Work.Go(t.watchState)
+}
+
+// sleep waits for d, or until the context ends.
+func (t *topology) sleep(d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-t.ctx.Done():
+	}
+}

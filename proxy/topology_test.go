@@ -1,0 +1,278 @@
+package proxy
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// opened is a topology that does not serve.
+type opened struct {
+	*topology
+	cancel context.CancelFunc
+}
+
+func openTopology(cfg topologyConfig) (opened, error) {
+	cfg.Work = new(sync.WaitGroup)
+	cfg.Quiet = func(string, string) bool { return false }
+	cfg.Rerouted = func() {}
+	ctx, cancel := context.WithCancel(context.Background())
+	t, err := newTopology(ctx, cfg)
+	return opened{t, cancel}, err
+}
+
+func (o opened) stop() {
+	o.cancel()
+	o.closeListeners()
+	o.cfg.Work.Wait()
+}
+
+// logBuffer may be written by several goroutines.
+type logBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *logBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *logBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
+}
+
+// If upstream.bootstrap has two listeners of a broker, answers name the broker at two addresses in turn. The proxy then
+// stays with the latest new address. If the broker has really moved back, the proxy uses the earlier address once the
+// other one is no longer named.
+func TestNodeWithTwoListeners(t *testing.T) {
+	t.Parallel()
+	s, err := openTopology(topologyConfig{Bootstrap: "127.0.0.1:0", StateDir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.stop()
+	for range 5 {
+		for _, port := range []int32{9092, 9093, 9094} {
+			if _, _, ok := s.advertise(1, "kafka.example", port); !ok {
+				t.Error("not mapped")
+			}
+		}
+	}
+	if addr, _ := s.nodes.addr(1); addr != "kafka.example:9094" || s.nodes.generation.Load() != 3 {
+		t.Errorf("at %s after %d changes", addr, s.nodes.generation.Load())
+	}
+	if !s.nodes.upstream(policy.Endpoint{Host: "kafka.example", Port: 9092}) {
+		t.Error("its other listener is taken for nobody's")
+	}
+	s.nodes.past[1].named.Store(new(time.Now().Add(-2 * settled)))
+	s.advertise(1, "kafka.example", 9092)
+	if addr, _ := s.nodes.addr(1); addr != "kafka.example:9092" {
+		t.Errorf("at %s, where it was", addr)
+	}
+}
+
+// A broker without a valid port is left out of answers. It does not prevent a start.
+func TestNodeBeyondLastPort(t *testing.T) {
+	t.Parallel()
+	cfg := topologyConfig{Bootstrap: "127.0.0.1:0", BrokerPortsBase: 60000, StateDir: t.TempDir(), Nodes: map[int32]string{5536: "static:1"}}
+	for range 2 {
+		s, err := openTopology(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, id := range []int32{5536, 2147483647} {
+			if _, _, ok := s.advertise(id, "far.example", 9092); ok {
+				t.Errorf("node %d is mapped", id)
+			}
+		}
+		s.stop()
+	}
+}
+
+func TestPrecedence(t *testing.T) {
+	t.Parallel()
+	n := &nodes{static: map[int32]string{1: "static:1"}, pattern: "kafka-{id}.{id}:9092", learnt: map[int32]string{1: "learnt:1", 2: "learnt:2", 3: "learnt:3"}}
+	for id, want := range map[int32]string{1: "static:1", 2: "kafka-2.2:9092", 7: "kafka-7.7:9092"} {
+		if addr, ok := n.addr(id); !ok || addr != want {
+			t.Errorf("node %d at %q, want %q", id, addr, want)
+		}
+	}
+	n.pattern = ""
+	if addr, ok := n.addr(3); !ok || addr != "learnt:3" {
+		t.Errorf("%q %v", addr, ok)
+	}
+	if addr, ok := n.addr(7); ok {
+		t.Errorf("node 7 at %q, of which nobody told", addr)
+	}
+}
+
+// The proxy never learns one of its own addresses as a broker's address, even if the listener does not exist yet. The
+// static configuration can override such an address.
+func TestOwnAddress(t *testing.T) {
+	t.Parallel()
+	base := testkit.Ports(t, 4)
+	s, err := openTopology(topologyConfig{Bootstrap: fmt.Sprint("127.0.0.1:", base), Advertise: "proxy.test", BrokerPortsBase: base, Nodes: map[int32]string{3: "kafka-3:9092"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.stop()
+	for _, own := range []struct {
+		id   int32
+		host string
+		port int
+	}{{1, "proxy.test", base}, {1, "localhost", base}, {1, "127.0.0.1", base + 3}, {1, "proxy.test", base + 1}, {2, "127.0.0.1", base + 2}, {2, "::1", base + 2}} {
+		if host, port, ok := s.advertise(own.id, own.host, int32(own.port)); ok || host != "" || port != -1 {
+			t.Errorf("%+v became %s:%d", own, host, port)
+		}
+	}
+	if len(s.nodes.learnt) != 0 {
+		t.Errorf("learnt %v", s.nodes.learnt)
+	}
+	if _, port, ok := s.advertise(3, "proxy.test", int32(base+3)); !ok || int(port) != base+3 {
+		t.Errorf("a node that is configured became port %d", port)
+	}
+	if _, _, ok := s.advertise(2, "127.0.0.2", int32(base)); !ok {
+		t.Error("another address of this machine was taken for ours")
+	}
+}
+
+// If the proxy listens on all addresses of the machine, each of them counts as its own.
+func TestOwnAddressUnspecified(t *testing.T) {
+	t.Parallel()
+	s, err := openTopology(topologyConfig{Bootstrap: "0.0.0.0:0", Advertise: "proxy.test"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.stop()
+	port := s.node(bootstrapNode).told.Port
+	all, err := net.InterfaceAddrs()
+	if err != nil || len(all) == 0 {
+		t.Fatal(err)
+	}
+	hosts := []string{"127.0.0.9"}
+	for _, a := range all {
+		hosts = append(hosts, a.(*net.IPNet).IP.String())
+	}
+	for _, host := range hosts {
+		if !s.own(1, host, port) || s.own(1, host, port-1) {
+			t.Errorf("%s is not taken for ours", host)
+		}
+		if err := s.refuseOwn("tcp", net.JoinHostPort(host, fmt.Sprint(port)), nil); err == nil {
+			t.Errorf("%s is dialled", host)
+		}
+	}
+	if s.own(1, "192.0.2.1", port) || s.own(1, "broker.example", port) || s.refuseOwn("tcp", fmt.Sprint("192.0.2.1:", port), nil) != nil {
+		t.Error("another machine is taken for ours")
+	}
+}
+
+// A host name that does not give a valid address is not stored, because the state file must stay readable.
+func TestOddHosts(t *testing.T) {
+	t.Parallel()
+	cfg := topologyConfig{Bootstrap: "127.0.0.1:0", StateDir: t.TempDir()}
+	for _, host := range []string{"a]b", "[", "a b", "::1", "\xff", strings.Repeat("h", 3000)} {
+		s, err := openTopology(cfg)
+		if err != nil {
+			t.Fatalf("before %q: %v", host, err)
+		}
+		s.advertise(9, host, 9092)
+		s.stop()
+	}
+}
+
+// An answer that is still on its way from the old cluster cannot bring its brokers back.
+func TestLateAnswerOfTheOldCluster(t *testing.T) {
+	t.Parallel()
+	n := &nodes{bootstrap: []string{"b:1"}, cluster: "old", learnt: map[int32]string{1: "old:1"}}
+	before := time.Now().Add(-time.Second)
+	n.identify("new", map[int32]string{1: "new:1"}, "b:1", time.Now())
+	if n.identify("old", map[int32]string{1: "old:1"}, "b:1", before) != oldCluster || n.learn(1, "old:1") || !n.learn(1, "new:1") {
+		t.Error(n.cluster, n.learnt)
+	}
+}
+
+func TestPatternsOfHostNames(t *testing.T) {
+	t.Parallel()
+	for pattern, want := range map[string]bool{"kafka-{id}.kafka:9092": true, "kafka:909{id}": false, "192.0.2.1{id}:9092": false, "[2001:db8::{id}]:9092": false} {
+		if idInHostName(pattern) != want {
+			t.Errorf("%s: want %v", pattern, want)
+		}
+	}
+}
+
+func TestOwnAddressBehindALoadBalancer(t *testing.T) {
+	t.Parallel()
+	names := sniConfig{BrokerHost: func(id int32) string { return fmt.Sprintf("broker-%d.kafka.test", id) }, Port: 443}
+	s, err := openTopology(topologyConfig{Bootstrap: "127.0.0.1:0", SNI: &names})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.stop()
+	if s.own(1, "127.0.0.1", 443) || !s.own(1, "broker-1.kafka.test", 443) {
+		t.Error("only our name makes the load balancer's port our own")
+	}
+}
+
+// The time since a broker was last reached does not depend on changes of the system clock.
+func TestReachedIgnoresSystemClock(t *testing.T) {
+	t.Parallel()
+	s := new(topology)
+	s.NoteReached()
+	if at := s.reached.Load(); !strings.Contains(at.String(), " m=") {
+		t.Error(at)
+	}
+}
+
+func TestNoNodeIsReachedThatIsNotThere(t *testing.T) {
+	t.Parallel()
+	s, err := openTopology(topologyConfig{Bootstrap: "127.0.0.1:0", Nodes: map[int32]string{1: testkit.UnusedAddress(t)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.stop()
+	if s.reachesNode() {
+		t.Error("it is reached")
+	}
+}
+
+// A client that lists all topics of a large cluster does not push out the names in use.
+func TestTopicNamesInUseStay(t *testing.T) {
+	t.Parallel()
+	inUse := codec.UUID{1}
+	names := newTopicNames()
+	names.add(inUse, "orders")
+	names.get(inUse)
+	for i := range 2 * maxTopicNames {
+		names.add(codec.UUID{2, byte(i), byte(i >> 8)}, "other")
+	}
+	if name, _ := names.get(inUse); name != "orders" || names.all.Len() != maxTopicNames {
+		t.Errorf("%q, %d names", name, names.all.Len())
+	}
+}
+
+func TestMade(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		pattern, addr string
+		want          bool
+	}{
+		{"kafka-{id}:9092", "kafka-12:9092", true}, {"kafka-{id}:9092", "kafka-x:9092", false}, {"kafka-{id}:9092", "kafka-:9092", false},
+		{"kafka-{id}:9092", "kafka-1:9093", false}, {"k{id}.z{id}:1", "k7.z7:1", true}, {"k{id}.z{id}:1", "k7.z8:1", false}, {"k{id}0:1", "k70:1", true},
+	} {
+		if got := made(c.pattern, c.addr); got != c.want {
+			t.Errorf("%s makes %s: %v", c.pattern, c.addr, got)
+		}
+	}
+}
