@@ -8,21 +8,23 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/proxy/internal/admission"
+	"github.com/ackproxy/ackproxy/proxy/internal/topology"
 )
 
 // accept admits a client, dials the broker that it wants, and starts the connection. It owns socket. on is the route of the
 // listener.
-func (s *Server) accept(on *route, socket net.Conn) {
+func (s *Server) accept(on *topology.Route, socket net.Conn) {
 	client, err := s.admission.Admit(s.ctx, socket)
 	named := on
-	if err == nil && client.node != anyBroker {
-		named, err = s.topology.Discover(client.node)
+	if err == nil && client.Node != admission.AnyBroker {
+		named, err = s.topology.Discover(client.Node)
 		if err != nil {
-			err = fmt.Errorf("%w %q: %v", errServerName, s.cfg.SNI.BrokerHost(client.node), err)
+			err = fmt.Errorf("%w %q: %v", admission.ErrServerName, s.cfg.SNI.BrokerHost(client.Node), err)
 		}
 	}
-	if client.healthCheck && (errors.Is(err, errServerName) || errors.Is(err, errNoServerName)) { // it needs no name to try a TLS handshake
-		err = errHealthCheck
+	if client.HealthCheck && (errors.Is(err, admission.ErrServerName) || errors.Is(err, admission.ErrNoServerName)) { // it needs no name to try a TLS handshake
+		err = admission.ErrHealthCheck
 	}
 	if err != nil {
 		s.refuse(client, on, err)
@@ -31,7 +33,7 @@ func (s *Server) accept(on *route, socket net.Conn) {
 	on = named
 
 	reroutes := s.reroutes.Load()
-	broker, addr, err := s.topology.Dial(on, client.principal)
+	broker, addr, err := s.topology.Dial(on, client.Principal)
 	if err != nil {
 		s.metrics.total.WithLabelValues("broker", "dial_error").Inc()
 		s.refuse(client, on, err)
@@ -40,11 +42,11 @@ func (s *Server) accept(on *route, socket net.Conn) {
 	s.metrics.total.WithLabelValues("client", "ok").Inc()
 	s.metrics.total.WithLabelValues("broker", "ok").Inc()
 
-	c := newConn(s, on, s.wrap(client.secured), s.wrap(broker), s.brokerAt(addr))
-	c.permit = client.permit
-	c.info.Client = client.address.String()
-	c.info.LoadBalancer = client.balancer
-	c.identify(client.principal)
+	c := newConn(s, on, s.wrap(client.Conn), s.wrap(broker), s.brokerAt(addr))
+	c.permit = client.Permit
+	c.info.Client = client.Address.String()
+	c.info.LoadBalancer = client.LoadBalancer
+	c.identify(client.Principal)
 	if !s.enter(c) {
 		s.refuse(client, on, net.ErrClosed)
 		c.link.Close()
@@ -53,33 +55,33 @@ func (s *Server) accept(on *route, socket net.Conn) {
 	s.work.Add(1)                                       // Ended calls Done
 	c.link.Start(&s.loops)                              // not on this goroutine, whose stack has grown by dialling
 	if s.reroutes.Load() != reroutes && s.rerouted(c) { // the route has changed during the dial
-		c.fail(errRerouted)
+		c.fail(topology.ErrRerouted)
 	}
 }
 
 // refuse ends a client that cannot be served, and counts and logs why.
-func (s *Server) refuse(in *incoming, on *route, err error) {
+func (s *Server) refuse(in *admission.Client, on *topology.Route, err error) {
 	in.Refuse(err)
-	what, who, why := "upstream not reached: clients are refused", on.name, refusalReason(err)
+	what, who, why := "upstream not reached: clients are refused", on.Name, admission.Reason(err)
 	if why != "" {
 		s.metrics.refused.WithLabelValues(why).Inc()
 	}
 	switch {
-	case errors.Is(err, errTotalLimit), errors.Is(err, errRateLimit): // one line for all clients
+	case errors.Is(err, admission.ErrTotalLimit), errors.Is(err, admission.ErrRateLimit): // one line for all clients
 		what = "client refused"
-	case why != "", errors.Is(err, certs.ErrIdentity), errors.Is(err, errHandshake):
-		what, who = "client refused", in.address.String()
+	case why != "", errors.Is(err, certs.ErrIdentity), errors.Is(err, admission.ErrHandshake):
+		what, who = "client refused", in.Address.String()
 	}
 	if !everyday(err) && !s.quiet(who, what+why) {
-		s.log.Warn().Err(err).Str("listener", on.name).Stringer("client", in.address).Msg(what)
+		s.log.Warn().Err(err).Str("listener", on.Name).Stringer("client", in.Address).Msg(what)
 	}
 }
 
 // limitPrincipal applies the limit after the broker has answered a step of a login.
 func (c *conn) limitPrincipal() error {
-	err := c.permit.setPrincipal(c.principal.Load().Name)
+	err := c.permit.SetPrincipal(c.principal.Load().Name)
 	if err != nil {
-		c.srv.metrics.refused.WithLabelValues(refusalReason(err)).Inc()
+		c.srv.metrics.refused.WithLabelValues(admission.Reason(err)).Inc()
 	}
 	return err
 }
@@ -92,7 +94,7 @@ func (s *Server) closeRerouted() {
 	s.mu.Unlock()
 	for _, c := range conns {
 		if s.rerouted(c) {
-			c.fail(errRerouted)
+			c.fail(topology.ErrRerouted)
 		}
 	}
 }

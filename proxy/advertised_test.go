@@ -18,6 +18,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/topology"
 )
 
 // mapping is an endpoint policy for tests.
@@ -99,7 +100,7 @@ func ask(t *testing.T, s *Server, c net.Conn) string {
 	var told []string
 	for _, b := range m.Brokers {
 		port := fmt.Sprint(b.Port)
-		if r := s.node(b.NodeID); r != nil && r.told.Port == b.Port {
+		if r := s.node(b.NodeID); r != nil && r.Advertised.Port == b.Port {
 			port = "own"
 		}
 		told = append(told, fmt.Sprintf("%d=%s:%s", b.NodeID, b.Host, port))
@@ -221,7 +222,7 @@ func TestAdvertisedLate(t *testing.T) {
 		addr := script(t, metadataBroker)
 		s := start(t, Config{Upstream: []string{addr}, Nodes: map[int32]string{1: "b1" + upstreamHosts + ":31281", 2: "b2" + upstreamHosts + ":31282"},
 			Endpoints: members(p)}, src)
-		s.topology.askAgain = time.Hour
+		s.topology.RetryEndpoints = time.Hour
 		c := dial(t, s)
 		ask(t, s, c) // the proxy learns the brokers
 		n := asked.Load()
@@ -240,8 +241,8 @@ func TestAdvertisedLate(t *testing.T) {
 // of known brokers.
 func TestAdvertisedDoesNotLeak(t *testing.T) {
 	t.Parallel()
-	leaky := &advertised{tables: []policy.Table{{Host: "b{id}" + upstreamHosts, PortBase: 31280, Nodes: map[int32]policy.Endpoint{}}}}
-	leaky.tables[0].Nodes[1] = policy.Endpoint{Host: "B3" + strings.ToUpper(upstreamHosts), Port: 31283}
+	leaky := &topology.Advertised{Tables: []policy.Table{{Host: "b{id}" + upstreamHosts, PortBase: 31280, Nodes: map[int32]policy.Endpoint{}}}}
+	leaky.Tables[0].Nodes[1] = policy.Endpoint{Host: "B3" + strings.ToUpper(upstreamHosts), Port: 31283}
 	for _, span := range []struct{ key, from, to int16 }{
 		{codec.KeyMetadata, 0, 13}, {codec.KeyFindCoordinator, 0, 6}, {codec.KeyDescribeCluster, 0, 2}, {codec.KeyProduce, 10, 13},
 		{codec.KeyFetch, 16, 18}, {codec.KeyShareFetch, 0, 2}, {codec.KeyShareAcknowledge, 0, 2},

@@ -141,7 +141,7 @@ func TestTxnEndpoints(t *testing.T) {
 	var topics codec.Array[codec.AckResultTopic]
 	for e := range want.NodeEndpoints.All() {
 		if a := find(all, e.NodeID, string(e.Host), e.Port); a.ours {
-			e.Host, e.Port = []byte("proxy.test"), s.node(a.id).told.Port
+			e.Host, e.Port = []byte("proxy.test"), s.node(a.id).Advertised.Port
 			endpoints.Append(e)
 		}
 	}

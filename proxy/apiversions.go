@@ -101,7 +101,7 @@ func (s *Server) learnVersions(keys []kmsg.ApiVersionsResponseApiKey, upstream s
 	for _, k := range keys {
 		s.noteOffered(k, upstream)
 		if k.ApiKey == codec.KeyMetadata {
-			s.topology.names.noteVersions(k.MinVersion, k.MaxVersion)
+			s.topology.Names.NoteVersions(k.MinVersion, k.MaxVersion)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
+	"github.com/ackproxy/ackproxy/proxy/internal/topology"
 )
 
 // nobody is an observer that does nothing.
@@ -33,8 +34,8 @@ func newExchanger(b testing.TB, observers ...policy.Observer) *exchanger {
 	if err != nil {
 		b.Fatal(err)
 	}
-	b.Cleanup(s.topology.closeListeners)
-	c := newConn(s, s.node(bootstrapNode), idle{}, idle{}, s.brokerAt("b"))
+	b.Cleanup(s.topology.CloseListeners)
+	c := newConn(s, s.node(topology.BootstrapNode), idle{}, idle{}, s.brokerAt("b"))
 	return &exchanger{&requests{c: c, h: &c.link.Up}, c.answers}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/admission"
 )
 
 // Arm says when requests with the key of TxnShareAcknowledge (KIP-1289) are read as that message.
@@ -106,7 +107,7 @@ type SNI struct {
 }
 
 // BootstrapHost returns the name that clients start at.
-func (n SNI) BootstrapHost() string { return domain(n.Domain).BootstrapHost() }
+func (n SNI) BootstrapHost() string { return admission.Domain(n.Domain).BootstrapHost() }
 
 // BrokerHost returns the name that clients are told for a broker.
-func (n SNI) BrokerHost(id int32) string { return domain(n.Domain).BrokerHost(id) }
+func (n SNI) BrokerHost(id int32) string { return admission.Domain(n.Domain).BrokerHost(id) }

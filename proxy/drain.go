@@ -80,7 +80,7 @@ func (s *Server) close() <-chan struct{} {
 	s.stopped = true
 	s.mu.Unlock()
 	s.stop() // first, so that no listener is opened afterwards
-	s.topology.closeListeners()
+	s.topology.CloseListeners()
 	idle := make(chan struct{})
 	go func() {
 		s.work.Wait()

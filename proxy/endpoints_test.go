@@ -15,6 +15,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/proxy/internal/frametest"
+	"github.com/ackproxy/ackproxy/proxy/internal/topology"
 )
 
 // stub returns a server that accepts no connections. It is for answers that are processed in memory. Nodes 1 to 3 have
@@ -45,21 +46,21 @@ var anyPorts = map[int32]int{1: 0, 2: 0, 3: 0}
 
 func openThree(t testing.TB, s *Server) {
 	for id := range anyPorts {
-		if s.topology.openRoute(id) == nil {
+		if s.topology.OpenRoute(id) == nil {
 			t.Fatalf("node %d has no port", id)
 		}
 	}
 }
 
 // node returns the route to a broker, or nil.
-func (s *Server) node(id int32) *route { return s.topology.node(id) }
+func (s *Server) node(id int32) *topology.Route { return s.topology.Route(id) }
 
 // stubConn returns a connection without sockets.
 func stubConn(s *Server) *conn { return connOver(s, idle{}, idle{}) }
 
 // connOver returns a connection that is not started.
 func connOver(s *Server, client, broker net.Conn) *conn {
-	return newConn(s, s.node(bootstrapNode), client, broker, s.brokerAt("upstream:9092"))
+	return newConn(s, s.node(topology.BootstrapNode), client, broker, s.brokerAt("upstream:9092"))
 }
 
 // through returns what a client gets for an answer.
@@ -84,11 +85,11 @@ const upstreamHosts = ".upstream.example"
 
 // addresses returns one address of each kind. Their ports are below the range from which the system assigns free ports.
 func addresses(s *Server) []addressed {
-	own := s.node(bootstrapNode).told.Port
+	own := s.node(topology.BootstrapNode).Advertised.Port
 	return []addressed{
 		{1, "b1" + upstreamHosts, 31281, true}, {2, "b2" + upstreamHosts, 31282, true}, {3, "b3" + upstreamHosts, 31283, true},
 		{-5, "b-5" + upstreamHosts, 31284, false}, {60000, "b60000" + upstreamHosts, 31285, false}, {7, "b7" + upstreamHosts, 31286, false},
-		{8, "proxy.test", own, false}, {9, "localhost", own, false}, {10, "127.0.0.1", s.node(2).told.Port, false},
+		{8, "proxy.test", own, false}, {9, "localhost", own, false}, {10, "127.0.0.1", s.node(2).Advertised.Port, false},
 	}
 }
 
@@ -119,7 +120,7 @@ func mapped(s *Server, all []addressed, m kmsg.Response, version int16) {
 		one := func(code *int16, id *int32, host *string, port *int32) {
 			switch a := find(all, *id, *host, *port); {
 			case a.ours:
-				*host, *port = "proxy.test", s.node(a.id).told.Port
+				*host, *port = "proxy.test", s.node(a.id).Advertised.Port
 			case *host != "":
 				*id, *host, *port = -1, "", -1
 				if *code == 0 {
@@ -154,7 +155,7 @@ func mapLists(s *Server, all []addressed, v reflect.Value, gone map[int64]bool) 
 				continue
 			}
 			e.FieldByName("Host").SetString("proxy.test")
-			e.FieldByName("Port").SetInt(int64(s.node(a.id).told.Port))
+			e.FieldByName("Port").SetInt(int64(s.node(a.id).Advertised.Port))
 			kept = reflect.Append(kept, e)
 		}
 		list.Set(kept)

@@ -4,8 +4,10 @@ import (
 	"errors"
 
 	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/proxy/internal/admission"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
+	"github.com/ackproxy/ackproxy/proxy/internal/topology"
 )
 
 // Protocol errors. Each one closes the connection, is counted by its reason, and names the rule that was broken.
@@ -25,9 +27,9 @@ var reasons = []struct {
 	err  error
 	name string
 }{
-	{errUnread, "unreadable_answer"}, {relay.ErrBadFrame, "frame"}, {errTooLarge, "frame_limit"}, {relay.ErrBuffered, "buffer_limit"}, {relay.ErrSlow, "slow"}, {errNotKafka, "not_kafka"},
+	{errUnread, "unreadable_answer"}, {relay.ErrBadFrame, "frame"}, {errTooLarge, "frame_limit"}, {relay.ErrBuffered, "buffer_limit"}, {relay.ErrSlow, "slow"}, {frames.ErrNotKafka, "not_kafka"},
 	{errOutOfStep, "correlation"}, {errVersion, "version"}, {errSASL, "sasl_v0"}, {certs.ErrIdentity, "identity"}, {errDrained, "drained"}, {errParted, "parted"}, {frames.ErrDecision, "decision"}, {errPolicy, "policy"},
-	{errRerouted, "rerouted"}, {errPrincipalLimit, "principal_limit"},
+	{topology.ErrRerouted, "rerouted"}, {admission.ErrPrincipalLimit, "principal_limit"},
 }
 
 // reason returns the label for the error that ended a connection: a protocol rule, "io" for a socket error, or "" for a

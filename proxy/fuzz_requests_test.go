@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 	"github.com/ackproxy/ackproxy/proxy/internal/frametest"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
@@ -40,7 +41,7 @@ func FuzzRequests(f *testing.F) {
 			t.Fatalf("%x was written to: %x", before, frame)
 		}
 		if err != nil {
-			if !errors.Is(err, relay.ErrBadFrame) && !errors.Is(err, errVersion) && !errors.Is(err, errNotKafka) {
+			if !errors.Is(err, relay.ErrBadFrame) && !errors.Is(err, errVersion) && !errors.Is(err, frames.ErrNotKafka) {
 				t.Fatal(err)
 			}
 			return

@@ -58,7 +58,7 @@ func FuzzResponses(f *testing.F) {
 	ports := map[int64]bool{-1: true}
 	for id := range int32(4) {
 		if r := s.node(id); r != nil {
-			ports[int64(r.told.Port)] = true
+			ports[int64(r.Advertised.Port)] = true
 		}
 	}
 	f.Fuzz(func(t *testing.T, which, version uint8, frame []byte) {

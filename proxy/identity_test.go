@@ -20,6 +20,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/proxy/internal/admission"
 )
 
 // identities has the files and certificates for a test in which both sides use TLS.
@@ -335,11 +336,11 @@ func TestStalledHandshakes(t *testing.T) {
 	i := newIdentities(t)
 	s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Log: zerolog.New(new(heard)), HeaderTimeout: time.Minute,
 		ConnectionLimits: ConnectionLimits{Total: 1000}, ClientTLS: i.clients(certs.ServerOptions{})}, nil)
-	for n := range 3 * handshakesEach {
+	for n := range 3 * admission.MaxHandshakes {
 		c := dial(t, s)
 		c.Write([]byte("\x16\x03\x01\x01\x00\x01")[:n%7]) // the beginning of a ClientHello
 	}
-	testkit.Eventually(t, "all have come", func() bool { return s.admission.Counted() > 3*handshakesEach })
+	testkit.Eventually(t, "all have come", func() bool { return s.admission.Counted() > 3*admission.MaxHandshakes })
 	if _, err := reach(t, s, i.as(), opaque(1, 0)); err != nil {
 		t.Error(err)
 	}

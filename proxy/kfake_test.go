@@ -81,7 +81,7 @@ func start(t *testing.T, cfg Config, src source) *Server {
 	if src != nil {
 		src(s)
 	}
-	s.topology.calm = time.Hour // prevents connections by the prober, because scripted brokers count their connections
+	s.topology.ProbeInterval = time.Hour // prevents connections by the prober, because scripted brokers count their connections
 	s.topology.NoteReached()
 	serve(t, s)
 	return s
@@ -217,7 +217,7 @@ func shareConsumer(t *testing.T, src source) {
 		t.Fatal(err, md)
 	}
 	for _, b := range md.Brokers {
-		if r := s.node(b.NodeID); r == nil || r.told.Port != b.Port {
+		if r := s.node(b.NodeID); r == nil || r.Advertised.Port != b.Port {
 			t.Errorf("a client was told of %s:%d", b.Host, b.Port)
 		}
 	}

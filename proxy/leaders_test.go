@@ -21,6 +21,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
+	"github.com/ackproxy/ackproxy/proxy/internal/topology"
 )
 
 // tap is a connection that records its frames in both directions. It is used by the client or by the broker. On the
@@ -261,10 +262,10 @@ func leaderMoves(t *testing.T, moves int, endpoints []policy.EndpointMember) {
 		hints[0].Load(), hints[1].Load(), hints[78].Load(), hints[79].Load())
 	ours := map[string]bool{}
 	for _, l := range s.topology.Listeners() {
-		id, r := l.route.node, l.route
-		addr := r.told.String()
-		if endpoints != nil && id != bootstrapNode {
-			addr = fmt.Sprintf("%d.zone:%d", id, r.told.Port)
+		id, r := l.Route.Node, l.Route
+		addr := r.Advertised.String()
+		if endpoints != nil && id != topology.BootstrapNode {
+			addr = fmt.Sprintf("%d.zone:%d", id, r.Advertised.Port)
 		}
 		ours[addr] = true
 	}

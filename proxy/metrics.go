@@ -10,6 +10,8 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/admission"
+	"github.com/ackproxy/ackproxy/proxy/internal/topology"
 )
 
 // metrics are the Prometheus metrics of the proxy. No value that a client merely claims becomes a label.
@@ -68,7 +70,7 @@ func newMetrics(s *Server) *metrics {
 		}),
 		unserved: prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_brokers_unserved",
 			Help: "Brokers of the cluster that clients do not see, because the proxy has no port for them."}, func() float64 {
-			ids, _ := s.topology.unserved()
+			ids, _ := s.topology.Unserved()
 			return float64(len(ids))
 		}),
 		frames: &frameCollector{srv: s},
@@ -88,7 +90,7 @@ func (m *metrics) begin(policies *policy.Chain) {
 	for _, r := range reasons {
 		m.ended.WithLabelValues(r.name)
 	}
-	for _, name := range refusals {
+	for _, name := range admission.Reasons {
 		m.refused.WithLabelValues(name)
 	}
 	m.total.WithLabelValues("client", "tls_error")
@@ -156,7 +158,7 @@ type frameCollector struct {
 }
 
 // of returns the counts of a route.
-func (f *frameCollector) of(r *route) *counts {
+func (f *frameCollector) of(r *topology.Route) *counts {
 	known, ok := f.routes.Load(r)
 	if !ok {
 		known, _ = f.routes.LoadOrStore(r, new(counts))
@@ -181,14 +183,14 @@ func (f *frameCollector) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (f *frameCollector) Collect(ch chan<- prometheus.Metric) {
 	for key, value := range f.routes.Range {
-		r, c := key.(*route), value.(*counts)
+		r, c := key.(*topology.Route), value.(*counts)
 		f.table(ch, requestsDesc, r, &c.requests)
 		f.table(ch, forwardedDesc, r, &c.forwarded)
 		f.table(ch, responsesDesc, r, &c.responses)
 	}
 }
 
-func (f *frameCollector) table(ch chan<- prometheus.Metric, desc *prometheus.Desc, r *route, t *[countedKeys + 1][countedVersions]atomic.Uint64) {
+func (f *frameCollector) table(ch chan<- prometheus.Metric, desc *prometheus.Desc, r *topology.Route, t *[countedKeys + 1][countedVersions]atomic.Uint64) {
 	for k := range t {
 		for v := range t[k] {
 			n := t[k][v].Load()
@@ -200,7 +202,7 @@ func (f *frameCollector) table(ch chan<- prometheus.Metric, desc *prometheus.Des
 				name = "unknown"
 			}
 			ch <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(n),
-				r.name, strconv.Itoa(int(r.node)), name, strconv.Itoa(v), decoded, "broker")
+				r.Name, strconv.Itoa(int(r.Node)), name, strconv.Itoa(v), decoded, "broker")
 		}
 	}
 }

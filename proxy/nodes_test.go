@@ -125,7 +125,7 @@ func TestPortInUse(t *testing.T) {
 	if _, err := New(cfg); err == nil || !strings.Contains(err.Error(), "listen.bootstrap") {
 		t.Errorf("a second one on the same port: %v", err)
 	}
-	s.topology.calm = time.Millisecond
+	s.topology.ProbeInterval = time.Millisecond
 	serve(t, s)
 	taken.Close()
 	testkit.Eventually(t, "the port is bound", func() bool { return s.node(3) != nil })
@@ -182,7 +182,7 @@ func TestDialsItself(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.topology.calm = time.Hour
+	s.topology.ProbeInterval = time.Hour
 	s.topology.NoteReached()
 	serve(t, s)
 	if c, err := net.Dial("tcp", s.Addr()); err == nil { // fails if the connection is reset at once

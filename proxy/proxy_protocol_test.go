@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/admission"
 )
 
 var localBalancer = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
@@ -115,7 +116,7 @@ func TestProxyHeaderFromAnotherNetwork(t *testing.T) {
 func wantNoNoise(t *testing.T, s *Server, log *heard) {
 	t.Helper()
 	s.Shutdown(t.Context())
-	for _, reason := range refusals {
+	for _, reason := range admission.Reasons {
 		wantRefused(t, s, reason, 0)
 	}
 	if n := testutil.ToFloat64(s.metrics.total.WithLabelValues("broker", "ok")); n > 0 || strings.Contains(log.String(), `"client"`) {

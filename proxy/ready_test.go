@@ -77,7 +77,7 @@ func probed(t *testing.T, cfg Config, upstream string) (*Server, *heard) {
 
 func dialNode(t *testing.T, s *Server, id int32) net.Conn {
 	t.Helper()
-	c, err := net.Dial("tcp", s.node(id).told.String())
+	c, err := net.Dial("tcp", s.node(id).Advertised.String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +119,7 @@ func TestLargeBrokerIDs(t *testing.T) {
 	if n := testutil.ToFloat64(s.metrics.unserved); s.Ready() != nil || n != 1 || answerTo(dialNode(t, s, 100001), opaque(1, 0)) != "a" {
 		t.Errorf("%v, %v brokers are not served", s.Ready(), n)
 	}
-	if s.topology.openRoute(1) != nil || !strings.Contains(log.String(), "belongs to node 100001") {
+	if s.topology.OpenRoute(1) != nil || !strings.Contains(log.String(), "belongs to node 100001") {
 		t.Error("node 1 may take the port of node 100001")
 	}
 }

@@ -97,7 +97,7 @@ func checkStreamed(t *testing.T, s *Server, frame, got []byte) {
 	if len(got) != len(frame) || m.ReadFrom(got[9:]) != nil || bytes.Contains(got, []byte(upstreamHosts)) {
 		t.Fatalf("%d bytes became %d; %q", len(frame), len(got), got[len(got)-60:])
 	}
-	if len(m.Brokers) != 1 || m.Brokers[0].Host != "proxy.test" || m.Brokers[0].Port != s.node(1).told.Port {
+	if len(m.Brokers) != 1 || m.Brokers[0].Host != "proxy.test" || m.Brokers[0].Port != s.node(1).Advertised.Port {
 		t.Errorf("endpoints %+v", m.Brokers)
 	}
 }

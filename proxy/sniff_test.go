@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 	"github.com/ackproxy/ackproxy/proxy/internal/frametest"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
@@ -115,7 +116,7 @@ func TestNotKafkaPeers(t *testing.T) {
 func TestKafkaIsKafka(t *testing.T) {
 	t.Parallel()
 	for _, g := range frametest.Golden(t) {
-		if err := sniff(g.Bytes, relay.Client); err != nil {
+		if err := frames.Sniff(g.Bytes, relay.Client); err != nil {
 			t.Errorf("%s: %v", g.Name, err)
 		}
 	}

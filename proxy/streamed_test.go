@@ -217,7 +217,7 @@ func checkLarge(t *testing.T, s *Server, what string, frame, got []byte, m kmsg.
 		t.Fatalf("%s: endpoints %v", what, nodes)
 	}
 	for i, n := range nodes {
-		if want := (node{int32(i), s.node(int32(i)).told.Port, "127.0.0.1", "rack"}); n != want {
+		if want := (node{int32(i), s.node(int32(i)).Advertised.Port, "127.0.0.1", "rack"}); n != want {
 			t.Errorf("%s: endpoint %v, want %v", what, n, want)
 		}
 	}

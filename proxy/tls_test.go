@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
@@ -143,7 +144,7 @@ func TestHandshakesThatFail(t *testing.T) {
 			cancel(errors.New("at once"))
 		}
 		far.Write([]byte(first))
-		if _, err := relay.AcceptTLS(ctx, near, configs()[relay.Client]); err == nil || !strings.Contains(sniffHandshake(err, relay.Client).Error(), want) {
+		if _, err := relay.AcceptTLS(ctx, near, configs()[relay.Client]); err == nil || !strings.Contains(frames.SniffHandshake(err, relay.Client).Error(), want) {
 			t.Errorf("%q: %v", first, err)
 		}
 		cancel(nil)

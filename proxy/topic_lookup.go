@@ -11,6 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
+	"github.com/ackproxy/ackproxy/proxy/internal/topology"
 )
 
 // Share requests name topics only by id, and a client that reconnects need not ask for Metadata again. The proxy has no
@@ -95,7 +96,7 @@ func (l *lookup) finish() (asked []codec.UUID, more bool) {
 // no harm if the client uses the same correlation id.
 func (s *Server) lookupExchange() (x exchange, possible bool) {
 	const correlationID = -1
-	version := s.topology.names.MetadataVersion()
+	version := s.topology.Names.MetadataVersion()
 	return exchange{correlationID: correlationID, key: codec.KeyMetadata, version: version, need: needNames}, version > 0
 }
 
@@ -106,18 +107,18 @@ func (c *conn) lookupRequest(x *exchange, ids []codec.UUID) []byte {
 
 // Confirm implements frames.Topics.
 func (r *responses) Confirm(id codec.UUID) {
-	if _, known := r.c.srv.topology.names.get(id); !known {
+	if _, known := r.c.srv.topology.Names.Get(id); !known {
 		r.wantName(id)
 	}
 }
 
 // wantName notes an id whose name the connection has to learn.
 func (r *responses) wantName(id codec.UUID) {
-	names := r.c.srv.topology.names
+	names := r.c.srv.topology.Names
 	if id == (codec.UUID{}) || names.MetadataVersion() == 0 { // a broker takes the zero id for a request by name
 		return
 	}
-	if r.refused != nil && time.Since(r.firstRefused) >= refusalLasts {
+	if r.refused != nil && time.Since(r.firstRefused) >= topology.RefusalLasts {
 		r.refused = nil
 	}
 	if r.refused[id] || len(r.refused) >= maxLookups {
@@ -160,7 +161,7 @@ func (r *responses) learnNames(frame []byte) {
 	found, unreadable := frames.ReadTopicNames(frame, r.x.version)
 	for id, topic := range found {
 		if topic.Name != "" {
-			s.topology.names.add(id, topic.Name)
+			s.topology.Names.Add(id, topic.Name)
 		}
 	}
 	asked, more := r.c.lookup.Load().finish()
@@ -183,7 +184,7 @@ func (r *responses) noteRefusal(id codec.UUID, why error) {
 		r.firstRefused = time.Now()
 	}
 	r.refused[id] = true
-	s.topology.names.NoteRefused(id)
+	s.topology.Names.NoteRefused(id)
 	if !s.quiet(r.c.info.Client, "topic name") {
 		s.log.Warn().Err(why).Stringer("topic_id", id).Str("client", r.c.info.Client).Str("principal", r.c.principal.Load().Name).
 			Msg("the broker does not tell this client the name of a topic: lines have only its id, and rules by name do not match (allow Describe on the topic)")
@@ -233,7 +234,7 @@ func (r *requests) awaitName(id codec.UUID) error {
 			return nil
 		}
 		answered := l.awaits(id)
-		if _, known := r.c.srv.topology.names.get(id); known || answered == nil {
+		if _, known := r.c.srv.topology.Names.Get(id); known || answered == nil {
 			return nil
 		}
 		if l.deadline.IsZero() {

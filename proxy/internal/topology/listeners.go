@@ -1,4 +1,4 @@
-package proxy
+package topology
 
 import (
 	"cmp"
@@ -15,14 +15,14 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// listener is one listening socket.
-type listener struct {
+// Listener is one listening socket.
+type Listener struct {
 	net.Listener
-	route *route // the route that it was opened for
+	Route *Route // the route that it was opened for
 }
 
 // listen binds addr, creates a route for it, and starts accepting if Start was called. The caller holds t.mu.
-func (t *topology) listen(node int32, name, addr string) (*route, error) {
+func (t *Topology) listen(node int32, name, addr string) (*Route, error) {
 	if t.ctx.Err() != nil {
 		return nil, net.ErrClosed
 	}
@@ -32,17 +32,17 @@ func (t *topology) listen(node int32, name, addr string) (*route, error) {
 		return nil, fmt.Errorf("listener %s: %w", name, err)
 	}
 	port := int32(ln.Addr().(*net.TCPAddr).Port)
-	l := &listener{ln, &route{name: name, node: node, told: policy.Endpoint{Host: t.cfg.Advertise, Port: port}}}
+	l := &Listener{ln, &Route{Name: name, Node: node, Advertised: policy.Endpoint{Host: t.cfg.Advertise, Port: port}}}
 	t.listeners[port] = l
 	if t.serving { // listeners that were bound earlier are logged when the server starts
 		t.cfg.Log.Info().Str("listener", name).Str("address", ln.Addr().String()).Int32("node", node).Msg("listening for a new broker")
 		t.accept(l)
 	}
-	return l.route, nil
+	return l.Route, nil
 }
 
 // accept starts l's accept loop. The caller holds t.mu.
-func (t *topology) accept(l *listener) {
+func (t *Topology) accept(l *Listener) {
 	t.cfg.Work.Go(func() {
 		for {
 			c, err := l.Accept()
@@ -50,20 +50,20 @@ func (t *topology) accept(l *listener) {
 				return
 			}
 			if err != nil { // running out of file descriptors is not final: other connections may free some
-				if !t.cfg.Quiet(l.route.name, "accept") {
-					t.cfg.Log.Error().Err(err).Str("listener", l.route.name).Msg("accept failed, trying again")
+				if !t.cfg.Quiet(l.Route.Name, "accept") {
+					t.cfg.Log.Error().Err(err).Str("listener", l.Route.Name).Msg("accept failed, trying again")
 				}
 				t.cfg.AcceptFailed()
 				t.sleep(100 * time.Millisecond)
 				continue
 			}
-			t.cfg.Work.Go(func() { t.cfg.Accept(l.route, c) })
+			t.cfg.Work.Go(func() { t.cfg.Accept(l.Route, c) })
 		}
 	})
 }
 
-// closeListeners stops accepting clients.
-func (t *topology) closeListeners() {
+// CloseListeners stops accepting clients.
+func (t *Topology) CloseListeners() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.serving = false
@@ -73,22 +73,22 @@ func (t *topology) closeListeners() {
 }
 
 // atPort returns the listener with this port, or nil.
-func (t *topology) atPort(port int32) *listener {
+func (t *Topology) atPort(port int32) *Listener {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.listeners[port]
 }
 
 // Listeners returns all listeners, the bootstrap listener first.
-func (t *topology) Listeners() []*listener {
+func (t *Topology) Listeners() []*Listener {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.SortedFunc(maps.Values(t.listeners), func(a, b *listener) int { return cmp.Compare(a.route.node, b.route.node) })
+	return slices.SortedFunc(maps.Values(t.listeners), func(a, b *Listener) int { return cmp.Compare(a.Route.Node, b.Route.Node) })
 }
 
 // own reports whether the address that an answer gives for a node belongs to one of our listeners, or to the listener
 // that the node will get. If we learnt such an address, we would dial ourselves.
-func (t *topology) own(id int32, host string, port int32) bool {
+func (t *Topology) own(id int32, host string, port int32) bool {
 	ip := net.ParseIP(host)
 	bind, _, _ := net.SplitHostPort(t.cfg.Bootstrap)
 	will, err := t.mode.endpoint(id)
@@ -105,7 +105,7 @@ func (t *topology) own(id int32, host string, port int32) bool {
 }
 
 // at reports whether a connection to ip, an address of this machine, would reach l.
-func (l *listener) at(ip net.IP) bool {
+func (l *Listener) at(ip net.IP) bool {
 	bound := l.Addr().(*net.TCPAddr).IP
 	return bound.Equal(ip) || bound.IsUnspecified() && isLocal(ip)
 }
@@ -121,10 +121,10 @@ func isLocal(ip net.IP) bool {
 
 // refuseOwn stops the dialler from connecting to one of our own listeners, whatever name has led there. Otherwise the
 // proxy would accept, dial itself again, and so on without end.
-func (t *topology) refuseOwn(_, addr string, _ syscall.RawConn) error {
+func (t *Topology) refuseOwn(_, addr string, _ syscall.RawConn) error {
 	to, _ := netip.ParseAddrPort(addr) // the dialler passes a valid address
 	if l := t.atPort(int32(to.Port())); l != nil && l.at(net.IP(to.Addr().WithZone("").AsSlice())) {
-		return fmt.Errorf("%s is the proxy's own listener %s", addr, l.route.name)
+		return fmt.Errorf("%s is the proxy's own listener %s", addr, l.Route.Name)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package proxy
+package topology
 
 import (
 	"sync"
@@ -12,12 +12,12 @@ import (
 
 const (
 	maxTopicNames = 16384
-	// refusalLasts is how long a broker's refusal to name a topic counts. Permissions may change.
-	refusalLasts = time.Minute
+	// RefusalLasts is how long a broker's refusal to name a topic counts. Permissions may change.
+	RefusalLasts = time.Minute
 )
 
-// topicNames has the names of topics by their ids, as Metadata answers have told them. It is safe for concurrent use.
-type topicNames struct {
+// TopicNames has the names of topics by their ids, as Metadata answers have told them. It is safe for concurrent use.
+type TopicNames struct {
 	all *lru.Cache[codec.UUID, *topicName]
 	mu  sync.Mutex // keeps recent in step with all
 	// recent has the ids in use, also those without a name. Every share request looks them up, so reading it takes no lock.
@@ -34,18 +34,18 @@ type topicName struct {
 	unknown bool // only in recent
 }
 
-func newTopicNames() *topicNames {
-	n := &topicNames{}
+func newTopicNames() *TopicNames {
+	n := &TopicNames{}
 	n.all, _ = lru.New[codec.UUID, *topicName](maxTopicNames) // only a size below 1 is an error
 	n.refused, _ = lru.New[codec.UUID, time.Time](maxTopicNames)
 	return n
 }
 
 // slot returns the place of an id in recent. Ids are random.
-func (n *topicNames) slot(id codec.UUID) *atomic.Pointer[topicName] { return &n.recent[id[0]^id[15]] }
+func (n *TopicNames) slot(id codec.UUID) *atomic.Pointer[topicName] { return &n.recent[id[0]^id[15]] }
 
-// get returns the name of a topic, if it is known.
-func (n *topicNames) get(id codec.UUID) (string, bool) {
+// Get returns the name of a topic, if it is known.
+func (n *TopicNames) Get(id codec.UUID) (string, bool) {
 	slot := n.slot(id)
 	t := slot.Load()
 	if t == nil || t.id != id {
@@ -55,7 +55,7 @@ func (n *topicNames) get(id codec.UUID) (string, bool) {
 }
 
 // load fills the slot of an id.
-func (n *topicNames) load(id codec.UUID, slot *atomic.Pointer[topicName]) *topicName {
+func (n *TopicNames) load(id codec.UUID, slot *atomic.Pointer[topicName]) *topicName {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	t, ok := n.all.Get(id)
@@ -66,8 +66,8 @@ func (n *topicNames) load(id codec.UUID, slot *atomic.Pointer[topicName]) *topic
 	return t
 }
 
-// add notes the name of a topic.
-func (n *topicNames) add(id codec.UUID, name string) {
+// Add notes the name of a topic.
+func (n *TopicNames) Add(id codec.UUID, name string) {
 	if old, ok := n.all.Get(id); ok && old.name == name {
 		return
 	}
@@ -81,8 +81,8 @@ func (n *topicNames) add(id codec.UUID, name string) {
 	}
 }
 
-// noteVersions notes the versions of Metadata that a broker offers.
-func (n *topicNames) noteVersions(lowest, highest int16) {
+// NoteVersions notes the versions of Metadata that a broker offers.
+func (n *TopicNames) NoteVersions(lowest, highest int16) {
 	const firstWithIDs = 12 // brokers close the connection if an older version asks by id
 	version := max(lowest, firstWithIDs)
 	if version > min(highest, codec.MaxVersion(codec.KeyMetadata)) {
@@ -91,20 +91,20 @@ func (n *topicNames) noteVersions(lowest, highest int16) {
 	n.version.Store(int32(version))
 }
 
-// expects reports whether a name that is not known may still come: brokers can be asked, and none has just refused.
-func (n *topicNames) expects(id codec.UUID) bool {
+// Expects reports whether a name that is not known may still come: brokers can be asked, and none has just refused.
+func (n *TopicNames) Expects(id codec.UUID) bool {
 	if n.MetadataVersion() == 0 {
 		return false
 	}
 	at, refused := n.refused.Peek(id)
-	return !refused || time.Since(at) >= refusalLasts
+	return !refused || time.Since(at) >= RefusalLasts
 }
 
 // MetadataVersion returns the version of Metadata for asking by id, or 0 if no broker has offered one.
-func (n *topicNames) MetadataVersion() int16 { return int16(n.version.Load()) }
+func (n *TopicNames) MetadataVersion() int16 { return int16(n.version.Load()) }
 
 // NoteAsked notes that a connection is going to ask for a name. Its client may have more rights than one that was refused.
-func (n *topicNames) NoteAsked(id codec.UUID) { n.refused.Remove(id) }
+func (n *TopicNames) NoteAsked(id codec.UUID) { n.refused.Remove(id) }
 
 // NoteRefused notes that a broker has not told a name.
-func (n *topicNames) NoteRefused(id codec.UUID) { n.refused.Add(id, time.Now()) }
+func (n *TopicNames) NoteRefused(id codec.UUID) { n.refused.Add(id, time.Now()) }

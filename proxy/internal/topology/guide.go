@@ -1,32 +1,32 @@
-package proxy
+package topology
 
 import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// guide tells an edited answer which broker addresses to use, and learns addresses from it.
-type guide struct {
-	topology *topology
-	told     *advertised  // addresses set for this connection; nil: none
+// Guide tells an edited answer which broker addresses to use, and learns addresses from it.
+type Guide struct {
+	topology *Topology
+	told     *Advertised  // addresses set for this connection; nil: none
 	from     *policy.Conn // the connection that the answer came over
 }
 
 // Guide returns the guide for an answer that has come over a connection. told may be nil.
-func (t *topology) Guide(from *policy.Conn, told *advertised) guide {
-	return guide{topology: t, told: told, from: from}
+func (t *Topology) Guide(from *policy.Conn, told *Advertised) Guide {
+	return Guide{topology: t, told: told, from: from}
 }
 
 // Meet learns a broker's address before any address is replaced. A table must not send the client to a broker that
 // comes later in the same answer.
-func (g *guide) Meet(id int32, host string, port int32) {
+func (g *Guide) Meet(id int32, host string, port int32) {
 	if g.told != nil && host != "" {
 		g.topology.learn(id, host, port)
 	}
 }
 
 // Locate returns the address that the client is told for a broker, or false if there is none.
-func (g *guide) Locate(id int32, host string, port int32) (string, int32, bool) {
+func (g *Guide) Locate(id int32, host string, port int32) (string, int32, bool) {
 	host, port, ok := g.topology.advertise(id, host, port)
 	if !ok || g.told == nil {
 		return host, port, ok
@@ -40,4 +40,4 @@ func (g *guide) Locate(id int32, host string, port int32) (string, int32, bool) 
 }
 
 // Name learns the name of a topic.
-func (g *guide) Name(id codec.UUID, topic string) { g.topology.names.add(id, topic) }
+func (g *Guide) Name(id codec.UUID, topic string) { g.topology.Names.Add(id, topic) }

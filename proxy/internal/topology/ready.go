@@ -1,4 +1,4 @@
-package proxy
+package topology
 
 import (
 	"errors"
@@ -13,7 +13,7 @@ const fresh = 30 * time.Second
 
 // Ready returns nil if a client can work: a broker has answered within the last 30 seconds, and the proxy can serve at
 // least one of the brokers that the cluster has named. Otherwise it returns the cause.
-func (t *topology) Ready() error {
+func (t *Topology) Ready() error {
 	var err error
 	switch at := t.reached.Load(); {
 	case at == nil:
@@ -30,10 +30,10 @@ func (t *topology) Ready() error {
 }
 
 // NoteReached notes that a broker has answered on a new connection.
-func (t *topology) NoteReached() { t.reached.Store(new(time.Now())) }
+func (t *Topology) NoteReached() { t.reached.Store(new(time.Now())) }
 
 // LastProbe returns whether a probe has ended, and the error of the latest one.
-func (t *topology) LastProbe() (ended bool, err error) {
+func (t *Topology) LastProbe() (ended bool, err error) {
 	result := t.unreached.Load()
 	if result == nil {
 		return false, nil
@@ -48,28 +48,28 @@ type listing struct {
 }
 
 // NoteListed notes which brokers a Metadata answer has named, and which of them the client did not get.
-func (t *topology) NoteListed(a *frames.Answer) {
+func (t *Topology) NoteListed(a *frames.Answer) {
 	if a.Listed > 0 {
 		t.listed.Store(&listing{a.Listed, a.Removed})
 	}
 }
 
-// unserved returns the brokers of the latest Metadata answer that still have no port, and whether these are all.
-func (t *topology) unserved() (ids []int32, all bool) {
+// Unserved returns the brokers of the latest Metadata answer that still have no port, and whether these are all.
+func (t *Topology) Unserved() (ids []int32, all bool) {
 	l := t.listed.Load()
 	if l == nil {
 		return nil, false
 	}
 	for _, id := range l.removed {
-		if _, known := t.nodes.addr(id); !known || t.node(id) == nil {
+		if _, known := t.nodes.addr(id); !known || t.Route(id) == nil {
 			ids = append(ids, id)
 		}
 	}
 	return ids, len(ids) == l.brokers
 }
 
-func (t *topology) servesBrokers() error {
-	ids, all := t.unserved()
+func (t *Topology) servesBrokers() error {
+	ids, all := t.Unserved()
 	if !all {
 		return nil
 	}

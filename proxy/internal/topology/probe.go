@@ -1,4 +1,4 @@
-package proxy
+package topology
 
 import (
 	"context"
@@ -27,12 +27,12 @@ const maxProbeAnswer = 1 << 20
 //
 // If list is set, the first probe asks for the brokers too. Later ones do so only while no broker can be served,
 // because a broker that requires a login counts the question as a failed one.
-func (t *topology) probe(list bool) {
+func (t *Topology) probe(list bool) {
 	wait, down := 100*time.Millisecond, false
 	for t.ctx.Err() == nil {
 		t.openRoutes()
 		list = list || t.servesBrokers() != nil
-		if at := t.reached.Load(); list || at == nil || time.Since(*at) >= t.calm {
+		if at := t.reached.Load(); list || at == nil || time.Since(*at) >= t.ProbeInterval {
 			err := t.askAny(t.cfg.Upstream, list)
 			t.unreached.Store(&err)
 			switch {
@@ -58,14 +58,14 @@ func (t *topology) probe(list bool) {
 			t.cfg.Log.Info().Msg("upstream reached")
 		}
 		wait, down = 100*time.Millisecond, false
-		t.sleep(t.calm)
+		t.sleep(t.ProbeInterval)
 	}
 }
 
 // reachesNode reports whether the proxy can reach a known broker that is not a bootstrap broker. If all bootstrap
 // brokers are down, the others can still be served. The proxy has to stay ready for that, or no client would be sent to
 // it.
-func (t *topology) reachesNode() bool {
+func (t *Topology) reachesNode() bool {
 	return slices.ContainsFunc(t.nodes.ids(), func(id int32) bool {
 		addr, _ := t.nodes.addr(id)
 		return !t.nodes.isBootstrap(addr) && t.askAny([]string{addr}, false) == nil
@@ -73,7 +73,7 @@ func (t *topology) reachesNode() bool {
 }
 
 // askAny asks the brokers in turn, until one answers.
-func (t *topology) askAny(addrs []string, list bool) (failed error) {
+func (t *Topology) askAny(addrs []string, list bool) (failed error) {
 	if len(addrs) == 0 {
 		return errors.New("upstream.bootstrap is empty")
 	}
@@ -90,7 +90,7 @@ func (t *topology) askAny(addrs []string, list bool) (failed error) {
 }
 
 // ask sends ApiVersions, which brokers answer without a login. With list, it sends Metadata too.
-func (t *topology) ask(addr string, list bool) error {
+func (t *Topology) ask(addr string, list bool) error {
 	from := &policy.Conn{Upstream: addr, Opened: time.Now()}
 	socket, err := t.dialer().DialContext(t.ctx, "tcp", addr)
 	if err != nil {
@@ -124,9 +124,9 @@ func (t *topology) ask(addr string, list bool) error {
 }
 
 // explainProbe names the likely reason why a broker has not answered. It returns nil if clients are not affected.
-func (t *topology) explainProbe(addr string, err error) error {
+func (t *Topology) explainProbe(addr string, err error) error {
 	switch {
-	case errors.Is(err, errNotKafka), errors.Is(err, os.ErrDeadlineExceeded):
+	case errors.Is(err, frames.ErrNotKafka), errors.Is(err, os.ErrDeadlineExceeded):
 	case t.cfg.BrokerTLS == nil:
 		err = fmt.Errorf("%w (if this port uses TLS, write upstream.tls.enabled: true)", err)
 	case t.cfg.BrokerTLS.OnlyPrincipals(): // the broker may require a certificate, and only clients have one
@@ -136,12 +136,12 @@ func (t *topology) explainProbe(addr string, err error) error {
 }
 
 // listBrokers learns the cluster and its brokers. If the broker refuses, the first client's Metadata does the same.
-func (t *topology) listBrokers(c net.Conn, from *policy.Conn, versions *kmsg.ApiVersionsResponse) {
+func (t *Topology) listBrokers(c net.Conn, from *policy.Conn, versions *kmsg.ApiVersionsResponse) {
 	i := slices.IndexFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == codec.KeyMetadata })
 	if i < 0 {
 		return
 	}
-	a := frames.Answer{Key: codec.KeyMetadata, Version: min(versions.ApiKeys[i].MaxVersion, codec.MaxVersion(codec.KeyMetadata)), Cluster: &guide{topology: t, from: from}}
+	a := frames.Answer{Key: codec.KeyMetadata, Version: min(versions.ApiKeys[i].MaxVersion, codec.MaxVersion(codec.KeyMetadata)), Cluster: &Guide{topology: t, from: from}}
 	frame, err := roundTrip(c, &kmsg.MetadataRequest{Version: a.Version, Topics: []kmsg.MetadataRequestTopic{}})
 	if err != nil {
 		return
@@ -164,19 +164,19 @@ func roundTrip(c net.Conn, r kmsg.Request) ([]byte, error) {
 	if _, err := io.ReadFull(c, frame); err != nil {
 		return nil, err
 	}
-	if err := sniff(frame, relay.Broker); err != nil {
+	if err := frames.Sniff(frame, relay.Broker); err != nil {
 		return nil, err
 	}
 	size := binary.BigEndian.Uint32(frame)
 	if size < 4 || size > maxProbeAnswer {
-		return nil, errNotKafka
+		return nil, frames.ErrNotKafka
 	}
 	frame = append(frame, make([]byte, size)...)
 	if _, err := io.ReadFull(c, frame[4:]); err != nil {
 		return nil, err
 	}
 	if binary.BigEndian.Uint32(frame[4:]) != correlationID {
-		return nil, errNotKafka
+		return nil, frames.ErrNotKafka
 	}
 	return frame, nil
 }

@@ -1,4 +1,4 @@
-package proxy
+package topology
 
 import (
 	"errors"
@@ -23,7 +23,7 @@ const (
 // discovery decides whether the id in a server name is that of a broker. A client may have got the name from another
 // replica, so no answer need have shown the broker to this one.
 type discovery struct {
-	topology *topology
+	topology *Topology
 	probes   *rate.Limiter
 
 	mu          sync.Mutex
@@ -34,12 +34,12 @@ type discovery struct {
 	refreshing sync.Mutex // held during a refresh and the pause after it
 }
 
-func newDiscovery(t *topology) *discovery {
+func newDiscovery(t *Topology) *discovery {
 	return &discovery{topology: t, probes: rate.NewLimiter(patternProbesPerSecond, maxUnconfirmedBrokers), unconfirmed: map[int32]bool{}}
 }
 
 // route returns the route to a broker, or the reason why the id does not count as one.
-func (d *discovery) route(id int32) (*route, error) {
+func (d *discovery) route(id int32) (*Route, error) {
 	t := d.topology
 	if r := d.known(id); r != nil {
 		return r, nil
@@ -65,12 +65,12 @@ func (d *discovery) route(id int32) (*route, error) {
 
 // known returns the route to a broker, or nil. If we can ask the cluster, a broker that has left it does not count:
 // another machine may have its address by now.
-func (d *discovery) known(id int32) *route {
+func (d *discovery) known(id int32) *Route {
 	t := d.topology
 	if members := t.members.Load(); members != nil && t.answersMetadata.Load() && t.cfg.Nodes[id] == "" && (*members)[id] == "" {
 		return nil
 	}
-	return t.node(id)
+	return t.Route(id)
 }
 
 // startRefresh schedules a Metadata request, and returns a channel that is closed after it. All callers until it begins
@@ -114,7 +114,7 @@ func (d *discovery) knownAddresses() (all []string) {
 
 // byPattern serves a broker of a cluster that does not list its brokers for us. No byte of a client goes to the address
 // before it has answered as a broker does.
-func (d *discovery) byPattern(id int32) (*route, error) {
+func (d *discovery) byPattern(id int32) (*Route, error) {
 	if !d.probes.Allow() {
 		return nil, errors.New("clients ask for too many unknown brokers")
 	}
@@ -128,7 +128,7 @@ func (d *discovery) byPattern(id int32) (*route, error) {
 		return nil, fmt.Errorf("upstream.host_pattern has already led to %d brokers", maxUnconfirmedBrokers)
 	}
 	d.unconfirmed[id] = true
-	return d.topology.openRoute(id), nil
+	return d.topology.OpenRoute(id), nil
 }
 
 // idInHostName reports whether a pattern makes only DNS names. Those exist only for brokers, while the next port or IP

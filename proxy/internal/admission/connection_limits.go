@@ -1,4 +1,4 @@
-package proxy
+package admission
 
 import (
 	"fmt"
@@ -8,12 +8,12 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// connectionLimits limits the connections of clients. A limit of zero is off. proxy.ConnectionLimits describes the fields.
-type connectionLimits struct{ Total, PerAddress, PerPrincipal, PerSecond int }
+// Limits limits the connections of clients. A limit of zero is off. proxy.ConnectionLimits describes the fields.
+type Limits struct{ Total, PerAddress, PerPrincipal, PerSecond int }
 
 // connectionLimiter counts the open connections.
 type connectionLimiter struct {
-	limits connectionLimits
+	limits Limits
 	rate   *rate.Limiter
 
 	mu         sync.Mutex
@@ -23,23 +23,23 @@ type connectionLimiter struct {
 }
 
 // newConnectionLimiter returns nil, which admits everybody, if all limits are off.
-func newConnectionLimiter(limits connectionLimits) *connectionLimiter {
-	if limits == (connectionLimits{}) {
+func newConnectionLimiter(limits Limits) *connectionLimiter {
+	if limits == (Limits{}) {
 		return nil
 	}
 	return &connectionLimiter{limits: limits, rate: rate.NewLimiter(rate.Limit(limits.PerSecond), limits.PerSecond),
 		addresses: map[netip.Addr]int{}, principals: map[string]int{}}
 }
 
-// permit is what one connection counts against. It is nil without limits.
-type permit struct {
+// Permit is what one connection counts against. It is nil without limits.
+type Permit struct {
 	limiter   *connectionLimiter
 	address   netip.Addr
 	principal string
 }
 
 // acquire counts a new connection. The caller must release the permit.
-func (l *connectionLimiter) acquire(address netip.Addr) (*permit, error) {
+func (l *connectionLimiter) acquire(address netip.Addr) (*Permit, error) {
 	if l == nil {
 		return nil, nil
 	}
@@ -47,19 +47,19 @@ func (l *connectionLimiter) acquire(address netip.Addr) (*permit, error) {
 	defer l.mu.Unlock()
 	switch {
 	case atLimit(l.addresses[address], l.limits.PerAddress):
-		return nil, errAddressLimit
+		return nil, ErrAddressLimit
 	case atLimit(l.total, l.limits.Total):
-		return nil, errTotalLimit
+		return nil, ErrTotalLimit
 	case l.limits.PerSecond > 0 && !l.rate.Allow(): // last, so that refused clients do not use up the rate of others
-		return nil, errRateLimit
+		return nil, ErrRateLimit
 	}
 	l.total++
 	l.addresses[address]++
-	return &permit{limiter: l, address: address}, nil
+	return &Permit{limiter: l, address: address}, nil
 }
 
-// setPrincipal counts the connection for a proven name, and no longer for the one before. No name has no limit.
-func (p *permit) setPrincipal(name string) error {
+// SetPrincipal counts the connection for a proven name, and no longer for the one before. No name has no limit.
+func (p *Permit) SetPrincipal(name string) error {
 	if p == nil || p.principal == name {
 		return nil
 	}
@@ -68,7 +68,7 @@ func (p *permit) setPrincipal(name string) error {
 	defer l.mu.Unlock()
 	if name != "" {
 		if atLimit(l.principals[name], l.limits.PerPrincipal) {
-			return fmt.Errorf("%q has %w", name, errPrincipalLimit)
+			return fmt.Errorf("%q has %w", name, ErrPrincipalLimit)
 		}
 		l.principals[name]++
 	}
@@ -77,8 +77,8 @@ func (p *permit) setPrincipal(name string) error {
 	return nil
 }
 
-// release stops counting the connection.
-func (p *permit) release() {
+// Release stops counting the connection.
+func (p *Permit) Release() {
 	if p == nil {
 		return
 	}
@@ -99,7 +99,7 @@ func decrement[K comparable](counts map[K]int, key K) {
 }
 
 // Counted returns how many connections, addresses and names the limits keep count of. Tests use it to find leaks.
-func (c *controller) Counted() int {
+func (c *Controller) Counted() int {
 	l := c.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()

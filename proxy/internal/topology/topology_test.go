@@ -1,4 +1,4 @@
-package proxy
+package topology
 
 import (
 	"context"
@@ -16,22 +16,22 @@ import (
 
 // opened is a topology that does not serve.
 type opened struct {
-	*topology
+	*Topology
 	cancel context.CancelFunc
 }
 
-func openTopology(cfg topologyConfig) (opened, error) {
+func openTopology(cfg Config) (opened, error) {
 	cfg.Work = new(sync.WaitGroup)
 	cfg.Quiet = func(string, string) bool { return false }
 	cfg.Rerouted = func() {}
 	ctx, cancel := context.WithCancel(context.Background())
-	t, err := newTopology(ctx, cfg)
+	t, err := New(ctx, cfg)
 	return opened{t, cancel}, err
 }
 
 func (o opened) stop() {
 	o.cancel()
-	o.closeListeners()
+	o.CloseListeners()
 	o.cfg.Work.Wait()
 }
 
@@ -58,7 +58,7 @@ func (b *logBuffer) String() string {
 // other one is no longer named.
 func TestNodeWithTwoListeners(t *testing.T) {
 	t.Parallel()
-	s, err := openTopology(topologyConfig{Bootstrap: "127.0.0.1:0", StateDir: t.TempDir()})
+	s, err := openTopology(Config{Bootstrap: "127.0.0.1:0", StateDir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestNodeWithTwoListeners(t *testing.T) {
 // A broker without a valid port is left out of answers. It does not prevent a start.
 func TestNodeBeyondLastPort(t *testing.T) {
 	t.Parallel()
-	cfg := topologyConfig{Bootstrap: "127.0.0.1:0", BrokerPortsBase: 60000, StateDir: t.TempDir(), Nodes: map[int32]string{5536: "static:1"}}
+	cfg := Config{Bootstrap: "127.0.0.1:0", BrokerPortsBase: 60000, StateDir: t.TempDir(), Nodes: map[int32]string{5536: "static:1"}}
 	for range 2 {
 		s, err := openTopology(cfg)
 		if err != nil {
@@ -123,7 +123,7 @@ func TestPrecedence(t *testing.T) {
 func TestOwnAddress(t *testing.T) {
 	t.Parallel()
 	base := testkit.Ports(t, 4)
-	s, err := openTopology(topologyConfig{Bootstrap: fmt.Sprint("127.0.0.1:", base), Advertise: "proxy.test", BrokerPortsBase: base, Nodes: map[int32]string{3: "kafka-3:9092"}})
+	s, err := openTopology(Config{Bootstrap: fmt.Sprint("127.0.0.1:", base), Advertise: "proxy.test", BrokerPortsBase: base, Nodes: map[int32]string{3: "kafka-3:9092"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,12 +151,12 @@ func TestOwnAddress(t *testing.T) {
 // If the proxy listens on all addresses of the machine, each of them counts as its own.
 func TestOwnAddressUnspecified(t *testing.T) {
 	t.Parallel()
-	s, err := openTopology(topologyConfig{Bootstrap: "0.0.0.0:0", Advertise: "proxy.test"})
+	s, err := openTopology(Config{Bootstrap: "0.0.0.0:0", Advertise: "proxy.test"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.stop()
-	port := s.node(bootstrapNode).told.Port
+	port := s.Route(BootstrapNode).Advertised.Port
 	all, err := net.InterfaceAddrs()
 	if err != nil || len(all) == 0 {
 		t.Fatal(err)
@@ -181,7 +181,7 @@ func TestOwnAddressUnspecified(t *testing.T) {
 // A host name that does not give a valid address is not stored, because the state file must stay readable.
 func TestOddHosts(t *testing.T) {
 	t.Parallel()
-	cfg := topologyConfig{Bootstrap: "127.0.0.1:0", StateDir: t.TempDir()}
+	cfg := Config{Bootstrap: "127.0.0.1:0", StateDir: t.TempDir()}
 	for _, host := range []string{"a]b", "[", "a b", "::1", "\xff", strings.Repeat("h", 3000)} {
 		s, err := openTopology(cfg)
 		if err != nil {
@@ -214,8 +214,8 @@ func TestPatternsOfHostNames(t *testing.T) {
 
 func TestOwnAddressBehindALoadBalancer(t *testing.T) {
 	t.Parallel()
-	names := sniConfig{BrokerHost: func(id int32) string { return fmt.Sprintf("broker-%d.kafka.test", id) }, Port: 443}
-	s, err := openTopology(topologyConfig{Bootstrap: "127.0.0.1:0", SNI: &names})
+	names := SNI{BrokerHost: func(id int32) string { return fmt.Sprintf("broker-%d.kafka.test", id) }, Port: 443}
+	s, err := openTopology(Config{Bootstrap: "127.0.0.1:0", SNI: &names})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -228,7 +228,7 @@ func TestOwnAddressBehindALoadBalancer(t *testing.T) {
 // The time since a broker was last reached does not depend on changes of the system clock.
 func TestReachedIgnoresSystemClock(t *testing.T) {
 	t.Parallel()
-	s := new(topology)
+	s := new(Topology)
 	s.NoteReached()
 	if at := s.reached.Load(); !strings.Contains(at.String(), " m=") {
 		t.Error(at)
@@ -237,7 +237,7 @@ func TestReachedIgnoresSystemClock(t *testing.T) {
 
 func TestNoNodeIsReachedThatIsNotThere(t *testing.T) {
 	t.Parallel()
-	s, err := openTopology(topologyConfig{Bootstrap: "127.0.0.1:0", Nodes: map[int32]string{1: testkit.UnusedAddress(t)}})
+	s, err := openTopology(Config{Bootstrap: "127.0.0.1:0", Nodes: map[int32]string{1: testkit.UnusedAddress(t)}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -252,12 +252,12 @@ func TestTopicNamesInUseStay(t *testing.T) {
 	t.Parallel()
 	inUse := codec.UUID{1}
 	names := newTopicNames()
-	names.add(inUse, "orders")
-	names.get(inUse)
+	names.Add(inUse, "orders")
+	names.Get(inUse)
 	for i := range 2 * maxTopicNames {
-		names.add(codec.UUID{2, byte(i), byte(i >> 8)}, "other")
+		names.Add(codec.UUID{2, byte(i), byte(i >> 8)}, "other")
 	}
-	if name, _ := names.get(inUse); name != "orders" || names.all.Len() != maxTopicNames {
+	if name, _ := names.Get(inUse); name != "orders" || names.all.Len() != maxTopicNames {
 		t.Errorf("%q, %d names", name, names.all.Len())
 	}
 }

@@ -1,4 +1,4 @@
-package proxy
+package topology
 
 import (
 	"context"
@@ -13,27 +13,27 @@ import (
 
 var errLeak = errors.New("the table has an address of a broker")
 
-// advertised holds the broker addresses that one client is told, if endpoint policies have set any. The request loop
+// Advertised holds the broker addresses that one client is told, if endpoint policies have set any. The request loop
 // creates it before it forwards a request whose answer carries addresses. The response loop only reads it. It never
 // changes.
-type advertised struct {
-	tables     []policy.Table // from the policies that answered, in order
+type Advertised struct {
+	Tables     []policy.Table // from the policies that answered, in order
 	principal  policy.Principal
 	generation uint64    // of the node list that the policies saw
 	again      time.Time // when to ask again after a policy failed; zero: none failed
 }
 
 // Current reports whether a client's tables are still valid, so that the policies need not be asked again. a may be nil.
-func (t *topology) Current(a *advertised, p *policy.Principal) bool {
+func (t *Topology) Current(a *Advertised, p *policy.Principal) bool {
 	return a != nil && a.generation == t.nodes.generation.Load() && a.principal == *p && (a.again.IsZero() || time.Now().Before(a.again))
 }
 
 // of returns the address that the client is told for a node. without is the address that applies if no policy has set
 // one.
-func (a *advertised) of(id int32, without policy.Endpoint) policy.Endpoint {
+func (a *Advertised) of(id int32, without policy.Endpoint) policy.Endpoint {
 	if a != nil {
-		for i := range a.tables {
-			if e, ok := a.tables[i].Of(id, without); ok {
+		for i := range a.Tables {
+			if e, ok := a.Tables[i].Of(id, without); ok {
 				return e
 			}
 		}
@@ -42,14 +42,14 @@ func (a *advertised) of(id int32, without policy.Endpoint) policy.Endpoint {
 }
 
 // AskEndpoints asks every endpoint policy which addresses a client is told. It waits if a policy does.
-func (t *topology) AskEndpoints(ctx context.Context, c *policy.Client) *advertised {
-	a := &advertised{principal: c.Principal, generation: t.nodes.generation.Load()}
+func (t *Topology) AskEndpoints(ctx context.Context, c *policy.Client) *Advertised {
+	a := &Advertised{principal: c.Principal, generation: t.nodes.generation.Load()}
 	nodes := t.known()
 	for i := range t.cfg.Endpoints {
 		m := &t.cfg.Endpoints[i]
 		table, err := m.Ask(ctx, c, nodes)
 		if ctx.Err() != nil { // the client is gone
-			return &advertised{principal: a.principal, generation: a.generation}
+			return &Advertised{principal: a.principal, generation: a.generation}
 		}
 		result := "failed"
 		if err == nil {
@@ -57,10 +57,10 @@ func (t *topology) AskEndpoints(ctx context.Context, c *policy.Client) *advertis
 		}
 		if err == nil {
 			t.cfg.CountTable(m.Policy.Name(), "used")
-			a.tables = append(a.tables, table)
+			a.Tables = append(a.Tables, table)
 			continue
 		}
-		a.again = time.Now().Add(t.askAgain)
+		a.again = time.Now().Add(t.RetryEndpoints)
 		t.cfg.CountTable(m.Policy.Name(), result)
 		if !t.cfg.Quiet("endpoints "+m.Policy.Name(), result) {
 			t.cfg.Log.Error().Err(err).Str("policy", m.Policy.Name()).Str("connection", c.Conn.ID).
@@ -71,12 +71,12 @@ func (t *topology) AskEndpoints(ctx context.Context, c *policy.Client) *advertis
 }
 
 // known lists the known brokers, each with the address that clients are told without a policy.
-func (t *topology) known() []policy.Node {
+func (t *Topology) known() []policy.Node {
 	var nodes []policy.Node
 	for _, id := range t.nodes.ids() {
 		told, _ := t.mode.endpoint(id)
-		if r := t.node(id); r != nil {
-			told = r.told
+		if r := t.Route(id); r != nil {
+			told = r.Advertised
 		}
 		upstream, _ := t.nodes.addr(id)
 		nodes = append(nodes, policy.Node{ID: id, Host: told.Host, Port: told.Port, Upstream: upstream})
@@ -85,7 +85,7 @@ func (t *topology) known() []policy.Node {
 }
 
 // leaks returns an error if a table would send a client directly to a broker, past the proxy.
-func (t *topology) leaks(table *policy.Table, nodes []policy.Node) error {
+func (t *Topology) leaks(table *policy.Table, nodes []policy.Node) error {
 	for id, e := range table.Nodes {
 		if t.IsBroker(e) {
 			return fmt.Errorf("%w: %v, for node %d", errLeak, e, id)
@@ -101,17 +101,17 @@ func (t *topology) leaks(table *policy.Table, nodes []policy.Node) error {
 
 // advertise learns a broker's address from an answer, and returns the address to tell the client instead. It returns
 // false if the proxy has no route to the broker: the broker's own address must not be passed on.
-func (t *topology) advertise(id int32, host string, port int32) (string, int32, bool) {
+func (t *Topology) advertise(id int32, host string, port int32) (string, int32, bool) {
 	if t.learn(id, host, port) {
-		if r := t.openRoute(id); r != nil {
-			return r.told.Host, r.told.Port, true
+		if r := t.OpenRoute(id); r != nil {
+			return r.Advertised.Host, r.Advertised.Port, true
 		}
 	}
 	return "", -1, false
 }
 
 // learn notes a broker's address from an answer. It returns false if the proxy does not know where to dial the broker.
-func (t *topology) learn(id int32, host string, port int32) bool {
+func (t *Topology) learn(id int32, host string, port int32) bool {
 	if id < 0 {
 		return false
 	}
@@ -122,7 +122,7 @@ func (t *topology) learn(id int32, host string, port int32) bool {
 	if _, _, err := net.SplitHostPort(addr); host != "" && err == nil && !t.own(id, host, port) {
 		_, known := t.nodes.addr(id)
 		if t.nodes.learn(id, addr) {
-			if !known && t.node(id) != nil { // its port has led to the bootstrap brokers so far
+			if !known && t.Route(id) != nil { // its port has led to the bootstrap brokers so far
 				t.cfg.Rerouted()
 			}
 			t.cfg.Log.Info().Int32("node", id).Str("upstream", addr).Msg("found the address of a new broker")
@@ -140,7 +140,7 @@ func (t *topology) learn(id int32, host string, port int32) bool {
 
 // saveNodes saves in the background, so that no request waits for the disk. One save covers everything learnt before it
 // begins.
-func (t *topology) saveNodes() {
+func (t *Topology) saveNodes() {
 	if !t.nodes.unsaved.Swap(true) {
 		t.cfg.Work.Go(func() {
 			if err := t.nodes.save(); err != nil {
@@ -151,4 +151,4 @@ func (t *topology) saveNodes() {
 }
 
 // IsBroker reports whether an address belongs to a broker: it is configured, fits the host pattern, or was learnt.
-func (t *topology) IsBroker(e policy.Endpoint) bool { return t.nodes.upstream(e) }
+func (t *Topology) IsBroker(e policy.Endpoint) bool { return t.nodes.upstream(e) }

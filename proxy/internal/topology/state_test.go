@@ -1,4 +1,4 @@
-package proxy
+package topology
 
 import (
 	"fmt"
@@ -21,12 +21,12 @@ func TestStateDiskFull(t *testing.T) {
 	dir, log := t.TempDir(), new(logBuffer)
 	known := `{"version":1,"nodes":{"7":"kafka-7.example:9092"}}`
 	os.WriteFile(filepath.Join(dir, "nodes.json"), []byte(known), 0o600)
-	s, err := openTopology(topologyConfig{Bootstrap: "127.0.0.1:0", StateDir: dir, Log: zerolog.New(log)})
+	s, err := openTopology(Config{Bootstrap: "127.0.0.1:0", StateDir: dir, Log: zerolog.New(log)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.stop()
-	if s.node(7) == nil || !strings.Contains(log.String(), "disk of state.dir is full") {
+	if s.Route(7) == nil || !strings.Contains(log.String(), "disk of state.dir is full") {
 		t.Errorf("%+v\n%s", s.Listeners(), log)
 	}
 	if left, _ := os.ReadFile(filepath.Join(dir, "nodes.json")); string(left) != known {
@@ -39,7 +39,7 @@ func TestStateLost(t *testing.T) {
 	t.Parallel()
 	log := new(logBuffer)
 	dir := t.TempDir()
-	s, err := openTopology(topologyConfig{Bootstrap: "127.0.0.1:0", StateDir: filepath.Join(dir, "state"), Log: zerolog.New(log)})
+	s, err := openTopology(Config{Bootstrap: "127.0.0.1:0", StateDir: filepath.Join(dir, "state"), Log: zerolog.New(log)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestStateLost(t *testing.T) {
 	os.RemoveAll(filepath.Join(dir, "state"))
 	os.WriteFile(filepath.Join(dir, "state"), nil, 0o600)
 	for range 3 {
-		if _, port, ok := s.advertise(4, "kafka-4.example", 9092); !ok || port != s.node(4).told.Port {
+		if _, port, ok := s.advertise(4, "kafka-4.example", 9092); !ok || port != s.Route(4).Advertised.Port {
 			t.Error("the node is not mapped")
 		}
 	}
@@ -65,7 +65,7 @@ func TestTornStateDoesNotPreventAStart(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "nodes.json")
 		os.WriteFile(file, []byte(text), 0o600)
 		log := new(logBuffer)
-		s, err := openTopology(topologyConfig{Bootstrap: "127.0.0.1:0", StateDir: filepath.Dir(file), Log: zerolog.New(log)})
+		s, err := openTopology(Config{Bootstrap: "127.0.0.1:0", StateDir: filepath.Dir(file), Log: zerolog.New(log)})
 		if err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
@@ -79,7 +79,7 @@ func TestTornStateDoesNotPreventAStart(t *testing.T) {
 func TestStateIsMended(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "state")
-	n, err := loadNodes(&topologyConfig{StateDir: dir, Upstream: []string{"kafka:9092"}})
+	n, err := loadNodes(&Config{StateDir: dir, Upstream: []string{"kafka:9092"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +109,7 @@ func TestStateIsMended(t *testing.T) {
 // If the disk is slow to save the state file, no answer waits for it, and many new brokers cause only a few writes.
 func TestStateDiskHangs(t *testing.T) {
 	const brokers = 300
-	s, err := openTopology(topologyConfig{Bootstrap: "127.0.0.1:0", StateDir: t.TempDir()})
+	s, err := openTopology(Config{Bootstrap: "127.0.0.1:0", StateDir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package proxy
+package topology
 
 import (
 	"errors"
@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// errRerouted ends a connection to a broker that its route no longer leads to.
-var errRerouted = errors.New("the port now leads to another broker or cluster")
+// ErrRerouted ends a connection to a broker that its route no longer leads to.
+var ErrRerouted = errors.New("the port now leads to another broker or cluster")
 
 func (n *nodes) isBootstrap(addr string) bool {
 	return slices.ContainsFunc(n.bootstrap, func(b string) bool { return plainAddr(b) == plainAddr(addr) })
@@ -58,11 +58,11 @@ func (n *nodes) knowsOneOf(brokers map[int32]string) bool {
 }
 
 // Identify learns which cluster has answered. If it is a new one, clients of the old one are disconnected.
-func (g *guide) Identify(cluster string, brokers map[int32]string) error {
+func (g *Guide) Identify(cluster string, brokers map[int32]string) error {
 	t := g.topology
 	switch t.nodes.identify(cluster, brokers, g.from.Upstream, g.from.Opened) {
 	case oldCluster:
-		return errRerouted
+		return ErrRerouted
 	case newCluster:
 		t.cfg.Log.Warn().Str("cluster", cluster).Str("upstream", g.from.Upstream).Msg("the saved broker addresses belong to another cluster: they are forgotten, and their connections closed")
 		t.cfg.Rerouted()

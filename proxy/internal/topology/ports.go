@@ -1,4 +1,4 @@
-package proxy
+package topology
 
 import (
 	"fmt"
@@ -10,7 +10,7 @@ import (
 
 // ports is the mode in which each broker has its own port. The port depends only on the broker's id, so it is the same
 // on every replica and after every restart. With a base of 0, any free port is taken.
-type ports struct{ topology *topology }
+type ports struct{ topology *Topology }
 
 const portHint = "give the broker a port in listen.broker_ports.nodes, or change listen.broker_ports.base"
 
@@ -33,13 +33,13 @@ func (p ports) endpoint(id int32) (policy.Endpoint, error) {
 	return e, nil
 }
 
-func (p ports) open(id int32) (*route, error) {
+func (p ports) open(id int32) (*Route, error) {
 	e, err := p.endpoint(id)
 	if err != nil {
 		return nil, err
 	}
 	// The configured host may be a name. An event loop calls this, and must not wait for DNS.
-	host, _, _ := net.SplitHostPort(p.topology.listeners[p.topology.routes[bootstrapNode].told.Port].Addr().String())
+	host, _, _ := net.SplitHostPort(p.topology.listeners[p.topology.routes[BootstrapNode].Advertised.Port].Addr().String())
 	r, err := p.topology.listen(id, "broker-"+strconv.Itoa(int(id)), net.JoinHostPort(host, strconv.Itoa(int(e.Port))))
 	if err != nil {
 		err = fmt.Errorf("%w (%s)", err, portHint)

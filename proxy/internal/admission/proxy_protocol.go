@@ -1,4 +1,4 @@
-package proxy
+package admission
 
 import (
 	"bufio"
@@ -23,8 +23,8 @@ const (
 	proxyHeaderV2Prefix = 16 // ends with the length of the rest
 )
 
-// errHealthCheck ends a connection that only tests the port. It is neither logged nor counted.
-var errHealthCheck = fmt.Errorf("health check: %w", io.ErrUnexpectedEOF)
+// ErrHealthCheck ends a connection that only tests the port. It is neither logged nor counted.
+var ErrHealthCheck = fmt.Errorf("health check: %w", io.ErrUnexpectedEOF)
 
 // addrPortOf returns a TCP address, with IPv4 in its short form.
 func addrPortOf(a net.Addr) netip.AddrPort {
@@ -41,20 +41,20 @@ func readProxyHeader(ctx context.Context, c net.Conn) (netip.AddrPort, error) {
 	err := copyProxyHeader(&raw, c)
 	switch late := !stop(); {
 	case raw.Len() == 0 || errors.Is(ctx.Err(), context.Canceled):
-		return balancer, errHealthCheck
+		return balancer, ErrHealthCheck
 	case late:
-		return balancer, fmt.Errorf("%w: %v", errProxyHeader, relay.ErrSlow)
-	case errors.Is(err, errProxyHeader):
+		return balancer, fmt.Errorf("%w: %v", ErrProxyHeader, relay.ErrSlow)
+	case errors.Is(err, ErrProxyHeader):
 		return balancer, err
 	case err != nil:
-		return balancer, fmt.Errorf("%w: it ends after %d bytes", errProxyHeader, raw.Len())
+		return balancer, fmt.Errorf("%w: it ends after %d bytes", ErrProxyHeader, raw.Len())
 	}
 	if source, ok := mixedV1Source(raw.String()); ok {
 		return source, nil
 	}
 	header, err := proxyproto.Read(bufio.NewReaderSize(&raw, raw.Len()))
 	if err != nil {
-		return balancer, fmt.Errorf("%w: %v", errProxyHeader, err)
+		return balancer, fmt.Errorf("%w: %v", ErrProxyHeader, err)
 	}
 	if source, _, ok := header.TCPAddrs(); ok && header.Command.IsProxy() {
 		return addrPortOf(source), nil
@@ -95,14 +95,14 @@ func copyProxyHeader(to *bytes.Buffer, from io.Reader) error {
 		}
 		return err
 	case !bytes.HasPrefix(proxyproto.SIGV2, to.Bytes()):
-		return fmt.Errorf("%w: every address in listen.proxy_protocol.trusted_networks must send one", errProxyHeader)
+		return fmt.Errorf("%w: every address in listen.proxy_protocol.trusted_networks must send one", ErrProxyHeader)
 	}
 	if err := read(proxyHeaderV2Prefix - to.Len()); err != nil {
 		return err
 	}
 	rest := binary.BigEndian.Uint16(to.Bytes()[proxyHeaderV2Prefix-2:])
 	if rest > proxyproto.MaxV2HeaderSize {
-		return fmt.Errorf("%w: %d bytes, and the limit is %d", errProxyHeader, rest, proxyproto.MaxV2HeaderSize)
+		return fmt.Errorf("%w: %d bytes, and the limit is %d", ErrProxyHeader, rest, proxyproto.MaxV2HeaderSize)
 	}
 	return read(int(rest))
 }
@@ -110,7 +110,7 @@ func copyProxyHeader(to *bytes.Buffer, from io.Reader) error {
 // awaitFirstByte tells a health check from a client, which speaks first. On systems that cannot peek, both are clients.
 func awaitFirstByte(ctx context.Context, c net.Conn) error {
 	if _, err := relay.SpeaksTLS(ctx, c); err != nil && !errors.Is(err, errors.ErrUnsupported) {
-		return errHealthCheck
+		return ErrHealthCheck
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package proxy
+package topology
 
 import (
 	"context"
@@ -15,13 +15,13 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// topologyConfig has the settings of a Topology, and its ways to reach its user. proxy.Config describes the settings.
-type topologyConfig struct {
+// Config has the settings of a Topology, and its ways to reach its user. proxy.Config describes the settings.
+type Config struct {
 	Bootstrap       string
 	Advertise       string
 	BrokerPortsBase int
 	BrokerPorts     map[int32]int
-	SNI             *sniConfig // nil: each broker has a port
+	SNI             *SNI // nil: each broker has a port
 	Upstream        []string
 	Nodes           map[int32]string
 	HostPattern     string
@@ -34,22 +34,22 @@ type topologyConfig struct {
 	Quiet func(who, what string) bool // reports whether a problem was logged a moment ago
 	Work  *sync.WaitGroup             // counts all goroutines
 
-	Accept       func(on *route, client net.Conn) // runs on a goroutine of its own, and owns the socket
+	Accept       func(on *Route, client net.Conn) // runs on a goroutine of its own, and owns the socket
 	AcceptFailed func()
 	Rerouted     func() // a route has changed its Targets
 	Probed       func(addr string, versions *kmsg.ApiVersionsResponse, lists bool)
 	CountTable   func(policy, result string) // an endpoint policy was asked
 }
 
-// topology is the map of one cluster, with a route to each of its brokers. It is safe for concurrent use.
-type topology struct {
-	names *topicNames
+// Topology is the map of one cluster, with a route to each of its brokers. It is safe for concurrent use.
+type Topology struct {
+	Names *TopicNames
 
 	// Tests may change these before Start.
-	calm     time.Duration // a broker is probed after this long without a new connection to one
-	askAgain time.Duration // a failed endpoint policy is asked again after this long
+	ProbeInterval  time.Duration // a broker is probed after this long without a new connection to one
+	RetryEndpoints time.Duration // a failed endpoint policy is asked again after this long
 
-	cfg       topologyConfig
+	cfg       Config
 	ctx       context.Context
 	nodes     *nodes
 	mode      mode
@@ -63,21 +63,21 @@ type topology struct {
 	answersMetadata atomic.Bool                      // the cluster has answered a Metadata request of our own
 
 	mu        sync.Mutex
-	routes    map[int32]*route    // by node id
-	listeners map[int32]*listener // by port
+	routes    map[int32]*Route    // by node id
+	listeners map[int32]*Listener // by port
 	serving   bool
 }
 
-// newTopology reads the state file, and binds the bootstrap listener and the free ports of all known brokers. After an error,
+// New reads the state file, and binds the bootstrap listener and the free ports of all known brokers. After an error,
 // nothing is open. To stop everything, end ctx, call CloseListeners, and wait for cfg.Work.
-func newTopology(ctx context.Context, cfg topologyConfig) (t *topology, err error) {
-	t = &topology{names: newTopicNames(), calm: 10 * time.Second, askAgain: time.Second, cfg: cfg, ctx: ctx,
-		routes: map[int32]*route{}, listeners: map[int32]*listener{}}
+func New(ctx context.Context, cfg Config) (t *Topology, err error) {
+	t = &Topology{Names: newTopicNames(), ProbeInterval: 10 * time.Second, RetryEndpoints: time.Second, cfg: cfg, ctx: ctx,
+		routes: map[int32]*Route{}, listeners: map[int32]*Listener{}}
 	t.mode = ports{t}
 	if t.nodes, err = loadNodes(&cfg); err != nil {
 		return nil, err
 	}
-	if t.routes[bootstrapNode], err = t.listen(bootstrapNode, "bootstrap", cfg.Bootstrap); err != nil {
+	if t.routes[BootstrapNode], err = t.listen(BootstrapNode, "bootstrap", cfg.Bootstrap); err != nil {
 		return nil, fmt.Errorf("listen.bootstrap: %w", err)
 	}
 	if cfg.SNI != nil {
@@ -85,13 +85,13 @@ func newTopology(ctx context.Context, cfg topologyConfig) (t *topology, err erro
 	}
 	t.openRoutes()
 	for id := range t.nodes.former {
-		t.openRoute(id)
+		t.OpenRoute(id)
 	}
 	return t, nil
 }
 
 // Start begins to accept clients, to probe the brokers, and to watch the state file.
-func (t *topology) Start() {
+func (t *Topology) Start() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.serving = true
@@ -104,7 +104,7 @@ func (t *topology) Start() {
 }
 
 // sleep waits for d, or until the context ends.
-func (t *topology) sleep(d time.Duration) {
+func (t *Topology) sleep(d time.Duration) {
 	select {
 	case <-time.After(d):
 	case <-t.ctx.Done():

@@ -1,4 +1,4 @@
-package proxy
+package topology
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
@@ -17,14 +18,14 @@ import (
 // them.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 10 * time.Second, Count: 6}
 
-// bootstrapNode stands for "any bootstrap broker" where a node id is expected.
-const bootstrapNode int32 = -1
+// BootstrapNode stands for "any bootstrap broker" where a node id is expected.
+const BootstrapNode int32 = -1
 
-// route leads clients to one broker, or to any of the bootstrap brokers.
-type route struct {
-	name string
-	node int32
-	told policy.Endpoint // the address that clients are told
+// Route leads clients to one broker, or to any of the bootstrap brokers.
+type Route struct {
+	Name       string
+	Node       int32
+	Advertised policy.Endpoint // the address that clients are told
 }
 
 // mode defines how clients reach the broker that they want.
@@ -33,19 +34,19 @@ type mode interface {
 	// served.
 	endpoint(id int32) (policy.Endpoint, error)
 	// open makes a node reachable for clients. It is called again until it succeeds. The caller holds Topology.mu.
-	open(id int32) (*route, error)
+	open(id int32) (*Route, error)
 }
 
-// node returns the route to a broker, or nil.
-func (t *topology) node(id int32) *route {
+// Route returns the route to a broker, or nil.
+func (t *Topology) Route(id int32) *Route {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.routes[id]
 }
 
-// openRoute returns the route to a broker, and opens it if necessary. It returns nil if that fails, for example because
+// OpenRoute returns the route to a broker, and opens it if necessary. It returns nil if that fails, for example because
 // another program uses the port. The broker is then left out of answers.
-func (t *topology) openRoute(id int32) *route {
+func (t *Topology) OpenRoute(id int32) *Route {
 	t.mu.Lock()
 	r, err := t.routes[id], error(nil)
 	if r == nil {
@@ -61,31 +62,31 @@ func (t *topology) openRoute(id int32) *route {
 }
 
 // openRoutes opens the routes to all known brokers, as far as possible.
-func (t *topology) openRoutes() {
+func (t *Topology) openRoutes() {
 	for _, id := range t.nodes.ids() {
 		if _, err := t.mode.endpoint(id); err == nil {
-			t.openRoute(id)
+			t.OpenRoute(id)
 		}
 	}
 }
 
 // Targets returns the addresses that a route leads to: one broker, or all bootstrap brokers. For those, Dial starts
 // with a different one each time.
-func (t *topology) Targets(r *route) []string {
-	if r.node == bootstrapNode {
+func (t *Topology) Targets(r *Route) []string {
+	if r.Node == BootstrapNode {
 		return t.cfg.Upstream
 	}
-	if addr, ok := t.nodes.addr(r.node); ok {
+	if addr, ok := t.nodes.addr(r.Node); ok {
 		return []string{addr}
 	}
 	return t.cfg.Upstream // a broker of the former cluster: its clients find the present one here
 }
 
 // Dial connects to the broker that r leads to. who is the client. addr is where the broker was reached.
-func (t *topology) Dial(r *route, who *policy.Principal) (broker net.Conn, addr string, err error) {
+func (t *Topology) Dial(r *Route, who *policy.Principal) (broker net.Conn, addr string, err error) {
 	targets := t.Targets(r)
 	if len(targets) == 0 {
-		return nil, "", fmt.Errorf("no address is known for %s", r.name)
+		return nil, "", fmt.Errorf("no address is known for %s", r.Name)
 	}
 	first := int(t.turn.Add(1))
 	var failed error
@@ -97,17 +98,17 @@ func (t *topology) Dial(r *route, who *policy.Principal) (broker net.Conn, addr 
 		}
 		failed = errors.Join(failed, err)
 	}
-	if t.discovery != nil && r.node != bootstrapNode {
+	if t.discovery != nil && r.Node != BootstrapNode {
 		t.discovery.startRefresh() // the broker may have moved, and the clients' Metadata may all pass other replicas
 	}
 	return nil, "", failed
 }
 
-func (t *topology) dialer() *net.Dialer {
+func (t *Topology) dialer() *net.Dialer {
 	return &net.Dialer{Timeout: t.cfg.DialTimeout, KeepAliveConfig: keepAlive, Control: t.refuseOwn}
 }
 
-func (t *topology) dialAddr(addr string, who *policy.Principal) (net.Conn, error) {
+func (t *Topology) dialAddr(addr string, who *policy.Principal) (net.Conn, error) {
 	c, err := t.dialer().DialContext(t.ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
@@ -121,7 +122,7 @@ func (t *topology) dialAddr(addr string, who *policy.Principal) (net.Conn, error
 
 // secureBroker does the TLS handshake with a broker on behalf of a client.
 // A client without a certificate of its own gets an error. It never gets another client's certificate.
-func (t *topology) secureBroker(broker net.Conn, addr string, who *policy.Principal) (net.Conn, error) {
+func (t *Topology) secureBroker(broker net.Conn, addr string, who *policy.Principal) (net.Conn, error) {
 	if t.cfg.BrokerTLS == nil {
 		return broker, nil
 	}
@@ -134,7 +135,7 @@ func (t *topology) secureBroker(broker net.Conn, addr string, who *policy.Princi
 	defer cancel()
 	secured, err := relay.ConnectTLS(ctx, broker, config)
 	if err != nil {
-		return nil, fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.Explain(sniffHandshake(err, relay.Broker)))
+		return nil, fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.Explain(frames.SniffHandshake(err, relay.Broker)))
 	}
 	return secured, nil
 }

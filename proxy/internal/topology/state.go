@@ -1,4 +1,4 @@
-package proxy
+package topology
 
 import (
 	"bytes"
@@ -39,7 +39,7 @@ type stateFile struct {
 }
 
 // loadNodes reads the state file, and checks that it can be written.
-func loadNodes(cfg *topologyConfig) (*nodes, error) {
+func loadNodes(cfg *Config) (*nodes, error) {
 	n := &nodes{bootstrap: cfg.Upstream, static: cfg.Nodes, pattern: cfg.HostPattern, learnt: map[int32]string{}, past: map[int32]*past{}}
 	if cfg.StateDir == "" {
 		return n, nil
@@ -80,7 +80,7 @@ func loadNodes(cfg *topologyConfig) (*nodes, error) {
 
 // restore takes the saved addresses, unless they were learnt through other bootstrap brokers. Those may belong to the
 // same cluster, but a broker that requires a login does not tell the proxy.
-func (n *nodes) restore(saved *stateFile, cfg *topologyConfig) {
+func (n *nodes) restore(saved *stateFile, cfg *Config) {
 	if len(saved.Upstream) > 0 && len(saved.Nodes) > 0 && !slices.ContainsFunc(saved.Upstream, n.isBootstrap) {
 		cfg.Log.Warn().Strs("before", saved.Upstream).Strs("now", n.bootstrap).Msg("upstream.bootstrap has changed: the saved broker addresses are not used")
 		n.former = saved.Nodes
@@ -184,7 +184,7 @@ func (n *nodes) read() (*stateFile, error) {
 }
 
 // watchState keeps the state file valid until the context ends. It logs each finding once, until another one follows.
-func (t *topology) watchState() {
+func (t *Topology) watchState() {
 	previous := ""
 	for t.nodes.file != "" && t.ctx.Err() == nil {
 		t.sleep(time.Second)

@@ -1,4 +1,4 @@
-package proxy
+package admission
 
 import (
 	"context"
@@ -11,11 +11,12 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // handshake does the TLS handshake with a client, and notes who the client is by its certificate. Without TLS it does nothing.
-func (c *controller) handshake(ctx context.Context, in *incoming) error {
+func (c *Controller) handshake(ctx context.Context, in *Client) error {
 	if c.cfg.Certs == nil {
 		return nil
 	}
@@ -29,27 +30,27 @@ func (c *controller) handshake(ctx context.Context, in *incoming) error {
 		}
 	}
 	config := c.cfg.Certs.Config()
-	if c.cfg.Domain != "" && !in.healthCheck {
+	if c.cfg.Domain != "" && !in.HealthCheck {
 		c.cfg.Domain.checkNames(config)
 	}
-	secured, err := c.handshakes.do(ctx, in.socket, in.address.Addr().String(), config)
+	secured, err := c.handshakes.do(ctx, in.socket, in.Address.Addr().String(), config)
 	switch {
-	case refusalReason(err) != "":
+	case Reason(err) != "":
 		return err
 	case relay.IsDisconnect(err), errors.Is(err, io.EOF): // health checks connect and close again
 		return io.ErrUnexpectedEOF
 	case err != nil:
 		c.cfg.Count("tls_error")
-		return fmt.Errorf("%w: %s", errHandshake, certs.Explain(sniffHandshake(err, relay.Client)))
+		return fmt.Errorf("%w: %s", ErrHandshake, certs.Explain(frames.SniffHandshake(err, relay.Client)))
 	}
-	in.secured = secured
-	in.principal, err = principalOf(secured.ConnectionState(), c.cfg.Rules)
+	in.Conn = secured
+	in.Principal, err = principalOf(secured.ConnectionState(), c.cfg.Rules)
 	return err
 }
 
 func principalOf(state tls.ConnectionState, rules certs.Rules) (*policy.Principal, error) {
 	if len(state.PeerCertificates) == 0 {
-		return &anonymous, nil
+		return &Anonymous, nil
 	}
 	if rules == nil {
 		rules, _ = certs.ParseRules("DEFAULT") // cannot fail
@@ -62,7 +63,7 @@ func principalOf(state tls.ConnectionState, rules certs.Rules) (*policy.Principa
 }
 
 const (
-	handshakesEach   = 16       // handshakes from one address that may use the processor at the same time
+	MaxHandshakes    = 16       // handshakes from one address that may use the processor at the same time
 	largestHandshake = 64 << 10 // bytes that a client may send, because they stay in memory until the client has sent all
 )
 
@@ -97,7 +98,7 @@ func (h *handshakes) enter(host string) (slots chan struct{}, leave func()) {
 	defer h.mu.Unlock()
 	d := h.of[host]
 	if d == nil {
-		d = &addressLimit{slots: make(chan struct{}, handshakesEach)}
+		d = &addressLimit{slots: make(chan struct{}, MaxHandshakes)}
 		if h.of == nil {
 			h.of = map[string]*addressLimit{}
 		}

@@ -1,0 +1,55 @@
+package frames
+
+import (
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
+)
+
+// ErrNotKafka means that a peer does not speak the Kafka protocol.
+var ErrNotKafka = errors.New("not the Kafka protocol")
+
+// NotKafka is the error for a peer that speaks another protocol.
+type NotKafka struct {
+	Kind, what string
+	From       relay.Side
+}
+
+// Error names the protocol and the peer.
+func (e *NotKafka) Error() string {
+	return fmt.Sprintf("%v: %s, from the %s", ErrNotKafka, e.what, e.From)
+}
+
+// Unwrap returns errNotKafka, which decides under which reason the end is counted.
+func (e *NotKafka) Unwrap() error { return ErrNotKafka }
+
+// Sniff checks the first four bytes from a peer, and returns an error if they belong to another protocol.
+func Sniff(first []byte, from relay.Side) error {
+	if protocol, what := codec.Foreign(first); protocol != "" {
+		if protocol == "TLS" {
+			what += map[relay.Side]string{
+				relay.Client: " (name a certificate in listen.tls, or have clients use security.protocol=PLAINTEXT or SASL_PLAINTEXT)",
+				relay.Broker: " (write upstream.tls.enabled: true)",
+			}[from]
+		}
+		if protocol == "PROXY" && from == relay.Client {
+			what += " for this address (listen.proxy_protocol.trusted_networks)"
+		}
+		return &NotKafka{strings.ToLower(protocol), what, from}
+	}
+	return nil
+}
+
+// SniffHandshake replaces the error of a TLS handshake if the peer speaks a protocol that sniff knows.
+func SniffHandshake(err error, from relay.Side) error {
+	var first tls.RecordHeaderError
+	if errors.As(err, &first) {
+		return cmp.Or(Sniff(first.RecordHeader[:], from), err)
+	}
+	return err
+}
