@@ -155,17 +155,6 @@ func shareVersion(a *kmsg.ApiVersionsResponse) int16 {
 	return level
 }
 
-// isOtherAPI reports whether a request has the key of the draft, but is something else. Its body must show that too,
-// because a client could skip ApiVersions to get acknowledgements past the policies.
-func (r *requests) isOtherAPI(frame []byte, body int) bool {
-	if b := r.c.broker; r.key != keyDraftTxn || b.txnCapable.Load() || b.armed.Load() {
-		return false
-	}
-	var txn codec.TxnShareAcknowledgeRequest
-	outcome, _ := txn.Decode(frame[body:], body, 0)
-	return outcome == codec.Anomalous
-}
-
 // probed learns from the answer to a probe. If the probe lists the brokers, it is the first one, and reads the features too.
 func (s *Server) probed(addr string, a *kmsg.ApiVersionsResponse, lists bool) {
 	s.learnVersions(a.ApiKeys, addr)

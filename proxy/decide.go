@@ -6,7 +6,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/apierror"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
@@ -23,29 +22,16 @@ type answerEdit struct {
 	closeAfter int // number of bytes of the answer to send before closing
 }
 
-// decide asks the policies about a request. It returns the frame to forward instead, or nil to forward the original.
-func (r *requests) decide(x *exchange, body int) ([]byte, error) {
-	o := x.outcome
-	if err := r.awaitNames(&o.Request); err != nil {
-		return nil, r.gone(o, err)
+// decide gives an outcome the decision of the policies. The half stays on its loop unless one that waits wants the request.
+func (r *requests) decide(x *exchange) error {
+	s, o := r.c.srv, x.outcome
+	err := r.awaitNames(&o.Request)
+	if err != nil {
+		return r.connectionGone(o, err)
 	}
 	if x.member != nil {
 		o.Request.Records = x.member
 	}
-	d, err := r.ask(&o.Request)
-	o.Decision = d
-	if err != nil {
-		return nil, r.gone(o, err)
-	}
-	r.c.srv.metrics.decided(d)
-	if d.Close != policy.CloseBefore && o.Kind == policy.Acknowledgement && concernsAcknowledgements(&o.Request) {
-		r.intend(o)
-	}
-	return r.apply(x, body)
-}
-
-// ask gets the decision of the policies. The half stays on its loop unless one that waits wants the request.
-func (r *requests) ask(req *policy.Request) (d *policy.Decision, err error) {
 	var stop context.CancelFunc
 	beforeWait := func() (ctx context.Context) {
 		err = r.h.PrepareWait()
@@ -55,11 +41,15 @@ func (r *requests) ask(req *policy.Request) (d *policy.Decision, err error) {
 		}
 		return ctx
 	}
-	d = r.c.srv.cfg.Policies.DecideLazily(beforeWait, req, r.c.srv.TopicName)
+	o.Decision = s.cfg.Policies.DecideLazily(beforeWait, &o.Request, s.TopicName)
 	if stop != nil {
 		stop()
 	}
-	return d, err
+	if err != nil {
+		return r.connectionGone(o, err)
+	}
+	s.metrics.decided(o.Decision)
+	return nil
 }
 
 // intend tells observers which acknowledgements are about to be forwarded. If one refuses, the acknowledgements are withheld.
@@ -74,7 +64,7 @@ func (r *requests) intend(o *policy.Outcome) {
 	}
 }
 
-// apply carries out the decision about a request. Its result is that of decide.
+// apply carries out the decision about a request. It returns the frame to forward instead, or nil to forward the original.
 func (r *requests) apply(x *exchange, body int) ([]byte, error) {
 	o, d := x.outcome, x.outcome.Decision
 	if x.member != nil && d.Close != policy.CloseBefore {
@@ -89,11 +79,11 @@ func (r *requests) apply(x *exchange, body int) ([]byte, error) {
 			err = r.h.Delay(d.DelayForward)
 		}
 		if err != nil {
-			return nil, r.gone(o, err)
+			return nil, r.connectionGone(o, err)
 		}
 	}
 	if m := frames.NewMerge(d, o.Request.Carrier); m != nil || d.DelayReply > 0 || d.Close != policy.CloseNever {
-		x.verdict = &answerEdit{merge: m, delay: d.DelayReply, close: d.Close, closeAfter: d.CloseAfter}
+		x.edit = &answerEdit{merge: m, delay: d.DelayReply, close: d.Close, closeAfter: d.CloseAfter}
 	}
 	if !d.Edited() {
 		return nil, nil
@@ -101,24 +91,6 @@ func (r *requests) apply(x *exchange, body int) ([]byte, error) {
 	instead, err := frames.RewriteRequest(o.Request.Frame, body, x.version, o.Request.Carrier, d)
 	if err != nil {
 		return nil, r.unsent(o, err)
-	}
-	return instead, nil
-}
-
-// settle is decide for a share request. If a policy makes sure that the client will not get the records of a fetch, the
-// fetch is changed to take none. Otherwise the records would stay locked, unseen, until their locks run out.
-func (r *requests) settle(x *exchange, frame []byte, body int) (instead []byte, err error) {
-	instead, err = r.decide(x, body)
-	if err != nil || x.key != codec.KeyShareFetch {
-		return instead, err
-	}
-	if instead != nil {
-		frame = instead
-	}
-	if x.outcome.Decision.Undelivered() {
-		x.empty = frames.TakeNothing(frame, body, x.version)
-	} else if x.verdict != nil {
-		r.c.srv.limits.fitAnswer(frame, body)
 	}
 	return instead, nil
 }
@@ -138,8 +110,8 @@ func refusal(d *policy.Decision) error {
 	return fmt.Errorf("%w: %s", errPolicy, by)
 }
 
-// gone is unsent for a connection that cannot go on. It overrides what the policies decided.
-func (r *requests) gone(o *policy.Outcome, err error) error {
+// connectionGone reports that a request is not forwarded because its connection has ended, whatever the policies decided.
+func (r *requests) connectionGone(o *policy.Outcome, err error) error {
 	if o.Decision == nil {
 		o.Decision = &policy.Decision{}
 	}
@@ -157,10 +129,13 @@ func (r *requests) unsent(o *policy.Outcome, err error) error {
 	return err
 }
 
-// carryOut does what policies want done with an answer. It starts from instead if that is not nil, else from frame. The
+// applyEdit does what policies want done with an answer. It starts from instead if that is not nil, else from frame. The
 // body starts at the same offset in both.
-func (r *responses) carryOut(x exchange, frame []byte, body int, instead []byte) ([]byte, error) {
-	v := x.verdict
+func (r *responses) applyEdit(x exchange, frame []byte, body int, instead []byte) ([]byte, error) {
+	v := x.edit
+	if v == nil {
+		return instead, nil
+	}
 	if v.close == policy.CloseAfter {
 		return nil, errPolicy
 	}

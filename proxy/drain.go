@@ -108,7 +108,7 @@ func (c *conn) holds() bool { return !c.pending.isClosed() && (c.pending.takes()
 func (s *Server) part() {
 	for _, c := range s.connections() {
 		switch {
-		case c.relay.Load():
+		case c.unparsed.Load():
 		case c.holds():
 			c.emptied = time.Time{}
 		case c.emptied.IsZero():
@@ -150,11 +150,11 @@ func (s *Server) tellDrain() {
 	line.Msg("draining")
 }
 
-// leave handles a request that arrives during a drain. A share fetch then takes no new records. Once its member holds
+// duringDrain handles a request that arrives during a drain. A share fetch then takes no new records. Once its member holds
 // nothing, the fetch is replaced by a request that ends the member's share session. This is needed because brokers
 // notice a closed connection late: records that the member gets over its next connection would count as part of the old
 // session.
-func (r *requests) leave(x *exchange, req *policy.Request, frame []byte, body int) (instead []byte) {
+func (r *requests) duringDrain(x *exchange, req *policy.Request, frame []byte, body int) (instead []byte) {
 	if x.key != codec.KeyShareFetch || req.ClosesSession() {
 		return nil
 	}
@@ -168,7 +168,7 @@ func (r *requests) leave(x *exchange, req *policy.Request, frame []byte, body in
 		return frames.EndSession(req, frame, body, x.version)
 	}
 	if x.empty = frames.TakeNothing(frame, body, x.version); x.empty {
-		x.verdict = &answerEdit{delay: holdBack}
+		x.edit = &answerEdit{delay: holdBack}
 	}
 	return nil
 }

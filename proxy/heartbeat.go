@@ -17,7 +17,10 @@ func (r *requests) heartbeat(x *exchange, frame []byte, body int) error {
 	o.Request.Carrier, o.Request.GroupID, o.Request.MemberID = policy.NoCarrier, []byte(m.GroupID), []byte(m.MemberID)
 	o.Request.Records = r.c.srv.leases.Everywhere(m.GroupID, m.MemberID) // the member's records came over other connections
 	x.outcome = o
-	if _, err := r.decide(x, body); err != nil {
+	if err := r.decide(x); err != nil {
+		return err
+	}
+	if _, err := r.apply(x, body); err != nil {
 		return err
 	}
 	if !o.Decision.Disturbs() {
@@ -33,12 +36,12 @@ func (r *requests) heartbeat(x *exchange, frame []byte, body int) error {
 func (r *responses) heartbeatAnswer(frame []byte, body int) {
 	m := kmsg.NewPtrShareGroupHeartbeatResponse()
 	if m.SetVersion(r.x.version); m.ReadFrom(frame[body:]) != nil {
-		r.verdict(policy.Reply{State: policy.Unreadable})
+		r.observeReply(policy.Reply{State: policy.Unreadable})
 		return
 	}
 	reply := policy.Reply{ErrorCode: m.ErrorCode}
 	if m.ErrorMessage != nil {
 		reply.ErrorMessage = *m.ErrorMessage
 	}
-	r.verdict(reply)
+	r.observeReply(reply)
 }

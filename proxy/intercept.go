@@ -60,7 +60,7 @@ func (r *requests) intercept(x *exchange, frame []byte, body int) ([]byte, error
 		}
 	}
 	x.need |= intercepted
-	x.verdict = &answerEdit{errors: edit, delay: d.DelayReply, close: d.Close, closeAfter: d.CloseAfter}
+	x.edit = &answerEdit{errors: edit, delay: d.DelayReply, close: d.Close, closeAfter: d.CloseAfter}
 	return instead, nil
 }
 
@@ -80,19 +80,19 @@ func (r *requests) askInterceptor(guest policy.Interceptor, request policy.Reque
 	return guest.Intercept(&request, targets)
 }
 
-// intercepted is whole for the answer to a request that the interceptor has interfered with.
+// intercepted handles the answer to a request that the interceptor has interfered with.
 func (r *responses) intercepted(frame []byte) ([]byte, error) {
-	x, edit := r.x, r.x.verdict.errors
+	x, edit := r.x, r.x.edit.errors
 	if edit.Refused() {
-		r.verdict(policy.Reply{})
-		return r.carryOut(x, frame, 0, edit.Refusal(x.correlationID))
+		r.observeReply(policy.Reply{})
+		return r.applyEdit(x, frame, 0, edit.Refusal(x.correlationID))
 	}
 	body, err := frames.AnswerBody(frame, x.key, x.version)
 	if err != nil {
 		return nil, r.unread(err)
 	}
-	r.verdict(edit.Reply(frame[body:]))
-	if r.x.need, r.x.verdict = x.need&^intercepted, nil; r.x.need != 0 { // addresses, versions and logins as always
+	r.observeReply(edit.Reply(frame[body:]))
+	if r.x.need, r.x.edit = x.need&^intercepted, nil; r.x.need != 0 { // addresses, versions and logins as always
 		usual, err := r.Whole(frame)
 		if err != nil {
 			return nil, err
@@ -105,5 +105,5 @@ func (r *responses) intercepted(frame []byte) ([]byte, error) {
 	if err != nil {
 		return nil, r.unread(err)
 	}
-	return r.carryOut(x, frame, body, instead)
+	return r.applyEdit(x, frame, body, instead)
 }

@@ -22,8 +22,8 @@ func (x *exchange) keeps() int {
 			n += int(unsafe.Sizeof(policy.Held{})) + int(unsafe.Sizeof(policy.Acquisition{}))*cap(x.outcome.Request.Held[i].Acquired)
 		}
 	}
-	if x.verdict != nil {
-		n += x.verdict.merge.Size() + x.verdict.errors.Size()
+	if x.edit != nil {
+		n += x.edit.merge.Size() + x.edit.errors.Size()
 	}
 	return n
 }

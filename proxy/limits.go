@@ -7,7 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
-// limits bounds the memory that peers can make the proxy hold. There are three separate rooms. Answers never wait or
+// limits bounds the memory that peers can make the proxy hold. There are three separate budgets. Answers never wait or
 // fail because of memory that requests hold. Trusted clients never wait or fail because of memory that strangers hold.
 type limits struct {
 	maxFrame  int
@@ -30,7 +30,7 @@ func newLimits(c *Config) limits {
 		requests: relay.Budget{Size: c.MaxBuffered/2 - strangers}, strangers: relay.Budget{Size: strangers}}
 }
 
-// buffered returns how many bytes are held in all rooms.
+// buffered returns how many bytes are held in all budgets.
 func (l *limits) buffered() int64 {
 	return l.answers.Used() + l.requests.Used() + l.strangers.Used()
 }

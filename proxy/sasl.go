@@ -60,12 +60,12 @@ func (r *requests) expect(x *exchange, step *saslStep) {
 // awaitStep waits for the answer to the last SASL step, because that answer decides as whom the client sends its next
 // request. Well-behaved clients wait for it, too, so normally it has already been written.
 func (r *requests) awaitStep() error {
-	if !r.c.pending.quiet(false) {
+	if !r.c.pending.idle(false) {
 		if err := r.h.PrepareWait(); err != nil {
 			return err
 		}
 		stop := r.c.link.Guard()
-		answered := r.c.pending.quiet(true)
+		answered := r.c.pending.idle(true)
 		stop()
 		if !answered {
 			return relay.ErrClosed
@@ -82,7 +82,7 @@ func (r *requests) awaitStep() error {
 	if !r.c.srv.cfg.SASLv0Relay {
 		return fmt.Errorf("%w: %q", errSASL, step.mechanism)
 	}
-	r.c.relay.Store(true)
+	r.c.unparsed.Store(true)
 	r.c.srv.observe(&policy.Outcome{Kind: policy.CoverageGap, Request: policy.Request{Conn: r.c.info, Principal: *r.c.principal.Load(), Received: r.c.info.Opened},
 		Note: "SaslHandshake v0 with " + step.mechanism + ": the rest of the connection is relayed unread (protocol.sasl_v0: relay)"})
 	return nil

@@ -23,7 +23,7 @@ func (r *responses) warnHostLogin(mechanism string) {
 	if cause == "" || len(s.cfg.Endpoints) > 0 || s.hostLogin.Load() || s.quiet("sasl", mechanism) {
 		return
 	}
-	ours := r.c.on.Advertised.Host
+	ours := r.c.route.Advertised.Host
 	if net.ParseIP(ours).IsLoopback() {
 		ours = "localhost"
 	}

@@ -204,7 +204,7 @@ func (r *requests) askNames(l *lookup) error {
 	}
 	entered, err := r.c.pending.push(x, false)
 	if err == nil && !entered {
-		err = r.enterLater(x)
+		err = r.pushWaiting(x)
 	}
 	if err != nil {
 		return err

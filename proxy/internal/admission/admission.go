@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
-// Why a client is refused.
+// The errors for which a client is refused.
 var (
 	ErrProxyHeader    = errors.New("no valid PROXY header")
 	ErrNoServerName   = errors.New("no server name")

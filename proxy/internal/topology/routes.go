@@ -23,7 +23,7 @@ const BootstrapNode int32 = -1
 
 // Route leads clients to one broker, or to any of the bootstrap brokers.
 type Route struct {
-	Name       string
+	Name       string // as in metrics and the log
 	Node       int32
 	Advertised policy.Endpoint // the address that clients are told
 }
