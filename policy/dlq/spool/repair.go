@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/dirlock"
 )
 
 // retryAfter is how long writes do not repeat a repair that has failed. A repair can copy many bytes before it fails.
@@ -41,17 +42,13 @@ func (s *Store) Locked() bool {
 	s.mu.Lock()
 	lock := s.lock
 	s.mu.Unlock()
-	return isAt(lock, filepath.Join(s.dir, lockFile))
+	return lock.InPlace()
 }
 
 // isAt reports whether a path leads to an open file.
 func isAt(file *os.File, path string) bool {
 	open, err := file.Stat()
-	if err != nil {
-		return false
-	}
-	named, err := os.Stat(path)
-	return err == nil && os.SameFile(open, named)
+	return err == nil && dirlock.LeadsTo(path, open)
 }
 
 // repairForWrite repairs the store, unless that has just failed. The caller holds making.

@@ -35,10 +35,13 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/dirlock"
 )
 
 // Options limit a Store.
@@ -76,7 +79,7 @@ var (
 )
 
 const (
-	lockFile       = "lock"
+	lockFile       = dirlock.File
 	queuePrefix    = "q-"
 	defaultSegment = 16 << 20
 	dirMode        = 0o700
@@ -96,9 +99,9 @@ type Store struct {
 	unknown  bool      // the directory may have queues that are not open; guarded by making
 	failedAt time.Time // when the last repair failed; guarded by making
 
-	mu      sync.Mutex // never held during disk access
-	lock    *os.File   // Repair replaces it
-	problem error      // result of the last repair
+	mu      sync.Mutex    // never held during disk access
+	lock    *dirlock.Lock // Repair replaces it
+	problem error         // result of the last repair
 	queues  map[string]*Queue
 	bytes   int64 // size of all segments, and of entries that are being written
 	closed  bool
@@ -128,19 +131,21 @@ func Open(dir string, options Options) (*Store, error) {
 }
 
 // lockDir creates the directory of a spool if necessary, and locks it.
-func lockDir(dir string) (*os.File, error) {
-	if err := os.MkdirAll(dir, dirMode); err != nil {
-		return nil, err
+func lockDir(dir string) (*dirlock.Lock, error) {
+	if runtime.GOOS == "windows" { // the spool renames and removes open files
+		return nil, fmt.Errorf("%s: %w", dir, errors.ErrUnsupported)
+	}
+	lock, err := dirlock.Acquire(dir, os.O_RDWR)
+	if errors.Is(err, dirlock.ErrLocked) {
+		err = ErrLocked
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
 	// The directory and its parent may be new. Errors are ignored, because the directories above need not be readable.
 	parent := filepath.Dir(dir)
 	_ = syncDir(parent)
 	_ = syncDir(filepath.Dir(parent))
-
-	lock, err := lockPath(filepath.Join(dir, lockFile))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", dir, err)
-	}
 	return lock, nil
 }
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/gofrs/flock"
+	"github.com/ackproxy/ackproxy/internal/dirlock"
 )
 
 const (
@@ -29,8 +29,6 @@ var ErrFull = errors.New("the journal is full")
 // versionNumber tells the version of another release from what a power cut leaves of a file.
 var versionNumber = regexp.MustCompile(`^v?[0-9][!-~]*$`)
 
-var errLocked = errors.New("other processes use the journal")
-
 // VersionError means that a newer release has written a journal.
 type VersionError struct{ Path, Version string }
 
@@ -46,12 +44,11 @@ type Dir struct {
 	base   string
 	report func(error)
 
-	mu       sync.Mutex
-	path     string       // base, or base with a number
-	lock     *flock.Flock // nil: the directory is not in use yet
-	lockInfo fs.FileInfo
-	adopted  bool // the directory was that of a proxy with other sinks
-	resumed  bool // its last user is known to have had the same sinks
+	mu      sync.Mutex
+	path    string        // base, or base with a number
+	lock    *dirlock.Lock // nil: the directory is not in use yet
+	adopted bool          // the directory was that of a proxy with other sinks
+	resumed bool          // its last user is known to have had the same sinks
 }
 
 // NewDir returns a directory that is not open yet. report gets what the journal has noticed and repaired.
@@ -102,11 +99,11 @@ func (d *Dir) claim() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.lock != nil {
-		if leadsTo(d.lock.Path(), d.lockInfo) {
+		if d.lock.InPlace() {
 			return nil
 		}
 		err := d.take(d.path)
-		if !errors.Is(err, errLocked) {
+		if !errors.Is(err, dirlock.ErrLocked) {
 			return err
 		}
 	}
@@ -121,11 +118,11 @@ func (d *Dir) takeFree(suitable func(path string) bool) error {
 			continue
 		}
 		err := d.take(path)
-		if !errors.Is(err, errLocked) {
+		if !errors.Is(err, dirlock.ErrLocked) {
 			return err
 		}
 	}
-	return errLocked
+	return errors.New("other processes use the journal")
 }
 
 // take locks a directory in place of the present one. The caller holds d.mu.
@@ -139,29 +136,20 @@ func (d *Dir) take(path string) error {
 	if found != version && versionNumber.MatchString(found) {
 		return &VersionError{Path: path, Version: found}
 	}
-	if err := os.MkdirAll(path, dirMode); err != nil {
-		return err
-	}
-	lock := flock.New(filepath.Join(path, "lock"))
-	locked, err := lock.TryLock()
+	lock, err := dirlock.Acquire(path, os.O_RDONLY)
 	if err != nil {
 		return err
 	}
-	if !locked {
-		return errLocked
-	}
-	info, err := os.Stat(lock.Path())
-	if err == nil && found != version {
-		err = os.WriteFile(versionPath, []byte(version+"\n"), fileMode)
-	}
-	if err != nil {
-		return errors.Join(err, lock.Unlock())
+	if found != version {
+		if err := os.WriteFile(versionPath, []byte(version+"\n"), fileMode); err != nil {
+			return errors.Join(err, lock.Close())
+		}
 	}
 	if found != version && found != "" {
 		d.report(fmt.Errorf("%s was damaged, as after a power cut, and was written again", versionPath))
 	}
 	if d.lock != nil {
-		_ = d.lock.Unlock() // its file is gone
+		_ = d.lock.Close() // its file is gone
 	}
 	former := readOwner(path)
 	d.adopted = !former.related(d.Owner)
@@ -169,7 +157,6 @@ func (d *Dir) take(path string) error {
 	d.storeOwner(path)
 	d.path = path
 	d.lock = lock
-	d.lockInfo = info
 	return nil
 }
 
@@ -215,7 +202,7 @@ func (d *Dir) Close() error {
 	if d.lock == nil {
 		return nil
 	}
-	return d.lock.Unlock()
+	return d.lock.Close()
 }
 
 // file is an open file of a journal.
@@ -249,7 +236,7 @@ func (d *Dir) open(name string, flag int) (*file, error) {
 func (f *file) path() string { return f.dir.Path(f.name) }
 
 // inPlace reports whether the next process would find this file under its name.
-func (f *file) inPlace() bool { return leadsTo(f.path(), f.info) }
+func (f *file) inPlace() bool { return dirlock.LeadsTo(f.path(), f.info) }
 
 // intact reports whether the file is in place, and has at least size bytes.
 func (f *file) intact(size int64) bool {
@@ -264,9 +251,4 @@ func (f *file) remove() error {
 		return err
 	}
 	return os.Remove(f.path())
-}
-
-func leadsTo(path string, info fs.FileInfo) bool {
-	now, err := os.Stat(path)
-	return err == nil && os.SameFile(now, info)
 }
