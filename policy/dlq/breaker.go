@@ -8,6 +8,9 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 )
 
+// maxBreakers limits the groups whose rate is tracked.
+const maxBreakers = 1024
+
 // breakers has one breaker for each group.
 type breakers struct {
 	config *Breaker // nil: no breaker ever opens
@@ -27,7 +30,7 @@ type breaker struct {
 
 func newBreakers(c *Breaker, notify func(string)) *breakers {
 	b := &breakers{config: c, notify: notify}
-	b.known, _ = lru.New[string, *breaker](groupsKept) // fails only for sizes below 1
+	b.known, _ = lru.New[string, *breaker](maxBreakers) // fails only for sizes below 1
 	return b
 }
 

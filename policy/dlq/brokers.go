@@ -166,6 +166,15 @@ func (b brokers) queueProblem(ctx context.Context, topic string, broker map[stri
 	return "", ""
 }
 
+// CheckAccess returns an error if a client cannot read the brokers' settings.
+func CheckAccess(ctx context.Context, client *kgo.Client) error {
+	id, err := brokers{client}.anyBroker(ctx)
+	if err == nil {
+		_, err = kafkaclient.Configs(ctx, client, kmsg.ConfigResourceTypeBroker, id)
+	}
+	return err
+}
+
 // anyBroker returns the id of some broker. It is for settings that are the same on all brokers.
 func (b brokers) anyBroker(ctx context.Context) (string, error) {
 	answer, err := kafkaclient.Metadata(ctx, b.client)

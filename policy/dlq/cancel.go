@@ -44,7 +44,7 @@ func (p *Policy) writeCancellations(all []cancellation) {
 }
 
 func (p *Policy) writeHistory(client *kgo.Client, all []cancellation) error {
-	ctx, cancel := context.WithTimeout(p.tasks.ctx, tryTime)
+	ctx, cancel := context.WithTimeout(p.tasks.Context(), tryTime)
 	defer cancel()
 	_, err := kafkaclient.Topic(ctx, client, history.Topic)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {

@@ -88,13 +88,13 @@ func (c *Config) runs(p *policy.Partition, g group) []run {
 		switch {
 		case asked.Type == policy.Reject && c.OnReject:
 			for _, a := range within(p.Acquired, asked) {
-				if !g.lettered(a) {
+				if !lettered(a, g.limit) {
 					runs = append(runs, run{a, asked.Type})
 				}
 			}
 		case asked.Type == policy.Release && c.OnReleaseAtLimit:
 			for _, a := range within(p.Acquired, asked) {
-				if int(a.DeliveryCount) >= g.limit && !g.lettered(a) {
+				if int(a.DeliveryCount) >= g.limit && !lettered(a, g.limit) {
 					runs = append(runs, run{a, asked.Type})
 				}
 			}
@@ -105,8 +105,8 @@ func (c *Config) runs(p *policy.Partition, g group) []run {
 
 // lettered reports whether a dead letter already exists, because an earlier request that needed one was forwarded.
 // Brokers refuse requests for many reasons, and without this check each repetition would produce another dead letter.
-func (g *group) lettered(a policy.Acquisition) bool {
-	return a.Forwarded == policy.Reject || a.Forwarded == policy.Release && int(a.DeliveryCount) >= g.limit
+func lettered(a policy.Acquisition, limit int) bool {
+	return a.Forwarded == policy.Reject || a.Forwarded == policy.Release && int(a.DeliveryCount) >= limit
 }
 
 // unseen returns the rejected offsets of a partition that have no known delivery.

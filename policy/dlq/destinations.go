@@ -22,6 +22,7 @@ import (
 const (
 	destinationsFile    = "clusters.json"
 	destinationsVersion = 1
+	identifyTimeout     = 10 * time.Second
 )
 
 // destinations remembers which Kafka cluster the queues of the spool are for. After a restart, a name in the
@@ -76,7 +77,7 @@ func parseDestinations(path string) ([]*destination, error) {
 }
 
 // readDestinations reads the file. If it is missing or damaged, all queues are for the configured clusters.
-func readDestinations(dir string, s *spool.Store, clusters map[string]Cluster, notify func(string)) (*destinations, error) {
+func readDestinations(dir string, s *spool.Store, clusters map[string][]string, notify func(string)) (*destinations, error) {
 	d := &destinations{path: filepath.Join(dir, destinationsFile), notify: notify, Version: destinationsVersion, current: map[string]*destination{}}
 	var err error
 	d.Clusters, err = parseDestinations(d.path)
@@ -86,14 +87,14 @@ func readDestinations(dir string, s *spool.Store, clusters map[string]Cluster, n
 		return nil, err
 	}
 	d.Clusters = slices.DeleteFunc(d.Clusters, func(one *destination) bool { return one == nil || !one.waiting(s) })
-	for name, cluster := range clusters {
+	for name, bootstrap := range clusters {
 		for _, one := range d.Clusters {
-			if one.name() == name && slices.Equal(one.Bootstrap, cluster.Bootstrap) {
+			if one.name() == name && slices.Equal(one.Bootstrap, bootstrap) {
 				d.current[name] = one
 			}
 		}
 		if d.current[name] == nil {
-			d.add(name, cluster.Bootstrap)
+			d.add(name, bootstrap)
 		}
 	}
 	return d, nil
@@ -211,7 +212,7 @@ func (s *store) reclaim() error {
 		if other == nil || s.destinations.agrees(other) {
 			continue
 		}
-		err := spool.Read(s.dir, func(queue string, _ spool.Entry) error {
+		err := spool.Read(s.Dir, func(queue string, _ spool.Entry) error {
 			if !strings.HasPrefix(queue, other.Queues+"@") {
 				return nil
 			}
@@ -233,16 +234,16 @@ func (s *store) identify(opened *spool.Store, name string) {
 			s.saveDestinations(opened)
 			return
 		}
-		if !s.tasks.sleep(tryEvery) {
+		if !s.Tasks.sleep(spoolRetry) {
 			return
 		}
 	}
 }
 
 func (s *store) clusterID(name string) (string, error) {
-	ctx, cancel := context.WithTimeout(s.tasks.ctx, tryTime)
+	ctx, cancel := context.WithTimeout(s.Tasks.Context(), identifyTimeout)
 	defer cancel()
-	answer, err := kafkaclient.Metadata(ctx, s.senders[name].Client())
+	answer, err := kafkaclient.Metadata(ctx, s.Senders[name].Client())
 	if err != nil || answer.ClusterID == nil {
 		return "", err
 	}
@@ -253,13 +254,13 @@ func (s *store) clusterID(name string) (string, error) {
 func (s *store) checkDestination(queue string) error {
 	one, moved := s.destinations.of(queue)
 	name, was := one.name(), strings.Join(one.Bootstrap, ",")
-	if s.senders[name] == nil { // delivering reports that
+	if s.Senders[name] == nil { // delivering reports that
 		return nil
 	}
 	if one.ID == "" {
 		if moved {
-			s.notices.say(fmt.Sprintf("dead letters have waited for the cluster at %s, which was never reached; they now go to %s",
-				was, strings.Join(s.clusters[name].Bootstrap, ",")), time.Hour)
+			s.Notices.say(fmt.Sprintf("dead letters have waited for the cluster at %s, which was never reached; they now go to %s",
+				was, strings.Join(s.Bootstrap[name], ",")), time.Hour)
 		}
 		return nil
 	}

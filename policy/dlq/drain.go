@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/produce"
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
@@ -32,16 +34,19 @@ const (
 // different each time.
 const maxCauses = 20
 
+// errLarge is the reason why a dead letter is not produced at all.
+var errLarge = errors.New("larger than max_record")
+
 // errTopicLimit is the reason why a broker refuses a dead letter that max_record allows.
 var errTopicLimit = errors.New("larger than max.message.bytes of the dead-letter topic, which you can raise")
 
 // drain starts to deliver the dead letters of a queue, unless that is already under way.
 func (s *store) drain(q *spool.Queue) {
-	if strings.HasSuffix(q.Name(), refusedQueue) {
+	if IsRefused(q.Name()) {
 		return
 	}
 	if _, goesOn := s.draining.LoadOrStore(q.Name(), true); !goesOn {
-		s.tasks.run((&drainer{store: s, queue: q}).run)
+		s.Tasks.run((&drainer{store: s, queue: q}).run)
 	}
 }
 
@@ -71,7 +76,7 @@ var entrySeed = maphash.MakeSeed()
 // run delivers until the queue is empty or the policy is closed.
 func (d *drainer) run() {
 	pause := drainPause
-	for d.tasks.ctx.Err() == nil {
+	for d.Tasks.Context().Err() == nil {
 		n, err := d.some()
 		switch {
 		case err != nil:
@@ -97,7 +102,7 @@ func (d *drainer) target() string { return strings.TrimPrefix(d.queue.Name(), "@
 // say reports each cause of an outage once, and the end of the outage.
 func (d *drainer) say(err error) {
 	switch {
-	case err != nil && d.tasks.ctx.Err() == nil:
+	case err != nil && d.Tasks.Context().Err() == nil:
 		why := cause(err)
 		if d.said[why] || len(d.said) >= maxCauses {
 			return
@@ -106,10 +111,10 @@ func (d *drainer) say(err error) {
 			d.said = make(map[string]bool)
 		}
 		d.said[why] = true
-		d.notify(fmt.Sprintf("dead letters for %s wait in the spool: %s", d.target(), why))
+		d.Notify(fmt.Sprintf("dead letters for %s wait in the spool: %s", d.target(), why))
 	case err == nil && d.said != nil:
 		d.said = nil
-		d.notify(fmt.Sprintf("dead letters for %s are delivered from the spool again", d.target()))
+		d.Notify(fmt.Sprintf("dead letters for %s are delivered from the spool again", d.target()))
 	}
 }
 
@@ -121,16 +126,16 @@ func (d *drainer) some() (int, error) {
 		}
 		d.unchecked.Delete(d.queue.Name())
 	}
-	held, err := d.room.Take(d.tasks.ctx, max(drainBytes, d.queue.Largest()))
+	held, err := d.Memory.Take(d.Tasks.Context(), max(drainBytes, d.queue.Largest()))
 	if err != nil {
 		return 0, err
 	}
-	defer d.room.Give(held)
+	defer d.Memory.Give(held)
 	entries, err := d.queue.Next(drainBytes)
 	if err != nil || len(entries) == 0 {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(d.tasks.ctx, drainTimeout)
+	ctx, cancel := context.WithTimeout(d.Tasks.Context(), drainTimeout)
 	defer cancel()
 	outcomes := make([]outcome, len(entries))
 	for i := range min(len(entries), len(d.done)) {
@@ -158,7 +163,7 @@ func (d *drainer) some() (int, error) {
 // that no topic accepts are set aside here, in order. If one were set aside earlier, although one before it must be
 // tried again, it would be set aside again with each attempt.
 func (d *drainer) settle(entries []spool.Entry, outcomes []outcome) (int, error) {
-	ctx, cancel := context.WithTimeout(d.tasks.ctx, drainTimeout)
+	ctx, cancel := context.WithTimeout(d.Tasks.Context(), drainTimeout)
 	defer cancel()
 	n := 0
 	var err error
@@ -170,7 +175,7 @@ func (d *drainer) settle(entries []spool.Entry, outcomes []outcome) (int, error)
 		if err = o.err; err != nil {
 			break
 		}
-		d.metrics.drained.WithLabelValues(o.result).Inc()
+		d.DrainedTotal.WithLabelValues(o.result).Inc()
 		n++
 	}
 	return n, errors.Join(err, d.queue.Done(entries[:n]))
@@ -187,19 +192,19 @@ func (d *drainer) deliver(ctx context.Context, e spool.Entry, done func(outcome)
 		done(outcome{drainRefused, err})
 		return
 	}
-	s := d.senders[r.Cluster]
+	s := d.Senders[r.Cluster]
 	if s == nil {
 		done(outcome{err: fmt.Errorf("there is no cluster %q any more", r.Cluster)})
 		return
 	}
 	s.Produce(ctx, &r, func(stripped bool, err error) {
 		if err == nil {
-			d.delivered(&r, stripped)
+			d.Delivered(&r, stripped)
 		}
 		switch {
-		case tooLarge(err) && stripped:
+		case errors.Is(err, kerr.MessageTooLarge) && stripped:
 			done(outcome{drainRefused, fmt.Errorf("even without its payload %w", d.limit(&r))})
-		case tooLarge(err):
+		case errors.Is(err, kerr.MessageTooLarge):
 			done(outcome{drainRefused, d.limit(&r)})
 		case produce.Refused(err):
 			done(outcome{drainRefused, err})
@@ -216,7 +221,7 @@ func (d *drainer) deliver(ctx context.Context, e spool.Entry, done func(outcome)
 // limit returns the limit that a dead letter exceeds. It is max_record if that was lowered after the dead letter was
 // spooled, otherwise the limit of the topic.
 func (d *drainer) limit(r *letter.Record) error {
-	if int64(r.Size()) > d.maxRecord {
+	if int64(r.Size()) > d.MaxRecord {
 		return errLarge
 	}
 	return errTopicLimit
@@ -231,6 +236,6 @@ func (d *drainer) setAside(ctx context.Context, e spool.Entry, why error) error 
 	if err != nil {
 		return fmt.Errorf("cannot set aside a dead letter that no topic accepts: %w", err)
 	}
-	d.notify(fmt.Sprintf("no topic accepts a dead letter for %s, so it stays in the spool: %s", d.target(), cause(why)))
+	d.Notify(fmt.Sprintf("no topic accepts a dead letter for %s, so it stays in the spool: %s", d.target(), cause(why)))
 	return nil
 }

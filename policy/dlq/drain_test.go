@@ -1,13 +1,11 @@
 package dlq
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -116,60 +114,6 @@ func TestPartitionDown(t *testing.T) {
 		if end, _ := ends.Lookup("dlq.orders", p); end.Offset != 1 {
 			t.Errorf("partition %d has %d dead letters instead of one", p, end.Offset)
 		}
-	}
-}
-
-// TestSettleInOrder: a dead letter is set aside only after those before it are done. Otherwise it would be set aside
-// again with each attempt.
-func TestSettleInOrder(t *testing.T) {
-	t.Parallel()
-	r := newRig(t)
-	r.start(nil)
-	testkit.Eventually(t, "the spool is open", r.spoolOpen)
-	q, err := r.policy.store.opened().Queue("@dlq.orders")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, text := range []string{"a", "b", "c"} {
-		if err := q.Append(t.Context(), []byte(text)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	entries, err := q.Next(100)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d, down := &drainer{store: r.policy.store, queue: q}, errors.New("down")
-	outcomes := []outcome{{result: drainDelivered}, {err: down}, {drainRefused, errTopicLimit}}
-	if n, err := d.settle(entries, outcomes); n != 1 || !errors.Is(err, down) {
-		t.Fatalf("%d settled, %v", n, err)
-	}
-	if r.drained("refused") != 0 || q.Waiting() != 2 {
-		t.Errorf("%v refused, %d wait", r.drained("refused"), q.Waiting())
-	}
-}
-
-// TestDrainReportsEachCause: each cause of an outage is reported once, even if the causes alternate.
-func TestDrainReportsEachCause(t *testing.T) {
-	t.Parallel()
-	r := newRig(t)
-	r.start(nil)
-	q, err := r.policy.store.opened().Queue("@dlq.orders")
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := &drainer{store: r.policy.store, queue: q}
-	first, second := errors.New("no answer"), errors.New("no room")
-	for _, err := range []error{first, first, second, first, second, nil, nil, second} {
-		d.say(err)
-	}
-	for range 10 * maxCauses {
-		d.say(errors.New("at " + time.Now().String()))
-	}
-	const waits = "dead letters for dlq.orders wait in the spool: "
-	want := []string{waits + "no answer", waits + "no room", "dead letters for dlq.orders are delivered from the spool again", waits + "no room"}
-	if !slices.Equal(r.notices.all[:4], want) || len(r.notices.all) != 3+maxCauses {
-		t.Errorf("said %d: %q", len(r.notices.all), r.notices.all)
 	}
 }
 

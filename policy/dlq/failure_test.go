@@ -261,7 +261,7 @@ func TestSpooledTooLate(t *testing.T) {
 	letters := 0
 	for range 20 { // the spool may be faster than the end of the context, which is also correct
 		one := &item{record: letter.Record{Topic: "dlq.orders", Value: []byte("v")}}
-		if r.policy.store.save(over, []*item{one}); one.fate == pending {
+		if r.policy.spool(over, []*item{one}); one.fate == pending {
 			letters++
 			r.letters("dlq.orders", letters)
 			return

@@ -12,6 +12,8 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -38,6 +40,9 @@ type group struct {
 	denied   error // why a part of the settings could not be read
 	doubtful bool  // the settings could not be read again, and may have changed; see doubt
 }
+
+// Certain reports whether Limit is known to be the one that the broker applies now.
+func (g *group) Certain() bool { return g.exact && !g.doubtful }
 
 // comesAgain reports whether a record will certainly be delivered again if it is released or not acknowledged.
 // deliveries is its delivery count.
@@ -71,9 +76,27 @@ type groupEntry struct {
 	wait    time.Time     // when decisions may wait for a read again, after one failed or took too long
 }
 
-func newGroups(c *Config, b brokers, t *tasks, d *Deps) *groups {
-	g := &groups{brokers: b, otherwise: group{limit: c.DeliveryLimit, lock: c.Lock, readable: b.client != nil}, wait: min(groupWait, c.Budget/4), tasks: t, now: d.Now,
-		limits: d.Limits, notify: d.Notify, slots: make(chan struct{}, lookups)}
+// groupsConfig configures a Cache.
+type groupsConfig struct {
+	Client *kgo.Client // for the brokers of the groups; nil: the settings below apply
+
+	// These apply to groups whose own settings are not known.
+	DeliveryLimit int
+	Lock          time.Duration
+	Limits        *policy.DeliveryLimits // those of the rest of the proxy; may be nil
+
+	Budget time.Duration // of a decision, which waits for settings for a part of it
+	Tasks  *tasks
+	Now    func() time.Time
+	Notify func(string)
+}
+
+// newGroups returns a Cache that knows no group yet.
+func newGroups(c groupsConfig) *groups {
+	g := &groups{
+		brokers: brokers{c.Client}, otherwise: group{limit: c.DeliveryLimit, lock: c.Lock, readable: c.Client != nil}, limits: c.Limits,
+		wait: min(groupWait, c.Budget/4), tasks: c.Tasks, now: c.Now, notify: c.Notify, slots: make(chan struct{}, lookups),
+	}
 	g.entries, _ = lru.New[string, *groupEntry](groupsKept) // fails only for sizes below 1
 	return g
 }
@@ -151,6 +174,9 @@ type checkedGroup struct {
 
 var groupSeed = maphash.MakeSeed()
 
+// Len returns how many groups the cache has.
+func (g *groups) Len() int { return g.entries.Len() }
+
 // known returns the current settings without waiting.
 func (g *groups) known(name string) group {
 	entry := g.entry(name)
@@ -183,13 +209,6 @@ func (g *groups) reread(name string) <-chan struct{} {
 		close(done)
 	}
 	return done
-}
-
-// DeliveryLimit returns the delivery limit that the broker applies to a group, as it was last read. It never waits.
-// known is false for groups that have received no records, and if the settings cannot be read.
-func (p *Policy) DeliveryLimit(group string) (limit int, known bool) {
-	g := p.groups.claimed(group)
-	return g.limit, g.exact && !g.doubtful
 }
 
 // claimed returns the settings for a group that a client only claims to belong to. It asks no broker, and caches
@@ -252,7 +271,7 @@ func (g *groups) entry(name string) *groupEntry {
 
 // refresh reads a group's settings.
 func (g *groups) refresh(entry *groupEntry) {
-	ctx, cancel := context.WithTimeout(g.tasks.ctx, groupLookup)
+	ctx, cancel := context.WithTimeout(g.tasks.Context(), groupLookup)
 	defer cancel()
 	entry.mu.Lock()
 	next := entry.last
@@ -281,7 +300,7 @@ func (g *groups) refresh(entry *groupEntry) {
 			entry.due = g.now().Add(groupFresh)
 		}
 	}
-	if why := cmp.Or(err, next.denied); why != nil && !entry.last.exact && !entry.warned && g.tasks.ctx.Err() == nil {
+	if why := cmp.Or(err, next.denied); why != nil && !entry.last.exact && !entry.warned && g.tasks.Context().Err() == nil {
 		entry.warned = true
 		g.notify(fmt.Sprintf("group %q: the delivery limit is assumed to be %d, and with a lower one records get no dead letter: %s "+
 			"(source needs DescribeConfigs on the group and the cluster)", next.name, g.withFallback(entry.group).limit, cause(why)))

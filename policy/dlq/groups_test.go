@@ -17,6 +17,21 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
+// Settings of Kafka.
+const (
+	settingGroupLimit  = "share.delivery.count.limit"
+	settingGroupLock   = "share.record.lock.duration.ms"
+	settingBrokerLimit = "group.share.delivery.count.limit"
+	settingBrokerLock  = "group.share.record.lock.duration.ms"
+	settingMinLimit    = "group.share.min.delivery.count.limit"
+	settingMaxLock     = "group.share.max.record.lock.duration.ms"
+	settingQueueCopy   = "errors.deadletterqueue.copy.record.enable"
+	settingQueueTopic  = "errors.deadletterqueue.topic.name"
+	settingQueueAuto   = "errors.deadletterqueue.auto.create.topics.enable"
+	settingQueuePrefix = "errors.deadletterqueue.topic.name.prefix"
+	settingQueueAllow  = "errors.deadletterqueue.group.enable"
+)
+
 // groupSettings has the settings of a cluster: by type of resource, then by name, then by key.
 type groupSettings map[kmsg.ConfigResourceType]map[string]map[string]string
 
@@ -59,7 +74,7 @@ func (r *rig) finalize(level int16) {
 		}
 		answer := q.ResponseKind().(*kmsg.ApiVersionsResponse)
 		f := kmsg.NewApiVersionsResponseFinalizedFeature()
-		f.Name, f.MinVersionLevel, f.MaxVersionLevel = shareFeature, level, level
+		f.Name, f.MinVersionLevel, f.MaxVersionLevel = "share.version", level, level
 		answer.FinalizedFeatures = append(answer.FinalizedFeatures, f)
 		return answer, nil, true
 	})
@@ -68,9 +83,9 @@ func (r *rig) finalize(level int16) {
 func TestStandDown(t *testing.T) {
 	t.Parallel()
 	group := func(topic string) map[string]string {
-		return map[string]string{keyQueueTopic: topic, keyQueueCopy: "true"}
+		return map[string]string{settingQueueTopic: topic, settingQueueCopy: "true"}
 	}
-	allowed := map[string]map[string]string{"dlq.g": {keyQueueAllow: "true"}, "plain": {keyQueueAllow: "true"}, "orders": {keyQueueAllow: "true"}}
+	allowed := map[string]map[string]string{"dlq.g": {settingQueueAllow: "true"}, "plain": {settingQueueAllow: "true"}, "orders": {settingQueueAllow: "true"}}
 	for _, c := range []struct {
 		name   string
 		level  int16
@@ -84,15 +99,15 @@ func TestStandDown(t *testing.T) {
 	}{
 		{"on and effective", 2, group("dlq.g"), nil, allowed, "when_effective", true, "is set and works", ""},
 		{"never", 2, group("dlq.g"), nil, allowed, "never", false, "is set and works", ""},
-		{"no copy", 2, map[string]string{keyQueueTopic: "dlq.g"}, nil, allowed, "when_effective", false, keyQueueCopy, "no_copy"},
+		{"no copy", 2, map[string]string{settingQueueTopic: "dlq.g"}, nil, allowed, "when_effective", false, settingQueueCopy, "no_copy"},
 		{"off", 2, group(""), nil, allowed, "when_effective", false, "", ""},
 		{"no topic", 2, group("dlq.g"), nil, nil, "when_effective", false, "there is no such topic", "no_topic"},
-		{"no topic, made by the broker", 2, group("dlq.g"), map[string]string{keyQueueAuto: "true"}, nil, "when_effective", true, "works", ""},
+		{"no topic, made by the broker", 2, group("dlq.g"), map[string]string{settingQueueAuto: "true"}, nil, "when_effective", true, "works", ""},
 		{"no prefix", 2, group("plain"), nil, allowed, "when_effective", false, `does not begin with "dlq."`, "prefix"},
-		{"another prefix", 2, group("plain"), map[string]string{keyQueuePrefix: "pl"}, allowed, "when_effective", true, "works", ""},
-		{"no flag", 2, group("dlq.g"), nil, map[string]map[string]string{"dlq.g": {}}, "when_effective", false, keyQueueAllow, "not_allowed"},
+		{"another prefix", 2, group("plain"), map[string]string{settingQueuePrefix: "pl"}, allowed, "when_effective", true, "works", ""},
+		{"no flag", 2, group("dlq.g"), nil, map[string]map[string]string{"dlq.g": {}}, "when_effective", false, settingQueueAllow, "not_allowed"},
 		{"the level", 1, group("dlq.g"), nil, allowed, "when_effective", false, "share.version is finalized at 1", "share_version"},
-		{"the source itself", 2, group("orders"), map[string]string{keyQueuePrefix: ""}, allowed, "when_effective", false, "", "source_topic"},
+		{"the source itself", 2, group("orders"), map[string]string{settingQueuePrefix: ""}, allowed, "when_effective", false, "", "source_topic"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(t)
@@ -108,7 +123,7 @@ func TestStandDown(t *testing.T) {
 			if !r.notices.has(c.notice) {
 				t.Errorf("notices %q", r.notices.all)
 			}
-			for _, why := range []string{whyLevel, whyPrefix, whyNoTopic, whyNoFlag, whyNoCopy, whySource, whyUnseen} {
+			for _, why := range []string{"share_version", "prefix", "no_topic", "not_allowed", "no_copy", "source_topic", "not_seen"} {
 				want := 0.0
 				if why == c.why {
 					want = 1
@@ -123,7 +138,7 @@ func TestStandDown(t *testing.T) {
 
 func TestGroupSettings(t *testing.T) {
 	t.Parallel()
-	group, broker := map[string]string{keyGroupLimit: "3", keyGroupLock: "20000"}, map[string]string{keyBrokerLimit: "7", keyBrokerLock: "40000"}
+	group, broker := map[string]string{settingGroupLimit: "3", settingGroupLock: "20000"}, map[string]string{settingBrokerLimit: "7", settingBrokerLock: "40000"}
 	for name, c := range map[string]struct {
 		groupSettings groupSettings
 		limit         int
@@ -132,7 +147,7 @@ func TestGroupSettings(t *testing.T) {
 		"group":  {groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": group}, kmsg.ConfigResourceTypeBroker: {"": broker}}, 3, 20 * time.Second},
 		"broker": {groupSettings{kmsg.ConfigResourceTypeBroker: {"": broker}}, 7, 40 * time.Second},
 		"bounds": {groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": group},
-			kmsg.ConfigResourceTypeBroker: {"": {keyMinLimit: "5", keyMaxLock: "15000"}}}, 5, 15 * time.Second},
+			kmsg.ConfigResourceTypeBroker: {"": {settingMinLimit: "5", settingMaxLock: "15000"}}}, 5, 15 * time.Second},
 		"configuration": {nil, 4, 10 * time.Second},
 	} {
 		r := newRig(t)
@@ -175,8 +190,8 @@ func TestBrokerQueueTurnedOff(t *testing.T) {
 				}
 				return nil, nil, now.Load() == "silent"
 			})
-			on := groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {keyQueueTopic: "dlq.g", keyQueueCopy: "true"}},
-				kmsg.ConfigResourceTypeTopic: {"dlq.g": {keyQueueAllow: "true"}}}
+			on := groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingQueueTopic: "dlq.g", settingQueueCopy: "true"}},
+				kmsg.ConfigResourceTypeTopic: {"dlq.g": {settingQueueAllow: "true"}}}
 			r.describe(func() groupSettings {
 				if now.Load() == "off" {
 					return nil
@@ -213,7 +228,7 @@ func TestLimitIsLowered(t *testing.T) {
 			return nil, nil, silent && limit.Load() == "3"
 		})
 		r.describe(func() groupSettings {
-			return groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {keyGroupLimit: limit.Load().(string)}}}
+			return groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingGroupLimit: limit.Load().(string)}}}
 		})
 		r.start(map[string]any{"source": r.address(), "on_failure": []string{"release", "withhold"}, "group": map[string]any{"delivery_limit": 4}})
 		r.keep(1)
@@ -243,7 +258,7 @@ func TestBusyGroupDoesNotWait(t *testing.T) {
 		r.cluster.KeepControl()
 		return nil, nil, silent.Load()
 	})
-	r.describe(fixed(groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {keyGroupLimit: "3"}}}))
+	r.describe(fixed(groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingGroupLimit: "3"}}}))
 	r.start(map[string]any{"source": r.address(), "budget": "4s"})
 	get := func() (took time.Duration) {
 		began := time.Now()
@@ -263,7 +278,7 @@ func TestBusyGroupDoesNotWait(t *testing.T) {
 	if took := get(); took >= r.policy.groups.wait {
 		t.Errorf("and once more: %v", took)
 	}
-	if g := r.policy.groups.known("g1"); !g.doubtful || g.limit != 3 {
+	if g := r.policy.groups.known("g1"); g.Certain() || g.comesAgain(2) || g.limit != 3 {
 		t.Errorf("group %+v", g)
 	}
 }
@@ -273,20 +288,19 @@ func TestBusyGroupDoesNotWait(t *testing.T) {
 func TestWaitsAgain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	on := groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {keyQueueTopic: "dlq.g", keyQueueCopy: "true"}},
-		kmsg.ConfigResourceTypeTopic: {"dlq.g": {keyQueueAllow: "true"}}}
+	on := groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingQueueTopic: "dlq.g", settingQueueCopy: "true"}},
+		kmsg.ConfigResourceTypeTopic: {"dlq.g": {settingQueueAllow: "true"}}}
 	var now atomic.Value
 	now.Store(on)
-	r.describe(func() groupSettings { return now.Load().(groupSettings) })
+	late := make(chan struct{})
+	r.describe(func() groupSettings {
+		<-late
+		return now.Load().(groupSettings)
+	})
 	r.finalize(2)
 	r.start(map[string]any{"source": r.address()})
-	for range lookups { // all slots are in use
-		r.policy.groups.slots <- struct{}{}
-	}
 	r.policy.groups.get(t.Context(), "g1")
-	for range lookups {
-		<-r.policy.groups.slots
-	}
+	close(late)
 	testkit.Eventually(t, "they are read", func() bool { g := r.policy.groups.known("g1"); return g.own.works("orders") })
 	now.Store(groupSettings{})
 	r.ahead.Store(int64(3 * groupRetry))
@@ -301,7 +315,7 @@ func TestReleaseAtTheLimit(t *testing.T) {
 	for limit, text := range map[int]string{2: "dead letters: 2 produced, 2 for a release at the delivery limit", 3: ""} {
 		for _, on := range [][]string{{"reject", "release_at_limit"}, {"reject"}} {
 			r := newRig(t)
-			r.describe(fixed(groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {keyGroupLimit: strconv.Itoa(limit)}}}))
+			r.describe(fixed(groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingGroupLimit: strconv.Itoa(limit)}}}))
 			r.start(map[string]any{"source": r.address(), "on": on})
 			r.keep(3)
 			want := text
@@ -419,19 +433,6 @@ func TestBreakerAfterQuiet(t *testing.T) {
 		}
 		if b.take(c, now.Add(quiet), 1); b.open != open {
 			t.Errorf("after %v: open is %v", quiet, b.open)
-		}
-	}
-}
-
-// Without a source, the policy has the limits of the rest of the proxy.
-func TestSharedLimits(t *testing.T) {
-	t.Parallel()
-	limits := &policy.DeliveryLimits{Default: 7, Groups: map[string]int{"set": 9}}
-	limits.Delivered(&policy.Delivery{Group: "seen", Acquired: []policy.Acquisition{{DeliveryCount: 8}}})
-	for own, want := range map[int][3]int{5: {7, 9, 8}, 7: {7, 9, 8}, 3: {3, 9, 3}} {
-		g := newGroups(&Config{DeliveryLimit: own}, brokers{}, nil, &Deps{Limits: limits})
-		if got := [3]int{g.known("other").limit, g.known("set").limit, g.claimed("seen").limit}; got != want {
-			t.Errorf("group.delivery_limit %d: %v, want %v", own, got, want)
 		}
 	}
 }

@@ -27,7 +27,7 @@ type rig struct {
 	policy  *Policy
 	state   string
 	config  map[string]any
-	notices notices
+	notices noticeLog
 	kept    records
 	topic   codec.UUID
 	limit   time.Duration // time limit for a decision
@@ -35,19 +35,19 @@ type rig struct {
 	ahead   atomic.Int64  // how far the policy's clock is ahead, in nanoseconds
 }
 
-// notices collects the notices of the policy.
-type notices struct {
+// noticeLog collects the notices of the policy.
+type noticeLog struct {
 	mu  sync.Mutex
 	all []string
 }
 
-func (n *notices) add(s string) {
+func (n *noticeLog) add(s string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.all = append(n.all, s)
 }
 
-func (n *notices) has(part string) bool {
+func (n *noticeLog) has(part string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return strings.Contains(strings.Join(n.all, "\n"), part)

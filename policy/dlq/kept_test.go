@@ -105,7 +105,7 @@ func TestSpoolBelongsToItsCluster(t *testing.T) {
 	old.start(nil)
 	old.decide(old.request(1, reject(0, 0)))
 	testkit.Eventually(t, "the cluster's id is saved", func() bool {
-		text, _ := os.ReadFile(filepath.Join(SpoolDir(old.state, "dlq"), destinationsFile))
+		text, _ := os.ReadFile(filepath.Join(SpoolDir(old.state, "dlq"), "clusters.json"))
 		return strings.Contains(string(text), `"old"`)
 	})
 	old.policy.Close()
@@ -172,7 +172,7 @@ func TestLapsedBeforeTheLimitIsKnown(t *testing.T) {
 		r, lapsed := newRig(t), make(chan struct{})
 		r.describe(func() groupSettings {
 			<-lapsed
-			return groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {keyGroupLimit: limit}}}
+			return groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingGroupLimit: limit}}}
 		})
 		r.start(map[string]any{"source": r.address(), "infer": true, "budget": "5s"})
 		r.keep(2)

@@ -66,7 +66,7 @@ func (p *Policy) Lapsed(l *policy.Lapse) {
 		}
 		r.late = l.Why == policy.LockExpired && l.Client != nil
 		switch {
-		case g.lettered(a):
+		case lettered(a, g.limit):
 		case int(a.DeliveryCount) >= limit && (g.read || !g.readable): // otherwise the true limit is about to be known
 			p.archive(r)
 		case a.Forwarded != policy.Release: // a Release has been checked already
@@ -91,7 +91,7 @@ func (p *Policy) loseAll(all []archivedRun) {
 // lose handles records that were archived. If they were acknowledged, or if the configuration says so, it writes their
 // dead letters. It counts the records that have none.
 func (p *Policy) lose(r *archivedRun) {
-	ctx, cancel := context.WithTimeout(p.tasks.ctx, archivedTime)
+	ctx, cancel := context.WithTimeout(p.tasks.Context(), archivedTime)
 	defer cancel()
 	fetch := p.source.Reader(r.letter.TopicID, r.letter.Partition)
 	defer fetch.Close()
@@ -103,7 +103,7 @@ func (p *Policy) lose(r *archivedRun) {
 	}
 	unlettered := r.letter.Offset // the offsets from here to the current one have a record, and got no dead letter
 	write := p.config.Infer || r.letter.Reason != letter.LockExpiredAtLimit
-	for n := 0; (write || !r.existed) && n < p.config.MaxLetters && r.letter.Offset <= r.last && p.tasks.ctx.Err() == nil; n++ {
+	for n := 0; (write || !r.existed) && n < p.config.MaxLetters && r.letter.Offset <= r.last && p.tasks.Context().Err() == nil; n++ {
 		one := r.letter
 		var lost bool
 		switch {

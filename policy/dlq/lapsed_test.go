@@ -97,7 +97,7 @@ func TestLapsedOfUnknownTopic(t *testing.T) {
 	l := r.lapse(0, 5)
 	l.Topic, l.Records = "", nil
 	r.policy.Delivered(&l.Delivery)
-	testkit.Eventually(t, "the group's settings are looked for", func() bool { return r.policy.groups.entries.Contains("g1") })
+	testkit.Eventually(t, "the group's settings are looked for", func() bool { return r.policy.groups.Len() == 1 })
 	r.policy.Lapsed(l)
 	if l := r.letters("dlq.orders", 1)[0]; header(l, "__dlq.errors.topic") != "orders" || header(l, "ackproxy.payload") != "refetched" {
 		t.Errorf("headers %v", l.Headers)

@@ -2,7 +2,6 @@ package dlq
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -122,16 +121,4 @@ func (m *metrics) close() {
 	if m.in != nil {
 		m.in.Unregister(m.all)
 	}
-}
-
-// Waiting describes the spool: how many bytes wait for their topics, how long the oldest dead letter has waited, and
-// how many dead letters no topic will accept.
-func (p *Policy) Waiting() (bytes int64, age time.Duration, refused int) {
-	s := p.store.opened()
-	if s == nil {
-		return 0, 0, 0
-	}
-	bytes, age = s.Size()
-	letters, aside := s.Aside()
-	return bytes - aside, age, letters
 }

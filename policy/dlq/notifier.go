@@ -7,16 +7,21 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 )
 
+// maxSubjects limits the subjects that a Limiter remembers.
+const maxSubjects = 4096
+
 // notifier limits notices about conditions that every request can meet again.
 type notifier struct {
-	deps *Deps
-	mu   sync.Mutex
-	next *lru.Cache[string, time.Time]
+	notify func(string)
+	now    func() time.Time
+	mu     sync.Mutex
+	next   *lru.Cache[string, time.Time]
 }
 
-func newNotifier(d *Deps) *notifier {
-	n := &notifier{deps: d}
-	n.next, _ = lru.New[string, time.Time](4 * groupsKept) // fails only for sizes below 1
+// newNotifier returns a Limiter that passes notices to notify.
+func newNotifier(notify func(string), now func() time.Time) *notifier {
+	n := &notifier{notify: notify, now: now}
+	n.next, _ = lru.New[string, time.Time](maxSubjects) // fails only for sizes below 1
 	return n
 }
 
@@ -24,7 +29,7 @@ func newNotifier(d *Deps) *notifier {
 func (n *notifier) due(subject string, interval time.Duration) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	now := n.deps.Now()
+	now := n.now()
 	if next, ok := n.next.Get(subject); ok && now.Before(next) {
 		return false
 	}
@@ -35,6 +40,6 @@ func (n *notifier) due(subject string, interval time.Duration) bool {
 // say gives a notice, unless it was given within the interval.
 func (n *notifier) say(text string, interval time.Duration) {
 	if n.due(text, interval) {
-		n.deps.Notify(text)
+		n.notify(text)
 	}
 }

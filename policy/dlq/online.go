@@ -170,12 +170,7 @@ func (k *checker) creatable(ctx context.Context, key, name, topic string) {
 // source finds out whether settings and records can be read. It cannot check groups, because only clients know their
 // names.
 func (k *checker) source(ctx context.Context) {
-	s := brokers{k.client}
-	id, err := s.anyBroker(ctx)
-	if err == nil {
-		_, err = kafkaclient.Configs(ctx, k.client, kmsg.ConfigResourceTypeBroker, id)
-	}
-	if err != nil {
+	if err := CheckAccess(ctx, k.client); err != nil {
 		k.add("source", "the brokers' settings cannot be read: "+cause(err), "allow DescribeConfigs on the cluster")
 	}
 	all, err := k.topics(ctx)

@@ -104,7 +104,7 @@ func New(ctx context.Context, name string, config []byte, deps Deps) (*Policy, e
 func (p *Policy) open() (err error) {
 	c := &p.config
 	p.started = p.deps.Now()
-	p.metrics, p.notices, p.recent = newMetrics(p), newNotifier(&p.deps), newRecentLetters()
+	p.metrics, p.notices, p.recent = newMetrics(p), newNotifier(p.deps.Notify, p.deps.Now), newRecentLetters()
 	p.markers, _ = lru.New[marker, struct{}](markersKept) // fails only for sizes below 1
 	p.archived = &workQueue[archivedRun]{tasks: p.tasks, handle: p.loseAll}
 	p.rechecks = &workQueue[archivedRun]{tasks: p.tasks, handle: p.recheckAll}
@@ -128,7 +128,11 @@ func (p *Policy) open() (err error) {
 		}
 		p.source = source.New(client, memory.New(c.beside()))
 	}
-	p.groups, p.brakes = newGroups(c, brokers{client}, p.tasks, &p.deps), newBreakers(c.Breaker, p.deps.Notify)
+	p.groups = newGroups(groupsConfig{
+		Client: client, DeliveryLimit: c.DeliveryLimit, Lock: c.Lock, Limits: p.deps.Limits, Budget: c.Budget,
+		Tasks: p.tasks, Now: p.deps.Now, Notify: p.deps.Notify,
+	})
+	p.brakes = newBreakers(c.Breaker, p.deps.Notify)
 	if p.reasons, err = newReasons(c.Reasons); err != nil {
 		return &policy.ConfigError{Key: "reasons.listen", Problem: err.Error()}
 	}
@@ -136,12 +140,16 @@ func (p *Policy) open() (err error) {
 		p.tasks.run(func() { p.try(clusterKey(name), s) })
 	}
 	if slices.Contains(c.OnFailure, Spool) {
-		p.store = &store{
-			dir: SpoolDir(p.deps.StateDir, p.name), options: spool.Options{MaxBytes: c.SpoolBytes, MaxAge: c.SpoolAge, Now: p.deps.Now, Aside: refusedQueue},
-			tasks: p.tasks, notify: p.deps.Notify, metrics: p.metrics, senders: p.senders, maxRecord: c.MaxRecord, room: memory.New(c.beside()),
-			notices: p.notices, clusters: c.all(), delivered: p.deliveredFromSpool, lost: p.lostFromSpool,
+		bootstrap := map[string][]string{}
+		for name, cluster := range c.all() {
+			bootstrap[name] = cluster.Bootstrap
 		}
-		p.store.open()
+		p.store = openOutbox(outboxConfig{
+			Dir: SpoolDir(p.deps.StateDir, p.name), Limits: spool.Options{MaxBytes: c.SpoolBytes, MaxAge: c.SpoolAge, Now: p.deps.Now},
+			Senders: p.senders, Bootstrap: bootstrap, MaxRecord: c.MaxRecord, Memory: memory.New(c.beside()), Tasks: p.tasks,
+			Notify: p.deps.Notify, Notices: p.notices, Delivered: p.deliveredFromSpool, Lost: p.lostFromSpool,
+			DrainedTotal: p.metrics.drained, DamagedTotal: p.metrics.damaged, LostTotal: p.metrics.spoolLost,
+		})
 		if p.deps.Ephemeral {
 			p.deps.Notify("the spool is deleted with the pod, and so are dead letters that still wait there then (to have no spool, write on_failure: [release, withhold])")
 		}
@@ -216,42 +224,56 @@ func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 		p.metrics.transactional.Inc()
 		return policy.Verdict{Reason: "in a transaction: not dead-lettered"}, nil
 	}
-	w := &work{policy: p, request: r, began: p.deps.Now(), group: p.groupOf(ctx, r)}
+	w := &work{policy: p, request: r, began: p.deps.Now()}
+
+	// The group's settings say which delivery is the last. If no delivery to the member is known, the group is only a claim,
+	// and no broker is asked about it.
+	if slices.ContainsFunc(r.Partitions, func(p policy.Partition) bool { return len(p.Acquired) > 0 }) {
+		w.group = p.groups.get(ctx, string(r.GroupID))
+	} else {
+		w.group = p.groups.claimed(string(r.GroupID))
+	}
+
+	// Rejects, and Releases of a last delivery, need a dead letter. Other Releases are checked afterwards, because the limit
+	// may just have been lowered.
 	w.recheckReleases()
-	if w.parts = p.config.collect(r, w.group); len(w.parts) == 0 {
+	w.parts = p.config.collect(r, w.group)
+	if len(w.parts) == 0 {
 		return policy.Verdict{}, nil
 	}
+
+	// The broker's own queue may take partitions over. An open breaker keeps records from the dead-letter topic.
 	if p.config.StandDown {
-		if w.parts = p.leave(w.parts, w.group); len(w.parts) == 0 {
+		w.parts = p.leave(w.parts, w.group)
+		if len(w.parts) == 0 {
 			return policy.Verdict{Reason: "the broker writes the dead letters of this group"}, nil
 		}
 	}
 	if p.brakes.count(w.group.name, w.began, 0) {
 		w.brake()
 	}
-	return w.decide(ctx), nil
-}
 
-// groupOf returns the settings of the request's group. If no delivery to the member is known, the group is only a
-// claim, and no broker is asked about it.
-func (p *Policy) groupOf(ctx context.Context, r *policy.Request) group {
-	for i := range r.Partitions {
-		if len(r.Partitions[i].Acquired) > 0 {
-			return p.groups.get(ctx, string(r.GroupID))
-		}
-	}
-	return p.groups.claimed(string(r.GroupID))
-}
-
-// decide writes the dead letters, and returns the verdict.
-func (w *work) decide(ctx context.Context) policy.Verdict {
+	// The time depends on what is left of the locks. Without a spool, fetching a record again may prolong it.
 	produce, late := w.times()
 	producing, cancel := w.begin(ctx, produce, late)
 	defer cancel()
-	if w.policy.store.opened() == nil && w.policy.source != nil {
+	if p.store.opened() == nil && p.source != nil {
 		defer w.allowProlonging(ctx, produce)()
 	}
+
+	// Each dead letter gets its payload and its topic, and is produced with acks=all.
 	w.deliver(producing)
+
+	// What the brokers have not confirmed in time goes to the spool, and is synced to disk.
 	w.save(w.all)
-	return w.verdict()
+
+	// A Reject with a dead letter is forwarded. For the others, on_failure chooses: release, withhold, forward or close.
+	return w.verdict(), nil
+}
+
+// DeliveryLimit returns the delivery limit that the broker applies to a group, as it was last read. It never waits.
+// known is false for groups that have received no records, and if the settings cannot be read.
+func (p *Policy) DeliveryLimit(group string) (limit int, known bool) {
+	g := p.groups.claimed(group)
+	return g.limit, g.Certain()
 }

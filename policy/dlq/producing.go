@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -67,11 +65,11 @@ func (p *Policy) sender(c *Cluster) (*produce.Sender, error) {
 // work.
 func (p *Policy) try(key string, s *produce.Sender) {
 	for said := ""; ; {
-		ctx, cancel := context.WithTimeout(p.tasks.ctx, tryTime)
+		ctx, cancel := context.WithTimeout(p.tasks.Context(), tryTime)
 		err := s.Try(ctx)
 		cancel()
 		switch {
-		case p.tasks.ctx.Err() != nil:
+		case p.tasks.Context().Err() != nil:
 			return
 		case err == nil && said != "":
 			p.deps.Notify(key + ": dead letters can be written now")
@@ -138,28 +136,3 @@ func (p *Policy) produceNow(ctx context.Context, it *item) {
 }
 
 func tooLarge(err error) bool { return errors.Is(err, kerr.MessageTooLarge) }
-
-// cause returns a short text for an error, for the audit log.
-func cause(err error) string {
-	var coded *kerr.Error
-	var missing *produce.NotMadeError
-	var unspooled *spoolError
-	var refused *createError
-	switch {
-	case errors.As(err, &unspooled):
-		return unspooled.Error()
-	case errors.As(err, &refused):
-		return refused.Error()
-	case errors.As(err, &missing):
-		return cause(missing.Err) + ", and the topic could not be made: " + cause(missing.Why)
-	case errors.As(err, &coded):
-		return coded.Message
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, kgo.ErrRecordTimeout):
-		return "no answer in time"
-	case hungUp(err):
-		return "the broker closed the connection"
-	}
-	return err.Error()
-}
-
-func hungUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) }

@@ -55,3 +55,11 @@ func (p *Policy) deliveredFromSpool(r *letter.Record, stripped bool) {
 			&letter.Letter{Group: i.Group, Member: i.Member, Topic: i.Topic, TopicID: i.TopicID, Partition: i.Partition, DeliveryCount: i.DeliveryCount})
 	}
 }
+
+// lostFromSpool tells the program about lost dead letters.
+func (p *Policy) lostFromSpool(r policy.DeadLetterReport) {
+	if p.deps.DeadLettered != nil {
+		r.Policy = p.name
+		p.deps.DeadLettered(r)
+	}
+}

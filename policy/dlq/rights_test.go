@@ -31,8 +31,8 @@ func TestClaimedRecords(t *testing.T) {
 	if len(v.Edits) != 1 || v.Edits[0] != want || !strings.Contains(v.Reason, notHeld) || value(r.policy.metrics.notHeld) != 1 {
 		t.Errorf("verdict %+v", v)
 	}
-	if asked > 0 || r.policy.groups.entries.Len() > 0 {
-		t.Errorf("%d requests to the cluster, %d groups known", asked, r.policy.groups.entries.Len())
+	if asked > 0 || r.policy.groups.Len() > 0 {
+		t.Errorf("%d requests to the cluster, %d groups known", asked, r.policy.groups.Len())
 	}
 }
 

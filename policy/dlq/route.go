@@ -2,7 +2,6 @@ package dlq
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"strings"
@@ -32,16 +31,6 @@ func (c *Config) route(l *letter.Letter) (cluster, topic string, err error) {
 		return "", "", errLoop
 	}
 	return cluster, topic, nil
-}
-
-// shorten cuts a name to a length. A hash at its end keeps different names apart.
-func shorten(name string, length int) string {
-	if len(name) <= length {
-		return name
-	}
-	sum := sha256.Sum256([]byte(name))
-	suffix := fmt.Sprintf("-%x", sum[:8])
-	return name[:length-len(suffix)] + suffix
 }
 
 // The placeholders in a template.

@@ -21,7 +21,7 @@ func (w *work) save(ctx context.Context) {
 			failed = append(failed, it)
 		}
 	}
-	w.policy.store.save(ctx, failed)
+	w.policy.spool(ctx, failed)
 	for _, it := range failed {
 		if it.fate == pending && errors.Is(it.err, errBacklog) && ctx.Err() == nil {
 			w.policy.produceNow(ctx, it)
@@ -30,6 +30,23 @@ func (w *work) save(ctx context.Context) {
 	for _, it := range failed {
 		it.drop()
 	}
+}
+
+// spool writes the dead letters of items to the spool. Those that could not be written stay pending. The others no longer
+// need their memory.
+func (p *Policy) spool(ctx context.Context, items []*item) {
+	letters := make([]Letter, len(items))
+	for i, it := range items {
+		letters[i] = Letter{Record: it.record, Hold: &it.hold, Failed: it.err, Done: func(err error) {
+			if err != nil {
+				it.err = err
+				return
+			}
+			it.fate = spooled
+			it.drop()
+		}}
+	}
+	p.store.save(ctx, letters)
 }
 
 // verdict applies the first possible choice to each offset that has no dead letter.
@@ -80,7 +97,7 @@ func (p *Policy) wantsSpool(it *item, g group) bool {
 		if c == Spool {
 			return !it.final && it.record.Topic != ""
 		}
-		if c != Release || g.releasable(it) {
+		if c != Release || it.releasable(&g) {
 			return false
 		}
 	}
@@ -94,14 +111,14 @@ func (w *work) brake() {
 		switch {
 		case pass:
 			it.fate, it.err = forwarded, errBreaker
-		case w.group.releasable(it):
+		case it.releasable(&w.group):
 			it.fate, it.err = released, errBreaker
 		}
 	}
 }
 
 // releasable reports whether the record will be delivered again if the Reject becomes a Release.
-func (g *group) releasable(it *item) bool {
+func (it *item) releasable(g *group) bool {
 	return it.asked == policy.Reject && g.comesAgain(it.count)
 }
 
@@ -110,7 +127,7 @@ func (p *Policy) choose(it *item, g group) fate {
 	for _, c := range p.config.OnFailure {
 		switch c {
 		case Release: // at the delivery limit, a Release would archive the record
-			if g.releasable(it) {
+			if it.releasable(&g) {
 				return released
 			}
 		case Withhold:

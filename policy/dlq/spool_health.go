@@ -25,6 +25,9 @@ func (e *spoolError) Error() string {
 	return cause(e.topic) + "; " + e.spool.Error()
 }
 
+// Summary implements notices.Summariser.
+func (e *spoolError) Summary() string { return e.Error() }
+
 // Unwrap returns both reasons.
 func (e *spoolError) Unwrap() []error { return []error{e.topic, e.spool} }
 
@@ -41,9 +44,9 @@ func (s *store) failed(err error, bytes int) error {
 	case disk:
 		err = fmt.Errorf("the disk of the spool cannot be written: %w", errno)
 	}
-	s.notices.say(fmt.Sprintf("the spool in %s takes no dead letters: %v", s.dir, err), time.Minute)
+	s.Notices.say(fmt.Sprintf("the spool in %s takes no dead letters: %v", s.Dir, err), time.Minute)
 	if disk && !s.diskFailed.Swap(true) {
-		s.tasks.run(func() { s.awaitDisk(min(max(bytes, minProbe), spoolPiece)) })
+		s.Tasks.run(func() { s.awaitDisk(min(max(bytes, minProbe), spoolPiece)) })
 	}
 	return err
 }
@@ -58,16 +61,16 @@ func (s *store) usable() bool {
 // dead letters must not depend on the next Reject.
 func (s *store) watch(opened *spool.Store) {
 	broken := false
-	for s.tasks.sleep(spoolRetry) {
+	for s.Tasks.sleep(spoolRetry) {
 		if err := opened.Repair(); err != nil {
 			broken = true
-			s.notices.say(fmt.Sprintf("the spool in %s takes no dead letters: %v. "+
-				"Those that wait are still delivered, but may be lost if ackproxy stops", s.dir, err), time.Minute)
+			s.Notices.say(fmt.Sprintf("the spool in %s takes no dead letters: %v. "+
+				"Those that wait are still delivered, but may be lost if ackproxy stops", s.Dir, err), time.Minute)
 			continue
 		}
 		if broken {
 			broken = false
-			s.notify("the spool in " + s.dir + " takes dead letters again")
+			s.Notify("the spool in " + s.Dir + " takes dead letters again")
 		}
 		s.saveDestinations(opened)
 		s.reportDamage(opened) // a repair may have taken over the segments of another process
@@ -85,8 +88,8 @@ func (s *store) reportDamage(opened *spool.Store) {
 			s.reported = map[spool.Damage]bool{}
 		}
 		s.reported[d] = true
-		s.metrics.damaged.Inc()
-		s.notify(fmt.Sprintf("the spool is damaged: %s. Its readable dead letters are delivered. Then the file stays as *.damaged: look for more "+
+		s.DamagedTotal.Inc()
+		s.Notify(fmt.Sprintf("the spool is damaged: %s. Its readable dead letters are delivered. Then the file stays as *.damaged: look for more "+
 			"dead letters in it, and delete it", d))
 	}
 }
@@ -96,11 +99,11 @@ const minProbe = 64 << 10
 
 // awaitDisk tries to write a file until that works. No dead letter may need the spool for a long time.
 func (s *store) awaitDisk(bytes int) {
-	path := filepath.Join(s.dir, "probe")
-	for s.tasks.sleep(spoolRetry) {
+	path := filepath.Join(s.Dir, "probe")
+	for s.Tasks.sleep(spoolRetry) {
 		if errors.Join(writeSynced(path, make([]byte, bytes)), os.Remove(path)) == nil {
 			s.diskFailed.Store(false)
-			s.notices.say("the disk of the spool can be written again", time.Minute)
+			s.Notices.say("the disk of the spool can be written again", time.Minute)
 			return
 		}
 	}

@@ -123,7 +123,7 @@ func TestStateRemovedWhileIdle(t *testing.T) {
 	r := newOutageRig(t)
 	r.removeState()
 	testkit.Eventually(t, "the repair", func() bool { return r.notices.has("saved again: 3") })
-	if _, err := os.Stat(filepath.Join(r.dir(), destinationsFile)); err != nil || r.onDisk() != 3 || !r.policy.store.usable() {
+	if _, err := os.Stat(filepath.Join(r.dir(), "clusters.json")); err != nil || r.onDisk() != 3 || !r.policy.store.usable() {
 		t.Errorf("%v, %d on disk", err, r.onDisk())
 	}
 	r.restart()
@@ -229,7 +229,7 @@ func TestDamagedClustersFile(t *testing.T) {
 			t.Parallel()
 			r := newOutageRig(t)
 			r.check(r.policy.Close())
-			r.check(os.WriteFile(filepath.Join(r.dir(), destinationsFile), []byte(content), 0o600))
+			r.check(os.WriteFile(filepath.Join(r.dir(), "clusters.json"), []byte(content), 0o600))
 			r.up()
 			r.restart()
 			r.letters("dlq.orders", 3)
@@ -243,7 +243,7 @@ func TestDamagedClustersFile(t *testing.T) {
 func TestClustersFileRemoved(t *testing.T) {
 	t.Parallel()
 	r := newOutageRig(t, kfake.ClusterID("own"))
-	path := filepath.Join(r.dir(), destinationsFile)
+	path := filepath.Join(r.dir(), "clusters.json")
 	hasID := func() bool {
 		text, _ := os.ReadFile(path)
 		return strings.Contains(string(text), `"own"`)

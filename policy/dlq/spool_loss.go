@@ -42,37 +42,37 @@ func labelOf(entry io.WriterTo) any {
 
 // reportLoss counts and logs dead letters that are gone from the spool, and names their records to the audit log.
 func (s *store) reportLoss(loss spool.Loss) {
-	s.metrics.spoolLost.Add(float64(loss.Entries))
+	s.LostTotal.Add(float64(loss.Entries))
 	reports := lossReports(loss.Labels)
 	text := fmt.Sprintf("dead letters are lost from the spool: %d in %s: %v. Their Rejects have reached the broker", loss.Entries, loss.File, loss.Cause)
 	if len(reports) > 0 {
 		first := reports[0]
 		text += fmt.Sprintf(". The first is for %s/%d/%d in the group %s", first.SourceTopic, first.Partition, first.First, first.Group)
 	}
-	s.notify(text)
+	s.Notify(text)
 	for _, r := range reports {
-		s.lost(r)
+		s.Lost(r)
 	}
 }
 
 // reportRemaining names the dead letters of a spool that is about to be deleted. If only the container restarts, and
-// they reach their topic after all, deliveredFromSpool corrects that.
+// they reach their topic after all, Config.Delivered can correct that.
 func (s *store) reportRemaining() {
 	if s.opened() == nil {
 		return
 	}
 	var labels []any
-	err := spool.Read(s.dir, func(_ string, e spool.Entry) error {
+	err := spool.Read(s.Dir, func(_ string, e spool.Entry) error {
 		if label := labelOf(spool.Bytes(e.Data)); label != nil {
 			labels = append(labels, label)
 		}
 		return nil
 	})
 	if err != nil {
-		s.notify("the dead letters that remain cannot all be named: " + err.Error())
+		s.Notify("the dead letters that remain cannot all be named: " + err.Error())
 	}
 	if len(labels) > 0 {
-		s.reportLoss(spool.Loss{Entries: len(labels), File: s.dir, Labels: labels, Cause: errEphemeral})
+		s.reportLoss(spool.Loss{Entries: len(labels), File: s.Dir, Labels: labels, Cause: errEphemeral})
 	}
 }
 
@@ -95,12 +95,4 @@ func lossReports(labels []any) (reports []policy.DeadLetterReport) {
 		previous = label
 	}
 	return reports
-}
-
-// lostFromSpool tells the program about lost dead letters.
-func (p *Policy) lostFromSpool(r policy.DeadLetterReport) {
-	if p.deps.DeadLettered != nil {
-		r.Policy = p.name
-		p.deps.DeadLettered(r)
-	}
 }

@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -21,57 +20,9 @@ import (
 
 const (
 	spoolRetry   = time.Second // between two attempts to open the spool, and between two checks of its files
-	spoolPrefix  = "dlq-"      // prefix of the spool's directory in the state directory
 	spoolPiece   = 1 << 20     // bytes that are written to the spool at a time; on a slow disk, some dead letters of a request are then saved in time
 	refusedQueue = "!refused"  // suffix of queues with dead letters that their topic will never accept
 )
-
-// Waiting is a dead letter in a spool.
-type Waiting struct {
-	letter.Record
-	Since   time.Time
-	Refused bool // no topic will ever accept it; it waits for somebody to examine it
-}
-
-// ReadSpool calls each for the dead letters in a spool, and returns how many entries could not be read. It works while
-// another process has the spool open, and changes nothing. If the directory is not a spool, the error wraps
-// fs.ErrNotExist.
-func ReadSpool(dir string, each func(*Waiting)) (unreadable int, err error) {
-	err = spool.Read(dir, func(queue string, e spool.Entry) error {
-		r, err := letter.Decode(e.Data)
-		if err != nil {
-			unreadable++
-			return nil
-		}
-		each(&Waiting{Record: r, Since: e.Time, Refused: strings.HasSuffix(queue, refusedQueue)})
-		return nil
-	})
-	return unreadable, err
-}
-
-// Spools returns the names of the policies that have dead letters in a spool in the state directory. It ignores
-// directories that cannot be read.
-func Spools(stateDir string) (policies []string) {
-	waits := errors.New("a letter waits")
-	entries, _ := os.ReadDir(stateDir)
-	for _, e := range entries {
-		escaped, is := strings.CutPrefix(e.Name(), spoolPrefix)
-		name, err := url.PathUnescape(escaped)
-		if !is || err != nil {
-			continue
-		}
-		if err := spool.Read(SpoolDir(stateDir, name), func(string, spool.Entry) error { return waits }); errors.Is(err, waits) ||
-			errors.Is(err, spool.ErrNewerFormat) {
-			policies = append(policies, name)
-		}
-	}
-	return policies
-}
-
-// SpoolDir returns the directory of a policy's spool.
-func SpoolDir(stateDir, name string) string {
-	return filepath.Join(stateDir, spoolPrefix+url.PathEscape(name))
-}
 
 // maxQueueName leaves room in a file name of 255 bytes for the prefix of the directory, and for refusedQueue.
 const maxQueueName = 240
@@ -81,20 +32,32 @@ func (s *store) queueName(l *letter.Record) string {
 	return shorten(s.destinations.queues(l.Cluster)+"@"+l.Topic, maxQueueName)
 }
 
-// store manages the spool of the policy, and delivers its dead letters. A nil store has no spool.
+// IsRefused reports whether a queue has the dead letters that their topic will never accept.
+func IsRefused(queue string) bool { return strings.HasSuffix(queue, refusedQueue) }
+
+// outboxConfig configures an Outbox.
+type outboxConfig struct {
+	Dir       string
+	Limits    spool.Options              // only MaxBytes, MaxAge and Now
+	Senders   map[string]*produce.Sender // by name of the cluster
+	Bootstrap map[string][]string        // likewise
+	MaxRecord int64
+	Memory    *memory.Room // for dead letters that are read back
+	Tasks     *tasks
+
+	Notify    func(string)
+	Notices   *notifier
+	Delivered func(r *letter.Record, stripped bool) // a dead letter has reached its topic, perhaps without its payload
+	Lost      func(policy.DeadLetterReport)         // dead letters are gone from the spool
+
+	DrainedTotal *prometheus.CounterVec // by result
+	DamagedTotal prometheus.Counter
+	LostTotal    prometheus.Counter
+}
+
+// store keeps dead letters in a spool, and delivers them from there. A nil Outbox has no spool.
 type store struct {
-	dir       string
-	options   spool.Options
-	tasks     *tasks
-	notify    func(string)
-	metrics   *metrics
-	senders   map[string]*produce.Sender
-	maxRecord int64
-	room      *memory.Room // for dead letters that are read back
-	notices   *notifier
-	clusters  map[string]Cluster
-	delivered func(r *letter.Record, stripped bool)
-	lost      func(policy.DeadLetterReport)
+	outboxConfig
 
 	destinations *destinations // set before spool
 	unchecked    sync.Map      // names of the queues that an earlier process has left, until their cluster is confirmed
@@ -106,42 +69,45 @@ type store struct {
 	draining sync.Map                    // names of the queues that are being delivered
 }
 
-// open opens the spool, and delivers what an earlier process has left. If it cannot be opened, open tries again in the
-// background.
-func (s *store) open() {
+// openOutbox opens the spool, and delivers what an earlier process has left. If the spool cannot be opened, it tries again in
+// the background.
+func openOutbox(c outboxConfig) *store {
+	s := &store{outboxConfig: c}
 	err := s.tryOpen()
 	if err == nil {
-		return
+		return s
 	}
-	s.notify("no spool for now: " + err.Error())
-	s.tasks.run(func() {
-		for s.tasks.sleep(spoolRetry) {
+	s.Notify("no spool for now: " + err.Error())
+	s.Tasks.run(func() {
+		for s.Tasks.sleep(spoolRetry) {
 			if s.tryOpen() == nil {
-				s.notify("the spool is open")
+				s.Notify("the spool is open")
 				return
 			}
 		}
 	})
+	return s
 }
 
 func (s *store) tryOpen() error {
-	options := s.options
-	options.Notify = s.notify
+	options := s.Limits
+	options.Aside = refusedQueue
+	options.Notify = s.Notify
 	options.Lost = s.reportLoss
 	options.Label = labelOf
 	options.Reclaim = s.reclaim
-	opened, err := spool.Open(s.dir, options)
+	opened, err := spool.Open(s.Dir, options)
 	if err != nil {
 		return err
 	}
-	destinations, err := readDestinations(s.dir, opened, s.clusters, s.notify)
+	destinations, err := readDestinations(s.Dir, opened, s.Bootstrap, s.Notify)
 	if err != nil {
 		return errors.Join(err, opened.Close())
 	}
 	s.destinations = destinations
 	s.saveDestinations(opened)
-	for name := range s.clusters {
-		s.tasks.run(func() { s.identify(opened, name) })
+	for name := range s.Bootstrap {
+		s.Tasks.run(func() { s.identify(opened, name) })
 	}
 	s.reportDamage(opened)
 	for _, q := range opened.Queues() {
@@ -149,7 +115,7 @@ func (s *store) tryOpen() error {
 	}
 	s.spool.Store(opened)
 	s.drainAll(opened)
-	s.tasks.run(func() { s.watch(opened) })
+	s.Tasks.run(func() { s.watch(opened) })
 	return nil
 }
 
@@ -169,6 +135,7 @@ func (s *store) opened() *spool.Store {
 	return s.spool.Load()
 }
 
+// close closes the spool, which keeps its content. Call it after the tasks have ended.
 func (s *store) close() error {
 	if opened := s.opened(); opened != nil {
 		return opened.Close()
@@ -183,19 +150,28 @@ func (s *store) backlog(l *letter.Record) bool {
 	return opened != nil && opened.Waiting(s.queueName(l))
 }
 
-// save writes the dead letters of items to the spool, grouped by topic. Items that could not be written stay pending.
-// The others no longer need their memory.
-func (s *store) save(ctx context.Context, items []*item) {
+// Letter is a dead letter on its way to the spool.
+type Letter struct {
+	Record letter.Record
+	Hold   *memory.Hold // its memory, which stays in use for as long as the disk takes
+	Failed error        // why it was not produced; may be nil
+
+	// Done is called before Save returns. Its error is nil if the dead letter is synced to disk. Otherwise it wraps Failed.
+	Done func(error)
+}
+
+// save writes dead letters to the spool, grouped by topic.
+func (s *store) save(ctx context.Context, letters []Letter) {
 	if s.opened() == nil {
-		for _, it := range items {
-			it.err = &spoolError{it.err, errSpoolClosed}
+		for _, l := range letters {
+			l.Done(&spoolError{l.Failed, errSpoolClosed})
 		}
 		return
 	}
-	byQueue := make(map[string][]*item)
-	for _, it := range items {
-		name := s.queueName(&it.record)
-		byQueue[name] = append(byQueue[name], it)
+	byQueue := make(map[string][]*Letter)
+	for i := range letters {
+		name := s.queueName(&letters[i].Record)
+		byQueue[name] = append(byQueue[name], &letters[i])
 	}
 	for name, left := range byQueue {
 		for len(left) > 0 {
@@ -203,47 +179,48 @@ func (s *store) save(ctx context.Context, items []*item) {
 			left = left[len(some):]
 			err := s.write(ctx, name, some)
 			if err != nil {
-				err = s.failed(err, some[0].record.Size())
+				err = s.failed(err, some[0].Record.Size())
 			}
-			for _, it := range some {
+			for _, l := range some {
+				l.Record = letter.Record{} // the memory of its payload may be free from now on
 				if err != nil {
-					it.err = &spoolError{it.err, err}
-					continue
+					l.Done(&spoolError{l.Failed, err})
+				} else {
+					l.Done(nil)
 				}
-				it.fate = spooled
-				it.drop()
 			}
 		}
 	}
 }
 
-// piece returns how many of the items to write at a time.
-func piece(items []*item) (n int) {
-	for bytes := 0; n < len(items); n++ {
-		if bytes += items[n].record.Size(); bytes > spoolPiece {
+// piece returns how many of the dead letters to write at a time.
+func piece(letters []*Letter) int {
+	bytes := 0
+	for n, l := range letters {
+		bytes += l.Record.Size()
+		if bytes > spoolPiece {
 			return max(n, 1)
 		}
 	}
-	return n
+	return len(letters)
 }
 
-// write writes the dead letters of some items for one topic. It writes all or none.
-func (s *store) write(ctx context.Context, queue string, items []*item) error {
+// write writes some dead letters for one topic. It writes all or none.
+func (s *store) write(ctx context.Context, queue string, letters []*Letter) error {
 	q, err := s.opened().Queue(queue)
 	if err != nil {
 		return err
 	}
-	letters := make([]io.WriterTo, len(items))
-	for i, it := range items {
-		it.hold.Use()
-		record := it.record
-		letters[i] = &record
+	entries := make([]io.WriterTo, len(letters))
+	for i, l := range letters {
+		l.Hold.Use()
+		entries[i] = new(l.Record)
 	}
 	written := func() { // if the disk hangs, this may be long after ctx has ended
-		for _, it := range items {
-			it.hold.End()
+		for _, l := range letters {
+			l.Hold.End()
 		}
 		s.drain(q) // deliver what is in the spool now, even if the request has given up
 	}
-	return q.Write(ctx, letters, written)
+	return q.Write(ctx, entries, written)
 }

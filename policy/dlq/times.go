@@ -115,7 +115,7 @@ func (w *work) beginArchived() (producing context.Context, cancel context.Cancel
 	if w.policy.store.opened() != nil { // leave time for the spool
 		produce = min(w.policy.config.Budget, archivedTime/4)
 	}
-	return w.startTimers(w.policy.tasks.ctx, produce, archivedTime/2, archivedTime) // leaves time to write if the source does not answer
+	return w.startTimers(w.policy.tasks.Context(), produce, archivedTime/2, archivedTime) // leaves time to write if the source does not answer
 }
 
 // startTimers sets the deadlines for producing, for fetching, and for everything.

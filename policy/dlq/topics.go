@@ -86,6 +86,9 @@ func (e *createError) Error() string {
 	return cause(e.code) + ", " + e.message
 }
 
+// Summary implements notices.Summariser.
+func (e *createError) Summary() string { return e.Error() }
+
 // Unwrap returns the code.
 func (e *createError) Unwrap() error { return e.code }
 
@@ -134,7 +137,7 @@ func (p *Policy) checkTopic(r *letter.Record) {
 		return
 	}
 	p.tasks.run(func() {
-		ctx, cancel := context.WithTimeout(p.tasks.ctx, tryTime)
+		ctx, cancel := context.WithTimeout(p.tasks.Context(), tryTime)
 		defer cancel()
 		configs, err := kafkaclient.Configs(ctx, p.senders[cluster].Client(), kmsg.ConfigResourceTypeTopic, topic)
 		if errors.Is(err, kerr.TopicAuthorizationFailed) {

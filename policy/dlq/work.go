@@ -88,7 +88,6 @@ var (
 	errBreaker   = errors.New("the group's breaker is open: it rejects too much")
 	errTooMany   = errors.New("too many offsets in one request")
 	errBacklog   = errors.New("earlier dead letters for the topic wait in the spool")
-	errLarge     = errors.New("larger than max_record")
 	errNoRecord  = errors.New("there is no record at the offset")
 	errNoPayload = errors.New("the payload is not available")
 )
@@ -182,7 +181,7 @@ func (w *work) prepare(ctx context.Context, it *item, from *origin) {
 	}
 	switch {
 	case late:
-		w.policy.store.save(w.all, []*item{it}) // at once, so that its memory is free before the other items are done
+		w.policy.spool(w.all, []*item{it}) // at once, so that its memory is free before the other items are done
 		it.drop()
 	case it.err != nil && w.policy.wantsSpool(it, w.group):
 		w.queued = append(w.queued, it)
@@ -195,7 +194,7 @@ func (w *work) prepare(ctx context.Context, it *item, from *origin) {
 // spool.
 func (w *work) waitForRoom(ctx context.Context, it *item, n int64) (late, ok bool) {
 	it.record = letter.Record{Cluster: it.record.Cluster, Topic: it.record.Topic}
-	w.policy.store.save(w.all, w.queued) // frees their memory, which other requests may wait for
+	w.policy.spool(w.all, w.queued) // frees their memory, which other requests may wait for
 	w.queued = nil
 	err := it.hold.Take(ctx, w.policy.room, n)
 	if err == nil {
@@ -231,7 +230,7 @@ func (w *work) write(ctx context.Context, it *item, from *origin) bool {
 
 // getsAnotherChance reports whether the record is delivered again if it gets no dead letter now.
 func (w *work) getsAnotherChance(it *item) bool {
-	return w.group.releasable(it) && w.policy.choose(it, w.group) != forwarded
+	return it.releasable(&w.group) && w.policy.choose(it, w.group) != forwarded
 }
 
 // fill gives an item its dead letter, or the reason why it gets none.

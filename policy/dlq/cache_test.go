@@ -1,0 +1,20 @@
+package dlq
+
+import (
+	"testing"
+
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// Without a source, the policy has the limits of the rest of the proxy.
+func TestSharedLimits(t *testing.T) {
+	t.Parallel()
+	limits := &policy.DeliveryLimits{Default: 7, Groups: map[string]int{"set": 9}}
+	limits.Delivered(&policy.Delivery{Group: "seen", Acquired: []policy.Acquisition{{DeliveryCount: 8}}})
+	for own, want := range map[int][3]int{5: {7, 9, 8}, 7: {7, 9, 8}, 3: {3, 9, 3}} {
+		g := newGroups(groupsConfig{DeliveryLimit: own, Limits: limits})
+		if got := [3]int{g.known("other").limit, g.known("set").limit, g.claimed("seen").limit}; got != want {
+			t.Errorf("group.delivery_limit %d: %v, want %v", own, got, want)
+		}
+	}
+}

@@ -1,0 +1,39 @@
+package dlq
+
+import (
+	"context"
+	"errors"
+	"io"
+	"syscall"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/produce"
+)
+
+// Summariser is an error that has its own short text.
+type Summariser interface{ Summary() string }
+
+// cause returns a short text for an error, for notices and the audit log.
+func cause(err error) string {
+	var coded *kerr.Error
+	var missing *produce.NotMadeError
+	var summarised Summariser
+	switch {
+	case errors.As(err, &summarised):
+		return summarised.Summary()
+	case errors.As(err, &missing):
+		return cause(missing.Err) + ", and the topic could not be made: " + cause(missing.Why)
+	case errors.As(err, &coded):
+		return coded.Message
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, kgo.ErrRecordTimeout):
+		return "no answer in time"
+	case hungUp(err):
+		return "the broker closed the connection"
+	}
+	return err.Error()
+}
+
+// hungUp reports whether a broker has closed the connection.
+func hungUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) }

@@ -1,0 +1,79 @@
+package dlq
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/spool"
+)
+
+// openTestOutbox returns an outbox without clusters, and its notices.
+func openTestOutbox(t *testing.T) (*store, *[]string) {
+	said := new([]string)
+	s := openOutbox(outboxConfig{
+		Dir: t.TempDir(), Limits: spool.Options{MaxBytes: 1 << 20, MaxAge: time.Hour, Now: time.Now}, Tasks: newTasks(t.Context()),
+		Notify:       func(text string) { *said = append(*said, text) },
+		DrainedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "drained"}, []string{"result"}),
+	})
+	s.Tasks.end() // otherwise they would deliver what a test appends
+	s.Tasks.wait()
+	s.Tasks = newTasks(t.Context())
+	t.Cleanup(func() { s.close() })
+	return s, said
+}
+
+// TestSettleInOrder: a dead letter is set aside only after those before it are done. Otherwise it would be set aside
+// again with each attempt.
+func TestSettleInOrder(t *testing.T) {
+	t.Parallel()
+	s, _ := openTestOutbox(t)
+	q, err := s.opened().Queue("@dlq.orders")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{"a", "b", "c"} {
+		if err := q.Append(t.Context(), []byte(text)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	entries, err := q.Next(100)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, down := &drainer{store: s, queue: q}, errors.New("down")
+	outcomes := []outcome{{result: drainDelivered}, {err: down}, {drainRefused, errTopicLimit}}
+	if n, err := d.settle(entries, outcomes); n != 1 || !errors.Is(err, down) {
+		t.Fatalf("%d settled, %v", n, err)
+	}
+	if refused := testutil.ToFloat64(s.DrainedTotal.WithLabelValues(drainRefused)); refused != 0 || q.Waiting() != 2 {
+		t.Errorf("%v refused, %d wait", refused, q.Waiting())
+	}
+}
+
+// TestDrainReportsEachCause: each cause of an outage is reported once, even if the causes alternate.
+func TestDrainReportsEachCause(t *testing.T) {
+	t.Parallel()
+	s, said := openTestOutbox(t)
+	q, err := s.opened().Queue("@dlq.orders")
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := &drainer{store: s, queue: q}
+	first, second := errors.New("no answer"), errors.New("no room")
+	for _, err := range []error{first, first, second, first, second, nil, nil, second} {
+		d.say(err)
+	}
+	for range 10 * maxCauses {
+		d.say(errors.New("at " + time.Now().String()))
+	}
+	const waits = "dead letters for dlq.orders wait in the spool: "
+	want := []string{waits + "no answer", waits + "no room", "dead letters for dlq.orders are delivered from the spool again", waits + "no room"}
+	if !slices.Equal((*said)[:4], want) || len(*said) != 3+maxCauses {
+		t.Errorf("said %d: %q", len(*said), *said)
+	}
+}

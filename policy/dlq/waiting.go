@@ -1,0 +1,91 @@
+package dlq
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+	"github.com/ackproxy/ackproxy/policy/dlq/spool"
+)
+
+// spoolPrefix begins the name of the spool's directory in the state directory.
+const spoolPrefix = "dlq-"
+
+// Waiting is a dead letter in a spool.
+type Waiting struct {
+	letter.Record
+	Since   time.Time
+	Refused bool // no topic will ever accept it; it waits for somebody to examine it
+}
+
+// ReadSpool calls each for the dead letters in a spool, and returns how many entries could not be read. It works while
+// another process has the spool open, and changes nothing. If the directory is not a spool, the error wraps
+// fs.ErrNotExist.
+func ReadSpool(dir string, each func(*Waiting)) (unreadable int, err error) {
+	err = spool.Read(dir, func(queue string, e spool.Entry) error {
+		r, err := letter.Decode(e.Data)
+		if err != nil {
+			unreadable++
+			return nil
+		}
+		each(&Waiting{Record: r, Since: e.Time, Refused: IsRefused(queue)})
+		return nil
+	})
+	return unreadable, err
+}
+
+// Spools returns the names of the policies that have dead letters in a spool in the state directory. It ignores
+// directories that cannot be read.
+func Spools(stateDir string) (policies []string) {
+	waits := errors.New("a letter waits")
+	entries, _ := os.ReadDir(stateDir)
+	for _, e := range entries {
+		escaped, is := strings.CutPrefix(e.Name(), spoolPrefix)
+		name, err := url.PathUnescape(escaped)
+		if !is || err != nil {
+			continue
+		}
+		if err := spool.Read(SpoolDir(stateDir, name), func(string, spool.Entry) error { return waits }); errors.Is(err, waits) ||
+			errors.Is(err, spool.ErrNewerFormat) {
+			policies = append(policies, name)
+		}
+	}
+	return policies
+}
+
+// SpoolDir returns the directory of a policy's spool.
+func SpoolDir(stateDir, name string) string {
+	return filepath.Join(stateDir, spoolPrefix+url.PathEscape(name))
+}
+
+// Waiting describes the spool: how many bytes wait for their topics, how long the oldest dead letter has waited, and
+// how many dead letters no topic will accept.
+func (p *Policy) Waiting() (bytes int64, age time.Duration, refused int) {
+	s := p.store.opened()
+	if s == nil {
+		return 0, 0, 0
+	}
+	bytes, age = s.Size()
+	letters, aside := s.Aside()
+	return bytes - aside, age, letters
+}
+
+const flushLook = 10 * time.Millisecond
+
+// Flush waits until the dead letters in the spool, and those that are written in the background, are in their topics,
+// or until ctx ends. Call it before Close if the spool will not outlive the process.
+func (p *Policy) Flush(ctx context.Context) {
+	p.store.Hurry()
+	for ctx.Err() == nil && (p.writesInBackground() || p.store.deliverable()) {
+		time.Sleep(flushLook)
+	}
+}
+
+func (p *Policy) writesInBackground() bool {
+	return p.rechecks.busy() || p.archived.busy() || p.cancellations.busy()
+}
