@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 )
 
 const notCancelled = "records with a dead letter were accepted later, but a redrive will return them all the same: "
@@ -18,7 +19,7 @@ const notCancelled = "records with a dead letter were accepted later, but a redr
 func (p *Policy) cancel(all []cancellation) {
 	for _, c := range all {
 		if !p.cancellations.add(c) {
-			p.notices.say(notCancelled+"too many entries wait for the topic "+history.Topic, time.Minute)
+			p.notices.Say(notCancelled+"too many entries wait for the topic "+history.Topic, time.Minute)
 		}
 	}
 }
@@ -33,10 +34,10 @@ func (p *Policy) writeCancellations(all []cancellation) {
 		switch err := p.writeHistory(p.senders[cluster].Client(), some); {
 		case err == nil:
 		case errors.Is(err, kerr.TopicAuthorizationFailed):
-			p.notices.say(notCancelled+"allow Write and Create on the topic "+history.Topic, time.Hour)
+			p.notices.Say(notCancelled+"allow Write and Create on the topic "+history.Topic, time.Hour)
 		default:
-			p.notices.say(notCancelled+history.Topic+" cannot be written yet: "+cause(err), time.Hour)
-			if p.tasks.sleep(tryEvery) {
+			p.notices.Say(notCancelled+history.Topic+" cannot be written yet: "+notices.Cause(err), time.Hour)
+			if p.tasks.Sleep(tryEvery) {
 				p.cancel(some)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -39,7 +40,7 @@ func (c *Config) wanted(r *policy.Request) bool {
 
 // collect lists the offsets to dead-letter. If a partition would exceed the configured limit for the request, it is
 // marked as over.
-func (c *Config) collect(r *policy.Request, g group) []part {
+func (c *Config) collect(r *policy.Request, g groups.Settings) []part {
 	var parts []part
 	left := int64(c.MaxLetters)
 	for i := range r.Partitions {
@@ -60,14 +61,14 @@ func (c *Config) collect(r *policy.Request, g group) []part {
 }
 
 // leave removes the partitions whose dead letters the broker writes itself.
-func (p *Policy) leave(parts []part, g group) []part {
+func (p *Policy) leave(parts []part, g groups.Settings) []part {
 	kept := parts[:0]
 	for _, one := range parts {
-		if g.own.works(one.asked.Topic) {
+		if g.BrokerQueue.Works(one.asked.Topic) {
 			p.metrics.stoodDown.Inc()
 			continue
 		}
-		if why := g.own.fails(one.asked.Topic); why != "" {
+		if why := g.BrokerQueue.Problem(one.asked.Topic); why != "" {
 			p.metrics.tookOver.WithLabelValues(why).Inc()
 		}
 		kept = append(kept, one)
@@ -82,19 +83,19 @@ type run struct {
 }
 
 // runs returns what to dead-letter in a partition. The ranges may have any length, and are not expanded.
-func (c *Config) runs(p *policy.Partition, g group) []run {
+func (c *Config) runs(p *policy.Partition, g groups.Settings) []run {
 	var runs []run
 	for _, asked := range p.Ranges {
 		switch {
 		case asked.Type == policy.Reject && c.OnReject:
 			for _, a := range within(p.Acquired, asked) {
-				if !lettered(a, g.limit) {
+				if !lettered(a, g.Limit) {
 					runs = append(runs, run{a, asked.Type})
 				}
 			}
 		case asked.Type == policy.Release && c.OnReleaseAtLimit:
 			for _, a := range within(p.Acquired, asked) {
-				if int(a.DeliveryCount) >= g.limit && !lettered(a, g.limit) {
+				if int(a.DeliveryCount) >= g.Limit && !lettered(a, g.Limit) {
 					runs = append(runs, run{a, asked.Type})
 				}
 			}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/outbox"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
 )
@@ -241,7 +242,7 @@ func TestSpoolTakesLargeLettersInPieces(t *testing.T) {
 	r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"budget": "50ms", "spool": map[string]any{"max_bytes": "3MiB"}})
 	for o := range int64(4) {
-		r.kept[o] = policy.Record{Offset: o, Value: incompressible(spoolPiece * 9 / 10)}
+		r.kept[o] = policy.Record{Offset: o, Value: incompressible(outbox.PieceSize * 9 / 10)}
 	}
 	v := r.decide(r.request(2, reject(0, 3)))
 	if !strings.HasPrefix(v.Reason, "dead letters: 3 spooled") || len(v.Edits) != 1 || v.Edits[0].First != 3 || v.Edits[0].Type != policy.Release {
@@ -271,7 +272,7 @@ func TestSpooledTooLate(t *testing.T) {
 	}
 }
 
-func (r *rig) spoolOpen() bool { return r.policy.store.opened() != nil }
+func (r *rig) spoolOpen() bool { return r.policy.outbox.Spool() != nil }
 
 // spool returns the dead letters in the spool.
 func (r *rig) spool() []letter.Record {
@@ -355,12 +356,12 @@ func TestRefused(t *testing.T) {
 	up()
 	aside := func(n int) func() bool {
 		return func() bool {
-			got, _ := r.policy.store.opened().Aside()
-			return got == n && !r.policy.store.backlog(&letter.Record{Topic: "dlq.orders"})
+			got, _ := r.policy.outbox.Spool().Aside()
+			return got == n && !r.policy.outbox.HasBacklog(&letter.Record{Topic: "dlq.orders"})
 		}
 	}
 	testkit.Eventually(t, "two are set aside", aside(2))
-	if bytes, age := r.policy.store.opened().Size(); bytes == 0 || age != 0 {
+	if bytes, age := r.policy.outbox.Spool().Size(); bytes == 0 || age != 0 {
 		t.Errorf("%d bytes wait, for %v", bytes, age)
 	}
 	if _, age, refused := r.policy.Waiting(); age != 0 || refused != 2 {

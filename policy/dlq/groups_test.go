@@ -15,6 +15,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
 )
 
 // Settings of Kafka.
@@ -153,8 +154,8 @@ func TestGroupSettings(t *testing.T) {
 		r := newRig(t)
 		r.describe(fixed(c.groupSettings))
 		r.start(map[string]any{"source": r.address(), "group": map[string]any{"delivery_limit": 4, "lock": "10s"}})
-		if g := r.policy.groups.get(t.Context(), "g1"); g.limit != c.limit || g.lock != c.lock {
-			t.Errorf("%s: limit %d, lock %v", name, g.limit, g.lock)
+		if g := r.policy.groups.Get(t.Context(), "g1"); g.Limit != c.limit || g.Lock != c.lock {
+			t.Errorf("%s: limit %d, lock %v", name, g.Limit, g.Lock)
 		}
 	}
 }
@@ -169,8 +170,8 @@ func TestGroupSettingsUnreadable(t *testing.T) {
 	if v := r.decide(r.request(1, reject(0, 0))); v.Reason != "dead letters: 1 produced" {
 		t.Errorf("verdict %+v", v)
 	}
-	if g := r.policy.groups.known("g1"); g.limit != 5 {
-		t.Errorf("limit %d", g.limit)
+	if g := r.policy.groups.Current("g1"); g.Limit != 5 {
+		t.Errorf("limit %d", g.Limit)
 	}
 }
 
@@ -178,7 +179,7 @@ func TestGroupSettingsUnreadable(t *testing.T) {
 // state is not known. This starts with the first Reject after a quiet time.
 func TestBrokerQueueTurnedOff(t *testing.T) {
 	t.Parallel()
-	for _, quiet := range []time.Duration{2*groupRetry + time.Millisecond, time.Hour} {
+	for _, quiet := range []time.Duration{2*groups.RetryInterval + time.Millisecond, time.Hour} {
 		for _, how := range []string{"off", "unreadable", "silent"} {
 			r := newRig(t)
 			var now atomic.Value
@@ -262,23 +263,23 @@ func TestBusyGroupDoesNotWait(t *testing.T) {
 	r.start(map[string]any{"source": r.address(), "budget": "4s"})
 	get := func() (took time.Duration) {
 		began := time.Now()
-		r.policy.groups.get(t.Context(), "g1")
+		r.policy.groups.Get(t.Context(), "g1")
 		return time.Since(began)
 	}
 	get()
 	silent.Store(true)
-	r.ahead.Store(int64(groupFresh + groupRetry/2))
-	if took := get(); took >= r.policy.groups.wait {
+	r.ahead.Store(int64(groups.MaxAge + groups.RetryInterval/2))
+	if took := get(); took >= r.policy.groups.MaxWait {
 		t.Errorf("a reading that has just begun: %v", took)
 	}
-	r.ahead.Store(int64(groupFresh + 2*groupRetry))
-	if took := get(); took < r.policy.groups.wait {
+	r.ahead.Store(int64(groups.MaxAge + 2*groups.RetryInterval))
+	if took := get(); took < r.policy.groups.MaxWait {
 		t.Errorf("settings that are too old: %v", took)
 	}
-	if took := get(); took >= r.policy.groups.wait {
+	if took := get(); took >= r.policy.groups.MaxWait {
 		t.Errorf("and once more: %v", took)
 	}
-	if g := r.policy.groups.known("g1"); g.Certain() || g.comesAgain(2) || g.limit != 3 {
+	if g := r.policy.groups.Current("g1"); g.Certain() || g.ComesAgain(2) || g.Limit != 3 {
 		t.Errorf("group %+v", g)
 	}
 }
@@ -299,12 +300,12 @@ func TestWaitsAgain(t *testing.T) {
 	})
 	r.finalize(2)
 	r.start(map[string]any{"source": r.address()})
-	r.policy.groups.get(t.Context(), "g1")
+	r.policy.groups.Get(t.Context(), "g1")
 	close(late)
-	testkit.Eventually(t, "they are read", func() bool { g := r.policy.groups.known("g1"); return g.own.works("orders") })
+	testkit.Eventually(t, "they are read", func() bool { g := r.policy.groups.Current("g1"); return g.BrokerQueue.Works("orders") })
 	now.Store(groupSettings{})
-	r.ahead.Store(int64(3 * groupRetry))
-	if g := r.policy.groups.get(t.Context(), "g1"); g.own.works("orders") {
+	r.ahead.Store(int64(3 * groups.RetryInterval))
+	if g := r.policy.groups.Get(t.Context(), "g1"); g.BrokerQueue.Works("orders") {
 		t.Errorf("group %+v", g)
 	}
 }

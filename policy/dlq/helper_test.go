@@ -89,7 +89,7 @@ func (r *rig) start(further map[string]any) {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	r.policy.groups.wait = r.policy.config.Budget / 2 // groupWait is too short for a busy machine
+	r.policy.groups.MaxWait = r.policy.config.Budget / 2 // groupWait is too short for a busy machine
 	r.t.Cleanup(func() { r.policy.Close() })
 }
 

@@ -40,7 +40,7 @@ func (p *Policy) Delivered(d *policy.Delivery) {
 	if p.deps.Limits != nil {
 		p.deps.Limits.Delivered(d)
 	}
-	p.groups.ahead(d.Group)
+	p.groups.Prefetch(d.Group)
 	if slices.ContainsFunc(d.Acquired, func(a policy.Acquisition) bool { return a.DeliveryCount >= policy.MinDeliveryLimit }) {
 		for _, offset := range d.Markers {
 			p.markers.Add(marker{d.TopicID, d.Partition, offset}, struct{}{})
@@ -55,8 +55,8 @@ func (p *Policy) Lapsed(l *policy.Lapse) {
 	if l.Why == policy.Redelivered || l.Why == policy.LeaderChanged || l.Why == policy.BrokerClosed && !p.config.Infer {
 		return
 	}
-	g := p.groups.known(l.Group)
-	limit := max(2, g.limit) // no broker has a lower limit
+	g := p.groups.Current(l.Group)
+	limit := max(2, g.Limit) // no broker has a lower limit
 	for _, a := range l.Acquired {
 		r := archivedRun{last: a.Last, records: l.Records, acquired: a.Acquired, existed: a.Dense, letter: letter.Letter{Group: l.Group, Member: l.Member,
 			Topic: l.Topic, TopicID: l.TopicID, Partition: l.Partition, Offset: a.First, DeliveryCount: a.DeliveryCount, Reason: letter.LockExpiredAtLimit,
@@ -66,8 +66,8 @@ func (p *Policy) Lapsed(l *policy.Lapse) {
 		}
 		r.late = l.Why == policy.LockExpired && l.Client != nil
 		switch {
-		case lettered(a, g.limit):
-		case int(a.DeliveryCount) >= limit && (g.read || !g.readable): // otherwise the true limit is about to be known
+		case lettered(a, g.Limit):
+		case int(a.DeliveryCount) >= limit && (g.FromBroker || !g.Readable): // otherwise the true limit is about to be known
 			p.archive(r)
 		case a.Forwarded != policy.Release: // a Release has been checked already
 			p.recheck(&g, r)
@@ -98,7 +98,7 @@ func (p *Policy) lose(r *archivedRun) {
 	if r.letter.Topic == "" { // the proxy has not seen the name
 		r.letter.Topic = fetch.Name(ctx)
 	}
-	if g := p.groups.get(ctx, r.letter.Group); p.config.StandDown && g.own.works(r.letter.Topic) {
+	if g := p.groups.Get(ctx, r.letter.Group); p.config.StandDown && g.BrokerQueue.Works(r.letter.Topic) {
 		return // the broker has written the dead letters
 	}
 	unlettered := r.letter.Offset // the offsets from here to the current one have a record, and got no dead letter

@@ -42,7 +42,7 @@ func TestTimes(t *testing.T) {
 		now := time.Now()
 		r.policy.deps.Now = func() time.Time { return now }
 		it := &item{asked: c.kind, count: c.count, lockUntil: now.Add(c.left)}
-		w := &work{policy: r.policy, request: &policy.Request{}, parts: []part{{items: []*item{it}}}, group: r.policy.groups.known("g1")}
+		w := &work{policy: r.policy, request: &policy.Request{}, parts: []part{{items: []*item{it}}}, group: r.policy.groups.Current("g1")}
 		if produce, late := w.times(); produce != c.produce || late != c.late {
 			t.Errorf("%+v: %v and %v", c, produce, late)
 		}
@@ -61,7 +61,7 @@ func TestSourceDoesNotAnswerInTime(t *testing.T) {
 		return nil, nil, true // handled without an answer
 	})
 	r.start(map[string]any{"source": r.address(), "budget": "2s"})
-	r.policy.groups.get(t.Context(), "g1")                       // the settings were read
+	r.policy.groups.Get(t.Context(), "g1")                       // the settings were read
 	for _, other := range []time.Duration{0, 20 * time.Second} { // additional lock time of the rejected record
 		until := time.Now().Add(2 * time.Second)
 		q := r.request(1, accept(0, 0), reject(1, 1))

@@ -33,7 +33,7 @@ func (p *Policy) noteLoss(r *archivedRun, first, last int64) {
 // countLosses counts each loss when it is due, or when the policy is closed.
 func (p *Policy) countLosses(all []loss) {
 	for _, l := range all {
-		p.tasks.sleep(time.Until(l.due))
+		p.tasks.Sleep(time.Until(l.due))
 		p.countLoss(l)
 	}
 }
@@ -43,6 +43,6 @@ func (p *Policy) countLoss(l loss) {
 	lost := offsets - float64(p.recent.durableIn(l.sharePartition, l.first, l.last))
 	p.metrics.lostWithout.Add(lost)
 	if lost > 0 {
-		p.notices.say("the broker has given up records that have no dead letter (ackproxy report --records lost lists them)", time.Minute)
+		p.notices.Say("the broker has given up records that have no dead letter (ackproxy report --records lost lists them)", time.Minute)
 	}
 }

@@ -25,7 +25,7 @@ func TestLateAcknowledgementIsNoLoss(t *testing.T) {
 	if n := value(r.policy.metrics.lostWithout); n != 0 {
 		t.Errorf("%v are lost while a late acknowledgement can come", n)
 	}
-	r.policy.tasks.end() // ends the wait
+	r.policy.tasks.End() // ends the wait
 	testkit.Eventually(t, "the loss is counted", func() bool { return !r.policy.losses.busy() })
 	if n := value(r.policy.metrics.lostWithout); n != 2 {
 		t.Errorf("%v are lost", n)

@@ -34,7 +34,7 @@ func waits(r *memory.Room) func() bool {
 // empty waits until no room of the policy is in use.
 func (r *rig) empty() {
 	r.t.Helper()
-	rooms := []*memory.Room{r.policy.room, r.policy.late, r.policy.store.Memory}
+	rooms := []*memory.Room{r.policy.room, r.policy.late, r.policy.outbox.Memory}
 	if r.policy.source != nil {
 		rooms = append(rooms, r.policy.source.Room)
 	}
@@ -153,9 +153,9 @@ func TestNoRoomToDrain(t *testing.T) {
 	up := r.down(kerr.NotEnoughReplicas)
 	r.start(nil)
 	r.keep(1)
-	empty := fill(t, r.policy.store.Memory)
+	empty := fill(t, r.policy.outbox.Memory)
 	r.decide(r.request(1, reject(0, 0)))
-	testkit.Eventually(t, "a drain waits", waits(r.policy.store.Memory))
+	testkit.Eventually(t, "a drain waits", waits(r.policy.outbox.Memory))
 	up()
 	if n := len(r.spool()); n != 1 {
 		t.Errorf("%d letters in the spool", n)

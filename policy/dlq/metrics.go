@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/outbox"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
 )
@@ -43,7 +44,7 @@ func newMetrics(p *Policy) *metrics {
 	}
 	ofSpool := func(name, help string, value func(*spool.Store) float64) {
 		gauge(name, help, func() float64 {
-			if s := p.store.opened(); s != nil {
+			if s := p.outbox.Spool(); s != nil {
 				return value(s)
 			}
 			return 0
@@ -75,7 +76,7 @@ func newMetrics(p *Policy) *metrics {
 		m.payloads[kind] = payloads.WithLabelValues(string(kind))
 	}
 	for of, results := range map[*prometheus.CounterVec][]string{ // create the series at 0: Prometheus sees no increase in a series that first appears at 1
-		m.drained:  {drainDelivered, drainBare, drainRefused},
+		m.drained:  {outbox.Delivered, outbox.WithoutPayload, outbox.Refused},
 		m.verdicts: {answerAccepted, answerRefused, answerUnknown},
 		m.unseen:   {fateNames[withheld], fateNames[forwarded], fateNames[closed]},
 	} {
@@ -97,7 +98,7 @@ func newMetrics(p *Policy) *metrics {
 		func(s *spool.Store) float64 { letters, _ := s.Aside(); return float64(letters) })
 	ofSpool("spool_refused_bytes", "Size of the dead letters in the spool that no topic accepts.", func(s *spool.Store) float64 { _, bytes := s.Aside(); return float64(bytes) })
 	gauge("spool_usable", "0 while the spool cannot be opened, its files are gone and cannot be written again, or its disk is full or fails, otherwise 1.", func() float64 {
-		if p.store != nil && !p.store.usable() {
+		if p.outbox != nil && !p.outbox.Usable() {
 			return 0
 		}
 		return 1

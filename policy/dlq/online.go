@@ -15,6 +15,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 )
 
 // Check checks a configuration against the real clusters. It checks that the clusters can be reached, that the
@@ -107,9 +109,9 @@ func (k *checker) topic(ctx context.Context, key, topic string) {
 		k.note(key, topic+": write permission not checked, because the topic does not exist yet")
 		k.creatable(ctx, key, topic, topic)
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
-		k.add(key, topic+": "+cause(err), "create the topic, or add the setting create")
+		k.add(key, topic+": "+notices.Cause(err), "create the topic, or add the setting create")
 	case err != nil:
-		k.add(key, topic+": "+cause(err), "")
+		k.add(key, topic+": "+notices.Cause(err), "")
 	case !kafkaclient.Permits(got, kmsg.ACLOperationWrite):
 		k.add(key, topic+": there is no permission to write", "")
 	default:
@@ -121,7 +123,7 @@ func (k *checker) topic(ctx context.Context, key, topic string) {
 func (k *checker) template(ctx context.Context, key, template string) {
 	all, err := k.topics(ctx)
 	if err != nil {
-		k.add(key, template+": "+cause(err), "")
+		k.add(key, template+": "+notices.Cause(err), "")
 		return
 	}
 	var found, refused []string
@@ -156,7 +158,7 @@ func (k *checker) creatable(ctx context.Context, key, name, topic string) {
 	if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
 		return
 	}
-	text := name + ": it could not be created: " + cause(err)
+	text := name + ": it could not be created: " + notices.Cause(err)
 	switch {
 	case !errors.Is(err, kerr.TopicAuthorizationFailed):
 		k.add(key, text, "")
@@ -170,12 +172,12 @@ func (k *checker) creatable(ctx context.Context, key, name, topic string) {
 // source finds out whether settings and records can be read. It cannot check groups, because only clients know their
 // names.
 func (k *checker) source(ctx context.Context) {
-	if err := CheckAccess(ctx, k.client); err != nil {
-		k.add("source", "the brokers' settings cannot be read: "+cause(err), "allow DescribeConfigs on the cluster")
+	if err := groups.CheckAccess(ctx, k.client); err != nil {
+		k.add("source", "the brokers' settings cannot be read: "+notices.Cause(err), "allow DescribeConfigs on the cluster")
 	}
 	all, err := k.topics(ctx)
 	if err != nil {
-		k.add("source", "topics: "+cause(err), "")
+		k.add("source", "topics: "+notices.Cause(err), "")
 		return
 	}
 	k.sourceSizes(ctx, all)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/batch"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/produce"
 	"github.com/ackproxy/ackproxy/policy/dlq/source"
@@ -44,9 +45,9 @@ func payload(ctx context.Context, records policy.Records, l *letter.Letter, agai
 		case errors.Is(fetchErr, batch.ErrMarker), errors.Is(fetchErr, batch.ErrNone) && !existed:
 			return false, nil
 		case source.Temporary(fetchErr):
-			temporary = fmt.Errorf("the record cannot be fetched again now: %s", cause(fetchErr))
+			temporary = fmt.Errorf("the record cannot be fetched again now: %s", notices.Cause(fetchErr))
 		}
-		err = fmt.Errorf("%w; fetched again: %s", err, cause(fetchErr))
+		err = fmt.Errorf("%w; fetched again: %s", err, notices.Cause(fetchErr))
 	}
 	l.Strip(err.Error())
 	return true, temporary
@@ -71,7 +72,7 @@ func (p *Policy) stored(r *letter.Record) {
 	if counter := p.metrics.payloads[kind]; counter != nil {
 		counter.Inc()
 	}
-	if kind != letter.Unavailable || !p.notices.due("payload in "+r.Topic, time.Minute) {
+	if kind != letter.Unavailable || !p.notices.Due("payload in "+r.Topic, time.Minute) {
 		return
 	}
 	if missing == produce.TooLarge {

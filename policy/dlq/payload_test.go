@@ -183,7 +183,7 @@ func TestFetchingProlongs(t *testing.T) {
 	r.start(map[string]any{"source": r.address(), "on_failure": []string{"release", "withhold"}})
 	q := r.request(1, reject(0, 0))
 	q.Partitions[0].Acquired[0].LockUntil = r.now().Add(time.Hour)
-	w := &work{policy: r.policy, request: q, group: r.policy.groups.get(t.Context(), string(q.GroupID))}
+	w := &work{policy: r.policy, request: q, group: r.policy.groups.Get(t.Context(), string(q.GroupID))}
 	w.parts = r.policy.config.collect(q, w.group)
 	producing, cancel := w.begin(t.Context(), time.Minute, 0)
 	defer cancel()

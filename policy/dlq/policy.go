@@ -6,6 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/outbox"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/tasks"
+
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -48,18 +53,18 @@ type Policy struct {
 	config  Config
 	deps    Deps
 	metrics *metrics
-	tasks   *tasks
+	tasks   *tasks.Group
 	started time.Time
 
 	senders map[string]*produce.Sender // by name of the cluster; "" is the policy's own cluster
 	source  *source.Source             // nil: not configured
 	room    *memory.Room
-	late    *memory.Room // for dead letters that are spooled because they did not get memory in time
-	store   *store       // nil: no spool is configured
-	groups  *groups
+	late    *memory.Room   // for dead letters that are spooled because they did not get memory in time
+	outbox  *outbox.Outbox // nil: no spool is configured
+	groups  *groups.Cache
 	brakes  *breakers
 	reasons *reasons
-	notices *notifier
+	notices *notices.Limiter
 	recent  *recentLetters
 	markers *lru.Cache[marker, struct{}]
 
@@ -92,7 +97,7 @@ func New(ctx context.Context, name string, config []byte, deps Deps) (*Policy, e
 	if deps.Notify == nil {
 		deps.Notify = func(string) {}
 	}
-	p := &Policy{name: name, config: c, deps: deps, tasks: newTasks(ctx), room: memory.New(c.Memory), late: memory.New(c.beside()),
+	p := &Policy{name: name, config: c, deps: deps, tasks: tasks.New(ctx), room: memory.New(c.Memory), late: memory.New(c.beside()),
 		senders: make(map[string]*produce.Sender)}
 	if err := p.open(); err != nil {
 		return nil, errors.Join(err, p.Close())
@@ -104,7 +109,7 @@ func New(ctx context.Context, name string, config []byte, deps Deps) (*Policy, e
 func (p *Policy) open() (err error) {
 	c := &p.config
 	p.started = p.deps.Now()
-	p.metrics, p.notices, p.recent = newMetrics(p), newNotifier(p.deps.Notify, p.deps.Now), newRecentLetters()
+	p.metrics, p.notices, p.recent = newMetrics(p), notices.NewLimiter(p.deps.Notify, p.deps.Now), newRecentLetters()
 	p.markers, _ = lru.New[marker, struct{}](markersKept) // fails only for sizes below 1
 	p.archived = &workQueue[archivedRun]{tasks: p.tasks, handle: p.loseAll}
 	p.rechecks = &workQueue[archivedRun]{tasks: p.tasks, handle: p.recheckAll}
@@ -128,7 +133,7 @@ func (p *Policy) open() (err error) {
 		}
 		p.source = source.New(client, memory.New(c.beside()))
 	}
-	p.groups = newGroups(groupsConfig{
+	p.groups = groups.NewCache(groups.Config{
 		Client: client, DeliveryLimit: c.DeliveryLimit, Lock: c.Lock, Limits: p.deps.Limits, Budget: c.Budget,
 		Tasks: p.tasks, Now: p.deps.Now, Notify: p.deps.Notify,
 	})
@@ -137,14 +142,14 @@ func (p *Policy) open() (err error) {
 		return &policy.ConfigError{Key: "reasons.listen", Problem: err.Error()}
 	}
 	for name, s := range p.senders {
-		p.tasks.run(func() { p.try(clusterKey(name), s) })
+		p.tasks.Run(func() { p.try(clusterKey(name), s) })
 	}
 	if slices.Contains(c.OnFailure, Spool) {
 		bootstrap := map[string][]string{}
 		for name, cluster := range c.all() {
 			bootstrap[name] = cluster.Bootstrap
 		}
-		p.store = openOutbox(outboxConfig{
+		p.outbox = outbox.Open(outbox.Config{
 			Dir: SpoolDir(p.deps.StateDir, p.name), Limits: spool.Options{MaxBytes: c.SpoolBytes, MaxAge: c.SpoolAge, Now: p.deps.Now},
 			Senders: p.senders, Bootstrap: bootstrap, MaxRecord: c.MaxRecord, Memory: memory.New(c.beside()), Tasks: p.tasks,
 			Notify: p.deps.Notify, Notices: p.notices, Delivered: p.deliveredFromSpool, Lost: p.lostFromSpool,
@@ -175,17 +180,17 @@ func (p *Policy) Close() error {
 	for end := time.Now().Add(flushTime); time.Now().Before(end) && p.writesInBackground(); {
 		time.Sleep(flushLook)
 	}
-	p.tasks.end()
+	p.tasks.End()
 	for _, s := range p.senders {
 		s.Close()
 	}
 	p.source.Close()
 	err := p.reasons.close()
-	p.tasks.wait()
+	p.tasks.Wait()
 	if p.deps.Ephemeral {
-		p.store.reportRemaining()
+		p.outbox.ReportRemaining()
 	}
-	err = errors.Join(err, p.store.close())
+	err = errors.Join(err, p.outbox.Close())
 	p.metrics.close()
 	return err
 }
@@ -229,9 +234,9 @@ func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 	// The group's settings say which delivery is the last. If no delivery to the member is known, the group is only a claim,
 	// and no broker is asked about it.
 	if slices.ContainsFunc(r.Partitions, func(p policy.Partition) bool { return len(p.Acquired) > 0 }) {
-		w.group = p.groups.get(ctx, string(r.GroupID))
+		w.group = p.groups.Get(ctx, string(r.GroupID))
 	} else {
-		w.group = p.groups.claimed(string(r.GroupID))
+		w.group = p.groups.Peek(string(r.GroupID))
 	}
 
 	// Rejects, and Releases of a last delivery, need a dead letter. Other Releases are checked afterwards, because the limit
@@ -249,7 +254,7 @@ func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 			return policy.Verdict{Reason: "the broker writes the dead letters of this group"}, nil
 		}
 	}
-	if p.brakes.count(w.group.name, w.began, 0) {
+	if p.brakes.count(w.group.Name, w.began, 0) {
 		w.brake()
 	}
 
@@ -257,7 +262,7 @@ func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 	produce, late := w.times()
 	producing, cancel := w.begin(ctx, produce, late)
 	defer cancel()
-	if p.store.opened() == nil && p.source != nil {
+	if p.outbox.Spool() == nil && p.source != nil {
 		defer w.allowProlonging(ctx, produce)()
 	}
 
@@ -274,6 +279,6 @@ func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 // DeliveryLimit returns the delivery limit that the broker applies to a group, as it was last read. It never waits.
 // known is false for groups that have received no records, and if the settings cannot be read.
 func (p *Policy) DeliveryLimit(group string) (limit int, known bool) {
-	g := p.groups.claimed(group)
-	return g.limit, g.Certain()
+	g := p.groups.Peek(group)
+	return g.Limit, g.Certain()
 }

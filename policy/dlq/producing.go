@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/produce"
 )
@@ -51,7 +52,7 @@ func (p *Policy) sender(c *Cluster) (*produce.Sender, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := produce.Options{Small: small, Alone: alone, Strip: !p.config.TooLargeFails, Run: p.tasks.run}
+	o := produce.Options{Small: small, Alone: alone, Strip: !p.config.TooLargeFails, Run: p.tasks.Run}
 	if p.config.Create != nil {
 		o.Create = func(ctx context.Context, client *kgo.Client, topic string) error {
 			return p.config.createTopic(ctx, client, topic, false)
@@ -80,7 +81,7 @@ func (p *Policy) try(key string, s *produce.Sender) {
 			said = unreached(err)
 			p.deps.Notify(key + ": dead letters cannot be written: " + said)
 		}
-		if !p.tasks.sleep(tryEvery) {
+		if !p.tasks.Sleep(tryEvery) {
 			return
 		}
 	}
@@ -90,13 +91,13 @@ func (p *Policy) try(key string, s *produce.Sender) {
 func unreached(err error) string {
 	switch {
 	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism):
-		return "the brokers refuse the login: " + cause(err) + " (see sasl)"
+		return "the brokers refuse the login: " + notices.Cause(err) + " (see sasl)"
 	case errors.Is(err, kafkaclient.ErrToken):
-		return cause(err)
-	case hungUp(err): // a listener for TLS or SASL hangs up on clients that do not use it, and a plain listener on those that do
-		return cause(err) + " (it may want tls or sasl, or none)"
+		return notices.Cause(err)
+	case notices.HungUp(err): // a listener for TLS or SASL hangs up on clients that do not use it, and a plain listener on those that do
+		return notices.Cause(err) + " (it may want tls or sasl, or none)"
 	}
-	return "no broker can be reached: " + cause(err)
+	return "no broker can be reached: " + notices.Cause(err)
 }
 
 // produce starts to produce the dead letter of an item. done gets it as it was last sent. The item keeps its memory

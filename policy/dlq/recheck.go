@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
 )
 
 // A delivery limit can be lowered at any time, and the broker applies it at once. To ask before each Release would slow
@@ -13,15 +14,15 @@ import (
 const recheckPause = 500 * time.Millisecond
 
 // recheck queues deliveries that ended below the known limit. No broker has a limit below 2.
-func (p *Policy) recheck(g *group, r archivedRun) {
-	if g.readable && r.letter.DeliveryCount >= 2 && !p.rechecks.add(r) {
-		p.notices.say("too many records are released to check them all: if a delivery limit is lowered now, some get no dead letter", time.Hour)
+func (p *Policy) recheck(g *groups.Settings, r archivedRun) {
+	if g.Readable && r.letter.DeliveryCount >= 2 && !p.rechecks.add(r) {
+		p.notices.Say("too many records are released to check them all: if a delivery limit is lowered now, some get no dead letter", time.Hour)
 	}
 }
 
 // recheckReleases queues the Releases of the request that get no dead letter.
 func (w *work) recheckReleases() {
-	if !w.policy.config.OnReleaseAtLimit || !w.group.readable {
+	if !w.policy.config.OnReleaseAtLimit || !w.group.Readable {
 		return
 	}
 	for i := range w.request.Partitions {
@@ -31,7 +32,7 @@ func (w *work) recheckReleases() {
 				continue
 			}
 			for _, a := range within(p.Acquired, asked) {
-				if int(a.DeliveryCount) < w.group.limit && a.Forwarded != policy.Release && a.Forwarded != policy.Reject {
+				if int(a.DeliveryCount) < w.group.Limit && a.Forwarded != policy.Release && a.Forwarded != policy.Reject {
 					w.recheck(p, &item{offset: a.First, asked: policy.Release, count: a.DeliveryCount, acquired: a.Acquired}, a.Last)
 				}
 			}
@@ -49,13 +50,13 @@ func (p *Policy) recheckAll(all []archivedRun) {
 	reads := map[string]<-chan struct{}{}
 	for i := range all {
 		if name := all[i].letter.Group; reads[name] == nil {
-			reads[name] = p.groups.reread(name)
+			reads[name] = p.groups.Refresh(name)
 		}
 	}
 	for _, r := range all {
-		if <-reads[r.letter.Group]; int(r.letter.DeliveryCount) >= p.groups.claimed(r.letter.Group).limit {
+		if <-reads[r.letter.Group]; int(r.letter.DeliveryCount) >= p.groups.Peek(r.letter.Group).Limit {
 			p.archive(r)
 		}
 	}
-	p.tasks.sleep(recheckPause)
+	p.tasks.Sleep(recheckPause)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/outbox"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/internal/pattern"
 )
@@ -21,7 +22,7 @@ func (c *Config) route(l *letter.Letter) (cluster, topic string, err error) {
 		return "", "", c.noName(l)
 	}
 	topic = strings.ReplaceAll(template, groupPlace, strings.Map(legal, l.Group))
-	topic = shorten(strings.ReplaceAll(topic, topicPlace, l.Topic), maxTopic)
+	topic = outbox.Shorten(strings.ReplaceAll(topic, topicPlace, l.Topic), maxTopic)
 	switch {
 	case !legalTopic(topic):
 		return "", "", fmt.Errorf("%.300q cannot be the name of a topic", topic)
@@ -106,7 +107,7 @@ func (c *Config) record(l *letter.Letter) (letter.Record, error) {
 		return r, nil
 	}
 	if c.TooLargeFails || l.Source == nil {
-		return letter.Record{}, fmt.Errorf("too large: %w", errLarge)
+		return letter.Record{}, fmt.Errorf("too large: %w", outbox.ErrTooLarge)
 	}
 	r.Strip("the record is too large for max_record")
 	return r, nil

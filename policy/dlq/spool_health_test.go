@@ -123,7 +123,7 @@ func TestStateRemovedWhileIdle(t *testing.T) {
 	r := newOutageRig(t)
 	r.removeState()
 	testkit.Eventually(t, "the repair", func() bool { return r.notices.has("saved again: 3") })
-	if _, err := os.Stat(filepath.Join(r.dir(), "clusters.json")); err != nil || r.onDisk() != 3 || !r.policy.store.usable() {
+	if _, err := os.Stat(filepath.Join(r.dir(), "clusters.json")); err != nil || r.onDisk() != 3 || !r.policy.outbox.Usable() {
 		t.Errorf("%v, %d on disk", err, r.onDisk())
 	}
 	r.restart()
@@ -136,13 +136,13 @@ func TestStateCannotBeCreatedAgain(t *testing.T) {
 	r := newOutageRig(t)
 	r.blockState()
 	r.wantReason(reject(3, 3), "1 released", "files of the spool were removed or replaced")
-	if r.policy.store.usable() {
+	if r.policy.outbox.Usable() {
 		t.Error("the spool counts as usable")
 	}
 	testkit.Eventually(t, "a notice", func() bool { return r.notices.has("may be lost if ackproxy stops") })
 
 	r.check(os.Remove(r.state))
-	testkit.Eventually(t, "the repair", func() bool { return r.notices.has("takes dead letters again") && r.policy.store.usable() })
+	testkit.Eventually(t, "the repair", func() bool { return r.notices.has("takes dead letters again") && r.policy.outbox.Usable() })
 	r.wantReason(reject(3, 3), "1 spooled")
 	if r.onDisk() != 4 {
 		t.Errorf("%d on disk", r.onDisk())
@@ -216,8 +216,8 @@ func TestSpoolOfAnotherProxy(t *testing.T) {
 		testkit.Eventually(t, "a notice", func() bool { return r.notices.has("dead letters for another cluster") })
 		r.up()
 		r.letters("dlq.orders", 3)
-		if r.onDisk() != 1 || r.policy.store.usable() {
-			t.Errorf("%d on disk, usable: %v", r.onDisk(), r.policy.store.usable())
+		if r.onDisk() != 1 || r.policy.outbox.Usable() {
+			t.Errorf("%d on disk, usable: %v", r.onDisk(), r.policy.outbox.Usable())
 		}
 	})
 }

@@ -16,7 +16,7 @@ const (
 // accepts have to wait as well, and the broker refuses them after their lock has run out. But if a record would be lost
 // without its dead letter, the dead letter is more important, and the lock is ignored.
 func (w *work) times() (produce, late time.Duration) {
-	budget, spools := w.policy.config.Budget, w.policy.store.opened() != nil
+	budget, spools := w.policy.config.Budget, w.policy.outbox.Spool() != nil
 	produce, late = w.withinLock()
 	switch gone := w.loses(); {
 	case gone && spools:
@@ -41,7 +41,7 @@ func (w *work) withinLock() (produce, late time.Duration) {
 func (w *work) loses() bool {
 	for it := range w.pending() {
 		f := w.policy.choose(it, w.group)
-		if f == forwarded || f != released && !w.group.comesAgain(it.count) {
+		if f == forwarded || f != released && !w.group.ComesAgain(it.count) {
 			return true
 		}
 	}
@@ -112,7 +112,7 @@ func (w *work) prolong(producing context.Context) context.Context {
 // beginArchived is begin for an archived record. No lock and no client wait for it.
 func (w *work) beginArchived() (producing context.Context, cancel context.CancelFunc) {
 	produce := archivedTime
-	if w.policy.store.opened() != nil { // leave time for the spool
+	if w.policy.outbox.Spool() != nil { // leave time for the spool
 		produce = min(w.policy.config.Budget, archivedTime/4)
 	}
 	return w.startTimers(w.policy.tasks.Context(), produce, archivedTime/2, archivedTime) // leaves time to write if the source does not answer
@@ -146,7 +146,7 @@ func lockLeft(parts []part, now time.Time, otherwise time.Duration) time.Duratio
 // lockLeft returns the shortest remaining time of all locks that matter: those of rejected records, and those of other
 // acknowledged records that have not run out yet.
 func (w *work) lockLeft(now time.Time) time.Duration {
-	left := lockLeft(w.parts, now, w.group.lock)
+	left := lockLeft(w.parts, now, w.group.Lock)
 	for i := range w.request.Partitions {
 		for _, a := range w.request.Partitions[i].Acquired {
 			if d := a.LockUntil.Sub(now); d > 0 { // otherwise the lock has run out, or is not known

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -81,9 +82,9 @@ type createError struct {
 // Error gives the code and the message.
 func (e *createError) Error() string {
 	if e.message == "" || errors.Is(e.code, kerr.TopicAuthorizationFailed) {
-		return cause(e.code)
+		return notices.Cause(e.code)
 	}
-	return cause(e.code) + ", " + e.message
+	return notices.Cause(e.code) + ", " + e.message
 }
 
 // Summary implements notices.Summariser.
@@ -133,18 +134,18 @@ const checkEvery = 5 * time.Minute
 // checkTopic reports the risks of the topic that a dead letter went to, in the background.
 func (p *Policy) checkTopic(r *letter.Record) {
 	cluster, topic := r.Cluster, r.Topic
-	if !p.notices.due("settings of "+cluster+"@"+topic, checkEvery) {
+	if !p.notices.Due("settings of "+cluster+"@"+topic, checkEvery) {
 		return
 	}
-	p.tasks.run(func() {
+	p.tasks.Run(func() {
 		ctx, cancel := context.WithTimeout(p.tasks.Context(), tryTime)
 		defer cancel()
 		configs, err := kafkaclient.Configs(ctx, p.senders[cluster].Client(), kmsg.ConfigResourceTypeTopic, topic)
 		if errors.Is(err, kerr.TopicAuthorizationFailed) {
-			p.notices.say("dead-letter topic "+topic+": it is not known whether it keeps dead letters (allow DescribeConfigs on it)", 24*time.Hour)
+			p.notices.Say("dead-letter topic "+topic+": it is not known whether it keeps dead letters (allow DescribeConfigs on it)", 24*time.Hour)
 		}
 		for _, r := range p.config.risks(configs) {
-			p.notices.say(fmt.Sprintf("dead-letter topic %s: %s (%s)", topic, r.problem, r.hint), time.Hour)
+			p.notices.Say(fmt.Sprintf("dead-letter topic %s: %s (%s)", topic, r.problem, r.hint), time.Hour)
 		}
 	})
 }

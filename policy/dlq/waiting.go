@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/outbox"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
 )
@@ -33,7 +34,7 @@ func ReadSpool(dir string, each func(*Waiting)) (unreadable int, err error) {
 			unreadable++
 			return nil
 		}
-		each(&Waiting{Record: r, Since: e.Time, Refused: IsRefused(queue)})
+		each(&Waiting{Record: r, Since: e.Time, Refused: outbox.IsRefused(queue)})
 		return nil
 	})
 	return unreadable, err
@@ -66,7 +67,7 @@ func SpoolDir(stateDir, name string) string {
 // Waiting describes the spool: how many bytes wait for their topics, how long the oldest dead letter has waited, and
 // how many dead letters no topic will accept.
 func (p *Policy) Waiting() (bytes int64, age time.Duration, refused int) {
-	s := p.store.opened()
+	s := p.outbox.Spool()
 	if s == nil {
 		return 0, 0, 0
 	}
@@ -80,8 +81,8 @@ const flushLook = 10 * time.Millisecond
 // Flush waits until the dead letters in the spool, and those that are written in the background, are in their topics,
 // or until ctx ends. Call it before Close if the spool will not outlive the process.
 func (p *Policy) Flush(ctx context.Context) {
-	p.store.Hurry()
-	for ctx.Err() == nil && (p.writesInBackground() || p.store.deliverable()) {
+	p.outbox.Hurry()
+	for ctx.Err() == nil && (p.writesInBackground() || p.outbox.Deliverable()) {
 		time.Sleep(flushLook)
 	}
 }

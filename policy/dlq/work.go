@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/memory"
 	"github.com/ackproxy/ackproxy/policy/dlq/produce"
@@ -65,7 +66,7 @@ type origin struct {
 type work struct {
 	policy  *Policy
 	request *policy.Request // nil for an archived record
-	group   group
+	group   groups.Settings
 	began   time.Time
 	all     context.Context // for the whole decision; the deadline for producing is earlier
 	// fetching ends between these two. Records are fetched again even if it is too late to produce their dead letters,
@@ -162,7 +163,7 @@ func (w *work) prepare(ctx context.Context, it *item, from *origin) {
 	if !w.write(ctx, it, from) {
 		return
 	}
-	if w.policy.store.backlog(&it.record) {
+	if w.policy.outbox.HasBacklog(&it.record) {
 		it.err = errBacklog
 	}
 	late := false
@@ -220,7 +221,7 @@ func (w *work) write(ctx context.Context, it *item, from *origin) bool {
 	isRecord, temporary := payload(w.fetching, from.records, l, from.fetch, from.existed)
 	if temporary != nil && w.getsAnotherChance(it) { // a dead letter without payload is the last resort
 		it.err, it.final = temporary, true
-		if w.policy.notices.due("fetching again", time.Minute) {
+		if w.policy.notices.Due("fetching again", time.Minute) {
 			w.policy.deps.Notify(fmt.Sprintf("rejected records will be delivered again, as %s/%d/%d: %v", l.Topic, l.Partition, l.Offset, temporary))
 		}
 		return false

@@ -1,13 +1,17 @@
 package dlq
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/tasks"
+)
 
 // maxQueued limits a workQueue.
 const maxQueued = 10_000
 
 // workQueue passes work from connections, which must not wait, to one goroutine that runs while there is some.
 type workQueue[T any] struct {
-	tasks  *tasks
+	tasks  *tasks.Group
 	handle func([]T)
 
 	mu      sync.Mutex
@@ -23,7 +27,7 @@ func (q *workQueue[T]) add(work T) bool {
 		return false
 	}
 	if q.waiting = append(q.waiting, work); !q.running {
-		q.running = q.tasks.run(q.run)
+		q.running = q.tasks.Run(q.run)
 	}
 	return true
 }

@@ -1,4 +1,4 @@
-package dlq
+package groups
 
 import (
 	"cmp"
@@ -10,55 +10,57 @@ import (
 	"sync/atomic"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/tasks"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/policy"
 )
 
 const (
-	groupsKept  = 1024             // groups whose settings are kept
-	groupFresh  = 30 * time.Second // settings are read again after this time; until then, and while they are read, the old ones apply
-	groupRetry  = 2 * time.Second  // after a failed attempt, or if the broker has its own dead-letter queue: once that is turned off, nobody would write dead letters until the next read
-	groupWait   = 500 * time.Millisecond
-	groupLookup = 10 * time.Second
-	lookups     = 8 // groups whose settings are read at the same time
+	groupsKept    = 1024             // groups whose settings are kept
+	MaxAge        = 30 * time.Second // settings are read again after this time; until then, and while they are read, the old ones apply
+	RetryInterval = 2 * time.Second  // after a failed attempt, or if the broker has its own dead-letter queue: once that is turned off, nobody would write dead letters until the next read
+	groupWait     = 500 * time.Millisecond
+	groupLookup   = 10 * time.Second
+	lookups       = 8 // groups whose settings are read at the same time
 )
 
-// group has the settings that apply to a share group.
-type group struct {
-	name  string
-	limit int           // delivery limit
-	lock  time.Duration // lock duration
-	own   brokerQueue   // the broker's own dead-letter queue
+// Settings has the settings that apply to a share group.
+type Settings struct {
+	Name        string
+	Limit       int           // delivery limit
+	Lock        time.Duration // lock duration
+	BrokerQueue BrokerQueue   // the broker's own dead-letter queue
 
-	read     bool  // the settings come from the broker, at least in part
-	readable bool  // they were read, or the first attempt has not failed yet
-	stated   bool  // limit comes from the broker, but other settings there may override it
-	exact    bool  // limit is the one that the broker applies
-	denied   error // why a part of the settings could not be read
-	doubtful bool  // the settings could not be read again, and may have changed; see doubt
+	FromBroker bool  // the settings come from the broker, at least in part
+	Readable   bool  // they were read, or the first attempt has not failed yet
+	stated     bool  // limit comes from the broker, but other settings there may override it
+	exact      bool  // limit is the one that the broker applies
+	denied     error // why a part of the settings could not be read
+	doubtful   bool  // the settings could not be read again, and may have changed; see doubt
 }
 
 // Certain reports whether Limit is known to be the one that the broker applies now.
-func (g *group) Certain() bool { return g.exact && !g.doubtful }
+func (g *Settings) Certain() bool { return g.exact && !g.doubtful }
 
-// comesAgain reports whether a record will certainly be delivered again if it is released or not acknowledged.
+// ComesAgain reports whether a record will certainly be delivered again if it is released or not acknowledged.
 // deliveries is its delivery count.
-func (g *group) comesAgain(deliveries int16) bool {
-	return deliveries > 0 && int(deliveries) < g.limit && (deliveries == 1 || !g.doubtful)
+func (g *Settings) ComesAgain(deliveries int16) bool {
+	return deliveries > 0 && int(deliveries) < g.Limit && (deliveries == 1 || !g.doubtful)
 }
 
-// groups caches the settings of groups.
-type groups struct {
+// Cache caches the settings of groups.
+type Cache struct {
 	checked [64]atomic.Pointer[checkedGroup] // by a hash of the name
 
 	brokers   brokers                // the source of the settings; without a client, the configuration applies
-	otherwise group                  // settings for groups whose own settings are not known
-	wait      time.Duration          // the longest time that a decision waits for settings
+	otherwise Settings               // settings for groups whose own settings are not known
+	MaxWait   time.Duration          // the longest time that a decision waits for settings
 	limits    *policy.DeliveryLimits // may be nil
-	tasks     *tasks
+	tasks     *tasks.Group
 	now       func() time.Time
 	notify    func(string)
 	entries   *lru.Cache[string, *groupEntry]
@@ -68,16 +70,16 @@ type groups struct {
 // groupEntry is the cached state of one group. Only one goroutine at a time reads its settings.
 type groupEntry struct {
 	mu      sync.Mutex
-	group   group         // the settings that apply now
-	last    group         // the settings as they were last read; at first those from the configuration
+	group   Settings      // the settings that apply now
+	last    Settings      // the settings as they were last read; at first those from the configuration
 	due     time.Time     // when to read them again
 	reading chan struct{} // closed when the current read ends; nil: none is under way
 	warned  bool          // it was reported that the limit is assumed
 	wait    time.Time     // when decisions may wait for a read again, after one failed or took too long
 }
 
-// groupsConfig configures a Cache.
-type groupsConfig struct {
+// Config configures a Cache.
+type Config struct {
 	Client *kgo.Client // for the brokers of the groups; nil: the settings below apply
 
 	// These apply to groups whose own settings are not known.
@@ -86,30 +88,30 @@ type groupsConfig struct {
 	Limits        *policy.DeliveryLimits // those of the rest of the proxy; may be nil
 
 	Budget time.Duration // of a decision, which waits for settings for a part of it
-	Tasks  *tasks
+	Tasks  *tasks.Group
 	Now    func() time.Time
 	Notify func(string)
 }
 
-// newGroups returns a Cache that knows no group yet.
-func newGroups(c groupsConfig) *groups {
-	g := &groups{
-		brokers: brokers{c.Client}, otherwise: group{limit: c.DeliveryLimit, lock: c.Lock, readable: c.Client != nil}, limits: c.Limits,
-		wait: min(groupWait, c.Budget/4), tasks: c.Tasks, now: c.Now, notify: c.Notify, slots: make(chan struct{}, lookups),
+// NewCache returns a Cache that knows no group yet.
+func NewCache(c Config) *Cache {
+	g := &Cache{
+		brokers: brokers{c.Client}, otherwise: Settings{Limit: c.DeliveryLimit, Lock: c.Lock, Readable: c.Client != nil}, limits: c.Limits,
+		MaxWait: min(groupWait, c.Budget/4), tasks: c.Tasks, now: c.Now, notify: c.Notify, slots: make(chan struct{}, lookups),
 	}
 	g.entries, _ = lru.New[string, *groupEntry](groupsKept) // fails only for sizes below 1
 	return g
 }
 
-// get returns a group's settings as they were last read. If they cannot be read soon enough, it returns those from the
+// Get returns a group's settings as they were last read. If they cannot be read soon enough, it returns those from the
 // configuration. It waits for a read only if the last one is too old, for example after a time without requests.
-func (g *groups) get(ctx context.Context, name string) group {
+func (g *Cache) Get(ctx context.Context, name string) Settings {
 	entry := g.entry(name)
 	entry.mu.Lock()
 	defer entry.mu.Unlock()
 	now := g.now()
-	if wait := entry.reading; wait != nil && now.After(entry.due.Add(groupRetry)) && !now.Before(entry.wait) {
-		limited, cancel := context.WithTimeout(ctx, g.wait)
+	if wait := entry.reading; wait != nil && now.After(entry.due.Add(RetryInterval)) && !now.Before(entry.wait) {
+		limited, cancel := context.WithTimeout(ctx, g.MaxWait)
 		defer cancel()
 		entry.mu.Unlock()
 		select {
@@ -128,28 +130,28 @@ func (g *groups) get(ctx context.Context, name string) group {
 // queue may no longer work. The delivery limit may be lower, so the lower one of the last known limit and the
 // configured limit applies, and only a first delivery is certainly not the last. If the settings were never read, those
 // from the configuration already apply. The caller holds the entry's lock.
-func (g *groups) doubt(entry *groupEntry, problem string) {
-	if entry.wait = g.now().Add(groupFresh); !entry.last.read {
+func (g *Cache) doubt(entry *groupEntry, problem string) {
+	if entry.wait = g.now().Add(MaxAge); !entry.last.FromBroker {
 		return
 	}
 	next := entry.last
-	next.doubtful, next.limit = true, min(next.limit, g.otherwise.limit)
-	if next.own.topic != "" {
-		next.own.why, next.own.problem = whyUnseen, problem
+	next.doubtful, next.Limit = true, min(next.Limit, g.otherwise.Limit)
+	if next.BrokerQueue.topic != "" {
+		next.BrokerQueue.why, next.BrokerQueue.problem = whyUnseen, problem
 	}
 	g.set(entry, next)
 }
 
 // set changes the settings that apply, and reports a change of the broker's queue. The caller holds the entry's lock.
-func (g *groups) set(entry *groupEntry, next group) {
-	before := entry.group.own.state()
-	if entry.group = next; before != next.own.state() {
-		g.notify("group " + strconv.Quote(next.name) + ": " + next.own.state())
+func (g *Cache) set(entry *groupEntry, next Settings) {
+	before := entry.group.BrokerQueue.state()
+	if entry.group = next; before != next.BrokerQueue.state() {
+		g.notify("group " + strconv.Quote(next.Name) + ": " + next.BrokerQueue.state())
 	}
 }
 
-// ahead starts to read the settings of a group if that is due, so that they are known when a record reaches its last delivery.
-func (g *groups) ahead(name string) {
+// Prefetch starts to read the settings of a group if that is due, so that they are known when a record reaches its last delivery.
+func (g *Cache) Prefetch(name string) {
 	if g.brokers.client == nil {
 		return
 	}
@@ -175,18 +177,18 @@ type checkedGroup struct {
 var groupSeed = maphash.MakeSeed()
 
 // Len returns how many groups the cache has.
-func (g *groups) Len() int { return g.entries.Len() }
+func (g *Cache) Len() int { return g.entries.Len() }
 
-// known returns the current settings without waiting.
-func (g *groups) known(name string) group {
+// Current returns the current settings without waiting.
+func (g *Cache) Current(name string) Settings {
 	entry := g.entry(name)
 	entry.mu.Lock()
 	defer entry.mu.Unlock()
 	return g.withFallback(entry.group)
 }
 
-// reread returns a channel that is closed once a read of the settings has ended that began after this call.
-func (g *groups) reread(name string) <-chan struct{} {
+// Refresh returns a channel that is closed once a read of the settings has ended that began after this call.
+func (g *Cache) Refresh(name string) <-chan struct{} {
 	done := make(chan struct{})
 	wait := func(entry *groupEntry) {
 		entry.mu.Lock()
@@ -196,7 +198,7 @@ func (g *groups) reread(name string) <-chan struct{} {
 			<-reading
 		}
 	}
-	if !g.tasks.run(func() {
+	if !g.tasks.Run(func() {
 		defer close(done)
 		if entry, found := g.entries.Peek(name); found {
 			wait(entry)
@@ -211,9 +213,9 @@ func (g *groups) reread(name string) <-chan struct{} {
 	return done
 }
 
-// claimed returns the settings for a group that a client only claims to belong to. It asks no broker, and caches
+// Peek returns the settings for a group that a client only claims to belong to. It asks no broker, and caches
 // nothing.
-func (g *groups) claimed(name string) group {
+func (g *Cache) Peek(name string) Settings {
 	if entry, found := g.entries.Peek(name); found {
 		entry.mu.Lock()
 		defer entry.mu.Unlock()
@@ -224,30 +226,30 @@ func (g *groups) claimed(name string) group {
 
 // withFallback gives a group the limit that the rest of the proxy uses, unless the broker has told the true one. Where
 // two sources disagree, the lower limit applies: a needless dead letter is better than a missing one.
-func (g *groups) withFallback(one group) group {
+func (g *Cache) withFallback(one Settings) Settings {
 	if g.limits == nil || one.exact {
 		return one
 	}
-	shared := g.limits.Fallback(one.name)
-	ownDefault := one.limit != policy.DefaultDeliveryLimit && one.limit != g.limits.Default
+	shared := g.limits.Fallback(one.Name)
+	ownDefault := one.Limit != policy.DefaultDeliveryLimit && one.Limit != g.limits.Default
 	switch configured := shared.Source == policy.LimitConfigured; {
 	case one.stated && configured, !one.stated && !configured && ownDefault:
-		one.limit = min(one.limit, shared.Count)
+		one.Limit = min(one.Limit, shared.Count)
 	case !one.stated:
-		one.limit = shared.Count
+		one.Limit = shared.Count
 	}
 	return one
 }
 
 // configured returns the settings for a group about which nothing is known.
-func (g *groups) configured(name string) group {
+func (g *Cache) configured(name string) Settings {
 	one := g.otherwise
-	one.name = name
+	one.Name = name
 	return one
 }
 
 // entry returns the cached state of a group, and starts to read its settings if that is due.
-func (g *groups) entry(name string) *groupEntry {
+func (g *Cache) entry(name string) *groupEntry {
 	entry, found := g.entries.Get(name)
 	if !found {
 		entry = &groupEntry{group: g.configured(name), last: g.configured(name)}
@@ -262,15 +264,15 @@ func (g *groups) entry(name string) *groupEntry {
 	defer entry.mu.Unlock()
 	if entry.reading == nil && !g.now().Before(entry.due) {
 		entry.reading = make(chan struct{})
-		if !g.tasks.run(func() { g.refresh(entry) }) {
+		if !g.tasks.Run(func() { g.read(entry) }) {
 			entry.reading = nil
 		}
 	}
 	return entry
 }
 
-// refresh reads a group's settings.
-func (g *groups) refresh(entry *groupEntry) {
+// read reads a group's settings.
+func (g *Cache) read(entry *groupEntry) {
 	ctx, cancel := context.WithTimeout(g.tasks.Context(), groupLookup)
 	defer cancel()
 	entry.mu.Lock()
@@ -286,24 +288,24 @@ func (g *groups) refresh(entry *groupEntry) {
 	}
 	entry.mu.Lock()
 	defer entry.mu.Unlock()
-	entry.due = g.now().Add(groupRetry)
+	entry.due = g.now().Add(RetryInterval)
 	if err != nil {
-		entry.group.readable = entry.last.read
-		g.doubt(entry, cause(err))
-		if !entry.last.read && entry.warned { // it may never work, and each delivery would ask again
-			entry.due = g.now().Add(groupFresh)
+		entry.group.Readable = entry.last.FromBroker
+		g.doubt(entry, notices.Cause(err))
+		if !entry.last.FromBroker && entry.warned { // it may never work, and each delivery would ask again
+			entry.due = g.now().Add(MaxAge)
 		}
 	} else {
 		entry.last, entry.wait = next, time.Time{}
 		g.set(entry, next)
-		if next.own.topic == "" {
-			entry.due = g.now().Add(groupFresh)
+		if next.BrokerQueue.topic == "" {
+			entry.due = g.now().Add(MaxAge)
 		}
 	}
 	if why := cmp.Or(err, next.denied); why != nil && !entry.last.exact && !entry.warned && g.tasks.Context().Err() == nil {
 		entry.warned = true
 		g.notify(fmt.Sprintf("group %q: the delivery limit is assumed to be %d, and with a lower one records get no dead letter: %s "+
-			"(source needs DescribeConfigs on the group and the cluster)", next.name, g.withFallback(entry.group).limit, cause(why)))
+			"(source needs DescribeConfigs on the group and the cluster)", next.Name, g.withFallback(entry.group).Limit, notices.Cause(why)))
 	}
 	close(entry.reading)
 	entry.reading = nil

@@ -1,4 +1,4 @@
-package dlq
+package outbox
 
 import (
 	"errors"
@@ -41,7 +41,7 @@ func labelOf(entry io.WriterTo) any {
 }
 
 // reportLoss counts and logs dead letters that are gone from the spool, and names their records to the audit log.
-func (s *store) reportLoss(loss spool.Loss) {
+func (s *Outbox) reportLoss(loss spool.Loss) {
 	s.LostTotal.Add(float64(loss.Entries))
 	reports := lossReports(loss.Labels)
 	text := fmt.Sprintf("dead letters are lost from the spool: %d in %s: %v. Their Rejects have reached the broker", loss.Entries, loss.File, loss.Cause)
@@ -55,10 +55,10 @@ func (s *store) reportLoss(loss spool.Loss) {
 	}
 }
 
-// reportRemaining names the dead letters of a spool that is about to be deleted. If only the container restarts, and
+// ReportRemaining names the dead letters of a spool that is about to be deleted. If only the container restarts, and
 // they reach their topic after all, Config.Delivered can correct that.
-func (s *store) reportRemaining() {
-	if s.opened() == nil {
+func (s *Outbox) ReportRemaining() {
+	if s.Spool() == nil {
 		return
 	}
 	var labels []any

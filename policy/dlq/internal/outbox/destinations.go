@@ -1,4 +1,4 @@
-package dlq
+package outbox
 
 import (
 	"bytes"
@@ -188,7 +188,7 @@ func (d *destinations) of(queue string) (one destination, moved bool) {
 }
 
 // saveDestinations reports an error, but goes on: the spool must be delivered also from a full disk.
-func (s *store) saveDestinations(opened *spool.Store) {
+func (s *Outbox) saveDestinations(opened *spool.Store) {
 	if !opened.Locked() { // the file may belong to another process now
 		return
 	}
@@ -200,8 +200,8 @@ func (s *store) saveDestinations(opened *spool.Store) {
 
 // reclaim is called before the spool repairs its directory. Another ackproxy may have used it in the meantime. Its dead
 // letters can be taken over only if they are for the same clusters.
-func (s *store) reclaim() error {
-	if s.opened() == nil {
+func (s *Outbox) reclaim() error {
+	if s.Spool() == nil {
 		return errSpoolClosed
 	}
 	saved, err := parseDestinations(s.destinations.path)
@@ -227,20 +227,20 @@ func (s *store) reclaim() error {
 }
 
 // identify asks a cluster for its id until it answers.
-func (s *store) identify(opened *spool.Store, name string) {
+func (s *Outbox) identify(opened *spool.Store, name string) {
 	for {
 		if id, err := s.clusterID(name); err == nil {
 			s.destinations.identify(name, id)
 			s.saveDestinations(opened)
 			return
 		}
-		if !s.Tasks.sleep(spoolRetry) {
+		if !s.Tasks.Sleep(spoolRetry) {
 			return
 		}
 	}
 }
 
-func (s *store) clusterID(name string) (string, error) {
+func (s *Outbox) clusterID(name string) (string, error) {
 	ctx, cancel := context.WithTimeout(s.Tasks.Context(), identifyTimeout)
 	defer cancel()
 	answer, err := kafkaclient.Metadata(ctx, s.Senders[name].Client())
@@ -251,7 +251,7 @@ func (s *store) clusterID(name string) (string, error) {
 }
 
 // checkDestination returns an error unless a queue that an earlier process has left may be delivered.
-func (s *store) checkDestination(queue string) error {
+func (s *Outbox) checkDestination(queue string) error {
 	one, moved := s.destinations.of(queue)
 	name, was := one.name(), strings.Join(one.Bootstrap, ",")
 	if s.Senders[name] == nil { // delivering reports that
@@ -259,7 +259,7 @@ func (s *store) checkDestination(queue string) error {
 	}
 	if one.ID == "" {
 		if moved {
-			s.Notices.say(fmt.Sprintf("dead letters have waited for the cluster at %s, which was never reached; they now go to %s",
+			s.Notices.Say(fmt.Sprintf("dead letters have waited for the cluster at %s, which was never reached; they now go to %s",
 				was, strings.Join(s.Bootstrap[name], ",")), time.Hour)
 		}
 		return nil

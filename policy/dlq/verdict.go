@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/outbox"
 )
 
 const codeStorageError = 56 // KAFKA_STORAGE_ERROR, which is retriable
@@ -35,9 +38,9 @@ func (w *work) save(ctx context.Context) {
 // spool writes the dead letters of items to the spool. Those that could not be written stay pending. The others no longer
 // need their memory.
 func (p *Policy) spool(ctx context.Context, items []*item) {
-	letters := make([]Letter, len(items))
+	letters := make([]outbox.Letter, len(items))
 	for i, it := range items {
-		letters[i] = Letter{Record: it.record, Hold: &it.hold, Failed: it.err, Done: func(err error) {
+		letters[i] = outbox.Letter{Record: it.record, Hold: &it.hold, Failed: it.err, Done: func(err error) {
 			if err != nil {
 				it.err = err
 				return
@@ -46,7 +49,7 @@ func (p *Policy) spool(ctx context.Context, items []*item) {
 			it.drop()
 		}}
 	}
-	p.store.save(ctx, letters)
+	p.outbox.Save(ctx, letters)
 }
 
 // verdict applies the first possible choice to each offset that has no dead letter.
@@ -62,10 +65,10 @@ func (w *work) verdict() policy.Verdict {
 			if it.durable() {
 				v.DeadLetters = appendDeadLetter(v.DeadLetters, it.deadLetter(p.asked.TopicID, p.asked.Index))
 			}
-			w.policy.remember(sharePartition{w.group.name, policy.PartitionID{Topic: p.asked.TopicID, Index: p.asked.Index}}, it, w.began)
+			w.policy.remember(sharePartition{w.group.Name, policy.PartitionID{Topic: p.asked.TopicID, Index: p.asked.Index}}, it, w.began)
 		}
 		if p.over {
-			w.whole(&v, p, w.policy.choose(&item{}, group{}), errTooMany)
+			w.whole(&v, p, w.policy.choose(&item{}, groups.Settings{}), errTooMany)
 			continue
 		}
 		w.edits(&v, p)
@@ -87,12 +90,12 @@ var unwrittenEffects = map[fate]string{
 // warnUnwritten logs why dead letters reach neither their topic nor the spool. The breaker logs by itself.
 func (p *Policy) warnUnwritten(f fate, err error) {
 	if effect := unwrittenEffects[f]; effect != "" && err != nil && !errors.Is(err, errBreaker) {
-		p.notices.say(fmt.Sprintf("dead letters cannot be written (%s), so %s", cause(err), effect), time.Minute)
+		p.notices.Say(fmt.Sprintf("dead letters cannot be written (%s), so %s", notices.Cause(err), effect), time.Minute)
 	}
 }
 
 // wantsSpool reports whether the spool is the first choice that may work.
-func (p *Policy) wantsSpool(it *item, g group) bool {
+func (p *Policy) wantsSpool(it *item, g groups.Settings) bool {
 	for _, c := range p.config.OnFailure {
 		if c == Spool {
 			return !it.final && it.record.Topic != ""
@@ -118,12 +121,12 @@ func (w *work) brake() {
 }
 
 // releasable reports whether the record will be delivered again if the Reject becomes a Release.
-func (it *item) releasable(g *group) bool {
-	return it.asked == policy.Reject && g.comesAgain(it.count)
+func (it *item) releasable(g *groups.Settings) bool {
+	return it.asked == policy.Reject && g.ComesAgain(it.count)
 }
 
 // choose returns what to do with an offset that has no dead letter. The spool has already been tried.
-func (p *Policy) choose(it *item, g group) fate {
+func (p *Policy) choose(it *item, g groups.Settings) fate {
 	for _, c := range p.config.OnFailure {
 		switch c {
 		case Release: // at the delivery limit, a Release would archive the record
@@ -157,7 +160,7 @@ func (w *work) edits(v *policy.Verdict, p *part) {
 	}
 	for _, it := range p.items {
 		if it.fate == released {
-			w.release(v, p, it.offset, it.offset, cause(it.err))
+			w.release(v, p, it.offset, it.offset, notices.Cause(it.err))
 			w.recheck(p.asked, it, it.offset)
 		}
 	}
@@ -199,7 +202,7 @@ func (w *work) whole(v *policy.Verdict, p *part, f fate, err error) {
 	case withheld:
 		ranges := p.asked.Ranges
 		v.Edits = append(v.Edits, policy.Edit{TopicID: p.asked.TopicID, Partition: p.asked.Index, First: ranges[0].First,
-			Last: ranges[len(ranges)-1].Last, Action: policy.Withhold, ErrorCode: codeStorageError, Reason: "no dead letter: " + cause(err)})
+			Last: ranges[len(ranges)-1].Last, Action: policy.Withhold, ErrorCode: codeStorageError, Reason: "no dead letter: " + notices.Cause(err)})
 	}
 	if p.over {
 		w.policy.metrics.unseen.WithLabelValues(fateNames[f]).Inc()
@@ -237,7 +240,7 @@ func (w *work) tally(v *policy.Verdict) {
 		w.policy.metrics.fates[f].Add(float64(n))
 		text := fmt.Sprintf("%d %s", n, fateNames[f])
 		if errs[f] != nil {
-			text += " (" + cause(errs[f]) + ")"
+			text += " (" + notices.Cause(errs[f]) + ")"
 		}
 		words = append(words, text)
 		w.policy.warnUnwritten(fate(f), errs[f])

@@ -1,4 +1,4 @@
-package dlq
+package outbox
 
 import (
 	"errors"
@@ -9,21 +9,22 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/tasks"
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
 )
 
 // openTestOutbox returns an outbox without clusters, and its notices.
-func openTestOutbox(t *testing.T) (*store, *[]string) {
+func openTestOutbox(t *testing.T) (*Outbox, *[]string) {
 	said := new([]string)
-	s := openOutbox(outboxConfig{
-		Dir: t.TempDir(), Limits: spool.Options{MaxBytes: 1 << 20, MaxAge: time.Hour, Now: time.Now}, Tasks: newTasks(t.Context()),
+	s := Open(Config{
+		Dir: t.TempDir(), Limits: spool.Options{MaxBytes: 1 << 20, MaxAge: time.Hour, Now: time.Now}, Tasks: tasks.New(t.Context()),
 		Notify:       func(text string) { *said = append(*said, text) },
 		DrainedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "drained"}, []string{"result"}),
 	})
-	s.Tasks.end() // otherwise they would deliver what a test appends
-	s.Tasks.wait()
-	s.Tasks = newTasks(t.Context())
-	t.Cleanup(func() { s.close() })
+	s.Tasks.End() // otherwise they would deliver what a test appends
+	s.Tasks.Wait()
+	s.Tasks = tasks.New(t.Context())
+	t.Cleanup(func() { s.Close() })
 	return s, said
 }
 
@@ -32,7 +33,7 @@ func openTestOutbox(t *testing.T) (*store, *[]string) {
 func TestSettleInOrder(t *testing.T) {
 	t.Parallel()
 	s, _ := openTestOutbox(t)
-	q, err := s.opened().Queue("@dlq.orders")
+	q, err := s.Spool().Queue("@dlq.orders")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,12 +46,12 @@ func TestSettleInOrder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, down := &drainer{store: s, queue: q}, errors.New("down")
-	outcomes := []outcome{{result: drainDelivered}, {err: down}, {drainRefused, errTopicLimit}}
+	d, down := &drainer{Outbox: s, queue: q}, errors.New("down")
+	outcomes := []outcome{{result: Delivered}, {err: down}, {Refused, errTopicLimit}}
 	if n, err := d.settle(entries, outcomes); n != 1 || !errors.Is(err, down) {
 		t.Fatalf("%d settled, %v", n, err)
 	}
-	if refused := testutil.ToFloat64(s.DrainedTotal.WithLabelValues(drainRefused)); refused != 0 || q.Waiting() != 2 {
+	if refused := testutil.ToFloat64(s.DrainedTotal.WithLabelValues(Refused)); refused != 0 || q.Waiting() != 2 {
 		t.Errorf("%v refused, %d wait", refused, q.Waiting())
 	}
 }
@@ -59,11 +60,11 @@ func TestSettleInOrder(t *testing.T) {
 func TestDrainReportsEachCause(t *testing.T) {
 	t.Parallel()
 	s, said := openTestOutbox(t)
-	q, err := s.opened().Queue("@dlq.orders")
+	q, err := s.Spool().Queue("@dlq.orders")
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &drainer{store: s, queue: q}
+	d := &drainer{Outbox: s, queue: q}
 	first, second := errors.New("no answer"), errors.New("no room")
 	for _, err := range []error{first, first, second, first, second, nil, nil, second} {
 		d.say(err)

@@ -1,12 +1,12 @@
-package dlq
+package outbox
 
 import (
 	"crypto/sha256"
 	"fmt"
 )
 
-// shorten cuts a name to a length. A hash at its end keeps different names apart.
-func shorten(name string, length int) string {
+// Shorten cuts a name to a length. A hash at its end keeps different names apart.
+func Shorten(name string, length int) string {
 	if len(name) <= length {
 		return name
 	}

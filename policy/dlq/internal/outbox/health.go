@@ -1,4 +1,4 @@
-package dlq
+package outbox
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
 )
 
@@ -22,7 +23,7 @@ func (e *spoolError) Error() string {
 	if e.topic == nil {
 		return e.spool.Error()
 	}
-	return cause(e.topic) + "; " + e.spool.Error()
+	return notices.Cause(e.topic) + "; " + e.spool.Error()
 }
 
 // Summary implements notices.Summariser.
@@ -32,7 +33,7 @@ func (e *spoolError) Summary() string { return e.Error() }
 func (e *spoolError) Unwrap() []error { return []error{e.topic, e.spool} }
 
 // failed reports an error from writing so many bytes, and returns it in words for the audit log.
-func (s *store) failed(err error, bytes int) error {
+func (s *Outbox) failed(err error, bytes int) error {
 	errno, disk := errors.AsType[syscall.Errno](err)
 	switch {
 	case errors.Is(err, context.Canceled), errors.Is(err, spool.ErrClosed):
@@ -44,27 +45,27 @@ func (s *store) failed(err error, bytes int) error {
 	case disk:
 		err = fmt.Errorf("the disk of the spool cannot be written: %w", errno)
 	}
-	s.Notices.say(fmt.Sprintf("the spool in %s takes no dead letters: %v", s.Dir, err), time.Minute)
+	s.Notices.Say(fmt.Sprintf("the spool in %s takes no dead letters: %v", s.Dir, err), time.Minute)
 	if disk && !s.diskFailed.Swap(true) {
-		s.Tasks.run(func() { s.awaitDisk(min(max(bytes, minProbe), spoolPiece)) })
+		s.Tasks.Run(func() { s.awaitDisk(min(max(bytes, minProbe), PieceSize)) })
 	}
 	return err
 }
 
-// usable reports whether the spool can take dead letters, as far as its files are concerned.
-func (s *store) usable() bool {
-	opened := s.opened()
+// Usable reports whether the spool can take dead letters, as far as its files are concerned.
+func (s *Outbox) Usable() bool {
+	opened := s.Spool()
 	return opened != nil && opened.Problem() == nil && !s.diskFailed.Load()
 }
 
 // watch repairs the spool if somebody removes, replaces or changes its files. A write notices that, too, but waiting
 // dead letters must not depend on the next Reject.
-func (s *store) watch(opened *spool.Store) {
+func (s *Outbox) watch(opened *spool.Store) {
 	broken := false
-	for s.Tasks.sleep(spoolRetry) {
+	for s.Tasks.Sleep(spoolRetry) {
 		if err := opened.Repair(); err != nil {
 			broken = true
-			s.Notices.say(fmt.Sprintf("the spool in %s takes no dead letters: %v. "+
+			s.Notices.Say(fmt.Sprintf("the spool in %s takes no dead letters: %v. "+
 				"Those that wait are still delivered, but may be lost if ackproxy stops", s.Dir, err), time.Minute)
 			continue
 		}
@@ -79,7 +80,7 @@ func (s *store) watch(opened *spool.Store) {
 }
 
 // reportDamage reports each damaged part of the spool once.
-func (s *store) reportDamage(opened *spool.Store) {
+func (s *Outbox) reportDamage(opened *spool.Store) {
 	for _, d := range opened.Damaged() {
 		if s.reported[d] {
 			continue
@@ -98,12 +99,12 @@ func (s *store) reportDamage(opened *spool.Store) {
 const minProbe = 64 << 10
 
 // awaitDisk tries to write a file until that works. No dead letter may need the spool for a long time.
-func (s *store) awaitDisk(bytes int) {
+func (s *Outbox) awaitDisk(bytes int) {
 	path := filepath.Join(s.Dir, "probe")
-	for s.Tasks.sleep(spoolRetry) {
+	for s.Tasks.Sleep(spoolRetry) {
 		if errors.Join(writeSynced(path, make([]byte, bytes)), os.Remove(path)) == nil {
 			s.diskFailed.Store(false)
-			s.Notices.say("the disk of the spool can be written again", time.Minute)
+			s.Notices.Say("the disk of the spool can be written again", time.Minute)
 			return
 		}
 	}

@@ -1,4 +1,4 @@
-package dlq
+package outbox
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/produce"
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
@@ -25,34 +26,34 @@ const (
 
 // Results for a dead letter from the spool, as labels of drained_total.
 const (
-	drainDelivered = "delivered"
-	drainBare      = "without_payload"
-	drainRefused   = "refused"
+	Delivered      = "delivered"
+	WithoutPayload = "without_payload"
+	Refused        = "refused"
 )
 
 // maxCauses limits how many causes of one outage are reported. Some error texts contain a file name or a port, and are
 // different each time.
 const maxCauses = 20
 
-// errLarge is the reason why a dead letter is not produced at all.
-var errLarge = errors.New("larger than max_record")
+// ErrTooLarge is the reason why a dead letter is not produced at all.
+var ErrTooLarge = errors.New("larger than max_record")
 
 // errTopicLimit is the reason why a broker refuses a dead letter that max_record allows.
 var errTopicLimit = errors.New("larger than max.message.bytes of the dead-letter topic, which you can raise")
 
 // drain starts to deliver the dead letters of a queue, unless that is already under way.
-func (s *store) drain(q *spool.Queue) {
+func (s *Outbox) drain(q *spool.Queue) {
 	if IsRefused(q.Name()) {
 		return
 	}
 	if _, goesOn := s.draining.LoadOrStore(q.Name(), true); !goesOn {
-		s.Tasks.run((&drainer{store: s, queue: q}).run)
+		s.Tasks.Run((&drainer{Outbox: s, queue: q}).run)
 	}
 }
 
 // drainer delivers the dead letters of one queue, in order.
 type drainer struct {
-	*store
+	*Outbox
 	queue *spool.Queue
 	done  []attempt       // for the first dead letters in the queue
 	said  map[string]bool // causes of the current outage that were reported; nil: no outage
@@ -103,7 +104,7 @@ func (d *drainer) target() string { return strings.TrimPrefix(d.queue.Name(), "@
 func (d *drainer) say(err error) {
 	switch {
 	case err != nil && d.Tasks.Context().Err() == nil:
-		why := cause(err)
+		why := notices.Cause(err)
 		if d.said[why] || len(d.said) >= maxCauses {
 			return
 		}
@@ -169,7 +170,7 @@ func (d *drainer) settle(entries []spool.Entry, outcomes []outcome) (int, error)
 	var err error
 	for n < len(entries) {
 		o := outcomes[n]
-		if o.result == drainRefused {
+		if o.result == Refused {
 			o.err = d.setAside(ctx, entries[n], o.err)
 		}
 		if err = o.err; err != nil {
@@ -189,7 +190,7 @@ func (d *drainer) deliver(ctx context.Context, e spool.Entry, done func(outcome)
 		return
 	}
 	if err != nil {
-		done(outcome{drainRefused, err})
+		done(outcome{Refused, err})
 		return
 	}
 	s := d.Senders[r.Cluster]
@@ -203,17 +204,17 @@ func (d *drainer) deliver(ctx context.Context, e spool.Entry, done func(outcome)
 		}
 		switch {
 		case errors.Is(err, kerr.MessageTooLarge) && stripped:
-			done(outcome{drainRefused, fmt.Errorf("even without its payload %w", d.limit(&r))})
+			done(outcome{Refused, fmt.Errorf("even without its payload %w", d.limit(&r))})
 		case errors.Is(err, kerr.MessageTooLarge):
-			done(outcome{drainRefused, d.limit(&r)})
+			done(outcome{Refused, d.limit(&r)})
 		case produce.Refused(err):
-			done(outcome{drainRefused, err})
+			done(outcome{Refused, err})
 		case err != nil:
 			done(outcome{err: err})
 		case stripped:
-			done(outcome{result: drainBare})
+			done(outcome{result: WithoutPayload})
 		default:
-			done(outcome{result: drainDelivered})
+			done(outcome{result: Delivered})
 		}
 	})
 }
@@ -222,20 +223,20 @@ func (d *drainer) deliver(ctx context.Context, e spool.Entry, done func(outcome)
 // spooled, otherwise the limit of the topic.
 func (d *drainer) limit(r *letter.Record) error {
 	if int64(r.Size()) > d.MaxRecord {
-		return errLarge
+		return ErrTooLarge
 	}
 	return errTopicLimit
 }
 
 // setAside moves an entry that no topic will ever accept to a queue that is not delivered.
 func (d *drainer) setAside(ctx context.Context, e spool.Entry, why error) error {
-	q, err := d.opened().Queue(shorten(d.queue.Name(), maxQueueName) + refusedQueue)
+	q, err := d.Spool().Queue(Shorten(d.queue.Name(), maxQueueName) + refusedQueue)
 	if err == nil {
 		err = q.Move(ctx, e)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot set aside a dead letter that no topic accepts: %w", err)
 	}
-	d.Notify(fmt.Sprintf("no topic accepts a dead letter for %s, so it stays in the spool: %s", d.target(), cause(why)))
+	d.Notify(fmt.Sprintf("no topic accepts a dead letter for %s, so it stays in the spool: %s", d.target(), notices.Cause(why)))
 	return nil
 }

@@ -1,4 +1,4 @@
-package dlq
+package groups
 
 import (
 	"cmp"
@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 )
 
 // Settings of brokers, groups and topics (KIP-932, KIP-1191, KIP-1240).
@@ -37,8 +38,8 @@ const (
 	defaultPrefix = "dlq."
 )
 
-// brokerQueue is the dead-letter queue that the broker has for a group (KIP-1191).
-type brokerQueue struct {
+// BrokerQueue is the dead-letter queue that the broker has for a group (KIP-1191).
+type BrokerQueue struct {
 	topic   string // empty: not set
 	problem string // why the broker writes no dead letters although the queue is set; brokers accept such settings without an error
 	why     string // the same as a metric label
@@ -55,14 +56,14 @@ const (
 	whyUnseen  = "not_seen"
 )
 
-// works reports whether the broker writes the group's dead letters for records from the topic source.
-func (q *brokerQueue) works(source string) bool {
-	return q.topic != "" && q.fails(source) == ""
+// Works reports whether the broker writes the group's dead letters for records from the topic source.
+func (q *BrokerQueue) Works(source string) bool {
+	return q.topic != "" && q.Problem(source) == ""
 }
 
-// fails returns why the broker's queue does not work, as a metric label. It is empty if the queue works, or if there is
+// Problem returns why the broker's queue does not work, as a metric label. It is empty if the queue works, or if there is
 // none.
-func (q *brokerQueue) fails(source string) string {
+func (q *BrokerQueue) Problem(source string) string {
 	switch {
 	case q.topic == "" || q.why != "":
 		return q.why
@@ -73,7 +74,7 @@ func (q *brokerQueue) fails(source string) string {
 }
 
 // state describes the queue for an operator.
-func (q *brokerQueue) state() string {
+func (q *BrokerQueue) state() string {
 	switch {
 	case q.topic == "":
 		return "the broker has no dead-letter queue for it"
@@ -87,8 +88,8 @@ func (q *brokerQueue) state() string {
 type brokers struct{ client *kgo.Client }
 
 // settings reads the settings that apply to a group. After an error, g may be partly updated.
-func (b brokers) settings(ctx context.Context, g *group) error {
-	own, ownErr := kafkaclient.Configs(ctx, b.client, kmsg.ConfigResourceTypeGroupConfig, g.name)
+func (b brokers) settings(ctx context.Context, g *Settings) error {
+	own, ownErr := kafkaclient.Configs(ctx, b.client, kmsg.ConfigResourceTypeGroupConfig, g.Name)
 	if ownErr != nil && (g.exact || !errors.Is(ownErr, kerr.GroupAuthorizationFailed)) {
 		return ownErr
 	}
@@ -102,19 +103,19 @@ func (b brokers) settings(ctx context.Context, g *group) error {
 		return err
 	}
 	limit := applied(own[keyGroupLimit], broker[keyBrokerLimit], broker[keyMinLimit], broker[keyMaxLimit])
-	g.read, g.denied = true, cmp.Or(ownErr, err)
-	if g.exact = limit > 0 && g.denied == nil; limit > 0 && (ownErr == nil || limit < g.limit) {
-		g.limit, g.stated = limit, true
+	g.FromBroker, g.denied = true, cmp.Or(ownErr, err)
+	if g.exact = limit > 0 && g.denied == nil; limit > 0 && (ownErr == nil || limit < g.Limit) {
+		g.Limit, g.stated = limit, true
 	}
 	if ms := applied(own[keyGroupLock], broker[keyBrokerLock], broker[keyMinLock], broker[keyMaxLock]); ms > 0 {
-		g.lock = time.Duration(ms) * time.Millisecond
+		g.Lock = time.Duration(ms) * time.Millisecond
 	}
-	g.own = brokerQueue{topic: own[keyQueueTopic]}
-	if g.own.topic != "" {
-		g.own.why, g.own.problem = b.queueProblem(ctx, g.own.topic, broker)
+	g.BrokerQueue = BrokerQueue{topic: own[keyQueueTopic]}
+	if g.BrokerQueue.topic != "" {
+		g.BrokerQueue.why, g.BrokerQueue.problem = b.queueProblem(ctx, g.BrokerQueue.topic, broker)
 	}
-	if g.own.topic != "" && g.own.why == "" && !strings.EqualFold(own[keyQueueCopy], "true") {
-		g.own.why, g.own.problem = whyNoCopy, "its dead letters have no key and no value without "+keyQueueCopy+"=true"
+	if g.BrokerQueue.topic != "" && g.BrokerQueue.why == "" && !strings.EqualFold(own[keyQueueCopy], "true") {
+		g.BrokerQueue.why, g.BrokerQueue.problem = whyNoCopy, "its dead letters have no key and no value without "+keyQueueCopy+"=true"
 	}
 	return nil
 }
@@ -140,7 +141,7 @@ func applied(own, standard, lowest, highest string) int {
 func (b brokers) queueProblem(ctx context.Context, topic string, broker map[string]string) (why, problem string) {
 	level, err := b.shareVersion(ctx)
 	if err != nil {
-		return whyUnseen, cause(err)
+		return whyUnseen, notices.Cause(err)
 	}
 	prefix, known := broker[keyQueuePrefix]
 	if !known {
@@ -159,7 +160,7 @@ func (b brokers) queueProblem(ctx context.Context, topic string, broker map[stri
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return whyNoTopic, "there is no such topic"
 	case err != nil:
-		return whyUnseen, cause(err)
+		return whyUnseen, notices.Cause(err)
 	case settings[keyQueueAllow] != "true":
 		return whyNoFlag, "the topic does not have " + keyQueueAllow + "=true"
 	}

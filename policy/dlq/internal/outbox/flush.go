@@ -1,4 +1,4 @@
-package dlq
+package outbox
 
 import (
 	"slices"
@@ -11,24 +11,24 @@ import (
 const flushPause = 500 * time.Millisecond
 
 // Hurry shortens the pauses between attempts, because the process is about to end.
-func (s *store) Hurry() {
+func (s *Outbox) Hurry() {
 	if s != nil {
 		s.flushing.Store(true)
 	}
 }
 
-// deliverable reports whether the spool has dead letters that a topic may still accept.
-func (s *store) deliverable() bool {
-	opened := s.opened()
+// Deliverable reports whether the spool has dead letters that a topic may still accept.
+func (s *Outbox) Deliverable() bool {
+	opened := s.Spool()
 	return opened != nil && slices.ContainsFunc(opened.Queues(), func(q *spool.Queue) bool {
 		return q.Waiting() > 0 && !IsRefused(q.Name())
 	})
 }
 
 // pause waits between two attempts to deliver a queue. Hurry shortens it.
-func (s *store) pause(d time.Duration) {
+func (s *Outbox) pause(d time.Duration) {
 	for ; d > 0; d -= flushPause {
-		if !s.Tasks.sleep(min(d, flushPause)) || s.flushing.Load() {
+		if !s.Tasks.Sleep(min(d, flushPause)) || s.flushing.Load() {
 			return
 		}
 	}

@@ -1,4 +1,4 @@
-package dlq
+package groups
 
 import (
 	"testing"
@@ -12,8 +12,8 @@ func TestSharedLimits(t *testing.T) {
 	limits := &policy.DeliveryLimits{Default: 7, Groups: map[string]int{"set": 9}}
 	limits.Delivered(&policy.Delivery{Group: "seen", Acquired: []policy.Acquisition{{DeliveryCount: 8}}})
 	for own, want := range map[int][3]int{5: {7, 9, 8}, 7: {7, 9, 8}, 3: {3, 9, 3}} {
-		g := newGroups(groupsConfig{DeliveryLimit: own, Limits: limits})
-		if got := [3]int{g.known("other").limit, g.known("set").limit, g.claimed("seen").limit}; got != want {
+		g := NewCache(Config{DeliveryLimit: own, Limits: limits})
+		if got := [3]int{g.Current("other").Limit, g.Current("set").Limit, g.Peek("seen").Limit}; got != want {
 			t.Errorf("group.delivery_limit %d: %v, want %v", own, got, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package dlq
+package outbox
 
 import (
 	"context"
@@ -12,6 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/tasks"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/memory"
 	"github.com/ackproxy/ackproxy/policy/dlq/produce"
@@ -20,7 +22,7 @@ import (
 
 const (
 	spoolRetry   = time.Second // between two attempts to open the spool, and between two checks of its files
-	spoolPiece   = 1 << 20     // bytes that are written to the spool at a time; on a slow disk, some dead letters of a request are then saved in time
+	PieceSize    = 1 << 20     // bytes that are written to the spool at a time; on a slow disk, some dead letters of a request are then saved in time
 	refusedQueue = "!refused"  // suffix of queues with dead letters that their topic will never accept
 )
 
@@ -28,25 +30,25 @@ const (
 const maxQueueName = 240
 
 // queueName returns the name of the queue for a destination. Names of clusters and topics cannot contain @.
-func (s *store) queueName(l *letter.Record) string {
-	return shorten(s.destinations.queues(l.Cluster)+"@"+l.Topic, maxQueueName)
+func (s *Outbox) queueName(l *letter.Record) string {
+	return Shorten(s.destinations.queues(l.Cluster)+"@"+l.Topic, maxQueueName)
 }
 
 // IsRefused reports whether a queue has the dead letters that their topic will never accept.
 func IsRefused(queue string) bool { return strings.HasSuffix(queue, refusedQueue) }
 
-// outboxConfig configures an Outbox.
-type outboxConfig struct {
+// Config configures an Outbox.
+type Config struct {
 	Dir       string
 	Limits    spool.Options              // only MaxBytes, MaxAge and Now
 	Senders   map[string]*produce.Sender // by name of the cluster
 	Bootstrap map[string][]string        // likewise
 	MaxRecord int64
 	Memory    *memory.Room // for dead letters that are read back
-	Tasks     *tasks
+	Tasks     *tasks.Group
 
 	Notify    func(string)
-	Notices   *notifier
+	Notices   *notices.Limiter
 	Delivered func(r *letter.Record, stripped bool) // a dead letter has reached its topic, perhaps without its payload
 	Lost      func(policy.DeadLetterReport)         // dead letters are gone from the spool
 
@@ -55,9 +57,9 @@ type outboxConfig struct {
 	LostTotal    prometheus.Counter
 }
 
-// store keeps dead letters in a spool, and delivers them from there. A nil Outbox has no spool.
-type store struct {
-	outboxConfig
+// Outbox keeps dead letters in a spool, and delivers them from there. A nil Outbox has no spool.
+type Outbox struct {
+	Config
 
 	destinations *destinations // set before spool
 	unchecked    sync.Map      // names of the queues that an earlier process has left, until their cluster is confirmed
@@ -69,17 +71,17 @@ type store struct {
 	draining sync.Map                    // names of the queues that are being delivered
 }
 
-// openOutbox opens the spool, and delivers what an earlier process has left. If the spool cannot be opened, it tries again in
+// Open opens the spool, and delivers what an earlier process has left. If the spool cannot be opened, it tries again in
 // the background.
-func openOutbox(c outboxConfig) *store {
-	s := &store{outboxConfig: c}
+func Open(c Config) *Outbox {
+	s := &Outbox{Config: c}
 	err := s.tryOpen()
 	if err == nil {
 		return s
 	}
 	s.Notify("no spool for now: " + err.Error())
-	s.Tasks.run(func() {
-		for s.Tasks.sleep(spoolRetry) {
+	s.Tasks.Run(func() {
+		for s.Tasks.Sleep(spoolRetry) {
 			if s.tryOpen() == nil {
 				s.Notify("the spool is open")
 				return
@@ -89,7 +91,7 @@ func openOutbox(c outboxConfig) *store {
 	return s
 }
 
-func (s *store) tryOpen() error {
+func (s *Outbox) tryOpen() error {
 	options := s.Limits
 	options.Aside = refusedQueue
 	options.Notify = s.Notify
@@ -107,7 +109,7 @@ func (s *store) tryOpen() error {
 	s.destinations = destinations
 	s.saveDestinations(opened)
 	for name := range s.Bootstrap {
-		s.Tasks.run(func() { s.identify(opened, name) })
+		s.Tasks.Run(func() { s.identify(opened, name) })
 	}
 	s.reportDamage(opened)
 	for _, q := range opened.Queues() {
@@ -115,11 +117,11 @@ func (s *store) tryOpen() error {
 	}
 	s.spool.Store(opened)
 	s.drainAll(opened)
-	s.Tasks.run(func() { s.watch(opened) })
+	s.Tasks.Run(func() { s.watch(opened) })
 	return nil
 }
 
-func (s *store) drainAll(opened *spool.Store) {
+func (s *Outbox) drainAll(opened *spool.Store) {
 	for _, q := range opened.Queues() {
 		if q.Waiting() > 0 {
 			s.drain(q)
@@ -127,26 +129,26 @@ func (s *store) drainAll(opened *spool.Store) {
 	}
 }
 
-// opened returns the spool, or nil if there is none or if it is not open yet.
-func (s *store) opened() *spool.Store {
+// Spool returns the spool, or nil if there is none or if it is not open yet.
+func (s *Outbox) Spool() *spool.Store {
 	if s == nil {
 		return nil
 	}
 	return s.spool.Load()
 }
 
-// close closes the spool, which keeps its content. Call it after the tasks have ended.
-func (s *store) close() error {
-	if opened := s.opened(); opened != nil {
+// Close closes the spool, which keeps its content. Call it after the tasks have ended.
+func (s *Outbox) Close() error {
+	if opened := s.Spool(); opened != nil {
 		return opened.Close()
 	}
 	return nil
 }
 
-// backlog reports whether earlier dead letters for the same topic wait in the spool. New ones then go there as well.
+// HasBacklog reports whether earlier dead letters for the same topic wait in the spool. New ones then go there as well.
 // That keeps the order, and no request waits for a topic that accepts nothing.
-func (s *store) backlog(l *letter.Record) bool {
-	opened := s.opened()
+func (s *Outbox) HasBacklog(l *letter.Record) bool {
+	opened := s.Spool()
 	return opened != nil && opened.Waiting(s.queueName(l))
 }
 
@@ -160,9 +162,9 @@ type Letter struct {
 	Done func(error)
 }
 
-// save writes dead letters to the spool, grouped by topic.
-func (s *store) save(ctx context.Context, letters []Letter) {
-	if s.opened() == nil {
+// Save writes dead letters to the spool, grouped by topic.
+func (s *Outbox) Save(ctx context.Context, letters []Letter) {
+	if s.Spool() == nil {
 		for _, l := range letters {
 			l.Done(&spoolError{l.Failed, errSpoolClosed})
 		}
@@ -198,7 +200,7 @@ func piece(letters []*Letter) int {
 	bytes := 0
 	for n, l := range letters {
 		bytes += l.Record.Size()
-		if bytes > spoolPiece {
+		if bytes > PieceSize {
 			return max(n, 1)
 		}
 	}
@@ -206,8 +208,8 @@ func piece(letters []*Letter) int {
 }
 
 // write writes some dead letters for one topic. It writes all or none.
-func (s *store) write(ctx context.Context, queue string, letters []*Letter) error {
-	q, err := s.opened().Queue(queue)
+func (s *Outbox) write(ctx context.Context, queue string, letters []*Letter) error {
+	q, err := s.Spool().Queue(queue)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package dlq
+package notices
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 // Summariser is an error that has its own short text.
 type Summariser interface{ Summary() string }
 
-// cause returns a short text for an error, for notices and the audit log.
-func cause(err error) string {
+// Cause returns a short text for an error, for notices and the audit log.
+func Cause(err error) string {
 	var coded *kerr.Error
 	var missing *produce.NotMadeError
 	var summarised Summariser
@@ -24,16 +24,16 @@ func cause(err error) string {
 	case errors.As(err, &summarised):
 		return summarised.Summary()
 	case errors.As(err, &missing):
-		return cause(missing.Err) + ", and the topic could not be made: " + cause(missing.Why)
+		return Cause(missing.Err) + ", and the topic could not be made: " + Cause(missing.Why)
 	case errors.As(err, &coded):
 		return coded.Message
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, kgo.ErrRecordTimeout):
 		return "no answer in time"
-	case hungUp(err):
+	case HungUp(err):
 		return "the broker closed the connection"
 	}
 	return err.Error()
 }
 
-// hungUp reports whether a broker has closed the connection.
-func hungUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) }
+// HungUp reports whether a broker has closed the connection.
+func HungUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) }
