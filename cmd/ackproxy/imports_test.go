@@ -22,42 +22,65 @@ var importRules = []struct{ why, from, to, except string }{
 	{"text does not know the page", `@render`, `@live`, ``},
 	{"rules and sources meet only in render and live", `internal/inspect/(story|source)(/.*)?`, `internal/inspect/(story|source)(/.*)?`, ``},
 	{"nothing that forwards reads the log", `codec|(proxy|policy|plugins|internal/auditformat)(/.*)?`, `internal/inspect/.*`, ``},
+	{"the relay knows no Kafka", `proxy/internal/relay`, `.*codec|.*franz-go.*|(policy|internal|plugins)(/.*)?`, ``},
 	{"formats use only the standard library", `codec|policy/audit/event`, `.*`, ``},
 }
 
-// auditParts lists the parts of the audit's writer, each with the other parts that it may import.
-var auditParts = map[string]string{
-	"fair":      ``,
-	"tally":     ``,
-	"record":    `tally`,
-	"join":      `record`,
-	"line":      `join|record|tally`,
-	"meter":     `join|record`,
-	"journal":   `record|fair|tally`,
-	"stream":    `journal|record|fair|tally`,
-	"sink":      `stream`,
-	"sequencer": `stream|journal|meter|line|join|record|tally`,
+// layers lists the parts below an internal directory, each with the other parts that it may import. No part imports the
+// package that assembles them.
+var layers = map[string]map[string]string{
+	"policy/audit": {
+		"fair":      ``,
+		"tally":     ``,
+		"record":    `tally`,
+		"join":      `record`,
+		"line":      `join|record|tally`,
+		"meter":     `join|record`,
+		"journal":   `record|fair|tally`,
+		"stream":    `journal|record|fair|tally`,
+		"sink":      `stream`,
+		"sequencer": `stream|journal|meter|line|join|record|tally`,
+	},
+	"policy/dlq": {
+		"history": ``,
+		"tasks":   ``,
+		"notices": ``,
+		"groups":  `tasks|notices`,
+		"outbox":  `tasks|notices`,
+	},
+	"proxy": {
+		"relay":     ``,
+		"leases":    ``,
+		"apierror":  ``,
+		"frametest": ``,
+		"frames":    `relay|leases`,
+		"admission": `relay|frames`,
+		"topology":  `relay|frames`,
+	},
 }
 
-func TestImportsOfTheAuditWriter(t *testing.T) {
+func TestLayers(t *testing.T) {
 	t.Parallel()
-	const below = "policy/audit/internal/"
-	found := 0
-	for from, all := range productImports(t) {
-		part, ok := strings.CutPrefix(from, below)
-		if !ok {
-			continue
-		}
-		found++
-		for to := range all {
-			other, ok := strings.CutPrefix(to, below)
-			if to == "policy/audit" || ok && !matches(auditParts[part], other) {
-				t.Errorf("%s imports %s", from, to)
+	imports := productImports(t)
+	for top, parts := range layers {
+		below := top + "/internal/"
+		found := 0
+		for from, all := range imports {
+			part, ok := strings.CutPrefix(from, below)
+			if !ok {
+				continue
+			}
+			found++
+			for to := range all {
+				other, ok := strings.CutPrefix(to, below)
+				if to == top || ok && !matches(parts[part], other) {
+					t.Errorf("%s imports %s", from, to)
+				}
 			}
 		}
-	}
-	if found != len(auditParts) {
-		t.Errorf("the writer has %d parts, and %d are listed", found, len(auditParts))
+		if found != len(parts) {
+			t.Errorf("%s has %d parts, and %d are listed", top, found, len(parts))
+		}
 	}
 }
 

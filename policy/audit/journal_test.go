@@ -100,9 +100,11 @@ func TestNothingIsJournalled(t *testing.T) {
 	t.Parallel()
 	for _, cfg := range []Config{{Sinks: []Sink{{Type: None}}}, {Sinks: []Sink{{Type: Writer, W: io.Discard}}, Journal: Journal{Intents: IntentsOff}}} {
 		cfg.StateDir, cfg.Digest.Every = t.TempDir(), time.Minute
-		a := opened(t, cfg)
-		intend(a, accept(t, 1))
-		stop(t, a)
+		synctest.Test(t, func(t *testing.T) { // by a real clock, the sink of a busy machine falls behind, and gets a backlog
+			a := opened(t, cfg)
+			intend(a, accept(t, 1))
+			stop(t, a)
+		})
 		if files, _ := os.ReadDir(cfg.StateDir); len(files) > 0 {
 			t.Errorf("%v: %v", cfg.Sinks, files)
 		}

@@ -1,3 +1,4 @@
+// Package notices has the short texts for errors that operators and the audit log get, and limits how often one is repeated.
 package notices
 
 import (

@@ -78,7 +78,7 @@ var entrySeed = maphash.MakeSeed()
 func (d *drainer) run() {
 	pause := drainPause
 	for d.Tasks.Context().Err() == nil {
-		n, err := d.some()
+		n, err := d.deliverBatch()
 		switch {
 		case err != nil:
 			d.say(err)
@@ -119,8 +119,8 @@ func (d *drainer) say(err error) {
 	}
 }
 
-// some delivers a few dead letters, and returns how many left the queue.
-func (d *drainer) some() (int, error) {
+// deliverBatch delivers a few dead letters, and returns how many left the queue.
+func (d *drainer) deliverBatch() (int, error) {
 	if _, unchecked := d.unchecked.Load(d.queue.Name()); unchecked {
 		if err := d.checkDestination(d.queue.Name()); err != nil {
 			return 0, err
@@ -152,7 +152,7 @@ func (d *drainer) some() (int, error) {
 		}
 	}
 	sent.Wait()
-	n, err := d.settle(entries, outcomes)
+	n, err := d.remove(entries, outcomes)
 	d.done = nil
 	for i := n; i < len(entries); i++ {
 		d.done = append(d.done, attempt{outcomes[i], maphash.Bytes(entrySeed, entries[i].Data)})
@@ -160,10 +160,10 @@ func (d *drainer) some() (int, error) {
 	return n, err
 }
 
-// settle removes the dead letters before the first one that must be tried again, and returns how many. Dead letters
+// remove removes the dead letters before the first one that must be tried again, and returns how many. Dead letters
 // that no topic accepts are set aside here, in order. If one were set aside earlier, although one before it must be
 // tried again, it would be set aside again with each attempt.
-func (d *drainer) settle(entries []spool.Entry, outcomes []outcome) (int, error) {
+func (d *drainer) remove(entries []spool.Entry, outcomes []outcome) (int, error) {
 	ctx, cancel := context.WithTimeout(d.Tasks.Context(), drainTimeout)
 	defer cancel()
 	n := 0

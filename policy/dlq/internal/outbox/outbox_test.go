@@ -28,9 +28,9 @@ func openTestOutbox(t *testing.T) (*Outbox, *[]string) {
 	return s, said
 }
 
-// TestSettleInOrder: a dead letter is set aside only after those before it are done. Otherwise it would be set aside
+// TestSetAsideInOrder: a dead letter is set aside only after those before it are done. Otherwise it would be set aside
 // again with each attempt.
-func TestSettleInOrder(t *testing.T) {
+func TestSetAsideInOrder(t *testing.T) {
 	t.Parallel()
 	s, _ := openTestOutbox(t)
 	q, err := s.Spool().Queue("@dlq.orders")
@@ -48,8 +48,8 @@ func TestSettleInOrder(t *testing.T) {
 	}
 	d, down := &drainer{Outbox: s, queue: q}, errors.New("down")
 	outcomes := []outcome{{result: Delivered}, {err: down}, {Refused, errTopicLimit}}
-	if n, err := d.settle(entries, outcomes); n != 1 || !errors.Is(err, down) {
-		t.Fatalf("%d settled, %v", n, err)
+	if n, err := d.remove(entries, outcomes); n != 1 || !errors.Is(err, down) {
+		t.Fatalf("%d removed, %v", n, err)
 	}
 	if refused := testutil.ToFloat64(s.DrainedTotal.WithLabelValues(Refused)); refused != 0 || q.Waiting() != 2 {
 		t.Errorf("%v refused, %d wait", refused, q.Waiting())

@@ -1,3 +1,4 @@
+// Package tasks owns the goroutines of a policy, so that closing the policy ends them and waits for them.
 package tasks
 
 import (
@@ -6,7 +7,7 @@ import (
 	"time"
 )
 
-// Group are the goroutines of a policy. They end when the policy is closed.
+// Group has the goroutines of a policy. They end when the policy is closed.
 type Group struct {
 	ctx     context.Context // canceled by End
 	cancel  context.CancelFunc
