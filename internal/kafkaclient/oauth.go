@@ -18,8 +18,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
-// ErrToken means that the token endpoint gave no token.
-var ErrToken = errors.New("sasl.token_url gives no token")
+// ErrToken means that the token endpoint or IAM gave no token. Its text follows the name of that source.
+var ErrToken = errors.New("gives no token")
 
 // oauth returns the OAUTHBEARER login. It contacts no server.
 func (s *SASL) oauth() (sasl.Mechanism, error) {
@@ -45,6 +45,9 @@ func (s *SASL) oauth() (sasl.Mechanism, error) {
 }
 
 func (s *SASL) tokenSource() (oauth2.TokenSource, error) {
+	if s.AWSRegion != "" {
+		return newIAMTokens(s.AWSRegion)
+	}
 	if s.TokenURL == "" {
 		_, err := tokenFile(s.TokenFile).Token()
 		return tokenFile(s.TokenFile), err
@@ -98,10 +101,10 @@ func (e tokenEndpoint) Token() (*oauth2.Token, error) {
 	defer cancel()
 	token, err := c.Token(ctx)
 	if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok { // its text has the whole body, which may repeat the secret
-		return nil, fmt.Errorf("%w: status %d, error %.60q", ErrToken, refused.Response.StatusCode, refused.ErrorCode)
+		return nil, fmt.Errorf("sasl.token_url %w: status %d, error %.60q", ErrToken, refused.Response.StatusCode, refused.ErrorCode)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %v", ErrToken, err) // not wrapped: it would pass for an error of the broker's connection
+		return nil, fmt.Errorf("sasl.token_url %w: %v", ErrToken, err) // not wrapped: it would pass for an error of the broker's connection
 	}
 	if token.Expiry.IsZero() { // without expires_in, the library would keep the token for ever
 		token.Expiry = time.Now()

@@ -56,6 +56,8 @@ func TestLoginMistakes(t *testing.T) {
 		`{mechanism: OAUTHBEARER, token_url: "https://x", client_id: a}`:   "client_secret_file: is missing",
 		`{mechanism: OAUTHBEARER, token_url: "https://x", token_file: a}`:  "token_file: is not used",
 		`{mechanism: PLAIN, username: a, password_file: b, token_file: c}`: "token_file: is not used",
+		`{mechanism: PLAIN, username: a, password_file: b, aws_region: c}`: "aws_region: is not used",
+		`{mechanism: OAUTHBEARER, aws_region: eu-west-1, token_file: c}`:   "token_file: is not used",
 	} {
 		if _, m := settings.Read[SASL]([]byte(text)); !strings.Contains(fmt.Sprint(m.Err()), want) {
 			t.Errorf("%s: %v", text, m.Err())

@@ -26,6 +26,7 @@ type SASL struct {
 	Scope            string `yaml:"scope" help:"scopes to ask token_url for, separated by spaces"`
 	Audience         string `yaml:"audience" help:"audience to ask token_url for"`
 	Extensions       string `yaml:"extensions" help:"OAUTHBEARER: SASL extensions, as in logicalCluster=lkc-1,identityPoolId=pool-1"`
+	AWSRegion        string `yaml:"aws_region" expand:"text" help:"OAUTHBEARER: log in to Amazon MSK in this region with IAM, with the AWS credentials of the pod or machine"`
 }
 
 const oauthBearer = "OAUTHBEARER"
@@ -33,18 +34,19 @@ const oauthBearer = "OAUTHBEARER"
 // Validate implements settings.Validator.
 func (s *SASL) Validate(m *settings.Mistakes, key string) {
 	password := s.Mechanism != oauthBearer
-	endpoint := !password && s.TokenURL != ""
+	iam := !password && s.AWSRegion != ""
+	endpoint := !password && !iam && s.TokenURL != ""
 	for _, f := range [...]struct {
 		name, value    string
 		used, optional bool
 	}{
 		{"mechanism", s.Mechanism, true, false}, {"username", s.Username, password, false}, {"password_file", s.PasswordFile, password, false},
-		{"token_file", s.TokenFile, !password && !endpoint, false}, {"token_url", s.TokenURL, endpoint, false},
+		{"token_file", s.TokenFile, !password && !iam && !endpoint, false}, {"token_url", s.TokenURL, endpoint, false},
 		{"client_id", s.ClientID, endpoint, false}, {"client_secret_file", s.ClientSecretFile, endpoint, false},
 		{"token_ca", s.TokenCA, endpoint, true}, {"scope", s.Scope, endpoint, true}, {"audience", s.Audience, endpoint, true},
-		{"extensions", s.Extensions, !password, true},
+		{"extensions", s.Extensions, !password, true}, {"aws_region", s.AWSRegion, iam, false},
 	} {
-		const forms = "OAUTHBEARER takes token_file, or token_url with client_id and client_secret_file"
+		const forms = "OAUTHBEARER takes token_file, or token_url with client_id and client_secret_file, or aws_region"
 		switch at := settings.Join(key, f.name); {
 		case m.Has(at):
 		case !f.used && f.value != "":

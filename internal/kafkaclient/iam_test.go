@@ -1,0 +1,106 @@
+package kafkaclient
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/sasl"
+)
+
+// iamLogin returns a login that has only the given variables of AWS, and can reach neither AWS nor a metadata service.
+func iamLogin(t *testing.T, env map[string]string) sasl.Mechanism {
+	t.Helper()
+	for _, pair := range os.Environ() {
+		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "AWS_") {
+			t.Setenv(name, "")
+		}
+	}
+	resolver := net.DefaultResolver
+	t.Cleanup(func() { net.DefaultResolver = resolver })
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+		return nil, errors.New("this test looks up no names")
+	}}
+	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	for name, value := range env {
+		t.Setenv(name, value)
+	}
+	login, err := (&SASL{Mechanism: oauthBearer, AWSRegion: "eu-west-1"}).mechanism()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return login
+}
+
+// signedURL logs in, and returns the URL that the token stands for.
+func signedURL(t *testing.T, login sasl.Mechanism) string {
+	t.Helper()
+	_, message, err := login.Authenticate(t.Context(), "broker")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, token, _ := strings.Cut(strings.TrimRight(string(message), "\x01"), "Bearer ")
+	address, err := base64.RawURLEncoding.DecodeString(token)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(address)
+}
+
+func TestIAMWithAKey(t *testing.T) {
+	got := signedURL(t, iamLogin(t, map[string]string{"AWS_ACCESS_KEY_ID": "AKIAEXAMPLE", "AWS_SECRET_ACCESS_KEY": "s3cret", "AWS_REGION": "us-east-1"}))
+	if !strings.HasPrefix(got, "https://kafka.eu-west-1.amazonaws.com/") || !strings.Contains(got, "Credential=AKIAEXAMPLE%2F") || strings.Contains(got, "s3cret") {
+		t.Error(got)
+	}
+}
+
+// A pod has the token of its service account, and exchanges it for credentials that expire.
+func TestIAMWithARole(t *testing.T) {
+	var issued atomic.Int32
+	lifetimes := []time.Duration{time.Minute, time.Hour, time.Hour}
+	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		if q.FormValue("RoleSessionName") != roleSession || q.FormValue("WebIdentityToken") != "of-the-pod" {
+			t.Errorf("%v", q.Form)
+		}
+		n := issued.Add(1)
+		fmt.Fprintf(w, `<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>ASIA%d</AccessKeyId>
+			<SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken><Expiration>%s</Expiration>
+			</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`, n, time.Now().Add(lifetimes[n-1]).UTC().Format(time.RFC3339))
+	}))
+	defer sts.Close()
+	login := iamLogin(t, map[string]string{"AWS_ROLE_ARN": "arn:aws:iam::000000000000:role/dlq", "AWS_WEB_IDENTITY_TOKEN_FILE": writeFile(t, "of-the-pod"), "AWS_ENDPOINT_URL_STS": sts.URL})
+	if issued.Load() != 0 {
+		t.Error("credentials were fetched before the first login")
+	}
+	for _, key := range []string{"ASIA1", "ASIA2", "ASIA2"} { // the first ones are about to expire
+		if got := signedURL(t, login); !strings.Contains(got, "Credential="+key+"%2F") {
+			t.Errorf("want %s in %s", key, got)
+		}
+	}
+}
+
+func TestIAMMistakes(t *testing.T) {
+	if _, _, err := iamLogin(t, nil).Authenticate(t.Context(), "broker"); !errors.Is(err, ErrToken) || !strings.Contains(err.Error(), "give the pod or machine a role") {
+		t.Errorf("without credentials: %v", err)
+	}
+	for _, region := range []string{"eu-west-1a", "example.com/", "EU"} {
+		if _, err := (&SASL{Mechanism: oauthBearer, AWSRegion: region}).mechanism(); !strings.Contains(fmt.Sprint(err), "aws_region") {
+			t.Errorf("%s: %v", region, err)
+		}
+	}
+	t.Setenv("AWS_PROFILE", "missing")
+	if _, err := (&SASL{Mechanism: oauthBearer, AWSRegion: "eu-west-1"}).mechanism(); !strings.Contains(fmt.Sprint(err), "missing") {
+		t.Errorf("with a wrong profile: %v", err)
+	}
+}
