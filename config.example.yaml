@@ -58,6 +58,7 @@ protocol:
     api_key: 80                   # API key of TxnShareAcknowledge (KIP-1289), which has no key of its own yet
     arm: auto                     # auto: use the key if a broker has share.version 3 or later; always and never are for tests
 
+extra_policy: ""                  # one more policy, for ACKPROXY_EXTRA_POLICY: an entry of policies on one line
 policies: []                      # policies that decide about acknowledgements, in this order
 # - name: mine                    # a plugin; the audit log and metrics use this name
 #   plugin:

@@ -79,7 +79,7 @@ func TestInjectSettings(t *testing.T) {
 	}
 	var env []string
 	for _, v := range o.Container.Env {
-		env = append(env, v.Name+"="+strings.ReplaceAll(v.Value, "/secrets/audit", secrets(t)+"/kafka"))
+		env = append(env, v.Name+"="+strings.NewReplacer("/secrets/audit", secrets(t)+"/kafka", "/secrets/dlq", secrets(t)+"/kafka").Replace(v.Value))
 	}
 	validate(t, "", env)
 }
@@ -97,6 +97,10 @@ func TestInjectRefused(t *testing.T) {
 		{"--set", "audit.topic=a,audit.cluster.bootstrap={k:1},live.enabled=true,live.source.tls.ca=/secrets/audit/ca.crt", "set live.secret"},
 		{"--set", "resources.limits.memory=48Mi", "48Mi is below the request of 64Mi; lower resources.requests.memory too"},
 		{"--set", "resources.limits.cpu=1,resources.requests.cpu=1500m", "resources.limits.cpu: 1 is below"},
+		{"--set", "deadLetters.enabled=true,deadLetters.secret=s", "deadLetters.secret is not used"},
+		{"--set", "deadLetters.enabled=true,deadLetters.config.cluster.sasl.username=u", "set deadLetters.secret"},
+		{"--set", "deadLetters.enabled=true,deadLetters.config.create.partition=3", "partition"},
+		{"--set", "deadLetters.enabled=true,deadLetters.config.spool.max_bytes=1Gb", "max_bytes"},
 		{"--set", "unknown=1", "unknown"},
 		{"--kube-version", "1.35", "incompatible"},
 	} {
@@ -132,6 +136,23 @@ func TestLiveSource(t *testing.T) {
 	for _, want := range []string{"--source, /etc/ackproxy-live/source.yaml", "mountPath: /etc/ackproxy-live", `secretName: "reader"`} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %s in\n%s", want, out)
+		}
+	}
+}
+
+// TestMonitoring: Prometheus finds the port that sidecars and the page have, and gets all alerts.
+func TestMonitoring(t *testing.T) {
+	out, diag, err := injected(t, "--show-only", "templates/monitoring.yaml", "--set", "monitoring.enabled=true,monitoring.labels.release=stack")
+	if err != nil {
+		t.Fatalf("%v\n%s", err, diag)
+	}
+	rules, err := os.ReadFile("../deploy/prometheus/rules.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]int{"- port: ackproxy-admin\n": 1, "release: stack\n": 2, "- alert: ": strings.Count(string(rules), "- alert: ")} {
+		if got := strings.Count(out, text); got != want {
+			t.Errorf("%q is there %d times, want %d", text, got, want)
 		}
 	}
 }

@@ -12,13 +12,27 @@ settings:
   listen.bootstrap: 127.0.0.1:19092 # the address that the application connects to
   admin.listen: ":9464" # health checks and metrics
   drain.timeout: 5s # can be short, because the application stops before the sidecar
+envFrom: [] # for every sidecar and the page, as in [{secretRef: {name: aws}}]. The source must be in the namespace of each pod
 
-# One audit log for all sidecars, in addition to their own sinks: docs/fleet.md
+# One audit log for all sidecars, in addition to their own sinks
 audit:
   topic: "" # such as ackproxy.audit
   cluster: {} # bootstrap, tls and sasl; the default is the upstream of each sidecar, without a login
   secret: "" # mounted at /secrets/audit; sasl uses its key password. It must be in the namespace of each pod
   create: {} # partitions, replication_factor and retention, if the topic is missing
+
+# Every sidecar keeps rejected records in dlq.TOPIC, unless its pod configures a dlq policy itself.
+deadLetters:
+  enabled: false
+  config: # of the policy dlq: docs/reference/configuration.md. The default cluster is the upstream of each sidecar, without a login
+    create: {} # creates missing topics; null: none is created
+  secret: "" # mounted at /secrets/dlq; config.cluster.sasl uses its key password. It must be in the namespace of each pod
+
+# A PodMonitor for the sidecars and the page, and a PrometheusRule with the alerts. It needs the Prometheus Operator.
+monitoring:
+  enabled: false
+  labels: {} # by which your Prometheus selects them, as in {release: kube-prometheus-stack}
+  interval: "" # default: that of Prometheus
 
 # The live page and the metrics of the whole fleet. It needs audit.topic, and a bootstrap in either cluster.
 live:
@@ -26,6 +40,7 @@ live:
   cluster: {} # what differs from audit.cluster, such as a user who may read
   source: {} # bootstrap, tls and sasl for the lag, if the groups are not on the audit cluster; its files can be in /secrets/audit
   secret: "" # in the namespace of this release; the default is audit.secret
+  serviceAccountName: "" # in the namespace of this release, for a role in AWS
   readableFrom: loopback # use kubectl port-forward. With anywhere, every pod can read the log without a login
   resources:
     requests:

@@ -18,40 +18,51 @@ r'^[0-9]{1,12}([.][0-9]{1,3})?(m|k|[MGT]|[KMGT]i)?$'
 (isQuantity({{ $a }}) && isQuantity({{ $b }}) && quantity({{ $a }}).isGreaterThan(quantity({{ $b }})))
 {{- end }}
 
-{{/* Variables of the mutating policy: what changes in the resources of the sidecar. */}}
+{{/* Variables of the mutating policy: the requests and limits of the sidecar, by resource. They are empty if it has none. */}}
 {{- define "inject.resources" -}}
+{{- $own := .Values.resources | default dict -}}
 {{ include "inject.quantities" . }}
-# Triples of requests or limits, the resource, and its quantity. Kubernetes refuses a request above its limit, so the one without an annotation follows the
-# other. If both have one, ackproxy-check refuses the pod with a better message
-- name: resources
+- name: defaults
   expression: >-
-    [
-    {{- range $i, $name := list "cpu" "memory" }}
-    {{- $request := printf "variables.quantities['%s-request']" $name }}
-    {{- $limit := printf "variables.quantities['%s-limit']" $name }}
-    {{- $ownRequest := dig "requests" $name "" ($.Values.resources | default dict) | toString | toJson }}
-    {{- $ownLimit := dig "limits" $name "" ($.Values.resources | default dict) | toString | toJson }}{{ if $i }},{{ end }}
-      ['requests', '{{ $name }}', {{ include "inject.exceeds" (list (printf "%s == '' ? %s : %s" $request $ownRequest $request) $limit) }}
-        ? {{ $limit }} : {{ $request }}],
-      ['limits', '{{ $name }}', {{ $limit }} == '' && {{ include "inject.exceeds" (list $request $ownLimit) }}
-        ? {{ $request }} : {{ $limit }}]
+    {
+    {{- range $name := list "cpu" "memory" }}
+      '{{ $name }}-request': {{ get ($own.requests | default dict) $name | toString | toJson }}, '{{ $name }}-limit': {{ get ($own.limits | default dict) $name | toString | toJson }},
     {{- end }}
-    ].filter(r, r[2] != '')
+    }
+- name: podLimits
+  expression: "object.spec.?resources.?limits.orValue({}).map(k, string(k))"
+- name: podResources
+  expression: "variables.podLimits + object.spec.?resources.?requests.orValue({}).map(k, string(k))"
+# Kubernetes refuses a container that does not fit in the resources of its pod, so the sidecar shares those. It also refuses a request above its limit, so
+# the one without an annotation follows the other. If both have one, ackproxy-check refuses the pod with a better message
+- name: limits
+  expression: >-
+    ['cpu', 'memory'].transformMapEntry(i, n, {n:
+      variables.quantities[n + '-limit'] != '' ? variables.quantities[n + '-limit'].replace('none', '')
+      : n in variables.podLimits ? ''
+      : {{ include "inject.exceeds" (list "variables.quantities[n + '-request']" "variables.defaults[n + '-limit']") }}
+        ? variables.quantities[n + '-request'] : variables.defaults[n + '-limit']})
+- name: wanted
+  expression: >-
+    ['cpu', 'memory'].transformMapEntry(i, n, {n:
+      variables.quantities[n + '-request'] != '' ? variables.quantities[n + '-request'] : n in variables.podResources ? 'none' : variables.defaults[n + '-request']})
+- name: requests # Kubernetes would raise a missing request to the limit
+  expression: >-
+    ['cpu', 'memory'].transformMapEntry(i, n, {n:
+      variables.wanted[n] == 'none' ? (variables.limits[n] == '' ? '' : '0')
+      : {{ include "inject.exceeds" (list "variables.wanted[n]" "variables.limits[n]") }} ? variables.limits[n] : variables.wanted[n]})
 {{- end }}
 
-{{/* The patches for these changes. A key is added before it is removed, because removing a missing one is an error. */}}
+{{/* The patches that give the sidecar these resources, and all others of the chart's value. */}}
 {{- define "inject.resourcePatches" -}}
-{{- $own := .Values.resources | default dict }}
-{{- if not $own -}}
-+ (variables.resources == [] ? [] : [JSONPatch{op: 'add', path: '/spec/initContainers/0/resources', value: {}}])
-{{ end }}
+{{- $others := deepCopy (.Values.resources | default dict) }}
 {{- range $section := list "requests" "limits" }}
-{{- if not (get $own $section) -}}
-+ (variables.resources.exists(r, r[0] == '{{ $section }}') ? [JSONPatch{op: 'add', path: '/spec/initContainers/0/resources/{{ $section }}', value: {}}] : [])
-{{ end }}
+{{- $_ := set $others $section (omit (get $others $section | default dict) "cpu" "memory") }}
 {{- end -}}
-+ variables.resources.map(r, JSONPatch{op: 'add', path: '/spec/initContainers/0/resources/' + r[0] + '/' + r[1], value: r[2]})
-+ variables.resources.filter(r, r[2] == 'none').map(r, JSONPatch{op: 'remove', path: '/spec/initContainers/0/resources/' + r[0] + '/' + r[1]})
++ [JSONPatch{op: 'add', path: '/spec/initContainers/0/resources', value: {{ include "inject.cel" $others }}}]
+{{- range $section := list "requests" "limits" }}
++ ['cpu', 'memory'].filter(n, variables.{{ $section }}[n] != '').map(n, JSONPatch{op: 'add', path: '/spec/initContainers/0/resources/{{ $section }}/' + n, value: variables.{{ $section }}[n]})
+{{- end }}
 {{- end }}
 
 {{/* Validations of the checking policy. The command ackproxy inject has the same texts. */}}

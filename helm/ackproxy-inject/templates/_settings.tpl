@@ -49,11 +49,13 @@
   expression: "'127.0.0.1:' + variables.setting['LISTEN_BOOTSTRAP'].find('[0-9]+$')"
 - name: admin
   expression: "int(variables.setting['ADMIN_LISTEN'].find('[0-9]+$'))"
+- name: policies
+  expression: "variables.config + ' ' + variables.setting[?'EXTRA_POLICY'].orValue('')"
 # An upper bound in MiB for the files that the settings add: 1 GiB for each spool, and every max_bytes. CEL cannot parse YAML, and a size limit that is too
 # high reserves nothing
 - name: extraDisk
   expression: >-
-    ([1024 * size(variables.config.findAll(r'builtin\W+dlq'))]
-    + (variables.config + variables.names.distinct().filter(n, n.endsWith('_MAX_BYTES')).map(n, ' max_bytes: ' + variables.setting[n]).join())
+    ([1024 * size(variables.policies.findAll(r'builtin\W+dlq'))]
+    + (variables.policies + variables.names.distinct().filter(n, n.endsWith('_MAX_BYTES')).map(n, ' max_bytes: ' + variables.setting[n]).join())
       .findAll(r'max_bytes\W+[0-9]+ *([KMG]iB)?').map(m, (quantity(m.find('[0-9]+') + m.find('[KMG]i')).asInteger() + 1048575) / 1048576)).sum()
 {{- end }}

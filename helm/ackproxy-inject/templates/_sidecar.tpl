@@ -12,6 +12,9 @@ container:
     - name: ACKPROXY_{{ $name | replace "." "_" | upper }}
       value: {{ toString $value | quote }}
     {{- end }}
+  {{- with .Values.envFrom }}
+  envFrom: {{ toJson . }}
+  {{- end }}
   startupProbe:
     httpGet: {path: /readyz, port: ackproxy-admin}
     {{- toYaml .Values.startupProbe | nindent 4 }}
@@ -41,9 +44,9 @@ container:
       mountPath: /var/run/secrets/kubernetes.io/serviceaccount
       subPath: no-token
       readOnly: true
-    {{- if (.Values.audit).secret }}
-    - name: ackproxy-audit
-      mountPath: /secrets/audit
+    {{- range $dir, $_ := include "inject.secrets" . | fromYaml }}
+    - name: ackproxy-{{ $dir }}
+      mountPath: /secrets/{{ $dir }}
       readOnly: true
     {{- end }}
 volumes:
@@ -57,9 +60,9 @@ volumes:
           fieldRef: {fieldPath: "metadata.annotations['ackproxy.io/config']"}
         - path: hosts
           fieldRef: {fieldPath: "metadata.annotations['ackproxy.io/sidecar-hosts']"}
-  {{- with (.Values.audit).secret }}
-  - name: ackproxy-audit
-    secret: {secretName: {{ quote . }}}
+  {{- range $dir, $secret := include "inject.secrets" . | fromYaml }}
+  - name: ackproxy-{{ $dir }}
+    secret: {secretName: {{ quote $secret }}}
   {{- end }}
 {{- end }}
 

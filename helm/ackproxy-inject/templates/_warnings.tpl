@@ -5,6 +5,10 @@
     variables.setting[?'UPSTREAM_TLS_ENABLED'].orValue('') == 'true' || variables.kafka.matches(r'(?i)(ssl|tls)[^,\s]*://')
 - name: base
   expression: "int(variables.setting[?'LISTEN_BROKER_PORTS_BASE'].orValue('19100'))"
+- name: guaranteed # the class of the pod without the sidecar. A missing request is the limit
+  expression: >-
+    (object.spec.containers + object.spec.?initContainers.orValue([])).all(c, ['cpu', 'memory'].all(n, c.?resources.?limits[?n].hasValue()
+    && quantity(string(c.resources.?requests[?n].orValue(c.resources.limits[n]))) == quantity(string(c.resources.limits[n]))))
 - name: warnings
   expression: >-
     (variables.upstream == '' && (variables.given == [] ? variables.sourcesByContainer.exists(s, s != variables.sourcesByContainer[0])
@@ -26,6 +30,11 @@
       ? ['the application declares a port that the sidecar may need for a broker. Set set.ackproxy.io/listen.broker_ports.base'] : [])
     + (variables.extraDisk > 0 && object.spec.containers.exists(c, has(c.resources) && has(c.resources.limits) && 'ephemeral-storage' in c.resources.limits)
       ? ['the files of the sidecar count against the ephemeral-storage limit of the pod. Leave room for the volume ackproxy-state'] : [])
+    + (variables.podResources != [] && variables.quantities['memory-limit'] == ''
+      ? ['the sidecar shares spec.resources with the application, and may use all of them. Add 50m of cpu and 128Mi of memory there, and set ackproxy.io/memory-limit to 128Mi'] : [])
+    + (variables.podResources == [] && variables.guaranteed
+      && ['cpu', 'memory'].exists(n, variables.limits[n] == '' || {{ include "inject.exceeds" (list "variables.limits[n]" "variables.requests[n]") }})
+      ? ['the sidecar makes this Guaranteed pod Burstable. To keep the class, set ackproxy.io/cpu-request and cpu-limit to one value, and memory-request and memory-limit to one value'] : [])
     + variables.said.map(k, k).filter(k, k.startsWith('ackproxy.io/') && !(k.substring(12) in ['ca', 'client-cert', 'config', 'cpu-limit', 'cpu-request', 'hosts', 'image', 'image-pull-secrets',
       'memory-limit', 'memory-request', 'protocol', 'protocol-variable', 'sidecar-hosts', 'upstream', 'variable', 'warnings']))
       .sort().map(k, 'the annotation ' + k + ' is not known, and has no effect. Check its spelling')

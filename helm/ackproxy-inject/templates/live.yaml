@@ -40,13 +40,16 @@ spec:
       {{- end }}
     spec:
       automountServiceAccountToken: false
+      {{- with $live.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       enableServiceLinks: false # their variables would begin with ACKPROXY_, like settings
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{ toJson . }}
       {{- end }}
       containers:
         - name: live
-          {{- toYaml (pick $sidecar "image" "imagePullPolicy" "securityContext" "livenessProbe") | nindent 10 }}
+          {{- toYaml (pick $sidecar "image" "imagePullPolicy" "envFrom" "securityContext" "livenessProbe") | nindent 10 }}
           args: [live, --from, {{ printf "kafka:%s" $topic | quote }}, --admin, ":9464"{{ if $live.source }}, --source, /etc/ackproxy-live/source.yaml{{ end }}]
           env:
             - name: ACKPROXY_AUDIT_EXTRA_SINK

@@ -26,7 +26,7 @@ spec:
     - name: sidecar
       expression: >-
         {
-          {{- range $key, $value := $sidecar.container }}
+          {{- range $key, $value := omit $sidecar.container "resources" }}
           {{ toJson $key }}: dyn({{ include "inject.cel" $value }}),
           {{- end }}
         }

@@ -47,10 +47,14 @@ spec:
         ackproxy.io/inject: "false"
     spec:
       automountServiceAccountToken: false
+      serviceAccountName: "reader"
       enableServiceLinks: false # their variables would begin with ACKPROXY_, like settings
       imagePullSecrets: [{"name":"registry"}]
       containers:
         - name: live
+          envFrom:
+          - secretRef:
+              name: aws
           image: registry.example.com/ackproxy@sha256:0000000000000000000000000000000000000000000000000000000000000000
           imagePullPolicy: Always
           livenessProbe:
@@ -119,15 +123,15 @@ spec:
       expression: >-
         {
           "args": dyn(["run", "-c", "/etc/ackproxy/config.yaml"]),
-          "env": dyn([{"name": dyn("ACKPROXY_ADMIN_LISTEN"), "value": dyn(":9464")}, {"name": dyn("ACKPROXY_AUDIT_ACQUISITIONS"), "value": dyn("false")}, {"name": dyn("ACKPROXY_AUDIT_EXTRA_SINK"), "value": dyn("{\"cluster\":{\"bootstrap\":[\"audit-kafka:9093\"],\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/secrets/audit/password\",\"username\":\"audit-writer\"},\"tls\":{}},\"create\":{\"partitions\":24},\"topic\":\"ackproxy.audit\",\"type\":\"kafka\"}")}, {"name": dyn("ACKPROXY_DRAIN_TIMEOUT"), "value": dyn("10s")}, {"name": dyn("ACKPROXY_LISTEN_BOOTSTRAP"), "value": dyn("127.0.0.1:19092")}, {"name": dyn("ACKPROXY_PROTOCOL_MAX_IN_FLIGHT"), "value": dyn("64")}, {"name": dyn("ACKPROXY_STATE_DIR"), "value": dyn("/var/lib/ackproxy")}, {"name": dyn("ACKPROXY_STATE_EPHEMERAL"), "value": dyn("true")}]),
+          "env": dyn([{"name": dyn("ACKPROXY_ADMIN_LISTEN"), "value": dyn(":9464")}, {"name": dyn("ACKPROXY_AUDIT_ACQUISITIONS"), "value": dyn("false")}, {"name": dyn("ACKPROXY_AUDIT_EXTRA_SINK"), "value": dyn("{\"cluster\":{\"bootstrap\":[\"audit-kafka:9093\"],\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/secrets/audit/password\",\"username\":\"audit-writer\"},\"tls\":{}},\"create\":{\"partitions\":24},\"topic\":\"ackproxy.audit\",\"type\":\"kafka\"}")}, {"name": dyn("ACKPROXY_DRAIN_TIMEOUT"), "value": dyn("10s")}, {"name": dyn("ACKPROXY_EXTRA_POLICY"), "value": dyn("{\"name\":\"dlq\",\"builtin\":\"dlq\",\"config\":{\"cluster\":{\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/secrets/dlq/password\",\"username\":\"dlq\"}},\"create\":{},\"spool\":{\"max_bytes\":\"2GiB\"}}}")}, {"name": dyn("ACKPROXY_LISTEN_BOOTSTRAP"), "value": dyn("127.0.0.1:19092")}, {"name": dyn("ACKPROXY_PROTOCOL_MAX_IN_FLIGHT"), "value": dyn("64")}, {"name": dyn("ACKPROXY_STATE_DIR"), "value": dyn("/var/lib/ackproxy")}, {"name": dyn("ACKPROXY_STATE_EPHEMERAL"), "value": dyn("true")}]),
+          "envFrom": dyn([{"secretRef": dyn({"name": dyn("aws")})}]),
           "image": dyn("registry.example.com/ackproxy@sha256:0000000000000000000000000000000000000000000000000000000000000000"),
           "imagePullPolicy": dyn("Always"),
           "livenessProbe": dyn({"failureThreshold": dyn(3), "httpGet": dyn({"path": dyn("/livez"), "port": dyn("ackproxy-admin")}), "periodSeconds": dyn(10)}),
           "name": dyn("ackproxy"),
-          "resources": dyn({"limits": dyn({"memory": dyn("1Gi")}), "requests": dyn({"cpu": dyn("50m"), "memory": dyn("64Mi")})}),
           "securityContext": dyn({"allowPrivilegeEscalation": dyn(false), "capabilities": dyn({"drop": dyn(["ALL"])}), "readOnlyRootFilesystem": dyn(true), "runAsGroup": dyn(1337), "runAsNonRoot": dyn(true), "runAsUser": dyn(1337), "seccompProfile": dyn({"type": dyn("RuntimeDefault")})}),
           "startupProbe": dyn({"failureThreshold": dyn(60), "httpGet": dyn({"path": dyn("/readyz"), "port": dyn("ackproxy-admin")}), "periodSeconds": dyn(1)}),
-          "volumeMounts": dyn([{"mountPath": dyn("/var/lib/ackproxy"), "name": dyn("ackproxy-state")}, {"mountPath": dyn("/etc/ackproxy"), "name": dyn("ackproxy-pod"), "readOnly": dyn(true)}, {"mountPath": dyn("/var/run/secrets/kubernetes.io/serviceaccount"), "name": dyn("ackproxy-state"), "readOnly": dyn(true), "subPath": dyn("no-token")}, {"mountPath": dyn("/secrets/audit"), "name": dyn("ackproxy-audit"), "readOnly": dyn(true)}]),
+          "volumeMounts": dyn([{"mountPath": dyn("/var/lib/ackproxy"), "name": dyn("ackproxy-state")}, {"mountPath": dyn("/etc/ackproxy"), "name": dyn("ackproxy-pod"), "readOnly": dyn(true)}, {"mountPath": dyn("/var/run/secrets/kubernetes.io/serviceaccount"), "name": dyn("ackproxy-state"), "readOnly": dyn(true), "subPath": dyn("no-token")}, {"mountPath": dyn("/secrets/audit"), "name": dyn("ackproxy-audit"), "readOnly": dyn(true)}, {"mountPath": dyn("/secrets/dlq"), "name": dyn("ackproxy-dlq"), "readOnly": dyn(true)}]),
         }
     - name: own
       expression: "object.metadata.?annotations.orValue({})"
@@ -247,37 +251,57 @@ spec:
       expression: "'127.0.0.1:' + variables.setting['LISTEN_BOOTSTRAP'].find('[0-9]+$')"
     - name: admin
       expression: "int(variables.setting['ADMIN_LISTEN'].find('[0-9]+$'))"
+    - name: policies
+      expression: "variables.config + ' ' + variables.setting[?'EXTRA_POLICY'].orValue('')"
     # An upper bound in MiB for the files that the settings add: 1 GiB for each spool, and every max_bytes. CEL cannot parse YAML, and a size limit that is too
     # high reserves nothing
     - name: extraDisk
       expression: >-
-        ([1024 * size(variables.config.findAll(r'builtin\W+dlq'))]
-        + (variables.config + variables.names.distinct().filter(n, n.endsWith('_MAX_BYTES')).map(n, ' max_bytes: ' + variables.setting[n]).join())
+        ([1024 * size(variables.policies.findAll(r'builtin\W+dlq'))]
+        + (variables.policies + variables.names.distinct().filter(n, n.endsWith('_MAX_BYTES')).map(n, ' max_bytes: ' + variables.setting[n]).join())
           .findAll(r'max_bytes\W+[0-9]+ *([KMG]iB)?').map(m, (quantity(m.find('[0-9]+') + m.find('[KMG]i')).asInteger() + 1048575) / 1048576)).sum()
     - name: quantities # by the annotation's name; empty if it is not set, or not valid
       expression: >-
         ['cpu-request', 'cpu-limit', 'memory-request', 'memory-limit'].transformMapEntry(i, k, {k:
           variables.said[?('ackproxy.io/' + k)].orValue('') == 'none' || variables.said[?('ackproxy.io/' + k)].orValue('').matches(r'^[0-9]{1,12}([.][0-9]{1,3})?(m|k|[MGT]|[KMGT]i)?$')
           ? string(variables.said['ackproxy.io/' + k]) : ''})
-    # Triples of requests or limits, the resource, and its quantity. Kubernetes refuses a request above its limit, so the one without an annotation follows the
-    # other. If both have one, ackproxy-check refuses the pod with a better message
-    - name: resources
+    - name: defaults
       expression: >-
-        [
-          ['requests', 'cpu', (isQuantity(variables.quantities['cpu-request'] == '' ? "50m" : variables.quantities['cpu-request']) && isQuantity(variables.quantities['cpu-limit']) && quantity(variables.quantities['cpu-request'] == '' ? "50m" : variables.quantities['cpu-request']).isGreaterThan(quantity(variables.quantities['cpu-limit'])))
-            ? variables.quantities['cpu-limit'] : variables.quantities['cpu-request']],
-          ['limits', 'cpu', variables.quantities['cpu-limit'] == '' && (isQuantity(variables.quantities['cpu-request']) && isQuantity("") && quantity(variables.quantities['cpu-request']).isGreaterThan(quantity("")))
-            ? variables.quantities['cpu-request'] : variables.quantities['cpu-limit']],
-          ['requests', 'memory', (isQuantity(variables.quantities['memory-request'] == '' ? "64Mi" : variables.quantities['memory-request']) && isQuantity(variables.quantities['memory-limit']) && quantity(variables.quantities['memory-request'] == '' ? "64Mi" : variables.quantities['memory-request']).isGreaterThan(quantity(variables.quantities['memory-limit'])))
-            ? variables.quantities['memory-limit'] : variables.quantities['memory-request']],
-          ['limits', 'memory', variables.quantities['memory-limit'] == '' && (isQuantity(variables.quantities['memory-request']) && isQuantity("1Gi") && quantity(variables.quantities['memory-request']).isGreaterThan(quantity("1Gi")))
-            ? variables.quantities['memory-request'] : variables.quantities['memory-limit']]
-        ].filter(r, r[2] != '')
+        {
+          'cpu-request': "50m", 'cpu-limit': "",
+          'memory-request': "64Mi", 'memory-limit': "1Gi",
+        }
+    - name: podLimits
+      expression: "object.spec.?resources.?limits.orValue({}).map(k, string(k))"
+    - name: podResources
+      expression: "variables.podLimits + object.spec.?resources.?requests.orValue({}).map(k, string(k))"
+    # Kubernetes refuses a container that does not fit in the resources of its pod, so the sidecar shares those. It also refuses a request above its limit, so
+    # the one without an annotation follows the other. If both have one, ackproxy-check refuses the pod with a better message
+    - name: limits
+      expression: >-
+        ['cpu', 'memory'].transformMapEntry(i, n, {n:
+          variables.quantities[n + '-limit'] != '' ? variables.quantities[n + '-limit'].replace('none', '')
+          : n in variables.podLimits ? ''
+          : (isQuantity(variables.quantities[n + '-request']) && isQuantity(variables.defaults[n + '-limit']) && quantity(variables.quantities[n + '-request']).isGreaterThan(quantity(variables.defaults[n + '-limit'])))
+            ? variables.quantities[n + '-request'] : variables.defaults[n + '-limit']})
+    - name: wanted
+      expression: >-
+        ['cpu', 'memory'].transformMapEntry(i, n, {n:
+          variables.quantities[n + '-request'] != '' ? variables.quantities[n + '-request'] : n in variables.podResources ? 'none' : variables.defaults[n + '-request']})
+    - name: requests # Kubernetes would raise a missing request to the limit
+      expression: >-
+        ['cpu', 'memory'].transformMapEntry(i, n, {n:
+          variables.wanted[n] == 'none' ? (variables.limits[n] == '' ? '' : '0')
+          : (isQuantity(variables.wanted[n]) && isQuantity(variables.limits[n]) && quantity(variables.wanted[n]).isGreaterThan(quantity(variables.limits[n]))) ? variables.limits[n] : variables.wanted[n]})
     - name: upstreamTLS
       expression: >-
         variables.setting[?'UPSTREAM_TLS_ENABLED'].orValue('') == 'true' || variables.kafka.matches(r'(?i)(ssl|tls)[^,\s]*://')
     - name: base
       expression: "int(variables.setting[?'LISTEN_BROKER_PORTS_BASE'].orValue('19100'))"
+    - name: guaranteed # the class of the pod without the sidecar. A missing request is the limit
+      expression: >-
+        (object.spec.containers + object.spec.?initContainers.orValue([])).all(c, ['cpu', 'memory'].all(n, c.?resources.?limits[?n].hasValue()
+        && quantity(string(c.resources.?requests[?n].orValue(c.resources.limits[n]))) == quantity(string(c.resources.limits[n]))))
     - name: warnings
       expression: >-
         (variables.upstream == '' && (variables.given == [] ? variables.sourcesByContainer.exists(s, s != variables.sourcesByContainer[0])
@@ -299,6 +323,11 @@ spec:
           ? ['the application declares a port that the sidecar may need for a broker. Set set.ackproxy.io/listen.broker_ports.base'] : [])
         + (variables.extraDisk > 0 && object.spec.containers.exists(c, has(c.resources) && has(c.resources.limits) && 'ephemeral-storage' in c.resources.limits)
           ? ['the files of the sidecar count against the ephemeral-storage limit of the pod. Leave room for the volume ackproxy-state'] : [])
+        + (variables.podResources != [] && variables.quantities['memory-limit'] == ''
+          ? ['the sidecar shares spec.resources with the application, and may use all of them. Add 50m of cpu and 128Mi of memory there, and set ackproxy.io/memory-limit to 128Mi'] : [])
+        + (variables.podResources == [] && variables.guaranteed
+          && ['cpu', 'memory'].exists(n, variables.limits[n] == '' || (isQuantity(variables.limits[n]) && isQuantity(variables.requests[n]) && quantity(variables.limits[n]).isGreaterThan(quantity(variables.requests[n]))))
+          ? ['the sidecar makes this Guaranteed pod Burstable. To keep the class, set ackproxy.io/cpu-request and cpu-limit to one value, and memory-request and memory-limit to one value'] : [])
         + variables.said.map(k, k).filter(k, k.startsWith('ackproxy.io/') && !(k.substring(12) in ['ca', 'client-cert', 'config', 'cpu-limit', 'cpu-request', 'hosts', 'image', 'image-pull-secrets',
           'memory-limit', 'memory-request', 'protocol', 'protocol-variable', 'sidecar-hosts', 'upstream', 'variable', 'warnings']))
           .sort().map(k, 'the annotation ' + k + ' is not known, and has no effect. Check its spelling')
@@ -323,9 +352,10 @@ spec:
             JSONPatch{op: 'add', path: '/spec/initContainers/0/env', value: variables.env},
             JSONPatch{op: 'add', path: '/spec/initContainers/0/ports', value: [{'name': dyn('ackproxy-admin'), 'containerPort': dyn(variables.admin)}]}
           ]
-          + variables.resources.map(r, JSONPatch{op: 'add', path: '/spec/initContainers/0/resources/' + r[0] + '/' + r[1], value: r[2]})
-          + variables.resources.filter(r, r[2] == 'none').map(r, JSONPatch{op: 'remove', path: '/spec/initContainers/0/resources/' + r[0] + '/' + r[1]})
-          + [{"emptyDir": dyn({"sizeLimit": dyn("1Gi")}), "name": dyn("ackproxy-state")}, {"downwardAPI": dyn({"items": dyn([{"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/config']")}), "path": dyn("config.yaml")}, {"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/sidecar-hosts']")}), "path": dyn("hosts")}])}), "name": dyn("ackproxy-pod")}, {"name": dyn("ackproxy-audit"), "secret": dyn({"secretName": dyn("audit-writer")})}].map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v})
+          + [JSONPatch{op: 'add', path: '/spec/initContainers/0/resources', value: {"limits": dyn({}), "requests": dyn({})}}]
+          + ['cpu', 'memory'].filter(n, variables.requests[n] != '').map(n, JSONPatch{op: 'add', path: '/spec/initContainers/0/resources/requests/' + n, value: variables.requests[n]})
+          + ['cpu', 'memory'].filter(n, variables.limits[n] != '').map(n, JSONPatch{op: 'add', path: '/spec/initContainers/0/resources/limits/' + n, value: variables.limits[n]})
+          + [{"emptyDir": dyn({"sizeLimit": dyn("1Gi")}), "name": dyn("ackproxy-state")}, {"downwardAPI": dyn({"items": dyn([{"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/config']")}), "path": dyn("config.yaml")}, {"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/sidecar-hosts']")}), "path": dyn("hosts")}])}), "name": dyn("ackproxy-pod")}, {"name": dyn("ackproxy-audit"), "secret": dyn({"secretName": dyn("audit-writer")})}, {"name": dyn("ackproxy-dlq"), "secret": dyn({"secretName": dyn("dlq-writer")})}].map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v})
           + (variables.extraDisk == 0 ? [] : [JSONPatch{op: 'replace', path: '/spec/volumes/' + string(size(object.spec.?volumes.orValue([]))) + '/emptyDir/sizeLimit',
             value: string(int(quantity('1Gi').asApproximateFloat()) / 1048576 + variables.extraDisk) + 'Mi'}])
           + (variables.upstream != '' || variables.places == [] ? [] : [

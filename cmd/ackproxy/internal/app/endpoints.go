@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/settings"
@@ -22,17 +23,31 @@ func warnEndpoints(p *config.Policy, c *config.Config) error {
 		if c.Listen.Mode == config.ModeSNI {
 			all = append(all, &policy.ConfigError{Key: fmt.Sprintf("rules[%d]", i), Problem: "the mode sni refuses every name but broker-ID." + string(c.Listen.SNI.Domain),
 				Hint: "a rule may change only the port, or lead to another proxy"})
-		} else if told := unservedAddress(r, &c.Listen); told != "" {
+		} else if told := unservedAddress(r, c); told != "" {
 			all = append(all, &policy.ConfigError{Key: fmt.Sprintf("rules[%d]", i), Problem: "clients are told " + told + ", where the proxy does not listen",
-				Hint: "that is right only if NAT or a load balancer leads from there to a proxy"})
+				Hint: "that is right only if a hosts file, NAT or a load balancer leads from there to a proxy"})
 		}
 	}
 	return errors.Join(all...)
 }
 
-func unservedAddress(r endpoints.Rule, listen *config.Listen) string {
+// ownNames reports whether a rule tells clients the brokers' own host names. Kerberos needs that, and the clients then
+// resolve these names to the proxy.
+func ownNames(r endpoints.Rule, up *config.Upstream) bool {
+	nodes := up.Client().Nodes
+	for id, address := range nodes {
+		host, _, _ := net.SplitHostPort(address)
+		if !strings.EqualFold(host, strings.ReplaceAll(r.Advertise, "{id}", fmt.Sprint(id))) || net.ParseIP(host) != nil {
+			return false
+		}
+	}
+	return len(nodes) > 0
+}
+
+func unservedAddress(r endpoints.Rule, c *config.Config) string {
+	listen := &c.Listen
 	switch {
-	case r.Advertise != "" && !listen.MayServe(r.Advertise):
+	case r.Advertise != "" && !listen.MayServe(r.Advertise) && !ownNames(r, &c.Upstream):
 		return "the host " + r.Advertise
 	case r.Ports.Base != 0 && r.Ports.Base != listen.BrokerPorts.Base:
 		return fmt.Sprint("the ports from ", r.Ports.Base)

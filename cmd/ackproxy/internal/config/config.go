@@ -24,6 +24,8 @@ type Config struct {
 	Log      Log      `yaml:"log"`
 	Chaos    Chaos    `yaml:"-"`
 	Memory   Memory   `yaml:"-"`
+
+	ExtraPolicy string `yaml:"extra_policy" help:"one more policy, for an environment variable: an entry of policies on one line, or none. It comes last, and is left out if policies has the same builtin"`
 }
 
 // Chaos says whether faults may be injected. Only flags can set it.

@@ -47,8 +47,9 @@ func Load(s Sources) (Config, Report) {
 	vars := env.ToMap(s.Environ)
 	l.vars = func(name string) string { return vars[name] }
 	l.file(s.File)
-	l.expandPolicies()
 	l.environment(s.Environ)
+	l.addExtraPolicy()
+	l.expandPolicies()
 	for _, f := range s.Flags {
 		l.set(f.Path, f.Value, origin{file: FromFlags, key: f.Name})
 	}

@@ -81,6 +81,11 @@ func (p *pod) warnings() (all []string) {
 		"the application declares a port that the sidecar may need for a broker. Set set.ackproxy.io/listen.broker_ports.base")
 	warn(p.extraDisk() > 0 && slices.ContainsFunc(p.containers, func(c object) bool { return child(child(c, "resources"), "limits")["ephemeral-storage"] != nil }),
 		"the files of the sidecar count against the ephemeral-storage limit of the pod. Leave room for the volume ackproxy-state")
+	shares := slices.ContainsFunc(resourceNames, p.podHas)
+	warn(shares && p.said("memory-limit") == "",
+		"the sidecar shares spec.resources with the application, and may use all of them. Add 50m of cpu and 128Mi of memory there, and set ackproxy.io/memory-limit to 128Mi")
+	warn(!shares && p.losesGuarantee(),
+		"the sidecar makes this Guaranteed pod Burstable. To keep the class, set ackproxy.io/cpu-request and cpu-limit to one value, and memory-request and memory-limit to one value")
 	for _, key := range slices.Sorted(maps.Keys(p.annotations)) {
 		name, ours := strings.CutPrefix(key, "ackproxy.io/")
 		warn(ours && !slices.Contains(annotationNames, name), "the annotation "+key+" is not known, and has no effect. Check its spelling")

@@ -1,9 +1,11 @@
 package inject
 
 import (
+	"cmp"
 	"fmt"
 	"math/big"
 	"regexp"
+	"slices"
 )
 
 // noQuantity is the value of an annotation that removes a request or a limit.
@@ -35,21 +37,52 @@ func exceeds(a, b string) bool {
 	return values[0].Cmp(&values[1]) > 0
 }
 
-// setResources applies the annotations for requests and limits. Kubernetes refuses a request above its limit, so the
-// one without an annotation follows the other.
+// resource returns a request or a limit of a container or a pod, or "".
+func resource(of object, section, name string) string {
+	return text(child(child(of, "resources"), section), name)
+}
+
+// podHas reports whether the pod as a whole has a request or a limit.
+func (p *pod) podHas(name string) bool {
+	return resource(p.spec, "requests", name) != "" || resource(p.spec, "limits", name) != ""
+}
+
+// setResources applies the annotations for requests and limits. Kubernetes refuses a container that does not fit in the
+// resources of its pod, so the sidecar shares those. It also refuses a request above its limit, so the one without an
+// annotation follows the other.
 func (p *pod) setResources() {
 	for _, name := range resourceNames {
 		request, limit := p.said(name+"-request"), p.said(name+"-limit")
-		resources := child(p.sidecar, "resources")
-		if request == "" && exceeds(text(child(resources, "requests"), name), limit) {
+		if p.podHas(name) {
+			request = cmp.Or(request, noQuantity)
+			if resource(p.spec, "limits", name) != "" {
+				limit = cmp.Or(limit, noQuantity)
+			}
+		}
+		if request == "" && exceeds(resource(p.sidecar, "requests", name), limit) {
 			request = limit
 		}
-		if limit == "" && exceeds(request, text(child(resources, "limits"), name)) {
+		if limit == "" && exceeds(request, resource(p.sidecar, "limits", name)) {
 			limit = request
 		}
-		p.setResource("requests", name, request)
 		p.setResource("limits", name, limit)
+		if request == noQuantity && resource(p.sidecar, "limits", name) != "" {
+			request = "0" // Kubernetes would raise a missing request to the limit
+		}
+		p.setResource("requests", name, request)
 	}
+}
+
+// losesGuarantee reports whether only the sidecar keeps the pod from the class Guaranteed.
+func (p *pod) losesGuarantee() bool {
+	burstable := func(c object) bool {
+		return slices.ContainsFunc(resourceNames, func(name string) bool {
+			limit := resource(c, "limits", name)
+			return limit == "" || exceeds(limit, resource(c, "requests", name))
+		})
+	}
+	others := slices.DeleteFunc(append(objects(p.spec["initContainers"]), p.containers...), func(c object) bool { return text(c, "name") == "ackproxy" })
+	return burstable(p.sidecar) && !slices.ContainsFunc(others, burstable)
 }
 
 func (p *pod) setResource(section, name, quantity string) {

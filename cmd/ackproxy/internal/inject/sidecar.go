@@ -211,7 +211,7 @@ var (
 // extraDisk returns an upper bound in MiB for the files that the settings add: 1 GiB for each spool, and every
 // max_bytes. The admission policy cannot parse YAML, and a size limit that is too high reserves nothing.
 func (p *pod) extraDisk() int64 {
-	config := p.said("config")
+	config := p.said("config") + " " + p.setting("ACKPROXY_EXTRA_POLICY")
 	for _, e := range objects(p.sidecar["env"]) {
 		if strings.HasSuffix(text(e, "name"), "_MAX_BYTES") {
 			config += "\nmax_bytes: " + text(e, "value")

@@ -11,7 +11,13 @@ audit:
   secret: audit-writer
   create: {partitions: 24}
   cluster: {bootstrap: ["audit-kafka:9093"], tls: {}, sasl: {mechanism: SCRAM-SHA-512, username: audit-writer}}
+envFrom: [{secretRef: {name: aws}}]
+deadLetters:
+  enabled: true
+  secret: dlq-writer
+  config: {spool: {max_bytes: 2GiB}, cluster: {sasl: {mechanism: SCRAM-SHA-512, username: dlq}}}
 live:
+  serviceAccountName: reader
   enabled: true
   secret: audit-reader
   cluster: {sasl: {username: audit-reader}}

@@ -1,0 +1,60 @@
+{{/*
+Settings with a cluster, as JSON. A user's password is the key password of the Secret. It takes a dict with settings, secret, dir (where the Secret is
+mounted), and for messages at (the value that has secret) and cluster (the value that has the cluster).
+*/}}
+{{- define "inject.withSecret" -}}
+{{- $settings := deepCopy .settings }}
+{{- $sasl := ($settings.cluster).sasl | default dict }}
+{{- if and $sasl.username (not $sasl.password_file) }}
+{{- $_ := set $sasl "password_file" (print .dir "password") }}
+{{- end }}
+{{- $reads := contains .dir (toJson $settings) }}
+{{- if and .secret (not $reads) }}
+{{- fail (printf "%s.secret is not used: set mechanism and username in %s.sasl, or name its files in %s" .at .cluster .dir) }}
+{{- else if and $reads (not .secret) }}
+{{- fail (printf "%s needs a password or other files: set %s.secret" .cluster .at) }}
+{{- end }}
+{{- toJson $settings }}
+{{- end }}
+
+{{/* The Kafka sink as JSON. It takes a dict with topic, cluster, secret, and at: the name of the value, for messages. */}}
+{{- define "inject.sink" -}}
+{{- $sink := merge (dict "type" "kafka" "topic" .topic "cluster" (.cluster | default dict)) (pick . "create") }}
+{{- include "inject.withSecret" (dict "settings" $sink "secret" .secret "dir" "/secrets/audit/" "at" .at "cluster" (print .at ".cluster")) }}
+{{- end }}
+
+{{/* The Secrets that every sidecar gets, as YAML: their names by directory in /secrets. */}}
+{{- define "inject.secrets" -}}
+{{- with (.Values.audit).secret }}
+audit: {{ quote . }}
+{{- end }}
+{{- with and (.Values.deadLetters).enabled .Values.deadLetters.secret }}
+dlq: {{ quote . }}
+{{- end }}
+{{- end }}
+
+{{/* The settings that the chart adds to those of the user, as YAML. */}}
+{{- define "inject.ownSettings" -}}
+state.dir: /var/lib/ackproxy
+state.ephemeral: true
+{{- with .Values.audit }}
+{{- if .topic }}
+audit.extra_sink: {{ include "inject.sink" (merge (dict "at" "audit") .) | quote }}
+{{- else if or .secret .cluster }}
+{{- fail "audit.topic is missing: set it to ackproxy.audit" }}
+{{- end }}
+{{- end }}
+{{- with .Values.deadLetters }}
+{{- if .enabled }}
+{{- $config := include "inject.withSecret" (dict "settings" (.config | default dict) "secret" .secret "dir" "/secrets/dlq/" "at" "deadLetters" "cluster" "deadLetters.config.cluster") }}
+extra_policy: {{ printf `{"name":"dlq","builtin":"dlq","config":%s}` $config | quote }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* stateSize, but at least what the audit journal needs by default. Kubernetes evicts a pod that exceeds the limit. */}}
+{{- define "inject.stateSize" -}}
+{{- $size := .Values.stateSize }}
+{{- $unit := get (dict "" 1 "k" 1e3 "K" 1e3 "M" 1e6 "G" 1e9 "T" 1e12) (regexFind "[kKMGT]" $size) }}
+{{- if lt (mulf (regexFind "[0-9.]+" $size) $unit) 40e6 }}40Mi{{ else }}{{ $size }}{{ end }}
+{{- end }}
