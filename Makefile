@@ -78,7 +78,7 @@ gofmt:
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')) && test -z "$$out" || { echo "gofmt -l: $$out"; exit 1; }
 
 vet:
-	go vet -tags dist,k8s,machine,targets ./...
+	go vet -tags dist,k8s,logins,machine,playground,targets ./...
 	go vet -C packaging/image .
 
 staticcheck:
@@ -99,17 +99,24 @@ golden: ## update the golden files of the charts and of ackproxy inject
 	go test ./helm -update
 	go test ./cmd/ackproxy/internal/inject -update
 
-.PHONY: k8s-api k8s-pods
-k8s-api: ## test the charts on a Kubernetes API server; the first run builds it (15 minutes, 4 GB)
+.PHONY: k8s-api k8s-pods k8s-playground logins
+k8s-api: ## test the charts on a Kubernetes API server; the first run builds it (10 minutes)
 	go test -tags k8s -count 1 -timeout 90m -v ./e2e/k8s
 
 k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
 	e2e/k8s/cluster/build.sh
-	e2e/k8s/cluster/build.sh kubelet containerd containerd-shim-runc-v2 ctr
 	go mod download
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v ./e2e/k8s/node
 
-docs: ## update the generated pages in docs/reference, the schema and alerts of the gateway's chart, and the version everywhere
+k8s-playground: ## run the cluster of k8s-pods until Ctrl-C, to try the manual by hand; needs root
+	e2e/k8s/cluster/build.sh
+	go mod download
+	unshare --net --mount go test -tags k8s,playground -count 1 -timeout 0 -v -run TestPlayground ./e2e/k8s/node
+
+logins: ## log in with Kerberos, and with Amazon MSK's IAM until the first tokens have expired (17 minutes)
+	go test -tags logins -count 1 -timeout 40m -v ./e2e/logins
+
+docs: ## update the generated pages in docs/reference, the schema and alerts of the charts, and the version everywhere
 	go test ./cmd/ackproxy -run 'Test(Commands|Configuration|Metrics|Chaos)Page|TestChartFiles|TestOneVersion' -update
 
 bench: ## compare ackproxy with other proxies (12 minutes); BENCH has other arguments for go run ./bench

@@ -19,7 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
-// sidecarPolicy is the configuration of docs/kubernetes.md. It also names the dead-letter topic, because the broker
+// sidecarPolicy is the configuration of a sidecar with dead letters. It also names the dead-letter topic, because the broker
 // stand-in does not tell the name of the source topic.
 const sidecarPolicy = `policies:
   - name: letters

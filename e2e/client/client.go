@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -104,6 +105,9 @@ func Start(ctx context.Context, s Spec) (*Client, error) {
 	program, err := command(ctx, s.Kind)
 	if err != nil {
 		return nil, err
+	}
+	if s.Classpath != "" {
+		program[slices.Index(program, "-cp")+1] += ":" + s.Classpath
 	}
 	env, err := resolving(ctx, s.Hosts)
 	if err != nil {

@@ -13,14 +13,15 @@ import (
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 )
 
-// TestDocs runs the commands of docs/kubernetes.md, as they stand and one after the other. No container runs here, so there are no logs to follow.
+// TestDocs runs the commands of docs/kubernetes.md, as they stand and one after the other. No container runs here, so make k8s-pods has those that need one.
 func TestDocs(t *testing.T) {
 	text, err := os.ReadFile(root + "/docs/kubernetes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	// kubectl refuses a second restart within the same second of the clock
-	commands := "set -eux\nkubectl() { [ \"$2\" != restart ] || sleep 1; [ \"$1\" = logs ] || command kubectl \"$@\"; }\n"
+	commands := "set -eux\nkubectl() { [ \"$2\" != restart ] || sleep 1; case $1 in exec|debug|port-forward) ;; *) command kubectl \"$@\" ;; esac; }\n"
+	commands += "kubectl apply -f examples/kubernetes/orders.yaml\n"
 	commands += "make() { :; }\ndocker() { :; }\n" // nothing pulls the image
 	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(text), -1)
 	if len(blocks) < 8 {
@@ -46,11 +47,13 @@ func TestDocs(t *testing.T) {
 		run(t, "", "kubectl delete --ignore-not-found -f examples/kubernetes/orders.yaml")
 		run(t, "", "kubectl delete --ignore-not-found deployment,service ackproxy-live")
 		run(t, "", "kubectl delete secret --ignore-not-found kafka-ca")
+		run(t, "", "kubectl delete secret --ignore-not-found kafka-ca --namespace ackproxy")
 		run(t, "", "kubectl label namespace default ackproxy.io/inject-")
 		run(t, "", "kubectl annotate namespace default ackproxy.io/ca- ackproxy.io/protocol-variable- ackproxy.io/config-")
 		run(t, "", "helm uninstall inject --namespace ackproxy --ignore-not-found")
 		until(t, "/", "")
 	})
+	run(t, "", "kubectl delete namespace --ignore-not-found ackproxy") // of an earlier test
 	cmd := exec.Command("bash", "-c", commands)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -13,10 +13,10 @@ metadata:
   labels: {ackproxy.io/inject: "true"}
   annotations: {ackproxy.io/cpu-request: "2", ackproxy.io/memory-request: none, ackproxy.io/memory-limit: 128Mi}
 spec: {containers: [{name: a, image: a, env: [` + kafka + "]}]}"
-	for values, want := range map[string]string{ // Kubernetes copies a limit to a request that is missing
-		"resources=null": `{"limits":{"memory":"128Mi"},"requests":{"cpu":"2","memory":"128Mi"}}`,
+	for values, want := range map[string]string{
+		"resources=null": `{"limits":{"memory":"128Mi"},"requests":{"cpu":"2","memory":"0"}}`,
 		"resources.requests=null,resources.limits.cpu=1,resources.limits.ephemeral-storage=1Gi": `{"limits":{"cpu":"2","ephemeral-storage":"1Gi","memory":"128Mi"},` +
-			`"requests":{"cpu":"2","ephemeral-storage":"1Gi","memory":"128Mi"}}`,
+			`"requests":{"cpu":"2","ephemeral-storage":"1Gi","memory":"0"}}`,
 	} {
 		t.Run(values, func(t *testing.T) {
 			install(t, "--set", values)

@@ -50,6 +50,10 @@ type Options struct {
 	Host string
 	// Cold makes Boot leave out WarmUp, so that the brokers have no coordinator yet.
 	Cold bool
+	// Properties has lines that follow template/server.properties, and so override it. It is a template with the same fields.
+	Properties string
+	// Classpath has more classes for the brokers.
+	Classpath string
 }
 
 // Cluster is a running set of brokers. The caller must call Close.

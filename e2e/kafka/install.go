@@ -68,7 +68,12 @@ func Jars(ctx context.Context, version string) (string, error) {
 	if err := errors.Join(Need("java", "openjdk-17-jdk-headless"), Need("javac", "openjdk-17-jdk-headless")); err != nil {
 		return "", err
 	}
-	return Cached("kafka-"+version+"-"+Hash(pom), func(dir string) error {
+	return Dependencies(ctx, "kafka-"+version, pom, "-Dkafka.version="+version)
+}
+
+// Dependencies returns a directory of the cache with the jars that a Maven project needs at run time.
+func Dependencies(ctx context.Context, name string, pom []byte, args ...string) (string, error) {
+	return Cached(name+"-"+Hash(pom), func(dir string) error {
 		if err := Need("mvn", "maven"); err != nil {
 			return err
 		}
@@ -76,8 +81,7 @@ func Jars(ctx context.Context, version string) (string, error) {
 		if err := os.WriteFile(file, pom, 0o644); err != nil {
 			return err
 		}
-		return Run(ctx, "mvn", "-q", "-B", "-ntp", "-f", file, "-Dkafka.version="+version, "dependency:copy-dependencies",
-			"-DoutputDirectory="+dir, "-DincludeScope=runtime")
+		return Run(ctx, "mvn", append(args, "-q", "-B", "-ntp", "-f", file, "dependency:copy-dependencies", "-DoutputDirectory="+dir, "-DincludeScope=runtime")...)
 	})
 }
 

@@ -79,7 +79,7 @@ func (n *Node) configure(voters string) error {
 	if len(users) > 0 {
 		protocol = "SASL_PLAINTEXT"
 	}
-	return template.Must(template.New("").Parse(serverProperties)).Execute(f, map[string]any{
+	return template.Must(template.New("").Parse(serverProperties+"\n"+n.cluster.Properties)).Execute(f, map[string]any{
 		"Users": users, "Protocol": protocol, "Secure": n.secure(), "PrincipalRule": PrincipalRule, "CA": n.cluster.CAFile(), "Certificate": n.cluster.Certificate(broker),
 		"Sasl": map[string]time.Duration{"client": time.Hour, "relayed": time.Hour, "sasls": SessionLifetime},
 		"ID":   n.ID, "Voters": voters, "Dir": n.dir, "Replicas": n.cluster.Options.Nodes, "RelayHost": n.cluster.relayHost(), "RelayedAt": cmp.Or(n.cluster.Host, "127.0.0.1"),
@@ -90,7 +90,8 @@ func (n *Node) configure(voters string) error {
 }
 
 func (n *Node) java(args ...string) []string {
-	return append(append([]string{"-cp", n.jars + "/*", "-Dlog4j2.configurationFile=" + filepath.Join(n.dir, "log4j2.yaml")}, jvm...), args...)
+	classpath := strings.TrimSuffix(n.jars+"/*:"+n.cluster.Classpath, ":")
+	return append(append([]string{"-cp", classpath, "-Dlog4j2.configurationFile=" + filepath.Join(n.dir, "log4j2.yaml")}, jvm...), args...)
 }
 
 // Start starts the node. Its directory may have data of an earlier run. Start does not wait: use Cluster.Ready.

@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -29,12 +28,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// manualsConfig returns the configuration that the manual gives a sidecar.
-func manualsConfig(t *testing.T) string {
-	page, err := os.ReadFile("../../docs/kubernetes.md")
-	check(t, err)
-	return regexp.MustCompile(`(?s)<<'END'\n(policies:.*?)END\n`).FindStringSubmatch(string(page))[1]
-}
+// chartsPolicy is what the value deadLetters of the injection chart gives a sidecar.
+const chartsPolicy = `{"name":"dlq","builtin":"dlq","config":{"create":{}}}`
 
 // Two sidecars have the manual's settings for TLS and for dead letters, and the broker refuses their dead letters. One
 // outlives the outage. The pod of the other is deleted.
@@ -53,10 +48,8 @@ func TestLongOutage(t *testing.T) {
 		_, err := c.CreateTopic(ctx, topic, 1)
 		check(t, err)
 		check(t, c.ShareGroup(ctx, topic, nil))
-		dir := t.TempDir()
-		config := filepath.Join(dir, "ackproxy.yaml")
-		check(t, os.WriteFile(config, []byte(manualsConfig(t)), 0o600))
-		g, err := gateway.Start(ctx, gateway.Options{Upstream: c.At(kafka.MTLS), Brokers: 1, Dir: dir, Args: []string{"-c", config}, Env: []string{
+		g, err := gateway.Start(ctx, gateway.Options{Upstream: c.At(kafka.MTLS), Brokers: 1, Dir: t.TempDir(), Env: []string{
+			"ACKPROXY_EXTRA_POLICY=" + chartsPolicy,
 			"ACKPROXY_UPSTREAM_TLS_ENABLED=true", "ACKPROXY_UPSTREAM_TLS_CA=" + c.CAFile(),
 			"ACKPROXY_UPSTREAM_TLS_CERT=" + c.Certificate("sidecar"), "ACKPROXY_UPSTREAM_TLS_KEY=" + c.Certificate("sidecar"),
 			"ACKPROXY_STATE_EPHEMERAL=true", "ACKPROXY_DRAIN_GRACE_PERIOD=10s",

@@ -77,6 +77,11 @@ public class ShareClient {
         p.put("max.poll.records", args.get("max-poll"));
         p.put("reconnect.backoff.max.ms", "250");
         secure(p);
+        if (args.containsKey("properties")) {
+            try (var file = new java.io.FileReader(args.get("properties"))) {
+                p.load(file);
+            }
+        }
         consumer = new KafkaShareConsumer<>(p);
         metadata = metadataOf(consumer);
         consumer.setAcknowledgementCommitCallback(this::results);

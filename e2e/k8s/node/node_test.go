@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -29,6 +30,13 @@ const (
 	nodeIP = "10.99.1.1"
 	chart  = root + "/helm/ackproxy-inject"
 )
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
 
 // run returns the standard output of a command.
 func run(t *testing.T, stdin, name string, args ...string) string {
@@ -50,7 +58,9 @@ func run(t *testing.T, stdin, name string, args ...string) string {
 // node starts a cluster with one real node and returns the folder with the logs of its pods.
 func node(t *testing.T) string {
 	t.Helper()
+	check(t, errors.Join(kafka.Need("containerd", "containerd"), kafka.Need("runc", "runc"), kafka.Need("/usr/lib/cni/bridge", "containernetworking-plugins"), kafka.Need("jq", "jq")))
 	run(t, "", "sh", "-c", "ip link set lo up && ip link add node0 type bridge && ip addr add "+nodeIP+"/24 dev node0 && ip link set node0 up")
+	serveDNS(t)
 	t.Setenv("CLUSTER_NODES", "0")
 	t.Setenv("CLUSTER_PORT", "46500")
 	t.Cleanup(func() { run(t, "", "../cluster/down.sh", "--delete") })
@@ -72,7 +82,7 @@ func node(t *testing.T) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		run(t, "", "kubectl", "delete", "deployment,job,pod", "--all", "--timeout", "120s")
+		run(t, "", "kubectl", "delete", "deployment,job,pod", "--all", "--all-namespaces", "--timeout", "120s")
 		if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 			t.Error(err)
 		}
@@ -94,15 +104,16 @@ func images(t *testing.T, dir string) {
 		{"localhost/pause:1", "./app", "pause"},
 		{"registry.example.com/broker:1", "./app", "broker"},
 		{"registry.example.com/client:1", "../../clients/kgo", ""},
-		{"ghcr.io/ackproxy/ackproxy:0.5.0", root + "/cmd/ackproxy", ""},
+		{"registry.example.com/ackproxy:0.5.0", root + "/cmd/ackproxy", ""},
 	} {
 		program := filepath.Join(dir, filepath.Base(image.source))
 		run(t, "", "env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", program, image.source)
-		run(t, "", "python3", append(append([]string{"image.py", image.name, filepath.Join(dir, filepath.Base(image.name)+".tar"), "/program"},
-			strings.Fields(image.entry)...), "--", program+"=/program")...)
+		inside := "/" + filepath.Base(program)
+		run(t, "", "python3", append(append([]string{"image.py", image.name, filepath.Join(dir, filepath.Base(image.name)+".tar"), inside},
+			strings.Fields(image.entry)...), "--", program+"="+inside)...)
 	}
-	if image, err := os.Stat(filepath.Join(dir, "ackproxy:0.5.0.tar")); err != nil || image.Size() > 30e6 {
-		t.Errorf("the image has to stay below 30 MB: %v, %v", image, err)
+	if size := len(run(t, "", "gzip", "-1", "-c", filepath.Join(dir, "ackproxy:0.5.0.tar"))); size > 30e6 {
+		t.Errorf("the download of the image has to stay below 30 MB: %d bytes", size)
 	}
 }
 
@@ -251,15 +262,17 @@ spec:
 	return run(t, "", "kubectl", "get", "pod", name, "-o", "jsonpath={.status.podIP}")
 }
 
+// addresses has IPv4 addresses by the name in a DNS question. Other names have the address of the node.
+var addresses sync.Map
+
 // serveDNS starts a DNS server on the node. Every name has one IPv4 address, and no other records.
-func serveDNS(t *testing.T, ip string) {
+func serveDNS(t *testing.T) {
 	t.Helper()
 	server, err := net.ListenPacket("udp", nodeIP+":53")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { server.Close() })
-	address := netip.MustParseAddr(ip).As4()
 	go func() {
 		query := make([]byte, 512)
 		for {
@@ -275,6 +288,8 @@ func serveDNS(t *testing.T, ip string) {
 			found := question[name+2] == 1 // type A
 			answer := append([]byte{query[0], query[1], 0x81, 0x80, 0, 1, 0, 0, 0, 0, 0, 0}, question...)
 			if found {
+				ip, _ := addresses.LoadOrStore(string(question[:name]), nodeIP)
+				address := netip.MustParseAddr(ip.(string)).As4()
 				answer[7] = 1
 				answer = append(append(answer, 0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4), address[:]...)
 			}
@@ -300,11 +315,9 @@ func secrets(t *testing.T) {
 
 // TestNode runs all tests on one node.
 func TestNode(t *testing.T) {
-	if err := errors.Join(kafka.Need("runc", "runc"), kafka.Need("/usr/lib/cni/bridge", "containernetworking-plugins")); err != nil {
-		t.Fatal(err)
-	}
 	logs := node(t)
-	run(t, "", "helm", "install", "inject", chart, "--namespace", "ackproxy", "--create-namespace")
+	t.Run("recipe", recipe)
+	run(t, "", "helm", "install", "inject", chart, "--namespace", "ackproxy", "--create-namespace", "--set", "image.repository=registry.example.com/ackproxy")
 	t.Run("pods", func(t *testing.T) { pods(t, logs) })
 	t.Run("life", func(t *testing.T) { life(t, logs) })
 }
@@ -314,7 +327,7 @@ func TestNode(t *testing.T) {
 func pods(t *testing.T, logs string) {
 	secrets(t)
 	ip, secure := broker(t, "broker"), broker(t, "secure-broker")
-	serveDNS(t, ip)
+	addresses.Store("\x05kafka", ip)
 	for _, kind := range []string{"configmap", "secret generic"} {
 		run(t, "", "kubectl", append(append([]string{"create"}, strings.Fields(kind)...), "settings", "--from-literal", "KAFKA_BOOTSTRAP_SERVERS="+ip+":9092")...)
 	}

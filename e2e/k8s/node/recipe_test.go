@@ -1,0 +1,210 @@
+//go:build k8s
+
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/e2e/client"
+	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+const partitions = 2
+
+// billing is what a user has before the recipe: a consumer that uses TLS itself, and rejects a tenth of the records.
+const billing = `
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: billing}
+spec:
+  replicas: 2
+  selector: {matchLabels: {app: billing}}
+  template:
+    metadata: {labels: {app: billing}}
+    spec:
+      containers:
+        - name: consumer
+          image: registry.example.com/client:1
+          args: [-bootstrap, $(KAFKA_BOOTSTRAP_SERVERS), -protocol, $(KAFKA_SECURITY_PROTOCOL), -ca, /ca/ca.crt,
+                 -topic, orders, -group, billing, -mode, explicit-sync, -rejects, "10"]
+          env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: "kafka.example.com:9093"}, {name: KAFKA_SECURITY_PROTOCOL, value: SSL}]
+          volumeMounts: [{name: ca, mountPath: /ca}]
+      volumes: [{name: ca, configMap: {name: billing-ca}}]
+`
+
+// beforeRecipe starts a real broker with TLS at kafka.example.com:9093 and without at port 9092 of the node, and billing. It returns a directory like a
+// checkout, with ca.crt.
+func beforeRecipe(t *testing.T) (c *kafka.Cluster, dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	ca := certgen.NewCA("test")
+	pair := ca.Server([]string{"kafka.example.com"})
+	check(t, os.WriteFile(dir+"/ca.crt", ca.Cert, 0o600))
+	check(t, os.WriteFile(dir+"/broker.pem", append(pair.Key, pair.Cert...), 0o600))
+	for _, name := range []string{"helm", "examples"} {
+		target, err := filepath.Abs(filepath.Join(root, name))
+		check(t, err)
+		check(t, os.Symlink(target, filepath.Join(dir, name)))
+	}
+	c, err := kafka.Boot(t.Context(), kafka.Options{Version: kafka.Versions[0], Nodes: 1, Cold: true, Patience: 30 * time.Second, Properties: `
+listeners=INTERNAL://127.0.0.1:{{.Internal}},CLIENT://` + nodeIP + `:9092,CONTROLLER://127.0.0.1:{{.Controller}},TLS://` + nodeIP + `:9093
+advertised.listeners=INTERNAL://127.0.0.1:{{.Internal}},CLIENT://` + nodeIP + `:9092,TLS://kafka.example.com:9093
+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+allow.everyone.if.no.acl.found=true
+ssl.keystore.type=PEM
+ssl.keystore.location=` + dir + "/broker.pem"})
+	check(t, err)
+	t.Cleanup(func() { c.Close() })
+	_, err = c.CreateTopic(t.Context(), "orders", partitions)
+	check(t, err)
+	check(t, c.ShareGroup(t.Context(), "billing", nil))
+	run(t, "", "kubectl", "create", "configmap", "billing-ca", "--from-file", dir+"/ca.crt")
+	run(t, billing, "kubectl", "apply", "-f", "-")
+	run(t, "", "kubectl", "rollout", "status", "--timeout", "120s", "deployment/billing")
+	return c, dir
+}
+
+// paste runs the first block of docs/kubernetes.md that has a text, and returns what it prints. A port is not forwarded.
+func paste(t *testing.T, dir, text string) string {
+	t.Helper()
+	page, err := os.ReadFile(root + "/docs/kubernetes.md")
+	check(t, err)
+	for _, block := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {
+		if strings.Contains(block[1], text) {
+			const shell = "set -e\ncd \"$1\"\nIMAGE=registry.example.com/ackproxy\nkubectl() { [ \"$1\" = port-forward ] || command kubectl \"$@\"; }\n"
+			return run(t, "", "timeout", "5m", "bash", "-c", shell+block[1], "bash", dir)
+		}
+	}
+	t.Fatalf("the page has no block with %q", text)
+	return ""
+}
+
+// records has the type of the last acknowledgement by PARTITION/OFFSET.
+type records map[string]string
+
+// settled returns what the consumers say that they have done.
+func settled(t *testing.T) records {
+	all := records{}
+	for line := range strings.Lines(run(t, "", "kubectl", "logs", "-l", "app=billing", "-c", "consumer", "--tail=-1")) {
+		var e client.Event
+		if json.Unmarshal([]byte(line), &e) == nil && e.Event == "ack" && e.Type != "release" {
+			all[fmt.Sprint(e.Partition, "/", e.Offset)] = e.Type
+		}
+	}
+	return all
+}
+
+// consume reads a topic from its start until done returns true.
+func consume(t *testing.T, c *kafka.Cluster, topic string, done func(*kgo.Record) bool) {
+	t.Helper()
+	reader, err := c.NewClient(kgo.ConsumeTopics(topic))
+	check(t, err)
+	defer reader.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	for !slices.ContainsFunc(reader.PollFetches(ctx).Records(), done) {
+		if ctx.Err() != nil {
+			t.Fatalf("%s lacks records", topic)
+		}
+	}
+}
+
+// recipe pastes the recipe of the manual. Then every record must be in the audit topic, and every rejected one in the
+// dead-letter topic, although that topic is away for a while.
+func recipe(t *testing.T) {
+	c, dir := beforeRecipe(t)
+	const missing = "get namespaces,pods"
+	run(t, "", "kubectl", "run", "early", "--image", "localhost/pause:1", "--labels", "ackproxy.io/inject=true")
+	t.Cleanup(func() {
+		run(t, "", "kubectl", "delete", "deployment/billing", "pod/early", "secret/kafka-ca", "--cascade=foreground", "--timeout", "120s")
+		run(t, "", "kubectl", "annotate", "namespace", "default", "ackproxy.io/ca-")
+		run(t, "", "helm", "uninstall", "inject", "--namespace", "ackproxy", "--wait", "--cascade", "foreground")
+	})
+	paste(t, dir, "helm install")
+	run(t, "", "kubectl", "wait", "--for", "delete", "--timeout", "120s", "pod", "-l", "app=billing,!ackproxy.io/inject")
+	if got := paste(t, dir, missing); got != "default/early\n" {
+		t.Errorf("pods without their sidecar: %q", got)
+	}
+	run(t, "", "kubectl", "get", "podmonitor,prometheusrule", "ackproxy-sidecars", "--namespace", "ackproxy")
+
+	total := 0
+	work := func() {
+		check(t, c.Produce(t.Context(), "orders", partitions, 200))
+		total += partitions * 200
+		testkit.Within(t, 3*time.Minute, "billing settles all records", func() bool {
+			lag, err := c.ShareLag(t.Context(), "billing", "orders", partitions)
+			return err == nil && lag == 0 && len(settled(t)) == total
+		})
+	}
+	letters := func() (n int64) {
+		ends, err := c.Admin().ListEndOffsets(t.Context(), "dlq.orders")
+		check(t, err)
+		ends.Each(func(o kadm.ListedOffset) { n += o.Offset })
+		return n
+	}
+	work()
+	denial := kadm.NewACLs().Deny("User:*").DenyHosts().Topics("dlq.orders").Operations(kadm.OpWrite).ResourcePatternType(kadm.ACLPatternLiteral)
+	check(t, c.Allow(t.Context(), kadm.NewACLs().Allow("User:*").AllowHosts().Topics("dlq.orders").Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral), denial))
+	before := letters()
+	work()
+	if during := letters(); before == 0 || during != before {
+		t.Errorf("%d dead letters before the outage, and %d at its end", before, during)
+	}
+	if out := paste(t, dir, "kubectl debug"); !regexp.MustCompile(`dlq\.orders +spool `).MatchString(out) { // each pod has one partition
+		t.Errorf("the spool of a pod:\n%s", out)
+	}
+	_, err := c.Admin().DeleteACLs(t.Context(), denial)
+	check(t, err)
+	work()
+
+	want := settled(t)
+	audit := records{}
+	consume(t, c, "ackproxy.audit", func(r *kgo.Record) bool {
+		if e, err := event.Parse(r.Value); err == nil && e.Type == "share.ack" && e.Verdict.State == "accepted" {
+			for _, asked := range e.Ack.Asked {
+				for offset := asked.First; offset <= asked.Last && asked.Type != "release"; offset++ {
+					audit[fmt.Sprint(e.Target.Partition, "/", offset)] = asked.Type
+				}
+			}
+		}
+		return maps.Equal(audit, want)
+	})
+	maps.DeleteFunc(want, func(_, how string) bool { return how != "reject" })
+	kept := records{}
+	consume(t, c, "dlq.orders", func(r *kgo.Record) bool {
+		header := map[string]string{}
+		for _, h := range r.Headers {
+			header[h.Key] = string(h.Value)
+		}
+		if strings.HasPrefix(string(r.Value), "orders-") {
+			kept[header["__dlq.errors.partition"]+"/"+header["__dlq.errors.offset"]] = "reject"
+		}
+		return maps.Equal(kept, want)
+	})
+	t.Logf("produced=%d audited=%d rejected=%d kept=%d dead_letters=%d before_the_outage=%d", total, len(audit), len(want), len(kept), letters(), before)
+
+	out := paste(t, dir, "/ackproxy report")
+	t.Log(out)
+	if !regexp.MustCompile(`accounted +ok`).MatchString(out) || !regexp.MustCompile(fmt.Sprintf(`dlq\.orders .* full +\d+ +%d `, len(want))).MatchString(out) {
+		t.Error("report or dlq inspect does not tell the result")
+	}
+	if restarts := run(t, "", "kubectl", "get", "pod", "-l", "app=billing", "-o", "jsonpath={..initContainerStatuses[0].restartCount}"); restarts != "0 0" {
+		t.Errorf("restarts of the sidecars: %s", restarts)
+	}
+}

@@ -1,0 +1,2 @@
+// Package logins tests the manual's recipes for Kerberos and for Amazon MSK's IAM, with Java and real brokers: make logins.
+package logins

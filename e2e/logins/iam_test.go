@@ -1,0 +1,125 @@
+//go:build logins
+
+package logins
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/ackproxy/ackproxy/e2e/client"
+	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// The keys are made up. Signing needs no network.
+const (
+	applicationKey = "AKIAAPPLICATION00000"
+	proxyKey       = "AKIAPROXY00000000000"
+)
+
+// bootMSK starts a broker whose listener SASLS takes IAM's tokens, and ends a session when its token expires.
+func bootMSK(t *testing.T) *kafka.Cluster {
+	t.Helper()
+	jars, err := kafka.Jars(t.Context(), kafka.Versions[0])
+	check(t, err)
+	classes := t.TempDir()
+	check(t, kafka.Run(t.Context(), "javac", "-proc:none", "-cp", jars+"/*", "-d", classes, "testdata/IamValidator.java"))
+	c := boot(t, kafka.Options{Nodes: 1, Users: "unused", Patience: time.Minute, Classpath: classes, Properties: `
+listener.name.sasls.sasl.enabled.mechanisms=OAUTHBEARER
+listener.name.sasls.oauthbearer.sasl.server.callback.handler.class=IamValidator
+listener.name.sasls.connections.max.reauth.ms=86400000`})
+	check(t, c.Allow(t.Context(),
+		kadm.NewACLs().Allow("User:"+applicationKey).AllowHosts().Topics("orders").Groups("billing").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral),
+		kadm.NewACLs().Allow("User:"+proxyKey).AllowHosts().Topics("*").Groups("*").Clusters().Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral)))
+	return c
+}
+
+// expiry returns when the last token expires that the broker has taken so far.
+func expiry(t *testing.T, c *kafka.Cluster) (last time.Time) {
+	t.Helper()
+	for _, login := range regexp.MustCompile(`login of \w+ until (\d+)`).FindAllStringSubmatch(c.Logs(100_000), -1) {
+		ms, err := strconv.ParseInt(login[1], 10, 64)
+		check(t, err)
+		if at := time.UnixMilli(ms); at.After(last) {
+			last = at
+		}
+	}
+	if last.IsZero() {
+		t.Fatal("the broker has seen no token")
+	}
+	return last
+}
+
+// One consumer and one proxy outlive their first tokens, which last 15 minutes.
+func TestIAM(t *testing.T) {
+	for name, value := range map[string]string{
+		"AWS_ACCESS_KEY_ID": applicationKey, "AWS_SECRET_ACCESS_KEY": "made-up", "AWS_SESSION_TOKEN": "", "AWS_REGION": "eu-west-1",
+		"AWS_EC2_METADATA_DISABLED": "true", "AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
+	} {
+		t.Setenv(name, value)
+	}
+	library, err := kafka.Dependencies(t.Context(), "aws-msk-iam-auth", []byte(read(t, "testdata/pom.xml")))
+	check(t, err)
+	c := bootMSK(t)
+	cluster := regexp.MustCompile(`cluster: (.*)`).FindStringSubmatch(manual(t, "Amazon MSK with IAM", "yaml"))[1]
+	config := "upstream: {bootstrap: [" + c.At(kafka.SASLS) + "], tls: {enabled: true, ca: " + c.CAFile() + "}}\n" +
+		"audit: {extra_sink: '{type: kafka, topic: ackproxy.audit, create: {partitions: 1}, cluster: " + cluster + "}'}\n" +
+		"policies: [{name: dlq, builtin: dlq, config: {create: {}, cluster: " + cluster + "}}]\n"
+	ownKey := []string{"AWS_ACCESS_KEY_ID=" + proxyKey}
+	g := proxy(t, gateway.Options{Upstream: c.At(kafka.SASLS), Brokers: 1, Env: ownKey}, config)
+	member := java(t, client.Spec{Bootstrap: g.Bootstrap(),
+		Security: client.Security{Properties: write(t, manual(t, "Amazon MSK with IAM", "properties")), Classpath: library + "/*"}})
+	defer func() { check(t, member.Stop()) }()
+
+	program, err := gateway.Program()
+	check(t, err)
+	reader := func(args ...string) []byte {
+		cmd := exec.CommandContext(t.Context(), program, append(args, "-c", write(t, config))...)
+		cmd.Env, cmd.Stderr = append(os.Environ(), ownKey...), os.Stderr
+		out, _ := cmd.Output() // explain fails until the lines have arrived; callers check the text
+		return out
+	}
+	produced := 0
+	round := func() {
+		check(t, c.Produce(t.Context(), "orders", 1, 100))
+		produced += 100
+		testkit.Within(t, 3*time.Minute, "the consumer settles all records", func() bool { return member.Settled() == produced })
+		rejected := 0
+		for _, e := range member.Events() {
+			if e.Event == "ack" && e.Type == "reject" {
+				rejected++
+			}
+		}
+		testkit.Within(t, time.Minute, "a dead letter in the topic for each Reject", func() bool {
+			ends, err := c.Admin().ListEndOffsets(t.Context(), "dlq.orders")
+			end, _ := ends.Lookup("dlq.orders", 0)
+			return err == nil && rejected > 0 && end.Offset == int64(rejected)
+		})
+		testkit.Within(t, time.Minute, "the last record in the audit topic", func() bool {
+			return bytes.Contains(reader("explain", "orders/0/"+strconv.Itoa(produced-1), "--from", "kafka:ackproxy.audit"), []byte("AWSAccessKeyId:"+applicationKey))
+		})
+		if out := reader("dlq", "inspect"); !regexp.MustCompile(` full +` + strconv.Itoa(rejected) + ` `).Match(out) {
+			t.Fatalf("dlq inspect does not count %d:\n%s", rejected, out)
+		}
+		t.Logf("%s settled=%d rejected=%d", time.Now().Format(time.TimeOnly), produced, rejected)
+	}
+	round()
+	if !audited(t, g, func(e *event.Event) bool {
+		return e.Actor.Principal == "AWSAccessKeyId:"+applicationKey && e.Actor.PrincipalClaim == "X-Amz-Credential"
+	}) {
+		t.Error("the audit does not name the application's key")
+	}
+	end := expiry(t, c)
+	t.Log("all tokens so far expire by", end.Format(time.TimeOnly))
+	check(t, kafka.Sleep(t.Context(), time.Until(end)+time.Second))
+	round()
+}
