@@ -30,6 +30,8 @@ var chartRules = map[string]string{
 
 	"protocol.txn_share_acknowledge.api_key": `{"minimum": 80, "maximum": 32767}`,
 
+	"extra_policy": `{"enum": ["", "none"]}`, // the chart sizes its disk by policies, and would miss a spool here
+
 	"policies[]":                       `{"required": ["name"], "oneOf": [{"required": ["builtin"]}, {"required": ["plugin"]}]}`,
 	"policies[].name":                  `{"minLength": 1}`,
 	"policies[].builtin":               `{"enum": ["` + strings.Join(slices.Sorted(maps.Keys(app.Builtins())), `", "`) + `"]}`,
