@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 )
 
 // run is a sequence of consecutive lines of one stream.
@@ -22,13 +23,6 @@ type stamp [10]byte
 func (s stamp) time() time.Time {
 	at, _ := auditline.IDTime(s[:])
 	return at
-}
-
-// Hole is a range of missing lines: a file is missing, or lines were removed.
-type Hole struct {
-	Stream   string
-	Lines    uint64
-	From, To time.Time // times of the lines around the hole
 }
 
 // place stores the sequence number of a line.
@@ -90,19 +84,19 @@ func (l *Search) Has(stream string, seq uint64) bool {
 }
 
 // Holes returns the ranges of missing lines inside the streams, in order of time.
-func (l *Search) Holes() (holes []Hole) {
+func (l *Search) Holes() (holes []coverage.Gap) {
 	for stream, runs := range l.found.runs {
 		slices.SortFunc(runs, func(a, b *run) int { return cmp.Compare(a.first, b.first) })
 		before := runs[0]
 		for _, r := range runs[1:] {
 			if r.first > before.last+1 {
-				holes = append(holes, Hole{Stream: unquoted(stream), Lines: r.first - before.last - 1, From: before.to.time(), To: r.from.time()})
+				holes = append(holes, coverage.MissingLines(unquoted(stream), r.first-before.last-1, before.to.time(), r.from.time()))
 			}
 			if r.last > before.last {
 				before = r
 			}
 		}
 	}
-	slices.SortFunc(holes, func(a, b Hole) int { return a.From.Compare(b.From) })
+	slices.SortFunc(holes, func(a, b coverage.Gap) int { return a.From.Compare(b.From) })
 	return holes
 }

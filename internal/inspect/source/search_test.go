@@ -157,7 +157,7 @@ func TestHoles(t *testing.T) {
 		t.Fatal(err)
 	}
 	holes := l.Holes()
-	if len(holes) != 1 || holes[0].Stream != "s/1" || holes[0].Lines != 10 || holes[0].From.Second() != 29 || holes[0].To.Second() != 40 {
+	if len(holes) != 1 || holes[0].Stream != "s/1" || holes[0].What != "10 lines of s/1" || holes[0].From.Second() != 29 || holes[0].To.Second() != 40 {
 		t.Errorf("%+v", holes)
 	}
 	if s := l.Streams(); len(s) != 2 || s[0].From.Second() != 0 || s[0].To.Second() != 59 {

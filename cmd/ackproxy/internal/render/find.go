@@ -44,9 +44,7 @@ func Find(src source.Source, record source.Record) (*Findings, error) {
 			f.Log.End = s.To
 		}
 	}
-	for _, h := range search.Holes() {
-		f.Log.Lacks = append(f.Log.Lacks, coverage.MissingLines(h.Stream, h.Lines, h.From, h.To))
-	}
+	f.Log.Lacks = search.Holes()
 	for _, e := range f.Events {
 		gap, last, ok := coverage.LostEnd(&e.Event)
 		repeated := func(l coverage.Gap) bool { return l.What == gap.What && l.Stream == gap.Stream && l.To.Equal(gap.To) }

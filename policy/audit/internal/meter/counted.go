@@ -2,38 +2,28 @@ package meter
 
 import (
 	"math"
-	"slices"
-	"sort"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
+	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 )
 
-// The memory for counted deliveries is limited to about 8 MiB. Its unit is one range of offsets.
+// The memory for counted deliveries is limited to about 12 MiB. Its unit is one range of offsets.
 const (
 	maxWeight      = 1 << 19
 	deliveryWeight = 16
 )
 
-// offsetRange has both of its ends.
-type offsetRange struct{ first, last int64 }
-
-// offsetSet is sorted, and its ranges do not overlap.
-type offsetSet []offsetRange
-
-// overlapping returns the indexes of the ranges that overlap a range, as the bounds of a slice.
-func (s offsetSet) overlapping(first, last int64) (from, to int) {
-	from = sort.Search(len(s), func(i int) bool { return s[i].last >= first })
-	to = sort.Search(len(s), func(i int) bool { return s[i].first > last })
-	return from, to
-}
+// offsetSet is a set that counts what changes.
+type offsetSet struct{ ranges.Set }
 
 // count returns how many offsets of a range are in the set.
-func (s offsetSet) count(first, last int64) (offsets int64) {
-	from, to := s.overlapping(first, last)
-	for _, r := range s[from:to] {
-		offsets += min(r.last, last) - max(r.first, first) + 1
+func (s *offsetSet) count(first, last int64) (offsets int64) {
+	for r := range s.Within(first, min(last, ranges.Max)) {
+		if r.Value {
+			offsets += r.Size()
+		}
 	}
 	return offsets
 }
@@ -41,31 +31,14 @@ func (s offsetSet) count(first, last int64) (offsets int64) {
 // add adds a range, and returns how many of its offsets are new.
 func (s *offsetSet) add(first, last int64) int64 {
 	added := last - first + 1 - s.count(first, last)
-	from, to := s.overlapping(first, last)
-	merged := offsetRange{first, last}
-	if from < to {
-		merged.first = min(first, (*s)[from].first)
-		merged.last = max(last, (*s)[to-1].last)
-	}
-	*s = slices.Replace(*s, from, to, merged)
+	s.Set.Set(first, min(last, ranges.Max), true)
 	return added
 }
 
 // remove removes a range, and returns how many of its offsets were in the set.
 func (s *offsetSet) remove(first, last int64) int64 {
 	removed := s.count(first, last)
-	from, to := s.overlapping(first, last)
-	if from == to {
-		return 0
-	}
-	var rest []offsetRange
-	if lowest := (*s)[from].first; lowest < first {
-		rest = append(rest, offsetRange{lowest, first - 1})
-	}
-	if highest := (*s)[to-1].last; highest > last {
-		rest = append(rest, offsetRange{last + 1, highest})
-	}
-	*s = slices.Replace(*s, from, to, rest...)
+	s.Set.Set(first, min(last, ranges.Max), false)
 	return removed
 }
 
@@ -124,9 +97,9 @@ func (all *countedDeliveries) update(key deliveryKey, change func(*counted)) {
 	}
 	change(c)
 	all.weight -= c.weight
-	c.weight = deliveryWeight + len(c.acknowledged) + len(c.ended) + len(c.unanswered)
+	c.weight = deliveryWeight + c.acknowledged.Len() + c.ended.Len() + c.unanswered.Len()
 	all.weight += c.weight
-	if c.markers <= 0 && !c.hasRecords && len(c.unanswered) == 0 {
+	if c.markers <= 0 && !c.hasRecords && c.unanswered.Len() == 0 {
 		all.entries.Remove(key)
 	}
 	for all.weight > maxWeight {
