@@ -41,6 +41,7 @@ type sharePartition struct {
 type recent struct {
 	letters []recentLetter       // sorted by offset
 	accepts []policy.Acquisition // redeliveries only, since a first delivery has no earlier one
+	late    []policy.Acquisition // accepted after their lock
 }
 
 type recentLetter struct {
@@ -49,16 +50,17 @@ type recentLetter struct {
 	written        int64     // as in its header, in milliseconds
 	cluster, topic string
 	durable        bool // it is known to be in its topic or in the spool
+	late           bool // the history has been told of a late Accept
 }
 
-// cancellation says that a dead letter need not be returned.
+// cancellation says that a dead letter need not be returned, or that its record was accepted late.
 type cancellation struct {
 	cluster, topic string // of the dead letter
 	entry          history.Entry
 }
 
-func (l *recentLetter) cancel(at sharePartition, accepted *policy.Acquisition) cancellation {
-	return cancellation{l.cluster, l.topic, history.Entry{Kind: history.Accepted, TopicID: at.Topic.String(), Partition: at.Index,
+func (l *recentLetter) cancel(kind history.Kind, at sharePartition, accepted *policy.Acquisition) cancellation {
+	return cancellation{l.cluster, l.topic, history.Entry{Kind: kind, TopicID: at.Topic.String(), Partition: at.Index,
 		Offset: l.offset, Group: at.group, Value: max(l.written, accepted.Acquired.UnixMilli())}}
 }
 
@@ -68,7 +70,7 @@ func newRecentLetters() *recentLetters {
 	return r
 }
 
-func (p *recent) size() int { return len(p.letters) + len(p.accepts) }
+func (p *recent) size() int { return len(p.letters) + len(p.accepts) + len(p.late) }
 
 func (p *recent) find(offset int64) (int, bool) {
 	return slices.BinarySearchFunc(p.letters, offset, func(l recentLetter, offset int64) int { return cmp.Compare(l.offset, offset) })
@@ -99,6 +101,7 @@ func (r *recentLetters) update(at sharePartition, create bool, change func(*rece
 	r.entries -= p.size()
 	change(p)
 	p.letters, p.accepts = p.letters[max(0, len(p.letters)-recentLettersEach):], p.accepts[max(0, len(p.accepts)-recentAcceptsEach):]
+	p.late = p.late[max(0, len(p.late)-recentAcceptsEach):]
 	for r.entries += p.size(); r.entries > recentInAll; {
 		r.partitions.RemoveOldest()
 	}
@@ -118,9 +121,13 @@ func (r *recentLetters) written(at sharePartition, l recentLetter) (due []cancel
 		}
 		for j := range p.accepts {
 			if a := &p.accepts[j]; a.First <= l.offset && l.offset <= a.Last && a.Acquired.After(l.acquired) {
-				due = append(due, l.cancel(at, a))
+				due = append(due, l.cancel(history.Accepted, at, a))
 				return
 			}
+		}
+		if j := slices.IndexFunc(p.late, func(a policy.Acquisition) bool { return a.First <= l.offset && l.offset <= a.Last }); j >= 0 {
+			l.late = true
+			due = append(due, l.cancel(history.AcceptedLate, at, &p.late[j]))
 		}
 		if found {
 			p.letters[i] = l
@@ -139,8 +146,22 @@ func (r *recentLetters) accepted(at sharePartition, a policy.Acquisition) (due [
 		}
 		for i, _ := p.find(a.First); i < len(p.letters) && p.letters[i].offset <= a.Last; i++ {
 			if l := &p.letters[i]; a.Acquired.After(l.acquired) {
-				due = append(due, l.cancel(at, &a))
+				due = append(due, l.cancel(history.Accepted, at, &a))
 				l.acquired = a.Acquired // a repeated Accept cancels nothing
+			}
+		}
+	})
+	return due
+}
+
+// acceptedLate notes an Accept that came after the lock, and returns the entries for the dead letters of its records.
+func (r *recentLetters) acceptedLate(at sharePartition, a policy.Acquisition) (due []cancellation) {
+	r.update(at, true, func(p *recent) {
+		p.late = append(p.late, a)
+		for i, _ := p.find(a.First); i < len(p.letters) && p.letters[i].offset <= a.Last; i++ {
+			if l := &p.letters[i]; !l.late {
+				l.late = true
+				due = append(due, l.cancel(history.AcceptedLate, at, &a))
 			}
 		}
 	})
@@ -166,23 +187,31 @@ func (r *recentLetters) durableIn(at sharePartition, first, last int64) (n int) 
 // remember notes the dead letter of an item. Even one that failed may have reached its topic.
 func (p *Policy) remember(at sharePartition, it *item, written time.Time) {
 	if it.topic != "" {
-		p.cancel(p.recent.written(at, recentLetter{it.offset, it.acquired, written.UnixMilli(), it.cluster, it.topic, it.durable()}))
+		p.cancel(p.recent.written(at, recentLetter{
+			offset: it.offset, acquired: it.acquired, written: written.UnixMilli(), cluster: it.cluster, topic: it.topic, durable: it.durable(),
+		}))
 	}
 }
 
-// observeAccept handles an Accept for which the broker gave no error. Brokers give none either for records that they
-// have archived, whoever asks. So it counts only from a member that held the records, and within their lock.
-func (p *Policy) observeAccept(r *policy.Request, d *policy.Decided, piece *policy.Piece) {
+// observeAccept handles an Accept that was forwarded. It counts only from a member that was delivered the records. Brokers
+// give no error for records that they have archived, whoever asks. So it cancels dead letters only within the lock. A
+// later one shows that the work was done, whatever the broker has answered.
+func (p *Policy) observeAccept(r *policy.Request, d *policy.Decided, piece *policy.Piece, confirmed bool) {
+	partition := policy.PartitionID{Topic: d.TopicID, Index: d.Index}
+	isLate := func(a policy.Acquisition) bool { return !a.LockUntil.IsZero() && !r.Received.Before(a.LockUntil) }
+	matters := func(a policy.Acquisition) bool { return p.recent.mayMatch(partition, &a) || isLate(a) }
 	for i := range r.Held {
 		h := &r.Held[i]
-		partition := policy.PartitionID{Topic: d.TopicID, Index: d.Index}
-		mayMatch := func(a policy.Acquisition) bool { return p.recent.mayMatch(partition, &a) }
-		if h.TopicID != d.TopicID || h.Partition != d.Index || !slices.ContainsFunc(h.Acquired, mayMatch) {
+		if h.TopicID != d.TopicID || h.Partition != d.Index || !slices.ContainsFunc(h.Acquired, matters) {
 			continue
 		}
 		at := sharePartition{string(r.GroupID), partition}
 		for _, a := range within(h.Acquired, policy.Range{First: piece.First, Last: piece.Last}) {
-			if r.Received.Before(a.LockUntil) && a.Forwarded != policy.Release && a.Forwarded != policy.Reject {
+			switch {
+			case a.Forwarded == policy.Release || a.Forwarded == policy.Reject:
+			case isLate(a):
+				p.cancel(p.recent.acceptedLate(at, a))
+			case confirmed && r.Received.Before(a.LockUntil):
 				p.cancel(p.recent.accepted(at, a))
 			}
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -139,6 +140,15 @@ func TestWhatCancelsADeadLetter(t *testing.T) {
 		"in a transaction": func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.Carrier = policy.TxnShareAcknowledge },
 		"withheld":         func(o *policy.Outcome, _ *policy.Acquisition) { o.Decision.Partitions[0].Pieces[0].Withheld = true },
 		"after the lock":   func(_ *policy.Outcome, a *policy.Acquisition) { a.LockUntil = a.Acquired },
+		"late and refused": func(o *policy.Outcome, a *policy.Acquisition) {
+			a.LockUntil = a.Acquired
+			a.DeliveryCount = 1
+			o.Reply.Partitions[0].ErrorCode = 121
+		},
+		"late after a Reject": func(_ *policy.Outcome, a *policy.Acquisition) {
+			a.LockUntil = a.Acquired
+			a.Forwarded = policy.Reject
+		},
 		"earlier delivery": func(_ *policy.Outcome, a *policy.Acquisition) { a.Acquired = a.Acquired.Add(-time.Minute) },
 	} {
 		for _, acceptFirst := range []bool{false, true} {
@@ -157,8 +167,13 @@ func TestWhatCancelsADeadLetter(t *testing.T) {
 			if r.decide(q); !acceptFirst {
 				r.policy.Observe(o)
 			}
-			if n := len(r.policy.cancellations.waiting); n > 0 != (name == "cancels") {
-				t.Errorf("%s, Accept first %v: %d cancellations", name, acceptFirst, n)
+			var got history.Kind
+			for _, c := range r.policy.cancellations.waiting {
+				got = c.entry.Kind
+			}
+			want := map[string]history.Kind{"cancels": history.Accepted, "after the lock": history.AcceptedLate, "late and refused": history.AcceptedLate}
+			if got != want[name] {
+				t.Errorf("%s, Accept first %v: the history gets %q", name, acceptFirst, got)
 			}
 			r.policy.cancellations.running = false
 		}

@@ -38,8 +38,8 @@ func (p *Policy) Observe(o *policy.Outcome) {
 			if piece.Forwarded == policy.Reject {
 				p.metrics.verdicts.WithLabelValues(answer).Add(n)
 			}
-			if piece.Asked == policy.Accept && piece.Forwarded == policy.Accept && answer == answerAccepted {
-				p.observeAccept(&o.Request, d, piece)
+			if piece.Asked == policy.Accept && piece.Forwarded == policy.Accept {
+				p.observeAccept(&o.Request, d, piece, answer == answerAccepted)
 			}
 			if piece.Asked == policy.Reject && answer == answerAccepted {
 				rejected += n

@@ -27,6 +27,7 @@ type catalog struct {
 }
 
 type acceptance struct {
+	kind   history.Kind
 	group  string
 	place  // with the topic id
 	offset int64
@@ -58,8 +59,8 @@ func newCatalog(ctx context.Context, client *kafkaread.Client) (*catalog, error)
 // add takes the entries that concern single dead letters.
 func (c *catalog) add(e *history.Entry) {
 	switch at := (place{e.TopicID, e.Partition}); e.Kind {
-	case history.Accepted:
-		key := acceptance{e.Group, at, e.Offset}
+	case history.Accepted, history.AcceptedLate:
+		key := acceptance{e.Kind, e.Group, at, e.Offset}
 		c.accepted[key] = max(c.accepted[key], e.Value)
 	case history.Copies:
 		if i, found := c.findCopies(at, e.Offset); !found {
@@ -77,11 +78,12 @@ func (c *catalog) findCopies(at place, offset int64) (int, bool) {
 // deadLetter is a record of a dead-letter topic, whoever wrote it.
 type deadLetter struct {
 	letter.Info
-	record   *kgo.Record
-	headers  []policy.RecordHeader
-	source   history.Entry // names the source record
-	rank     uint8         // how full it is; 0: without payload
-	accepted bool          // its group has accepted the record since
+	record       *kgo.Record
+	headers      []policy.RecordHeader
+	source       history.Entry // names the source record
+	rank         uint8         // how full it is; 0: without payload
+	accepted     bool          // its group has accepted the record since
+	acceptedLate bool          // a member has accepted it after its lock
 }
 
 // rankComplete is the rank of ackproxy's dead letters. Others may lack the record's headers, and rank by their number.
@@ -121,8 +123,12 @@ func (c *catalog) read(r *kgo.Record, to string) *deadLetter {
 	if i, found := c.findCopies(at, l.Offset); found {
 		l.Hops = max(l.Hops, c.copies[at][i].hops+1)
 	}
-	until, accepted := c.accepted[acceptance{l.Group, place{id, l.Partition}, l.Offset}]
-	l.accepted = accepted && l.Time.UnixMilli() <= until
+	has := func(kind history.Kind) bool {
+		until, found := c.accepted[acceptance{kind, l.Group, place{id, l.Partition}, l.Offset}]
+		return found && l.Time.UnixMilli() <= until
+	}
+	l.accepted = has(history.Accepted)
+	l.acceptedLate = has(history.AcceptedLate) && !l.accepted
 	return l
 }
 

@@ -74,6 +74,9 @@ func (r *run) judge(sel *selection, l *deadLetter) {
 		sel.skipped = append(sel.skipped, skip{r.catalog.id(l), ErrSuperseded})
 	default:
 		counts.Redriven++
+		if l.acceptedLate {
+			counts.AcceptedLate++
+		}
 		counts.To[t.name]++
 		sel.keys[key], sel.letters, sel.records = true, append(sel.letters, l), append(sel.records, r.again(t, l))
 	}

@@ -47,6 +47,8 @@ type Row struct {
 	Returned   int    `json:"returned"`    // dead letters whose record was returned
 	ReturnedTo string `json:"returned_to"` // the topics that they were returned to, separated by commas
 	Accepted   int    `json:"accepted"`    // dead letters whose group accepted the record afterwards
+	// AcceptedLate counts those whose record a member has finished, and accepted after its lock.
+	AcceptedLate int `json:"accepted_late"`
 
 	// Template is the message of the dead letters, with <*> for each number and id. The filter template= selects by it.
 	Template string `json:"template"`
@@ -82,6 +84,8 @@ type Letter struct {
 
 	ReturnedTo string `json:"returned_to"` // the topics that its record was returned to, separated by commas
 	Accepted   bool   `json:"accepted"`    // its group accepted the record afterwards
+	// AcceptedLate says that a member has finished the record, and accepted it after its lock.
+	AcceptedLate bool `json:"accepted_late"`
 }
 
 // Summary counts dead letters.
@@ -128,6 +132,9 @@ func (s *Summary) Add(r Letter, is bool) {
 	t.Letters++
 	if r.Accepted {
 		t.Accepted++
+	}
+	if r.AcceptedLate {
+		t.AcceptedLate++
 	}
 	if r.ReturnedTo != "" {
 		t.Returned++

@@ -68,6 +68,7 @@ func (i *Inspector) Inspect(r *kgo.Record, f Filter, now time.Time) (l Letter, i
 	l.ID, l.Topic, l.SourcePartition, l.SourceOffset, l.Group = d.ID, d.Topic, d.Partition, d.Offset, d.Group
 	l.Reason, l.Message, l.DeliveryCount, l.Hops, l.Time = string(d.Reason), d.Message, d.DeliveryCount, d.Hops, d.Time
 	l.Member, l.ClientID, l.Principal, l.Payload, l.Accepted = d.Member, d.ClientID, d.Principal, string(d.Payload), d.accepted
+	l.AcceptedLate = d.acceptedLate
 	var to []string
 	for _, d.source.Target = range i.targets[d.source.Topic] {
 		if _, _, found := i.index.find(&d.source); found {

@@ -170,6 +170,28 @@ func TestAcceptedLater(t *testing.T) {
 	}
 }
 
+func TestAcceptedLateIsReturnedAndCounted(t *testing.T) {
+	t.Parallel()
+	opts, cl := brokers(t, "orders", "dlq.orders", HistoryTopic)
+	e := history.Entry{Kind: history.AcceptedLate, TopicID: codec.UUID{1}.String(), Group: "billing", Value: time.Now().UnixMilli()}
+	put(t, cl, dead(0, nil), dead(3, nil), e.Record())
+	inspector, err := NewInspector(t.Context(), opts, func(warning string) { t.Error(warning) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	var sum Summary
+	for _, rec := range all(t, opts, "dlq.orders") {
+		l, is, _ := inspector.Inspect(rec, Filter{}, time.Now())
+		sum.Add(l, is)
+	}
+	if rows := sum.Rows(); len(rows) != 1 || rows[0].AcceptedLate != 1 || rows[0].Accepted != 0 {
+		t.Errorf("%+v", rows)
+	}
+	if r := returns(t, 2, Options{Client: opts}); r.AcceptedLate != 1 || r.Accepted != 0 {
+		t.Errorf("%+v", r)
+	}
+}
+
 // An earlier release has read two dead letters. It returned 0, and skipped 3.
 func TestLegacyPosition(t *testing.T) {
 	t.Parallel()

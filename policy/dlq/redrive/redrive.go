@@ -67,6 +67,8 @@ type Result struct {
 
 	Duplicates int64 `json:"duplicates"` // dead letters whose record was returned already, or has a fuller dead letter
 	Accepted   int64 `json:"accepted"`   // dead letters whose group accepted the record afterwards
+	// AcceptedLate counts those of Redriven that a member had finished, and accepted after its lock. That work runs again.
+	AcceptedLate int64 `json:"accepted_late"`
 	// OtherGroups has, by topic, the groups that receive a returned record although they did not reject it.
 	OtherGroups map[string][]string `json:"other_groups,omitempty"`
 	Warnings    []string            `json:"warnings,omitempty"` // what the run could not check or remember
@@ -95,6 +97,7 @@ func (r *Result) add(o *Result) {
 	r.Filtered += o.Filtered
 	r.Duplicates += o.Duplicates
 	r.Accepted += o.Accepted
+	r.AcceptedLate += o.AcceptedLate
 	r.Skipped.Superseded += o.Skipped.Superseded
 	r.Skipped.Newer += o.Skipped.Newer
 	r.Skipped.Hops += o.Skipped.Hops

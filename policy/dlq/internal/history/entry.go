@@ -28,6 +28,9 @@ const (
 	Returned Kind = "returned"
 	// Accepted: Group accepted the record. This cancels the group's dead letters up to the time in Value.
 	Accepted Kind = "accepted"
+	// AcceptedLate: a member of Group finished the record, and accepted it after its lock. This describes the group's dead
+	// letters up to the time in Value, and cancels none. Earlier releases ignore a kind that they do not know.
+	AcceptedLate Kind = "accepted_late"
 	// Copies: Value records from Offset on were written by a redrive. Target is the number of their hops. Brokers do
 	// not copy headers to their dead letters, so headers alone cannot carry that number.
 	Copies Kind = "copies"

@@ -21,7 +21,6 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/policy/dlq"
-	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -223,6 +222,8 @@ func outcome(l *redrive.Letter) string {
 		return "\treturned to " + term.Visible(l.ReturnedTo)
 	case l.Accepted:
 		return "\taccepted later"
+	case l.AcceptedLate:
+		return "\tfinished, and accepted late"
 	}
 	return ""
 }
@@ -267,8 +268,11 @@ func (i *inspection) print(all bool) error {
 		if !all {
 			fmt.Fprintln(out, "These counts are incomplete: not everything could be read.")
 		}
-		if slices.ContainsFunc(rows, func(r redrive.Row) bool { return r.Reason == string(letter.LockExpiredAtLimit) }) {
-			fmt.Fprintln(out, "A member may have finished a record whose lock expired, and accepted it late. ackproxy report says whether one has.")
+		for _, r := range rows {
+			if r.AcceptedLate > 0 {
+				fmt.Fprintf(out, "%d of group %s in %s were finished and accepted late, after their lock. A redrive runs that work again; --letters marks them.\n",
+					r.AcceptedLate, dash(r.Group), term.Visible(r.DLQ))
+			}
 		}
 		i.printCommands(out, rows)
 	case all && i.none != "":

@@ -34,7 +34,7 @@ if the command is interrupted and run again. The topic ackproxy-redrive.history 
 --group NAME starts afresh, and returns records again. A record that its group has accepted since is
 not returned. Share groups need share.isolation.level=read_committed, or they also receive what an
 interrupted run wrote. A record that was accepted only after its lock had expired is returned, and
-so runs again: "ackproxy report" says whether there are such records.
+so runs again. The command counts these, also with --dry-run.
 
 Every group of a topic receives the returned records. The command names the groups that did not
 reject them; use --to to spare these. The target topics must be in the same cluster as the dead
@@ -142,6 +142,7 @@ func printRedrive(cmd *cobra.Command, r redrive.Result) {
 		n   int64
 		why string
 	}{
+		{r.AcceptedLate, "of these were finished and accepted late, after their lock: that work runs again"},
 		{r.Filtered, "not chosen by the filter"}, {r.Skipped.Hops, "skipped: more hops than --max-hops"}, {r.Skipped.NoPayload, "skipped: without payload"},
 		{r.Skipped.NoTopic, "skipped: their topic is missing"}, {r.Skipped.Refused, "skipped: their topic refuses them (too large, or without a key)"},
 		{r.Skipped.Superseded, "skipped: their topic is compacted, and their key has a newer value or was deleted (--overwrite returns them)"},
