@@ -213,7 +213,7 @@ incidents: ## stage each finding of "ackproxy report" and its healthy twins, for
 	for seed in $(SEEDS); do go run ./e2e/run incidents -seed $$seed -broker $(BROKER) || exit 1; done
 
 .PHONY: simulation
-simulation: ## compare the answers of "ackproxy report" with the ledgers of 630 simulated runs
+simulation: ## compare the answers of "ackproxy report" with the ledgers of 720 simulated runs
 	go test ./internal/inspect/findings -run Simulated -seeds 15
 
 cover: ## print the test coverage of each package

@@ -1,9 +1,12 @@
 package sharelag
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -20,6 +23,7 @@ const (
 	Window         = "share.partition.max.record.locks"
 	DeliveryLimit  = "share.delivery.count.limit"
 	IsolationLevel = "share.isolation.level"
+	OffsetReset    = "share.auto.offset.reset"
 	RenewEnabled   = "share.renew.acknowledge.enable"
 	CleanupPolicy  = "cleanup.policy"
 )
@@ -37,21 +41,18 @@ func (c Config) Number(key string) int64 {
 func (c Config) Compacted() bool { return strings.Contains(c[CleanupPolicy], "compact") }
 
 func (s *Survey) describeConfigs(ctx context.Context, client *kgo.Client) {
-	var groups, topics []string
-	for name := range s.Groups {
-		groups = append(groups, name)
+	s.Topics = configsOf(ctx, client, kmsg.ConfigResourceTypeTopic, slices.Collect(maps.Keys(s.Topics)), CleanupPolicy)
+	configs := GroupConfigs(ctx, client, slices.Collect(maps.Keys(s.Groups))...)
+	for name, g := range s.Groups {
+		g.Config = configs[name]
 	}
-	for name := range s.Topics {
-		topics = append(topics, name)
-	}
-	s.Topics = configsOf(ctx, client, kmsg.ConfigResourceTypeTopic, topics, CleanupPolicy)
+}
 
+// GroupConfigs returns the settings of those groups for which the brokers tell them.
+func GroupConfigs(ctx context.Context, client *kgo.Client, groups ...string) map[string]Config {
+	all := configsOf(ctx, client, kmsg.ConfigResourceTypeGroupConfig, groups, Window, DeliveryLimit, IsolationLevel, OffsetReset, RenewEnabled)
 	var ofBroker Config
-	for name, c := range configsOf(ctx, client, kmsg.ConfigResourceTypeGroupConfig, groups, Window, DeliveryLimit, IsolationLevel, RenewEnabled) {
-		if s.Groups[name] == nil {
-			continue
-		}
-		s.Groups[name].Config = c
+	for _, c := range all {
 		if c[Window] != "" {
 			continue
 		}
@@ -59,8 +60,9 @@ func (s *Survey) describeConfigs(ctx context.Context, client *kgo.Client) {
 			ofBroker, _ = brokerConfig(ctx, client, brokerPrefix+Window, brokerPrefix+DeliveryLimit)
 		}
 		c[Window] = ofBroker[brokerPrefix+Window]
-		c[DeliveryLimit] = ofBroker[brokerPrefix+DeliveryLimit]
+		c[DeliveryLimit] = cmp.Or(c[DeliveryLimit], ofBroker[brokerPrefix+DeliveryLimit])
 	}
+	return all
 }
 
 // configsOf returns some settings by the name of their resource. It leaves out resources that fail.

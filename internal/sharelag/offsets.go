@@ -18,41 +18,60 @@ type Log struct {
 	// Arrived has, for each of Ages, the offsets that are younger than that. It goes by the timestamps of the records,
 	// which a producer may backdate. Only a Survey has it.
 	Arrived []int64
+	// Uncommitted counts the offsets from the first record of the oldest open transaction on. Only a Survey has it.
+	Uncommitted int64
 }
 
 // The timestamps with which ListOffsets asks for the ends of a log.
 const latest, earliest = -1, -2
+
+// The isolation levels of ListOffsets.
+const readUncommitted, readCommitted = 0, 1
 
 type place struct {
 	topic     string
 	partition int32
 }
 
-// addLogs sets Log in the partitions whose leaders answer, and takes deleted records out of their lag.
-func addLogs(ctx context.Context, client *kgo.Client, partitions []Partition, now time.Time, ages []time.Duration) {
+// readLogs returns the logs of the partitions whose leaders answer.
+func readLogs(ctx context.Context, client *kgo.Client, partitions []Partition, now time.Time, ages []time.Duration) map[place]*Log {
 	if len(partitions) == 0 {
-		return
+		return nil
 	}
-	starts := listOffsets(ctx, client, partitions, earliest)
+	starts := listOffsets(ctx, client, partitions, earliest, readUncommitted)
 	var byAge []map[place]int64
 	for _, age := range ages {
-		byAge = append(byAge, listOffsets(ctx, client, partitions, now.Add(-age).UnixMilli()))
+		byAge = append(byAge, listOffsets(ctx, client, partitions, now.Add(-age).UnixMilli(), readUncommitted))
 	}
-	ends := listOffsets(ctx, client, partitions, latest)
+	ends := listOffsets(ctx, client, partitions, latest, readUncommitted)
+	var stableEnds map[place]int64
+	if ages != nil { // after the ends, so that a record is not uncommitted only because it is new
+		stableEnds = listOffsets(ctx, client, partitions, latest, readCommitted)
+	}
 
-	for i := range partitions {
-		p := &partitions[i]
-		at := place{p.Topic, p.Partition}
-		start, hasStart := starts[at]
-		end, hasEnd := ends[at]
-		if !hasStart || !hasEnd {
+	logs := map[place]*Log{}
+	for at, end := range ends {
+		start, answered := starts[at]
+		if !answered {
 			continue
 		}
-		p.Log = &Log{Start: start, End: end, Arrived: arrivals(byAge, at, end)}
+		logs[at] = &Log{Start: start, End: end, Arrived: arrivals(byAge, at, end)}
+		if stable, answered := stableEnds[at]; answered {
+			logs[at].Uncommitted = max(end-stable, 0)
+		}
+	}
+	return logs
+}
+
+// addLogs sets Log in the partitions, and takes deleted records out of their lag.
+func addLogs(partitions []Partition, logs map[place]*Log) {
+	for i := range partitions {
+		p := &partitions[i]
+		p.Log = logs[place{p.Topic, p.Partition}]
 		// A broker counts deleted records until the group's next acknowledgement, which never comes if the topic is empty.
-		if p.Lag != nil && p.Start < start {
-			lag := min(*p.Lag, max(end-start, 0))
-			p.Deleted = min(*p.Lag-lag, start-p.Start)
+		if p.HasLag() && p.Start < p.Log.Start {
+			lag := min(*p.Lag, max(p.Log.End-p.Log.Start, 0))
+			p.Deleted = min(*p.Lag-lag, p.Log.Start-p.Start)
 			p.Lag = &lag
 		}
 	}
@@ -74,12 +93,13 @@ func arrivals(byAge []map[place]int64, at place, end int64) (arrived []int64) {
 }
 
 // listOffsets returns the first offsets at or after a timestamp. It leaves out partitions that fail.
-func listOffsets(ctx context.Context, client *kgo.Client, partitions []Partition, timestamp int64) map[place]int64 {
+func listOffsets(ctx context.Context, client *kgo.Client, partitions []Partition, timestamp int64, isolation int8) map[place]int64 {
 	byTopic := map[string][]int32{}
 	for _, p := range partitions {
 		byTopic[p.Topic] = append(byTopic[p.Topic], p.Partition)
 	}
 	request := kmsg.NewPtrListOffsetsRequest()
+	request.IsolationLevel = isolation
 	for name, indexes := range byTopic {
 		topic := kmsg.NewListOffsetsRequestTopic()
 		topic.Topic = name

@@ -34,6 +34,13 @@ type Partition struct {
 	Log     *Log // nil if its leader has not answered
 }
 
+// HasLag reports whether the brokers have told the lag and the offsets of a partition, which may be nil.
+func (p *Partition) HasLag() bool { return p != nil && p.Lag != nil && p.Log != nil }
+
+// Passed returns the offset up to which the group has settled all records, if it went in order. Unlike Start, it includes
+// the latest acknowledgement. It needs HasLag.
+func (p *Partition) Passed() int64 { return max(p.Start, p.Log.End-*p.Lag-p.Deleted) }
+
 // Read returns the partitions of groups, sorted by group, topic and number. It leaves out partitions without a start
 // offset, and topics that the client may not describe. Brokers store no deliveries and no Renews, so a new group has
 // no start offset until a delivery has ended.
@@ -46,7 +53,7 @@ func Read(ctx context.Context, client *kgo.Client, groups ...string) ([]Partitio
 	}
 	result := describeOffsets(ctx, client, groups)
 	partitions := slices.DeleteFunc(result.partitions, func(p Partition) bool { return p.Start < 0 })
-	addLogs(ctx, client, partitions, time.Now(), nil)
+	addLogs(partitions, readLogs(ctx, client, partitions, time.Now(), nil))
 	return partitions, result.err()
 }
 

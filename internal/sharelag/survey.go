@@ -58,6 +58,16 @@ func (s *Survey) Partition(group, topicID string, index int32) *Partition {
 	return nil
 }
 
+// Dropped reports whether a group has a member and no longer has a topic. The Survey may be nil.
+func (s *Survey) Dropped(group, memberID, topicID string) bool {
+	if s == nil || s.Err != nil || s.NoStateTopic != "" || s.Groups[group] == nil {
+		return false
+	}
+	g := s.Groups[group]
+	return slices.ContainsFunc(g.Members, func(m Member) bool { return m.ID == memberID }) &&
+		!slices.ContainsFunc(g.Partitions, func(p Partition) bool { return p.TopicID == topicID })
+}
+
 // Answered reports whether the brokers have described any group.
 func (s *Survey) Answered() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(s.Groups)), func(g *Group) bool { return g.Described })
@@ -99,13 +109,18 @@ func Ask(ctx context.Context, client *kgo.Client, groups ...string) *Survey {
 
 	result := describeOffsets(ctx, client, groups)
 	s.At = time.Now()
+	logs := readLogs(ctx, client, result.partitions, s.At, Ages)
+	// The lag is read after the ends. Otherwise a record that arrives in between would seem to be settled.
+	if len(logs) > 0 {
+		result = describeOffsets(ctx, client, groups)
+	}
 	s.Err = cmp.Or(result.err(), s.Err)
 	for name, err := range result.failures {
 		if g := s.Groups[name]; g != nil {
 			g.Problem = cmp.Or(g.Problem, err.Error())
 		}
 	}
-	addLogs(ctx, client, result.partitions, s.At, Ages)
+	addLogs(result.partitions, logs)
 	for _, p := range result.partitions {
 		if g := s.Groups[p.Group]; g != nil {
 			g.Partitions = append(g.Partitions, p)

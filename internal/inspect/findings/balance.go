@@ -50,6 +50,9 @@ type pending struct {
 type account struct {
 	*partition
 	broker *sharelag.Partition // nil if the brokers have not told
+	// earlier is from the first survey. For the audit topic, that was before the log was read.
+	earlier *sharelag.Partition
+	outrun  bool // the group has settled records, and the logs do not show that
 
 	extent
 	progress []extent // ascending by highestNew; highestAt is when the group had got that far at the latest
@@ -101,6 +104,9 @@ func (v *view) openAccounts() map[*topic][]*account {
 	v.addFromBrokers(byTopic)
 	for _, all := range byTopic {
 		slices.SortFunc(all, func(a, b *account) int { return cmp.Compare(a.index, b.index) })
+		for _, c := range all {
+			c.earlier = v.firstSurvey().Partition(c.topic.group.name, c.topic.id, c.index)
+		}
 		v.findHoles(all)
 	}
 	return byTopic
@@ -206,12 +212,71 @@ func (v *view) addFromBrokers(byTopic map[*topic][]*account) {
 // available offsets first, so they would have come again before any new record.
 func (v *view) passed(c *account, r ranges.Run[pending]) bool {
 	due := r.Value.at + story.Noticed.Microseconds()
-	return c.advanced > due || c.broker != nil && c.broker.Start > r.Last && v.now > due
+	return c.advanced > due || v.asked > due && c.hasSettled(r.Last)
 }
 
-// belowAssumedLimit returns the verdicts for records that the broker has given up earlier than their proxy expected,
-// because the proxy did not know the group's delivery limit.
-func (v *view) belowAssumedLimit() (all []verdict) {
+// hasSettled reports whether the brokers say that an offset is settled.
+func (c *account) hasSettled(offset int64) bool {
+	p := c.earlier
+	return p != nil && p.Start > offset || p.HasLag() && *p.Lag+p.Deleted == 0 && p.Log.End > offset
+}
+
+// unsettled counts the offsets from the broker's start on that wait or are held, as far as the logs show.
+func (c *account) unsettled() (waiting, held int64) {
+	first := max(c.broker.Start, c.broker.Log.Start)
+	for r := range c.history.Within(first, c.broker.Log.End-1) {
+		for latest := range c.pending.Within(r.First, r.Last) {
+			switch {
+			case r.Value.settled > 0:
+			case latest.Value.state == inFlight:
+				held += latest.Size()
+			default:
+				waiting += latest.Size()
+			}
+		}
+	}
+	for _, h := range c.holes {
+		if h.kind == holeMaybeEmpty {
+			waiting -= max(h.last-max(h.first, first)+1, 0)
+		}
+	}
+	return waiting, held
+}
+
+// presentOf returns the time up to which the logs have all that the group has done in a topic. An idle proxy writes
+// nothing, so that can be long after their last line: if the brokers know of no progress that the logs lack.
+func (v *view) presentOf(t *topic) int64 {
+	fresh := v.upToDate || v.asked-v.now < story.Noticed.Microseconds()
+	differs := func(c *account) bool { return c.outrun || c.lowest > 0 && !c.broker.HasLag() }
+	if !fresh && slices.ContainsFunc(v.accounts[t], differs) {
+		return v.now
+	}
+	return max(v.now, v.asked)
+}
+
+// deletedTopics returns the topics that no longer exist: a member went on to another with their name, or the brokers
+// know a member, and so are the right cluster, and do not list them.
+func (v *view) deletedTopics() map[*topic]bool {
+	deleted := map[*topic]bool{}
+	for _, m := range v.ordered {
+		var served []*topic
+		for _, s := range m.series {
+			if !slices.Contains(served, s.topic) {
+				served = append(served, s.topic)
+			}
+		}
+		for _, t := range served {
+			replaces := func(o *topic) bool { return o.name != "" && o.name == t.name && o.lockAt > t.lockAt }
+			dropped := v.asked > t.lockAt && v.Brokers.Dropped(m.group, m.id, t.id) // an older survey lacks a new topic
+			deleted[t] = deleted[t] || dropped || slices.ContainsFunc(served, replaces)
+		}
+	}
+	return deleted
+}
+
+// neverAgain returns the verdicts for records that their proxy expected to come again. Their topic was deleted, or the
+// group's delivery limit is lower than the proxy assumed.
+func (v *view) neverAgain() (all []verdict) {
 	for t, accounts := range v.accounts {
 		told := v.configOf(t).Number(sharelag.DeliveryLimit)
 		// Without the brokers, the highest count is the limit only if no other log can have the next delivery.
@@ -219,13 +284,18 @@ func (v *view) belowAssumedLimit() (all []verdict) {
 		for _, c := range accounts {
 			for r := range c.pending.All() {
 				last := r.Value
-				if last.state != returned || last.at < v.from {
-					continue
-				}
 				isHighest := int(last.count) == t.group.highestCount
 				found := verdict{outcome: outcome{c.partition, last.member, r.First, r.Last, last.at, last.count, 0}, kind: givenUp, cause: CauseDeliveryLimit}
 				switch {
-				case told > 0 && int64(last.count) == told && v.passed(c, r):
+				case last.at < v.from || last.state == inDoubt:
+					continue
+				case v.deleted[t] && !v.passed(c, r):
+					found.cause = CauseTopicDeleted
+					all = appendLost(all, found)
+					continue
+				case last.state != returned:
+					continue
+				case int64(last.count) == told && (v.options.Window == 0 || v.passed(c, r)): // a dead letter may follow in a moment
 				case told == 0 && complete && isHighest && last.count > 1 && v.passed(c, r):
 					found.assumed = int(last.count)
 				default:
@@ -256,6 +326,10 @@ func (v *view) closeAccounts(verdicts []verdict) {
 	}
 	for _, c := range byPartition {
 		c.balance = c.balanceOfHoles()
+		if c.broker.HasLag() {
+			waiting, held := c.unsettled()
+			c.outrun = c.outrun || waiting+held > *c.broker.Lag
+		}
 		if c.lowest == 0 {
 			continue
 		}
@@ -288,6 +362,9 @@ func (v *view) classify(c *account, r ranges.Run[history]) (class *int64, last i
 		return &b.NoRecord, last
 	case lost.Value:
 		return &b.Lost, last
+	case open && state == inFlight && v.asked-v.now > story.Noticed.Microseconds() && c.hasSettled(last):
+		c.outrun = true
+		return &b.Unknown, last
 	case open && state == inFlight:
 		return &b.InFlight, last
 	case open && state != inDoubt && !v.passed(c, latest):
@@ -319,6 +396,14 @@ func (b *Balance) add(o *Balance) {
 	b.Unseen += o.Unseen
 	b.Unknown += o.Unknown
 	b.Offsets = b.Accepted + b.DeadLetter + b.Lost + b.InFlight + b.Waiting + b.NoRecord + b.Unseen + b.Unknown
+}
+
+// firstSurvey returns the earliest answer of the brokers, or nil.
+func (v *view) firstSurvey() *sharelag.Survey {
+	if v.Brokers == nil {
+		return nil
+	}
+	return cmp.Or(v.Brokers.Earlier, v.Brokers)
 }
 
 // groupOf returns what the brokers say about the group of a topic, or nil.

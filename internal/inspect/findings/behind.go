@@ -21,23 +21,28 @@ const (
 // rateMargin is the factor by which one rate must exceed another to count as higher.
 const rateMargin = 1.1
 
+const addMembers = "Add members, or make the work faster."
+
 // backlog is what the brokers and the log say about the records that wait in a topic.
 type backlog struct {
 	topic *topic
 	group *sharelag.Group
 
 	lag, held int64
-	older     []int64 // by age: records that have waited for longer, without those that the log shows as held
-	arrived   []int64 // by age
-	unstarted int     // partitions that have records, and have had no acknowledgement
+	older     []int64  // by age: records that have waited for longer, without those that the log shows as held
+	arrived   []int64  // by age
+	heldBack  *account // the partition with most records behind an open transaction, if those are not new
+	unstarted int      // partitions that have records, and have had no acknowledgement
 
-	subscribed, assigned int // members
+	subscribed, assigned int   // members
+	gone                 int64 // of those assigned, by the log
 	partitions           int
 	now                  int64 // up to which the log goes, if logged
 	logged               bool  // the log has the work of the whole group, up to now
 
 	arrivalRate, finishRate float64       // records a second, lately
 	measuredFor             time.Duration // how far back the rates go at most; 0 if they are unknown
+	stalled                 bool          // the lag does not move, although a batch would usually have ended
 }
 
 // keepsUp returns the answer for a topic, and its finding if there is one.
@@ -47,12 +52,19 @@ func (v *view) keepsUp(t *topic, row *Topic, w *work) (answer, []Finding) {
 		return notChecked("%s", cmp.Or(v.NotAsked, "It takes the brokers: add --upstream HOST:PORT.")), nil
 	}
 	b := &backlog{topic: t, group: g, held: row.Held}
+	gone := map[string]bool{}
+	for _, s := range w.series {
+		gone[s.member.id] = v.isGone(s.member)
+	}
 	for _, m := range g.Members {
 		if slices.Contains(m.Subscribed, t.name) {
 			b.subscribed++
 		}
 		if len(m.Assigned[t.name]) > 0 {
 			b.assigned++
+			if gone[m.ID] {
+				b.gone++
+			}
 		}
 	}
 	if b.subscribed > 0 && b.assigned == 0 && v.Brokers.NoStateTopic != "" {
@@ -61,15 +73,16 @@ func (v *view) keepsUp(t *topic, row *Topic, w *work) (answer, []Finding) {
 		f.Advice = "Add brokers, or set share.coordinator.state.topic.replication.factor and share.coordinator.state.topic.min.isr to at most their number."
 		return answer{}, []Finding{f}
 	}
+	if v.deleted[t] {
+		return notChecked("The topic was deleted."), nil
+	}
 	if problem := v.addLag(b); problem != "" {
 		return notChecked("%s", problem), nil
 	}
-	// A file may be an older copy. The audit topic was read after the earlier survey, however old its last line is.
-	asked := cmp.Or(v.Brokers.Earlier, v.Brokers).At.UnixMicro()
-	current := v.upToDate || asked-v.now < sharelag.Ages[age10s].Microseconds()
-	b.now = max(v.now, asked)
-	b.logged = row.Delivered+row.Held > 0 && !v.OneProxy && row.Balance.Unseen == 0 && current
-	v.addRates(b, w)
+	b.now = v.presentOf(t)
+	whole := !v.OneProxy || g.Described && v.strangers(t, g) == nil
+	b.logged = row.Delivered+row.Held > 0 && whole && row.Balance.Unseen == 0 && b.now >= v.asked
+	v.addRates(b, w, row)
 	return v.judgeBacklog(b, w)
 }
 
@@ -83,7 +96,7 @@ func (v *view) addLag(b *backlog) (problem string) {
 		case p == nil && b.group.Problem != "":
 			return "The brokers did not tell the lag: " + visible(b.group.Problem) + "."
 		case p == nil:
-			return "The brokers do not list the topic in this group. It takes the cluster of the records, and Describe on the topic."
+			return "The brokers do not list the topic in this group. Unless it was deleted, it takes the cluster of the records, and Describe on the topic."
 		case p.Start >= 0 && p.Lag == nil:
 			return "The brokers did not tell the lag. It takes Kafka 4.2."
 		case p.Log == nil || p.Log.Arrived == nil:
@@ -97,10 +110,13 @@ func (v *view) addLag(b *backlog) (problem string) {
 		}
 		b.partitions++
 		b.lag += *p.Lag
-		waiting := c.waiting()
+		waiting, uncommitted := c.waiting(), b.uncommitted(c)
 		for age, arrived := range p.Log.Arrived {
 			b.arrived[age] += arrived
-			b.older[age] += max(waiting-arrived, 0)
+			b.older[age] += max(waiting-max(arrived, uncommitted), 0)
+		}
+		if uncommitted > p.Log.Arrived[age10s] && (b.heldBack == nil || uncommitted > b.uncommitted(b.heldBack)) {
+			b.heldBack = c
 		}
 	}
 	switch {
@@ -116,20 +132,23 @@ func (v *view) addLag(b *backlog) (problem string) {
 
 // waiting counts the offsets of the lag that the log shows neither as settled nor as held. The broker's
 // lag can still have some of those, such as markers that a client never acknowledges.
-func (c *account) waiting() (offsets int64) {
+func (c *account) waiting() int64 {
+	waiting, _ := c.unsettled()
+	return min(waiting, *c.broker.Lag)
+}
+
+// uncommitted counts the offsets that the group's members cannot get because a producer's transaction is open.
+func (b *backlog) uncommitted(c *account) int64 {
 	p := c.broker
-	for r := range c.history.Within(max(p.Start, p.Log.Start), p.Log.End-1) {
-		for latest := range c.pending.Within(r.First, r.Last) {
-			if r.Value.settled == 0 && latest.Value.state != inFlight {
-				offsets += latest.Size()
-			}
-		}
+	wentOn := max(c.top(), p.Passed()) > p.Log.End-p.Log.Uncommitted
+	if wentOn || b.assigned == 0 || b.group.Config[sharelag.IsolationLevel] == "read_uncommitted" {
+		return 0
 	}
-	return min(offsets, *p.Lag)
+	return p.Log.Uncommitted
 }
 
 // addRates measures how fast records arrive and are finished.
-func (v *view) addRates(b *backlog, w *work) {
+func (v *view) addRates(b *backlog, w *work, row *Topic) {
 	b.arrivalRate = b.arrivalRateAt(age10s)
 	if earlier := v.Brokers.Earlier; earlier != nil {
 		var arrived, finished int64
@@ -144,6 +163,7 @@ func (v *view) addRates(b *backlog, w *work) {
 			b.arrivalRate = max(b.arrivalRate, float64(arrived)/seconds) // timestamps may be backdated
 			b.finishRate = float64(max(finished, 0)) / seconds
 			b.measuredFor = v.Brokers.At.Sub(earlier.At)
+			b.stalled = finished <= 0 && v.Brokers.At.UnixMicro()-b.lastDelivery(v) > usualFactor*int64(row.Hold.P90Ms*1000)
 		}
 	}
 	if !b.logged {
@@ -206,6 +226,10 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 	neglected := v.neglectedPartition(b)
 
 	switch {
+	case b.heldBack != nil && b.uncommitted(b.heldBack) > b.heldBack.broker.Log.Arrived[age1m]:
+		return found(b.transactionFinding())
+	case b.heldBack != nil && b.older[age10s] == 0:
+		return notChecked("Records wait for a producer's transaction, which is still open. Look again in a minute."), nil
 	case b.older[age10s] == 0 && b.unstarted > 0:
 		return notChecked("The brokers know the lag of %s only after a first acknowledgement there.", count(int64(b.unstarted), "partition")), nil
 	case b.older[age10s] == 0 && noMembers && b.lag > 0, b.older[age30s] == 0 && b.older[age10s] > 0 && noMembers:
@@ -213,10 +237,14 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 	case b.older[age10s] == 0:
 		return ok("No record has waited for more than %s.", Duration(sharelag.Ages[age10s])), nil
 	case mayBeHeld:
-		return notChecked("That may be transaction markers, or jobs that are held. It takes the audit log to tell."), nil
+		return notChecked("That may be transaction markers, or jobs that are held. It takes the newest logs of all members to tell."), nil
 	case noMembers, idle && b.older[age30s] > 0:
 		f := b.finding("Nobody fetches from %s, and %s %s.", topic, count(b.lag, "record"), verb(b.lag, "waits", "wait"))
-		f.Advice = "Start the consumers, or find out why they do not poll."
+		f.Advice = "Start the consumers, unless they run on a schedule."
+		if !noMembers {
+			f.Evidence = append(f.Evidence, fmt.Sprintf("No member has received a record for %s.", duration(b.now-b.lastDelivery(v))))
+			f.Advice = "The members are still in the group, and do not poll. Take a thread dump, and restart them."
+		}
 		return found(f)
 	case neglected != nil:
 		f := b.finding("Nobody fetches from partition %d of %s, where records have waited for more than %s.", neglected.index, topic, Duration(sharelag.Ages[age1m]))
@@ -226,17 +254,17 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 	case b.measuredFor == 0:
 		return notChecked("It takes a second look at the brokers, some seconds later."), nil
 	case b.finishRate == 0 && b.measuredFor < sharelag.Ages[age30s]:
-		return notChecked("Nothing was finished within %s. Large batches look like that, too. It takes the audit log, or ackproxy live.", Duration(b.measuredFor)), nil
+		return notChecked("Nothing was finished within %s. Large batches look like that, too. It takes the newest logs of all members, or ackproxy live.", Duration(b.measuredFor)), nil
 	case crowded != nil && b.older[age30s] > 0:
 		return found(*crowded)
 	case grows && overdue:
 		return found(b.rateFinding("More arrives in %s than is finished: %s against %s.", rate))
-	case b.finishRate > rateMargin*b.arrivalRate:
+	case b.finishRate > rateMargin*b.arrivalRate && !b.stalled:
 		left := time.Duration(float64(b.lag) / (b.finishRate - b.arrivalRate) * float64(time.Second))
 		return ok("It drains in about %s: %s arrive, and %s are finished.", Duration(left.Round(time.Second)), perSecond(b.arrivalRate), perSecond(b.finishRate)), nil
-	case b.older[age1m] > 0 && (b.finishRate > 0 || b.arrivalRate > 0):
+	case b.older[age1m] > 0 && (b.arrivalRate > 0 || b.finishRate > 0 && !b.stalled):
 		return found(b.rateFinding("The backlog of %s does not drain: %s arrive, and %s are finished.", b.arrivalRate))
-	case b.finishRate == 0:
+	case b.finishRate == 0 || b.stalled:
 		return notChecked("Nothing was finished lately. Long jobs look like that, too. Look again in a minute."), nil
 	}
 	return notChecked("It does not drain yet: %s arrive, and %s are finished. Look again in a minute.", perSecond(b.arrivalRate), perSecond(b.finishRate)), nil
@@ -250,7 +278,7 @@ func (v *view) neglectedPartition(b *backlog) *account {
 		if !b.logged || p.Lag == nil || c.balance.InFlight > 0 || b.now-max(c.lastDelivery, v.begin) < sharelag.Ages[age1m].Microseconds() {
 			continue
 		}
-		if c.waiting()-p.Log.Arrived[age1m] > 1 { // one may be a marker
+		if c.waiting()-max(p.Log.Arrived[age1m], b.uncommitted(c)) > 1 { // one may be a marker
 			return c
 		}
 	}
@@ -289,10 +317,26 @@ func (v *view) crowdedWindow(b *backlog, w *work) *Finding {
 
 func (b *backlog) rateFinding(format string, arrivalRate float64) Finding {
 	f := b.finding(format, name(b.topic.title()), perSecond(arrivalRate), perSecond(b.finishRate))
-	f.Advice = "Add members, or make the work faster."
+	if b.stalled {
+		f.Advice = "Nothing is finished at present. Find out whether the members hang or crash before you add more."
+		return f
+	}
+	f.Advice = addMembers
 	if b.group.Config == nil {
 		f.Advice += " More members do not help if the broker's window is full, and it takes DescribeConfigs on the group to check that."
 	}
+	return f
+}
+
+func (b *backlog) transactionFinding() Finding {
+	c := b.heldBack
+	offset := c.broker.Log.End - c.broker.Log.Uncommitted
+	f := b.finding("An open transaction holds back partition %d of %s at offset %d.", c.index, name(b.topic.title()), offset)
+	f.Partition = &c.index
+	f.Offset = &offset
+	f.Evidence = append(f.Evidence, fmt.Sprintf("It began more than %s ago. A group that reads committed records gets none of the %s from there on.",
+		Duration(sharelag.Ages[age1m]), count(c.broker.Log.Uncommitted, "offset")))
+	f.Advice = "Find the producer, and let it commit or abort. Kafka's kafka-transactions.sh describes the producers of a partition. More members do not help."
 	return f
 }
 
@@ -307,6 +351,9 @@ func (b *backlog) finding(format string, args ...any) Finding {
 	}
 	if b.group.Described {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("The group is %s, and has %s with a partition of the topic.", name(b.group.State), count(int64(b.assigned), "member")))
+	}
+	if b.gone > 0 {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("The log shows that %s of them left. Brokers list a member until its session times out.", Number(b.gone)))
 	}
 	return f
 }

@@ -162,7 +162,7 @@ func (v *view) stallOf(p *partition, all []holding) *stall {
 	end := cmp.Or(s.until, v.now)
 	s.age = end - s.since
 	s.still = end - max(p.advanced, s.since)
-	if told := v.Brokers.Partition(p.topic.group.name, p.topic.id, p.index); told != nil && told.Lag != nil {
+	if told := v.Brokers.Partition(p.topic.group.name, p.topic.id, p.index); told != nil && told.Lag != nil && v.presentOf(p.topic) > v.asked-historicAfter {
 		s.asked = true
 		s.settled = told.Start > s.first
 		s.lag = *told.Lag

@@ -1,6 +1,7 @@
 package findings
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -40,7 +41,7 @@ func (v *view) check(t *topic, row *Topic, w *work, keepsUp answer, found []Find
 	kinds := map[Question][]string{}
 	for i := range found {
 		f := &found[i]
-		about := (f.Group == row.Group || f.Group == "") && (f.Topic == row.Topic || f.Topic == "")
+		about := (f.Group == row.Group || f.Group == "") && (f.Topic == row.Topic || f.Topic == "") && cmp.Or(f.topicID, t.id) == t.id
 		if q := f.Kind.question(); about && !slices.Contains(kinds[q], string(f.Kind)) {
 			kinds[q] = append(kinds[q], string(f.Kind))
 		}
@@ -82,7 +83,7 @@ func (b Balance) String() string {
 }
 
 func outcomes(row *Topic) string {
-	ended := row.Accepted + row.Released + row.Rejected + row.Expired
+	ended := max(row.Accepted+row.Released+row.Rejected+row.Expired, row.Delivered-row.Held) // the latter has crashes, too
 	if ended == 0 {
 		return ""
 	}
@@ -106,6 +107,13 @@ func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {
 		return v.withoutDeliveries(t)
 	}
 	var reasons []string
+	if v.deleted[t] {
+		reasons = append(reasons, "The topic was deleted. Only its producers can tell whether it had more records.")
+	}
+	if i := slices.IndexFunc(accounts, (*account).beginsAtDeletion); i >= 0 {
+		reasons = append(reasons, fmt.Sprintf("The logs begin with %s, and the records before it were deleted. It takes older logs to tell whether the group had received them.",
+			name(accounts[i].record(accounts[i].lowest-1).String())))
+	}
 	unexplained := row.Balance.Unknown
 	explain := func(offsets int64, why string) {
 		if offsets > 0 {
@@ -164,10 +172,27 @@ func (v *view) succeeds(t *topic, row *Topic, w *work) answer {
 		return notChecked("Most records are rejected or given up, throughout. It takes a log from a better time to tell whether that is normal.")
 	case v.doubts[t] != "":
 		return notChecked("%s", v.doubts[t])
+	case failing && v.presentOf(t)-row.LastDelivery.UnixMicro() > time.Minute.Microseconds():
+		return notChecked("The last deliveries failed, and none has followed. It takes more of them to tell.")
 	case failing:
 		return notChecked("The latest deliveries have all failed, for too short a time to tell. Look again in a minute.")
 	}
 	return ok("No pod, partition or period stands out.")
+}
+
+// doubtLongHold notes a doubt if a member holds records for far longer than any job has taken. Until the lock ends, a
+// hang looks like a long job.
+func (v *view) doubtLongHold(t *topic, row *Topic, held map[*partition][]holding) {
+	usual := max(int64(row.Hold.MaxMs*1000)*minSlowdown, lasting)
+	now := v.presentOf(t)
+	for _, c := range v.accounts[t] {
+		for _, h := range held[c.partition] {
+			if age := now - h.batch.acquired; h.until == 0 && age > usual && v.doubts[t] == "" {
+				v.doubts[t] = fmt.Sprintf("%s has been held for %s, far longer than any other record. That is a long job or a hang: look again when it has ended.",
+					name(c.record(h.first).String()), duration(age))
+			}
+		}
+	}
 }
 
 // Worst returns the worst answer of some topics to each question.
@@ -189,22 +214,28 @@ func Worst(topics []Topic) map[Question]Answer {
 	return worst
 }
 
-// linkEffects marks lost and repeated records as effects of the latest finding in their topic that began before them.
+// linkEffects marks lost and repeated records as effects of the latest finding in their topic that began before them,
+// and a backlog as that of one which goes on.
 func linkEffects(found []Finding) {
 	causes := []Kind{Poison, Failing, Outlier, LockTooShort, Slow}
 	for i := range found {
 		effect := &found[i]
-		if effect.Kind != Lost && effect.Kind != Repeated {
+		backlog := effect.Kind == Behind && strings.HasPrefix(effect.Advice, addMembers)
+		if effect.Kind != Lost && effect.Kind != Repeated && !backlog {
 			continue
 		}
 		var latest time.Time
 		for _, cause := range found {
 			near := cause.Group == effect.Group && (cause.Topic == effect.Topic || cause.Topic == "")
 			over := !cause.Until.IsZero() && effect.Since.Sub(cause.Until) > time.Minute
-			if slices.Contains(causes, cause.Kind) && near && !over && !cause.Since.After(effect.Since) && cause.Since.After(latest) {
+			inTime := !over && !cause.Since.After(effect.Since) || backlog && cause.Until.IsZero()
+			if slices.Contains(causes, cause.Kind) && near && inTime && cause.Since.After(latest) {
 				effect.EffectOf = cause.Kind
 				latest = cause.Since
 			}
+		}
+		if backlog && effect.EffectOf != "" {
+			effect.Advice = "Mend the cause before you add members: see " + string(effect.EffectOf) + "."
 		}
 	}
 }

@@ -209,6 +209,7 @@ func (a *Analyzer) countAnswer(m *member, d *part, state story.State, at int64) 
 		switch state {
 		case story.Accepted:
 			c.Accepted += d.size()
+			d.partition.lastAccept = max(d.partition.lastAccept, at)
 			if d.count > 0 {
 				a.periodOf(&d.partition.topic.periods, at).addAccepted(int(d.count), d.size())
 			}

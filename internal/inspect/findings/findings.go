@@ -184,12 +184,14 @@ type view struct {
 	*Analyzer
 	Outside
 	now     int64
+	asked   int64     // when the brokers were first asked; 0 if they were not
 	from    int64     // nothing before it counts
 	ordered []*member // in a stable order
 
 	// upToDate says that the log was read to its end, and that lines reach it as they are written.
 	upToDate bool
 	accounts map[*topic][]*account
+	deleted  map[*topic]bool
 
 	// The rules run from the narrowest cause to the widest, and leave here what they have explained.
 	poisonedBatches map[*batch]bool
@@ -210,7 +212,11 @@ func (a *Analyzer) viewOf(o Outside) *view {
 		a.forgetBefore(v.from)
 	}
 	v.ordered = slices.SortedFunc(maps.Values(a.members), compareMembers)
+	if first := v.firstSurvey(); first != nil {
+		v.asked = first.At.UnixMicro()
+	}
 	v.accounts = v.openAccounts()
+	v.deleted = v.deletedTopics()
 	v.poisonedBatches = map[*batch]bool{}
 	v.hasPoison = map[*topic]bool{}
 	v.outlying = map[*member]bool{}
@@ -238,7 +244,7 @@ func (a *Analyzer) Snapshot(o Outside) *Report {
 	for _, t := range topics {
 		poison := v.poisoned(t, victims)
 		v.hasPoison[t] = len(poison) > 0
-		found = append(found, poison...)
+		found = slices.Concat(found, poison, v.crashLoop(t, victims))
 	}
 	outliers, abnormal := v.outliers()
 	found = slices.Concat(found, outliers, v.shortLocks(abnormal), v.recordFindings(totals), v.incomplete())
@@ -262,6 +268,7 @@ func (a *Analyzer) Snapshot(o Outside) *Report {
 
 	for _, t := range topics {
 		if rows[t] != nil {
+			v.doubtLongHold(t, rows[t], held)
 			v.check(t, rows[t], works[t], keepsUp[t], r.Findings)
 			r.Topics = append(r.Topics, *rows[t])
 		}

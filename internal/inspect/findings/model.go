@@ -63,6 +63,7 @@ type partition struct {
 	highest      int64 // offset that was delivered
 	advanced     int64 // the latest first delivery of a record
 	lastDelivery int64
+	lastAccept   int64
 	lastLine     int64
 }
 

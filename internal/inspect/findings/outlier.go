@@ -284,12 +284,12 @@ func (v *view) hanging(root *suspect, known map[*member]bool) (all []deviation) 
 		}
 		last := m.batches[len(m.batches)-1]
 		expired := slices.IndexFunc(last.parts, func(d part) bool { return d.is(countedExpiry) && !d.is(acked) && v.shows(d.partition.topic) })
-		if expired < 0 || v.poisonedBatches[last] {
+		if expired < 0 || v.poisonedBatches[last] || v.deleted[last.parts[expired].partition.topic] {
 			continue
 		}
 		d := &last.parts[expired]
 		status := d.lease.Status()
-		end := v.now
+		end := v.presentOf(d.partition.topic)
 		if v.hasEnded(m.origin) {
 			end = m.origin.last
 		}

@@ -22,7 +22,7 @@ func (v *view) poisoned(t *topic, victims map[*partition][]victim) (found []Find
 		for _, suspect := range c.mostAbandoned(victims[c.partition]) {
 			own := slices.DeleteFunc(slices.Clone(victims[c.partition]), func(one victim) bool { return one.last < suspect.First || one.first > suspect.First })
 			slices.SortFunc(own, func(a, b victim) int { return cmp.Compare(a.batch.acquired, b.batch.acquired) })
-			if !v.blamesRecord(t, own) {
+			if !v.blamesRecord(t, own, victims[c.partition]) {
 				continue
 			}
 			for _, one := range own {
@@ -95,7 +95,7 @@ func (c *account) mostAbandoned(victims []victim) (worst []ranges.Run[int]) {
 }
 
 // blamesRecord reports whether the record explains its victims better than a fault of their own does.
-func (v *view) blamesRecord(t *topic, victims []victim) bool {
+func (v *view) blamesRecord(t *topic, victims, ofPartition []victim) bool {
 	first := victims[0].batch
 	var all, ofFirst cell // the work since the first victim
 	members := map[*member]bool{}
@@ -113,7 +113,8 @@ func (v *view) blamesRecord(t *topic, victims []victim) bool {
 			ofFirst.add(&since)
 		}
 	}
-	others := all.samples[expiring].batches - int64(len(victims)) // batches that expired without this record
+	// These batches have expired or crashed without this record.
+	others := max(all.samples[expiring].batches, int64(len(crashesSince(ofPartition, first.acquired)))) - int64(len(victims))
 	switch {
 	case len(victims) < 3 && len(members) < 2:
 		return false
@@ -125,6 +126,37 @@ func (v *view) blamesRecord(t *topic, victims []victim) bool {
 		return ofFirst.samples[slowness].batches > 0
 	}
 	return true
+}
+
+// crashesSince returns the batches from a time on whose members have crashed, oldest first.
+func crashesSince(victims []victim, since int64) (crashes []*batch) {
+	for _, one := range victims {
+		if one.crashed && one.batch.acquired >= since {
+			crashes = append(crashes, one.batch)
+		}
+	}
+	slices.SortStableFunc(crashes, func(a, b *batch) int { return cmp.Compare(a.acquired, b.acquired) })
+	return slices.Compact(crashes)
+}
+
+// crashLoop returns a finding if members have kept crashing since the latest Accept, and no record explains that.
+func (v *view) crashLoop(t *topic, victims map[*partition][]victim) []Finding {
+	var all []victim
+	var accepted int64
+	for _, c := range v.accounts[t] {
+		all = append(all, victims[c.partition]...)
+		accepted = max(accepted, c.lastAccept)
+	}
+	crashes := crashesSince(all, accepted)
+	if v.hasPoison[t] || len(crashes) < minFaultyBatches || crashes[len(crashes)-1].acquired-crashes[0].acquired < lasting {
+		return nil
+	}
+	return []Finding{{
+		Kind: Failing, Group: t.group.name, Topic: t.title(), Basis: Inferred, Since: timeOf(crashes[0].acquired),
+		Text:     fmt.Sprintf("Work on %s fails: its members seem to crash on any record.", name(t.title())),
+		Evidence: []string{fmt.Sprintf("%s ended without an acknowledgement, and nothing was accepted since.", count(int64(len(crashes)), "batch"))},
+		Advice:   "Look at the members' own logs, and at what was deployed then.",
+	}}
 }
 
 func (c *account) poisonFinding(suspect ranges.Run[int], victims []victim) Finding {
@@ -160,7 +192,7 @@ func (c *account) poisonFinding(suspect ranges.Run[int], victims []victim) Findi
 		f.Evidence = append(f.Evidence, fmt.Sprintf("These %s always came together.", count(suspect.Size(), "record")))
 	}
 	if len(holders) == 1 {
-		f.Evidence = append(f.Evidence, "No other client has received it, so the fault may also be that of this one.")
+		f.Evidence = append(f.Evidence, "No other client has received it, so the fault may also be that of this one, as after a bad deploy.")
 	}
 	return f
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/ranges"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 // This file decides which records were repeated, lost or rejected.
@@ -167,11 +168,12 @@ func (v *view) appendGivenUp(all []verdict, b *batch, d *part, status *story.Lea
 		return all
 	}
 	g := d.partition.topic.group
-	result := d.lease.Result(&story.Scope{Group: g.name, HighestCount: g.highestCount})
+	told := v.configOf(d.partition.topic).Number(sharelag.DeliveryLimit)
+	result := d.lease.Result(&story.Scope{Group: g.name, HighestCount: g.highestCount, Limit: int(told)})
 	found := verdict{outcome: of, kind: givenUp, cause: CauseDeliveryLimit, assumed: result.AssumedLimit}
 	switch {
 	case result.State == story.Archived, result.State == story.DeadLettered:
-	case int(d.count) < g.highestCount || status.Moved:
+	case int(d.count) < g.highestCount || int64(d.count) < told || status.Moved:
 		return all
 	case status.Expired && (result.State == story.Acquired || result.Cause == story.NotHeld):
 		// The acknowledgement came after the lock, and before the proxy noticed that. A broker reports no error for a
@@ -259,7 +261,7 @@ func (v *view) allVerdicts() []verdict {
 	for _, m := range v.ordered {
 		batches = append(batches, m.batches...)
 	}
-	return distinct(append(v.verdicts(batches, v.outcomes), v.belowAssumedLimit()...))
+	return distinct(append(v.verdicts(batches, v.outcomes), v.neverAgain()...))
 }
 
 // Records returns the records that are Repeated, Lost, Rejected or Unseen, each once, in the order of their groups, topics,

@@ -97,7 +97,7 @@ type Finding struct {
 	Basis    Basis    `json:"basis"`
 	Evidence []string `json:"evidence,omitempty"` // sentences
 	Advice   string   `json:"advice,omitempty"`
-	EffectOf Kind     `json:"effect_of,omitempty"` // of Lost and Repeated: a finding in the topic that began before them
+	EffectOf Kind     `json:"effect_of,omitempty"` // of Lost, Repeated and Behind: a finding in the topic that began before them
 
 	Topic     string    `json:"topic,omitempty"`
 	Partition *int32    `json:"partition,omitempty"`
@@ -117,6 +117,8 @@ type Finding struct {
 	LockMs          int64 `json:"lock_ms,omitempty"`           // of Blocked and LockTooShort
 	EnoughLockMs    int64 `json:"enough_lock_ms,omitempty"`    // of LockTooShort
 	EnoughBatchSize int64 `json:"enough_batch_size,omitempty"` // of LockTooShort, if smaller batches would do
+
+	topicID string // if set, it tells the topic from others with its name
 }
 
 // Record names a record.
@@ -152,7 +154,8 @@ type Hold struct {
 // Topic is a topic in a group.
 type Topic struct {
 	Group   string              `json:"group"`
-	Topic   string              `json:"topic"` // the id, if no line has the name
+	Topic   string              `json:"topic"`             // the id, if no line has the name
+	Deleted bool                `json:"deleted,omitempty"` // the topic no longer exists, though another may have its name
 	Checks  map[Question]Answer `json:"checks"`
 	Reasons map[Question]string `json:"reasons"` // sentences with the numbers, or with what it would take
 	Balance Balance             `json:"balance"`
@@ -240,6 +243,7 @@ const (
 	CauseLetterLost    Cause = "letter_lost"    // its dead letter was spooled, and never reached its topic
 	CauseSkipped       Cause = "skipped"        // the client said that the offset has no record, but it had one
 	CauseAcceptedLate  Cause = "accepted_late"  // given up at the limit, but a member had finished it and accepted it after its lock
+	CauseTopicDeleted  Cause = "topic_deleted"  // its topic was deleted before the record was settled
 )
 
 // Causes of Unseen.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
@@ -31,6 +32,7 @@ type simRecord struct {
 	state            string // "waiting", "held", "accepted", "dead letter", "lost" or "unseen"
 	count            int
 	bad, poison, log bool
+	produced         float64
 }
 
 type simPod struct {
@@ -100,6 +102,9 @@ func (s *simulation) run() {
 		}
 	}
 	for _, pod := range s.pods {
+		if s.fault["all hang"] || s.fault["no proxies"] { // an idle proxy writes nothing
+			break
+		}
 		s.log.Control(pod.Proxy, simulated, `"kind":"digest"`)
 	}
 }
@@ -123,7 +128,7 @@ func (s *simulation) produce(now float64) {
 	}
 	p := s.rng.IntN(len(s.partitions))
 	for range s.burst {
-		r := &simRecord{state: "waiting", bad: s.rng.Float64() < s.badShare}
+		r := &simRecord{state: "waiting", produced: now, bad: s.rng.Float64() < s.badShare}
 		if s.has("retention", now) && now < s.from+20 {
 			r.state = "unseen"
 		}
@@ -144,7 +149,11 @@ func (s *simulation) fetch(pod *simPod, now float64) {
 		n++
 	}
 	records = records[:n]
-	if pod == s.pods[0] && records[0].count == 0 && s.has("no proxy", now) && now < s.from+30 {
+	if s.has("all hang", now) {
+		s.harmed = true
+		return
+	}
+	if records[0].count == 0 && (pod == s.pods[0] && s.has("no proxy", now) && now < s.from+30 || s.has("no proxies", now)) {
 		for _, r := range records {
 			r.state = "unseen"
 		}
@@ -319,5 +328,58 @@ func TestSimulatedMixesOfFaults(t *testing.T) {
 			names = append(names, faults[i].name)
 		}
 		newSimulation(seed, names...).report(t, seed)
+	}
+}
+
+// brokers returns what brokers would say at the end, and how many records wait and are unseen behind the first delivery.
+func (s *simulation) brokers() (survey *sharelag.Survey, waiting, unseen int64) {
+	survey = flow{members: len(s.pods)}.survey(simulated)
+	g := survey.Groups["billing"]
+	g.Partitions = nil
+	for index, records := range s.partitions {
+		log := &sharelag.Log{End: int64(len(records)), Arrived: make([]int64, len(sharelag.Ages))}
+		p := sharelag.Partition{TopicID: TopicID("orders"), Partition: int32(index), Start: log.End, Lag: new(int64), Log: log}
+		for offset, r := range records {
+			switch r.state {
+			case "waiting":
+				waiting++
+			case "unseen":
+				unseen++
+			}
+			if r.state == "waiting" || r.state == "held" {
+				p.Start = min(p.Start, int64(offset))
+				*p.Lag++
+			}
+			for i, age := range sharelag.Ages {
+				if r.produced > simulated-age.Seconds() {
+					log.Arrived[i]++
+				}
+			}
+		}
+		p.Start = max(p.Start-int64(s.batch), 0) // it trails by a batch
+		g.Partitions = append(g.Partitions, p)
+	}
+	return survey, waiting, unseen
+}
+
+// The faults here last until the end, and leave no line in the log. Only the brokers show them.
+func TestSimulatedFaultsThatSilenceTheLog(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(*seeds * 6) {
+		fault := []string{"none", "all hang", "no proxies"}[seed%3]
+		s := newSimulation(seed, fault)
+		s.to = simulated
+		s.run()
+		survey, waiting, unseen := s.brokers()
+		r := read(t, New(Options{}), s.log.Lines()).Snapshot(Outside{Brokers: survey})
+		b := r.Topics[0].Balance
+		switch {
+		case b.Waiting != waiting || b.Unseen+b.Unknown != unseen:
+			t.Errorf("seed %d, %s: %d wait and %d are unseen, but %s", seed, fault, waiting, unseen, b)
+		case fault == "none" && (len(r.Findings) > 0 || r.Checks[Accounted] != OK),
+			fault == "all hang" && r.Checks[KeepsUp] != Found,
+			fault == "no proxies" && r.Checks[Accounted] == OK:
+			t.Errorf("seed %d, %s: %s %v", seed, fault, answers(r), r.Topics[0].Reasons)
+		}
 	}
 }

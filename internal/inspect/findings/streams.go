@@ -191,7 +191,7 @@ func (v *view) incomplete() (found []Finding) {
 		}
 	}
 	for proxy, gaps := range byProxy {
-		f := gapFinding(proxy, gaps)
+		f := v.gapFinding(proxy, gaps)
 		f.Group = v.options.Group
 		if groups := served[proxy]; len(groups) == 1 {
 			f.Group = slices.Collect(maps.Keys(groups))[0]
@@ -225,7 +225,7 @@ func (v *view) claimedGaps() (notes []string) {
 	return notes[:min(len(notes), most)]
 }
 
-func gapFinding(proxy string, gaps []coverage.Gap) Finding {
+func (v *view) gapFinding(proxy string, gaps []coverage.Gap) Finding {
 	f := Finding{Kind: LogIncomplete, Proxy: proxy, Basis: Seen, Advice: "What happened there is in no finding and no count."}
 	slices.SortStableFunc(gaps, func(a, b coverage.Gap) int {
 		return cmp.Or(cmp.Or(a.From, a.To).Compare(cmp.Or(b.From, b.To)), strings.Compare(a.What, b.What))
@@ -233,17 +233,24 @@ func gapFinding(proxy string, gaps []coverage.Gap) Finding {
 	f.Since = cmp.Or(gaps[0].From, gaps[0].To).UTC()
 	if !slices.ContainsFunc(gaps, func(gap coverage.Gap) bool { return gap.Kind != coverage.Silent }) {
 		f.Basis = Inferred
-		f.Evidence = []string{"The proxy was killed or cannot reach the audit topic, or its lines are late or cut off."}
+		f.Evidence = []string{"The proxy was killed or is frozen, or its log is cut off."}
+		if v.options.Sink != "" {
+			f.Evidence = []string{"The proxy was killed or cannot reach the audit topic, or its lines are late."}
+		}
 	}
 	subject := "The log"
-	if proxy != "" {
+	if proxy != "" && gaps[0].Kind != coverage.Silent { // a silence names its proxy
 		subject = "The log of " + name(proxy)
 	}
 	f.Text = fmt.Sprintf("%s lacks %s.", subject, visible(gaps[0].What))
 	const listed = 3
 	rest := gaps[1:]
 	for _, gap := range rest[:min(len(rest), listed)] {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("It also lacks %s.", visible(gap.What)))
+		when := "It"
+		if later := cmp.Or(gap.From, gap.To).Sub(f.Since); !f.Since.IsZero() && later >= time.Second {
+			when = Duration(later) + " later, it"
+		}
+		f.Evidence = append(f.Evidence, fmt.Sprintf("%s also lacks %s.", when, visible(gap.What)))
 	}
 	if len(rest) > listed {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("It has %s.", count(int64(len(rest)-listed), "more gap")))

@@ -25,6 +25,7 @@ func (v *view) tables(totals map[totalKey]*total, held map[*partition][]holding)
 	row := func(t *topic) *Topic {
 		if topics[t] == nil {
 			topics[t] = topicRow(t)
+			topics[t].Deleted = v.deleted[t]
 		}
 		return topics[t]
 	}
@@ -135,6 +136,7 @@ func (row *Topic) addAccounts(accounts []*account) {
 func (v *view) notes() []string {
 	notes := []string{}
 	for _, t := range v.topics() {
+		notes = append(notes, v.skipped(t)...)
 		var late int64
 		for _, c := range v.accounts[t] {
 			late += c.lateLetters

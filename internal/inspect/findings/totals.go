@@ -90,6 +90,7 @@ var causeTexts = map[Cause]string{
 	CauseDeliveryLimit:    "given up by the broker at the delivery limit",
 	CauseLetterLost:       "the dead letter was lost from the spool",
 	CauseAcceptedLate:     "given up at the delivery limit, although a member had finished the work and accepted late",
+	CauseTopicDeleted:     "not settled when the topic was deleted",
 	CauseSkipped:          "acknowledged as a gap, although there was a record",
 }
 
@@ -124,7 +125,7 @@ func (v *view) recordFindings(totals map[totalKey]*total) (found []Finding) {
 }
 
 func recordFinding(t *topic, kind Kind, causes map[Cause]map[*client]*total) Finding {
-	f := Finding{Kind: kind, Group: t.group.name, Topic: t.title(), Basis: Seen, Causes: map[Cause]int64{}}
+	f := Finding{Kind: kind, Group: t.group.name, Topic: t.title(), Basis: Seen, Causes: map[Cause]int64{}, topicID: t.id}
 	var all total
 	byCause := map[Cause]*total{}
 	proxies, clientIDs := map[string]bool{}, map[string]bool{}
@@ -172,6 +173,10 @@ func recordFinding(t *topic, kind Kind, causes map[Cause]map[*client]*total) Fin
 	}
 	if f.Causes[CauseAcceptedLate] > 0 {
 		f.Advice += " Those that were accepted late have been processed: do not run them again."
+	}
+	if f.Causes[CauseTopicDeleted] > 0 {
+		f.Basis = Inferred
+		f.Advice = "The records that the group had not reached are gone, too. Only their producers can tell how many, and send them again."
 	}
 	if all.assumedLimit > 0 {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("The delivery limit of %d is an assumption: set audit.delivery_limits if the group has another.", all.assumedLimit))

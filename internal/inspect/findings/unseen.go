@@ -1,7 +1,6 @@
 package findings
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -39,7 +38,7 @@ var holeDoubts = map[holeKind]string{
 	holeOtherProxy:  "are not in this proxy's log, and may be in another's. Read the logs of all proxies, or the audit topic",
 	holeMaybeEmpty:  "were never delivered. They may be aborted or compacted records: only reading the topic can tell",
 	holeUnannounced: "are in no acknowledgement, and the log has no share.acquire lines",
-	holeOutsideLog:  "were passed at a time that these logs may not cover. Read them again in a few minutes",
+	holeOutsideLog:  "were passed at a time that these logs may not cover. Give the newest logs of all proxies, and check that every member uses one",
 }
 
 const (
@@ -48,6 +47,8 @@ const (
 	// quietFor is how long a partition must have had no new delivery in the log before it counts that the brokers say
 	// that the group has gone on. Otherwise the lines may only be newer than the copy that was read.
 	quietFor = int64(30 * time.Second / time.Microsecond)
+	// historicAfter is the age from which a log is taken to be about the past, if the group has gone on since.
+	historicAfter = int64(5 * time.Minute / time.Microsecond)
 )
 
 // findHoles sets the holes of the partitions of one topic.
@@ -59,10 +60,9 @@ func (v *view) findHoles(accounts []*account) {
 	kind := v.kindOfHoles(t, accounts)
 	horizon := v.horizon(t)
 	for _, c := range accounts {
-		// First deliveries ascend, so what is below the first in the period belongs to an earlier time.
-		first := c.lowestNew
-		if !t.announced {
-			first = c.lowest
+		first := c.lowest
+		if t.announced {
+			first = c.beginning()
 		}
 		for r := range c.history.Within(max(first-1, c.floor()), c.top()-1) {
 			if first == 0 || r.Value.highest > 0 {
@@ -82,6 +82,28 @@ func (v *view) findHoles(accounts []*account) {
 		}
 		v.addTail(c, kind)
 	}
+}
+
+// beginning returns the first offset of the period plus one, or 0. First deliveries ascend, so lower offsets belong to an
+// earlier time. But the group has passed those between an earlier delivery and the period's first only with that one.
+func (c *account) beginning() int64 {
+	first := c.lowestNew
+	for r := range c.history.Within(c.floor(), c.lowestNew-2) {
+		if r.Value.highest > 0 {
+			first = r.Last + 2
+		}
+	}
+	return first
+}
+
+// beginsAtDeletion reports whether the first delivery in the logs is that of the oldest record that a deletion has left.
+// A group gets there by falling behind the retention, or by being new.
+func (c *account) beginsAtDeletion() bool {
+	if !c.broker.HasLag() || c.broker.Log.Start == 0 || c.lowest-1 != c.broker.Log.Start {
+		return false
+	}
+	earlier := c.history.At(0, c.lowest-2)
+	return earlier.Value.highest == 0 && earlier.Last == c.lowest-2
 }
 
 // growing reports whether the log goes on beyond the lines that were read.
@@ -148,50 +170,68 @@ func (c *account) addHole(h hole) {
 
 // addTail adds the offsets from the last delivery in the logs to the end of the partition.
 func (v *view) addTail(c *account, kind holeKind) {
-	if c.broker == nil {
+	told := c.earlier
+	if !c.broker.HasLag() || !told.HasLag() {
 		return
 	}
-	// The earlier survey was taken before the log was read, so the log should have all that it calls settled.
-	survey := cmp.Or(v.Brokers.Earlier, v.Brokers)
-	told := survey.Partition(c.topic.group.name, c.topic.id, c.index)
-	if told == nil || told.Log == nil || told.Lag == nil {
-		return
-	}
-	logIsCurrent := v.upToDate || !v.growing() && survey.At.UnixMicro()-v.now < collectedWithin
-	quiet := logIsCurrent && c.topic.announced && v.now-c.advanced > quietFor
-
+	conclusive := v.OneProxy || v.wouldBeLogged(c)
 	next := c.top()
-	if c.lowest == 0 {
-		next = v.addSettledInPeriod(c, survey, told, quiet || v.OneProxy, kind)
+	if next == 0 {
+		next = v.addSettledInPeriod(c, conclusive, kind)
 	}
-	if c.lowest > 0 && (quiet || v.OneProxy) {
-		c.addHole(hole{next, told.Start - 1, v.now, kind})
-		next = max(next, told.Start)
+	if passed := told.Passed(); passed > next {
+		c.outrun = true
+		allNew := told.Log.Arrived != nil && next >= told.Log.End-told.Log.Arrived[age10s]
+		switch {
+		case allNew && !v.hasLeft(c.topic), v.asked-c.advanced < story.Noticed.Microseconds():
+			kind = holeRecent
+		case !conclusive:
+			kind = holeOutsideLog
+		}
+		c.addHole(hole{next, passed - 1, v.now, kind})
+		next = passed
 	}
 	// A transaction marker can stay unsettled for good, so one deleted offset proves nothing.
 	if told.Deleted > 1 && next < told.Log.Start {
-		first := next
-		if !quiet || v.OneProxy { // other lines may have the deliveries of the first ones
-			first = max(next, told.Log.Start-told.Deleted)
-			c.addHole(hole{next, first - 1, v.now, holeOutsideLog})
-		}
-		c.addHole(hole{first, told.Log.Start - 1, v.now, holeDeleted})
+		c.addHole(hole{next, told.Log.Start - 1, v.now, holeDeleted})
 		next = told.Log.Start
 	}
-	c.addHole(hole{next, told.Log.End - 1, v.now, holeAhead})
+	c.addHole(hole{next, c.broker.Passed() - 1, v.now, holeRecent})
+	c.addHole(hole{max(next, c.broker.Passed()), c.broker.Log.End - 1, v.now, holeAhead})
 }
 
-// addSettledInPeriod is for a partition without a delivery in the period. It adds the offsets that have arrived in the
+// wouldBeLogged reports whether the logs would have the deliveries that a partition had before the brokers were asked.
+// They would not if they are older copies.
+func (v *view) wouldBeLogged(c *account) bool {
+	age := v.asked - v.now
+	switch {
+	case !c.topic.announced || !v.options.Until.IsZero():
+		return false
+	case v.growing():
+		return v.upToDate && v.now-c.advanced > quietFor
+	case v.hasLeft(c.topic):
+		return age < historicAfter || slices.ContainsFunc(v.ordered, func(m *member) bool { return m.worksOn(c.topic) && !v.hasEnded(m.origin) })
+	}
+	return age < collectedWithin && v.now-c.advanced > quietFor
+}
+
+// hasLeft reports whether the files show that all their members of a topic have gone.
+func (v *view) hasLeft(t *topic) bool {
+	return !v.growing() && !slices.ContainsFunc(v.ordered, func(m *member) bool { return m.worksOn(t) && !v.isGone(m) })
+}
+
+// addSettledInPeriod is for a partition without a delivery in the logs. It adds the offsets that have arrived in the
 // period and are settled all the same, and returns the first of those that the brokers call unsettled.
-func (v *view) addSettledInPeriod(c *account, s *sharelag.Survey, told *sharelag.Partition, conclusive bool, kind holeKind) (next int64) {
+func (v *view) addSettledInPeriod(c *account, conclusive bool, kind holeKind) (next int64) {
+	told := c.earlier
 	arrivedSince := func(since int64) int64 {
 		first := told.Start
 		for i, arrived := range told.Log.Arrived {
-			if s.At.Add(-sharelag.Ages[i]).UnixMicro() > since {
+			if v.asked-sharelag.Ages[i].Microseconds() > since {
 				first = min(first, told.Log.End-arrived)
 			}
 		}
-		return max(first, c.top())
+		return first
 	}
 	if c.topic.announced {
 		begin := max(v.begin, v.from)
@@ -202,7 +242,7 @@ func (v *view) addSettledInPeriod(c *account, s *sharelag.Survey, told *sharelag
 		c.addHole(hole{arrivedSince(begin), certain - 1, v.now, holeOutsideLog})
 		c.addHole(hole{certain, told.Start - 1, v.now, kind})
 	}
-	return max(c.top(), told.Start, told.Log.End-*told.Lag-told.Deleted)
+	return told.Passed()
 }
 
 // balanceOfHoles returns the part of the balance that no delivery has.
@@ -277,6 +317,29 @@ func (v *view) unseen(t *topic) []Finding {
 		}
 	}
 	return []Finding{f}
+}
+
+// skipped returns a note if the logs begin behind records that a group skips when it is new. Neither they nor the brokers
+// tell whether it was new.
+func (v *view) skipped(t *topic) []string {
+	reset := v.configOf(t)[sharelag.OffsetReset]
+	beginsLater := func(m *member) bool {
+		return m.worksOn(t) && (!m.origin.read.At(1, 1).Value || m.origin.first < v.from)
+	}
+	if reset == "" || reset == "earliest" || v.OneProxy || slices.ContainsFunc(v.ordered, beginsLater) {
+		return nil
+	}
+	var records int64
+	for _, c := range v.accounts[t] {
+		if c.broker.HasLag() && c.lowest > 0 && c.lowest == c.lowestNew {
+			records += max(c.lowest-1-c.broker.Log.Start, 0)
+		}
+	}
+	if records == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s of %s %s before the first delivery to group %s in these logs. If the group was new then, it has skipped them: its %s is %s.",
+		count(records, "record"), name(t.title()), verb(records, "is", "are"), name(t.group.name), sharelag.OffsetReset, name(reset))}
 }
 
 // strangers names the members of a topic that the brokers know, and the logs do not.

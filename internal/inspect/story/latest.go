@@ -144,6 +144,7 @@ type Scope struct {
 	Group        string
 	End          int64           // time of the log's last line, in microseconds
 	HighestCount int             // highest delivery count of any record of the group
+	Limit        int             // the group's delivery limit, if the brokers have told the reader
 	Streams      map[string]bool // streams with events of the group and topic
 	Lacks        []coverage.Gap
 }
@@ -180,7 +181,11 @@ func (l *Latest) atDeliveryLimit(in *Scope) Result {
 		return r
 	}
 	last := l.flags&atLimit != 0
-	if !known && l.flags&limitSet == 0 && (last || l.atLeast >= lowestLimit) {
+	switch {
+	case known:
+	case in.Limit > 0 && l.Count > 0:
+		last = int(l.Count) >= in.Limit
+	case l.flags&limitSet == 0 && (last || l.atLeast >= lowestLimit):
 		r.AssumedLimit = int(max(cmp.Or(l.limit, defaultLimit), l.atLeast))
 		if !last {
 			r.AssumedLimit = max(r.AssumedLimit, int(l.atLeast)+1)

@@ -37,6 +37,9 @@ type Story struct {
 	Proxies    []string           // whose logs were read
 	Lacks      []coverage.Gap     // gaps in the log that may concern the record
 	Events     []*Event           // the events of the story, in order of time
+
+	latest Latest
+	scope  Scope
 }
 
 // Delivery is one delivery of the record to a member.
@@ -196,6 +199,8 @@ func (s *Story) end(latest *Latest, log *Log) {
 	for _, d := range s.Deliveries {
 		in.Streams[d.To.Origin()], in.HighestCount = true, max(in.HighestCount, d.Count)
 	}
+	s.latest = *latest
+	s.scope = in
 	s.Result, s.Lacks = latest.Result(&in), s.unseen()
 	if latest.overdue(&in) {
 		s.Lacks = append(s.Lacks, coverage.Gap{What: "what happened when the lock expired", From: time.UnixMicro(latest.Until).UTC(), Proxy: coverage.ProxyOf(latest.Holder().Stream)})
@@ -206,6 +211,12 @@ func (s *Story) end(latest *Latest, log *Log) {
 		}
 	}
 	s.Lacks = foldLacks(s.Lacks)
+}
+
+// SetLimit decides the state again, with the delivery limit that the brokers have told.
+func (s *Story) SetLimit(limit int) {
+	s.scope.Limit = limit
+	s.Result = s.latest.Result(&s.scope)
 }
 
 // overlaps reports whether a gap may hide events from before the last one of the story.

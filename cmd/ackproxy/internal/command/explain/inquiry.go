@@ -69,12 +69,15 @@ func (x *inquiry) warn(text string) {
 	cli.Warn(x.cmd)(text)
 }
 
+// dependsOnLimit reports whether the state of a record holds only with a delivery limit that was assumed.
+func dependsOnLimit(s *story.Story) bool { return s.AssumedLimit > 0 }
+
 // sourceOf returns the brokers of a record's topic, or nil.
 func (x *inquiry) sourceOf(ctx context.Context, a *answer) *sourceTopic {
 	if x.records == nil || x.sourceAsked {
 		return x.source
 	}
-	if x.group != "" && len(a.stories) > 0 { // nothing is left to ask
+	if x.group != "" && len(a.stories) > 0 && !slices.ContainsFunc(a.stories, dependsOnLimit) { // nothing is left to ask
 		return nil
 	}
 	x.sourceAsked = true

@@ -6,17 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
-	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafkaread"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
@@ -34,7 +31,7 @@ type sourceTopic struct {
 	missing   map[string]bool                 // groups that do not exist
 	failed    map[string]bool                 // groups whose positions are not known
 	assigned  map[string][]int32              // the topic's partitions that members have, by group; missing: not known
-	settings  map[string]map[string]string    // by group; nil: the user may not read them
+	settings  map[string]sharelag.Config      // by group; nil: the user may not read them
 }
 
 func openSource(ctx context.Context, client *kafkaread.Client, name string, warn source.Warn) (*sourceTopic, error) {
@@ -43,7 +40,7 @@ func openSource(ctx context.Context, client *kafkaread.Client, name string, warn
 		return nil, audittopic.Explain(err, "Read", name)
 	}
 	return &sourceTopic{client: client, topic: topic, id: audittopic.ID(topic.ID), warn: warn,
-		positions: map[string][]sharelag.Partition{}, failed: map[string]bool{}, missing: map[string]bool{}, assigned: map[string][]int32{}, settings: map[string]map[string]string{}}, nil
+		positions: map[string][]sharelag.Partition{}, failed: map[string]bool{}, missing: map[string]bool{}, assigned: map[string][]int32{}, settings: map[string]sharelag.Config{}}, nil
 }
 
 // groupsOf returns the groups that have a start offset or a member in a partition, out of some or all. It leaves out known ones.
@@ -111,20 +108,16 @@ func (s *sourceTopic) group(ctx context.Context, name string, partition int32) *
 	if position == nil && s.failed[name] {
 		return nil
 	}
-	settings, asked := s.settings[name]
-	if !asked {
-		settings, _ = kafkaclient.Configs(ctx, s.client, kmsg.ConfigResourceTypeGroupConfig, name) // they only improve the answer
-		s.settings[name] = settings
-	}
+	settings := s.config(ctx, name)
 	assigned, described := s.assigned[name]
 	g := &story.SourceGroup{
 		Assigned:       slices.Contains(assigned, partition),
 		Unassigned:     described && !slices.Contains(assigned, partition),
-		IsolationLevel: strings.ToLower(settings["share.isolation.level"]),
+		IsolationLevel: strings.ToLower(settings[sharelag.IsolationLevel]),
 		Missing:        s.missing[name],
-		OffsetReset:    settings["share.auto.offset.reset"],
+		OffsetReset:    settings[sharelag.OffsetReset],
+		Window:         settings.Number(sharelag.Window),
 	}
-	g.Window, _ = strconv.ParseInt(settings["share.partition.max.record.locks"], 10, 64) // 0: not known
 	if position != nil {
 		g.Started = true
 		g.Start = position.Start
@@ -132,6 +125,14 @@ func (s *sourceTopic) group(ctx context.Context, name string, partition int32) *
 		g.Deleted = position.Deleted
 	}
 	return g
+}
+
+// config returns the settings of a group, or nil.
+func (s *sourceTopic) config(ctx context.Context, group string) sharelag.Config {
+	if _, asked := s.settings[group]; !asked {
+		s.settings[group] = sharelag.GroupConfigs(ctx, s.client.Client, group)[group]
+	}
+	return s.settings[group]
 }
 
 // readAssignments ignores errors, because the request for the positions needs the same permission and reports them.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 // findUndelivered says for each group without a story why it has none, as far as the log or the brokers can tell.
@@ -38,6 +39,9 @@ func (x *inquiry) findUndelivered(ctx context.Context, a *answer) error {
 		told := []string{}
 		for _, s := range a.stories {
 			told = append(told, s.Record.Group)
+			if dependsOnLimit(s) {
+				s.SetLimit(int(source.config(ctx, s.Record.Group).Number(sharelag.DeliveryLimit)))
+			}
 		}
 		groups = append(groups, source.groupsOf(ctx, a.Partition, x.group, told)...)
 	}

@@ -7,8 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kfake"
+
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
@@ -107,5 +111,21 @@ func TestAbortedWithUnknownSettings(t *testing.T) {
 	u.Group = &story.SourceGroup{IsolationLevel: "read_uncommitted"}
 	if got := u.Reason(); got != story.Passed {
 		t.Error(got)
+	}
+}
+
+func TestBrokersTellTheDeliveryLimit(t *testing.T) {
+	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
+	p := logtest.Sidecar("a").In("g")
+	p.Deliver(1, 0, 0, 1).Ack(2, "release", logtest.Accepted)
+	p.Deliver(3, 0, 0, 2).Ack(4, "release", logtest.Accepted)
+	id := audittopic.ID(cluster.TopicInfo("orders").TopicID)
+	log := strings.ReplaceAll(strings.Join(p.Written(), ""), logtest.TopicID("orders"), id)
+	for limit, want := range map[string]string{"2": `"state":"archived"`, "3": `"state":"released"`} {
+		cluster.SetGroupConfigs("g", map[string]string{"share.delivery.count.limit": limit})
+		r := clitest.Reading(log, "explain", "orders/0/0", "-", "--group", "g", "--upstream", cluster.ListenAddrs()[0], "-o", "json")
+		if !strings.Contains(r.Out, want) || strings.Contains(r.Out, `"assumed_limit"`) {
+			t.Errorf("limit %s: %+v", limit, r)
+		}
 	}
 }

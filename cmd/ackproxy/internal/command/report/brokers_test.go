@@ -1,12 +1,15 @@
 package report
 
 import (
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
@@ -31,7 +34,21 @@ func TestOnlyBrokers(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	var lagIsNewer atomic.Bool
+	for _, key := range []kmsg.Key{kmsg.ListOffsets, kmsg.DescribeShareGroupOffsets} {
+		cluster.ControlKey(key.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+			lagIsNewer.Store(key == kmsg.DescribeShareGroupOffsets)
+			return nil, nil, false
+		})
+	}
 	d, kinds := parse(t, clitest.Reading("", "report", "-o", "json", "--upstream", address))
+	if !lagIsNewer.Load() {
+		t.Error("the lag is older than the end of the partition, so new records would seem to be settled")
+	}
+	old := write(t, "audit.jsonl", healthy().String())
+	if d, _ := parse(t, clitest.Reading("", "report", "-o", "json", "--upstream", address, old)); !slices.ContainsFunc(d.Topics, func(t findings.Topic) bool { return t.Lag != nil }) {
+		t.Errorf("the brokers were not asked about a log that has long been silent: %+v", d.Topics)
+	}
 	if kinds != "" || len(d.Topics) != 1 || d.Checks[findings.KeepsUp] != findings.OK || d.Checks[findings.Accounted] != findings.NotChecked {
 		t.Errorf("%+v", d)
 	}

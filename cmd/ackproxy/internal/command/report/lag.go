@@ -17,7 +17,7 @@ import (
 const (
 	// lagTimeout is short, because the report is useful without the answer.
 	lagTimeout = 10 * time.Second
-	// freshFor is how long after the end of a log the brokers' present state is taken to be that of the log.
+	// freshFor is how long after --until the brokers' present state is taken to be that of the report.
 	freshFor = 5 * time.Minute
 	// secondLookAfter is the time between two surveys, whose difference shows how fast a backlog drains.
 	secondLookAfter = 5 * time.Second
@@ -90,7 +90,7 @@ func (o *options) askBrokers(cmd *cobra.Command, brokers *kgo.Client, a *analysi
 	if brokers == nil {
 		return ""
 	}
-	if old := !o.inTopic && !a.outside.OneProxy && isPast(a.last); old || isPast(a.until) {
+	if isPast(a.until) { // a log that ends earlier may only be idle
 		a.outside.NotAsked = "The brokers know only the present, and this report ends earlier."
 		return ""
 	}

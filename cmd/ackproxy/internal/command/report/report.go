@@ -178,7 +178,11 @@ func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analys
 	if o.format == cli.FormatJSON {
 		return cli.WriteJSON(out, d)
 	}
-	o.newPrinter(cmd, out, d.Report).report(&d, o.nothingDelivered(log))
+	p := o.newPrinter(cmd, out, d.Report)
+	if told := log.outside.Brokers; told != nil && told.Err != nil && !told.Answered() {
+		p.paragraph(term.Alarm, "", "", "The brokers did not answer, so this is only what the log shows.")
+	}
+	p.report(&d, o.nothingDelivered(log))
 	return nil
 }
 

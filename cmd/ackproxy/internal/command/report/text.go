@@ -110,7 +110,11 @@ func (p *printer) answers(topics []findings.Topic) {
 		shown = shown[:min(len(shown), shownAnswers)]
 	}
 	for _, t := range shown {
-		fmt.Fprintf(p.w, "\n%s\n", p.look.Paint(term.Bold, "group "+term.Visible(t.Group)+", topic "+term.Visible(t.Topic)))
+		title := "group " + term.Visible(t.Group) + ", topic " + term.Visible(t.Topic)
+		if t.Deleted {
+			title += " (deleted)"
+		}
+		fmt.Fprintf(p.w, "\n%s\n", p.look.Paint(term.Bold, title))
 		for _, q := range findings.Questions {
 			answer := fmt.Sprintf("%-13s", words(t.Checks[q]))
 			question := fmt.Sprintf("%s%-11s", indent, words(q))
