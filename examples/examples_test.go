@@ -29,12 +29,15 @@ func TestDocumentation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	program, err := os.ReadFile("plugin-go/main.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(string(text), "```go\n"+string(program)+"```\n") {
-		t.Error("docs/policies.md does not show examples/plugin-go/main.go as it is")
+	for file, from := range map[string]string{"plugin-go/main.go": "// Command", "plugin-go/main_test.go": "package main", "plugin-webhook/main.go": "// Decide"} {
+		program, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		shown, _, _ := strings.Cut(string(program[strings.Index("\n"+string(program), "\n"+from):]), "\nfunc (p *webhook) post")
+		if !strings.Contains(string(text), "```go\n"+shown+"```\n") {
+			t.Errorf("docs/policies.md does not show examples/%s as it is", file)
+		}
 	}
 }
 
@@ -81,7 +84,8 @@ func tryExample(t *testing.T, s host.Spec) {
 		all.Go(func() {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			if got, err := p.Decide(ctx, request()); err != nil || !reflect.DeepEqual(got, want) {
+			got, err := p.Decide(ctx, request())
+			if err != nil || !reflect.DeepEqual(joined(got), want) {
 				t.Errorf("%+v, %v", got, err)
 			}
 		})
@@ -92,4 +96,22 @@ func tryExample(t *testing.T, s host.Spec) {
 	if _, err := host.Start(t.Context(), s, zerolog.Nop()); err == nil || !strings.Contains(err.Error(), "it refuses its configuration: topic is missing") {
 		t.Errorf("a configuration without a topic: %v", err)
 	}
+}
+
+// joined joins neighbouring edits, because a plugin may make one for each record.
+func joined(v policy.Verdict) policy.Verdict {
+	var edits []policy.Edit
+	for _, e := range v.Edits {
+		if n := len(edits) - 1; n >= 0 {
+			next := edits[n]
+			next.First, next.Last = next.Last+1, e.Last
+			if next == e {
+				edits[n].Last = e.Last
+				continue
+			}
+		}
+		edits = append(edits, e)
+	}
+	v.Edits = edits
+	return v
 }

@@ -108,7 +108,7 @@ type Request struct {
 	// while policies are asked.
 	Partitions []Partition
 	// Records gives access to the delivered records, if they are kept. It is nil for policies whose Traits do not ask
-	// for records.
+	// for records, and it is nil in Observe: a policy that needs a record there saves it in Decide.
 	Records Records
 	// Deliveries stands in for Held and Records in Chain.Decide. The proxy does not set it.
 	//

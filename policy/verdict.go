@@ -59,6 +59,8 @@ type Partition struct {
 	// Acquired lists the known deliveries of these offsets, sorted and without overlaps. Each one lies within one of
 	// Ranges. Offsets without a known delivery are left out.
 	Acquired []Acquisition
+	// Changed lists the parts of Ranges whose type an earlier policy has changed, with its name and reason. It is sorted.
+	Changed []Piece
 }
 
 // Range is a range of offsets (both ends included) with one acknowledgement type.

@@ -25,10 +25,14 @@ func (v *view) fill(from []Decided, seen [][]Acquisition) []Partition {
 	for i := range from {
 		d := &from[i]
 		start := len(v.ranges)
+		var changed []Piece
 		for j := range d.Pieces {
 			p := &d.Pieces[j]
 			if p.Withheld {
 				continue
+			}
+			if p.Forwarded != p.Asked {
+				changed = append(changed, *p)
 			}
 			if n := len(v.ranges) - 1; n >= start && v.ranges[n].Last+1 == p.First && v.ranges[n].Type == p.Forwarded {
 				v.ranges[n].Last = p.Last
@@ -38,7 +42,7 @@ func (v *view) fill(from []Decided, seen [][]Acquisition) []Partition {
 		}
 		if end := len(v.ranges); end > start || d.Malformed {
 			v.partitions = append(v.partitions,
-				Partition{TopicID: d.TopicID, Topic: d.Topic, Index: d.Index, Ranges: v.ranges[start:end:end], Malformed: d.Malformed})
+				Partition{TopicID: d.TopicID, Topic: d.Topic, Index: d.Index, Ranges: v.ranges[start:end:end], Malformed: d.Malformed, Changed: changed})
 			if seen != nil {
 				v.partitions[len(v.partitions)-1].Acquired = v.cut(seen[i], v.ranges[start:end])
 			}

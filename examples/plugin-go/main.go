@@ -40,21 +40,9 @@ func (p *retry) Traits() policy.Traits { return policy.Traits{} }
 
 // Decide changes Reject to Release, except at a record's last delivery.
 func (p *retry) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, err error) {
-	for _, partition := range r.Partitions {
-		if partition.Topic != p.Topic {
-			continue
-		}
-		ack := 0 // index of the acknowledgement that belongs to a delivery; both lists are sorted by offset
-		for _, delivery := range partition.Acquired {
-			for partition.Ranges[ack].Last < delivery.First {
-				ack++
-			}
-			if partition.Ranges[ack].Type == policy.Reject && delivery.DeliveryCount < limit {
-				v.Edits = append(v.Edits, policy.Edit{
-					TopicID: partition.TopicID, Partition: partition.Index, First: delivery.First, Last: delivery.Last,
-					Type: policy.Release, Reason: p.Topic + " may be tried again",
-				})
-			}
+	for ack := range r.Acks() {
+		if ack.Topic == p.Topic && ack.Type == policy.Reject && ack.DeliveryCount < limit {
+			v.Edits = append(v.Edits, ack.Change(policy.Release, p.Topic+" may be tried again"))
 		}
 	}
 	return v, nil

@@ -21,7 +21,7 @@ func (rejecting) Traits() policy.Traits { return policy.Traits{} }
 func (rejecting) Decide(_ context.Context, r *policy.Request) (policy.Verdict, error) {
 	p := &r.Partitions[0]
 	return policy.Verdict{Edits: []policy.Edit{{TopicID: p.TopicID, Partition: p.Index, First: 0, Last: 9, Action: policy.Change,
-		Type: policy.Reject}}}, nil
+		Type: policy.Reject, Reason: "the price is negative"}}}, nil
 }
 
 // decoded returns a request as it is before a chain prepares it.
@@ -51,7 +51,7 @@ func TestLittleTime(t *testing.T) {
 	}
 }
 
-// TestInAChain: the dead letter says that a policy has rejected the record. The verdict arrives in time, even if the
+// TestInAChain: the dead letter says which policy has rejected the record, and why. The verdict arrives in time, even if the
 // chain allows less time than the policy's budget.
 func TestInAChain(t *testing.T) {
 	t.Parallel()
@@ -75,7 +75,7 @@ func TestInAChain(t *testing.T) {
 			continue
 		}
 		for _, l := range r.letters("dlq.orders", 2) {
-			if header(l, "ackproxy.dlq.reason") != "policy" {
+			if header(l, "ackproxy.dlq.reason") != "policy" || header(l, "__dlq.errors.message") != "Policy rejecting: the price is negative" {
 				t.Errorf("headers %v", l.Headers)
 			}
 		}

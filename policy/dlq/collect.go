@@ -1,6 +1,8 @@
 package dlq
 
 import (
+	"cmp"
+	"fmt"
 	"math"
 	"slices"
 	"sort"
@@ -188,6 +190,12 @@ func (w *work) letter(p *policy.Partition, it *item) *letter.Letter {
 	}
 	if asked, ok := w.original(p, it.offset); ok && asked != it.asked {
 		l.Reason = letter.ByPolicy
+	}
+	at := sort.Search(len(p.Changed), func(i int) bool { return p.Changed[i].Last >= it.offset })
+	if at < len(p.Changed) && p.Changed[at].First <= it.offset {
+		by := &p.Changed[at]
+		l.Reason = letter.ByPolicy
+		l.Message = fmt.Sprintf("Policy %s: %.*s", by.Policy, maxReason, cmp.Or(by.Reason, "it gave no reason"))
 	}
 	return l
 }

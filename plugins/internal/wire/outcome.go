@@ -98,12 +98,7 @@ func fromDecision(d *policy.Decision) (*policyv1.Decision, error) {
 			return nil, fmt.Errorf("%d ranges: %w", pieces, ErrTooLarge)
 		}
 		q := &policyv1.DecidedPartition{TopicId: append([]byte(nil), p.TopicID[:]...), Topic: text(p.Topic), Index: p.Index, Malformed: p.Malformed}
-		for _, x := range p.Pieces {
-			q.Pieces = append(q.Pieces, &policyv1.Piece{
-				First: x.First, Last: x.Last, Asked: policyv1.AcknowledgeType(x.Asked), Forwarded: policyv1.AcknowledgeType(x.Forwarded),
-				Withheld: x.Withheld, ErrorCode: int32(x.ErrorCode), Policy: text(x.Policy), Reason: text(x.Reason),
-			})
-		}
+		q.Pieces = fromPieces(p.Pieces)
 		m.Partitions = append(m.Partitions, q)
 	}
 	for _, s := range d.Trail {
@@ -115,6 +110,26 @@ func fromDecision(d *policy.Decision) (*policyv1.Decision, error) {
 		m.Trail = append(m.Trail, step)
 	}
 	return m, nil
+}
+
+func fromPieces(pieces []policy.Piece) (all []*policyv1.Piece) {
+	for _, x := range pieces {
+		all = append(all, &policyv1.Piece{
+			First: x.First, Last: x.Last, Asked: policyv1.AcknowledgeType(x.Asked), Forwarded: policyv1.AcknowledgeType(x.Forwarded),
+			Withheld: x.Withheld, ErrorCode: int32(x.ErrorCode), Policy: text(x.Policy), Reason: text(x.Reason),
+		})
+	}
+	return all
+}
+
+func toPieces(pieces []*policyv1.Piece) (all []policy.Piece) {
+	for _, x := range pieces {
+		all = append(all, policy.Piece{
+			First: x.GetFirst(), Last: x.GetLast(), Asked: int8(x.GetAsked()), Forwarded: int8(x.GetForwarded()),
+			Withheld: x.GetWithheld(), ErrorCode: int16(x.GetErrorCode()), Policy: x.GetPolicy(), Reason: x.GetReason(),
+		})
+	}
+	return all
 }
 
 // ToOutcome translates back. The outcome needs no Release.
@@ -179,12 +194,7 @@ func toDecision(m *policyv1.Decision) (d *policy.Decision, err error) {
 		if p.TopicID, err = uuid(q.GetTopicId()); err != nil {
 			return nil, err
 		}
-		for _, x := range q.GetPieces() {
-			p.Pieces = append(p.Pieces, policy.Piece{
-				First: x.GetFirst(), Last: x.GetLast(), Asked: int8(x.GetAsked()), Forwarded: int8(x.GetForwarded()),
-				Withheld: x.GetWithheld(), ErrorCode: int16(x.GetErrorCode()), Policy: x.GetPolicy(), Reason: x.GetReason(),
-			})
-		}
+		p.Pieces = toPieces(q.GetPieces())
 		d.Partitions = append(d.Partitions, p)
 	}
 	for _, x := range m.GetTrail() {

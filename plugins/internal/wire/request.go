@@ -26,7 +26,7 @@ func FromRequest(r *policy.Request, frame bool) (*policyv1.Request, error) {
 	m := fromRequest(r, frame)
 	ranges := 0
 	for i := range r.Partitions {
-		ranges += len(r.Partitions[i].Ranges) + len(r.Partitions[i].Acquired)
+		ranges += len(r.Partitions[i].Ranges) + len(r.Partitions[i].Acquired) + len(r.Partitions[i].Changed)
 	}
 	if ranges > maxRanges {
 		return nil, fmt.Errorf("%d ranges: %w", ranges, ErrTooLarge)
@@ -86,6 +86,7 @@ func fromPartition(p *policy.Partition) *policyv1.Partition {
 		m.Ranges[i] = &made[i]
 	}
 	m.Acquired = fromAcquired(p.Acquired)
+	m.Changed = fromPieces(p.Changed)
 	return m
 }
 
@@ -171,6 +172,7 @@ func toPartition(m *policyv1.Partition) (policy.Partition, error) {
 		p.Ranges = append(p.Ranges, policy.Range{First: r.GetFirst(), Last: r.GetLast(), Type: int8(r.GetType())})
 	}
 	p.Acquired = toAcquired(m.GetAcquired())
+	p.Changed = toPieces(m.GetChanged())
 	return p, err
 }
 

@@ -305,20 +305,22 @@ class Problem(_message.Message):
     def __init__(self, reason: _Optional[str] = ..., at: _Optional[int] = ..., field: _Optional[str] = ...) -> None: ...
 
 class Partition(_message.Message):
-    __slots__ = ("topic_id", "topic", "index", "ranges", "malformed", "acquired")
+    __slots__ = ("topic_id", "topic", "index", "ranges", "malformed", "acquired", "changed")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     RANGES_FIELD_NUMBER: _ClassVar[int]
     MALFORMED_FIELD_NUMBER: _ClassVar[int]
     ACQUIRED_FIELD_NUMBER: _ClassVar[int]
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     topic: str
     index: int
     ranges: _containers.RepeatedCompositeFieldContainer[Range]
     malformed: bool
     acquired: _containers.RepeatedCompositeFieldContainer[Acquisition]
-    def __init__(self, topic_id: _Optional[bytes] = ..., topic: _Optional[str] = ..., index: _Optional[int] = ..., ranges: _Optional[_Iterable[_Union[Range, _Mapping]]] = ..., malformed: _Optional[bool] = ..., acquired: _Optional[_Iterable[_Union[Acquisition, _Mapping]]] = ...) -> None: ...
+    changed: _containers.RepeatedCompositeFieldContainer[Piece]
+    def __init__(self, topic_id: _Optional[bytes] = ..., topic: _Optional[str] = ..., index: _Optional[int] = ..., ranges: _Optional[_Iterable[_Union[Range, _Mapping]]] = ..., malformed: _Optional[bool] = ..., acquired: _Optional[_Iterable[_Union[Acquisition, _Mapping]]] = ..., changed: _Optional[_Iterable[_Union[Piece, _Mapping]]] = ...) -> None: ...
 
 class Acquisition(_message.Message):
     __slots__ = ("first", "last", "delivery_count", "acquired", "lock_left", "forwarded")

@@ -1719,7 +1719,9 @@ type Partition struct {
 	Malformed bool `protobuf:"varint,5,opt,name=malformed,proto3" json:"malformed,omitempty"`
 	// Deliveries of these offsets that ackproxy has seen, ascending and without overlaps. In Decide, each one is inside one
 	// of the ranges. In Observe there can be more, and ranges is empty if the outcome has a decision.
-	Acquired      []*Acquisition `protobuf:"bytes,6,rep,name=acquired,proto3" json:"acquired,omitempty"`
+	Acquired []*Acquisition `protobuf:"bytes,6,rep,name=acquired,proto3" json:"acquired,omitempty"`
+	// The parts of ranges whose type an earlier policy has changed, with its name and reason. Only in Decide.
+	Changed       []*Piece `protobuf:"bytes,7,rep,name=changed,proto3" json:"changed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1792,6 +1794,13 @@ func (x *Partition) GetMalformed() bool {
 func (x *Partition) GetAcquired() []*Acquisition {
 	if x != nil {
 		return x.Acquired
+	}
+	return nil
+}
+
+func (x *Partition) GetChanged() []*Piece {
+	if x != nil {
+		return x.Changed
 	}
 	return nil
 }
@@ -3422,14 +3431,15 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\aProblem\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x05R\x02at\x12\x14\n" +
-	"\x05field\x18\x03 \x01(\tR\x05field\"\xe0\x01\n" +
+	"\x05field\x18\x03 \x01(\tR\x05field\"\x95\x02\n" +
 	"\tPartition\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x05R\x05index\x121\n" +
 	"\x06ranges\x18\x04 \x03(\v2\x19.ackproxy.policy.v1.RangeR\x06ranges\x12\x1c\n" +
 	"\tmalformed\x18\x05 \x01(\bR\tmalformed\x12;\n" +
-	"\bacquired\x18\x06 \x03(\v2\x1f.ackproxy.policy.v1.AcquisitionR\bacquired\"\x91\x02\n" +
+	"\bacquired\x18\x06 \x03(\v2\x1f.ackproxy.policy.v1.AcquisitionR\bacquired\x123\n" +
+	"\achanged\x18\a \x03(\v2\x19.ackproxy.policy.v1.PieceR\achanged\"\x91\x02\n" +
 	"\vAcquisition\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\x12%\n" +
@@ -3690,54 +3700,55 @@ var file_ackproxy_policy_v1_policy_proto_depIdxs = []int32{
 	43, // 17: ackproxy.policy.v1.Connection.opened:type_name -> google.protobuf.Timestamp
 	25, // 18: ackproxy.policy.v1.Partition.ranges:type_name -> ackproxy.policy.v1.Range
 	24, // 19: ackproxy.policy.v1.Partition.acquired:type_name -> ackproxy.policy.v1.Acquisition
-	43, // 20: ackproxy.policy.v1.Acquisition.acquired:type_name -> google.protobuf.Timestamp
-	42, // 21: ackproxy.policy.v1.Acquisition.lock_left:type_name -> google.protobuf.Duration
-	2,  // 22: ackproxy.policy.v1.Acquisition.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
-	2,  // 23: ackproxy.policy.v1.Range.type:type_name -> ackproxy.policy.v1.AcknowledgeType
-	28, // 24: ackproxy.policy.v1.Verdict.edits:type_name -> ackproxy.policy.v1.Edit
-	30, // 25: ackproxy.policy.v1.Verdict.replies:type_name -> ackproxy.policy.v1.ReplyEdit
-	42, // 26: ackproxy.policy.v1.Verdict.delay_forward:type_name -> google.protobuf.Duration
-	42, // 27: ackproxy.policy.v1.Verdict.delay_reply:type_name -> google.protobuf.Duration
-	3,  // 28: ackproxy.policy.v1.Verdict.close:type_name -> ackproxy.policy.v1.Close
-	27, // 29: ackproxy.policy.v1.Verdict.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
-	2,  // 30: ackproxy.policy.v1.Edit.change:type_name -> ackproxy.policy.v1.AcknowledgeType
-	29, // 31: ackproxy.policy.v1.Edit.withhold:type_name -> ackproxy.policy.v1.Withhold
-	4,  // 32: ackproxy.policy.v1.Outcome.kind:type_name -> ackproxy.policy.v1.OutcomeKind
-	19, // 33: ackproxy.policy.v1.Outcome.request:type_name -> ackproxy.policy.v1.Request
-	32, // 34: ackproxy.policy.v1.Outcome.reply:type_name -> ackproxy.policy.v1.Reply
-	34, // 35: ackproxy.policy.v1.Outcome.decision:type_name -> ackproxy.policy.v1.Decision
-	5,  // 36: ackproxy.policy.v1.Reply.state:type_name -> ackproxy.policy.v1.ReplyState
-	42, // 37: ackproxy.policy.v1.Reply.after:type_name -> google.protobuf.Duration
-	33, // 38: ackproxy.policy.v1.Reply.partitions:type_name -> ackproxy.policy.v1.PartitionResult
-	35, // 39: ackproxy.policy.v1.Decision.partitions:type_name -> ackproxy.policy.v1.DecidedPartition
-	30, // 40: ackproxy.policy.v1.Decision.replies:type_name -> ackproxy.policy.v1.ReplyEdit
-	42, // 41: ackproxy.policy.v1.Decision.delay_forward:type_name -> google.protobuf.Duration
-	42, // 42: ackproxy.policy.v1.Decision.delay_reply:type_name -> google.protobuf.Duration
-	3,  // 43: ackproxy.policy.v1.Decision.close:type_name -> ackproxy.policy.v1.Close
-	37, // 44: ackproxy.policy.v1.Decision.trail:type_name -> ackproxy.policy.v1.Step
-	27, // 45: ackproxy.policy.v1.Decision.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
-	36, // 46: ackproxy.policy.v1.DecidedPartition.pieces:type_name -> ackproxy.policy.v1.Piece
-	2,  // 47: ackproxy.policy.v1.Piece.asked:type_name -> ackproxy.policy.v1.AcknowledgeType
-	2,  // 48: ackproxy.policy.v1.Piece.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
-	42, // 49: ackproxy.policy.v1.Step.took:type_name -> google.protobuf.Duration
-	6,  // 50: ackproxy.policy.v1.Step.failed:type_name -> ackproxy.policy.v1.FailureMode
-	20, // 51: ackproxy.policy.v1.EndpointsRequest.connection:type_name -> ackproxy.policy.v1.Connection
-	21, // 52: ackproxy.policy.v1.EndpointsRequest.principal:type_name -> ackproxy.policy.v1.Principal
-	39, // 53: ackproxy.policy.v1.EndpointsRequest.nodes:type_name -> ackproxy.policy.v1.Node
-	41, // 54: ackproxy.policy.v1.EndpointsResponse.nodes:type_name -> ackproxy.policy.v1.NodeEndpoint
-	7,  // 55: ackproxy.policy.v1.PolicyService.Configure:input_type -> ackproxy.policy.v1.ConfigureRequest
-	9,  // 56: ackproxy.policy.v1.PolicyService.Decide:input_type -> ackproxy.policy.v1.DecideRequest
-	17, // 57: ackproxy.policy.v1.PolicyService.Observe:input_type -> ackproxy.policy.v1.ObserveRequest
-	38, // 58: ackproxy.policy.v1.PolicyService.Endpoints:input_type -> ackproxy.policy.v1.EndpointsRequest
-	8,  // 59: ackproxy.policy.v1.PolicyService.Configure:output_type -> ackproxy.policy.v1.ConfigureResponse
-	14, // 60: ackproxy.policy.v1.PolicyService.Decide:output_type -> ackproxy.policy.v1.DecideResponse
-	18, // 61: ackproxy.policy.v1.PolicyService.Observe:output_type -> ackproxy.policy.v1.ObserveResponse
-	40, // 62: ackproxy.policy.v1.PolicyService.Endpoints:output_type -> ackproxy.policy.v1.EndpointsResponse
-	59, // [59:63] is the sub-list for method output_type
-	55, // [55:59] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	36, // 20: ackproxy.policy.v1.Partition.changed:type_name -> ackproxy.policy.v1.Piece
+	43, // 21: ackproxy.policy.v1.Acquisition.acquired:type_name -> google.protobuf.Timestamp
+	42, // 22: ackproxy.policy.v1.Acquisition.lock_left:type_name -> google.protobuf.Duration
+	2,  // 23: ackproxy.policy.v1.Acquisition.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
+	2,  // 24: ackproxy.policy.v1.Range.type:type_name -> ackproxy.policy.v1.AcknowledgeType
+	28, // 25: ackproxy.policy.v1.Verdict.edits:type_name -> ackproxy.policy.v1.Edit
+	30, // 26: ackproxy.policy.v1.Verdict.replies:type_name -> ackproxy.policy.v1.ReplyEdit
+	42, // 27: ackproxy.policy.v1.Verdict.delay_forward:type_name -> google.protobuf.Duration
+	42, // 28: ackproxy.policy.v1.Verdict.delay_reply:type_name -> google.protobuf.Duration
+	3,  // 29: ackproxy.policy.v1.Verdict.close:type_name -> ackproxy.policy.v1.Close
+	27, // 30: ackproxy.policy.v1.Verdict.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
+	2,  // 31: ackproxy.policy.v1.Edit.change:type_name -> ackproxy.policy.v1.AcknowledgeType
+	29, // 32: ackproxy.policy.v1.Edit.withhold:type_name -> ackproxy.policy.v1.Withhold
+	4,  // 33: ackproxy.policy.v1.Outcome.kind:type_name -> ackproxy.policy.v1.OutcomeKind
+	19, // 34: ackproxy.policy.v1.Outcome.request:type_name -> ackproxy.policy.v1.Request
+	32, // 35: ackproxy.policy.v1.Outcome.reply:type_name -> ackproxy.policy.v1.Reply
+	34, // 36: ackproxy.policy.v1.Outcome.decision:type_name -> ackproxy.policy.v1.Decision
+	5,  // 37: ackproxy.policy.v1.Reply.state:type_name -> ackproxy.policy.v1.ReplyState
+	42, // 38: ackproxy.policy.v1.Reply.after:type_name -> google.protobuf.Duration
+	33, // 39: ackproxy.policy.v1.Reply.partitions:type_name -> ackproxy.policy.v1.PartitionResult
+	35, // 40: ackproxy.policy.v1.Decision.partitions:type_name -> ackproxy.policy.v1.DecidedPartition
+	30, // 41: ackproxy.policy.v1.Decision.replies:type_name -> ackproxy.policy.v1.ReplyEdit
+	42, // 42: ackproxy.policy.v1.Decision.delay_forward:type_name -> google.protobuf.Duration
+	42, // 43: ackproxy.policy.v1.Decision.delay_reply:type_name -> google.protobuf.Duration
+	3,  // 44: ackproxy.policy.v1.Decision.close:type_name -> ackproxy.policy.v1.Close
+	37, // 45: ackproxy.policy.v1.Decision.trail:type_name -> ackproxy.policy.v1.Step
+	27, // 46: ackproxy.policy.v1.Decision.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
+	36, // 47: ackproxy.policy.v1.DecidedPartition.pieces:type_name -> ackproxy.policy.v1.Piece
+	2,  // 48: ackproxy.policy.v1.Piece.asked:type_name -> ackproxy.policy.v1.AcknowledgeType
+	2,  // 49: ackproxy.policy.v1.Piece.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
+	42, // 50: ackproxy.policy.v1.Step.took:type_name -> google.protobuf.Duration
+	6,  // 51: ackproxy.policy.v1.Step.failed:type_name -> ackproxy.policy.v1.FailureMode
+	20, // 52: ackproxy.policy.v1.EndpointsRequest.connection:type_name -> ackproxy.policy.v1.Connection
+	21, // 53: ackproxy.policy.v1.EndpointsRequest.principal:type_name -> ackproxy.policy.v1.Principal
+	39, // 54: ackproxy.policy.v1.EndpointsRequest.nodes:type_name -> ackproxy.policy.v1.Node
+	41, // 55: ackproxy.policy.v1.EndpointsResponse.nodes:type_name -> ackproxy.policy.v1.NodeEndpoint
+	7,  // 56: ackproxy.policy.v1.PolicyService.Configure:input_type -> ackproxy.policy.v1.ConfigureRequest
+	9,  // 57: ackproxy.policy.v1.PolicyService.Decide:input_type -> ackproxy.policy.v1.DecideRequest
+	17, // 58: ackproxy.policy.v1.PolicyService.Observe:input_type -> ackproxy.policy.v1.ObserveRequest
+	38, // 59: ackproxy.policy.v1.PolicyService.Endpoints:input_type -> ackproxy.policy.v1.EndpointsRequest
+	8,  // 60: ackproxy.policy.v1.PolicyService.Configure:output_type -> ackproxy.policy.v1.ConfigureResponse
+	14, // 61: ackproxy.policy.v1.PolicyService.Decide:output_type -> ackproxy.policy.v1.DecideResponse
+	18, // 62: ackproxy.policy.v1.PolicyService.Observe:output_type -> ackproxy.policy.v1.ObserveResponse
+	40, // 63: ackproxy.policy.v1.PolicyService.Endpoints:output_type -> ackproxy.policy.v1.EndpointsResponse
+	60, // [60:64] is the sub-list for method output_type
+	56, // [56:60] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_ackproxy_policy_v1_policy_proto_init() }

@@ -1,0 +1,90 @@
+package policy
+
+import (
+	"iter"
+	"sort"
+
+	"github.com/ackproxy/ackproxy/codec"
+)
+
+// Ack is the acknowledgement of one record.
+type Ack struct {
+	TopicID       codec.UUID
+	Topic         string // empty if the name is not known yet
+	Partition     int32
+	Offset        int64
+	Type          int8  // Accept, Release, Reject, Renew, or Gap for an offset without a record
+	DeliveryCount int16 // the first delivery is 1
+}
+
+// Change returns the edit that forwards this acknowledgement with another type. The reason goes to the audit log, and to the
+// dead letter of a Reject.
+func (a Ack) Change(to int8, reason string) Edit {
+	return Edit{TopicID: a.TopicID, Partition: a.Partition, First: a.Offset, Last: a.Offset, Type: to, Reason: reason}
+}
+
+// Acks iterates over the records that the request acknowledges, as earlier policies have left them. Use it in Decide.
+//
+// It has only the offsets that the proxy has seen the broker deliver to this member. So a client cannot make it longer by
+// claiming a huge range. Partitions has the other offsets, too.
+func (r *Request) Acks() iter.Seq[Ack] {
+	return func(yield func(Ack) bool) {
+		for _, p := range r.Partitions {
+			for _, asked := range p.Ranges {
+				if !eachAck(Ack{TopicID: p.TopicID, Topic: p.Topic, Partition: p.Index}, asked, p.Acquired, yield) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Applied iterates over the acknowledgements that were forwarded and for which the broker has reported no error, each with
+// the type that the broker got. Use it in Observe. Like Request.Acks, it has only offsets whose delivery was seen.
+//
+// It has nothing of a transaction, which takes effect only at its commit. Topic is empty if no policy decides.
+func (o *Outcome) Applied() iter.Seq[Ack] {
+	return func(yield func(Ack) bool) {
+		if o.Kind != Acknowledgement || o.Request.Carrier == TxnShareAcknowledge {
+			return
+		}
+		var partitions []Decided
+		if o.Decision != nil {
+			partitions = o.Decision.Partitions
+		} else {
+			partitions, _ = Asked(&o.Request) // after an error, nothing is known to be applied
+		}
+		for i, seen := range seenOf(o.Request.Held, partitions) {
+			p := &partitions[i]
+			if code, answered := o.Reply.Code(p.TopicID, p.Index); !answered || code != 0 {
+				continue
+			}
+			for _, piece := range p.Pieces {
+				sent := Range{piece.First, piece.Last, piece.Forwarded}
+				if !piece.Withheld && !eachAck(Ack{TopicID: p.TopicID, Topic: p.Topic, Partition: p.Index}, sent, seen, yield) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// eachAck yields the delivered offsets of a range, and reports whether to go on. a names the partition.
+func eachAck(a Ack, r Range, seen []Acquisition, yield func(Ack) bool) bool {
+	a.Type = r.Type
+	from := sort.Search(len(seen), func(i int) bool { return seen[i].Last >= r.First })
+	for _, delivery := range seen[from:] {
+		if delivery.First > r.Last {
+			break
+		}
+		a.DeliveryCount = delivery.DeliveryCount
+		first, last := max(delivery.First, r.First), min(delivery.Last, r.Last)
+		for i := range last - first + 1 {
+			a.Offset = first + i
+			if !yield(a) {
+				return false
+			}
+		}
+	}
+	return true
+}
