@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -68,6 +69,22 @@ func TestChaosTest(t *testing.T) {
 				t.Errorf("the account is\n%s", out)
 			}
 		})
+	}
+}
+
+// TestChaosTestStatesDuplicates has a consumer that repeats its work after a fault, in a scenario that allows that.
+func TestChaosTestStatesDuplicates(t *testing.T) {
+	t.Parallel()
+	consumer := exampleConsumer(t)
+	scenario := clitest.ConfigFile(t, "rules: [{name: a, match: {type: accept}, when: {times: 1}, do: {error: INVALID_RECORD_STATE}}]\ntraffic: {lock: 1s}")
+	for flag, want := range map[string]string{
+		"--strict":        `(?s)no record is lost: 0 lost of 200, by standard output\n.*note    [1-9]\d* processed again`,
+		"--no-duplicates": `FAILED  at most 0 duplicates: [1-9]\d* processed again`,
+	} {
+		out, err := clitest.Command(t, "chaos", "test", scenario, flag, "--", consumer, "-forgetful").Output()
+		if !regexp.MustCompile(want).Match(out) || (err == nil) != (flag == "--strict") {
+			t.Errorf("%s: %v\n%s", flag, err, out)
+		}
 	}
 }
 

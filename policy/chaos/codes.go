@@ -29,27 +29,37 @@ var names = func() map[string]int16 {
 	return all
 }()
 
-// UnmarshalText reads the name of an error, or the number of one that has no name yet.
+// UnmarshalText reads the name of an error, in any letter case, or its number.
 func (e *errorCode) UnmarshalText(b []byte) error {
-	code, ok := names[string(b)]
-	if n, err := strconv.ParseInt(string(b), 10, 16); err == nil {
+	name := strings.ToUpper(strings.TrimSpace(string(b)))
+	code, ok := names[name]
+	if n, err := strconv.ParseInt(name, 10, 16); err == nil {
 		code = int16(n)
-		if known := kerr.TypedErrorForCode(code); known != nil && known.Code == code {
-			return settings.Bad("write "+known.Message, "the error %d has a name", n)
-		}
+		name = errorName(code)
 	} else if !ok {
 		var known []string
 		for _, c := range Codes() {
 			known = append(known, c.Name)
 		}
-		near, _ := settings.Closest(string(b), known)
+		near, _ := settings.Closest(name, known)
 		return settings.Bad("the nearest possible error is "+near, "Kafka has no error %q", b)
 	}
 	if code == 0 {
 		return settings.Bad("write an error, as in INVALID_RECORD_STATE", "a rule cannot fake success, because the client would forget the record")
 	}
-	e.name, e.code = string(b), code
+	e.name, e.code = name, code
 	return nil
+}
+
+// errorName returns Kafka's present name for an error, or its number if it has none yet.
+func errorName(code int16) string {
+	if code == names["NOT_LEADER_OR_FOLLOWER"] {
+		return "NOT_LEADER_OR_FOLLOWER"
+	}
+	if known := kerr.TypedErrorForCode(code); known != nil && known.Code == code {
+		return known.Message
+	}
+	return strconv.Itoa(int(code))
 }
 
 // Where an error can appear: for the acknowledgements of one partition, or for the whole request. Request means that

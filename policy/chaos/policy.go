@@ -103,7 +103,8 @@ type Count struct {
 	Rule    string `json:"rule"`
 	Matched int    `json:"matched"`
 	Struck  int    `json:"struck"`
-	Spared  int    `json:"spared"` // it would have struck, but a limit was reached
+	Spared  int    `json:"spared"`         // it would have struck, but a limit was reached
+	Hits    string `json:"hits,omitempty"` // which requests it strikes, and with what; only in a Status
 }
 
 // Counts returns the counts of all rules.
@@ -112,7 +113,7 @@ func (p *Policy) Counts() (all []Count) {
 	defer p.mu.Unlock()
 	for i := range p.rules {
 		a := &p.rules[i]
-		all = append(all, Count{a.Name, a.matched, a.struck, a.spared})
+		all = append(all, Count{Rule: a.Name, Matched: a.matched, Struck: a.struck, Spared: a.spared})
 	}
 	return all
 }

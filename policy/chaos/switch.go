@@ -34,6 +34,8 @@ type Status struct {
 	LeftMs int64         `json:"left_ms,omitempty"`
 	Ended  string        `json:"ended,omitempty"` // why the last scenario has ended
 	Rules  []Count       `json:"rules,omitempty"`
+	// Warnings names the rules that cannot strike, because their targets are protected.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Switch arms one scenario at a time in a chain. The scenario ends after its time, when Off is called, or when somebody
@@ -51,6 +53,7 @@ type Switch struct {
 	mu     sync.Mutex
 	policy *Policy // nil: nothing is armed
 	last   Status
+	hits   []string // for each rule
 	leave  func()
 	until  time.Time     // with a monotonic reading
 	over   chan struct{} // closed when the armed scenario ends
@@ -76,7 +79,11 @@ func (s *Switch) Arm(name string, scenario *Scenario, t Terms) error {
 		return err
 	}
 	s.policy, s.leave, s.until, s.over = p, leave, s.clock().Add(t.For), make(chan struct{})
-	s.last = Status{Armed: true, Name: name, DryRun: t.DryRun}
+	s.last = Status{Armed: true, Name: name, DryRun: t.DryRun, Warnings: scenario.shielded(s.Protect)}
+	s.hits = nil
+	for i := range scenario.Rules {
+		s.hits = append(s.hits, scenario.Rules[i].hits())
+	}
 	go s.watch(s.over)
 	s.tell()
 	return nil
@@ -126,7 +133,7 @@ func (s *Switch) end(why string) {
 	s.policy.over.Store(true) // stops faults for requests that already use the policy
 	s.leave()
 	close(s.over)
-	s.last.Armed, s.last.Rules, s.last.Ended = false, s.policy.Counts(), why
+	s.last.Armed, s.last.Rules, s.last.Ended = false, s.counts(), why
 	s.policy = nil
 	s.tell()
 }
@@ -148,10 +155,18 @@ func (s *Switch) Status() Status {
 func (s *Switch) status() Status {
 	now := s.last
 	if s.policy != nil {
-		now.Rules, now.Left = s.policy.Counts(), max(0, s.until.Sub(s.clock()))
+		now.Rules, now.Left = s.counts(), max(0, s.until.Sub(s.clock()))
 		now.LeftMs = now.Left.Milliseconds()
 	}
 	return now
+}
+
+func (s *Switch) counts() []Count {
+	all := s.policy.Counts()
+	for i := range all {
+		all[i].Hits = s.hits[i]
+	}
+	return all
 }
 
 func (s *Switch) clock() time.Time {

@@ -19,8 +19,8 @@ rules:
 rules:
 - name: a
   match: {group: g}
-  do: {error: 121}
-#> 4:15: rules[0].do.error: the error 121 has a name (write INVALID_RECORD_STATE)
+  do: {error: invalid_record_stat}
+#> 4:15: rules[0].do.error: Kafka has no error "invalid_record_stat" (the nearest possible error is INVALID_RECORD_STATE)
 ---
 rules:
 - name: a
@@ -420,7 +420,7 @@ rules: [{name: a, match: {client_id: c, api: Produce}, do: {error: DUPLICATE_SEQ
 #> 1:68: rules[0].do.error: a rule cannot fake success, and clients take DUPLICATE_SEQUENCE_NUMBER for success (write another error)
 ---
 rules: [{name: a, match: {client_id: c, api: Produce}, do: {error: 46, force: true}}]
-#> 1:68: rules[0].do.error: the error 46 has a name (write DUPLICATE_SEQUENCE_NUMBER)
+#> 1:68: rules[0].do.error: a rule cannot fake success, and clients take DUPLICATE_SEQUENCE_NUMBER for success (write another error)
 ---
 rules: [{name: a, match: {client_id: c, api: Produce}, do: {error: 0, force: true}}]
 #> 1:68: rules[0].do.error: a rule cannot fake success, because the client would forget the record (write an error, as in INVALID_RECORD_STATE)

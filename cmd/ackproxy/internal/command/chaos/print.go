@@ -70,6 +70,14 @@ func printChecks(w io.Writer, r *report) {
 	for _, c := range r.Checks {
 		fmt.Fprintf(w, "%s  %s: %s\n", mark(w, c.Status), c.What, term.Visible(c.Found))
 	}
+	if r.allowedDuplicates() {
+		fmt.Fprintf(w, "note    %d processed again. This run allows that: --no-duplicates makes it a failure\n", *r.Duplicates)
+	}
+}
+
+// allowedDuplicates reports whether there were duplicates that no check is about.
+func (r *report) allowedDuplicates() bool {
+	return r.Duplicates != nil && *r.Duplicates > 0 && r.scenario.Expect.Duplicates < 0
 }
 
 func mark(w io.Writer, s tryout.Status) string {
@@ -114,7 +122,8 @@ func (r *report) verdict() (tryout.Status, string) {
 			return status, r.Checks[i].What + ": " + r.Checks[i].Found
 		}
 	}
-	return tryout.Passed, ""
+	// Without evidence, the check for losses would not have passed.
+	return tryout.Passed, fmt.Sprintf("%d records: none lost, %d processed again", r.Records, *r.Duplicates)
 }
 
 // printWitness prints the story of the first record that a failed check names.

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -23,13 +22,14 @@ import (
 
 func newChaosArmCmd() *cobra.Command {
 	var format cli.OutputFormat
-	var admin, lasts string
+	var admin, lasts, code string
 	var in app.ArmRequest
 	cmd := &cobra.Command{
-		Use:   "arm SCENARIO --for TIME",
+		Use:   "arm SCENARIO|--error CODE --for TIME",
 		Short: "Inject faults into a running proxy",
 		Long: `Inject the faults of a scenario into the proxy on this machine. The proxy must run with
---allow-chaos. SCENARIO is the name of a built-in scenario or a file.
+--allow-chaos. SCENARIO is the name of a built-in scenario or a file. For one error, write
+--error instead: it goes to a request and a place where brokers send it.
 
 The faults end after TIME, when the proxy stops, with "ackproxy chaos off", and with the signal
 USR1. A file named chaos.off in the state directory also ends them, and prevents new ones.
@@ -43,11 +43,13 @@ Exit status:
   0  the faults are armed
   1  no proxy answers, or it refuses
   2  the scenario or the command line is wrong`,
-		Example: `  ackproxy chaos arm lock-expiry --for 10m --group billing-canary
+		Example: `  ackproxy chaos arm --error NOT_LEADER_OR_FOLLOWER --group canary --for 5m
+  ackproxy chaos arm lock-expiry --for 10m --group billing-canary
   ackproxy chaos arm mine.yaml --for 1m --dry-run`,
-		Args: cobra.ExactArgs(1),
+		Args: cobra.MaximumNArgs(1),
 	}
 	cmd.Flags().StringVar(&lasts, "for", "", "inject faults for this `TIME`, at most 1h")
+	cmd.Flags().StringVar(&code, "error", "", "inject the Kafka error `CODE`, a name or a number, instead of a scenario")
 	cmd.Flags().StringSliceVar(&in.Groups, "group", nil, "share groups `NAME,NAME` to affect, for rules that name none; * matches any text")
 	cmd.Flags().StringSliceVar(&in.Topics, "topic", nil, "topics `NAME,NAME` to affect, for rules that name none; * matches any text")
 	cmd.Flags().Float64Var(&in.Ratio, "ratio", 0.1, "affect at most this `SHARE` of the requests that match a rule, from 0 to 1")
@@ -56,6 +58,9 @@ Exit status:
 	cli.AddAdminFlag(cmd, &admin)
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if (code == "") == (len(args) == 0) {
+			return cli.Misused("write a scenario, or --error with a code, but not both")
+		}
 		d, err := settings.ParseDuration(lasts)
 		if err != nil {
 			return cli.Misused("--for: %w", err)
@@ -63,11 +68,14 @@ Exit status:
 		if in.Seconds = d.Seconds(); in.Check() != nil {
 			return cli.Misused("%w", in.Check())
 		}
-		_, text, err := readScenario(cmd, args[0], in.Narrow)
+		if code != "" {
+			err = useError(&in, code)
+		} else {
+			err = useScenario(cmd, &in, args[0])
+		}
 		if err != nil {
 			return err
 		}
-		in.Name, in.Scenario = filepath.Base(args[0]), string(text)
 		return askChaos(cmd, admin, "POST /chaos", &in, format)
 	}
 	return cmd
@@ -75,7 +83,7 @@ Exit status:
 
 func newChaosStatusCmd() *cobra.Command {
 	return chaosAsks("status", "GET /chaos", "Show which faults a running proxy injects",
-		"Show which scenario is armed in the proxy on this machine, for how much longer, and how many\nfaults each rule has injected. If none is armed, show why the last one ended.")
+		"Show which scenario is armed in the proxy on this machine, for how much longer, what each rule\nhits, and how many faults it has injected. If none is armed, show why the last one ended.")
 }
 
 func newChaosOffCmd() *cobra.Command {
@@ -137,6 +145,9 @@ func askChaos(cmd *cobra.Command, admin, what string, in *app.ArmRequest, format
 	if err := json.Unmarshal(said, &s); err != nil {
 		return cli.Failed(fmt.Errorf("%s: %w", term.Visible(admin), err))
 	}
+	for _, warning := range s.Warnings {
+		cmd.PrintErrf("warning: %s\n", term.Visible(warning))
+	}
 	if format == cli.FormatJSON {
 		return cli.WriteJSON(cmd.OutOrStdout(), s)
 	}
@@ -157,5 +168,8 @@ func printChaos(w io.Writer, s *chaos.Status) {
 	}
 	for _, r := range s.Rules {
 		fmt.Fprintf(w, "  %s: %d faults in %d matches, %d more prevented by a limit\n", term.Visible(r.Rule), r.Struck, r.Matched, r.Spared)
+		if r.Hits != "" { // earlier releases do not say
+			fmt.Fprintf(w, "    %s\n", term.Visible(r.Hits))
+		}
 	}
 }

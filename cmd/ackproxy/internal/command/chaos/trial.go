@@ -34,6 +34,9 @@ To find lost and repeated work, the test needs evidence. Let your consumer print
 record when it has processed the record, or use --evidence-topic or --evidence-command. Without
 evidence, only acknowledgements are judged, and the other checks read "not checked".
 
+Most scenarios allow that a record is processed again, and only say how often that happened. If your
+consumer must work exactly once, add --no-duplicates.
+
 A check also reads "not checked" if a fault has not reached the consumer, or if the evidence is not
 sound, for example because each key is logged twice. It then names the cause and the remedy. To
 tell, the command may run your consumer once more without faults. In CI, use --strict.
@@ -48,14 +51,14 @@ const maxMembers = 16
 // testCommand is "chaos test" with its flags.
 type testCommand struct {
 	tryout.Options
-	cmd                               *cobra.Command
-	format                            cli.OutputFormat
-	upstream                          []string
-	seed                              int
-	records, topic, group, log, junit string
-	pattern                           string
-	fixedLock                         map[*chaos.Scenario]bool // the scenario names its lock
-	verbose, allowDuplicates          bool
+	cmd                                    *cobra.Command
+	format                                 cli.OutputFormat
+	upstream                               []string
+	seed                                   int
+	records, topic, group, log, junit      string
+	pattern                                string
+	fixedLock                              map[*chaos.Scenario]bool // the scenario names its lock
+	verbose, allowDuplicates, noDuplicates bool
 }
 
 func newChaosTestCmd() *cobra.Command {
@@ -75,6 +78,7 @@ func newChaosTestCmd() *cobra.Command {
 	f := c.cmd.Flags()
 	f.BoolVar(&c.Strict, "strict", false, "fail if something was not checked")
 	f.BoolVar(&c.allowDuplicates, "allow-duplicates", false, "let the consumer process a record more than once in every scenario")
+	f.BoolVar(&c.noDuplicates, "no-duplicates", false, "fail in every scenario if the consumer processes a record more than once")
 	f.IntVar(&c.Members, "members", 1, fmt.Sprintf("run `N` processes of the consumer, at most %d", maxMembers))
 	f.StringVar(&c.records, "records", "", "fill the topic from `FILE`: JSON lines with key, value or value_base64, and headers")
 	f.StringVar(&c.topic, "topic", "", "the consumer reads the topic `NAME` instead of the scenario's (orders)")
@@ -129,6 +133,8 @@ func (c *testCommand) checkFlags() error {
 	switch {
 	case c.Members < 1 || c.Members > maxMembers:
 		return cli.Misused("--members: write 1 to %d", maxMembers)
+	case c.allowDuplicates && c.noDuplicates:
+		return cli.Misused("write --allow-duplicates or --no-duplicates, not both")
 	case c.EvidenceTopic != "" && c.EvidenceCommand != "":
 		return cli.Misused("write --evidence-topic or --evidence-command, not both")
 	}
@@ -210,6 +216,9 @@ func (c *testCommand) adapt(s *chaos.Scenario, m *settings.Mistakes) {
 	c.fixedLock[s] = m.Written("traffic.lock")
 	if c.allowDuplicates {
 		s.Expect.Duplicates = -1
+	}
+	if c.noDuplicates {
+		s.Expect.Duplicates = 0
 	}
 	switch {
 	case !topicName.MatchString(s.Traffic.Topic):

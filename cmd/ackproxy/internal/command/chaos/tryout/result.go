@@ -21,6 +21,7 @@ type Result struct {
 	Effects    bool          `json:"effects"`                   // there is evidence of the consumer's work
 	Evidence   string        `json:"evidence,omitempty"`        // where it comes from
 	Sample     string        `json:"evidence_sample,omitempty"` // one of the printed lines that count, unless they are bare keys
+	Duplicates *int          `json:"duplicates,omitempty"`      // how often records were processed again; nil without usable evidence
 	Faults     []chaos.Count `json:"faults"`
 	Checks     []Check       `json:"checks"`
 	Ended      string        `json:"ended,omitempty"` // why the test ended before all records were settled
@@ -158,7 +159,7 @@ func (r *Result) checkRecords(all []*entry, ids idSet, work evidence, expect cha
 		if expect.Rejected > 0 {
 			what = fmt.Sprintf("at most %d records are rejected or given up", expect.Rejected)
 		}
-		r.atMost(expect.Rejected, dropped, what, fmt.Sprintf("%d rejected, %d given up", rejected, len(dropped)-rejected), doubt)
+		r.atMost(expect.Rejected, dropped, what, fmt.Sprintf("%d rejected, %d given up", rejected, len(dropped)-rejected), fmt.Sprintf("of %d, by the broker's answers", len(all)), doubt)
 	}
 	if work.unusable != "" {
 		doubt = cmp.Or(doubt, work.unusable)
@@ -171,6 +172,9 @@ func (r *Result) checkRecords(all []*entry, ids idSet, work evidence, expect cha
 		doubt = cmp.Or(doubt, "there is no evidence of work")
 	}
 	r.checkLosses(all, work, expect.Rejected < 0 || len(dropped) <= expect.Rejected, doubt)
+	if work.source != "" {
+		r.Duplicates = new(len(work.only(work.familiar).repeated(all, ids)))
+	}
 	if expect.Duplicates >= 0 {
 		r.checkDuplicates(all, ids, work, expect.Duplicates, doubt)
 	}
@@ -186,7 +190,7 @@ func (r *Result) checkLosses(all []*entry, work evidence, mayDrop bool, doubt st
 	if len(work.only(work.worded).missing(all, mayDrop)) > 0 {
 		doubt = cmp.Or(doubt, unusualLine(work.otherLine))
 	}
-	r.atMost(0, lost, "no record is lost", fmt.Sprintf("%d lost", len(lost)), cmp.Or(doubt, work.mayExceed))
+	r.atMost(0, lost, "no record is lost", fmt.Sprintf("%d lost", len(lost)), work.basis(all), cmp.Or(doubt, work.mayExceed))
 	if len(lost) > 0 {
 		r.Checks[len(r.Checks)-1].Found += work.hint
 	}
@@ -198,12 +202,15 @@ func (r *Result) checkDuplicates(all []*entry, ids idSet, work evidence, most in
 	if len(work.repeated(all, ids)) > most {
 		doubt = cmp.Or(doubt, unusualLine(work.otherLine))
 	}
-	r.atMost(most, again, fmt.Sprintf("at most %d duplicates", most), fmt.Sprintf("%d processed again", len(again)), cmp.Or(doubt, work.mayLack))
+	r.atMost(most, again, fmt.Sprintf("at most %d duplicates", most), fmt.Sprintf("%d processed again", len(again)), work.basis(all), cmp.Or(doubt, work.mayLack))
 }
 
 func unusualLine(line string) string {
 	return fmt.Sprintf("lines such as %q are worded unlike the others, and may or may not report work. %s", line, patternRemedy)
 }
+
+// basis says what a check of the evidence has looked at.
+func (w evidence) basis(all []*entry) string { return fmt.Sprintf("of %d, by %s", len(all), w.source) }
 
 // only returns the evidence with other counts, unless these are nil.
 func (w evidence) only(counts map[string]int) evidence {
@@ -241,8 +248,9 @@ func (w evidence) repeated(all []*entry, ids idSet) (again []*entry) {
 	return again
 }
 
-// atMost adds a check that limits the number of some records. doubt says why there may be more of them; it may be empty.
-func (r *Result) atMost(most int, records []*entry, what, found, doubt string) {
+// atMost adds a check that limits the number of some records. basis says what was looked at. doubt says why there may be more
+// of them; it may be empty.
+func (r *Result) atMost(most int, records []*entry, what, found, basis, doubt string) {
 	switch {
 	case len(records) > most:
 		first := records[0]
@@ -250,10 +258,8 @@ func (r *Result) atMost(most int, records []*entry, what, found, doubt string) {
 		r.Checks[len(r.Checks)-1].Place = &first.place
 	case doubt != "":
 		r.add(NotChecked, what, doubt)
-	case len(records) == 0:
-		r.add(Passed, what, "none is")
 	default:
-		r.add(Passed, what, found)
+		r.add(Passed, what, found+" "+basis)
 	}
 }
 
