@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -29,7 +30,11 @@ func (r *run) redrive(ctx context.Context, bootstrap string, report *Report) err
 			limit, rate = time.Duration(r.rng.Int64N(int64(latestKill))), report.Rejects/kills+1
 		}
 		one, cancel := context.WithTimeout(ctx, limit)
-		out, err := exec.CommandContext(one, program, "dlq", "redrive", "--bootstrap", bootstrap, "--topic", letters, "--rate", strconv.Itoa(rate)).CombinedOutput()
+		cmd := exec.CommandContext(one, program, "dlq", "redrive", "--bootstrap", bootstrap, "--topic", letters, "--rate", strconv.Itoa(rate))
+		if rate == 0 { // this run has to end by itself, so its stacks are wanted if it does not
+			cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) }
+		}
+		out, err := cmd.CombinedOutput()
 		killed := one.Err() != nil && rate > 0
 		cancel()
 		if done = err == nil; !done && !killed {
