@@ -62,12 +62,13 @@ extra_policy: ""                  # one more policy, for ACKPROXY_EXTRA_POLICY: 
 policies: []                      # policies that decide about acknowledgements, in this order
 # - name: mine                    # a plugin; the audit log and metrics use this name
 #   plugin:
+#     stock: ""                   # audit, dlq or endpoints: run that built-in policy in its own process, without path and sha256
 #     path: /opt/mine             # absolute path; only root or this user may write to the file
 #     sha256: …                   # the output of sha256sum /opt/mine
 #     args: []
 #     files: []                   # other files with code, such as a script: {path: …, sha256: …}
 #     env: []                     # environment variables to pass to the plugin; it gets no others
-#     socket_dir: ""              # absolute path for sockets, if the directory for temporary files is read-only
+#     socket_dir: ""              # absolute path for sockets; default: the directory for temporary files, or else the working directory
 #   on_failure: forward           # if the plugin fails: forward, respond (with an error) or close (the connection)
 #   timeout: 50ms                 # how long a decision may take; default: what the plugin declares
 #   config: {}                    # settings of the plugin

@@ -12,6 +12,7 @@ func TestSpoolFitsTheDisk(t *testing.T) {
 	const own = ",config.policies[0].config."
 	for _, c := range []struct{ values, has, lacks string }{
 		{"", "sizeLimit: 1088Mi", "on_failure"},
+		{",config.policies[0].builtin=null,config.policies[0].plugin.stock=dlq", "sizeLimit: 1088Mi", "on_failure"},
 		{own + "spool.max_bytes=2GiB", "sizeLimit: 2112Mi", "on_failure"},
 		{own + "on_failure={release,withhold}", "sizeLimit: 64Mi", "- spool"},
 		{",state.sizeLimit=64Mi", "max_bytes: 16MiB", "sizeLimit: 1088Mi"},

@@ -61,6 +61,7 @@ func TestDeb(t *testing.T) {
 	_, start, _ := strings.Cut(run(t, dir, "grep", "^ExecStart=", "usr/lib/systemd/system/ackproxy.service"), "=")
 	command := strings.Fields(start)
 	tryProgram(t, dir+command[0])
+	t.Run("deb", func(t *testing.T) { tryStockPlugins(t, dir+command[0]) })
 	run(t, dir, "sed", "-i", "s|/var/l../ackproxy|.|", dir+command[3]) // systemd would create these directories
 	run(t, dir, dir+command[0], "validate", "-c", dir+command[3])
 	run(t, dir, "bash", "-ec", "source usr/share/bash-completion/completions/ackproxy; complete -p ackproxy")
@@ -91,6 +92,7 @@ func TestImage(t *testing.T) {
 		t.Errorf("the Dockerfile does not end with the settings of the image: %s", want)
 	}
 	tryProgram(t, root+c.Entrypoint[0])
+	t.Run("image", func(t *testing.T) { tryStockPlugins(t, root+c.Entrypoint[0]) })
 	if os.Geteuid() == 0 { // root can also run it as a container does: as its user, and with only its files
 		cmd := exec.CommandContext(t.Context(), c.Entrypoint[0], "demo", "--once")
 		cmd.Dir, cmd.Env = c.WorkingDir, c.Env

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -41,10 +42,23 @@ type process struct {
 
 func newProcess(s *Spec, env []string, out *output) *process {
 	p := &process{cmd: exec.Command(s.Path, s.Args...), host: s.HostVersion, output: out, done: make(chan struct{})}
+	if s.Self {
+		p.cmd = exec.Command(ownExecutable(), s.Args...)
+		p.cmd.Args[0] = os.Args[0]
+	}
 	p.cmd.Env, p.cmd.Dir = env, "/"
 	p.first, p.line = io.Pipe()
 	isolate(p.cmd)
 	return p
+}
+
+// ownExecutable returns a path that runs this program. On Linux, it does so after the file was replaced, too.
+func ownExecutable() string {
+	if runtime.GOOS == "linux" {
+		return "/proc/self/exe"
+	}
+	path, _ := os.Executable() // without one, starting fails
+	return path
 }
 
 // Start starts the process. The calling thread must live as long as the process.

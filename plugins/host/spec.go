@@ -21,12 +21,13 @@ type Spec struct {
 	Name   string   // name of the policy, unique in a configuration
 	Path   string   // absolute path of the executable
 	SHA256 string   // checksum of the executable, 64 hexadecimal digits
+	Self   bool     // the executable is that of this process, even after an upgrade has replaced its file; Path and SHA256 are not used
 	Args   []string // without the program's name
 	Files  []File   // other files with code, such as scripts
 	Env    []string // environment variables to pass on, in addition to PATH, LANG, LC_ALL, TZ and TMPDIR
 	Config []byte   // JSON; empty means {}
 
-	SocketDir    string        // absolute path of the directory for sockets; empty means os.TempDir
+	SocketDir    string        // absolute path of the directory for sockets; empty means os.TempDir, or else the working directory
 	StartTimeout time.Duration // time until the process must be healthy; 0 means 10 s
 	HostVersion  string        // version of ackproxy, which the plugin receives
 	// TopicName returns names of topics for outcomes. It may be nil. It is not called before the first outcome.
@@ -75,7 +76,9 @@ func (s *Spec) Check() (mistakes []Mistake) {
 	if s.Name == "" {
 		add("name", errors.New("is empty"))
 	}
-	mistakes = append(mistakes, checkFile("", s.Path, s.SHA256, true)...)
+	if !s.Self {
+		mistakes = append(mistakes, checkFile("", s.Path, s.SHA256, true)...)
+	}
 	for i, f := range s.Files {
 		mistakes = append(mistakes, checkFile(fmt.Sprintf("files[%d].", i), f.Path, f.SHA256, false)...)
 	}
@@ -89,13 +92,18 @@ func (s *Spec) Check() (mistakes []Mistake) {
 }
 
 func (s *Spec) socketDir() string {
-	switch {
-	case s.SocketDir != "":
+	if s.SocketDir != "" {
 		return s.SocketDir
-	case tooLongForSockets(os.TempDir()):
-		return "/tmp"
 	}
-	return os.TempDir()
+	temporary := os.TempDir()
+	if tooLongForSockets(temporary) {
+		temporary = "/tmp"
+	}
+	// The image has no directory for temporary files, and a volume as its working directory.
+	if working, _ := os.Getwd(); checkSocketDir(temporary) != nil && checkSocketDir(working) == nil {
+		return working
+	}
+	return temporary
 }
 
 func (s *Spec) fill() {

@@ -156,7 +156,7 @@ func (p *Policy) open() (err error) {
 			DrainedTotal: p.metrics.drained, DamagedTotal: p.metrics.damaged, LostTotal: p.metrics.spoolLost,
 		})
 		if p.deps.Ephemeral {
-			p.deps.Notify("the spool is deleted with the pod, and so are dead letters that still wait there then (to have no spool, write on_failure: [release, withhold])")
+			p.deps.Notify("the spool is deleted with the pod, and so are dead letters that still wait there then (to keep them, put state.dir on a volume)")
 		}
 	}
 	return p.metrics.register(p.deps.Metrics)

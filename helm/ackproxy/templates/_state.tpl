@@ -46,7 +46,7 @@
 
 {{/* Not empty if a policy keeps dead letters in a spool. */}}
 {{- define "ackproxy.spools" -}}
-{{- if and (eq (.builtin | default "") "dlq") (has "spool" ((.config).on_failure | default (list "spool"))) -}}
+{{- if and (eq (.builtin | default (.plugin).stock | default "") "dlq") (has "spool" ((.config).on_failure | default (list "spool"))) -}}
 true
 {{- end }}
 {{- end }}

@@ -2,7 +2,7 @@
 {{- $spoolBytes := get (include "ackproxy.disk" . | fromJson) "spoolBytes" }}
 {{- range .Values.config.policies }}
   {{- $policy := . }}
-  {{- if eq (.builtin | default "") "dlq" }}
+  {{- if eq (.builtin | default (.plugin).stock | default "") "dlq" }}
     {{- $own := .config | default dict }}
     {{- if hasKey $own "true" }}
       {{- /* the key on: Helm's YAML takes it for a truth value */}}

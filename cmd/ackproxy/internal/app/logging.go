@@ -62,7 +62,7 @@ func (a *App) Announce() {
 		a.log.Info().Msg("connections to brokers use TLS; brokers see " + identity(&t))
 	}
 	for _, p := range a.config.Policies {
-		a.log.Info().Str("policy", p.Name).Str("program", cmp.Or(p.Plugin.Path, p.Builtin)).Msg("policy in use")
+		a.log.Info().Str("policy", p.Name).Str("program", cmp.Or(p.Plugin.Path, p.Implementation())).Msg("policy in use")
 	}
 	c := coverage(a.config)
 	a.log.Info().Str("audited", c.audited).Str("armed", c.armed).Str("hidden", c.hidden).Str("passed", c.passed).

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/plugins/host"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/proxy"
@@ -39,3 +40,6 @@ func (a *App) Server() *proxy.Server { return a.server }
 
 // DeliveryLimits returns the delivery limits that all parts of the proxy use.
 func (a *App) DeliveryLimits() *policy.DeliveryLimits { return a.limits }
+
+// Plugin returns the plugin with this index among the plugins of the configuration.
+func (a *App) Plugin(i int) *host.Plugin { return a.plugins[i].Plugin }

@@ -22,7 +22,7 @@ var failureModes = map[config.OnFailure]policy.FailureMode{
 
 // OnFailure returns what to do when the policy fails.
 func OnFailure(p config.Policy) config.OnFailure {
-	return cmp.Or(p.OnFailure, builtins[p.Builtin].failure, config.OnFailureForward)
+	return cmp.Or(p.OnFailure, builtins[p.Origin()].failure, config.OnFailureForward)
 }
 
 // plugin is a policy that runs in its own process.
@@ -99,7 +99,7 @@ func (a *App) open(ctx context.Context, p config.Policy) (o opened, err error) {
 }
 
 func (a *App) startPlugin(ctx context.Context, p config.Policy) (o opened, err error) {
-	spec := p.Spec(buildinfo.ReadVersion().Version)
+	spec := a.config.Spec(p, buildinfo.ReadVersion().Version)
 	spec.TopicName = func(id codec.UUID) (string, bool) { return a.server.TopicName(id) }
 	running, err := host.Start(ctx, spec, a.log)
 	if err != nil {

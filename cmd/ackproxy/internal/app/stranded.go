@@ -22,7 +22,7 @@ func Stranded(c config.Config, file string) (warnings []config.Problem) {
 		if slices.ContainsFunc(p.Plugin.Args, func(arg string) bool { return strings.HasSuffix(arg, c.State.Dir) }) {
 			return nil // the plugin dlq may keep its spool there
 		}
-		if p.Builtin != "dlq" {
+		if p.Implementation() != "dlq" {
 			continue
 		}
 		parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())

@@ -35,7 +35,7 @@ func MainOf(m *testing.M, root func() *cobra.Command) {
 	if len(os.Args) > 1 && os.Args[1] == PluginArg {
 		ServePlugin()
 	}
-	if os.Getenv("TEST_AS_ACKPROXY") != "" {
+	if os.Getenv("TEST_AS_ACKPROXY") != "" || len(os.Args) > 1 && os.Args[1] == "plugins" { // the second is a stock plugin
 		os.Exit(Execute(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
 	testkit.Parallelism(4)

@@ -29,6 +29,8 @@ type gives struct {
 	Fail    bool
 	Tells   bool // return the request as an error
 	Helpers int  // number of child processes
+	Reads   bool // print each record, and change nothing
+	Crashes bool // panic when the broker has applied a Reject
 }
 
 // ServePlugin runs the test binary as a plugin.
@@ -51,7 +53,13 @@ func (gives) Name() string { return "gives" }
 
 func (gives) Traits() policy.Traits { return policy.Traits{Budget: 20 * time.Second, Records: true} }
 
-func (gives) Observe(*policy.Outcome) {}
+func (p gives) Observe(o *policy.Outcome) {
+	for ack := range o.Applied() {
+		if p.Crashes && ack.Type == policy.Reject {
+			panic("no webhook")
+		}
+	}
+}
 
 func (p gives) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, err error) {
 	if p.Fail {
@@ -63,6 +71,16 @@ func (p gives) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, e
 			seen += fmt.Sprint(", delivery ", a.DeliveryCount)
 		}
 		return v, errors.New(seen)
+	}
+	if p.Reads {
+		for ack := range r.Acks() {
+			record, err := r.Records.Record(ack.TopicID, ack.Partition, ack.Offset)
+			if err != nil {
+				return v, err
+			}
+			fmt.Printf("read %s=%s\n", record.Key, record.Value)
+		}
+		return v, nil
 	}
 	for _, q := range r.Partitions {
 		for _, x := range q.Ranges {
@@ -76,7 +94,7 @@ func (p gives) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, e
 
 func (p gives) Endpoints(_ context.Context, c *policy.Client, _ []policy.Node) (policy.Table, error) {
 	if p.Tells {
-		return policy.Table{Host: c.ClientID + "." + c.Principal.Name}, nil
+		return policy.Table{Host: c.ClientID + "." + strings.TrimPrefix(c.Principal.Name, "User:")}, nil
 	}
 	return policy.Table{Host: "edge"}, nil
 }

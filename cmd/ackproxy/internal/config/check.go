@@ -115,7 +115,7 @@ func (l *loader) checkSinks() {
 		all, paths = append(all, s), append(paths, extraSink)
 	}
 	for i, p := range l.config.Policies {
-		if p.Builtin == "audit" && !l.failed(policyPath(i, "config")) {
+		if p.Implementation() == "audit" && !l.failed(policyPath(i, "config")) {
 			sinks, _ := audit.ReadConfig(p.Config) // checkPolicies reports the errors
 			add(sinks, policyPath(i, "config.sinks"))
 		}

@@ -93,12 +93,13 @@ type Policy struct {
 
 // Plugin is a policy in a program of its own.
 type Plugin struct {
+	Stock     string       `yaml:"stock" one:"audit,dlq,endpoints" help:"run a built-in policy in a process of its own, from the program ackproxy itself; it needs no path and no sha256"`
 	Path      string       `yaml:"path" expand:"path" help:"the program: an absolute path that only root or this user may write to"`
 	SHA256    string       `yaml:"sha256" help:"SHA-256 of the program, as sha256sum prints it"`
 	Args      []string     `yaml:"args" help:"arguments for the program"`
 	Files     []PluginFile `yaml:"files" help:"other files with code, such as the script for an interpreter"`
 	Env       []string     `yaml:"env" help:"names of environment variables to pass to the program; it gets no others"`
-	SocketDir string       `yaml:"socket_dir" expand:"path" help:"absolute path for sockets, if the directory for temporary files is read-only"`
+	SocketDir string       `yaml:"socket_dir" expand:"path" help:"absolute path for sockets; by default the directory for temporary files, or else the working directory"`
 }
 
 // PluginFile is another file with code, such as the script for an interpreter. Its checksum must match.

@@ -22,7 +22,8 @@ func (l *loader) addExtraPolicy() {
 	for _, m := range Mistakes(mistakes.Err()) {
 		l.add(source, extraPolicy, strings.TrimPrefix(m.Key+": "+m.Problem, ": "), cmp.Or(m.Hint, "write {name: dlq, builtin: dlq}, or none"))
 	}
-	if mistakes.Err() != nil || read.Builtin != "" && slices.ContainsFunc(c.Policies, func(p Policy) bool { return p.Builtin == read.Builtin }) {
+	same := func(p Policy) bool { return p.Implementation() != "" && p.Implementation() == read.Implementation() }
+	if mistakes.Err() != nil || slices.ContainsFunc(c.Policies, same) {
 		return
 	}
 	// The variable takes the place of a file, so that a mistake keeps its path inside the policy.

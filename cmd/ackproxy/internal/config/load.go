@@ -38,7 +38,7 @@ type Sources struct {
 	Builtins map[string]Builtin // by name
 	// Try starts and stops a plugin, to find out whether it works. Load calls it only if nothing else is wrong. It may
 	// be nil.
-	Try func(Policy) error
+	Try func(*Config, Policy) error
 }
 
 // Load reads all sources and checks the result. The Config is usable only if the Report has no Problems.

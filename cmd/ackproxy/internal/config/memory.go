@@ -130,7 +130,7 @@ func (l *loader) readBudgets(defaults bool) *budgets {
 	for i := range l.config.Policies {
 		p := &l.config.Policies[i]
 		b.keeps = b.keeps || p.Builtin == "" || p.Builtin == "dlq"
-		if p.Builtin != "dlq" {
+		if p.Implementation() != "dlq" {
 			continue
 		}
 		d := letterBudgets{policy: p, written: map[string]json.RawMessage{}}

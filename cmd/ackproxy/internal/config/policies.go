@@ -1,13 +1,19 @@
 package config
 
 import (
+	"cmp"
+	"debug/buildinfo"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/plugins/host"
 	"github.com/ackproxy/ackproxy/policy"
@@ -28,8 +34,43 @@ type Builtin struct {
 	Timeout time.Duration
 }
 
+// Implementation returns the name of the built-in policy that the entry runs from this program, in the proxy's process or
+// as a stock plugin. It is empty for other programs.
+func (p Policy) Implementation() string { return cmp.Or(p.Builtin, p.Plugin.Stock) }
+
+// Origin is like Implementation, but also recognises the programs that are built from plugins/audit, plugins/dlq and
+// plugins/endpoints.
+func (p Policy) Origin() string {
+	if p.Plugin.Path == "" {
+		return p.Implementation()
+	}
+	program, _, err := files.Open(p.Plugin.Path)
+	if err != nil {
+		return ""
+	}
+	defer program.Close()
+	info, err := buildinfo.Read(program)
+	if err != nil {
+		return ""
+	}
+	name, ours := strings.CutPrefix(info.Path, "github.com/ackproxy/ackproxy/plugins/")
+	if !ours {
+		return ""
+	}
+	return name
+}
+
+// StockSettings is the configuration that a stock plugin gets: its own, and what it shares with the proxy.
+type StockSettings struct {
+	Name     string
+	Config   json.RawMessage
+	Dir      string // that relative paths start from
+	StateDir string
+	Upstream *kafkaclient.Upstream
+}
+
 // Spec returns how to run the plugin of p.
-func (p Policy) Spec(version string) host.Spec {
+func (c *Config) Spec(p Policy, version string) host.Spec {
 	s := host.Spec{
 		Name: p.Name, Path: p.Plugin.Path, SHA256: p.Plugin.SHA256, Args: p.Plugin.Args, Env: p.Plugin.Env,
 		Config: p.Config, SocketDir: p.Plugin.SocketDir, HostVersion: version,
@@ -37,6 +78,18 @@ func (p Policy) Spec(version string) host.Spec {
 	for _, f := range p.Plugin.Files {
 		s.Files = append(s.Files, host.File(f))
 	}
+	if p.Plugin.Stock == "" {
+		return s
+	}
+	s.Self = true
+	s.Args = []string{"plugins", "serve", p.Plugin.Stock}
+	for _, variable := range os.Environ() { // it is our own code, and finds its credentials as it would in the proxy
+		if name, _, _ := strings.Cut(variable, "="); name != "" {
+			s.Env = append(s.Env, name)
+		}
+	}
+	dir, _ := os.Getwd() // without one, no relative path works in the proxy either
+	s.Config, _ = json.Marshal(StockSettings{Name: p.Name, Config: p.Config, Dir: dir, StateDir: c.State.Dir, Upstream: c.Upstream.Client()})
 	return s
 }
 
@@ -45,11 +98,12 @@ func policyPath(i int, field string) string {
 	return settings.Join(fmt.Sprintf("policies[%d]", i), field)
 }
 
-// expandPolicies replaces variables in the settings of built-in policies. A plugin gets its settings as they are written.
+// expandPolicies replaces variables in the settings of built-in policies and stock plugins. Any other plugin gets its
+// settings as they are written.
 func (l *loader) expandPolicies() {
 	for i := range l.config.Policies {
 		p := &l.config.Policies[i]
-		like := l.builtins[p.Builtin].Settings
+		like := l.builtins[p.Implementation()].Settings
 		if like == nil {
 			continue
 		}
@@ -89,10 +143,15 @@ func (l *loader) checkPolicies() {
 		case p.Builtin != "":
 			l.checkBuiltin(i, p, add, l.failed(policyPath(i, "config")))
 		case l.failed(policyPath(i, "plugin")):
-		case p.Plugin.Path == "":
+		case p.Plugin.Stock != "" && (p.Plugin.Path+p.Plugin.SHA256 != "" || len(p.Plugin.Args)+len(p.Plugin.Files) > 0):
+			add("plugin.stock", "a stock plugin has no path, sha256, args or files", "remove them, or remove stock")
+		case p.Plugin.Stock == "" && p.Plugin.Path == "":
 			add("plugin", "the policy has neither builtin nor plugin", "write plugin: {path: /opt/policy, sha256: …}")
 		default:
-			spec := p.Spec("")
+			if p.Plugin.Stock != "" {
+				l.checkBuiltin(i, p, add, l.failed(policyPath(i, "config")))
+			}
+			spec := l.config.Spec(p, "")
 			if spec.Name == "" {
 				spec.Name = "-" // the missing name is already reported
 			}
@@ -100,12 +159,16 @@ func (l *loader) checkPolicies() {
 				add(settings.Join("plugin", m.Field), m.Err.Error(), "")
 			}
 		}
+		if p.OnFailure == OnFailureForward && p.Origin() == "dlq" {
+			path := policyPath(i, "on_failure")
+			l.warn(l.around(path), path, "while the policy is down or late, Rejects pass without a dead letter, and their records are lost", "remove the key")
+		}
 	}
 }
 
 func (l *loader) checkBuiltin(i int, p Policy, add func(field, problem, hint string), unread bool) {
 	names := slices.Sorted(maps.Keys(l.builtins))
-	b, ok := l.builtins[p.Builtin]
+	b, ok := l.builtins[p.Implementation()]
 	switch {
 	case !ok:
 		hint := "write plugin: {path: …, sha256: …}"
@@ -115,12 +178,12 @@ func (l *loader) checkBuiltin(i int, p Policy, add func(field, problem, hint str
 		add("builtin", "there is no built-in policy "+p.Builtin, hint)
 		return
 	case !b.Decides && p.OnFailure != "":
-		add("on_failure", p.Builtin+" makes no decisions", "remove the key")
-	case !b.Decides && p.Timeout != 0:
-		add("timeout", p.Builtin+" makes no decisions", "remove the key")
+		add("on_failure", p.Implementation()+" makes no decisions", "remove the key")
+	case !b.Decides && p.Timeout != 0 && p.Plugin.Stock != "endpoints": // a client waits for that plugin
+		add("timeout", p.Implementation()+" makes no decisions", "remove the key")
 	}
 	if b.Decides && p.Timeout != 0 && p.Timeout < b.Timeout {
-		add("timeout", fmt.Sprintf("%s is too short for a decision of %s", settings.FormatDuration(p.Timeout), p.Builtin),
+		add("timeout", fmt.Sprintf("%s is too short for a decision of %s", settings.FormatDuration(p.Timeout), p.Implementation()),
 			fmt.Sprintf("write %s or more, or leave it out", settings.FormatDuration(b.Timeout)))
 	}
 	if unread {
@@ -166,12 +229,12 @@ func Mistakes(err error) (all []*policy.ConfigError) {
 }
 
 // tryPlugins starts each plugin for a moment.
-func (l *loader) tryPlugins(try func(Policy) error) {
+func (l *loader) tryPlugins(try func(*Config, Policy) error) {
 	for i, p := range l.config.Policies {
 		if p.Builtin != "" {
 			continue
 		}
-		if err := try(p); err != nil {
+		if err := try(l.config, p); err != nil {
 			path := policyPath(i, "plugin")
 			l.add(l.around(path), path, err.Error(), "")
 		}

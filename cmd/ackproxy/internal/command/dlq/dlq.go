@@ -90,7 +90,7 @@ func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
 	if err != nil {
 		return dlqPlace{}, err
 	}
-	hasPolicy := slices.ContainsFunc(c.Policies, func(p config.Policy) bool { return p.Builtin == "dlq" })
+	hasPolicy := slices.ContainsFunc(c.Policies, func(p config.Policy) bool { return p.Implementation() == "dlq" })
 	if !hasPolicy && cli.NamesCluster(cmd) && f.policy == "" && f.cluster == "" {
 		return f.readersPlace(cmd)
 	}
@@ -172,7 +172,7 @@ func (f *dlqFlags) find(all []config.Policy) (*config.Policy, error) {
 	var found []*config.Policy
 	var names []string
 	for i := range all {
-		if p := &all[i]; p.Builtin == "dlq" {
+		if p := &all[i]; p.Implementation() == "dlq" {
 			names = append(names, p.Name)
 			if f.policy == "" || f.policy == p.Name {
 				found = append(found, p)

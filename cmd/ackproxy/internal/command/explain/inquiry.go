@@ -116,7 +116,7 @@ func (x *inquiry) letterCluster(ctx context.Context, s *story.Story) []string {
 	}
 	var policies []string
 	for _, p := range x.config.Policies {
-		if p.Builtin == "dlq" {
+		if p.Implementation() == "dlq" {
 			policies = append(policies, p.Name)
 		}
 	}

@@ -1,21 +1,17 @@
 package plugins
 
 import (
-	"context"
 	"encoding/json"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
-	"github.com/ackproxy/ackproxy/plugins/host"
 )
 
 func newPluginsCheckCmd() *cobra.Command {
@@ -23,15 +19,17 @@ func newPluginsCheckCmd() *cobra.Command {
 	f := checkFlags{}
 	cmd := &cobra.Command{
 		Use:   "check [NAME...]",
-		Short: "Start plugins and try them with sample requests",
-		Long: `Start the configured plugins, or those named, and send them sample acknowledgements. The result shows
-what each plugin decided and how long it took. No broker is needed.
+		Short: "Try plugins with real traffic, on an embedded broker",
+		Long: `Try the configured plugins, or those named, one at a time. Each runs in a proxy in front of an
+embedded broker. A member fetches records, and acknowledges them in six ways. The result shows what
+each request acknowledged, what the plugin made of it, and what the broker answered. What the plugin
+prints goes to standard error.
 
-Use --path to test a program without a configuration. Use --topic, --group, --client-id, --principal
-and --delivery-count to change the sample requests.
+Use --path to test a program without a configuration. Use --topic, --group, --client-id, --principal,
+--value and --delivery-count to change the traffic.
 
-The plugin handles the samples like real requests: if it writes dead letters, it writes some now.
-What it prints goes to standard error.
+Stock plugins write only to the embedded broker and to a temporary directory. Any other plugin runs
+with its real settings, and takes the invented records for real ones: give it settings for a test.
 
 Exit status:
   0  all plugins work
@@ -51,23 +49,24 @@ Exit status:
 	flags.StringVar(&f.sockets, "socket-dir", "", "create the plugin's socket in this `DIR` (default the system's directory for temporary files)")
 	flags.StringVar(&f.settings, "settings", "", "settings for the plugin, as `JSON`")
 	flags.DurationVar(&f.timeout, "timeout", 0, "maximum `TIME` for a decision (default what the plugin declares)")
-	s := &f.samples
+	s := &f.traffic
 	flags.StringVar(&s.topic, "topic", "orders", "topic `NAME` in the requests")
-	flags.StringVar(&s.group, "group", "", "share `GROUP` in the requests")
-	flags.StringVar(&s.clientID, "client-id", "", "client `ID` in the requests")
+	flags.StringVar(&s.group, "group", "billing", "share `GROUP` in the requests")
+	flags.StringVar(&s.clientID, "client-id", "ackproxy-check", "client `ID` in the requests")
 	flags.StringVar(&s.principal, "principal", "User:golden", "principal `NAME` of the client; empty for a client that has not logged in")
-	flags.Int16Var(&s.deliveries, "delivery-count", 1, "pretend that the records were delivered `N` times; 0 means that no delivery was seen")
-	flags.IntVar(&s.rounds, "rounds", 100, "send each request `N` times")
+	flags.StringVar(&s.value, "value", "", "the `TEXT` of each record (default a small JSON object)")
+	flags.Int16Var(&s.deliveries, "delivery-count", 1, "deliver the records `N` times before they are acknowledged; 0 means that the proxy does not see the delivery")
+	flags.IntVar(&s.rounds, "rounds", 10, "send each request `N` times")
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		trials, err := f.trials(cmd, *file, names)
 		if err != nil {
 			return err
 		}
-		log := app.NewLogger(cmd.ErrOrStderr(), config.Log{Level: "warn", Format: config.FormatAuto})
+		warnOfRealSettings(cmd, trials)
 		ok := true
 		for _, t := range trials {
-			r := t.run(cmd.Context(), log)
+			r := t.run(cmd.Context(), cmd.ErrOrStderr())
 			ok = ok && r.OK
 			if err := r.print(cmd.OutOrStdout(), format); err != nil {
 				return err
@@ -81,14 +80,59 @@ Exit status:
 	return cmd
 }
 
+// checkFlags has the flags of "plugins check": the plugin, if it is not from the configuration, and the traffic.
+type checkFlags struct {
+	path, sha256, settings, sockets string
+	args, files, env                []string
+	timeout                         time.Duration
+	traffic                         traffic
+}
+
+// policy returns the plugin that the flags describe.
+func (f *checkFlags) policy() (config.Policy, error) {
+	p := config.Policy{Name: "check", Timeout: f.timeout, Config: []byte(f.settings),
+		Plugin: config.Plugin{Path: f.path, SHA256: f.sha256, Args: f.args, Env: f.env, SocketDir: f.sockets}}
+	for _, file := range f.files {
+		i := len(file) - 65 // length of "=" and the checksum
+		if i < 1 || file[i] != '=' {
+			return p, cli.Misused("--file %s: write PATH=SHA256", file)
+		}
+		p.Plugin.Files = append(p.Plugin.Files, config.PluginFile{Path: file[:i], SHA256: file[i+1:]})
+	}
+	if f.sha256 == "" {
+		return p, cli.Misused("--sha256 is missing: write what sha256sum %s prints", f.path)
+	}
+	return p, nil
+}
+
+// warnOfRealSettings names the plugins that no sandbox can hold, before any starts. A person gets time to stop the command.
+func warnOfRealSettings(cmd *cobra.Command, trials []trial) {
+	var names []string
+	for _, t := range trials {
+		if t.policy.Origin() == "" {
+			names = append(names, term.Visible(t.policy.Name))
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	cmd.PrintErrf("warning: %s will get invented records, with the real settings: whatever a plugin writes or calls is real\n", strings.Join(names, ", "))
+	if term.IsTerminal(cmd.ErrOrStderr()) {
+		cmd.PrintErrln("The check begins in 3 s. Ctrl-C stops it.")
+		time.Sleep(3 * time.Second)
+	}
+}
+
 // trials returns the plugins to test.
 func (f *checkFlags) trials(cmd *cobra.Command, file string, names []string) ([]trial, error) {
 	switch {
-	case f.samples.rounds < 1 || f.samples.rounds > 1_000_000:
+	case f.traffic.rounds < 1 || f.traffic.rounds > 1_000_000:
 		return nil, cli.Misused("--rounds: write 1 to 1000000")
-	case len(f.samples.clientID) > math.MaxInt16:
+	case len(f.traffic.clientID) > math.MaxInt16:
 		return nil, cli.Misused("--client-id: write at most 32767 bytes")
-	case f.samples.deliveries < 0:
+	case f.traffic.topic == "" || f.traffic.group == "":
+		return nil, cli.Misused("--topic and --group need a name")
+	case f.traffic.deliveries < 0:
 		return nil, cli.Misused("--delivery-count: write 0 to 32767")
 	}
 	if f.path != "" {
@@ -98,8 +142,8 @@ func (f *checkFlags) trials(cmd *cobra.Command, file string, names []string) ([]
 		if f.settings != "" && !json.Valid([]byte(f.settings)) {
 			return nil, cli.Misused("--settings is not JSON")
 		}
-		spec, err := f.spec()
-		return []trial{{spec: spec, timeout: f.timeout, samples: f.samples}}, err
+		p, err := f.policy()
+		return []trial{{policy: p, traffic: &f.traffic}}, err
 	}
 	for _, flag := range []string{"sha256", "arg", "file", "env", "socket-dir", "settings", "timeout"} {
 		if cmd.Flags().Changed(flag) {
@@ -121,7 +165,7 @@ func (f *checkFlags) trials(cmd *cobra.Command, file string, names []string) ([]
 		}
 		found = append(found, p.Name)
 		if p.Builtin == "" {
-			trials = append(trials, trial{spec: p.Spec(buildinfo.ReadVersion().Version), timeout: p.Timeout, samples: f.samples})
+			trials = append(trials, trial{policy: p, traffic: &f.traffic})
 		} else if len(names) > 0 {
 			return nil, cli.Misused("%s is a built-in policy, not a plugin", p.Name)
 		}
@@ -142,42 +186,4 @@ func orNone(names []string) string {
 		return "none"
 	}
 	return strings.Join(names, ", ")
-}
-
-// trial is the test of one plugin.
-type trial struct {
-	spec    host.Spec
-	timeout time.Duration // 0 means the time that the plugin declares
-	samples samples
-}
-
-// run starts the plugin, tests everything that it declares, and stops it.
-func (t *trial) run(ctx context.Context, log zerolog.Logger) *trialReport {
-	r := &trialReport{Name: t.spec.Name, Path: t.spec.Path, Requests: []tried{}, Problems: []string{}}
-	t.spec.TopicName = t.samples.topicName
-	began := time.Now()
-	p, err := host.Start(ctx, t.spec, log)
-	r.StartMs = milliseconds(time.Since(began))
-	if err != nil {
-		r.problem("it does not start: %s", strings.TrimPrefix(err.Error(), "plugin "+t.spec.Name+": "))
-		return r
-	}
-	r.declared(p)
-	if p.Decides() {
-		t.decisions(ctx, r, p)
-	}
-	if p.Observes() {
-		t.outcomes(ctx, r, p)
-	}
-	if p.MapsEndpoints() {
-		t.endpoints(ctx, r, p)
-	}
-	if s := p.Stats(); s.Starts > 1 {
-		r.problem("its process ended %d times during the test", s.Starts-1)
-	}
-	if err := p.Close(); err != nil {
-		r.problem("it does not stop: %v", err)
-	}
-	r.OK = len(r.Problems) == 0
-	return r
 }

@@ -5,15 +5,12 @@ import (
 	"cmp"
 	"fmt"
 	"text/tabwriter"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
-	"github.com/ackproxy/ackproxy/plugins/host"
 )
 
 // New returns the command.
@@ -27,7 +24,7 @@ func New() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newPluginsListCmd(), newPluginsCheckCmd())
+	cmd.AddCommand(newPluginsListCmd(), newPluginsCheckCmd(), newServeCmd())
 	return cmd
 }
 
@@ -36,6 +33,7 @@ type listed struct {
 	Name       string   `json:"name"`
 	Kind       string   `json:"kind"` // "builtin" or "plugin"
 	Builtin    string   `json:"builtin,omitempty"`
+	Stock      string   `json:"stock,omitempty"`
 	Path       string   `json:"path,omitempty"`
 	SHA256     string   `json:"sha256,omitempty"`
 	ChecksumOK bool     `json:"checksum_ok"` // the program and its files match their checksums, and no other user can write to them
@@ -104,19 +102,19 @@ func loadPolicies(cmd *cobra.Command, file string, later bool) (config.Config, e
 func listPolicies(c config.Config) (all []listed, ok bool) {
 	ok = true
 	for _, p := range c.Policies {
-		l := listed{Name: p.Name, Kind: "plugin", Builtin: p.Builtin, Path: p.Plugin.Path, SHA256: p.Plugin.SHA256, ChecksumOK: true, Problems: []string{}}
-		decides := true
+		l := listed{Name: p.Name, Kind: "plugin", Builtin: p.Builtin, Stock: p.Plugin.Stock, Path: p.Plugin.Path, SHA256: p.Plugin.SHA256, ChecksumOK: true, Problems: []string{}}
+		ours, known := app.Builtins()[p.Origin()]
 		if p.Builtin != "" {
-			l.Kind, decides = "builtin", app.Builtins()[p.Builtin].Decides
+			l.Kind = "builtin"
 		} else {
-			spec := p.Spec("")
+			spec := c.Spec(p, "")
 			for _, m := range spec.Check() {
 				l.Problems = append(l.Problems, m.Error())
 			}
 			l.ChecksumOK = len(l.Problems) == 0
 			ok = ok && l.ChecksumOK
 		}
-		if decides {
+		if !known || ours.Decides {
 			l.OnFailure = string(app.OnFailure(p))
 		}
 		if p.Timeout != 0 {
@@ -146,12 +144,12 @@ func printList(cmd *cobra.Command, format cli.OutputFormat, all []listed) error 
 	for _, l := range all {
 		checksum := "ok"
 		switch {
-		case l.Kind == "builtin":
+		case l.Path == "":
 			checksum = "-"
 		case !l.ChecksumOK:
 			checksum = "no"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", l.Name, l.Kind, cmp.Or(l.Path, l.Builtin), checksum, cmp.Or(l.OnFailure, "-"), cmp.Or(l.Timeout, "-"))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", l.Name, l.Kind, cmp.Or(l.Path, l.Builtin, l.Stock), checksum, cmp.Or(l.OnFailure, "-"), cmp.Or(l.Timeout, "-"))
 	}
 	if err := w.Flush(); err != nil {
 		return cli.Failed(err)
@@ -162,30 +160,4 @@ func printList(cmd *cobra.Command, format cli.OutputFormat, all []listed) error 
 		}
 	}
 	return nil
-}
-
-// checkFlags has the flags of "plugins check": the plugin, if it is not from the configuration, and the sample
-// requests.
-type checkFlags struct {
-	path, sha256, settings, sockets string
-	args, files, env                []string
-	timeout                         time.Duration
-	samples                         samples
-}
-
-// spec returns the plugin that the flags describe.
-func (f *checkFlags) spec() (host.Spec, error) {
-	s := host.Spec{Name: "check", Path: f.path, SHA256: f.sha256, Args: f.args, Env: f.env, Config: []byte(f.settings),
-		SocketDir: f.sockets, HostVersion: buildinfo.ReadVersion().Version}
-	for _, file := range f.files {
-		i := len(file) - 65 // length of "=" and the checksum
-		if i < 1 || file[i] != '=' {
-			return s, cli.Misused("--file %s: write PATH=SHA256", file)
-		}
-		s.Files = append(s.Files, host.File{Path: file[:i], SHA256: file[i+1:]})
-	}
-	if f.sha256 == "" {
-		return s, cli.Misused("--sha256 is missing: write what sha256sum %s prints", f.path)
-	}
-	return s, nil
 }

@@ -57,21 +57,22 @@ func TestPluginsCheck(t *testing.T) {
 		t.Fatalf("status %d\n%s%s", r.Status, r.Out, r.Err)
 	}
 	good, bad, refuses := all[0], all[1], all[2]
-	if !good.OK || !good.Decides || !good.Observes || !good.MapsEndpoints || !good.WantsRecords || good.Program != "gives" || good.BudgetMs != 20000 || good.Observed != 10 ||
-		good.Endpoints != "1 is at edge:19101, 2 is at edge:19102" || len(good.Requests) != 9 {
+	if !good.OK || !good.Decides || !good.Observes || !good.MapsEndpoints || !good.WantsRecords || good.Program != "gives" || good.BudgetMs != 20000 || good.Observed != 18 ||
+		good.Endpoints != "1 is at edge:19101, 2 is at edge:19102" || len(good.Requests) != 6 {
 		t.Errorf("%+v", good)
 	}
 	decided := map[string]string{}
 	for _, q := range good.Requests {
-		decided[q.Request] = q.Decided
+		decided[q.Request] = q.Acknowledged + ": " + q.Decided + ": " + q.Answer
 		if q.Rounds != 3 || q.MedianMs <= 0 || q.MaxMs < q.MedianMs {
 			t.Errorf("%+v", q)
 		}
 	}
-	if decided["share_fetch_req_v1_piggyback"] != "t/3 150383-150383: reject becomes release" || decided["share_ack_req_v0_seed_66"] != "forward" {
+	if decided["mixed"] != "accept 0, release 1, reject 2 of t/6, with the next fetch: reject 2 becomes release: no error" ||
+		!strings.HasSuffix(decided["accept"], ": forward: no error") || !strings.HasSuffix(decided["refused"], ": refused, with INVALID_SHARE_SESSION_EPOCH") {
 		t.Error(decided)
 	}
-	if bad.OK || len(bad.Problems) != 9 || !strings.HasSuffix(bad.Problems[0], "round 1: the plugin says: not in the mood") || bad.Requests[0].Decided != "failed" {
+	if bad.OK || len(bad.Problems) != 6 || !strings.HasSuffix(bad.Problems[0], "round 1: the plugin says: not in the mood") || bad.Requests[0].Decided != "failed" {
 		t.Errorf("%+v", bad)
 	}
 	if refuses.OK || len(refuses.Problems) != 1 || !strings.Contains(refuses.Problems[0], "it refuses its configuration: ") {
@@ -81,7 +82,8 @@ func TestPluginsCheck(t *testing.T) {
 		t.Errorf("status %d\n%s", r.Status, r.Err)
 	}
 	r = clitest.InProcess(t, "plugins", "check", "--path", path, "--sha256", sum, "--arg", clitest.PluginArg, "--rounds", "1")
-	if r.Status != 0 || !strings.Contains(r.Out, "as gives: decides, maps endpoints, observes, wants records; budget 20000 ms") || !strings.HasSuffix(r.Out, "  ok\n") {
+	if r.Status != 0 || !strings.Contains(r.Out, "as gives: decides, maps endpoints, observes, wants records; budget 20000 ms") ||
+		!strings.HasSuffix(r.Out, "  ok: it gave 6 valid decisions in time, took all 6 outcomes, named addresses for 2 brokers, did not crash\n") {
 		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
 	}
 }
@@ -91,13 +93,30 @@ func TestPluginsCheckAsks(t *testing.T) {
 	path, sum := clitest.PluginFile(t)
 	r := clitest.InProcess(t, "plugins", "check", "--path", path, "--sha256", sum, "--arg", clitest.PluginArg, "--settings", `{"tells": true}`,
 		"--client-id", "billing-7", "--principal", "alice", "--group", "bills", "--topic", "invoices", "--delivery-count", "4")
-	for _, want := range []string{"the plugin says: billing-7, alice, bills, invoices, delivery 4\n", "1 is at billing-7.alice:19101"} {
+	for _, want := range []string{"the plugin says: billing-7, User:alice, bills, invoices, delivery 4\n", "1 is at billing-7.alice:19101"} {
 		if !strings.Contains(r.Out, want) {
 			t.Errorf("lacks %s", want)
 		}
 	}
 	if t.Failed() {
 		t.Log(r.Out, r.Err)
+	}
+}
+
+// The check shows a plugin what it will meet: records, and the broker's answers.
+func TestPluginsCheckHasRealTraffic(t *testing.T) {
+	path, sum := clitest.PluginFile(t)
+	check := func(settings string) clitest.Result {
+		return clitest.InProcess(t, "plugins", "check", "--path", path, "--sha256", sum, "--arg", clitest.PluginArg, "--rounds", "1",
+			"--value", "<order/>", "--settings", settings)
+	}
+	r := check(`{"reads": true}`)
+	if r.Status != 0 || !strings.Contains(r.Err, "check | read key-2=<order/>\n") || !strings.HasPrefix(r.Err, "warning: check will get invented records") {
+		t.Errorf("a plugin that reads records: status %d\n%s%s", r.Status, r.Out, r.Err)
+	}
+	r = check(`{"reads": true, "crashes": true}`)
+	if r.Status != 1 || !strings.Contains(r.Out, "FAILED: reject, round 1: ") || strings.Contains(r.Out, "FAILED: refused") || !strings.Contains(r.Err, "no webhook") {
+		t.Errorf("an observer that crashes: status %d\n%s%s", r.Status, r.Out, r.Err)
 	}
 }
 

@@ -1,174 +1,233 @@
 package plugins
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/rs/zerolog"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/plugins/host"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// trialReport is the result of "plugins check" for one plugin.
-type trialReport struct {
-	Name          string   `json:"name"`
-	Path          string   `json:"path"`
-	OK            bool     `json:"ok"`
-	StartMs       float64  `json:"start_ms"`
-	Program       string   `json:"program,omitempty"` // the name that the plugin gives itself
-	Decides       bool     `json:"decides"`
-	Observes      bool     `json:"observes"`
-	MapsEndpoints bool     `json:"maps_endpoints"`
-	NeedsFrame    bool     `json:"needs_frame"`
-	WantsRecords  bool     `json:"wants_records"`
-	BudgetMs      float64  `json:"budget_ms"`
-	Requests      []tried  `json:"requests"`
-	Observed      uint64   `json:"observed"`            // outcomes that the plugin received
-	Endpoints     string   `json:"endpoints,omitempty"` // addresses of brokers 1 and 2; without the plugin they are proxy:19101 and proxy:19102
-	Problems      []string `json:"problems"`
+// trial is the test of one plugin.
+type trial struct {
+	policy  config.Policy
+	traffic *traffic
+
+	report   *trialReport
+	broker   *broker
+	proxy    string // its address
+	plugin   *host.Plugin
+	outcomes chan *policy.Outcome // of the samples
+	client   *policy.Client       // that has sent the latest one
 }
 
-// tried is the result for one request.
-type tried struct {
-	Request  string  `json:"request"`
-	Carrier  string  `json:"carrier"`
-	Rounds   int     `json:"rounds"`
-	Decided  string  `json:"decided"`
-	MedianMs float64 `json:"median_ms"`
-	MaxMs    float64 `json:"max_ms"`
+// Observe implements policy.Observer. The outcomes are never released, so they stay valid.
+func (t *trial) Observe(o *policy.Outcome) {
+	o.Retain()
+	t.outcomes <- o
 }
 
-func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
+// run starts a broker and a proxy with the plugin, sends all samples, and stops everything. The plugin's output goes to printed.
+func (t *trial) run(ctx context.Context, printed io.Writer) (r *trialReport) {
+	r = &trialReport{Name: t.policy.Name, Path: cmp.Or(t.policy.Plugin.Path, "stock "+t.policy.Plugin.Stock), Requests: []tried{}, Problems: []string{}}
+	t.report = r
+	t.outcomes = make(chan *policy.Outcome, 1) // one request is under way at a time
+	defer func() { r.OK = len(r.Problems) == 0 }()
 
-func (r *trialReport) problem(format string, args ...any) {
-	r.Problems = append(r.Problems, fmt.Sprintf(format, args...))
-}
-
-func (r *trialReport) declared(p *host.Plugin) {
-	d := p.Declared()
-	r.Program, r.Decides, r.Observes, r.MapsEndpoints = d.Program, p.Decides(), p.Observes(), p.MapsEndpoints()
-	r.NeedsFrame, r.WantsRecords, r.BudgetMs = d.NeedsFrame, d.Records, milliseconds(d.Budget)
-}
-
-// decisions sends the golden requests to the plugin through a chain, as the proxy does. After a failure, it goes on
-// with the next request.
-func (t *trial) decisions(ctx context.Context, r *trialReport, p *host.Plugin) {
-	chain, err := policy.NewChain(policy.Member{Policy: p, Timeout: t.timeout})
+	dir, err := os.MkdirTemp("", "ackproxy-check-")
+	if err != nil { // as in the image
+		working, _ := os.Getwd()
+		dir, err = os.MkdirTemp(working, "ackproxy-check-")
+	}
+	if err == nil {
+		defer os.RemoveAll(dir)
+		t.broker, err = startBroker(t.traffic)
+	}
 	if err != nil {
-		r.problem("%v", err)
-		return
+		r.problem("the check cannot begin: %v", err)
+		return r
 	}
-	for _, g := range t.samples.requests() {
-		if asked, err := policy.Asked(g.Request); err != nil || len(asked) == 0 {
-			continue // it only closes a session, so there is nothing to decide
+	defer t.broker.close()
+
+	began := time.Now()
+	proxy, err := t.startProxy(ctx, dir, printed)
+	r.StartMs = milliseconds(time.Since(began))
+	if err != nil {
+		r.problem("it does not start: %s", strings.TrimPrefix(err.Error(), "plugin "+t.policy.Name+": "))
+		return r
+	}
+	r.declared(t.plugin)
+
+	for _, s := range samples {
+		if !t.try(ctx, s) {
+			break
 		}
-		one := tried{Request: g.Name, Carrier: g.Request.Carrier.String()}
-		var took []time.Duration
-		for one.Rounds < t.samples.rounds {
-			d := chain.Decide(ctx, g.Request, t.samples.topicName)
-			if len(d.Trail) == 0 {
-				break // the command was interrupted
+	}
+	if r.MapsEndpoints && t.client != nil {
+		t.endpoints(ctx, t.client)
+	}
+	time.Sleep(lateCrash)
+	stats := t.plugin.Stats()
+	r.Observed = stats.Observed
+	if down := t.plugin.Ready(); len(r.Problems) == 0 && (down != nil || stats.Starts > 1) {
+		r.problem("its process has ended during the check: see its output")
+	}
+
+	now, cancel := context.WithCancel(ctx)
+	cancel() // the members are gone, so there is nothing to drain
+	_ = proxy.Stop(now)
+	return r
+}
+
+// lateCrash is how long the check waits for a crash in work that a plugin does in the background.
+const lateCrash = 300 * time.Millisecond
+
+func (t *trial) startProxy(ctx context.Context, dir string, printed io.Writer) (proxy *app.App, err error) {
+	p := t.policy
+	if p.Origin() != "" {
+		if p, err = sandbox(p, t.broker, dir); err != nil {
+			return nil, err
+		}
+	}
+	c := app.Embedded([]string{t.broker.address()}, nil)
+	c.Audit.Sinks = nil
+	c.State.Dir = dir
+	c.Policies = []config.Policy{p}
+	proxy, err = app.New(ctx, c, zerolog.New(pluginLines{printed}).Level(zerolog.InfoLevel), app.Options{Observers: []policy.Observer{t}})
+	if err != nil {
+		return nil, err
+	}
+	proxy.Start()
+	t.proxy = proxy.Server().Addr()
+	t.plugin = proxy.Plugin(0)
+	return proxy, nil
+}
+
+// pluginLines writes what the proxy logs about a plugin, which includes all that the plugin prints.
+type pluginLines struct{ to io.Writer }
+
+func (w pluginLines) Write(line []byte) (int, error) {
+	var entry struct{ Plugin, Message, Pid, Why string }
+	if json.Unmarshal(line, &entry) == nil && entry.Plugin != "" && entry.Pid == "" { // the line with the process id says only that it runs
+		fmt.Fprintln(w.to, term.Visible(strings.TrimSuffix(entry.Plugin+" | "+entry.Message+": "+entry.Why, ": ")))
+	}
+	return len(line), nil
+}
+
+// try sends the rounds of one sample, until the plugin fails. It returns false if no other sample can be tried either.
+func (t *trial) try(ctx context.Context, s sample) (goOn bool) {
+	r := t.report
+	if !t.await(ctx, func() bool { return t.plugin.Ready() == nil }) { // an earlier sample may have ended its process
+		r.problem("%v", cmp.Or(ctx.Err(), t.plugin.Ready()))
+		return false
+	}
+	one := tried{Request: s.name, Carrier: s.carrier.String()}
+	var took []time.Duration
+	var failure error
+	for failure == nil && one.Rounds < t.traffic.rounds {
+		before := t.plugin.Stats()
+		o, err := t.exchange(ctx, s)
+		if err != nil {
+			r.problem("%s: the check cannot go on, because of the embedded broker: %v", s.name, err)
+			return false
+		}
+		one.Rounds++
+		decided := ""
+		if o.Decision != nil {
+			took = append(took, o.Decision.Trail[0].Took)
+			decided = describeDecision(o.Decision)
+			if failure = o.Decision.Trail[0].Err; failure != nil {
+				decided = "failed"
 			}
-			step := d.Trail[0]
-			one.Rounds++
-			took = append(took, step.Took)
-			one.Decided = describe(d)
-			if step.Err != nil {
-				one.Decided = "failed"
-				r.problem("%s, round %d: %v", g.Name, one.Rounds, step.Err)
-				break
-			}
 		}
-		if len(took) > 0 {
-			slices.Sort(took)
-			one.MedianMs, one.MaxMs = milliseconds(took[len(took)/2]), milliseconds(took[len(took)-1])
+		if failure == nil && r.Observes {
+			failure = t.awaitObserved(ctx, before)
 		}
-		r.Requests = append(r.Requests, one)
+		if one.Rounds == 1 || failure != nil {
+			one.Acknowledged = describeRequest(&o.Request, t.traffic.topic)
+			one.Decided = decided
+			one.Answer = describeAnswer(o)
+		}
+	}
+	if failure != nil {
+		r.problem("%s, round %d: %v", s.name, one.Rounds, failure)
+	}
+	if len(took) > 0 {
+		slices.Sort(took)
+		one.MedianMs = milliseconds(took[len(took)/2])
+		one.MaxMs = milliseconds(took[len(took)-1])
+	}
+	r.Requests = append(r.Requests, one)
+	return true
+}
+
+// exchange sends a sample once, and returns what the proxy has seen.
+func (t *trial) exchange(ctx context.Context, s sample) (*policy.Outcome, error) {
+	if err := t.broker.send(ctx, t.proxy, s); err != nil {
+		return nil, err
+	}
+	select {
+	case o := <-t.outcomes:
+		q := &o.Request
+		t.client = &policy.Client{Conn: q.Conn, Principal: q.Principal, ClientID: string(q.ClientID), Software: q.Software}
+		return o, nil
+	case <-time.After(patience):
+		return nil, errors.New("the acknowledgement has not reached the proxy")
 	}
 }
 
-var kinds = [...]string{"gap", "accept", "release", "reject", "renew"}
-
-func kind(k int8) string {
-	if k >= 0 && int(k) < len(kinds) {
-		return kinds[k]
+// awaitObserved waits until the plugin has handled the outcome that was sent after before.
+func (t *trial) awaitObserved(ctx context.Context, before host.Stats) error {
+	var down error
+	taken := func() bool { return t.plugin.Stats().Observed > before.Observed }
+	t.await(ctx, func() bool {
+		down = t.plugin.Ready()
+		return taken() || down != nil || t.plugin.Stats().Starts > before.Starts
+	})
+	switch {
+	case taken():
+		return nil
+	case down != nil || t.plugin.Stats().Starts > before.Starts:
+		return errors.New("its process has ended while it observed the broker's answer: see its output")
 	}
-	return fmt.Sprint("type ", k)
+	return fmt.Errorf("it has not observed the broker's answer within %v", patience)
 }
 
-// describe summarises a decision.
-func describe(d *policy.Decision) string {
-	var words []string
-	for _, p := range d.Partitions {
-		for _, x := range p.Pieces {
-			where := fmt.Sprintf("%s/%d %d-%d", p.Topic, p.Index, x.First, x.Last)
-			switch {
-			case x.Withheld:
-				words = append(words, fmt.Sprintf("%s: %s withheld, %d", where, kind(x.Asked), x.ErrorCode))
-			case x.Forwarded != x.Asked:
-				words = append(words, fmt.Sprintf("%s: %s becomes %s", where, kind(x.Asked), kind(x.Forwarded)))
-			}
-		}
-	}
-	for _, e := range d.Replies {
-		words = append(words, fmt.Sprintf("the answer gets error %d", e.ErrorCode))
-	}
-	if d.DelayForward > 0 || d.DelayReply > 0 {
-		words = append(words, fmt.Sprintf("delayed %v, its answer %v", d.DelayForward, d.DelayReply))
-	}
-	if d.Close != policy.CloseNever {
-		words = append(words, "the connection is closed")
-	}
-	if len(words) == 0 {
-		return "forward"
-	}
-	const most = 5
-	if len(words) > most {
-		words = append(words[:most], fmt.Sprintf("and %d more", len(words)-most))
-	}
-	return strings.Join(words, "; ")
-}
+// patience limits each wait for the plugin. It is longer than the time for a start.
+const patience = 15 * time.Second
 
-// outcomes sends each request to the plugin as one that the broker accepted.
-func (t *trial) outcomes(ctx context.Context, r *trialReport, p *host.Plugin) {
-	all := t.samples.requests()
-	for _, g := range all {
-		o := &policy.Outcome{Request: *g.Request, Reply: policy.Reply{State: policy.Answered, Received: g.Request.Received.Add(time.Millisecond)}}
-		o.Retain()
-		p.Observe(o)
-		o.Release()
-	}
-	late := time.NewTimer(5 * time.Second)
-	defer late.Stop()
-	look := time.NewTicker(5 * time.Millisecond)
-	defer look.Stop()
-	for r.Observed = p.Stats().Observed; r.Observed < uint64(len(all)); r.Observed = p.Stats().Observed {
-		select {
-		case <-look.C:
-			continue
-		case <-late.C:
-		case <-ctx.Done():
+// await reports whether a condition has become true in time.
+func (t *trial) await(ctx context.Context, condition func() bool) bool {
+	for end := time.Now().Add(patience); !condition(); time.Sleep(time.Millisecond) {
+		if ctx.Err() != nil || time.Now().After(end) {
+			return false
 		}
-		r.problem("it accepted only %d of %d outcomes within 5 s", r.Observed, len(all))
-		return
 	}
+	return true
 }
 
 // endpoints asks the plugin for the broker addresses of one client.
-func (t *trial) endpoints(ctx context.Context, r *trialReport, p *host.Plugin) {
+func (t *trial) endpoints(ctx context.Context, client *policy.Client) {
 	nodes := []policy.Node{
 		{ID: 1, Host: "proxy", Port: 19101, Upstream: "kafka-1.example.com:9092"}, {ID: 2, Host: "proxy", Port: 19102, Upstream: "kafka-2.example.com:9092"},
 	}
-	g := t.samples.requests()[0].Request
-	m := policy.EndpointMember{Policy: p, Timeout: t.timeout}
-	table, err := m.Ask(ctx, &policy.Client{Conn: g.Conn, Principal: g.Principal, ClientID: string(g.ClientID), Software: g.Software}, nodes)
+	m := policy.EndpointMember{Policy: t.plugin, Timeout: t.policy.Timeout}
+	table, err := m.Ask(ctx, client, nodes)
 	if err != nil {
-		r.problem("endpoints: %v", err)
+		t.report.problem("endpoints: %v", err)
 		return
 	}
 	var told []string
@@ -176,43 +235,5 @@ func (t *trial) endpoints(ctx context.Context, r *trialReport, p *host.Plugin) {
 		e, _ := table.Of(n.ID, policy.Endpoint{Host: n.Host, Port: n.Port})
 		told = append(told, fmt.Sprintf("%d is at %v", n.ID, e))
 	}
-	r.Endpoints = strings.Join(told, ", ")
-}
-
-func (r *trialReport) print(w io.Writer, format cli.OutputFormat) error {
-	if format == cli.FormatJSON {
-		return cli.WriteJSON(w, r)
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "%s: %s\n", r.Name, r.Path)
-	if r.Program != "" {
-		var does []string
-		for what, yes := range map[string]bool{"decides": r.Decides, "observes": r.Observes, "maps endpoints": r.MapsEndpoints,
-			"wants records": r.WantsRecords} {
-			if yes {
-				does = append(does, what)
-			}
-		}
-		slices.Sort(does)
-		fmt.Fprintf(&b, "  started in %.0f ms as %s: %s; budget %g ms\n", r.StartMs, term.Visible(r.Program), strings.Join(does, ", "), r.BudgetMs)
-	}
-	for _, q := range r.Requests {
-		fmt.Fprintf(&b, "  %-17s  %-30s %s (%d rounds: median %.3f ms, max %.3f ms)\n", q.Carrier, q.Request, term.Visible(q.Decided), q.Rounds, q.MedianMs, q.MaxMs)
-	}
-	if r.Observes {
-		fmt.Fprintf(&b, "  %d outcomes received\n", r.Observed)
-	}
-	if r.Endpoints != "" {
-		fmt.Fprintf(&b, "  endpoints: %s\n", term.Visible(r.Endpoints))
-	}
-	for _, p := range r.Problems {
-		for i, line := range strings.Split(p, "\n") {
-			fmt.Fprintf(&b, "  %s%s\n", []string{"FAILED: ", "        "}[min(i, 1)], term.Visible(line))
-		}
-	}
-	if r.OK {
-		b.WriteString("  ok\n")
-	}
-	_, err := io.WriteString(w, b.String())
-	return err
+	t.report.Endpoints = strings.Join(told, ", ")
 }

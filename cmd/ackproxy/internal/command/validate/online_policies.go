@@ -27,7 +27,7 @@ const policyTime = 30 * time.Second
 // askPolicies checks the clusters of each dead-letter policy.
 func askPolicies(ctx context.Context, c config.Config) (all []policyReport) {
 	for i, p := range c.Policies {
-		if p.Builtin != "dlq" {
+		if p.Implementation() != "dlq" {
 			continue
 		}
 		r := policyReport{Policy: p.Name, Problems: []string{}}

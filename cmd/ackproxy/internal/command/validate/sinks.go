@@ -26,7 +26,7 @@ type sinkReport struct {
 func allSinks(c config.Config) []audit.Sink {
 	sinks := slices.Clone(c.Audit.Sinks)
 	for _, p := range c.Policies {
-		if p.Builtin == "audit" {
+		if p.Implementation() == "audit" {
 			more, _ := audit.ReadConfig(p.Config) // it was checked when it was loaded
 			sinks = append(sinks, more...)
 		}

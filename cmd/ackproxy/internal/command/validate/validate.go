@@ -100,8 +100,8 @@ Exit status:
 }
 
 // tryPlugin checks that a plugin starts. Its output is dropped.
-func tryPlugin(p config.Policy) error {
-	running, err := host.Start(context.Background(), p.Spec(buildinfo.ReadVersion().Version), zerolog.Nop())
+func tryPlugin(c *config.Config, p config.Policy) error {
+	running, err := host.Start(context.Background(), c.Spec(p, buildinfo.ReadVersion().Version), zerolog.Nop())
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,206 @@
+package plugins
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/plugins/host"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// trialReport is the result of "plugins check" for one plugin.
+type trialReport struct {
+	Name          string   `json:"name"`
+	Path          string   `json:"path"`
+	OK            bool     `json:"ok"`
+	StartMs       float64  `json:"start_ms"`
+	Program       string   `json:"program,omitempty"` // the name that the plugin gives itself
+	Decides       bool     `json:"decides"`
+	Observes      bool     `json:"observes"`
+	MapsEndpoints bool     `json:"maps_endpoints"`
+	NeedsFrame    bool     `json:"needs_frame"`
+	WantsRecords  bool     `json:"wants_records"`
+	BudgetMs      float64  `json:"budget_ms"`
+	Requests      []tried  `json:"requests"`
+	Observed      uint64   `json:"observed"`            // outcomes that the plugin received
+	Endpoints     string   `json:"endpoints,omitempty"` // addresses of brokers 1 and 2; without the plugin they are proxy:19101 and proxy:19102
+	Problems      []string `json:"problems"`
+}
+
+// tried is the result for one sample. The texts are about its first round, or about the one that failed.
+type tried struct {
+	Request      string  `json:"request"`
+	Carrier      string  `json:"carrier"`
+	Rounds       int     `json:"rounds"`
+	Acknowledged string  `json:"acknowledged"`
+	Decided      string  `json:"decided"` // empty if the plugin only observes
+	Answer       string  `json:"answer"`
+	MedianMs     float64 `json:"median_ms"`
+	MaxMs        float64 `json:"max_ms"`
+}
+
+func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
+
+func (r *trialReport) problem(format string, args ...any) {
+	r.Problems = append(r.Problems, fmt.Sprintf(format, args...))
+}
+
+func (r *trialReport) declared(p *host.Plugin) {
+	d := p.Declared()
+	r.Program, r.Decides, r.Observes, r.MapsEndpoints = d.Program, p.Decides(), p.Observes(), p.MapsEndpoints()
+	r.NeedsFrame, r.WantsRecords, r.BudgetMs = d.NeedsFrame, d.Records, milliseconds(d.Budget)
+}
+
+func (r *trialReport) print(w io.Writer, format cli.OutputFormat) error {
+	if format == cli.FormatJSON {
+		return cli.WriteJSON(w, r)
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s: %s\n", r.Name, r.Path)
+	if r.Program != "" {
+		var does []string
+		for what, yes := range map[string]bool{"decides": r.Decides, "observes": r.Observes, "maps endpoints": r.MapsEndpoints,
+			"wants records": r.WantsRecords} {
+			if yes {
+				does = append(does, what)
+			}
+		}
+		slices.Sort(does)
+		fmt.Fprintf(&b, "  started in %.0f ms as %s: %s; budget %g ms\n", r.StartMs, term.Visible(r.Program), strings.Join(does, ", "), r.BudgetMs)
+	}
+	for _, q := range r.Requests {
+		fmt.Fprintf(&b, "  %-8s %s\n", q.Request+":", term.Visible(q.Acknowledged))
+		if q.Decided != "" {
+			fmt.Fprintf(&b, "           plugin: %s (median %.2f ms, max %.2f ms)\n", term.Visible(q.Decided), q.MedianMs, q.MaxMs)
+		}
+		fmt.Fprintf(&b, "           broker: %s\n", q.Answer)
+	}
+	if r.Endpoints != "" {
+		fmt.Fprintf(&b, "  endpoints: %s\n", term.Visible(r.Endpoints))
+	}
+	for _, p := range r.Problems {
+		for i, line := range strings.Split(p, "\n") {
+			fmt.Fprintf(&b, "  %s%s\n", []string{"FAILED: ", "        "}[min(i, 1)], term.Visible(line))
+		}
+	}
+	if r.OK {
+		fmt.Fprintf(&b, "  ok: %s\n", r.checked())
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// checked says what an ok stands for. Whether the decisions are the right ones, only the author knows.
+func (r *trialReport) checked() string {
+	requests := 0
+	for _, q := range r.Requests {
+		requests += q.Rounds
+	}
+	var did []string
+	if r.Decides {
+		did = append(did, fmt.Sprintf("gave %d valid decisions in time", requests))
+	}
+	if r.Observes {
+		did = append(did, fmt.Sprintf("took all %d outcomes", r.Observed))
+	}
+	if r.MapsEndpoints {
+		did = append(did, "named addresses for 2 brokers")
+	}
+	return "it " + strings.Join(append(did, "did not crash"), ", ")
+}
+
+var kinds = [...]string{"gap", "accept", "release", "reject", "renew"}
+
+// offsets names the offsets of a piece.
+func offsets(p policy.Piece) string {
+	if p.First == p.Last {
+		return fmt.Sprint(p.First)
+	}
+	return fmt.Sprintf("%d-%d", p.First, p.Last)
+}
+
+// describeRequest says what a request acknowledges.
+func describeRequest(r *policy.Request, topic string) string {
+	asked, _ := policy.Asked(r) // the samples can be read
+	var words []string
+	for _, piece := range asked[0].Pieces {
+		words = append(words, kinds[piece.Asked]+" "+offsets(piece))
+	}
+	text := fmt.Sprintf("%s of %s/%d", strings.Join(words, ", "), topic, asked[0].Index)
+	switch {
+	case r.Carrier == policy.ShareFetch:
+		return text + ", with the next fetch"
+	case r.ClosesSession():
+		return text + ", as the member leaves"
+	case r.SessionEpoch > 1:
+		return text + ", in a share session that is out of step"
+	}
+	return text
+}
+
+// describeDecision says what a plugin has made of a request.
+func describeDecision(d *policy.Decision) string {
+	var words []string
+	for _, p := range d.Partitions {
+		for _, x := range p.Pieces {
+			switch {
+			case x.Withheld:
+				words = append(words, fmt.Sprintf("%s %s is withheld, with %s", kinds[x.Asked], offsets(x), errorName(x.ErrorCode)))
+			case x.Forwarded != x.Asked:
+				words = append(words, fmt.Sprintf("%s %s becomes %s", kinds[x.Asked], offsets(x), kinds[x.Forwarded]))
+			default:
+				continue
+			}
+			if x.Reason != "" {
+				words[len(words)-1] += fmt.Sprintf(" (%s)", x.Reason)
+			}
+		}
+	}
+	for _, e := range d.Replies {
+		words = append(words, "the client is told "+errorName(e.ErrorCode))
+	}
+	if d.DelayForward > 0 || d.DelayReply > 0 {
+		words = append(words, fmt.Sprintf("delayed %v, its answer %v", d.DelayForward, d.DelayReply))
+	}
+	if d.Close != policy.CloseNever {
+		words = append(words, "the connection is closed")
+	}
+	if len(words) == 0 {
+		words = append(words, "forward")
+	}
+	if reason := d.Trail[0].Reason; reason != "" && !strings.Contains(words[0], reason) {
+		words = append(words, reason)
+	}
+	return strings.Join(words, "; ")
+}
+
+// describeAnswer says what the broker has made of a request.
+func describeAnswer(o *policy.Outcome) string {
+	asked, _ := policy.Asked(&o.Request)
+	code, answered := o.Reply.Code(asked[0].TopicID, asked[0].Index)
+	switch {
+	case code != 0:
+		return "refused, with " + errorName(code)
+	case answered && !withholdsAll(o.Decision):
+		return "no error"
+	}
+	return "got none of it"
+}
+
+func withholdsAll(d *policy.Decision) bool {
+	return d != nil && !slices.ContainsFunc(d.Partitions[0].Pieces, func(p policy.Piece) bool { return !p.Withheld })
+}
+
+func errorName(code int16) string {
+	if e := kerr.TypedErrorForCode(code); e != nil && e.Code == code {
+		return e.Message
+	}
+	return fmt.Sprint("error ", code)
+}

@@ -1,0 +1,80 @@
+//go:build linux
+
+package plugins
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+)
+
+// A check of the settings of production touches neither its brokers nor its files.
+func TestCheckOfStockPluginsLeavesProductionAlone(t *testing.T) {
+	production := testkit.Broker(t)
+	var requests atomic.Int64
+	production.Control(func(kmsg.Request) (kmsg.Response, error, bool) {
+		requests.Add(1)
+		return nil, nil, false
+	})
+	dir := t.TempDir()
+	file := clitest.ConfigFile(t, fmt.Sprintf(`upstream: {bootstrap: [%[1]q]}
+state: {dir: %[2]q}
+policies:
+  - {name: log, plugin: {stock: audit}, config: {sinks: [{type: file, path: %[3]q}]}}
+  - {name: edge, plugin: {stock: endpoints}, timeout: 20s, config: {rules: [{advertise: edge}]}}
+  - {name: letters, plugin: {stock: dlq}, config: {cluster: {bootstrap: [%[1]q]}, budget: 10s}}
+`, production.ListenAddrs()[0], dir, filepath.Join(dir, "audit.jsonl")))
+
+	r := clitest.InProcess(t, "plugins", "check", "-c", file, "--rounds", "1")
+	if r.Status != 0 || strings.Count(r.Out, "  ok: ") != 3 || !strings.Contains(r.Out, "dead letters: 3 produced") || strings.Contains(r.Err, "warning") {
+		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
+	}
+	if written, err := os.ReadDir(dir); err != nil || len(written) > 0 || requests.Load() > 0 {
+		t.Errorf("production has the files %v and got %d requests: %v", written, requests.Load(), err)
+	}
+}
+
+// While the stock dlq hangs, no Reject reaches the broker.
+func TestStockDLQIsSafeByDefault(t *testing.T) {
+	b, err := startBroker(&traffic{topic: "orders", group: "billing", clientID: "test", deliveries: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.close()
+	file := clitest.ConfigFile(t, "policies: [{name: letters, plugin: {stock: dlq}, config: {create: {}}}]")
+	p := clitest.Start(t, "-c", file, "--upstream", b.address(), "--state", "st", "--audit", "file:audit.jsonl")
+	plugin := clitest.Children(t, p.Cmd.Process.Pid)[0]
+	if err := syscall.Kill(plugin, syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Kill(plugin, syscall.SIGCONT)
+
+	if err := b.send(t.Context(), p.Address, samples[1]); err != nil {
+		t.Fatal(err)
+	}
+	var log []byte
+	testkit.Eventually(t, "the line about the Reject", func() bool {
+		log, _ = os.ReadFile(filepath.Join(p.Cmd.Dir, "audit.jsonl"))
+		return strings.Contains(string(log), `"reject"`)
+	})
+	if !strings.Contains(string(log), `"not_sent"`) {
+		t.Errorf("the Reject was not withheld:\n%s", log)
+	}
+}
+
+func TestValidateWarnsOfUnsafeStockDLQ(t *testing.T) {
+	file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%q]}\nstate: {dir: %q}\npolicies: [{name: letters, plugin: {stock: dlq}, on_failure: forward}]",
+		clitest.Cluster(t), t.TempDir()))
+	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 0 || !strings.Contains(r.Out+r.Err, "Rejects pass without a dead letter") {
+		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
+	}
+}

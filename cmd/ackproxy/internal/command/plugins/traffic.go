@@ -1,0 +1,188 @@
+package plugins
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// sample is one way in which a member acknowledges the three records that it has got.
+type sample struct {
+	name    string
+	types   [3]int8
+	carrier policy.Carrier
+	epoch   int32 // of the share session: 1 is the next one, and -1 closes it
+}
+
+var samples = []sample{
+	{"accept", [3]int8{policy.Accept, policy.Accept, policy.Accept}, policy.ShareFetch, 1},
+	{"reject", [3]int8{policy.Reject, policy.Reject, policy.Reject}, policy.ShareAcknowledge, 1},
+	{"mixed", [3]int8{policy.Accept, policy.Release, policy.Reject}, policy.ShareFetch, 1},
+	{"renew", [3]int8{policy.Renew, policy.Renew, policy.Renew}, policy.ShareAcknowledge, 1},
+	{"refused", [3]int8{policy.Accept, policy.Reject, policy.Reject}, policy.ShareAcknowledge, 9},
+	{"close", [3]int8{policy.Accept, policy.Accept, policy.Release}, policy.ShareAcknowledge, -1},
+}
+
+// traffic says who sends the samples, and how often.
+type traffic struct {
+	topic, group, clientID, principal, value string
+	deliveries                               int16 // delivery count of each record; 0: the proxy does not see the delivery
+	rounds                                   int
+}
+
+// user returns the name for the login, which is empty without one.
+func (t *traffic) user() string { return strings.TrimPrefix(t.principal, "User:") }
+
+// password is that of the embedded broker, which lives for a moment and has only invented records.
+const password = "check"
+
+// broker is the embedded broker, with a client that does not pass the proxy.
+type broker struct {
+	*traffic
+	cluster    *kfake.Cluster
+	direct     *kgo.Client
+	partitions int32 // each request has its own, so that what a plugin does to one does not come back in the next
+}
+
+func startBroker(t *traffic) (b *broker, err error) {
+	opts := []kfake.Opt{kfake.NumBrokers(1), kfake.SeedTopics(1, t.topic),
+		kfake.BrokerConfigs(map[string]string{"group.share.delivery.count.limit": strconv.Itoa(max(policy.DefaultDeliveryLimit, int(t.deliveries)))})}
+	if t.user() != "" {
+		opts = append(opts, kfake.EnableSASL(), kfake.Superuser("PLAIN", t.user(), password))
+	}
+	b = &broker{traffic: t}
+	if b.cluster, err = kfake.NewCluster(opts...); err != nil {
+		return nil, err
+	}
+	b.cluster.SetGroupConfigs(t.group, map[string]string{"share.auto.offset.reset": "earliest"})
+	if b.direct, err = b.client(b.address()); err != nil {
+		b.cluster.Close()
+		return nil, err
+	}
+	return b, nil
+}
+
+func (b *broker) address() string { return b.cluster.ListenAddrs()[0] }
+
+func (b *broker) close() {
+	b.direct.Close()
+	b.cluster.Close()
+}
+
+// client returns a client that dials only one address, whatever a plugin tells it about the brokers.
+func (b *broker) client(address string) (*kgo.Client, error) {
+	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+	opts := []kgo.Opt{kgo.SeedBrokers(address), kgo.Dialer(dial), kgo.ClientID(b.clientID), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+		kgo.RequestTimeoutOverhead(answerTimeout), kgo.MetadataMinAge(10 * time.Millisecond)}
+	if b.user() != "" {
+		opts = append(opts, kgo.SASL(plain.Auth{User: b.user(), Pass: password}.AsMechanism()))
+	}
+	return kgo.NewClient(opts...)
+}
+
+// answerTimeout is longer than any delay that makes sense for a policy.
+const answerTimeout = 2 * time.Minute
+
+// send writes three records to a new partition, lets a member fetch them through the proxy, and acknowledges them there. It
+// does not report what becomes of the acknowledgement: the proxy's outcome has that.
+func (b *broker) send(ctx context.Context, proxy string, s sample) error {
+	partition := b.partitions
+	b.partitions++
+	if partition > 0 {
+		if _, err := kadm.NewClient(b.direct).CreatePartitions(ctx, 1, b.topic); err != nil {
+			return err
+		}
+		b.direct.PurgeTopicsFromProducing(b.topic) // the client would not know the new partition
+	}
+	var records []*kgo.Record
+	for i := range s.types {
+		value := cmp.Or(b.value, fmt.Sprintf(`{"id": %d}`, i))
+		records = append(records, &kgo.Record{Topic: b.topic, Partition: partition, Key: fmt.Append(nil, "key-", i), Value: []byte(value),
+			Headers: []kgo.RecordHeader{{Key: "source", Value: []byte("ackproxy plugins check")}}})
+	}
+	if err := b.direct.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		return err
+	}
+
+	// Earlier deliveries end with the close of their session.
+	m := member{group: b.group, id: fmt.Sprint("member-", partition), topic: b.cluster.TopicInfo(b.topic).TopicID, partition: partition}
+	direct := b.direct.SeedBrokers()[0]
+	for range b.deliveries - 1 {
+		if err := m.fetch(ctx, direct); err != nil {
+			return err
+		}
+		if _, err := direct.Request(ctx, &kmsg.ShareAcknowledgeRequest{GroupID: &m.group, MemberID: &m.id, ShareSessionEpoch: -1}); err != nil {
+			return err
+		}
+	}
+
+	// The member begins as a real one does, so that the proxy knows the topic's name.
+	client, err := b.client(proxy)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	proxied := client.SeedBrokers()[0]
+	if _, err := proxied.Request(ctx, kmsg.NewPtrMetadataRequest()); err != nil {
+		return err
+	}
+	from := proxied
+	if b.deliveries == 0 {
+		from = direct
+	}
+	if err := m.fetch(ctx, from); err != nil {
+		return err
+	}
+	_, _ = proxied.Request(ctx, m.acknowledgement(s)) // a plugin may close the connection
+	return nil
+}
+
+// member reads one partition.
+type member struct {
+	group, id string
+	topic     [16]byte
+	partition int32
+}
+
+// fetch opens a share session, and takes the records.
+func (m *member) fetch(ctx context.Context, from *kgo.Broker) error {
+	q := kmsg.NewPtrShareFetchRequest()
+	q.GroupID, q.MemberID = &m.group, &m.id
+	q.MaxRecords = 10
+	q.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: m.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: m.partition}}}}
+	answer, err := q.RequestWith(ctx, from)
+	if err != nil {
+		return err
+	}
+	if len(answer.Topics) == 0 || len(answer.Topics[0].Partitions[0].AcquiredRecords) == 0 {
+		return fmt.Errorf("it has delivered no records (%v)", kerr.ErrorForCode(answer.ErrorCode))
+	}
+	return nil
+}
+
+func (m *member) acknowledgement(s sample) kmsg.Request {
+	const last = int64(len(s.types) - 1)
+	if s.carrier == policy.ShareFetch {
+		return &kmsg.ShareFetchRequest{GroupID: &m.group, MemberID: &m.id, ShareSessionEpoch: s.epoch, MaxBytes: 1, MaxRecords: 1,
+			Topics: []kmsg.ShareFetchRequestTopic{{TopicID: m.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: m.partition,
+				AcknowledgementBatches: []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{{LastOffset: last, AcknowledgeTypes: s.types[:]}}}}}}}
+	}
+	return &kmsg.ShareAcknowledgeRequest{GroupID: &m.group, MemberID: &m.id, ShareSessionEpoch: s.epoch, IsRenewAck: s.types[0] == policy.Renew,
+		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: m.topic, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{Partition: m.partition,
+			AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{{LastOffset: last, AcknowledgeTypes: s.types[:]}}}}}}}
+}
