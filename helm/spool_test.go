@@ -12,7 +12,6 @@ func TestSpoolFitsTheDisk(t *testing.T) {
 	const own = ",config.policies[0].config."
 	for _, c := range []struct{ values, has, lacks string }{
 		{"", "sizeLimit: 1088Mi", "on_failure"},
-		{",config.policies[0].builtin=null,config.policies[0].plugin.stock=dlq", "sizeLimit: 1088Mi", "on_failure"},
 		{own + "spool.max_bytes=2GiB", "sizeLimit: 2112Mi", "on_failure"},
 		{own + "on_failure={release,withhold}", "sizeLimit: 64Mi", "- spool"},
 		{",state.sizeLimit=64Mi", "max_bytes: 16MiB", "sizeLimit: 1088Mi"},
@@ -23,5 +22,9 @@ func TestSpoolFitsTheDisk(t *testing.T) {
 		if err != nil || !strings.Contains(out, c.has) || strings.Contains(out, c.lacks) {
 			t.Errorf("%s: want %q and no %q: %v\n%s%s", c.values, c.has, c.lacks, err, diag, out)
 		}
+	}
+	out, diag, err := template(t, "--set", strings.Replace(policy, "builtin", "plugin.stock", 1))
+	if err != nil || !strings.Contains(out, "sizeLimit: 1088Mi") {
+		t.Errorf("the stock plugin has no room for its spool: %v\n%s%s", err, diag, out)
 	}
 }

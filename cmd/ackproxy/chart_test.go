@@ -35,7 +35,7 @@ var chartRules = map[string]string{
 	"policies[]":                       `{"required": ["name"], "oneOf": [{"required": ["builtin"]}, {"required": ["plugin"]}]}`,
 	"policies[].name":                  `{"minLength": 1}`,
 	"policies[].builtin":               `{"enum": ["` + strings.Join(slices.Sorted(maps.Keys(app.Builtins())), `", "`) + `"]}`,
-	"policies[].plugin":                `{"required": ["path", "sha256"]}`,
+	"policies[].plugin":                `{"anyOf": [{"required": ["stock"]}, {"required": ["path", "sha256"]}]}`,
 	"policies[].plugin.sha256":         `{"pattern": "^[0-9a-f]{64}$"}`,
 	"policies[].plugin.files[]":        `{"required": ["path", "sha256"]}`,
 	"policies[].plugin.files[].sha256": `{"pattern": "^[0-9a-f]{64}$"}`,
