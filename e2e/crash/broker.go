@@ -73,7 +73,7 @@ func NewFake(slowPart float64) (*Fake, error) {
 	c.SetGroupConfigs(group, map[string]string{"share.auto.offset.reset": "earliest"})
 	c.ControlKey(int16(kmsg.Produce), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
-		if q := r.(*kmsg.ProduceRequest); q.Acks == -1 && rand.Float64() < slowPart {
+		if q := r.(*kmsg.ProduceRequest); q.Acks == -1 && q.TransactionID == nil && rand.Float64() < slowPart { // a redrive has transactions
 			c.SleepControl(func() { time.Sleep(slow) })
 		}
 		return nil, nil, false
