@@ -3,12 +3,14 @@ package helm
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/internal/testenv"
@@ -110,6 +112,91 @@ func TestInjectRefused(t *testing.T) {
 				t.Errorf("%v, want %q in\n%s%s", err, test.want, diag, out)
 			}
 		})
+	}
+}
+
+// preflight returns the arguments and the environment of the Job that checks the values, or nothing if there is none.
+func preflight(t *testing.T, values string) (args, env []string) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "values.yaml")
+	if err := os.WriteFile(file, []byte(values), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	out, diag, err := injected(t, "--values", file)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, diag)
+	}
+	_, text, found := strings.Cut(out, "kind: Job\n") // Helm puts hooks last
+	if !found {
+		return nil, nil
+	}
+	var job struct {
+		Spec struct {
+			Template struct {
+				Spec struct {
+					Containers []struct {
+						Args []string
+						Env  []struct{ Name, Value string }
+					}
+				}
+			}
+		}
+	}
+	if err := yaml.Unmarshal([]byte(text), &job); err != nil || strings.Contains(text, "secretName") {
+		t.Fatalf("%v\n%s", err, text)
+	}
+	container := job.Spec.Template.Spec.Containers[0]
+	for _, v := range container.Env {
+		env = append(env, v.Name+"="+strings.ReplaceAll(v.Value, "/etc/ackproxy/stand-in", file))
+	}
+	return container.Args, env
+}
+
+// TestPreflightScope: the Job asks nothing of a namespace that the values do not show it to have.
+func TestPreflightScope(t *testing.T) {
+	const page, letters = "live: {enabled: true, cluster: {bootstrap: [a.b:1]}}\n", "deadLetters: {enabled: true}\n"
+	audit := func(address string) string { return "audit: {topic: a, cluster: {bootstrap: [" + address + "]}}\n" }
+	for values, want := range map[string]string{
+		audit("a.b:2"): "",
+		letters + "imagePullSecrets: [{name: r}]":             "",
+		audit("a.b:2") + page + "preflight: {enabled: false}": "",
+		audit("a.b:2") + letters:                              "validate",
+		audit("a.b:2") + page + "image: {tag: 0.4.0}":         "validate",
+		audit("a.b:2") + "live: {enabled: true}":              "validate --dial a.b:2",
+		audit("SSL://a.b:2") + page:                           "validate --dial a.b:1 --dial SSL://a.b:2",
+		audit("c.d:2") + page:                                 "validate --dial a.b:1",
+		audit("c.d:2, c.e:2") + page + letters:                "validate --dial a.b:1 --dial c.d:2,c.e:2",
+		audit("kafka:2") + page + letters:                     "validate --dial a.b:1",
+	} {
+		if args, _ := preflight(t, values); strings.Join(args, " ") != want {
+			t.Errorf("%q, want %q for\n%s", args, want, values)
+		}
+	}
+}
+
+// TestPreflightSettings: the Job finds mistakes in the values, but needs no file that only the pods have.
+func TestPreflightSettings(t *testing.T) {
+	program, err := gateway.Program()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const letters = "deadLetters: {enabled: true}\n"
+	for values, want := range map[string]string{
+		letters + "audit: {topic: a, create: {retention: 7days}}":       "7days",
+		letters + "settings: {drain.timeout: soon}":                     "soon",
+		"deadLetters: {enabled: true, config: {topic: 'dead.{topic}'}}": "allowed_prefix",
+		letters + `settings: {upstream.tls.ca: /secrets/kafka/ca.crt, upstream.tls.server_name: k, upstream.bootstrap: "k:1"}
+audit: {topic: a, secret: s, cluster: {bootstrap: ["SSL://k:1"], sasl: {mechanism: PLAIN, username: u},
+  tls: {ca: /secrets/audit/ca.crt, cert: /secrets/audit/tls.crt, key: /secrets/audit/tls.key}}}`: "",
+		`deadLetters: {enabled: true, config: {cluster: {sasl: {mechanism: OAUTHBEARER, aws_region: eu-west-1}}}}
+audit: {topic: a, cluster: {bootstrap: ["k:1"], sasl: {mechanism: OAUTHBEARER, aws_region: eu-west-1}}}`: "",
+	} {
+		args, env := preflight(t, values)
+		cmd := exec.Command(program, args...)
+		cmd.Env = env
+		if out, err := cmd.CombinedOutput(); (err == nil) != (want == "") || !strings.Contains(string(out), want) {
+			t.Errorf("%v, want %q in\n%s\nfor\n%s", err, want, out, values)
+		}
 	}
 }
 

@@ -49,6 +49,10 @@ live:
     limits:
       memory: 512Mi
 
+# With live or deadLetters, a Job checks the sidecar's settings before Helm changes anything. With live, it also connects to the brokers.
+preflight:
+  enabled: true
+
 # For every sidecar. The annotations ackproxy.io/cpu-request, cpu-limit, memory-request and memory-limit override them.
 resources:
   requests:

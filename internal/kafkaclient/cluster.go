@@ -90,6 +90,9 @@ func (c *Cluster) Options(clientID string) ([]kgo.Opt, error) {
 			return nil, settings.Below("tls", err)
 		}
 		opts = append(opts, kgo.Dialer(dial))
+	} else if c.SASL != nil && c.SASL.AWSRegion != "" {
+		return nil, settings.Below("tls", settings.Bad("write tls: {} here, or set upstream.tls.enabled for the upstream's brokers",
+			"is missing: IAM needs TLS, since whoever sees a token can use it"))
 	}
 	if c.upstream.overridesAddresses() {
 		opts = append(opts, kgo.Dialer(newResolver(c.upstream, seeds, slices.Clone(opts), dial).dial))

@@ -104,3 +104,19 @@ func TestIAMMistakes(t *testing.T) {
 		t.Errorf("with a wrong profile: %v", err)
 	}
 }
+
+func TestIAMNeedsTLS(t *testing.T) {
+	iamLogin(t, map[string]string{"AWS_ACCESS_KEY_ID": "AKIAEXAMPLE", "AWS_SECRET_ACCESS_KEY": "s3cret"})
+	login := &SASL{Mechanism: oauthBearer, AWSRegion: "eu-west-1"}
+	for name, c := range map[string]Cluster{
+		"plain":          {SASL: login, Bootstrap: []string{"k:1"}},
+		"plain upstream": Cluster{SASL: login}.Resolve(&Upstream{Bootstrap: []string{"k:1"}}),
+		"own TLS":        {SASL: login, Bootstrap: []string{"k:1"}, TLS: &TLS{}},
+		"scheme":         {SASL: login, Bootstrap: []string{"SASL_SSL://k:1"}},
+		"upstream's TLS": Cluster{SASL: login}.Resolve(&Upstream{Bootstrap: []string{"k:1"}, TLS: &TLS{}}),
+	} {
+		if _, err := c.Options(""); strings.Contains(fmt.Sprint(err), "needs TLS") != strings.HasPrefix(name, "plain") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

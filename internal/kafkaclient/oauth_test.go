@@ -64,3 +64,12 @@ func TestLoginMistakes(t *testing.T) {
 		}
 	}
 }
+
+// A mechanism that ackproxy lacks is the only mistake of its login.
+func TestUnknownMechanism(t *testing.T) {
+	for _, text := range []string{`{mechanism: GSSAPI}`, `{mechanism: AWS_MSK_IAM, aws_region: eu-west-1}`} {
+		if _, m := settings.Read[SASL]([]byte(text)); len(m.All) != 1 || !strings.Contains(m.All[0].Hint, "no Kerberos") {
+			t.Errorf("%s: %v", text, m.Err())
+		}
+	}
+}

@@ -33,6 +33,12 @@ const oauthBearer = "OAUTHBEARER"
 
 // Validate implements settings.Validator.
 func (s *SASL) Validate(m *settings.Mistakes, key string) {
+	for _, one := range m.All {
+		if one.Key == settings.Join(key, "mechanism") { // the mechanism decides which other settings are needed
+			one.Hint += "; ackproxy's own clients have no Kerberos, and use OAUTHBEARER with aws_region for Amazon MSK's IAM"
+			return
+		}
+	}
 	password := s.Mechanism != oauthBearer
 	iam := !password && s.AWSRegion != ""
 	endpoint := !password && !iam && s.TokenURL != ""

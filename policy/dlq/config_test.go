@@ -56,7 +56,7 @@ func TestMistakes(t *testing.T) {
 		`[]`:    "",
 		`{"x":`: "YAML",
 		`{"cluster": {"bootstrap": ["k"], "sasl": {"mechanism": "GSSAPI"}, "tls": {"cert": "c"}, "x": 1}, "topic": "{topic}", "budget": "1", "memory": "1MB"}`: "cluster.bootstrap[0]; " +
-			"cluster.sasl.mechanism; cluster.sasl.username; cluster.sasl.password_file; cluster.tls; cluster.x; budget; memory; topic",
+			"cluster.sasl.mechanism; cluster.tls; cluster.x; budget; memory; topic",
 		`{` + good + `, "topic": "dead.{topic}"}`: "topic",
 		`{` + good + `, "topic": "dlq.{x}"}`:      "topic",
 		`{` + good + `, "topic": "dlq.a b"}`:      "topic",

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -125,23 +126,44 @@ func consume(t *testing.T, c *kafka.Cluster, topic string, done func(*kgo.Record
 	}
 }
 
+// wrongValues: an upgrade with which sidecars would not work fails with the reason, and leaves the injection as it was.
+func wrongValues(t *testing.T) {
+	policy := func() string {
+		return run(t, "", "kubectl", "get", "mutatingadmissionpolicy", "ackproxy-inject", "-o", "jsonpath={.spec}")
+	}
+	before := policy()
+	for value, want := range map[string]string{
+		"audit.create.retention=7days":                     "7days",
+		"deadLetters.config.topic=dead.{topic}":            "allowed_prefix",
+		"audit.cluster.bootstrap={kafka.example.com:9094}": "kafka.example.com:9094: not reachable",
+		"live.cluster.bootstrap={kafka.example.com:9094}":  "kafka.example.com:9094: not reachable",
+	} {
+		out, err := exec.Command("helm", "upgrade", "inject", chart, "--namespace", "ackproxy", "--reset-then-reuse-values", "--set", value).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), want) || policy() != before {
+			t.Errorf("%s: %v, want %q and the same policy\n%s", value, err, want, out)
+		}
+	}
+}
+
 // recipe pastes the recipe of the manual. Then every record must be in the audit topic, and every rejected one in the
 // dead-letter topic, although that topic is away for a while.
 func recipe(t *testing.T) {
 	c, dir := beforeRecipe(t)
 	const missing = "get namespaces,pods"
 	run(t, "", "kubectl", "run", "early", "--image", "localhost/pause:1", "--labels", "ackproxy.io/inject=true")
+	run(t, "", "kubectl", "run", "misspelled", "--image", "localhost/pause:1", "--labels", "ackproxy.io/inject=True")
 	t.Cleanup(func() {
-		run(t, "", "kubectl", "delete", "deployment/billing", "pod/early", "secret/kafka-ca", "--cascade=foreground", "--timeout", "120s")
+		run(t, "", "kubectl", "delete", "deployment/billing", "pod/early", "pod/misspelled", "secret/kafka-ca", "--cascade=foreground", "--timeout", "120s")
 		run(t, "", "kubectl", "annotate", "namespace", "default", "ackproxy.io/ca-")
 		run(t, "", "helm", "uninstall", "inject", "--namespace", "ackproxy", "--wait", "--cascade", "foreground")
 	})
-	paste(t, dir, "helm install")
+	paste(t, dir, "helm upgrade --install")
 	run(t, "", "kubectl", "wait", "--for", "delete", "--timeout", "120s", "pod", "-l", "app=billing,!ackproxy.io/inject")
-	if got := paste(t, dir, missing); got != "default/early\n" {
+	if got := paste(t, dir, missing); got != "default/early\ndefault/misspelled\n" {
 		t.Errorf("pods without their sidecar: %q", got)
 	}
 	run(t, "", "kubectl", "get", "podmonitor,prometheusrule", "ackproxy-sidecars", "--namespace", "ackproxy")
+	wrongValues(t)
 
 	total := 0
 	work := func() {

@@ -58,7 +58,12 @@ spec:
               value: {{ $live.readableFrom }}
           ports:
             - {name: ackproxy-admin, containerPort: 9464}
-          readinessProbe: # not /readyz: the topic appears only with the first sidecar, and the page says when it cannot read
+          startupProbe: # until the page has read its topic, or the brokers say that no sidecar has created it yet
+            httpGet: {path: /readyz, port: ackproxy-admin}
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 1800
+          readinessProbe: # not /readyz: later, the page stays up to say that it cannot read
             httpGet: {path: /livez, port: ackproxy-admin}
           resources: {{ toJson $live.resources }}
       {{- if or $secret $live.source }}

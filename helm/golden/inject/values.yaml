@@ -82,7 +82,12 @@ spec:
               value: loopback
           ports:
             - {name: ackproxy-admin, containerPort: 9464}
-          readinessProbe: # not /readyz: the topic appears only with the first sidecar, and the page says when it cannot read
+          startupProbe: # until the page has read its topic, or the brokers say that no sidecar has created it yet
+            httpGet: {path: /readyz, port: ackproxy-admin}
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 1800
+          readinessProbe: # not /readyz: later, the page stays up to say that it cannot read
             httpGet: {path: /livez, port: ackproxy-admin}
           resources: {"limits":{"memory":"512Mi"},"requests":{"cpu":"100m","memory":"128Mi"}}
           volumeMounts:
@@ -547,6 +552,33 @@ spec:
     - expression: "!object.metadata.?annotations[?'ackproxy.io/warnings'].hasValue()"
       messageExpression: "'ackproxy: ' + object.metadata.annotations['ackproxy.io/warnings']"
 ---
+# Source: ackproxy-inject/templates/warn.yaml
+# A label with another value selects none of the bindings. This policy sees workloads too, since their authors never see a warning about a pod. It cannot
+# refuse anything.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: ackproxy-label
+  labels:
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/instance: inject
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ackproxy-inject-0.5.0
+    team: kafka
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
+      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [namespaces]}
+      - {apiGroups: [apps, batch], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [deployments, statefulsets, daemonsets, jobs, cronjobs]}
+  validations:
+    - expression: >-
+        [dyn(object), dyn(object).?spec.?template.orValue({}), dyn(object).?spec.?jobTemplate.?spec.?template.orValue({})]
+        .all(o, o.?metadata.?labels[?'ackproxy.io/inject'].orValue('') in ['', 'true', 'false'])
+      message: 'ackproxy: the label ackproxy.io/inject has no effect unless it is "true" or "false", in lower case'
+---
 # Source: ackproxy-inject/templates/check.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -642,3 +674,109 @@ spec:
     objectSelector:
       matchExpressions:
         - {key: ackproxy.io/inject, operator: NotIn, values: ["true", "false"]}
+---
+# Source: ackproxy-inject/templates/warn.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: ackproxy-label
+  labels:
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/instance: inject
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ackproxy-inject-0.5.0
+    team: kafka
+spec:
+  policyName: ackproxy-label
+  validationActions: [Warn]
+  matchResources:
+    namespaceSelector:
+      matchExpressions:
+        - {key: kubernetes.io/metadata.name, operator: NotIn, values: ["kube-system","monitoring"]}
+---
+# Source: ackproxy-inject/templates/preflight.yaml
+# Runs before Helm changes anything, and stops it if sidecars could not start with these values. A failed pod stays for an hour, for its log.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: ackproxy-preflight
+  namespace: ackproxy
+  labels:
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/instance: inject
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ackproxy-inject-0.5.0
+    team: kafka
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  activeDeadlineSeconds: 3600
+  ttlSecondsAfterFinished: 3600
+  template:
+    metadata:
+      labels: # those of the page, so that the same network policies apply
+        app.kubernetes.io/name: ackproxy-live
+        app.kubernetes.io/instance: inject
+        ackproxy.io/inject: "false"
+      annotations:
+        ackproxy.io/stand-in: not a password
+    spec:
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      imagePullSecrets: [{"name":"registry"}]
+      containers:
+        - name: validate
+          envFrom:
+          - secretRef:
+              name: aws
+          image: registry.example.com/ackproxy@sha256:0000000000000000000000000000000000000000000000000000000000000000
+          imagePullPolicy: Always
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+            runAsGroup: 1337
+            runAsNonRoot: true
+            runAsUser: 1337
+            seccompProfile:
+              type: RuntimeDefault
+          args: [validate, --dial, "audit-kafka:9093"]
+          env:
+            # Each pod has its own upstream. It may be any of the clusters, and lend it TLS
+            - {name: ACKPROXY_UPSTREAM_BOOTSTRAP, value: "audit-kafka:9093"}
+            - {name: ACKPROXY_UPSTREAM_TLS_ENABLED, value: "true"}
+            - name: ACKPROXY_ADMIN_LISTEN
+              value: ":9464"
+            - name: ACKPROXY_AUDIT_ACQUISITIONS
+              value: "false"
+            - name: ACKPROXY_AUDIT_EXTRA_SINK
+              value: "{\"cluster\":{\"bootstrap\":[\"audit-kafka:9093\"],\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/etc/ackproxy/stand-in\",\"username\":\"audit-writer\"},\"tls\":{}},\"create\":{\"partitions\":24},\"topic\":\"ackproxy.audit\",\"type\":\"kafka\"}"
+            - name: ACKPROXY_DRAIN_TIMEOUT
+              value: "10s"
+            - name: ACKPROXY_EXTRA_POLICY
+              value: "{\"name\":\"dlq\",\"builtin\":\"dlq\",\"config\":{\"cluster\":{\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/etc/ackproxy/stand-in\",\"username\":\"dlq\"}},\"create\":{},\"spool\":{\"max_bytes\":\"2GiB\"}}}"
+            - name: ACKPROXY_LISTEN_BOOTSTRAP
+              value: "127.0.0.1:19092"
+            - name: ACKPROXY_PROTOCOL_MAX_IN_FLIGHT
+              value: "64"
+            - name: ACKPROXY_STATE_DIR
+              value: "/var/lib/ackproxy"
+            - name: ACKPROXY_STATE_EPHEMERAL
+              value: "true"
+          resources: {"limits":{"memory":"512Mi"},"requests":{"cpu":"100m","memory":"128Mi"}}
+          volumeMounts:
+            - {name: state, mountPath: /var/lib/ackproxy}
+            - {name: stand-in, mountPath: /etc/ackproxy, readOnly: true}
+      volumes:
+        - {name: state, emptyDir: {}}
+        - name: stand-in
+          downwardAPI:
+            items: [{path: stand-in, fieldRef: {fieldPath: "metadata.annotations['ackproxy.io/stand-in']"}}]

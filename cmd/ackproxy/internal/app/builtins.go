@@ -18,7 +18,7 @@ import (
 
 // builtin describes a built-in policy.
 type builtin struct {
-	check    func(p *config.Policy, state string) error // returns *policy.ConfigError, joined; starts nothing
+	check    func(*config.Policy, *config.Config) error // returns *policy.ConfigError, joined; starts nothing
 	warn     func(p *config.Policy, c *config.Config) error
 	settings any // the type of its configuration, whose tags say where variables are replaced
 	decides  bool
@@ -64,7 +64,7 @@ func Builtins() map[string]config.Builtin {
 	return all
 }
 
-func checkAudit(p *config.Policy, _ string) error {
+func checkAudit(p *config.Policy, _ *config.Config) error {
 	_, err := audit.ReadConfig(p.Config)
 	return err
 }
@@ -79,7 +79,7 @@ func openAudit(d dependencies, name string, config []byte) (opened, error) {
 	return opened{observer: d.addLog("policies."+name, sinks)}, nil
 }
 
-func checkEndpoints(p *config.Policy, _ string) error {
+func checkEndpoints(p *config.Policy, _ *config.Config) error {
 	_, err := endpoints.New(p.Name, p.Config)
 	return err
 }
@@ -92,13 +92,17 @@ func openEndpoints(_ dependencies, name string, config []byte) (opened, error) {
 	return opened{maps: p}, nil
 }
 
-func checkDLQ(p *config.Policy, state string) error {
-	up := config.Defaults().Upstream // any will do: the real one has its own checks
+func checkDLQ(p *config.Policy, proxy *config.Config) error {
+	up := config.Defaults().Upstream // without the files of the real one, which has its own checks
+	if len(proxy.Upstream.Bootstrap) > 0 {
+		up.Bootstrap = proxy.Upstream.Bootstrap
+	}
+	up.TLS.Enabled = proxy.Upstream.TLS.Enabled
 	c, err := dlq.ParseWithUpstream(p.Config, up.Client())
 	if err != nil {
 		return err
 	}
-	return errors.Join(c.CheckState(state), c.CheckClients())
+	return errors.Join(c.CheckState(proxy.State.Dir), c.CheckClients())
 }
 
 // warnDLQ warns if dead letters could be lost or have no payload, and about a setting without effect.

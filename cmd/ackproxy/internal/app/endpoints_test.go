@@ -12,7 +12,7 @@ func TestEndpointsThatAreNotServed(t *testing.T) {
 		"nodes: {1: 127.0.0.1:19101}": false, "nodes: {1: 127.0.0.1:19102}": true,
 	} {
 		p := &config.Policy{Config: []byte("rules: [{" + rule + "}]")}
-		if err, warning := checkEndpoints(p, ""), warnEndpoints(p, new(config.Defaults())); err != nil || (warning != nil) != warns {
+		if err, warning := checkEndpoints(p, nil), warnEndpoints(p, new(config.Defaults())); err != nil || (warning != nil) != warns {
 			t.Errorf("%s: %v, %v", rule, err, warning)
 		}
 	}

@@ -76,7 +76,7 @@ func TestVariablesInPolicies(t *testing.T) {
 	}
 	c, r := load(t, "policies:\n- {name: a, builtin: b, config: &c {password: '${A}', user: '${A}'}}\n- {name: p, plugin: {path: /p}, config: *c}\n"+
 		"- {name: c, builtin: b, config: {user: '${B}'}}",
-		Sources{Environ: []string{"A=1"}, Builtins: map[string]Builtin{"b": {Settings: login{}, Check: func(*Policy, string) error { return nil }}}})
+		Sources{Environ: []string{"A=1"}, Builtins: map[string]Builtin{"b": {Settings: login{}, Check: func(*Policy, *Config) error { return nil }}}})
 	if got := fmt.Sprintf("%s %s", c.Policies[0].Config, c.Policies[1].Config); got != `{"password":"${A}","user":"1"} {"password":"${A}","user":"${A}"}` {
 		t.Error(got)
 	}

@@ -32,8 +32,8 @@ func lines(problems []Problem) []string {
 
 // builtins are similar to those of the program.
 var builtins = map[string]Builtin{
-	"chaos": {Decides: true, Check: func(*Policy, string) error { return nil }},
-	"audit": {Settings: audit.LogConfig{}, Check: func(p *Policy, _ string) error {
+	"chaos": {Decides: true, Check: func(*Policy, *Config) error { return nil }},
+	"audit": {Settings: audit.LogConfig{}, Check: func(p *Policy, _ *Config) error {
 		_, err := audit.ReadConfig(p.Config)
 		return err
 	}},
@@ -42,7 +42,7 @@ var builtins = map[string]Builtin{
 // The settings of a policy are passed on as JSON, whatever YAML syntax they use.
 func TestRaw(t *testing.T) {
 	c, r := load(t, "policies:\n  - name: p\n    builtin: any\n    config:\n      a: &x [kafka:9092, 0x10, 1.5, true, ~, 'yes']\n      1: *x\n      t: |\n        text\n",
-		Sources{Builtins: map[string]Builtin{"any": {Check: func(*Policy, string) error { return nil }}}})
+		Sources{Builtins: map[string]Builtin{"any": {Check: func(*Policy, *Config) error { return nil }}}})
 	want := `{"1":["kafka:9092",16,1.5,true,null,"yes"],"a":["kafka:9092",16,1.5,true,null,"yes"],"t":"text\n"}`
 	if len(r.Problems) > 0 || len(c.Policies) != 1 || string(c.Policies[0].Config) != want {
 		t.Errorf("%s\nwant %s\n%v", c.Policies, want, lines(r.Problems))

@@ -19,7 +19,7 @@ const mib = 1 << 20
 // fit loads a file in a container of so many MiB, and returns the settings of its dlq policies too.
 func fit(t *testing.T, text string, limit int64, environ ...string) (Config, []dlq.Config, string) {
 	t.Helper()
-	builtins := map[string]Builtin{"dlq": {Decides: true, Check: func(*Policy, string) error { return nil }}}
+	builtins := map[string]Builtin{"dlq": {Decides: true, Check: func(*Policy, *Config) error { return nil }}}
 	c, r := load(t, text, Sources{Memory: ContainerLimit(limit * mib), Builtins: builtins, Environ: environ})
 	if len(r.Problems) > 0 {
 		t.Fatal(lines(r.Problems))

@@ -21,9 +21,9 @@ import (
 
 // Builtin describes a built-in policy.
 type Builtin struct {
-	// Check returns the mistakes in the configuration of a policy, as joined *policy.ConfigError. state is the state
-	// directory, or empty. Check starts nothing.
-	Check func(p *Policy, state string) error
+	// Check returns the mistakes in the configuration of a policy, as joined *policy.ConfigError. The other settings
+	// may have mistakes too. Check starts nothing.
+	Check func(p *Policy, c *Config) error
 	// Warn returns warnings about how the policy fits the other settings, as joined *policy.ConfigError. It may be nil.
 	Warn func(p *Policy, c *Config) error
 	// Settings is a value of the struct that the policy reads. Its tags say where variables are replaced.
@@ -189,7 +189,7 @@ func (l *loader) checkBuiltin(i int, p Policy, add func(field, problem, hint str
 	if unread {
 		return
 	}
-	wrong := Mistakes(b.Check(&p, l.config.State.Dir))
+	wrong := Mistakes(b.Check(&p, l.config))
 	for _, err := range wrong {
 		add(configKey(err.Key), err.Problem, err.Hint)
 	}

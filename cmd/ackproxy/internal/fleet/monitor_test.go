@@ -46,7 +46,7 @@ func TestMonitor(t *testing.T) {
 
 func TestOnlyLocalUsersReadTheLog(t *testing.T) {
 	h := NewPage(nil, nil).Handler(false)
-	for path, want := range map[string]int{"/": 403, "/live": 403, "/events": 403, "/explain": 403, "/metrics": 200, "/livez": 200, "/readyz": 503} {
+	for path, want := range map[string]int{"/": 403, "/live": 403, "/events": 403, "/explain": 403, "/metrics": 200, "/livez": 200} {
 		w := httptest.NewRecorder()
 		if h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil)); w.Code != want {
 			t.Errorf("%s: %d, want %d", path, w.Code, want)

@@ -4,12 +4,14 @@ package fleet
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
@@ -17,6 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
 // pageBacklog is how many old records of each partition the page begins with.
@@ -101,8 +104,8 @@ func (p *Page) Handler(anywhere bool) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if p.monitor != nil && !p.monitor.summary().Connected {
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		if p.monitor != nil && !p.monitor.connected() && !p.awaitsFirstProxy(r.Context()) {
 			http.Error(w, "waiting for the audit topic", http.StatusServiceUnavailable)
 			return
 		}
@@ -110,4 +113,10 @@ func (p *Page) Handler(anywhere bool) http.Handler {
 	})
 	p.live.Routes(mux, anywhere)
 	return mux
+}
+
+// awaitsFirstProxy reports whether the brokers accept the page's login, and say that the topic does not exist yet.
+func (p *Page) awaitsFirstProxy(ctx context.Context) bool {
+	_, err := kafkaclient.Topic(ctx, p.topic.Client().Client, p.topic.Name)
+	return errors.Is(err, kerr.UnknownTopicOrPartition)
 }

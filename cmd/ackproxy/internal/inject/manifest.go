@@ -113,6 +113,9 @@ func (v *visitor) inject(template, owner object) error {
 	if err != nil {
 		return fmt.Errorf("%s%w", v.place(owner), err)
 	}
+	if p.label != "" && p.label != "true" && p.label != "false" {
+		warnings = append(warnings, `the label ackproxy.io/inject has no effect unless it is "true" or "false", in lower case`)
+	}
 	for _, w := range warnings {
 		v.Warnings = append(v.Warnings, v.place(owner)+w)
 	}

@@ -58,3 +58,19 @@ func TestLastDeliveryDiesWithItsProxy(t *testing.T) {
 	await("/metrics", "ackproxy_fleet_orphaned_records 1")
 	await(record, `"state":"unknown"`)
 }
+
+// The topic appears with the first proxy, so a page that reaches its brokers is ready without it.
+func TestReadyOnceBrokersAnswer(t *testing.T) {
+	gone := testkit.Broker(t)
+	addresses := map[int][]string{200: testkit.Broker(t).ListenAddrs(), 503: gone.ListenAddrs()}
+	gone.Close()
+	for want, seeds := range addresses {
+		topic, _ := kafkalog.Open("audit", []kgo.Opt{kgo.SeedBrokers(seeds...), kgo.RetryBackoffFn(func(int) time.Duration { return 0 })})
+		defer topic.Close()
+		w := httptest.NewRecorder()
+		fleet.NewPage(topic, func(string) {}).Handler(false).ServeHTTP(w, httptest.NewRequest("GET", "/readyz", nil))
+		if w.Code != want {
+			t.Errorf("%d, want %d: %s", w.Code, want, w.Body)
+		}
+	}
+}

@@ -23,3 +23,16 @@ func TestTimeoutOfDeadLetters(t *testing.T) {
 		}
 	}
 }
+
+// Dead letters can take their TLS from the upstream, but IAM needs it from somewhere.
+func TestIAMWithoutTLS(t *testing.T) {
+	for _, secure := range []bool{true, false} {
+		for _, bootstrap := range []string{"", `bootstrap: ["k:1"], `} {
+			file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [\"k:1\"], tls: {enabled: %t}}\n"+
+				"policies: [{name: dlq, builtin: dlq, config: {cluster: {%ssasl: {mechanism: OAUTHBEARER, aws_region: eu-west-1}}}}]\n", secure, bootstrap))
+			if r := clitest.InProcess(t, "validate", "-c", file); (r.Status == 0) != secure || strings.Contains(r.Out, "IAM needs TLS") == secure {
+				t.Errorf("TLS %t, %q: status %d\n%s", secure, bootstrap, r.Status, r.Out)
+			}
+		}
+	}
+}

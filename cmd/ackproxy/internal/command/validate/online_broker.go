@@ -15,6 +15,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
 // askedBroker is a connection without a login. A broker that requires SASL answers one ApiVersions and one
@@ -43,6 +44,18 @@ func (a asker) dial(ctx context.Context, address string) (askedBroker, error) {
 		return askedBroker{}, fmt.Errorf("TLS handshake failed: %s", certs.Explain(err))
 	}
 	return askedBroker{secured}, nil
+}
+
+// dialAny returns an error unless one broker of a list accepts a connection.
+func dialAny(ctx context.Context, list string) error {
+	addresses, _, err := (&kafkaclient.Cluster{Bootstrap: []string{list}}).Seeds()
+	for _, address := range addresses {
+		var b askedBroker
+		if b, err = (asker{timeout: 10 * time.Second}).dial(ctx, address); err == nil {
+			return b.Close()
+		}
+	}
+	return err
 }
 
 // ends returns when the certificate of the broker expires; nil without TLS.

@@ -23,14 +23,16 @@ type validation struct {
 	Warnings     []config.Problem `json:"warnings"`
 	Certificates []ownCertificate `json:"certificates,omitempty"`
 	Online       []brokerReport   `json:"online,omitempty"`
-	Policies     []policyReport   `json:"policies,omitempty"` // only policies with their own clusters
-	Sinks        []sinkReport     `json:"sinks,omitempty"`    // only Kafka sinks
+	Policies     []policyReport   `json:"policies,omitempty"`    // only policies with their own clusters
+	Sinks        []sinkReport     `json:"sinks,omitempty"`       // only Kafka sinks
+	Unreachable  []string         `json:"unreachable,omitempty"` // of --dial
 }
 
 // New returns the command.
 func New() *cobra.Command {
 	var format cli.OutputFormat
 	var online bool
+	var dial []string
 	cmd := &cobra.Command{
 		Use:   "validate",
 		Short: "Check the configuration",
@@ -48,7 +50,7 @@ because ackproxy has no Kafka user of its own.
 
 Exit status:
   0  all is well
-  1  the configuration is right, but --online found a problem
+  1  the configuration is right, but --online or --dial found a problem
   2  the configuration is wrong`,
 		Example: `  ackproxy validate -c ackproxy.yaml
   ackproxy validate -c ackproxy.yaml --online -o json`,
@@ -56,6 +58,7 @@ Exit status:
 	}
 	file := cli.AddConfigFlag(cmd)
 	cmd.Flags().BoolVar(&online, "online", false, "also ask the brokers")
+	cmd.Flags().StringArrayVar(&dial, "dial", nil, "also check that one of these `BROKERS` accepts a connection, without TLS or a login; can be repeated")
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		s, err := cli.Sources(cmd, *file, app.Builtins())
@@ -92,6 +95,12 @@ Exit status:
 			v.Policies = askPolicies(cmd.Context(), c)
 			for _, p := range v.Policies {
 				v.OK = v.OK && len(p.Problems) == 0
+			}
+		}
+		for _, brokers := range dial {
+			if err := dialAny(cmd.Context(), brokers); err != nil {
+				v.OK = false
+				v.Unreachable = append(v.Unreachable, fmt.Sprintf("%s: not reachable: %v", brokers, err))
 			}
 		}
 		return v.print(cmd, format, cmp.Or(*file, "defaults and environment"))
@@ -133,6 +142,9 @@ func (v validation) print(cmd *cobra.Command, format cli.OutputFormat, what stri
 		}
 		for _, s := range v.Sinks {
 			s.print(out)
+		}
+		for _, line := range v.Unreachable {
+			fmt.Fprintln(out, line)
 		}
 	}
 	switch {
