@@ -90,7 +90,7 @@ audit:
   extra_sink: ""                  # one more sink, for ACKPROXY_AUDIT_EXTRA_SINK: kafka:TOPIC, or an entry of sinks on one line
   acquisitions: true              # also log each delivery of records (share.acquire)
   delivery_limit: 5               # assumed for a group if neither the brokers nor delivery_limits give its limit
-  delivery_limits: {}             # by group, as in {billing: 8}; a dlq policy reads the limits from the brokers instead
+  delivery_limits: {}             # by group, as in {billing: 8}; the built-in dlq reads the limits from the brokers instead
   instance: ""                    # name of this proxy in the log; "" is the name of the host or pod
   journal:                        # in state.dir: docs/reference/audit-storage.md
     max_bytes: 32MiB              # a quarter for intents, the rest for lines that wait for a sink

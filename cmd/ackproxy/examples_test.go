@@ -28,6 +28,7 @@ import (
 // answersNo has the examples that may end with status 1 here, each with the reason that it must print. The cluster of
 // the test has no records, and its consumer does nothing.
 var answersNo = map[string]*regexp.Regexp{
+	"plugins serve":       regexp.MustCompile("This binary is a plugin"),
 	"ackproxy explain":    regexp.MustCompile(`nothing is known|no match among|the log has no delivery`),
 	"ackproxy chaos test": regexp.MustCompile(`consumer`),
 }

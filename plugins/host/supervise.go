@@ -31,7 +31,7 @@ type state struct {
 func (p *Plugin) supervise(first chan<- error) {
 	runtime.LockOSThread() // never unlocked, so that the thread ends with this goroutine
 	defer close(p.stopped)
-	defer p.outcomes.drop()
+	defer p.dropOutcomes()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() { // ends with supervise at the latest
@@ -183,5 +183,13 @@ func (p *Plugin) down() error {
 func (p *Plugin) warnUnknown(id uint64) {
 	if n := p.counts.unknown.Load(); n%1000 == 1 {
 		p.log.Warn().Uint64("id", id).Uint64("so_far", n).Msg("the plugin answered an unknown request")
+	}
+}
+
+// dropOutcomes empties the queue at the end. It logs what the plugin has missed, because the metrics end too.
+func (p *Plugin) dropOutcomes() {
+	p.outcomes.drop()
+	if n := p.outcomes.dropped.Load(); n > 0 {
+		p.log.Warn().Uint64("outcomes", n).Msg("the plugin has ended without having observed all outcomes")
 	}
 }

@@ -68,10 +68,14 @@ func spanText(low, high, most int64) string {
 	return fmt.Sprintf("%d..%d", low, high)
 }
 
-// shielded returns a warning for each rule whose targets are all protected.
-func (s *Scenario) shielded(proxy Protect) (warnings []string) {
+// idleRules returns a warning for each rule that can hit nothing.
+func (s *Scenario) idleRules(proxy Protect) (warnings []string) {
 	for i := range s.Rules {
 		r := &s.Rules[i]
+		if slices.Equal(r.Match.API, []API{ShareGroupHeartbeat}) && r.Match.Topic != nil { // from Narrow
+			warnings = append(warnings, fmt.Sprintf("the rule %s hits nothing, because a heartbeat has no topic", r.Name))
+			continue
+		}
 		for _, kind := range []struct {
 			name               string
 			targets, protected []pattern.Pattern

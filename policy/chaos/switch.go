@@ -34,7 +34,7 @@ type Status struct {
 	LeftMs int64         `json:"left_ms,omitempty"`
 	Ended  string        `json:"ended,omitempty"` // why the last scenario has ended
 	Rules  []Count       `json:"rules,omitempty"`
-	// Warnings names the rules that cannot strike, because their targets are protected.
+	// Warnings names the rules that cannot strike, for example because their targets are protected.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -79,7 +79,7 @@ func (s *Switch) Arm(name string, scenario *Scenario, t Terms) error {
 		return err
 	}
 	s.policy, s.leave, s.until, s.over = p, leave, s.clock().Add(t.For), make(chan struct{})
-	s.last = Status{Armed: true, Name: name, DryRun: t.DryRun, Warnings: scenario.shielded(s.Protect)}
+	s.last = Status{Armed: true, Name: name, DryRun: t.DryRun, Warnings: scenario.idleRules(s.Protect)}
 	s.hits = nil
 	for i := range scenario.Rules {
 		s.hits = append(s.hits, scenario.Rules[i].hits())

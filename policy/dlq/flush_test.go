@@ -3,7 +3,6 @@ package dlq
 import (
 	"encoding/json"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -38,14 +37,13 @@ func TestEphemeralSpool(t *testing.T) {
 	}
 
 	up()
-	r.ahead.Add(int64(time.Second))
 	start()
 	r.policy.Flush(t.Context())
 	r.policy.Close()
-	if len(reports) != 2 {
+	if len(reports) != 1 {
 		t.Fatalf("%d reports after the restart", len(reports))
 	}
-	if l := <-reports; l.Lost || l.Spooled {
+	if l := <-reports; l.Lost || l.Spooled || l.First != 0 || l.Last != 1 || l.Payload != "full" {
 		t.Errorf("%+v", l)
 	}
 }

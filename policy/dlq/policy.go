@@ -54,7 +54,6 @@ type Policy struct {
 	deps    Deps
 	metrics *metrics
 	tasks   *tasks.Group
-	started time.Time
 
 	senders map[string]*produce.Sender // by name of the cluster; "" is the policy's own cluster
 	source  *source.Source             // nil: not configured
@@ -108,7 +107,6 @@ func New(ctx context.Context, name string, config []byte, deps Deps) (*Policy, e
 // open creates the parts of the policy. The order matters, because later parts use earlier ones.
 func (p *Policy) open() (err error) {
 	c := &p.config
-	p.started = p.deps.Now()
 	p.metrics, p.notices, p.recent = newMetrics(p), notices.NewLimiter(p.deps.Notify, p.deps.Now), newRecentLetters()
 	p.markers, _ = lru.New[marker, struct{}](markersKept) // fails only for sizes below 1
 	p.archived = &workQueue[archivedRun]{tasks: p.tasks, handle: p.loseAll}
@@ -152,7 +150,7 @@ func (p *Policy) open() (err error) {
 		p.outbox = outbox.Open(outbox.Config{
 			Dir: SpoolDir(p.deps.StateDir, p.name), Limits: spool.Options{MaxBytes: c.SpoolBytes, MaxAge: c.SpoolAge, Now: p.deps.Now},
 			Senders: p.senders, Bootstrap: bootstrap, MaxRecord: c.MaxRecord, Memory: memory.New(c.beside()), Tasks: p.tasks,
-			Notify: p.deps.Notify, Notices: p.notices, Delivered: p.deliveredFromSpool, Lost: p.lostFromSpool,
+			Notify: p.deps.Notify, Notices: p.notices, Delivered: p.deliveredFromSpool, Report: p.leftSpool,
 			DrainedTotal: p.metrics.drained, DamagedTotal: p.metrics.damaged, LostTotal: p.metrics.spoolLost,
 		})
 		if p.deps.Ephemeral {

@@ -1,8 +1,6 @@
 package dlq
 
 import (
-	"time"
-
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -48,16 +46,15 @@ func (p *Policy) report(it *item, l *letter.Letter) {
 func (p *Policy) deliveredFromSpool(r *letter.Record, stripped bool) {
 	p.checkTopic(r)
 	p.stored(r)
-	i, _ := letter.Read(r.Headers)
-	reportedLost := p.deps.Ephemeral && i.Time.Before(p.started.Truncate(time.Millisecond)) // by the previous process
-	if stripped || reportedLost {
+	if stripped {
+		i, _ := letter.Read(r.Headers)
 		p.report(&item{offset: i.Offset, fate: produced, topic: r.Topic, missing: i.Missing},
 			&letter.Letter{Group: i.Group, Member: i.Member, Topic: i.Topic, TopicID: i.TopicID, Partition: i.Partition, DeliveryCount: i.DeliveryCount})
 	}
 }
 
-// lostFromSpool tells the program about lost dead letters.
-func (p *Policy) lostFromSpool(r policy.DeadLetterReport) {
+// leftSpool tells the program about dead letters that have reached their topic, or are lost.
+func (p *Policy) leftSpool(r policy.DeadLetterReport) {
 	if p.deps.DeadLettered != nil {
 		r.Policy = p.name
 		p.deps.DeadLettered(r)

@@ -47,7 +47,9 @@ func (r *outageRig) restart() {
 	p, err := New(r.t.Context(), "dlq", config, Deps{StateDir: r.state, Notify: r.notices.add, DeadLettered: func(report policy.DeadLetterReport) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.reports = append(r.reports, report)
+		if report.Lost {
+			r.reports = append(r.reports, report)
+		}
 	}})
 	r.check(err)
 	r.policy = p

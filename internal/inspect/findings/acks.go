@@ -37,6 +37,9 @@ func (a *Analyzer) acknowledge(e *story.Event) {
 	if m == nil {
 		return
 	}
+	if e.At().UnixMicro() >= a.since && slices.ContainsFunc(e.Policy, func(p event.Action) bool { return p.Action == "failed" }) {
+		p.topic.undecided += int64(e.Ack.Records)
+	}
 	var current *batch // is tidied when the line goes on to another one
 	use := func(b *batch) {
 		if current != nil && current != b {

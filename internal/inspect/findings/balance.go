@@ -61,6 +61,9 @@ type account struct {
 
 	lost, givenUp ranges.Set
 	balance       Balance
+	maybeGivenUp  int64 // records that wait, unless the unknown delivery limit is lower than assumed
+	spooled       int64 // dead letters that are not known to have reached their topic
+	bareLetters   int64 // dead letters without their payload
 	lateLetters   int64 // dead letters of records that a member has accepted late
 	passedWaiting int64 // records that were given back and passed over, and have not come again
 }
@@ -368,10 +371,20 @@ func (v *view) classify(c *account, r ranges.Run[history]) (class *int64, last i
 	case open && state == inFlight:
 		return &b.InFlight, last
 	case open && state != inDoubt && !v.passed(c, latest):
+		limitKnown := c.topic.limitKnown || v.configOf(c.topic).Number(sharelag.DeliveryLimit) > 0
+		if count := int(latest.Value.count); !limitKnown && count > 1 && count == c.topic.group.highestCount {
+			c.maybeGivenUp += latest.Size()
+		}
 		return &b.Waiting, last
 	case letter.Value.kept():
 		if r.Value.acceptedLate && r.Value.settled == 0 {
 			c.lateLetters += latest.Size()
+		}
+		switch letter.Value {
+		case letterSpooled:
+			c.spooled += latest.Size()
+		case letterWithoutPayload:
+			c.bareLetters += latest.Size()
 		}
 		return &b.DeadLetter, last
 	case letter.Value != noLetter:

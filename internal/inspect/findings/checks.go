@@ -122,12 +122,18 @@ func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {
 		}
 	}
 	var byKind [holeOutsideLog + 1]int64
-	var passed, forgotten int64
+	var passed, forgotten, maybeGivenUp, spooled, bare, earlier int64
 	for _, c := range accounts {
 		for _, h := range c.holes {
 			byKind[h.kind] += h.last - h.first + 1
 		}
 		passed += c.passedWaiting
+		maybeGivenUp += c.maybeGivenUp
+		spooled += c.spooled
+		bare += c.bareLetters
+		if c.lowest > 0 && c.broker.HasLag() {
+			earlier += max(c.lowest-1-c.broker.Log.Start, 0)
+		}
 		if c.lowest > 0 {
 			forgotten += max(min(c.floor(), c.top())-c.lowest+1, 0)
 		}
@@ -138,6 +144,14 @@ func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {
 	explain(passed, "were given back and have not come again in these logs. Give the logs of all proxies, and --upstream with DescribeConfigs on the group for its delivery limit")
 	explain(forgotten, "are beyond what the analysis keeps in memory. Choose a group, a topic or a shorter time")
 	explain(unexplained, "have no known end, because an answer or a line is missing")
+	if maybeGivenUp > 0 {
+		reasons = append(reasons, fmt.Sprintf("%s wait only if the group's delivery limit is above %d. It takes --upstream, with DescribeConfigs on the group, to tell.",
+			Number(maybeGivenUp), t.group.highestCount))
+	}
+	if spooled > 0 {
+		reasons = append(reasons, fmt.Sprintf("%s went to a proxy's disk, and no line says that it has passed them on. It loses them with that disk. Its log says why they wait.",
+			count(spooled, "dead letter")))
+	}
 	switch {
 	case reasons != nil:
 		return notChecked("%s", strings.Join(reasons, " "))
@@ -146,7 +160,13 @@ func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {
 	case row.Balance.Lost > 0: // before the period, so that it is in no finding
 		return notChecked("They were lost before the period. An earlier --since shows why.")
 	}
-	return ok("")
+	if bare > 0 {
+		reasons = append(reasons, fmt.Sprintf("The payload is missing in %s.", count(bare, "dead letter")))
+	}
+	if earlier > 0 {
+		reasons = append(reasons, fmt.Sprintf("That leaves out the %s before the first delivery in this period.", count(earlier, "offset")))
+	}
+	return ok("%s", strings.Join(reasons, " "))
 }
 
 func (v *view) succeeds(t *topic, row *Topic, w *work) answer {

@@ -65,6 +65,43 @@ func (f flow) log(skip func(second int64) bool) *Log {
 	return l
 }
 
+// A dead letter is safe only in its topic.
+func TestSpooledLettersAreNotAccountedFor(t *testing.T) {
+	t.Parallel()
+	l := new(Log)
+	a := l.Member("pod-a")
+	d := a.Deliver(0, 0, 9, 1)
+	d.Ack(1, "reject", Accepted, strings.Replace(d.Letters(), "produced", "spooled", 1))
+	a.Deliver(2, 10, 99, 1).Ack(3, "accept")
+	a.Line("share.dead_letter", 30, d.Part(0, 5).Letters())
+	checkAnswers(t, read(t, New(Options{}), l.Lines()).Snapshot(Outside{}), "not_checked not_checked not_checked", "4 dead letters went to a proxy's disk")
+
+	a.Line("share.dead_letter", 31, Letters(6, 9, "too large"))
+	checkAnswers(t, read(t, New(Options{}), l.Lines()).Snapshot(Outside{}), "ok not_checked not_checked", "The payload is missing in 4 dead letters.")
+}
+
+// Without the brokers, nobody knows whether a record comes again after its second delivery. The limit may be 2.
+func TestWaitingDependsOnTheDeliveryLimit(t *testing.T) {
+	t.Parallel()
+	l := new(Log)
+	a := l.Member("pod-a")
+	a.Deliver(0, 0, 9, 1).Ack(1, "release")
+	a.Deliver(2, 0, 9, 2).Ack(3, "release")
+	r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+	if row := r.Topics[0]; row.Checks[Accounted] != NotChecked || !strings.Contains(row.Reasons[Accounted], "10 wait only if") {
+		t.Errorf("%+v", row)
+	}
+}
+
+func TestFailedPolicyIsNoted(t *testing.T) {
+	t.Parallel()
+	l := new(Log)
+	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "accept", Accepted, `"policy":[{"name":"validate","action":"failed"}]`)
+	if r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{}); !strings.Contains(fmt.Sprint(r.Notes), "failed to decide about 10 acknowledgements") {
+		t.Error(r.Notes)
+	}
+}
+
 func TestKeepsUp(t *testing.T) {
 	t.Parallel()
 	window := sharelag.Config{sharelag.Window: "2000"}

@@ -150,9 +150,10 @@ const (
 	letterSpooled
 	letterLost // from the spool
 	letterProduced
+	letterWithoutPayload // produced, with headers only
 )
 
-func (l letter) kept() bool { return l == letterSpooled || l == letterProduced }
+func (l letter) kept() bool { return l == letterSpooled || l >= letterProduced }
 
 func letterOf(l *event.DeadLetters) letter {
 	switch {
@@ -162,6 +163,8 @@ func letterOf(l *event.DeadLetters) letter {
 		return letterSpooled
 	case l.State == event.LetterLost:
 		return letterLost
+	case l.LacksPayload():
+		return letterWithoutPayload
 	}
 	return letterProduced
 }

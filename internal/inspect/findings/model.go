@@ -34,6 +34,7 @@ type topic struct {
 	blind      bool // it has acknowledgements from a log without deliveries
 	limitKnown bool // a line has the delivery limit from the brokers
 	refusal    refusal
+	undecided  int64 // acknowledgements about which a policy has failed to decide
 }
 
 func (t *topic) title() string { return cmp.Or(t.name, t.id) }

@@ -38,7 +38,7 @@ func (a *Analyzer) addOutcome(kind outcomeKind, m *member, d *part, first, last,
 		return
 	}
 	if kind == rejection && !a.options.KeepRecords {
-		if letters := d.partition.letters.At(first, last); letters.Value == letterProduced && letters.Last == last {
+		if letters := d.partition.letters.At(first, last); letters.Value >= letterProduced && letters.Last == last {
 			return
 		}
 	}

@@ -137,6 +137,10 @@ func (v *view) notes() []string {
 	notes := []string{}
 	for _, t := range v.topics() {
 		notes = append(notes, v.skipped(t)...)
+		if t.undecided > 0 {
+			notes = append(notes, fmt.Sprintf("A policy has failed to decide about %s of %s in group %s, so its on_failure applied. The proxy's log says which policy, and why.",
+				count(t.undecided, "acknowledgement"), name(t.title()), name(t.group.name)))
+		}
 		var late int64
 		for _, c := range v.accounts[t] {
 			late += c.lateLetters

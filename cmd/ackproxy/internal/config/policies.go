@@ -159,6 +159,10 @@ func (l *loader) checkPolicies() {
 				add(settings.Join("plugin", m.Field), m.Err.Error(), "")
 			}
 		}
+		if p.Origin() == "" && slices.ContainsFunc(l.config.Policies[:i], func(before Policy) bool { return before.Origin() == "dlq" }) {
+			path := policyPath(i, "name")
+			l.warn(l.around(path), path, "a Reject that this policy makes gets no dead letter, because dlq comes before it", "put dlq last")
+		}
 		if p.OnFailure == OnFailureForward && p.Origin() == "dlq" {
 			path := policyPath(i, "on_failure")
 			l.warn(l.around(path), path, "while the policy is down or late, Rejects pass without a dead letter, and their records are lost", "remove the key")
@@ -228,10 +232,10 @@ func Mistakes(err error) (all []*policy.ConfigError) {
 	return []*policy.ConfigError{one}
 }
 
-// tryPlugins starts each plugin for a moment.
+// tryPlugins starts each plugin that is not our own for a moment.
 func (l *loader) tryPlugins(try func(*Config, Policy) error) {
 	for i, p := range l.config.Policies {
-		if p.Builtin != "" {
+		if p.Implementation() != "" { // a stock plugin would write to the files of a running proxy
 			continue
 		}
 		if err := try(l.config, p); err != nil {

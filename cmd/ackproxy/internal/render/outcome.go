@@ -89,6 +89,8 @@ func nextCount(d *story.Delivery) string {
 // aboutLetter says whether the record has a dead letter, where that matters.
 func aboutLetter(s *story.Story) string {
 	switch {
+	case s.State == story.DeadLettered && s.Letter != nil && s.Letter.State == event.LetterSpooled:
+		return " A dead letter" + withoutPayload(s.Letter) + " went to the proxy's disk. No line says that it has reached its topic."
 	case s.State == story.DeadLettered:
 		return " ackproxy has kept a dead letter" + withoutPayload(s.Letter) + "."
 	case s.Letter != nil && s.Letter.State == event.LetterLost:
@@ -100,7 +102,7 @@ func aboutLetter(s *story.Story) string {
 	case slices.ContainsFunc(s.Last.Steps, func(step story.Step) bool { return step.Event.DeadLettersUnnamed() }):
 		return " Some records of the request have a dead letter, but this log does not say which."
 	case s.State == story.Archived && s.Last.State == story.Lapsed:
-		return " The log shows no dead letter. The policy dlq writes one for such records if it has infer: true."
+		return " The log shows no dead letter. The policy dlq writes one for such records if it has infer: true, and is no plugin."
 	}
 	return " The log shows no dead letter."
 }

@@ -168,6 +168,7 @@ func (d *drainer) remove(entries []spool.Entry, outcomes []outcome) (int, error)
 	defer cancel()
 	n := 0
 	var err error
+	var arrived []any
 	for n < len(entries) {
 		o := outcomes[n]
 		if o.result == Refused {
@@ -177,7 +178,13 @@ func (d *drainer) remove(entries []spool.Entry, outcomes []outcome) (int, error)
 			break
 		}
 		d.DrainedTotal.WithLabelValues(o.result).Inc()
+		if label := labelOf(spool.Bytes(entries[n].Data)); label != nil && o.result == Delivered {
+			arrived = append(arrived, label)
+		}
 		n++
+	}
+	for _, r := range joinLabels(arrived) { // without this, no reader of the audit log knows that they are safe
+		d.Report(r)
 	}
 	return n, errors.Join(err, d.queue.Done(entries[:n]))
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // letterLabel names the record of a dead letter in the spool. It stays in memory, so that the audit log can name the
-// record if the letter is lost.
+// record if the letter is lost from the disk.
 type letterLabel struct {
 	report unique.Handle[policy.DeadLetterReport] // without offsets, so that many labels share it
 	offset int64
@@ -31,8 +31,12 @@ func labelOf(entry io.WriterTo) any {
 	if !ok {
 		return nil
 	}
+	payload := letter.Full
+	if info.Missing != "" {
+		payload = letter.Unavailable
+	}
 	report := policy.DeadLetterReport{
-		DeadLetter:  policy.DeadLetter{TopicID: info.TopicID, Partition: info.Partition, Topic: record.Topic, Spooled: true},
+		DeadLetter:  policy.DeadLetter{TopicID: info.TopicID, Partition: info.Partition, Topic: record.Topic, Payload: string(payload), PayloadReason: info.Missing},
 		Group:       info.Group,
 		Member:      info.Member,
 		SourceTopic: info.Topic,
@@ -43,7 +47,7 @@ func labelOf(entry io.WriterTo) any {
 // reportLoss counts and logs dead letters that are gone from the spool, and names their records to the audit log.
 func (s *Outbox) reportLoss(loss spool.Loss) {
 	s.LostTotal.Add(float64(loss.Entries))
-	reports := lossReports(loss.Labels)
+	reports := joinLabels(loss.Labels)
 	text := fmt.Sprintf("dead letters are lost from the spool: %d in %s: %v. Their Rejects have reached the broker", loss.Entries, loss.File, loss.Cause)
 	if len(reports) > 0 {
 		first := reports[0]
@@ -51,12 +55,14 @@ func (s *Outbox) reportLoss(loss spool.Loss) {
 	}
 	s.Notify(text)
 	for _, r := range reports {
-		s.Lost(r)
+		r.Spooled, r.Lost = true, true
+		r.Payload, r.PayloadReason = "", ""
+		s.Report(r)
 	}
 }
 
 // ReportRemaining names the dead letters of a spool that is about to be deleted. If only the container restarts, and
-// they reach their topic after all, Config.Delivered can correct that.
+// they reach their topic after all, a later report corrects that.
 func (s *Outbox) ReportRemaining() {
 	if s.Spool() == nil {
 		return
@@ -78,8 +84,8 @@ func (s *Outbox) ReportRemaining() {
 
 var errEphemeral = errors.New("ackproxy stops, and the directory is deleted with the pod")
 
-// lossReports joins labels with consecutive offsets.
-func lossReports(labels []any) (reports []policy.DeadLetterReport) {
+// joinLabels joins labels with consecutive offsets.
+func joinLabels(labels []any) (reports []policy.DeadLetterReport) {
 	var previous letterLabel
 	for _, value := range labels {
 		label := value.(letterLabel)
@@ -89,7 +95,6 @@ func lossReports(labels []any) (reports []policy.DeadLetterReport) {
 			r := label.report.Value()
 			r.First = label.offset
 			r.Last = label.offset
-			r.Lost = true
 			reports = append(reports, r)
 		}
 		previous = label

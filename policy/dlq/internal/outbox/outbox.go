@@ -50,7 +50,7 @@ type Config struct {
 	Notify    func(string)
 	Notices   *notices.Limiter
 	Delivered func(r *letter.Record, stripped bool) // a dead letter has reached its topic, perhaps without its payload
-	Lost      func(policy.DeadLetterReport)         // dead letters are gone from the spool
+	Report    func(policy.DeadLetterReport)         // dead letters have left the spool as they were, or are lost from it
 
 	DrainedTotal *prometheus.CounterVec // by result
 	DamagedTotal prometheus.Counter

@@ -82,6 +82,10 @@ func useError(in *app.ArmRequest, code string) error {
 		if len(m.All) > 0 {
 			continue
 		}
+		if len(in.Topics) > 0 && slices.Contains(s.Rules[0].Match.API, chaos.ShareGroupHeartbeat) {
+			problem = "share consumers get it with a heartbeat, which has no topic (write --group without --topic)"
+			continue
+		}
 		in.Narrow(s, m)
 		if len(m.All) == 0 {
 			in.Name = "error " + strings.ToUpper(code)

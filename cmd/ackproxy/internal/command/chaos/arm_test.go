@@ -24,6 +24,8 @@ func TestArmSaysWhatItHits(t *testing.T) {
 		{"--error share_session_not_found --group canary", 0, "SHARE_SESSION_NOT_FOUND for ", ""},
 		{"--error NOT_ENOUGH_REPLICAS --topic invoices", 0, "NOT_ENOUGH_REPLICAS for Produce, topic invoices\n", ""},
 		{"--error 6 --group payments-eu", 0, "group payments-eu", "warning: the rule error hits nothing, because the group payments-eu is protected"},
+		{"--error NOT_COORDINATOR --group canary --topic orders", 2, "", "a heartbeat, which has no topic"},
+		{"rolling-upgrade --group canary --topic orders", 0, "group canary, topic orders", "hits nothing, because a heartbeat has no topic"},
 		{"--error 6", 2, "", "add --group or --topic"},
 		{"--error NOT_LEADER --group canary", 2, "", `Kafka has no error "NOT_LEADER"`},
 		{"--error 0 --group canary", 2, "", "cannot fake success"},

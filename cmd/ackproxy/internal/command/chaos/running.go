@@ -61,6 +61,11 @@ Exit status:
 		if (code == "") == (len(args) == 0) {
 			return cli.Misused("write a scenario, or --error with a code, but not both")
 		}
+		for _, names := range [][]string{in.Groups, in.Topics} {
+			for i := range names {
+				names[i] = strings.TrimSpace(names[i])
+			}
+		}
 		d, err := settings.ParseDuration(lasts)
 		if err != nil {
 			return cli.Misused("--for: %w", err)

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 )
 
@@ -63,7 +62,6 @@ Exit status:
 		if err != nil {
 			return err
 		}
-		warnOfRealSettings(cmd, trials)
 		ok := true
 		for _, t := range trials {
 			r := t.run(cmd.Context(), cmd.ErrOrStderr())
@@ -103,24 +101,6 @@ func (f *checkFlags) policy() (config.Policy, error) {
 		return p, cli.Misused("--sha256 is missing: write what sha256sum %s prints", f.path)
 	}
 	return p, nil
-}
-
-// warnOfRealSettings names the plugins that no sandbox can hold, before any starts. A person gets time to stop the command.
-func warnOfRealSettings(cmd *cobra.Command, trials []trial) {
-	var names []string
-	for _, t := range trials {
-		if t.policy.Origin() == "" {
-			names = append(names, term.Visible(t.policy.Name))
-		}
-	}
-	if len(names) == 0 {
-		return
-	}
-	cmd.PrintErrf("warning: %s will get invented records, with the real settings: whatever a plugin writes or calls is real\n", strings.Join(names, ", "))
-	if term.IsTerminal(cmd.ErrOrStderr()) {
-		cmd.PrintErrln("The check begins in 3 s. Ctrl-C stops it.")
-		time.Sleep(3 * time.Second)
-	}
 }
 
 // trials returns the plugins to test.

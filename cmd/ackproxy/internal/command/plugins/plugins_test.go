@@ -83,7 +83,7 @@ func TestPluginsCheck(t *testing.T) {
 	}
 	r = clitest.InProcess(t, "plugins", "check", "--path", path, "--sha256", sum, "--arg", clitest.PluginArg, "--rounds", "1")
 	if r.Status != 0 || !strings.Contains(r.Out, "as gives: decides, maps endpoints, observes, wants records; budget 20000 ms") ||
-		!strings.HasSuffix(r.Out, "  ok: it gave 6 valid decisions in time, took all 6 outcomes, named addresses for 2 brokers, did not crash\n") {
+		!strings.HasSuffix(r.Out, "  ok: it gave 6 valid decisions in time, one at a time, took all 6 outcomes, named addresses for 2 brokers, did not crash\n") {
 		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
 	}
 }

@@ -105,7 +105,7 @@ func (r *trialReport) checked() string {
 	}
 	var did []string
 	if r.Decides {
-		did = append(did, fmt.Sprintf("gave %d valid decisions in time", requests))
+		did = append(did, fmt.Sprintf("gave %d valid decisions in time, one at a time", requests))
 	}
 	if r.Observes {
 		did = append(did, fmt.Sprintf("took all %d outcomes", r.Observed))

@@ -38,6 +38,9 @@ policies:
 	if r.Status != 0 || strings.Count(r.Out, "  ok: ") != 3 || !strings.Contains(r.Out, "dead letters: 3 produced") || strings.Contains(r.Err, "warning") {
 		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
 	}
+	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 0 {
+		t.Errorf("validate: status %d\n%s%s", r.Status, r.Out, r.Err)
+	}
 	if written, err := os.ReadDir(dir); err != nil || len(written) > 0 || requests.Load() > 0 {
 		t.Errorf("production has the files %v and got %d requests: %v", written, requests.Load(), err)
 	}
@@ -71,10 +74,12 @@ func TestStockDLQIsSafeByDefault(t *testing.T) {
 	}
 }
 
-func TestValidateWarnsOfUnsafeStockDLQ(t *testing.T) {
-	file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%q]}\nstate: {dir: %q}\npolicies: [{name: letters, plugin: {stock: dlq}, on_failure: forward}]",
-		clitest.Cluster(t), t.TempDir()))
-	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 0 || !strings.Contains(r.Out+r.Err, "Rejects pass without a dead letter") {
+func TestValidateWarnsOfRejectsWithoutLetters(t *testing.T) {
+	path, sum := clitest.PluginFile(t)
+	file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%q]}\nstate: {dir: %q}\npolicies:\n", clitest.Cluster(t), t.TempDir())+
+		"  - {name: letters, plugin: {stock: dlq}, on_failure: forward}\n"+clitest.PolicyLine("later", path, sum, ""))
+	r := clitest.InProcess(t, "validate", "-c", file)
+	if r.Status != 0 || !strings.Contains(r.Err, "Rejects pass without a dead letter") || !strings.Contains(r.Err, "put dlq last") {
 		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
 	}
 }

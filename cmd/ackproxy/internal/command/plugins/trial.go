@@ -70,6 +70,10 @@ func (t *trial) run(ctx context.Context, printed io.Writer) (r *trialReport) {
 		return r
 	}
 	r.declared(t.plugin)
+	r.BudgetMs = cmp.Or(milliseconds(t.policy.Timeout), r.BudgetMs)
+	if t.policy.Origin() == "" {
+		warnOfRealSettings(printed, r.Name)
+	}
 
 	for _, s := range samples {
 		if !t.try(ctx, s) {
@@ -90,6 +94,15 @@ func (t *trial) run(ctx context.Context, printed io.Writer) (r *trialReport) {
 	cancel() // the members are gone, so there is nothing to drain
 	_ = proxy.Stop(now)
 	return r
+}
+
+// warnOfRealSettings is for a plugin that no sandbox can hold. A person gets time to stop the command.
+func warnOfRealSettings(w io.Writer, name string) {
+	fmt.Fprintf(w, "warning: %s will get invented records, with the real settings: whatever a plugin writes or calls is real\n", term.Visible(name))
+	if term.IsTerminal(w) {
+		fmt.Fprintln(w, "The check begins in 3 s. Ctrl-C stops it.")
+		time.Sleep(3 * time.Second)
+	}
 }
 
 // lateCrash is how long the check waits for a crash in work that a plugin does in the background.
