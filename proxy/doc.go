@@ -3,10 +3,11 @@
 //
 // Rules that always hold:
 //
-//   - Bytes leave as they came, unless that message was changed on purpose. The proxy adds one kind of request to a
-//     client's connection, Metadata for missing names of topics. The client never gets its answer.
+//   - Bytes leave as they came, unless that message was changed on purpose. The proxy sends two requests of its own on a
+//     client's connection: Metadata for missing names of topics, and, during a drain, a ShareAcknowledge with the
+//     acknowledgements of a fetch. The client never gets their answers as such.
 //   - Responses leave in request order. Each one is checked against its correlation id.
-//   - A broker's own address never reaches a client.
+//   - No answer by which clients find brokers has a broker's own address, unless sasl_v0 is relay.
 //   - When one side closes, the other side learns of it at once. The exception is a broker that speaks TLS: it would
 //     drop its answers, so it learns of the end after the last answer.
 //

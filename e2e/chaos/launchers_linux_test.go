@@ -158,7 +158,8 @@ func TestWrappers(t *testing.T) {
 		"buffering filter":     {"consumer-crash", `"$0" | grep record`, "", ""},
 		"in the background":    {"poison-record", `"$0" -work 1s &`, "", stopped + ": exit status 0. Its command has left"},
 		"restarting wrapper":   {twoKills, `trap exit TERM; while :; do "$0"; done`, "", ""},
-		"worker in a pipe": {twoKills + fewRecords, `"$0" | while read key; do sleep 0.1; echo $key; done`, "",
+		// The worker waits for the end of its input, so that it has work left at each kill, however late that comes.
+		"worker in a pipe": {twoKills + fewRecords, `"$0" | (while read key; do keys="$keys $key"; done; sleep 0.2; printf '%s\n' $keys)`, "",
 			"not checked: no record is lost: sh reads the consumer's output"},
 	} {
 		t.Run(name, func(t *testing.T) {

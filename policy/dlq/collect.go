@@ -106,7 +106,8 @@ func (c *Config) runs(p *policy.Partition, g groups.Settings) []run {
 	return runs
 }
 
-// lettered reports whether a dead letter already exists, because an earlier request that needed one was forwarded.
+// lettered reports whether an earlier request that needed a dead letter was forwarded. So the letter exists, unless
+// on_failure or the breaker has let that request pass without one, which was counted then.
 // Brokers refuse requests for many reasons, and without this check each repetition would produce another dead letter.
 func lettered(a policy.Acquisition, limit int) bool {
 	return a.Forwarded == policy.Reject || a.Forwarded == policy.Release && int(a.DeliveryCount) >= limit

@@ -5,7 +5,7 @@
 // [Policy.Decide] has the steps for one request.
 //
 // The budget is the configured one, or a quarter of the shortest remaining lock if that is less. The whole decision
-// takes at most half of that lock. The reason: the records that the client accepts in the same request, and everything
+// takes at most half of that lock, or 50 ms if that is more. The reason: the records that the client accepts in the same request, and everything
 // that it sends later, wait as well. The lock is ignored if the record would be lost without its dead letter (see
 // times).
 //

@@ -83,7 +83,7 @@ func TestSpooledLettersAreNotAccountedFor(t *testing.T) {
 // Without the brokers, nobody knows whether a record comes again after its second delivery. The limit may be 2.
 func TestWaitingDependsOnTheDeliveryLimit(t *testing.T) {
 	t.Parallel()
-	l := new(Log)
+	l := &Log{LimitSource: "assumed"}
 	a := l.Member("pod-a")
 	a.Deliver(0, 0, 9, 1).Ack(1, "release")
 	a.Deliver(2, 0, 9, 2).Ack(3, "release")

@@ -29,6 +29,8 @@ func (a *Answer) addresses(frame []byte, body int) ([]byte, error) {
 		a.findCoordinator(m)
 	case *kmsg.DescribeClusterResponse:
 		a.describeCluster(m)
+	default: // passing it on would send clients past the proxy
+		return nil, fmt.Errorf("%w: the addresses of API %d have no edit", ErrBad, a.Key)
 	}
 	return sized(m.AppendTo(append(make([]byte, 0, len(frame)+64), frame[:body]...))), nil
 }
