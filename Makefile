@@ -116,8 +116,8 @@ k8s-playground: ## run the cluster of k8s-pods until Ctrl-C, to try the manual b
 logins: ## log in with Kerberos, and with Amazon MSK's IAM until the first tokens have expired (17 minutes)
 	go test -tags logins -count 1 -timeout 40m -v ./e2e/logins
 
-docs: ## update the generated pages in docs/reference, the schema and alerts of the charts, and the version everywhere
-	go test ./cmd/ackproxy -run 'Test(Commands|Configuration|Metrics|Chaos)Page|TestChartFiles|TestOneVersion' -update
+docs: ## update the generated pages in docs, config.example.yaml, the schema and alerts of the charts, and the version everywhere
+	go test ./cmd/ackproxy -run 'Test(Commands|Configuration|Example|Metrics|Chaos|Scenarios|Audit)Page|TestChartFiles|TestOneVersion' -update
 
 bench: ## compare ackproxy with other proxies (12 minutes); BENCH has other arguments for go run ./bench
 	-go run ./bench install

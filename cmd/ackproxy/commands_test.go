@@ -1,25 +1,22 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
-	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 )
 
 const commandsIntro = `# Commands
 
-Every command, its flags and its exit statuses. This page is generated from the program: run ` + "`make docs`" + ` to update it.
+Every command and its flags. This page is generated from the program: run ` + "`make docs`" + ` to update it.
 
 All commands follow the same rules:
 
-- ` + "`-h`" + ` shows the help, with examples.
+- ` + "`-h`" + ` shows the full help of a command, with examples, details and its exit statuses.
 - Results go to standard output, everything else to standard error.
 - ` + "`-o json`" + ` prints one JSON object a line, for scripts.
 - Exit status 0 means yes or done, 1 means no or failed, and 2 means that the command line or the configuration is wrong.
@@ -31,55 +28,81 @@ func TestCommandsPage(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(commandsIntro)
 	root := newRootCmd()
+	var commands []*cobra.Command
 	for _, g := range root.Groups() {
-		fmt.Fprintf(&b, "\n%s\n\n| command | what it does |\n|---|---|\n", g.Title)
+		var links []string
 		for _, c := range root.Commands() {
-			if c.GroupID != g.ID {
-				continue
+			if c.GroupID == g.ID {
+				links = append(links, fmt.Sprintf("[`%s`](#ackproxy-%[1]s)", c.Name()))
+				commands = append(commands, c)
+				commands = append(commands, c.Commands()...)
 			}
-			for _, c := range append([]*cobra.Command{c}, c.Commands()...) {
-				anchor := strings.ReplaceAll(c.CommandPath(), " ", "-")
-				fmt.Fprintf(&b, "| [`%s`](#%s) | %s |\n", c.CommandPath(), anchor, c.Short)
+		}
+		fmt.Fprintf(&b, "\n%s %s\n", g.Title, strings.Join(links, ", "))
+	}
+
+	// A flag is common if several commands have it with the same default and meaning.
+	uses := map[flagRow]int{}
+	var common []flagRow
+	for _, c := range commands {
+		for _, row := range flagRows(c) {
+			uses[row]++
+			sameName := func(other flagRow) bool { return other.name == row.name }
+			if uses[row] == 2 && !slices.ContainsFunc(common, sameName) {
+				common = append(common, row)
 			}
 		}
 	}
-	for _, g := range root.Groups() {
-		for _, c := range root.Commands() {
-			if c.GroupID == g.ID {
-				writeCommand(t, &b, c)
-			}
-		}
+	b.WriteString("\n## Common flags\n\nEach command names those that it takes.\n" + flagTable(common))
+	for _, c := range commands {
+		writeCommand(t, &b, c, common)
 	}
 	compareDocument(t, "../../docs/reference/commands.md", b.String())
 }
 
-func writeCommand(t *testing.T, b *strings.Builder, c *cobra.Command) {
+func writeCommand(t *testing.T, b *strings.Builder, c *cobra.Command, common []flagRow) {
 	t.Helper()
-	about := cmp.Or(c.Long, c.Short+".")
-	if !c.HasSubCommands() && c.Name() != "version" && c.Name() != "help" && !strings.Contains(about, "\nExit status:\n") {
+	fmt.Fprintf(b, "\n## %s\n\n%s.", c.CommandPath(), c.Short)
+	if c.HasSubCommands() {
+		b.WriteString("\n")
+		return
+	}
+	if c.Name() != "version" && c.Name() != "help" && !strings.Contains(c.Long, "\nExit status:\n") {
 		t.Errorf("%s: the help names no exit statuses", c.CommandPath())
 	}
-	about, environment, _ := strings.Cut(about, "\n\n"+cli.EnvironmentTitle+"\n")
-	first, rest, _ := strings.Cut(about, "\n\n")
-	fmt.Fprintf(b, "\n## %s\n\n%s\n\n```sh\n%s\n```\n", c.CommandPath(), markdown(first), strings.ReplaceAll(strings.TrimPrefix(c.Example, "  "), "\n  ", "\n"))
-	if rest != "" {
-		fmt.Fprintf(b, "\n%s\n", markdown(rest))
+	fmt.Fprintf(b, " Usage: `%s`\n", c.UseLine())
+	var own []flagRow
+	var names []string
+	for _, row := range flagRows(c) {
+		if slices.Contains(common, row) {
+			names = append(names, "`--"+row.name+"`")
+		} else {
+			own = append(own, row)
+		}
 	}
-	if !c.HasSubCommands() {
-		fmt.Fprintf(b, "\nUsage: `%s`\n", c.UseLine())
-		writeFlags(b, c.LocalFlags())
+	if len(names) > 0 {
+		fmt.Fprintf(b, "\n[Common flags](#common-flags): %s\n", strings.Join(names, ", "))
 	}
-	if environment != "" {
-		fmt.Fprintf(b, "\n%s\n\n%s\n", cli.EnvironmentTitle, markdown(strings.TrimRight(environment, "\n")))
-	}
-	for _, sub := range c.Commands() {
-		writeCommand(t, b, sub)
-	}
+	b.WriteString(flagTable(own))
 }
 
-func writeFlags(b *strings.Builder, flags *pflag.FlagSet) {
-	var rows strings.Builder
-	flags.VisitAll(func(f *pflag.Flag) {
+// flagRow is the name of a flag and its row in a table.
+type flagRow struct{ name, text string }
+
+func flagTable(rows []flagRow) string {
+	if len(rows) == 0 {
+		return ""
+	}
+	table := "\n| flag | what it does |\n|---|---|\n"
+	for _, row := range rows {
+		table += row.text
+	}
+	return table
+}
+
+func flagRows(c *cobra.Command) []flagRow {
+	var rows []flagRow
+	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		if f.Name == "help" {
 			return
 		}
@@ -88,54 +111,13 @@ func writeFlags(b *strings.Builder, flags *pflag.FlagSet) {
 		if f.Shorthand != "" {
 			name = "-" + f.Shorthand + ", " + name
 		}
-		standard := ""
-		if i := strings.LastIndex(usage, " (default "); i >= 0 {
-			usage, standard = usage[:i], strings.TrimSuffix(usage[i+len(" (default "):], ")")
-		} else if f.DefValue != "" && f.DefValue != "0" && f.DefValue != "0s" && f.DefValue != "false" && f.DefValue != "[]" {
-			standard = f.DefValue
+		unset := slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue)
+		if !unset && !strings.Contains(usage, " (default ") {
+			usage += " (default " + f.DefValue + ")"
 		}
 		cell := strings.NewReplacer("|", `\|`, "*", `\*`)
-		fmt.Fprintf(&rows, "| `%s` | %s | %s |\n", strings.ReplaceAll(name, "|", `\|`), cell.Replace(standard), cell.Replace(usage))
+		text := fmt.Sprintf("| `%s` | %s |\n", strings.ReplaceAll(name, "|", `\|`), cell.Replace(usage))
+		rows = append(rows, flagRow{f.Name, text})
 	})
-	if rows.Len() > 0 {
-		b.WriteString("\n| flag | default | what it does |\n|---|---|---|\n" + rows.String())
-	}
-}
-
-// code matches parts of a help text that the page shows as code: flags, placeholders, file names, labels and settings.
-var code = regexp.MustCompile(`(^|[\s(])(--?[a-z][\w-]*(?:=\w+| [A-Z]+\b| \w+=\w+| json| kafka:TOPIC| \d[\d-]*[a-z]?\b)?|TZ=UTC|\{\w+\}|[A-Z]+_[A-Z_]+|ackproxy\.io/[\w-]+(?:: "\w+")?|[a-z]+\.[a-z_.]*[a-z](?:=\w+)?)`)
-
-// quoted matches a command or a setting in quotes.
-var quoted = regexp.MustCompile(`"((?:ackproxy|chaos|dlq|everything)[ :][^"]*)"`)
-
-// markdown converts a help text to Markdown. Indented lines become code blocks.
-func markdown(text string) string {
-	var b strings.Builder
-	inBlock := false
-	for line := range strings.SplitSeq(text, "\n") {
-		if block := strings.HasPrefix(line, "  "); block != inBlock {
-			if block {
-				b.WriteString("\n```text\n")
-			} else {
-				b.WriteString("```\n")
-			}
-			inBlock = block
-		}
-		if inBlock {
-			b.WriteString(strings.TrimRight(line[2:], " ") + "\n")
-			continue
-		}
-		for i, part := range strings.Split(quoted.ReplaceAllString(line, "`$1`"), "`") {
-			if i%2 == 0 {
-				b.WriteString(code.ReplaceAllString(part, "$1`$2`"))
-			} else {
-				b.WriteString("`" + part + "`")
-			}
-		}
-		b.WriteByte('\n')
-	}
-	if inBlock {
-		b.WriteString("```\n")
-	}
-	return strings.ReplaceAll(strings.TrimSpace(b.String()), "\n\n\n", "\n\n")
+	return rows
 }

@@ -27,7 +27,7 @@ Every setting, with its default. This page is generated from the program: run ` 
 - In a key, ` + "`[]`" + ` stands for each entry of a list, and ` + "`NAME`" + ` for a name that you choose.
 - Durations have the units ms, s, m, h and d, as in ` + "`1m30s`" + `. Sizes are numbers of bytes, or have the units KiB, MiB and GiB.
 - Most settings can also be environment variables: ` + "`listen.bootstrap` is `ACKPROXY_LISTEN_BOOTSTRAP`" + `.
-  [` + "`ackproxy run -h`" + `](commands.md#ackproxy-run) lists them all.
+  ` + "`ackproxy run -h`" + ` lists them all.
 `
 
 // sharedSection is a section that occurs in several places. The page prints its keys once, and links there.
@@ -136,4 +136,20 @@ func compareDocument(t *testing.T, page, want string) {
 	if string(text) != want {
 		t.Errorf("%s is out of date: run make docs", page)
 	}
+}
+
+// compareBlock does the same for the generated part of a page that is otherwise written by hand.
+func compareBlock(t *testing.T, page, want string) {
+	t.Helper()
+	const begin, end = "<!-- make docs -->\n", "<!-- end -->\n"
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, rest, found := strings.Cut(string(text), begin)
+	_, after, ended := strings.Cut(rest, end)
+	if !found || !ended {
+		t.Fatalf("%s has no %q that ends with %q", page, begin, end)
+	}
+	compareDocument(t, page, before+begin+want+end+after)
 }

@@ -1,5 +1,5 @@
 // Package event is the stored format of the audit log: its types, its names and its parser. It uses only the standard
-// library. docs/reference/audit.md describes the lines.
+// library. "make docs" copies the comment at the end of each field into docs/reference/audit.md.
 package event
 
 import (
@@ -13,23 +13,23 @@ import (
 // Event is a parsed line of the log. It has the members that tools need to compare and search. Absent and null members
 // are zero values, or nil for pointers.
 type Event struct {
-	V      int    `json:"v"`
-	Type   string `json:"type"`
-	ID     string `json:"id"`
+	V      int    `json:"v"`    // the version of the format
+	Type   string `json:"type"` // the type of the event
+	ID     string `json:"id"`   // the id of the event; its lines share it
 	Stream struct {
-		ID          string `json:"id"`
-		Seq         uint64 `json:"seq"`
-		Part, Parts int
+		ID          string `json:"id"`  // names the run of the proxy that wrote the line
+		Seq         uint64 `json:"seq"` // numbers the lines of that run
+		Part, Parts int    // set if an event needs several lines
 	} `json:"stream"`
 	Time struct {
-		Request time.Time  `json:"request"`
-		Reply   *time.Time `json:"reply"`
-		LostAt  *time.Time `json:"lost_at"`
-		Event   *time.Time `json:"event"` // for events without a request
-		TookMs  *float64   `json:"took_ms"`
+		Request time.Time  `json:"request"` // when ackproxy read the request
+		Reply   *time.Time `json:"reply"`   // when it saw the answer
+		LostAt  *time.Time `json:"lost_at"` // when it stopped waiting for the answer
+		Event   *time.Time `json:"event"`   // the time of an event without a request
+		TookMs  *float64   `json:"took_ms"` // from the request to the answer
 	} `json:"time"`
 	Proxy struct {
-		Instance, Version, Listener string
+		Instance, Version, Listener string // the proxy's name and release, and the listener that the client used
 	} `json:"proxy"`
 	Actor     Actor    `json:"actor"`
 	Target    Target   `json:"target"`
@@ -37,100 +37,99 @@ type Event struct {
 	Ack       Ack      `json:"ack"`
 	Lease     Lease    `json:"lease"`
 	Verdict   Verdict  `json:"verdict"`
-	Policy    []Action `json:"policy"`
+	Policy    []Action `json:"policy"` // what policies did
 	Control   *Control `json:"control"`
-	Note      string   `json:"note"`
-	Anomalies []string `json:"anomalies"`
+	Note      string   `json:"note"`      // a remark in words
+	Anomalies []string `json:"anomalies"` // what looks wrong
 
 	// DeadLetters names the records of the partition that have dead letters. It is nil if no policy has named any in the
 	// whole request, and in logs from before the field existed. Use DeadLetter to read both kinds of log.
-	DeadLetters []DeadLetters `json:"dead_letters"`
-	// RecoveredFrom is the stream of a killed process, if the next process wrote this line for it.
-	RecoveredFrom string `json:"recovered_from"`
+	DeadLetters   []DeadLetters `json:"dead_letters"`   // the records that have dead letters
+	RecoveredFrom string        `json:"recovered_from"` // the killed run for which this run wrote the line
 }
 
 // Actor says who acknowledged.
 type Actor struct {
-	Principal       string `json:"principal"`
-	PrincipalSource string `json:"principal_source"`
-	PrincipalClaim  string `json:"principal_claim"` // the claim of an OAuth token that has the name
-	VerifiedBy      string `json:"verified_by"`
-	Address         string `json:"address"`
-	AddressSource   string `json:"address_source"`
+	Principal       string `json:"principal"`        // the verified user, or "null"; a SASL login wins over a certificate
+	PrincipalSource string `json:"principal_source"` // "sasl:MECHANISM", "mtls" or "delegation_token"
+	PrincipalClaim  string `json:"principal_claim"`  // the claim of an OAuth token that has the name
+	VerifiedBy      string `json:"verified_by"`      // "broker" for SASL, "proxy" for a client certificate
+	Address         string `json:"address"`          // the client's address
+	AddressSource   string `json:"address_source"`   // "socket", or "proxy_protocol" if a load balancer named it
 	Claimed         struct {
 		ClientID *string `json:"client_id"`
 		Software string  `json:"software"`
-	} `json:"claimed"`
-	MemberID string `json:"member_id"`
+	} `json:"claimed"` // what the client says about itself, unverified
+	MemberID string `json:"member_id"` // the member of the share group
 }
 
 // Target says what an event is about.
 type Target struct {
-	BrokerID      *int32 `json:"broker_id"`
-	Upstream      string `json:"upstream"`
-	Group         string `json:"group"`
-	Topic         string `json:"topic"`
-	TopicID       string `json:"topic_id"`
-	TopicNameFrom string `json:"topic_name_from"`
-	Partition     int32  `json:"partition"`
+	BrokerID      *int32 `json:"broker_id"`       // the broker's id
+	Upstream      string `json:"upstream"`        // the broker's address
+	Group         string `json:"group"`           // the share group
+	Topic         string `json:"topic"`           // "null" if ackproxy does not know the name
+	TopicID       string `json:"topic_id"`        // the topic's id
+	TopicNameFrom string `json:"topic_name_from"` // "metadata-cache" or "unknown"
+	Partition     int32  `json:"partition"`       // the partition
 }
 
 // Request describes the request that caused an event.
 type Request struct {
-	API           string `json:"api"`
-	Carrier       string `json:"carrier"`
-	APIKey        int16  `json:"api_key"`
-	APIVersion    int16  `json:"api_version"`
-	CorrelationID int32  `json:"correlation_id"`
-	Connection    string `json:"connection"`
-	SessionEpoch  *int32 `json:"session_epoch"`
-	ClosesSession bool   `json:"closes_session"`
-	RenewAck      bool   `json:"renew_ack"`
-	Decode        string `json:"decode"`
+	API           string `json:"api"`            // the name of the Kafka request
+	Carrier       string `json:"carrier"`        // "share_fetch", "share_acknowledge" or "txn_share_acknowledge"
+	APIKey        int16  `json:"api_key"`        // the number of the API
+	APIVersion    int16  `json:"api_version"`    // its version
+	CorrelationID int32  `json:"correlation_id"` // identifies the request on its connection
+	Connection    string `json:"connection"`     // identifies the connection
+	SessionEpoch  *int32 `json:"session_epoch"`  // the epoch of the share session
+	ClosesSession bool   `json:"closes_session"` // whether the request closes that session
+	RenewAck      bool   `json:"renew_ack"`      // whether the request renews locks
+	Decode        string `json:"decode"`         // "exact"; "tolerated" if it is malformed but brokers accept it; else "anomalous"
 	Problem       *struct {
 		Reason string `json:"reason"`
 		At     int    `json:"at"`
 		Field  string `json:"field"`
-	} `json:"problem"`
-	FrameBytes  int    `json:"frame_bytes"`
-	FrameSHA256 string `json:"frame_sha256"`
+	} `json:"problem"` // what is malformed
+	FrameBytes  int    `json:"frame_bytes"`  // the size of the request
+	FrameSHA256 string `json:"frame_sha256"` // its hash, if it is summarised or cannot be decoded
 }
 
 // Ack says what was asked, and what of it was forwarded to the broker.
 type Ack struct {
-	Mode          string    `json:"mode"`
-	Asked         []Range   `json:"asked"`
-	Forwarded     Forwarded `json:"forwarded"`
-	Records       Offset    `json:"records"`
-	LockTimeoutMs int32     `json:"lock_timeout_ms"`
+	Mode          string    `json:"mode"`            // always "not_observable"
+	Asked         []Range   `json:"asked"`           // the client's ranges: "accept", "release", "reject", "renew", "gap" (no record) or "other(n)"
+	Forwarded     Forwarded `json:"forwarded"`       // what the broker got: "same", "[]", or the ranges as policies left them
+	Records       Offset    `json:"records"`         // the number of offsets
+	LockTimeoutMs int32     `json:"lock_timeout_ms"` // how long the broker locks records
 
-	Delivery        []Delivery `json:"delivery"` // the known deliveries of these records
-	DeliveryOmitted int        `json:"delivery_omitted"`
+	Delivery        []Delivery `json:"delivery"`         // up to four known deliveries of these records
+	DeliveryOmitted int        `json:"delivery_omitted"` // counts the others
 	Limit
 
-	Partitions  int               `json:"partitions"` // this and all fields below are set in share.summary only
-	First, Last Offset            // lowest and highest offset
-	ByType      map[string]Offset `json:"records_by_type"`
-	Malformed   int               `json:"malformed"` // number of malformed batches
+	Partitions  int               `json:"partitions"` // in "share.summary": the number of partitions
+	First, Last Offset            // in "share.summary": the lowest and highest offset
+	ByType      map[string]Offset `json:"records_by_type"` // in "share.summary": offsets by type
+	Malformed   int               `json:"malformed"`       // in "share.summary": malformed batches
 }
 
 // Lease describes the leases in share.acquire, share.lease_lapsed and share.presumed_archived.
 type Lease struct {
-	Connection    string     `json:"connection"`
-	Ranges        []Delivery `json:"ranges"`
-	Records       Offset     `json:"records"`
-	Markers       []Offset   `json:"markers"`         // in share.acquire: offsets that are known to be transaction markers
-	LockTimeoutMs int64      `json:"lock_timeout_ms"` // in share.acquire only; the fields below are in the others only
-	Reason        string     `json:"reason"`
-	Confidence    string     `json:"confidence"`
-	AssumedLimit  int        `json:"assumed_limit"` // in share.presumed_archived only
+	Connection    string     `json:"connection"`      // the connection that delivered the records
+	Ranges        []Delivery `json:"ranges"`          // the deliveries
+	Records       Offset     `json:"records"`         // the number of offsets
+	Markers       []Offset   `json:"markers"`         // in "share.acquire": offsets that are known to be transaction markers
+	LockTimeoutMs int64      `json:"lock_timeout_ms"` // in "share.acquire": how long the broker locks the records, or "null"
+	Reason        string     `json:"reason"`          // why the lease ended
+	Confidence    string     `json:"confidence"`      // "inferred", or "confirmed" by a redelivery
+	AssumedLimit  int        `json:"assumed_limit"`   // in "share.presumed_archived": the delivery limit, whatever its source
 	Limit
 }
 
 // Limit is the delivery limit of the group, as the proxy knew it. Lines about first deliveries do not have it.
 type Limit struct {
-	DeliveryLimit int    `json:"delivery_limit"`
-	LimitSource   string `json:"limit_source"` // LimitFromBroker, LimitConfigured or LimitAssumed
+	DeliveryLimit int    `json:"delivery_limit"` // the group's limit, from the second delivery on
+	LimitSource   string `json:"limit_source"`   // "broker", "configured" or "assumed"
 }
 
 // Delivery is a range of offsets (both ends included) that were delivered together. In a share.acquire, only the fields
@@ -208,13 +207,13 @@ type Range struct {
 // Verdict is the broker's answer. If the acknowledgement was not forwarded (state not_sent), it is what the client was
 // told.
 type Verdict struct {
-	State        string  `json:"state"`
-	Scope        string  `json:"scope"`
-	AnsweredBy   string  `json:"answered_by"`
-	ErrorCode    *int16  `json:"error_code"`
-	ErrorName    string  `json:"error_name"`
-	ErrorMessage *string `json:"error_message"`
-	Reason       string  `json:"reason"` // why there is no error code
+	State        string  `json:"state"`         // the broker's answer: "accepted" (no error, also for a Reject), "refused", "unknown" or "not_sent"
+	Scope        string  `json:"scope"`         // "partition", or "request" if the broker refused all of it
+	AnsweredBy   string  `json:"answered_by"`   // "broker", "proxy", or "null" without an answer
+	ErrorCode    *int16  `json:"error_code"`    // the broker's error, or what the client got if nothing was sent
+	ErrorName    string  `json:"error_name"`    // its name
+	ErrorMessage *string `json:"error_message"` // its text
+	Reason       string  `json:"reason"`        // why the answer is not known
 }
 
 // MayBeApplied reports whether the broker may have applied the acknowledgement. That is so if the broker accepted it,
@@ -233,24 +232,24 @@ func (v *Verdict) MayBeApplied() bool {
 
 // Control is the "control" object of an audit.control event. The fields after Lines are set in gap events only.
 type Control struct {
-	Kind            string            `json:"kind"`
-	Previous        []Previous        `json:"previous"` // in a start event: one for each file
-	Reason          string            `json:"reason"`
-	Sink            string            `json:"sink"`
-	Connection      string            `json:"connection"`
-	Outcomes        uint64            `json:"outcomes"` // in a missed event: requests that did not reach the log
-	Scenario        string            `json:"scenario"` // this and the next two fields are for chaos_armed
-	DryRun          bool              `json:"dry_run"`
-	ForMs           int64             `json:"for_ms"`
-	Lines           uint64            `json:"lines"` // in a skipped event: lines that a follower of the log missed
-	Lost            map[string]uint64 `json:"lost"`
-	FirstSeq        uint64            `json:"first_seq"`
-	LastSeq         uint64            `json:"last_seq"`
-	From            time.Time         `json:"from"`
-	To              time.Time         `json:"to"`
-	Groups          []string          `json:"groups"`
-	GroupsTruncated bool              `json:"groups_truncated"`
-	Detail          string            `json:"detail"` // what was wrong with Sink
+	Kind            string            `json:"kind"`             // what the line reports
+	Previous        []Previous        `json:"previous"`         // in "start": how the earlier log of each sink ended
+	Reason          string            `json:"reason"`           // the cause, as of a "gap"
+	Sink            string            `json:"sink"`             // the sink that lacks the lines
+	Connection      string            `json:"connection"`       // in "coverage": the connection that could not be read
+	Outcomes        uint64            `json:"outcomes"`         // in "missed": requests that did not reach the log
+	Scenario        string            `json:"scenario"`         // in "chaos_armed": the scenario
+	DryRun          bool              `json:"dry_run"`          // in "chaos_armed": whether it is a dry run
+	ForMs           int64             `json:"for_ms"`           // in "chaos_armed": for how long
+	Lines           uint64            `json:"lines"`            // in "skipped": lines that a slow reader missed
+	Lost            map[string]uint64 `json:"lost"`             // in "gap": lost events by type
+	FirstSeq        uint64            `json:"first_seq"`        // the number of the first lost line
+	LastSeq         uint64            `json:"last_seq"`         // that of the last
+	From            time.Time         `json:"from"`             // the time of the first lost event
+	To              time.Time         `json:"to"`               // that of the last
+	Groups          []string          `json:"groups"`           // up to 16 groups that have lost events
+	GroupsTruncated bool              `json:"groups_truncated"` // whether there are more
+	Detail          string            `json:"detail"`           // what was wrong with the sink
 }
 
 // Offset is an offset or a count. In JSON it is a number or a string of digits.

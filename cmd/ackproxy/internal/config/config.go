@@ -98,7 +98,7 @@ type Plugin struct {
 	SHA256    string       `yaml:"sha256" help:"SHA-256 of the program, as sha256sum prints it"`
 	Args      []string     `yaml:"args" help:"arguments for the program"`
 	Files     []PluginFile `yaml:"files" help:"other files with code, such as the script for an interpreter"`
-	Env       []string     `yaml:"env" help:"names of environment variables to pass to the program; it gets no others"`
+	Env       []string     `yaml:"env" help:"names of environment variables to pass to the program; it also gets PATH, LANG, LC_ALL, TZ and TMPDIR"`
 	SocketDir string       `yaml:"socket_dir" expand:"path" help:"absolute path for sockets; by default the directory for temporary files, or else the working directory"`
 }
 
