@@ -5,6 +5,7 @@ package chaos
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,7 +17,6 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testenv"
-	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
 const (
@@ -133,17 +133,19 @@ func TestPlantedBugs(t *testing.T) {
 
 func writeTable(t *testing.T, table []*row) {
 	const page, begin, end = "../../docs/reference/chaos-test.md", "<!-- make chaos-bugs -->\n", "<!-- end -->\n"
-	text := "| bug | right in | " + strings.Join(chaos.Presets(), " | ") + " |\n|---|---|" + strings.Repeat("---|", len(chaos.Presets())) + "\n"
+	text := "| bug | right in | scenarios that are not ok |\n|---|---|---|\n"
 	for _, row := range table {
-		cells := map[string]string{}
+		scenarios := map[string][]string{}
 		for _, r := range row.results {
-			cells[r.Scenario] = cell(r)
+			if !r.OK {
+				scenarios[cell(r)] = append(scenarios[cell(r)], r.Scenario)
+			}
 		}
-		text += fmt.Sprintf("| %s | %d of %d seeds of %s |", row.name, row.right.Load(), *runs, row.scenario)
-		for _, name := range chaos.Presets() {
-			text += " " + cmp.Or(cells[name], "-") + " |"
+		var found []string
+		for _, outcome := range slices.Sorted(maps.Keys(scenarios)) {
+			found = append(found, outcome+": "+strings.Join(scenarios[outcome], ", "))
 		}
-		text += "\n"
+		text += fmt.Sprintf("| %s | %d of %d seeds of %s | %s |\n", row.name, row.right.Load(), *runs, row.scenario, cmp.Or(strings.Join(found, "; "), "none"))
 	}
 	t.Log("\n" + text)
 	before, rest, _ := strings.Cut(string(must(os.ReadFile(page))), begin)
@@ -154,9 +156,6 @@ func writeTable(t *testing.T, table []*row) {
 }
 
 func cell(r result) string {
-	if r.OK {
-		return "ok"
-	}
 	for _, c := range [][2]string{{stopped, "stopped"}, {dropped, "dropped"}, {lost, "lost"}, {duplicates, "twice"}, {slow, "slow"}} {
 		if r.has(c[0]) {
 			return "**" + c[1] + "**"

@@ -1,5 +1,5 @@
 // Package findings says what is wrong with share groups, from their audit log. It serves "ackproxy report", the live
-// page and the metrics of "ackproxy live". docs/reference/report.md has the rules.
+// page and the metrics of "ackproxy live". docs/reference/report.md says what each finding means.
 //
 // An Analyzer reads each line once, and keeps three things:
 //

@@ -6,6 +6,8 @@
 // the period needs (scope.go), and finds the reason for each one that is absent (holes.go).
 //
 // A problem is a loss or an edit that the evidence shows. A doubt is what the evidence leaves open.
+// The settings of a topic are no evidence, because they may have been different. So a partition that has expired to
+// empty can have held any line.
 package verify
 
 import (
