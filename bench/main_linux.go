@@ -1,5 +1,5 @@
-// Command bench compares ackproxy with other proxies, on one machine and in one run. docs/performance.md explains the
-// results.
+// Command bench compares ackproxy with other proxies, on one machine and in one run. README.md has the method, and
+// docs/performance.md the results.
 //
 //	go run ./bench headline   the default configuration, about 12 minutes
 //	go run ./bench            chosen contenders and loads
