@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/goccy/go-yaml"
+
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
 	"github.com/ackproxy/ackproxy/internal/testenv"
@@ -153,18 +155,8 @@ func otherErrorsTable() string {
 // TestChaosPage compares the reference of scenarios with the program. It has every setting and every error.
 func TestChaosPage(t *testing.T) {
 	t.Parallel()
-	const page, begin, end = "../../docs/reference/chaos.md", "<!-- make docs -->\n", "<!-- end -->\n"
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, found := strings.Cut(string(text), begin)
-	_, after, ended := strings.Cut(rest, end)
-	if !found || !ended {
-		t.Fatalf("%s has no %q that ends with %q", page, begin, end)
-	}
 	var b strings.Builder
-	b.WriteString(before + begin + settingsTable(t, chaos.Scenario{}) + "\n## Errors\n\n" +
+	b.WriteString(settingsTable(t, chaos.Scenario{}) + "\n## Errors\n\n" +
 		"The table shows the phases in which you can use each error. `top_level_error` fails a whole request.\n\n" +
 		"| error | `error` | `top_level_error` | `top_level_error` of a heartbeat |\n|---|---|---|---|\n")
 	places := map[bool]map[string][]string{false: {}, true: {}}
@@ -192,14 +184,20 @@ func TestChaosPage(t *testing.T) {
 	for _, n := range names {
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", n, strings.Join(places[false][n], ", "), strings.Join(places[true][n], ", "), beats[n])
 	}
-	compareDocument(t, page, b.String()+otherErrorsTable()+end+after)
-	guide, err := os.ReadFile("../../docs/chaos.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	compareBlock(t, "../../docs/reference/chaos.md", b.String()+otherErrorsTable())
+}
+
+// TestScenariosPage compares the list of scenarios in the guide with the built-in ones.
+func TestScenariosPage(t *testing.T) {
+	t.Parallel()
+	table := "| scenario | what happens |\n|---|---|\n"
 	for _, name := range chaos.Presets() {
-		if !strings.Contains(string(guide), "| `"+name+"` |") {
-			t.Errorf("docs/chaos.md does not have the scenario %s", name)
+		text, _ := chaos.Preset(name)
+		var scenario struct{ About string }
+		if err := yaml.Unmarshal(text, &scenario); err != nil || scenario.About == "" {
+			t.Fatalf("%s does not say what it is about: %v", name, err)
 		}
+		table += fmt.Sprintf("| `%s` | %s |\n", name, scenario.About)
 	}
+	compareBlock(t, "../../docs/chaos.md", table)
 }
