@@ -16,6 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -110,6 +111,11 @@ func attackFlood(t *testing.T, r *attackRig) {
 		t.Fatal(err)
 	}
 	c.Close()
+	// A stop waits only a few seconds for lines, and leaves the rest in the journal. The junk takes longer on a busy machine.
+	testkit.Eventually(t, "the summaries of the junk", func() bool {
+		log, _ := os.ReadFile(r.Audit)
+		return bytes.Count(log, []byte(`"share.summary"`)) >= rejected
+	})
 	if got := r.offsets(r.audited(t, honest), "accept"); len(got) != len(accepted) {
 		t.Errorf("the flood has cost Alice %d of %d lines", len(accepted)-len(got), len(accepted))
 	}
