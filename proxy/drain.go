@@ -136,7 +136,7 @@ func (s *Server) cut(idle <-chan struct{}) error {
 	}
 	err := fmt.Errorf("%w: %d connections", errDrained, len(left))
 	if held.Records > 0 {
-		err = fmt.Errorf("%w; %d records will be delivered again, in the groups %s", err, held.Records, strings.Join(held.Groups, ", "))
+		err = fmt.Errorf("%w; %d records will be delivered again, in the groups %s (unless this was their last delivery)", err, held.Records, strings.Join(held.Groups, ", "))
 	}
 	return err
 }

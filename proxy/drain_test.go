@@ -159,7 +159,7 @@ func TestDrainWithoutAcknowledgement(t *testing.T) {
 			if lockMs == 300 && err != nil {
 				t.Error(err)
 			}
-			if lockMs != 300 && (!errors.Is(err, errDrained) || !strings.HasSuffix(err.Error(), "1 connections; 10 records will be delivered again, in the groups g")) {
+			if lockMs != 300 && (!errors.Is(err, errDrained) || !strings.HasSuffix(err.Error(), "1 connections; 10 records will be delivered again, in the groups g (unless this was their last delivery)")) {
 				t.Error(err)
 			}
 		})

@@ -93,6 +93,9 @@ func (w *eventWriter) event(e *story.Event) {
 		w.lapse(e, &t)
 	case event.TypeDeadLetter:
 		t.what, t.style = "kept", term.Yellow
+		if len(e.DeadLetters) > 0 && e.DeadLetters[0].State == event.LetterLost { // a line has one report
+			t.what, t.style = "lost", term.Alarm
+		}
 		w.deadLetters(e, &t)
 	case "audit.control":
 		w.control(e, &t)

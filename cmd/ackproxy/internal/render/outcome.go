@@ -33,6 +33,9 @@ func Headline(s *story.Story) string {
 	case s.Cause == story.InTransaction:
 		text += ", not final: it depends on a transaction"
 	}
+	if s.State == story.DeadLettered && s.Letter != nil && s.Letter.State == event.LetterSpooled {
+		text += ", but perhaps only on the proxy's disk"
+	}
 	if s.AssumedLimit > 0 {
 		text += fmt.Sprintf(", if the delivery limit is %d (assumed)", s.AssumedLimit)
 	}

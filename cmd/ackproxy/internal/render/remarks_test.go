@@ -31,6 +31,7 @@ func TestEventsSayWhatHappened(t *testing.T) {
 		{"share.ack", ack("accept") + `"request":{"carrier":"txn_share_acknowledge"}`, "accept orders/0 0 pending in a transaction"},
 		{"share.ack", ack("reject", "reject") + logtest.Letters(1, 1, "too large"), "reject orders/0 0-1 ok, dead letter 1 without its payload (unavailable: too large)"},
 		{"share.dead_letter", logtest.Letters(4, 4, ""), "kept orders/0 dead letter 4"},
+		{"share.dead_letter", strings.Replace(logtest.Letters(4, 4, ""), "produced", "lost", 1), "lost orders/0 dead letter 4 lost"},
 	} {
 		var out bytes.Buffer
 		p := logtest.Sidecar("a")
