@@ -116,8 +116,9 @@ func (c Consumer) Settle(ctx context.Context, n int) ([]*kgo.Record, error) {
 func Read(ctx context.Context, bootstrap, topic string) ([]*kgo.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
+	// No answer may reach FetchMaxBytes: the embedded broker then omits the aborted transactions, and their records look committed.
 	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(bootstrap, ",")...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeTopics(topic),
-		kgo.KeepControlRecords(), kgo.FetchMaxWait(100*time.Millisecond), kgo.FetchMaxBytes(16<<20), kgo.FetchMaxPartitionBytes(16<<20))
+		kgo.KeepControlRecords(), kgo.FetchMaxWait(100*time.Millisecond), kgo.FetchMaxBytes(64<<20), kgo.FetchMaxPartitionBytes(4<<20))
 	if err != nil {
 		return nil, err
 	}
