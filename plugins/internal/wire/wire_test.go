@@ -161,7 +161,7 @@ func TestRequestForAPolicy(t *testing.T) {
 		r.Partitions = []policy.Partition{
 			{TopicID: codec.UUID{1}, Topic: "t", Index: 3, Ranges: []policy.Range{{First: 0, Last: 5, Type: policy.Renew}, {First: 7, Last: 1<<63 - 2}},
 				Acquired: []policy.Acquisition{{First: 1, Last: 5, DeliveryCount: 3, Acquired: r.Received, Forwarded: policy.Reject}},
-				Changed: []policy.Piece{{First: 1, Last: 2, Asked: policy.Accept, Forwarded: policy.Reject, Policy: "first", Reason: "why"}}},
+				Changed:  []policy.Piece{{First: 1, Last: 2, Asked: policy.Accept, Forwarded: policy.Reject, Policy: "first", Reason: "why"}}},
 			{TopicID: codec.UUID{2}, Malformed: true},
 		}
 		m, err := FromRequest(r, true)
