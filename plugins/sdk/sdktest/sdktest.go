@@ -106,6 +106,7 @@ func (r Request) outcome() (*policy.Outcome, error) {
 // delivered implements policy.Records.
 type delivered []Record
 
+// Record returns the record at an offset. A request has only one partition.
 func (d delivered) Record(_ codec.UUID, _ int32, offset int64) (policy.Record, error) {
 	for _, r := range d {
 		if r.Offset == offset {

@@ -101,7 +101,8 @@ func (s *tlsSession) Read(p []byte) (n int, err error) {
 	if s.passed < len(s.head) {
 		copy(s.head[s.passed:], p[:n])
 	}
-	if s.passed += n; s.recordLeft() == 0 {
+	s.passed += n
+	if s.recordLeft() == 0 {
 		s.passed = 0
 	}
 	return n, err

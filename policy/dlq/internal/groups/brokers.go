@@ -104,7 +104,8 @@ func (b brokers) settings(ctx context.Context, g *Settings) error {
 	}
 	limit := applied(own[keyGroupLimit], broker[keyBrokerLimit], broker[keyMinLimit], broker[keyMaxLimit])
 	g.FromBroker, g.denied = true, cmp.Or(ownErr, err)
-	if g.exact = limit > 0 && g.denied == nil; limit > 0 && (ownErr == nil || limit < g.Limit) {
+	g.exact = limit > 0 && g.denied == nil
+	if limit > 0 && (ownErr == nil || limit < g.Limit) {
 		g.Limit, g.stated = limit, true
 	}
 	if ms := applied(own[keyGroupLock], broker[keyBrokerLock], broker[keyMinLock], broker[keyMaxLock]); ms > 0 {

@@ -131,7 +131,8 @@ func (g *Cache) Get(ctx context.Context, name string) Settings {
 // configured limit applies, and only a first delivery is certainly not the last. If the settings were never read, those
 // from the configuration already apply. The caller holds the entry's lock.
 func (g *Cache) doubt(entry *groupEntry, problem string) {
-	if entry.wait = g.now().Add(MaxAge); !entry.last.FromBroker {
+	entry.wait = g.now().Add(MaxAge)
+	if !entry.last.FromBroker {
 		return
 	}
 	next := entry.last
@@ -145,7 +146,8 @@ func (g *Cache) doubt(entry *groupEntry, problem string) {
 // set changes the settings that apply, and reports a change of the broker's queue. The caller holds the entry's lock.
 func (g *Cache) set(entry *groupEntry, next Settings) {
 	before := entry.group.BrokerQueue.state()
-	if entry.group = next; before != next.BrokerQueue.state() {
+	entry.group = next
+	if before != next.BrokerQueue.state() {
 		g.notify("group " + strconv.Quote(next.Name) + ": " + next.BrokerQueue.state())
 	}
 }
