@@ -1,11 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"time"
 
+	"github.com/ackproxy/ackproxy/bench/internal/frames"
 	"github.com/ackproxy/ackproxy/bench/internal/peer"
 	"github.com/ackproxy/ackproxy/bench/internal/report"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
@@ -69,8 +72,32 @@ func addAudit(ctx context.Context, r *peer.Running, before auditCounts, lines fl
 	figures[report.AuditLines] = after.written - before.written
 	figures[report.AuditLost] = after.dropped - before.dropped
 	figures[report.NoIntent] = after.failedIntents - before.failedIntents
-	if err := os.Truncate(r.Audit, 0); !os.IsNotExist(err) { // a Kafka sink has no file
+	if r.Setup == peer.Topic { // it has no file
+		return nil
+	}
+	if lines > 0 {
+		err = checkNamed(r.Audit)
+	}
+	return errors.Join(err, os.Truncate(r.Audit, 0))
+}
+
+// checkNamed returns an error if the last lines of an audit log lack the topic's name. Such lines cost less than real ones.
+func checkNamed(path string) error {
+	log, err := os.Open(path)
+	if err != nil {
 		return err
+	}
+	defer log.Close()
+	info, err := log.Stat()
+	if err != nil {
+		return err
+	}
+	end := make([]byte, min(info.Size(), 64<<10))
+	if _, err := log.ReadAt(end, info.Size()-int64(len(end))); err != nil {
+		return err
+	}
+	if !bytes.Contains(end, []byte(`"topic":"`+frames.Topic+`"`)) {
+		return errors.New("the audit lines do not name the topic")
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ import (
 var setups = map[string]peer.Setup{"off": peer.Nothing, "metrics": peer.Metrics, "audit": peer.Audit}
 
 // peerNames are the contenders that -peers can name.
-var peerNames = []string{"haproxy", "kroxylicious", "ackproxy", "ackproxy-metrics", "ackproxy-audit", "ackproxy-dlq", "haproxy-tls", "ackproxy-tls"}
+var peerNames = []string{peer.DirectName, "haproxy", "kroxylicious", "ackproxy", "ackproxy-metrics", "ackproxy-audit", "ackproxy-dlq", "haproxy-tls", "ackproxy-tls"}
 
 // find finds the chosen contenders. It reports missing ones, here and in the report.
 func (b *bench) find(ctx context.Context) error {
@@ -81,6 +81,8 @@ func (b *bench) ackproxyPeer(name, command string, setup peer.Setup) (*peer.Peer
 
 func (b *bench) findPeer(ctx context.Context, name string) (*peer.Peer, error) {
 	switch name {
+	case peer.DirectName:
+		return peer.Direct(), nil
 	case "haproxy":
 		return peer.HAProxy()
 	case "kroxylicious":

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,10 +14,9 @@ import (
 )
 
 const (
-	backlogName = "kafka-100"
 	sidecarName = "sidecar"
-	// backlogBatches is the size of a turn. Turns are short and many, because the speed of a broker drifts.
-	backlogBatches = 300
+	// pollRecords is the largest number of records in one poll.
+	pollRecords = 100
 )
 
 // realBroker replaces the stand-in by Kafka, and measures with real clients.
@@ -37,55 +35,10 @@ func (h *headline) realBroker(ctx context.Context, extend time.Duration) error {
 	if err := h.boot(ctx); err != nil {
 		return err
 	}
-	return errors.Join(h.backlog(ctx, extend), h.sidecar(ctx, sink), h.cluster.Close())
-}
-
-// backlog measures how fast a member consumes records that are already in its topic.
-func (h *headline) backlog(ctx context.Context, extend time.Duration) error {
-	if h.skips("kafka") {
-		return nil
-	}
-	h.report.Workloads = append(h.report.Workloads, report.Workload{Name: backlogName, Title: "Kafka " + kafkaVersion + ", franz-go: one member, records of 100 bytes",
-		Show: []report.Metric{report.Records, report.PerFetch, report.CPURequest, report.RSS}})
-	rows := h.backlogRows()
-	t := &trial{workload: workload{name: backlogName}, peers: h.needed(rows), budgets: rows}
-	pipelines := map[string]*pipeline{} // without those that have failed
-	for _, p := range t.peers {
-		line, err := h.newPipeline(ctx, p, p.Name)
-		if err != nil {
-			h.failed(&peer.Running{Peer: p}, backlogName, err)
-			continue
-		}
-		defer line.close()
-		pipelines[p.Name] = line
-	}
-	turn := func(name string, consume func(*pipeline) error) error {
-		p := pipelines[name]
-		if p == nil {
-			return ctx.Err()
-		}
-		if err := p.produce(ctx, backlogBatches); err != nil { // the producer does not use the contender
-			return err
-		}
-		if err := consume(p); err != nil && ctx.Err() == nil {
-			h.failed(p.via, backlogName, err)
-			delete(pipelines, name)
-		}
-		return ctx.Err()
-	}
-	for end := time.Now().Add(h.peerWarm); time.Now().Before(end) && len(pipelines) > 0; {
-		for name := range pipelines {
-			if err := turn(name, func(p *pipeline) error { return p.consume(ctx) }); err != nil {
-				return err
-			}
-		}
-	}
-	t.measure = func(name string, round int) error {
-		return turn(name, func(p *pipeline) error {
-			return p.measure(ctx, h.report.Cell(name, backlogName), round, func() error { return p.consume(ctx) })
-		})
-	}
-	return h.repeat([]*trial{t}, 3*h.rounds, extend)
+	err = h.javaMember(ctx, extend)
+	h.stop()
+	h.running = nil
+	return errors.Join(err, h.sidecar(ctx, sink), h.cluster.Close())
 }
 
 // sidecar measures a new proxy at 1,000 records/s. It first gets ten times as many, so that its buffer of recent
@@ -95,7 +48,7 @@ func (h *headline) sidecar(ctx context.Context, sink *peer.Peer) error {
 		return nil
 	}
 	h.say.now("measuring a sidecar")
-	h.report.Workloads = append(h.report.Workloads, report.Workload{Name: sidecarName, Title: "the same at 1,000 records/s",
+	h.report.Workloads = append(h.report.Workloads, report.Workload{Name: sidecarName, Title: "Kafka " + kafkaVersion + ": a franz-go member at 1,000 records/s of 100 bytes",
 		Show: []report.Metric{report.Records, report.PerFetch, report.CPUProxy, report.RSS}})
 	h.budgets = append(h.budgets, report.Budget{What: "sidecar: MiB resident", Workload: sidecarName, Metric: report.RSS, Peer: sink.Name, AtMost: 48},
 		report.Budget{What: "sidecar: % of a processor", Workload: sidecarName, Metric: report.CPUProxy, Peer: sink.Name})
@@ -125,13 +78,13 @@ func (h *headline) newPipeline(ctx context.Context, contender *peer.Peer, topic 
 		return nil, err
 	}
 	p := &pipeline{}
-	if p.via, err = contender.Start(ctx, h.dir, h.port()); err != nil {
+	if p.via, err = contender.Start(ctx, h.dir, portOf(h.cluster.Bootstrap())); err != nil {
 		return nil, err
 	}
 	p.producer, err = kgo.NewClient(kgo.SeedBrokers(h.cluster.Bootstrap()), kgo.DefaultProduceTopic(topic), kgo.ManualFlushing(),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	if err == nil {
-		p.member, err = kgo.NewClient(kgo.SeedBrokers(p.via.Addr), dialOnly(p.via.Addr), kgo.ConsumeTopics(topic), kgo.ShareGroup(topic), kgo.ShareMaxRecords(pollRecords))
+		p.member, err = kgo.NewClient(kgo.SeedBrokers(p.via.Addr), kgo.ConsumeTopics(topic), kgo.ShareGroup(topic), kgo.ShareMaxRecords(pollRecords))
 	}
 	if err == nil {
 		err = errors.Join(p.produce(ctx, 1), p.consume(ctx))
@@ -141,13 +94,6 @@ func (h *headline) newPipeline(ctx context.Context, contender *peer.Peer, topic 
 		return nil, fmt.Errorf("%s: %w\n%s", contender.Name, err, p.via.Logs())
 	}
 	return p, nil
-}
-
-// dialOnly sends all connections to one address, because relays do not change the brokers' addresses in answers.
-func dialOnly(addr string) kgo.Opt {
-	return kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, addr)
-	})
 }
 
 func (p *pipeline) close() {

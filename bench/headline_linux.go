@@ -17,15 +17,15 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 )
 
-const headlineUsage = `Measure the default configuration in one run of about 12 minutes: beside HAProxy and Kroxylicious, with large answers,
-with the policy dlq, with 32 requests in flight, with a real broker, and as a sidecar. Run "go run ./bench install" first.
+const headlineUsage = `Measure the default configuration in one run of about 10 minutes: with a Java member's requests and the policy dlq,
+with a real broker, beside HAProxy and Kroxylicious, with large answers, beside a flood, and as a sidecar. Run "go run ./bench install" first.
 
   go run ./bench headline
   go run ./bench headline -variant old=/tmp/ackproxy-old -json headline.json
   go run ./bench headline -parts members`
 
 const (
-	usualParts = "saturated,large,dlq,pipelined,kafka,sidecar"
+	usualParts = "dlq,kafka,saturated,large,flood,sidecar"
 	allParts   = usualParts + ",members"
 )
 
@@ -59,9 +59,12 @@ func (h *headline) parse(args []string) error {
 	}
 	h.warm, h.peersOptions.peers, h.setups = 100*time.Millisecond, "haproxy,ackproxy-audit", []peer.Setup{peer.Audit}
 	if !h.skips("saturated") {
-		h.peersOptions.peers += ",kroxylicious,ackproxy"
+		h.peersOptions.peers += ",kroxylicious"
 	}
-	if !h.skips("dlq") {
+	if !h.skips("flood") {
+		h.peersOptions.peers += "," + peer.DirectName
+	}
+	if !h.skips("dlq") || !h.skips("kafka") {
 		h.peersOptions.peers += ",ackproxy-dlq"
 		h.setups = append(h.setups, peer.DLQ)
 	}
@@ -129,7 +132,7 @@ func (h *headline) trials(ctx context.Context) (all []*trial) {
 func (h *headline) manyMembers(ctx context.Context) *trial {
 	members := func(name string, n int) workload {
 		w := workload{name: name, title: fmt.Sprintf("%d members with a connection each, 20,000 requests/s in all", n),
-			kind: frames.Member1, conns: n, depth: 1, rate: 20_000, lines: 2}
+			kind: frames.Member1, conns: n, rate: 20_000, lines: 2}
 		h.report.Workloads = append(h.report.Workloads, w.describe())
 		return w
 	}

@@ -28,7 +28,7 @@ func (b *bench) idle(ctx context.Context) {
 	rounds := min(b.rounds, 3)
 	for round := range rounds {
 		for i, p := range b.peers {
-			if p.Setup == peer.DLQ {
+			if p.Setup == peer.DLQ || p.Name == peer.DirectName {
 				continue
 			}
 			cell := b.report.Cell(p.Name, idleName)

@@ -27,9 +27,9 @@ func (b *bench) boot(ctx context.Context) (err error) {
 	return err
 }
 
-// port returns the port of the real broker.
-func (b *bench) port() int {
-	_, text, _ := strings.Cut(b.cluster.Bootstrap(), ":")
+// portOf returns the port of a broker's address.
+func portOf(addr string) int {
+	_, text, _ := strings.Cut(addr, ":")
 	port, _ := strconv.Atoi(text)
 	return port
 }

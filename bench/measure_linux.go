@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
+	"github.com/ackproxy/ackproxy/bench/internal/frames"
 	"github.com/ackproxy/ackproxy/bench/internal/load"
 	"github.com/ackproxy/ackproxy/bench/internal/peer"
 	"github.com/ackproxy/ackproxy/bench/internal/proc"
@@ -40,9 +42,9 @@ func (b *bench) newTrial(ctx context.Context, w workload, peers []*peer.Peer) *t
 
 // spec returns the load for a workload and a contender.
 func (b *bench) spec(r *peer.Running, w workload) load.Spec {
-	s := load.Spec{Addr: r.Addr, TLS: r.TLS, Kind: w.kind, ShareVersion: r.ShareVersion, Conns: w.conns, Depth: w.depth, Rate: w.rate, Warm: b.warm,
+	s := load.Spec{Addr: r.Addr, TLS: r.TLS, Kind: w.kind, ShareVersion: r.ShareVersion, FirstRequest: r.NextRequest, Conns: w.conns, Depth: 1, Rate: w.rate, Warm: b.warm,
 		Run: b.window, AtLeast: 10, Watch: map[string]int{"broker": b.broker.PID(), "proxy": r.PID}}
-	if w.depth > 1 { // such a load outruns the audit log, and so is too fast until the proxy's buffers are full
+	if w.flood > 0 { // a flood outruns the audit log, and so is too fast until the proxy's buffers are full
 		s.Warm = max(s.Warm, 500*time.Millisecond)
 	}
 	return s
@@ -92,18 +94,43 @@ func (b *bench) failed(r *peer.Running, workload string, err error) {
 func (b *bench) measureOnce(ctx context.Context, r *peer.Running, w workload) (map[report.Metric]float64, error) {
 	auditBefore, err1 := awaitAudit(ctx, r, 0)
 	decidedBefore, err2 := decisions(ctx, r)
-	if err := errors.Join(err1, err2); err != nil {
+	lettersBefore, err3 := deadLetters(ctx, r)
+	if err := errors.Join(err1, err2, err3); err != nil {
 		return nil, err
 	}
 	busyBefore, oursBefore, start := proc.Busy(), b.ours(r), time.Now()
-	got, err := generate(ctx, b.spec(r, w), nil)
-	if err != nil {
+	spec := b.spec(r, w)
+	awaitFlood := startFlood(ctx, spec, w.flood)
+	got, err := generate(ctx, spec, nil)
+	flooded, floodErr := awaitFlood()
+	if err := errors.Join(err, floodErr); err != nil {
 		return nil, err
 	}
+	r.NextRequest = got.NextRequest
 	foreign := proc.Busy() - busyBefore - (b.ours(r) - oursBefore)
 	b.others = append(b.others, max(0, foreign.Seconds()/time.Since(start).Seconds()))
 	figures := figuresOf(got)
-	return figures, errors.Join(addAudit(ctx, r, auditBefore, float64(got.Answered*w.lines), figures), checkDecided(ctx, r, decidedBefore, got.Answered))
+	return figures, errors.Join(addAudit(ctx, r, auditBefore, float64(got.Answered*w.lines+flooded), figures),
+		checkDecided(ctx, r, decidedBefore, got.Answered), checkLetters(ctx, r, lettersBefore+float64(got.Answered*w.rejects)))
+}
+
+// startFlood starts one more client beside a load, with so many ShareAcknowledge requests in flight. await returns how
+// many were answered.
+func startFlood(ctx context.Context, beside load.Spec, inFlight int) (await func() (uint64, error)) {
+	if inFlight == 0 {
+		return func() (uint64, error) { return 0, nil }
+	}
+	const longer = 300 * time.Millisecond // the other load may begin later
+	spec := load.Spec{Addr: beside.Addr, TLS: beside.TLS, Kind: frames.Ack, ShareVersion: beside.ShareVersion, FirstMember: beside.Conns,
+		Conns: 1, Depth: inFlight, Run: beside.Warm + beside.Run + longer}
+	var got load.Result
+	var err error
+	var flood sync.WaitGroup
+	flood.Go(func() { got, err = generate(ctx, spec, nil) })
+	return func() (uint64, error) {
+		flood.Wait()
+		return got.Answered, err
+	}
 }
 
 // ours returns the CPU time of all processes of the benchmark except the load generator. That one has ended by then,

@@ -24,8 +24,8 @@ import (
 
 const peersUsage = `Measure ackproxy beside other proxies, interleaved, in one run.
 
-  go run ./bench -peers haproxy -variant old=/tmp/ackproxy-old -variant new=/tmp/ackproxy-new -workloads 'ack-16,member-*'
-  go run ./bench -peers haproxy,ackproxy -workloads 'ack-1,ack-16*' -with off -variant 'one=env GOMAXPROCS=1 bin/ackproxy'
+  go run ./bench -peers haproxy -variant old=/tmp/ackproxy-old -variant new=/tmp/ackproxy-new -workloads 'java-24,member-*'
+  go run ./bench -peers haproxy,ackproxy -workloads ack-1,ack-16 -with off -variant 'one=env GOMAXPROCS=1 bin/ackproxy'
   go run ./bench -peers haproxy-tls,ackproxy-tls -workloads ack-16,fetch-4
 
 Further commands, each with its own -h: headline, install, dlq, sni.`
@@ -59,7 +59,7 @@ func (o *peersOptions) parse(args []string) error {
 	f.StringVar(&o.peers, "peers", "haproxy,ackproxy,ackproxy-audit,ackproxy-dlq", "contenders, comma-separated: "+strings.Join(peerNames, ", "))
 	f.StringVar(&o.workloads, "workloads", "", "workloads, comma-separated, a trailing * for all that begin so (default all)")
 	f.Var(&o.variants, "variant", "a further ackproxy, `NAME=COMMAND`, with TLS if other contenders have it; may be repeated")
-	with := f.String("with", "audit", "the setups of each variant, comma-separated: off, metrics, audit; member-100-dlq has its own")
+	with := f.String("with", "audit", "the setups of each variant, comma-separated: off, metrics, audit; loads with dlq have their own")
 	f.IntVar(&o.rounds, "rounds", 6, "how often everything is measured at least")
 	f.DurationVar(&o.extend, "extend", time.Minute, extendUsage)
 	f.IntVar(&o.conns, "idle-conns", 9000, "idle connections, fewer where the descriptor limit demands it")

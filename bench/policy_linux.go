@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
@@ -19,8 +18,10 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
-// sidecarPolicy is the configuration of a sidecar with dead letters. It also names the dead-letter topic, because the broker
-// stand-in does not tell the name of the source topic.
+// lettersTopic gets the dead letters.
+const lettersTopic = "dlq.orders"
+
+// sidecarPolicy is the configuration of a sidecar with dead letters.
 const sidecarPolicy = `policies:
   - name: letters
     builtin: dlq
@@ -29,34 +30,54 @@ const sidecarPolicy = `policies:
       source: {bootstrap: [%[1]q]}
       create: {partitions: 3}
       on_failure: [release, withhold]
-      topic: dlq.orders
+      topic: %[2]s
 `
 
 // policyFile writes the configuration with the policy dlq, and returns its path. The policy's own clients need a cluster
 // that answers them, so they get an embedded one.
 func (b *bench) policyFile() (path string, err error) {
 	if b.letters == nil {
-		if b.letters, err = testkit.NewBroker(kfake.SeedTopics(3, "dlq.orders")); err != nil {
+		if b.letters, err = testkit.NewBroker(kfake.SeedTopics(3, lettersTopic)); err != nil {
 			return "", err
 		}
 	}
+	return b.writePolicy(b.letters.ListenAddrs()[0])
+}
+
+// writePolicy sets the cluster of the policy, for the contenders that start from now on.
+func (b *bench) writePolicy(bootstrap string) (path string, err error) {
 	path = filepath.Join(b.dir, "policy.yaml")
-	return path, os.WriteFile(path, fmt.Appendf(nil, sidecarPolicy, b.letters.ListenAddrs()[0]), 0o600)
+	return path, os.WriteFile(path, fmt.Appendf(nil, sidecarPolicy, bootstrap, lettersTopic), 0o600)
 }
 
 // checkRecordsKept rejects a few records. No metric shows the records that a proxy keeps, but only these can give a dead
 // letter the payload "full".
 func (b *bench) checkRecordsKept(ctx context.Context, r *peer.Running) error {
-	spec := load.Spec{Addr: r.Addr, TLS: r.TLS, Kind: frames.Member100, ShareVersion: r.ShareVersion, Conns: 1, Depth: 1, AtLeast: 2}
-	if _, err := generate(ctx, spec, nil); err != nil {
+	spec := load.Spec{Addr: r.Addr, TLS: r.TLS, Kind: frames.Member100, ShareVersion: r.ShareVersion, FirstRequest: r.NextRequest, Conns: 1, Depth: 1, AtLeast: 2}
+	got, err := generate(ctx, spec, nil)
+	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	return testkit.Until(ctx, "a dead letter from a record that the proxy has kept", func(ctx context.Context) bool {
-		m, err := gateway.Sums(ctx, r.Admin)
-		return err == nil && m[`ackproxy_dlq_letters_total{payload="full"}`] > 0
-	})
+	r.NextRequest = got.NextRequest
+	return checkLetters(ctx, r, float64(got.Answered))
+}
+
+// deadLetters returns how many dead letters a proxy has written from records that it had kept.
+func deadLetters(ctx context.Context, r *peer.Running) (float64, error) {
+	if r.Setup != peer.DLQ {
+		return 0, nil
+	}
+	m, err := gateway.Sums(ctx, r.Admin)
+	return m[`ackproxy_dlq_letters_total{payload="full"}`], err
+}
+
+// checkLetters returns an error if a proxy has the policy, and has written fewer dead letters since its start.
+func checkLetters(ctx context.Context, r *peer.Running, wanted float64) error {
+	written, err := deadLetters(ctx, r)
+	if err == nil && r.Setup == peer.DLQ && written < wanted {
+		err = fmt.Errorf("%.0f Rejects have no dead letter from a record that the proxy has kept", wanted-written)
+	}
+	return err
 }
 
 // checkDecided returns an error if a proxy has the policy, and that has decided fewer requests than were sent.

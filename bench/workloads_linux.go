@@ -12,33 +12,37 @@ import (
 
 // workload is one kind of load.
 type workload struct {
-	name, title  string
-	kind         frames.Kind
-	conns, depth int
-	rate         float64 // requests per second; 0: as many as possible
-	dlq          bool    // ackproxy runs it with the policy dlq
-	lines        uint64  // audit lines for a request
+	name, title string
+	kind        frames.Kind
+	conns       int     // each has one request in flight
+	flood       int     // requests in flight on one more connection, which is not measured
+	rate        float64 // requests per second; 0: as many as possible
+	dlq         bool    // ackproxy runs it with the policy dlq
+	lines       uint64  // audit lines for a request
+	rejects     uint64  // dead letters for a request
 }
 
 // idleName is the name for the measurement with idle connections.
 const idleName = "idle"
 
+const floodName = "flood"
+
 // workloads returns the workloads of a run, in order.
 func workloads() []workload {
-	const ack = "ShareAcknowledge, 201 bytes answered by 65, "
 	const members = "256 members that fetch, hold and acknowledge "
 	return []workload{
-		{name: "ack-1", title: ack + "1 connection", kind: frames.Ack, conns: 1, depth: 1, lines: 1},
-		{name: "ack-16", title: ack + "16 connections", kind: frames.Ack, conns: 16, depth: 1, lines: 1},
-		{name: "ack-256", title: ack + "256 connections", kind: frames.Ack, conns: 256, depth: 1, lines: 1},
-		{name: "ack-16x32", title: ack + "16 connections with 32 requests in flight", kind: frames.Ack, conns: 16, depth: 32, lines: 1},
-		{name: "ack-256x32", title: ack + "256 connections with 32 requests in flight", kind: frames.Ack, conns: 256, depth: 32, lines: 1},
-		{name: "member-1", title: members + "1 record at a time", kind: frames.Member1, conns: 256, depth: 1, lines: 2},
-		{name: "member-100", title: members + "100 records at a time", kind: frames.Member100, conns: 256, depth: 1, lines: 2},
-		{name: "member-100k", title: members + "100 records of 1 KiB at a time", kind: frames.Member100K, conns: 256, depth: 1, lines: 2},
+		{name: "java-24", title: "64 members like Java's, on 24 partitions with transaction markers and 1 % Rejects, with the policy dlq", kind: frames.Java,
+			conns: 64, lines: 2 * frames.Partitions, dlq: true, rejects: frames.JavaRejects},
+		{name: "ack-1", title: "ShareAcknowledge, 1 connection", kind: frames.Ack, conns: 1, lines: 1},
+		{name: "ack-16", title: "ShareAcknowledge, 16 connections", kind: frames.Ack, conns: 16, lines: 1},
+		{name: "ack-256", title: "ShareAcknowledge, 256 connections", kind: frames.Ack, conns: 256, lines: 1},
+		{name: "member-100", title: members + "100 records at a time", kind: frames.Member100, conns: 256, lines: 2},
+		{name: "member-100k", title: members + "100 records of 1 KiB at a time", kind: frames.Member100K, conns: 256, lines: 2},
 		{name: "member-100-dlq", title: members + "100 records at a time, with the policy dlq and no Reject", kind: frames.Accept100,
-			conns: 256, depth: 1, lines: 2, dlq: true},
-		{name: "fetch-4", title: "Fetch of 1 MiB, 4 connections", kind: frames.Fetch, conns: 4, depth: 1},
+			conns: 256, lines: 2, dlq: true},
+		{name: floodName, title: "16 members at 1,000 requests/s in all, beside a client with 1,000 requests in flight", kind: frames.Member100,
+			conns: 16, rate: 1000, flood: 1000, lines: 2},
+		{name: "fetch-4", title: "Fetch of 1 MiB, 4 connections", kind: frames.Fetch, conns: 4},
 	}
 }
 
@@ -51,7 +55,7 @@ func (w workload) show() []report.Metric {
 	return []report.Metric{speed, report.P50, report.P99, report.CPURequest, report.CPUProxy, report.CPULoad, report.CPUBroker}
 }
 
-// takes returns those of the contenders that are measured with the workload. The policy dlq is on for its own workload,
+// takes returns those of the contenders that are measured with the workload. The policy dlq is on for its own workloads,
 // and for no other.
 func (w workload) takes(peers []*peer.Peer) []*peer.Peer {
 	return slices.DeleteFunc(slices.Clone(peers), func(p *peer.Peer) bool { return p.Build != "" && (p.Setup == peer.DLQ) != w.dlq })
@@ -63,8 +67,8 @@ func (w workload) describe() report.Workload {
 	if err != nil {
 		panic(err) // the table above has an unknown kind
 	}
-	return report.Workload{Name: w.name, Title: w.title, Connections: w.conns, Depth: w.depth, RequestBytes: len(p.Request),
-		ResponseBytes: len(p.Response), Show: w.show()}
+	return report.Workload{Name: w.name, Title: w.title, Connections: w.conns, Depth: 1, RequestBytes: len(p.Request.Bytes),
+		ResponseBytes: len(p.Response.Bytes), Show: w.show()}
 }
 
 // choose selects workloads by name. A name may end with "*". An empty list selects all.

@@ -6,8 +6,9 @@ import (
 	"fmt"
 )
 
-// headLen is how much of each frame is read: the size, and the key, version and correlation id of a request.
-const headLen = 12
+// headLen is how much of each frame is read: the size, and a request's key, version, correlation id and length of the
+// client id.
+const headLen = 14
 
 // Inbox splits the input of one connection into frames. The zero value is ready to use.
 type Inbox struct {
@@ -16,7 +17,7 @@ type Inbox struct {
 	skip int // bytes of the current frame that have not arrived yet
 }
 
-// Head is the first 12 bytes of a frame, including the size prefix.
+// Head is the first bytes of a frame, including the size prefix.
 type Head [headLen]byte
 
 // Size returns the size of the whole frame, including its prefix.

@@ -1,20 +1,18 @@
 package epoll
 
-import "encoding/binary"
-
-// Train is the same frame many times, to be sent with one call. The correlation ids are written before each call, so
+// Train is the same frame many times, to be sent with one call. Each copy is stamped before each call, so
 // all connections of a loop can share one Train.
 type Train struct {
 	buf   []byte
 	frame int // size of one frame
-	idAt  int
+	stamp func(frame []byte, id int32)
 }
 
-// NewTrain repeats frame to fill about 64 KiB, at least once and at most 256 times. idAt is the offset of the
+// NewTrain repeats frame to fill about 64 KiB, at least once and at most 256 times. stamp adapts a copy to its
 // correlation id.
-func NewTrain(frame []byte, idAt int) *Train {
+func NewTrain(frame []byte, stamp func(frame []byte, id int32)) *Train {
 	n := min(max(64<<10/len(frame), 1), 256)
-	t := &Train{frame: len(frame), idAt: idAt}
+	t := &Train{frame: len(frame), stamp: stamp}
 	for range n {
 		t.buf = append(t.buf, frame...)
 	}
@@ -31,7 +29,7 @@ func (t *Train) Send(w Wire, ids []int32, off int) (ended, newOff int, err error
 		batch := ids[ended:]
 		batch = batch[:min(len(batch), len(t.buf)/t.frame)]
 		for i, id := range batch {
-			binary.BigEndian.PutUint32(t.buf[i*t.frame+t.idAt:], uint32(id))
+			t.stamp(t.buf[i*t.frame:], id)
 		}
 		want := len(batch)*t.frame - off
 		n, err := w.Send(t.buf[off : off+want])

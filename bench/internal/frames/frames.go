@@ -1,10 +1,12 @@
 // Package frames creates the requests and answers of the benchmark. They are valid frames of real APIs with a fixed
-// size. Only the correlation id changes.
+// size. Member, partition and offsets follow from the correlation id, so neither side needs any other state.
 package frames
 
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/ackproxy/ackproxy/codec"
 )
@@ -14,58 +16,56 @@ type Kind string
 
 // The kinds.
 const (
-	Ack        Kind = "ack"        // ShareAcknowledge with 201 bytes; the answer has 65
+	Ack        Kind = "ack"        // ShareAcknowledge with five ranges
 	Member1    Kind = "member1"    // ShareFetch that accepts the record of the previous answer, and gets one of 100 bytes
 	Member100  Kind = "member100"  // the same with 100 records, of which it rejects one
 	Member100K Kind = "member100k" // the same with records of 1 KiB
 	Accept100  Kind = "accept100"  // like Member100, but it accepts all records
+	Java       Kind = "java"       // ShareFetch of a Java member on 24 partitions, with transaction markers and two Rejects
 	Fetch      Kind = "fetch"      // Fetch v17; the answer has 1 MiB of records
 )
 
 // Kinds has all kinds.
-var Kinds = []Kind{Ack, Member1, Member100, Member100K, Accept100, Fetch}
+var Kinds = []Kind{Ack, Member1, Member100, Member100K, Accept100, Java, Fetch}
 
-// The versions of the share APIs in the benchmark. Released clients use 1 and above. 0 is for proxies that support
-// nothing newer.
+// The versions of the share APIs in the benchmark. 2 is that of Kafka 4.4. 0 is for proxies that support nothing newer.
 const (
-	ShareVersion = 1
+	ShareVersion = 2
 	ShareOldest  = 0
 )
 
-// The offset of the correlation id in a frame.
-const (
-	RequestID  = 8
-	ResponseID = 4
-)
-
-// Pair is a request with its answer. Both have a size prefix, and correlation id 0. They are shared, so copy them
-// before setting an id.
+// Pair is a request with its answer.
 type Pair struct {
 	Key, Version      int16
-	Request, Response []byte
+	Request, Response Frame
+	Opening           Frame // the first request of a connection, which gets the same answer
 }
 
 // Build returns the pair of a kind. shareVersion applies only to the share APIs.
 func Build(k Kind, shareVersion int16) (Pair, error) {
+	// The broker stand-in tells kinds apart by the length of their client id.
+	client := "consumer-orders-1" + strings.Repeat("0", max(0, slices.Index(Kinds, k)))
 	switch k {
 	case Ack:
-		return ack(shareVersion), nil
+		return ack(shareVersion, client), nil
 	case Member1:
-		return holding(shareVersion, clientID, acceptAll(1), 100), nil
+		return holding(shareVersion, client, onePartition(acceptAll(1), 100)), nil
 	case Member100:
-		return holding(shareVersion, clientID, rejectOne(100), 100), nil
+		return holding(shareVersion, client, onePartition(rejectOne(100), 100)), nil
 	case Member100K:
-		return holding(shareVersion, clientID+"0", rejectOne(100), 1<<10), nil
+		return holding(shareVersion, client, onePartition(rejectOne(100), 1<<10)), nil
 	case Accept100:
-		return holding(shareVersion, clientID+"0", acceptAll(100), 100), nil
+		return holding(shareVersion, client, onePartition(acceptAll(100), 100)), nil
+	case Java:
+		return holding(shareVersion, client, javaPartitions()), nil
 	case Fetch:
-		return fetch(), nil
+		return fetch(client), nil
 	}
 	return Pair{}, fmt.Errorf("no such kind of exchange: %q", k)
 }
 
-// All returns the pairs that the broker stand-in can answer. Requests with different answers differ in key, version
-// or size.
+// All returns the pairs that the broker stand-in can answer. Requests with different answers differ in key, version,
+// or the length of the client id.
 func All() (all []Pair) {
 	for _, k := range Kinds {
 		for _, version := range []int16{ShareOldest, ShareVersion} {
@@ -75,10 +75,6 @@ func All() (all []Pair) {
 	}
 	return all
 }
-
-// clientID is the client id in requests. The broker stand-in tells requests apart by their size, so kinds with the same
-// acknowledgements but different answers append digits to it.
-const clientID = "orders-consumer-7"
 
 // newRequest starts a frame with header version 2.
 func newRequest(key, version int16, client string) []byte {

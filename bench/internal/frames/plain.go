@@ -1,9 +1,6 @@
 package frames
 
 import (
-	"hash/crc32"
-	"math/rand/v2"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
@@ -11,7 +8,10 @@ import (
 
 const fetchVersion = 17
 
-func fetch() Pair {
+// MetadataVersion is the only version of Metadata that the broker stand-in offers.
+const MetadataVersion = 12
+
+func fetch(client string) Pair {
 	q := kmsg.NewPtrFetchRequest()
 	q.Version, q.MaxWaitMillis, q.MinBytes, q.MaxBytes = fetchVersion, 500, 1, 50<<20
 	p := kmsg.NewFetchRequestTopicPartition()
@@ -28,25 +28,24 @@ func fetch() Pair {
 	at := kmsg.NewFetchResponseTopic()
 	at.TopicID, at.Partitions = topicID, []kmsg.FetchResponseTopicPartition{ap}
 	a.Topics = []kmsg.FetchResponseTopic{at}
-	return Pair{Key: codec.KeyFetch, Version: fetchVersion,
-		Request:  sized(q.AppendTo(newRequest(codec.KeyFetch, fetchVersion, clientID))),
-		Response: sized(a.AppendTo(newResponse()))}
+	request := newFrame(q.AppendTo(newRequest(codec.KeyFetch, fetchVersion, client)), requestID)
+	return Pair{Key: codec.KeyFetch, Version: fetchVersion, Request: request, Opening: request, Response: newFrame(a.AppendTo(newResponse()), responseID)}
 }
 
-// batch returns a record batch of n records with values that cannot be compressed.
-func batch(base int64, n, bytes int) []byte {
-	r := rand.NewChaCha8([32]byte{1})
-	var body []byte
-	for i := range n {
-		rec := kmsg.Record{OffsetDelta: int32(i), Value: make([]byte, bytes)}
-		_, _ = r.Read(rec.Value)
-		rec.Length = int32(len(rec.AppendTo(nil)) - 1) // a Length of 0 already takes one byte
-		body = rec.AppendTo(body)
-	}
-	b := kmsg.RecordBatch{FirstOffset: base, PartitionLeaderEpoch: 4, Magic: 2, LastOffsetDelta: int32(n - 1), FirstTimestamp: 1.7e12,
-		MaxTimestamp: 1.7e12, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: int32(n), Records: body}
-	const lengthEnds, crcEnds = 12, 21 // offsets at which the length and the CRC begin to count
-	b.Length = int32(len(b.AppendTo(nil)) - lengthEnds)
-	b.CRC = int32(crc32.Checksum(b.AppendTo(nil)[crcEnds:], crc32.MakeTable(crc32.Castagnoli)))
-	return b.AppendTo(nil)
+// Versions returns the answer to ApiVersions v3. It offers what a proxy needs to ask for the name of the topic.
+func Versions() Frame {
+	a := kmsg.ApiVersionsResponse{Version: 3, FinalizedFeaturesEpoch: -1,
+		ApiKeys: []kmsg.ApiVersionsResponseApiKey{{ApiKey: codec.KeyMetadata, MinVersion: MetadataVersion, MaxVersion: MetadataVersion}}}
+	return newFrame(a.AppendTo(make([]byte, 8)), responseID) // its header has no tags
+}
+
+// Metadata returns the answer to Metadata, which names the topic. It lists no broker, so all clients stay on one port.
+func Metadata() Frame {
+	t := kmsg.NewMetadataResponseTopic()
+	t.Topic = new(Topic)
+	t.TopicID = topicID
+	a := kmsg.NewPtrMetadataResponse()
+	a.Version = MetadataVersion
+	a.Topics = []kmsg.MetadataResponseTopic{t}
+	return newFrame(a.AppendTo(newResponse()), responseID)
 }

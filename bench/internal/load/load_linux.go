@@ -21,6 +21,8 @@ type Spec struct {
 	ServerName   string // for TLS
 	Kind         frames.Kind
 	ShareVersion int16
+	FirstMember  int            // the number of the first connection's member
+	FirstRequest int32          // the number of each connection's first request, from which the offsets follow
 	Conns, Depth int            // Depth: requests outstanding on each connection
 	Rate         float64        // requests per second over all connections; 0: as many as possible
 	Warm, Run    time.Duration  // time before and during the measurement
@@ -33,7 +35,8 @@ type Spec struct {
 type Result struct {
 	Error         string // if it is set, the other fields have no meaning
 	Requests      uint64
-	Answered      uint64 // all requests, also those before and after the measurement
+	Answered      uint64 // also before and after the measurement, but without the first request of each connection
+	NextRequest   int32  // a FirstRequest that gives another run new offsets
 	Seconds       float64
 	P50, P99, Max time.Duration
 	CPU           map[string]float64 // in seconds, by name; "generator" is this process
@@ -47,12 +50,13 @@ const stall = 10 * time.Second
 // conn is one connection.
 type conn struct {
 	fd     int
+	member int
 	wire   epoll.Wire
 	in     epoll.Inbox
 	sent   []time.Time // when each outstanding request was sent; a ring of Depth elements
 	ids    []int32     // working memory of Depth elements
-	next   int32       // correlation id of the next request
-	expect int32       // of the next answer
+	next   int32       // requests that were sent
+	expect int32       // answers that have arrived
 	owed   int         // requests that may be sent now
 	off    int         // bytes of the first of these that were already sent
 	full   bool        // the socket accepts no more; an event will tell when it does
@@ -60,23 +64,23 @@ type conn struct {
 
 // loop is the state of one run.
 type loop struct {
-	spec      Spec
-	poll      *epoll.Poll
-	train     *epoll.Train
-	answer    int // size of an answer
-	conns     []*conn
-	current   *conn
-	now       time.Time
-	answered  int // answers on the current connection in this turn
-	whole     func(*epoll.Head) error
-	buf       []byte
-	measuring bool
-	stopping  bool
-	tokens    float64 // requests that Rate allows now
-	turn      int     // connection that gets the next token
-	lastAt    time.Time
-	progress  time.Time
-	hist      hist.H
+	spec           Spec
+	poll           *epoll.Poll
+	opening, train *epoll.Train
+	answer         int // size of an answer
+	conns          []*conn
+	current        *conn
+	now            time.Time
+	answered       int // answers on the current connection in this turn
+	whole          func(*epoll.Head) error
+	buf            []byte
+	measuring      bool
+	stopping       bool
+	tokens         float64 // requests that Rate allows now
+	turn           int     // connection that gets the next token
+	lastAt         time.Time
+	progress       time.Time
+	hist           hist.H
 }
 
 // Run generates the load. It calls gate after each step of Spec.Hold.
@@ -85,7 +89,9 @@ func Run(spec Spec, gate func(word string) error) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	l := &loop{spec: spec, train: epoll.NewTrain(pair.Request, frames.RequestID), answer: len(pair.Response), buf: make([]byte, 64<<10)}
+	l := &loop{spec: spec, answer: len(pair.Response.Bytes), buf: make([]byte, 64<<10)}
+	l.opening = epoll.NewTrain(pair.Opening.Bytes, pair.Opening.Stamp)
+	l.train = epoll.NewTrain(pair.Request.Bytes, pair.Request.Stamp)
 	l.whole = l.frame
 	if l.poll, err = epoll.New(); err != nil {
 		return Result{}, err
@@ -134,7 +140,8 @@ func (l *loop) measure() (Result, error) {
 	}
 	err = l.finish()
 	for _, c := range l.conns {
-		r.Answered += uint64(c.expect)
+		r.Answered += uint64(c.expect - 1)
+		r.NextRequest = max(r.NextRequest, l.spec.FirstRequest+c.next)
 	}
 	return r, err
 }
@@ -170,7 +177,7 @@ func (l *loop) connect(upTo int) error {
 			return err
 		}
 		depth := max(l.spec.Depth, 1)
-		c := &conn{fd: fd, wire: epoll.Socket(fd), sent: make([]time.Time, depth), ids: make([]int32, depth)}
+		c := &conn{fd: fd, member: (l.spec.FirstMember + len(l.conns)) % frames.MaxMembers, wire: epoll.Socket(fd), sent: make([]time.Time, depth), ids: make([]int32, depth)}
 		l.conns = append(l.conns, c)
 		if l.spec.TLS {
 			if c.wire, err = epoll.Secure(fd, l.spec.ServerName); err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/bench/internal/epoll"
+	"github.com/ackproxy/ackproxy/bench/internal/frames"
 )
 
 // turnUntil serves the connections until a given time, and until the given number of requests was measured.
@@ -73,8 +74,9 @@ func (l *loop) frame(h *epoll.Head) error {
 	if h.Size() != l.answer {
 		return fmt.Errorf("an answer of %d bytes, not %d", h.Size(), l.answer)
 	}
-	if id := int32(binary.BigEndian.Uint32(h[4:])); id != c.expect {
-		return fmt.Errorf("an answer to request %d, not %d", id, c.expect)
+	id := int32(binary.BigEndian.Uint32(h[4:]))
+	if id != l.id(c, c.expect) {
+		return fmt.Errorf("an answer to request %d, not %d", id, l.id(c, c.expect))
 	}
 	if l.measuring {
 		l.hist.Add(l.now.Sub(c.sent[int(c.expect)%len(c.sent)]))
@@ -84,6 +86,9 @@ func (l *loop) frame(h *epoll.Head) error {
 	return nil
 }
 
+// id returns the correlation id of a connection's n-th request.
+func (l *loop) id(c *conn, n int32) int32 { return frames.ID(c.member, l.spec.FirstRequest+n) }
+
 // send sends the requests that are due, as far as the socket accepts them.
 func (l *loop) send(c *conn) error {
 	if c.owed == 0 || c.full {
@@ -92,12 +97,16 @@ func (l *loop) send(c *conn) error {
 	now := time.Now()
 	ids := c.ids[:c.owed]
 	for i := range ids {
-		ids[i] = c.next + int32(i)
+		ids[i] = l.id(c, c.next+int32(i))
 		if i > 0 || c.off == 0 {
-			c.sent[int(ids[i])%len(c.sent)] = now
+			c.sent[(int(c.next)+i)%len(c.sent)] = now
 		}
 	}
-	n, off, err := l.train.Send(c.wire, ids, c.off)
+	train := l.train
+	if c.next == 0 { // hold sends this one alone
+		train = l.opening
+	}
+	n, off, err := train.Send(c.wire, ids, c.off)
 	c.next, c.owed, c.off = c.next+int32(n), c.owed-n, off
 	if errors.Is(err, epoll.Again) {
 		c.full, err = true, nil

@@ -10,8 +10,11 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/bench/internal/frames"
+	"github.com/ackproxy/ackproxy/e2e/kafka"
 )
 
+// haproxyConfig also binds the address that a real broker advertises for its relayed listener, because HAProxy does not
+// change the addresses in answers.
 const haproxyConfig = `global
     nbthread 2
     maxconn 9900
@@ -23,6 +26,7 @@ defaults
     timeout server 1h
 listen kafka
     bind 127.0.0.1:%d%s
+    bind %s:%d
     server broker 127.0.0.1:%d
 `
 
@@ -42,7 +46,7 @@ func HAProxy() (*Peer, error) {
 			if at.TLS {
 				secured = " ssl ciphersuites TLS_AES_128_GCM_SHA256 crt " + filepath.Join(at.Dir, "tls.crt") // HAProxy finds the key next to it
 			}
-			file, err := at.write("haproxy.cfg", fmt.Sprintf(haproxyConfig, at.Listen, secured, at.Upstream))
+			file, err := at.write("haproxy.cfg", fmt.Sprintf(haproxyConfig, at.Listen, secured, kafka.RelayHost, at.Upstream, at.Upstream))
 			return Command{Args: []string{path, "-db", "-f", file}}, err
 		}}, nil
 }

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/ackproxy/ackproxy/bench/internal/frames"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 	"github.com/ackproxy/ackproxy/internal/testkit"
@@ -33,7 +34,15 @@ type Peer struct {
 	Audited      bool          // it writes an audit log; see Running.Audit
 	TLS          bool          // clients use TLS
 
-	command func(at Place) (Command, error)
+	command func(at Place) (Command, error) // nil: there is no process
+}
+
+// DirectName is the name of the contender that Direct returns.
+const DirectName = "direct"
+
+// Direct returns no proxy at all: clients connect to the broker.
+func Direct() *Peer {
+	return &Peer{Name: DirectName, Title: "no proxy", ShareVersion: frames.ShareVersion}
 }
 
 // Place says where a contender runs.
@@ -57,7 +66,8 @@ type Running struct {
 	Audit string // path of its audit log; empty: none
 	Admin string // address of its metrics; empty: none
 
-	Upstream int // port of its broker
+	Upstream    int   // port of its broker
+	NextRequest int32 // for the next load, so that the contender sees no offset twice
 
 	process *kafka.Process
 	log     *os.File
@@ -73,6 +83,9 @@ func Secured(p *Peer, err error) (*Peer, error) {
 
 // Start starts a contender, and returns when it accepts connections. Its files are below dir.
 func (p *Peer) Start(ctx context.Context, dir string, upstream int) (*Running, error) {
+	if p.command == nil {
+		return &Running{Peer: p, Upstream: upstream, Addr: fmt.Sprintf("127.0.0.1:%d", upstream), PID: os.Getpid()}, nil
+	}
 	dir, err := os.MkdirTemp(dir, p.Name+"-")
 	if err != nil {
 		return nil, err
@@ -144,5 +157,8 @@ func (r *Running) Logs() string {
 
 // Stop ends the contender.
 func (r *Running) Stop() error {
+	if r.process == nil {
+		return nil
+	}
 	return errors.Join(r.process.Kill(), r.log.Close())
 }

@@ -11,17 +11,17 @@ import (
 
 // Budget is a result that a run is for, usually a ratio between two contenders. It may have a goal.
 type Budget struct {
-	What      string
-	Workload  string // empty with Never: all
-	Metric    Metric
-	Peer      string  // the contender for the numerator
-	Against   string  // the contender for the denominator; empty: the figure itself is the result
-	Baseline  string  // the workload of the denominator, if it is another one
-	AtLeast   float64 // 0: no lower limit
-	AtMost    float64 // 0: no upper limit
-	Inverse   bool    // Metric is a cost, so the ratio is inverted
-	Never     bool    // the figure must be 0 in every round
-	Secondary bool    // it only informs, so other ratios get further rounds first
+	What       string
+	Workload   string // empty with Never: all
+	Metric     Metric
+	Peer       string  // the contender for the numerator
+	Against    string  // the contender for the denominator; empty: the figure itself is the result
+	Baseline   string  // the workload of the denominator, if it is another one
+	AtLeast    float64 // 0: no lower limit
+	AtMost     float64 // 0: no upper limit
+	Difference bool    // the result is a difference, not a ratio
+	Never      bool    // the figure must be 0 in every round
+	Secondary  bool    // it only informs, so other ratios get further rounds first
 }
 
 // cells returns the cells that the result depends on.
@@ -51,12 +51,14 @@ func (b Budget) values(r *Report) (all []float64) {
 		}
 		return all
 	}
-	if b.Inverse {
-		slices.Reverse(cells)
-	}
 	above, below := cells[0], cells[1]
 	for i, round := range above.Rounds {
-		if j := slices.Index(below.Rounds, round); j >= 0 {
+		j := slices.Index(below.Rounds, round)
+		switch {
+		case j < 0:
+		case b.Difference:
+			all = append(all, above.Figures[b.Metric][i]-below.Figures[b.Metric][j])
+		default:
 			all = append(all, above.Figures[b.Metric][i]/below.Figures[b.Metric][j])
 		}
 	}
@@ -66,7 +68,7 @@ func (b Budget) values(r *Report) (all []float64) {
 // Precise reports whether the 95 % interval of a ratio is within ±10 %. It is also true if there is no ratio.
 func (b Budget) Precise(r *Report) bool {
 	values := b.values(r)
-	return b.Against == "" || len(values) == 0 || stats.Interval(values) <= 10
+	return b.Against == "" || b.Difference || len(values) == 0 || stats.Interval(values) <= 10
 }
 
 // goal returns the goal as text, or "-" if there is none.

@@ -77,12 +77,9 @@ const (
 	P50        Metric = "p50_us"
 	P99        Metric = "p99_us"
 	CPURequest Metric = "cpu_us_req" // only of the proxy
-	CPURecord  Metric = "cpu_us_record"
-	BrokerRec  Metric = "broker_cpu_us_record"
-	ClientRec  Metric = "clients_cpu_us_record"
-	Bandwidth  Metric = "mb_s"     // frames in both directions, in 10⁶ bytes
-	RSS        Metric = "rss_mib"  // at the end of the measurement
-	PerConn    Metric = "kib_conn" // resident memory for each idle connection
+	Bandwidth  Metric = "mb_s"       // frames in both directions, in 10⁶ bytes
+	RSS        Metric = "rss_mib"    // at the end of the measurement
+	PerConn    Metric = "kib_conn"   // resident memory for each idle connection
 	Idle       Metric = "idle_conns"
 	CPUProxy   Metric = "proxy_cpu_pct" // percentage of one processor
 	CPULoad    Metric = "generator_cpu_pct"
@@ -99,8 +96,8 @@ var metricFacts = map[Metric]struct {
 	digits int
 }{
 	Requests: {"req/s", 0}, Records: {"records/s", 0}, P50: {"p50 µs", 0}, P99: {"p99 µs", 0}, Bandwidth: {"MB/s", 0},
-	CPURequest: {"CPU µs/req", 1}, CPURecord: {"proxy CPU µs/record", 1}, BrokerRec: {"broker CPU µs/record", 1}, ClientRec: {"clients' CPU µs/record", 1},
-	CPUProxy: {"proxy CPU %", 1}, CPULoad: {"gen. CPU %", 0}, CPUBroker: {"broker CPU %", 0},
+	CPURequest: {"CPU µs/req", 1},
+	CPUProxy:   {"proxy CPU %", 1}, CPULoad: {"gen. CPU %", 0}, CPUBroker: {"broker CPU %", 0},
 	RSS: {"RSS MiB", 1}, PerConn: {"KiB/conn", 1}, Idle: {"idle conns", 0}, PerFetch: {"records/fetch", 0},
 }
 

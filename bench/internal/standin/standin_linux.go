@@ -12,14 +12,21 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// kind is the kind of a request: its key, version and size.
+// kind is the kind of a request: its key, its version and the length of its client id.
 type kind struct {
 	key, version int16
-	size         int
+	client       uint16 // 0 for the requests that a proxy sends itself
 }
 
-// noVersions answers ackproxy's readiness probe: ApiVersions v3, without an error and without APIs.
-var noVersions = []byte{3: 12, 10: 1, 15: 0}
+func kindOf(request []byte) kind {
+	k := kind{key: int16(binary.BigEndian.Uint16(request[4:])), version: int16(binary.BigEndian.Uint16(request[6:]))}
+	if k.key != codec.KeyApiVersions && k.key != codec.KeyMetadata {
+		k.client = binary.BigEndian.Uint16(request[12:])
+	}
+	return k
+}
+
+func train(f frames.Frame) *epoll.Train { return epoll.NewTrain(f.Bytes, f.Stamp) }
 
 // conn is one connection. ids has the requests that wait for their answers. All are of the same kind.
 type conn struct {
@@ -48,9 +55,10 @@ func Run(ports []uint16, ready func(), report func(error)) error {
 	l := &loop{answers: map[kind]*epoll.Train{}, buf: make([]byte, 64<<10)}
 	l.whole = l.frame
 	for _, p := range frames.All() {
-		l.answers[kind{p.Key, p.Version, len(p.Request)}] = epoll.NewTrain(p.Response, frames.ResponseID)
+		l.answers[kindOf(p.Request.Bytes)] = train(p.Response)
 	}
-	l.answers[kind{codec.KeyApiVersions, 3, 0}] = epoll.NewTrain(noVersions, frames.ResponseID)
+	l.answers[kind{key: codec.KeyApiVersions, version: 3}] = train(frames.Versions())
+	l.answers[kind{key: codec.KeyMetadata, version: frames.MetadataVersion}] = train(frames.Metadata())
 	var err error
 	if l.poll, err = epoll.New(); err != nil {
 		return err
@@ -129,10 +137,7 @@ func (l *loop) serve(c *conn, events uint32) error {
 // frame notes one complete request.
 func (l *loop) frame(h *epoll.Head) error {
 	c := l.current
-	k := kind{int16(binary.BigEndian.Uint16(h[4:])), int16(binary.BigEndian.Uint16(h[6:])), h.Size()}
-	if k.key == codec.KeyApiVersions {
-		k.size = 0 // it depends on the name of the client
-	}
+	k := kindOf(h[:])
 	if k != l.known || l.lastOut == nil {
 		out, ok := l.answers[k]
 		if !ok {
@@ -149,7 +154,7 @@ func (l *loop) frame(h *epoll.Head) error {
 		}
 	}
 	c.out = l.lastOut
-	c.ids = append(c.ids, int32(binary.BigEndian.Uint32(h[frames.RequestID:])))
+	c.ids = append(c.ids, int32(binary.BigEndian.Uint32(h[8:])))
 	return nil
 }
 
