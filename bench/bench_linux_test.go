@@ -25,7 +25,7 @@ func TestChoose(t *testing.T) {
 	for _, w := range some {
 		names = append(names, w.name)
 	}
-	if err != nil || idle || strings.Join(names, " ") != "ack-1 ack-16 ack-16x32 fetch-4" {
+	if err != nil || idle || strings.Join(names, " ") != "ack-1 ack-16 fetch-4" {
 		t.Errorf("%v, %v, %v", names, idle, err)
 	}
 	if _, idle, err = choose("idle"); err != nil || !idle {

@@ -25,11 +25,13 @@ func frame(size int) []byte {
 	return f
 }
 
+func stamp(frame []byte, id int32) { binary.BigEndian.PutUint32(frame[8:], uint32(id)) }
+
 // TestTrainAndInbox: all ids arrive in order, whatever the size of the frames and of the socket's buffer.
 func TestTrainAndInbox(t *testing.T) {
-	for _, size := range []int{12, 13, 65, 201, 4096, 70_001, 300_000} {
+	for _, size := range []int{headLen, headLen + 1, 65, 201, 4096, 70_001, 300_000} {
 		a, b := pair(t)
-		train := NewTrain(frame(size), 8)
+		train := NewTrain(frame(size), stamp)
 		var in Inbox
 		var got []int32
 		whole := func(h *Head) error {
@@ -71,7 +73,7 @@ func TestDiscard(t *testing.T) {
 	var in Inbox
 	var sizes []int
 	whole := func(h *Head) error { sizes = append(sizes, h.Size()); return nil }
-	all := bytes.Join([][]byte{frame(100_000), frame(20), frame(9000), frame(12)}, nil)
+	all := bytes.Join([][]byte{frame(100_000), frame(20), frame(9000), frame(headLen)}, nil)
 	buf := make([]byte, 500)
 	for len(sizes) < 4 {
 		if len(all) > 0 {
@@ -85,7 +87,7 @@ func TestDiscard(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if sizes[0] != 100_000 || sizes[1] != 20 || sizes[2] != 9000 || sizes[3] != 12 {
+	if sizes[0] != 100_000 || sizes[1] != 20 || sizes[2] != 9000 || sizes[3] != headLen {
 		t.Errorf("frames of %v bytes", sizes)
 	}
 }
@@ -97,7 +99,7 @@ func TestEndAndBadFrames(t *testing.T) {
 	if err := in.Drain(Socket(b), make([]byte, 64), true, whole); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Socket(a).Send(frame(12)); err != nil {
+	if _, err := Socket(a).Send(frame(headLen)); err != nil {
 		t.Fatal(err)
 	}
 	if err := unix.Shutdown(a, unix.SHUT_WR); err != nil {
@@ -106,7 +108,7 @@ func TestEndAndBadFrames(t *testing.T) {
 	if err := in.Drain(Socket(b), make([]byte, 64), true, whole); !errors.Is(err, ErrEnd) {
 		t.Errorf("end: %v", err)
 	}
-	if err := in.push(make([]byte, 12), whole); err == nil {
+	if err := in.push(make([]byte, headLen), whole); err == nil {
 		t.Error("a frame of 4 bytes is no error")
 	}
 }

@@ -43,7 +43,7 @@ func TestSecure(t *testing.T) {
 			got = append(got, int32(binary.BigEndian.Uint32(h[8:])))
 			return nil
 		}
-		train, buf, full := NewTrain(frame(size), 8), make([]byte, 30_000), 0
+		train, buf, full := NewTrain(frame(size), stamp), make([]byte, 30_000), 0
 		for sent, off := 0, 0; err == nil; runtime.Gosched() {
 			var n int
 			if n, off, err = train.Send(w, ids[sent:], off); errors.Is(err, Again) {

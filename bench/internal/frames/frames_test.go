@@ -15,17 +15,18 @@ import (
 func TestPairsAreWholeFrames(t *testing.T) {
 	for _, p := range All() {
 		name := fmt.Sprintf("%s v%d", codec.Name(p.Key), p.Version)
-		for what, f := range map[string][]byte{"request": p.Request, "response": p.Response} {
+		for what, f := range map[string][]byte{"opening": p.Opening.Bytes, "request": p.Request.Bytes, "response": p.Response.Bytes} {
 			if got := binary.BigEndian.Uint32(f); int(got) != len(f)-4 {
 				t.Errorf("%s, %s: size %d in %d bytes", name, what, got, len(f))
 			}
 		}
 		q := kmsg.RequestForKey(p.Key)
 		q.SetVersion(p.Version)
-		checkBody(t, name+" request", p.Request, 4+8+2+int(p.Request[13])+1, q)
+		checkBody(t, name+" request", p.Request.Bytes, bodyOf(p), q)
+		checkBody(t, name+" opening", p.Opening.Bytes, bodyOf(p), q)
 		a := kmsg.ResponseForKey(p.Key)
 		a.SetVersion(p.Version)
-		checkBody(t, name+" response", p.Response, 4+4+1, a)
+		checkBody(t, name+" response", p.Response.Bytes, 4+4+1, a)
 	}
 }
 
@@ -47,17 +48,23 @@ func checkBody(t *testing.T, name string, frame []byte, at int, m message) {
 	}
 }
 
+// bodyOf returns where the body of a request begins.
+func bodyOf(p Pair) int { return 4 + 8 + 2 + int(p.Request.Bytes[13]) + 1 }
+
 func TestSizes(t *testing.T) {
-	for _, v := range []int16{ShareOldest, ShareVersion} {
-		if p := ack(v); len(p.Request) != 201 || len(p.Response) != 65 {
-			t.Errorf("ShareAcknowledge v%d: %d bytes answered by %d", v, len(p.Request), len(p.Response))
+	java := built(t, Java, ShareVersion)
+	for name, c := range map[string]struct {
+		frame       Frame
+		least, most int
+	}{
+		"a request of Java": {java.Request, 700, 1000},
+		"an answer to Java": {java.Response, 24_000, 27_000},
+		"a large answer":    {built(t, Member100K, ShareVersion).Response, 100 << 10, 105 << 10},
+		"a Fetch answer":    {built(t, Fetch, ShareVersion).Response, 1 << 20, 1<<20 + 20<<10},
+	} {
+		if n := len(c.frame.Bytes); n < c.least || n > c.most {
+			t.Errorf("%s has %d bytes", name, n)
 		}
-	}
-	if n := len(built(t, Member100K, ShareVersion).Response); n < 100<<10 || n > 105<<10 {
-		t.Errorf("ShareFetch answer of %d bytes", n)
-	}
-	if n := len(fetch().Response); n < 1<<20 || n > 1<<20+20<<10 {
-		t.Errorf("Fetch answer of %d bytes", n)
 	}
 }
 
@@ -70,39 +77,81 @@ func built(t *testing.T, k Kind, version int16) Pair {
 	return p
 }
 
-// TestRequestsCanBeToldApart: the broker stand-in sees only key, version and size of a request.
+// TestRequestsCanBeToldApart: the broker stand-in sees only key, version and the length of the client id.
 func TestRequestsCanBeToldApart(t *testing.T) {
 	answers := map[[3]int][]byte{}
 	for _, p := range All() {
-		seen := [3]int{int(p.Key), int(p.Version), len(p.Request)}
-		if other, found := answers[seen]; found && !bytes.Equal(other, p.Response) {
-			t.Errorf("two answers for key, version and size %v", seen)
+		seen := [3]int{int(p.Key), int(p.Version), bodyOf(p)}
+		if other, found := answers[seen]; found && !bytes.Equal(other, p.Response.Bytes) {
+			t.Errorf("two answers for %v", seen)
 		}
-		answers[seen] = p.Response
+		answers[seen] = p.Response.Bytes
 	}
 }
 
-// TestMembersAcknowledgeWhatTheyGet: a request acknowledges exactly the offsets that the answer delivers.
+// exchange returns the n-th answer to a member, and its next request.
+func exchange(t *testing.T, kind Kind, member int, n int32) (*kmsg.ShareFetchResponse, *kmsg.ShareFetchRequest) {
+	t.Helper()
+	p := built(t, kind, ShareVersion)
+	answer, request := bytes.Clone(p.Response.Bytes), bytes.Clone(p.Request.Bytes)
+	p.Response.Stamp(answer, ID(member, n))
+	p.Request.Stamp(request, ID(member, n+1))
+	a, q := &kmsg.ShareFetchResponse{Version: p.Version}, &kmsg.ShareFetchRequest{Version: p.Version}
+	checkBody(t, string(kind), answer, 4+4+1, a)
+	checkBody(t, string(kind), request, bodyOf(p), q)
+	return a, q
+}
+
+// TestMembersAcknowledgeWhatTheyGet: a request acknowledges exactly the offsets that the previous answer has delivered.
 func TestMembersAcknowledgeWhatTheyGet(t *testing.T) {
-	for kind, want := range map[Kind]struct{ records, rejects int64 }{Member1: {1, 0}, Member100: {100, 1}, Member100K: {100, 1}, Accept100: {100, 0}} {
-		p := built(t, kind, ShareVersion)
-		q, a := &kmsg.ShareFetchRequest{Version: p.Version}, &kmsg.ShareFetchResponse{Version: p.Version}
-		checkBody(t, string(kind), p.Request, 4+8+2+int(p.Request[13])+1, q)
-		checkBody(t, string(kind), p.Response, 4+4+1, a)
-		acquired := a.Topics[0].Partitions[0].AcquiredRecords[0]
-		next, rejects := acquired.FirstOffset, int64(0)
-		for _, b := range q.Topics[0].Partitions[0].AcknowledgementBatches {
-			if b.FirstOffset != next {
-				t.Errorf("%s: a batch begins at %d, not %d", kind, b.FirstOffset, next)
+	for kind, want := range map[Kind][4]int{ // offsets by type
+		Member1: {accept: 1}, Member100: {accept: 99, reject: 1}, Member100K: {accept: 99, reject: 1}, Accept100: {accept: 100},
+		Java: {gap: 24, accept: 190, reject: JavaRejects},
+	} {
+		a, q := exchange(t, kind, 29, 1000)
+		var got [4]int
+		for i, delivered := range a.Topics[0].Partitions {
+			acknowledged, acquired := q.Topics[0].Partitions[i], delivered.AcquiredRecords[0]
+			next := int64(binary.BigEndian.Uint64(delivered.Records))
+			if next != acquired.FirstOffset || delivered.Partition != acknowledged.Partition {
+				t.Errorf("%s: partition %d has records from %d for %+v", kind, delivered.Partition, next, acquired)
 			}
-			next = b.LastOffset + 1
-			if b.AcknowledgeTypes[0] == 3 {
-				rejects += next - b.FirstOffset
+			for _, b := range acknowledged.AcknowledgementBatches {
+				if b.FirstOffset != next {
+					t.Errorf("%s: a batch begins at %d, not %d", kind, b.FirstOffset, next)
+				}
+				for n := range int(b.LastOffset - b.FirstOffset + 1) {
+					got[b.AcknowledgeTypes[n%len(b.AcknowledgeTypes)]]++
+				}
+				next = b.LastOffset + 1
+			}
+			if next != acquired.LastOffset+1 {
+				t.Errorf("%s: %+v is acknowledged below %d", kind, acquired, next)
 			}
 		}
-		if next != acquired.LastOffset+1 || next-acquired.FirstOffset != want.records || rejects != want.rejects {
-			t.Errorf("%s: %+v is acknowledged below %d, with %d Rejects", kind, acquired, next, rejects)
+		if got != want {
+			t.Errorf("%s acknowledges %v, want %v", kind, got, want)
 		}
+	}
+}
+
+// TestMembersDiffer: each member has its own id, the members use all partitions, and no offset is delivered twice.
+func TestMembersDiffer(t *testing.T) {
+	ids, partitions, offsets := map[string]bool{}, map[int32]bool{}, map[int64]bool{}
+	const members, requests = 300, 3
+	for member := range members {
+		for n := range int32(requests) {
+			a, q := exchange(t, Member100, member, n)
+			p := a.Topics[0].Partitions[0]
+			ids[*q.MemberID] = true
+			partitions[p.Partition] = true
+			for offset := p.AcquiredRecords[0].FirstOffset; offset <= p.AcquiredRecords[0].LastOffset; offset++ {
+				offsets[offset] = true
+			}
+		}
+	}
+	if len(ids) != members || len(partitions) != Partitions || len(offsets) != members*requests*100 {
+		t.Errorf("%d ids, %d partitions, %d offsets", len(ids), len(partitions), len(offsets))
 	}
 }
 

@@ -51,7 +51,7 @@ func onePartition(acks []codec.AckBatch, size int) []partition {
 }
 
 // javaPartitions has the shape of what KafkaShareConsumer 4.4.0 exchanged with its broker, while it kept up with a producer
-// that committed 200 records of 100 bytes at a time: an answer of 26 KB, and a request of about 700 bytes. Each partition
+// that committed 200 records of 100 bytes at a time: an answer of 26 KB, and a request of 0.7 to 1 KB. Each partition
 // brings the marker of the previous transaction, and a small batch. Java acknowledges a marker as a gap, and gives each
 // offset of a short range a type of its own.
 func javaPartitions() (all []partition) {

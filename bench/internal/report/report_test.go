@@ -65,7 +65,8 @@ func TestVerdicts(t *testing.T) {
 	r.Cell("broken", "w").Errors = []string{"gone"}
 	for want, b := range map[string]Budget{
 		"≤ 0.90 0.80 ±0% 6 met":     {Peer: "us", Against: "them", AtMost: .9},
-		"≥ 1.30 1.25 ±0% 6 MISSED":  {Peer: "us", Against: "them", AtLeast: 1.3, Inverse: true},
+		"≥ 1.30 1.25 ±0% 6 MISSED":  {Peer: "them", Against: "us", AtLeast: 1.3},
+		"≤ 5.00 4.00 ±0% 6 met":     {Peer: "them", Against: "us", AtMost: 5, Difference: true},
 		"- 16.00 ±0% 6":             {Peer: "us"},
 		"- 1.00 ±50% 6 IMPRECISE":   {Peer: "noisy", Against: "them"},
 		"≤ 1.00 - - 0 FAILED":       {Peer: "broken", Against: "them", AtMost: 1},
