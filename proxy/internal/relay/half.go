@@ -69,23 +69,25 @@ type Half struct {
 	frameTimeout time.Duration
 	reg          registration
 
-	buf      *[BufferSize]byte // nil while the direction waits for input
-	borrowed bool              // buf is a part of a loop's batch, with other halves' input after w
-	sent     int               // buf[sent:r] was looked at, but is not written yet
-	r, w     int               // buf[r:w] was read, but not looked at yet
-	skip     int               // bytes of the current frame that still pass without a look
-	act      Action            // for the frame at r
-	frame    int               // length of that frame, including the size prefix
-	large    []byte            // a frame that is held whole and does not fit in buf
-	memory   Reservation       // reserved for that frame
-	due      int               // bytes of the large frame that must have arrived before its deadline is renewed
-	partial  []byte            // an unfinished frame, while there is no buffer
-	complete int               // frames that passed since the last flush
-	deadline bool              // a read deadline is set, for the frame that was unfinished then
-	passed   bool              // a frame has ended since the deadline was set
-	done     bool
-	endTimer *time.Timer // limits how long the connection waits for something after the half has ended
-	calls    int         // reads and writes of sockets; for tests
+	buf         *[BufferSize]byte // nil while the direction waits for input
+	borrowed    bool              // buf is a part of a loop's batch, with other halves' input after w
+	sent        int               // buf[sent:r] was looked at, but is not written yet
+	r, w        int               // buf[r:w] was read, but not looked at yet
+	skip        int               // bytes of the current frame that still pass without a look
+	act         Action            // for the frame at r
+	frame       int               // length of that frame, including the size prefix
+	large       []byte            // a frame that is held whole and does not fit in buf
+	memory      Reservation       // reserved for that frame
+	due         int               // bytes of the large frame that must have arrived before its deadline is renewed
+	partial     []byte            // an unfinished frame, while there is no buffer
+	complete    int               // frames that passed since the last flush
+	deadline    bool              // a read deadline is set, for the frame that was unfinished then
+	passed      bool              // a frame has ended since the deadline was set
+	inTurn      int               // frames that have ended in this turn on a loop
+	interrupted bool              // the turn was over before all of the buffer was looked at
+	done        bool
+	endTimer    *time.Timer // limits how long the connection waits for something after the half has ended
+	calls       int         // reads and writes of sockets; for tests
 }
 
 // Handle sets the half's handler. memory returns the budget for frames that are held whole.
@@ -112,7 +114,7 @@ func (h *Half) scan() (next, error) {
 	return n, err
 }
 
-// scanFrames looks at the buffer, frame by frame, until it needs more bytes or another way to move them.
+// scanFrames looks at the buffer, frame by frame, until it needs more bytes or another way to move them, or its turn is over.
 func (h *Half) scanFrames() (next, error) {
 	for {
 		if h.skip > 0 {
@@ -136,6 +138,10 @@ func (h *Half) scanFrames() (next, error) {
 			continue
 		}
 		if h.act == Undecided {
+			h.interrupted = h.r < h.w && h.turnOver()
+			if h.interrupted {
+				return readMore, nil
+			}
 			if ok, err := h.begin(); err != nil || !ok {
 				return readMore, err
 			}
@@ -213,6 +219,7 @@ func (h *Half) frameDone() {
 	h.act = Undecided
 	h.passed = true
 	h.complete++
+	h.inTurn++
 }
 
 // readBuffer returns the memory for the next read. All bytes that were looked at must be written before.

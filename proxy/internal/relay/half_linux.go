@@ -9,18 +9,22 @@ func (h *Half) work() (parked bool, err error) {
 		return false, err
 	}
 	for {
-		k, left, err := h.input()
-		switch {
-		case err == errWouldBlock:
-			return h.parkOnLoop()
-		case err != nil:
-			return false, err
-		case k == 0 && h.reg.src.late.Load():
-			return false, h.tooSlow()
-		case k == 0:
-			return false, h.finish()
+		left := true // events do not tell what has arrived during an interruption
+		if !h.interrupted {
+			var k int
+			k, left, err = h.input()
+			switch {
+			case err == errWouldBlock:
+				return h.parkOnLoop()
+			case err != nil:
+				return false, err
+			case k == 0 && h.reg.src.late.Load():
+				return false, h.tooSlow()
+			case k == 0:
+				return false, h.finish()
+			}
+			h.received(k)
 		}
-		h.received(k)
 		streamed, err := h.process()
 		if err != nil {
 			return false, err
@@ -28,7 +32,7 @@ func (h *Half) work() (parked bool, err error) {
 		if streamed { // it has read more since
 			left = h.srcTLS != nil || h.reg.src.left
 		}
-		if !left {
+		if !left && !h.interrupted {
 			return h.parkOnLoop()
 		}
 		if err := h.Flush(); err != nil {
@@ -37,7 +41,8 @@ func (h *Half) work() (parked bool, err error) {
 		if err := h.clearMetDeadline(); err != nil {
 			return false, err
 		}
-		if !h.reg.detached && h.reg.read >= bytesPerTurn {
+		if !h.reg.detached && (h.interrupted || h.reg.read >= bytesPerTurn) {
+			h.ownBuffer() // the batch ends before the next turn
 			h.reg.loop.requeue(h)
 			return true, nil
 		}

@@ -15,12 +15,14 @@ type registration struct{}
 // Detach does nothing, because each half has a goroutine.
 func (h *Half) Detach() {}
 
+func (h *Half) turnOver() bool { return false }
+
 func (h *Half) send(p []byte) error     { return writeAll(h.dst, p) }
 func (h *Half) sendLast(p []byte) error { return writeAll(h.dst, p) }
 func (h *Half) sendBack(p []byte) error { return writeAll(h.src, p) }
 
 func (h *Half) copyThrough(n int) error {
-	if err := h.flush(); err != nil {
+	if err := h.Flush(); err != nil {
 		return err
 	}
 	return h.copyBlocking(n)

@@ -178,6 +178,7 @@ func (l *loop) serve(h *Half) bool {
 	s := &h.reg
 	s.queued = false
 	s.read = 0
+	h.inTurn = 0
 	for !h.done {
 		parked, err := h.work()
 		switch {

@@ -314,3 +314,44 @@ func TestProbeWaitsForAStuckLoop(t *testing.T) {
 	unlock()
 	<-returned
 }
+
+// counts is a handler that calls a function for each frame.
+type counts struct {
+	passes
+	f func()
+}
+
+func (c counts) Whole([]byte) ([]byte, error) {
+	c.f()
+	return nil, nil
+}
+
+// One read can bring thousands of small frames, and each may cost its handler much time.
+func TestATurnHasFewFrames(t *testing.T) {
+	t.Parallel()
+	l, stop := runLoop(t)
+	defer stop()
+	const pipelined = 2000
+	frame := filled(1, 10)
+	handled, served, all := 0, make(chan int, 1), make(chan struct{})
+	other := join(t, l, time.Hour, func(*Half) { served <- handled })
+	busy, _ := newTestConn(nil, nil, time.Hour)
+	ours, theirs := socketPairs(t)
+	busy.Up.Handle(counts{f: func() {
+		handled++
+		switch handled {
+		case 1:
+			syscall.Write(other, frame)
+		case pipelined:
+			close(all)
+		}
+	}}, unlimited)
+	if err := l.register(busy, ours); err != nil {
+		t.Fatal(err)
+	}
+	syscall.Write(theirs[0], bytes.Repeat(frame, pipelined))
+	if n := <-served; n > 100 {
+		t.Errorf("another connection has waited for %d frames", n)
+	}
+	<-all // no further event tells of the frames that were read already
+}

@@ -8,7 +8,9 @@ import (
 const (
 	// bytesPerTurn is how much a half may read before the other halves on its loop get their turn.
 	bytesPerTurn = BufferSize
-	// streamedPerTurn is the same within a large frame. Copying is cheap, and the half has to detach to go on.
+	// framesPerTurn is the same in frames. A small frame may cost its handler as much as a large one.
+	framesPerTurn = 32
+	// streamedPerTurn is bytesPerTurn within a large frame. Copying is cheap, and the half has to detach to go on.
 	streamedPerTurn = 256 << 10
 )
 
@@ -88,6 +90,11 @@ func (h *Half) awaitInput() error {
 		}
 	}
 	return nil
+}
+
+// turnOver reports whether the other halves on the loop come before the next frame.
+func (h *Half) turnOver() bool {
+	return h.inTurn >= framesPerTurn && h.reg.loop != nil && !h.reg.detached
 }
 
 // detachIfTurnOver is for a half that cannot stop in the middle of its frame.
