@@ -138,7 +138,7 @@ func (s *Sequencer) Run(closing <-chan struct{}) {
 }
 
 func (s *Sequencer) idleFor() time.Duration {
-	if s.stream.Busy() || s.note != nil || len(s.unnamed.records) > 0 {
+	if s.stream.Busy() || s.note != nil || s.unnamed.count > 0 {
 		return busyEvery
 	}
 	if due := s.stream.DigestDue(); !due.IsZero() {
@@ -186,11 +186,11 @@ func (s *Sequencer) accept(e *journal.Entry) {
 
 // releaseNamed sequences the records that need not wait for a name any longer.
 func (s *Sequencer) releaseNamed() {
-	if len(s.unnamed.records) == 0 {
+	if s.unnamed.count == 0 {
 		return
 	}
-	for _, e := range s.unnamed.release(s.cfg.Line.Now()) {
-		s.sequence(e, nil)
+	for _, w := range s.unnamed.release(s.cfg.Line.Now()) {
+		s.sequence(w.entry, nil)
 	}
 }
 
@@ -241,7 +241,7 @@ func (s *Sequencer) flush() {
 	clear(s.entries)
 	s.entries = s.entries[:0]
 	s.stream.Flush()
-	s.journal.Handed(len(s.unnamed.records))
+	s.journal.Handed(s.unnamed.count)
 	s.blocked.Store(s.stream.Blocked())
 	s.measure()
 }
@@ -308,8 +308,8 @@ func (s *Sequencer) control(kind string, members []byte) {
 }
 
 func (s *Sequencer) stop() {
-	for _, e := range s.unnamed.releaseAll() {
-		s.sequence(e, nil)
+	for _, w := range s.unnamed.releaseAll() {
+		s.sequence(w.entry, nil)
 	}
 	s.stopping = true
 	s.noteDropped(true, true)

@@ -1,6 +1,8 @@
 package sequencer
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -22,15 +24,23 @@ type unnamed struct {
 	expects  func(codec.UUID) bool // nil: no record waits
 	maxBytes int64
 
-	records []waiting        // oldest first
-	bytes   int64            // of all records
-	bytesOf map[string]int64 // by connection
-	ordered map[string]bool  // connections whose later records must wait, too
+	queues map[string]*queue // by connection; none is empty
+	count  int               // of all records
+	bytes  int64
+	added  uint64 // how many records have ever waited
+}
+
+// queue has the waiting records of one connection.
+type queue struct {
+	records []waiting // oldest first
+	bytes   int64
+	ordered bool // one of them is
 }
 
 // waiting is a record that waits.
 type waiting struct {
 	entry   *journal.Entry
+	number  uint64       // its place in the order of all connections
 	missing []codec.UUID // empty if it waits only for an earlier record
 	// ordered says that the later records of its connection stay behind it. That is so for a topic that the broker has
 	// confirmed: an acknowledgement must not be counted before its delivery.
@@ -44,8 +54,8 @@ func (u *unnamed) hold(e *journal.Entry, r *record.Record, joined *join.Result, 
 		return false
 	}
 	missing, confirmed := u.missing(r, joined)
-	connection := e.Owner.Connection
-	behind := u.ordered[connection]
+	q := u.queues[e.Owner.Connection]
+	behind := q != nil && q.ordered
 	if len(missing) == 0 && !behind {
 		return false
 	}
@@ -81,66 +91,79 @@ func (u *unnamed) missing(r *record.Record, joined *join.Result) (ids []codec.UU
 func (u *unnamed) awaits(id codec.UUID) bool { return u.lookup.Name(id) == "" && u.expects(id) }
 
 func (u *unnamed) add(w waiting) {
-	if u.bytesOf == nil {
-		u.bytesOf = map[string]int64{}
-		u.ordered = map[string]bool{}
+	if u.queues == nil {
+		u.queues = map[string]*queue{}
 	}
 	connection := w.entry.Owner.Connection
-	u.records = append(u.records, w)
+	q := u.queues[connection]
+	if q == nil {
+		q = &queue{}
+		u.queues[connection] = q
+	}
+	u.added++
+	w.number = u.added
+	q.records = append(q.records, w)
+	q.ordered = q.ordered || w.ordered
+	q.bytes += w.entry.Memory()
 	u.bytes += w.entry.Memory()
-	u.bytesOf[connection] += w.entry.Memory()
-	if w.ordered {
-		u.ordered[connection] = true
-	}
+	u.count++
 }
 
-// release returns the entries that need not wait any longer, in order. While the records take more than maxBytes, the
+// release returns the records that need not wait any longer, in order. While the records take more than maxBytes, the
 // connection with the most stops waiting.
-func (u *unnamed) release(now time.Time) []*journal.Entry {
-	ready := u.remove(func(w *waiting) bool {
-		if u.ordered[w.entry.Owner.Connection] {
-			return false
-		}
-		return !now.Before(w.until) || !slices.ContainsFunc(w.missing, u.awaits)
-	})
-	for u.bytes > u.maxBytes {
-		largest := u.largest()
-		ready = append(ready, u.remove(func(w *waiting) bool { return w.entry.Owner.Connection == largest })...)
+func (u *unnamed) release(now time.Time) (ready []waiting) {
+	isDue := func(w *waiting) bool { return !now.Before(w.until) || !slices.ContainsFunc(w.missing, u.awaits) }
+	for connection := range u.queues {
+		ready = u.take(ready, connection, isDue)
 	}
-	return ready
-}
-
-// releaseAll returns all entries, in order.
-func (u *unnamed) releaseAll() []*journal.Entry {
-	return u.remove(func(*waiting) bool { return true })
-}
-
-// remove returns the entries that are chosen. While it asks about a record, u has only the earlier ones that stay.
-func (u *unnamed) remove(chosen func(*waiting) bool) (removed []*journal.Entry) {
-	all := u.records
-	u.records = all[:0]
-	u.bytes = 0
-	clear(u.bytesOf)
-	clear(u.ordered)
-	for i := range all {
-		if chosen(&all[i]) {
-			removed = append(removed, all[i].entry)
-		} else {
-			u.add(all[i])
+	if u.bytes > u.maxBytes {
+		largestFirst := func(a, b string) int { return cmp.Compare(u.queues[b].bytes, u.queues[a].bytes) }
+		for _, connection := range slices.SortedFunc(maps.Keys(u.queues), largestFirst) {
+			if u.bytes <= u.maxBytes {
+				break
+			}
+			ready = u.take(ready, connection, always)
 		}
 	}
-	clear(all[len(u.records):])
-	return removed
+	return inOrder(ready)
 }
 
-// largest returns the connection whose records take the most memory.
-func (u *unnamed) largest() (connection string) {
-	most := int64(0)
-	for each, bytes := range u.bytesOf {
-		if bytes > most {
-			connection = each
-			most = bytes
-		}
+// releaseAll returns all records, in order.
+func (u *unnamed) releaseAll() (all []waiting) {
+	for connection := range u.queues {
+		all = u.take(all, connection, always)
 	}
-	return connection
+	return inOrder(all)
+}
+
+func always(*waiting) bool { return true }
+
+func inOrder(records []waiting) []waiting {
+	slices.SortFunc(records, func(a, b waiting) int { return cmp.Compare(a.number, b.number) })
+	return records
+}
+
+// take moves the chosen records of a connection to dst. It stops at the first ordered record that stays.
+func (u *unnamed) take(dst []waiting, connection string, chosen func(*waiting) bool) []waiting {
+	q := u.queues[connection]
+	q.ordered = false
+	kept, seen := 0, 0
+	for ; seen < len(q.records) && !q.ordered; seen++ {
+		w := &q.records[seen]
+		if !chosen(w) {
+			q.ordered = w.ordered
+			q.records[kept] = *w
+			kept++
+			continue
+		}
+		dst = append(dst, *w)
+		q.bytes -= w.entry.Memory()
+		u.bytes -= w.entry.Memory()
+		u.count--
+	}
+	q.records = slices.Delete(q.records, kept, seen)
+	if len(q.records) == 0 {
+		delete(u.queues, connection)
+	}
+	return dst
 }
