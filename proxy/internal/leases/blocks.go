@@ -1,32 +1,51 @@
 package leases
 
-import "sync"
-
-// Sizes of pooled blocks, in bytes. Smaller and larger blocks are left to the garbage collector.
-const (
-	blockStep  = 16 << 10
-	leastBlock = 32 << 10
-	mostBlock  = 1 << 20
+import (
+	"math/bits"
+	"sync"
 )
 
-// blocks are the pooled blocks, by size in steps. They hold the record batches of blobs. Most records are acknowledged
-// soon, so without a pool each answer would quickly become garbage.
-var blocks [mostBlock/blockStep + 1]sync.Pool
+// Pooled blocks have eight sizes for each power of two, so at most an eighth of a block is unused.
+const (
+	stepBits   = 3
+	leastBlock = 1 << 7
+	mostBits   = 20 // larger blocks are left to the garbage collector
+)
 
-// block returns an empty slice with room for n bytes.
-func block(n int) []byte {
-	if n < leastBlock || n > mostBlock {
-		return make([]byte, 0, n)
+// block is the memory for the record batches of a blob.
+type block struct{ bytes []byte }
+
+// blocks has a pool for each size. Most records are acknowledged soon, so without a pool each answer would quickly become
+// garbage.
+var blocks [(mostBits + 1) << stepBits]sync.Pool
+
+// poolOf returns the pool for n bytes, and the size of its blocks. Above the largest size, it returns nil and n.
+func poolOf(n int) (pool *sync.Pool, size int) {
+	if n > 1<<mostBits {
+		return nil, n
 	}
-	steps := (n + blockStep - 1) / blockStep
-	if b, ok := blocks[steps].Get().(*[]byte); ok {
-		return (*b)[:0]
-	}
-	return make([]byte, 0, steps*blockStep)
+	last := max(n, leastBlock) - 1
+	shift := bits.Len(uint(last)) - 1 - stepBits
+	steps := last >> shift
+	return &blocks[shift<<stepBits+steps], (steps + 1) << shift
 }
 
-func giveBlock(b []byte) {
-	if n := cap(b); n >= leastBlock && n <= mostBlock && n%blockStep == 0 {
-		blocks[n/blockStep].Put(&b)
+// newBlock returns an empty block with room for n bytes.
+func newBlock(n int) *block {
+	pool, size := poolOf(n)
+	if pool != nil {
+		if b, ok := pool.Get().(*block); ok {
+			return b
+		}
+	}
+	return &block{bytes: make([]byte, 0, size)}
+}
+
+// free ends the use of a block.
+func (b *block) free() {
+	pool, _ := poolOf(cap(b.bytes))
+	if pool != nil {
+		b.bytes = b.bytes[:0]
+		pool.Put(b)
 	}
 }

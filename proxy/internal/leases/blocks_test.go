@@ -55,3 +55,14 @@ func readAll(t *testing.T, m *Member, first, last int64) {
 		}
 	}
 }
+
+// TestBlockSizes: a block has room for what was asked, wastes little, and returns to the pool that it came from.
+func TestBlockSizes(t *testing.T) {
+	for n := 1; n <= 2<<mostBits; n += 1 + n/100 {
+		pool, size := poolOf(n)
+		again, same := poolOf(size)
+		if size < n || size > max(leastBlock, n+n/8) || again != pool || same != size {
+			t.Fatalf("%d bytes get a block of %d, which returns to those of %d", n, size, same)
+		}
+	}
+}

@@ -78,7 +78,7 @@ func appendHolding(list []candidate, h *holding) []candidate {
 func appendBlobs(list []candidate, h *holding) []candidate {
 	var last *blob
 	for i := range h.spans {
-		if b := h.spans[i].records; b != nil && b != last && b.set != nil {
+		if b := h.spans[i].records; b != nil && b != last && !b.dropped {
 			list = append(list, candidate{holding: h, blob: b, used: b.used})
 			last = b
 		}

@@ -10,11 +10,12 @@ import (
 )
 
 // blob holds the record batches of one partition from one answer. It lives as long as a span refers to it, unless newer
-// records need the memory. The lock of its connection guards it. set may be read without the lock.
+// records need the memory. The lock of its connection guards it.
 type blob struct {
-	set     *batch.Set // nil after the blob was dropped
-	raw     []byte     // the memory behind set; reused when there are no readers
-	covered int64      // before this offset, set has every record of the spans
+	block   *block     // nil once the blob is dropped and has no readers
+	set     *batch.Set // of block; nil until the first read, because most records are never read
+	dropped bool
+	covered int64 // before this offset, block has every record of the spans
 	size    int64
 	spans   int // how many of the tracker's spans refer to it
 	readers int
@@ -30,14 +31,20 @@ func keep(spans []span, records []byte, most int64) *blob {
 	if most <= 0 || len(records) == 0 || int64(len(records)) > most {
 		return nil
 	}
-	kept := batch.Keep(records, func(first, last int64) bool {
+	isHeld := func(first, last int64) bool {
 		i := from(spans, first)
 		return i < len(spans) && spans[i].first <= last
-	}, block)
+	}
+	var memory *block
+	kept := batch.Keep(records, isHeld, func(size int) []byte {
+		memory = newBlock(size)
+		return memory.bytes
+	})
 	if len(kept) == 0 {
 		return nil
 	}
-	b := &blob{set: batch.Open(kept), raw: kept, covered: batch.Covered(records), size: int64(cap(kept)) + blobOverhead}
+	memory.bytes = kept
+	b := &blob{block: memory, covered: batch.Covered(records), size: int64(cap(kept)) + blobOverhead}
 	if b.size > most {
 		return nil
 	}
@@ -89,10 +96,14 @@ func (m *Member) read(at policy.PartitionID, offset int64) (*blob, *batch.Set) {
 		return nil, nil
 	}
 	b := h.spans[i].records
-	if b.set != nil {
-		b.readers++
-		b.used = b.owner.uses.Add(1)
+	if b.dropped {
+		return nil, nil
 	}
+	if b.set == nil {
+		b.set = batch.Open(b.block.bytes)
+	}
+	b.readers++
+	b.used = b.owner.uses.Add(1)
 	return b, b.set
 }
 
@@ -106,19 +117,20 @@ func (c *Connection) done(b *blob) {
 
 // drop releases a blob, unless that is done already. The caller holds the lock of its connection.
 func (t *Tracker) drop(b *blob) {
-	if b.set == nil {
+	if b.dropped {
 		return
 	}
 	t.weigh(b, -b.size)
+	b.dropped = true
 	b.set = nil
 	b.reuse()
 }
 
 // reuse gives the memory back once there are no readers.
 func (b *blob) reuse() {
-	if b.set == nil && b.readers == 0 {
-		giveBlock(b.raw)
-		b.raw = nil
+	if b.dropped && b.readers == 0 {
+		b.block.free()
+		b.block = nil
 	}
 }
 
@@ -151,7 +163,7 @@ func (c *Connection) grow(b *blob, n int64) bool {
 		return false
 	}
 	c.mu.Lock()
-	if b.set != nil {
+	if !b.dropped {
 		b.size += n
 		t.weigh(b, n)
 	}
@@ -159,5 +171,5 @@ func (c *Connection) grow(b *blob, n int64) bool {
 	t.fit()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return b.set != nil
+	return !b.dropped
 }

@@ -105,7 +105,7 @@ func TestRecordsAreFreed(t *testing.T) {
 // TestRecordsStayWithinTheirBound: the least recently used records are dropped first, and records that are too large
 // are not kept. The leases stay.
 func TestRecordsStayWithinTheirBound(t *testing.T) {
-	s := New(4200, nil)
+	s := New(4300, nil)
 	now := clock(s)
 	m := s.Connection().Member([]byte("g"), []byte("m"))
 	for i := range int64(4) {
@@ -117,7 +117,7 @@ func TestRecordsStayWithinTheirBound(t *testing.T) {
 	finds(t, m, map[int64]bool{0: true, 1: false, 2: true, 3: true})
 	m.Deliver(answer(*now, Delivery{at, []Range{{9, 9, 1}}, records(9, 9, 4000)}))
 	finds(t, m, map[int64]bool{0: true, 9: false})
-	if spans, n := s.Size(); spans != 5 || n > 4200 {
+	if spans, n := s.Size(); spans != 5 || n > 4300 {
 		t.Errorf("%d spans, %d bytes", spans, n)
 	}
 	if New(0, nil).KeepsRecords() || !s.KeepsRecords() {
