@@ -3,6 +3,7 @@ package codec
 import (
 	"encoding/binary"
 	"iter"
+	"slices"
 )
 
 // element is a type that arrays can contain.
@@ -157,6 +158,7 @@ func array[T element](w *walker, name string, a *Array[T], s *shape) {
 
 func appendArray[T element](w *walker, a *Array[T]) {
 	w.out = binary.AppendUvarint(w.out, uint64(a.n)+1)
+	w.out = slices.Grow(w.out, len(a.raw))
 	for e := range a.All() {
 		walkAll(w, &e, 1)
 	}

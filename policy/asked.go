@@ -28,7 +28,7 @@ func (e *TooManyPiecesError) Error() string {
 func (e *TooManyPiecesError) Unwrap() error { return ErrTooMuch }
 
 // fewPartitions is the number of partitions up to which a scan is faster than a map.
-const fewPartitions = 16
+const fewPartitions = 64
 
 // Asked returns what a decoded request acknowledges: one Decided for each partition, in the order of the request. If a
 // request names a partition several times, the last entry counts, as it does for the broker. If that entry has no

@@ -228,7 +228,9 @@ func (a *asking) call(ctx context.Context, m *member) (Verdict, error) {
 			a.detached = detach(a.request)
 		}
 		own := *a.detached
-		own.Partitions, own.Records = new(view).fill(a.decision.Partitions, a.seen), a.records(m)
+		a.show()
+		own.Partitions, own.Records = a.request.Partitions, a.records(m)
+		a.view = nil // the policy keeps it
 		return m.wait(ctx, func(ctx context.Context) (Verdict, error) { return m.decide(ctx, &own) })
 	}
 	a.show()

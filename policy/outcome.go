@@ -34,7 +34,7 @@ type Outcome struct {
 // The most memory that an unused Outcome keeps.
 const (
 	keepFrame = 4 << 10 // bytes of the copied frame
-	keepHeld  = 16      // partitions, and ranges of offsets
+	keepHeld  = 64      // partitions, and ranges of offsets
 )
 
 var outcomes = sync.Pool{New: func() any { return &Outcome{pooled: true} }}

@@ -21,7 +21,7 @@ const keepRanges = 1 << 10 // the most ranges that an unused view keeps memory f
 // fill returns what later policies can still decide about. It leaves out withheld pieces, and partitions that have no
 // other pieces. seen has the known deliveries of each partition, or is nil.
 func (v *view) fill(from []Decided, seen [][]Acquisition) []Partition {
-	v.reset(from)
+	v.reset(from, seen)
 	for i := range from {
 		d := &from[i]
 		start := len(v.ranges)
@@ -71,13 +71,16 @@ func (v *view) cut(seen []Acquisition, ranges []Range) []Acquisition {
 }
 
 // reset allocates enough memory for all pieces, so that the ranges never have to be moved.
-func (v *view) reset(from []Decided) {
+func (v *view) reset(from []Decided, seen [][]Acquisition) {
 	pieces := 0
 	for i := range from {
 		pieces += len(from[i].Pieces)
 	}
 	if cap(v.ranges) < pieces {
 		v.ranges = make([]Range, 0, pieces)
+	}
+	if seen != nil && cap(v.acquired) < pieces { // usually each piece lies in one delivery
+		v.acquired = make([]Acquisition, 0, pieces)
 	}
 	if cap(v.partitions) < len(from) {
 		v.partitions = make([]Partition, 0, len(from))

@@ -201,8 +201,12 @@ func (w *work) letter(p *policy.Partition, it *item) *letter.Letter {
 	return l
 }
 
-// original returns the acknowledgement type that the client asked for, before other policies changed it.
+// original returns the acknowledgement type that the client asked for, before other policies changed it. Only a plugin
+// needs that, whose proxy may be too old to fill in Partition.Changed.
 func (w *work) original(p *policy.Partition, offset int64) (int8, bool) {
+	if w.policy.deps.Deliveries {
+		return 0, false
+	}
 	if w.asked == nil {
 		w.asked = make(map[policy.PartitionID][]policy.Piece)
 		asked, _ := policy.Asked(w.request) // if this fails, the chain does not ask this policy

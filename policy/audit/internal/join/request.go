@@ -30,7 +30,7 @@ func entryWeight(actor *record.Actor) int {
 const MaxTypes = 64
 
 // fewEntries is the number of entries up to which a scan is faster than a map.
-const fewEntries = 16
+const fewEntries = 64
 
 // Extent says how much a request acknowledges.
 type Extent struct {
@@ -70,12 +70,13 @@ type entry struct {
 
 	// The fields below are valid in the first entry of a partition.
 	first  bool
-	last   int                     // index of the last entry
-	held   *record.Held            // nil: no delivery is known
-	row    *policy.PartitionResult // of the answer; of several, the first with an error; nil: there is none
-	edited *policy.Decided         // nil if everything was forwarded unchanged
-	reply  *policy.ReplyEdit       // the error that a policy has put into the row
-	pieces []policy.Piece          // those of edited; in a large request, only the parts with known deliveries
+	last   int                         // index of the last entry
+	held   *record.Held                // nil: no delivery is known
+	row    *policy.PartitionResult     // of the answer; of several, the first with an error; nil: there is none
+	edited *policy.Decided             // nil if everything was forwarded unchanged
+	reply  *policy.ReplyEdit           // the error that a policy has put into the row
+	asked  codec.Array[codec.AckBatch] // of the last entry; only in a large request
+	pieces []policy.Piece              // those of edited; in a large request, only the parts with known deliveries
 }
 
 // refused reports whether the broker's row has an error.
@@ -91,6 +92,7 @@ type request struct {
 	latest  int                   // where the last search ended; rows often have the same order as the entries
 	batches []batch               // memory for those of the entries
 	pieces  []policy.Piece        // of all entries of a large request
+	cut     []policy.Piece        // memory for a cutter
 }
 
 func (r *request) read(x *record.Exchange, actor *record.Actor) {
@@ -241,12 +243,11 @@ func (r *request) keepDelivered(x *record.Exchange) {
 	if len(r.entries) == 0 {
 		return
 	}
-	asked := make(map[record.Target]codec.Array[codec.AckBatch], len(r.entries))
 	for topic := range x.Acknowledged.All() {
 		for partition := range topic.Partitions.All() {
 			target := record.Target{Topic: topic.TopicID, Partition: partition.PartitionIndex}
-			if r.find(target) != nil {
-				asked[target] = partition.Batches
+			if e := r.find(target); e != nil {
+				e.asked = partition.Batches
 			}
 		}
 	}
@@ -255,16 +256,17 @@ func (r *request) keepDelivered(x *record.Exchange) {
 		if !e.first {
 			continue
 		}
-		c := cutter{deliveries: e.held.Deliveries, most: Delivered(e.held.Deliveries)}
+		c := cutter{deliveries: e.held.Deliveries, most: Delivered(e.held.Deliveries), pieces: r.cut[:0]}
 		if e.edited != nil {
 			for _, piece := range e.edited.Pieces {
 				c.add(piece)
 			}
 		} else {
-			c.addBatches(asked[e.Target])
+			c.addBatches(e.asked)
 		}
-		e.pieces = c.pieces
 		r.pieces = append(r.pieces, c.pieces...)
+		e.pieces = r.pieces[len(r.pieces)-len(c.pieces):]
+		r.cut = reuse(c.pieces)
 	}
 }
 

@@ -27,6 +27,7 @@ type Head struct {
 	first  uint64 // of the run in the file
 	hashes int    // bytes of hashes in the file
 	size   int64
+	buffer []byte // memory for writing the whole file
 }
 
 // Run is the state of one run's log.
@@ -113,8 +114,10 @@ func (h *Head) store(run *Run) error {
 	h.size = 0
 	h.first = run.First
 	h.ends = len(run.DigestEnds)
-	line = append(line, '\n')
-	return h.append(append(line, run.Hashes...), run)
+	h.buffer = append(h.buffer[:0], line...)
+	h.buffer = append(h.buffer, '\n')
+	h.buffer = append(h.buffer, run.Hashes...)
+	return h.append(h.buffer, run)
 }
 
 func (h *Head) append(b []byte, run *Run) error {

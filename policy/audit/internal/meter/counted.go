@@ -2,9 +2,12 @@ package meter
 
 import (
 	"math"
+	"slices"
+	"unique"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
+	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 )
@@ -44,30 +47,96 @@ func (s *offsetSet) remove(first, last int64) int64 {
 
 // deliveryKey identifies what one answer delivered from one partition. With a member instead of a time, it stands for all
 // deliveries to that member.
+//
+// It has neither strings nor padding, so a map hashes it in one step.
 type deliveryKey struct {
-	series *series
-	record.Target
-	acquired int64
-	member   string
+	series              *series
+	topic               codec.UUID
+	partition, acquired int64
+	member              unique.Handle[string]
 }
 
 func keyOf(s *series, target record.Target, d *record.Delivery) deliveryKey {
-	return deliveryKey{series: s, Target: target, acquired: d.Acquired.Wall().UnixNano()}
+	return deliveryKey{series: s, topic: target.Topic, partition: int64(target.Partition), acquired: d.Acquired.Wall().UnixNano()}
 }
 
-func memberKeyOf(s *series, target record.Target, member []byte) deliveryKey {
-	return deliveryKey{series: s, Target: target, member: string(member)}
+// ofMember returns the key for all deliveries from the same partition to a member.
+func (k deliveryKey) ofMember(member []byte) deliveryKey {
+	k.acquired = 0
+	k.member = unique.Make(string(member))
+	return k
 }
 
-// counted has the offsets of a delivery that must not be counted any more. Transaction markers are in both sets from the
-// beginning.
+// counted has the offsets of a delivery that must not be counted any more. Usually those are only its transaction markers.
 type counted struct {
+	markers []int64 // sorted
+	open    int64   // markers that the member has not acknowledged
+	sets    *countedSets
+	weight  int
+
+	markerMemory [1]int64
+}
+
+// countedSets is what an entry needs once it is about records, too. Its markers are in the first two sets.
+type countedSets struct {
 	acknowledged offsetSet
 	ended        offsetSet // the lock has expired, or the member has acknowledged before that
-	markers      int64     // that the member has not acknowledged as gaps
-	hasRecords   bool      // the sets have more than the markers
 	unanswered   offsetSet // only under the key of a member: the lock has expired, and no acknowledgement has followed
-	weight       int
+}
+
+// addMarkers adds markers, and returns how many of them are new.
+func (c *counted) addMarkers(markers []int64) (added int64) {
+	for _, marker := range markers {
+		at, known := slices.BinarySearch(c.markers, marker)
+		if known {
+			continue
+		}
+		c.markers = slices.Insert(c.markers, at, marker)
+		added++
+		if c.sets != nil {
+			c.sets.addMarker(marker)
+		}
+	}
+	c.open += added
+	return added
+}
+
+func (s *countedSets) addMarker(offset int64) {
+	s.acknowledged.add(offset, offset)
+	s.ended.add(offset, offset)
+}
+
+// closeMarkers notes that a range was acknowledged, and returns how many markers it has.
+func (c *counted) closeMarkers(first, last int64) int64 {
+	markers := int64(len(between(c.markers, first, last)))
+	c.open -= markers
+	return markers
+}
+
+// between returns the sorted offsets from first to last.
+func between(offsets []int64, first, last int64) []int64 {
+	from, _ := slices.BinarySearch(offsets, first)
+	to, included := slices.BinarySearch(offsets, last)
+	if included {
+		to++
+	}
+	return offsets[from:max(from, to)]
+}
+
+// records returns the sets, and creates them if necessary.
+func (c *counted) records() *countedSets {
+	if c.sets == nil {
+		c.sets = &countedSets{}
+		for _, marker := range c.markers {
+			c.sets.addMarker(marker)
+		}
+	}
+	return c.sets
+}
+
+// needed reports whether the entry can still change a count.
+func (c *counted) needed() bool {
+	return c.open > 0 || c.sets != nil && c.sets.ended.Len()+c.sets.unanswered.Len() > 0
 }
 
 // countedDeliveries remembers the deliveries that can have further events: a refused acknowledgement is sent again, a
@@ -93,13 +162,17 @@ func (all *countedDeliveries) update(key deliveryKey, change func(*counted)) {
 	c, known := all.entries.Get(key)
 	if !known {
 		c = &counted{}
+		c.markers = c.markerMemory[:0]
 		all.entries.Add(key, c)
 	}
 	change(c)
 	all.weight -= c.weight
-	c.weight = deliveryWeight + c.acknowledged.Len() + c.ended.Len() + c.unanswered.Len()
+	c.weight = deliveryWeight + len(c.markers)
+	if c.sets != nil {
+		c.weight += c.sets.acknowledged.Len() + c.sets.ended.Len() + c.sets.unanswered.Len()
+	}
 	all.weight += c.weight
-	if c.markers <= 0 && !c.hasRecords && c.unanswered.Len() == 0 {
+	if !c.needed() {
 		all.entries.Remove(key)
 	}
 	for all.weight > maxWeight {

@@ -39,8 +39,7 @@ func TestCountedDeliveriesAreBounded(t *testing.T) {
 	const n = 2 * maxWeight / deliveryWeight
 	for i := range int64(n) {
 		all.update(deliveryKey{acquired: i}, func(c *counted) {
-			c.hasRecords = true
-			c.ended.add(0, 9)
+			c.records().ended.add(0, 9)
 		})
 	}
 	if all.weight > maxWeight || all.has(deliveryKey{acquired: 0}) || !all.has(deliveryKey{acquired: n - 1}) {

@@ -89,17 +89,9 @@ func (m *Meter) countDelivery(s *series, lease *record.Lease) {
 			continue
 		}
 		records := d.Last - d.First + 1
-		from, _ := slices.BinarySearch(lease.Markers, d.First)
-		for _, marker := range lease.Markers[from:] {
-			if marker > d.Last {
-				break
-			}
-			m.counted.update(keyOf(s, lease.Target, d), func(c *counted) {
-				added := c.acknowledged.add(marker, marker)
-				c.ended.add(marker, marker)
-				c.markers += added
-				records -= added
-			})
+		markers := between(lease.Markers, d.First, d.Last)
+		if len(markers) > 0 {
+			m.counted.update(keyOf(s, lease.Target, d), func(c *counted) { records -= c.addMarkers(markers) })
 		}
 		if d.Count > 1 && records > 0 {
 			s.holds.redeliveries.Add(float64(records))
@@ -115,13 +107,10 @@ func (m *Meter) countLapse(s *series, member []byte, lease *record.Lease) {
 			continue
 		}
 		var expired int64
-		m.counted.update(keyOf(s, lease.Target, d), func(c *counted) {
-			c.hasRecords = true
-			expired = c.ended.add(d.First, d.Last)
-		})
+		m.counted.update(keyOf(s, lease.Target, d), func(c *counted) { expired = c.records().ended.add(d.First, d.Last) })
 		if expired > 0 {
 			s.holds.expired.Add(float64(expired))
-			m.counted.update(memberKeyOf(s, lease.Target, member), func(c *counted) { c.unanswered.add(d.First, d.Last) })
+			m.counted.update(keyOf(s, lease.Target, d).ofMember(member), func(c *counted) { c.records().unanswered.add(d.First, d.Last) })
 		}
 	}
 }
@@ -191,15 +180,12 @@ func (m *Meter) countHold(key deliveryKey, exchange *record.Record, d *record.De
 	records := d.Last - d.First + 1
 	if !applied || late || m.counted.has(key) {
 		m.counted.update(key, func(c *counted) {
-			c.hasRecords = c.hasRecords || !applied || late
-			if !c.hasRecords { // the entry is only about markers, which a client may acknowledge like records
-				markers := c.acknowledged.count(d.First, d.Last)
-				records -= markers
-				c.markers -= markers
+			if c.sets == nil && applied && !late { // the entry is only about markers, which a client may acknowledge like records
+				records -= c.closeMarkers(d.First, d.Last)
 				return
 			}
-			records = c.acknowledged.add(d.First, d.Last)
-			ended := c.ended.add(d.First, d.Last)
+			records = c.records().acknowledged.add(d.First, d.Last)
+			ended := c.records().ended.add(d.First, d.Last)
 			if late {
 				holds.expired.Add(float64(ended))
 			}
@@ -212,7 +198,7 @@ func (m *Meter) countHold(key deliveryKey, exchange *record.Record, d *record.De
 	// delivery, but it is the answer to the old one.
 	var answered int64
 	if late || d.Count > 1 {
-		answered = m.answer(memberKeyOf(key.series, key.Target, exchange.Actor.Member), d)
+		answered = m.answer(key.ofMember(exchange.Actor.Member), d)
 	}
 	if late {
 		answered = records
@@ -229,7 +215,7 @@ func (m *Meter) countHold(key deliveryKey, exchange *record.Record, d *record.De
 // answer notes that a member has acknowledged records, and returns how many of them had expired without that.
 func (m *Meter) answer(member deliveryKey, d *record.Delivery) (records int64) {
 	if m.counted.has(member) {
-		m.counted.update(member, func(c *counted) { records = c.unanswered.remove(d.First, d.Last) })
+		m.counted.update(member, func(c *counted) { records = c.records().unanswered.remove(d.First, d.Last) })
 	}
 	return records
 }
@@ -252,11 +238,10 @@ func (m *Meter) noteGap(key deliveryKey, d *record.Delivery, applied bool) {
 	}
 	m.counted.update(key, func(c *counted) {
 		if applied {
-			c.markers -= c.acknowledged.count(d.First, d.Last)
+			c.closeMarkers(d.First, d.Last)
 			return
 		}
-		c.hasRecords = true
-		c.acknowledged.add(d.First, d.Last)
-		c.ended.add(d.First, d.Last)
+		c.records().acknowledged.add(d.First, d.Last)
+		c.records().ended.add(d.First, d.Last)
 	})
 }
