@@ -71,7 +71,7 @@ func (h *headline) javaMember(ctx context.Context, extend time.Duration) error {
 		}
 		return ctx.Err()
 	}
-	for end := time.Now().Add(h.peerWarm); time.Now().Before(end) && len(b.groups) > 0; {
+	for end := time.Now().Add(2 * h.peerWarm); time.Now().Before(end) && len(b.groups) > 0; {
 		for name := range b.groups {
 			if err := turn(name, func(map[report.Metric]float64) {}); err != nil {
 				return err

@@ -41,7 +41,7 @@ func (h *headline) parse(args []string) error {
 	f.IntVar(&h.rounds, "rounds", 8, "how often everything is measured at least")
 	f.DurationVar(&h.extend, "extend", 5*time.Minute, extendUsage)
 	f.DurationVar(&h.window, "window", 300*time.Millisecond, "how long one measurement takes")
-	f.DurationVar(&h.peerWarm, "warm", 30*time.Second, "load before Kroxylicious, Kafka and the sidecar are measured")
+	f.DurationVar(&h.peerWarm, "warm", 30*time.Second, "load before Kroxylicious and the sidecar are measured; Kafka gets twice as much")
 	f.IntVar(&h.conns, "members", 10_000, "members to compare with 1,000; fewer where the descriptor limit demands it")
 	parts := f.String("parts", usualParts, "what is measured, comma-separated: "+allParts)
 	h.reportFlags(f)
