@@ -116,3 +116,23 @@ ackproxy_audit_events_total{result="dropped"} 3
 		t.Errorf("%+v, %v", got, err)
 	}
 }
+
+// TestFaultsFailTheRun: a script must not take a run for good in which a contender has failed or lost work.
+func TestFaultsFailTheRun(t *testing.T) {
+	for name, spoil := range map[string]func(*report.Cell){
+		"an error":        func(c *report.Cell) { c.Errors = []string{"gone"} },
+		"a lost line":     func(c *report.Cell) { c.Add(1, map[report.Metric]float64{report.AuditLost: 1}) },
+		"a failed intent": func(c *report.Cell) { c.Add(1, map[report.Metric]float64{report.NoIntent: 1}) },
+	} {
+		b := &bench{report: &report.Report{}}
+		cell := b.report.Cell("ackproxy", "w")
+		cell.Add(0, map[report.Metric]float64{report.AuditLost: 0, report.NoIntent: 0})
+		if err := b.faults(); err != nil {
+			t.Error(err)
+		}
+		spoil(cell)
+		if b.faults() == nil {
+			t.Errorf("%s is no fault", name)
+		}
+	}
+}

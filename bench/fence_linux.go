@@ -9,7 +9,7 @@ import (
 )
 
 // fencedVariable is set in a program that runs in its own network namespace.
-const fencedVariable = "ACKPROXY_BENCH_FENCED"
+const fencedVariable = "BENCH_FENCED"
 
 // fence moves the program to a new network namespace that has only a loopback interface. For that, it starts the
 // program again with the same arguments. It returns only if that fails. All processes of a run are in this namespace.

@@ -90,6 +90,9 @@ func (b *bench) failed(r *peer.Running, workload string, err error) {
 	b.say.loud("FAILED: %s with %s: %v\n%s", r.Name, workload, err, r.Logs())
 }
 
+// leastCPU is far less CPU time than any proxy needs for a request, in seconds.
+const leastCPU = 0.1e-6
+
 // measureOnce runs the load, and checks that the proxy has done all of its work.
 func (b *bench) measureOnce(ctx context.Context, r *peer.Running, w workload) (map[report.Metric]float64, error) {
 	auditBefore, err1 := awaitAudit(ctx, r, 0)
@@ -107,6 +110,9 @@ func (b *bench) measureOnce(ctx context.Context, r *peer.Running, w workload) (m
 		return nil, err
 	}
 	r.NextRequest = got.NextRequest
+	if r.Name != peer.DirectName && got.CPU["proxy"] < leastCPU*float64(got.Requests) {
+		return nil, errors.New("its process has used no CPU time, so another one does the work (a script must start the proxy with exec)")
+	}
 	foreign := proc.Busy() - busyBefore - (b.ours(r) - oursBefore)
 	b.others = append(b.others, max(0, foreign.Seconds()/time.Since(start).Seconds()))
 	figures := figuresOf(got)

@@ -150,7 +150,7 @@ func peersCommand(ctx context.Context, args []string) error {
 // enter builds the proxy, and enters a network namespace. It also creates the directory for the run, which the caller
 // must remove.
 func (b *bench) enter(ctx context.Context) error {
-	const dirVariable, binVariable = "ACKPROXY_BENCH_DIR", "ACKPROXY_BENCH_BIN"
+	const dirVariable, binVariable = "BENCH_DIR", "BENCH_PROGRAM"
 	if fenced() {
 		b.dir, b.ackproxy = os.Getenv(dirVariable), os.Getenv(binVariable)
 		return loopbackUp()

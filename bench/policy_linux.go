@@ -29,7 +29,6 @@ const sidecarPolicy = `policies:
       cluster: {bootstrap: [%[1]q]}
       source: {bootstrap: [%[1]q]}
       create: {partitions: 3}
-      on_failure: [release, withhold]
       topic: %[2]s
 `
 

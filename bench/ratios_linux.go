@@ -32,7 +32,7 @@ func ratios(w workload, peers []*peer.Peer) (all []report.Budget) {
 			foreign := other.Build == ""
 			earlierBuild := j < i && other.Setup == p.Setup
 			withoutMetrics := other.Build == p.Build && p.Setup == peer.Metrics && other.Setup == peer.Nothing
-			if p.Build != "" && p.TLS == other.TLS && (foreign || earlierBuild || withoutMetrics) {
+			if w.flood == 0 && p.Build != "" && p.TLS == other.TLS && (foreign || earlierBuild || withoutMetrics) {
 				all = append(all, ratio(w.name, w.show()[0], p.Name, other.Name), ratio(w.name, report.CPURequest, p.Name, other.Name))
 			}
 		}

@@ -104,5 +104,19 @@ func (b *bench) finish() error {
 	b.countLosses()
 	b.report.Seconds = time.Since(b.report.Started).Seconds()
 	b.say.done()
-	return b.print()
+	return errors.Join(b.print(), b.faults())
+}
+
+// faults returns an error if a contender has failed, or has left out work.
+func (b *bench) faults() error {
+	var all []error
+	for _, c := range b.report.Cells {
+		switch {
+		case len(c.Errors) > 0:
+			all = append(all, fmt.Errorf("%s has failed with %s", c.Peer, c.Workload))
+		case stats.Sum(c.Figures[report.AuditLost])+stats.Sum(c.Figures[report.NoIntent]) > 0:
+			all = append(all, fmt.Errorf("%s has lost audit lines or intents with %s", c.Peer, c.Workload))
+		}
+	}
+	return errors.Join(all...)
 }

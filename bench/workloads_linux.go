@@ -48,6 +48,9 @@ func workloads() []workload {
 
 // show returns the columns of the workload's table.
 func (w workload) show() []report.Metric {
+	if w.flood > 0 { // most CPU time is for the flood, whose requests are not counted
+		return []report.Metric{report.Requests, report.P50, report.P99, report.CPUProxy}
+	}
 	speed := report.Requests
 	if w.kind == frames.Fetch {
 		speed = report.Bandwidth
