@@ -37,7 +37,7 @@ install: ## install ackproxy into Go's bin directory
 	go install -ldflags '$(LDFLAGS)' ./cmd/ackproxy
 
 test: ## run the tests that need only Go, git and make; ONLY='proxy:TestOrder policy/dlq' chooses some
-	$(RUNTESTS) -short -p 5 $(PACKAGES)
+	@$(RUNTESTS) -short -p 5 $(PACKAGES)
 
 test-all: ## install what is missing, and run all checks and tests, with the race detector
 	.ci/run --no-short
@@ -75,7 +75,7 @@ compat: ## check that nothing of a release has broken
 lint: gofmt vet staticcheck ## run gofmt, go vet and staticcheck
 
 gofmt:
-	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')) && test -z "$$out" || { echo "gofmt -l: $$out"; exit 1; }
+	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go' | grep -vxFe "$$(git ls-files -d)")) && test -z "$$out" || { echo "not formatted; run: gofmt -w" $$out; exit 1; }
 
 vet:
 	go vet -tags dist,k8s,logins,machine,playground,targets ./...
@@ -127,6 +127,7 @@ fuzz: $(FUZZ:%=fuzz/%) ## run each fuzz target for FUZZTIME (30s); for a single 
 	@test -n '$(FUZZ)' || { echo 'no fuzz targets found'; exit 1; }
 
 fuzz/%:
+	$(if $(filter $*,$(FUZZ)),,$(error there is no fuzz target $*; there are $(FUZZ)))
 	go test -run '^$$' -fuzz '^$(@F)$$' -fuzztime $(FUZZTIME) ./$(*D)
 
 e2e: ## run only the end-to-end tests

@@ -63,7 +63,8 @@ func TestHeadersAllocateNothing(t *testing.T) {
 func TestManyBatchesCostTheirBytes(t *testing.T) {
 	body := ackBody(1, 1, 1_000_000, 1)
 	var m ShareAcknowledgeRequest
-	if n := testing.AllocsPerRun(1, func() {
+	// The count is that of the whole process. The average of several runs is rounded down, so it leaves out what the runtime does once.
+	if n := testing.AllocsPerRun(10, func() {
 		if o, p := m.Decode(body, 0, 2); o != Exact {
 			t.Error(o, p)
 		}

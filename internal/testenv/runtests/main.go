@@ -15,6 +15,8 @@ import (
 	"log"
 	"os"
 	"os/exec"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -27,8 +29,8 @@ func main() {
 	r := newReport(os.Stdout, os.Args[1])
 	err := run(r, os.Args[2:], os.Getenv("ONLY"))
 	r.summarize()
-	if path := os.Getenv("TEST_RESULTS"); path != "" {
-		err = errors.Join(err, r.appendResults(path))
+	if file := os.Getenv("TEST_RESULTS"); file != "" {
+		err = errors.Join(err, r.appendResults(file))
 	}
 	if err != nil {
 		os.Exit(1)
@@ -44,7 +46,8 @@ func run(r *report, args []string, only string) error {
 	var packages []string
 	tests := map[string][]string{} // by package; "" stands for all
 	for word := range strings.FieldsSeq(only) {
-		pkg, test, _ := strings.Cut(strings.TrimPrefix(word, "./"), ":")
+		pkg, test, _ := strings.Cut(word, ":")
+		pkg = path.Clean(pkg)
 		if tests[pkg] == nil {
 			packages = append(packages, pkg)
 		}
@@ -53,19 +56,44 @@ func run(r *report, args []string, only string) error {
 
 	var errs []error
 	for _, pkg := range packages {
-		selection := []string{"-count=1", "./" + pkg} // a cached pass repeats nothing
+		// A cached pass repeats nothing. The caller's flags come later, and so may ask for more runs.
+		selection := slices.Concat([]string{"-count=1"}, flags, []string{"./" + pkg})
 		if !slices.Contains(tests[pkg], "") {
-			selection = append(selection, "-run", "^("+strings.Join(tests[pkg], "|")+")$")
+			selection = append(selection, "-run", pattern(tests[pkg]))
 		}
-		errs = append(errs, goTest(r, slices.Concat(flags, selection)))
-		// "go test" also succeeds if it finds no test of a name.
-		for _, test := range tests[pkg] {
-			if test != "" && !r.started[testName{pkg, test}] {
-				err := fmt.Errorf("ONLY: %s has not run, so check its package and name", testName{pkg, test})
-				fmt.Fprintln(r.out, err)
-				errs = append(errs, err)
-			}
+		ranBefore := len(r.ran)
+		err := goTest(r, selection)
+		if err == nil { // "go test" also succeeds if it runs nothing
+			err = checkRan(r, pkg, tests[pkg], len(r.ran) > ranBefore)
 		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// pattern returns the value of -run for tests, of which some may be subtests.
+func pattern(tests []string) string {
+	var each []string
+	for _, test := range tests {
+		each = append(each, "^"+strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^")+"$")
+	}
+	return strings.Join(each, "|")
+}
+
+// checkRan reports each of the chosen tests that has checked nothing. The test "" stands for any of the package.
+func checkRan(r *report, pkg string, tests []string, anyRan bool) error {
+	var errs []error
+	for _, test := range tests {
+		name := testName{pkg, test}
+		if r.ran[name] || test == "" && anyRan {
+			continue
+		}
+		err := fmt.Errorf("ONLY: %s has not run, so check its package and name, and whether it needs a build tag", name)
+		if r.skipped[name] {
+			err = fmt.Errorf("ONLY: %s was left out; this runs it: make test-race ONLY='%[1]s'", name)
+		}
+		fmt.Fprintln(r.out, err)
+		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }

@@ -21,7 +21,7 @@ type event struct {
 	Elapsed                       float64
 }
 
-// testName names a top-level test, or without Test a whole package.
+// testName names a test, or without Test a whole package.
 type testName struct{ Package, Test string }
 
 // String returns the form that $ONLY takes.
@@ -39,14 +39,17 @@ type report struct {
 
 	output  map[string][]event // by package; without the tests that have passed or were skipped
 	leftOut map[string]int     // tests by what they need
-	started map[testName]bool
-	open    map[testName]bool // started, and neither passed nor skipped
-	passed  []event
-	failed  []testName
+	// ran has the tests and subtests that have passed and checked something. skipped has the others, their parents and packages.
+	ran, skipped map[testName]bool
+	subtestRan   map[testName]bool // by parent
+	open         map[testName]bool // started, and neither passed nor skipped
+	passed       []event
+	failed       []testName
 }
 
 func newReport(out io.Writer, target string) *report {
-	return &report{out: out, target: target, output: map[string][]event{}, leftOut: map[string]int{}, started: map[testName]bool{}, open: map[testName]bool{}}
+	return &report{out: out, target: target, output: map[string][]event{}, leftOut: map[string]int{},
+		ran: map[testName]bool{}, skipped: map[testName]bool{}, subtestRan: map[testName]bool{}, open: map[testName]bool{}}
 }
 
 func (r *report) add(e event) {
@@ -54,7 +57,6 @@ func (r *report) add(e event) {
 	case "build-output":
 		fmt.Fprint(r.out, e.Output)
 	case "run":
-		r.started[e.name()] = true
 		r.open[e.name()] = true
 	case "output":
 		if _, tool, found := strings.Cut(e.Output, testenv.SkipPrefix); found {
@@ -77,13 +79,31 @@ func (r *report) pass(e event) {
 		return
 	}
 	r.output[e.Package] = slices.DeleteFunc(r.output[e.Package], func(line event) bool { return line.Test == e.Test })
+	ran := r.noteResult(e)
 	if e.Test != e.name().Test {
 		return // a subtest
 	}
 	delete(r.open, e.name())
-	if e.Action == "pass" {
+	if ran {
 		r.passed = append(r.passed, e)
 	}
+}
+
+// noteResult reports whether a test has run. Go lets a test pass whose subtests were all skipped, but it has checked nothing.
+func (r *report) noteResult(e event) (ran bool) {
+	if e.Test == "" { // a package without tests
+		return false
+	}
+	name := testName{e.name().Package, e.Test}
+	parent := testName{name.Package, e.Test[:max(0, strings.LastIndex(e.Test, "/"))]}
+	if e.Action == "skip" || r.skipped[name] && !r.subtestRan[name] {
+		r.skipped[name] = true
+		r.skipped[parent] = true
+		return false
+	}
+	r.ran[name] = true
+	r.subtestRan[parent] = true
+	return true
 }
 
 func (r *report) fail(e event) {
