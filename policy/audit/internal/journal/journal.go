@@ -30,18 +30,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
-const (
-	// answerRoom is reserved with each intent, in bytes. It is enough for the usual answer.
-	answerRoom = 64
-	// While the sequencer is behind, an intent pauses after each pauseEvery entries of the usual size. The pause lasts usualPause
-	// once the queue has twice the size at which pauses begin.
-	pauseEvery = 32
-	usualPause = time.Millisecond
-	// maxPause limits the wait of one intent, including that for the pauses of others. Its records stay locked meanwhile.
-	maxPause = 250 * time.Millisecond
-	// pauseStep is how often an intent that waits checks whether the sequencer has caught up.
-	pauseStep = 2 * time.Millisecond
-)
+// answerRoom is reserved with each intent, in bytes. It is enough for the usual answer.
+const answerRoom = 64
 
 // Config configures a Journal.
 type Config struct {
@@ -139,43 +129,6 @@ func (j *Journal) Intend(request *policy.Outcome, e *Entry) error {
 		j.awaitSequencer(pause)
 	}
 	return err
-}
-
-// awaitSequencer waits until the sequencer has caught up, but no longer than a pause.
-func (j *Journal) awaitSequencer(pause time.Duration) {
-	end := time.Now().Add(pause)
-	for left := pause; left > 0 && j.behind(); left = time.Until(end) {
-		time.Sleep(min(left, pauseStep))
-	}
-}
-
-// behind reports whether the queue is so long that connections are slowed.
-func (j *Journal) behind() bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.memory.Used() > j.pauseAt
-}
-
-// pause slows the connections in proportion to the queue, so that they cannot outrun the sequencer. The sequencer waits
-// for no sink, so the queue grows only while the processor is the limit. Deliveries count too, because one request can cause
-// dozens. Pauses follow each other, because requests that have waited for a policy each come on a goroutine of their own.
-// The caller holds j.mu.
-func (j *Journal) pause() time.Duration {
-	excess := j.memory.Used() - j.pauseAt
-	if excess <= 0 {
-		j.arrivals = 0
-		j.resumeAt = time.Time{}
-		return 0
-	}
-	if j.arrivals < pauseEvery {
-		return 0
-	}
-	own := float64(usualPause) * float64(excess) / float64(j.pauseAt) * float64(j.arrivals) / pauseEvery
-	j.arrivals = 0
-	now := time.Now()
-	wait := min(max(0, j.resumeAt.Sub(now))+time.Duration(own), maxPause)
-	j.resumeAt = now.Add(wait)
-	return wait
 }
 
 // Unsaved notes that a request with so many events is forwarded although Intend has failed. If the process ends before

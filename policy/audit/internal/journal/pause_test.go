@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -10,38 +11,46 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
 )
 
+func newJournal(t *testing.T) *Journal {
+	t.Helper()
+	dir := NewDir(t.TempDir(), func(err error) { t.Error(err) })
+	if err := dir.Open(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { dir.Close() })
+	j, err := New(Config{Dir: dir, Stream: "s", Intents: true, FileBytes: 8 << 20, MemoryBytes: 64 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { j.Close() })
+	return j
+}
+
+func entryOf(owner fair.Owner) *Entry {
+	e := NewEntry(owner)
+	e.Data = append(e.Data, make([]byte, 300)...)
+	return e
+}
+
 // A member of many partitions causes an entry for each with every fetch, and with a policy that waits, each member has its
 // own goroutine. Together they must not fill the journal while the sequencer gets little processor time.
 func TestMembersDoNotOutrunTheSequencer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const members, partitions, requests = 64, 24, 20
-		dir := NewDir(t.TempDir(), func(err error) { t.Error(err) })
-		if err := dir.Open(); err != nil {
-			t.Fatal(err)
-		}
-		defer dir.Close()
-		j, err := New(Config{Dir: dir, Stream: "s", Intents: true, FileBytes: 8 << 20, MemoryBytes: 64 << 20})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer j.Close()
-		entry := func() *Entry {
-			e := NewEntry(fair.Owner{Confirmed: true})
-			e.Data = append(e.Data, make([]byte, 300)...)
-			return e
-		}
+		j := newJournal(t)
+		member := fair.Owner{Confirmed: true}
 		var all sync.WaitGroup
 		for range members {
 			all.Go(func() {
 				for range requests {
 					request := new(policy.Outcome)
-					if err := j.Intend(request, entry()); err != nil {
+					if err := j.Intend(request, entryOf(member)); err != nil {
 						t.Error(err)
 						return
 					}
 					j.Complete(request, []byte{0}, true)
 					for range partitions {
-						j.Add(nil, entry())
+						j.Add(nil, entryOf(member))
 					}
 					time.Sleep(5 * time.Millisecond) // the policy
 				}
@@ -56,4 +65,45 @@ func TestMembersDoNotOutrunTheSequencer(t *testing.T) {
 		}
 		all.Wait()
 	})
+}
+
+// All clients share the pauses, so those without rights must not be able to prolong them at will.
+func TestStrangersCannotStopAMember(t *testing.T) {
+	for name, c := range map[string]struct{ catchesUpAfter, longest time.Duration }{
+		"the sequencer stays behind": {time.Second, maxPause},
+		"the sequencer catches up":   {10 * time.Millisecond, 10*time.Millisecond + pauseStep},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const connections, refused = 500, 64
+				j := newJournal(t)
+				var all sync.WaitGroup
+				defer all.Wait()
+				flood := func(stranger fair.Owner) {
+					for range refused {
+						j.Add(nil, entryOf(stranger))
+					}
+				}
+				for i := range connections {
+					stranger := fair.Owner{Connection: strconv.Itoa(i)}
+					flood(stranger)
+					all.Go(func() { _ = j.Intend(new(policy.Outcome), entryOf(stranger)) }) // its share may be used up
+					synctest.Wait()
+				}
+				flood(fair.Owner{Connection: "last"})
+				all.Go(func() {
+					time.Sleep(c.catchesUpAfter)
+					j.Sequenced(j.Take(make([]*Entry, 0, (connections+1)*refused), nil))
+				})
+
+				start := time.Now()
+				if err := j.Intend(new(policy.Outcome), entryOf(fair.Owner{Confirmed: true})); err != nil {
+					t.Fatal(err)
+				}
+				if waited := time.Since(start); waited == 0 || waited > c.longest {
+					t.Errorf("the member waited %v, want a pause of at most %v", waited, c.longest)
+				}
+			})
+		})
+	}
 }
