@@ -150,6 +150,8 @@ func (v *view) addPending(c *account, b *batch, d *part) {
 	end, ended := v.endOf(b, &status)
 	now := pending{member: b.member, at: end, count: d.count}
 	switch {
+	case d.lacksRelease():
+		now.state = inDoubt
 	case status.State == story.Acquired && !ended && !v.hasEnded(b.member.origin):
 		now.state = inFlight
 	case status.State.Waiting() && (status.Moved || d.cause == CauseBrokerClosed):

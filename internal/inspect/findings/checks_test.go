@@ -80,6 +80,26 @@ func TestSpooledLettersAreNotAccountedFor(t *testing.T) {
 	checkAnswers(t, read(t, New(Options{}), l.Lines()).Snapshot(Outside{}), "ok not_checked not_checked", "The payload is missing in 4 dead letters.")
 }
 
+// The line of a Release names the dead letters. A log that begins after it, as a rotated file may, proves no loss.
+func TestLogBeginsAfterTheLastRelease(t *testing.T) {
+	t.Parallel()
+	for name, outside := range map[string]Outside{
+		"alone":            {},
+		"with the brokers": flow{backlog: 100, config: sharelag.Config{sharelag.DeliveryLimit: "5"}}.brokers(),
+	} {
+		for skipped, want := range []Balance{{Lost: 10}, {Lost: 10}, {Unknown: 10}} {
+			l := &Log{LimitSource: "broker"}
+			d := l.Member("pod-a").Deliver(0, 0, 9, 5)
+			d.Ack(1, "release")
+			d.Lapse(1, "released")
+			got := read(t, New(Options{}), l.Written()[skipped:]).Snapshot(outside).Topics[0]
+			if got.Balance.Lost != want.Lost || got.Balance.Unknown != want.Unknown || got.Checks[Accounted] == OK {
+				t.Errorf("%s, without the first %d lines: %s, %+v", name, skipped, got.Checks[Accounted], got.Balance)
+			}
+		}
+	}
+}
+
 // Without the brokers, nobody knows whether a record comes again after its second delivery. The limit may be 2.
 func TestWaitingDependsOnTheDeliveryLimit(t *testing.T) {
 	t.Parallel()

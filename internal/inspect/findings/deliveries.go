@@ -61,6 +61,10 @@ func (d *part) once(flag partFlags) bool {
 	return !was
 }
 
+// lacksRelease reports whether only the line about the delivery limit tells of a Release. The line of the Release itself,
+// which names the dead letters, was not read.
+func (d *part) lacksRelease() bool { return d.is(released) && !d.is(acked) }
+
 func (d *part) size() int64 { return d.last - d.first + 1 }
 
 // maxRange is more records than a broker delivers at once. A longer range is damage, and would overflow the counts.

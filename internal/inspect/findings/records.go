@@ -164,7 +164,7 @@ func (v *view) causeOf(b *batch, d *part, status *story.LeaseStatus, end int64) 
 
 // appendGivenUp adds the verdicts for records whose latest delivery has ended without settling them, if that was the last.
 func (v *view) appendGivenUp(all []verdict, b *batch, d *part, status *story.LeaseStatus, of outcome) []verdict {
-	if !d.lease.AtLimit() && !status.Last || v.mayBeMarker(b, d) {
+	if !d.lease.AtLimit() && !status.Last || v.mayBeMarker(b, d) || d.lacksRelease() {
 		return all
 	}
 	g := d.partition.topic.group

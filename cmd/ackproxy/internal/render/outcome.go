@@ -67,6 +67,9 @@ func Next(s *story.Story) string {
 		text = "Nothing is missing: transaction markers have offsets, too, and compaction leaves offsets empty."
 	case story.Archived:
 		text = "Lost for this group: the broker gave the record up. Brokers do not report this."
+		if lacksRelease(s) {
+			text = "The broker gave the record up. Brokers do not report this."
+		}
 	case story.Unknown:
 		text = "The log does not show what became of the record." + causes[s.Cause]
 	}
@@ -104,10 +107,25 @@ func aboutLetter(s *story.Story) string {
 		return ""
 	case slices.ContainsFunc(s.Last.Steps, func(step story.Step) bool { return step.Event.DeadLettersUnnamed() }):
 		return " Some records of the request have a dead letter, but this log does not say which."
+	case lacksRelease(s):
+		return " These logs lack the line of its last Release, so they do not show whether it has a dead letter."
 	case s.State == story.Archived && s.Last.State == story.Lapsed:
 		return " The log shows no dead letter. The policy dlq writes one for such records if it has infer: true, and is no plugin."
 	}
 	return " The log shows no dead letter."
+}
+
+// lacksRelease reports whether only the line about the delivery limit tells of the last Release. The line of the Release
+// itself would name the dead letter.
+func lacksRelease(s *story.Story) bool {
+	told := false
+	for _, step := range s.Last.Steps {
+		if _, sent := step.Event.Ack.Types(s.Record.Offset); sent == event.AckRelease {
+			return false
+		}
+		told = told || step.Event.Lease.Reason == event.ReasonReleased
+	}
+	return told
 }
 
 // withoutPayload says that a letter lacks its payload, and why. It is empty for other letters.

@@ -167,7 +167,7 @@ func (t *teller) lapse(d *story.Delivery, s *story.Step) {
 	if e.Lease.Reason == event.ReasonLeaderChanged { // the log does not know when
 		rest = ", which does not know of this delivery."
 	}
-	if &d.Steps[0] == s {
+	if &d.Steps[0] == s && e.Lease.Reason != event.ReasonReleased {
 		rest += " " + term.Visible(e.Client()) + " had not acknowledged the record."
 	}
 	if e.Lease.Reason != event.ReasonReleased || &d.Steps[0] == s {

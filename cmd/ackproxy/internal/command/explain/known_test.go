@@ -45,6 +45,10 @@ var known = map[string]struct {
 	"below an assumed limit":           {func(a, _ *logtest.Consumer) { releases(a, 2) }, "released, will be delivered again, if the delivery limit is 5 (assumed)", "may have given it up", ""},
 	"another record refutes the limit": {func(a, b *logtest.Consumer) { releases(a, 5); b.Deliver(7, 9, 9, 6) }, "released, will be delivered again", "", "last delivery"},
 	"another group does not":           {func(a, b *logtest.Consumer) { releases(a, 5); b.Group = "h"; b.Deliver(7, 9, 9, 6) }, "given up by the broker, if the delivery limit is 5 (assumed)", "", ""},
+	"the log begins after the last Release": {func(a, _ *logtest.Consumer) {
+		a.Limit, a.LimitSource = 2, "broker"
+		a.Line("share.presumed_archived", 3, `"lease":{"ranges":[{"first":0,"last":0,"count":2}],"reason":"released","assumed_limit":2,"delivery_limit":2,"limit_source":"broker"}`)
+	}, "given up by the broker", "do not show whether it has a dead letter", "had not acknowledged"},
 	"a new leader repeats the count": {func(a, _ *logtest.Consumer) {
 		releases(a, 4)
 		old, repeated := a.Deliver(5, 0, 0, 5), a.Deliver(12, 0, 0, 5)
