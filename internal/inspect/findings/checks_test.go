@@ -100,6 +100,29 @@ func TestLogBeginsAfterTheLastRelease(t *testing.T) {
 	}
 }
 
+// A log that begins in the middle of the work has the end of old deliveries, but not the ones that came between them and
+// its first.
+func TestHoleBeforeTheLogIsNotUnseen(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		old     func(held *Delivery, a Consumer)
+		skipped int
+		unseen  int64
+	}{
+		"an old acknowledgement": {func(held *Delivery, _ Consumer) { held.Ack(3, "accept") }, 1, 0},
+		"a redelivery":           {func(_ *Delivery, a Consumer) { a.Deliver(11, 0, 9, 2).Ack(12, "accept") }, 1, 0},
+		"the whole log":          {func(held *Delivery, _ Consumer) { held.Ack(3, "accept") }, 0, 10},
+	} {
+		l := new(Log)
+		a := l.Member("pod-a")
+		c.old(a.Deliver(0, 0, 9, 1), a)
+		a.Deliver(13, 20, 29, 1).Ack(14, "accept")
+		if got := read(t, New(Options{}), l.Written()[c.skipped:]).Snapshot(Outside{}).Topics[0].Balance; got.Unseen != c.unseen || got.Accepted != 20 {
+			t.Errorf("%s: %v, want 20 accepted and %d unseen", name, got, c.unseen)
+		}
+	}
+}
+
 // Without the brokers, nobody knows whether a record comes again after its second delivery. The limit may be 2.
 func TestWaitingDependsOnTheDeliveryLimit(t *testing.T) {
 	t.Parallel()

@@ -198,6 +198,7 @@ func (a *Analyzer) acquire(e *story.Event) {
 		}
 		if r.Count == 1 {
 			first := int64(r.First) + 1
+			p.logBegins = earliest(p.logBegins, first)
 			a.count(m, &part{partition: p}, b.acquired, func(c *cell) { c.extent.add(&extent{first, first, int64(r.Last) + 1, b.acquired}) })
 		}
 		for records := range p.markers.Within(int64(r.First), int64(r.Last)) {

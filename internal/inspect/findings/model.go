@@ -61,6 +61,7 @@ type partition struct {
 	forgottenBelow int64 // the history of lower offsets had to make room
 	unmarkedBelow  int64 // so had their markers and letters
 
+	logBegins    int64 // one more than the lowest offset whose first share.acquire was read, also before the period
 	highest      int64 // offset that was delivered
 	advanced     int64 // the latest first delivery of a record
 	lastDelivery int64

@@ -86,9 +86,10 @@ func (v *view) findHoles(accounts []*account) {
 
 // beginning returns the first offset of the period plus one, or 0. First deliveries ascend, so lower offsets belong to an
 // earlier time. But the group has passed those between an earlier delivery and the period's first only with that one.
+// That holds only if the logs reach back to the earlier first delivery. Otherwise those between may be older than the logs.
 func (c *account) beginning() int64 {
 	first := c.lowestNew
-	for r := range c.history.Within(c.floor(), c.lowestNew-2) {
+	for r := range c.history.Within(max(c.floor(), c.logBegins-1), c.lowestNew-2) {
 		if r.Value.highest > 0 {
 			first = r.Last + 2
 		}
