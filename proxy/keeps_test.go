@@ -111,6 +111,7 @@ func TestUnansweredRequestsAreBounded(t *testing.T) {
 				}
 				release()
 				for i := range int32(n) {
+					greedy.SetDeadline(time.Now().Add(testkit.Patience)) // for each answer: together they take seconds of processor time
 					if f, err := readFrame(greedy); err != nil || idOf(f, true) != i {
 						t.Fatal(i, err)
 					}
