@@ -37,16 +37,16 @@ func TestMain(m *testing.M) {
 // tryStockPlugins runs a program with the manual's configuration of the three stock plugins, and looks for the work of each.
 func tryStockPlugins(t *testing.T, program string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*testkit.Patience)
-	defer cancel()
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	c, err := cluster()
+	c, err := cluster() // before the time limit: the start of a broker has its own
 	must(err)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testkit.Patience)
+	defer cancel()
 	name := filepath.Base(t.Name()) // of the topic and of the group
 	_, err = c.CreateTopic(ctx, name, 1)
 	must(err)
