@@ -121,7 +121,7 @@ func TestPartitionDown(t *testing.T) {
 func TestSpoolDamageIsReported(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	up := r.down(kerr.NotEnoughReplicas)
+	up := r.deny()
 	r.start(map[string]any{"budget": "50ms"})
 	r.keep(3)
 	r.decide(r.request(5, reject(0, 2)))

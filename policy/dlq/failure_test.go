@@ -27,6 +27,12 @@ func (r *rig) down(err *kerr.Error) (up func()) {
 	return r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: err, Count: -1}).Remove
 }
 
+// deny hides the dead-letter topic until up is called, as a missing ACL does. Unlike with down, a policy that starts
+// afterwards sends no produce request. So none can outlast the policy in a socket, and be written after up.
+func (r *rig) deny() (up func()) {
+	return r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "dlq.orders", Err: kerr.TopicAuthorizationFailed, Count: -1}).Remove
+}
+
 // ways has different problems of a dead-letter topic.
 var ways = map[string]func(r *rig) (up func()){
 	"down": func(r *rig) func() { return r.down(kerr.NotEnoughReplicas) },

@@ -102,7 +102,7 @@ func TestSpoolBelongsToItsCluster(t *testing.T) {
 	other.state = old.state
 	old.keep(2)
 	other.keep(2)
-	up := old.down(kerr.TopicAuthorizationFailed)
+	up := old.deny()
 	old.start(nil)
 	old.decide(old.request(1, reject(0, 0)))
 	testkit.Eventually(t, "the cluster's id is saved", func() bool {

@@ -32,7 +32,7 @@ func newOutageRig(t *testing.T, options ...kfake.Opt) *outageRig {
 	r := &outageRig{rig: newRig(t, options...)}
 	r.state = filepath.Join(r.state, "state")
 	r.keep(5)
-	r.up = r.down(kerr.TopicAuthorizationFailed)
+	r.up = r.deny()
 	r.restart()
 	r.wantReason(reject(0, 2), "3 spooled")
 	return r
