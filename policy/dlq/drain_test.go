@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 // spoolLarge puts a dead letter of 700 KiB and two small ones into the spool. Their topic refuses more than 10 kB with
@@ -114,6 +115,33 @@ func TestPartitionDown(t *testing.T) {
 		if end, _ := ends.Lookup("dlq.orders", p); end.Offset != 1 {
 			t.Errorf("partition %d has %d dead letters instead of one", p, end.Offset)
 		}
+	}
+}
+
+// TestOrderAtTheEndOfAnOutage: the broker still refuses the oldest dead letter, but would accept the next.
+func TestOrderAtTheEndOfAnOutage(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	up := r.deny()
+	r.start(nil)
+	r.keep(2)
+	const large = 950 << 10 // it has a request of its own
+	r.kept[0] = policy.Record{Value: incompressible(large)}
+	for o := range int64(2) {
+		if v := r.decide(r.request(1, reject(o, o))); !strings.HasPrefix(v.Reason, "dead letters: 1 spooled") {
+			t.Fatalf("verdict %+v", v)
+		}
+	}
+	if err := r.policy.Close(); err != nil {
+		t.Fatal(err)
+	}
+	up()
+	r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.TopicAuthorizationFailed, Count: 1, When: func(q kmsg.Request) bool {
+		return len(q.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records) > large
+	}})
+	r.start(nil)
+	if got, want := r.distinct("dlq.orders", 2), r.ids(0, 1); !slices.Equal(got, want) {
+		t.Errorf("dead letters %v instead of %v", got, want)
 	}
 }
 

@@ -22,6 +22,7 @@ const (
 	drainTimeout = 15 * time.Second
 	drainPause   = 100 * time.Millisecond // after a failure; doubles each time, up to drainMaximum
 	drainMaximum = 10 * time.Second
+	probeTimeout = time.Second // see deliverPending
 )
 
 // Results for a dead letter from the spool, as labels of drained_total.
@@ -57,6 +58,8 @@ type drainer struct {
 	queue *spool.Queue
 	done  []attempt       // for the first dead letters in the queue
 	said  map[string]bool // causes of the current outage that were reported; nil: no outage
+
+	healthy bool // the last batch has left the queue
 }
 
 // outcome is the result of producing one dead letter.
@@ -144,20 +147,69 @@ func (d *drainer) deliverBatch() (int, error) {
 			outcomes[i] = d.done[i].outcome
 		}
 	}
-	var sent sync.WaitGroup
-	for i, e := range entries {
-		if outcomes[i].result == "" { // otherwise it would be written again with each attempt
-			sent.Add(1)
-			d.deliver(ctx, e, func(o outcome) { outcomes[i] = o; sent.Done() })
-		}
-	}
-	sent.Wait()
+	d.deliverPending(ctx, entries, outcomes)
 	n, err := d.remove(entries, outcomes)
+	d.healthy = err == nil
 	d.done = nil
 	for i := n; i < len(entries); i++ {
 		d.done = append(d.done, attempt{outcomes[i], maphash.Bytes(entrySeed, entries[i].Data)})
 	}
 	return n, err
+}
+
+// deliverPending produces the entries that have no result yet, and sets their outcomes.
+//
+// If an outage ended between two of them, the second would overtake the first. So until the topic has accepted one, each
+// waits for the answer to the one before it, and a failure holds back the rest of its source partition. The wait is
+// short: while the client still tries a dead letter, it keeps the order itself.
+func (d *drainer) deliverPending(ctx context.Context, entries []spool.Entry, outcomes []outcome) {
+	probing, stopProbing := context.WithTimeout(ctx, probeTimeout)
+	defer stopProbing()
+	if d.healthy {
+		stopProbing()
+	}
+	failed := map[int32]error{} // by source partition
+	var sent sync.WaitGroup
+	for i, e := range entries {
+		if outcomes[i].result != "" { // it would be written again with each attempt
+			continue
+		}
+		r, err := letter.Decode(e.Data)
+		if err != nil {
+			outcomes[i] = undecodable(err)
+			continue
+		}
+		if err := failed[r.Partition]; err != nil {
+			outcomes[i] = outcome{err: err}
+			continue
+		}
+		answered := make(chan struct{})
+		sent.Add(1)
+		d.deliver(ctx, &r, func(o outcome) {
+			outcomes[i] = o
+			close(answered)
+			sent.Done()
+		})
+		select {
+		case <-probing.Done():
+		case <-answered:
+			switch o := outcomes[i]; {
+			case o.err == nil:
+				stopProbing()
+			case o.result != Refused:
+				failed[r.Partition] = o.err
+			}
+		}
+	}
+	sent.Wait()
+}
+
+// undecodable returns the outcome for an entry that is no dead letter of a known format.
+func undecodable(err error) outcome {
+	if errors.Is(err, letter.ErrNewerFormat) {
+		return outcome{err: err}
+	}
+	return outcome{Refused, err}
 }
 
 // remove removes the dead letters before the first one that must be tried again, and returns how many. Dead letters
@@ -189,31 +241,22 @@ func (d *drainer) remove(entries []spool.Entry, outcomes []outcome) (int, error)
 	return n, errors.Join(err, d.queue.Done(entries[:n]))
 }
 
-// deliver produces one entry.
-func (d *drainer) deliver(ctx context.Context, e spool.Entry, done func(outcome)) {
-	r, err := letter.Decode(e.Data)
-	if errors.Is(err, letter.ErrNewerFormat) {
-		done(outcome{err: err})
-		return
-	}
-	if err != nil {
-		done(outcome{Refused, err})
-		return
-	}
+// deliver produces one dead letter.
+func (d *drainer) deliver(ctx context.Context, r *letter.Record, done func(outcome)) {
 	s := d.Senders[r.Cluster]
 	if s == nil {
 		done(outcome{err: fmt.Errorf("there is no cluster %q any more", r.Cluster)})
 		return
 	}
-	s.Produce(ctx, &r, func(stripped bool, err error) {
+	s.Produce(ctx, r, func(stripped bool, err error) {
 		if err == nil {
-			d.Delivered(&r, stripped)
+			d.Delivered(r, stripped)
 		}
 		switch {
 		case errors.Is(err, kerr.MessageTooLarge) && stripped:
-			done(outcome{Refused, fmt.Errorf("even without its payload %w", d.limit(&r))})
+			done(outcome{Refused, fmt.Errorf("even without its payload %w", d.limit(r))})
 		case errors.Is(err, kerr.MessageTooLarge):
-			done(outcome{Refused, d.limit(&r)})
+			done(outcome{Refused, d.limit(r)})
 		case produce.Refused(err):
 			done(outcome{Refused, err})
 		case err != nil:
