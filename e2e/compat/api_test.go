@@ -111,10 +111,9 @@ func TestTypesCanBeNamed(t *testing.T) {
 func otherModule(t *testing.T, source, program string) string {
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "main.go"), program)
-	for _, name := range []string{"go.mod", "go.sum"} {
-		write(t, filepath.Join(dir, name), read(t, source, name))
-	}
-	output(t, dir, "go", "mod", "edit", "-module=example.com/user", "-require="+module+"@v0.0.0", "-replace="+module+"="+source)
+	output(t, dir, "go", "mod", "init", "example.com/user")
+	// A workspace finds the packages of source in the build cache. With a replace directive, Go would compile them again.
+	output(t, dir, "go", "work", "init", ".", source)
 	return dir
 }
 
