@@ -22,6 +22,10 @@ DIST_VERSION = $(if $(findstring .,$(VERSION)),$(VERSION:v%=%),$(RELEASE)-dev.$(
 # checkout finds it in Go's cache. The programs that tests build inherit this.
 export CGO_ENABLED := 0
 export GOFLAGS := $(shell go env GOFLAGS) -trimpath -buildvcs=false
+# Neither releases nor tests use debug information. Stack traces and profiles keep their lines without it.
+GOFLAGS += -gcflags=all=-dwarf=false -ldflags=-w
+# The compiler and the linker collect garbage less often. An exported GOGC would also change the programs under test.
+GOFLAGS += '-toolexec=env GOGC=300'
 
 .PHONY: compile compile-race install-tools install-clients
 .PHONY: install test-all test-race test-allocations test-dist test-cel test-targets compat gofmt vet staticcheck lint-scripts lint-workflows dist
@@ -43,9 +47,12 @@ test-all: ## install what is missing, and run all checks and tests, with the rac
 	.ci/run --no-short
 
 # The race detector waits 1 s at the end of each process by default, and the tests start hundreds.
+RACE_OPTIONS := atexit_sleep_ms=20
+# It also maps new shadow memory for each allocation above 64 KiB. Overwriting the old memory avoids the page faults.
+RACE_OPTIONS += clear_shadow_mmap_threshold=16777216
 test-race: JOBS = 3
 test-race: ## run all tests with the race detector, real Kafka and real clients; takes ONLY, too
-	GORACE="atexit_sleep_ms=20 $$GORACE" $(RUNTESTS) -race -p $(JOBS) -timeout 45m $(PACKAGES)
+	GORACE="$(RACE_OPTIONS) $$GORACE" $(RUNTESTS) -race -p $(JOBS) -timeout 45m $(PACKAGES)
 
 # The race detector empties pools at random, so allocations are counted without it.
 test-allocations:
@@ -63,8 +70,9 @@ install-tools install-clients:
 test-dist: ## run ackproxy from the packages that make dist has built, and from go install
 	go test -vet=off -tags dist -count 1 -timeout 45m ./packaging
 
+# Compiling Kubernetes takes much longer than the test, and inlining is a large part of that.
 test-cel: ## check that the injection chart and ackproxy inject agree, without a cluster
-	go test -C helm/celtest -vet=off -count 1 -timeout 45m .
+	go test -C helm/celtest -gcflags='k8s.io/...=-l -dwarf=false' -vet=off -count 1 -timeout 45m .
 
 test-targets: ## check that the make targets in the docs exist and select their tests, and run the quick ones once
 	go test -vet=off -tags targets -count 1 -timeout 45m ./e2e/targets
