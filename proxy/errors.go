@@ -1,7 +1,9 @@
 package proxy
 
 import (
+	"context"
 	"errors"
+	"net"
 
 	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/proxy/internal/admission"
@@ -53,4 +55,10 @@ func gone(err error) bool {
 }
 
 // everyday reports whether err is an ordinary end of a connection, which is not worth a warning.
-func everyday(err error) bool { return relay.IsDisconnect(err) || errors.Is(err, errParted) }
+func everyday(err error) bool {
+	var op *net.OpError
+	if errors.As(err, &op) && op.Op == "dial" { // here a time-out or a reset means that a broker cannot be reached
+		return errors.Is(err, context.Canceled)
+	}
+	return relay.IsDisconnect(err) || errors.Is(err, errParted)
+}
