@@ -334,7 +334,7 @@ func TestProxyCertificateRequiresLogin(t *testing.T) {
 func TestStalledHandshakes(t *testing.T) {
 	t.Parallel()
 	i := newIdentities(t)
-	s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Log: zerolog.New(new(heard)), HeaderTimeout: time.Minute,
+	s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Log: zerolog.New(new(heard)),
 		ConnectionLimits: ConnectionLimits{Total: 1000}, ClientTLS: i.clients(certs.ServerOptions{})}, nil)
 	for n := range 3 * admission.MaxHandshakes {
 		c := dial(t, s)

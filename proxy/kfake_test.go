@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -71,9 +72,12 @@ func (h hidden) SetLinger(s int) error { return h.tcp.SetLinger(s) }
 func start(t *testing.T, cfg Config, src source) *Server {
 	t.Helper()
 	cfg.Bootstrap, cfg.Advertise, cfg.BrokerPortsBase = "127.0.0.1:0", "127.0.0.1", 0
-	if cfg.Log.GetLevel() == zerolog.Disabled || cfg.Log.GetLevel() == zerolog.TraceLevel {
+	if !cfg.Log.Error().Enabled() { // the test has no log of its own
 		cfg.Log = zerolog.New(zerolog.NewTestWriter(t)).Level(zerolog.WarnLevel)
 	}
+	// A test of a time-out sets it. In the others, a process that stalls must not look like a dead broker or a slow client.
+	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, testkit.Patience)
+	cfg.HeaderTimeout = cmp.Or(cfg.HeaderTimeout, testkit.Patience)
 	s, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
