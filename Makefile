@@ -5,7 +5,7 @@ COMMIT    ?= $(shell git describe --always --dirty --abbrev=40 --exclude '*' 2>/
 LDFLAGS   := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 FUZZTIME  ?= 30s
 # "make vet" has all checks of the vet in "go test".
-RUNTESTS   = go run ./internal/testenv/runtests $@ -vet=off $(TESTFLAGS)
+RUNTESTS   = go run ./internal/testenv/runtests $@ -vet=off
 # all packages; the slow ones start first, so that none runs alone at the end
 PACKAGES  := ./e2e ./proxy ./e2e/chaos ./e2e/compat ./plugins/host ./...
 UNITS      = $(shell go list ./... | grep -v '/e2e')
@@ -41,7 +41,7 @@ install: ## install ackproxy into Go's bin directory
 	go install -ldflags '$(LDFLAGS)' ./cmd/ackproxy
 
 test: ## run the tests that need only Go, git and make; ONLY='proxy:TestOrder policy/dlq' chooses some
-	@$(RUNTESTS) -short -p 5 $(PACKAGES)
+	@$(RUNTESTS) -short -p 5 $(PACKAGES) $(TESTFLAGS)
 
 test-all: ## install what is missing, and run all checks and tests, with the race detector
 	.ci/run --no-short
@@ -52,7 +52,7 @@ RACE_OPTIONS := atexit_sleep_ms=20
 RACE_OPTIONS += clear_shadow_mmap_threshold=16777216
 test-race: JOBS = 3
 test-race: ## run all tests with the race detector, real Kafka and real clients; takes ONLY, too
-	GORACE="$(RACE_OPTIONS) $$GORACE" $(RUNTESTS) -race -p $(JOBS) -timeout 45m $(PACKAGES)
+	@GORACE="$(RACE_OPTIONS) $$GORACE" $(RUNTESTS) -race -p $(JOBS) -timeout 45m $(PACKAGES) $(TESTFLAGS)
 
 # The race detector empties pools at random, so allocations are counted without it.
 test-allocations:

@@ -39,15 +39,40 @@ func main() {
 
 // run runs all packages in args, or the tests in only.
 func run(r *report, args []string, only string) error {
+	r.verbose = slices.Contains(args, "-v")
+	var err error
 	if only == "" {
-		return goTest(r, args)
+		err = goTest(r, args)
+	} else {
+		err = runSelection(r, args, only)
 	}
+	switch {
+	case err != nil:
+		return err
+	case len(r.failed) > 0:
+		err = errors.New("a test has failed, but the TestMain of its package has exited with 0")
+	case len(r.passed) == 0:
+		err = errors.New("no test has run")
+	default:
+		return nil
+	}
+	fmt.Fprintln(r.out, err)
+	return err
+}
+
+// runSelection runs the tests in only, with the flags in args.
+func runSelection(r *report, args []string, only string) error {
 	flags := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return strings.HasPrefix(arg, "./") })
 	var packages []string
 	tests := map[string][]string{} // by package; "" stands for all
 	for word := range strings.FieldsSeq(only) {
 		pkg, test, _ := strings.Cut(word, ":")
-		pkg = path.Clean(pkg)
+		pkg = path.Clean(strings.TrimPrefix(pkg, modulePrefix))
+		if info, err := os.Stat(path.Clean(strings.TrimSuffix(pkg, "..."))); err != nil || !info.IsDir() {
+			err = fmt.Errorf("ONLY: %s is no directory; write DIRECTORY or DIRECTORY:TEST, as in proxy:TestOrder", pkg)
+			fmt.Fprintln(r.out, err)
+			return err
+		}
 		if tests[pkg] == nil {
 			packages = append(packages, pkg)
 		}
@@ -57,9 +82,10 @@ func run(r *report, args []string, only string) error {
 	var errs []error
 	for _, pkg := range packages {
 		// A cached pass repeats nothing. The caller's flags come later, and so may ask for more runs.
-		selection := slices.Concat([]string{"-count=1"}, flags, []string{"./" + pkg})
+		selection := append([]string{"./" + pkg, "-count=1"}, flags...)
 		if !slices.Contains(tests[pkg], "") {
 			selection = append(selection, "-run", pattern(tests[pkg]))
+			r.selected[pkg] = tests[pkg]
 		}
 		ranBefore := len(r.ran)
 		err := goTest(r, selection)
@@ -85,11 +111,14 @@ func checkRan(r *report, pkg string, tests []string, anyRan bool) error {
 	var errs []error
 	for _, test := range tests {
 		name := testName{pkg, test}
-		if r.ran[name] || test == "" && anyRan {
+		if r.ran[name] || r.failed[name] || test == "" && anyRan {
 			continue
 		}
 		err := fmt.Errorf("ONLY: %s has not run, so check its package and name, and whether it needs a build tag", name)
 		if r.skipped[name] {
+			err = fmt.Errorf("ONLY: %s has skipped itself", name)
+		}
+		if r.needsTool[event{Package: pkg, Test: test}.name()] {
 			err = fmt.Errorf("ONLY: %s was left out; this runs it: make test-race ONLY='%[1]s'", name)
 		}
 		fmt.Fprintln(r.out, err)
@@ -103,7 +132,7 @@ func goTest(r *report, args []string) error {
 	cmd := exec.Command("go", append([]string{"test", "-json"}, args...)...)
 	cmd.Stderr = os.Stderr
 	// A test that starts make or runtests must not inherit the selection, or add to the results.
-	cmd.Env = append(os.Environ(), "ONLY=", "TEST_RESULTS=", "MAKEFLAGS=")
+	cmd.Env = append(os.Environ(), "ONLY=", "TESTFLAGS=", "TEST_RESULTS=", "MAKEFLAGS=")
 	if slices.Contains(args, "-race") {
 		// The race detector needs cgo. The programs that the tests build do not, and would be compiled once more with it.
 		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")

@@ -10,7 +10,7 @@ import (
 )
 
 // inModule runs tests of a module in which each package fails in another way, and returns the output.
-func inModule(t *testing.T, only string) (string, error) {
+func inModule(t *testing.T, only string, flags ...string) (string, error) {
 	t.Helper()
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, fstest.MapFS{
@@ -20,17 +20,24 @@ func inModule(t *testing.T, only string) (string, error) {
 			func TestPass(t *testing.T) { t.Log("noise") }
 			func TestSkip(t *testing.T) { t.Skip("` + testenv.SkipPrefix + `Kafka") }
 			func TestHollow(t *testing.T) { t.Run("case", func(t *testing.T) { t.Skip("` + testenv.SkipPrefix + `Java") }) }
-			func TestCases(t *testing.T) { t.Run("good", func(*testing.T) {}); t.Run("left", func(t *testing.T) { t.Skip() }) }
+			func TestCases(t *testing.T) { t.Run("good", func(*testing.T) {}); t.Run("left", func(t *testing.T) { t.Skip("not today") }) }
 			func TestFail(t *testing.T) { t.Run("case", func(t *testing.T) { t.Error("wrong value") }) }
 			func TestExit(t *testing.T) { t.Log("last words"); os.Exit(3) }`)},
 		"b/b_test.go": {Data: []byte("package b; var _ = nowhere")},
+		"d/d_test.go": {Data: []byte(`package d; import ("os"; "testing")
+			func TestMain(m *testing.M) { m.Run(); os.Exit(0) }
+			var runs int
+			func TestSecondRun(t *testing.T) { if runs++; runs == 2 { t.Fail() } }
+			func TestPanic(t *testing.T) { panic("early") }
+			func TestLater(t *testing.T) {}`)},
 	}); err != nil {
 		t.Fatal(err)
 	}
 	t.Chdir(dir)
+	t.Setenv("TESTFLAGS", strings.Join(flags, " "))
 	var out strings.Builder
 	r := newReport(&out, "test")
-	err := run(r, []string{"-vet=off", "./..."}, only)
+	err := run(r, append([]string{"-vet=off", "./a", "./b", "./c"}, flags...), only)
 	r.summarize()
 	return out.String(), err
 }
@@ -50,7 +57,8 @@ func TestReportsEveryFailure(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 	wantTexts(t, out, "wrong value", "last words", "undefined: nowhere", "Kafka (1)", "s a:TestPass\n", "2 passed, 3 failed")
-	if !strings.HasSuffix(out, "\n  make test ONLY='a:TestExit a:TestFail b'\n") {
+	wantTexts(t, out, "a:TestCases/left", "not today")
+	if !strings.HasSuffix(out, "\n  make test ONLY='a b'\n") { // a has ended early
 		t.Errorf("the output does not end with the command that repeats the failures:\n%s", out)
 	}
 }
@@ -80,8 +88,11 @@ func TestSelectionThatChecksNothingFails(t *testing.T) {
 	for only, want := range map[string]string{
 		"a:TestSkip":       "make test-race ONLY='a:TestSkip'",
 		"a:TestHollow":     "a:TestHollow was left out",
-		"a:TestCases/left": "a:TestCases/left was left out",
+		"a:TestCases/left": "a:TestCases/left has skipped itself",
 		"a:TestCases/typo": "a:TestCases/typo has not run",
+		" ":                "no test has run",
+		"TestPass":         "TestPass is no directory",
+		"a/a_test.go":      "a/a_test.go is no directory",
 		"c":                "c has not run",
 	} {
 		out, err := inModule(t, only)
@@ -93,9 +104,32 @@ func TestSelectionThatChecksNothingFails(t *testing.T) {
 }
 
 func TestSelectsSubtests(t *testing.T) {
-	out, err := inModule(t, "./a/:TestCases/good a:TestPass")
+	out, err := inModule(t, "./a/:TestCases/good "+modulePrefix+"a:TestPass")
 	if err != nil {
 		t.Error(err)
 	}
 	wantTexts(t, out, "2 passed, 0 failed")
+}
+
+// Neither a later pass nor the exit status of TestMain hides a failure, and its repetition has the same flags.
+func TestFailureByChance(t *testing.T) {
+	out, err := inModule(t, "d:TestSecondRun", "-count=3")
+	if err == nil {
+		t.Error("no error")
+	}
+	wantTexts(t, out, "2 passed, 1 failed", "make test ONLY='d:TestSecondRun' TESTFLAGS='-count=3'\n")
+}
+
+func TestRepeatsWhatAPanicHasPrevented(t *testing.T) {
+	for _, only := range []string{"d", "d:TestLater d:TestPanic"} {
+		out, _ := inModule(t, only)
+		wantTexts(t, out, "make test ONLY='"+only+"'\n")
+	}
+}
+
+func TestFlagsOfTheCaller(t *testing.T) {
+	out, _ := inModule(t, "a:TestPass", "-v")
+	wantTexts(t, out, "noise")
+	out, _ = inModule(t, "a:TestPass", "-cuont=2")
+	wantTexts(t, out, "not defined: -cuont")
 }

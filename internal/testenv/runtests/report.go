@@ -13,7 +13,10 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
-const slowestShown = 10
+const (
+	slowestShown = 10
+	modulePrefix = "github.com/ackproxy/ackproxy/"
+)
 
 // event is a line of "go test -json".
 type event struct {
@@ -29,27 +32,35 @@ func (n testName) String() string { return strings.TrimSuffix(n.Package+":"+n.Te
 
 func (e event) name() testName {
 	test, _, _ := strings.Cut(e.Test, "/")
-	return testName{strings.TrimPrefix(e.Package, "github.com/ackproxy/ackproxy/"), test}
+	return testName{strings.TrimPrefix(e.Package, modulePrefix), test}
 }
 
 // report prints the output of what fails, and collects the results.
 type report struct {
-	out    io.Writer
-	target string
+	out      io.Writer
+	target   string
+	verbose  bool                // also print the output of tests that pass
+	selected map[string][]string // tests by package; none: all
 
-	output  map[string][]event // by package; without the tests that have passed or were skipped
-	leftOut map[string]int     // tests by what they need
+	output    map[string][]event // by package; without the tests that have passed or were skipped
+	leftOut   map[string]int     // tests by what they need
+	needsTool map[testName]bool  // tests and packages of which -short has left out something
+	skips     []string           // all other skips, with their reasons
 	// ran has the tests and subtests that have passed and checked something. skipped has the others, their parents and packages.
 	ran, skipped map[testName]bool
 	subtestRan   map[testName]bool // by parent
 	open         map[testName]bool // started, and neither passed nor skipped
 	passed       []event
-	failed       []testName
+	failed       map[testName]bool
+	finished     map[string]bool   // packages that have come to the end of their tests
+	repeat       map[testName]bool // what has failed, or could not run because of a failure
 }
 
 func newReport(out io.Writer, target string) *report {
 	return &report{out: out, target: target, output: map[string][]event{}, leftOut: map[string]int{},
-		ran: map[testName]bool{}, skipped: map[testName]bool{}, subtestRan: map[testName]bool{}, open: map[testName]bool{}}
+		ran: map[testName]bool{}, skipped: map[testName]bool{}, subtestRan: map[testName]bool{}, open: map[testName]bool{},
+		selected: map[string][]string{}, needsTool: map[testName]bool{},
+		failed: map[testName]bool{}, finished: map[string]bool{}, repeat: map[testName]bool{}}
 }
 
 func (r *report) add(e event) {
@@ -61,6 +72,11 @@ func (r *report) add(e event) {
 	case "output":
 		if _, tool, found := strings.Cut(e.Output, testenv.SkipPrefix); found {
 			r.leftOut[strings.TrimSpace(tool)]++
+			r.needsTool[e.name()] = true
+			r.needsTool[testName{Package: e.name().Package}] = true
+		}
+		if e.Test == "" && e.Output == "FAIL\n" {
+			r.finished[e.Package] = true
 		}
 		if e.Output != "PASS\n" && !strings.HasPrefix(e.Output, "=== ") {
 			r.output[e.Package] = append(r.output[e.Package], e)
@@ -78,7 +94,14 @@ func (r *report) pass(e event) {
 		r.printOutput(e.Package)
 		return
 	}
-	r.output[e.Package] = slices.DeleteFunc(r.output[e.Package], func(line event) bool { return line.Test == e.Test })
+	output := r.takeOutput(e)
+	if r.verbose {
+		fmt.Fprint(r.out, output)
+	}
+	if e.Action == "skip" && e.Test != "" && !strings.Contains(output, testenv.SkipPrefix) {
+		reason, _, _ := strings.Cut(output, "--- SKIP")
+		r.skips = append(r.skips, fmt.Sprintf("%s: %s", testName{e.name().Package, e.Test}, strings.TrimSpace(reason)))
+	}
 	ran := r.noteResult(e)
 	if e.Test != e.name().Test {
 		return // a subtest
@@ -108,30 +131,49 @@ func (r *report) noteResult(e event) (ran bool) {
 
 func (r *report) fail(e event) {
 	if e.Test != "" {
-		// The package can run for minutes yet. The lines of the tests that run beside this one stay.
-		var others []event
-		for _, line := range r.output[e.Package] {
-			if line.Test == e.Test {
-				fmt.Fprint(r.out, line.Output)
-			} else {
-				others = append(others, line)
-			}
-		}
-		r.output[e.Package] = others
+		fmt.Fprint(r.out, r.takeOutput(e)) // at once, because the package can run for minutes yet
+		r.failed[e.name()] = true
+		r.repeat[e.name()] = true
 		return
 	}
 	r.printOutput(e.Package)
 
-	// After a panic or a time-out, some tests have no result. They are repeated, too.
-	before := len(r.failed)
-	for name := range r.open {
-		if name.Package == e.name().Package {
-			r.failed = append(r.failed, name)
+	pkg := e.name().Package
+	inPackage := func(name testName) bool { return name.Package == pkg }
+	for name := range r.open { // after a panic or a time-out, some tests have no result
+		if inPackage(name) {
+			r.failed[name] = true
 		}
 	}
-	if len(r.failed) == before { // it did not compile, or TestMain failed
-		r.failed = append(r.failed, e.name())
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(r.failed)), inPackage) { // it did not compile, or TestMain failed
+		r.failed[e.name()] = true
+	} else if r.finished[e.Package] {
+		return
 	}
+
+	// Nothing names the tests that have not begun, so all that were asked for are repeated.
+	maps.DeleteFunc(r.repeat, func(name testName, _ bool) bool { return inPackage(name) })
+	for _, test := range r.selected[pkg] {
+		r.repeat[testName{pkg, test}] = true
+	}
+	if r.selected[pkg] == nil {
+		r.repeat[e.name()] = true
+	}
+}
+
+// takeOutput removes and returns the output of one test. The lines of the tests that run beside it stay.
+func (r *report) takeOutput(e event) string {
+	var text strings.Builder
+	var others []event
+	for _, line := range r.output[e.Package] {
+		if line.Test == e.Test {
+			text.WriteString(line.Output)
+		} else {
+			others = append(others, line)
+		}
+	}
+	r.output[e.Package] = others
+	return text.String()
 }
 
 func (r *report) printOutput(pkg string) {
@@ -141,8 +183,8 @@ func (r *report) printOutput(pkg string) {
 	delete(r.output, pkg)
 }
 
-func (r *report) failedNames() (names []string) {
-	for _, name := range r.failed {
+func sortedNames(set map[testName]bool) (names []string) {
+	for name := range set {
 		names = append(names, name.String())
 	}
 	slices.Sort(names)
@@ -156,6 +198,9 @@ func (r *report) summarize() {
 	for _, tool := range slices.Sorted(maps.Keys(r.leftOut)) {
 		fmt.Fprintf(r.out, "  %s (%d)\n", tool, r.leftOut[tool])
 	}
+	if len(r.skips) > 0 {
+		fmt.Fprintf(r.out, "\nSkipped:\n  %s\n", strings.Join(r.skips, "\n  "))
+	}
 
 	slices.SortFunc(r.passed, func(a, b event) int { return cmp.Compare(b.Elapsed, a.Elapsed) })
 	if len(r.passed) > 0 {
@@ -167,17 +212,29 @@ func (r *report) summarize() {
 
 	fmt.Fprintf(r.out, "\n%s: %d passed, %d failed\n", r.target, len(r.passed), len(r.failed))
 	if len(r.failed) > 0 {
-		fmt.Fprintf(r.out, "To repeat only what failed:\n  make %s ONLY='%s'\n", r.target, strings.Join(r.failedNames(), " "))
+		fmt.Fprintf(r.out, "To repeat only what failed:\n  %s\n", r.repeatCommand())
 	}
 }
 
-// appendResults adds a line for each test: pass or fail, seconds, name, target.
+func (r *report) repeatCommand() string {
+	quote := func(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+	command := "make " + r.target + " ONLY=" + quote(strings.Join(sortedNames(r.repeat), " "))
+	if flags := os.Getenv("TESTFLAGS"); flags != "" { // a failure can depend on them, as on -count
+		command += " TESTFLAGS=" + quote(strings.ReplaceAll(flags, "$", "$$"))
+	}
+	return command
+}
+
+// appendResults adds a line for each test, and for each name to repeat: pass, fail or repeat, seconds, name, target.
 func (r *report) appendResults(path string) error {
 	var text []byte
 	for _, e := range r.passed {
 		text = fmt.Appendf(text, "pass %.1f %s %s\n", e.Elapsed, e.name(), r.target)
 	}
-	for _, name := range r.failedNames() {
+	for _, name := range sortedNames(r.repeat) {
+		text = fmt.Appendf(text, "repeat 0 %s %s\n", name, r.target)
+	}
+	for _, name := range sortedNames(r.failed) {
 		text = fmt.Appendf(text, "fail 0 %s %s\n", name, r.target)
 	}
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
