@@ -136,6 +136,7 @@ fuzz: $(FUZZ:%=fuzz/%) ## run each fuzz target for FUZZTIME (30s); for a single 
 
 fuzz/%:
 	$(if $(filter $*,$(FUZZ)),,$(error there is no fuzz target $*; there are $(FUZZ)))
+	@$(MAKE) -s test ONLY=$(*D):$(@F) TESTFLAGS=-short=false # the fuzzer passes a target that skips itself
 	go test -run '^$$' -fuzz '^$(@F)$$' -fuzztime $(FUZZTIME) ./$(*D)
 
 e2e: ## run only the end-to-end tests

@@ -40,6 +40,7 @@ func main() {
 // run runs all packages in args, or the tests in only.
 func run(r *report, args []string, only string) error {
 	r.verbose = slices.Contains(args, "-v")
+	r.repeatAll = slices.ContainsFunc(args, func(arg string) bool { return arg == "-failfast" || strings.HasPrefix(arg, "-shuffle") })
 	var err error
 	if only == "" {
 		err = goTest(r, args)
@@ -50,7 +51,7 @@ func run(r *report, args []string, only string) error {
 	case err != nil:
 		return err
 	case len(r.failed) > 0:
-		err = errors.New("a test has failed, but the TestMain of its package has exited with 0")
+		err = errors.New("a test has failed or has not run, but the TestMain of its package has exited with 0")
 	case len(r.passed) == 0:
 		err = errors.New("no test has run")
 	default:

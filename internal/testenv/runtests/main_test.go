@@ -24,6 +24,7 @@ func inModule(t *testing.T, only string, flags ...string) (string, error) {
 			func TestFail(t *testing.T) { t.Run("case", func(t *testing.T) { t.Error("wrong value") }) }
 			func TestExit(t *testing.T) { t.Log("last words"); os.Exit(3) }`)},
 		"b/b_test.go": {Data: []byte("package b; var _ = nowhere")},
+		"e/e_test.go": {Data: []byte(`package e; import "testing"; func TestMain(*testing.M) {}`)},
 		"d/d_test.go": {Data: []byte(`package d; import ("os"; "testing")
 			func TestMain(m *testing.M) { m.Run(); os.Exit(0) }
 			var runs int
@@ -93,6 +94,7 @@ func TestSelectionThatChecksNothingFails(t *testing.T) {
 		" ":                "no test has run",
 		"TestPass":         "TestPass is no directory",
 		"a/a_test.go":      "a/a_test.go is no directory",
+		"e":                "its TestMain must call m.Run",
 		"c":                "c has not run",
 	} {
 		out, err := inModule(t, only)
@@ -132,4 +134,11 @@ func TestFlagsOfTheCaller(t *testing.T) {
 	wantTexts(t, out, "noise")
 	out, _ = inModule(t, "a:TestPass", "-cuont=2")
 	wantTexts(t, out, "not defined: -cuont")
+}
+
+func TestRepeatsTheSameOrder(t *testing.T) {
+	out, _ := inModule(t, "a:TestFail a:TestPass", "-shuffle=on")
+	_, rest, _ := strings.Cut(out, "-test.shuffle ")
+	seed, _, _ := strings.Cut(rest, "\n")
+	wantTexts(t, out, "ONLY='a:TestFail a:TestPass' TESTFLAGS='-shuffle="+seed+"'")
 }

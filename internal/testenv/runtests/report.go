@@ -41,6 +41,10 @@ type report struct {
 	target   string
 	verbose  bool                // also print the output of tests that pass
 	selected map[string][]string // tests by package; none: all
+	// repeatAll is set if the flags change which tests run before or after a failure.
+	repeatAll bool
+	seed      string          // of -shuffle, in the last package that has failed
+	started   map[string]bool // packages whose TestMain has called m.Run
 
 	output    map[string][]event // by package; without the tests that have passed or were skipped
 	leftOut   map[string]int     // tests by what they need
@@ -59,11 +63,14 @@ type report struct {
 func newReport(out io.Writer, target string) *report {
 	return &report{out: out, target: target, output: map[string][]event{}, leftOut: map[string]int{},
 		ran: map[testName]bool{}, skipped: map[testName]bool{}, subtestRan: map[testName]bool{}, open: map[testName]bool{},
-		selected: map[string][]string{}, needsTool: map[testName]bool{},
+		started: map[string]bool{}, selected: map[string][]string{}, needsTool: map[testName]bool{},
 		failed: map[testName]bool{}, finished: map[string]bool{}, repeat: map[testName]bool{}}
 }
 
 func (r *report) add(e event) {
+	if e.Test != "" || e.Output == "PASS\n" {
+		r.started[e.Package] = true
+	}
 	switch e.Action {
 	case "build-output":
 		fmt.Fprint(r.out, e.Output)
@@ -92,6 +99,10 @@ func (r *report) add(e event) {
 func (r *report) pass(e event) {
 	if e.Test == "" && e.Action == "pass" {
 		r.printOutput(e.Package)
+		if !r.started[e.Package] {
+			fmt.Fprintf(r.out, "%s has run no test: its TestMain must call m.Run\n", e.name())
+			r.fail(e)
+		}
 		return
 	}
 	output := r.takeOutput(e)
@@ -136,6 +147,11 @@ func (r *report) fail(e event) {
 		r.repeat[e.name()] = true
 		return
 	}
+	for _, line := range r.output[e.Package] {
+		if seed, found := strings.CutPrefix(line.Output, "-test.shuffle "); found {
+			r.seed = strings.TrimSpace(seed)
+		}
+	}
 	r.printOutput(e.Package)
 
 	pkg := e.name().Package
@@ -147,7 +163,7 @@ func (r *report) fail(e event) {
 	}
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(r.failed)), inPackage) { // it did not compile, or TestMain failed
 		r.failed[e.name()] = true
-	} else if r.finished[e.Package] {
+	} else if r.finished[e.Package] && !r.repeatAll {
 		return
 	}
 
@@ -220,6 +236,7 @@ func (r *report) repeatCommand() string {
 	quote := func(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 	command := "make " + r.target + " ONLY=" + quote(strings.Join(sortedNames(r.repeat), " "))
 	if flags := os.Getenv("TESTFLAGS"); flags != "" { // a failure can depend on them, as on -count
+		flags = strings.ReplaceAll(flags, "-shuffle=on", "-shuffle="+cmp.Or(r.seed, "on"))
 		command += " TESTFLAGS=" + quote(strings.ReplaceAll(flags, "$", "$$"))
 	}
 	return command
