@@ -28,7 +28,9 @@ func TestStoredBacklogs(t *testing.T) {
 				t.Fatalf("the sample has no acknowledgement in the backlog of %s", sink)
 			}
 		}
-		if tags := openRecordTags(read(t, journal, "records")); !slices.Contains(tags, generalRequest) || !slices.Contains(tags, plainRequest) {
+		tags := openRecordTags(read(t, journal, "records"))
+		writesPlain := r == "6424cee" // the only release with that form
+		if !slices.Contains(tags, generalRequest) || slices.Contains(tags, plainRequest) != writesPlain {
 			t.Fatalf("the sample lacks a form of a request: its open records have the tags %v", tags)
 		}
 

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -24,9 +24,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
 data:
   config.yaml: |
     admin:
@@ -108,9 +108,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
 spec:
   type: ClusterIP
   selector:
@@ -135,9 +135,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
 spec:
   replicas: 1
   selector:
@@ -153,14 +153,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 8e16232072e3f45d162e3ae003ec9fdfa09c8f1b34d9dcb580a78d8c63459b0b
+        checksum/config: 6c68f8e23ef4d99484502935f369d7a7c5ca65e36629acc89acacca0d1f02262
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.5.0"
+        app.kubernetes.io/version: "0.6.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: ackproxy-0.5.0
+        helm.sh/chart: ackproxy-0.6.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -177,7 +177,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.5.0
+          image: ghcr.io/ackproxy/ackproxy:0.6.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
     team: events
 spec:
   minAvailable: 50%
@@ -31,9 +31,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
     team: events
   annotations:
     example.com/role: gate
@@ -49,9 +49,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
     team: events
 data:
   config.yaml: |
@@ -111,9 +111,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
     team: events
   annotations:
     example.com/internal: "true"
@@ -149,9 +149,9 @@ metadata:
     app.kubernetes.io/name: gate
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
     team: events
 spec:
   replicas: 3
@@ -168,15 +168,15 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: e44bb6680e281abe4490966c2b4bc469ac5371636974d953b1282b8696f317f7
+        checksum/config: 2f8af9de292af3cfc359f9c7af661de86b5025fe45df0dbddd589be616a3f6e4
         prometheus.io/scrape: "true"
       labels:
         app.kubernetes.io/name: gate
         app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.5.0"
+        app.kubernetes.io/version: "0.6.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: ackproxy-0.5.0
+        helm.sh/chart: ackproxy-0.6.0
         team: events
         tier: edge
     spec:

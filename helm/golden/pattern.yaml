@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -24,9 +24,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
 data:
   config.yaml: |
     admin:
@@ -72,9 +72,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
 spec:
   type: ClusterIP
   selector:
@@ -105,9 +105,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
 spec:
   replicas: 2
   selector:
@@ -123,14 +123,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: c4ea23b0a679cf33316a21efb860988bc038c9b30f0c0fb757b4c06d31a0cf84
+        checksum/config: 8efa6337707aeb9258a5bb07082c8e165781d86509ed7ea92e5595188f478bd0
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.5.0"
+        app.kubernetes.io/version: "0.6.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: ackproxy-0.5.0
+        helm.sh/chart: ackproxy-0.6.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -147,7 +147,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.5.0
+          image: ghcr.io/ackproxy/ackproxy:0.6.0
           imagePullPolicy: IfNotPresent
           args:
             - run

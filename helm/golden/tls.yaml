@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -24,9 +24,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
 data:
   config.yaml: |
     admin:
@@ -82,9 +82,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
 spec:
   type: ClusterIP
   selector:
@@ -112,9 +112,9 @@ metadata:
     app.kubernetes.io/name: ackproxy
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-0.5.0
+    helm.sh/chart: ackproxy-0.6.0
 spec:
   replicas: 1
   selector:
@@ -130,14 +130,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 2b0277ae32461eafa5cb9f8707e6242cf86510b3e5e5f1f267fbcc083ae77ba9
+        checksum/config: 17a74978e47e33d82ff2c1e3ae30508ff7034539d99bc963df99a7e243791f41
       labels:
         app.kubernetes.io/name: ackproxy
         app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.5.0"
+        app.kubernetes.io/version: "0.6.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: ackproxy-0.5.0
+        helm.sh/chart: ackproxy-0.6.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -154,7 +154,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.5.0
+          image: ghcr.io/ackproxy/ackproxy:0.6.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -11,9 +11,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
 spec:
   failurePolicy: Fail
   reinvocationPolicy: Never
@@ -31,7 +31,7 @@ spec:
         {
           "args": dyn(["run", "-c", "/etc/ackproxy/config.yaml"]),
           "env": dyn([{"name": dyn("ACKPROXY_ADMIN_LISTEN"), "value": dyn(":9464")}, {"name": dyn("ACKPROXY_DRAIN_TIMEOUT"), "value": dyn("5s")}, {"name": dyn("ACKPROXY_LISTEN_BOOTSTRAP"), "value": dyn("127.0.0.1:19092")}, {"name": dyn("ACKPROXY_STATE_DIR"), "value": dyn("/var/lib/ackproxy")}, {"name": dyn("ACKPROXY_STATE_EPHEMERAL"), "value": dyn("true")}]),
-          "image": dyn("ghcr.io/ackproxy/ackproxy:0.5.0"),
+          "image": dyn("ghcr.io/ackproxy/ackproxy:0.6.0"),
           "imagePullPolicy": dyn("IfNotPresent"),
           "livenessProbe": dyn({"failureThreshold": dyn(3), "httpGet": dyn({"path": dyn("/livez"), "port": dyn("ackproxy-admin")}), "periodSeconds": dyn(10)}),
           "name": dyn("ackproxy"),
@@ -299,9 +299,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
 spec:
   policyName: ackproxy-inject
   matchResources:
@@ -319,9 +319,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
 spec:
   policyName: ackproxy-inject
   matchResources:
@@ -342,9 +342,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -437,9 +437,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -459,9 +459,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -483,9 +483,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
 spec:
   policyName: ackproxy-check
   validationActions:
@@ -505,9 +505,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
 spec:
   policyName: ackproxy-check
   validationActions:
@@ -529,9 +529,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
 spec:
   policyName: ackproxy-warn
   validationActions:
@@ -551,9 +551,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
 spec:
   policyName: ackproxy-warn
   validationActions:
@@ -575,9 +575,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
 spec:
   policyName: ackproxy-label
   validationActions: [Warn]

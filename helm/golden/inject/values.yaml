@@ -8,9 +8,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
   selector:
@@ -29,9 +29,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
   replicas: 1
@@ -108,9 +108,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
   failurePolicy: Fail
@@ -398,9 +398,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
   policyName: ackproxy-inject
@@ -419,9 +419,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
   policyName: ackproxy-inject
@@ -443,9 +443,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
   failurePolicy: Fail
@@ -539,9 +539,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
   failurePolicy: Ignore
@@ -562,9 +562,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
   failurePolicy: Ignore
@@ -587,9 +587,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
   policyName: ackproxy-check
@@ -610,9 +610,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
   policyName: ackproxy-check
@@ -635,9 +635,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
   policyName: ackproxy-warn
@@ -658,9 +658,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
   policyName: ackproxy-warn
@@ -683,9 +683,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
   policyName: ackproxy-label
@@ -705,9 +705,9 @@ metadata:
   labels:
     app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ackproxy-inject-0.5.0
+    helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
