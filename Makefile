@@ -213,6 +213,10 @@ long-outage: ## refuse dead letters for OUTAGE (10m), with the manual's settings
 memory-limit: ## work off a backlog of large records in cgroups of 64 and 128 MiB, with dead letters; needs root (5 minutes)
 	go run ./e2e/memorylimit
 
+.PHONY: soak
+soak: ## compare proxied and direct consumers under faults of brokers and network; SOAK=-h lists the options; needs root (30 minutes)
+	go run ./e2e/soak $(SOAK)
+
 RECORDS ?= 10000
 SEEDS ?= 1 2 3 4 5 6 7 8 9 10
 ROUNDS ?= 4

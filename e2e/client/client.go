@@ -56,6 +56,7 @@ type Spec struct {
 	MaxPoll          int           // maximum number of records in a poll; 0: 100
 	Work             time.Duration // time spent on each record, in whole milliseconds; above 0, all records are accepted
 	Renew            bool
+	Defaults         bool          // the library keeps its own time-outs, back-off and prefetching
 	RecordLimit      bool          // a fetch returns exactly MaxPoll records, not whole batches; Java and Kgo only
 	Interval         time.Duration // producer only: pause between batches
 	Size             int           // producer only: size in bytes of each record in every tenth batch
@@ -140,6 +141,9 @@ func (s Spec) args() []string {
 		"--rejects", strconv.Itoa(s.Rejects), "--work", strconv.FormatInt(s.Work.Milliseconds(), 10),
 		"--poison", strconv.Itoa(s.Poison)}
 	a = append(a, s.Security.args()...)
+	if s.Defaults {
+		a = append(a, "--settings", "default")
+	}
 	if s.Kind == Python {
 		return a
 	}

@@ -48,6 +48,9 @@ type Options struct {
 	// Host is an address of this machine. If it is set, RELAYED listens and is advertised there, and needs no relay:
 	// this is for clients in other network namespaces.
 	Host string
+	// Subnet has the first three parts of an IPv4 address. If it is set, node n runs in the network namespace "kafka-n", where
+	// it has the address Subnet.1n. The caller makes these, and sets the listeners in Properties.
+	Subnet string
 	// Cold makes Boot leave out WarmUp, so that the brokers have no coordinator yet.
 	Cold bool
 	// Properties has lines that follow template/server.properties, and so override it. It is a template with the same fields.
@@ -130,7 +133,7 @@ func (c *Cluster) layOut(jars string) error {
 	for i := range c.Options.Nodes {
 		n := &Node{ID: int32(i + 1), cluster: c, jars: jars, dir: filepath.Join(c.Dir, fmt.Sprintf("n%d", i+1)), base: base + ports*i}
 		c.Nodes = append(c.Nodes, n)
-		voters = append(voters, fmt.Sprintf("%d@127.0.0.1:%d", n.ID, n.base+3))
+		voters = append(voters, fmt.Sprintf("%d@%s:%d", n.ID, n.host(), n.base+3))
 	}
 	for _, n := range c.Nodes {
 		if err := n.configure(strings.Join(voters, ",")); err != nil {

@@ -45,7 +45,15 @@ type Node struct {
 	out     *os.File
 }
 
-func (n *Node) internal() string { return fmt.Sprintf("127.0.0.1:%d", n.base) }
+// host returns the address at which the other nodes reach this one.
+func (n *Node) host() string {
+	if n.cluster.Subnet == "" {
+		return "127.0.0.1"
+	}
+	return fmt.Sprintf("%s.1%d", n.cluster.Subnet, n.ID)
+}
+
+func (n *Node) internal() string { return fmt.Sprintf("%s:%d", n.host(), n.base) }
 
 // Client returns the advertised address of the CLIENT listener.
 func (n *Node) Client() string { return fmt.Sprintf("127.0.0.1:%d", n.base+1) }
@@ -83,7 +91,7 @@ func (n *Node) configure(voters string) error {
 		"Users": users, "Protocol": protocol, "Secure": n.secure(), "PrincipalRule": PrincipalRule, "CA": n.cluster.CAFile(), "Certificate": n.cluster.Certificate(broker),
 		"Sasl": map[string]time.Duration{"client": time.Hour, "relayed": time.Hour, "sasls": SessionLifetime},
 		"ID":   n.ID, "Voters": voters, "Dir": n.dir, "Replicas": n.cluster.Options.Nodes, "RelayHost": n.cluster.relayHost(), "RelayedAt": cmp.Or(n.cluster.Host, "127.0.0.1"),
-		"Internal": n.base, "Client": n.base + 1, "Relayed": n.base + 2, "Controller": n.base + 3,
+		"Host": n.host(), "Internal": n.base, "Client": n.base + 1, "Relayed": n.base + 2, "Controller": n.base + 3,
 		"Patience": cmp.Or(n.cluster.Patience, 3*time.Second).Milliseconds(),
 		"From42":   n.cluster.Version >= "4.2", "From43": n.cluster.Version >= "4.3",
 	})
@@ -100,7 +108,11 @@ func (n *Node) Start() error {
 	if err != nil {
 		return err
 	}
-	p, err := Start("java", n.java("kafka.Kafka", n.properties()), ProcessOptions{Output: out})
+	options := ProcessOptions{Output: out}
+	if n.cluster.Subnet != "" {
+		options.Namespace = fmt.Sprint("kafka-", n.ID)
+	}
+	p, err := Start("java", n.java("kafka.Kafka", n.properties()), options)
 	if err != nil {
 		return errors.Join(err, out.Close())
 	}

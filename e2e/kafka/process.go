@@ -28,6 +28,8 @@ type ProcessOptions struct {
 	Stdout io.Writer
 	Env    []string // added to the environment of the test
 	Dir    string
+
+	Namespace string // a network namespace that "ip netns" has made; empty: that of the test
 }
 
 // spawner starts every child on one thread that never ends. The kernel kills a child when the thread that started it
@@ -46,6 +48,9 @@ var spawner = sync.OnceValue(func() chan func() {
 // Start starts a program. The caller must end it with Kill or Stop.
 func Start(name string, args []string, o ProcessOptions) (*Process, error) {
 	cmd := exec.Command(name, args...)
+	if o.Namespace != "" {
+		cmd = exec.Command("nsenter", append([]string{"--net=/run/netns/" + o.Namespace, name}, args...)...)
+	}
 	cmd.Dir, cmd.Env = o.Dir, append(os.Environ(), o.Env...)
 	cmd.Stdout, cmd.Stderr = o.Output, o.Output
 	if o.Stdout != nil {

@@ -74,8 +74,10 @@ public class ShareClient {
         p.put("value.deserializer", ByteArrayDeserializer.class.getName());
         p.put("share.acknowledgement.mode", explicit ? "explicit" : "implicit");
         if (args.containsKey("acquire")) p.put("share.acquire.mode", args.get("acquire"));
-        p.put("max.poll.records", args.get("max-poll"));
-        p.put("reconnect.backoff.max.ms", "250");
+        if (!"default".equals(args.get("settings"))) {
+            p.put("max.poll.records", args.get("max-poll"));
+            p.put("reconnect.backoff.max.ms", "250");
+        }
         secure(p);
         if (args.containsKey("properties")) {
             try (var file = new java.io.FileReader(args.get("properties"))) {

@@ -26,6 +26,7 @@ type args struct {
 	count, seed, maxPoll, size, rejects, work, poison int
 	renew                                             bool
 	interval                                          time.Duration // producer only: pause between batches
+	settings                                          string
 	security
 }
 
@@ -37,6 +38,7 @@ func main() {
 	flag.StringVar(&a.clientID, "client-id", "", "client id")
 	flag.StringVar(&a.mode, "mode", "", "implicit, implicit-sync, explicit, explicit-sync or produce")
 	flag.StringVar(&a.acquire, "acquire", "", "record_limit bounds a fetch to max-poll records")
+	flag.StringVar(&a.settings, "settings", "", "default leaves time-outs, back-off and prefetching as the library has them")
 	flag.IntVar(&a.count, "count", 0, "records to settle, or to produce; 0 goes on until SIGTERM")
 	flag.IntVar(&a.seed, "seed", 0, "shifts the pattern")
 	flag.IntVar(&a.maxPoll, "max-poll", 100, "records a poll, at most")
@@ -110,7 +112,8 @@ func (d *dials) OnBrokerConnect(meta kgo.BrokerMetadata, _ time.Duration, _ net.
 
 func options(a args) ([]kgo.Opt, error) {
 	o, err := a.security.options()
-	return append(o,
-		kgo.SeedBrokers(strings.Split(a.bootstrap, ",")...), kgo.ClientID(a.clientID), kgo.WithHooks(&dials{}),
-		kgo.MetadataMinAge(100*time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond })), err
+	if a.settings != "default" {
+		o = append(o, kgo.MetadataMinAge(100*time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }))
+	}
+	return append(o, kgo.SeedBrokers(strings.Split(a.bootstrap, ",")...), kgo.ClientID(a.clientID), kgo.WithHooks(&dials{})), err
 }

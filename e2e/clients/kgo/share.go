@@ -40,11 +40,13 @@ func share(ctx context.Context, a args) error {
 	if err != nil {
 		return err
 	}
-	o = append(o, kgo.ConsumeTopics(a.topic), kgo.ShareGroup(a.group), kgo.FetchMaxWait(500*time.Millisecond),
-		kgo.ShareMaxRecords(int32(a.maxPoll)), kgo.ShareAckCallback(m.results),
-		// One fetch for each poll. The library would release prefetched records that are never polled, and it would
-		// acknowledge the records of a late answer before the application sees them.
-		kgo.MaxConcurrentFetches(0))
+	o = append(o, kgo.ConsumeTopics(a.topic), kgo.ShareGroup(a.group), kgo.ShareAckCallback(m.results))
+	if a.settings != "default" {
+		o = append(o, kgo.FetchMaxWait(500*time.Millisecond), kgo.ShareMaxRecords(int32(a.maxPoll)),
+			// One fetch for each poll. The library would release prefetched records that are never polled, and it would
+			// acknowledge the records of a late answer before the application sees them.
+			kgo.MaxConcurrentFetches(0))
+	}
 	if a.acquire == "record_limit" {
 		o = append(o, kgo.ShareMaxRecordsStrict())
 	}

@@ -42,16 +42,19 @@ class Client:
         self.implied = []  # in implicit mode: records that the next poll or commit accepts
         self.nodes = []
         self.stop = False
+        tuning = {
+            "max.poll.records": str(args.max_poll),
+            "reconnect.backoff.max.ms": "250",
+            "statistics.interval.ms": "100",
+            "stats_cb": self.view,
+        }
         self.consumer = ShareConsumer(
             {
                 "bootstrap.servers": args.bootstrap,
                 "group.id": args.group,
                 "client.id": args.client_id,
                 "share.acknowledgement.mode": "explicit" if self.explicit else "implicit",
-                "max.poll.records": str(args.max_poll),
-                "reconnect.backoff.max.ms": "250",
-                "statistics.interval.ms": "100",
-                "stats_cb": self.view,
+                **({} if args.settings == "default" else tuning),
                 **security(args),
             }
         )
@@ -154,7 +157,7 @@ def main():
         p.add_argument("--" + name, required=True, type=int)
     for name in ("rejects", "work", "poison"):
         p.add_argument("--" + name, default=0, type=int)
-    for name in ("ca", "cert", "mechanism", "user", "password"):
+    for name in ("ca", "cert", "mechanism", "user", "password", "settings"):
         p.add_argument("--" + name, default="")
     Client(p.parse_args()).run()
 

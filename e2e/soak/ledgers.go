@@ -1,0 +1,144 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/e2e/client"
+	"github.com/ackproxy/ackproxy/e2e/deadletter"
+	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// groupRecord is a record as one group sees it.
+type groupRecord struct {
+	group string
+	client.Record
+}
+
+// evidence is what Kafka has stored at the end of a run.
+type evidence struct {
+	produced map[client.Record]time.Time
+	audited  map[groupRecord][]string // the types that the audit lines say were asked
+	letters  map[groupRecord]bool
+}
+
+// finish lets the members settle all records, stops them and the proxies, and reads the topics.
+func (r *rig) finish(ctx context.Context) (e *evidence, err error) {
+	log.Print("comparing the ledgers")
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
+	defer cancel()
+	e = &evidence{audited: map[groupRecord][]string{}, letters: map[groupRecord]bool{}}
+	e.produced, err = r.producer.stop(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = inParallel(r.all, func(m *member) error {
+		err := await(ctx, 2*time.Minute, "the last records of "+m.ID, func() bool {
+			lag, err := r.cluster.ShareLag(ctx, m.Group, topic, brokers)
+			return err == nil && lag == 0
+		})
+		return errors.Join(err, m.stop())
+	})
+	if err != nil {
+		log.Print(err) // the ledgers show whether records are missing
+	}
+	err = inParallel(slices.Concat(r.sidecars, r.replicas), func(p *proxy) error {
+		err := await(ctx, time.Minute, "the spool of "+p.name, func() bool {
+			sums, err := gateway.Sums(ctx, p.ip+":9464")
+			return err == nil && sums["ackproxy_dlq_spool_bytes"] == 0
+		})
+		return errors.Join(err, p.stop())
+	})
+	internal := strings.Join(r.cluster.Client().OptValue(kgo.SeedBrokers).([]string), ",")
+	return e, errors.Join(err, e.readAudit(ctx, internal), e.readLetters(ctx, internal))
+}
+
+func (e *evidence) readAudit(ctx context.Context, bootstrap string) error {
+	records, err := deadletter.Read(ctx, bootstrap, auditTopic)
+	for _, r := range records {
+		line, err := event.Parse(r.Value)
+		if err != nil {
+			return fmt.Errorf("%s/%d/%d: %w", r.Topic, r.Partition, r.Offset, err)
+		}
+		for _, asked := range line.Ack.Asked {
+			for offset := asked.First; offset <= asked.Last; offset++ {
+				key := groupRecord{line.Target.Group, client.Record{Partition: line.Target.Partition, Offset: int64(offset)}}
+				e.audited[key] = append(e.audited[key], asked.Type)
+			}
+		}
+	}
+	return err
+}
+
+func (e *evidence) readLetters(ctx context.Context, bootstrap string) error {
+	records, err := deadletter.Read(ctx, bootstrap, deadLetterTopic)
+	for _, r := range records {
+		header := func(name string) string {
+			value, _ := deadletter.Header(r, "__dlq.errors."+name)
+			return value
+		}
+		partition, badPartition := strconv.Atoi(header("partition"))
+		offset, badOffset := strconv.ParseInt(header("offset"), 10, 64)
+		err = errors.Join(err, badPartition, badOffset)
+		e.letters[groupRecord{header("group"), client.Record{Partition: int32(partition), Offset: offset}}] = len(r.Value) > 0
+	}
+	return err
+}
+
+// tally is what the ledgers say about some members' records.
+type tally struct {
+	records  int
+	repeated int // finished more than once
+	lost     int // never finished; or, behind a proxy, without its audit line or dead letter
+	invented int // with a dead letter, or an Accept or Reject in the audit, that the member never asked for
+}
+
+// add counts a member's records that were produced in a period.
+func (t *tally) add(m *member, acks []client.Event, p period, e *evidence) {
+	finished := map[client.Record][]string{}
+	for _, ack := range acks {
+		if ack.Type != "release" {
+			record := client.Record{Partition: ack.Partition, Offset: ack.Offset}
+			finished[record] = append(finished[record], ack.Type)
+		}
+	}
+	for record, at := range e.produced {
+		if at.Before(p.from) || !at.Before(p.to) {
+			continue
+		}
+		t.records++
+		asked := finished[record]
+		if len(asked) > 1 {
+			t.repeated++
+		}
+		key := groupRecord{m.Group, record}
+		lost, invented := len(asked) == 0, false
+		compare := func(kind string, stored bool) {
+			lost = lost || !stored && slices.Contains(asked, kind)
+			invented = invented || stored && !slices.Contains(asked, kind)
+		}
+		if m.path != direct {
+			compare("accept", slices.Contains(e.audited[key], "accept"))
+			compare("reject", slices.Contains(e.audited[key], "reject"))
+			compare("reject", e.letters[key])
+		}
+		if lost {
+			t.lost++
+		}
+		if invented {
+			t.invented++
+		}
+		if lost || invented {
+			log.Printf("%s, %d/%d: asked %v, audited %v, dead letter %v", m.ID, record.Partition, record.Offset, asked, e.audited[key], e.letters[key])
+		}
+	}
+}

@@ -1,0 +1,125 @@
+// Command soak runs share consumers through faults of brokers, network and proxies. Each proxied member has a direct one as
+// its control. All of it runs in network namespaces of its own, which have no route to anywhere else.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/ackproxy/ackproxy/e2e/client"
+	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/e2e/kafka"
+)
+
+type options struct {
+	faults  string
+	seed    uint64
+	members int
+	rate    float64
+	tls     bool
+	stay    time.Duration
+	program string
+}
+
+// isolated is the variable that tells the program that it has namespaces of its own.
+const isolated = "SOAK_ISOLATED"
+
+func main() {
+	var o options
+	flag.StringVar(&o.faults, "faults", strings.Join(allFaults, ","), "the faults to run in turn; with A+B, B happens during A")
+	flag.Uint64Var(&o.seed, "seed", 0, "shuffles the faults, and chooses the records' times; 0 keeps the order")
+	flag.IntVar(&o.members, "members", 3, "members for each library and path; with 0, only the brokers run")
+	flag.Float64Var(&o.rate, "rate", 3, "records a second")
+	flag.BoolVar(&o.tls, "tls", false, "brokers and gateway use TLS")
+	flag.DurationVar(&o.stay, "stay", 0, "run no fault, but stay up so long for faults by hand")
+	flag.StringVar(&o.program, "program", "", "path of another ackproxy than that of the checkout")
+	flag.Usage = usage
+	flag.Parse()
+	log.SetFlags(log.Ltime)
+
+	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer cancel()
+	if err := run(ctx, o); err != nil {
+		log.Fatal("soak: ", err)
+	}
+}
+
+func usage() {
+	fmt.Fprint(os.Stderr, "Examples:\n  make soak\n  make soak SOAK='-faults silent:2 -tls'\n  make soak SOAK='-stay 1h -members 1'\n\nFlags:\n")
+	flag.PrintDefaults()
+	fmt.Fprint(os.Stderr, "\n", faultHelp())
+}
+
+func run(ctx context.Context, o options) error {
+	plan, err := parsePlan(o.faults, o.seed)
+	if err != nil {
+		return err
+	}
+	if o.rate <= 0 || o.members < 0 || o.members == 0 && o.stay == 0 {
+		return errors.New("-rate and -members must be above 0; only with -stay can -members be 0")
+	}
+	if os.Getenv(isolated) == "" {
+		return isolate(ctx, o)
+	}
+	r := &rig{options: o}
+	defer r.close()
+	if err := r.start(ctx); err != nil {
+		return err
+	}
+	if o.stay > 0 {
+		return r.serveByHand(ctx)
+	}
+
+	var periods []period
+	for _, s := range plan {
+		more, err := r.runStep(ctx, s)
+		if err != nil {
+			return err
+		}
+		periods = append(periods, more...)
+		r.printTable(os.Stderr, more, nil)
+	}
+	stored, err := r.finish(ctx)
+	if err != nil {
+		return err
+	}
+	if !r.printTable(os.Stdout, periods, stored) {
+		return fmt.Errorf("not all rows are ok; the logs are in %s", r.dir)
+	}
+	return os.RemoveAll(r.dir)
+}
+
+// isolate installs what needs a network, and then runs the program again in new namespaces.
+func isolate(ctx context.Context, o options) (err error) {
+	if os.Geteuid() != 0 {
+		return errors.New("network namespaces need root")
+	}
+	if err := errors.Join(kafka.Need("ip", "iproute2"), kafka.Need("nft", "nftables"), client.Install(ctx)); err != nil {
+		return err
+	}
+	if o.program == "" {
+		o.program, err = gateway.PlainProgram()
+		if err != nil {
+			return err
+		}
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	unshare, err := exec.LookPath("unshare")
+	if err != nil {
+		return err
+	}
+	args := append([]string{unshare, "--net", "--mount", self, "-program", o.program}, os.Args[1:]...)
+	return syscall.Exec(unshare, args, append(os.Environ(), isolated+"=1"))
+}

@@ -1,0 +1,125 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/ackproxy/ackproxy/e2e/client"
+)
+
+// longestPause returns the longest time within a period in which a member got no record from one of the partitions.
+func longestPause(acks []client.Event, p period) (longest time.Duration) {
+	last := slices.Repeat([]time.Time{p.from}, brokers)
+	for _, e := range acks {
+		if e.At.After(p.from) && e.At.Before(p.to) {
+			longest = max(longest, e.At.Sub(last[e.Partition]))
+			last[e.Partition] = e.At
+		}
+	}
+	for _, at := range last {
+		longest = max(longest, p.to.Sub(at))
+	}
+	return longest
+}
+
+// pauses has one pause for each member.
+type pauses []time.Duration
+
+func (p pauses) median() time.Duration { return slices.Sorted(slices.Values(p))[len(p)/2] }
+
+// String gives the median and the maximum in seconds.
+func (p pauses) String() string {
+	return fmt.Sprintf("%.1f (%.0f)", p.median().Seconds(), slices.Max(p).Seconds())
+}
+
+// row is how the members of one library fared in one period.
+type row struct {
+	pauses           map[path]pauses
+	control, proxied tally
+	crashes          int // of proxied members
+}
+
+func (r *rig) row(kind client.Kind, p period, e *evidence) row {
+	result := row{pauses: map[path]pauses{}}
+	for _, m := range r.all {
+		if m.Kind != kind {
+			continue
+		}
+		acks := m.acks()
+		result.pauses[m.path] = append(result.pauses[m.path], longestPause(acks, p))
+		counts := &result.proxied
+		if m.path == direct {
+			counts = &result.control
+		}
+		if e != nil {
+			counts.add(m, acks, p, e)
+		}
+		for _, at := range m.crashes {
+			if m.path != direct && at.After(p.from) && at.Before(p.to) {
+				result.crashes++
+			}
+		}
+	}
+	return result
+}
+
+// problems returns what is wrong with a row.
+func (w row) problems(m measure) (all []string) {
+	const allowance = 5 * time.Second
+	limit := allowance
+	if m == againstControl {
+		limit += w.pauses[direct].median() * 12 / 10
+	}
+	for _, via := range []path{viaSidecar, viaGateway} {
+		if m != againstNothing && w.pauses[via].median() > limit {
+			all = append(all, fmt.Sprintf("%s above %.1f s", via, limit.Seconds()))
+		}
+	}
+	if w.crashes > 0 {
+		all = append(all, fmt.Sprint(w.crashes, " crashes"))
+	}
+	if w.proxied.lost > 0 {
+		all = append(all, fmt.Sprint(w.proxied.lost, " lost"))
+	}
+	if w.proxied.invented > 0 {
+		all = append(all, fmt.Sprint(w.proxied.invented, " invented"))
+	}
+	return all
+}
+
+// printTable prints a row for each period and library, and reports whether all are ok. Without evidence, it has only the pauses.
+func (r *rig) printTable(out io.Writer, periods []period, e *evidence) (ok bool) {
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	defer table.Flush()
+	header := "FAULT\tCLIENT\tDIRECT\tSIDECAR\tGATEWAY"
+	if e != nil {
+		fmt.Fprintln(out, "Pauses are in seconds: the median of the members, and the longest. Counts are direct/proxied.")
+		header += "\tRECORDS\tREPEATED\tLOST"
+		periods = append(slices.Clip(periods), period{name: "whole run", measure: againstNothing, from: r.producer.began, to: r.producer.ended})
+	}
+	fmt.Fprintln(table, header+"\t")
+	ok = true
+	for _, p := range periods {
+		for _, kind := range client.Kinds {
+			w := r.row(kind, p, e)
+			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t", p.name, libraries[kind], w.pauses[direct], w.pauses[viaSidecar], w.pauses[viaGateway])
+			var checked []string
+			if p.measure != againstNothing {
+				checked = append(checked, "pauses ok")
+			}
+			if e != nil {
+				fmt.Fprintf(table, "%d/%d\t%d/%d\t%d/%d\t", w.control.records, w.proxied.records, w.control.repeated, w.proxied.repeated, w.control.lost, w.proxied.lost)
+				checked = append(checked, "ledgers ok")
+			}
+			problems := w.problems(p.measure)
+			ok = ok && problems == nil
+			fmt.Fprintln(table, cmp.Or(strings.ToUpper(strings.Join(problems, ", ")), strings.Join(checked, ", ")))
+		}
+	}
+	return ok
+}
