@@ -52,6 +52,7 @@ func (p *Policy) sender(c *Cluster) (*produce.Sender, error) {
 	if err != nil {
 		return nil, err
 	}
+	alone = append(alone, kgo.WithHooks(zstdWarning{p.notices}))
 	o := produce.Options{Small: small, Alone: alone, Strip: !p.config.TooLargeFails, Run: p.tasks.Run}
 	if p.config.Create != nil {
 		o.Create = func(ctx context.Context, client *kgo.Client, topic string) error {
@@ -59,6 +60,16 @@ func (p *Policy) sender(c *Cluster) (*produce.Sender, error) {
 		}
 	}
 	return produce.New(o)
+}
+
+// zstdWarning is a hook of Kafka clients that warns when a dead letter was written with zstd.
+type zstdWarning struct{ notices *notices.Limiter }
+
+// OnProduceBatchWritten implements kgo.HookProduceBatchWritten.
+func (w zstdWarning) OnProduceBatchWritten(_ kgo.BrokerMetadata, topic string, _ int32, m kgo.ProduceBatchMetrics) {
+	if kgo.CompressionCodecType(m.CompressionType) == kgo.CodecZstd {
+		w.notices.Say("dead-letter topic "+topic+": a dead letter fitted only with zstd, which stops readers without that codec (raise max.message.bytes)", time.Hour)
+	}
 }
 
 // try connects to a cluster when the policy starts, and repeats that until the cluster accepts the connection. So a

@@ -44,24 +44,31 @@ func Cost(l *letter.Record) int64 {
 
 // Options configure a Sender.
 type Options struct {
-	Small, Alone []kgo.Opt // options of the two clients, from Clients
+	Small, Alone []kgo.Opt // options of the two kinds of clients, from Clients
 	// Create creates a topic; nil: missing topics are not created.
 	Create func(ctx context.Context, client *kgo.Client, topic string) error
 	Strip  bool                // remove the payload if it is too large for the topic
 	Run    func(f func()) bool // runs f on a goroutine; returns false if Close was called or is about to be
 }
 
-// Sender produces dead letters to one cluster, with acks=all and idempotence. It has two clients. One sends small dead
-// letters in shared batches. The other one sends large dead letters one at a time for each topic. It also repeats the
-// dead letters from shared batches that were too large. So the error "too large" always concerns a single record, and a
-// topic that accepts nothing does not delay other topics.
+// Sender produces dead letters to one cluster, with acks=all and idempotence. One client sends small dead letters in
+// shared batches. The others send large dead letters one at a time for each topic. They also repeat the dead letters
+// from shared batches that were too large. So the error "too large" always concerns a single record, and a topic that
+// accepts nothing does not delay other topics.
+//
+// Only a dead letter that is too large for its topic is compressed: with gzip, which every client library reads, and
+// with zstd if that is not enough.
 type Sender struct {
-	options      Options
-	small, alone *producer
-	turns        turns                     // for the client alone
-	made         *lru.Cache[string, error] // topics that were created, with the error if that failed
-	out          atomic.Pointer[error]     // why the cluster refused the connection at the last attempt; nil: it did not, or there was no attempt yet
+	options Options
+	small   *producer
+	alone   []*producer               // one for each of codecs
+	turns   turns                     // for the clients alone
+	made    *lru.Cache[string, error] // topics that were created, with the error if that failed
+	out     atomic.Pointer[error]     // why the cluster refused the connection at the last attempt; nil: it did not, or there was no attempt yet
 }
+
+// codecs are tried in this order, until the topic accepts a dead letter.
+var codecs = []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.ZstdCompression()}
 
 // New returns a Sender. It does not contact a broker yet.
 func New(o Options) (*Sender, error) {
@@ -71,23 +78,27 @@ func New(o Options) (*Sender, error) {
 	if s.small, err = newProducer(o.Run, o.Small...); err != nil {
 		return nil, err
 	}
-	if s.alone, err = newProducer(o.Run, o.Alone...); err != nil {
-		s.small.close()
-		return nil, err
+	for _, codec := range codecs {
+		alone, err := newProducer(o.Run, append(slices.Clone(o.Alone), kgo.ProducerBatchCompression(codec))...)
+		if err != nil {
+			s.Close()
+			return nil, err
+		}
+		s.alone = append(s.alone, alone)
 	}
 	return s, nil
 }
 
-// Clients returns the options for the two clients of a Sender. memory limits what they buffer, and largest is the
+// Clients returns the options for the clients of a Sender. memory limits what they buffer, and largest is the
 // largest dead letter, both in bytes.
 func Clients(cluster []kgo.Opt, memory, largest int64) (small, alone []kgo.Opt) {
 	opts := append(slices.Clone(cluster), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.AllowIdempotentProduceCancellation(),
 		kgo.ProduceRequestTimeout(writeTimeout), kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(sourcePartition)),
-		kgo.MaxBufferedRecords(maxBuffered), kgo.MaxBufferedBytes(int(memory+batchRoom)), kgo.ProducerLinger(0))
+		kgo.MaxBufferedRecords(maxBuffered), kgo.MaxBufferedBytes(int(memory+batchRoom)), kgo.ProducerLinger(0),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	batch := int32(largest + batchRoom)
 	small = append(slices.Clone(opts), kgo.ProducerBatchMaxBytes(smallBatch), kgo.BrokerMaxWriteBytes(maxRequest))
-	alone = append(opts, kgo.ProducerBatchMaxBytes(batch), kgo.BrokerMaxWriteBytes(max(socketBytes, batch+batchRoom)),
-		kgo.ProducerBatchCompression(kgo.ZstdCompression(), kgo.NoCompression()))
+	alone = append(opts, kgo.ProducerBatchMaxBytes(batch), kgo.BrokerMaxWriteBytes(max(socketBytes, batch+batchRoom)))
 	return small, alone
 }
 
@@ -114,7 +125,9 @@ func (s *Sender) Client() *kgo.Client { return s.small.get() }
 // Close stops producing.
 func (s *Sender) Close() {
 	s.small.close()
-	s.alone.close()
+	for _, alone := range s.alone {
+		alone.close()
+	}
 }
 
 // Produce starts to produce a dead letter. It calls done when the cluster has stored or refused it, or when ctx has
@@ -127,25 +140,33 @@ func (s *Sender) Produce(ctx context.Context, l *letter.Record, done func(stripp
 	}
 	s.ensure(ctx, l.Topic)
 	alone, stripped := l.Size() > smallRecord, false
+	codec := 0                            // index in codecs
+	if l.Size() > socketBytes-batchRoom { // a broker would close the connection, and not say why
+		codec++
+	}
 	var told func(error)
 	told = func(err error) {
 		switch large := errors.Is(err, kerr.MessageTooLarge); {
 		case Refused(err) && !alone: // maybe because of its batch
 			alone = true
-			s.produceAlone(ctx, l, told)
+			s.produceAlone(ctx, l, codec, told)
 		case errors.Is(err, kerr.InvalidTimestamp) && l.Timestamp != 0: // the original time is in a header, too
 			l.Timestamp = 0
-			s.produceAlone(ctx, l, told)
+			s.produceAlone(ctx, l, codec, told)
+		case (large || errors.Is(err, kerr.RecordListTooLarge)) && codec < len(codecs)-1:
+			codec++
+			s.produceAlone(ctx, l, codec, told)
 		case large && s.options.Strip && !stripped:
+			codec = 0
 			stripped = true
 			l.Strip(TooLarge)
-			s.produceAlone(ctx, l, told)
+			s.produceAlone(ctx, l, codec, told)
 		default:
 			done(stripped, s.forget(l.Topic, err))
 		}
 	}
 	if alone {
-		s.produceAlone(ctx, l, told)
+		s.produceAlone(ctx, l, codec, told)
 	} else {
 		s.small.produce(ctx, kafkaRecord(l), told)
 	}
@@ -162,13 +183,13 @@ func Refused(err error) bool {
 }
 
 // produceAlone produces one dead letter, after all earlier ones for the same topic have finished.
-func (s *Sender) produceAlone(ctx context.Context, l *letter.Record, done func(error)) {
+func (s *Sender) produceAlone(ctx context.Context, l *letter.Record, codec int, done func(error)) {
 	runs := s.options.Run(func() {
 		if err := s.turns.take(ctx, l.Topic); err != nil {
 			done(err)
 			return
 		}
-		s.alone.produce(ctx, kafkaRecord(l), func(err error) {
+		s.alone[codec].produce(ctx, kafkaRecord(l), func(err error) {
 			s.turns.give(l.Topic)
 			done(err)
 		})

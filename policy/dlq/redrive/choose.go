@@ -11,7 +11,8 @@ import (
 // selection is what one transaction returns. It changes the state of the run only when it is committed.
 type selection struct {
 	letters  []*deadLetter
-	records  []*kgo.Record // one for each of letters
+	records  []*kgo.Record              // one for each of letters
+	codecs   []kgo.CompressionCodecType // one for each of records
 	counts   Result
 	skipped  []skip
 	keys     map[indexKey]bool
@@ -66,9 +67,20 @@ func (r *run) judge(sel *selection, l *deadLetter) {
 		counts.Skipped.Hops++
 	case t == nil:
 		counts.Skipped.NoTopic++
-	case r.refusal(t, l) != nil:
+	default:
+		r.selectRecord(sel, t, l, key)
+	}
+}
+
+// selectRecord selects the record of a dead letter, unless its target would refuse it or has a newer value.
+func (r *run) selectRecord(sel *selection, t *target, l *deadLetter, key indexKey) {
+	counts := &sel.counts
+	record := r.again(t, l)
+	codec, refusal := r.admit(t, l, record)
+	switch {
+	case refusal != nil:
 		counts.Skipped.Refused++
-		sel.skipped = append(sel.skipped, skip{r.catalog.id(l), r.refusal(t, l)})
+		sel.skipped = append(sel.skipped, skip{r.catalog.id(l), refusal})
 	case t.keys != nil && t.keys.superseded(l, sel.versions):
 		counts.Skipped.Superseded++
 		sel.skipped = append(sel.skipped, skip{r.catalog.id(l), ErrSuperseded})
@@ -78,7 +90,10 @@ func (r *run) judge(sel *selection, l *deadLetter) {
 			counts.AcceptedLate++
 		}
 		counts.To[t.name]++
-		sel.keys[key], sel.letters, sel.records = true, append(sel.letters, l), append(sel.records, r.again(t, l))
+		sel.keys[key] = true
+		sel.letters = append(sel.letters, l)
+		sel.records = append(sel.records, record)
+		sel.codecs = append(sel.codecs, codec)
 	}
 }
 
@@ -98,6 +113,11 @@ func (r *run) committed(sel *selection) {
 	r.result.add(&sel.counts)
 	for _, l := range sel.letters {
 		r.bystanders.add(l, r.index.mark(&l.source, returned).groups)
+	}
+	for i, codec := range sel.codecs {
+		if codec == kgo.CodecZstd {
+			r.warn("a record fits into " + sel.records[i].Topic + " only with zstd, which stops readers without that codec: raise max.message.bytes of the topic to avoid it")
+		}
 	}
 	for _, s := range sel.skipped {
 		if r.Refused != nil {

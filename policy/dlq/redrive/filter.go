@@ -1,6 +1,7 @@
 package redrive
 
 import (
+	"encoding/csv"
 	"errors"
 	"fmt"
 	"path"
@@ -20,9 +21,11 @@ type Filter struct {
 
 // term is one condition, key=value.
 type term struct {
-	text  string
-	match func(info *letter.Info, now time.Time) bool
-	older bool // a dead letter that does not match now will match later
+	text   string
+	key    string
+	values []string // a dead letter must match one of them
+	match  func(info *letter.Info, now time.Time) bool
+	older  bool // a dead letter that does not match now will match later
 }
 
 // texts has the keys whose values are patterns.
@@ -56,26 +59,62 @@ func Keys() []string {
 // ParseFilter reads conditions of the form key=value. A dead letter must meet all of them. Text values are patterns
 // with *, ? and [a-z], and must match the whole text. template takes a Row.Template, and is no pattern.
 // older and newer take a duration such as 90m or 36h, counted from
-// when the record was dead-lettered. All mistakes are joined.
+// when the record was dead-lettered. key.in=a,b takes several values, as a line of CSV, of which one must match.
+// Conditions that no dead letter can meet are a mistake. All mistakes are joined.
 func ParseFilter(all []string) (Filter, error) {
 	var f Filter
 	var mistakes []error
 	for _, text := range all {
-		key, value, ok := strings.Cut(text, "=")
-		var match func(*letter.Info, time.Time) bool
-		err := fmt.Errorf("not of the form key=value")
-		if ok {
-			match, err = parseTerm(key, value)
-		}
+		t, err := parseTerm(text)
 		if err != nil {
 			mistakes = append(mistakes, fmt.Errorf("filter %q: %w", text, err))
 		}
-		f.terms = append(f.terms, term{text, match, key == "older"})
+		f.terms = append(f.terms, t)
 	}
-	return f, errors.Join(mistakes...)
+	if mistakes != nil {
+		return f, errors.Join(mistakes...)
+	}
+	return f, f.checkSatisfiable()
 }
 
-func parseTerm(key, value string) (func(*letter.Info, time.Time) bool, error) {
+// matcher reports whether a dead letter meets a condition.
+type matcher = func(*letter.Info, time.Time) bool
+
+func parseTerm(text string) (term, error) {
+	key, value, ok := strings.Cut(text, "=")
+	if !ok {
+		return term{}, errors.New("not of the form key=value")
+	}
+	key, isList := strings.CutSuffix(key, ".in")
+	t := term{text: text, key: key, values: []string{value}, older: key == "older"}
+	if isList {
+		if key == "older" || key == "newer" {
+			return t, fmt.Errorf("%s takes one duration (write %[1]s=12h)", key)
+		}
+		reader := csv.NewReader(strings.NewReader(value))
+		reader.TrimLeadingSpace = true
+		reader.FieldsPerRecord = -1
+		lines, err := reader.ReadAll()
+		t.values = slices.Concat(lines...)
+		if err != nil || len(t.values) == 0 || slices.Contains(t.values, "") { // a stray comma would select all that lack the field
+			return t, fmt.Errorf(`not a list of values, or one is empty (write %s.in=a,b or, as in CSV, %[1]s.in="a,1","b ""2""")`, key)
+		}
+	}
+	var alternatives []matcher
+	for _, value := range t.values {
+		match, err := parseValue(key, value)
+		if err != nil {
+			return t, err
+		}
+		alternatives = append(alternatives, match)
+	}
+	t.match = func(i *letter.Info, now time.Time) bool {
+		return slices.ContainsFunc(alternatives, func(match matcher) bool { return match(i, now) })
+	}
+	return t, nil
+}
+
+func parseValue(key, value string) (matcher, error) {
 	if key == "template" {
 		return func(i *letter.Info, _ time.Time) bool { return template(i.Message) == value }, nil
 	}

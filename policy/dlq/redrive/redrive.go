@@ -129,6 +129,7 @@ type run struct {
 	targets       map[string]*target // nil: the topic does not exist
 	groups        kadm.ListedGroups
 	bystanders    bystanders
+	compressor    switchableCompressor
 
 	transactionRecords int                     // most dead letters in the next transaction
 	batchBytes         int                     // largest batch with several records
@@ -309,7 +310,7 @@ func (r *run) move(ctx context.Context, positions positions) error {
 	s, err := kgo.NewGroupTransactSession(append(append(slices.Concat(r.client.Options(), r.producer()), reading()...), kgo.ConsumerGroup(r.Group),
 		kgo.InstanceID(r.Group), // replaces the member of a run that was killed; otherwise the group would wait for it to time out
 		kgo.ConsumeTopics(r.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-		kgo.ProducerBatchMaxBytes(largestBatch), kgo.ProducerBatchCompression(kgo.ZstdCompression(), kgo.NoCompression()))...)
+		kgo.ProducerBatchMaxBytes(largestBatch))...)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package redrive
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
@@ -21,7 +19,7 @@ import (
 type target struct {
 	name, id   string
 	partitions int32
-	maxBytes   int // of a batch
+	maxBytes   int // of a batch; 0: not known
 	compacted  bool
 	keys       *keyVersions // nil: newer values do not matter
 }
@@ -39,7 +37,7 @@ func (r *run) target(ctx context.Context, name string) (*target, error) {
 	if err != nil {
 		return nil, fmt.Errorf("look up topic %q: %w", name, err)
 	}
-	t := &target{name: name, id: codec.UUID(found.TopicID).String(), partitions: max(1, int32(len(found.Partitions))), maxBytes: largestBatch}
+	t := &target{name: name, id: codec.UUID(found.TopicID).String(), partitions: max(1, int32(len(found.Partitions)))}
 	configs, err := kafkaclient.Configs(ctx, r.client, kmsg.ConfigResourceTypeTopic, name)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
 		r.warn("if " + name + " is compacted, returned records can replace newer values: allow DescribeConfigs on that topic to prevent it")
@@ -47,7 +45,10 @@ func (r *run) target(ctx context.Context, name string) (*target, error) {
 		return nil, fmt.Errorf("look up topic %q: %w", name, err)
 	}
 	if n, err := strconv.Atoi(configs["max.message.bytes"]); err == nil {
-		t.maxBytes = n
+		if segment, err := strconv.Atoi(configs["segment.bytes"]); err == nil { // a batch must fit into one segment
+			n = min(n, segment)
+		}
+		t.maxBytes = min(n, largestBatch)
 		r.batchBytes = min(r.batchBytes, n)
 	}
 	if t.compacted = strings.Contains(configs["cleanup.policy"], "compact"); t.compacted && !r.Overwrite {
@@ -71,19 +72,3 @@ func (r *run) deletedTarget(ctx context.Context, sel *selection) error {
 
 // partition returns the partition that a record returns to.
 func (t *target) partition(source int32) int32 { return max(source, 0) % t.partitions }
-
-var compressor, _ = kgo.DefaultCompressor(kgo.ZstdCompression()) // fails only for an unknown codec
-
-// refusal returns the error that the topic is sure to give for a record, or nil. To learn it by trying would abort a
-// transaction, and share groups receive the records of aborted transactions by default.
-func (t *target) refusal(r *kgo.Record) error {
-	if t.compacted && r.Key == nil {
-		return fmt.Errorf("a compacted topic needs a key: %w", kerr.InvalidRecord)
-	}
-	if len(r.Key)+len(r.Value) > t.maxBytes {
-		if packed, _ := compressor.Compress(new(bytes.Buffer), bytes.Join([][]byte{r.Key, r.Value}, nil)); len(packed) > t.maxBytes {
-			return kerr.MessageTooLarge
-		}
-	}
-	return nil
-}

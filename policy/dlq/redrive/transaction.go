@@ -27,7 +27,8 @@ var errConflict = errors.New("another redrive came first")
 
 // producer returns the options for a client that writes for the group.
 func (r *run) producer() []kgo.Opt {
-	return []kgo.Opt{kgo.TransactionalID(r.Group), kgo.TransactionTimeout(transactionTime), kgo.RecordPartitioner(kgo.ManualPartitioner())}
+	return []kgo.Opt{kgo.TransactionalID(r.Group), kgo.TransactionTimeout(transactionTime), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.WithCompressor(&r.compressor)}
 }
 
 // transaction moves one batch completely, or not at all.
@@ -74,7 +75,7 @@ func (r *run) transaction(ctx context.Context, s *kgo.GroupTransactSession, posi
 	case errors.Is(err, kerr.InvalidTimestamp): // the record is not at fault, and must not be skipped
 		return fmt.Errorf("produce: %w", err)
 	case produce.Refused(err) && endErr == nil:
-		r.narrow(read, err)
+		r.narrow(read, sel, err)
 		return nil
 	case err != nil:
 		return fmt.Errorf("produce: %w", cmp.Or(r.deletedTarget(ctx, sel), err))
@@ -126,10 +127,8 @@ func (r *run) write(ctx context.Context, s *kgo.GroupTransactSession, sel *selec
 			return err
 		}
 	}
-	for _, round := range rounds(sel.records, r.BatchRecords, r.batchBytes) {
-		if err := s.ProduceSync(ctx, round...).FirstErr(); err != nil {
-			return err
-		}
+	if err := r.produceRecords(ctx, s, sel); err != nil {
+		return err
 	}
 	if remember {
 		return writeEntries(ctx, s, r.copiesOf(sel))

@@ -265,6 +265,7 @@ var remedies = []struct {
 }{
 	{kerr.SaslAuthenticationFailed, "check sasl of the cluster"},
 	{kerr.TransactionalIDAuthorizationFailed, "allow WRITE on that transactional id"},
+	{kerr.ClusterAuthorizationFailed, "allow IdempotentWrite on the cluster; with IAM, kafka-cluster:WriteDataIdempotently"},
 	{kerr.GroupAuthorizationFailed, "allow READ on that group"},
 	{kerr.TopicAuthorizationFailed, "allow READ on the dead-letter topics, and WRITE on the topics that the letters return to"},
 	{kerr.CoordinatorNotAvailable, "on a cluster with fewer than three brokers, lower offsets.topic.replication.factor, transaction.state.log.replication.factor and transaction.state.log.min.isr"},

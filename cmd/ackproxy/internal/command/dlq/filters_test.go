@@ -82,3 +82,39 @@ func TestWarnsOfAQuota(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 }
+
+func TestCommandsThatCouldDoNothing(t *testing.T) {
+	broker := withLetters(t, 3)
+	run := func(command, topic, filters string, status int, want string) {
+		t.Helper()
+		args := []string{"dlq", command, "--bootstrap", broker, "--topic", topic}
+		for filter := range strings.FieldsSeq(filters) {
+			args = append(args, "--filter", filter)
+		}
+		if r := clitest.InProcess(t, args...); r.Status != status || !strings.Contains(r.Out+r.Err, want) {
+			t.Errorf("%v: %+v", args, r)
+		}
+	}
+	for filters, want := range map[string]string{
+		"key=a key=b": "key.in=", "key=[a key=[b": "key.in=", "offset=1 offset=2": "offset.in=", "template=a* template=ab": "both",
+		"group=a group=b*": "both", "key=a* key=b*": "both", "key.in=a,b key=c": "both", "older=2h newer=1h": "longer time",
+		"reason=rejected": "client_reject", "payload.in=full,ful": "no payload", "hops=-1": "negative", "key.in=": "list", "key.in=a,": "empty",
+	} {
+		run("redrive", "dlq.orders", filters, 2, want)
+		run("inspect", "dlq.orders", filters, 2, want)
+	}
+	for _, filters := range []string{"group=billing group=b*", "group=b* group=*g", "offset=1 offset=01", "older=1h newer=9h", `group.in="a,b",bill*`} {
+		run("inspect", "dlq.orders", filters, 0, "billing")
+	}
+	run("redrive", "orders", "", 0, "0 records read")
+	run("redrive", "dlq.orders", "offset.in=0,2", 0, " 2 redriven")
+	run("redrive", "dlq.orders", "offset.in=0,2", 0, " 0 redriven")
+
+	broker = withLetters(t, 0)
+	client, _ := kgo.NewClient(kgo.SeedBrokers(broker))
+	defer client.Close()
+	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	run("redrive", "orders", "", 1, "none of the records")
+}

@@ -93,7 +93,9 @@ Filters, as in --filter topic=orders (a dead letter must match all of them):
   client-id, principal, payload, key
   template                                      a message with <*>, as "dlq inspect" shows it
   partition, offset, hops                       a number
-  older, newer                                  a duration, as in 12h or 7d`
+  older, newer                                  a duration, as in 12h or 7d
+For one of several values, add .in to the name: --filter key.in=a,b. Quote values as in CSV.
+Filters that contradict each other, such as key=a and key=b, are refused.`
 
 // inspection is one run of "dlq inspect".
 type inspection struct {

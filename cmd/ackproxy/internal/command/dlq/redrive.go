@@ -57,7 +57,7 @@ same flags do not try them again. Use other flags to return them:
 
 Exit status:
   0  all chosen records are back, except those that are not old enough
-  1  dead letters were skipped, or the command could not finish: run it again
+  1  dead letters were skipped, no record was a dead letter, or the command could not finish
   2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
 		Example: `  ackproxy dlq redrive -c ackproxy.yaml --topic dlq.orders --dry-run
   ackproxy dlq redrive --bootstrap localhost:9092 --topic dlq.orders --filter reason=client_reject --rate 500`,
@@ -120,6 +120,9 @@ func runRedrive(cmd *cobra.Command, format cli.OutputFormat, o redrive.Options) 
 	}
 	if n := r.Skipped.Letters(); n > 0 {
 		return cli.Failed(fmt.Errorf("%d letters of %s were skipped (ackproxy dlq redrive -h says how to return them)", n, r.Topic))
+	}
+	if r.Read > 0 && r.Skipped.NoLetter == r.Read {
+		return cli.Failed(fmt.Errorf("none of the records read from %s is a dead letter (%s lists the dead-letter topics)", r.Topic, suggestion(cmd, "inspect")))
 	}
 	return nil
 }

@@ -1,0 +1,116 @@
+package redrive
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+)
+
+// enumerations has the keys with a fixed set of values. In dead letters of other tools, they are empty.
+var enumerations = map[string][]string{
+	"reason":  {string(letter.ClientReject), string(letter.ReleaseAtLimit), string(letter.LockExpiredAtLimit), string(letter.ByPolicy)},
+	"payload": {string(letter.Full), string(letter.Refetched), string(letter.Unavailable)},
+}
+
+// checkSatisfiable returns an error if no dead letter can match. A run with such a filter would look like a success.
+func (f Filter) checkSatisfiable() error {
+	for _, t := range f.terms {
+		if err := t.checkValues(); err != nil {
+			return fmt.Errorf("filter %q: %w", t.text, err)
+		}
+		for _, other := range f.terms {
+			if t.excludes(other) {
+				return fmt.Errorf("no dead letter can match both %q and %q (to choose several values, write %s.in=A,B)", t.text, other.text, t.key)
+			}
+		}
+	}
+	return f.checkAges()
+}
+
+// checkValues refuses values that the key never has.
+func (t term) checkValues() error {
+	known := enumerations[t.key]
+	for _, value := range t.values {
+		if known != nil && value != "" && !slices.ContainsFunc(known, func(one string) bool { return like(value, one) }) {
+			return fmt.Errorf("there is no %s %q (write one of %s; the application's own text is in message)", t.key, value, strings.Join(known, ", "))
+		}
+		n, _ := strconv.ParseInt(value, 10, 64)
+		unknownPlace := n == -1 && t.key != "hops"
+		if numbers[t.key] != nil && n < 0 && !unknownPlace {
+			return errors.New("the number must not be negative")
+		}
+	}
+	return nil
+}
+
+// excludes reports whether two terms are sure to have no value in common.
+func (t term) excludes(other term) bool {
+	if t.key != other.key || t.key == "older" || t.key == "newer" {
+		return false
+	}
+	for _, a := range t.values {
+		if slices.ContainsFunc(other.values, func(b string) bool { return mayOverlap(t.key, a, b) }) {
+			return false
+		}
+	}
+	return true
+}
+
+const patternCharacters = `*?[]\`
+
+// mayOverlap reports whether a dead letter may match two values of a key. Of two patterns, it compares only the ends.
+func mayOverlap(key, a, b string) bool {
+	switch {
+	case key == "template":
+		return a == b
+	case numbers[key] != nil:
+		x, _ := strconv.ParseInt(a, 10, 64) // parseValue has checked both
+		y, _ := strconv.ParseInt(b, 10, 64)
+		return x == y
+	case a == b || like(a, b) || like(b, a):
+		return true
+	case isLiteral(a) || isLiteral(b):
+		return false
+	}
+	prefixA, suffixA := literalEnds(a)
+	prefixB, suffixB := literalEnds(b)
+	samePrefix := strings.HasPrefix(prefixA, prefixB) || strings.HasPrefix(prefixB, prefixA)
+	sameSuffix := strings.HasSuffix(suffixA, suffixB) || strings.HasSuffix(suffixB, suffixA)
+	return samePrefix && sameSuffix
+}
+
+func isLiteral(value string) bool {
+	_, err := path.Match(value, "")
+	return err != nil || !strings.ContainsAny(value, patternCharacters)
+}
+
+func literalEnds(pattern string) (prefix, suffix string) {
+	return pattern[:strings.IndexAny(pattern, patternCharacters)], pattern[strings.LastIndexAny(pattern, patternCharacters)+1:]
+}
+
+// checkAges refuses an empty range of ages.
+func (f Filter) checkAges() error {
+	var older time.Duration
+	newer := time.Duration(math.MaxInt64)
+	for _, t := range f.terms {
+		age, _ := settings.ParseDuration(t.values[0]) // parseValue has checked those that count
+		switch t.key {
+		case "older":
+			older = max(older, age)
+		case "newer":
+			newer = min(newer, age)
+		}
+	}
+	if older >= newer {
+		return fmt.Errorf("no dead letter can be older than %s and newer than %s (give newer the longer time)", settings.FormatDuration(older), settings.FormatDuration(newer))
+	}
+	return nil
+}
