@@ -35,28 +35,58 @@ func (s *SASL) oauth() (sasl.Mechanism, error) {
 	if err != nil {
 		return nil, err
 	}
-	return oauth.Oauth(func(context.Context) (oauth.Auth, error) {
-		token, err := source.Token()
-		if err != nil {
-			return oauth.Auth{}, err
-		}
-		return oauth.Auth{Token: token.AccessToken, Extensions: extensions}, nil
-	}), nil
+	mechanism := oauth.Oauth(func(ctx context.Context) (oauth.Auth, error) {
+		token, err := source.token(ctx)
+		return oauth.Auth{Token: strings.TrimSpace(token), Extensions: extensions}, err
+	})
+	return confirmingMechanism{mechanism, source.confirm}, nil
 }
 
-func (s *SASL) tokenSource() (oauth2.TokenSource, error) {
+// tokenSource gives the token for each login.
+type tokenSource struct {
+	token   func(context.Context) (string, error)
+	confirm func() // is called when a broker has accepted a token
+}
+
+// confirmingMechanism calls confirm after each login that succeeds.
+type confirmingMechanism struct {
+	sasl.Mechanism
+	confirm func()
+}
+
+// Authenticate implements sasl.Mechanism.
+func (m confirmingMechanism) Authenticate(ctx context.Context, host string) (sasl.Session, []byte, error) {
+	session, message, err := m.Mechanism.Authenticate(ctx, host)
+	return confirmingSession{session, m.confirm}, message, err
+}
+
+type confirmingSession struct {
+	sasl.Session
+	confirm func()
+}
+
+// Challenge implements sasl.Session.
+func (s confirmingSession) Challenge(answer []byte) (bool, []byte, error) {
+	done, message, err := s.Session.Challenge(answer)
+	if done && err == nil {
+		s.confirm()
+	}
+	return done, message, err
+}
+
+func (s *SASL) tokenSource() (*tokenSource, error) {
 	if s.AWSRegion != "" {
 		return newIAMTokens(s.AWSRegion)
 	}
 	if s.TokenURL == "" {
-		_, err := tokenFile(s.TokenFile).Token()
-		return tokenFile(s.TokenFile), err
+		read, err := secretFile("token", s.TokenFile)
+		return &tokenSource{token: read, confirm: func() {}}, err
 	}
 	u, err := url.Parse(s.TokenURL)
 	if err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
 		return nil, settings.Below("token_url", settings.Bad("write https://HOST/PATH", "is not an HTTP address"))
 	}
-	if _, err := readSecret("client_secret", s.ClientSecretFile); err != nil {
+	if _, err := secretFile("client_secret", s.ClientSecretFile); err != nil {
 		return nil, err
 	}
 	trust, err := certs.NewClient(certs.ClientOptions{CA: s.TokenCA})
@@ -64,17 +94,19 @@ func (s *SASL) tokenSource() (oauth2.TokenSource, error) {
 		problem, hint := settings.Explain(err)
 		return nil, settings.Below("token_ca", settings.Bad(hint, "%s", problem))
 	}
-	return oauth2.ReuseTokenSource(nil, tokenEndpoint{login: s, host: u.Hostname(), trust: trust}), nil
+	cache := &credentialCache[string]{fetch: tokenEndpoint{login: s, host: u.Hostname(), trust: trust}.fetch}
+	token := func(ctx context.Context) (string, error) {
+		token, err := cache.get(ctx)
+		if err != nil { // not wrapped: it would pass for an error of the broker's connection
+			return "", fmt.Errorf("sasl.token_url %w: %v", ErrToken, err)
+		}
+		return token, nil
+	}
+	return &tokenSource{token: token, confirm: cache.confirm}, nil
 }
 
-// tokenFile is the path of a token that something else renews.
-type tokenFile string
-
-// Token implements oauth2.TokenSource.
-func (f tokenFile) Token() (*oauth2.Token, error) {
-	text, err := readSecret("token", string(f))
-	return &oauth2.Token{AccessToken: strings.TrimSpace(text)}, err
-}
+// renewTokenEarly keeps us from sending a token that ends during the login.
+const renewTokenEarly = 10 * time.Second
 
 // tokenEndpoint asks for tokens with client credentials.
 type tokenEndpoint struct {
@@ -83,11 +115,10 @@ type tokenEndpoint struct {
 	trust *certs.Client
 }
 
-// Token implements oauth2.TokenSource.
-func (e tokenEndpoint) Token() (*oauth2.Token, error) {
+func (e tokenEndpoint) fetch(ctx context.Context) (none credential[string], err error) {
 	secret, err := readSecret("client_secret", e.login.ClientSecretFile)
 	if err != nil {
-		return nil, err
+		return none, err
 	}
 	c := clientcredentials.Config{ClientID: e.login.ClientID, ClientSecret: secret, TokenURL: e.login.TokenURL, Scopes: strings.Fields(e.login.Scope)}
 	if e.login.Audience != "" {
@@ -97,17 +128,13 @@ func (e tokenEndpoint) Token() (*oauth2.Token, error) {
 		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: e.trust.Config(e.host), DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // the secret goes to token_url only
 	}
-	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), oauth2.HTTPClient, client), dialTimeout)
-	defer cancel()
-	token, err := c.Token(ctx)
+	token, err := c.Token(context.WithValue(ctx, oauth2.HTTPClient, client))
 	if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok { // its text has the whole body, which may repeat the secret
-		return nil, fmt.Errorf("sasl.token_url %w: status %d, error %.60q", ErrToken, refused.Response.StatusCode, refused.ErrorCode)
+		return none, fmt.Errorf("status %d, error %.60q", refused.Response.StatusCode, refused.ErrorCode)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("sasl.token_url %w: %v", ErrToken, err) // not wrapped: it would pass for an error of the broker's connection
+		return none, err
 	}
-	if token.Expiry.IsZero() { // without expires_in, the library would keep the token for ever
-		token.Expiry = time.Now()
-	}
-	return token, nil
+	// Without expires_in, the times are long past, and each login gets its own token.
+	return credential[string]{value: token.AccessToken, renew: token.Expiry.Add(-renewTokenEarly), expires: token.Expiry}, nil
 }

@@ -71,11 +71,12 @@ func (s *SASL) mechanism() (sasl.Mechanism, error) {
 	if s.Mechanism == oauthBearer {
 		return s.oauth()
 	}
-	if _, err := s.password(); err != nil {
+	readPassword, err := secretFile("password", s.PasswordFile)
+	if err != nil {
 		return nil, err
 	}
-	auth := func(context.Context) (scram.Auth, error) {
-		password, err := s.password()
+	auth := func(ctx context.Context) (scram.Auth, error) {
+		password, err := readPassword(ctx)
 		return scram.Auth{User: s.Username, Pass: password}, err
 	}
 	switch s.Mechanism {
@@ -84,19 +85,21 @@ func (s *SASL) mechanism() (sasl.Mechanism, error) {
 	case "SCRAM-SHA-512":
 		return scram.Sha512(auth), nil
 	}
-	return plain.Plain(func(context.Context) (plain.Auth, error) {
-		password, err := s.password()
+	return plain.Plain(func(ctx context.Context) (plain.Auth, error) {
+		password, err := readPassword(ctx)
 		return plain.Auth{User: s.Username, Pass: password}, err
 	}), nil
 }
 
-func (s *SASL) password() (string, error) { return readSecret("password", s.PasswordFile) }
+func unreadableSecret(name string, err error) error {
+	return settings.Below(name+"_file", settings.Bad("", "the file cannot be read: %v", err))
+}
 
 // readSecret reads the file of the setting NAME_file, without the newline at its end.
 func readSecret(name, path string) (string, error) {
 	text, err := files.ReadText(path)
 	if err != nil {
-		return "", settings.Below(name+"_file", settings.Bad("", "the file cannot be read: %v", err))
+		return "", unreadableSecret(name, err)
 	}
 	secret := strings.TrimRight(string(text), "\r\n")
 	if secret == "" {

@@ -81,5 +81,12 @@ func (s Sink) CheckOnline(ctx context.Context) (problems, notes []string) {
 		return []string{err.Error()}, nil
 	}
 	defer client.Close()
-	return s.topics().Check(ctx, client)
+	problems, notes = s.topics().Check(ctx, client)
+	if len(problems) > 0 { // a refused producer id may only follow from a missing Write
+		return problems, notes
+	}
+	if err := kafkaclient.CheckProducerID(ctx, client); err != nil {
+		problems = append(problems, err.Error())
+	}
+	return problems, notes
 }

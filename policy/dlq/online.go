@@ -32,7 +32,11 @@ func (c *Config) Check(ctx context.Context) (notes []error, wrong error) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		cluster := all[name]
 		k.cluster(ctx, clusterKey(name), &cluster, func() {
+			before := len(k.wrong)
 			k.targets(ctx, c.targets(name))
+			if len(k.wrong) == before { // otherwise a refusal may only follow from a missing Write
+				k.producerID(ctx, clusterKey(name))
+			}
 			k.history(ctx, clusterKey(name))
 		})
 	}
@@ -89,6 +93,12 @@ func (k *checker) cluster(ctx context.Context, key string, c *Cluster, further f
 		return
 	}
 	further()
+}
+
+func (k *checker) producerID(ctx context.Context, key string) {
+	if err := kafkaclient.CheckProducerID(ctx, k.client); err != nil {
+		k.add(key, err.Error(), "")
+	}
 }
 
 func (k *checker) targets(ctx context.Context, all map[string]string) {

@@ -11,6 +11,8 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
 const renewPause = time.Second // shortest time between two replacements of a client
@@ -53,7 +55,7 @@ func (p *producer) produce(ctx context.Context, r *kgo.Record, done func(error))
 		case errors.Is(err, kerr.UnknownTopicID), errors.Is(err, kerr.UnknownTopicOrPartition):
 			p.forget(client, r.Topic, times)
 		}
-		done(err)
+		done(kafkaclient.ExplainProduce(err))
 	})
 }
 

@@ -1,0 +1,135 @@
+package kafkaclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+const (
+	// fetchWait is how long logins wait for one request to a source of credentials. The next login makes a new one.
+	fetchWait = 5 * time.Second
+	// fetchTimeout ends a request. Until then, a late answer still serves later logins.
+	fetchTimeout = time.Minute
+	// maxFetches limits the requests that cannot be ended, such as reads from a file system that hangs.
+	maxFetches = 32
+)
+
+var errNoAnswer = fmt.Errorf("no answer within %v", fetchWait)
+
+// credential is what a source has given. With zero times, it serves only the logins that have waited for it.
+type credential[T any] struct {
+	value   T
+	renew   time.Time // from then on, the source is asked again
+	expires time.Time // until then, the value is used if the source fails
+}
+
+// credentialCache stands between logins and a source of credentials that may hang, fail or change. The caches of the
+// libraries make all logins wait for one request, and keep credentials that brokers refuse.
+type credentialCache[T any] struct {
+	fetch func(context.Context) (credential[T], error)
+
+	mu          sync.Mutex
+	cached      credential[T]
+	unconfirmed time.Time       // of the first login since the last one that succeeded; zero if there is none
+	pending     *fetchResult[T] // the request that logins wait for; nil if there is none
+	running     int             // requests
+}
+
+// fetchResult is the result of one request. value and err are valid once done is closed.
+type fetchResult[T any] struct {
+	deadline time.Time
+	done     chan struct{}
+	value    T
+	err      error
+}
+
+// get returns the credentials for a login, within fetchWait.
+func (c *credentialCache[T]) get(ctx context.Context) (value T, err error) {
+	if result := c.refresh(); result != nil {
+		select {
+		case <-result.done:
+			if result.err == nil {
+				return result.value, nil
+			}
+			err = result.err
+		case <-time.After(time.Until(result.deadline)):
+			err = errNoAnswer
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err == nil || time.Now().Before(c.cached.expires) {
+		return c.cached.value, nil
+	}
+	return value, err
+}
+
+// confirm notes that a broker has accepted a login. The Kafka client does not report a refusal, so credentials are
+// renewed when this is overdue.
+func (c *credentialCache[T]) confirm() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.unconfirmed = time.Time{}
+}
+
+// refresh returns the request to wait for, or nil if the cached credentials are good.
+func (c *credentialCache[T]) refresh() *fetchResult[T] {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	if c.unconfirmed.IsZero() {
+		c.unconfirmed = now
+	}
+	if now.Before(c.cached.renew) && now.Sub(c.unconfirmed) < fetchWait {
+		return nil
+	}
+	if c.pending == nil || !now.Before(c.pending.deadline) && c.running < maxFetches {
+		c.pending = &fetchResult[T]{deadline: now.Add(fetchWait), done: make(chan struct{})}
+		c.running++
+		go c.run(c.pending)
+	}
+	return c.pending
+}
+
+func (c *credentialCache[T]) run(result *fetchResult[T]) {
+	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
+	defer cancel()
+	fetched, err := c.fetch(ctx)
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.running--
+	latest := c.pending == result
+	if latest {
+		c.pending = nil
+	}
+	if err == nil && (latest || fetched.expires.After(c.cached.expires)) {
+		c.cached = fetched
+		c.unconfirmed = time.Now()
+	}
+	result.value, result.err = fetched.value, err
+	close(result.done)
+}
+
+// secretFile returns a function that reads the file of the setting NAME_file for a login. It reads the file once, so
+// that a mistake shows before the first connection.
+func secretFile(name, path string) (func(context.Context) (string, error), error) {
+	cache := &credentialCache[string]{fetch: func(context.Context) (credential[string], error) {
+		secret, err := readSecret(name, path)
+		return credential[string]{value: secret}, err
+	}}
+	read := func(ctx context.Context) (string, error) {
+		secret, err := cache.get(ctx)
+		if errors.Is(err, errNoAnswer) {
+			err = unreadableSecret(name, err)
+		}
+		return secret, err
+	}
+	_, err := read(context.Background())
+	return read, err
+}
