@@ -18,7 +18,7 @@ jobs:
     # Debian has Chromium as a package, and Ubuntu only as a snap. The tests kill processes, which --init reaps.
     container:
       image: golang:1.26-bookworm
-      options: --init
+      options: --init --cap-add SYS_ADMIN --cap-add NET_ADMIN # the tests of AWS's library run in a network of their own
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5

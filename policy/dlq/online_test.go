@@ -10,9 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -84,7 +86,7 @@ func TestCheckPermissions(t *testing.T) {
 		{"root", "root", "", "topic: dlq.orders: max.message.bytes=1048588 is too small for the largest records of orders with their headers (set it to 1114124)"},
 		{"writer", "half", "", "source: there is no permission to read dlq.b, dlq.orders; " + noConfigs + noHistory},
 		{"half", "root", "topic: dlq.b, dlq.orders: there is no permission to write", noConfigs + noHistory},
-		{"blind", "blind", "", "source: read permission not checked, because there is no topic yet, or the user cannot see any; " +
+		{"blind", "blind", "cluster: " + kafkaclient.ExplainProduce(kerr.ClusterAuthorizationFailed).Error(), "source: read permission not checked, because there is no topic yet, or the user cannot see any; " +
 			"topic: dlq.{topic}: write permission not checked, because no such topic exists yet, or the user cannot see it, " +
 			"and ackproxy does not create it without the setting create" + noHistory},
 		{"writer", "looker", "source: the brokers' settings cannot be read: CLUSTER_AUTHORIZATION_FAILED (allow DescribeConfigs on the cluster); " +

@@ -46,6 +46,8 @@ func Explain(err error, operation, topic string) error {
 		return nil
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return fmt.Errorf("the user lacks the permission %s on the topic %s: %w", operation, topic, err)
+	case operation == "Write":
+		err = kafkaclient.ExplainProduce(err)
 	}
 	return fmt.Errorf("topic %s: %w", topic, err)
 }

@@ -134,3 +134,27 @@ func TestCost(t *testing.T) {
 		}
 	}
 }
+
+func TestCompressesOnlyWhatWouldNotFit(t *testing.T) {
+	c, s := open(t, "dlq.orders")
+	if err := c.CreateTopic("dlq.small", 1, map[string]string{"max.message.bytes": "120000"}); err != nil {
+		t.Fatal(err)
+	}
+	reader, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...), kgo.ConsumeTopics("dlq.small"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	for want, value := range map[kgo.CompressionCodecType][]byte{
+		kgo.CodecNone: make([]byte, 100_000), kgo.CodecGzip: make([]byte, 2<<20), kgo.CodecZstd: testkit.RepeatedNoise(400_000, 40_000),
+	} {
+		result := make(chan error, 1)
+		s.Produce(t.Context(), &letter.Record{Topic: "dlq.small", Value: value}, func(_ bool, err error) { result <- err })
+		if err := <-result; err != nil {
+			t.Fatal(err)
+		}
+		if got := reader.PollFetches(t.Context()).Records()[0].Attrs.CompressionType(); got != uint8(want) {
+			t.Errorf("%d bytes have the codec %d, want %d", len(value), got, want)
+		}
+	}
+}
