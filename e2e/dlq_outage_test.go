@@ -30,7 +30,7 @@ func TestDeadLetterOutage(t *testing.T) {
 		}
 	}()
 	r, err := outage.Run(t.Context(), outage.Options{Source: source, Letters: letters, Name: t.Name(), Dir: dir(t), Before: time.Second,
-		Away: away, Rejects: 30, Every: 100 * time.Millisecond})
+		Away: away, Rejects: 30, Every: 100 * time.Millisecond, Stock: os.Getenv("E2E_DLQ_STOCK") != ""})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,6 +26,7 @@ var (
 	records = flag.Int("records", 600, "records in the backlog")
 	size    = flag.Int("size", 900_000, "bytes of each record")
 	brokers = flag.Int("brokers", 1, "number of brokers")
+	stock   = flag.Bool("stock", false, "run dlq as a stock plugin")
 	only    = flag.String("run", "", "regular expression that selects scenarios")
 	parent  = flag.String("parent", defaultParent(), "cgroup in which to create the cgroups")
 )

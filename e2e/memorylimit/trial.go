@@ -126,7 +126,11 @@ func (t *trial) start(ctx context.Context, container *cgroup, program string) er
 		return err
 	}
 	config := filepath.Join(t.dir, "ackproxy.yaml")
-	if err := os.WriteFile(config, []byte(`policies: [{name: dlq, builtin: dlq, config: {topic: "dlq.{group}", `+t.config+`}}]`), 0o600); err != nil {
+	form := "builtin: dlq"
+	if *stock {
+		form = "plugin: {stock: dlq}"
+	}
+	if err := os.WriteFile(config, []byte(`policies: [{name: dlq, `+form+`, config: {topic: "dlq.{group}", `+t.config+`}}]`), 0o600); err != nil {
 		return err
 	}
 	if err := t.cluster.ShareGroup(ctx, t.group, nil); err != nil {

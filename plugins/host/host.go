@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/ackproxy/ackproxy/internal/pluginhook"
 	"github.com/ackproxy/ackproxy/plugins/internal/wire"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -28,6 +29,7 @@ type Plugin struct {
 	sockets *sockets // removed by Close
 	traits  policy.Traits
 	wants   wants
+	hooks   pluginhook.Hooks
 
 	session  atomic.Pointer[session] // nil while no process is healthy
 	outcomes *outcomes
@@ -58,7 +60,7 @@ func Start(ctx context.Context, s Spec, log zerolog.Logger) (*Plugin, error) {
 		return nil, fmt.Errorf("plugin %s: the directory for its socket: %w", s.Name, err)
 	}
 	p := &Plugin{
-		spec: s, log: log.With().Str("plugin", s.Name).Logger(), sockets: sockets,
+		spec: s, log: log.With().Str("plugin", s.Name).Logger(), sockets: sockets, hooks: pluginhook.FromContext(ctx),
 		outcomes: newOutcomes(), closing: make(chan struct{}), stopped: make(chan struct{}),
 	}
 	first := make(chan error, 1)

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/ackproxy/ackproxy/internal/pluginhook"
 	"github.com/ackproxy/ackproxy/plugins/internal/wire"
 	"github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
 )
@@ -58,10 +59,18 @@ func (p *Plugin) launch(ctx context.Context) (*session, error) {
 	if err := errors.Join(mistakes...); err != nil {
 		return nil, err
 	}
+	inherited, err := p.hooks.Starting()
+	if err != nil {
+		return nil, err
+	}
+	for _, file := range inherited {
+		defer file.Close()
+	}
 	s, err := p.newSession()
 	if err != nil {
 		return nil, err
 	}
+	s.process.cmd.ExtraFiles = inherited
 	ctx, cancel := context.WithTimeoutCause(ctx, p.spec.StartTimeout, fmt.Errorf("not healthy within %v: killed", p.spec.StartTimeout))
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { s.process.Kill(ctx) })
@@ -267,7 +276,7 @@ func (s *session) waitForLastWords() {
 }
 
 // finish lets the plugin receive the queued outcomes and stop by itself. The plugin is being closed.
-func (s *session) finish() {
+func (s *session) finish(hooks pluginhook.Hooks) {
 	deadline := time.NewTimer(grace)
 	defer deadline.Stop()
 	if s.observed != nil {
@@ -276,6 +285,7 @@ func (s *session) finish() {
 		case <-deadline.C:
 		}
 	}
+	hooks.Stopping()
 	s.process.hangUp()
 	select {
 	case <-s.process.done:

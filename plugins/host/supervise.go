@@ -82,7 +82,7 @@ func (p *Plugin) attend(s *session) error {
 		s.waitForLastWords()
 	case <-p.closing:
 		p.session.Store(nil)
-		s.finish()
+		s.finish(p.hooks)
 	}
 	complaint := s.process.complaint()
 	s.stop()

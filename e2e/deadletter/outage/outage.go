@@ -29,6 +29,7 @@ type Options struct {
 	Before, Away    time.Duration
 	Rejects         int           // of each hundred records, this many are released first and rejected when they are redelivered
 	Every           time.Duration // interval at which each partition gets ten records
+	Stock           bool          // run dlq as a stock plugin
 }
 
 const (
@@ -97,8 +98,12 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	if r.tap, err = tap.Listen(node.Relayed(), node.RelayTarget(), nil, func(x *tap.Exchange) { r.book.saw(r.topicID, x) }); err != nil {
 		return err
 	}
+	form := "builtin: dlq"
+	if r.Stock {
+		form = "plugin: {stock: dlq}"
+	}
 	config := filepath.Join(r.Dir, "ackproxy.yaml")
-	if err := os.WriteFile(config, fmt.Appendf(nil, configuration, r.Letters.Bootstrap(), r.Source.Bootstrap()), 0o600); err != nil {
+	if err := os.WriteFile(config, fmt.Appendf(nil, configuration, form, r.Letters.Bootstrap(), r.Source.Bootstrap()), 0o600); err != nil {
 		return err
 	}
 	if r.gateway, err = gateway.Start(ctx, gateway.Options{Upstream: node.Relayed(), Brokers: 1, Dir: r.Dir, Args: []string{"--config", config}}); err != nil {
@@ -116,7 +121,7 @@ func (r *run) prepare(ctx context.Context) (err error) {
 
 const configuration = `policies:
 - name: dlq
-  builtin: dlq
+  %s
   config: {cluster: {bootstrap: [%q]}, source: {bootstrap: [%q]}, topic: "dlq.{group}", on_failure: [spool, release, withhold]}
 `
 

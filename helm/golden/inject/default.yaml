@@ -163,7 +163,7 @@ spec:
     # high reserves nothing
     - name: extraDisk
       expression: >-
-        ([1024 * size(variables.policies.findAll(r'builtin\W+dlq'))]
+        ([1024 * size(variables.policies.findAll(r'(?:builtin|stock)\W+dlq'))]
         + (variables.policies + variables.names.distinct().filter(n, n.endsWith('_MAX_BYTES')).map(n, ' max_bytes: ' + variables.setting[n]).join())
           .findAll(r'max_bytes\W+[0-9]+ *([KMG]iB)?').map(m, (quantity(m.find('[0-9]+') + m.find('[KMG]i')).asInteger() + 1048575) / 1048576)).sum()
     - name: quantities # by the annotation's name; empty if it is not set, or not valid

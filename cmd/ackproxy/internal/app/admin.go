@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/rs/zerolog"
 
@@ -18,7 +19,6 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
-	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
 // AdminServer serves the admin port: probes, metrics, profiles, recent events and the live page. It owns its listener.
@@ -38,7 +38,7 @@ func newAdminServer(ln net.Listener, a *App) *AdminServer {
 		}
 		answerProbe(w, err)
 	})
-	mux.Handle("GET /metrics", promhttp.HandlerFor(a.Metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	mux.Handle("GET /metrics", promhttp.HandlerFor(prometheus.GathererFunc(a.gather), promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	open := func(ctx context.Context) source.Source { return source.Follow(ctx, a.logs[0].to.Follow()) }
 	live.New(live.Config{Open: open, About: a.about, Notes: a.notes}).Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)
 	a.serveChaos(mux)
@@ -72,11 +72,7 @@ func NewHTTPServer(ln net.Listener, h http.Handler) *AdminServer {
 // that were armed before the oldest remembered event.
 func (a *App) notes() []live.Note {
 	all := a.chaosNotes()
-	for _, c := range a.closers {
-		p, ok := c.(*dlq.Policy)
-		if !ok {
-			continue
-		}
+	for _, p := range a.letters {
 		bytes, age, refused := p.Waiting()
 		if refused > 0 {
 			all = append(all, live.Note{Kind: "dead_letters_refused", Policy: p.Name(), Records: int64(refused)})

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"regexp"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/stock"
 	"github.com/ackproxy/ackproxy/internal/liveness"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
@@ -37,12 +37,13 @@ type App struct {
 	log     zerolog.Logger
 	Metrics *prometheus.Registry
 	server  *proxy.Server
-	logs    []*auditLog // the first is the one of the section audit
+	logs    []*auditLog // in this process; the first is the one of the section audit
+	allLogs []openLog   // those of stock plugins, too
 	plugins []plugin
-	closers []io.Closer   // built-in policies to close
-	admin   *AdminServer  // nil if admin.listen is none
-	chaos   chaosSwitch   // nil if faults are not allowed
-	Lost    chan struct{} // receives a value when the reader of standard output, an audit sink, is gone
+	letters []stock.Letters // built-in or stock
+	admin   *AdminServer    // nil if admin.listen is none
+	chaos   chaosSwitch     // nil if faults are not allowed
+	Lost    chan struct{}   // receives a value when the reader of standard output, an audit sink, is gone
 
 	watchdog  *liveness.Watchdog
 	stopTimes stopTimes // set by Drain
@@ -57,6 +58,13 @@ type auditLog struct {
 	name  string // name in metrics
 	sinks []audit.Sink
 	to    *audit.Auditor
+}
+
+// openLog is an audit log that runs, in this process or in a stock plugin.
+type openLog struct {
+	stock.Log
+	name  string
+	sinks []audit.Sink
 }
 
 // addLog adds an audit log, which New opens at its end.
@@ -84,7 +92,7 @@ func New(ctx context.Context, c config.Config, log zerolog.Logger, o Options) (*
 	a := &App{config: c, options: o, log: log, Metrics: newRegistry(), Lost: make(chan struct{}, 1)}
 	a.watchdog = liveness.New(log, time.Second)
 	a.Metrics.MustRegister(o.Log.droppedMetric())
-	a.limits = &policy.DeliveryLimits{Broker: a.brokerLimit, Groups: c.Audit.DeliveryLimits, Default: c.Audit.DeliveryLimit}
+	a.limits = a.newLimits()
 	if o.Admin != nil {
 		a.admin = newAdminServer(o.Admin, a)
 	} else if c.Admin.Listen != config.AdminNone {
@@ -115,12 +123,15 @@ func New(ctx context.Context, c config.Config, log zerolog.Logger, o Options) (*
 		return nil, err
 	}
 	for _, l := range a.logs {
-		if l.to, err = audit.New(a.auditConfig(l, policies.chain)); err != nil {
+		logConfig := a.auditConfig(l, policies.chain)
+		logConfig.TopicName, logConfig.ExpectsTopicName = a.server.TopicName, a.server.ExpectsTopicName
+		if l.to, err = audit.New(logConfig); err != nil {
 			a.Close()
 			return nil, err
 		}
+		a.allLogs = append(a.allLogs, openLog{l.to, l.name, l.sinks})
 	}
-	a.reports.connect(a.logs)
+	a.reports.connect(a.allLogs)
 	return a, nil
 }
 
@@ -201,26 +212,23 @@ func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 		sinks = append(sinks, s.Resolve(a.config.Upstream.Client()))
 	}
 	journal := a.config.Audit.Journal
-	journal.MaxBytes /= int64(len(a.logs)) // the setting is the limit for all logs together
+	journal.MaxBytes /= int64(a.config.AuditLogs()) // the setting is the limit for all logs together
 	return audit.Config{
 		StateDir:       a.config.State.Dir,
 		Ephemeral:      a.config.State.Ephemeral,
 		Journal:        journal,
 		Digest:         a.config.Audit.Digest,
 		Name:           l.name,
-		QueueBytes:     a.config.Memory.AuditQueue / int64(len(a.logs)),
-		RecentBytes:    int(a.config.Memory.RecentLines) / len(a.logs),
+		QueueBytes:     a.config.Memory.AuditQueue / int64(a.config.AuditLogs()),
+		RecentBytes:    int(a.config.Memory.RecentLines) / a.config.AuditLogs(),
 		Acquisitions:   a.config.Audit.Acquisitions,
 		DeliveryLimits: a.limits,
 		Instance:       cmp.Or(a.options.Instance, a.config.Audit.Instance),
 		Policies:       chain,
 		Version:        buildinfo.ReadVersion().Version,
 		Sinks:          sinks,
-		TopicName:      a.server.TopicName,
 		Registerer:     a.Metrics,
 		OnError:        a.sinkFailed,
-
-		ExpectsTopicName: a.server.ExpectsTopicName,
 	}
 }
 
@@ -264,8 +272,8 @@ func (a *App) Start() <-chan error {
 // ReopenFiles makes all audit logs reopen their files.
 func (a *App) ReopenFiles(why os.Signal) {
 	a.log.Info().Stringer("signal", why).Msg("audit files reopened")
-	for _, l := range a.logs {
-		l.to.Reopen()
+	for _, l := range a.allLogs {
+		l.Reopen()
 	}
 }
 
@@ -342,7 +350,7 @@ const policyCloseWait = 2 * time.Second
 // flushTimeout leaves a Kafka sink a moment after its own timeout, to say what it has not sent.
 func (a *App) flushTimeout() time.Duration {
 	longest := audit.DefaultFlushTimeout
-	for _, l := range a.logs {
+	for _, l := range a.allLogs {
 		for _, s := range l.sinks {
 			if s.Type == audit.Kafka {
 				longest = max(longest, cmp.Or(s.FlushTimeout, audit.DefaultFlushTimeout)+time.Second/2)
@@ -363,13 +371,10 @@ func (a *App) closeLogs(ctx context.Context) error {
 	}
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(500*time.Millisecond, cancel) })()
 	var all sync.WaitGroup
-	errs := make([]error, len(a.logs))
-	for i, l := range a.logs {
-		if l.to == nil {
-			continue
-		}
+	errs := make([]error, len(a.allLogs))
+	for i, l := range a.allLogs {
 		all.Go(func() {
-			if errs[i] = l.to.Close(limited); errs[i] != nil {
+			if errs[i] = l.Close(limited); errs[i] != nil {
 				a.log.Error().Err(errs[i]).Str("stream", l.name).Msg("the audit log is incomplete")
 			}
 		})

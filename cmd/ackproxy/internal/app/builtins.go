@@ -39,7 +39,7 @@ type dependencies struct {
 	addLog       func(name string, sinks []audit.Sink) *auditLog
 }
 
-// opened is an open built-in policy. If it implements io.Closer, it is closed at the end.
+// opened is an open built-in policy.
 type opened struct {
 	policy   policy.Policy
 	filter   policy.Filter
@@ -59,7 +59,8 @@ var builtins = map[string]builtin{
 func Builtins() map[string]config.Builtin {
 	all := map[string]config.Builtin{}
 	for name, b := range builtins {
-		all[name] = config.Builtin{Settings: b.settings, Check: b.check, Warn: b.warn, Decides: b.decides, Timeout: b.timeout}
+		all[name] = config.Builtin{Settings: b.settings, Check: withStockLimits(b.check, true), Warn: withStockLimits(b.warn, false),
+			Decides: b.decides, Timeout: b.timeout}
 	}
 	return all
 }
@@ -69,14 +70,16 @@ func checkAudit(p *config.Policy, _ *config.Config) error {
 	return err
 }
 
-// openAudit opens an additional audit log. The prefix of its name keeps its metrics apart from those of the section
-// audit.
+// logName has a prefix that keeps the metrics of a policy's log apart from those of the section audit.
+func logName(policyName string) string { return "policies." + policyName }
+
+// openAudit opens an additional audit log.
 func openAudit(d dependencies, name string, config []byte) (opened, error) {
 	sinks, err := audit.ReadConfig(config)
 	if err != nil {
 		return opened{}, err
 	}
-	return opened{observer: d.addLog("policies."+name, sinks)}, nil
+	return opened{observer: d.addLog(logName(name), sinks)}, nil
 }
 
 func checkEndpoints(p *config.Policy, _ *config.Config) error {
@@ -129,9 +132,6 @@ func warnDLQ(p *config.Policy, c *config.Config) error {
 
 // openDLQ opens the dead-letter policy. The policy is also an observer.
 func openDLQ(d dependencies, name string, config []byte) (opened, error) {
-	if c, err := dlq.ParseWithUpstream(config, d.upstream); err == nil && d.limits.Default == policy.DefaultDeliveryLimit {
-		d.limits.Default = c.DeliveryLimit // the audit then assumes the same limit
-	}
 	p, err := dlq.New(context.Background(), name, config, dlq.Deps{StateDir: d.stateDir, Metrics: d.metrics, Deliveries: true,
 		Upstream: d.upstream, Limits: d.limits, DeadLettered: d.deadLettered, Ephemeral: d.ephemeral,
 		Notify: func(text string) { d.log.Warn().Str("policy", name).Msg(text) }})

@@ -91,8 +91,8 @@ func (a *App) chaosChanged(s chaos.Status) {
 	} else {
 		fields = append(fields, audit.Field{Name: "ended", Value: s.Ended})
 	}
-	for _, l := range a.logs {
-		l.to.Control(kind, fields...)
+	for _, l := range a.allLogs {
+		l.Control(kind, fields...)
 	}
 }
 

@@ -4,26 +4,40 @@ import (
 	"sync"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
-// brokerLimit returns the delivery limit that a built-in policy has read from the brokers. Only policies have
-// credentials for that.
-func (a *App) brokerLimit(group string) (limit int, known bool) {
-	for _, c := range a.closers {
-		if p, ok := c.(interface {
-			DeliveryLimit(group string) (int, bool)
-		}); ok && !known {
-			limit, known = p.DeliveryLimit(group)
+// newLimits returns the delivery limits for all parts of a process.
+func (a *App) newLimits() *policy.DeliveryLimits {
+	c := &a.config
+	limits := &policy.DeliveryLimits{Broker: a.brokerLimit, Groups: c.Audit.DeliveryLimits, Default: c.Audit.DeliveryLimit}
+	for _, p := range c.Policies {
+		if p.Implementation() != "dlq" || limits.Default != policy.DefaultDeliveryLimit {
+			continue
+		}
+		if parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client()); err == nil {
+			limits.Default = parsed.DeliveryLimit // the audit then assumes the same limit
 		}
 	}
-	return limit, known
+	return limits
+}
+
+// brokerLimit returns the delivery limit that a dead-letter policy has read from the brokers. Only policies have
+// credentials for that.
+func (a *App) brokerLimit(group string) (limit int, known bool) {
+	for _, p := range a.letters {
+		if limit, known := p.DeliveryLimit(group); known {
+			return limit, true
+		}
+	}
+	return 0, false
 }
 
 // deadLetterReports passes reports from policies to the audit logs. Policies start first, and may deliver their spool
 // before the logs are open.
 type deadLetterReports struct {
 	mu    sync.Mutex
-	logs  []*auditLog
+	logs  []openLog
 	early []policy.DeadLetterReport
 }
 
@@ -34,12 +48,12 @@ func (d *deadLetterReports) add(r policy.DeadLetterReport) {
 		d.early = append(d.early, r)
 	}
 	for _, l := range d.logs {
-		l.to.DeadLettered(r)
+		l.DeadLettered(r)
 	}
 }
 
 // connect sends all earlier and later reports to the logs.
-func (d *deadLetterReports) connect(logs []*auditLog) {
+func (d *deadLetterReports) connect(logs []openLog) {
 	d.mu.Lock()
 	early := d.early
 	d.logs, d.early = logs, nil

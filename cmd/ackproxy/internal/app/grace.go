@@ -45,10 +45,8 @@ func (a *App) flushPolicies(ctx context.Context) {
 	ctx, cancel := a.until(ctx, a.stopTimes.letters)
 	defer cancel()
 	var all sync.WaitGroup
-	for _, c := range a.closers {
-		if p, ok := c.(interface{ Flush(context.Context) }); ok {
-			all.Go(func() { p.Flush(ctx) })
-		}
+	for _, p := range a.letters {
+		all.Go(func() { p.Flush(ctx) })
 	}
 	all.Wait()
 }

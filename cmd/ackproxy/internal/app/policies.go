@@ -5,14 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"sync"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/stock"
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/plugins/host"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
 // failureModes maps the values of on_failure.
@@ -28,7 +29,8 @@ func OnFailure(p config.Policy) config.OnFailure {
 // plugin is a policy that runs in its own process.
 type plugin struct {
 	*host.Plugin
-	needed bool // whether readiness depends on it: without it, requests would not be forwarded unchanged
+	needed bool          // whether readiness depends on it: without it, requests would not be forwarded unchanged
+	twin   *stock.Client // not nil: it is stopped as its built-in twin is, through App.letters or App.allLogs
 }
 
 // policies has the configured policies, grouped by what they do. Each group keeps the order of the configuration.
@@ -83,29 +85,42 @@ func (a *App) startPolicies(ctx context.Context) (all policies, err error) {
 }
 
 // open opens a built-in policy or starts a plugin. closePolicies stops it.
-func (a *App) open(ctx context.Context, p config.Policy) (o opened, err error) {
-	if p.Builtin == "" {
-		return a.startPlugin(ctx, p)
+func (a *App) open(ctx context.Context, p config.Policy) (opened, error) {
+	switch {
+	case p.Builtin != "":
+		return a.openBuiltin(p, a.reports.add)
+	case p.Plugin.Stock == "audit", p.Plugin.Stock == "dlq": // endpoints needs only the plugin protocol
+		return a.startStock(ctx, p)
 	}
+	return a.startPlugin(ctx, p)
+}
+
+// openBuiltin opens a policy in this process, which is the proxy or a stock plugin.
+func (a *App) openBuiltin(p config.Policy, report func(policy.DeadLetterReport)) (opened, error) {
 	d := dependencies{stateDir: a.config.State.Dir, upstream: a.config.Upstream.Client(), log: a.log, metrics: a.Metrics, limits: a.limits,
-		deadLettered: a.reports.add, addLog: a.addLog, ephemeral: a.config.State.Ephemeral}
-	if o, err = builtins[p.Builtin].open(d, p.Name, p.Config); err != nil {
+		deadLettered: report, addLog: a.addLog, ephemeral: a.config.State.Ephemeral}
+	o, err := builtins[p.Implementation()].open(d, p.Name, p.Config)
+	if err != nil {
 		return o, fmt.Errorf("policy %s: %w", p.Name, err)
 	}
-	if c, ok := o.policy.(io.Closer); ok {
-		a.closers = append(a.closers, c)
+	if letters, ok := o.policy.(*dlq.Policy); ok {
+		a.letters = append(a.letters, letters)
 	}
 	return o, nil
 }
 
-func (a *App) startPlugin(ctx context.Context, p config.Policy) (o opened, err error) {
+func (a *App) spec(p config.Policy) host.Spec {
 	spec := a.config.Spec(p, buildinfo.ReadVersion().Version)
 	spec.TopicName = func(id codec.UUID) (string, bool) { return a.server.TopicName(id) }
-	running, err := host.Start(ctx, spec, a.log)
+	return spec
+}
+
+func (a *App) startPlugin(ctx context.Context, p config.Policy) (o opened, err error) {
+	running, err := host.Start(ctx, a.spec(p), a.log)
 	if err != nil {
 		return o, err
 	}
-	a.plugins = append(a.plugins, plugin{running, OnFailure(p) != config.OnFailureForward})
+	a.plugins = append(a.plugins, plugin{Plugin: running, needed: OnFailure(p) != config.OnFailureForward})
 	if running.Decides() {
 		o.policy = running
 	}
@@ -132,17 +147,20 @@ func (a *App) pluginsReady() error {
 	return errors.Join(errs...)
 }
 
-// closePolicies stops all plugins and built-in policies at the same time.
+// closePolicies stops all policies other than audit logs at the same time.
 func (a *App) closePolicies() {
 	var all sync.WaitGroup
 	for _, p := range a.plugins {
+		if p.twin != nil {
+			continue
+		}
 		all.Go(func() {
 			if err := p.Close(); err != nil {
 				a.log.Warn().Err(err).Str("plugin", p.Name()).Msg("could not remove the files of a plugin")
 			}
 		})
 	}
-	for _, c := range a.closers {
+	for _, c := range a.letters {
 		all.Go(func() {
 			if err := c.Close(); err != nil {
 				a.log.Error().Err(err).Msg("error while stopping a policy")

@@ -18,6 +18,11 @@ type Memory struct {
 	RecentLines  int64    // bytes of lines for the live page and tail; 0: the default
 	LargestBatch int64    // bytes of a record batch that is fetched again or decompressed
 	Lowered      []string // the budgets that were lowered, as "path=size"
+
+	// Stock has the part of the limit for each stock plugin, by the policy's name, and Proxy what is left. In bytes;
+	// both are zero without stock plugins.
+	Stock map[string]int64
+	Proxy int64
 }
 
 const (
@@ -129,7 +134,7 @@ func (l *loader) readBudgets(defaults bool) *budgets {
 	}
 	for i := range l.config.Policies {
 		p := &l.config.Policies[i]
-		b.keeps = b.keeps || p.Builtin == "" || p.Builtin == "dlq"
+		b.keeps = b.keeps || p.Implementation() == "" || p.Implementation() == "dlq"
 		if p.Implementation() != "dlq" {
 			continue
 		}
@@ -151,6 +156,7 @@ func (l *loader) fitMemory(limit MemoryLimit) {
 	if limit.Go == 0 {
 		return
 	}
+	limit.stockPlugins = len(l.config.stockPlugins())
 	available := limit.forBudgets()
 	b := l.readBudgets(false)
 	// Budgets that are not set give way to those that are, but only down to half. A max_buffered that is far too large,
@@ -166,6 +172,7 @@ func (l *loader) fitMemory(limit MemoryLimit) {
 		m.AuditQueue = queue
 		m.RecentLines = min(queue/4, 4<<20)
 	}
+	l.config.divideMemory(limit, b, scale)
 	protocol := &l.config.Protocol
 	protocol.MaxBuffered = m.note(b.buffered, b.buffered.at(scale))
 	if b.keeps {

@@ -17,6 +17,8 @@ type MemoryLimit struct {
 	Go         int64 // bytes for all that Go's runtime manages
 	Container  int64 // the limit of the cgroup, if Go follows from it; 0 if Go is the value of GOMEMLIMIT
 	Overridden bool  // GOMEMLIMIT is set, so the runtime has its limit already
+
+	stockPlugins int // further processes that share the limit
 }
 
 // ContainerLimit returns the limit in a cgroup of the given size. It leaves a part to what Go does not count: the
@@ -70,4 +72,7 @@ func (m MemoryLimit) String() string {
 
 // forBudgets returns how many bytes the budgets may have together. The rest is for the runtime, connections, the audit
 // log and garbage.
-func (m MemoryLimit) forBudgets() int64 { return m.Go - min(64<<20, m.Go/2) }
+func (m MemoryLimit) forBudgets() int64 {
+	shared := m.shared()
+	return shared - min(64<<20, shared/2)
+}

@@ -157,3 +157,14 @@ func TestMemoryLimit(t *testing.T) {
 		t.Errorf("%#v, %v", got, err)
 	}
 }
+
+func TestStockPluginSharesTheLimit(t *testing.T) {
+	for _, limit := range []int64{64, 128, 512, 4096} {
+		c, letters, warnings := fit(t, "policies: [{name: a, plugin: {stock: dlq}}]", limit)
+		m := c.Memory
+		fits := m.Stock["a"] > letters[0].MostMemory() && m.Proxy > c.Protocol.MaxBuffered+c.Protocol.KeepRecords
+		if !fits || m.Proxy+m.Stock["a"] != ContainerLimit(limit*mib).Go || warnings != "" {
+			t.Errorf("%d MiB: %+v %s", limit, m, warnings)
+		}
+	}
+}

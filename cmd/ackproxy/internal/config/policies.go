@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"debug/buildinfo"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,7 +12,6 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/files"
-	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/plugins/host"
 	"github.com/ackproxy/ackproxy/policy"
@@ -60,13 +58,15 @@ func (p Policy) Origin() string {
 	return name
 }
 
-// StockSettings is the configuration that a stock plugin gets: its own, and what it shares with the proxy.
-type StockSettings struct {
-	Name     string
-	Config   json.RawMessage
-	Dir      string // that relative paths start from
-	StateDir string
-	Upstream *kafkaclient.Upstream
+// AuditLogs returns how many audit logs share the budgets for the journal and for memory.
+func (c *Config) AuditLogs() int {
+	n := 1
+	for _, p := range c.Policies {
+		if p.Implementation() == "audit" {
+			n++
+		}
+	}
+	return n
 }
 
 // Spec returns how to run the plugin of p.
@@ -88,8 +88,7 @@ func (c *Config) Spec(p Policy, version string) host.Spec {
 			s.Env = append(s.Env, name)
 		}
 	}
-	dir, _ := os.Getwd() // without one, no relative path works in the proxy either
-	s.Config, _ = json.Marshal(StockSettings{Name: p.Name, Config: p.Config, Dir: dir, StateDir: c.State.Dir, Upstream: c.Upstream.Client()})
+	s.Config = c.stockSettings(p.Name)
 	return s
 }
 

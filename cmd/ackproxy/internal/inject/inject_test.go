@@ -157,3 +157,8 @@ func TestHostNetworkIsNotSkippedSilently(t *testing.T) {
 	r := mustInject(t, "kind: Pod\nspec: {hostNetwork: true, containers: [{name: app, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: 'a:1'}]}]}")
 	contains(t, fmt.Sprint(r.Changed, r.Warnings), "0 [", "Remove hostNetwork")
 }
+
+func TestStockDLQHasRoomForItsSpool(t *testing.T) {
+	r := mustInject(t, "kind: Pod\nmetadata: {annotations: {ackproxy.io/config: 'plugin: {stock: dlq}'}}\nspec: "+podSpec)
+	contains(t, describe(t, r.Manifest), "1088Mi")
+}

@@ -204,7 +204,7 @@ func (p *pod) addPullSecrets() (warnings []string) {
 }
 
 var (
-	dlqPolicy = regexp.MustCompile(`builtin\W+dlq`)
+	dlqPolicy = regexp.MustCompile(`(?:builtin|stock)\W+dlq`)
 	maxBytes  = regexp.MustCompile(`max_bytes\W+([0-9]+ *(?:[KMG]iB)?)`)
 )
 

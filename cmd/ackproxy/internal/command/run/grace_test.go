@@ -3,6 +3,7 @@ package run
 import (
 	"context"
 	"io"
+	"maps"
 	"strings"
 	"syscall"
 	"testing"
@@ -43,14 +44,15 @@ func rejectOne(t *testing.T, address string, bytes int) {
 }
 
 // stopDuringOutage signals a sidecar whose audit lines and one dead letter wait for a cluster. up ends the outage.
-func stopDuringOutage(t *testing.T, grace string) (p *clitest.Instance, k *kfake.Cluster, up func()) {
+func stopDuringOutage(t *testing.T, as form, grace string) (p *clitest.Instance, k *kfake.Cluster, up func()) {
 	t.Helper()
 	k = testkit.Broker(t, kfake.SeedTopics(1, "dlq.orders"))
 	up = k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas, Count: -1}).Remove
 	cluster := "cluster: {bootstrap: [" + k.ListenAddrs()[0] + "]}"
 	file := clitest.ConfigFile(t, "drain: {grace_period: "+grace+"}\nstate: {ephemeral: true}\n"+
 		"audit: {sinks: [{type: kafka, topic: audit, create: {partitions: 1}, "+cluster+"}]}\n"+
-		"policies: [{name: letters, builtin: dlq, timeout: 30s, config: {budget: 100ms, "+cluster+"}}]")
+		"policies: [{name: copy, "+as("audit")+", config: {sinks: [{type: kafka, topic: copy, create: {partitions: 1}, "+cluster+"}]}},"+
+		" {name: letters, "+as("dlq")+", timeout: 30s, config: {budget: 100ms, "+cluster+"}}]")
 	p = clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir())
 	go io.Copy(io.Discard, p.Out)
 	rejectOne(t, p.Address, 1)
@@ -62,39 +64,56 @@ func stopDuringOutage(t *testing.T, grace string) (p *clitest.Instance, k *kfake
 }
 
 // A cluster that comes back within the grace period gets all lines and dead letters.
-func TestGracePeriodIsUsed(t *testing.T) {
-	t.Parallel()
-	p, k, up := stopDuringOutage(t, "10m")
+func TestGracePeriodIsUsed(t *testing.T) { inBothForms(t, gracePeriodIsUsed) }
+
+func gracePeriodIsUsed(t *testing.T, as form) {
+	p, k, up := stopDuringOutage(t, as, "10m")
 	p.Line("message", "what is not sent within the grace period is lost with the pod")
 	up()
 	if status := p.Wait(); status != 0 {
 		t.Errorf("status %d", status)
 	}
+	missing := map[[2]string]bool{{"dlq.orders", ""}: true}
+	for _, log := range []string{"audit", "copy"} {
+		for _, line := range []string{`"share.ack"`, `"share.dead_letter"`, `"kind":"stop"`} {
+			missing[[2]string{log, line}] = true
+		}
+	}
+	awaitRecords(t, k, missing)
+}
+
+// awaitRecords reads until it has found each pair of a topic and a part of a value.
+func awaitRecords(t *testing.T, k *kfake.Cluster, missing map[[2]string]bool) {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), clitest.Patience)
 	defer cancel()
-	reader, err := kgo.NewClient(kgo.SeedBrokers(k.ListenAddrs()...), kgo.ConsumeTopics("audit", "dlq.orders"))
+	reader, err := kgo.NewClient(kgo.SeedBrokers(k.ListenAddrs()...), kgo.ConsumeTopics("audit", "copy", "dlq.orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer reader.Close()
-	for letter, stop := false, false; !letter || !stop; {
+	for len(missing) > 0 {
 		for _, r := range reader.PollFetches(ctx).Records() {
-			letter = letter || r.Topic == "dlq.orders"
-			stop = stop || strings.Contains(string(r.Value), `"kind":"stop"`)
+			maps.DeleteFunc(missing, func(want [2]string, _ bool) bool {
+				return r.Topic == want[0] && strings.Contains(string(r.Value), want[1])
+			})
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("the dead letter has arrived: %v; the last line: %v", letter, stop)
+			t.Fatalf("these have not arrived: %v", missing)
 		}
 	}
 }
 
 // What is left at the end of the grace period is reported as lost, and with no time that has not passed.
-func TestGracePeriodEnds(t *testing.T) {
-	t.Parallel()
-	p, _, _ := stopDuringOutage(t, "2s")
-	said, _ := p.Line("message", "the audit log is incomplete")["error"].(string)
-	if !strings.Contains(said, "the grace period of 2s is ending") || strings.Contains(said, "next start") || strings.Contains(said, "15s") {
-		t.Errorf("the log says %q", said)
+func TestGracePeriodEnds(t *testing.T) { inBothForms(t, gracePeriodEnds) }
+
+func gracePeriodEnds(t *testing.T, as form) {
+	p, _, _ := stopDuringOutage(t, as, "2s")
+	for range 2 {
+		said, _ := p.Line("message", "the audit log is incomplete")["error"].(string)
+		if !strings.Contains(said, "the grace period of 2s is ending") || strings.Contains(said, "next start") || strings.Contains(said, "15s") {
+			t.Errorf("the log says %q", said)
+		}
 	}
 	p.Line("message", "dead letters remain in the spool: they are lost with the pod")
 }

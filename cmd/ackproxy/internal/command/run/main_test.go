@@ -4,7 +4,13 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/audit"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/decode"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/plugins"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/report"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/validate"
 )
 
-func TestMain(m *testing.M) { clitest.Main(m, New, decode.New) }
+func TestMain(m *testing.M) {
+	clitest.Main(m, New, decode.New, plugins.New, audit.New, report.New, validate.New)
+}

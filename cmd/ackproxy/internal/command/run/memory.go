@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"runtime/debug"
 	"strings"
 
@@ -15,13 +16,16 @@ func limitMemory(limit config.MemoryLimit, fitted config.Memory, log zerolog.Log
 	if limit.Go == 0 {
 		return
 	}
-	if !limit.Overridden {
-		debug.SetMemoryLimit(limit.Go)
+	if !limit.Overridden || len(fitted.Stock) > 0 {
+		debug.SetMemoryLimit(cmp.Or(fitted.Proxy, limit.Go))
 	}
 	batch.SetLimit(fitted.LargestBatch)
 	event := log.Info().Int64("bytes", limit.Go).Str("from", limit.From())
 	if limit.Container > 0 {
 		event.Int64("container_bytes", limit.Container)
+	}
+	if len(fitted.Stock) > 0 {
+		event.Int64("stock_plugins_bytes", limit.Go-fitted.Proxy)
 	}
 	if batch.Limit() < batch.MaxSize {
 		event.Int("largest_batch_bytes", batch.Limit())

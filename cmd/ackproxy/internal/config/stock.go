@@ -1,0 +1,39 @@
+package config
+
+import (
+	"bytes"
+	"encoding/gob"
+	"encoding/json"
+	"errors"
+	"os"
+)
+
+// StockSettings is the configuration that a stock plugin gets. It has all of the proxy's, so that the same code can
+// assemble a policy in either process.
+type StockSettings struct {
+	Name  string // of the policy to run
+	Dir   string // that relative paths start from
+	Proxy Config
+}
+
+// stockSettings returns gob inside a JSON string. The protocol wants JSON, but the types of settings read JSON as what a
+// user has written, and not as their own values.
+func (c *Config) stockSettings(name string) []byte {
+	s := StockSettings{Name: name, Proxy: *c}
+	s.Dir, _ = os.Getwd()     // without one, no relative path works in the proxy either
+	s.Proxy.Audit.Sinks = nil // they may be writers of this process
+	var encoded bytes.Buffer
+	_ = gob.NewEncoder(&encoded).Encode(s) // if that fails, so does ReadStockSettings
+	text, _ := json.Marshal(encoded.Bytes())
+	return text
+}
+
+// ReadStockSettings reads what the proxy has sent to a stock plugin.
+func ReadStockSettings(sent []byte) (s StockSettings, err error) {
+	var encoded []byte
+	if json.Unmarshal(sent, &encoded) != nil {
+		return s, errors.New("write plugin: {stock: NAME}, without a path")
+	}
+	err = gob.NewDecoder(bytes.NewReader(encoded)).Decode(&s)
+	return s, err
+}

@@ -1,0 +1,103 @@
+package stock
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/dlq"
+)
+
+// RemoteLog is the Log of a stock plugin.
+type RemoteLog struct{ *Client }
+
+// Control implements Log.
+func (l RemoteLog) Control(kind string, fields ...audit.Field) {
+	control := &Control{Kind: kind}
+	for _, f := range fields {
+		value, _ := json.Marshal(f.Value) // audit.Field demands that this works
+		control.Names = append(control.Names, f.Name)
+		control.Values = append(control.Values, value)
+	}
+	l.add(Event{Control: control})
+}
+
+// DeadLettered implements Log.
+func (l RemoteLog) DeadLettered(r policy.DeadLetterReport) { l.add(Event{Report: &r}) }
+
+// Lapsed implements policy.LeaseObserver. The log says that it lacks these events.
+func (RemoteLog) Lapsed(*policy.Lapse) {}
+
+// Reopen implements Log.
+func (l RemoteLog) Reopen() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.next.Reopen = true
+}
+
+// Close implements Log.
+func (l RemoteLog) Close(ctx context.Context) error { return l.stop(ctx) }
+
+// RemoteLetters is the Letters of a stock plugin.
+type RemoteLetters struct {
+	*Client
+	StateDir string
+}
+
+// Wants implements policy.Filter. Requests that need no dead letter under any settings do not depend on the plugin.
+func (RemoteLetters) Wants(r *policy.Request) bool {
+	for i := range r.Partitions {
+		p := &r.Partitions[i]
+		for _, asked := range p.Ranges {
+			if asked.Type == policy.Reject || asked.Type == policy.Release && anyRedelivered(p.Acquired) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// Lapsed implements policy.LeaseObserver.
+func (l RemoteLetters) Lapsed(e *policy.Lapse) {
+	if anyRedelivered(e.Acquired) {
+		l.add(Event{Lapse: &policy.Lapse{Delivery: detached(e.Delivery), Why: e.Why}})
+	}
+}
+
+// DeliveryLimit implements Letters.
+func (l RemoteLetters) DeliveryLimit(group string) (limit int, known bool) {
+	limit, known = l.status.Load().Limits[group]
+	return limit, known
+}
+
+// Waiting implements Letters.
+func (l RemoteLetters) Waiting() (bytes int64, age time.Duration, refused int) {
+	s := l.status.Load()
+	return s.SpoolBytes, s.SpoolAge, s.Refused
+}
+
+// Flush implements Letters. If the process ends meanwhile, the next one continues.
+func (l RemoteLetters) Flush(ctx context.Context) {
+	flush := func() error { return errors.Join(l.exchange(), l.call("Flush", struct{}{}, nil)) }
+	for within(ctx, flush) != nil && ctx.Err() == nil && slices.Contains(dlq.Spools(l.StateDir), l.Name()) {
+		time.Sleep(syncEvery)
+	}
+}
+
+// closeTimeout is a little more than the policy waits for its work in the background.
+const closeTimeout = 4 * time.Second
+
+// Close implements Letters.
+func (l RemoteLetters) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	if err := l.stop(ctx); err != nil {
+		return fmt.Errorf("policy %s: %w", l.Name(), err)
+	}
+	return nil
+}
