@@ -36,6 +36,9 @@ type Queue struct {
 	suspect   bool      // another process may have used the directory, and no repair has succeeded since
 	handedOut bool      // Next has returned entries, and Done was not called since
 
+	emptySince time.Time // guarded by files; zero after a write
+	removed    bool      // guarded by files; see removeIfIdle
+
 	mu      sync.Mutex
 	damage  []Damage // found when segments were opened
 	waiting int
@@ -202,6 +205,7 @@ func (q *Queue) repairAndWrite(b *batch) error {
 func (q *Queue) writeBatch(b *batch) error {
 	q.files.Lock()
 	defer q.files.Unlock()
+	q.prepareWrite()
 	if !q.findable() {
 		return ErrDisplaced
 	}

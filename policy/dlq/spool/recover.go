@@ -39,10 +39,7 @@ func openQueue(s *Store, name string) (*Queue, error) {
 			return nil, errors.Join(err, q.closeFiles())
 		}
 	}
-	// removalFollowed compares times, so creating this file must not be left to an earlier release.
-	if f, err := os.OpenFile(filepath.Join(q.dir, positionFile), os.O_CREATE|os.O_RDWR, fileMode); err == nil {
-		f.Close()
-	}
+	q.createPosition()
 	if q.waiting > 0 && files.positionDamaged() {
 		s.options.Notify(filepath.Join(q.dir, positionFile) + " is damaged, as after a power cut: no dead letter is lost, but some may be delivered twice")
 	}
@@ -183,6 +180,9 @@ func Read(dir string, each func(queue string, e Entry) error) error {
 
 func readQueue(dir string, each func(Entry) error) error {
 	files, err := readQueueFiles(dir)
+	if errors.Is(err, fs.ErrNotExist) { // the store has just removed an empty queue
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("spool: %w", err)
 	}

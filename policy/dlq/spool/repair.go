@@ -20,12 +20,16 @@ const retryAfter = time.Second
 // the open files. It takes over the entries that another process has left there. If that fails, the error wraps
 // ErrDisplaced, and writes fail until a repair works. Next and Done still work.
 //
-// If a segment was cut or overwritten, Repair reports the entries that are gone to Options.Lost.
+// If a segment was cut or overwritten, Repair reports the entries that are gone to Options.Lost. It also removes the
+// directories of queues that have been empty for a minute.
 func (s *Store) Repair() error {
 	s.making.Lock()
 	defer s.making.Unlock()
 	if s.closed { // it changes only while making is held
 		return ErrClosed
+	}
+	for _, q := range s.Queues() {
+		q.removeIfIdle()
 	}
 	return s.repair()
 }
@@ -159,6 +163,9 @@ func (q *Queue) findable() bool {
 func (q *Queue) displaced() bool {
 	q.files.Lock()
 	defer q.files.Unlock()
+	if q.removed {
+		return false
+	}
 	return !q.findable() || slices.ContainsFunc(q.segments, func(s segment) bool { return s.waiting > 0 && !isAt(s.file, s.path(q.dir)) })
 }
 
@@ -166,6 +173,7 @@ func (q *Queue) displaced() bool {
 func (q *Queue) restore() (saved int, err error) {
 	q.files.Lock()
 	defer q.files.Unlock()
+	q.removed = false // another process may have left entries there
 	if !q.findable() {
 		q.seal()
 		q.suspect = true

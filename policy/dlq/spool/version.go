@@ -41,7 +41,7 @@ func checkVersions(dir string) error {
 	}
 	for _, name := range queues {
 		files, err := os.ReadDir(queueDir(dir, name))
-		if err != nil {
+		if err != nil && !errors.Is(err, os.ErrNotExist) { // a store may just have removed an empty queue
 			return err
 		}
 		for _, f := range files {
