@@ -39,7 +39,7 @@ var layers = map[string]map[string]string{
 		"journal":   `record|fair|tally`,
 		"stream":    `journal|record|fair|tally`,
 		"sink":      `stream`,
-		"sequencer": `stream|journal|meter|line|join|record|tally`,
+		"sequencer": `stream|journal|meter|line|join|record|fair|tally`,
 	},
 	"policy/dlq": {
 		"history": ``,

@@ -35,6 +35,8 @@ type auditRig struct {
 	*rig
 	unanswered sync.Map                 // by group: a channel that gets a value when the broker has ignored an acknowledgement
 	ackTypes   map[string]kgo.AckStatus // by group; the default is Accept
+
+	journalBytes string // empty: the default
 }
 
 func newAuditRig(t *testing.T) *auditRig {
@@ -89,6 +91,7 @@ func (r *auditRig) startWith(program, sink string, args ...string) *gateway.Gate
 	r.env = []string{
 		"ACKPROXY_AUDIT_INSTANCE=proxy",
 		"ACKPROXY_AUDIT_DIGEST_KEY_FILE=" + filepath.Join(r.dir, "audit.key"),
+		"ACKPROXY_AUDIT_JOURNAL_MAX_BYTES=" + r.journalBytes,
 		"ACKPROXY_AUDIT_EXTRA_SINK=" + sink,
 	}
 	return r.start(program, args...)

@@ -37,6 +37,7 @@ type Auditor struct {
 	journal   *journal.Journal
 	sequencer *sequencer.Sequencer
 	stream    *stream.Stream
+	unsent    unsentCopy
 
 	beginClosing func()
 	giveUp       context.CancelFunc
@@ -50,7 +51,7 @@ var (
 )
 
 // Stats counts events. If there is at most one sink, the number of observed events is Written + Held + Dropped + the
-// events in the queue.
+// events in the queue + those that "suppressed" lines count.
 type Stats struct {
 	Written     uint64 // events whose lines were written to the sinks, or are in the backlog of a Kafka sink
 	Held        uint64 // events whose lines wait for a failing sink
@@ -82,6 +83,7 @@ func build(cfg Config, s seams) (*Auditor, error) {
 		id: streamID(cfg.Instance, s.random), now: s.now, acquisitions: cfg.Acquisitions,
 		lookup:   &record.Lookup{TopicName: cfg.TopicName, Limits: cfg.DeliveryLimits},
 		reporter: newReporter(cfg.OnError), done: make(chan struct{}),
+		unsent: unsentCopy{closing: make(chan struct{}), ended: make(chan struct{})},
 	}
 	registry := &meter.Registry{Registerer: cfg.Registerer}
 	a.metrics = newMetrics(registry, cfg, a.lookup)
@@ -143,6 +145,7 @@ func (a *Auditor) assemble(cfg Config, s seams) error {
 		Line: lineConfig, Stream: streamConfig, Journal: a.journal, Dir: a.storage.dir, Meter: a.metrics.meter,
 		Start: a.startMembers(streamConfig.DigestEvery), Crashed: a.storage.lastDigests(a.outputs), ExpectsTopicName: cfg.ExpectsTopicName,
 		QueueBytes: a.metrics.queueBytes, Report: a.storage.report, ReportLoss: a.reporter.throttled,
+		Suppressed: a.metrics.suppressed, RequiresLogin: cfg.RequiresLogin,
 	})
 	a.stream = a.sequencer.Stream()
 	for i, cursor := range a.stream.Cursors() {
@@ -193,6 +196,7 @@ func (a *Auditor) run(ctx context.Context, closing <-chan struct{}) {
 	}
 	a.sequencer.Run(closing)
 	close(lastLine)
+	close(a.unsent.closing)
 
 	sinksDone := make(chan struct{})
 	go func() { // it ends with the last write, which may hang for ever
@@ -200,6 +204,7 @@ func (a *Auditor) run(ctx context.Context, closing <-chan struct{}) {
 		close(sinksDone)
 	}()
 	a.sequencer.Finish(ctx, sinksDone)
+	a.unsent.finish(ctx)
 	a.err = a.release(ctx)
 }
 

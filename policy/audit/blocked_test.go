@@ -2,6 +2,8 @@ package audit
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/base64"
 	"errors"
 	"io"
 	"os"
@@ -16,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 // valve is a sink that blocks until it is opened.
@@ -43,8 +46,26 @@ func (v *valve) Write(p []byte) (int, error) {
 
 // acknowledge passes the offsets from first up to end through an auditor, as the proxy does. It leaves the journal time.
 func acknowledge(t testing.TB, a *Auditor, first, end int64) {
+	acknowledgeWith(t, a, first, end, accept)
+}
+
+// bulky is accept with random texts. Its line takes about 900 bytes of a compressed backlog, which a test can then fill.
+func bulky(t testing.TB, offset int64) *policy.Outcome {
+	text := func() string {
+		random := make([]byte, 270)
+		rand.Read(random)
+		return base64.URLEncoding.EncodeToString(random)
+	}
+	o := accept(t, offset)
+	o.Note = text()
+	o.Request.ClientID = []byte(text())
+	o.Request.MemberID = []byte(text())
+	return o
+}
+
+func acknowledgeWith(t testing.TB, a *Auditor, first, end int64, outcome func(testing.TB, int64) *policy.Outcome) {
 	for offset := first; offset < end; offset++ {
-		o := accept(t, offset)
+		o := outcome(t, offset)
 		if err := intend(a, o); err != nil {
 			t.Fatal(err)
 		}
@@ -118,9 +139,9 @@ func TestBlockedAtTheEnd(t *testing.T) {
 			var good, next buffer
 			cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: newValve(t)}, {Type: Writer, W: &good}}, Journal: c.journal, QueueBytes: 2 << 20}
 			a := opened(t, cfg)
-			for first := int64(0); first < n; first += 200 {
-				acknowledge(t, a, first, first+200)
-				good.wait(t, int(first)+201)
+			for first := int64(0); first < n; first += 50 {
+				acknowledgeWith(t, a, first, first+50, bulky)
+				good.wait(t, int(first)+51)
 			}
 			if c.crash {
 				testkit.Eventually(t, "all lines to be secured", func() bool { return len(leftIn(t, cfg.StateDir)) == 0 })
@@ -152,7 +173,7 @@ func TestGapOutlastsBlockedRuns(t *testing.T) {
 	const n = 3000
 	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: newValve(t)}}, Journal: Journal{MaxBytes: 1 << 20}}
 	first := opened(t, cfg)
-	acknowledge(t, first, 0, n)
+	acknowledgeWith(t, first, 0, n, bulky)
 	giveUp(first)
 	for range 3 { // what is left of the backlog's room is soon used up
 		a := opened(t, cfg)
@@ -247,8 +268,9 @@ func TestRequiredNeedsRoomOnDisk(t *testing.T) {
 	a := opened(t, Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: &disk{}}}, Journal: Journal{1 << 20, IntentsRequired}})
 	defer giveUp(a)
 	forwarded := 0
-	for o := accept(t, 0); forwarded < 5000 && intend(a, o) == nil; forwarded++ {
+	for o := bulky(t, 0); forwarded < 5000 && intend(a, o) == nil; forwarded++ {
 		a.Observe(o)
+		o = bulky(t, 0)
 		if forwarded%20 == 0 {
 			formatted(t, a)
 		}

@@ -24,6 +24,9 @@ type Config struct {
 	// ExpectsTopicName says whether TopicName may soon know a name that it does not know now. Events about that topic then
 	// wait for it, at most 5 seconds. If it is nil, no event waits.
 	ExpectsTopicName func(codec.UUID) bool
+	// RequiresLogin reports whether the brokers are known to serve nobody without a SASL login. It is called only during a
+	// flood of requests without a login or an answer, and must not wait. If it is nil, only a member's login tells that.
+	RequiresLogin func() bool
 
 	// StateDir is where the journal is kept, in audit/NAME. Without it there are no intents, and lines wait for their sink
 	// in memory only.

@@ -116,7 +116,7 @@ func TestFloodLosesOwnEvents(t *testing.T) {
 	t.Parallel()
 	var v buffer
 	a, resume := startStalled(t, Config{Sinks: []Sink{{Type: Writer, W: &v}}, QueueBytes: 1 << 20})
-	junk := flood(t, 1, 5000)
+	junk := answered(flood(t, 1, 5000), row(otherID, 0, 6)) // the broker may have applied it
 	for i := range 3000 {
 		junk.Request.Conn = testConn()
 		junk.Request.Conn.ID = fmt.Sprintf("flood-%d", i%3)

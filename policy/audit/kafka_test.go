@@ -79,7 +79,10 @@ func TestKafkaOutage(t *testing.T) {
 			a := opened(t, cfg)
 			const n = 2000
 			for i := range int64(n) {
-				a.Observe(accept(t, i))
+				a.Observe(bulky(t, i))
+				if i%100 == 0 {
+					formatted(t, a)
+				}
 			}
 			if settle(t, a); end == "crash" {
 				cfg.StateDir = crashed(t, cfg.StateDir)
@@ -97,7 +100,7 @@ func TestKafkaOutage(t *testing.T) {
 			}
 			down.Store(false)
 			stop(t, a)
-			if got := accountOf(t, s.String(), stored(t, s, a)); got.acks < 400 || got.acks > 700 || got.acks+got.lost != n {
+			if got := accountOf(t, s.String(), stored(t, s, a)); got.acks < 250 || got.acks > 900 || got.acks+got.lost != n {
 				t.Errorf("%d lines and %d lost, of %d", got.acks, got.lost, n)
 			}
 		})
@@ -118,10 +121,10 @@ func TestFloodDuringAnOutage(t *testing.T) {
 			down.Store(true)
 			path := filepath.Join(t.TempDir(), "audit.jsonl")
 			a := opened(t, Config{StateDir: t.TempDir(), Sinks: []Sink{s, {Type: File, Path: path}}, Journal: Journal{MaxBytes: 2 << 20}, Digest: Digest{Every: time.Minute}})
-			const flood, honest = 10_000, 20
-			junk := confirm(answered(share(t, orders(0, batch(0, 0, 1))), row(ordersID, 0, 121)))
-			junk.Request.Conn.ID = "flood"
+			const flood, honest = 5000, 20
 			for i := range int64(flood) {
+				junk := confirm(answered(bulky(t, 0), row(ordersID, 0, 6))) // the broker may have applied it, so no rate limits it
+				junk.Request.Conn.ID = "flood"
 				a.Observe(junk)
 				if i%(flood/honest) == 0 {
 					a.Observe(accept(t, i))

@@ -13,6 +13,7 @@ type metrics struct {
 	meter          *meter.Meter // nil if another log counts the acknowledgements
 	stream         stream.Counters
 	queueBytes     prometheus.Gauge
+	suppressed     prometheus.Counter
 	intentFailures prometheus.Counter
 	backlogBytes   *prometheus.GaugeVec   // by stream and sink
 	sendErrors     *prometheus.CounterVec // by stream and sink
@@ -23,6 +24,7 @@ func newMetrics(r *meter.Registry, cfg Config, lookup *record.Lookup) *metrics {
 	events := r.Counter("ackproxy_audit_events_total", "Audit events that were written (written) or lost (dropped).", "stream", "result")
 	m.stream.Written = events.WithLabelValues(cfg.Name, "written")
 	m.stream.Dropped = events.WithLabelValues(cfg.Name, "dropped")
+	m.suppressed = r.Counter("ackproxy_audit_suppressed_total", "Events of a flood that got no line: they concern no known delivery, and the broker cannot have applied them.", "stream").WithLabelValues(cfg.Name)
 	m.stream.HeadSeq = r.Gauge("ackproxy_audit_head_seq", "Sequence number of the last line of the audit log.", "stream").WithLabelValues(cfg.Name)
 	m.queueBytes = r.Gauge("ackproxy_audit_queue_bytes", "Bytes that wait to be written to the audit log.", "stream").WithLabelValues(cfg.Name)
 	m.intentFailures = r.Counter("ackproxy_audit_intent_failures_total", "Requests whose acknowledgements could not be journalled.", "stream").WithLabelValues(cfg.Name)

@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
 var errBlocked = fmt.Errorf("%w, because no sink takes lines", journal.ErrFull)
@@ -88,6 +89,10 @@ func consents(r *policy.Reply) bool {
 // add queues a record, or counts its events as dropped. The metrics count it either way.
 func (a *Auditor) add(request *policy.Outcome, e *journal.Entry) {
 	if a.journal.Add(request, e) {
+		return
+	}
+	if !e.Owner.Confirmed && a.sequencer.Suppress(e.Record()) {
+		a.journal.Drop(e, &tally.Tally{})
 		return
 	}
 	events := a.sequencer.Events(e.Record(), true)

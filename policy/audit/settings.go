@@ -75,6 +75,8 @@ func (s *Sink) check() error {
 		return settings.Bad("write {type: stdout}, or {type: file, path: …}", "stdout has no path")
 	case s.Type != File && s.Rotate != nil:
 		return settings.Bad("remove rotate", "only a file sink rotates")
+	case s.Rotate != nil && s.Rotate.MaxTotal != 0 && s.Rotate.MaxTotal < 1<<20:
+		return settings.Bad("write a size such as 1GiB", "a log cannot be limited to less than 1MiB")
 	case s.Type == Kafka:
 		return s.checkKafka()
 	case s.Topic != "" || s.Cluster != nil || s.Create != nil || s.Linger != 0 || s.FlushTimeout != 0:

@@ -8,8 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
@@ -65,6 +65,7 @@ type output struct {
 	file   *sink.File // the same, for a file
 	config stream.CursorConfig
 	cursor *stream.Cursor // nil until the stream exists
+	copied atomic.Bool    // CopyUnsent has written all lines that wait
 
 	previous  Previous          // how the log of the previous run has ended; zero if the sink cannot tell
 	lastLines map[string]uint64 // by stream: the last line that the sink or its backlog is known to have
@@ -92,10 +93,8 @@ func (a *Auditor) openOutputs(cfg Config) error {
 		}
 	}
 	if dir := a.storage.dir; dir != nil {
-		for _, name := range dir.Backlogs() {
-			if !slices.Contains(backlogs, name) {
-				a.reporter.report(strandedBacklog(dir.Path(name)))
-			}
+		for _, path := range dir.OtherBacklogs(backlogs) {
+			a.reporter.report(strandedBacklog(path))
 		}
 	}
 	return nil
@@ -203,7 +202,7 @@ func (a *Auditor) openKafka(o *output, s Sink, room int64, cfg Config) error {
 // close closes what is open of an output. Its error says what was never written.
 func (o *output) close(ctx context.Context) (err error) {
 	if o.cursor != nil {
-		err = o.cursor.Close()
+		err = o.cursor.Close(o.copied.Load())
 	} else if o.config.Backlog != nil {
 		err = o.config.Backlog.Close()
 	}

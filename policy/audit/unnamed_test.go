@@ -134,7 +134,7 @@ func TestInventedIDsDelayNobodyElse(t *testing.T) {
 	l := startLateName(t)
 	l.ack(t, "c-17", otherID, 0)
 	for i := range flood {
-		l.ack(t, "c-66", codec.UUID{9, byte(i), byte(i >> 8)}, kerr.ShareSessionNotFound.Code)
+		l.ack(t, "c-66", codec.UUID{9, byte(i), byte(i >> 8)}, kerr.NotLeaderForPartition.Code) // no rate limits what may have been applied
 	}
 	l.out.wait(t, flood/2)
 	l.known.Store(true)

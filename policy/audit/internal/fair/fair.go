@@ -104,3 +104,19 @@ func (l *Ledger) Return(g Grant) {
 		delete(l.accounts, g.owner)
 	}
 }
+
+// Shrink frees room because what the grants stand for now takes only a fraction of it. It returns one grant for each
+// account in their place.
+func (l *Ledger) Shrink(grants []Grant, fraction float64) []Grant {
+	sums := map[Grant]int64{}
+	for _, g := range grants {
+		sums[Grant{owner: g.owner, tracked: g.tracked}] += g.Bytes
+	}
+	shrunk := make([]Grant, 0, len(sums))
+	for g, before := range sums {
+		g.Bytes = min(before, int64(float64(before)*fraction)+1)
+		l.Return(Grant{Bytes: before - g.Bytes, owner: g.owner, tracked: g.tracked})
+		shrunk = append(shrunk, g)
+	}
+	return shrunk
+}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -16,33 +17,48 @@ const (
 	segmentSuffix = ".jsonl"
 	// segmentsPerBacklog sets the size of a segment. Room becomes free one segment at a time.
 	segmentsPerBacklog = 16
-	positionName       = "position"
-	positionFormat     = "%016d %016d\n"
+	// maxSegment limits the time that the compression of one segment takes.
+	maxSegment     = 32 << 20
+	positionName   = "position"
+	positionFormat = "%016d %016d\n"
 )
 
 // Backlog is a bounded queue of lines on disk. It is not safe for concurrent use.
 //
 // It is a directory of numbered segments, which are ordinary audit files. The file named position has the number of a
 // segment, and the offset of the first line in it that is not sent yet. Nothing is created until there are lines.
+//
+// The oldest segments of a long backlog are compressed, and have a second directory of the same form. Sizes and offsets
+// are those of the text, unless a name says "disk".
 type Backlog struct {
 	dir      *Dir
 	name     string
 	limit    int64
 	position *file // nil until there is a position to store
 
-	segments []*segment // oldest first
+	segments []*segment // oldest first, so the compressed ones come before the others
 	next     uint64     // number of the next segment
-	offset   int64      // of the first waiting line, in segments[0]
-	size     int64      // of all segments
+	waiting  int64      // of all segments
+	diskSize int64      // of all segments
 	lost     error      // why the next run would not find the segments; nil if it would
+
+	codec          frameCodec
+	compressFailed bool // since the last Check
 }
 
 type segment struct {
 	*file
-	number uint64
-	size   int64
-	sealed bool // nothing may be appended: it is large enough, or it may end within a line
+	number   uint64
+	size     int64
+	sent     int64 // offset of the first waiting line
+	diskSize int64
+	sealed   bool // nothing may be appended: it is large enough, or it may end within a line
+
+	compressed bool
+	frameEnds  []uint32 // offsets in a compressed file; nil if its index is damaged
 }
+
+func (s *segment) waiting() int64 { return s.size - s.sent }
 
 // Backlog opens the backlog with a name. The caller must call Close.
 func (d *Dir) Backlog(name string, maxBytes int64) (*Backlog, error) {
@@ -57,51 +73,82 @@ func (d *Dir) Backlog(name string, maxBytes int64) (*Backlog, error) {
 	return b, nil
 }
 
-// Backlogs returns the names of all backlogs in the directory.
-func (d *Dir) Backlogs() (names []string) {
+// OtherBacklogs returns the paths of the backlogs that have none of these names.
+func (d *Dir) OtherBacklogs(names []string) (paths []string) {
 	if !d.IsOpen() {
 		return nil
 	}
-	entries, _ := os.ReadDir(d.Path("")) // opening a file reports what is wrong
-	for _, e := range entries {
-		if e.IsDir() {
-			names = append(names, e.Name())
+	for _, parent := range []string{d.Path(""), d.Path(compressedDir)} {
+		entries, _ := os.ReadDir(parent) // opening a file reports what is wrong
+		for _, e := range entries {
+			if e.IsDir() && e.Name() != compressedDir && !slices.Contains(names, e.Name()) {
+				paths = append(paths, filepath.Join(parent, e.Name()))
+			}
 		}
 	}
-	return names
+	return paths
 }
 
 func (b *Backlog) load() error {
-	entries, err := os.ReadDir(b.Path())
+	if err := b.loadDir(b.compressedName(), compressedSuffix); err != nil {
+		return err
+	}
+	if err := b.loadDir(b.name, segmentSuffix); err != nil {
+		return err
+	}
+	b.finishCompression()
+	return nil
+}
+
+// loadDir appends the segments of one of the two directories.
+func (b *Backlog) loadDir(name, suffix string) error {
+	entries, err := os.ReadDir(b.dir.Path(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
 	var current, offset uint64
-	text, _ := os.ReadFile(filepath.Join(b.Path(), positionName))
+	text, _ := os.ReadFile(b.dir.Path(filepath.Join(name, positionName)))
 	if _, err := fmt.Sscanf(string(text), "%d %d\n", &current, &offset); err != nil {
 		current = 0 // everything is sent again, and readers ignore repeated lines
 	}
-	b.next = current + 1
+	b.next = max(b.next, current+1)
+	first := len(b.segments)
 	for _, e := range entries {
-		number, err := strconv.ParseUint(strings.TrimSuffix(e.Name(), segmentSuffix), 10, 63)
+		number, err := strconv.ParseUint(strings.TrimSuffix(e.Name(), suffix), 10, 63)
 		if err != nil {
 			continue
 		}
-		f, err := b.dir.open(filepath.Join(b.name, e.Name()), 0)
+		f, err := b.dir.open(filepath.Join(name, e.Name()), 0)
 		if err != nil {
 			return err
 		}
-		s := &segment{file: f, number: number, size: f.info.Size(), sealed: true}
-		b.segments = append(b.segments, s)
-		b.size += s.size
-		b.next = max(b.next, number+1)
-		if len(b.segments) == 1 && number == current && offset <= uint64(s.size) {
-			b.offset = int64(offset)
+		s := &segment{file: f, number: number, size: f.info.Size(), diskSize: f.info.Size(), sealed: true}
+		if suffix == compressedSuffix {
+			s.readIndex()
 		}
+		if len(b.segments) == first && number == current && offset <= uint64(s.size) {
+			s.sent = int64(offset)
+		}
+		b.insert(len(b.segments), s)
 	}
 	return nil
+}
+
+func (b *Backlog) insert(i int, s *segment) {
+	b.segments = slices.Insert(b.segments, i, s)
+	b.waiting += s.waiting()
+	b.diskSize += s.diskSize
+	b.next = max(b.next, s.number+1)
+}
+
+func (b *Backlog) remove(i int) {
+	s := b.segments[i]
+	b.segments = slices.Delete(b.segments, i, i+1)
+	b.waiting -= s.waiting()
+	b.diskSize -= s.diskSize
+	_ = s.remove() // if it stays, the next run sends it again, and readers ignore repeated lines
 }
 
 // Append adds whole lines: all of them, or none.
@@ -110,7 +157,7 @@ func (b *Backlog) Append(lines []byte) error {
 	if b.lost != nil {
 		return b.lost
 	}
-	if b.size+n > b.limit {
+	if b.diskSize+n > b.limit {
 		return ErrFull
 	}
 	s, err := b.active()
@@ -122,8 +169,10 @@ func (b *Backlog) Append(lines []byte) error {
 		return err
 	}
 	s.size += n
-	s.sealed = s.size >= b.limit/segmentsPerBacklog
-	b.size += n
+	s.diskSize += n
+	s.sealed = s.size >= min(b.limit/segmentsPerBacklog, maxSegment)
+	b.waiting += n
+	b.diskSize += n
 	return nil
 }
 
@@ -137,8 +186,7 @@ func (b *Backlog) active() (*segment, error) {
 		return nil, err
 	}
 	s := &segment{file: f, number: b.next}
-	b.segments = append(b.segments, s)
-	b.next++
+	b.insert(len(b.segments), s)
 	return s, nil
 }
 
@@ -152,11 +200,19 @@ type Damage struct {
 
 // Peek reads the oldest lines into buf, which must be longer than any line. If the backlog begins with something else,
 // it returns that instead. The caller passes the size of either to Discard. Waiting must not be 0.
-func (b *Backlog) Peek(buf []byte) ([]byte, *Damage) {
-	b.trim()
-	s := b.segments[0]
-	rest := s.size - b.offset
-	n, err := s.ReadAt(buf[:min(int64(len(buf)), rest)], b.offset)
+func (b *Backlog) Peek(buf []byte) ([]byte, *Damage) { return b.PeekAfter(0, buf) }
+
+// PeekAfter is Peek for what follows the first skip bytes. skip must be less than Waiting.
+func (b *Backlog) PeekAfter(skip int64, buf []byte) ([]byte, *Damage) {
+	var s *segment
+	for _, s = range b.segments {
+		if skip < s.waiting() {
+			break
+		}
+		skip -= s.waiting()
+	}
+	rest := s.waiting() - skip
+	n, err := b.readText(s, buf[:min(int64(len(buf)), rest)], s.sent+skip)
 	text := buf[:n]
 	intact := text
 	if zero := bytes.IndexByte(text, 0); zero >= 0 {
@@ -173,6 +229,8 @@ func (b *Backlog) Peek(buf []byte) ([]byte, *Damage) {
 	damage := &Damage{Bytes: int64(n), Err: fmt.Errorf("%s is damaged, as after a power cut", s.path())}
 	if end := bytes.IndexByte(text, '\n') + 1; end > 0 {
 		damage.Bytes = int64(end)
+	} else if zero := bytes.LastIndexByte(text, 0); zero > 0 && int64(n) < rest {
+		damage.Bytes = int64(zero) // the last zero stays, or the rest of its line would pass for a whole one
 	}
 	damage.Torn = len(intact) == n && int64(n) == rest
 	return nil, damage
@@ -180,35 +238,36 @@ func (b *Backlog) Peek(buf []byte) ([]byte, *Damage) {
 
 // Discard removes the first n bytes. They may be in several segments.
 func (b *Backlog) Discard(n int64) error {
-	b.offset += n
-	b.trim()
-	if len(b.segments) == 0 {
-		return nil
+	for len(b.segments) > 0 {
+		s := b.segments[0]
+		part := min(n, s.waiting())
+		s.sent += part
+		b.waiting -= part
+		n -= part
+		if !s.sealed || s.waiting() > 0 {
+			return b.storePosition()
+		}
+		b.remove(0)
 	}
-	return b.storePosition()
+	return nil
 }
 
+// storePosition writes the position into the directory of the oldest segment.
 func (b *Backlog) storePosition() (err error) {
+	s := b.segments[0]
+	name := filepath.Join(filepath.Dir(s.name), positionName)
+	if b.position != nil && b.position.name != name {
+		_ = b.position.remove() // if it stays, it names a segment that is gone
+		b.position = nil
+	}
 	if b.position == nil {
-		b.position, err = b.dir.open(filepath.Join(b.name, positionName), 0)
+		b.position, err = b.dir.open(name, 0)
 		if err != nil {
 			return err
 		}
 	}
-	_, err = b.position.WriteAt(fmt.Appendf(nil, positionFormat, b.segments[0].number, b.offset), 0)
+	_, err = b.position.WriteAt(fmt.Appendf(nil, positionFormat, s.number, s.sent), 0)
 	return err
-}
-
-// trim removes the sealed segments that are sent.
-func (b *Backlog) trim() {
-	for len(b.segments) > 0 && b.segments[0].sealed && b.offset >= b.segments[0].size {
-		s := b.segments[0]
-		b.segments[0] = nil
-		b.segments = b.segments[1:]
-		b.offset -= s.size
-		b.size -= s.size
-		_ = s.remove() // if it stays, the next run sends it again, and readers ignore repeated lines
-	}
 }
 
 // Tail returns up to n bytes from the end of the backlog, whether or not they are sent.
@@ -216,7 +275,7 @@ func (b *Backlog) Tail(n int64) []byte {
 	for i := len(b.segments) - 1; i >= 0; i-- {
 		s := b.segments[i]
 		end := make([]byte, min(n, s.size))
-		read, _ := s.ReadAt(end, s.size-int64(len(end))) // Peek reports errors
+		read, _ := b.readText(s, end, s.size-int64(len(end))) // Peek reports errors
 		if bytes.IndexByte(end[:read], '\n') >= 0 {
 			return end[:read]
 		}
@@ -227,6 +286,10 @@ func (b *Backlog) Tail(n int64) []byte {
 // Check puts back files that were removed or replaced. It still has their content, because it holds them open.
 func (b *Backlog) Check() error {
 	b.lost = nil
+	b.compressFailed = false
+	if b.firstPlain() == 0 {
+		b.codec = frameCodec{} // its memory is needed only in an outage
+	}
 	restored := false
 	for _, s := range b.segments {
 		if s.inPlace() {
@@ -254,7 +317,7 @@ func (b *Backlog) restore(s *segment) error {
 	if err != nil {
 		return err
 	}
-	if _, err := io.Copy(f, io.NewSectionReader(s, 0, s.size)); err != nil {
+	if _, err := io.Copy(f, io.NewSectionReader(s, 0, s.diskSize)); err != nil {
 		return errors.Join(err, f.remove())
 	}
 	_ = s.Close() // it has no name any more
@@ -263,7 +326,15 @@ func (b *Backlog) restore(s *segment) error {
 }
 
 // Waiting returns the size of the lines that are not sent yet.
-func (b *Backlog) Waiting() int64 { return b.size - b.offset }
+func (b *Backlog) Waiting() int64 { return b.waiting }
+
+// WaitingOnDisk returns the room that those lines take.
+func (b *Backlog) WaitingOnDisk() int64 {
+	if len(b.segments) == 0 || b.segments[0].compressed {
+		return b.diskSize
+	}
+	return b.diskSize - b.segments[0].sent
+}
 
 // Limit returns the most bytes that the backlog takes.
 func (b *Backlog) Limit() int64 { return b.limit }
@@ -271,8 +342,13 @@ func (b *Backlog) Limit() int64 { return b.limit }
 // Durable reports whether the next run would find the lines, as of the last Check. It asks the disk.
 func (b *Backlog) Durable() bool { return b.lost == nil && b.dir.writable() }
 
-// Path returns the backlog's directory.
-func (b *Backlog) Path() string { return b.dir.Path(b.name) }
+// Path returns the directory that has all of the backlog.
+func (b *Backlog) Path() string {
+	if b.firstPlain() > 0 {
+		return b.dir.Path("")
+	}
+	return b.dir.Path(b.name)
+}
 
 // Close closes the files. A backlog without waiting lines leaves nothing on disk.
 func (b *Backlog) Close() error {
@@ -280,7 +356,9 @@ func (b *Backlog) Close() error {
 	if b.Waiting() > 0 || !b.dir.IsOpen() || b.dir.Check() != nil {
 		return nil
 	}
-	return os.RemoveAll(b.Path())
+	err := errors.Join(os.RemoveAll(b.dir.Path(b.name)), os.RemoveAll(b.dir.Path(b.compressedName())))
+	_ = os.Remove(b.dir.Path(compressedDir)) // it stays while another backlog uses it
+	return err
 }
 
 func (b *Backlog) closeFiles() {

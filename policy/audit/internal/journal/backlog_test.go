@@ -32,6 +32,9 @@ func TestBacklogIsAQueue(t *testing.T) {
 			} else if !errors.Is(err, ErrFull) {
 				t.Fatal(err)
 			}
+			if _, err := b.Compress(); err != nil {
+				t.Fatal(err)
+			}
 			if got, damage := b.Peek(make([]byte, 55)); damage != nil || len(got) == 0 || !bytes.HasPrefix(want, got) || b.Waiting() != int64(len(want)) {
 				t.Fatalf("round %d, step %d: %q, %v, %d bytes; want %q", round, step, got, damage, b.Waiting(), want)
 			}

@@ -59,6 +59,8 @@ type Identity struct {
 	Software  string
 	// Cache is for whoever reads the records of one Decoder. It lasts as long as the Decoder remembers the identity.
 	Cache Cache
+	// Confirmed is for the same reader: it has noted that the broker serves this connection.
+	Confirmed bool
 }
 
 // Cache has text that was made from an identity, and all else that the text depends on.

@@ -53,7 +53,10 @@ type Config struct {
 	Crashed []journal.Run // lines of earlier runs that need a digest
 	// ExpectsTopicName says whether a record should wait for a name that is not known. If it is nil, none waits.
 	ExpectsTopicName func(codec.UUID) bool
+	// RequiresLogin says whether the brokers are known to serve nobody without a login. It may be nil.
+	RequiresLogin func() bool
 
+	Suppressed prometheus.Counter
 	QueueBytes prometheus.Gauge
 	// Report gets errors of the journal, and ReportLoss hears of a full queue. Neither may wait.
 	Report, ReportLoss func(error)
@@ -64,6 +67,7 @@ type Sequencer struct {
 	cfg     Config
 	journal *journal.Journal
 	stream  *stream.Stream
+	flood   *flood
 	spare   sync.Pool   // of *converter, for connections whose record finds no room
 	blocked atomic.Bool // the sequencer writes it; see Stream.Blocked
 
@@ -85,6 +89,7 @@ type Sequencer struct {
 func New(cfg Config) *Sequencer {
 	s := &Sequencer{cfg: cfg, journal: cfg.Journal, converter: newConverter(cfg.Line), taken: make([]*journal.Entry, 0, takeUpTo)}
 	s.unnamed = unnamed{lookup: cfg.Line.Lookup, expects: cfg.ExpectsTopicName, maxBytes: cfg.Journal.MaxKept()}
+	s.flood = newFlood()
 	s.spare.New = func() any { return newConverter(cfg.Line) }
 	cfg.Stream.OpenControl = s.converter.formatter.OpenControl
 	s.stream = stream.New(cfg.Stream)
@@ -162,6 +167,7 @@ func (s *Sequencer) drain() (worked bool) {
 			s.releaseNamed()
 		}
 		s.noteDropped(taken < takeUpTo, false)
+		s.noteSuppressed(false)
 		s.stream.DigestIfDue()
 		s.flush()
 		s.reportSinkLosses(false)
@@ -209,7 +215,7 @@ func (s *Sequencer) write(e *journal.Entry, r *record.Record, joined *join.Resul
 		return
 	}
 	s.cfg.Meter.Count(r, joined)
-	if !s.stream.Active() {
+	if !s.stream.Active() || s.exceedsRate(r, joined) {
 		return
 	}
 	switch {
@@ -313,6 +319,7 @@ func (s *Sequencer) stop() {
 	}
 	s.stopping = true
 	s.noteDropped(true, true)
+	s.noteSuppressed(true)
 	s.flush()
 	s.reportSinkLosses(true)
 	if s.stream.Active() {

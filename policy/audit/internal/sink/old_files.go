@@ -30,6 +30,7 @@ type oldFile struct {
 	path       string
 	rotated    time.Time
 	compressed bool
+	size       int64
 }
 
 // oldFiles returns the rotated files, newest first.
@@ -55,9 +56,12 @@ func (r *rotator) oldFiles() ([]oldFile, error) {
 		}
 		rotated, err := time.Parse(stampFormat, parts[1])
 		info, statErr := e.Info()
-		reserved := statErr == nil && info.Size() == 0 && parts[2] == ""
+		if statErr != nil { // another process has removed it
+			continue
+		}
+		reserved := info.Size() == 0 && parts[2] == ""
 		if err == nil && !reserved {
-			files = append(files, oldFile{path: path, rotated: rotated, compressed: parts[2] != ""})
+			files = append(files, oldFile{path: path, rotated: rotated, compressed: parts[2] != "", size: info.Size()})
 		}
 	}
 	return files, nil
@@ -75,6 +79,28 @@ func (r *rotator) compressAndExpire() error {
 		expired := r.MaxFiles > 0 && newer >= r.MaxFiles || maxAge > 0 && time.Since(f.rotated) > maxAge
 		if expired || !f.compressed && r.suffix() != "" {
 			errs = append(errs, r.retire(f.path, expired))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// expireBySize removes the oldest files beyond MaxTotal. It leaves room for the current file, and for one that is being
+// compressed.
+func (r *rotator) expireBySize() error {
+	if r.MaxTotal == 0 {
+		return nil
+	}
+	files, err := r.oldFiles()
+	errs := []error{err}
+	total := 2 * r.MaxBytes
+	for _, f := range files {
+		// A file that was rotated a moment ago must not cost many compressed ones. Its turn comes next.
+		awaitsCompression := !f.compressed && r.suffix() != "" && (len(r.work) > 0 || time.Since(f.rotated) < renameAgainAfter)
+		if !awaitsCompression {
+			total += f.size
+		}
+		if total > r.MaxTotal {
+			errs = append(errs, r.retire(f.path, true))
 		}
 	}
 	return errors.Join(errs...)

@@ -28,6 +28,7 @@ type Rotation struct {
 	MaxAge   time.Duration
 	MaxFiles int
 	Compress string
+	MaxTotal int64
 }
 
 // rotator renames a file, and tidies the old ones in the background. The usual libraries assume one process for each
@@ -55,6 +56,9 @@ func newRotator(path string, rotation Rotation, report func(error)) (*rotator, e
 	}
 	if err := CheckRotation(path); err != nil {
 		report(err)
+	}
+	if most := rotation.MaxTotal / 8; most > 0 && (rotation.MaxBytes == 0 || rotation.MaxBytes > most) {
+		rotation.MaxBytes = most
 	}
 	r := &rotator{Rotation: rotation, path: path, report: report, work: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
 	r.tidy() // what an earlier run has left
@@ -173,7 +177,7 @@ func (r *rotator) run() {
 }
 
 func (r *rotator) tidyNow() {
-	if err := r.compressAndExpire(); err != nil {
+	if err := errors.Join(r.compressAndExpire(), r.expireBySize()); err != nil {
 		r.report(fmt.Errorf("old files in %s: %w", filepath.Dir(r.path), err))
 	}
 }

@@ -22,11 +22,12 @@ type chunk struct {
 	reports tally.Tally
 	// recovered has the records of such lines from earlier runs. Once the chunk is counted, they go back to the journal,
 	// as held, until it is written or stored.
-	recovered [][]byte
-	held      []*journal.Entry
-	grants    []fair.Grant
-	added     time.Time
-	counted   bool // the note in the journal includes it
+	recovered  [][]byte
+	held       []*journal.Entry
+	grants     []fair.Grant
+	added      time.Time
+	counted    bool // the note in the journal includes it
+	compressed bool // its grants are for the size on disk
 }
 
 var chunkTexts = sync.Pool{New: func() any { return new([chunkSize]byte) }}

@@ -49,6 +49,7 @@ type Cursor struct {
 	stored     []*chunk     // in the backlog
 	memory     []*chunk     // the counted ones come first
 	waiting    int64        // bytes in both
+	consumed   int64        // bytes that have left both
 	flushed    uint64       // the last line that the sink was given, or has lost
 	returned   []fair.Grant // of lines that are sent; the sequencer returns them to the ledger
 	backlogErr error        // why the last lines could not be stored
@@ -64,11 +65,18 @@ func newCursor(s *Stream, index int, cfg CursorConfig) *Cursor {
 	if cfg.Backlog != nil {
 		// The lines of earlier runs return their room piece by piece, like those of this run.
 		earlier := fair.Owner{Connection: "earlier runs", Confirmed: true}
+		for _, part := range cfg.Backlog.Compressed() {
+			if part.Text > 0 {
+				c.stored = append(c.stored, &chunk{size: part.Text, compressed: true, grants: []fair.Grant{c.intake.ledger.Charge(earlier, part.Disk)}})
+				c.waiting += part.Text
+			}
+		}
 		for c.waiting < cfg.Backlog.Waiting() {
 			size := min(chunkSize, cfg.Backlog.Waiting()-c.waiting)
 			c.stored = append(c.stored, &chunk{size: size, grants: []fair.Grant{c.intake.ledger.Charge(earlier, size)}})
 			c.waiting += size
 		}
+		c.compress() // an older release may have left it full of plain lines
 	}
 	c.publishSizes()
 	return c
@@ -106,11 +114,46 @@ func (c *Cursor) Peek(buf []byte) []byte {
 		}
 		c.skip(damage)
 	}
+	return c.peekMemory(0, buf)
+}
+
+// peekMemory copies the lines that follow the first skip bytes in memory. The caller holds c.mu.
+func (c *Cursor) peekMemory(skip int64, buf []byte) []byte {
 	n := 0
 	for i := 0; i < len(c.memory) && n < len(buf); i++ {
-		n += copy(buf[n:], c.memory[i].unsent())
+		skipped := min(skip, c.memory[i].size)
+		skip -= skipped
+		n += copy(buf[n:], c.memory[i].unsent()[skipped:])
 	}
 	return buf[:bytes.LastIndexByte(buf[:n], '\n')+1]
+}
+
+// PeekFrom is Peek for a second reader, which removes nothing. position is 0, or what the last call has returned. Any
+// goroutine may call it.
+func (c *Cursor) PeekFrom(position int64, buf []byte) (lines []byte, next int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return nil, position
+	}
+	skip := max(position-c.consumed, 0)
+	stored := c.waiting - c.memoryBytes.Load()
+	for skip < stored {
+		lines, damage := c.cfg.Backlog.PeekAfter(skip, buf)
+		if damage == nil {
+			return lines, c.consumed + skip + int64(len(lines))
+		}
+		skip += damage.Bytes
+	}
+	lines = c.peekMemory(skip-stored, buf)
+	return lines, c.consumed + skip + int64(len(lines))
+}
+
+// Stalled reports whether lines wait for a sink that fails, or has taken none for so long. Any goroutine may call it.
+func (c *Cursor) Stalled(patience time.Duration) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.waiting > 0 && (c.health.err != nil || time.Since(c.health.progress) > patience)
 }
 
 // Advance says that the sink has the first n bytes of what Peek has returned. They must be whole lines.
@@ -138,6 +181,7 @@ func (c *Cursor) Advance(n int) {
 // consume removes the oldest n bytes. They may have moved to the backlog since the sink read them. The caller holds c.mu.
 func (c *Cursor) consume(n int64) {
 	c.waiting -= n
+	c.consumed += n
 	for n > 0 && len(c.stored) > 0 {
 		first := c.stored[0]
 		size := min(n, first.size)
@@ -226,12 +270,12 @@ func (c *Cursor) publishSizes() {
 }
 
 // Close closes the backlog. Its error says what was not written, and what becomes of it. Stream.Secure must come first.
-// A write that still hangs has no effect on the cursor afterwards.
-func (c *Cursor) Close() error {
+// A write that still hangs has no effect on the cursor afterwards. copied says that standard output has the waiting lines.
+func (c *Cursor) Close(copied bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
-	err := c.unwritten()
+	err := c.unwritten(copied)
 	if c.cfg.Backlog != nil {
 		err = errors.Join(err, c.cfg.Backlog.Close())
 	}
@@ -239,9 +283,12 @@ func (c *Cursor) Close() error {
 }
 
 // unwritten describes the lines that still wait. The caller holds c.mu.
-func (c *Cursor) unwritten() error {
+func (c *Cursor) unwritten(copied bool) error {
 	var errs []error
-	if stored := c.waiting - c.memoryBytes.Load(); stored > 0 && c.cfg.Backlog.Durable() && c.cfg.Ephemeral {
+	stored := c.waiting - c.memoryBytes.Load()
+	if copied && c.waiting > 0 {
+		errs = append(errs, fmt.Errorf("%d bytes of lines were not sent, and were copied to standard output", c.waiting))
+	} else if stored > 0 && c.cfg.Backlog.Durable() && c.cfg.Ephemeral {
 		errs = append(errs, fmt.Errorf("%d bytes of lines were not sent, and are lost with the pod, unless only this container restarts", stored))
 	} else if stored > 0 && c.cfg.Backlog.Durable() {
 		errs = append(errs, fmt.Errorf("%d bytes of lines were not sent, and wait in %s for the next start", stored, c.cfg.Backlog.Path()))

@@ -131,7 +131,7 @@ func (c *Cursor) TakeGap(ending bool) *journal.Entry {
 	if !l.pending {
 		return nil
 	}
-	hasRoom := c.intake.roomy() || time.Since(l.since) >= gapWithin && c.waiting < c.room()
+	hasRoom := c.intake.roomy() || time.Since(l.since) >= gapWithin && c.intake.ledger.Used() < c.room()
 	if !ending && (!l.progressed || !hasRoom || time.Since(l.reported) < gapEvery) {
 		return nil
 	}

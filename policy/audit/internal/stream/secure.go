@@ -2,6 +2,7 @@ package stream
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
@@ -116,6 +117,7 @@ func (c *Cursor) secure() {
 		c.memory[0] = nil
 		c.memory = c.memory[1:]
 		c.store(first)
+		c.compress()
 	}
 	for i := len(c.memory) - 1; i >= 0 && !c.memory[i].counted; i-- {
 		c.memory[i].recount(c.stream.cfg.ID)
@@ -134,11 +136,43 @@ func (c *Cursor) store(next *chunk) {
 		c.waitingEvents.Add(-next.events)
 		next.events = 0
 	}
-	if n := len(c.stored); n > 1 && c.stored[n-1].size+next.size <= chunkSize {
+	if n := len(c.stored); n > 1 && !c.stored[n-1].compressed && c.stored[n-1].size+next.size <= chunkSize {
 		c.stored[n-1].absorb(next)
 		return
 	}
 	c.stored = append(c.stored, next)
+}
+
+// compress lets the backlog compress a segment, and frees the room that this saves. The segment's chunks become one, so that
+// memory does not grow with the text. Only the sequencer calls it, with c.mu.
+func (c *Cursor) compress() {
+	done, err := c.cfg.Backlog.Compress()
+	if err != nil {
+		c.stream.cfg.Report(err)
+	}
+	if !done {
+		return
+	}
+	var latest journal.Extent
+	var text int64
+	for _, latest = range c.cfg.Backlog.Compressed() {
+		text += latest.Text
+	}
+	// A chunk that reaches into the next segment is left for that one.
+	joined := &chunk{compressed: true}
+	first, end := 0, 0
+	for ; end < len(c.stored) && c.stored[end].size <= text; end++ {
+		text -= c.stored[end].size
+		if c.stored[end].compressed {
+			first++
+		} else {
+			joined.absorb(c.stored[end])
+		}
+	}
+	if first < end {
+		joined.grants = c.intake.ledger.Shrink(joined.grants, float64(latest.Disk)/float64(latest.Text))
+		c.stored = slices.Replace(c.stored, first, end, joined)
+	}
 }
 
 func (c *Cursor) secureAll() {
@@ -161,7 +195,7 @@ func (c *Cursor) room() int64 {
 	case c.cfg.Backlog == nil:
 		return c.cfg.MemoryBytes
 	case c.backlogErr != nil && !errors.Is(c.backlogErr, journal.ErrFull):
-		return c.cfg.Backlog.Waiting() + max(c.cfg.MemoryBytes, fallbackBytes)
+		return c.cfg.Backlog.WaitingOnDisk() + max(c.cfg.MemoryBytes, fallbackBytes)
 	}
 	limit := c.cfg.Backlog.Limit()
 	return limit - limit/32 + c.cfg.MemoryBytes // the rest is for starts and stops
@@ -183,6 +217,7 @@ func (c *Cursor) check() error {
 		return nil
 	}
 	err := c.cfg.Backlog.Check()
+	c.compress() // a full backlog gets no lines that would start it
 	if len(c.memory) > 0 && c.memory[0].counted {
 		c.secure()
 		c.saveNote()

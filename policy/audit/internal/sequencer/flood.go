@@ -1,0 +1,184 @@
+package sequencer
+
+import (
+	"sync"
+	"time"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+
+	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
+)
+
+const (
+	// kindSuppressed is the line that counts the rest of a flood. It is no gap, because no record's story lacks anything.
+	kindSuppressed = "suppressed"
+	// suppressedEvery is the shortest time between two such lines.
+	suppressedEvery = 10 * time.Second
+	maxConfirmed    = 1 << 14
+)
+
+// flood limits the lines that a client without rights can cause: those of requests without any effect.
+type flood struct {
+	mu sync.Mutex
+	// confirmed has the connections that have received or settled records. Their refused requests tell of expired locks.
+	confirmed *simplelru.LRU[string, struct{}]
+	// The broker has served a member with a login, or one without.
+	servedLogin, servedAnonymous bool
+	events                       tally.Tally // since the last line
+	client                       string      // the address of the latest
+
+	// Only the sequencer uses the rest. Clients without a login cannot use up the rate of those with one.
+	loggedIn, anonymous *fair.Rate
+	note                *journal.Entry // keeps events across a crash
+	noted               uint64
+	reported            time.Time
+}
+
+func newFlood() *flood {
+	confirmed, _ := simplelru.NewLRU[string, struct{}](maxConfirmed, nil) // the size is valid
+	return &flood{confirmed: confirmed, loggedIn: fair.NewRate(), anonymous: fair.NewRate()}
+}
+
+func hasLogin(r *record.Record) bool { return r.Actor.Principal.VerifiedBy == "broker" }
+
+// confirm notes the connection of a record, if that proves its rights. Naming another member's delivery proves nothing.
+func (f *flood) confirm(r *record.Record, joined *join.Result) {
+	identity := r.Actor.Identity
+	if identity == nil || identity.Confirmed || identity.Conn == nil {
+		return
+	}
+	if r.Kind != record.KindLease && !anyAccepted(joined) {
+		return
+	}
+	identity.Confirmed = true
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.confirmed.Add(identity.Conn.ID, struct{}{})
+	f.servedLogin = f.servedLogin || hasLogin(r)
+	f.servedAnonymous = f.servedAnonymous || !hasLogin(r)
+}
+
+func anyAccepted(joined *join.Result) bool {
+	if joined == nil {
+		return false
+	}
+	for i := range joined.Partitions {
+		if acks := joined.Partitions[i].Acks; len(acks) > 0 && acks[0].Verdict.State == join.Accepted {
+			return true
+		}
+	}
+	return false
+}
+
+// effect is join.EffectOf, with what is known about the connection and the brokers.
+func (f *flood) effect(r *record.Record, joined *join.Result) join.Effect {
+	effect := join.EffectOf(r, joined)
+	if effect == join.Possible || r.Actor.Conn == nil {
+		return join.Possible
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch {
+	case f.confirmed.Contains(r.Actor.Conn.ID):
+		return join.Possible
+	case effect == join.IfServed && (hasLogin(r) || f.servedAnonymous):
+		return join.Possible
+	case effect == join.IfServed && f.servedLogin:
+		return join.Impossible
+	}
+	return effect
+}
+
+// exceedsRate reports whether a record gets no lines, and counts its events if so.
+func (s *Sequencer) exceedsRate(r *record.Record, joined *join.Result) bool {
+	if r.Origin != "" {
+		return false
+	}
+	s.flood.confirm(r, joined)
+	effect := s.flood.effect(r, joined)
+	if effect == join.Possible {
+		return false
+	}
+	rate := s.flood.anonymous
+	if hasLogin(r) {
+		rate = s.flood.loggedIn
+	}
+	trial := s.spare.Get().(*converter) // the stream's own formatter would use up ids
+	defer s.spare.Put(trial)
+	lines := trial.formatter.Format(r, joined, 1)
+	if len(lines.Text) == 0 || rate.Take(r.Actor.Conn.ID, len(lines.Text), s.cfg.Line.Now()) || !s.isHarmless(effect) {
+		return false
+	}
+	s.countSuppressed(r, &lines.Tally)
+	return true
+}
+
+func (s *Sequencer) isHarmless(effect join.Effect) bool {
+	return effect == join.Impossible || effect == join.IfServed && s.cfg.RequiresLogin != nil && s.cfg.RequiresLogin()
+}
+
+// Suppress counts a record that finds the queue full, if it had no effect, and reports whether it did. A gap would cast
+// doubt on the groups that a flood names. Any goroutine may call it.
+func (s *Sequencer) Suppress(data []byte) bool {
+	c := s.spare.Get().(*converter)
+	defer s.spare.Put(c)
+	r, joined, err := c.read(data)
+	if err != nil || !s.isHarmless(s.flood.effect(r, joined)) {
+		return false
+	}
+	s.cfg.Meter.Count(r, joined)
+	s.countSuppressed(r, &c.formatter.Format(r, joined, 1).Tally)
+	return true
+}
+
+func (s *Sequencer) countSuppressed(r *record.Record, events *tally.Tally) {
+	s.cfg.Suppressed.Add(float64(events.Events()))
+	s.flood.mu.Lock()
+	defer s.flood.mu.Unlock()
+	s.flood.events.Merge(events)
+	s.flood.client = r.Actor.Conn.Client
+}
+
+// noteSuppressed keeps the count in the journal, and writes its line when that is due.
+func (s *Sequencer) noteSuppressed(ending bool) {
+	f := s.flood
+	f.mu.Lock()
+	events, client := f.events, f.client
+	due := events.Events() > 0 && (ending || time.Since(f.reported) >= suppressedEvery)
+	if due {
+		f.events = tally.Tally{}
+	}
+	f.mu.Unlock()
+
+	if events.Events() > f.noted {
+		encoded := record.AppendControl(nil, kindSuppressed, s.cfg.Line.Now(), suppressedMembers(&events, client))
+		f.note = s.journal.HoldDropped(encoded, f.note)
+		f.noted = events.Events()
+	}
+	if due {
+		s.sequence(f.note, nil)
+		f.note = nil
+		f.noted = 0
+		f.reported = time.Now()
+	}
+}
+
+func suppressedMembers(events *tally.Tally, client string) []byte {
+	byType := map[string]uint64{}
+	for typ, n := range events.Counts {
+		if n > 0 {
+			byType[tally.Type(typ).String()] = n
+		}
+	}
+	var members line.Members
+	members.Add("lost", byType)
+	members.Add("from", events.From.UTC())
+	members.Add("to", events.To.UTC())
+	members.Add("detail", "the latest came from "+client)
+	return members.Bytes()
+}
