@@ -127,7 +127,7 @@ logins: ## log in with Kerberos, and with Amazon MSK's IAM until the first token
 docs: ## update the generated pages in docs, config.example.yaml, the schema and alerts of the charts, and the version everywhere
 	go test ./cmd/ackproxy -run 'Test(Commands|Configuration|Example|Metrics|Chaos|Scenarios|Audit)Page|TestChartFiles|TestOneVersion' -update
 
-bench: ## compare ackproxy with other proxies (10 minutes); BENCH has other arguments for go run ./bench
+bench: ## compare ackproxy with other proxies (15 minutes); BENCH has other arguments for go run ./bench
 	-go run ./bench install
 	go run ./bench $(or $(BENCH),headline)
 

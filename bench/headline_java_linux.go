@@ -87,9 +87,8 @@ func (h *headline) javaMember(ctx context.Context, extend time.Duration) error {
 // openBacklog creates topics and groups, and starts the contenders.
 func (h *headline) openBacklog(ctx context.Context, b *javaBacklog, contenders []*peer.Peer) error {
 	_, sourceErr := h.cluster.CreateTopic(ctx, frames.Topic, frames.Partitions)
-	_, lettersErr := h.cluster.CreateTopic(ctx, lettersTopic, 3)
 	_, policyErr := h.writePolicy(h.cluster.Bootstrap())
-	err := errors.Join(sourceErr, lettersErr, policyErr)
+	err := errors.Join(sourceErr, policyErr)
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ const (
 
 // realBroker replaces the stand-in by Kafka, and measures with real clients.
 func (h *headline) realBroker(ctx context.Context, extend time.Duration) error {
-	if h.skips("kafka") && h.skips("sidecar") || ctx.Err() != nil {
+	if h.skips("queue") && h.skips("kafka") && h.skips("sidecar") || ctx.Err() != nil {
 		return nil
 	}
 	h.stop()
@@ -35,7 +35,10 @@ func (h *headline) realBroker(ctx context.Context, extend time.Duration) error {
 	if err := h.boot(ctx); err != nil {
 		return err
 	}
-	err = h.javaMember(ctx, extend)
+	if _, err := h.cluster.CreateTopic(ctx, lettersTopic, 3); err != nil {
+		return errors.Join(err, h.cluster.Close())
+	}
+	err = errors.Join(h.steadyQueue(ctx), h.javaMember(ctx, extend))
 	h.stop()
 	h.running = nil
 	return errors.Join(err, h.sidecar(ctx, sink), h.cluster.Close())

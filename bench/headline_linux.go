@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,15 +18,15 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 )
 
-const headlineUsage = `Measure the default configuration in one run of about 10 minutes: with a Java member's requests and the policy dlq,
+const headlineUsage = `Measure the default configuration in one run of about 15 minutes: with a queue that keeps up, with a Java member's requests and the policy dlq,
 with a real broker, beside HAProxy and Kroxylicious, with large answers, beside a flood, and as a sidecar. Run "go run ./bench install" first.
 
   go run ./bench headline
   go run ./bench headline -variant old=/tmp/ackproxy-old -json headline.json
-  go run ./bench headline -parts members`
+  go run ./bench headline -parts queue -rates 200`
 
 const (
-	usualParts = "dlq,kafka,saturated,large,flood,sidecar"
+	usualParts = "queue,dlq,kafka,saturated,large,flood,sidecar"
 	allParts   = usualParts + ",members"
 )
 
@@ -33,6 +34,7 @@ const (
 type headline struct {
 	bench
 	parts []string
+	rates []int // of the part queue, in records a second
 }
 
 func (h *headline) parse(args []string) error {
@@ -44,12 +46,20 @@ func (h *headline) parse(args []string) error {
 	f.DurationVar(&h.peerWarm, "warm", 30*time.Second, "load before Kroxylicious and the sidecar are measured; Kafka gets twice as much")
 	f.IntVar(&h.conns, "members", 10_000, "members to compare with 1,000; fewer where the descriptor limit demands it")
 	parts := f.String("parts", usualParts, "what is measured, comma-separated: "+allParts)
+	rates := f.String("rates", "20,200,2000", "records a second in the part queue, comma-separated")
 	h.reportFlags(f)
 	if err := parse(f, args, 0); err != nil {
 		return err
 	}
 	if h.rounds < 1 || h.window <= 0 || h.conns < 1 {
 		return misuse{errors.New("-rounds, -window and -members must be above 0")}
+	}
+	for text := range strings.SplitSeq(*rates, ",") {
+		rate, err := strconv.Atoi(text)
+		if err != nil || rate < 1 {
+			return misuse{fmt.Errorf("-rates: %q is no number above 0", text)}
+		}
+		h.rates = append(h.rates, rate)
 	}
 	h.parts = strings.Split(*parts, ",")
 	for _, part := range h.parts {
@@ -61,7 +71,7 @@ func (h *headline) parse(args []string) error {
 	if !h.skips("saturated") {
 		h.peersOptions.peers += ",kroxylicious"
 	}
-	if !h.skips("flood") {
+	if !h.skips("flood") || !h.skips("queue") {
 		h.peersOptions.peers += "," + peer.DirectName
 	}
 	if !h.skips("dlq") || !h.skips("kafka") {

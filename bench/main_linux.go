@@ -1,7 +1,7 @@
 // Command bench compares ackproxy with other proxies, on one machine and in one run. README.md has the method, and
 // docs/performance.md the results.
 //
-//	go run ./bench headline   the default configuration, about 10 minutes
+//	go run ./bench headline   the default configuration, about 15 minutes
 //	go run ./bench            chosen contenders and loads
 //	go run ./bench install    fetch Kroxylicious and Kafka from Maven Central
 //	go run ./bench dlq        memory while the dead-letter cluster is down

@@ -63,7 +63,7 @@ func (b *bench) checkRecordsKept(ctx context.Context, r *peer.Running) error {
 
 // deadLetters returns how many dead letters a proxy has written from records that it had kept.
 func deadLetters(ctx context.Context, r *peer.Running) (float64, error) {
-	if r.Setup != peer.DLQ {
+	if !r.Setup.HasPolicy() {
 		return 0, nil
 	}
 	m, err := gateway.Sums(ctx, r.Admin)
@@ -73,7 +73,7 @@ func deadLetters(ctx context.Context, r *peer.Running) (float64, error) {
 // checkLetters returns an error if a proxy has the policy, and has written fewer dead letters since its start.
 func checkLetters(ctx context.Context, r *peer.Running, wanted float64) error {
 	written, err := deadLetters(ctx, r)
-	if err == nil && r.Setup == peer.DLQ && written < wanted {
+	if err == nil && r.Setup.HasPolicy() && written < wanted {
 		err = fmt.Errorf("%.0f Rejects have no dead letter from a record that the proxy has kept", wanted-written)
 	}
 	return err

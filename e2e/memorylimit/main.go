@@ -3,6 +3,8 @@
 // a delivery was used up unseen, or a dead letter is missing or not whole. It needs Linux and root.
 //
 //	go run ./e2e/memorylimit -limits 64,128
+//
+// With -outage, the audit topic is away instead, while so many records are delivered one by one.
 package main
 
 import (
@@ -28,6 +30,7 @@ var (
 	brokers = flag.Int("brokers", 1, "number of brokers")
 	stock   = flag.Bool("stock", false, "run dlq as a stock plugin")
 	only    = flag.String("run", "", "regular expression that selects scenarios")
+	outage  = flag.Int("outage", 0, "instead, deliver so many records in 64 MiB while the audit topic is away")
 	parent  = flag.String("parent", defaultParent(), "cgroup in which to create the cgroups")
 )
 
@@ -64,6 +67,9 @@ func runAll(ctx context.Context, dir string) error {
 		return err
 	}
 	defer cluster.Close()
+	if *outage > 0 {
+		return runOutage(ctx, cluster, program, dir)
+	}
 	backlog, err := produceBacklog(ctx, cluster)
 	if err != nil {
 		return err

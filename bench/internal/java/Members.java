@@ -1,11 +1,20 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.nio.ByteBuffer;
 import java.time.Duration;
+import java.time.Instant;
+import java.time.temporal.ChronoUnit;
+import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Properties;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
 import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
@@ -14,21 +23,35 @@ import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
 /**
- * Runs a member for each of several share groups, one at a time. They share a process, so that Java has compiled the same code for all.
- * A line of the input has bootstrap address, group, topic and a number of records. The line of output that follows has the records,
- * Rejects and polls that the member has needed to acknowledge at least that many.
+ * Runs a member for each of several share groups. They share a process, so that Java has compiled the same code for all.
+ * A line of the input has a number of records, and then bootstrap address, group and topic of each member that consumes them at the same time.
+ * Each member answers with a line: the records, Rejects and polls that it has needed to acknowledge at least that many, and the median
+ * of the microseconds since the time that begins a record's value.
  */
 public class Members {
     static final int REJECT_EVERY = 100;
+    static final int LATENCY_SAMPLES = 4000;
 
     public static void main(String[] args) throws Exception {
         Map<String, KafkaShareConsumer<byte[], byte[]>> members = new HashMap<>();
+        ExecutorService threads = Executors.newCachedThreadPool();
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             String[] words = line.split(" ");
-            KafkaShareConsumer<byte[], byte[]> member = members.computeIfAbsent(words[1], group -> join(words[0], group, words[2]));
-            System.out.println(consume(member, Long.parseLong(words[3])));
+            List<Future<String>> results = new ArrayList<>();
+            for (int i = 1; i < words.length; i += 3) {
+                String bootstrap = words[i];
+                String topic = words[i + 2];
+                KafkaShareConsumer<byte[], byte[]> member = members.computeIfAbsent(words[i + 1], group -> join(bootstrap, group, topic));
+                results.add(threads.submit(() -> consume(member, Integer.parseInt(words[0]))));
+            }
+            try {
+                for (Future<String> result : results) System.out.println(result.get());
+            } catch (ExecutionException error) {
+                fail(error);
+            }
         }
+        threads.shutdown();
     }
 
     static KafkaShareConsumer<byte[], byte[]> join(String bootstrap, String group, String topic) {
@@ -44,14 +67,17 @@ public class Members {
         return member;
     }
 
-    static String consume(KafkaShareConsumer<byte[], byte[]> member, long wanted) {
+    static String consume(KafkaShareConsumer<byte[], byte[]> member, int wanted) {
+        long[] latencies = new long[Math.min(wanted, LATENCY_SAMPLES)];
         long records = 0;
         long rejects = 0;
         long polls = 0;
         while (records < wanted) {
             ConsumerRecords<byte[], byte[]> polled = member.poll(Duration.ofSeconds(1));
             if (!polled.isEmpty()) polls++;
+            long now = ChronoUnit.MICROS.between(Instant.EPOCH, Instant.now());
             for (ConsumerRecord<byte[], byte[]> record : polled) {
+                if (records < latencies.length) latencies[(int) records] = now - ByteBuffer.wrap(record.value()).getLong();
                 records++;
                 boolean rejected = records % REJECT_EVERY == 0;
                 if (rejected) rejects++;
@@ -59,7 +85,8 @@ public class Members {
             }
         }
         for (Optional<KafkaException> error : member.commitSync().values()) error.ifPresent(Members::fail);
-        return records + " " + rejects + " " + polls;
+        Arrays.sort(latencies);
+        return records + " " + rejects + " " + polls + " " + latencies[latencies.length / 2];
     }
 
     /** A proxy that fails acknowledgements must get no result. */

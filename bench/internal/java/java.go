@@ -32,7 +32,11 @@ type Members struct {
 type Member struct{ Bootstrap, Group, Topic string }
 
 // Consumed is what a member has acknowledged in one call of Consume.
-type Consumed struct{ Records, Rejects, Polls int }
+type Consumed struct {
+	Records, Rejects, Polls int
+	// LatencyMicros is the median age of the records, if their values begin with microseconds since 1970, in 8 bytes.
+	LatencyMicros int64
+}
 
 // Start starts the process with the client of a release of Kafka. Its files are in dir.
 func Start(ctx context.Context, dir, version string) (*Members, error) {
@@ -62,17 +66,29 @@ func Start(ctx context.Context, dir, version string) (*Members, error) {
 // Consume returns when the broker has confirmed the acknowledgements of at least so many records. A member joins its group
 // with its first call. If ctx ends first, the process ends.
 func (m *Members) Consume(ctx context.Context, who Member, records int) (Consumed, error) {
+	all, err := m.ConsumeTogether(ctx, []Member{who}, records)
+	return all[0], err
+}
+
+// ConsumeTogether is Consume for several members at the same time.
+func (m *Members) ConsumeTogether(ctx context.Context, members []Member, records int) ([]Consumed, error) {
 	stop := context.AfterFunc(ctx, func() { _ = m.process.Process.Kill() })
 	defer stop()
-	var c Consumed
-	_, err := fmt.Fprintln(m.input, who.Bootstrap, who.Group, who.Topic, records)
-	if err == nil {
-		_, err = fmt.Fscanln(m.output, &c.Records, &c.Rejects, &c.Polls)
+	words := []any{records}
+	for _, who := range members {
+		words = append(words, who.Bootstrap, who.Group, who.Topic)
 	}
-	if err != nil {
-		return c, fmt.Errorf("the Java member of %s: %w\n%s", who.Group, errors.Join(err, ctx.Err()), kafka.Tail(m.log, 15))
+	_, err := fmt.Fprintln(m.input, words...)
+	all := make([]Consumed, len(members))
+	for i, who := range members {
+		if c := &all[i]; err == nil {
+			_, err = fmt.Fscanln(m.output, &c.Records, &c.Rejects, &c.Polls, &c.LatencyMicros)
+		}
+		if err != nil {
+			return all, fmt.Errorf("the Java member of %s: %w\n%s", who.Group, errors.Join(err, ctx.Err()), kafka.Tail(m.log, 15))
+		}
 	}
-	return c, nil
+	return all, nil
 }
 
 // Close ends the process.

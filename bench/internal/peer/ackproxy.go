@@ -33,10 +33,19 @@ const (
 	Audit         // metrics, and an audit log in a file
 	Topic         // metrics, and an audit log in a topic of the broker, which must be a real one
 	DLQ           // like Audit, with the policy dlq; the flags must name its configuration
+	Fleet         // like Topic, with the policy dlq
 )
 
+// HasPolicy reports whether the setup has the policy dlq.
+func (s Setup) HasPolicy() bool { return s == DLQ || s == Fleet }
+
+// AuditTopic returns the topic of the setups Topic and Fleet.
+func (p *Peer) AuditTopic() string { return p.Name + ".audit" }
+
 // Suffix returns the suffix for the contender's name.
-func (s Setup) Suffix() string { return [...]string{"", "-metrics", "-audit", "-kafka", "-dlq"}[s] }
+func (s Setup) Suffix() string {
+	return [...]string{"", "-metrics", "-audit", "-kafka", "-dlq", "-fleet"}[s]
+}
 
 // Ackproxy returns the proxy as a contender. command may be "/bin/ackproxy" or "env GOMAXPROCS=1 /bin/ackproxy", for
 // example.
@@ -46,7 +55,7 @@ func Ackproxy(name, command string, setup Setup, flags ...string) (*Peer, error)
 		return nil, errors.New("an empty command")
 	}
 	title := name + [...]string{", metrics and audit off", ", metrics on, audit off", ", metrics on, audit to a file", ", metrics on, audit to Kafka",
-		", metrics on, audit to a file, policy dlq"}[setup]
+		", metrics on, audit to a file, policy dlq", ", metrics on, audit to Kafka, policy dlq"}[setup]
 	p := &Peer{Name: name + setup.Suffix(), Title: title, Version: version(words), ShareVersion: frames.ShareVersion,
 		Build: name, Setup: setup, Audited: setup >= Audit}
 	p.command = func(at Place) (Command, error) {
@@ -57,8 +66,8 @@ func Ackproxy(name, command string, setup Setup, flags ...string) (*Peer, error)
 		switch setup {
 		case Audit, DLQ:
 			sink = "file:" + at.audit()
-		case Topic:
-			sink = "kafka:ackproxy.audit"
+		case Topic, Fleet:
+			sink = "kafka:" + p.AuditTopic()
 		}
 		args := append(append([]string{}, words...), "run", "--listen", fmt.Sprintf("127.0.0.1:%d", at.Listen), "--upstream",
 			fmt.Sprintf("127.0.0.1:%d", at.Upstream), "--broker-ports", fmt.Sprint(at.brokers()), "--audit", sink, "--admin", admin,
