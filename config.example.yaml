@@ -140,6 +140,9 @@ audit:
   delivery_limits: {}
   # one more sink, for an environment variable: as in --audit, or an entry of sinks on one line
   extra_sink: ""
+  # which lines standard output gets beside a kafka sink, unless sinks names stdout: unsent replaces the default
+  # sink, and prints only the lines that cannot be sent when ackproxy stops (all, unsent)
+  stdout: all
   # name of this proxy in the audit log; the default is the name of the host or pod
   instance: ""
   journal:

@@ -17,6 +17,7 @@ envFrom: [] # for every sidecar and the page, as in [{secretRef: {name: aws}}]. 
 # One audit log for all sidecars, in addition to their own sinks
 audit:
   topic: "" # such as ackproxy.audit
+  stdout: all # every line also goes to the pod's log, 2 KB for a record; unsent: only those that a stopping pod cannot send to the topic
   cluster: {} # bootstrap, tls and sasl; the default is the upstream of each sidecar, without a login
   secret: "" # mounted at /secrets/audit; sasl uses its key password. It must be in the namespace of each pod
   create: {} # partitions, replication_factor and retention, if the topic is missing

@@ -40,7 +40,10 @@ state.ephemeral: true
 {{- with .Values.audit }}
 {{- if .topic }}
 audit.extra_sink: {{ include "inject.sink" (merge (dict "at" "audit") .) | quote }}
-{{- else if or .secret .cluster }}
+{{- if eq (.stdout | default "all") "unsent" }}
+audit.stdout: unsent
+{{- end }}
+{{- else if or .secret .cluster (eq (.stdout | default "all") "unsent") }}
 {{- fail "audit.topic is missing: set it to ackproxy.audit" }}
 {{- end }}
 {{- end }}

@@ -114,3 +114,29 @@ func (l *Line) Confirmed() bool {
 	state := member(container(l.rest, `"verdict":`, '{'), "state")
 	return string(content(state)) == event.VerdictAccepted || bytes.Contains(l.rest, []byte(`"delivery_omitted":`))
 }
+
+// HasDelivery reports whether lease.ranges or ack.delivery has an element.
+func (l *Line) HasDelivery() bool {
+	key := `"ranges":`
+	switch string(l.Type) {
+	case event.TypeAck:
+		key = `"delivery":`
+	case event.TypeAcquire, event.TypeLeaseLapsed, event.TypePresumedArchived:
+	default:
+		return false
+	}
+	return bytes.HasPrefix(container(l.rest, key, '['), []byte("[{"))
+}
+
+// Parties returns where a line has its members from "proxy" to "target", with the comma before them. They are the same in
+// all lines of a member about a partition. ok is false if the line has another form. Only a parser can confirm the result.
+func Parties(text []byte) (start, end int, ok bool) {
+	const first = `,"proxy":`
+	proxy := container(text, first, '{')
+	target := container(proxy, `,"target":`, '{')
+	length := bytes.IndexByte(target, '}') + 1
+	return len(text) - len(proxy) - len(first), len(text) - len(target) + length, length > 0
+}
+
+// HasDeadLetters reports whether a line has the member dead_letters.
+func (l *Line) HasDeadLetters() bool { return container(l.rest, `"dead_letters":`, '[') != nil }

@@ -140,6 +140,16 @@ func (l *Line) Time() (at time.Time, ok bool) {
 	return at, err == nil
 }
 
+// Written returns a time that neither this line's event is after, nor that of an earlier line of its stream.
+func (l *Line) Written() (at time.Time, ok bool) {
+	at, ok = l.Time()
+	numbered, valid := IDTime(l.ID)
+	if valid && numbered.After(at) {
+		at = numbered
+	}
+	return at, ok && l.Numbered
+}
+
 // timeText returns the first member of "time", if it is the time of the event or of its request.
 func (l *Line) timeText() []byte {
 	endOfStream := bytes.IndexByte(l.rest, '}')

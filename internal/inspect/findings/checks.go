@@ -54,6 +54,9 @@ func (v *view) check(t *topic, row *Topic, w *work, keepsUp answer, found []Find
 	row.Checks = map[Question]Answer{}
 	row.Reasons = map[Question]string{}
 	for q, a := range answers {
+		if a.Answer == OK && v.Unread[q] != "" {
+			a = notChecked("%s", v.Unread[q])
+		}
 		if kinds[q] != nil {
 			a = answer{Found, "See " + list(kinds[q]) + "."}
 		}

@@ -61,6 +61,8 @@ type Outside struct {
 	Brokers *sharelag.Survey
 	// NotAsked is a sentence about what it would take, for a group that Brokers does not have.
 	NotAsked string
+	// Unread has a sentence for each question whose answer cannot be OK, because the caller has not read all lines.
+	Unread map[Question]string
 }
 
 // Analyzer computes findings from the lines of an audit log. Only one goroutine may use it at a time.
@@ -118,18 +120,13 @@ func (a *Analyzer) Add(e *story.Event) {
 		a.control(e, nil) // a reader's own note about lines that it has missed
 		return
 	}
-	s := a.streamOf(e.Stream.ID)
-	if s == nil || !a.isNew(s, e.Stream.Seq, at) {
+	s := a.noteLine(e.Stream.ID, e.Stream.Seq, at)
+	if s == nil {
 		return
 	}
 	if at > a.until {
 		a.addLater(e)
 		return
-	}
-	if at >= a.since {
-		a.lines++
-		a.begin = min(cmp.Or(a.begin, at), at)
-		a.end = max(a.end, at)
 	}
 	s.follows = s.follows || len(e.Lease.Ranges) > 0 || len(e.Ack.Delivery) > 0
 	switch {
@@ -151,11 +148,49 @@ func (a *Analyzer) Add(e *story.Event) {
 	a.enforceLimits()
 }
 
+// noteLine counts a line, and returns its stream. It returns nil if the line must have no further effect.
+func (a *Analyzer) noteLine(id string, seq uint64, at int64) *stream {
+	s := a.streamOf(id)
+	if s == nil || !a.isNew(s, seq, at) {
+		return nil
+	}
+	switch {
+	case at > a.until && a.end > 0:
+		a.end = a.until
+	case a.since <= at && at <= a.until:
+		a.lines++
+		a.begin = min(cmp.Or(a.begin, at), at)
+		a.end = max(a.end, at)
+	}
+	return s
+}
+
+// Skipped is a line that was not parsed: it is about another group or topic, or from long before the period.
+type Skipped struct {
+	Stream      string
+	Seq         uint64
+	At          time.Time
+	HasDelivery bool
+	// Old says that this line and all earlier ones of its stream do not matter. Those are not missed if they never come.
+	Old bool
+}
+
+// Skip is Add for such a line. Its number and time still show where the log has gaps.
+func (a *Analyzer) Skip(line *Skipped) {
+	at := line.At.UnixMicro()
+	s := a.noteLine(line.Stream, line.Seq, at)
+	if s == nil {
+		return
+	}
+	if line.Old {
+		s.oldUpTo = max(s.oldUpTo, int64(line.Seq))
+	}
+	s.follows = s.follows || line.HasDelivery && at <= a.until
+	a.enforceLimits()
+}
+
 // addLater takes from a line after Options.Until what is true of earlier records: they have got a dead letter.
 func (a *Analyzer) addLater(e *story.Event) {
-	if a.end > 0 {
-		a.end = a.until
-	}
 	if a.partitions[keyOf(&e.Target)] != nil || e.Type == event.TypeDeadLetter && a.selects(&e.Target) {
 		a.addLetters(e)
 		a.enforceLimits()

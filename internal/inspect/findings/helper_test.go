@@ -17,9 +17,10 @@ func read(t testing.TB, a *Analyzer, lines []string) *Analyzer {
 	t.Helper()
 	var parser story.Parser
 	var buffer []byte
+	e := new(story.Event)
 	for _, line := range lines {
 		buffer = append(buffer[:0], line...)
-		e, err := parser.Parse(buffer)
+		err := parser.Parse(buffer, e)
 		if err != nil {
 			t.Fatalf("%v: %s", err, line)
 		}
@@ -111,8 +112,9 @@ func (w *traffic) work(m Consumer, from, to, every float64, size int, releases f
 // addAll adds those lines of a text that can be parsed.
 func addAll(a *Analyzer, log []byte) {
 	var parser story.Parser
-	for line := range bytes.Lines(log) {
-		if e, err := parser.Parse(line); err == nil {
+	e := new(story.Event)
+	for line := range bytes.Lines(bytes.Clone(log)) {
+		if parser.Parse(line, e) == nil {
 			a.Add(e)
 		}
 	}

@@ -30,6 +30,7 @@ type stream struct {
 	jumps   map[int64]coverage.Gap
 	lastSeq int64
 	lastAt  int64
+	oldUpTo int64 // see Skipped.Old
 	// readSince is the time since which its lines were read in their order, none missing.
 	readSince int64
 	// lostEnds has what sinks had lost when the process ended, by the number of the last line of that.
@@ -275,7 +276,7 @@ func (v *view) holes() (gaps []coverage.Gap) {
 		previous := int64(0)
 		for r := range s.read.All() {
 			jump := s.jumps[r.First]
-			if previous > 0 {
+			if previous > 0 && r.First > s.oldUpTo {
 				gaps = append(gaps, coverage.MissingLines(s.id, uint64(r.First-previous-1), jump.From, jump.To))
 			}
 			previous = r.Last

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
+	"time"
 )
 
 // fileList is the Source for files that are read one after the other.
@@ -12,6 +14,9 @@ type fileList struct {
 	names []string
 	stdin io.Reader
 	warn  Warn
+
+	since       time.Time // see FilesSince
+	oldestFirst bool      // the files are of one log, and are read in the order of its rotations
 
 	snapshot *Snapshot // nil before the first call of Next
 	unread   []*File
@@ -33,7 +38,10 @@ func (f *fileList) Next() (b Batch, err error) {
 		if err != nil {
 			return b, err
 		}
-		f.unread = f.snapshot.Files
+		f.unread = withoutRotatedBefore(f.snapshot.Files, f.since)
+		if f.oldestFirst {
+			slices.SortStableFunc(f.unread, func(a, b *File) int { return newestFirst(parseFileName(b.Name), parseFileName(a.Name)) })
+		}
 	}
 	switch {
 	case f.lines != nil:
@@ -69,6 +77,10 @@ func (f *fileList) openNext() error {
 		return err
 	}
 	f.file = file
+	if start := next.startOfPeriod(f.since); start > 0 {
+		f.file = io.NopCloser(io.NewSectionReader(next.held, start, next.Size()-start))
+		f.title += fmt.Sprintf(" after byte %d", start) // messages count lines from there
+	}
 	plain, err := unpacked(f.file)
 	if err == nil {
 		f.lines = newReader(plain, func(text string) { f.warn(f.title + ": " + text) })

@@ -229,6 +229,7 @@ func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 		Sinks:          sinks,
 		Registerer:     a.Metrics,
 		OnError:        a.sinkFailed,
+		RequiresLogin:  (&loginProbe{upstream: a.config.Upstream.Client()}).requiresLogin,
 	}
 }
 
@@ -281,6 +282,9 @@ func (a *App) ReopenFiles(why os.Signal) {
 // A signal during the drain stops everything at once; then atOnce is true.
 func (a *App) Drain(signals <-chan os.Signal) (atOnce bool) {
 	a.draining.Store(true)
+	if a.config.Audit.PrintsUnsent() { // from now on, because the kill may come during any step
+		a.logs[0].to.CopyUnsent(os.Stdout)
+	}
 	a.stopTimes = newStopTimes(time.Now(), a.config.Drain.GracePeriod)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

@@ -64,6 +64,7 @@ func (a *App) Announce() {
 	for _, p := range a.config.Policies {
 		a.log.Info().Str("policy", p.Name).Str("program", cmp.Or(p.Plugin.Path, p.Implementation())).Msg("policy in use")
 	}
+	a.announceHistory()
 	c := coverage(a.config)
 	a.log.Info().Str("audited", c.audited).Str("armed", c.armed).Str("hidden", c.hidden).Str("passed", c.passed).
 		Str("version", buildinfo.ReadVersion().Version).Msg("what is audited, armed, hidden and passed")

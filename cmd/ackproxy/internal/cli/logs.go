@@ -71,6 +71,9 @@ type LogInput struct {
 	Admin  string
 	Follow bool // wait for new lines; there is at most one file then
 	Whole  bool // with Follow, begin at the start of the file
+
+	Since   time.Time       // files need not be read before it
+	Running *source.Running // set by AskProxy
 }
 
 // Stdin reports whether the log comes from standard input alone.
@@ -84,6 +87,8 @@ func (in LogInput) Open(cmd *cobra.Command) (source.Source, error) {
 	switch {
 	case in.Admin != "" && len(in.Files) > 0:
 		return nil, Misused("--admin and files cannot be used together")
+	case in.Running != nil:
+		return in.Running.Open(in.Since, warn), nil
 	case in.Stdin(cmd):
 		return source.Files([]string{"-"}, noticed(cmd), warn), nil
 	case len(in.Files) > 0 && in.Follow && in.Whole:
@@ -93,7 +98,7 @@ func (in LogInput) Open(cmd *cobra.Command) (source.Source, error) {
 		src, err := source.FollowFile(ContextOf(cmd), in.Files[0], warn)
 		return src, ReadFailed(err)
 	case len(in.Files) > 0:
-		return source.Files(in.Files, noticed(cmd), warn), nil
+		return source.FilesSince(in.Files, noticed(cmd), in.Since, warn), nil
 	}
 	base, err := settings.AdminURL(cmp.Or(in.Admin, DefaultAdmin))
 	if err != nil {

@@ -48,6 +48,7 @@ func AddSettingFlags(cmd *cobra.Command) {
 		cmd.Flags().Var(&textValue{kind: f.value}, f.name, f.usage+" (default "+defaults[f.path]+")")
 	}
 	cmd.Flags().StringArray("audit", nil, "write the audit log to `SINK`: stdout, file:PATH, kafka:TOPIC or none; may be repeated (default stdout)")
+	cmd.Flags().String("audit-keep", "", "compress old audit files, and delete the oldest to stay below `SIZE`, such as 1GiB (default: keep all)")
 }
 
 // AddConfigFlag adds -c.
@@ -68,6 +69,9 @@ func Sources(cmd *cobra.Command, file string, builtins map[string]config.Builtin
 	}
 	if cmd.Flags().Lookup("audit") != nil && cmd.Flags().Changed("audit") {
 		s.Audit, _ = cmd.Flags().GetStringArray("audit")
+	}
+	if flag := cmd.Flags().Lookup("audit-keep"); flag != nil && flag.Changed {
+		s.AuditKeep = new(flag.Value.String())
 	}
 	return s, nil
 }

@@ -1,6 +1,8 @@
 package config
 
 import (
+	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -51,5 +53,48 @@ func (l *loader) checkAuditStorage(sinks []audit.Sink, paths []string) {
 			_, err := s.Resolve(c.Upstream.Client()).Cluster.Options("")
 			report(paths[i]+".cluster", err)
 		}
+	}
+}
+
+// stdoutUnsent is a value of Audit.Stdout.
+const stdoutUnsent = "unsent"
+
+func (a *Audit) hasSink(typ string) bool {
+	return slices.ContainsFunc(a.Sinks, func(s audit.Sink) bool { return s.Type == typ })
+}
+
+// PrintsUnsent reports whether standard output gets the lines that cannot be sent at a stop, and no others.
+func (a *Audit) PrintsUnsent() bool { return a.Stdout == stdoutUnsent && !a.hasSink(audit.Stdout) }
+
+// dropDefaultSink applies audit.stdout. Without a topic, the default sink stays, or there would be no log.
+func (l *loader) dropDefaultSink() {
+	a := &l.config.Audit
+	_, chosen := l.origins["audit.sinks"]
+	if a.Stdout == stdoutUnsent && !chosen && a.hasSink(audit.Kafka) {
+		a.Sinks = slices.DeleteFunc(a.Sinks, func(s audit.Sink) bool { return s.Type == audit.Stdout })
+	}
+}
+
+// limitAuditFiles applies --audit-keep: it sets rotate.max_total of each file sink.
+func (l *loader) limitAuditFiles(size string) {
+	flag := origin{file: FromFlags, key: "--audit-keep"}
+	total, err := settings.ParseInt(reflect.TypeFor[int64](), size)
+	if err != nil || total < 1<<20 {
+		l.add(flag, "", fmt.Sprintf("%q is no size of 1MiB or more", size), "write a size such as 500MiB or 1GiB")
+		return
+	}
+	a := &l.config.Audit
+	if !a.hasSink(audit.File) {
+		l.add(flag, "", "the audit log goes to no file", "add --audit file:audit.jsonl")
+	}
+	for i := range a.Sinks {
+		s := &a.Sinks[i]
+		if s.Type != audit.File {
+			continue
+		}
+		if s.Rotate == nil {
+			s.Rotate, _ = settings.Read[audit.Rotate](nil) // the defaults are valid
+		}
+		s.Rotate.MaxTotal = total
 	}
 }

@@ -21,3 +21,33 @@ func TestExtraSink(t *testing.T) {
 		}
 	}
 }
+
+func TestStdoutUnsent(t *testing.T) {
+	for _, c := range []struct {
+		extra string
+		flags []string
+		want  string
+	}{
+		{"kafka:log", nil, "[kafka:log] true"},
+		{"kafka:log", []string{"file:a"}, "[file:a kafka:log] true"},
+		{"kafka:log", []string{"stdout"}, "[stdout kafka:log] false"},
+		{"", nil, "[stdout] false"},
+	} {
+		got, r := Load(Sources{Environ: []string{"ACKPROXY_AUDIT_STDOUT=unsent", "ACKPROXY_AUDIT_EXTRA_SINK=" + c.extra}, Audit: c.flags})
+		if fmt.Sprint(got.Audit.Sinks, got.Audit.PrintsUnsent()) != c.want || r.Problems != nil {
+			t.Errorf("%v: %v %v", c, got.Audit.Sinks, r.Problems)
+		}
+	}
+}
+
+func TestAuditKeep(t *testing.T) {
+	got, r := Load(Sources{Audit: []string{"file:a"}, AuditKeep: new("1GiB")})
+	if rotate := got.Audit.Sinks[0].Rotate; r.Problems != nil || rotate.MaxTotal != 1<<30 || rotate.Compress != "zstd" {
+		t.Errorf("%+v %v", rotate, r.Problems)
+	}
+	for size, sink := range map[string]string{"1GiB": "stdout", "7d": "file:a", "10": "file:a", "": "file:a"} {
+		if _, r := Load(Sources{Audit: []string{sink}, AuditKeep: &size}); len(r.Problems) != 1 {
+			t.Errorf("%q with %s: %v", size, sink, r.Problems)
+		}
+	}
+}

@@ -116,6 +116,7 @@ type Audit struct {
 	DeliveryLimits map[string]int `yaml:"delivery_limits" default:"" min:"2" max:"32767" help:"share.delivery.count.limit by group, for when no dlq policy can read it from the brokers"`
 
 	ExtraSink string        `yaml:"extra_sink" help:"one more sink, for an environment variable: as in --audit, or an entry of sinks on one line"`
+	Stdout    string        `yaml:"stdout" default:"all" one:"all,unsent" help:"which lines standard output gets beside a kafka sink, unless sinks names stdout: unsent replaces the default sink, and prints only the lines that cannot be sent when ackproxy stops"`
 	Instance  string        `yaml:"instance" expand:"text" help:"name of this proxy in the audit log; the default is the name of the host or pod"`
 	Journal   audit.Journal `yaml:"journal"`
 	Digest    audit.Digest  `yaml:"digest"`

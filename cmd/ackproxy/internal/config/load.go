@@ -28,10 +28,11 @@ type Flag struct {
 
 // Sources has the inputs of Load.
 type Sources struct {
-	File    string   // empty if there is none
-	Environ []string // as os.Environ gives it
-	Flags   []Flag
-	Audit   []string // values of --audit; nil if the flag is not set
+	File      string   // empty if there is none
+	Environ   []string // as os.Environ gives it
+	Flags     []Flag
+	Audit     []string // values of --audit; nil if the flag is not set
+	AuditKeep *string  // value of --audit-keep; nil if the flag is not set
 
 	Memory MemoryLimit // the budgets that are not set follow it
 
@@ -57,6 +58,10 @@ func Load(s Sources) (Config, Report) {
 		l.audit(s.Audit)
 	}
 	l.check()
+	l.dropDefaultSink()
+	if s.AuditKeep != nil {
+		l.limitAuditFiles(*s.AuditKeep)
+	}
 	if len(l.report.Problems) == 0 {
 		l.fitMemory(s.Memory)
 	}

@@ -31,6 +31,8 @@ const (
 type lagWatcher struct {
 	latest atomic.Pointer[sharelag.Survey] // never changed
 	recent []*sharelag.Survey              // without their Earlier, oldest first; only refresh uses them
+
+	selected groupFilter
 }
 
 // partitions returns those of the latest answer that have a start offset.
@@ -89,6 +91,7 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
 	listed, listErr := sharelag.Groups(ctx, source)
+	listed = slices.DeleteFunc(listed, w.selected.excludes)
 
 	var preferred, others []string
 	for _, group := range listed {

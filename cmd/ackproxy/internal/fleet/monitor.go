@@ -27,6 +27,8 @@ const (
 
 // monitor watches for what no proxy can report itself. It is safe for concurrent use.
 type monitor struct {
+	selected groupFilter
+
 	mu     sync.Mutex
 	skew   time.Duration // the brokers' clock minus ours, by the latest heartbeat
 	runs   map[string]*run
@@ -117,7 +119,7 @@ func (m *monitor) groups() []string {
 		all = append(all, r.groups...)
 	}
 	slices.Sort(all)
-	return slices.Compact(all)
+	return slices.DeleteFunc(slices.Compact(all), m.selected.excludes)
 }
 
 func (m *monitor) setStatus(s kafkalog.Status) {
@@ -208,7 +210,7 @@ func (m *monitor) summary() summary {
 	silent := func(r *run) bool { return s.Connected && r.beats && now.Sub(r.heard) > audittopic.SilentAfter }
 	for id, r := range m.runs {
 		switch {
-		case r.stopped || r.crashed || !r.beats:
+		case r.stopped || r.crashed || !r.beats || m.selected.excludesProxy(r.groups):
 		case silent(r):
 			lack := lackOf(kafkalog.Silent{Stream: id, Groups: r.groups, Heard: r.heard})
 			lack.To = r.heard.Add(audittopic.SilentAfter) // as in explain, it does not concern records with later lines

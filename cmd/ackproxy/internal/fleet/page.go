@@ -31,6 +31,7 @@ type Page struct {
 	live    *live.Live
 	monitor *monitor // nil without a topic
 	lag     lagWatcher
+	groups  groupFilter
 }
 
 // noLog is the log of a page without an audit topic. It never has a line.
@@ -59,7 +60,7 @@ func NewBrokersPage() *Page {
 		Brokers: p.lag.latest.Load,
 		Notes:   p.lag.notes,
 		About: func() live.About {
-			return live.About{Cluster: "the brokers alone, without an audit topic", Version: buildinfo.ReadVersion().Version, Bootstrap: "HOST:PORT"}
+			return live.About{Cluster: "the brokers alone, without an audit topic" + p.groups.title, Version: buildinfo.ReadVersion().Version, Bootstrap: "HOST:PORT"}
 		},
 	})
 	return p
@@ -71,10 +72,12 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 	quiet := func(string) {} // the page's own reader reports the same
 	p.live = live.New(live.Config{
 		Open: func(ctx context.Context) source.Source {
-			return topic.Follow(ctx, kafkalog.FollowOptions{Backlog: pageBacklog, Wait: true, Warn: warn, Heartbeat: p.monitor.heartbeat, Status: p.monitor.setStatus})
+			return topic.Follow(ctx, kafkalog.FollowOptions{
+				Backlog: pageBacklog, Exclude: p.groups.excludesLine, Wait: true, Warn: warn, Heartbeat: p.monitor.heartbeat, Status: p.monitor.setStatus,
+			})
 		},
 		Events: func(ctx context.Context) source.Source {
-			return topic.Follow(ctx, kafkalog.FollowOptions{Backlog: kafkalog.RecentRecords, Warn: quiet})
+			return topic.Follow(ctx, kafkalog.FollowOptions{Backlog: kafkalog.RecentRecords, Exclude: p.groups.excludesLine, Warn: quiet})
 		},
 		Stories: func(ctx context.Context, record source.Record, group string) ([]*story.Story, error) {
 			return Stories(ctx, topic, record, group, quiet)
@@ -91,7 +94,7 @@ func (p *Page) about() live.About {
 	if n == 1 {
 		noun = "proxy"
 	}
-	return live.About{Cluster: fmt.Sprintf("%s, %d %s", p.topic.Name, n, noun), Version: buildinfo.ReadVersion().Version, Bootstrap: "PROXY:PORT"}
+	return live.About{Cluster: fmt.Sprintf("%s, %d %s%s", p.topic.Name, n, noun, p.groups.title), Version: buildinfo.ReadVersion().Version, Bootstrap: "PROXY:PORT"}
 }
 
 // Run reads the topic until ctx is cancelled.

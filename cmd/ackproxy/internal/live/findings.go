@@ -1,6 +1,7 @@
 package live
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -50,7 +51,8 @@ func (l *Live) Report() *findings.Report {
 func (f *feed) refreshFindings(cfg *Config) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if time.Since(f.model.analysis.at) > maxFindingsInterval {
+	a := &f.model.analysis
+	if time.Since(cmp.Or(a.at, a.began)) > maxFindingsInterval {
 		f.report(time.Now(), cfg)
 	}
 }
@@ -73,6 +75,13 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	if f.behind(now) == 0 && (cfg.Connected == nil || cfg.Connected()) {
 		outside.Now = now
 	}
+	if reason := f.unread(now, cfg); reason != "" {
+		outside.Unread = map[findings.Question]string{}
+		for _, question := range findings.Questions {
+			outside.Unread[question] = reason
+		}
+	}
+	f.model.forgetIdle()
 	if cfg.Lacks != nil {
 		for _, silence := range cfg.Lacks() {
 			outside.Silent[silence.Stream] = silence.From
@@ -83,6 +92,23 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	a.at = now
 	a.took = time.Since(began)
 	return a.latest
+}
+
+// unread says why the model lacks lines that the log has, or nothing.
+func (f *feed) unread(now time.Time, cfg *Config) string {
+	advice := "ackproxy report reads all lines."
+	if cfg.Sink != "" {
+		advice = "If that lasts, divide the groups among several of them, with ackproxy live --group."
+	}
+	switch behind := f.behind(now); {
+	case cfg.Connected != nil && !cfg.Connected():
+		return "This page is not up to date with the audit topic."
+	case behind > 0:
+		return fmt.Sprintf("This page is %d s behind the log. %s", behind, advice)
+	case now.Sub(f.missedAt) < FindingsWindow:
+		return "This page has missed lines of the log. " + advice
+	}
+	return ""
 }
 
 // findingNotes returns the notes for the worst findings.

@@ -11,6 +11,8 @@ package live
 import (
 	"bytes"
 	"context"
+	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -87,6 +89,7 @@ type feed struct {
 	err    error         // why the log ended; valid once over is closed
 
 	behindSince time.Time // since when lines are waiting; zero if none are
+	missedAt    time.Time // when lines were last gone before they could be read
 	stop        context.CancelFunc
 	expiry      *time.Timer // runs while nobody watches; guarded by Live.mu
 }
@@ -187,8 +190,8 @@ func (l *Live) follow(ctx context.Context, f *feed, log source.Source) {
 	paused := false
 	f.err = source.Each(log, func(b source.Batch) error {
 		f.read(b, l.parse(b.Lines), paused)
+		f.refreshFindings(&l.cfg)
 		if b.CaughtUp {
-			f.refreshFindings(&l.cfg)
 			caught()
 		}
 		paused = l.awaitViewer(ctx)
@@ -196,18 +199,35 @@ func (l *Live) follow(ctx context.Context, f *feed, log source.Source) {
 	})
 }
 
-// parse parses lines. It runs while the model is not locked.
-func (l *Live) parse(lines []byte) (events []*story.Event) {
-	for line := range bytes.Lines(lines) {
-		e, err := story.Parse(line)
-		if err != nil {
-			continue
+// linesPerTask is the least number of lines that is worth another goroutine.
+const linesPerTask = 64
+
+// parse parses lines, on all processors if they are a fleet's. It runs while the model is not locked.
+func (l *Live) parse(text []byte) []*story.Event {
+	lines := slices.Collect(bytes.Lines(text))
+	events := make([]*story.Event, len(lines))
+	tasks := 1
+	if l.cfg.Sink != "" { // a proxy needs its processors for its clients
+		tasks = max(1, min(runtime.GOMAXPROCS(0), len(lines)/linesPerTask))
+	}
+	parsePart := func(task int) {
+		for i := task * len(lines) / tasks; i < (task+1)*len(lines)/tasks; i++ {
+			events[i], _ = story.Parse(lines[i]) // nil for a damaged line
 		}
+	}
+	var parsing sync.WaitGroup
+	for task := 1; task < tasks; task++ {
+		parsing.Go(func() { parsePart(task) })
+	}
+	parsePart(0)
+	parsing.Wait()
+
+	events = slices.DeleteFunc(events, func(e *story.Event) bool { return e == nil })
+	for _, e := range events {
 		if l.cfg.OnEvent != nil {
 			l.cfg.OnEvent(e)
 		}
 		e.Line = nil // the line belongs to the source
-		events = append(events, e)
 	}
 	return events
 }
@@ -220,6 +240,7 @@ func (f *feed) read(b source.Batch, events []*story.Event, paused bool) {
 		f.model.miss()
 		f.model.analysis = newAnalysis(f.model.sink) // the log has these lines, so their absence must not become a finding
 		if !paused {
+			f.missedAt = time.Now()
 			f.model.notes.add(Note{Kind: "page_behind", Lost: b.Missed}, time.Now())
 		}
 	}

@@ -35,7 +35,8 @@ type model struct {
 	notes   notes
 	survey  survey
 
-	analysis analysis
+	analysis    analysis
+	longestLock int64 // in microseconds; a record can be held so long without a line
 
 	facts *simplelru.LRU[string, *groupFacts] // by group
 	sink  string                              // see story.Log.Sink
@@ -108,10 +109,48 @@ func (m *model) add(e *story.Event) {
 	}
 }
 
+// Beyond keptAnyway windows or members, those without a line for idleAfter are forgotten. Short-lived groups would otherwise
+// fill the limits of the model.
+const (
+	keptAnyway = 1024
+	idleAfter  = FindingsWindow
+)
+
+// forgetIdle goes by the time of the log, so a page that is behind forgets no more than another.
+func (m *model) forgetIdle() {
+	before := m.end - max(idleAfter.Microseconds(), 2*m.longestLock)
+	for m.windows.Len() > keptAnyway {
+		if _, w, _ := m.windows.GetOldest(); w.heard >= before {
+			break
+		}
+		m.windows.RemoveOldest()
+	}
+	for m.members.Len() > keptAnyway {
+		if _, by, _ := m.members.GetOldest(); by.heard >= before {
+			break
+		}
+		m.members.RemoveOldest()
+	}
+	if m.facts.Len() <= 2*m.windows.Len() {
+		return
+	}
+	shown := map[string]bool{}
+	for _, key := range m.windows.Keys() {
+		shown[key.group] = true
+	}
+	for _, group := range m.facts.Keys() {
+		if !shown[group] {
+			m.facts.Remove(group)
+		}
+	}
+}
+
 // change applies an event to a window.
 func (m *model) change(w *window, e *story.Event) {
 	before := w.size
 	by := m.member(e)
+	w.heard = max(w.heard, e.At().UnixMicro())
+	m.longestLock = max(m.longestLock, e.Lease.LockTimeoutMs*1000)
 	w.learn(e)
 	m.notes.deadLetters(e, w)
 	switch e.Type {

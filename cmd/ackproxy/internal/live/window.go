@@ -29,6 +29,8 @@ func (r *run) records() int64 { return r.last - r.first + 1 }
 
 // window is a share partition: the records in flight, and a few before them.
 type window struct {
+	heard int64 // time of its latest event, in microseconds
+
 	id           string
 	group, topic string
 	topicID      string

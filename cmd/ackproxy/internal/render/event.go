@@ -263,6 +263,9 @@ func (w *eventWriter) control(e *story.Event, t *told) {
 	}
 	t.what = term.Visible(e.Control.Kind)
 	switch e.Control.Kind {
+	case "suppressed":
+		t.add(term.Plain, fmt.Sprintf("%d events of a flood without effect", e.Control.LostEvents()))
+		t.add(term.Plain, term.Visible(e.Control.Detail))
 	case "gap", "skipped", "missed", "coverage":
 		t.style = term.Alarm
 		if n := e.Control.LostEvents(); n > 0 {

@@ -8,6 +8,7 @@ commonLabels: {team: kafka}
 imagePullSecrets: [{name: registry}]
 audit:
   topic: ackproxy.audit
+  stdout: unsent
   secret: audit-writer
   create: {partitions: 24}
   cluster: {bootstrap: ["audit-kafka:9093"], tls: {}, sasl: {mechanism: SCRAM-SHA-512, username: audit-writer}}

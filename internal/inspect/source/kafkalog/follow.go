@@ -35,6 +35,8 @@ const (
 type FollowOptions struct {
 	Backlog int64      // how many old records of each partition come first
 	Select  *Selection // replaces Backlog
+	// Exclude, if set, drops lines.
+	Exclude func(line []byte) bool
 	// Until, if set, ends the follower once the brokers' clock has passed it, and the lines up to then are read.
 	Until time.Time
 	Wait  bool // for a topic that cannot be read yet
@@ -240,7 +242,7 @@ func (f *follower) heartbeat(r *kgo.Record) {
 
 func (f *follower) add(ctx context.Context, r *kgo.Record) {
 	f.newest = later(f.newest, r.Timestamp)
-	if line := f.line(r); line != nil {
+	if line := f.line(r); line != nil && (f.Exclude == nil || !f.Exclude(line)) {
 		f.batch.Lines = append(append(f.batch.Lines, line...), '\n')
 	}
 	if len(f.batch.Lines) >= batchBytes {

@@ -24,8 +24,8 @@ func New() *cobra.Command {
 		Long: `Show what happened to one record in each share group that received it: which consumers had it,
 how they acknowledged it, what the broker answered, what the policies did, and what comes next.
 
-Without a FILE, explain asks the proxy on this machine for its recent events. To look further
-back, name the audit files, in any order. They may be compressed, as with gzip or zstd. FILE can be -
+Without a FILE, explain reads the audit files of the proxy on this machine, or else its recent events.
+Or name the audit files, in any order. They may be compressed, as with gzip or zstd. FILE can be -
 for standard input. Lines that are not from an audit log are skipped.
 
 A record can go to a member behind another proxy, so give explain the logs of all proxies of the
@@ -91,7 +91,7 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 	if inTopic {
 		answers, err = x.askTopic(ctx, subjects)
 	} else {
-		answers, err = askLog(cmd, o.in, subjects, o.group)
+		answers, err = x.askProxyOrFiles(subjects)
 	}
 	if err != nil {
 		return err
@@ -138,6 +138,16 @@ func (x *inquiry) subjects(arg string) ([]subject, error) {
 	return []subject{{Record: record}}, err
 }
 
+func (x *inquiry) askProxyOrFiles(subjects []subject) ([]*answer, error) {
+	if err := x.in.AskProxy(x.cmd); err != nil {
+		return nil, err
+	}
+	if scope := x.in.Scope(x.cmd, ""); scope != "" {
+		x.cmd.PrintErrln(scope)
+	}
+	return askLog(x.cmd, x.in, subjects, x.group)
+}
+
 func (x *inquiry) askTopic(ctx context.Context, subjects []subject) (answers []*answer, err error) {
 	topic, _, err := x.from.Open(x.cmd)
 	if err != nil {
@@ -180,8 +190,8 @@ func (x *inquiry) conclude(answers []*answer) (err error) {
 
 // memoryHint says where older events are, if a running proxy was asked and knows nothing.
 func (x *inquiry) memoryHint(err error) error {
-	askedProxy := x.topic == nil && len(x.in.Files) == 0 && !x.in.Stdin(x.cmd)
-	if !askedProxy || !errors.Is(err, render.ErrNothingKnown) {
+	onlyMemory := x.in.Running != nil && x.in.Running.Files == nil
+	if !onlyMemory || !errors.Is(err, render.ErrNothingKnown) {
 		return nil
 	}
 	return errors.New("a proxy remembers only its latest events, and none from before a restart: add the audit files to the command, such as audit.jsonl*, or the audit topic with --from")

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -123,7 +124,7 @@ func askLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group strin
 	wanted := map[string]bool{}
 	groups := newProgress(subjects, func(group string) bool { return wanted[group] })
 	first := tee{Source: log}
-	if !canReadAgain(in) {
+	if in.Running == nil && !canReadAgain(in) {
 		first.kept = &keptLines{progress: groups}
 	}
 	var others sync.WaitGroup
@@ -160,6 +161,9 @@ func askLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group strin
 		return answers, nil
 	}
 	again := source.Files(in.Files, nil, func(string) {}) // the first pass has warned
+	if in.Running != nil {
+		again = in.Running.Open(time.Time{}, func(string) {})
+	}
 	defer again.Close()
 	return answers, cli.ReadFailed(source.Each(again, func(b source.Batch) error {
 		groups.addAll(b.Lines)

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -34,6 +35,9 @@ The lag comes from the cluster that has the share groups: that of --upstream, or
 upstream.bootstrap, or else of --from. The login needs Describe on the groups and their topics.
 With --upstream and no --from, live shows what the brokers alone know, and needs no proxy.
 
+With --group, several of these commands can share a fleet. In a pattern, * stands for any text and
+? for one character. A leading ! leaves groups out. While live is behind, no answer is ok.
+
 ` + cli.FromHelp + `
 
 As on the admin port of a proxy, only users of this machine can read the page, unless
@@ -46,6 +50,7 @@ Exit status:
 		Example: `  ackproxy live --from kafka://localhost:9092/ackproxy.audit
   ackproxy live --from kafka:ackproxy.audit -c reader.yaml --admin 127.0.0.1:8080
   ackproxy live --from kafka://audit-kafka:9092/ackproxy.audit --upstream kafka:9092
+  ackproxy live --from kafka://localhost:9092/ackproxy.audit --group 'billing-*,!billing-test'
   ackproxy live --upstream localhost:9092`,
 		Args: cobra.NoArgs,
 	}
@@ -53,6 +58,7 @@ Exit status:
 	from.Serves = true
 	cmd.Flags().String("admin", "", "serve the page, metrics and health checks at `ADDR` (default "+cli.DefaultAdmin+")")
 	sourceFile := cli.AddSourceFlags(cmd, "the share groups")
+	groups := cmd.Flags().StringArray("group", nil, "show only the share groups that match `PATTERN,PATTERN`; may be repeated")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if from.URL == "" && !cmd.Flags().Changed("upstream") && !cmd.Flags().Changed("source") {
 			return cli.Misused("--from is missing (write --from kafka://HOST:PORT/TOPIC, or --upstream HOST:PORT for what the brokers alone know; " +
@@ -74,6 +80,14 @@ Exit status:
 		}
 		if err != nil {
 			return err
+		}
+		if len(*groups) > 0 {
+			patterns := strings.Join(*groups, ",")
+			matches, err := matchGroups(strings.Split(patterns, ","))
+			if err != nil {
+				return err
+			}
+			page.SelectGroups(patterns, matches)
 		}
 		if c.Admin.Listen == config.AdminNone {
 			return cli.Misused("admin.listen is none, but the page needs an address (write --admin %s)", cli.DefaultAdmin)

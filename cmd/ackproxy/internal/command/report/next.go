@@ -101,9 +101,11 @@ func (o *options) nothingDelivered(a *analysis) string {
 		return fmt.Sprintf(nothing+"the log has no deliveries to the group %s. It has %s.", strconv.Quote(o.group), some(a.groups))
 	case o.topic != "" && len(a.topics) > 0 && !a.topics[o.topic]:
 		return fmt.Sprintf(nothing+"the log has no deliveries from the topic %s. It has %s.", strconv.Quote(o.topic), some(a.topics))
-	case o.inTopic:
+	case o.inTopic, o.readsProxyFiles() && a.first.Before(a.since):
 		return fmt.Sprintf(nothing+"the log has no deliveries since %s. --since looks further back.", a.since.Local().Format(time.DateTime))
-	case a.lines > 0 && (!a.since.IsZero() || !a.until.IsZero()):
+	case a.lines > 0 && !a.selection.from.IsZero() && a.first.Before(a.since):
+		return fmt.Sprintf(nothing+"the log has no deliveries in this period. It ends at %s.", a.last.Local().Format(time.DateTime))
+	case a.lines > 0 && (!o.since.Time.IsZero() || !a.until.IsZero()):
 		return fmt.Sprintf(nothing+"the log has no deliveries in this period. It covers %s.", span(a.first, a.last))
 	}
 	return nothing + "the log has no deliveries. Do the consumers connect through ackproxy?"

@@ -2,6 +2,7 @@ package report
 
 import (
 	"bytes"
+	"cmp"
 	"io"
 	"os"
 	"slices"
@@ -14,16 +15,19 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
-	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
 const (
-	// defaultPeriod is how far a report on a topic looks back.
+	// defaultPeriod is how far a report on a topic, or on the files of a running proxy, looks back.
 	defaultPeriod = time.Hour
 	// margin is how much of a topic is read before and after the period. The lines before it say which offsets are
 	// transaction markers, and which deliveries were open. A line is stored some time after its event.
 	margin = 5 * time.Minute
+	// largeLog is the size of text from which files, too, are parsed only from margin before the period.
+	largeLog = 64 << 20
+	// usualCompression is how much larger the text of a compressed file is.
+	usualCompression = 25
 )
 
 // analysis is a log that has been read.
@@ -36,8 +40,7 @@ type analysis struct {
 	damaged      int
 	groups       map[string]bool // that have deliveries, whatever --group says
 	topics       map[string]bool
-
-	parser story.Parser
+	selection    selection
 }
 
 // begin starts an analysis. Ages in --since and --until count back from now.
@@ -46,6 +49,8 @@ func (o *options) begin(now time.Time) (*analysis, error) {
 	options := findings.Options{Group: o.group, Topic: o.topic, KeepRecords: o.records != ""}
 	if o.inTopic {
 		options.Sink = "kafka:"
+	}
+	if o.inTopic || o.readsProxyFiles() {
 		if a.since.IsZero() && a.until.IsZero() {
 			a.since = now.Add(-defaultPeriod)
 		} else if a.since.IsZero() {
@@ -58,7 +63,32 @@ func (o *options) begin(now time.Time) (*analysis, error) {
 	options.Since = a.since
 	options.Until = a.until
 	a.Analyzer = findings.New(options)
+	a.selection = selection{group: o.group, topic: o.topic, until: a.until}
+	if !a.since.IsZero() && o.hasLargeFiles() {
+		a.selection.from = a.since.Add(-margin)
+	}
 	return a, nil
+}
+
+func (o *options) readsProxyFiles() bool { return o.in.Running != nil && o.in.Running.Files != nil }
+
+func (o *options) hasLargeFiles() bool {
+	names := o.in.Files
+	if o.readsProxyFiles() {
+		names = o.in.Running.Files
+	}
+	var text int64
+	for _, name := range names {
+		info, err := os.Stat(name)
+		switch {
+		case err != nil: // reading reports it
+		case strings.HasSuffix(name, ".zst"), strings.HasSuffix(name, ".gz"):
+			text += usualCompression * info.Size()
+		default:
+			text += info.Size()
+		}
+	}
+	return text > largeLog
 }
 
 func ageOf(flag *cli.Since) (age time.Duration, isAge bool) {
@@ -73,26 +103,35 @@ func resolve(flag *cli.Since, now time.Time) time.Time {
 	return flag.Time
 }
 
-func (a *analysis) add(line []byte) {
-	e, err := a.parser.Parse(line)
-	if err != nil {
+func (a *analysis) add(line *parsedLine) {
+	if line.damaged {
 		a.damaged++
 		return
 	}
-	a.lines++
-	if at := e.At(); !at.IsZero() {
-		if a.first.IsZero() || at.Before(a.first) {
-			a.first = at
-		}
-		if at.After(a.last) {
-			a.last = at
-		}
+	e := line.event
+	if e == nil {
+		a.count(line.skipped.At)
+		remember(a.groups, string(line.group))
+		remember(a.topics, string(line.topic))
+		a.Skip(&line.skipped)
+		return
 	}
+	a.count(e.At())
 	if len(e.Lease.Ranges) > 0 {
 		remember(a.groups, e.Target.Group)
 		remember(a.topics, e.Target.Topic)
 	}
 	a.Add(e)
+}
+
+func (a *analysis) count(at time.Time) {
+	a.lines++
+	if !at.IsZero() && (a.first.IsZero() || at.Before(a.first)) {
+		a.first = at
+	}
+	if at.After(a.last) {
+		a.last = at
+	}
 }
 
 // remember keeps a few names, for the message about a name that the log does not have.
@@ -118,6 +157,9 @@ func (o *options) read(cmd *cobra.Command) (*analysis, error) {
 	if o.inTopic {
 		return o.readTopic(cmd)
 	}
+	if err := o.in.AskProxy(cmd); err != nil {
+		return nil, err
+	}
 	_, sinceIsAge := ageOf(&o.since)
 	_, untilIsAge := ageOf(&o.until)
 	if (sinceIsAge || untilIsAge) && !o.asksProxy(cmd) {
@@ -128,40 +170,63 @@ func (o *options) read(cmd *cobra.Command) (*analysis, error) {
 		if err != nil {
 			return nil, err
 		}
-		if copied != nil {
-			return o.readSource(cmd, source.Files([]string{"-"}, copied, func(string) {}), end)
+		a, err := o.begin(end)
+		if err != nil {
+			return nil, err
 		}
-		src := source.Files(o.in.Files, nil, func(string) {}) // the first pass has given the warnings
-		return o.readSource(cmd, src, end)
+		if copied != nil {
+			return a, a.read(cmd, source.Files([]string{"-"}, copied, func(string) {})) // the first pass has given the warnings
+		}
+		return a, o.readInput(cmd, a)
 	}
-	src, err := o.in.Open(cmd)
+	a, err := o.begin(time.Now())
 	if err != nil {
 		return nil, err
 	}
-	return o.readSource(cmd, src, time.Now())
+	o.noteShortMemory(a)
+	return a, o.readInput(cmd, a)
 }
 
-// readSource reads a source to its end, and closes it.
-func (o *options) readSource(cmd *cobra.Command, src source.Source, now time.Time) (*analysis, error) {
-	defer src.Close()
-	a, err := o.begin(now)
-	if err != nil {
-		return nil, err
+// noteShortMemory keeps the last seconds of a busy proxy from passing for the period.
+func (o *options) noteShortMemory(a *analysis) {
+	r := o.in.Running
+	if r == nil || r.Files != nil || r.FromStart || r.First.Before(cmp.Or(a.since, time.Now().Add(-defaultPeriod))) {
+		return
 	}
+	a.outside.Unread = map[findings.Question]string{
+		findings.Accounted: "The proxy's memory has only its latest lines. It takes its files or its topic to tell whether records were lost before.",
+	}
+}
+
+func (o *options) readInput(cmd *cobra.Command, a *analysis) error {
+	in := o.in
+	in.Since = a.selection.from
+	src, err := in.Open(cmd)
+	if err != nil {
+		return err
+	}
+	return a.read(cmd, src)
+}
+
+// read reads a source to its end, and closes it.
+func (a *analysis) read(cmd *cobra.Command, src source.Source) error {
+	defer src.Close()
 	progress := newProgress(cmd, "reading")
 	defer progress.clear()
-	err = source.Each(src, func(b source.Batch) error {
+	parsing := startPipeline(a.selection, a.add)
+	lines := int64(0)
+	err := source.Each(src, func(b source.Batch) error {
 		if b.Missed > 0 {
-			a.add(source.SkippedLine(b.Missed))
+			parsing.add(source.SkippedLine(b.Missed))
 		}
-		for line := range bytes.Lines(b.Lines) {
-			a.add(line)
-		}
-		progress.show(a.lines, len(b.Lines))
+		parsing.add(b.Lines)
+		lines += int64(bytes.Count(b.Lines, []byte("\n")))
+		progress.show(lines, len(b.Lines))
 		return nil
 	})
+	parsing.finish()
 	a.noteDamage()
-	return a, cli.ReadFailed(err)
+	return cli.ReadFailed(err)
 }
 
 // findEnd reads the log once to find the time of its last line, from which ages count. If a part of the input cannot be
@@ -178,6 +243,9 @@ func (o *options) findEnd(cmd *cobra.Command) (copied io.ReadCloser, end time.Ti
 			return nil, end, cli.Failed(err)
 		}
 		copied = spool
+	} else {
+		src = source.FilesSince(o.in.Files, nil, source.EndOfLog, func(string) {}) // the second pass gives the warnings
+		defer src.Close()
 	}
 	progress := newProgress(cmd, "looking for the end of the log")
 	defer progress.clear()
@@ -234,7 +302,9 @@ func (o *options) readTopic(cmd *cobra.Command) (*analysis, error) {
 		until = a.until.Add(margin)
 	}
 	stop := cli.ShowProgress(cmd, topic)
-	read, err := topic.Lines(cli.ContextOf(cmd), a.since.Add(-margin), until, a.add)
+	parsing := startPipeline(a.selection, a.add)
+	read, err := topic.Lines(cli.ContextOf(cmd), a.since.Add(-margin), until, parsing.add)
+	parsing.finish()
 	stop()
 	if err != nil {
 		return nil, cli.ReadFailed(err)

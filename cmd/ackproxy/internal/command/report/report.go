@@ -29,9 +29,10 @@ drain (keeps up)? Each answer is ok, a finding, or not checked, with what that w
 Findings follow, causes first, each with its evidence and the command that comes next. Tables by
 topic and by pod come last.
 
-Without a FILE, report asks the proxy on this machine for its recent events. Files may be in any
+Without a FILE, report reads the last hour of the audit files of the proxy on this machine. If it
+cannot, it has only that proxy's latest events, and its first line says so. Files may be in any
 order, and compressed, as with gzip or zstd. FILE can be - for standard input. Give report the logs of
-all proxies of a group. Files are read whole, and "now" is where the log ends: --since 10m means
+all proxies of a group. In files, "now" is where the log ends: --since 10m means
 its last ten minutes.
 
 ` + cli.FromHelp + `
@@ -151,7 +152,7 @@ func (o *options) hasOnlyBrokers(cmd *cobra.Command, log *analysis, err error) b
 		return false
 	}
 	if o.asksProxy(cmd) {
-		return err != nil
+		return err != nil && o.in.Running == nil
 	}
 	return err == nil && log.lines == 0 && log.damaged == 0
 }
@@ -160,6 +161,7 @@ func (o *options) hasOnlyBrokers(cmd *cobra.Command, log *analysis, err error) b
 type document struct {
 	*findings.Report
 	Findings []finding `json:"findings"`
+	Read     string    `json:"read,omitempty"` // what was read of a running proxy
 }
 
 type finding struct {
@@ -167,8 +169,20 @@ type finding struct {
 	Next string `json:"next,omitempty"` // a command for a shell
 }
 
+// scope says what was read of a running proxy. It is empty for other logs.
+func (o *options) scope(cmd *cobra.Command, log *analysis) string {
+	period := ", for the last hour"
+	if !o.since.Time.IsZero() || !o.until.Time.IsZero() {
+		period = ", from " + log.since.Local().Format(time.DateTime)
+	}
+	if log.first.After(log.since) {
+		period += "; they begin at " + log.first.Local().Format(time.DateTime)
+	}
+	return o.in.Scope(cmd, period)
+}
+
 func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analysis, lagNote string) error {
-	d := document{Report: log.Snapshot(log.outside), Findings: []finding{}}
+	d := document{Report: log.Snapshot(log.outside), Findings: []finding{}, Read: o.scope(cmd, log)}
 	if lagNote != "" {
 		d.Notes = append(d.Notes, lagNote)
 	}
@@ -177,6 +191,9 @@ func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analys
 	}
 	if o.format == cli.FormatJSON {
 		return cli.WriteJSON(out, d)
+	}
+	if d.Read != "" { // on one line, so that its command can be copied
+		fmt.Fprintln(out, d.Read)
 	}
 	p := o.newPrinter(cmd, out, d.Report)
 	if told := log.outside.Brokers; told != nil && told.Err != nil && !told.Answered() {
@@ -189,6 +206,9 @@ func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analys
 func (o *options) printRecords(cmd *cobra.Command, out *bufio.Writer, log *analysis) error {
 	ranges := log.Records(findings.Kind(o.records), log.outside)
 	report := log.Snapshot(log.outside)
+	if scope := o.scope(cmd, log); scope != "" {
+		cmd.PrintErrln(scope)
+	}
 	// A list is taken for complete, so it must not be silent about gaps.
 	for _, f := range report.Findings {
 		if f.Kind == findings.LogIncomplete {

@@ -45,7 +45,7 @@ Exit status:
 
 ` + cli.EnvironmentTitle + "\n" + cli.EnvironmentHelp(),
 		Example: `  ackproxy run --listen 127.0.0.1:19092 --upstream localhost:9092
-  ackproxy run -c ackproxy.yaml --audit file:/var/log/ackproxy/audit.jsonl --admin none`,
+  ackproxy run -c ackproxy.yaml --audit file:/var/log/ackproxy/audit.jsonl --audit-keep 1GiB --admin none`,
 		Args: cobra.NoArgs,
 	}
 	file := cli.AddConfigFlag(cmd)

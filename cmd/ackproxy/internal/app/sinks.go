@@ -1,0 +1,66 @@
+package app
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy/audit"
+)
+
+// serveSinks says where the audit log is. The caller reads it there, with its own rights.
+func (a *App) serveSinks(w http.ResponseWriter, _ *http.Request) {
+	var places source.Sinks
+	for _, s := range a.config.Audit.Sinks {
+		switch s.Type {
+		case audit.File:
+			places.Files = appendRegular(places.Files, s.Path)
+		case audit.Stdout:
+			places.Files = appendRegular(places.Files, "/proc/self/fd/1")
+		case audit.Kafka:
+			seeds, _, _ := s.Resolve(a.config.Upstream.Client()).Cluster.Seeds() // the settings were checked
+			if len(seeds) > 0 {
+				places.Topics = append(places.Topics, "kafka://"+seeds[0]+"/"+s.Topic)
+			}
+		}
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(places) // the caller has gone
+}
+
+// appendRegular appends the path that another process needs for a file, unless that is a pipe or a device.
+func appendRegular(paths []string, path string) []string {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return paths
+	}
+	path, err := filepath.EvalSymlinks(path)
+	if err == nil {
+		path, err = filepath.Abs(path)
+	}
+	if err != nil {
+		return paths
+	}
+	return append(paths, path)
+}
+
+// keptBytesPerRecord is what rotate.max_total needs for a record that is delivered alone. docs/sizing.md has the method.
+const keptBytesPerRecord = 100
+
+// announceHistory says how much each audit file keeps.
+func (a *App) announceHistory() {
+	for _, s := range a.config.Audit.Sinks {
+		r := s.Rotate
+		switch {
+		case s.Type != audit.File:
+		case r == nil || r.MaxTotal == 0 && r.MaxFiles == 0 && r.MaxAge == 0:
+			a.log.Info().Str("path", s.Path).Msg("ackproxy deletes nothing of this audit log: --audit-keep 1GiB limits it")
+		case r.MaxTotal > 0 && r.Compress != "none":
+			a.log.Info().Str("path", s.Path).Msg(fmt.Sprintf("the audit log keeps at most %s: about %.2f million records if they come one by one",
+				settings.FormatSize(r.MaxTotal), float64(r.MaxTotal)/keptBytesPerRecord/1e6))
+		}
+	}
+}

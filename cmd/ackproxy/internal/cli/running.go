@@ -1,0 +1,62 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/settings"
+)
+
+// AskProxy sets Running if no other log is named. Open then reads that proxy's files, too.
+func (in *LogInput) AskProxy(cmd *cobra.Command) error {
+	if len(in.Files) > 0 || in.Stdin(cmd) {
+		return nil
+	}
+	base, err := settings.AdminURL(cmp.Or(in.Admin, DefaultAdmin))
+	if err != nil {
+		return Misused("--admin: %w", err)
+	}
+	in.Running, err = source.AskRunning(ContextOf(cmd), base, Warn(cmd))
+	return ReadFailed(err)
+}
+
+// Scope returns a line that says what is read of a running proxy, and which command sees more. period ends the sentence
+// about files. The line is empty for other logs.
+func (in LogInput) Scope(cmd *cobra.Command, period string) string {
+	r := in.Running
+	if r == nil {
+		return ""
+	}
+	if r.Files != nil {
+		return fmt.Sprintf("Read the proxy's files %s*%s.", term.Visible(r.Files[0]), period)
+	}
+	seen := "Read only the proxy's memory, which has " + r.Last.Sub(r.First).Round(100*time.Millisecond).String() + " of its log"
+	if r.FromStart {
+		seen += ", since its start"
+	}
+	if r.FilesErr != nil {
+		seen += " (" + term.Visible(r.FilesErr.Error()) + ")"
+	}
+	var flags []string
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if f.Name != "admin" && f.Value.Type() != "bool" {
+			flags = append(flags, f.Name)
+		}
+	})
+	words := slices.Concat([]string{cmd.Name()}, cmd.Flags().Args(), GivenFlags(cmd, flags...))
+	switch {
+	case len(r.Sinks.Topics) > 0:
+		return seen + ". This sees more: " + suggest.Command(append(words, "--from", r.Sinks.Topics[0])...)
+	case len(r.Sinks.Files) > 0:
+		return seen + ". This sees more, where its files can be read: " + suggest.Command(append(words, r.Sinks.Files[0])...) + "*"
+	}
+	return seen + ". This sees more, with its audit files or its saved output: " + suggest.Command(append(words, "FILE")...)
+}

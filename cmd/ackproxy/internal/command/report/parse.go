@@ -1,0 +1,177 @@
+package report
+
+import (
+	"bytes"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+const (
+	blockBytes = 256 << 10
+	// maxParsers is about as many as the one goroutine of the analysis can keep up with.
+	maxParsers = 8
+	maxNames   = 4096
+)
+
+// selection says which lines are worth parsing.
+type selection struct {
+	group, topic string
+	from, until  time.Time // may be zero
+}
+
+// parsedLine is a line in one of three states: damaged, parsed, or skipped.
+type parsedLine struct {
+	damaged bool
+	event   *story.Event
+
+	skipped      findings.Skipped
+	group, topic []byte // of a skipped delivery
+}
+
+// block is the unit of work. One goroutine has it at a time.
+type block struct {
+	text   []byte
+	lines  []parsedLine
+	events []*story.Event // memory for lines
+	parsed chan struct{}  // one token
+}
+
+// pipeline parses lines on several processors, and applies them on one, in their order.
+type pipeline struct {
+	filling                *block
+	free, toParse, toApply chan *block
+	running                sync.WaitGroup
+}
+
+// startPipeline returns a pipeline that the caller must finish.
+func startPipeline(wanted selection, apply func(*parsedLine)) *pipeline {
+	parsers := min(runtime.GOMAXPROCS(0), maxParsers)
+	blocks := 2*parsers + 2
+	p := &pipeline{free: make(chan *block, blocks), toParse: make(chan *block, blocks), toApply: make(chan *block, blocks)}
+	for range blocks {
+		p.free <- &block{parsed: make(chan struct{}, 1)}
+	}
+	p.filling = <-p.free
+	for range parsers {
+		p.running.Go(func() {
+			parser := blockParser{selection: wanted, streams: map[string]string{}}
+			for b := range p.toParse {
+				parser.parse(b)
+				b.parsed <- struct{}{}
+			}
+		})
+	}
+	p.running.Go(func() {
+		for b := range p.toApply {
+			<-b.parsed
+			for i := range b.lines {
+				apply(&b.lines[i])
+			}
+			b.text = b.text[:0]
+			p.free <- b
+		}
+	})
+	return p
+}
+
+// add copies whole lines. The last may lack its end.
+func (p *pipeline) add(lines []byte) {
+	if len(lines) == 0 {
+		return
+	}
+	if len(p.filling.text)+len(lines) > blockBytes {
+		p.submit()
+	}
+	p.filling.text = append(p.filling.text, lines...)
+	if lines[len(lines)-1] != '\n' {
+		p.filling.text = append(p.filling.text, '\n')
+	}
+}
+
+func (p *pipeline) submit() {
+	p.toApply <- p.filling
+	p.toParse <- p.filling
+	p.filling = <-p.free
+}
+
+// finish returns when all lines are applied.
+func (p *pipeline) finish() {
+	p.submit()
+	close(p.toParse)
+	close(p.toApply)
+	p.running.Wait()
+}
+
+// blockParser is the state of one goroutine that parses.
+type blockParser struct {
+	selection
+	parser  story.Parser
+	streams map[string]string // ids by their JSON
+}
+
+func (p *blockParser) parse(b *block) {
+	b.lines = b.lines[:0]
+	events := 0
+	selects := p.selection != selection{}
+	for text := range bytes.Lines(b.text) {
+		b.lines = append(b.lines, parsedLine{})
+		line := &b.lines[len(b.lines)-1]
+		if selects && p.skips(text, line) {
+			continue
+		}
+		if events == len(b.events) {
+			b.events = append(b.events, new(story.Event))
+		}
+		line.event = b.events[events]
+		line.damaged = p.parser.Parse(text, line.event) != nil
+		events++
+	}
+}
+
+// skips reports whether a line is certain not to be selected, and describes it if so.
+func (p *blockParser) skips(text []byte, to *parsedLine) bool {
+	line := auditline.Scan(text)
+	at, ok := line.Time()
+	if !ok || at.UnixMicro() <= 0 || !line.Numbered || line.Control {
+		return false
+	}
+	target, ok := line.Target()
+	if !ok || bytes.IndexByte(target.Group, '\\') >= 0 || bytes.IndexByte(target.Topic, '\\') >= 0 {
+		return false
+	}
+	old := false
+	if at.Before(p.from) {
+		written, _ := line.Written()
+		old = written.Before(p.from)
+	}
+	late := !p.until.IsZero() && at.After(p.until) && !line.HasDeadLetters()
+	otherGroup := p.group != "" && string(target.Group) != p.group
+	otherTopic := p.topic != "" && len(target.Topic) > 0 && string(target.Topic) != p.topic && string(target.TopicID) != p.topic
+	if !old && !late && !otherGroup && !otherTopic {
+		return false
+	}
+	to.skipped = findings.Skipped{Stream: p.streamID(&line), Seq: line.Seq, At: at, HasDelivery: line.HasDelivery(), Old: old}
+	if to.skipped.HasDelivery && string(line.Type) != event.TypeAck {
+		to.group = target.Group
+		to.topic = target.Topic
+	}
+	return true
+}
+
+func (p *blockParser) streamID(line *auditline.Line) string {
+	id, known := p.streams[string(line.Stream)]
+	if !known {
+		if len(p.streams) >= maxNames {
+			clear(p.streams)
+		}
+		id = line.StreamID()
+		p.streams[string(line.Stream)] = id
+	}
+	return id
+}

@@ -1,0 +1,99 @@
+package report
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+// A record was lost before the oldest line in the proxy's memory.
+func TestBesideAProxy(t *testing.T) {
+	l := &logtest.Log{Skew: time.Since(logtest.Start).Seconds() - 200}
+	l.Member("pod").Deliver(-7200, 0, 0, 1).Ack(-7199, "accept")
+	l.Member("pod").Deliver(0, 1, 1, 1).Ack(0.5, "reject")
+	for i := int64(2); i <= 100; i++ {
+		l.Member("pod").Deliver(float64(i), i, i, 1).Ack(float64(i)+0.5, "accept")
+	}
+	lines := l.Lines()
+	rotated := write(t, "audit.jsonl", strings.Join(lines[50:190], ""))
+	os.WriteFile(rotated+".1", []byte(strings.Join(lines[:50], "")), 0o600)
+	for name, c := range map[string]struct {
+		sinks        source.Sinks
+		first, kinds string
+	}{
+		"rotated files":         {source.Sinks{Files: []string{rotated}}, "files " + rotated + "*, for the last hour.", "lost"},
+		"a file that is behind": {source.Sinks{Files: []string{write(t, "a", strings.Join(lines[:2], ""))}}, "proxy's files", "log_incomplete"},
+		"another proxy's file":  {source.Sinks{Files: []string{write(t, "a", healthy().String())}}, "has no line of that process", ""},
+		"no such file here":     {source.Sinks{Files: []string{rotated + "x"}}, "ackproxy report " + rotated + "x*", ""},
+		"a topic":               {source.Sinks{Topics: []string{"kafka://k:1/a"}}, "9.5s of its log. This sees more: ackproxy report --from kafka://k:1/a", ""},
+	} {
+		admin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/sinks" {
+				json.NewEncoder(w).Encode(c.sinks)
+			} else {
+				fmt.Fprint(w, strings.Join(lines[182:], ""))
+			}
+		}))
+		defer admin.Close()
+		first, _, _ := strings.Cut(clitest.InProcess(t, "report", "--admin", admin.URL).Out, "\n")
+		d, kinds := parse(t, clitest.InProcess(t, "report", "--admin", admin.URL, "-o", "json"))
+		if !strings.Contains(first, c.first) || kinds != c.kinds || d.Checks[findings.Accounted] == findings.OK {
+			t.Errorf("%s: %q, %v: %s", name, kinds, d.Checks, first)
+		}
+		if kinds == "lost" && d.Topics[0].Delivered != 100 {
+			t.Errorf("%d deliveries in the last hour", d.Topics[0].Delivered)
+		}
+	}
+}
+
+// A report is the same whether or not lines are skipped, also about a hole among those.
+func TestSkippingChangesNothing(t *testing.T) {
+	t.Parallel()
+	l := new(logtest.Log)
+	groups := []string{"billing", `a"b`, "other"}
+	for i := range int64(900) {
+		m := l.Member("pod")
+		m.Group = groups[i%3]
+		m.Topic = []string{"orders", "jobs"}[i%2]
+		m.Deliver(float64(i), i/6, i/6, 1).Ack(float64(i)+0.5, "accept")
+	}
+	whole := l.Lines()
+	for name, lines := range map[string][]string{
+		"whole":                  whole,
+		"a hole in other lines":  slices.Delete(slices.Clone(whole), 1402, 1404),
+		"a hole into the period": slices.Delete(slices.Clone(whole), 100, 1300),
+	} {
+		for _, wanted := range []selection{{group: groups[0]}, {group: groups[1]}, {topic: "orders"}, {from: logtest.Time(300), until: logtest.Time(800)}} {
+			report := func(parsed selection) *findings.Report {
+				a := &analysis{groups: map[string]bool{}, topics: map[string]bool{}}
+				a.Analyzer = findings.New(findings.Options{Group: wanted.group, Topic: wanted.topic, Since: logtest.Time(600), Until: wanted.until})
+				parsing := startPipeline(parsed, a.add)
+				for _, line := range lines {
+					parsing.add([]byte(line))
+				}
+				parsing.finish()
+				return a.Snapshot(findings.Outside{})
+			}
+			got, want := report(wanted), report(selection{})
+			if (got.Checks[findings.Accounted] == findings.OK) != (name == "whole") {
+				t.Errorf("%s, %+v: %v", name, wanted, got.Checks)
+			}
+			sameLines := wanted.from.IsZero() || name != "a hole into the period" // otherwise only one knows the offsets before the hole
+			if sameLines && (!reflect.DeepEqual(got.Topics, want.Topics) || !reflect.DeepEqual(got.Findings, want.Findings) || got.Lines != want.Lines) {
+				t.Errorf("%s, %+v:\n%+v\nwant\n%+v", name, wanted, got, want)
+			}
+		}
+	}
+}

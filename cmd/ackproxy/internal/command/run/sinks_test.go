@@ -1,0 +1,42 @@
+package run
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+)
+
+func TestOnlyLocalUsersLearnThePath(t *testing.T) {
+	t.Parallel()
+	config := clitest.ConfigFile(t, "admin: {readable_from: anywhere}")
+	p := clitest.Start(t, "-c", config, "--upstream", clitest.Cluster(t), "--audit", "file:audit.jsonl")
+	if _, body := p.Get("/sinks"); !strings.Contains(body, `/audit.jsonl"]}`) {
+		t.Errorf("no absolute path: %s", body)
+	}
+	request, _ := http.NewRequest(http.MethodGet, "http://"+p.Admin+"/sinks", nil)
+	request.Host = "other.example"
+	answer, err := http.DefaultClient.Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusForbidden {
+		t.Error(answer.Status)
+	}
+}
+
+func TestUnsentLinesGoToStandardOutput(t *testing.T) {
+	t.Parallel()
+	config := clitest.ConfigFile(t, `audit: {stdout: unsent, extra_sink: "{type: kafka, topic: audit, flush_timeout: 100ms}"}`)
+	p := clitest.Start(t, "-c", config, "--upstream", clitest.HangsUp(t))
+	p.Signal(syscall.SIGTERM)
+	out, _ := io.ReadAll(p.Out)
+	if strings.Count(string(out), `"sinks":["kafka:audit"]`) != 1 || strings.Count(string(out), `"kind":"stop"`) != 1 {
+		t.Errorf("%s", out)
+	}
+	p.Line("error", "copied to standard output")
+}

@@ -1,0 +1,174 @@
+package source
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/netip"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+)
+
+// Sinks is the answer to GET /sinks: where a proxy writes its log.
+type Sinks struct {
+	Files  []string `json:"files,omitempty"`  // absolute paths
+	Topics []string `json:"topics,omitempty"` // values for --from
+}
+
+// Running is what can be read of the log of a running proxy.
+type Running struct {
+	Sinks Sinks // empty if the proxy does not tell
+
+	Recent      []byte    // the lines in its memory
+	First, Last time.Time // of those
+	FromStart   bool      // they begin with the start of the process
+
+	Files    []string // one of Sinks.Files, then its rotated files, oldest first; nil if none can be read
+	FilesErr error    // why none can
+}
+
+// AskRunning asks the admin port that has this base URL, and looks for the proxy's files.
+func AskRunning(ctx context.Context, base string, warn Warn) (*Running, error) {
+	r := new(Running)
+	recent := Backlog(Admin(ctx, base, warn))
+	defer recent.Close()
+	err := Each(recent, func(b Batch) error {
+		r.Recent = append(r.Recent, b.Lines...)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	var stream []byte
+	for text := range bytes.Lines(r.Recent) {
+		line := auditline.Scan(text)
+		at, ok := line.Time()
+		if !ok {
+			continue
+		}
+		if stream == nil {
+			stream = line.Stream
+			r.First = at
+			r.FromStart = line.Seq == 1
+		}
+		if at.After(r.Last) {
+			r.Last = at
+		}
+	}
+	r.Sinks = askSinks(ctx, base)
+	for _, path := range r.Sinks.Files {
+		r.Files, r.FilesErr = filesOf(path, stream)
+		if r.FilesErr == nil {
+			break
+		}
+	}
+	return r, nil
+}
+
+// askSinks returns nothing for an older release, and for another machine, which must not choose files on this one.
+func askSinks(ctx context.Context, base string) (sinks Sinks) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/sinks", nil)
+	if err != nil {
+		return Sinks{}
+	}
+	host := request.URL.Hostname()
+	address, _ := netip.ParseAddr(host) // a name gives an address that is no loopback
+	if host != "localhost" && !address.IsLoopback() {
+		return Sinks{}
+	}
+	answer, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		return Sinks{}
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK || json.NewDecoder(io.LimitReader(answer.Body, 1<<20)).Decode(&sinks) != nil {
+		return Sinks{}
+	}
+	return sinks
+}
+
+// filesOf returns the files of a log, if they can be read and have lines of a stream. Behind a forwarded port or in a
+// container, the same path may belong to another proxy.
+func filesOf(log string, stream []byte) ([]string, error) {
+	if err := checkReadable(log); err != nil {
+		return nil, err
+	}
+	rotated := listRotated(log)
+	slices.SortFunc(rotated, newestFirst)
+	names := []string{log}
+	for _, n := range rotated {
+		if err := checkReadable(n.path); err != nil && !errors.Is(err, os.ErrNotExist) { // a snapshot finds the compressed form
+			return nil, err
+		}
+		names = append(names, n.path)
+	}
+	if len(stream) == 0 || !hasStream(names, stream) {
+		return nil, fmt.Errorf("%s on this machine has no line of that process", log)
+	}
+	slices.Reverse(names[1:])
+	return names, nil
+}
+
+func checkReadable(path string) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	if !info.Mode().IsRegular() { // opening a pipe would wait
+		return fmt.Errorf("%s is no regular file", path)
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+// hasStream looks at the ends of the files first, where a running proxy usually has its lines.
+func hasStream(names []string, stream []byte) bool {
+	errFound := errors.New("found")
+	for _, since := range []time.Time{EndOfLog, {}} {
+		files := FilesSince(names, nil, since, func(string) {})
+		err := Each(files, func(b Batch) error {
+			if bytes.Contains(b.Lines, stream) {
+				return errFound
+			}
+			return nil
+		})
+		files.Close()
+		if err == errFound {
+			return true
+		}
+	}
+	return false
+}
+
+// Open returns the lines of the files as FilesSince does, and then the recent ones. Most of those are repeats, but a file
+// that is behind must not pass for the whole log.
+func (r *Running) Open(since time.Time, warn Warn) Source {
+	files := &fileList{names: r.Files, since: since, oldestFirst: true, warn: warn}
+	return &withRecent{fileList: files, recent: r.Recent}
+}
+
+type withRecent struct {
+	*fileList
+	recent []byte
+}
+
+// Next implements Source.
+func (s *withRecent) Next() (Batch, error) {
+	b, err := s.fileList.Next()
+	if err != io.EOF || s.recent == nil {
+		return b, err
+	}
+	b = Batch{Lines: s.recent}
+	s.recent = nil
+	return b, nil
+}
