@@ -100,5 +100,5 @@ func (s *Server) closeRerouted() {
 }
 
 func (s *Server) rerouted(c *conn) bool {
-	return !slices.Contains(s.topology.Targets(c.route), c.broker.addr)
+	return !s.topology.Leads(c.route, c.broker.addr)
 }

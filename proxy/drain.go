@@ -53,7 +53,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-look.C:
+			s.endHopeless()
 		case <-tell.C:
+			s.endUnanswered(s.cfg.DialTimeout)
 			s.tellDrain()
 		}
 	}
@@ -67,7 +69,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		case <-ctx.Done():
 			return s.cut(idle)
 		case <-look.C:
+			s.endHopeless()
 		case <-tell.C:
+			s.endUnanswered(s.cfg.DialTimeout)
 			s.leases.Sweep()
 			s.tellDrain()
 		}
@@ -84,6 +88,7 @@ func (s *Server) close() <-chan struct{} {
 	idle := make(chan struct{})
 	go func() {
 		s.work.Wait()
+		s.topology.Monitor.Close()
 		s.loops.Close()
 		close(idle)
 	}()

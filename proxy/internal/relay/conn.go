@@ -95,6 +95,17 @@ func (c *Conn) Fail(err error) {
 	})
 }
 
+// Unanswered returns a side that has stopped answering TCP, and for how long it has been silent. That is 0 if both answer.
+func (c *Conn) Unanswered() (Side, time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	client, broker := unanswered(c.client), unanswered(c.broker)
+	if client > broker {
+		return Client, client
+	}
+	return Broker, broker
+}
+
 // Failed returns a channel that Fail closes.
 func (c *Conn) Failed() <-chan struct{} { return c.failed }
 

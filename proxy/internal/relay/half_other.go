@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 )
 
 // registration is used on Linux only.
@@ -35,3 +36,6 @@ func SpeaksTLS(context.Context, net.Conn) (bool, error) {
 
 // wasReset cannot tell on this system. The end of the connection is noticed after the wait.
 func wasReset(net.Conn) bool { return false }
+
+// unanswered cannot tell on this system, so the time-outs of its TCP apply.
+func unanswered(net.Conn) time.Duration { return 0 }

@@ -30,23 +30,3 @@ func SpeaksTLS(ctx context.Context, c net.Conn) (bool, error) {
 	const handshake = 0x16 // the type of the first record of every TLS connection
 	return first[0] == handshake, errors.Join(failed, err)
 }
-
-// wasReset reports whether the peer has reset the connection. It does not read from it.
-func wasReset(c net.Conn) bool {
-	const closed = 7 // TCP_CLOSE, as in the first byte of struct tcp_info
-	var state byte
-	look := func(fd int) error {
-		info, err := syscall.GetsockoptInet4Addr(fd, syscall.IPPROTO_TCP, syscall.TCP_INFO)
-		state = info[0]
-		return err
-	}
-	switch c := c.(type) {
-	case *socket:
-		_ = c.use(look) // without a state, a read will tell
-	case *net.TCPConn:
-		if raw, err := c.SyscallConn(); err == nil {
-			_ = raw.Control(func(fd uintptr) { _ = look(int(fd)) })
-		}
-	}
-	return state == closed
-}

@@ -119,7 +119,7 @@ func (d *discovery) byPattern(id int32) (*Route, error) {
 		return nil, errors.New("clients ask for too many unknown brokers")
 	}
 	addr, _ := d.topology.nodes.addr(id)
-	if err := d.topology.ask(addr, false); err != nil {
+	if err := d.topology.ask(d.topology.ctx, addr, false); err != nil {
 		return nil, fmt.Errorf("upstream.host_pattern leads to no broker: %w", err)
 	}
 	d.mu.Lock()

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/failover"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -109,6 +110,26 @@ func (n *nodes) ids() []int32 {
 		all[id] = true
 	}
 	return slices.Sorted(maps.Keys(all))
+}
+
+// addrs returns the addresses of those nodes.
+func (n *nodes) addrs() (all []string) {
+	for _, id := range n.ids() {
+		if addr, ok := n.addr(id); ok {
+			all = append(all, addr)
+		}
+	}
+	return all
+}
+
+// publish lets the process's own Kafka clients use the known brokers.
+func (n *nodes) publish() {
+	n.mu.RLock()
+	cluster := n.cluster
+	n.mu.RUnlock()
+	if brokers := n.addrs(); cluster != "" && len(brokers) > 0 {
+		failover.Remember(n.bootstrap, failover.Cluster{ID: cluster, Brokers: brokers})
+	}
 }
 
 // upstream reports whether an address belongs to a broker: it is configured, fits the host pattern, or was learnt.

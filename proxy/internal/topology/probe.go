@@ -16,6 +16,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/internal/failover"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
@@ -31,9 +32,13 @@ func (t *Topology) probe(list bool) {
 	wait, down := 100*time.Millisecond, false
 	for t.ctx.Err() == nil {
 		t.openRoutes()
+		t.nodes.publish()
 		list = list || t.servesBrokers() != nil
 		if at := t.reached.Load(); list || at == nil || time.Since(*at) >= t.ProbeInterval {
+			// A proxy that restarts beside a silent bootstrap broker must be ready before that has timed out.
+			early := time.AfterFunc(t.fallbackDelay(), func() { t.reachesNode() })
 			err := t.askAny(t.cfg.Upstream, list)
+			early.Stop()
 			t.unreached.Store(&err)
 			switch {
 			case err == nil:
@@ -42,7 +47,7 @@ func (t *Topology) probe(list bool) {
 				return
 			case t.reachesNode():
 				if !t.cfg.Quiet("bootstrap", "probe") {
-					t.cfg.Log.Warn().Err(err).Msg("bootstrap brokers not reached, but others are: connected clients are served, new clients are refused")
+					t.cfg.Log.Warn().Err(err).Msg("bootstrap brokers not reached, but others are: new clients start at those")
 				}
 			default:
 				if !down {
@@ -66,47 +71,37 @@ func (t *Topology) probe(list bool) {
 // brokers are down, the others can still be served. The proxy has to stay ready for that, or no client would be sent to
 // it.
 func (t *Topology) reachesNode() bool {
-	return slices.ContainsFunc(t.nodes.ids(), func(id int32) bool {
-		addr, _ := t.nodes.addr(id)
-		return !t.nodes.isBootstrap(addr) && t.askAny([]string{addr}, false) == nil
-	})
+	return t.askAny(slices.DeleteFunc(t.nodes.addrs(), t.nodes.isBootstrap), false) == nil
 }
 
-// askAny asks the brokers in turn, until one answers.
-func (t *Topology) askAny(addrs []string, list bool) (failed error) {
+// askAny returns as soon as one of the brokers answers.
+func (t *Topology) askAny(addrs []string, list bool) error {
 	if len(addrs) == 0 {
 		return errors.New("upstream.bootstrap is empty")
 	}
-	first := int(t.turn.Add(1))
-	for i := range addrs {
-		err := t.ask(addrs[(first+i)%len(addrs)], list)
-		if err == nil {
-			t.NoteReached()
-			return nil
-		}
-		failed = errors.Join(failed, err)
+	_, err := failover.First(t.ctx, t.Monitor.Order(addrs), failover.HedgeDelay, func(ctx context.Context, addr string) (any, error) {
+		return nil, t.Monitor.Health(addr).Try(ctx, func() error { return t.ask(ctx, addr, list) })
+	}, nil)
+	if err == nil {
+		t.NoteReached()
 	}
-	return failed
+	return err
 }
 
 // ask sends ApiVersions, which brokers answer without a login. With list, it sends Metadata too.
-func (t *Topology) ask(addr string, list bool) error {
+func (t *Topology) ask(ctx context.Context, addr string, list bool) error {
 	from := &policy.Conn{Upstream: addr, Opened: time.Now()}
-	socket, err := t.dialer().DialContext(t.ctx, "tcp", addr)
+	c, err := t.dialProbe(ctx, addr)
 	if err != nil {
 		return err
 	}
-	defer socket.Close()
-	defer context.AfterFunc(t.ctx, func() { socket.Close() })()
-	socket.SetDeadline(time.Now().Add(t.cfg.DialTimeout))
-	c := socket
-	if t.cfg.BrokerTLS != nil {
-		host, _, _ := net.SplitHostPort(addr)
-		secured := tls.Client(socket, t.cfg.BrokerTLS.Config(host))
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+	c.SetDeadline(time.Now().Add(t.cfg.DialTimeout))
+	if secured, ok := c.(*tls.Conn); ok {
 		if err := secured.Handshake(); err != nil {
-			return fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.Explain(err))
+			return handshakeError(addr, err)
 		}
-		c = secured
 	}
 	frame, err := roundTrip(c, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "ackproxy", ClientSoftwareVersion: "probe"})
 	if err != nil {
@@ -126,7 +121,7 @@ func (t *Topology) ask(addr string, list bool) error {
 // explainProbe names the likely reason why a broker has not answered. It returns nil if clients are not affected.
 func (t *Topology) explainProbe(addr string, err error) error {
 	switch {
-	case errors.Is(err, frames.ErrNotKafka), errors.Is(err, os.ErrDeadlineExceeded):
+	case errors.Is(err, frames.ErrNotKafka), errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, net.ErrClosed):
 	case t.cfg.BrokerTLS == nil:
 		err = fmt.Errorf("%w (if this port uses TLS, write upstream.tls.enabled: true)", err)
 	case t.cfg.BrokerTLS.OnlyPrincipals(): // the broker may require a certificate, and only clients have one

@@ -1,22 +1,10 @@
 package topology
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"net"
 	"strconv"
-	"time"
 
-	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/policy"
-	"github.com/ackproxy/ackproxy/proxy/internal/frames"
-	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
-
-// keepAlive finds peers that vanished without closing. The proxy has no other limit on idle connections: brokers close
-// them.
-var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 10 * time.Second, Count: 6}
 
 // BootstrapNode stands for "any bootstrap broker" where a node id is expected.
 const BootstrapNode int32 = -1
@@ -70,8 +58,7 @@ func (t *Topology) openRoutes() {
 	}
 }
 
-// Targets returns the addresses that a route leads to: one broker, or all bootstrap brokers. For those, Dial starts
-// with a different one each time.
+// Targets returns the addresses that a route leads to: one broker, or all bootstrap brokers.
 func (t *Topology) Targets(r *Route) []string {
 	if r.Node == BootstrapNode {
 		return t.cfg.Upstream
@@ -80,62 +67,4 @@ func (t *Topology) Targets(r *Route) []string {
 		return []string{addr}
 	}
 	return t.cfg.Upstream // a broker of the former cluster: its clients find the present one here
-}
-
-// Dial connects to the broker that r leads to. who is the client. addr is where the broker was reached.
-func (t *Topology) Dial(r *Route, who *policy.Principal) (broker net.Conn, addr string, err error) {
-	targets := t.Targets(r)
-	if len(targets) == 0 {
-		return nil, "", fmt.Errorf("no address is known for %s", r.Name)
-	}
-	first := int(t.turn.Add(1))
-	var failed error
-	for i := range targets {
-		addr := targets[(first+i)%len(targets)]
-		c, err := t.dialAddr(addr, who)
-		if err == nil {
-			return c, addr, nil
-		}
-		failed = errors.Join(failed, err)
-	}
-	if t.discovery != nil && r.Node != BootstrapNode {
-		t.discovery.startRefresh() // the broker may have moved, and the clients' Metadata may all pass other replicas
-	}
-	return nil, "", failed
-}
-
-func (t *Topology) dialer() *net.Dialer {
-	return &net.Dialer{Timeout: t.cfg.DialTimeout, KeepAliveConfig: keepAlive, Control: t.refuseOwn}
-}
-
-func (t *Topology) dialAddr(addr string, who *policy.Principal) (net.Conn, error) {
-	c, err := t.dialer().DialContext(t.ctx, "tcp", addr)
-	if err != nil {
-		return nil, err
-	}
-	secured, err := t.secureBroker(c, addr, who)
-	if err != nil {
-		c.Close()
-	}
-	return secured, err
-}
-
-// secureBroker does the TLS handshake with a broker on behalf of a client.
-// A client without a certificate of its own gets an error. It never gets another client's certificate.
-func (t *Topology) secureBroker(broker net.Conn, addr string, who *policy.Principal) (net.Conn, error) {
-	if t.cfg.BrokerTLS == nil {
-		return broker, nil
-	}
-	host, _, _ := net.SplitHostPort(addr)
-	config, err := t.cfg.BrokerTLS.ConfigFor(who.Name, host)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", certs.ErrIdentity, err)
-	}
-	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.DialTimeout)
-	defer cancel()
-	secured, err := relay.ConnectTLS(ctx, broker, config)
-	if err != nil {
-		return nil, fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.Explain(frames.SniffHandshake(err, relay.Broker)))
-	}
-	return secured, nil
 }

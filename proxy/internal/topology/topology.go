@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/internal/failover"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -43,7 +44,8 @@ type Config struct {
 
 // Topology is the map of one cluster, with a route to each of its brokers. It is safe for concurrent use.
 type Topology struct {
-	Names *TopicNames
+	Names   *TopicNames
+	Monitor *failover.Monitor // outlives the context, because a drain needs it
 
 	// Tests may change these before Start.
 	ProbeInterval  time.Duration // a broker is probed after this long without a new connection to one
@@ -53,8 +55,8 @@ type Topology struct {
 	ctx       context.Context
 	nodes     *nodes
 	mode      mode
-	discovery *discovery    // nil unless the mode is sni
-	turn      atomic.Uint64 // chooses the bootstrap broker that is dialled first
+	discovery *discovery // nil unless the mode is sni
+	pinged    sync.Map   // when each address last answered the probe for a bootstrap client
 
 	reached         atomic.Pointer[time.Time]        // when a broker last answered on a new connection; nil: never
 	unreached       atomic.Pointer[error]            // the result of the latest probe
@@ -69,11 +71,12 @@ type Topology struct {
 }
 
 // New reads the state file, and binds the bootstrap listener and the free ports of all known brokers. After an error,
-// nothing is open. To stop everything, end ctx, call CloseListeners, and wait for cfg.Work.
+// nothing is open. To stop everything, end ctx, call CloseListeners, wait for cfg.Work, and close the Monitor.
 func New(ctx context.Context, cfg Config) (t *Topology, err error) {
 	t = &Topology{Names: newTopicNames(), ProbeInterval: 10 * time.Second, RetryEndpoints: time.Second, cfg: cfg, ctx: ctx,
 		routes: map[int32]*Route{}, listeners: map[int32]*Listener{}}
 	t.mode = ports{t}
+	t.Monitor = failover.NewMonitor(failover.Config{Timeout: cfg.DialTimeout, Connect: t.dialProbe, Changed: t.logHealth})
 	if t.nodes, err = loadNodes(&cfg); err != nil {
 		return nil, err
 	}
@@ -83,6 +86,7 @@ func New(ctx context.Context, cfg Config) (t *Topology, err error) {
 	if cfg.SNI != nil {
 		t.useSNI(*cfg.SNI)
 	}
+	t.nodes.publish()
 	t.openRoutes()
 	for id := range t.nodes.former {
 		t.OpenRoute(id)

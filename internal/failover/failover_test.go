@@ -1,0 +1,205 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const timeout = 5 * time.Second
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func TestFirst(t *testing.T) {
+	const refuses, silent, distant, near = -1, time.Hour, 3 * time.Second, time.Millisecond
+	try := func(ctx context.Context, takes time.Duration) (time.Duration, error) {
+		if takes == refuses {
+			return 0, syscall.ECONNREFUSED
+		}
+		return takes, sleep(ctx, takes)
+	}
+	for _, c := range []struct {
+		candidates   []time.Duration
+		winner, took time.Duration
+	}{
+		{[]time.Duration{silent, silent, near}, near, 2*HedgeDelay + near},
+		{[]time.Duration{refuses, near}, near, near},
+		{[]time.Duration{distant, silent, refuses}, distant, distant},
+		{[]time.Duration{refuses, refuses}, 0, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			winner, err := First(t.Context(), c.candidates, HedgeDelay, try, nil)
+			if winner != c.winner || time.Since(began) != c.took || errors.Is(err, syscall.ECONNREFUSED) != (c.winner == 0) {
+				t.Errorf("%v: %v after %v: %v", c.candidates, winner, time.Since(began), err)
+			}
+		})
+	}
+}
+
+func TestLateResultIsDiscarded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var discarded []time.Duration
+		winner, err := First(t.Context(), []time.Duration{time.Second, time.Millisecond}, HedgeDelay, func(_ context.Context, d time.Duration) (time.Duration, error) {
+			time.Sleep(d)
+			return d, nil
+		}, func(late time.Duration) { discarded = append(discarded, late) })
+		if err != nil || winner != time.Millisecond || !slices.Equal(discarded, []time.Duration{time.Second}) {
+			t.Error(winner, discarded, err)
+		}
+	})
+}
+
+// broker is a peer on the fake clock.
+type broker struct {
+	*Health
+	connectsIn, answersIn time.Duration
+	gone                  atomic.Bool
+	connections           atomic.Int32
+}
+
+func (b *broker) connect(ctx context.Context, _ string) (net.Conn, error) {
+	b.connections.Add(1)
+	if b.gone.Load() {
+		return nil, errors.Join(sleep(ctx, timeout), os.ErrDeadlineExceeded)
+	}
+	near, far := net.Pipe()
+	go func() {
+		far.Read(make([]byte, 1000))
+		if sleep(ctx, b.answersIn) == nil {
+			far.Write([]byte{0, 0, 0, 0})
+		}
+	}()
+	time.Sleep(b.connectsIn)
+	return near, nil
+}
+
+func (b *broker) dial(t *testing.T) (took time.Duration, err error) {
+	began := time.Now()
+	err = b.Try(t.Context(), func() error {
+		c, err := b.connect(t.Context(), "")
+		if err == nil {
+			c.Close()
+		}
+		return err
+	})
+	return time.Since(began), err
+}
+
+func onBroker(t *testing.T, b *broker, test func(*testing.T, *broker)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := NewMonitor(Config{Timeout: timeout, Connect: b.connect})
+		defer m.Close()
+		b.Health = m.Health("kafka:9092")
+		test(t, b)
+	})
+}
+
+func TestSilentBrokerAndItsReturn(t *testing.T) {
+	onBroker(t, &broker{}, func(t *testing.T, b *broker) {
+		b.gone.Store(true)
+		if took, err := b.dial(t); took != timeout || err == nil {
+			t.Fatal("the first client: ", took, err)
+		}
+		for range 30 {
+			if took, err := b.dial(t); took != 0 || !errors.Is(err, ErrUnreachable) {
+				t.Fatal("a later client: ", took, err)
+			}
+			time.Sleep(time.Minute)
+		}
+		b.gone.Store(false)
+		time.Sleep(probeInterval)
+		if _, err := b.dial(t); err != nil {
+			t.Error("after the return: ", err)
+		}
+	})
+}
+
+func TestRemovedBrokerIsForgotten(t *testing.T) {
+	onBroker(t, &broker{}, func(t *testing.T, b *broker) {
+		b.gone.Store(true)
+		b.Suspect()
+		time.Sleep(forgetAfter + time.Minute)
+		probes := b.connections.Load()
+		time.Sleep(time.Hour)
+		if probes == 0 || b.connections.Load() != probes || b.Unreachable() {
+			t.Error(probes, b.connections.Load(), b.Unreachable())
+		}
+	})
+}
+
+func TestDistantAndSlowBroker(t *testing.T) {
+	onBroker(t, &broker{connectsIn: 4 * time.Second, answersIn: 20 * time.Second}, func(t *testing.T, b *broker) {
+		for range 10 {
+			if _, err := b.dial(t); err != nil {
+				t.Fatal(err)
+			}
+		}
+		b.Suspect()
+		time.Sleep(AnswerTimeout)
+		if b.Unreachable() {
+			t.Error("a late answer to a probe does not count")
+		}
+	})
+}
+
+func TestFrozenBroker(t *testing.T) {
+	onBroker(t, &broker{answersIn: time.Hour}, func(t *testing.T, b *broker) {
+		b.Suspect()
+		if _, err := b.dial(t); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if !b.Unreachable() || !b.Stalled() {
+			t.Error("a connection counts as an answer")
+		}
+	})
+}
+
+// The client's own attempts time out, as with a certificate that makes a handshake hang. It also leaves without its answers.
+func TestClientCannotCondemnBroker(t *testing.T) {
+	onBroker(t, &broker{}, func(t *testing.T, b *broker) {
+		b.Try(t.Context(), func() error {
+			for range 60_000 {
+				b.Suspect()
+				time.Sleep(time.Millisecond)
+				if b.Unreachable() {
+					t.Fatal("a healthy broker counts as unreachable")
+				}
+			}
+			return os.ErrDeadlineExceeded
+		})
+		if probes := b.connections.Load(); b.Unreachable() || probes > 120 {
+			t.Errorf("%d probes in a minute; unreachable: %v", probes, b.Unreachable())
+		}
+	})
+}
+
+// A flood has filled the broker's backlog, so even probes get no connection.
+func TestAnswersOutweighProbes(t *testing.T) {
+	onBroker(t, &broker{}, func(t *testing.T, b *broker) {
+		b.gone.Store(true)
+		for range 60 {
+			b.Suspect()
+			time.Sleep(time.Second)
+			if b.Unreachable() {
+				t.Fatal("a broker that answers others counts as unreachable")
+			}
+			b.Answered()
+		}
+	})
+}

@@ -1,0 +1,110 @@
+// Package failover keeps a silent broker from holding anybody up. The proxy and its own Kafka clients share it.
+//
+// A lost node sends no reset, so every attempt to reach it takes a whole time-out. First tries the next address meanwhile. A
+// Monitor remembers which addresses are silent. Known has the brokers that can stand in for the bootstrap brokers.
+package failover
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"time"
+)
+
+// HedgeDelay is the head start of an address over the next one. RFC 8305 recommends this value.
+const HedgeDelay = 250 * time.Millisecond
+
+var (
+	errNoAddress = errors.New("no address is known")
+	errOvertaken = errors.New("another address has answered first")
+)
+
+// First returns the result of the first candidate that succeeds, or else all errors in the order of the candidates. The next
+// attempt begins after delay, or when one fails. discard gets the results that come too late, and may be nil.
+//
+// First waits for the attempts that it cancels, so try must return when its context ends.
+func First[C, T any](ctx context.Context, candidates []C, delay time.Duration, try func(context.Context, C) (T, error), discard func(T)) (winner T, err error) {
+	switch len(candidates) {
+	case 0:
+		return winner, errNoAddress
+	case 1:
+		return try(ctx, candidates[0])
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+
+	results := make([]T, len(candidates))
+	errs := make([]error, len(candidates))
+	ended := make(chan int)
+	started, running, won := 0, 0, false
+	for {
+		var next <-chan time.Time
+		if !won && started < len(candidates) {
+			go func(i int) {
+				results[i], errs[i] = try(ctx, candidates[i])
+				ended <- i
+			}(started)
+			started++
+			running++
+			next = time.After(delay)
+		}
+		if running == 0 {
+			break
+		}
+		select {
+		case <-next:
+		case i := <-ended:
+			running--
+			switch {
+			case errs[i] != nil:
+			case !won:
+				winner = results[i]
+				won = true
+				cancel(errOvertaken)
+			case discard != nil:
+				discard(results[i])
+			}
+		}
+	}
+	if !won {
+		return winner, failures(errs)
+	}
+	return winner, nil
+}
+
+// Dial connects to the first IP address of a host that answers. A bootstrap name often has one for each broker, and
+// net.Dialer gives each at least two seconds. The dialer must have a Timeout.
+func Dial(ctx context.Context, dialer *net.Dialer, address string) (net.Conn, error) {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil || host == "" {
+		return dialer.DialContext(ctx, "tcp", address)
+	}
+	ctx, cancel := context.WithTimeout(ctx, dialer.Timeout)
+	defer cancel()
+	ips, err := dialer.Resolver.LookupIPAddr(ctx, host)
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
+	}
+	conn, err := First(ctx, ips, HedgeDelay, func(ctx context.Context, ip net.IPAddr) (net.Conn, error) {
+		return dialer.DialContext(ctx, "tcp", net.JoinHostPort(ip.String(), port))
+	}, func(late net.Conn) { late.Close() })
+	return conn, FirstError(err)
+}
+
+// failures has an error for each candidate.
+type failures []error
+
+// Error gives all errors on one line.
+func (f failures) Error() string { return strings.ReplaceAll(errors.Join(f...).Error(), "\n", "; ") }
+
+// Unwrap returns the errors.
+func (f failures) Unwrap() []error { return f }
+
+// FirstError returns the error of the first candidate, from an error of First.
+func FirstError(err error) error {
+	if all, ok := err.(failures); ok {
+		return FirstError(all[0])
+	}
+	return err
+}

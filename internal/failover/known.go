@@ -1,0 +1,31 @@
+package failover
+
+import (
+	"slices"
+	"strings"
+	"sync"
+)
+
+// Cluster is what an answer to Metadata has said.
+type Cluster struct {
+	ID      string
+	Brokers []string // where they are dialled
+}
+
+// clusters has a Cluster for each list of bootstrap addresses. It belongs to the process, because clients are made late
+// and made again: one that begins after its bootstrap broker has died can only learn from the others.
+var clusters sync.Map
+
+func keyOf(bootstrap []string) string {
+	return strings.ToLower(strings.Join(slices.Sorted(slices.Values(bootstrap)), ","))
+}
+
+// Remember notes where some bootstrap addresses have led.
+func Remember(bootstrap []string, c Cluster) { clusters.Store(keyOf(bootstrap), c) }
+
+// Known returns what was last remembered. An address may belong to another cluster by now, so the caller must compare the id.
+func Known(bootstrap []string) Cluster {
+	found, _ := clusters.Load(keyOf(bootstrap))
+	c, _ := found.(Cluster)
+	return c
+}

@@ -1,0 +1,189 @@
+package proxy
+
+import (
+	"errors"
+	"net"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/failover"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/admission"
+	"github.com/ackproxy/ackproxy/proxy/internal/topology"
+)
+
+// mortalBroker returns the address of an embedded broker, and a function that drops its packets.
+func mortalBroker(t *testing.T) (addr string, silence func() (restore func())) {
+	var network testkit.Network
+	addr = testkit.Broker(t, kfake.ListenFn(network.Listen)).ListenAddrs()[0]
+	return addr, func() func() { return network.Silence(t, addr) }
+}
+
+func isAnswered(c net.Conn) bool {
+	c.Write(request(kmsg.NewPtrApiVersionsRequest(), 0, 1))
+	_, err := readFrame(c)
+	return err == nil
+}
+
+// servedClient returns a client that has got an answer. With a short dial_timeout, a busy machine may refuse some.
+func servedClient(t *testing.T, s *Server) (c net.Conn) {
+	t.Helper()
+	testkit.Eventually(t, "an answer", func() bool {
+		next, err := net.Dial("tcp", s.Addr())
+		if err != nil {
+			return false
+		}
+		t.Cleanup(func() { next.Close() })
+		next.SetDeadline(time.Now().Add(testkit.Patience))
+		c = next
+		return isAnswered(c)
+	})
+	return c
+}
+
+func TestSilentBrokerIsNotDialledAgain(t *testing.T) {
+	t.Parallel()
+	addr, silence := mortalBroker(t)
+	s := start(t, Config{Upstream: []string{addr}, DialTimeout: 500 * time.Millisecond}, nil)
+	earlier := servedClient(t, s)
+	restore := silence()
+	if isAnswered(dial(t, s)) {
+		t.Fatal("the broker is not silent")
+	}
+	if _, _, err := s.topology.Dial(s.topology.Route(topology.BootstrapNode), &admission.Anonymous); !errors.Is(err, failover.ErrUnreachable) {
+		t.Errorf("the next client waits for its own dial: %v", err)
+	}
+	restore()
+	servedClient(t, s)
+	if !isAnswered(earlier) {
+		t.Error("the proxy has ended a connection that would have outlived the outage")
+	}
+}
+
+func TestOneBootstrapAddressIsEnough(t *testing.T) {
+	t.Parallel()
+	silent, frozen := testkit.DeadAddresses(t)
+	addr, _ := mortalBroker(t)
+	s := start(t, Config{Upstream: []string{silent, frozen, addr}, DialTimeout: time.Hour}, nil)
+	for range 6 {
+		if !isAnswered(dial(t, s)) {
+			t.Fatal("a client was sent to a dead address")
+		}
+	}
+}
+
+func TestKnownBrokerStandsInForBootstrap(t *testing.T) {
+	t.Parallel()
+	silent, _ := testkit.DeadAddresses(t)
+	addr, _ := mortalBroker(t)
+	s := start(t, Config{Upstream: []string{silent}, Nodes: map[int32]string{0: addr}, DialTimeout: time.Second}, nil)
+	c := servedClient(t, s)
+	s.closeRerouted()
+	if !isAnswered(c) {
+		t.Error("the connection counts as misrouted")
+	}
+}
+
+func awaitRequest(t *testing.T, s *Server) {
+	t.Helper()
+	testkit.Eventually(t, "the request", func() bool {
+		return slices.ContainsFunc(s.connections(), func(c *conn) bool { return c.pending.takes() })
+	})
+}
+
+func TestDrainGivesUpSilentBroker(t *testing.T) {
+	t.Parallel()
+	addr, silence := mortalBroker(t)
+	seen := new(recorder)
+	s := start(t, Config{Upstream: []string{addr}, DialTimeout: time.Second, DrainTimeout: testkit.Patience, Observers: []policy.Observer{seen}}, nil)
+	member := servedClient(t, s)
+	silence()
+	member.Write(fetchFor(2, 1, 9))
+	awaitRequest(t, s)
+	if err := s.Shutdown(t.Context()); err != nil {
+		t.Error(err)
+	}
+	if all := seen.seen(); len(all) != 1 || all[0].Reply.State != policy.Lost {
+		t.Errorf("the acknowledgement is not reported as unanswered: %+v", all)
+	}
+}
+
+// Of two clients that have left during a long poll, only the one with acknowledgements is waited for.
+func TestDrainAndClientsThatHaveLeft(t *testing.T) {
+	t.Parallel()
+	due := make(chan struct{})
+	fetches := make(chan struct{}, 2)
+	broker := script(t, answering(func(f []byte) []byte {
+		fetches <- struct{}{}
+		select {
+		case <-due:
+		case <-t.Context().Done():
+		}
+		return reply(&kmsg.ShareFetchResponse{Version: 1}, idOf(f, false))
+	}))
+	seen := new(recorder)
+	s := start(t, Config{Upstream: []string{broker}, DialTimeout: time.Hour, DrainTimeout: time.Hour, Observers: []policy.Observer{seen}}, nil)
+	for _, acked := range []int64{-1, 9} {
+		member := dial(t, s)
+		member.Write(fetchFor(1, 1, acked))
+		<-fetches
+		member.Close()
+	}
+	stopped := stopping(t.Context(), s)
+	testkit.Eventually(t, "the end of the plain fetch", func() bool { return len(s.connections()) == 1 })
+	close(due)
+	err := <-stopped
+	if all := seen.seen(); err != nil || len(all) != 1 || all[0].Reply.State != policy.Answered {
+		t.Errorf("the verdict is missing: %+v, %v", all, err)
+	}
+}
+
+func TestOnlyDeadPeersAreEnded(t *testing.T) {
+	t.Parallel()
+	const longPoll, large = 1, 2
+	due := make(chan struct{})
+	broker := script(t, answering(func(f []byte) []byte {
+		switch idOf(f, false) {
+		case longPoll:
+			select {
+			case <-due:
+			case <-t.Context().Done():
+			}
+		case large:
+			return opaqueReply(large, 16<<20)
+		}
+		return echo(f)
+	}))
+	impatient := func(s *Server) { s.deadPeerAfter = time.Second }
+	s := start(t, Config{Upstream: []string{broker}}, impatient)
+	idle, polling, notReading, vanished := dial(t, s), dial(t, s), dial(t, s), dial(t, s)
+	testkit.Eventually(t, "all clients", func() bool { return len(s.connections()) == 4 })
+	polling.Write(opaque(longPoll, 1))
+	notReading.Write(opaque(large, 1))
+	vanished.(*net.TCPConn).SetLinger(0)
+	testkit.DropPackets(t, vanished.(syscall.Conn))
+	vanished.Write(opaque(3, 1))
+
+	addr, silence := mortalBroker(t)
+	other := start(t, Config{Upstream: []string{addr}}, impatient)
+	orphan := servedClient(t, other)
+	silence()
+	orphan.Write(opaque(3, 1))
+	orphan.Close()
+	testkit.Eventually(t, "the end of the dead broker's connection", func() bool { return len(other.connections()) == 0 })
+	testkit.Eventually(t, "the end of the dead client's connection", func() bool { return len(s.connections()) < 4 })
+
+	close(due)
+	idle.Write(opaque(3, 1))
+	for name, c := range map[string]peer{"idle": idle, "polling": polling, "not reading": notReading} {
+		if _, err := readFrame(c); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

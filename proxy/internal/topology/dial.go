@@ -1,0 +1,152 @@
+package topology
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/internal/failover"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/frames"
+	"github.com/ackproxy/ackproxy/proxy/internal/relay"
+)
+
+// keepAlive finds peers that vanished without closing. The proxy has no other limit on idle connections: brokers close
+// them.
+var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 10 * time.Second, Count: 6}
+
+// answerLasts is for how long the answer to one probe holds for further bootstrap clients.
+const answerLasts = time.Second
+
+// link is a connection to a broker, with the address that was dialled.
+type link struct {
+	net.Conn
+	addr string
+}
+
+// Dial connects to the broker that r leads to. who is the client. addr is where the broker was reached.
+func (t *Topology) Dial(r *Route, who *policy.Principal) (broker net.Conn, addr string, err error) {
+	discard := func(late link) { late.Close() }
+	dialAny := func(ctx context.Context, addrs []string) (link, error) {
+		return failover.First(ctx, t.Monitor.Order(addrs), failover.HedgeDelay, func(ctx context.Context, addr string) (link, error) {
+			return t.dialBroker(ctx, addr, who, len(addrs) > 1)
+		}, discard)
+	}
+	l, err := failover.First(t.ctx, t.choices(r), t.fallbackDelay(), dialAny, discard)
+	if err != nil && t.discovery != nil && r.Node != BootstrapNode {
+		t.discovery.startRefresh() // the broker may have moved, and the clients' Metadata may all pass other replicas
+	}
+	return l.Conn, l.addr, err
+}
+
+// choices returns the Targets of a route, and for the bootstrap route the other known brokers as the second choice. A direct
+// client goes on with those, but a restart of the proxy closes all its connections and so sends it back to the bootstrap.
+func (t *Topology) choices(r *Route) [][]string {
+	all := [][]string{t.Targets(r)}
+	if r.Node != BootstrapNode {
+		return all
+	}
+	if others := slices.DeleteFunc(t.nodes.addrs(), t.nodes.isBootstrap); len(others) > 0 {
+		all = append(all, others)
+	}
+	return all
+}
+
+// fallbackDelay is the head start of the bootstrap brokers. Only they can tell that the cluster is another one now.
+func (t *Topology) fallbackDelay() time.Duration { return t.cfg.DialTimeout / 5 }
+
+// Leads reports whether Dial may choose an address for a route.
+func (t *Topology) Leads(r *Route, addr string) bool {
+	return slices.Contains(slices.Concat(t.choices(r)...), addr)
+}
+
+// dialBroker connects on behalf of a client. If there are alternatives, the broker must first answer a probe, because a
+// frozen one accepts connections, and the client cannot be moved later.
+func (t *Topology) dialBroker(ctx context.Context, addr string, who *policy.Principal, alternatives bool) (l link, err error) {
+	l.addr = addr
+	err = t.Monitor.Health(addr).Try(ctx, func() error {
+		if alternatives {
+			if err := t.ping(ctx, addr); err != nil {
+				return err
+			}
+		}
+		socket, err := t.dialTCP(ctx, addr)
+		if err != nil {
+			return err
+		}
+		l.Conn, err = t.secureBroker(ctx, socket, addr, who)
+		if err != nil {
+			socket.Close()
+		}
+		return err
+	})
+	return l, err
+}
+
+func (t *Topology) ping(ctx context.Context, addr string) error {
+	if at, ok := t.pinged.Load(addr); ok && time.Since(at.(time.Time)) < answerLasts {
+		return nil
+	}
+	c, err := t.dialProbe(ctx, addr)
+	if err != nil {
+		return err
+	}
+	if err := failover.Ping(ctx, c); err != nil {
+		return fmt.Errorf("%s does not answer ApiVersions: %w", addr, err)
+	}
+	t.pinged.Store(addr, time.Now())
+	return nil
+}
+
+func (t *Topology) dialTCP(ctx context.Context, addr string) (net.Conn, error) {
+	return failover.Dial(ctx, &net.Dialer{Timeout: t.cfg.DialTimeout, KeepAliveConfig: keepAlive, Control: t.refuseOwn}, addr)
+}
+
+// dialProbe opens a connection of the proxy's own. With TLS, the handshake is still to come.
+func (t *Topology) dialProbe(ctx context.Context, addr string) (net.Conn, error) {
+	socket, err := t.dialTCP(ctx, addr)
+	if err != nil || t.cfg.BrokerTLS == nil {
+		return socket, err
+	}
+	host, _, _ := net.SplitHostPort(addr)
+	return tls.Client(socket, t.cfg.BrokerTLS.Config(host)), nil
+}
+
+// secureBroker does the TLS handshake with a broker on behalf of a client.
+// A client without a certificate of its own gets an error. It never gets another client's certificate.
+func (t *Topology) secureBroker(ctx context.Context, broker net.Conn, addr string, who *policy.Principal) (net.Conn, error) {
+	if t.cfg.BrokerTLS == nil {
+		return broker, nil
+	}
+	host, _, _ := net.SplitHostPort(addr)
+	config, err := t.cfg.BrokerTLS.ConfigFor(who.Name, host)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", certs.ErrIdentity, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.cfg.DialTimeout)
+	defer cancel()
+	secured, err := relay.ConnectTLS(ctx, broker, config)
+	if err != nil {
+		return nil, handshakeError(addr, frames.SniffHandshake(err, relay.Broker))
+	}
+	return secured, nil
+}
+
+func handshakeError(addr string, err error) error {
+	if failover.IsSilence(err) {
+		return fmt.Errorf("TLS handshake failed with %s: it %w", addr, failover.ErrUnreachable)
+	}
+	return fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.Explain(err))
+}
+
+func (t *Topology) logHealth(addr string, unreachable bool) {
+	if unreachable {
+		t.cfg.Log.Warn().Str("upstream", addr).Msg("a broker is silent: new connections to it are refused at once, until it answers a probe")
+	} else {
+		t.cfg.Log.Info().Str("upstream", addr).Msg("the broker is no longer silent")
+	}
+}
