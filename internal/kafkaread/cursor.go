@@ -1,6 +1,7 @@
 package kafkaread
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -50,7 +51,8 @@ type Cursor struct {
 	client    *Client
 	topic     *Topic
 	partition int32
-	reduced   int32 // replaces MaxBytes after a quota has refused a fetch; 0: none has
+	reduced   int32     // replaces MaxBytes after a quota has refused a fetch; 0: none has
+	failing   time.Time // since when only this partition has failed; zero: it has not
 }
 
 // Cursor returns a cursor for the offsets from first up to, but without, end.
@@ -101,6 +103,12 @@ func (c *Cursor) Each(ctx context.Context, visit func(*kgo.Record) error) error 
 
 // fetch makes one attempt. If it fails, it prepares the next.
 func (c *Cursor) fetch(ctx context.Context) ([]*kgo.Record, error) {
+	if c.topic.Offline[c.partition] != nil {
+		c.End = c.Next
+		return nil, nil
+	}
+	since := cmp.Or(c.failing, time.Now())
+	c.failing = time.Time{}
 	answer, err := c.request(ctx)
 	switch {
 	case errors.Is(err, ErrQuota):
@@ -110,10 +118,7 @@ func (c *Cursor) fetch(ctx context.Context) ([]*kgo.Record, error) {
 	case errors.Is(err, kerr.OffsetOutOfRange):
 		return nil, c.fitRange(ctx)
 	case err != nil:
-		if refreshed := c.client.Refresh(ctx, c.topic); errors.Is(refreshed, ErrTopicDeleted) {
-			return nil, refreshed
-		}
-		return nil, err
+		return nil, c.findLeader(ctx, since, err)
 	case len(answer.RecordBatches) > 0:
 		c.reduced = min(c.reduced+c.reduced/8, c.MaxBytes)
 		return c.decode(answer)
@@ -121,6 +126,22 @@ func (c *Cursor) fetch(ctx context.Context) ([]*kgo.Record, error) {
 		return nil, ErrOpenTransaction
 	}
 	return nil, c.fitRange(ctx)
+}
+
+// findLeader prepares the next attempt after a failure, or ends the range if the topic leaves the partition out.
+func (c *Cursor) findLeader(ctx context.Context, since time.Time, failure error) error {
+	asked := c.topic.Leaders[c.partition]
+	err := c.client.Refresh(ctx, c.topic)
+	if errors.Is(err, ErrTopicDeleted) {
+		return err
+	}
+	if err == nil && c.client.mayPass(failure) && c.topic.Leaders[c.partition] == asked {
+		c.failing = since
+		if c.topic.skip(c.partition, since, failure) {
+			c.End = c.Next
+		}
+	}
+	return failure
 }
 
 func (c *Cursor) fetchBytes() int32 {

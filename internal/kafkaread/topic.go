@@ -1,12 +1,10 @@
 package kafkaread
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -25,6 +23,7 @@ type Topic struct {
 	Name    string
 	ID      [16]byte
 	Leaders []int32 // by partition; negative: there is none
+	Offline Offline // nil before SkipOffline
 }
 
 // Describe returns a topic. If it does not exist, the error is kerr.UnknownTopicOrPartition.
@@ -73,49 +72,7 @@ func (c *Client) Refresh(ctx context.Context, topic *Topic) error {
 	case err != nil:
 		return err
 	}
+	c.reached.Store(true)
 	copy(topic.Leaders, now.Leaders)
 	return nil
-}
-
-// The positions that Offsets takes instead of a time.
-const (
-	End       = -1   // after the last record
-	Start     = -2   // the first record that has not expired
-	StableEnd = -100 // the first record of an open transaction, or else End
-)
-
-// Offsets returns an offset for each partition. at is Start, End, StableEnd, or a time in milliseconds since 1970. For a
-// time, the offset is that of the first record at or after it, or else the end.
-func (c *Client) Offsets(ctx context.Context, topic *Topic, at int64) (offsets []int64, err error) {
-	err = c.Retry(ctx, func() error {
-		offsets, err = c.listOffsets(ctx, topic, at)
-		if kerr.IsRetriable(err) {
-			return cmp.Or(c.Refresh(ctx, topic), err)
-		}
-		return err
-	})
-	return offsets, err
-}
-
-func (c *Client) listOffsets(ctx context.Context, topic *Topic, at int64) (offsets []int64, err error) {
-	var listed kadm.ListedOffsets
-	if admin := kadm.NewClient(c.Client); at == StableEnd {
-		listed, err = admin.ListCommittedOffsets(ctx, topic.Name)
-	} else {
-		listed, err = admin.ListOffsetsAfterMilli(ctx, at, topic.Name)
-	}
-	if err != nil {
-		return nil, err
-	}
-	for p := range topic.Leaders {
-		o, ok := listed.Lookup(topic.Name, int32(p))
-		if !ok {
-			return nil, kerr.LeaderNotAvailable
-		}
-		if o.Err != nil {
-			return nil, o.Err
-		}
-		offsets = append(offsets, o.Offset)
-	}
-	return offsets, nil
 }

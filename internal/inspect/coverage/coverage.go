@@ -26,6 +26,7 @@ const (
 	Damaged                  // lines cannot be parsed
 	Expired                  // the audit topic no longer has the lines
 	NoDeliveries             // the log has acknowledgements only
+	Offline                  // a part of the audit topic cannot be read now
 )
 
 // Gap is something that a log lacks. Zero times are unknown: with From alone, the gap lasts until now.
@@ -59,6 +60,8 @@ func (g *Gap) Of(stream string) bool {
 // have served it.
 func (g *Gap) Concerns(group string, streams map[string]bool) bool {
 	switch {
+	case g.Kind == Offline:
+		return true
 	case g.Groups != nil:
 		return slices.Contains(g.Groups, group)
 	case g.Stream != "":
@@ -103,6 +106,11 @@ func DamagedLines(lines int) Gap {
 // ExpiredLines returns the gap of an audit topic whose retention has removed the lines before a time.
 func ExpiredLines(before time.Time) Gap {
 	return Gap{Kind: Expired, What: "its oldest lines, which the audit topic no longer has", To: before}
+}
+
+// OfflineLines returns the gap of an audit topic of which a part cannot be read. It concerns all groups, and all time up to now.
+func OfflineLines(why string, now time.Time) Gap {
+	return Gap{Kind: Offline, What: "lines for now, because " + why, To: now}
 }
 
 // WithoutDeliveries returns the gap of a stream that has acknowledgements, and no deliveries.

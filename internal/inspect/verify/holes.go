@@ -26,6 +26,7 @@ func (v *Verifier) reason(r *run, hole span) string {
 			oldEnough = v.topic.mayHaveExpired(r.index.startStored)
 		}
 		switch {
+		case v.topic.offline != "": // an export must not excuse what it could not read
 		case oldEnough && hole.size() <= v.topic.expired:
 			return Expired
 		case hole.first > r.sentTo && (hole.first > 1 || r.first.seq <= overdueAfter): // no later digest or heartbeat says that they were sent

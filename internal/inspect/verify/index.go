@@ -17,6 +17,7 @@ type topicState struct {
 	now           moment // when its ends were noted, or the newest heartbeat if that is later
 	indexed       bool   // its index was read
 	indexDenied   bool   // it has one that the user may not read
+	offline       string // names the partitions that could not be read
 	readFromStart bool   // no older records were left unread
 	expired       uint64 // how many records are gone from the starts of its partitions
 	expiredAt     moment // none of them was stored later

@@ -72,6 +72,7 @@ type Report struct {
 	Doubts       []Problem `json:"doubts"` // likewise
 	Gaps         []Gap     `json:"gaps"`   // the first ones that were read
 	Runs         []Run     `json:"runs"`
+	Offline      string    `json:"offline,omitempty"` // names the partitions that could not be read
 
 	// HasLines says that the input has audit lines, in the period or not.
 	HasLines bool `json:"-"`
@@ -205,6 +206,10 @@ func (v *Verifier) report() Report {
 	}
 	if v.topic != nil && v.topic.indexDenied {
 		v.doubt(Skipped, nil, mark{}, "the index was not read, because a permission is missing")
+	}
+	if v.topic != nil && v.topic.offline != "" { // then nothing follows from the absence of a line
+		report.Offline = v.topic.offline
+		v.findings = slices.DeleteFunc(v.findings, func(f *finding) bool { return f.kind == Missing || f.kind == Silent || f.kind == Empty })
 	}
 	v.listFindings(&report)
 	return report

@@ -198,7 +198,10 @@ func (s *Topic) Feed(ctx context.Context, v *Verifier) error {
 	v.topic = &topicState{now: momentOf(s.view.Taken)}
 	s.view.OnExpiry = func() { v.expire(s.view.Expiry.Records, s.view.Expiry.Until) }
 	s.view.OnExpiry()
-	defer func() { s.view.OnExpiry = nil }()
+	defer func() {
+		s.view.OnExpiry = nil
+		v.topic.offline = s.view.Offline()
+	}()
 
 	lookBack := firstLookBack
 	if v.since != earliest {
@@ -262,13 +265,16 @@ func (s *Topic) readClock(ctx context.Context, v *Verifier) error {
 		newest = max(newest, x.heartbeat)
 		needed = needed || x.heartbeat != 0 && x.heartbeat < v.until && x.stopped == 0 && !x.replaced
 	}
-	if !needed {
+	if !needed || s.view.Offline() != "" {
 		return nil
 	}
 	now, err := s.view.Now(ctx, newest.time())
 	v.topic.now = momentOf(now)
 	return err
 }
+
+// Offline names the partitions that Feed or Replay could not read, or is empty.
+func (s *Topic) Offline() string { return s.view.Offline() }
 
 // Replay implements Source.
 func (s *Topic) Replay(ctx context.Context, visit func(text []byte, at Place) error) error {

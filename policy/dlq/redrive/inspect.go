@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"hash/maphash"
 	"maps"
 	"slices"
@@ -202,18 +203,19 @@ func size(b []byte) int {
 }
 
 // Read calls each for every record that the topics contain now, in order within each partition. It reports progress. If
-// a topic does not exist, or is deleted meanwhile, Read still reads the others. IsTopicMissing recognises its error.
+// a topic does not exist, or is deleted meanwhile, Read still reads the others. IsTopicMissing recognises its error. It also
+// reads all else if partitions have no leader, and then returns an error that names them.
 func Read(ctx context.Context, opts []kgo.Opt, topics []string, each func(*kgo.Record), progress func(done, total int64)) error {
 	client, err := kafkaread.NewClient(opts)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	var missing error
+	var missing, offline error
 	all := positions{}
 	byTopic := map[string]positions{}
 	for _, topic := range topics {
-		byTopic[topic], err = spans(ctx, client, topic, nil)
+		byTopic[topic], err = readableSpans(ctx, client, topic)
 		if err != nil && !IsTopicMissing(err) {
 			return err
 		}
@@ -235,8 +237,20 @@ func Read(ctx context.Context, opts []kgo.Opt, topics []string, each func(*kgo.R
 			return err
 		}
 		missing = errors.Join(missing, err)
+		if read := byTopic[topic].topic(); read != nil {
+			offline = errors.Join(offline, read.Unread())
+		}
 	}
-	return missing
+	return cmp.Or(offline, missing)
+}
+
+func readableSpans(ctx context.Context, client *kafkaread.Client, name string) (positions, error) {
+	topic, err := client.Describe(ctx, name)
+	if err != nil {
+		return nil, fmt.Errorf("topic %s: %w", name, err)
+	}
+	topic.SkipOffline()
+	return spansOf(ctx, client, topic, nil)
 }
 
 // IsTopicMissing reports whether an error says that a topic does not exist, or was deleted while it was in use.

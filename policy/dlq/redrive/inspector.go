@@ -17,7 +17,7 @@ type Inspector struct {
 	catalog catalog
 	index   *index
 	targets map[string][]string // by source topic, sorted
-	denied  bool                // the user may not read the history
+	denied  bool                // the history could not be read
 }
 
 // NewInspector reads the history of a cluster. warn is told what is missing from it.
@@ -39,10 +39,20 @@ func NewInspector(ctx context.Context, opts []kgo.Opt, warn func(string)) (*Insp
 		warn("it is not known which dead letters were returned: allow Read on the topic " + history.Topic)
 	}
 	i := &Inspector{catalog: *c, index: newIndex(), targets: map[string][]string{}, denied: denied != nil}
-	return i, h.catchUp(ctx, false, i.add)
+	if !h.readable {
+		return i, nil
+	}
+	h.topic.SkipOffline()
+	err = h.catchUp(ctx, false, i.add)
+	if unread := h.topic.Unread(); unread != nil {
+		warn("it is not known which dead letters were returned: " + unread.Error())
+		i.denied = true
+	}
+	return i, err
 }
 
-// HistoryDenied reports whether the user may not read the history. It is then not known what became of a record.
+// HistoryDenied reports whether the user may not read the history, or it has no leader. It is then not known what became of
+// a record.
 func (i *Inspector) HistoryDenied() bool { return i.denied }
 
 func (i *Inspector) add(e *history.Entry) {

@@ -41,6 +41,11 @@ func spans(ctx context.Context, client *kafkaread.Client, name string, committed
 	if err != nil {
 		return nil, fmt.Errorf("topic %s: %w", name, err)
 	}
+	return spansOf(ctx, client, topic, committed)
+}
+
+func spansOf(ctx context.Context, client *kafkaread.Client, topic *kafkaread.Topic, committed kadm.OffsetResponses) (positions, error) {
+	name := topic.Name
 	starts, err := client.Offsets(ctx, topic, kafkaread.Start)
 	if err != nil {
 		return nil, fmt.Errorf("list the first offsets of %s: %w", name, err)

@@ -43,6 +43,9 @@ func Find(ctx context.Context, topic *kafkalog.Topic, record source.Record, grou
 	for _, note := range found.Notes {
 		warn(note)
 	}
+	if found.Offline != "" {
+		warn("lines may be missing: " + found.Offline)
+	}
 	s := &Search{Findings: render.Findings{Record: record}, Found: found, topic: topic.Name, group: group}
 	for _, line := range found.Lines {
 		if e, err := story.Parse(line); err == nil {
@@ -66,7 +69,7 @@ func (s *Search) ConfirmSilent(ctx context.Context) error {
 
 func (s *Search) describeLog() {
 	found := s.Found
-	log := story.Log{End: found.End, GroupStreams: found.GroupStreams, HighestCounts: found.HighestCounts, Sink: sinkPrefix}
+	log := story.Log{End: found.End, GroupStreams: found.GroupStreams, HighestCounts: found.HighestCounts, Sink: sinkPrefix, Lacks: s.Offline()}
 	for _, id := range found.Streams {
 		log.Streams = append(log.Streams, story.Stream{ID: id, From: found.Begin, To: found.End})
 	}
@@ -92,10 +95,22 @@ func (s *Search) Stories() (stories []*story.Story, err error) {
 	} else {
 		stories, err = s.Findings.Stories(s.group)
 	}
+	if err != nil && s.Found.Offline != "" {
+		err = fmt.Errorf("%w about %s for now: %s", render.ErrNothingKnown, term.Visible(s.Findings.Record.String()), term.Visible(s.Found.Offline))
+	}
 	if silent := s.Silent(); err != nil && len(silent) > 0 {
 		err = fmt.Errorf("%w The last events of proxies that have fallen silent are missing: %s", err, names(silent))
 	}
 	return stories, err
+}
+
+// Offline returns the gap of the partitions that could not be read, if there are any.
+func (s *Search) Offline() []coverage.Gap {
+	if s.Found.Offline == "" {
+		return nil
+	}
+	now := slices.MaxFunc([]time.Time{time.Now(), s.Found.End}, time.Time.Compare) // the asker's clock may be behind
+	return []coverage.Gap{coverage.OfflineLines(s.Found.Offline, now)}
 }
 
 // Silent returns the gaps of the silent proxies that can have had the record. The likeliest come first.

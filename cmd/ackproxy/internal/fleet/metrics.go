@@ -49,7 +49,7 @@ func (p *Page) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	s, up := p.monitor.summary(), int64(0)
-	if s.Connected {
+	if s.Complete() {
 		up = 1
 	}
 	gauge := func(d *prometheus.Desc, n int64, labels ...string) {

@@ -100,7 +100,7 @@ func (m *monitor) isGone(stream string, heard time.Time) bool {
 	if r != nil && r.beats { // otherwise it ended before the oldest heartbeat that was read, or has just begun
 		heard = r.heard
 	}
-	return m.status.Connected && m.beats && m.now().Sub(heard) > audittopic.SilentAfter
+	return m.status.Complete() && m.beats && m.now().Sub(heard) > audittopic.SilentAfter
 }
 
 // connected reports whether the audit topic can be read.
@@ -207,7 +207,10 @@ func (m *monitor) summary() summary {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s, now := summary{Status: m.status, lines: m.lines}, m.now()
-	silent := func(r *run) bool { return s.Connected && r.beats && now.Sub(r.heard) > audittopic.SilentAfter }
+	silent := func(r *run) bool { return s.Complete() && r.beats && now.Sub(r.heard) > audittopic.SilentAfter }
+	if !s.Complete() && (s.Connected || m.lines > 0) {
+		s.lacks = append(s.lacks, coverage.OfflineLines(cmp.Or(s.Offline, "the audit topic cannot be read"), now))
+	}
 	for id, r := range m.runs {
 		switch {
 		case r.stopped || r.crashed || !r.beats || m.selected.excludesProxy(r.groups):

@@ -83,7 +83,7 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 			return Stories(ctx, topic, record, group, quiet)
 		},
 		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event,
-		ProxyGone: p.monitor.isGone, Brokers: p.lag.latest.Load, Connected: p.monitor.connected,
+		ProxyGone: p.monitor.isGone, Brokers: p.lag.latest.Load, Connected: func() bool { return p.monitor.summary().Complete() },
 		Sink: sinkPrefix, Lacks: func() []coverage.Gap { return p.monitor.summary().lacks },
 	})
 	return p

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
 
@@ -83,8 +84,12 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	}
 	f.model.forgetIdle()
 	if cfg.Lacks != nil {
-		for _, silence := range cfg.Lacks() {
-			outside.Silent[silence.Stream] = silence.From
+		for _, gap := range cfg.Lacks() {
+			if gap.Kind == coverage.Offline {
+				outside.Lacks = append(outside.Lacks, gap)
+			} else {
+				outside.Silent[gap.Stream] = gap.From
+			}
 		}
 	}
 	began := time.Now()

@@ -31,6 +31,7 @@ type Found struct {
 	HighestCounts map[string]int             // of the deliveries in the lines that were read, by group
 	Silent        []Silent                   // proxies whose missing lines may be about the record
 	Notes         []string                   // what the asker should know about the search
+	Offline       string                     // names the partitions that could not be read
 
 	search *search
 }
@@ -106,7 +107,8 @@ func (t *Topic) find(ctx context.Context, q source.Record, groups []string) (*Fo
 			return nil, err
 		}
 	}
-	if s.index != nil {
+	s.found.Offline = offline(s.log, s.index)
+	if s.index != nil && s.found.Offline == "" {
 		if err := s.findSilent(ctx, s.newest); err != nil {
 			return nil, err
 		}
@@ -169,7 +171,11 @@ func (s *search) readIndex(ctx context.Context) error {
 			s.newest = later(s.newest, p.last)
 		}
 	}
-	if s.Newer > 0 { // entries that cannot be read may point anywhere
+	unread := s.Newer > 0
+	for p := range s.partitionsRead {
+		unread = unread || s.index.offline[p] != nil
+	}
+	if unread { // entries that cannot be read may point anywhere
 		s.indexed = time.Time{}
 	}
 	return err
@@ -193,7 +199,7 @@ func (s *search) completeSince(ctx context.Context, partition int32) (time.Time,
 	// In a quiet partition, the first entry may be much younger than the last one that expired.
 	limits, _ := kafkaclient.Configs(ctx, s.topic.client, kmsg.ConfigResourceTypeTopic, s.index.name, "retention.ms", "retention.bytes") // optional
 	ms, _ := strconv.ParseInt(limits["retention.ms"], 10, 64)
-	if ms <= 0 || limits["retention.bytes"] != "-1" || since.UnixMilli() <= s.newest.UnixMilli()-ms {
+	if ms <= 0 || offline(s.log, s.index) != "" || limits["retention.bytes"] != "-1" || since.UnixMilli() <= s.newest.UnixMilli()-ms {
 		return since, nil
 	}
 	now, alive, err := s.topic.brokerTime(ctx, s.index, s.began, s.newest)

@@ -51,8 +51,12 @@ type FollowOptions struct {
 type Status struct {
 	Skipped
 	Connected bool
-	Lag       int64 // records that are not read yet
+	Lag       int64  // records that are not read yet
+	Offline   string // names the partitions that cannot be read
 }
+
+// Complete reports whether all of the topic can be read.
+func (s Status) Complete() bool { return s.Connected && s.Offline == "" }
 
 // follower is the source.Source for a topic.
 type follower struct {
@@ -75,6 +79,10 @@ type follower struct {
 	connected       bool
 	told            Skipped
 	checked, warned time.Time
+
+	offline   string            // as in Status
+	postponed kafkaread.Offline // partitions without a position, because they could not be read at the start
+	resumeAt  time.Time         // where those begin
 }
 
 // heartbeatPosition is where a follower reads heartbeats.
@@ -138,11 +146,15 @@ func (f *follower) run(ctx context.Context) error {
 	if err != nil && !errors.Is(err, kafkaread.ErrTopicDeleted) { // check finds the next topic
 		return err
 	}
+	f.postpone(s)
 	defer f.closeConsumer()
 	f.heard = time.Now()
 	for ctx.Err() == nil {
 		f.check(ctx)
 		f.report(ctx)
+		if f.offline != "" && !f.Until.IsZero() && time.Now().After(f.Until) {
+			return errors.New("lines are missing: " + f.offline)
+		}
 		if f.finished(ctx) {
 			return io.EOF
 		}
@@ -187,7 +199,9 @@ func (f *follower) openConsumer() (err error) {
 	}
 	from := map[string]map[int32]kgo.Offset{f.topic.Name: {}}
 	for p, next := range f.next {
-		from[f.topic.Name][p] = kgo.NewOffset().At(next)
+		if f.postponed[p] == nil {
+			from[f.topic.Name][p] = kgo.NewOffset().At(next)
+		}
 	}
 	if h := f.heartbeats; h != nil {
 		from[f.topic.Name+audittopic.IndexSuffix] = map[int32]kgo.Offset{h.partition: kgo.NewOffset().At(h.next)}
@@ -270,7 +284,7 @@ func (f *follower) report(ctx context.Context) {
 	}
 	f.batch.CaughtUp = lag == 0
 	if f.send(ctx); f.Status != nil {
-		f.Status(Status{f.Skipped, f.connected, lag})
+		f.Status(Status{f.Skipped, f.connected, lag, f.offline})
 	}
 }
 
@@ -303,17 +317,24 @@ func (f *follower) check(ctx context.Context) {
 		f.last = nil
 		clear(f.next)
 		clear(f.end)
+		clear(f.postponed)
 	}
 	for p := int32(len(f.next)); int(p) < len(log.Leaders); p++ {
 		f.next[p] = 0
 		f.closeConsumer()
 	}
-	if f.Heartbeat == nil && f.Until.IsZero() {
-		return
+	index, err := f.probe(ctx, f.topic.Name+audittopic.IndexSuffix)
+	if err == nil && (f.Heartbeat != nil || !f.Until.IsZero()) {
+		err = f.followIndex(ctx, index)
 	}
-	if err := f.followIndex(ctx); err != nil && f.Heartbeat != nil {
+	if err != nil && f.Heartbeat != nil {
 		f.warn("without the index, proxies that fall silent are not noticed: " + err.Error())
 	}
+	if err := f.checkLeaders(ctx, log, index); err != nil {
+		f.connected = false
+		f.warn(err.Error() + "; trying again")
+	}
+	f.checked = time.Now() // the consumer gets its time, however long that took
 }
 
 // probe describes a topic with one attempt, because the consumer must go on.
@@ -328,11 +349,7 @@ func (f *follower) probe(ctx context.Context, name string) (*kafkaread.Topic, er
 }
 
 // followIndex begins to read the heartbeats, or begins again if they are in another place now.
-func (f *follower) followIndex(ctx context.Context) error {
-	index, err := f.probe(ctx, f.topic.Name+audittopic.IndexSuffix)
-	if err != nil {
-		return err
-	}
+func (f *follower) followIndex(ctx context.Context, index *kafkaread.Topic) error {
 	p := audittopic.HeartbeatPartition(int32(len(index.Leaders)))
 	if h := f.heartbeats; h != nil && h.index == index.ID && h.partition == p {
 		return nil
@@ -348,6 +365,9 @@ func (f *follower) followIndex(ctx context.Context) error {
 	}
 	if err := f.topic.cursor(s, p, s.end[p]-backlog, math.MaxInt64).each(ctx, f.heartbeat); err != nil {
 		return err
+	}
+	if s.offline[p] != nil { // checkLeaders reports it
+		return nil
 	}
 	f.heartbeats = &heartbeatPosition{s.id, p, s.end[p]}
 	f.closeConsumer()

@@ -21,6 +21,7 @@ type Coverage struct {
 	// Expired is the time until which lines of the period may have expired, or zero.
 	Expired time.Time
 	Silent  []Silent
+	Offline string   // names the partitions that could not be read; End and Silent are not known then
 	Notes   []string // about records that were skipped, and about the index
 }
 
@@ -52,9 +53,10 @@ func (t *Topic) Lines(ctx context.Context, since, until time.Time, visit func(li
 		return c, err
 	}
 	c.Notes = f.Notes()
-	if indexErr == nil {
+	if indexErr == nil && offline(log, index) == "" {
 		c.End, c.Silent, indexErr = t.heartbeats(ctx, index, since, until, asked)
 	}
+	c.Offline = offline(log, index)
 	if indexErr != nil {
 		c.Notes = append(c.Notes, "without the index, proxies that have fallen silent are not noticed: "+indexErr.Error())
 	}

@@ -13,8 +13,9 @@ import (
 // Visited describes what Records has read.
 type Visited struct {
 	TopicID    string
-	Older      int64 // offsets from before the time
-	Unreadable int   // batches that could not be decoded
+	Older      int64  // offsets from before the time
+	Unreadable int    // batches that could not be decoded
+	Offline    string // names the partitions that could not be read
 }
 
 // Records calls visit for each record since a time, one partition after the other. It works for any topic.
@@ -41,5 +42,6 @@ func (t *Topic) Records(ctx context.Context, since time.Time, visit func(*kgo.Re
 		}
 		v.Unreadable += c.unreadable
 	}
+	v.Offline = offline(s)
 	return v, nil
 }

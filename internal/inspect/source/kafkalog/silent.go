@@ -234,7 +234,7 @@ func (f *Found) ConfirmSilent(ctx context.Context) error {
 	seemsAlive := func(p *stream) bool {
 		return !p.ended && s.newest.Sub(p.last) <= audittopic.SilentAfter && s.mayServe(p)
 	}
-	if s.index == nil || !slices.ContainsFunc(slices.Collect(maps.Values(s.streams)), seemsAlive) {
+	if s.index == nil || f.Offline != "" || !slices.ContainsFunc(slices.Collect(maps.Values(s.streams)), seemsAlive) {
 		return nil
 	}
 	now, _, err := s.topic.brokerTime(ctx, s.index, s.began, s.newest)

@@ -57,13 +57,19 @@ type snapshot struct {
 	id         [16]byte
 	leaders    []int32
 	start, end []int64
+	offline    kafkaread.Offline // grows while the snapshot is read
+}
+
+func snapshotOf(t *kafkaread.Topic) *snapshot {
+	t.SkipOffline()
+	return &snapshot{name: t.Name, id: t.ID, leaders: t.Leaders, offline: t.Offline}
 }
 
 func (s *snapshot) partitions() int32 { return int32(len(s.leaders)) }
 
 // topic returns the topic for kafkaread, which updates the snapshot's leaders through it.
 func (s *snapshot) topic() *kafkaread.Topic {
-	return &kafkaread.Topic{Name: s.name, ID: s.id, Leaders: s.leaders}
+	return &kafkaread.Topic{Name: s.name, ID: s.id, Leaders: s.leaders, Offline: s.offline}
 }
 
 func (t *Topic) describe(ctx context.Context, name string) (*snapshot, error) {
@@ -73,7 +79,7 @@ func (t *Topic) describe(ctx context.Context, name string) (*snapshot, error) {
 	} else if err != nil {
 		return nil, audittopic.Explain(err, "Read", name)
 	}
-	return &snapshot{name: name, id: found.ID, leaders: found.Leaders}, nil
+	return snapshotOf(found), nil
 }
 
 // missingError is the name of a topic that does not exist.

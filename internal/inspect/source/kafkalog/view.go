@@ -67,6 +67,9 @@ func (t *Topic) View(ctx context.Context) (*View, error) {
 	return v, v.measureExpiry(ctx)
 }
 
+// Offline names the partitions that could not be read so far, or is empty.
+func (v *View) Offline() string { return offline(v.log, v.index) }
+
 func (v *View) measureExpiry(ctx context.Context) error {
 	until, err := v.topic.expiredUntil(ctx, v.log, 0, v.log.partitions()-1)
 	v.Expiry = Expiry{Until: until}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/internal/inspect/verify"
 )
 
 const exportHelp = `Write the lines of an audit log to standard output, with their exact bytes, each once, and in the
@@ -23,7 +24,7 @@ It copies a log with problems too.
 
 Exit status:
   0  the lines were written
-  1  the log could not be read, has no lines for the period, or the output could not be written
+  1  the log could not be read in full, has no lines for the period, or the output could not be written
   2  the command line is wrong`
 
 func newExport() *cobra.Command {
@@ -58,6 +59,9 @@ func export(cmd *cobra.Command, in *input, files []string) error {
 	log.stopProgress()
 	result.judge(false)
 	result.printFindings(cmd.ErrOrStderr())
+	if topic, ok := log.source.(*verify.Topic); ok && topic.Offline() != "" {
+		return cli.Failed(fmt.Errorf("the export is incomplete, with %s: %s", count(lines, "line"), topic.Offline()))
+	}
 	if lines == 0 {
 		return cli.Failed(errors.New("nothing was exported: the input has no audit lines" + result.period()))
 	}

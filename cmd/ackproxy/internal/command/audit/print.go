@@ -34,6 +34,8 @@ func (r *result) judge(strict bool) {
 	switch {
 	case r.ProblemCount > 0:
 		verdict = fmt.Sprintf("failed: the first bad place is %s (%d in all)", r.Problems[0].Place, r.ProblemCount)
+	case r.Offline != "":
+		verdict = "failed: the log cannot be checked in full now; " + counts
 	case !r.HasLines:
 		verdict = "failed: the input has no audit lines that this release reads"
 	case r.Signatures && r.Lines > 0 && !r.Authentic:
@@ -65,6 +67,9 @@ func (r *result) period() (text string) {
 
 // limits returns what belongs in the last line, whatever the verdict is.
 func (r *result) limits() (all []string) {
+	if r.Offline != "" {
+		all = append(all, r.Offline)
+	}
 	if r.Lost > 0 {
 		all = append(all, "the sink lost "+count(r.Lost, "event"))
 	}

@@ -105,6 +105,9 @@ func (s *search) run(cmd *cobra.Command, topic *kafkalog.Topic, conditions []con
 		result, err = s.scan(cmd, topic, conditions)
 	}
 	stop()
+	if result.Offline != "" {
+		cli.Warn(cmd)("the search is incomplete: " + result.Offline)
+	}
 	if result.Unreadable > 0 {
 		cmd.PrintErrf("batches that could not be read: %d\n", result.Unreadable)
 	}
@@ -114,6 +117,8 @@ func (s *search) run(cmd *cobra.Command, topic *kafkalog.Topic, conditions []con
 	case err != nil && (topic.Done.Load() == 0 && !errors.Is(err, kafkaread.ErrQuota) || errors.Is(err, kerr.TopicAuthorizationFailed)):
 		err = fmt.Errorf("%w (--upstream and --source set the brokers and the login for this topic)", err)
 	case err != nil:
+	case result.found == 0 && result.Offline != "":
+		err = errors.New("no record matches in the other partitions")
 	case result.found == 0:
 		err = s.miss(cmd, topic.Name, result)
 	case result.found > s.max:

@@ -39,6 +39,7 @@ func openSource(ctx context.Context, client *kafkaread.Client, name string, warn
 	if err != nil {
 		return nil, audittopic.Explain(err, "Read", name)
 	}
+	topic.SkipOffline()
 	return &sourceTopic{client: client, topic: topic, id: audittopic.ID(topic.ID), warn: warn,
 		positions: map[string][]sharelag.Partition{}, failed: map[string]bool{}, missing: map[string]bool{}, assigned: map[string][]int32{}, settings: map[string]sharelag.Config{}}, nil
 }
@@ -161,6 +162,9 @@ func (s *sourceTopic) partition(ctx context.Context, r source.Record) (*story.So
 		if err != nil {
 			return nil, audittopic.Explain(err, "Read", s.topic.Name)
 		}
+		if s.topic.Offline[r.Partition] != nil {
+			return nil, s.topic.Unread()
+		}
 		*bound.offset = offsets[r.Partition]
 	}
 	if r.Offset < p.Start || r.Offset >= p.End {
@@ -168,6 +172,9 @@ func (s *sourceTopic) partition(ctx context.Context, r source.Record) (*story.So
 	}
 	var err error
 	p.Content, err = s.content(ctx, r, p.StableEnd)
+	if s.topic.Offline[r.Partition] != nil {
+		return nil, s.topic.Unread()
+	}
 	if err != nil && !errors.Is(err, context.Canceled) { // Describe is enough for the rest
 		s.warn(fmt.Sprintf("it is not known whether the offset has a record: %v", audittopic.Explain(err, "Read", s.topic.Name)))
 		return p, nil

@@ -1,0 +1,48 @@
+package kafkalog
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
+)
+
+func TestFollowerBeginsWithoutALeader(t *testing.T) {
+	r := newRig(t, kfake.SeedTopics(2, "audit", "audit.index"))
+	readable, late := r.proxy.Acquire(nil, 7, 7, 1), r.proxy.Acquire(nil, 8, 8, 1)
+	r.put("audit", 0, 0, string(readable))
+	r.put("audit", 1, 0, string(late))
+	outage := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets, kmsg.Fetch}, Topic: "audit", Partitions: []int32{1}, Err: kerr.LeaderNotAvailable, Count: -1})
+	var status atomic.Pointer[Status]
+	source := r.topic.Follow(r.ctx, FollowOptions{Backlog: 10, Warn: func(text string) { t.Log(text) }, Status: func(s Status) { status.Store(&s) }})
+	defer source.Close()
+	r.await(source, readable)
+	testkit.Eventually(t, "a status", func() bool { return status.Load() != nil })
+	if s := status.Load(); s.Complete() || !strings.Contains(s.Offline, "partition 1 of audit") {
+		t.Errorf("%+v", s)
+	}
+	outage.Remove()
+	r.await(source, late)
+	if s := status.Load(); !s.Complete() {
+		t.Errorf("%+v", s)
+	}
+}
+
+func TestLeaderIsLostDuringARead(t *testing.T) {
+	r := newRig(t, kfake.SeedTopics(2, "audit", "audit.index"))
+	for p := range int32(2) {
+		r.put("audit", p, 0, string(r.proxy.Acquire(nil, 7, 7, 1)))
+	}
+	r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Partitions: []int32{0}, Err: kerr.KafkaStorageError, Count: -1})
+	lines := 0
+	read, err := r.topic.Lines(r.ctx, time.Time{}, time.Time{}, func([]byte) { lines++ })
+	if err != nil || lines != 1 || !strings.Contains(read.Offline, "partition 0 of audit") {
+		t.Errorf("%d lines, %+v, %v", lines, read, err)
+	}
+}
