@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/internal/failover"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
@@ -82,28 +83,29 @@ func (c *Cluster) Options(clientID string) ([]kgo.Opt, error) {
 	if err != nil {
 		return nil, settings.Below("bootstrap", err)
 	}
-	opts = append(opts, kgo.SeedBrokers(seeds...), kgo.ClientID(clientID), kgo.DialTimeout(dialTimeout), kgo.MetadataMinAge(metadataAge),
+	opts = append(opts, kgo.SeedBrokers(anyBroker), kgo.ClientID(clientID), kgo.DialTimeout(dialTimeout), kgo.MetadataMinAge(metadataAge),
 		kgo.DisableClientMetrics(), kgo.RetryBackoffFn(func(tries int) time.Duration { return min(retryBackoff<<min(tries, 6), maxBackoff) }))
-	dial := (&net.Dialer{Timeout: dialTimeout}).DialContext
+	dial := dialTCP
 	if secure || c.TLS != nil {
 		if dial, err = c.TLS.dialer(); err != nil {
 			return nil, settings.Below("tls", err)
 		}
-		opts = append(opts, kgo.Dialer(dial))
 	} else if c.SASL != nil && c.SASL.AWSRegion != "" {
 		return nil, settings.Below("tls", settings.Bad("write tls: {} here, or set upstream.tls.enabled for the upstream's brokers",
 			"is missing: IAM needs TLS, since whoever sees a token can use it"))
 	}
-	if c.upstream.overridesAddresses() {
-		opts = append(opts, kgo.Dialer(newResolver(c.upstream, seeds, slices.Clone(opts), dial).dial))
-	}
+	opts = append(opts, kgo.Dialer(newResolver(c.upstream, seeds, opts, dial).dial))
 	return slices.Clip(opts), nil
 }
 
-type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+type connectFunc = func(ctx context.Context, address string) (net.Conn, error)
+
+func dialTCP(ctx context.Context, address string) (net.Conn, error) {
+	return failover.Dial(ctx, &net.Dialer{Timeout: dialTimeout}, address)
+}
 
 // dialer returns a function that connects with TLS. A nil TLS trusts the authorities of the system.
-func (t *TLS) dialer() (dialFunc, error) {
+func (t *TLS) dialer() (connectFunc, error) {
 	if t == nil {
 		t = &TLS{}
 	}
@@ -111,9 +113,19 @@ func (t *TLS) dialer() (dialFunc, error) {
 	if err != nil {
 		return nil, err
 	}
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		host, _, _ := net.SplitHostPort(address) // dialling reports a bad address
-		d := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: client.Config(host)}
-		return d.DialContext(ctx, network, address)
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		socket, err := dialTCP(ctx, address)
+		if err != nil {
+			return nil, err
+		}
+		host, _, _ := net.SplitHostPort(address) // it was dialled, so it is valid
+		secured := tls.Client(socket, client.Config(host))
+		if err := secured.HandshakeContext(ctx); err != nil {
+			socket.Close()
+			return nil, err
+		}
+		return secured, nil
 	}, nil
 }

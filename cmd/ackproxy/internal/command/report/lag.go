@@ -11,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/failover"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
@@ -114,7 +115,10 @@ func (o *options) askBrokers(cmd *cobra.Command, brokers *kgo.Client, a *analysi
 	}
 	a.outside.Brokers = latest
 	if latest.Err != nil {
-		note = "The brokers did not tell everything: " + term.Visible(latest.Err.Error()) + "." + remedy
+		note = "The brokers did not tell everything: " + term.Visible(latest.Err.Error()) + "."
+		if !failover.IsSilence(latest.Err) { // otherwise the login is not in question
+			note += remedy
+		}
 	}
 	a.outside.NotAsked = note
 	return note

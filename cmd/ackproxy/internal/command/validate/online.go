@@ -2,10 +2,13 @@ package validate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -14,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/internal/failover"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
@@ -29,6 +33,8 @@ type brokerReport struct {
 	Share           *shareVersion       `json:"share_version,omitempty"`
 	Problems        []string            `json:"problems"`
 	Notes           []string            `json:"notes,omitempty"`
+
+	down bool // nothing has answered there
 }
 
 // shareVersion is the feature that turns share groups on.
@@ -52,11 +58,37 @@ func askBrokers(ctx context.Context, c config.Config) []brokerReport {
 	if c.Upstream.TLS.Enabled {
 		by.tls, _ = c.Upstream.TLS.Client(nil) // cannot fail: the files were checked when the configuration was loaded
 	}
-	var reports []brokerReport
-	for _, a := range addresses {
-		r := brokerReport{Address: string(a), Problems: []string{}}
-		r.ask(ctx, by, &c.Listen)
-		reports = append(reports, r)
+
+	// Once a bootstrap broker has answered, the others get a little more time. They may be further away.
+	began := time.Now()
+	stragglers, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	reports := make([]brokerReport, len(addresses))
+	bootstrap := reports[:len(c.Upstream.Bootstrap)]
+	var asking sync.WaitGroup
+	for i, a := range addresses {
+		r := &reports[i]
+		*r = brokerReport{Address: string(a), Problems: []string{}}
+		asking.Go(func() {
+			if i >= len(bootstrap) {
+				r.ask(ctx, ctx, by, &c.Listen)
+				return
+			}
+			r.ask(ctx, stragglers, by, &c.Listen)
+			if r.Reachable {
+				time.AfterFunc(by.timeout/5+time.Since(began), giveUp)
+			}
+		})
+	}
+	asking.Wait()
+
+	if slices.ContainsFunc(bootstrap, func(r brokerReport) bool { return r.Reachable }) {
+		for i := range bootstrap {
+			if r := &bootstrap[i]; r.down {
+				r.note("%s; it was not checked, and ackproxy starts at the other addresses", r.Problems[0])
+				r.Problems = []string{}
+			}
+		}
 	}
 	return reports
 }
@@ -78,15 +110,26 @@ func (r *brokerReport) note(format string, args ...any) {
 	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
 }
 
-func (r *brokerReport) ask(ctx context.Context, by asker, listen *config.Listen) {
-	b, err := by.dial(ctx, r.Address)
-	if err != nil {
+// ask fills in the report. It stops waiting for the first answer when first ends.
+func (r *brokerReport) ask(ctx, first context.Context, by asker, listen *config.Listen) {
+	var versions *kmsg.ApiVersionsResponse
+	b, err := by.dial(first, r.Address)
+	connected := err == nil
+	if connected {
+		defer b.Close()
+		keep := context.AfterFunc(first, func() { b.Close() })
+		versions, err = b.versions()
+		keep()
+	}
+	var network *net.OpError
+	r.down = err != nil && (first.Err() != nil || failover.IsSilence(err) || errors.As(err, &network) && network.Op == "dial")
+	switch {
+	case err != nil && first.Err() != nil:
+		r.problem("not reachable: no answer")
+		return
+	case !connected:
 		r.problem("not reachable: %v", err)
 		return
-	}
-	defer b.Close()
-	versions, err := b.versions()
-	switch {
 	case err != nil && by.tls != nil: // in TLS 1.3, the broker checks our certificate only after the handshake
 		r.problem("refuses ackproxy: %s", certs.Explain(err))
 		return
@@ -169,7 +212,7 @@ func (r *brokerReport) metadata(m *kmsg.MetadataResponse, listen *config.Listen)
 
 func (r *brokerReport) print(w io.Writer) {
 	if !r.Reachable {
-		fmt.Fprintf(w, "%s: %s\n", r.Address, strings.Join(r.Problems, "; "))
+		fmt.Fprintf(w, "%s: %s\n", r.Address, strings.Join(slices.Concat(r.Problems, r.Notes), "; "))
 		return
 	}
 	if r.SASL != nil {

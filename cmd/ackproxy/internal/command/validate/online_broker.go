@@ -15,6 +15,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/internal/failover"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
@@ -30,7 +31,7 @@ type asker struct {
 }
 
 func (a asker) dial(ctx context.Context, address string) (askedBroker, error) {
-	c, err := (&net.Dialer{Timeout: a.timeout}).DialContext(ctx, "tcp", address)
+	c, err := failover.Dial(ctx, &net.Dialer{Timeout: a.timeout}, address)
 	if err == nil {
 		err = c.SetDeadline(time.Now().Add(a.timeout))
 	}
@@ -41,6 +42,9 @@ func (a asker) dial(ctx context.Context, address string) (askedBroker, error) {
 	secured := tls.Client(c, a.tls.Config(host))
 	if err := secured.HandshakeContext(ctx); err != nil {
 		c.Close()
+		if failover.IsSilence(err) {
+			return askedBroker{}, fmt.Errorf("TLS handshake failed: %w", err)
+		}
 		return askedBroker{}, fmt.Errorf("TLS handshake failed: %s", certs.Explain(err))
 	}
 	return askedBroker{secured}, nil
@@ -49,11 +53,12 @@ func (a asker) dial(ctx context.Context, address string) (askedBroker, error) {
 // dialAny returns an error unless one broker of a list accepts a connection.
 func dialAny(ctx context.Context, list string) error {
 	addresses, _, err := (&kafkaclient.Cluster{Bootstrap: []string{list}}).Seeds()
-	for _, address := range addresses {
-		var b askedBroker
-		if b, err = (asker{timeout: 10 * time.Second}).dial(ctx, address); err == nil {
-			return b.Close()
-		}
+	if err != nil {
+		return err
+	}
+	b, err := failover.First(ctx, addresses, failover.HedgeDelay, asker{timeout: 10 * time.Second}.dial, func(late askedBroker) { late.Close() })
+	if err == nil {
+		b.Close()
 	}
 	return err
 }

@@ -178,7 +178,7 @@ func (s *stage) readOutput(ctx context.Context, topic string, visit func(*kgo.Re
 	if err != nil || len(from) == 0 {
 		return err
 	}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(s.brokers...), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: maps.Clone(from)}),
+	cl, err := s.newClient(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: maps.Clone(from)}),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(pollInterval))
 	if err != nil {
 		return err

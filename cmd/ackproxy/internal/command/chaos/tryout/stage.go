@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
@@ -64,7 +65,7 @@ func (s *stage) open(ctx context.Context, o *Options, records int) (err error) {
 			return fmt.Errorf("embedded broker: %w", err)
 		}
 	}
-	if s.client, err = kgo.NewClient(kgo.SeedBrokers(s.brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ClientID("ackproxy-chaos"),
+	if s.client, err = s.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.MetadataMinAge(time.Second), kgo.ProducerBatchCompression(Compressions[cmp.Or(o.Compression, "none")])); err != nil {
 		return err
 	}
@@ -74,7 +75,7 @@ func (s *stage) open(ctx context.Context, o *Options, records int) (err error) {
 			return err
 		}
 	}
-	made, err := s.admin.CreateTopic(ctx, int32(s.Partitions), -1, nil, s.Topic)
+	made, err := s.createTopic(ctx, s.Topic)
 	if errors.Is(err, kerr.TopicAlreadyExists) {
 		return fmt.Errorf("the topic %s already exists, and the test needs a new one: delete it, or name another with --topic", s.Topic)
 	} else if err != nil {
@@ -167,7 +168,7 @@ func (s *stage) createOutputs(ctx context.Context, o *Options) error {
 		if topic == "" {
 			continue
 		}
-		_, err := s.admin.CreateTopic(ctx, int32(s.Partitions), -1, nil, topic)
+		_, err := s.createTopic(ctx, topic)
 		if errors.Is(err, kerr.TopicAlreadyExists) {
 			if err = nil; i == 0 {
 				s.outputStart, err = s.endOffsets(ctx, topic)
@@ -268,4 +269,16 @@ func deliveryLimit(ctx context.Context, cl *kgo.Client, group string) int {
 		}
 	}
 	return 0
+}
+
+func (s *stage) newClient(more ...kgo.Opt) (*kgo.Client, error) {
+	options, err := (&kafkaclient.Cluster{Bootstrap: s.brokers}).Options("ackproxy-chaos")
+	if err != nil {
+		return nil, err
+	}
+	return kgo.NewClient(append(options, more...)...)
+}
+
+func (s *stage) createTopic(ctx context.Context, name string) (kafkaclient.Created, error) {
+	return kafkaclient.NewTopic{Name: name, Partitions: int32(s.Partitions)}.Create(ctx, s.client, false)
 }

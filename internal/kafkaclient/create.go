@@ -1,0 +1,167 @@
+package kafkaclient
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// BrokersDefault leaves the number of replicas to default.replication.factor, which is 1 unless somebody has set it.
+	BrokersDefault = -1
+	// SafeReplicas lets a topic with min.insync.replicas=2 work while one broker is down.
+	SafeReplicas = 3
+)
+
+// NewTopic describes a topic to create.
+type NewTopic struct {
+	Name       string
+	Partitions int32
+	// Replicas is what the user has set. 0 means at least three, or one on each broker of a smaller cluster.
+	Replicas int16
+	// Configs has the settings to try, the best first. Older brokers and hosted clusters refuse some.
+	Configs []map[string]*string
+}
+
+// Created is the result of Create.
+type Created struct {
+	ID [16]byte
+	// Fallback is a sentence about the choices that the cluster has refused, or is empty.
+	Fallback string
+}
+
+// CreateError is the broker's reason for not creating a topic. Only its message says, for example, that the name collides
+// with one that has a dot in place of an underscore.
+type CreateError struct {
+	Code    *kerr.Error
+	Message string
+}
+
+// Error gives the code and the message.
+func (e *CreateError) Error() string {
+	if e.Message == "" || e.Code == kerr.TopicAuthorizationFailed {
+		return e.Code.Message
+	}
+	return e.Code.Message + ", " + e.Message
+}
+
+// Summary keeps the message in texts that otherwise have only the code of an error.
+func (e *CreateError) Summary() string { return e.Error() }
+
+// Unwrap returns the code.
+func (e *CreateError) Unwrap() error { return e.Code }
+
+// Create creates the topic, or only asks whether that would work. It gives up its own choices one by one while the cluster
+// refuses them.
+func (t NewTopic) Create(ctx context.Context, client *kgo.Client, validateOnly bool) (Created, error) {
+	if t.Configs == nil {
+		t.Configs = []map[string]*string{nil}
+	}
+	choices, expected, err := t.replicaChoices(ctx, client)
+	if err != nil {
+		return Created{}, err
+	}
+	var refusal, reason error // the latest; and the latest that is not about the size of the cluster
+	for _, replicas := range choices {
+		for _, configs := range t.Configs {
+			made, err := t.request(ctx, client, replicas, configs, validateOnly)
+			if err == nil {
+				// A user without DescribeConfigs is not told the default.
+				tooFew := max(replicas, made.ReplicationFactor, 1) < expected
+				return Created{ID: made.ID, Fallback: t.fallback(tooFew, expected, configs, cmp.Or(reason, refusal))}, nil
+			}
+			refusal = err
+			if errors.Is(err, kerr.InvalidReplicationFactor) {
+				break
+			}
+			if !errors.Is(err, kerr.InvalidConfig) && !errors.Is(err, kerr.PolicyViolation) {
+				return Created{}, err
+			}
+			reason = err
+		}
+	}
+	return Created{}, cmp.Or(reason, refusal)
+}
+
+// replicaChoices returns the numbers of replicas to try, and the number below which the user has to be told.
+func (t NewTopic) replicaChoices(ctx context.Context, client *kgo.Client) (choices []int16, expected int16, err error) {
+	if t.Replicas != 0 {
+		return []int16{t.Replicas}, 0, nil
+	}
+	cluster, err := Metadata(ctx, client)
+	if err != nil {
+		return nil, 0, err
+	}
+	// Metadata leaves out brokers that are down, but the controller gives them replicas. So only trying tells.
+	choices = []int16{SafeReplicas, 2, BrokersDefault, 1}
+	if len(cluster.Brokers) > SafeReplicas {
+		usual, _ := t.request(ctx, client, BrokersDefault, nil, true) // without an answer, three are enough
+		if usual.ReplicationFactor > SafeReplicas {
+			choices = slices.Insert(choices, 0, usual.ReplicationFactor)
+		}
+	}
+	return choices, int16(min(len(cluster.Brokers), SafeReplicas)), nil
+}
+
+func (t NewTopic) request(ctx context.Context, client *kgo.Client, replicas int16, configs map[string]*string, validateOnly bool) (kadm.CreateTopicResponse, error) {
+	create := kadm.NewClient(client).CreateTopics
+	if validateOnly {
+		create = kadm.NewClient(client).ValidateCreateTopics
+	}
+	answers, err := create(ctx, t.Partitions, replicas, configs, t.Name)
+	answer := answers[t.Name]
+	if code, refused := errors.AsType[*kerr.Error](answer.Err); refused {
+		err = &CreateError{code, answer.ErrMessage}
+	}
+	return answer, err
+}
+
+func (t NewTopic) fallback(tooFew bool, expected int16, configs map[string]*string, why error) string {
+	var lacks []string
+	if tooFew {
+		lacks = append(lacks, fmt.Sprint(expected, " replicas"))
+	}
+	best := t.Configs[0]
+	for _, key := range slices.Sorted(maps.Keys(best)) {
+		if configs[key] == nil || *configs[key] != *best[key] {
+			lacks = append(lacks, key+"="+*best[key])
+		}
+	}
+	if lacks == nil {
+		return ""
+	}
+	return fmt.Sprintf("the topic %s is created without %s, because the cluster answers %v", t.Name, strings.Join(lacks, ", "), why)
+}
+
+// ReplicaRisk says how the death of one broker would take a topic, or returns "". configs has the topic's settings, and may
+// be nil. A cluster of one broker has no choice, and gets no warning.
+func ReplicaRisk(ctx context.Context, client kmsg.Requestor, topic string, configs map[string]string) (problem, hint string) {
+	cluster, err := Metadata(ctx, client, topic)
+	if err != nil || len(cluster.Topics) != 1 || len(cluster.Topics[0].Partitions) == 0 || len(cluster.Brokers) < 2 {
+		return "", ""
+	}
+	partitions := cluster.Topics[0].Partitions
+	fewest := len(partitions[0].Replicas)
+	for _, p := range partitions {
+		fewest = min(fewest, len(p.Replicas))
+	}
+	const add = "add replicas with kafka-reassign-partitions.sh"
+	needed, _ := strconv.Atoi(configs["min.insync.replicas"]) // 0 if it is not known
+	switch {
+	case fewest == 1:
+		return "with only one replica, it fails when one broker does, and loses records with that broker's disk", add
+	case fewest <= needed:
+		return fmt.Sprintf("with %d replicas and min.insync.replicas=%d, it cannot be written while one broker is down", fewest, needed), add + ", or lower that setting"
+	}
+	return "", ""
+}
