@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 	"time"
 
@@ -163,7 +164,7 @@ func (w *work) prepare(ctx context.Context, it *item, from *origin) {
 	if !w.write(ctx, it, from) {
 		return
 	}
-	if w.policy.outbox.HasBacklog(&it.record) {
+	if w.followsQueued(it) || !w.policy.outbox.AwaitBacklog(ctx, &it.record) {
 		it.err = errBacklog
 	}
 	late := false
@@ -187,6 +188,16 @@ func (w *work) prepare(ctx context.Context, it *item, from *origin) {
 	case it.err != nil && w.policy.wantsSpool(it, w.group):
 		w.queued = append(w.queued, it)
 	}
+}
+
+// followsQueued reports whether an earlier item for the same topic is on its way to the spool.
+func (w *work) followsQueued(it *item) bool {
+	for _, earlier := range slices.Backward(w.queued) {
+		if earlier.cluster == it.cluster && earlier.topic == it.topic {
+			return true
+		}
+	}
+	return false
 }
 
 // waitForRoom waits for n bytes of memory for a dead letter. It drops the record while it waits, because it would

@@ -7,6 +7,7 @@ import (
 	"hash/maphash"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -47,8 +48,9 @@ func (s *Outbox) drain(q *spool.Queue) {
 	if IsRefused(q.Name()) {
 		return
 	}
-	if _, goesOn := s.draining.LoadOrStore(q.Name(), true); !goesOn {
-		s.Tasks.Run((&drainer{Outbox: s, queue: q}).run)
+	d := &drainer{Outbox: s, queue: q, ended: make(chan struct{})}
+	if _, goesOn := s.draining.LoadOrStore(q.Name(), d); !goesOn {
+		s.Tasks.Run(d.run)
 	}
 }
 
@@ -60,6 +62,9 @@ type drainer struct {
 	said  map[string]bool // causes of the current outage that were reported; nil: no outage
 
 	healthy bool // the last batch has left the queue
+
+	roundTrip atomic.Int64  // how long that batch took, if the rest of the queue is about one more; otherwise 0
+	ended     chan struct{} // closed when run returns
 }
 
 // outcome is the result of producing one dead letter.
@@ -79,6 +84,12 @@ var entrySeed = maphash.MakeSeed()
 
 // run delivers until the queue is empty or the policy is closed.
 func (d *drainer) run() {
+	defer close(d.ended)
+	// A topic that is only slow causes no error here, so say would not mention it.
+	announced := d.Notices.Due("spool for "+d.queue.Name(), time.Minute)
+	if announced {
+		d.Notify(fmt.Sprintf("dead letters for %s go through the spool, because the topic has not confirmed one in time", d.target()))
+	}
 	pause := drainPause
 	for d.Tasks.Context().Err() == nil {
 		n, err := d.deliverBatch()
@@ -94,6 +105,9 @@ func (d *drainer) run() {
 			d.draining.Delete(d.queue.Name())
 			if d.queue.Waiting() > 0 { // a dead letter was added after the last check, and no other drainer has started
 				d.drain(d.queue)
+			}
+			if announced {
+				d.Notify(fmt.Sprintf("the spool for %s is empty", d.target()))
 			}
 			return
 		}
@@ -147,9 +161,15 @@ func (d *drainer) deliverBatch() (int, error) {
 			outcomes[i] = d.done[i].outcome
 		}
 	}
+	began := time.Now()
 	d.deliverPending(ctx, entries, outcomes)
 	n, err := d.remove(entries, outcomes)
 	d.healthy = err == nil
+	var roundTrip time.Duration
+	if d.healthy && d.queue.Waiting() <= 2*n {
+		roundTrip = time.Since(began)
+	}
+	d.roundTrip.Store(int64(roundTrip))
 	d.done = nil
 	for i := n; i < len(entries); i++ {
 		d.done = append(d.done, attempt{outcomes[i], maphash.Bytes(entrySeed, entries[i].Data)})

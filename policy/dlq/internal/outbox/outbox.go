@@ -68,7 +68,7 @@ type Outbox struct {
 	reported     map[spool.Damage]bool // only tryOpen and then watch use it
 
 	spool    atomic.Pointer[spool.Store] // nil until the spool is open
-	draining sync.Map                    // names of the queues that are being delivered
+	draining sync.Map                    // the *drainer of each queue that is being delivered, by name
 }
 
 // Open opens the spool, and delivers what an earlier process has left. If the spool cannot be opened, it tries again in
