@@ -35,6 +35,7 @@ func (r *requests) decide(x *exchange) error {
 	var stop context.CancelFunc
 	beforeWait := func() (ctx context.Context) {
 		err = r.h.PrepareWait()
+		r.noteDeciding(o)
 		ctx, stop = r.c.link.Watch()
 		if err != nil {
 			stop()
@@ -50,6 +51,18 @@ func (r *requests) decide(x *exchange) error {
 	}
 	s.metrics.decided(o.Decision)
 	return nil
+}
+
+// noteDeciding lets the audit journal a request before a policy waits. What the policy does meanwhile may outlast a crash.
+func (r *requests) noteDeciding(o *policy.Outcome) {
+	if !concernsAcknowledgements(&o.Request) {
+		return
+	}
+	for _, each := range r.c.srv.cfg.Observers {
+		if journal, ok := each.(interface{ Deciding(*policy.Outcome) }); ok {
+			journal.Deciding(o)
+		}
+	}
 }
 
 // intend tells observers which acknowledgements are about to be forwarded. If one refuses, the acknowledgements are withheld.

@@ -80,6 +80,9 @@ func (l *auditLog) Observe(o *policy.Outcome) { l.to.Observe(o) }
 // Intend implements policy.IntentObserver.
 func (l *auditLog) Intend(o *policy.Outcome) error { return l.to.Intend(o) }
 
+// Deciding lets the proxy journal a request while a policy waits.
+func (l *auditLog) Deciding(o *policy.Outcome) { l.to.Deciding(o) }
+
 // Delivered implements policy.LeaseObserver.
 func (l *auditLog) Delivered(d *policy.Delivery) { l.to.Delivered(d) }
 

@@ -61,6 +61,7 @@ type Journal struct {
 	resumeAt time.Time // when the last pause ends
 
 	open      map[*policy.Outcome]*Entry
+	undecided map[*policy.Outcome]*Entry // requests that wait for a policy
 	unsaved   map[*policy.Outcome]uint64 // the events of open requests that the file does not have
 	sequenced fifo                       // entries with lines that are not safe yet
 	dropped   tally.Tally                // events that found no room, since the last Take
@@ -78,6 +79,7 @@ func New(cfg Config) (*Journal, error) {
 	j := &Journal{
 		intents: cfg.Intents && cfg.Dir != nil, pauseAt: min(cfg.FileBytes, cfg.MemoryBytes) / 8, wake: make(chan struct{}, 1),
 		open: make(map[*policy.Outcome]*Entry), unsaved: make(map[*policy.Outcome]uint64), memory: fair.Ledger{Limit: cfg.MemoryBytes},
+		undecided: make(map[*policy.Outcome]*Entry),
 	}
 	if cfg.Dir == nil {
 		return j, nil
@@ -120,6 +122,9 @@ func (j *Journal) own(record []byte) *Entry {
 func (j *Journal) Intend(request *policy.Outcome, e *Entry) error {
 	j.mu.Lock()
 	err := j.records.add(e, answerRoom)
+	if j.eraseUndecided(request) && err != nil { // that has made room
+		err = j.records.add(e, answerRoom)
+	}
 	if err == nil {
 		j.open[request] = e
 	}
@@ -184,6 +189,7 @@ func (j *Journal) Complete(request *policy.Outcome, answer []byte, confirmed boo
 func (j *Journal) Add(request *policy.Outcome, e *Entry) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	defer j.eraseUndecided(request)
 	if request != nil && len(j.unsaved) > 0 {
 		e.unsaved = j.unsaved[request]
 		delete(j.unsaved, request)
