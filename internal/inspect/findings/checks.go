@@ -36,6 +36,8 @@ func notChecked(format string, args ...any) answer {
 	return answer{NotChecked, fmt.Sprintf(format, args...)}
 }
 
+var partlyOffline = notChecked("A part of the audit topic cannot be read: see log_incomplete.")
+
 // check sets the answers of a row.
 func (v *view) check(t *topic, row *Topic, w *work, keepsUp answer, found []Finding) {
 	kinds := map[Question][]string{}
@@ -56,6 +58,9 @@ func (v *view) check(t *topic, row *Topic, w *work, keepsUp answer, found []Find
 	for q, a := range answers {
 		if a.Answer == OK && v.Unread[q] != "" {
 			a = notChecked("%s", v.Unread[q])
+		}
+		if a.Answer == OK && v.offline() {
+			a = partlyOffline
 		}
 		if kinds[q] != nil {
 			a = answer{Found, "See " + list(kinds[q]) + "."}
@@ -96,6 +101,8 @@ func outcomes(row *Topic) string {
 // withoutDeliveries returns the answer for a topic of which the log has no delivery.
 func (v *view) withoutDeliveries(t *topic) answer {
 	switch {
+	case v.offline():
+		return partlyOffline
 	case t.blind:
 		return notChecked("The log has acknowledgements and no deliveries, as that of the audit plugin. It takes the proxy's own audit log.")
 	case len(v.streams) == 0:

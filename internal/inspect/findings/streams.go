@@ -172,6 +172,11 @@ func (v *view) silent(s *stream) bool {
 	return s.killed || silent && !s.stopped
 }
 
+// offline reports whether a part of the audit topic cannot be read. Then the absence of a line proves nothing.
+func (v *view) offline() bool {
+	return slices.ContainsFunc(v.Lacks, func(gap coverage.Gap) bool { return gap.Kind == coverage.Offline })
+}
+
 // hasEnded reports whether a stream had stopped or fallen silent by now.
 func (v *view) hasEnded(s *stream) bool { return (s.stopped || v.silent(s)) && s.last <= v.now }
 
@@ -238,6 +243,10 @@ func (v *view) gapFinding(proxy string, gaps []coverage.Gap) Finding {
 		if v.options.Sink != "" {
 			f.Evidence = []string{"The proxy was killed or cannot reach the audit topic, or its lines are late."}
 		}
+	}
+	if slices.ContainsFunc(gaps, func(gap coverage.Gap) bool { return gap.Kind == coverage.Offline }) {
+		f.Since = time.Time{} // the brokers do not tell
+		f.Advice = "Bring back the broker that has those lines. Until then, proxies keep new lines on their disks."
 	}
 	subject := "The log"
 	if proxy != "" && gaps[0].Kind != coverage.Silent { // a silence names its proxy

@@ -25,6 +25,7 @@ const (
 	holeRecent                    // the line about its delivery may still be on its way
 	// For the kinds below, the logs cannot tell whether a record was passed over.
 	holeOtherProxy
+	holeOffline
 	holeMaybeEmpty
 	holeUnannounced
 	holeOutsideLog
@@ -36,6 +37,7 @@ var holeCauses = map[holeKind]Cause{holeNotLogged: CauseNotLogged, holeDeleted: 
 // holeDoubts says, for the kinds that are unknown, why they are, and what it would take.
 var holeDoubts = map[holeKind]string{
 	holeOtherProxy:  "are not in this proxy's log, and may be in another's. Read the logs of all proxies, or the audit topic",
+	holeOffline:     "may be in lines that cannot be read now: see log_incomplete",
 	holeMaybeEmpty:  "were never delivered. They may be aborted or compacted records: only reading the topic can tell",
 	holeUnannounced: "are in no acknowledgement, and the log has no share.acquire lines",
 	holeOutsideLog:  "were passed at a time that these logs may not cover. Give the newest logs of all proxies, and check that every member uses one",
@@ -72,7 +74,7 @@ func (v *view) findHoles(accounts []*account) {
 			switch {
 			case v.beforeBacklog(c, h.at):
 				continue
-			case kind == holeOtherProxy, kind == holeUnannounced:
+			case kind == holeOtherProxy, kind == holeOffline, kind == holeUnannounced:
 			case v.growing() && h.at > v.now-story.Noticed.Microseconds():
 				h.kind = holeRecent
 			case h.at > horizon && kind == holeNotLogged:
@@ -126,6 +128,8 @@ func (v *view) kindOfHoles(t *topic, accounts []*account) holeKind {
 		mayBeEmpty = ofTopic.Compacted() || mayBeEmpty && (ofTopic == nil || !deliversAborted)
 	}
 	switch {
+	case v.offline():
+		return holeOffline
 	case v.OneProxy:
 		return holeOtherProxy
 	case !t.announced:

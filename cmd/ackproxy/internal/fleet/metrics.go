@@ -18,7 +18,7 @@ var (
 	orphanedDesc = describe("orphaned_records", "Records that were on their last delivery when their proxy crashed or fell silent, within the last hour.")
 	recordsDesc  = describe("records_total", "Records of the audit topic that were read, or skipped as foreign, newer or conflict.", "result")
 	lagDesc      = describe("lag_records", "Records of the audit topic that are not read yet.")
-	upDesc       = describe("topic_up", "1 while the audit topic can be read.")
+	upDesc       = describe("topic_up", "1 while all partitions of the audit topic can be read.")
 
 	shareLagDesc = describe("share_lag_records", "Records of a partition that a share group has not settled, including those that members hold. Absent while that is unknown.",
 		"group", "topic", "partition")

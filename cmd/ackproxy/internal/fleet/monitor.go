@@ -208,8 +208,8 @@ func (m *monitor) summary() summary {
 	defer m.mu.Unlock()
 	s, now := summary{Status: m.status, lines: m.lines}, m.now()
 	silent := func(r *run) bool { return s.Complete() && r.beats && now.Sub(r.heard) > audittopic.SilentAfter }
-	if !s.Complete() && (s.Connected || m.lines > 0) {
-		s.lacks = append(s.lacks, coverage.OfflineLines(cmp.Or(s.Offline, "the audit topic cannot be read"), now))
+	if s.Offline != "" {
+		s.lacks = append(s.lacks, coverage.OfflineLines(s.Offline, now))
 	}
 	for id, r := range m.runs {
 		switch {

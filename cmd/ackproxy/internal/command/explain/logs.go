@@ -75,7 +75,7 @@ func (l *topicLog) ask(ctx context.Context, s subject) (*answer, error) {
 			return nil, err
 		}
 	}
-	a.gaps = append(search.Silent(), latestFirst(story.ReportedGaps(search.Findings.Events, a.log.Sink))...)
+	a.gaps = slices.Concat(search.Offline(), search.Silent(), latestFirst(story.ReportedGaps(search.Findings.Events, a.log.Sink)))
 	return a, nil
 }
 

@@ -317,6 +317,9 @@ func (o *options) readTopic(cmd *cobra.Command) (*analysis, error) {
 	if read.End.Sub(a.last) > time.Minute {
 		a.outside.Now = read.End
 	}
+	if read.Offline != "" {
+		a.outside.Lacks = append(a.outside.Lacks, coverage.OfflineLines(read.Offline, time.Now()))
+	}
 	if read.Expired.After(a.since) {
 		a.outside.Lacks = append(a.outside.Lacks, coverage.ExpiredLines(read.Expired))
 	}

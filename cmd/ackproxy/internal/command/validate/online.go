@@ -2,10 +2,8 @@ package validate
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -34,7 +32,7 @@ type brokerReport struct {
 	Problems        []string            `json:"problems"`
 	Notes           []string            `json:"notes,omitempty"`
 
-	down bool // nothing has answered there
+	silent bool // nothing has come back. A refusal or an unknown name is more likely a mistake, and stays a problem
 }
 
 // shareVersion is the feature that turns share groups on.
@@ -84,7 +82,7 @@ func askBrokers(ctx context.Context, c config.Config) []brokerReport {
 
 	if slices.ContainsFunc(bootstrap, func(r brokerReport) bool { return r.Reachable }) {
 		for i := range bootstrap {
-			if r := &bootstrap[i]; r.down {
+			if r := &bootstrap[i]; r.silent {
 				r.note("%s; it was not checked, and ackproxy starts at the other addresses", r.Problems[0])
 				r.Problems = []string{}
 			}
@@ -121,8 +119,7 @@ func (r *brokerReport) ask(ctx, first context.Context, by asker, listen *config.
 		versions, err = b.versions()
 		keep()
 	}
-	var network *net.OpError
-	r.down = err != nil && (first.Err() != nil || failover.IsSilence(err) || errors.As(err, &network) && network.Op == "dial")
+	r.silent = err != nil && (first.Err() != nil || failover.IsSilence(err))
 	switch {
 	case err != nil && first.Err() != nil:
 		r.problem("not reachable: no answer")
