@@ -188,13 +188,15 @@ func (a *Auditor) openKafka(o *output, s Sink, room int64, cfg Config) error {
 		return err
 	}
 	producer := &audittopic.Producer{Topics: s.topics(), Options: options, Stream: a.id}
+	producer.OnWarning = func(text string) { a.reporter.throttled(handled{errors.New(text)}) }
 	o.previous = previousRun(s.String(), &a.storage.previous)
 	if o.previous.Ended == CutOff {
 		producer.Replaces = o.previous.Stream
 	}
 	o.sink = &sink.Kafka{
 		Producer: producer, SendAt: room / 8, Linger: cmp.Or(s.Linger, time.Second), FlushTimeout: cmp.Or(s.FlushTimeout, DefaultFlushTimeout),
-		Failed: a.metrics.sendErrors.WithLabelValues(cfg.Name, s.String()).Inc,
+		Failed:    a.metrics.sendErrors.WithLabelValues(cfg.Name, s.String()).Inc,
+		Resumable: s.FlushTimeout == 0 && o.config.Backlog != nil && !cfg.Ephemeral,
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func (p *Policy) writeHistory(client *kgo.Client, all []cancellation) error {
 	defer cancel()
 	_, err := kafkaclient.Topic(ctx, client, history.Topic)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		err = history.Create(ctx, client, all[0].topic)
+		err = history.Create(ctx, client, all[0].topic, p.deps.Notify)
 	}
 	if err != nil {
 		return err

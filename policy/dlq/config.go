@@ -121,8 +121,10 @@ type Match struct {
 // Create says how to create dead-letter topics that do not exist.
 type Create struct {
 	Partitions  int           `yaml:"partitions" default:"1" min:"1" max:"10000" help:"partitions of a new topic"`
-	Replication int           `yaml:"replication" default:"-1" min:"-1" max:"100" help:"replicas of each partition; -1 uses the broker's default"`
+	Replication int           `yaml:"replication" min:"-1" max:"100" help:"replicas of each partition; -1 takes the brokers' default. If not set, at least 3, or one on each broker of a smaller cluster"`
 	Retention   time.Duration `yaml:"retention" default:"14d" min:"1m" help:"how long a new topic keeps dead letters"`
+
+	defaultRetention bool // the user has not chosen Retention, so a cluster may refuse it
 }
 
 // Breaker stops a group that rejects everything from moving whole topics into dead-letter topics.
@@ -189,8 +191,9 @@ func ParseWithUpstream(config []byte, up *Upstream) (Config, error) {
 
 // Validate implements settings.Validator.
 func (c *Create) Validate(m *settings.Mistakes, key string) {
-	if at := settings.Join(key, "replication"); c.Replication == 0 && !m.Has(at) {
-		m.Add(at, "a topic needs at least one replica", "leave it out for the broker's default")
+	c.defaultRetention = !m.Written(settings.Join(key, "retention"))
+	if at := settings.Join(key, "replication"); c.Replication == 0 && m.Written(at) && !m.Has(at) {
+		m.Add(at, "a topic needs at least one replica", "leave it out, or write -1 for the brokers' default")
 	}
 }
 

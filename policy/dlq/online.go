@@ -164,7 +164,10 @@ func (k *checker) template(ctx context.Context, key, template string) {
 // creatable asks the broker whether a topic could be created. For a template, topic is an example. The broker reports
 // missing permissions and unsuitable settings. Nothing is created.
 func (k *checker) creatable(ctx context.Context, key, name, topic string) {
-	err := k.config.createTopic(ctx, k.client, topic, true)
+	made, err := k.config.newTopic(topic).Create(ctx, k.client, true)
+	if made.Fallback != "" {
+		k.note(key, strings.Replace(made.Fallback, topic, name, 1))
+	}
 	if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
 		return
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -59,7 +58,10 @@ func (k *checker) keeps(ctx context.Context, key, template string, topics ...str
 	if unread := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return all[name] != nil }); len(unread) > 0 {
 		k.note(key, few(unread)+": cleanup.policy and size not checked, because the settings cannot be read (allow DescribeConfigs)")
 	}
-	for _, topic := range slices.Sorted(maps.Keys(all)) {
+	for _, topic := range slices.Sorted(slices.Values(topics)) {
+		if problem, hint := kafkaclient.ReplicaRisk(ctx, k.client, topic, all[topic]); problem != "" {
+			k.note(key, topic+": "+problem+" ("+hint+")")
+		}
 		for _, r := range k.config.risks(all[topic]) {
 			if r.severe {
 				k.add(key, topic+": "+r.problem, r.hint)
@@ -97,5 +99,8 @@ func (k *checker) history(ctx context.Context, key string) {
 	t, err := kafkaclient.Topic(ctx, k.client, history.Topic)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) || err == nil && !kafkaclient.Permits(t, kmsg.ACLOperationWrite) {
 		k.note(key, "a redrive can return a record more than once (allow Read, Write and Create on the topic "+history.Topic+")")
+	}
+	if problem, hint := kafkaclient.ReplicaRisk(ctx, k.client, history.Topic, nil); problem != "" {
+		k.note(key, history.Topic+": "+problem+" ("+hint+")")
 	}
 }

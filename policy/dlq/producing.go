@@ -55,9 +55,7 @@ func (p *Policy) sender(c *Cluster) (*produce.Sender, error) {
 	alone = append(alone, kgo.WithHooks(zstdWarning{p.notices}))
 	o := produce.Options{Small: small, Alone: alone, Strip: !p.config.TooLargeFails, Run: p.tasks.Run}
 	if p.config.Create != nil {
-		o.Create = func(ctx context.Context, client *kgo.Client, topic string) error {
-			return p.config.createTopic(ctx, client, topic, false)
-		}
+		o.Create = p.createTopic
 	}
 	return produce.New(o)
 }

@@ -10,13 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
-	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -50,48 +48,24 @@ func (c *Config) topicConfigs() []map[string]*string {
 	prefer("unclean.leader.election.enable", false)
 	prefer("message.timestamp.before.max.ms", int64(math.MaxInt64))
 	prefer("max.decompressed.message.bytes", largest)
+	if c.Create.defaultRetention {
+		all = append(all, map[string]*string{"cleanup.policy": new("delete")})
+	}
 	return all
 }
 
-// createTopic creates a dead-letter topic, or only asks whether that would work.
-func (c *Config) createTopic(ctx context.Context, client *kgo.Client, name string, validateOnly bool) (err error) {
-	create := kadm.NewClient(client).CreateTopics
-	if validateOnly {
-		create = kadm.NewClient(client).ValidateCreateTopics
-	}
-	for _, configs := range c.topicConfigs() {
-		var all kadm.CreateTopicResponses
-		if all, err = create(ctx, int32(c.Create.Partitions), int16(c.Create.Replication), configs, name); err != nil || all[name].Err == nil {
-			return err
-		}
-		err = &createError{all[name].Err, all[name].ErrMessage}
-		if !errors.Is(err, kerr.InvalidConfig) && !errors.Is(err, kerr.PolicyViolation) {
-			break
-		}
+// newTopic describes a dead-letter topic.
+func (c *Config) newTopic(name string) kafkaclient.NewTopic {
+	return kafkaclient.NewTopic{Name: name, Partitions: int32(c.Create.Partitions), Replicas: int16(c.Create.Replication), Configs: c.topicConfigs()}
+}
+
+func (p *Policy) createTopic(ctx context.Context, client *kgo.Client, name string) error {
+	made, err := p.config.newTopic(name).Create(ctx, client, false)
+	if made.Fallback != "" {
+		p.deps.Notify(made.Fallback)
 	}
 	return err
 }
-
-// createError is the broker's reason for not creating a topic. Only its message says, for example, that the name
-// collides with one that has a dot in place of an underscore.
-type createError struct {
-	code    error
-	message string
-}
-
-// Error gives the code and the message.
-func (e *createError) Error() string {
-	if e.message == "" || errors.Is(e.code, kerr.TopicAuthorizationFailed) {
-		return notices.Cause(e.code)
-	}
-	return notices.Cause(e.code) + ", " + e.message
-}
-
-// Summary implements notices.Summariser.
-func (e *createError) Summary() string { return e.Error() }
-
-// Unwrap returns the code.
-func (e *createError) Unwrap() error { return e.code }
 
 // risk is a setting of a dead-letter topic that can lose dead letters after they were written.
 type risk struct {
@@ -144,7 +118,11 @@ func (p *Policy) checkTopic(r *letter.Record) {
 		if errors.Is(err, kerr.TopicAuthorizationFailed) {
 			p.notices.Say("dead-letter topic "+topic+": it is not known whether it keeps dead letters (allow DescribeConfigs on it)", 24*time.Hour)
 		}
-		for _, r := range p.config.risks(configs) {
+		risks := p.config.risks(configs)
+		if problem, hint := kafkaclient.ReplicaRisk(ctx, p.senders[cluster].Client(), topic, configs); problem != "" {
+			risks = append(risks, risk{problem: problem, hint: hint})
+		}
+		for _, r := range risks {
 			p.notices.Say(fmt.Sprintf("dead-letter topic %s: %s (%s)", topic, r.problem, r.hint), time.Hour)
 		}
 	})

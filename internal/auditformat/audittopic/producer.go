@@ -28,6 +28,9 @@ const (
 	smallestBatch = 9 << 10
 )
 
+// ErrUnconfirmed ends an attempt that hangs, as when a leader is silent or missing.
+var ErrUnconfirmed = fmt.Errorf("the cluster has not confirmed the lines within %v", attemptTimeout)
+
 // Producer writes the lines of one proxy, and their index. Only one goroutine may use it. Its methods try again until
 // they succeed or their context ends.
 type Producer struct {
@@ -36,6 +39,8 @@ type Producer struct {
 	Stream   string
 	Replaces string      // the run before this one, if it has crashed
 	OnError  func(error) // gets every failed attempt
+	// OnWarning gets what is risky about the topics, although they work. It may be nil.
+	OnWarning func(string)
 	// OnRefused gets lines that the topic does not take even one by one, each with its line end. It may be nil.
 	OnRefused func(lines []byte, why error)
 
@@ -186,7 +191,7 @@ func (p *Producer) refuse(r *kgo.Record, why error) {
 }
 
 // attempt connects if necessary, and calls do. After an error it drops the client: a new one also finds topics that
-// were created again, and has a new producer id.
+// were created again, and has a new producer id. The known brokers stay in the Options.
 func (p *Producer) attempt(parent context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(parent, attemptTimeout)
 	defer cancel()
@@ -226,7 +231,7 @@ func (p *Producer) produceOnce(ctx context.Context, records ...*kgo.Record) (fai
 		}
 	}
 	if !stop() {
-		p.client, err = nil, fmt.Errorf("the cluster has not confirmed the lines within %v", attemptTimeout)
+		p.client, err = nil, ErrUnconfirmed
 	}
 	return failed, err
 }
@@ -245,12 +250,15 @@ func (p *Producer) connect(ctx context.Context) (err error) {
 	var ids [2][16]byte
 	var partitions int32
 	for i, topic := range []string{p.Topics.Name, p.Topics.Name + IndexSuffix} {
-		found, err := p.Topics.ensure(ctx, p.client, topic)
+		found, err := p.Topics.ensure(ctx, p.client, topic, p.warn)
 		if err == nil {
 			err = checkCleanup(ctx, p.client, topic)
 		}
 		if err != nil {
 			return err
+		}
+		if found.TopicID != p.ids[i] {
+			checkReplicas(ctx, p.client, topic, p.warn)
 		}
 		ids[i], partitions = found.TopicID, int32(len(found.Partitions))
 	}
@@ -258,6 +266,12 @@ func (p *Producer) connect(ctx context.Context) (err error) {
 		p.ids, p.partitions, p.announced, p.index = ids, partitions, time.Time{}, newIndexer()
 	}
 	return nil
+}
+
+func (p *Producer) warn(text string) {
+	if p.OnWarning != nil {
+		p.OnWarning(text)
+	}
 }
 
 // Close closes the connections.

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,6 +20,9 @@ import (
 
 // indexOutlives is how much longer the index is kept than the log, because entries describe later lines.
 const indexOutlives = 24 * time.Hour
+
+// DefaultRetention is how long a new topic keeps its lines.
+const DefaultRetention = 7 * 24 * time.Hour
 
 var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,243}$`)
 
@@ -53,7 +56,7 @@ func Explain(err error, operation, topic string) error {
 }
 
 // ensure describes a topic, and creates it first if it is missing.
-func (t Topics) ensure(ctx context.Context, client *kgo.Client, topic string) (*kmsg.MetadataResponseTopic, error) {
+func (t Topics) ensure(ctx context.Context, client *kgo.Client, topic string, warn func(string)) (*kmsg.MetadataResponseTopic, error) {
 	for created := false; ; created = true {
 		found, err := kafkaclient.Topic(ctx, client, topic)
 		if !errors.Is(err, kerr.UnknownTopicOrPartition) && !errors.Is(err, kerr.LeaderNotAvailable) {
@@ -62,7 +65,7 @@ func (t Topics) ensure(ctx context.Context, client *kgo.Client, topic string) (*
 		if created {
 			err = sleep(ctx, 100*time.Millisecond) // brokers learn of a new topic a little later
 		} else {
-			err = t.create(ctx, client, topic, false)
+			err = t.create(ctx, client, topic, false, warn)
 		}
 		if err != nil {
 			return found, err
@@ -70,24 +73,43 @@ func (t Topics) ensure(ctx context.Context, client *kgo.Client, topic string) (*
 	}
 }
 
-func (t Topics) create(ctx context.Context, client *kgo.Client, topic string, validateOnly bool) error {
-	partitions, retention := cmp.Or(t.Partitions, 12), cmp.Or(t.Retention, 7*24*time.Hour)
+func (t Topics) create(ctx context.Context, client *kgo.Client, topic string, validateOnly bool, warn func(string)) error {
+	partitions, retention := cmp.Or(t.Partitions, 12), cmp.Or(t.Retention, DefaultRetention)
 	if topic != t.Name {
 		partitions, retention = partitions+2, retention+indexOutlives
 	}
-	create := kadm.NewClient(client).CreateTopics
-	if validateOnly {
-		create = kadm.NewClient(client).ValidateCreateTopics
-	}
-	answers, err := create(ctx, partitions, cmp.Or(t.ReplicationFactor, -1), map[string]*string{
+	configs := []map[string]*string{{
 		"cleanup.policy": new("delete"), "message.timestamp.type": new("LogAppendTime"),
 		"retention.ms": new(strconv.FormatInt(retention.Milliseconds(), 10)),
 		"segment.ms":   new(strconv.FormatInt(indexOutlives.Milliseconds()/2, 10)), // Kafka expires whole segments
-	}, topic)
-	if a := answers[topic]; a.Err != nil && !errors.Is(a.Err, kerr.TopicAlreadyExists) {
-		err = fmt.Errorf("it is missing and cannot be created: %w %s", a.Err, a.ErrMessage)
+	}}
+	optional := []string{"segment.ms", "message.timestamp.type"}
+	if t.Retention == 0 {
+		optional = append(optional, "retention.ms")
 	}
-	return Explain(err, "Create", topic)
+	for _, key := range optional { // all combinations, so that only what is refused is given up
+		for _, with := range configs {
+			without := maps.Clone(with)
+			delete(without, key)
+			configs = append(configs, without)
+		}
+	}
+	made, err := kafkaclient.NewTopic{Name: topic, Partitions: partitions, Replicas: t.ReplicationFactor, Configs: configs}.Create(ctx, client, validateOnly)
+	if made.Fallback != "" {
+		warn(made.Fallback)
+	}
+	if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
+		return nil
+	}
+	return Explain(fmt.Errorf("it is missing and cannot be created: %w", err), "Create", topic)
+}
+
+// checkReplicas warns of a topic that one broker's death would take.
+func checkReplicas(ctx context.Context, client *kgo.Client, topic string, warn func(string)) {
+	configs, _ := kafkaclient.Configs(ctx, client, kmsg.ConfigResourceTypeTopic, topic, "min.insync.replicas") // optional
+	if problem, hint := kafkaclient.ReplicaRisk(ctx, client, topic, configs); problem != "" {
+		warn(fmt.Sprintf("the topic %s: %s (%s)", topic, problem, hint))
+	}
 }
 
 // checkCleanup returns an error for a compacted topic, which would keep only the last line of each key. A user without
@@ -116,11 +138,12 @@ func checkMessageSize(ctx context.Context, client *kgo.Client, topic string) (pr
 
 // Check returns what would keep a proxy from writing the topics, and what it could not check. It changes nothing.
 func (t Topics) Check(ctx context.Context, client *kgo.Client) (problems, notes []string) {
+	note := func(text string) { notes = append(notes, text) }
 	for _, topic := range []string{t.Name, t.Name + IndexSuffix} {
 		found, err := kafkaclient.Topic(ctx, client, topic)
 		switch {
 		case errors.Is(err, kerr.UnknownTopicOrPartition):
-			if err = t.create(ctx, client, topic, true); err == nil {
+			if err = t.create(ctx, client, topic, true, note); err == nil {
 				notes = append(notes, "the topic "+topic+" will be created; Write can be checked only once it exists")
 			}
 		case errors.Is(err, kerr.TopicAuthorizationFailed):
@@ -131,6 +154,7 @@ func (t Topics) Check(ctx context.Context, client *kgo.Client) (problems, notes 
 			err = Explain(kerr.TopicAuthorizationFailed, "Write", topic)
 		default:
 			err = checkCleanup(ctx, client, topic)
+			checkReplicas(ctx, client, topic, note)
 			sizeProblems, sizeNotes := checkMessageSize(ctx, client, topic)
 			problems = append(problems, sizeProblems...)
 			notes = append(notes, sizeNotes...)

@@ -40,7 +40,7 @@ func openHistory(ctx context.Context, client *kafkaread.Client, createFor string
 		if createFor == "" {
 			return h, nil, nil
 		}
-		err = history.Create(ctx, client.Client, createFor)
+		err = history.Create(ctx, client.Client, createFor, warn)
 	}
 	var t *kmsg.MetadataResponseTopic
 	if err == nil {

@@ -2,6 +2,8 @@ package sink
 
 import (
 	"context"
+	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
@@ -11,6 +13,9 @@ import (
 // batchSize is how many bytes of lines are sent at a time. A crash repeats at most one batch.
 const batchSize = 1 << 20
 
+// hangCheck is how often a stop looks whether a send hangs.
+const hangCheck = 500 * time.Millisecond
+
 // Kafka is a sink that writes a topic and its index.
 type Kafka struct {
 	Producer     *audittopic.Producer // Run sets its callbacks
@@ -18,6 +23,11 @@ type Kafka struct {
 	FlushTimeout time.Duration
 	SendAt       int64  // so many waiting bytes are sent without lingering
 	Failed       func() // is called for each failed attempt
+	// Resumable says that the next run sends what is left. A stop then does not wait for a send that hangs: consumers pause
+	// until that run has started.
+	Resumable bool
+
+	waitingSince atomic.Pointer[time.Time] // for an answer of the cluster; nil: no send is under way
 }
 
 // Run implements Sink. It goes on trying for FlushTimeout after closing is closed.
@@ -26,6 +36,9 @@ func (k *Kafka) Run(ctx context.Context, cursor *stream.Cursor, closing <-chan s
 	defer cancel()
 	go k.endAfterTimeout(ctx, cancel, closing)
 	k.Producer.OnError = func(err error) {
+		if !errors.Is(err, audittopic.ErrUnconfirmed) {
+			k.waitingSince.Store(new(time.Now()))
+		}
 		k.Failed()
 		cursor.Fail(err)
 	}
@@ -70,20 +83,31 @@ func (k *Kafka) endAfterTimeout(ctx context.Context, end func(), closing <-chan 
 	case <-ctx.Done():
 		return
 	}
-	select {
-	case <-time.After(k.FlushTimeout):
-		end()
-	case <-ctx.Done():
+	defer end()
+	timeout := time.After(k.FlushTimeout)
+	for {
+		select {
+		case <-timeout:
+			return
+		case <-ctx.Done():
+			return
+		case <-time.After(hangCheck):
+			if since := k.waitingSince.Load(); k.Resumable && since != nil && time.Since(*since) > k.FlushTimeout {
+				return
+			}
+		}
 	}
 }
 
 // send sends the lines that are waiting now. It fails only if ctx ends.
 func (k *Kafka) send(ctx context.Context, cursor *stream.Cursor, buf []byte) bool {
+	defer k.waitingSince.Store(nil)
 	for left := cursor.Waiting(); left > 0; {
 		lines := cursor.Peek(buf)
 		if len(lines) == 0 {
 			break
 		}
+		k.waitingSince.Store(new(time.Now()))
 		if k.Producer.Send(ctx, lines) != nil {
 			return false
 		}

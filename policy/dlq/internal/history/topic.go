@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -17,14 +16,19 @@ const Topic = "ackproxy-redrive.history"
 // maxBatch is the largest batch that the topic takes if Create has made it, in bytes. It is Kafka's default.
 const maxBatch = "1048588"
 
-// Create creates the topic, with as many replicas as the dead-letter topic has. An existing topic is no error.
-func Create(ctx context.Context, client *kgo.Client, deadLetterTopic string) error {
-	replicas := int16(-1)
-	if t, err := kafkaclient.Topic(ctx, client, deadLetterTopic); err == nil && len(t.Partitions) > 0 {
-		replicas = int16(len(t.Partitions[0].Replicas))
+// Create creates the topic, with no fewer replicas than the dead-letter topic has. An existing topic is no error.
+// warn is told what the cluster has refused.
+func Create(ctx context.Context, client *kgo.Client, deadLetterTopic string, warn func(string)) error {
+	configs := []map[string]*string{{"cleanup.policy": new("compact"), "max.message.bytes": new(maxBatch)}, {"cleanup.policy": new("compact")}}
+	topic := kafkaclient.NewTopic{Name: Topic, Partitions: 1, Configs: configs}
+	letters, err := kafkaclient.Topic(ctx, client, deadLetterTopic)
+	if err == nil && len(letters.Partitions) > 0 && len(letters.Partitions[0].Replicas) > kafkaclient.SafeReplicas {
+		topic.Replicas = int16(len(letters.Partitions[0].Replicas))
 	}
-	configs := map[string]*string{"cleanup.policy": new("compact"), "max.message.bytes": new(maxBatch)}
-	_, err := kadm.NewClient(client).CreateTopic(ctx, 1, replicas, configs, Topic)
+	made, err := topic.Create(ctx, client, false)
+	if made.Fallback != "" {
+		warn(made.Fallback)
+	}
 	if errors.Is(err, kerr.TopicAlreadyExists) {
 		return nil
 	}
