@@ -65,7 +65,7 @@ upstream:
   # address of all other brokers, as in kafka-{id}:9092; in mode ports, the port of a broker opens once an answer
   # names the broker
   host_pattern: ""
-  # how long a connection to a broker may take
+  # how long a connection to a broker may take; a broker that answers nothing for so long counts as unreachable
   dial_timeout: 5s
   tls:
     # connect to the brokers with TLS

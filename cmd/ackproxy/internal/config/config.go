@@ -58,7 +58,7 @@ type Upstream struct {
 	Bootstrap   []settings.HostPort         `yaml:"bootstrap" default:"localhost:9092" help:"Kafka brokers to connect to first; one that answers is enough"`
 	Nodes       map[int32]settings.HostPort `yaml:"nodes" default:"" help:"addresses of brokers by node id; their ports are open from the start"`
 	HostPattern Pattern                     `yaml:"host_pattern" expand:"text" default:"" help:"address of all other brokers, as in kafka-{id}:9092; in mode ports, the port of a broker opens once an answer names the broker"`
-	DialTimeout time.Duration               `yaml:"dial_timeout" default:"5s" min:"1ms" help:"how long a connection to a broker may take"`
+	DialTimeout time.Duration               `yaml:"dial_timeout" default:"5s" min:"1ms" help:"how long a connection to a broker may take; a broker that answers nothing for so long counts as unreachable"`
 	TLS         UpstreamTLS                 `yaml:"tls"`
 }
 
