@@ -32,15 +32,16 @@ type Create struct {
 	Partitions        int32         `yaml:"partitions" default:"12" min:"1" max:"10000" help:"partitions of the topic; the index gets two more"`
 	ReplicationFactor int16         `yaml:"replication_factor" min:"-1" max:"32767" help:"replicas of each partition; 0 or -1 takes the brokers' default. If not set, at least 3, or one on each broker of a smaller cluster"`
 	Retention         time.Duration `yaml:"retention" default:"7d" min:"1m" help:"how long Kafka keeps the lines; the index is kept one day longer"`
-
-	defaultRetention bool // the user has not chosen Retention, so a cluster may refuse it
 }
 
-// Validate implements settings.Validator. It tells what the user has written from what was left out.
-func (c *Create) Validate(m *settings.Mistakes, key string) {
-	c.defaultRetention = !m.Written(settings.Join(key, "retention"))
-	if c.ReplicationFactor == 0 && m.Written(settings.Join(key, "replication_factor")) {
-		c.ReplicationFactor = kafkaclient.BrokersDefault
+// noteWritten tells what the user has written under create from what was left out.
+func (s *Sink) noteWritten(m *settings.Mistakes, key string) {
+	if s.Create == nil {
+		return
+	}
+	s.defaultRetention = !m.Written(settings.Join(key, "create.retention"))
+	if s.Create.ReplicationFactor == 0 && m.Written(settings.Join(key, "create.replication_factor")) {
+		s.Create.ReplicationFactor = kafkaclient.BrokersDefault
 	}
 }
 
@@ -70,7 +71,7 @@ func (s Sink) Resolve(up *Upstream) Sink {
 func (s Sink) topics() audittopic.Topics {
 	c := cmp.Or(s.Create, &Create{})
 	topics := audittopic.Topics{Name: s.Topic, Partitions: c.Partitions, ReplicationFactor: c.ReplicationFactor}
-	if !c.defaultRetention || c.Retention != audittopic.DefaultRetention {
+	if !s.defaultRetention || c.Retention != audittopic.DefaultRetention {
 		topics.Retention = c.Retention
 	}
 	return topics

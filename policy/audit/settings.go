@@ -25,6 +25,8 @@ type Sink struct {
 	Create       *Create       `yaml:"create" help:"for type kafka: how topics that are missing are created"`
 	Linger       time.Duration `yaml:"linger" help:"for type kafka: how long lines are collected before they are sent, at most 3s; 1s if not set"`
 	FlushTimeout time.Duration `yaml:"flush_timeout" help:"for type kafka: how long ackproxy tries to send the last lines when it stops; if not set, the rest of drain.grace_period, or 5s without one. Those count from the start of a send that hangs, if state.dir keeps the lines"`
+
+	defaultRetention bool // the user has not chosen Create.Retention, so a cluster may refuse it
 }
 
 // String returns the text form that UnmarshalText reads.
@@ -59,6 +61,7 @@ func (s *Sink) UnmarshalText(b []byte) error {
 
 // Validate implements settings.Validator.
 func (s *Sink) Validate(m *settings.Mistakes, key string) {
+	s.noteWritten(m, key)
 	if err := s.check(); err != nil && !m.Has(key) {
 		problem, hint := settings.Explain(err)
 		m.Add(key, problem, hint)

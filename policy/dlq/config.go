@@ -88,6 +88,8 @@ type Config struct {
 	SpoolAge      time.Duration
 	DeliveryLimit int
 	Lock          time.Duration
+
+	defaultRetention bool // the user has not chosen Create.Retention, so a cluster may refuse it
 }
 
 // SpoolLimits limit the dead letters that wait in local files.
@@ -123,8 +125,6 @@ type Create struct {
 	Partitions  int           `yaml:"partitions" default:"1" min:"1" max:"10000" help:"partitions of a new topic"`
 	Replication int           `yaml:"replication" min:"-1" max:"100" help:"replicas of each partition; -1 takes the brokers' default. If not set, at least 3, or one on each broker of a smaller cluster"`
 	Retention   time.Duration `yaml:"retention" default:"14d" min:"1m" help:"how long a new topic keeps dead letters"`
-
-	defaultRetention bool // the user has not chosen Retention, so a cluster may refuse it
 }
 
 // Breaker stops a group that rejects everything from moving whole topics into dead-letter topics.
@@ -191,7 +191,6 @@ func ParseWithUpstream(config []byte, up *Upstream) (Config, error) {
 
 // Validate implements settings.Validator.
 func (c *Create) Validate(m *settings.Mistakes, key string) {
-	c.defaultRetention = !m.Written(settings.Join(key, "retention"))
 	if at := settings.Join(key, "replication"); c.Replication == 0 && m.Written(at) && !m.Has(at) {
 		m.Add(at, "a topic needs at least one replica", "leave it out, or write -1 for the brokers' default")
 	}

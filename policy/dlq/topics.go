@@ -48,7 +48,7 @@ func (c *Config) topicConfigs() []map[string]*string {
 	prefer("unclean.leader.election.enable", false)
 	prefer("message.timestamp.before.max.ms", int64(math.MaxInt64))
 	prefer("max.decompressed.message.bytes", largest)
-	if c.Create.defaultRetention {
+	if c.defaultRetention {
 		all = append(all, map[string]*string{"cleanup.policy": new("delete")})
 	}
 	return all
