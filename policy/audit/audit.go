@@ -145,7 +145,7 @@ func (a *Auditor) assemble(cfg Config, s seams) error {
 		Line: lineConfig, Stream: streamConfig, Journal: a.journal, Dir: a.storage.dir, Meter: a.metrics.meter,
 		Start: a.startMembers(streamConfig.DigestEvery), Crashed: a.storage.lastDigests(a.outputs), ExpectsTopicName: cfg.ExpectsTopicName,
 		QueueBytes: a.metrics.queueBytes, Report: a.storage.report, ReportLoss: a.reporter.throttled,
-		Suppressed: a.metrics.suppressed, RequiresLogin: cfg.RequiresLogin,
+		Suppressed: a.metrics.suppressed, RequiresLogin: cfg.RequiresLogin, SinkLinger: a.sinkLinger(),
 	})
 	a.stream = a.sequencer.Stream()
 	for i, cursor := range a.stream.Cursors() {

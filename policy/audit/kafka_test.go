@@ -28,7 +28,7 @@ func fakeCluster(t *testing.T) (s Sink, down *atomic.Bool) {
 		c.KeepControl()
 		return nil, net.ErrClosed, down.Load()
 	})
-	return Sink{Type: Kafka, Topic: "audit", Cluster: &Cluster{Bootstrap: c.ListenAddrs()}, Create: &Create{Partitions: 1}, FlushTimeout: 25 * time.Second}, down
+	return Sink{Type: Kafka, Topic: "audit", Cluster: &Cluster{Bootstrap: c.ListenAddrs()}, Create: &Create{Partitions: 1}, Linger: 100 * time.Millisecond, FlushTimeout: 25 * time.Second}, down
 }
 
 // stored returns the lines in the topic, up to the stop of a. Like readers, it ignores repeated lines.

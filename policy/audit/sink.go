@@ -201,6 +201,18 @@ func (a *Auditor) openKafka(o *output, s Sink, room int64, cfg Config) error {
 	return nil
 }
 
+// sinkLinger returns the shortest time for which a sink collects lines. Only Kafka sinks do that.
+func (a *Auditor) sinkLinger() (shortest time.Duration) {
+	for _, o := range a.outputs {
+		kafka, ok := o.sink.(*sink.Kafka)
+		if !ok {
+			return 0
+		}
+		shortest = min(cmp.Or(shortest, kafka.Linger), kafka.Linger)
+	}
+	return shortest
+}
+
 // close closes what is open of an output. Its error says what was never written.
 func (o *output) close(ctx context.Context) (err error) {
 	if o.cursor != nil {

@@ -53,6 +53,8 @@ type Config struct {
 	Crashed []journal.Run // lines of earlier runs that need a digest
 	// ExpectsTopicName says whether a record should wait for a name that is not known. If it is nil, none waits.
 	ExpectsTopicName func(codec.UUID) bool
+	// SinkLinger is the shortest time for which a sink collects lines before it writes them.
+	SinkLinger time.Duration
 	// RequiresLogin says whether the brokers are known to serve nobody without a login. It may be nil.
 	RequiresLogin func() bool
 
@@ -125,6 +127,8 @@ func (s *Sequencer) Run(closing <-chan struct{}) {
 			entries, pause = 1, s.idleFor()
 		} else if !s.journal.SavesAll() {
 			pause = briefLinger
+		} else if !s.stream.Followed() { // the lines would only wait in another place
+			pause = min(max(linger, s.cfg.SinkLinger/4), checkEvery)
 		}
 		wake := s.journal.Sleep(entries)
 		if wake == nil {

@@ -68,6 +68,9 @@ func (s *Stream) Cursors() []*Cursor { return s.cursors }
 // Active reports whether anybody needs lines. Any goroutine may call it.
 func (s *Stream) Active() bool { return len(s.cursors) > 0 || s.recent.followed() }
 
+// Followed reports whether somebody watches the lines as they come.
+func (s *Stream) Followed() bool { return s.recent.followed() }
+
 // Seq returns the number of the last line.
 func (s *Stream) Seq() uint64 { return s.seq }
 
