@@ -140,3 +140,15 @@ func Parties(text []byte) (start, end int, ok bool) {
 
 // HasDeadLetters reports whether a line has the member dead_letters.
 func (l *Line) HasDeadLetters() bool { return container(l.rest, `"dead_letters":`, '[') != nil }
+
+// TargetText returns the object "target" without reading its members, or nil if that is not possible. Lines with the same
+// text have the same Target.
+func (l *Line) TargetText() []byte {
+	target := container(l.rest, `"target":`, '{')
+	target = target[:bytes.IndexByte(target, '}')+1]
+	// A brace in a name cannot follow this key, whose quotes would be escaped there.
+	if !bytes.HasSuffix(target[:bytes.LastIndexByte(target, ':')+1], []byte(`,"partition":`)) {
+		return nil
+	}
+	return target
+}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -112,6 +113,9 @@ func (l Line) StreamID() string { return Unquote(l.Stream) }
 
 // Unquote decodes the content of a JSON string. It returns other text as it is.
 func Unquote(content []byte) (text string) {
+	if bytes.IndexByte(content, '\\') < 0 && utf8.Valid(content) {
+		return string(content)
+	}
 	if json.Unmarshal(slices.Concat([]byte(`"`), content, []byte(`"`)), &text) != nil {
 		return string(content)
 	}

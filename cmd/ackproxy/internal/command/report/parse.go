@@ -31,7 +31,7 @@ type parsedLine struct {
 	event   *story.Event
 
 	skipped      findings.Skipped
-	group, topic []byte // of a skipped delivery
+	group, topic string // of the first skipped delivery from a partition
 }
 
 // block is the unit of work. One goroutine has it at a time.
@@ -60,7 +60,7 @@ func startPipeline(wanted selection, apply func(*parsedLine)) *pipeline {
 	p.filling = <-p.free
 	for range parsers {
 		p.running.Go(func() {
-			parser := blockParser{selection: wanted, streams: map[string]string{}}
+			parser := blockParser{selection: wanted, streams: map[string]string{}, targets: map[string]*target{}}
 			for b := range p.toParse {
 				parser.parse(b)
 				b.parsed <- struct{}{}
@@ -112,7 +112,15 @@ func (p *pipeline) finish() {
 type blockParser struct {
 	selection
 	parser  story.Parser
-	streams map[string]string // ids by their JSON
+	streams map[string]string  // ids by their JSON
+	targets map[string]*target // by their JSON
+}
+
+// target is what a blockParser knows about a partition of a group.
+type target struct {
+	group, topic string
+	other        bool // it is not selected
+	delivered    bool // a delivery from it was skipped
 }
 
 func (p *blockParser) parse(b *block) {
@@ -141,8 +149,8 @@ func (p *blockParser) skips(text []byte, to *parsedLine) bool {
 	if !ok || at.UnixMicro() <= 0 || !line.Numbered || line.Control {
 		return false
 	}
-	target, ok := line.Target()
-	if !ok || bytes.IndexByte(target.Group, '\\') >= 0 || bytes.IndexByte(target.Topic, '\\') >= 0 {
+	target := p.targetOf(&line)
+	if target == nil {
 		return false
 	}
 	old := false
@@ -151,17 +159,34 @@ func (p *blockParser) skips(text []byte, to *parsedLine) bool {
 		old = written.Before(p.from)
 	}
 	late := !p.until.IsZero() && at.After(p.until) && !line.HasDeadLetters()
-	otherGroup := p.group != "" && string(target.Group) != p.group
-	otherTopic := p.topic != "" && len(target.Topic) > 0 && string(target.Topic) != p.topic && string(target.TopicID) != p.topic
-	if !old && !late && !otherGroup && !otherTopic {
+	if !old && !late && !target.other {
 		return false
 	}
 	to.skipped = findings.Skipped{Stream: p.streamID(&line), Seq: line.Seq, At: at, HasDelivery: line.HasDelivery(), Old: old}
-	if to.skipped.HasDelivery && string(line.Type) != event.TypeAck {
-		to.group = target.Group
-		to.topic = target.Topic
+	if !target.delivered && to.skipped.HasDelivery && string(line.Type) != event.TypeAck {
+		to.group = target.group
+		to.topic = target.topic
+		target.delivered = true
 	}
 	return true
+}
+
+// targetOf returns nil for a line that is about no partition, or has an unusual form.
+func (p *blockParser) targetOf(line *auditline.Line) *target {
+	text := line.TargetText()
+	if known := p.targets[string(text)]; known != nil || text == nil {
+		return known
+	}
+	read, _ := line.Target()
+	t := &target{group: auditline.Unquote(read.Group), topic: auditline.Unquote(read.Topic)}
+	otherGroup := p.group != "" && t.group != p.group
+	otherTopic := p.topic != "" && t.topic != "" && t.topic != p.topic && auditline.Unquote(read.TopicID) != p.topic
+	t.other = otherGroup || otherTopic
+	if len(p.targets) >= maxNames {
+		clear(p.targets)
+	}
+	p.targets[string(text)] = t
+	return t
 }
 
 func (p *blockParser) streamID(line *auditline.Line) string {

@@ -111,8 +111,8 @@ func (a *analysis) add(line *parsedLine) {
 	e := line.event
 	if e == nil {
 		a.count(line.skipped.At)
-		remember(a.groups, string(line.group))
-		remember(a.topics, string(line.topic))
+		remember(a.groups, line.group)
+		remember(a.topics, line.topic)
 		a.Skip(&line.skipped)
 		return
 	}

@@ -62,7 +62,7 @@ func TestBesideAProxy(t *testing.T) {
 func TestSkippingChangesNothing(t *testing.T) {
 	t.Parallel()
 	l := new(logtest.Log)
-	groups := []string{"billing", `a"b`, "other"}
+	groups := []string{"billing", `a"b`, `,"partition":1}`}
 	for i := range int64(900) {
 		m := l.Member("pod")
 		m.Group = groups[i%3]
