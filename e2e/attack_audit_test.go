@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -121,6 +122,31 @@ func attackFlood(t *testing.T, r *attackRig) {
 	}
 	if got := r.offsets(r.audited(t, r.group), "reject"); len(got) != rejected {
 		t.Errorf("%d of %d Rejects that the broker applied are hidden", rejected-len(got), rejected)
+	}
+}
+
+// attackDisk sends acknowledgements in Alice's name without a login, before any member has shown that the brokers need one.
+func attackDisk(t *testing.T, r *attackRig) {
+	m := attack.Member{Group: r.group, ID: "BBBBBBBBBBBBBBBBBBBBBB", Epoch: 1}
+	claims := slices.Repeat([]kmsg.Request{m.Acknowledge(attack.Ack{Topic: r.id, Types: attack.Rejects})}, 500)
+	testkit.Within(t, 2*time.Minute, "events that get no line", func() bool {
+		c, err := attack.Dial(r.Bootstrap(), stranger)
+		noError(t, err)
+		defer c.Close()
+		if c.Send(claims...) == nil {
+			_, _ = c.Answer() // the broker closes the connection
+		}
+		metrics, _ := gateway.Sums(t.Context(), r.Admin)
+		return metrics["ackproxy_audit_suppressed_total"] > 0
+	})
+	_, err := (deadletter.Consumer{Bootstrap: r.Bootstrap(), Group: r.group, Topic: r.topic, Opts: []kgo.Opt{as(alice)}, Carrier: deadletter.OnShareAcknowledge,
+		Ack: func(*kgo.Record) kgo.AckStatus { return kgo.AckAccept }}).Settle(within(t, 2*time.Minute), attackRecords)
+	noError(t, err)
+	if got := r.offsets(r.audited(t, r.group), "accept"); len(got) != attackRecords {
+		t.Errorf("the log has %d of Alice's %d Accepts", len(got), attackRecords)
+	}
+	if out, _, _ := fleetCommand(t, "report", r.Audit); !strings.Contains(out, "accounted  ok") {
+		t.Errorf("the flood spoils Alice's report:\n%s", out)
 	}
 }
 

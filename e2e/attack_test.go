@@ -61,6 +61,7 @@ func TestAttack(t *testing.T) {
 		{"keeps others from being served", attackMemory, "protocol: {max_buffered: 16MiB}", "create: {partitions: 1}"},
 		{"keeps others from being served by not reading", attackUnread, "protocol: {max_buffered: 1MiB}", "create: {partitions: 1}"},
 		{"hides acknowledgements", attackFlood, "", ""},
+		{"fills the disk of the audit log", attackDisk, "", ""},
 		{"acts under another name", attackPrincipal, "", "create: {partitions: 1}"},
 		{"goes round the policies", attackPieces, "", "create: {partitions: 1}"},
 		{"fills and forges what operators see", attackNames, "log: {format: text}", "create: {partitions: 1}"},

@@ -73,7 +73,7 @@ func (w *world) checkLedger(l log, lines []*line) {
 		for _, asked := range line.Ack.Asked {
 			logged[asked.First] = true
 		}
-		if c := line.Control; c.Kind == "gap" && (c.Sink == "" || c.Sink == l.sink) {
+		if c := line.Control; c.Kind == "suppressed" || c.Kind == "gap" && (c.Sink == "" || c.Sink == l.sink) {
 			gaps = append(gaps, line)
 			counted += c.Lost["share.ack"]
 		}

@@ -58,6 +58,9 @@ func runAll(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
+	if *outage > 0 {
+		return runOutage(ctx, program, dir)
+	}
 	// The usual heap of the Java test client is too small for fetches of 50 MiB. This variable overrides its flags.
 	if err := os.Setenv("_JAVA_OPTIONS", "-Xmx512m"); err != nil {
 		return err
@@ -67,9 +70,6 @@ func runAll(ctx context.Context, dir string) error {
 		return err
 	}
 	defer cluster.Close()
-	if *outage > 0 {
-		return runOutage(ctx, cluster, program, dir)
-	}
 	backlog, err := produceBacklog(ctx, cluster)
 	if err != nil {
 		return err

@@ -5,31 +5,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"net"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 const (
-	outageGroup = "billing"
-	auditTopic  = "ackproxy.audit"
+	outageMembers = 12
+	outageGroup   = "billing"
+	auditTopic    = "ackproxy.audit"
 )
 
 // runOutage kills a sidecar in the middle of an outage of its audit topic. Afterwards, the topic must have an acknowledgement
-// of every record, and no gap.
-func runOutage(ctx context.Context, cluster *kafka.Cluster, program, dir string) (err error) {
+// of every record, and no gap. The brokers are embedded, because Kafka would need a long time for so many single records.
+func runOutage(ctx context.Context, program, dir string) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*patience)
 	defer cancel()
 	container, err := newCgroup(*parent, 64<<20)
@@ -37,13 +37,20 @@ func runOutage(ctx context.Context, cluster *kafka.Cluster, program, dir string)
 		return err
 	}
 	defer func() { err = errors.Join(err, container.remove()) }()
+	cluster, err := testkit.NewBroker(kfake.SeedTopics(12, topic))
+	if err != nil {
+		return err
+	}
+	defer cluster.Close()
+	cluster.SetGroupConfigs(outageGroup, map[string]string{"share.auto.offset.reset": "earliest"})
+	upstream := cluster.ListenAddrs()[0]
 	script, scriptErr := container.wrap(program, dir)
 	port, portErr := testkit.ReservePorts(1)
-	if err := errors.Join(scriptErr, portErr, produceSingles(ctx, cluster)); err != nil {
+	if err := errors.Join(scriptErr, portErr, produceSingles(ctx, upstream)); err != nil {
 		return err
 	}
 	auditBroker := fmt.Sprint("127.0.0.1:", port)
-	proxy, err := gateway.Start(ctx, gateway.Options{Upstream: cluster.Bootstrap(), Brokers: *brokers, Dir: dir, Program: script, Env: []string{
+	proxy, err := gateway.Start(ctx, gateway.Options{Upstream: upstream, Brokers: 1, Dir: dir, Program: script, Env: []string{
 		fmt.Sprintf("ACKPROXY_AUDIT_EXTRA_SINK={type: kafka, topic: %s, cluster: {bootstrap: [%q]}}", auditTopic, auditBroker),
 		"ACKPROXY_EXTRA_POLICY={name: dlq, builtin: dlq, config: {create: {}}}",
 	}})
@@ -65,12 +72,11 @@ func runOutage(ctx context.Context, cluster *kafka.Cluster, program, dir string)
 	}
 	fmt.Printf("backlog_text=%.0fMiB backlog_disk=%.1fMiB\n", waiting["ackproxy_audit_backlog_bytes"]/(1<<20), float64(backlogSize(dir))/(1<<20))
 
-	listener, err := net.Listen("tcp", auditBroker)
+	auditCluster, err := testkit.NewBroker(kfake.Ports(port))
 	if err != nil {
 		return err
 	}
-	defer listener.Close()
-	go forward(listener, cluster.Nodes[0].Client())
+	defer auditCluster.Close()
 	err = proxy.Until(ctx, "an empty backlog", func(ctx context.Context) bool {
 		notePeak()
 		metrics, err := gateway.Sums(ctx, proxy.Admin)
@@ -79,17 +85,16 @@ func runOutage(ctx context.Context, cluster *kafka.Cluster, program, dir string)
 	if err := errors.Join(err, proxy.Stop()); err != nil {
 		return err
 	}
-	verified, verifyErr := exec.CommandContext(ctx, program, "audit", "verify", "--strict", "--from", "kafka://"+cluster.Bootstrap()+"/"+auditTopic).Output()
+	verified, verifyErr := exec.CommandContext(ctx, program, "audit", "verify", "--strict", "--from", "kafka://"+auditBroker+"/"+auditTopic).Output()
 	kills, killsErr := container.kills()
 	fmt.Printf("oom_kills=%d peak_anon=%dMiB\n%s", kills, peak>>20, verified)
-	return errors.Join(verifyErr, killsErr, awaitAllAcks(ctx, cluster))
+	return errors.Join(verifyErr, killsErr, awaitAllAcks(ctx, auditBroker))
 }
 
 // produceSingles gives each record a batch of its own, because a broker delivers whole batches.
-func produceSingles(ctx context.Context, cluster *kafka.Cluster) error {
-	_, topicErr := cluster.CreateTopic(ctx, topic, 12)
-	producer, err := cluster.NewClient(kgo.ProducerBatchMaxBytes(512), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
-	if err := errors.Join(topicErr, err, cluster.ShareGroup(ctx, outageGroup, nil)); err != nil {
+func produceSingles(ctx context.Context, broker string) error {
+	producer, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.ProducerBatchMaxBytes(512), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	if err != nil {
 		return err
 	}
 	defer producer.Close()
@@ -100,24 +105,42 @@ func produceSingles(ctx context.Context, cluster *kafka.Cluster) error {
 	return first.Err()
 }
 
-// consumeSingles fetches one record at a time, and rejects 1 %. Halfway, it kills the proxy and starts it again.
+// consumeSingles runs members that fetch one record at a time, and reject 1 %. Halfway, it kills the proxy and starts it again.
 func consumeSingles(ctx context.Context, proxy *gateway.Gateway, look func()) error {
-	member, err := kgo.NewClient(kgo.SeedBrokers(proxy.Bootstrap()), kgo.ConsumeTopics(topic), kgo.ShareGroup(outageGroup), kgo.ShareMaxRecords(1))
-	if err != nil {
-		return err
+	polling, stop := context.WithCancel(ctx)
+	defer stop()
+	received := make(chan [2]int64, *outage)
+	var members sync.WaitGroup
+	for range outageMembers {
+		member, err := kgo.NewClient(kgo.SeedBrokers(proxy.Bootstrap()), kgo.ConsumeTopics(topic), kgo.ShareGroup(outageGroup), kgo.ShareMaxRecords(1))
+		if err != nil {
+			return err
+		}
+		members.Go(func() {
+			defer member.Close() // sends the last acknowledgements
+			for polling.Err() == nil {
+				for r := range member.PollFetches(polling).RecordsAll() {
+					status := kgo.AckAccept
+					if r.Offset%100 == 99 {
+						status = kgo.AckReject
+					}
+					r.Ack(status)
+					received <- [2]int64{int64(r.Partition), r.Offset}
+				}
+			}
+		})
 	}
-	defer member.Close()
 	seen := map[[2]int64]bool{}
 	killed := false
-	for len(seen) < *outage && ctx.Err() == nil {
-		for r := range member.PollFetches(ctx).RecordsAll() {
-			seen[[2]int64{int64(r.Partition), r.Offset}] = true
-			if len(seen)%100 == 0 {
-				r.Ack(kgo.AckReject)
-				look()
-			} else {
-				r.Ack(kgo.AckAccept)
-			}
+	for len(seen) < *outage {
+		select {
+		case record := <-received:
+			seen[record] = true
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if len(seen)%100 == 0 {
+			look()
 		}
 		if !killed && len(seen) >= *outage/2 {
 			killed = true
@@ -126,7 +149,9 @@ func consumeSingles(ctx context.Context, proxy *gateway.Gateway, look func()) er
 			}
 		}
 	}
-	return member.FlushAcks(ctx)
+	stop()
+	members.Wait()
+	return nil
 }
 
 func backlogSize(dir string) (size int64) {
@@ -139,31 +164,10 @@ func backlogSize(dir string) (size int64) {
 	return size
 }
 
-// forward passes connections on until the listener is closed.
-func forward(listener net.Listener, to string) {
-	pass := func(from, to net.Conn) {
-		defer to.Close()
-		_, _ = io.Copy(to, from) // the client connects again
-	}
-	for {
-		client, err := listener.Accept()
-		if err != nil {
-			return
-		}
-		broker, err := net.Dial("tcp", to)
-		if err != nil {
-			client.Close()
-			continue
-		}
-		go pass(client, broker)
-		go pass(broker, client)
-	}
-}
-
-func awaitAllAcks(ctx context.Context, cluster *kafka.Cluster) error {
+func awaitAllAcks(ctx context.Context, broker string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	reader, err := cluster.NewClient(kgo.ConsumeTopics(auditTopic))
+	reader, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.ConsumeTopics(auditTopic))
 	if err != nil {
 		return err
 	}

@@ -169,6 +169,7 @@ func (s *Sequencer) noteSuppressed(ending bool) {
 }
 
 func suppressedMembers(events *tally.Tally, client string) []byte {
+	const timeFormat = "2006-01-02T15:04:05.000000Z" // as in all other lines
 	byType := map[string]uint64{}
 	for typ, n := range events.Counts {
 		if n > 0 {
@@ -177,8 +178,8 @@ func suppressedMembers(events *tally.Tally, client string) []byte {
 	}
 	var members line.Members
 	members.Add("lost", byType)
-	members.Add("from", events.From.UTC())
-	members.Add("to", events.To.UTC())
+	members.Add("from", events.From.UTC().Format(timeFormat))
+	members.Add("to", events.To.UTC().Format(timeFormat))
 	members.Add("detail", "the latest came from "+client)
 	return members.Bytes()
 }
