@@ -35,7 +35,7 @@ type Conn struct {
 	// Only ackproxy has checked it, not the broker.
 	Certificate string
 	// LoadBalancer is the address of the peer that has named Client in a PROXY protocol header. It is empty without
-	// one, and in plugins.
+	// one.
 	LoadBalancer string
 }
 

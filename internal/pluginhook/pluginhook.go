@@ -11,8 +11,8 @@ import (
 type Hooks interface {
 	// Starting returns files that the next process inherits, from descriptor 3 on. The host closes them.
 	Starting() ([]*os.File, error)
-	// Stopping is called when the process has received its last outcomes. The host ends the process afterwards.
-	Stopping()
+	// Stopping is called before the host ends the process. observed is closed once that has taken its last outcomes.
+	Stopping(observed <-chan struct{})
 }
 
 type key struct{}
@@ -36,4 +36,4 @@ type none struct{}
 func (none) Starting() ([]*os.File, error) { return nil, nil }
 
 // Stopping implements Hooks.
-func (none) Stopping() {}
+func (none) Stopping(<-chan struct{}) {}

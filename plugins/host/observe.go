@@ -231,10 +231,10 @@ func (v *observation) nameTopics(m *policyv1.Outcome) {
 }
 
 func (v *observation) flush() error {
-	if len(v.batch.Outcomes) == 0 {
+	dropped := v.dropped.Load()
+	if len(v.batch.Outcomes) == 0 && dropped == v.told { // a loss is told even if no outcome follows it
 		return nil
 	}
-	dropped := v.dropped.Load()
 	v.batch.Dropped = dropped - v.told
 	v.told = dropped
 	v.sent.Add(uint64(len(v.batch.Outcomes)))

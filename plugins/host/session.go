@@ -285,7 +285,7 @@ func (s *session) finish(hooks pluginhook.Hooks) {
 		case <-deadline.C:
 		}
 	}
-	hooks.Stopping()
+	hooks.Stopping(s.ended)
 	s.process.hangUp()
 	select {
 	case <-s.process.done:

@@ -72,6 +72,7 @@ func fromConn(c *policy.Conn) *policyv1.Connection {
 	}
 	return &policyv1.Connection{
 		Id: c.ID, Listener: text(c.Listener), BrokerId: c.BrokerID, Client: text(c.Client), Upstream: text(c.Upstream), Opened: timestamp(c.Opened),
+		LoadBalancer: text(c.LoadBalancer),
 	}
 }
 
@@ -161,7 +162,7 @@ func readFrame(r *policy.Request) {
 func toConn(m *policyv1.Connection) *policy.Conn {
 	return &policy.Conn{
 		ID: m.GetId(), Listener: m.GetListener(), BrokerID: m.GetBrokerId(), Client: m.GetClient(), Upstream: m.GetUpstream(),
-		Opened: timeOf(m.GetOpened()),
+		Opened: timeOf(m.GetOpened()), LoadBalancer: m.GetLoadBalancer(),
 	}
 }
 

@@ -57,6 +57,7 @@ func asProxy(frame []byte) (*policy.Request, bool) {
 	r := &policy.Request{
 		Conn: &policy.Conn{
 			ID: "c-1", Listener: "broker-2", BrokerID: 2, Client: "1.2.3.4:5", Upstream: "k:9092", Opened: time.Unix(1700000000, 5).UTC(),
+			LoadBalancer: "10.0.0.1:7",
 		},
 		Principal: policy.Principal{Name: "User:alice", Source: "sasl:PLAIN", VerifiedBy: "broker", Claim: "sub"}, Software: "apache-kafka-java/4.4.0",
 		APIKey: h.APIKey, APIVersion: h.APIVersion, CorrelationID: h.CorrelationID, ClientID: h.ClientID, Frame: frame,

@@ -267,20 +267,22 @@ class Request(_message.Message):
     def __init__(self, connection: _Optional[_Union[Connection, _Mapping]] = ..., principal: _Optional[_Union[Principal, _Mapping]] = ..., software: _Optional[str] = ..., api_key: _Optional[int] = ..., api_version: _Optional[int] = ..., correlation_id: _Optional[int] = ..., client_id: _Optional[str] = ..., carrier: _Optional[_Union[Carrier, str]] = ..., decoding: _Optional[_Union[Decoding, str]] = ..., problem: _Optional[_Union[Problem, _Mapping]] = ..., group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., session_epoch: _Optional[int] = ..., renew_ack: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[Partition, _Mapping]]] = ..., received: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., frame: _Optional[bytes] = ...) -> None: ...
 
 class Connection(_message.Message):
-    __slots__ = ("id", "listener", "broker_id", "client", "upstream", "opened")
+    __slots__ = ("id", "listener", "broker_id", "client", "upstream", "opened", "load_balancer")
     ID_FIELD_NUMBER: _ClassVar[int]
     LISTENER_FIELD_NUMBER: _ClassVar[int]
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     CLIENT_FIELD_NUMBER: _ClassVar[int]
     UPSTREAM_FIELD_NUMBER: _ClassVar[int]
     OPENED_FIELD_NUMBER: _ClassVar[int]
+    LOAD_BALANCER_FIELD_NUMBER: _ClassVar[int]
     id: str
     listener: str
     broker_id: int
     client: str
     upstream: str
     opened: _timestamp_pb2.Timestamp
-    def __init__(self, id: _Optional[str] = ..., listener: _Optional[str] = ..., broker_id: _Optional[int] = ..., client: _Optional[str] = ..., upstream: _Optional[str] = ..., opened: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+    load_balancer: str
+    def __init__(self, id: _Optional[str] = ..., listener: _Optional[str] = ..., broker_id: _Optional[int] = ..., client: _Optional[str] = ..., upstream: _Optional[str] = ..., opened: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., load_balancer: _Optional[str] = ...) -> None: ...
 
 class Principal(_message.Message):
     __slots__ = ("name", "source", "verified_by", "claim")

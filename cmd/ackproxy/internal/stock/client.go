@@ -126,7 +126,7 @@ func (c *Client) stop(ctx context.Context) error {
 }
 
 // Stopping implements pluginhook.Hooks.
-func (c *Client) Stopping() {
+func (c *Client) Stopping(observed <-chan struct{}) {
 	ctx := c.stopContext
 	waiting, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
@@ -135,6 +135,7 @@ func (c *Client) Stopping() {
 		_ = c.call("GiveUp", context.Cause(ctx).Error(), nil) // Stop fails, too
 	})()
 	c.stopErr = within(waiting, func() error {
+		<-observed // at the latest when the process has ended
 		if err := c.exchange(); err != nil {
 			return err
 		}

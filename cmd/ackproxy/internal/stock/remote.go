@@ -40,8 +40,14 @@ func (l RemoteLog) Reopen() {
 	l.next.Reopen = true
 }
 
-// Close implements Log.
-func (l RemoteLog) Close(ctx context.Context) error { return l.stop(ctx) }
+// Close implements Log. If the process has just ended, the next one gets the outcomes that wait.
+func (l RemoteLog) Close(ctx context.Context) error {
+	failed := l.Stats().FailedStarts
+	for l.Ready() != nil && l.Stats().FailedStarts == failed && ctx.Err() == nil {
+		time.Sleep(syncEvery)
+	}
+	return l.stop(ctx)
+}
 
 // RemoteLetters is the Letters of a stock plugin.
 type RemoteLetters struct {

@@ -22,13 +22,14 @@
 package policyv1
 
 import (
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
+
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
 )
 
 const (
@@ -1491,8 +1492,10 @@ type Connection struct {
 	// Address of the client, host:port.
 	Client string `protobuf:"bytes,4,opt,name=client,proto3" json:"client,omitempty"`
 	// Address of the broker, host:port.
-	Upstream      string                 `protobuf:"bytes,5,opt,name=upstream,proto3" json:"upstream,omitempty"`
-	Opened        *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=opened,proto3" json:"opened,omitempty"`
+	Upstream string                 `protobuf:"bytes,5,opt,name=upstream,proto3" json:"upstream,omitempty"`
+	Opened   *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=opened,proto3" json:"opened,omitempty"`
+	// Address of the load balancer that has named the client in a PROXY protocol header; empty without one.
+	LoadBalancer  string `protobuf:"bytes,7,opt,name=load_balancer,json=loadBalancer,proto3" json:"load_balancer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1567,6 +1570,13 @@ func (x *Connection) GetOpened() *timestamppb.Timestamp {
 		return x.Opened
 	}
 	return nil
+}
+
+func (x *Connection) GetLoadBalancer() string {
+	if x != nil {
+		return x.LoadBalancer
+	}
+	return ""
 }
 
 // Principal is the identity of the client.
@@ -3413,7 +3423,7 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"_client_idB\v\n" +
 	"\t_group_idB\f\n" +
 	"\n" +
-	"_member_id\"\xbd\x01\n" +
+	"_member_id\"\xe2\x01\n" +
 	"\n" +
 	"Connection\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
@@ -3421,7 +3431,8 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\tbroker_id\x18\x03 \x01(\x05R\bbrokerId\x12\x16\n" +
 	"\x06client\x18\x04 \x01(\tR\x06client\x12\x1a\n" +
 	"\bupstream\x18\x05 \x01(\tR\bupstream\x122\n" +
-	"\x06opened\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x06opened\"n\n" +
+	"\x06opened\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x06opened\x12#\n" +
+	"\rload_balancer\x18\a \x01(\tR\floadBalancer\"n\n" +
 	"\tPrincipal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x1f\n" +
