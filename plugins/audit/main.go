@@ -15,6 +15,7 @@ func main() { sdk.ServeObserver("audit", open) }
 
 func open(config []byte) (policy.Observer, error) {
 	return audit.OpenFiles(config, audit.Config{
+		AcksOnly:  true,
 		TopicName: sdk.TopicName,
 		OnError:   func(err error) { fmt.Fprintln(os.Stderr, err) },
 	})

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
@@ -84,6 +85,9 @@ func build(cfg Config, s seams) (*Auditor, error) {
 		lookup:   &record.Lookup{TopicName: cfg.TopicName, Limits: cfg.DeliveryLimits},
 		reporter: newReporter(cfg.OnError), done: make(chan struct{}),
 		unsent: unsentCopy{closing: make(chan struct{}), ended: make(chan struct{})},
+	}
+	if cfg.AcksOnly {
+		a.id += auditline.AcksOnly
 	}
 	registry := &meter.Registry{Registerer: cfg.Registerer}
 	a.metrics = newMetrics(registry, cfg, a.lookup)

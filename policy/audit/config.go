@@ -38,6 +38,8 @@ type Config struct {
 
 	// Acquisitions turns on an event for each delivery, share.acquire.
 	Acquisitions bool
+	// AcksOnly says that the program calls neither Delivered nor Lapsed, as in a plugin. Each line then tells its readers so.
+	AcksOnly bool
 	// DeliveryLimit is the broker's delivery limit: after so many deliveries, it no longer delivers a record. 5 if 0,
 	// which is the brokers' default.
 	DeliveryLimit int

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -36,6 +37,9 @@ func (a *Analyzer) acknowledge(e *story.Event) {
 	p, m := a.subjectOf(e)
 	if m == nil {
 		return
+	}
+	if coverage.IsAcksOnly(e.Stream.ID) {
+		p.topic.acksOnly = true
 	}
 	if e.At().UnixMicro() >= a.since && slices.ContainsFunc(e.Policy, func(p event.Action) bool { return p.Action == "failed" }) {
 		p.topic.undecided += int64(e.Ack.Records)

@@ -103,7 +103,7 @@ func (v *view) withoutDeliveries(t *topic) answer {
 	switch {
 	case v.offline():
 		return partlyOffline
-	case t.blind:
+	case t.blind, t.acksOnly:
 		return notChecked("The log has acknowledgements and no deliveries, as that of the audit plugin. It takes the proxy's own audit log.")
 	case len(v.streams) == 0:
 		return notChecked("It takes the audit log of proxies in front of the members.")
@@ -113,7 +113,7 @@ func (v *view) withoutDeliveries(t *topic) answer {
 
 func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {
 	accounts := v.accounts[t]
-	if !slices.ContainsFunc(accounts, func(c *account) bool { return c.lowest > 0 }) {
+	if t.acksOnly || !slices.ContainsFunc(accounts, func(c *account) bool { return c.lowest > 0 }) {
 		return v.withoutDeliveries(t)
 	}
 	var reasons []string
@@ -192,7 +192,7 @@ func (v *view) succeeds(t *topic, row *Topic, w *work) answer {
 	}
 	failed := row.Released + row.Rejected + row.Expired
 	switch {
-	case row.Delivered+row.Accepted+row.Held+failed == 0:
+	case t.acksOnly, row.Delivered+row.Accepted+row.Held+failed == 0:
 		return v.withoutDeliveries(t)
 	case row.Accepted == 0:
 		return notChecked("No record has been accepted yet.")

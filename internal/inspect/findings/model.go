@@ -32,6 +32,7 @@ type topic struct {
 
 	announced  bool // it has share.acquire lines
 	blind      bool // it has acknowledgements from a log without deliveries
+	acksOnly   bool // it has some from a log that shows no delivery without an acknowledgement
 	limitKnown bool // a line has the delivery limit from the brokers
 	refusal    refusal
 	undecided  int64 // acknowledgements about which a policy has failed to decide

@@ -271,7 +271,9 @@ func (v *view) gapFinding(proxy string, gaps []coverage.Gap) Finding {
 // holes returns the lines that are missing between those that were read, or after them.
 func (v *view) holes() (gaps []coverage.Gap) {
 	for _, s := range v.streams {
-		if s.blind > 0 && !s.follows {
+		if coverage.IsAcksOnly(s.id) && s.lines > 0 {
+			gaps = append(gaps, coverage.AcksOnly(s.id, timeOf(s.first), timeOf(s.last)))
+		} else if s.blind > 0 && !s.follows {
 			gaps = append(gaps, coverage.WithoutDeliveries(s.id, uint64(s.blind), timeOf(s.first), timeOf(s.blindAt)))
 		}
 		if v.options.Sink != "" {

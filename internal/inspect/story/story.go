@@ -123,6 +123,16 @@ func ReportedGaps(events []*Event, sink string) (gaps []coverage.Gap) {
 			gaps = append(gaps, gap)
 		}
 	}
+	acksOnly := map[string]time.Time{} // the first event of each such stream
+	for _, e := range events {
+		first, known := acksOnly[e.Origin()]
+		if coverage.IsAcksOnly(e.Origin()) && (!known || e.At().Before(first)) {
+			acksOnly[e.Origin()] = e.At()
+		}
+	}
+	for _, stream := range slices.Sorted(maps.Keys(acksOnly)) {
+		gaps = append(gaps, coverage.AcksOnly(stream, acksOnly[stream], time.Time{}))
+	}
 	return gaps
 }
 

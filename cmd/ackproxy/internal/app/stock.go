@@ -116,6 +116,7 @@ func serveAudit(sent []byte) (policy.Observer, error) {
 	server := stock.NewServer()
 	a.limits.Broker = server.DeliveryLimit
 	c := a.auditConfig(a.logs[0], nil)
+	c.AcksOnly = true
 	c.TopicName = sdk.TopicName
 	auditor, err := audit.New(c)
 	if err != nil {

@@ -123,6 +123,14 @@ func TestFurtherLogIsReopenedAndVerified(t *testing.T) {
 		if out, err := clitest.Command(t, "audit", "verify", log+".1", log).CombinedOutput(); err != nil {
 			t.Errorf("%v\n%s", err, out)
 		}
+		// A plugin's log cannot show that no record was given up. That must be clear without its start line, too.
+		want := `"accounted":\s*"ok"`
+		if as("audit") == asStock("audit") {
+			want = `"accounted":\s*"not_checked"`
+		}
+		if out, _ := clitest.Command(t, "report", "-o", "json", log).CombinedOutput(); !regexp.MustCompile(want).Match(out) {
+			t.Errorf("want %s in %s", want, out)
+		}
 	})
 }
 
