@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"syscall"
 	"testing"
 	"time"
@@ -65,6 +66,9 @@ func BenchmarkBusyLog(b *testing.B) {
 				b.ReportMetric(time.Since(began).Seconds(), prefix+"s")
 				b.ReportMetric((cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), prefix+"cpu-s")
 				b.ReportMetric(float64(cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)/1024, prefix+"MiB")
+				if selection == "--since=1m" { // a member may have been seen before the lines that are parsed
+					out = regexp.MustCompile(`"first_seen": ?"[^"]*"`).ReplaceAll(out, nil)
+				}
 				return out
 			}
 			for b.Loop() {
