@@ -128,16 +128,6 @@ func (l *Line) HasDelivery() bool {
 	return bytes.HasPrefix(container(l.rest, key, '['), []byte("[{"))
 }
 
-// Parties returns where a line has its members from "proxy" to "target", with the comma before them. They are the same in
-// all lines of a member about a partition. ok is false if the line has another form. Only a parser can confirm the result.
-func Parties(text []byte) (start, end int, ok bool) {
-	const first = `,"proxy":`
-	proxy := container(text, first, '{')
-	target := container(proxy, `,"target":`, '{')
-	length := bytes.IndexByte(target, '}') + 1
-	return len(text) - len(proxy) - len(first), len(text) - len(target) + length, length > 0
-}
-
 // HasDeadLetters reports whether a line has the member dead_letters.
 func (l *Line) HasDeadLetters() bool { return container(l.rest, `"dead_letters":`, '[') != nil }
 

@@ -15,12 +15,11 @@ import (
 // read adds lines as the command does, and then destroys them, so that a string that was not copied shows.
 func read(t testing.TB, a *Analyzer, lines []string) *Analyzer {
 	t.Helper()
-	var parser story.Parser
 	var buffer []byte
 	e := new(story.Event)
 	for _, line := range lines {
 		buffer = append(buffer[:0], line...)
-		err := parser.Parse(buffer, e)
+		err := story.ParseInto(e, buffer)
 		if err != nil {
 			t.Fatalf("%v: %s", err, line)
 		}
@@ -111,10 +110,9 @@ func (w *traffic) work(m Consumer, from, to, every float64, size int, releases f
 
 // addAll adds those lines of a text that can be parsed.
 func addAll(a *Analyzer, log []byte) {
-	var parser story.Parser
 	e := new(story.Event)
-	for line := range bytes.Lines(bytes.Clone(log)) {
-		if parser.Parse(line, e) == nil {
+	for line := range bytes.Lines(log) {
+		if story.ParseInto(e, line) == nil {
 			a.Add(e)
 		}
 	}

@@ -111,7 +111,6 @@ func (p *pipeline) finish() {
 // blockParser is the state of one goroutine that parses.
 type blockParser struct {
 	selection
-	parser  story.Parser
 	streams map[string]string  // ids by their JSON
 	targets map[string]*target // by their JSON
 }
@@ -137,7 +136,7 @@ func (p *blockParser) parse(b *block) {
 			b.events = append(b.events, new(story.Event))
 		}
 		line.event = b.events[events]
-		line.damaged = p.parser.Parse(text, line.event) != nil
+		line.damaged = story.ParseInto(line.event, text) != nil
 		events++
 	}
 }
