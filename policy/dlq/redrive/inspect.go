@@ -188,6 +188,9 @@ func infoOf(r *kgo.Record) (info letter.Info, headers []policy.RecordHeader, is 
 		headers[i] = policy.RecordHeader(h)
 	}
 	info, is = letter.Read(headers)
+	if info.ID != "" && info.Topic == "" && info.Reason == "" && info.Payload == "" {
+		is = false // a returned record, which keeps only the id and the hops
+	}
 	info.Key = string(r.Key)
 	if info.Time.IsZero() {
 		info.Time = r.Timestamp

@@ -185,6 +185,11 @@ func TestDLQRedriveLeft(t *testing.T) {
 	redrive(1, "dlq.orders: 3 records read, 2 would be redriven (2 to orders)"+left, "ackproxy: 1 letters of dlq.orders were skipped", "--dry-run")
 	redrive(1, "dlq.orders: 3 records read, 2 redriven (2 to orders)"+left, "ackproxy: 1 letters of dlq.orders were skipped")
 	redrive(0, "dlq.orders: 0 records read, 0 redriven\n", "")
+	redrive(2, "", "ackproxy: --topic: a run reads one topic", "--topic", "dlq.other")
+	redrive(0, "dlq.orders: 3 records read, 0 redriven\n", "warning: the filters match none", "--filter", "key=a,b")
+	if r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "orders"); r.Status != 1 || !strings.Contains(r.Out, "2 skipped: not dead letters") {
+		t.Errorf("returned records pass for dead letters: %d: %s%s", r.Status, r.Out, r.Err)
+	}
 	redrive(0, "dlq.orders: 3 records read, 1 redriven (1 to orders)\n", "", "--filter", "topic=gone", "--to", "orders")
 }
 

@@ -22,7 +22,7 @@ func newRedriveCmd() *cobra.Command {
 	var flags dlqFlags
 	var format cli.OutputFormat
 	var o redrive.Options
-	var terms []string
+	var terms, topics []string
 	cmd := &cobra.Command{
 		Use:   "redrive",
 		Short: "Return dead letters to their topics",
@@ -65,7 +65,7 @@ Exit status:
 	}
 	flags.add(cmd)
 	format.Flag(cmd)
-	cmd.Flags().StringVar(&o.Topic, "topic", "", "dead-letter `TOPIC` to read")
+	cmd.Flags().StringArrayVar(&topics, "topic", nil, "dead-letter `TOPIC` to read")
 	cmd.Flags().StringVar(&o.To, "to", "", "return all records to this `TOPIC`")
 	cmd.Flags().StringArrayVar(&terms, "filter", nil, "choose dead letters by `KEY=VALUE`; may be repeated")
 	cmd.Flags().IntVar(&o.Rate, "rate", 0, "return at most `N` records a second (default no limit)")
@@ -76,6 +76,10 @@ Exit status:
 	cmd.Flags().BoolVar(&o.Overwrite, "overwrite", false, "return records to a compacted topic even if their key has a newer value or was deleted")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only count what would be returned")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if len(slices.Compact(topics)) > 1 {
+			return cli.Misused("--topic: a run reads one topic, so run the command for each")
+		}
+		o.Topic = cmp.Or(topics...)
 		var err error
 		switch o.Filter, err = redrive.ParseFilter(terms); {
 		case err != nil:
@@ -123,6 +127,9 @@ func runRedrive(cmd *cobra.Command, format cli.OutputFormat, o redrive.Options) 
 	}
 	if r.Read > 0 && r.Skipped.NoLetter == r.Read {
 		return cli.Failed(fmt.Errorf("none of the records read from %s is a dead letter (%s lists the dead-letter topics)", r.Topic, suggestion(cmd, "inspect")))
+	}
+	if r.Read > 0 && r.Filtered == r.Read { // that is usual for a run on a schedule, so it is no failure
+		o.Warn("the filters match none of these dead letters (for several values, write a filter such as key.in=a,b)")
 	}
 	return nil
 }
