@@ -64,11 +64,15 @@ func (r *resolver) dial(ctx context.Context, _, address string) (conn net.Conn, 
 	if err != nil {
 		return nil, err
 	}
-	err = r.monitor.Health(address).Try(ctx, func() error {
+	health := r.monitor.Health(address)
+	err = health.Try(ctx, func() error {
 		conn, err = r.connect(ctx, address)
 		return err
 	})
-	return conn, err
+	if err != nil {
+		return nil, err
+	}
+	return health.Watch(conn), nil
 }
 
 // findBroker returns the address of a broker that has just answered.

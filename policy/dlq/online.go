@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -18,6 +19,9 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 )
+
+// controllerTimeout leaves time for the other checks. Brokers wait 30 s for a controller that has died silently.
+const controllerTimeout = 10 * time.Second
 
 // Check checks a configuration against the real clusters. It checks that the clusters can be reached, that the
 // dead-letter topics exist and can be written to, and that the source allows everything that the policy reads. For
@@ -164,6 +168,8 @@ func (k *checker) template(ctx context.Context, key, template string) {
 // creatable asks the broker whether a topic could be created. For a template, topic is an example. The broker reports
 // missing permissions and unsuitable settings. Nothing is created.
 func (k *checker) creatable(ctx context.Context, key, name, topic string) {
+	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
+	defer cancel()
 	made, err := k.config.newTopic(topic).Create(ctx, k.client, true)
 	if made.Fallback != "" {
 		k.note(key, strings.Replace(made.Fallback, topic, name, 1))
@@ -173,6 +179,8 @@ func (k *checker) creatable(ctx context.Context, key, name, topic string) {
 	}
 	text := name + ": it could not be created: " + notices.Cause(err)
 	switch {
+	case ctx.Err() != nil:
+		k.add(key, name+": the controller has not answered whether it could be created", "if a broker has just failed, try again in a minute")
 	case !errors.Is(err, kerr.TopicAuthorizationFailed):
 		k.add(key, text, "")
 	case name == topic:

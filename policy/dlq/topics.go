@@ -60,6 +60,9 @@ func (c *Config) newTopic(name string) kafkaclient.NewTopic {
 }
 
 func (p *Policy) createTopic(ctx context.Context, client *kgo.Client, name string) error {
+	if _, err := kafkaclient.Topic(ctx, client, name); err == nil {
+		return nil // any broker knows that, even while the controller is down
+	}
 	made, err := p.config.newTopic(name).Create(ctx, client, false)
 	if made.Fallback != "" {
 		p.deps.Notify(made.Fallback)

@@ -84,8 +84,7 @@ func TestTopicCannotBeMade(t *testing.T) {
 	}
 }
 
-// TestTopicIsThereAlready: if the topic exists, the policy needs no permission to create it, and does not try again
-// with each dead letter.
+// TestTopicIsThereAlready: if the topic exists, the policy needs neither the permission to create it nor the controller.
 func TestTopicIsThereAlready(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -97,7 +96,7 @@ func TestTopicIsThereAlready(t *testing.T) {
 			t.Fatalf("verdict %+v", v)
 		}
 	}
-	if n := fault.Hits(); n != 1 {
+	if n := fault.Hits(); n != 0 {
 		t.Errorf("asked to make the topic %d times", n)
 	}
 }

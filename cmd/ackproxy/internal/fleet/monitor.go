@@ -23,6 +23,8 @@ const (
 	maxRuns     = 50_000
 	maxHeld     = 100_000
 	maxNotes    = 10 // of each kind
+	// staleAfter is the age of a status from which the follower counts as cut off. It waits for a broker then.
+	staleAfter = 5 * time.Second
 )
 
 // monitor watches for what no proxy can report itself. It is safe for concurrent use.
@@ -38,6 +40,9 @@ type monitor struct {
 	status kafkalog.Status
 	swept  time.Time
 	beats  bool // a heartbeat of any proxy was seen, so the index can be read
+
+	reported time.Time // when the status was set
+	impaired time.Time // when the follower last could not read all of the topic
 }
 
 // run is one run of a proxy.
@@ -100,14 +105,26 @@ func (m *monitor) isGone(stream string, heard time.Time) bool {
 	if r != nil && r.beats { // otherwise it ended before the oldest heartbeat that was read, or has just begun
 		heard = r.heard
 	}
-	return m.status.Complete() && m.beats && m.now().Sub(heard) > audittopic.SilentAfter
+	return m.beats && m.isSilence(heard)
+}
+
+// isSilence reports whether a later heartbeat should have been read by now. After an outage of the topic, proxies need time to return.
+func (m *monitor) isSilence(heard time.Time) bool {
+	listened := m.currentStatus().Complete() && m.reported.Sub(m.impaired) > audittopic.SilentAfter
+	return listened && m.reported.Add(m.skew).Sub(heard) > audittopic.SilentAfter
+}
+
+func (m *monitor) currentStatus() kafkalog.Status {
+	s := m.status
+	s.Connected = s.Connected && time.Since(m.reported) < staleAfter
+	return s
 }
 
 // connected reports whether the audit topic can be read.
 func (m *monitor) connected() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.status.Connected
+	return m.currentStatus().Connected
 }
 
 // groups returns the sorted groups that the proxies name in their heartbeats.
@@ -125,7 +142,12 @@ func (m *monitor) groups() []string {
 func (m *monitor) setStatus(s kafkalog.Status) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.status = s; time.Since(m.swept) < time.Minute {
+	if !m.reported.IsZero() && !m.currentStatus().Complete() {
+		m.impaired = time.Now()
+	}
+	m.status = s
+	m.reported = time.Now()
+	if time.Since(m.swept) < time.Minute {
 		return
 	}
 	m.swept = time.Now()
@@ -206,8 +228,8 @@ type summary struct {
 func (m *monitor) summary() summary {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s, now := summary{Status: m.status, lines: m.lines}, m.now()
-	silent := func(r *run) bool { return s.Complete() && r.beats && now.Sub(r.heard) > audittopic.SilentAfter }
+	s, now := summary{Status: m.currentStatus(), lines: m.lines}, m.now()
+	silent := func(r *run) bool { return r.beats && m.isSilence(r.heard) }
 	if s.Offline != "" {
 		s.lacks = append(s.lacks, coverage.OfflineLines(s.Offline, now))
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
@@ -42,6 +43,26 @@ func TestMonitor(t *testing.T) {
 	m.setStatus(kafkalog.Status{Connected: true})
 	m.heartbeat(audittopic.Entry{Stream: "a/2", Replaces: a.Stream()}, now.Add(time.Minute))
 	want("a has restarted", 0, 2)
+}
+
+// While the follower waits for a silent broker, and shortly after, a missing heartbeat says nothing about a proxy.
+func TestStalledFollowerBlamesNoProxy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMonitor()
+		m.setStatus(kafkalog.Status{Connected: true})
+		m.heartbeat(audittopic.Entry{Stream: "a/1"}, time.Now())
+		time.Sleep(20 * time.Second)
+		if s := m.summary(); s.Connected || len(s.silent) > 0 {
+			t.Errorf("stalled: %+v", s)
+		}
+		for since := time.Duration(0); since < 2*audittopic.SilentAfter; since += time.Second {
+			m.setStatus(kafkalog.Status{Connected: true})
+			if s := m.summary(); !s.Connected || (len(s.silent) > 0) != (since > audittopic.SilentAfter) {
+				t.Errorf("%v later: %+v", since, s)
+			}
+			time.Sleep(time.Second)
+		}
+	})
 }
 
 func TestOnlyLocalUsersReadTheLog(t *testing.T) {
