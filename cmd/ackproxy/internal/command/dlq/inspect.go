@@ -126,6 +126,14 @@ func (i *inspection) run(at dlqPlace, spool string) error {
 	return cli.Failed(err)
 }
 
+func recordOf(w *dlq.Waiting) *kgo.Record {
+	r := &kgo.Record{Topic: w.Topic, Partition: -1, Offset: -1, Timestamp: w.Since, Key: w.Key, Value: w.Value}
+	for _, h := range w.Headers {
+		r.Headers = append(r.Headers, kgo.RecordHeader(h))
+	}
+	return r
+}
+
 // spooled reads the named spool, or else the configured one.
 func (i *inspection) spooled(named, configured string) error {
 	dir := cmp.Or(named, configured)
@@ -136,11 +144,7 @@ func (i *inspection) spooled(named, configured string) error {
 		if i.cluster != "" && i.cluster != w.Cluster || len(i.topics) > 0 && !slices.Contains(i.topics, w.Topic) {
 			return
 		}
-		r := &kgo.Record{Topic: w.Topic, Partition: -1, Offset: -1, Timestamp: w.Since, Key: w.Key, Value: w.Value}
-		for _, h := range w.Headers {
-			r.Headers = append(r.Headers, kgo.RecordHeader(h))
-		}
-		l, is, chosen := redrive.Inspect(r, i.filter, time.Now())
+		l, is, chosen := redrive.Inspect(recordOf(w), i.filter, time.Now())
 		l.Where, l.Cluster, l.Refused = redrive.InSpool, w.Cluster, w.Refused
 		i.take(&l, is, chosen)
 	})

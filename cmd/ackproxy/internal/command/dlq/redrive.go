@@ -10,11 +10,13 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/policy/dlq"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -56,8 +58,9 @@ same flags do not try them again. Use other flags to return them:
   without payload               cannot be returned; "dlq inspect --letters" shows where it was
 
 Exit status:
-  0  all chosen records are back, except those that are not old enough
-  1  dead letters were skipped, no record was a dead letter, or the command could not finish
+  0  the chosen records since the last run with these flags are back, or not old enough
+  1  dead letters were skipped or wait in the spool of -c, no record was a dead letter, or the
+     command could not finish
   2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
 		Example: `  ackproxy dlq redrive -c ackproxy.yaml --topic dlq.orders --dry-run
   ackproxy dlq redrive --bootstrap localhost:9092 --topic dlq.orders --filter reason=client_reject --rate 500`,
@@ -93,18 +96,47 @@ Exit status:
 		case o.BatchRecords < 1 || o.BatchRecords > redrive.MaxBatchRecords:
 			return cli.Misused("--batch-records: write 1 to %d", redrive.MaxBatchRecords)
 		}
+		if cmd.Flags().Changed("to") && o.To == "" {
+			warner(cmd)("--to is empty, so the records return to the topics that they came from")
+		}
 		at, err := flags.place(cmd)
 		if err != nil {
 			return err
 		}
 		o.Client = withQuotaWarning(cmd, at.opts)
-		return runRedrive(cmd, format, o)
+		spooled := countSpooled(at.spool, flags.cluster, &o) // first, because the run reads no letter that arrives later
+		if err := runRedrive(cmd, format, o); err != nil || spooled == 0 {
+			return err
+		}
+		return cli.Failed(fmt.Errorf("%d letters were still in the spool %s: run the command again once the proxy has sent them", spooled, at.spool))
 	}
 	return cmd
 }
 
+// stopSignals has those after which a run ends its transaction, for which readers of the topic would wait a minute.
+func stopSignals() []os.Signal {
+	if signal.Ignored(syscall.SIGHUP) { // by nohup
+		return []os.Signal{syscall.SIGINT, syscall.SIGTERM}
+	}
+	return []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP}
+}
+
+// countSpooled returns how many of the chosen dead letters wait in a spool on this machine.
+func countSpooled(dir, cluster string, o *redrive.Options) (n int) {
+	if dir == "" {
+		return 0
+	}
+	_, _ = dlq.ReadSpool(dir, func(w *dlq.Waiting) { // a redrive needs no spool, and inspect reports its errors
+		_, is, chosen := redrive.Inspect(recordOf(w), o.Filter, time.Now())
+		if is && chosen && !w.Refused && w.Cluster == cluster && w.Topic == o.Topic {
+			n++
+		}
+	})
+	return n
+}
+
 func runRedrive(cmd *cobra.Command, format cli.OutputFormat, o redrive.Options) error {
-	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(cmd.Context(), stopSignals()...)
 	defer stop()
 	count := newCounter(cmd, "letters read:")
 	o.Progress, o.Scanning, o.Warn = count.progress, newCounter(cmd, "reading ahead:").progress, warner(cmd)
