@@ -165,3 +165,26 @@ func ReplicaRisk(ctx context.Context, client kmsg.Requestor, topic string, confi
 	}
 	return "", ""
 }
+
+// CheckAvailable returns an error if the brokers say that a partition of a topic takes no records now.
+func CheckAvailable(ctx context.Context, client *kgo.Client, topic string) error {
+	found, err := Topic(ctx, client, topic)
+	if err != nil {
+		return err
+	}
+	configs, _ := Configs(ctx, client, kmsg.ConfigResourceTypeTopic, topic, "min.insync.replicas") // optional
+	needed, _ := strconv.Atoi(configs["min.insync.replicas"])
+	return availability(found.Partitions, needed)
+}
+
+func availability(partitions []kmsg.MetadataResponseTopicPartition, minInSync int) error {
+	for _, p := range partitions {
+		if p.Leader < 0 {
+			return fmt.Errorf("it cannot be written now: partition %d has no leader", p.Partition)
+		}
+		if len(p.ISR) < min(minInSync, len(p.Replicas)) {
+			return fmt.Errorf("it cannot be written now: min.insync.replicas is %d, and partition %d has %d in sync", minInSync, p.Partition, len(p.ISR))
+		}
+	}
+	return nil
+}

@@ -93,3 +93,16 @@ func TestReplicaRisk(t *testing.T) {
 		}
 	}
 }
+
+func TestAvailability(t *testing.T) {
+	t.Parallel()
+	for want, p := range map[string]kmsg.MetadataResponseTopicPartition{
+		"no leader":     {Leader: -1},
+		"has 1 in sync": {Replicas: []int32{1, 2, 3}, ISR: []int32{1}},
+		"<nil>":         {Replicas: []int32{1}, ISR: []int32{1}}, // brokers ask for no more replicas than there are
+	} {
+		if err := availability([]kmsg.MetadataResponseTopicPartition{p}, 2); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}

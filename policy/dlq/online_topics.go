@@ -59,6 +59,9 @@ func (k *checker) keeps(ctx context.Context, key, template string, topics ...str
 		k.note(key, few(unread)+": cleanup.policy and size not checked, because the settings cannot be read (allow DescribeConfigs)")
 	}
 	for _, topic := range slices.Sorted(slices.Values(topics)) {
+		if err := kafkaclient.CheckAvailable(ctx, k.client, topic); err != nil {
+			k.add(key, topic+": "+err.Error(), "")
+		}
 		if problem, hint := kafkaclient.ReplicaRisk(ctx, k.client, topic, all[topic]); problem != "" {
 			k.note(key, topic+": "+problem+" ("+hint+")")
 		}

@@ -155,6 +155,9 @@ func (t Topics) Check(ctx context.Context, client *kgo.Client) (problems, notes 
 		default:
 			err = checkCleanup(ctx, client, topic)
 			checkReplicas(ctx, client, topic, note)
+			if err := kafkaclient.CheckAvailable(ctx, client, topic); err != nil {
+				problems = append(problems, "the topic "+topic+": "+err.Error())
+			}
 			sizeProblems, sizeNotes := checkMessageSize(ctx, client, topic)
 			problems = append(problems, sizeProblems...)
 			notes = append(notes, sizeNotes...)

@@ -69,10 +69,13 @@ func NewHTTPServer(ln net.Listener, h http.Handler) *AdminServer {
 	}}
 }
 
-// notes returns problems that no event of the audit log shows: dead letters that wait in a spool, and faults
+// notes returns problems that no event of the audit log shows: a proxy that is not ready, dead letters that wait in a spool, and faults
 // that were armed before the oldest remembered event.
 func (a *App) notes() []live.Note {
 	all := a.chaosNotes()
+	if err := errors.Join(a.server.Ready(), a.pluginsReady()); err != nil && !a.draining.Load() {
+		all = append(all, live.Note{Kind: "not_ready", Text: "This proxy is not ready: " + err.Error()})
+	}
 	for _, p := range a.letters {
 		bytes, age, refused := p.Waiting()
 		if refused > 0 {

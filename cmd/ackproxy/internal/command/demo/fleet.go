@@ -27,7 +27,7 @@ const (
 )
 
 // fleetSink has one partition, so that the stop of a proxy comes after all its lines.
-var fleetSink = audit.Sink{Type: audit.Kafka, Topic: auditTopic, Linger: 200 * time.Millisecond, Create: &audit.Create{Partitions: 1, ReplicationFactor: 1}}
+var fleetSink = audit.Sink{Type: audit.Kafka, Topic: auditTopic, Linger: 200 * time.Millisecond, Create: &audit.Create{Partitions: 1}}
 
 // fleetReaders read the audit topic: one for the comparison, so that it checks the whole way, and one for the page.
 type fleetReaders struct {

@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/proxy"
 )
@@ -135,7 +136,7 @@ func (s *stage) createTopics(ctx context.Context, admin *kadm.Client, topics []t
 	segment := "1048576" // deleted records free their memory only by whole segments
 	brokers := int32(len(s.cluster.ListenAddrs()))
 	for i, t := range topics {
-		made, err := admin.CreateTopic(ctx, t.partitions, 1, map[string]*string{"segment.bytes": &segment}, t.name)
+		made, err := admin.CreateTopic(ctx, t.partitions, int16(min(brokers, kafkaclient.SafeReplicas)), map[string]*string{"segment.bytes": &segment}, t.name)
 		if err == nil {
 			err = made.Err
 		}
