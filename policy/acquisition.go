@@ -61,6 +61,8 @@ type Delivery struct {
 	// Markers has the offsets of the answer that are transaction markers and not records. It is empty in a Lapse, and for
 	// a large answer that the proxy passes on unread.
 	Markers []int64
+	// Throttle is the sum of the delays that a quota has put on the connection since its last delivery, with this answer.
+	Throttle time.Duration
 }
 
 // Lapse reports leases that ended without an acknowledgement. Their records are delivered again, unless this was the

@@ -23,6 +23,7 @@ type metrics struct {
 	ended       *prometheus.CounterVec // reason
 	refused     *prometheus.CounterVec // reason
 	unmapped    *prometheus.CounterVec // api
+	throttled   *prometheus.CounterVec // api
 	tables      *prometheus.CounterVec // policy, result
 	upstream    *prometheus.HistogramVec
 	decision    *prometheus.HistogramVec // policy
@@ -49,6 +50,7 @@ func newMetrics(s *Server) *metrics {
 		ended:       counter("connections_closed_total", "Connections that the proxy closed, by reason.", "reason"),
 		refused:     counter("connections_refused_total", "Clients that were refused because of a limit, their server name or their PROXY header.", "reason"),
 		unmapped:    counter("endpoints_removed_total", "Broker addresses removed from answers because the proxy has no listener for the broker.", "api"),
+		throttled:   counter("upstream_throttle_seconds_total", "Delays that the quotas of brokers have put on share requests and Produce.", "api"),
 		tables:      counter("endpoint_tables_total", "Broker addresses requested from endpoint policies, by result.", "policy", "result"),
 		upstream: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "ackproxy_upstream_seconds",
 			Help: "Time from forwarding an audited request to the broker's answer.", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 16)}, []string{"api"}),
@@ -99,7 +101,7 @@ func (m *metrics) begin(policies *policy.Chain) {
 }
 
 func (m *metrics) register(r prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.unmapped, m.tables, m.upstream, m.decision, m.failures, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages} {
+	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.unmapped, m.throttled, m.tables, m.upstream, m.decision, m.failures, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages} {
 		if err := r.Register(c); err != nil {
 			return err
 		}

@@ -109,6 +109,19 @@ func TestLeaseLinesAreSeparate(t *testing.T) {
 	}
 }
 
+func TestThrottleIsLogged(t *testing.T) {
+	t.Parallel()
+	throttled, plain := delivery(acquired(0, 9, 1)), delivery(acquired(10, 19, 1))
+	throttled.Throttle = 1500 * time.Millisecond
+	_, events := logged(t, Config{Acquisitions: true}, func(a *Auditor) {
+		a.Delivered(&throttled)
+		a.Delivered(&plain)
+	})
+	if events[0].Lease.ThrottleMs != 1500 || events[1].Lease.ThrottleMs != 0 {
+		t.Errorf("%+v, then %+v", events[0].Lease, events[1].Lease)
+	}
+}
+
 // TestReleasedAtTheLimit: if the broker accepts a Release after the last delivery, the log says that the record will
 // not come again. Only the forwarded part counts.
 func TestReleasedAtTheLimit(t *testing.T) {

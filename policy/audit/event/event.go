@@ -120,6 +120,7 @@ type Lease struct {
 	Records       Offset     `json:"records"`         // the number of offsets
 	Markers       []Offset   `json:"markers"`         // in "share.acquire": offsets that are known to be transaction markers
 	LockTimeoutMs int64      `json:"lock_timeout_ms"` // in "share.acquire": how long the broker locks the records, or "null"
+	ThrottleMs    int64      `json:"throttle_ms"`     // in "share.acquire": the delays that a quota has put on this connection since its last delivery
 	Reason        string     `json:"reason"`          // why the lease ended
 	Confidence    string     `json:"confidence"`      // "inferred", or "confirmed" by a redelivery
 	AssumedLimit  int        `json:"assumed_limit"`   // in "share.presumed_archived": the delivery limit, whatever its source

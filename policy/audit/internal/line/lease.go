@@ -102,6 +102,9 @@ func (f *Formatter) acquired(e *leaseEvent, ranges []record.Delivery) {
 	out.offset(`],"records":`, join.Delivered(ranges))
 	out.deliveryLimit(e.limit)
 	out.markers(e.markers, ranges)
+	if ms := f.record.ThrottleMs; ms > 0 {
+		out.int(`,"throttle_ms":`, ms)
+	}
 	if ranges[0].Locked {
 		out.int(`,"lock_timeout_ms":`, ranges[0].Lock.Milliseconds())
 	} else {

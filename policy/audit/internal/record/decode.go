@@ -49,6 +49,7 @@ func (d *Decoder) Decode(data []byte) (*Record, error) {
 	r := &d.record
 	r.Kind = Kind(d.byte())
 	r.Origin = ""
+	r.ThrottleMs = 0
 	switch r.Kind {
 	case KindExchange:
 		d.actor(r)
@@ -82,6 +83,8 @@ func (d *Decoder) Decode(data []byte) (*Record, error) {
 		switch d.byte() {
 		case tagAnswer:
 			d.answer(&r.Exchange)
+		case tagThrottle:
+			r.ThrottleMs = d.int()
 		case tagOrigin:
 			r.Origin = cmp.Or(r.Origin, d.string())
 		default:

@@ -136,6 +136,10 @@ func AppendDelivery(dst []byte, d *policy.Delivery, lookup *Lookup) []byte {
 	e.lease(d, d.Acquired[0].Acquired, lookup)
 	e.bool(false)
 	e.byte(0)
+	if d.Throttle > 0 {
+		e.byte(tagThrottle)
+		e.int(d.Throttle.Milliseconds())
+	}
 	return e.b
 }
 

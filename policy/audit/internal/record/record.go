@@ -31,13 +31,15 @@ const (
 const (
 	tagAnswer = 100 + iota
 	tagOrigin
+	tagThrottle
 )
 
 // Record is a decoded record. Its slices point into the encoded one, or into memory that the next Decode reuses.
 type Record struct {
 	Kind Kind
 	// Origin is the stream of the run that made the record, if that is not the present run.
-	Origin string
+	Origin     string
+	ThrottleMs int64 // for a lease
 
 	Actor Actor // for an exchange, a lease and dead letters
 	// Topics and Limit are what was known when the record was made. A run that recovers it may not know them yet.
