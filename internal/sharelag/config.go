@@ -41,7 +41,6 @@ func (c Config) Number(key string) int64 {
 func (c Config) Compacted() bool { return strings.Contains(c[CleanupPolicy], "compact") }
 
 func (s *Survey) describeConfigs(ctx context.Context, client *kgo.Client) {
-	s.Topics = configsOf(ctx, client, kmsg.ConfigResourceTypeTopic, slices.Collect(maps.Keys(s.Topics)), CleanupPolicy)
 	configs := GroupConfigs(ctx, client, slices.Collect(maps.Keys(s.Groups))...)
 	for name, g := range s.Groups {
 		g.Config = configs[name]
@@ -115,10 +114,7 @@ func brokerConfig(ctx context.Context, client *kgo.Client, keys ...string) (c Co
 // stateTopicProblem says why the topic for the state of share groups does not exist, or returns "" if it does or that
 // is unknown.
 func stateTopicProblem(ctx context.Context, client *kgo.Client) string {
-	const (
-		stateTopic = "__share_group_state"
-		replicas   = "share.coordinator.state.topic.replication.factor"
-	)
+	const replicas = "share.coordinator.state.topic.replication.factor"
 	request := kmsg.NewPtrMetadataRequest()
 	request.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(stateTopic)}}
 	response, err := request.RequestWith(ctx, client)

@@ -16,7 +16,7 @@ var Ages = []time.Duration{10 * time.Second, 30 * time.Second, time.Minute, 2 * 
 type Log struct {
 	Start, End int64 // the first offset, and the one after the last
 	// Arrived has, for each of Ages, the offsets that are younger than that. It goes by the timestamps of the records,
-	// which a producer may backdate. Only a Survey has it.
+	// until Survey.Follow corrects it. Only a Survey has it.
 	Arrived []int64
 	// Uncommitted counts the offsets from the first record of the oldest open transaction on. Only a Survey has it.
 	Uncommitted int64
@@ -44,9 +44,10 @@ func readLogs(ctx context.Context, client *kgo.Client, partitions []Partition, n
 		byAge = append(byAge, listOffsets(ctx, client, partitions, now.Add(-age).UnixMilli(), readUncommitted))
 	}
 	ends := listOffsets(ctx, client, partitions, latest, readUncommitted)
-	var stableEnds map[place]int64
+	var stableEnds, future map[place]int64
 	if ages != nil { // after the ends, so that a record is not uncommitted only because it is new
 		stableEnds = listOffsets(ctx, client, partitions, latest, readCommitted)
+		future = listOffsets(ctx, client, partitions, time.Now().Add(ages[0]).UnixMilli(), readUncommitted)
 	}
 
 	logs := map[place]*Log{}
@@ -56,6 +57,9 @@ func readLogs(ctx context.Context, client *kgo.Client, partitions []Partition, n
 			continue
 		}
 		logs[at] = &Log{Start: start, End: end, Arrived: arrivals(byAge, at, end)}
+		if first, answered := future[at]; answered && first >= 0 {
+			clear(logs[at].Arrived) // one timestamp in the future would make all later records look new
+		}
 		if stable, answered := stableEnds[at]; answered {
 			logs[at].Uncommitted = max(end-stable, 0)
 		}

@@ -123,7 +123,7 @@ func (a *answers) addTopic(group string, topic kmsg.DescribeShareGroupOffsetsRes
 		err := kerr.ErrorForCode(answer.ErrorCode)
 		if err != nil {
 			a.fail(group, fmt.Errorf("lag of group %q in %s/%d: %w", group, topic.Topic, answer.Partition, err))
-			continue
+			answer.StartOffset = -1
 		}
 		partition := Partition{Group: group, Topic: topic.Topic, TopicID: topicID, Partition: answer.Partition, Start: answer.StartOffset}
 		if answer.StartOffset >= 0 && answer.Lag >= 0 {
@@ -149,6 +149,8 @@ func (a *answers) err() error {
 // If some brokers fail, it returns the groups of the others together with the error.
 func Groups(ctx context.Context, client *kgo.Client) ([]string, error) {
 	const shareType = "share"
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
 	request := kmsg.NewPtrListGroupsRequest()
 	request.TypesFilter = []string{shareType}
 

@@ -14,16 +14,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// Timeout is the time for a question about one group. It is short, because a report is useful without the answer.
+const Timeout = 10 * time.Second
+
 // Survey is all that the brokers say about some share groups at one moment.
 type Survey struct {
-	At     time.Time
-	Groups map[string]*Group // has every group that was asked for
-	Topics map[string]Config // by name
+	At          time.Time
+	Groups      map[string]*Group      // has every group that was asked for
+	Topics      map[string]Config      // by name
+	Replication map[string]Replication // likewise
 	// NoStateTopic says why the cluster cannot assign partitions, if a group waits for that and it is the reason.
 	NoStateTopic string
 	// Err is a failure that has left something unknown. The rest of the Survey is valid.
 	Err error
-	// Earlier is a Survey from some seconds before, which shows how fast the groups go on. The caller sets it.
+	// Earlier is a Survey from some seconds before, which shows how fast the groups go on. See Follow.
 	Earlier *Survey
 }
 
@@ -60,7 +64,7 @@ func (s *Survey) Partition(group, topicID string, index int32) *Partition {
 
 // Dropped reports whether a group has a member and no longer has a topic. The Survey may be nil.
 func (s *Survey) Dropped(group, memberID, topicID string) bool {
-	if s == nil || s.Err != nil || s.NoStateTopic != "" || s.Groups[group] == nil {
+	if s == nil || s.Err != nil || s.NoStateTopic != "" || s.Groups[group] == nil || s.Groups[group].Problem != "" {
 		return false
 	}
 	g := s.Groups[group]
@@ -85,16 +89,19 @@ func (s *Survey) HasBacklog() bool {
 	return false
 }
 
-// Ask surveys groups. It needs Describe on them and their topics, and DescribeConfigs for their settings. ctx should
-// have a deadline, as for Read.
+// Ask surveys groups. It needs Describe on them and their topics, and DescribeConfigs for their settings.
+// It ends within a minute.
 func Ask(ctx context.Context, client *kgo.Client, groups ...string) *Survey {
-	s := &Survey{At: time.Now(), Groups: map[string]*Group{}, Topics: map[string]Config{}}
+	s := &Survey{At: time.Now(), Groups: map[string]*Group{}, Topics: map[string]Config{}, Replication: map[string]Replication{}}
 	for _, name := range groups {
 		s.Groups[name] = &Group{}
 	}
 	if len(groups) == 0 {
 		return s
 	}
+	// A coordinator can take a tenth of a second for the lag of each group.
+	ctx, cancel := context.WithTimeout(ctx, min(Timeout+time.Duration(len(s.Groups)-1)*300*time.Millisecond, time.Minute))
+	defer cancel()
 	s.describeGroups(ctx, client)
 
 	// A group that waits for its first assignment has no offsets, and its coordinator may not answer until it has.
@@ -107,28 +114,104 @@ func Ask(ctx context.Context, client *kgo.Client, groups ...string) *Survey {
 		return s
 	}
 
-	result := describeOffsets(ctx, client, groups)
+	// The health of the topics comes first, because a coordinator does not answer during their outage.
+	var topics []string
+	for _, g := range s.Groups {
+		for _, m := range g.Members {
+			topics = append(topics, m.Subscribed...)
+		}
+	}
+	s.describeTopics(ctx, client, append(topics, stateTopic))
+	groups = slices.DeleteFunc(slices.Clone(groups), s.noteOutage)
+	if len(groups) == 0 {
+		return s
+	}
+
+	logs := map[place]*Log{}
 	s.At = time.Now()
-	logs := readLogs(ctx, client, result.partitions, s.At, Ages)
-	// The lag is read after the ends. Otherwise a record that arrives in between would seem to be settled.
-	if len(logs) > 0 {
-		result = describeOffsets(ctx, client, groups)
-	}
-	s.Err = cmp.Or(result.err(), s.Err)
-	for name, err := range result.failures {
-		if g := s.Groups[name]; g != nil {
-			g.Problem = cmp.Or(g.Problem, err.Error())
+	s.readLag(ctx, client, groups, topics, logs)
+
+	// Only that answer names the topics to which no member subscribes.
+	topics = nil
+	var again []string
+	for name, g := range s.Groups {
+		for _, p := range g.Partitions {
+			if _, described := s.Replication[p.Topic]; !described {
+				topics = append(topics, p.Topic)
+				again = append(again, name)
+			}
 		}
 	}
-	addLogs(result.partitions, logs)
-	for _, p := range result.partitions {
-		if g := s.Groups[p.Group]; g != nil {
-			g.Partitions = append(g.Partitions, p)
-			s.Topics[p.Topic] = nil
-		}
+	if len(again) > 0 {
+		s.describeTopics(ctx, client, topics)
+		s.readLag(ctx, client, again, topics, logs)
 	}
 	s.describeConfigs(ctx, client)
 	return s
+}
+
+// readLag adds the logs of some topics, and then sets the partitions of some groups. In the other order, a record that
+// arrives in between would seem to be settled.
+func (s *Survey) readLag(ctx context.Context, client *kgo.Client, groups, topics []string, logs map[place]*Log) {
+	var all []Partition
+	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
+		for index := range s.Replication[topic].Partitions {
+			all = append(all, Partition{Topic: topic, Partition: index})
+		}
+	}
+	maps.Copy(logs, readLogs(ctx, client, slices.DeleteFunc(all, s.isLeaderless), time.Now(), Ages))
+	result := describeOffsets(ctx, client, groups)
+	s.Err = cmp.Or(result.err(), s.Err)
+	for _, name := range groups {
+		g := s.Groups[name]
+		g.Partitions = nil
+		if err := result.failures[name]; err != nil {
+			g.Problem = cmp.Or(g.Problem, err.Error())
+		}
+	}
+	partitions := s.withUnlisted(result)
+	addLogs(partitions, logs)
+	for _, p := range partitions {
+		if g := s.Groups[p.Group]; g != nil {
+			g.Partitions = append(g.Partitions, p)
+		}
+	}
+}
+
+// noteOutage reports whether the brokers cannot read the state of a group. Asking for it would hold up the other groups.
+func (s *Survey) noteOutage(group string) bool {
+	g := s.Groups[group]
+	for _, m := range g.Members {
+		if slices.ContainsFunc(m.Subscribed, func(topic string) bool { return s.StateOutages(group, topic) != nil }) {
+			g.Problem = stateTopic + " is not available"
+			return true
+		}
+	}
+	return false
+}
+
+// Follow sets Earlier, and holds the producers' timestamps against the offsets that have moved since. Where more has
+// arrived than they say, the ages of records are estimated from that rate.
+func (s *Survey) Follow(earlier *Survey) {
+	s.Earlier = earlier
+	interval := s.At.Sub(earlier.At)
+	covering := slices.IndexFunc(Ages, func(age time.Duration) bool { return age >= interval })
+	if covering < 0 || interval < time.Second {
+		return
+	}
+	for _, g := range s.Groups {
+		for _, p := range g.Partitions {
+			then := earlier.Partition(p.Group, p.TopicID, p.Partition)
+			if p.Log == nil || p.Log.Arrived == nil || then == nil || then.Log == nil {
+				continue
+			}
+			if moved := p.Log.End - then.Log.End; moved > p.Log.Arrived[covering] {
+				for i, age := range Ages {
+					p.Log.Arrived[i] = max(p.Log.Arrived[i], int64(float64(moved)*max(age, interval).Seconds()/interval.Seconds()))
+				}
+			}
+		}
+	}
 }
 
 func (s *Survey) describeGroups(ctx context.Context, client *kgo.Client) {
