@@ -42,7 +42,7 @@ func (a *Analyzer) acknowledge(e *story.Event) {
 		p.topic.acksOnly = true
 	}
 	if e.At().UnixMicro() >= a.since && slices.ContainsFunc(e.Policy, func(p event.Action) bool { return p.Action == "failed" }) {
-		p.topic.undecided += int64(e.Ack.Records)
+		a.totalAt(p.topic, e.At().UnixMicro()).undecided += int64(e.Ack.Records)
 	}
 	var current *batch // is tidied when the line goes on to another one
 	use := func(b *batch) {
@@ -167,6 +167,9 @@ func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 	if e.Verdict.State == event.VerdictRefused && d.once(countedRefusal) {
 		a.count(b.member, d, at, func(c *cell) { c.Refused += d.size() })
 		a.noteRefusal(e, d.partition.topic, asked, late)
+	}
+	if brokerFailed(e) && d.once(countedUnconfirmed) {
+		a.count(b.member, d, at, func(c *cell) { c.unconfirmed += d.size() })
 	}
 	if isFinal(asked) {
 		b.member.lastAnswer = max(b.member.lastAnswer, at)

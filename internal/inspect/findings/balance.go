@@ -40,10 +40,11 @@ const (
 
 // pending is the latest delivery of records that no acknowledgement has settled.
 type pending struct {
-	member *member
-	at     int64 // its end
-	count  uint8
-	state  offsetState
+	member  *member
+	at      int64 // its end
+	count   uint8
+	state   offsetState
+	overdue bool // no line has its end, although its lock is long over
 }
 
 // account is a partition at the moment of a view.
@@ -110,7 +111,6 @@ func (v *view) openAccounts() map[*topic][]*account {
 		for _, c := range all {
 			c.earlier = v.firstSurvey().Partition(c.topic.group.name, c.topic.id, c.index)
 		}
-		v.findHoles(all)
 	}
 	return byTopic
 }
@@ -148,7 +148,7 @@ func (v *view) addPending(c *account, b *batch, d *part) {
 	}
 	status := d.lease.Status()
 	end, ended := v.endOf(b, &status)
-	now := pending{member: b.member, at: end, count: d.count}
+	now := pending{member: b.member, at: end, count: d.count, overdue: status.Overdue(v.Now) && !d.is(acked) && d.cause == ""}
 	switch {
 	case d.lacksRelease():
 		now.state = inDoubt
@@ -259,21 +259,28 @@ func (v *view) presentOf(t *topic) int64 {
 	return max(v.now, v.asked)
 }
 
-// deletedTopics returns the topics that no longer exist: a member went on to another with their name, or the brokers
-// know a member, and so are the right cluster, and do not list them.
+// deletedTopics returns the topics that no longer exist: another with their name has followed them on the same brokers, or
+// the brokers know a member, and so are the right cluster, and do not list them.
 func (v *view) deletedTopics() map[*topic]bool {
-	deleted := map[*topic]bool{}
-	for _, m := range v.ordered {
-		var served []*topic
-		for _, s := range m.series {
-			if !slices.Contains(served, s.topic) {
-				served = append(served, s.topic)
+	upstreams := func(t *topic) (all []string) {
+		for _, s := range v.series[t] {
+			all = append(all, s.member.client.proxy)
+			for _, r := range s.member.routes {
+				all = append(all, r.upstream)
 			}
 		}
-		for _, t := range served {
-			replaces := func(o *topic) bool { return o.name != "" && o.name == t.name && o.lockAt > t.lockAt }
-			dropped := v.asked > t.lockAt && v.Brokers.Dropped(m.group, m.id, t.id) // an older survey lacks a new topic
-			deleted[t] = deleted[t] || dropped || slices.ContainsFunc(served, replaces)
+		slices.Sort(all)
+		return slices.Compact(all)
+	}
+	deleted := map[*topic]bool{}
+	for t, all := range v.series {
+		dropped := func(s *series) bool { return v.Brokers.Dropped(t.group.name, s.member.id, t.id) }
+		deleted[t] = v.asked > t.lockAt && slices.ContainsFunc(all, dropped) // an older survey lacks a new topic
+		for _, next := range t.group.topics {
+			if next != t && next.name != "" && next.name == t.name && next.firstAt > t.lockAt {
+				later := upstreams(next)
+				deleted[t] = deleted[t] || slices.ContainsFunc(upstreams(t), func(one string) bool { return slices.Contains(later, one) })
+			}
 		}
 	}
 	return deleted

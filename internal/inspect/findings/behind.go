@@ -1,7 +1,6 @@
 package findings
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -21,8 +20,6 @@ const (
 // rateMargin is the factor by which one rate must exceed another to count as higher.
 const rateMargin = 1.1
 
-const addMembers = "Add members, or make the work faster."
-
 // backlog is what the brokers and the log say about the records that wait in a topic.
 type backlog struct {
 	topic *topic
@@ -32,11 +29,13 @@ type backlog struct {
 	older     []int64  // by age: records that have waited for longer, without those that the log shows as held
 	arrived   []int64  // by age
 	heldBack  *account // the partition with most records behind an open transaction, if those are not new
+	hottest   *account // the partition with the largest lag
 	unstarted int      // partitions that have records, and have had no acknowledgement
 
 	subscribed, assigned int   // members
 	gone                 int64 // of those assigned, by the log
-	partitions           int
+	partitions           int   // with a lag
+	several              bool  // the topic has more than one
 	now                  int64 // up to which the log goes, if logged
 	logged               bool  // the log has the work of the whole group, up to now
 
@@ -45,13 +44,25 @@ type backlog struct {
 	stalled                 bool          // the lag does not move, although a batch would usually have ended
 }
 
-// keepsUp returns the answer for a topic, and its finding if there is one.
-func (v *view) keepsUp(t *topic, row *Topic, w *work) (answer, []Finding) {
-	g := v.groupOf(t)
-	if g == nil {
-		return notChecked("%s", cmp.Or(v.NotAsked, "It takes the brokers: add --upstream HOST:PORT.")), nil
+// behind is the rule for a topic whose group the brokers were asked about. It leaves its answer in v.keepsUp.
+func (v *view) behind(t *topic) []Finding {
+	w := t.work()
+	w.series = v.series[t]
+	a, found := v.judgeTopic(t, v.rows[t], w)
+	if a.Answer == OK && v.Brokers.Replication[t.name].InDoubt {
+		a = notChecked("A partition has only one replica in sync. It takes DescribeConfigs on the topic to tell whether records get through.")
 	}
-	b := &backlog{topic: t, group: g, held: row.Held}
+	v.keepsUp[t] = a
+	if down := v.brokersDown(t); down != nil && found != nil && !found[0].independent {
+		found[0].Evidence = append(found[0].Evidence, down...)
+		found[0].Advice = "If the broker has only just failed, wait: clients can need two minutes to leave it. " + found[0].Advice
+	}
+	return found
+}
+
+func (v *view) judgeTopic(t *topic, row *Topic, w *work) (answer, []Finding) {
+	g := v.groupOf(t)
+	b := &backlog{topic: t, group: g, held: row.Held, several: len(v.accounts[t]) > 1}
 	gone := map[string]bool{}
 	for _, s := range w.series {
 		gone[s.member.id] = v.isGone(s.member)
@@ -68,7 +79,7 @@ func (v *view) keepsUp(t *topic, row *Topic, w *work) (answer, []Finding) {
 		}
 	}
 	if b.subscribed > 0 && b.assigned == 0 && v.Brokers.NoStateTopic != "" {
-		f := b.finding("%s of %s %s connected, and %s no partition.", count(int64(b.subscribed), "member"), name(t.title()), verb(int64(b.subscribed), "is", "are"), verb(int64(b.subscribed), "gets", "get"))
+		f := b.finding(CauseNoAssignment, "%s of %s %s connected, and %s no partition.", count(int64(b.subscribed), "member"), name(t.title()), verb(int64(b.subscribed), "is", "are"), verb(int64(b.subscribed), "gets", "get"))
 		f.Evidence = []string{"The topic " + v.Brokers.NoStateTopic + "."}
 		f.Advice = "Add brokers, or set share.coordinator.state.topic.replication.factor and share.coordinator.state.topic.min.isr to at most their number."
 		return answer{}, []Finding{f}
@@ -83,7 +94,11 @@ func (v *view) keepsUp(t *topic, row *Topic, w *work) (answer, []Finding) {
 	whole := !v.OneProxy || g.Described && v.strangers(t, g) == nil
 	b.logged = row.Delivered+row.Held > 0 && whole && row.Balance.Unseen == 0 && b.now >= v.asked
 	v.addRates(b, w, row)
-	return v.judgeBacklog(b, w)
+	a, found := v.judgeBacklog(b, w)
+	if a.Answer == OK && b.unstarted > 0 {
+		a = notChecked("The brokers know the lag of %s only after a first acknowledgement there.", count(int64(b.unstarted), "partition"))
+	}
+	return a, found
 }
 
 // addLag adds up the partitions, or says why that is not possible.
@@ -93,7 +108,7 @@ func (v *view) addLag(b *backlog) (problem string) {
 	for _, c := range v.accounts[b.topic] {
 		p := c.broker
 		switch {
-		case p == nil && b.group.Problem != "":
+		case (p == nil || p.Start < 0) && b.group.Problem != "":
 			return "The brokers did not tell the lag: " + visible(b.group.Problem) + "."
 		case p == nil:
 			return "The brokers do not list the topic in this group. Unless it was deleted, it takes the cluster of the records, and Describe on the topic."
@@ -102,14 +117,16 @@ func (v *view) addLag(b *backlog) (problem string) {
 		case p.Log == nil || p.Log.Arrived == nil:
 			return fmt.Sprintf("The leader of partition %d did not tell its offsets.", c.index)
 		case p.Start < 0:
-			// Old records may be from before the group began, which by default begins at the end.
-			if c.lowest > 0 || slices.Max(p.Log.Arrived) > p.Log.Arrived[age10s] {
+			if records := p.Log.End - p.Log.Start; c.lowest > 0 || records > p.Log.Arrived[age10s] || records > 0 && b.assigned == 0 {
 				b.unstarted++
 			}
 			continue
 		}
 		b.partitions++
 		b.lag += *p.Lag
+		if b.hottest == nil || *p.Lag > *b.hottest.broker.Lag {
+			b.hottest = c
+		}
 		waiting, uncommitted := c.waiting(), b.uncommitted(c)
 		for age, arrived := range p.Log.Arrived {
 			b.arrived[age] += arrived
@@ -173,8 +190,8 @@ func (v *view) addRates(b *backlog, w *work, row *Topic) {
 	b.measuredFor = slices.Max(sharelag.Ages)
 	for _, age := range sharelag.Ages {
 		from := max(b.now-age.Microseconds(), v.begin)
-		from -= from % v.slotWidth
-		recent := w.between(from, b.now)
+		from -= from % w.width
+		recent := w.since(from, b.now)
 		b.finishRate = float64(recent.Accepted+recent.Rejected+recent.lastReleased) * 1e6 / float64(max(b.now-from, 1))
 		if recent.batches >= 4*int64(max(b.assigned, 1)) {
 			break
@@ -230,16 +247,19 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 		return found(b.transactionFinding())
 	case b.heldBack != nil && b.older[age10s] == 0:
 		return notChecked("Records wait for a producer's transaction, which is still open. Look again in a minute."), nil
-	case b.older[age10s] == 0 && b.unstarted > 0:
-		return notChecked("The brokers know the lag of %s only after a first acknowledgement there.", count(int64(b.unstarted), "partition")), nil
 	case b.older[age10s] == 0 && noMembers && b.lag > 0, b.older[age30s] == 0 && b.older[age10s] > 0 && noMembers:
 		return notChecked("The group has no member, and the records are new. Look again in a minute."), nil
 	case b.older[age10s] == 0:
-		return ok("No record has waited for more than %s.", Duration(sharelag.Ages[age10s])), nil
+		return ok("No backlog waits now."), nil
 	case mayBeHeld:
 		return notChecked("That may be transaction markers, or jobs that are held. It takes the newest logs of all members to tell."), nil
 	case noMembers, idle && b.older[age30s] > 0:
-		f := b.finding("Nobody fetches from %s, and %s %s.", topic, count(b.lag, "record"), verb(b.lag, "waits", "wait"))
+		cause := CauseNotFetching
+		if noMembers {
+			cause = CauseNoMembers
+		}
+		f := b.finding(cause, "Nobody fetches from %s, and %s %s.", topic, count(b.lag, "record"), verb(b.lag, "waits", "wait"))
+		f.span.from = b.lastDelivery(v)
 		f.Advice = "Start the consumers, unless they run on a schedule."
 		if !noMembers {
 			f.Evidence = append(f.Evidence, fmt.Sprintf("No member has received a record for %s.", duration(b.now-b.lastDelivery(v))))
@@ -247,8 +267,9 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 		}
 		return found(f)
 	case neglected != nil:
-		f := b.finding("Nobody fetches from partition %d of %s, where records have waited for more than %s.", neglected.index, topic, Duration(sharelag.Ages[age1m]))
+		f := b.finding(CauseNotFetching, "Nobody fetches from partition %d of %s, where records have waited for more than %s.", neglected.index, topic, Duration(sharelag.Ages[age1m]))
 		f.Partition = &neglected.index
+		f.span.from = neglected.lastDelivery
 		f.Advice = "Look at the members to which the partition is assigned, and at its leader."
 		return found(f)
 	case b.measuredFor == 0:
@@ -261,6 +282,11 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 		return found(b.rateFinding("More arrives in %s than is finished: %s against %s.", rate))
 	case b.finishRate > rateMargin*b.arrivalRate && !b.stalled:
 		left := time.Duration(float64(b.lag) / (b.finishRate - b.arrivalRate) * float64(time.Second))
+		// A pause of the producers, or an old answer of the brokers, is no ground for a long forecast.
+		grewLately := float64(b.arrived[age1m]) > b.finishRate*sharelag.Ages[age1m].Seconds()
+		if left.Microseconds() > 10*minute && (grewLately || v.now-v.Brokers.At.UnixMicro() > lasting) {
+			return notChecked("It has not drained for long enough to tell. Look again in a minute."), nil
+		}
 		return ok("It drains in about %s: %s arrive, and %s are finished.", Duration(left.Round(time.Second)), perSecond(b.arrivalRate), perSecond(b.finishRate)), nil
 	case b.older[age1m] > 0 && (b.arrivalRate > 0 || b.finishRate > 0 && !b.stalled):
 		return found(b.rateFinding("The backlog of %s does not drain: %s arrive, and %s are finished.", b.arrivalRate))
@@ -295,9 +321,9 @@ func (b *backlog) lastDelivery(v *view) (at int64) {
 // crowdedWindow returns a finding if the batches of a few members fill the broker's window, so that the others get none.
 func (v *view) crowdedWindow(b *backlog, w *work) *Finding {
 	window := b.group.Config.Number(sharelag.Window)
-	recent := w.between(v.now-sharelag.Ages[age1m].Microseconds(), v.now)
+	recent := w.since(v.now-sharelag.Ages[age1m].Microseconds(), v.now)
 	deliveries := recent.samples[rejecting] // counts every delivery that has ended
-	if window == 0 || deliveries.allBatches == 0 {
+	if window == 0 || deliveries.allBatches == 0 || len(w.series) == 0 {
 		return nil
 	}
 	size := deliveries.records / deliveries.allBatches
@@ -306,7 +332,7 @@ func (v *view) crowdedWindow(b *backlog, w *work) *Finding {
 	if 3*working > 2*int64(b.assigned) {
 		return nil
 	}
-	f := b.finding("More pods will not help %s: %s of %s fill the broker's window, and the group has %s.",
+	f := b.finding(CauseWindowFull, "More pods will not help %s: %s of %s fill the broker's window, and the group has %s.",
 		name(b.topic.title()), count(working, "batch"), count(size, "record"), count(int64(b.assigned), "member"))
 	f.Evidence = append(f.Evidence, fmt.Sprintf("A broker has at most %s of a partition in flight, and the topic has %s. %s arrive, and %s are finished.",
 		count(window, "offset"), count(int64(b.partitions), "partition"), perSecond(b.arrivalRate), perSecond(b.finishRate)))
@@ -316,12 +342,18 @@ func (v *view) crowdedWindow(b *backlog, w *work) *Finding {
 }
 
 func (b *backlog) rateFinding(format string, arrivalRate float64) Finding {
-	f := b.finding(format, name(b.topic.title()), perSecond(arrivalRate), perSecond(b.finishRate))
+	f := b.finding(CauseTooSlow, format, name(b.topic.title()), perSecond(arrivalRate), perSecond(b.finishRate))
 	if b.stalled {
 		f.Advice = "Nothing is finished at present. Find out whether the members hang or crash before you add more."
 		return f
 	}
-	f.Advice = addMembers
+	f.Advice = "Add members, or make the work faster."
+	if lag := *b.hottest.broker.Lag; b.several && float64(lag) >= almostAll*float64(b.lag) {
+		f.Partition = &b.hottest.index
+		f.Causes = map[Cause]int64{CauseHotPartition: b.lag}
+		f.Evidence = append(f.Evidence, fmt.Sprintf("Partition %d has %s of the lag.", b.hottest.index, percent(float64(lag)/float64(b.lag))))
+		f.Advice = "Spread the producers' keys, or make the work faster. A new member helps only if it gets this partition."
+	}
 	if b.group.Config == nil {
 		f.Advice += " More members do not help if the broker's window is full, and it takes DescribeConfigs on the group to check that."
 	}
@@ -331,7 +363,7 @@ func (b *backlog) rateFinding(format string, arrivalRate float64) Finding {
 func (b *backlog) transactionFinding() Finding {
 	c := b.heldBack
 	offset := c.broker.Log.End - c.broker.Log.Uncommitted
-	f := b.finding("An open transaction holds back partition %d of %s at offset %d.", c.index, name(b.topic.title()), offset)
+	f := b.finding(CauseOpenTransaction, "An open transaction holds back partition %d of %s at offset %d.", c.index, name(b.topic.title()), offset)
 	f.Partition = &c.index
 	f.Offset = &offset
 	f.Evidence = append(f.Evidence, fmt.Sprintf("It began more than %s ago. A group that reads committed records gets none of the %s from there on.",
@@ -340,8 +372,11 @@ func (b *backlog) transactionFinding() Finding {
 	return f
 }
 
-func (b *backlog) finding(format string, args ...any) Finding {
-	f := Finding{Kind: Behind, Group: b.topic.group.name, Topic: b.topic.title(), Basis: Seen, Records: b.lag, Text: fmt.Sprintf(format, args...)}
+func (b *backlog) finding(cause Cause, format string, args ...any) Finding {
+	f := Finding{Group: b.topic.group.name, Topic: b.topic.title(), Basis: Seen, Records: b.lag, Text: fmt.Sprintf(format, args...)}
+	f.Causes = map[Cause]int64{cause: b.lag}
+	f.span.ongoing = true
+	f.independent = !slices.Contains([]Cause{CauseTooSlow, CauseNotFetching}, cause)
 	for age, older := range slices.Backward(b.older) {
 		if older > 0 {
 			f.Evidence = append(f.Evidence, fmt.Sprintf("The lag is %s. At least %s older than %s.",

@@ -7,24 +7,20 @@ import (
 
 // This file asks whether a member that differs from its peers is the cause, or only gets other records than they do.
 
-// exposure has samples of one fault, from the beginning of a deviation on.
+// exposure has samples of one fault, during a deviation.
 type exposure struct {
 	suspect, peers sample // on the partitions where the suspect shows the fault
 	elsewhere      sample // the suspect on its other partitions
 	predecessors   sample // the peers on those partitions before the deviation
+	earlier        sample // the suspect before the deviation
 	partitions     []*partition
 	retries        Counts // of the suspect on those partitions
 	cleanBefore    bool   // the suspect had worked on them without the fault
 }
 
 func (v *view) exposureOf(d *deviation, everybody []*member) (x exposure) {
-	since := d.own.first - d.own.first%v.slotWidth
 	split := func(s *series) (before, after cell) {
-		i := slices.IndexFunc(s.cells, func(c cell) bool { return c.start >= since })
-		if i < 0 {
-			i = len(s.cells)
-		}
-		return sumCells(s.cells[:i]), sumCells(s.cells[i:])
+		return s.during(span{to: d.own.first - d.own.first%s.topic.width}), s.during(span{d.own.first, d.to, d.ongoing})
 	}
 
 	type halves struct{ before, after cell }
@@ -43,6 +39,7 @@ func (v *view) exposureOf(d *deviation, everybody []*member) (x exposure) {
 	}
 	troubled := map[*topic]bool{}
 	for p, h := range own {
+		x.earlier.add(&h.before.samples[d.fault])
 		s := &h.after.samples[d.fault]
 		if d.fault == slowness && farSlower(s, &d.peers) || d.fault != slowness && s.faulty > 0 && s.rate() > (d.own.rate()+d.peerRate)/3 {
 			x.partitions = append(x.partitions, p)
@@ -72,6 +69,18 @@ func (v *view) exposureOf(d *deviation, everybody []*member) (x exposure) {
 // blamesSuspect reports whether a deviation is the suspect's own. If the log cannot tell, it notes that in v.doubts.
 func (v *view) blamesSuspect(d *deviation, everybody []*member) bool {
 	x := v.exposureOf(d, everybody)
+	if d.fault == slowness {
+		// Where long jobs outlast the lock on all pods, they come again and again, and leave few batches to compare.
+		own, all := sumOf(d.suspect.members), sumOf(everybody)
+		if own.lateBatches >= d.own.batches && all.lateBatches >= 2*own.lateBatches {
+			return false
+		}
+		unchanged := x.earlier.batches >= 2*minFaultyBatches && d.own.timePerRecord() < 2*x.earlier.timePerRecord()
+		if unchanged || !v.slownessHarms(d.suspect.series(), &d.own, &d.peers, d.span) {
+			v.harmless[everybody[0].group] = paceEvidence(&d.own, &d.peers, "on others", d.span)
+			return false
+		}
+	}
 	if d.fault == expiring || len(x.partitions) == 0 || len(v.accounts[x.partitions[0].topic]) < 2 {
 		return true
 	}
@@ -116,7 +125,7 @@ func (e example) String() string {
 
 // hoarders finds the clients that take most records of the partitions that they share, in batches so large that the
 // records wait in them while the peers are idle.
-func (v *view) hoarders(t *topic, all []*series) (found []Finding) {
+func (v *view) hoarders(t *topic) (found []Finding) {
 	const (
 		minShare  = 2.0 / 3
 		minFactor = 8 // for the size of a batch and for its time
@@ -125,14 +134,14 @@ func (v *view) hoarders(t *topic, all []*series) (found []Finding) {
 	byClient := map[*client]*cell{}
 	members := map[*client][]*member{}
 	clients := map[*partition]map[*client]bool{}
-	for _, s := range all {
+	for _, s := range v.series[t] {
 		if clients[s.partition] == nil {
 			clients[s.partition] = map[*client]bool{}
 		}
 		clients[s.partition][s.member.client] = true
 	}
 	var total cell
-	for _, s := range all {
+	for _, s := range v.series[t] {
 		c := s.member.client
 		if len(clients[s.partition]) < 2 {
 			continue
@@ -147,20 +156,20 @@ func (v *view) hoarders(t *topic, all []*series) (found []Finding) {
 	}
 	for c, own := range byClient {
 		peerBatches := total.batches - own.batches
-		if own.batches < minFaultyBatches || peerBatches < minFaultyBatches || own.Late > 0 || v.outlying[members[c][0]] {
+		if own.batches < minFaultyBatches || peerBatches < minFaultyBatches || own.Late > 0 || v.outlying[members[c][0]] != nil {
 			continue
 		}
 		size, peerSize := own.Delivered/own.batches, (total.Delivered-own.Delivered)/peerBatches
 		hold, peerHold := own.busy/own.batches, (total.busy-own.busy)/peerBatches
 		share := float64(own.Delivered) / float64(max(total.Delivered, 1))
-		if share < minShare || size < minFactor*peerSize || hold < max(minFactor*peerHold, minHold) {
+		if share < minShare || size < minFactor*peerSize || hold < max(minFactor*peerHold, minHold, 2*members[c][0].library.ackDelay(v.hasSeveralBrokers(t))) {
 			continue
 		}
 		f := outlierOf(members[c])
 		f.Topic = t.title()
 		f.Records = own.Delivered
-		f.Since = timeOf(own.samples[slowness].first)
-		f.Text = fmt.Sprintf("%s takes %s of the records of %s, in far larger batches than its peers.", v.subject(&f), percent(share), name(t.title()))
+		f.span = v.spanOfEvents(t, own.samples[slowness].first, members[c][len(members[c])-1].lastSeen, own.batches)
+		f.Text = fmt.Sprintf("%s %s %s of the records of %s, in far larger batches than its peers.", v.subject(&f), f.span.tense("takes", "took"), percent(share), name(t.title()))
 		f.Evidence = []string{fmt.Sprintf("It takes %s at once and holds them for %s, its peers %s for %s.", count(size, "record"), duration(hold), Number(peerSize), duration(peerHold))}
 		f.Advice = "Records wait in its batches that others could work on. Set " + members[c][0].library.batchSetting(max(peerSize, 1)) + "."
 		found = append(found, f)

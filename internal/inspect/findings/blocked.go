@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 // How many locks long a partition must have stood still behind a record. The less speaks against a long job in a quiet
@@ -80,7 +81,8 @@ func (v *view) heldUntil(m *member, d *part) (until int64, counts bool) {
 }
 
 // blocked finds the partitions that stand still behind their oldest held record.
-func (v *view) blocked(held map[*partition][]holding) (found []Finding) {
+func (v *view) blocked() (found []Finding) {
+	held := v.held
 	if len(held) == 0 {
 		return nil
 	}
@@ -132,6 +134,7 @@ type stall struct {
 	age       int64
 	still     int64 // time since the partition last delivered a record for the first time
 	held      int64 // records of the partition
+	window    int64 // of the broker; 0 if it is unknown
 	usual     *histogram
 
 	asked     bool // the broker has answered
@@ -145,7 +148,7 @@ type stall struct {
 }
 
 func (v *view) stallOf(p *partition, all []holding) *stall {
-	s := &stall{holding: all[0], partition: p, now: v.now}
+	s := &stall{holding: all[0], partition: p, now: v.now, window: v.configOf(p.topic).Number(sharelag.Window)}
 	for _, h := range all {
 		if h.until == 0 {
 			s.held += h.size
@@ -190,6 +193,9 @@ func (s *stall) longerThan(locks int64) bool { return s.still >= locks*s.lock }
 // span returns the number of offsets from the record to the latest that was delivered.
 func (s *stall) span() int64 { return s.partition.highest - s.first + 1 }
 
+// hasRoom reports whether the broker's window is certain not to be full.
+func (s *stall) hasRoom() bool { return s.span() < max(s.window, smallestWindow) }
+
 // starves reports whether another member gets nothing although records wait. A broker's lag can be some acknowledgements
 // behind, so it proves that only beyond the offsets in flight.
 func (s *stall) starves() bool { return s.peerIsIdle && (s.lag > s.span() || s.elsewhere > 0) }
@@ -201,9 +207,9 @@ func (s *stall) blocks() bool {
 		return false
 	case s.age <= usualFactor*s.usual.quantile(0.99):
 		return false
-	case s.span() < smallestWindow && s.starves():
+	case s.hasRoom() && s.starves():
 		return s.longerThan(locksIfOvertaken)
-	case s.span() < smallestWindow:
+	case s.hasRoom():
 		nothingMore := s.asked && s.lag <= s.span()
 		return !nothingMore && s.longerThan(locksIfBusy) && s.age > usualFactor*s.usual.quantile(1)
 	case s.asked || s.elsewhere > 0 || s.span() >= defaultWindow:
@@ -231,10 +237,10 @@ func (s *stall) finding() Finding {
 	p, m := s.partition, s.batch.member
 	record := p.record(s.first)
 	f := Finding{
-		Kind: Blocked, Group: m.group, Basis: Inferred,
+		Group: m.group, Basis: Inferred,
 		Topic: record.Topic, Partition: &record.Partition, Offset: &record.Offset, Example: record,
 		Proxy: m.client.proxy, ClientID: m.client.id, Host: m.host, MemberID: m.id,
-		Since: timeOf(s.since), AgeMs: s.age / 1000, LockMs: s.lock / 1000,
+		span: span{s.since, s.since + s.age, s.until == 0}, AgeMs: s.age / 1000, LockMs: s.lock / 1000,
 		Advice: "Find out why the member does not finish this record. If you restart it, the record goes to another member.",
 	}
 	f.Text = fmt.Sprintf("%s keeps its partition from going on: %s has held it for %s.", name(record.String()), m.client.title(), duration(s.age))
@@ -253,7 +259,7 @@ func (s *stall) finding() Finding {
 	if s.siblingsGoOn {
 		still += ", while others of the topic have"
 	}
-	if s.span() >= smallestWindow {
+	if !s.hasRoom() {
 		still += fmt.Sprintf(". It stopped %s after this one, as it does when the broker's window is full", count(s.span()-1, "offset"))
 	}
 	waiting := "The log cannot show whether records wait: an idle producer looks the same."
@@ -266,7 +272,7 @@ func (s *stall) finding() Finding {
 		waiting = fmt.Sprintf("Another group has received %s that this one has not.", count(s.elsewhere, "later offset"))
 	}
 	f.Evidence = []string{renewal, still + ".", waiting}
-	if s.span() < smallestWindow && !s.starves() {
+	if s.hasRoom() && (s.window > 0 || !s.starves()) {
 		f.Basis = Inferred
 		f.Evidence = append(f.Evidence, "The broker's window is not full. If this is only a long job, more members let the other records pass.")
 	}

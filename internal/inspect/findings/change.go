@@ -3,289 +3,252 @@ package findings
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
-	"time"
 )
 
 // This file compares the work on a topic, or on one of its partitions, with the same work at an earlier time. Outliers
 // are left out, so what it finds is common to the other members.
 
 const (
-	// lasting is how long trouble must last to be more than a blip, which redeliveries are there to bridge.
-	lasting = int64(20 * time.Second / time.Microsecond)
 	// enoughRecords is how many records it takes to say anything about a share of them.
 	enoughRecords = 10
 	// almostAll is the share of failed deliveries from which on a group accepts almost nothing. A group that releases
 	// each record until its fifth delivery stays below it.
 	almostAll = 0.9
+	// largeShare is the lowest share of failures that makes an episode.
+	largeShare = 0.15
 	// minRise is by how much the share of failures must have risen.
 	minRise = 0.2
 )
 
-// work is the cells of the members of a topic or a partition, added up by interval, oldest first.
-type work struct {
-	topic     *topic
-	partition *partition // nil for the whole topic
-	series    []*series
-	cells     []cell
-	// hangs says that expired locks count as failures. They do not if a lock that is too short, or a record, explains them.
-	hangs bool
+// change is an episode in which the work differs from other times.
+type change struct {
+	episode
+	fault    fault
+	before   sample // with the time after it, if too little came before
+	evidence float64
 }
 
-func workOf(t *topic, p *partition, all []*series, hasPoison bool) *work {
-	w := &work{topic: t, partition: p}
-	byStart := map[int64]int{}
-	for _, s := range all {
-		if p != nil && s.partition != p {
+type changeKey struct {
+	partition *partition
+	fault     fault
+}
+
+// changesOf returns the episodes that pass a test. The time to compare with leaves out earlier changes.
+func (w *work) changesOf(strata []stratum, f fault, excess func(*stratum) float64, stands func(*change) bool) (all []change) {
+	remembered, remembers := w.topic.ongoing[changeKey{w.partition, f}]
+	var before sample
+	other, _ := sumStrata(strata)
+	next := 0
+	for _, e := range episodes(strata, f, excess) {
+		skipped, _ := sumStrata(strata[next:e.first])
+		before.add(&skipped)
+		next = e.first
+		other.remove(&e.own)
+		choices := []change{{episode: e, fault: f, before: before}, {episode: e, fault: f, before: other}}
+		if f == slowness { // a start is often slow, so slowness needs a time before it
+			choices = choices[:1]
+		} else if before.records < enoughRecords {
+			choices = choices[1:]
+		}
+		if remembers && e.from <= remembered.to && e.to > remembered.from && remembered.before.records >= before.records {
+			continued := change{episode: e, fault: f, before: remembered.before}
+			continued.from = min(e.from, remembered.from)
+			choices = slices.Insert(choices, 0, continued)
+		}
+		for len(choices) > 0 && !stands(&choices[0]) {
+			choices = choices[1:]
+		}
+		if len(choices) == 0 {
+			other.add(&e.own)
 			continue
 		}
-		w.series = append(w.series, s)
-		for i := range s.cells {
-			byStart[s.cells[i].start] = 0
-		}
-	}
-	for start := range byStart {
-		w.cells = append(w.cells, cell{start: start})
-	}
-	slices.SortFunc(w.cells, func(a, b cell) int { return cmp.Compare(a.start, b.start) })
-	for i := range w.cells {
-		byStart[w.cells[i].start] = i
-	}
-	for _, s := range w.series {
-		for i := range s.cells {
-			w.cells[byStart[s.cells[i].start]].add(&s.cells[i])
-		}
-	}
-	total := sumCells(w.cells)
-	w.hangs = 2*total.Late < total.Expired && !hasPoison
-	return w
-}
-
-func sumCells(cells []cell) (total cell) {
-	for i := range cells {
-		total.add(&cells[i])
-	}
-	return total
-}
-
-// unaccepted is no fault of a member. It measures all deliveries, where the samples of faults leave out retries.
-const unaccepted = faultKinds
-
-// sampleOf returns the sample of a cell for a fault.
-func (w *work) sampleOf(c *cell, f fault) sample {
-	if f != unaccepted {
-		return c.samples[f]
-	}
-	s := sample{faulty: c.Released + c.Rejected, first: c.start}
-	if w.hangs {
-		s.faulty += c.Expired
-	}
-	s.records = s.faulty + c.Accepted
-	s.allBatches = c.samples[releasing].allBatches // of first deliveries, because one bad record fails many times
-	return s
-}
-
-func (w *work) strata(f fault) (all []stratum) {
-	for i := range w.cells {
-		if s := w.sampleOf(&w.cells[i], f); s.records > 0 || s.allBatches > 0 {
-			all = append(all, stratum{start: w.cells[i].start, own: s})
-		}
+		all = append(all, choices[0])
+		next = e.end
 	}
 	return all
 }
 
-// change is a period in which the work differs from the rest of the time.
-type change struct {
-	fault       fault
-	from, to    int64 // starts of its first and its last interval
-	goesOn      bool
-	own, before sample // before is the time after it, if the log begins with the period
-	evidence    float64
-}
-
-// changeOf returns the worst period of some strata.
-func changeOf(strata []stratum, f fault, excess func(*stratum) float64) (c change, found bool) {
-	p := worstPeriod(strata, excess)
-	if p.from == p.to {
-		return c, false
-	}
-	c = change{fault: f, from: strata[p.from].start, to: strata[p.to-1].start, goesOn: p.goesOn}
-	c.own, _ = sumStrata(strata[p.from:p.to])
-	c.before, _ = sumStrata(strata[:p.from])
-	// A start is often slow, so slowness needs a time before it.
-	if c.before.records < enoughRecords && f != slowness {
-		c.before, _ = sumStrata(strata[p.to:])
-	}
-	return c, true
-}
-
-// between returns the sum of the intervals that begin from one time to another.
-func (w *work) between(from, to int64) (total cell) {
-	for i := range w.cells {
-		if from <= w.cells[i].start && w.cells[i].start <= to {
-			total.add(&w.cells[i])
+// clearest keeps one of the changes that overlap: one that goes on, or else that with the most evidence.
+func clearest(all []change) (kept []change) {
+	slices.SortStableFunc(all, func(a, b change) int { return cmp.Compare(b.evidence, a.evidence) })
+	for _, ongoing := range []bool{true, false} {
+		for _, c := range all {
+			if c.ongoing == ongoing && !slices.ContainsFunc(kept, func(o change) bool { return o.overlaps(c.span) }) {
+				kept = append(kept, c)
+			}
 		}
 	}
-	return total
+	return kept
 }
 
-// failure returns the period in which far more fails than before, or in which almost everything does. If too
-// few batches show that, it notes a doubt.
-func (v *view) failure(w *work, tries int) (worst change, found bool) {
+// failures returns the episodes in which far more fails than at other times, or almost everything does.
+func (v *view) failures(w *work, tries int) (all []change) {
 	for _, f := range []fault{releasing, rejecting, expiring, unaccepted} {
-		if f == expiring && !w.hangs {
-			continue
-		}
 		strata := w.strata(f)
-		thresholds := []float64{almostAll, 0.6, 0.3, 0.15}
+		enough := enoughEvidence(tries * periodTries(strata))
+		shares := []float64{almostAll, 0.6, 0.3, largeShare}
 		if f == unaccepted {
-			thresholds = thresholds[:1]
+			shares = shares[:1]
 		}
-		for _, threshold := range thresholds {
-			c, exists := changeOf(strata, f, func(s *stratum) float64 { return float64(s.own.faulty) - threshold*float64(s.own.records) })
-			if !exists {
-				continue
-			}
-			c.evidence = c.weigh()
-			during := w.between(c.from, c.to+lasting/4)
-			ended := during.Rejected + during.lastReleased
-			harmed := ended >= enoughRecords && 2*ended >= during.samples[releasing].faulty
-			always := f == unaccepted && c.before.records < enoughRecords && during.Delivered-during.Redelivered >= enoughRecords
-			enough := enoughEvidence(tries * periodTries(strata))
-			differs := c.own.allBatches >= minFaultyBatches && c.evidence >= enough
-			if harmed && !differs && f != unaccepted && c.rises() && c.evidenceOf(c.own.records, c.before.records) >= enough {
-				v.doubts[w.topic] = fmt.Sprintf("%s failed for good in a few batches. That may be a short outage, or a run of bad records: look at their dead letters.", count(ended, "record"))
-			}
-			matters := c.to+v.slotWidth-c.from >= lasting || harmed
-			if (always || differs) && matters && (!found || c.evidence > worst.evidence) {
-				worst = c
-				found = true
-			}
+		for _, share := range shares {
+			all = append(all, w.changesOf(strata, f, above(share), func(c *change) bool { return v.isFailure(w, c, enough) })...)
 		}
 	}
-	return worst, found
+	return clearest(all)
 }
 
-// rises reports whether the failures have risen by enough to matter, if that is no chance.
-func (c *change) rises() bool {
+// isFailure is the rule. If too few batches show a rise, it notes a doubt.
+func (v *view) isFailure(w *work, c *change, enough float64) bool {
 	own, before := c.own.rate(), c.before.rate()
-	return c.before.records >= enoughRecords && own-before >= minRise && farMore(own, before)
-}
-
-// weigh returns the evidence for a rise of failures, which is 0 unless the rise matters.
-func (c *change) weigh() float64 {
-	if !c.rises() {
-		return 0
+	compared := c.before.records >= enoughRecords
+	rises := compared && own-before >= minRise && farMore(own, before)
+	if !rises && (compared || c.fault != unaccepted) {
+		return false
 	}
-	// Each batch counts as one trial, which fails with its share of failed records.
-	evidence := c.evidenceOf(c.own.allBatches, c.before.allBatches)
-	if c.fault == unaccepted {
-		return evidence
-	}
-	return max(evidence, compare([]stratum{{own: c.own, peers: c.before}}).byRecords)
-}
-
-// evidenceOf returns the logarithm of the likelihood ratio for "the rates differ", if they are those of this many
-// independent trials.
-func (c *change) evidenceOf(ownTrials, earlierTrials int64) float64 {
-	entropy := func(p float64) float64 {
-		if p <= 0 || p >= 1 {
-			return 0
+	during := w.between(c.from, c.to+lasting/4)
+	if c.fault == expiring || c.fault == unaccepted && 2*during.Expired > c.own.faulty {
+		// Locks also expire for a lock that is too short, for one record, and for a broker.
+		after := w.between(c.from, c.to+hangLocks*w.topic.lock)
+		if 2*after.Late >= after.Expired || v.hasFound(w.topic, c.span, Poison) || v.brokersExplain(w.topic, c.span) {
+			return false
 		}
-		return -p*math.Log(p) - (1-p)*math.Log(1-p)
 	}
-	own, before := c.own.rate(), c.before.rate()
-	n, m := float64(ownTrials), float64(earlierTrials)
-	return (n+m)*entropy((n*own+m*before)/max(n+m, 1)) - n*entropy(own) - m*entropy(before)
+	ended := during.Rejected + during.lastReleased
+	harmed := ended >= enoughRecords && 2*ended >= during.samples[releasing].faulty
+	matters := c.to-c.from >= lasting || harmed
+	if !rises {
+		return matters && during.Delivered-during.Redelivered >= enoughRecords
+	}
+	c.evidence = c.fault.evidence(&c.own, &c.before)
+	if c.fault != unaccepted {
+		c.evidence = max(c.evidence, compare([]stratum{{own: c.own, peers: c.before}}).byRecords)
+	}
+	differs := c.own.allBatches >= minFaultyBatches && c.evidence >= enough
+	if harmed && !differs && c.fault != unaccepted && rateEvidence(own, c.own.records, before, c.before.records) >= enough {
+		v.doubts[w.topic] = fmt.Sprintf("%s failed for good in a few batches. That may be a short outage, or a run of bad records: look at their dead letters.", count(ended, "record"))
+	}
+	return differs && matters
 }
 
-// slowdown returns the period in which the work is far slower than before.
-func (v *view) slowdown(w *work, tries int) (change, bool) {
+// slowdowns returns the episodes in which the work is far slower than before.
+func (v *view) slowdowns(w *work, tries int) (all []change) {
 	strata := w.strata(slowness)
-	var start sample
+	start := w.topic.ongoing[changeKey{w.partition, slowness}].before
 	for i := 0; i < len(strata) && start.batches < minFaultyBatches*2; i++ {
 		start.add(&strata[i].own)
 	}
-	// The mean of all is too high if most of the log is slow, and that of the start if the members had to warm up.
-	all, _ := sumStrata(strata)
-	for _, usual := range []float64{start.meanLog(), all.meanLog()} {
-		c, exists := changeOf(strata, slowness, func(s *stratum) float64 { return slowExcess(&s.own, usual) })
-		length := c.to + v.slotWidth - c.from + int64(c.own.timePerBatch())
-		if exists && length >= lasting && slowStands(&c.own, &c.before, c.goesOn, tries*periodTries(strata)) {
-			return c, true
+	stands := func(c *change) bool {
+		lasts := c.to-c.from+int64(c.own.timePerBatch()) >= lasting
+		if !lasts || !slowStands(&c.own, &c.before, c.ongoing, tries*periodTries(strata)) || v.brokersExplain(w.topic, c.span) {
+			return false
 		}
+		harms := v.slownessHarms(w.series, &c.own, &c.before, c.span)
+		if !harms {
+			v.harmless[w.topic.group.name] = paceEvidence(&c.own, &c.before, "before", c.span)
+		}
+		return harms
 	}
-	return change{}, false
+	// The mean of all is too high if most of the log is slow, and that of the start if the members had to warm up.
+	whole, _ := sumStrata(strata)
+	for _, usual := range []float64{start.meanLog(), whole.meanLog()} {
+		all = append(all, w.changesOf(strata, slowness, func(s *stratum) float64 { return slowExcess(&s.own, usual) }, stands)...)
+	}
+	return clearest(all)
 }
 
-// changes returns the findings of the kinds Failing and Slow for a topic.
-func (v *view) changes(all *work) (found []Finding) {
-	t := all.topic
-	whole := all
-	if ordinary := slices.DeleteFunc(slices.Clone(all.series), func(s *series) bool { return v.outlying[s.member] }); len(ordinary) < len(all.series) {
-		whole = workOf(t, nil, ordinary, v.hasPoison[t])
-	}
-	var parts []*work
+func (v *view) failing(t *topic) []Finding { return v.changes(t, v.failures) }
+func (v *view) slow(t *topic) []Finding    { return v.changes(t, v.slowdowns) }
+
+// changes returns the findings of a detector for a topic. It names partitions if the others were spared.
+func (v *view) changes(t *topic, detect func(*work, int) []change) (found []Finding) {
+	whole := t.work()
+	whole.series = v.series[t]
 	if accounts := v.accounts[t]; len(accounts) > 1 {
-		for _, c := range accounts {
-			parts = append(parts, workOf(t, c.partition, whole.series, v.hasPoison[t]))
-		}
-	}
-	for _, detect := range []func(*work, int) (change, bool){v.failure, v.slowdown} {
-		ofTopic, inTopic := detect(whole, 1)
-		var narrower []Finding
-		rest := slices.Clone(whole.series)
-		for _, w := range parts {
-			if c, exists := detect(w, len(parts)); exists {
-				narrower = append(narrower, v.changeFinding(w, &c))
-				rest = slices.DeleteFunc(rest, func(s *series) bool { return s.partition == w.partition })
+		for _, p := range accounts {
+			w := whole.without(func(s *series) bool { return s.partition != p.partition })
+			w.partition = p.partition
+			for _, c := range detect(w, len(accounts)) {
+				if !v.outliersExplain(w, &c) {
+					found = append(found, v.changeFinding(w, &c))
+				}
 			}
 		}
-		if inTopic && (len(narrower) == 0 || !workOf(t, nil, rest, v.hasPoison[t]).spared(&ofTopic)) {
-			narrower = []Finding{v.changeFinding(whole, &ofTopic)}
+	}
+	for _, c := range detect(whole, 1) {
+		if v.outliersExplain(whole, &c) {
+			continue
 		}
-		found = append(found, narrower...)
+		within := func(f Finding) bool { return f.Partition != nil && f.span.overlaps(c.span) }
+		named := func(s *series) bool {
+			return slices.ContainsFunc(found, func(f Finding) bool { return within(f) && *f.Partition == s.partition.index })
+		}
+		if !slices.ContainsFunc(found, within) || !whole.without(named).spared(whole, &c) {
+			found = slices.DeleteFunc(found, func(f Finding) bool { return within(f) && (c.ongoing || !f.span.ongoing) })
+			found = append(found, v.changeFinding(whole, &c))
+		}
 	}
 	return found
 }
 
-// spared reports whether the work went on well during a change.
-func (w *work) spared(c *change) bool {
-	during := w.between(c.from, c.to)
-	s := w.sampleOf(&during, c.fault)
-	if c.fault == slowness {
-		return s.batches >= minFaultyBatches && !farSlower(&s, &c.before)
+// outliersExplain reports whether a change is limited to members that were outliers then.
+func (v *view) outliersExplain(w *work, c *change) bool {
+	outlying := func(s *series) bool { return slices.ContainsFunc(v.outlying[s.member], c.overlaps) }
+	if !slices.ContainsFunc(w.series, outlying) {
+		return false
 	}
-	return s.records >= enoughRecords && s.rate() < c.own.rate()/2
+	rest := w.without(outlying)
+	return rest.sampleDuring(c).records < enoughRecords || rest.spared(w, c)
 }
 
-var failureVerbs = map[fault]string{releasing: "are released at their first delivery", rejecting: "are rejected", expiring: "expire", unaccepted: "are not accepted"}
+func (w *work) sampleDuring(c *change) *sample {
+	during := w.between(c.from, c.to)
+	return new(during.sampleOf(c.fault))
+}
+
+// rateDuring returns the share of failures in the intervals of the members, which may be longer than the change.
+func (w *work) rateDuring(c *change) float64 {
+	return w.without(func(*series) bool { return false }).sampleDuring(c).rate()
+}
+
+// spared reports whether a part of some work went on well during a change of the whole.
+func (w *work) spared(whole *work, c *change) bool {
+	s := w.sampleDuring(c)
+	if c.fault == slowness {
+		return s.batches >= minFaultyBatches && !farSlower(s, &c.before)
+	}
+	return s.records >= enoughRecords && s.rate() < (whole.rateDuring(c)+c.before.rate())/2
+}
+
+var failureVerbs = map[fault]string{releasing: "released at their first delivery", rejecting: "rejected", expiring: "left to expire", unaccepted: "not accepted"}
 
 func (v *view) changeFinding(w *work, c *change) Finding {
-	f := Finding{Kind: Failing, Group: w.topic.group.name, Topic: w.topic.title(), Basis: Seen, Since: timeOf(max(c.from, v.from)), Records: c.own.faulty}
+	f := Finding{Group: w.topic.group.name, Topic: w.topic.title(), Basis: Seen, span: c.span, Records: c.own.faulty}
+	f.span.from = max(c.from, v.since)
+	if v.options.Window > 0 {
+		w.topic.ongoing[changeKey{w.partition, c.fault}] = *c
+	}
 	where := name(f.Topic)
 	if w.partition != nil {
 		f.Partition = &w.partition.index
 		where = fmt.Sprintf("partition %d of %s", w.partition.index, where)
 	}
 	if c.fault == slowness {
-		f.Kind = Slow
 		f.Records = c.own.records
-		f.Text = fmt.Sprintf("Work on %s takes %.0f times as long as before.", where, c.own.timePerRecord()/c.before.timePerRecord())
-		f.Evidence = []string{paceEvidence(&c.own, &c.before, "before")}
+		f.Text = fmt.Sprintf("Work on %s %s %.0f times as long as before.", where, c.tense("takes", "took"), c.own.timePerRecord()/c.before.timePerRecord())
+		f.Evidence = []string{paceEvidence(&c.own, &c.before, "before", c.span)}
 	} else {
-		f.Text = fmt.Sprintf("Work on %s fails: %s of the records %s.", where, percent(c.own.rate()), failureVerbs[c.fault])
+		f.Text = fmt.Sprintf("Work on %s %s: %s of the records %s %s.", where, c.tense("fails", "failed"), percent(c.own.rate()), c.tense("are", "were"), failureVerbs[c.fault])
 		usual := "The log has no better time to compare with."
 		if c.before.records >= enoughRecords {
 			usual = fmt.Sprintf("At other times it was %s.", percent(c.before.rate()))
 		}
 		f.Evidence = []string{fmt.Sprintf("That is %s of %s. %s", Number(c.own.faulty), Number(c.own.records), usual)}
 	}
-	f.Evidence = append(f.Evidence, w.spread(c, &f))
-	if !c.goesOn {
-		f.Until = timeOf(c.to + v.slotWidth)
-		f.Evidence = append(f.Evidence, fmt.Sprintf("It ended after %s.", duration(c.to+v.slotWidth-c.from)))
+	spread := w.spread(c, &f)
+	f.Evidence = append(f.Evidence, spread)
+	if !c.ongoing {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("It ended after %s.", duration(c.to-c.from)))
 	}
 	f.Advice = "Look at what the members share: a deploy, a service that they call, or the records since then."
 	if w.partition != nil {
@@ -299,14 +262,14 @@ func (w *work) spread(c *change, f *Finding) string {
 	byClient := map[*client]*cell{}
 	var latest example
 	for _, s := range w.series {
-		during := (&work{cells: s.cells}).between(c.from, c.to)
+		during := s.during(c.span)
 		if byClient[s.member.client] == nil {
 			byClient[s.member.client] = new(cell)
 		}
 		byClient[s.member.client].add(&during)
 		for kind, e := range s.examples {
 			fits := fault(kind) == c.fault || c.fault == unaccepted && fault(kind) != slowness
-			if fits && e.at >= c.from && e.at > latest.at && (c.goesOn || c.fault != slowness) {
+			if fits && e.at >= c.from && e.at > latest.at && (c.ongoing || c.fault != slowness) {
 				latest = e
 			}
 		}
@@ -316,27 +279,33 @@ func (w *work) spread(c *change, f *Finding) string {
 	}
 	var affected []string
 	working := 0
+	rate := w.rateDuring(c)
 	for client, during := range byClient {
-		s := w.sampleOf(during, c.fault)
+		s := during.sampleOf(c.fault)
 		if s.records == 0 {
 			continue
 		}
 		working++
-		if c.fault == slowness && s.meanLog() > (c.own.meanLog()+c.before.meanLog())/2 || c.fault != slowness && s.rate() > c.own.rate()/2 {
+		if c.fault == slowness && s.meanLog() > (c.own.meanLog()+c.before.meanLog())/2 || c.fault != slowness && s.rate() > rate/2 {
 			affected = append(affected, client.title())
 		}
 	}
 	slices.Sort(affected)
 	switch {
 	case working == 1 && len(affected) == 1:
+		if w.partition != nil {
+			f.Or = affected[0]
+		}
 		return fmt.Sprintf("Only %s worked on it, so the cause may also be in that pod.", affected[0])
+	case len(affected) == 0:
+		return "A shorter period shows which pods had it."
 	case len(affected) == working:
 		return fmt.Sprintf("All pods are alike: %s.", few(affected))
 	}
 	return fmt.Sprintf("%d of %d pods show it: %s.", len(affected), working, few(affected))
 }
 
-func paceEvidence(own, usual *sample, when string) string {
-	return fmt.Sprintf("A batch takes %s and a record %s, against %s and %s %s.", duration(int64(own.timePerBatch())), duration(int64(own.timePerRecord())),
+func paceEvidence(own, usual *sample, when string, during span) string {
+	return fmt.Sprintf("A batch %s %s and a record %s, against %s and %s %s.", during.tense("takes", "took"), duration(int64(own.timePerBatch())), duration(int64(own.timePerRecord())),
 		duration(int64(usual.timePerBatch())), duration(int64(usual.timePerRecord())), when)
 }

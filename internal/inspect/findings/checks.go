@@ -6,23 +6,12 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 // This file answers the three questions. An answer is OK only if its evidence is there and good. It is never what
 // remains when no rule has matched.
-
-// question returns the question that a kind of finding answers, or "" for one that only casts doubt.
-func (k Kind) question() Question {
-	switch k {
-	case Lost, Unseen:
-		return Accounted
-	case Blocked, Behind:
-		return KeepsUp
-	case LogIncomplete:
-		return ""
-	}
-	return Succeeds
-}
 
 // answer is an answer with its reason, which has the numbers, or says what it would take.
 type answer struct {
@@ -39,16 +28,18 @@ func notChecked(format string, args ...any) answer {
 var partlyOffline = notChecked("A part of the audit topic cannot be read: see log_incomplete.")
 
 // check sets the answers of a row.
-func (v *view) check(t *topic, row *Topic, w *work, keepsUp answer, found []Finding) {
+func (v *view) check(t *topic, row *Topic) {
 	kinds := map[Question][]string{}
-	for i := range found {
-		f := &found[i]
-		about := (f.Group == row.Group || f.Group == "") && (f.Topic == row.Topic || f.Topic == "") && cmp.Or(f.topicID, t.id) == t.id
-		if q := f.Kind.question(); about && !slices.Contains(kinds[q], string(f.Kind)) {
-			kinds[q] = append(kinds[q], string(f.Kind))
+	for i := range v.found {
+		f := &v.found[i]
+		for _, q := range f.questions {
+			if f.isAbout(row.Group, row.Topic) && cmp.Or(f.topicID, t.id) == t.id && !slices.Contains(kinds[q], string(f.Kind)) {
+				kinds[q] = append(kinds[q], string(f.Kind))
+			}
 		}
 	}
-	answers := map[Question]answer{Accounted: v.accounted(t, row, kinds[""] != nil), Succeeds: v.succeeds(t, row, w), KeepsUp: keepsUp}
+	keepsUp := cmp.Or(v.keepsUp[t], notChecked("%s", cmp.Or(v.NotAsked, "It takes the brokers: add --upstream HOST:PORT.")))
+	answers := map[Question]answer{Accounted: v.accounted(t, row, kinds[""] != nil), Succeeds: v.succeeds(t, row, t.work()), KeepsUp: keepsUp}
 	numbers := map[Question]string{Accounted: row.Balance.String(), Succeeds: outcomes(row)}
 	if row.Lag != nil {
 		numbers[KeepsUp] = fmt.Sprintf("The lag is %s.", Number(*row.Lag))
@@ -186,11 +177,12 @@ func (v *view) succeeds(t *topic, row *Topic, w *work) answer {
 		accepted--
 	}
 	before, since := sumCells(w.cells[:accepted]), sumCells(w.cells[accepted:])
-	failing := since.Expired > 0
+	failing := since.Expired+since.unconfirmed > 0
 	for _, f := range []fault{releasing, rejecting} {
 		failing = failing || since.samples[f].batches >= minFaultyBatches && before.samples[f].rate() < 0.5
 	}
-	failed := row.Released + row.Rejected + row.Expired
+	failed := row.failed()
+	endBadly := float64(row.Rejected+row.GivenUp) / float64(max(row.Rejected+row.GivenUp+row.Accepted, 1))
 	switch {
 	case t.acksOnly, row.Delivered+row.Accepted+row.Held+failed == 0:
 		return v.withoutDeliveries(t)
@@ -198,25 +190,53 @@ func (v *view) succeeds(t *topic, row *Topic, w *work) answer {
 		return notChecked("No record has been accepted yet.")
 	case float64(failed) > almostAll*float64(failed+row.Accepted):
 		return notChecked("Almost nothing is accepted, but the log has too few records to tell why.")
-	case row.Rejected+row.GivenUp > row.Accepted:
-		return notChecked("Most records are rejected or given up, throughout. It takes a log from a better time to tell whether that is normal.")
 	case v.doubts[t] != "":
 		return notChecked("%s", v.doubts[t])
+	case endBadly > 0.5, endBadly >= largeShare && row.Rejected+row.GivenUp >= enoughRecords:
+		return notChecked("%s of the records are rejected or given up. It takes a log from a better time to tell whether that is normal.", percent(endBadly))
+	case row.Balance.Unseen > row.Delivered:
+		return notChecked("The log lacks most of the work: see unseen.")
+	case v.worksUnlogged(t):
+		return notChecked("The log lacks the latest work, because a proxy is silent: see log_incomplete.")
+	case v.mayHideEpisode(t, row):
+		return notChecked("Some time stands out, and intervals of %s are too long to judge it. Choose this group, or a shorter time.", duration(max(t.width, t.totalWidth)))
 	case failing && v.presentOf(t)-row.LastDelivery.UnixMicro() > time.Minute.Microseconds():
 		return notChecked("The last deliveries failed, and none has followed. It takes more of them to tell.")
 	case failing:
 		return notChecked("The latest deliveries have all failed, for too short a time to tell. Look again in a minute.")
 	}
+	if v.harmless[t.group.name] != "" {
+		return ok("Only hold times differ, at no cost that shows.")
+	}
 	return ok("No pod, partition or period stands out.")
+}
+
+// worksUnlogged reports whether the proxies of all members of a topic are silent, or that of one which the brokers still list.
+func (v *view) worksUnlogged(t *topic) bool {
+	g := cmp.Or(v.groupOf(t), &sharelag.Group{})
+	silent, heard := false, false
+	for _, s := range v.series[t] {
+		m := s.member
+		switch {
+		case m.origin.stopped || m.origin.killed:
+		case !v.silent(m.origin):
+			heard = true
+		case slices.ContainsFunc(g.Members, func(listed sharelag.Member) bool { return listed.ID == m.id }):
+			return true
+		default:
+			silent = true
+		}
+	}
+	return silent && !heard
 }
 
 // doubtLongHold notes a doubt if a member holds records for far longer than any job has taken. Until the lock ends, a
 // hang looks like a long job.
-func (v *view) doubtLongHold(t *topic, row *Topic, held map[*partition][]holding) {
+func (v *view) doubtLongHold(t *topic, row *Topic) {
 	usual := max(int64(row.Hold.MaxMs*1000)*minSlowdown, lasting)
 	now := v.presentOf(t)
 	for _, c := range v.accounts[t] {
-		for _, h := range held[c.partition] {
+		for _, h := range v.held[c.partition] {
 			if age := now - h.batch.acquired; h.until == 0 && age > usual && v.doubts[t] == "" {
 				v.doubts[t] = fmt.Sprintf("%s has been held for %s, far longer than any other record. That is a long job or a hang: look again when it has ended.",
 					name(c.record(h.first).String()), duration(age))
@@ -242,30 +262,4 @@ func Worst(topics []Topic) map[Question]Answer {
 		}
 	}
 	return worst
-}
-
-// linkEffects marks lost and repeated records as effects of the latest finding in their topic that began before them,
-// and a backlog as that of one which goes on.
-func linkEffects(found []Finding) {
-	causes := []Kind{Poison, Failing, Outlier, LockTooShort, Slow}
-	for i := range found {
-		effect := &found[i]
-		backlog := effect.Kind == Behind && strings.HasPrefix(effect.Advice, addMembers)
-		if effect.Kind != Lost && effect.Kind != Repeated && !backlog {
-			continue
-		}
-		var latest time.Time
-		for _, cause := range found {
-			near := cause.Group == effect.Group && (cause.Topic == effect.Topic || cause.Topic == "")
-			over := !cause.Until.IsZero() && effect.Since.Sub(cause.Until) > time.Minute
-			inTime := !over && !cause.Since.After(effect.Since) || backlog && cause.Until.IsZero()
-			if slices.Contains(causes, cause.Kind) && near && inTime && cause.Since.After(latest) {
-				effect.EffectOf = cause.Kind
-				latest = cause.Since
-			}
-		}
-		if backlog && effect.EffectOf != "" {
-			effect.Advice = "Mend the cause before you add members: see " + string(effect.EffectOf) + "."
-		}
-	}
 }

@@ -152,7 +152,7 @@ func TestKeepsUp(t *testing.T) {
 		flow
 		withLog, alone, text string
 	}{
-		"healthy":            {flow{arrive: 10, finish: 10, members: 2}, "ok ok ok", "not_checked not_checked ok", "No record has waited"},
+		"healthy":            {flow{arrive: 10, finish: 10, members: 2}, "ok ok ok", "not_checked not_checked ok", "No backlog waits"},
 		"a nightly batch":    {flow{arrive: 1, finish: 10, backlog: 9000, members: 2}, "ok ok ok", "not_checked not_checked ok", "It drains"},
 		"too much arrives":   {flow{arrive: 20, finish: 10, members: 2}, "ok ok finding behind", "not_checked not_checked finding behind", "20 a second against 10"},
 		"a standing lag":     {flow{arrive: 10, finish: 10, backlog: 9000, members: 2}, "ok ok finding behind", "not_checked not_checked finding behind", "does not drain"},
@@ -239,7 +239,7 @@ func TestAnswersFromTheLog(t *testing.T) {
 		want, text string
 	}{
 		"everything is rejected from the start": {write: func(w *traffic, a, b Consumer) { badRecords(w, a, 1) }, want: "ok finding not_checked failing", text: "no better time"},
-		"most is rejected from the start":       {write: func(w *traffic, a, b Consumer) { badRecords(w, a, 0.7) }, want: "ok not_checked not_checked", text: "Most records"},
+		"most is rejected from the start":       {write: func(w *traffic, a, b Consumer) { badRecords(w, a, 0.7) }, want: "ok not_checked not_checked", text: "from a better time"},
 		"an outage has just begun": {write: func(w *traffic, a, b Consumer) {
 			steady(w, a, 0, 100)
 			w.work(a, 101, 105, 1, 5, 1)
@@ -255,7 +255,7 @@ func TestAnswersFromTheLog(t *testing.T) {
 			steady(w, a, 0, 100)
 			b.Partition = 2
 			steady(w, b, 0, 100)
-		}, want: clear},
+		}, want: "ok not_checked not_checked", text: "from a better time"},
 		"one takes nearly all": {write: func(w *traffic, a, b Consumer) {
 			for at := 0.0; at < 100; at += 10 {
 				w.deliver(a, at, 400).Ack(at+8, "accept")

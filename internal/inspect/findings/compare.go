@@ -3,7 +3,6 @@ package findings
 import (
 	"cmp"
 	"math"
-	"math/bits"
 	"slices"
 )
 
@@ -25,7 +24,7 @@ const (
 
 // stratum is an interval on one topic in which both the suspect and its peers have worked.
 type stratum struct {
-	start      int64
+	start, end int64
 	own, peers sample
 }
 
@@ -87,6 +86,7 @@ func strataOf(own timeline, everybody map[*topic][]slot, reach int64) (all []str
 			peers := *s.all
 			if mine := slots[s.start]; mine != nil {
 				open.start = earliest(open.start, s.start)
+				open.end = s.start + t.width
 				open.own.add(mine)
 				peers.remove(mine)
 			}
@@ -122,6 +122,7 @@ func (s *sample) rate() float64 { return min(float64(s.faulty)/float64(max(s.rec
 
 // comparison is the result for some strata.
 type comparison struct {
+	span
 	own, peers sample
 	// peerRate is the share of faults that the peers would have had on the suspect's mix of topics and times.
 	peerRate float64
@@ -217,10 +218,6 @@ func (c *comparison) stands(tries int) bool {
 
 func enoughEvidence(tries int) float64 { return minEvidence + math.Log(float64(tries)) }
 
-// periodTries returns how many tries the choice of a period counts for. Periods that overlap are nearly the same try,
-// so their number counts by its logarithm.
-func periodTries(strata []stratum) int { return 1 + bits.Len(uint(len(strata))) }
-
 func sumStrata(strata []stratum) (own, peers sample) {
 	for i := range strata {
 		own.add(&strata[i].own)
@@ -229,56 +226,33 @@ func sumStrata(strata []stratum) (own, peers sample) {
 	return own, peers
 }
 
-// stretch is the strata from one index up to another.
-type stretch struct {
-	from, to int
-	goesOn   bool // few strata follow
-}
-
-// worstPeriod returns the consecutive strata with the highest sum of excess, which is what goes beyond the tolerable.
-func worstPeriod(strata []stratum, excess func(*stratum) float64) (worst stretch) {
-	best, sum, start := 0.0, 0.0, 0
-	for i := range strata {
-		sum += excess(&strata[i])
-		if sum <= 0 {
-			sum = 0
-			start = i + 1
-		} else if sum > best {
-			best = sum
-			worst = stretch{from: start, to: i + 1}
-		}
-	}
-	worst.goesOn = len(strata)-worst.to <= (worst.to-worst.from)/4
-	return worst
-}
-
-// judge compares a suspect with its peers: over all the time, or else since it began to differ. A short difference that
-// is over is what a run of bad records looks like, and does not count.
-func judge(strata []stratum, suspects int) (c comparison, isOutlier bool) {
+// judge returns the episodes in which a suspect differs from its peers. A short difference that is over is what a run of
+// bad records looks like, and does not count.
+func judge(strata []stratum, suspects int) (all []comparison) {
 	whole := compare(strata)
-	worst := worstPeriod(strata, func(s *stratum) float64 {
-		tolerable := min(s.peers.rate()+minExcess, 1)
-		return float64(s.own.faulty) - tolerable*float64(s.own.records)
-	})
-	from, to := worst.from, worst.to
-	period := compare(strata[from:to])
 	tries := suspects * periodTries(strata)
-	periodStands := period.stands(tries)
-	if whole.stands(suspects) {
-		// Chance alone makes some period the worst. It is the beginning only if the time before it was clearly better.
-		before := compare(strata[:from])
-		if periodStands && !farMore(before.own.rate(), before.peerRate) {
-			return period, true
+	excess := func(s *stratum) float64 { return above(min(s.peers.rate()+minExcess, 1))(s) }
+	var rest []stratum
+	next := 0
+	for _, e := range episodes(strata, rejecting, excess) {
+		whole.span = span{strata[0].start, e.to, e.ongoing || len(strata)-e.end < len(strata)/4}
+		c := compare(strata[e.first:e.end])
+		c.span = e.span
+		sinceThen := c
+		if e.ongoing {
+			sinceThen = compare(strata[e.first:])
 		}
-		return whole, true
+		large := sinceThen.own.rate()-sinceThen.peerRate >= minRecentExcess && (e.ongoing || e.to-e.from >= lasting)
+		if c.stands(tries) && (large && sinceThen.stands(tries) || farMore(whole.own.rate(), whole.peerRate)) {
+			all = append(all, c)
+			rest = append(rest, strata[next:e.first]...)
+			next = e.end
+		}
 	}
-	if !periodStands {
-		return whole, false
+	// Chance alone makes episodes of a steady difference. They count only if the other time is clearly better.
+	other := compare(append(rest, strata[next:]...))
+	if whole.stands(suspects) && farMore(other.own.rate(), other.peerRate) {
+		return []comparison{whole}
 	}
-	if farMore(whole.own.rate(), whole.peerRate) {
-		return period, true
-	}
-	sinceThen := compare(strata[from:])
-	large := sinceThen.own.rate()-sinceThen.peerRate >= minRecentExcess
-	return sinceThen, worst.goesOn && large && sinceThen.stands(tries)
+	return all
 }

@@ -4,13 +4,9 @@ import (
 	"cmp"
 	"slices"
 	"sort"
-	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
-
-// firstSlotWidth is the length of the intervals in which members are counted, until there are too many cells.
-const firstSlotWidth = int64(time.Second / time.Microsecond)
 
 // fault is a way in which a member can differ from its peers.
 type fault int
@@ -55,12 +51,16 @@ func earliest(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 type cell struct {
 	start int64
 	Counts
-	batches      int64 // that the member has acknowledged
-	lateBatches  int64 // of these, after the lock
-	busy         int64 // sum of the times that these batches took
-	lastReleased int64 // records that were released at the delivery limit
-	samples      [faultKinds]sample
-	extent       extent
+	batches                 int64 // that the member has acknowledged
+	lateBatches             int64 // of these, after the lock
+	busy                    int64 // sum of the times that these batches took
+	lastReleased            int64 // records that were released at the delivery limit
+	unconfirmed             int64 // records whose acknowledgement a broker has failed
+	throttled, throttleTime int64 // records that came with a delay of a quota, and the sum of the delays
+	spooled                 int64 // dead letters; only in the total of a topic, as is the next
+	undecided               int64 // acknowledgements about which a policy has failed to decide
+	samples                 [faultKinds]sample
+	extent                  extent
 }
 
 func (c *cell) add(o *cell) {
@@ -69,6 +69,11 @@ func (c *cell) add(o *cell) {
 	c.lateBatches += o.lateBatches
 	c.busy += o.busy
 	c.lastReleased += o.lastReleased
+	c.unconfirmed += o.unconfirmed
+	c.throttled += o.throttled
+	c.throttleTime += o.throttleTime
+	c.spooled += o.spooled
+	c.undecided += o.undecided
 	c.extent.add(&o.extent)
 	for f := range c.samples {
 		c.samples[f].add(&o.samples[f])
@@ -117,22 +122,30 @@ func (m *member) seriesOf(p *partition) *series {
 	return m.series[i]
 }
 
-// count lets change edit the cell for a time, unless that is before Options.Since.
+// count lets change edit the cells of a member and of its topic, unless the time is before Options.Since.
 func (a *Analyzer) count(m *member, d *part, at int64, change func(*cell)) {
-	if at < a.since {
-		return
+	if at >= a.since {
+		t := d.partition.topic
+		change(m.seriesOf(d.partition).cellAt(at, t.width, &a.used.cells))
+		change(a.totalAt(t, at))
 	}
-	s := m.seriesOf(d.partition)
-	start := at - at%a.slotWidth
+}
+
+func (a *Analyzer) totalAt(t *topic, at int64) *cell {
+	return t.total.cellAt(at, t.totalWidth, &a.used.totalCells)
+}
+
+func (s *series) cellAt(at, width int64, used *int) *cell {
+	start := at - at%width
 	i := len(s.cells) - 1
 	if i < 0 || s.cells[i].start != start {
 		i = sort.Search(len(s.cells), func(i int) bool { return s.cells[i].start >= start })
 		if i == len(s.cells) || s.cells[i].start != start {
 			s.cells = slices.Insert(s.cells, i, cell{start: start})
-			a.used.cells++
+			*used++
 		}
 	}
-	change(&s.cells[i])
+	return &s.cells[i]
 }
 
 // period has what is kept for a topic or a client, and not for each member.
@@ -205,14 +218,16 @@ func (a *Analyzer) addDelivered(b *batch, d *part, records int64) {
 
 // countAnswer counts an acknowledgement that the broker has applied.
 func (a *Analyzer) countAnswer(m *member, d *part, state story.State, at int64) {
+	if state == story.Accepted && at >= a.since {
+		d.partition.lastAccept = max(d.partition.lastAccept, at)
+		if d.count > 0 {
+			a.periodOf(&d.partition.topic.periods, at).addAccepted(int(d.count), d.size())
+		}
+	}
 	a.count(m, d, at, func(c *cell) {
 		switch state {
 		case story.Accepted:
 			c.Accepted += d.size()
-			d.partition.lastAccept = max(d.partition.lastAccept, at)
-			if d.count > 0 {
-				a.periodOf(&d.partition.topic.periods, at).addAccepted(int(d.count), d.size())
-			}
 		case story.Released:
 			c.Released += d.size()
 		case story.Rejected:
@@ -240,14 +255,16 @@ func (a *Analyzer) countHold(b *batch, d *part, status *story.LeaseStatus, at in
 	} else if afterLock {
 		a.countExpiry(b, d, status)
 	}
+	if at < a.since {
+		return
+	}
 	a.addHold(b, d, at, d.size())
+	took := max(b.took, at-b.acquired, 1)
 	a.count(b.member, d, at, func(c *cell) {
 		if b.took == 0 {
 			c.batches++
 		}
-		took := max(b.took, at-b.acquired, 1)
 		c.busy += took - b.took
-		b.took = took
 		if !afterLock {
 			return
 		}
@@ -255,8 +272,11 @@ func (a *Analyzer) countHold(b *batch, d *part, status *story.LeaseStatus, at in
 		if b.late == nil {
 			c.lateBatches++
 		}
-		b.noteLate(d, status, at)
 	})
+	b.took = took
+	if afterLock {
+		b.noteLate(d, status, at)
+	}
 }
 
 // countEnd counts a delivery once it has ended.
@@ -277,9 +297,13 @@ func (a *Analyzer) countEnd(b *batch, d *part, status *story.LeaseStatus, at int
 				}
 				s.recordsSquared += (2*float64(b.ended[f]) + size) * size
 				s.faultyTimesRecords += float64(b.faults[f]) * size
-				b.ended[f] += d.size()
 			}
 		})
+		for f := range slowness {
+			if f.concerns(d) {
+				b.ended[f] += d.size()
+			}
+		}
 	}
 	// An acknowledgement without an answer may have settled the records, whatever the proxy has inferred since.
 	inDoubt := d.is(acked) && status.State == story.Unknown

@@ -22,6 +22,7 @@ type batch struct {
 	took   int64             // until its latest acknowledgement; 0 before the first
 	late   *lateBatch
 
+	repeats  bool       // it has records that are not known to have been released before
 	accepted int64      // records so far
 	pace     pace       // as it was counted
 	paced    *partition // in whose series it was counted
@@ -50,6 +51,7 @@ const (
 	countedAnswer
 	countedExpiry
 	countedRefusal
+	countedUnconfirmed
 )
 
 func (d *part) is(oneOf partFlags) bool { return d.flags&oneOf != 0 }
@@ -188,6 +190,14 @@ func (a *Analyzer) acquire(e *story.Event) {
 	b := m.batchAt(e.At().UnixMicro())
 	b.noteLock(p.topic, e.Lease.LockTimeoutMs*1000)
 	p.topic.announced = true
+	if delay := e.Lease.ThrottleMs * 1000; delay > 0 {
+		a.count(m, &part{partition: p}, b.acquired, func(c *cell) {
+			c.throttled += int64(e.Lease.Records)
+			if b.records == 0 { // each partition of the answer states it
+				c.throttleTime += delay
+			}
+		})
+	}
 	if e.Lease.LimitSource == event.LimitFromBroker {
 		p.topic.limitKnown = true
 	}
@@ -229,13 +239,18 @@ func (a *Analyzer) acquire(e *story.Event) {
 	a.tidy(b)
 }
 
-// subjectOf returns the partition and the member of a line. The member is nil if a limit is reached.
+// subjectOf returns the partition and the member of a line. The member is nil if the line does not count.
 func (a *Analyzer) subjectOf(e *story.Event) (*partition, *member) {
 	p := a.partitionOf(e)
 	if p == nil {
 		return nil, nil
 	}
-	return p, a.memberOf(e)
+	m := a.memberOf(e)
+	if m != nil && a.isDuplicate(e, p, m) {
+		a.addLetters(e)
+		return p, nil
+	}
+	return p, m
 }
 
 // eachNamed calls apply for the parts of a delivery that a line names, from first to last. It adds those that the log

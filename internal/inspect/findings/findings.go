@@ -9,7 +9,7 @@
 //
 // A delivery begins and ends in the log of one proxy, and a history does not depend on the order of its deliveries. So
 // the logs of several proxies may be mixed or follow each other. limits.go keeps the memory bounded. Snapshot applies the
-// rules, of which each kind has a file, and answers three questions for each topic (checks.go).
+// rules (rules.go), of which each kind has a file, and answers three questions for each topic (checks.go).
 package findings
 
 import (
@@ -81,12 +81,12 @@ type Analyzer struct {
 	totals     map[totalKey]*total
 	gaps       []coverage.Gap
 
-	serial    int // of the latest partition
-	slotWidth int64
-	limits    limits
-	used      usage
-	dropped   dropped
-	cuts      []int64 // scratch space of acknowledge
+	serial  int // of the latest partition
+	routes  int // that members have had
+	limits  limits
+	used    usage
+	dropped dropped
+	cuts    []int64 // scratch space of acknowledge
 }
 
 // New returns an Analyzer without lines.
@@ -100,7 +100,6 @@ func New(o Options) *Analyzer {
 		members:    map[memberKey]*member{},
 		clients:    map[clientKey]*client{},
 		totals:     map[totalKey]*total{},
-		slotWidth:  firstSlotWidth,
 		limits:     limitsFor(o),
 	}
 	if !o.Since.IsZero() {
@@ -228,11 +227,23 @@ type view struct {
 	accounts map[*topic][]*account
 	deleted  map[*topic]bool
 
-	// The rules run from the narrowest cause to the widest, and leave here what they have explained.
+	series       map[*topic][]*series
+	brokerFaults map[*topic][]Finding
+
+	// Snapshot prepares these for the rules.
+	rows    map[*topic]*Topic
+	sums    map[totalKey]*total
+	held    map[*partition][]holding
+	victims map[*partition][]victim
+
+	// The rules leave here what they have found and explained.
+	found           []Finding
 	poisonedBatches map[*batch]bool
-	hasPoison       map[*topic]bool
-	outlying        map[*member]bool
+	outlying        map[*member][]span
+	abnormal        map[*member]bool // its locks expire because it hangs or is slow
+	keepsUp         map[*topic]answer
 	doubts          map[*topic]string // differences whose cause the log cannot tell
+	harmless        map[string]string // differences in speed that are no finding, by group
 }
 
 func (a *Analyzer) viewOf(o Outside) *view {
@@ -251,10 +262,18 @@ func (a *Analyzer) viewOf(o Outside) *view {
 		v.asked = first.At.UnixMicro()
 	}
 	v.accounts = v.openAccounts()
+	v.series = v.seriesByTopic()
 	v.deleted = v.deletedTopics()
+	v.brokerFaults = map[*topic][]Finding{}
+	for t, accounts := range v.accounts {
+		v.brokerFaults[t] = v.findBrokerFaults(t)
+		v.findHoles(accounts)
+	}
 	v.poisonedBatches = map[*batch]bool{}
-	v.hasPoison = map[*topic]bool{}
-	v.outlying = map[*member]bool{}
+	v.outlying = map[*member][]span{}
+	v.abnormal = map[*member]bool{}
+	v.keepsUp = map[*topic]answer{}
+	v.harmless = map[string]string{}
 	v.doubts = map[*topic]string{}
 	return v
 }
@@ -268,45 +287,21 @@ func (a *Analyzer) Snapshot(o Outside) *Report {
 	v := a.viewOf(o)
 	verdicts := v.allVerdicts()
 	v.closeAccounts(verdicts)
-	totals := v.allTotals(verdicts)
-	held := v.heldRecords()
-	r, rows := v.tables(totals, held)
-	topics := v.topics()
-
-	// First come single records, and then single members.
-	found := v.blocked(held)
-	victims := v.victims()
-	for _, t := range topics {
-		poison := v.poisoned(t, victims)
-		v.hasPoison[t] = len(poison) > 0
-		found = slices.Concat(found, poison, v.crashLoop(t, victims))
+	v.sums = v.allTotals(verdicts)
+	v.held = v.heldRecords()
+	v.victims = v.findVictims()
+	r, rows := v.tables()
+	v.rows = rows
+	topics := slices.DeleteFunc(v.topics(), func(t *topic) bool { return rows[t] == nil })
+	for i := range rules {
+		v.apply(&rules[i], topics)
 	}
-	outliers, abnormal := v.outliers()
-	found = slices.Concat(found, outliers, v.shortLocks(abnormal), v.recordFindings(totals), v.incomplete())
-
-	// What is left is common to a partition or a topic.
-	byTopic := v.seriesByTopic()
-	works := map[*topic]*work{}
-	keepsUp := map[*topic]answer{}
+	slices.SortStableFunc(v.found, compareFindings)
+	r.Findings = append([]Finding{}, v.found...)
 	for _, t := range topics {
-		if rows[t] == nil {
-			continue
-		}
-		works[t] = workOf(t, nil, byTopic[t], v.hasPoison[t])
-		var behind []Finding
-		keepsUp[t], behind = v.keepsUp(t, rows[t], works[t])
-		found = append(found, slices.Concat(v.hoarders(t, byTopic[t]), v.changes(works[t]), behind, v.unseen(t))...)
-	}
-	r.Findings = append([]Finding{}, found...)
-	slices.SortStableFunc(r.Findings, compareFindings)
-	linkEffects(r.Findings)
-
-	for _, t := range topics {
-		if rows[t] != nil {
-			v.doubtLongHold(t, rows[t], held)
-			v.check(t, rows[t], works[t], keepsUp[t], r.Findings)
-			r.Topics = append(r.Topics, *rows[t])
-		}
+		v.doubtLongHold(t, rows[t])
+		v.check(t, rows[t])
+		r.Topics = append(r.Topics, *rows[t])
 	}
 	r.Checks = Worst(r.Topics)
 	r.Notes = v.notes()

@@ -72,6 +72,7 @@ func (a *Analyzer) noteDelivery(b *batch, d *part) {
 	}
 	for r := range d.partition.history.Within(d.first, d.last) {
 		h := &r.Value
+		b.repeats = b.repeats || d.count > 1 && (h.unreleased > 0 || !h.has(d.count-1))
 		again := h.counts&countBit(d.count) != 0
 		if h.settled > 0 && (again || d.count > h.settled) {
 			a.addOutcome(replay, b.member, d, r.First, r.Last, b.acquired)
@@ -105,7 +106,7 @@ func (a *Analyzer) noteRelease(d *part) {
 func (a *Analyzer) noteReturned(b *batch, d *part, at int64) {
 	for r := range d.partition.history.Within(d.first, d.last) {
 		if r.Value.highest == d.count && r.Value.settled == 0 {
-			a.used.marks += d.partition.released.Set(r.First, r.Last, pending{b.member, at, d.count, returned})
+			a.used.marks += d.partition.released.Set(r.First, r.Last, pending{member: b.member, at: at, count: d.count, state: returned})
 		}
 	}
 }
@@ -188,6 +189,9 @@ func (a *Analyzer) addLetters(e *story.Event) {
 }
 
 func (a *Analyzer) noteLetters(p *partition, now letter, first, last, at int64) {
+	if now >= letterProduced {
+		p.topic.letterAt = max(p.topic.letterAt, at)
+	}
 	for r := range p.letters.Within(first, last) {
 		if r.Value >= now {
 			continue
@@ -197,6 +201,9 @@ func (a *Analyzer) noteLetters(p *partition, now letter, first, last, at int64) 
 		case at < a.since || at > a.until:
 		case now.kept() && !r.Value.kept():
 			a.periodOf(&p.topic.periods, at).letters += r.Size()
+			if now == letterSpooled {
+				a.totalAt(p.topic, at).spooled += r.Size()
+			}
 		case !now.kept() && r.Value.kept():
 			a.periodOf(&p.topic.periods, at).letters -= r.Size()
 		}

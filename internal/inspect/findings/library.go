@@ -44,3 +44,13 @@ func (l library) batchSetting(records int64) string {
 
 // canRenew reports whether the client may be able to renew a lock.
 func (l library) canRenew() bool { return l != librdkafka }
+
+// ackDelay returns how long an acknowledgement may wait in a client with usual settings. Others than Java and librdkafka can
+// wait for the fetch from another broker, which takes five seconds in franz-go.
+func (l library) ackDelay(severalBrokers bool) int64 {
+	const margin = second / 10
+	if severalBrokers && l != java && l != librdkafka {
+		return 5*second + margin
+	}
+	return second + margin
+}

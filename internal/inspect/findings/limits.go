@@ -20,16 +20,17 @@ type limits struct {
 
 // usage counts the things whose number grows with the lines.
 type usage struct {
-	parts   int // about 350 bytes each, with their batch
-	cells   int // 500 bytes
-	runs    int // of histories, 24 bytes
-	marks   int // runs of markers, letters and releases, about 24 bytes
-	numbers int // runs of line numbers, 24 bytes
+	parts      int // about 350 bytes each, with their batch
+	cells      int // 550 bytes
+	totalCells int // likewise
+	runs       int // of histories, 24 bytes
+	marks      int // runs of markers, letters and releases, about 24 bytes
+	numbers    int // runs of line numbers, 24 bytes
 }
 
 func limitsFor(o Options) limits {
 	l := limits{
-		usage:    usage{parts: 60_000, cells: 16_000, runs: 2_500_000, marks: 400_000, numbers: 200_000},
+		usage:    usage{parts: 60_000, cells: 16_000, totalCells: 12_000, runs: 2_500_000, marks: 400_000, numbers: 200_000},
 		outcomes: 60_000, partitions: 50_000, members: 10_000, streams: 50_000, gaps: 1000,
 	}
 	if o.Window > 0 { // lines come in the order of time
@@ -59,7 +60,7 @@ func (d *dropped) add(at int64, counter *int64, n int64) {
 
 func (v *view) droppedFinding() []Finding {
 	f := Finding{
-		Kind: LogIncomplete, Group: v.options.Group, Basis: Seen,
+		Group: v.options.Group, Basis: Seen, span: span{ongoing: true},
 		Text:   "The log has more than the analysis keeps in memory, so findings may be missing.",
 		Advice: "Choose a group, a topic or a shorter time.",
 	}
@@ -80,7 +81,22 @@ func (p *partition) marks() int { return p.markers.Len() + p.letters.Len() + p.r
 // enforceLimits makes room. Each step halves what it shrinks, so its cost is constant for each line on average.
 func (a *Analyzer) enforceLimits() {
 	if a.used.cells > a.limits.cells {
-		a.widenSlots()
+		all := map[*int64][]*series{}
+		for _, m := range a.members {
+			for _, s := range m.series {
+				all[&s.topic.width] = append(all[&s.topic.width], s)
+			}
+		}
+		a.widenLargest(all, &a.used.cells, &a.limits.cells)
+	}
+	if a.used.totalCells > a.limits.totalCells {
+		all := map[*int64][]*series{}
+		for _, g := range a.groups {
+			for _, t := range g.topics {
+				all[&t.totalWidth] = []*series{&t.total}
+			}
+		}
+		a.widenLargest(all, &a.used.totalCells, &a.limits.totalCells)
 	}
 	if a.used.parts > a.limits.parts || len(a.outcomes) > a.limits.outcomes {
 		a.total(a.used.parts/2, len(a.outcomes)/2)
@@ -123,28 +139,40 @@ func (a *Analyzer) enforceLimits() {
 	}
 }
 
-// widenSlots doubles the intervals of the cells until half of the room is free.
-func (a *Analyzer) widenSlots() {
-	const widest = 1 << 50 // 35 years: each series has one cell then
-	for a.used.cells > a.limits.cells/2 && a.slotWidth < widest {
-		before := a.used.cells
-		a.slotWidth *= 2
-		a.used.cells = 0
-		series := 0
-		for _, m := range a.members {
-			for _, s := range m.series {
-				s.widen(a.slotWidth)
-				a.used.cells += len(s.cells)
-				series++
-			}
-		}
-		// Wider slots do not help against many series, and a window needs several slots.
-		crowded := a.used.cells <= 2*series || a.options.Window > 0 && a.slotWidth >= a.periodWidth()
-		if crowded {
-			a.limits.cells = max(a.limits.cells, 2*min(before, a.used.cells))
+// widenLargest doubles intervals until a quarter of the room is free. all has the series by the width that they share. Those
+// with the most cells go first, so a large group takes no precision from a small one.
+func (a *Analyzer) widenLargest(all map[*int64][]*series, used, limit *int) {
+	const widest = 1 << 50 // 35 years
+	for share := *limit; *used > *limit*3/4; share = share * 3 / 4 {
+		if share == 0 { // wider intervals do not help against many series, and a window needs several
+			*limit = max(*limit, 2**used)
 			return
 		}
+		for width, sharing := range all {
+			for cellsOf(sharing) > max(share, 2*len(sharing)) && *width < cmp.Or(a.periodWidth(), widest) {
+				*width *= 2
+				*used -= cellsOf(sharing)
+				for _, s := range sharing {
+					s.widen(*width)
+				}
+				*used += cellsOf(sharing)
+			}
+		}
 	}
+}
+
+func cellsOf(all []*series) (n int) {
+	for _, s := range all {
+		n += len(s.cells)
+	}
+	return n
+}
+
+// forget drops the cells that end before a time, and returns their number.
+func (s *series) forget(from, width int64) int {
+	before := len(s.cells)
+	s.cells = slices.DeleteFunc(s.cells, func(c cell) bool { return c.start+width <= from })
+	return before - len(s.cells)
 }
 
 func (s *series) widen(width int64) {
@@ -316,15 +344,23 @@ func (a *Analyzer) forgetBefore(from int64) {
 		maps.DeleteFunc(g.topics, func(_ string, t *topic) bool {
 			t.periods = slices.DeleteFunc(t.periods, oldPeriod)
 			t.late = slices.DeleteFunc(t.late, func(b *lateBatch) bool { return b.acquired+b.hold < from })
+			maps.DeleteFunc(t.ongoing, func(_ changeKey, c change) bool { return c.to < from })
+			a.used.totalCells -= t.total.forget(from, t.totalWidth)
+			if !topics[t] {
+				a.used.totalCells -= len(t.total.cells)
+			}
+			// A burst, or a backlog that was longer than the window, must not leave the intervals wide for ever. Old cells stay
+			// as they are, because a wide interval begins where a narrow one does.
+			if a.used.cells < a.limits.cells/4 {
+				t.width = max(t.width/2, second)
+			}
+			if a.used.totalCells < a.limits.totalCells/4 {
+				t.totalWidth = max(t.totalWidth/2, second)
+			}
 			return !topics[t]
 		})
 		return len(g.topics) == 0
 	})
-	// A burst, or a backlog that was longer than the window, must not leave the intervals wide for ever. Old cells stay
-	// as they are, because a wide interval begins where a narrow one does.
-	if a.used.cells < a.limits.cells/8 && a.slotWidth > firstSlotWidth {
-		a.slotWidth /= 2
-	}
 }
 
 func (a *Analyzer) forgetOf(m *member, from int64) {
@@ -336,9 +372,7 @@ func (a *Analyzer) forgetOf(m *member, from int64) {
 		return true
 	})
 	m.series = slices.DeleteFunc(m.series, func(s *series) bool {
-		before := len(s.cells)
-		s.cells = slices.DeleteFunc(s.cells, func(c cell) bool { return c.start+a.slotWidth <= from })
-		a.used.cells -= before - len(s.cells)
+		a.used.cells -= s.forget(from, s.topic.width)
 		return len(s.cells) == 0
 	})
 }

@@ -26,6 +26,11 @@ func (a *Analyzer) counted() (u usage) {
 			u.cells += len(s.cells)
 		}
 	}
+	for _, g := range a.groups {
+		for _, t := range g.topics {
+			u.totalCells += len(t.total.cells)
+		}
+	}
 	for _, p := range a.partitions {
 		u.runs += p.history.Len()
 		u.marks += p.markers.Len() + p.letters.Len() + p.released.Len()

@@ -53,53 +53,46 @@ var recurring = []struct {
 	share     float64
 }{{2, 0.5}, {3, 0.05}, {5, 0.01}, {20, 0}}
 
-// shortLocks finds the topics whose work outlasts the lock. Only a late acknowledgement shows that a member has
-// finished its work, and did not hang. The members in abnormal are outliers instead.
-func (v *view) shortLocks(abnormal map[*member]bool) (found []Finding) {
-	totals := map[*topic]*cell{}
-	for _, m := range v.ordered {
-		for _, s := range m.series {
-			if abnormal[m] || len(s.topic.late) == 0 || !v.shows(s.topic) {
-				continue
-			}
-			if totals[s.topic] == nil {
-				totals[s.topic] = new(cell)
-			}
-			sum := s.sum()
-			totals[s.topic].add(&sum)
+// shortLock returns a finding if the work on a topic outlasts the lock. Only a late acknowledgement shows that a member has
+// finished its work, and did not hang.
+func (v *view) shortLock(t *topic) []Finding {
+	late := slices.DeleteFunc(slices.Clone(t.late), func(b *lateBatch) bool { return v.abnormal[b.member] })
+	var total cell
+	for _, s := range v.series[t] {
+		if len(late) > 0 && !v.abnormal[s.member] {
+			total.add(new(s.sum()))
 		}
 	}
-	for t, total := range totals {
-		late := slices.DeleteFunc(slices.Clone(t.late), func(b *lateBatch) bool { return abnormal[b.member] })
-		if total.lateBatches == 0 || len(late) == 0 {
-			continue
-		}
-		// Large batches are few, and have most of the records.
-		share := float64(total.lateBatches) / float64(max(total.batches, 1))
-		share = max(share, float64(total.Late)/float64(max(total.Delivered, 1))/2)
-		seen := occasions(late)
-		for _, enough := range recurring {
-			if seen >= enough.occasions && share >= enough.share {
-				found = append(found, v.shortLockFinding(t, total, late))
-				break
+	if total.lateBatches == 0 {
+		return nil
+	}
+	// The share is that of a few occasions in a row, so healthy hours around them change nothing.
+	seen := occasions(late)
+	for _, enough := range recurring {
+		for i, last := range seen[min(enough.occasions-1, len(seen)):] {
+			during := t.work().between(seen[i].acquired, last.acquired+last.hold+1)
+			// Large batches are few, and have most of the records.
+			byRecords := float64(during.Late) / float64(max(during.Late+during.Accepted, 1))
+			if max(float64(during.lateBatches)/float64(max(during.batches, 1)), byRecords) >= enough.share {
+				return []Finding{v.shortLockFinding(t, &total, late)}
 			}
 		}
 	}
-	return found
+	return nil
 }
 
-// occasions returns the largest number of batches that did not overlap in time. One stall makes all members late at once.
-func occasions(late []*lateBatch) (n int) {
+// occasions returns the largest set of batches that did not overlap in time. One stall makes all members late at once.
+func occasions(late []*lateBatch) (apart []*lateBatch) {
 	slices.SortFunc(late, func(a, b *lateBatch) int { return cmp.Compare(a.acquired+a.hold, b.acquired+b.hold) })
 	end := int64(math.MinInt64)
 	for _, b := range late {
 		// A client may fetch ahead, so a batch can begin before the previous one ends. Its lock expires after that.
 		if b.acquired+b.lock/2 >= end {
-			n++
+			apart = append(apart, b)
 			end = b.acquired + b.hold
 		}
 	}
-	return n
+	return apart
 }
 
 // headroom is what a suggested lock or batch size leaves beyond what was needed.
@@ -121,7 +114,8 @@ func (v *view) shortLockFinding(t *topic, total *cell, late []*lateBatch) Findin
 		clients[b.member.client] = true
 	}
 	f := Finding{
-		Kind: LockTooShort, Group: t.group.name, Topic: t.title(), Basis: Seen, Since: timeOf(since), Records: total.Late,
+		Group: t.group.name, Topic: t.title(), Basis: Seen, Records: total.Late,
+		span:    v.spanOfEvents(t, since, latest.acquired+latest.hold, int64(len(occasions(late)))),
 		Example: longest.example.partition.record(longest.example.offset),
 		LockMs:  lock / 1000, EnoughLockMs: enough.Milliseconds(), EnoughBatchSize: size,
 	}
@@ -141,7 +135,7 @@ func (v *view) shortLockFinding(t *topic, total *cell, late []*lateBatch) Findin
 		f.Advice += ", or renew the lock during long work"
 	}
 	f.Advice += "."
-	f.Text = fmt.Sprintf("Work on %s takes longer than the lock of %s: %s would have been enough.", name(t.title()), duration(lock), remedy)
+	f.Text = fmt.Sprintf("Work on %s %s longer than the lock of %s: %s would have been enough.", name(t.title()), f.span.tense("takes", "took"), duration(lock), remedy)
 
 	by := count(int64(len(clients)), "pod")
 	if len(clients) == 1 {

@@ -29,13 +29,20 @@ type topic struct {
 	lockAt   int64
 	periods  periods
 	late     []*lateBatch // the latest ones
+	firstAt  int64        // time of its first line
+	letterAt int64        // when a dead letter last reached its topic
+
+	// total has the sum of its members' series, in intervals that stay short however many those are.
+	total             series
+	width, totalWidth int64 // of the intervals of those series, and of total
+	// ongoing keeps the healthy time before a change, once that has left Options.Window.
+	ongoing map[changeKey]change
 
 	announced  bool // it has share.acquire lines
 	blind      bool // it has acknowledgements from a log without deliveries
 	acksOnly   bool // it has some from a log that shows no delivery without an acknowledgement
 	limitKnown bool // a line has the delivery limit from the brokers
 	refusal    refusal
-	undecided  int64 // acknowledgements about which a policy has failed to decide
 }
 
 func (t *topic) title() string { return cmp.Or(t.name, t.id) }
@@ -93,6 +100,7 @@ type member struct {
 	origin  *stream
 	host    string
 	library library
+	routes  []route
 
 	batches []*batch  // that still have parts, by the time of their delivery
 	series  []*series // one for each partition, by its serial
@@ -138,6 +146,7 @@ func (a *Analyzer) partitionOf(e *story.Event) *partition {
 	if p.topic.name == "" {
 		p.topic.name = strings.Clone(e.Target.Topic)
 	}
+	p.topic.firstAt = earliest(p.topic.firstAt, e.At().UnixMicro())
 	p.lastLine = max(p.lastLine, e.At().UnixMicro())
 	return p
 }
@@ -150,7 +159,7 @@ func (a *Analyzer) topicOf(target *event.Target) *topic {
 	}
 	t := g.topics[target.TopicID]
 	if t == nil {
-		t = &topic{group: g, id: strings.Clone(target.TopicID)}
+		t = &topic{group: g, id: strings.Clone(target.TopicID), width: second, totalWidth: second, ongoing: map[changeKey]change{}}
 		g.topics[t.id] = t
 	}
 	return t

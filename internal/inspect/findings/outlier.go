@@ -15,6 +15,16 @@ type suspect struct {
 	children []*suspect // none, or at least two
 }
 
+func (s *suspect) series() (all []*series) {
+	for _, m := range s.members {
+		all = append(all, m.series...)
+	}
+	return all
+}
+
+// isDelay reports whether a broker that does not answer can cause a fault. Only an application releases and rejects.
+func (f fault) isDelay() bool { return f == expiring || f == slowness }
+
 // levels has what tells the suspects of each level of the tree apart.
 var levels = []func(*member) string{
 	func(m *member) string { return m.client.proxy },
@@ -52,10 +62,8 @@ type deviation struct {
 	alone   *partition // if no peer had the partition in which it differs
 }
 
-// outliers finds the pods and clients that differ from their peers. It also returns the members whose locks expire
-// because they hang or are slow.
-func (v *view) outliers() (found []Finding, abnormal map[*member]bool) {
-	abnormal = map[*member]bool{}
+// outliers finds the pods and clients that differ from their peers.
+func (v *view) outliers() (found []Finding) {
 	byGroup := map[string][]*member{}
 	for _, m := range v.ordered {
 		byGroup[m.group] = append(byGroup[m.group], m)
@@ -82,20 +90,24 @@ func (v *view) outliers() (found []Finding, abnormal map[*member]bool) {
 			normal := worksNormally(d.suspect, root)
 			for _, m := range d.suspect.members {
 				known[m] = true
-				abnormal[m] = !normal
+				v.abnormal[m] = !normal
 			}
 			// Its peers have had nothing like its batches, so they might do no better.
 			return normal && d.byRecords < minEvidence
 		})
 		all = append(all, v.hanging(root, known)...)
+		all = slices.DeleteFunc(all, func(d deviation) bool {
+			return d.fault.isDelay() && slices.ContainsFunc(d.suspect.series(), func(s *series) bool { return v.brokersExplain(s.topic, d.span) })
+		})
 		for _, together := range bySuspect(all) {
-			found = append(found, v.outlierFinding(together))
+			f := v.outlierFinding(together)
+			found = append(found, f)
 			for _, m := range together[0].suspect.members {
-				v.outlying[m] = true
+				v.outlying[m] = append(v.outlying[m], f.span)
 			}
 		}
 	}
-	return found, abnormal
+	return found
 }
 
 func (v *view) poisonedBatchesOf(s *suspect) (n int64) {
@@ -127,11 +139,13 @@ func sumOf(members []*member) (total cell) {
 	return total
 }
 
-// bySuspect puts the deviations of a suspect, and of those within it, together. The widest suspect comes first.
+// bySuspect puts the deviations of a suspect, and of those within it, together if they overlap. The widest suspect comes first.
 func bySuspect(all []deviation) (sets [][]deviation) {
 	slices.SortStableFunc(all, func(a, b deviation) int { return len(b.suspect.members) - len(a.suspect.members) })
 	for _, d := range all {
-		i := slices.IndexFunc(sets, func(set []deviation) bool { return slices.Contains(set[0].suspect.members, d.suspect.members[0]) })
+		i := slices.IndexFunc(sets, func(set []deviation) bool {
+			return slices.Contains(set[0].suspect.members, d.suspect.members[0]) && set[0].overlaps(d.span)
+		})
 		switch {
 		case i < 0:
 			sets = append(sets, []deviation{d})
@@ -217,24 +231,24 @@ func (s *search) below(node *suspect) []deviation {
 		narrower = append(narrower, s.below(child)...)
 	}
 	own := s.timelineOf(node.members)
-	reach := s.slotWidth
+	var reach int64
 	for t := range own {
-		reach = max(reach, t.lock)
+		reach = max(reach, t.lock, t.width)
 	}
 	test := judge
 	if s.fault == slowness {
 		test = judgePace
 	}
-	c, isOutlier := test(strataOf(own, s.everybody, reach), s.suspects)
-	if !isOutlier {
-		return narrower
+	var whole []deviation
+	for _, c := range test(strataOf(own, s.everybody, reach), s.suspects) {
+		whole = append(whole, deviation{suspect: node, fault: s.fault, comparison: c})
 	}
-	whole := []deviation{{suspect: node, fault: s.fault, comparison: c}}
-	if len(narrower) == 0 {
-		return whole
+	if len(whole) == 0 || len(narrower) == 0 {
+		return append(whole, narrower...)
 	}
+	c := &whole[len(whole)-1]
 	rest := s.restOf(node, narrower)
-	if rest.records == 0 && len(narrower) > 1 || farMore(rest.rate(), c.peerRate) && rest.rate() > c.own.rate()/2 {
+	if rest.records == 0 && narrower[0].suspect != narrower[len(narrower)-1].suspect || farMore(rest.rate(), c.peerRate) && rest.rate() > c.own.rate()/2 {
 		return whole
 	}
 	return narrower
@@ -301,7 +315,7 @@ func (v *view) hanging(root *suspect, known map[*member]bool) (all []deviation) 
 		if end < v.from || silence < max(hangLocks*last.lock, hangAtLeast) || slices.ContainsFunc(siblings, active) {
 			continue
 		}
-		peers := batchesSince(root.members, d.partition.topic, status.Until)
+		peers := d.partition.topic.work().since(status.Until, v.now)
 		// If the others let locks expire as well, or take as long, this one is not special.
 		peersGoOn := peers.batches >= hangPeerBatches && peers.samples[expiring].rate() < minExcess
 		// Without peers, the records show it: a member that fetched would have received them again.
@@ -311,21 +325,11 @@ func (v *view) hanging(root *suspect, known map[*member]bool) (all []deviation) 
 		}
 		found := deviation{suspect: &suspect{members: siblings}, fault: expiring, silence: silence}
 		found.own = sample{faulty: last.faults[expiring], first: last.acquired}
+		found.span = span{last.acquired, end, true}
 		found.peers.batches = peers.batches
 		all = append(all, found)
 	}
 	return all
-}
-
-func batchesSince(members []*member, t *topic, since int64) (total cell) {
-	for _, m := range members {
-		for _, s := range m.series {
-			for i := len(s.cells) - 1; s.topic == t && i >= 0 && s.cells[i].start >= since; i-- {
-				total.add(&s.cells[i])
-			}
-		}
-	}
-	return total
 }
 
 // common returns the value that all members have, or nothing.
@@ -340,6 +344,7 @@ func common(members []*member, value func(*member) string) string {
 
 var (
 	faultVerbs   = [faultKinds]string{"releases", "rejects", "lets locks expire"}
+	pastVerbs    = [faultKinds]string{"released", "rejected", "let locks expire"}
 	faultFormats = [faultKinds]string{
 		"It released %s of its first deliveries (%s of %s), its peers %s.",
 		"It rejected %s of its records (%s of %s), its peers %s.",
@@ -350,7 +355,7 @@ var (
 // outlierOf begins the finding about some members.
 func outlierOf(members []*member) Finding {
 	return Finding{
-		Kind: Outlier, Group: members[0].group, Basis: Seen,
+		Group: members[0].group, Basis: Seen,
 		Proxy:    common(members, levels[0]),
 		Host:     common(members, levels[1]),
 		ClientID: common(members, levels[2]),
@@ -360,16 +365,23 @@ func outlierOf(members []*member) Finding {
 }
 
 func (v *view) outlierFinding(all []deviation) Finding {
-	f := outlierOf(all[0].suspect.members)
+	members := all[0].suspect.members
+	f := outlierOf(members)
 	subject := v.subject(&f)
 	slices.SortFunc(all, func(a, b deviation) int { return cmp.Compare(a.fault, b.fault) })
 	var verbs []string
 	slow := false
-	var since, most int64
+	var most int64
+	present := slices.ContainsFunc(members, func(m *member) bool { return !v.isGone(m) || v.now-m.lastSeen < minute })
+	for _, d := range all {
+		f.span = span{earliest(f.span.from, d.own.first), max(f.span.to, d.to), f.span.ongoing || d.ongoing && present}
+	}
 	topics := map[string]bool{}
 	for _, d := range all {
-		since = earliest(since, d.own.first)
 		f.Records += d.own.faulty
+		if d.fault == slowness && len(all) == 1 {
+			f.Records = d.own.records
+		}
 		latest := latestExample(d, topics)
 		if (d.own.faulty > most || f.Example == nil) && latest.partition != nil {
 			most = d.own.faulty
@@ -387,27 +399,27 @@ func (v *view) outlierFinding(all []deviation) Finding {
 		}
 		if d.alone != nil {
 			f.Basis = Inferred
+			f.Or = fmt.Sprint(d.alone.topic.title(), "/", d.alone.index)
 			f.Evidence = append(f.Evidence, fmt.Sprintf("No peer has worked on its partition %d, so the cause may also be in those records.", d.alone.index))
 		}
 		if d.fault == slowness {
 			slow = true
-			f.Evidence = append(f.Evidence, paceEvidence(&d.own, &d.peers, "for its peers"))
+			f.Evidence = append(f.Evidence, paceEvidence(&d.own, &d.peers, "for its peers", d.span))
 			continue
 		}
-		verbs = append(verbs, faultVerbs[d.fault])
+		verbs = append(verbs, f.span.tense(faultVerbs[d.fault], pastVerbs[d.fault]))
 		f.Evidence = append(f.Evidence, fmt.Sprintf(faultFormats[d.fault], percent(d.own.rate()), Number(d.own.faulty), Number(d.own.records), percent(d.peerRate)))
 		if d.fault == expiring {
 			f.Evidence = append(f.Evidence, expiryEvidence(d.suspect.members))
 		}
 	}
-	f.Since = timeOf(since)
 	f.Text = fmt.Sprintf("%s %s far more than its peers.", subject, list(verbs))
 	hangs := slices.ContainsFunc(all, func(d deviation) bool { return d.silence > 0 })
 	if len(verbs) == 0 && slow && !hangs {
-		f.Text = subject + " is far slower than its peers."
+		f.Text = subject + f.span.tense(" is", " was") + " far slower than its peers."
 	} else if len(verbs) == 0 {
 		f.Basis = Inferred
-		f.Text = subject + " seems to hang."
+		f.Text = subject + f.span.tense(" seems", " seemed") + " to hang."
 		f.Advice = "Take a thread dump if it still runs, and restart it."
 	}
 	if len(topics) == 1 {

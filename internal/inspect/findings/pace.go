@@ -1,8 +1,9 @@
 package findings
 
 import (
+	"cmp"
 	"math"
-	"time"
+	"slices"
 )
 
 // This file has the statistics of slowness. They use logarithms, so that a few long jobs do not move the mean.
@@ -11,10 +12,8 @@ const (
 	// minSlowdown is how many times slower "far slower" is. It must hold for a batch and for a record: larger batches
 	// take longer at the same pace, and small ones have a worse pace if each batch has a fixed cost.
 	minSlowdown = 4
-	// Below noticeableHold, clients differ by when they send their acknowledgements. So a difference must be
-	// drasticSlowdown there, and below a tenth of it none counts.
-	noticeableHold  = float64(time.Second / time.Microsecond)
-	drasticSlowdown = 15
+	// noticeableHold is the time for a batch below which no difference counts.
+	noticeableHold = float64(second / 10)
 	// minSpread is the least standard deviation that is assumed, because a few batches can be alike by chance.
 	minSpread = 0.3
 )
@@ -31,11 +30,17 @@ func (p *pace) add(o *pace, sign float64) {
 }
 
 // countPace counts records that a member has worked on and accepted. Failures do not count, because they often are
-// immediate, or a time-out.
+// immediate, or a time-out. Nor does a long job count again after its lock has expired.
 func (a *Analyzer) countPace(b *batch, d *part, at int64) {
+	if b.acquired < a.since || b.repeats {
+		return
+	}
 	if b.paced == nil {
 		b.paced = d.partition
 	}
+	took := float64(max(at-b.acquired, 1))
+	perRecord := math.Log(took / float64(b.accepted+d.size()))
+	now := pace{math.Log(took), perRecord, perRecord * perRecord}
 	a.count(b.member, &part{partition: b.paced}, b.acquired, func(c *cell) {
 		s := &c.samples[slowness]
 		if b.accepted == 0 {
@@ -45,13 +50,11 @@ func (a *Analyzer) countPace(b *batch, d *part, at int64) {
 		}
 		s.pace.add(&b.pace, -1)
 		s.records += d.size()
-		b.accepted += d.size()
-		took := float64(max(at-b.acquired, 1))
-		perRecord := math.Log(took / float64(b.accepted))
-		b.pace = pace{math.Log(took), perRecord, perRecord * perRecord}
-		s.pace.add(&b.pace, 1)
-		b.member.seriesOf(b.paced).noteExample(slowness, example{d.partition, d.first, b.acquired})
+		s.pace.add(&now, 1)
 	})
+	b.accepted += d.size()
+	b.pace = now
+	b.member.seriesOf(b.paced).noteExample(slowness, example{d.partition, d.first, b.acquired})
 }
 
 func (s *sample) meanLog() float64 { return s.pace.perRecord / float64(max(s.batches, 1)) }
@@ -69,7 +72,7 @@ func farSlower(own, peers *sample) bool {
 	}
 	hold := own.timePerBatch()
 	ratio := min(own.timePerRecord()/peers.timePerRecord(), hold/peers.timePerBatch())
-	return ratio >= minSlowdown && hold >= noticeableHold || ratio >= drasticSlowdown && hold >= noticeableHold/10
+	return ratio >= minSlowdown && hold >= noticeableHold
 }
 
 // slowEvidence returns the logarithm of the likelihood ratio for "the means differ", as in Welch's test.
@@ -99,8 +102,39 @@ func slowStands(own, peers *sample, goesOn bool, tries int) bool {
 }
 
 // judgePace is judge for slowness.
-func judgePace(strata []stratum, suspects int) (c comparison, isOutlier bool) {
-	p := worstPeriod(strata, func(s *stratum) float64 { return slowExcess(&s.own, s.peers.meanLog()) })
-	c.own, c.peers = sumStrata(strata[p.from:p.to])
-	return c, slowStands(&c.own, &c.peers, p.goesOn, suspects*periodTries(strata))
+func judgePace(strata []stratum, suspects int) (all []comparison) {
+	for _, e := range episodes(strata, slowness, func(s *stratum) float64 { return slowExcess(&s.own, s.peers.meanLog()) }) {
+		c := comparison{span: e.span}
+		c.own, c.peers = sumStrata(strata[e.first:e.end])
+		if slowStands(&c.own, &c.peers, e.ongoing, suspects*periodTries(strata)) {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// slownessHarms reports whether longer holds in some series cost something, or are beyond what waiting explains. An
+// acknowledgement can wait for a fetch, so hold time is not work time.
+func (v *view) slownessHarms(slow []*series, own, usual *sample, during span) bool {
+	var wait int64
+	for _, s := range slow {
+		p := v.Brokers.Partition(s.member.group, s.topic.id, s.partition.index)
+		backlog := p.HasLag() && p.Log.Arrived != nil && *p.Lag-p.Log.Arrived[age30s] >= enoughRecords
+		// A member that only waits takes all that has arrived meanwhile, and so leaves no backlog.
+		if backlog && during.ongoing && s.during(during).batches > 0 || own.timePerBatch() > float64(cmp.Or(s.topic.lock, defaultLock)) {
+			return true
+		}
+		wait = max(wait, s.member.library.ackDelay(v.hasSeveralBrokers(s.topic)))
+	}
+	return own.timePerBatch() > 2*usual.timePerBatch()+float64(wait)
+}
+
+func (v *view) hasSeveralBrokers(t *topic) bool {
+	brokers := map[int32]bool{}
+	return slices.ContainsFunc(v.series[t], func(s *series) bool {
+		for _, r := range s.member.routes {
+			brokers[r.broker] = true
+		}
+		return len(brokers) > 1
+	})
 }

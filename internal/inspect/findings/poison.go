@@ -17,7 +17,8 @@ type victim struct {
 
 // poisoned finds the records of a topic that hang or crash whoever gets them. It adds the batches in which they came
 // to v.poisonedBatches, because their members are not to blame.
-func (v *view) poisoned(t *topic, victims map[*partition][]victim) (found []Finding) {
+func (v *view) poisoned(t *topic) (found []Finding) {
+	victims := v.victims
 	for _, c := range v.accounts[t] {
 		for _, suspect := range c.mostAbandoned(victims[c.partition]) {
 			own := slices.DeleteFunc(slices.Clone(victims[c.partition]), func(one victim) bool { return one.last < suspect.First || one.first > suspect.First })
@@ -28,14 +29,18 @@ func (v *view) poisoned(t *topic, victims map[*partition][]victim) (found []Find
 			for _, one := range own {
 				v.poisonedBatches[one.batch] = true
 			}
-			found = append(found, c.poisonFinding(suspect, own))
+			during := v.spanOfEvents(t, own[0].batch.acquired, own[len(own)-1].batch.changed(), int64(len(own)))
+			if c.givenUp.At(suspect.First, suspect.First).Value {
+				during.ongoing = v.now-during.to < minute
+			}
+			found = append(found, c.poisonFinding(suspect, own, during))
 		}
 	}
 	return found
 }
 
-// victims returns the deliveries that ended in a hang or a crash.
-func (v *view) victims() map[*partition][]victim {
+// findVictims returns the deliveries that ended in a hang or a crash.
+func (v *view) findVictims() map[*partition][]victim {
 	all := map[*partition][]victim{}
 	for _, m := range v.ordered {
 		for _, b := range m.batches {
@@ -46,7 +51,7 @@ func (v *view) victims() map[*partition][]victim {
 				}
 				status := d.lease.Status()
 				end, ended := v.endOf(b, &status)
-				if !ended || end < v.from {
+				if !ended || end < v.from || v.brokersExplain(d.partition.topic, span{from: b.acquired, to: end}) {
 					continue
 				}
 				switch cause := v.causeOf(b, d, &status, end); cause {
@@ -97,7 +102,11 @@ func (c *account) mostAbandoned(victims []victim) (worst []ranges.Run[int]) {
 // blamesRecord reports whether the record explains its victims better than a fault of their own does.
 func (v *view) blamesRecord(t *topic, victims, ofPartition []victim) bool {
 	first := victims[0].batch
-	var all, ofFirst cell // the work since the first victim
+	end := victims[len(victims)-1].batch.changed() + 2*minute // time for other records to succeed
+	w := t.work()
+	w.series = v.series[t]
+	all := w.since(first.acquired, end)
+	ofFirst := w.without(func(s *series) bool { return s.member.client != first.member.client }).since(first.acquired, end+t.width)
 	members := map[*member]bool{}
 	oneProcess, crashed := true, true
 	for _, one := range victims {
@@ -106,15 +115,8 @@ func (v *view) blamesRecord(t *topic, victims, ofPartition []victim) bool {
 		oneProcess = oneProcess && m.client == first.member.client && m.host == first.member.host
 		crashed = crashed && one.crashed
 	}
-	for _, m := range v.ordered {
-		since := batchesSince([]*member{m}, t, first.acquired)
-		all.add(&since)
-		if m.client == first.member.client {
-			ofFirst.add(&since)
-		}
-	}
 	// These batches have expired or crashed without this record.
-	others := max(all.samples[expiring].batches, int64(len(crashesSince(ofPartition, first.acquired)))) - int64(len(victims))
+	others := max(all.samples[expiring].batches, int64(len(crashesSince(ofPartition, first.acquired))-len(crashesSince(ofPartition, end)))) - int64(len(victims))
 	switch {
 	case len(victims) < 3 && len(members) < 2:
 		return false
@@ -140,30 +142,30 @@ func crashesSince(victims []victim, since int64) (crashes []*batch) {
 }
 
 // crashLoop returns a finding if members have kept crashing since the latest Accept, and no record explains that.
-func (v *view) crashLoop(t *topic, victims map[*partition][]victim) []Finding {
+func (v *view) crashLoop(t *topic) []Finding {
 	var all []victim
 	var accepted int64
 	for _, c := range v.accounts[t] {
-		all = append(all, victims[c.partition]...)
+		all = append(all, v.victims[c.partition]...)
 		accepted = max(accepted, c.lastAccept)
 	}
 	crashes := crashesSince(all, accepted)
-	if v.hasPoison[t] || len(crashes) < minFaultyBatches || crashes[len(crashes)-1].acquired-crashes[0].acquired < lasting {
+	if len(crashes) < minFaultyBatches || v.hasFound(t, span{from: crashes[0].acquired, ongoing: true}, Poison) || crashes[len(crashes)-1].acquired-crashes[0].acquired < lasting {
 		return nil
 	}
 	return []Finding{{
-		Kind: Failing, Group: t.group.name, Topic: t.title(), Basis: Inferred, Since: timeOf(crashes[0].acquired),
+		Group: t.group.name, Topic: t.title(), Basis: Inferred, span: span{crashes[0].acquired, v.now, true},
 		Text:     fmt.Sprintf("Work on %s fails: its members seem to crash on any record.", name(t.title())),
 		Evidence: []string{fmt.Sprintf("%s ended without an acknowledgement, and nothing was accepted since.", count(int64(len(crashes)), "batch"))},
 		Advice:   "Look at the members' own logs, and at what was deployed then.",
 	}}
 }
 
-func (c *account) poisonFinding(suspect ranges.Run[int], victims []victim) Finding {
+func (c *account) poisonFinding(suspect ranges.Run[int], victims []victim, during span) Finding {
 	record := c.record(suspect.First)
 	f := Finding{
-		Kind: Poison, Group: c.topic.group.name, Topic: record.Topic, Partition: &record.Partition, Basis: Inferred,
-		Example: record, Records: suspect.Size(), Since: timeOf(victims[0].batch.acquired),
+		Group: c.topic.group.name, Topic: record.Topic, Partition: &record.Partition, Basis: Inferred,
+		Example: record, Records: suspect.Size(), span: during,
 		Advice: "Look at the record, and make the application reject it. A restart does not help until the broker has given the record up.",
 	}
 	var holders []string
@@ -183,12 +185,13 @@ func (c *account) poisonFinding(suspect ranges.Run[int], victims []victim) Findi
 	case int64(len(victims)):
 		harm = "crash"
 	}
+	harm = fmt.Sprintf(during.tense("seems to %s each member that gets it", "seemed to %s each member that got it"), harm)
 	f.Evidence = []string{fmt.Sprintf("%s ended without an acknowledgement, on %s.", count(int64(len(victims)), "delivery"), few(holders))}
 	if suspect.Size() == 1 {
 		f.Offset = &record.Offset
-		f.Text = fmt.Sprintf("%s seems to %s each member that gets it.", name(record.String()), harm)
+		f.Text = fmt.Sprintf("%s %s.", name(record.String()), harm)
 	} else {
-		f.Text = fmt.Sprintf("One of the records %s to %d seems to %s each member that gets it.", name(record.String()), suspect.Last, harm)
+		f.Text = fmt.Sprintf("One of the records %s to %d %s.", name(record.String()), suspect.Last, harm)
 		f.Evidence = append(f.Evidence, fmt.Sprintf("These %s always came together.", count(suspect.Size(), "record")))
 	}
 	if len(holders) == 1 {

@@ -119,7 +119,7 @@ func TestRepeatedAndLost(t *testing.T) {
 			d := a.Deliver(0, 0, 9, 1)
 			d.Ack(1, "reject", Accepted, strings.Replace(d.Letters(), "produced", "spooled", 1))
 			a.Line("share.dead_letter", 30, strings.Replace(d.Part(0, 3).Letters(), "produced", "lost", 1))
-		}, "lost [letter_lost:4]"},
+		}, "broker; lost [letter_lost:4]"}, // the others still wait
 		{"refused Reject", func(a, b Consumer) { a.Deliver(0, 0, 9, 1).Ack(1, "reject", Refused) }, ""},
 		{"released at the limit", func(a, b Consumer) {
 			d := untilLast(a, 0, 1)

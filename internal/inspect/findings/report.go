@@ -18,10 +18,11 @@ const (
 	Slow          Kind = "slow"           // the work takes far longer than before
 	Behind        Kind = "behind"         // the backlog does not drain
 	Poison        Kind = "poison"         // a record hangs or crashes whoever gets it
+	Broker        Kind = "broker"         // the brokers keep the group from fetching or acknowledging, or refuse its dead letters
 )
 
 // Kinds has all kinds of findings, causes before their effects.
-var Kinds = []Kind{Blocked, Poison, Failing, Outlier, LockTooShort, Slow, Behind, Unseen, Lost, Repeated, LogIncomplete}
+var Kinds = []Kind{Broker, Blocked, Poison, Failing, Outlier, LockTooShort, Slow, Behind, Unseen, Lost, Repeated, LogIncomplete}
 
 // Question is what a report asks about each topic of each group.
 type Question string
@@ -97,7 +98,8 @@ type Finding struct {
 	Basis    Basis    `json:"basis"`
 	Evidence []string `json:"evidence,omitempty"` // sentences
 	Advice   string   `json:"advice,omitempty"`
-	EffectOf Kind     `json:"effect_of,omitempty"` // of Lost, Repeated and Behind: a finding in the topic that began before them
+	EffectOf Kind     `json:"effect_of,omitempty"` // a finding in the topic that was under way when this one began
+	Ongoing  bool     `json:"ongoing"`             // nothing shows that it has ended
 
 	Topic     string    `json:"topic,omitempty"`
 	Partition *int32    `json:"partition,omitempty"`
@@ -107,18 +109,23 @@ type Finding struct {
 	Host      string    `json:"host,omitempty"` // of the client
 	MemberID  string    `json:"member_id,omitempty"`
 	Since     time.Time `json:"since,omitzero"`
-	Until     time.Time `json:"until,omitzero"`    // of Failing and Slow, if that is over
+	Until     time.Time `json:"until,omitzero"`    // if it is over
 	Records   int64     `json:"records,omitempty"` // for Blocked, the records that wait, if the broker has said so
 
+	// Or names the other suspect, if a pod was alone on a partition: that partition for Outlier, and else the pod.
+	Or      string          `json:"or,omitempty"`
 	Example *Record         `json:"example,omitempty"` // a record whose story shows the problem
-	Causes  map[Cause]int64 `json:"causes,omitempty"`  // of Repeated, Lost and Unseen, in records
+	Causes  map[Cause]int64 `json:"causes,omitempty"`  // of Repeated, Lost, Unseen, Broker and Behind, in records
 
 	AgeMs           int64 `json:"age_ms,omitempty"`            // of Blocked: since the delivery, across Renews
 	LockMs          int64 `json:"lock_ms,omitempty"`           // of Blocked and LockTooShort
 	EnoughLockMs    int64 `json:"enough_lock_ms,omitempty"`    // of LockTooShort
 	EnoughBatchSize int64 `json:"enough_batch_size,omitempty"` // of LockTooShort, if smaller batches would do
 
-	topicID string // if set, it tells the topic from others with its name
+	topicID     string // if set, it tells the topic from others with its name
+	span        span
+	questions   []Question // that it answers
+	independent bool       // it is neither the cause nor the effect of another
 }
 
 // Record names a record.
@@ -171,6 +178,16 @@ type Topic struct {
 	// AcceptedAtDelivery has the records that were accepted at their first delivery, at their second, and so on.
 	AcceptedAtDelivery []int64   `json:"accepted_at_delivery"`
 	LastDelivery       time.Time `json:"last_delivery,omitzero"`
+	Timeline           Timeline  `json:"timeline"`
+}
+
+// TimelineParts is the length of a Timeline.
+const TimelineParts = 12
+
+// Timeline counts deliveries in equal parts of a report's period.
+type Timeline struct {
+	Accepted [TimelineParts]int64 `json:"accepted"`
+	Failed   [TimelineParts]int64 `json:"failed"` // released, rejected, expired, or not confirmed by the broker
 }
 
 // Pod is what one client id did behind one proxy. With sidecars, that is a pod.
@@ -250,4 +267,25 @@ const (
 const (
 	CauseNotLogged Cause = "not_logged" // a log is missing, a member has no proxy, or the cause is unknown
 	CauseDeleted   Cause = "deleted"    // the topic no longer has the records
+)
+
+// Causes of Broker.
+const (
+	CauseStateTopic      Cause = "state_topic"
+	CauseNoLeader        Cause = "no_leader"
+	CauseBelowMinISR     Cause = "below_min_isr"
+	CauseAcksFail        Cause = "acks_fail"
+	CauseThrottled       Cause = "throttled"
+	CauseDeadLetterTopic Cause = "dead_letter_topic"
+)
+
+// Causes of Behind.
+const (
+	CauseNoMembers       Cause = "no_members"
+	CauseNoAssignment    Cause = "no_assignment"
+	CauseNotFetching     Cause = "not_fetching"
+	CauseTooSlow         Cause = "too_slow"
+	CauseHotPartition    Cause = "hot_partition"
+	CauseWindowFull      Cause = "window_full"
+	CauseOpenTransaction Cause = "open_transaction"
 )

@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ackproxy/ackproxy/internal/sharelag"
@@ -206,7 +207,7 @@ func (s *simulation) work(pod *simPod, d *Delivery, records []*simRecord, now fl
 		takes += 5
 	}
 	if s.has("all slow", now) || pod == s.pods[0] && s.has("one slow", now) {
-		takes *= 30
+		takes *= slowdown
 	}
 	if d.Count == 1 && (s.has("all slow", now) || pod == s.pods[0] && (s.has("one slow", now) || s.has("one releases", now))) {
 		s.struck++
@@ -307,6 +308,10 @@ func TestSimulatedFaults(t *testing.T) {
 				if fault.kind == Slow || fault.kind == Outlier {
 					expected = s.struck >= 10
 				}
+				// A client may wait for a second before it acknowledges, so shorter holds need only a note.
+				if strings.HasSuffix(fault.name, "slow") && slowdown*r.Topics[0].Hold.P50Ms < 1500 && strings.Contains(fmt.Sprint(r.Notes), "Hold times differ") {
+					expected = false
+				}
 				if expected && !slices.ContainsFunc(r.Findings, fits) {
 					t.Errorf("seed %d: no %s, but %q %v", seed, fault.kind, brief(r), r.Topics[0].Reasons[Succeeds])
 				}
@@ -383,3 +388,6 @@ func TestSimulatedFaultsThatSilenceTheLog(t *testing.T) {
 		}
 	}
 }
+
+// slowdown is how many times as long slow work takes.
+const slowdown = 30

@@ -37,6 +37,12 @@ type stream struct {
 	lostEnds map[int64]coverage.Gap
 }
 
+// readFromStart reports whether the lines were read from the first on. Only the latest may be out of order.
+func (s *stream) readFromStart() bool {
+	first := s.read.At(1, ranges.Max)
+	return first.Value && float64(first.Last) >= almostAll*float64(s.lines)
+}
+
 // streamOf returns a stream, or nil if there are too many.
 func (a *Analyzer) streamOf(id string) *stream {
 	s := a.streams[id]
@@ -180,6 +186,13 @@ func (v *view) offline() bool {
 // hasEnded reports whether a stream had stopped or fallen silent by now.
 func (v *view) hasEnded(s *stream) bool { return (s.stopped || v.silent(s)) && s.last <= v.now }
 
+// isComplete reports whether all lines that a running proxy had written by a time were read.
+func (v *view) isComplete(s *stream, at int64) bool {
+	reported := slices.ContainsFunc(v.gaps, func(gap coverage.Gap) bool { return gap.Stream == s.id })
+	inOrder := s.read.Len() == 1 || v.options.Sink != "" && at > v.CompleteSince.UnixMicro()
+	return s.last >= at && inOrder && !reported && !v.hasEnded(s) && len(v.Lacks) == 0 && v.Unread[Succeeds] == ""
+}
+
 // incomplete returns a finding for each proxy whose log lacks something, and one for what the analysis has dropped.
 func (v *view) incomplete() (found []Finding) {
 	served := map[string]map[string]bool{} // groups by proxy
@@ -232,14 +245,14 @@ func (v *view) claimedGaps() (notes []string) {
 }
 
 func (v *view) gapFinding(proxy string, gaps []coverage.Gap) Finding {
-	f := Finding{Kind: LogIncomplete, Proxy: proxy, Basis: Seen, Advice: "What happened there is in no finding and no count."}
+	f := Finding{Proxy: proxy, Basis: Seen, Advice: "What happened there is in no finding and no count."}
 	slices.SortStableFunc(gaps, func(a, b coverage.Gap) int {
 		return cmp.Or(cmp.Or(a.From, a.To).Compare(cmp.Or(b.From, b.To)), strings.Compare(a.What, b.What))
 	})
 	f.Since = cmp.Or(gaps[0].From, gaps[0].To).UTC()
 	if !slices.ContainsFunc(gaps, func(gap coverage.Gap) bool { return gap.Kind != coverage.Silent }) {
 		f.Basis = Inferred
-		f.Evidence = []string{"The proxy was killed or is frozen, or its log is cut off."}
+		f.Evidence = []string{"The proxy was killed or is frozen, its log is cut off, or it waits for a broker that does not answer."}
 		if v.options.Sink != "" {
 			f.Evidence = []string{"The proxy was killed or cannot reach the audit topic, or its lines are late."}
 		}
@@ -247,6 +260,13 @@ func (v *view) gapFinding(proxy string, gaps []coverage.Gap) Finding {
 	if slices.ContainsFunc(gaps, func(gap coverage.Gap) bool { return gap.Kind == coverage.Offline }) {
 		f.Since = time.Time{} // the brokers do not tell
 		f.Advice = "Bring back the broker that has those lines. Until then, proxies keep new lines on their disks."
+	}
+	if !f.Since.IsZero() {
+		f.span.from = f.Since.UnixMicro()
+	}
+	for _, gap := range gaps {
+		f.span.to = max(f.span.to, gap.To.UnixMicro())
+		f.span.ongoing = f.span.ongoing || gap.To.IsZero() || v.now-f.span.to < lasting
 	}
 	subject := "The log"
 	if proxy != "" && gaps[0].Kind != coverage.Silent { // a silence names its proxy
@@ -305,7 +325,8 @@ func (v *view) silences() (gaps []coverage.Gap) {
 		for _, b := range m.batches {
 			for i := range b.parts {
 				status := b.parts[i].lease.Status()
-				if status.Overdue(v.Now) && status.Until >= v.from && s.last < status.Until+story.Noticed.Microseconds() {
+				waits := v.brokersExplain(b.parts[i].partition.topic, span{from: b.acquired, ongoing: true})
+				if !waits && status.Overdue(v.Now) && status.Until >= v.from && s.last < status.Until+story.Noticed.Microseconds() {
 					silent[s.id] = true
 				}
 			}

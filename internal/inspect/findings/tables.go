@@ -2,13 +2,14 @@ package findings
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 )
 
 // tables returns a report with only its pods and members, and the rows of its topics without their answers.
-func (v *view) tables(totals map[totalKey]*total, held map[*partition][]holding) (*Report, map[*topic]*Topic) {
+func (v *view) tables() (*Report, map[*topic]*Topic) {
 	r := &Report{From: timeOf(v.begin), To: timeOf(v.now), Lines: v.lines, Proxies: []string{}, Topics: []Topic{}, Pods: []Pod{}, Members: []Member{}}
 	if v.begin > 0 && v.begin < v.from {
 		r.From = timeOf(v.from)
@@ -25,12 +26,13 @@ func (v *view) tables(totals map[totalKey]*total, held map[*partition][]holding)
 	row := func(t *topic) *Topic {
 		if topics[t] == nil {
 			topics[t] = topicRow(t)
+			topics[t].Timeline = v.timeline(t)
 			topics[t].Deleted = v.deleted[t]
 		}
 		return topics[t]
 	}
 	members := map[*member]*Member{}
-	for p, all := range held {
+	for p, all := range v.held {
 		for _, h := range all {
 			m := h.batch.member
 			if h.until == 0 && v.shows(p.topic) {
@@ -71,7 +73,7 @@ func (v *view) tables(totals map[totalKey]*total, held map[*partition][]holding)
 		pod.Members++
 		pod.Counts.add(&members[m].Counts)
 	}
-	for key, t := range totals {
+	for key, t := range v.sums {
 		switch key.kind {
 		case Repeated:
 			row(key.topic).Repeated += t.records
@@ -137,9 +139,9 @@ func (v *view) notes() []string {
 	notes := []string{}
 	for _, t := range v.topics() {
 		notes = append(notes, v.skipped(t)...)
-		if t.undecided > 0 {
+		if undecided := t.total.sum().undecided; undecided > 0 {
 			notes = append(notes, fmt.Sprintf("A policy has failed to decide about %s of %s in group %s, so its on_failure applied. The proxy's log says which policy, and why.",
-				count(t.undecided, "acknowledgement"), name(t.title()), name(t.group.name)))
+				count(undecided, "acknowledgement"), name(t.title()), name(t.group.name)))
 		}
 		var late int64
 		for _, c := range v.accounts[t] {
@@ -149,6 +151,13 @@ func (v *view) notes() []string {
 			notes = append(notes, fmt.Sprintf("%s of %s in group %s got a dead letter although a member had finished the work and accepted late. A redrive runs that work again.",
 				count(late, "record"), name(t.title()), name(t.group.name)))
 		}
+	}
+	if groups := slices.Sorted(maps.Keys(v.harmless)); len(groups) > 0 {
+		evidence := v.harmless[groups[0]]
+		for i := range groups {
+			groups[i] = name(groups[i])
+		}
+		notes = append(notes, fmt.Sprintf("Hold times differ between pods or periods in %s, at no cost that shows. A client may wait for a fetch before it acknowledges. %s", few(groups), evidence))
 	}
 	notes = append(notes, v.claimedGaps()...)
 	if unseen := v.unseenDeliveries(); unseen > 0 {

@@ -19,11 +19,11 @@ type totalKey struct {
 
 // total is the sum of verdicts.
 type total struct {
-	records      int64
-	since        int64
-	latest       example
-	partition    *partition // nil if there are several
-	assumedLimit int
+	records, ranges int64
+	since           int64
+	latest          example
+	partition       *partition // nil if there are several
+	assumedLimit    int
 }
 
 func (t *total) add(o *total) {
@@ -32,6 +32,7 @@ func (t *total) add(o *total) {
 		return
 	}
 	t.records += o.records
+	t.ranges += o.ranges
 	t.since = min(t.since, o.since)
 	t.assumedLimit = max(t.assumedLimit, o.assumedLimit)
 	if t.partition != o.partition {
@@ -56,7 +57,7 @@ func (a *Analyzer) addVerdicts(totals map[totalKey]*total, verdicts []verdict) {
 		if width := a.periodWidth(); width > 0 {
 			key.period = v.at - v.at%width
 		}
-		addTotal(totals, key, &total{v.last - v.first + 1, v.at, example{v.partition, v.first, v.at}, v.partition, v.assumed})
+		addTotal(totals, key, &total{v.last - v.first + 1, 1, v.at, example{v.partition, v.first, v.at}, v.partition, v.assumed})
 	}
 }
 
@@ -94,38 +95,33 @@ var causeTexts = map[Cause]string{
 	CauseSkipped:          "acknowledged as a gap, although there was a record",
 }
 
-// recordFindings returns a finding for each topic with lost records, and for each with repeated ones.
-func (v *view) recordFindings(totals map[totalKey]*total) (found []Finding) {
-	type subject struct {
-		topic *topic
-		kind  Kind
-	}
-	subjects := map[subject]map[Cause]map[*client]*total{}
-	for key, t := range totals {
-		if key.kind != Repeated && key.kind != Lost {
+// recordFindings returns a finding for each topic with records that are Lost, or Repeated.
+func (v *view) recordFindings(kind Kind) (found []Finding) {
+	topics := map[*topic]map[Cause]map[*client]*total{}
+	for key, t := range v.sums {
+		if key.kind != kind {
 			continue
 		}
-		of := subject{key.topic, key.kind}
-		if subjects[of] == nil {
-			subjects[of] = map[Cause]map[*client]*total{}
+		if topics[key.topic] == nil {
+			topics[key.topic] = map[Cause]map[*client]*total{}
 		}
-		if subjects[of][key.cause] == nil {
-			subjects[of][key.cause] = map[*client]*total{}
+		if topics[key.topic][key.cause] == nil {
+			topics[key.topic][key.cause] = map[*client]*total{}
 		}
-		addTotal(subjects[of][key.cause], key.client, t)
+		addTotal(topics[key.topic][key.cause], key.client, t)
 	}
-	for of, causes := range subjects {
+	for t, causes := range topics {
 		if len(causes) > 1 || causes[CauseSessionClosed] == nil {
-			f := recordFinding(of.topic, of.kind, causes)
-			f.Evidence = append(f.Evidence, of.topic.refusal.evidence(v.from)...)
+			f := v.recordFinding(t, kind, causes)
+			f.Evidence = append(f.Evidence, t.refusal.evidence(v.from)...)
 			found = append(found, f)
 		}
 	}
 	return found
 }
 
-func recordFinding(t *topic, kind Kind, causes map[Cause]map[*client]*total) Finding {
-	f := Finding{Kind: kind, Group: t.group.name, Topic: t.title(), Basis: Seen, Causes: map[Cause]int64{}, topicID: t.id}
+func (v *view) recordFinding(t *topic, kind Kind, causes map[Cause]map[*client]*total) Finding {
+	f := Finding{Group: t.group.name, Topic: t.title(), Basis: Seen, Causes: map[Cause]int64{}, topicID: t.id}
 	var all total
 	byCause := map[Cause]*total{}
 	proxies, clientIDs := map[string]bool{}, map[string]bool{}
@@ -148,7 +144,7 @@ func recordFinding(t *topic, kind Kind, causes map[Cause]map[*client]*total) Fin
 		}
 	}
 	f.Records = all.records
-	f.Since = timeOf(all.since)
+	f.span = v.spanOfEvents(t, all.since, all.latest.at, all.ranges)
 	f.Proxy = only(proxies)
 	f.ClientID = only(clientIDs)
 	if all.partition != nil {

@@ -26,6 +26,8 @@ const (
 	// For the kinds below, the logs cannot tell whether a record was passed over.
 	holeOtherProxy
 	holeOffline
+	holeBroker
+	holeLate
 	holeMaybeEmpty
 	holeUnannounced
 	holeOutsideLog
@@ -38,12 +40,16 @@ var holeCauses = map[holeKind]Cause{holeNotLogged: CauseNotLogged, holeDeleted: 
 var holeDoubts = map[holeKind]string{
 	holeOtherProxy:  "are not in this proxy's log, and may be in another's. Read the logs of all proxies, or the audit topic",
 	holeOffline:     "may be in lines that cannot be read now: see log_incomplete",
+	holeBroker:      "were passed while the brokers failed. An answer may have been lost: see broker",
+	holeLate:        "were passed seconds ago, and no line has them yet. Look again in a minute",
 	holeMaybeEmpty:  "were never delivered. They may be aborted or compacted records: only reading the topic can tell",
 	holeUnannounced: "are in no acknowledgement, and the log has no share.acquire lines",
 	holeOutsideLog:  "were passed at a time that these logs may not cover. Give the newest logs of all proxies, and check that every member uses one",
 }
 
 const (
+	// sentWithin is how long a line usually takes to reach the audit topic, at most.
+	sentWithin = 3 * second
 	// collectedWithin is how far apart the logs of running proxies may end, because they are copied one after the other.
 	collectedWithin = int64(time.Minute / time.Microsecond)
 	// quietFor is how long a partition must have had no new delivery in the log before it counts that the brokers say
@@ -61,6 +67,12 @@ func (v *view) findHoles(accounts []*account) {
 	t := accounts[0].topic
 	kind := v.kindOfHoles(t, accounts)
 	horizon := v.horizon(t)
+	// A page begins with the latest lines of the topic. After an outage, lines of that time can lie before those.
+	partlyRead := slices.ContainsFunc(v.series[t], func(s *series) bool { return !s.member.origin.readFromStart() })
+	now := v.now
+	if v.upToDate {
+		now = max(now, v.asked)
+	}
 	for _, c := range accounts {
 		first := c.lowest
 		if t.announced {
@@ -75,9 +87,13 @@ func (v *view) findHoles(accounts []*account) {
 			case v.beforeBacklog(c, h.at):
 				continue
 			case kind == holeOtherProxy, kind == holeOffline, kind == holeUnannounced:
-			case v.growing() && h.at > v.now-story.Noticed.Microseconds():
+			case v.growing() && h.at > now-sentWithin:
 				h.kind = holeRecent
-			case h.at > horizon && kind == holeNotLogged:
+			case v.growing() && h.at > now-story.Noticed.Microseconds():
+				h.kind = holeLate
+			case !c.hasSettled(h.last) && v.brokersExplain(t, span{from: h.at, to: h.at}):
+				h.kind = holeBroker
+			case kind == holeNotLogged && (h.at > horizon || partlyRead && h.at < v.CompleteSince.UnixMicro()):
 				h.kind = holeOutsideLog
 			}
 			c.addHole(h)
@@ -201,7 +217,11 @@ func (v *view) addTail(c *account, kind holeKind) {
 		c.addHole(hole{next, told.Log.Start - 1, v.now, holeDeleted})
 		next = told.Log.Start
 	}
-	c.addHole(hole{next, c.broker.Passed() - 1, v.now, holeRecent})
+	kind = holeRecent
+	if log := c.broker.Log; v.options.Window > 0 && c.top() > 0 && v.now-c.advanced > lasting && log.Arrived != nil && c.top() < log.End-log.Arrived[age10s] {
+		kind = holeLate // the earlier survey of a page is half a minute old
+	}
+	c.addHole(hole{next, c.broker.Passed() - 1, v.now, kind})
 	c.addHole(hole{max(next, c.broker.Passed()), c.broker.Log.End - 1, v.now, holeAhead})
 }
 
@@ -270,8 +290,8 @@ func (c *account) balanceOfHoles() (b Balance) {
 
 // unseen returns the finding for the records of a topic that the group has passed without a delivery in the logs.
 func (v *view) unseen(t *topic) []Finding {
-	f := Finding{Kind: Unseen, Group: t.group.name, Topic: t.title(), Basis: Inferred, Causes: map[Cause]int64{}}
-	var since, places int64
+	f := Finding{Group: t.group.name, Topic: t.title(), Basis: Inferred, Causes: map[Cause]int64{}}
+	var since, last, places int64
 	for _, c := range v.accounts[t] {
 		for _, h := range c.holes {
 			cause := holeCauses[h.kind]
@@ -292,13 +312,14 @@ func (v *view) unseen(t *topic) []Finding {
 			} else {
 				since = earliest(since, c.advanced) // nobody knows when, but it was after the last delivery
 			}
+			last = max(last, h.at)
 			places++
 		}
 	}
 	if f.Records == 0 {
 		return nil
 	}
-	f.Since = timeOf(since)
+	f.span = v.spanOfEvents(t, since, last, places)
 	f.Text = fmt.Sprintf("The group has passed %s of %s without a delivery in these logs.", count(f.Records, "record"), name(t.title()))
 	f.Evidence = []string{fmt.Sprintf("They are in %s, the first at %s.", count(places, "range"), name(f.Example.String()))}
 	f.Advice = "First check that you have given the logs of all proxies, and that each of them reaches the audit topic. " +
@@ -320,6 +341,11 @@ func (v *view) unseen(t *topic) []Finding {
 			f.Advice = "First check that you have given the logs of all proxies, and that each of them reaches the audit topic. " +
 				"If so, a member connects without a proxy, or the group's offsets were reset."
 		}
+	}
+	if v.brokersExplain(t, f.span) {
+		f.Advice = "See broker first. An answer that never reaches its member still counts as a delivery, so the broker may have given these records up."
+	} else if slices.ContainsFunc(v.series[t], func(s *series) bool { return v.silent(s.member.origin) }) {
+		f.Advice = "A proxy of the group was killed or is silent, so its lines may still be on its disk: ackproxy audit verify counts them. " + f.Advice
 	}
 	return []Finding{f}
 }

@@ -1,0 +1,138 @@
+package findings
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/sharelag"
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+const timedOut = `"verdict":{"state":"refused","scope":"partition","answered_by":"broker","error_code":7,"error_name":"REQUEST_TIMED_OUT"}`
+
+func reportOn(log string, o Options, outside Outside) *Report {
+	a := New(o)
+	addAll(a, []byte(log))
+	return a.Snapshot(outside)
+}
+
+func TestBrokerFaultsInTheLog(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		end        func(d *Delivery, at float64)
+		want, text string
+	}{
+		"errors":    {func(d *Delivery, at float64) { d.Ack(at, "accept", timedOut) }, "not_checked finding not_checked broker", "REQUEST_TIMED_OUT"},
+		"no answer": {func(*Delivery, float64) {}, "not_checked finding not_checked broker", "waits for the broker's answer"},
+		"spooled letters": {func(d *Delivery, at float64) {
+			d.Part(d.First+1, d.Last).Ack(at, "accept")
+			d = d.Part(d.First, d.First)
+			d.Ack(at, "reject", Accepted, strings.Replace(d.Letters(), "produced", "spooled", 1))
+		}, "finding ok not_checked broker", "60 dead letters"},
+		"a stranger's errors": {func(d *Delivery, at float64) {
+			d.Ack(at, "accept")
+			d.Member("pod-b").Claim(at, d.First, d.Last, "accept", timedOut)
+		}, "ok ok not_checked", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := thousandAccepted()
+			for i := int64(100); i < 160; i++ {
+				c.end(l.Member("pod-a").Deliver(float64(i), 10*i, 10*i+9, 1), float64(i)+0.5)
+			}
+			checkAnswers(t, reportOn(l.String(), Options{}, Outside{}), c.want, c.text)
+		})
+	}
+}
+
+func TestQuotaExplainsTheBacklog(t *testing.T) {
+	t.Parallel()
+	f := flow{arrive: 20, finish: 10, members: 1}
+	log := strings.ReplaceAll(f.log(nil).String(), `"lease":{`, `"lease":{"throttle_ms":500,`)
+	checkAnswers(t, reportOn(log, Options{}, f.brokers()), "ok ok finding broker; behind", "restart members: see broker")
+}
+
+func TestWhatTheBrokersTell(t *testing.T) {
+	t.Parallel()
+	replication := func(topic string, r sharelag.Replication) func(*sharelag.Survey) {
+		r.Partitions = 1
+		return func(s *sharelag.Survey) {
+			s.Replication = map[string]sharelag.Replication{"orders": {Partitions: 1}}
+			s.Replication[topic] = r
+		}
+	}
+	another := func(f flow, started bool) func(*sharelag.Survey) {
+		return func(s *sharelag.Survey) {
+			p := f.survey(300).Groups["billing"].Partitions[0]
+			p.Partition = 1
+			if !started {
+				p.Start = -1
+				p.Lag = nil
+			}
+			s.Groups["billing"].Partitions = append(s.Groups["billing"].Partitions, p)
+		}
+	}
+	backdated := func(s *sharelag.Survey) {
+		clear(s.Groups["billing"].Partitions[0].Log.Arrived)
+		s.Follow(s.Earlier)
+	}
+	tooFew := sharelag.Replication{BelowMinISR: []sharelag.Outage{{InSync: 1, Needed: 2}}, Down: []int32{3}}
+	healthy := flow{arrive: 10, finish: 10, members: 1}
+	for name, c := range map[string]struct {
+		flow
+		change     func(*sharelag.Survey)
+		want, text string
+	}{
+		"the state topic":    {healthy, replication("__share_group_state", tooFew), "ok finding finding broker", "cannot store"},
+		"too few replicas":   {healthy, replication("orders", tooFew), "ok ok finding broker", "Broker 3 is down"},
+		"no leader":          {healthy, replication("orders", sharelag.Replication{Leaderless: []sharelag.Outage{{}}}), "ok ok finding broker", "No broker leads"},
+		"an unknown minimum": {healthy, replication("orders", sharelag.Replication{InDoubt: true}), "ok ok not_checked", "DescribeConfigs"},
+		"no start offset":    {healthy, another(flow{backlog: 500}, false), "ok ok not_checked", "first acknowledgement"},
+		"a hot partition":    {flow{arrive: 20, finish: 10, members: 1}, another(flow{}, true), "ok ok finding behind", "Partition 0 has 100 %"},
+		"old timestamps":     {flow{arrive: 10, finish: 10, backlog: 20, members: 1}, backdated, "ok ok ok", "No backlog"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			outside := c.brokers()
+			c.change(outside.Brokers)
+			checkAnswers(t, reportOn(c.log(nil).String(), Options{}, outside), c.want, c.text)
+		})
+	}
+}
+
+// A hole in the last lines of an idle topic ages by the clock.
+func TestLinesThatNeverArrive(t *testing.T) {
+	t.Parallel()
+	var l Log
+	m := l.Member("pod-a")
+	m.Deliver(0, 0, 19, 1).Ack(0.1, "accept")
+	m.Deliver(1, 40, 59, 1).Ack(1.1, "accept")
+	for at, want := range map[int64]string{5: "not_checked ok ok", 20: "finding ok ok unseen"} {
+		checkAnswers(t, reportOn(l.String(), Options{Sink: "kafka:"}, standing{at: at, start: 40, end: 60}.brokers(m)), want, "")
+	}
+}
+
+func TestSidecarInFrontOfAGateway(t *testing.T) {
+	t.Parallel()
+	inSidecar := strings.NewReplacer(`"pod-a`, `"sidecar`, "kafka-1.kafka:9092", "gateway:19101")
+	var lines []string
+	for _, line := range thousandAccepted().Lines() {
+		lines = append(lines, line, inSidecar.Replace(line))
+	}
+	for _, order := range []string{"by time", "by proxy", "by proxy, backwards"} {
+		checkAnswers(t, read(t, New(Options{}), orders(lines)[order]).Snapshot(Outside{}), "ok ok not_checked", "of 1,000 deliveries")
+	}
+}
+
+func TestSilentProxyProvesNoSuccess(t *testing.T) {
+	t.Parallel()
+	outside := Outside{Now: Time(160), Silent: map[string]time.Time{"pod-a/1": Time(100)}}
+	checkAnswers(t, reportOn(thousandAccepted().String(), Options{Sink: "kafka:"}, outside), "not_checked not_checked not_checked log_incomplete pod-a", "latest work")
+}
+
+func TestPauseOfTheProducersIsNoDrain(t *testing.T) {
+	t.Parallel()
+	f := flow{finish: 2, backlog: 10_000, members: 1}
+	outside := f.brokers()
+	outside.Brokers.Groups["billing"].Partitions[0].Log.Arrived = []int64{0, 4000, 9000, 9000, 9000}
+	checkAnswers(t, reportOn(f.log(nil).String(), Options{}, outside), "ok ok not_checked", "long enough")
+}

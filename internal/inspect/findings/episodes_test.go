@@ -1,0 +1,157 @@
+package findings
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+// incident makes the first pods of a group reject a share of their records, or take a time for a batch.
+type incident struct {
+	from, to      float64
+	pods          int
+	rejects, hold float64
+}
+
+const podsOfGroup = 4
+
+// writeGroup writes a batch of five records every so many seconds. One record in a hundred is rejected anyway.
+func writeGroup(l *Log, group string, seed uint64, length, every float64, incidents ...incident) {
+	w := newTraffic(seed)
+	for i := 0; float64(i)*every < length; i++ {
+		at, pod := float64(i)*every, i%podsOfGroup
+		m := l.Member(fmt.Sprint(group, "-", pod))
+		m.Group = group
+		rejects, hold := 0.01, 0.05
+		for _, one := range incidents {
+			if one.from <= at && at < one.to && pod < one.pods {
+				rejects = max(rejects, one.rejects)
+				hold = max(hold, one.hold)
+			}
+		}
+		d := w.deliver(m, at, 5)
+		d.AckEach(at+hold, func(int64) string { return map[bool]string{true: "reject", false: "accept"}[w.rng.Float64() < rejects] })
+	}
+}
+
+func ofKind(r *Report, kind Kind) []Finding {
+	found := slices.DeleteFunc(slices.Clone(r.Findings), func(f Finding) bool { return f.Kind != kind })
+	slices.SortFunc(found, func(a, b Finding) int { return a.Since.Compare(b.Since) })
+	return found
+}
+
+var incidentKinds = []struct {
+	incident
+	kind Kind
+}{
+	{incident{pods: podsOfGroup, rejects: 1}, Failing}, {incident{pods: podsOfGroup, rejects: 0.35}, Failing},
+	{incident{pods: podsOfGroup, hold: 3}, Slow}, {incident{pods: 1, rejects: 1}, Outlier}, {incident{pods: 1, hold: 6}, Outlier},
+}
+
+func (i incident) during(from, to float64) incident {
+	i.from = from
+	i.to = to
+	return i
+}
+
+// Healthy hours and other groups hide no incident, and with too little memory the answer is open.
+func TestNothingHidesAnIncident(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(*seeds / 2) {
+		for i, c := range incidentKinds {
+			from := 300 + 6000*rand.New(rand.NewPCG(seed, uint64(i))).Float64()
+			var l Log
+			writeGroup(&l, "billing", seed, 7200, 4, c.during(from, from+170))
+			for other := range uint64(10) {
+				writeGroup(&l, fmt.Sprint("other-", other), 100*seed+other, 7200, 120)
+			}
+			lines := l.Lines()
+			for _, cells := range []int{2000, 400} {
+				a := New(Options{})
+				a.limits.cells = cells
+				a.limits.totalCells = cells / 2
+				r := read(t, a, lines).Snapshot(Outside{})
+				if r.Topics[0].Checks[Succeeds] == OK || cells == 2000 && len(ofKind(r, c.kind)) != 1 || Worst(r.Topics[1:])[Succeeds] != OK {
+					t.Errorf("seed %d, %+v, %d cells: %d findings, %v", seed, c, cells, len(ofKind(r, c.kind)), r.Topics[0].Reasons[Succeeds])
+				}
+			}
+		}
+	}
+}
+
+func TestEachEpisodeHasItsTime(t *testing.T) {
+	t.Parallel()
+	near := func(got time.Time, want float64) bool { return got.Sub(Time(want)).Abs() < 45*time.Second }
+	for seed := range uint64(*seeds / 2) {
+		for _, c := range incidentKinds {
+			var l Log
+			writeGroup(&l, "billing", seed, 2000, 3, c.during(300, 1560), c.during(1800, 2000))
+			found := ofKind(read(t, New(Options{}), l.Lines()).Snapshot(Outside{}), c.kind)
+			if len(found) != 2 || !near(found[0].Since, 300) || !near(found[0].Until, 1560) || !near(found[1].Since, 1800) || !found[1].Ongoing {
+				t.Errorf("seed %d, %+v: %+v", seed, c, found)
+			} else if !slices.ContainsFunc([]string{" failed", " took", " was ", " rejected far"}, func(past string) bool { return strings.Contains(found[0].Text, past) }) {
+				t.Errorf("it has ended: %s", found[0].Text)
+			}
+		}
+	}
+}
+
+// The page keeps ten minutes, and an incident lasts longer.
+func TestIncidentOutlastsTheWindow(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(*seeds / 2) {
+		for _, c := range incidentKinds {
+			var l Log
+			writeGroup(&l, "billing", seed, 2100, 3, c.during(300, 1800))
+			a := New(Options{Window: 10 * time.Minute})
+			for lines := range slices.Chunk(l.Lines(), 40) {
+				r := read(t, a, lines).Snapshot(Outside{})
+				ongoing := slices.ContainsFunc(ofKind(r, c.kind), func(f Finding) bool { return f.Ongoing })
+				if now := r.To.Sub(Time(0)).Seconds(); 450 < now && now < 1800 && !ongoing || now > 1950 && ongoing {
+					t.Errorf("seed %d, %+v at %.0f: %+v", seed, c, now, r.Findings)
+					break
+				}
+			}
+		}
+	}
+}
+
+func TestPoisonExplainsOnlyItsOwnTime(t *testing.T) {
+	t.Parallel()
+	var l Log
+	w, pods := newTraffic(1), threePods(&l)
+	for i := range Limit {
+		pods[i%3].Deliver(float64(11*i), 0, 0, i+1).Expire()
+	}
+	w.next = 1
+	for i := range 620 {
+		if d := w.deliver(pods[i%3], float64(5*i+1), 3); i < 600 {
+			d.Ack(float64(5*i)+1.1, "accept")
+		} else {
+			d.Expire()
+		}
+	}
+	r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+	if poison, failing := ofKind(r, Poison), ofKind(r, Failing); len(poison) != 1 || poison[0].Ongoing || len(failing) != 1 || !failing[0].Ongoing {
+		t.Errorf("%+v", r.Findings)
+	}
+}
+
+func TestSlownessNeedsHarm(t *testing.T) {
+	t.Parallel()
+	for name, incidents := range map[string][]incident{
+		"one acknowledges a fetch wait late": {{0, 600, 1, 0, 1.05}},
+		"its peers become faster":            {{0, 300, podsOfGroup, 0, 3}, {300, 600, 1, 0, 3}},
+	} {
+		var l Log
+		writeGroup(&l, "billing", 1, 600, 2, incidents...)
+		if r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{}); r.Checks[Succeeds] != OK || !strings.Contains(fmt.Sprint(r.Notes), "Hold times differ") {
+			t.Errorf("%s: %s %v", name, brief(r), r.Notes)
+		}
+	}
+}
