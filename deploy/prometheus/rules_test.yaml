@@ -574,7 +574,7 @@ tests:
   - name: ShareWorkFails fires
     interval: 1m
     input_series:
-      - {series: 'ackproxy_fleet_findings{instance="i",kind="failing",group="billing",topic="orders"}', values: '1x20'}
+      - {series: 'ackproxy_fleet_ongoing_findings{instance="i",kind="failing",group="billing",topic="orders"}', values: '1x20'}
     alert_rule_test:
       - alertname: ShareWorkFails
         eval_time: 18m
@@ -587,7 +587,8 @@ tests:
   - name: ShareWorkFails is quiet without such a finding
     interval: 1m
     input_series:
-      - {series: 'ackproxy_fleet_findings{instance="i",kind="failing"}', values: '0x20'}
+      - {series: 'ackproxy_fleet_ongoing_findings{instance="i",kind="failing"}', values: '0x20'}
+      - {series: 'ackproxy_fleet_findings{instance="i",kind="failing",group="ended",topic="orders"}', values: '1x20'}
       - {series: 'ackproxy_fleet_findings{instance="i",kind="repeated",group="billing",topic="orders"}', values: '1x20'}
     alert_rule_test:
       - alertname: ShareWorkFails
@@ -596,7 +597,7 @@ tests:
   - name: ShareGroupFallsBehind fires
     interval: 1m
     input_series:
-      - {series: 'ackproxy_fleet_findings{instance="i",kind="behind",group="billing",topic="orders"}', values: '1x20'}
+      - {series: 'ackproxy_fleet_ongoing_findings{instance="i",kind="behind",group="billing",topic="orders"}', values: '1x20'}
     alert_rule_test:
       - alertname: ShareGroupFallsBehind
         eval_time: 18m
@@ -609,7 +610,7 @@ tests:
   - name: ShareGroupFallsBehind is quiet without such a finding
     interval: 1m
     input_series:
-      - {series: 'ackproxy_fleet_findings{instance="i",kind="behind"}', values: '0x20'}
+      - {series: 'ackproxy_fleet_ongoing_findings{instance="i",kind="behind"}', values: '0x20'}
       - {series: 'ackproxy_fleet_findings{instance="i",kind="repeated",group="billing",topic="orders"}', values: '1x20'}
     alert_rule_test:
       - alertname: ShareGroupFallsBehind

@@ -111,7 +111,7 @@ groups:
           action: 'The fleet page names the record and its holder. If you restart that consumer, the record goes to another one.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharepartitionblocked
       - alert: ShareWorkFails
-        expr: max by (kind, group, topic) (ackproxy_fleet_findings{kind=~"failing|poison"}) > 0
+        expr: max by (kind, group, topic) (ackproxy_fleet_ongoing_findings{kind=~"broker|failing|poison"}) > 0
         for: 2m
         labels: {severity: page}
         annotations:
@@ -119,7 +119,7 @@ groups:
           action: 'Run ackproxy report for the group. It says since when, on which pods, or which record is the cause.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareworkfails
       - alert: ShareGroupFallsBehind
-        expr: max by (kind, group, topic) (ackproxy_fleet_findings{kind=~"behind|slow"}) > 0
+        expr: max by (kind, group, topic) (ackproxy_fleet_ongoing_findings{kind=~"behind|slow"}) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:

@@ -49,7 +49,8 @@ type SourcePartition struct {
 
 // SourceGroup is what the brokers say about a group in the partition of a record.
 type SourceGroup struct {
-	Missing bool // the brokers know no such share group
+	Missing   bool // the brokers know no such share group
+	OtherType bool // they know a group of another type with its name
 	// Started says that it has a start offset. A broker stores that only with the first acknowledgement.
 	Started bool
 	Start   int64  // all offsets before it are settled; the stored value can be behind

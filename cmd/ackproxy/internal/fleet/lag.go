@@ -18,7 +18,6 @@ import (
 const (
 	lagInterval    = 5 * time.Second
 	maxLagInterval = time.Minute
-	lagTimeout     = 10 * time.Second
 	maxLagGroups   = 1000
 	// rateInterval is the time over which the difference of two answers gives the rates of a group.
 	rateInterval = 30 * time.Second
@@ -71,7 +70,7 @@ func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.War
 		if err == nil {
 			failures = 0
 			// A cluster that needs long for its answer is asked less often.
-			pause = min(max(pause, 10*time.Since(began)), maxLagInterval)
+			pause = min(max(pause, 3*time.Since(began)), maxLagInterval)
 		} else {
 			failures++
 		}
@@ -88,9 +87,8 @@ func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.War
 // refresh replaces the answer. served has the sorted groups that the proxies serve, which come first if there are too
 // many.
 func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []string) error {
-	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
-	defer cancel()
 	listed, listErr := sharelag.Groups(ctx, source)
+	existing := len(listed)
 	listed = slices.DeleteFunc(listed, w.selected.excludes)
 
 	var preferred, others []string
@@ -108,6 +106,8 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 	case len(groups) > maxLagGroups:
 		selectErr = fmt.Errorf("only %d of %d share groups are asked", maxLagGroups, len(groups))
 		groups = groups[:maxLagGroups]
+	case existing > 0 && len(listed) == 0:
+		selectErr = fmt.Errorf("--group matches none of their %d share groups", existing)
 	case len(preferred) == 0 && len(served) > 0:
 		selectErr = fmt.Errorf("the cluster does not have the group %q, or does not allow Describe on it", served[0])
 	}
@@ -118,7 +118,7 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 	}
 	latest := *survey
 	if len(w.recent) > 0 {
-		latest.Earlier = w.recent[0]
+		latest.Follow(w.recent[0])
 	}
 	latest.Err = cmp.Or(listErr, survey.Err, selectErr)
 	w.recent = append(w.recent, survey)

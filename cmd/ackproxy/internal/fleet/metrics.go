@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"maps"
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -26,7 +27,8 @@ var (
 		"group", "topic", "partition")
 	findingsDesc = describe("findings", "Findings of ackproxy report in the last ten minutes. Labels that do not apply are empty.",
 		"kind", "group", "topic", "proxy")
-	checkDesc = describe("check", "1 for the answer of ackproxy report to a question (accounted, succeeds, keeps_up) about the last ten minutes: ok, finding or not_checked.",
+	ongoingDesc = describe("ongoing_findings", "Those of ackproxy_fleet_findings that have not ended.", "kind", "group", "topic", "proxy")
+	checkDesc   = describe("check", "1 for the answer of ackproxy report to a question (accounted, succeeds, keeps_up) about the last ten minutes: ok, finding or not_checked.",
 		"group", "topic", "question", "answer")
 	blockedDesc = describe("blocked_seconds", "Age of the record that blocks a partition, across Renews. Absent unless the partition is blocked.",
 		"group", "topic", "partition", "proxy")
@@ -34,7 +36,7 @@ var (
 
 // Describe implements prometheus.Collector.
 func (p *Page) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{proxiesDesc, orphanedDesc, recordsDesc, lagDesc, upDesc, shareLagDesc, startDesc, findingsDesc, checkDesc, blockedDesc} {
+	for _, desc := range []*prometheus.Desc{proxiesDesc, orphanedDesc, recordsDesc, lagDesc, upDesc, shareLagDesc, startDesc, findingsDesc, ongoingDesc, checkDesc, blockedDesc} {
 		out <- desc
 	}
 }
@@ -116,17 +118,22 @@ func collectFindings(out chan<- prometheus.Metric, found []findings.Finding) {
 	for _, kind := range findings.Kinds {
 		counts[[4]string{string(kind)}] = 0 // so that a sum by kind is 0 and not absent
 	}
+	ongoing := maps.Clone(counts)
 	for _, f := range found {
 		labels := [4]string{string(f.Kind), optionalLabel(f.Group), optionalLabel(f.Topic), optionalLabel(f.Proxy)}
 		if _, known := counts[labels]; !known && len(counts) >= maxSeries {
 			labels = [4]string{string(f.Kind)}
 		}
 		counts[labels]++
+		if f.Ongoing {
+			ongoing[labels]++
+		}
 		if f.Kind == findings.Blocked && len(blocked) < maxSeries {
 			place := [4]string{metriclabel.Of(f.Group), metriclabel.Of(f.Topic), strconv.Itoa(int(*f.Partition)), metriclabel.Of(f.Proxy)}
 			blocked[place] = float64(f.AgeMs) / 1000
 		}
 	}
 	counts.collect(out, findingsDesc, 4)
+	ongoing.collect(out, ongoingDesc, 4)
 	blocked.collect(out, blockedDesc, 4)
 }

@@ -3,10 +3,12 @@ package live
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 )
 
 // FindingsWindow is the time that findings cover. A record that is still held counts however old it is.
@@ -19,12 +21,14 @@ const (
 	maxFindingsInterval = time.Minute
 
 	maxFindingNotes = 20
+	maxOngoingNotes = 200
 )
 
 // analysis computes the findings of a model.
 type analysis struct {
 	analyzer *findings.Analyzer
 	latest   *findings.Report // never changed, so readers may keep it
+	troubled []triage.Group   // of latest
 	began    time.Time        // earlier lines are a backlog, which reaches back further for some partitions than for others
 	at       time.Time
 	took     time.Duration
@@ -94,6 +98,7 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	}
 	began := time.Now()
 	a.latest = a.analyzer.Snapshot(outside)
+	a.troubled = slices.DeleteFunc(triage.Groups(a.latest), func(g triage.Group) bool { return !g.InTrouble() })
 	a.at = now
 	a.took = time.Since(began)
 	return a.latest
@@ -116,14 +121,31 @@ func (f *feed) unread(now time.Time, cfg *Config) string {
 	return ""
 }
 
-// findingNotes returns the notes for the worst findings.
-func findingNotes(all []findings.Finding) []Note {
+// findingNotes returns the notes for the findings, in the order of the groups. Those of a chosen group come first. Only
+// findings that have ended are left out, unless there are very many.
+func (a *analysis) findingNotes(chosen string) []Note {
+	all := a.latest.Findings
+	var order []int
+	for _, g := range a.troubled {
+		if g.Group == chosen {
+			order = slices.Concat(g.Findings, order)
+		} else {
+			order = append(order, g.Findings...)
+		}
+	}
+	for i := range all {
+		if all[i].Kind == findings.LogIncomplete && !slices.Contains(order, i) { // it belongs to no group
+			order = append(order, i)
+		}
+	}
 	var notes []Note
-	for i := range all[:min(len(all), maxFindingNotes)] {
-		notes = append(notes, findingNote(&all[i]))
+	for _, i := range order {
+		if len(notes) < maxFindingNotes || all[i].Ongoing && len(notes) < maxOngoingNotes {
+			notes = append(notes, findingNote(&all[i]))
+		}
 	}
 	if more := len(all) - len(notes); more > 0 {
-		notes = append(notes, Note{Kind: "more_findings", Text: fmt.Sprintf("ackproxy report lists the other findings: %d more", more)})
+		notes = append(notes, Note{Kind: "more_findings", Text: fmt.Sprintf("Choose a group to see its findings: %d more", more)})
 	}
 	return notes
 }
@@ -137,6 +159,9 @@ func findingNote(f *findings.Finding) Note {
 	if !f.Since.IsZero() {
 		n.Since = f.Since.UnixMilli()
 	}
+	if !f.Until.IsZero() {
+		n.Until = f.Until.UnixMilli()
+	}
 	return n
 }
 
@@ -144,10 +169,7 @@ func findingNote(f *findings.Finding) Note {
 func (a *analysis) blocks(w *window) bool {
 	for i := range a.latest.Findings {
 		f := &a.latest.Findings[i]
-		if f.Kind != findings.Blocked { // they come first
-			return false
-		}
-		if *f.Partition == w.partition && f.Topic == w.topic && f.Group == w.group {
+		if f.Kind == findings.Blocked && *f.Partition == w.partition && f.Topic == w.topic && f.Group == w.group {
 			return true
 		}
 	}

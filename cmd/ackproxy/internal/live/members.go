@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 )
 
 // Limits of one viewer's list. Brokers allow 1,000 members in a group. The search field reaches those beyond.
@@ -146,8 +148,8 @@ func (m *model) memberView(by *member, now time.Time) memberView {
 }
 
 // groupsFor returns the groups and members that a viewer sees. A filter that names no group and no member, such as
-// that for a topic, leaves all of them.
-func (s *survey) groupsFor(filter string) groupsView {
+// that for a topic, leaves all of them. Groups in trouble get their room first.
+func (s *survey) groupsFor(filter string, troubled ...triage.Group) groupsView {
 	v := groupsView{Total: len(s.groups), Rows: []groupView{}, withMembers: map[string]bool{}}
 	var matching []groupView
 	for _, group := range s.groups {
@@ -159,8 +161,13 @@ func (s *survey) groupsFor(filter string) groupsView {
 		}
 	}
 	if len(matching) == 0 {
-		matching = s.groups
+		matching = slices.Clone(s.groups)
 	}
+	urgency := map[string]int{}
+	for i := range troubled {
+		urgency[troubled[i].Group] = len(troubled) - i
+	}
+	slices.SortStableFunc(matching, func(a, b groupView) int { return urgency[b.Group] - urgency[a.Group] })
 
 	room := maxMemberRows
 	for _, group := range matching {

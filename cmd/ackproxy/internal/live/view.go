@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -189,11 +190,11 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 	if !slices.ContainsFunc(given, func(n Note) bool { return n.Kind == event.KindChaosArmed }) {
 		given = append(m.chaosNotes(now), given...)
 	}
-	notes := slices.Concat(findingNotes(report.Findings), s.locks[:min(2, len(s.locks))], given, m.notes.latest(now))
-	groups := s.groupsFor(v.filter)
+	notes := slices.Concat(m.analysis.findingNotes(v.filter), s.locks[:min(2, len(s.locks))], given, m.notes.latest(now))
+	groups := s.groupsFor(v.filter, m.analysis.troubled...)
 	for name, part := range map[string]any{
 		"proxy": cfg.About(), "windows": rows, "groups": groups, "checks": checksFor(report.Topics, groups, v.filter),
-		"attention": append([]Note{}, notes...), "rates": m.ratesView(v.filter, now),
+		"triage": append([]triage.Group{}, m.analysis.troubled...), "attention": append([]Note{}, notes...), "rates": m.ratesView(v.filter, now),
 	} {
 		if err := v.part(parts, name, part); err != nil {
 			return err

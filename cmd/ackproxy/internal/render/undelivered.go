@@ -109,6 +109,9 @@ func whyUndelivered(u *story.Undelivered) []string {
 	case story.Expired:
 		return append([]string{fmt.Sprintf("The partition now begins at offset %d.", source.Start)}, position(u)...)
 	case story.NoSuchGroup:
+		if u.Group.OtherType {
+			return []string{"The name belongs to a consumer group, or another that is no share group. Such a group acknowledges no single records."}
+		}
 		const maxNames = 10
 		var names []string
 		for _, name := range u.Others[:min(len(u.Others), maxNames)] {
@@ -185,7 +188,10 @@ func position(u *story.Undelivered) (sentences []string) {
 
 // howPassed names the ways in which a group gets beyond a record without a line about it.
 func howPassed(u *story.Undelivered) []string {
-	const unseen = "a member got it without these proxies"
+	unseen := "a member got it without these proxies"
+	if len(u.Lacks) > 0 {
+		unseen = "its lines are among those that the log lacks, or " + unseen
+	}
 	if p := u.Progress; p.Started() && p.Lowest.Offset < u.Record.Offset {
 		text := "Either the group's offsets were reset, or " + unseen
 		if u.Source == nil || u.Source.Content == story.ContentUnknown {

@@ -116,6 +116,7 @@ func (s *sourceTopic) group(ctx context.Context, name string, partition int32) *
 		Unassigned:     described && !slices.Contains(assigned, partition),
 		IsolationLevel: strings.ToLower(settings[sharelag.IsolationLevel]),
 		Missing:        s.missing[name],
+		OtherType:      s.missing[name] && s.isListed(ctx, name),
 		OffsetReset:    settings[sharelag.OffsetReset],
 		Window:         settings.Number(sharelag.Window),
 	}
@@ -202,4 +203,11 @@ func (s *sourceTopic) content(ctx context.Context, r source.Record, stableEnd in
 		return story.ContentAborted, nil
 	}
 	return story.ContentRecord, nil
+}
+
+// isListed reports whether the brokers have a group of any type with a name.
+func (s *sourceTopic) isListed(ctx context.Context, group string) bool {
+	all, _ := kadm.NewClient(s.client.Client).ListGroups(ctx) // without the list, the advice is only less precise
+	_, listed := all[group]
+	return listed
 }

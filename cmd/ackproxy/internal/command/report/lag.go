@@ -2,7 +2,6 @@ package report
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"time"
 
@@ -16,8 +15,6 @@ import (
 )
 
 const (
-	// lagTimeout is short, because the report is useful without the answer.
-	lagTimeout = 10 * time.Second
 	// freshFor is how long after --until the brokers' present state is taken to be that of the report.
 	freshFor = 5 * time.Minute
 	// secondLookAfter is the time between two surveys, whose difference shows how fast a backlog drains.
@@ -57,8 +54,7 @@ func (o *options) openBrokers(cmd *cobra.Command) (*kgo.Client, error) {
 // survey asks the brokers about the group of --group, or else about the given groups. With all, it adds every group
 // that they list, because one whose consumers are all gone has no lines.
 func (o *options) survey(cmd *cobra.Command, brokers *kgo.Client, groups []string, all bool) *sharelag.Survey {
-	ctx, cancel := context.WithTimeout(cli.ContextOf(cmd), lagTimeout)
-	defer cancel()
+	ctx := cli.ContextOf(cmd)
 	if o.group != "" {
 		return sharelag.Ask(ctx, brokers, o.group)
 	}
@@ -111,7 +107,7 @@ func (o *options) askBrokers(cmd *cobra.Command, brokers *kgo.Client, a *analysi
 	}
 	if waits || unasked && first.Err == nil {
 		latest = o.survey(cmd, brokers, groups, all)
-		latest.Earlier = first
+		latest.Follow(first)
 	}
 	a.outside.Brokers = latest
 	if latest.Err != nil {

@@ -1,5 +1,5 @@
 // Package report is the command "ackproxy report". It reads a log (read.go) into package findings, asks the brokers what
-// waits (lag.go), and prints the result (text.go, tables.go) with the commands that come next (next.go).
+// waits (lag.go), and prints the result (triage.go, text.go, tables.go) with the commands that come next (next.go).
 package report
 
 import (
@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 )
 
 // New returns the command.
@@ -26,8 +27,8 @@ func New() *cobra.Command {
 		Long: `Read an audit log and answer three questions for each group and topic: does every record reach a
 known end (accounted), does the work succeed as it did before (succeeds), and does the backlog
 drain (keeps up)? Each answer is ok, a finding, or not checked, with what that would take.
-Findings follow, causes first, each with its evidence and the command that comes next. Tables by
-topic and by pod come last.
+The output begins with a row for each group in trouble, the most urgent first. Answers and findings
+follow for the worst three groups, or for that of --group.
 
 Without a FILE, report reads the last hour of the audit files of the proxy on this machine. If it
 cannot, it has only that proxy's latest events, and its first line says so. Files may be in any
@@ -160,8 +161,9 @@ func (o *options) hasOnlyBrokers(cmd *cobra.Command, log *analysis, err error) b
 // document is the output of -o json.
 type document struct {
 	*findings.Report
-	Findings []finding `json:"findings"`
-	Read     string    `json:"read,omitempty"` // what was read of a running proxy
+	Findings []finding      `json:"findings"`
+	Groups   []triage.Group `json:"groups"`
+	Read     string         `json:"read,omitempty"` // what was read of a running proxy
 }
 
 type finding struct {
@@ -183,6 +185,7 @@ func (o *options) scope(cmd *cobra.Command, log *analysis) string {
 
 func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analysis, lagNote string) error {
 	d := document{Report: log.Snapshot(log.outside), Findings: []finding{}, Read: o.scope(cmd, log)}
+	d.Groups = triage.Groups(d.Report)
 	if lagNote != "" {
 		d.Notes = append(d.Notes, lagNote)
 	}

@@ -214,7 +214,7 @@ func TestLongReportIsCut(t *testing.T) {
 		m.Deliver(0, 0, int64(i), 1).Ack(1, "reject")
 	}
 	r := clitest.Reading(l.String(), "report")
-	if strings.Count(r.Out, "Next:") != shownOfKind || !strings.Contains(r.Out, "27 more") || !strings.Contains(r.Out, "pod-29") || strings.Contains(r.Out, "pod-0") {
+	if strings.Count(r.Out, "Next:") != shownOfKind || strings.Count(r.Out, "Also:") != 27 || !strings.Contains(r.Out, "pod-29") || strings.Contains(r.Out, "pod-0") {
 		t.Error(r.Out)
 	}
 	if r := clitest.Reading(l.String(), "report", "--all"); strings.Count(r.Out, "Next:") != 30 || !strings.Contains(r.Out, "pod-0") {

@@ -18,7 +18,7 @@ import (
 const (
 	// textWidth is the width of sentences, unless the terminal is narrower.
 	textWidth = 110
-	// shownOfKind is how many findings of a kind are printed without --all, so that one kind cannot hide the others.
+	// shownOfKind is how many findings of a kind are printed for a group without --all. Others that go on get one sentence.
 	shownOfKind = 3
 	// shownAnswers is for how many topics the answers are printed without --all.
 	shownAnswers = 10
@@ -50,11 +50,8 @@ func (p *printer) report(d *document, empty string) {
 		style = term.Bold
 	}
 	p.paragraph(style, "", "", headline)
-	p.answers(d.Topics)
-	p.findings(d.Findings)
-	if len(d.Pods) > 0 {
-		p.tables(d.Report)
-	}
+	p.triage(d)
+	p.details(d)
 	if len(d.Notes) > 0 {
 		fmt.Fprintln(p.w)
 	}
@@ -76,17 +73,12 @@ func (p *printer) headline(d *document) (string, term.Style) {
 	if d.Lines == 0 {
 		scope = "what the brokers alone know"
 	}
-	var open []string
-	for _, q := range findings.Questions {
-		if d.Checks[q] != findings.OK {
-			open = append(open, words(q))
-		}
-	}
+	open := openQuestions(d.Checks)
 	switch {
 	case len(d.Findings) > 0:
 		return plural(int64(len(d.Findings)), "finding", "findings") + " in " + scope + ".", term.Bold
-	case len(open) > 0:
-		return "No finding in " + scope + ". Not checked: " + strings.Join(open, ", ") + ".", term.Bold
+	case open != "":
+		return "No finding in " + scope + ". Not checked: " + open + ".", term.Bold
 	}
 	return "All three answers are ok for " + scope + ".", term.Green
 }
@@ -153,20 +145,24 @@ func (p *printer) moment(at time.Time) string {
 
 var kindStyles = map[findings.Kind]term.Style{
 	findings.Blocked: term.Alarm, findings.Poison: term.Alarm, findings.Failing: term.Alarm,
-	findings.Lost: term.Alarm, findings.LogIncomplete: term.Bold,
+	findings.Broker: term.Alarm, findings.Lost: term.Alarm, findings.LogIncomplete: term.Bold,
 }
 
 func (p *printer) findings(all []finding) {
+	seen, omitted := map[findings.Kind]int{}, map[findings.Kind]int{}
+	for i := range all {
+		f := &all[i]
+		seen[f.Kind]++
+		if p.all || seen[f.Kind] <= shownOfKind {
+			p.finding(f)
+		} else if f.Ongoing && f.Group != "" {
+			p.paragraph(term.Plain, indent+"Also: ", indent+"      ", f.Text)
+		} else {
+			omitted[f.Kind]++
+		}
+	}
 	for _, kind := range findings.Kinds {
-		ofKind := slices.DeleteFunc(slices.Clone(all), func(f finding) bool { return f.Kind != kind })
-		shown := len(ofKind)
-		if !p.all && shown > shownOfKind+1 {
-			shown = shownOfKind
-		}
-		for i := range ofKind[:shown] {
-			p.finding(&ofKind[i])
-		}
-		if more := len(ofKind) - shown; more > 0 {
+		if more := omitted[kind]; more > 0 {
 			fmt.Fprintf(p.w, "\n%s %d more; --all prints them.\n", p.label(kind), more)
 		}
 	}
@@ -187,6 +183,9 @@ func (p *printer) finding(f *finding) {
 	}
 	if !f.Since.IsZero() {
 		about = append(about, "since "+p.moment(f.Since))
+	}
+	if !f.Until.IsZero() {
+		about = append(about, "ended "+p.moment(f.Until))
 	}
 	about = append(about, string(f.Basis))
 	if f.EffectOf != "" {

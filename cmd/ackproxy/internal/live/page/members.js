@@ -116,15 +116,17 @@ function showGroup(node, group, answers, filter) {
  * Shows the list of groups, and the table of members.
  * @param {Groups} all
  * @param {Checks[]} checks also of groups whose members have gone
+ * @param {{ group: string }[]} troubled these come first, in this order
  * @param {Note[]} notes
  * @param {string} filter
  * @param {string} sort "name", "oldest" or the name of a rate
  * @returns {void}
  */
-export function showMembers(all, checks, notes, filter, sort) {
+export function showMembers(all, checks, troubled, notes, filter, sort) {
   const answers = new Map(checks.map(one => [one.group, one]));
   const empty = checks.filter(one => !all.rows.some(row => row.group === one.group)).map(({ group }) => ({ group, members: 0, held: 0, worst: [] }));
-  const groups = [...all.rows, ...empty].sort((a, b) => names.compare(a.group, b.group));
+  const urgency = new Map(troubled.map((one, i) => [one.group, troubled.length - i]));
+  const groups = [...all.rows, ...empty].sort((a, b) => (urgency.get(b.group) ?? 0) - (urgency.get(a.group) ?? 0) || names.compare(a.group, b.group));
   fill($('groups-title'), { total: number(all.total + empty.length) });
   repeat($('groups'), 't-group', groups, (/** @type {HTMLElement} */ node, /** @type {Group} */ row) => showGroup(node, row, answers.get(row.group), filter));
 

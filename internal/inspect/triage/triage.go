@@ -1,0 +1,145 @@
+// Package triage sums up a report in one row for each group, in the order in which a person should look at them.
+package triage
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+)
+
+// State says how urgent a group is.
+type State string
+
+// The states.
+const (
+	Ongoing    State = "ongoing"     // a finding goes on
+	Ended      State = "ended"       // it had trouble in the period
+	Steady     State = "steady"      // it was abandoned before the period, or rejects records at its usual rate
+	NotChecked State = "not_checked" // it has no finding, and some answer is open
+	OK         State = "ok"
+)
+
+var urgency = []State{Ongoing, Ended, Steady, NotChecked, OK}
+
+// Group is the row of a group. Kind, Cause, Text, Since and Until are those of its leading finding.
+type Group struct {
+	Group    string            `json:"group"`
+	State    State             `json:"state"`
+	Kind     findings.Kind     `json:"kind,omitempty"`
+	Cause    string            `json:"cause,omitempty"` // a few words, with names that clients have chosen
+	Text     string            `json:"text,omitempty"`
+	Also     []findings.Kind   `json:"also,omitempty"` // of its other findings in that state
+	Since    time.Time         `json:"since,omitzero"`
+	Until    time.Time         `json:"until,omitzero"`
+	Records  int64             `json:"records"` // of the largest of these findings, since they may count the same records
+	Timeline findings.Timeline `json:"timeline"`
+
+	// Findings has indexes into the report's findings, the leading one first.
+	Findings []int `json:"-"`
+	// Checks has the worst answers of its topics.
+	Checks map[findings.Question]findings.Answer `json:"checks"`
+}
+
+// InTrouble reports whether the group has a finding.
+func (g *Group) InTrouble() bool { return g.Kind != "" }
+
+// Groups returns the rows: what goes on before what is over, and then by the records harmed.
+func Groups(r *findings.Report) []Group {
+	topics := map[string][]findings.Topic{}
+	for _, t := range r.Topics {
+		topics[t.Group] = append(topics[t.Group], t)
+	}
+	found := map[string][]int{}
+	for i := range r.Findings {
+		group := r.Findings[i].Group
+		found[group] = append(found[group], i)
+	}
+	rows := []Group{}
+	for name, own := range topics {
+		g := Group{Group: name, State: OK, Findings: found[name], Checks: findings.Worst(own)}
+		if slices.Contains(slices.Collect(maps.Values(g.Checks)), findings.NotChecked) {
+			g.State = NotChecked
+		}
+		for _, t := range own {
+			for i := range findings.TimelineParts {
+				g.Timeline.Accepted[i] += t.Timeline.Accepted[i]
+				g.Timeline.Failed[i] += t.Timeline.Failed[i]
+			}
+		}
+		if len(g.Findings) > 0 {
+			g.addFindings(r)
+		}
+		rows = append(rows, g)
+	}
+	slices.SortFunc(rows, func(a, b Group) int {
+		return cmp.Or(compareStates(a.State, b.State), cmp.Compare(b.Records, a.Records), strings.Compare(a.Group, b.Group))
+	})
+	return rows
+}
+
+func compareStates(a, b State) int { return slices.Index(urgency, a) - slices.Index(urgency, b) }
+
+// addFindings relies on the order of a report, which has causes before their effects.
+func (g *Group) addFindings(r *findings.Report) {
+	state := func(i int) State { return g.stateOf(&r.Findings[i], r) }
+	slices.SortStableFunc(g.Findings, func(a, b int) int { return compareStates(state(a), state(b)) })
+	lead := &r.Findings[g.Findings[0]]
+	g.State = state(g.Findings[0])
+	g.Kind = lead.Kind
+	g.Cause = causeOf(lead)
+	if lead.Or != "" {
+		g.Cause += " or " + lead.Or
+	}
+	g.Text = lead.Text
+	g.Since = lead.Since
+	g.Until = lead.Until
+	for _, i := range g.Findings {
+		f := &r.Findings[i]
+		if state(i) != g.State {
+			break
+		}
+		g.Records = max(g.Records, f.Records)
+		if f.Kind != g.Kind && !slices.Contains(g.Also, f.Kind) {
+			g.Also = append(g.Also, f.Kind)
+		}
+	}
+}
+
+func (g *Group) stateOf(f *findings.Finding, r *findings.Report) State {
+	abandoned := f.Causes[findings.CauseNoMembers] > 0 && r.Lines > 0 && g.Timeline == findings.Timeline{}
+	// A rise of Rejects has a finding of its own, and a large share leaves the answer open.
+	usual := f.Kind == findings.Lost && f.Causes[findings.CauseRejected] == f.Records && f.EffectOf == "" && g.Checks[findings.Succeeds] != findings.NotChecked
+	switch {
+	case abandoned, usual:
+		return Steady
+	case f.Ongoing:
+		return Ongoing
+	}
+	return Ended
+}
+
+// causeOf returns what tells a finding from others of its kind.
+func causeOf(f *findings.Finding) string {
+	switch {
+	case len(f.Causes) > 0:
+		causes := slices.Sorted(maps.Keys(f.Causes))
+		largest := slices.MaxFunc(causes, func(a, b findings.Cause) int { return cmp.Compare(f.Causes[a], f.Causes[b]) })
+		words := strings.ReplaceAll(string(largest), "_", " ")
+		if largest == findings.CauseHotPartition {
+			return fmt.Sprint(words, " ", *f.Partition)
+		}
+		return words
+	case f.Kind == findings.Blocked, f.Kind == findings.Poison:
+		return f.Example.String()
+	case f.Proxy != "" && f.ClientID != "":
+		return f.ClientID + " on " + f.Proxy
+	case f.Partition != nil:
+		return fmt.Sprint(f.Topic, "/", *f.Partition)
+	}
+	return cmp.Or(f.Proxy, f.Topic)
+}

@@ -1,0 +1,31 @@
+package triage
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+)
+
+func TestOrder(t *testing.T) {
+	r := &findings.Report{Lines: 1, Findings: []findings.Finding{
+		{Group: "over", Kind: findings.Failing, Records: 9000, Topic: "orders"},
+		{Group: "large", Kind: findings.Failing, Records: 9000},
+		{Group: "small", Kind: findings.Outlier, Records: 5, Ongoing: true, Proxy: "pod-a"},
+		{Group: "large", Kind: findings.Behind, Records: 50, Ongoing: true, Causes: map[findings.Cause]int64{findings.CauseTooSlow: 50}},
+		{Group: "abandoned", Kind: findings.Behind, Records: 700, Ongoing: true, Causes: map[findings.Cause]int64{findings.CauseNoMembers: 700}},
+		{Group: "usual", Kind: findings.Lost, Records: 60, Ongoing: true, Causes: map[findings.Cause]int64{findings.CauseRejected: 60}},
+	}}
+	for _, name := range []string{"abandoned", "healthy", "large", "over", "small", "usual"} {
+		r.Topics = append(r.Topics, findings.Topic{Group: name})
+	}
+	var got []string
+	for _, g := range Groups(r) {
+		got = append(got, fmt.Sprintf("%s %s %d %s", g.Group, g.State, g.Records, g.Cause))
+	}
+	want := []string{"large ongoing 50 too slow", "small ongoing 5 pod-a", "over ended 9000 orders", "abandoned steady 700 no members", "usual steady 60 rejected", "healthy ok 0 "}
+	if !slices.Equal(got, want) {
+		t.Errorf("%q", got)
+	}
+}
