@@ -28,7 +28,7 @@ func TestFailuresLeaveTheRest(t *testing.T) {
 	}})
 
 	got := result.partitions
-	if len(got) != 3 || got[0].Start != 7 || got[0].Lag == nil || *got[0].Lag != 0 || got[1].Start != 3 || got[1].Lag != nil || got[2].Lag != nil {
+	if len(got) != 4 || got[0].Start != 7 || got[0].Lag == nil || *got[0].Lag != 0 || got[1].Start != 3 || got[1].Lag != nil || got[2].Lag != nil || got[3].Start != -1 || got[3].Lag != nil {
 		t.Errorf("partitions: %+v", got)
 	}
 	if len(result.failures) != 2 || !errors.Is(result.err(), kerr.LeaderNotAvailable) {

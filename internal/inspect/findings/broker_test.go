@@ -136,3 +136,19 @@ func TestPauseOfTheProducersIsNoDrain(t *testing.T) {
 	outside.Brokers.Groups["billing"].Partitions[0].Log.Arrived = []int64{0, 4000, 9000, 9000, 9000}
 	checkAnswers(t, reportOn(f.log(nil).String(), Options{}, outside), "ok ok not_checked", "long enough")
 }
+
+// The only member is busy with a long job, 200 offsets behind the latest delivery.
+func TestBlockedNeedsAFullWindow(t *testing.T) {
+	t.Parallel()
+	var l Log
+	m := l.Member("pod-a")
+	d := m.Deliver(0, 0, 199, 1)
+	d.Part(1, 199).Ack(1, "accept")
+	d.Part(0, 0).Renew(60)
+	for window, want := range map[string]int{"200": 1, "2000": 0} {
+		outside := standing{at: 60, lag: 501, end: 700, config: sharelag.Config{sharelag.Window: window}}.brokers(m)
+		if found := ofKind(reportOn(l.String(), Options{}, outside), Blocked); len(found) != want {
+			t.Errorf("a window of %s: %+v", window, found)
+		}
+	}
+}
