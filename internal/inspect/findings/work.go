@@ -111,6 +111,7 @@ func (v *view) mayHideEpisode(t *topic, row *Topic) bool {
 	if t.width <= lasting && t.totalWidth <= lasting || !v.hasWork(t) {
 		return false
 	}
+	wait := float64(v.series[t][0].member.library.ackDelay(v.hasSeveralBrokers(t)))
 	for _, s := range append([]*series{&t.total}, v.series[t]...) {
 		whole := s.sum()
 		enough := 2 * enoughEvidence(len(s.cells)*len(v.series[t])) // records do not fail independently
@@ -124,8 +125,12 @@ func (v *view) mayHideEpisode(t *topic, row *Topic) bool {
 					return true
 				}
 			}
-			usual := (whole.busy - c.busy) / max(whole.batches-c.batches, 1)
-			if usual > 0 && c.busy > 2*usual*c.batches+lasting && int64(row.Hold.MaxMs*1000) > minSlowdown*usual+v.series[t][0].member.library.ackDelay(true) {
+			own, other := c.samples[slowness], whole.samples[slowness]
+			other.remove(&own)
+			// A short episode widens the spread of its own interval, so only that of the others counts.
+			excess := max(own.meanLog()-other.meanLog(), 0)
+			differs := other.batches >= enoughRecords && excess*excess*float64(own.batches)/max(other.variance(), minSpread*minSpread)/2 >= enough
+			if differs && row.Hold.MaxMs*1000 > minSlowdown*other.timePerBatch()+wait {
 				return true
 			}
 		}
