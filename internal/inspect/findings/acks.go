@@ -44,6 +44,7 @@ func (a *Analyzer) acknowledge(e *story.Event) {
 	if e.At().UnixMicro() >= a.since && slices.ContainsFunc(e.Policy, func(p event.Action) bool { return p.Action == "failed" }) {
 		a.totalAt(p.topic, e.At().UnixMicro()).undecided += int64(e.Ack.Records)
 	}
+	a.noteLetterFailure(e, p.topic)
 	var current *batch // is tidied when the line goes on to another one
 	use := func(b *batch) {
 		if current != nil && current != b {

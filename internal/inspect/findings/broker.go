@@ -3,6 +3,7 @@ package findings
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -172,4 +173,37 @@ func (v *view) brokerFindings(t *topic) []Finding {
 	f.Evidence = []string{fmt.Sprintf("%s went to a proxy's disk, and no line says that it has passed them on.", count(waiting, "dead letter"))}
 	f.Advice = "Keep that disk. The proxy's log says why they wait, and ackproxy validate --online checks the topic."
 	return append(v.brokerFaults[t], f)
+}
+
+// letterFailure sums up the latest run of Rejects that were not forwarded, because their dead letters could not be written.
+type letterFailure struct {
+	first, last, requests int64
+	why                   string
+}
+
+func (a *Analyzer) noteLetterFailure(e *story.Event, t *topic) {
+	for i := range e.Policy {
+		what, why, _ := strings.Cut(e.Policy[i].Reason, ": ")
+		at := e.At().UnixMicro()
+		if what != "no dead letter" && what != "released, not rejected" || at < a.since || len(e.Ack.Delivery) == 0 {
+			continue
+		}
+		f := &t.letterFailure
+		if at > f.last+historicAfter {
+			*f = letterFailure{}
+		}
+		*f = letterFailure{earliest(f.first, at), max(f.last, at), f.requests + 1, strings.Clone(why)}
+	}
+}
+
+func (v *view) refusedLetters(t *topic) []Finding {
+	failure := &t.letterFailure
+	if failure.last < v.from || failure.last-failure.first < lasting {
+		return nil
+	}
+	f := brokerFinding(t, CauseDeadLetterTopic, failure.requests, v.spanOfEvents(t, failure.first, failure.last, failure.requests))
+	f.Text = fmt.Sprintf("Dead letters of %s %s be written.", name(t.title()), f.span.tense("cannot", "could not"))
+	f.Evidence = []string{fmt.Sprintf("At least %s were withheld or made a Release: %s.", count(failure.requests, "Reject"), visible(failure.why))}
+	f.Advice = "These records use up their deliveries. ackproxy validate --online checks the topic."
+	return []Finding{f}
 }

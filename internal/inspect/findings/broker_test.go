@@ -30,6 +30,10 @@ func TestBrokerFaultsInTheLog(t *testing.T) {
 			d = d.Part(d.First, d.First)
 			d.Ack(at, "reject", Accepted, strings.Replace(d.Letters(), "produced", "spooled", 1))
 		}, "finding ok not_checked broker", "60 dead letters"},
+		"refused letters": {func(d *Delivery, at float64) {
+			d.Part(d.First+1, d.Last).Ack(at, "accept")
+			d.Part(d.First, d.First).Ack(at, "release", Accepted, `"policy":[{"name":"dlq","action":"change","reason":"released, not rejected: MESSAGE_TOO_LARGE"}]`)
+		}, "finding ok not_checked broker", "MESSAGE_TOO_LARGE"},
 		"a stranger's errors": {func(d *Delivery, at float64) {
 			d.Ack(at, "accept")
 			d.Member("pod-b").Claim(at, d.First, d.Last, "accept", timedOut)

@@ -46,10 +46,13 @@ func (w *work) changesOf(strata []stratum, f fault, excess func(*stratum) float6
 		next = e.first
 		other.remove(&e.own)
 		choices := []change{{episode: e, fault: f, before: before}, {episode: e, fault: f, before: other}}
-		if f == slowness { // a start is often slow, so slowness needs a time before it
+		switch {
+		case f == slowness: // a start is often slow, so slowness needs a time before it
 			choices = choices[:1]
-		} else if before.records < enoughRecords {
+		case before.records < enoughRecords:
 			choices = choices[1:]
+		case e.to-e.from < lasting: // a run of bad records gets no second chance
+			choices = choices[:1]
 		}
 		if remembers && e.from <= remembered.to && e.to > remembered.from && remembered.before.records >= before.records {
 			continued := change{episode: e, fault: f, before: remembered.before}

@@ -155,3 +155,24 @@ func TestSlownessNeedsHarm(t *testing.T) {
 		}
 	}
 }
+
+// Long jobs at their usual rate leave no doubt, even in long intervals.
+func TestLongJobsAreUsual(t *testing.T) {
+	t.Parallel()
+	var l Log
+	w := newTraffic(1)
+	for i := range 1800 {
+		m := l.Member(fmt.Sprint("pod-", w.rng.IntN(3)))
+		m.Partition = w.rng.IntN(6)
+		hold := 0.05
+		if w.rng.IntN(20) == 0 {
+			hold = 8
+		}
+		w.deliver(m, float64(2*i), 1).Ack(float64(2*i)+hold, "accept")
+	}
+	a := New(Options{})
+	a.limits.cells = 400
+	if r := read(t, a, l.Lines()).Snapshot(Outside{OneProxy: true}); r.Checks[Succeeds] != OK {
+		t.Error(r.Topics[0].Reasons[Succeeds])
+	}
+}

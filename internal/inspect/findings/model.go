@@ -38,11 +38,12 @@ type topic struct {
 	// ongoing keeps the healthy time before a change, once that has left Options.Window.
 	ongoing map[changeKey]change
 
-	announced  bool // it has share.acquire lines
-	blind      bool // it has acknowledgements from a log without deliveries
-	acksOnly   bool // it has some from a log that shows no delivery without an acknowledgement
-	limitKnown bool // a line has the delivery limit from the brokers
-	refusal    refusal
+	announced     bool // it has share.acquire lines
+	blind         bool // it has acknowledgements from a log without deliveries
+	acksOnly      bool // it has some from a log that shows no delivery without an acknowledgement
+	limitKnown    bool // a line has the delivery limit from the brokers
+	refusal       refusal
+	letterFailure letterFailure
 }
 
 func (t *topic) title() string { return cmp.Or(t.name, t.id) }

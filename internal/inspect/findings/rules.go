@@ -24,6 +24,7 @@ var workCauses = []Kind{Broker, Blocked, Poison, Failing, Outlier, LockTooShort,
 // what the earlier ones have found.
 var rules = []rule{
 	{kind: Broker, question: Succeeds, inTopic: (*view).brokerFindings},
+	{kind: Broker, question: Accounted, inTopic: (*view).refusedLetters},
 	{kind: Blocked, question: KeepsUp, inAll: (*view).blocked, explainedBy: []Kind{Broker}},
 	{kind: Poison, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).poisoned},
 	{kind: Outlier, question: Succeeds, inAll: (*view).outliers},

@@ -111,6 +111,8 @@ func (v *view) mayHideEpisode(t *topic, row *Topic) bool {
 	if t.width <= lasting && t.totalWidth <= lasting || !v.hasWork(t) {
 		return false
 	}
+	total := t.total.sum()
+	variance := max(total.samples[slowness].variance(), minSpread*minSpread)
 	wait := float64(v.series[t][0].member.library.ackDelay(v.hasSeveralBrokers(t)))
 	for _, s := range append([]*series{&t.total}, v.series[t]...) {
 		whole := s.sum()
@@ -127,9 +129,9 @@ func (v *view) mayHideEpisode(t *topic, row *Topic) bool {
 			}
 			own, other := c.samples[slowness], whole.samples[slowness]
 			other.remove(&own)
-			// A short episode widens the spread of its own interval, so only that of the others counts.
+			// A short episode widens the spread of its own interval, so that of the topic counts.
 			excess := max(own.meanLog()-other.meanLog(), 0)
-			differs := other.batches >= enoughRecords && excess*excess*float64(own.batches)/max(other.variance(), minSpread*minSpread)/2 >= enough
+			differs := min(own.batches, other.batches) >= minFaultyBatches && excess*excess*float64(own.batches)/variance/2 >= enough
 			if differs && row.Hold.MaxMs*1000 > minSlowdown*other.timePerBatch()+wait {
 				return true
 			}

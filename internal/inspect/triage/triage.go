@@ -26,7 +26,7 @@ const (
 
 var urgency = []State{Ongoing, Ended, Steady, NotChecked, OK}
 
-// Group is the row of a group. Kind, Cause, Text, Since and Until are those of its leading finding.
+// Group is the row of a group. Kind, Cause, Text and Since are those of its leading finding.
 type Group struct {
 	Group    string            `json:"group"`
 	State    State             `json:"state"`
@@ -97,11 +97,13 @@ func (g *Group) addFindings(r *findings.Report) {
 	}
 	g.Text = lead.Text
 	g.Since = lead.Since
-	g.Until = lead.Until
 	for _, i := range g.Findings {
 		f := &r.Findings[i]
 		if state(i) != g.State {
 			break
+		}
+		if f.Until.After(g.Until) {
+			g.Until = f.Until
 		}
 		g.Records = max(g.Records, f.Records)
 		if f.Kind != g.Kind && !slices.Contains(g.Also, f.Kind) {
@@ -132,6 +134,9 @@ func causeOf(f *findings.Finding) string {
 		words := strings.ReplaceAll(string(largest), "_", " ")
 		if largest == findings.CauseHotPartition {
 			return fmt.Sprint(words, " ", *f.Partition)
+		}
+		if largest == findings.CauseConnectionClosed && f.Proxy != "" {
+			return words + " on " + f.Proxy
 		}
 		return words
 	case f.Kind == findings.Blocked, f.Kind == findings.Poison:
