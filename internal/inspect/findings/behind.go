@@ -261,6 +261,9 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 		f := b.finding(cause, "Nobody fetches from %s, and %s %s.", topic, count(b.lag, "record"), verb(b.lag, "waits", "wait"))
 		f.span.from = b.lastDelivery(v)
 		f.Advice = "Start the consumers, unless they run on a schedule."
+		if len(b.group.Members) > 0 && b.subscribed == 0 {
+			f.Advice = "The group has members, and none subscribes to this topic. Check their settings."
+		}
 		if !noMembers {
 			f.Evidence = append(f.Evidence, fmt.Sprintf("No member has received a record for %s.", duration(b.now-b.lastDelivery(v))))
 			f.Advice = "The members are still in the group, and do not poll. Take a thread dump, and restart them."

@@ -176,3 +176,15 @@ func TestLongJobsAreUsual(t *testing.T) {
 		t.Error(r.Topics[0].Reasons[Succeeds])
 	}
 }
+
+func TestPodsThatHangTogetherAreNoOutliers(t *testing.T) {
+	t.Parallel()
+	var l Log
+	w := newTraffic(1)
+	for _, m := range threePods(&l)[:2] {
+		w.work(m, 0, 60, 2, 1, 0)
+		w.deliver(m, 61, 1).Expire()
+		m.Control(200, `"kind":"digest"`)
+	}
+	checkAnswers(t, reportOn(l.String(), Options{}, Outside{}), "ok finding not_checked failing", "seem to hang")
+}

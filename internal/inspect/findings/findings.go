@@ -241,6 +241,7 @@ type view struct {
 	poisonedBatches map[*batch]bool
 	outlying        map[*member][]span
 	abnormal        map[*member]bool // its locks expire because it hangs or is slow
+	hangTogether    map[*topic][]deviation
 	keepsUp         map[*topic]answer
 	doubts          map[*topic]string // differences whose cause the log cannot tell
 	harmless        map[string]string // differences in speed that are no finding, by group
@@ -272,6 +273,7 @@ func (a *Analyzer) viewOf(o Outside) *view {
 	v.poisonedBatches = map[*batch]bool{}
 	v.outlying = map[*member][]span{}
 	v.abnormal = map[*member]bool{}
+	v.hangTogether = map[*topic][]deviation{}
 	v.keepsUp = map[*topic]answer{}
 	v.harmless = map[string]string{}
 	v.doubts = map[*topic]string{}

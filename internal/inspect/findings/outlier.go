@@ -286,6 +286,7 @@ func (v *view) hanging(root *suspect, known map[*member]bool) (all []deviation) 
 		client *client
 		host   string
 	}
+	stopped := map[*topic][]deviation{} // without a peer that works
 	processes := map[process][]*member{}
 	for _, m := range root.members {
 		key := process{m.client, m.host}
@@ -327,9 +328,37 @@ func (v *view) hanging(root *suspect, known map[*member]bool) (all []deviation) 
 		found.own = sample{faulty: last.faults[expiring], first: last.acquired}
 		found.span = span{last.acquired, end, true}
 		found.peers.batches = peers.batches
-		all = append(all, found)
+		if peersGoOn {
+			all = append(all, found)
+		} else {
+			stopped[d.partition.topic] = append(stopped[d.partition.topic], found)
+		}
+	}
+	for t, hanging := range stopped {
+		if hanging[0].suspect.members[0] == hanging[len(hanging)-1].suspect.members[0] {
+			all = append(all, hanging...)
+		} else {
+			v.hangTogether[t] = hanging
+		}
 	}
 	return all
+}
+
+// commonHang returns a finding if several pods hang, and none works. No single one is to blame then.
+func (v *view) commonHang(t *topic) []Finding {
+	f := Finding{Group: t.group.name, Topic: t.title(), Basis: Inferred}
+	for _, d := range v.hangTogether[t] {
+		present := slices.ContainsFunc(d.suspect.members, func(m *member) bool { return !v.isGone(m) })
+		f.span = span{earliest(f.span.from, d.from), max(f.span.to, d.to), f.span.ongoing || present}
+		f.Records += d.own.faulty
+	}
+	if f.Records == 0 || v.brokersExplain(t, f.span) || v.hasFound(t, f.span, Failing) {
+		return nil
+	}
+	f.Text = fmt.Sprintf("Work on %s %s to hang.", name(t.title()), f.span.tense("fails: its members seem", "failed: its members seemed"))
+	f.Evidence = []string{fmt.Sprintf("%s let a lock expire, and nothing was acknowledged since.", count(int64(len(v.hangTogether[t])), "member"))}
+	f.Advice = "Take a thread dump, and look at what the members share, such as a database."
+	return []Finding{f}
 }
 
 // common returns the value that all members have, or nothing.

@@ -32,6 +32,7 @@ var rules = []rule{
 	{kind: LockTooShort, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).shortLock, explainedBy: []Kind{Broker}},
 	{kind: Failing, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).crashLoop},
 	{kind: Failing, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).failing},
+	{kind: Failing, question: Succeeds, inTopic: (*view).commonHang},
 	{kind: Slow, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).slow},
 	{kind: Behind, question: KeepsUp, needs: (*view).hasBrokers, inTopic: (*view).behind, explainedBy: workCauses},
 	{kind: Unseen, question: Accounted, inTopic: (*view).unseen, explainedBy: []Kind{Broker}},

@@ -95,6 +95,9 @@ func (g *Group) addFindings(r *findings.Report) {
 	if lead.Or != "" {
 		g.Cause += " or " + lead.Or
 	}
+	if lead.EffectOf != "" { // its cause has ended, or comes and goes
+		g.Cause += ", after " + strings.ReplaceAll(string(lead.EffectOf), "_", " ")
+	}
 	g.Text = lead.Text
 	g.Since = lead.Since
 	for _, i := range g.Findings {
