@@ -41,6 +41,7 @@ type backlog struct {
 
 	arrivalRate, finishRate float64       // records a second, lately
 	measuredFor             time.Duration // how far back the rates go at most; 0 if they are unknown
+	rose                    bool          // the lag, between the two surveys
 	stalled                 bool          // the lag does not move, although a batch would usually have ended
 }
 
@@ -95,6 +96,10 @@ func (v *view) judgeTopic(t *topic, row *Topic, w *work) (answer, []Finding) {
 	b.logged = row.Delivered+row.Held > 0 && whole && row.Balance.Unseen == 0 && b.now >= v.asked
 	v.addRates(b, w, row)
 	a, found := v.judgeBacklog(b, w)
+	// A page's log runs ahead of its survey. It shows the old backlog as settled, and not what has arrived since.
+	if a.Answer == OK && v.options.Window > 0 && b.rose && b.lag-b.held-b.arrived[age10s] >= enoughRecords {
+		a = notChecked("It has grown lately. Look again in a minute.")
+	}
 	if a.Answer == OK && b.unstarted > 0 {
 		a = notChecked("The brokers know the lag of %s only after a first acknowledgement there.", count(int64(b.unstarted), "partition"))
 	}
@@ -180,6 +185,7 @@ func (v *view) addRates(b *backlog, w *work, row *Topic) {
 			b.arrivalRate = max(b.arrivalRate, float64(arrived)/seconds) // timestamps may be backdated
 			b.finishRate = float64(max(finished, 0)) / seconds
 			b.measuredFor = v.Brokers.At.Sub(earlier.At)
+			b.rose = arrived > finished
 			b.stalled = finished <= 0 && v.Brokers.At.UnixMicro()-b.lastDelivery(v) > usualFactor*int64(row.Hold.P90Ms*1000)
 		}
 	}

@@ -156,3 +156,11 @@ func TestBlockedNeedsAFullWindow(t *testing.T) {
 		}
 	}
 }
+
+func TestOldSurveyOfAGrowingLag(t *testing.T) {
+	t.Parallel()
+	f := flow{arrive: 12, finish: 10, members: 1}
+	old := f.survey(250)
+	old.Follow(f.survey(220))
+	checkAnswers(t, reportOn(f.log(nil).String(), Options{Window: 10 * time.Minute}, Outside{Brokers: old}), "ok ok not_checked", "grown lately")
+}

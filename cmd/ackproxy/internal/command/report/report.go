@@ -201,6 +201,8 @@ func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analys
 	p := o.newPrinter(cmd, out, d.Report)
 	if told := log.outside.Brokers; told != nil && told.Err != nil && !told.Answered() {
 		p.paragraph(term.Alarm, "", "", "The brokers did not answer, so this is only what the log shows.")
+	} else if told != nil && told.Err != nil && len(d.Groups) > 1 {
+		p.paragraph(term.Alarm, "", "", "The brokers did not tell every lag, so a group with a backlog may lack its row. --group NAME asks for less.")
 	}
 	p.report(&d, o.nothingDelivered(log))
 	return nil
