@@ -2,10 +2,13 @@ package dlq
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -104,9 +107,15 @@ Exit status:
 			return err
 		}
 		o.Client = withQuotaWarning(cmd, at.opts)
-		spooled := countSpooled(at.spool, flags.cluster, &o) // first, because the run reads no letter that arrives later
-		if err := runRedrive(cmd, format, o); err != nil || spooled == 0 {
+		spooled, spoolErr := countSpooled(at.spool, flags.cluster, &o) // first, because the run reads no letter that arrives later
+		if err := runRedrive(cmd, format, o); err != nil {
 			return err
+		}
+		if spoolErr != nil { // no failure, because the command often runs on another machine, or as another user
+			warner(cmd)("dead letters may still wait in a spool, which was not read: " + spoolErr.Error())
+		}
+		if spooled == 0 {
+			return nil
 		}
 		return cli.Failed(fmt.Errorf("%d letters were still in the spool %s: run the command again once the proxy has sent them", spooled, at.spool))
 	}
@@ -122,17 +131,20 @@ func stopSignals() []os.Signal {
 }
 
 // countSpooled returns how many of the chosen dead letters wait in a spool on this machine.
-func countSpooled(dir, cluster string, o *redrive.Options) (n int) {
+func countSpooled(dir, cluster string, o *redrive.Options) (n int, err error) {
 	if dir == "" {
-		return 0
+		return 0, nil
 	}
-	_, _ = dlq.ReadSpool(dir, func(w *dlq.Waiting) { // a redrive needs no spool, and inspect reports its errors
+	_, err = dlq.ReadSpool(dir, func(w *dlq.Waiting) {
 		_, is, chosen := redrive.Inspect(recordOf(w), o.Filter, time.Now())
 		if is && chosen && !w.Refused && w.Cluster == cluster && w.Topic == o.Topic {
 			n++
 		}
 	})
-	return n
+	if errors.Is(err, fs.ErrNotExist) { // it was never needed, if a proxy has run here
+		_, err = os.Stat(filepath.Dir(dir))
+	}
+	return n, err
 }
 
 func runRedrive(cmd *cobra.Command, format cli.OutputFormat, o redrive.Options) error {

@@ -210,3 +210,10 @@ func TestRedriveIsNoSuccessWhileLettersAreSpooled(t *testing.T) {
 		}
 	}
 }
+
+func TestRedriveNamesASpoolThatItCannotRead(t *testing.T) {
+	file := dlqConfig(t, withLetters(t, 0), filepath.Join(t.TempDir(), "elsewhere"))
+	if r := clitest.InProcess(t, "dlq", "redrive", "-c", file, "--topic", "dlq.orders"); r.Status != 0 || !strings.Contains(r.Err, "spool, which was not read") {
+		t.Errorf("%d: %s", r.Status, r.Err)
+	}
+}
