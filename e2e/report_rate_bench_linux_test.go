@@ -2,7 +2,7 @@ package e2e
 
 import (
 	"bufio"
-	"bytes"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -50,7 +51,8 @@ func writeBusyLog(b *testing.B, path string) {
 	noError(b, w.Flush(), file.Sync(), file.Close())
 }
 
-// BenchmarkBusyLog measures reports on one large file, with all processors. With -beside, both programs must print the same.
+// BenchmarkBusyLog measures reports on one large file, with all processors. With -beside, both programs must print the same,
+// apart from new fields.
 func BenchmarkBusyLog(b *testing.B) {
 	program, err := gateway.PlainProgram()
 	noError(b, err)
@@ -58,7 +60,7 @@ func BenchmarkBusyLog(b *testing.B) {
 	writeBusyLog(b, path)
 	for _, selection := range []string{"--all", "--group=group-7", "--since=1m"} {
 		b.Run(selection[2:], func(b *testing.B) {
-			measure := func(program, prefix string) []byte {
+			measure := func(program, prefix string) (report any) {
 				cmd := exec.Command(program, "report", "-o", "json", selection, path)
 				began := time.Now()
 				out, err := cmd.Output()
@@ -67,16 +69,35 @@ func BenchmarkBusyLog(b *testing.B) {
 				b.ReportMetric((cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), prefix+"cpu-s")
 				b.ReportMetric(float64(cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)/1024, prefix+"MiB")
 				if selection == "--since=1m" { // a member may have been seen before the lines that are parsed
-					out = regexp.MustCompile(`"first_seen": ?"[^"]*"`).ReplaceAll(out, nil)
+					out = regexp.MustCompile(`"first_seen": ?"[^"]*"`).ReplaceAll(out, []byte(`"first_seen":null`))
 				}
-				return out
+				noError(b, json.Unmarshal(out, &report))
+				return report
 			}
 			for b.Loop() {
 				got := measure(program, "")
-				if *reportBeside != "" && !bytes.Equal(got, measure(*reportBeside, "beside-")) {
+				if *reportBeside != "" && !extends(got, measure(*reportBeside, "beside-")) {
 					b.Error("the results differ")
 				}
 			}
 		})
 	}
+}
+
+// extends reports whether a JSON value is an older one with more fields.
+func extends(now, old any) bool {
+	switch old := old.(type) {
+	case map[string]any:
+		fields, _ := now.(map[string]any)
+		for key := range old {
+			if !extends(fields[key], old[key]) {
+				return false
+			}
+		}
+		return true
+	case []any:
+		list, _ := now.([]any)
+		return slices.EqualFunc(list, old, extends)
+	}
+	return now == old
 }

@@ -30,7 +30,7 @@ type usage struct {
 
 func limitsFor(o Options) limits {
 	l := limits{
-		usage:    usage{parts: 60_000, cells: 16_000, totalCells: 12_000, runs: 2_500_000, marks: 400_000, numbers: 200_000},
+		usage:    usage{parts: 60_000, cells: 16_000, totalCells: 8_000, runs: 2_500_000, marks: 400_000, numbers: 200_000},
 		outcomes: 60_000, partitions: 50_000, members: 10_000, streams: 50_000, gaps: 1000,
 	}
 	if o.Window > 0 { // lines come in the order of time
