@@ -112,7 +112,7 @@ Exit status:
 			return err
 		}
 		if spoolErr != nil { // no failure, because the command often runs on another machine, or as another user
-			warner(cmd)("dead letters may still wait in a spool, which was not read: " + spoolErr.Error())
+			cmd.PrintErrln("dead letters may still wait in a spool, which was not read:", term.Visible(spoolErr.Error()))
 		}
 		if spooled == 0 {
 			return nil
