@@ -16,6 +16,9 @@ var ageDesc = prometheus.NewDesc("ackproxy_share_oldest_held_seconds",
 var unansweredDesc = prometheus.NewDesc("ackproxy_share_unanswered_seconds",
 	"Time since a lock expired whose member is still connected and has acknowledged nothing since, or 0.", []string{"group", "topic"}, nil)
 
+var absentDesc = prometheus.NewDesc("ackproxy_share_absent_seconds",
+	"Time since a member closed a connection with unacknowledged records, if it has sent only heartbeats since, or 0.", []string{"group", "topic"}, nil)
+
 // ageCollector reads the leases when Prometheus asks, so connections do no work for it. Its labels are safe: only a
 // broker's answer creates a lease.
 type ageCollector struct{ srv *Server }
@@ -24,6 +27,7 @@ type ageCollector struct{ srv *Server }
 func (ageCollector) Describe(out chan<- *prometheus.Desc) {
 	out <- ageDesc
 	out <- unansweredDesc
+	out <- absentDesc
 }
 
 // Collect implements prometheus.Collector.
@@ -36,11 +40,13 @@ func (c ageCollector) Collect(out chan<- prometheus.Metric) {
 		if known, ok := oldest[series]; ok || len(oldest) < maxAgeSeries {
 			known.Oldest = max(known.Oldest, age.Oldest)
 			known.Unanswered = max(known.Unanswered, age.Unanswered)
+			known.Absent = max(known.Absent, age.Absent)
 			oldest[series] = known
 		}
 	}
 	for series, age := range oldest {
 		out <- prometheus.MustNewConstMetric(ageDesc, prometheus.GaugeValue, age.Oldest.Seconds(), series.group, series.topic)
 		out <- prometheus.MustNewConstMetric(unansweredDesc, prometheus.GaugeValue, age.Unanswered.Seconds(), series.group, series.topic)
+		out <- prometheus.MustNewConstMetric(absentDesc, prometheus.GaugeValue, age.Absent.Seconds(), series.group, series.topic)
 	}
 }

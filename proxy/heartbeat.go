@@ -3,14 +3,36 @@ package proxy
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 )
+
+// readHeartbeat returns nil if the body cannot be read.
+func readHeartbeat(body []byte, version int16) *kmsg.ShareGroupHeartbeatRequest {
+	m := kmsg.NewPtrShareGroupHeartbeatRequest()
+	m.SetVersion(version)
+	if version > m.MaxVersion() || m.ReadFrom(body) != nil {
+		return nil
+	}
+	return m
+}
+
+// noteHeartbeat tells the leases that a member is still in its group.
+func (r *requests) noteHeartbeat(frame []byte, version int16) {
+	_, body, form, _ := codec.DecodeRequestHeader(frame, codec.KeyShareGroupHeartbeat)
+	if form == codec.Anomalous {
+		return
+	}
+	if m := readHeartbeat(frame[body:], version); m != nil {
+		r.c.srv.leases.NoteHeartbeat(r.c.principal.Load().Name, m.GroupID, m.MemberID)
+	}
+}
 
 // heartbeat lets the policies decide about a ShareGroupHeartbeat. It is called only if a policy wants heartbeats.
 // Observers learn only of heartbeats that a policy changes or refuses.
 func (r *requests) heartbeat(x *exchange, frame []byte, body int) error {
-	m := kmsg.NewPtrShareGroupHeartbeatRequest()
-	if m.SetVersion(x.version); x.version > m.MaxVersion() || m.ReadFrom(frame[body:]) != nil {
+	m := readHeartbeat(frame[body:], x.version)
+	if m == nil {
 		return nil // leave it to the broker
 	}
 	o := r.remember(policy.GroupRequest, frame)

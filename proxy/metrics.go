@@ -36,6 +36,7 @@ type metrics struct {
 	unserved    prometheus.GaugeFunc
 	frames      *frameCollector
 	ages        ageCollector
+	routes      routeCollector
 }
 
 func newMetrics(s *Server) *metrics {
@@ -77,6 +78,7 @@ func newMetrics(s *Server) *metrics {
 		}),
 		frames: &frameCollector{srv: s},
 		ages:   ageCollector{srv: s},
+		routes: routeCollector{srv: s},
 	}
 	for carrier, api := range map[policy.Carrier]string{policy.ShareFetch: "ShareFetch", policy.ShareAcknowledge: "ShareAcknowledge",
 		policy.TxnShareAcknowledge: "TxnShareAcknowledge"} {
@@ -101,7 +103,7 @@ func (m *metrics) begin(policies *policy.Chain) {
 }
 
 func (m *metrics) register(r prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.unmapped, m.throttled, m.tables, m.upstream, m.decision, m.failures, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages} {
+	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.unmapped, m.throttled, m.tables, m.upstream, m.decision, m.failures, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages, m.routes} {
 		if err := r.Register(c); err != nil {
 			return err
 		}

@@ -16,18 +16,25 @@ type Age struct {
 	Oldest  time.Duration // since its delivery, which Renews do not change; 0 if nothing is held
 	// Unanswered is the longest time since a lock has expired, of the members that have acknowledged nothing since.
 	Unanswered time.Duration
+	// Absent is the time since a member closed a connection with unacknowledged records, if it has sent only heartbeats since.
+	Absent time.Duration
 
 	rank int // among the ages of its principal; 0 for the highest
 }
 
-// Ages returns an age for each topic that has delivered records over a connection that is still open. The highest age
-// of each principal comes first, then the second of each, and so on. So a caller that takes only the first ones lets no
-// principal push out another.
+func (a *Age) highest() time.Duration { return max(a.Oldest, a.Unanswered, a.Absent) }
+
+// Ages returns an age for each topic that has delivered records over a connection that is still open, and for each absent
+// member. The highest age of each principal comes first, then the second of each, and so on. So a caller that takes only the
+// first ones lets no principal push out another.
 func (t *Tracker) Ages() []Age {
-	var all []Age
+	byPrincipal := t.absent.ages(t.now())
 	for _, o := range t.allOwners() {
-		ages := t.agesOf(o)
-		slices.SortFunc(ages, func(a, b Age) int { return cmp.Compare(max(b.Oldest, b.Unanswered), max(a.Oldest, a.Unanswered)) })
+		byPrincipal[o.name] = append(byPrincipal[o.name], t.agesOf(o)...)
+	}
+	var all []Age
+	for _, ages := range byPrincipal {
+		slices.SortFunc(ages, func(a, b Age) int { return cmp.Compare(b.highest(), a.highest()) })
 		for i := range ages {
 			ages[i].rank = i
 		}

@@ -95,3 +95,62 @@ func TestUnansweredExpiry(t *testing.T) {
 		}
 	}
 }
+
+// A member that closes its connection with records is absent while it sends heartbeats, and nothing else.
+func TestAbsentMember(t *testing.T) {
+	type rig struct {
+		*Tracker
+		other     *Member // the same member, over its connection to another broker
+		principal string
+	}
+	heartbeat := func(r rig) { r.NoteHeartbeat(r.principal, "g", "m") }
+	for name, c := range map[string]struct {
+		end     policy.LapseReason
+		settles bool
+		then    func(rig)
+		want    time.Duration
+	}{
+		"it hangs":              {end: policy.ConnectionClosed, then: heartbeat, want: 5 * time.Minute},
+		"it has crashed":        {end: policy.ConnectionClosed, then: func(rig) {}},
+		"it held nothing":       {end: policy.ConnectionClosed, settles: true, then: heartbeat},
+		"the broker has closed": {end: policy.BrokerClosed, then: heartbeat},
+		"it connects again": {end: policy.ConnectionClosed, then: func(r rig) {
+			r.Connection().Member([]byte("g"), []byte("m")).NoteRequest(r.principal)
+			heartbeat(r)
+		}},
+		"it fetches from another broker": {end: policy.ConnectionClosed, then: func(r rig) {
+			r.other.NoteRequest(r.principal)
+			heartbeat(r)
+		}},
+		"a stranger sends its heartbeats": {end: policy.ConnectionClosed, then: func(r rig) { r.NoteHeartbeat("User:mallory", "g", "m") }},
+		"a stranger fetches in its name": {end: policy.ConnectionClosed, want: 5 * time.Minute, then: func(r rig) {
+			r.Connection().Member([]byte("g"), []byte("m")).NoteRequest("User:mallory")
+			heartbeat(r)
+		}},
+	} {
+		s := New(0, nil)
+		now := clock(s)
+		delivered := answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}})
+		r := rig{s, s.Connection().Member([]byte("g"), []byte("m")), delivered.Client.Principal.Name}
+		r.other.NoteRequest(r.principal)
+		connection := s.Connection()
+		m := connection.Member([]byte("g"), []byte("m"))
+		m.Deliver(delivered)
+		if c.settles {
+			m.Settle(accepts(*now, 0, 9))
+		}
+		connection.End(c.end)
+		for range 60 {
+			*now = now.Add(5 * time.Second)
+			c.then(r)
+			s.Sweep()
+		}
+		var got time.Duration
+		for _, age := range s.Ages() {
+			got = max(got, age.Absent)
+		}
+		if got != c.want || s.NeedsHeartbeats() != (c.want > 0) {
+			t.Errorf("%s: absent for %v, want %v; needs heartbeats: %v", name, got, c.want, s.NeedsHeartbeats())
+		}
+	}
+}

@@ -118,6 +118,9 @@ func (e everywhere) Leases(each func(group string, at policy.PartitionID, held p
 // members held. why is the reason that observers are told.
 func (c *Connection) End(why policy.LapseReason) {
 	c.visit(func(h *holding) {
+		if why == policy.ConnectionClosed {
+			h.noteAbsence()
+		}
 		h.lapse(why, func(s *span) bool { return !s.lapsed })
 		h.forget()
 	})

@@ -16,6 +16,7 @@ func (t *Tracker) Sweep() {
 		}
 	})
 	t.dropCandidates()
+	t.absent.sweep(now)
 }
 
 // sweep does this for one partition, and notes when to look again.

@@ -15,6 +15,8 @@ type Member struct {
 	latest   *holding                        // the one that find has returned last; guarded likewise
 	heard    time.Time                       // when it last acknowledged anything, or closed its session; guarded likewise
 
+	absencesSeen uint64 // absences.added, when it last ended its own absence; only NoteRequest uses it
+
 	// A member with one partition needs no further allocation.
 	first holding // used only once, because others may still refer to it after it is forgotten
 }

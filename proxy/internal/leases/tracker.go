@@ -47,6 +47,8 @@ type Tracker struct {
 	owners map[string]*owner // by principal
 	shared map[shareKey]*sharePartition
 
+	absent absences
+
 	evicting sync.Mutex
 	total    usage
 }
@@ -71,7 +73,9 @@ type owner struct {
 // New returns a tracker that keeps records of up to keepRecords bytes; 0 keeps none. It calls lapsed for leases that
 // end without an acknowledgement; nil means that nobody needs to know. The caller must call Sweep regularly.
 func New(keepRecords int64, lapsed func(*policy.Lapse)) *Tracker {
-	return &Tracker{owners: make(map[string]*owner), shared: map[shareKey]*sharePartition{}, maxBytes: keepRecords, lapsed: lapsed, now: time.Now}
+	t := &Tracker{owners: make(map[string]*owner), shared: map[shareKey]*sharePartition{}, maxBytes: keepRecords, lapsed: lapsed, now: time.Now}
+	t.absent.all = map[string]map[name]absence{}
+	return t
 }
 
 // KeepsRecords reports whether the tracker keeps records.

@@ -37,6 +37,7 @@ func (t *Topology) Dial(r *Route, who *policy.Principal) (broker net.Conn, addr 
 		}, discard)
 	}
 	l, err := failover.First(t.ctx, t.choices(r), t.fallbackDelay(), dialAny, discard)
+	r.noteDial(err)
 	if err != nil && t.discovery != nil && r.Node != BootstrapNode {
 		t.discovery.startRefresh() // the broker may have moved, and the clients' Metadata may all pass other replicas
 	}

@@ -2,6 +2,8 @@ package topology
 
 import (
 	"strconv"
+	"sync/atomic"
+	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -14,6 +16,8 @@ type Route struct {
 	Name       string // as in metrics and the log
 	Node       int32
 	Advertised policy.Endpoint // the address that clients are told
+
+	failed atomic.Pointer[time.Time] // when the latest dial for a client failed; nil if it did not
 }
 
 // mode defines how clients reach the broker that they want.

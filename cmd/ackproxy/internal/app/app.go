@@ -94,7 +94,7 @@ func (l *auditLog) Lapsed(e *policy.Lapse) { l.to.Lapsed(e) }
 func New(ctx context.Context, c config.Config, log zerolog.Logger, o Options) (*App, error) {
 	a := &App{config: c, options: o, log: log, Metrics: newRegistry(), Lost: make(chan struct{}, 1)}
 	a.watchdog = liveness.New(log, time.Second)
-	a.Metrics.MustRegister(o.Log.droppedMetric())
+	a.Metrics.MustRegister(o.Log.droppedMetric(), ephemeralMetric(c.State))
 	a.limits = a.newLimits()
 	if o.Admin != nil {
 		a.admin = newAdminServer(o.Admin, a)
@@ -152,6 +152,15 @@ func (a *App) Close() {
 	}
 	a.closeLogs(context.Background())
 	a.closePolicies()
+}
+
+// ephemeralMetric lets alerts tell whether a pod that is gone has taken its spool and backlog with it.
+func ephemeralMetric(state config.State) prometheus.Gauge {
+	metric := prometheus.NewGauge(prometheus.GaugeOpts{Name: "ackproxy_state_ephemeral", Help: "1 if state.dir is deleted with the pod, as state.ephemeral says, otherwise 0."})
+	if state.Ephemeral {
+		metric.Set(1)
+	}
+	return metric
 }
 
 func newRegistry() *prometheus.Registry {

@@ -27,7 +27,11 @@ var (
 		"group", "topic", "partition")
 	findingsDesc = describe("findings", "Findings of ackproxy report in the last ten minutes. Labels that do not apply are empty.",
 		"kind", "group", "topic", "proxy")
-	ongoingDesc = describe("ongoing_findings", "Those of ackproxy_fleet_findings that have not ended.", "kind", "group", "topic", "proxy")
+	ongoingDesc = describe("ongoing_findings", "Those of ackproxy_fleet_findings that have not ended. The kinds broker and behind have a cause.",
+		"kind", "group", "topic", "proxy", "cause")
+	lostDesc = describe("lost_records", "Records that were lost in the last ten minutes, by the cause in ackproxy report. Absent if there are none.",
+		"group", "topic", "proxy", "cause")
+	lettersDesc = describe("dead_lettered_records", "Records that got a dead letter in the last ten minutes. Absent if there are none.", "group", "topic")
 	checkDesc   = describe("check", "1 for the answer of ackproxy report to a question (accounted, succeeds, keeps_up) about the last ten minutes: ok, finding or not_checked.",
 		"group", "topic", "question", "answer")
 	blockedDesc = describe("blocked_seconds", "Age of the record that blocks a partition, across Renews. Absent unless the partition is blocked.",
@@ -36,7 +40,7 @@ var (
 
 // Describe implements prometheus.Collector.
 func (p *Page) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{proxiesDesc, orphanedDesc, recordsDesc, lagDesc, upDesc, shareLagDesc, startDesc, findingsDesc, ongoingDesc, checkDesc, blockedDesc} {
+	for _, desc := range []*prometheus.Desc{proxiesDesc, orphanedDesc, recordsDesc, lagDesc, upDesc, shareLagDesc, startDesc, findingsDesc, ongoingDesc, lostDesc, lettersDesc, checkDesc, blockedDesc} {
 		out <- desc
 	}
 }
@@ -46,6 +50,7 @@ func (p *Page) Collect(out chan<- prometheus.Metric) {
 	p.collectLag(out)
 	report := p.live.Report()
 	collectFindings(out, report.Findings)
+	collectLosses(out, report)
 	collectChecks(out, report.Topics)
 	if p.monitor == nil {
 		return
@@ -69,7 +74,9 @@ func (p *Page) Collect(out chan<- prometheus.Metric) {
 
 // gauges has the series of one metric by their label values. Different names can have the same label, and a registry
 // refuses a series that comes twice.
-type gauges map[[4]string]float64
+type gauges map[labelValues]float64
+
+type labelValues [5]string
 
 func (g gauges) collect(out chan<- prometheus.Metric, desc *prometheus.Desc, labels int) {
 	for values, value := range g {
@@ -89,7 +96,7 @@ func (p *Page) collectLag(out chan<- prometheus.Metric) {
 	starts := gauges{}
 	lags := gauges{}
 	for _, share := range p.lag.partitions() {
-		labels := [4]string{metriclabel.Of(share.Group), metriclabel.Of(share.Topic), strconv.Itoa(int(share.Partition))}
+		labels := labelValues{metriclabel.Of(share.Group), metriclabel.Of(share.Topic), strconv.Itoa(int(share.Partition))}
 		starts[labels] = float64(share.Start)
 		if share.Lag != nil {
 			lags[labels] += float64(*share.Lag)
@@ -106,7 +113,7 @@ func collectChecks(out chan<- prometheus.Metric, topics []findings.Topic) {
 	checks := gauges{}
 	for _, t := range topics[:min(len(topics), maxSeries)] {
 		for question, answer := range t.Checks {
-			checks[[4]string{metriclabel.Of(t.Group), metriclabel.Of(t.Topic), string(question), string(answer)}] = 1
+			checks[labelValues{metriclabel.Of(t.Group), metriclabel.Of(t.Topic), string(question), string(answer)}] = 1
 		}
 	}
 	checks.collect(out, checkDesc, 4)
@@ -116,24 +123,60 @@ func collectFindings(out chan<- prometheus.Metric, found []findings.Finding) {
 	counts := gauges{}
 	blocked := gauges{}
 	for _, kind := range findings.Kinds {
-		counts[[4]string{string(kind)}] = 0 // so that a sum by kind is 0 and not absent
+		counts[labelValues{string(kind)}] = 0 // so that a sum by kind is 0 and not absent
 	}
 	ongoing := maps.Clone(counts)
 	for _, f := range found {
-		labels := [4]string{string(f.Kind), optionalLabel(f.Group), optionalLabel(f.Topic), optionalLabel(f.Proxy)}
+		labels := labelValues{string(f.Kind), optionalLabel(f.Group), optionalLabel(f.Topic), optionalLabel(f.Proxy)}
 		if _, known := counts[labels]; !known && len(counts) >= maxSeries {
-			labels = [4]string{string(f.Kind)}
+			labels = labelValues{string(f.Kind)}
 		}
 		counts[labels]++
 		if f.Ongoing {
+			labels[4] = causeLabel(&f)
 			ongoing[labels]++
 		}
 		if f.Kind == findings.Blocked && len(blocked) < maxSeries {
-			place := [4]string{metriclabel.Of(f.Group), metriclabel.Of(f.Topic), strconv.Itoa(int(*f.Partition)), metriclabel.Of(f.Proxy)}
+			place := labelValues{metriclabel.Of(f.Group), metriclabel.Of(f.Topic), strconv.Itoa(int(*f.Partition)), metriclabel.Of(f.Proxy)}
 			blocked[place] = float64(f.AgeMs) / 1000
 		}
 	}
 	counts.collect(out, findingsDesc, 4)
-	ongoing.collect(out, ongoingDesc, 4)
+	ongoing.collect(out, ongoingDesc, 5)
 	blocked.collect(out, blockedDesc, 4)
+}
+
+// causeLabel leaves out the causes of single records, of which one finding can have many.
+func causeLabel(f *findings.Finding) string {
+	if f.Kind == findings.Broker || f.Kind == findings.Behind {
+		for cause := range f.Causes { // it has one
+			return string(cause)
+		}
+	}
+	return ""
+}
+
+func collectLosses(out chan<- prometheus.Metric, report *findings.Report) {
+	lost := gauges{}
+	for _, f := range report.Findings {
+		if f.Kind != findings.Lost {
+			continue
+		}
+		for cause, records := range f.Causes {
+			labels := labelValues{optionalLabel(f.Group), optionalLabel(f.Topic), optionalLabel(f.Proxy), string(cause)}
+			if len(lost) >= maxSeries {
+				labels = labelValues{3: string(cause)}
+			}
+			lost[labels] += float64(records)
+		}
+	}
+	lost.collect(out, lostDesc, 4)
+
+	letters := gauges{}
+	for _, t := range report.Topics {
+		if t.DeadLettered > 0 && len(letters) < maxSeries {
+			letters[labelValues{metriclabel.Of(t.Group), metriclabel.Of(t.Topic)}] += float64(t.DeadLettered)
+		}
+	}
+	letters.collect(out, lettersDesc, 2)
 }

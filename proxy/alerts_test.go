@@ -1,0 +1,93 @@
+package proxy
+
+import (
+	"context"
+	"net"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
+)
+
+// gaugeSum adds up the series of a collector's gauge that have a label with this value.
+func gaugeSum(t *testing.T, c prometheus.Collector, name, labelValue string) (sum float64) {
+	t.Helper()
+	registry := prometheus.NewPedanticRegistry()
+	registry.MustRegister(c)
+	families, err := registry.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, family := range families {
+		for _, series := range family.Metric {
+			for _, label := range series.Label {
+				if family.GetName() == name && label.GetValue() == labelValue {
+					sum += series.Gauge.GetValue()
+				}
+			}
+		}
+	}
+	return sum
+}
+
+func TestUnreachableBrokerIsNamed(t *testing.T) {
+	t.Parallel()
+	good := script(t, answering(echo))
+	dead := testkit.UnusedAddress(t)
+	s := start(t, Config{Upstream: []string{good}, Nodes: map[int32]string{1: good, 2: dead}}, nil)
+	unreachable := func(upstream string) float64 {
+		return gaugeSum(t, s.metrics.routes, "ackproxy_upstream_unreachable", upstream)
+	}
+	connect := func(node int32) {
+		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(int(s.topology.Route(node).Advertised.Port)))
+		if c, err := net.Dial("tcp", address); err == nil { // fails if the connection is reset at once
+			c.Close()
+		}
+	}
+	connect(1)
+	connect(2)
+	testkit.Eventually(t, "the dead broker", func() bool { return unreachable(dead) == 1 })
+	if got := unreachable(good); got != 0 {
+		t.Errorf("the good broker is unreachable: %v", got)
+	}
+
+	returned, err := net.Listen("tcp", dead)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer returned.Close()
+	connect(2)
+	testkit.Eventually(t, "its return", func() bool { return unreachable(dead) == 0 })
+
+	none, _ := probed(t, Config{}, script(t, func(peer) {}))
+	if got := gaugeSum(t, none.metrics.routes, "ackproxy_upstream_unreachable", "bootstrap"); got != 1 {
+		t.Errorf("a proxy that has never had an answer: %v", got)
+	}
+}
+
+// franz-go closes the idle connection of a member that hangs, and goes on with its heartbeats.
+func TestHangingMemberIsAbsent(t *testing.T) {
+	t.Parallel()
+	broker := cluster(t, 1, "orders")
+	broker.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest", "share.heartbeat.interval.ms": "200"})
+	s := start(t, Config{Upstream: broker.ListenAddrs()}, nil)
+	member := client(t, kgo.SeedBrokers(s.Addr()), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"),
+		kgo.ConnIdleTimeout(time.Second), kgo.MaxConcurrentFetches(0), kgo.FetchMaxWait(100*time.Millisecond))
+	if err := member.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	poll := func() int {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		return member.PollFetches(ctx).NumRecords()
+	}
+	absent := func() float64 { return gaugeSum(t, s.metrics.ages, "ackproxy_share_absent_seconds", "billing") }
+
+	testkit.Eventually(t, "the record", func() bool { return poll() > 0 })
+	testkit.Eventually(t, "the absence", func() bool { return absent() > 0 })
+	testkit.Eventually(t, "its end", func() bool { poll(); return absent() == 0 })
+}

@@ -1,0 +1,117 @@
+package leases
+
+import (
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ackproxy/ackproxy/codec"
+)
+
+// A client library can close an idle connection while its application hangs. The leases end then, but the member stays in its
+// group, and keeps its partitions. Only its heartbeats tell it from a member that has crashed.
+
+const (
+	maxAbsences = 1 << 10 // of one principal
+	// sessionTimeout is the longest time between two heartbeats that brokers allow by default.
+	sessionTimeout = time.Minute
+)
+
+// absence is a member that has closed a connection with unacknowledged records, and has sent no share request since.
+type absence struct {
+	topic     codec.UUID
+	since     time.Time
+	heartbeat time.Time // the latest; zero: none since
+}
+
+// absences has them by principal. Its lock is taken last.
+type absences struct {
+	added atomic.Uint64 // counts them, so that a member looks for its own only if there is a new one
+	any   atomic.Bool
+
+	mu  sync.Mutex
+	all map[string]map[name]absence
+}
+
+// noteAbsence is for a holding whose client has closed the connection.
+func (h *holding) noteAbsence() {
+	if len(h.spans) == 0 && !h.expired.After(h.member.heard) {
+		return
+	}
+	t := h.member.connection.tracker
+	t.absent.add(h.owner.name, h.member.name, absence{topic: h.partition.Topic, since: t.now()})
+}
+
+func (a *absences) add(principal string, member name, what absence) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	members := a.all[principal]
+	if members == nil {
+		members = map[name]absence{}
+		a.all[principal] = members
+	}
+	if _, known := members[member]; known || len(members) >= maxAbsences {
+		return
+	}
+	members[member] = what
+	a.added.Add(1)
+	a.any.Store(true)
+}
+
+// NoteRequest notes that the member has sent a share request. Only one goroutine may call it for a Member.
+func (m *Member) NoteRequest(principal string) {
+	a := &m.connection.tracker.absent
+	added := a.added.Load()
+	if m.absencesSeen == added {
+		return
+	}
+	m.absencesSeen = added
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.all[principal], m.name)
+}
+
+// NeedsHeartbeats reports whether NoteHeartbeat can have an effect.
+func (t *Tracker) NeedsHeartbeats() bool { return t.absent.any.Load() }
+
+// NoteHeartbeat notes that a member is still in its group. It has an effect only for the principal that got the records.
+func (t *Tracker) NoteHeartbeat(principal, group, member string) {
+	a := &t.absent
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if found, ok := a.all[principal][name{group, member}]; ok {
+		found.heartbeat = t.now()
+		a.all[principal][name{group, member}] = found
+	}
+}
+
+// sweep forgets the members that have left their group.
+func (a *absences) sweep(now time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for principal, members := range a.all {
+		maps.DeleteFunc(members, func(_ name, found absence) bool {
+			return now.Sub(found.since) > sessionTimeout && now.Sub(found.heartbeat) > sessionTimeout
+		})
+		if len(members) == 0 {
+			delete(a.all, principal)
+		}
+	}
+	a.any.Store(len(a.all) > 0)
+}
+
+// ages returns an age for each absent member that has sent a heartbeat, by principal.
+func (a *absences) ages(now time.Time) map[string][]Age {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ages := map[string][]Age{}
+	for principal, members := range a.all {
+		for member, found := range members {
+			if !found.heartbeat.IsZero() {
+				ages[principal] = append(ages[principal], Age{Group: member.group, TopicID: found.topic, Absent: now.Sub(found.since)})
+			}
+		}
+	}
+	return ages
+}

@@ -1,0 +1,28 @@
+package proxy
+
+import (
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+var unreachableDesc = prometheus.NewDesc("ackproxy_upstream_unreachable",
+	"1 for the bootstrap listener while no broker answers, and for a broker that a client could not reach within the last minute, nor since.",
+	[]string{"listener", "upstream"}, nil)
+
+// routeCollector names the brokers that cannot be reached. Their addresses come from the settings and from the cluster.
+type routeCollector struct{ srv *Server }
+
+// Describe implements prometheus.Collector.
+func (routeCollector) Describe(out chan<- *prometheus.Desc) { out <- unreachableDesc }
+
+// Collect implements prometheus.Collector.
+func (c routeCollector) Collect(out chan<- prometheus.Metric) {
+	for _, r := range c.srv.topology.Reachability() {
+		value := 0.0
+		if r.Unreachable {
+			value = 1
+		}
+		out <- prometheus.MustNewConstMetric(unreachableDesc, prometheus.GaugeValue, value, r.Route, strings.ToValidUTF8(r.Upstream, "?"))
+	}
+}
