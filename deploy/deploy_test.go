@@ -71,6 +71,9 @@ func TestAlerts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, r := range rules.Groups[0].Rules {
+		if r.Alert == "" {
+			continue // a recording rule
+		}
 		if !strings.Contains(string(page), "\n## "+r.Alert+"\n") {
 			t.Errorf("docs/alerts.md has no section %s", r.Alert)
 		}
@@ -95,12 +98,18 @@ func TestDashboards(t *testing.T) {
 		var board struct {
 			Panels []struct {
 				Title   string
-				Targets []struct{ Expr string }
+				Targets []struct {
+					Expr   string
+					Legend string `yaml:"legendFormat"`
+				}
 			}
 		}
 		read(t, file, &board)
 		for _, p := range board.Panels {
 			for _, q := range p.Targets {
+				if strings.Contains(q.Legend, "instance") {
+					t.Errorf("%s, %s: in Kubernetes, the legend %q is an IP address", file, p.Title, q.Legend)
+				}
 				expr, _ := json.Marshal(strings.ReplaceAll(q.Expr, "$__rate_interval", "5m"))
 				fmt.Fprintf(&rules, "      - {record: a:b, labels: {n: %q}, expr: %s}\n", file+" "+p.Title+" "+fmt.Sprint(rules.Len()), expr)
 			}

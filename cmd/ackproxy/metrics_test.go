@@ -24,6 +24,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
@@ -180,6 +181,9 @@ func optionalSeries() (text string) {
 		if m := described.FindStringSubmatch(d.String()); m != nil && strings.Contains(m[2], "Absent") {
 			text += m[1] + " 0\n"
 		}
+	}
+	for _, cause := range []findings.Cause{findings.CauseRejected, findings.CauseDeliveryLimit, findings.CauseLetterLost, findings.CauseEndNotLogged} {
+		text += fmt.Sprintf("ackproxy_fleet_lost_records{cause=%q} 1\n", cause)
 	}
 	return text
 }

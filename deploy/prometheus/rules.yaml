@@ -1,55 +1,204 @@
 # Alerts for ackproxy. Add this file to rule_files of Prometheus. docs/alerts.md explains each alert.
 # severity: page needs somebody now, ticket can wait until the morning.
-# FILE in an action is the configuration of the proxy.
 # rules_test.yaml tests each alert: promtool test rules rules_test.yaml
+#
+# One fault gives one page, however many pods have it. So the first rules note for each pod what is wrong, under the
+# name of the alert. The alert counts these, and its summary names some. Rules run in order: keep them in one group.
 groups:
   - name: ackproxy
     rules:
+      # A symptom becomes a fault once it has lasted for three minutes in the same pod.
+      - record: ackproxy:symptom
+        # A startup probe restarts a proxy that reaches no broker, so its last answer counts. The last term is for releases
+        # before 0.6.0.
+        expr: |
+          max by (job, instance, namespace, pod, upstream) (
+            ackproxy_upstream_unreachable == 1
+            or last_over_time(ackproxy_upstream_unreachable[10m]) == 1 and on (job, instance) up == 0
+            or increase(ackproxy_connections_total{side="broker", result="dial_error"}[2m]) > 0
+              unless on (job, instance) ackproxy_upstream_unreachable
+          )
+        labels: {alert: AckproxyCannotReachBrokers}
+      - record: ackproxy:symptom
+        # A proxy that has never answered is known by the name of its job or its container.
+        expr: |
+          max by (job, instance, namespace, pod) (
+            up == 0 and on (job, instance) last_over_time(ackproxy_build_info[1d])
+            or up{job=~"(.*/)?ackproxy[^/]*", container!="live"} == 0
+              unless on (job, instance) last_over_time(ackproxy_fleet_topic_up[1d])
+            or up{container="ackproxy"} == 0 unless on (namespace, pod) ackproxy_build_info
+          ) unless on (job, instance) ackproxy:symptom{alert="AckproxyCannotReachBrokers"}
+        labels: {alert: AckproxyDown}
+      - record: ackproxy:symptom
+        expr: max by (job, instance, namespace, pod) (ackproxy_brokers_unserved > 0)
+        labels: {alert: AckproxyBrokerNotServed}
+      - record: ackproxy:symptom
+        expr: max by (job, instance, namespace, pod, policy) (ackproxy_plugin_up == 0)
+        labels: {alert: AckproxyPluginDown}
+      - record: ackproxy:symptom
+        expr: max by (job, instance, namespace, pod) (increase(ackproxy_audit_send_errors_total[2m]) > 0)
+        labels: {alert: AckproxyAuditTopicUnreachable}
+
+      # A loss is a fault at once, and for ten minutes. A pod can be gone before Prometheus has seen its counters, so
+      # ackproxy live reports the same losses by group.
+      - record: ackproxy:new_process
+        # increase() misses what was counted before the first scrape.
+        expr: ackproxy_build_info and on (job, instance) time() - process_start_time_seconds < 600
+      - record: ackproxy:only_copy
+        # 1 while data is stuck on a disk that goes with its pod.
+        expr: |
+          max by (job, instance, namespace, pod) (ackproxy_dlq_spool_age_seconds + ackproxy_dlq_spool_refused * 60 >= bool 60)
+            and on (job, instance) ackproxy_state_ephemeral == 1
+        labels: {alert: DeadLettersLostFromSpool}
+      - record: ackproxy:only_copy
+        expr: |
+          max by (job, instance, namespace, pod) (
+            (min_over_time(ackproxy_audit_backlog_bytes[2m]) > bool 0)
+              * (increase(ackproxy_audit_send_errors_total[2m]) > bool 0)
+          ) and on (job, instance) ackproxy_state_ephemeral == 1
+        labels: {alert: AckproxyAuditEventsLost}
+      - record: ackproxy:loss
+        expr: |
+          max by (job, instance, namespace, pod) (
+            increase(ackproxy_audit_events_total{result="dropped"}[10m]) > 0
+            or ackproxy_audit_events_total{result="dropped"} > 0 and on (job, instance) ackproxy:new_process
+          )
+          or max by (job, instance, namespace, pod) (
+            last_over_time(ackproxy:only_copy{alert="AckproxyAuditEventsLost"}[10m]) > 0 unless on (job, instance, pod) up
+          )
+        labels: {alert: AckproxyAuditEventsLost}
+      - record: ackproxy:loss
+        expr: |
+          max by (job, instance, namespace, pod) (
+            increase(ackproxy_dlq_spool_lost_total[10m]) > 0
+            or ackproxy_dlq_spool_lost_total > 0 and on (job, instance) ackproxy:new_process
+          )
+          or max by (job, instance, namespace, pod) (
+            last_over_time(ackproxy:only_copy{alert="DeadLettersLostFromSpool"}[10m]) > 0 unless on (job, instance, pod) up
+          )
+          or max by (group) (ackproxy_fleet_lost_records{cause="letter_lost"})
+        labels: {alert: DeadLettersLostFromSpool}
+      - record: ackproxy:loss
+        expr: |
+          max by (job, instance, namespace, pod) (
+            increase(ackproxy_dlq_letters_total{payload="unavailable"}[10m]) > 0
+            or ackproxy_dlq_letters_total{payload="unavailable"} > 0 and on (job, instance) ackproxy:new_process
+          )
+        labels: {alert: DeadLettersWithoutPayload}
+      - record: ackproxy:loss
+        # A group without any dead letter drops its Rejects on purpose.
+        expr: |
+          max by (job, instance, namespace, pod) (
+            increase(ackproxy_dlq_offsets_total{result=~"withheld|forwarded"}[10m]) > 0
+            or ackproxy_dlq_offsets_total{result=~"withheld|forwarded"} > 0 and on (job, instance) ackproxy:new_process
+          )
+          or max by (group) (ackproxy_fleet_lost_records{cause="rejected"} and on (group, topic) ackproxy_fleet_dead_lettered_records)
+        labels: {alert: RejectsWithoutDeadLetter}
+      - record: ackproxy:loss
+        expr: |
+          max by (job, instance, namespace, pod) (
+            increase(ackproxy_dlq_lost_without_dlq_total[10m]) > 0
+            or ackproxy_dlq_lost_without_dlq_total > 0 and on (job, instance) ackproxy:new_process
+          )
+          or max by (group) (ackproxy_fleet_lost_records{cause="delivery_limit"})
+        labels: {alert: RecordsGivenUpWithoutDeadLetter}
+      - record: ackproxy:loss
+        expr: |
+          max by (job, instance, namespace, pod) (
+            ackproxy_fleet_orphaned_records > 0 unless ackproxy_fleet_orphaned_records <= ackproxy_fleet_orphaned_records offset 10m
+          )
+          unless on () ackproxy_fleet_lost_records{cause="end_not_logged"}
+          or max by (group) (ackproxy_fleet_lost_records{cause="end_not_logged"})
+        labels: {alert: LastDeliveryDiedWithProxy}
+      - record: ackproxy:loss
+        # With accepted_late, the work was done.
+        expr: max by (group) (ackproxy_fleet_lost_records{cause!~"letter_lost|rejected|delivery_limit|end_not_logged|accepted_late"})
+        labels: {alert: ShareRecordsLost}
+
+      - record: ackproxy:fault
+        # The label name has NAMESPACE/POD, or else the instance, or else the group.
+        expr: |
+          label_replace(label_join(
+            ackproxy:loss
+            or ackproxy:symptom and ackproxy:symptom offset 1m and ackproxy:symptom offset 2m and ackproxy:symptom offset 3m,
+          "name", "/", "namespace", "pod", "instance", "group"), "name", "$1$2$3", "name", "///(.*)|[^/]*//([^/]*)/|([^/]*/[^/]*)/.*")
+
       - alert: AckproxyDown
-        expr: up == 0 and on (job, instance) last_over_time(ackproxy_build_info[1d])
-        for: 2m
+        expr: count by (namespace) (count by (namespace, name) (ackproxy:fault{alert="AckproxyDown"}))
         labels: {severity: page}
         annotations:
-          summary: 'ackproxy {{ $labels.instance }} does not answer'
-          action: 'Clients that connect through it probably cannot reach Kafka. Check whether the process runs, and read its last log lines.'
+          summary: >-
+            ackproxy does not start or answer in
+            {{- range $i, $_ := printf "count by (name) (ackproxy:fault{alert='AckproxyDown', namespace=%q})" $labels.namespace | query | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
+          action: 'Its clients cannot reach Kafka, and the application beside a sidecar does not start. Read its last log lines, and the events of its pod.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxydown
       - alert: AckproxyCannotReachBrokers
-        expr: increase(ackproxy_connections_total{side="broker", result="dial_error"}[2m]) > 0
-        for: 5m
+        expr: count (count by (name) (ackproxy:fault{alert="AckproxyCannotReachBrokers"}))
         labels: {severity: page}
         annotations:
-          summary: 'ackproxy {{ $labels.instance }} cannot connect to a broker'
-          action: 'Run ackproxy validate -c FILE --online on the machine of ackproxy. It asks each broker and names the fault.'
+          summary: >-
+            Kafka is down or cannot be reached at
+            {{- range $i, $_ := query "count by (upstream) (ackproxy:fault{alert='AckproxyCannotReachBrokers'})" | sortByLabel "upstream" -}}
+            {{ if lt $i 3 }} {{ or .Labels.upstream "an address" }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}. Proxies affected: {{ $value }}, namely
+            {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='AckproxyCannotReachBrokers'})" | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
+          action: 'Check these brokers first. If they work, check the address, DNS, the firewall and TLS: the log of a named proxy has the error.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxycannotreachbrokers
-      - alert: AckproxyBrokerNotServed
-        expr: ackproxy_brokers_unserved > 0
-        for: 2m
+      - alert: KafkaBrokersFail
+        # If nobody reaches the brokers, that has its own page.
+        expr: |
+          count(count by (group) (
+            ackproxy_fleet_ongoing_findings{kind="broker", cause!="throttled"} > 0
+              unless on (job, instance) (ackproxy_fleet_topic_up == 0 and on () ackproxy:symptom{alert="AckproxyCannotReachBrokers"})
+          ))
+        for: 3m
         labels: {severity: page}
         annotations:
-          summary: 'Clients of ackproxy {{ $labels.instance }} do not see every broker'
+          summary: >-
+            The brokers are at fault:
+            {{- range $i, $_ := query "count by (cause) (ackproxy_fleet_ongoing_findings{kind='broker', cause!='throttled'} > 0)" | sortByLabel "cause" -}}
+            {{ if lt $i 3 }} {{ .Labels.cause }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}. Groups affected: {{ $value }}, namely
+            {{- range $i, $_ := query "count by (group) (ackproxy_fleet_ongoing_findings{kind='broker', cause!='throttled'} > 0)" | sortByLabel "group" -}}
+            {{ if lt $i 3 }} {{ .Labels.group }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
+          action: 'Run ackproxy report. It names the broker, topic or partition. Restarting consumers does not help, and a replaced pod loses the dead letters in its spool.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#kafkabrokersfail
+      - alert: AckproxyBrokerNotServed
+        expr: count (count by (name) (ackproxy:fault{alert="AckproxyBrokerNotServed"}))
+        labels: {severity: page}
+        annotations:
+          summary: >-
+            Clients do not see every broker through
+            {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='AckproxyBrokerNotServed'})" | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
           action: 'Read the id of the broker in the log of ackproxy, and give it a free port in listen.broker_ports.nodes.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxybrokernotserved
       - alert: AckproxyAuditEventsLost
-        expr: increase(ackproxy_audit_events_total{result="dropped"}[10m]) > 0
+        expr: count (count by (name) (ackproxy:fault{alert="AckproxyAuditEventsLost"}))
         labels: {severity: page}
         annotations:
-          summary: 'The audit log {{ $labels.stream }} of {{ $labels.instance }} is incomplete'
-          action: 'Check the disk of the audit log: it is probably full or slow. The gap line in the audit log has the reason.'
+          summary: >-
+            The audit log has lost lines of
+            {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='AckproxyAuditEventsLost'})" | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
+          action: 'Check the disk of the audit log, and the audit topic. A gap line has the reason, unless the pod was deleted with its unsent lines.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyauditeventslost
       - alert: AckproxyPolicyFails
         expr: increase(ackproxy_policy_failures_total[10m]) > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: 'The policy {{ $labels.policy }} fails on {{ $labels.instance }}'
+          summary: 'The policy {{ $labels.policy }} fails on {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }}'
           action: 'Read the error in the audit log. ackproxy does this with the acknowledgements instead: {{ $labels.done }}.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxypolicyfails
       - alert: AckproxyPluginDown
-        expr: ackproxy_plugin_up == 0
-        for: 2m
+        expr: count by (namespace, policy) (count by (namespace, policy, name) (ackproxy:fault{alert="AckproxyPluginDown"}))
         labels: {severity: page}
         annotations:
-          summary: 'The plugin {{ $labels.policy }} is down on {{ $labels.instance }}'
+          summary: >-
+            The plugin {{ $labels.policy }} is down in
+            {{- range $i, $_ := printf "count by (name) (ackproxy:fault{alert='AckproxyPluginDown', namespace=%q})" $labels.namespace | query | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
           action: 'Read in the log of ackproxy why the plugin ended. Until it is back, on_failure decides what happens to acknowledgements.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyplugindown
       - alert: AckproxyCertificateEnds
@@ -57,7 +206,7 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: 'The certificate of {{ $labels.side }}.tls on {{ $labels.instance }} expires in {{ $value | printf "%.0f" }} days'
+          summary: 'The certificate of {{ $labels.side }}.tls on {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} expires in {{ $value | printf "%.0f" }} days'
           action: 'Replace the files of the certificate. ackproxy uses the new ones without a restart.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxycertificateends
       - alert: ShareGroupTooSlow
@@ -71,15 +220,18 @@ groups:
           action: 'Consumers probably answer after their locks have expired, and records are processed twice. Fetch fewer records at once, or increase the lock time of the group.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharegrouptooslow
       - alert: ShareConsumerHangs
-        # The second condition leaves out transaction markers, which some clients let expire.
+        # The count of expired locks leaves out transaction markers, which some clients let expire.
         expr: |
-          ackproxy_share_unanswered_seconds > 120
-            and (increase(ackproxy_share_expired_locks_total[1h]) > 0
-              or (ackproxy_share_expired_locks_total > 0 unless ackproxy_share_expired_locks_total offset 1h))
+          max by (job, instance, namespace, pod, group, topic) (
+            ackproxy_share_absent_seconds > 120
+            or ackproxy_share_unanswered_seconds > 120
+              and (increase(ackproxy_share_expired_locks_total[1h]) > 0
+                or (ackproxy_share_expired_locks_total > 0 unless ackproxy_share_expired_locks_total offset 1h))
+          )
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: 'A consumer of {{ $labels.group }} behind {{ $labels.instance }} lets locks of {{ $labels.topic }} expire, and does not answer'
+          summary: 'A consumer of {{ $labels.group }} behind {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} got records of {{ $labels.topic }}, and does not answer'
           action: 'The last lease_lapsed line of this proxy names the consumer. Take a thread dump of it, and restart it.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareconsumerhangs
       - alert: ShareRecordHeldLong
@@ -87,7 +239,7 @@ groups:
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: 'A consumer of {{ $labels.group }} behind {{ $labels.instance }} has held a record of {{ $labels.topic }} for {{ $value | humanizeDuration }}'
+          summary: 'A consumer of {{ $labels.group }} behind {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} has held a record of {{ $labels.topic }} for {{ $value | humanizeDuration }}'
           action: 'It keeps renewing the lock. Run ackproxy report to find the record. If your jobs take this long, raise the threshold of the alert.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharerecordheldlong
       - alert: ShareWorkNearsLock
@@ -102,15 +254,19 @@ groups:
           action: 'If they get a little slower, records are processed twice. Fetch fewer records at once, renew the locks, or increase the lock time of the group.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareworknearslock
       - alert: SharePartitionBlocked
-        expr: max by (group, topic, partition) (ackproxy_fleet_blocked_seconds)
+        # While the fleet page cannot read, it does not know what goes on.
+        expr: max by (group, topic) (ackproxy_fleet_blocked_seconds unless on (job, instance) ackproxy_fleet_topic_up == 0)
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: 'One record has kept {{ $labels.topic }}/{{ $labels.partition }} from going on in {{ $labels.group }} for {{ $value | humanizeDuration }}'
+          summary: 'A held record has blocked a partition of {{ $labels.topic }} in {{ $labels.group }} for {{ $value | humanizeDuration }}'
           action: 'The fleet page names the record and its holder. If you restart that consumer, the record goes to another one.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharepartitionblocked
       - alert: ShareWorkFails
-        expr: max by (kind, group, topic) (ackproxy_fleet_ongoing_findings{kind=~"broker|failing|poison"}) > 0
+        expr: |
+          max by (kind, group, topic) (
+            ackproxy_fleet_ongoing_findings{kind=~"failing|poison"} unless on (job, instance) ackproxy_fleet_topic_up == 0
+          ) > 0
         for: 2m
         labels: {severity: page}
         annotations:
@@ -118,11 +274,14 @@ groups:
           action: 'Run ackproxy report for the group. It says since when, on which pods, or which record is the cause.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareworkfails
       - alert: ShareGroupFallsBehind
-        expr: max by (kind, group, topic) (ackproxy_fleet_ongoing_findings{kind=~"behind|slow"}) > 0
+        expr: |
+          max by (kind, group, topic) (
+            ackproxy_fleet_ongoing_findings{kind=~"behind|slow"} or ackproxy_fleet_ongoing_findings{cause=~"throttled"}
+          ) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.group }} is {{ $labels.kind }} on {{ $labels.topic }}'
+          summary: '{{ $labels.group }} is {{ if eq $labels.kind "broker" }}throttled by a quota{{ else }}{{ $labels.kind }}{{ end }} on {{ $labels.topic }}'
           action: 'Run ackproxy report for the group. It has the rates, and says whether more pods will help.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharegroupfallsbehind
       - alert: ShareRecordsUnseen
@@ -138,98 +297,142 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: 'Dead letters of the policy {{ $labels.policy }} have waited for {{ $value | humanizeDuration }} on {{ $labels.instance }}'
+          summary: 'Dead letters of the policy {{ $labels.policy }} have waited for {{ $value | humanizeDuration }} on {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }}'
           action: 'Read in the log why their topic cannot be written. Do not delete the state directory: it has the only copy of these records.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterswait
       - alert: DeadLettersStranded
         expr: |
           last_over_time((max by (namespace, pod) (ackproxy_dlq_spool_age_seconds{pod=~".+-[0-9]{1,3}"} + ackproxy_dlq_spool_refused))[1d:15s]) > 0
             unless on (namespace, pod) ackproxy_dlq_spool_age_seconds
+            unless on (namespace, pod) last_over_time(ackproxy_state_ephemeral[1d]) == 1
         for: 10m
         labels: {severity: page}
         annotations:
-          summary: 'The pod {{ $labels.pod }} is gone, and dead letters wait on its volume'
+          summary: 'The pod {{ $labels.namespace }}/{{ $labels.pod }} is gone, and dead letters wait on its volume'
           action: 'Scale the StatefulSet up again until they are written. Do not delete its volume claims.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersstranded
       - alert: DeadLettersRefused
         expr: ackproxy_dlq_spool_refused > 0
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $value }} dead letters of the policy {{ $labels.policy }} on {{ $labels.instance }} cannot be written to any topic'
-          action: 'Run ackproxy dlq inspect -c FILE to see which letters, and why. Usually they are too large for their topic.'
+          summary: '{{ $value }} dead letters of the policy {{ $labels.policy }} on {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot be written to any topic'
+          action: 'Run ackproxy dlq inspect on the spool, to see which letters, and why. Usually they are too large for their topic.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersrefused
       - alert: DeadLetterSpoolUnusable
         expr: ackproxy_dlq_spool_usable == 0
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: 'The policy {{ $labels.policy }} on {{ $labels.instance }} cannot use its spool for dead letters'
+          summary: 'The policy {{ $labels.policy }} on {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot use its spool for dead letters'
           action: 'Read the reason in the log. Usually the disk is full, the state directory cannot be written, or another ackproxy uses it.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterspoolunusable
       - alert: DeadLettersLostFromSpool
-        expr: increase(ackproxy_dlq_spool_lost_total[10m]) > 0
+        expr: count (count by (name) (ackproxy:fault{alert="DeadLettersLostFromSpool"}))
         labels: {severity: page}
         annotations:
-          summary: 'The spool of the policy {{ $labels.policy }} on {{ $labels.instance }} has lost dead letters'
-          action: 'Something has damaged or removed files in state.dir. The audit log names the records: read them from their source topic.'
+          summary: >-
+            Dead letters were lost from a spool of
+            {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='DeadLettersLostFromSpool'})" | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
+          action: 'A pod was deleted before its dead letters were sent, or files in state.dir were damaged. ackproxy report --records lost names the records: read them from their source topic.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterslostfromspool
       - alert: DeadLettersWithoutPayload
-        expr: increase(ackproxy_dlq_letters_total{payload="unavailable"}[10m]) > 0
+        expr: count (count by (name) (ackproxy:fault{alert="DeadLettersWithoutPayload"}))
         labels: {severity: page}
         annotations:
-          summary: 'Dead letters have no key and no value: policy {{ $labels.policy }} on {{ $labels.instance }}'
+          summary: >-
+            Dead letters have no key and no value in
+            {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='DeadLettersWithoutPayload'})" | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
           action: 'Read the reason in the log. Usually max.message.bytes of the dead-letter topic is too small. Save the records from their source topic.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterswithoutpayload
       - alert: RejectsWithoutDeadLetter
-        expr: increase(ackproxy_dlq_offsets_total{result=~"withheld|forwarded"}[10m]) > 0
+        expr: count (count by (name) (ackproxy:fault{alert="RejectsWithoutDeadLetter"}))
+        for: 1m
         labels: {severity: page}
         annotations:
-          summary: 'Rejected records have no dead letter: policy {{ $labels.policy }} on {{ $labels.instance }}, acknowledgements {{ $labels.result }}'
-          action: 'Repair the dead-letter topic. ackproxy validate -c FILE --online checks it.'
+          summary: >-
+            Rejected records have no dead letter in
+            {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='RejectsWithoutDeadLetter'})" | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
+          action: 'Repair the dead-letter topic: ackproxy validate --online checks it. If it works, look for a pod without the policy dlq.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#rejectswithoutdeadletter
       - alert: RecordsGivenUpWithoutDeadLetter
-        expr: increase(ackproxy_dlq_lost_without_dlq_total[10m]) > 0
+        expr: count (count by (name) (ackproxy:fault{alert="RecordsGivenUpWithoutDeadLetter"}))
+        for: 1m
         labels: {severity: page}
         annotations:
-          summary: 'A group lost records without a dead letter: policy {{ $labels.policy }} on {{ $labels.instance }}'
-          action: 'Consumers did not answer before the lock of the last delivery expired. Find the records with ackproxy tail --type presumed_archived.'
+          summary: >-
+            Records have used up their deliveries without a dead letter in
+            {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='RecordsGivenUpWithoutDeadLetter'})" | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
+          action: 'ackproxy report --records lost names them: read them from their source topic. The policy dlq with infer: true keeps such records.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#recordsgivenupwithoutdeadletter
-      - alert: AckproxyAuditTopicUnreachable
-        expr: increase(ackproxy_audit_send_errors_total[2m]) > 0
-        for: 3m
+      - alert: ShareRecordsLost
+        expr: count (count by (name) (ackproxy:fault{alert="ShareRecordsLost"}))
+        for: 1m
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.instance }} cannot write to the audit topic'
-          action: 'Run ackproxy validate -c FILE --online, and repair what it names. Lines wait in the journal until it is full, so do not delete the pod.'
+          summary: >-
+            Records were skipped or deleted with their topic in
+            {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='ShareRecordsLost'})" | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
+          action: 'ackproxy report --records lost names the records and the cause.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharerecordslost
+      - alert: AckproxyAuditTopicUnreachable
+        # A proxy that reaches no broker has that page instead. Its errors still count for two minutes after it.
+        expr: |
+          count(
+            ackproxy:fault{alert="AckproxyAuditTopicUnreachable"}
+              unless on (job, instance) ackproxy:symptom{alert="AckproxyCannotReachBrokers"}
+              unless on (job, instance) max_over_time(ackproxy:fault{alert="AckproxyCannotReachBrokers"}[3m])
+          )
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: >-
+            The audit topic cannot be written by
+            {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='AckproxyAuditTopicUnreachable'})" | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
+          action: 'Run ackproxy validate --online, and repair what it names. Lines wait on the disk until it is full, so do not delete the pods.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
       - alert: AckproxyJournalFails
         expr: increase(ackproxy_audit_intent_failures_total[10m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.instance }} cannot journal acknowledgements'
+          summary: '{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot journal acknowledgements'
           action: 'Check the disk of state.dir, or raise audit.journal.max_bytes.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyjournalfails
       - alert: AckproxyFellSilent
-        expr: ackproxy_fleet_proxies{state="silent"} > 0
+        # The metric counts a proxy for an hour.
+        expr: ackproxy_fleet_proxies{state="silent"} > 0 unless ackproxy_fleet_proxies <= ackproxy_fleet_proxies offset 12m
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: 'The fleet page {{ $labels.instance }} misses a proxy'
+          summary: 'The fleet page {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} misses a proxy'
           action: 'The page names it. Find out whether its pod is gone or cannot reach the audit topic.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfellsilent
       - alert: LastDeliveryDiedWithProxy
-        expr: ackproxy_fleet_orphaned_records > 0
+        expr: count (count by (name) (ackproxy:fault{alert="LastDeliveryDiedWithProxy"}))
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: 'The fleet page {{ $labels.instance }} knows records that may be lost without a dead letter'
-          action: 'The page names them. Check whether they were processed, and produce them again if not.'
+          summary: >-
+            A proxy has died during the last delivery of records, which may be lost. See
+            {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='LastDeliveryDiedWithProxy'})" | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
+          action: 'The fleet page names them. Check whether they were processed, and produce them again if not.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#lastdeliverydiedwithproxy
       - alert: AckproxyFleetPageCannotRead
-        expr: ackproxy_fleet_topic_up == 0
+        expr: |
+          max by (job, instance, namespace, pod) (
+            ackproxy_fleet_topic_up == 0
+            or up == 0 and on (job, instance) last_over_time(ackproxy_fleet_topic_up[1d])
+            or up{job=~"(.*/)?ackproxy[^/]*", container="live"} == 0
+          )
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: 'The fleet page {{ $labels.instance }} cannot read the audit topic'
-          action: 'Read the cause on its standard error, and repair the connection, the login or the topic. Until then, nobody notices silent proxies.'
+          summary: 'The fleet page {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is down, or cannot read the audit topic'
+          action: 'Read the cause on its standard error, and repair the connection, the credentials or the topic. Until then, nobody notices failing work or silent proxies.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfleetpagecannotread

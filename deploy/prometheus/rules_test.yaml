@@ -1,4 +1,4 @@
-# For each alert: one case that fires it, and one that does not.
+# For each alert: one case that fires it, and one that does not. Whole incidents follow, with all pages that they give.
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
@@ -11,10 +11,10 @@ tests:
       - alertname: AckproxyDown
         eval_time: 3h
         exp_alerts:
-          - exp_labels: {severity: page, job: a, instance: i}
+          - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'ackproxy i does not answer'
-              action: 'Clients that connect through it probably cannot reach Kafka. Check whether the process runs, and read its last log lines.'
+              summary: 'ackproxy does not start or answer in i'
+              action: 'Its clients cannot reach Kafka, and the application beside a sidecar does not start. Read its last log lines, and the events of its pod.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxydown
   - name: AckproxyDown is quiet
     interval: 1m
@@ -34,10 +34,10 @@ tests:
       - alertname: AckproxyCannotReachBrokers
         eval_time: 12m
         exp_alerts:
-          - exp_labels: {severity: page, instance: i, side: broker, result: dial_error}
+          - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'ackproxy i cannot connect to a broker'
-              action: 'Run ackproxy validate -c FILE --online on the machine of ackproxy. It asks each broker and names the fault.'
+              summary: 'Kafka is down or cannot be reached at an address. Proxies affected: 1, namely i'
+              action: 'Check these brokers first. If they work, check the address, DNS, the firewall and TLS: the log of a named proxy has the error.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxycannotreachbrokers
   - name: AckproxyCannotReachBrokers is quiet while brokers restart one after the other
     interval: 1m
@@ -55,10 +55,10 @@ tests:
       - alertname: AckproxyAuditEventsLost
         eval_time: 8m
         exp_alerts:
-          - exp_labels: {severity: page, instance: i, stream: audit, result: dropped}
+          - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'The audit log audit of i is incomplete'
-              action: 'Check the disk of the audit log: it is probably full or slow. The gap line in the audit log has the reason.'
+              summary: 'The audit log has lost lines of i'
+              action: 'Check the disk of the audit log, and the audit topic. A gap line has the reason, unless the pod was deleted with its unsent lines.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyauditeventslost
   - name: AckproxyAuditEventsLost is quiet
     interval: 1m
@@ -98,9 +98,9 @@ tests:
       - alertname: AckproxyPluginDown
         eval_time: 12m
         exp_alerts:
-          - exp_labels: {severity: page, instance: i, policy: p}
+          - exp_labels: {severity: page, policy: p}
             exp_annotations:
-              summary: 'The plugin p is down on i'
+              summary: 'The plugin p is down in i'
               action: 'Read in the log of ackproxy why the plugin ended. Until it is back, on_failure decides what happens to acknowledgements.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyplugindown
   - name: AckproxyPluginDown is quiet
@@ -187,7 +187,7 @@ tests:
           - exp_labels: {severity: ticket, instance: i, policy: p}
             exp_annotations:
               summary: '2 dead letters of the policy p on i cannot be written to any topic'
-              action: 'Run ackproxy dlq inspect -c FILE to see which letters, and why. Usually they are too large for their topic.'
+              action: 'Run ackproxy dlq inspect on the spool, to see which letters, and why. Usually they are too large for their topic.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersrefused
   - name: DeadLettersRefused is quiet
     interval: 1m
@@ -226,9 +226,9 @@ tests:
       - alertname: DeadLettersWithoutPayload
         eval_time: 8m
         exp_alerts:
-          - exp_labels: {severity: page, instance: i, policy: p, payload: unavailable}
+          - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'Dead letters have no key and no value: policy p on i'
+              summary: 'Dead letters have no key and no value in i'
               action: 'Read the reason in the log. Usually max.message.bytes of the dead-letter topic is too small. Save the records from their source topic.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterswithoutpayload
   - name: DeadLettersWithoutPayload is quiet
@@ -248,10 +248,10 @@ tests:
       - alertname: RejectsWithoutDeadLetter
         eval_time: 8m
         exp_alerts:
-          - exp_labels: {severity: page, instance: i, policy: p, result: withheld}
+          - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'Rejected records have no dead letter: policy p on i, acknowledgements withheld'
-              action: 'Repair the dead-letter topic. ackproxy validate -c FILE --online checks it.'
+              summary: 'Rejected records have no dead letter in i'
+              action: 'Repair the dead-letter topic: ackproxy validate --online checks it. If it works, look for a pod without the policy dlq.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#rejectswithoutdeadletter
   - name: RejectsWithoutDeadLetter is quiet
     interval: 1m
@@ -270,10 +270,10 @@ tests:
       - alertname: RecordsGivenUpWithoutDeadLetter
         eval_time: 8m
         exp_alerts:
-          - exp_labels: {severity: page, instance: i, policy: p}
+          - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'A group lost records without a dead letter: policy p on i'
-              action: 'Consumers did not answer before the lock of the last delivery expired. Find the records with ackproxy tail --type presumed_archived.'
+              summary: 'Records have used up their deliveries without a dead letter in i'
+              action: 'ackproxy report --records lost names them: read them from their source topic. The policy dlq with infer: true keeps such records.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#recordsgivenupwithoutdeadletter
   - name: RecordsGivenUpWithoutDeadLetter is quiet
     interval: 1m
@@ -291,10 +291,10 @@ tests:
       - alertname: AckproxyAuditTopicUnreachable
         eval_time: 8m
         exp_alerts:
-          - exp_labels: {severity: page, instance: i}
+          - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'i cannot write to the audit topic'
-              action: 'Run ackproxy validate -c FILE --online, and repair what it names. Lines wait in the journal until it is full, so do not delete the pod.'
+              summary: 'The audit topic cannot be written by i'
+              action: 'Run ackproxy validate --online, and repair what it names. Lines wait on the disk until it is full, so do not delete the pods.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
   - name: AckproxyAuditTopicUnreachable is quiet
     interval: 1m
@@ -354,10 +354,10 @@ tests:
       - alertname: LastDeliveryDiedWithProxy
         eval_time: 8m
         exp_alerts:
-          - exp_labels: {severity: page, instance: i}
+          - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'The fleet page i knows records that may be lost without a dead letter'
-              action: 'The page names them. Check whether they were processed, and produce them again if not.'
+              summary: 'A proxy has died during the last delivery of records, which may be lost. See i'
+              action: 'The fleet page names them. Check whether they were processed, and produce them again if not.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#lastdeliverydiedwithproxy
   - name: LastDeliveryDiedWithProxy is quiet
     interval: 1m
@@ -377,8 +377,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: i}
             exp_annotations:
-              summary: 'The fleet page i cannot read the audit topic'
-              action: 'Read the cause on its standard error, and repair the connection, the login or the topic. Until then, nobody notices silent proxies.'
+              summary: 'The fleet page i is down, or cannot read the audit topic'
+              action: 'Read the cause on its standard error, and repair the connection, the credentials or the topic. Until then, nobody notices failing work or silent proxies.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfleetpagecannotread
   - name: AckproxyFleetPageCannotRead is quiet
     interval: 1m
@@ -406,7 +406,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, namespace: "n", pod: gate-1}
             exp_annotations:
-              summary: 'The pod gate-1 is gone, and dead letters wait on its volume'
+              summary: 'The pod n/gate-1 is gone, and dead letters wait on its volume'
               action: 'Scale the StatefulSet up again until they are written. Do not delete its volume claims.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersstranded
   - name: AckproxyBrokerNotServed fires
@@ -417,9 +417,9 @@ tests:
       - alertname: AckproxyBrokerNotServed
         eval_time: 5m
         exp_alerts:
-          - exp_labels: {severity: page, instance: i}
+          - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'Clients of ackproxy i do not see every broker'
+              summary: 'Clients do not see every broker through i'
               action: 'Read the id of the broker in the log of ackproxy, and give it a free port in listen.broker_ports.nodes.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxybrokernotserved
   - name: AckproxyBrokerNotServed is quiet
@@ -444,7 +444,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: i, group: billing, topic: orders}
             exp_annotations:
-              summary: 'A consumer of billing behind i lets locks of orders expire, and does not answer'
+              summary: 'A consumer of billing behind i got records of orders, and does not answer'
               action: 'The last lease_lapsed line of this proxy names the consumer. Take a thread dump of it, and restart it.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareconsumerhangs
   - name: ShareConsumerHangs fires if the lock expired before the first scrape
@@ -458,7 +458,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: i, group: billing, topic: orders}
             exp_annotations:
-              summary: 'A consumer of billing behind i lets locks of orders expire, and does not answer'
+              summary: 'A consumer of billing behind i got records of orders, and does not answer'
               action: 'The last lease_lapsed line of this proxy names the consumer. Take a thread dump of it, and restart it.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareconsumerhangs
   - name: ShareConsumerHangs is quiet for a consumer that answers late, or leaves
@@ -555,9 +555,9 @@ tests:
       - alertname: SharePartitionBlocked
         eval_time: 9m
         exp_alerts:
-          - exp_labels: {severity: page, group: billing, topic: orders, partition: "3"}
+          - exp_labels: {severity: page, group: billing, topic: orders}
             exp_annotations:
-              summary: 'One record has kept orders/3 from going on in billing for 10m 0s'
+              summary: 'A held record has blocked a partition of orders in billing for 10m 0s'
               action: 'The fleet page names the record and its holder. If you restart that consumer, the record goes to another one.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharepartitionblocked
   - name: SharePartitionBlocked is quiet if the record is settled soon
@@ -649,8 +649,298 @@ tests:
       - alertname: DeadLettersLostFromSpool
         eval_time: 25m
         exp_alerts:
-          - exp_labels: {severity: page, instance: i, policy: dlq}
+          - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'The spool of the policy dlq on i has lost dead letters'
-              action: 'Something has damaged or removed files in state.dir. The audit log names the records: read them from their source topic.'
+              summary: 'Dead letters were lost from a spool of i'
+              action: 'A pod was deleted before its dead letters were sent, or files in state.dir were damaged. ackproxy report --records lost names the records: read them from their source topic.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterslostfromspool
+  - name: Kafka is down for ten minutes
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '1x40'}
+      - {series: 'ackproxy_upstream_unreachable{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1",listener="bootstrap",upstream="kafka:9092"}', values: '0x5 1x9 0x25'}
+      - {series: 'ackproxy_audit_send_errors_total{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '0x4 4+4x10 44x25'}
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="app-2"}', values: '1x40'}
+      - {series: 'ackproxy_upstream_unreachable{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="app-2",listener="bootstrap",upstream="kafka:9092"}', values: '0x5 1x9 0x25'}
+      - {series: 'ackproxy_audit_send_errors_total{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="app-2"}', values: '0x4 4+4x10 44x25'}
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.3:9464",namespace="bank",pod="app-3"}', values: '1x40'}
+      - {series: 'ackproxy_upstream_unreachable{job="ackproxy/ackproxy-sidecars",instance="10.0.0.3:9464",namespace="bank",pod="app-3",listener="bootstrap",upstream="kafka:9092"}', values: '0x5 1x9 0x25'}
+      - {series: 'ackproxy_audit_send_errors_total{job="ackproxy/ackproxy-sidecars",instance="10.0.0.3:9464",namespace="bank",pod="app-3"}', values: '0x4 4+4x10 44x25'}
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.4:9464",namespace="shop",pod="app-4"}', values: '1x40'}
+      - {series: 'ackproxy_upstream_unreachable{job="ackproxy/ackproxy-sidecars",instance="10.0.0.4:9464",namespace="shop",pod="app-4",listener="bootstrap",upstream="kafka:9092"}', values: '0x5 1x9 0x25'}
+      - {series: 'ackproxy_audit_send_errors_total{job="ackproxy/ackproxy-sidecars",instance="10.0.0.4:9464",namespace="shop",pod="app-4"}', values: '0x4 4+4x10 44x25'}
+      - {series: 'ackproxy_fleet_topic_up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live"}', values: '1x4 0x10 1x25'}
+      - {series: 'ackproxy_fleet_ongoing_findings{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live",kind="broker",group="billing",topic="orders",cause="acks_fail"}', values: '_x5 1x11 stale'}
+      - {series: 'ackproxy_fleet_ongoing_findings{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live",kind="failing",group="billing",topic="orders"}', values: '_x5 1x11 stale'}
+    alert_rule_test:
+      - alertname: AckproxyCannotReachBrokers
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: 'Kafka is down or cannot be reached at kafka:9092. Proxies affected: 4, namely bank/app-3 shop/app-1 shop/app-2 and others'
+              action: 'Check these brokers first. If they work, check the address, DNS, the firewall and TLS: the log of a named proxy has the error.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxycannotreachbrokers
+      - alertname: AckproxyCannotReachBrokers
+        eval_time: 16m
+        exp_alerts: []
+    promql_expr_test:
+      - expr: count by (alertname) (last_over_time(ALERTS{severity="page", alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="AckproxyCannotReachBrokers"}', value: 1}
+  - name: Brokers restart in turn, and pods come and go
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_upstream_unreachable{job="ackproxy/ackproxy-sidecars",instance="10.0.0.9:9464",namespace="shop",pod="app-9",listener="broker-1",upstream="kafka-1:9092"}', values: '0x3 1 1 1 0x20'}
+      - {series: 'ackproxy_upstream_unreachable{job="ackproxy/ackproxy-sidecars",instance="10.0.0.9:9464",namespace="shop",pod="app-9",listener="broker-2",upstream="kafka-2:9092"}', values: '0x6 1 1 1 0x20'}
+      - {series: 'ackproxy_upstream_unreachable{job="ackproxy/ackproxy-sidecars",instance="10.0.0.9:9464",namespace="shop",pod="app-9",listener="broker-3",upstream="kafka-3:9092"}', values: '0x9 1 1 1 0x20'}
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '_x2 0 0 0 1x30'}
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="app-2"}', values: '_x4 0 0 0 1x30'}
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.3:9464",namespace="shop",pod="app-3"}', values: '_x6 0 0 0 1x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (last_over_time(ALERTS{severity="page", alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples: []
+  - name: Sidecars never start, and the fleet page is down
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '0x12 stale'}
+      - {series: 'up{job="pods",instance="10.0.0.2:9464",namespace="shop",pod="app-2",container="ackproxy"}', values: '0x12 stale'}
+      - {series: 'up{job="ackproxy/other",instance="10.0.0.3:80"}', values: '0x40'}
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live"}', values: '0x40'}
+    alert_rule_test:
+      - alertname: AckproxyDown
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: page, namespace: shop}
+            exp_annotations:
+              summary: 'ackproxy does not start or answer in shop/app-1 shop/app-2'
+              action: 'Its clients cannot reach Kafka, and the application beside a sidecar does not start. Read its last log lines, and the events of its pod.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxydown
+      - alertname: AckproxyDown
+        eval_time: 14m
+        exp_alerts: []
+      - alertname: AckproxyFleetPageCannotRead
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: ackproxy/ackproxy-sidecars, instance: "10.0.0.99:9464", namespace: ackproxy, pod: ackproxy-live-1}
+            exp_annotations:
+              summary: 'The fleet page ackproxy/ackproxy-live-1 is down, or cannot read the audit topic'
+              action: 'Read the cause on its standard error, and repair the connection, the credentials or the topic. Until then, nobody notices failing work or silent proxies.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfleetpagecannotread
+    promql_expr_test:
+      - expr: count by (alertname) (last_over_time(ALERTS{severity="page", alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="AckproxyDown"}', value: 1}
+  - name: A sidecar with a wrong address is restarted again and again
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '1 0 1 0 0 0 0 0 1 0 0 0 0 0 1 stale'}
+      - {series: 'ackproxy_upstream_unreachable{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1",listener="bootstrap",upstream="kafak:9092"}', values: '1 stale 1 stale _x4 1 stale _x4 1 stale'}
+    alert_rule_test:
+      - alertname: AckproxyCannotReachBrokers
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: 'Kafka is down or cannot be reached at kafak:9092. Proxies affected: 1, namely shop/app-1'
+              action: 'Check these brokers first. If they work, check the address, DNS, the firewall and TLS: the log of a named proxy has the error.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxycannotreachbrokers
+      - alertname: AckproxyCannotReachBrokers
+        eval_time: 16m
+        exp_alerts: []
+    promql_expr_test:
+      - expr: count by (alertname) (last_over_time(ALERTS{severity="page", alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="AckproxyCannotReachBrokers"}', value: 1}
+  - name: The brokers store no acknowledgements of any group
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_topic_up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live"}', values: '1x40'}
+      - {series: 'ackproxy_fleet_ongoing_findings{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live",kind="broker",group="billing",topic="orders",cause="state_topic"}', values: '1x9 stale'}
+      - {series: 'ackproxy_fleet_ongoing_findings{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live",kind="broker",group="shipping",topic="orders",cause="state_topic"}', values: '1x9 stale'}
+      - {series: 'ackproxy_fleet_ongoing_findings{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live",kind="broker",group="reports",topic="orders",cause="throttled"}', values: '1x9 stale'}
+    alert_rule_test:
+      - alertname: KafkaBrokersFail
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: 'The brokers are at fault: state_topic. Groups affected: 2, namely billing shipping'
+              action: 'Run ackproxy report. It names the broker, topic or partition. Restarting consumers does not help, and a replaced pod loses the dead letters in its spool.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#kafkabrokersfail
+      - alertname: KafkaBrokersFail
+        eval_time: 11m
+        exp_alerts: []
+    promql_expr_test:
+      - expr: count by (alertname) (last_over_time(ALERTS{severity="page", alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="KafkaBrokersFail"}', value: 1}
+  - name: Pods are replaced with a spool that is stuck, has drained, or is on a volume
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '1x5 stale'}
+      - {series: 'ackproxy_state_ephemeral{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '1x5 stale'}
+      - {series: 'ackproxy_dlq_spool_age_seconds{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '0+60x5 stale'}
+      - {series: 'ackproxy_dlq_spool_refused{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '0x5 stale'}
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="app-2"}', values: '1x5 stale'}
+      - {series: 'ackproxy_state_ephemeral{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="app-2"}', values: '1x5 stale'}
+      - {series: 'ackproxy_dlq_spool_age_seconds{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="app-2"}', values: '0+60x4 0 stale'}
+      - {series: 'ackproxy_dlq_spool_refused{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="app-2"}', values: '0x5 stale'}
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.3:9464",namespace="shop",pod="gate-x7k2p"}', values: '1x5 stale'}
+      - {series: 'ackproxy_state_ephemeral{job="ackproxy/ackproxy-sidecars",instance="10.0.0.3:9464",namespace="shop",pod="gate-x7k2p"}', values: '0x5 stale'}
+      - {series: 'ackproxy_dlq_spool_age_seconds{job="ackproxy/ackproxy-sidecars",instance="10.0.0.3:9464",namespace="shop",pod="gate-x7k2p"}', values: '0+60x5 stale'}
+      - {series: 'ackproxy_dlq_spool_refused{job="ackproxy/ackproxy-sidecars",instance="10.0.0.3:9464",namespace="shop",pod="gate-x7k2p"}', values: '0x5 stale'}
+      - {series: 'ackproxy_fleet_lost_records{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live",group="billing",topic="orders",cause="letter_lost"}', values: '_x8 3x9 stale'}
+    alert_rule_test:
+      - alertname: DeadLettersLostFromSpool
+        eval_time: 5m
+        exp_alerts: []
+      - alertname: DeadLettersLostFromSpool
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: 'Dead letters were lost from a spool of billing shop/app-1'
+              action: 'A pod was deleted before its dead letters were sent, or files in state.dir were damaged. ackproxy report --records lost names the records: read them from their source topic.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterslostfromspool
+      - alertname: DeadLettersLostFromSpool
+        eval_time: 19m
+        exp_alerts: []
+    promql_expr_test:
+      - expr: count by (alertname) (last_over_time(ALERTS{severity="page", alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="DeadLettersLostFromSpool"}', value: 1}
+  - name: A pod is replaced with audit lines that it could not send
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '1x2 stale'}
+      - {series: 'ackproxy_state_ephemeral{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '1x2 stale'}
+      - {series: 'ackproxy_audit_backlog_bytes{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '9+9x2 stale'}
+      - {series: 'ackproxy_audit_send_errors_total{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '1+4x2 stale'}
+    alert_rule_test:
+      - alertname: AckproxyAuditEventsLost
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: 'The audit log has lost lines of shop/app-1'
+              action: 'Check the disk of the audit log, and the audit topic. A gap line has the reason, unless the pod was deleted with its unsent lines.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyauditeventslost
+      - alertname: AckproxyAuditEventsLost
+        eval_time: 14m
+        exp_alerts: []
+    promql_expr_test:
+      - expr: count by (alertname) (last_over_time(ALERTS{severity="page", alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="AckproxyAuditEventsLost"}', value: 1}
+  - name: A loss comes before the first scrape of a new pod, or is old
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_build_info{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '1x40'}
+      - {series: 'process_start_time_seconds{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '0+0x40'}
+      - {series: 'ackproxy_dlq_letters_total{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1",payload="unavailable"}', values: '1x40'}
+      - {series: 'ackproxy_build_info{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="app-2"}', values: '1x40'}
+      - {series: 'process_start_time_seconds{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="app-2"}', values: '-9000+0x40'}
+      - {series: 'ackproxy_dlq_letters_total{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="app-2",payload="unavailable"}', values: '1x40'}
+    alert_rule_test:
+      - alertname: DeadLettersWithoutPayload
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: 'Dead letters have no key and no value in shop/app-1'
+              action: 'Read the reason in the log. Usually max.message.bytes of the dead-letter topic is too small. Save the records from their source topic.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterswithoutpayload
+      - alertname: DeadLettersWithoutPayload
+        eval_time: 11m
+        exp_alerts: []
+    promql_expr_test:
+      - expr: count by (alertname) (last_over_time(ALERTS{severity="page", alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="DeadLettersWithoutPayload"}', value: 1}
+  - name: The fleet page knows a loss of each cause
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_lost_records{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live",group="no-dlq",topic="orders",cause="rejected"}', values: '2x9 stale'}
+      - {series: 'ackproxy_fleet_lost_records{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live",group="with-dlq",topic="orders",cause="rejected"}', values: '2x9 stale'}
+      - {series: 'ackproxy_fleet_dead_lettered_records{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live",group="with-dlq",topic="orders"}', values: '5x40'}
+      - {series: 'ackproxy_fleet_lost_records{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live",group="crashes",topic="orders",cause="delivery_limit"}', values: '2x9 stale'}
+      - {series: 'ackproxy_fleet_lost_records{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live",group="killed",topic="orders",cause="end_not_logged"}', values: '2x9 stale'}
+      - {series: 'ackproxy_fleet_orphaned_records{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live"}', values: '2x40'}
+      - {series: 'ackproxy_fleet_lost_records{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live",group="deleted",topic="orders",cause="topic_deleted"}', values: '2x9 stale'}
+      - {series: 'ackproxy_fleet_lost_records{job="ackproxy/ackproxy-sidecars",instance="10.0.0.99:9464",namespace="ackproxy",pod="ackproxy-live-1",container="live",group="late",topic="orders",cause="accepted_late"}', values: '2x9 stale'}
+    alert_rule_test:
+      - alertname: RejectsWithoutDeadLetter
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: 'Rejected records have no dead letter in with-dlq'
+              action: 'Repair the dead-letter topic: ackproxy validate --online checks it. If it works, look for a pod without the policy dlq.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#rejectswithoutdeadletter
+      - alertname: RecordsGivenUpWithoutDeadLetter
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: 'Records have used up their deliveries without a dead letter in crashes'
+              action: 'ackproxy report --records lost names them: read them from their source topic. The policy dlq with infer: true keeps such records.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#recordsgivenupwithoutdeadletter
+      - alertname: LastDeliveryDiedWithProxy
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: 'A proxy has died during the last delivery of records, which may be lost. See killed'
+              action: 'The fleet page names them. Check whether they were processed, and produce them again if not.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#lastdeliverydiedwithproxy
+      - alertname: LastDeliveryDiedWithProxy
+        eval_time: 12m
+        exp_alerts: []
+      - alertname: ShareRecordsLost
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: 'Records were skipped or deleted with their topic in deleted'
+              action: 'ackproxy report --records lost names the records and the cause.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharerecordslost
+      - alertname: ShareRecordsLost
+        eval_time: 12m
+        exp_alerts: []
+    promql_expr_test:
+      - expr: count by (alertname) (last_over_time(ALERTS{severity="page", alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="RejectsWithoutDeadLetter"}', value: 1}
+          - {labels: '{alertname="RecordsGivenUpWithoutDeadLetter"}', value: 1}
+          - {labels: '{alertname="LastDeliveryDiedWithProxy"}', value: 1}
+          - {labels: '{alertname="ShareRecordsLost"}', value: 1}
+  - name: A member hangs, and its client closes the idle connection
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_share_absent_seconds{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1",group="billing",topic="orders"}', values: '10+60x6 stale'}
+    alert_rule_test:
+      - alertname: ShareConsumerHangs
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: ackproxy/ackproxy-sidecars, instance: "10.0.0.1:9464", namespace: shop, pod: app-1, group: billing, topic: orders}
+            exp_annotations:
+              summary: 'A consumer of billing behind shop/app-1 got records of orders, and does not answer'
+              action: 'The last lease_lapsed line of this proxy names the consumer. Take a thread dump of it, and restart it.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareconsumerhangs
+      - alertname: ShareConsumerHangs
+        eval_time: 8m
+        exp_alerts: []
+    promql_expr_test:
+      - expr: count by (alertname) (last_over_time(ALERTS{severity="page", alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples: []
