@@ -214,7 +214,7 @@ memory-limit: ## work off a backlog of large records in cgroups of 64 and 128 Mi
 	go run ./e2e/memorylimit
 
 .PHONY: soak
-soak: ## compare proxied and direct consumers under faults of brokers and network; SOAK=-h lists the options; needs root (30 minutes)
+soak: ## compare proxied and direct consumers under faults, and check the alerts; SOAK=-h lists the options; needs root (an hour)
 	go run ./e2e/soak $(SOAK)
 
 RECORDS ?= 10000

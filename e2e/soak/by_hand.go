@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/ackproxy/ackproxy/e2e/prometheus"
 )
 
 const byHandHelp = `The rig is up for %v, or until Ctrl-C. Enter it:
@@ -17,7 +19,7 @@ There:
   curl -X POST localhost:9400/start/silent:2   # begins a fault; several add up
   curl -X POST localhost:9400/heal             # ends all, waits for the recovery, and prints the pauses
 The brokers are %s. The program is %s.
-With members, the directory has the configurations, logs and ledgers, and the page is at %s.
+With members, the directory has the configurations, logs and ledgers, the page is at %s, and Prometheus at %s.
 
 %s`
 
@@ -66,7 +68,7 @@ func (r *rig) serveByHand(ctx context.Context) error {
 
 	server := &http.Server{Addr: "127.0.0.1:9400", Handler: routes}
 	context.AfterFunc(ctx, func() { server.Close() })
-	fmt.Printf(byHandHelp, r.stay, os.Getpid(), r.dir, strings.Join(allBrokers(), ","), r.program, pageAddress, faultHelp())
+	fmt.Printf(byHandHelp, r.stay, os.Getpid(), r.dir, strings.Join(allBrokers(), ","), r.program, pageAddress, prometheus.Address, faultHelp())
 	if err := server.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -23,6 +24,7 @@ type fault struct {
 	lasts      time.Duration // at least
 	failover   bool          // members can recover while it lasts, so it waits for them
 	measure    measure
+	expectation
 }
 
 // measure says what the pauses of a fault are held against.
@@ -53,6 +55,14 @@ var faults = []fault{
 	{name: "deploy", help: "the members restart in turn", start: (*rig).deploy, measure: againstNothing},
 	{name: "scale-to-zero", help: "all members stop for a while, as on a schedule", start: (*rig).scaleToZero, lasts: 15 * time.Second, measure: againstNothing},
 	{name: "backfill", help: "1,000 records arrive at once", start: (*rig).backfill, lasts: 10 * time.Second},
+	{name: "upgrade", help: "the proxies restart in turn, with the program under test", start: (*rig).upgrade, measure: againstNothing},
+	{name: "burst", help: "the worker rejects 30 records at once, and nobody may be paged", start: (*rig).rejectBurst, lasts: 200 * time.Second},
+	{name: "spool-lost", help: "its pod is replaced while dead letters wait in the spool", start: (*rig).loseSpool,
+		expectation: expectation{alert: "DeadLettersLostFromSpool", loss: true}},
+	{name: "hang", help: "it hangs, and franz-go closes its idle connections", start: (*rig).hang,
+		expectation: expectation{alert: "ShareConsumerHangs", mayPage: []string{"ShareWorkFails"}}},
+	{name: "no-start", help: "a new sidecar refuses its settings", start: (*rig).failToStart, expectation: expectation{alert: "AckproxyDown"}},
+	{name: "brokers-down", help: "all brokers get SIGKILL", start: (*rig).killAll, expectation: expectation{alert: "AckproxyCannotReachBrokers"}},
 }
 
 // filter sets a table of nftables on some hosts.
@@ -90,6 +100,24 @@ func (r *rig) freeze(_ context.Context, id int) (undo, error) {
 
 func (r *rig) kill(_ context.Context, id int) (undo, error) {
 	return r.node(id).Start, r.node(id).Kill()
+}
+
+func (r *rig) killAll(context.Context, int) (undo, error) {
+	end := func() error { return inParallel(r.cluster.Nodes, (*kafka.Node).Start) }
+	return end, inParallel(r.cluster.Nodes, (*kafka.Node).Kill)
+}
+
+func (r *rig) upgrade(ctx context.Context, _ int) (undo, error) {
+	if r.members == 0 {
+		return nil, errOnlyBrokers
+	}
+	r.installed = r.program
+	for _, p := range slices.Concat(r.sidecars, r.replicas) {
+		if err := errors.Join(p.stop(), p.start(ctx)); err != nil {
+			return nil, err
+		}
+	}
+	return nil, r.replaceWorker(ctx, nil)
 }
 
 func (r *rig) moveBroker(ctx context.Context, id int) (undo, error) {

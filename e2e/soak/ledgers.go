@@ -51,6 +51,9 @@ func (r *rig) finish(ctx context.Context) (e *evidence, err error) {
 	if err != nil {
 		log.Print(err) // the ledgers show whether records are missing
 	}
+	if err := errors.Join(r.prometheus.Close(), r.worker.stop()); err != nil {
+		return nil, err
+	}
 	err = inParallel(slices.Concat(r.sidecars, r.replicas), func(p *proxy) error {
 		err := await(ctx, time.Minute, "the spool of "+p.name, func() bool {
 			sums, err := gateway.Sums(ctx, p.ip+":9464")

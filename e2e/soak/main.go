@@ -1,5 +1,6 @@
 // Command soak runs share consumers through faults of brokers, network and proxies. Each proxied member has a direct one as
-// its control. All of it runs in network namespaces of its own, which have no route to anywhere else.
+// its control, and Prometheus watches with the shipped rules. All of it runs in network namespaces of its own,
+// which have no route to anywhere else.
 package main
 
 import (
@@ -11,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -28,6 +30,7 @@ type options struct {
 	tls     bool
 	stay    time.Duration
 	program string
+	from    string
 }
 
 // isolated is the variable that tells the program that it has namespaces of its own.
@@ -42,6 +45,7 @@ func main() {
 	flag.BoolVar(&o.tls, "tls", false, "brokers and gateway use TLS")
 	flag.DurationVar(&o.stay, "stay", 0, "run no fault, but stay up so long for faults by hand")
 	flag.StringVar(&o.program, "program", "", "path of another ackproxy than that of the checkout")
+	flag.StringVar(&o.from, "from", "", "path of an older ackproxy: the proxies begin with it, and the first fault is upgrade")
 	flag.Usage = usage
 	flag.Parse()
 	log.SetFlags(log.Ltime)
@@ -64,6 +68,10 @@ func run(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
+	if o.from != "" {
+		upgrade, _ := parseInjection("upgrade")
+		plan = slices.Insert(plan, 0, step{upgrade})
+	}
 	if o.rate <= 0 || o.members < 0 || o.members == 0 && o.stay == 0 {
 		return errors.New("-rate and -members must be above 0; only with -stay can -members be 0")
 	}
@@ -80,6 +88,7 @@ func run(ctx context.Context, o options) error {
 	}
 
 	var periods []period
+	var checkpoints []checkpoint
 	for _, s := range plan {
 		more, err := r.runStep(ctx, s)
 		if err != nil {
@@ -87,12 +96,19 @@ func run(ctx context.Context, o options) error {
 		}
 		periods = append(periods, more...)
 		r.printTable(os.Stderr, more, nil)
+		checkpoints = append(checkpoints, r.checkpoint(ctx, more[0]))
+		printCheckpoints(os.Stderr, checkpoints[len(checkpoints)-1:])
 	}
+	alerts := r.awaitQuiet(ctx)
 	stored, err := r.finish(ctx)
 	if err != nil {
 		return err
 	}
-	if !r.printTable(os.Stdout, periods, stored) {
+	ledgersOK := r.printTable(os.Stdout, periods, stored)
+	alertsOK := printAlerts(os.Stdout, r.happened, alerts)
+	printCheckpoints(os.Stdout, checkpoints)
+	logOK := r.verify(ctx, os.Stdout)
+	if !ledgersOK || !alertsOK || !logOK {
 		return fmt.Errorf("not all rows are ok; the logs are in %s", r.dir)
 	}
 	return os.RemoveAll(r.dir)
@@ -103,7 +119,7 @@ func isolate(ctx context.Context, o options) (err error) {
 	if os.Geteuid() != 0 {
 		return errors.New("network namespaces need root")
 	}
-	if err := errors.Join(kafka.Need("ip", "iproute2"), kafka.Need("nft", "nftables"), client.Install(ctx)); err != nil {
+	if err := errors.Join(kafka.Need("ip", "iproute2"), kafka.Need("nft", "nftables"), kafka.Need("prometheus", "prometheus"), client.Install(ctx)); err != nil {
 		return err
 	}
 	if o.program == "" {

@@ -15,6 +15,7 @@ import (
 var allFaults = []string{
 	"silent:1+proxy-restart", "silent:2", "silent:3", "frozen:3", "killed:2", "moved:1", "blip:3", "rolling-restart", "min-isr:1", "quota",
 	"packet-loss", "nat-idle", "nat-reset", "dns", "replica-lost", "proxy-kill", "deploy", "scale-to-zero", "backfill",
+	"burst", "spool-lost", "hang", "no-start", "brokers-down",
 }
 
 // maxFailover is how long a fault waits for members that have not recovered.
@@ -81,6 +82,7 @@ type period struct {
 type outage struct {
 	periods []period
 	undos   []undo
+	faults  []occurrence
 }
 
 // enter ends the present period, and begins the next.
@@ -101,6 +103,7 @@ func (r *rig) inject(ctx context.Context, o *outage, f injection) error {
 		name = o.last().name + "+" + name
 	}
 	o.enter(name, f.measure)
+	o.faults = append(o.faults, occurrence{injection: f, from: time.Now()})
 	end, err := f.start(r, ctx, f.broker)
 	if end != nil {
 		o.undos = append(o.undos, end)
@@ -118,6 +121,10 @@ func (r *rig) heal(ctx context.Context, o *outage) (err error) {
 	}
 	err = errors.Join(err, r.restoreRoles(ctx), r.awaitMembers(ctx))
 	o.last().to = time.Now()
+	for _, f := range o.faults {
+		f.to = o.last().to
+		r.happened = append(r.happened, f)
+	}
 	return err
 }
 
@@ -127,9 +134,12 @@ func (r *rig) runStep(ctx context.Context, s step) ([]period, error) {
 		if err := r.inject(ctx, &o, f); err != nil {
 			return nil, fmt.Errorf("%s: %w", f.label, err)
 		}
+		if f.alert != "" {
+			r.awaitAlert(ctx, f.alert, o.last().from)
+		}
 		due := time.Now().Add(f.lasts)
 		// A member that has not recovered in time shows that in its pause.
-		_ = await(ctx, maxFailover, "the members", func() bool {
+		_ = await(ctx, max(maxFailover, f.lasts), "the members", func() bool {
 			recovered := r.paused(ctx, due) == nil
 			return time.Now().After(due) && (recovered || !f.failover)
 		})

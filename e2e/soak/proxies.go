@@ -22,6 +22,9 @@ type proxy struct {
 	namespace string // empty for a sidecar
 	ip        string
 	process   *kafka.Process
+
+	ephemeral     bool
+	letterBrokers []string // nil: those of the records
 }
 
 func allBrokers() []string { return []string{brokerAddress(1), brokerAddress(2), brokerAddress(3)} }
@@ -33,13 +36,23 @@ func (p *proxy) configure(listen, upstream settings) error {
 	if r.tls {
 		upstream["tls"] = settings{"enabled": true, "ca": r.path("ca.pem")}
 	}
+	state, drain := settings{"dir": r.path(p.name + ".state")}, settings{}
+	if p.ephemeral {
+		state["ephemeral"] = true
+		drain["grace_period"] = "30s"
+	}
+	letters := settings{"create": settings{}, "infer": true}
+	if p.letterBrokers != nil {
+		letters["cluster"] = settings{"bootstrap": p.letterBrokers}
+	}
 	text, err := json.MarshalIndent(settings{
 		"listen":   listen,
 		"upstream": upstream,
 		"admin":    settings{"listen": p.ip + ":9464"},
-		"state":    settings{"dir": r.path(p.name + ".state")},
+		"state":    state,
+		"drain":    drain,
 		"audit":    settings{"instance": p.name, "sinks": []settings{{"type": "kafka", "topic": auditTopic}}},
-		"policies": []settings{{"name": "dlq", "builtin": "dlq", "config": settings{"create": settings{}}}},
+		"policies": []settings{{"name": "dlq", "builtin": "dlq", "config": letters}},
 	}, "", "  ")
 	if err != nil {
 		return err
@@ -48,7 +61,7 @@ func (p *proxy) configure(listen, upstream settings) error {
 }
 
 func (p *proxy) start(ctx context.Context) (err error) {
-	p.process, err = p.rig.launch(p.name, p.namespace, "run", "-c", p.rig.path(p.name+".yaml"))
+	p.process, err = p.rig.launch(p.rig.installed, p.name, p.namespace, "run", "-c", p.rig.path(p.name+".yaml"))
 	if err != nil {
 		return err
 	}
@@ -68,13 +81,13 @@ func (p *proxy) start(ctx context.Context) (err error) {
 func (p *proxy) stop() error { return p.process.Stop(time.Minute) }
 
 // launch starts ackproxy, with its output appended to NAME.log.
-func (r *rig) launch(name, namespace string, args ...string) (*kafka.Process, error) {
+func (r *rig) launch(program, name, namespace string, args ...string) (*kafka.Process, error) {
 	out, err := os.OpenFile(r.path(name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return nil, err
 	}
 	defer out.Close()
-	return kafka.Start(r.program, args, kafka.ProcessOptions{Output: out, Namespace: namespace})
+	return kafka.Start(program, args, kafka.ProcessOptions{Output: out, Namespace: namespace})
 }
 
 // startSidecar returns the bootstrap address of a new sidecar.
@@ -106,6 +119,6 @@ func (r *rig) startGateway(ctx context.Context) error {
 }
 
 func (r *rig) startPage(context.Context) error {
-	_, err := r.launch("live", "", "live", "-c", r.path(replicaHost(1)+".yaml"), "--from", "kafka:"+auditTopic, "--admin", pageAddress)
+	_, err := r.launch(r.program, "live", "", "live", "-c", r.path(replicaHost(1)+".yaml"), "--from", "kafka:"+auditTopic, "--admin", pageAddress)
 	return err
 }

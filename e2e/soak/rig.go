@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/e2e/prometheus"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 )
 
@@ -45,7 +47,14 @@ type rig struct {
 	producer *producer
 	sidecars []*proxy
 	replicas []*proxy // of the gateway
+	others   []*proxy // sidecars that come and go with their pods
+	pods     int      // how many of those there have been
 	all      []*member
+	worker   *worker
+
+	installed  string // the program of new proxies
+	prometheus *prometheus.Server
+	happened   []occurrence
 }
 
 func (r *rig) start(ctx context.Context) (err error) {
@@ -55,9 +64,10 @@ func (r *rig) start(ctx context.Context) (err error) {
 	}
 	log.Print("starting in ", r.dir)
 	r.network.dir = r.dir
+	r.installed = cmp.Or(r.from, r.program)
 	steps := []func(context.Context) error{r.network.create, r.startBrokers}
 	if r.members > 0 {
-		steps = append(steps, r.createTopics, r.startGateway, r.startPage, r.startMembers, r.startProducer, r.awaitMembers)
+		steps = append(steps, r.createTopics, r.startGateway, r.startPage, r.startMembers, r.startWorker, r.startProducer, r.awaitMembers, r.startPrometheus)
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
