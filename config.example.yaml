@@ -52,7 +52,7 @@ listen:
     max_connections: 0
     # open connections from one IP address; 0 means no limit
     max_connections_per_address: 0
-    # open connections of one user, by certificate or accepted login; 0 means no limit
+    # open connections of one user, by mTLS or SASL; 0 means no limit
     max_connections_per_principal: 0
     # new connections of all clients in a second; 0 means no limit
     new_connections_per_second: 0

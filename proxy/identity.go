@@ -32,5 +32,5 @@ func (r *requests) borrowed(key int16) error {
 	if !r.c.srv.lending || key == codec.KeyApiVersions || isSASL(key) || r.c.principal.Load().VerifiedBy == "broker" {
 		return nil
 	}
-	return fmt.Errorf("%w: all clients share the certificate of the proxy (upstream.tls.cert); clients must log in with SASL first, or listen.bootstrap must be a loopback address without the PROXY protocol", certs.ErrIdentity)
+	return fmt.Errorf("%w: all clients share the certificate of the proxy (upstream.tls.cert); clients must authenticate with SASL first, or listen.bootstrap must be a loopback address without the PROXY protocol", certs.ErrIdentity)
 }

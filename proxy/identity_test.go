@@ -321,7 +321,7 @@ func TestProxyCertificateRequiresLogin(t *testing.T) {
 		<-seen
 	}
 	testkit.Eventually(t, "all gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
-	if text := log.String(); strings.Count(text, "clients must log in with SASL first") != 1 {
+	if text := log.String(); strings.Count(text, "clients must authenticate with SASL first") != 1 {
 		t.Error(text)
 	}
 	if n := testutil.ToFloat64(s.metrics.ended.WithLabelValues("identity")); n != 4 {

@@ -11,8 +11,8 @@ import (
 // hostLogins has the SASL mechanisms that are bound to the host name that the client has dialled, each with the
 // consequence. The argument is the host name that clients are told.
 var hostLogins = map[string]string{
-	"GSSAPI": "Kerberos clients ask for a ticket for kafka/%s: the login fails unless the KDC and the broker know that principal",
-	mskIAM:   "AWS_MSK_IAM clients sign the host name %s: the login fails unless that is the broker's own name. IAM over OAUTHBEARER works with any name",
+	"GSSAPI": "Kerberos clients ask for a ticket for kafka/%s: authentication fails unless the KDC and the broker know that principal",
+	mskIAM:   "AWS_MSK_IAM clients sign the host name %s: authentication fails unless that is the broker's own name. IAM over OAUTHBEARER works with any name",
 }
 
 // warnHostLogin explains such a login once the broker has accepted the mechanism, until one has succeeded. There is no
@@ -29,7 +29,7 @@ func (r *responses) warnHostLogin(mechanism string) {
 	}
 	broker, _, _ := net.SplitHostPort(r.c.info.Upstream)
 	if !strings.EqualFold(ours, broker) {
-		s.log.Warn().Str("mechanism", mechanism).Str("client", r.c.info.Client).Msg(fmt.Sprintf(cause, ours) + " (see Logins in docs/tls.md)")
+		s.log.Warn().Str("mechanism", mechanism).Str("client", r.c.info.Client).Msg(fmt.Sprintf(cause, ours) + " (see Authentication in docs/tls.md)")
 	}
 }
 

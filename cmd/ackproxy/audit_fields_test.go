@@ -51,7 +51,7 @@ func (f auditField) row(t *testing.T, prefix string) string {
 		members = append(members, m.names...)
 	}
 	if len(members) > 0 {
-		meaning += ". Members: `" + strings.Join(members, "`, `") + "`"
+		meaning += ". Fields: `" + strings.Join(members, "`, `") + "`"
 	}
 	return fmt.Sprintf("| `%s%s` | %s |\n", prefix, strings.Join(f.names, "`, `"+prefix), meaning)
 }

@@ -133,7 +133,7 @@ func TestPlantedBugs(t *testing.T) {
 
 func writeTable(t *testing.T, table []*row) {
 	const page, begin, end = "../../docs/reference/chaos-test.md", "<!-- make chaos-bugs -->\n", "<!-- end -->\n"
-	text := "| bug | right in | scenarios that are not ok |\n|---|---|---|\n"
+	text := "| bug | also run with each seed | scenarios that are not ok |\n|---|---|---|\n"
 	for _, row := range table {
 		scenarios := map[string][]string{}
 		for _, r := range row.results {
@@ -145,7 +145,12 @@ func writeTable(t *testing.T, table []*row) {
 		for _, outcome := range slices.Sorted(maps.Keys(scenarios)) {
 			found = append(found, outcome+": "+strings.Join(scenarios[outcome], ", "))
 		}
-		text += fmt.Sprintf("| %s | %d of %d seeds of %s | %s |\n", row.name, row.right.Load(), *runs, row.scenario, cmp.Or(strings.Join(found, "; "), "none"))
+		repeated := row.scenario
+		if right := row.right.Load(); int(right) != *runs {
+			repeated += fmt.Sprintf(": right in only %d of %d", right, *runs)
+		}
+		bug := strings.Replace(row.name, "none-with-", "none, evidence in its ", 1)
+		text += fmt.Sprintf("| %s | %s | %s |\n", bug, repeated, cmp.Or(strings.Join(found, "; "), "none"))
 	}
 	t.Log("\n" + text)
 	before, rest, _ := strings.Cut(string(must(os.ReadFile(page))), begin)

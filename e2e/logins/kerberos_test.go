@@ -96,7 +96,7 @@ listener.name.client.gssapi.sasl.jaas.config=` + keytabLogin(keys+"/{{.ID}}.keyt
 			})
 		})
 	}
-	if log := g.Logs(1000); strings.Contains(log, "the login fails") {
+	if log := g.Logs(1000); strings.Contains(log, "authentication fails") {
 		t.Errorf("a warning about a login that works:\n%s", log)
 	}
 }

@@ -19,7 +19,7 @@ import (
 type Cluster struct {
 	Bootstrap []string `yaml:"bootstrap" brokers:"ok" help:"Kafka brokers to connect to first, host:port; the default is the upstream cluster, with upstream.tls"`
 	TLS       *TLS     `yaml:"tls" help:"connect with TLS; {} trusts the CAs of the system"`
-	SASL      *SASL    `yaml:"sasl" help:"log in with SASL"`
+	SASL      *SASL    `yaml:"sasl" help:"authenticate with SASL"`
 
 	upstream *Upstream // set by Resolve if this is the cluster behind the proxy
 }

@@ -16,9 +16,9 @@ import (
 type SASL struct {
 	Mechanism    string `yaml:"mechanism" one:"PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER" help:"SASL mechanism"`
 	Username     string `yaml:"username" expand:"text" help:"name of the user"`
-	PasswordFile string `yaml:"password_file" expand:"path" help:"file with the password; it is read again for each login"`
+	PasswordFile string `yaml:"password_file" expand:"path" help:"file with the password; it is read again for each authentication"`
 
-	TokenFile        string `yaml:"token_file" expand:"path" help:"OAUTHBEARER: file with the token; it is read again for each login"`
+	TokenFile        string `yaml:"token_file" expand:"path" help:"OAUTHBEARER: file with the token; it is read again for each authentication"`
 	TokenURL         string `yaml:"token_url" expand:"text" help:"OAUTHBEARER: get tokens from this endpoint, with client credentials"`
 	TokenCA          string `yaml:"token_ca" expand:"path" help:"PEM file with the CAs to trust for token_url; the default is the system's"`
 	ClientID         string `yaml:"client_id" expand:"text" help:"client id for token_url"`
@@ -26,7 +26,7 @@ type SASL struct {
 	Scope            string `yaml:"scope" help:"scopes to ask token_url for, separated by spaces"`
 	Audience         string `yaml:"audience" help:"audience to ask token_url for"`
 	Extensions       string `yaml:"extensions" help:"OAUTHBEARER: SASL extensions, as in logicalCluster=lkc-1,identityPoolId=pool-1"`
-	AWSRegion        string `yaml:"aws_region" expand:"text" help:"OAUTHBEARER: log in to Amazon MSK in this region with IAM, with the AWS credentials of the pod or machine"`
+	AWSRegion        string `yaml:"aws_region" expand:"text" help:"OAUTHBEARER: authenticate to Amazon MSK in this region with IAM, with the AWS credentials of the pod or machine"`
 }
 
 const oauthBearer = "OAUTHBEARER"
@@ -56,7 +56,7 @@ func (s *SASL) Validate(m *settings.Mistakes, key string) {
 		switch at := settings.Join(key, f.name); {
 		case m.Has(at):
 		case !f.used && f.value != "":
-			m.Add(at, "is not used by this login", forms+"; the other mechanisms take username and password_file")
+			m.Add(at, "is not used by this mechanism", forms+"; the other mechanisms take username and password_file")
 		case !f.used || f.optional || f.value != "":
 		case password:
 			m.Add(at, "is missing: sasl needs it", "")

@@ -21,7 +21,7 @@ type Sink struct {
 	Rotate *Rotate `yaml:"rotate" help:"for type file: rotate, compress and expire the file; {} takes the defaults"`
 
 	Topic        string        `yaml:"topic" expand:"text" help:"the topic, for type kafka; its index is TOPIC.index"`
-	Cluster      *Cluster      `yaml:"cluster" help:"for type kafka: the cluster and the login; the default is the upstream cluster"`
+	Cluster      *Cluster      `yaml:"cluster" help:"for type kafka: the cluster and the credentials; the default is the upstream cluster"`
 	Create       *Create       `yaml:"create" help:"for type kafka: how topics that are missing are created"`
 	Linger       time.Duration `yaml:"linger" help:"for type kafka: how long lines are collected before they are sent, at most 3s; 1s if not set"`
 	FlushTimeout time.Duration `yaml:"flush_timeout" help:"for type kafka: how long ackproxy tries to send the last lines when it stops; if not set, the rest of drain.grace_period, or 5s without one. Those count from the start of a send that hangs, if state.dir keeps the lines"`

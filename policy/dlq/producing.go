@@ -100,7 +100,7 @@ func (p *Policy) try(key string, s *produce.Sender) {
 func unreached(err error) string {
 	switch {
 	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism):
-		return "the brokers refuse the login: " + notices.Cause(err) + " (see sasl)"
+		return "the brokers refuse the credentials: " + notices.Cause(err) + " (see sasl)"
 	case errors.Is(err, kafkaclient.ErrToken):
 		return notices.Cause(err)
 	case notices.HungUp(err): // a listener for TLS or SASL hangs up on clients that do not use it, and a plain listener on those that do

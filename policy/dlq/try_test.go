@@ -48,8 +48,8 @@ func TestUnreachableBroker(t *testing.T) {
 		err  error
 		want string
 	}{
-		{fmt.Errorf("dial: %w", kerr.SaslAuthenticationFailed), "the brokers refuse the login: SASL_AUTHENTICATION_FAILED (see sasl)"},
-		{kerr.UnsupportedSaslMechanism, "the brokers refuse the login: UNSUPPORTED_SASL_MECHANISM (see sasl)"},
+		{fmt.Errorf("dial: %w", kerr.SaslAuthenticationFailed), "the brokers refuse the credentials: SASL_AUTHENTICATION_FAILED (see sasl)"},
+		{kerr.UnsupportedSaslMechanism, "the brokers refuse the credentials: UNSUPPORTED_SASL_MECHANISM (see sasl)"},
 		{fmt.Errorf("read: %w", io.EOF), closed},
 		{fmt.Errorf("read: %w", syscall.ECONNRESET), closed},
 		{syscall.ECONNREFUSED, "no broker can be reached: connection refused"},

@@ -50,7 +50,7 @@ type Event struct {
 
 // Actor says who acknowledged.
 type Actor struct {
-	Principal       string `json:"principal"`        // the verified user, or "null"; a SASL login wins over a certificate
+	Principal       string `json:"principal"`        // the verified user, or "null"; SASL wins over a certificate
 	PrincipalSource string `json:"principal_source"` // "sasl:MECHANISM", "mtls" or "delegation_token"
 	PrincipalClaim  string `json:"principal_claim"`  // the claim of an OAuth token that has the name
 	VerifiedBy      string `json:"verified_by"`      // "broker" for SASL, "proxy" for a client certificate

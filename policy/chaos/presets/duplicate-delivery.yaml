@@ -1,6 +1,6 @@
 # The connection ends before the broker gets an acknowledgement, so it delivers the records again. The
 # consumer has already worked on them, and has to notice that.
-about: records come again after the consumer has worked on them
+about: records are redelivered after the consumer has worked on them
 rules:
   - name: unheard
     match: {acknowledgements: some}

@@ -1,6 +1,6 @@
 # The consumer is too slow, and the locks of its records expire. The broker refuses the acknowledgements, and
 # delivers the records again.
-about: acknowledgements come too late, and the records come again
+about: acknowledgements come too late, and the records are redelivered
 rules:
   - name: too-late
     match: {acknowledgements: some}

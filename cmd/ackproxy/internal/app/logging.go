@@ -87,7 +87,7 @@ func identity(t *config.UpstreamTLS) string {
 	case t.Principals != "":
 		return "the certificate of each client's principal, from " + t.Principals
 	case t.Cert != "":
-		return "the certificate of ackproxy for every client that does not log in with SASL"
+		return "the certificate of ackproxy for every client that does not authenticate with SASL"
 	}
 	return "no client certificate"
 }

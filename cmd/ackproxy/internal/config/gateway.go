@@ -38,7 +38,7 @@ func (p ProxyProtocol) Prefixes() (all []netip.Prefix) {
 type Limits struct {
 	Total        int `yaml:"max_connections" default:"0" min:"0" help:"open connections of all clients; 0 means no limit"`
 	PerAddress   int `yaml:"max_connections_per_address" default:"0" min:"0" help:"open connections from one IP address; 0 means no limit"`
-	PerPrincipal int `yaml:"max_connections_per_principal" default:"0" min:"0" help:"open connections of one user, by certificate or accepted login; 0 means no limit"`
+	PerPrincipal int `yaml:"max_connections_per_principal" default:"0" min:"0" help:"open connections of one user, by mTLS or SASL; 0 means no limit"`
 	PerSecond    int `yaml:"new_connections_per_second" default:"0" min:"0" help:"new connections of all clients in a second; 0 means no limit"`
 }
 

@@ -48,7 +48,7 @@ func labelOf(entry io.WriterTo) any {
 func (s *Outbox) reportLoss(loss spool.Loss) {
 	s.LostTotal.Add(float64(loss.Entries))
 	reports := joinLabels(loss.Labels)
-	text := fmt.Sprintf("dead letters are lost from the spool: %d in %s: %v. Unless their Rejects have failed, the records do not come again", loss.Entries, loss.File, loss.Cause)
+	text := fmt.Sprintf("dead letters are lost from the spool: %d in %s: %v. Unless their Rejects have failed, the records are not redelivered", loss.Entries, loss.File, loss.Cause)
 	if len(reports) > 0 {
 		first := reports[0]
 		text += fmt.Sprintf(". The first is for %s/%d/%d in the group %s", first.SourceTopic, first.Partition, first.First, first.Group)

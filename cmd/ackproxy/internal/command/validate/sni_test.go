@@ -21,8 +21,8 @@ func TestValidateSNI(t *testing.T) {
 		want           string
 	}{
 		{"*.k.test", open, true, ""},
-		{"*.k.test", open, false, "if the brokers require a login"},
-		{"*.k.test", login, true, "do not answer Metadata without a login"},
+		{"*.k.test", open, false, "if the brokers require authentication"},
+		{"*.k.test", login, true, "do not answer Metadata without authentication"},
 		{"*.k.test", login + pattern, true, ""},
 		{"k.test", open + pattern, false, "is not for bootstrap.k.test, *.k.test"},
 		{"bootstrap.k.test", open, true, "is not for broker-0.k.test"},

@@ -56,7 +56,7 @@ func (t *trial) examineEvidence(ctx context.Context) {
 		w.mayLack = t.baseline(ctx).excuse(*w)
 	}
 	if allRedelivered(missing) && t.schedule.lateKills > 0 {
-		w.hint = ". All were skipped when they came again. If the consumer commits long before it prints, use --evidence-command"
+		w.hint = ". All were skipped when they were redelivered. If the consumer commits long before it prints, use --evidence-command"
 	}
 }
 
@@ -126,7 +126,7 @@ func (t *trial) killedBeforePrinting(missing []*entry) string {
 	if len(missing) > t.schedule.lateKills || !allRedelivered(missing) {
 		return ""
 	}
-	return "a kill may have come between a commit and the printing, and the consumer skipped the record when it came again. " + storeRemedy
+	return "a kill may have come between a commit and the printing, and the consumer skipped the record when it was redelivered. " + storeRemedy
 }
 
 func allRedelivered(records []*entry) bool {
