@@ -48,6 +48,7 @@ archives:
       - README.md
       - CHANGELOG.md
       - config.example.yaml
+      - helm/post-renderer/plugin.yaml
       - {src: bin/packaging/completions/*, dst: completions, strip_parent: true}
 
 nfpms:
@@ -69,6 +70,7 @@ nfpms:
       - {src: packaging/ackproxy.service, dst: /usr/lib/systemd/system/ackproxy.service}
       - {src: packaging/ackproxy.yaml, dst: /etc/ackproxy/ackproxy.yaml, type: config|noreplace}
       - {src: config.example.yaml, dst: /usr/share/doc/ackproxy/config.example.yaml}
+      - {src: helm/post-renderer/plugin.yaml, dst: /usr/share/ackproxy/helm/post-renderer/plugin.yaml}
       - {src: LICENSE, dst: /usr/share/doc/ackproxy/copyright}
       - {src: bin/packaging/completions/ackproxy.bash, dst: /usr/share/bash-completion/completions/ackproxy}
       - {src: bin/packaging/completions/ackproxy.fish, dst: /usr/share/fish/vendor_completions.d/ackproxy.fish}

@@ -53,12 +53,12 @@ func TestInjectGolden(t *testing.T) {
 	}
 }
 
-// sidecar renders the sidecar alone. In the chart, it is part of the expressions of a policy.
+// sidecar renders the sidecar alone, and the values. In the chart, it is part of the expressions of a policy.
 func sidecar(t *testing.T, args ...string) (stdout, stderr string, err error) {
 	t.Helper()
 	dir := t.TempDir()
 	err = errors.Join(os.CopyFS(dir, os.DirFS(injectChart)),
-		os.WriteFile(filepath.Join(dir, "templates", "alone.yaml"), []byte("{{ include \"inject.sidecar\" . }}\n"), 0o600))
+		os.WriteFile(filepath.Join(dir, "templates", "alone.yaml"), []byte(`{{ include "inject.sidecar" . }}{{ toYaml (dict "values" .Values) | nindent 0 }}`), 0o600))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,8 +104,13 @@ func TestInjectRefused(t *testing.T) {
 		{"--set", "deadLetters.enabled=true,deadLetters.config.cluster.sasl.username=u", "set deadLetters.secret"},
 		{"--set", "deadLetters.enabled=true,deadLetters.config.create.partition=3", "partition"},
 		{"--set", "deadLetters.enabled=true,deadLetters.config.spool.max_bytes=1Gb", "max_bytes"},
+		{"--set", `settings.drain\.timout=5s`, "settings.drain.timout: unknown setting (write one of drain.timeout, "},
+		{"--set", "audit.topic=a,audit.cluster.tls.cas=/a", "'cas' not allowed"},
+		{"--set", "live.cluster.sasl.usernam=u", "'usernam' not allowed"},
+		{"--set", "resources.limits.memroy=1Gi", "'memroy' not allowed"},
+		{"--set", `defaultAnnotations.ackproxy\.io/ca=kafka-ca`, "does not match pattern"},
 		{"--set", "unknown=1", "unknown"},
-		{"--kube-version", "1.35", "incompatible"},
+		{"--kube-version", "1.28", "incompatible"},
 	} {
 		t.Run(test.value, func(t *testing.T) {
 			t.Parallel()
@@ -241,6 +246,42 @@ func TestMonitoring(t *testing.T) {
 	for text, want := range map[string]int{"- port: ackproxy-admin\n": 1, "release: stack\n": 2, "- alert: ": strings.Count(string(rules), "- alert: ")} {
 		if got := strings.Count(out, text); got != want {
 			t.Errorf("%q is there %d times, want %d", text, got, want)
+		}
+	}
+}
+
+// TestOlderCluster: the chart has all but its admission policies, and still checks the values.
+func TestOlderCluster(t *testing.T) {
+	older := []string{"--kube-version", "1.29", "--values", "golden/inject/values/all.yaml", "--set", "monitoring.enabled=true"}
+	out, diag, err := injected(t, older...)
+	if err != nil || strings.Contains(out, "admissionregistration") {
+		t.Fatalf("%v\n%s%s", err, diag, out)
+	}
+	for _, kind := range []string{"Deployment", "Service", "Job", "PodMonitor", "PrometheusRule"} {
+		if !strings.Contains(out, "\nkind: "+kind+"\n") {
+			t.Errorf("there is no %s", kind)
+		}
+	}
+	if _, diag, err := injected(t, "--kube-version", "1.35", "--set", `settings.log\.levl=debug`); err == nil || !strings.Contains(diag, "log.level") {
+		t.Errorf("a misspelt setting: %v\n%s", err, diag)
+	}
+}
+
+// TestLabelsAreMerged: server-side apply refuses a key that is written twice.
+func TestLabelsAreMerged(t *testing.T) {
+	const version = `commonLabels.app\.kubernetes\.io/version=mine`
+	for _, args := range [][]string{
+		{injectChart, "--set", version},
+		{"ackproxy", "--values", "golden/values/minimal.yaml", "--set", version + ",commonLabels.team=a,podLabels.team=b,podAnnotations.checksum/config=c"},
+	} {
+		out, diag, err := helm(t, append([]string{"template", "a", "--kube-version", "1.36"}, args...)...)
+		if err != nil {
+			t.Fatalf("%v\n%s", err, diag)
+		}
+		for document := range strings.SplitSeq(out, "\n---\n") {
+			if err := yaml.Unmarshal([]byte(document), new(any)); err != nil {
+				t.Errorf("%s: %v", args[0], err)
+			}
 		}
 	}
 }

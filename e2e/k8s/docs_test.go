@@ -20,7 +20,7 @@ func TestDocs(t *testing.T) {
 		t.Fatal(err)
 	}
 	// kubectl refuses a second restart within the same second of the clock
-	commands := "set -eux\nkubectl() { [ \"$2\" != restart ] || sleep 1; case $1 in exec|debug|port-forward) ;; *) command kubectl \"$@\" ;; esac; }\n"
+	commands := "set -eux\nkubectl() { [ \"$2\" != restart ] || sleep 1; case $1 in exec|debug|logs|port-forward) ;; *) command kubectl \"$@\" ;; esac; }\n"
 	commands += "kubectl apply -f examples/kubernetes/orders.yaml\n"
 	commands += "make() { :; }\ndocker() { :; }\n" // nothing pulls the image
 	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(text), -1)
@@ -28,7 +28,9 @@ func TestDocs(t *testing.T) {
 		t.Fatalf("%d blocks of commands", len(blocks))
 	}
 	for _, block := range blocks {
-		commands += block[1]
+		if !strings.Contains(block[1], "--values=values.yaml") && !strings.Contains(block[1], "ackproxy inject") { // those for older clusters
+			commands += block[1]
+		}
 	}
 	dir := t.TempDir()
 	for _, name := range []string{"helm", "examples"} {
@@ -43,11 +45,15 @@ func TestDocs(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "ca.crt"), certgen.NewCA("test").Cert, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	for _, user := range []string{"audit-writer", "dlq-writer", "audit-reader"} {
+		if err := os.WriteFile(filepath.Join(dir, user+".txt"), []byte("password"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
 	t.Cleanup(func() {
 		run(t, "", "kubectl delete --ignore-not-found -f examples/kubernetes/orders.yaml")
-		run(t, "", "kubectl delete --ignore-not-found deployment,service ackproxy-live")
-		run(t, "", "kubectl delete secret --ignore-not-found kafka-ca")
-		run(t, "", "kubectl delete secret --ignore-not-found kafka-ca --namespace ackproxy")
+		run(t, "", "kubectl delete secret --ignore-not-found kafka-ca audit-writer dlq-writer")
+		run(t, "", "kubectl delete secret --ignore-not-found audit-reader --namespace ackproxy")
 		run(t, "", "kubectl label namespace default ackproxy.io/inject-")
 		run(t, "", "kubectl annotate namespace default ackproxy.io/ca- ackproxy.io/protocol-variable- ackproxy.io/config-")
 		run(t, "", "helm uninstall inject --namespace ackproxy --ignore-not-found")
@@ -60,9 +66,8 @@ func TestDocs(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	run(t, "", "kubectl rollout status --timeout 120s deployment/billing")
-	run(t, "", "kubectl rollout status --timeout 120s deployment/ackproxy-live")
-	pods := run(t, "", "kubectl get pods --field-selector status.phase=Running -l app=billing", "-o", "jsonpath={.items[*].spec.initContainers[*].name}")
-	if !strings.Contains(pods, "ackproxy") {
-		t.Errorf("the last command gives billing a sidecar by hand; there is %q", pods)
+	if label := run(t, "", "kubectl get deployment billing -o", "jsonpath={..ackproxy\\.io/inject}"); label != "false" {
+		t.Errorf("the last command takes the sidecar from billing; its label is %q", label)
 	}
+	run(t, "", "kubectl rollout status --timeout 120s deployment/ackproxy-live --namespace ackproxy")
 }

@@ -1,4 +1,4 @@
-# All values with their defaults. You have to set only image.repository.
+# All values with their defaults. You have to set only image.repository. ackproxy inject --values takes the same file.
 
 image:
   repository: ghcr.io/ackproxy/ackproxy # a placeholder: no image is published, so name the one that you have built
@@ -13,6 +13,12 @@ settings:
   admin.listen: ":9464" # health checks and metrics
   drain.timeout: 5s # can be short, because the application stops before the sidecar
 envFrom: [] # for every sidecar and the page, as in [{secretRef: {name: aws}}]. The source must be in the namespace of each pod
+
+# For pods that lack them, as in {ackproxy.io/ca: secret/kafka-ca}: ackproxy.io/ca, client-cert, protocol, protocol-variable and variable
+defaultAnnotations: {}
+
+runAsUser: 19092 # user and group of the sidecars and the page. Istio lets 1337 bypass its proxy, and Linkerd 2102
+openshift: false # true leaves out runAsUser, so that the cluster assigns the user
 
 # One audit log for all sidecars, in addition to their own sinks
 audit:

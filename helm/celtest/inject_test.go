@@ -65,9 +65,9 @@ func build(t *testing.T) command {
 var warningLine = regexp.MustCompile(`(?m)^warning: -: line \d+: [^:]+: (.*)$`)
 
 // inject returns the changed manifest, and the texts of the warnings.
-func (c command) inject(t *testing.T, manifest string) (injected string, warned []string) {
+func (c command) inject(t *testing.T, manifest string, flags ...string) (injected string, warned []string) {
 	t.Helper()
-	injected, stderr, err := run(manifest, string(c), "inject", "-f", "-")
+	injected, stderr, err := run(manifest, append([]string{string(c), "inject", "-f", "-"}, flags...)...)
 	if err != nil {
 		t.Fatalf("%v: %s", err, stderr)
 	}
@@ -81,34 +81,18 @@ func (c command) inject(t *testing.T, manifest string) (injected string, warned 
 func TestAsByCommand(t *testing.T) {
 	s, ackproxy := install(t), build(t)
 
-	t.Run("pods", func(t *testing.T) {
-		files, _ := filepath.Glob(manifests + "*.yaml")
-		sidecars := 0
-		for _, file := range append(files, manifests+"cases.txt") {
-			manifest := read(t, file)
-			injected, _ := ackproxy.inject(t, manifest)
-			byCommand := pods(t, injected)
-			for i, pod := range pods(t, manifest) {
-				if _, err := s.create(pod, labelled); err != nil {
-					t.Fatalf("pod %d of %s: %v", i+1, file, err)
-				}
-				// The command's pod does not pass the policies, which would add a sidecar that it lacks.
-				if diff := cmp.Diff(byCommand[i].Spec, pod.Spec, cmpopts.EquateEmpty()); diff != "" {
-					t.Errorf("pod %d of %s, - by the command, + by the policies:\n%s", i+1, file, diff)
-				}
-				delete(pod.Annotations, "ackproxy.io/warnings") // the command prints them instead
-				if diff := cmp.Diff(byCommand[i].Annotations, pod.Annotations, cmpopts.EquateEmpty()); diff != "" {
-					t.Errorf("the annotations of pod %d of %s, - by the command, + by the policies:\n%s", i+1, file, diff)
-				}
-				if slices.ContainsFunc(pod.Spec.InitContainers, func(c corev1.Container) bool { return c.Name == "ackproxy" }) {
-					sidecars++
-				}
-			}
-		}
-		if sidecars < 10 {
-			t.Errorf("%d pods have a sidecar", sidecars)
-		}
-	})
+	t.Run("pods", func(t *testing.T) { comparePods(t, s, ackproxy) })
+
+	values, _ := filepath.Glob(manifests + "values/*.yaml")
+	if len(values) == 0 {
+		t.Fatal("no values files")
+	}
+	for _, file := range append(values, root+"/helm/golden/inject/values/all.yaml") {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			flags := []string{"--values", strings.TrimPrefix(file, root+"/")}
+			comparePods(t, install(t, flags...), ackproxy, flags...)
+		})
+	}
 
 	t.Run("warnings", func(t *testing.T) {
 		for document := range strings.SplitSeq(read(t, manifests+"cases.txt"), "---\n") {
@@ -130,4 +114,35 @@ func TestAsByCommand(t *testing.T) {
 			}
 		}
 	})
+}
+
+// comparePods compares the pods from the policies with those from the command, which gets flags.
+func comparePods(t *testing.T, s *server, ackproxy command, flags ...string) {
+	files, _ := filepath.Glob(manifests + "*.yaml")
+	sidecars := 0
+	for _, file := range append(files, manifests+"cases.txt") {
+		manifest := read(t, file)
+		injected, _ := ackproxy.inject(t, manifest, flags...)
+		byCommand := pods(t, injected)
+		for i, pod := range pods(t, manifest) {
+			if _, err := s.create(pod, labelled); err != nil {
+				t.Fatalf("pod %d of %s: %v", i+1, file, err)
+			}
+			// The command's pod does not pass the policies, which would add a sidecar that it lacks.
+			if diff := cmp.Diff(byCommand[i].Spec, pod.Spec, cmpopts.EquateEmpty()); diff != "" {
+				t.Errorf("pod %d of %s, - by the command, + by the policies:\n%s", i+1, file, diff)
+			}
+			delete(pod.Annotations, "ackproxy.io/warnings")              // the command prints them instead
+			delete(byCommand[i].Annotations, "ackproxy.io/original-env") // a pod cannot lose its sidecar
+			if diff := cmp.Diff(byCommand[i].Annotations, pod.Annotations, cmpopts.EquateEmpty()); diff != "" {
+				t.Errorf("the annotations of pod %d of %s, - by the command, + by the policies:\n%s", i+1, file, diff)
+			}
+			if slices.ContainsFunc(pod.Spec.InitContainers, func(c corev1.Container) bool { return c.Name == "ackproxy" }) {
+				sidecars++
+			}
+		}
+	}
+	if sidecars < 10 {
+		t.Errorf("%d pods have a sidecar", sidecars)
+	}
 }

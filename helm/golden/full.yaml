@@ -6,11 +6,11 @@ metadata:
   name: kafka-gate
   namespace: kafka
   labels:
-    app.kubernetes.io/name: gate
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: gate
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
     team: events
 spec:
@@ -28,11 +28,11 @@ metadata:
   name: kafka-gate
   namespace: kafka
   labels:
-    app.kubernetes.io/name: gate
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: gate
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
     team: events
   annotations:
@@ -46,11 +46,11 @@ metadata:
   name: kafka-gate
   namespace: kafka
   labels:
-    app.kubernetes.io/name: gate
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: gate
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
     team: events
 data:
@@ -108,11 +108,11 @@ metadata:
   name: kafka-gate
   namespace: kafka
   labels:
-    app.kubernetes.io/name: gate
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: gate
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
     team: events
   annotations:
@@ -146,11 +146,11 @@ metadata:
   name: kafka-gate
   namespace: kafka
   labels:
-    app.kubernetes.io/name: gate
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: gate
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
     team: events
 spec:
@@ -168,14 +168,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 2f8af9de292af3cfc359f9c7af661de86b5025fe45df0dbddd589be616a3f6e4
+        checksum/config: 72051f9b3d5abfe5fcf125e6444e971ed914dc5e746c2c57e9b677468c015ef3
         prometheus.io/scrape: "true"
       labels:
-        app.kubernetes.io/name: gate
-        app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: gate
+        app.kubernetes.io/version: 0.6.0
         helm.sh/chart: ackproxy-0.6.0
         team: events
         tier: edge

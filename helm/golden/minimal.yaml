@@ -6,11 +6,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 automountServiceAccountToken: false
 ---
@@ -21,11 +21,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 data:
   config.yaml: |
@@ -66,11 +66,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 spec:
   type: ClusterIP
@@ -99,11 +99,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 spec:
   replicas: 1
@@ -120,13 +120,13 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: cec5c37c2a797a58d6f93462af18de0864a6fc1a06cba16553b9b508895dc579
+        checksum/config: 6e5acdfc10793223a47e0688176dce0f929ed8ffc672bf12ff6586113f3ec564
       labels:
-        app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: ackproxy
+        app.kubernetes.io/version: 0.6.0
         helm.sh/chart: ackproxy-0.6.0
     spec:
       serviceAccountName: edge-ackproxy

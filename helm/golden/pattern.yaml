@@ -6,11 +6,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 automountServiceAccountToken: false
 ---
@@ -21,11 +21,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 data:
   config.yaml: |
@@ -69,11 +69,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 spec:
   type: ClusterIP
@@ -102,11 +102,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 spec:
   replicas: 2
@@ -123,13 +123,13 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 8efa6337707aeb9258a5bb07082c8e165781d86509ed7ea92e5595188f478bd0
+        checksum/config: f504b795b46f26ae32be6c0c8e9898d91d4df78b339436e8b47691e08032cd37
       labels:
-        app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: ackproxy
+        app.kubernetes.io/version: 0.6.0
         helm.sh/chart: ackproxy-0.6.0
     spec:
       serviceAccountName: edge-ackproxy

@@ -6,11 +6,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 spec:
   maxUnavailable: 1
@@ -27,11 +27,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 data:
   config.yaml: |
@@ -70,11 +70,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
   annotations:
     example.com/backup: "true"
@@ -93,11 +93,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 spec:
   type: ClusterIP
@@ -120,11 +120,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 spec:
   replicas: 1
@@ -138,13 +138,13 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: c5a13db58aa53c42f55f92235bd5d26d65a48948ec4296cf16ed173fe27945d3
+        checksum/config: 2b2020e25871c303041dea2af709aca14c8c23b8eccd69e2291f64a40ad567d8
       labels:
-        app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: ackproxy
+        app.kubernetes.io/version: 0.6.0
         helm.sh/chart: ackproxy-0.6.0
     spec:
       serviceAccountName: default

@@ -6,11 +6,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 spec:
   podSelector:
@@ -33,11 +33,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 automountServiceAccountToken: false
 ---
@@ -48,11 +48,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 data:
   config.yaml: |
@@ -110,11 +110,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 spec:
   type: ClusterIP
@@ -143,11 +143,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 spec:
   replicas: 1
@@ -164,13 +164,13 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 7766a54c690363e98fa595b49f0a3cc904a48bb859a335612e78b991b24b0f9a
+        checksum/config: 52d5a8fe2412cafc06bd2314875e7f5ce194d25d3e04d682ce5e6bc0b9d776d8
       labels:
-        app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: ackproxy
+        app.kubernetes.io/version: 0.6.0
         helm.sh/chart: ackproxy-0.6.0
     spec:
       serviceAccountName: edge-ackproxy
@@ -262,11 +262,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 spec:
   secretName: edge-ackproxy-tls

@@ -6,11 +6,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 automountServiceAccountToken: false
 ---
@@ -21,11 +21,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 data:
   config.yaml: |
@@ -79,11 +79,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 spec:
   type: ClusterIP
@@ -109,11 +109,11 @@ metadata:
   name: edge-ackproxy
   namespace: kafka
   labels:
-    app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/instance: edge
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-0.6.0
 spec:
   replicas: 1
@@ -130,13 +130,13 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 17a74978e47e33d82ff2c1e3ae30508ff7034539d99bc963df99a7e243791f41
+        checksum/config: 6909758216821c0f510f0ce8db867c435e4fd867e831b6d5d0cc8d3ed2a6131d
       labels:
-        app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/instance: edge
         app.kubernetes.io/component: gateway
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: ackproxy
+        app.kubernetes.io/version: 0.6.0
         helm.sh/chart: ackproxy-0.6.0
     spec:
       serviceAccountName: edge-ackproxy

@@ -53,9 +53,9 @@ func main() {
 	flag.StringVar(&a.mechanism, "mechanism", "", "of SASL: PLAIN, SCRAM-SHA-256, or OAUTHBEARER with an unsigned token")
 	flag.StringVar(&a.user, "user", "", "user for SASL")
 	flag.StringVar(&a.password, "password", "", "the user's password")
-	protocol := flag.String("protocol", "", "PLAINTEXT makes it ignore ca, as an application does that has a setting for its security protocol")
+	protocol := flag.String("protocol", "", "PLAINTEXT or SASL_PLAINTEXT makes it ignore ca, as an application does that has a setting for its security protocol")
 	flag.Parse()
-	if *protocol == "PLAINTEXT" {
+	if *protocol == "PLAINTEXT" || *protocol == "SASL_PLAINTEXT" {
 		a.ca = ""
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM)

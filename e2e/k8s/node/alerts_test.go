@@ -35,6 +35,7 @@ func TestAlerts(t *testing.T) {
 	node(t)
 	c, dir := beforeRecipe(t)
 	paste(t, dir, "helm upgrade --install")
+	paste(t, dir, "until kubectl run probe")
 	run(t, "", "kubectl", "wait", "--for", "delete", "--timeout", "120s", "pod", "-l", "app=billing,!ackproxy.io/inject")
 	scrapes := strings.Join(strings.Fields(fmt.Sprintf(podMonitor, os.Getenv("KUBECONFIG"))), " ")
 	server, err := prometheus.Start(t.Context(), filepath.Dir(dir), scrapes)

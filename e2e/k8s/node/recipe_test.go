@@ -39,6 +39,7 @@ spec:
   template:
     metadata: {labels: {app: billing}}
     spec:
+      securityContext: {runAsUser: 1000}
       containers:
         - name: consumer
           image: registry.example.com/client:1
@@ -49,9 +50,21 @@ spec:
       volumes: [{name: ca, configMap: {name: billing-ca}}]
 `
 
+// setup is what a user has before the recipe.
+type setup struct {
+	brokers int
+	sasl    bool // billing is then a chart, which is not installed yet
+}
+
 // beforeRecipe starts a real broker with TLS at kafka.example.com:9093 and without at port 9092 of the node, and billing. It returns a directory like a
 // checkout, with ca.crt.
 func beforeRecipe(t *testing.T) (c *kafka.Cluster, dir string) {
+	t.Helper()
+	return setup{brokers: 1}.start(t)
+}
+
+// start is beforeRecipe for any setup. Further brokers have the ports 9192 and 9193, 9292 and 9293.
+func (s setup) start(t *testing.T) (c *kafka.Cluster, dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	ca := certgen.NewCA("test")
@@ -63,37 +76,82 @@ func beforeRecipe(t *testing.T) (c *kafka.Cluster, dir string) {
 		check(t, err)
 		check(t, os.Symlink(target, filepath.Join(dir, name)))
 	}
-	c, err := kafka.Boot(t.Context(), kafka.Options{Version: kafka.Versions[0], Nodes: 1, Cold: true, Patience: 30 * time.Second, Properties: `
-listeners=INTERNAL://127.0.0.1:{{.Internal}},CLIENT://` + nodeIP + `:9092,CONTROLLER://127.0.0.1:{{.Controller}},TLS://` + nodeIP + `:9093
-advertised.listeners=INTERNAL://127.0.0.1:{{.Internal}},CLIENT://` + nodeIP + `:9092,TLS://kafka.example.com:9093
+	t.Setenv("HELM_DATA_HOME", t.TempDir())
+	t.Setenv("PATH", dir+"/bin:"+os.Getenv("PATH"))
+	run(t, "", "env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", dir+"/bin/", root+"/cmd/ackproxy")
+	check(t, os.Symlink(strings.TrimSpace(run(t, "", root+"/.ci/tool", "-n", "helm")), dir+"/bin/helm3"))
+
+	const port = "9{{if eq .ID 1}}0{{else if eq .ID 2}}1{{else}}2{{end}}9"
+	properties := `
+listeners=INTERNAL://127.0.0.1:{{.Internal}},CLIENT://` + nodeIP + `:` + port + `2,CONTROLLER://127.0.0.1:{{.Controller}},TLS://` + nodeIP + `:` + port + `3
+advertised.listeners=INTERNAL://127.0.0.1:{{.Internal}},CLIENT://` + nodeIP + `:` + port + `2,TLS://kafka.example.com:` + port + `3
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 allow.everyone.if.no.acl.found=true
 ssl.keystore.type=PEM
-ssl.keystore.location=` + dir + "/broker.pem"})
+ssl.keystore.location=` + dir + "/broker.pem"
+	if s.sasl {
+		properties += saslProperties
+	}
+	c, err := kafka.Boot(t.Context(), kafka.Options{Version: kafka.Versions[0], Nodes: s.brokers, Cold: true, Patience: 30 * time.Second, Properties: properties})
 	check(t, err)
 	t.Cleanup(func() { c.Close() })
 	_, err = c.CreateTopic(t.Context(), "orders", partitions)
 	check(t, err)
 	check(t, c.ShareGroup(t.Context(), "billing", nil))
 	run(t, "", "kubectl", "create", "configmap", "billing-ca", "--from-file", dir+"/ca.crt")
+	if s.sasl {
+		addUsers(t, c, dir)
+		return c, dir
+	}
+	check(t, os.WriteFile(dir+"/billing.yaml", []byte(billing), 0o600))
 	run(t, billing, "kubectl", "apply", "-f", "-")
 	run(t, "", "kubectl", "rollout", "status", "--timeout", "120s", "deployment/billing")
 	return c, dir
 }
 
-// paste runs the first block of docs/kubernetes.md that has a text, and returns what it prints. A port is not forwarded.
-func paste(t *testing.T, dir, text string) string {
+// shell begins each pasted block. A port is not forwarded, and tail gets no Ctrl-C, so it ends after some seconds.
+const shell = `set -e
+cd "$1"
+IMAGE=registry.example.com/ackproxy
+kubectl() {
+  case "$*" in
+  port-forward*) ;;
+  *'/ackproxy tail'*) timeout 5 kubectl "$@" || [ $? = 124 ] ;;
+  *) command kubectl "$@" ;;
+  esac
+}
+`
+
+// forSASL matches what the recipe says to leave out without SASL.
+var forSASL = regexp.MustCompile(`(?m)^.*# SASL\n| --from-file password=audit-reader.txt`)
+
+// block returns the first block of docs/kubernetes.md that has a text.
+func block(t *testing.T, text string) string {
 	t.Helper()
 	page, err := os.ReadFile(root + "/docs/kubernetes.md")
 	check(t, err)
 	for _, block := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {
 		if strings.Contains(block[1], text) {
-			const shell = "set -e\ncd \"$1\"\nIMAGE=registry.example.com/ackproxy\nkubectl() { [ \"$1\" = port-forward ] || command kubectl \"$@\"; }\n"
-			return run(t, "", "timeout", "5m", "bash", "-c", shell+block[1], "bash", dir)
+			return block[1]
 		}
 	}
 	t.Fatalf("the page has no block with %q", text)
 	return ""
+}
+
+// paste runs that block, and returns what it prints. Without passwords in dir, it leaves out the lines for SASL.
+func paste(t *testing.T, dir, text string) string {
+	t.Helper()
+	commands := block(t, text)
+	if _, err := os.Stat(dir + "/audit-writer.txt"); err != nil {
+		commands = forSASL.ReplaceAllString(commands, "")
+	}
+	return script(t, dir, commands)
+}
+
+func script(t *testing.T, dir, commands string) string {
+	t.Helper()
+	return run(t, "", "timeout", "5m", "bash", "-c", shell+commands, "bash", dir)
 }
 
 // records has the type of the last acknowledgement by PARTITION/OFFSET.
@@ -133,6 +191,7 @@ func wrongValues(t *testing.T) {
 	}
 	before := policy()
 	for value, want := range map[string]string{
+		`settings.drain\.timout=5s`:                        "settings.drain.timout: unknown setting",
 		"audit.create.retention=7days":                     "7days",
 		"deadLetters.config.topic=dead.{topic}":            "allowed_prefix",
 		"audit.cluster.bootstrap={kafka.example.com:9094}": "kafka.example.com:9094: not reachable",
@@ -154,17 +213,21 @@ func recipe(t *testing.T) {
 	run(t, "", "kubectl", "run", "misspelled", "--image", "localhost/pause:1", "--labels", "ackproxy.io/inject=True")
 	t.Cleanup(func() {
 		run(t, "", "kubectl", "delete", "deployment/billing", "pod/early", "pod/misspelled", "secret/kafka-ca", "--cascade=foreground", "--timeout", "120s")
-		run(t, "", "kubectl", "annotate", "namespace", "default", "ackproxy.io/ca-")
 		run(t, "", "helm", "uninstall", "inject", "--namespace", "ackproxy", "--wait", "--cascade", "foreground")
 	})
 	paste(t, dir, "helm upgrade --install")
+	paste(t, dir, "until kubectl run probe")
 	run(t, "", "kubectl", "wait", "--for", "delete", "--timeout", "120s", "pod", "-l", "app=billing,!ackproxy.io/inject")
 	if got := paste(t, dir, missing); got != "default/early\ndefault/misspelled\n" {
 		t.Errorf("pods without their sidecar: %q", got)
 	}
 	run(t, "", "kubectl", "get", "podmonitor,prometheusrule", "ackproxy-sidecars", "--namespace", "ackproxy")
 	wrongValues(t)
+	auditsAndKeeps(t, c, dir)
+}
 
+// auditsAndKeeps gives billing work, with an outage of the dead-letter topic, and runs the manual's commands for the result.
+func auditsAndKeeps(t *testing.T, c *kafka.Cluster, dir string) {
 	total := 0
 	work := func() {
 		check(t, c.Produce(t.Context(), "orders", partitions, 200))
@@ -188,8 +251,13 @@ func recipe(t *testing.T) {
 	if during := letters(); before == 0 || during != before {
 		t.Errorf("%d dead letters before the outage, and %d at its end", before, during)
 	}
-	if out := paste(t, dir, "kubectl debug"); !regexp.MustCompile(`dlq\.orders +spool `).MatchString(out) { // each pod has one partition
-		t.Errorf("the spool of a pod:\n%s", out)
+	out := paste(t, dir, "kubectl debug")
+	t.Log(out)
+	if !regexp.MustCompile(`dlq\.orders +spool `).MatchString(out) { // each pod has one partition
+		t.Error("the spool of a pod is not shown")
+	}
+	if !regexp.MustCompile(`problem: .*dlq\.orders`).MatchString(out) {
+		t.Error("validate beside the sidecar does not name the topic that it may not write")
 	}
 	_, err := c.Admin().DeleteACLs(t.Context(), denial)
 	check(t, err)
@@ -221,8 +289,11 @@ func recipe(t *testing.T) {
 	})
 	t.Logf("produced=%d audited=%d rejected=%d kept=%d dead_letters=%d before_the_outage=%d", total, len(audit), len(want), len(kept), letters(), before)
 
-	out := paste(t, dir, "/ackproxy report")
+	out = paste(t, dir, "in_page report")
 	t.Log(out)
+	if !strings.Contains(out, "kafka.example.com:9093: ok\naudit topic ackproxy.audit: ok\ndead-letter topic dlq.orders: ok\n") {
+		t.Error("validate does not check what the page reads")
+	}
 	if !regexp.MustCompile(`accounted +ok`).MatchString(out) || !regexp.MustCompile(fmt.Sprintf(`dlq\.orders .* full +\d+ +%d `, len(want))).MatchString(out) {
 		t.Error("report or dlq inspect does not tell the result")
 	}

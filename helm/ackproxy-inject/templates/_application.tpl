@@ -48,7 +48,7 @@
     .map(s, ['', s, s + 'PROPERTIES', 'SPRING' + s, 'SPRING' + s + 'PROPERTIES'])[0].map(s, s + 'SECURITYPROTOCOL')
 - name: protocolNames
   expression: >-
-    'ackproxy.io/protocol-variable' in variables.said ? [variables.protocolVariable] : variables.servesTLS ? []
+    'ackproxy.io/protocol-variable' in variables.said || variables.servesTLS && variables.protocol != '' ? [variables.protocolVariable] : variables.servesTLS ? []
     : variables.clients.map(c, c.?env.orValue([]).filter(e, e.name.upperAscii().replace('_', '').replace('.', '') in variables.usualNames).map(e, string(e.name))).flatten()
 - name: tlsNames # variables whose value is SSL or SASL_SSL
   expression: >-

@@ -1,24 +1,24 @@
 {{- define "inject.labels" -}}
-app.kubernetes.io/name: ackproxy-inject
-app.kubernetes.io/instance: {{ .Release.Name }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimSuffix "-" }}
-{{- with .Values.commonLabels }}
-{{ toYaml . }}
-{{- end }}
+{{- $own := dict "app.kubernetes.io/name" "ackproxy-inject" "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/version" .Chart.AppVersion }}
+{{- $_ := set $own "app.kubernetes.io/managed-by" .Release.Service }}
+{{- $_ := set $own "helm.sh/chart" (printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimSuffix "-") }}
+{{- toYaml (mergeOverwrite $own (.Values.commonLabels | default dict)) }}
 {{- end }}
 
-{{/* The annotations of the pod and of its namespace. The pod's win. */}}
+{{/* The annotations of the pod, of its namespace and of defaultAnnotations. The first of these wins. */}}
 {{- define "inject.said" -}}
 - name: own
   expression: "object.metadata.?annotations.orValue({})"
 - name: inherited
   expression: "namespaceObject.metadata.?annotations.orValue({})"
+{{- $defaults := dict }}
+{{- range $name, $value := .Values.defaultAnnotations }}
+  {{- if $value }}{{ $_ := set $defaults $name $value }}{{ end }}
+{{- end }}
 - name: said
   expression: >-
-    (variables.own.map(k, k) + variables.inherited.map(k, k)).filter(k, k.contains('ackproxy.io/')).distinct()
-    .transformMapEntry(i, k, {k: variables.own[?k].or(variables.inherited[?k]).orValue('')})
+    (variables.own.map(k, k) + variables.inherited.map(k, k){{ with $defaults }} + {{ keys . | sortAlpha | toJson }}{{ end }}).filter(k, k.contains('ackproxy.io/')).distinct()
+    .transformMapEntry(i, k, {k: variables.own[?k].or(variables.inherited[?k]){{ with $defaults }}.or({{ toJson . }}[?k]){{ end }}.orValue('')})
 - name: labelled # itself, not only its namespace
   expression: "object.metadata.?labels[?'ackproxy.io/inject'].orValue('') == 'true'"
 - name: variable
@@ -63,4 +63,9 @@ spec:
       matchLabels: {ackproxy.io/inject: "true"}
       {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* Not empty if the cluster has MutatingAdmissionPolicy on by default. Without it, "ackproxy inject" adds the sidecar. */}}
+{{- define "inject.byLabel" -}}
+{{- if semverCompare ">=1.36.0-0" .Capabilities.KubeVersion.Version }}true{{ end }}
 {{- end }}

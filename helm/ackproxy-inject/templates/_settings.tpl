@@ -27,7 +27,7 @@
     + (variables.ca.size() != 2 ? [] : [['UPSTREAM_TLS_CA', '/secrets/kafka/ca.crt']])
     + (variables.cert.size() < 2 ? [] : [['UPSTREAM_TLS_CERT', variables.certFile + '.crt'], ['UPSTREAM_TLS_KEY', variables.certFile + '.key']])
     + (variables.hosts ? variables.brokers.map(b, ['LISTEN_BOOTSTRAP', '127.0.0.1' + b.substring(b.lastIndexOf(':'))]) : [])
-    {{- if not (hasKey .Values.settings "drain.grace_period") }}
+    {{- if not (hasKey (include "inject.env" . | fromJson) "ACKPROXY_DRAIN_GRACE_PERIOD") }}
     + [['DRAIN_GRACE_PERIOD', string(object.spec.?terminationGracePeriodSeconds.orValue(30)) + 's']]
     {{- end }}
     + variables.said.map(k, k).filter(k, k.startsWith('set.ackproxy.io/')).sort().map(k, [k.substring(16).replace('.', '_').upperAscii(), string(variables.said[k])])
@@ -35,15 +35,22 @@
   expression: "variables.settings.map(s, string(s[0]))"
 - name: setting # values by name; the last one wins
   expression: "variables.names.distinct().transformMapEntry(i, n, {n: string(variables.settings[variables.names.lastIndexOf(n)][1])})"
-# With envFrom, the last source that has Kafka's address wins. If no source has it, the first entry remains: its value is the name of the variable, which
-# ackproxy refuses with an error that names it
+- name: image
+  expression: "string(variables.said[?'ackproxy.io/image'].orValue(variables.sidecar.image))"
+- name: sources # [configMapKeyRef or secretKeyRef, name, key] for each entry of envFrom that may have Kafka's address. Of two equal ones, the last stays
+  expression: >-
+    ('UPSTREAM_BOOTSTRAP' in variables.setting || variables.given != [] ? [] : variables.sourcesByContainer.flatten()).map(f, [
+      has(f.configMapRef) ? 'configMapKeyRef' : 'secretKeyRef', string(has(f.configMapRef) ? f.configMapRef.name : f.secretRef.name),
+      variables.variable.substring(size(f.?prefix.orValue('')))]).reverse().distinct().reverse()
+# Several sources get numbered variables, of which ackproxy takes the last that is set. If none is, the entry without a number remains: its value is the
+# name of the application's variable, which ackproxy refuses with an error that names it. Images before 0.6.0 know no numbers
+- name: numbered
+  expression: "size(variables.sources) > 1 && !variables.image.matches(r':v?0[.][1-5][.][0-9]+(@.*)?$')"
 - name: env
   expression: >-
-    (variables.upstream != '' || variables.given != [] || variables.sourcesByContainer == [] ? []
-      : [{'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'value': dyn(variables.variable)}] + variables.sourcesByContainer.flatten()
-        .map(f, {'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'valueFrom': dyn({has(f.configMapRef) ? 'configMapKeyRef' : 'secretKeyRef': {
-          'name': dyn(has(f.configMapRef) ? f.configMapRef.name : f.secretRef.name),
-          'key': dyn(variables.variable.substring(size(f.?prefix.orValue('')))), 'optional': dyn(true)}})}))
+    (size(variables.sources) > 1 ? [{'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'value': dyn(variables.variable)}] : [])
+    + variables.sources.transformList(i, s, {'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP' + (variables.numbered ? '_' + string(i + 1) : '')),
+      'valueFrom': dyn({s[0]: {'name': dyn(s[1]), 'key': dyn(s[2]), 'optional': dyn(size(variables.sources) > 1)}})})
     + variables.names.distinct().map(n, {'name': dyn('ACKPROXY_' + n), 'value': dyn(variables.setting[n])})
 - name: address
   expression: "'127.0.0.1:' + variables.setting['LISTEN_BOOTSTRAP'].find('[0-9]+$')"

@@ -1,4 +1,4 @@
-{{/* The sidecar and its volumes, before annotations are applied. The command ackproxy inject contains a copy, rendered with the default values. */}}
+{{/* The sidecar and its volumes, before annotations are applied. The command ackproxy inject makes the same from the values: change both together. */}}
 {{- define "inject.sidecar" -}}
 container:
   name: ackproxy
@@ -8,9 +8,9 @@ container:
   {{- end }}
   args: [run, -c, /etc/ackproxy/config.yaml]
   env:
-    {{- range $name, $value := merge (include "inject.ownSettings" . | fromYaml) .Values.settings }}
-    - name: ACKPROXY_{{ $name | replace "." "_" | upper }}
-      value: {{ toString $value | quote }}
+    {{- range $name, $value := include "inject.env" . | fromJson }}
+    - name: {{ $name }}
+      value: {{ toJson $value }}
     {{- end }}
   {{- with .Values.envFrom }}
   envFrom: {{ toJson . }}
@@ -27,8 +27,11 @@ container:
   {{- end }}
   securityContext:
     runAsNonRoot: true
-    runAsUser: 1337
-    runAsGroup: 1337
+    {{- if not .Values.openshift }}
+    {{- $user := .Values.runAsUser | default 19092 | int64 }}{{/* --reuse-values brings no new defaults */}}
+    runAsUser: {{ $user }}
+    runAsGroup: {{ $user }}
+    {{- end }}
     allowPrivilegeEscalation: false
     readOnlyRootFilesystem: true
     capabilities: {drop: [ALL]}
@@ -64,6 +67,28 @@ volumes:
   - name: ackproxy-{{ $dir }}
     secret: {secretName: {{ quote $secret }}}
   {{- end }}
+{{- end }}
+
+{{/* The sidecar's environment, as a JSON object. It fails if ackproxy does not have a setting, because a sidecar would only warn. */}}
+{{- define "inject.env" -}}
+{{- $known := .Files.Get "files/settings.yaml" | fromYamlArray }}
+{{- $variables := splitList " " (join " " $known | replace "." "_") }}
+{{- $env := dict }}
+{{- range $settings := list .Values.settings (include "inject.ownSettings" . | fromYaml) }}
+  {{- range $name, $value := $settings }}
+    {{- $variable := replace "." "_" $name }}
+    {{- if not (has $variable $variables) }}
+      {{- $similar := list }}
+      {{- range $known }}
+        {{- if or (eq (regexFind `^.*\.` .) (regexFind `^.*\.` $name)) (eq (ext .) (ext $name)) }}{{ $similar = append $similar . }}{{ end }}
+      {{- end }}
+      {{- fail (printf "settings.%s: unknown setting (write one of %s)" $name (join ", " ($similar | default $known))) }}
+    {{- end }}
+    {{- /* Helm reads every number of a file as a float, and would print a large one with an exponent. */}}
+    {{- $_ := set $env (print "ACKPROXY_" (upper $variable)) (ternary (toJson $value) (toString $value) (kindIs "float64" $value)) }}
+  {{- end }}
+{{- end }}
+{{- toJson $env }}
 {{- end }}
 
 {{/* Converts a value to a CEL expression. dyn allows lists and maps with values of different types. */}}

@@ -1,3 +1,4 @@
+{{- if include "inject.byLabel" . }}
 # Refuses pods whose sidecar could not work, and says why. Otherwise such a pod would wait forever, or bypass ackproxy.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -16,7 +17,7 @@ spec:
     - name: sidecar # made by ackproxy-inject. Sidecars that users wrote by hand are not checked
       expression: "object.spec.?initContainers.orValue([]).filter(c, c.name == 'ackproxy' && c.?ports.orValue([]).exists(p, p.?name.orValue('') == 'ackproxy-admin'))"
     - name: kafka
-      expression: "variables.sidecar.map(c, c.env.filter(e, e.name == 'ACKPROXY_UPSTREAM_BOOTSTRAP')).flatten()"
+      expression: "variables.sidecar.map(c, c.env.filter(e, e.name.startsWith('ACKPROXY_UPSTREAM_BOOTSTRAP'))).flatten()"
     - name: env # the application's variables
       expression: "variables.sidecar == [] ? [] : object.spec.containers.map(c, c.?env.orValue([])).flatten()"
     - name: values # values of the variable with Kafka's address. There are several if two containers name different clusters
@@ -38,7 +39,7 @@ spec:
       message: "ackproxy: ackproxy.io/hosts needs the annotation ackproxy.io/upstream, with the same address as in the configuration of the application"
     - expression: "variables.protocol.matches('(?i)^((sasl[_-]?)?(ssl|plaintext))?$')"
       message: "ackproxy: ackproxy.io/protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, in the spelling of the application"
-    - expression: "variables.said[?'ackproxy.io/ca'].orValue('secret/x').matches('^(secret|configmap)/[^/]+$')"
+    - expression: "variables.said[?'ackproxy.io/ca'].orValue('').matches('^((secret|configmap)/[^/]+)?$')"
       message: "ackproxy: ackproxy.io/ca must be secret/NAME or configmap/NAME, with the CA of the brokers as ca.crt"
     - expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').matches('^(secret/[^/]+(/[^/]+[.]crt)?)?$')"
       message: "ackproxy: ackproxy.io/client-cert must be secret/NAME for tls.crt and tls.key, or secret/NAME/user.crt for user.crt and user.key"
@@ -48,3 +49,4 @@ spec:
       message: "ackproxy: the application declares a port that the sidecar is told to use. Change set.ackproxy.io/admin.listen or set.ackproxy.io/listen.bootstrap"
     {{- include "inject.resourceChecks" . | trim | nindent 4 }}
 {{- include "inject.bindings" (dict "root" . "kind" "ValidatingAdmissionPolicy" "name" "ackproxy-check" "spec" (dict "validationActions" (list "Deny"))) }}
+{{- end }}

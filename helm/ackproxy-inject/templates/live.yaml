@@ -45,7 +45,7 @@ spec:
       {{- end }}
       enableServiceLinks: false # their variables would begin with ACKPROXY_, like settings
       {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{ toJson . }}
+      imagePullSecrets: {{ toJson (uniq .) }}
       {{- end }}
       containers:
         - name: live
@@ -56,6 +56,17 @@ spec:
               value: {{ include "inject.sink" (dict "at" "live" "topic" $topic "cluster" $cluster "secret" $sinkSecret) | quote }}
             - name: ACKPROXY_ADMIN_READABLE_FROM
               value: {{ $live.readableFrom }}
+            # With these, "validate --online" checks what the page reads
+            - name: ACKPROXY_VALIDATE_FROM
+              value: {{ printf "kafka:%s" $topic | quote }}
+            {{- if $live.source }}
+            - name: ACKPROXY_VALIDATE_SOURCE
+              value: /etc/ackproxy-live/source.yaml
+            {{- end }}
+            {{- if (.Values.deadLetters).enabled }}
+            - name: ACKPROXY_VALIDATE_DLQ_PREFIX
+              value: {{ (.Values.deadLetters.config).allowed_prefix | default "dlq." | quote }}
+            {{- end }}
           ports:
             - {name: ackproxy-admin, containerPort: 9464}
           startupProbe: # until the page has read its topic, or the brokers say that no sidecar has created it yet

@@ -1,5 +1,6 @@
 {{- $sidecar := include "inject.sidecar" . | fromYaml }}
 {{- include "inject.checkOwnResources" . }}
+{{- if include "inject.byLabel" . }}
 {{- $withoutTLS := ".replace('SSL', 'PLAINTEXT').replace('ssl', 'plaintext').replace('Ssl', 'Plaintext')" }}
 # Adds ackproxy to pods as a native sidecar. The API server applies this policy; no webhook runs.
 #   pod label ackproxy.io/inject: "true"          this pod
@@ -52,7 +53,7 @@ spec:
           + [
             JSONPatch{op: 'add', path: '/spec/initContainers/0', value: variables.sidecar},
             JSONPatch{op: 'add', path: '/spec/initContainers/0/restartPolicy', value: 'Always'},
-            JSONPatch{op: 'add', path: '/spec/initContainers/0/image', value: variables.said[?'ackproxy.io/image'].orValue(variables.sidecar.image)},
+            JSONPatch{op: 'add', path: '/spec/initContainers/0/image', value: variables.image},
             JSONPatch{op: 'add', path: '/spec/initContainers/0/env', value: variables.env},
             JSONPatch{op: 'add', path: '/spec/initContainers/0/ports', value: [{'name': dyn('ackproxy-admin'), 'containerPort': dyn(variables.admin)}]}
           ]
@@ -60,7 +61,7 @@ spec:
           + {{ include "inject.cel" $sidecar.volumes }}.map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v})
           + (variables.extraDisk == 0 ? [] : [JSONPatch{op: 'replace', path: '/spec/volumes/' + string(size(object.spec.?volumes.orValue([]))) + '/emptyDir/sizeLimit',
             value: string(int(quantity('{{ include "inject.stateSize" . }}').asApproximateFloat()) / 1048576 + variables.extraDisk) + 'Mi'}])
-          + (variables.upstream != '' || variables.places == [] ? [] : [
+          + ('UPSTREAM_BOOTSTRAP' in variables.setting || variables.places == [] ? [] : [
             JSONPatch{op: 'copy', from: variables.places[0], path: '/spec/initContainers/0/env/0'},
             JSONPatch{op: 'replace', path: '/spec/initContainers/0/env/0/name', value: 'ACKPROXY_UPSTREAM_BOOTSTRAP'}])
           + variables.mounts.map(m, [
@@ -87,3 +88,4 @@ spec:
           + (variables.annotations == [] || has(object.metadata.annotations) ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}])
           + variables.annotations.map(a, JSONPatch{op: 'add', path: '/metadata/annotations/ackproxy.io~1' + a[0], value: a[1]})
 {{- include "inject.bindings" (dict "root" . "kind" "MutatingAdmissionPolicy" "name" "ackproxy-inject" "spec" dict) }}
+{{- end }}

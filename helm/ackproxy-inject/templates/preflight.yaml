@@ -52,7 +52,7 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{ toJson . }}
+      imagePullSecrets: {{ toJson (uniq .) }}
       {{- end }}
       containers:
         - name: validate

@@ -1,3 +1,4 @@
+{{- if include "inject.byLabel" . }}
 # Shows the warnings of the injection to whoever creates a pod. They also stay in the pod, since that is mostly a controller.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -49,3 +50,4 @@ spec:
     namespaceSelector:
       matchExpressions:
         - {key: kubernetes.io/metadata.name, operator: NotIn, values: {{ toJson .Values.excludedNamespaces }}}
+{{- end }}

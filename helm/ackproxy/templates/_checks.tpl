@@ -42,6 +42,9 @@
   {{- $_ := set $names "extraVolumes" (append $names.extraVolumes "certificate") }}
   {{- $paths = append $paths (include "ackproxy.certificateDir" .) }}
 {{- end }}
+{{- range $i, $mount := .Values.secretMounts }}
+  {{- $_ := set $names "extraVolumes" (append $names.extraVolumes (print "secret-" $i)) }}
+{{- end }}
 {{- range $list, $taken := $names }}
   {{- range get $.Values $list }}
     {{- $taken = append $taken .name }}

@@ -51,13 +51,12 @@ app.kubernetes.io/component: gateway
 {{- end }}
 
 {{- define "ackproxy.labels" -}}
-{{ include "ackproxy.selectorLabels" . }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimSuffix "-" }}
-{{- with .Values.commonLabels }}
-{{ toYaml . }}
-{{- end }}
+{{- $own := include "ackproxy.selectorLabels" . | fromYaml }}
+{{- $_ := set $own "app.kubernetes.io/version" .Chart.AppVersion }}
+{{- $_ := set $own "app.kubernetes.io/managed-by" .Release.Service }}
+{{- $_ := set $own "helm.sh/chart" (printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimSuffix "-") }}
+{{- /* Merged, because server-side apply refuses a key that is written twice. */}}
+{{- toYaml (mergeOverwrite $own (.Values.commonLabels | default dict)) }}
 {{- end }}
 
 {{/* The content of "metadata:" of an object: name, namespace and labels. */}}

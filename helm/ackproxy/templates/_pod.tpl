@@ -6,15 +6,10 @@
 {{- end -}}
 metadata:
   annotations:
-    checksum/config: {{ include (print $.Template.BasePath "/configmap.yaml") . | sha256sum }}
-    {{- with .Values.podAnnotations }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- $checksum := include (print $.Template.BasePath "/configmap.yaml") . | sha256sum }}
+    {{- toYaml (mergeOverwrite (dict "checksum/config" $checksum) (.Values.podAnnotations | default dict)) | nindent 4 }}
   labels:
-    {{- include "ackproxy.labels" . | nindent 4 }}
-    {{- with .Values.podLabels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- toYaml (mergeOverwrite (include "ackproxy.labels" . | fromYaml) (.Values.podLabels | default dict)) | nindent 4 }}
 spec:
   serviceAccountName: {{ include "ackproxy.serviceAccountName" . }}
   automountServiceAccountToken: false

@@ -6,10 +6,10 @@ metadata:
   name: ackproxy-live
   namespace: ackproxy
   labels:
-    app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
@@ -27,10 +27,10 @@ metadata:
   name: ackproxy-live
   namespace: ackproxy
   labels:
-    app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
@@ -69,9 +69,9 @@ spec:
               drop:
               - ALL
             readOnlyRootFilesystem: true
-            runAsGroup: 1337
+            runAsGroup: 19092
             runAsNonRoot: true
-            runAsUser: 1337
+            runAsUser: 19092
             seccompProfile:
               type: RuntimeDefault
           args: [live, --from, "kafka:ackproxy.audit", --admin, ":9464"]
@@ -80,6 +80,11 @@ spec:
               value: "{\"cluster\":{\"bootstrap\":[\"audit-kafka:9093\"],\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/secrets/audit/password\",\"username\":\"audit-reader\"},\"tls\":{}},\"topic\":\"ackproxy.audit\",\"type\":\"kafka\"}"
             - name: ACKPROXY_ADMIN_READABLE_FROM
               value: loopback
+            # With these, "validate --online" checks what the page reads
+            - name: ACKPROXY_VALIDATE_FROM
+              value: "kafka:ackproxy.audit"
+            - name: ACKPROXY_VALIDATE_DLQ_PREFIX
+              value: "dlq."
           ports:
             - {name: ackproxy-admin, containerPort: 9464}
           startupProbe: # until the page has read its topic, or the brokers say that no sidecar has created it yet
@@ -106,10 +111,10 @@ kind: MutatingAdmissionPolicy
 metadata:
   name: ackproxy-inject
   labels:
-    app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
@@ -134,7 +139,7 @@ spec:
           "imagePullPolicy": dyn("Always"),
           "livenessProbe": dyn({"failureThreshold": dyn(3), "httpGet": dyn({"path": dyn("/livez"), "port": dyn("ackproxy-admin")}), "periodSeconds": dyn(10)}),
           "name": dyn("ackproxy"),
-          "securityContext": dyn({"allowPrivilegeEscalation": dyn(false), "capabilities": dyn({"drop": dyn(["ALL"])}), "readOnlyRootFilesystem": dyn(true), "runAsGroup": dyn(1337), "runAsNonRoot": dyn(true), "runAsUser": dyn(1337), "seccompProfile": dyn({"type": dyn("RuntimeDefault")})}),
+          "securityContext": dyn({"allowPrivilegeEscalation": dyn(false), "capabilities": dyn({"drop": dyn(["ALL"])}), "readOnlyRootFilesystem": dyn(true), "runAsGroup": dyn(19092), "runAsNonRoot": dyn(true), "runAsUser": dyn(19092), "seccompProfile": dyn({"type": dyn("RuntimeDefault")})}),
           "startupProbe": dyn({"failureThreshold": dyn(60), "httpGet": dyn({"path": dyn("/readyz"), "port": dyn("ackproxy-admin")}), "periodSeconds": dyn(1)}),
           "volumeMounts": dyn([{"mountPath": dyn("/var/lib/ackproxy"), "name": dyn("ackproxy-state")}, {"mountPath": dyn("/etc/ackproxy"), "name": dyn("ackproxy-pod"), "readOnly": dyn(true)}, {"mountPath": dyn("/var/run/secrets/kubernetes.io/serviceaccount"), "name": dyn("ackproxy-state"), "readOnly": dyn(true), "subPath": dyn("no-token")}, {"mountPath": dyn("/secrets/audit"), "name": dyn("ackproxy-audit"), "readOnly": dyn(true)}, {"mountPath": dyn("/secrets/dlq"), "name": dyn("ackproxy-dlq"), "readOnly": dyn(true)}]),
         }
@@ -205,7 +210,7 @@ spec:
         .map(s, ['', s, s + 'PROPERTIES', 'SPRING' + s, 'SPRING' + s + 'PROPERTIES'])[0].map(s, s + 'SECURITYPROTOCOL')
     - name: protocolNames
       expression: >-
-        'ackproxy.io/protocol-variable' in variables.said ? [variables.protocolVariable] : variables.servesTLS ? []
+        'ackproxy.io/protocol-variable' in variables.said || variables.servesTLS && variables.protocol != '' ? [variables.protocolVariable] : variables.servesTLS ? []
         : variables.clients.map(c, c.?env.orValue([]).filter(e, e.name.upperAscii().replace('_', '').replace('.', '') in variables.usualNames).map(e, string(e.name))).flatten()
     - name: tlsNames # variables whose value is SSL or SASL_SSL
       expression: >-
@@ -242,15 +247,22 @@ spec:
       expression: "variables.settings.map(s, string(s[0]))"
     - name: setting # values by name; the last one wins
       expression: "variables.names.distinct().transformMapEntry(i, n, {n: string(variables.settings[variables.names.lastIndexOf(n)][1])})"
-    # With envFrom, the last source that has Kafka's address wins. If no source has it, the first entry remains: its value is the name of the variable, which
-    # ackproxy refuses with an error that names it
+    - name: image
+      expression: "string(variables.said[?'ackproxy.io/image'].orValue(variables.sidecar.image))"
+    - name: sources # [configMapKeyRef or secretKeyRef, name, key] for each entry of envFrom that may have Kafka's address. Of two equal ones, the last stays
+      expression: >-
+        ('UPSTREAM_BOOTSTRAP' in variables.setting || variables.given != [] ? [] : variables.sourcesByContainer.flatten()).map(f, [
+          has(f.configMapRef) ? 'configMapKeyRef' : 'secretKeyRef', string(has(f.configMapRef) ? f.configMapRef.name : f.secretRef.name),
+          variables.variable.substring(size(f.?prefix.orValue('')))]).reverse().distinct().reverse()
+    # Several sources get numbered variables, of which ackproxy takes the last that is set. If none is, the entry without a number remains: its value is the
+    # name of the application's variable, which ackproxy refuses with an error that names it. Images before 0.6.0 know no numbers
+    - name: numbered
+      expression: "size(variables.sources) > 1 && !variables.image.matches(r':v?0[.][1-5][.][0-9]+(@.*)?$')"
     - name: env
       expression: >-
-        (variables.upstream != '' || variables.given != [] || variables.sourcesByContainer == [] ? []
-          : [{'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'value': dyn(variables.variable)}] + variables.sourcesByContainer.flatten()
-            .map(f, {'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'valueFrom': dyn({has(f.configMapRef) ? 'configMapKeyRef' : 'secretKeyRef': {
-              'name': dyn(has(f.configMapRef) ? f.configMapRef.name : f.secretRef.name),
-              'key': dyn(variables.variable.substring(size(f.?prefix.orValue('')))), 'optional': dyn(true)}})}))
+        (size(variables.sources) > 1 ? [{'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'value': dyn(variables.variable)}] : [])
+        + variables.sources.transformList(i, s, {'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP' + (variables.numbered ? '_' + string(i + 1) : '')),
+          'valueFrom': dyn({s[0]: {'name': dyn(s[1]), 'key': dyn(s[2]), 'optional': dyn(size(variables.sources) > 1)}})})
         + variables.names.distinct().map(n, {'name': dyn('ACKPROXY_' + n), 'value': dyn(variables.setting[n])})
     - name: address
       expression: "'127.0.0.1:' + variables.setting['LISTEN_BOOTSTRAP'].find('[0-9]+$')"
@@ -334,7 +346,7 @@ spec:
           && ['cpu', 'memory'].exists(n, variables.limits[n] == '' || (isQuantity(variables.limits[n]) && isQuantity(variables.requests[n]) && quantity(variables.limits[n]).isGreaterThan(quantity(variables.requests[n]))))
           ? ['the sidecar makes this Guaranteed pod Burstable. To keep the class, set ackproxy.io/cpu-request and cpu-limit to one value, and memory-request and memory-limit to one value'] : [])
         + variables.said.map(k, k).filter(k, k.startsWith('ackproxy.io/') && !(k.substring(12) in ['ca', 'client-cert', 'config', 'cpu-limit', 'cpu-request', 'hosts', 'image', 'image-pull-secrets',
-          'memory-limit', 'memory-request', 'protocol', 'protocol-variable', 'sidecar-hosts', 'upstream', 'variable', 'warnings']))
+          'memory-limit', 'memory-request', 'original-env', 'protocol', 'protocol-variable', 'sidecar-hosts', 'upstream', 'variable', 'warnings']))
           .sort().map(k, 'the annotation ' + k + ' is not known, and has no effect. Check its spelling')
     - name: annotations # to add to the pod
       expression: >-
@@ -353,7 +365,7 @@ spec:
           + [
             JSONPatch{op: 'add', path: '/spec/initContainers/0', value: variables.sidecar},
             JSONPatch{op: 'add', path: '/spec/initContainers/0/restartPolicy', value: 'Always'},
-            JSONPatch{op: 'add', path: '/spec/initContainers/0/image', value: variables.said[?'ackproxy.io/image'].orValue(variables.sidecar.image)},
+            JSONPatch{op: 'add', path: '/spec/initContainers/0/image', value: variables.image},
             JSONPatch{op: 'add', path: '/spec/initContainers/0/env', value: variables.env},
             JSONPatch{op: 'add', path: '/spec/initContainers/0/ports', value: [{'name': dyn('ackproxy-admin'), 'containerPort': dyn(variables.admin)}]}
           ]
@@ -363,7 +375,7 @@ spec:
           + [{"emptyDir": dyn({"sizeLimit": dyn("1Gi")}), "name": dyn("ackproxy-state")}, {"downwardAPI": dyn({"items": dyn([{"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/config']")}), "path": dyn("config.yaml")}, {"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/sidecar-hosts']")}), "path": dyn("hosts")}])}), "name": dyn("ackproxy-pod")}, {"name": dyn("ackproxy-audit"), "secret": dyn({"secretName": dyn("audit-writer")})}, {"name": dyn("ackproxy-dlq"), "secret": dyn({"secretName": dyn("dlq-writer")})}].map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v})
           + (variables.extraDisk == 0 ? [] : [JSONPatch{op: 'replace', path: '/spec/volumes/' + string(size(object.spec.?volumes.orValue([]))) + '/emptyDir/sizeLimit',
             value: string(int(quantity('1Gi').asApproximateFloat()) / 1048576 + variables.extraDisk) + 'Mi'}])
-          + (variables.upstream != '' || variables.places == [] ? [] : [
+          + ('UPSTREAM_BOOTSTRAP' in variables.setting || variables.places == [] ? [] : [
             JSONPatch{op: 'copy', from: variables.places[0], path: '/spec/initContainers/0/env/0'},
             JSONPatch{op: 'replace', path: '/spec/initContainers/0/env/0/name', value: 'ACKPROXY_UPSTREAM_BOOTSTRAP'}])
           + variables.mounts.map(m, [
@@ -396,10 +408,10 @@ kind: MutatingAdmissionPolicyBinding
 metadata:
   name: ackproxy-inject-pod
   labels:
-    app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
@@ -417,10 +429,10 @@ kind: MutatingAdmissionPolicyBinding
 metadata:
   name: ackproxy-inject-namespace
   labels:
-    app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
@@ -441,10 +453,10 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: ackproxy-check
   labels:
-    app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
@@ -481,7 +493,7 @@ spec:
     - name: sidecar # made by ackproxy-inject. Sidecars that users wrote by hand are not checked
       expression: "object.spec.?initContainers.orValue([]).filter(c, c.name == 'ackproxy' && c.?ports.orValue([]).exists(p, p.?name.orValue('') == 'ackproxy-admin'))"
     - name: kafka
-      expression: "variables.sidecar.map(c, c.env.filter(e, e.name == 'ACKPROXY_UPSTREAM_BOOTSTRAP')).flatten()"
+      expression: "variables.sidecar.map(c, c.env.filter(e, e.name.startsWith('ACKPROXY_UPSTREAM_BOOTSTRAP'))).flatten()"
     - name: env # the application's variables
       expression: "variables.sidecar == [] ? [] : object.spec.containers.map(c, c.?env.orValue([])).flatten()"
     - name: values # values of the variable with Kafka's address. There are several if two containers name different clusters
@@ -503,7 +515,7 @@ spec:
       message: "ackproxy: ackproxy.io/hosts needs the annotation ackproxy.io/upstream, with the same address as in the configuration of the application"
     - expression: "variables.protocol.matches('(?i)^((sasl[_-]?)?(ssl|plaintext))?$')"
       message: "ackproxy: ackproxy.io/protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, in the spelling of the application"
-    - expression: "variables.said[?'ackproxy.io/ca'].orValue('secret/x').matches('^(secret|configmap)/[^/]+$')"
+    - expression: "variables.said[?'ackproxy.io/ca'].orValue('').matches('^((secret|configmap)/[^/]+)?$')"
       message: "ackproxy: ackproxy.io/ca must be secret/NAME or configmap/NAME, with the CA of the brokers as ca.crt"
     - expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').matches('^(secret/[^/]+(/[^/]+[.]crt)?)?$')"
       message: "ackproxy: ackproxy.io/client-cert must be secret/NAME for tls.crt and tls.key, or secret/NAME/user.crt for user.crt and user.key"
@@ -537,10 +549,10 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: ackproxy-warn
   labels:
-    app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
@@ -560,10 +572,10 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: ackproxy-label
   labels:
-    app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
@@ -585,10 +597,10 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: ackproxy-check-pod
   labels:
-    app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
@@ -608,10 +620,10 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: ackproxy-check-namespace
   labels:
-    app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
@@ -633,10 +645,10 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: ackproxy-warn-pod
   labels:
-    app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
@@ -656,10 +668,10 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: ackproxy-warn-namespace
   labels:
-    app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
@@ -681,10 +693,10 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: ackproxy-label
   labels:
-    app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
 spec:
@@ -703,10 +715,10 @@ metadata:
   name: ackproxy-preflight
   namespace: ackproxy
   labels:
-    app.kubernetes.io/name: ackproxy-inject
     app.kubernetes.io/instance: inject
-    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ackproxy-inject
+    app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ackproxy-inject-0.6.0
     team: kafka
   annotations:
@@ -743,9 +755,9 @@ spec:
               drop:
               - ALL
             readOnlyRootFilesystem: true
-            runAsGroup: 1337
+            runAsGroup: 19092
             runAsNonRoot: true
-            runAsUser: 1337
+            runAsUser: 19092
             seccompProfile:
               type: RuntimeDefault
           args: [validate, --dial, "audit-kafka:9093"]

@@ -90,6 +90,19 @@ func (f *From) Open(cmd *cobra.Command) (topic *kafkalog.Topic, c config.Config,
 	return topic, c, err
 }
 
+// Cluster returns the cluster of the topic, and its name.
+func (f *From) Cluster(cmd *cobra.Command) (cluster kafkaclient.Cluster, topic string, err error) {
+	brokers, topic, err := parseFrom(f.URL)
+	if err != nil {
+		return cluster, "", err
+	}
+	c, err := f.Config(cmd)
+	if err != nil {
+		return cluster, "", err
+	}
+	return auditCluster(c, brokers, topic), topic, nil
+}
+
 // OpenTopic returns a reader for a topic. The caller must close it.
 func OpenTopic(cluster kafkaclient.Cluster, name string) (topic *kafkalog.Topic, err error) {
 	options, err := cluster.Options("ackproxy-reader")

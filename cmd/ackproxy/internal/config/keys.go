@@ -16,6 +16,9 @@ type Setting struct {
 // Prefix begins the name of every environment variable of ackproxy.
 const Prefix = "ACKPROXY_"
 
+// ValidatePrefix begins the variables that are no settings, but defaults for flags of "ackproxy validate".
+const ValidatePrefix = Prefix + "VALIDATE_"
+
 // Settings lists the settings that have an environment variable, in the order of the file.
 func Settings() (all []Setting) {
 	for _, k := range settings.Keys(Config{}) {

@@ -140,10 +140,10 @@ func (l *loader) environment(environ []string) {
 		known[s.Env] = s.Path
 		names = append(names, s.Env)
 	}
-	vars := slices.Sorted(slices.Values(environ))
+	vars := slices.Sorted(slices.Values(chooseUpstream(environ)))
 	for _, kv := range vars {
 		name, value, _ := strings.Cut(kv, "=")
-		if !strings.HasPrefix(name, Prefix) || ofService.MatchString(kv) {
+		if !strings.HasPrefix(name, Prefix) || strings.HasPrefix(name, ValidatePrefix) || ofService.MatchString(kv) {
 			continue
 		}
 		path, ok := known[name]
@@ -155,6 +155,37 @@ func (l *loader) environment(environ []string) {
 			l.set(path, value, origin{file: FromEnvironment, key: name})
 		}
 	}
+}
+
+var numberedUpstream = regexp.MustCompile(`(?s)^` + Prefix + `UPSTREAM_BOOTSTRAP(?:_([0-9]{1,4}))?=(.*)`)
+
+// chooseUpstream replaces ACKPROXY_UPSTREAM_BOOTSTRAP, _1, _2 and so on by the one with the highest number that has a
+// value. An injected sidecar has one for each source in the application's envFrom, since only the kubelet can see which
+// of them has the address.
+func chooseUpstream(environ []string) (out []string) {
+	chosen, highest := "", -1
+	for _, variable := range environ {
+		match := numberedUpstream.FindStringSubmatch(variable)
+		if match == nil {
+			out = append(out, variable)
+			continue
+		}
+		number, _ := strconv.Atoi(match[1]) // 0 if there is none
+		if match[2] != "" && number >= highest {
+			chosen, highest = match[2], number
+		}
+	}
+	return append(out, Prefix+"UPSTREAM_BOOTSTRAP="+chosen)
+}
+
+// CheckValue returns an error if a text is no value for a setting of Settings. It reads no files.
+func CheckValue(path, value string) error {
+	l := loader{config: new(Defaults()), origins: map[string]origin{}}
+	l.set(path, value, origin{})
+	for _, p := range l.report.Problems {
+		return settings.Bad(p.Hint, "%s", p.Problem)
+	}
+	return nil
 }
 
 // ofService matches the variables, with their values, that Kubernetes makes for a Service whose name begins with

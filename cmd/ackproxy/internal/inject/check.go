@@ -19,7 +19,7 @@ var (
 // check refuses pods that could not start, or that would bypass ackproxy. Its texts are the same as in ackproxy-check
 // in the chart. addresses are those that the application had.
 func (p *pod) check(addresses []string) error {
-	upstream, taken := last(named(p.sidecar["env"], upstreamVariable)), p.declaredPorts()
+	upstream, taken := last(p.upstreams()), p.declaredPorts()
 	switch {
 	case upstream == nil && !strings.Contains(p.said("config"), "upstream:"):
 		return fmt.Errorf("the address of Kafka is missing. Set %s in the container of the application, or the annotation ackproxy.io/upstream on the pod or its namespace", p.variable)
@@ -96,7 +96,7 @@ func (p *pod) warnings() (all []string) {
 // annotationNames are the annotations that may follow ackproxy.io/.
 var annotationNames = []string{
 	"ca", "client-cert", "config", "cpu-limit", "cpu-request", "hosts", "image", "image-pull-secrets",
-	"memory-limit", "memory-request", "protocol", "protocol-variable", "sidecar-hosts", "upstream", "variable", "warnings",
+	"memory-limit", "memory-request", "original-env", "protocol", "protocol-variable", "sidecar-hosts", "upstream", "variable", "warnings",
 }
 
 // severalOrigins reports whether containers get Kafka's address in different ways, of which one hides the value.

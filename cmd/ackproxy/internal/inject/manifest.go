@@ -11,13 +11,14 @@ import (
 // Result is a manifest with sidecars.
 type Result struct {
 	Manifest []byte   // UTF-8, with \n as line end
-	Changed  int      // pods that got a sidecar, or whose sidecar was updated
+	Changed  int      // pods whose sidecar was added, updated or removed
 	Warnings []string // what may be wrong, but cannot be told from the manifest
 }
 
 // Options are the flags of the command.
 type Options struct {
-	Image string // of the sidecar, unless the pod has an annotation; empty means the default of the chart
+	Image  string  // of the sidecar, unless the pod has an annotation; empty means that of the values
+	Values *Values // nil means the defaults of the chart, and that a sidecar from an earlier injection keeps what it has
 }
 
 // Manifest adds the sidecar to the pods and pod templates that need it. Other documents keep their text.
@@ -109,7 +110,11 @@ func (v *visitor) place(owner object) string {
 func (v *visitor) inject(template, owner object) error {
 	before := clone(template)
 	p := newPod(template, v.options, func(name string) object { return v.configMaps[objectName{nameOf(owner).namespace, name}] })
-	warnings, err := p.inject()
+	if namespace := nameOf(owner).namespace; v.options.Values.excludes(namespace) && p.label != "false" {
+		v.Warnings = append(v.Warnings, v.place(owner)+"no sidecar was added, because "+namespace+" is in excludedNamespaces")
+		return nil
+	}
+	warnings, err := p.apply()
 	if err != nil {
 		return fmt.Errorf("%s%w", v.place(owner), err)
 	}

@@ -111,3 +111,30 @@ func equal(a, b any) bool {
 	}
 	return a == b
 }
+
+// drop removes objects from the list o[key], and the list if it becomes empty.
+func drop(o object, key string, unwanted func(object) bool) {
+	list, _ := o[key].([]any)
+	kept := slices.DeleteFunc(slices.Clone(list), func(item any) bool {
+		one, ok := item.(object)
+		return ok && unwanted(one)
+	})
+	switch len(kept) {
+	case len(list):
+	case 0:
+		delete(o, key)
+	default:
+		o[key] = kept
+	}
+}
+
+// hasName returns a function that reports whether an object has one of the names.
+func hasName(names ...string) func(object) bool {
+	return func(o object) bool { return slices.Contains(names, text(o, "name")) }
+}
+
+// toJSON writes a value as Helm's toJson does.
+func toJSON(value any) string {
+	out, _ := json.Marshal(value) // it has only what JSON was read into
+	return string(out)
+}

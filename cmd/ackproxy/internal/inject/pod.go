@@ -5,6 +5,7 @@ package inject
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,8 +16,10 @@ const defaultVariable = "KAFKA_BOOTSTRAP_SERVERS"
 // pod is a pod or a pod template that gets a sidecar.
 type pod struct {
 	options     Options
+	values      *Values
+	template    object
 	spec        object
-	annotations object
+	annotations object // its own, and defaultAnnotations
 	label       string
 	configMap   func(name string) object // nil if the manifest does not have it
 	containers  []object                 // of the application
@@ -26,12 +29,17 @@ type pod struct {
 	given       []object                 // entries of the containers' env for this variable
 	hosts       bool                     // the address is in a file, so its host names must lead to the sidecar
 	sidecar     object
-	updating    bool // the sidecar is from an earlier injection
+	updating    bool   // the sidecar is from an earlier injection
+	wanted      bool   // it has, or had, a sidecar from an earlier injection
+	ownState    object // the user's replacement for the state volume, or nil
 }
 
 func newPod(template object, options Options, configMap func(string) object) *pod {
 	metadata, spec := child(template, "metadata"), child(template, "spec")
-	p := &pod{options: options, spec: spec, annotations: child(metadata, "annotations"), configMap: configMap, containers: objects(spec["containers"])}
+	p := &pod{options: options, template: template, spec: spec, annotations: object{}, configMap: configMap, containers: objects(spec["containers"])}
+	p.values = cmp.Or(options.Values, defaultValues())
+	maps.Copy(p.annotations, child(p.values.all, "defaultAnnotations"))
+	maps.Copy(p.annotations, child(metadata, "annotations"))
 	p.label = text(child(metadata, "labels"), "ackproxy.io/inject")
 	p.variable = cmp.Or(p.said("variable"), defaultVariable)
 	p.upstream = p.said("upstream")
@@ -46,38 +54,77 @@ func newPod(template object, options Options, configMap func(string) object) *po
 	}
 	p.sidecar = last(named(spec["initContainers"], "ackproxy"))
 	p.updating = last(named(p.sidecar["ports"], adminPortName)) != nil
+	p.wanted = p.updating
 	return p
 }
 
+// reread returns the pod of another template, or of the same after a change.
+func (p *pod) reread(template object) *pod { return newPod(template, p.options, p.configMap) }
+
+// apply adds, updates or removes the sidecar.
+func (p *pod) apply() (warnings []string, err error) {
+	if p.label == "false" {
+		return p.remove(), nil
+	}
+	before := clone(p.template)
+	original := clone(p.template).(object)
+	p.reread(original).remove()
+	if p.updating && p.options.Values != nil {
+		p = p.startOver()
+	}
+	warnings, err = p.inject()
+	if err != nil {
+		return nil, err
+	}
+	p.reread(p.template).remember(original)
+	if p.sidecar != nil && equal(before, p.template) { // the first injection has warned
+		return nil, nil
+	}
+	return warnings, nil
+}
+
+// startOver removes the sidecar, so that nothing of earlier values stays. A volume that the user has put in place of the
+// emptyDir has data, and is kept.
+func (p *pod) startOver() *pod {
+	state := last(named(p.spec["volumes"], stateVolume))
+	p.remove()
+	fresh := p.reread(p.template)
+	fresh.wanted = true
+	if state["emptyDir"] == nil {
+		fresh.ownState = state
+	}
+	return fresh
+}
+
 // inject adds the sidecar, or applies the annotations to one that it has added before. It skips pods with a sidecar
-// that users wrote, and pods that opt out or do not use Kafka.
+// that users wrote, and pods that do not use Kafka.
 func (p *pod) inject() (warnings []string, err error) {
 	hostNetwork := p.spec["hostNetwork"] == true
 	own := p.sidecar != nil && !p.updating || last(named(p.spec["containers"], "ackproxy")) != nil
 	switch {
 	case p.label == "true" && hostNetwork:
 		return nil, errors.New("this pod uses the network of its node, so the sidecar would take ports of the node. Remove hostNetwork, or the label ackproxy.io/inject")
-	case p.label == "false", own, hostNetwork && p.upstream == "" && len(p.given) == 0:
+	case own, hostNetwork && p.upstream == "" && len(p.given) == 0:
 		return nil, nil
 	case hostNetwork:
 		return []string{"no sidecar was added, because it would take ports of the node. Remove hostNetwork, or use a gateway"}, nil
-	case p.label != "true" && p.upstream == "" && len(p.given) == 0 && !p.updating && p.addresses() == nil:
+	case p.label != "true" && p.upstream == "" && len(p.given) == 0 && !p.wanted && p.addresses() == nil:
 		if slices.ContainsFunc(p.containers, func(c object) bool { _, known := p.value(c, p.variable); return !known }) {
 			warnings = []string{`no sidecar was added. If ` + p.variable + ` comes by envFrom, set the label ackproxy.io/inject: "true"`}
 		}
 		return warnings, nil
 	}
-	before, addresses := clone(p.spec), p.addresses()
+	addresses := p.addresses()
 	p.addSidecar()
 	if err := p.check(addresses); err != nil {
 		return nil, err
 	}
 	warnings = append(p.warnings(), p.addPullSecrets()...)
+	if len(named(p.sidecar["env"], upstreamVariable)) > 1 {
+		warnings = append(warnings, "an image before 0.6.0 needs "+upstreamVariable+" once for each source in envFrom, which server-side apply and Helm 4 refuse. Use a newer image, or set ackproxy.io/upstream")
+	}
 	p.removeTLS()
 	p.redirect()
-	if equal(before, p.spec) {
-		return nil, nil
-	}
 	return warnings, nil
 }
 
@@ -140,14 +187,19 @@ var hostPort = regexp.MustCompile(`[^,\s/]+:[0-9]+`)
 // brokers returns each host:port of an address list.
 func brokers(list string) []string { return hostPort.FindAllString(list, -1) }
 
+// hostAlias leads the names of the brokers to the sidecar.
+func (p *pod) hostAlias() object {
+	names := []any{}
+	for _, broker := range brokers(p.upstream) {
+		names = append(names, broker[:strings.LastIndex(broker, ":")])
+	}
+	return object{"ip": "127.0.0.1", "hostnames": names}
+}
+
 // redirect makes the application connect to the sidecar.
 func (p *pod) redirect() {
 	if p.hosts {
-		names := []any{}
-		for _, broker := range brokers(p.upstream) {
-			names = append(names, broker[:strings.LastIndex(broker, ":")])
-		}
-		put(p.spec, "hostAliases", "hostnames", object{"ip": "127.0.0.1", "hostnames": names})
+		put(p.spec, "hostAliases", "hostnames", p.hostAlias())
 		return
 	}
 	for _, c := range p.clients {

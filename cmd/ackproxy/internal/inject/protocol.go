@@ -17,7 +17,7 @@ var (
 
 // servesTLS reports whether the user has given the sidecar a certificate, so that the application may keep its TLS.
 func (p *pod) servesTLS() bool {
-	return text(p.annotations, settingPrefix+"listen.tls.cert") != "" || listenTLS.MatchString(p.said("config"))
+	return p.configures("listen.tls.cert") || listenTLS.MatchString(p.said("config"))
 }
 
 // isProtocol reports whether a variable has the security protocol for the address in p.variable. The protocol of

@@ -23,18 +23,30 @@ var units = map[string]int64{"m": 1, "": 1e3, "k": 1e6, "M": 1e9, "G": 1e12, "T"
 // resourceNames are the resources that have the annotations NAME-request and NAME-limit.
 var resourceNames = []string{"cpu", "memory"}
 
+// thousandths returns the value of a quantity, or nil if the text is none.
+func thousandths(quantity string) *big.Rat {
+	parts := quantityForm.FindStringSubmatch(quantity)
+	if parts == nil {
+		return nil
+	}
+	value, _ := new(big.Rat).SetString(parts[1])
+	return value.Mul(value, big.NewRat(units[parts[2]], 1))
+}
+
 // exceeds reports whether both texts are quantities, and the first is greater.
 func exceeds(a, b string) bool {
-	var values [2]big.Rat
-	for i, quantity := range []string{a, b} {
-		parts := quantityForm.FindStringSubmatch(quantity)
-		if parts == nil {
-			return false
-		}
-		values[i].SetString(parts[1])
-		values[i].Mul(&values[i], big.NewRat(units[parts[2]], 1))
+	first, second := thousandths(a), thousandths(b)
+	return first != nil && second != nil && first.Cmp(second) > 0
+}
+
+// mebibytes returns a quantity in whole MiB.
+func mebibytes(quantity string) (n int64, ok bool) {
+	value := thousandths(quantity)
+	if value == nil {
+		return 0, false
 	}
-	return values[0].Cmp(&values[1]) > 0
+	exact, _ := value.Quo(value, big.NewRat(units["Mi"], 1)).Float64()
+	return int64(exact), true
 }
 
 // resource returns a request or a limit of a container or a pod, or "".

@@ -2,15 +2,14 @@ package inject
 
 import (
 	"cmp"
-	_ "embed"
 	"encoding/json"
 	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
@@ -20,32 +19,22 @@ const (
 	adminVariable    = "ACKPROXY_ADMIN_LISTEN"
 	tlsVariable      = "ACKPROXY_UPSTREAM_TLS_ENABLED"
 	settingPrefix    = "set.ackproxy.io/"
+	stateVolume      = "ackproxy-state"
 	adminPortName    = "ackproxy-admin"
 )
-
-// defaultsText has the sidecar that the chart ackproxy-inject creates with its default values. The tests of the chart
-// write the file.
-//
-//go:embed sidecar.yaml
-var defaultsText []byte
-
-var defaults = sync.OnceValue(func() object {
-	value, err := meaning(defaultsText)
-	if err != nil {
-		panic("inject: sidecar.yaml: " + err.Error())
-	}
-	return value.(object)
-})
 
 // addSidecar puts the sidecar before the init containers of the application, so that they can use it. Each step leaves
 // a sidecar as it is that has had this step before.
 func (p *pod) addSidecar() {
 	if !p.updating {
-		p.sidecar = clone(defaults()["container"]).(object)
+		p.sidecar = clone(p.values.container).(object)
 		p.sidecar["restartPolicy"] = "Always"
 		prepend(p.spec, "initContainers", p.sidecar)
-		for _, volume := range objects(clone(defaults()["volumes"])) {
+		for _, volume := range objects(clone(p.values.volumes)) {
 			put(p.spec, "volumes", "name", volume)
+		}
+		if p.ownState != nil {
+			put(p.spec, "volumes", "name", p.ownState)
 		}
 	}
 	p.sidecar["image"] = cmp.Or(p.said("image"), p.options.Image, text(p.sidecar, "image"))
@@ -62,7 +51,7 @@ func (p *pod) addSidecar() {
 	p.setResources()
 	for _, key := range slices.Sorted(maps.Keys(p.annotations)) {
 		if name, ok := strings.CutPrefix(key, settingPrefix); ok {
-			p.set("ACKPROXY_"+strings.ToUpper(strings.ReplaceAll(name, ".", "_")), text(p.annotations, key))
+			p.set(variableOf(name), text(p.annotations, key))
 		}
 	}
 	if !p.updating {
@@ -76,21 +65,28 @@ func (p *pod) addSidecar() {
 // replaced the volume.
 func (p *pod) describePod() {
 	const defaultGracePeriod = "30" // of Kubernetes
-	p.set("ACKPROXY_DRAIN_GRACE_PERIOD", cmp.Or(text(p.spec, "terminationGracePeriodSeconds"), defaultGracePeriod)+"s")
-	state := last(named(p.spec["volumes"], "ackproxy-state"))
+	if !p.values.sets("drain.grace_period") {
+		p.set("ACKPROXY_DRAIN_GRACE_PERIOD", cmp.Or(text(p.spec, "terminationGracePeriodSeconds"), defaultGracePeriod)+"s")
+	}
+	state := last(named(p.spec["volumes"], stateVolume))
 	p.set("ACKPROXY_STATE_EPHEMERAL", strconv.FormatBool(state["emptyDir"] != nil || state["ephemeral"] != nil))
 }
 
-func (p *pod) set(name, value string) {
-	if len(named(p.sidecar["env"], name)) > 1 {
-		p.unset(name)
-	}
-	put(p.sidecar, "env", "name", object{"name": name, "value": value})
+// variableOf returns the environment variable of a setting.
+func variableOf(setting string) string {
+	return config.Prefix + strings.ToUpper(strings.ReplaceAll(setting, ".", "_"))
 }
 
-func (p *pod) unset(name string) {
-	env, _ := p.sidecar["env"].([]any)
-	p.sidecar["env"] = slices.DeleteFunc(env, func(e any) bool { o, _ := e.(object); return text(o, "name") == name })
+// configures reports whether the values or an annotation have a setting.
+func (p *pod) configures(setting string) bool {
+	return p.values.sets(setting) || text(p.annotations, settingPrefix+setting) != ""
+}
+
+func (p *pod) set(name, value string) {
+	if name == upstreamVariable && len(p.upstreams()) > 1 {
+		p.replaceUpstreams()
+	}
+	put(p.sidecar, "env", "name", object{"name": name, "value": value})
 }
 
 func (p *pod) setting(name string) string { return text(last(named(p.sidecar["env"], name)), "value") }
@@ -102,31 +98,6 @@ func (p *pod) address() string { return "127.0.0.1:" + strconv.Itoa(port(p.setti
 func port(address string) int {
 	n, _ := strconv.Atoi(address[strings.LastIndex(address, ":")+1:])
 	return n
-}
-
-// setUpstream gives the sidecar the address of Kafka. With envFrom, the last source that has it counts. If none has it,
-// ackproxy refuses the first entry, whose value is the name of the missing variable.
-func (p *pod) setUpstream() {
-	direct := slices.IndexFunc(p.given, func(e object) bool { return !p.updating || text(e, "value") != p.address() })
-	switch {
-	case p.upstream != "":
-		p.set(upstreamVariable, p.upstream)
-	case direct >= 0:
-		e := clone(p.given[direct]).(object)
-		e["name"] = upstreamVariable
-		p.unset(upstreamVariable)
-		prepend(p.sidecar, "env", e)
-	case !p.updating:
-		env := []any{object{"name": upstreamVariable, "value": p.variable}}
-		for _, c := range p.containers {
-			for _, source := range sources(c, p.variable) {
-				env = append(env, object{"name": upstreamVariable, "valueFrom": source})
-			}
-		}
-		if len(env) > 1 {
-			prepend(p.sidecar, "env", env...)
-		}
-	}
 }
 
 // declaredPorts returns the TCP ports that the other containers declare.
@@ -185,16 +156,27 @@ func (p *pod) upstreamTLS() bool {
 
 // mount shows a Secret or ConfigMap to the sidecar alone, in /secrets/dir.
 func (p *pod) mount(dir, kind, name string) {
-	put(p.sidecar, "volumeMounts", "mountPath", object{"name": "ackproxy-" + dir, "mountPath": "/secrets/" + dir, "readOnly": true})
-	volume := object{"name": "ackproxy-" + dir, "secret": object{"secretName": name}}
-	if kind == "configmap" {
-		volume = object{"name": "ackproxy-" + dir, "configMap": object{"name": name}}
-	}
+	mount, volume := secretFiles(dir, kind, name)
+	put(p.sidecar, "volumeMounts", "mountPath", mount)
 	put(p.spec, "volumes", "name", volume)
 }
 
+// secretFiles returns the mount and the volume for a Secret or ConfigMap in /secrets/dir.
+func secretFiles(dir, kind, name string) (mount, volume object) {
+	mount = object{"name": "ackproxy-" + dir, "mountPath": "/secrets/" + dir, "readOnly": true}
+	if kind == "configmap" {
+		return mount, object{"name": "ackproxy-" + dir, "configMap": object{"name": name}}
+	}
+	return mount, object{"name": "ackproxy-" + dir, "secret": object{"secretName": name}}
+}
+
 func (p *pod) addPullSecrets() (warnings []string) {
-	for name := range strings.FieldsSeq(strings.ReplaceAll(p.said("image-pull-secrets"), ",", " ")) {
+	var names []string
+	for _, secret := range objects(p.values.all["imagePullSecrets"]) {
+		names = append(names, text(secret, "name"))
+	}
+	names = append(names, strings.Fields(strings.ReplaceAll(p.said("image-pull-secrets"), ",", " "))...)
+	for _, name := range names {
 		if objects(p.spec["imagePullSecrets"]) == nil { // the admission policy runs after Kubernetes has added them
 			warnings = []string{"a pod with imagePullSecrets does not get those of its service account. If the application needs them, add them to ackproxy.io/image-pull-secrets"}
 		}
@@ -211,14 +193,14 @@ var (
 // extraDisk returns an upper bound in MiB for the files that the settings add: 1 GiB for each spool, and every
 // max_bytes. The admission policy cannot parse YAML, and a size limit that is too high reserves nothing.
 func (p *pod) extraDisk() int64 {
-	config := p.said("config") + " " + p.setting("ACKPROXY_EXTRA_POLICY")
+	policies := p.said("config") + " " + p.setting("ACKPROXY_EXTRA_POLICY")
 	for _, e := range objects(p.sidecar["env"]) {
 		if strings.HasSuffix(text(e, "name"), "_MAX_BYTES") {
-			config += "\nmax_bytes: " + text(e, "value")
+			policies += "\nmax_bytes: " + text(e, "value")
 		}
 	}
-	extra := 1024 * int64(len(dlqPolicy.FindAllString(config, -1)))
-	for _, m := range maxBytes.FindAllStringSubmatch(config, -1) {
+	extra := 1024 * int64(len(dlqPolicy.FindAllString(policies, -1)))
+	for _, m := range maxBytes.FindAllStringSubmatch(policies, -1) {
 		size, _ := settings.ParseSize(m[1]) // the sidecar reports a size that is too large
 		extra += (size + 1<<20 - 1) >> 20
 	}
@@ -228,10 +210,11 @@ func (p *pod) extraDisk() int64 {
 // sizeVolume raises the limit of the state volume, because Kubernetes evicts a pod that exceeds it. A volume that the
 // user has enlarged or replaced stays.
 func (p *pod) sizeVolume() {
-	state := func(o object) object { return child(last(named(o["volumes"], "ackproxy-state")), "emptyDir") }
-	base, _ := settings.ParseSize(text(state(defaults()), "sizeLimit") + "B")
-	size, err := settings.ParseSize(text(state(p.spec), "sizeLimit") + "B")
-	if need := base>>20 + p.extraDisk(); err == nil && size>>20 < need {
-		state(p.spec)["sizeLimit"] = strconv.FormatInt(need, 10) + "Mi"
+	state := child(last(named(p.spec["volumes"], stateVolume)), "emptyDir")
+	base, _ := mebibytes(p.values.stateSize())
+	need := base + p.extraDisk()
+	size, ok := mebibytes(text(state, "sizeLimit"))
+	if ok && size < need {
+		state["sizeLimit"] = strconv.FormatInt(need, 10) + "Mi"
 	}
 }

@@ -32,8 +32,8 @@ container:
       memory: 64Mi
   securityContext:
     runAsNonRoot: true
-    runAsUser: 1337
-    runAsGroup: 1337
+    runAsUser: 19092
+    runAsGroup: 19092
     allowPrivilegeEscalation: false
     readOnlyRootFilesystem: true
     capabilities: {drop: [ALL]}
@@ -60,3 +60,64 @@ volumes:
           fieldRef: {fieldPath: "metadata.annotations['ackproxy.io/config']"}
         - path: hosts
           fieldRef: {fieldPath: "metadata.annotations['ackproxy.io/sidecar-hosts']"}
+values:
+  audit:
+    cluster: {}
+    create: {}
+    secret: ""
+    stdout: all
+    topic: ""
+  commonLabels: {}
+  deadLetters:
+    config:
+      create: {}
+    enabled: false
+    secret: ""
+  defaultAnnotations: {}
+  envFrom: []
+  excludedNamespaces:
+  - kube-system
+  image:
+    digest: ""
+    pullPolicy: IfNotPresent
+    repository: ghcr.io/ackproxy/ackproxy
+    tag: ""
+  imagePullSecrets: []
+  live:
+    cluster: {}
+    enabled: false
+    readableFrom: loopback
+    resources:
+      limits:
+        memory: 512Mi
+      requests:
+        cpu: 100m
+        memory: 128Mi
+    secret: ""
+    serviceAccountName: ""
+    source: {}
+  livenessProbe:
+    failureThreshold: 3
+    periodSeconds: 10
+  monitoring:
+    enabled: false
+    interval: ""
+    labels: {}
+  openshift: false
+  preflight:
+    enabled: true
+  resources:
+    limits:
+      memory: 512Mi
+    requests:
+      cpu: 50m
+      memory: 64Mi
+  runAsUser: 19092
+  settings:
+    admin.listen: :9464
+    drain.timeout: 5s
+    listen.bootstrap: 127.0.0.1:19092
+  startupProbe:
+    failureThreshold: 3600
+    periodSeconds: 1
+  stateSize: 64Mi

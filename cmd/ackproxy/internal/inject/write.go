@@ -156,7 +156,13 @@ func comments(n *yaml.Node, all []string) []string {
 // patchItems finds the old items among the new ones by their names. The injection never changes their order.
 func patchItems(items []*yaml.Node, before, after []any) (out []*yaml.Node) {
 	name := func(v any) any { o, _ := v.(object); return o["name"] }
+	stays := func(old any) bool {
+		return slices.ContainsFunc(after, func(v any) bool { return equal(name(v), name(old)) })
+	}
 	for i, want := range after {
+		for len(before) > len(after)-i && !stays(before[0]) {
+			items, before = items[1:], before[1:]
+		}
 		if len(before) > 0 && (len(before) >= len(after)-i || equal(name(before[0]), name(want))) {
 			out = append(out, patch(items[0], before[0], want))
 			items, before = items[1:], before[1:]

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
@@ -25,6 +26,7 @@ type validation struct {
 	Online       []brokerReport   `json:"online,omitempty"`
 	Policies     []policyReport   `json:"policies,omitempty"`    // only policies with their own clusters
 	Sinks        []sinkReport     `json:"sinks,omitempty"`       // only Kafka sinks
+	Reader       []readerReport   `json:"reader,omitempty"`      // of --from
 	Unreachable  []string         `json:"unreachable,omitempty"` // of --dial
 }
 
@@ -48,19 +50,38 @@ have, and are share groups turned on? For each dlq policy and Kafka sink, it che
 its clusters and write to its topics. If a broker requires SASL, only its API versions are checked,
 because ackproxy has no Kafka user of its own.
 
+With --from, --online checks a reader such as the live page instead of a proxy: each broker, the
+audit topic, and the dead-letter topics of --dlq-prefix. It cannot tell whether the proxies may
+write. ACKPROXY_VALIDATE_FROM, _SOURCE and _DLQ_PREFIX are the defaults of these flags, and are
+set in the pod of the page.
+
 Exit status:
   0  all is well
   1  the configuration is right, but --online or --dial found a problem
   2  the configuration is wrong`,
 		Example: `  ackproxy validate -c ackproxy.yaml
-  ackproxy validate -c ackproxy.yaml --online -o json`,
+  ackproxy validate -c ackproxy.yaml --online -o json
+  ackproxy validate --online --from kafka://localhost:9092/ackproxy.audit --dlq-prefix dlq.`,
 		Args: cobra.NoArgs,
 	}
 	file := cli.AddConfigFlag(cmd)
 	cmd.Flags().BoolVar(&online, "online", false, "also ask the brokers")
 	cmd.Flags().StringArrayVar(&dial, "dial", nil, "also check that one of these `BROKERS` accepts a connection, without TLS or a login; can be repeated")
+	reads := reader{from: cli.From{File: file}}
+	cmd.Flags().StringVar(&reads.from.URL, "from", "", "check a reader of the audit topic at `kafka://HOST:PORT/TOPIC`")
+	cmd.Flags().StringVar(&reads.source, "source", "", "with --from: YAML `FILE` with bootstrap, tls and sasl for the share groups, if they are on other brokers")
+	cmd.Flags().StringVar(&reads.dlqPrefix, "dlq-prefix", "", "with --from: also check the topics that begin with `PREFIX`")
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		reads.from.URL = cmp.Or(reads.from.URL, os.Getenv(config.ValidatePrefix+"FROM"))
+		reads.source = cmp.Or(reads.source, os.Getenv(config.ValidatePrefix+"SOURCE"))
+		reads.dlqPrefix = cmp.Or(reads.dlqPrefix, os.Getenv(config.ValidatePrefix+"DLQ_PREFIX"))
+		isProxy := reads.from.URL == ""
+		for _, name := range []string{"from", "source", "dlq-prefix"} {
+			if cmd.Flags().Changed(name) && (isProxy || !online) {
+				return cli.Misused("--%s checks a reader (write --online --from kafka://HOST:PORT/TOPIC)", name)
+			}
+		}
 		s, err := cli.Sources(cmd, *file, app.Builtins())
 		if err != nil {
 			return err
@@ -73,7 +94,7 @@ Exit status:
 			Problems: append([]config.Problem{}, report.Problems...),
 			Warnings: append([]config.Problem{}, report.Warnings...),
 		}
-		if v.OK {
+		if v.OK && isProxy {
 			v.Warnings = append(v.Warnings, app.Stranded(c, *file)...)
 			v.Warnings = append(v.Warnings, fileWarnings(c, cmp.Or(*file, "defaults and environment"))...)
 			if online {
@@ -84,7 +105,15 @@ Exit status:
 			v.Certificates, warnings = certificates(c, source, listedBrokers(v.Online))
 			v.Warnings = append(append(v.Warnings, warnings...), discoveryWarnings(c, source, v.Online)...)
 		}
-		if v.OK && online {
+		if v.OK && online && !isProxy {
+			if v.Reader, err = reads.ask(cmd); err != nil {
+				return err
+			}
+			for _, r := range v.Reader {
+				v.OK = v.OK && len(r.Problems) == 0
+			}
+		}
+		if v.OK && online && isProxy {
 			for _, b := range v.Online {
 				v.OK = v.OK && len(b.Problems) == 0
 			}
@@ -142,6 +171,9 @@ func (v validation) print(cmd *cobra.Command, format cli.OutputFormat, what stri
 		}
 		for _, s := range v.Sinks {
 			s.print(out)
+		}
+		for _, r := range v.Reader {
+			r.print(out)
 		}
 		for _, line := range v.Unreachable {
 			fmt.Fprintln(out, line)

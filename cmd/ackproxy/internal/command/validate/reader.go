@@ -1,0 +1,169 @@
+package validate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+)
+
+// readerTime limits how long one cluster is asked. Its brokers are asked side by side.
+const readerTime = 15 * time.Second
+
+// reader has the flags with which --online checks a reader of the audit topic, such as the live page. A reader has no
+// upstream of its own, and may not write.
+type reader struct {
+	from      cli.From
+	source    string
+	dlqPrefix string
+}
+
+// readerReport is the result for one broker or topic.
+type readerReport struct {
+	Subject  string   `json:"subject"`
+	Problems []string `json:"problems"`
+	Notes    []string `json:"notes,omitempty"`
+}
+
+func newReaderReport(subject string, err error) readerReport {
+	r := readerReport{Subject: subject, Problems: []string{}}
+	if err != nil {
+		r.Problems = append(r.Problems, err.Error())
+	}
+	return r
+}
+
+// ask checks the brokers of the share groups, the audit topic and the dead-letter topics.
+func (r *reader) ask(cmd *cobra.Command) (all []readerReport, err error) {
+	auditCluster, topic, err := r.from.Cluster(cmd)
+	if err != nil {
+		return nil, err
+	}
+	source, err := r.from.SourceCluster(cmd, r.source)
+	if err != nil {
+		return nil, err
+	}
+	all = askCluster(cmd.Context(), "brokers", source, askEachBroker)
+	all = append(all, askCluster(cmd.Context(), "audit topic "+topic, auditCluster, func(ctx context.Context, client *kgo.Client) []readerReport {
+		return []readerReport{askTopic(ctx, client, "audit topic", topic)}
+	})...)
+	if r.dlqPrefix != "" {
+		all = append(all, askCluster(cmd.Context(), "dead-letter topics", source, r.askDeadLetterTopics)...)
+	}
+	return all, nil
+}
+
+// askCluster connects to a cluster, and returns the reports of ask. If it cannot connect, it reports that for subject.
+func askCluster(ctx context.Context, subject string, cluster kafkaclient.Cluster, ask func(context.Context, *kgo.Client) []readerReport) []readerReport {
+	ctx, cancel := context.WithTimeout(ctx, readerTime)
+	defer cancel()
+	failed := func(err error) []readerReport {
+		return []readerReport{newReaderReport(subject, fmt.Errorf("%s: %w", strings.Join(cluster.Bootstrap, ","), err))}
+	}
+	options, err := cluster.Options("ackproxy-validate")
+	if err != nil {
+		return failed(err)
+	}
+	client, err := kgo.NewClient(append(options, kgo.RequestRetries(1))...)
+	if err != nil {
+		return failed(err)
+	}
+	defer client.Close()
+	if _, err := kafkaclient.Metadata(ctx, client); err != nil {
+		return failed(err)
+	}
+	return ask(ctx, client)
+}
+
+// askEachBroker checks that every broker that the cluster lists answers, and serves share groups.
+func askEachBroker(ctx context.Context, client *kgo.Client) []readerReport {
+	cluster, err := kadm.NewClient(client).BrokerMetadata(ctx)
+	if err != nil {
+		return []readerReport{newReaderReport("brokers", err)}
+	}
+	all := make([]readerReport, len(cluster.Brokers))
+	var asking sync.WaitGroup
+	for i, b := range cluster.Brokers {
+		asking.Go(func() {
+			address := net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+			result := brokerReport{Address: address, Problems: []string{}}
+			question := kmsg.NewPtrApiVersionsRequest()
+			question.ClientSoftwareName = "ackproxy-validate"
+			question.ClientSoftwareVersion = "1"
+			versions, err := question.RequestWith(ctx, client.Broker(int(b.NodeID)))
+			if err != nil {
+				result.problem("not reachable: %v", err)
+			} else {
+				result.versions(versions)
+			}
+			all[i] = readerReport{fmt.Sprintf("broker %d at %s", b.NodeID, address), result.Problems, result.Notes}
+		})
+	}
+	asking.Wait()
+	return all
+}
+
+// askTopic checks that a topic can be read, and that it takes records.
+func askTopic(ctx context.Context, client *kgo.Client, kind, topic string) readerReport {
+	found, err := kafkaclient.Topic(ctx, client, topic)
+	switch {
+	case errors.Is(err, kerr.UnknownTopicOrPartition):
+		err = errors.New("it does not exist (the first proxy creates it, if its user may)")
+	case errors.Is(err, kerr.TopicAuthorizationFailed), err == nil && !kafkaclient.Permits(found, kmsg.ACLOperationRead):
+		err = errors.New("this user may not read it (grant Read on the topic)")
+	case err == nil:
+		err = kafkaclient.CheckAvailable(ctx, client, topic)
+	}
+	r := newReaderReport(kind+" "+topic, err)
+	configs, _ := kafkaclient.Configs(ctx, client, kmsg.ConfigResourceTypeTopic, topic, "min.insync.replicas") // optional
+	if risk, hint := kafkaclient.ReplicaRisk(ctx, client, topic, configs); risk != "" {
+		r.Notes = append(r.Notes, risk+" ("+hint+")")
+	}
+	return r
+}
+
+func (r *reader) askDeadLetterTopics(ctx context.Context, client *kgo.Client) (all []readerReport) {
+	topics, err := kadm.NewClient(client).ListTopics(ctx)
+	for _, name := range slices.Sorted(maps.Keys(topics)) {
+		if strings.HasPrefix(name, r.dlqPrefix) {
+			all = append(all, askTopic(ctx, client, "dead-letter topic", name))
+		}
+	}
+	if all != nil {
+		return all
+	}
+	none := newReaderReport("dead-letter topics", err)
+	none.Notes = []string{"none was checked: this user sees no topic that begins with " + r.dlqPrefix + " on the brokers of the share groups"}
+	return []readerReport{none}
+}
+
+func (r *readerReport) print(w io.Writer) {
+	state := ""
+	if len(r.Problems) == 0 {
+		state = " ok"
+	}
+	fmt.Fprintf(w, "%s:%s\n", term.Visible(r.Subject), state)
+	for _, n := range r.Notes {
+		fmt.Fprintf(w, "  note: %s\n", term.Visible(n))
+	}
+	for _, p := range r.Problems {
+		fmt.Fprintf(w, "  problem: %s\n", term.Visible(p))
+	}
+}

@@ -1,0 +1,311 @@
+package inject
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/dlq"
+)
+
+// valuesFile has the keys of the chart's values.schema.json. It serves to find mistakes with their places. What a file
+// means is read as Helm reads it, which is YAML 1.1.
+type valuesFile struct {
+	Global json.RawMessage `yaml:"global"`
+	Image  struct {
+		Repository string `yaml:"repository"`
+		Tag        string `yaml:"tag"`
+		Digest     string `yaml:"digest"`
+		PullPolicy string `yaml:"pullPolicy" one:"Always,IfNotPresent,Never"`
+	} `yaml:"image"`
+	ImagePullSecrets []struct {
+		Name string `yaml:"name"`
+	} `yaml:"imagePullSecrets"`
+	Settings json.RawMessage `yaml:"settings"`
+	EnvFrom  []struct {
+		ConfigMapRef sourceValues `yaml:"configMapRef"`
+		SecretRef    sourceValues `yaml:"secretRef"`
+		Prefix       string       `yaml:"prefix"`
+	} `yaml:"envFrom"`
+	DefaultAnnotations struct {
+		CA               string `yaml:"ackproxy.io/ca"`
+		ClientCert       string `yaml:"ackproxy.io/client-cert"`
+		Protocol         string `yaml:"ackproxy.io/protocol"`
+		ProtocolVariable string `yaml:"ackproxy.io/protocol-variable"`
+		Variable         string `yaml:"ackproxy.io/variable"`
+	} `yaml:"defaultAnnotations"`
+	RunAsUser int             `yaml:"runAsUser" min:"1" max:"2147483647"`
+	OpenShift json.RawMessage `yaml:"openshift"`
+	Audit     struct {
+		Topic   string          `yaml:"topic"`
+		Stdout  string          `yaml:"stdout" one:"all,unsent"`
+		Cluster json.RawMessage `yaml:"cluster"`
+		Secret  string          `yaml:"secret"`
+		Create  json.RawMessage `yaml:"create"`
+	} `yaml:"audit"`
+	DeadLetters struct {
+		Enabled json.RawMessage `yaml:"enabled"`
+		Config  json.RawMessage `yaml:"config"`
+		Secret  string          `yaml:"secret"`
+	} `yaml:"deadLetters"`
+	Monitoring struct {
+		Enabled  json.RawMessage   `yaml:"enabled"`
+		Labels   map[string]string `yaml:"labels"`
+		Interval string            `yaml:"interval"`
+	} `yaml:"monitoring"`
+	Live struct {
+		Enabled            json.RawMessage `yaml:"enabled"`
+		Cluster            json.RawMessage `yaml:"cluster"`
+		Source             json.RawMessage `yaml:"source"`
+		Secret             string          `yaml:"secret"`
+		ServiceAccountName string          `yaml:"serviceAccountName"`
+		ReadableFrom       string          `yaml:"readableFrom" one:"loopback,anywhere"`
+		Resources          resourceValues  `yaml:"resources"`
+	} `yaml:"live"`
+	Preflight struct {
+		Enabled json.RawMessage `yaml:"enabled"`
+	} `yaml:"preflight"`
+	Resources          resourceValues    `yaml:"resources"`
+	StateSize          string            `yaml:"stateSize"`
+	StartupProbe       probeValues       `yaml:"startupProbe"`
+	LivenessProbe      probeValues       `yaml:"livenessProbe"`
+	ExcludedNamespaces []string          `yaml:"excludedNamespaces"`
+	CommonLabels       map[string]string `yaml:"commonLabels"`
+}
+
+type sourceValues struct {
+	Name     string          `yaml:"name"`
+	Optional json.RawMessage `yaml:"optional"`
+}
+
+type resourceValues struct {
+	Requests json.RawMessage `yaml:"requests"`
+	Limits   json.RawMessage `yaml:"limits"`
+	Claims   json.RawMessage `yaml:"claims"`
+}
+
+type probeValues struct {
+	InitialDelaySeconds int `yaml:"initialDelaySeconds" min:"0"`
+	PeriodSeconds       int `yaml:"periodSeconds" min:"1"`
+	TimeoutSeconds      int `yaml:"timeoutSeconds" min:"1"`
+	FailureThreshold    int `yaml:"failureThreshold" min:"1"`
+}
+
+// File is a file that was read.
+type File struct {
+	Name string
+	Text []byte
+}
+
+// ReadValues reads values files of the chart ackproxy-inject. A later file overrides an earlier one. The error has a line
+// for each mistake, with its place.
+func ReadValues(in ...File) (*Values, error) {
+	all := clone(defaults()["values"]).(object)
+	k := valuesCheck{places: map[string]config.Problem{"": {File: in[0].Name}}}
+	for _, file := range in {
+		overlay(all, k.read(file))
+	}
+	if k.problems != nil {
+		return nil, k.err()
+	}
+	k.Values = newValues(all)
+	k.checkForms()
+	k.checkSettings()
+	k.checkResources("resources", k.all)
+	k.checkResources("live.resources", child(k.all, "live"))
+	k.checkKafka()
+	if k.problems != nil {
+		return nil, k.err()
+	}
+	return k.Values, nil
+}
+
+// valuesCheck collects the mistakes in values.
+type valuesCheck struct {
+	*Values
+	places   map[string]config.Problem // file, line and column by key
+	problems []config.Problem
+}
+
+func (k *valuesCheck) read(file File) object {
+	_, found := settings.ReadOptional[valuesFile](file.Text)
+	for key, at := range found.Places {
+		k.places[key] = config.Problem{File: file.Name, Line: at.Line, Column: at.Column}
+	}
+	if len(found.All) > 0 { // the library of Kubernetes lacks our limits
+		k.problems = append(k.problems, config.ProblemsIn(file.Name, found.All)...)
+		return nil
+	}
+	value, err := meaning(files.Text(file.Text))
+	if err != nil {
+		k.problems = append(k.problems, config.Problem{File: file.Name, Problem: "Helm cannot read this file: " + err.Error()})
+	}
+	values, _ := value.(object)
+	return values
+}
+
+// add notes a mistake at the place of a key, or of the nearest section around it.
+func (k *valuesCheck) add(key, problem, hint string) {
+	section := key
+	for k.places[section].File == "" {
+		section = section[:max(0, strings.LastIndexAny(section, ".["))]
+	}
+	p := k.places[section]
+	p.Key, p.Problem, p.Hint = key, problem, hint
+	k.problems = append(k.problems, p)
+}
+
+func (k *valuesCheck) err() error {
+	slices.SortStableFunc(k.problems, func(a, b config.Problem) int {
+		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line))
+	})
+	var all []error
+	for _, p := range k.problems {
+		all = append(all, errors.New(p.String()))
+	}
+	return errors.Join(all...)
+}
+
+var (
+	secretName   = regexp.MustCompile(`^[a-z0-9.-]*$`)
+	endsWithPort = regexp.MustCompile(`:[0-9]+$`)
+	resourceName = regexp.MustCompile(`^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$`)
+	anyQuantity  = regexp.MustCompile(`^[0-9.]+([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$`)
+)
+
+// forms has the values that must match a pattern. An empty section is the top.
+var forms = []struct {
+	section, key string
+	pattern      *regexp.Regexp
+	want         string
+}{
+	{"image", "repository", regexp.MustCompile(`.`), "a name such as registry.example.com/ackproxy"},
+	{"image", "digest", regexp.MustCompile(`^(sha256:[0-9a-f]{64})?$`), "sha256: and 64 hexadecimal digits"},
+	{"settings", "listen.bootstrap", endsWithPort, "an address such as 127.0.0.1:19092"},
+	{"settings", "admin.listen", endsWithPort, `an address such as ":9464"`},
+	{"defaultAnnotations", "ackproxy.io/ca", regexp.MustCompile(`^$|` + caForm.String()), "secret/NAME or configmap/NAME"},
+	{"defaultAnnotations", "ackproxy.io/client-cert", regexp.MustCompile(`^$|` + clientCertForm.String()), "secret/NAME or secret/NAME/user.crt"},
+	{"defaultAnnotations", "ackproxy.io/protocol", protocolForm, "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"},
+	{"audit", "secret", secretName, "the name of a Secret"},
+	{"deadLetters", "secret", secretName, "the name of a Secret"},
+	{"live", "secret", secretName, "the name of a Secret"},
+	{"", "stateSize", regexp.MustCompile(`^[0-9.]+([kMGT]i?|Ki)?$`), "a size such as 64Mi"},
+}
+
+func (k *valuesCheck) section(name string) object {
+	if name == "" {
+		return k.all
+	}
+	return child(k.all, name)
+}
+
+func (k *valuesCheck) checkForms() {
+	for _, form := range forms {
+		if value := text(k.section(form.section), form.key); !form.pattern.MatchString(value) {
+			k.add(settings.Join(form.section, form.key), fmt.Sprintf("%q is not valid", value), "write "+form.want)
+		}
+	}
+	for _, at := range [][2]string{{"", "openshift"}, {"deadLetters", "enabled"}, {"monitoring", "enabled"}, {"live", "enabled"}, {"preflight", "enabled"}} {
+		if value := k.section(at[0])[at[1]]; value != nil && value != true && value != false {
+			k.add(settings.Join(at[0], at[1]), toJSON(value)+" is neither true nor false", "write true or false, without quotes")
+		}
+	}
+}
+
+func (k *valuesCheck) checkSettings() {
+	paths := map[string]string{}
+	for _, s := range config.Settings() {
+		paths[s.Env] = s.Path
+	}
+	given := child(k.all, "settings")
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		key, path := "settings."+name, paths[variableOf(name)]
+		_, isList := given[name].([]any)
+		switch {
+		case isList || child(given, name) != nil:
+			k.add(key, "is not a single value", "write the whole name as the key, as in drain.timeout: 5s")
+		case path == "":
+			nearest, _ := settings.Closest(name, slices.Sorted(maps.Values(paths)))
+			k.add(key, "unknown setting", "the nearest is "+nearest)
+		case text(given, name) != "": // ackproxy ignores an empty variable
+			k.addAll(key, config.CheckValue(path, text(given, name)))
+		}
+	}
+}
+
+// addAll notes the mistakes of another reader, whose keys are below key.
+func (k *valuesCheck) addAll(key string, err error) {
+	for _, m := range config.Mistakes(err) {
+		k.add(settings.Join(key, m.Key), m.Problem, m.Hint)
+	}
+}
+
+// checkResources checks the value resources of a section.
+func (k *valuesCheck) checkResources(key string, of object) {
+	for _, kind := range []string{"requests", "limits"} {
+		for _, name := range slices.Sorted(maps.Keys(child(child(of, "resources"), kind))) {
+			at, quantity := key+"."+kind+"."+name, resource(of, kind, name)
+			request := resource(of, "requests", name)
+			switch {
+			case !resourceName.MatchString(name):
+				k.add(at, "unknown resource", "write cpu, memory or ephemeral-storage")
+			case !anyQuantity.MatchString(quantity):
+				k.add(at, fmt.Sprintf("%q is not a quantity", quantity), "write one such as 100m for cpu or 128Mi for memory")
+			case exceeds(request, quantity):
+				k.add(at, quantity+" is below the request of "+request, "lower "+key+".requests."+name+" too")
+			}
+		}
+	}
+}
+
+// checkKafka checks the sections with clusters. Their files exist only in the pods, and are not read.
+func (k *valuesCheck) checkKafka() {
+	sink := k.section("audit")
+	switch {
+	case text(sink, "topic") != "":
+		_, found := settings.Read[audit.Sink]([]byte(toJSON(k.sink())))
+		k.addAll("audit", found.Err())
+		k.checkSecret("audit", "audit.cluster", "/secrets/audit/", k.sink())
+	case text(sink, "secret") != "" || len(child(sink, "cluster")) > 0 || text(sink, "stdout") == "unsent":
+		k.add("audit.topic", "is missing", "set it to ackproxy.audit")
+	}
+
+	anyUpstream := &kafkaclient.Upstream{Bootstrap: []string{"kafka:9092"}} // each pod has its own
+	_, err := dlq.ParseWithUpstream([]byte(toJSON(k.policy())), anyUpstream)
+	k.addAll("deadLetters.config", err)
+	if k.keepsDeadLetters() {
+		k.checkSecret("deadLetters", "deadLetters.config.cluster", "/secrets/dlq/", k.policy())
+	}
+
+	// These may be parts of a cluster, and no sidecar uses them.
+	for _, name := range []string{"cluster", "source"} {
+		_, found := settings.Read[kafkaclient.Cluster]([]byte(toJSON(k.section("live")[name])))
+		for _, m := range found.All {
+			if m.Problem == "unknown key" {
+				k.add("live."+name+"."+m.Key, m.Problem, m.Hint)
+			}
+		}
+	}
+}
+
+// checkSecret checks that a section names a Secret if, and only if, its settings read files in dir.
+func (k *valuesCheck) checkSecret(section, cluster, dir string, settings object) {
+	reads := strings.Contains(toJSON(settings), dir)
+	named := text(k.section(section), "secret") != ""
+	if named && !reads {
+		k.add(section+".secret", "is not used", "set mechanism and username in "+cluster+".sasl, or name its files in "+dir)
+	}
+	if reads && !named {
+		k.add(cluster, "needs a password or other files", "set "+section+".secret")
+	}
+}
