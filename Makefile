@@ -111,13 +111,15 @@ golden: ## update the golden files of the charts and of ackproxy inject
 k8s-api: ## test the charts on a Kubernetes API server; the first run builds it (10 minutes)
 	go test -tags k8s -count 1 -timeout 90m -v ./e2e/k8s
 
+# Each test sets up a network of its own.
 k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
 	e2e/k8s/cluster/build.sh
 	go mod download
 	KUBERNETES_VERSION=1.34.3 e2e/k8s/cluster/build.sh
 	.ci/tool -n helm
-	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -skip TestOlderCluster ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestNode ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOlderCluster ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestAlerts ./e2e/k8s/node
 
 k8s-playground: ## run the cluster of k8s-pods until Ctrl-C, to try the manual by hand; needs root. Options: KUBERNETES_VERSION=1.34.3 BROKERS=3 SASL=1
 	e2e/k8s/cluster/build.sh

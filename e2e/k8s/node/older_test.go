@@ -64,12 +64,13 @@ func TestOlderCluster(t *testing.T) {
 	paste(t, dir, "helm plugin install")
 	wantSidecars(t, dir, "ackproxy ackproxy")
 	auditsAndKeeps(t, c, dir)
-	run(t, "", "helm", "uninstall", "billing", "--wait", "--cascade", "foreground")
+	const gone = "kubectl wait --for delete --timeout 120s deployment/billing" // Helm does not always wait for that
+	script(t, dir, "helm uninstall billing --cascade foreground\nhelm plugin uninstall ackproxy\n"+gone)
 
 	t.Run("Helm 3", func(t *testing.T) {
 		script(t, dir, "helm() { helm3 \"$@\"; }\n"+block(t, "--post-renderer-args inject"))
 		wantSidecars(t, dir, "ackproxy ackproxy")
-		script(t, dir, "helm3 uninstall billing --wait --cascade foreground")
+		script(t, dir, "helm3 uninstall billing --cascade foreground\n"+gone)
 	})
 	t.Run("Kustomize", func(t *testing.T) {
 		paste(t, dir, "kubectl kustomize")
