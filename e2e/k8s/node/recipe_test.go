@@ -289,7 +289,11 @@ func auditsAndKeeps(t *testing.T, c *kafka.Cluster, dir string) {
 	})
 	t.Logf("produced=%d audited=%d rejected=%d kept=%d dead_letters=%d before_the_outage=%d", total, len(audit), len(want), len(kept), letters(), before)
 
-	out = paste(t, dir, "in_page report")
+	// The audit line for a dead letter that leaves the spool follows the dead letter.
+	testkit.Within(t, time.Minute, "the audit log says that the spools have passed on their dead letters", func() bool {
+		out = paste(t, dir, "in_page report")
+		return !strings.Contains(out, "no line says that it has passed them on")
+	})
 	t.Log(out)
 	if !strings.Contains(out, "kafka.example.com:9093: ok\naudit topic ackproxy.audit: ok\ndead-letter topic dlq.orders: ok\n") {
 		t.Error("validate does not check what the page reads")
