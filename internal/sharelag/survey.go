@@ -254,9 +254,9 @@ func (g *Group) describe(answer *kmsg.ShareGroupDescribeResponseGroup) {
 func describeProblem(err error, message *string) string {
 	switch {
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
-		return "the login lacks Describe on the group"
+		return "the user lacks Describe on the group"
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		return "the login lacks Describe on a topic of the group"
+		return "the user lacks Describe on a topic of the group"
 	case errors.Is(err, kerr.GroupIDNotFound) && message != nil: // it tells a group of another type from none
 		return fmt.Sprintf("the cluster has no such share group (%q)", *message)
 	case errors.Is(err, kerr.GroupIDNotFound):

@@ -243,11 +243,11 @@ func (s *stall) finding() Finding {
 		span: span{s.since, s.since + s.age, s.until == 0}, AgeMs: s.age / 1000, LockMs: s.lock / 1000,
 		Advice: "Find out why the member does not finish this record. If you restart it, the record goes to another member.",
 	}
-	f.Text = fmt.Sprintf("%s keeps its partition from going on: %s has held it for %s.", name(record.String()), m.client.title(), duration(s.age))
+	f.Text = fmt.Sprintf("%s blocks its partition: %s has held it for %s.", name(record.String()), m.client.title(), duration(s.age))
 
 	renewal := fmt.Sprintf("The member keeps renewing the lock of %s.", duration(s.lock))
 	if s.until > 0 {
-		f.Text = fmt.Sprintf("%s has kept its partition from going on: %s held it for %s.", name(record.String()), m.client.title(), duration(s.age))
+		f.Text = fmt.Sprintf("%s has blocked its partition: %s held it for %s.", name(record.String()), m.client.title(), duration(s.age))
 		f.Advice = "Find out why the member did not finish this record. It goes to the next member, and may block again."
 		renewal = fmt.Sprintf("The member renewed the lock of %s until it left or its log ends, %s ago. Nobody has received the record since.",
 			duration(s.lock), duration(s.now-s.until))

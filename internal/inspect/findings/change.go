@@ -98,6 +98,12 @@ func (v *view) failures(w *work, tries int) (all []change) {
 			all = append(all, w.changesOf(strata, f, above(share), func(c *change) bool { return v.isFailure(w, c, enough) })...)
 		}
 	}
+	for i := range all {
+		// On a quiet topic, no better work follows a burst.
+		if c := &all[i]; c.ongoing && c.to-c.from < lasting {
+			c.ongoing = v.spanOfEvents(w.topic, c.from, c.to, c.own.allBatches).ongoing
+		}
+	}
 	return clearest(all)
 }
 

@@ -38,7 +38,7 @@ func (v *view) check(t *topic, row *Topic) {
 			}
 		}
 	}
-	keepsUp := cmp.Or(v.keepsUp[t], notChecked("%s", cmp.Or(v.NotAsked, "It takes the brokers: add --upstream HOST:PORT.")))
+	keepsUp := cmp.Or(v.keepsUp[t], notChecked("%s", cmp.Or(v.NotAsked, "This needs the brokers: add --upstream HOST:PORT.")))
 	answers := map[Question]answer{Accounted: v.accounted(t, row, kinds[""] != nil), Succeeds: v.succeeds(t, row, t.work()), KeepsUp: keepsUp}
 	numbers := map[Question]string{Accounted: row.Balance.String(), Succeeds: outcomes(row)}
 	if row.Lag != nil {

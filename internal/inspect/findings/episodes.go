@@ -1,8 +1,11 @@
 package findings
 
 import (
+	"cmp"
+	"fmt"
 	"math"
 	"math/bits"
+	"slices"
 	"time"
 )
 
@@ -38,8 +41,35 @@ func (s span) tense(present, past string) string {
 
 // spanOfEvents returns the span of single events in a topic. They have ended once the next one is long overdue.
 func (v *view) spanOfEvents(t *topic, first, last, events int64) span {
-	overdue := min(5*(last-first)/max(events-1, 1), 5*minute)
+	overdue := min(5*(last-first)/max(events-1, 1), longestPause)
 	return span{first, last + 1, v.presentOf(t)-last < max(overdue, 2*t.lock, minute)}
+}
+
+// longestPause is the longest time between two events or episodes of the same trouble.
+const longestPause = 5 * minute
+
+// noteRecurrences lets trouble that comes and goes go on, until its next episode is overdue.
+func (v *view) noteRecurrences(found []Finding) {
+	type subject struct{ group, topic, proxy, client string }
+	bySubject := map[subject][]*Finding{}
+	for i := range found {
+		if f := &found[i]; f.span.ongoing || f.span.to-f.span.from >= lasting {
+			key := subject{f.Group, f.Topic, f.Proxy, f.ClientID}
+			bySubject[key] = append(bySubject[key], f)
+		}
+	}
+	for _, all := range bySubject {
+		slices.SortFunc(all, func(a, b *Finding) int { return cmp.Compare(a.span.to, b.span.to) })
+		if len(all) < 2 || slices.ContainsFunc(all, func(f *Finding) bool { return f.span.ongoing }) {
+			continue
+		}
+		previous, last := all[len(all)-2], all[len(all)-1]
+		pause := last.span.from - previous.span.to
+		if 0 < pause && pause <= longestPause && v.now-last.span.to < pause+pause/2+lasting {
+			last.span.ongoing = true
+			last.Evidence = append(last.Evidence, fmt.Sprintf("It comes and goes: this was episode %d, after a pause of %s.", len(all), duration(pause)))
+		}
+	}
 }
 
 // episode is a run of strata in which a fault goes beyond the tolerable.

@@ -188,3 +188,92 @@ func TestPodsThatHangTogetherAreNoOutliers(t *testing.T) {
 	}
 	checkAnswers(t, reportOn(l.String(), Options{}, Outside{}), "ok finding not_checked failing", "seem to hang")
 }
+
+func TestTroubleThatComesAndGoesGoesOn(t *testing.T) {
+	t.Parallel()
+	for _, c := range incidentKinds {
+		flaps := []incident{c.during(300, 380), c.during(480, 560), c.during(660, 740)}
+		for length, goesOn := range map[float64]bool{830: true, 1100: false} {
+			var l Log
+			writeGroup(&l, "billing", 1, length, 1, flaps...)
+			found := ofKind(read(t, New(Options{}), l.Lines()).Snapshot(Outside{}), c.kind)
+			if len(found) == 0 || found[len(found)-1].Ongoing != goesOn {
+				t.Errorf("%+v after %.0f s: %+v", c, length, found)
+			}
+		}
+	}
+}
+
+func TestBurstEndsOnAQuietTopic(t *testing.T) {
+	t.Parallel()
+	var l Log
+	w, m := newTraffic(1), l.Member("pod")
+	w.work(m, 0, 300, 1, 1, 0)
+	for i := range 30 {
+		at := 301 + float64(i)/15
+		w.deliver(m, at, 1).Ack(at+0.01, "reject")
+	}
+	for now, goesOn := range map[float64]bool{310: true, 380: false} {
+		found := ofKind(read(t, New(Options{}), l.Lines()).Snapshot(Outside{Now: Time(now)}), Failing)
+		if len(found) != 1 || found[0].Ongoing != goesOn {
+			t.Errorf("at %.0f: %+v", now, found)
+		}
+	}
+}
+
+func TestHangThatIsOverIsStillNamed(t *testing.T) {
+	t.Parallel()
+	for pause, want := range map[float64]int{200: 1, 20: 0} {
+		var l Log
+		w, pods := newTraffic(1), threePods(&l)
+		for _, m := range pods {
+			w.work(m, 0, 300, 2, 1, 0)
+		}
+		for _, m := range pods {
+			w.deliver(m, 301, 1).Expire()
+			m.Deliver(301+pause, w.next-1, w.next-1, 2).Ack(301.1+pause, "accept")
+		}
+		for _, m := range pods {
+			w.work(m, 302+pause, 900, 2, 1, 0)
+		}
+		r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+		if found := ofKind(r, Failing); len(found) != want || want > 0 && found[0].Ongoing || len(ofKind(r, Outlier)) > 0 {
+			t.Errorf("a pause of %.0f s: %+v", pause, r.Findings)
+		}
+	}
+}
+
+func TestGapConcernsOnlyTheGroupsOfItsProxy(t *testing.T) {
+	t.Parallel()
+	var l Log
+	for group, proxy := range map[string]string{"a": "gateway", "b": "gateway", "c": "sidecar"} {
+		m := l.Member(proxy)
+		m.Group = group
+		newTraffic(1).work(m, 0, 100, 2, 1, 0)
+	}
+	l.Control("gateway", 50, `"kind":"missed"`)
+	r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+	for i, want := range []Answer{NotChecked, NotChecked, OK} {
+		if got := r.Topics[i]; got.Checks[Accounted] != want {
+			t.Errorf("group %s: %s", got.Group, got.Reasons[Accounted])
+		}
+	}
+}
+
+// The partitions of an audit topic begin and end at different lines. Only a number that is missing between those is a gap.
+func TestHolesInAnAuditTopic(t *testing.T) {
+	t.Parallel()
+	var l Log
+	m := l.Member("pod")
+	newTraffic(1).work(m, 0, 600, 2, 1, 0)
+	for _, at := range []float64{50, 300, 580} {
+		m.Control(at, fmt.Sprintf(`"kind":"digest","detail":"at %.0f"`, at))
+	}
+	for missing, want := range map[string]Answer{"at 50": OK, "at 300": NotChecked, "at 580": OK} {
+		lines := slices.DeleteFunc(l.Lines(), func(line string) bool { return strings.Contains(line, missing) })
+		r := read(t, New(Options{Sink: "kafka:", Since: Time(100), SentBefore: Time(540)}), lines).Snapshot(Outside{})
+		if r.Checks[Accounted] != want {
+			t.Errorf("without the line %s: %s", missing, r.Topics[0].Reasons[Accounted])
+		}
+	}
+}

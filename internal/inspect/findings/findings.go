@@ -38,8 +38,10 @@ type Options struct {
 	// still held.
 	Window time.Duration
 	// Sink is "kafka:" if the lines are from an audit topic: see story.Log.Sink. The partitions of a topic begin and end
-	// at different lines, so missing line numbers are no gap then.
+	// at different lines, so missing line numbers are a gap only between Since and SentBefore.
 	Sink string
+	// SentBefore is for an audit topic: the lines up to this time are no longer on their way to it.
+	SentBefore time.Time
 	// KeepRecords keeps every range that Records lists. Memory then grows with their number.
 	KeepRecords bool
 }
@@ -69,6 +71,7 @@ type Outside struct {
 type Analyzer struct {
 	options      Options
 	since, until int64 // in microseconds, as all times inside the package
+	sentBefore   int64
 	begin, end   int64 // of the first and the last line in that time
 	lines        int64
 
@@ -93,6 +96,7 @@ type Analyzer struct {
 func New(o Options) *Analyzer {
 	a := &Analyzer{
 		options:    o,
+		sentBefore: o.SentBefore.UnixMicro(),
 		until:      math.MaxInt64,
 		streams:    map[string]*stream{},
 		groups:     map[string]*group{},

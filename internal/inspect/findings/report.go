@@ -7,7 +7,7 @@ type Kind string
 
 // The kinds of findings.
 const (
-	Blocked       Kind = "blocked"        // one unsettled record keeps its partition from going on
+	Blocked       Kind = "blocked"        // one unsettled record blocks its partition
 	Lost          Kind = "lost"           // records were rejected or given up, without a dead letter of ours
 	Outlier       Kind = "outlier"        // a pod or client releases, rejects or lets expire far more than its peers, or is far slower
 	LockTooShort  Kind = "lock_too_short" // members that work normally need longer than the lock
@@ -122,7 +122,8 @@ type Finding struct {
 	EnoughLockMs    int64 `json:"enough_lock_ms,omitempty"`    // of LockTooShort
 	EnoughBatchSize int64 `json:"enough_batch_size,omitempty"` // of LockTooShort, if smaller batches would do
 
-	topicID     string // if set, it tells the topic from others with its name
+	topicID     string   // if set, it tells the topic from others with its name
+	groups      []string // if set, it concerns only these
 	span        span
 	questions   []Question // that it answers
 	independent bool       // it is neither the cause nor the effect of another

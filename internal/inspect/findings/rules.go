@@ -33,6 +33,7 @@ var rules = []rule{
 	{kind: Failing, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).crashLoop},
 	{kind: Failing, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).failing},
 	{kind: Failing, question: Succeeds, inTopic: (*view).commonHang},
+	{kind: Failing, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).pastHangs},
 	{kind: Slow, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).slow},
 	{kind: Behind, question: KeepsUp, needs: (*view).hasBrokers, inTopic: (*view).behind, explainedBy: workCauses},
 	{kind: Unseen, question: Accounted, inTopic: (*view).unseen, explainedBy: []Kind{Broker}},
@@ -55,6 +56,7 @@ func (v *view) apply(r *rule, topics []*topic) {
 			found = append(found, r.inTopic(v, t)...)
 		}
 	}
+	v.noteRecurrences(found)
 	for _, f := range found {
 		f.Kind = r.kind
 		if f.questions == nil {
@@ -94,7 +96,8 @@ func (v *view) causeFor(effect *Finding, kinds []Kind) (kind Kind) {
 }
 
 func (f *Finding) isAbout(group, topic string) bool {
-	return (f.Group == group || f.Group == "") && (f.Topic == topic || f.Topic == "")
+	inGroup := f.Group == group || f.Group == "" && (f.groups == nil || slices.Contains(f.groups, group))
+	return inGroup && (f.Topic == topic || f.Topic == "")
 }
 
 // hasFound reports whether an earlier rule has found one of some kinds in a topic at a time.

@@ -31,6 +31,8 @@ type stream struct {
 	lastSeq int64
 	lastAt  int64
 	oldUpTo int64 // see Skipped.Old
+	// lowest and highest are the numbers between which an audit topic must have all lines.
+	lowest, highest int64
 	// readSince is the time since which its lines were read in their order, none missing.
 	readSince int64
 	// lostEnds has what sinks had lost when the process ended, by the number of the last line of that.
@@ -67,6 +69,9 @@ func (a *Analyzer) isNew(s *stream, seq uint64, at int64) bool {
 		a.used.numbers += s.read.Set(n, n, true)
 		if a.options.Sink == "" {
 			s.noteJump(n, at)
+		} else if a.since <= at && at <= min(a.sentBefore, a.until) {
+			s.lowest = min(cmp.Or(s.lowest, n), n)
+			s.highest = max(s.highest, n)
 		}
 	}
 	s.first = earliest(s.first, at)
@@ -186,11 +191,14 @@ func (v *view) offline() bool {
 // hasEnded reports whether a stream had stopped or fallen silent by now.
 func (v *view) hasEnded(s *stream) bool { return (s.stopped || v.silent(s)) && s.last <= v.now }
 
+func (v *view) hasReportedGap(s *stream) bool {
+	return slices.ContainsFunc(v.gaps, func(gap coverage.Gap) bool { return gap.Stream == s.id })
+}
+
 // isComplete reports whether all lines that a running proxy had written by a time were read.
 func (v *view) isComplete(s *stream, at int64) bool {
-	reported := slices.ContainsFunc(v.gaps, func(gap coverage.Gap) bool { return gap.Stream == s.id })
 	inOrder := s.read.Len() == 1 || v.options.Sink != "" && at > v.CompleteSince.UnixMicro()
-	return s.last >= at && inOrder && !reported && !v.hasEnded(s) && len(v.Lacks) == 0 && v.Unread[Succeeds] == ""
+	return s.last >= at && inOrder && !v.hasReportedGap(s) && !v.hasEnded(s) && len(v.Lacks) == 0 && v.Unread[Succeeds] == ""
 }
 
 // incomplete returns a finding for each proxy whose log lacks something, and one for what the analysis has dropped.
@@ -212,8 +220,14 @@ func (v *view) incomplete() (found []Finding) {
 	for proxy, gaps := range byProxy {
 		f := v.gapFinding(proxy, gaps)
 		f.Group = v.options.Group
-		if groups := served[proxy]; len(groups) == 1 {
-			f.Group = slices.Collect(maps.Keys(groups))[0]
+		if groups := served[proxy]; groups != nil {
+			f.groups = slices.Collect(maps.Keys(groups))
+			for _, gap := range gaps {
+				f.groups = append(f.groups, gap.Groups...)
+			}
+			if len(groups) == 1 {
+				f.Group = f.groups[0]
+			}
 		}
 		found = append(found, f)
 	}
@@ -297,6 +311,7 @@ func (v *view) holes() (gaps []coverage.Gap) {
 			gaps = append(gaps, coverage.WithoutDeliveries(s.id, uint64(s.blind), timeOf(s.first), timeOf(s.blindAt)))
 		}
 		if v.options.Sink != "" {
+			gaps = append(gaps, v.holesInTopic(s)...)
 			continue
 		}
 		for last, gap := range s.lostEnds {
@@ -314,6 +329,23 @@ func (v *view) holes() (gaps []coverage.Gap) {
 		}
 	}
 	return gaps
+}
+
+// holesInTopic is holes for an audit topic, whose lines come in no order. It leaves out what has another explanation.
+func (v *view) holesInTopic(s *stream) []coverage.Gap {
+	if s.lowest == 0 || v.offline() || v.hasReportedGap(s) {
+		return nil
+	}
+	var missing int64
+	for r := range s.read.Within(s.lowest, s.highest) {
+		if !r.Value {
+			missing += r.Size()
+		}
+	}
+	if missing == 0 {
+		return nil
+	}
+	return []coverage.Gap{coverage.MissingLines(s.id, uint64(missing), timeOf(max(s.first, v.from)), timeOf(min(s.last, v.sentBefore)))}
 }
 
 // silences returns the proxies that have fallen silent. An idle proxy writes no lines either. So without heartbeats,

@@ -70,7 +70,7 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	}
 	outside := findings.Outside{
 		Silent: map[string]time.Time{}, OneProxy: cfg.Sink == "", CompleteSince: a.began,
-		NotAsked: "It takes the brokers: run ackproxy live, or ackproxy report, with --upstream HOST:PORT.",
+		NotAsked: "This needs the brokers: run ackproxy live, or ackproxy report, with --upstream HOST:PORT.",
 	}
 	if cfg.Brokers != nil {
 		outside.Brokers = cfg.Brokers()

@@ -19,7 +19,7 @@ const (
 	freshFor = 5 * time.Minute
 	// secondLookAfter is the time between two surveys, whose difference shows how fast a backlog drains.
 	secondLookAfter = 5 * time.Second
-	remedy          = " --upstream and --source set the brokers and the login."
+	remedy          = " --upstream and --source set the brokers and the credentials."
 )
 
 // namesBrokers reports whether the user has named the cluster of the records for this command.
@@ -108,6 +108,9 @@ func (o *options) askBrokers(cmd *cobra.Command, brokers *kgo.Client, a *analysi
 	if waits || unasked && first.Err == nil {
 		latest = o.survey(cmd, brokers, groups, all)
 		latest.Follow(first)
+	}
+	if latest.Err != nil && first.Err == nil && !unasked { // only groups with a backlog need the second look
+		latest = first
 	}
 	a.outside.Brokers = latest
 	if latest.Err != nil {

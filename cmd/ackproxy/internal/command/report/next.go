@@ -96,7 +96,7 @@ func (o *options) nothingDelivered(a *analysis) string {
 	case o.onlyBrokers && o.group != "" && a.outside.Brokers != nil && a.outside.Brokers.Groups[o.group].Problem != "":
 		return nothing + "there is no log, and " + term.Visible(a.outside.Brokers.Groups[o.group].Problem) + "."
 	case o.onlyBrokers:
-		return nothing + "there is no log, and the brokers list no such topic of a share group that this login may describe."
+		return nothing + "there is no log, and the brokers list no such topic of a share group that this user may describe."
 	case o.group != "" && len(a.groups) > 0 && !a.groups[o.group]:
 		return fmt.Sprintf(nothing+"the log has no deliveries to the group %s. It has %s.", strconv.Quote(o.group), some(a.groups))
 	case o.topic != "" && len(a.topics) > 0 && !a.topics[o.topic]:

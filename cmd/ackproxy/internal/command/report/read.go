@@ -49,6 +49,7 @@ func (o *options) begin(now time.Time) (*analysis, error) {
 	options := findings.Options{Group: o.group, Topic: o.topic, KeepRecords: o.records != ""}
 	if o.inTopic {
 		options.Sink = "kafka:"
+		options.SentBefore = time.Now().Add(-time.Minute)
 	}
 	if o.inTopic || o.readsProxyFiles() {
 		if a.since.IsZero() && a.until.IsZero() {

@@ -76,7 +76,7 @@ group billing, topic orders
   accounted  ok           1,000 offsets: 1,000 accepted.
   succeeds   ok           100 % of 1,000 deliveries accepted, in a median of 250 ms. No pod, partition or
                           period stands out.
-  keeps up   not checked  It takes the brokers: add --upstream HOST:PORT.
+  keeps up   not checked  This needs the brokers: add --upstream HOST:PORT.
 
 Records by topic
 group    topic   delivered  accepted  released  rejected  refused  held
