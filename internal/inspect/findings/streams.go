@@ -221,7 +221,7 @@ func (v *view) incomplete() (found []Finding) {
 		f := v.gapFinding(proxy, gaps)
 		f.Group = v.options.Group
 		if groups := served[proxy]; groups != nil {
-			f.groups = slices.Collect(maps.Keys(groups))
+			f.groups = slices.Sorted(maps.Keys(groups))
 			for _, gap := range gaps {
 				f.groups = append(f.groups, gap.Groups...)
 			}
