@@ -39,7 +39,7 @@ type sharedSection struct {
 
 var sharedSections = []sharedSection{
 	{"An audit sink", "Each entry of `sinks` in the policy `audit` has the same keys.", audit.Sink{}, []string{"audit.sinks[]", "sinks[]"}},
-	{"A cluster", "These keys say how ackproxy itself connects and logs in. They are the same below `cluster` of a Kafka sink, and below\n" +
+	{"A cluster", "These keys say how ackproxy itself connects and authenticates. They are the same below `cluster` of a Kafka sink, and below\n" +
 		"`cluster`, `source` and `clusters.NAME` of the policy `dlq`. The file of `--source` has them without `cluster.`.", kafkaclient.Cluster{},
 		[]string{"cluster", "clusters.NAME", "source"}},
 }

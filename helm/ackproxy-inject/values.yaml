@@ -24,14 +24,14 @@ openshift: false # true leaves out runAsUser, so that the cluster assigns the us
 audit:
   topic: "" # such as ackproxy.audit
   stdout: all # every line also goes to the pod's log, 2 KB for a record; unsent: only those that a stopping pod cannot send to the topic
-  cluster: {} # bootstrap, tls and sasl; the default is the upstream of each sidecar, without a login
+  cluster: {} # bootstrap, tls and sasl; the default is the upstream of each sidecar, without authentication
   secret: "" # mounted at /secrets/audit; sasl uses its key password. It must be in the namespace of each pod
   create: {} # partitions, replication_factor and retention, if the topic is missing
 
 # Every sidecar keeps rejected records in dlq.TOPIC, unless its pod configures a dlq policy itself.
 deadLetters:
   enabled: false
-  config: # of the policy dlq: docs/reference/configuration.md. The default cluster is the upstream of each sidecar, without a login
+  config: # of the policy dlq: docs/reference/configuration.md. The default cluster is the upstream of each sidecar, without authentication
     create: {} # creates missing topics; null: none is created
   secret: "" # mounted at /secrets/dlq; config.cluster.sasl uses its key password. It must be in the namespace of each pod
 
@@ -48,7 +48,7 @@ live:
   source: {} # bootstrap, tls and sasl for the lag, if the groups are not on the audit cluster; its files can be in /secrets/audit
   secret: "" # in the namespace of this release; the default is audit.secret
   serviceAccountName: "" # in the namespace of this release, for a role in AWS
-  readableFrom: loopback # use kubectl port-forward. With anywhere, every pod can read the log without a login
+  readableFrom: loopback # use kubectl port-forward. With anywhere, every pod can read the log without authentication
   resources:
     requests:
       cpu: 100m

@@ -65,7 +65,7 @@ volumes:
           fieldRef: {fieldPath: "metadata.annotations['ackproxy.io/sidecar-hosts']"}
   {{- range $dir, $secret := include "inject.secrets" . | fromYaml }}
   - name: ackproxy-{{ $dir }}
-    secret: {secretName: {{ quote $secret }}}
+    secret: {secretName: {{ quote $secret }}, optional: true}
   {{- end }}
 {{- end }}
 

@@ -67,8 +67,8 @@ spec:
           + variables.mounts.map(m, [
             JSONPatch{op: 'add', path: '/spec/initContainers/0/volumeMounts/-', value: {'name': dyn('ackproxy-' + m[0]), 'mountPath': dyn('/secrets/' + m[0]), 'readOnly': dyn(true)}},
             JSONPatch{op: 'add', path: '/spec/volumes/-', value: m[1] == 'secret'
-              ? {'name': dyn('ackproxy-' + m[0]), 'secret': dyn({'secretName': m[2]})}
-              : {'name': dyn('ackproxy-' + m[0]), 'configMap': dyn({'name': m[2]})}}]).flatten()
+              ? {'name': dyn('ackproxy-' + m[0]), 'secret': dyn({'secretName': dyn(m[2]), 'optional': dyn(true)})}
+              : {'name': dyn('ackproxy-' + m[0]), 'configMap': dyn({'name': dyn(m[2]), 'optional': dyn(true)})}}]).flatten()
           + (variables.pullSecrets == [] || has(object.spec.imagePullSecrets) ? [] : [JSONPatch{op: 'add', path: '/spec/imagePullSecrets', value: []}])
           + variables.pullSecrets.map(s, JSONPatch{op: 'add', path: '/spec/imagePullSecrets/-', value: {'name': s}})
           + (!variables.hosts ? [] : (has(object.spec.hostAliases) ? [] : [JSONPatch{op: 'add', path: '/spec/hostAliases', value: []}]) + [

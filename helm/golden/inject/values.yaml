@@ -372,7 +372,7 @@ spec:
           + [JSONPatch{op: 'add', path: '/spec/initContainers/0/resources', value: {"limits": dyn({}), "requests": dyn({})}}]
           + ['cpu', 'memory'].filter(n, variables.requests[n] != '').map(n, JSONPatch{op: 'add', path: '/spec/initContainers/0/resources/requests/' + n, value: variables.requests[n]})
           + ['cpu', 'memory'].filter(n, variables.limits[n] != '').map(n, JSONPatch{op: 'add', path: '/spec/initContainers/0/resources/limits/' + n, value: variables.limits[n]})
-          + [{"emptyDir": dyn({"sizeLimit": dyn("1Gi")}), "name": dyn("ackproxy-state")}, {"downwardAPI": dyn({"items": dyn([{"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/config']")}), "path": dyn("config.yaml")}, {"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/sidecar-hosts']")}), "path": dyn("hosts")}])}), "name": dyn("ackproxy-pod")}, {"name": dyn("ackproxy-audit"), "secret": dyn({"secretName": dyn("audit-writer")})}, {"name": dyn("ackproxy-dlq"), "secret": dyn({"secretName": dyn("dlq-writer")})}].map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v})
+          + [{"emptyDir": dyn({"sizeLimit": dyn("1Gi")}), "name": dyn("ackproxy-state")}, {"downwardAPI": dyn({"items": dyn([{"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/config']")}), "path": dyn("config.yaml")}, {"fieldRef": dyn({"fieldPath": dyn("metadata.annotations['ackproxy.io/sidecar-hosts']")}), "path": dyn("hosts")}])}), "name": dyn("ackproxy-pod")}, {"name": dyn("ackproxy-audit"), "secret": dyn({"optional": dyn(true), "secretName": dyn("audit-writer")})}, {"name": dyn("ackproxy-dlq"), "secret": dyn({"optional": dyn(true), "secretName": dyn("dlq-writer")})}].map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v})
           + (variables.extraDisk == 0 ? [] : [JSONPatch{op: 'replace', path: '/spec/volumes/' + string(size(object.spec.?volumes.orValue([]))) + '/emptyDir/sizeLimit',
             value: string(int(quantity('1Gi').asApproximateFloat()) / 1048576 + variables.extraDisk) + 'Mi'}])
           + ('UPSTREAM_BOOTSTRAP' in variables.setting || variables.places == [] ? [] : [
@@ -381,8 +381,8 @@ spec:
           + variables.mounts.map(m, [
             JSONPatch{op: 'add', path: '/spec/initContainers/0/volumeMounts/-', value: {'name': dyn('ackproxy-' + m[0]), 'mountPath': dyn('/secrets/' + m[0]), 'readOnly': dyn(true)}},
             JSONPatch{op: 'add', path: '/spec/volumes/-', value: m[1] == 'secret'
-              ? {'name': dyn('ackproxy-' + m[0]), 'secret': dyn({'secretName': m[2]})}
-              : {'name': dyn('ackproxy-' + m[0]), 'configMap': dyn({'name': m[2]})}}]).flatten()
+              ? {'name': dyn('ackproxy-' + m[0]), 'secret': dyn({'secretName': dyn(m[2]), 'optional': dyn(true)})}
+              : {'name': dyn('ackproxy-' + m[0]), 'configMap': dyn({'name': dyn(m[2]), 'optional': dyn(true)})}}]).flatten()
           + (variables.pullSecrets == [] || has(object.spec.imagePullSecrets) ? [] : [JSONPatch{op: 'add', path: '/spec/imagePullSecrets', value: []}])
           + variables.pullSecrets.map(s, JSONPatch{op: 'add', path: '/spec/imagePullSecrets/-', value: {'name': s}})
           + (!variables.hosts ? [] : (has(object.spec.hostAliases) ? [] : [JSONPatch{op: 'add', path: '/spec/hostAliases', value: []}]) + [

@@ -119,7 +119,7 @@ func OpenTopic(cluster kafkaclient.Cluster, name string) (topic *kafkalog.Topic,
 // command reads there.
 func AddSourceFlags(cmd *cobra.Command, of string) *string {
 	cmd.Flags().String("upstream", "", "brokers of "+of+", as `ADDR,ADDR`; else upstream.bootstrap, or those of --from")
-	return cmd.Flags().String("source", "", "YAML `FILE` with bootstrap, tls and sasl for "+of+", if -c has no login for that cluster")
+	return cmd.Flags().String("source", "", "YAML `FILE` with bootstrap, tls and sasl for "+of+", if -c has no credentials for that cluster")
 }
 
 // NamesCluster reports whether a flag says where the brokers are.
@@ -193,7 +193,7 @@ func parseFrom(url string) (brokers, topic string, err error) {
 	}()
 	scheme, topic, _ := strings.Cut(strings.TrimSuffix(strings.TrimSpace(url), "/"), ":")
 	if strings.Contains(url, "@") {
-		return "", "", errors.New("a login belongs in the file that -c names")
+		return "", "", errors.New("credentials belong in the file that -c names")
 	}
 	if !strings.EqualFold(scheme, audit.Kafka) {
 		return "", "", errors.New("it does not begin with kafka://")

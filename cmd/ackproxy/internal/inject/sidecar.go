@@ -161,13 +161,14 @@ func (p *pod) mount(dir, kind, name string) {
 	put(p.spec, "volumes", "name", volume)
 }
 
-// secretFiles returns the mount and the volume for a Secret or ConfigMap in /secrets/dir.
+// secretFiles returns the mount and the volume for a Secret or ConfigMap in /secrets/dir. The volume is optional, so that the
+// sidecar itself refuses a missing file. A pod that waits for a volume has no address, so Prometheus would not miss it.
 func secretFiles(dir, kind, name string) (mount, volume object) {
 	mount = object{"name": "ackproxy-" + dir, "mountPath": "/secrets/" + dir, "readOnly": true}
 	if kind == "configmap" {
-		return mount, object{"name": "ackproxy-" + dir, "configMap": object{"name": name}}
+		return mount, object{"name": "ackproxy-" + dir, "configMap": object{"name": name, "optional": true}}
 	}
-	return mount, object{"name": "ackproxy-" + dir, "secret": object{"secretName": name}}
+	return mount, object{"name": "ackproxy-" + dir, "secret": object{"secretName": name, "optional": true}}
 }
 
 func (p *pod) addPullSecrets() (warnings []string) {

@@ -66,7 +66,7 @@ Exit status:
 	}
 	file := cli.AddConfigFlag(cmd)
 	cmd.Flags().BoolVar(&online, "online", false, "also ask the brokers")
-	cmd.Flags().StringArrayVar(&dial, "dial", nil, "also check that one of these `BROKERS` accepts a connection, without TLS or a login; can be repeated")
+	cmd.Flags().StringArrayVar(&dial, "dial", nil, "also check that one of these `BROKERS` accepts a connection, without TLS or authentication; can be repeated")
 	reads := reader{from: cli.From{File: file}}
 	cmd.Flags().StringVar(&reads.from.URL, "from", "", "check a reader of the audit topic at `kafka://HOST:PORT/TOPIC`")
 	cmd.Flags().StringVar(&reads.source, "source", "", "with --from: YAML `FILE` with bootstrap, tls and sasl for the share groups, if they are on other brokers")
