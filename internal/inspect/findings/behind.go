@@ -274,6 +274,10 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 			f.Evidence = append(f.Evidence, fmt.Sprintf("No member has received a record for %s.", duration(b.now-b.lastDelivery(v))))
 			f.Advice = "The members are still in the group, and do not poll. Take a thread dump, and restart them."
 		}
+		if v.worksUnlogged(b.topic) && !v.offline() {
+			f.Causes = map[Cause]int64{CauseProxySilent: b.lag}
+			f.Advice = "The proxies of its members are silent: see log_incomplete. Look at them before you restart a member."
+		}
 		return found(f)
 	case neglected != nil:
 		f := b.finding(CauseNotFetching, "Nobody fetches from partition %d of %s, where records have waited for more than %s.", neglected.index, topic, Duration(sharelag.Ages[age1m]))

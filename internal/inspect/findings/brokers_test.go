@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
@@ -147,5 +148,17 @@ func TestDeployThatCrashesOnAnyRecord(t *testing.T) {
 	checkAnswers(t, r, "finding finding finding failing; behind; lost [delivery_limit:1]; repeated [connection_closed:2]", "of 1,007 deliveries accepted")
 	if strings.Contains(fmt.Sprint(r), "Add members") {
 		t.Errorf("%+v", r.Findings)
+	}
+}
+
+func TestProxyThatIsDownExplainsTheBacklog(t *testing.T) {
+	t.Parallel()
+	l := thousandAccepted()
+	outside := standing{at: 200, start: 1000, lag: 1000, end: 2000, arrive: 10}.brokers(l.Member("pod-a"))
+	outside.Now = Time(205)
+	outside.Silent = map[string]time.Time{"pod-a/1": Time(101)}
+	found := ofKind(read(t, New(Options{Sink: "kafka:"}), l.Lines()).Snapshot(outside), Behind)
+	if len(found) != 1 || found[0].Causes[CauseProxySilent] == 0 || found[0].EffectOf != LogIncomplete {
+		t.Errorf("%+v", found)
 	}
 }

@@ -250,7 +250,7 @@ func (v *view) changeFinding(w *work, c *change) Finding {
 		f.Text = fmt.Sprintf("Work on %s %s: %s of the records %s %s.", where, c.tense("fails", "failed"), percent(c.own.rate()), c.tense("are", "were"), failureVerbs[c.fault])
 		usual := "The log has no better time to compare with."
 		if c.before.records >= enoughRecords {
-			usual = fmt.Sprintf("At other times it was %s.", percent(c.before.rate()))
+			usual = fmt.Sprintf("Outside such episodes it was %s.", percent(c.before.rate()))
 		}
 		f.Evidence = []string{fmt.Sprintf("That is %s of %s. %s", Number(c.own.faulty), Number(c.own.records), usual)}
 	}

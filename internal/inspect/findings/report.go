@@ -283,6 +283,7 @@ const (
 // Causes of Behind.
 const (
 	CauseNoMembers       Cause = "no_members"
+	CauseProxySilent     Cause = "proxy_silent"
 	CauseNoAssignment    Cause = "no_assignment"
 	CauseNotFetching     Cause = "not_fetching"
 	CauseTooSlow         Cause = "too_slow"

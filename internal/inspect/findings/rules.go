@@ -35,11 +35,11 @@ var rules = []rule{
 	{kind: Failing, question: Succeeds, inTopic: (*view).commonHang},
 	{kind: Failing, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).pastHangs},
 	{kind: Slow, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).slow},
-	{kind: Behind, question: KeepsUp, needs: (*view).hasBrokers, inTopic: (*view).behind, explainedBy: workCauses},
+	{kind: LogIncomplete, inAll: (*view).incomplete},
+	{kind: Behind, question: KeepsUp, needs: (*view).hasBrokers, inTopic: (*view).behind, explainedBy: append(workCauses, LogIncomplete)},
 	{kind: Unseen, question: Accounted, inTopic: (*view).unseen, explainedBy: []Kind{Broker}},
 	{kind: Lost, question: Accounted, inAll: func(v *view) []Finding { return v.recordFindings(Lost) }, explainedBy: workCauses},
 	{kind: Repeated, question: Succeeds, inAll: func(v *view) []Finding { return v.recordFindings(Repeated) }, explainedBy: workCauses},
-	{kind: LogIncomplete, inAll: (*view).incomplete},
 }
 
 func (v *view) hasWork(t *topic) bool    { return len(v.series[t]) > 0 }

@@ -231,7 +231,11 @@ func (v *view) incomplete() (found []Finding) {
 		}
 		found = append(found, f)
 	}
-	return append(found, v.droppedFinding()...)
+	for _, f := range v.droppedFinding() {
+		f.independent = true
+		found = append(found, f)
+	}
+	return found
 }
 
 // concerns reports whether a gap may be about a group of the report. Anybody can flood the log under an invented name.
@@ -281,6 +285,16 @@ func (v *view) gapFinding(proxy string, gaps []coverage.Gap) Finding {
 	for _, gap := range gaps {
 		f.span.to = max(f.span.to, gap.To.UnixMicro())
 		f.span.ongoing = f.span.ongoing || gap.To.IsZero() || v.now-f.span.to < lasting
+	}
+	// A proxy that is down also holds up its members, and one that is killed again and again is not over it.
+	kills := slices.DeleteFunc(slices.Clone(gaps), func(gap coverage.Gap) bool { return gap.Kind != coverage.Killed })
+	f.independent = len(kills) == 0 && f.Basis != Inferred
+	if len(kills) > 2 {
+		first, last := kills[0].To.UnixMicro(), kills[len(kills)-1].To.UnixMicro()
+		interval := (last - first) / int64(len(kills)-1)
+		f.span.ongoing = f.span.ongoing || v.now-last < min(2*interval, longestPause)
+		f.Evidence = append(f.Evidence, fmt.Sprintf("The proxy was killed %d times, about every %s.", len(kills), duration(interval)))
+		f.Advice = "Find out what kills it, such as its memory limit or a probe. " + f.Advice
 	}
 	subject := "The log"
 	if proxy != "" && gaps[0].Kind != coverage.Silent { // a silence names its proxy

@@ -162,7 +162,7 @@ func (v *view) recordFinding(t *topic, kind Kind, causes map[Cause]map[*client]*
 		f.Text = fmt.Sprintf("%s came again without a Release, and may have been processed twice.", records)
 		return f
 	}
-	f.Text = fmt.Sprintf("%s will not come again, and %s no dead letter of ours.", records, verb(all.records, "has", "have"))
+	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter of ours.", records, verb(all.records, "has", "have"))
 	f.Advice = "The broker's own dead-letter queue may have them, if the group has one. They stay in their topic until its retention ends."
 	if f.Causes[CauseDeliveryLimit]+f.Causes[CauseAcceptedLate]+f.Causes[CauseEndNotLogged] > 0 {
 		f.Basis = Inferred // no broker says that it gives up

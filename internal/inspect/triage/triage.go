@@ -138,7 +138,7 @@ func causeOf(f *findings.Finding) string {
 		if largest == findings.CauseHotPartition {
 			return fmt.Sprint(words, " ", *f.Partition)
 		}
-		if largest == findings.CauseConnectionClosed && f.Proxy != "" {
+		if (largest == findings.CauseConnectionClosed || largest == findings.CauseEndNotLogged) && f.Proxy != "" {
 			return words + " on " + f.Proxy
 		}
 		return words

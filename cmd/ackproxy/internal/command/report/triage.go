@@ -55,7 +55,8 @@ func (p *printer) triage(d *document) {
 func (p *printer) brokersAtFault(d *document) {
 	hit := slices.DeleteFunc(slices.Clone(d.Groups), func(g triage.Group) bool { return g.Kind != findings.Broker || g.State != triage.Ongoing })
 	if len(hit) > 1 {
-		evidence := strings.Join(d.Findings[hit[0].Findings[0]].Evidence, " ")
+		lead := &d.Findings[hit[0].Findings[0]]
+		evidence := lead.Text + " " + strings.Join(lead.Evidence, " ")
 		p.paragraph(term.Alarm, "", "", fmt.Sprintf("The brokers are at fault in %d groups. In %s: %s", len(hit), term.Visible(hit[0].Group), evidence))
 	}
 }
