@@ -116,12 +116,14 @@ groups:
         labels: {alert: ShareRecordsLost}
 
       - record: ackproxy:fault
-        # The label name has NAMESPACE/POD, or else the instance, or else the group.
+        # The label name has NAMESPACE/POD, or else the instance, or else group=GROUP.
         expr: |
-          label_replace(label_join(
+          label_replace(label_replace(label_join(
             ackproxy:loss
             or ackproxy:symptom and ackproxy:symptom offset 1m and ackproxy:symptom offset 2m and ackproxy:symptom offset 3m,
-          "name", "/", "namespace", "pod", "instance", "group"), "name", "$1$2$3", "name", "///(.*)|[^/]*//([^/]*)/|([^/]*/[^/]*)/.*")
+          "name", "/", "namespace", "pod", "instance"),
+          "name", "$1$2", "name", "[^/]*//(.*)|([^/]*/[^/]*)/.*"),
+          "name", "group=$1", "group", "(.+)")
 
       - alert: AckproxyDown
         expr: count by (namespace) (count by (namespace, name) (ackproxy:fault{alert="AckproxyDown"}))

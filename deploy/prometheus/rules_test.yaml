@@ -805,7 +805,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'Dead letters were lost from a spool of billing shop/app-1'
+              summary: 'Dead letters were lost from a spool of group=billing shop/app-1'
               action: 'A pod was deleted before its dead letters were sent, or files in state.dir were damaged. ackproxy report --records lost names the records: read them from their source topic.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterslostfromspool
       - alertname: DeadLettersLostFromSpool
@@ -883,7 +883,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'Rejected records have no dead letter in with-dlq'
+              summary: 'Rejected records have no dead letter in group=with-dlq'
               action: 'Repair the dead-letter topic: ackproxy validate --online checks it. If it works, look for a pod without the policy dlq.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#rejectswithoutdeadletter
       - alertname: RecordsGivenUpWithoutDeadLetter
@@ -891,7 +891,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'Records have used up their deliveries without a dead letter in crashes'
+              summary: 'Records have used up their deliveries without a dead letter in group=crashes'
               action: 'ackproxy report --records lost names them: read them from their source topic. The policy dlq with infer: true keeps such records.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#recordsgivenupwithoutdeadletter
       - alertname: LastDeliveryDiedWithProxy
@@ -899,7 +899,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'A proxy has died during the last delivery of records, which may be lost. See killed'
+              summary: 'A proxy has died during the last delivery of records, which may be lost. See group=killed'
               action: 'The fleet page names them. Check whether they were processed, and produce them again if not.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#lastdeliverydiedwithproxy
       - alertname: LastDeliveryDiedWithProxy
@@ -910,7 +910,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'Records were skipped or deleted with their topic in deleted'
+              summary: 'Records were skipped or deleted with their topic in group=deleted'
               action: 'ackproxy report --records lost names the records and the cause.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharerecordslost
       - alertname: ShareRecordsLost

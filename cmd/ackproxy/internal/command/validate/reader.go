@@ -67,6 +67,8 @@ func (r *reader) ask(cmd *cobra.Command) (all []readerReport, err error) {
 	if r.dlqPrefix != "" {
 		all = append(all, askCluster(cmd.Context(), "dead-letter topics", source, r.askDeadLetterTopics)...)
 	}
+	last := &all[len(all)-1]
+	last.Notes = append(last.Notes, "the proxies' credentials and their permission to write were not checked: that needs validate --online with the settings of a proxy")
 	return all, nil
 }
 

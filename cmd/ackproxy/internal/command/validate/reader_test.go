@@ -19,7 +19,7 @@ func TestInThePodOfThePage(t *testing.T) {
 		status                 int
 		want                   string
 	}{
-		{broker, "ackproxy.audit", "dlq.", 0, "at " + broker + ": ok\naudit topic ackproxy.audit: ok\ndead-letter topic dlq.orders: ok\n"},
+		{broker, "ackproxy.audit", "dlq.", 0, "at " + broker + ": ok\naudit topic ackproxy.audit: ok\ndead-letter topic dlq.orders: ok\n  note: the proxies' credentials"},
 		{broker, "ackproxy.audit", "dead.", 0, "sees no topic that begins with dead."},
 		{broker, "missing", "", 1, "audit topic missing:\n  problem: it does not exist"},
 		{gone, "ackproxy.audit", "", 1, "brokers:\n  problem: " + gone},
