@@ -823,6 +823,11 @@ tests:
       - {series: 'ackproxy_state_ephemeral{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '1x2 stale'}
       - {series: 'ackproxy_audit_backlog_bytes{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '9+9x2 stale'}
       - {series: 'ackproxy_audit_send_errors_total{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '1+4x2 stale'}
+      - {series: 'ackproxy_share_acks_total{job="ackproxy/ackproxy-sidecars",instance="10.0.0.1:9464",namespace="shop",pod="app-1"}', values: '1x2 stale'}
+      - {series: 'up{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="never-worked"}', values: '1x2 stale'}
+      - {series: 'ackproxy_state_ephemeral{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="never-worked"}', values: '1x2 stale'}
+      - {series: 'ackproxy_audit_backlog_bytes{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="never-worked"}', values: '9+9x2 stale'}
+      - {series: 'ackproxy_audit_send_errors_total{job="ackproxy/ackproxy-sidecars",instance="10.0.0.2:9464",namespace="shop",pod="never-worked"}', values: '1+4x2 stale'}
     alert_rule_test:
       - alertname: AckproxyAuditEventsLost
         eval_time: 4m

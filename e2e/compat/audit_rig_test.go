@@ -37,6 +37,9 @@ type auditRig struct {
 	ackTypes   map[string]kgo.AckStatus // by group; the default is Accept
 
 	journalBytes string // empty: the default
+
+	// fromOtherBoot says that the state is a sample of a killed run. On any other boot than its own, verify rightly doubts its end.
+	fromOtherBoot bool
 }
 
 func newAuditRig(t *testing.T) *auditRig {
@@ -223,10 +226,19 @@ func wantAcks(t *testing.T, sink string, log []string, want map[string]string) {
 // verify runs audit verify, which must find each line signed. It returns the number of lines.
 func (r *auditRig) verify(program string, source ...string) int {
 	r.t.Helper()
-	args := append([]string{"audit", "verify", "--strict", "--key", filepath.Join(r.dir, "audit.pub"), "-o", "json"}, source...)
+	args := append([]string{"audit", "verify", "--key", filepath.Join(r.dir, "audit.pub"), "-o", "json"}, source...)
+	if !r.fromOtherBoot {
+		args = append(args, "--strict")
+	}
 	out := output(r.t, "", program, args...)
-	var report struct{ Lines, Verified int }
+	var report struct {
+		Lines, Verified int
+		Doubts          []struct{ Kind string }
+	}
 	check(r.t, json.Unmarshal([]byte(out), &report))
+	if r.fromOtherBoot && (len(report.Doubts) > 1 || len(report.Doubts) == 1 && report.Doubts[0].Kind != "unknown_end") {
+		r.t.Errorf("more is in doubt than the end of the stored run: %s", out)
+	}
 	if report.Verified == 0 {
 		r.t.Errorf("no line is verified: %s", out)
 	}

@@ -38,6 +38,7 @@ func TestStoredBacklogs(t *testing.T) {
 		rig.policies = "[]"
 		check(t, os.CopyFS(rig.dir, os.DirFS(r.sample("backlogs"))))
 		rig.adoptNodes()
+		rig.fromOtherBoot = true
 		stdout := filepath.Join(rig.dir, "stdout.jsonl")
 		program := redirected(t, current(t), stdout)
 		for range 2 { // the second run must find nothing left to recover

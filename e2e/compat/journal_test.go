@@ -18,6 +18,7 @@ func TestStoredJournal(t *testing.T) {
 		rig := newAuditRig(t)
 		check(t, os.CopyFS(rig.dir, os.DirFS(r.sample("killed"))))
 		rig.adoptNodes()
+		rig.fromOtherBoot = true
 		for range 2 { // the second run must find nothing left to recover
 			check(t, rig.startWith(current(t), rig.topicSink()).Stop())
 		}

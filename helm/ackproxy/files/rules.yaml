@@ -52,11 +52,12 @@ groups:
             and on (job, instance) ackproxy_state_ephemeral == 1
         labels: {alert: DeadLettersLostFromSpool}
       - record: ackproxy:only_copy
+        # A sidecar that has never worked has only the line about its start.
         expr: |
           max by (job, instance, namespace, pod) (
             (min_over_time(ackproxy_audit_backlog_bytes[2m]) > bool 0)
               * (increase(ackproxy_audit_send_errors_total[2m]) > bool 0)
-          ) and on (job, instance) ackproxy_state_ephemeral == 1
+          ) and on (job, instance) ackproxy_state_ephemeral == 1 and on (job, instance) ackproxy_share_acks_total
         labels: {alert: AckproxyAuditEventsLost}
       - record: ackproxy:loss
         expr: |
