@@ -251,12 +251,12 @@ func auditsAndKeeps(t *testing.T, c *kafka.Cluster, dir string) {
 	if during := letters(); before == 0 || during != before {
 		t.Errorf("%d dead letters before the outage, and %d at its end", before, during)
 	}
-	out := paste(t, dir, "kubectl debug")
+	out := script(t, dir, strings.Replace(block(t, "kubectl debug"), "--online", "--online || echo exit status $?", 1))
 	t.Log(out)
 	if !regexp.MustCompile(`dlq\.orders +spool `).MatchString(out) { // each pod has one partition
 		t.Error("the spool of a pod is not shown")
 	}
-	if !regexp.MustCompile(`problem: .*dlq\.orders`).MatchString(out) {
+	if !regexp.MustCompile(`problem: .*dlq\.orders(?s:.*)exit status 1`).MatchString(out) {
 		t.Error("validate beside the sidecar does not name the topic that it may not write")
 	}
 	_, err := c.Admin().DeleteACLs(t.Context(), denial)

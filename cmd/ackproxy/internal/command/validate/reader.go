@@ -40,6 +40,8 @@ type readerReport struct {
 	Subject  string   `json:"subject"`
 	Problems []string `json:"problems"`
 	Notes    []string `json:"notes,omitempty"`
+
+	unchecked bool // so it is not "ok"
 }
 
 func newReaderReport(subject string, err error) readerReport {
@@ -67,9 +69,10 @@ func (r *reader) ask(cmd *cobra.Command) (all []readerReport, err error) {
 	if r.dlqPrefix != "" {
 		all = append(all, askCluster(cmd.Context(), "dead-letter topics", source, r.askDeadLetterTopics)...)
 	}
-	last := &all[len(all)-1]
-	last.Notes = append(last.Notes, "the proxies' credentials and their permission to write were not checked: that needs validate --online with the settings of a proxy")
-	return all, nil
+	proxies := newReaderReport("proxies", nil)
+	proxies.unchecked = true
+	proxies.Notes = []string{"their credentials and their permission to write were not checked: that needs validate --online with the settings of a proxy"}
+	return append(all, proxies), nil
 }
 
 // askCluster connects to a cluster, and returns the reports of ask. If it cannot connect, it reports that for subject.
@@ -115,7 +118,7 @@ func askEachBroker(ctx context.Context, client *kgo.Client) []readerReport {
 			} else {
 				result.versions(versions)
 			}
-			all[i] = readerReport{fmt.Sprintf("broker %d at %s", b.NodeID, address), result.Problems, result.Notes}
+			all[i] = readerReport{Subject: fmt.Sprintf("broker %d at %s", b.NodeID, address), Problems: result.Problems, Notes: result.Notes}
 		})
 	}
 	asking.Wait()
@@ -152,13 +155,14 @@ func (r *reader) askDeadLetterTopics(ctx context.Context, client *kgo.Client) (a
 		return all
 	}
 	none := newReaderReport("dead-letter topics", err)
+	none.unchecked = true
 	none.Notes = []string{"none was checked: this user sees no topic that begins with " + r.dlqPrefix + " on the brokers of the share groups"}
 	return []readerReport{none}
 }
 
 func (r *readerReport) print(w io.Writer) {
 	state := ""
-	if len(r.Problems) == 0 {
+	if len(r.Problems) == 0 && !r.unchecked {
 		state = " ok"
 	}
 	fmt.Fprintf(w, "%s:%s\n", term.Visible(r.Subject), state)

@@ -19,10 +19,11 @@ func TestInThePodOfThePage(t *testing.T) {
 		status                 int
 		want                   string
 	}{
-		{broker, "ackproxy.audit", "dlq.", 0, "at " + broker + ": ok\naudit topic ackproxy.audit: ok\ndead-letter topic dlq.orders: ok\n  note: the proxies' credentials"},
+		{broker, "ackproxy.audit", "dlq.", 0, "at " + broker + ": ok\naudit topic ackproxy.audit: ok\ndead-letter topic dlq.orders: ok\nproxies:\n  note: their credentials"},
 		{broker, "ackproxy.audit", "dead.", 0, "sees no topic that begins with dead."},
 		{broker, "missing", "", 1, "audit topic missing:\n  problem: it does not exist"},
 		{gone, "ackproxy.audit", "", 1, "brokers:\n  problem: " + gone},
+		{gone, "ackproxy.audit", "", 1, "\nnot ok: the configuration is valid, but"},
 	} {
 		cmd := clitest.Command(t, "validate", "--online")
 		cmd.Env = append(cmd.Env, "ACKPROXY_VALIDATE_FROM=kafka:"+test.topic, "ACKPROXY_VALIDATE_DLQ_PREFIX="+test.prefix,

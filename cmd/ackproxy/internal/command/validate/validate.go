@@ -178,6 +178,9 @@ func (v validation) print(cmd *cobra.Command, format cli.OutputFormat, what stri
 		for _, line := range v.Unreachable {
 			fmt.Fprintln(out, line)
 		}
+		if len(v.Problems) == 0 && !v.OK { // the first line has said "ok"
+			fmt.Fprintln(out, "not ok: the configuration is valid, but the checks above have found a problem")
+		}
 	}
 	switch {
 	case len(v.Problems) > 0:
