@@ -296,6 +296,38 @@ tests:
               summary: 'The audit topic cannot be written by i'
               action: 'Run ackproxy validate --online, and repair what it names. Lines wait on the disk until it is full, so do not delete the pods.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
+  - name: One pod cannot write its topics, and another reaches no broker
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_audit_send_errors_total{instance="denied"}', values: '0+4x20'}
+      - {series: 'ackproxy_dlq_spool_age_seconds{instance="denied"}', values: '0+60x9 0x10'}
+      - {series: 'ackproxy_audit_send_errors_total{instance="cut-off"}', values: '0+4x20'}
+      - {series: 'ackproxy_dlq_spool_age_seconds{instance="cut-off"}', values: '0+60x9 0x10'}
+      - {series: 'ackproxy_upstream_unreachable{instance="cut-off",upstream="kafka:9092"}', values: '1x20'}
+      - {series: 'ackproxy_fleet_ongoing_findings{instance="live",kind="broker",group="billing",cause="dead_letter_topic"}', values: '1x10 stale'}
+    alert_rule_test:
+      - alertname: AckproxyAuditTopicUnreachable
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: 'The audit topic cannot be written by denied'
+              action: 'Run ackproxy validate --online, and repair what it names. Lines wait on the disk until it is full, so do not delete the pods.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
+      - alertname: DeadLetterTopicUnreachable
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: 'Dead letters cannot be written by denied'
+              action: 'Run ackproxy validate --online with the settings of such a proxy, and repair what it names. A replaced pod loses the dead letters in its spool.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettertopicunreachable
+      - alertname: DeadLetterTopicUnreachable
+        eval_time: 12m
+        exp_alerts: []
+      - alertname: KafkaBrokersFail
+        eval_time: 8m
+        exp_alerts: []
   - name: AckproxyAuditTopicUnreachable is quiet
     interval: 1m
     input_series:
@@ -815,6 +847,7 @@ tests:
       - expr: count by (alertname) (last_over_time(ALERTS{severity="page", alertstate="firing"}[1h]))
         eval_time: 40m
         exp_samples:
+          - {labels: '{alertname="DeadLetterTopicUnreachable"}', value: 1}
           - {labels: '{alertname="DeadLettersLostFromSpool"}', value: 1}
   - name: A pod is replaced with audit lines that it could not send
     interval: 1m

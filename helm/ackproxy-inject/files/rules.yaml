@@ -37,8 +37,21 @@ groups:
         expr: max by (job, instance, namespace, pod, policy) (ackproxy_plugin_up == 0)
         labels: {alert: AckproxyPluginDown}
       - record: ackproxy:symptom
-        expr: max by (job, instance, namespace, pod) (increase(ackproxy_audit_send_errors_total[2m]) > 0)
+        # A proxy that reaches no broker has that page instead.
+        expr: |
+          max by (job, instance, namespace, pod) (increase(ackproxy_audit_send_errors_total[2m]) > 0)
+            unless on (job, instance) max_over_time(ackproxy:symptom{alert="AckproxyCannotReachBrokers"}[1m])
         labels: {alert: AckproxyAuditTopicUnreachable}
+      - record: ackproxy:symptom
+        # Without a spool, only ackproxy live knows. If the brokers fail, that has its own page.
+        expr: |
+          (
+            max by (job, instance, namespace, pod) (ackproxy_dlq_spool_age_seconds > 20)
+              unless on (job, instance) max_over_time(ackproxy:symptom{alert="AckproxyCannotReachBrokers"}[1m])
+            or max by (group) (ackproxy_fleet_ongoing_findings{cause="dead_letter_topic"} > 0)
+              unless on () (ackproxy_dlq_spool_age_seconds > 20 or ackproxy_fleet_topic_up == 0)
+          ) unless on () ackproxy_fleet_ongoing_findings{cause=~"state_topic|no_leader|below_min_isr|acks_fail"} > 0
+        labels: {alert: DeadLetterTopicUnreachable}
 
       # A loss is a fault at once, and for ten minutes. A pod can be gone before Prometheus has seen its counters, so
       # ackproxy live reports the same losses by group.
@@ -153,7 +166,7 @@ groups:
         # If nobody reaches the brokers, that has its own page.
         expr: |
           count(count by (group) (
-            ackproxy_fleet_ongoing_findings{kind="broker", cause!="throttled"} > 0
+            ackproxy_fleet_ongoing_findings{cause=~"state_topic|no_leader|below_min_isr|acks_fail"} > 0
               unless on (job, instance) (ackproxy_fleet_topic_up == 0 and on () ackproxy:symptom{alert="AckproxyCannotReachBrokers"})
           ))
         for: 3m
@@ -161,9 +174,9 @@ groups:
         annotations:
           summary: >-
             The brokers are at fault:
-            {{- range $i, $_ := query "count by (cause) (ackproxy_fleet_ongoing_findings{kind='broker', cause!='throttled'} > 0)" | sortByLabel "cause" -}}
+            {{- range $i, $_ := query "count by (cause) (ackproxy_fleet_ongoing_findings{cause=~'state_topic|no_leader|below_min_isr|acks_fail'} > 0)" | sortByLabel "cause" -}}
             {{ if lt $i 3 }} {{ .Labels.cause }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}. Groups affected: {{ $value }}, namely
-            {{- range $i, $_ := query "count by (group) (ackproxy_fleet_ongoing_findings{kind='broker', cause!='throttled'} > 0)" | sortByLabel "group" -}}
+            {{- range $i, $_ := query "count by (group) (ackproxy_fleet_ongoing_findings{cause=~'state_topic|no_leader|below_min_isr|acks_fail'} > 0)" | sortByLabel "group" -}}
             {{ if lt $i 3 }} {{ .Labels.group }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
           action: 'Run ackproxy report. It names the broker, topic or partition. Restarting consumers does not help, and a replaced pod loses the dead letters in its spool.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#kafkabrokersfail
@@ -296,6 +309,17 @@ groups:
           summary: '{{ $labels.group }} has passed records of {{ $labels.topic }} that no proxy saw delivered'
           action: 'Look for a pod without a sidecar, a proxy that cannot reach the audit topic, or a retention that is too short.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharerecordsunseen
+      - alert: DeadLetterTopicUnreachable
+        expr: count (count by (name) (ackproxy:fault{alert="DeadLetterTopicUnreachable"}))
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: >-
+            Dead letters cannot be written by
+            {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='DeadLetterTopicUnreachable'})" | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
+          action: 'Run ackproxy validate --online with the settings of such a proxy, and repair what it names. A replaced pod loses the dead letters in its spool.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettertopicunreachable
       - alert: DeadLettersWait
         expr: ackproxy_dlq_spool_age_seconds > 600
         for: 5m
@@ -384,13 +408,7 @@ groups:
           action: 'ackproxy report --records lost names the records and the cause.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharerecordslost
       - alert: AckproxyAuditTopicUnreachable
-        # A proxy that reaches no broker has that page instead. Its errors still count for two minutes after it.
-        expr: |
-          count(
-            ackproxy:fault{alert="AckproxyAuditTopicUnreachable"}
-              unless on (job, instance) ackproxy:symptom{alert="AckproxyCannotReachBrokers"}
-              unless on (job, instance) max_over_time(ackproxy:fault{alert="AckproxyCannotReachBrokers"}[3m])
-          )
+        expr: count (count by (name) (ackproxy:fault{alert="AckproxyAuditTopicUnreachable"}))
         for: 1m
         labels: {severity: page}
         annotations:
