@@ -38,7 +38,9 @@ func TestUnreachableBrokerIsNamed(t *testing.T) {
 	t.Parallel()
 	good := script(t, answering(echo))
 	dead := testkit.UnusedAddress(t)
-	s := start(t, Config{Upstream: []string{good}, Nodes: map[int32]string{1: good, 2: dead}}, nil)
+	outages := make(chan Outage, 10)
+	config := Config{Upstream: []string{good}, Nodes: map[int32]string{1: good, 2: dead}, OnOutage: func(o Outage) { outages <- o }}
+	s := start(t, config, func(s *Server) { s.topology.ProbeInterval = 10 * time.Millisecond })
 	unreachable := func(upstream string) float64 {
 		return gaugeSum(t, s.metrics.routes, "ackproxy_upstream_unreachable", upstream)
 	}
@@ -54,6 +56,10 @@ func TestUnreachableBrokerIsNamed(t *testing.T) {
 	if got := unreachable(good); got != 0 {
 		t.Errorf("the good broker is unreachable: %v", got)
 	}
+	began := <-outages
+	if began.Upstream != dead || began.AllBrokers || began.Ended {
+		t.Errorf("the outage begins with %+v", began)
+	}
 
 	returned, err := net.Listen("tcp", dead)
 	if err != nil {
@@ -62,6 +68,9 @@ func TestUnreachableBrokerIsNamed(t *testing.T) {
 	defer returned.Close()
 	connect(2)
 	testkit.Eventually(t, "its return", func() bool { return unreachable(dead) == 0 })
+	if ended := <-outages; ended != (Outage{Upstream: dead, Since: began.Since, Ended: true}) {
+		t.Errorf("the outage ends with %+v", ended)
+	}
 
 	none, _ := probed(t, Config{}, script(t, func(peer) {}))
 	if got := gaugeSum(t, none.metrics.routes, "ackproxy_upstream_unreachable", "bootstrap"); got != 1 {

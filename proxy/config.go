@@ -62,6 +62,7 @@ type Config struct {
 	Endpoints   []policy.EndpointMember // decide which broker addresses a client is told, if Advertise and BrokerPortsBase do not fit all clients
 	Registerer  prometheus.Registerer   // nil: metrics are kept but not registered
 	Log         zerolog.Logger
+	OnOutage    func(Outage) // is called when an outage is noticed, and at its end; it must not block
 }
 
 // Defaults returns the default configuration.

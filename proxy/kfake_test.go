@@ -82,10 +82,10 @@ func start(t *testing.T, cfg Config, src source) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.topology.ProbeInterval = time.Hour // prevents connections by the prober, because scripted brokers count their connections
 	if src != nil {
 		src(s)
 	}
-	s.topology.ProbeInterval = time.Hour // prevents connections by the prober, because scripted brokers count their connections
 	s.topology.NoteReached()
 	serve(t, s)
 	return s

@@ -2,9 +2,18 @@ package proxy
 
 import (
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
+
+// Outage is a time in which the proxy cannot connect to a broker, or to any. The proxy looks for outages every ten seconds.
+type Outage struct {
+	Upstream   string // the address of the broker, or with AllBrokers the bootstrap addresses
+	AllBrokers bool
+	Since      time.Time
+	Ended      bool
+}
 
 var unreachableDesc = prometheus.NewDesc("ackproxy_upstream_unreachable",
 	"1 for the bootstrap listener while no broker answers, and for a broker that a client could not reach within the last minute, nor since.",

@@ -234,6 +234,7 @@ func (a *Analyzer) noteLettersOfAck(e *story.Event, d *part) {
 		}
 	}
 	if found != noLetter {
+		d.partition.topic.noteSpool(e, found)
 		a.noteLetters(d.partition, found, d.first, d.last, e.At().UnixMicro())
 	}
 }

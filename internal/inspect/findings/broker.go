@@ -2,11 +2,13 @@ package findings
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -63,6 +65,7 @@ func (v *view) findBrokerFaults(t *topic) (found []Finding) {
 		}
 		found = append(slices.DeleteFunc(found, goesOn), told...)
 	}
+	found = append(found, v.unreachable(t)...)
 	for _, e := range episodes(w.strata(throttled), throttled, above(largeShare)) {
 		if delay := w.between(e.from, e.to).throttleTime; delay >= lasting {
 			f := brokerFinding(t, CauseThrottled, e.own.faulty, e.span)
@@ -150,6 +153,37 @@ func (v *view) brokersExplain(t *topic, trouble span) bool {
 	})
 }
 
+// spool has the times at which a proxy has last spooled and produced a dead letter of a topic.
+type spool struct{ spooledAt, producedAt int64 }
+
+func (t *topic) noteSpool(e *story.Event, state letter) {
+	proxy := coverage.ProxyOf(e.Origin())
+	s := t.spools[proxy]
+	switch at := e.At().UnixMicro(); {
+	case state == letterSpooled:
+		s.spooledAt = max(s.spooledAt, at)
+	case state >= letterProduced:
+		s.producedAt = max(s.producedAt, at)
+	default:
+		return
+	}
+	t.spools[strings.Clone(proxy)] = s
+}
+
+// stuckSince returns the proxies that have spooled dead letters since one time, and have produced none since another. Old
+// releases have no line for a letter that leaves the spool, so a later letter has to show that the topic works.
+func (t *topic) stuckSince(spooled, since int64) (stuck map[string]bool, othersWork bool) {
+	stuck = map[string]bool{}
+	for proxy, s := range t.spools {
+		works := s.producedAt > since+t.totalWidth+sentWithin
+		othersWork = othersWork || works
+		if !works && s.spooledAt >= spooled {
+			stuck[proxy] = true
+		}
+	}
+	return stuck, othersWork
+}
+
 // brokerFindings adds dead letters that wait for their topic, which members do not notice.
 func (v *view) brokerFindings(t *topic) []Finding {
 	var waiting int64
@@ -157,20 +191,30 @@ func (v *view) brokerFindings(t *topic) []Finding {
 		waiting += c.spooled
 	}
 	// A spool is sent in order, so the latest letters are those that wait.
-	since := v.from
-	for i, left := len(t.total.cells)-1, waiting; i >= 0 && left > 0; i-- {
+	since, left := v.from, waiting
+	for i := len(t.total.cells) - 1; i >= 0 && left > 0; i-- {
 		since = t.total.cells[i].start
 		left -= t.total.cells[i].spooled
 	}
-	topicWorks := t.letterAt > since+t.totalWidth+sentWithin // old releases have no line for a letter that leaves the spool
-	if waiting == 0 || topicWorks || v.presentOf(t)-since < lasting+t.totalWidth || v.offline() {
+	oldest := since
+	if left > 0 { // some are from before the period
+		oldest = 1
+	}
+	stuck, othersWork := t.stuckSince(oldest, since)
+	if waiting == 0 || len(stuck) == 0 || v.presentOf(t)-since < lasting+t.totalWidth || v.offline() {
 		return v.brokerFaults[t]
 	}
 	f := brokerFinding(t, CauseDeadLetterTopic, waiting, span{since, v.now, true})
 	f.questions = []Question{Accounted}
 	f.independent = true
-	f.Text = fmt.Sprintf("Dead letters of %s do not reach their topic.", name(t.title()))
+	f.Text = fmt.Sprintf("Dead letters of %s wait on %s.", name(t.title()), few(names(stuck)))
 	f.Evidence = []string{fmt.Sprintf("%s went to a proxy's disk, and no line says that it has passed them on.", count(waiting, "dead letter"))}
+	if othersWork {
+		f.Evidence = append(f.Evidence, "Other proxies write theirs, so check the credentials and the network of these.")
+	}
+	if len(stuck) == 1 {
+		f.Proxy = slices.Collect(maps.Keys(stuck))[0]
+	}
 	f.Advice = "Keep that disk. The proxy's log says why they wait, and ackproxy validate --online checks the topic."
 	return append(v.brokerFaults[t], f)
 }

@@ -49,6 +49,60 @@ func TestBrokerFaultsInTheLog(t *testing.T) {
 	}
 }
 
+func TestOnePodCannotWriteItsLetters(t *testing.T) {
+	t.Parallel()
+	l := thousandAccepted()
+	for i := int64(100); i < 160; i++ {
+		pod, state := "pod-a", "produced"
+		if i%2 == 0 {
+			pod, state = "pod-b", "spooled"
+		}
+		d := l.Member(pod).Deliver(float64(i), 10*i, 10*i+9, 1)
+		d.Part(d.First+1, d.Last).Ack(float64(i)+0.5, "accept")
+		d = d.Part(d.First, d.First)
+		d.Ack(float64(i)+0.5, "reject", Accepted, strings.Replace(d.Letters(), "produced", state, 1))
+	}
+	checkAnswers(t, reportOn(l.String(), Options{}, Outside{}), "finding ok not_checked broker", "wait on pod-b.")
+}
+
+func TestOutagesOfBrokers(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		reason       string
+		every, pause int64 // seconds between deliveries, and without any from second 100 on
+		want, text   string
+	}{
+		"all are down":              {"all_brokers", 1, 60, "ok finding not_checked broker", "could not reach any broker"},
+		"all, in a quiet queue":     {"all_brokers", 100, 60, "ok finding not_checked broker", "could not reach any broker"},
+		"only new connections fail": {"all_brokers", 1, 0, "ok ok not_checked", ""},
+		"the leader is down":        {"one_broker", 1, 40, "ok finding not_checked broker", "Partition 0 had no delivery for 40 s"},
+		"another has taken over":    {"one_broker", 1, 5, "ok ok not_checked", ""},
+		"one, in a quiet queue":     {"one_broker", 25, 0, "ok ok not_checked", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var l Log
+			m := l.Member("pod-a")
+			offset := int64(0)
+			for at := int64(0); at < 400; at += c.every {
+				if at < 100 || at >= 100+c.pause {
+					m.Deliver(float64(at), offset, offset, 1).Ack(float64(at)+0.1, "accept")
+					offset++
+				}
+			}
+			members := `,"reason":"` + c.reason + `","detail":"kafka-1:9092","from":` + l.Stamp(102)
+			m.Control(130, `"kind":"unreachable"`+members)
+			m.Control(160, `"kind":"reachable"`+members)
+			report := reportOn(l.String(), Options{}, Outside{})
+			checkAnswers(t, report, c.want, c.text)
+			for _, f := range report.Findings {
+				if f.Ongoing {
+					t.Errorf("it has ended: %+v", f)
+				}
+			}
+		})
+	}
+}
+
 func TestQuotaExplainsTheBacklog(t *testing.T) {
 	t.Parallel()
 	f := flow{arrive: 20, finish: 10, members: 1}

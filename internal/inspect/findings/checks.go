@@ -99,7 +99,7 @@ func (v *view) withoutDeliveries(t *topic) answer {
 	case len(v.streams) == 0:
 		return notChecked("It takes the audit log of proxies in front of the members.")
 	}
-	return notChecked("The log has no delivery in this period. Do the members connect through ackproxy?")
+	return notChecked("The log has no delivery in this period. Do the members connect through ackproxy, and can their proxies write the audit log?")
 }
 
 func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {

@@ -182,6 +182,7 @@ func (a *Analyzer) addLetters(e *story.Event) {
 	for i := range e.DeadLetters {
 		for _, r := range e.DeadLetters[i].Ranges {
 			if validRange(r.First, r.Last) {
+				p.topic.noteSpool(e, letterOf(&e.DeadLetters[i]))
 				a.noteLetters(p, letterOf(&e.DeadLetters[i]), int64(r.First), int64(r.Last), e.At().UnixMicro())
 			}
 		}
@@ -189,9 +190,6 @@ func (a *Analyzer) addLetters(e *story.Event) {
 }
 
 func (a *Analyzer) noteLetters(p *partition, now letter, first, last, at int64) {
-	if now >= letterProduced {
-		p.topic.letterAt = max(p.topic.letterAt, at)
-	}
 	for r := range p.letters.Within(first, last) {
 		if r.Value >= now {
 			continue

@@ -303,7 +303,7 @@ func (a *Analyzer) forgetBefore(from int64) {
 	}
 
 	clients, streams, topics := map[*client]bool{}, map[*stream]bool{}, map[*topic]bool{}
-	partitions := map[*partition]bool{}
+	partitions, proxies := map[*partition]bool{}, map[string]bool{}
 	for key, m := range a.members {
 		a.forgetOf(m, from)
 		if m.lastSeen < from && len(m.batches) == 0 && len(m.series) == 0 {
@@ -312,6 +312,7 @@ func (a *Analyzer) forgetBefore(from int64) {
 		}
 		clients[m.client] = true
 		streams[m.origin] = true
+		proxies[m.client.proxy] = true
 		for _, s := range m.series {
 			partitions[s.partition] = true
 		}
@@ -344,6 +345,7 @@ func (a *Analyzer) forgetBefore(from int64) {
 		maps.DeleteFunc(g.topics, func(_ string, t *topic) bool {
 			t.periods = slices.DeleteFunc(t.periods, oldPeriod)
 			t.late = slices.DeleteFunc(t.late, func(b *lateBatch) bool { return b.acquired+b.hold < from })
+			maps.DeleteFunc(t.spools, func(proxy string, s spool) bool { return max(s.spooledAt, s.producedAt) < from && !proxies[proxy] })
 			maps.DeleteFunc(t.ongoing, func(_ changeKey, c change) bool { return c.to < from })
 			a.used.totalCells -= t.total.forget(from, t.totalWidth)
 			if !topics[t] {

@@ -28,9 +28,9 @@ type topic struct {
 	lock     int64 // of the latest delivery that states one
 	lockAt   int64
 	periods  periods
-	late     []*lateBatch // the latest ones
-	firstAt  int64        // time of its first line
-	letterAt int64        // when a dead letter last reached its topic
+	late     []*lateBatch     // the latest ones
+	firstAt  int64            // time of its first line
+	spools   map[string]spool // by proxy
 
 	// total has the sum of its members' series, in intervals that stay short however many those are.
 	total             series
@@ -160,7 +160,7 @@ func (a *Analyzer) topicOf(target *event.Target) *topic {
 	}
 	t := g.topics[target.TopicID]
 	if t == nil {
-		t = &topic{group: g, id: strings.Clone(target.TopicID), width: second, totalWidth: second, ongoing: map[changeKey]change{}}
+		t = &topic{group: g, id: strings.Clone(target.TopicID), width: second, totalWidth: second, ongoing: map[changeKey]change{}, spools: map[string]spool{}}
 		g.topics[t.id] = t
 	}
 	return t

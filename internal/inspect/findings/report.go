@@ -276,6 +276,7 @@ const (
 	CauseNoLeader        Cause = "no_leader"
 	CauseBelowMinISR     Cause = "below_min_isr"
 	CauseAcksFail        Cause = "acks_fail"
+	CauseUnreachable     Cause = "unreachable"
 	CauseThrottled       Cause = "throttled"
 	CauseDeadLetterTopic Cause = "dead_letter_topic"
 )

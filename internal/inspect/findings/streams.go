@@ -37,6 +37,7 @@ type stream struct {
 	readSince int64
 	// lostEnds has what sinks had lost when the process ended, by the number of the last line of that.
 	lostEnds map[int64]coverage.Gap
+	outages  []outage // the latest ones
 }
 
 // readFromStart reports whether the lines were read from the first on. Only the latest may be out of order.
@@ -108,6 +109,9 @@ func (a *Analyzer) control(e *story.Event, s *stream) {
 	}
 	if s != nil && e.Control.Kind == event.KindStop {
 		s.stopped = true
+	}
+	if s != nil && (e.Control.Kind == event.KindUnreachable || e.Control.Kind == event.KindReachable) {
+		s.noteOutage(e)
 	}
 	a.noteLostEnd(e)
 	gap, isGap := coverage.Reported(&e.Event, a.options.Sink)

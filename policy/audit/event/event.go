@@ -246,11 +246,11 @@ type Control struct {
 	Lost            map[string]uint64 `json:"lost"`             // in "gap": lost events by type
 	FirstSeq        uint64            `json:"first_seq"`        // the number of the first lost line
 	LastSeq         uint64            `json:"last_seq"`         // that of the last
-	From            time.Time         `json:"from"`             // the time of the first lost event
+	From            time.Time         `json:"from"`             // the time of the first lost event, or the start of an outage
 	To              time.Time         `json:"to"`               // that of the last
 	Groups          []string          `json:"groups"`           // up to 16 groups that have lost events
 	GroupsTruncated bool              `json:"groups_truncated"` // whether there are more
-	Detail          string            `json:"detail"`           // what was wrong with the sink
+	Detail          string            `json:"detail"`           // what was wrong with the sink, or the address that is unreachable
 }
 
 // Offset is an offset or a count. In JSON it is a number or a string of digits.

@@ -49,6 +49,15 @@ const (
 	KindDigest     = "digest"
 	KindChaosArmed = "chaos_armed"
 	KindChaosOff   = "chaos_off"
+
+	KindUnreachable = "unreachable" // the proxy cannot connect to brokers
+	KindReachable   = "reachable"   // that has ended
+)
+
+// Values of Control.Reason for KindUnreachable and KindReachable.
+const (
+	ReasonOneBroker  = "one_broker"
+	ReasonAllBrokers = "all_brokers"
 )
 
 // Values of Lease.Reason.

@@ -30,6 +30,7 @@ const maxProbeAnswer = 1 << 20
 // because a broker that requires a login counts the question as a failed one.
 func (t *Topology) probe(list bool) {
 	wait, down := 100*time.Millisecond, false
+	outages := map[string]Reachability{}
 	for t.ctx.Err() == nil {
 		t.openRoutes()
 		t.nodes.publish()
@@ -54,6 +55,7 @@ func (t *Topology) probe(list bool) {
 					t.cfg.Log.Warn().Err(err).Msg("upstream not reached, trying again")
 				}
 				down = true
+				t.reportOutages(outages)
 				t.sleep(wait)
 				wait = min(2*wait, 5*time.Second)
 				continue
@@ -63,6 +65,7 @@ func (t *Topology) probe(list bool) {
 			t.cfg.Log.Info().Msg("upstream reached")
 		}
 		wait, down = 100*time.Millisecond, false
+		t.reportOutages(outages)
 		t.sleep(t.ProbeInterval)
 	}
 }

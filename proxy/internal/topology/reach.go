@@ -2,6 +2,7 @@ package topology
 
 import (
 	"errors"
+	"maps"
 	"strings"
 	"time"
 
@@ -16,6 +17,8 @@ type Reachability struct {
 	Route       string
 	Upstream    string // for the bootstrap route, all its addresses
 	Unreachable bool
+	Bootstrap   bool
+	Since       time.Time // when an unreachable bootstrap route last answered, or the latest dial of another has failed
 }
 
 func (r *Route) noteDial(err error) {
@@ -29,17 +32,47 @@ func (r *Route) noteDial(err error) {
 
 // Reachability returns that of the bootstrap route, and of the route to each known broker.
 func (t *Topology) Reachability() []Reachability {
-	reached := t.reached.Load()
-	noBroker := reached == nil || time.Since(*reached) > fresh
-	all := []Reachability{{t.Route(BootstrapNode).Name, strings.Join(t.cfg.Upstream, ","), noBroker}}
+	bootstrap := Reachability{Route: t.Route(BootstrapNode).Name, Upstream: strings.Join(t.cfg.Upstream, ","), Bootstrap: true}
+	if reached := t.reached.Load(); reached != nil {
+		bootstrap.Since = *reached
+	}
+	bootstrap.Unreachable = time.Since(bootstrap.Since) > fresh
+	all := []Reachability{bootstrap}
 	for _, id := range t.nodes.ids() {
 		route := t.Route(id)
 		addr, known := t.nodes.addr(id)
 		if route == nil || !known {
 			continue
 		}
-		failed := route.failed.Load()
-		all = append(all, Reachability{route.Name, addr, failed != nil && time.Since(*failed) < failureLasts})
+		broker := Reachability{Route: route.Name, Upstream: addr}
+		if failed := route.failed.Load(); failed != nil {
+			broker.Since = *failed
+			broker.Unreachable = time.Since(*failed) < failureLasts
+		}
+		all = append(all, broker)
 	}
 	return all
+}
+
+// reportOutages tells Config.Reached what has changed. open has the outages that go on, by route.
+func (t *Topology) reportOutages(open map[string]Reachability) {
+	if t.cfg.Reached == nil {
+		return
+	}
+	ended := maps.Clone(open)
+	for _, r := range t.Reachability() {
+		if !r.Unreachable || r.Since.IsZero() { // a proxy that has never reached a broker has had no clients
+			continue
+		}
+		delete(ended, r.Route)
+		if _, known := open[r.Route]; !known {
+			open[r.Route] = r
+			t.cfg.Reached(r)
+		}
+	}
+	for route, r := range ended {
+		delete(open, route)
+		r.Unreachable = false
+		t.cfg.Reached(r)
+	}
 }

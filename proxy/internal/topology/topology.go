@@ -37,7 +37,8 @@ type Config struct {
 
 	Accept       func(on *Route, client net.Conn) // runs on a goroutine of its own, and owns the socket
 	AcceptFailed func()
-	Rerouted     func() // a route has changed its Targets
+	Rerouted     func()             // a route has changed its Targets
+	Reached      func(Reachability) // a route has become unreachable, or reachable again; may be nil
 	Probed       func(addr string, versions *kmsg.ApiVersionsResponse, lists bool)
 	CountTable   func(policy, result string) // an endpoint policy was asked
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/liveness"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/proxy"
 )
 
@@ -118,6 +119,7 @@ func New(ctx context.Context, c config.Config, log zerolog.Logger, o Options) (*
 		policies.observers = append(policies.observers, own)
 	}
 	settings := proxyConfig(c, policies, a.Metrics, log)
+	settings.OnOutage = a.auditOutage
 	if err = a.secure(&settings); err == nil {
 		a.server, err = proxy.New(settings)
 	}
@@ -257,6 +259,21 @@ func (a *App) sinkFailed(err error) {
 		case a.Lost <- struct{}{}:
 		default:
 		}
+	}
+}
+
+// auditOutage marks an outage of the brokers in the audit logs. Otherwise it would look like a quiet time there.
+func (a *App) auditOutage(o proxy.Outage) {
+	kind, reason := event.KindUnreachable, event.ReasonOneBroker
+	if o.Ended {
+		kind = event.KindReachable
+	}
+	if o.AllBrokers {
+		reason = event.ReasonAllBrokers
+	}
+	fields := []audit.Field{{Name: "reason", Value: reason}, {Name: "detail", Value: o.Upstream}, {Name: "from", Value: o.Since.UTC().Truncate(time.Microsecond)}}
+	for _, l := range a.allLogs {
+		l.Control(kind, fields...)
 	}
 }
 

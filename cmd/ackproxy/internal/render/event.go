@@ -266,6 +266,8 @@ func (w *eventWriter) control(e *story.Event, t *told) {
 	case "suppressed":
 		t.add(term.Plain, fmt.Sprintf("%d events of a flood without effect", e.Control.LostEvents()))
 		t.add(term.Plain, term.Visible(e.Control.Detail))
+	case event.KindUnreachable, event.KindReachable:
+		t.add(term.Plain, term.Visible(words(e.Control.Reason)+" at "+e.Control.Detail))
 	case "gap", "skipped", "missed", "coverage":
 		t.style = term.Alarm
 		if n := e.Control.LostEvents(); n > 0 {

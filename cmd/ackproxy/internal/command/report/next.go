@@ -108,7 +108,7 @@ func (o *options) nothingDelivered(a *analysis) string {
 	case a.lines > 0 && (!o.since.Time.IsZero() || !a.until.IsZero()):
 		return fmt.Sprintf(nothing+"the log has no deliveries in this period. It covers %s.", span(a.first, a.last))
 	}
-	return nothing + "the log has no deliveries. Do the consumers connect through ackproxy?"
+	return nothing + "the log has no deliveries. Do the consumers connect through ackproxy, and can their proxies write the audit log?"
 }
 
 // some lists a few names.

@@ -1,0 +1,154 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// This file finds the times in which proxies could not connect to brokers, and work stood still.
+
+// outage is what the lines of one proxy say about one of them.
+type outage struct {
+	from, to int64  // to is 0 until a line has the end
+	broker   string // its address; empty if the proxy reached none
+}
+
+// noteOutage applies the line about the start or the end of an outage. Both have its start, so their order does not matter.
+func (s *stream) noteOutage(e *story.Event) {
+	const mostOutages = 64
+	told := outage{from: e.Control.From.UnixMicro()}
+	if e.Control.Reason != event.ReasonAllBrokers {
+		told.broker = strings.Clone(e.Control.Detail)
+	}
+	i := slices.IndexFunc(s.outages, func(o outage) bool { return o.from == told.from && o.broker == told.broker })
+	if i < 0 {
+		s.outages = append(s.outages[max(len(s.outages)+1-mostOutages, 0):], told)
+		i = len(s.outages) - 1
+	}
+	if e.Control.Kind == event.KindReachable {
+		s.outages[i].to = e.At().UnixMicro()
+	}
+}
+
+// sharedOutage sums up outages that overlap.
+type sharedOutage struct {
+	span
+	proxies, brokers map[string]bool // brokers has the empty address if a proxy reached none
+}
+
+// outagesOf returns the outages of the proxies that have served a topic, oldest first.
+func (v *view) outagesOf(t *topic) (joined []sharedOutage) {
+	origins := map[*stream]bool{}
+	for _, s := range v.series[t] {
+		origins[s.member.origin] = true
+	}
+	var all []sharedOutage
+	for s := range origins {
+		for _, o := range s.outages {
+			during := span{o.from, o.to, false}
+			if o.to == 0 && v.hasEnded(s) {
+				during.to = s.last
+			} else if o.to == 0 {
+				during = span{o.from, v.now, true}
+			}
+			if during.to > v.from {
+				all = append(all, sharedOutage{during, map[string]bool{coverage.ProxyOf(s.id): true}, map[string]bool{o.broker: true}})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b sharedOutage) int { return cmp.Compare(a.from, b.from) })
+	for _, o := range all {
+		if len(joined) == 0 || !joined[len(joined)-1].overlaps(o.span) {
+			joined = append(joined, o)
+			continue
+		}
+		last := &joined[len(joined)-1]
+		last.span = span{last.from, max(last.to, o.to), last.ongoing || o.ongoing}
+		maps.Copy(last.proxies, o.proxies)
+		maps.Copy(last.brokers, o.brokers)
+	}
+	return joined
+}
+
+// unreachable returns a finding for each outage that has held up a topic. Brokers that restart in turn hand their
+// partitions over first, and open connections outlive a failure of DNS, so an outage alone is no harm.
+func (v *view) unreachable(t *topic) (found []Finding) {
+	for _, o := range v.outagesOf(t) {
+		stalled, pause := v.longestStall(t, o.span)
+		noBroker := o.brokers[""]
+		if stalled == nil && (!noBroker || v.deliversDuring(t, &o)) {
+			continue
+		}
+		f := brokerFinding(t, CauseUnreachable, 0, o.span)
+		who, whom := few(names(o.proxies)), "any broker"
+		if !noBroker {
+			whom = few(names(o.brokers))
+			f.Basis = Inferred
+			f.span = pause
+		}
+		f.Text = fmt.Sprintf("The members of %s %s not reach %s.", name(t.title()), f.span.tense("can", "could"), whom)
+		f.Evidence = []string{fmt.Sprintf("%s could not connect for up to %s.", who, duration(o.to-o.from))}
+		if stalled != nil {
+			f.Evidence = append(f.Evidence, fmt.Sprintf("Partition %d had no delivery for %s.", stalled.index, duration(pause.to-pause.from)))
+		}
+		found = append(found, f)
+	}
+	return found
+}
+
+// names returns the keys of a set for a sentence.
+func names(set map[string]bool) (all []string) {
+	for _, key := range slices.Sorted(maps.Keys(set)) {
+		all = append(all, name(key))
+	}
+	return all
+}
+
+// deliversDuring reports whether all proxies of an outage have delivered records in its middle. Its ends are not exact.
+func (v *view) deliversDuring(t *topic, o *sharedOutage) bool {
+	idle := maps.Clone(o.proxies)
+	for _, s := range v.series[t] {
+		if (&work{cells: s.cells}).since(o.from+lasting/2, o.to-lasting/2-t.width).Delivered > 0 {
+			delete(idle, s.member.client.proxy)
+		}
+	}
+	return len(idle) == 0
+}
+
+// longestStall returns the longest time around an outage in which a partition had no delivery, although it usually has many.
+func (v *view) longestStall(t *topic, during span) (stalled *partition, longest span) {
+	const usualPauses = 10 // with random arrivals, one pause in 20,000 is longer
+	active := map[*partition][]int64{}
+	for _, s := range v.series[t] {
+		for i := range s.cells {
+			if s.cells[i].Delivered > 0 {
+				active[s.partition] = append(active[s.partition], s.cells[i].start)
+			}
+		}
+	}
+	for _, c := range v.accounts[t] {
+		starts := slices.Compact(slices.Sorted(slices.Values(active[c.partition])))
+		if len(starts) < usualPauses {
+			continue
+		}
+		begin := max(v.begin, v.from)
+		from := begin
+		for i, to := range append(starts, v.now) {
+			pause := span{from, to, i == len(starts) && during.ongoing}
+			length := to - from
+			unusual := length >= lasting && length >= usualPauses*((v.now-begin-length)/int64(len(starts))-t.width)
+			if unusual && pause.extended(lasting).overlaps(during) && length > longest.to-longest.from {
+				stalled, longest = c.partition, pause
+			}
+			from = to + t.width
+		}
+	}
+	return stalled, longest
+}
