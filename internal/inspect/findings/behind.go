@@ -51,7 +51,7 @@ func (v *view) behind(t *topic) []Finding {
 	w.series = v.series[t]
 	a, found := v.judgeTopic(t, v.rows[t], w)
 	if a.Answer == OK && v.Brokers.Replication[t.name].InDoubt {
-		a = notChecked("A partition has only one replica in sync. It takes DescribeConfigs on the topic to tell whether records get through.")
+		a = notChecked("A partition has only one replica in sync. Grant DescribeConfigs on the topic, to see whether records get through.")
 	}
 	v.keepsUp[t] = a
 	if down := v.brokersDown(t); down != nil && found != nil && !found[0].independent {
@@ -118,7 +118,7 @@ func (v *view) addLag(b *backlog) (problem string) {
 		case p == nil:
 			return "The brokers do not list the topic in this group. Unless it was deleted, it takes the cluster of the records, and Describe on the topic."
 		case p.Start >= 0 && p.Lag == nil:
-			return "The brokers did not tell the lag. It takes Kafka 4.2."
+			return "The brokers did not tell the lag. That needs Kafka 4.2."
 		case p.Log == nil || p.Log.Arrived == nil:
 			return fmt.Sprintf("The leader of partition %d did not tell its offsets.", c.index)
 		case p.Start < 0:
@@ -258,7 +258,7 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 	case b.older[age10s] == 0:
 		return ok("No backlog waits now."), nil
 	case mayBeHeld:
-		return notChecked("That may be transaction markers, or jobs that are held. It takes the newest logs of all members to tell."), nil
+		return notChecked("That may be transaction markers, or jobs that are held. Give the newest logs of all members."), nil
 	case noMembers, idle && b.older[age30s] > 0:
 		cause := CauseNotFetching
 		if noMembers {
@@ -286,9 +286,9 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 		f.Advice = "Look at the members to which the partition is assigned, and at its leader."
 		return found(f)
 	case b.measuredFor == 0:
-		return notChecked("It takes a second look at the brokers, some seconds later."), nil
+		return notChecked("This needs a second look at the brokers, some seconds later."), nil
 	case b.finishRate == 0 && b.measuredFor < sharelag.Ages[age30s]:
-		return notChecked("Nothing was finished within %s. Large batches look like that, too. It takes the newest logs of all members, or ackproxy live.", Duration(b.measuredFor)), nil
+		return notChecked("Nothing was finished within %s. Large batches look like that, too. Give the newest logs of all members, or run ackproxy live.", Duration(b.measuredFor)), nil
 	case crowded != nil && b.older[age30s] > 0:
 		return found(*crowded)
 	case grows && overdue:

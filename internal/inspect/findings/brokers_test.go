@@ -109,7 +109,7 @@ func TestRecordsBeforeThePeriodsFirstDelivery(t *testing.T) {
 	checkAnswers(t, read(t, New(Options{Since: Time(150)}), away.Lines()).Snapshot(Outside{}), "finding ok not_checked unseen", "passed 1,000 records")
 
 	onlyAfter := healthy.log(func(second int64) bool { return second < 200 })
-	checkAnswers(t, read(t, New(Options{}), onlyAfter.Lines()).Snapshot(healthy.brokers()), "not_checked ok ok", "It takes older logs")
+	checkAnswers(t, read(t, New(Options{}), onlyAfter.Lines()).Snapshot(healthy.brokers()), "not_checked ok ok", "Only older logs")
 
 	healthy.logStart = 0
 	healthy.config = sharelag.Config{sharelag.OffsetReset: "latest"}

@@ -95,9 +95,9 @@ func (v *view) withoutDeliveries(t *topic) answer {
 	case v.offline():
 		return partlyOffline
 	case t.blind, t.acksOnly:
-		return notChecked("The log has acknowledgements and no deliveries, as that of the audit plugin. It takes the proxy's own audit log.")
+		return notChecked("The log has acknowledgements and no deliveries, as that of the audit plugin. Give the proxy's own audit log.")
 	case len(v.streams) == 0:
-		return notChecked("It takes the audit log of proxies in front of the members.")
+		return notChecked("This needs the audit log of proxies in front of the members.")
 	}
 	return notChecked("The log has no delivery in this period. Do the members connect through ackproxy, and can their proxies write the audit log?")
 }
@@ -112,7 +112,7 @@ func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {
 		reasons = append(reasons, "The topic was deleted. Only its producers can tell whether it had more records.")
 	}
 	if i := slices.IndexFunc(accounts, (*account).beginsAtDeletion); i >= 0 {
-		reasons = append(reasons, fmt.Sprintf("The logs begin with %s, and the records before it were deleted. It takes older logs to tell whether the group had received them.",
+		reasons = append(reasons, fmt.Sprintf("The logs begin with %s, and the records before it were deleted. Only older logs can tell whether the group had received them.",
 			name(accounts[i].record(accounts[i].lowest-1).String())))
 	}
 	unexplained := row.Balance.Unknown
@@ -142,11 +142,11 @@ func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {
 	for kind := holeOtherProxy; kind <= holeOutsideLog; kind++ {
 		explain(byKind[kind], holeDoubts[kind])
 	}
-	explain(passed, "were given back and have not come again in these logs. Give the logs of all proxies, and --upstream with DescribeConfigs on the group for its delivery limit")
+	explain(passed, "were given back and not redelivered in these logs. Give the logs of all proxies, and --upstream with DescribeConfigs on the group for its delivery limit")
 	explain(forgotten, "are beyond what the analysis keeps in memory. Choose a group, a topic or a shorter time")
 	explain(unexplained, "have no known end, because an answer or a line is missing")
 	if maybeGivenUp > 0 {
-		reasons = append(reasons, fmt.Sprintf("%s wait only if the group's delivery limit is above %d. It takes --upstream, with DescribeConfigs on the group, to tell.",
+		reasons = append(reasons, fmt.Sprintf("%s wait only if the group's delivery limit is above %d. To check that, add --upstream, with DescribeConfigs on the group.",
 			Number(maybeGivenUp), t.group.highestCount))
 	}
 	if spooled > 0 {
@@ -193,7 +193,7 @@ func (v *view) succeeds(t *topic, row *Topic, w *work) answer {
 	case v.doubts[t] != "":
 		return notChecked("%s", v.doubts[t])
 	case endBadly > 0.5, endBadly >= largeShare && row.Rejected+row.GivenUp >= enoughRecords:
-		return notChecked("%s of the records are rejected or given up. It takes a log from a better time to tell whether that is normal.", percent(endBadly))
+		return notChecked("%s of the records are rejected or given up. Only a log from a better time can tell whether that is normal.", percent(endBadly))
 	case row.Balance.Unseen > row.Delivered:
 		return notChecked("The log lacks most of the work: see unseen.")
 	case v.worksUnlogged(t):
@@ -201,7 +201,7 @@ func (v *view) succeeds(t *topic, row *Topic, w *work) answer {
 	case v.mayHideEpisode(t, row):
 		return notChecked("Some time stands out, and intervals of %s are too long to judge it. Choose this group, or a shorter time.", duration(max(t.width, t.totalWidth)))
 	case failing && v.presentOf(t)-row.LastDelivery.UnixMicro() > time.Minute.Microseconds():
-		return notChecked("The last deliveries failed, and none has followed. It takes more of them to tell.")
+		return notChecked("The last deliveries failed, and none has followed. They are too few to judge.")
 	case failing:
 		return notChecked("The latest deliveries have all failed, for too short a time to tell. Look again in a minute.")
 	}

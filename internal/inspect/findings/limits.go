@@ -68,7 +68,7 @@ func (v *view) droppedFinding() []Finding {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("%s of further partitions, members or proxies were left out.", count(n, "line")))
 	}
 	if n := v.dropped.undecided; n > 0 {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("%s were forgotten before the log showed whether they came again.", count(n, "record")))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("%s were forgotten before the log showed whether they were redelivered.", count(n, "record")))
 	}
 	if f.Evidence == nil {
 		return nil

@@ -74,7 +74,7 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	}
 	if cfg.Brokers != nil {
 		outside.Brokers = cfg.Brokers()
-		outside.NotAsked = "The brokers have not listed the group. It takes the cluster of the records, and Describe on the group."
+		outside.NotAsked = "The brokers have not listed the group. This needs the cluster of the records, and Describe on the group."
 	}
 	// While lines are missing, the present is where they end. Otherwise every lock would seem to have expired.
 	if f.behind(now) == 0 && (cfg.Connected == nil || cfg.Connected()) {

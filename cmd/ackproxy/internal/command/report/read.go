@@ -195,7 +195,7 @@ func (o *options) noteShortMemory(a *analysis) {
 		return
 	}
 	a.outside.Unread = map[findings.Question]string{
-		findings.Accounted: "The proxy's memory has only its latest lines. It takes its files or its topic to tell whether records were lost before.",
+		findings.Accounted: "The proxy's memory has only its latest lines. Only its files or its topic can tell whether records were lost before.",
 	}
 }
 
