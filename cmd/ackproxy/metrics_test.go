@@ -185,6 +185,7 @@ func optionalSeries() (text string) {
 	for _, cause := range []findings.Cause{findings.CauseRejected, findings.CauseDeliveryLimit, findings.CauseLetterLost, findings.CauseEndNotLogged} {
 		text += fmt.Sprintf("ackproxy_fleet_lost_records{cause=%q} 1\n", cause)
 	}
+	text += fmt.Sprintf("ackproxy_fleet_ongoing_findings{cause=%q} 1\n", findings.CauseDeadLetterTopic)
 	return text
 }
 

@@ -48,7 +48,7 @@ groups:
           (
             max by (job, instance, namespace, pod) (ackproxy_dlq_spool_age_seconds > 20)
               unless on (job, instance) max_over_time(ackproxy:symptom{alert="AckproxyCannotReachBrokers"}[1m])
-            or max by (group) (ackproxy_fleet_ongoing_findings{cause=~"dead_letter_topic"} > 0)
+            or max by (group) (ackproxy_fleet_ongoing_findings{cause="dead_letter_topic"} > 0)
               unless on () (ackproxy_dlq_spool_age_seconds > 20 or ackproxy_fleet_topic_up == 0)
           ) unless on () ackproxy_fleet_ongoing_findings{cause=~"state_topic|no_leader|below_min_isr|acks_fail"} > 0
         labels: {alert: DeadLetterTopicUnreachable}
