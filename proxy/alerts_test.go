@@ -60,6 +60,9 @@ func TestUnreachableBrokerIsNamed(t *testing.T) {
 	if began.Upstream != dead || began.AllBrokers || began.Ended {
 		t.Errorf("the outage begins with %+v", began)
 	}
+	for range 100 { // however often clients try, it is one outage, so the next report must be its end
+		connect(2)
+	}
 
 	returned, err := net.Listen("tcp", dead)
 	if err != nil {

@@ -126,6 +126,21 @@ func TestSinkOutlivesBootstrapBroker(t *testing.T) {
 	testkit.Eventually(t, "more lines", func() bool { return lines() > before })
 }
 
+func TestOutageIsInTheAuditLog(t *testing.T) {
+	q := newQueue(t, kfake.NumBrokers(1))
+	log := filepath.Join(t.TempDir(), "audit.jsonl")
+	p := q.proxy("audit: {sinks: [{type: file, path: " + log + "}]}")
+	member := q.acknowledge(p, kgo.AckAccept)
+	q.check(member.FlushAcks(q.Context()))
+	q.Close()
+	testkit.Eventually(t, "the line", func() bool {
+		text, _ := os.ReadFile(log)
+		return bytes.Contains(text, []byte(event.KindUnreachable))
+	})
+	q.stop(p)
+	q.expect("tail "+log, 0, "unreachable", "one broker at "+q.bootstrap)
+}
+
 func TestReplicasOfOwnTopics(t *testing.T) {
 	for name, c := range map[string]struct {
 		audit, dlq string

@@ -17,13 +17,9 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
-// podMonitor is the scrape configuration that the Prometheus Operator makes of the chart's PodMonitor, in short.
-const podMonitor = `[{job_name: ackproxy/ackproxy-sidecars, kubernetes_sd_configs: [{role: pod, kubeconfig_file: %q}], relabel_configs: [
-	{source_labels: [__meta_kubernetes_pod_phase], regex: Failed|Succeeded, action: drop},
-	{source_labels: [__meta_kubernetes_pod_container_port_name], regex: ackproxy-admin, action: keep},
-	{source_labels: [__meta_kubernetes_namespace], target_label: namespace},
-	{source_labels: [__meta_kubernetes_pod_name], target_label: pod},
-	{source_labels: [__meta_kubernetes_pod_container_name], target_label: container}]}]`
+// finishes is a pod that ends by itself, as that of a Job does.
+const finishes = `{apiVersion: v1, kind: Pod, metadata: {name: finished, labels: {ackproxy.io/inject: "true"}}, spec: {restartPolicy: Never,
+	containers: [{name: app, image: "registry.example.com/client:1", args: [-h], env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: %q}]}]}}`
 
 // neverStarts is a pod with annotations that keep its sidecar from starting.
 const neverStarts = `{apiVersion: v1, kind: Pod, metadata: {name: %s, labels: {ackproxy.io/inject: "true"}, annotations: {%s}},
@@ -37,7 +33,8 @@ func TestAlerts(t *testing.T) {
 	paste(t, dir, "helm upgrade --install")
 	paste(t, dir, "until kubectl run probe")
 	run(t, "", "kubectl", "wait", "--for", "delete", "--timeout", "120s", "pod", "-l", "app=billing,!ackproxy.io/inject")
-	scrapes := strings.Join(strings.Fields(fmt.Sprintf(podMonitor, os.Getenv("KUBECONFIG"))), " ")
+	// The Prometheus Operator makes the same of the chart's PodMonitor.
+	scrapes := "\n" + strings.Replace(block(t, "job_name"), "role: pod", "role: pod, kubeconfig_file: "+os.Getenv("KUBECONFIG"), 1)
 	server, err := prometheus.Start(t.Context(), filepath.Dir(dir), scrapes)
 	check(t, err)
 	defer server.Close()
@@ -52,6 +49,8 @@ func TestAlerts(t *testing.T) {
 	} {
 		run(t, fmt.Sprintf(neverStarts, pod...), "kubectl", "apply", "-f", "-")
 	}
+	run(t, fmt.Sprintf(finishes, kafka), "kubectl", "apply", "-f", "-")
+	run(t, "", "kubectl", "wait", "pod/finished", "--for", "jsonpath={.status.phase}=Succeeded", "--timeout", "120s")
 
 	work := func() {
 		check(t, c.Produce(t.Context(), "orders", partitions, 50))
@@ -84,7 +83,7 @@ func TestAlerts(t *testing.T) {
 	})
 	for _, a := range server.Alerts() {
 		t.Logf("after %v, %s: %s", a.From.Sub(began).Round(time.Second), a.Name, a.Summary)
-		if a.Page && want[a.Name] == nil {
+		if a.Page && want[a.Name] == nil || strings.Contains(a.Summary, "default/finished") {
 			t.Errorf("%s is a page too many", a.Name)
 		}
 		delete(want, a.Name)

@@ -130,7 +130,7 @@ func block(t *testing.T, text string) string {
 	t.Helper()
 	page, err := os.ReadFile(root + "/docs/kubernetes.md")
 	check(t, err)
-	for _, block := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {
+	for _, block := range regexp.MustCompile("(?ms)^```(?:sh|yaml)\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {
 		if strings.Contains(block[1], text) {
 			return block[1]
 		}

@@ -413,6 +413,7 @@ func (b *Balance) add(o *Balance) {
 	b.DeadLetter += o.DeadLetter
 	b.Lost += o.Lost
 	b.InFlight += o.InFlight
+	b.unread += o.unread
 	b.Waiting += o.Waiting
 	b.NoRecord += o.NoRecord
 	b.Unseen += o.Unseen

@@ -94,6 +94,10 @@ func TestOutagesOfBrokers(t *testing.T) {
 			m.Control(160, `"kind":"reachable"`+members)
 			report := reportOn(l.String(), Options{}, Outside{})
 			checkAnswers(t, report, c.want, c.text)
+			noted := strings.Contains(strings.Join(report.Notes, " "), "pod-a failed to connect to")
+			if noted == (len(report.Findings) > 0) {
+				t.Errorf("an outage is either a finding or a note: %q", report.Notes)
+			}
 			for _, f := range report.Findings {
 				if f.Ongoing {
 					t.Errorf("it has ended: %+v", f)

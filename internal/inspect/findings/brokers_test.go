@@ -64,7 +64,7 @@ func TestWhatHappensAfterTheLastDelivery(t *testing.T) {
 		want, text string
 	}{
 		"idle for an hour":         {nothing, standing{at: 3700, start: 990, end: 1000}, false, "ok ok ok", "1,000 accepted."},
-		"lines are on their way":   {nothing, standing{at: 101, start: 1010, end: 1020, arrive: 10}, false, "ok ok ok", "20 in flight"},
+		"lines are on their way":   {nothing, standing{at: 101, start: 1010, end: 1020, arrive: 10}, false, "ok ok ok", "20 newer than the log"},
 		"an older copy of the log": {nothing, standing{at: 200, start: 1990, end: 2000, arrive: 10}, false, "not_checked ok ok", "1,000 unknown"},
 		"the proxy is bypassed":    {leaves, standing{at: 200, start: 1990, end: 2000, arrive: 10}, false, "finding ok ok unseen", "1,000 unseen"},
 		"bypassed for an hour":     {leaves, standing{at: 3700, start: 1990, end: 2000}, false, "finding ok ok unseen", "1,000 unseen"},

@@ -68,8 +68,8 @@ func (b Balance) String() string {
 		offsets int64
 		name    string
 	}{
-		{b.Accepted, "accepted"}, {b.DeadLetter, "with a dead letter"}, {b.Lost, "lost"}, {b.InFlight, "in flight"},
-		{b.Waiting, "waiting"}, {b.NoRecord, "without a record"}, {b.Unseen, "unseen"}, {b.Unknown, "unknown"},
+		{b.Accepted, "accepted"}, {b.DeadLetter, "with a dead letter"}, {b.Lost, "lost"}, {b.InFlight - b.unread, "in flight"},
+		{b.unread, "newer than the log"}, {b.Waiting, "waiting"}, {b.NoRecord, "without a record"}, {b.Unseen, "unseen"}, {b.Unknown, "unknown"},
 	} {
 		if class.offsets > 0 {
 			parts = append(parts, Number(class.offsets)+" "+class.name)

@@ -198,7 +198,7 @@ func TestHoles(t *testing.T) {
 		"files":                  {middle, Options{}, Outside{}, "finding ok not_checked unseen", "passed 100 records"},
 		"one proxy":              {middle, Options{}, Outside{OneProxy: true}, "not_checked ok not_checked", "100 are not in this proxy's log"},
 		"before the period":      {middle, Options{Since: Time(200)}, Outside{}, "ok ok not_checked", "1,000 accepted"},
-		"a line on its way":      {func(s int64) bool { return s == 298 }, Options{Sink: "kafka:"}, Outside{}, "ok ok not_checked", "10 in flight"},
+		"a line on its way":      {func(s int64) bool { return s == 298 }, Options{Sink: "kafka:"}, Outside{}, "ok ok not_checked", "10 newer than the log"},
 		"no proxy":               {middle, Options{}, healthy.brokers(), "finding ok ok unseen", `"direct\x1b"`},
 		"retention":              {middle, Options{}, with(func(f *flow) { f.logStart = 2000 }), "finding ok ok unseen", "100 records of orders were deleted"},
 		"compaction":             {middle, Options{}, with(func(f *flow) { f.topic = sharelag.Config{sharelag.CleanupPolicy: "compact"} }), "not_checked ok ok", "compacted"},

@@ -77,18 +77,48 @@ func (v *view) outagesOf(t *topic) (joined []sharedOutage) {
 	return joined
 }
 
-// unreachable returns a finding for each outage that has held up a topic. Brokers that restart in turn hand their
-// partitions over first, and open connections outlive a failure of DNS, so an outage alone is no harm.
+// holdsUp reports whether an outage has stopped work. Brokers that restart in turn hand their partitions over first, and
+// open connections outlive a failure of DNS, so an outage alone is no harm.
+func (v *view) holdsUp(t *topic, o *sharedOutage) bool {
+	stalled, _ := v.longestStall(t, o.span)
+	return stalled != nil || o.brokers[""] && !v.deliversDuring(t, o)
+}
+
+// harmlessOutages returns a note if proxies have had outages, and none is a finding. The broker may still be down.
+func (v *view) harmlessOutages() []string {
+	proxies, brokers := map[string]bool{}, map[string]bool{}
+	var latest int64
+	for _, t := range v.topics() {
+		for _, o := range v.outagesOf(t) {
+			if v.holdsUp(t, &o) {
+				return nil
+			}
+			maps.Copy(proxies, o.proxies)
+			maps.Copy(brokers, o.brokers)
+			latest = max(latest, o.from)
+		}
+	}
+	if latest == 0 {
+		return nil
+	}
+	whom := "any broker"
+	if !brokers[""] {
+		whom = few(names(brokers))
+	}
+	return []string{fmt.Sprintf("%s failed to connect to %s. The latest failure began %s before the end of this report. No long pause of the work shows.",
+		few(names(proxies)), whom, duration(v.now-latest))}
+}
+
+// unreachable returns a finding for each outage that has held up a topic.
 func (v *view) unreachable(t *topic) (found []Finding) {
 	for _, o := range v.outagesOf(t) {
-		stalled, pause := v.longestStall(t, o.span)
-		noBroker := o.brokers[""]
-		if stalled == nil && (!noBroker || v.deliversDuring(t, &o)) {
+		if !v.holdsUp(t, &o) {
 			continue
 		}
+		stalled, pause := v.longestStall(t, o.span)
 		f := brokerFinding(t, CauseUnreachable, 0, o.span)
 		who, whom := few(names(o.proxies)), "any broker"
-		if !noBroker {
+		if !o.brokers[""] {
 			whom = few(names(o.brokers))
 			f.Basis = Inferred
 			f.span = pause

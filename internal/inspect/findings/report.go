@@ -61,6 +61,8 @@ type Balance struct {
 	NoRecord   int64 `json:"no_record"`
 	Unseen     int64 `json:"unseen"`
 	Unknown    int64 `json:"unknown"`
+
+	unread int64 // the part of InFlight whose deliveries are newer than the lines that were read
 }
 
 // Rejected is no finding, but Records lists it: all records whose Reject the broker has applied.

@@ -136,7 +136,7 @@ func (row *Topic) addAccounts(accounts []*account) {
 
 // notes returns what a reader should know, although it may be normal.
 func (v *view) notes() []string {
-	notes := []string{}
+	notes := append([]string{}, v.harmlessOutages()...)
 	for _, t := range v.topics() {
 		notes = append(notes, v.skipped(t)...)
 		if undecided := t.total.sum().undecided; undecided > 0 {

@@ -167,6 +167,9 @@ func (v *view) recordFinding(t *topic, kind Kind, causes map[Cause]map[*client]*
 	if f.Causes[CauseDeliveryLimit]+f.Causes[CauseAcceptedLate]+f.Causes[CauseEndNotLogged] > 0 {
 		f.Basis = Inferred // no broker says that it gives up
 	}
+	if f.Causes[CauseRejected] > 0 {
+		f.Advice += " With the policy dlq, ackproxy keeps rejected records."
+	}
 	if f.Causes[CauseAcceptedLate] > 0 {
 		f.Advice += " Those that were accepted late have been processed: do not run them again."
 	}

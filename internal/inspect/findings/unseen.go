@@ -281,6 +281,7 @@ func (c *account) balanceOfHoles() (b Balance) {
 			b.Waiting += size
 		case holeRecent:
 			b.InFlight += size
+			b.unread += size
 		default:
 			b.Unknown += size
 		}

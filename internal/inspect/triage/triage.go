@@ -41,6 +41,8 @@ type Group struct {
 
 	// Findings has indexes into the report's findings, the leading one first.
 	Findings []int `json:"-"`
+	// AlsoSteady has the kinds of the findings that go on at their usual rate, behind a more urgent one.
+	AlsoSteady []findings.Kind `json:"also_steady,omitempty"`
 	// Checks has the worst answers of its topics.
 	Checks map[findings.Question]findings.Answer `json:"checks"`
 }
@@ -103,7 +105,10 @@ func (g *Group) addFindings(r *findings.Report) {
 	for _, i := range g.Findings {
 		f := &r.Findings[i]
 		if state(i) != g.State {
-			break
+			if state(i) == Steady && !slices.Contains(g.AlsoSteady, f.Kind) {
+				g.AlsoSteady = append(g.AlsoSteady, f.Kind)
+			}
+			continue
 		}
 		if f.Until.After(g.Until) {
 			g.Until = f.Until

@@ -29,3 +29,14 @@ func TestOrder(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestSteadyLossShowsBehindWhatHasEnded(t *testing.T) {
+	r := &findings.Report{Lines: 1, Topics: []findings.Topic{{Group: "billing"}}, Findings: []findings.Finding{
+		{Group: "billing", Kind: findings.Repeated, Records: 7},
+		{Group: "billing", Kind: findings.Lost, Records: 60, Ongoing: true, Causes: map[findings.Cause]int64{findings.CauseRejected: 60}},
+	}}
+	g := Groups(r)[0]
+	if g.State != Ended || g.Records != 7 || !slices.Equal(g.AlsoSteady, []findings.Kind{findings.Lost}) {
+		t.Errorf("%+v", g)
+	}
+}

@@ -106,6 +106,9 @@ func (p *printer) triageRow(g *triage.Group) []string {
 	for _, kind := range g.Also {
 		cause += "; " + words(kind)
 	}
+	for _, kind := range g.AlsoSteady {
+		cause += "; steady: " + words(kind)
+	}
 	accepted, failed := g.Timeline.Accepted[:], g.Timeline.Failed[:]
 	top := max(slices.Max(accepted), slices.Max(failed))
 	return []string{term.Visible(g.Group), state, since, records, p.sparkline(accepted, top), p.sparkline(failed, top), cause}

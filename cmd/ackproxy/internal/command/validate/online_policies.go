@@ -77,7 +77,7 @@ func checkSpooledTopics(ctx context.Context, c dlq.Config, spoolDir string) erro
 
 func (r *policyReport) print(w io.Writer) {
 	if len(r.Problems) == 0 {
-		fmt.Fprintf(w, "policy %s: its clusters can be reached\n", r.Policy)
+		fmt.Fprintf(w, "policy %s: its clusters can be reached, %s\n", r.Policy, accepted)
 	} else {
 		fmt.Fprintf(w, "policy %s:\n", r.Policy)
 	}

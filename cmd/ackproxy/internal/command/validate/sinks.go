@@ -144,9 +144,12 @@ func askSinks(ctx context.Context, c config.Config) (all []sinkReport) {
 	return all
 }
 
+// accepted says what else an online check without a problem has shown. Its notes name the topics that it could not check.
+const accepted = "and refused neither its credentials nor its permissions"
+
 func (r *sinkReport) print(w io.Writer) {
 	if fmt.Fprintf(w, "audit sink %s:", r.Sink); len(r.Problems) == 0 {
-		fmt.Fprint(w, " its cluster can be reached")
+		fmt.Fprint(w, " its cluster can be reached, ", accepted)
 	}
 	fmt.Fprintln(w)
 	for _, n := range r.Notes {

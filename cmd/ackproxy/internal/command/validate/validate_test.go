@@ -173,8 +173,8 @@ func TestValidateOnlineDLQ(t *testing.T) {
 		topic, at, want string
 		status          int
 	}{
-		"well":      {"dlq.all", on, "policy dead: its clusters can be reached\n", 0},
-		"template":  {"\"dlq.x.{topic}\"", on, "policy dead: its clusters can be reached\n  note: policies[1].config.topic: dlq.x.{topic}: write permission not checked", 0},
+		"well":      {"dlq.all", on, "policy dead: its clusters can be reached, and refused neither its credentials nor its permissions\n", 0},
+		"template":  {"\"dlq.x.{topic}\"", on, "policy dead: its clusters can be reached, and refused neither its credentials nor its permissions\n  note: policies[1].config.topic: dlq.x.{topic}: write permission not checked", 0},
 		"no topic":  {"dlq.missing", on, "policy dead:\n  problem: policies[1].config.topic: dlq.missing: UNKNOWN_TOPIC_OR_PARTITION (create the topic, or add the setting create)", 1},
 		"no broker": {"dlq.all", clitest.HangsUp(t), "policy dead:\n  problem: policies[1].config.cluster: the broker closed the connection (it may want tls or sasl, or none)", 1},
 	} {

@@ -10,6 +10,7 @@ import { short } from './names.js';
  * @property {string} [cause]
  * @property {string} text
  * @property {string[]} [also]
+ * @property {string[]} [also_steady]
  * @property {string} [since]
  * @property {number} records
  * @property {{ accepted: number[], failed: number[] }} timeline
@@ -36,7 +37,8 @@ function drawTimeline(node, { accepted, failed }) {
 export function showTriage(groups) {
   $('triage')?.toggleAttribute('hidden', !groups.length);
   repeat($('triage-rows'), 't-triage', groups, (/** @type {HTMLElement} */ node, /** @type {Trouble} */ row) => {
-    const [kind, ...also] = [row.kind, ...row.also ?? []].map(name => name.replaceAll('_', ' '));
+    const steady = (row.also_steady ?? []).map(name => `steady: ${name}`);
+    const [kind, ...also] = [row.kind, ...row.also ?? [], ...steady].map(name => name.replaceAll('_', ' '));
     fill(node, {
       name: short(row.group, 11),
       cause: [row.cause ? `${kind}: ${short(row.cause, 24)}` : kind, ...also].join('; '),
