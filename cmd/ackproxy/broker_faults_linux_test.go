@@ -130,15 +130,14 @@ func TestOutageIsInTheAuditLog(t *testing.T) {
 	q := newQueue(t, kfake.NumBrokers(1))
 	log := filepath.Join(t.TempDir(), "audit.jsonl")
 	p := q.proxy("audit: {sinks: [{type: file, path: " + log + "}]}")
-	member := q.acknowledge(p, kgo.AckAccept)
-	q.check(member.FlushAcks(q.Context()))
+	q.acknowledge(p, kgo.AckAccept) // this member goes on dialling the broker
 	q.Close()
 	testkit.Eventually(t, "the line", func() bool {
 		text, _ := os.ReadFile(log)
 		return bytes.Contains(text, []byte(event.KindUnreachable))
 	})
 	q.stop(p)
-	q.expect("tail "+log, 0, "unreachable", "one broker at "+q.bootstrap)
+	q.expect("tail --since 1h --until 0s "+log, 0, "unreachable", "one broker at "+q.bootstrap)
 }
 
 func TestReplicasOfOwnTopics(t *testing.T) {

@@ -266,7 +266,7 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 		}
 		f := b.finding(cause, "Nobody fetches from %s, and %s %s.", topic, count(b.lag, "record"), verb(b.lag, "waits", "wait"))
 		f.span.from = b.lastDelivery(v)
-		f.Advice = "Start the consumers, unless they run on a schedule."
+		f.Advice = "Start the consumers, unless they run on a schedule. If they run, read their logs: they may fail to authenticate or to connect."
 		if len(b.group.Members) > 0 && b.subscribed == 0 {
 			f.Advice = "The group has members, and none subscribes to this topic. Check their settings."
 		}

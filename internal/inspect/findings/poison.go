@@ -166,7 +166,7 @@ func (c *account) poisonFinding(suspect ranges.Run[int], victims []victim, durin
 	f := Finding{
 		Group: c.topic.group.name, Topic: record.Topic, Partition: &record.Partition, Basis: Inferred,
 		Example: record, Records: suspect.Size(), span: during,
-		Advice: "Look at the record, and make the application reject it. A restart does not help until the broker has given the record up.",
+		Advice: "Look at the record, and make the application reject it. Keep the consumers running: the record returns after each restart, until the broker gives it up.",
 	}
 	var holders []string
 	var crashes int64
