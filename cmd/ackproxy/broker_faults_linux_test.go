@@ -137,7 +137,7 @@ func TestOutageIsInTheAuditLog(t *testing.T) {
 		return bytes.Contains(text, []byte(event.KindUnreachable))
 	})
 	q.stop(p)
-	q.expect("tail --since 1h --until 0s "+log, 0, "unreachable", "one broker at "+q.bootstrap)
+	q.expect("tail --since 1h --until "+time.Now().Format(time.RFC3339Nano)+" "+log, 0, "unreachable", "one broker at "+q.bootstrap)
 }
 
 func TestReplicasOfOwnTopics(t *testing.T) {
