@@ -22,6 +22,7 @@ type metrics struct {
 	nonKafka    *prometheus.CounterVec // kind
 	ended       *prometheus.CounterVec // reason
 	refused     *prometheus.CounterVec // reason
+	saslRefused *prometheus.CounterVec
 	unmapped    *prometheus.CounterVec // api
 	throttled   *prometheus.CounterVec // api
 	tables      *prometheus.CounterVec // policy, result
@@ -50,6 +51,7 @@ func newMetrics(s *Server) *metrics {
 		nonKafka:    counter("non_kafka_connections_total", "Connections that did not use the Kafka protocol, by what they used.", "kind"),
 		ended:       counter("connections_closed_total", "Connections that the proxy closed, by reason.", "reason"),
 		refused:     counter("connections_refused_total", "Clients that were refused because of a limit, their server name or their PROXY header.", "reason"),
+		saslRefused: counter("sasl_refused_total", "SASL mechanisms and credentials of clients that a broker has refused."),
 		unmapped:    counter("endpoints_removed_total", "Broker addresses removed from answers because the proxy has no listener for the broker.", "api"),
 		throttled:   counter("upstream_throttle_seconds_total", "Delays that the quotas of brokers have put on share requests and Produce.", "api"),
 		tables:      counter("endpoint_tables_total", "Broker addresses requested from endpoint policies, by result.", "policy", "result"),
@@ -97,13 +99,14 @@ func (m *metrics) begin(policies *policy.Chain) {
 	for _, name := range admission.Reasons {
 		m.refused.WithLabelValues(name)
 	}
+	m.saslRefused.WithLabelValues()
 	m.total.WithLabelValues("client", "tls_error")
 	m.total.WithLabelValues("broker", "dial_error")
 	policies.Failures(func(name string, done policy.FailureMode) { m.failures.WithLabelValues(name, done.String()) })
 }
 
 func (m *metrics) register(r prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.unmapped, m.throttled, m.tables, m.upstream, m.decision, m.failures, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages, m.routes} {
+	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.saslRefused, m.unmapped, m.throttled, m.tables, m.upstream, m.decision, m.failures, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages, m.routes} {
 		if err := r.Register(c); err != nil {
 			return err
 		}

@@ -217,6 +217,7 @@ func (r *responses) saslAnswer(x exchange, body []byte) {
 			return
 		default:
 			r.c.principal.Store(r.c.certified)
+			r.noteRefusedAuthentication()
 			return
 		}
 	}
@@ -238,6 +239,15 @@ func (r *responses) saslAnswer(x exchange, body []byte) {
 		return
 	}
 	r.c.principal.Store(step.principal)
+}
+
+// noteRefusedAuthentication counts a refused authentication. The log leaves out the user's name, which may be a mistyped password.
+func (r *responses) noteRefusedAuthentication() {
+	s := r.c.srv
+	s.metrics.saslRefused.WithLabelValues().Inc()
+	if !s.quiet("sasl", "refused") {
+		s.log.Warn().Str("client", r.c.info.Client).Str("upstream", r.c.info.Upstream).Msg("the broker has refused the SASL mechanism or the credentials of a client")
+	}
 }
 
 // isSASL says whether a key belongs to a SASL exchange.

@@ -244,6 +244,21 @@ func TestPrincipal(t *testing.T) {
 	}
 }
 
+func TestRefusedCredentialsAreCounted(t *testing.T) {
+	t.Parallel()
+	log := new(heard)
+	s := start(t, Config{Upstream: []string{script(t, saslBroker)}, Log: zerolog.New(log)}, nil)
+	for _, user := range []string{"alice", "wrong", "wrong"} {
+		told(dial(t, s), handshake("PLAIN", 1), token(2, "\x00"+user+"\x00"+secret))
+	}
+	if got := testutil.ToFloat64(s.metrics.saslRefused); got != 2 {
+		t.Errorf("%v refusals, want 2", got)
+	}
+	if text := log.String(); strings.Count(text, "has refused the SASL") != 1 || strings.Contains(text, "wrong") {
+		t.Errorf("want one line without the name: %s", text)
+	}
+}
+
 // A connection keeps no long names: a client could fill the memory with them without any permission.
 func TestLongNames(t *testing.T) {
 	t.Parallel()

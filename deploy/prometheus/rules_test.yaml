@@ -2,6 +2,33 @@
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
+  - name: KafkaClientsCannotAuthenticate fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_sasl_refused_total{instance="i",namespace="shop",pod="billing"}', values: '0+10x30'}
+      - {series: 'ackproxy_responses_total{instance="i",api="ShareFetch"}', values: '0x10 100+100x20'}
+    alert_rule_test:
+      - alertname: KafkaClientsCannotAuthenticate
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: page, namespace: shop}
+            exp_annotations:
+              summary: 'The brokers refuse the credentials of the application in shop/billing'
+              action: 'The application cannot reach Kafka, although its pod may look healthy. Check its SASL mechanism and credentials.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#kafkaclientscannotauthenticate
+      - alertname: KafkaClientsCannotAuthenticate
+        eval_time: 13m
+        exp_alerts: []
+  - name: KafkaClientsCannotAuthenticate is silent
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_sasl_refused_total{instance="gateway"}', values: '0+10x30'}
+      - {series: 'ackproxy_responses_total{instance="gateway",api="ShareFetch"}', values: '0+100x30'}
+      - {series: 'ackproxy_sasl_refused_total{instance="typo"}', values: '0 2x30'}
+    alert_rule_test:
+      - alertname: KafkaClientsCannotAuthenticate
+        eval_time: 5m
+        exp_alerts: []
   - name: AckproxyDown fires
     interval: 1m
     input_series:

@@ -37,6 +37,12 @@ groups:
         expr: max by (job, instance, namespace, pod, policy) (ackproxy_plugin_up == 0)
         labels: {alert: AckproxyPluginDown}
       - record: ackproxy:symptom
+        # An application that exits tries again only every 5 minutes. Beside clients that work, it may be a stranger.
+        expr: |
+          max by (job, instance, namespace, pod) (ackproxy_sasl_refused_total >= 5 and increase(ackproxy_sasl_refused_total[6m]) > 0)
+            unless on (job, instance) increase(ackproxy_responses_total{api=~"ShareFetch|Fetch|Produce"}[2m]) > 0
+        labels: {alert: KafkaClientsCannotAuthenticate}
+      - record: ackproxy:symptom
         # A proxy that reaches no broker has that page instead.
         expr: |
           max by (job, instance, namespace, pod) (increase(ackproxy_audit_send_errors_total[2m]) > 0)
@@ -218,6 +224,16 @@ groups:
             {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
           action: 'Read in the log of ackproxy why the plugin ended. Until it is back, on_failure decides what happens to acknowledgements.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyplugindown
+      - alert: KafkaClientsCannotAuthenticate
+        expr: count by (namespace) (count by (namespace, name) (ackproxy:fault{alert="KafkaClientsCannotAuthenticate"}))
+        labels: {severity: page}
+        annotations:
+          summary: >-
+            The brokers refuse the credentials of the application in
+            {{- range $i, $_ := printf "count by (name) (ackproxy:fault{alert='KafkaClientsCannotAuthenticate', namespace=%q})" $labels.namespace | query | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
+          action: 'The application cannot reach Kafka, although its pod may look healthy. Check its SASL mechanism and credentials.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#kafkaclientscannotauthenticate
       - alert: AckproxyCertificateEnds
         expr: ackproxy_certificate_days_left < 7
         for: 1h
