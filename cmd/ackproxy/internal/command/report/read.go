@@ -71,6 +71,16 @@ func (o *options) begin(now time.Time) (*analysis, error) {
 	return a, nil
 }
 
+// silence returns a warning if a log that should reach to the present ends long before. Only the brokers can tell a quiet
+// queue from dead consumers.
+func (a *analysis) silence(now time.Time) string {
+	age := now.Sub(a.last)
+	if a.last.IsZero() || age < freshFor || !a.until.IsZero() || a.outside.Brokers != nil {
+		return ""
+	}
+	return "The log has had no line for " + findings.Duration(age) + ", and this report ends there. The queue is empty, or the consumers have stopped: --upstream tells which."
+}
+
 func (o *options) readsProxyFiles() bool { return o.in.Running != nil && o.in.Running.Files != nil }
 
 func (o *options) hasLargeFiles() bool {

@@ -97,3 +97,16 @@ func TestSkippingChangesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestSilentLogIsNamed(t *testing.T) {
+	now := time.Now()
+	old := now.Add(-33 * time.Minute)
+	if got := (&analysis{last: old}).silence(now); !strings.Contains(got, "no line for 33 min") {
+		t.Errorf("an old log: %q", got)
+	}
+	for name, a := range map[string]*analysis{"fresh": {last: now.Add(-time.Minute)}, "empty": {}, "about the past": {last: old, until: old}} {
+		if got := a.silence(now); got != "" {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}

@@ -204,6 +204,11 @@ func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analys
 	} else if told != nil && told.Err != nil && len(d.Groups) > 1 {
 		p.paragraph(term.Alarm, "", "", "The brokers did not tell every lag, so a group with a backlog may lack its row. --group NAME asks for less.")
 	}
+	if o.readsProxyFiles() {
+		if warning := log.silence(time.Now()); warning != "" {
+			p.paragraph(term.Alarm, "", "", warning)
+		}
+	}
 	p.report(&d, o.nothingDelivered(log))
 	return nil
 }
