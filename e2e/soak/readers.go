@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log"
 	"maps"
 	"os/exec"
 	"path/filepath"
@@ -25,8 +26,8 @@ func (r *rig) reported(ctx context.Context, since time.Time) string {
 	text, err := r.read(ctx, "report", "-o", "json", "--since", since.Format(time.RFC3339)).Output()
 	var report struct {
 		Findings []struct {
-			Kind, Group string
-			Causes      map[string]int64
+			Kind, Group, Text string
+			Causes            map[string]int64
 		}
 	}
 	if err == nil {
@@ -39,6 +40,7 @@ func (r *rig) reported(ctx context.Context, since time.Time) string {
 	for _, f := range report.Findings {
 		if f.Group == "" || f.Group == workerGroup || slices.ContainsFunc(r.all, func(m *member) bool { return m.Group == f.Group && m.path != direct }) {
 			counts[strings.Join(append([]string{f.Kind}, slices.Sorted(maps.Keys(f.Causes))...), "/")]++
+			log.Printf("report: %s, %s: %s", f.Kind, f.Group, f.Text)
 		}
 	}
 	var found []string

@@ -166,7 +166,10 @@ func ReplicaRisk(ctx context.Context, client kmsg.Requestor, topic string, confi
 	return "", ""
 }
 
-// CheckAvailable returns an error if the brokers say that a partition of a topic takes no records now.
+// ErrUnavailable is in the error for a topic that lacks a leader or in-sync replicas.
+var ErrUnavailable = errors.New("it cannot be written now")
+
+// CheckAvailable returns ErrUnavailable if the brokers say that a partition of a topic takes no records now.
 func CheckAvailable(ctx context.Context, client *kgo.Client, topic string) error {
 	found, err := Topic(ctx, client, topic)
 	if err != nil {
@@ -180,10 +183,10 @@ func CheckAvailable(ctx context.Context, client *kgo.Client, topic string) error
 func availability(partitions []kmsg.MetadataResponseTopicPartition, minInSync int) error {
 	for _, p := range partitions {
 		if p.Leader < 0 {
-			return fmt.Errorf("it cannot be written now: partition %d has no leader", p.Partition)
+			return fmt.Errorf("%w: partition %d has no leader", ErrUnavailable, p.Partition)
 		}
 		if len(p.ISR) < min(minInSync, len(p.Replicas)) {
-			return fmt.Errorf("it cannot be written now: min.insync.replicas is %d, and partition %d has %d in sync", minInSync, p.Partition, len(p.ISR))
+			return fmt.Errorf("%w: min.insync.replicas is %d, and partition %d has %d in sync", ErrUnavailable, minInSync, p.Partition, len(p.ISR))
 		}
 	}
 	return nil

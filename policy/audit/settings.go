@@ -24,7 +24,7 @@ type Sink struct {
 	Cluster      *Cluster      `yaml:"cluster" help:"for type kafka: the cluster and the credentials; the default is the upstream cluster"`
 	Create       *Create       `yaml:"create" help:"for type kafka: how topics that are missing are created"`
 	Linger       time.Duration `yaml:"linger" help:"for type kafka: how long lines are collected before they are sent, at most 3s; 1s if not set"`
-	FlushTimeout time.Duration `yaml:"flush_timeout" help:"for type kafka: how long ackproxy tries to send the last lines when it stops; if not set, the rest of drain.grace_period, or 5s without one. Those count from the start of a send that hangs, if state.dir keeps the lines"`
+	FlushTimeout time.Duration `yaml:"flush_timeout" help:"for type kafka: how long ackproxy tries to send the last lines when it stops; if not set, the rest of drain.grace_period, or 5s without one. If state.dir keeps the lines, those 5s count from the start of a send that hangs, and end once the brokers say that the topic cannot be written"`
 
 	defaultRetention bool // the user has not chosen Create.Retention, so a cluster may refuse it
 }

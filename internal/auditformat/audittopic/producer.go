@@ -13,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
 const (
@@ -116,6 +118,19 @@ func (p *Producer) Heartbeat(ctx context.Context, stopped bool) error {
 		}
 		_, err := p.produceOnce(ctx, p.record(HeartbeatPartition(p.partitions), e))
 		return err
+	})
+}
+
+// Unavailable reports whether the brokers say that a partition of the log or of its index takes no records now. Unlike the
+// other methods, it asks only once, and may be called during a Send.
+func (p *Producer) Unavailable(ctx context.Context) bool {
+	client, err := kgo.NewClient(p.Options...)
+	if err != nil {
+		return false
+	}
+	defer client.Close()
+	return slices.ContainsFunc([]string{p.Topics.Name, p.Topics.Name + IndexSuffix}, func(topic string) bool {
+		return errors.Is(kafkaclient.CheckAvailable(ctx, client, topic), kafkaclient.ErrUnavailable)
 	})
 }
 

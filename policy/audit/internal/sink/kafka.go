@@ -14,7 +14,7 @@ import (
 const batchSize = 1 << 20
 
 // hangCheck is how often a stop looks whether a send hangs.
-const hangCheck = 500 * time.Millisecond
+const hangCheck = 250 * time.Millisecond
 
 // Kafka is a sink that writes a topic and its index.
 type Kafka struct {
@@ -23,8 +23,8 @@ type Kafka struct {
 	FlushTimeout time.Duration
 	SendAt       int64  // so many waiting bytes are sent without lingering
 	Failed       func() // is called for each failed attempt
-	// Resumable says that the next run sends what is left. A stop then does not wait for a send that hangs: consumers pause
-	// until that run has started.
+	// Resumable says that the next run sends what is left. A stop then does not wait for a send that hangs, or for a
+	// topic that cannot be written: consumers pause until that run has started.
 	Resumable bool
 
 	waitingSince atomic.Pointer[time.Time] // for an answer of the cluster; nil: no send is under way
@@ -68,7 +68,7 @@ func (k *Kafka) Run(ctx context.Context, cursor *stream.Cursor, closing <-chan s
 		begun := time.Now()
 		sent := k.send(ctx, cursor, buf)
 		if sent && (last || heartbeatDue && time.Since(begun) < audittopic.HeartbeatEvery) { // after a slow send, newer lines are overdue
-			_ = k.Producer.Heartbeat(ctx, last) // the producer has reported the error
+			k.heartbeat(ctx, last)
 			heartbeatDue = false
 		}
 		if last {
@@ -77,6 +77,7 @@ func (k *Kafka) Run(ctx context.Context, cursor *stream.Cursor, closing <-chan s
 	}
 }
 
+// endAfterTimeout calls end when a stop has waited long enough for the cluster.
 func (k *Kafka) endAfterTimeout(ctx context.Context, end func(), closing <-chan struct{}) {
 	select {
 	case <-closing:
@@ -84,19 +85,35 @@ func (k *Kafka) endAfterTimeout(ctx context.Context, end func(), closing <-chan 
 		return
 	}
 	defer end()
-	timeout := time.After(k.FlushTimeout)
+	ctx, cancel := context.WithTimeout(ctx, k.FlushTimeout)
+	defer cancel()
 	for {
 		select {
-		case <-timeout:
-			return
 		case <-ctx.Done():
 			return
 		case <-time.After(hangCheck):
-			if since := k.waitingSince.Load(); k.Resumable && since != nil && time.Since(*since) > k.FlushTimeout {
+			if k.Resumable && k.isStuck(ctx) {
 				return
 			}
 		}
 	}
+}
+
+// isStuck reports whether more waiting for the present send is of no use.
+func (k *Kafka) isStuck(ctx context.Context) bool {
+	since := k.waitingSince.Load()
+	if since == nil {
+		return false
+	}
+	ctx, cancel := context.WithDeadline(ctx, since.Add(k.FlushTimeout))
+	defer cancel()
+	return k.Producer.Unavailable(ctx) || ctx.Err() != nil
+}
+
+func (k *Kafka) heartbeat(ctx context.Context, last bool) {
+	k.waitingSince.Store(new(time.Now()))
+	defer k.waitingSince.Store(nil)
+	_ = k.Producer.Heartbeat(ctx, last) // the producer has reported the error
 }
 
 // send sends the lines that are waiting now. It fails only if ctx ends.
