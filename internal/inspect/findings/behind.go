@@ -256,7 +256,7 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 	case b.older[age10s] == 0 && noMembers && b.lag > 0, b.older[age30s] == 0 && b.older[age10s] > 0 && noMembers:
 		return notChecked("The group has no member, and the records are new. Look again in a minute."), nil
 	case b.older[age10s] == 0:
-		return ok("No backlog waits now: no record is older than 10 s."), nil
+		return ok("None of the waiting records is older than 10 s."), nil
 	case mayBeHeld:
 		return notChecked("That may be transaction markers, or jobs that are held. Give the newest logs of all members."), nil
 	case noMembers, idle && b.older[age30s] > 0:

@@ -151,7 +151,7 @@ func TestWhatTheBrokersTell(t *testing.T) {
 		"an unknown minimum": {healthy, replication("orders", sharelag.Replication{InDoubt: true}), "ok ok not_checked", "DescribeConfigs"},
 		"no start offset":    {healthy, another(flow{backlog: 500}, false), "ok ok not_checked", "first acknowledgement"},
 		"a hot partition":    {flow{arrive: 20, finish: 10, members: 1}, another(flow{}, true), "ok ok finding behind", "Partition 0 has 100 %"},
-		"old timestamps":     {flow{arrive: 10, finish: 10, backlog: 20, members: 1}, backdated, "ok ok ok", "No backlog"},
+		"old timestamps":     {flow{arrive: 10, finish: 10, backlog: 20, members: 1}, backdated, "ok ok ok", "None of the waiting"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			outside := c.brokers()

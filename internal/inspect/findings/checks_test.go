@@ -152,7 +152,7 @@ func TestKeepsUp(t *testing.T) {
 		flow
 		withLog, alone, text string
 	}{
-		"healthy":            {flow{arrive: 10, finish: 10, members: 2}, "ok ok ok", "not_checked not_checked ok", "No backlog waits"},
+		"healthy":            {flow{arrive: 10, finish: 10, members: 2}, "ok ok ok", "not_checked not_checked ok", "None of the waiting"},
 		"a nightly batch":    {flow{arrive: 1, finish: 10, backlog: 9000, members: 2}, "ok ok ok", "not_checked not_checked ok", "It drains"},
 		"too much arrives":   {flow{arrive: 20, finish: 10, members: 2}, "ok ok finding behind", "not_checked not_checked finding behind", "20 a second against 10"},
 		"a standing lag":     {flow{arrive: 10, finish: 10, backlog: 9000, members: 2}, "ok ok finding behind", "not_checked not_checked finding behind", "does not drain"},

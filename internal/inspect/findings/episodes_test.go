@@ -277,3 +277,24 @@ func TestHolesInAnAuditTopic(t *testing.T) {
 		}
 	}
 }
+
+// Nothing crashes once all members are dead, but the record waits for the next one.
+func TestPoisonOutlivesItsVictims(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		brokers standing
+		ongoing bool
+	}{
+		"it waits":                {standing{at: 3700, start: 1000, lag: 1, end: 1001}, true},
+		"the group has passed it": {standing{at: 3700, start: 1001, end: 1001}, false},
+	} {
+		l := thousandAccepted()
+		for i, m := range threePods(l) {
+			m.Deliver(float64(100+11*i), 1000, 1000, i+1).Expire()
+		}
+		r := read(t, New(Options{}), l.Lines()).Snapshot(c.brokers.brokers(l.Member("pod-a")))
+		if poison := ofKind(r, Poison); len(poison) != 1 || poison[0].Ongoing != c.ongoing {
+			t.Errorf("%s: %+v", name, r.Findings)
+		}
+	}
+}

@@ -32,11 +32,18 @@ func (v *view) poisoned(t *topic) (found []Finding) {
 			during := v.spanOfEvents(t, own[0].batch.acquired, own[len(own)-1].batch.changed(), int64(len(own)))
 			if c.givenUp.At(suspect.First, suspect.First).Value {
 				during.ongoing = v.now-during.to < minute
+			} else if c.awaitsDelivery(suspect.First) { // the crashes may have stopped only because no member is left
+				during.ongoing = true
 			}
 			found = append(found, c.poisonFinding(suspect, own, during))
 		}
 	}
 	return found
+}
+
+// awaitsDelivery reports whether both the log and the brokers say that a record is not settled.
+func (c *account) awaitsDelivery(offset int64) bool {
+	return c.pending.At(offset, offset).Value.member != nil && c.broker.HasLag() && *c.broker.Lag > 0 && c.broker.Start <= offset
 }
 
 // findVictims returns the deliveries that ended in a hang or a crash.
