@@ -20,6 +20,9 @@ const (
 // rateMargin is the factor by which one rate must exceed another to count as higher.
 const rateMargin = 1.1
 
+// evenMargin is the factor by which a partition may exceed its even share of the records, without being hot.
+const evenMargin = 1.25
+
 // backlog is what the brokers and the log say about the records that wait in a topic.
 type backlog struct {
 	topic *topic
@@ -56,7 +59,7 @@ func (v *view) behind(t *topic) []Finding {
 	v.keepsUp[t] = a
 	if down := v.brokersDown(t); down != nil && found != nil && !found[0].independent {
 		found[0].Evidence = append(found[0].Evidence, down...)
-		found[0].Advice = "If the broker has only just failed, wait: clients can need two minutes to leave it. " + found[0].Advice
+		found[0].Advice = "If the broker has only just failed, wait: clients can need two minutes to leave it. If it lasts: " + found[0].Advice
 	}
 	return found
 }
@@ -191,6 +194,12 @@ func (v *view) addRates(b *backlog, w *work, row *Topic) {
 	}
 	if !b.logged {
 		return
+	}
+	// The brokers tell the lag and the end at different instants, so they can show progress where there is none.
+	quietFor := b.now - b.lastDelivery(v)
+	latest := w.between(b.now-sharelag.Ages[age10s].Microseconds(), b.now+1)
+	if latest.batches == 0 && quietFor > max(usualFactor*int64(row.Hold.P90Ms*1000), sharelag.Ages[age10s].Microseconds()) {
+		b.stalled = true
 	}
 	// The log covers a longer time, which evens out large batches. The shortest time with a few of them is the latest rate.
 	b.measuredFor = slices.Max(sharelag.Ages)
@@ -357,7 +366,8 @@ func (v *view) crowdedWindow(b *backlog, w *work) *Finding {
 func (b *backlog) rateFinding(format string, arrivalRate float64) Finding {
 	f := b.finding(CauseTooSlow, format, name(b.topic.title()), perSecond(arrivalRate), perSecond(b.finishRate))
 	if b.stalled {
-		f.Advice = "Nothing is finished at present. Find out whether the members hang or crash before you add more."
+		f.Text = fmt.Sprintf("Nothing is finished in %s at present, and %s arrive.", name(b.topic.title()), perSecond(arrivalRate))
+		f.Advice = "Find out whether the members hang or crash before you add more."
 		return f
 	}
 	f.Advice = "Add members, or make the work faster."
@@ -366,11 +376,29 @@ func (b *backlog) rateFinding(format string, arrivalRate float64) Finding {
 		f.Causes = map[Cause]int64{CauseHotPartition: b.lag}
 		f.Evidence = append(f.Evidence, fmt.Sprintf("Partition %d has %s of the lag.", b.hottest.index, percent(float64(lag)/float64(b.lag))))
 		f.Advice = "Spread the producers' keys, or make the work faster. A new member helps only if it gets this partition."
+		if share := float64(b.hottest.broker.Log.Arrived[age1m]) / float64(b.arrived[age1m]); share <= evenMargin/float64(b.partitions) {
+			f.Evidence = append(f.Evidence, fmt.Sprintf("It gets only %s of the new records, so the keys are not the cause.", percent(share)))
+			f.Advice = "Look at the members that have it: " + few(b.holdersOf(b.hottest)) + ". If they are healthy, look at its records and its leader."
+		}
 	}
 	if b.group.Config == nil {
 		f.Advice += " More members do not help if the broker's window is full, and it takes DescribeConfigs on the group to check that."
 	}
 	return f
+}
+
+// holdersOf names the members to which a partition is assigned.
+func (b *backlog) holdersOf(c *account) (holders []string) {
+	for _, m := range b.group.Members {
+		if slices.Contains(m.Assigned[b.topic.name], c.index) {
+			holders = append(holders, name(m.ClientID))
+		}
+	}
+	if holders == nil {
+		return []string{"the brokers name none"}
+	}
+	slices.Sort(holders)
+	return slices.Compact(holders)
 }
 
 func (b *backlog) transactionFinding() Finding {

@@ -111,7 +111,7 @@ func (v *view) failures(w *work, tries int) (all []change) {
 func (v *view) isFailure(w *work, c *change, enough float64) bool {
 	own, before := c.own.rate(), c.before.rate()
 	compared := c.before.records >= enoughRecords
-	rises := compared && own-before >= minRise && farMore(own, before)
+	rises := compared && own-before >= minRise && farMore(own, before) && !w.onlyRetriesFail(c)
 	if !rises && (compared || c.fault != unaccepted) {
 		return false
 	}
@@ -138,6 +138,37 @@ func (v *view) isFailure(w *work, c *change, enough float64) bool {
 		v.doubts[w.topic] = fmt.Sprintf("%s failed for good in a few batches. That may be a short outage, or a run of bad records: look at their dead letters.", count(ended, "record"))
 	}
 	return differs && matters
+}
+
+// onlyRetriesFail reports whether redeliveries explain a short rise of Rejects. After a burst, its bad records return
+// without the good ones. If their first deliveries have failed more than usual, that is an episode of its own.
+func (w *work) onlyRetriesFail(c *change) bool {
+	if c.fault != rejecting || c.to-c.from >= lasting {
+		return false
+	}
+	first := sample{records: c.own.records, faulty: c.own.faulty - w.between(c.from, c.to).Redelivered}
+	return first.rate()-c.before.rate() < minRise/2
+}
+
+// smallRise describes a lasting rise of Rejects that is too small for a finding, or returns "".
+func (v *view) smallRise(t *topic) string {
+	const (
+		lowestShare = 0.02
+		factor      = 4
+	)
+	w := t.work()
+	strata := w.strata(rejecting)
+	enough := enoughEvidence(periodTries(strata))
+	rises := w.changesOf(strata, rejecting, above(lowestShare), func(c *change) bool {
+		higher := c.before.records >= enoughRecords && c.own.rate() >= factor*c.before.rate()
+		return higher && c.to-c.from >= lasting && c.fault.evidence(&c.own, &c.before) >= enough && !v.hasFound(t, c.span, workCauses...)
+	})
+	if len(rises) == 0 {
+		return ""
+	}
+	c := &rises[len(rises)-1]
+	return fmt.Sprintf("Rejects rose from %s to %s of the records for %s, %s. That is too little for a finding.",
+		percent(c.before.rate()), percent(c.own.rate()), duration(c.to-c.from), c.tense("up to now", "until "+duration(v.now-c.to)+" ago"))
 }
 
 // slowdowns returns the episodes in which the work is far slower than before.

@@ -205,6 +205,9 @@ func (v *view) succeeds(t *topic, row *Topic, w *work) answer {
 	case failing:
 		return notChecked("The latest deliveries have all failed, for too short a time to tell. Look again in a minute.")
 	}
+	if rise := v.smallRise(t); rise != "" {
+		return ok("%s", rise)
+	}
 	if v.harmless[t.group.name] != "" {
 		return ok("Only hold times differ, at no cost that shows.")
 	}

@@ -168,6 +168,31 @@ func TestKeepsUp(t *testing.T) {
 	}
 }
 
+// The brokers' two answers are not from the same instant, so they can show progress where there is none.
+func TestStandstillIsNotSlowness(t *testing.T) {
+	t.Parallel()
+	f := flow{arrive: 20, finish: 10, members: 2}
+	dead := f.log(func(second int64) bool { return second >= 280 })
+	r := read(t, New(Options{}), dead.Lines()).Snapshot(f.brokers())
+	if behind := ofKind(r, Behind); len(behind) != 1 || !strings.Contains(behind[0].Text, "Nothing is finished") || strings.Contains(behind[0].Advice, "Add members") {
+		t.Errorf("%+v", r.Findings)
+	}
+}
+
+func TestKeysAreBlamedOnlyIfTheyAreUneven(t *testing.T) {
+	t.Parallel()
+	hot := flow{arrive: 20, finish: 10, members: 1}
+	for otherArrives, advice := range map[int64]string{1: "Spread the producers' keys", 20: "Look at the members that have it"} {
+		outside := hot.brokers()
+		for _, s := range []*sharelag.Survey{outside.Brokers, outside.Brokers.Earlier} {
+			other := flow{arrive: otherArrives, finish: otherArrives}.survey(300).Groups["billing"].Partitions[0]
+			other.Partition = 1
+			s.Groups["billing"].Partitions = append(s.Groups["billing"].Partitions, other)
+		}
+		checkAnswers(t, New(Options{}).Snapshot(outside), "not_checked not_checked finding behind", advice)
+	}
+}
+
 func TestNeglectedPartition(t *testing.T) {
 	t.Parallel()
 	draining := flow{arrive: 1, finish: 10, backlog: 9000, members: 2}

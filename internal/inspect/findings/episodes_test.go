@@ -298,3 +298,37 @@ func TestPoisonOutlivesItsVictims(t *testing.T) {
 		}
 	}
 }
+
+// The bad records of a backfill are released among many good ones, and rejected when they come back alone.
+func TestRetriesAfterABurstAreNoOutage(t *testing.T) {
+	t.Parallel()
+	var l Log
+	m := l.Member("pod-a")
+	for i := range int64(50) {
+		m.Deliver(0.5+float64(i)/100, 20*i, 20*i+19, 1).AckEach(1.5, func(offset int64) string {
+			return map[bool]string{true: "release", false: "accept"}[offset%80 == 0]
+		})
+	}
+	for offset := int64(0); offset < 1000; offset += 80 {
+		m.Deliver(3+float64(offset)/1000, offset, offset, 2).Ack(4.1, "reject")
+	}
+	for i := range int64(60) {
+		m.Deliver(3+float64(i)/3, 1000+i, 1000+i, 1).Ack(3.1+float64(i)/3, "accept")
+	}
+	if failing := ofKind(read(t, New(Options{}), l.Lines()).Snapshot(Outside{}), Failing); len(failing) > 0 {
+		t.Errorf("%+v", failing)
+	}
+}
+
+func TestSmallRiseOfRejectsIsNamed(t *testing.T) {
+	t.Parallel()
+	for rejects, named := range map[float64]bool{0.01: false, 0.05: true} {
+		var l Log
+		writeGroup(&l, "billing", 1, 600, 0.1, incident{from: 400, to: 600, pods: podsOfGroup, rejects: rejects})
+		r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+		const text = "rose from"
+		if strings.Contains(fmt.Sprint(r.Notes), text) != named || strings.Contains(r.Topics[0].Reasons[Succeeds], text) != named {
+			t.Errorf("%v: %q, %q", rejects, r.Notes, r.Topics[0].Reasons[Succeeds])
+		}
+	}
+}

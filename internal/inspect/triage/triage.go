@@ -24,6 +24,9 @@ const (
 	OK         State = "ok"
 )
 
+// abandonedAfter keeps a short period from making an outage of all members look normal.
+const abandonedAfter = 10 * time.Minute
+
 var urgency = []State{Ongoing, Ended, Steady, NotChecked, OK}
 
 // Group is the row of a group. Kind, Cause, Text and Since are those of its leading finding.
@@ -121,7 +124,8 @@ func (g *Group) addFindings(r *findings.Report) {
 }
 
 func (g *Group) stateOf(f *findings.Finding, r *findings.Report) State {
-	abandoned := f.Causes[findings.CauseNoMembers] > 0 && r.Lines > 0 && g.Timeline == findings.Timeline{}
+	fresh := !f.Since.IsZero() && r.To.Sub(f.Since) < abandonedAfter
+	abandoned := f.Causes[findings.CauseNoMembers] > 0 && r.Lines > 0 && g.Timeline == findings.Timeline{} && !fresh
 	// A rise of Rejects has a finding of its own, and a large share leaves the answer open.
 	usual := f.Kind == findings.Lost && f.Causes[findings.CauseRejected] == f.Records && f.EffectOf == "" && g.Checks[findings.Succeeds] != findings.NotChecked
 	switch {

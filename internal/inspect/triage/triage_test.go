@@ -4,9 +4,21 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
+
+func TestMembersThatHaveJustDiedAreNotSteady(t *testing.T) {
+	now := time.Now()
+	for ago, want := range map[time.Duration]State{2 * time.Minute: Ongoing, time.Hour: Steady} {
+		gone := findings.Finding{Group: "billing", Kind: findings.Behind, Ongoing: true, Since: now.Add(-ago), Causes: map[findings.Cause]int64{findings.CauseNoMembers: 700}}
+		r := &findings.Report{Lines: 1, To: now, Findings: []findings.Finding{gone}, Topics: []findings.Topic{{Group: "billing"}}}
+		if got := Groups(r)[0].State; got != want {
+			t.Errorf("after %v: %s, want %s", ago, got, want)
+		}
+	}
+}
 
 func TestOrder(t *testing.T) {
 	r := &findings.Report{Lines: 1, Findings: []findings.Finding{

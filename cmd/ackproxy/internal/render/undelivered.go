@@ -188,7 +188,7 @@ func position(u *story.Undelivered) (sentences []string) {
 
 // howPassed names the ways in which a group gets beyond a record without a line about it.
 func howPassed(u *story.Undelivered) []string {
-	unseen := "a member got it without these proxies"
+	unseen := "a member got it without these proxies, or while they wrote to another log"
 	if len(u.Lacks) > 0 {
 		unseen = "its lines are among those that the log lacks, or " + unseen
 	}

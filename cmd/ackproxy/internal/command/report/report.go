@@ -125,6 +125,9 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 	if log.lines == 0 && !o.inTopic && !o.asksProxy(cmd) && !o.onlyBrokers {
 		return cli.Failed(errors.New("the input has no audit log"))
 	}
+	if now := time.Now(); log.since.After(now) && log.since.After(log.last) {
+		return cli.Misused("--since %s is in the future: it is now %s (times are local, unless you set TZ)", &o.since, now.Format(time.DateTime+" MST"))
+	}
 	log.outside.OneProxy = o.asksProxy(cmd)
 	note := o.askBrokers(cmd, brokers, log, first)
 	if told := log.outside.Brokers; o.onlyBrokers && told != nil && told.Err != nil && !told.Answered() {
@@ -203,6 +206,9 @@ func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analys
 		p.paragraph(term.Alarm, "", "", "The brokers did not answer, so this is only what the log shows.")
 	} else if told != nil && told.Err != nil && len(d.Groups) > 1 {
 		p.paragraph(term.Alarm, "", "", "The brokers did not tell every lag, so a group with a backlog may lack its row. --group NAME asks for less.")
+	}
+	if o.onlyBrokers && o.asksProxy(cmd) {
+		p.paragraph(term.Bold, "", "", "No proxy answers at "+cli.DefaultAdmin+", so no audit log was read. If one should run on this machine, it is down.")
 	}
 	if o.readsProxyFiles() {
 		if warning := log.silence(time.Now()); warning != "" {

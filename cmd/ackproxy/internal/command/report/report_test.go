@@ -154,6 +154,13 @@ func TestNothingToReportOnIsNotCalm(t *testing.T) {
 	}
 }
 
+func TestPeriodInTheFuture(t *testing.T) {
+	r := clitest.Reading(healthy().String(), "report", "--since", time.Now().Add(time.Hour).Format(time.RFC3339))
+	if r.Status != cli.StatusUsage || !strings.Contains(r.Err, "in the future") {
+		t.Errorf("%+v", r)
+	}
+}
+
 func TestDamagedLine(t *testing.T) {
 	log := strings.Replace(healthy().String(), `"count":1`, `"count":"x"`, 1)
 	if d, kinds := parse(t, clitest.Reading(log, "report", "-o", "json")); kinds != "log_incomplete" || !strings.Contains(d.Findings[0].Text, "damaged") {
