@@ -367,6 +367,7 @@ func (b *backlog) rateFinding(format string, arrivalRate float64) Finding {
 	f := b.finding(CauseTooSlow, format, name(b.topic.title()), perSecond(arrivalRate), perSecond(b.finishRate))
 	if b.stalled {
 		f.Text = fmt.Sprintf("Nothing is finished in %s at present, and %s arrive.", name(b.topic.title()), perSecond(arrivalRate))
+		f.Causes = map[Cause]int64{CauseNotFetching: b.lag}
 		f.Advice = "Find out whether the members hang or crash before you add more."
 		return f
 	}

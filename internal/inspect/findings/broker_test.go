@@ -107,6 +107,24 @@ func TestOutagesOfBrokers(t *testing.T) {
 	}
 }
 
+func TestStallOutlastsAnOutage(t *testing.T) {
+	t.Parallel()
+	var l Log
+	m := l.Member("pod-a")
+	for at := range int64(100) {
+		m.Deliver(float64(at), at, at, 1).Ack(float64(at)+0.1, "accept")
+	}
+	members := `,"reason":"one_broker","detail":"kafka-1:9092","from":` + l.Stamp(102)
+	m.Control(130, `"kind":"unreachable"`+members)
+	m.Control(160, `"kind":"reachable"`+members)
+	m.Control(300, `"kind":"digest"`)
+	r := reportOn(l.String(), Options{}, Outside{})
+	checkAnswers(t, r, "ok finding not_checked broker", "It still has none, although the outage ended 2 min 20 s ago")
+	if f := r.Findings[0]; !f.Until.Equal(Time(160)) || strings.Contains(f.Advice, "does not help") {
+		t.Errorf("%+v", f)
+	}
+}
+
 func TestQuotaExplainsTheBacklog(t *testing.T) {
 	t.Parallel()
 	f := flow{arrive: 20, finish: 10, members: 1}

@@ -212,6 +212,9 @@ func (a *Analyzer) acquire(e *story.Event) {
 			a.count(m, &part{partition: p}, b.acquired, func(c *cell) { c.extent.add(&extent{first, first, int64(r.Last) + 1, b.acquired}) })
 		}
 		for records := range p.markers.Within(int64(r.First), int64(r.Last)) {
+			if records.Value && r.Count > 1 {
+				p.noteRedeliveredMarker(b, records.First, int64(r.Count))
+			}
 			for first := records.First; first <= records.Last && !records.Value; {
 				d, end := a.cut(b, p, first, records.Last)
 				if d == nil && e.RecoveredFrom != "" {

@@ -63,7 +63,9 @@ type partition struct {
 
 	history ranges.Map[history]
 	markers ranges.Set // offsets without a record
-	letters ranges.Map[letter]
+
+	redeliveredMarker *redeliveredMarker // nil if there was none
+	letters           ranges.Map[letter]
 	// released has the records whose latest delivery was released. Such a delivery needs no part.
 	released ranges.Map[pending]
 

@@ -123,10 +123,18 @@ func (v *view) unreachable(t *topic) (found []Finding) {
 			f.Basis = Inferred
 			f.span = pause
 		}
+		outlasts := stalled != nil && !o.ongoing && pause.to >= v.now && v.now-o.to >= lasting
+		if outlasts {
+			f.span.to = max(o.to, f.span.from)
+		}
 		f.Text = fmt.Sprintf("The members of %s %s not reach %s.", name(t.title()), f.span.tense("can", "could"), whom)
 		f.Evidence = []string{fmt.Sprintf("%s could not connect for up to %s.", who, duration(o.to-o.from))}
 		if stalled != nil {
 			f.Evidence = append(f.Evidence, fmt.Sprintf("Partition %d had no delivery for %s.", stalled.index, duration(pause.to-pause.from)))
+		}
+		if outlasts {
+			f.Evidence = append(f.Evidence, fmt.Sprintf("It still has none, although the outage ended %s ago.", duration(v.now-o.to)))
+			f.Advice = "Clients can need two minutes to return. If records wait after that, look at the members of that partition."
 		}
 		found = append(found, f)
 	}
@@ -152,8 +160,24 @@ func (v *view) deliversDuring(t *topic, o *sharedOutage) bool {
 	return len(idle) == 0
 }
 
-// longestStall returns the longest time around an outage in which a partition had no delivery, although it usually has many.
+// pause is a time in which a partition had no delivery, although it usually has many.
+type pause struct {
+	partition *partition
+	span
+}
+
+// longestStall returns the longest pause around an outage that has no other known cause.
 func (v *view) longestStall(t *topic, during span) (stalled *partition, longest span) {
+	for _, p := range v.pauses(t, during) {
+		if p.to-p.from > longest.to-longest.from && !v.markerExplains(p) {
+			stalled, longest = p.partition, p.span
+		}
+	}
+	return stalled, longest
+}
+
+// pauses returns the pauses of a topic around a time.
+func (v *view) pauses(t *topic, during span) (all []pause) {
 	const usualPauses = 10 // with random arrivals, one pause in 20,000 is longer
 	active := map[*partition][]int64{}
 	for _, s := range v.series[t] {
@@ -171,14 +195,14 @@ func (v *view) longestStall(t *topic, during span) (stalled *partition, longest 
 		begin := max(v.begin, v.from)
 		from := begin
 		for i, to := range append(starts, v.now) {
-			pause := span{from, to, i == len(starts) && during.ongoing}
+			gap := span{from, to, i == len(starts) && during.ongoing}
 			length := to - from
 			unusual := length >= lasting && length >= usualPauses*((v.now-begin-length)/int64(len(starts))-t.width)
-			if unusual && pause.extended(lasting).overlaps(during) && length > longest.to-longest.from {
-				stalled, longest = c.partition, pause
+			if unusual && gap.extended(lasting).overlaps(during) {
+				all = append(all, pause{c.partition, gap})
 			}
 			from = to + t.width
 		}
 	}
-	return stalled, longest
+	return all
 }

@@ -26,6 +26,7 @@ var rules = []rule{
 	{kind: Broker, question: Succeeds, inTopic: (*view).brokerFindings},
 	{kind: Broker, question: Accounted, inTopic: (*view).refusedLetters},
 	{kind: Blocked, question: KeepsUp, inAll: (*view).blocked, explainedBy: []Kind{Broker}},
+	{kind: Blocked, question: KeepsUp, inTopic: (*view).blockedByMarkers},
 	{kind: Poison, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).poisoned},
 	{kind: Outlier, question: Succeeds, inAll: (*view).outliers},
 	{kind: Outlier, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).hoarders},
