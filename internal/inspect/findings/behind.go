@@ -119,7 +119,7 @@ func (v *view) addLag(b *backlog) (problem string) {
 		case (p == nil || p.Start < 0) && b.group.Problem != "":
 			return "The brokers did not tell the lag: " + visible(b.group.Problem) + "."
 		case p == nil:
-			return "The brokers do not list the topic in this group. Unless it was deleted, it takes the cluster of the records, and Describe on the topic."
+			return "The brokers do not list the topic in this group. Unless it was deleted, check --upstream, and that the user has Describe on the topic."
 		case p.Start >= 0 && p.Lag == nil:
 			return "The brokers did not tell the lag. That needs Kafka 4.2."
 		case p.Log == nil || p.Log.Arrived == nil:
@@ -383,7 +383,7 @@ func (b *backlog) rateFinding(format string, arrivalRate float64) Finding {
 		}
 	}
 	if b.group.Config == nil {
-		f.Advice += " More members do not help if the broker's window is full, and it takes DescribeConfigs on the group to check that."
+		f.Advice += " More members do not help if the broker's window is full. To check that, grant DescribeConfigs on the group."
 	}
 	return f
 }

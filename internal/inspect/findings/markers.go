@@ -10,7 +10,7 @@ import (
 // This file finds partitions that stand still behind a transaction marker. librdkafka 2.16 does not acknowledge a marker
 // that it gets without a record. The broker's window then stays there until the marker has used up its deliveries.
 
-// redeliveredMarker is a marker that came again while many later offsets had been delivered.
+// redeliveredMarker is a marker that was redelivered while many later offsets had been delivered.
 type redeliveredMarker struct {
 	offset int64
 	ahead  int64 // offsets from it to the highest that was delivered

@@ -164,8 +164,8 @@ func (v *view) notes() []string {
 	}
 	notes = append(notes, v.claimedGaps()...)
 	if unseen := v.unseenDeliveries(); unseen > 0 {
-		notes = append(notes, fmt.Sprintf("%s came again after a delivery that is not in these logs, so the cause is unknown. A proxy's log may be missing, or a broker answered a member that had just left.",
-			count(unseen, "record")))
+		notes = append(notes, fmt.Sprintf("%s %s redelivered after a delivery that is not in these logs, so the cause is unknown. A proxy's log may be missing, or a broker answered a member that had just left.",
+			count(unseen, "record"), verb(unseen, "was", "were")))
 	}
 	return notes
 }

@@ -161,7 +161,7 @@ func (v *view) recordFinding(t *topic, kind Kind, causes map[Cause]map[*client]*
 		if f.Causes[CauseEndNotLogged] == all.records { // the missing line may be a Release
 			f.Basis = Inferred
 		}
-		f.Text = fmt.Sprintf("%s came again without a Release, and may have been processed twice.", records)
+		f.Text = fmt.Sprintf("%s %s redelivered without a Release, and may have been processed twice.", records, verb(all.records, "was", "were"))
 		return f
 	}
 	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter of ours.", records, verb(all.records, "has", "have"))

@@ -24,8 +24,9 @@ import (
 )
 
 // FromHelp explains --from and -c in the help of a command.
-const FromHelp = `--from reads the topic to which a fleet of proxies writes (--audit kafka:TOPIC). TLS and login
-come from the kafka sink in the configuration that -c names. With kafka:TOPIC, the brokers do, too.`
+const FromHelp = `--from reads the topic to which a fleet of proxies writes (--audit kafka:TOPIC). TLS and
+credentials come from the kafka sink in the configuration that -c names. With kafka:TOPIC, the
+brokers do, too.`
 
 // From has the flags that name an audit topic.
 type From struct {

@@ -34,7 +34,7 @@ group. It names the proxies that it has read, the gaps in their logs, and what i
 ` + cli.FromHelp + `
 
 With --key, --key-hex, --contains, --trace or --header, write only TOPIC. explain then searches that
-topic with your own login, and shows the key and the story of each record that meets all conditions.
+topic with your credentials, and shows the key and the story of each record that meets all conditions.
 
 For a group of the partition that has no delivery of the record, explain says why: for example, that
 it waits behind a blocked offset. The log tells a part of that. The brokers tell more, and name

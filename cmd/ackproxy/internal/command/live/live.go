@@ -32,7 +32,7 @@ can report itself: the answers and findings of "ackproxy report", the lag of sha
 proxy fell silent, and that a record's last delivery died with it.
 
 The lag comes from the cluster that has the share groups: that of --upstream, or else of
-upstream.bootstrap, or else of --from. The login needs Describe on the groups and their topics.
+upstream.bootstrap, or else of --from. The user needs Describe on the groups and their topics.
 With --upstream and no --from, live shows what the brokers alone know, and needs no proxy.
 
 With --group, several of these commands can share a fleet. In a pattern, * stands for any text and

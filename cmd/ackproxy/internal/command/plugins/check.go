@@ -52,7 +52,7 @@ Exit status:
 	flags.StringVar(&s.topic, "topic", "orders", "topic `NAME` in the requests")
 	flags.StringVar(&s.group, "group", "billing", "share `GROUP` in the requests")
 	flags.StringVar(&s.clientID, "client-id", "ackproxy-check", "client `ID` in the requests")
-	flags.StringVar(&s.principal, "principal", "User:golden", "principal `NAME` of the client; empty for a client that has not logged in")
+	flags.StringVar(&s.principal, "principal", "User:golden", "principal `NAME` of the client; empty for a client that has not authenticated")
 	flags.StringVar(&s.value, "value", "", "the `TEXT` of each record (default a small JSON object)")
 	flags.Int16Var(&s.deliveries, "delivery-count", 1, "deliver the records `N` times before they are acknowledged; 0 means that the proxy does not see the delivery")
 	flags.IntVar(&s.rounds, "rounds", 10, "send each request `N` times")

@@ -39,8 +39,8 @@ its last ten minutes.
 ` + cli.FromHelp + `
 The default is then the last hour.
 
-With --from, -c, --upstream or --source, report also asks the brokers, which "keeps up" needs. That
-takes Describe on the group and its topics, and DescribeConfigs for their settings. With a backlog,
+With --from, -c, --upstream or --source, report also asks the brokers, for "keeps up". That
+needs Describe on the group and its topics, and DescribeConfigs for their settings. With a backlog,
 it looks twice, five seconds apart. With --upstream and no log to read, it reports what the brokers
 alone know.
 

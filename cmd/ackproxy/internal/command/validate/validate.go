@@ -46,7 +46,7 @@ It warns about certificates that have expired, will expire soon, or lack a name 
 clients connect.
 
 With --online it also asks the brokers: are they reachable, which versions of the share APIs do they
-have, and are share groups turned on? For each dlq policy and Kafka sink, it checks that it can log in to
+have, and are share groups turned on? For each dlq policy and Kafka sink, it checks that it can authenticate to
 its clusters and write to its topics. If a broker requires SASL, only its API versions are checked,
 because ackproxy has no Kafka user of its own.
 
