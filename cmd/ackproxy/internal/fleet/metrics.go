@@ -136,7 +136,7 @@ func collectFindings(out chan<- prometheus.Metric, found []findings.Finding) {
 			labels[4] = causeLabel(&f)
 			ongoing[labels]++
 		}
-		if f.Kind == findings.Blocked && len(blocked) < maxSeries {
+		if f.Kind == findings.Blocked && f.Ongoing && len(blocked) < maxSeries {
 			place := labelValues{metriclabel.Of(f.Group), metriclabel.Of(f.Topic), strconv.Itoa(int(*f.Partition)), metriclabel.Of(f.Proxy)}
 			blocked[place] = float64(f.AgeMs) / 1000
 		}

@@ -169,7 +169,7 @@ func findingNote(f *findings.Finding) Note {
 func (a *analysis) blocks(w *window) bool {
 	for i := range a.latest.Findings {
 		f := &a.latest.Findings[i]
-		if f.Kind == findings.Blocked && *f.Partition == w.partition && f.Topic == w.topic && f.Group == w.group {
+		if f.Kind == findings.Blocked && f.Ongoing && *f.Partition == w.partition && f.Topic == w.topic && f.Group == w.group {
 			return true
 		}
 	}
