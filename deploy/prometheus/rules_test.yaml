@@ -363,6 +363,21 @@ tests:
       - alertname: AckproxyAuditTopicUnreachable
         eval_time: 8m
         exp_alerts: []
+  - name: An outage of the audit topic that has ended pages nobody, even if the pod is deleted then
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_audit_send_errors_total{instance="i",pod="p"}', values: '0 4 8 12 16 17 stale'}
+      - {series: 'ackproxy_audit_backlog_bytes{instance="i",pod="p"}', values: '900 50000 100000 150000 200000 800 stale'}
+      - {series: 'ackproxy_state_ephemeral{instance="i",pod="p"}', values: '1x5 stale'}
+      - {series: 'ackproxy_share_acks_total{instance="i",pod="p"}', values: '1+1x5 stale'}
+      - {series: 'up{instance="i",pod="p"}', values: '1x5 stale'}
+    alert_rule_test:
+      - alertname: AckproxyAuditTopicUnreachable
+        eval_time: 5m
+        exp_alerts: []
+      - alertname: AckproxyAuditEventsLost
+        eval_time: 8m
+        exp_alerts: []
   - name: AckproxyJournalFails fires
     interval: 1m
     input_series:

@@ -43,10 +43,12 @@ groups:
             unless on (job, instance) increase(ackproxy_responses_total{api=~"ShareFetch|Fetch|Produce"}[2m]) > 0
         labels: {alert: KafkaClientsCannotAuthenticate}
       - record: ackproxy:symptom
-        # A proxy that reaches no broker has that page instead.
+        # A backlog that has shrunk shows that the errors are over. A proxy that reaches no broker has that page instead.
         expr: |
-          max by (job, instance, namespace, pod) (increase(ackproxy_audit_send_errors_total[2m]) > 0)
-            unless on (job, instance) max_over_time(ackproxy:symptom{alert="AckproxyCannotReachBrokers"}[1m])
+          max by (job, instance, namespace, pod) (
+            increase(ackproxy_audit_send_errors_total[2m]) > 0
+              unless ackproxy_audit_backlog_bytes < max_over_time(ackproxy_audit_backlog_bytes[2m])
+          ) unless on (job, instance) max_over_time(ackproxy:symptom{alert="AckproxyCannotReachBrokers"}[1m])
         labels: {alert: AckproxyAuditTopicUnreachable}
       - record: ackproxy:symptom
         # Without a spool, only ackproxy live knows. If the brokers fail, that has its own page.
@@ -75,6 +77,7 @@ groups:
         expr: |
           max by (job, instance, namespace, pod) (
             (min_over_time(ackproxy_audit_backlog_bytes[2m]) > bool 0)
+              * (ackproxy_audit_backlog_bytes >= bool max_over_time(ackproxy_audit_backlog_bytes[2m]))
               * (increase(ackproxy_audit_send_errors_total[2m]) > bool 0)
           ) and on (job, instance) ackproxy_state_ephemeral == 1 and on (job, instance) ackproxy_share_acks_total
         labels: {alert: AckproxyAuditEventsLost}
