@@ -194,6 +194,10 @@ func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 	}
 	a.countEnd(b, d, &status, at)
 	if status.Answered && d.once(countedAnswer) {
+		// A client that closes gives back what it has fetched ahead, which says nothing about its work.
+		if status.State == story.Released && !e.Request.ClosesSession {
+			a.countFault(b, d, releasing)
+		}
 		a.applyAnswer(b, d, &status, at)
 	}
 }
@@ -264,7 +268,6 @@ func (a *Analyzer) applyAnswer(b *batch, d *part, status *story.LeaseStatus, at 
 	a.countAnswer(b.member, d, status.State, at)
 	switch status.State {
 	case story.Released:
-		a.countFault(b, d, releasing)
 		if d.is(released) && !status.Last {
 			d.flags |= finished
 			a.noteReturned(b, d, at)

@@ -332,3 +332,28 @@ func TestSmallRiseOfRejectsIsNamed(t *testing.T) {
 		}
 	}
 }
+
+// franz-go releases what it has fetched ahead, in the request that closes its session.
+func TestReleasesOfAClosingMemberAreNoFault(t *testing.T) {
+	t.Parallel()
+	var l Log
+	old, next := l.Member("pod-a"), l.Member("pod-b")
+	for i := range int64(200) {
+		next.Deliver(float64(i)/4, 100+i, 100+i, 1).Ack(float64(i)/4+0.1, "accept")
+	}
+	for i := range int64(6) {
+		old.Deliver(1+float64(i)/10, i, i, 1).Ack(2, "release")
+	}
+	for closes, outliers := range map[bool]int{false: 1, true: 0} {
+		var log strings.Builder
+		for line := range strings.Lines(l.String()) {
+			if closes && strings.Contains(line, `"release"`) {
+				line = strings.Replace(line, `"closes_session":false`, `"closes_session":true`, 1)
+			}
+			log.WriteString(line)
+		}
+		if r := reportOn(log.String(), Options{}, Outside{}); len(ofKind(r, Outlier)) != outliers {
+			t.Errorf("closes: %v, want %d outliers in %+v", closes, outliers, r.Findings)
+		}
+	}
+}
