@@ -89,6 +89,7 @@ func (a *Analyzer) acknowledge(e *story.Event) {
 		}
 	}
 	use(nil)
+	p.noteSession(e, m)
 }
 
 // lockOf returns the length of a lock for a delivery whose own line is missing.

@@ -31,10 +31,12 @@ func brokerFailed(e *story.Event) bool {
 	return e.Time.LostAt != nil && e.RecoveredFrom == "" && e.Time.LostAt.Sub(e.At()).Microseconds() > patience
 }
 
+const brokerAdvice = "Look at the brokers and the network to them. Restarting or adding members does not help."
+
 func brokerFinding(t *topic, cause Cause, records int64, during span) Finding {
 	return Finding{
 		Group: t.group.name, Topic: t.title(), Basis: Seen, Records: records, Causes: map[Cause]int64{cause: records}, span: during,
-		Advice: "Look at the brokers and the network to them. Restarting or adding members does not help.",
+		Advice: brokerAdvice,
 	}
 }
 
@@ -76,7 +78,7 @@ func (v *view) findBrokerFaults(t *topic) (found []Finding) {
 			found = append(found, f)
 		}
 	}
-	return found
+	return append(found, v.brokerStalls(t, found)...)
 }
 
 func (v *view) ackFailure(t *topic, records int64, during span) Finding {

@@ -75,7 +75,7 @@ func TestOutagesOfBrokers(t *testing.T) {
 		"all are down":              {"all_brokers", 1, 60, "ok finding not_checked broker", "could not reach any broker"},
 		"all, in a quiet queue":     {"all_brokers", 100, 60, "ok finding not_checked broker", "could not reach any broker"},
 		"only new connections fail": {"all_brokers", 1, 0, "ok ok not_checked", ""},
-		"the leader is down":        {"one_broker", 1, 40, "ok finding not_checked broker", "Partition 0 had no delivery for 40 s"},
+		"the leader is down":        {"one_broker", 1, 40, "ok finding not_checked broker", "Partition 0 had no delivery for 41 s"},
 		"another has taken over":    {"one_broker", 1, 5, "ok ok not_checked", ""},
 		"one, in a quiet queue":     {"one_broker", 25, 0, "ok ok not_checked", ""},
 	} {

@@ -205,8 +205,8 @@ func (v *view) succeeds(t *topic, row *Topic, w *work) answer {
 	case failing:
 		return notChecked("The latest deliveries have all failed, for too short a time to tell. Look again in a minute.")
 	}
-	if rise := v.smallRise(t); rise != "" {
-		return ok("%s", rise)
+	if remark := cmp.Or(v.smallRise(t), v.presentPause(t), v.harmlessPause(t)); remark != "" {
+		return ok("%s", remark)
 	}
 	if v.harmless[t.group.name] != "" {
 		return ok("Only hold times differ, at no cost that shows.")

@@ -161,6 +161,7 @@ func (a *Analyzer) deliver(b *batch, like part, first, last int64) *part {
 	p.topic.group.highestCount = max(p.topic.group.highestCount, int(d.count))
 	a.noteDelivery(b, d)
 	a.countDelivery(b, d)
+	a.addToBursts(b, d)
 	return d
 }
 

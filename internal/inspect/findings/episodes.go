@@ -28,6 +28,8 @@ func (s span) overlaps(o span) bool {
 	return (o.ongoing || s.from < o.to) && (s.ongoing || o.from < s.to)
 }
 
+func (s span) length() int64 { return s.to - s.from }
+
 // extended returns the span with a later end.
 func (s span) extended(by int64) span { return span{s.from, s.to + by, s.ongoing} }
 
@@ -50,11 +52,14 @@ const longestPause = 5 * minute
 
 // noteRecurrences lets trouble that comes and goes go on, until its next episode is overdue.
 func (v *view) noteRecurrences(found []Finding) {
-	type subject struct{ group, topic, proxy, client string }
+	type subject struct {
+		group, topic, proxy, client string
+		cause                       Cause
+	}
 	bySubject := map[subject][]*Finding{}
 	for i := range found {
-		if f := &found[i]; f.span.ongoing || f.span.to-f.span.from >= lasting {
-			key := subject{f.Group, f.Topic, f.Proxy, f.ClientID}
+		if f := &found[i]; f.span.ongoing || !f.closed && f.span.length() >= lasting {
+			key := subject{f.Group, f.Topic, f.Proxy, f.ClientID, f.soleCause()}
 			bySubject[key] = append(bySubject[key], f)
 		}
 	}

@@ -1,11 +1,12 @@
 // Package findings says what is wrong with share groups, from their audit log. It serves "ackproxy report", the live
 // page and the metrics of "ackproxy live". docs/reference/report.md says what each finding means.
 //
-// An Analyzer reads each line once, and keeps three things:
+// An Analyzer reads each line once, and keeps four things:
 //
 //   - The deliveries that are open, or did not end plainly (deliveries.go). Package story has the rules for their state.
 //   - A few bytes of history for each range of offsets (history.go). Ranges that were settled plainly join into one.
 //   - Counts for each member, topic and interval of time (counts.go).
+//   - The pauses between the deliveries of each partition (pauses.go).
 //
 // A delivery begins and ends in the log of one proxy, and a history does not depend on the order of its deliveries. So
 // the logs of several proxies may be mixed or follow each other. limits.go keeps the memory bounded. Snapshot applies the
@@ -232,6 +233,7 @@ type view struct {
 	deleted  map[*topic]bool
 
 	series       map[*topic][]*series
+	pauses       map[*topic][]pause
 	brokerFaults map[*topic][]Finding
 
 	// Snapshot prepares these for the rules.
@@ -270,7 +272,9 @@ func (a *Analyzer) viewOf(o Outside) *view {
 	v.series = v.seriesByTopic()
 	v.deleted = v.deletedTopics()
 	v.brokerFaults = map[*topic][]Finding{}
+	v.pauses = map[*topic][]pause{}
 	for t, accounts := range v.accounts {
+		v.pauses[t] = v.findPauses(t)
 		v.brokerFaults[t] = v.findBrokerFaults(t)
 		v.findHoles(accounts)
 	}

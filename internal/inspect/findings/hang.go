@@ -119,6 +119,13 @@ func (v *view) pastHangs(t *topic) (found []Finding) {
 		f.Text = fmt.Sprintf("Work on %s failed: nothing was accepted for %s.", name(t.title()), duration(hang.to-hang.from))
 		f.Evidence = []string{fmt.Sprintf("The locks of %s expired meanwhile, so its members seemed to hang.", count(f.Records, "record"))}
 		f.Advice = "Look at what the members share, such as a database."
+		for _, s := range v.stallsOf(t) {
+			if s.clearest.reason >= proxyLost && s.isCoveredBy(f) {
+				evidence, _ := s.clearest.describe()
+				f.Evidence = append(f.Evidence, evidence)
+				f.Advice = "Look at the members' way to the brokers, and at what else they share, such as a database."
+			}
+		}
 		found = append(found, f)
 	}
 	return found

@@ -25,12 +25,13 @@ type usage struct {
 	totalCells int // likewise
 	runs       int // of histories, 24 bytes
 	marks      int // runs of markers, letters and releases, about 24 bytes
+	bursts     int // 200 bytes
 	numbers    int // runs of line numbers, 24 bytes
 }
 
 func limitsFor(o Options) limits {
 	l := limits{
-		usage:    usage{parts: 60_000, cells: 16_000, totalCells: 8_000, runs: 2_500_000, marks: 400_000, numbers: 200_000},
+		usage:    usage{parts: 60_000, cells: 16_000, totalCells: 8_000, runs: 2_500_000, marks: 400_000, bursts: 20_000, numbers: 200_000},
 		outcomes: 60_000, partitions: 50_000, members: 10_000, streams: 50_000, gaps: 1000,
 	}
 	if o.Window > 0 { // lines come in the order of time
@@ -128,6 +129,16 @@ func (a *Analyzer) enforceLimits() {
 				p.released.DropLowerHalf()
 			}
 			a.used.marks += p.marks()
+		}
+	}
+	if a.used.bursts > a.limits.bursts+2*len(a.partitions) {
+		average := a.used.bursts / len(a.partitions)
+		a.used.bursts = 0
+		for _, p := range a.partitions {
+			if len(p.bursts) >= average {
+				p.forgetShortPauses()
+			}
+			a.used.bursts += len(p.bursts)
 		}
 	}
 	if a.used.numbers > a.limits.numbers {
@@ -335,10 +346,12 @@ func (a *Analyzer) forgetBefore(from int64) {
 	for key, p := range a.partitions {
 		if p.lastLine+a.periodWidth() >= from || partitions[p] {
 			topics[p.topic] = true
+			a.forgetBursts(p, from-a.options.Window.Microseconds())
 			continue
 		}
 		a.used.runs -= p.history.Len()
 		a.used.marks -= p.marks()
+		a.used.bursts -= len(p.bursts)
 		delete(a.partitions, key)
 	}
 	maps.DeleteFunc(a.groups, func(_ string, g *group) bool {
@@ -365,7 +378,18 @@ func (a *Analyzer) forgetBefore(from int64) {
 	})
 }
 
+// forgetBursts keeps the burst before a time, because it tells when a pause began, and what was usual.
+func (a *Analyzer) forgetBursts(p *partition, from int64) {
+	old := max(p.burstsUpTo(from)-1, 0)
+	p.bursts = slices.Delete(p.bursts, 0, old)
+	a.used.bursts -= old
+	if len(p.bursts) == 1 {
+		p.usualPause = 0
+	}
+}
+
 func (a *Analyzer) forgetOf(m *member, from int64) {
+	maps.DeleteFunc(m.latestAcks, func(_ *partition, ack sessionAck) bool { return ack.at < from })
 	m.batches = slices.DeleteFunc(m.batches, func(b *batch) bool {
 		if b.changed() >= from {
 			return false

@@ -33,6 +33,7 @@ func (a *Analyzer) counted() (u usage) {
 	}
 	for _, p := range a.partitions {
 		u.runs += p.history.Len()
+		u.bursts += len(p.bursts)
 		u.marks += p.markers.Len() + p.letters.Len() + p.released.Len()
 	}
 	for _, s := range a.streams {

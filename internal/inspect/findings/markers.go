@@ -46,7 +46,7 @@ func (v *view) blockedByMarkers(t *topic) (found []Finding) {
 		if m == nil {
 			continue
 		}
-		for _, p := range v.pauses(t, span{m.from, m.until, v.now < m.until+lasting}) {
+		for _, p := range v.pausesAround(t, span{m.from, m.until, v.now < m.until+lasting}) {
 			if p.partition == c.partition && v.markerExplains(p) {
 				found = append(found, markerFinding(m, p))
 			}

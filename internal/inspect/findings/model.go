@@ -69,6 +69,9 @@ type partition struct {
 	// released has the records whose latest delivery was released. Such a delivery needs no part.
 	released ranges.Map[pending]
 
+	bursts     []burst // oldest first
+	usualPause int64   // those up to this length were so many that they had to make room
+
 	forgottenBelow int64 // the history of lower offsets had to make room
 	unmarkedBelow  int64 // so had their markers and letters
 
@@ -107,6 +110,8 @@ type member struct {
 
 	batches []*batch  // that still have parts, by the time of their delivery
 	series  []*series // one for each partition, by its serial
+
+	latestAcks map[*partition]sessionAck
 
 	firstSeen, lastSeen int64
 	lastAnswer          int64 // when it last acknowledged a record, in time or not
@@ -211,7 +216,7 @@ func (a *Analyzer) newMember(key memberKey, origin *stream, address string) *mem
 	if a.clients[of] == nil {
 		a.clients[of] = &client{clientKey: of}
 	}
-	m := &member{memberKey: key, client: a.clients[of], origin: origin}
+	m := &member{memberKey: key, client: a.clients[of], origin: origin, latestAcks: map[*partition]sessionAck{}}
 	if colon := strings.LastIndexByte(address, ':'); colon > 0 && key.id != others {
 		m.host = strings.Clone(strings.Trim(address[:colon], "[]"))
 	}

@@ -160,49 +160,12 @@ func (v *view) deliversDuring(t *topic, o *sharedOutage) bool {
 	return len(idle) == 0
 }
 
-// pause is a time in which a partition had no delivery, although it usually has many.
-type pause struct {
-	partition *partition
-	span
-}
-
 // longestStall returns the longest pause around an outage that has no other known cause.
 func (v *view) longestStall(t *topic, during span) (stalled *partition, longest span) {
-	for _, p := range v.pauses(t, during) {
-		if p.to-p.from > longest.to-longest.from && !v.markerExplains(p) {
+	for _, p := range v.pausesAround(t, during) {
+		if p.length() > longest.length() && !v.markerExplains(p) {
 			stalled, longest = p.partition, p.span
 		}
 	}
 	return stalled, longest
-}
-
-// pauses returns the pauses of a topic around a time.
-func (v *view) pauses(t *topic, during span) (all []pause) {
-	const usualPauses = 10 // with random arrivals, one pause in 20,000 is longer
-	active := map[*partition][]int64{}
-	for _, s := range v.series[t] {
-		for i := range s.cells {
-			if s.cells[i].Delivered > 0 {
-				active[s.partition] = append(active[s.partition], s.cells[i].start)
-			}
-		}
-	}
-	for _, c := range v.accounts[t] {
-		starts := slices.Compact(slices.Sorted(slices.Values(active[c.partition])))
-		if len(starts) < usualPauses {
-			continue
-		}
-		begin := max(v.begin, v.from)
-		from := begin
-		for i, to := range append(starts, v.now) {
-			gap := span{from, to, i == len(starts) && during.ongoing}
-			length := to - from
-			unusual := length >= lasting && length >= usualPauses*((v.now-begin-length)/int64(len(starts))-t.width)
-			if unusual && gap.extended(lasting).overlaps(during) {
-				all = append(all, pause{c.partition, gap})
-			}
-			from = to + t.width
-		}
-	}
-	return all
 }

@@ -117,7 +117,7 @@ type Finding struct {
 	// Or names the other suspect, if a pod was alone on a partition: that partition for Outlier, and else the pod.
 	Or      string          `json:"or,omitempty"`
 	Example *Record         `json:"example,omitempty"` // a record whose story shows the problem
-	Causes  map[Cause]int64 `json:"causes,omitempty"`  // of Repeated, Lost, Unseen, Broker and Behind, in records
+	Causes  map[Cause]int64 `json:"causes,omitempty"`  // of Repeated, Lost, Unseen, Broker, Slow and Behind, in records
 
 	AgeMs           int64 `json:"age_ms,omitempty"`            // of Blocked: since the delivery, across Renews
 	LockMs          int64 `json:"lock_ms,omitempty"`           // of Blocked and LockTooShort
@@ -128,6 +128,7 @@ type Finding struct {
 	groups      []string // if set, it concerns only these
 	span        span
 	questions   []Question // that it answers
+	closed      bool       // its end was seen, so it does not go on even if it has recurred
 	independent bool       // it is neither the cause nor the effect of another
 }
 
@@ -282,6 +283,9 @@ const (
 	CauseThrottled       Cause = "throttled"
 	CauseDeadLetterTopic Cause = "dead_letter_topic"
 )
+
+// CauseStalled is a cause of Broker and of Slow: records waited, and a partition had no delivery.
+const CauseStalled Cause = "stalled"
 
 // Causes of Behind.
 const (

@@ -1,6 +1,7 @@
 package findings
 
 import (
+	"maps"
 	"slices"
 )
 
@@ -36,6 +37,7 @@ var rules = []rule{
 	{kind: Failing, question: Succeeds, inTopic: (*view).commonHang},
 	{kind: Failing, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).pastHangs},
 	{kind: Slow, question: Succeeds, needs: (*view).hasWork, inTopic: (*view).slow},
+	{kind: Slow, question: Succeeds, inTopic: (*view).otherStalls},
 	{kind: LogIncomplete, inAll: (*view).incomplete},
 	{kind: Behind, question: KeepsUp, needs: (*view).hasBrokers, inTopic: (*view).behind, explainedBy: append(workCauses, LogIncomplete)},
 	{kind: Unseen, question: Accounted, inTopic: (*view).unseen, explainedBy: []Kind{Broker}},
@@ -94,6 +96,14 @@ func (v *view) causeFor(effect *Finding, kinds []Kind) (kind Kind) {
 		}
 	}
 	return kind
+}
+
+// soleCause returns the cause of a finding, or "" if it has none or several.
+func (f *Finding) soleCause() Cause {
+	if len(f.Causes) != 1 {
+		return ""
+	}
+	return slices.Collect(maps.Keys(f.Causes))[0]
 }
 
 func (f *Finding) isAbout(group, topic string) bool {

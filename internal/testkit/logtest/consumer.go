@@ -1,6 +1,7 @@
 package logtest
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -13,7 +14,12 @@ type Consumer struct {
 	Group, Topic                         string
 	Partition                            int
 	WithoutTopicName, WithoutAcquireLine bool
+	Broker                               int      // 1 if it is 0
+	Session                              *Session // if it is nil, the member fetches twice a second on one connection
 }
+
+// Session is the place of a member's next acknowledgement.
+type Session struct{ Connection, Epoch int64 }
 
 // Member returns a member of the group billing behind a sidecar, on partition 0 of the topic orders.
 func (l *Log) Member(proxy string) Consumer {
@@ -70,24 +76,25 @@ func (m Consumer) actorAndTarget() string {
 		topic = "null"
 	}
 	return fmt.Sprintf(`"actor":{"principal":%s,"principal_source":"sasl:SCRAM-SHA-512","verified_by":"broker","address":"%s:55832",`+
-		`"address_source":"socket","claimed":{"client_id":%s,"software":"apache-kafka-java/4.4.0"},"member_id":%s},"target":{"broker_id":1,"upstream":"kafka-1.kafka:9092",`+
+		`"address_source":"socket","claimed":{"client_id":%s,"software":"apache-kafka-java/4.4.0"},"member_id":%s},"target":{"broker_id":%d,"upstream":"kafka-1.kafka:9092",`+
 		`"group":%s,"topic":%s,"topic_id":%s,"topic_name_from":"metadata-cache","partition":%d},`,
-		quote(m.Principal), m.Host, quote(m.Client), quote(m.ID), quote(m.Group), topic, quote(TopicID(m.Topic)), m.Partition)
+		quote(m.Principal), m.Host, quote(m.Client), quote(m.ID), cmp.Or(m.Broker, 1), quote(m.Group), topic, quote(TopicID(m.Topic)), m.Partition)
 }
 
-// request returns the member of a line for the nth request of a session.
-func request(n int64, closes bool) string {
-	return fmt.Sprintf(`"request":{"api":"ShareAcknowledge","carrier":"share_acknowledge","api_key":79,"api_version":2,"correlation_id":%d,"connection":"c-6",`+
-		`"session_epoch":%d,"closes_session":%t,"renew_ack":false,"decode":"exact"}`, n+17, n+1, closes)
+// request returns the member of a line for the nth request of a connection.
+func (m Consumer) request(at float64, n int64, closes bool) string {
+	s := cmp.Or(m.Session, &Session{Connection: 6, Epoch: 1 + int64(2*at)})
+	return fmt.Sprintf(`"request":{"api":"ShareAcknowledge","carrier":"share_acknowledge","api_key":79,"api_version":2,"correlation_id":%d,"connection":"c-%d",`+
+		`"session_epoch":%d,"closes_session":%t,"renew_ack":false,"decode":"exact"}`, n+17, s.Connection, s.Epoch, closes)
 }
 
 // Close adds the end of the member's session.
 func (m Consumer) Close(at float64, verdict string) {
-	m.Line(event.TypeSession, at, request(1413, true)+","+verdict+`,"anomalies":[]`)
+	m.Line(event.TypeSession, at, m.request(at, 1413, true)+","+verdict+`,"anomalies":[]`)
 }
 
 // Claim adds an acknowledgement of records that the proxy has not seen delivered.
 func (m Consumer) Claim(at float64, first, last int64, kind, verdict string) {
 	m.Line(event.TypeAck, at, fmt.Sprintf(`%s,"ack":{"delivery":[],"asked":[{"first":%d,"last":%d,"type":%q}],"forwarded":"same"},%s,"anomalies":["ack_not_held"]`,
-		request(1413, false), first, last, kind, verdict))
+		m.request(at, 1413, false), first, last, kind, verdict))
 }

@@ -94,7 +94,7 @@ func (d *Delivery) ack(at float64, types string, members []string) {
 		rest += `,"anomalies":[]`
 	}
 	d.line(event.TypeAck, at, d.took, fmt.Sprintf(`%s,"ack":{"mode":"not_observable","delivery":%s,%s,"records":%d,"lock_timeout_ms":%.0f},%s`,
-		request(d.First/10, false), d.held(at), types, d.Last-d.First+1, d.lock()*1000, rest))
+		d.request(at, d.First/10, false), d.held(at), types, d.Last-d.First+1, d.lock()*1000, rest))
 }
 
 // Renew adds a Renew for every half lock, up to a time.
@@ -136,4 +136,11 @@ func Letters(first, last int64, reason string) string {
 		payload = fmt.Sprintf(`"unavailable","payload_reason":%q`, reason)
 	}
 	return fmt.Sprintf(`"dead_letters":[{"policy":"dlq","topic":"dlq.orders","state":"produced","payload":%s,"ranges":[{"first":%d,"last":%d}]}]`, payload, first, last)
+}
+
+// AnsweredAfter returns a copy whose acknowledgements take the broker so many seconds.
+func (d *Delivery) AnsweredAfter(seconds float64) *Delivery {
+	slow := *d
+	slow.took = seconds
+	return &slow
 }

@@ -1,0 +1,233 @@
+package findings
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+// steadyQueue has one record a second, and a member that sends two requests for each.
+type steadyQueue struct {
+	Consumer
+	at   float64
+	next int64
+}
+
+func newSteadyQueue() *steadyQueue {
+	q := &steadyQueue{Consumer: (&Log{Lock: 60}).Member("pod-a")}
+	q.Session = &Session{Connection: 1}
+	q.flow(100)
+	return q
+}
+
+func (q *steadyQueue) take(records int64) *Delivery {
+	q.Session.Epoch += 2
+	q.next += records
+	q.at++
+	return q.Deliver(q.at, q.next-records, q.next-1, 1)
+}
+
+func (q *steadyQueue) flow(seconds int) {
+	for range seconds {
+		q.resume(1, 1)
+	}
+}
+
+// resume delivers some records so many seconds after the last ones.
+func (q *steadyQueue) resume(after float64, records int64) {
+	q.at += after - 1
+	d := q.take(records)
+	d.Ack(q.at+0.1, "accept")
+}
+
+func (q *steadyQueue) reconnect() { q.Session = &Session{Connection: q.Session.Connection + 1} }
+
+func (q *steadyQueue) replace() {
+	q.ID += "+"
+	q.reconnect()
+}
+
+func TestPauses(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		pause      func(q *steadyQueue)
+		want, text string
+	}{
+		"a NAT forgets the connection": {func(q *steadyQueue) {
+			q.reconnect()
+			q.resume(119, 119)
+		}, "broker", "new connection to broker 1"},
+		"the same, and the member takes one record at a time": {func(q *steadyQueue) {
+			q.reconnect()
+			q.resume(30, 1)
+		}, "broker", "stalled for 30 s"},
+		"the leader changes": {func(q *steadyQueue) {
+			q.Broker = 2
+			q.Session = &Session{Connection: 2, Epoch: 500}
+			q.resume(15, 15)
+		}, "broker", "moved from broker 1 to broker 2"},
+		"the broker answers late": {func(q *steadyQueue) {
+			d := q.take(1)
+			d.AnsweredAfter(19).Ack(q.at+0.1, "accept")
+			q.resume(20, 20)
+		}, "broker", "Broker 1 did not confirm"},
+		"packets are lost for a while": {func(q *steadyQueue) { q.resume(14, 14) }, "slow", "completed almost no fetch"},
+		"a gateway replica vanishes": {func(q *steadyQueue) {
+			q.Proxy = "pod-b"
+			q.reconnect()
+			q.resume(117, 117)
+		}, "slow", "lost its proxy pod-a"},
+		"a new connection leads to the other replica": {func(q *steadyQueue) {
+			q.Control(q.at+50, `"kind":"digest"`)
+			q.Proxy = "pod-b"
+			q.reconnect()
+			q.resume(30, 30)
+		}, "broker", "new connection to broker 1"},
+		"the member crashes between two records": {func(q *steadyQueue) {
+			q.replace()
+			q.resume(45, 45)
+		}, "slow", "without closing its session"},
+		"the member waits for its database": {func(q *steadyQueue) {
+			d := q.take(1)
+			d.Ack(q.at+24, "accept")
+			q.resume(25, 25)
+		}, "slow", "held records"},
+		"the producers pause": {func(q *steadyQueue) {
+			q.Session.Epoch += 120
+			q.resume(60, 1)
+		}, "", "kept fetching"},
+		"the producers pause, and catch up": {func(q *steadyQueue) {
+			q.Session.Epoch += 120
+			q.resume(60, 60)
+		}, "", "kept fetching"},
+		"the producers pause during a long poll": {func(q *steadyQueue) { q.resume(25, 1) }, "", "no delivery for 25 s"},
+		"the producers pause, and the proxy restarts": {func(q *steadyQueue) {
+			q.Proxy = "pod-b"
+			q.Session = &Session{Connection: 1, Epoch: 80}
+			q.resume(60, 60)
+		}, "", "no delivery for 60 s"},
+		"the group is scaled to zero": {func(q *steadyQueue) {
+			q.Close(q.at+1, Accepted)
+			q.replace()
+			q.resume(60, 60)
+		}, "", "had closed its session"},
+		"the member polls on a schedule": {func(q *steadyQueue) {
+			for range 20 {
+				q.resume(60, 600)
+				q.flow(5)
+			}
+		}, "", "No pod, partition or period stands out"},
+		"a short pause": {func(q *steadyQueue) {
+			q.reconnect()
+			q.resume(6, 6)
+		}, "", "No pod, partition or period stands out"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			q := newSteadyQueue()
+			c.pause(q)
+			q.flow(30)
+			for order, lines := range orders(q.Lines()) {
+				r := read(t, New(Options{}), lines).Snapshot(Outside{})
+				text := fmt.Sprint(r.Findings, r.Topics[0].Reasons)
+				if brief(r) != c.want || !strings.Contains(text, c.text) || (r.Checks[Succeeds] == OK) != (c.want == "") {
+					t.Errorf("%s: got %q, want %q with %q in %s", order, brief(r), c.want, c.text, text)
+				}
+			}
+		})
+	}
+}
+
+func TestStallInAnyPeriod(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.flow(3000)
+	began := q.at
+	for range 2 {
+		q.reconnect()
+		q.resume(30, 30)
+		q.flow(3)
+	}
+	for name, c := range map[string]struct {
+		Options
+		want int
+	}{
+		"a long log":         {Options{}, 2},
+		"only the stalls":    {Options{Since: Time(began + 1)}, 2},
+		"after them":         {Options{Since: Time(q.at - 1)}, 0},
+		"a window":           {Options{Window: time.Minute}, 2},
+		"a window with less": {Options{Window: 35 * time.Second}, 1},
+	} {
+		a := New(c.Options)
+		a.limits.cells = 50
+		found := ofKind(read(t, a, q.Lines()).Snapshot(Outside{}), Broker)
+		if len(found) != c.want {
+			t.Errorf("%s: %+v", name, found)
+		}
+		for _, f := range found {
+			if f.Ongoing || f.Until.Sub(f.Since) != 30*time.Second {
+				t.Errorf("%s: %+v", name, f)
+			}
+		}
+	}
+}
+
+func TestFaultsWithDifferentCausesDoNotRecur(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.Control(135, `"kind":"reachable","reason":"all_brokers","from":`+q.Stamp(101))
+	q.resume(36, 36)
+	q.flow(200)
+	for range 30 {
+		d := q.take(1)
+		d.Ack(q.at+0.1, "accept", timedOut)
+	}
+	q.flow(200)
+	found := ofKind(reportOn(q.String(), Options{}, Outside{}), Broker)
+	if len(found) != 2 || found[0].Ongoing || found[1].Ongoing {
+		t.Errorf("both have ended: %+v", found)
+	}
+}
+
+func TestPartitionThatAnotherProxyServedIsNotPaused(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.next += 60
+	q.reconnect()
+	q.resume(60, 1)
+	q.flow(30)
+	r := reportOn(q.String(), Options{}, Outside{OneProxy: true})
+	if len(r.Findings)+len(r.Notes) > 0 {
+		t.Errorf("%+v %q", r.Findings, r.Notes)
+	}
+}
+
+func TestQuietQueuesDoNotDisplaceAStall(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.reconnect()
+	q.resume(12, 12)
+	q.Group = "quiet"
+	for range 500 {
+		q.Session.Epoch += 60
+		q.resume(30, 1)
+	}
+	a := New(Options{})
+	a.limits.bursts = 40
+	r := read(t, a, q.Lines()).Snapshot(Outside{})
+	if a.used.bursts > 50 || brief(r) != "broker" {
+		t.Errorf("%d bursts, %+v", a.used.bursts, r.Findings)
+	}
+}
+
+func TestStrangerCannotTurnAPauseIntoAStall(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.Claim(q.at+1, q.next-1, q.next, "accept", Unauthorized)
+	q.Claim(q.at+59, q.next-1, q.next, "accept", timedOut)
+	q.Session.Epoch += 120
+	q.resume(60, 60)
+	checkAnswers(t, reportOn(q.String(), Options{}, Outside{}), "ok ok not_checked", "kept fetching")
+}
