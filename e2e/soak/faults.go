@@ -33,8 +33,11 @@ type measure uint8
 const (
 	againstControl measure = iota
 	againstRestartLimit
-	againstNothing // a direct member has no such fault, or the rig itself causes the pauses
+	againstNothing // a direct member has no such fault
+	onPurpose      // the rig stops the members
 )
+
+func (m measure) hasLimit() bool { return m == againstControl || m == againstRestartLimit }
 
 var faults = []fault{
 	{name: "silent", help: "all packets of the broker are dropped", start: (*rig).silence, ofBroker: true, lasts: 20 * time.Second, failover: true},
@@ -52,8 +55,8 @@ var faults = []fault{
 	{name: "proxy-restart", help: "the sidecars get SIGTERM, and start again", start: (*rig).restartSidecars, lasts: 2 * time.Second, failover: true, measure: againstRestartLimit},
 	{name: "proxy-kill", help: "the same with SIGKILL", start: (*rig).killSidecars, measure: againstNothing},
 	{name: "replica-lost", help: "a replica of the gateway vanishes, and leaves its Service after 10 s", start: (*rig).loseReplica, failover: true, measure: againstNothing},
-	{name: "deploy", help: "the members restart in turn", start: (*rig).deploy, measure: againstNothing},
-	{name: "scale-to-zero", help: "all members stop for a while, as on a schedule", start: (*rig).scaleToZero, lasts: 15 * time.Second, measure: againstNothing},
+	{name: "deploy", help: "the members restart in turn", start: (*rig).deploy, measure: onPurpose},
+	{name: "scale-to-zero", help: "all members stop for a while, as on a schedule", start: (*rig).scaleToZero, lasts: 15 * time.Second, measure: onPurpose},
 	{name: "backfill", help: "1,000 records arrive at once", start: (*rig).backfill, lasts: 10 * time.Second},
 	{name: "upgrade", help: "the proxies restart in turn, with the program under test", start: (*rig).upgrade, measure: againstNothing},
 	{name: "burst", help: "the worker rejects 30 records at once, and nobody may be paged", start: (*rig).rejectBurst, lasts: 200 * time.Second},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -62,12 +63,15 @@ func (r *rig) finish(ctx context.Context) (e *evidence, err error) {
 		return errors.Join(err, p.stop())
 	})
 	internal := strings.Join(r.cluster.Client().OptValue(kgo.SeedBrokers).([]string), ",")
-	return e, errors.Join(err, e.readAudit(ctx, internal), e.readLetters(ctx, internal))
+	return e, errors.Join(err, e.readAudit(ctx, internal, r.path("audit.jsonl")), e.readLetters(ctx, internal))
 }
 
-func (e *evidence) readAudit(ctx context.Context, bootstrap string) error {
+// readAudit also copies the lines to a file, which outlives the brokers of a run that fails.
+func (e *evidence) readAudit(ctx context.Context, bootstrap, file string) error {
 	records, err := deadletter.Read(ctx, bootstrap, auditTopic)
+	var text []byte
 	for _, r := range records {
+		text = fmt.Appendf(text, "%s\n", r.Value)
 		line, err := event.Parse(r.Value)
 		if err != nil {
 			return fmt.Errorf("%s/%d/%d: %w", r.Topic, r.Partition, r.Offset, err)
@@ -79,7 +83,7 @@ func (e *evidence) readAudit(ctx context.Context, bootstrap string) error {
 			}
 		}
 	}
-	return err
+	return errors.Join(err, os.WriteFile(file, text, 0o644))
 }
 
 func (e *evidence) readLetters(ctx context.Context, bootstrap string) error {

@@ -100,15 +100,20 @@ func run(ctx context.Context, o options) error {
 		printCheckpoints(os.Stderr, checkpoints[len(checkpoints)-1:])
 	}
 	alerts := r.awaitQuiet(ctx)
+	found, err := r.findingsSince(ctx, r.producer.began)
+	if err != nil {
+		return fmt.Errorf("report: %w", err)
+	}
 	stored, err := r.finish(ctx)
 	if err != nil {
 		return err
 	}
 	ledgersOK := r.printTable(os.Stdout, periods, stored)
 	alertsOK := printAlerts(os.Stdout, r.happened, alerts)
+	reportOK := r.printStalls(os.Stdout, periods, found)
 	printCheckpoints(os.Stdout, checkpoints)
 	logOK := r.verify(ctx, os.Stdout)
-	if !ledgersOK || !alertsOK || !logOK {
+	if !ledgersOK || !alertsOK || !reportOK || !logOK {
 		return fmt.Errorf("not all rows are ok; the logs are in %s", r.dir)
 	}
 	return os.RemoveAll(r.dir)

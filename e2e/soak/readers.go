@@ -2,15 +2,11 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"io/fs"
-	"log"
-	"maps"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -19,35 +15,6 @@ import (
 // read runs a command of ackproxy on the audit topic.
 func (r *rig) read(ctx context.Context, args ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, r.program, append(args, "-c", r.path(replicaHost(1)+".yaml"), "--from", "kafka:"+auditTopic)...)
-}
-
-// reported returns what "ackproxy report" finds in the proxied groups since a time: kinds, causes, and how often.
-func (r *rig) reported(ctx context.Context, since time.Time) string {
-	text, err := r.read(ctx, "report", "-o", "json", "--since", since.Format(time.RFC3339)).Output()
-	var report struct {
-		Findings []struct {
-			Kind, Group, Text string
-			Causes            map[string]int64
-		}
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &report)
-	}
-	if err != nil {
-		return "FAILED: " + err.Error()
-	}
-	counts := map[string]int{}
-	for _, f := range report.Findings {
-		if f.Group == "" || f.Group == workerGroup || slices.ContainsFunc(r.all, func(m *member) bool { return m.Group == f.Group && m.path != direct }) {
-			counts[strings.Join(append([]string{f.Kind}, slices.Sorted(maps.Keys(f.Causes))...), "/")]++
-			log.Printf("report: %s, %s: %s", f.Kind, f.Group, f.Text)
-		}
-	}
-	var found []string
-	for _, kind := range slices.Sorted(maps.Keys(counts)) {
-		found = append(found, fmt.Sprintf("%s (%d)", kind, counts[kind]))
-	}
-	return strings.Join(found, ", ")
 }
 
 // verify prints the result of "ackproxy audit verify", and reports whether the log is whole.

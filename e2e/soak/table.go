@@ -76,7 +76,7 @@ func (w row) problems(m measure) (all []string) {
 		limit += w.pauses[direct].median() * 12 / 10
 	}
 	for _, via := range []path{viaSidecar, viaGateway} {
-		if m != againstNothing && w.pauses[via].median() > limit {
+		if m.hasLimit() && w.pauses[via].median() > limit {
 			all = append(all, fmt.Sprintf("%s above %.1f s", via, limit.Seconds()))
 		}
 	}
@@ -109,7 +109,7 @@ func (r *rig) printTable(out io.Writer, periods []period, e *evidence) (ok bool)
 			w := r.row(kind, p, e)
 			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t", p.name, libraries[kind], w.pauses[direct], w.pauses[viaSidecar], w.pauses[viaGateway])
 			var checked []string
-			if p.measure != againstNothing {
+			if p.measure.hasLimit() {
 				checked = append(checked, "pauses ok")
 			}
 			if e != nil {

@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log"
+	"maps"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+)
+
+// A report names stalls from 10 s on. A ledger has the times of acknowledgements, not of deliveries, so both bounds have a margin.
+const (
+	mustBeNamed = 12 * time.Second
+	mayBeNamed  = 8 * time.Second
+)
+
+// findingsSince runs "ackproxy report".
+func (r *rig) findingsSince(ctx context.Context, since time.Time) ([]findings.Finding, error) {
+	text, err := r.read(ctx, "report", "-o", "json", "--since", since.Format(time.RFC3339)).Output()
+	if err != nil {
+		return nil, err
+	}
+	var report findings.Report
+	err = json.Unmarshal(text, &report)
+	return report.Findings, err
+}
+
+// reported returns what a report finds in the proxied groups since a time.
+func (r *rig) reported(ctx context.Context, since time.Time) string {
+	all, err := r.findingsSince(ctx, since)
+	if err != nil {
+		return "FAILED: " + err.Error()
+	}
+	var proxied []findings.Finding
+	for _, f := range all {
+		if f.Group == "" || f.Group == workerGroup || slices.ContainsFunc(r.all, func(m *member) bool { return m.Group == f.Group && m.path != direct }) {
+			proxied = append(proxied, f)
+			log.Printf("report: %s, %s: %s", f.Kind, f.Group, f.Text)
+		}
+	}
+	return summarize(proxied)
+}
+
+// summarize returns the kinds and causes of some findings, and how many have each.
+func summarize(all []findings.Finding) string {
+	counts := map[string]int{}
+	for _, f := range all {
+		label := string(f.Kind)
+		for _, cause := range slices.Sorted(maps.Keys(f.Causes)) {
+			label += "/" + string(cause)
+		}
+		counts[label]++
+	}
+	var found []string
+	for _, label := range slices.Sorted(maps.Keys(counts)) {
+		found = append(found, fmt.Sprintf("%s (%d)", label, counts[label]))
+	}
+	return strings.Join(found, ", ")
+}
+
+// namesPause reports whether a finding says why a member paused in a period.
+func namesPause(f findings.Finding, m *member, p period) bool {
+	aboutWork := f.Kind == findings.Broker || f.Kind == findings.Slow || f.Kind == findings.Failing
+	inPeriod := f.Since.Before(p.to.Add(-mayBeNamed/2)) && (f.Ongoing || f.Until.After(p.from))
+	return f.Group == m.Group && aboutWork && inPeriod
+}
+
+// printStalls holds the findings of the whole run against the ledgers. It reports whether each long pause of a proxied
+// member has a finding, and each stall in a finding has happened.
+func (r *rig) printStalls(out io.Writer, periods []period, all []findings.Finding) (ok bool) {
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	defer table.Flush()
+	fmt.Fprintf(table, "\nFAULT\tPAUSED %v\tNOT NAMED\tNAMED AS\n", mustBeNamed)
+	ok = true
+	for _, p := range periods {
+		var named []findings.Finding
+		var unnamed []string
+		for _, m := range r.all {
+			if m.path == direct || p.measure == onPurpose || longestPause(m.acks(), p) < mustBeNamed {
+				continue
+			}
+			if i := slices.IndexFunc(all, func(f findings.Finding) bool { return namesPause(f, m, p) }); i >= 0 {
+				named = append(named, all[i])
+			} else {
+				unnamed = append(unnamed, m.Group)
+			}
+		}
+		ok = ok && unnamed == nil
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\n", p.name, len(named)+len(unnamed), strings.Join(unnamed, " "), summarize(named))
+	}
+	for _, m := range r.all {
+		for _, f := range all {
+			_, stalled := f.Causes[findings.CauseStalled]
+			if stalled && f.Group == m.Group && longestPause(m.acks(), period{from: f.Since, to: f.Until}) < mayBeNamed {
+				ok = false
+				fmt.Fprintf(table, "FALSE FINDING in %s at %s: %s\n", f.Group, f.Since.Format(time.TimeOnly), f.Text)
+			}
+		}
+	}
+	return ok
+}
