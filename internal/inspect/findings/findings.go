@@ -6,7 +6,7 @@
 //   - The deliveries that are open, or did not end plainly (deliveries.go). Package story has the rules for their state.
 //   - A few bytes of history for each range of offsets (history.go). Ranges that were settled plainly join into one.
 //   - Counts for each member, topic and interval of time (counts.go).
-//   - The pauses between the deliveries of each partition (pauses.go).
+//   - The times in which each partition had deliveries (bursts.go).
 //
 // A delivery begins and ends in the log of one proxy, and a history does not depend on the order of its deliveries. So
 // the logs of several proxies may be mixed or follow each other. limits.go keeps the memory bounded. Snapshot applies the

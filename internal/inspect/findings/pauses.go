@@ -2,148 +2,10 @@ package findings
 
 import (
 	"cmp"
-	"hash/maphash"
 	"slices"
-	"sort"
-
-	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
-// This file keeps the times in which a partition had no delivery. The cells cannot tell those, because their intervals
-// grow with the log, and they begin with the period.
-
-// shortestPause is above what a restart of a proxy, a member or a broker takes.
-const shortestPause = 10 * second
-
-// burst is a run of deliveries from a partition without a pause. A queue that always flows has only one.
-type burst struct {
-	from, to            int64
-	deliveries, records int64
-	opening             int64 // records in about its first second
-	lowest, highest     int64 // offsets
-	lastMember          *member
-	// firstAck is that of its earliest delivery that has one, and ackBefore is the one before it from the same member.
-	firstAck, ackBefore sessionAck
-	lastAck             sessionAck
-}
-
-// sessionAck is an acknowledgement, with its place in a share session. The zero value is none.
-type sessionAck struct {
-	member        *member
-	acquired, at  int64
-	connection    uint64 // a hash, which saves a copy for each line
-	broker, epoch int32
-	unconfirmed   bool // the broker failed it, or answered it late
-}
-
-var connectionSeed = maphash.MakeSeed()
-
-// join adds a burst that does not begin earlier.
-func (b *burst) join(later *burst) {
-	if later.from < b.from+second {
-		b.opening += later.opening
-	}
-	if later.to >= b.to {
-		b.to = later.to
-		b.lastMember = later.lastMember
-	}
-	if later.lastAck.at > b.lastAck.at {
-		b.lastAck = later.lastAck
-	}
-	b.deliveries += later.deliveries
-	b.records += later.records
-	b.lowest = min(b.lowest, later.lowest)
-	b.highest = max(b.highest, later.highest)
-}
-
-// burstsUpTo counts the bursts that have begun by a time.
-func (p *partition) burstsUpTo(at int64) int {
-	return sort.Search(len(p.bursts), func(i int) bool { return p.bursts[i].from > at })
-}
-
-// addToBursts adds a delivery. They may come in any order.
-func (a *Analyzer) addToBursts(b *batch, d *part) {
-	p := d.partition
-	one := burst{from: b.acquired, to: b.acquired, deliveries: 1, records: d.size(), opening: d.size(), lowest: d.first, highest: d.last, lastMember: b.member}
-	i := p.burstsUpTo(one.from) - 1
-	if i >= 0 && p.bursts[i].to == one.from { // another range of the same answer
-		one.deliveries = 0
-	}
-	if i >= 0 && one.from-p.bursts[i].to < shortestPause {
-		p.bursts[i].join(&one)
-	} else {
-		i++
-		p.bursts = slices.Insert(p.bursts, i, one)
-		a.used.bursts++
-	}
-	if i+1 < len(p.bursts) && p.bursts[i+1].from-p.bursts[i].to < shortestPause {
-		p.bursts[i].join(&p.bursts[i+1])
-		p.bursts = slices.Delete(p.bursts, i+1, i+2)
-		a.used.bursts--
-	}
-}
-
-// noteSession notes where in its session a member has acknowledged records that it held.
-func (p *partition) noteSession(e *story.Event, m *member) {
-	if len(e.Ack.Delivery) == 0 || e.Request.SessionEpoch == nil || e.Target.BrokerID == nil || m.id == others {
-		return
-	}
-	answeredLate := e.Time.Reply != nil && e.Time.Reply.Sub(e.At()).Microseconds() >= shortestPause
-	ack := sessionAck{
-		member: m, acquired: e.Ack.Delivery[0].Acquired.UnixMicro(), at: e.At().UnixMicro(),
-		connection: maphash.String(connectionSeed, e.Request.Connection), broker: *e.Target.BrokerID, epoch: *e.Request.SessionEpoch,
-		unconfirmed: answeredLate || brokerFailed(e),
-	}
-	previous := m.latestAcks[p]
-	m.latestAcks[p] = ack
-	if previous.at > ack.at {
-		previous = sessionAck{}
-	}
-	i := p.burstsUpTo(ack.acquired) - 1
-	if i < 0 {
-		return
-	}
-	b := &p.bursts[i]
-	if ack.at > b.lastAck.at {
-		b.lastAck = ack
-	}
-	if b.firstAck.member == nil || ack.acquired < b.firstAck.acquired {
-		b.firstAck = ack
-		b.ackBefore = previous
-	}
-	// If the newest file comes first, the acknowledgement before a pause is read after the one that ends it.
-	if i+1 < len(p.bursts) {
-		p.bursts[i+1].offerAckBefore(&ack)
-	}
-}
-
-// offerAckBefore keeps an acknowledgement if it is closer to the first. It compares ids, because each connection of a
-// member can lead to another replica of a gateway.
-func (b *burst) offerAckBefore(ack *sessionAck) {
-	if b.ackBefore.at < ack.at && ack.at < b.firstAck.at && ack.member.id == b.firstAck.member.id {
-		b.ackBefore = *ack
-	}
-}
-
-// forgetShortPauses joins bursts across the shorter half of the pauses.
-func (p *partition) forgetShortPauses() {
-	var lengths []int64
-	for i := 1; i < len(p.bursts); i++ {
-		lengths = append(lengths, p.bursts[i].from-p.bursts[i-1].to)
-	}
-	slices.Sort(lengths)
-	median := lengths[(len(lengths)-1)/2]
-	p.usualPause = max(p.usualPause, median)
-	kept := []burst{p.bursts[0]}
-	for _, b := range p.bursts[1:] {
-		if last := &kept[len(kept)-1]; b.from-last.to <= median {
-			last.join(&b)
-		} else {
-			kept = append(kept, b)
-		}
-	}
-	p.bursts = kept
-}
+// This file finds the gaps between bursts that are unusual for their partition.
 
 // pause is a time in which a partition had no delivery, although it usually has many.
 type pause struct {
@@ -170,49 +32,81 @@ func (v *view) findPauses(t *topic) (all []pause) {
 
 func (v *view) pausesOf(p *partition) (found []pause) {
 	const fewestDeliveries, fewestMissed = 10, 5
-	var flowing, deliveries, records int64
-	var gaps []pause
-	gap := pause{partition: p, span: span{from: max(v.begin, v.from)}}
+	var whole throughput
 	for i := range p.bursts {
-		b := &p.bursts[i]
-		flowing += b.to - b.from
-		deliveries += b.deliveries
-		records += b.records
-		gap.to = b.from
-		gap.after = b
-		if gap.before != nil {
-			b.offerAckBefore(&gap.before.lastAck)
-		}
-		gap.reason = gap.explain()
-		gaps = append(gaps, gap)
-		gap = pause{partition: p, span: span{from: b.to}, before: b}
+		whole.add(&p.bursts[i])
 	}
-	if deliveries < fewestDeliveries {
+	if whole.deliveries < fewestDeliveries {
 		return nil
 	}
-	gap.to = v.now
-	gaps = append(gaps, gap)
+	gaps := v.gapsOf(p)
 	routine := newRoutine(gaps)
 	for _, g := range gaps {
 		if g.to <= v.from || g.length() < max(shortestPause, 2*p.usualPause) {
 			continue
 		}
-		idle := routine.timeBeside(&g)
-		if idle > flowing || flowing < shortestPause { // the work comes in batches
+		usual := g.usualThroughput(whole, routine.timeBeside(&g))
+		if usual.time < shortestPause {
 			continue
 		}
-		share := float64(g.length()) / float64(flowing+idle)
-		g.missed = share * float64(deliveries)
-		if g.before != nil && g.after != nil {
-			usualOpening := float64(records) / min(float64(flowing+idle)/float64(second), float64(deliveries))
-			g.backlog = float64(g.after.opening) >= 2*usualOpening+3
-			g.skips = float64(g.after.lowest-g.before.highest-1) > share*float64(records)/4
-		}
+		g.compareWith(usual)
 		if g.missed >= fewestMissed {
 			found = append(found, g)
 		}
 	}
 	return found
+}
+
+// gapsOf returns the times before, between and after the bursts of a partition.
+func (v *view) gapsOf(p *partition) (gaps []pause) {
+	gap := pause{partition: p, span: span{from: max(v.begin, v.from)}}
+	for i := range p.bursts {
+		b := &p.bursts[i]
+		if gap.before != nil {
+			b.offerAckBefore(&gap.before.lastAck)
+		}
+		gap.to = b.from
+		gap.after = b
+		gap.reason = gap.explain()
+		gaps = append(gaps, gap)
+		gap = pause{partition: p, span: span{from: b.to}, before: b}
+	}
+	gap.to = v.now
+	return append(gaps, gap)
+}
+
+// throughput is what a partition has delivered in some time.
+type throughput struct{ time, deliveries, records int64 }
+
+func (t *throughput) add(b *burst) {
+	t.time += b.to - b.from
+	t.deliveries += b.deliveries
+	t.records += b.records
+}
+
+// usualThroughput returns what to expect in place of a pause, from all bursts and the idle time between them.
+func (p *pause) usualThroughput(whole throughput, idle int64) (usual throughput) {
+	if p.before != nil && p.before.to-p.before.from >= max(minute, p.length()) {
+		usual.add(p.before)
+		return usual
+	}
+	usual = whole
+	usual.time += idle
+	if idle > whole.time { // the work comes in batches, so only a batch can be missed
+		usual.deliveries = int64(len(p.partition.bursts))
+	}
+	return usual
+}
+
+func (p *pause) compareWith(usual throughput) {
+	share := float64(p.length()) / float64(usual.time)
+	p.missed = share * float64(usual.deliveries)
+	if p.before == nil || p.after == nil {
+		return
+	}
+	usualOpening := float64(usual.records) / float64(min(usual.time/second, usual.deliveries))
+	p.backlog = float64(p.after.opening) >= 2*usualOpening+3
+	p.skips = float64(p.after.lowest-p.before.highest-1) > share*float64(usual.records)/4
 }
 
 // routine has the sorted lengths of the pauses that may be a habit of the producers or members, and their running sums.

@@ -43,6 +43,13 @@ func (q *steadyQueue) resume(after float64, records int64) {
 	d.Ack(q.at+0.1, "accept")
 }
 
+func (q *steadyQueue) trickle() {
+	for range 100 {
+		q.Session.Epoch += 30
+		q.resume(15, 1)
+	}
+}
+
 func (q *steadyQueue) reconnect() { q.Session = &Session{Connection: q.Session.Connection + 1} }
 
 func (q *steadyQueue) replace() {
@@ -116,10 +123,20 @@ func TestPauses(t *testing.T) {
 		}, "", "had closed its session"},
 		"the member polls on a schedule": {func(q *steadyQueue) {
 			for range 20 {
-				q.resume(60, 600)
+				q.resume(120, 600)
 				q.flow(5)
 			}
 		}, "", "No pod, partition or period stands out"},
+		"a quiet queue loses its connection for long": {func(q *steadyQueue) {
+			q.trickle()
+			q.reconnect()
+			q.resume(300, 20)
+		}, "broker", "stalled for 5 min"},
+		"a busy day follows a quiet night": {func(q *steadyQueue) {
+			q.trickle()
+			q.flow(100)
+			q.resume(14, 14)
+		}, "slow", "stalled for 14 s"},
 		"a short pause": {func(q *steadyQueue) {
 			q.reconnect()
 			q.resume(6, 6)
