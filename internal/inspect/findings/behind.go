@@ -103,10 +103,28 @@ func (v *view) judgeTopic(t *topic, row *Topic, w *work) (answer, []Finding) {
 	if a.Answer == OK && v.options.Window > 0 && b.rose && b.lag-b.held-b.arrived[age10s] >= enoughRecords {
 		a = notChecked("It has grown lately. Look again in a minute.")
 	}
+	if p := v.pauseWithArrivals(t); a.Answer == OK && p != nil && row.Balance.Unseen == 0 {
+		a = notChecked("Partition %d has got records, and the log has had no delivery from it for %s. Look again, with the newest logs of all members.", p.partition.index, duration(p.length()))
+	}
 	if a.Answer == OK && b.unstarted > 0 {
 		a = notChecked("The brokers know the lag of %s only after a first acknowledgement there.", count(int64(b.unstarted), "partition"))
 	}
 	return a, found
+}
+
+// pauseWithArrivals returns a pause at the end of the log in which records have arrived, or nil. The lag does not show a
+// stall that has ended since the log was read.
+func (v *view) pauseWithArrivals(t *topic) *pause {
+	for _, c := range v.accounts[t] {
+		p := v.presentPauseOf(c.partition)
+		if p == nil || v.OneProxy || v.asked-v.now > lasting {
+			continue
+		}
+		if log := c.broker.Log; log.End-log.Arrived[age10s]-c.highest > enoughRecords {
+			return p
+		}
+	}
+	return nil
 }
 
 // addLag adds up the partitions, or says why that is not possible.
@@ -275,13 +293,13 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 		}
 		f := b.finding(cause, "Nobody fetches from %s, and %s %s.", topic, count(b.lag, "record"), verb(b.lag, "waits", "wait"))
 		f.span.from = b.lastDelivery(v)
-		f.Advice = "Start the consumers, unless they run on a schedule. If they run, read their logs: they may fail to authenticate or to connect."
+		f.Advice = "Start the consumers, unless they run on a schedule. If they run, check that their proxies do, and read their logs: they may fail to authenticate or to connect."
 		if len(b.group.Members) > 0 && b.subscribed == 0 {
 			f.Advice = "The group has members, and none subscribes to this topic. Check their settings."
 		}
 		if !noMembers {
 			f.Evidence = append(f.Evidence, fmt.Sprintf("No member has received a record for %s.", duration(b.now-b.lastDelivery(v))))
-			f.Advice = "The members are still in the group, and do not poll. Take a thread dump, and restart them."
+			f.Advice = "The members are still in the group. They do not poll, or wait on a dead connection, which can take two minutes. If it lasts, take a thread dump, and restart them."
 		}
 		if v.worksUnlogged(b.topic) && !v.offline() {
 			f.Causes = map[Cause]int64{CauseProxySilent: b.lag}
@@ -289,10 +307,15 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 		}
 		return found(f)
 	case neglected != nil:
-		f := b.finding(CauseNotFetching, "Nobody fetches from partition %d of %s, where records have waited for more than %s.", neglected.index, topic, Duration(sharelag.Ages[age1m]))
+		lag := *neglected.broker.Lag
+		f := b.finding(CauseNotFetching, "Nobody fetches from partition %d of %s, and %s %s there.", neglected.index, topic, count(lag, "record"), verb(lag, "waits", "wait"))
+		if n := len(neglected.bursts); n > 0 {
+			last := &neglected.bursts[n-1]
+			f.Evidence = append(f.Evidence, fmt.Sprintf("Its last delivery went to %s, %s ago.", last.lastMember.client.title(), duration(b.now-last.to)))
+		}
 		f.Partition = &neglected.index
 		f.span.from = neglected.lastDelivery
-		f.Advice = "Look at the members to which the partition is assigned, and at its leader."
+		f.Advice = "Look at the members to which the partition is assigned, at their proxies, and at its leader."
 		return found(f)
 	case b.measuredFor == 0:
 		return notChecked("This needs a second look at the brokers, some seconds later."), nil
@@ -323,10 +346,14 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 func (v *view) neglectedPartition(b *backlog) *account {
 	for _, c := range v.accounts[b.topic] {
 		p := c.broker
-		if !b.logged || p.Lag == nil || c.balance.InFlight > 0 || b.now-max(c.lastDelivery, v.begin) < sharelag.Ages[age1m].Microseconds() {
+		age := age1m
+		if v.presentPauseOf(c.partition) != nil { // it usually flows
+			age = age30s
+		}
+		if !b.logged || p.Lag == nil || c.balance.InFlight > 0 || b.now-max(c.lastDelivery, v.begin) < sharelag.Ages[age].Microseconds() {
 			continue
 		}
-		if c.waiting()-max(p.Log.Arrived[age1m], b.uncommitted(c)) > 1 { // one may be a marker
+		if c.waiting()-max(p.Log.Arrived[age], b.uncommitted(c)) > 1 { // one may be a marker
 			return c
 		}
 	}
@@ -368,7 +395,7 @@ func (b *backlog) rateFinding(format string, arrivalRate float64) Finding {
 	if b.stalled {
 		f.Text = fmt.Sprintf("Nothing is finished in %s at present, and %s arrive.", name(b.topic.title()), perSecond(arrivalRate))
 		f.Causes = map[Cause]int64{CauseNotFetching: b.lag}
-		f.Advice = "Find out whether the members hang or crash before you add more."
+		f.Advice = "Find out whether the members hang, crash or wait on a dead connection before you add more."
 		return f
 	}
 	f.Advice = "Add members, or make the work faster."

@@ -68,6 +68,9 @@ func (v *view) findBrokerFaults(t *topic) (found []Finding) {
 		found = append(slices.DeleteFunc(found, goesOn), told...)
 	}
 	found = append(found, v.unreachable(t)...)
+	if !slices.ContainsFunc(found, goesOn) {
+		found = append(found, v.waitsForDeadBroker(t)...)
+	}
 	for _, e := range episodes(w.strata(throttled), throttled, above(largeShare)) {
 		if delay := w.between(e.from, e.to).throttleTime; delay >= lasting {
 			f := brokerFinding(t, CauseThrottled, e.own.faulty, e.span)

@@ -18,6 +18,7 @@ const shortestPause = 10 * second
 type burst struct {
 	from, to            int64
 	deliveries, records int64
+	firstSize           int64 // records in its first delivery
 	opening             int64 // records in about its first second
 	lowest, highest     int64 // offsets
 	lastMember          *member
@@ -39,6 +40,9 @@ var connectionSeed = maphash.MakeSeed()
 
 // join adds a burst that does not begin earlier.
 func (b *burst) join(later *burst) {
+	if later.from == b.from {
+		b.firstSize += later.firstSize
+	}
 	if later.from < b.from+second {
 		b.opening += later.opening
 	}
@@ -63,7 +67,10 @@ func (p *partition) burstsUpTo(at int64) int {
 // addToBursts adds a delivery. They may come in any order.
 func (a *Analyzer) addToBursts(b *batch, d *part) {
 	p := d.partition
-	one := burst{from: b.acquired, to: b.acquired, deliveries: 1, records: d.size(), opening: d.size(), lowest: d.first, highest: d.last, lastMember: b.member}
+	one := burst{
+		from: b.acquired, to: b.acquired, lowest: d.first, highest: d.last, lastMember: b.member,
+		deliveries: 1, records: d.size(), firstSize: d.size(), opening: d.size(),
+	}
 	i := p.burstsUpTo(one.from) - 1
 	if i >= 0 && p.bursts[i].to == one.from { // another range of the same answer
 		one.deliveries = 0

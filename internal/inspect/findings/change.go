@@ -161,7 +161,9 @@ func (v *view) smallRise(t *topic) string {
 	enough := enoughEvidence(periodTries(strata))
 	rises := w.changesOf(strata, rejecting, above(lowestShare), func(c *change) bool {
 		higher := c.before.records >= enoughRecords && c.own.rate() >= factor*c.before.rate()
-		return higher && c.to-c.from >= lasting && c.fault.evidence(&c.own, &c.before) >= enough && !v.hasFound(t, c.span, workCauses...)
+		// Each earlier batch counts, or else one large batch of a backlog would outweigh a long healthy time.
+		evidence := rateEvidence(c.own.rate(), c.own.trials(), c.before.rate(), c.before.allBatches)
+		return higher && c.to-c.from >= lasting && evidence >= enough && !v.hasCause(t, c.span)
 	})
 	if len(rises) == 0 {
 		return ""

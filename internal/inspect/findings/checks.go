@@ -205,8 +205,11 @@ func (v *view) succeeds(t *topic, row *Topic, w *work) answer {
 	case failing:
 		return notChecked("The latest deliveries have all failed, for too short a time to tell. Look again in a minute.")
 	}
-	if remark := cmp.Or(v.smallRise(t), v.presentPause(t), v.harmlessPause(t)); remark != "" {
-		return ok("%s", remark)
+	if rise := v.smallRise(t); rise != "" {
+		return ok("%s", rise)
+	}
+	if p := v.notablePause(t); p != nil {
+		return ok("%s", v.pauseText(p))
 	}
 	if v.harmless[t.group.name] != "" {
 		return ok("Only hold times differ, at no cost that shows.")

@@ -232,9 +232,10 @@ type view struct {
 	accounts map[*topic][]*account
 	deleted  map[*topic]bool
 
-	series       map[*topic][]*series
-	pauses       map[*topic][]pause
-	brokerFaults map[*topic][]Finding
+	series           map[*topic][]*series
+	pauses           map[*topic][]pause
+	stalledByBrokers []pause // of all topics
+	brokerFaults     map[*topic][]Finding
 
 	// Snapshot prepares these for the rules.
 	rows    map[*topic]*Topic
@@ -272,9 +273,8 @@ func (a *Analyzer) viewOf(o Outside) *view {
 	v.series = v.seriesByTopic()
 	v.deleted = v.deletedTopics()
 	v.brokerFaults = map[*topic][]Finding{}
-	v.pauses = map[*topic][]pause{}
+	v.findPauses()
 	for t, accounts := range v.accounts {
-		v.pauses[t] = v.findPauses(t)
 		v.brokerFaults[t] = v.findBrokerFaults(t)
 		v.findHoles(accounts)
 	}

@@ -141,6 +141,31 @@ func (v *view) unreachable(t *topic) (found []Finding) {
 	return found
 }
 
+// waitsForDeadBroker returns a finding if records wait in a partition whose last ones came from a broker that is down. A
+// proxy logs no outage while its clients still wait on their open connections.
+func (v *view) waitsForDeadBroker(t *topic) []Finding {
+	if v.groupOf(t) == nil {
+		return nil
+	}
+	for _, c := range v.accounts[t] {
+		p := v.presentPauseOf(c.partition)
+		if p == nil || p.length() > longestPause || !c.broker.HasLag() || *c.broker.Lag == 0 {
+			continue
+		}
+		last := p.before.lastAck
+		if last.member == nil || last.member.closedAt >= p.from || !slices.Contains(v.Brokers.Replication[t.name].Down, last.broker) {
+			continue
+		}
+		f := brokerFinding(t, CauseUnreachable, *c.broker.Lag, span{p.from, v.now, true})
+		f.Basis = Inferred
+		f.Text = fmt.Sprintf("The members of %s wait for broker %d, which is down.", name(t.title()), last.broker)
+		f.Evidence = []string{fmt.Sprintf("Broker %d led partition %d, which has had no delivery for %s.", last.broker, c.index, duration(p.length()))}
+		f.Advice = "Clients can need two minutes to find the new leader. " + brokerAdvice
+		return []Finding{f}
+	}
+	return nil
+}
+
 // names returns the keys of a set for a sentence.
 func names(set map[string]bool) (all []string) {
 	for _, key := range slices.Sorted(maps.Keys(set)) {

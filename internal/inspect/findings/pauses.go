@@ -21,13 +21,22 @@ type pause struct {
 // isRare reports whether a pause is too long for chance. With random arrivals, one in 20,000 is that long.
 func (p *pause) isRare() bool { return p.missed >= 10 && p.length() >= lasting }
 
-// findPauses returns the pauses of a topic that reach into the period, oldest first.
-func (v *view) findPauses(t *topic) (all []pause) {
-	for _, c := range v.accounts[t] {
-		all = append(all, v.pausesOf(c.partition)...)
+// findPauses sets the pauses that reach into the period, oldest first.
+func (v *view) findPauses() {
+	byStart := func(a, b pause) int { return cmp.Compare(a.from, b.from) }
+	v.pauses = map[*topic][]pause{}
+	for _, t := range v.topics() {
+		for _, c := range v.accounts[t] {
+			v.pauses[t] = append(v.pauses[t], v.pausesOf(c.partition)...)
+		}
+		slices.SortStableFunc(v.pauses[t], byStart)
+		for _, p := range v.pauses[t] {
+			if p.reason >= notConfirmed && p.isStall() {
+				v.stalledByBrokers = append(v.stalledByBrokers, p)
+			}
+		}
 	}
-	slices.SortStableFunc(all, func(a, b pause) int { return cmp.Compare(a.from, b.from) })
-	return all
+	slices.SortStableFunc(v.stalledByBrokers, byStart)
 }
 
 func (v *view) pausesOf(p *partition) (found []pause) {
@@ -104,8 +113,9 @@ func (p *pause) compareWith(usual throughput) {
 	if p.before == nil || p.after == nil {
 		return
 	}
-	usualOpening := float64(usual.records) / float64(min(usual.time/second, usual.deliveries))
-	p.backlog = float64(p.after.opening) >= 2*usualOpening+3
+	usualSize := float64(usual.records) / float64(usual.deliveries)
+	usualOpening := max(float64(usual.records)/float64(usual.time/second), usualSize)
+	p.backlog = float64(p.after.firstSize) >= 2*usualSize+3 || float64(p.after.opening) >= 2*usualOpening+3
 	p.skips = float64(p.after.lowest-p.before.highest-1) > share*float64(usual.records)/4
 }
 
@@ -134,6 +144,16 @@ func (r routine) timeBeside(p *pause) int64 {
 		longer--
 	}
 	return r.sums[shorter] + int64(longer)*p.length()
+}
+
+// presentPauseOf returns the rare pause with which the log of a partition ends, or nil.
+func (v *view) presentPauseOf(of *partition) *pause {
+	for i := range v.pauses[of.topic] {
+		if p := &v.pauses[of.topic][i]; p.partition == of && p.after == nil && p.isRare() {
+			return p
+		}
+	}
+	return nil
 }
 
 // pausesAround returns the pauses of a topic that some trouble may have caused.

@@ -86,6 +86,9 @@ func (v *view) causeFor(effect *Finding, kinds []Kind) (kind Kind) {
 		if effect.independent || cause.independent || !slices.Contains(kinds, cause.Kind) || !cause.isAbout(effect.Group, effect.Topic) {
 			continue
 		}
+		if cause.Kind == Broker && effect.soleCause() == CauseRejected && cause.soleCause() != CauseDeadLetterTopic {
+			continue // no broker makes a member reject
+		}
 		inTime := cause.span.from > 0 && cause.span.extended(minute).overlaps(span{from: effect.span.from, to: effect.span.from + 1})
 		if effect.Kind == Behind || cause.span.from == 0 {
 			inTime = cause.Ongoing && effect.Ongoing

@@ -3,6 +3,7 @@ package findings
 import (
 	"fmt"
 	"slices"
+	"sort"
 )
 
 // This file tells a stall, in which records wait, from a pause of the producers. Empty fetches have no lines, but each
@@ -25,15 +26,21 @@ const (
 	leaderMoved
 )
 
+// fewRequests is less than an idle client sends in a pause: one fetch in five seconds, and some requests at each end.
+func (p *pause) fewRequests() int32 { return int32(4 + min(p.length()/(10*second), 10)) }
+
+// endsWithNewSession reports whether records were there as soon as a member had opened its session.
+func (p *pause) endsWithNewSession() bool {
+	return 0 < p.after.firstAck.epoch && p.after.firstAck.epoch <= p.fewRequests()
+}
+
 func (p *pause) explain() pauseReason {
 	if p.before == nil || p.after.firstAck.member == nil {
 		return unexplained
 	}
 	last, earlier, first := p.before.lastMember, p.after.ackBefore, p.after.firstAck
 	middle := p.from + p.length()/2
-	// An idle client fetches at least every five seconds. Some requests are also under way at each end of a pause.
-	fewRequests := int32(4 + min(p.length()/(10*second), 10))
-	newSession := 0 < first.epoch && first.epoch <= fewRequests
+	newSession := p.endsWithNewSession()
 	sameMember := last.id == first.member.id
 	returns := earlier.member != nil && p.from-minute < earlier.at
 	sameConnection := earlier.member == first.member && earlier.connection == first.connection
@@ -42,9 +49,9 @@ func (p *pause) explain() pauseReason {
 		return leaderMoved
 	case sameMember && last.origin.last < middle && newSession:
 		return proxyLost
-	case p.from <= last.closedAt && last.closedAt < middle && !returns:
+	case p.from <= last.closedAt && last.closedAt < p.to+shortestPause && !returns:
 		return memberClosed
-	case !returns && !sameMember && last.lastAnswer < middle:
+	case !returns && !sameMember && (newSession || last.lastAnswer < middle):
 		return memberLost
 	case !returns:
 		return unexplained
@@ -56,7 +63,7 @@ func (p *pause) explain() pauseReason {
 		return reconnected
 	case !sameConnection, first.epoch <= earlier.epoch:
 		return unexplained
-	case first.epoch-earlier.epoch <= fewRequests:
+	case first.epoch-earlier.epoch <= p.fewRequests():
 		return noFetch
 	}
 	return keptFetching
@@ -69,13 +76,16 @@ func (p *pause) isStall() bool {
 	switch {
 	case p.skips, p.reason <= memberClosed:
 		return false
-	case p.reason == reconnected, p.reason == proxyLost: // records were there as soon as the member was
-		return true
 	case p.reason == memberBusy:
 		return p.backlog && p.isRare()
+	case p.reason == noFetch, p.reason == notConfirmed:
+		const longestPoll = 30 * second // the usual time-out of a request
+		return p.backlog || p.length() > longestPoll && p.isRare()
 	}
-	return p.backlog
+	return p.backlog || p.endsWithNewSession()
 }
+
+const proxyAdvice = "Look at why that proxy was down. If its host vanishes, clients wait for their own time-outs."
 
 // describe returns a sentence about the reason, and one about where to look.
 func (p *pause) describe() (evidence, advice string) {
@@ -94,11 +104,13 @@ func (p *pause) describe() (evidence, advice string) {
 	case memberBusy:
 		return who + " held records meanwhile.", "Look at what the member waited for: its own work, or another broker."
 	case memberLost:
+		if origin := p.before.lastMember.origin; origin.killed && origin.last < p.to {
+			return fmt.Sprintf("The proxy %s was killed, and a member on %s took over.", name(last.proxy), name(first.member.client.proxy)), proxyAdvice
+		}
 		return fmt.Sprintf("%s stopped without closing its session, and a member on %s took over.", last.title(), name(first.member.client.proxy)),
 			"Look at why that member or its proxy crashed, hung or was cut off."
 	case proxyLost:
-		return fmt.Sprintf("A member had lost its proxy %s, and got records as soon as it had connected to %s.", name(last.proxy), name(first.member.client.proxy)),
-			"Look at why that proxy was down. If its host vanishes, clients wait for their own time-outs."
+		return fmt.Sprintf("A member had lost its proxy %s, and got records as soon as it had connected to %s.", name(last.proxy), name(first.member.client.proxy)), proxyAdvice
 	case reconnected:
 		return fmt.Sprintf("%s got records as soon as it had a new connection to broker %d.", who, first.broker),
 			"Look at that broker and the network to it, such as a NAT or a load balancer. A member that was frozen reconnects, too."
@@ -152,13 +164,35 @@ func (s *topicStall) finding(t *topic) Finding {
 // brokerStalls returns the stalls that point to the brokers or the network, beyond the known faults of those.
 func (v *view) brokerStalls(t *topic, known []Finding) (found []Finding) {
 	for _, s := range v.stallsOf(t) {
+		if slices.ContainsFunc(known, s.isCoveredBy) {
+			continue
+		}
+		f := s.finding(t)
 		// franz-go also closes the connections of a member that hangs.
 		mayHaveHung := s.clearest.reason == reconnected && t.work().between(s.from, s.to).Expired > 0
-		if s.clearest.reason >= reconnected && !mayHaveHung && !slices.ContainsFunc(known, s.isCoveredBy) {
-			found = append(found, s.finding(t))
+		if s.clearest.reason >= reconnected && !mayHaveHung {
+			found = append(found, f)
+		} else if other := v.brokerStallBeside(&s); other != nil {
+			evidence, advice := other.describe()
+			f.Evidence = append(f.Evidence, fmt.Sprintf("Group %s stalled at the same time. %s", name(other.partition.topic.group.name), evidence))
+			f.Advice = advice
+			found = append(found, f)
 		}
 	}
 	return found
+}
+
+// brokerStallBeside returns a stall that a broker has caused, and that began with one whose member only waited.
+func (v *view) brokerStallBeside(s *topicStall) *pause {
+	const margin = 3 * second
+	if s.clearest.reason == memberLost || s.clearest.reason == proxyLost {
+		return nil
+	}
+	i := sort.Search(len(v.stalledByBrokers), func(i int) bool { return v.stalledByBrokers[i].from > s.from-margin })
+	if i == len(v.stalledByBrokers) || v.stalledByBrokers[i].from > s.from+margin {
+		return nil
+	}
+	return &v.stalledByBrokers[i]
 }
 
 // isCoveredBy reports whether a finding is about much of the same time.
@@ -170,7 +204,7 @@ func (s span) isCoveredBy(f Finding) bool {
 	return f.span.from > 0 && end-max(s.from, f.span.from) >= s.length()/3
 }
 
-// hasCause reports whether an earlier rule has found why a topic stood still.
+// hasCause reports whether an earlier rule has found what was wrong with a topic in much of a time.
 func (v *view) hasCause(t *topic, during span) bool {
 	return slices.ContainsFunc(v.found, func(f Finding) bool {
 		return f.isAbout(t.group.name, t.title()) && during.isCoveredBy(f) && slices.Contains(workCauses, f.Kind) && f.soleCause() != CauseDeadLetterTopic
@@ -187,46 +221,4 @@ func (v *view) otherStalls(t *topic) (found []Finding) {
 		}
 	}
 	return found
-}
-
-// harmlessPause returns sentences about the longest pause of a topic that has ended and is no finding, or "".
-func (v *view) harmlessPause(t *topic) string {
-	var longest pause
-	for _, p := range v.pauses[t] {
-		if p.before != nil && p.after != nil && p.isRare() && !p.skips && p.length() > longest.length() && !v.hasCause(t, p.span) {
-			longest = p
-		}
-	}
-	if longest.partition == nil {
-		return ""
-	}
-	evidence, _ := longest.describe()
-	return fmt.Sprintf("Partition %d of %s had no delivery for %s, until %s before the end of this report. %s",
-		longest.partition.index, name(t.title()), duration(longest.length()), duration(v.now-longest.to), evidence)
-}
-
-// presentPause returns sentences about a partition whose pause has not ended, or "".
-func (v *view) presentPause(t *topic) string {
-	for _, p := range v.pauses[t] {
-		if p.after == nil && p.isRare() {
-			return fmt.Sprintf("The log has no delivery from partition %d in its last %s. Only the brokers can tell whether records wait.", p.partition.index, duration(p.length()))
-		}
-	}
-	return ""
-}
-
-// pauseNotes returns one note for all groups, because a pause of the producers shows in each.
-func (v *view) pauseNotes() []string {
-	groups := map[string]bool{}
-	var example string
-	for _, t := range v.topics() {
-		if text := v.harmlessPause(t); text != "" {
-			groups[t.group.name] = true
-			example = text
-		}
-	}
-	if example == "" {
-		return nil
-	}
-	return []string{fmt.Sprintf("Deliveries have paused in %s. %s", few(names(groups)), example)}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
@@ -97,6 +98,19 @@ func TestPauses(t *testing.T) {
 			q.replace()
 			q.resume(45, 45)
 		}, "slow", "without closing its session"},
+		"a frozen member is replaced, and batches are small": {func(q *steadyQueue) {
+			frozen := q.Consumer
+			q.replace()
+			q.resume(45, 1)
+			q.flow(20)
+			q.Consumer = frozen
+		}, "slow", "without closing its session"},
+		"packets are lost for long, and batches are small": {func(q *steadyQueue) { q.resume(57, 1) }, "slow", "completed almost no fetch"},
+		"an idle group is scaled to zero": {func(q *steadyQueue) {
+			q.Close(q.at+300, Accepted)
+			q.replace()
+			q.resume(400, 60)
+		}, "", "had closed its session"},
 		"the member waits for its database": {func(q *steadyQueue) {
 			d := q.take(1)
 			d.Ack(q.at+24, "accept")
@@ -206,6 +220,89 @@ func TestFaultsWithDifferentCausesDoNotRecur(t *testing.T) {
 	if len(found) != 2 || found[0].Ongoing || found[1].Ongoing {
 		t.Errorf("both have ended: %+v", found)
 	}
+}
+
+func TestStallOfAnotherGroupNamesTheBroker(t *testing.T) {
+	t.Parallel()
+	for later, want := range map[int]string{0: "broker; broker", 10: "broker; slow"} {
+		q := newSteadyQueue()
+		other := &steadyQueue{Consumer: q.Member("pod-b")}
+		other.Group = "mailer"
+		other.Session = &Session{}
+		other.flow(100 + later)
+		other.resume(40, 40)
+		q.Broker = 2
+		q.resume(40, 40)
+		expect(t, q.Log, Options{}, Outside{}, want)
+	}
+}
+
+func TestMembersWaitForADeadBroker(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.Control(140, `"kind":"digest"`)
+	for down, want := range map[int32]int{1: 1, 2: 0} {
+		outside := standing{at: 140, start: 100, end: 140, lag: 40}.brokers(q.Consumer)
+		outside.Brokers.Replication = map[string]sharelag.Replication{"orders": {Partitions: 1, Down: []int32{down}}}
+		if found := ofKind(reportOn(q.String(), Options{}, outside), Broker); len(found) != want {
+			t.Errorf("broker %d is down: %+v", down, found)
+		}
+	}
+}
+
+func TestOnePartitionStandsStill(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	other := &steadyQueue{Consumer: q.Member("pod-b")}
+	other.Partition = 1
+	other.Session = &Session{}
+	other.flow(140)
+	outside := standing{at: 141, start: 100, end: 140, lag: 40}.brokers(q.Consumer)
+	g := outside.Brokers.Groups["billing"]
+	g.Partitions[0].Log.Arrived = []int64{10, 30, 60, 140, 140}
+	flowing := standing{at: 141, start: 140, end: 140}.brokers(other.Consumer).Brokers.Groups["billing"].Partitions[0]
+	flowing.Partition = 1
+	g.Partitions = append(g.Partitions, flowing)
+	checkAnswers(t, reportOn(q.String(), Options{}, outside), "ok ok finding behind", "Its last delivery went to worker on pod-a, 41 s ago")
+}
+
+func TestStallEndsBeforeTheBrokersAreAsked(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.Control(160, `"kind":"digest"`)
+	for end, want := range map[int64]Answer{100: OK, 160: NotChecked} {
+		r := reportOn(q.String(), Options{}, standing{at: 161, start: end, end: end}.brokers(q.Consumer))
+		if r.Checks[KeepsUp] != want || !strings.Contains(fmt.Sprint(r.Notes), "in its last 60 s") {
+			t.Errorf("end %d: %v %q", end, r.Topics[0].Reasons, r.Notes)
+		}
+	}
+}
+
+func TestStallCausesNoRejects(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	d := q.take(1)
+	d.Ack(q.at+0.1, "accept", timedOut)
+	q.resume(30, 30)
+	d = q.take(1)
+	d.Ack(q.at+0.1, "reject")
+	r := expect(t, q.Log, Options{}, Outside{}, "broker; lost [rejected:1]")
+	if f := r.Findings[1]; f.EffectOf != "" || strings.Contains(fmt.Sprint(f.Evidence), "refused") {
+		t.Errorf("%+v", f)
+	}
+}
+
+func TestBacklogHidesNoRiseOfRejects(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.flow(400)
+	q.resume(1, 2000)
+	for range 50 {
+		q.flow(9)
+		d := q.take(1)
+		d.Ack(q.at+0.1, "reject", Accepted, d.Letters())
+	}
+	checkAnswers(t, reportOn(q.String(), Options{}, Outside{}), "ok ok not_checked", "Rejects rose from 0 % to 10 %")
 }
 
 func TestPartitionThatAnotherProxyServedIsNotPaused(t *testing.T) {

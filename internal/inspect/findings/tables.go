@@ -156,7 +156,10 @@ func (v *view) notes() []string {
 				count(late, "record"), name(t.title()), name(t.group.name)))
 		}
 	}
-	if groups := slices.Sorted(maps.Keys(v.harmless)); len(groups) > 0 {
+	isSlow := func(group string) bool {
+		return slices.ContainsFunc(v.found, func(f Finding) bool { return f.Group == group && f.Kind == Slow })
+	}
+	if groups := slices.DeleteFunc(slices.Sorted(maps.Keys(v.harmless)), isSlow); len(groups) > 0 {
 		evidence := v.harmless[groups[0]]
 		for i := range groups {
 			groups[i] = name(groups[i])

@@ -113,7 +113,8 @@ func (v *view) recordFindings(kind Kind) (found []Finding) {
 	for t, causes := range topics {
 		if len(causes) > 1 || causes[CauseSessionClosed] == nil {
 			f := v.recordFinding(t, kind, causes)
-			if f.span.ongoing || t.refusal.at <= f.span.to+minute { // a later refusal has not caused it
+			inTime := f.span.ongoing || t.refusal.at <= f.span.to+minute
+			if inTime && f.soleCause() != CauseRejected { // or else the refusal has not caused it
 				f.Evidence = append(f.Evidence, t.refusal.evidence(v.from)...)
 			}
 			found = append(found, f)

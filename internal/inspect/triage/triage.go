@@ -129,12 +129,27 @@ func (g *Group) stateOf(f *findings.Finding, r *findings.Report) State {
 	// A rise of Rejects has a finding of its own, and a large share leaves the answer open.
 	usual := f.Kind == findings.Lost && f.Causes[findings.CauseRejected] == f.Records && f.EffectOf == "" && g.Checks[findings.Succeeds] != findings.NotChecked
 	switch {
-	case abandoned, usual:
+	case abandoned, usual && !g.beganInPeriod(f, r):
 		return Steady
 	case f.Ongoing:
 		return Ongoing
 	}
 	return Ended
+}
+
+// beganInPeriod reports whether so much work went well before a finding that its rate cannot have been the same.
+func (g *Group) beganInPeriod(f *findings.Finding, r *findings.Report) bool {
+	const manyMissing = 15
+	part := r.To.Sub(r.From) / findings.TimelineParts
+	var before, since int64
+	for i, accepted := range g.Timeline.Accepted {
+		if f.Since.Sub(r.From) >= time.Duration(i+1)*part {
+			before += accepted
+		} else {
+			since += accepted
+		}
+	}
+	return f.Records >= manyMissing && f.Records*before > manyMissing*since
 }
 
 // causeOf returns what tells a finding from others of its kind.

@@ -20,6 +20,21 @@ func TestMembersThatHaveJustDiedAreNotSteady(t *testing.T) {
 	}
 }
 
+func TestRejectsThatHaveJustBegunAreNotSteady(t *testing.T) {
+	now := time.Now()
+	topic := findings.Topic{Group: "billing"}
+	for i := range topic.Timeline.Accepted {
+		topic.Timeline.Accepted[i] = 100
+	}
+	for ago, want := range map[time.Duration]State{20 * time.Minute: Ongoing, 54 * time.Minute: Steady} {
+		lost := findings.Finding{Group: "billing", Kind: findings.Lost, Ongoing: true, Since: now.Add(-ago), Records: 40, Causes: map[findings.Cause]int64{findings.CauseRejected: 40}}
+		r := &findings.Report{Lines: 1, From: now.Add(-time.Hour), To: now, Findings: []findings.Finding{lost}, Topics: []findings.Topic{topic}}
+		if got := Groups(r)[0].State; got != want {
+			t.Errorf("since %v: %s, want %s", ago, got, want)
+		}
+	}
+}
+
 func TestOrder(t *testing.T) {
 	r := &findings.Report{Lines: 1, Findings: []findings.Finding{
 		{Group: "over", Kind: findings.Failing, Records: 9000, Topic: "orders"},
