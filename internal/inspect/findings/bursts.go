@@ -33,7 +33,8 @@ type sessionAck struct {
 	acquired, at  int64
 	connection    uint64 // a hash, which saves a copy for each line
 	broker, epoch int32
-	unconfirmed   bool // the broker failed it, or answered it late
+	took          int64 // until the answer, which waits for records if it is that of a fetch
+	failed        bool  // by a fault of the broker
 }
 
 var connectionSeed = maphash.MakeSeed()
@@ -94,11 +95,13 @@ func (p *partition) noteSession(e *story.Event, m *member) {
 	if len(e.Ack.Delivery) == 0 || e.Request.SessionEpoch == nil || e.Target.BrokerID == nil || m.id == others {
 		return
 	}
-	answeredLate := e.Time.Reply != nil && e.Time.Reply.Sub(e.At()).Microseconds() >= shortestPause
 	ack := sessionAck{
 		member: m, acquired: e.Ack.Delivery[0].Acquired.UnixMicro(), at: e.At().UnixMicro(),
 		connection: maphash.String(connectionSeed, e.Request.Connection), broker: *e.Target.BrokerID, epoch: *e.Request.SessionEpoch,
-		unconfirmed: answeredLate || brokerFailed(e),
+		failed: brokerFailed(e),
+	}
+	if e.Time.Reply != nil {
+		ack.took = e.Time.Reply.UnixMicro() - ack.at
 	}
 	previous := m.latestAcks[p]
 	m.latestAcks[p] = ack

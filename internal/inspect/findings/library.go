@@ -54,3 +54,14 @@ func (l library) ackDelay(severalBrokers bool) int64 {
 	}
 	return second + margin
 }
+
+// idleFetchInterval returns how often a client with usual settings fetches from a broker that has no records.
+func (l library) idleFetchInterval(brokers int) int64 {
+	switch l {
+	case java:
+		return second / 2
+	case librdkafka: // it asks its brokers in turn
+		return int64(max(brokers, 1)) * second / 2
+	}
+	return 5 * second
+}

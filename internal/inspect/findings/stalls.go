@@ -26,12 +26,17 @@ const (
 	leaderMoved
 )
 
-// fewRequests is less than an idle client sends in a pause: one fetch in five seconds, and some requests at each end.
-func (p *pause) fewRequests() int32 { return int32(4 + min(p.length()/(10*second), 10)) }
+// fewRequests is how many can be under way at the ends of a stall. It stays below what the member sends if it idles for a time.
+func (p *pause) fewRequests(idle int64) int32 {
+	m := p.after.firstAck.member
+	interval := max(m.library.idleFetchInterval(len(m.routes)), p.after.ackBefore.took)
+	underWay := 4 + min(p.length()/(10*second), 10)
+	return int32(min(underWay, idle/(interval+interval/5)))
+}
 
 // endsWithNewSession reports whether records were there as soon as a member had opened its session.
 func (p *pause) endsWithNewSession() bool {
-	return 0 < p.after.firstAck.epoch && p.after.firstAck.epoch <= p.fewRequests()
+	return 0 < p.after.firstAck.epoch && p.after.firstAck.epoch <= max(p.fewRequests(p.length()/3), 2)
 }
 
 func (p *pause) explain() pauseReason {
@@ -57,13 +62,13 @@ func (p *pause) explain() pauseReason {
 		return unexplained
 	case earlier.at > middle:
 		return memberBusy
-	case earlier.unconfirmed:
+	case earlier.failed, earlier.took >= max(shortestPause, p.length()/4):
 		return notConfirmed
 	case !sameConnection && newSession:
 		return reconnected
 	case !sameConnection, first.epoch <= earlier.epoch:
 		return unexplained
-	case first.epoch-earlier.epoch <= p.fewRequests():
+	case first.epoch-earlier.epoch <= p.fewRequests(p.length()):
 		return noFetch
 	}
 	return keptFetching

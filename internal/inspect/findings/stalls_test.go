@@ -266,12 +266,14 @@ func TestOnePartitionStandsStill(t *testing.T) {
 	checkAnswers(t, reportOn(q.String(), Options{}, outside), "ok ok finding behind", "Its last delivery went to worker on pod-a, 41 s ago")
 }
 
-func TestStallEndsBeforeTheBrokersAreAsked(t *testing.T) {
+func TestStallEndsWhileTheBrokersAreAsked(t *testing.T) {
 	t.Parallel()
 	q := newSteadyQueue()
 	q.Control(160, `"kind":"digest"`)
 	for end, want := range map[int64]Answer{100: OK, 160: NotChecked} {
-		r := reportOn(q.String(), Options{}, standing{at: 161, start: end, end: end}.brokers(q.Consumer))
+		outside := standing{at: 166, start: end, end: end}.brokers(q.Consumer)
+		outside.Brokers.Earlier = standing{at: 160, start: 100, end: end, lag: end - 100}.brokers(q.Consumer).Brokers
+		r := reportOn(q.String(), Options{}, outside)
 		if r.Checks[KeepsUp] != want || !strings.Contains(fmt.Sprint(r.Notes), "in its last 60 s") {
 			t.Errorf("end %d: %v %q", end, r.Topics[0].Reasons, r.Notes)
 		}
@@ -303,6 +305,23 @@ func TestBacklogHidesNoRiseOfRejects(t *testing.T) {
 		d.Ack(q.at+0.1, "reject", Accepted, d.Letters())
 	}
 	checkAnswers(t, reportOn(q.String(), Options{}, Outside{}), "ok ok not_checked", "Rejects rose from 0 % to 10 %")
+}
+
+func TestLongPollsAreNoStall(t *testing.T) {
+	t.Parallel()
+	for software, took := range map[string]float64{"kgo": 0, "apache-kafka-java": 5} {
+		for pause := int64(10); pause < 70; pause += 3 {
+			q := newSteadyQueue()
+			d := q.take(1)
+			d.AnsweredAfter(took).Ack(q.at+0.1, "accept")
+			q.Session.Epoch += pause/5 - 1
+			q.resume(float64(pause), 50)
+			log := strings.ReplaceAll(q.String(), "apache-kafka-java", software)
+			if r := reportOn(log, Options{}, Outside{}); len(r.Findings) > 0 {
+				t.Errorf("%s, %d s: %+v", software, pause, r.Findings)
+			}
+		}
+	}
 }
 
 func TestPartitionThatAnotherProxyServedIsNotPaused(t *testing.T) {
