@@ -2,6 +2,7 @@ package leases
 
 import (
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,9 @@ const (
 	maxAbsences = 1 << 10 // of one principal
 	// sessionTimeout is the longest time between two heartbeats that brokers allow by default.
 	sessionTimeout = time.Minute
+	// minIdle leaves out the late answer to a fetch that its client has given up. That client may go on through another
+	// replica of a gateway, and send only its heartbeats through this one.
+	minIdle = 500 * time.Millisecond
 )
 
 // absence is a member that has closed a connection with unacknowledged records, and has sent no share request since.
@@ -36,11 +40,13 @@ type absences struct {
 
 // noteAbsence is for a holding whose client has closed the connection.
 func (h *holding) noteAbsence() {
-	if len(h.spans) == 0 && !h.expired.After(h.member.heard) {
+	t := h.member.connection.tracker
+	now := t.now()
+	held := slices.ContainsFunc(h.spans, func(s span) bool { return now.Sub(s.acquired) >= minIdle })
+	if !held && !h.expired.After(h.member.heard) {
 		return
 	}
-	t := h.member.connection.tracker
-	t.absent.add(h.owner.name, h.member.name, absence{topic: h.partition.Topic, since: t.now()})
+	t.absent.add(h.owner.name, h.member.name, absence{topic: h.partition.Topic, since: now})
 }
 
 func (a *absences) add(principal string, member name, what absence) {

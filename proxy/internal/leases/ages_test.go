@@ -107,13 +107,15 @@ func TestAbsentMember(t *testing.T) {
 	for name, c := range map[string]struct {
 		end     policy.LapseReason
 		settles bool
+		atOnce  bool
 		then    func(rig)
 		want    time.Duration
 	}{
-		"it hangs":              {end: policy.ConnectionClosed, then: heartbeat, want: 5 * time.Minute},
-		"it has crashed":        {end: policy.ConnectionClosed, then: func(rig) {}},
-		"it held nothing":       {end: policy.ConnectionClosed, settles: true, then: heartbeat},
-		"the broker has closed": {end: policy.BrokerClosed, then: heartbeat},
+		"it hangs":                  {end: policy.ConnectionClosed, then: heartbeat, want: 5 * time.Minute},
+		"it has crashed":            {end: policy.ConnectionClosed, then: func(rig) {}},
+		"it held nothing":           {end: policy.ConnectionClosed, settles: true, then: heartbeat},
+		"it had given up the fetch": {end: policy.ConnectionClosed, atOnce: true, then: heartbeat},
+		"the broker has closed":     {end: policy.BrokerClosed, then: heartbeat},
 		"it connects again": {end: policy.ConnectionClosed, then: func(r rig) {
 			r.Connection().Member([]byte("g"), []byte("m")).NoteRequest(r.principal)
 			heartbeat(r)
@@ -138,6 +140,9 @@ func TestAbsentMember(t *testing.T) {
 		m.Deliver(delivered)
 		if c.settles {
 			m.Settle(accepts(*now, 0, 9))
+		}
+		if !c.atOnce {
+			*now = now.Add(time.Second)
 		}
 		connection.End(c.end)
 		for range 60 {
