@@ -18,9 +18,9 @@ const shortestPause = 10 * second
 type burst struct {
 	from, to            int64
 	deliveries, records int64
-	firstSize           int64 // records in its first delivery
-	opening             int64 // records in about its first second
-	lowest, highest     int64 // offsets
+	firstSize           int64    // records in its first delivery
+	opening             [8]int32 // records in each of its first seconds, as the clock counts them
+	lowest, highest     int64    // offsets
 	lastMember          *member
 	// firstAck is that of its earliest delivery that has one, and ackBefore is the one before it from the same member.
 	firstAck, ackBefore sessionAck
@@ -44,8 +44,9 @@ func (b *burst) join(later *burst) {
 	if later.from == b.from {
 		b.firstSize += later.firstSize
 	}
-	if later.from < b.from+second {
-		b.opening += later.opening
+	shift := later.from/second - b.from/second
+	for i := shift; i < int64(len(b.opening)); i++ {
+		b.opening[i] += later.opening[i-shift]
 	}
 	if later.to >= b.to {
 		b.to = later.to
@@ -70,8 +71,9 @@ func (a *Analyzer) addToBursts(b *batch, d *part) {
 	p := d.partition
 	one := burst{
 		from: b.acquired, to: b.acquired, lowest: d.first, highest: d.last, lastMember: b.member,
-		deliveries: 1, records: d.size(), firstSize: d.size(), opening: d.size(),
+		deliveries: 1, records: d.size(), firstSize: d.size(),
 	}
+	one.opening[0] = int32(d.size())
 	i := p.burstsUpTo(one.from) - 1
 	if i >= 0 && p.bursts[i].to == one.from { // another range of the same answer
 		one.deliveries = 0

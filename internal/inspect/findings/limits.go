@@ -25,7 +25,7 @@ type usage struct {
 	totalCells int // likewise
 	runs       int // of histories, 24 bytes
 	marks      int // runs of markers, letters and releases, about 24 bytes
-	bursts     int // 240 bytes
+	bursts     int // 264 bytes
 	numbers    int // runs of line numbers, 24 bytes
 }
 

@@ -19,7 +19,12 @@ type pause struct {
 }
 
 // isRare reports whether a pause is too long for chance. With random arrivals, one in 20,000 is that long.
-func (p *pause) isRare() bool { return p.missed >= 10 && p.length() >= lasting }
+// It must be longer if it looks harmless, and at the ends of the log, where lines may be under way.
+func (p *pause) isRare() bool {
+	complete := p.before != nil && p.after != nil
+	harmless := p.reason == keptFetching || p.reason == memberClosed
+	return p.missed >= 10 && (complete && !harmless || p.length() >= lasting)
+}
 
 // findPauses sets the pauses that reach into the period, oldest first.
 func (v *view) findPauses() {
@@ -113,10 +118,27 @@ func (p *pause) compareWith(usual throughput) {
 	if p.before == nil || p.after == nil {
 		return
 	}
-	usualSize := float64(usual.records) / float64(usual.deliveries)
-	usualOpening := max(float64(usual.records)/float64(usual.time/second), usualSize)
-	p.backlog = float64(p.after.firstSize) >= 2*usualSize+3 || float64(p.after.opening) >= 2*usualOpening+3
+	p.backlog = p.after.opensWithBacklog(usual)
 	p.skips = float64(p.after.lowest-p.before.highest-1) > share*float64(usual.records)/4
+}
+
+// opensWithBacklog reports whether a burst begins with far more records than usual. They can follow a few seconds
+// after its first delivery, because the producers must find a new leader, too.
+func (b *burst) opensWithBacklog(usual throughput) bool {
+	usualSize := float64(usual.records) / float64(usual.deliveries)
+	isFarMore := func(records, within int64) bool {
+		expected := float64(usual.records) * float64(within) / float64(usual.time)
+		return float64(records) >= 2*max(expected, usualSize)+3
+	}
+	var records int64
+	for i, n := range b.opening {
+		records += int64(n)
+		elapsed := int64(i+1)*second - b.from%second
+		if isFarMore(records, max(elapsed, second)) {
+			return true
+		}
+	}
+	return isFarMore(b.firstSize, 0)
 }
 
 // routine has the sorted lengths of the pauses that may be a habit of the producers or members, and their running sums.

@@ -78,14 +78,16 @@ func (p *pause) mayBeRoutine() bool { return p.before != nil && p.after != nil &
 
 // isStall reports whether records have waited in a pause, and not by anybody's choice.
 func (p *pause) isStall() bool {
+	const requestTimeout = 30 * second // the usual one, which also limits a long poll
 	switch {
 	case p.skips, p.reason <= memberClosed:
 		return false
 	case p.reason == memberBusy:
-		return p.backlog && p.isRare()
+		return p.backlog && p.isRare() && p.length() >= lasting
+	case p.reason == leaderMoved && p.isRare() && p.length() <= requestTimeout:
+		return true // a pause of the producers would hardly fit a change of leader so closely
 	case p.reason == noFetch, p.reason == notConfirmed:
-		const longestPoll = 30 * second // the usual time-out of a request
-		return p.backlog || p.length() > longestPoll && p.isRare()
+		return p.backlog || p.length() > requestTimeout && p.isRare()
 	}
 	return p.backlog || p.endsWithNewSession()
 }

@@ -77,6 +77,32 @@ func TestPauses(t *testing.T) {
 			q.Session = &Session{Connection: 2, Epoch: 500}
 			q.resume(15, 15)
 		}, "broker", "moved from broker 1 to broker 2"},
+		"the leader changes, and the producers find it last": {func(q *steadyQueue) {
+			q.Broker = 2
+			q.Session = &Session{Connection: 2, Epoch: 60}
+			q.resume(45, 1)
+			q.resume(4, 48)
+		}, "broker", "moved from broker 1 to broker 2"},
+		"the leader changes, and the backlog drains slowly": {func(q *steadyQueue) {
+			q.Broker = 2
+			q.Session = &Session{Connection: 2, Epoch: 60}
+			q.resume(15, 1)
+		}, "broker", "moved from broker 1 to broker 2"},
+		"the producers are stopped while the brokers restart": {func(q *steadyQueue) {
+			q.Broker = 2
+			q.Session = &Session{Connection: 2, Epoch: 60}
+			q.resume(90, 1)
+		}, "", "no delivery for 90 s"},
+		"a long poll carries an acknowledgement": {func(q *steadyQueue) {
+			d := q.take(1)
+			d.AnsweredAfter(14).Ack(q.at+0.1, "accept")
+			q.resume(15, 1)
+		}, "", "no delivery for 15 s"},
+		"the backlog follows a first small batch": {func(q *steadyQueue) {
+			q.resume(14, 1)
+			q.resume(2, 15)
+		}, "slow", "completed almost no fetch"},
+		"a pause that may be a stall": {func(q *steadyQueue) { q.resume(14, 1) }, "", "no delivery for 14 s"},
 		"the broker answers late": {func(q *steadyQueue) {
 			d := q.take(1)
 			d.AnsweredAfter(19).Ack(q.at+0.1, "accept")
@@ -151,6 +177,11 @@ func TestPauses(t *testing.T) {
 			q.flow(100)
 			q.resume(14, 14)
 		}, "slow", "stalled for 14 s"},
+		"a slow restart": {func(q *steadyQueue) {
+			q.Close(q.at+1, Accepted)
+			q.replace()
+			q.resume(14, 14)
+		}, "", "No pod, partition or period stands out"},
 		"a short pause": {func(q *steadyQueue) {
 			q.reconnect()
 			q.resume(6, 6)
