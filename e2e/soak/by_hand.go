@@ -14,7 +14,7 @@ import (
 )
 
 const byHandHelp = `The rig is up for %v, or until Ctrl-C. Enter it:
-  nsenter --target %d --net --mount --wd=%s
+  nsenter --target %d --net --mount env -C %s bash
 There:
   curl -X POST localhost:9400/start/silent:2   # begins a fault; several add up
   curl -X POST localhost:9400/heal             # ends all, waits for the recovery, and prints the pauses

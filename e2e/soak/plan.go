@@ -18,7 +18,7 @@ var allFaults = []string{
 	"packet-loss", "nat-idle", "nat-reset", "dns", "replica-lost", "proxy-kill", "deploy", "scale-to-zero", "backfill",
 	"burst", "spool-lost", "hang", "no-start", "brokers-down",
 	"silent:2+proxy-restart", "silent:3+proxy-kill", "nat-idle+frozen:3", "packet-loss+killed:2", "dns+blip:3",
-	"frozen:1", "frozen:2", "killed:1", "killed:3", "moved:2", "blip:1", "min-isr:3", "silent:1",
+	"frozen:1", "frozen:2", "killed:1", "killed:3", "moved:2", "blip:1", "min-isr:3", "silent:1", "blip:2", "moved:3",
 }
 
 // maxFailover is how long a fault waits for members that have not recovered.

@@ -97,6 +97,10 @@ func (r *rig) startBrokers(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	// Its group has left a record behind, which would raise an alert.
+	if _, err := r.cluster.Admin().DeleteTopic(ctx, "warm-up"); err != nil {
+		return err
+	}
 	return errors.Join(r.cluster.MoveLeader(ctx, "__consumer_offsets", 0, coordinatorBroker), r.cluster.MoveLeader(ctx, "__share_group_state", 0, coordinatorBroker))
 }
 
@@ -119,6 +123,9 @@ func (r *rig) restoreRoles(ctx context.Context) error {
 	if err := r.cluster.Ready(ctx); err != nil {
 		return err
 	}
+	// A broker that returns shows the roles from before its fault, until it has heard from the controller.
+	const looksInARow = 5
+	good := 0
 	return await(ctx, 3*time.Minute, "the brokers' roles", func() bool {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
@@ -131,7 +138,11 @@ func (r *rig) restoreRoles(ctx context.Context) error {
 		if inSync && !inPlace {
 			_, _ = r.cluster.Admin().ElectLeaders(ctx, kadm.ElectPreferredReplica, topics.TopicsSet()) // the next look shows the result
 		}
-		return inSync && inPlace
+		good++
+		if !inSync || !inPlace {
+			good = 0
+		}
+		return good == looksInARow
 	})
 }
 
