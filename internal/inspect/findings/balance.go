@@ -132,9 +132,24 @@ func (c *account) sortProgress() {
 	}
 }
 
+// progressBelow counts the steps of progress that have not reached an offset.
+func (c *account) progressBelow(offset int64) int {
+	i, _ := slices.BinarySearchFunc(c.progress, offset+1, func(x extent, wanted int64) int { return cmp.Compare(x.highestNew, wanted) })
+	return i
+}
+
+// stillBelowAt returns the latest known time at which the group had not reached an offset, or 0.
+func (c *account) stillBelowAt(offset int64) int64 {
+	i := c.progressBelow(offset)
+	if i == 0 {
+		return 0
+	}
+	return c.progress[i-1].highestAt
+}
+
 // passedAt returns when the group had passed an offset at the latest.
 func (c *account) passedAt(offset int64) int64 {
-	i, _ := slices.BinarySearchFunc(c.progress, offset+1, func(x extent, wanted int64) int { return cmp.Compare(x.highestNew, wanted) })
+	i := c.progressBelow(offset)
 	if i == len(c.progress) {
 		return c.lastDelivery
 	}

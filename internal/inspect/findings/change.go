@@ -19,6 +19,9 @@ const (
 	largeShare = 0.15
 	// minRise is by how much the share of failures must have risen.
 	minRise = 0.2
+	// A share of at least smallShare, and smallRiseFactor times the usual one, is worth a sentence.
+	smallShare      = 0.02
+	smallRiseFactor = 4
 )
 
 // change is an episode in which the work differs from other times.
@@ -152,15 +155,11 @@ func (w *work) onlyRetriesFail(c *change) bool {
 
 // smallRise describes a lasting rise of Rejects that is too small for a finding, or returns "".
 func (v *view) smallRise(t *topic) string {
-	const (
-		lowestShare = 0.02
-		factor      = 4
-	)
 	w := t.work()
 	strata := w.strata(rejecting)
 	enough := enoughEvidence(periodTries(strata))
-	rises := w.changesOf(strata, rejecting, above(lowestShare), func(c *change) bool {
-		higher := c.before.records >= enoughRecords && c.own.rate() >= factor*c.before.rate()
+	rises := w.changesOf(strata, rejecting, above(smallShare), func(c *change) bool {
+		higher := c.before.records >= enoughRecords && c.own.rate() >= smallRiseFactor*c.before.rate()
 		// Each earlier batch counts, or else one large batch of a backlog would outweigh a long healthy time.
 		evidence := rateEvidence(c.own.rate(), c.own.trials(), c.before.rate(), c.before.allBatches)
 		return higher && c.to-c.from >= lasting && evidence >= enough && !v.hasCause(t, c.span)
@@ -290,7 +289,7 @@ func (v *view) changeFinding(w *work, c *change) Finding {
 	spread := w.spread(c, &f)
 	f.Evidence = append(f.Evidence, spread)
 	if !c.ongoing {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("It ended after %s.", duration(c.to-c.from)))
+		f.Evidence = append(f.Evidence, w.describeEnd(c))
 	}
 	f.Advice = "Look at what the members share: a deploy, a service that they call, or the records since then."
 	if w.partition != nil {
@@ -299,12 +298,23 @@ func (v *view) changeFinding(w *work, c *change) Finding {
 	return f
 }
 
+// describeEnd tells a recovery from a fall to a share that is still far above the usual one.
+func (w *work) describeEnd(c *change) string {
+	// The margin leaves out the redeliveries of what has failed.
+	next := w.between(c.to+lasting/4, c.to+lasting/4+lasting)
+	after := next.sampleOf(c.fault)
+	if c.fault != slowness && after.faulty >= enoughRecords && after.rate() >= max(smallShare, smallRiseFactor*c.before.rate()) {
+		return fmt.Sprintf("It eased after %s, to %s.", duration(c.to-c.from), percent(after.rate()))
+	}
+	return fmt.Sprintf("It ended after %s.", duration(c.to-c.from))
+}
+
 // spread says which pods have the trouble, and gives the finding an example.
 func (w *work) spread(c *change, f *Finding) string {
 	byClient := map[*client]*cell{}
 	var latest example
 	for _, s := range w.series {
-		during := s.during(c.span)
+		during := s.during(span{from: c.from, to: c.to})
 		if byClient[s.member.client] == nil {
 			byClient[s.member.client] = new(cell)
 		}

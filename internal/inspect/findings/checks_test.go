@@ -379,3 +379,33 @@ func TestAdviceFitsTheClient(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordsAfterThePeriodAreNotUnknown(t *testing.T) {
+	t.Parallel()
+	for unlogged, want := range map[int64]Answer{0: OK, 50: NotChecked} {
+		q := newSteadyQueue()
+		q.next += unlogged
+		q.flow(100)
+		outside := standing{at: 201, start: q.next, end: q.next}.brokers(q.Consumer)
+		r := reportOn(q.String(), Options{Until: Time(100.5)}, outside)
+		if r.Checks[Accounted] != want {
+			t.Errorf("%d unlogged: %v", unlogged, r.Topics[0].Reasons)
+		}
+	}
+}
+
+func TestOnlyARecentKillMayExplainUnseenRecords(t *testing.T) {
+	t.Parallel()
+	for later, want := range map[int]bool{0: true, 200: false} {
+		q := newSteadyQueue()
+		q.Proxy = "pod-b"
+		q.Control(q.at+0.5, `"kind":"start","previous":[{"ended":"cut_off","stream":"pod-a/1"}]`)
+		q.flow(later)
+		q.next += 20
+		q.flow(200)
+		found := ofKind(reportOn(q.String(), Options{}, Outside{}), Unseen)
+		if len(found) != 1 || strings.Contains(found[0].Advice, "was killed") != want {
+			t.Errorf("%d s later: %+v", later, found)
+		}
+	}
+}

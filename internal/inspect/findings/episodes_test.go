@@ -357,3 +357,33 @@ func TestReleasesOfAClosingMemberAreNoFault(t *testing.T) {
 		}
 	}
 }
+
+func TestPeakOfALastingRiseHasNotEnded(t *testing.T) {
+	t.Parallel()
+	m := (&Log{}).Member("pod-a")
+	for offset := range int64(2000) {
+		at := float64(offset) / 10
+		d := m.Deliver(at, offset, offset, 1)
+		if at >= 140 && offset%10 == 0 || 150 <= at && at < 155 && offset%5 == 1 {
+			d.Ack(at+0.01, "reject", Accepted, d.Letters())
+		} else {
+			d.Ack(at+0.01, "accept")
+		}
+	}
+	checkAnswers(t, reportOn(m.String(), Options{}, Outside{}), "ok finding not_checked failing", "It eased after 5 s, to 10 %")
+}
+
+func TestRecoveryDoesNotClearAPod(t *testing.T) {
+	t.Parallel()
+	l := &Log{}
+	a, b := l.Member("pod-a"), l.Member("pod-b")
+	w := newTraffic(1)
+	w.work(a, 0, 100, 0.2, 1, 0)
+	w.work(a, 100, 140, 0.2, 1, 1)
+	w.work(b, 100, 140, 2, 1, 1)
+	w.work(b, 140, 150, 0.2, 1, 0)
+	found := ofKind(reportOn(l.String(), Options{}, Outside{}), Failing)
+	if !strings.Contains(fmt.Sprint(found), "All pods are alike") {
+		t.Errorf("%+v", found)
+	}
+}

@@ -193,9 +193,18 @@ func (a *Analyzer) Skip(line *Skipped) {
 	a.enforceLimits()
 }
 
-// addLater takes from a line after Options.Until what is true of earlier records: they have got a dead letter.
+// addLater takes from a line after Options.Until what is true of earlier records: they have got a dead letter, or
+// they were the last of the period.
 func (a *Analyzer) addLater(e *story.Event) {
-	if a.partitions[keyOf(&e.Target)] != nil || e.Type == event.TypeDeadLetter && a.selects(&e.Target) {
+	p := a.partitions[keyOf(&e.Target)]
+	if p != nil && e.Type == event.TypeAcquire {
+		for i := range e.Lease.Ranges {
+			if r := &e.Lease.Ranges[i]; r.Count == 1 && validDelivery(r) {
+				p.laterBegins = earliest(p.laterBegins, int64(r.First)+1)
+			}
+		}
+	}
+	if p != nil || e.Type == event.TypeDeadLetter && a.selects(&e.Target) {
 		a.addLetters(e)
 		a.enforceLimits()
 	}

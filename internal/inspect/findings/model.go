@@ -76,6 +76,7 @@ type partition struct {
 	unmarkedBelow  int64 // so had their markers and letters
 
 	logBegins    int64 // one more than the lowest offset whose first share.acquire was read, also before the period
+	laterBegins  int64 // the same, for those after the period
 	highest      int64 // offset that was delivered
 	advanced     int64 // the latest first delivery of a record
 	lastDelivery int64

@@ -195,6 +195,10 @@ func (v *view) addTail(c *account, kind holeKind) {
 	if !c.broker.HasLag() || !told.HasLag() {
 		return
 	}
+	if c.laterBegins == c.top()+1 { // they all belong to the time after the period
+		c.outrun = true
+		return
+	}
 	conclusive := v.OneProxy || v.wouldBeLogged(c)
 	next := c.top()
 	if next == 0 {
@@ -293,6 +297,7 @@ func (c *account) balanceOfHoles() (b Balance) {
 func (v *view) unseen(t *topic) []Finding {
 	f := Finding{Group: t.group.name, Topic: t.title(), Basis: Inferred, Causes: map[Cause]int64{}}
 	var since, last, places int64
+	notBefore := v.now
 	for _, c := range v.accounts[t] {
 		for _, h := range c.holes {
 			cause := holeCauses[h.kind]
@@ -314,6 +319,7 @@ func (v *view) unseen(t *topic) []Finding {
 				since = earliest(since, c.advanced) // nobody knows when, but it was after the last delivery
 			}
 			last = max(last, h.at)
+			notBefore = min(notBefore, c.stillBelowAt(h.first))
 			places++
 		}
 	}
@@ -345,10 +351,18 @@ func (v *view) unseen(t *topic) []Finding {
 	}
 	if v.brokersExplain(t, f.span) {
 		f.Advice = "See broker first. An answer that never reaches its member still counts as a delivery, so the broker may have given these records up."
-	} else if slices.ContainsFunc(v.series[t], func(s *series) bool { return v.silent(s.member.origin) }) {
+	} else if v.fellSilentSince(t, notBefore-minute) {
 		f.Advice = "A proxy of the group was killed or is silent, so its lines may still be on its disk: ackproxy audit verify counts them. " + f.Advice
 	}
 	return []Finding{f}
+}
+
+// fellSilentSince reports whether the log of one of a topic's proxies breaks off at some time or later.
+func (v *view) fellSilentSince(t *topic, since int64) bool {
+	return slices.ContainsFunc(v.series[t], func(s *series) bool {
+		origin := s.member.origin
+		return v.silent(origin) && (!origin.killed || origin.last >= since)
+	})
 }
 
 // skipped returns a note if the logs begin behind records that a group skips when it is new. Neither they nor the brokers

@@ -29,7 +29,8 @@ const abandonedAfter = 10 * time.Minute
 
 var urgency = []State{Ongoing, Ended, Steady, NotChecked, OK}
 
-// Group is the row of a group. Kind, Cause, Text and Since are those of its leading finding.
+// Group is the row of a group. Kind, Cause and Text are those of its leading finding. So is Since, unless the trouble
+// has ended: then Since and Until span all of it.
 type Group struct {
 	Group    string            `json:"group"`
 	State    State             `json:"state"`
@@ -115,6 +116,9 @@ func (g *Group) addFindings(r *findings.Report) {
 		}
 		if f.Until.After(g.Until) {
 			g.Until = f.Until
+		}
+		if g.State == Ended && !f.Since.IsZero() && f.Since.Before(g.Since) {
+			g.Since = f.Since
 		}
 		g.Records = max(g.Records, f.Records)
 		if f.Kind != g.Kind && !slices.Contains(g.Also, f.Kind) {

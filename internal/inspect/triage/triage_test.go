@@ -67,3 +67,14 @@ func TestSteadyLossShowsBehindWhatHasEnded(t *testing.T) {
 		t.Errorf("%+v", g)
 	}
 }
+
+func TestRowSpansAllThatHasEnded(t *testing.T) {
+	r := &findings.Report{Lines: 1, Topics: []findings.Topic{{Group: "billing"}}, Findings: []findings.Finding{
+		{Group: "billing", Kind: findings.Broker, Since: time.Unix(300, 0), Until: time.Unix(330, 0)},
+		{Group: "billing", Kind: findings.Failing, Since: time.Unix(100, 0), Until: time.Unix(120, 0)},
+		{Group: "billing", Kind: findings.Unseen, Until: time.Unix(400, 0)},
+	}}
+	if g := Groups(r)[0]; g.Since.Unix() != 100 || g.Until.Unix() != 400 {
+		t.Errorf("%+v", g)
+	}
+}
