@@ -36,9 +36,10 @@ const (
 	BrokerGone           // the broker closed the connection during the last delivery
 	LinesMissing         // see the story's Lacks
 	AmbiguousOrder       // the group was reset, and the clocks cannot tell which delivery came after that
+	Deleted              // the record waited for a redelivery, and its partition no longer has it
 )
 
 // String returns the name of the cause in JSON.
 func (c Cause) String() string {
-	return [...]string{"", "unanswered", "in_transaction", "not_held", "broker_closed", "lines_missing", "ambiguous_order"}[c]
+	return [...]string{"", "unanswered", "in_transaction", "not_held", "broker_closed", "lines_missing", "ambiguous_order", "deleted"}[c]
 }

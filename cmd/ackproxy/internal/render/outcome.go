@@ -47,6 +47,7 @@ var causes = map[story.Cause]string{
 	story.InTransaction:  " The acknowledgement counts only if its transaction commits. Otherwise the record is delivered again.",
 	story.NotHeld:        " The last acknowledgement came from a member that no longer held it. Brokers report no error for that if the record is settled already.",
 	story.BrokerGone:     " This was its last delivery, but a broker that has restarted delivers it once more.",
+	story.Deleted:        " The topic no longer has it: retention or an administrator has deleted it. Unless a log is missing, it was not redelivered before that.",
 	story.AmbiguousOrder: " The group was reset between deliveries that are only seconds apart. If the clocks of their proxies agree, the last one above counts.",
 }
 

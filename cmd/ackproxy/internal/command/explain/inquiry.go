@@ -77,7 +77,8 @@ func (x *inquiry) sourceOf(ctx context.Context, a *answer) *sourceTopic {
 	if x.records == nil || x.sourceAsked {
 		return x.source
 	}
-	if x.group != "" && len(a.stories) > 0 && !slices.ContainsFunc(a.stories, dependsOnLimit) { // nothing is left to ask
+	needsBrokers := func(s *story.Story) bool { return dependsOnLimit(s) || s.State.Waiting() }
+	if x.group != "" && len(a.stories) > 0 && !slices.ContainsFunc(a.stories, needsBrokers) { // nothing is left to ask
 		return nil
 	}
 	x.sourceAsked = true

@@ -183,6 +183,16 @@ func (s *sourceTopic) partition(ctx context.Context, r source.Record) (*story.So
 	return p, err
 }
 
+// hasDeleted reports whether a partition is known to begin after a record.
+func (s *sourceTopic) hasDeleted(ctx context.Context, r source.Record) bool {
+	starts, err := s.client.Offsets(ctx, s.topic, kafkaread.Start)
+	if err != nil {
+		s.warn("it is not known whether the topic still has the record: " + err.Error())
+		return false
+	}
+	return int(r.Partition) < len(s.topic.Leaders) && r.Offset < starts[r.Partition]
+}
+
 func (s *sourceTopic) content(ctx context.Context, r source.Record, stableEnd int64) (story.Content, error) {
 	records, err := s.client.Cursor(s.topic, r.Partition, r.Offset, r.Offset+1).Read(ctx)
 	switch {

@@ -42,6 +42,9 @@ func (x *inquiry) findUndelivered(ctx context.Context, a *answer) error {
 			if dependsOnLimit(s) {
 				s.SetLimit(int(source.config(ctx, s.Record.Group).Number(sharelag.DeliveryLimit)))
 			}
+			if s.State.Waiting() && s.Record.TopicID == source.id && source.hasDeleted(ctx, a.Record) {
+				s.Result = story.Result{State: story.Unknown, Cause: story.Deleted}
+			}
 		}
 		groups = append(groups, source.groupsOf(ctx, a.Partition, x.group, told)...)
 	}

@@ -7,7 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
@@ -126,6 +128,31 @@ func TestBrokersTellTheDeliveryLimit(t *testing.T) {
 		r := clitest.Reading(log, "explain", "orders/0/0", "-", "--group", "g", "--upstream", cluster.ListenAddrs()[0], "-o", "json")
 		if !strings.Contains(r.Out, want) || strings.Contains(r.Out, `"assumed_limit"`) {
 			t.Errorf("limit %s: %+v", limit, r)
+		}
+	}
+}
+
+func TestDeletedRecordIsNotRedelivered(t *testing.T) {
+	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
+	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.DefaultProduceTopic("orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if err := client.ProduceSync(t.Context(), kgo.StringRecord("a"), kgo.StringRecord("b")).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := kadm.NewClient(client).DeleteRecords(t.Context(), kadm.Offsets{"orders": {0: {At: 1}}}); err != nil {
+		t.Fatal(err)
+	}
+	p := logtest.Sidecar("a").In("g")
+	p.Deliver(1, 0, 1, 1).Ack(2, "release", logtest.Accepted)
+	id := audittopic.ID(cluster.TopicInfo("orders").TopicID)
+	log := strings.ReplaceAll(strings.Join(p.Written(), ""), logtest.TopicID("orders"), id)
+	for record, want := range map[string]string{"orders/0/0": `"cause":"deleted"`, "orders/0/1": `"state":"released"`} {
+		r := clitest.Reading(log, "explain", record, "-", "--group", "g", "--upstream", cluster.ListenAddrs()[0], "-o", "json")
+		if !strings.Contains(r.Out, want) {
+			t.Errorf("%s: %+v", record, r)
 		}
 	}
 }
