@@ -60,13 +60,14 @@ type account struct {
 	pending  ranges.Map[pending]
 	holes    []hole
 
-	lost, givenUp ranges.Set
-	balance       Balance
-	maybeGivenUp  int64 // records that wait, unless the unknown delivery limit is lower than assumed
-	spooled       int64 // dead letters that are not known to have reached their topic
-	bareLetters   int64 // dead letters without their payload
-	lateLetters   int64 // dead letters of records that a member has accepted late
-	passedWaiting int64 // records that were given back and passed over, and have not come again
+	lost, givenUp  ranges.Set
+	balance        Balance
+	maybeGivenUp   int64 // records that wait, unless the unknown delivery limit is lower than assumed
+	spooled        int64 // dead letters that are not known to have reached their topic
+	bareLetters    int64 // dead letters without their payload
+	lateLetters    int64 // dead letters of records that a member has accepted late
+	passedWaiting  int64 // records that were given back and passed over, and have not come again
+	deletedWaiting int64 // the same, if the topic no longer has them
 }
 
 // top returns the offset after the highest that was delivered.
@@ -418,7 +419,12 @@ func (v *view) classify(c *account, r ranges.Run[history]) (class *int64, last i
 	case gone.Value: // its dead letter is on its way
 		return &b.Waiting, last
 	case state != inDoubt:
-		c.passedWaiting += latest.Size()
+		var deleted int64
+		if c.broker.HasLag() {
+			deleted = max(min(c.broker.Log.Start, last+1)-r.First, 0)
+		}
+		c.deletedWaiting += deleted
+		c.passedWaiting += latest.Size() - deleted
 	}
 	return &b.Unknown, last
 }

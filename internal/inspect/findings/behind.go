@@ -1,6 +1,7 @@
 package findings
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -25,8 +26,9 @@ const evenMargin = 1.25
 
 // backlog is what the brokers and the log say about the records that wait in a topic.
 type backlog struct {
-	topic *topic
-	group *sharelag.Group
+	topic  *topic
+	group  *sharelag.Group
+	titles map[string]string // of the members in the log, by id
 
 	lag, held int64
 	older     []int64  // by age: records that have waited for longer, without those that the log shows as held
@@ -67,9 +69,11 @@ func (v *view) behind(t *topic) []Finding {
 func (v *view) judgeTopic(t *topic, row *Topic, w *work) (answer, []Finding) {
 	g := v.groupOf(t)
 	b := &backlog{topic: t, group: g, held: row.Held, several: len(v.accounts[t]) > 1}
+	b.titles = map[string]string{}
 	gone := map[string]bool{}
 	for _, s := range w.series {
 		gone[s.member.id] = v.isGone(s.member)
+		b.titles[s.member.id] = s.member.client.title()
 	}
 	for _, m := range g.Members {
 		if slices.Contains(m.Subscribed, t.name) {
@@ -419,7 +423,7 @@ func (b *backlog) rateFinding(format string, arrivalRate float64) Finding {
 func (b *backlog) holdersOf(c *account) (holders []string) {
 	for _, m := range b.group.Members {
 		if slices.Contains(m.Assigned[b.topic.name], c.index) {
-			holders = append(holders, name(m.ClientID))
+			holders = append(holders, cmp.Or(b.titles[m.ID], name(m.ClientID)))
 		}
 	}
 	if holders == nil {

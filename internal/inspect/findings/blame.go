@@ -105,7 +105,7 @@ func (v *view) blamesSuspect(d *deviation, everybody []*member) bool {
 		return true
 	case d.fault == releasing && float64(failedAgain) < almostAll*float64(x.retries.Redelivered): // the same records succeed later
 		return true
-	case d.fault == slowness && x.earlier.batches == 0 && d.own.timePerBatch() < float64(otherLibrary.ackDelay(true)):
+	case d.fault == slowness && x.earlier.batches == 0 && x.retries.Late == 0 && d.own.timePerBatch() < float64(otherLibrary.ackDelay(true)):
 		// Its partition may always have had longer jobs. A backlog there would have a finding of its own.
 		v.harmless[everybody[0].group] = paceEvidence(&d.own, &d.peers, "on others", d.span)
 		return false

@@ -210,7 +210,7 @@ func (v *view) changes(t *topic, detect func(*work, int) []change) (found []Find
 			w := whole.without(func(s *series) bool { return s.partition != p.partition })
 			w.partition = p.partition
 			for _, c := range detect(w, len(accounts)) {
-				if !v.outliersExplain(w, &c) {
+				if !v.outliersExplain(w, &c) && !w.sharesBatches(&c) {
 					found = append(found, v.changeFinding(w, &c))
 				}
 			}
@@ -225,11 +225,26 @@ func (v *view) changes(t *topic, detect func(*work, int) []change) (found []Find
 			return slices.ContainsFunc(found, func(f Finding) bool { return within(f) && *f.Partition == s.partition.index })
 		}
 		if !slices.ContainsFunc(found, within) || !whole.without(named).spared(whole, &c) {
-			found = slices.DeleteFunc(found, func(f Finding) bool { return within(f) && (c.ongoing || !f.span.ongoing) })
+			outlasts := func(f Finding) bool { return f.span.ongoing && !c.ongoing && f.span.to > c.to+lasting/4 }
+			found = slices.DeleteFunc(found, func(f Finding) bool { return within(f) && !outlasts(f) })
 			found = append(found, v.changeFinding(whole, &c))
 		}
 	}
 	return found
+}
+
+// othersAreSlowToo reports whether the other partitions share a slowdown, although too little for a finding.
+func (v *view) othersAreSlowToo(w *work, c *change) bool {
+	whole := w.topic.work()
+	whole.series = v.series[w.topic]
+	others := whole.without(func(s *series) bool { return s.partition == w.partition })
+	return c.fault == slowness && others.sampleDuring(c).timePerRecord() > c.own.timePerRecord()/2
+}
+
+// sharesBatches reports whether the slow batches of a partition have many records of others. The pace of a batch counts
+// for only one of its partitions.
+func (w *work) sharesBatches(c *change) bool {
+	return c.fault == slowness && 2*c.own.records > 3*w.between(c.from, c.to).Delivered
 }
 
 // outliersExplain reports whether a change is limited to members that were outliers then.
@@ -292,7 +307,7 @@ func (v *view) changeFinding(w *work, c *change) Finding {
 		f.Evidence = append(f.Evidence, w.describeEnd(c))
 	}
 	f.Advice = "Look at what the members share: a deploy, a service that they call, or the records since then."
-	if w.partition != nil {
+	if w.partition != nil && !v.othersAreSlowToo(w, c) {
 		f.Advice = "Other partitions do not show this. Look at the records of this one, and at who produces them."
 	}
 	return f

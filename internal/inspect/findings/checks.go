@@ -123,12 +123,13 @@ func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {
 		}
 	}
 	var byKind [holeOutsideLog + 1]int64
-	var passed, forgotten, maybeGivenUp, spooled, bare, earlier int64
+	var passed, deleted, forgotten, maybeGivenUp, spooled, bare, earlier int64
 	for _, c := range accounts {
 		for _, h := range c.holes {
 			byKind[h.kind] += h.last - h.first + 1
 		}
 		passed += c.passedWaiting
+		deleted += c.deletedWaiting
 		maybeGivenUp += c.maybeGivenUp
 		spooled += c.spooled
 		bare += c.bareLetters
@@ -143,6 +144,7 @@ func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {
 		explain(byKind[kind], holeDoubts[kind])
 	}
 	explain(passed, "were given back and not redelivered in these logs. Give the logs of all proxies, and --upstream with DescribeConfigs on the group for its delivery limit")
+	explain(deleted, "were given back, and the topic no longer has them. Unless a log is missing, they were deleted unprocessed")
 	explain(forgotten, "are beyond what the analysis keeps in memory. Choose a group, a topic or a shorter time")
 	explain(unexplained, "have no known end, because an answer or a line is missing")
 	if maybeGivenUp > 0 {
@@ -194,6 +196,8 @@ func (v *view) succeeds(t *topic, row *Topic, w *work) answer {
 		return notChecked("%s", v.doubts[t])
 	case endBadly > 0.5, endBadly >= largeShare && row.Rejected+row.GivenUp >= enoughRecords:
 		return notChecked("%s of the records are rejected or given up. Only a log from a better time can tell whether that is normal.", percent(endBadly))
+	case row.Expired >= enoughRecords && float64(row.Expired) >= largeShare*float64(failed+row.Accepted):
+		return notChecked("The locks of %s have expired. The log does not show yet whether their members hang or are slow.", count(row.Expired, "record"))
 	case row.Balance.Unseen > row.Delivered:
 		return notChecked("The log lacks most of the work: see unseen.")
 	case v.worksUnlogged(t):

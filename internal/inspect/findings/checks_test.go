@@ -409,3 +409,14 @@ func TestOnlyARecentKillMayExplainUnseenRecords(t *testing.T) {
 		}
 	}
 }
+
+func TestRetentionDeletesReleasedRecords(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	d := q.take(10)
+	d.Ack(q.at+0.1, "release")
+	q.flow(30)
+	outside := standing{at: 132, start: 140, end: 140}.brokers(q.Consumer)
+	outside.Brokers.Groups["billing"].Partitions[0].Log.Start = 107
+	checkAnswers(t, reportOn(q.String(), Options{}, outside), "not_checked ok ok", "7 were given back, and the topic no longer has them")
+}

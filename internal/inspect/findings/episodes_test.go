@@ -387,3 +387,64 @@ func TestRecoveryDoesNotClearAPod(t *testing.T) {
 		t.Errorf("%+v", found)
 	}
 }
+
+func TestSlowBatchesOfSeveralPartitionsBlameNone(t *testing.T) {
+	t.Parallel()
+	m := (&Log{}).Member("pod-a")
+	var next [3]int64
+	work := func(at, took float64, partitions ...int) {
+		for _, p := range partitions {
+			m.Partition = p
+			m.Deliver(at, next[p], next[p], 1).Ack(at+took, "accept")
+			next[p]++
+		}
+	}
+	for at := range 100 {
+		work(float64(at), 0.01, at%3)
+	}
+	for at := 100.0; at < 160; at += 3 {
+		work(at, 2.9, 0, 1, 2)
+	}
+	for at := 160.0; at < 190; at++ {
+		work(at, 0.01, 1)
+	}
+	found := ofKind(reportOn(m.String(), Options{}, Outside{}), Slow)
+	if len(found) != 1 || found[0].Partition != nil {
+		t.Errorf("%+v", found)
+	}
+}
+
+func TestQuietPartitionRecoversWithItsTopic(t *testing.T) {
+	t.Parallel()
+	m := (&Log{}).Member("pod-a")
+	for at := range int64(200) {
+		took := 0.01
+		if 100 <= at && at < 160 {
+			took = 2.9
+		}
+		m.Partition = int(at % 2)
+		if at < 160 || m.Partition == 1 {
+			m.Deliver(float64(at), at/2, at/2, 1).Ack(float64(at)+took, "accept")
+		}
+	}
+	found := ofKind(reportOn(m.String(), Options{}, Outside{}), Slow)
+	if len(found) != 1 || found[0].Partition != nil || found[0].Ongoing {
+		t.Errorf("%+v", found)
+	}
+}
+
+func TestSlowPodThatOutlastsItsLockIsNotHarmless(t *testing.T) {
+	t.Parallel()
+	l := &Log{Lock: 30}
+	newTraffic(1).work(l.Member("pod-a"), 0, 80, 0.2, 10, 0)
+	slow := l.Member("pod-b")
+	slow.Partition = 1
+	w := newTraffic(2)
+	for at := range 8 {
+		w.deliver(slow, float64(at), 5).Ack(float64(at)+0.5, "accept")
+	}
+	w.deliver(slow, 10, 600).Ack(70, "accept", Refused)
+	if r := reportOn(l.String(), Options{}, Outside{}); len(ofKind(r, Outlier)) != 1 {
+		t.Errorf("%+v %q", r.Findings, r.Notes)
+	}
+}

@@ -185,10 +185,22 @@ func (v *view) deliversDuring(t *topic, o *sharedOutage) bool {
 	return len(idle) == 0
 }
 
+// precedes reports whether a member had given up a partition before an outage, as when it has moved to another pod.
+func (p *pause) precedes(outage span) bool {
+	const longestWait = 150 * second // of a client on a dead connection, before it dials again
+	if p.before == nil {
+		return false
+	}
+	m := p.before.lastMember
+	closed := p.from <= m.closedAt && m.closedAt < min(p.from+shortestPause, outage.from-lasting)
+	wentOn := min(m.lastAnswer, outage.from) > p.from+longestWait
+	return closed || wentOn
+}
+
 // longestStall returns the longest pause around an outage that has no other known cause.
 func (v *view) longestStall(t *topic, during span) (stalled *partition, longest span) {
 	for _, p := range v.pausesAround(t, during) {
-		if p.length() > longest.length() && !v.markerExplains(p) {
+		if p.length() > longest.length() && !v.markerExplains(p) && !p.precedes(during) {
 			stalled, longest = p.partition, p.span
 		}
 	}

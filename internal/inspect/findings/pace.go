@@ -124,6 +124,9 @@ func (v *view) slownessHarms(slow []*series, own, usual *sample, during span) bo
 		if backlog && during.ongoing && s.during(during).batches > 0 || own.timePerBatch() > float64(cmp.Or(s.topic.lock, defaultLock)) {
 			return true
 		}
+		if s.during(during).Late >= enoughRecords {
+			return true
+		}
 		wait = max(wait, s.member.library.ackDelay(v.hasSeveralBrokers(s.topic)))
 	}
 	return own.timePerBatch() > 2*usual.timePerBatch()+float64(wait)

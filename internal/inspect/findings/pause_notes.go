@@ -30,6 +30,9 @@ func (v *view) pauseText(p *pause) string {
 		return fmt.Sprintf("The log has no delivery from %s in its last %s.", partition, duration(p.length()))
 	}
 	evidence, _ := p.describe()
+	if p.backlog {
+		evidence += " A backlog followed."
+	}
 	return fmt.Sprintf("The log has no delivery for %s from %s, until %s before its end. %s", duration(p.length()), partition, duration(v.now-p.to), evidence)
 }
 

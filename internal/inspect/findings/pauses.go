@@ -86,6 +86,9 @@ func (v *view) gapsOf(p *partition) (gaps []pause) {
 		gap = pause{partition: p, span: span{from: b.to}, before: b}
 	}
 	gap.to = v.now
+	if v.upToDate { // the last line is old if all work has stopped
+		gap.to = max(v.now, v.asked)
+	}
 	return append(gaps, gap)
 }
 

@@ -114,7 +114,7 @@ func (p *pause) describe() (evidence, advice string) {
 		if origin := p.before.lastMember.origin; origin.killed && origin.last < p.to {
 			return fmt.Sprintf("The proxy %s was killed, and a member on %s took over.", name(last.proxy), name(first.member.client.proxy)), proxyAdvice
 		}
-		return fmt.Sprintf("%s stopped without closing its session, and a member on %s took over.", last.title(), name(first.member.client.proxy)),
+		return fmt.Sprintf("%s fell silent without closing its session, and a member on %s took over.", last.title(), name(first.member.client.proxy)),
 			"Look at why that member or its proxy crashed, hung or was cut off."
 	case proxyLost:
 		return fmt.Sprintf("A member had lost its proxy %s, and got records as soon as it had connected to %s.", name(last.proxy), name(first.member.client.proxy)), proxyAdvice
@@ -192,7 +192,8 @@ func (v *view) brokerStalls(t *topic, known []Finding) (found []Finding) {
 // brokerStallBeside returns a stall that a broker has caused, and that began with one whose member only waited.
 func (v *view) brokerStallBeside(s *topicStall) *pause {
 	const margin = 3 * second
-	if s.clearest.reason == memberLost || s.clearest.reason == proxyLost {
+	lostWithProxy := s.clearest.reason == memberLost && s.clearest.before.lastMember.origin.last < s.to-margin
+	if lostWithProxy || s.clearest.reason == proxyLost {
 		return nil
 	}
 	i := sort.Search(len(v.stalledByBrokers), func(i int) bool { return v.stalledByBrokers[i].from > s.from-margin })

@@ -395,3 +395,56 @@ func TestStrangerCannotTurnAPauseIntoAStall(t *testing.T) {
 	q.resume(60, 60)
 	checkAnswers(t, reportOn(q.String(), Options{}, Outside{}), "ok ok not_checked", "kept fetching")
 }
+
+func TestMemberIsCutOffWithAnotherGroup(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	other := &steadyQueue{Consumer: q.Member("pod-b")}
+	other.Group = "mailer"
+	other.Session = &Session{}
+	other.flow(100)
+	other.replace()
+	other.resume(40, 40)
+	q.Broker = 2
+	q.resume(40, 40)
+	expect(t, q.Log, Options{}, Outside{}, "broker; broker")
+}
+
+func TestOutageDoesNotExplainAnEarlierMove(t *testing.T) {
+	t.Parallel()
+	for _, deploys := range []bool{true, false} {
+		q := newSteadyQueue()
+		quiet := 200
+		if deploys {
+			q.Close(q.at+0.5, Accepted)
+			q.replace()
+			quiet = 40
+		}
+		q.Partition = 1
+		q.flow(quiet)
+		q.Control(q.at+40, `"kind":"reachable","reason":"broker","detail":"kafka-3:9092","from":`+q.Stamp(q.at))
+		q.flow(80)
+		expect(t, q.Log, Options{}, Outside{OneProxy: true}, "")
+	}
+}
+
+func TestPauseLastsBeyondTheLastLineOfATopic(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	outside := standing{at: 130, start: 100, end: 100}.brokers(q.Consumer)
+	if r := reportOn(q.String(), Options{Sink: "kafka:audit"}, outside); !strings.Contains(fmt.Sprint(r.Notes), "in its last 30 s") {
+		t.Errorf("%q", r.Notes)
+	}
+}
+
+func TestManyExpiredLocksAreNoSuccess(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	busy := q.Member("pod-b")
+	busy.Partition = 1
+	busy.Deliver(100, 0, 99, 1).Lapse(160, "lock_expired")
+	q.flow(80)
+	if r := reportOn(q.String(), Options{}, Outside{}); r.Checks[Succeeds] == OK {
+		t.Error(r.Topics[0].Reasons)
+	}
+}
