@@ -448,3 +448,35 @@ func TestSlowPodThatOutlastsItsLockIsNotHarmless(t *testing.T) {
 		t.Errorf("%+v %q", r.Findings, r.Notes)
 	}
 }
+
+func TestOutlierEndsWithItsKilledMember(t *testing.T) {
+	t.Parallel()
+	l := &Log{}
+	good, bad := l.Member("pod-a"), l.Member("pod-b")
+	w := newTraffic(1)
+	w.work(good, 0, 300, 1, 5, 0)
+	w.work(bad, 0, 100, 1, 5, 0.8)
+	for ongoing, listed := range map[bool]Consumer{true: bad, false: good} {
+		outside := standing{at: 300, start: w.next, end: w.next}.brokers(listed)
+		found := ofKind(reportOn(l.String(), Options{}, outside), Outlier)
+		if len(found) != 1 || found[0].Ongoing != ongoing {
+			t.Errorf("%s is listed: %+v", listed.ID, found)
+		}
+	}
+}
+
+func TestHangEndsWithItsKilledMember(t *testing.T) {
+	t.Parallel()
+	l := &Log{Lock: 30}
+	good, bad := l.Member("pod-a"), l.Member("pod-b")
+	w := newTraffic(1)
+	d := w.deliver(bad, 1, 5)
+	d.Lapse(36, "lock_expired")
+	d.Lapse(100, "connection_closed")
+	w.work(good, 2, 600, 1, 5, 0)
+	outside := standing{at: 600, start: w.next, end: w.next}.brokers(good)
+	found := ofKind(reportOn(l.String(), Options{}, outside), Outlier)
+	if len(found) != 1 || found[0].Ongoing || found[0].Until.After(Time(200)) {
+		t.Errorf("%+v", found)
+	}
+}

@@ -47,9 +47,13 @@ func (v *view) hanging(root *suspect, known map[*member]bool) (all []deviation) 
 		if m.closedAt > last.acquired {
 			end = min(end, m.closedAt)
 		}
+		longEnough := max(hangLocks*last.lock, hangAtLeast)
+		if v.isGone(m) && v.isUnlisted(m) { // nothing tells when its process ended
+			end = min(end, max(m.lastSeen, last.acquired+longEnough))
+		}
 		silence := end - last.acquired
 		active := func(o *member) bool { return o.lastAnswer > status.Until }
-		if end < v.from || silence < max(hangLocks*last.lock, hangAtLeast) || slices.ContainsFunc(siblings, active) {
+		if end < v.from || silence < longEnough || slices.ContainsFunc(siblings, active) {
 			continue
 		}
 		peers := d.partition.topic.work().since(status.Until, v.now)

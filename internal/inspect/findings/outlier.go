@@ -311,9 +311,15 @@ func (v *view) outlierFinding(all []deviation) Finding {
 	var verbs []string
 	slow := false
 	var most int64
-	present := slices.ContainsFunc(members, func(m *member) bool { return !v.isGone(m) || v.now-m.lastSeen < minute })
-	for _, d := range all {
-		f.span = span{earliest(f.span.from, d.own.first), max(f.span.to, d.to), f.span.ongoing || d.ongoing && present}
+	for i := range all {
+		d := &all[i]
+		present := slices.ContainsFunc(members, func(m *member) bool {
+			// A member that hangs leaves its group after a while, and its pod still needs a restart.
+			gone := v.isGone(m) || d.silence == 0 && v.isUnlisted(m)
+			return !gone || v.now-m.lastSeen < minute
+		})
+		d.ongoing = d.ongoing && present
+		f.span = span{earliest(f.span.from, d.own.first), max(f.span.to, d.to), f.span.ongoing || d.ongoing}
 	}
 	topics := map[string]bool{}
 	for _, d := range all {

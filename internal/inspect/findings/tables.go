@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 // tables returns a report with only its pods and members, and the rows of its topics without their answers.
@@ -104,6 +105,16 @@ func (v *view) isGone(m *member) bool {
 	// The lines about its last records can follow the close by a moment.
 	const afterClose = 1_000_000
 	return v.hasEnded(m.origin) || max(m.closedAt, m.leftAt)+afterClose >= m.lastSeen
+}
+
+// isUnlisted reports whether the brokers list other members of a group, and no longer this one. A member that is killed
+// while it holds nothing leaves no line.
+func (v *view) isUnlisted(m *member) bool {
+	if v.Brokers == nil || v.asked < m.lastSeen || m.id == others {
+		return false
+	}
+	g := v.Brokers.Groups[m.group]
+	return g != nil && len(g.Members) > 0 && !slices.ContainsFunc(g.Members, func(listed sharelag.Member) bool { return listed.ID == m.id })
 }
 
 func (v *view) memberRow(m *member) *Member {
