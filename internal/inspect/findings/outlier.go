@@ -97,7 +97,8 @@ func (v *view) outliers() (found []Finding) {
 		})
 		all = append(all, v.hanging(root, known)...)
 		all = slices.DeleteFunc(all, func(d deviation) bool {
-			return d.fault.isDelay() && slices.ContainsFunc(d.suspect.series(), func(s *series) bool { return v.brokersExplain(s.topic, d.span) })
+			during := d.withLateWork()
+			return d.fault.isDelay() && slices.ContainsFunc(d.suspect.series(), func(s *series) bool { return v.brokersExplain(s.topic, during) })
 		})
 		for _, together := range bySuspect(all) {
 			f := v.outlierFinding(together)
@@ -301,6 +302,23 @@ func outlierOf(members []*member) Finding {
 		MemberID: common(members, levels[3]),
 		Advice:   "Compare its version, its settings and its own log with those of a peer.",
 	}
+}
+
+// withLateWork returns the span of a slowness that has not recovered, up to its last late acknowledgement. The span
+// itself ends when the last slow batch began.
+func (d *deviation) withLateWork() span {
+	during := d.span
+	if d.fault != slowness || !d.ongoing {
+		return during
+	}
+	for _, s := range d.suspect.series() {
+		for i := range s.cells {
+			if c := &s.cells[i]; c.Late > 0 {
+				during.to = max(during.to, c.start)
+			}
+		}
+	}
+	return during
 }
 
 func (v *view) outlierFinding(all []deviation) Finding {

@@ -448,3 +448,21 @@ func TestManyExpiredLocksAreNoSuccess(t *testing.T) {
 		t.Error(r.Topics[0].Reasons)
 	}
 }
+
+func TestStallDoesNotExcuseLateWorkLongAfterIt(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.reconnect()
+	q.resume(30, 30)
+	q.flow(200)
+	slow := q.Member("pod-b")
+	slow.Partition = 1
+	w := newTraffic(1)
+	for at := 131.0; at < 160; at += 3 {
+		w.deliver(slow, at, 1).Ack(at+2.9, "accept")
+	}
+	w.deliver(slow, 161, 40).Ack(280, "accept", Refused)
+	if r := reportOn(q.String(), Options{}, Outside{}); len(ofKind(r, Outlier)) != 1 {
+		t.Error(brief(r))
+	}
+}
