@@ -37,7 +37,7 @@ type sessionAck struct {
 	failed        bool  // by a fault of the broker
 }
 
-var connectionSeed = maphash.MakeSeed()
+var hashSeed = maphash.MakeSeed()
 
 // join adds a burst that does not begin earlier.
 func (b *burst) join(later *burst) {
@@ -99,7 +99,7 @@ func (p *partition) noteSession(e *story.Event, m *member) {
 	}
 	ack := sessionAck{
 		member: m, acquired: e.Ack.Delivery[0].Acquired.UnixMicro(), at: e.At().UnixMicro(),
-		connection: maphash.String(connectionSeed, e.Request.Connection), broker: *e.Target.BrokerID, epoch: *e.Request.SessionEpoch,
+		connection: maphash.String(hashSeed, e.Request.Connection), broker: *e.Target.BrokerID, epoch: *e.Request.SessionEpoch,
 		failed: brokerFailed(e),
 	}
 	if e.Time.Reply != nil {

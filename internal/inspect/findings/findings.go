@@ -80,10 +80,12 @@ type Analyzer struct {
 	groups     map[string]*group
 	partitions map[partitionKey]*partition
 	members    map[memberKey]*member
-	clients    map[clientKey]*client
-	outcomes   []outcome
-	totals     map[totalKey]*total
-	gaps       []coverage.Gap
+	// earlyCloses has the times of closes that were read before any delivery to their member, by the hash of its key.
+	earlyCloses map[uint64]int64
+	clients     map[clientKey]*client
+	outcomes    []outcome
+	totals      map[totalKey]*total
+	gaps        []coverage.Gap
 
 	serial  int // of the latest partition
 	routes  int // that members have had
@@ -96,16 +98,17 @@ type Analyzer struct {
 // New returns an Analyzer without lines.
 func New(o Options) *Analyzer {
 	a := &Analyzer{
-		options:    o,
-		sentBefore: o.SentBefore.UnixMicro(),
-		until:      math.MaxInt64,
-		streams:    map[string]*stream{},
-		groups:     map[string]*group{},
-		partitions: map[partitionKey]*partition{},
-		members:    map[memberKey]*member{},
-		clients:    map[clientKey]*client{},
-		totals:     map[totalKey]*total{},
-		limits:     limitsFor(o),
+		options:     o,
+		sentBefore:  o.SentBefore.UnixMicro(),
+		until:       math.MaxInt64,
+		streams:     map[string]*stream{},
+		groups:      map[string]*group{},
+		partitions:  map[partitionKey]*partition{},
+		members:     map[memberKey]*member{},
+		earlyCloses: map[uint64]int64{},
+		clients:     map[clientKey]*client{},
+		totals:      map[totalKey]*total{},
+		limits:      limitsFor(o),
 	}
 	if !o.Since.IsZero() {
 		a.since = o.Since.UnixMicro()

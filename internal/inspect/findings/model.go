@@ -2,6 +2,7 @@ package findings
 
 import (
 	"cmp"
+	"hash/maphash"
 	"slices"
 	"strings"
 
@@ -221,16 +222,24 @@ func (a *Analyzer) newMember(key memberKey, origin *stream, address string) *mem
 	if colon := strings.LastIndexByte(address, ':'); colon > 0 && key.id != others {
 		m.host = strings.Clone(strings.Trim(address[:colon], "[]"))
 	}
+	m.closedAt = a.earlyCloses[maphash.Comparable(hashSeed, key)]
 	a.members[key] = m
 	return m
 }
 
-// noteClose notes that a known member has closed its session, if the broker has confirmed that.
+// noteClose notes that a member has closed its session, if the broker has confirmed that.
 func (a *Analyzer) noteClose(e *story.Event) {
 	if !e.Request.ClosesSession || e.Verdict.State != event.VerdictAccepted {
 		return
 	}
-	if m := a.members[memberKeyOf(e)]; m != nil {
-		m.closedAt = max(m.closedAt, e.At().UnixMicro())
+	key, at := memberKeyOf(e), e.At().UnixMicro()
+	if m := a.members[key]; m != nil {
+		m.closedAt = max(m.closedAt, at)
+		return
 	}
+	if len(a.earlyCloses) >= a.limits.members { // most are of members that never got a record
+		clear(a.earlyCloses)
+	}
+	hash := maphash.Comparable(hashSeed, key)
+	a.earlyCloses[hash] = max(a.earlyCloses[hash], at)
 }

@@ -466,3 +466,18 @@ func TestStallDoesNotExcuseLateWorkLongAfterIt(t *testing.T) {
 		t.Error(brief(r))
 	}
 }
+
+// A copy of the audit topic has the closes in another partition than the deliveries.
+func TestCloseIsReadBeforeItsMember(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.Close(q.at+1, Accepted)
+	closing := len(q.Lines()) - 1
+	q.replace()
+	q.resume(60, 60)
+	lines := q.Lines()
+	a := read(t, New(Options{}), lines[closing:])
+	if r := read(t, a, lines[:closing]).Snapshot(Outside{}); len(r.Findings) > 0 {
+		t.Errorf("%+v", r.Findings)
+	}
+}
