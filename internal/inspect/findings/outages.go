@@ -41,6 +41,7 @@ func (s *stream) noteOutage(e *story.Event) {
 type sharedOutage struct {
 	span
 	proxies, brokers map[string]bool // brokers has the empty address if a proxy reached none
+	withoutAny       int64           // the longest time in which a proxy reached none
 }
 
 // outagesOf returns the outages of the proxies that have served a topic, oldest first.
@@ -58,8 +59,12 @@ func (v *view) outagesOf(t *topic) (joined []sharedOutage) {
 			} else if o.to == 0 {
 				during = span{o.from, v.now, true}
 			}
+			one := sharedOutage{span: during, proxies: map[string]bool{coverage.ProxyOf(s.id): true}, brokers: map[string]bool{o.broker: true}}
+			if o.broker == "" {
+				one.withoutAny = during.length()
+			}
 			if during.to > v.from {
-				all = append(all, sharedOutage{during, map[string]bool{coverage.ProxyOf(s.id): true}, map[string]bool{o.broker: true}})
+				all = append(all, one)
 			}
 		}
 	}
@@ -71,6 +76,7 @@ func (v *view) outagesOf(t *topic) (joined []sharedOutage) {
 		}
 		last := &joined[len(joined)-1]
 		last.span = span{last.from, max(last.to, o.to), last.ongoing || o.ongoing}
+		last.withoutAny = max(last.withoutAny, o.withoutAny)
 		maps.Copy(last.proxies, o.proxies)
 		maps.Copy(last.brokers, o.brokers)
 	}
@@ -129,6 +135,9 @@ func (v *view) unreachable(t *topic) (found []Finding) {
 		}
 		f.Text = fmt.Sprintf("The members of %s %s not reach %s.", name(t.title()), f.span.tense("can", "could"), whom)
 		f.Evidence = []string{fmt.Sprintf("%s could not connect for up to %s.", who, duration(o.to-o.from))}
+		if 0 < o.withoutAny && o.withoutAny+lasting < o.length() {
+			f.Evidence = append(f.Evidence, fmt.Sprintf("That concerned all brokers for up to %s, and otherwise single ones.", duration(o.withoutAny)))
+		}
 		if stalled != nil {
 			f.Evidence = append(f.Evidence, fmt.Sprintf("Partition %d had no delivery for %s.", stalled.index, duration(pause.to-pause.from)))
 		}

@@ -422,7 +422,7 @@ func TestOutageDoesNotExplainAnEarlierMove(t *testing.T) {
 		}
 		q.Partition = 1
 		q.flow(quiet)
-		q.Control(q.at+40, `"kind":"reachable","reason":"broker","detail":"kafka-3:9092","from":`+q.Stamp(q.at))
+		q.Control(q.at+40, `"kind":"reachable","reason":"one_broker","detail":"kafka-3:9092","from":`+q.Stamp(q.at))
 		q.flow(80)
 		expect(t, q.Log, Options{}, Outside{OneProxy: true}, "")
 	}
@@ -480,4 +480,14 @@ func TestCloseIsReadBeforeItsMember(t *testing.T) {
 	if r := read(t, a, lines[:closing]).Snapshot(Outside{}); len(r.Findings) > 0 {
 		t.Errorf("%+v", r.Findings)
 	}
+}
+
+func TestOutageOfOneBrokerDoesNotLengthenThatOfAll(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.Control(141, `"kind":"reachable","reason":"all_brokers","from":`+q.Stamp(101))
+	q.Control(190, `"kind":"reachable","reason":"one_broker","detail":"kafka-3:9092","from":`+q.Stamp(130))
+	q.resume(42, 42)
+	q.flow(100)
+	checkAnswers(t, reportOn(q.String(), Options{}, Outside{}), "ok finding not_checked broker", "concerned all brokers for up to 40 s")
 }
