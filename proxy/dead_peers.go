@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"syscall"
 	"time"
-
-	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
 // deadPeerAfter is how long a peer may leave TCP unanswered. Keep-alive gives an idle one the same time, but does not apply
@@ -30,31 +28,7 @@ func (s *Server) endDeadPeers() {
 func (s *Server) endUnanswered(limit time.Duration) {
 	for _, c := range s.connections() {
 		if side, silence := c.link.Unanswered(); silence >= limit {
-			c.fail(fmt.Errorf("the %w has not answered TCP for %v: %w", side, silence.Round(time.Second), syscall.ETIMEDOUT))
+			c.fail(fmt.Errorf("closed by ackproxy: the %w has not answered TCP for %v: %w", side, silence.Round(time.Second), syscall.ETIMEDOUT))
 		}
 	}
-}
-
-// endHopeless ends the connections that a drain would wait for in vain, while all other members pause.
-func (s *Server) endHopeless() {
-	for _, c := range s.connections() {
-		switch {
-		case c.clientClosed.Load() && c.pending.onlyPolls():
-			c.fail(errParted)
-		case c.pending.idle(false) && !c.holds() && !c.unparsed.Load(): // it does not depend on its broker
-		case c.brokerIsLost():
-			c.fail(fmt.Errorf("the drain does not wait for a silent %w: %w", relay.Broker, syscall.ETIMEDOUT))
-		}
-	}
-}
-
-// brokerIsLost has the broker probed, and reports whether a drain should give it up. That takes only half the usual time,
-// unless the broker may just be stalled and the member could still save its records.
-func (c *conn) brokerIsLost() bool {
-	health := c.broker.health
-	health.Suspect()
-	if health.Stalled() && !c.clientClosed.Load() && c.leases.Holds() {
-		return health.Unreachable()
-	}
-	return health.Silence() >= c.srv.cfg.DialTimeout/2
 }

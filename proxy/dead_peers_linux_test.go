@@ -4,10 +4,12 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -185,5 +187,104 @@ func TestOnlyDeadPeersAreEnded(t *testing.T) {
 		if _, err := readFrame(c); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+// holdingMember returns a member that holds records of a broker on the network. The broker serves only that connection, and
+// answers no further request.
+func holdingMember(t *testing.T, network *testkit.Network, cfg Config) (s *Server, member net.Conn) {
+	ln, err := network.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { ln.Close() })
+	cfg.Upstream = []string{ln.Addr().String()}
+	cfg.DrainTimeout = testkit.Patience
+	s = start(t, cfg, func(s *Server) { s.cfg.DialTimeout = time.Second }) // for the drain alone
+	member = dial(t, s)
+	socket, err := ln.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	tokens := make(chan struct{}, 1)
+	t.Cleanup(func() { close(tokens) })
+	t.Cleanup(func() { socket.Close() })
+	go handsOut(make(chan string, 10), 600_000)(gated{socket.(*net.TCPConn), tokens})
+	tokens <- struct{}{}
+	answerTo(member, fetchFor(1, 0, -1))
+	return s, member
+}
+
+// gated takes a token for each write.
+type gated struct {
+	*net.TCPConn
+	tokens <-chan struct{}
+}
+
+func (g gated) Write(p []byte) (int, error) {
+	<-g.tokens
+	return g.TCPConn.Write(p)
+}
+
+func TestDrainNeedsEvidenceFromTheConnection(t *testing.T) {
+	t.Parallel()
+	group, id := "g", "m"
+	longPoll := &kmsg.ShareFetchRequest{GroupID: &group, MemberID: &id, ShareSessionEpoch: 1, MaxWaitMillis: 600_000,
+		Topics: []kmsg.ShareFetchRequestTopic{{Partitions: make([]kmsg.ShareFetchRequestTopicPartition, 1)}}}
+	for name, pending := range map[string][]byte{"the member works": nil, "a long poll": request(longPoll, 1, 2)} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, member := holdingMember(t, new(testkit.Network), Config{})
+			c := s.connections()[0]
+			member.Write(pending)
+			stopping(t.Context(), s)
+			testkit.Eventually(t, "a long silence", func() bool { return c.broker.health.Silence() > 2*s.cfg.DialTimeout })
+			if err := c.link.Err(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+func TestDrainOwnsItsCuts(t *testing.T) {
+	t.Parallel()
+	for name, silent := range map[string]bool{"a silent broker, and an idle member": true, "a frozen broker": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var network testkit.Network
+			log, book := new(heard), new(lapseReason)
+			s, member := holdingMember(t, &network, Config{Log: zerolog.New(log), Observers: []policy.Observer{book}})
+			if silent {
+				network.Silence(t, s.cfg.Upstream[0])
+			} else {
+				member.Write(fetchFor(2, 1, -1))
+			}
+			err := s.Shutdown(t.Context())
+			if err != nil || book.why != policy.ProxyStopped || !strings.Contains(log.String(), "ackproxy has cut") {
+				t.Errorf("%v; the leases end with %v\n%s", err, book.why, log)
+			}
+		})
+	}
+}
+
+type lapseReason struct {
+	recorder
+	why policy.LapseReason
+}
+
+func (*lapseReason) Delivered(*policy.Delivery) {}
+func (r *lapseReason) Lapsed(l *policy.Lapse)   { r.why = l.Why }
+
+func TestDrainDoesNotCountItsOwnPause(t *testing.T) {
+	t.Parallel()
+	s, member := holdingMember(t, new(testkit.Network), Config{})
+	member.Write(fetchFor(2, 1, 9))
+	awaitRequest(t, s)
+	conns := s.connections()
+	watch := newDrainWatch(time.Nanosecond)
+	watch.look(time.Now(), conns)
+	watch.look(time.Now().Add(time.Hour), conns)
+	if err := conns[0].link.Err(); err != nil {
+		t.Error(err)
 	}
 }

@@ -48,14 +48,14 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	look, tell := time.NewTicker(drainLook), time.NewTicker(drainTell)
 	defer look.Stop()
 	defer tell.Stop()
+	watch := newDrainWatch(s.cfg.DialTimeout)
 	s.stage.CompareAndSwap(inService, emptying)
 	for !s.cfg.Successors && s.holds() && ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case <-look.C:
-			s.endHopeless()
+			watch.look(time.Now(), s.connections())
 		case <-tell.C:
-			s.endUnanswered(s.cfg.DialTimeout)
 			s.tellDrain()
 		}
 	}
@@ -69,9 +69,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		case <-ctx.Done():
 			return s.cut(idle)
 		case <-look.C:
-			s.endHopeless()
+			watch.look(time.Now(), s.connections())
 		case <-tell.C:
-			s.endUnanswered(s.cfg.DialTimeout)
 			s.leases.Sweep()
 			s.tellDrain()
 		}

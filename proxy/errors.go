@@ -21,6 +21,7 @@ var (
 	errSASL      = errors.New("SaslHandshake v0 with an unknown mechanism (protocol.sasl_v0)")
 	errPolicy    = errors.New("closed by a policy")
 	errParted    = errors.New("closed for the shutdown: the connection was idle")
+	errGivenUp   = errors.New("ackproxy has cut the connection in order to stop")
 	errDrained   = errors.New("still open at the end of the drain (drain.timeout, or a second signal)")
 )
 
@@ -31,7 +32,7 @@ var reasons = []struct {
 }{
 	{errUnread, "unreadable_answer"}, {relay.ErrBadFrame, "frame"}, {errTooLarge, "frame_limit"}, {relay.ErrBuffered, "buffer_limit"}, {relay.ErrSlow, "slow"}, {frames.ErrNotKafka, "not_kafka"},
 	{errOutOfStep, "correlation"}, {errVersion, "version"}, {errSASL, "sasl_v0"}, {certs.ErrIdentity, "identity"}, {errDrained, "drained"}, {errParted, "parted"}, {frames.ErrDecision, "decision"}, {errPolicy, "policy"},
-	{topology.ErrRerouted, "rerouted"}, {admission.ErrPrincipalLimit, "principal_limit"},
+	{errGivenUp, "drained"}, {topology.ErrRerouted, "rerouted"}, {admission.ErrPrincipalLimit, "principal_limit"},
 }
 
 // reason returns the label for the error that ended a connection: a protocol rule, "io" for a socket error, or "" for a

@@ -56,13 +56,14 @@ func (w *watchedConn) Read(p []byte) (int, error) {
 func (w *watchedConn) check() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	m := w.health.monitor
 	switch {
 	case !w.reading:
-	case w.health.Unreachable():
+	case w.health.SilentFor(m.cfg.Timeout):
 		w.abandoned = true
 		_ = w.SetReadDeadline(time.Now()) // it fails only for a closed connection, whose read ends anyway
 	default:
 		w.health.Suspect()
-		w.overdue.Reset(w.health.monitor.cfg.Timeout - w.health.Silence())
+		w.overdue.Reset(max(m.cfg.Timeout-w.health.Silence(), HedgeDelay))
 	}
 }

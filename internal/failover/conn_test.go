@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // A broker answers after a minute. The read waits for that only if the broker shows other signs of life.
@@ -31,5 +33,28 @@ func TestWatchedRead(t *testing.T) {
 				t.Errorf("alive: %v: %v after %v", alive, err, time.Since(began))
 			}
 		})
+	}
+}
+
+// A client could not even replace the connection while its DNS queries are lost.
+func TestWatchedReadOutlivesDNS(t *testing.T) {
+	t.Parallel()
+	lost := &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ETIMEDOUT }}
+	m := NewMonitor(Config{Timeout: time.Millisecond, Connect: func(ctx context.Context, address string) (net.Conn, error) {
+		return Dial(ctx, &net.Dialer{Timeout: time.Minute, Resolver: lost}, address)
+	}})
+	defer m.Close()
+	health := m.Health("broker.test:9092")
+	health.probe(t.Context(), health.suspect())
+	testkit.Eventually(t, "the verdict", health.Unreachable)
+	client, _ := net.Pipe()
+	w := health.Watch(client).(*watchedConn)
+	w.reading = true
+	w.check()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.reading = false
+	if w.abandoned {
+		t.Error("the connection was given up")
 	}
 }

@@ -33,10 +33,21 @@ type Health struct {
 
 // suspicion is one period of silence.
 type suspicion struct {
-	since     time.Time
-	end       context.CancelFunc
-	wanted    atomic.Bool  // somebody has asked for the address since the prober last looked
-	connected atomic.Int32 // probes that have a connection, and wait for the answer
+	since      time.Time
+	end        context.CancelFunc
+	wanted     atomic.Bool  // somebody has asked for the address since the prober last looked
+	connected  atomic.Int32 // probes that have a connection, and wait for the answer
+	unresolved atomic.Bool  // the latest probe has no IP address yet, so it says nothing about the broker
+}
+
+// probeKey leads from the context of a probe to its suspicion.
+type probeKey struct{}
+
+// noteUnresolved tells a suspicion whether its probe waits for DNS. It does nothing for other dials.
+func noteUnresolved(ctx context.Context, unresolved bool) {
+	if s, ok := ctx.Value(probeKey{}).(*suspicion); ok {
+		s.unresolved.Store(unresolved)
+	}
 }
 
 // Answered notes a sign of life. It is cheap enough for every frame.
@@ -80,6 +91,13 @@ func (h *Health) Silence() time.Duration {
 
 // Unreachable reports whether the address has been silent for Config.Timeout.
 func (h *Health) Unreachable() bool { return h.Silence() >= h.monitor.cfg.Timeout }
+
+// SilentFor reports whether the broker itself has been silent for d. Unlike Unreachable, it is false while only DNS may be
+// at fault, which open connections do not need.
+func (h *Health) SilentFor(d time.Duration) bool {
+	s := h.suspicion.Load()
+	return s != nil && time.Since(s.since) >= d && !s.unresolved.Load()
+}
 
 // Stalled reports whether a suspected address still accepts connections, as a broker does during a garbage collection.
 func (h *Health) Stalled() bool {
@@ -142,7 +160,7 @@ func (h *Health) watch(ctx context.Context, s *suspicion) {
 
 // probe ends the suspicion, unless the address stays silent. A refusal ends it, too: clients get that at once anyway.
 func (h *Health) probe(ctx context.Context, s *suspicion) {
-	c, err := h.monitor.cfg.Connect(ctx, h.address)
+	c, err := h.monitor.cfg.Connect(context.WithValue(ctx, probeKey{}, s), h.address)
 	if err == nil {
 		s.connected.Add(1)
 		err = Ping(ctx, c)

@@ -82,10 +82,12 @@ func Dial(ctx context.Context, dialer *net.Dialer, address string) (net.Conn, er
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialer.Timeout)
 	defer cancel()
+	noteUnresolved(ctx, true)
 	ips, err := dialer.Resolver.LookupIPAddr(ctx, host)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
+	noteUnresolved(ctx, false)
 	conn, err := First(ctx, ips, HedgeDelay, func(ctx context.Context, ip net.IPAddr) (net.Conn, error) {
 		return dialer.DialContext(ctx, "tcp", net.JoinHostPort(ip.String(), port))
 	}, func(late net.Conn) { late.Close() })

@@ -21,6 +21,15 @@ func TakeNothing(frame []byte, body int, version int16) bool {
 	return true
 }
 
+// MaxWaitMs returns for how long a ShareFetch lets the broker wait for records.
+func MaxWaitMs(frame []byte, body int) int32 {
+	s := scanner{p: frame, at: body}
+	s.text()  // group id
+	s.text()  // member id
+	s.skip(4) // epoch
+	return max(0, s.int32())
+}
+
 // TakeAtMost lowers the MaxBytes of a ShareFetch. Brokers still deliver the first batch, whatever its size.
 func TakeAtMost(frame []byte, body int, bytes int32) {
 	s := scanner{p: frame, at: body}

@@ -106,6 +106,20 @@ func (c *Conn) Unanswered() (Side, time.Duration) {
 	return Broker, broker
 }
 
+// ProbeBroker makes Unanswered notice a dead broker within seconds, even if the connection is idle.
+func (c *Conn) ProbeBroker() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	probeOften(c.broker)
+}
+
+// BrokerQuiet returns for how long no data has gone to the broker or come from it. That is 0 if it is not known.
+func (c *Conn) BrokerQuiet() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return quiet(c.broker)
+}
+
 // Failed returns a channel that Fail closes.
 func (c *Conn) Failed() <-chan struct{} { return c.failed }
 

@@ -39,3 +39,9 @@ func wasReset(net.Conn) bool { return false }
 
 // unanswered cannot tell on this system, so the time-outs of its TCP apply.
 func unanswered(net.Conn) time.Duration { return 0 }
+
+// quiet cannot tell on this system.
+func quiet(net.Conn) time.Duration { return 0 }
+
+// probeOften is of no use without unanswered.
+func probeOften(net.Conn) {}

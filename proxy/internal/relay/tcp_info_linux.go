@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"errors"
 	"net"
 	"time"
 
@@ -9,22 +10,26 @@ import (
 
 // tcpInfo returns what the kernel knows of a connection. It is zero if the kernel does not tell.
 func tcpInfo(c net.Conn) (info unix.TCPInfo) {
-	look := func(fd int) error {
+	control(c, func(fd int) error {
 		found, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 		if err == nil {
 			info = *found
 		}
 		return err
-	}
+	})
+	return info
+}
+
+// control calls f with the descriptor of a connection, unless that is closed or has none.
+func control(c net.Conn, f func(fd int) error) {
 	switch c := c.(type) {
 	case *socket:
-		_ = c.use(look)
+		_ = c.use(f)
 	case *net.TCPConn:
 		if raw, err := c.SyscallConn(); err == nil {
-			_ = raw.Control(func(fd uintptr) { _ = look(int(fd)) })
+			_ = raw.Control(func(fd uintptr) { _ = f(int(fd)) })
 		}
 	}
-	return info
 }
 
 // wasReset reports whether the peer has reset the connection. It does not read from it.
@@ -39,4 +44,20 @@ func unanswered(c net.Conn) time.Duration {
 		return 0
 	}
 	return time.Duration(info.Last_ack_recv) * time.Millisecond
+}
+
+// quiet returns for how long no data has passed in either direction, or 0 if the kernel does not tell.
+func quiet(c net.Conn) time.Duration {
+	info := tcpInfo(c)
+	return time.Duration(min(info.Last_data_sent, info.Last_data_recv)) * time.Millisecond
+}
+
+// probeOften sends a keep-alive probe after each idle second. The kernel gives the peer as much time as before.
+func probeOften(c net.Conn) {
+	control(c, func(fd int) error {
+		return errors.Join(
+			unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPCNT, 90),
+			unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, 1),
+			unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, 1))
+	})
 }
