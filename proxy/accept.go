@@ -43,6 +43,7 @@ func (s *Server) accept(on *topology.Route, socket net.Conn) {
 	s.metrics.total.WithLabelValues("broker", "ok").Inc()
 
 	c := newConn(s, on, s.wrap(client.Conn), s.wrap(broker), s.brokerAt(addr))
+	c.unchecked.Store(s.topology.NeedsCheck(on, addr))
 	c.permit = client.Permit
 	c.info.Client = client.Address.String()
 	c.info.LoadBalancer = client.LoadBalancer

@@ -218,6 +218,7 @@ func (r *responses) saslAnswer(x exchange, body []byte) {
 		default:
 			r.c.principal.Store(r.c.certified)
 			r.noteRefusedAuthentication()
+			r.hideRefusal()
 			return
 		}
 	}

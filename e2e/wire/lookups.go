@@ -27,7 +27,7 @@ func withoutLookups(b *Conn) (rest *Conn, lookups int) {
 }
 
 // isLookup reports whether a request is exactly the one that the proxy may add: Metadata with the correlation id -1, for
-// topics by their ids, which creates none.
+// topics by their ids or for the cluster alone, which creates none.
 func isLookup(e Exchange) bool {
 	const version = 12
 	correlationID := int32(binary.BigEndian.Uint32(e.Request[8:]))
@@ -40,5 +40,5 @@ func isLookup(e Exchange) bool {
 		return false
 	}
 	byName := slices.ContainsFunc(q.Topics, func(t kmsg.MetadataRequestTopic) bool { return t.Topic != nil })
-	return len(q.Topics) > 0 && !byName && !q.AllowAutoTopicCreation
+	return q.Topics != nil && !byName && !q.AllowAutoTopicCreation
 }

@@ -164,7 +164,7 @@ func TestFrozenBroker(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if !b.Unreachable() || !b.Stalled() {
+		if !b.Unreachable() || !b.SilentFor(timeout) || b.suspicion.Load().connected.Load() == 0 {
 			t.Error("a connection counts as an answer")
 		}
 	})

@@ -99,12 +99,6 @@ func (h *Health) SilentFor(d time.Duration) bool {
 	return s != nil && time.Since(s.since) >= d && !s.unresolved.Load()
 }
 
-// Stalled reports whether a suspected address still accepts connections, as a broker does during a garbage collection.
-func (h *Health) Stalled() bool {
-	s := h.suspicion.Load()
-	return s != nil && s.connected.Load() > 0
-}
-
 // Try calls connect, and learns from its result. For an unreachable address, it fails at once instead.
 func (h *Health) Try(ctx context.Context, connect func() error) error {
 	own := h.suspect()

@@ -4,7 +4,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 )
+
+// ListingLasts is for how long an answer to Metadata shows that an address belongs to its cluster. By default, a cluster
+// itself needs about as long to miss a broker.
+const ListingLasts = 10 * time.Second
 
 // Cluster is what an answer to Metadata has said.
 type Cluster struct {

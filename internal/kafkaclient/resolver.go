@@ -61,6 +61,9 @@ func (r *resolver) dial(ctx context.Context, _, address string) (conn net.Conn, 
 	case r.upstream.overridesAddresses():
 		address, err = r.translate(ctx, address)
 	}
+	if err == nil {
+		err = r.checkCluster(ctx, address)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -73,6 +76,33 @@ func (r *resolver) dial(ctx context.Context, _, address string) (conn net.Conn, 
 		return nil, err
 	}
 	return health.Watch(conn), nil
+}
+
+// checkCluster fails if another cluster answers at an address that is only remembered. The library would go on with that one.
+func (r *resolver) checkCluster(ctx context.Context, address string) error {
+	known := r.latest.Load()
+	listed := address == known.from || slices.Contains(known.cluster.Brokers, address)
+	if known.cluster.ID == "" || slices.Contains(r.seeds, address) || listed && time.Since(known.at) < failover.ListingLasts {
+		return nil
+	}
+	found, err := r.askAny(ctx, failover.Cluster{Brokers: []string{address}})
+	if err != nil {
+		return err
+	}
+	if found.cluster.ID == known.cluster.ID {
+		r.remember(found)
+		return nil
+	}
+	// Only the configured addresses can tell that the cluster is a new one.
+	if fresh, err := r.refresh(ctx); err == nil && fresh.cluster.ID == found.cluster.ID {
+		return nil
+	}
+	return &net.OpError{Op: "dial", Net: "tcp", Err: fmt.Errorf("%s now belongs to the cluster %s, not to %s", address, found.cluster.ID, known.cluster.ID)}
+}
+
+func (r *resolver) remember(l *listing) {
+	r.latest.Store(l)
+	failover.Remember(r.seeds, l.cluster)
 }
 
 // findBroker returns the address of a broker that has just answered.
@@ -124,8 +154,7 @@ func (r *resolver) refresh(ctx context.Context) (*listing, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.latest.Store(l)
-	failover.Remember(r.seeds, l.cluster)
+	r.remember(l)
 	return l, nil
 }
 
@@ -156,7 +185,10 @@ func (r *resolver) ask(ctx context.Context, address string) (*listing, error) {
 	var dialErr error
 	dial := func(ctx context.Context, _, address string) (conn net.Conn, _ error) {
 		conn, dialErr = r.connect(ctx, address)
-		return conn, dialErr
+		if dialErr != nil {
+			return nil, dialErr
+		}
+		return r.monitor.Health(address).Watch(conn), nil
 	}
 	client, err := kgo.NewClient(append(r.opts, kgo.WithContext(ctx), kgo.SeedBrokers(address), kgo.Dialer(dial))...)
 	if err != nil {

@@ -50,3 +50,24 @@ func TestRememberedAddressOfAnotherCluster(t *testing.T) {
 		}
 	}
 }
+
+// The library dials a broker from an old answer to Metadata.
+func TestAdvertisedAddressOfAnotherCluster(t *testing.T) {
+	t.Parallel()
+	ours := testkit.Broker(t, kfake.ClusterID("production"), kfake.NumBrokers(2)).ListenAddrs()
+	other := testkit.Broker(t, kfake.ClusterID("staging")).ListenAddrs()[0]
+	for _, c := range []struct {
+		before, address string
+		usable          bool
+	}{{"production", ours[1], true}, {"production", other, false}, {"replaced", ours[1], true}} {
+		r := newResolver(nil, ours[:1], nil, dialTCP)
+		r.latest.Store(&listing{cluster: failover.Cluster{ID: c.before, Brokers: []string{c.address}}})
+		conn, err := r.dial(t.Context(), "tcp", c.address)
+		if err == nil {
+			conn.Close()
+		}
+		if (err == nil) != c.usable {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}

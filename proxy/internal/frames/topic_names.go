@@ -37,6 +37,12 @@ func AskTopicNames(version int16, correlationID int32, clientID []byte, ids []co
 	return sized(m.AppendTo(header.Append(make([]byte, 4))))
 }
 
+// AskCluster returns the frame of a Metadata request without topics.
+func AskCluster(version int16, correlationID int32, clientID []byte) []byte {
+	m := &kmsg.MetadataRequest{Version: version, Topics: []kmsg.MetadataRequestTopic{}}
+	return kmsg.NewRequestFormatter(kmsg.FormatterClientID(string(clientID))).AppendRequest(nil, m, correlationID)
+}
+
 // TopicName is what a Metadata answer says about a topic id.
 type TopicName struct {
 	Name string // empty if the broker does not tell it

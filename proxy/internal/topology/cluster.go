@@ -18,10 +18,12 @@ func (n *nodes) isBootstrap(addr string) bool {
 type identity uint8
 
 const (
-	sameCluster  identity = iota // or the answer proves nothing
-	firstCluster                 // the addresses now have a cluster id
-	newCluster                   // the addresses were those of another cluster, and are forgotten
-	oldCluster                   // the answer is from a cluster that the proxy has left
+	sameCluster    identity = iota
+	unknownCluster          // the answer proves nothing
+	firstCluster            // the addresses now have a cluster id
+	newCluster              // the addresses were those of another cluster, and are forgotten
+	oldCluster              // the answer is from a cluster that the proxy has left
+	foreignCluster          // the answer is from another cluster, which has the address of a broker
 )
 
 // identify compares the cluster of a Metadata answer with that of the learnt addresses. The answer came from the address
@@ -34,15 +36,22 @@ func (n *nodes) identify(cluster string, brokers map[int32]string, from string, 
 	case cluster == n.cluster:
 	case opened.Before(n.switched):
 		return oldCluster
+	case !n.isBootstrap(from) && n.cluster == "":
+		return unknownCluster
 	case !n.isBootstrap(from):
-		return sameCluster
+		n.foreign[from] = true
+		maps.DeleteFunc(n.learnt, func(_ int32, addr string) bool { return addr == from })
+		n.generation.Add(1)
+		return foreignCluster
 	case n.cluster == "" && (!n.unconfirmed || n.knowsOneOf(brokers)):
 		result = firstCluster
 	default:
 		result = newCluster
+		clear(n.foreign)
 		n.former, n.learnt, n.past, n.switched = n.learnt, map[int32]string{}, map[int32]*past{}, time.Now()
 		n.generation.Add(1)
 	}
+	delete(n.foreign, from)
 	n.cluster, n.unconfirmed = cluster, false
 	maps.DeleteFunc(n.former, func(id int32, addr string) bool { return brokers[id] == addr })
 	return result
@@ -63,6 +72,17 @@ func (g *Guide) Identify(cluster string, brokers map[int32]string) error {
 	switch t.nodes.identify(cluster, brokers, g.from.Upstream, g.from.Opened) {
 	case oldCluster:
 		return ErrRerouted
+	case unknownCluster:
+		t.members.Store(&brokers)
+		return nil
+	case foreignCluster:
+		if !t.cfg.Quiet("foreign", g.from.Upstream) {
+			t.cfg.Log.Warn().Str("cluster", cluster).Str("upstream", g.from.Upstream).Msg("another cluster answers at the address of a broker: ackproxy closes its connections, and serves no client there")
+		}
+		t.relist.Store(true)
+		t.cfg.Rerouted()
+		t.saveNodes()
+		return ErrRerouted
 	case newCluster:
 		t.cfg.Log.Warn().Str("cluster", cluster).Str("upstream", g.from.Upstream).Msg("the saved broker addresses belong to another cluster: they are forgotten, and their connections closed")
 		t.cfg.Rerouted()
@@ -70,6 +90,10 @@ func (g *Guide) Identify(cluster string, brokers map[int32]string) error {
 	case firstCluster:
 		t.saveNodes()
 	}
+	if t.nodes.noteMembers(brokers, time.Now()) {
+		t.saveNodes()
+	}
+	g.Confirmed = true
 	t.members.Store(&brokers)
 	return nil
 }

@@ -33,6 +33,13 @@ func (t *Topology) Dial(r *Route, who *policy.Principal) (broker net.Conn, addr 
 	discard := func(late link) { late.Close() }
 	dialAny := func(ctx context.Context, addrs []string) (link, error) {
 		return failover.First(ctx, t.Monitor.Order(addrs), failover.HedgeDelay, func(ctx context.Context, addr string) (link, error) {
+			// If the proxy can ask by itself, the client never meets another cluster.
+			if r.Node == BootstrapNode && t.answersMetadata.Load() && t.NeedsCheck(r, addr) {
+				if err := t.Monitor.Health(addr).Try(ctx, func() error { return t.ask(ctx, addr, true) }); err != nil {
+					return link{}, err
+				}
+				return t.dialBroker(ctx, addr, who, false)
+			}
 			return t.dialBroker(ctx, addr, who, len(addrs) > 1)
 		}, discard)
 	}
@@ -51,7 +58,7 @@ func (t *Topology) choices(r *Route) [][]string {
 	if r.Node != BootstrapNode {
 		return all
 	}
-	if others := slices.DeleteFunc(t.nodes.addrs(), t.nodes.isBootstrap); len(others) > 0 {
+	if others := t.nodes.standIns(); len(others) > 0 {
 		all = append(all, others)
 	}
 	return all
@@ -60,9 +67,10 @@ func (t *Topology) choices(r *Route) [][]string {
 // fallbackDelay is the head start of the bootstrap brokers. Only they can tell that the cluster is another one now.
 func (t *Topology) fallbackDelay() time.Duration { return t.cfg.DialTimeout / 5 }
 
-// Leads reports whether Dial may choose an address for a route.
+// Leads reports whether a connection of a route may stay at an address.
 func (t *Topology) Leads(r *Route, addr string) bool {
-	return slices.Contains(slices.Concat(t.choices(r)...), addr)
+	standsIn := r.Node == BootstrapNode && slices.Contains(t.nodes.addrs(), addr)
+	return !t.nodes.isForeign(addr) && (standsIn || slices.Contains(t.Targets(r), addr))
 }
 
 // dialBroker connects on behalf of a client. If there are alternatives, the broker must first answer a probe, because a
@@ -85,6 +93,9 @@ func (t *Topology) dialBroker(ctx context.Context, addr string, who *policy.Prin
 		}
 		return err
 	})
+	if err != nil {
+		t.Doubt(addr)
+	}
 	return l, err
 }
 

@@ -7,6 +7,8 @@ import (
 
 // Guide tells an edited answer which broker addresses to use, and learns addresses from it.
 type Guide struct {
+	Confirmed bool // the answer has the id of the proxy's cluster
+
 	topology *Topology
 	told     *Advertised  // addresses set for this connection; nil: none
 	from     *policy.Conn // the connection that the answer came over

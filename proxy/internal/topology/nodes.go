@@ -23,16 +23,19 @@ type nodes struct {
 	static      map[int32]string
 	pattern     string
 	learnt      map[int32]string
-	past        map[int32]*past  // for nodes whose address has changed
-	cluster     string           // id of the cluster of the learnt addresses; empty: not known
-	unconfirmed bool             // the learnt addresses are from a file that does not name their cluster
-	former      map[int32]string // brokers of another cluster; their ports stay open, and lead to the bootstrap brokers
-	switched    time.Time        // when the cluster last changed
-	file        string           // the state file; empty: keep in memory only
-	unsaved     atomic.Bool      // a save is scheduled
-	saving      sync.Mutex       // guards file; separate from mu, because the disk may be slow
-	failed      bool             // the last save has failed; guarded by saving
-	generation  atomic.Uint64    // grows each time an address is learnt
+	past        map[int32]*past      // for nodes whose address has changed
+	cluster     string               // id of the cluster of the learnt addresses; empty: not known
+	unconfirmed bool                 // the learnt addresses are from a file that does not name their cluster
+	former      map[int32]string     // brokers of another cluster; their ports stay open, and lead to the bootstrap brokers
+	switched    time.Time            // when the cluster last changed
+	named       map[string]time.Time // when the cluster last listed each address
+	absent      map[int32]time.Time  // since when the cluster has not listed a learnt node
+	foreign     map[string]bool      // addresses at which another cluster has answered last
+	file        string               // the state file; empty: keep in memory only
+	unsaved     atomic.Bool          // a save is scheduled
+	saving      sync.Mutex           // guards file; separate from mu, because the disk may be slow
+	failed      bool                 // the last save has failed; guarded by saving
+	generation  atomic.Uint64        // grows each time an address is learnt
 }
 
 // past holds the earlier addresses of a node. A broker with several listeners may be named at different addresses in
@@ -50,6 +53,10 @@ const settled = time.Minute
 func (n *nodes) addr(id int32) (string, bool) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
+	return n.addrLocked(id)
+}
+
+func (n *nodes) addrLocked(id int32) (string, bool) {
 	if a, ok := n.static[id]; ok {
 		return a, true
 	}
@@ -127,7 +134,7 @@ func (n *nodes) publish() {
 	n.mu.RLock()
 	cluster := n.cluster
 	n.mu.RUnlock()
-	if brokers := n.addrs(); cluster != "" && len(brokers) > 0 {
+	if brokers := n.standIns(); cluster != "" && len(brokers) > 0 {
 		failover.Remember(n.bootstrap, failover.Cluster{ID: cluster, Brokers: brokers})
 	}
 }

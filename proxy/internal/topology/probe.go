@@ -34,7 +34,7 @@ func (t *Topology) probe(list bool) {
 	for t.ctx.Err() == nil {
 		t.openRoutes()
 		t.nodes.publish()
-		list = list || t.servesBrokers() != nil
+		list = t.relist.Swap(false) || list || t.servesBrokers() != nil
 		if at := t.reached.Load(); list || at == nil || time.Since(*at) >= t.ProbeInterval {
 			// A proxy that restarts beside a silent bootstrap broker must be ready before that has timed out.
 			early := time.AfterFunc(t.fallbackDelay(), func() { t.reachesNode() })
@@ -74,7 +74,7 @@ func (t *Topology) probe(list bool) {
 // brokers are down, the others can still be served. The proxy has to stay ready for that, or no client would be sent to
 // it.
 func (t *Topology) reachesNode() bool {
-	return t.askAny(slices.DeleteFunc(t.nodes.addrs(), t.nodes.isBootstrap), false) == nil
+	return t.askAny(t.nodes.standIns(), !t.refusesMetadata.Load()) == nil
 }
 
 // askAny returns as soon as one of the brokers answers.
@@ -115,8 +115,15 @@ func (t *Topology) ask(ctx context.Context, addr string, list bool) error {
 		return nil // it is a broker, and that is all that a probe has to know
 	}
 	t.cfg.Probed(addr, versions, list)
-	if list {
-		t.listBrokers(c, from, versions)
+	if !list {
+		return nil
+	}
+	err = t.listBrokers(c, from, versions)
+	switch {
+	case t.nodes.isBootstrap(addr):
+		t.refusesMetadata.Store(errors.Is(err, io.EOF) && !t.answersMetadata.Load())
+	case errors.Is(err, ErrRerouted), err != nil && t.answersMetadata.Load():
+		return fmt.Errorf("%s does not answer for this cluster: %w", addr, err)
 	}
 	return nil
 }
@@ -134,22 +141,26 @@ func (t *Topology) explainProbe(addr string, err error) error {
 }
 
 // listBrokers learns the cluster and its brokers. If the broker refuses, the first client's Metadata does the same.
-func (t *Topology) listBrokers(c net.Conn, from *policy.Conn, versions *kmsg.ApiVersionsResponse) {
+func (t *Topology) listBrokers(c net.Conn, from *policy.Conn, versions *kmsg.ApiVersionsResponse) error {
 	i := slices.IndexFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == codec.KeyMetadata })
 	if i < 0 {
-		return
+		return errors.ErrUnsupported
 	}
 	a := frames.Answer{Key: codec.KeyMetadata, Version: min(versions.ApiKeys[i].MaxVersion, codec.MaxVersion(codec.KeyMetadata)), Cluster: &Guide{topology: t, from: from}}
 	frame, err := roundTrip(c, &kmsg.MetadataRequest{Version: a.Version, Topics: []kmsg.MetadataRequestTopic{}})
 	if err != nil {
-		return
+		return err
 	}
-	if body, err := frames.AnswerBody(frame, a.Key, a.Version); err == nil {
-		if _, err := a.Edit(frame, body); err == nil {
-			t.NoteListed(&a)
-			t.answersMetadata.Store(true)
-		}
+	body, err := frames.AnswerBody(frame, a.Key, a.Version)
+	if err != nil {
+		return err
 	}
+	if _, err := a.Edit(frame, body); err != nil {
+		return err
+	}
+	t.NoteListed(&a)
+	t.answersMetadata.Store(true)
+	return nil
 }
 
 // roundTrip sends one request, and returns the frame of its answer.

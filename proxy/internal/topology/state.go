@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -40,7 +41,8 @@ type stateFile struct {
 
 // loadNodes reads the state file, and checks that it can be written.
 func loadNodes(cfg *Config) (*nodes, error) {
-	n := &nodes{bootstrap: cfg.Upstream, static: cfg.Nodes, pattern: cfg.HostPattern, learnt: map[int32]string{}, past: map[int32]*past{}}
+	n := &nodes{bootstrap: cfg.Upstream, static: cfg.Nodes, pattern: cfg.HostPattern, learnt: map[int32]string{}, past: map[int32]*past{},
+		absent: map[int32]time.Time{}, foreign: map[string]bool{}}
 	if cfg.StateDir == "" {
 		return n, nil
 	}
@@ -131,7 +133,10 @@ func isTorn(text []byte) bool {
 func (n *nodes) encode() ([]byte, error) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	state := stateFile{Version: stateVersion, Nodes: n.learnt, ClusterID: n.cluster}
+	state := stateFile{Version: stateVersion, Nodes: maps.Clone(n.learnt), ClusterID: n.cluster}
+	for id := range n.absent {
+		delete(state.Nodes, id)
+	}
 	if !n.unconfirmed {
 		state.Upstream = n.bootstrap
 	}

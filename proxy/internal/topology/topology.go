@@ -64,6 +64,8 @@ type Topology struct {
 	listed          atomic.Pointer[listing]          // nil until a Metadata answer has named brokers
 	members         atomic.Pointer[map[int32]string] // the brokers of the latest Metadata answer with a cluster id
 	answersMetadata atomic.Bool                      // the cluster has answered a Metadata request of our own
+	refusesMetadata atomic.Bool                      // a bootstrap broker has hung up on such a request, as with SASL
+	relist          atomic.Bool                      // the bootstrap brokers may have a new cluster
 
 	mu        sync.Mutex
 	routes    map[int32]*Route    // by node id

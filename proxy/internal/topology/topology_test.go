@@ -276,3 +276,22 @@ func TestMade(t *testing.T) {
 		}
 	}
 }
+
+func TestBrokerThatIsNotListed(t *testing.T) {
+	t.Parallel()
+	n, _ := loadNodes(&Config{})
+	n.cluster = "ours"
+	n.learn(2, "two:1")
+	now := time.Now()
+	for i, step := range []struct {
+		listed          int32
+		after           time.Duration
+		standsIn, known bool
+	}{{1, 0, false, true}, {2, time.Hour, true, true}, {1, time.Hour, false, true}, {1, time.Minute, false, true}, {1, forgetAfter, false, false}} {
+		now = now.Add(step.after)
+		n.noteMembers(map[int32]string{step.listed: "any:1"}, now)
+		if _, known := n.addr(2); known != step.known || (len(n.standIns()) > 0) != step.standsIn {
+			t.Errorf("step %d: known: %v; stand-ins: %v", i, known, n.standIns())
+		}
+	}
+}

@@ -1,0 +1,98 @@
+package proxy
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
+)
+
+// remembering starts a server that has saved a broker of the cluster "ours" as node 2. saved returns its state file.
+func remembering(t *testing.T, bootstrap, broker string) (s *Server, saved func() string) {
+	file := filepath.Join(t.TempDir(), "nodes.json")
+	os.WriteFile(file, fmt.Appendf(nil, `{"version":1,"nodes":{"2":%q},"cluster_id":"ours","upstream":[%q]}`, broker, bootstrap), 0o600)
+	s, _ = probed(t, Config{StateDir: filepath.Dir(file), DialTimeout: testkit.Patience}, bootstrap)
+	return s, func() string {
+		text, _ := os.ReadFile(file)
+		return string(text)
+	}
+}
+
+// answerAt is answerTo on a new connection, which may be reset at once.
+func answerAt(addr string, request []byte) string {
+	c, err := net.Dial("tcp", addr)
+	if err != nil {
+		return "closed"
+	}
+	defer c.Close()
+	c.SetDeadline(time.Now().Add(testkit.Patience))
+	return answerTo(c, request)
+}
+
+func TestRememberedAddressIsChecked(t *testing.T) {
+	t.Parallel()
+	requests := map[string][]byte{"small": opaque(1, 0), "large": opaque(1, 1<<20), "acks=0": request(&kmsg.ProduceRequest{}, 7, 1)}
+	for cluster, want := range map[string]string{"ours": "ours", "other": "closed"} {
+		for _, login := range []bool{false, true} {
+			for _, node := range []int32{-1, 2} {
+				for kind, frame := range requests {
+					if kind == "acks=0" && cluster == "ours" {
+						continue // it has no answer
+					}
+					t.Run(fmt.Sprintf("%s login=%v node=%d %s", cluster, login, node, kind), func(t *testing.T) {
+						_, broker := namedCluster(t, cluster, login, 2)
+						s, saved := remembering(t, testkit.UnusedAddress(t), broker)
+						if got := answerAt(s.node(node).Advertised.String(), frame); got != want {
+							t.Fatalf("the client gets %q", got)
+						}
+						if err := s.Ready(); !login && (err == nil) != (cluster == "ours") {
+							t.Errorf("ready: %v", err)
+						}
+						s.Shutdown(t.Context())
+						if strings.Contains(saved(), broker) != (cluster == "ours") {
+							t.Error(saved())
+						}
+					})
+				}
+			}
+		}
+	}
+}
+
+func TestRemovedBrokerIsForgotten(t *testing.T) {
+	t.Parallel()
+	bootstrap, _ := namedCluster(t, "ours", false, 1)
+	_, removed := namedCluster(t, "other", false, 1, 2)
+	s, saved := remembering(t, bootstrap, removed)
+	testkit.Eventually(t, "the saved brokers", func() bool { return strings.Contains(saved(), `"1":`) })
+	if strings.Contains(saved(), removed) {
+		t.Error(saved())
+	}
+	answerTo(dialNode(t, s, 2), request(kmsg.NewPtrMetadataRequest(), 9, 1))
+	for node, want := range map[int32]string{1: "ours", 2: "ours bootstrap"} {
+		if got := answerTo(dialNode(t, s, node), opaque(1, 0)); got != want {
+			t.Errorf("the port of node %d leads to %q", node, got)
+		}
+	}
+}
+
+// A client would give up for good, and a wrong password must not make the proxy forget a broker.
+func TestLoginRefusedAtRememberedAddress(t *testing.T) {
+	t.Parallel()
+	broker := script(t, answering(func(f []byte) []byte {
+		return reply(&kmsg.SASLHandshakeResponse{Version: 1, ErrorCode: 33}, idOf(f, false))
+	}))
+	s, saved := remembering(t, testkit.UnusedAddress(t), broker)
+	got := answerAt(s.Addr(), request(&kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"}, 1, 1))
+	s.Shutdown(t.Context())
+	if got != "closed" || !strings.Contains(saved(), broker) {
+		t.Errorf("the client gets %q: %s", got, saved())
+	}
+}
