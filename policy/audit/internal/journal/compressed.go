@@ -10,6 +10,8 @@ import (
 	"sort"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/ackproxy/ackproxy/internal/files"
 )
 
 // A compressed segment is an ordinary zstd file. Each frame has frameText bytes of text, and the last has the rest. An index
@@ -81,9 +83,15 @@ func (b *Backlog) compressedCopy(plain *segment) (*segment, error) {
 	if err == nil {
 		err = s.writeIndex()
 	}
+	if err == nil {
+		err = draft.Sync() // the plain segment is removed next
+	}
 	err = errors.Join(err, draft.Close()) // Windows renames no open file
 	if err == nil {
 		err = os.Rename(draft.path(), b.dir.Path(name))
+	}
+	if err == nil {
+		err = b.syncCompressedNames()
 	}
 	if err == nil {
 		s.file, err = b.dir.open(name, 0)
@@ -94,6 +102,11 @@ func (b *Backlog) compressedCopy(plain *segment) (*segment, error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// syncCompressedNames syncs each directory on the way to the compressed segments, since all may be new.
+func (b *Backlog) syncCompressedNames() error {
+	return errors.Join(files.SyncDir(b.dir.Path(b.compressedName())), files.SyncDir(b.dir.Path(compressedDir)), files.SyncDir(b.dir.Path(".")))
 }
 
 // finishCompression removes a plain segment whose copy was whole when the process was killed. It compares the text, since
@@ -110,6 +123,10 @@ func (b *Backlog) finishCompression() {
 		if !bytes.Equal(original[:n], b.codec.readFrame(compressed, at/frameText)) {
 			return
 		}
+	}
+	if errors.Join(compressed.Sync(), b.syncCompressedNames()) != nil {
+		b.remove(i - 1)
+		return
 	}
 	b.remove(i)
 }
