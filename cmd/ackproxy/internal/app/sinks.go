@@ -57,7 +57,7 @@ func (a *App) announceHistory() {
 		switch {
 		case s.Type != audit.File:
 		case r == nil || r.MaxTotal == 0 && r.MaxFiles == 0 && r.MaxAge == 0:
-			a.log.Info().Str("path", s.Path).Msg("ackproxy deletes nothing of this audit log: --audit-keep 1GiB limits it")
+			a.log.Info().Str("path", s.Path).Msg("ackproxy deletes nothing of this audit log: --audit-keep 1GiB limits it, by deleting the oldest lines")
 		case r.MaxTotal > 0 && r.Compress != "none":
 			a.log.Info().Str("path", s.Path).Msg(fmt.Sprintf("the audit log keeps at most %s: about %.2f million records if they come one by one",
 				settings.FormatSize(r.MaxTotal), float64(r.MaxTotal)/keptBytesPerRecord/1e6))

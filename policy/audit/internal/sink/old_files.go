@@ -9,11 +9,14 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/ackproxy/ackproxy/internal/files"
 )
 
 const (
@@ -84,28 +87,6 @@ func (r *rotator) compressAndExpire() error {
 	return errors.Join(errs...)
 }
 
-// expireBySize removes the oldest files beyond MaxTotal. It leaves room for the current file, and for one that is being
-// compressed.
-func (r *rotator) expireBySize() error {
-	if r.MaxTotal == 0 {
-		return nil
-	}
-	files, err := r.oldFiles()
-	errs := []error{err}
-	total := 2 * r.MaxBytes
-	for _, f := range files {
-		// A file that was rotated a moment ago must not cost many compressed ones. Its turn comes next.
-		awaitsCompression := !f.compressed && r.suffix() != "" && (len(r.work) > 0 || time.Since(f.rotated) < renameAgainAfter)
-		if !awaitsCompression {
-			total += f.size
-		}
-		if total > r.MaxTotal {
-			errs = append(errs, r.retire(f.path, true))
-		}
-	}
-	return errors.Join(errs...)
-}
-
 func (r *rotator) suffix() string {
 	switch r.Compress {
 	case "zstd":
@@ -116,9 +97,20 @@ func (r *rotator) suffix() string {
 	return ""
 }
 
-// retire removes an old file, after compressing it unless it has expired. It leaves a file alone that a process still
-// writes or compresses.
+// retire removes an old file, after compressing it unless it has expired.
 func (r *rotator) retire(path string, expired bool) error {
+	return r.withLock(path, func(f *os.File, info fs.FileInfo) error {
+		if expired {
+			_ = os.Remove(r.draftOf(path)) // a process may have been killed while it copied the file
+		} else if err := r.writeCopy(f, info, f, path+r.suffix()); err != nil {
+			return err
+		}
+		return removeOpen(f)
+	})
+}
+
+// withLock calls change for an old file. It leaves a file alone that a process still writes or changes.
+func (r *rotator) withLock(path string, change func(*os.File, fs.FileInfo) error) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0) // NFS wants a writer for an exclusive lock
 	if errors.Is(err, fs.ErrPermission) {
 		f, err = os.Open(path)
@@ -137,12 +129,7 @@ func (r *rotator) retire(path string, expired bool) error {
 	if err != nil || unlinked(info) { // another process was faster
 		return err
 	}
-	if expired {
-		_ = os.Remove(r.draftOf(path)) // a process may have been killed while it compressed the file
-	} else if err := r.compress(f, info); err != nil {
-		return err
-	}
-	return removeOpen(f)
+	return change(f, info)
 }
 
 // draftOf returns the name of a file's compressed copy until that is whole. PATH* does not match it.
@@ -151,33 +138,41 @@ func (r *rotator) draftOf(path string) string {
 	return filepath.Join(dir, "."+name+r.suffix()+".tmp")
 }
 
-// compress writes the compressed copy of a file.
-func (r *rotator) compress(from *os.File, info fs.FileInfo) error {
+// writeCopy writes lines of a file durably under a name, whose suffix says how they are compressed.
+func (r *rotator) writeCopy(from *os.File, info fs.FileInfo, lines io.Reader, name string) error {
 	draft, err := os.OpenFile(r.draftOf(from.Name()), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, info.Mode().Perm())
 	if err != nil {
 		return err
 	}
 	inherit(draft, info)
-	err = r.copyCompressed(draft, from)
+	err = copyCompressed(draft, lines, filepath.Ext(name))
 	if err == nil {
 		err = draft.Sync() // the original is removed next
 	}
 	err = errors.Join(err, draft.Close())
+	if runtime.GOOS == "windows" && name == from.Name() {
+		_ = from.Close() // Windows replaces no open file
+	}
 	if err == nil {
-		err = os.Rename(draft.Name(), from.Name()+r.suffix())
+		err = os.Rename(draft.Name(), name)
 	}
 	if err != nil {
 		_ = os.Remove(draft.Name())
+		return err
 	}
-	return err
+	return files.SyncDir(filepath.Dir(name))
 }
 
-func (r *rotator) copyCompressed(to io.Writer, from io.Reader) (err error) {
+func copyCompressed(to io.Writer, from io.Reader, suffix string) (err error) {
 	var w io.WriteCloser
-	if r.suffix() == gzipSuffix {
+	switch suffix {
+	case gzipSuffix:
 		w = gzip.NewWriter(to)
-	} else { // a sidecar has little memory, and lines repeat within a small window
+	case zstdSuffix: // a sidecar has little memory, and lines repeat within a small window
 		w, err = zstd.NewWriter(to, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(512<<10), zstd.WithLowerEncoderMem(true))
+	default:
+		_, err = io.Copy(to, from)
+		return err
 	}
 	if err != nil {
 		return err

@@ -36,8 +36,9 @@ type Rotation struct {
 // shared lock on it, and an old file is touched only with an exclusive lock.
 type rotator struct {
 	Rotation
-	path   string
-	report func(error)
+	path    string
+	report  func(error)
+	started time.Time
 
 	failed time.Time // when a rotation last failed; only for the sink's goroutine
 
@@ -60,7 +61,7 @@ func newRotator(path string, rotation Rotation, report func(error)) (*rotator, e
 	if most := rotation.MaxTotal / 8; most > 0 && (rotation.MaxBytes == 0 || rotation.MaxBytes > most) {
 		rotation.MaxBytes = most
 	}
-	r := &rotator{Rotation: rotation, path: path, report: report, work: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
+	r := &rotator{Rotation: rotation, path: path, report: report, started: time.Now(), work: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
 	r.tidy() // what an earlier run has left
 	go r.run()
 	return r, nil

@@ -1,0 +1,114 @@
+package sink
+
+import (
+	"bufio"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+// expireBySize removes the oldest lines beyond MaxTotal. Those are whole files, unless one is from a time without this
+// limit: it may have the whole history, up to a moment ago.
+func (r *rotator) expireBySize() error {
+	if r.MaxTotal == 0 {
+		return nil
+	}
+	all, err := r.oldFiles()
+	excess, room := r.beyondTotal(all)
+	if len(excess) == 0 {
+		return err
+	}
+	var keep int64
+	if r.isUnusual(excess[0].size) && room >= leastWrite {
+		keep = room / 4 * 3 // with no room to spare, each rotation would copy the file again
+	}
+	r.announce(excess, keep)
+	errs := []error{err}
+	for i, f := range slices.Backward(excess) {
+		if i == 0 && keep > 0 {
+			errs = append(errs, r.shorten(f.path, keep))
+		} else {
+			errs = append(errs, r.retire(f.path, true))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// isUnusual reports whether a size is more than twice that of any file that is rotated under MaxTotal.
+func (r *rotator) isUnusual(size int64) bool { return size > r.MaxTotal/4 }
+
+// beyondTotal returns the files that do not fit, newest first, and the room that the others leave. It reserves room for the
+// current file, and for one that is being compressed.
+func (r *rotator) beyondTotal(all []oldFile) (excess []oldFile, room int64) {
+	room = r.MaxTotal - 2*r.MaxBytes
+	for i, f := range all {
+		// A file that was rotated a moment ago must not cost many compressed ones. Its turn comes next.
+		if !f.compressed && r.suffix() != "" && (len(r.work) > 0 || time.Since(f.rotated) < renameAgainAfter) {
+			continue
+		}
+		if f.size > room {
+			return all[i:], room
+		}
+		room -= f.size
+	}
+	return nil, room
+}
+
+// announce reports a deletion that is much larger than those that keep pace with new lines.
+func (r *rotator) announce(excess []oldFile, keep int64) {
+	size := -keep
+	for _, f := range excess {
+		if f.rotated.Before(r.started) || r.isUnusual(f.size) {
+			size += f.size
+		}
+	}
+	if r.isUnusual(size) {
+		r.report(fmt.Errorf("the log is larger than rotate.max_total or --audit-keep allows, so ackproxy will now delete its oldest lines: about %.1f MiB on disk, in %s and older files",
+			float64(size)/(1<<20), filepath.Base(excess[0].path)))
+	}
+}
+
+// shorten replaces an old file by its last lines, which take about keep bytes on disk. After an error, it stays whole.
+func (r *rotator) shorten(path string, keep int64) error {
+	return r.withLock(path, func(f *os.File, info fs.FileInfo) error {
+		if info.Size() <= keep { // another process was faster
+			return nil
+		}
+		text, err := textFrom(f, info.Size()-keep)
+		if err != nil {
+			return fmt.Errorf("%s cannot be shortened: %w", path, err)
+		}
+		lines := bufio.NewReaderSize(text, leastWrite)
+		if _, err := lines.ReadSlice('\n'); err != nil {
+			return fmt.Errorf("%s cannot be shortened, because no end of a line is found: %w", path, err)
+		}
+		return r.writeCopy(f, info, lines, path)
+	})
+}
+
+// textFrom returns the text of an old file, from about an offset on disk.
+func textFrom(f *os.File, offset int64) (text io.Reader, err error) {
+	before := &io.LimitedReader{R: f, N: offset}
+	whole := io.MultiReader(before, f)
+	switch filepath.Ext(f.Name()) {
+	case zstdSuffix:
+		text, err = zstd.NewReader(whole, zstd.WithDecoderConcurrency(1)) // it neither reads ahead nor needs Close
+	case gzipSuffix:
+		text, err = gzip.NewReader(whole)
+	default:
+		_, err = f.Seek(offset, io.SeekStart)
+		return f, err
+	}
+	for err == nil && before.N > 0 {
+		_, err = io.CopyN(io.Discard, text, tailSize)
+	}
+	return text, err
+}
