@@ -15,6 +15,8 @@ const (
 	fetchTimeout = time.Minute
 	// maxFetches limits the requests that cannot be ended, such as reads from a file system that hangs.
 	maxFetches = 32
+	// forever is the lifetime of credentials that name no end.
+	forever = 100 * 365 * 24 * time.Hour
 )
 
 var errNoAnswer = fmt.Errorf("no answer within %v", fetchWait)
@@ -117,11 +119,12 @@ func (c *credentialCache[T]) run(result *fetchResult[T]) {
 }
 
 // secretFile returns a function that reads the file of the setting NAME_file for a login. It reads the file once, so
-// that a mistake shows before the first connection.
+// that a mistake shows before the first connection. While the file is gone or empty, its last content serves: the
+// kubelet empties the volume of an optional Secret that is being replaced. Whether that is still valid, the broker decides.
 func secretFile(name, path string) (func(context.Context) (string, error), error) {
 	cache := &credentialCache[string]{fetch: func(context.Context) (credential[string], error) {
 		secret, err := readSecret(name, path)
-		return credential[string]{value: secret}, err
+		return credential[string]{value: secret, expires: time.Now().Add(forever)}, err
 	}}
 	read := func(ctx context.Context) (string, error) {
 		secret, err := cache.get(ctx)

@@ -3,6 +3,12 @@ package kafkaclient
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -50,4 +56,36 @@ func TestCredentialCache(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestLoginOutlivesItsFile(t *testing.T) {
+	t.Parallel()
+	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, secret, _ := r.BasicAuth()
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"access_token": %q}`, secret)
+	}))
+	defer endpoint.Close()
+	path := filepath.Join(t.TempDir(), "secret")
+	for _, login := range []SASL{
+		{Mechanism: "PLAIN", Username: "u", PasswordFile: path},
+		{Mechanism: oauthBearer, TokenFile: path},
+		{Mechanism: oauthBearer, TokenURL: endpoint.URL, ClientID: "u", ClientSecretFile: path},
+	} {
+		os.WriteFile(path, []byte("first"), 0o600)
+		mechanism, err := login.mechanism()
+		if err != nil {
+			t.Fatal(err)
+		}
+		expect := func(secret string) {
+			_, sent, err := mechanism.Authenticate(t.Context(), "broker")
+			if !strings.Contains(string(sent), secret) {
+				t.Errorf("%+v: %q, %v; want %s", login, sent, err, secret)
+			}
+		}
+		os.Remove(path)
+		expect("first")
+		os.WriteFile(path, []byte("second"), 0o600)
+		expect("second")
+	}
 }

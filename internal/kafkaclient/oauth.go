@@ -86,7 +86,8 @@ func (s *SASL) tokenSource() (*tokenSource, error) {
 	if err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
 		return nil, settings.Below("token_url", settings.Bad("write https://HOST/PATH", "is not an HTTP address"))
 	}
-	if _, err := secretFile("client_secret", s.ClientSecretFile); err != nil {
+	secret, err := secretFile("client_secret", s.ClientSecretFile)
+	if err != nil {
 		return nil, err
 	}
 	trust, err := certs.NewClient(certs.ClientOptions{CA: s.TokenCA})
@@ -94,7 +95,7 @@ func (s *SASL) tokenSource() (*tokenSource, error) {
 		problem, hint := settings.Explain(err)
 		return nil, settings.Below("token_ca", settings.Bad(hint, "%s", problem))
 	}
-	cache := &credentialCache[string]{fetch: tokenEndpoint{login: s, host: u.Hostname(), trust: trust}.fetch}
+	cache := &credentialCache[string]{fetch: tokenEndpoint{login: s, secret: secret, host: u.Hostname(), trust: trust}.fetch}
 	token := func(ctx context.Context) (string, error) {
 		token, err := cache.get(ctx)
 		if err != nil { // not wrapped: it would pass for an error of the broker's connection
@@ -110,13 +111,14 @@ const renewTokenEarly = 10 * time.Second
 
 // tokenEndpoint asks for tokens with client credentials.
 type tokenEndpoint struct {
-	login *SASL
-	host  string
-	trust *certs.Client
+	login  *SASL
+	secret func(context.Context) (string, error)
+	host   string
+	trust  *certs.Client
 }
 
 func (e tokenEndpoint) fetch(ctx context.Context) (none credential[string], err error) {
-	secret, err := readSecret("client_secret", e.login.ClientSecretFile)
+	secret, err := e.secret(ctx)
 	if err != nil {
 		return none, err
 	}
