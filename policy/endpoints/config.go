@@ -42,7 +42,7 @@ type Match struct {
 // New creates a policy from its configuration:
 //
 //	{"rules": [
-//	  {"match": {"principal": "User:edge-*", "listener": "bootstrap", "client": ["10.0.0.0/8"], "client_id": "edge-*"},
+//	  {"match": {"principal": "User:edge-*", "client": ["10.0.0.0/8"], "client_id": "edge-*"},
 //	   "advertise": "{id}.zone-a.example.com", "ports": {"base": 29100}, "nodes": {"1": "special.example.com:9092"}}]}
 //
 // The first rule that matches the client applies. advertise is the host for every broker; {id} is replaced by the

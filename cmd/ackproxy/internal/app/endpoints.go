@@ -15,11 +15,15 @@ import (
 	"github.com/ackproxy/ackproxy/policy/endpoints"
 )
 
-// warnEndpoints warns about rules that tell clients an address where the proxy does not listen.
+// warnEndpoints warns about rules that tell clients an address where the proxy does not listen, or not on all their connections.
 func warnEndpoints(p *config.Policy, c *config.Config) error {
 	parsed, _ := settings.ReadOptional[endpoints.Config](p.Config) // checkEndpoints has reported the mistakes
 	var all []error
 	for i, r := range parsed.Rules {
+		if dependsOnListener(r.Match.Listener) {
+			all = append(all, &policy.ConfigError{Key: fmt.Sprintf("rules[%d].match.listener", i),
+				Problem: "a client asks for addresses on all listeners, and loses those of this rule on the others", Hint: "remove listener, and match by client, principal or client_id"})
+		}
 		if c.Listen.Mode == config.ModeSNI {
 			all = append(all, &policy.ConfigError{Key: fmt.Sprintf("rules[%d]", i), Problem: "the mode sni refuses every name but broker-ID." + string(c.Listen.SNI.Domain),
 				Hint: "a rule may change only the port, or lead to another proxy"})
@@ -29,6 +33,14 @@ func warnEndpoints(p *config.Policy, c *config.Config) error {
 		}
 	}
 	return errors.Join(all...)
+}
+
+// dependsOnListener reports whether a match leaves out some of the proxy's listeners.
+func dependsOnListener(patterns []endpoints.Pattern) bool {
+	covers := func(names endpoints.Pattern) bool {
+		return slices.ContainsFunc(patterns, func(p endpoints.Pattern) bool { return p.Covers(names) })
+	}
+	return patterns != nil && !(covers("bootstrap") && covers("broker-*"))
 }
 
 // ownNames reports whether a rule tells clients the brokers' own host names. Kerberos needs that, and the clients then

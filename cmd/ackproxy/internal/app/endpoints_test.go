@@ -17,3 +17,12 @@ func TestEndpointsThatAreNotServed(t *testing.T) {
 		}
 	}
 }
+
+func TestEndpointsThatDependOnTheListener(t *testing.T) {
+	for listener, warns := range map[string]bool{`bootstrap`: true, `"broker-*"`: true, `[bootstrap, broker-1]`: true, `[bootstrap, "broker-*"]`: false, `"*"`: false} {
+		p := &config.Policy{Config: []byte("rules: [{advertise: localhost, match: {listener: " + listener + "}}]")}
+		if warning := warnEndpoints(p, new(config.Defaults())); (warning != nil) != warns {
+			t.Errorf("%s: %v", listener, warning)
+		}
+	}
+}
