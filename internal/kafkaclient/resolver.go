@@ -132,7 +132,7 @@ func (r *resolver) translate(ctx context.Context, address string) (string, error
 	case 0: // from here, the address may lead to another cluster
 		return "", &net.OpError{Op: "dial", Net: "tcp", Err: fmt.Errorf("no broker advertises %s any more", address)}
 	case 1:
-		return r.upstream.address(ids[0], address), nil
+		return r.upstream.Address(ids[0], address), nil
 	default:
 		return "", fmt.Errorf("the brokers %v all advertise %s (give each its own address in advertised.listeners)", ids, address)
 	}
@@ -215,7 +215,7 @@ func (r *resolver) listingOf(from string, answer *kmsg.MetadataResponse) *listin
 	for _, b := range answer.Brokers {
 		advertised := net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 		l.nodes[advertised] = append(l.nodes[advertised], b.NodeID)
-		l.cluster.Brokers = append(l.cluster.Brokers, r.upstream.address(b.NodeID, advertised))
+		l.cluster.Brokers = append(l.cluster.Brokers, r.upstream.Address(b.NodeID, advertised))
 	}
 	return l
 }

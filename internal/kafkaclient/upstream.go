@@ -49,8 +49,8 @@ func (u *Upstream) overridesAddresses() bool {
 	return u != nil && (len(u.Nodes) > 0 || u.HostPattern != "")
 }
 
-// address returns where the proxy reaches a broker.
-func (u *Upstream) address(id int32, advertised string) string {
+// Address returns where the proxy reaches a broker.
+func (u *Upstream) Address(id int32, advertised string) string {
 	if u == nil {
 		return advertised
 	}

@@ -82,7 +82,7 @@ func TestResolve(t *testing.T) {
 	if c := (Cluster{Bootstrap: []string{"B:1"}, TLS: &TLS{}}).Resolve(up); c.upstream == nil || *c.TLS != (TLS{ServerName: "n"}) {
 		t.Errorf("the same cluster: %+v, %+v", c, c.TLS)
 	}
-	if got := fmt.Sprint(up.address(1, "y:1"), " ", up.address(2, "y:1")); got != "x:1 k-2:2" {
+	if got := fmt.Sprint(up.Address(1, "y:1"), " ", up.Address(2, "y:1")); got != "x:1 k-2:2" {
 		t.Error(got)
 	}
 }

@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
+	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -32,7 +35,8 @@ type brokerReport struct {
 	Problems        []string            `json:"problems"`
 	Notes           []string            `json:"notes,omitempty"`
 
-	silent bool // nothing has come back. A refusal or an unknown name is more likely a mistake, and stays a problem
+	advertised map[int32]string // by node id
+	silent     bool             // nothing has come back. A refusal or an unknown name is more likely a mistake, and stays a problem
 }
 
 // shareVersion is the feature that turns share groups on.
@@ -44,7 +48,7 @@ type shareVersion struct {
 // shareAPIs are the API keys that share consumers need.
 var shareAPIs = []int16{codec.KeyShareGroupHeartbeat, codec.KeyShareGroupDescribe, codec.KeyShareFetch, codec.KeyShareAcknowledge}
 
-// askBrokers asks each bootstrap broker, and each configured node, once.
+// askBrokers asks each bootstrap broker, each configured node, and each broker that those name, once.
 func askBrokers(ctx context.Context, c config.Config) []brokerReport {
 	addresses := slices.Clone(c.Upstream.Bootstrap)
 	for _, id := range sortedIDs(c.Upstream.Nodes) {
@@ -88,6 +92,49 @@ func askBrokers(ctx context.Context, c config.Config) []brokerReport {
 			}
 		}
 	}
+	return askListed(ctx, by, &c, reports)
+}
+
+// askListed adds the brokers that Metadata names, at the addresses that the proxy would dial. Clients need each of them.
+func askListed(ctx context.Context, by asker, c *config.Config, reports []brokerReport) []brokerReport {
+	type listing struct {
+		node    int32
+		cluster string
+	}
+	listed := map[string]listing{}
+	for _, r := range reports {
+		for _, id := range r.Nodes {
+			listed[c.Upstream.Client().Address(id, r.advertised[id])] = listing{id, r.ClusterID}
+		}
+	}
+	configured := len(reports)
+	for _, address := range slices.Sorted(maps.Keys(listed)) {
+		if !slices.ContainsFunc(reports, func(r brokerReport) bool { return r.Address == address }) {
+			reports = append(reports, brokerReport{Address: address, Problems: []string{}})
+		}
+	}
+	var asking sync.WaitGroup
+	for i := range reports {
+		r := &reports[i]
+		as, isListed := listed[r.Address]
+		if !isListed {
+			continue
+		}
+		asking.Go(func() {
+			if i >= configured || r.silent && len(r.Problems) == 0 { // as a bootstrap address, it had little time
+				r.Notes = nil
+				r.ask(ctx, ctx, by, &c.Listen)
+			}
+			const fix = "advertised.listeners, or set its address in upstream.nodes"
+			switch {
+			case !r.Reachable:
+				r.problem("ackproxy would send the clients of broker %d here (if that broker is up, correct its %s)", as.node, fix)
+			case r.ClusterID != as.cluster:
+				r.problem("this is not broker %d of the cluster %s (correct that broker's %s)", as.node, as.cluster, fix)
+			}
+		})
+	}
+	asking.Wait()
 	return reports
 }
 
@@ -148,7 +195,7 @@ func (r *brokerReport) ask(ctx, first context.Context, by asker, listen *config.
 		r.problem("does not answer Metadata, although it does not require SASL: %v", err)
 		return
 	}
-	r.note("the broker requires SASL, so only its API versions were checked: ackproxy has no user of its own")
+	r.note("the broker requires SASL, so only its API versions were checked, and not the addresses that brokers advertise: ackproxy has no user of its own")
 }
 
 // versions checks the versions of the share APIs, and whether share groups are on.
@@ -195,7 +242,9 @@ func (r *brokerReport) metadata(m *kmsg.MetadataResponse, listen *config.Listen)
 	if m.ClusterID != nil {
 		r.ClusterID = *m.ClusterID
 	}
+	r.advertised = map[int32]string{}
 	for _, b := range m.Brokers {
+		r.advertised[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 		r.Nodes = append(r.Nodes, b.NodeID)
 		if port := listen.BrokerPorts.Of(b.NodeID); port > 65535 && listen.Mode != config.ModeSNI {
 			r.problem("broker %d would have the port %d: lower listen.broker_ports.base, or give it a port in listen.broker_ports.nodes", b.NodeID, port)

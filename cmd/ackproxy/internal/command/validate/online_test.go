@@ -1,0 +1,40 @@
+package validate
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+)
+
+func TestOnlineAsksAdvertisedAddresses(t *testing.T) {
+	nobody := testkit.UnusedAddress(t)
+	ours, other := clitest.Cluster(t, kfake.ClusterID("ours")), clitest.Cluster(t, kfake.ClusterID("other"))
+	for _, c := range []struct {
+		advertised, settings, want string
+		status                     int
+	}{
+		{nobody, "", nobody + ": not reachable", 1},
+		{other, "", "this is not broker 0 of the cluster ours", 1},
+		{ours, "", ours + ": reachable", 0},
+		{nobody, "nodes: {0: " + ours + "}", ours + ": reachable", 0},
+	} {
+		broker := testkit.Broker(t)
+		broker.ControlKey(kmsg.Metadata.Int16(), func(q kmsg.Request) (kmsg.Response, error, bool) {
+			broker.KeepControl()
+			at := netip.MustParseAddrPort(c.advertised)
+			listed := []kmsg.MetadataResponseBroker{{Host: at.Addr().String(), Port: int32(at.Port())}}
+			return &kmsg.MetadataResponse{Version: q.GetVersion(), ClusterID: new("ours"), Brokers: listed}, nil, true
+		})
+		file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%s], %s}", broker.ListenAddrs()[0], c.settings))
+		if r := clitest.InProcess(t, "validate", "--online", "-c", file); r.Status != c.status || !strings.Contains(r.Out, c.want) {
+			t.Errorf("%+v: status %d\n%s%s", c, r.Status, r.Out, r.Err)
+		}
+	}
+}
