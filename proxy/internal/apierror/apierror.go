@@ -4,6 +4,8 @@ package apierror
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
+	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,6 +35,9 @@ func Read(key, version int16, frame []byte, body int) (Request, bool) {
 	if m.SetVersion(version); version < 0 || version > m.MaxVersion() || m.ReadFrom(frame[body:]) != nil {
 		return Request{}, false
 	}
+	if m.AppendTo([]byte{}) == nil { // a string is too long for Kafka, so neither request nor answer could be edited
+		return Request{}, false
+	}
 	targets := api.targets(m)
 	return Request{Targets: targets, message: m, header: frame[:body]}, len(targets) <= maxTargets
 }
@@ -57,6 +62,7 @@ func (r Request) Fail(errors map[int]policy.TargetError) (*Edit, []byte) {
 	api := apis[e.key]
 	for i, t := range r.Targets {
 		if err := errors[i]; err.Code != 0 && e.errors[t].Code == 0 { // a request may name a target twice
+			err.Message = err.Message[:min(len(err.Message), math.MaxInt16)]
 			const entrySize = 192
 			e.errors[t], e.size = err, e.size+entrySize+len(t.Topic)+len(t.Group)+len(err.Message)
 			if err.Withhold && api.writes {
@@ -65,7 +71,7 @@ func (r Request) Fail(errors map[int]policy.TargetError) (*Edit, []byte) {
 		}
 	}
 	if len(r.Targets) == 1 {
-		e.all = errors[0]
+		e.all = e.errors[r.Targets[0]]
 	}
 	if len(e.withheld) == 0 {
 		return e, nil
@@ -88,9 +94,12 @@ func placeholder(header []byte) []byte {
 	return encode(header, &kmsg.MetadataRequest{Version: version, Topics: []kmsg.MetadataRequestTopic{}})
 }
 
+// encode returns nil if a field is too long.
 func encode(header []byte, m interface{ AppendTo([]byte) []byte }) []byte {
 	frame := m.AppendTo(slices.Clone(header))
-	codec.SetSize(frame)
+	if frame != nil {
+		codec.SetSize(frame)
+	}
 	return frame
 }
 
@@ -136,7 +145,11 @@ func (e *Edit) Apply(frame []byte, body int) ([]byte, error) {
 	if err := m.ReadFrom(frame[body:]); err != nil {
 		return nil, err
 	}
-	return encode(frame[:body], e.fail(m)), nil
+	edited := encode(frame[:body], e.fail(m))
+	if edited == nil {
+		return nil, errors.New("a field of the answer is too long")
+	}
+	return edited, nil
 }
 
 func (e *Edit) response() kmsg.Response {

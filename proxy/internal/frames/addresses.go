@@ -32,7 +32,16 @@ func (a *Answer) addresses(frame []byte, body int) ([]byte, error) {
 	default: // passing it on would send clients past the proxy
 		return nil, fmt.Errorf("%w: the addresses of API %d have no edit", ErrBad, a.Key)
 	}
-	return sized(m.AppendTo(append(make([]byte, 0, len(frame)+64), frame[:body]...))), nil
+	return withBody(frame, body, m)
+}
+
+// withBody returns a copy of a frame whose body, which begins at the given offset, is m.
+func withBody(frame []byte, body int, m kmsg.Response) ([]byte, error) {
+	out := m.AppendTo(append(make([]byte, 0, len(frame)+64), frame[:body]...))
+	if out == nil {
+		return nil, fmt.Errorf("%w: a field of the edited answer is too long", ErrBad)
+	}
+	return sized(out), nil
 }
 
 // readStrict reads an answer with kmsg, and returns an error if encoding the result does not give the same bytes. kmsg

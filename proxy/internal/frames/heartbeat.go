@@ -21,7 +21,7 @@ func (m *Merge) failHeartbeat(frame []byte, body int, version int16) ([]byte, er
 	}
 	a.ErrorCode, a.MemberEpoch, a.Assignment = m.top.ErrorCode, 0, nil
 	if m.top.Message != "" {
-		a.ErrorMessage = &m.top.Message
+		a.ErrorMessage = new(fitString(m.top.Message))
 	}
-	return sized(a.AppendTo(append(make([]byte, 0, len(frame)+64), frame[:body]...))), nil
+	return withBody(frame, body, a)
 }

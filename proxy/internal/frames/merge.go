@@ -2,6 +2,7 @@ package frames
 
 import (
 	"fmt"
+	"math"
 	"unsafe"
 
 	"github.com/ackproxy/ackproxy/codec"
@@ -67,8 +68,11 @@ func messageOf(e *policy.ReplyEdit) []byte {
 	if e.Message == "" {
 		return nil
 	}
-	return []byte(e.Message)
+	return []byte(fitString(e.Message))
 }
+
+// fitString shortens the message of a policy to what a string of Kafka can have.
+func fitString(s string) string { return s[:min(len(s), math.MaxInt16)] }
 
 // Size returns roughly how many bytes m occupies.
 func (m *Merge) Size() int {
