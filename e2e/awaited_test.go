@@ -3,7 +3,10 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -14,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/e2e/tap"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
@@ -37,6 +41,7 @@ func TestAwaited(t *testing.T) {
 	t.Run("members", func(t *testing.T) {
 		for _, w := range []wait{
 			{name: "works for 5 s", lock: 30 * time.Second, timeout: never, do: works},
+			{name: "works while new connections hang", lock: time.Minute, timeout: never, do: works, crowded: true},
 			{name: "never acknowledges", lock: 3 * time.Second, timeout: never},
 			{name: "never acknowledges, and its lock is long", lock: time.Minute, timeout: "2s", cut: true},
 			{name: "renews for ever", lock: 10 * time.Second, timeout: "12s", do: renews, cut: true},
@@ -66,6 +71,7 @@ type wait struct {
 	timeout string        // drain.timeout
 	do      func(*testing.T, *holder)
 	cut     bool
+	crowded bool   // during the drain, the broker answers only on open connections
 	status  string // the exit status of ackproxy; "": 0
 }
 
@@ -106,7 +112,14 @@ func newHolder(t *testing.T, c *kafka.Cluster, w wait) *holder {
 			ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead, kadm.OpDescribe).Topics(name).Groups(name))); err != nil {
 		t.Fatal(err)
 	}
-	h.gate = proxy(t, c, gateway.Options{Args: attackConfig(t, c, "drain: {timeout: "+w.timeout+"}", "")})
+	settings, upstream := "drain: {timeout: "+w.timeout+"}", c.Bootstrap()
+	if w.crowded {
+		var hangs atomic.Bool
+		defer hangs.Store(true)
+		settings += "\nupstream: {dial_timeout: 3s}"
+		upstream = hangingRelay(t, upstream, &hangs)
+	}
+	h.gate = proxy(t, c, gateway.Options{Upstream: upstream, Args: attackConfig(t, c, settings, "")})
 	if h.Conn, err = attack.Dial(h.gate.Bootstrap(), alice); err != nil {
 		t.Fatal(err)
 	}
@@ -118,6 +131,26 @@ func newHolder(t *testing.T, c *kafka.Cluster, w wait) *holder {
 		t.Fatal(err)
 	}
 	return h
+}
+
+// hangingRelay returns the address of a relay to a broker. While hangs is set, new connections get no answer.
+func hangingRelay(t *testing.T, broker string, hangs *atomic.Bool) string {
+	relay, err := tap.Forward("127.0.0.1:0", broker, func(client, server *net.TCPConn) {
+		if hangs.Load() {
+			io.Copy(io.Discard, client)
+			return
+		}
+		go func() {
+			io.Copy(server, client)
+			server.Close()
+		}()
+		io.Copy(client, server)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { relay.Close() })
+	return relay.Addr().String()
 }
 
 // acknowledges acknowledges the record with a type and returns the broker's answer.

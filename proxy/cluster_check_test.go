@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
@@ -94,5 +95,18 @@ func TestLoginRefusedAtRememberedAddress(t *testing.T) {
 	s.Shutdown(t.Context())
 	if got != "closed" || !strings.Contains(saved(), broker) {
 		t.Errorf("the client gets %q: %s", got, saved())
+	}
+}
+
+// The cluster loses both brokers before any answer has told the proxy, and another gets the address of the second.
+func TestAddressChangesItsCluster(t *testing.T) {
+	t.Parallel()
+	port := testkit.Ports(t, 2)
+	ours := testkit.Broker(t, kfake.ClusterID("ours"), kfake.Ports(port, port+1))
+	s, log := probed(t, Config{DialTimeout: testkit.Patience}, ours.ListenAddrs()[0])
+	ours.Close()
+	testkit.Broker(t, kfake.ClusterID("other"), kfake.Ports(port+1))
+	if answerAt(s.Addr(), request(kmsg.NewPtrApiVersionsRequest(), 0, 1)) != "closed" || !strings.Contains(log.String(), "another cluster answers") {
+		t.Errorf("a client was sent to the other cluster\n%s", log)
 	}
 }

@@ -33,14 +33,7 @@ func (t *Topology) Dial(r *Route, who *policy.Principal) (broker net.Conn, addr 
 	discard := func(late link) { late.Close() }
 	dialAny := func(ctx context.Context, addrs []string) (link, error) {
 		return failover.First(ctx, t.Monitor.Order(addrs), failover.HedgeDelay, func(ctx context.Context, addr string) (link, error) {
-			// If the proxy can ask by itself, the client never meets another cluster.
-			if r.Node == BootstrapNode && t.answersMetadata.Load() && t.NeedsCheck(r, addr) {
-				if err := t.Monitor.Health(addr).Try(ctx, func() error { return t.ask(ctx, addr, true) }); err != nil {
-					return link{}, err
-				}
-				return t.dialBroker(ctx, addr, who, false)
-			}
-			return t.dialBroker(ctx, addr, who, len(addrs) > 1)
+			return t.dialBroker(ctx, addr, who, len(addrs) > 1 || r.Node == BootstrapNode && t.canIdentify(addr))
 		}, discard)
 	}
 	l, err := failover.First(t.ctx, t.choices(r), t.fallbackDelay(), dialAny, discard)
@@ -73,12 +66,12 @@ func (t *Topology) Leads(r *Route, addr string) bool {
 	return !t.nodes.isForeign(addr) && (standsIn || slices.Contains(t.Targets(r), addr))
 }
 
-// dialBroker connects on behalf of a client. If there are alternatives, the broker must first answer a probe, because a
-// frozen one accepts connections, and the client cannot be moved later.
-func (t *Topology) dialBroker(ctx context.Context, addr string, who *policy.Principal, alternatives bool) (l link, err error) {
+// dialBroker connects on behalf of a client. With probe, the broker must first answer one, because it may be frozen or
+// another cluster's, and the client cannot be moved later.
+func (t *Topology) dialBroker(ctx context.Context, addr string, who *policy.Principal, probe bool) (l link, err error) {
 	l.addr = addr
 	err = t.Monitor.Health(addr).Try(ctx, func() error {
-		if alternatives {
+		if probe {
 			if err := t.ping(ctx, addr); err != nil {
 				return err
 			}
@@ -103,6 +96,22 @@ func (t *Topology) ping(ctx context.Context, addr string) error {
 	if at, ok := t.pinged.Load(addr); ok && time.Since(at.(time.Time)) < answerLasts {
 		return nil
 	}
+	err := t.pingNow(ctx, addr)
+	if err == nil {
+		t.pinged.Store(addr, time.Now())
+	}
+	return err
+}
+
+// canIdentify reports whether a probe can tell if a broker may stand in for the bootstrap brokers.
+func (t *Topology) canIdentify(addr string) bool {
+	return t.answersMetadata.Load() && !t.nodes.isBootstrap(addr)
+}
+
+func (t *Topology) pingNow(ctx context.Context, addr string) error {
+	if t.canIdentify(addr) {
+		return t.ask(ctx, addr, true)
+	}
 	c, err := t.dialProbe(ctx, addr)
 	if err != nil {
 		return err
@@ -110,7 +119,6 @@ func (t *Topology) ping(ctx context.Context, addr string) error {
 	if err := failover.Ping(ctx, c); err != nil {
 		return fmt.Errorf("%s does not answer ApiVersions: %w", addr, err)
 	}
-	t.pinged.Store(addr, time.Now())
 	return nil
 }
 

@@ -26,8 +26,8 @@ const maxProbeAnswer = 1 << 20
 
 // probe asks a broker if no client has connected for a while. It also tries again to bind ports that were taken.
 //
-// If list is set, the first probe asks for the brokers too. Later ones do so only while no broker can be served,
-// because a broker that requires a login counts the question as a failed one.
+// If list is set, the first probe asks for the brokers too. Later ones do so only while no broker can be served, or after
+// another cluster has answered, because a broker that requires a login counts the question as a failed one.
 func (t *Topology) probe(list bool) {
 	wait, down := 100*time.Millisecond, false
 	outages := map[string]Reachability{}
@@ -37,9 +37,15 @@ func (t *Topology) probe(list bool) {
 		list = t.relist.Swap(false) || list || t.servesBrokers() != nil
 		if at := t.reached.Load(); list || at == nil || time.Since(*at) >= t.ProbeInterval {
 			// A proxy that restarts beside a silent bootstrap broker must be ready before that has timed out.
-			early := time.AfterFunc(t.fallbackDelay(), func() { t.reachesNode() })
+			t.cfg.Work.Add(1)
+			early := time.AfterFunc(t.fallbackDelay(), func() {
+				defer t.cfg.Work.Done()
+				t.reachesNode()
+			})
 			err := t.askAny(t.cfg.Upstream, list)
-			early.Stop()
+			if early.Stop() {
+				t.cfg.Work.Done()
+			}
 			t.unreached.Store(&err)
 			switch {
 			case err == nil:
