@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"net"
@@ -265,8 +266,10 @@ func TestLongNames(t *testing.T) {
 	seen, long := new(recorder), strings.Repeat("x", 100<<10)
 	s := start(t, Config{Upstream: []string{script(t, saslBroker)}, Observers: []policy.Observer{seen}}, nil)
 	versions := kmsg.NewPtrApiVersionsRequest()
-	versions.ClientSoftwareName = long
-	frames := [][]byte{request(versions, 3, 1), handshake("PLAIN", 1), token(2, "\x00"+long+"\x00"+secret), shareAck(7, 1, 1)}
+	versions.ClientSoftwareName = "name" // kmsg encodes no longer string than Kafka allows
+	longName := append(binary.AppendUvarint(nil, uint64(len(long)+1)), long...)
+	named := sized(bytes.Replace(request(versions, 3, 1), []byte("\x05name"), longName, 1))
+	frames := [][]byte{named, handshake("PLAIN", 1), token(2, "\x00"+long+"\x00"+secret), shareAck(7, 1, 1)}
 	if n := told(dial(t, s), frames...); n != len(frames) {
 		t.Fatalf("%d of %d answered", n, len(frames))
 	}
