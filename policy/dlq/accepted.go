@@ -49,7 +49,6 @@ type recentLetter struct {
 	acquired       time.Time // of the delivery that it is about
 	written        int64     // as in its header, in milliseconds
 	cluster, topic string
-	durable        bool // it is known to be in its topic or in the spool
 	late           bool // the history has been told of a late Accept
 }
 
@@ -116,9 +115,6 @@ func (r *recentLetters) written(at sharePartition, l recentLetter) (due []cancel
 		if found && p.letters[i].acquired.After(l.acquired) { // a cancellation covers all earlier dead letters of the record
 			l.acquired = p.letters[i].acquired
 		}
-		if found && p.letters[i].durable {
-			l.durable = true
-		}
 		for j := range p.accepts {
 			if a := &p.accepts[j]; a.First <= l.offset && l.offset <= a.Last && a.Acquired.After(l.acquired) {
 				due = append(due, l.cancel(history.Accepted, at, a))
@@ -168,27 +164,14 @@ func (r *recentLetters) acceptedLate(at sharePartition, a policy.Acquisition) (d
 	return due
 }
 
-// durableIn counts the offsets from first to last that have a durable dead letter.
-func (r *recentLetters) durableIn(at sharePartition, first, last int64) (n int) {
-	r.update(at, false, func(p *recent) {
-		from, _ := p.find(first)
-		for _, l := range p.letters[from:] {
-			if l.offset > last {
-				break
-			}
-			if l.durable {
-				n++
-			}
-		}
-	})
-	return n
-}
-
 // remember notes the dead letter of an item. Even one that failed may have reached its topic.
 func (p *Policy) remember(at sharePartition, it *item, written time.Time) {
+	if it.durable() {
+		p.written.set(at, it, writtenLetter{exists: true})
+	}
 	if it.topic != "" {
 		p.cancel(p.recent.written(at, recentLetter{
-			offset: it.offset, acquired: it.acquired, written: written.UnixMilli(), cluster: it.cluster, topic: it.topic, durable: it.durable(),
+			offset: it.offset, acquired: it.acquired, written: written.UnixMilli(), cluster: it.cluster, topic: it.topic,
 		}))
 	}
 }

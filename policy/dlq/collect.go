@@ -18,7 +18,8 @@ type part struct {
 	asked  *policy.Partition
 	items  []*item
 	unseen []policy.Range // rejected offsets without a known delivery
-	over   bool           // too many offsets; nothing in this partition is dead-lettered
+	over   bool           // more offsets than a broker delivers; nothing in this partition is dead-lettered
+	beyond bool           // with this partition, the request needs more than max_letters
 }
 
 // wanted reports whether a request contains anything that may need a dead letter. It must be cheap, because it is
@@ -40,8 +41,7 @@ func (c *Config) wanted(r *policy.Request) bool {
 	return false
 }
 
-// collect lists the offsets to dead-letter. If a partition would exceed the configured limit for the request, it is
-// marked as over.
+// collect lists the offsets to dead-letter, with one item for each range.
 func (c *Config) collect(r *policy.Request, g groups.Settings) []part {
 	var parts []part
 	left := int64(c.MaxLetters)
@@ -49,11 +49,12 @@ func (c *Config) collect(r *policy.Request, g groups.Settings) []part {
 		p := part{asked: &r.Partitions[i]}
 		p.unseen = c.unseen(p.asked)
 		runs := c.runs(p.asked, g)
-		if n := count(runs); n > left {
-			p.over = true
-		} else {
-			left -= n
-			p.items = items(runs, n)
+		n := count(runs)
+		p.beyond = n > left
+		left = max(left-n, 0)
+		p.over = n > math.MaxInt32
+		if !p.over {
+			p.items = items(runs)
 		}
 		if p.over || len(p.items)+len(p.unseen) > 0 {
 			parts = append(parts, p)
@@ -163,16 +164,11 @@ func count(runs []run) (n int64) {
 	return n
 }
 
-// items returns an item for each of the n offsets in the runs.
-func items(runs []run, n int64) []*item {
-	memory, list := make([]item, n), make([]*item, 0, n)
-	for _, r := range runs {
-		for i := range r.Last - r.First + 1 {
-			it := &memory[len(list)]
-			it.offset, it.asked, it.count, it.lockUntil = r.First+i, r.asked, r.DeliveryCount, r.LockUntil
-			it.acquired = r.Acquired
-			list = append(list, it)
-		}
+// items returns an item for each run.
+func items(runs []run) []*item {
+	list := make([]*item, len(runs))
+	for i, r := range runs {
+		list[i] = &item{offset: r.First, more: r.Last - r.First, asked: r.asked, count: r.DeliveryCount, lockUntil: r.LockUntil, acquired: r.Acquired}
 	}
 	return list
 }

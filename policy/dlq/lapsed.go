@@ -103,7 +103,7 @@ func (p *Policy) lose(r *archivedRun) {
 	}
 	unlettered := r.letter.Offset // the offsets from here to the current one have a record, and got no dead letter
 	write := p.config.Infer || r.letter.Reason != letter.LockExpiredAtLimit
-	for n := 0; (write || !r.existed) && n < p.config.MaxLetters && r.letter.Offset <= r.last && p.tasks.Context().Err() == nil; n++ {
+	for (write || !r.existed) && r.letter.Offset <= r.last && p.tasks.Context().Err() == nil {
 		one := r.letter
 		var lost bool
 		switch {
@@ -118,6 +118,9 @@ func (p *Policy) lose(r *archivedRun) {
 			unlettered = r.letter.Offset + 1
 		}
 		r.letter.Offset++
+		if r.letter.Offset-unlettered >= int64(p.config.MaxLetters) { // a whole part has failed, and other ranges wait
+			break
+		}
 	}
 	p.noteLoss(r, unlettered, r.last)
 }

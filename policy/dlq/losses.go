@@ -39,8 +39,12 @@ func (p *Policy) countLosses(all []loss) {
 }
 
 func (p *Policy) countLoss(l loss) {
-	offsets := float64(l.last) - float64(l.first) + 1
-	lost := offsets - float64(p.recent.durableIn(l.sharePartition, l.first, l.last))
+	var lost float64
+	for _, r := range p.written.within(l.sharePartition, l.first, l.last) {
+		if !r.Value.exists {
+			lost += float64(r.Last-r.First) + 1
+		}
+	}
 	p.metrics.lostWithout.Add(lost)
 	if lost > 0 {
 		p.notices.Say("the broker has given up records that have no dead letter (ackproxy report --records lost lists them)", time.Minute)

@@ -54,7 +54,7 @@ func newMetrics(p *Policy) *metrics {
 	payloads := vec("letters_total", "Dead letters that have reached their topic, by whether they have a payload and where it came from.", "payload")
 	m := &metrics{
 		all:           all,
-		unseen:        vec("partitions_over_limit_total", "Partitions that needed more dead letters in one request than max_letters allows, by what was done.", "result"),
+		unseen:        vec("partitions_over_limit_total", "Partitions that needed more than max_letters dead letters in one request, and did not get them all, by what was done.", "result"),
 		verdicts:      vec("verdicts_total", "Rejected offsets that were forwarded, by the broker's answer.", "verdict"),
 		drained:       vec("drained_total", "Dead letters that left the spool, by result.", "result"),
 		damaged:       one("spool_damaged_total", "Damaged parts of the spool's files, found when the spool was opened."),

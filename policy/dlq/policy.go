@@ -65,6 +65,7 @@ type Policy struct {
 	reasons *reasons
 	notices *notices.Limiter
 	recent  *recentLetters
+	written *writtenLetters
 	markers *lru.Cache[marker, struct{}]
 
 	archived, rechecks *workQueue[archivedRun]
@@ -108,6 +109,7 @@ func New(ctx context.Context, name string, config []byte, deps Deps) (*Policy, e
 func (p *Policy) open() (err error) {
 	c := &p.config
 	p.metrics, p.notices, p.recent = newMetrics(p), notices.NewLimiter(p.deps.Notify, p.deps.Now), newRecentLetters()
+	p.written = newWrittenLetters()
 	p.markers, _ = lru.New[marker, struct{}](markersKept) // fails only for sizes below 1
 	p.archived = &workQueue[archivedRun]{tasks: p.tasks, handle: p.loseAll}
 	p.rechecks = &workQueue[archivedRun]{tasks: p.tasks, handle: p.recheckAll}
@@ -241,6 +243,7 @@ func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 	// may just have been lowered.
 	w.recheckReleases()
 	w.parts = p.config.collect(r, w.group)
+	w.skipWritten()
 	if len(w.parts) == 0 {
 		return policy.Verdict{}, nil
 	}
@@ -265,13 +268,18 @@ func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 	}
 
 	// Each dead letter gets its payload and its topic, and is produced with acks=all.
-	w.deliver(producing)
-
 	// What the brokers have not confirmed in time goes to the spool, and is synced to disk.
-	w.save(w.all)
+	w.writeAll(producing)
 
 	// A Reject with a dead letter is forwarded. For the others, on_failure chooses: release, withhold, forward or close.
-	return w.verdict(), nil
+	v := w.verdict()
+	for i := range w.parts {
+		held := v.Close != policy.CloseNever || w.parts[i].has(withheld)
+		if held && ctx.Err() == nil { // a late verdict is not in the audit log, so the retry must name the dead letters
+			w.expectRetry(&w.parts[i])
+		}
+	}
+	return v, nil
 }
 
 // DeliveryLimit returns the delivery limit that the broker applies to a group, as it was last read. It never waits.

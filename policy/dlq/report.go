@@ -15,7 +15,7 @@ func (it *item) deadLetter(topic codec.UUID, partition int32) policy.DeadLetter 
 	if it.missing != "" {
 		payload = letter.Unavailable
 	}
-	return policy.DeadLetter{TopicID: topic, Partition: partition, First: it.offset, Last: it.offset, Topic: it.topic, Spooled: it.fate == spooled,
+	return policy.DeadLetter{TopicID: topic, Partition: partition, First: it.offset, Last: it.last(), Topic: it.topic, Spooled: it.fate == spooled,
 		Payload: string(payload), PayloadReason: it.missing}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -58,20 +59,23 @@ func (w *work) verdict() policy.Verdict {
 	for i := range w.parts {
 		p := &w.parts[i]
 		for _, it := range p.items {
-			it.drop()
 			if it.fate == pending {
 				it.fate = w.policy.choose(it, w.group)
 			}
 			if it.durable() {
 				v.DeadLetters = appendDeadLetter(v.DeadLetters, it.deadLetter(p.asked.TopicID, p.asked.Index))
 			}
-			w.policy.remember(sharePartition{w.group.Name, policy.PartitionID{Topic: p.asked.TopicID, Index: p.asked.Index}}, it, w.began)
 		}
 		if p.over {
 			w.whole(&v, p, w.policy.choose(&item{}, groups.Settings{}), errTooMany)
 			continue
 		}
 		w.edits(&v, p)
+		for _, f := range [...]fate{withheld, forwarded, closed} {
+			if p.beyond && p.has(f) {
+				w.policy.metrics.unseen.WithLabelValues(fateNames[f]).Inc()
+			}
+		}
 	}
 	if w.tally(&v); v.Close != policy.CloseNever {
 		v.Edits = nil // nothing is forwarded
@@ -160,8 +164,8 @@ func (w *work) edits(v *policy.Verdict, p *part) {
 	}
 	for _, it := range p.items {
 		if it.fate == released {
-			w.release(v, p, it.offset, it.offset, notices.Cause(it.err))
-			w.recheck(p.asked, it, it.offset)
+			w.release(v, p, it.offset, it.last(), notices.Cause(it.err))
+			w.recheck(p.asked, it, it.last())
 		}
 	}
 	for _, r := range p.unseen {
@@ -183,6 +187,10 @@ func (w *work) release(v *policy.Verdict, p *part, first, last int64, why string
 	}
 	v.Edits = append(v.Edits, policy.Edit{TopicID: p.asked.TopicID, Partition: p.asked.Index, First: first, Last: last,
 		Action: policy.Change, Type: policy.Release, Reason: reason})
+}
+
+func (p *part) has(f fate) bool {
+	return slices.ContainsFunc(p.items, func(it *item) bool { return it.fate == f })
 }
 
 func (p *part) replace(from, to fate) {
@@ -220,12 +228,13 @@ func (w *work) tally(v *policy.Verdict) {
 			over++
 		}
 		for _, it := range w.parts[i].items {
-			counts[it.fate]++
+			n := int(it.more) + 1
+			counts[it.fate] += n
 			if it.asked == policy.Release && it.durable() {
-				last++
+				last += n
 			}
 			if it.missing != "" && it.durable() {
-				bare, missing = bare+1, it.missing
+				bare, missing = bare+n, it.missing
 			}
 			if errs[it.fate] == nil {
 				errs[it.fate] = it.err

@@ -1,6 +1,7 @@
 package dlq
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,9 +34,10 @@ const (
 
 var fateNames = [...]string{"pending", "produced", "spooled", "skipped", "released", "withheld", "forwarded", "closed"}
 
-// item is one offset to dead-letter.
+// item is one offset while its dead letter is written. Before and after that, it is a range of offsets that are alike.
 type item struct {
 	offset    int64
+	more      int64 // how many offsets follow
 	asked     int8
 	count     int16     // delivery count; 0: unknown
 	lockUntil time.Time // zero: unknown
@@ -107,14 +109,12 @@ func (w *work) pending() iter.Seq[*item] {
 	}
 }
 
-// deliver creates and produces all dead letters. Items that are not done by the deadline get an error.
-func (w *work) deliver(ctx context.Context) {
+// deliver creates and produces all dead letters. Items that are not done by the deadline get an error. It returns ctx,
+// or the context that prolongs it.
+func (w *work) deliver(ctx context.Context) context.Context {
 	w.expect()
 	for i := range w.parts {
 		p := &w.parts[i]
-		if p.over {
-			continue
-		}
 		from := &origin{
 			letter:  func(it *item) *letter.Letter { return w.letter(p.asked, it) },
 			records: w.request.Records,
@@ -133,10 +133,15 @@ func (w *work) deliver(ctx context.Context) {
 		from.fetch.Close()
 	}
 	w.await(ctx)
+	return ctx
 }
 
 // start creates the dead letter of an item, and starts to produce it unless it must go to the spool.
 func (w *work) start(ctx context.Context, it *item, from *origin) {
+	it.err = w.all.Err()
+	if it.err != nil { // to read its record would only delay the verdict on the others
+		return
+	}
 	w.prepare(ctx, it, from)
 	if it.fate == pending && it.err == nil {
 		w.produce(ctx, it)
@@ -164,9 +169,6 @@ func (w *work) prepare(ctx context.Context, it *item, from *origin) {
 	if !w.write(ctx, it, from) {
 		return
 	}
-	if w.followsQueued(it) || !w.policy.outbox.AwaitBacklog(ctx, &it.record) {
-		it.err = errBacklog
-	}
 	late := false
 	if n := produce.Cost(&it.record); !it.hold.Try(w.policy.room, n) {
 		var ok bool
@@ -181,6 +183,10 @@ func (w *work) prepare(ctx context.Context, it *item, from *origin) {
 	if it.has = true; it.from == letter.Refetched { // a record from the tracker is already a copy
 		it.record.Own(len(it.record.Headers))
 	}
+	if !late && (w.followsQueued(it) || !w.policy.outbox.AwaitBacklog(ctx, &it.record)) { // it may wait, so its memory is counted first
+		it.err = errBacklog
+	}
+	it.err = cmp.Or(it.err, ctx.Err())
 	switch {
 	case late:
 		w.policy.spool(w.all, []*item{it}) // at once, so that its memory is free before the other items are done
