@@ -76,7 +76,7 @@ func (p *Policy) stored(r *letter.Record) {
 		return
 	}
 	if missing == produce.TooLarge {
-		missing += " (raise its " + keyMaxMessage + ")"
+		missing += " (raise its " + keyMaxMessage + "), or for socket.request.max.bytes of its broker"
 	}
 	if strings.HasSuffix(missing, kerr.TopicAuthorizationFailed.Message) {
 		missing += " (allow the user of source to Read the topic, or keep more records: see protocol.keep_records and the memory limit)"

@@ -20,8 +20,9 @@ const renewPause = time.Second // shortest time between two replacements of a cl
 // producer wraps a Kafka client, and replaces it when it can no longer be used. A client whose producer id was refused
 // never recovers. A topic that was deleted and created again is similar: the client must be told to forget it.
 type producer struct {
-	make func() (*kgo.Client, error)
-	run  func(f func()) bool // runs f in the background; see Options.Run
+	make  func() (*kgo.Client, error)
+	run   func(f func()) bool // runs f in the background; see Options.Run
+	drops dropWatch
 
 	mu     sync.Mutex
 	client *kgo.Client
@@ -30,7 +31,9 @@ type producer struct {
 }
 
 func newProducer(run func(f func()) bool, opts ...kgo.Opt) (*producer, error) {
-	p := &producer{make: func() (*kgo.Client, error) { return kgo.NewClient(opts...) }, run: run, made: time.Now()}
+	p := &producer{run: run, made: time.Now()}
+	opts = append(slices.Clone(opts), kgo.WithHooks(&p.drops))
+	p.make = func() (*kgo.Client, error) { return kgo.NewClient(opts...) }
 	var err error
 	p.anew, _ = lru.New[string, int](topicsMade)
 	if p.client, err = p.make(); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/requestsize"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -21,12 +22,11 @@ import (
 const TooLarge = "the record is too large for the dead-letter topic"
 
 const (
-	smallBatch   = 1 << 20 // largest batch with several dead letters, in bytes
-	smallRecord  = smallBatch * 9 / 10
+	smallBatch   = requestsize.Safe - batchRoom // largest batch with several dead letters, in bytes
+	smallRecord  = requestsize.Safe * 9 / 10
 	batchRoom    = 64 << 10 // bytes that a batch may need in addition to its record
 	topicsMade   = 1024     // topics whose state is kept
 	maxBuffered  = 100_000
-	maxRequest   = 8 << 20          // largest request with many small dead letters, in bytes; what is being sent is in memory twice
 	socketBytes  = 100 << 20        // largest request that brokers accept by default, in bytes (socket.request.max.bytes)
 	writeTimeout = 10 * time.Second // time limit for the broker to answer a produce request
 	overhead     = 2 << 10          // memory for a dead letter in addition to its bytes: its headers, the client's record, and the caller's data
@@ -97,7 +97,7 @@ func Clients(cluster []kgo.Opt, memory, largest int64) (small, alone []kgo.Opt) 
 		kgo.MaxBufferedRecords(maxBuffered), kgo.MaxBufferedBytes(int(memory+batchRoom)), kgo.ProducerLinger(0),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	batch := int32(largest + batchRoom)
-	small = append(slices.Clone(opts), kgo.ProducerBatchMaxBytes(smallBatch), kgo.BrokerMaxWriteBytes(maxRequest))
+	small = append(slices.Clone(opts), kgo.ProducerBatchMaxBytes(smallBatch), kgo.BrokerMaxWriteBytes(requestsize.Safe))
 	alone = append(opts, kgo.ProducerBatchMaxBytes(batch), kgo.BrokerMaxWriteBytes(max(socketBytes, batch+batchRoom)))
 	return small, alone
 }
@@ -153,6 +153,9 @@ func (s *Sender) Produce(ctx context.Context, l *letter.Record, done func(stripp
 		case errors.Is(err, kerr.InvalidTimestamp) && l.Timestamp != 0: // the original time is in a header, too
 			l.Timestamp = 0
 			s.produceAlone(ctx, l, codec, told)
+		case errors.Is(err, requestsize.ErrDropped) && codec == 0 && ctx.Err() == nil: // gzip does no harm if the size was not the cause
+			codec++
+			s.produceAlone(ctx, l, codec, told)
 		case (large || errors.Is(err, kerr.RecordListTooLarge)) && codec < len(codecs)-1:
 			codec++
 			s.produceAlone(ctx, l, codec, told)
@@ -189,10 +192,14 @@ func (s *Sender) produceAlone(ctx context.Context, l *letter.Record, codec int, 
 			done(err)
 			return
 		}
-		s.alone[codec].produce(ctx, kafkaRecord(l), func(err error) {
-			s.turns.give(l.Topic)
-			done(err)
-		})
+		answer := make(chan error, 1)
+		s.alone[codec].produceWatched(ctx, kafkaRecord(l), func(err error) { answer <- err })
+		err := <-answer
+		s.turns.give(l.Topic)
+		if errors.Is(err, requestsize.ErrDropped) && codec > 0 {
+			err = s.explainDrop(ctx, l, codec)
+		}
+		done(err)
 	})
 	if !runs {
 		done(kgo.ErrClientClosed)

@@ -2,10 +2,13 @@ package redrive
 
 import (
 	"context"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/requestsize"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+	"github.com/ackproxy/ackproxy/policy/dlq/produce"
 )
 
 // selection is what one transaction returns. It changes the state of the run only when it is committed.
@@ -43,7 +46,9 @@ func (r *run) choose(ctx context.Context, read []*kgo.Record) (*selection, error
 		case l.Version > letter.Version:
 			sel.counts.Skipped.Newer++
 		default:
-			r.judge(sel, l)
+			if err := r.judge(ctx, sel, l); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return sel, nil
@@ -51,7 +56,7 @@ func (r *run) choose(ctx context.Context, read []*kgo.Record) (*selection, error
 
 // judge counts a dead letter, and selects it if it is the one that returns its record. That is the fullest one, even if
 // the filter has selected the record by another.
-func (r *run) judge(sel *selection, l *deadLetter) {
+func (r *run) judge(ctx context.Context, sel *selection, l *deadLetter) error {
 	key, s, _ := r.index.find(&l.source)
 	due := s.flags&(selected|returned) == selected && !sel.keys[key] && l.rank >= s.rank
 	switch counts, t := &sel.counts, r.targets[l.source.Target]; {
@@ -68,16 +73,19 @@ func (r *run) judge(sel *selection, l *deadLetter) {
 	case t == nil:
 		counts.Skipped.NoTopic++
 	default:
-		r.selectRecord(sel, t, l, key)
+		return r.selectRecord(ctx, sel, t, l, key)
 	}
+	return nil
 }
 
 // selectRecord selects the record of a dead letter, unless its target would refuse it or has a newer value.
-func (r *run) selectRecord(sel *selection, t *target, l *deadLetter, key indexKey) {
+func (r *run) selectRecord(ctx context.Context, sel *selection, t *target, l *deadLetter, key indexKey) error {
 	counts := &sel.counts
 	record := r.again(t, l)
-	codec, refusal := r.admit(t, l, record)
+	codec, refusal := r.admit(ctx, t, l, record)
 	switch {
+	case refusal != nil && !produce.Refused(refusal) && !errors.Is(refusal, requestsize.ErrDropped): // an outage skips nothing
+		return refusal
 	case refusal != nil:
 		counts.Skipped.Refused++
 		sel.skipped = append(sel.skipped, skip{r.catalog.id(l), refusal})
@@ -95,6 +103,7 @@ func (r *run) selectRecord(sel *selection, t *target, l *deadLetter, key indexKe
 		sel.records = append(sel.records, record)
 		sel.codecs = append(sel.codecs, codec)
 	}
+	return nil
 }
 
 func (r *run) tooManyHops(l *deadLetter) bool { return r.MaxHops > 0 && l.Hops > r.MaxHops }

@@ -1,9 +1,13 @@
 package redrive
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
+	"io"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
 func putLetters(t *testing.T, cl *kgo.Client, n int) {
@@ -170,5 +176,48 @@ func TestLettersOfOtherWriters(t *testing.T) {
 		if back.Partition != 2 || !slices.Equal(names, []string{"own", "ackproxy.dlq.id", "ackproxy.dlq.hops"}) {
 			t.Errorf("%s: partition %d, headers %v", name, back.Partition, names)
 		}
+	}
+}
+
+func TestInterruptedWhileTheCommitHasNoAnswer(t *testing.T) {
+	t.Parallel()
+	cluster, opts, cl := broker(t, "dlq.orders", "orders")
+	put(t, cl, dead(0, nil))
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	cluster.ControlKey(int16(kmsg.EndTxn), func(kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		interrupt()
+		return nil, io.EOF, true
+	})
+	if r, err := Run(ctx, Options{Client: opts, Topic: "dlq.orders"}); r.Done || !strings.Contains(fmt.Sprint(err), "may have returned") {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
+
+// A broker that hangs up on small requests, too, says nothing about the size of a record.
+func TestOutageSkipsNoLargeRecord(t *testing.T) {
+	t.Parallel()
+	cluster, opts, _ := broker(t, "dlq.orders")
+	if err := cluster.CreateTopic("orders", 1, map[string]string{"max.message.bytes": "9000000"}); err != nil {
+		t.Fatal(err)
+	}
+	cl, err := kgo.NewClient(append(opts, kgo.ProducerBatchMaxBytes(4<<20))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	put(t, cl, dead(0, func(l *letter.Letter) { l.Source.Value = make([]byte, 2<<20) }))
+	requests := 0
+	cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		requests++
+		return nil, io.EOF, requests > 1 && requests < 10
+	})
+	if r, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders"}); err != nil || r.Redriven != 1 {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	if codec := all(t, opts, "orders")[0].Attrs.CompressionType(); codec != 0 {
+		t.Errorf("codec %d", codec)
 	}
 }

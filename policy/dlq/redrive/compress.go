@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/requestsize"
 )
 
 // A reader that lacks the codec of a batch stops there for good. So a record is compressed only if it would not fit
@@ -43,26 +45,30 @@ func (c *switchableCompressor) Compress(dst *bytes.Buffer, src []byte, flags ...
 	return compress(kgo.CompressionCodecType(c.codec.Load()), dst, src, flags...)
 }
 
-// codecFor returns the first codec, from least on, with which a record fits into the topic.
-func (t *target) codecFor(r *kgo.Record, least kgo.CompressionCodecType) (kgo.CompressionCodecType, error) {
+// codecFor returns the first codec, from least on, with which a record fits into the topic and into a request.
+func (r *run) codecFor(ctx context.Context, t *target, record *kgo.Record, least kgo.CompressionCodecType) (kgo.CompressionCodecType, error) {
 	limit := cmp.Or(t.maxBytes, defaultMaxBytes)
-	if least == kgo.CodecNone && sizeBound(r) <= limit {
+	if least == kgo.CodecNone && sizeBound(record) <= min(limit, defaultMaxBytes) {
 		return kgo.CodecNone, nil
 	}
-	encoded := encodeRecord(r)
+	encoded := encodeRecord(record)
+	var refusal error = kerr.MessageTooLarge
 	for _, codec := range []kgo.CompressionCodecType{kgo.CodecNone, kgo.CodecGzip, kgo.CodecZstd} {
 		if codec < least {
 			continue
 		}
-		if t.maxBytes == 0 && codec != kgo.CodecNone { // only the broker can tell
-			return codec, nil
-		}
 		compressed, _ := compress(codec, new(bytes.Buffer), encoded)
-		if batchHeaderBytes+len(compressed) <= limit {
-			return codec, nil
+		size := batchHeaderBytes + min(len(compressed), len(encoded))
+		if size > limit && (t.maxBytes > 0 || codec == kgo.CodecNone) { // without the limit, only the broker can tell
+			continue
 		}
+		takes, err := r.takesRequest(ctx, t, record.Partition, size)
+		if takes || err != nil {
+			return codec, err
+		}
+		refusal = requestsize.ErrDropped
 	}
-	return kgo.CodecNone, kerr.MessageTooLarge
+	return kgo.CodecNone, refusal
 }
 
 // encodeRecord returns the bytes of a record that is alone in its batch.

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -314,7 +315,16 @@ func (r *run) move(ctx context.Context, positions positions) error {
 	if err != nil {
 		return err
 	}
-	defer s.Close()
+	// Only Close ends the wait for a request that may have reached a broker.
+	moving, moved := context.WithCancel(context.WithoutCancel(ctx))
+	closeSession := sync.OnceFunc(s.Close)
+	defer closeSession()
+	defer moved()
+	defer context.AfterFunc(ctx, func() {
+		if kafkaread.Sleep(moving, stopTime) == nil {
+			closeSession()
+		}
+	})()
 	for !positions.reached() {
 		s.Client().PauseFetchPartitions(positions.finished()) // waiting for their records would delay the others
 		if err := r.transaction(ctx, s, positions); err != nil {

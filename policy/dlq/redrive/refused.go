@@ -1,6 +1,7 @@
 package redrive
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -17,16 +18,16 @@ type refusedLetter struct {
 
 // admit returns the codec with which the target takes the record of a dead letter, or why it does not take it. To learn
 // that by trying would abort a transaction, and share groups receive the records of aborted transactions by default.
-func (r *run) admit(t *target, l *deadLetter, record *kgo.Record) (kgo.CompressionCodecType, error) {
+func (r *run) admit(ctx context.Context, t *target, l *deadLetter, record *kgo.Record) (kgo.CompressionCodecType, error) {
 	if t.compacted && record.Key == nil {
 		return kgo.CodecNone, fmt.Errorf("a compacted topic needs a key: %w", kerr.InvalidRecord)
 	}
 	last, refused := r.refused[l.record.Partition]
 	switch {
 	case !refused || last.offset != l.record.Offset:
-		return t.codecFor(record, kgo.CodecNone)
+		return r.codecFor(ctx, t, record, kgo.CodecNone)
 	case errors.Is(last.err, kerr.MessageTooLarge), errors.Is(last.err, kerr.RecordListTooLarge):
-		return t.codecFor(record, last.codec+1)
+		return r.codecFor(ctx, t, record, last.codec+1)
 	}
 	return kgo.CodecNone, last.err
 }

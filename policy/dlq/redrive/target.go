@@ -13,13 +13,15 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafkaread"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/requestsize"
 )
 
 // target is a topic that records return to.
 type target struct {
 	name, id   string
 	partitions int32
-	maxBytes   int // of a batch; 0: not known
+	maxBytes   int                    // of a batch; 0: not known
+	probed     map[int32]requestSizes // by partition
 	compacted  bool
 	keys       *keyVersions // nil: newer values do not matter
 }
@@ -38,6 +40,7 @@ func (r *run) target(ctx context.Context, name string) (*target, error) {
 		return nil, fmt.Errorf("look up topic %q: %w", name, err)
 	}
 	t := &target{name: name, id: codec.UUID(found.TopicID).String(), partitions: max(1, int32(len(found.Partitions)))}
+	t.probed = map[int32]requestSizes{}
 	configs, err := kafkaclient.Configs(ctx, r.client, kmsg.ConfigResourceTypeTopic, name)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
 		r.warn("if " + name + " is compacted, returned records can replace newer values: allow DescribeConfigs on that topic to prevent it")
@@ -72,3 +75,33 @@ func (r *run) deletedTarget(ctx context.Context, sel *selection) error {
 
 // partition returns the partition that a record returns to.
 func (t *target) partition(source int32) int32 { return max(source, 0) % t.partitions }
+
+// requestSizes has the largest request that a leader has taken, and the smallest that it has not, in bytes. 0: none.
+type requestSizes struct{ taken, dropped int }
+
+// takesRequest reports whether a batch can reach a partition. The client of a transaction would repeat one that cannot
+// until the transaction expires.
+func (r *run) takesRequest(ctx context.Context, t *target, partition int32, batchBytes int) (takes bool, err error) {
+	size := batchBytes + requestsize.Envelope
+	known := t.probed[partition]
+	switch {
+	case batchBytes <= defaultMaxBytes || size <= known.taken:
+		return true, nil
+	case size > largestBatch-requestsize.Envelope, known.dropped > 0 && size >= known.dropped:
+		return false, nil
+	}
+	err = r.client.Retry(ctx, func() error {
+		takes, err = requestsize.Probe(ctx, r.client.Client, t.name, partition, size)
+		return err
+	})
+	if err != nil {
+		return false, fmt.Errorf("check whether the broker of %s takes a request of %d bytes: %w", t.name, size, err)
+	}
+	if takes {
+		known.taken = size
+	} else {
+		known.dropped = size
+	}
+	t.probed[partition] = known
+	return takes, nil
+}

@@ -22,6 +22,9 @@ import (
 // group does not have to wait for that.
 const transactionTime = time.Minute
 
+// stopTime is how long an interrupted run tries to end its transaction.
+const stopTime = 10 * time.Second
+
 // errConflict means that a run of another group returns some of the same records, or may do so.
 var errConflict = errors.New("another redrive came first")
 
@@ -57,7 +60,10 @@ func (r *run) transaction(ctx context.Context, s *kgo.GroupTransactSession, posi
 	began := time.Now()
 	err = r.write(ctx, s, sel)
 	r.resizeTransactions(time.Since(began))
-	ending := kgo.PreTxnCommitFnContext(context.WithoutCancel(ctx), func(q *kmsg.TxnOffsetCommitRequest) error {
+	// The client repeats EndTxn until a broker answers. After transactionTime, the broker decides by itself.
+	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), transactionTime)
+	defer cancel()
+	ending = kgo.PreTxnCommitFnContext(ending, func(q *kmsg.TxnOffsetCommitRequest) error {
 		positions.bound(q, r.history.writable)
 		return nil
 	})
@@ -80,7 +86,7 @@ func (r *run) transaction(ctx context.Context, s *kgo.GroupTransactSession, posi
 	case err != nil:
 		return fmt.Errorf("produce: %w", cmp.Or(r.deletedTarget(ctx, sel), err))
 	case endErr != nil:
-		return fmt.Errorf("commit: %w", endErr)
+		return fmt.Errorf("commit: %w (up to %d more records may have returned; the next run returns none twice)", endErr, len(sel.records))
 	}
 	return nil // a rebalance
 }
@@ -106,12 +112,22 @@ func rounds(records []*kgo.Record, batchRecords, batchBytes int) (all [][]*kgo.R
 		at := place{rec.Topic, rec.Partition}
 		byPartition[at] = append(byPartition[at], rec)
 	}
+	var sizes []int // a round can become one request, which must not be too large for a broker
 	for _, rest := range byPartition {
 		for i := 0; len(rest) > 0; i++ {
+			n := together(rest[:min(len(rest), batchRecords)], batchBytes)
+			size := 0
+			for _, rec := range rest[:n] {
+				size += sizeBound(rec)
+			}
+			for i < len(all) && sizes[i]+size > smallBatch {
+				i++
+			}
 			if i == len(all) {
 				all = append(all, nil)
+				sizes = append(sizes, 0)
 			}
-			n := together(rest[:min(len(rest), batchRecords)], batchBytes)
+			sizes[i] += size
 			all[i] = append(all[i], rest[:n]...)
 			rest = rest[n:]
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/requestsize"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/produce"
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
@@ -23,6 +24,7 @@ const (
 	drainTimeout = 15 * time.Second
 	drainPause   = 100 * time.Millisecond // after a failure; doubles each time, up to drainMaximum
 	drainMaximum = 10 * time.Second
+	retryMaximum = time.Minute // replaces drainMaximum for a retryQueue, because each attempt breaks a connection that others use
 	probeTimeout = time.Second // see deliverPending
 )
 
@@ -90,14 +92,17 @@ func (d *drainer) run() {
 	if announced {
 		d.Notify(fmt.Sprintf("dead letters for %s go through the spool, because the topic has not confirmed one in time", d.target()))
 	}
-	pause := drainPause
+	pause, longest := drainPause, drainMaximum
+	if d.retries() {
+		longest = retryMaximum
+	}
 	for d.Tasks.Context().Err() == nil {
 		n, err := d.deliverBatch()
 		switch {
 		case err != nil:
 			d.say(err)
 			d.pause(pause)
-			pause = min(2*pause, drainMaximum)
+			pause = min(2*pause, longest)
 		case n > 0:
 			pause = drainPause
 			d.say(nil)
@@ -243,6 +248,18 @@ func (d *drainer) remove(entries []spool.Entry, outcomes []outcome) (int, error)
 	var arrived []any
 	for n < len(entries) {
 		o := outcomes[n]
+		if o.result == "" && errors.Is(o.err, requestsize.ErrDropped) && (!d.retries() || d.queue.Waiting() > 1) {
+			err = d.postpone(ctx, entries[n])
+			if err != nil {
+				break
+			}
+			n++
+			if d.retries() {
+				err = o.err // the next one has its turn after a pause
+				break
+			}
+			continue
+		}
 		if o.result == Refused {
 			o.err = d.setAside(ctx, entries[n], o.err)
 		}
@@ -275,6 +292,8 @@ func (d *drainer) deliver(ctx context.Context, r *letter.Record, done func(outco
 		switch {
 		case errors.Is(err, kerr.MessageTooLarge) && stripped:
 			done(outcome{Refused, fmt.Errorf("even without its payload %w", d.limit(r))})
+		case errors.Is(err, kerr.MessageTooLarge) && errors.Is(err, requestsize.ErrDropped):
+			done(outcome{Refused, requestsize.ErrDropped})
 		case errors.Is(err, kerr.MessageTooLarge):
 			done(outcome{Refused, d.limit(r)})
 		case produce.Refused(err):
@@ -298,9 +317,32 @@ func (d *drainer) limit(r *letter.Record) error {
 	return errTopicLimit
 }
 
+func (d *drainer) retries() bool { return strings.HasSuffix(d.queue.Name(), retryQueue) }
+
+// sibling returns the name of another queue for the same topic.
+func (d *drainer) sibling(suffix string) string {
+	return Shorten(strings.TrimSuffix(d.queue.Name(), retryQueue), maxQueueName) + suffix
+}
+
+// postpone moves an entry to the end of the retryQueue. If the cause was an outage, it loses only its place in the order.
+func (d *drainer) postpone(ctx context.Context, e spool.Entry) error {
+	q, err := d.Spool().Queue(d.sibling(retryQueue))
+	if err == nil {
+		err = q.Move(ctx, e)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot postpone a large dead letter: %w", err)
+	}
+	if !d.retries() {
+		d.Notices.Say(fmt.Sprintf("ackproxy lets other dead letters for %s pass a large one, and keeps trying it: %v", d.target(), requestsize.ErrDropped), time.Minute)
+	}
+	d.drain(q)
+	return nil
+}
+
 // setAside moves an entry that no topic will ever accept to a queue that is not delivered.
 func (d *drainer) setAside(ctx context.Context, e spool.Entry, why error) error {
-	q, err := d.Spool().Queue(Shorten(d.queue.Name(), maxQueueName) + refusedQueue)
+	q, err := d.Spool().Queue(d.sibling(refusedQueue))
 	if err == nil {
 		err = q.Move(ctx, e)
 	}
