@@ -31,6 +31,7 @@ type decisions struct {
 	counts *counts
 	limit  int // maximum size of a message, in bytes
 	asks   chan ask
+	large  chan struct{} // has an element while a large record is sent
 
 	sending sync.Mutex // protects the sending of one message
 
@@ -64,6 +65,7 @@ type question struct {
 func newDecisions(s *session, stream grpc.BidiStreamingClient[policyv1.DecideRequest, policyv1.DecideResponse], c *counts) *decisions {
 	return &decisions{
 		stream: stream, ended: s.ended, counts: c, limit: s.wants.message, asks: make(chan ask, maxAsks), waiting: map[uint64]*question{},
+		large: make(chan struct{}, 1),
 	}
 }
 

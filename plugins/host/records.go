@@ -78,15 +78,40 @@ func (t *telling) run(ctx context.Context, topic codec.UUID, partition int32, fi
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		r, err := t.of.Records.Record(topic, partition, offset)
-		if errors.Is(err, policy.ErrNotKept) {
-			continue
-		}
-		if err := t.add(ctx, wire.FromRecord(topic, partition, offset, &r, err)); err != nil {
+		if err := t.one(ctx, topic, partition, offset); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// largeRecord is the size from which records are sent one at a time, in bytes. A few compressed bytes can stand for
+// such a record on each connection.
+const largeRecord = 1 << 20
+
+// one sends a record, if it is kept.
+func (t *telling) one(ctx context.Context, topic codec.UUID, partition int32, offset int64) error {
+	read := func() *policyv1.Record {
+		r, err := t.of.Records.Record(topic, partition, offset)
+		if errors.Is(err, policy.ErrNotKept) {
+			return nil
+		}
+		return wire.FromRecord(topic, partition, offset, &r, err)
+	}
+	r := read()
+	if proto.Size(r) > largeRecord {
+		select {
+		case t.d.large <- struct{}{}:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		defer func() { <-t.d.large }()
+		r = read() // the first copy was not kept during the wait
+	}
+	if r == nil {
+		return nil
+	}
+	return t.add(ctx, r)
 }
 
 // add appends a record and sends full chunks.
