@@ -26,10 +26,13 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/tail"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/validate"
 	versioncmd "github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/version"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 )
 
 func main() {
 	buildinfo.Set(version, commit)
+	limit, _ := config.ReadMemoryLimit() // run reports a limit that cannot be read
+	limit.Apply(1)
 	os.Exit(cli.Execute(newRootCmd(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 

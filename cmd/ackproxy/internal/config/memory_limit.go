@@ -54,6 +54,13 @@ func memoryLimit(cgroup memlimit.Provider, variable int64) (limit MemoryLimit, e
 	return limit, err
 }
 
+// Apply makes the garbage collector aim at a fraction of the container's limit, unless GOMEMLIMIT is set.
+func (m MemoryLimit) Apply(fraction float64) {
+	if m.Go > 0 && !m.Overridden {
+		debug.SetMemoryLimit(int64(float64(m.Go) * fraction))
+	}
+}
+
 // From returns where the limit comes from.
 func (m MemoryLimit) From() string {
 	if m.Container == 0 {

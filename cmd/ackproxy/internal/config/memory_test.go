@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -165,6 +166,17 @@ func TestStockPluginSharesTheLimit(t *testing.T) {
 		fits := m.Stock["a"] > letters[0].MostMemory() && m.Proxy > c.Protocol.MaxBuffered+c.Protocol.KeepRecords
 		if !fits || m.Proxy+m.Stock["a"] != ContainerLimit(limit*mib).Go || warnings != "" {
 			t.Errorf("%d MiB: %+v %s", limit, m, warnings)
+		}
+	}
+}
+
+func TestApplyMemoryLimit(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	for limit, want := range map[MemoryLimit]int64{{}: 9 << 30, {Go: 4 << 30}: 2 << 30, {Go: 4 << 30, Overridden: true}: 9 << 30} {
+		debug.SetMemoryLimit(9 << 30)
+		limit.Apply(0.5)
+		if got := debug.SetMemoryLimit(-1); got != want {
+			t.Errorf("%#v: %d", limit, got)
 		}
 	}
 }

@@ -22,6 +22,9 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 )
 
+// memoryShare leaves half of the container to the commands that people run in it.
+const memoryShare = 0.5
+
 // New returns the command.
 func New() *cobra.Command {
 	cmd := &cobra.Command{
@@ -64,6 +67,8 @@ Exit status:
 			return cli.Misused("--from is missing (write --from kafka://HOST:PORT/TOPIC, or --upstream HOST:PORT for what the brokers alone know; " +
 				"a single proxy serves its page on its admin port)")
 		}
+		limit, _ := config.ReadMemoryLimit() // without it, live only collects garbage later
+		limit.Apply(memoryShare)
 		var c config.Config
 		var err error
 		page, subject := fleet.NewBrokersPage(), "the brokers"
