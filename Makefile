@@ -218,6 +218,7 @@ long-outage: ## refuse dead letters for OUTAGE (10m), with the manual's settings
 .PHONY: memory-limit
 memory-limit: ## work off a backlog of large records in cgroups of 64 and 128 MiB, with dead letters; needs root (5 minutes)
 	go run ./e2e/memorylimit
+	go run ./e2e/memorylimit -run gzip -limits 512
 
 .PHONY: soak
 soak: ## compare proxied and direct consumers under faults, and check the alerts; SOAK=-h lists the options; needs root (an hour)

@@ -18,6 +18,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
@@ -70,9 +71,9 @@ func runAll(ctx context.Context, dir string) error {
 		return err
 	}
 	defer cluster.Close()
-	backlog, err := produceBacklog(ctx, cluster)
-	if err != nil {
-		return err
+	backlogs := map[bool]func() (backlog, error){ // by scenario.dense
+		false: sync.OnceValues(func() (backlog, error) { return produceBacklog(ctx, cluster) }),
+		true:  sync.OnceValues(func() (backlog, error) { return produceDense(ctx, cluster) }),
 	}
 	var failures []error
 	for text := range strings.SplitSeq(*limits, ",") {
@@ -83,6 +84,10 @@ func runAll(ctx context.Context, dir string) error {
 		for _, s := range scenarios {
 			if !selected.MatchString(s.name) {
 				continue
+			}
+			backlog, err := backlogs[s.dense]()
+			if err != nil {
+				return err
 			}
 			name := s.name + "-" + text
 			t := &trial{scenario: s, cluster: cluster, backlog: backlog, group: name, dir: filepath.Join(dir, name)}

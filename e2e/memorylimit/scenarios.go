@@ -23,6 +23,7 @@ type delivery struct {
 type scenario struct {
 	name    string
 	outage  bool   // the dead-letter topic is missing until all records are settled, so everything goes through the spool
+	dense   bool   // the backlog has few gzip batches, which unpack to 120 MB each
 	config  string // further settings of the policy
 	consume func(ctx context.Context, t *trial) ([]delivery, error)
 }
@@ -34,6 +35,7 @@ var scenarios = []scenario{
 	{name: "reject-all", consume: rejectAll},
 	{name: "no-spool", consume: rejectAll, config: "on_failure: [release, withhold]"},
 	{name: "outage", consume: rejectAll, outage: true},
+	{name: "gzip", consume: rejectSome, dense: true},
 }
 
 // library runs a test client, which rejects a tenth of the records and releases another tenth once.

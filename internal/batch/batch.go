@@ -1,7 +1,7 @@
 // Package batch reads single records from the record batches of a fetch answer (message format v2, KIP-98). It copies
 // only useful batches, and decompresses a batch only when one of its records is requested.
 //
-// It trusts nothing in a batch: it checks all lengths, and a decompressed batch has at most MaxSize bytes.
+// It trusts nothing in a batch: it checks all lengths, and decompresses a large batch in parts.
 package batch
 
 import (
@@ -15,6 +15,7 @@ import (
 	"sync"
 	"weak"
 
+	"github.com/ackproxy/ackproxy/internal/decompress"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -136,6 +137,9 @@ type lazy struct {
 	open  *opened              // nil before the first request, or if the batch is not worth the memory
 	spare weak.Pointer[opened] // used in that case, because the next request often comes before the garbage collector
 	err   error                // why the batch cannot be read; permanent
+	large bool                 // it is read in parts, of which spare has the latest
+
+	parts *Parts // guarded by large.mu; nil if it has none now
 }
 
 // Open returns the batches of p. The caller must not change p afterwards. Batches that are out of order are left out,
@@ -174,7 +178,7 @@ func (s *Set) Record(offset int64, worth func(bytes int) bool) (policy.Record, e
 		return policy.Record{}, policy.ErrNotKept
 	}
 	b := s.batches[i]
-	o, err := b.opened(worth)
+	o, err := b.opened(offset-b.first, worth)
 	if err != nil {
 		return policy.Record{}, fmt.Errorf("record batch at offset %d: %w", b.first, err)
 	}
@@ -186,17 +190,28 @@ func (s *Set) Record(offset int64, worth func(bytes int) bool) (policy.Record, e
 	return r, nil
 }
 
-// opened returns the records of the batch, and keeps them if worth agrees.
-func (b *lazy) opened(worth func(int) bool) (*opened, error) {
+// opened returns the records of the batch, and keeps them if worth agrees. Of a large batch, it returns the part with
+// a relative offset.
+func (b *lazy) opened(delta int64, worth func(int) bool) (*opened, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.open != nil || b.err != nil {
 		return b.open, b.err
 	}
-	if o := b.spare.Value(); o != nil {
+	o := b.spare.Value()
+	if o != nil && o.from <= delta && delta <= o.to {
 		return o, nil
 	}
-	o, err := open(b.raw, b.header)
+	var err error
+	if !b.large {
+		o, err = open(b.raw, b.header)
+		b.large = errors.Is(err, decompress.ErrTooLarge)
+	}
+	if b.large {
+		o, err = large.part(b, delta)
+		b.spare = weak.Make(o)
+		return o, err
+	}
 	if err != nil {
 		b.err = err
 		return nil, err

@@ -190,7 +190,7 @@ func TestUnreadable(t *testing.T) {
 	}
 	flipped := encode(0, 0, plain, some(0)...)
 	flipped[len(flipped)-1] ^= 1
-	zeros := func(p []byte) []byte { return make([]byte, MaxSize+1) }
+	zeros := func(p []byte) []byte { return append(binary.AppendVarint(nil, MaxSize+1), make([]byte, MaxSize+1)...) }
 	for name, tc := range map[string]struct {
 		p    []byte
 		want string

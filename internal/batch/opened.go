@@ -8,47 +8,19 @@ import (
 	"hash/crc32"
 	"math"
 	"slices"
-	"sync/atomic"
 
 	"github.com/ackproxy/ackproxy/internal/decompress"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// MaxSize is the maximum size of decompressed records of one batch, in bytes.
-const MaxSize = 128 << 20
-
-// bounded decompresses all batches of the process.
-var bounded atomic.Pointer[decompress.Bounded]
-
-func init() { SetLimit(MaxSize) }
-
-// SetLimit lowers the maximum size from MaxSize, for a process with little memory.
-func SetLimit(bytes int64) { bounded.Store(decompress.New(int(min(bytes, MaxSize)))) }
-
-// Limit returns the maximum size that applies now.
-func Limit() int { return bounded.Load().Limit() }
-
-// TooLarge returns the error for a batch above the limit. It wraps decompress.ErrTooLarge.
-func TooLarge() error { return tooLargeError{Limit()} }
-
-type tooLargeError struct{ limit int }
-
-func (e tooLargeError) Error() string {
-	text := fmt.Sprintf("the batch has more bytes than allowed, %d MiB", e.limit>>20)
-	if e.limit < MaxSize {
-		text += " under this memory limit (raise the limit, or lower the producer's batch size)"
-	}
-	return text
-}
-
-func (tooLargeError) Unwrap() error { return decompress.ErrTooLarge }
-
 var errShort = errors.New("it ends too early")
 
-// opened is a batch with decompressed and indexed records.
+// opened is a batch, or a part of a large one, with decompressed and indexed records.
 type opened struct {
 	records []byte
 	index   []entry // ascending
+
+	from, to int64 // a part has all records between these offsets, which are relative to the batch and included
 }
 
 // entry is the position of a record after its length field, and its size.
@@ -56,22 +28,24 @@ type entry struct{ delta, at, size int32 }
 
 const entrySize = 12
 
-// open checks and decompresses a batch, and builds its index.
+// open checks and decompresses a batch, and builds its index. With decompress.ErrTooLarge, it must be read in parts.
 func open(raw []byte, h header) (*opened, error) {
 	if sum, want := crc32.Checksum(raw[atCovered:], castagnoli), binary.BigEndian.Uint32(raw[atCRC:]); sum != want {
 		return nil, fmt.Errorf("its checksum is %08x, and says %08x", sum, want)
 	}
-	records, err := bounded.Load().Records(raw[headerSize:], h.attributes&compressionMask)
-	if errors.Is(err, decompress.ErrTooLarge) && Limit() < MaxSize {
-		return nil, TooLarge()
+	codec := h.attributes & compressionMask
+	if codec != decompress.None {
+		decompressing <- struct{}{}
+		defer func() { <-decompressing }()
 	}
+	records, err := current.Load().whole.Records(raw[headerSize:], codec)
 	if err != nil {
 		return nil, err
 	}
 	if len(records) > math.MaxInt32 {
 		return nil, decompress.ErrTooLarge
 	}
-	o := &opened{records: records}
+	o := &opened{records: records, to: h.last - h.first}
 	if err := o.find(h.last - h.first); err != nil {
 		return nil, err
 	}

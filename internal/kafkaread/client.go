@@ -7,6 +7,7 @@ package kafkaread
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -34,6 +35,8 @@ type Client struct {
 	timeout time.Duration
 	quota   *throttleHook
 	reached atomic.Bool // a request has succeeded, so the addresses and the login are right
+
+	fetchBytes atomic.Int32 // the fewest bytes that a cursor has decompressed to unpackBytes
 }
 
 // NewClient returns a client. It does not connect yet. connection has the addresses, TLS and login, and more has the
@@ -48,11 +51,13 @@ func newClient(timeout time.Duration, connection []kgo.Opt, more ...kgo.Opt) (*C
 		return nil, err
 	}
 	c := &Client{timeout: timeout, quota: new(throttleHook)}
+	c.fetchBytes.Store(math.MaxInt32)
 	c.options = slices.Concat(connection, []kgo.Opt{
 		kgo.DialTLSConfig(nil), // dial does that now
 		kgo.Dialer(withIdleTimeout(dial)),
 		kgo.RequestTimeoutOverhead(timeout),
 		kgo.WithHooks(c.quota),
+		kgo.MaxDecompressBatchBytes(largestUnpacked()),
 	})
 	c.Client, err = kgo.NewClient(slices.Concat(c.options, more)...)
 	if err != nil {

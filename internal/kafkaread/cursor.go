@@ -21,7 +21,6 @@ var (
 	ErrQuota = errors.New("a quota lets no records through (raise consumer_byte_rate of this user or client id: ten seconds of it must hold the largest batch)")
 
 	errNoRecords = errors.New("the broker sends no records")
-	decompressor = kgo.DefaultDecompressor()
 )
 
 const (
@@ -51,8 +50,9 @@ type Cursor struct {
 	client    *Client
 	topic     *Topic
 	partition int32
-	reduced   int32     // replaces MaxBytes after a quota has refused a fetch; 0: none has
-	failing   time.Time // since when only this partition has failed; zero: it has not
+	reduced   int32       // replaces MaxBytes after a quota has refused a fetch; 0: none has
+	failing   time.Time   // since when only this partition has failed; zero: it has not
+	large     *largeBatch // may be nil
 }
 
 // Cursor returns a cursor for the offsets from first up to, but without, end.
@@ -107,6 +107,10 @@ func (c *Cursor) fetch(ctx context.Context) ([]*kgo.Record, error) {
 		c.End = c.Next
 		return nil, nil
 	}
+	if c.large != nil && c.large.Has(c.Next) {
+		return c.decode(c.large.answer)
+	}
+	c.large = nil
 	since := cmp.Or(c.failing, time.Now())
 	c.failing = time.Time{}
 	answer, err := c.request(ctx)
@@ -190,11 +194,7 @@ func (c *Cursor) request(ctx context.Context) (*kmsg.FetchResponseTopicPartition
 
 // decode returns the wanted records of an answer, and advances the cursor.
 func (c *Cursor) decode(answer *kmsg.FetchResponseTopicPartition) ([]*kgo.Record, error) {
-	options := kgo.ProcessFetchPartitionOpts{Offset: c.Next, Topic: c.topic.Name, Partition: c.partition}
-	if c.Committed {
-		options.IsolationLevel = kgo.ReadCommitted()
-	}
-	read, next := kgo.ProcessFetchPartition(options, answer, decompressor, nil)
+	read, next := c.unpack(answer)
 	if next <= c.Next && read.Err != nil {
 		last, ok := lastOffset(answer.RecordBatches)
 		if !c.SkipUnreadable || !ok {

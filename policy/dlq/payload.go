@@ -36,7 +36,7 @@ func payload(ctx context.Context, records policy.Records, l *letter.Letter, agai
 	if errors.Is(err, batch.ErrNone) {
 		return false, nil
 	}
-	if again != nil {
+	if again != nil && !recordTooLarge(err.Error()) {
 		r, fetchErr := again.Record(ctx, l.Offset)
 		switch {
 		case fetchErr == nil:
@@ -52,6 +52,9 @@ func payload(ctx context.Context, records policy.Records, l *letter.Letter, agai
 	l.Strip(err.Error())
 	return true, temporary
 }
+
+// recordTooLarge reports whether a payload is missing because of the record's own size.
+func recordTooLarge(why string) bool { return strings.Contains(why, batch.RecordTooLarge) }
 
 // payloadOf returns what the headers of a dead letter say about its payload, and why that is missing.
 func payloadOf(r *letter.Record) (kind letter.Payload, missing string) {

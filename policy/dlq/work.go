@@ -260,6 +260,9 @@ func (c *Config) fill(it *item, l *letter.Letter, isRecord bool) bool {
 	case c.again(l):
 		it.fate = skipped
 		return false
+	case c.TooLargeFails && recordTooLarge(l.Missing):
+		it.err, it.final = errors.New(l.Missing), true
+		return false
 	case l.Payload == letter.Unavailable && c.UnavailableFails && it.asked != 0: // an archived record has no other choice
 		it.err, it.final = errNoPayload, true
 		return false

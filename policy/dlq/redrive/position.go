@@ -210,9 +210,9 @@ const maxFetches = 3
 
 // reading returns the options for reading committed records. Control records are included, because they also advance
 // the position.
-func reading() []kgo.Opt {
-	return []kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(500 * time.Millisecond),
-		kgo.FetchMaxBytes(fetchBytes), kgo.MaxConcurrentFetches(maxFetches)}
+func (r *run) reading() []kgo.Opt {
+	return append(r.client.FetchLimits(fetchBytes, maxFetches),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(500*time.Millisecond))
 }
 
 // batch is the largest number of records to read at a time.
@@ -232,6 +232,9 @@ func (r *run) poll(ctx context.Context, s *kgo.GroupTransactSession, positions p
 			return nil, ctx.Err()
 		}
 		for _, failed := range fetches.Errors() {
+			if large, ok := errors.AsType[*kgo.ErrDecompressTooLarge](failed.Err); ok {
+				return nil, fmt.Errorf("the batch at %s/%d/%d is too large for the memory limit (run the command with more memory)", large.Topic, large.Partition, large.Offset)
+			}
 			_, truncated := errors.AsType[*kgo.ErrDataLoss](failed.Err) // the consumer goes on by itself
 			if !truncated && !kerr.IsRetriable(failed.Err) && !errors.Is(failed.Err, context.DeadlineExceeded) {
 				return nil, failed.Err

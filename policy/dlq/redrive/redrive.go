@@ -308,7 +308,7 @@ func (r *run) look(ctx context.Context, positions positions) error {
 
 // move reads and produces, with one transaction for each batch.
 func (r *run) move(ctx context.Context, positions positions) error {
-	s, err := kgo.NewGroupTransactSession(append(append(slices.Concat(r.client.Options(), r.producer()), reading()...), kgo.ConsumerGroup(r.Group),
+	s, err := kgo.NewGroupTransactSession(append(append(slices.Concat(r.client.Options(), r.producer()), r.reading()...), kgo.ConsumerGroup(r.Group),
 		kgo.InstanceID(r.Group), // replaces the member of a run that was killed; otherwise the group would wait for it to time out
 		kgo.ConsumeTopics(r.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.ProducerBatchMaxBytes(largestBatch))...)

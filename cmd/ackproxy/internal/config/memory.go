@@ -14,10 +14,11 @@ import (
 
 // Memory has what follows from the memory limit, apart from settings. Without a limit, all of it is zero.
 type Memory struct {
-	AuditQueue   int64    // bytes of events that wait for their lines, in all audit logs; 0: the default of each
-	RecentLines  int64    // bytes of lines for the live page and tail; 0: the default
-	LargestBatch int64    // bytes of a record batch that is fetched again or decompressed
-	Lowered      []string // the budgets that were lowered, as "path=size"
+	AuditQueue    int64    // bytes of events that wait for their lines, in all audit logs; 0: the default of each
+	RecentLines   int64    // bytes of lines for the live page and tail; 0: the default
+	LargestBatch  int64    // bytes of a record batch that is fetched again, or of the window of its codec
+	LargestRecord int64    // bytes of a record in a compressed batch
+	Lowered       []string // the budgets that were lowered, as "path=size"
 
 	// Stock has the part of the limit for each stock plugin, by the policy's name, and Proxy what is left. In bytes;
 	// both are zero without stock plugins.
@@ -168,6 +169,7 @@ func (l *loader) fitMemory(limit MemoryLimit) {
 
 	m := &l.config.Memory
 	m.LargestBatch = max(available/3, leastBatch)
+	m.LargestRecord = m.LargestBatch / 4
 	if queue := limit.Go / 8; queue < 64<<20 {
 		m.AuditQueue = queue
 		m.RecentLines = min(queue/4, 4<<20)
@@ -182,6 +184,7 @@ func (l *loader) fitMemory(limit MemoryLimit) {
 	for _, d := range b.letters {
 		c := d.at(scale)
 		m.LargestBatch = max(m.LargestBatch, c.MaxRecord+1<<20)
+		m.LargestRecord = max(m.LargestRecord, c.MaxRecord)
 		if scale == fullScale {
 			continue
 		}

@@ -226,6 +226,9 @@ func (f *follower) poll(ctx context.Context) (err error) {
 	f.consumer.PollFetches(short).EachPartition(func(p kgo.FetchTopicPartition) {
 		if errors.Is(p.Err, kerr.TopicAuthorizationFailed) {
 			err = audittopic.Explain(p.Err, "Read", p.Topic)
+		} else if large, ok := errors.AsType[*kgo.ErrDecompressTooLarge](p.Err); ok { // the consumer would stay there
+			f.warn(fmt.Sprintf("%s/%d: offsets %d to %d are skipped, because their batch is too large for the memory limit", p.Topic, p.Partition, large.Offset, large.NextOffset-1))
+			f.consumer.SetOffsets(map[string]map[int32]kgo.EpochOffset{p.Topic: {p.Partition: {Epoch: large.Epoch, Offset: large.NextOffset}}})
 		} else if p.Err != nil && short.Err() == nil {
 			f.warn(fmt.Sprintf("%s/%d: %v", p.Topic, p.Partition, p.Err))
 		}

@@ -19,7 +19,7 @@ func limitMemory(limit config.MemoryLimit, fitted config.Memory, log zerolog.Log
 	if !limit.Overridden || len(fitted.Stock) > 0 {
 		debug.SetMemoryLimit(cmp.Or(fitted.Proxy, limit.Go))
 	}
-	batch.SetLimit(fitted.LargestBatch)
+	batch.SetLimits(fitted.LargestBatch, fitted.LargestRecord)
 	event := log.Info().Int64("bytes", limit.Go).Str("from", limit.From())
 	if limit.Container > 0 {
 		event.Int64("container_bytes", limit.Container)
