@@ -83,7 +83,7 @@ func openStock(sent []byte, report func(policy.DeadLetterReport)) (*App, opened,
 	a.limits = a.newLimits()
 	if limit := s.Proxy.Memory.Stock[s.Name]; limit > 0 {
 		debug.SetMemoryLimit(limit)
-		batch.SetLimit(s.Proxy.Memory.LargestBatch)
+		batch.SetLimits(s.Proxy.Memory.LargestBatch, s.Proxy.Memory.LargestRecord)
 		a.log.Info().Msgf("the plugin's part of the memory limit is %d MiB", debug.SetMemoryLimit(-1)>>20)
 	}
 	o, err := a.openBuiltin(s.Proxy.Policies[i], report)
