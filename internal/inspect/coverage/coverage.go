@@ -60,7 +60,7 @@ func (g *Gap) Of(stream string) bool {
 // have served it.
 func (g *Gap) Concerns(group string, streams map[string]bool) bool {
 	switch {
-	case g.Kind == Offline:
+	case g.Kind == Offline, g.Kind == Damaged:
 		return true
 	case g.Groups != nil:
 		return slices.Contains(g.Groups, group)
@@ -101,6 +101,11 @@ func Silence(stream string, heard time.Time, groups []string) Gap {
 // DamagedLines returns the gap of lines that cannot be parsed.
 func DamagedLines(lines int) Gap {
 	return Gap{Kind: Damaged, What: fmt.Sprintf("lines that are damaged and cannot be read (%d)", lines)}
+}
+
+// DamagedFile returns the gap of a compressed file that cannot be read to its end.
+func DamagedFile(name string) Gap {
+	return Gap{Kind: Damaged, What: "lines of the damaged file " + name}
 }
 
 // ExpiredLines returns the gap of an audit topic whose retention has removed the lines before a time.

@@ -4,8 +4,11 @@ import (
 	"bufio"
 	"bytes"
 	"compress/bzip2"
+	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/s2"
@@ -16,6 +19,35 @@ import (
 )
 
 const magicSize = 6
+
+// ErrDamaged means that the rest of a compressed file cannot be decompressed.
+var ErrDamaged = errors.New("the compressed file is damaged")
+
+var errUnsupported = errors.New("it is compressed")
+
+// damage marks an error of a decompressor as ErrDamaged, unless the file's content is not its cause.
+func damage(err error) error {
+	_, unreadable := errors.AsType[*fs.PathError](err)
+	if err == nil || err == io.EOF || unreadable || errors.Is(err, errUnsupported) || errors.Is(err, context.Canceled) {
+		return err
+	}
+	return fmt.Errorf("%w (%w)", ErrDamaged, err)
+}
+
+// decompressed repeats its first error, which not all libraries do.
+type decompressed struct {
+	io.ReadCloser
+	err error
+}
+
+// Read implements io.Reader.
+func (d *decompressed) Read(p []byte) (n int, err error) {
+	if d.err == nil {
+		n, err = d.ReadCloser.Read(p)
+		d.err = damage(err)
+	}
+	return n, d.err
+}
 
 type decompressor func(io.Reader) (io.ReadCloser, error)
 
@@ -38,7 +70,7 @@ var compressions = map[string]decompressor{
 
 func unsupported(name, command string) decompressor {
 	return func(io.Reader) (io.ReadCloser, error) {
-		return nil, fmt.Errorf("it is compressed with %s: pipe the output of %s FILE into ackproxy", name, command)
+		return nil, fmt.Errorf("%w with %s: pipe the output of %s FILE into ackproxy", errUnsupported, name, command)
 	}
 }
 
@@ -69,8 +101,9 @@ func unpacked(in io.Reader) (io.ReadCloser, error) {
 	plain := io.NopCloser(b)
 	if open := compressionOf(head); open != nil {
 		if plain, err = open(b); err != nil {
-			return nil, err
+			return nil, damage(err)
 		}
+		plain = &decompressed{ReadCloser: plain}
 	}
 	text := bufio.NewReader(plain)
 	if start, _ := text.Peek(2); string(start) == "\x00\x00" { // a single one may begin UTF-16

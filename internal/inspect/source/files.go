@@ -21,9 +21,10 @@ type fileList struct {
 	snapshot *Snapshot // nil before the first call of Next
 	unread   []*File
 
-	title string // of the current file, for messages
-	file  io.ReadCloser
-	lines *reader
+	current *File
+	title   string // of the current file, for messages
+	file    io.ReadCloser
+	lines   *reader
 }
 
 // Files returns a Source for files, which may be compressed, and may rotate meanwhile. The name - stands for stdin.
@@ -56,6 +57,13 @@ func (f *fileList) Next() (b Batch, err error) {
 		return b, nil
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		f.warn(f.title + " is cut off: only the part before the cut is used")
+		b.Damaged = f.title
+	case errors.Is(err, ErrDamaged):
+		f.warn(fmt.Sprintf("%s: %v: its lines may be missing or wrong", f.title, err))
+		b.Damaged = f.title
+	case err == io.EOF && f.current.LostItsFormat():
+		f.warn(f.title + " is damaged: it has the name of a compressed file, but does not begin like one")
+		b.Damaged = f.title
 	case err == io.EOF:
 		if l := f.lines; l != nil && l.unwrapper.line > 0 && l.unwrapper.found+l.unwrapper.unreadable == 0 {
 			f.warn(f.title + " has no audit lines")
@@ -71,6 +79,7 @@ func (f *fileList) Next() (b Batch, err error) {
 func (f *fileList) openNext() error {
 	next := f.unread[0]
 	f.unread = f.unread[1:]
+	f.current = next
 	f.title = next.Title()
 	file, err := next.Open()
 	if err != nil {

@@ -2,8 +2,10 @@ package source
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -64,5 +66,29 @@ func TestCompressedDataAfterText(t *testing.T) {
 		if strings.Contains(strings.Join(got, "\n"), "begins compressed data, which is not read") != warns {
 			t.Errorf("%.4q: %q", rest, got)
 		}
+	}
+}
+
+// Allocations stand for the work, since time depends on the machine.
+func TestManyFilesTakeLinearWork(t *testing.T) {
+	perFile := func(logs int) float64 {
+		dir := t.TempDir()
+		var names []string
+		for i := range 2 * logs {
+			names = append(names, filepath.Join(dir, fmt.Sprint(i/2, ".jsonl", strings.Repeat(".1", i%2))))
+			if err := os.WriteFile(names[i], nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return testing.AllocsPerRun(1, func() {
+			s, err := OpenSnapshot(names, nil, func(text string) { t.Error(text) })
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.Close()
+		}) / float64(len(names))
+	}
+	if few, many := perFile(50), perFile(500); many > 4*few {
+		t.Errorf("%.0f allocations for each of few files, and %.0f for each of many", few, many)
 	}
 }

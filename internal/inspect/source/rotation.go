@@ -2,6 +2,7 @@ package source
 
 import (
 	"cmp"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -66,38 +67,61 @@ func newestFirst(a, b fileName) int {
 	return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(b.date, a.date), cmp.Compare(a.path, b.path))
 }
 
+// directories has the listings of directories by path. To list one for each of its logs would take quadratic time.
+type directories map[string]*listing
+
+type listing struct {
+	rotated  map[string][]fileName // by log
+	modified time.Time             // of the directory
+	noticed  time.Time             // when that was first seen
+	settled  bool                  // a change after the listing would have given the directory another time
+}
+
 // rotatedFiles returns the rotated files that a log has now, if its directory has changed lately.
-func rotatedFiles(log string) []fileName {
+func (d directories) rotatedFiles(log string) []fileName {
 	dir, _ := filepath.Split(log)
 	info, err := os.Stat(cmp.Or(dir, "."))
 	if err != nil || time.Since(info.ModTime()) > rotatedLately {
 		return nil
 	}
-	return listRotated(log)
+	l := d[dir]
+	if l == nil || !l.modified.Equal(info.ModTime()) {
+		l = &listing{modified: info.ModTime(), noticed: time.Now()}
+		d[dir] = l
+	}
+	if !l.settled {
+		resolution := 20 * time.Millisecond
+		if l.modified.Nanosecond() == 0 { // the file system has only seconds
+			resolution = 2 * time.Second
+		}
+		l.settled = time.Since(l.noticed) > resolution
+		l.rotated = listRotated(dir)
+	}
+	return l.rotated[log]
 }
 
-// rotatedBeside returns the rotated files of each name that is the current file of a log.
+// rotatedBeside returns the rotated files in the directories of some names, by the current file of their log.
 func rotatedBeside(names []string) map[string][]fileName {
 	beside := map[string][]fileName{}
+	listed := map[string]bool{}
 	for _, name := range names {
-		if name != "-" && !parseFileName(name).rotated() {
-			beside[name] = listRotated(name)
+		dir, _ := filepath.Split(name)
+		if name != "-" && !listed[dir] {
+			listed[dir] = true
+			maps.Copy(beside, listRotated(dir))
 		}
 	}
 	return beside
 }
 
-// listRotated returns the rotated files that a log has now.
-func listRotated(log string) (all []fileName) {
-	dir, base := filepath.Split(log)
+// listRotated returns the rotated files that a directory has now, by log. dir is empty, or ends with a separator.
+func listRotated(dir string) map[string][]fileName {
+	all := map[string][]fileName{}
 	entries, _ := os.ReadDir(cmp.Or(dir, ".")) // without the permission to list it, no shell has listed it either
 	for _, e := range entries {
-		if !strings.HasPrefix(e.Name(), base) {
-			continue
-		}
 		n := parseFileName(dir + e.Name())
-		if n.log == log && n.rotated() && !n.temporary() {
-			all = append(all, n)
+		if n.rotated() && !n.temporary() {
+			all[n.log] = append(all[n.log], n)
 		}
 	}
 	return all

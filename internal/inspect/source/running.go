@@ -100,7 +100,7 @@ func filesOf(log string, stream []byte) ([]string, error) {
 	if err := checkReadable(log); err != nil {
 		return nil, err
 	}
-	rotated := listRotated(log)
+	rotated := rotatedBeside([]string{log})[log]
 	slices.SortFunc(rotated, newestFirst)
 	names := []string{log}
 	for _, n := range rotated {

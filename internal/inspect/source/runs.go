@@ -98,5 +98,5 @@ func (l *Search) Holes() (holes []coverage.Gap) {
 		}
 	}
 	slices.SortFunc(holes, func(a, b coverage.Gap) int { return a.From.Compare(b.From) })
-	return holes
+	return append(holes, l.damaged...)
 }

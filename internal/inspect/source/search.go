@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 )
 
 // Record is the record to search for. Topic is a name, or an id in Kafka's form with 22 characters.
@@ -41,8 +43,9 @@ func (r Record) String() string { return fmt.Sprintf("%s/%d/%d", r.Topic, r.Part
 // Search finds the lines about one record, in whatever order they come. It searches the raw bytes, and leaves parsing
 // to the caller, because most lines are about other records.
 type Search struct {
-	record Record
-	blocks sync.Pool
+	record  Record
+	blocks  sync.Pool
+	damaged []coverage.Gap
 
 	mu    sync.Mutex
 	found finding
@@ -124,6 +127,9 @@ func (l *Search) Read(source Source) error {
 		})
 	}
 	err := Each(source, func(b Batch) error {
+		if b.Damaged != "" {
+			l.damaged = append(l.damaged, coverage.DamagedFile(b.Damaged))
+		}
 		block := l.blocks.Get().(*[]byte)
 		if *block = append((*block)[:0], b.Lines...); b.Missed > 0 {
 			*block = append(*block, SkippedLine(b.Missed)...)

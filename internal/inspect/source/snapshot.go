@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 )
@@ -26,6 +27,7 @@ type Snapshot struct {
 
 	held  int      // open files
 	notes []string // for the user
+	dirs  directories
 }
 
 // File is a file in a Snapshot.
@@ -54,7 +56,7 @@ func OpenSnapshot(names []string, stdin io.Reader, warn Warn) (*Snapshot, error)
 		}
 	}
 	beside := rotatedBeside(names) // before the files are opened, or a rotation could add one whose lines are read
-	s := &Snapshot{}
+	s := &Snapshot{dirs: directories{}}
 	for _, log := range logs {
 		if log == "-" {
 			s.Files = append(s.Files, &File{Name: log, Log: log, stdin: stdin})
@@ -108,7 +110,7 @@ func (s *Snapshot) Close() {
 // addLog opens the files of one log, until no rotation has disturbed that.
 func (s *Snapshot) addLog(named []fileName) error {
 	for attempt := 1; ; attempt++ {
-		part := &Snapshot{held: s.held}
+		part := &Snapshot{held: s.held, dirs: s.dirs}
 		present, err := part.openLog(named)
 		if err != nil {
 			part.Close()
@@ -140,7 +142,7 @@ func (s *Snapshot) openLog(named []fileName) (present []fileName, err error) {
 	if len(rotated) == 0 && vanished == nil {
 		return nil, nil
 	}
-	present = rotatedFiles(log)
+	present = s.dirs.rotatedFiles(log)
 	if vanished != nil && len(present) == 0 {
 		return nil, vanished
 	}
@@ -180,7 +182,7 @@ func (s *Snapshot) openRotated(names []fileName, listed bool, present []fileName
 		case n.temporary() && listed: // a crash has left it, and its source has expired since
 		case n.temporary():
 			return s.open(n.path, n.log)
-		case !listed || len(present) == 0 && len(rotatedFiles(n.log)) == 0:
+		case !listed || len(present) == 0 && len(s.dirs.rotatedFiles(n.log)) == 0:
 			return err
 		case n.date == "": // the file has a higher number now
 		default:
@@ -287,7 +289,7 @@ func (s *Snapshot) unmoved(log string, present []fileName) bool {
 			return false
 		}
 	}
-	return !numbered || slices.Equal(present, rotatedFiles(log))
+	return !numbered || slices.Equal(present, s.dirs.rotatedFiles(log))
 }
 
 // Regular reports whether the file can be read more than once.
@@ -325,6 +327,20 @@ func (f *File) Open() (io.ReadCloser, error) {
 		io.Reader
 		io.Closer
 	}{io.LimitReader(file, f.Size()), file}, nil
+}
+
+// LostItsFormat reports whether a file has the name of a compressed one, but begins neither like that nor like JSON.
+func (f *File) LostItsFormat() bool {
+	if !f.Regular() || !slices.Contains(compressedEndings, filepath.Ext(f.Name)) {
+		return false
+	}
+	raw, err := f.Open()
+	if err != nil {
+		return false
+	}
+	defer raw.Close()
+	magic, _ := io.ReadAll(io.LimitReader(raw, magicSize)) // whoever reads the whole file gets the error
+	return compressionOf(magic) == nil && !bytes.HasPrefix(f.head(), []byte("{"))
 }
 
 // head returns the start of a regular file's text, as far as it can be read.

@@ -23,6 +23,8 @@ type Batch struct {
 	Lines []byte
 	// Missed is the number of lines before these that were gone before they could be read.
 	Missed uint64
+	// Damaged names a file whose remaining lines cannot be read, or is empty.
+	Damaged string
 	// CaughtUp says that the log has no more lines for now. The first such batch ends the backlog.
 	CaughtUp bool
 }

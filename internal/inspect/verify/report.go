@@ -25,6 +25,7 @@ const (
 	Moved     = "moved"
 	Conflict  = "conflict"
 	Signature = "signature"
+	Damaged   = "damaged" // a compressed file cannot be read to its end
 )
 
 // The kinds of doubts.

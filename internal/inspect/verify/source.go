@@ -36,6 +36,7 @@ type Files struct {
 	snapshot *source.Snapshot
 	inputs   map[*source.File]*Input
 	copies   map[*source.File]*os.File
+	damaged  []*finding // by the latest reading
 }
 
 // OpenFiles opens the files of logs as they are now. The name - stands for stdin.
@@ -70,25 +71,35 @@ func (s *Files) Close() {
 
 // Feed implements Source.
 func (s *Files) Feed(ctx context.Context, v *Verifier) error {
-	return s.Replay(ctx, func(text []byte, at Place) error {
+	err := s.Replay(ctx, func(text []byte, at Place) error {
 		v.Add(text, at, time.Time{})
 		return nil
 	})
+	for _, f := range s.damaged {
+		v.add(f)
+	}
+	return err
 }
+
+// Damaged reports whether a file could not be read to its end.
+func (s *Files) Damaged() bool { return len(s.damaged) > 0 }
 
 // Replay implements Source.
 func (s *Files) Replay(ctx context.Context, visit func(text []byte, at Place) error) error {
+	s.damaged = nil
 	for _, f := range s.snapshot.Files {
 		raw, err := s.open(f)
 		if err != nil {
 			return err
 		}
 		in := s.inputs[f]
+		unread := Place{in, 1}
 		reading, stop := context.WithCancelCause(ctx)
 		err = source.EachNumbered(f.Title(), &countingReader{reading, raw, &s.Done}, func(text []byte, number int64) {
 			if reading.Err() != nil {
 				return
 			}
+			unread.Number = number + 1
 			if err := visit(text, Place{in, number}); err != nil {
 				stop(err)
 			}
@@ -98,8 +109,13 @@ func (s *Files) Replay(ctx context.Context, visit func(text []byte, at Place) er
 		}
 		stop(nil)
 		raw.Close()
-		if errors.Is(err, io.ErrUnexpectedEOF) {
-			return fmt.Errorf("%w: the compressed file is cut off (get a whole copy, or leave it out to see which lines are missing)", err)
+		if err == nil && f.LostItsFormat() {
+			unread.Number = 1
+			err = fmt.Errorf("%s: %w", f.Title(), source.ErrDamaged)
+		}
+		if errors.Is(err, source.ErrDamaged) {
+			s.damaged = append(s.damaged, &finding{kind: Damaged, mark: mark{at: unread}, text: err.Error() + "; get a whole copy"})
+			continue
 		}
 		if err != nil {
 			return err

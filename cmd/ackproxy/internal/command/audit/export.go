@@ -62,6 +62,9 @@ func export(cmd *cobra.Command, in *input, files []string) error {
 	if topic, ok := log.source.(*verify.Topic); ok && topic.Offline() != "" {
 		return cli.Failed(fmt.Errorf("the export is incomplete, with %s: %s", count(lines, "line"), topic.Offline()))
 	}
+	if files, ok := log.source.(*verify.Files); ok && files.Damaged() {
+		return cli.Failed(fmt.Errorf("the export is incomplete, with %s: a file is damaged", count(lines, "line")))
+	}
 	if lines == 0 {
 		return cli.Failed(errors.New("nothing was exported: the input has no audit lines" + result.period()))
 	}

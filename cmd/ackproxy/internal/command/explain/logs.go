@@ -109,11 +109,15 @@ func askLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group strin
 	answers := make([]*answer, len(subjects))
 	errs := make([]error, len(subjects))
 	damaged := make([]int, len(subjects))
+	var damagedFiles []coverage.Gap // complete before the copies of the log end
 	ask := func(i int, src source.Source) {
 		found, err := render.Find(src, subjects[i].Record)
 		if err != nil {
 			errs[i] = err
 			return
+		}
+		if i > 0 { // a copy has only lines
+			found.Log.Lacks = append(found.Log.Lacks, damagedFiles...)
 		}
 		a := &answer{subject: subjects[i], log: &found.Log, gaps: latestFirst(append(story.ReportedGaps(found.Events, ""), found.Log.Lacks...))}
 		a.stories, a.err = found.Stories(group)
@@ -123,7 +127,7 @@ func askLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group strin
 	}
 	wanted := map[string]bool{}
 	groups := newProgress(subjects, func(group string) bool { return wanted[group] })
-	first := tee{Source: log}
+	first := tee{Source: log, damaged: &damagedFiles}
 	if in.Running == nil && !canReadAgain(in) {
 		first.kept = &keptLines{progress: groups}
 	}
@@ -211,12 +215,16 @@ func (k *keptLines) flush() {
 // tee is a Source that also writes its lines to pipes, and may keep some.
 type tee struct {
 	source.Source
-	copies []*io.PipeWriter
-	kept   *keptLines // may be nil
+	copies  []*io.PipeWriter
+	damaged *[]coverage.Gap
+	kept    *keptLines // may be nil
 }
 
 func (t tee) Next() (source.Batch, error) {
 	b, err := t.Source.Next()
+	if b.Damaged != "" {
+		*t.damaged = append(*t.damaged, coverage.DamagedFile(b.Damaged))
+	}
 	for _, w := range t.copies {
 		if len(b.Lines) > 0 {
 			w.Write(b.Lines) // a search that has ended reports its own error

@@ -174,7 +174,8 @@ func (o *options) read(cmd *cobra.Command) (*analysis, error) {
 	_, sinceIsAge := ageOf(&o.since)
 	_, untilIsAge := ageOf(&o.until)
 	if (sinceIsAge || untilIsAge) && !o.asksProxy(cmd) {
-		copied, end, err := o.findEnd(cmd)
+		var damaged []coverage.Gap
+		copied, end, err := o.findEnd(cmd, func(file string) { damaged = append(damaged, coverage.DamagedFile(file)) })
 		if copied != nil {
 			defer copied.Close()
 		}
@@ -186,6 +187,7 @@ func (o *options) read(cmd *cobra.Command) (*analysis, error) {
 			return nil, err
 		}
 		if copied != nil {
+			a.outside.Lacks = damaged
 			return a, a.read(cmd, source.Files([]string{"-"}, copied, func(string) {})) // the first pass has given the warnings
 		}
 		return a, o.readInput(cmd, a)
@@ -230,6 +232,9 @@ func (a *analysis) read(cmd *cobra.Command, src source.Source) error {
 		if b.Missed > 0 {
 			parsing.add(source.SkippedLine(b.Missed))
 		}
+		if b.Damaged != "" {
+			a.outside.Lacks = append(a.outside.Lacks, coverage.DamagedFile(b.Damaged))
+		}
 		parsing.add(b.Lines)
 		lines += int64(bytes.Count(b.Lines, []byte("\n")))
 		progress.show(lines, len(b.Lines))
@@ -242,7 +247,7 @@ func (a *analysis) read(cmd *cobra.Command, src source.Source) error {
 
 // findEnd reads the log once to find the time of its last line, from which ages count. If a part of the input cannot be
 // read again, as a pipe, it returns a copy of all lines. The caller must close that, even with an error.
-func (o *options) findEnd(cmd *cobra.Command) (copied io.ReadCloser, end time.Time, err error) {
+func (o *options) findEnd(cmd *cobra.Command, damaged func(file string)) (copied io.ReadCloser, end time.Time, err error) {
 	src, err := o.in.Open(cmd)
 	if err != nil {
 		return nil, end, err
@@ -271,6 +276,9 @@ func (o *options) findEnd(cmd *cobra.Command) (copied io.ReadCloser, end time.Ti
 		progress.show(lines, len(b.Lines))
 		if spool == nil {
 			return nil
+		}
+		if b.Damaged != "" { // the copy does not show it
+			damaged(b.Damaged)
 		}
 		return spool.write(b.Lines)
 	})
