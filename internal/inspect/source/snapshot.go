@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+	"unicode/utf8"
 )
 
 const (
@@ -329,7 +330,7 @@ func (f *File) Open() (io.ReadCloser, error) {
 	}{io.LimitReader(file, f.Size()), file}, nil
 }
 
-// LostItsFormat reports whether a file has the name of a compressed one, but begins neither like that nor like JSON.
+// LostItsFormat reports whether a file has the name of a compressed one, but begins neither like that nor like text.
 func (f *File) LostItsFormat() bool {
 	if !f.Regular() || !slices.Contains(compressedEndings, filepath.Ext(f.Name)) {
 		return false
@@ -340,7 +341,11 @@ func (f *File) LostItsFormat() bool {
 	}
 	defer raw.Close()
 	magic, _ := io.ReadAll(io.LimitReader(raw, magicSize)) // whoever reads the whole file gets the error
-	return compressionOf(magic) == nil && !bytes.HasPrefix(f.head(), []byte("{"))
+	if compressionOf(magic) != nil {
+		return false
+	}
+	head := f.head()
+	return len(head) == 0 || !utf8.Valid(head[:min(len(head), 32)])
 }
 
 // head returns the start of a regular file's text, as far as it can be read.

@@ -53,7 +53,8 @@ func (p *producer) produceWatched(ctx context.Context, r *kgo.Record, done func(
 	p.drops.attempts.Store(a, nil)
 	p.produce(ctx, r, func(err error) {
 		p.drops.attempts.Delete(a)
-		if err != nil && ctx.Err() != nil && a.drops.Load() > 0 {
+		gaveUp := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) || requestsize.Closed(err)
+		if gaveUp && a.drops.Load() > 0 {
 			err = requestsize.ErrDropped
 		}
 		cancel()

@@ -185,10 +185,12 @@ func TestInterruptedWhileTheCommitHasNoAnswer(t *testing.T) {
 	put(t, cl, dead(0, nil))
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
-	cluster.ControlKey(int16(kmsg.EndTxn), func(kmsg.Request) (kmsg.Response, error, bool) {
+	cluster.ControlKey(int16(kmsg.EndTxn), func(q kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()
 		interrupt()
-		return nil, io.EOF, true
+		answer := q.ResponseKind().(*kmsg.EndTxnResponse)
+		answer.ErrorCode = kerr.CoordinatorNotAvailable.Code
+		return answer, nil, true
 	})
 	if r, err := Run(ctx, Options{Client: opts, Topic: "dlq.orders"}); r.Done || !strings.Contains(fmt.Sprint(err), "may have returned") {
 		t.Errorf("%+v, %v", r, err)
