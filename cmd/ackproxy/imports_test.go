@@ -46,7 +46,9 @@ var layers = map[string]map[string]string{
 		"tasks":   ``,
 		"notices": ``,
 		"groups":  `tasks|notices`,
-		"outbox":  `tasks|notices`,
+		"outbox":  `tasks|notices|requestsize`,
+
+		"requestsize": ``,
 	},
 	"proxy": {
 		"relay":     ``,

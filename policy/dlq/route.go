@@ -11,6 +11,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/internal/pattern"
 )
 
+const aboveMaxRecord = "the record is too large for max_record"
+
 var errLoop = errors.New("the target is the source topic")
 
 // route returns the destination of a dead letter: the name of the cluster, and the topic. If the name of the original
@@ -109,6 +111,6 @@ func (c *Config) record(l *letter.Letter) (letter.Record, error) {
 	if c.TooLargeFails || l.Source == nil {
 		return letter.Record{}, fmt.Errorf("too large: %w", outbox.ErrTooLarge)
 	}
-	r.Strip("the record is too large for max_record")
+	r.Strip(aboveMaxRecord)
 	return r, nil
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/batch"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -263,6 +264,8 @@ func (c *Config) fill(it *item, l *letter.Letter, isRecord bool) bool {
 	case c.TooLargeFails && recordTooLarge(l.Missing):
 		it.err, it.final = errors.New(l.Missing), true
 		return false
+	case recordTooLarge(l.Missing) && c.MaxRecord <= int64(batch.Limit()): // then no record within max_record is refused
+		l.Strip(aboveMaxRecord)
 	case l.Payload == letter.Unavailable && c.UnavailableFails && it.asked != 0: // an archived record has no other choice
 		it.err, it.final = errNoPayload, true
 		return false
