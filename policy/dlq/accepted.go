@@ -164,6 +164,15 @@ func (r *recentLetters) acceptedLate(at sharePartition, a policy.Acquisition) (d
 	return due
 }
 
+// attempted reports whether a dead letter was begun for any offset from first to last.
+func (r *recentLetters) attempted(at sharePartition, first, last int64) (found bool) {
+	r.update(at, false, func(p *recent) {
+		i, _ := p.find(first)
+		found = i < len(p.letters) && p.letters[i].offset <= last
+	})
+	return found
+}
+
 // remember notes the dead letter of an item. Even one that failed may have reached its topic.
 func (p *Policy) remember(at sharePartition, it *item, written time.Time) {
 	if it.durable() {

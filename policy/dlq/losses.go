@@ -18,14 +18,15 @@ type loss struct {
 }
 
 // noteLoss counts some offsets of a run as lost. A counter cannot go down, and this one pages somebody. So if a late
-// acknowledgement can still bring the dead letters, the count waits for that.
+// acknowledgement, or a slow write to the spool, can still bring the dead letters, the count waits for that.
 func (p *Policy) noteLoss(r *archivedRun, first, last int64) {
 	if first > last {
 		return
 	}
 	at := sharePartition{r.letter.Group, policy.PartitionID{Topic: r.letter.TopicID, Index: r.letter.Partition}}
 	l := loss{at, first, last, time.Now().Add(p.lateAckTime)}
-	if !r.late || !p.losses.add(l) {
+	mayCome := r.late || p.outbox.Spool() != nil && p.recent.attempted(at, first, last)
+	if !mayCome || !p.losses.add(l) {
 		p.countLoss(l)
 	}
 }

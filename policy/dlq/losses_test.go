@@ -4,8 +4,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
 // Four last deliveries expire. The member releases one late and rejects another, so only two records are lost.
@@ -42,4 +45,29 @@ func TestLossIsCountedWhenItIsDue(t *testing.T) {
 	r.policy.lateAckTime = 50 * time.Millisecond
 	r.policy.Lapsed(expired)
 	testkit.Eventually(t, "one is lost", func() bool { return value(r.policy.metrics.lostWithout) == 1 })
+}
+
+// A slow disk takes a dead letter after its request has given up, and after the connection has closed.
+func TestLateLetterIsNoLoss(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.down(kerr.NotEnoughReplicas)
+	r.start(map[string]any{"budget": "500ms", "spool": map[string]any{"max_bytes": "1MiB"}})
+	for offset := range int64(2) {
+		r.kept[offset] = policy.Record{Offset: offset, Value: make([]byte, 2<<20)} // so the request takes both for failed
+	}
+	r.policy.lateAckTime = time.Hour
+	r.decide(r.request(5, reject(0, 1)))
+	closed := r.lapse(0, 5)
+	closed.Why = policy.ConnectionClosed
+	closed.Acquired[0].Last = 1
+	r.policy.Lapsed(closed)
+	testkit.Eventually(t, "the lapse is handled", func() bool { return !r.policy.archived.busy() })
+	late := letter.Letter{Group: "g1", Topic: "orders", TopicID: r.topic, Partition: 1, Offset: 1, Payload: letter.Full}
+	r.policy.deliveredFromSpool(&letter.Record{Topic: "dlq.orders", Headers: late.Headers(letter.KIP1191)}, false)
+	r.policy.tasks.End() // ends the wait
+	testkit.Eventually(t, "the loss is counted", func() bool { return !r.policy.losses.busy() })
+	if n := value(r.policy.metrics.lostWithout); n != 1 {
+		t.Errorf("%v are lost", n)
+	}
 }

@@ -46,15 +46,24 @@ func (p *Policy) report(it *item, l *letter.Letter) {
 func (p *Policy) deliveredFromSpool(r *letter.Record, stripped bool) {
 	p.checkTopic(r)
 	p.stored(r)
+	// Its request may have given up before the disk answered, so nothing may know of it yet.
+	i, _ := letter.Read(r.Headers)
+	it := &item{offset: i.Offset, fate: produced, topic: r.Topic, missing: i.Missing}
+	at := sharePartition{i.Group, policy.PartitionID{Topic: i.TopicID, Index: i.Partition}}
+	if !p.written.within(at, i.Offset, i.Offset)[0].Value.exists { // otherwise a retry may be expected
+		p.written.set(at, it, writtenLetter{exists: true})
+	}
 	if stripped {
-		i, _ := letter.Read(r.Headers)
-		p.report(&item{offset: i.Offset, fate: produced, topic: r.Topic, missing: i.Missing},
-			&letter.Letter{Group: i.Group, Member: i.Member, Topic: i.Topic, TopicID: i.TopicID, Partition: i.Partition, DeliveryCount: i.DeliveryCount})
+		p.report(it, &letter.Letter{Group: i.Group, Member: i.Member, Topic: i.Topic, TopicID: i.TopicID, Partition: i.Partition, DeliveryCount: i.DeliveryCount})
 	}
 }
 
 // leftSpool tells the program about dead letters that have reached their topic, or are lost.
 func (p *Policy) leftSpool(r policy.DeadLetterReport) {
+	if r.Lost { // a retry must write them again; their loss has a counter of its own
+		at := sharePartition{r.Group, policy.PartitionID{Topic: r.TopicID, Index: r.Partition}}
+		p.written.set(at, &item{offset: r.First, more: r.Last - r.First}, writtenLetter{exists: true})
+	}
 	if p.deps.DeadLettered != nil {
 		r.Policy = p.name
 		p.deps.DeadLettered(r)
