@@ -72,8 +72,11 @@ func (m *member) OnFetchRecordBuffered(r *kgo.Record) {
 	m.held[placeOf(r)] = true
 }
 
-// OnFetchRecordUnbuffered is called for each record that is being polled.
-func (m *member) OnFetchRecordUnbuffered(r *kgo.Record, _ bool) {
+// OnFetchRecordUnbuffered is called for each record that is being polled, or that a closing client releases.
+func (m *member) OnFetchRecordUnbuffered(r *kgo.Record, polled bool) {
+	if !polled {
+		return
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.held, placeOf(r))
