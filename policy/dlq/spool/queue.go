@@ -109,20 +109,20 @@ func (q *Queue) Append(ctx context.Context, data []byte) error {
 // bytes each time. written is called once, when the entries are no longer needed. If ctx ends first, that may be after
 // Write has returned.
 func (q *Queue) Write(ctx context.Context, entries []io.WriterTo, written func()) error {
-	return q.put(ctx, entries, written, true)
+	return q.put(ctx, entries, written, q.store.options.Now(), true)
 }
 
-// Move writes an entry of another queue in the same store. The caller then removes it from the other queue. After a
+// Move writes an entry of another queue in the same store, with its time. The caller then removes it from the other queue. After a
 // crash between these steps, both queues have the entry. MaxBytes and MaxAge do not apply, because the entry is already
 // in the spool and has no other place. So the spool may exceed MaxBytes by the entries that were moved from segments
 // not yet removed: about SegmentBytes, or one entry, for each queue.
 func (q *Queue) Move(ctx context.Context, e Entry) error {
-	return q.put(ctx, []io.WriterTo{Bytes(e.Data)}, func() {}, false)
+	return q.put(ctx, []io.WriterTo{Bytes(e.Data)}, func() {}, e.Time, false)
 }
 
 // put implements Write and Move. bounded says whether the limits apply.
-func (q *Queue) put(ctx context.Context, entries []io.WriterTo, written func(), bounded bool) error {
-	b, err := q.enqueue(entries, written, bounded)
+func (q *Queue) put(ctx context.Context, entries []io.WriterTo, written func(), at time.Time, bounded bool) error {
+	b, err := q.enqueue(entries, written, at, bounded)
 	if err != nil {
 		written()
 		return err
@@ -136,11 +136,11 @@ func (q *Queue) put(ctx context.Context, entries []io.WriterTo, written func(), 
 }
 
 // enqueue adds entries to the next batch, and makes sure that it is written.
-func (q *Queue) enqueue(entries []io.WriterTo, written func(), bounded bool) (*batch, error) {
-	now, frames, size := q.store.options.Now(), make([]frame, len(entries)), int64(0)
+func (q *Queue) enqueue(entries []io.WriterTo, written func(), at time.Time, bounded bool) (*batch, error) {
+	frames, size := make([]frame, len(entries)), int64(0)
 	for i, e := range entries {
 		var err error
-		if frames[i], err = newFrame(q.marker, now, e); err != nil {
+		if frames[i], err = newFrame(q.marker, at, e); err != nil {
 			return nil, err
 		}
 		frames[i].label = q.store.label(e)

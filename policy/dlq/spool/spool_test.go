@@ -363,7 +363,7 @@ func TestDeliveredBeforeTheWriteReturns(t *testing.T) {
 	s := open(t, t.TempDir(), Options{})
 	q := queue(t, s, "q")
 	q.busy = true // the test takes the steps of the writing goroutine
-	b, err := q.enqueue([]io.WriterTo{Bytes("1")}, func() {}, true)
+	b, err := q.enqueue([]io.WriterTo{Bytes("1")}, func() {}, time.Now(), true)
 	if err != nil {
 		t.Fatal(err)
 	}
