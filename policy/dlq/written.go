@@ -74,11 +74,11 @@ func (w *writtenLetters) within(at sharePartition, first, last int64) []ranges.R
 	return slices.Collect(m.Within(first, last))
 }
 
-// expectRetry notes the whole dead letters of a partition whose acknowledgements are not forwarded.
+// expectRetry notes the dead letters of a partition whose acknowledgements are not forwarded.
 func (w *work) expectRetry(p *part) {
 	l := writtenLetter{exists: true, principal: w.request.Principal.Name, until: w.began.Add(retryTime)}
 	for _, it := range p.items {
-		if it.durable() && it.missing == "" {
+		if it.durable() {
 			l.count = it.count
 			w.policy.written.set(w.partition(p), it, l)
 		}
