@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 	"weak"
 
 	"github.com/ackproxy/ackproxy/internal/decompress"
@@ -21,7 +22,14 @@ type largeBatches struct {
 type largeBatch struct {
 	batch weak.Pointer[lazy] // weak, because nobody says when a Set is dropped
 	bytes int
+	used  time.Time // long ago once its last part is read
 }
+
+// Readers take turns if their decoders do not fit together. Otherwise each part would cost another reader its decoder.
+const (
+	idleAfter   = 50 * time.Millisecond
+	longestTurn = 2 * time.Second
+)
 
 // part returns a part that covers a relative offset. The caller holds b.mu.
 func (l *largeBatches) part(b *lazy, delta int64) (o *opened, err error) {
@@ -35,10 +43,17 @@ func (l *largeBatches) part(b *lazy, delta int64) (o *opened, err error) {
 		if err != nil {
 			return nil, err
 		}
+		l.forget(b)
+		l.awaitTurn(limits.batch/2 - p.memory - partSize)
 	}
 	p.latest = nil
-	l.count(b, p.memory, limits.batch/2)
+	own := largeBatch{batch: weak.Make(b), bytes: p.memory}
+	l.count(own, limits.batch/2)
+	began := time.Now()
 	o, err = p.read(delta, nil)
+	for i := range l.recent { // the others were not idle, but locked out
+		l.recent[i].used = l.recent[i].used.Add(time.Since(began))
+	}
 	if err != nil && !errors.Is(err, decompress.ErrTooLarge) { // the records after a large one can still be read
 		b.err = err
 		return nil, err
@@ -46,16 +61,41 @@ func (l *largeBatches) part(b *lazy, delta int64) (o *opened, err error) {
 	b.parts = p
 	if err == nil {
 		p.latest = o // a caller that has waited for memory asks for the same record again
-		l.count(b, p.memory+o.size(b.raw), limits.batch/2)
+		own.bytes += o.size(b.raw)
+		if o.to < b.last-b.first {
+			own.used = time.Now()
+		}
+		l.count(own, limits.batch/2)
 	}
 	return o, err
 }
 
+// awaitTurn waits until the batches in use take no more than room. It releases the lock meanwhile.
+func (l *largeBatches) awaitTurn(room int) {
+	for began := time.Now(); time.Since(began) < longestTurn; {
+		busy := 0
+		for _, one := range l.recent {
+			if time.Since(one.used) < idleAfter {
+				busy += one.bytes
+			}
+		}
+		if busy <= max(room, 0) {
+			return
+		}
+		l.mu.Unlock()
+		time.Sleep(idleAfter / 4)
+		l.mu.Lock()
+	}
+}
+
+func (l *largeBatches) forget(b *lazy) {
+	l.recent = slices.DeleteFunc(l.recent, func(one largeBatch) bool { return one.batch.Value() == b })
+}
+
 // count notes the memory of a batch, and takes it from the others until all fit.
-func (l *largeBatches) count(b *lazy, bytes, budget int) {
-	own := weak.Make(b)
-	l.recent = slices.DeleteFunc(l.recent, func(one largeBatch) bool { return one.batch == own })
-	total := bytes
+func (l *largeBatches) count(own largeBatch, budget int) {
+	l.forget(own.batch.Value())
+	total := own.bytes
 	for _, one := range l.recent {
 		total += one.bytes
 	}
@@ -66,5 +106,5 @@ func (l *largeBatches) count(b *lazy, bytes, budget int) {
 		total -= l.recent[0].bytes
 		l.recent = l.recent[1:]
 	}
-	l.recent = append(l.recent, largeBatch{own, bytes})
+	l.recent = append(l.recent, own)
 }

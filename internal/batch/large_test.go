@@ -3,6 +3,7 @@ package batch
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"runtime"
 	"sync"
 	"testing"
@@ -60,5 +61,34 @@ func TestLargeBatches(t *testing.T) {
 		}
 		runtime.KeepAlive(sets)
 		runtime.KeepAlive(records)
+	}
+}
+
+// Readers that do not fit into the budget together must not take much longer than those that do.
+func BenchmarkConcurrentLargeBatches(b *testing.B) {
+	defer SetLimit(MaxSize)
+	var records []policy.Record
+	for i := range int64(600) {
+		records = append(records, policy.Record{Offset: i, Value: make([]byte, 100_000)})
+	}
+	raw := encode(0, codecs["gzip"].attribute, codecs["gzip"].compress, records...)
+	for _, mib := range []int64{128, 8} {
+		b.Run(fmt.Sprint(mib, "MiB"), func(b *testing.B) {
+			SetLimit(mib << 20)
+			for b.Loop() {
+				var readers sync.WaitGroup
+				for range 8 {
+					readers.Go(func() {
+						set := Open(raw)
+						for _, r := range records {
+							if _, err := set.Record(r.Offset, always); err != nil {
+								b.Error(err)
+							}
+						}
+					})
+				}
+				readers.Wait()
+			}
+		})
 	}
 }
