@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -76,7 +77,7 @@ func (r *rotator) announce(excess []oldFile, keep int64) {
 	}
 }
 
-// shorten replaces an old file by its last lines, which take about keep bytes on disk. After an error, it stays whole.
+// shorten replaces an old file by its last lines, which take about keep bytes on disk.
 func (r *rotator) shorten(path string, keep int64) error {
 	return r.withLock(path, func(f *os.File, info fs.FileInfo) error {
 		if info.Size() <= keep { // another process was faster
@@ -86,12 +87,44 @@ func (r *rotator) shorten(path string, keep int64) error {
 		if err != nil {
 			return fmt.Errorf("%s cannot be shortened: %w", path, err)
 		}
-		lines := bufio.NewReaderSize(text, leastWrite)
-		if _, err := lines.ReadSlice('\n'); err != nil {
+		lines := bufio.NewReaderSize(untilCut{text}, leastWrite)
+		partial, err := lines.ReadSlice('\n')
+		if err != nil {
 			return fmt.Errorf("%s cannot be shortened, because no end of a line is found: %w", path, err)
 		}
-		return r.writeCopy(f, info, lines, path)
+		err = r.writeCopy(f, info, lines, path)
+		full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+		if full && text == f { // this file may be what has filled the disk
+			err = moveTail(f, info.Size(), keep-int64(len(partial)))
+		}
+		if err != nil {
+			return fmt.Errorf("%s cannot be shortened: %w", path, err)
+		}
+		return nil
 	})
+}
+
+// moveTail leaves only the last bytes of a file, and needs no free space. A crash leaves some of them twice.
+func moveTail(f *os.File, size, keep int64) error {
+	if _, err := io.Copy(io.NewOffsetWriter(f, 0), io.NewSectionReader(f, size-keep, keep)); err != nil {
+		return err
+	}
+	if err := f.Sync(); err != nil {
+		return err
+	}
+	return f.Truncate(keep)
+}
+
+// untilCut reads what is left of a compressed file that has lost its end.
+type untilCut struct{ io.Reader }
+
+// Read implements io.Reader.
+func (u untilCut) Read(p []byte) (int, error) {
+	n, err := u.Reader.Read(p)
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		err = io.EOF
+	}
+	return n, err
 }
 
 // textFrom returns the text of an old file, from about an offset on disk.
