@@ -33,11 +33,14 @@ type Health struct {
 
 // suspicion is one period of silence.
 type suspicion struct {
-	since      time.Time
-	end        context.CancelFunc
-	wanted     atomic.Bool  // somebody has asked for the address since the prober last looked
-	connected  atomic.Int32 // probes that have a connection, and wait for the answer
-	unresolved atomic.Bool  // the latest probe has no IP address yet, so it says nothing about the broker
+	since     time.Time
+	end       context.CancelFunc
+	wanted    atomic.Bool  // somebody has asked for the address since the prober last looked
+	connected atomic.Int32 // probes that have a connection, and wait for the answer
+
+	// A probe without an IP address says nothing about the broker.
+	unresolved atomic.Pointer[time.Time] // since when no lookup has succeeded; nil: the latest has
+	resolving  atomic.Int64              // nanoseconds of earlier such periods
 }
 
 // probeKey leads from the context of a probe to its suspicion.
@@ -45,8 +48,15 @@ type probeKey struct{}
 
 // noteUnresolved tells a suspicion whether its probe waits for DNS. It does nothing for other dials.
 func noteUnresolved(ctx context.Context, unresolved bool) {
-	if s, ok := ctx.Value(probeKey{}).(*suspicion); ok {
-		s.unresolved.Store(unresolved)
+	s, ok := ctx.Value(probeKey{}).(*suspicion)
+	if !ok {
+		return
+	}
+	if unresolved {
+		s.unresolved.CompareAndSwap(nil, new(time.Now()))
+	} else if since := s.unresolved.Load(); since != nil {
+		s.resolving.Add(int64(time.Since(*since)))
+		s.unresolved.Store(nil)
 	}
 }
 
@@ -96,7 +106,7 @@ func (h *Health) Unreachable() bool { return h.Silence() >= h.monitor.cfg.Timeou
 // at fault, which open connections do not need.
 func (h *Health) SilentFor(d time.Duration) bool {
 	s := h.suspicion.Load()
-	return s != nil && time.Since(s.since) >= d && !s.unresolved.Load()
+	return s != nil && s.unresolved.Load() == nil && time.Since(s.since)-time.Duration(s.resolving.Load()) >= d
 }
 
 // Try calls connect, and learns from its result. For an unreachable address, it fails at once instead.
