@@ -50,6 +50,9 @@ func (r *responses) confirmCluster(frame []byte) error {
 	if !r.guide.Confirmed {
 		return fmt.Errorf("%w: the broker does not name its cluster", topology.ErrRerouted)
 	}
+	if !r.c.srv.topology.Leads(r.c.route, r.c.info.Upstream) {
+		return topology.ErrRerouted
+	}
 	r.c.unchecked.Store(false)
 	r.c.srv.topology.NoteReached()
 	return nil

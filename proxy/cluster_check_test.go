@@ -110,3 +110,17 @@ func TestAddressChangesItsCluster(t *testing.T) {
 		t.Errorf("a client was sent to the other cluster\n%s", log)
 	}
 }
+
+// The proxy restarts while a broker does. A client may still know its port, or learn it from another replica.
+func TestAbsentBrokerKeepsItsPort(t *testing.T) {
+	t.Parallel()
+	bootstrap, _ := namedCluster(t, "ours", true, 1, 2)
+	dir := t.TempDir()
+	os.WriteFile(filepath.Join(dir, "nodes.json"), fmt.Appendf(nil, `{"version":1,"absent":[2],"cluster_id":"ours","upstream":[%q]}`, bootstrap), 0o600)
+	s, _ := probed(t, Config{StateDir: dir, DialTimeout: testkit.Patience}, bootstrap)
+	for _, want := range []string{"closed", "ours"} {
+		if got := answerAt(s.node(2).Advertised.String(), opaque(1, 0)); got != want {
+			t.Errorf("the client gets %q, not %q", got, want)
+		}
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
+	"github.com/ackproxy/ackproxy/proxy/internal/topology"
 )
 
 // illegalSASLState is the error code with which a broker refuses a step that it does not expect, such as a second login
@@ -81,6 +82,9 @@ func (r *requests) awaitStep() error {
 	}
 	if !r.c.srv.cfg.SASLv0Relay {
 		return fmt.Errorf("%w: %q", errSASL, step.mechanism)
+	}
+	if r.c.unchecked.Load() && r.c.route.Node == topology.BootstrapNode {
+		return fmt.Errorf("%w: an unread connection cannot check the cluster of a remembered broker", topology.ErrRerouted)
 	}
 	r.c.unparsed.Store(true)
 	r.c.srv.observe(&policy.Outcome{Kind: policy.CoverageGap, Request: policy.Request{Conn: r.c.info, Principal: *r.c.principal.Load(), Received: r.c.info.Opened},

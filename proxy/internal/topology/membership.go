@@ -65,9 +65,12 @@ func (t *Topology) NeedsCheck(r *Route, addr string) bool {
 	n := t.nodes
 	n.mu.RLock()
 	defer n.mu.RUnlock()
+	_, known := n.addrLocked(r.Node)
 	switch {
-	case n.cluster == "" || n.isBootstrap(addr):
+	case n.cluster == "":
 		return false
+	case n.isBootstrap(addr):
+		return r.Node != BootstrapNode && !known // the answer tells if a forgotten broker has returned
 	case r.Node == BootstrapNode || n.foreign[addr] || !n.absent[r.Node].IsZero():
 		return true
 	}

@@ -37,6 +37,7 @@ type stateFile struct {
 	Nodes     map[int32]string `json:"nodes"`
 	ClusterID string           `json:"cluster_id,omitempty"`
 	Upstream  []string         `json:"upstream,omitempty"` // the bootstrap brokers that led to the nodes
+	Absent    []int32          `json:"absent,omitempty"`   // nodes that the cluster has stopped listing, perhaps for a restart
 }
 
 // loadNodes reads the state file, and checks that it can be written.
@@ -92,6 +93,12 @@ func (n *nodes) restore(saved *stateFile, cfg *Config) {
 		return
 	}
 	n.learnt, n.cluster = saved.Nodes, saved.ClusterID
+	n.former = map[int32]string{}
+	for _, id := range saved.Absent {
+		if id >= 0 {
+			n.former[id] = "" // a client may learn of its return through another replica, so its port must be open
+		}
+	}
 	n.unconfirmed = saved.ClusterID == "" && len(saved.Upstream) == 0 && len(saved.Nodes) > 0
 }
 
@@ -134,6 +141,7 @@ func (n *nodes) encode() ([]byte, error) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	state := stateFile{Version: stateVersion, Nodes: maps.Clone(n.learnt), ClusterID: n.cluster}
+	state.Absent = slices.Sorted(maps.Keys(n.absent))
 	for id := range n.absent {
 		delete(state.Nodes, id)
 	}
