@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/policy"
-	"github.com/ackproxy/ackproxy/policy/internal/pattern"
 )
 
 var _ policy.Interceptor = (*Policy)(nil)
@@ -26,7 +26,7 @@ func (p *Policy) Intercept(r *policy.Request, targets []policy.Target) policy.In
 	}
 	for i := range p.rules {
 		switch a := &p.rules[i]; {
-		case s.over || !slices.Contains(a.Match.API, s.api) || !a.Match.coversClient(r):
+		case s.over || !slices.Contains(a.Match.API, s.api) || !a.Match.selector().MatchesClient(r):
 		case a.Do.Error.name != "":
 			s.eachTarget(a)
 		default:
@@ -71,8 +71,8 @@ func (s *interception) protectedTarget(t policy.Target) bool {
 }
 
 func (m *Match) coversTarget(t policy.Target) bool {
-	return pattern.FitsAny(m.Group, t.Group) && (m.Partitions == nil || slices.Contains(m.Partitions, t.Partition)) &&
-		(pattern.FitsAny(m.Topic, t.Topic) || t.TopicID != codec.UUID{} && pattern.FitsAny(m.Topic, t.TopicID.String()))
+	s := m.selector()
+	return pattern.FitsAny(m.Group, t.Group) && s.MatchesPartition(t.Partition) && s.MatchesTopic(t.Topic, t.TopicID)
 }
 
 // eachTarget makes the matching targets fail. The others are not affected, unless the rule has a delay.

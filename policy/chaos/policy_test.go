@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/policy"
-	"github.com/ackproxy/ackproxy/policy/internal/pattern"
 )
 
 // leases has the delivery counts of the records that a connection holds, by topic. Their locks last an hour, or as many

@@ -5,8 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/match"
+	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/internal/settings"
-	"github.com/ackproxy/ackproxy/policy/internal/pattern"
 )
 
 // Rule is one kind of fault: whom it strikes, when, and what happens.
@@ -38,20 +39,23 @@ type Match struct {
 	Group            []pattern.Pattern `yaml:"group" single:"ok" help:"share groups; * matches any text"`
 	Topic            []pattern.Pattern `yaml:"topic" single:"ok" help:"names or ids of topics"`
 	Partitions       []int32           `yaml:"partitions" single:"ok" min:"0" help:"as in [0, 2]"`
-	Offsets          *offsets          `yaml:"offsets" help:"as in 1000..2000, both included"`
-	Type             []ackType         `yaml:"type" single:"ok" one:"gap,accept,release,reject,renew" help:"types of acknowledgement"`
+	Offsets          *OffsetRange      `yaml:"offsets" help:"as in 1000..2000, both included"`
+	Type             []AckType         `yaml:"type" single:"ok" one:"gap,accept,release,reject,renew" help:"types of acknowledgement"`
 	ClientID         []pattern.Pattern `yaml:"client_id" single:"ok" help:"client ids"`
 	Member           []pattern.Pattern `yaml:"member" single:"ok" help:"member ids"`
 	Principal        []pattern.Pattern `yaml:"principal" single:"ok" help:"as in User:alice"`
 	Source           []pattern.Network `yaml:"source" single:"ok" help:"IP addresses and networks of the client"`
-	DeliveryCount    *counts           `yaml:"delivery_count" help:"2, 1..3 or any; the default is 1, because a record that fails again and again reaches its delivery limit"`
+	DeliveryCount    *CountRange       `yaml:"delivery_count" help:"2, 1..3 or any; the default is 1, because a record that fails again and again reaches its delivery limit"`
 	Everything       bool              `yaml:"everything" help:"must be true in a rule that names no group, topic or client, because it affects everyone"`
 }
 
-type (
-	presence uint8
-	ackType  uint8
-)
+// selector returns the conditions that rules for faults share with those for rewriting.
+func (m *Match) selector() *match.Selector {
+	return &match.Selector{Group: m.Group, Topic: m.Topic, Partitions: m.Partitions, Offsets: m.Offsets, Type: m.Type, ClientID: m.ClientID,
+		Member: m.Member, Principal: m.Principal, Source: m.Source, DeliveryCount: m.DeliveryCount}
+}
+
+type presence uint8
 
 const (
 	some presence = iota + 1

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
-	"github.com/ackproxy/ackproxy/policy/internal/pattern"
 )
 
 // covers reports whether a rule applies to a request. It does not look at the records that the request acknowledges.
@@ -19,26 +18,14 @@ func (m *Match) covers(r *policy.Request) bool {
 	}
 	acknowledges := len(r.Partitions) > 0
 	return (m.Acknowledgements != some || acknowledges) && (m.Acknowledgements != none || !acknowledges) &&
-		pattern.FitsAny(m.Group, string(r.GroupID)) && pattern.FitsAny(m.Member, string(r.MemberID)) && m.coversClient(r)
-}
-
-func (m *Match) coversClient(r *policy.Request) bool {
-	return pattern.FitsAny(m.ClientID, string(r.ClientID)) && pattern.FitsAny(m.Principal, r.Principal.Name) &&
-		(m.Source == nil || r.Conn != nil && pattern.Within(m.Source, r.Conn.Client))
+		m.selector().MatchesMember(r)
 }
 
 // coversPartition reports whether a rule applies to the acknowledgements for a partition.
 func (m *Match) coversPartition(p *policy.Partition) bool {
-	if p.Malformed || m.Partitions != nil && !slices.Contains(m.Partitions, p.Index) ||
-		!pattern.FitsAny(m.Topic, p.Topic) && !pattern.FitsAny(m.Topic, p.TopicID.String()) {
-		return false
-	}
-	for _, r := range p.Ranges {
-		if (m.Type == nil || slices.Contains(m.Type, ackType(r.Type))) && (m.Offsets == nil || r.First <= m.Offsets.last && r.Last >= m.Offsets.first) {
-			return true
-		}
-	}
-	return false
+	s := m.selector()
+	return !p.Malformed && s.MatchesPartition(p.Index) && s.MatchesTopic(p.Topic, p.TopicID) &&
+		slices.ContainsFunc(p.Ranges, func(r policy.Range) bool { return s.MatchesType(r.Type) && s.MatchesOffsets(r.First, r.Last) })
 }
 
 // apiOf maps the carrier of a request to its API.
@@ -49,7 +36,7 @@ func (m *Match) mayCount(count int16) bool {
 	if m.DeliveryCount == nil {
 		return count == 1
 	}
-	return m.DeliveryCount.low <= count && count <= m.DeliveryCount.high
+	return m.selector().MatchesCount(count)
 }
 
 // armed is a rule with its counts. The policy's lock guards it.

@@ -1,6 +1,9 @@
 package chaos
 
-import "github.com/ackproxy/ackproxy/policy/internal/pattern"
+import (
+	"github.com/ackproxy/ackproxy/internal/match"
+	"github.com/ackproxy/ackproxy/internal/pattern"
+)
 
 // These aliases let other modules name the types in a Rule. UnmarshalText sets the ranges, ErrorCode and Network.
 type (
@@ -9,11 +12,11 @@ type (
 	// Presence says whether a request must have acknowledgements.
 	Presence = presence
 	// AckType is a type of acknowledgement that a rule matches.
-	AckType = ackType
+	AckType = match.Type
 	// OffsetRange is a range of offsets, such as 1000..2000.
-	OffsetRange = offsets
+	OffsetRange = match.Offsets
 	// CountRange is a range of delivery counts, such as 1..3.
-	CountRange = counts
+	CountRange = match.Counts
 	// TimeRange is a period since the scenario was armed, such as 10s..5m.
 	TimeRange = period
 	// Probability is greater than 0 and at most 1. 0 means that it is not set.

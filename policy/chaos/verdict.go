@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/policy"
-	"github.com/ackproxy/ackproxy/policy/internal/pattern"
 )
 
 // strike builds the verdict for one request.

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
-	"github.com/ackproxy/ackproxy/policy/internal/pattern"
 )
 
 // Choice is what to do if a dead letter could not be written in time.

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
-	"github.com/ackproxy/ackproxy/policy/internal/pattern"
 )
 
 // configs returns the settings of topics. Those that cannot be read are missing.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/outbox"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
-	"github.com/ackproxy/ackproxy/policy/internal/pattern"
 )
 
 const aboveMaxRecord = "the record is too large for max_record"

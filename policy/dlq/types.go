@@ -2,8 +2,8 @@ package dlq
 
 import (
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/internal/settings"
-	"github.com/ackproxy/ackproxy/policy/internal/pattern"
 )
 
 // These aliases let other modules name the types in Config.

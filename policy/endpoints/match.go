@@ -1,8 +1,8 @@
 package endpoints
 
 import (
+	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/policy"
-	"github.com/ackproxy/ackproxy/policy/internal/pattern"
 )
 
 func (m *Match) everyone() bool {
