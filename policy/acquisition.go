@@ -31,6 +31,9 @@ type Held struct {
 	TopicID   codec.UUID
 	Partition int32
 	Acquired  []Acquisition // sorted, without overlaps; may include offsets that the request does not acknowledge
+	// Settled has the offsets whose Renew a policy has changed, so that the broker has ended their delivery without the member's
+	// knowledge. It is sorted, and must not be changed.
+	Settled []Piece
 }
 
 // Records gives access to delivered records. It is safe for concurrent use.

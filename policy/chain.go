@@ -17,6 +17,19 @@ type Member struct {
 	OnFailure FailureMode
 	Timeout   time.Duration // limits each decision of a policy that waits; 0 means the policy's own budget, or DefaultBudget
 	Filter    Filter        // nil: the policy is asked about every request
+	// DryRun turns the policy's verdicts into Decision.DryRuns. Its failures change nothing either, whatever OnFailure says.
+	DryRun bool
+}
+
+// ruleSet is a policy whose rules can change while it runs, and mostly do not match. The time that a request waits for other
+// policies counts towards its DelayForward.
+type ruleSet interface {
+	// Ignores reports whether no rule can match. The request has Held, but neither Partitions nor Records.
+	Ignores(r *Request, topicName func(codec.UUID) (string, bool)) bool
+	// ReadsRecords reports whether a present rule does.
+	ReadsRecords() bool
+	// Acts reports whether a present rule is more than a dry run.
+	Acts() bool
 }
 
 // Filter tells at once whether a policy has anything to do with a request. That saves most of the cost of a policy that
@@ -33,11 +46,13 @@ type Chain struct {
 	waits   bool
 	records bool
 	guest   atomic.Pointer[member] // nil: no guest
+
+	onlyRules bool // each member is a ruleSet
 }
 
 // NewChain returns a chain that asks the policies in this order. The error lists everything that is wrong with them.
 func NewChain(members ...Member) (*Chain, error) {
-	c := &Chain{}
+	c := &Chain{onlyRules: true}
 	names := make(map[string]bool, len(members))
 	var mistakes []error
 	for i, m := range members {
@@ -52,6 +67,7 @@ func NewChain(members ...Member) (*Chain, error) {
 		names[made.name] = true
 		c.members = append(c.members, made)
 		c.waits, c.records = c.waits || made.waits, c.records || made.records
+		c.onlyRules = c.onlyRules && made.rules != nil
 	}
 	if len(mistakes) > 0 {
 		return nil, errors.Join(mistakes...)
@@ -83,15 +99,30 @@ func (c *Chain) Asks(acknowledges bool) bool {
 	return c != nil && (acknowledges && len(c.members) > 0 || c.guest.Load() != nil)
 }
 
-// Guards reports whether no acknowledgement may pass without a decision. A guest does not count.
-func (c *Chain) Guards() bool { return c != nil && len(c.members) > 0 }
+// Ignores reports whether a request certainly needs no decision, which is much cheaper to find out than to make one.
+func (c *Chain) Ignores(r *Request, topicName func(codec.UUID) (string, bool)) bool {
+	if !c.onlyRules || c.guest.Load() != nil || slices.ContainsFunc(r.Held, func(h Held) bool { return len(h.Settled) > 0 }) {
+		return false
+	}
+	return !slices.ContainsFunc(c.members, func(m *member) bool { return !m.rules.Ignores(r, topicName) })
+}
+
+// Guards reports whether no acknowledgement may pass without a decision. Neither a guest nor a dry run counts.
+func (c *Chain) Guards() bool {
+	return c != nil && slices.ContainsFunc(c.members, func(m *member) bool { return !m.dryRun && (m.rules == nil || m.rules.Acts()) })
+}
 
 // Waits reports whether Decide may block, because a policy of the chain may. Otherwise it takes only the time that the
 // policies need to compute.
 func (c *Chain) Waits() bool { return c.waits }
 
-// Records reports whether a policy of the chain reads records, so that they must be kept.
+// Records reports whether a policy of the chain may read records, now or later.
 func (c *Chain) Records() bool { return c.records }
+
+// ReadsRecords reports whether one does so at present, so that they must be kept.
+func (c *Chain) ReadsRecords() bool {
+	return slices.ContainsFunc(c.members, func(m *member) bool { return m.records && (m.rules == nil || m.rules.ReadsRecords()) })
+}
 
 // Failures calls each with the name of every policy and what may happen when it fails. FailClose is always possible,
 // because a request may be too large to decide about. A nil Chain has no policies.
@@ -127,6 +158,7 @@ func (c *Chain) decide(ctx context.Context, beforeWait func() context.Context, r
 	d := &Decision{Trail: make([]Step, 0, len(c.members))}
 	partitions, unreadable := Asked(r)
 	d.Partitions = partitions
+	d.leaveOutSettled(r.Held)
 	if topicName != nil {
 		name(partitions, topicName)
 	}
@@ -138,7 +170,7 @@ func (c *Chain) decide(ctx context.Context, beforeWait func() context.Context, r
 	}
 	defer a.end()
 	members := c.members
-	if len(partitions) == 0 && unreadable == nil {
+	if unreadable == nil && !slices.ContainsFunc(partitions, needsDecision) {
 		members = nil
 	}
 	if guest := c.guest.Load(); guest != nil {
@@ -162,6 +194,9 @@ func (c *Chain) decide(ctx context.Context, beforeWait func() context.Context, r
 		if d.Close == CloseBefore {
 			break
 		}
+	}
+	if a.ruleDelay > 0 {
+		d.DelayForward = max(d.DelayForward, (a.ruleDelay - time.Since(r.Received)).Round(time.Millisecond))
 	}
 	return d
 }
@@ -187,6 +222,7 @@ type asking struct {
 	detached   *Request        // the copy for policies that wait; made when the first one is asked
 	kept       Records         // nil: no records
 	seen       [][]Acquisition // the deliveries of each partition of decision; nil: none
+	ruleDelay  time.Duration   // the longest that a ruleSet has asked for, from the arrival of the request
 }
 
 // wanted reports whether a policy has to be asked. A request that cannot be shown to it counts as its failure.
@@ -209,7 +245,7 @@ func (a *asking) ask(ctx context.Context, m *member) {
 		step.Took = time.Since(start)
 	}
 	if err == nil {
-		if err = d.fold(m.name, a.request, &v); err != nil {
+		if err = a.fold(m, &v); err != nil {
 			err = fmt.Errorf("invalid verdict: %w", err)
 		}
 		a.stale = a.stale || len(v.Edits) > 0
@@ -219,6 +255,20 @@ func (a *asking) ask(ctx context.Context, m *member) {
 		step.Failed = a.failed(ctx, m, errors.Is(err, ErrTooMuch))
 	}
 	d.Trail = append(d.Trail, step)
+}
+
+// fold adds the verdict of a member to the decision. It changes v to what was added.
+func (a *asking) fold(m *member, v *Verdict) (err error) {
+	if m.dryRun {
+		if *v, err = a.asDryRun(m.name, v); err != nil {
+			return err
+		}
+	}
+	if m.rules != nil {
+		a.ruleDelay = max(a.ruleDelay, v.DelayForward)
+		v.DelayForward = 0
+	}
+	return a.decision.fold(m.name, a.request, v)
 }
 
 // call asks the policy. The policy sees the request as earlier policies have left it.
@@ -281,7 +331,7 @@ func (a *asking) failed(ctx context.Context, m *member, tooMuch bool) FailureMod
 	case ctx.Err() != nil: // the client has gone, so the policy is not to blame
 		d.Gone, d.Close, d.CloseAfter = true, CloseBefore, 0
 		return FailClose
-	case m.onFailure == FailForward && !tooMuch:
+	case m.dryRun, m.onFailure == FailForward && !tooMuch:
 		return FailForward
 	case m.onFailure == FailRespond && a.unreadable == nil:
 		d.withholdRest(m.name)

@@ -22,6 +22,7 @@ type Decision struct {
 	Refused                  bool         // an Interceptor has withheld the whole request; Replies has its error, and Reply is not about it
 	Trail                    []Step       // one for each policy that was asked, in order
 	DeadLetters              []DeadLetter // of all policies, in order
+	DryRuns                  []DryRun     // likewise
 }
 
 // Edited reports whether the request must be changed before it is forwarded.
@@ -68,6 +69,9 @@ func (d *Decision) Size() int {
 	for i := range d.DeadLetters {
 		l := &d.DeadLetters[i]
 		n += int(unsafe.Sizeof(*l)) + len(l.Topic) + len(l.PayloadReason)
+	}
+	for i := range d.DryRuns {
+		n += int(unsafe.Sizeof(DryRun{})) + len(d.DryRuns[i].Reason)
 	}
 	for i := range d.Trail {
 		n += len(d.Trail[i].Reason)
@@ -126,6 +130,7 @@ func (d *Decided) Code() int16 {
 	code, all := int16(0), true
 	for i := range d.Pieces {
 		switch p := &d.Pieces[i]; {
+		case p.AlreadySettled():
 		case !p.Withheld:
 			all = false
 		case code == 0:
@@ -147,7 +152,7 @@ type Piece struct {
 	Asked       int8
 	Forwarded   int8 // differs from Asked if a policy changed the type; for a withheld piece, the type before it was withheld
 	Withheld    bool
-	ErrorCode   int16  // set if the piece is withheld, and never 0 then
+	ErrorCode   int16  // what the client gets for a withheld piece; 0 only if it is AlreadySettled
 	Policy      string // the last policy that changed or withheld it; empty: none did
 	Reason      string
 }

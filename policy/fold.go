@@ -31,6 +31,10 @@ func (d *Decision) fold(policy string, r *Request, v *Verdict) error {
 		l.Policy = policy
 		d.DeadLetters = append(d.DeadLetters, l)
 	}
+	for _, run := range v.DryRuns {
+		run.Policy = policy
+		d.DryRuns = append(d.DryRuns, run)
+	}
 	d.foldReplies(v.Replies)
 	d.DelayForward, d.DelayReply = addDelays(d.DelayForward, v.DelayForward), addDelays(d.DelayReply, v.DelayReply)
 	d.foldClose(v)
@@ -57,7 +61,14 @@ func (v *Verdict) check(r *Request) error {
 			return fmt.Errorf("dead letter %d: first offset %d, last %d", i, l.First, l.Last)
 		}
 	}
+	for i := range v.DryRuns {
+		if err := v.DryRuns[i].check(); err != nil {
+			return fmt.Errorf("dry run %d: %w", i, err)
+		}
+	}
 	switch {
+	case len(v.DryRuns) > maxEdits:
+		return fmt.Errorf("%d ranges of dry runs, more than %d", len(v.DryRuns), maxEdits)
 	case len(v.DeadLetters) > maxEdits:
 		return fmt.Errorf("%d ranges of dead letters, more than %d", len(v.DeadLetters), maxEdits)
 	case v.DelayForward < 0 || v.DelayReply < 0:

@@ -21,7 +21,9 @@ var errNoAnswer = errors.New("the policy ended its goroutine without an answer")
 // member is a Member, prepared for the chain.
 type member struct {
 	policy    Policy
-	filter    Filter // may be nil
+	filter    Filter  // may be nil
+	rules     ruleSet // the policy, if it is one
+	dryRun    bool
 	name      string
 	waits     bool
 	prompt    bool // it always returns when its context ends, so it needs no goroutine of its own
@@ -44,8 +46,9 @@ func newMember(m Member) (*member, error) {
 	case m.Timeout < 0 || traits.Budget < 0:
 		return nil, fmt.Errorf("%q: a negative time for decisions", name)
 	}
+	rules, _ := m.Policy.(ruleSet)
 	return &member{policy: m.Policy, filter: m.Filter, name: name, waits: traits.Waits, prompt: traits.Prompt, records: traits.Records, onFailure: m.OnFailure,
-		timeout: cmp.Or(m.Timeout, traits.Budget, DefaultBudget)}, nil
+		timeout: cmp.Or(m.Timeout, traits.Budget, DefaultBudget), rules: rules, dryRun: m.DryRun}, nil
 }
 
 // decide calls the policy. A panic becomes an error.

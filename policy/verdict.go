@@ -88,6 +88,8 @@ type Verdict struct {
 	Reason                   string // for the audit log
 	// DeadLetters names the records for which the policy has written dead letters. It changes only the audit log.
 	DeadLetters []DeadLetter
+	// DryRuns says what the policy would have done, but leaves undone. It changes only the audit log and the metrics.
+	DryRuns []DryRun
 }
 
 // Edit changes the acknowledgements for the offsets First to Last (both included) of a partition. It skips offsets that

@@ -30,6 +30,7 @@ type metrics struct {
 	decision    *prometheus.HistogramVec // policy
 	decisions   sync.Map                 // the series of decision, by policy: looking one up there takes a lock
 	failures    *prometheus.CounterVec   // policy, done
+	dryRuns     *prometheus.CounterVec   // policy, would
 	took        [3]prometheus.Observer   // the series of upstream, by carrier: looking one up would cost more than the observation
 	buffered    prometheus.GaugeFunc
 	held        prometheus.GaugeFunc
@@ -60,6 +61,7 @@ func newMetrics(s *Server) *metrics {
 		decision: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "ackproxy_policy_seconds",
 			Help: "Time that a policy took for a decision.", Buckets: prometheus.ExponentialBuckets(0.000005, 4, 10)}, []string{"policy"}),
 		failures: counter("policy_failures_total", "Decisions that a policy failed to make, by what was done instead.", "policy", "done"),
+		dryRuns:  counter("policy_dry_run_records_total", "Records on which a policy would have acted without dry_run, by the action.", "policy", "would"),
 		buffered: prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_buffered_bytes",
 			Help: "Memory in use for buffered messages. protocol.max_buffered limits it."},
 			func() float64 { return float64(s.limits.buffered()) }),
@@ -106,7 +108,7 @@ func (m *metrics) begin(policies *policy.Chain) {
 }
 
 func (m *metrics) register(r prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.saslRefused, m.unmapped, m.throttled, m.tables, m.upstream, m.decision, m.failures, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages, m.routes} {
+	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.saslRefused, m.unmapped, m.throttled, m.tables, m.upstream, m.decision, m.failures, m.dryRuns, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages, m.routes} {
 		if err := r.Register(c); err != nil {
 			return err
 		}
@@ -116,6 +118,10 @@ func (m *metrics) register(r prometheus.Registerer) error {
 
 // decided counts how long policies took, and how often they failed.
 func (m *metrics) decided(d *policy.Decision) {
+	for i := range d.DryRuns {
+		run := &d.DryRuns[i]
+		m.dryRuns.WithLabelValues(run.Policy, run.Would).Add(float64(min(run.Last-run.First, policy.MostCounted) + 1))
+	}
 	for i := range d.Trail {
 		step := &d.Trail[i]
 		m.decisionOf(step.Policy).Observe(step.Took.Seconds())

@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
@@ -60,8 +61,13 @@ func TestChartFiles(t *testing.T) {
 	}
 	unused := schemaRules(maps.Clone(chartRules))
 	generated := unused.schemaOf(reflect.TypeFor[config.Config](), "", "")
-	generated["$comment"] = "make docs generates this definition from the settings. It must be the last one."
-	compareDocument(t, chart+"values.schema.json", head+"\n    \"config\": "+formatSchema(generated, "    ")+"\n  }\n}\n")
+	generated["$comment"] = "make docs generates this definition and the next from the settings. They must be the last ones."
+	span := `{"type": ["integer", "string"], "pattern": "^(any|[0-9]+ *([.][.] *[0-9]*)?)$"}`
+	rule := schemaRules{
+		"": `{"required": ["name", "match", "do"]}`, "match": `{"required": ["type"]}`, "match.type[]": `{"enum": ["release", "reject", "renew"]}`,
+		"match.offsets": span, "match.delivery_count": span, "match.partitions": `{"if": {"type": "integer"}}`, "do.change": `{"enum": ["release", "reject"]}`,
+	}.schemaOf(reflect.TypeFor[rules.Rule](), "", "")
+	compareDocument(t, chart+"values.schema.json", head+"\n    \"config\": "+formatSchema(generated, "    ")+",\n    \"rule\": "+formatSchema(rule, "    ")+"\n  }\n}\n")
 	if len(unused) > 0 {
 		t.Errorf("rules for no setting: %v", unused)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/dlq"
@@ -54,6 +55,7 @@ func TestConfigurationPage(t *testing.T) {
 		of    any
 	}{
 		{"The file", config.Config{}},
+		{"`config` of the policy `rules`", rules.Config{}},
 		{"`config` of the policy `dlq`", dlq.Config{}},
 		{"`config` of the policy `endpoints`", endpoints.Config{}},
 		{"`config` of the policy `audit`", audit.LogConfig{}},

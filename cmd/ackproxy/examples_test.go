@@ -61,6 +61,7 @@ func newExampleWorld(t *testing.T) *exampleWorld {
 	w.pluginSum = fmt.Sprintf("%x", sha256.Sum256([]byte(mine)))
 	for name, text := range map[string]string{
 		"ackproxy.yaml":   upstream + "policies:\n  - {name: dlq, builtin: dlq}\n" + clitest.PolicyLine("mine", plugin, sum, ""),
+		"rules.yaml":      "rules: [{name: a, match: {type: reject}, do: {change: release}}]",
 		"reader.yaml":     upstream,
 		"mine.yaml":       "rules: [{name: a, match: {group: orders}, do: {error: INVALID_RECORD_STATE}}]",
 		"deployment.yaml": "kind: Pod\nspec: {containers: [{name: a, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: a:1}]}]}",

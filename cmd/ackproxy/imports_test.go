@@ -18,6 +18,7 @@ var importRules = []struct{ why, from, to, except string }{
 	{"policies and shared packages do not know the proxy", `(policy|plugins|internal)(/.*)?`, `proxy(/.*)?`, ``},
 	{"the contract does not know its policies", `policy|proxy(/.*)?`, `policy/(audit|chaos|dlq|endpoints)(/.*)?`, ``},
 	{"built-in policies do not know each other", `policy/(audit|chaos|dlq|endpoints)(/.*)?`, `policy/(audit|chaos|dlq|endpoints)(/.*)?`, ``},
+	{"rules do not know other policies", `internal/(rules|match)`, `policy/.*`, ``},
 	{"readers of the log do not know its writer", `@live|@render|internal/inspect/.*`, `proxy|policy/audit|@config`, ``},
 	{"text does not know the page", `@render`, `@live`, ``},
 	{"rules and sources meet only in render and live", `internal/inspect/(story|source)(/.*)?`, `internal/inspect/(story|source)(/.*)?`, ``},

@@ -34,7 +34,7 @@ func withAll(t *testing.T, upstream string) string {
 	path, sum := clitest.PluginFile(t)
 	dir := clitest.Keys(t, certgen.NewCA("test").Server([]string{"127.0.0.1"}))
 	return clitest.ConfigFile(t, fmt.Sprintf("listen: {bootstrap: '127.0.0.1:0', tls: {cert: %[1]s/tls.crt, key: %[1]s/tls.key}}\nadmin: {listen: '127.0.0.1:0'}\n"+
-		"upstream: {bootstrap: [%[2]q]}\naudit: {sinks: ['kafka:audit']}\nstate: {dir: %[1]s}\npolicies:\n  - {name: letters, builtin: dlq, config: {cluster: {bootstrap: [%[2]q]}}}\n", dir, upstream)+
+		"upstream: {bootstrap: [%[2]q]}\naudit: {sinks: ['kafka:audit']}\nstate: {dir: %[1]s}\npolicies:\n  - {name: rules, builtin: rules, config: {rules: []}}\n  - {name: letters, builtin: dlq, config: {cluster: {bootstrap: [%[2]q]}}}\n", dir, upstream)+
 		clitest.PolicyLine("mine", path, sum, ""))
 }
 

@@ -32,6 +32,11 @@ func (m *Mistakes) Add(key, problem, hint string) {
 	m.add(mistake(m.Places[key], key, problem, hint))
 }
 
+// Warn adds a warning.
+func (m *Mistakes) Warn(key, problem, hint string) {
+	m.Warnings = append(m.Warnings, mistake(m.Places[key], key, problem, hint))
+}
+
 // MaxMistakes limits the mistakes that are reported for a text. Checks search the list, so it must stay short.
 const MaxMistakes = 100
 

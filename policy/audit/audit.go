@@ -13,6 +13,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/meter"
@@ -147,7 +148,7 @@ func (a *Auditor) assemble(cfg Config, s seams) error {
 	s.random(lineConfig.Seed[:])
 	a.sequencer = sequencer.New(sequencer.Config{
 		Line: lineConfig, Stream: streamConfig, Journal: a.journal, Dir: a.storage.dir, Meter: a.metrics.meter,
-		Start: a.startMembers(streamConfig.DigestEvery), Crashed: a.storage.lastDigests(a.outputs), ExpectsTopicName: cfg.ExpectsTopicName,
+		Start: a.startMembers(streamConfig.DigestEvery, cfg.Configured), Crashed: a.storage.lastDigests(a.outputs), ExpectsTopicName: cfg.ExpectsTopicName,
 		QueueBytes: a.metrics.queueBytes, Report: a.storage.report, ReportLoss: a.reporter.throttled,
 		Suppressed: a.metrics.suppressed, RequiresLogin: cfg.RequiresLogin, SinkLinger: a.sinkLinger(),
 	})
@@ -159,7 +160,7 @@ func (a *Auditor) assemble(cfg Config, s seams) error {
 }
 
 // startMembers returns the members of the start line.
-func (a *Auditor) startMembers(digestEvery time.Duration) []byte {
+func (a *Auditor) startMembers(digestEvery time.Duration, policies []event.Policy) []byte {
 	var names []string
 	var previous []Previous
 	for _, o := range a.outputs {
@@ -179,6 +180,9 @@ func (a *Auditor) startMembers(digestEvery time.Duration) []byte {
 	}
 	if run := a.storage.unknownEnd(a.outputs); run != "" && digestEvery > 0 {
 		members.Add("unknown_end", run)
+	}
+	if policies != nil {
+		members.Add("policies", policies)
 	}
 	return members.Bytes()
 }

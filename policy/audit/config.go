@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // Config configures an Auditor. The zero value writes no lines and registers no metrics.
@@ -55,6 +56,8 @@ type Config struct {
 	// recently used one.
 	MaxSeries int
 	Policies  *policy.Chain // the metrics for their edits start at 0; may be nil
+	// Configured describes all policies in the start line. If it is nil, the line says nothing about them.
+	Configured []event.Policy
 
 	// OnError is called when a sink or the journal fails or was repaired, and when events were lost because the queue was
 	// full. It is called at most every 10 seconds for each of these, one call at a time, and delays nothing. What concerns

@@ -31,7 +31,7 @@ func (c *Config) wanted(r *policy.Request) bool {
 			switch {
 			case asked.Type == policy.Reject && c.OnReject:
 				return true
-			case asked.Type == policy.Release && c.OnReleaseAtLimit:
+			case asked.Type == policy.Release && (c.OnReleaseAtLimit || len(p.Changed) > 0):
 				if slices.ContainsFunc(p.Acquired, func(a policy.Acquisition) bool { return a.DeliveryCount > 1 }) { // no broker has a delivery limit below 2
 					return true
 				}
@@ -82,29 +82,58 @@ func (p *Policy) leave(parts []part, g groups.Settings) []part {
 // run is a range of offsets to dead-letter, from one delivery.
 type run struct {
 	policy.Acquisition
-	asked int8 // the acknowledgement type
+	asked    int8 // the acknowledgement type
+	original int8 // the type that the client has sent
 }
 
 // runs returns what to dead-letter in a partition. The ranges may have any length, and are not expanded.
 func (c *Config) runs(p *policy.Partition, g groups.Settings) []run {
-	var runs []run
+	return slices.DeleteFunc(c.candidates(p), func(r run) bool {
+		return r.asked == policy.Release && int(r.DeliveryCount) < g.Limit || lettered(r.Acquisition, g.Limit)
+	})
+}
+
+// candidates returns the deliveries that need a dead letter if they are the last. A Reject that an earlier policy has made a Release
+// is among them, because that policy may be wrong about the limit.
+func (c *Config) candidates(p *policy.Partition) (runs []run) {
 	for _, asked := range p.Ranges {
-		switch {
-		case asked.Type == policy.Reject && c.OnReject:
-			for _, a := range within(p.Acquired, asked) {
-				if !lettered(a, g.Limit) {
-					runs = append(runs, run{a, asked.Type})
-				}
-			}
-		case asked.Type == policy.Release && c.OnReleaseAtLimit:
-			for _, a := range within(p.Acquired, asked) {
-				if int(a.DeliveryCount) >= g.Limit && !lettered(a, g.Limit) {
-					runs = append(runs, run{a, asked.Type})
-				}
-			}
+		if asked.Type != policy.Reject && asked.Type != policy.Release {
+			continue
+		}
+		for _, a := range within(p.Acquired, asked) {
+			runs = appendByOriginal(runs, run{a, asked.Type, asked.Type}, p.Changed)
 		}
 	}
-	return runs
+	return slices.DeleteFunc(runs, func(r run) bool {
+		rejected := r.asked == policy.Reject || r.original == policy.Reject
+		wanted := rejected && c.OnReject || r.asked == policy.Release && c.OnReleaseAtLimit
+		return !wanted
+	})
+}
+
+// appendByOriginal appends a run, divided where earlier policies have changed it.
+func appendByOriginal(runs []run, rest run, changed []policy.Piece) []run {
+	from := sort.Search(len(changed), func(i int) bool { return changed[i].Last >= rest.First })
+	for _, piece := range changed[from:] {
+		if piece.First > rest.Last {
+			break
+		}
+		if piece.First > rest.First {
+			before := rest
+			before.Last = piece.First - 1
+			runs = append(runs, before)
+			rest.First = piece.First
+		}
+		inside := rest
+		inside.Last = min(rest.Last, piece.Last)
+		inside.original = piece.Asked
+		runs = append(runs, inside)
+		if inside.Last == rest.Last {
+			return runs
+		}
+		rest.First = inside.Last + 1
+	}
+	return append(runs, rest)
 }
 
 // lettered reports whether an earlier request that needed a dead letter was forwarded. So the letter exists, unless
@@ -168,7 +197,8 @@ func count(runs []run) (n int64) {
 func items(runs []run) []*item {
 	list := make([]*item, len(runs))
 	for i, r := range runs {
-		list[i] = &item{offset: r.First, more: r.Last - r.First, asked: r.asked, count: r.DeliveryCount, lockUntil: r.LockUntil, acquired: r.Acquired}
+		list[i] = &item{offset: r.First, more: r.Last - r.First, asked: r.asked, renewing: r.original == policy.Renew,
+			count: r.DeliveryCount, lockUntil: r.LockUntil, acquired: r.Acquired}
 	}
 	return list
 }

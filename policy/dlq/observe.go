@@ -2,6 +2,7 @@ package dlq
 
 import (
 	"math"
+	"strings"
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
@@ -41,7 +42,9 @@ func (p *Policy) Observe(o *policy.Outcome) {
 			if piece.Asked == policy.Accept && piece.Forwarded == policy.Accept {
 				p.observeAccept(&o.Request, d, piece, answer == answerAccepted)
 			}
-			if piece.Asked == policy.Reject && answer == answerAccepted {
+			// A Reject that an earlier policy has made a Release needs no dead letter, so it must not open the breaker.
+			neededLetter := piece.Forwarded == policy.Reject || strings.HasPrefix(piece.Reason, releasedInstead)
+			if neededLetter && answer == answerAccepted {
 				rejected += n
 			}
 		}

@@ -69,7 +69,7 @@ func (it *item) last() int64 { return it.offset + it.more }
 
 // slice returns an item for some offsets of a range that is not begun.
 func (it *item) slice(first, last int64) *item {
-	return &item{offset: first, more: last - first, asked: it.asked, count: it.count, lockUntil: it.lockUntil, acquired: it.acquired}
+	return &item{offset: first, more: last - first, asked: it.asked, renewing: it.renewing, count: it.count, lockUntil: it.lockUntil, acquired: it.acquired}
 }
 
 // addResult appends an item, or extends the last one if the verdict says the same about both.
@@ -82,7 +82,7 @@ func (p *part) addResult(it *item) {
 }
 
 func (it *item) continues(before *item) bool {
-	sameDelivery := it.asked == before.asked && it.count == before.count && it.acquired.Equal(before.acquired)
+	sameDelivery := it.asked == before.asked && it.renewing == before.renewing && it.count == before.count && it.acquired.Equal(before.acquired)
 	sameResult := it.fate == before.fate && it.topic == before.topic && it.missing == before.missing
 	return it.offset == before.last()+1 && sameDelivery && sameResult && fmt.Sprint(it.err) == fmt.Sprint(before.err)
 }

@@ -288,3 +288,7 @@ func (p *Policy) DeliveryLimit(group string) (limit int, known bool) {
 	g := p.groups.Peek(group)
 	return g.Limit, g.Certain()
 }
+
+// AwaitSettings waits briefly if the settings of a group are being read and the earlier ones are too old. A member of the group
+// must have received records.
+func (p *Policy) AwaitSettings(ctx context.Context, group string) { p.groups.Get(ctx, group) }

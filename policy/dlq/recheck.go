@@ -22,19 +22,14 @@ func (p *Policy) recheck(g *groups.Settings, r archivedRun) {
 
 // recheckReleases queues the Releases of the request that get no dead letter.
 func (w *work) recheckReleases() {
-	if !w.policy.config.OnReleaseAtLimit || !w.group.Readable {
+	if !w.group.Readable {
 		return
 	}
 	for i := range w.request.Partitions {
 		p := &w.request.Partitions[i]
-		for _, asked := range p.Ranges {
-			if asked.Type != policy.Release {
-				continue
-			}
-			for _, a := range within(p.Acquired, asked) {
-				if int(a.DeliveryCount) < w.group.Limit && a.Forwarded != policy.Release && a.Forwarded != policy.Reject {
-					w.recheck(p, &item{offset: a.First, asked: policy.Release, count: a.DeliveryCount, acquired: a.Acquired}, a.Last)
-				}
+		for _, r := range w.policy.config.candidates(p) {
+			if r.asked == policy.Release && int(r.DeliveryCount) < w.group.Limit && r.Forwarded != policy.Release && r.Forwarded != policy.Reject {
+				w.recheck(p, &item{offset: r.First, asked: policy.Release, count: r.DeliveryCount, acquired: r.Acquired}, r.Last)
 			}
 		}
 	}

@@ -86,6 +86,7 @@ func (w *work) verdict() policy.Verdict {
 // unwrittenEffects says what each choice of on_failure means for the operator.
 var unwrittenEffects = map[fate]string{
 	released:  "rejected records are released, and use up their deliveries",
+	renewed:   "records that a policy would settle are renewed, and may block their partitions",
 	withheld:  "acknowledgements of their partitions are withheld, which also holds up other records",
 	forwarded: "rejected records are lost",
 	closed:    "connections are closed",
@@ -118,6 +119,8 @@ func (w *work) brake() {
 		switch {
 		case pass:
 			it.fate, it.err = forwarded, errBreaker
+		case it.renewing:
+			it.fate, it.err = renewed, errBreaker
 		case it.releasable(&w.group):
 			it.fate, it.err = released, errBreaker
 		}
@@ -131,6 +134,9 @@ func (it *item) releasable(g *groups.Settings) bool {
 
 // choose returns what to do with an offset that has no dead letter. The spool has already been tried.
 func (p *Policy) choose(it *item, g groups.Settings) fate {
+	if it.renewing { // that harms no other record, and the next Renew is another attempt
+		return renewed
+	}
 	for _, c := range p.config.OnFailure {
 		switch c {
 		case Release: // at the delivery limit, a Release would archive the record
@@ -158,11 +164,16 @@ func (w *work) edits(v *policy.Verdict, p *part) {
 			w.whole(v, p, it.fate, it.err)
 			if it.fate == withheld { // everything in the partition is withheld, including what would have been released
 				p.replace(released, withheld)
+				p.replace(renewed, withheld)
 				return
 			}
 		}
 	}
 	for _, it := range p.items {
+		if it.fate == renewed {
+			v.Edits = append(v.Edits, policy.Edit{TopicID: p.asked.TopicID, Partition: p.asked.Index, First: it.offset, Last: it.last(),
+				Type: policy.Renew, Reason: "no dead letter: " + notices.Cause(it.err)})
+		}
 		if it.fate == released {
 			w.release(v, p, it.offset, it.last(), notices.Cause(it.err))
 			w.recheck(p.asked, it, it.last())
@@ -176,10 +187,13 @@ func (w *work) edits(v *policy.Verdict, p *part) {
 // notHeld is the reason for changing a Reject to a Release, so that the broker checks it.
 const notHeld = "the proxy did not see this member receive them"
 
+// releasedInstead begins the reason of each Release that this policy makes.
+const releasedInstead = "released, not rejected: "
+
 // release changes a range of Rejects to Releases. If the previous edit ends there and has the same reason, that edit is
 // extended.
 func (w *work) release(v *policy.Verdict, p *part, first, last int64, why string) {
-	reason := "released, not rejected: " + why
+	reason := releasedInstead + why
 	if n := len(v.Edits) - 1; n >= 0 && v.Edits[n].TopicID == p.asked.TopicID && v.Edits[n].Partition == p.asked.Index &&
 		v.Edits[n].Last+1 == first && v.Edits[n].Reason == reason {
 		v.Edits[n].Last = last

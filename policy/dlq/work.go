@@ -28,18 +28,20 @@ const (
 	spooled       // the dead letter is in the spool, synced to disk
 	skipped       // the offset has no record, or one that already is a dead letter and stays in its topic
 	released      // there is no dead letter for this fate and the following ones
+	renewed
 	withheld
 	forwarded
 	closed
 )
 
-var fateNames = [...]string{"pending", "produced", "spooled", "skipped", "released", "withheld", "forwarded", "closed"}
+var fateNames = [...]string{"pending", "produced", "spooled", "skipped", "released", "renewed", "withheld", "forwarded", "closed"}
 
 // item is one offset while its dead letter is written. Before and after that, it is a range of offsets that are alike.
 type item struct {
 	offset    int64
 	more      int64 // how many offsets follow
 	asked     int8
+	renewing  bool      // an earlier policy has changed a Renew, so the member still works on the record
 	count     int16     // delivery count; 0: unknown
 	lockUntil time.Time // zero: unknown
 	acquired  time.Time
@@ -249,7 +251,7 @@ func (w *work) write(ctx context.Context, it *item, from *origin) bool {
 
 // getsAnotherChance reports whether the record is delivered again if it gets no dead letter now.
 func (w *work) getsAnotherChance(it *item) bool {
-	return it.releasable(&w.group) && w.policy.choose(it, w.group) != forwarded
+	return it.renewing || it.releasable(&w.group) && w.policy.choose(it, w.group) != forwarded
 }
 
 // fill gives an item its dead letter, or the reason why it gets none.

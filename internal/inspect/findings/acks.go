@@ -22,6 +22,9 @@ const (
 
 // acknowledge applies a share.ack line, as far as it is about records that were delivered to its sender.
 func (a *Analyzer) acknowledge(e *story.Event) {
+	if e.Verdict.Reason == event.ReasonAlreadySettled {
+		return
+	}
 	notHeld := slices.Contains(e.Anomalies, "ack_not_held")
 	// A proxy forgets a delivery some time after its end. The broker's error then proves that the sender has rights.
 	tooLate := e.Verdict.State == event.VerdictRefused && e.Verdict.ErrorCode != nil && *e.Verdict.ErrorCode == invalidRecordState
@@ -45,6 +48,10 @@ func (a *Analyzer) acknowledge(e *story.Event) {
 		a.totalAt(p.topic, e.At().UnixMicro()).undecided += int64(e.Ack.Records)
 	}
 	a.noteLetterFailure(e, p.topic)
+	a.countDryRuns(e, p.topic)
+	if len(e.DeadLetters) > 0 && !m.origin.namesPolicies {
+		m.origin.deadLetters = true
+	}
 	var current *batch // is tidied when the line goes on to another one
 	use := func(b *batch) {
 		if current != nil && current != b {
@@ -153,7 +160,7 @@ func (m *member) latestWith(p *partition, count uint8, first, last int64) (found
 // applyAck applies an acknowledgement to a part.
 func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 	at := e.At().UnixMicro()
-	asked, _ := e.Ack.Types(d.first)
+	asked, sent := e.Ack.Types(d.first)
 	a.noteLettersOfAck(e, d)
 	if d.is(finished) {
 		return
@@ -173,9 +180,12 @@ func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 	if brokerFailed(e) && d.once(countedUnconfirmed) {
 		a.count(b.member, d, at, func(c *cell) { c.unconfirmed += d.size() })
 	}
-	if isFinal(asked) {
+	if sent == event.AckRenew && e.Verdict.State == event.VerdictAccepted {
+		d.flags |= renewed
+	}
+	if isFinal(asked) || isFinal(sent) {
 		b.member.lastAnswer = max(b.member.lastAnswer, at)
-		if asked == event.AckRelease && !late && d.once(released) {
+		if (asked == event.AckRelease || isRetried(e, d.first)) && !late && d.once(released) {
 			a.noteRelease(d)
 		}
 		if !d.is(acked) {
@@ -199,6 +209,7 @@ func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 		if status.State == story.Released && !e.Request.ClosesSession {
 			a.countFault(b, d, releasing)
 		}
+		a.countChange(e, d)
 		a.applyAnswer(b, d, &status, at)
 	}
 }

@@ -33,7 +33,8 @@ type holding struct {
 	first int64
 	size  int64
 	// until is 0 if the member holds them now. Otherwise it has left at that time, or its log ends there.
-	until int64
+	until   int64
+	renewed bool
 }
 
 // justLeft is how long a record can still count as blocking after its holder has left, if the partition has not gone on.
@@ -53,7 +54,7 @@ func (v *view) heldRecords() map[*partition][]holding {
 				}
 				for r := range d.partition.history.Within(d.first, d.last) {
 					if r.Value.highest <= d.count || r.Value.twice > 0 {
-						held[d.partition] = append(held[d.partition], holding{b, r.First, r.Size(), until})
+						held[d.partition] = append(held[d.partition], holding{b, r.First, r.Size(), until, d.is(renewed)})
 					}
 				}
 			}
@@ -278,6 +279,9 @@ func (s *stall) finding() Finding {
 	}
 	if s.held > 1 {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("It is the first of %s records of the partition that are held.", Number(s.held)))
+	}
+	if s.renewed {
+		suggestRule(&f, m.origin)
 	}
 	return f
 }

@@ -154,6 +154,7 @@ type period struct {
 	holds    histogram
 	accepted []int64 // by delivery count, from 1
 	letters  int64
+	actions  map[PolicyAction]*int64
 }
 
 // periods has one period for a finite log. With Options.Window it has about ten, so that old ones can be forgotten.

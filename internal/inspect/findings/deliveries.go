@@ -45,6 +45,7 @@ const (
 	unannounced partFlags = 1 << iota // its share.acquire has not been read
 	acked                             // the member has sent an Accept, a Release or a Reject
 	released                          // it has sent a Release while it held the records
+	renewed                           // the broker has applied a Renew
 	finished                          // no rule needs the part any more
 	// The flags below say what was counted, so that a second line does not count it again.
 	countedEnd

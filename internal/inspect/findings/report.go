@@ -100,6 +100,7 @@ type Finding struct {
 	Basis    Basis    `json:"basis"`
 	Evidence []string `json:"evidence,omitempty"` // sentences
 	Advice   string   `json:"advice,omitempty"`
+	Rule     string   `json:"rule,omitempty"`      // that the advice speaks of, as one line of YAML
 	EffectOf Kind     `json:"effect_of,omitempty"` // a finding in the topic that was under way when this one began
 	Ongoing  bool     `json:"ongoing"`             // nothing shows that it has ended
 
@@ -183,6 +184,8 @@ type Topic struct {
 	AcceptedAtDelivery []int64   `json:"accepted_at_delivery"`
 	LastDelivery       time.Time `json:"last_delivery,omitzero"`
 	Timeline           Timeline  `json:"timeline"`
+
+	Policies []PolicyCount `json:"policies,omitempty"`
 }
 
 // TimelineParts is the length of a Timeline.

@@ -38,6 +38,9 @@ type stream struct {
 	// lostEnds has what sinks had lost when the process ended, by the number of the last line of that.
 	lostEnds map[int64]coverage.Gap
 	outages  []outage // the latest ones
+
+	namesPolicies bool // its start line was read, and lists them
+	deadLetters   bool // its proxy writes them for Rejects
 }
 
 // readFromStart reports whether the lines were read from the first on. Only the latest may be out of order.
@@ -112,6 +115,10 @@ func (a *Analyzer) control(e *story.Event, s *stream) {
 	}
 	if s != nil && (e.Control.Kind == event.KindUnreachable || e.Control.Kind == event.KindReachable) {
 		s.noteOutage(e)
+	}
+	if s != nil && e.Control.Policies != nil {
+		s.namesPolicies = true
+		s.deadLetters = slices.ContainsFunc(e.Control.Policies, func(p event.Policy) bool { return p.DeadLetters })
 	}
 	a.noteLostEnd(e)
 	gap, isGap := coverage.Reported(&e.Event, a.options.Sink)

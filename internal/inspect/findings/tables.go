@@ -96,7 +96,7 @@ func topicRow(t *topic) *Topic {
 	total := t.periods.sum()
 	return &Topic{
 		Group: t.group.name, Topic: t.title(), LockMs: t.lock / 1000, DeadLettered: max(total.letters, 0),
-		Hold: total.holds.summary(), AcceptedAtDelivery: append([]int64{}, total.accepted...),
+		Hold: total.holds.summary(), AcceptedAtDelivery: append([]int64{}, total.accepted...), Policies: t.policyCounts(),
 	}
 }
 
@@ -151,6 +151,7 @@ func (v *view) notes() []string {
 	notes = append(notes, v.pauseNotes()...)
 	for _, t := range v.topics() {
 		notes = append(notes, v.skipped(t)...)
+		notes = append(notes, t.policyNotes()...)
 		if rise := v.smallRise(t); rise != "" {
 			notes = append(notes, fmt.Sprintf("%s in group %s: %s", name(t.title()), name(t.group.name), rise))
 		}

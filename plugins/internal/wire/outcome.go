@@ -88,6 +88,7 @@ func fromReply(r *policy.Request, p *policy.Reply) *policyv1.Reply {
 func fromDecision(d *policy.Decision) (*policyv1.Decision, error) {
 	m := &policyv1.Decision{
 		DeadLetters: fromDeadLetters(d.DeadLetters),
+		DryRuns:     fromDryRuns(d.DryRuns),
 		Replies:     fromReplies(d.Replies), DelayForward: duration(d.DelayForward), DelayReply: duration(d.DelayReply),
 		Close: policyv1.Close(d.Close), CloseAfter: int32(d.CloseAfter), Gone: d.Gone,
 	}
@@ -184,6 +185,9 @@ func toDecision(m *policyv1.Decision) (d *policy.Decision, err error) {
 		return nil, err
 	}
 	if d.Replies, err = toReplies(m.GetReplies()); err != nil {
+		return nil, err
+	}
+	if d.DryRuns, err = toDryRuns(m.GetDryRuns()); err != nil {
 		return nil, err
 	}
 	if d.DeadLetters, err = toDeadLetters(m.GetDeadLetters()); err != nil {

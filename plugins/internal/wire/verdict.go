@@ -37,6 +37,7 @@ func FromVerdict(v *policy.Verdict) *policyv1.Verdict {
 		m.Edits = append(m.Edits, edit)
 	}
 	m.Replies, m.DeadLetters = fromReplies(v.Replies), fromDeadLetters(v.DeadLetters)
+	m.DryRuns = fromDryRuns(v.DryRuns)
 	return m
 }
 
@@ -75,6 +76,9 @@ func ToVerdict(m *policyv1.Verdict) (v policy.Verdict, err error) {
 			return v, fmt.Errorf("edits[%d]: %w", i, err)
 		}
 		v.Edits = append(v.Edits, edit)
+	}
+	if v.DryRuns, err = toDryRuns(m.GetDryRuns()); err != nil {
+		return policy.Verdict{}, err
 	}
 	if v.DeadLetters, err = toDeadLetters(m.GetDeadLetters()); err != nil {
 		return v, err

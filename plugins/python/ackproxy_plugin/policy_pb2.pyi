@@ -351,7 +351,7 @@ class Range(_message.Message):
     def __init__(self, first: _Optional[int] = ..., last: _Optional[int] = ..., type: _Optional[_Union[AcknowledgeType, str]] = ...) -> None: ...
 
 class Verdict(_message.Message):
-    __slots__ = ("edits", "replies", "delay_forward", "delay_reply", "close", "close_after", "reason", "dead_letters")
+    __slots__ = ("edits", "replies", "delay_forward", "delay_reply", "close", "close_after", "reason", "dead_letters", "dry_runs")
     EDITS_FIELD_NUMBER: _ClassVar[int]
     REPLIES_FIELD_NUMBER: _ClassVar[int]
     DELAY_FORWARD_FIELD_NUMBER: _ClassVar[int]
@@ -360,6 +360,7 @@ class Verdict(_message.Message):
     CLOSE_AFTER_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     DEAD_LETTERS_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUNS_FIELD_NUMBER: _ClassVar[int]
     edits: _containers.RepeatedCompositeFieldContainer[Edit]
     replies: _containers.RepeatedCompositeFieldContainer[ReplyEdit]
     delay_forward: _duration_pb2.Duration
@@ -368,7 +369,32 @@ class Verdict(_message.Message):
     close_after: int
     reason: str
     dead_letters: _containers.RepeatedCompositeFieldContainer[DeadLetter]
-    def __init__(self, edits: _Optional[_Iterable[_Union[Edit, _Mapping]]] = ..., replies: _Optional[_Iterable[_Union[ReplyEdit, _Mapping]]] = ..., delay_forward: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., delay_reply: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., close: _Optional[_Union[Close, str]] = ..., close_after: _Optional[int] = ..., reason: _Optional[str] = ..., dead_letters: _Optional[_Iterable[_Union[DeadLetter, _Mapping]]] = ...) -> None: ...
+    dry_runs: _containers.RepeatedCompositeFieldContainer[DryRun]
+    def __init__(self, edits: _Optional[_Iterable[_Union[Edit, _Mapping]]] = ..., replies: _Optional[_Iterable[_Union[ReplyEdit, _Mapping]]] = ..., delay_forward: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., delay_reply: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., close: _Optional[_Union[Close, str]] = ..., close_after: _Optional[int] = ..., reason: _Optional[str] = ..., dead_letters: _Optional[_Iterable[_Union[DeadLetter, _Mapping]]] = ..., dry_runs: _Optional[_Iterable[_Union[DryRun, _Mapping]]] = ...) -> None: ...
+
+class DryRun(_message.Message):
+    __slots__ = ("topic_id", "partition", "first", "last", "would", "from_type", "to_type", "delay", "reason", "policy")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    FIRST_FIELD_NUMBER: _ClassVar[int]
+    LAST_FIELD_NUMBER: _ClassVar[int]
+    WOULD_FIELD_NUMBER: _ClassVar[int]
+    FROM_TYPE_FIELD_NUMBER: _ClassVar[int]
+    TO_TYPE_FIELD_NUMBER: _ClassVar[int]
+    DELAY_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partition: int
+    first: int
+    last: int
+    would: str
+    from_type: AcknowledgeType
+    to_type: AcknowledgeType
+    delay: _duration_pb2.Duration
+    reason: str
+    policy: str
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., first: _Optional[int] = ..., last: _Optional[int] = ..., would: _Optional[str] = ..., from_type: _Optional[_Union[AcknowledgeType, str]] = ..., to_type: _Optional[_Union[AcknowledgeType, str]] = ..., delay: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., reason: _Optional[str] = ..., policy: _Optional[str] = ...) -> None: ...
 
 class DeadLetter(_message.Message):
     __slots__ = ("topic_id", "partition", "first", "last", "topic", "spooled", "payload", "payload_reason", "policy")
@@ -473,7 +499,7 @@ class PartitionResult(_message.Message):
     def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., error_code: _Optional[int] = ..., error_message: _Optional[str] = ...) -> None: ...
 
 class Decision(_message.Message):
-    __slots__ = ("partitions", "replies", "delay_forward", "delay_reply", "close", "close_after", "trail", "gone", "dead_letters")
+    __slots__ = ("partitions", "replies", "delay_forward", "delay_reply", "close", "close_after", "trail", "gone", "dead_letters", "dry_runs")
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     REPLIES_FIELD_NUMBER: _ClassVar[int]
     DELAY_FORWARD_FIELD_NUMBER: _ClassVar[int]
@@ -483,6 +509,7 @@ class Decision(_message.Message):
     TRAIL_FIELD_NUMBER: _ClassVar[int]
     GONE_FIELD_NUMBER: _ClassVar[int]
     DEAD_LETTERS_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUNS_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[DecidedPartition]
     replies: _containers.RepeatedCompositeFieldContainer[ReplyEdit]
     delay_forward: _duration_pb2.Duration
@@ -492,7 +519,8 @@ class Decision(_message.Message):
     trail: _containers.RepeatedCompositeFieldContainer[Step]
     gone: bool
     dead_letters: _containers.RepeatedCompositeFieldContainer[DeadLetter]
-    def __init__(self, partitions: _Optional[_Iterable[_Union[DecidedPartition, _Mapping]]] = ..., replies: _Optional[_Iterable[_Union[ReplyEdit, _Mapping]]] = ..., delay_forward: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., delay_reply: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., close: _Optional[_Union[Close, str]] = ..., close_after: _Optional[int] = ..., trail: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., gone: _Optional[bool] = ..., dead_letters: _Optional[_Iterable[_Union[DeadLetter, _Mapping]]] = ...) -> None: ...
+    dry_runs: _containers.RepeatedCompositeFieldContainer[DryRun]
+    def __init__(self, partitions: _Optional[_Iterable[_Union[DecidedPartition, _Mapping]]] = ..., replies: _Optional[_Iterable[_Union[ReplyEdit, _Mapping]]] = ..., delay_forward: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., delay_reply: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., close: _Optional[_Union[Close, str]] = ..., close_after: _Optional[int] = ..., trail: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., gone: _Optional[bool] = ..., dead_letters: _Optional[_Iterable[_Union[DeadLetter, _Mapping]]] = ..., dry_runs: _Optional[_Iterable[_Union[DryRun, _Mapping]]] = ...) -> None: ...
 
 class DecidedPartition(_message.Message):
     __slots__ = ("topic_id", "topic", "index", "pieces", "malformed")

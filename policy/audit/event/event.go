@@ -168,14 +168,14 @@ func (f *Forwarded) UnmarshalJSON(b []byte) error {
 // all policies.
 type Action struct {
 	Name   string      `json:"name"`
-	Action string      `json:"action"` // change, withhold, pass, failed, answer, delay or close
-	Ranges []EditRange `json:"ranges"` // for change and withhold
-	Reason string      `json:"reason"` // for change, withhold and pass
+	Action string      `json:"action"` // change, withhold, pass, failed, answer, delay, close or dry_run
+	Ranges []EditRange `json:"ranges"` // for change, withhold and dry_run
+	Reason string      `json:"reason"` // for those, and for pass
 
 	Error   string  `json:"error"` // this and the next two fields are for failed
 	Did     string  `json:"did"`   // forward, respond or close
 	TookMs  float64 `json:"took_ms"`
-	Omitted int     `json:"omitted"` // number of failures that did not fit in the line
+	Omitted int     `json:"omitted"` // number of failures or dry runs that did not fit in the line
 
 	Scope     string `json:"scope"` // partition or request; this and the next two fields are for answer
 	ErrorCode int16  `json:"error_code"`
@@ -184,6 +184,10 @@ type Action struct {
 	ForwardMs float64 `json:"forward_ms"` // this and the next field are for delay
 	ReplyMs   float64 `json:"reply_ms"`
 	At        string  `json:"at"` // for close: before, after, truncated or replied
+
+	Would   string  `json:"would"`   // the action that was left undone; this and the next two fields are for dry_run
+	Records Offset  `json:"records"` // Ranges may not list them all
+	DelayMs float64 `json:"delay_ms"`
 }
 
 // EditRange is a range of offsets (both ends included) that a policy edited. To is empty if it was withheld.
@@ -214,7 +218,7 @@ type Verdict struct {
 	ErrorCode    *int16  `json:"error_code"`    // the broker's error, or what the client got if nothing was sent
 	ErrorName    string  `json:"error_name"`    // its name
 	ErrorMessage *string `json:"error_message"` // its text
-	Reason       string  `json:"reason"`        // why the answer is not known
+	Reason       string  `json:"reason"`        // why the answer is not known, or why nothing was sent
 }
 
 // MayBeApplied reports whether the broker may have applied the acknowledgement. That is so if the broker accepted it,
@@ -235,6 +239,7 @@ func (v *Verdict) MayBeApplied() bool {
 type Control struct {
 	Kind            string            `json:"kind"`             // what the line reports
 	Previous        []Previous        `json:"previous"`         // in "start": how the earlier log of each sink ended
+	Policies        []Policy          `json:"policies"`         // in "start": the policies, in their order
 	Reason          string            `json:"reason"`           // the cause, as of a "gap"
 	Sink            string            `json:"sink"`             // the sink that lacks the lines
 	Connection      string            `json:"connection"`       // in "coverage": the connection that could not be read
@@ -250,7 +255,18 @@ type Control struct {
 	To              time.Time         `json:"to"`               // that of the last
 	Groups          []string          `json:"groups"`           // up to 16 groups that have lost events
 	GroupsTruncated bool              `json:"groups_truncated"` // whether there are more
-	Detail          string            `json:"detail"`           // what was wrong with the sink, or the address that is unreachable
+	Detail          string            `json:"detail"`           // what was wrong with the sink, the address that is unreachable, or the names of the "rules"
+}
+
+// Policy describes a configured policy. It has none of the policy's own settings, which may be secret.
+type Policy struct {
+	Name        string   `json:"name"`
+	Builtin     string   `json:"builtin,omitempty"`      // also for a stock plugin
+	SHA256      string   `json:"sha256,omitempty"`       // of a plugin's program
+	Files       []string `json:"files_sha256,omitempty"` // of its other files
+	OnFailure   string   `json:"on_failure"`
+	DryRun      bool     `json:"dry_run,omitempty"`
+	DeadLetters bool     `json:"dead_letters,omitempty"` // it is dlq, and writes dead letters for Rejects
 }
 
 // Offset is an offset or a count. In JSON it is a number or a string of digits.

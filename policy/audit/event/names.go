@@ -38,6 +38,10 @@ const (
 	VerdictNotSent  = "not_sent"
 )
 
+// ReasonAlreadySettled is the Verdict.Reason of acknowledgements that were not sent, because a policy had settled their records
+// at an earlier Renew.
+const ReasonAlreadySettled = "already_settled"
+
 // Values of Control.Kind.
 const (
 	KindStart      = "start"
@@ -49,6 +53,7 @@ const (
 	KindDigest     = "digest"
 	KindChaosArmed = "chaos_armed"
 	KindChaosOff   = "chaos_off"
+	KindRules      = "rules" // a set of rules takes effect
 
 	KindUnreachable = "unreachable" // the proxy cannot connect to brokers
 	KindReachable   = "reachable"   // that has ended

@@ -3,6 +3,7 @@ package frames
 import (
 	"fmt"
 	"math"
+	"slices"
 	"unsafe"
 
 	"github.com/ackproxy/ackproxy/codec"
@@ -30,6 +31,7 @@ type answered struct {
 	message  []byte // nil: null
 	withheld bool   // the code says that acknowledgements were withheld
 	asked    bool   // the request acknowledges the partition, so it must get an answer
+	settled  bool   // all of its records were settled before, so it succeeds without the broker
 }
 
 // NewMerge returns nil if the answer passes unchanged. It keeps no reference to d.
@@ -41,7 +43,8 @@ func NewMerge(d *policy.Decision, carrier policy.Carrier) *Merge {
 	for i := range d.Partitions {
 		p := &d.Partitions[i]
 		code := p.Code()
-		m.add(answered{PartitionID: policy.PartitionID{Topic: p.TopicID, Index: p.Index}, code: code, withheld: code != 0, asked: true})
+		settled := len(p.Pieces) > 0 && !slices.ContainsFunc(p.Pieces, func(piece policy.Piece) bool { return !piece.AlreadySettled() })
+		m.add(answered{PartitionID: policy.PartitionID{Topic: p.TopicID, Index: p.Index}, code: code, withheld: code != 0, asked: true, settled: settled})
 	}
 	for _, e := range d.Replies {
 		if e.TopLevel {

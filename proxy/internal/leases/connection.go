@@ -1,6 +1,7 @@
 package leases
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -107,11 +108,34 @@ func (e everywhere) Record(codec.UUID, int32, int64) (policy.Record, error) {
 // Leases implements policy.Leases.
 func (e everywhere) Leases(each func(group string, at policy.PartitionID, held policy.Acquisition) bool) {
 	now, more := e.tracker.now(), true
-	e.tracker.visit(func(h *holding) {
-		if more && h.member.name == e.name {
-			more = h.each(now, each)
-		}
-	})
+	e.tracker.mu.Lock()
+	connections := slices.Clone(e.tracker.connections[e.name])
+	e.tracker.mu.Unlock()
+	for _, c := range connections {
+		c.visit(func(h *holding) {
+			if more && h.member.name == e.name {
+				more = h.each(now, each)
+			}
+		})
+	}
+}
+
+// Everywhere returns what the member holds over all connections.
+func (m *Member) Everywhere() policy.Leases { return everywhere{m.connection.tracker, m.name} }
+
+// index notes whether the member holds anything over its connection. The caller holds the connection's lock.
+func (m *Member) index(holds bool) {
+	t := m.connection.tracker
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	list := slices.DeleteFunc(t.connections[m.name], func(c *Connection) bool { return c == m.connection })
+	if holds {
+		list = append(list, m.connection)
+	}
+	t.connections[m.name] = list
+	if len(list) == 0 {
+		delete(t.connections, m.name)
+	}
 }
 
 // End forgets everything that was delivered over the connection, because it is closed and brokers release what its

@@ -24,6 +24,8 @@ type holding struct {
 	used      uint64    // number of the latest delivery, from owner.uses
 	forgotten bool
 
+	settled []policy.Piece // see settled_early.go; sorted, and without overlaps with each other or with spans
+
 	spanMemory [1]span // enough for a member that acknowledges all of an answer before the next
 }
 
@@ -36,12 +38,14 @@ var scratches = sync.Pool{New: func() any { return new(scratch) }}
 func (h *holding) forget() {
 	m := h.member
 	h.replace(nil)
+	h.setSettled(nil)
 	h.forgotten = true
 	m.connection.tracker.unregister(h)
 	delete(m.holdings, h.partition)
 	m.latest = nil
 	if len(m.holdings) == 0 {
 		delete(m.connection.members, m.name)
+		m.index(false)
 	}
 }
 

@@ -103,7 +103,10 @@ func (m *Member) Deliver(a *Answer) {
 			continue
 		}
 		markDense(made, d.Records)
-		kept := keep(made, d.Records, t.maxBytes) // done without the lock, because it copies the records
+		var kept *blob
+		if t.KeepsRecords() {
+			kept = keep(made, d.Records, t.maxBytes) // done without the lock, because it copies the records
+		}
 		m.deliver(d.Partition, made, kept, a)
 		t.fit()
 	}
@@ -119,6 +122,7 @@ func (m *Member) deliver(at policy.PartitionID, spans []span, kept *blob, a *Ans
 		c.tracker.enter(kept, h)
 	}
 	h.redelivered(spans)
+	h.unsettle(spans)
 	proof, doubtful := h.shared.noteLeader(spans, a)
 	if doubtful {
 		proof.void(h)
@@ -181,6 +185,9 @@ func (m *Member) holding(at policy.PartitionID, principal string) *holding {
 	if m.connection.members == nil {
 		m.connection.members = map[name]*Member{}
 	}
+	if len(m.holdings) == 0 {
+		m.index(true)
+	}
 	m.holdings[at], m.connection.members[m.name] = h, m
 	m.connection.tracker.register(h, principal)
 	return h
@@ -208,7 +215,7 @@ func (m *Member) Held(dst []policy.Held, topics codec.Array[codec.AckTopic]) []p
 			c.breathe(looked)
 			h := m.find(policy.PartitionID{Topic: topic.TopicID, Index: p.PartitionIndex})
 			switch {
-			case h == nil || len(h.spans) == 0:
+			case h == nil || len(h.spans)+len(h.settled) == 0:
 			case h.mark != mark:
 				h.mark, h.place = mark, len(dst)
 				h.asked++
@@ -244,6 +251,7 @@ func bounds(batches codec.Array[codec.AckBatch]) (first, last int64) {
 // held fills to with what is held from first to last.
 func (h *holding) held(to *policy.Held, first, last int64, now time.Time) {
 	to.TopicID, to.Partition, to.Acquired = h.partition.Topic, h.partition.Index, to.Acquired[:0]
+	to.Settled = h.settledWithin(first, last)
 	for _, s := range h.spans[from(h.spans, first):] {
 		if s.first > last {
 			break

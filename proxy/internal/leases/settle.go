@@ -58,6 +58,7 @@ func (m *Member) Settle(o *policy.Outcome) {
 		c.breathe(i + 1)
 		h := m.find(policy.PartitionID{Topic: d.TopicID, Index: d.Index})
 		if h != nil && h.mark == mark {
+			h.noteSettled(d.Pieces, r.Received)
 			h.taken(d.Pieces, r.Received, lock)
 		}
 	}
@@ -169,6 +170,7 @@ func (m *Member) release(before time.Time) {
 	for _, h := range m.holdings {
 		h.lapse(policy.SessionClosed, func(s *span) bool { return !s.lapsed && !s.acquired.After(before) })
 		h.change(all, func(p *span, _ offsets) bool { return p.acquired.After(before) })
+		h.setSettled(nil)
 	}
 }
 

@@ -38,6 +38,9 @@ const (
 
 // Tracker knows the connections that have leases, and limits their size. It is safe for concurrent use.
 type Tracker struct {
+	// RecordsWanted reports whether anybody reads records at present; nil: always. Set it before the first delivery.
+	RecordsWanted func() bool
+
 	maxBytes int64
 	lapsed   func(*policy.Lapse) // reports lapsed leases; nil: not needed
 	now      func() time.Time
@@ -47,10 +50,13 @@ type Tracker struct {
 	owners map[string]*owner // by principal
 	shared map[shareKey]*sharePartition
 
+	connections map[name][]*Connection // over which a member holds something
+
 	absent absences
 
 	evicting sync.Mutex
 	total    usage
+	settled  atomic.Int64 // ranges in holding.settled
 }
 
 // usage is what the limits apply to.
@@ -73,13 +79,16 @@ type owner struct {
 // New returns a tracker that keeps records of up to keepRecords bytes; 0 keeps none. It calls lapsed for leases that
 // end without an acknowledgement; nil means that nobody needs to know. The caller must call Sweep regularly.
 func New(keepRecords int64, lapsed func(*policy.Lapse)) *Tracker {
-	t := &Tracker{owners: make(map[string]*owner), shared: map[shareKey]*sharePartition{}, maxBytes: keepRecords, lapsed: lapsed, now: time.Now}
+	t := &Tracker{owners: make(map[string]*owner), shared: map[shareKey]*sharePartition{},
+		connections: map[name][]*Connection{}, maxBytes: keepRecords, lapsed: lapsed, now: time.Now}
 	t.absent.all = map[string]map[name]absence{}
 	return t
 }
 
 // KeepsRecords reports whether the tracker keeps records.
-func (t *Tracker) KeepsRecords() bool { return t.maxBytes > 0 }
+func (t *Tracker) KeepsRecords() bool {
+	return t.maxBytes > 0 && (t.RecordsWanted == nil || t.RecordsWanted())
+}
 
 // Size returns the number of spans, and the size of the records that are kept.
 func (t *Tracker) Size() (spans int, bytes int64) {

@@ -22,6 +22,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/stock"
 	"github.com/ackproxy/ackproxy/internal/liveness"
+	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -42,9 +43,10 @@ type App struct {
 	allLogs []openLog   // those of stock plugins, too
 	plugins []plugin
 	letters []stock.Letters // built-in or stock
-	admin   *AdminServer    // nil if admin.listen is none
-	chaos   chaosSwitch     // nil if faults are not allowed
-	Lost    chan struct{}   // receives a value when the reader of standard output, an audit sink, is gone
+	rules   []*rules.Policy
+	admin   *AdminServer  // nil if admin.listen is none
+	chaos   chaosSwitch   // nil if faults are not allowed
+	Lost    chan struct{} // receives a value when the reader of standard output, an audit sink, is gone
 
 	watchdog  *liveness.Watchdog
 	stopTimes stopTimes // set by Drain
@@ -137,6 +139,9 @@ func New(ctx context.Context, c config.Config, log zerolog.Logger, o Options) (*
 		a.allLogs = append(a.allLogs, openLog{l.to, l.name, l.sinks})
 	}
 	a.reports.connect(a.allLogs)
+	for _, p := range a.rules {
+		p.Watch(func(set *rules.Set) { a.announceRules(p, set) })
+	}
 	return a, nil
 }
 
@@ -239,6 +244,7 @@ func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 		DeliveryLimits: a.limits,
 		Instance:       cmp.Or(a.options.Instance, a.config.Audit.Instance),
 		Policies:       chain,
+		Configured:     a.describePolicies(),
 		Version:        buildinfo.ReadVersion().Version,
 		Sinks:          sinks,
 		Registerer:     a.Metrics,

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/dlq"
@@ -31,11 +32,14 @@ type builtin struct {
 type dependencies struct {
 	stateDir     string
 	ephemeral    bool // stateDir is deleted with the pod
+	deadLetters  bool // a policy writes them
+	dryRun       bool
 	upstream     *dlq.Upstream
 	log          zerolog.Logger
 	metrics      prometheus.Registerer
 	limits       *policy.DeliveryLimits
-	deadLettered func(policy.DeadLetterReport) // gives letters that no verdict names their audit line
+	limit        func(ctx context.Context, group string) policy.DeliveryLimit // like limits, but may wait for the brokers
+	deadLettered func(policy.DeadLetterReport)                                // gives letters that no verdict names their audit line
 	addLog       func(name string, sinks []audit.Sink) *auditLog
 }
 
@@ -50,9 +54,10 @@ type opened struct {
 // builtins has the built-in policies by name. If the dead-letter policy fails, no Reject reaches the broker, unless
 // on_failure says otherwise.
 var builtins = map[string]builtin{
-	"audit":     {settings: audit.LogConfig{}, check: checkAudit, open: openAudit},
-	"dlq":       {settings: dlq.Config{}, check: checkDLQ, warn: warnDLQ, decides: true, failure: config.OnFailureRespond, timeout: dlq.LeastTimeout, open: openDLQ},
-	"endpoints": {settings: endpoints.Config{}, check: checkEndpoints, warn: warnEndpoints, open: openEndpoints},
+	"audit":      {settings: audit.LogConfig{}, check: checkAudit, open: openAudit},
+	"dlq":        {settings: dlq.Config{}, check: checkDLQ, warn: warnDLQ, decides: true, failure: config.OnFailureRespond, timeout: dlq.LeastTimeout, open: openDLQ},
+	"endpoints":  {settings: endpoints.Config{}, check: checkEndpoints, warn: warnEndpoints, open: openEndpoints},
+	config.Rules: {settings: rules.Config{}, check: checkRules, warn: warnRules, decides: true, open: openRules},
 }
 
 // Builtins returns what package config needs to know about the built-in policies.

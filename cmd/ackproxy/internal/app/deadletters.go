@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"sync"
 
 	"github.com/ackproxy/ackproxy/policy"
@@ -31,6 +32,16 @@ func (a *App) brokerLimit(group string) (limit int, known bool) {
 		}
 	}
 	return 0, false
+}
+
+// deliveryLimit returns the limit of a group that has received records. It may wait briefly for the brokers.
+func (a *App) deliveryLimit(ctx context.Context, group string) policy.DeliveryLimit {
+	for _, p := range a.letters {
+		if builtin, ok := p.(*dlq.Policy); ok { // a stock plugin reports limits by itself
+			builtin.AwaitSettings(ctx, group)
+		}
+	}
+	return a.limits.Of(group)
 }
 
 // deadLetterReports passes reports from policies to the audit logs. Policies start first, and may deliver their spool

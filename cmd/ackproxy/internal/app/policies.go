@@ -11,8 +11,10 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/stock"
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/plugins/host"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
@@ -23,6 +25,9 @@ var failureModes = map[config.OnFailure]policy.FailureMode{
 
 // OnFailure returns what to do when the policy fails.
 func OnFailure(p config.Policy) config.OnFailure {
+	if p.DryRun {
+		return config.OnFailureForward
+	}
 	return cmp.Or(p.OnFailure, builtins[p.Origin()].failure, config.OnFailureForward)
 }
 
@@ -61,12 +66,12 @@ func (a *App) startPolicies(ctx context.Context) (all policies, err error) {
 			return all, &NotStarted{i, err}
 		}
 		if o.policy != nil {
-			members = append(members, policy.Member{Policy: o.policy, Filter: o.filter, OnFailure: failureModes[OnFailure(p)], Timeout: p.Timeout})
+			members = append(members, policy.Member{Policy: o.policy, Filter: o.filter, OnFailure: failureModes[OnFailure(p)], Timeout: p.Timeout, DryRun: p.DryRun})
 		}
 		if o.observer != nil {
 			all.observers = append(all.observers, o.observer)
 		}
-		if o.maps != nil {
+		if o.maps != nil && !p.DryRun {
 			all.endpoints = append(all.endpoints, policy.EndpointMember{Policy: o.maps, Timeout: p.Timeout})
 		}
 	}
@@ -97,14 +102,17 @@ func (a *App) open(ctx context.Context, p config.Policy) (opened, error) {
 
 // openBuiltin opens a policy in this process, which is the proxy or a stock plugin.
 func (a *App) openBuiltin(p config.Policy, report func(policy.DeadLetterReport)) (opened, error) {
-	d := dependencies{stateDir: a.config.State.Dir, upstream: a.config.Upstream.Client(), log: a.log, metrics: a.Metrics, limits: a.limits,
-		deadLettered: report, addLog: a.addLog, ephemeral: a.config.State.Ephemeral}
+	d := dependencies{stateDir: a.config.State.Dir, upstream: a.config.Upstream.Client(), log: a.log, metrics: a.Metrics, limits: a.limits, limit: a.deliveryLimit,
+		deadLettered: report, addLog: a.addLog, ephemeral: a.config.State.Ephemeral, deadLetters: a.config.HasDeadLetters(), dryRun: p.DryRun}
 	o, err := builtins[p.Implementation()].open(d, p.Name, p.Config)
 	if err != nil {
 		return o, fmt.Errorf("policy %s: %w", p.Name, err)
 	}
-	if letters, ok := o.policy.(*dlq.Policy); ok {
-		a.letters = append(a.letters, letters)
+	switch opened := o.policy.(type) {
+	case *dlq.Policy:
+		a.letters = append(a.letters, opened)
+	case *rules.Policy:
+		a.rules = append(a.rules, opened)
 	}
 	return o, nil
 }
@@ -167,5 +175,25 @@ func (a *App) closePolicies() {
 			}
 		})
 	}
+	for _, p := range a.rules {
+		all.Go(p.Close)
+	}
 	all.Wait()
+}
+
+// describePolicies returns the policies for the start line of an audit log.
+func (a *App) describePolicies() []event.Policy {
+	all := []event.Policy{}
+	for _, p := range a.config.Policies {
+		one := event.Policy{Name: p.Name, Builtin: p.Origin(), SHA256: p.Plugin.SHA256, OnFailure: string(OnFailure(p)), DryRun: p.DryRun}
+		for _, file := range p.Plugin.Files {
+			one.Files = append(one.Files, file.SHA256)
+		}
+		if one.Builtin == "dlq" {
+			parsed, _ := dlq.ParseWithUpstream(p.Config, a.config.Upstream.Client()) // the policy has accepted its settings
+			one.DeadLetters = parsed.OnReject
+		}
+		all = append(all, one)
+	}
+	return all
 }

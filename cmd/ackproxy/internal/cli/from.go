@@ -67,6 +67,7 @@ func (f *From) Config(cmd *cobra.Command) (config.Config, error) {
 	if !f.Serves { // --admin is a proxy to ask, not a setting
 		s.Flags = slices.DeleteFunc(s.Flags, func(f config.Flag) bool { return f.Name == "--admin" })
 	}
+	s.SkipRules = true
 	c, report := config.Load(s)
 	PrintSyntaxWarnings(cmd, report.Warnings)
 	for _, p := range report.Problems {

@@ -47,8 +47,14 @@ func AddSettingFlags(cmd *cobra.Command) {
 	for _, f := range settingFlags {
 		cmd.Flags().Var(&textValue{kind: f.value}, f.name, f.usage+" (default "+defaults[f.path]+")")
 	}
+	AddRulesFlag(cmd)
 	cmd.Flags().StringArray("audit", nil, "write the audit log to `SINK`: stdout, file:PATH, kafka:TOPIC or none; may be repeated (default stdout)")
 	cmd.Flags().String("audit-keep", "", "compress old audit files, and delete the oldest to stay below `SIZE`, such as 1GiB (default: keep all)")
+}
+
+// AddRulesFlag adds --rules.
+func AddRulesFlag(cmd *cobra.Command) {
+	cmd.Flags().String(config.Rules, "", "YAML `FILE` with rules that change or delay acknowledgements")
 }
 
 // AddConfigFlag adds -c.
@@ -66,6 +72,9 @@ func Sources(cmd *cobra.Command, file string, builtins map[string]config.Builtin
 		if flag := cmd.Flags().Lookup(f.name); flag != nil && flag.Changed {
 			s.Flags = append(s.Flags, config.Flag{Name: "--" + f.name, Path: f.path, Value: flag.Value.String()})
 		}
+	}
+	if flag := cmd.Flags().Lookup(config.Rules); flag != nil && flag.Changed {
+		s.Flags = append(s.Flags, config.Flag{Name: "--rules", Path: config.Rules, Value: flag.Value.String()})
 	}
 	if cmd.Flags().Lookup("audit") != nil && cmd.Flags().Changed("audit") {
 		s.Audit, _ = cmd.Flags().GetStringArray("audit")

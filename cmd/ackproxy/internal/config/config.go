@@ -25,6 +25,7 @@ type Config struct {
 	Chaos    Chaos    `yaml:"-"`
 	Memory   Memory   `yaml:"-"`
 
+	Rules       string `yaml:"rules" expand:"path" help:"file of rules that change or delay acknowledgements; it adds the policy rules, before dlq"`
 	ExtraPolicy string `yaml:"extra_policy" help:"one more policy, for an environment variable: an entry of policies on one line, or none. It comes last, and is left out if policies has the same builtin"`
 }
 
@@ -84,10 +85,11 @@ type Txn struct {
 // Policy is one entry of policies: a built-in policy or a plugin.
 type Policy struct {
 	Name      string          `yaml:"name" help:"name of the policy in the audit log and in metrics"`
-	Builtin   string          `yaml:"builtin" help:"a built-in policy: audit, dlq or endpoints"`
+	Builtin   string          `yaml:"builtin" help:"a built-in policy: audit, dlq, endpoints or rules"`
 	Plugin    Plugin          `yaml:"plugin"`
 	OnFailure OnFailure       `yaml:"on_failure" one:"forward,respond,close" help:"if the policy fails or is late: forward the request, respond with an error to its acknowledgements, or close the connection. The default is forward, and respond for dlq"`
 	Timeout   time.Duration   `yaml:"timeout" help:"how long a decision may take; the default is what the policy declares"`
+	DryRun    bool            `yaml:"dry_run" help:"for rules or a plugin: change nothing, even if it fails, and say in the audit log what it would have done"`
 	Config    json.RawMessage `yaml:"config" help:"settings of the policy"`
 }
 

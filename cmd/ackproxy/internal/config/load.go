@@ -36,6 +36,8 @@ type Sources struct {
 
 	Memory MemoryLimit // the budgets that are not set follow it
 
+	SkipRules bool // for commands that apply no rules, and must work while a file of rules is broken
+
 	Builtins map[string]Builtin // by name
 	// Try starts and stops a plugin, to find out whether it works. Load calls it only if nothing else is wrong. It may
 	// be nil.
@@ -58,6 +60,9 @@ func Load(s Sources) (Config, Report) {
 		l.audit(s.Audit)
 	}
 	l.check()
+	if !s.SkipRules {
+		l.checkRules()
+	}
 	l.dropDefaultSink()
 	if s.AuditKeep != nil {
 		l.limitAuditFiles(*s.AuditKeep)
@@ -68,6 +73,7 @@ func Load(s Sources) (Config, Report) {
 	if s.Try != nil && len(l.report.Problems) == 0 {
 		l.tryPlugins(s.Try)
 	}
+	l.addRules()
 	l.report.sort()
 	return *l.config, l.report
 }

@@ -45,7 +45,7 @@ func TestRaw(t *testing.T) {
 		Sources{Builtins: map[string]Builtin{"any": {Check: func(*Policy, *Config) error { return nil }}}})
 	want := `{"1":["kafka:9092",16,1.5,true,null,"yes"],"a":["kafka:9092",16,1.5,true,null,"yes"],"t":"text\n"}`
 	if len(r.Problems) > 0 || len(c.Policies) != 1 || string(c.Policies[0].Config) != want {
-		t.Errorf("%s\nwant %s\n%v", c.Policies, want, lines(r.Problems))
+		t.Errorf("%v\nwant %v\n%v", c.Policies, want, lines(r.Problems))
 	}
 	_, r = load(t, "policies: [{name: p, builtin: any, config: {a: &a [1,1,1,1,1,1,1,1,1,1], b: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a,*a], "+
 		"c: &c [*b,*b,*b,*b,*b,*b,*b,*b,*b,*b], d: &d [*c,*c,*c,*c,*c,*c,*c,*c,*c,*c], e: &e [*d,*d,*d,*d,*d,*d,*d,*d,*d,*d]}}]\n", Sources{})

@@ -132,10 +132,11 @@ func (l *loader) readBudgets(defaults bool) *budgets {
 	b := &budgets{
 		buffered: readProtocol("protocol.max_buffered", l.config.Protocol.MaxBuffered, usual.MaxBuffered),
 		kept:     readProtocol("protocol.keep_records", l.config.Protocol.KeepRecords, usual.KeepRecords),
+		keeps:    l.config.Rules != "",
 	}
 	for i := range l.config.Policies {
 		p := &l.config.Policies[i]
-		b.keeps = b.keeps || p.Implementation() == "" || p.Implementation() == "dlq"
+		b.keeps = b.keeps || p.Implementation() == "" || p.Implementation() == "dlq" || p.Builtin == Rules
 		if p.Implementation() != "dlq" {
 			continue
 		}

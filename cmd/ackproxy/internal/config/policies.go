@@ -158,9 +158,12 @@ func (l *loader) checkPolicies() {
 				add(settings.Join("plugin", m.Field), m.Err.Error(), "")
 			}
 		}
-		if p.Origin() == "" && slices.ContainsFunc(l.config.Policies[:i], func(before Policy) bool { return before.Origin() == "dlq" }) {
+		if p.Origin() == "" && slices.ContainsFunc(l.config.Policies[:i], isDLQ) {
 			path := policyPath(i, "name")
 			l.warn(l.around(path), path, "a Reject that this policy makes gets no dead letter, because dlq comes before it", "put dlq last")
+		}
+		if p.DryRun && p.Origin() != "" && p.Builtin != Rules {
+			add("dry_run", p.Origin()+" has no dry run", "remove the key")
 		}
 		if p.OnFailure == OnFailureForward && p.Origin() == "dlq" {
 			path := policyPath(i, "on_failure")

@@ -37,6 +37,8 @@ func (p *pod) check(addresses []string) error {
 		return errors.New("ackproxy.io/ca must be secret/NAME or configmap/NAME, with the CA of the brokers as ca.crt")
 	case p.said("client-cert") != "" && !clientCertForm.MatchString(p.said("client-cert")):
 		return errors.New("ackproxy.io/client-cert must be secret/NAME for tls.crt and tls.key, or secret/NAME/user.crt for user.crt and user.key")
+	case p.said("rules") != "" && !caForm.MatchString(p.said("rules")):
+		return errors.New("ackproxy.io/rules must be configmap/NAME or secret/NAME, with the rules as rules.yaml")
 	case slices.Contains(taken, port(p.setting(adminVariable))), slices.Contains(taken, port(p.setting(listenVariable))):
 		return errors.New("the application declares a port that the sidecar is told to use. Change set.ackproxy.io/admin.listen or set.ackproxy.io/listen.bootstrap")
 	}
@@ -96,7 +98,7 @@ func (p *pod) warnings() (all []string) {
 // annotationNames are the annotations that may follow ackproxy.io/.
 var annotationNames = []string{
 	"ca", "client-cert", "config", "cpu-limit", "cpu-request", "hosts", "image", "image-pull-secrets",
-	"memory-limit", "memory-request", "original-env", "protocol", "protocol-variable", "sidecar-hosts", "upstream", "variable", "warnings",
+	"memory-limit", "memory-request", "original-env", "protocol", "protocol-variable", "rules", "sidecar-hosts", "upstream", "variable", "warnings",
 }
 
 // severalOrigins reports whether containers get Kafka's address in different ways, of which one hides the value.

@@ -41,6 +41,7 @@ func (p *pod) addSidecar() {
 	p.setUpstream()
 	p.avoidPorts()
 	p.addTLS()
+	p.addRules()
 	if p.hosts { // the /etc/hosts file of the pod would lead the sidecar to itself
 		put(p.sidecar, "volumeMounts", "mountPath", object{"name": "ackproxy-pod", "mountPath": "/etc/hosts", "subPath": "hosts", "readOnly": true})
 		for _, broker := range brokers(p.upstream) {
@@ -147,6 +148,14 @@ func (p *pod) addTLS() {
 		p.set("ACKPROXY_UPSTREAM_TLS_CERT", file+".crt")
 		p.set("ACKPROXY_UPSTREAM_TLS_KEY", file+".key")
 		p.mount("client", "secret", cert[1])
+	}
+}
+
+// addRules mounts the whole ConfigMap, because the kubelet does not update a file that is mounted by itself.
+func (p *pod) addRules() {
+	if from := caForm.FindStringSubmatch(p.said("rules")); from != nil {
+		p.set("ACKPROXY_RULES", "/secrets/rules/rules.yaml")
+		p.mount("rules", from[1], from[2])
 	}
 }
 

@@ -42,6 +42,7 @@ type valuesFile struct {
 		ClientCert       string `yaml:"ackproxy.io/client-cert"`
 		Protocol         string `yaml:"ackproxy.io/protocol"`
 		ProtocolVariable string `yaml:"ackproxy.io/protocol-variable"`
+		Rules            string `yaml:"ackproxy.io/rules"`
 		Variable         string `yaml:"ackproxy.io/variable"`
 	} `yaml:"defaultAnnotations"`
 	RunAsUser int             `yaml:"runAsUser" min:"1" max:"2147483647"`
@@ -194,6 +195,7 @@ var forms = []struct {
 	{"settings", "listen.bootstrap", endsWithPort, "an address such as 127.0.0.1:19092"},
 	{"settings", "admin.listen", endsWithPort, `an address such as ":9464"`},
 	{"defaultAnnotations", "ackproxy.io/ca", regexp.MustCompile(`^$|` + caForm.String()), "secret/NAME or configmap/NAME"},
+	{"defaultAnnotations", "ackproxy.io/rules", regexp.MustCompile(`^$|` + caForm.String()), "configmap/NAME or secret/NAME"},
 	{"defaultAnnotations", "ackproxy.io/client-cert", regexp.MustCompile(`^$|` + clientCertForm.String()), "secret/NAME or secret/NAME/user.crt"},
 	{"defaultAnnotations", "ackproxy.io/protocol", protocolForm, "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"},
 	{"audit", "secret", secretName, "the name of a Secret"},

@@ -90,8 +90,8 @@ func (m *model) ack(w *window, e *story.Event, by *member) {
 	m.notes.ack(e, w)
 	cuts := cutsOf(e)
 	for i := 0; i+1 < len(cuts); i++ {
-		if asked, _ := e.Ack.Types(cuts[i]); asked != "" {
-			m.answered(w, e, by, asked, m.apply(w, e, by, story.Latest.Acknowledge, cuts[i], cuts[i+1]-1))
+		if asked, sent := e.Ack.Types(cuts[i]); asked != "" {
+			m.answered(w, e, by, sent, m.apply(w, e, by, story.Latest.Acknowledge, cuts[i], cuts[i+1]-1))
 		}
 	}
 }
@@ -122,8 +122,8 @@ func cutsOf(e *story.Event) (cuts []int64) {
 }
 
 // answered counts acknowledged records.
-func (m *model) answered(w *window, e *story.Event, by *member, asked string, records int64) {
-	what, known := map[string]int{"accept": accept, "release": release, "reject": reject}[asked]
+func (m *model) answered(w *window, e *story.Event, by *member, sent string, records int64) {
+	what, known := map[string]int{"accept": accept, "release": release, "reject": reject}[sent]
 	switch {
 	case e.Verdict.State == event.VerdictRefused:
 		w.recent.at(e.At()).Refused += records

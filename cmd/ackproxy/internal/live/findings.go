@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
@@ -152,7 +153,7 @@ func (a *analysis) findingNotes(chosen string) []Note {
 
 func findingNote(f *findings.Finding) Note {
 	n := Note{
-		Kind: string(f.Kind), Text: f.Text, Basis: f.Basis, Evidence: f.Evidence, Advice: f.Advice,
+		Kind: string(f.Kind), Text: f.Text, Basis: f.Basis, Evidence: f.Evidence, Advice: strings.TrimSpace(f.Advice + " " + f.Rule),
 		Group: f.Group, Topic: f.Topic, Partition: f.Partition, Offset: f.Offset,
 		Proxy: f.Proxy, Client: f.ClientID, Records: f.Records, Example: f.Example,
 	}

@@ -2,6 +2,7 @@ package render
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -219,6 +220,8 @@ func (w *eventWriter) verdict(e *story.Event, t *told) {
 	switch v := &e.Verdict; {
 	case v.State == "refused" && v.ErrorName != "":
 		answer = remark{term.Alarm, term.Visible(v.ErrorName)}
+	case v.Reason == event.ReasonAlreadySettled:
+		answer = remark{term.Cyan, "already settled"}
 	case v.State != "accepted":
 		answer = remark{term.Alarm, strings.TrimSpace(term.Visible(words(v.State)) + " " + term.Visible(v.ErrorName+words(v.Reason)))}
 	}
@@ -231,7 +234,14 @@ func (w *eventWriter) verdict(e *story.Event, t *told) {
 	t.rest = append([]remark{answer}, t.rest...)
 	var names []string
 	for _, a := range e.Policy {
-		if name := term.Visible(a.Name); name != "" && !slices.Contains(names, name) {
+		name := term.Visible(a.Name)
+		if rule := story.RuleOf(&a); rule != "" {
+			name += "/" + term.Visible(rule)
+		}
+		if a.Action == "dry_run" && name != "" {
+			name += " (dry run)"
+		}
+		if name != "" && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -263,6 +273,8 @@ func (w *eventWriter) control(e *story.Event, t *told) {
 	}
 	t.what = term.Visible(e.Control.Kind)
 	switch e.Control.Kind {
+	case event.KindRules:
+		t.add(term.Plain, "in force: "+cmp.Or(term.Visible(e.Control.Detail), "none"))
 	case "suppressed":
 		t.add(term.Plain, fmt.Sprintf("%d events of a flood without effect", e.Control.LostEvents()))
 		t.add(term.Plain, term.Visible(e.Control.Detail))

@@ -58,7 +58,7 @@ func (w *eventWriter) changes(e *story.Event, t *told) {
 	byType := map[string]offsets{}
 	for i := range e.Policy {
 		for _, r := range e.Policy[i].Ranges {
-			if all := byType[r.To]; r.To != "" {
+			if all := byType[r.To]; r.To != "" && e.Policy[i].Action == "change" {
 				all.add(r.First, r.Last)
 				byType[r.To] = all
 			}

@@ -100,6 +100,10 @@ func (t *teller) acknowledgement(d *story.Delivery, s *story.Step) {
 	if !ok {
 		says.style, says.text = term.Alarm, "sent "+term.Visible(s.Asked)
 	}
+	if e.Verdict.Reason == event.ReasonAlreadySettled {
+		t.row(s.At, term.Cyan, "Already settled", ": "+term.Visible(e.Client())+" sent "+term.Visible(s.Asked)+", and ackproxy left that out.")
+		return
+	}
 	taken := ""
 	if e.Verdict.State == "accepted" {
 		taken = " The broker reported no error."
@@ -120,7 +124,7 @@ func (t *teller) acknowledgement(d *story.Delivery, s *story.Step) {
 	}
 	t.row(s.At, says.style, term.Visible(e.Client())+" "+says.text, heldFor(d, s)+carrier(e)+"."+taken)
 	for i := range e.Policy {
-		if text := policyText(&e.Policy[i], s); text != "" {
+		if text := policyText(&e.Policy[i], s, t.of.Record.Offset); text != "" {
 			t.row(time.Time{}, term.Cyan, text, "")
 		}
 	}
@@ -215,9 +219,15 @@ func (t *teller) verdict(s *story.Step) {
 
 // policyText describes what a policy did with the record or its request. It is empty if the policy did something only
 // to other records.
-func policyText(a *event.Action, s *story.Step) string {
+func policyText(a *event.Action, s *story.Step, offset int64) string {
+	edit := story.EditAt(a, offset)
+	if edit == nil && (len(a.Ranges) > 0 || a.Action == "dry_run") {
+		return ""
+	}
 	text := "Policy " + term.Visible(a.Name)
 	switch a.Action {
+	case "dry_run":
+		text += ", in a dry run, would " + would(a, edit)
 	case "change":
 		if s.Sent == "" || s.Sent == s.Asked {
 			return ""
@@ -246,4 +256,19 @@ func policyText(a *event.Action, s *story.Step) string {
 		text += ": " + term.Visible(a.Reason)
 	}
 	return text
+}
+
+// would says what a dry run has left undone.
+func would(a *event.Action, edit *event.EditRange) string {
+	switch a.Would {
+	case "change":
+		return "change it to " + term.Visible(edit.To)
+	case "delay":
+		return "delay it by " + lasting(a.DelayMs)
+	case "close":
+		return "close the connection"
+	case "answer":
+		return "answer with an error"
+	}
+	return term.Visible(a.Would) + " it"
 }

@@ -22,12 +22,17 @@ func (j *Joiner) findAnomalies(e *entry, deliveries []record.Delivery) []string 
 	if e.next >= 0 {
 		f.add(j.request.repetition(e))
 	}
-	if j.request.large { // only offsets with a known delivery are shown
+	batches := j.request.entries[e.last].batches
+	// A large request shows only offsets with a known delivery. And a member cannot know that a policy has settled its record.
+	if j.request.large || slices.ContainsFunc(e.pieces, func(p policy.Piece) bool { return p.AlreadySettled() }) {
+		batches = nil
 		for i := range e.pieces {
-			f.compare(spanOf(&e.pieces[i]))
+			if !e.pieces[i].AlreadySettled() {
+				f.compare(spanOf(&e.pieces[i]))
+			}
 		}
 	}
-	for _, b := range j.request.entries[e.last].batches {
+	for _, b := range batches {
 		if b.wellFormed() {
 			for span := range b.spans {
 				f.compare(span)

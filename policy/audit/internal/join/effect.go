@@ -31,6 +31,8 @@ func EffectOf(r *record.Record, joined *Result) Effect {
 		return Possible
 	}
 	switch {
+	case joined.OnlySettled(): // their delivery was known
+		return Possible
 	case joined.Verdict.unapplied():
 		return Impossible
 	case x.Reply.State == policy.Lost && x.Kind == policy.Undecodable: // brokers close the connection at such a frame

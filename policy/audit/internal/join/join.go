@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 )
 
@@ -16,6 +17,16 @@ type Result struct {
 	Partitions []Partition
 	Summary    *Summary // nil unless the request is large, and has acknowledgements that no partition shows
 	Idle       bool     // the request acknowledges nothing
+}
+
+// OnlySettled reports whether the request acknowledges records that were already settled, and no others.
+func (r *Result) OnlySettled() bool {
+	for i := range r.Partitions {
+		if acks := r.Partitions[i].Acks; len(acks) != 1 || acks[0].Verdict.Reason != event.ReasonAlreadySettled {
+			return false
+		}
+	}
+	return len(r.Partitions) > 0
 }
 
 // Partition has the facts about one partition of a request.
@@ -29,7 +40,7 @@ type Partition struct {
 	// member, or accepted the acknowledgement.
 	Confirmed bool
 	Anomalies []string
-	Acks      []Ack             // one; two if policies have forwarded a part and withheld the rest
+	Acks      []Ack             // one each for what was forwarded, withheld, and already settled
 	Answer    *policy.ReplyEdit // the error that a policy has put into the partition's row, unless another takes precedence
 	Archived  []record.Delivery // released after their last delivery, so the broker will not deliver them again
 }
@@ -165,16 +176,20 @@ func (j *Joiner) addUnedited(e *entry, verdict Verdict) {
 	j.addAck(start, verdict, verdict.State == NotSent)
 }
 
-// addEdited adds an event for what was forwarded, and one for what was withheld. The first has the superseded ranges.
+// addEdited adds an event each for what was forwarded, withheld, and already settled. The first has the superseded ranges.
 func (j *Joiner) addEdited(e *entry, verdict Verdict) {
 	start := len(j.ranges)
 	j.addSuperseded(e)
-	if j.addPieces(e.pieces, false) {
+	if j.addPieces(e.pieces, func(p *policy.Piece) bool { return !p.Withheld }) {
 		j.addAck(start, verdict, false)
 		start = len(j.ranges)
 	}
-	if j.addPieces(e.pieces, true) {
+	if j.addPieces(e.pieces, func(p *policy.Piece) bool { return p.Withheld && !p.AlreadySettled() }) {
 		j.addAck(start, withheldVerdict(j.result.Verdict, j.record.Exchange.Decision, e), true)
+		start = len(j.ranges)
+	}
+	if j.addPieces(e.pieces, (*policy.Piece).AlreadySettled) {
+		j.addAck(start, Verdict{State: NotSent, Partition: true, By: Proxy, Reason: event.ReasonAlreadySettled}, true)
 	}
 }
 
@@ -197,11 +212,11 @@ func (j *Joiner) addBatches(batches []batch, superseded bool) {
 	}
 }
 
-// addPieces adds either the pieces that were withheld or the others, and reports whether there were any.
-func (j *Joiner) addPieces(pieces []policy.Piece, withheld bool) bool {
+// addPieces adds the chosen pieces, and reports whether there were any.
+func (j *Joiner) addPieces(pieces []policy.Piece, chosen func(*policy.Piece) bool) bool {
 	before := len(j.ranges)
 	for i := range pieces {
-		if piece := &pieces[i]; piece.Withheld == withheld {
+		if piece := &pieces[i]; chosen(piece) {
 			j.ranges = append(j.ranges, Range{Span: spanOf(piece), Piece: piece})
 		}
 	}

@@ -19,6 +19,7 @@ func (f *Formatter) partition(p *join.Partition, top *join.Verdict) {
 	f.findEffects(top, p.Answer)
 	moreLetters := f.findLetters(p.Target)
 	f.formatMiddle(p)
+	f.findDryRuns(p.Target)
 	anomalies := p.Anomalies
 	for i := range p.Acks {
 		f.ack(&p.Acks[i], anomalies)
@@ -61,7 +62,7 @@ func (f *Formatter) ack(a *join.Ack, anomalies []string) {
 	f.beginEvent(tally.Ack, f.record.Exchange.At(), f.record.Actor.Group)
 	start := f.out.len()
 	f.beginLine(tally.Ack, 1, 1)
-	taken := f.out.len() - start + f.middle.len() + f.effects.len() + f.letters.len() + tailRoom
+	taken := f.out.len() - start + f.middle.len() + f.effects.len() + f.letters.len() + f.dryRuns.len() + tailRoom
 	pages := f.pager.paginate(a, MaxLine-taken)
 	if len(pages) == 1 {
 		f.ackLine(a, &pages[0], anomalies)
@@ -100,9 +101,9 @@ func (f *Formatter) ackLine(a *join.Ack, p *page, anomalies []string) {
 	f.endWithAnomalies(anomalies)
 }
 
-// policies appends the list "policy", if it has elements: edits first, then the effects.
+// policies appends the list "policy", if it has elements: edits first, then dry runs and effects.
 func (f *Formatter) policies(edits []edit) {
-	if len(edits) == 0 && f.effects.len() == 0 {
+	if len(edits) == 0 && f.effects.len()+f.dryRuns.len() == 0 {
 		return
 	}
 	out := &f.out
@@ -111,6 +112,8 @@ func (f *Formatter) policies(edits []edit) {
 	for i := range edits {
 		out.edit(&edits[i])
 	}
+	out.bytes(f.dryRuns.b)
+	f.dryRuns.truncate(0) // only the first line of a partition has them, so that their counts add up
 	out.bytes(f.effects.b)
 	out.b[start] = '[' // in place of the comma with which each element begins
 	out.raw("]")

@@ -54,6 +54,7 @@ type Formatter struct {
 
 	// Memory for the parts of an event that all its lines have.
 	middle     buffer // from "time" up to the ranges
+	dryRuns    buffer // the elements of "policy" for dry runs, until a line has taken them
 	effects    buffer // the elements of "policy" that concern the request or the answer
 	letters    buffer // the member "dead_letters"
 	pager      pager
@@ -112,7 +113,7 @@ func (f *Formatter) exchange(joined *join.Result) {
 	switch {
 	case joined.Summary != nil:
 		f.summary(joined.Summary)
-	case joined.Idle && x.ClosesSession():
+	case x.ClosesSession() && (joined.Idle || joined.OnlySettled()): // no other line has the broker's answer
 		f.wholeRequest(tally.Session, &joined.Verdict)
 	case joined.Idle && x.Decision != nil && x.Decision.Disturbs(), x.Kind == policy.GroupRequest:
 		f.wholeRequest(tally.PolicyAction, &joined.Verdict)

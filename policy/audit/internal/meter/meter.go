@@ -140,7 +140,7 @@ func (m *Meter) countPartition(r *record.Record, p *join.Partition) {
 func (m *Meter) countEdits(ranges []join.Range) {
 	for i := range ranges {
 		r := &ranges[i]
-		if action, edited := r.Edit(); edited {
+		if action, edited := r.Edit(); edited && !r.Piece.AlreadySettled() {
 			records := min(r.Records(), policy.MostCounted)
 			m.editsOf(r.Piece.Policy)[action].Add(float64(records))
 		}

@@ -83,6 +83,8 @@ func (d *Decoder) Decode(data []byte) (*Record, error) {
 		switch d.byte() {
 		case tagAnswer:
 			d.answer(&r.Exchange)
+		case tagDryRuns:
+			d.dryRuns()
 		case tagThrottle:
 			r.ThrottleMs = d.int()
 		case tagOrigin:

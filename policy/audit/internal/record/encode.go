@@ -67,6 +67,7 @@ func AppendRequest(dst []byte, o *policy.Outcome, lookup *Lookup) []byte {
 		e.held(r.Held[i].TopicID, r.Held[i].Partition, r.Held[i].Acquired)
 	}
 	e.decision(o.Decision)
+	e.dryRuns(o.Decision)
 	return e.b
 }
 
@@ -125,6 +126,7 @@ func AppendAnswer(dst []byte, o *policy.Outcome) []byte {
 		e.int(int64(row.ErrorCode))
 		e.string(row.ErrorMessage)
 	}
+	e.dryRuns(o.Decision)
 	return e.b
 }
 

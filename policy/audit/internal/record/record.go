@@ -32,6 +32,7 @@ const (
 	tagAnswer = 100 + iota
 	tagOrigin
 	tagThrottle
+	tagDryRuns
 )
 
 // Record is a decoded record. Its slices point into the encoded one, or into memory that the next Decode reuses.

@@ -36,9 +36,9 @@ dlq.demo. One member acknowledges records that another member holds, so that you
 refuse an acknowledgement. At the end, the demo compares what the members did with the audit log,
 record by record.
 
-Without --once, the demo prints the address of its live page and runs until Ctrl-C. Then it settles
-the open records and prints a summary. A second Ctrl-C ends it at once. With --once, the same --seed
-gives the same acknowledgements.
+Without --once, a rule changes the first Reject of each refund to a Release. The demo then prints the
+address of its live page and runs until Ctrl-C, when it settles the open records and prints a summary.
+A second Ctrl-C ends it at once. With --once, the same --seed gives the same acknowledgements.
 
 A demo without --once has two faults: one member releases far more records than the others, and a
 consumer crashes now and then. Run "ackproxy report" in another terminal to find them.

@@ -175,7 +175,7 @@ func TestStop(t *testing.T) {
 	t.Parallel()
 	stop := make(chan struct{})
 	r, rep, err := Run(t.Context(), stop, Options{Members: 3, Brokers: 2, Rate: 5000, Between: after(50, func() { close(stop) })})
-	if err != nil || !r.Match || r.Records == 0 || r.Client.Accept+r.Client.Reject != r.Records+r.Verdicts.Refused {
+	if err != nil || !r.Match || r.Records == 0 || r.Client.Accept+r.Client.Reject != r.Records+r.Verdicts.Refused+r.Retried {
 		t.Errorf("%+v %v %v", r, err, rep.Notes)
 	}
 }

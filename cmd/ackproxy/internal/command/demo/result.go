@@ -29,8 +29,9 @@ type Result struct {
 	Verdicts   Verdicts `json:"verdicts"`   // in the audit log
 	Client     Types    `json:"client"`     // sent by the members
 
-	DeadLetters int64 `json:"dead_letters"` // in the dead-letter topic
-	Unlettered  int64 `json:"unlettered"`   // rejected records without a dead letter
+	Retried     int64 `json:"retried,omitempty"` // Rejects that the broker got as Releases
+	DeadLetters int64 `json:"dead_letters"`      // in the dead-letter topic
+	Unlettered  int64 `json:"unlettered"`        // rejected records without a dead letter
 
 	Unaudited int64 `json:"unaudited"` // acknowledgements that are missing from the audit log
 	Invented  int64 `json:"invented"`  // acknowledgements in the audit log that no member sent

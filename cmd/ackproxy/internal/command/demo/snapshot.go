@@ -46,7 +46,7 @@ func (t *tally) settled() (n int64) {
 			n += c.Accept + c.Reject
 		}
 	}
-	return n
+	return n - t.retried
 }
 
 // audited returns the number of acknowledged records in the audit log.
@@ -61,7 +61,7 @@ func (s *snapshot) audited() (n int64) {
 func (t *tally) result() Result {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r := Result{Deliveries: t.deliveries, Unaudited: t.unaudited, Invented: t.invented, DeadLetters: t.letters}
+	r := Result{Deliveries: t.deliveries, Unaudited: t.unaudited, Invented: t.invented, DeadLetters: t.letters, Retried: t.retried}
 	for _, c := range t.byMember {
 		r.Client.Accept += c.Accept
 		r.Client.Release += c.Release

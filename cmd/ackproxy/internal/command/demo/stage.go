@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -72,6 +73,9 @@ func newStage(o Options, lines, log io.Writer) (s *stage, err error) {
 	c := app.Embedded(s.cluster.ListenAddrs(), lines)
 	s.keys.configure(&c)
 	c.Policies = []config.Policy{dlqPolicy(s.cluster.ListenAddrs(), &s.keys)}
+	if !o.Once { // scripts rely on the counts of a seed
+		c.Policies = slices.Insert(c.Policies, 0, retryPolicy)
+	}
 	if err := s.startProxies(o, c, lines, log); err != nil {
 		return s, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -54,6 +55,7 @@ type tally struct {
 	unaudited  int64             // missing from the audit log, beyond the limit of diff
 	invented   int64             // only in the audit log, beyond the limit of diff, or invalid
 	deliveries int64
+	retried    int64             // Rejects that the broker got as Releases
 	byMember   map[string]*Types // from the members
 	rows       map[row]int64     // from the audit log
 	events     []event           // the latest keptEvents
@@ -166,7 +168,11 @@ func (t *tally) audited(e *audit.Event) {
 			continue
 		}
 		t.rows[r] += last - first + 1
-		rejected := r.kind == "reject" && r.verdict == "accepted" && e.Ack.Forwarded.Same // otherwise a policy may have kept the record
+		_, sent := e.Ack.Types(first)
+		rejected := sent == "reject" && r.verdict == "accepted"
+		if r.kind == "reject" && sent == "release" {
+			t.retried += last - first + 1
+		}
 		for offset := first; offset <= last; offset++ {
 			t.count(ack{r.group, r.topic, e.Target.Partition, offset, r.kind, member}, -1)
 			if rejected {
@@ -176,7 +182,7 @@ func (t *tally) audited(e *audit.Event) {
 		shown := newEvent(e, r, member, first, last)
 		t.events = append(t.events, shown)
 		if shown.policy != "" || shown.errorName != "" {
-			t.telling[r.kind+" "+r.verdict] = shown
+			t.telling[r.kind+" "+r.verdict+" "+sent] = shown
 		}
 	}
 	if n := len(t.events) - keptEvents; n > 0 {
@@ -189,8 +195,15 @@ func newEvent(e *audit.Event, r row, member string, first, last int64) event {
 	if r.verdict != "accepted" {
 		shown.errorName = e.Verdict.ErrorName
 	}
-	if r.kind == "reject" && len(e.Policy) > 0 { // the policy acts only on Rejects
-		shown.policy = e.Policy[0].Name + ": " + e.Policy[0].Reason
+	for i := range e.Policy {
+		a := &e.Policy[i]
+		if edit := story.EditAt(a, first); edit != nil && edit.To != "" {
+			shown.policy = a.Reason + ": " + edit.To
+			break
+		}
+		if r.kind == "reject" && len(a.Ranges) == 0 { // dlq acts only on Rejects
+			shown.policy = a.Name + ": " + a.Reason
+		}
 	}
 	if e.Time.TookMs != nil {
 		shown.tookMs = *e.Time.TookMs

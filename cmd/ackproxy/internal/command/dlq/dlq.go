@@ -156,6 +156,7 @@ func (f *dlqFlags) load(cmd *cobra.Command) (c config.Config, err error) {
 	if err != nil {
 		return c, err
 	}
+	s.SkipRules = true
 	c, report := config.Load(s)
 	cli.PrintSyntaxWarnings(cmd, report.Warnings)
 	for _, p := range report.Problems {

@@ -1,6 +1,7 @@
 package plugins
 
 import (
+	"cmp"
 	"encoding/json"
 	"math"
 	"slices"
@@ -18,14 +19,15 @@ func newPluginsCheckCmd() *cobra.Command {
 	f := checkFlags{}
 	cmd := &cobra.Command{
 		Use:   "check [NAME...]",
-		Short: "Try plugins with real traffic, on an embedded broker",
-		Long: `Try the configured plugins, or those named, one at a time. Each runs in a proxy in front of an
-embedded broker. A member fetches records, and acknowledges them in six ways. The result shows what
-each request acknowledged, what the plugin made of it, and what the broker answered. What the plugin
-prints goes to standard error.
+		Short: "Try rules and plugins with real traffic, on an embedded broker",
+		Long: `Try the configured rules and plugins, or the policies named, one at a time. Each runs in a proxy in
+front of an embedded broker. A member fetches records, and acknowledges them in six ways. The result
+shows what each request acknowledged, what the policy made of it, and what the broker answered. What a
+plugin prints goes to standard error.
 
-Use --path to test a program without a configuration. Use --topic, --group, --client-id, --principal,
---value and --delivery-count to change the traffic.
+Use --rules or --path to try a file or a program without a configuration. Use --topic, --partition,
+--offset, --group, --client-id, --principal, --key, --header, --value and --delivery-count to change
+the traffic.
 
 Stock plugins write only to the embedded broker and to a temporary directory. Any other plugin runs
 with its real settings, and takes the invented records for real ones: give it settings for a test.
@@ -35,10 +37,12 @@ Exit status:
   1  a plugin does not work
   2  the configuration or the command line is wrong`,
 		Example: `  ackproxy plugins check -c ackproxy.yaml mine
+  ackproxy plugins check --rules rules.yaml --key order-7 --header tenant=acme
   ackproxy plugins check --path /opt/mine --sha256 $(sha256sum /opt/mine | cut -c-64) --settings '{"topic": "orders"}'
   ackproxy plugins check -c ackproxy.yaml mine --topic orders --group billing --client-id billing-7 --principal User:alice --delivery-count 5`,
 	}
 	file := cli.AddConfigFlag(cmd)
+	cli.AddRulesFlag(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.path, "path", "", "test this `PROGRAM`, an absolute path, instead of a configuration")
 	flags.StringVar(&f.sha256, "sha256", "", "SHA-256 `CHECKSUM` of the program, in hex")
@@ -53,9 +57,13 @@ Exit status:
 	flags.StringVar(&s.group, "group", "billing", "share `GROUP` in the requests")
 	flags.StringVar(&s.clientID, "client-id", "ackproxy-check", "client `ID` in the requests")
 	flags.StringVar(&s.principal, "principal", "User:golden", "principal `NAME` of the client; empty for a client that has not authenticated")
+	flags.Int32Var(&s.partition, "partition", 0, "the records are in partition `N`")
+	flags.Int64Var(&s.offset, "offset", 0, "the first of the three records has offset `N`")
+	flags.StringVar(&s.key, "key", "", "the key of each record, as `TEXT` (default key-0, key-1 and key-2)")
+	flags.StringArrayVar(&s.headers, "header", nil, "give each record the header `NAME=VALUE`; may be repeated")
 	flags.StringVar(&s.value, "value", "", "the `TEXT` of each record (default a small JSON object)")
 	flags.Int16Var(&s.deliveries, "delivery-count", 1, "deliver the records `N` times before they are acknowledged; 0 means that the proxy does not see the delivery")
-	flags.IntVar(&s.rounds, "rounds", 10, "send each request `N` times")
+	flags.IntVar(&s.rounds, "rounds", 10, "send each request `N` times; rules get it once")
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		trials, err := f.trials(cmd, *file, names)
@@ -112,11 +120,17 @@ func (f *checkFlags) trials(cmd *cobra.Command, file string, names []string) ([]
 		return nil, cli.Misused("--client-id: write at most 32767 bytes")
 	case f.traffic.topic == "" || f.traffic.group == "":
 		return nil, cli.Misused("--topic and --group need a name")
+	case f.traffic.partition < 0 || f.traffic.partition > maxPartition:
+		return nil, cli.Misused("--partition: write 0 to %d", maxPartition)
+	case f.traffic.offset < 0 || f.traffic.offset > maxOffset:
+		return nil, cli.Misused("--offset: write 0 to %d", int64(maxOffset))
+	case slices.ContainsFunc(f.traffic.headers, func(h string) bool { return !strings.Contains(h, "=") }):
+		return nil, cli.Misused("--header: write NAME=VALUE")
 	case f.traffic.deliveries < 0:
 		return nil, cli.Misused("--delivery-count: write 0 to 32767")
 	}
 	if f.path != "" {
-		if file != "" || len(names) > 0 {
+		if file != "" || len(names) > 0 || cmd.Flags().Changed(config.Rules) {
 			return nil, cli.Misused("--path and the plugins of a configuration cannot be used together")
 		}
 		if f.settings != "" && !json.Valid([]byte(f.settings)) {
@@ -137,15 +151,16 @@ func (f *checkFlags) trials(cmd *cobra.Command, file string, names []string) ([]
 	var trials []trial
 	var found, plugins []string
 	for _, p := range c.Policies {
-		if p.Builtin == "" {
+		canTry := p.Builtin == "" || p.Builtin == config.Rules
+		if canTry {
 			plugins = append(plugins, p.Name)
 		}
 		if len(names) > 0 && !slices.Contains(names, p.Name) {
 			continue
 		}
 		found = append(found, p.Name)
-		if p.Builtin == "" {
-			trials = append(trials, trial{policy: p, traffic: &f.traffic})
+		if canTry {
+			trials = append(trials, trial{policy: p, traffic: &f.traffic, limit: cmp.Or(c.Audit.DeliveryLimits[f.traffic.group], c.Audit.DeliveryLimit)})
 		} else if len(names) > 0 {
 			return nil, cli.Misused("%s is a built-in policy, not a plugin", p.Name)
 		}
@@ -156,7 +171,7 @@ func (f *checkFlags) trials(cmd *cobra.Command, file string, names []string) ([]
 		}
 	}
 	if len(trials) == 0 {
-		return nil, cli.Misused("no plugin is configured: use -c FILE or --path PROGRAM")
+		return nil, cli.Misused("no plugin is configured: use -c FILE, --rules FILE or --path PROGRAM")
 	}
 	return trials, nil
 }

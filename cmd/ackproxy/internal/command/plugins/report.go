@@ -32,6 +32,8 @@ type trialReport struct {
 	Observed      uint64   `json:"observed"`            // outcomes that the plugin received
 	Endpoints     string   `json:"endpoints,omitempty"` // addresses of brokers 1 and 2; without the plugin they are proxy:19101 and proxy:19102
 	Problems      []string `json:"problems"`
+
+	Matched map[string]int `json:"matched,omitzero"` // for rules: the records that each has matched
 }
 
 // tried is the result for one sample. The texts are about its first round, or about the one that failed.
@@ -42,6 +44,7 @@ type tried struct {
 	Acknowledged string  `json:"acknowledged"`
 	Decided      string  `json:"decided"` // empty if the plugin only observes
 	Answer       string  `json:"answer"`
+	Later        string  `json:"later,omitempty"` // the Accept that follows a changed Renew
 	MedianMs     float64 `json:"median_ms"`
 	MaxMs        float64 `json:"max_ms"`
 }
@@ -77,10 +80,15 @@ func (r *trialReport) print(w io.Writer, format cli.OutputFormat) error {
 	}
 	for _, q := range r.Requests {
 		fmt.Fprintf(&b, "  %-8s %s\n", q.Request+":", term.Visible(q.Acknowledged))
-		if q.Decided != "" {
+		if r.Matched != nil {
+			fmt.Fprintf(&b, "           rules:  %s\n", term.Visible(q.Decided))
+		} else if q.Decided != "" {
 			fmt.Fprintf(&b, "           plugin: %s (median %.2f ms, max %.2f ms)\n", term.Visible(q.Decided), q.MedianMs, q.MaxMs)
 		}
 		fmt.Fprintf(&b, "           broker: %s\n", q.Answer)
+		if q.Later != "" {
+			fmt.Fprintf(&b, "           later:  %s\n", term.Visible(q.Later))
+		}
 	}
 	if r.Endpoints != "" {
 		fmt.Fprintf(&b, "  endpoints: %s\n", term.Visible(r.Endpoints))
@@ -99,6 +107,9 @@ func (r *trialReport) print(w io.Writer, format cli.OutputFormat) error {
 
 // checked says what an ok stands for. Whether the decisions are the right ones, only the author knows.
 func (r *trialReport) checked() string {
+	if r.Matched != nil {
+		return term.Visible(r.checkedRules())
+	}
 	requests := 0
 	for _, q := range r.Requests {
 		requests += q.Rounds
@@ -139,7 +150,7 @@ func describeRequest(r *policy.Request, topic string) string {
 		return text + ", with the next fetch"
 	case r.ClosesSession():
 		return text + ", as the member leaves"
-	case r.SessionEpoch > 1:
+	case r.SessionEpoch > afterRenew.epoch:
 		return text + ", in a share session that is out of step"
 	}
 	return text
@@ -151,6 +162,8 @@ func describeDecision(d *policy.Decision) string {
 	for _, p := range d.Partitions {
 		for _, x := range p.Pieces {
 			switch {
+			case x.AlreadySettled():
+				words = append(words, fmt.Sprintf("%s %s is left out", kinds[x.Asked], offsets(x)))
 			case x.Withheld:
 				words = append(words, fmt.Sprintf("%s %s is withheld, with %s", kinds[x.Asked], offsets(x), errorName(x.ErrorCode)))
 			case x.Forwarded != x.Asked:
@@ -162,6 +175,19 @@ func describeDecision(d *policy.Decision) string {
 				words[len(words)-1] += fmt.Sprintf(" (%s)", x.Reason)
 			}
 		}
+	}
+	for _, run := range d.DryRuns {
+		text := fmt.Sprintf("dry run: would %s %s %s", run.Would, kinds[run.From], offsets(policy.Piece{First: run.First, Last: run.Last}))
+		if run.Would == "change" {
+			text += " to " + kinds[run.To]
+		}
+		if run.Delay > 0 {
+			text += fmt.Sprintf(", after %v", run.Delay)
+		}
+		if run.Reason != "" {
+			text += fmt.Sprintf(" (%s)", run.Reason)
+		}
+		words = append(words, text)
 	}
 	for _, e := range d.Replies {
 		words = append(words, "the client is told "+errorName(e.ErrorCode))
@@ -175,8 +201,10 @@ func describeDecision(d *policy.Decision) string {
 	if len(words) == 0 {
 		words = append(words, "forward")
 	}
-	if reason := d.Trail[0].Reason; reason != "" && !strings.Contains(words[0], reason) {
-		words = append(words, reason)
+	for _, step := range d.Trail {
+		if !strings.Contains(words[0], step.Reason) {
+			words = append(words, step.Reason)
+		}
 	}
 	return strings.Join(words, "; ")
 }

@@ -61,9 +61,12 @@ func TestStockDLQIsSafeByDefault(t *testing.T) {
 	}
 	defer syscall.Kill(plugin, syscall.SIGCONT)
 
-	if err := b.send(t.Context(), p.Address, samples[1]); err != nil {
+	m, err := b.deliver(t.Context(), p.Address)
+	if err != nil {
 		t.Fatal(err)
 	}
+	defer m.client.Close()
+	_, _ = m.client.SeedBrokers()[0].Request(t.Context(), m.acknowledgement(samples[1])) // the audit log has the result
 	var log []byte
 	testkit.Eventually(t, "the line about the Reject", func() bool {
 		log, _ = os.ReadFile(filepath.Join(p.Cmd.Dir, "audit.jsonl"))

@@ -1,7 +1,6 @@
 package plugins
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -9,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -36,11 +34,19 @@ var samples = []sample{
 	{"close", [3]int8{policy.Accept, policy.Accept, policy.Release}, policy.ShareAcknowledge, -1},
 }
 
+// afterRenew is what a member sends when it has finished the records that it has renewed.
+var afterRenew = sample{"later", [3]int8{policy.Accept, policy.Accept, policy.Accept}, policy.ShareAcknowledge, 2}
+
 // traffic says who sends the samples, and how often.
 type traffic struct {
 	topic, group, clientID, principal, value string
 	deliveries                               int16 // delivery count of each record; 0: the proxy does not see the delivery
 	rounds                                   int
+
+	key       string
+	headers   []string // NAME=VALUE
+	partition int32
+	offset    int64 // of the first record
 }
 
 // user returns the name for the login, which is empty without one.
@@ -52,9 +58,9 @@ const password = "check"
 // broker is the embedded broker, with a client that does not pass the proxy.
 type broker struct {
 	*traffic
-	cluster    *kfake.Cluster
-	direct     *kgo.Client
-	partitions int32 // each request has its own, so that what a plugin does to one does not come back in the next
+	cluster *kfake.Cluster
+	direct  *kgo.Client
+	members int // so far
 }
 
 func startBroker(t *traffic) (b *broker, err error) {
@@ -98,65 +104,50 @@ func (b *broker) client(address string) (*kgo.Client, error) {
 // answerTimeout is longer than any delay that makes sense for a policy.
 const answerTimeout = 2 * time.Minute
 
-// send writes three records to a new partition, lets a member fetch them through the proxy, and acknowledges them there. It
-// does not report what becomes of the acknowledgement: the proxy's outcome has that.
-func (b *broker) send(ctx context.Context, proxy string, s sample) error {
-	partition := b.partitions
-	b.partitions++
-	if partition > 0 {
-		if _, err := kadm.NewClient(b.direct).CreatePartitions(ctx, 1, b.topic); err != nil {
-			return err
-		}
-		b.direct.PurgeTopicsFromProducing(b.topic) // the client would not know the new partition
-	}
-	var records []*kgo.Record
-	for i := range s.types {
-		value := cmp.Or(b.value, fmt.Sprintf(`{"id": %d}`, i))
-		records = append(records, &kgo.Record{Topic: b.topic, Partition: partition, Key: fmt.Append(nil, "key-", i), Value: []byte(value),
-			Headers: []kgo.RecordHeader{{Key: "source", Value: []byte("ackproxy plugins check")}}})
-	}
-	if err := b.direct.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		return err
+// deliver writes three records, and lets a new member fetch them through the proxy. The caller must close the member's client.
+func (b *broker) deliver(ctx context.Context, proxy string) (m *member, err error) {
+	if err := b.fillTopic(ctx); err != nil {
+		return nil, err
 	}
 
 	// Earlier deliveries end with the close of their session.
-	m := member{group: b.group, id: fmt.Sprint("member-", partition), topic: b.cluster.TopicInfo(b.topic).TopicID, partition: partition}
+	m = &member{traffic: b.traffic, id: fmt.Sprint("member-", b.members), topic: b.cluster.TopicInfo(b.topic).TopicID}
+	b.members++
 	direct := b.direct.SeedBrokers()[0]
 	for range b.deliveries - 1 {
 		if err := m.fetch(ctx, direct); err != nil {
-			return err
+			return nil, err
 		}
 		if _, err := direct.Request(ctx, &kmsg.ShareAcknowledgeRequest{GroupID: &m.group, MemberID: &m.id, ShareSessionEpoch: -1}); err != nil {
-			return err
+			return nil, err
 		}
 	}
 
 	// The member begins as a real one does, so that the proxy knows the topic's name.
-	client, err := b.client(proxy)
-	if err != nil {
-		return err
+	if m.client, err = b.client(proxy); err != nil {
+		return nil, err
 	}
-	defer client.Close()
-	proxied := client.SeedBrokers()[0]
-	if _, err := proxied.Request(ctx, kmsg.NewPtrMetadataRequest()); err != nil {
-		return err
-	}
-	from := proxied
+	from := m.client.SeedBrokers()[0]
+	_, err = from.Request(ctx, kmsg.NewPtrMetadataRequest())
 	if b.deliveries == 0 {
 		from = direct
 	}
-	if err := m.fetch(ctx, from); err != nil {
-		return err
+	if err == nil {
+		err = m.fetch(ctx, from)
 	}
-	_, _ = proxied.Request(ctx, m.acknowledgement(s)) // a plugin may close the connection
-	return nil
+	if err != nil {
+		m.client.Close()
+		return nil, err
+	}
+	return m, nil
 }
 
 // member reads one partition.
 type member struct {
-	group, id string
-	topic     [16]byte
-	partition int32
+	*traffic
+	id     string
+	topic  [16]byte
+	client *kgo.Client // of the proxy
 }
 
 // fetch opens a share session, and takes the records.
@@ -176,13 +167,13 @@ func (m *member) fetch(ctx context.Context, from *kgo.Broker) error {
 }
 
 func (m *member) acknowledgement(s sample) kmsg.Request {
-	const last = int64(len(s.types) - 1)
+	last := m.offset + int64(len(s.types)-1)
 	if s.carrier == policy.ShareFetch {
 		return &kmsg.ShareFetchRequest{GroupID: &m.group, MemberID: &m.id, ShareSessionEpoch: s.epoch, MaxBytes: 1, MaxRecords: 1,
 			Topics: []kmsg.ShareFetchRequestTopic{{TopicID: m.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: m.partition,
-				AcknowledgementBatches: []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{{LastOffset: last, AcknowledgeTypes: s.types[:]}}}}}}}
+				AcknowledgementBatches: []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{{FirstOffset: m.offset, LastOffset: last, AcknowledgeTypes: s.types[:]}}}}}}}
 	}
 	return &kmsg.ShareAcknowledgeRequest{GroupID: &m.group, MemberID: &m.id, ShareSessionEpoch: s.epoch, IsRenewAck: s.types[0] == policy.Renew,
 		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: m.topic, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{Partition: m.partition,
-			AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{{LastOffset: last, AcknowledgeTypes: s.types[:]}}}}}}}
+			AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{{FirstOffset: m.offset, LastOffset: last, AcknowledgeTypes: s.types[:]}}}}}}}
 }

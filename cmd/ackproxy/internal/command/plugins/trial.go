@@ -21,10 +21,11 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// trial is the test of one plugin.
+// trial is the test of one plugin, or of rules.
 type trial struct {
 	policy  config.Policy
 	traffic *traffic
+	limit   int // of deliveries, as configured for the group; 0: the default
 
 	report   *trialReport
 	broker   *broker
@@ -69,6 +70,16 @@ func (t *trial) run(ctx context.Context, printed io.Writer) (r *trialReport) {
 		r.problem("it does not start: %s", strings.TrimPrefix(err.Error(), "plugin "+t.policy.Name+": "))
 		return r
 	}
+	defer func() {
+		now, cancel := context.WithCancel(ctx)
+		cancel() // the members are gone, so there is nothing to drain
+		_ = proxy.Stop(now)
+	}()
+	if t.policy.Builtin == config.Rules {
+		t.tryRules(ctx, proxy)
+		return r
+	}
+	t.plugin = proxy.Plugin(0)
 	r.declared(t.plugin)
 	r.BudgetMs = cmp.Or(milliseconds(t.policy.Timeout), r.BudgetMs)
 	if t.policy.Origin() == "" {
@@ -89,10 +100,6 @@ func (t *trial) run(ctx context.Context, printed io.Writer) (r *trialReport) {
 	if down := t.plugin.Ready(); len(r.Problems) == 0 && (down != nil || stats.Starts > 1) {
 		r.problem("its process has ended during the check: see its output")
 	}
-
-	now, cancel := context.WithCancel(ctx)
-	cancel() // the members are gone, so there is nothing to drain
-	_ = proxy.Stop(now)
 	return r
 }
 
@@ -110,13 +117,14 @@ const lateCrash = 300 * time.Millisecond
 
 func (t *trial) startProxy(ctx context.Context, dir string, printed io.Writer) (proxy *app.App, err error) {
 	p := t.policy
-	if p.Origin() != "" {
+	if p.Origin() != "" && p.Builtin == "" {
 		if p, err = sandbox(p, t.broker, dir); err != nil {
 			return nil, err
 		}
 	}
 	c := app.Embedded([]string{t.broker.address()}, nil)
 	c.Audit.Sinks = nil
+	c.Audit.DeliveryLimit = cmp.Or(t.limit, c.Audit.DeliveryLimit)
 	c.State.Dir = dir
 	c.Policies = []config.Policy{p}
 	proxy, err = app.New(ctx, c, zerolog.New(pluginLines{printed}).Level(zerolog.InfoLevel), app.Options{Observers: []policy.Observer{t}})
@@ -125,7 +133,6 @@ func (t *trial) startProxy(ctx context.Context, dir string, printed io.Writer) (
 	}
 	proxy.Start()
 	t.proxy = proxy.Server().Addr()
-	t.plugin = proxy.Plugin(0)
 	return proxy, nil
 }
 
@@ -152,7 +159,7 @@ func (t *trial) try(ctx context.Context, s sample) (goOn bool) {
 	var failure error
 	for failure == nil && one.Rounds < t.traffic.rounds {
 		before := t.plugin.Stats()
-		o, err := t.exchange(ctx, s)
+		o, later, err := t.exchange(ctx, s)
 		if err != nil {
 			r.problem("%s: the check cannot go on, because of the embedded broker: %v", s.name, err)
 			return false
@@ -173,6 +180,7 @@ func (t *trial) try(ctx context.Context, s sample) (goOn bool) {
 			one.Acknowledged = describeRequest(&o.Request, t.traffic.topic)
 			one.Decided = decided
 			one.Answer = describeAnswer(o)
+			one.Later = later
 		}
 	}
 	if failure != nil {
@@ -187,11 +195,31 @@ func (t *trial) try(ctx context.Context, s sample) (goOn bool) {
 	return true
 }
 
-// exchange sends a sample once, and returns what the proxy has seen.
-func (t *trial) exchange(ctx context.Context, s sample) (*policy.Outcome, error) {
-	if err := t.broker.send(ctx, t.proxy, s); err != nil {
-		return nil, err
+// exchange sends a sample once, and returns what the proxy has seen. If the policy has changed a Renew, the member then accepts its
+// records, and later says what became of that.
+func (t *trial) exchange(ctx context.Context, s sample) (o *policy.Outcome, later string, err error) {
+	m, err := t.broker.deliver(ctx, t.proxy)
+	if err != nil {
+		return nil, "", err
 	}
+	defer m.client.Close()
+	o, err = t.acknowledge(ctx, m, s)
+	if err != nil || !o.Request.RenewAck || o.Decision == nil || !o.Decision.Edited() || o.Decision.Close != policy.CloseNever {
+		return o, "", err
+	}
+	next, err := t.acknowledge(ctx, m, afterRenew)
+	if err != nil {
+		return nil, "", err
+	}
+	later = describeRequest(&next.Request, t.traffic.topic)
+	if next.Decision != nil {
+		later += "; " + describeDecision(next.Decision)
+	}
+	return o, later + "; broker: " + describeAnswer(next), nil
+}
+
+func (t *trial) acknowledge(ctx context.Context, m *member, s sample) (*policy.Outcome, error) {
+	_, _ = m.client.SeedBrokers()[0].Request(ctx, m.acknowledgement(s)) // a plugin may close the connection
 	select {
 	case o := <-t.outcomes:
 		q := &o.Request

@@ -199,6 +199,9 @@ func (p *printer) finding(f *finding) {
 	if f.Advice != "" {
 		p.paragraph(term.Plain, indent, indent, f.Advice)
 	}
+	if f.Rule != "" {
+		fmt.Fprintf(p.w, "%[1]srules:\n%[1]s- %[2]s\n", indent, p.look.Paint(term.Cyan, f.Rule))
+	}
 	if f.Next != "" { // on one line, so that it can be copied
 		fmt.Fprintf(p.w, "%sNext: %s\n", indent, p.look.Paint(term.Cyan, f.Next))
 	}

@@ -65,6 +65,7 @@ Exit status:
 		Args: cobra.NoArgs,
 	}
 	file := cli.AddConfigFlag(cmd)
+	cli.AddRulesFlag(cmd)
 	cmd.Flags().BoolVar(&online, "online", false, "also ask the brokers")
 	cmd.Flags().StringArrayVar(&dial, "dial", nil, "also check that one of these `BROKERS` accepts a connection, without TLS or authentication; can be repeated")
 	reads := reader{from: cli.From{File: file}}
@@ -132,7 +133,7 @@ Exit status:
 				v.Unreachable = append(v.Unreachable, fmt.Sprintf("%s: not reachable: %v", brokers, err))
 			}
 		}
-		return v.print(cmd, format, cmp.Or(*file, "defaults and environment"))
+		return v.print(cmd, format, cmp.Or(*file, c.Rules, "defaults and environment"))
 	}
 	return cmd
 }

@@ -22,14 +22,13 @@
 package policyv1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -1981,7 +1980,9 @@ type Verdict struct {
 	// For the audit log.
 	Reason string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The records for which the policy has written dead letters. This changes only the audit log.
-	DeadLetters   []*DeadLetter `protobuf:"bytes,8,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	DeadLetters []*DeadLetter `protobuf:"bytes,8,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	// What the policy would have done, but leaves undone. This changes only the audit log and the metrics.
+	DryRuns       []*DryRun `protobuf:"bytes,9,rep,name=dry_runs,json=dryRuns,proto3" json:"dry_runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2072,6 +2073,134 @@ func (x *Verdict) GetDeadLetters() []*DeadLetter {
 	return nil
 }
 
+func (x *Verdict) GetDryRuns() []*DryRun {
+	if x != nil {
+		return x.DryRuns
+	}
+	return nil
+}
+
+// DryRun says what a policy would have done with the delivered records first to last, both included.
+type DryRun struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Partition.
+	TopicId   []byte `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	Partition int32  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	First     int64  `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`
+	Last      int64  `protobuf:"varint,4,opt,name=last,proto3" json:"last,omitempty"`
+	// "change", "withhold", "close", "answer" or "delay".
+	Would    string          `protobuf:"bytes,5,opt,name=would,proto3" json:"would,omitempty"`
+	FromType AcknowledgeType `protobuf:"varint,6,opt,name=from_type,json=fromType,proto3,enum=ackproxy.policy.v1.AcknowledgeType" json:"from_type,omitempty"`
+	// Differs from from_type only for "change".
+	ToType AcknowledgeType      `protobuf:"varint,7,opt,name=to_type,json=toType,proto3,enum=ackproxy.policy.v1.AcknowledgeType" json:"to_type,omitempty"`
+	Delay  *durationpb.Duration `protobuf:"bytes,8,opt,name=delay,proto3" json:"delay,omitempty"`
+	Reason string               `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Set by ackproxy.
+	Policy        string `protobuf:"bytes,10,opt,name=policy,proto3" json:"policy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DryRun) Reset() {
+	*x = DryRun{}
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DryRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DryRun) ProtoMessage() {}
+
+func (x *DryRun) ProtoReflect() protoreflect.Message {
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DryRun.ProtoReflect.Descriptor instead.
+func (*DryRun) Descriptor() ([]byte, []int) {
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *DryRun) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
+	}
+	return nil
+}
+
+func (x *DryRun) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *DryRun) GetFirst() int64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *DryRun) GetLast() int64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *DryRun) GetWould() string {
+	if x != nil {
+		return x.Would
+	}
+	return ""
+}
+
+func (x *DryRun) GetFromType() AcknowledgeType {
+	if x != nil {
+		return x.FromType
+	}
+	return AcknowledgeType_ACKNOWLEDGE_TYPE_GAP_UNSPECIFIED
+}
+
+func (x *DryRun) GetToType() AcknowledgeType {
+	if x != nil {
+		return x.ToType
+	}
+	return AcknowledgeType_ACKNOWLEDGE_TYPE_GAP_UNSPECIFIED
+}
+
+func (x *DryRun) GetDelay() *durationpb.Duration {
+	if x != nil {
+		return x.Delay
+	}
+	return nil
+}
+
+func (x *DryRun) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *DryRun) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
 // DeadLetter says that the records first to last, both included, have durable dead letters.
 type DeadLetter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2096,7 +2225,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[20]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2108,7 +2237,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[20]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2121,7 +2250,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{20}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeadLetter) GetTopicId() []byte {
@@ -2209,7 +2338,7 @@ type Edit struct {
 
 func (x *Edit) Reset() {
 	*x = Edit{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[21]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2221,7 +2350,7 @@ func (x *Edit) String() string {
 func (*Edit) ProtoMessage() {}
 
 func (x *Edit) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[21]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2234,7 +2363,7 @@ func (x *Edit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edit.ProtoReflect.Descriptor instead.
 func (*Edit) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{21}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Edit) GetTopicId() []byte {
@@ -2326,7 +2455,7 @@ type Withhold struct {
 
 func (x *Withhold) Reset() {
 	*x = Withhold{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[22]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2338,7 +2467,7 @@ func (x *Withhold) String() string {
 func (*Withhold) ProtoMessage() {}
 
 func (x *Withhold) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[22]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2351,7 +2480,7 @@ func (x *Withhold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Withhold.ProtoReflect.Descriptor instead.
 func (*Withhold) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{22}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Withhold) GetErrorCode() int32 {
@@ -2377,7 +2506,7 @@ type ReplyEdit struct {
 
 func (x *ReplyEdit) Reset() {
 	*x = ReplyEdit{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[23]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2389,7 +2518,7 @@ func (x *ReplyEdit) String() string {
 func (*ReplyEdit) ProtoMessage() {}
 
 func (x *ReplyEdit) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[23]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2402,7 +2531,7 @@ func (x *ReplyEdit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplyEdit.ProtoReflect.Descriptor instead.
 func (*ReplyEdit) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{23}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReplyEdit) GetTopLevel() bool {
@@ -2456,7 +2585,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[24]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2468,7 +2597,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[24]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2481,7 +2610,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{24}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Outcome) GetKind() OutcomeKind {
@@ -2537,7 +2666,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[25]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2549,7 +2678,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[25]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2562,7 +2691,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{25}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Reply) GetState() ReplyState {
@@ -2620,7 +2749,7 @@ type PartitionResult struct {
 
 func (x *PartitionResult) Reset() {
 	*x = PartitionResult{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[26]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2632,7 +2761,7 @@ func (x *PartitionResult) String() string {
 func (*PartitionResult) ProtoMessage() {}
 
 func (x *PartitionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[26]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2645,7 +2774,7 @@ func (x *PartitionResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionResult.ProtoReflect.Descriptor instead.
 func (*PartitionResult) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{26}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PartitionResult) GetTopicId() []byte {
@@ -2691,14 +2820,16 @@ type Decision struct {
 	// connection.
 	Gone bool `protobuf:"varint,8,opt,name=gone,proto3" json:"gone,omitempty"`
 	// Of all policies, in order.
-	DeadLetters   []*DeadLetter `protobuf:"bytes,9,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	DeadLetters []*DeadLetter `protobuf:"bytes,9,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	// Of all policies, in order.
+	DryRuns       []*DryRun `protobuf:"bytes,10,rep,name=dry_runs,json=dryRuns,proto3" json:"dry_runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Decision) Reset() {
 	*x = Decision{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[27]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2710,7 +2841,7 @@ func (x *Decision) String() string {
 func (*Decision) ProtoMessage() {}
 
 func (x *Decision) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[27]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2723,7 +2854,7 @@ func (x *Decision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decision.ProtoReflect.Descriptor instead.
 func (*Decision) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{27}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Decision) GetPartitions() []*DecidedPartition {
@@ -2789,6 +2920,13 @@ func (x *Decision) GetDeadLetters() []*DeadLetter {
 	return nil
 }
 
+func (x *Decision) GetDryRuns() []*DryRun {
+	if x != nil {
+		return x.DryRuns
+	}
+	return nil
+}
+
 // DecidedPartition is one partition of a decision.
 type DecidedPartition struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -2805,7 +2943,7 @@ type DecidedPartition struct {
 
 func (x *DecidedPartition) Reset() {
 	*x = DecidedPartition{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[28]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2817,7 +2955,7 @@ func (x *DecidedPartition) String() string {
 func (*DecidedPartition) ProtoMessage() {}
 
 func (x *DecidedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[28]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2830,7 +2968,7 @@ func (x *DecidedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecidedPartition.ProtoReflect.Descriptor instead.
 func (*DecidedPartition) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{28}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DecidedPartition) GetTopicId() []byte {
@@ -2877,7 +3015,7 @@ type Piece struct {
 	// Type that went to the broker. For a withheld piece, the last type before that.
 	Forwarded AcknowledgeType `protobuf:"varint,4,opt,name=forwarded,proto3,enum=ackproxy.policy.v1.AcknowledgeType" json:"forwarded,omitempty"`
 	Withheld  bool            `protobuf:"varint,5,opt,name=withheld,proto3" json:"withheld,omitempty"`
-	// For a withheld piece.
+	// For a withheld piece. 0 means that a policy has settled the records at an earlier Renew, and the client gets no error.
 	ErrorCode int32 `protobuf:"varint,6,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
 	// Policy that changed or withheld it last; empty if none did.
 	Policy        string `protobuf:"bytes,7,opt,name=policy,proto3" json:"policy,omitempty"`
@@ -2888,7 +3026,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[29]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2900,7 +3038,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[29]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2913,7 +3051,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{29}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Piece) GetFirst() int64 {
@@ -2988,7 +3126,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[30]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3000,7 +3138,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[30]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3013,7 +3151,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{30}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Step) GetPolicy() string {
@@ -3068,7 +3206,7 @@ type EndpointsRequest struct {
 
 func (x *EndpointsRequest) Reset() {
 	*x = EndpointsRequest{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[31]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3080,7 +3218,7 @@ func (x *EndpointsRequest) String() string {
 func (*EndpointsRequest) ProtoMessage() {}
 
 func (x *EndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[31]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3093,7 +3231,7 @@ func (x *EndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointsRequest.ProtoReflect.Descriptor instead.
 func (*EndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{31}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *EndpointsRequest) GetConnection() *Connection {
@@ -3146,7 +3284,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[32]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3158,7 +3296,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[32]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3171,7 +3309,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{32}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Node) GetId() int32 {
@@ -3217,7 +3355,7 @@ type EndpointsResponse struct {
 
 func (x *EndpointsResponse) Reset() {
 	*x = EndpointsResponse{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[33]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3229,7 +3367,7 @@ func (x *EndpointsResponse) String() string {
 func (*EndpointsResponse) ProtoMessage() {}
 
 func (x *EndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[33]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3242,7 +3380,7 @@ func (x *EndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointsResponse.ProtoReflect.Descriptor instead.
 func (*EndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{33}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *EndpointsResponse) GetNodes() []*NodeEndpoint {
@@ -3279,7 +3417,7 @@ type NodeEndpoint struct {
 
 func (x *NodeEndpoint) Reset() {
 	*x = NodeEndpoint{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[34]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3291,7 +3429,7 @@ func (x *NodeEndpoint) String() string {
 func (*NodeEndpoint) ProtoMessage() {}
 
 func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[34]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3304,7 +3442,7 @@ func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeEndpoint.ProtoReflect.Descriptor instead.
 func (*NodeEndpoint) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{34}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *NodeEndpoint) GetId() int32 {
@@ -3461,7 +3599,7 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\x05Range\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\x127\n" +
-	"\x04type\x18\x03 \x01(\x0e2#.ackproxy.policy.v1.AcknowledgeTypeR\x04type\"\x9b\x03\n" +
+	"\x04type\x18\x03 \x01(\x0e2#.ackproxy.policy.v1.AcknowledgeTypeR\x04type\"\xd2\x03\n" +
 	"\aVerdict\x12.\n" +
 	"\x05edits\x18\x01 \x03(\v2\x18.ackproxy.policy.v1.EditR\x05edits\x127\n" +
 	"\areplies\x18\x02 \x03(\v2\x1d.ackproxy.policy.v1.ReplyEditR\areplies\x12>\n" +
@@ -3472,7 +3610,20 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\vclose_after\x18\x06 \x01(\x05R\n" +
 	"closeAfter\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12A\n" +
-	"\fdead_letters\x18\b \x03(\v2\x1e.ackproxy.policy.v1.DeadLetterR\vdeadLetters\"\xf8\x01\n" +
+	"\fdead_letters\x18\b \x03(\v2\x1e.ackproxy.policy.v1.DeadLetterR\vdeadLetters\x125\n" +
+	"\bdry_runs\x18\t \x03(\v2\x1a.ackproxy.policy.v1.DryRunR\adryRuns\"\xe2\x02\n" +
+	"\x06DryRun\x12\x19\n" +
+	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x14\n" +
+	"\x05first\x18\x03 \x01(\x03R\x05first\x12\x12\n" +
+	"\x04last\x18\x04 \x01(\x03R\x04last\x12\x14\n" +
+	"\x05would\x18\x05 \x01(\tR\x05would\x12@\n" +
+	"\tfrom_type\x18\x06 \x01(\x0e2#.ackproxy.policy.v1.AcknowledgeTypeR\bfromType\x12<\n" +
+	"\ato_type\x18\a \x01(\x0e2#.ackproxy.policy.v1.AcknowledgeTypeR\x06toType\x12/\n" +
+	"\x05delay\x18\b \x01(\v2\x19.google.protobuf.DurationR\x05delay\x12\x16\n" +
+	"\x06reason\x18\t \x01(\tR\x06reason\x12\x16\n" +
+	"\x06policy\x18\n" +
+	" \x01(\tR\x06policy\"\xf8\x01\n" +
 	"\n" +
 	"DeadLetter\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
@@ -3524,7 +3675,7 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x03 \x01(\x05R\terrorCode\x12#\n" +
-	"\rerror_message\x18\x04 \x01(\tR\ferrorMessage\"\xde\x03\n" +
+	"\rerror_message\x18\x04 \x01(\tR\ferrorMessage\"\x95\x04\n" +
 	"\bDecision\x12D\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2$.ackproxy.policy.v1.DecidedPartitionR\n" +
@@ -3538,7 +3689,9 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"closeAfter\x12.\n" +
 	"\x05trail\x18\a \x03(\v2\x18.ackproxy.policy.v1.StepR\x05trail\x12\x12\n" +
 	"\x04gone\x18\b \x01(\bR\x04gone\x12A\n" +
-	"\fdead_letters\x18\t \x03(\v2\x1e.ackproxy.policy.v1.DeadLetterR\vdeadLetters\"\xaa\x01\n" +
+	"\fdead_letters\x18\t \x03(\v2\x1e.ackproxy.policy.v1.DeadLetterR\vdeadLetters\x125\n" +
+	"\bdry_runs\x18\n" +
+	" \x03(\v2\x1a.ackproxy.policy.v1.DryRunR\adryRuns\"\xaa\x01\n" +
 	"\x10DecidedPartition\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x14\n" +
@@ -3643,7 +3796,7 @@ func file_ackproxy_policy_v1_policy_proto_rawDescGZIP() []byte {
 }
 
 var file_ackproxy_policy_v1_policy_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_ackproxy_policy_v1_policy_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_ackproxy_policy_v1_policy_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_ackproxy_policy_v1_policy_proto_goTypes = []any{
 	(Carrier)(0),                  // 0: ackproxy.policy.v1.Carrier
 	(Decoding)(0),                 // 1: ackproxy.policy.v1.Decoding
@@ -3672,94 +3825,100 @@ var file_ackproxy_policy_v1_policy_proto_goTypes = []any{
 	(*Acquisition)(nil),           // 24: ackproxy.policy.v1.Acquisition
 	(*Range)(nil),                 // 25: ackproxy.policy.v1.Range
 	(*Verdict)(nil),               // 26: ackproxy.policy.v1.Verdict
-	(*DeadLetter)(nil),            // 27: ackproxy.policy.v1.DeadLetter
-	(*Edit)(nil),                  // 28: ackproxy.policy.v1.Edit
-	(*Withhold)(nil),              // 29: ackproxy.policy.v1.Withhold
-	(*ReplyEdit)(nil),             // 30: ackproxy.policy.v1.ReplyEdit
-	(*Outcome)(nil),               // 31: ackproxy.policy.v1.Outcome
-	(*Reply)(nil),                 // 32: ackproxy.policy.v1.Reply
-	(*PartitionResult)(nil),       // 33: ackproxy.policy.v1.PartitionResult
-	(*Decision)(nil),              // 34: ackproxy.policy.v1.Decision
-	(*DecidedPartition)(nil),      // 35: ackproxy.policy.v1.DecidedPartition
-	(*Piece)(nil),                 // 36: ackproxy.policy.v1.Piece
-	(*Step)(nil),                  // 37: ackproxy.policy.v1.Step
-	(*EndpointsRequest)(nil),      // 38: ackproxy.policy.v1.EndpointsRequest
-	(*Node)(nil),                  // 39: ackproxy.policy.v1.Node
-	(*EndpointsResponse)(nil),     // 40: ackproxy.policy.v1.EndpointsResponse
-	(*NodeEndpoint)(nil),          // 41: ackproxy.policy.v1.NodeEndpoint
-	(*durationpb.Duration)(nil),   // 42: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 43: google.protobuf.Timestamp
+	(*DryRun)(nil),                // 27: ackproxy.policy.v1.DryRun
+	(*DeadLetter)(nil),            // 28: ackproxy.policy.v1.DeadLetter
+	(*Edit)(nil),                  // 29: ackproxy.policy.v1.Edit
+	(*Withhold)(nil),              // 30: ackproxy.policy.v1.Withhold
+	(*ReplyEdit)(nil),             // 31: ackproxy.policy.v1.ReplyEdit
+	(*Outcome)(nil),               // 32: ackproxy.policy.v1.Outcome
+	(*Reply)(nil),                 // 33: ackproxy.policy.v1.Reply
+	(*PartitionResult)(nil),       // 34: ackproxy.policy.v1.PartitionResult
+	(*Decision)(nil),              // 35: ackproxy.policy.v1.Decision
+	(*DecidedPartition)(nil),      // 36: ackproxy.policy.v1.DecidedPartition
+	(*Piece)(nil),                 // 37: ackproxy.policy.v1.Piece
+	(*Step)(nil),                  // 38: ackproxy.policy.v1.Step
+	(*EndpointsRequest)(nil),      // 39: ackproxy.policy.v1.EndpointsRequest
+	(*Node)(nil),                  // 40: ackproxy.policy.v1.Node
+	(*EndpointsResponse)(nil),     // 41: ackproxy.policy.v1.EndpointsResponse
+	(*NodeEndpoint)(nil),          // 42: ackproxy.policy.v1.NodeEndpoint
+	(*durationpb.Duration)(nil),   // 43: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 44: google.protobuf.Timestamp
 }
 var file_ackproxy_policy_v1_policy_proto_depIdxs = []int32{
-	42, // 0: ackproxy.policy.v1.ConfigureResponse.budget:type_name -> google.protobuf.Duration
+	43, // 0: ackproxy.policy.v1.ConfigureResponse.budget:type_name -> google.protobuf.Duration
 	19, // 1: ackproxy.policy.v1.DecideRequest.request:type_name -> ackproxy.policy.v1.Request
-	42, // 2: ackproxy.policy.v1.DecideRequest.time_left:type_name -> google.protobuf.Duration
+	43, // 2: ackproxy.policy.v1.DecideRequest.time_left:type_name -> google.protobuf.Duration
 	10, // 3: ackproxy.policy.v1.DecideRequest.records:type_name -> ackproxy.policy.v1.RecordsChunk
 	12, // 4: ackproxy.policy.v1.Records.records:type_name -> ackproxy.policy.v1.Record
 	13, // 5: ackproxy.policy.v1.Record.headers:type_name -> ackproxy.policy.v1.RecordHeader
 	26, // 6: ackproxy.policy.v1.DecideResponse.verdict:type_name -> ackproxy.policy.v1.Verdict
 	15, // 7: ackproxy.policy.v1.DecideResponse.records:type_name -> ackproxy.policy.v1.RecordsWanted
 	16, // 8: ackproxy.policy.v1.RecordsWanted.ranges:type_name -> ackproxy.policy.v1.OffsetRange
-	31, // 9: ackproxy.policy.v1.ObserveRequest.outcomes:type_name -> ackproxy.policy.v1.Outcome
+	32, // 9: ackproxy.policy.v1.ObserveRequest.outcomes:type_name -> ackproxy.policy.v1.Outcome
 	20, // 10: ackproxy.policy.v1.Request.connection:type_name -> ackproxy.policy.v1.Connection
 	21, // 11: ackproxy.policy.v1.Request.principal:type_name -> ackproxy.policy.v1.Principal
 	0,  // 12: ackproxy.policy.v1.Request.carrier:type_name -> ackproxy.policy.v1.Carrier
 	1,  // 13: ackproxy.policy.v1.Request.decoding:type_name -> ackproxy.policy.v1.Decoding
 	22, // 14: ackproxy.policy.v1.Request.problem:type_name -> ackproxy.policy.v1.Problem
 	23, // 15: ackproxy.policy.v1.Request.partitions:type_name -> ackproxy.policy.v1.Partition
-	43, // 16: ackproxy.policy.v1.Request.received:type_name -> google.protobuf.Timestamp
-	43, // 17: ackproxy.policy.v1.Connection.opened:type_name -> google.protobuf.Timestamp
+	44, // 16: ackproxy.policy.v1.Request.received:type_name -> google.protobuf.Timestamp
+	44, // 17: ackproxy.policy.v1.Connection.opened:type_name -> google.protobuf.Timestamp
 	25, // 18: ackproxy.policy.v1.Partition.ranges:type_name -> ackproxy.policy.v1.Range
 	24, // 19: ackproxy.policy.v1.Partition.acquired:type_name -> ackproxy.policy.v1.Acquisition
-	36, // 20: ackproxy.policy.v1.Partition.changed:type_name -> ackproxy.policy.v1.Piece
-	43, // 21: ackproxy.policy.v1.Acquisition.acquired:type_name -> google.protobuf.Timestamp
-	42, // 22: ackproxy.policy.v1.Acquisition.lock_left:type_name -> google.protobuf.Duration
+	37, // 20: ackproxy.policy.v1.Partition.changed:type_name -> ackproxy.policy.v1.Piece
+	44, // 21: ackproxy.policy.v1.Acquisition.acquired:type_name -> google.protobuf.Timestamp
+	43, // 22: ackproxy.policy.v1.Acquisition.lock_left:type_name -> google.protobuf.Duration
 	2,  // 23: ackproxy.policy.v1.Acquisition.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
 	2,  // 24: ackproxy.policy.v1.Range.type:type_name -> ackproxy.policy.v1.AcknowledgeType
-	28, // 25: ackproxy.policy.v1.Verdict.edits:type_name -> ackproxy.policy.v1.Edit
-	30, // 26: ackproxy.policy.v1.Verdict.replies:type_name -> ackproxy.policy.v1.ReplyEdit
-	42, // 27: ackproxy.policy.v1.Verdict.delay_forward:type_name -> google.protobuf.Duration
-	42, // 28: ackproxy.policy.v1.Verdict.delay_reply:type_name -> google.protobuf.Duration
+	29, // 25: ackproxy.policy.v1.Verdict.edits:type_name -> ackproxy.policy.v1.Edit
+	31, // 26: ackproxy.policy.v1.Verdict.replies:type_name -> ackproxy.policy.v1.ReplyEdit
+	43, // 27: ackproxy.policy.v1.Verdict.delay_forward:type_name -> google.protobuf.Duration
+	43, // 28: ackproxy.policy.v1.Verdict.delay_reply:type_name -> google.protobuf.Duration
 	3,  // 29: ackproxy.policy.v1.Verdict.close:type_name -> ackproxy.policy.v1.Close
-	27, // 30: ackproxy.policy.v1.Verdict.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
-	2,  // 31: ackproxy.policy.v1.Edit.change:type_name -> ackproxy.policy.v1.AcknowledgeType
-	29, // 32: ackproxy.policy.v1.Edit.withhold:type_name -> ackproxy.policy.v1.Withhold
-	4,  // 33: ackproxy.policy.v1.Outcome.kind:type_name -> ackproxy.policy.v1.OutcomeKind
-	19, // 34: ackproxy.policy.v1.Outcome.request:type_name -> ackproxy.policy.v1.Request
-	32, // 35: ackproxy.policy.v1.Outcome.reply:type_name -> ackproxy.policy.v1.Reply
-	34, // 36: ackproxy.policy.v1.Outcome.decision:type_name -> ackproxy.policy.v1.Decision
-	5,  // 37: ackproxy.policy.v1.Reply.state:type_name -> ackproxy.policy.v1.ReplyState
-	42, // 38: ackproxy.policy.v1.Reply.after:type_name -> google.protobuf.Duration
-	33, // 39: ackproxy.policy.v1.Reply.partitions:type_name -> ackproxy.policy.v1.PartitionResult
-	35, // 40: ackproxy.policy.v1.Decision.partitions:type_name -> ackproxy.policy.v1.DecidedPartition
-	30, // 41: ackproxy.policy.v1.Decision.replies:type_name -> ackproxy.policy.v1.ReplyEdit
-	42, // 42: ackproxy.policy.v1.Decision.delay_forward:type_name -> google.protobuf.Duration
-	42, // 43: ackproxy.policy.v1.Decision.delay_reply:type_name -> google.protobuf.Duration
-	3,  // 44: ackproxy.policy.v1.Decision.close:type_name -> ackproxy.policy.v1.Close
-	37, // 45: ackproxy.policy.v1.Decision.trail:type_name -> ackproxy.policy.v1.Step
-	27, // 46: ackproxy.policy.v1.Decision.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
-	36, // 47: ackproxy.policy.v1.DecidedPartition.pieces:type_name -> ackproxy.policy.v1.Piece
-	2,  // 48: ackproxy.policy.v1.Piece.asked:type_name -> ackproxy.policy.v1.AcknowledgeType
-	2,  // 49: ackproxy.policy.v1.Piece.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
-	42, // 50: ackproxy.policy.v1.Step.took:type_name -> google.protobuf.Duration
-	6,  // 51: ackproxy.policy.v1.Step.failed:type_name -> ackproxy.policy.v1.FailureMode
-	20, // 52: ackproxy.policy.v1.EndpointsRequest.connection:type_name -> ackproxy.policy.v1.Connection
-	21, // 53: ackproxy.policy.v1.EndpointsRequest.principal:type_name -> ackproxy.policy.v1.Principal
-	39, // 54: ackproxy.policy.v1.EndpointsRequest.nodes:type_name -> ackproxy.policy.v1.Node
-	41, // 55: ackproxy.policy.v1.EndpointsResponse.nodes:type_name -> ackproxy.policy.v1.NodeEndpoint
-	7,  // 56: ackproxy.policy.v1.PolicyService.Configure:input_type -> ackproxy.policy.v1.ConfigureRequest
-	9,  // 57: ackproxy.policy.v1.PolicyService.Decide:input_type -> ackproxy.policy.v1.DecideRequest
-	17, // 58: ackproxy.policy.v1.PolicyService.Observe:input_type -> ackproxy.policy.v1.ObserveRequest
-	38, // 59: ackproxy.policy.v1.PolicyService.Endpoints:input_type -> ackproxy.policy.v1.EndpointsRequest
-	8,  // 60: ackproxy.policy.v1.PolicyService.Configure:output_type -> ackproxy.policy.v1.ConfigureResponse
-	14, // 61: ackproxy.policy.v1.PolicyService.Decide:output_type -> ackproxy.policy.v1.DecideResponse
-	18, // 62: ackproxy.policy.v1.PolicyService.Observe:output_type -> ackproxy.policy.v1.ObserveResponse
-	40, // 63: ackproxy.policy.v1.PolicyService.Endpoints:output_type -> ackproxy.policy.v1.EndpointsResponse
-	60, // [60:64] is the sub-list for method output_type
-	56, // [56:60] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	28, // 30: ackproxy.policy.v1.Verdict.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
+	27, // 31: ackproxy.policy.v1.Verdict.dry_runs:type_name -> ackproxy.policy.v1.DryRun
+	2,  // 32: ackproxy.policy.v1.DryRun.from_type:type_name -> ackproxy.policy.v1.AcknowledgeType
+	2,  // 33: ackproxy.policy.v1.DryRun.to_type:type_name -> ackproxy.policy.v1.AcknowledgeType
+	43, // 34: ackproxy.policy.v1.DryRun.delay:type_name -> google.protobuf.Duration
+	2,  // 35: ackproxy.policy.v1.Edit.change:type_name -> ackproxy.policy.v1.AcknowledgeType
+	30, // 36: ackproxy.policy.v1.Edit.withhold:type_name -> ackproxy.policy.v1.Withhold
+	4,  // 37: ackproxy.policy.v1.Outcome.kind:type_name -> ackproxy.policy.v1.OutcomeKind
+	19, // 38: ackproxy.policy.v1.Outcome.request:type_name -> ackproxy.policy.v1.Request
+	33, // 39: ackproxy.policy.v1.Outcome.reply:type_name -> ackproxy.policy.v1.Reply
+	35, // 40: ackproxy.policy.v1.Outcome.decision:type_name -> ackproxy.policy.v1.Decision
+	5,  // 41: ackproxy.policy.v1.Reply.state:type_name -> ackproxy.policy.v1.ReplyState
+	43, // 42: ackproxy.policy.v1.Reply.after:type_name -> google.protobuf.Duration
+	34, // 43: ackproxy.policy.v1.Reply.partitions:type_name -> ackproxy.policy.v1.PartitionResult
+	36, // 44: ackproxy.policy.v1.Decision.partitions:type_name -> ackproxy.policy.v1.DecidedPartition
+	31, // 45: ackproxy.policy.v1.Decision.replies:type_name -> ackproxy.policy.v1.ReplyEdit
+	43, // 46: ackproxy.policy.v1.Decision.delay_forward:type_name -> google.protobuf.Duration
+	43, // 47: ackproxy.policy.v1.Decision.delay_reply:type_name -> google.protobuf.Duration
+	3,  // 48: ackproxy.policy.v1.Decision.close:type_name -> ackproxy.policy.v1.Close
+	38, // 49: ackproxy.policy.v1.Decision.trail:type_name -> ackproxy.policy.v1.Step
+	28, // 50: ackproxy.policy.v1.Decision.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
+	27, // 51: ackproxy.policy.v1.Decision.dry_runs:type_name -> ackproxy.policy.v1.DryRun
+	37, // 52: ackproxy.policy.v1.DecidedPartition.pieces:type_name -> ackproxy.policy.v1.Piece
+	2,  // 53: ackproxy.policy.v1.Piece.asked:type_name -> ackproxy.policy.v1.AcknowledgeType
+	2,  // 54: ackproxy.policy.v1.Piece.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
+	43, // 55: ackproxy.policy.v1.Step.took:type_name -> google.protobuf.Duration
+	6,  // 56: ackproxy.policy.v1.Step.failed:type_name -> ackproxy.policy.v1.FailureMode
+	20, // 57: ackproxy.policy.v1.EndpointsRequest.connection:type_name -> ackproxy.policy.v1.Connection
+	21, // 58: ackproxy.policy.v1.EndpointsRequest.principal:type_name -> ackproxy.policy.v1.Principal
+	40, // 59: ackproxy.policy.v1.EndpointsRequest.nodes:type_name -> ackproxy.policy.v1.Node
+	42, // 60: ackproxy.policy.v1.EndpointsResponse.nodes:type_name -> ackproxy.policy.v1.NodeEndpoint
+	7,  // 61: ackproxy.policy.v1.PolicyService.Configure:input_type -> ackproxy.policy.v1.ConfigureRequest
+	9,  // 62: ackproxy.policy.v1.PolicyService.Decide:input_type -> ackproxy.policy.v1.DecideRequest
+	17, // 63: ackproxy.policy.v1.PolicyService.Observe:input_type -> ackproxy.policy.v1.ObserveRequest
+	39, // 64: ackproxy.policy.v1.PolicyService.Endpoints:input_type -> ackproxy.policy.v1.EndpointsRequest
+	8,  // 65: ackproxy.policy.v1.PolicyService.Configure:output_type -> ackproxy.policy.v1.ConfigureResponse
+	14, // 66: ackproxy.policy.v1.PolicyService.Decide:output_type -> ackproxy.policy.v1.DecideResponse
+	18, // 67: ackproxy.policy.v1.PolicyService.Observe:output_type -> ackproxy.policy.v1.ObserveResponse
+	41, // 68: ackproxy.policy.v1.PolicyService.Endpoints:output_type -> ackproxy.policy.v1.EndpointsResponse
+	65, // [65:69] is the sub-list for method output_type
+	61, // [61:65] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_ackproxy_policy_v1_policy_proto_init() }
@@ -3775,19 +3934,19 @@ func file_ackproxy_policy_v1_policy_proto_init() {
 		(*DecideResponse_Records)(nil),
 	}
 	file_ackproxy_policy_v1_policy_proto_msgTypes[12].OneofWrappers = []any{}
-	file_ackproxy_policy_v1_policy_proto_msgTypes[21].OneofWrappers = []any{
+	file_ackproxy_policy_v1_policy_proto_msgTypes[22].OneofWrappers = []any{
 		(*Edit_Change)(nil),
 		(*Edit_Withhold)(nil),
 	}
-	file_ackproxy_policy_v1_policy_proto_msgTypes[30].OneofWrappers = []any{}
 	file_ackproxy_policy_v1_policy_proto_msgTypes[31].OneofWrappers = []any{}
+	file_ackproxy_policy_v1_policy_proto_msgTypes[32].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ackproxy_policy_v1_policy_proto_rawDesc), len(file_ackproxy_policy_v1_policy_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

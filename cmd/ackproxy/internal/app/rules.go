@@ -1,0 +1,76 @@
+package app
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/rules"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+func checkRules(p *config.Policy, _ *config.Config) error {
+	_, found := rules.ParseConfig(p.Config)
+	return found.Err()
+}
+
+func warnRules(p *config.Policy, _ *config.Config) error {
+	_, found := rules.ParseConfig(p.Config)
+	return (&settings.Mistakes{All: found.Warnings}).Err()
+}
+
+func openRules(d dependencies, name string, config []byte) (opened, error) {
+	p, err := rules.New(name, config, rules.Options{Limit: d.limit, DeadLetters: d.deadLetters, DryRun: d.dryRun, Metrics: d.metrics,
+		Log: d.log.With().Str("policy", name).Logger()})
+	if err != nil {
+		return opened{}, err
+	}
+	return opened{policy: p, filter: p}, nil
+}
+
+// auditedRule is a rule in the audit log.
+type auditedRule struct {
+	Name   string `json:"name"`
+	Match  string `json:"match"`
+	Do     string `json:"do"`
+	DryRun bool   `json:"dry_run"`
+}
+
+const (
+	rulesInLine  = 3 << 10 // bytes; a larger set takes several lines
+	longestMatch = 600     // characters
+)
+
+// announceRules logs and audits a set of rules that takes effect.
+func (a *App) announceRules(p *rules.Policy, set *rules.Set) {
+	a.log.Info().Str("policy", p.Name()).Str("file", set.File).Str("sha256", set.SHA256).Int("rules", len(set.Rules)).Msg("rules take effect")
+	parts := [][]auditedRule{{}}
+	size := 0
+	for _, r := range set.Rules {
+		one := auditedRule{r.Name, r.Match.String(), r.Do.String(), p.IsDry(&r)}
+		if short := fmt.Sprintf("%.*s", longestMatch, one.Match); short != one.Match {
+			one.Match = short + "…"
+		}
+		encoded, _ := json.Marshal(one) // cannot fail
+		if size > 0 && size+len(encoded) > rulesInLine {
+			parts = append(parts, nil)
+			size = 0
+		}
+		size += len(encoded)
+		parts[len(parts)-1] = append(parts[len(parts)-1], one)
+	}
+	for _, part := range parts {
+		var names []string
+		for _, r := range part {
+			names = append(names, r.Name)
+		}
+		fields := []audit.Field{{Name: "policy", Value: p.Name()}, {Name: "sha256", Value: set.SHA256}, {Name: "count", Value: len(set.Rules)},
+			{Name: "rules", Value: part}, {Name: "detail", Value: strings.Join(names, ", ")}, {Name: "file", Value: set.File}}
+		for _, l := range a.allLogs {
+			l.Control(event.KindRules, fields...)
+		}
+	}
+}

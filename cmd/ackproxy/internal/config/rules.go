@@ -1,0 +1,76 @@
+package config
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/rules"
+)
+
+// Rules is the name of the built-in policy, and of the setting that adds it.
+const Rules = "rules"
+
+// HasDeadLetters reports whether a policy writes dead letters.
+func (c *Config) HasDeadLetters() bool { return slices.ContainsFunc(c.Policies, isDLQ) }
+
+func isDLQ(p Policy) bool { return p.Origin() == "dlq" }
+
+// checkRules checks the files of all rules, and their place among the policies.
+func (l *loader) checkRules() {
+	l.checkRulesFile(l.config.Rules, Rules)
+	for i, p := range l.config.Policies {
+		if path := policyPath(i, "name"); p.Name == Rules && l.config.Rules != "" {
+			l.add(l.around(path), path, "--rules or the setting rules adds a policy with this name", "keep one of them, or rename this policy to have both")
+		}
+		if p.Builtin != Rules {
+			continue
+		}
+		if path := policyPath(i, "builtin"); slices.ContainsFunc(l.config.Policies[:i], isDLQ) {
+			l.add(l.around(path), path, "a Reject that a rule makes would get no dead letter, because dlq comes before it", "put dlq last")
+		}
+		c, _ := rules.ParseConfig(p.Config) // checkPolicies reports the mistakes
+		l.checkRulesFile(c.File, policyPath(i, "config.file"))
+		l.checkRecordsKept(c.Rules)
+	}
+}
+
+// checkRulesFile reports mistakes at their lines in a file of rules. path is the setting that names it.
+func (l *loader) checkRulesFile(file, path string) {
+	if file == "" {
+		return
+	}
+	text, err := rules.ReadFile(file)
+	if err != nil {
+		l.add(l.around(path), path, file+" cannot be read: "+err.Error(), "give a YAML file with the key rules")
+		return
+	}
+	all, found := rules.Parse(text)
+	l.report.Problems = append(l.report.Problems, ProblemsIn(file, found.All)...)
+	l.report.Warnings = append(l.report.Warnings, ProblemsIn(file, found.Warnings)...)
+	l.checkRecordsKept(all)
+}
+
+func (l *loader) checkRecordsKept(all []rules.Rule) {
+	const path = "protocol.keep_records"
+	for _, r := range all {
+		if r.Match.ReadsRecords() && l.config.Protocol.KeepRecords == 0 {
+			l.warn(l.around(path), path, "is 0, so the rule "+r.Name+" can never match a key or a header", "remove the key")
+		}
+	}
+}
+
+// addRules adds the policy for the setting rules. It comes after all checks, which name policies by their index in the file.
+func (l *loader) addRules() {
+	c := l.config
+	if c.Rules == "" {
+		return
+	}
+	at := slices.IndexFunc(c.Policies, isDLQ)
+	if at < 0 {
+		at = len(c.Policies)
+	}
+	p := Policy{Name: Rules, Builtin: Rules}
+	p.Config, _ = json.Marshal(map[string]string{"file": c.Rules}) // cannot fail
+	c.Policies = slices.Insert(c.Policies, at, p)
+	l.report.Policies = slices.Insert(l.report.Policies, at, Rules)
+}

@@ -1,0 +1,31 @@
+package findings
+
+import (
+	"strings"
+	"testing"
+
+	rulesfile "github.com/ackproxy/ackproxy/internal/rules"
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+func TestRuleForABlockedPartition(t *testing.T) {
+	for start, want := range map[string]string{
+		`"kind":"start"`:               "do not show whether",
+		`"kind":"start","policies":[]`: "so no dead letter would follow",
+		`"kind":"start","policies":[{"name":"letters","builtin":"dlq","dead_letters":true}]`: "so a dead letter would follow",
+	} {
+		var l Log
+		l.Control("pod-a", 0, start)
+		m := l.Member("pod-a")
+		m.Group = "a\"}, *\n#"
+		m.Deliver(1, 10, 10, 1).Renew(200)
+		found := ofKind(reportOn(l.String(), Options{}, Outside{}), Blocked)
+		if len(found) != 1 || !strings.Contains(found[0].Advice, want) || !strings.Contains(found[0].Advice, "may still be under way") {
+			t.Fatalf("%s: %+v", start, found)
+		}
+		read, mistakes := rulesfile.Parse([]byte("rules:\n- " + found[0].Rule))
+		if mistakes.Err() != nil || !read[0].DryRun || read[0].Match.String() != "group a\"}, ?\n#, topic orders, partition 0, offsets 10, type renew" {
+			t.Errorf("%s: %v", found[0].Rule, mistakes.Err())
+		}
+	}
+}

@@ -1,0 +1,85 @@
+package rules
+
+import (
+	"math"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// maxDelay leaves the broker a second of the five by which franz-go lets a ShareFetch exceed its wait.
+const maxDelay = 4 * time.Second
+
+// delayAt returns the delay for a delivery count.
+func (d *Do) delayAt(count int16) time.Duration {
+	delay := d.Delay
+	for n := int16(1); d.Double && n < count && delay < maxDelay; n++ {
+		delay *= 2
+	}
+	return delay
+}
+
+// leaseHolder is what the proxy puts into Request.Records.
+type leaseHolder interface {
+	policy.Leases
+	// Everywhere has the member's leases from all brokers.
+	Everywhere() policy.Leases
+}
+
+// longestDelay returns how long after its arrival a request may be forwarded. A delay holds the whole connection.
+func longestDelay(r *policy.Request) time.Duration {
+	if r.ClosesSession() || r.RenewAck || slices.ContainsFunc(r.Partitions, accepts) {
+		return 0
+	}
+	longest := maxDelay
+	lock := time.Duration(math.MaxInt64) // of the group; a record that was renewed seems to have a longer one
+	for i := range r.Partitions {
+		for _, a := range r.Partitions[i].Acquired {
+			longest = min(longest, nearlyHalf(a.LockUntil.Sub(r.Received)))
+			lock = min(lock, a.LockUntil.Sub(a.Acquired))
+		}
+	}
+	protect := func(_ string, at policy.PartitionID, held policy.Acquisition) bool {
+		left := held.LockUntil.Sub(r.Received)
+		if left > 0 && !acknowledges(r, at, &held) {
+			// The member still has to work on these. It may acknowledge them one by one, and meet a delay each time. So
+			// the second half of their lock has none.
+			longest = min(longest, nearlyHalf(left), left-min(lock, held.LockUntil.Sub(held.Acquired))/2)
+		}
+		return true
+	}
+	if member, ok := r.Records.(leaseHolder); ok {
+		member.Leases(protect)
+		member.Everywhere().Leases(protect) // a member that waits for this answer works on nothing else
+	}
+	return max(longest, 0).Truncate(time.Millisecond)
+}
+
+// nearlyHalf leaves room for a timer that is late.
+func nearlyHalf(d time.Duration) time.Duration { return d / 20 * 9 }
+
+func accepts(p policy.Partition) bool {
+	return slices.ContainsFunc(p.Ranges, func(r policy.Range) bool { return r.Type == policy.Accept })
+}
+
+// acknowledges reports whether a request has an acknowledgement for each offset of a lease.
+func acknowledges(r *policy.Request, at policy.PartitionID, held *policy.Acquisition) bool {
+	i := slices.IndexFunc(r.Partitions, func(p policy.Partition) bool { return p.Index == at.Index && p.TopicID == at.Topic })
+	if i < 0 {
+		return false
+	}
+	ranges := r.Partitions[i].Ranges
+	next := held.First
+	for _, one := range ranges[sort.Search(len(ranges), func(i int) bool { return ranges[i].Last >= next }):] {
+		if one.First > next {
+			return false
+		}
+		if one.Last >= held.Last {
+			return true
+		}
+		next = one.Last + 1
+	}
+	return false
+}

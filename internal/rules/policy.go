@@ -1,0 +1,156 @@
+package rules
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/rs/zerolog"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// Options is what the policy needs from the proxy.
+type Options struct {
+	Limit       func(ctx context.Context, group string) policy.DeliveryLimit
+	DeadLetters bool // a policy follows that writes a dead letter for each Reject
+	DryRun      bool // no rule changes anything
+	Metrics     prometheus.Registerer
+	Log         zerolog.Logger
+}
+
+// Policy applies a set of rules.
+type Policy struct {
+	name    string
+	options Options
+	set     atomic.Pointer[Set]
+	warned  *lru.Cache[[2]string, time.Time] // by subject and format
+
+	records *prometheus.CounterVec // rule, result
+	broken  atomic.Bool            // the file cannot be used
+
+	stop     context.CancelFunc
+	watching sync.WaitGroup
+}
+
+// New returns the policy for a JSON configuration, with the rules that its file has now.
+func New(name string, config []byte, o Options) (*Policy, error) {
+	c, mistakes := ParseConfig(config)
+	if err := mistakes.Err(); err != nil {
+		return nil, err
+	}
+	set := newSet("", config, c.Rules)
+	if c.File != "" {
+		var err error
+		if set, _, err = read(c.File).parse(); err != nil {
+			return nil, err
+		}
+	}
+	p := &Policy{name: name, options: o, stop: func() {}}
+	p.warned, _ = lru.New[[2]string, time.Time](1024) // fails only for sizes below 1
+	labels := prometheus.Labels{"policy": name}
+	p.records = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "ackproxy_rule_records_total", ConstLabels: labels,
+		Help: "Records that a rule has matched, by what it did or why it did not."}, []string{"rule", "result"})
+	stale := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_rules_stale", ConstLabels: labels,
+		Help: "1 while the file of rules is broken or missing and earlier rules are in force, otherwise 0."}, func() float64 {
+		if p.broken.Load() {
+			return 1
+		}
+		return 0
+	})
+	p.use(set)
+	return p, errors.Join(o.Metrics.Register(p.records), o.Metrics.Register(stale))
+}
+
+// use puts a set of rules in force.
+func (p *Policy) use(set *Set) {
+	for _, r := range set.Rules {
+		p.records.WithLabelValues(r.Name, p.resultOf(&r, r.Do.Change != "")) // Prometheus sees no increase in a series that begins at 1
+	}
+	old := p.set.Swap(set)
+	if old == nil {
+		return
+	}
+	for _, r := range old.Rules {
+		if !slices.ContainsFunc(set.Rules, func(kept Rule) bool { return kept.Name == r.Name }) {
+			p.records.DeletePartialMatch(prometheus.Labels{"rule": r.Name})
+		}
+	}
+}
+
+// IsDry reports whether a rule changes nothing, by its own setting or that of the policy.
+func (p *Policy) IsDry(r *Rule) bool { return r.DryRun || p.options.DryRun }
+
+// Name implements policy.Policy.
+func (p *Policy) Name() string { return p.name }
+
+// Traits says that the policy may wait, because it may have to decompress records.
+func (p *Policy) Traits() policy.Traits {
+	return policy.Traits{Waits: true, Prompt: true, Budget: 2 * time.Second, Records: true}
+}
+
+// ReadsRecords reports whether a present rule has a key or a header.
+func (p *Policy) ReadsRecords() bool { return p.set.Load().readsRecords }
+
+// Acts reports whether a present rule is more than a dry run.
+func (p *Policy) Acts() bool {
+	return slices.ContainsFunc(p.set.Load().Rules, func(r Rule) bool { return !p.IsDry(&r) })
+}
+
+// Ignores reports whether no rule can match a request as the client has sent it.
+func (p *Policy) Ignores(r *policy.Request, topicName func(codec.UUID) (string, bool)) bool {
+	set := p.set.Load()
+	var types typeSet
+	for topic := range r.Topics.All() {
+		for partition := range topic.Partitions.All() {
+			for batch := range partition.Batches.All() {
+				for _, t := range batch.Types {
+					types.add(t)
+				}
+			}
+		}
+	}
+	if types&set.types == 0 {
+		return true
+	}
+	for i := range r.Held {
+		h := &r.Held[i]
+		name, _ := topicName(h.TopicID)
+		if set.mayMatch(r, &delivered{h.TopicID, name, h.Partition, h.Acquired, types}) {
+			return false
+		}
+	}
+	return true
+}
+
+// Wants implements policy.Filter.
+func (p *Policy) Wants(r *policy.Request) bool {
+	set := p.set.Load()
+	for i := range r.Partitions {
+		asked := &r.Partitions[i]
+		d := delivered{asked.TopicID, asked.Topic, asked.Index, asked.Acquired, 0}
+		for _, one := range asked.Ranges {
+			d.types.add(uint8(one.Type))
+		}
+		if set.mayMatch(r, &d) {
+			return true
+		}
+	}
+	return false
+}
+
+// warn logs a warning that every request could repeat, at most once in ten minutes for each subject.
+func (p *Policy) warn(subject, format string, args ...any) {
+	key := [2]string{subject, format}
+	if at, known := p.warned.Get(key); known && time.Since(at) < 10*time.Minute {
+		return
+	}
+	p.warned.Add(key, time.Now())
+	p.options.Log.Warn().Msgf(format, args...)
+}

@@ -1,0 +1,94 @@
+package rules
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/settings"
+)
+
+// pollInterval is how often the file is read. Its content counts, not its time or inode, so any way to replace it works.
+const pollInterval = time.Second
+
+// snapshot is the result of reading the file once.
+type snapshot struct{ path, text, failure string }
+
+func read(path string) snapshot {
+	text, err := ReadFile(path)
+	if err != nil {
+		return snapshot{path: path, failure: err.Error()}
+	}
+	return snapshot{path: path, text: string(text)}
+}
+
+func (s snapshot) parse() (set *Set, warnings []error, err error) {
+	if s.failure != "" {
+		return nil, nil, fmt.Errorf("%s cannot be read: %s", s.path, s.failure)
+	}
+	rules, m := Parse([]byte(s.text))
+	if len(m.All) > 0 {
+		return nil, nil, errors.Join(s.withPlaces(m.All)...)
+	}
+	return newSet(s.path, []byte(s.text), rules), s.withPlaces(m.Warnings), nil
+}
+
+func (s snapshot) withPlaces(mistakes []*settings.Mistake) (all []error) {
+	for _, m := range mistakes {
+		all = append(all, fmt.Errorf("%s:%d:%d: %w", s.path, max(m.Line, 1), max(m.Column, 1), m))
+	}
+	return all
+}
+
+// Watch follows the file until Close. It calls announce with the present rules, and with each later set before that takes effect.
+func (p *Policy) Watch(announce func(*Set)) {
+	set := p.set.Load()
+	announce(set)
+	if set.File == "" {
+		return
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	p.stop = stop
+	p.watching.Go(func() {
+		var previous, handled snapshot
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(pollInterval):
+			}
+			// Half of a file can be valid, and lack a dry_run. So a text counts only when it was read twice in a row.
+			now := read(set.File)
+			if now == previous && now != handled {
+				p.reload(now, announce)
+				handled = now
+			}
+			previous = now
+		}
+	})
+}
+
+func (p *Policy) reload(file snapshot, announce func(*Set)) {
+	log := &p.options.Log
+	set, warnings, err := file.parse()
+	wasBroken := p.broken.Swap(err != nil)
+	switch {
+	case err != nil:
+		log.Warn().Err(err).Msg("the file of rules cannot be used: the earlier rules stay in force, and a restart would fail")
+	case set.SHA256 != p.set.Load().SHA256:
+		for _, warning := range warnings {
+			log.Warn().Msg(warning.Error())
+		}
+		announce(set)
+		p.use(set)
+	case wasBroken:
+		log.Info().Msg("the file of rules can be used again, and has the rules that are in force")
+	}
+}
+
+// Close ends Watch.
+func (p *Policy) Close() {
+	p.stop()
+	p.watching.Wait()
+}

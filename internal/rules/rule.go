@@ -1,0 +1,145 @@
+// Package rules is the built-in policy that changes and delays acknowledgements by rules.
+package rules
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/ackproxy/ackproxy/internal/match"
+	"github.com/ackproxy/ackproxy/internal/pattern"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// maxName keeps the name of a rule whole in audit lines and labels, in bytes.
+const maxName = 64
+
+// Rule is a rule as it is written.
+type Rule struct {
+	Name   string `yaml:"name" help:"name of the rule in the audit log and in metrics"`
+	Match  Match  `yaml:"match"`
+	Do     Do     `yaml:"do"`
+	DryRun bool   `yaml:"dry_run" help:"change nothing, and say what the rule would have done; later rules still apply"`
+}
+
+// Match selects records. It has the keys of a rule for faults, and key and header.
+type Match struct {
+	Type          []match.Type                 `yaml:"type" single:"ok" one:"gap,accept,release,reject,renew" help:"required; a rule can act on release, reject and renew"`
+	Group         []pattern.Pattern            `yaml:"group" single:"ok" help:"share groups; * matches any text, and ? one character"`
+	Topic         []pattern.Pattern            `yaml:"topic" single:"ok" help:"names or ids of topics"`
+	Partitions    []int32                      `yaml:"partitions" single:"ok" min:"0" help:"as in [0, 2]"`
+	Offsets       *match.Offsets               `yaml:"offsets" help:"as in 10 or 1000..2000, both included"`
+	DeliveryCount *match.Counts                `yaml:"delivery_count" help:"2, 1..3, 2.. or any; the default is any"`
+	Key           []pattern.Pattern            `yaml:"key" single:"ok" help:"keys of records, as text; a null key matches nothing"`
+	Header        map[string][]pattern.Pattern `yaml:"header" single:"ok" help:"as in {tenant: acme}; a record must have each of these headers"`
+	ClientID      []pattern.Pattern            `yaml:"client_id" single:"ok" help:"client ids"`
+	Member        []pattern.Pattern            `yaml:"member" single:"ok" help:"member ids"`
+	Principal     []pattern.Pattern            `yaml:"principal" single:"ok" help:"as in User:alice"`
+	Source        []pattern.Network            `yaml:"source" single:"ok" help:"IP addresses and networks of the client"`
+	API           []policy.Carrier             `yaml:"api" single:"ok" one:"ShareFetch,ShareAcknowledge" help:"the request that carries the acknowledgement"`
+
+	Acknowledgements string `yaml:"acknowledgements" one:"any,some" help:"has no effect; for a match that is copied from a chaos rule"`
+	Everything       bool   `yaml:"everything" help:"likewise"`
+}
+
+func (m *Match) selector() match.Selector {
+	return match.Selector{Group: m.Group, Topic: m.Topic, Partitions: m.Partitions, Offsets: m.Offsets, Type: m.Type, ClientID: m.ClientID,
+		Member: m.Member, Principal: m.Principal, Source: m.Source, DeliveryCount: m.DeliveryCount}
+}
+
+// ReadsRecords reports whether there is a condition on keys or headers.
+func (m *Match) ReadsRecords() bool { return m.Key != nil || len(m.Header) > 0 }
+
+func (m *Match) matchesRecord(r *policy.Record) bool {
+	if m.Key != nil && (r.Key == nil || !pattern.FitsAny(m.Key, string(r.Key))) {
+		return false
+	}
+	for name, values := range m.Header {
+		if !slices.ContainsFunc(r.Headers, func(h policy.RecordHeader) bool { return h.Key == name && pattern.FitsAny(values, string(h.Value)) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// String describes the conditions. It leaves out keys and the values of headers, which the audit log never has.
+func (m *Match) String() string {
+	selector := m.selector()
+	words := selector.Words()
+	if m.API != nil {
+		words = append(words, "in "+match.List(m.API, " or "))
+	}
+	if m.Key != nil {
+		words = append(words, "by key")
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Header)) {
+		words = append(words, "by header "+name)
+	}
+	return strings.Join(words, ", ")
+}
+
+// Do says what happens to the records that a rule matches.
+type Do struct {
+	Change string        `yaml:"change" help:"release, for a Reject; or reject, for a Release or Renew"`
+	Delay  time.Duration `yaml:"delay" min:"0s" help:"hold the request for this long, at most 4s"`
+	Double bool          `yaml:"double" help:"double the delay with each delivery after the first"`
+}
+
+// typeFor returns the type that the broker gets for an acknowledgement.
+func (d *Do) typeFor(asked int8) int8 {
+	switch d.Change {
+	case "release":
+		return policy.Release
+	case "reject":
+		return policy.Reject
+	}
+	return asked
+}
+
+// String describes the actions.
+func (d *Do) String() string {
+	var words []string
+	if d.Change != "" {
+		words = append(words, "change to "+d.Change)
+	}
+	if d.Delay > 0 {
+		words = append(words, "delay "+settings.FormatDuration(d.Delay))
+	}
+	if d.Double {
+		words = append(words, "doubling")
+	}
+	return strings.Join(words, ", ")
+}
+
+// Validate implements settings.Validator.
+func (r *Rule) Validate(m *settings.Mistakes, key string) {
+	if m.Has(key) {
+		return
+	}
+	switch {
+	case r.Name == "":
+		m.Add(key, "the rule has no name", "write one: the audit log names the rule of each change")
+	case len(r.Name) > maxName || strings.ContainsFunc(r.Name, unicode.IsControl):
+		m.Add(key+".name", "is too long, or has a control character", fmt.Sprintf("write one line of up to %d bytes", maxName))
+	}
+	has := func(t int8) bool { return slices.Contains(r.Match.Type, match.Type(t)) }
+	changes := slices.ContainsFunc(r.Match.Type, func(t match.Type) bool { return r.Do.typeFor(int8(t)) != int8(t) })
+	switch d := &r.Do; {
+	case len(r.Match.Type) == 0:
+		m.Add(key, "match has no type", "write type: reject, release or renew")
+	case has(policy.Accept) || has(policy.Gap):
+		m.Add(key+".match.type", "a rule never changes or delays an Accept or a gap", "write reject, release or renew")
+	case d.Change != "" && d.Change != "release" && d.Change != "reject":
+		m.Add(key+".do.change", fmt.Sprintf("a rule cannot change an acknowledgement to %q", d.Change), "write release or reject")
+	case d.Change == "release" && has(policy.Renew):
+		m.Add(key+".do.change", "a Renew cannot become a Release: two members would work on the record at once", "write reject, or remove renew from type")
+	case d.Double && d.Delay == 0:
+		m.Add(key+".do.double", "there is no delay", "write delay as well")
+	case !changes && d.Delay == 0:
+		m.Add(key, "the rule does nothing", "write do: {change: release} for a Reject, {change: reject} for a Release or Renew, or {delay: 1s}")
+	}
+}

@@ -1,0 +1,87 @@
+package rules
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/match"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// Set is the rules that are in force together. It never changes.
+type Set struct {
+	File   string // empty if the rules are in the configuration
+	SHA256 string // of the file, or of the configuration
+	Rules  []Rule
+
+	prepared     []prepared
+	types        typeSet // of all rules
+	readsRecords bool
+}
+
+// prepared is a rule with what each request needs of it.
+type prepared struct {
+	*Rule
+	match.Selector
+	types  typeSet
+	reason string // for the audit log
+}
+
+// typeSet has a bit for each type of acknowledgement. Invalid types have none that a rule asks for.
+type typeSet uint8
+
+func (s *typeSet) add(t uint8) { *s |= 1 << t }
+
+func newSet(file string, text []byte, rules []Rule) *Set {
+	s := &Set{File: file, SHA256: fmt.Sprintf("%x", sha256.Sum256(text)), Rules: rules}
+	for i := range rules {
+		r := prepared{Rule: &rules[i], Selector: rules[i].Match.selector(), reason: "rule " + rules[i].Name}
+		for _, t := range r.Type {
+			r.types.add(uint8(t))
+		}
+		s.prepared = append(s.prepared, r)
+		s.types |= r.types
+		s.readsRecords = s.readsRecords || r.Match.ReadsRecords()
+	}
+	return s
+}
+
+// delivered is the known deliveries of one partition of a request.
+type delivered struct {
+	topicID   codec.UUID
+	topic     string // empty if the name is not known
+	partition int32
+	acquired  []policy.Acquisition
+	types     typeSet // with which they may be acknowledged
+}
+
+// mayMatch reports whether any rule may match one of the records.
+func (s *Set) mayMatch(request *policy.Request, d *delivered) bool {
+	if s.types&d.types == 0 || request.Carrier == policy.TxnShareAcknowledge { // a transaction has no Release, and gets no dead letters
+		return false
+	}
+	for i := range s.prepared {
+		if s.prepared[i].mayMatch(request, d) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayMatch checks all but keys, headers, and a topic whose name is not known.
+func (r *prepared) mayMatch(request *policy.Request, d *delivered) bool {
+	if r.types&d.types == 0 || !r.MatchesPartition(d.partition) || d.topic != "" && !r.MatchesTopic(d.topic, d.topicID) {
+		return false
+	}
+	if !r.MatchesMember(request) || r.Match.API != nil && !slices.Contains(r.Match.API, request.Carrier) {
+		return false
+	}
+	for i := range d.acquired {
+		if a := &d.acquired[i]; r.MatchesCount(a.DeliveryCount) && r.MatchesOffsets(a.First, a.Last) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,126 @@
+package rules
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/match"
+	"github.com/ackproxy/ackproxy/internal/pattern"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// highestLimit is the highest delivery limit that brokers allow.
+const highestLimit = 25
+
+var topicPattern = regexp.MustCompile(`^[A-Za-z0-9._*?-]+$`)
+
+// warn says what can have no effect in a valid rule.
+func warn(r *Rule, earlier []Rule, m *settings.Mistakes, key string) {
+	in := key + ".match."
+	lists := []string{"group", "topic", "partitions", "key", "client_id", "member", "principal", "source", "api"}
+	for name := range r.Match.Header {
+		lists = append(lists, "header."+name)
+	}
+	for _, list := range lists {
+		if m.Written(in+list) && !m.Written(in+list+"[0]") {
+			m.Warn(in+list, "the rule can never match, because this list is empty", "write a value, or remove the key")
+		}
+	}
+	for _, topic := range r.Match.Topic {
+		if !topicPattern.MatchString(string(topic)) {
+			m.Warn(in+"topic", fmt.Sprintf("%q can never match: no topic has such a name", topic), "write a list as [a, b]; the only wildcards are * and ?")
+		}
+	}
+	if slices.Contains(r.Match.Group, "") {
+		m.Warn(in+"group", "an empty name can never match", "write a group, or remove the key")
+	}
+	impossible := settings.Mistakes{Places: m.Places}
+	for _, principal := range r.Match.Principal {
+		principal.Principal(&impossible, in+"principal")
+	}
+	m.Warnings = append(m.Warnings, impossible.All...)
+	selector := r.Match.selector()
+	if low, _ := selector.CountBounds(); low > highestLimit {
+		m.Warn(in+"delivery_count", fmt.Sprintf("the rule can never match: brokers deliver a record at most %d times", highestLimit), "write a lower count")
+	}
+	if by := shadowedBy(r, earlier); by != nil {
+		m.Warn(key, fmt.Sprintf("the rule %s can never match, because %s decides about all its records first", r.Name, match.List(by, " or ")), "move it up")
+	}
+	switch {
+	case r.Do.Delay > 0 && !selector.MatchesType(policy.Release) && !selector.MatchesType(policy.Reject):
+		m.Warn(key+".do.delay", "has no effect: a request that renews is never delayed", "remove it")
+	case r.Do.Delay > maxDelay:
+		m.Warn(key+".do.delay", fmt.Sprintf("no delay is longer than %v, because clients give up their request", maxDelay), "write a shorter one")
+	}
+}
+
+// shadowedBy returns the names of earlier rules that together leave nothing to r, or nil.
+func shadowedBy(r *Rule, earlier []Rule) (names []string) {
+	type delivery struct {
+		ack   match.Type
+		count int16
+	}
+	var open []delivery
+	own := r.Match.selector()
+	for _, ack := range r.Match.Type {
+		for count := int16(1); count <= highestLimit; count++ {
+			if own.MatchesCount(count) {
+				open = append(open, delivery{ack, count})
+			}
+		}
+	}
+	for i := range earlier {
+		if earlier[i].DryRun || !earlier[i].Match.covers(&r.Match) {
+			continue
+		}
+		other := earlier[i].Match.selector()
+		before := len(open)
+		open = slices.DeleteFunc(open, func(d delivery) bool { return other.MatchesType(int8(d.ack)) && other.MatchesCount(d.count) })
+		if len(open) < before {
+			names = append(names, earlier[i].Name)
+		}
+	}
+	if len(open) > 0 {
+		return nil
+	}
+	return names
+}
+
+// covers reports whether m certainly matches all that other does, apart from types and delivery counts.
+func (m *Match) covers(other *Match) bool {
+	names := func(wide, narrow []pattern.Pattern) bool {
+		return slices.Contains(wide, pattern.All) || coversAll(wide, narrow, pattern.Pattern.Covers)
+	}
+	for name, values := range m.Header {
+		if !coversAll(values, other.Header[name], pattern.Pattern.Covers) {
+			return false
+		}
+	}
+	wide, narrow := m.selector(), other.selector()
+	first, last := narrow.OffsetBounds()
+	return wide.MatchesOffsets(first, first) && wide.MatchesOffsets(last, last) &&
+		names(m.Group, other.Group) && names(m.Topic, other.Topic) && names(m.ClientID, other.ClientID) &&
+		names(m.Member, other.Member) && names(m.Principal, other.Principal) &&
+		coversAll(m.Key, other.Key, pattern.Pattern.Covers) && coversAll(m.Partitions, other.Partitions, equal) && coversAll(m.API, other.API, equal) &&
+		coversAll(m.Source, other.Source, func(a, b pattern.Network) bool { return a.Bits() <= b.Bits() && a.Contains(b.Addr()) })
+}
+
+// maxComparisons keeps the check of long lists quick. They then get no warning.
+const maxComparisons = 1024
+
+// coversAll reports whether a value of wide covers each one of narrow. A nil list stands for everything.
+func coversAll[T any](wide, narrow []T, covers func(wide, narrow T) bool) bool {
+	if wide == nil || narrow == nil || len(wide)*len(narrow) > maxComparisons {
+		return wide == nil
+	}
+	for _, one := range narrow {
+		if !slices.ContainsFunc(wide, func(w T) bool { return covers(w, one) }) {
+			return false
+		}
+	}
+	return true
+}
+
+func equal[T comparable](a, b T) bool { return a == b }
