@@ -216,6 +216,14 @@ groups:
           summary: 'The policy {{ $labels.policy }} fails on {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }}'
           action: 'Read the error in the audit log. ackproxy does this with the acknowledgements instead: {{ $labels.done }}.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxypolicyfails
+      - alert: AckproxyRulesStale
+        expr: count by (namespace, policy) (ackproxy_rules_stale == 1)
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The file of the policy {{ $labels.policy }} is broken or missing{{ with $labels.namespace }} in {{ . }}{{ end }}'
+          action: 'The earlier rules stay in force, but a new process would not start. The log of ackproxy names the mistake.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyrulesstale
       - alert: AckproxyPluginDown
         expr: count by (namespace, policy) (count by (namespace, policy, name) (ackproxy:fault{alert="AckproxyPluginDown"}))
         labels: {severity: page}

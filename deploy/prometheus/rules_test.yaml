@@ -117,6 +117,28 @@ tests:
       - alertname: AckproxyPolicyFails
         eval_time: 12m
         exp_alerts: []
+  - name: AckproxyRulesStale fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_rules_stale{instance="i",namespace="shop",policy="rules"}', values: '0 1x10'}
+      - {series: 'ackproxy_rules_stale{instance="j",namespace="shop",policy="rules"}', values: '0 1x10'}
+    alert_rule_test:
+      - alertname: AckproxyRulesStale
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: ticket, namespace: shop, policy: rules}
+            exp_annotations:
+              summary: 'The file of the policy rules is broken or missing in shop'
+              action: 'The earlier rules stay in force, but a new process would not start. The log of ackproxy names the mistake.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyrulesstale
+  - name: AckproxyRulesStale is quiet
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_rules_stale{instance="i",policy="rules"}', values: '0 1 1 0x10'}
+    alert_rule_test:
+      - alertname: AckproxyRulesStale
+        eval_time: 3m
+        exp_alerts: []
   - name: AckproxyPluginDown fires
     interval: 1m
     input_series:

@@ -14,7 +14,7 @@ settings:
   drain.timeout: 5s # can be short, because the application stops before the sidecar
 envFrom: [] # for every sidecar and the page, as in [{secretRef: {name: aws}}]. The source must be in the namespace of each pod
 
-# For pods that lack them, as in {ackproxy.io/ca: secret/kafka-ca}: ackproxy.io/ca, client-cert, protocol, protocol-variable and variable
+# For pods that lack them, as in {ackproxy.io/ca: secret/kafka-ca}: ackproxy.io/ca, client-cert, protocol, protocol-variable, rules and variable
 defaultAnnotations: {}
 
 runAsUser: 19092 # user and group of the sidecars and the page. Istio lets 1337 bypass its proxy, and Linkerd 2102

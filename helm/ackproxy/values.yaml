@@ -6,6 +6,10 @@ brokers:
   # Clients cannot reach a broker that is not in this list.
   ids: []
 
+# Rules that change or delay acknowledgements. Once this is a list, even [], a change reaches the pods without a rollout.
+# rules:
+#   - {name: retry-first, match: {group: billing, type: reject, delivery_count: 1..3}, do: {change: release, delay: 1s}}
+
 # The configuration of ackproxy, with every key of its configuration file. The chart has defaults for the listen addresses and the state directory.
 config:
   listen:

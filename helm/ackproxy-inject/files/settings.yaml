@@ -54,4 +54,5 @@
 - drain.grace_period
 - log.level
 - log.format
+- rules
 - extra_policy

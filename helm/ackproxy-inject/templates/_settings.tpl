@@ -6,8 +6,12 @@
   expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').split('/')"
 - name: certFile
   expression: "'/secrets/client/' + (variables.cert.size() > 2 && variables.cert[2].endsWith('.crt') ? variables.cert[2].substring(0, size(variables.cert[2]) - 4) : 'tls')"
+- name: rules # as ca
+  expression: "variables.said[?'ackproxy.io/rules'].orValue('').split('/')"
 - name: mounts # [directory in /secrets, secret or configmap, its name]
-  expression: "(variables.ca.size() != 2 ? [] : [['kafka'] + variables.ca]) + (variables.cert.size() < 2 ? [] : [['client'] + variables.cert])"
+  expression: >-
+    (variables.ca.size() != 2 ? [] : [['kafka'] + variables.ca]) + (variables.cert.size() < 2 ? [] : [['client'] + variables.cert])
+    + (variables.rules.size() != 2 ? [] : [['rules'] + variables.rules])
 - name: pullSecrets
   expression: >-
     ('{{ range .Values.imagePullSecrets }}{{ .name }},{{ end }}' + variables.said[?'ackproxy.io/image-pull-secrets'].orValue('')).findAll(r'[^,\s]+').distinct()
@@ -26,6 +30,7 @@
     + (variables.ca.size() == 2 || variables.cert.size() >= 2 || variables.speaksTLS ? [['UPSTREAM_TLS_ENABLED', 'true']] : [])
     + (variables.ca.size() != 2 ? [] : [['UPSTREAM_TLS_CA', '/secrets/kafka/ca.crt']])
     + (variables.cert.size() < 2 ? [] : [['UPSTREAM_TLS_CERT', variables.certFile + '.crt'], ['UPSTREAM_TLS_KEY', variables.certFile + '.key']])
+    + (variables.rules.size() != 2 ? [] : [['RULES', '/secrets/rules/rules.yaml']])
     + (variables.hosts ? variables.brokers.map(b, ['LISTEN_BOOTSTRAP', '127.0.0.1' + b.substring(b.lastIndexOf(':'))]) : [])
     {{- if not (hasKey (include "inject.env" . | fromJson) "ACKPROXY_DRAIN_GRACE_PERIOD") }}
     + [['DRAIN_GRACE_PERIOD', string(object.spec.?terminationGracePeriodSeconds.orValue(30)) + 's']]

@@ -36,6 +36,6 @@
       && ['cpu', 'memory'].exists(n, variables.limits[n] == '' || {{ include "inject.exceeds" (list "variables.limits[n]" "variables.requests[n]") }})
       ? ['the sidecar makes this Guaranteed pod Burstable. To keep the class, set ackproxy.io/cpu-request and cpu-limit to one value, and memory-request and memory-limit to one value'] : [])
     + variables.said.map(k, k).filter(k, k.startsWith('ackproxy.io/') && !(k.substring(12) in ['ca', 'client-cert', 'config', 'cpu-limit', 'cpu-request', 'hosts', 'image', 'image-pull-secrets',
-      'memory-limit', 'memory-request', 'original-env', 'protocol', 'protocol-variable', 'sidecar-hosts', 'upstream', 'variable', 'warnings']))
+      'memory-limit', 'memory-request', 'original-env', 'protocol', 'protocol-variable', 'rules', 'sidecar-hosts', 'upstream', 'variable', 'warnings']))
       .sort().map(k, 'the annotation ' + k + ' is not known, and has no effect. Check its spelling')
 {{- end }}

@@ -43,6 +43,8 @@ spec:
       message: "ackproxy: ackproxy.io/ca must be secret/NAME or configmap/NAME, with the CA of the brokers as ca.crt"
     - expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').matches('^(secret/[^/]+(/[^/]+[.]crt)?)?$')"
       message: "ackproxy: ackproxy.io/client-cert must be secret/NAME for tls.crt and tls.key, or secret/NAME/user.crt for user.crt and user.key"
+    - expression: "variables.said[?'ackproxy.io/rules'].orValue('').matches('^((secret|configmap)/[^/]+)?$')"
+      message: "ackproxy: ackproxy.io/rules must be configmap/NAME or secret/NAME, with the rules as rules.yaml"
     - expression: >-
         !variables.sidecar.exists(c, c.env.exists(e, e.name in ['ACKPROXY_ADMIN_LISTEN', 'ACKPROXY_LISTEN_BOOTSTRAP']
         && variables.taken.exists(n, e.?value.orValue('').endsWith(':' + string(n)))))

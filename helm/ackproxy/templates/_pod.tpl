@@ -78,6 +78,11 @@ spec:
         - name: config
           mountPath: /etc/ackproxy
           readOnly: true
+        {{- if kindIs "slice" .Values.rules }}
+        - name: rules
+          mountPath: /etc/ackproxy-rules
+          readOnly: true
+        {{- end }}
         - name: state
           mountPath: {{ include "ackproxy.stateDir" . | quote }}
         {{- if (.Values.certificate).enabled }}
@@ -97,6 +102,11 @@ spec:
     - name: config
       configMap:
         name: {{ include "ackproxy.fullname" . }}
+    {{- if kindIs "slice" .Values.rules }}
+    - name: rules
+      configMap:
+        name: {{ include "ackproxy.fullname" . }}-rules
+    {{- end }}
     {{- if not (include "ackproxy.perReplica" .) }}
     - name: state
       {{- if .Values.state.persistence.enabled }}

@@ -16,6 +16,12 @@
   {{- $policies = append $policies $policy }}
 {{- end }}
 {{- $config := set (deepCopy .Values.config) "policies" $policies }}
+{{- if kindIs "slice" .Values.rules }}
+  {{- if $config.rules }}
+    {{- fail "rules and config.rules are both set: keep one of them" }}
+  {{- end }}
+  {{- $_ := set $config "rules" "/etc/ackproxy-rules/rules.yaml" }}
+{{- end }}
 
 {{- $listen := merge $config.listen (dict "mode" "ports" "bootstrap" (include "ackproxy.listenAt" (dict "root" . "port" (include "ackproxy.bootstrapPort" .)))) }}
 {{- if include "ackproxy.domain" . }}

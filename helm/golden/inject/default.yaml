@@ -119,8 +119,12 @@ spec:
       expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').split('/')"
     - name: certFile
       expression: "'/secrets/client/' + (variables.cert.size() > 2 && variables.cert[2].endsWith('.crt') ? variables.cert[2].substring(0, size(variables.cert[2]) - 4) : 'tls')"
+    - name: rules # as ca
+      expression: "variables.said[?'ackproxy.io/rules'].orValue('').split('/')"
     - name: mounts # [directory in /secrets, secret or configmap, its name]
-      expression: "(variables.ca.size() != 2 ? [] : [['kafka'] + variables.ca]) + (variables.cert.size() < 2 ? [] : [['client'] + variables.cert])"
+      expression: >-
+        (variables.ca.size() != 2 ? [] : [['kafka'] + variables.ca]) + (variables.cert.size() < 2 ? [] : [['client'] + variables.cert])
+        + (variables.rules.size() != 2 ? [] : [['rules'] + variables.rules])
     - name: pullSecrets
       expression: >-
         ('' + variables.said[?'ackproxy.io/image-pull-secrets'].orValue('')).findAll(r'[^,\s]+').distinct()
@@ -136,6 +140,7 @@ spec:
         + (variables.ca.size() == 2 || variables.cert.size() >= 2 || variables.speaksTLS ? [['UPSTREAM_TLS_ENABLED', 'true']] : [])
         + (variables.ca.size() != 2 ? [] : [['UPSTREAM_TLS_CA', '/secrets/kafka/ca.crt']])
         + (variables.cert.size() < 2 ? [] : [['UPSTREAM_TLS_CERT', variables.certFile + '.crt'], ['UPSTREAM_TLS_KEY', variables.certFile + '.key']])
+        + (variables.rules.size() != 2 ? [] : [['RULES', '/secrets/rules/rules.yaml']])
         + (variables.hosts ? variables.brokers.map(b, ['LISTEN_BOOTSTRAP', '127.0.0.1' + b.substring(b.lastIndexOf(':'))]) : [])
         + [['DRAIN_GRACE_PERIOD', string(object.spec.?terminationGracePeriodSeconds.orValue(30)) + 's']]
         + variables.said.map(k, k).filter(k, k.startsWith('set.ackproxy.io/')).sort().map(k, [k.substring(16).replace('.', '_').upperAscii(), string(variables.said[k])])
@@ -242,7 +247,7 @@ spec:
           && ['cpu', 'memory'].exists(n, variables.limits[n] == '' || (isQuantity(variables.limits[n]) && isQuantity(variables.requests[n]) && quantity(variables.limits[n]).isGreaterThan(quantity(variables.requests[n]))))
           ? ['the sidecar makes this Guaranteed pod Burstable. To keep the class, set ackproxy.io/cpu-request and cpu-limit to one value, and memory-request and memory-limit to one value'] : [])
         + variables.said.map(k, k).filter(k, k.startsWith('ackproxy.io/') && !(k.substring(12) in ['ca', 'client-cert', 'config', 'cpu-limit', 'cpu-request', 'hosts', 'image', 'image-pull-secrets',
-          'memory-limit', 'memory-request', 'original-env', 'protocol', 'protocol-variable', 'sidecar-hosts', 'upstream', 'variable', 'warnings']))
+          'memory-limit', 'memory-request', 'original-env', 'protocol', 'protocol-variable', 'rules', 'sidecar-hosts', 'upstream', 'variable', 'warnings']))
           .sort().map(k, 'the annotation ' + k + ' is not known, and has no effect. Check its spelling')
     - name: annotations # to add to the pod
       expression: >-
@@ -412,6 +417,8 @@ spec:
       message: "ackproxy: ackproxy.io/ca must be secret/NAME or configmap/NAME, with the CA of the brokers as ca.crt"
     - expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').matches('^(secret/[^/]+(/[^/]+[.]crt)?)?$')"
       message: "ackproxy: ackproxy.io/client-cert must be secret/NAME for tls.crt and tls.key, or secret/NAME/user.crt for user.crt and user.key"
+    - expression: "variables.said[?'ackproxy.io/rules'].orValue('').matches('^((secret|configmap)/[^/]+)?$')"
+      message: "ackproxy: ackproxy.io/rules must be configmap/NAME or secret/NAME, with the rules as rules.yaml"
     - expression: >-
         !variables.sidecar.exists(c, c.env.exists(e, e.name in ['ACKPROXY_ADMIN_LISTEN', 'ACKPROXY_LISTEN_BOOTSTRAP']
         && variables.taken.exists(n, e.?value.orValue('').endsWith(':' + string(n)))))
