@@ -86,7 +86,7 @@ gofmt:
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go' | grep -vxFe "$$(git ls-files -d)")) && test -z "$$out" || { echo "not formatted; run: gofmt -w" $$out; exit 1; }
 
 vet:
-	go vet -tags dist,k8s,logins,machine,playground,targets ./...
+	go vet -tags dist,k8s,logins,machine,playground,rules,targets ./...
 	go vet -C packaging/image .
 
 staticcheck:
@@ -120,6 +120,7 @@ k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestNode ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOlderCluster ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestAlerts ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRulesInPods ./e2e/k8s/node
 
 k8s-playground: ## run the cluster of k8s-pods until Ctrl-C, to try the manual by hand; needs root. Options: KUBERNETES_VERSION=1.34.3 BROKERS=3 SASL=1
 	e2e/k8s/cluster/build.sh
@@ -155,6 +156,10 @@ plugin-kill: ## kill a plugin RUNS times (100) under load, and count lost acknow
 SECONDS ?= 600
 withhold: ## withhold random acknowledgements for SECONDS (600), and compare the results on the broker
 	go run ./e2e/run withhold -seconds $(SECONDS)
+
+.PHONY: rules
+rules: ## measure how many records a rule saves with each client, and what it costs a busy member (5 minutes)
+	go test -tags rules -v -count 1 -timeout 60m -run 'TestRules(Table|Rate)' ./e2e
 
 chaos-table: ## find out what clients do after each error, and update docs/reference/chaos.md (3 minutes)
 	go run ./e2e/reactions/run -write docs/reference/chaos.md

@@ -53,6 +53,8 @@ type Spec struct {
 	Seed             int           // shifts the pattern
 	Rejects          int           // above 0: of each hundred records, this many are released first and rejected when they are redelivered; all others are accepted
 	Poison           int           // above 0: records whose offset is a multiple of this are always released
+	Failures         int           // percent of the deliveries that are rejected, at random
+	Outage           string        // all deliveries are rejected while this file exists
 	MaxPoll          int           // maximum number of records in a poll; 0: 100
 	Work             time.Duration // time spent on each record, in whole milliseconds; above 0, all records are accepted
 	Renew            bool
@@ -141,6 +143,9 @@ func (s Spec) args() []string {
 		"--rejects", strconv.Itoa(s.Rejects), "--work", strconv.FormatInt(s.Work.Milliseconds(), 10),
 		"--poison", strconv.Itoa(s.Poison)}
 	a = append(a, s.Security.args()...)
+	if s.Failures > 0 || s.Outage != "" {
+		a = append(a, "--failures", strconv.Itoa(s.Failures), "--outage", s.Outage)
+	}
 	if s.Defaults {
 		a = append(a, "--settings", "default")
 	}

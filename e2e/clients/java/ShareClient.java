@@ -167,6 +167,8 @@ public class ShareClient {
      * records are accepted. With --poison N, every Nth record is released at each delivery.
      */
     AcknowledgeType choose(ConsumerRecord<byte[], byte[]> r) {
+        if (Math.random() * 100 < Integer.parseInt(args.getOrDefault("failures", "0"))) return AcknowledgeType.REJECT;
+        if (!args.getOrDefault("outage", "").isEmpty() && new java.io.File(args.get("outage")).exists()) return AcknowledgeType.REJECT;
         if (poison > 0 && r.offset() % poison == 0) return AcknowledgeType.RELEASE;
         if (work > 0) return AcknowledgeType.ACCEPT;
         int delivery = r.deliveryCount().orElse((short) 1);

@@ -27,6 +27,8 @@ type args struct {
 	renew                                             bool
 	interval                                          time.Duration // producer only: pause between batches
 	settings                                          string
+	failures                                          int
+	outage                                            string
 	security
 }
 
@@ -46,6 +48,8 @@ func main() {
 	flag.IntVar(&a.rejects, "rejects", 0, "of a hundred records, how many are released, and rejected when they come again; all others are accepted")
 	flag.IntVar(&a.work, "work", 0, "milliseconds of work on each record, and all are accepted")
 	flag.IntVar(&a.poison, "poison", 0, "every record whose offset is a multiple of it is released whenever it comes")
+	flag.IntVar(&a.failures, "failures", 0, "percent of the deliveries that are rejected, at random")
+	flag.StringVar(&a.outage, "outage", "", "all deliveries are rejected while this file exists")
 	flag.DurationVar(&a.interval, "interval", 0, "of a producer, between batches of ten")
 	flag.IntVar(&a.size, "size", 0, "of a producer, bytes of each record in every tenth batch")
 	flag.StringVar(&a.ca, "ca", "", "file with the authority that brokers are verified by; connects with TLS")

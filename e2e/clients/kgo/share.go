@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
+	"os"
 	"slices"
 	"sort"
 	"strings"
@@ -118,6 +120,10 @@ func (m *member) acknowledge(records []*kgo.Record) {
 	final, renew := map[*kgo.Record]kgo.AckStatus{}, map[*kgo.Record]kgo.AckStatus{}
 	for _, r := range records {
 		final[r] = kgo.AckAccept
+		if _, err := os.Stat(m.outage); err == nil || rand.IntN(100) < m.failures {
+			final[r] = kgo.AckReject
+			continue
+		}
 		if m.poison > 0 && r.Offset%int64(m.poison) == 0 {
 			final[r] = kgo.AckRelease
 			continue

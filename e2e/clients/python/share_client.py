@@ -5,6 +5,8 @@ See README.md of the end-to-end tests for the arguments and the lines, which the
 
 import argparse
 import json
+import os
+import random
 import signal
 import sys
 import time
@@ -110,6 +112,8 @@ class Client:
         With --rejects so many of a hundred records are released at first and rejected when they come again, and all others accepted.
         With --work all are accepted. With --poison N every Nth record is released whenever it comes.
         """
+        if random.randrange(100) < self.args.failures or os.path.exists(self.args.outage):
+            return "reject"
         if self.args.poison > 0 and m.offset() % self.args.poison == 0:
             return "release"
         if self.args.work > 0:
@@ -155,9 +159,9 @@ def main():
         p.add_argument("--" + name, required=True)
     for name in ("count", "seed", "max-poll"):
         p.add_argument("--" + name, required=True, type=int)
-    for name in ("rejects", "work", "poison"):
+    for name in ("rejects", "work", "poison", "failures"):
         p.add_argument("--" + name, default=0, type=int)
-    for name in ("ca", "cert", "mechanism", "user", "password", "settings"):
+    for name in ("ca", "cert", "mechanism", "user", "password", "settings", "outage"):
         p.add_argument("--" + name, default="")
     Client(p.parse_args()).run()
 

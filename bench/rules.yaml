@@ -1,0 +1,22 @@
+# Twenty rules that match nothing that the benchmark sends. Each has a type that it does send.
+rules:
+  - {name: rule-1, match: {group: team-0, type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-2, match: {topic: "jobs-1.*", type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-3, match: {client_id: "worker-2-*", type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-4, match: {topic: orders, offsets: 900000000000000003, type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-5, match: {group: team-4, type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-6, match: {topic: "jobs-5.*", type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-7, match: {client_id: "worker-6-*", type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-8, match: {topic: orders, offsets: 900000000000000007, type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-9, match: {group: team-8, type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-10, match: {topic: "jobs-9.*", type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-11, match: {client_id: "worker-10-*", type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-12, match: {topic: orders, offsets: 900000000000000011, type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-13, match: {group: team-12, type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-14, match: {topic: "jobs-13.*", type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-15, match: {client_id: "worker-14-*", type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-16, match: {topic: orders, offsets: 900000000000000015, type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-17, match: {group: team-16, type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-18, match: {topic: "jobs-17.*", type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-19, match: {client_id: "worker-18-*", type: [reject, release]}, do: {change: release, delay: 1s}}
+  - {name: rule-20, match: {topic: orders, offsets: 900000000000000019, type: [reject, release]}, do: {change: release, delay: 1s}}
