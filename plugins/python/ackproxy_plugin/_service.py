@@ -3,35 +3,26 @@
 import json
 import traceback
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
-from typing import Any, Protocol, TypeAlias
 
 import grpc
 
 from . import policy_pb2 as pb
-
-Config: TypeAlias = dict[str, Any]
-"""The setting config of the policy. It is empty if there is none."""
-
-
-class Policy(Protocol):
-    """Decides about acknowledgements."""
-
-    def decide(self, request: pb.Request, /) -> pb.Verdict | None:
-        """Returns the edits for a request. None or an empty verdict forwards it unchanged.
-
-        Requests come one at a time. An exception fails this decision only, and on_failure applies to it.
-        """
+from ._decisions import Decisions
+from ._policy import Config, Observer, Policy, reads_records
 
 
 class PolicyService:
     """Implements ackproxy.policy.v1.PolicyService for one policy."""
 
-    _policy: Policy  # ackproxy calls Configure first
+    _policy: Policy | Observer  # ackproxy calls Configure first
 
-    def __init__(self, factory: Callable[[Config], Policy], name: str, budget: timedelta | None) -> None:
+    def __init__(self, factory: Callable[[Config], Policy | Observer], name: str, budget: timedelta | None) -> None:
         self._factory = factory
-        self._description = pb.ConfigureResponse(name=name, decides=True, budget=budget)
+        self._description = pb.ConfigureResponse(name=name, budget=budget)
+        # The factory and decide share a thread, as connections of sqlite3 need.
+        self._worker = ThreadPoolExecutor(max_workers=1)
 
     def handler(self) -> grpc.GenericRpcHandler:
         """Returns the methods, for a gRPC server."""
@@ -44,26 +35,41 @@ class PolicyService:
                 "Decide": grpc.stream_stream_rpc_method_handler(
                     self._decide, pb.DecideRequest.FromString, pb.DecideResponse.SerializeToString
                 ),
+                "Observe": grpc.stream_stream_rpc_method_handler(
+                    self._observe, pb.ObserveRequest.FromString, pb.ObserveResponse.SerializeToString
+                ),
             },
         )
 
     def _configure(self, request: pb.ConfigureRequest, context: grpc.ServicerContext) -> pb.ConfigureResponse:
         try:
-            self._policy = self._factory(json.loads(request.config))
+            self._policy = self._worker.submit(self._factory, json.loads(request.config)).result()
         except KeyError as error:
             context.abort(grpc.StatusCode.INVALID_ARGUMENT, f"{error.args[0]} is missing")
         except (ValueError, TypeError) as error:
             context.abort(grpc.StatusCode.INVALID_ARGUMENT, str(error))
+        except BaseException as error:
+            context.abort(grpc.StatusCode.UNAVAILABLE, repr(error))
+        self._description.decides = isinstance(self._policy, Policy)
+        self._description.observes = isinstance(self._policy, Observer)
+        self._description.needs_records = reads_records(self._policy)
         return self._description
 
     def _decide(self, messages: Iterator[pb.DecideRequest], _: grpc.ServicerContext) -> Iterator[pb.DecideResponse]:
-        for message in messages:
-            if not message.HasField("request"):  # cancels a decision that is already answered
-                continue
-            try:
-                verdict = self._policy.decide(message.request)
-                answer = pb.DecideResponse(id=message.id, verdict=pb.Verdict() if verdict is None else verdict)
-            except Exception as error:  # the stream also carries the decisions for all other clients
-                traceback.print_exc()
-                answer = pb.DecideResponse(id=message.id, error=repr(error))
-            yield answer
+        assert isinstance(self._policy, Policy)
+        return Decisions(self._policy, self._worker).serve(messages)
+
+    def _observe(self, batches: Iterator[pb.ObserveRequest], _: grpc.ServicerContext) -> Iterator[pb.ObserveResponse]:
+        assert isinstance(self._policy, Observer)
+        dropped = getattr(self._policy, "dropped", None)
+        taken = 0
+        for batch in batches:
+            if batch.dropped and callable(dropped):
+                dropped(batch.dropped)
+            for outcome in batch.outcomes:
+                try:
+                    self._policy.observe(outcome)
+                except Exception:  # the end of the process would also cost decisions, and the other outcomes
+                    traceback.print_exc()
+            taken += len(batch.outcomes)
+            yield pb.ObserveResponse(taken=taken)
