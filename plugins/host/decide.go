@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/ackproxy/ackproxy/plugins/internal/wire"
-	"github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
+	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -38,6 +38,7 @@ type decisions struct {
 	mu      sync.Mutex
 	next    uint64
 	waiting map[uint64]*question
+	silence silence
 	sent    int // bytes of all requests and their records
 	taken   int // bytes that the plugin has certainly read, because it answered later requests
 }
@@ -95,6 +96,9 @@ func (d *decisions) ask(ctx context.Context, r *policyv1.Request, of *policy.Req
 		return d.read(m)
 	}
 	if ctx.Err() != nil && d.forget(id) {
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			d.noteMissed()
+		}
 		select {
 		case d.asks <- ask{id: id, cancel: true}:
 		default:
@@ -247,6 +251,9 @@ func (d *decisions) receive(unknown func(id uint64)) error {
 		q, last := d.waiting[m.GetId()], d.next
 		if q != nil {
 			d.taken = max(d.taken, q.sent)
+		}
+		if m.GetRecords() == nil {
+			d.silence = silence{}
 		}
 		switch {
 		case m.GetRecords() == nil || q == nil:

@@ -16,12 +16,12 @@ import (
 var _ policy.EndpointPolicy = (*Plugin)(nil)
 
 // MapsEndpoints reports whether the plugin decides which broker addresses clients get.
-func (p *Plugin) MapsEndpoints() bool { return p.wants.maps }
+func (p *Plugin) MapsEndpoints() bool { return p.wants.Load().maps }
 
 // Endpoints asks the plugin for broker addresses. It returns when ctx ends. If ctx has no deadline, the time is the
 // plugin's budget.
 func (p *Plugin) Endpoints(ctx context.Context, c *policy.Client, nodes []policy.Node) (t policy.Table, err error) {
-	if !p.wants.maps {
+	if !p.MapsEndpoints() {
 		return t, nil
 	}
 	s := p.session.Load()

@@ -22,18 +22,29 @@ var (
 	ErrTooLarge = wire.ErrTooLarge
 )
 
+// ErrSettings marks a failed start that no further attempt can mend: the plugin refuses its configuration, or the Spec does not
+// name a plugin that can run here.
+var ErrSettings = errors.New("the settings of the plugin are wrong")
+
+// settingsError is an ErrSettings with a text of its own.
+type settingsError struct{ error }
+
+func (e settingsError) Unwrap() []error { return []error{e.error, ErrSettings} }
+
 // Plugin is a policy in its own process. It keeps the process running.
 type Plugin struct {
 	spec    Spec
 	log     zerolog.Logger
-	sockets *sockets // removed by Close
-	traits  policy.Traits
-	wants   wants
+	sockets *sockets              // removed by Close
+	wants   atomic.Pointer[wants] // of the latest healthy process, or undeclared
 	hooks   pluginhook.Hooks
 
 	session  atomic.Pointer[session] // nil while no process is healthy
 	outcomes *outcomes
 	counts   counts
+
+	tried    chan struct{} // closed when the first start has ended
+	firstErr error         // its result
 
 	closing chan struct{} // closed by Close
 	once    sync.Once
@@ -51,6 +62,44 @@ var (
 // Start checks s, starts the process and returns when it is healthy. After that, the process is kept running until
 // Close. On an error, or if ctx is cancelled, Start cleans up.
 func Start(ctx context.Context, s Spec, log zerolog.Logger) (*Plugin, error) {
+	p, err := newPlugin(ctx, s, log)
+	if err != nil {
+		return nil, err
+	}
+	go p.supervise(false)
+	if err := p.FirstStart(ctx); err != nil {
+		return nil, errors.Join(err, p.Close())
+	}
+	return p, nil
+}
+
+// Launch is like Start, but returns at once, and repeats a first start that fails like any other. Until a process has been healthy,
+// the plugin counts as one that decides, reads records, observes and maps endpoints.
+func Launch(s Spec, log zerolog.Logger) (*Plugin, error) {
+	p, err := newPlugin(context.Background(), s, log)
+	if err != nil {
+		return nil, err
+	}
+	go p.supervise(true)
+	return p, nil
+}
+
+// FirstStart waits for the end of the first start, or of ctx, and returns the result.
+func (p *Plugin) FirstStart(ctx context.Context) error {
+	var err error
+	select {
+	case <-p.tried:
+		err = p.firstErr
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if err != nil {
+		return fmt.Errorf("plugin %s: %w", p.spec.Name, err)
+	}
+	return nil
+}
+
+func newPlugin(ctx context.Context, s Spec, log zerolog.Logger) (*Plugin, error) {
 	s.fill()
 	if err := supported(); err != nil {
 		return nil, err
@@ -61,18 +110,9 @@ func Start(ctx context.Context, s Spec, log zerolog.Logger) (*Plugin, error) {
 	}
 	p := &Plugin{
 		spec: s, log: log.With().Str("plugin", s.Name).Logger(), sockets: sockets, hooks: pluginhook.FromContext(ctx),
-		outcomes: newOutcomes(), closing: make(chan struct{}), stopped: make(chan struct{}),
+		outcomes: newOutcomes(), tried: make(chan struct{}), closing: make(chan struct{}), stopped: make(chan struct{}),
 	}
-	first := make(chan error, 1)
-	go p.supervise(first)
-	select {
-	case err = <-first:
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("plugin %s: %w", s.Name, err), p.Close())
-	}
+	p.wants.Store(&undeclared)
 	return p, nil
 }
 
@@ -80,7 +120,10 @@ func Start(ctx context.Context, s Spec, log zerolog.Logger) (*Plugin, error) {
 func (p *Plugin) Name() string { return p.spec.Name }
 
 // Traits returns that a plugin waits, and its time budget.
-func (p *Plugin) Traits() policy.Traits { return p.traits }
+func (p *Plugin) Traits() policy.Traits {
+	w := p.wants.Load()
+	return policy.Traits{Waits: true, Prompt: true, Budget: w.budget, Records: w.records}
+}
 
 // Declared is what a plugin declares about itself when it is configured.
 type Declared struct {
@@ -90,21 +133,25 @@ type Declared struct {
 	Budget     time.Duration // time for a decision; policy.DefaultBudget if the plugin names none
 }
 
-// Declared returns what the plugin has declared.
+// Declared returns what the plugin has declared. That is the zero value until a process has been healthy.
 func (p *Plugin) Declared() Declared {
-	return Declared{Program: printable(p.wants.name), NeedsFrame: p.wants.frame, Records: p.wants.records, Budget: cmp.Or(p.wants.budget, policy.DefaultBudget)}
+	w := p.wants.Load()
+	if w == &undeclared {
+		return Declared{}
+	}
+	return Declared{Program: printable(w.name), NeedsFrame: w.frame, Records: w.records, Budget: cmp.Or(w.budget, policy.DefaultBudget)}
 }
 
 // Decides reports whether the plugin makes decisions.
-func (p *Plugin) Decides() bool { return p.wants.decides }
+func (p *Plugin) Decides() bool { return p.wants.Load().decides }
 
 // Observes reports whether the plugin wants outcomes.
-func (p *Plugin) Observes() bool { return p.wants.observes }
+func (p *Plugin) Observes() bool { return p.wants.Load().observes }
 
 // Decide asks the plugin for a decision. It returns when ctx ends. If ctx has no deadline, the time is the plugin's
 // budget.
 func (p *Plugin) Decide(ctx context.Context, r *policy.Request) (policy.Verdict, error) {
-	if !p.wants.decides {
+	if !p.Decides() {
 		return policy.Verdict{}, nil
 	}
 	s := p.session.Load()
@@ -113,7 +160,7 @@ func (p *Plugin) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 	}
 	ctx, cancel := p.limit(ctx)
 	defer cancel()
-	m, err := wire.FromRequest(r, p.wants.frame)
+	m, err := wire.FromRequest(r, s.wants.frame)
 	if err != nil {
 		return policy.Verdict{}, err
 	}
@@ -125,12 +172,12 @@ func (p *Plugin) limit(ctx context.Context) (context.Context, context.CancelFunc
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, cmp.Or(p.traits.Budget, policy.DefaultBudget))
+	return context.WithTimeout(ctx, cmp.Or(p.wants.Load().budget, policy.DefaultBudget))
 }
 
 // Observe queues an outcome for the plugin. If the queue is full, the outcome is dropped.
 func (p *Plugin) Observe(o *policy.Outcome) {
-	if p.wants.observes && o.Kind != policy.GroupRequest {
+	if p.Observes() && o.Kind != policy.GroupRequest {
 		p.outcomes.add(o)
 	}
 }
@@ -168,7 +215,9 @@ func (p *Plugin) Stats() Stats {
 	}
 }
 
-// wants is what a plugin has declared. It is asked only once.
+var undeclared = wants{decides: true, observes: true, records: true, maps: true}
+
+// wants is what a plugin has declared.
 type wants struct {
 	name                     string
 	decides, observes, frame bool

@@ -130,7 +130,7 @@ func (p *process) readStdout(stdout io.Reader) {
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		p.mu.Lock()
-		p.broken = err
+		p.broken = settingsError{err}
 		p.mu.Unlock()
 	}
 	p.line.Close()

@@ -13,12 +13,13 @@ import (
 	goplugin "github.com/hashicorp/go-plugin"
 	"github.com/hashicorp/go-plugin/runner"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	"github.com/ackproxy/ackproxy/internal/pluginhook"
 	"github.com/ackproxy/ackproxy/plugins/internal/wire"
-	"github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
+	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
 )
 
 const (
@@ -57,7 +58,7 @@ func (p *Plugin) launch(ctx context.Context) (*session, error) {
 		mistakes = append(mistakes, m)
 	}
 	if err := errors.Join(mistakes...); err != nil {
-		return nil, err
+		return nil, settingsError{err}
 	}
 	inherited, err := p.hooks.Starting()
 	if err != nil {
@@ -79,7 +80,7 @@ func (p *Plugin) launch(ctx context.Context) (*session, error) {
 		s.waitForLastWords()
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
-		} else if complaint := s.process.complaint(); complaint != nil {
+		} else if complaint := s.process.complaint(); complaint != nil && !errors.Is(err, ErrSettings) {
 			err = complaint
 		}
 		s.stop()
@@ -160,11 +161,17 @@ func (s *session) start(ctx context.Context, spec *Spec) error {
 		return fmt.Errorf("its health: %w", err)
 	}
 	m, err := s.api.Configure(ctx, &policyv1.ConfigureRequest{Name: spec.Name, Config: spec.Config, HostVersion: spec.HostVersion})
-	if err != nil {
-		return fmt.Errorf("it refuses its configuration: %.1024s", printable(status.Convert(err).Message()))
+	switch why := printable(status.Convert(err).Message()); status.Code(err) {
+	case codes.OK:
+	case codes.InvalidArgument, codes.Unimplemented:
+		return settingsError{fmt.Errorf("it refuses its configuration: %.1024s", why)}
+	default:
+		return fmt.Errorf("it cannot start now: %.1024s", why)
 	}
-	s.wants, err = readWants(m)
-	return err
+	if s.wants, err = readWants(m); err != nil {
+		return settingsError{err}
+	}
+	return nil
 }
 
 func readWants(m *policyv1.ConfigureResponse) (w wants, err error) {
@@ -211,6 +218,7 @@ func (s *session) serve(p *Plugin) {
 		}
 		s.decisions = newDecisions(s, stream, &p.counts)
 		s.workers.Go(s.decisions.send)
+		s.workers.Go(func() { s.watchDecisions(p.spec.healthEvery) })
 		s.workers.Go(func() { s.fail(s.decisions.receive(p.warnUnknown)) })
 	}
 	if s.wants.observes {

@@ -8,8 +8,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-
-	"github.com/ackproxy/ackproxy/policy"
 )
 
 const (
@@ -24,11 +22,10 @@ type state struct {
 	broken bool      // many starts have failed, so the next one comes late
 }
 
-// supervise keeps the process running until the plugin is closed. first receives the result of the first start. If that
-// failed, supervise returns.
+// supervise keeps the process running until the plugin is closed. Without persist, it returns if the first start fails.
 //
 // It needs its own thread: on Linux, a process ends with the thread that started it, and so also with the host.
-func (p *Plugin) supervise(first chan<- error) {
+func (p *Plugin) supervise(persist bool) {
 	runtime.LockOSThread() // never unlocked, so that the thread ends with this goroutine
 	defer close(p.stopped)
 	defer p.dropOutcomes()
@@ -44,10 +41,11 @@ func (p *Plugin) supervise(first chan<- error) {
 
 	s, err := p.launch(ctx)
 	if err == nil {
-		p.wants, p.traits = s.wants, policy.Traits{Waits: true, Prompt: true, Budget: s.wants.budget, Records: s.wants.records}
 		p.open(s)
 	}
-	if first <- err; err != nil {
+	p.firstErr = err
+	close(p.tried)
+	if err != nil && !persist {
 		return
 	}
 	r := rhythm{Backoff: p.spec.Backoff}
@@ -70,6 +68,12 @@ func (p *Plugin) supervise(first chan<- error) {
 // open publishes a healthy session.
 func (p *Plugin) open(s *session) {
 	p.log.Info().Str("pid", s.process.ID()).Str("program", printable(s.wants.name)).Msg("plugin runs")
+	declared := s.wants // a copy does not keep the session in memory
+	p.wants.Store(&declared)
+	if !declared.observes {
+		p.outcomes.drop()
+		p.outcomes.dropped.Store(0) // they were queued in case it would
+	}
 	s.serve(p)
 	p.session.Store(s)
 }

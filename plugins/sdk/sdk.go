@@ -10,6 +10,7 @@
 package sdk
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -24,8 +25,13 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
+// ErrUnavailable says that a plugin cannot start now, although its configuration may be right. ackproxy then keeps trying. Wrap it in
+// the error of open. Errors of the network and time-outs count as ErrUnavailable by themselves.
+var ErrUnavailable = errors.New("unavailable")
+
 // Serve runs a plugin. open creates the policy from its configuration, which is JSON, or {} if there is none. An error
-// of open refuses the configuration, and the operator sees its text. Serve never returns: it runs until ackproxy stops
+// of open refuses the configuration, unless it is an ErrUnavailable. The operator sees its text.
+// Serve never returns: it runs until ackproxy stops
 // the process or is gone.
 //
 // The policy can implement more interfaces:

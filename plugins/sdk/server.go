@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"runtime/debug"
 	"sync"
@@ -18,7 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/ackproxy/ackproxy/plugins/internal/wire"
-	"github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
+	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -65,7 +66,7 @@ func (s *server) Configure(_ context.Context, m *policyv1.ConfigureRequest) (*po
 	os.Stdout, os.Stderr = s.stdout, s.stderr
 	p, err := s.open(m.GetConfig())
 	if err != nil {
-		return nil, status.Error(codes.InvalidArgument, err.Error())
+		return nil, status.Error(codeOf(err), err.Error())
 	}
 	s.opened.Store(&p)
 	answer := &policyv1.ConfigureResponse{
@@ -79,6 +80,16 @@ func (s *server) Configure(_ context.Context, m *policyv1.ConfigureRequest) (*po
 		answer.Budget = durationpb.New(p.endpoints.Traits().Budget)
 	}
 	return answer, nil
+}
+
+// codeOf tells the host whether another start can succeed after an error of open.
+func codeOf(err error) codes.Code {
+	_, network := errors.AsType[*net.OpError](err)
+	_, lookup := errors.AsType[*net.DNSError](err)
+	if network || lookup || errors.Is(err, ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
+		return codes.Unavailable
+	}
+	return codes.InvalidArgument
 }
 
 // close closes the policy once.
@@ -113,7 +124,7 @@ func (s *server) parts() (parts, error) {
 	return parts{}, status.Error(codes.FailedPrecondition, "not configured")
 }
 
-// Decide answers requests as they come. If the policy waits, each request gets its own goroutine.
+// Decide answers requests as they come. A policy that neither waits nor reads records gets one at a time.
 func (s *server) Decide(stream grpc.BidiStreamingServer[policyv1.DecideRequest, policyv1.DecideResponse]) error {
 	p, err := s.parts()
 	if err == nil && p.policy == nil {
@@ -123,6 +134,9 @@ func (s *server) Decide(stream grpc.BidiStreamingServer[policyv1.DecideRequest, 
 		return err
 	}
 	d := &deciding{stream: stream, policy: p.policy, cancels: map[uint64]context.CancelFunc{}, wanting: map[uint64]*wanting{}, room: make(chan struct{}, maxDeciding)}
+	if traits := p.policy.Traits(); !traits.Waits && !traits.Records {
+		d.room = make(chan struct{}, 1)
+	}
 	defer d.running.Wait()
 	for {
 		m, err := stream.Recv()
@@ -163,18 +177,17 @@ func (d *deciding) take(m *policyv1.DecideRequest) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(d.stream.Context(), m.GetTimeLeft().AsDuration())
-	if traits := d.policy.Traits(); !traits.Waits && !traits.Records { // if the policy uses records, they come on this stream, so it must not block
-		d.answer(ctx, m)
-		cancel()
-		return
-	}
 	d.mu.Lock()
 	d.cancels[m.GetId()] = cancel
 	d.mu.Unlock()
 	d.running.Go(func() {
-		select { // wait only here, because the stream also carries records for other decisions
+		// The stream is always read, so that the time of each decision runs from its arrival. One that expires before its turn gets
+		// no answer, which would hide a hang from the host.
+		select {
 		case d.room <- struct{}{}:
-			d.answer(ctx, m)
+			if ctx.Err() == nil {
+				d.answer(ctx, m)
+			}
 			<-d.room
 		case <-ctx.Done():
 		}

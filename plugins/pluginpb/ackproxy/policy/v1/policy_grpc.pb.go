@@ -47,10 +47,12 @@ const (
 // PolicyService is the service of a plugin. ackproxy starts the process, calls Configure once, and then opens one stream
 // of each kind that the plugin asked for. When a stream ends, ackproxy restarts the process.
 type PolicyServiceClient interface {
-	// Configure passes the configuration. An error stops the start, and the operator sees its message.
+	// Configure passes the configuration. An error ends the process, and the operator sees its message. INVALID_ARGUMENT
+	// says that the configuration is wrong, so ackproxy does not start with it. After UNAVAILABLE, it keeps trying.
 	Configure(ctx context.Context, in *ConfigureRequest, opts ...grpc.CallOption) (*ConfigureResponse, error)
 	// Decide asks for decisions about requests of clients. It does not wait for one answer before it asks the next question.
-	// Answer in any order, by id. The client waits for the answer.
+	// Answer in any order, by id. The client waits for the answer. Answer a decision that you have begun even if it is late:
+	// ackproxy restarts a plugin that answers none.
 	Decide(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[DecideRequest, DecideResponse], error)
 	// Observe sends the outcomes of requests, in batches. No client waits for it.
 	Observe(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ObserveRequest, ObserveResponse], error)
@@ -121,10 +123,12 @@ func (c *policyServiceClient) Endpoints(ctx context.Context, in *EndpointsReques
 // PolicyService is the service of a plugin. ackproxy starts the process, calls Configure once, and then opens one stream
 // of each kind that the plugin asked for. When a stream ends, ackproxy restarts the process.
 type PolicyServiceServer interface {
-	// Configure passes the configuration. An error stops the start, and the operator sees its message.
+	// Configure passes the configuration. An error ends the process, and the operator sees its message. INVALID_ARGUMENT
+	// says that the configuration is wrong, so ackproxy does not start with it. After UNAVAILABLE, it keeps trying.
 	Configure(context.Context, *ConfigureRequest) (*ConfigureResponse, error)
 	// Decide asks for decisions about requests of clients. It does not wait for one answer before it asks the next question.
-	// Answer in any order, by id. The client waits for the answer.
+	// Answer in any order, by id. The client waits for the answer. Answer a decision that you have begun even if it is late:
+	// ackproxy restarts a plugin that answers none.
 	Decide(grpc.BidiStreamingServer[DecideRequest, DecideResponse]) error
 	// Observe sends the outcomes of requests, in batches. No client waits for it.
 	Observe(grpc.BidiStreamingServer[ObserveRequest, ObserveResponse]) error
