@@ -19,6 +19,11 @@ type Member struct {
 	Filter    Filter        // nil: the policy is asked about every request
 	// DryRun turns the policy's verdicts into Decision.DryRuns. Its failures change nothing either, whatever OnFailure says.
 	DryRun bool
+	// Pauses reports whether the policy cannot decide at present, so that no member should get new records. It must return at once,
+	// and may be nil.
+	Pauses func() bool
+	// Repeatable allows Chain.Probe to ask the policy about a request again.
+	Repeatable bool
 }
 
 // ruleSet is a policy whose rules can change while it runs, and mostly do not match. The time that a request waits for other
@@ -26,8 +31,6 @@ type Member struct {
 type ruleSet interface {
 	// Ignores reports whether no rule can match. The request has Held, but neither Partitions nor Records.
 	Ignores(r *Request, topicName func(codec.UUID) (string, bool)) bool
-	// ReadsRecords reports whether a present rule does.
-	ReadsRecords() bool
 	// Acts reports whether a present rule is more than a dry run.
 	Acts() bool
 }
@@ -121,7 +124,7 @@ func (c *Chain) Records() bool { return c.records }
 
 // ReadsRecords reports whether one does so at present, so that they must be kept.
 func (c *Chain) ReadsRecords() bool {
-	return slices.ContainsFunc(c.members, func(m *member) bool { return m.records && (m.rules == nil || m.rules.ReadsRecords()) })
+	return slices.ContainsFunc(c.members, func(m *member) bool { return m.records && m.readsRecords() })
 }
 
 // Failures calls each with the name of every policy and what may happen when it fails. FailClose is always possible,

@@ -20,17 +20,19 @@ var errNoAnswer = errors.New("the policy ended its goroutine without an answer")
 
 // member is a Member, prepared for the chain.
 type member struct {
-	policy    Policy
-	filter    Filter  // may be nil
-	rules     ruleSet // the policy, if it is one
-	dryRun    bool
-	name      string
-	waits     bool
-	prompt    bool // it always returns when its context ends, so it needs no goroutine of its own
-	records   bool
-	onFailure FailureMode
-	timeout   time.Duration
-	late      atomic.Int32 // calls that still run after their deadline
+	policy     Policy
+	filter     Filter  // may be nil
+	rules      ruleSet // the policy, if it is one
+	dryRun     bool
+	pauses     func() bool // may be nil
+	repeatable bool
+	name       string
+	waits      bool
+	prompt     bool // it always returns when its context ends, so it needs no goroutine of its own
+	records    bool
+	onFailure  FailureMode
+	timeout    time.Duration
+	late       atomic.Int32 // calls that still run after their deadline
 }
 
 func newMember(m Member) (*member, error) {
@@ -48,7 +50,13 @@ func newMember(m Member) (*member, error) {
 	}
 	rules, _ := m.Policy.(ruleSet)
 	return &member{policy: m.Policy, filter: m.Filter, name: name, waits: traits.Waits, prompt: traits.Prompt, records: traits.Records, onFailure: m.OnFailure,
-		timeout: cmp.Or(m.Timeout, traits.Budget, DefaultBudget), rules: rules, dryRun: m.DryRun}, nil
+		timeout: cmp.Or(m.Timeout, traits.Budget, DefaultBudget), rules: rules, dryRun: m.DryRun, pauses: m.Pauses, repeatable: m.Repeatable}, nil
+}
+
+// readsRecords is for a policy whose Traits ask for records. It may know that it needs none at present.
+func (m *member) readsRecords() bool {
+	p, knows := m.policy.(interface{ ReadsRecords() bool })
+	return !knows || p.ReadsRecords()
 }
 
 // decide calls the policy. A panic becomes an error.

@@ -50,6 +50,7 @@ func (r *requests) decide(x *exchange) error {
 		return r.connectionGone(o, err)
 	}
 	s.metrics.decided(o.Decision)
+	r.noteDecision(o)
 	return nil
 }
 

@@ -31,7 +31,9 @@ type metrics struct {
 	decisions   sync.Map                 // the series of decision, by policy: looking one up there takes a lock
 	failures    *prometheus.CounterVec   // policy, done
 	dryRuns     *prometheus.CounterVec   // policy, would
-	took        [3]prometheus.Observer   // the series of upstream, by carrier: looking one up would cost more than the observation
+	results     *prometheus.CounterVec   // policy, result
+	paused      prometheus.GaugeFunc
+	took        [3]prometheus.Observer // the series of upstream, by carrier: looking one up would cost more than the observation
 	buffered    prometheus.GaugeFunc
 	held        prometheus.GaugeFunc
 	lastLock    prometheus.GaugeFunc
@@ -62,6 +64,9 @@ func newMetrics(s *Server) *metrics {
 			Help: "Time that a policy took for a decision.", Buckets: prometheus.ExponentialBuckets(0.000005, 4, 10)}, []string{"policy"}),
 		failures: counter("policy_failures_total", "Decisions that a policy failed to make, by what was done instead.", "policy", "done"),
 		dryRuns:  counter("policy_dry_run_records_total", "Records on which a policy would have acted without dry_run, by the action.", "policy", "would"),
+		results:  counter("policy_decisions_total", "Decisions about delivered records that a policy was asked for: made or failed. Failed probes count too.", "policy", "result"),
+		paused: prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_paused_groups",
+			Help: "Share groups that get no records, or only single ones, because a policy has failed to decide."}, func() float64 { return float64(s.pauses.Count()) }),
 		buffered: prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_buffered_bytes",
 			Help: "Memory in use for buffered messages. protocol.max_buffered limits it."},
 			func() float64 { return float64(s.limits.buffered()) }),
@@ -104,11 +109,15 @@ func (m *metrics) begin(policies *policy.Chain) {
 	m.saslRefused.WithLabelValues()
 	m.total.WithLabelValues("client", "tls_error")
 	m.total.WithLabelValues("broker", "dial_error")
-	policies.Failures(func(name string, done policy.FailureMode) { m.failures.WithLabelValues(name, done.String()) })
+	policies.Failures(func(name string, done policy.FailureMode) {
+		m.failures.WithLabelValues(name, done.String())
+		m.results.WithLabelValues(name, "made")
+		m.results.WithLabelValues(name, "failed")
+	})
 }
 
 func (m *metrics) register(r prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.saslRefused, m.unmapped, m.throttled, m.tables, m.upstream, m.decision, m.failures, m.dryRuns, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages, m.routes} {
+	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.saslRefused, m.unmapped, m.throttled, m.tables, m.upstream, m.decision, m.failures, m.dryRuns, m.results, m.paused, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages, m.routes} {
 		if err := r.Register(c); err != nil {
 			return err
 		}
@@ -129,6 +138,14 @@ func (m *metrics) decided(d *policy.Decision) {
 			m.failures.WithLabelValues(step.Policy, step.Failed.String()).Inc()
 		}
 	}
+}
+
+func (m *metrics) countDecision(policy string, err error) {
+	result := "made"
+	if err != nil {
+		result = "failed"
+	}
+	m.results.WithLabelValues(policy, result).Inc()
 }
 
 func (m *metrics) decisionOf(policy string) prometheus.Observer {

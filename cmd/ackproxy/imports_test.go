@@ -54,6 +54,7 @@ var layers = map[string]map[string]string{
 	"proxy": {
 		"relay":     ``,
 		"leases":    ``,
+		"pause":     ``,
 		"apierror":  ``,
 		"frametest": ``,
 		"frames":    `relay|leases`,

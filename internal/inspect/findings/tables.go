@@ -156,7 +156,7 @@ func (v *view) notes() []string {
 			notes = append(notes, fmt.Sprintf("%s in group %s: %s", name(t.title()), name(t.group.name), rise))
 		}
 		if undecided := t.total.sum().undecided; undecided > 0 {
-			notes = append(notes, fmt.Sprintf("A policy has failed to decide about %s of %s in group %s, so its on_failure applied. The proxy's log says which policy, and why.",
+			notes = append(notes, fmt.Sprintf("A policy has failed to decide about %s of %s in group %s, so its on_failure applied. With respond or close, ackproxy then pauses the deliveries. The proxy's log says which policy, and why.",
 				count(undecided, "acknowledgement"), name(t.title()), name(t.group.name)))
 		}
 		var late int64

@@ -21,6 +21,22 @@ func TakeNothing(frame []byte, body int, version int16) bool {
 	return true
 }
 
+// TakeOne lowers the MaxRecords of a ShareFetch to 1. Before version 2, brokers still deliver a whole batch.
+func TakeOne(frame []byte, body int, version int16) {
+	const modeAt, recordLimit = 2 * 4, 1 // ShareAcquireMode follows MaxRecords and BatchSize
+	s := scanner{p: frame, at: body}
+	s.text() // group id
+	s.text() // member id
+	s.skip(4 * 4)
+	if version == 0 || s.err != nil || len(frame)-s.at <= modeAt || int32(binary.BigEndian.Uint32(frame[s.at:])) < 1 {
+		return
+	}
+	binary.BigEndian.PutUint32(frame[s.at:], 1)
+	if version >= 2 {
+		frame[s.at+modeAt] = recordLimit
+	}
+}
+
 // MaxWaitMs returns for how long a ShareFetch lets the broker wait for records.
 func MaxWaitMs(frame []byte, body int) int32 {
 	s := scanner{p: frame, at: body}

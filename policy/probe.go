@@ -1,0 +1,37 @@
+package policy
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/codec"
+)
+
+// Pauses reports whether a policy cannot decide at present, so that no member should get new records.
+func (c *Chain) Pauses() bool {
+	return slices.ContainsFunc(c.members, func(m *member) bool { return m.pauses != nil && m.pauses() })
+}
+
+// Probe returns a function that asks the named policy about a copy of a request, and discards the verdict. So it shows whether the policy
+// has recovered from a failure, and costs no record a delivery. Probe returns nil unless the policy is Repeatable.
+func (c *Chain) Probe(name string, r *Request, topicName func(codec.UUID) (string, bool)) func(context.Context) error {
+	i := slices.IndexFunc(c.members, func(m *member) bool { return m.name == name && m.repeatable })
+	if i < 0 {
+		return nil
+	}
+	alone := &Chain{members: c.members[i : i+1]}
+	again := detach(r)
+	again.Records = r.Records
+	for _, h := range r.Held {
+		h.Acquired = slices.Clone(h.Acquired)
+		again.Held = append(again.Held, h)
+	}
+	return func(ctx context.Context) error {
+		for _, step := range alone.Decide(ctx, again, topicName).Trail {
+			if step.Err != nil {
+				return step.Err
+			}
+		}
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,189 @@
+// Package pause stops the deliveries to a share group while a policy cannot decide about its acknowledgements. Otherwise each
+// failure would use up a delivery of its records.
+//
+// A pause ends when a probe succeeds. But a probe cannot tell an outage from a request that will always fail, and some policies allow
+// none. So after a while the group gets single records, as through a half-open circuit breaker.
+package pause
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+)
+
+// State says how many records the fetches of a group may take.
+type State uint8
+
+// The states.
+const (
+	Running  State = iota
+	Paused         // none
+	HalfOpen       // as few as the broker allows
+)
+
+// backoff has the length of a pause, by the number of pauses just before it. Without a probe, it is the shortest. That grows with a
+// probe too, which may succeed although real requests fail: it lacks the records of a closed connection.
+var backoff = [...]struct{ shortest, longest time.Duration }{
+	{250 * time.Millisecond, 10 * time.Second},
+	{4 * time.Second, 20 * time.Second},
+	{16 * time.Second, 40 * time.Second},
+	{time.Minute, time.Minute},
+}
+
+const (
+	longestProbeInterval = 4 * time.Second
+	// remembered is for how long after its end a pause makes the next one longer.
+	remembered = time.Minute
+)
+
+// Failure is a failed decision about records that a broker has delivered to the group.
+type Failure struct {
+	Policy      string
+	Err         error
+	Redelivered bool                        // it was not the first delivery of all of them
+	Lasting     bool                        // the policy has tried for a while itself
+	Probe       func(context.Context) error // nil if the policy allows none
+	// Polls is for how long the group's fetches that are under way can still get records.
+	Polls time.Duration
+}
+
+// Groups has the groups that are paused, or were a moment ago. Set the fields before the first call.
+type Groups struct {
+	Context context.Context // ends the probes
+	Down    func() bool     // reports whether the process of a policy is down
+	Log     zerolog.Logger
+	Work    *sync.WaitGroup
+
+	any    atomic.Bool
+	mu     sync.Mutex
+	groups map[string]*pause
+}
+
+type pause struct {
+	state    State
+	level    int  // in backoff
+	probed   bool // a probe has ended it
+	pollsEnd time.Time
+}
+
+// State returns the state of a group.
+func (g *Groups) State(group []byte) State {
+	if !g.any.Load() {
+		return Running
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if p := g.groups[string(group)]; p != nil {
+		return p.state
+	}
+	return Running
+}
+
+// Count returns how many groups are paused or half open.
+func (g *Groups) Count() (n int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, p := range g.groups {
+		if p.state != Running {
+			n++
+		}
+	}
+	return n
+}
+
+// Fail pauses a group. It calls describe only if the group is not paused yet. The result is the time until which earlier fetches can
+// still get records.
+func (g *Groups) Fail(group string, describe func() Failure) time.Time {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	before := g.groups[group]
+	if before != nil && before.state == Paused {
+		return before.pollsEnd
+	}
+	f := describe()
+	p := &pause{state: Paused, pollsEnd: time.Now().Add(f.Polls)}
+	if before != nil && (f.Redelivered || !before.probed) {
+		p.level = min(before.level+1, len(backoff)-1)
+	}
+	if f.Lasting {
+		p.level = max(p.level, 1)
+	}
+	if g.groups == nil {
+		g.groups = map[string]*pause{}
+	}
+	g.groups[group] = p
+	g.any.Store(true)
+	g.Log.Warn().Str("group", group).Str("policy", f.Policy).Err(f.Err).Msg("ackproxy pauses the deliveries to a group, because a policy has failed")
+	g.Work.Go(func() { g.run(group, p, f.Probe) })
+	return p.pollsEnd
+}
+
+// Succeed notes a decision about delivered records. That ends only a half-open pause: a policy may fail for Rejects alone.
+func (g *Groups) Succeed(group []byte) {
+	if !g.any.Load() {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if p := g.groups[string(group)]; p != nil && p.state == HalfOpen {
+		g.resume(string(group), p)
+	}
+}
+
+func (g *Groups) resume(group string, p *pause) {
+	p.state = Running
+	g.Log.Info().Str("group", group).Msg("the deliveries to a group go on")
+}
+
+func (g *Groups) run(group string, p *pause, probe func(context.Context) error) {
+	recovered := g.wait(p.level, probe)
+	g.mu.Lock()
+	p.state = HalfOpen
+	if recovered {
+		p.probed = true
+		g.resume(group, p)
+	}
+	g.mu.Unlock()
+
+	sleep(g.Context, remembered)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.groups[group] == p {
+		delete(g.groups, group)
+		g.any.Store(len(g.groups) > 0)
+	}
+}
+
+// wait waits for the end of a pause, and reports whether a probe has succeeded.
+func (g *Groups) wait(level int, probe func(context.Context) error) bool {
+	ctx, cancel := context.WithTimeout(g.Context, backoff[level].longest)
+	defer cancel()
+	sleep(ctx, backoff[level].shortest)
+	if probe == nil {
+		return false
+	}
+	probed := false
+	for interval := backoff[0].shortest; ctx.Err() == nil; interval = min(2*interval, longestProbeInterval) {
+		if !g.Down() {
+			if probe(ctx) == nil {
+				return true
+			}
+			probed = true
+		}
+		if probed && g.Down() { // the request may have crashed the policy, and that pauses all groups
+			<-ctx.Done()
+		}
+		sleep(ctx, interval)
+	}
+	return false
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}
