@@ -52,6 +52,7 @@ type App struct {
 	stopTimes stopTimes // set by Drain
 
 	draining atomic.Bool
+	launches sync.WaitGroup // first starts of plugins
 	serving  sync.WaitGroup // goroutines of start
 }
 

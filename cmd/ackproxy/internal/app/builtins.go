@@ -49,6 +49,7 @@ type opened struct {
 	filter   policy.Filter
 	observer policy.Observer
 	maps     policy.EndpointPolicy
+	pauses   func() bool
 }
 
 // builtins has the built-in policies by name. If the dead-letter policy fails, no Reject reaches the broker, unless

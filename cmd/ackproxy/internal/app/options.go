@@ -20,6 +20,8 @@ type Options struct {
 	Observers []policy.Observer // in addition to those of the configuration
 	Log       *LogQueue         // counts the lines that the log has dropped; may be nil
 	Guest     policy.Policy     // asked after the configured policies, about every share request; may be nil
+
+	RequirePlugins bool // New fails unless each plugin starts at its first attempt
 }
 
 // Embedded returns the configuration of a proxy inside another command: free ports on this machine, no files, no admin

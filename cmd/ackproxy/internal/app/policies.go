@@ -59,14 +59,28 @@ func (n *NotStarted) Unwrap() error { return n.err }
 
 // startPolicies opens and starts the configured policies.
 func (a *App) startPolicies(ctx context.Context) (all policies, err error) {
+	plugins := make([]*launched, len(a.config.Policies)) // they load side by side
+	for i, p := range a.config.Policies {
+		if p.Builtin != "" || hasTwin(p) {
+			continue
+		}
+		if plugins[i], err = a.launch(p); err != nil {
+			return all, &NotStarted{i, err}
+		}
+	}
 	var members []policy.Member
 	for i, p := range a.config.Policies {
-		o, err := a.open(ctx, p)
+		o, err := a.open(ctx, p, plugins[i])
 		if err != nil {
 			return all, &NotStarted{i, err}
 		}
 		if o.policy != nil {
-			members = append(members, policy.Member{Policy: o.policy, Filter: o.filter, OnFailure: failureModes[OnFailure(p)], Timeout: p.Timeout, DryRun: p.DryRun})
+			m := policy.Member{Policy: o.policy, Filter: o.filter, OnFailure: failureModes[OnFailure(p)], DryRun: p.DryRun, Pauses: o.pauses}
+			m.Repeatable = p.Origin() == "" // dlq would write its letters again
+			if _, limitsItself := o.policy.(*launched); !limitsItself {
+				m.Timeout = p.Timeout
+			}
+			members = append(members, m)
 		}
 		if o.observer != nil {
 			all.observers = append(all.observers, o.observer)
@@ -89,15 +103,18 @@ func (a *App) startPolicies(ctx context.Context) (all policies, err error) {
 	return all, a.Metrics.Register(pluginCollector(a.plugins))
 }
 
-// open opens a built-in policy or starts a plugin. closePolicies stops it.
-func (a *App) open(ctx context.Context, p config.Policy) (opened, error) {
+// hasTwin reports whether a policy is a stock plugin that needs more than the plugin protocol.
+func hasTwin(p config.Policy) bool { return p.Plugin.Stock == "audit" || p.Plugin.Stock == "dlq" }
+
+// open opens a policy. plugin is nil unless it was launched. closePolicies stops it.
+func (a *App) open(ctx context.Context, p config.Policy, plugin *launched) (opened, error) {
 	switch {
-	case p.Builtin != "":
-		return a.openBuiltin(p, a.reports.add)
-	case p.Plugin.Stock == "audit", p.Plugin.Stock == "dlq": // endpoints needs only the plugin protocol
+	case plugin != nil:
+		return plugin.open(ctx, a.options.RequirePlugins)
+	case hasTwin(p):
 		return a.startStock(ctx, p)
 	}
-	return a.startPlugin(ctx, p)
+	return a.openBuiltin(p, a.reports.add)
 }
 
 // openBuiltin opens a policy in this process, which is the proxy or a stock plugin.
@@ -121,24 +138,6 @@ func (a *App) spec(p config.Policy) host.Spec {
 	spec := a.config.Spec(p, buildinfo.ReadVersion().Version)
 	spec.TopicName = func(id codec.UUID) (string, bool) { return a.server.TopicName(id) }
 	return spec
-}
-
-func (a *App) startPlugin(ctx context.Context, p config.Policy) (o opened, err error) {
-	running, err := host.Start(ctx, a.spec(p), a.log)
-	if err != nil {
-		return o, err
-	}
-	a.plugins = append(a.plugins, plugin{Plugin: running, needed: OnFailure(p) != config.OnFailureForward})
-	if running.Decides() {
-		o.policy = running
-	}
-	if running.Observes() {
-		o.observer = running
-	}
-	if running.MapsEndpoints() {
-		o.maps = running
-	}
-	return o, nil
 }
 
 // pluginsReady returns an error if a plugin is down whose on_failure is not forward.
@@ -179,6 +178,7 @@ func (a *App) closePolicies() {
 		all.Go(p.Close)
 	}
 	all.Wait()
+	a.launches.Wait()
 }
 
 // describePolicies returns the policies for the start line of an audit log.

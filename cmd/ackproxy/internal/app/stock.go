@@ -37,7 +37,9 @@ func (a *App) startStock(ctx context.Context, p config.Policy) (opened, error) {
 	}
 	remote := stock.RemoteLetters{Client: client, StateDir: a.config.State.Dir}
 	a.letters = append(a.letters, remote)
-	return opened{policy: remote, filter: remote, observer: remote}, nil
+	needed := OnFailure(p) != config.OnFailureForward
+	pauses := func() bool { return needed && client.Ready() != nil }
+	return opened{policy: remote, filter: remote, observer: remote, pauses: pauses}, nil
 }
 
 // gather returns the metrics of the proxy and of its stock plugins.

@@ -101,7 +101,7 @@ type Plugin struct {
 	Args      []string     `yaml:"args" help:"arguments for the program"`
 	Files     []PluginFile `yaml:"files" help:"other files with code, such as the script for an interpreter"`
 	Env       []string     `yaml:"env" help:"names of environment variables to pass to the program; it also gets PATH, LANG, LC_ALL, TZ and TMPDIR"`
-	SocketDir string       `yaml:"socket_dir" expand:"path" help:"absolute path for sockets; by default the directory for temporary files, or else the working directory"`
+	SocketDir string       `yaml:"socket_dir" expand:"path" help:"absolute path for sockets; by default the directory for temporary files, or else the working directory or state.dir"`
 }
 
 // PluginFile is another file with code, such as the script for an interpreter. Its checksum must match.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -73,7 +74,12 @@ func (c *Config) AuditLogs() int {
 func (c *Config) Spec(p Policy, version string) host.Spec {
 	s := host.Spec{
 		Name: p.Name, Path: p.Plugin.Path, SHA256: p.Plugin.SHA256, Args: p.Plugin.Args, Env: p.Plugin.Env,
-		Config: p.Config, SocketDir: p.Plugin.SocketDir, HostVersion: version,
+		Config: p.Config, SocketDir: p.Plugin.SocketDir, HostVersion: version, StartTimeout: time.Minute,
+	}
+	if s.SocketDir == "" && c.State.Dir != "" && !takesSockets("") { // a pod may have no other writable directory
+		if dir, _ := filepath.Abs(c.State.Dir); takesSockets(dir) {
+			s.SocketDir = dir
+		}
 	}
 	for _, f := range p.Plugin.Files {
 		s.Files = append(s.Files, host.File(f))
@@ -90,6 +96,12 @@ func (c *Config) Spec(p Policy, version string) host.Spec {
 	}
 	s.Config = c.stockSettings(p.Name)
 	return s
+}
+
+// takesSockets reports whether a directory can be a plugin's socket_dir. An empty one stands for the default.
+func takesSockets(dir string) bool {
+	probe := host.Spec{Name: "-", Self: true, SocketDir: dir}
+	return len(probe.Check()) == 0
 }
 
 // policyPath returns the path of a setting of a policy.
@@ -241,8 +253,12 @@ func (l *loader) tryPlugins(try func(*Config, Policy) error) {
 			continue
 		}
 		if err := try(l.config, p); err != nil {
+			hint := ""
+			if !errors.Is(err, host.ErrSettings) {
+				hint = "so its settings are not checked; ackproxy would start without it, and keep trying"
+			}
 			path := policyPath(i, "plugin")
-			l.add(l.around(path), path, err.Error(), "")
+			l.add(l.around(path), path, err.Error(), hint)
 		}
 	}
 }

@@ -127,7 +127,7 @@ func (t *trial) startProxy(ctx context.Context, dir string, printed io.Writer) (
 	c.Audit.DeliveryLimit = cmp.Or(t.limit, c.Audit.DeliveryLimit)
 	c.State.Dir = dir
 	c.Policies = []config.Policy{p}
-	proxy, err = app.New(ctx, c, zerolog.New(pluginLines{printed}).Level(zerolog.InfoLevel), app.Options{Observers: []policy.Observer{t}})
+	proxy, err = app.New(ctx, c, zerolog.New(pluginLines{printed}).Level(zerolog.InfoLevel), app.Options{Observers: []policy.Observer{t}, RequirePlugins: true})
 	if err != nil {
 		return nil, err
 	}

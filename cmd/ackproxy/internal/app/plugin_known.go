@@ -1,0 +1,51 @@
+package app
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/plugins/host"
+)
+
+// knownPlugin is a file in state.dir. It says what a plugin has declared in an earlier run, with the same program and settings. Without
+// it, a start only takes longer.
+type knownPlugin struct {
+	Settings      string `json:"settings_sha256"`
+	Decides       bool   `json:"decides"`
+	MapsEndpoints bool   `json:"maps_endpoints"`
+
+	path  string // empty without state.dir
+	found bool   // and the plugin maps no endpoints
+}
+
+func readKnownPlugin(stateDir string, p config.Policy) (known knownPlugin) {
+	if stateDir == "" {
+		return known
+	}
+	settings := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %s", p.Plugin, p.Config)))
+	known.path = filepath.Join(stateDir, "plugins-v1", url.PathEscape(p.Name)+".json")
+	text, err := files.Read(known.path)
+	known.found = err == nil && json.Unmarshal(text, &known) == nil && known.Settings == settings && !known.MapsEndpoints
+	known.Settings = settings
+	return known
+}
+
+// update saves what a plugin has declared now.
+func (k knownPlugin) update(p *host.Plugin) error {
+	if k.path == "" {
+		return nil
+	}
+	k.Decides = p.Decides()
+	k.MapsEndpoints = p.MapsEndpoints()
+	text, _ := json.Marshal(k) // cannot fail
+	if err := os.MkdirAll(filepath.Dir(k.path), 0o700); err != nil {
+		return err
+	}
+	return os.WriteFile(k.path, text, 0o600)
+}

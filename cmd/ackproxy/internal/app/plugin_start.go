@@ -1,0 +1,136 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/plugins/host"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// loadTime is how long clients wait for the first start of a plugin. After that, on_failure applies until it runs.
+const loadTime = 10 * time.Second
+
+// launched is a plugin that may not have run yet. So it takes every role, and asks for each request what it has declared.
+type launched struct {
+	*host.Plugin
+	config  config.Policy
+	loading context.Context // ends with the first start, or after loadTime
+	known   knownPlugin     // as it was at the launch
+}
+
+// launch starts a plugin in the background.
+func (a *App) launch(p config.Policy) (*launched, error) {
+	spec := a.spec(p)
+	spec.Backoff.Break = 5 * time.Second // deliveries may be paused until it runs
+	running, err := host.Launch(spec, a.log)
+	if err != nil {
+		return nil, err
+	}
+	a.plugins = append(a.plugins, plugin{Plugin: running, needed: OnFailure(p) != config.OnFailureForward})
+	loading, loaded := context.WithTimeout(context.Background(), loadTime)
+	l := &launched{Plugin: running, config: p, loading: loading, known: readKnownPlugin(a.config.State.Dir, p)}
+	a.launches.Go(func() {
+		defer loaded()
+		if running.FirstStart(context.Background()) != nil { // Close ends it
+			return
+		}
+		if err := l.known.update(running); err != nil {
+			a.log.Warn().Err(err).Str("plugin", p.Name).Msg("the next start of ackproxy may have to wait for the plugin")
+		}
+	})
+	return l, nil
+}
+
+// open waits for the first start, unless an earlier run has shown that the settings are right, and that no client needs the plugin
+// for its broker addresses.
+func (l *launched) open(ctx context.Context, required bool) (o opened, err error) {
+	anyRole := opened{policy: l, filter: l, observer: l, maps: l, pauses: l.pauses}
+	if l.known.found {
+		return anyRole, nil
+	}
+	waiting := ctx
+	if deadline, _ := l.loading.Deadline(); !required {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithDeadline(ctx, deadline)
+		defer cancel()
+	}
+	switch err := l.FirstStart(waiting); {
+	case err == nil:
+	case required || ctx.Err() != nil || errors.Is(err, host.ErrSettings):
+		return o, err
+	default:
+		return anyRole, nil
+	}
+	if l.Decides() {
+		o.policy = l.Plugin
+		o.pauses = l.pauses
+	}
+	if l.Observes() {
+		o.observer = l.Plugin
+	}
+	if l.MapsEndpoints() {
+		o.maps = l.Plugin
+	}
+	return o, nil
+}
+
+// pauses implements policy.Member.Pauses. While the plugin loads, members get no records, so that no acknowledgement passes undecided.
+func (l *launched) pauses() bool {
+	needed := OnFailure(l.config) != config.OnFailureForward || l.loading.Err() == nil && !l.config.DryRun
+	return needed && l.Wants(nil) && l.Ready() != nil
+}
+
+// hasRun reports whether the plugin has declared what it does.
+func (l *launched) hasRun() bool { return l.Declared() != host.Declared{} }
+
+// Wants implements policy.Filter.
+func (l *launched) Wants(*policy.Request) bool {
+	if l.known.found && !l.hasRun() {
+		return l.known.Decides
+	}
+	return l.Decides()
+}
+
+// Traits leaves the time limit to Decide and Endpoints.
+func (l *launched) Traits() policy.Traits {
+	return policy.Traits{Waits: true, Prompt: true, Records: true, Budget: time.Hour}
+}
+
+// ReadsRecords tells the chain whether to keep records.
+func (l *launched) ReadsRecords() bool { return l.Plugin.Traits().Records }
+
+func (l *launched) timeout() time.Duration {
+	return cmp.Or(l.config.Timeout, l.Plugin.Traits().Budget, policy.DefaultBudget)
+}
+
+// Decide implements policy.Policy. A member may still acknowledge records from before a restart, and waits for the plugin then.
+func (l *launched) Decide(ctx context.Context, r *policy.Request) (policy.Verdict, error) {
+	if !l.config.DryRun {
+		select {
+		case <-l.loading.Done():
+		case <-ctx.Done():
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.timeout())
+	defer cancel()
+	v, err := l.Plugin.Decide(ctx, r)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("no answer within %v: %w", l.timeout(), err)
+	}
+	return v, err
+}
+
+// Endpoints implements policy.EndpointPolicy.
+func (l *launched) Endpoints(ctx context.Context, c *policy.Client, nodes []policy.Node) (policy.Table, error) {
+	if l.known.found && !l.hasRun() {
+		return policy.Table{}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.timeout())
+	defer cancel()
+	return l.Plugin.Endpoints(ctx, c, nodes)
+}
