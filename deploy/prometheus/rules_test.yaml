@@ -99,23 +99,54 @@ tests:
   - name: AckproxyPolicyFails fires
     interval: 1m
     input_series:
-      - {series: 'ackproxy_policy_failures_total{instance="i",policy="p",done="forward"}', values: '0+1x20'}
+      - {series: 'ackproxy_policy_failures_total{instance="i",policy="p",done="forward"}', values: '0+5x20'}
+      - {series: 'ackproxy_policy_seconds_count{instance="i",policy="p"}', values: '0+100x20'}
+      - {series: 'ackproxy_policy_failures_total{instance="j",policy="p",done="forward"}', values: '0+5x20'}
+      - {series: 'ackproxy_policy_seconds_count{instance="j",policy="p"}', values: '0+100x20'}
     alert_rule_test:
       - alertname: AckproxyPolicyFails
         eval_time: 12m
         exp_alerts:
-          - exp_labels: {severity: ticket, instance: i, policy: p, done: forward}
+          - exp_labels: {severity: ticket, policy: p, done: forward}
             exp_annotations:
-              summary: 'The policy p fails on i'
+              summary: 'The policy p keeps failing'
               action: 'Read the error in the audit log. ackproxy does this with the acknowledgements instead: forward.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxypolicyfails
   - name: AckproxyPolicyFails is quiet
     interval: 1m
     input_series:
-      - {series: 'ackproxy_policy_failures_total{instance="i",policy="p",done="forward"}', values: '5x20'}
+      - {series: 'ackproxy_policy_failures_total{instance="once",policy="p",done="forward"}', values: '0x4 1x20'}
+      - {series: 'ackproxy_policy_seconds_count{instance="once",policy="p"}', values: '0+1x20'}
+      - {series: 'ackproxy_policy_failures_total{instance="rarely",policy="p",done="forward"}', values: '0+5x20'}
+      - {series: 'ackproxy_policy_seconds_count{instance="rarely",policy="p"}', values: '0+9000x20'}
     alert_rule_test:
       - alertname: AckproxyPolicyFails
         eval_time: 12m
+        exp_alerts: []
+  - name: AckproxyPolicyDecidesNothing fires
+    interval: 30s
+    input_series:
+      - {series: 'ackproxy_policy_decisions_total{instance="i",policy="p",result="failed"}', values: '0+1x20'}
+      - {series: 'ackproxy_policy_decisions_total{instance="i",policy="p",result="made"}', values: '70x20'}
+    alert_rule_test:
+      - alertname: AckproxyPolicyDecidesNothing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: page, policy: p}
+            exp_annotations:
+              summary: 'Every decision of the policy p fails'
+              action: 'Acknowledgements pass undecided, or deliveries are paused, as on_failure says. Read the error in the audit log.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxypolicydecidesnothing
+  - name: AckproxyPolicyDecidesNothing is quiet
+    interval: 30s
+    input_series:
+      - {series: 'ackproxy_policy_decisions_total{instance="idle",policy="p",result="failed"}', values: '0 1x20'}
+      - {series: 'ackproxy_policy_decisions_total{instance="idle",policy="p",result="made"}', values: '70x20'}
+      - {series: 'ackproxy_policy_decisions_total{instance="some",policy="p",result="failed"}', values: '0+1x20'}
+      - {series: 'ackproxy_policy_decisions_total{instance="some",policy="p",result="made"}', values: '0+1x20'}
+    alert_rule_test:
+      - alertname: AckproxyPolicyDecidesNothing
+        eval_time: 5m
         exp_alerts: []
   - name: AckproxyRulesStale fires
     interval: 1m

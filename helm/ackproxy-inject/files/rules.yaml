@@ -210,13 +210,30 @@ groups:
           action: 'Check the disk of the audit log, and the audit topic. A gap line has the reason, unless the pod was deleted with its unsent lines.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyauditeventslost
       - alert: AckproxyPolicyFails
-        expr: increase(ackproxy_policy_failures_total[10m]) > 0
-        for: 5m
+        expr: |
+          count by (namespace, policy, done) (
+            rate(ackproxy_policy_failures_total[5m]) > ignoring (done) group_left () 0.01 * rate(ackproxy_policy_seconds_count[5m])
+            and increase(ackproxy_policy_failures_total[5m]) > 2
+          )
+        for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: 'The policy {{ $labels.policy }} fails on {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }}'
+          summary: 'The policy {{ $labels.policy }} keeps failing{{ with $labels.namespace }} in {{ . }}{{ end }}'
           action: 'Read the error in the audit log. ackproxy does this with the acknowledgements instead: {{ $labels.done }}.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxypolicyfails
+      - alert: AckproxyPolicyDecidesNothing
+        expr: |
+          count by (namespace, policy) (
+            increase(ackproxy_policy_decisions_total{result="failed"}[2m]) > 0
+            unless ignoring (result) increase(ackproxy_policy_decisions_total{result="made"}[2m]) > 0
+          )
+          unless on (namespace, policy) ackproxy:fault{alert="AckproxyPluginDown"}
+        for: 3m
+        labels: {severity: page}
+        annotations:
+          summary: 'Every decision of the policy {{ $labels.policy }} fails{{ with $labels.namespace }} in {{ . }}{{ end }}'
+          action: 'Acknowledgements pass undecided, or deliveries are paused, as on_failure says. Read the error in the audit log.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxypolicydecidesnothing
       - alert: AckproxyRulesStale
         expr: count by (namespace, policy) (ackproxy_rules_stale == 1)
         for: 1m
