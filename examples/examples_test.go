@@ -29,13 +29,12 @@ func TestDocumentation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for file, from := range map[string]string{"plugin-go/main.go": "// Command", "plugin-go/main_test.go": "package main", "plugin-webhook/main.go": "// Decide"} {
+	for _, file := range []string{"plugin-go/main.go", "plugin-go/main_test.go", "plugin-python-sdk/webhook.py", "plugin-python-sdk/test_webhook.py"} {
 		program, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		shown, _, _ := strings.Cut(string(program[strings.Index("\n"+string(program), "\n"+from):]), "\nfunc (p *webhook) post")
-		if !strings.Contains(string(text), "```go\n"+shown+"```\n") {
+		if !strings.Contains(string(text), "\n"+string(program)+"```\n") {
 			t.Errorf("docs/policies.md does not show examples/%s as it is", file)
 		}
 	}

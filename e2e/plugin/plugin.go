@@ -6,6 +6,7 @@ package plugin
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,6 +26,16 @@ func Go(t testing.TB) host.Spec {
 		t.Fatal(err)
 	}
 	return host.Spec{Path: path, SHA256: sha}
+}
+
+// Faulty builds the plugin in the directory faulty.
+func Faulty(t testing.TB) host.Spec {
+	path := filepath.Join(private(t), "faulty")
+	err := kafka.Run(t.Context(), "go", "build", "-buildvcs=false", "-ldflags=-w", "-o", path, "github.com/ackproxy/ackproxy/e2e/plugin/faulty")
+	if err = errors.Join(err, os.Chmod(path, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	return host.Spec{Path: path, SHA256: sum(t, path)}
 }
 
 // Python prepares the Python example. It uses the system's interpreter, with libraries from a cached environment.

@@ -1,0 +1,242 @@
+//go:build unix
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/e2e/attack"
+	"github.com/ackproxy/ackproxy/e2e/client"
+	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/e2e/plugin"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+const (
+	outageRecords = 20
+	outageLength  = 15 * time.Second
+)
+
+// outageRig is a proxy with one policy, and a topic with outageRecords. A faulty plugin fails while the rig's file exists.
+type outageRig struct {
+	rulesRig
+	faulty string // the setting plugin
+}
+
+// The cases mostly wait, so all run at once.
+func TestPluginFailures(t *testing.T) {
+	c := sharedCluster(t, oneBroker)
+	faulty := plugin.Faulty(t)
+	cases := map[string]func(*outageRig){
+		"first-start": (*outageRig).firstStart,
+		"restart":     (*outageRig).restartWhileLoading,
+		"other-group": (*outageRig).otherGroup,
+		"dlq-close":   (*outageRig).deadLettersClose,
+	}
+	for _, failure := range []string{"crash", "hang", "slow", "error", "start"} {
+		for _, mode := range []string{"forward", "respond", "close"} {
+			cases[failure+"-"+mode] = func(r *outageRig) { r.outage(failure, mode) }
+		}
+	}
+	var all sync.WaitGroup
+	for name, run := range cases {
+		all.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				r := &outageRig{rulesRig{T: t, cluster: c, topic: "outage-" + name, file: filepath.Join(dir(t), "outage")},
+					fmt.Sprintf("{path: %q, sha256: %q}", faulty.Path, faulty.SHA256)}
+				run(r)
+			})
+		})
+	}
+	all.Wait()
+}
+
+// startsOutage lets one case at a time create its topic and start its proxy, which has a time limit.
+var startsOutage sync.Mutex
+
+func (r *outageRig) start(policy string) (topic [16]byte) {
+	startsOutage.Lock()
+	defer startsOutage.Unlock()
+	topic, err := r.cluster.CreateTopic(r.Context(), r.topic, 1)
+	noError(r, err)
+	r.produce(outageRecords)
+	config := r.file + ".yaml"
+	program, err := gateway.PlainProgram()
+	noError(r, err, os.WriteFile(config, []byte("policies: ["+policy+"]"), 0o600))
+	r.proxy = proxy(r.T, r.cluster, gateway.Options{Program: program, Args: []string{"-c", config}})
+	return topic
+}
+
+func (r *outageRig) startFaulty(failure, mode string) [16]byte {
+	return r.start(fmt.Sprintf("{name: p, plugin: %s, on_failure: %s, timeout: 2s, config: {failure: %s, outage: %q}}", r.faulty, mode, failure, r.file))
+}
+
+func (r *outageRig) begin() { noError(r, os.WriteFile(r.file, nil, 0o600)) }
+
+func (r *outageRig) end() { noError(r, os.Remove(r.file)) }
+
+// member starts a consumer that rejects so many of a hundred records, and accepts the others.
+func (r *outageRig) member(kind client.Kind, name string, failures int) *client.Client {
+	g := group(r.T, r.cluster, name, map[string]string{"share.record.lock.duration.ms": "15000"})
+	return start(r.T, client.Spec{Kind: kind, Bootstrap: r.proxy.Bootstrap(), Topic: r.topic, Group: g, ID: g, Mode: client.Explicit,
+		Work: time.Millisecond, MaxPoll: 10, Failures: failures})
+}
+
+func (r *outageRig) awaitAck(m *client.Client) {
+	testkit.Within(r, 3*time.Minute, "an acknowledgement", func() bool {
+		return slices.ContainsFunc(m.Events(), func(e client.Event) bool { return e.Event == "ack" })
+	})
+}
+
+func (r *outageRig) hasMetric(line string) bool {
+	text, err := r.proxy.Metrics(r.Context())
+	noError(r, err)
+	return strings.Contains(text, "\nackproxy_"+line+"\n")
+}
+
+const (
+	noneMade   = `policy_decisions_total{policy="p",result="made"} 0`
+	noneFailed = `policy_decisions_total{policy="p",result="failed"} 0`
+)
+
+// awaitDecision writes records until the plugin has decided about one, and returns their number.
+func (r *outageRig) awaitDecision() (records int) {
+	for tick := time.Tick(time.Second); r.hasMetric(noneMade); <-tick {
+		if records == 120 {
+			r.Fatal("the plugin does not decide again")
+		}
+		r.produce(1)
+		records++
+	}
+	return records
+}
+
+// checkLedgers fails if a record was given up: the broker is done with it, but no acknowledgement has settled it.
+func (r *outageRig) checkLedgers(records int, members ...*client.Client) {
+	for _, m := range members {
+		r.awaitSettled(m.Group)
+		noError(r, m.Stop())
+	}
+	noError(r, r.proxy.Stop())
+	for _, m := range members {
+		offsets, highest := map[int64]bool{}, 0
+		for _, e := range m.Events() {
+			if e.Event == "ack" {
+				offsets[e.Offset] = true
+				highest = max(highest, e.DeliveryCount)
+			}
+		}
+		var report findings.Report
+		noError(r, json.Unmarshal(r.read("report", "-o", "json", "--group", m.Group), &report))
+		givenUp := records - int(report.Topics[0].Accepted+report.Topics[0].Rejected)
+		r.Logf("%s: %d of %d records given up, at most %d deliveries", m.Kind, givenUp, records, highest)
+		if givenUp > 0 || len(offsets) != records {
+			r.Errorf("the member has seen %d records: %+v", len(offsets), report.Topics[0])
+		}
+	}
+}
+
+func (r *outageRig) outage(failure, mode string) {
+	r.startFaulty(failure, mode)
+	r.begin()
+	kinds := []client.Kind{client.Kgo}
+	if failure == "error" && mode == "close" {
+		kinds = client.Kinds
+	}
+	var members []*client.Client
+	for _, kind := range kinds {
+		members = append(members, r.member(kind, string(kind), 0))
+	}
+	for _, m := range members {
+		r.awaitAck(m)
+	}
+	time.Sleep(outageLength)
+	if mode == "forward" {
+		r.awaitSettled(members[0].Group)
+	} else if r.logs(`"forwarded":"same"`) {
+		r.Error("an acknowledgement has passed without a decision")
+	}
+	if r.hasMetric(noneFailed) {
+		r.Error("no decision has failed")
+	}
+	r.end()
+	r.checkLedgers(outageRecords+r.awaitDecision(), members...)
+	if failure == "hang" && !strings.Contains(r.proxy.Logs(1000), "so ackproxy restarts it") {
+		r.Error("the log does not tell of the hang")
+	}
+}
+
+func (r *outageRig) firstStart() {
+	r.begin()
+	r.startFaulty("start", "forward")
+	m := r.member(client.Kgo, "g", 0)
+	r.awaitSettled(m.Group)
+	r.end()
+	r.checkLedgers(outageRecords+r.awaitDecision(), m)
+}
+
+// The listeners do not wait for a plugin that has run before, and yet no request passes undecided.
+func (r *outageRig) restartWhileLoading() {
+	r.startFaulty("load", "close")
+	noError(r, r.proxy.Stop())
+	r.begin()
+	ready := make(chan error, 1)
+	go func() { ready <- r.proxy.Restart(r.Context()) }()
+	testkit.Eventually(r, "the listener", func() bool {
+		conn, err := attack.Dial(r.proxy.Bootstrap(), "")
+		if err == nil {
+			conn.Close()
+		}
+		return err == nil
+	})
+	m := r.member(client.Kgo, "g", 0)
+	time.Sleep(8 * time.Second) // of loading, in which the member joins and fetches
+	r.end()
+	noError(r, <-ready)
+	r.awaitSettled(m.Group)
+	if !r.hasMetric(noneFailed) {
+		r.Error("a decision has failed")
+	}
+	r.checkLedgers(outageRecords, m)
+}
+
+func (r *outageRig) otherGroup() {
+	topic := r.startFaulty("error", "respond")
+	r.begin()
+	conn, err := attack.Dial(r.proxy.Bootstrap(), "")
+	noError(r, err)
+	defer conn.Close()
+	stranger := attack.Member{Group: "claimed", ID: "AAAAAAAAAAAAAAAAAAAAAg", Epoch: 1}
+	_, err = conn.Ask(stranger.Acknowledge(attack.Ack{Topic: topic, Types: []int8{policy.Accept}}))
+	noError(r, err)
+	if !r.hasMetric(`policy_failures_total{done="respond",policy="p"} 1`) || !r.hasMetric("paused_groups 0") {
+		r.Error("a claim must fail, and pause no group")
+	}
+	r.member(client.Kgo, "failing", 0)
+	testkit.Within(r, 3*time.Minute, "the pause", func() bool { return r.hasMetric("paused_groups 1") })
+	r.awaitSettled(r.member(client.Kgo, "healthy", 0).Group)
+	noError(r, r.proxy.Kill()) // a drain would wait for the withheld records
+}
+
+func (r *outageRig) deadLettersClose() {
+	r.start("{name: p, builtin: dlq, config: {on_failure: [close], budget: 1s}}")
+	m := r.member(client.Kgo, "g", 100)
+	r.awaitAck(m)
+	time.Sleep(outageLength)
+	_, err := r.cluster.CreateTopic(r.Context(), "dlq."+r.topic, 1)
+	noError(r, err)
+	r.checkLedgers(outageRecords, m)
+	if !strings.Contains(r.proxy.Logs(1000), "pauses the deliveries") {
+		r.Error("the group was not paused")
+	}
+}
