@@ -129,6 +129,20 @@ func TestRuleRetries(t *testing.T) {
 	}
 }
 
+func TestLimitIsLoweredDuringADelay(t *testing.T) {
+	r := newRulesRig(t, sharedCluster(t, oneBroker), "rules: [{name: retry, match: {type: reject}, do: {change: release, delay: 2s, double: true}}]", true)
+	r.produce(1)
+	g := group(t, r.cluster, "g", nil)
+	m := start(t, client.Spec{Kind: client.Kgo, Bootstrap: r.proxy.Bootstrap(), Topic: r.topic, Group: g, ID: g, Mode: client.Explicit, Failures: 100})
+	testkit.Within(t, 2*time.Minute, "the second delivery", func() bool {
+		return slices.ContainsFunc(m.Events(), func(e client.Event) bool { return e.DeliveryCount == 2 })
+	})
+	time.Sleep(1500 * time.Millisecond) // into the delay; at any other time, the letter is due as well
+	group(t, r.cluster, "g", map[string]string{"share.delivery.count.limit": "2"})
+	r.awaitSettled(g)
+	r.awaitLetters(1)
+}
+
 // A member renews three records, so that the broker's window fills. An edit of the file settles the middle one.
 func TestRuleFreesPartition(t *testing.T) {
 	r := newRulesRig(t, sharedCluster(t, oneBroker), "rules: []", true)
@@ -162,6 +176,7 @@ func TestRuleFreesPartition(t *testing.T) {
 	}
 	cl.MarkAcks(kgo.AckAccept, slow...)
 	renewUntil("the records behind the window", func() bool { return other.Settled() > window }, stuck)
+	renewUntil("a note about the member", func() bool { return bytes.Contains(r.read("report", "-o", "json"), []byte("still renews")) }, stuck)
 	stuck.Ack(kgo.AckAccept)
 	cl.Close()
 	r.awaitSettled(g)

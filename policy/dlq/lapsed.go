@@ -16,6 +16,8 @@ const archivedTime = 10 * time.Second // for the dead letter of one record
 // archivedRun is a range of offsets that were delivered together, and whose last delivery ended without a dead letter.
 // The broker archives such records, and tells nobody.
 type archivedRun struct {
+	again bool // an earlier check may have written the dead letters
+
 	letter   letter.Letter // for the first offset
 	last     int64
 	records  policy.Records
@@ -84,7 +86,19 @@ func (p *Policy) archive(r archivedRun) {
 
 func (p *Policy) loseAll(all []archivedRun) {
 	for i := range all {
-		p.lose(&all[i])
+		r := all[i]
+		if !r.again {
+			p.lose(&r)
+			continue
+		}
+		at := sharePartition{r.letter.Group, policy.PartitionID{Topic: r.letter.TopicID, Index: r.letter.Partition}}
+		for _, known := range p.written.within(at, r.letter.Offset, r.last) {
+			if !known.Value.exists {
+				r.letter.Offset = known.First
+				r.last = known.Last
+				p.lose(&r)
+			}
+		}
 	}
 }
 

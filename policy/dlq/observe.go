@@ -26,6 +26,10 @@ func (p *Policy) Observe(o *policy.Outcome) {
 		answer := ""
 		for j := range d.Pieces {
 			piece := &d.Pieces[j]
+			if piece.AlreadySettled() && piece.Asked == policy.Accept { // the work was done after all
+				at := sharePartition{string(o.Request.GroupID), policy.PartitionID{Topic: d.TopicID, Index: d.Index}}
+				p.cancel(p.recent.acceptedLate(at, policy.Acquisition{First: piece.First, Last: piece.Last}))
+			}
 			if piece.Withheld {
 				continue
 			}
@@ -38,6 +42,9 @@ func (p *Policy) Observe(o *policy.Outcome) {
 			n := min(float64(piece.Last)-float64(piece.First)+1, policy.MostCounted)
 			if piece.Forwarded == policy.Reject {
 				p.metrics.verdicts.WithLabelValues(answer).Add(n)
+			}
+			if piece.Forwarded == policy.Release && o.Decision.DelayForward > 0 && answer != answerRefused {
+				p.recheckDelayed(&o.Request, d, piece)
 			}
 			if piece.Asked == policy.Accept && piece.Forwarded == policy.Accept {
 				p.observeAccept(&o.Request, d, piece, answer == answerAccepted)

@@ -1,6 +1,7 @@
 package dlq
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
@@ -32,6 +33,24 @@ func (w *work) recheckReleases() {
 				w.recheck(p, &item{offset: r.First, asked: policy.Release, count: r.DeliveryCount, acquired: r.Acquired}, r.Last)
 			}
 		}
+	}
+}
+
+// recheckDelayed queues a Release again once the broker has it, because the limit may have been lowered during its delay.
+func (p *Policy) recheckDelayed(r *policy.Request, d *policy.Decided, piece *policy.Piece) {
+	i := slices.IndexFunc(r.Held, func(h policy.Held) bool { return h.TopicID == d.TopicID && h.Partition == d.Index })
+	if i < 0 {
+		return
+	}
+	released := &policy.Partition{TopicID: d.TopicID, Topic: d.Topic, Index: d.Index, Acquired: r.Held[i].Acquired,
+		Ranges: []policy.Range{{First: piece.First, Last: piece.Last, Type: policy.Release}}}
+	if piece.Asked != policy.Release {
+		released.Changed = []policy.Piece{*piece}
+	}
+	w := &work{policy: p, request: r, began: p.deps.Now(), group: p.groups.Peek(string(r.GroupID))}
+	for _, run := range p.config.candidates(released) {
+		l := w.letter(released, &item{offset: run.First, asked: policy.Release, count: run.DeliveryCount})
+		p.recheck(&w.group, archivedRun{letter: *l, last: run.Last, acquired: run.Acquired, existed: true, again: true})
 	}
 }
 
