@@ -23,6 +23,7 @@ const (
 // acknowledge applies a share.ack line, as far as it is about records that were delivered to its sender.
 func (a *Analyzer) acknowledge(e *story.Event) {
 	if e.Verdict.Reason == event.ReasonAlreadySettled {
+		a.noteAlreadySettled(e)
 		return
 	}
 	notHeld := slices.Contains(e.Anomalies, "ack_not_held")
@@ -205,8 +206,8 @@ func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 	}
 	a.countEnd(b, d, &status, at)
 	if status.Answered && d.once(countedAnswer) {
-		// A client that closes gives back what it has fetched ahead, which says nothing about its work.
-		if status.State == story.Released && !e.Request.ClosesSession {
+		// A client that closes gives back what it has fetched ahead, which says nothing about its work. Nor does a new rule for retries.
+		if status.State == story.Released && !e.Request.ClosesSession && !isRetried(e, d.first) {
 			a.countFault(b, d, releasing)
 		}
 		a.countChange(e, d)

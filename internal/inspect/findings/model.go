@@ -113,7 +113,8 @@ type member struct {
 	batches []*batch  // that still have parts, by the time of their delivery
 	series  []*series // one for each partition, by its serial
 
-	latestAcks map[*partition]sessionAck
+	latestAcks   map[*partition]sessionAck
+	settledRenew *settledRenew // nil unless it still works on a record that a policy has settled
 
 	firstSeen, lastSeen int64
 	lastAnswer          int64 // when it last acknowledged a record, in time or not

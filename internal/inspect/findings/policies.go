@@ -119,6 +119,39 @@ func (t *topic) policyNotes() (notes []string) {
 	return notes
 }
 
+// settledRenew is a member's latest Renew of a record that was already settled.
+type settledRenew struct {
+	partition  *partition
+	offset, at int64
+}
+
+func (a *Analyzer) noteAlreadySettled(e *story.Event) {
+	m, p := a.members[memberKeyOf(e)], a.partitions[keyOf(&e.Target)]
+	if m == nil || p == nil {
+		return
+	}
+	m.settledRenew = nil
+	for _, r := range e.Ack.Asked {
+		if r.Type == event.AckRenew {
+			m.settledRenew = &settledRenew{p, int64(r.First), e.At().UnixMicro()}
+		}
+	}
+}
+
+const renewingMember = "A Java consumer takes no new records while it renews one, so it may need a restart."
+
+// settledRenewNotes names the members that have renewed a settled record within the last lock of their log.
+func (v *view) settledRenewNotes() (notes []string) {
+	for _, m := range v.ordered {
+		r := m.settledRenew
+		if r != nil && r.at > max(m.closedAt, m.origin.last-r.partition.topic.lock) && !m.origin.stopped && !m.origin.killed {
+			notes = append(notes, fmt.Sprintf("In group %s, %s still renews %s, which a policy has settled. %s",
+				name(m.group), m.client.title(), name(r.partition.record(r.offset).String()), renewingMember))
+		}
+	}
+	return notes
+}
+
 // suggestRule gives the finding about a renewed record the rule that would free its partition.
 func suggestRule(f *Finding, proxy *stream) {
 	letter := "These lines do not show whether its proxy has the policy dlq. Without that, no dead letter would follow."
@@ -129,7 +162,7 @@ func suggestRule(f *Finding, proxy *stream) {
 		letter = "Its proxy has no policy dlq for Rejects, so no dead letter would follow."
 	}
 	f.Advice += " Without dry_run, the following rule would free the partition, by rejecting the record at its next Renew. " + letter +
-		" The work may still be under way, and the rule does not stop it."
+		" The work may still be under way, and the rule does not stop it. " + renewingMember
 	group := strings.ReplaceAll(f.Group, "*", "?")                        // a pattern has no escape, and this matches the least
 	unique := uint16(crc32.ChecksumIEEE([]byte(f.Group + "/" + f.Topic))) // several groups may be stuck on one record
 	f.Rule = fmt.Sprintf("{name: skip-%d-%d-%04x, match: {group: %q, topic: %q, partitions: [%[1]d], offsets: %[2]d, type: renew}, do: {change: reject}, dry_run: true}",

@@ -52,7 +52,7 @@ func (p *pause) explain() pauseReason {
 	switch {
 	case returns && earlier.broker != first.broker && p.length() <= longestPause:
 		return leaderMoved
-	case sameMember && last.origin.last < middle && newSession:
+	case sameMember && newSession && (last.origin.last < middle || last.origin.stopped && last.origin.last < p.to): // a drain delivers nothing
 		return proxyLost
 	case p.from <= last.closedAt && last.closedAt < p.to+shortestPause && !returns:
 		return memberClosed

@@ -148,6 +148,7 @@ func (row *Topic) addAccounts(accounts []*account) {
 // notes returns what a reader should know, although it may be normal.
 func (v *view) notes() []string {
 	notes := append([]string{}, v.harmlessOutages()...)
+	notes = append(notes, v.settledRenewNotes()...)
 	notes = append(notes, v.pauseNotes()...)
 	for _, t := range v.topics() {
 		notes = append(notes, v.skipped(t)...)
