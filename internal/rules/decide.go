@@ -191,7 +191,7 @@ func (e *evaluation) apply(rule *prepared, s span) {
 	case changed:
 		e.verdict.Edits = append(e.verdict.Edits, policy.Edit{TopicID: s.TopicID, Partition: s.Index, First: s.First, Last: s.Last, Type: to, Reason: rule.reason})
 	case delayed:
-		e.note(rule.reason)
+		e.note(rule.reason + " delays the request")
 	}
 	e.verdict.DelayForward = max(e.verdict.DelayForward, delay)
 }

@@ -16,7 +16,7 @@ const highestLimit = 25
 
 var topicPattern = regexp.MustCompile(`^[A-Za-z0-9._*?-]+$`)
 
-// warn says what can have no effect in a valid rule.
+// warn says what can have no effect in a valid rule, or more than is meant.
 func warn(r *Rule, earlier []Rule, m *settings.Mistakes, key string) {
 	in := key + ".match."
 	lists := []string{"group", "topic", "partitions", "key", "client_id", "member", "principal", "source", "api"}
@@ -47,6 +47,13 @@ func warn(r *Rule, earlier []Rule, m *settings.Mistakes, key string) {
 	}
 	if by := shadowedBy(r, earlier); by != nil {
 		m.Warn(key, fmt.Sprintf("the rule %s can never match, because %s decides about all its records first", r.Name, match.List(by, " or ")), "move it up")
+	}
+	switch {
+	case r.DryRun || r.Do.Change != "reject" || !selector.MatchesType(policy.Renew):
+	case !m.Written(in+"offsets") && !m.Written(in+"delivery_count") && !r.Match.ReadsRecords():
+		m.Warn(in+"type", "the rule rejects each record at its first Renew, and so also long jobs that would finish", "add offsets, key or header")
+	case m.Written(in+"offsets") && r.Match.Topic == nil:
+		m.Warn(in+"offsets", "every topic has these offsets", "add topic and partitions")
 	}
 	switch {
 	case r.Do.Delay > 0 && !selector.MatchesType(policy.Release) && !selector.MatchesType(policy.Reject):
