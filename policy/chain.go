@@ -19,9 +19,9 @@ type Member struct {
 	Filter    Filter        // nil: the policy is asked about every request
 	// DryRun turns the policy's verdicts into Decision.DryRuns. Its failures change nothing either, whatever OnFailure says.
 	DryRun bool
-	// Pauses reports whether the policy cannot decide at present, so that no member should get new records. It must return at once,
+	// Health reports whether the policy cannot decide at present, so that no member should get new records. It must return at once,
 	// and may be nil.
-	Pauses func() bool
+	Health interface{ Pauses() bool }
 	// Repeatable allows Chain.Probe to ask the policy about a request again.
 	Repeatable bool
 }

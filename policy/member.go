@@ -24,7 +24,7 @@ type member struct {
 	filter     Filter  // may be nil
 	rules      ruleSet // the policy, if it is one
 	dryRun     bool
-	pauses     func() bool // may be nil
+	health     interface{ Pauses() bool } // may be nil
 	repeatable bool
 	name       string
 	waits      bool
@@ -50,7 +50,7 @@ func newMember(m Member) (*member, error) {
 	}
 	rules, _ := m.Policy.(ruleSet)
 	return &member{policy: m.Policy, filter: m.Filter, name: name, waits: traits.Waits, prompt: traits.Prompt, records: traits.Records, onFailure: m.OnFailure,
-		timeout: cmp.Or(m.Timeout, traits.Budget, DefaultBudget), rules: rules, dryRun: m.DryRun, pauses: m.Pauses, repeatable: m.Repeatable}, nil
+		timeout: cmp.Or(m.Timeout, traits.Budget, DefaultBudget), rules: rules, dryRun: m.DryRun, health: m.Health, repeatable: m.Repeatable}, nil
 }
 
 // readsRecords is for a policy whose Traits ask for records. It may know that it needs none at present.

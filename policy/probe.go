@@ -9,7 +9,7 @@ import (
 
 // Pauses reports whether a policy cannot decide at present, so that no member should get new records.
 func (c *Chain) Pauses() bool {
-	return slices.ContainsFunc(c.members, func(m *member) bool { return m.pauses != nil && m.pauses() })
+	return slices.ContainsFunc(c.members, func(m *member) bool { return m.health != nil && m.health.Pauses() })
 }
 
 // Probe returns a function that asks the named policy about a copy of a request, and discards the verdict. So it shows whether the policy

@@ -49,8 +49,13 @@ type opened struct {
 	filter   policy.Filter
 	observer policy.Observer
 	maps     policy.EndpointPolicy
-	pauses   func() bool
+	pauses   pauseFunc
 }
+
+// pauseFunc is a policy.Member.Health. It may be nil.
+type pauseFunc func() bool
+
+func (f pauseFunc) Pauses() bool { return f != nil && f() }
 
 // builtins has the built-in policies by name. If the dead-letter policy fails, no Reject reaches the broker, unless
 // on_failure says otherwise.

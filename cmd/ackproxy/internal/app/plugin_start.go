@@ -79,7 +79,7 @@ func (l *launched) open(ctx context.Context, required bool) (o opened, err error
 	return o, nil
 }
 
-// pauses implements policy.Member.Pauses. While the plugin loads, members get no records, so that no acknowledgement passes undecided.
+// pauses is a pauseFunc. While the plugin loads, members get no records, so that no acknowledgement passes undecided.
 func (l *launched) pauses() bool {
 	needed := OnFailure(l.config) != config.OnFailureForward || l.loading.Err() == nil && !l.config.DryRun
 	return needed && l.Wants(nil) && l.Ready() != nil

@@ -75,7 +75,7 @@ func (a *App) startPolicies(ctx context.Context) (all policies, err error) {
 			return all, &NotStarted{i, err}
 		}
 		if o.policy != nil {
-			m := policy.Member{Policy: o.policy, Filter: o.filter, OnFailure: failureModes[OnFailure(p)], DryRun: p.DryRun, Pauses: o.pauses}
+			m := policy.Member{Policy: o.policy, Filter: o.filter, OnFailure: failureModes[OnFailure(p)], DryRun: p.DryRun, Health: o.pauses}
 			m.Repeatable = p.Origin() == "" // dlq would write its letters again
 			if _, limitsItself := o.policy.(*launched); !limitsItself {
 				m.Timeout = p.Timeout
