@@ -11,19 +11,22 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/source"
 )
 
-const archivedTime = 10 * time.Second // for the dead letter of one record
+const archivedTime = 10 * time.Second // for the dead letters of one part
+
+// archivedPart is the most dead letters of an archived range that are written at a time.
+const archivedPart = 1000
 
 // archivedRun is a range of offsets that were delivered together, and whose last delivery ended without a dead letter.
 // The broker archives such records, and tells nobody.
 type archivedRun struct {
-	again bool // an earlier check may have written the dead letters
-
 	letter   letter.Letter // for the first offset
 	last     int64
 	records  policy.Records
 	acquired time.Time
 	existed  bool // each offset had a record
 	late     bool // the member is still connected, and may yet reject or release the records
+	again    bool // an earlier check may have written the dead letters
+	withheld bool // the time of their request was too short, and the member may repeat it
 }
 
 // marker is a transaction marker in a delivery that may be the last. When its lease lapses, the proxy may no longer
@@ -86,19 +89,7 @@ func (p *Policy) archive(r archivedRun) {
 
 func (p *Policy) loseAll(all []archivedRun) {
 	for i := range all {
-		r := all[i]
-		if !r.again {
-			p.lose(&r)
-			continue
-		}
-		at := sharePartition{r.letter.Group, policy.PartitionID{Topic: r.letter.TopicID, Index: r.letter.Partition}}
-		for _, known := range p.written.within(at, r.letter.Offset, r.last) {
-			if !known.Value.exists {
-				r.letter.Offset = known.First
-				r.last = known.Last
-				p.lose(&r)
-			}
-		}
+		p.lose(&all[i])
 	}
 }
 
@@ -115,49 +106,95 @@ func (p *Policy) lose(r *archivedRun) {
 	if g := p.groups.Get(ctx, r.letter.Group); p.config.StandDown && g.BrokerQueue.Works(r.letter.Topic) {
 		return // the broker has written the dead letters
 	}
-	unlettered := r.letter.Offset // the offsets from here to the current one have a record, and got no dead letter
-	write := p.config.Infer || r.letter.Reason != letter.LockExpiredAtLimit
-	for (write || !r.existed) && r.letter.Offset <= r.last && p.tasks.Context().Err() == nil {
+	if p.config.Infer || r.letter.Reason != letter.LockExpiredAtLimit {
+		p.infer(r, fetch)
+		return
+	}
+	unlettered := r.letter.Offset // the offsets from here to the current one have a record
+	for ; !r.existed && r.letter.Offset <= r.last && p.tasks.Context().Err() == nil; r.letter.Offset++ {
 		one := r.letter
-		var lost bool
-		switch {
-		case p.markers.Contains(marker{one.TopicID, one.Partition, one.Offset}):
-		case write:
-			lost = !p.infer(&one, r, fetch)
-		default:
-			lost, _ = payload(ctx, r.records, &one, fetch, false)
+		isRecord := !p.markers.Contains(marker{one.TopicID, one.Partition, one.Offset})
+		if isRecord {
+			isRecord, _ = payload(ctx, r.records, &one, fetch, false)
 		}
-		if !lost {
-			p.noteLoss(r, unlettered, r.letter.Offset-1)
-			unlettered = r.letter.Offset + 1
+		if !isRecord {
+			p.noteLoss(r, unlettered, one.Offset-1)
+			unlettered = one.Offset + 1
 		}
-		r.letter.Offset++
-		if r.letter.Offset-unlettered >= int64(p.config.MaxLetters) { // a whole part has failed, and other ranges wait
+		if one.Offset-unlettered >= int64(p.config.MaxLetters) { // other ranges wait
 			break
 		}
 	}
 	p.noteLoss(r, unlettered, r.last)
 }
 
-// infer writes the dead letter for one such record, if it needs one. It returns false if that was not possible.
-func (p *Policy) infer(l *letter.Letter, r *archivedRun, fetch *source.Reader) bool {
-	it := &item{offset: l.Offset, acquired: r.acquired}
-	w := &work{policy: p, parts: []part{{items: []*item{it}}}}
+func (r *archivedRun) partition() sharePartition {
+	return sharePartition{r.letter.Group, policy.PartitionID{Topic: r.letter.TopicID, Index: r.letter.Partition}}
+}
+
+// infer writes the dead letters of a range in parts, and counts the records that get none.
+func (p *Policy) infer(r *archivedRun, fetch *source.Reader) {
+	next := r.letter.Offset
+	for failed := 0; next <= r.last && failed < p.config.MaxLetters && p.tasks.Context().Err() == nil; {
+		var items []*item
+		items, next = p.writeArchived(r, next, fetch)
+		var results part
+		for _, it := range items {
+			it.drop()
+			if it.fate == skipped {
+				continue
+			}
+			if it.fate == pending { // it could not be saved anywhere
+				it.fate = forwarded
+			}
+			p.remember(r.partition(), it, r.letter.Time)
+			p.metrics.fates[it.fate].Inc()
+			results.addResult(it)
+		}
+		for _, it := range results.items {
+			p.report(it, &r.letter)
+			if it.fate == forwarded {
+				p.noteLoss(r, it.offset, it.last())
+				failed += int(it.more) + 1
+				continue
+			}
+			failed = 0
+			if r.withheld {
+				p.written.set(r.partition(), it, retryExpected(r.letter.Principal, r.letter.DeliveryCount, r.letter.Time))
+			}
+		}
+		p.inferFails.Store(failed > 0)
+	}
+	p.noteLoss(r, next, r.last)
+}
+
+// writeArchived writes one part, from an offset on. It returns the offset of the next part.
+func (p *Policy) writeArchived(r *archivedRun, first int64, fetch *source.Reader) (items []*item, next int64) {
+	from := &origin{records: r.records, fetch: fetch, existed: r.existed, letter: func(it *item) *letter.Letter {
+		l := r.letter
+		l.Offset = it.offset
+		return &l
+	}}
+	w := &work{policy: p}
 	producing, cancel := w.beginArchived()
 	defer cancel()
 	w.expect()
-	w.start(producing, it, &origin{letter: func(*item) *letter.Letter { return new(*l) }, records: r.records, fetch: fetch, existed: r.existed})
+	began := time.Now()
+	for next = first; next <= r.last && len(items) < min(archivedPart, p.config.MaxLetters); next++ {
+		if len(items) > 0 && time.Since(began) > archivedTime/20 { // the last record needs nearly as much time as the first
+			break
+		}
+		known := p.written.within(r.partition(), next, next)[0].Value
+		written := r.again && known.exists || known.serves(r.letter.Principal, r.letter.DeliveryCount, r.letter.Time)
+		if written || p.markers.Contains(marker{r.letter.TopicID, r.letter.Partition, next}) {
+			continue
+		}
+		it := &item{offset: next, acquired: r.acquired}
+		items = append(items, it)
+		w.start(producing, it, from)
+	}
+	w.parts = []part{{items: items}}
 	w.await(producing)
 	w.save(w.all)
-	it.drop()
-	if it.fate == skipped {
-		return true
-	}
-	if it.fate == pending { // it could not be saved anywhere
-		it.fate = forwarded
-	}
-	p.remember(sharePartition{l.Group, policy.PartitionID{Topic: l.TopicID, Index: l.Partition}}, it, l.Time)
-	p.report(it, l)
-	p.metrics.fates[it.fate].Inc()
-	return it.fate != forwarded
+	return items, next
 }

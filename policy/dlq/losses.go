@@ -2,8 +2,6 @@ package dlq
 
 import (
 	"time"
-
-	"github.com/ackproxy/ackproxy/policy"
 )
 
 // lateAckTime is how long after the end of a lock the proxy still knows the delivery. Until then, a late Release or
@@ -20,10 +18,10 @@ type loss struct {
 // noteLoss counts some offsets of a run as lost. A counter cannot go down, and this one pages somebody. So if a late
 // acknowledgement, or a slow write to the spool, can still bring the dead letters, the count waits for that.
 func (p *Policy) noteLoss(r *archivedRun, first, last int64) {
-	if first > last {
+	if first > last || r.withheld { // those are counted when their lease lapses
 		return
 	}
-	at := sharePartition{r.letter.Group, policy.PartitionID{Topic: r.letter.TopicID, Index: r.letter.Partition}}
+	at := r.partition()
 	l := loss{at, first, last, time.Now().Add(p.lateAckTime)}
 	mayCome := r.late || p.outbox.Spool() != nil && p.recent.attempted(at, first, last)
 	if !mayCome || !p.losses.add(l) {

@@ -1,13 +1,16 @@
 package dlq
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 func TestMoreThanMaxLetters(t *testing.T) {
@@ -70,4 +73,41 @@ func TestInferMoreThanMaxLetters(t *testing.T) {
 		t.Fatalf("%v are lost", n)
 	}
 	r.distinct("dlq.orders", 25)
+}
+
+// slowRecords stands for a batch that is too large for the time of a decision.
+type slowRecords struct {
+	policy.Records
+	from  int64
+	until context.Context
+}
+
+func (s slowRecords) Record(topic codec.UUID, partition int32, offset int64) (policy.Record, error) {
+	if offset >= s.from {
+		<-s.until.Done()
+	}
+	return s.Records.Record(topic, partition, offset)
+}
+
+// Nobody repeats the request, and infer is off.
+func TestLastDeliveryOutlastsItsRequest(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.start(map[string]any{"max_letters": 10})
+	r.keep(25)
+	ctx, expire := context.WithCancel(t.Context())
+	defer expire()
+	q := r.request(5, reject(0, 24))
+	q.Records = slowRecords{q.Records, 10, ctx}
+	go r.policy.Decide(ctx, q)
+	r.distinct("dlq.orders", 10)
+	testkit.Eventually(t, "the first part", func() bool {
+		return r.policy.written.within(sharePartition{string(q.GroupID), policy.PartitionID{Topic: q.Partitions[0].TopicID, Index: q.Partitions[0].Index}}, 9, 9)[0].Value.exists
+	})
+	expire()
+	r.distinct("dlq.orders", 25)
+	r.policy.Finish()
+	if v := r.decide(r.request(5, reject(0, 24))); len(v.DeadLetters)+len(v.Edits) > 0 {
+		t.Errorf("a retry: %+v", v)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
@@ -72,6 +73,8 @@ type Policy struct {
 	cancellations      *workQueue[cancellation]
 	losses             *workQueue[loss]
 	lateAckTime        time.Duration // how long losses wait
+
+	inferFails atomic.Bool // the latest part of an archived range has got no dead letter
 }
 
 var (
@@ -275,10 +278,11 @@ func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 	v := w.verdict()
 	for i := range w.parts {
 		held := v.Close != policy.CloseNever || w.parts[i].has(withheld)
-		if held && ctx.Err() == nil { // a late verdict is not in the audit log, so the retry must name the dead letters
-			w.expectRetry(&w.parts[i])
+		if overdue := ctx.Err() != nil; held || overdue {
+			w.expectRetry(&w.parts[i], overdue)
 		}
 	}
+	w.finishLater()
 	return v, nil
 }
 

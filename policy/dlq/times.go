@@ -2,6 +2,7 @@ package dlq
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -54,7 +55,11 @@ func (w *work) begin(ctx context.Context, produce, late time.Duration) (producin
 	if end, ok := ctx.Deadline(); ok { // the chain's deadline, after which the verdict is ignored
 		left := time.Until(end)
 		produce = min(produce, left/2)
-		late = min(late, left-produce-min(answerTime, left/10))
+		reserve := min(answerTime, left/10)
+		if slices.ContainsFunc(w.parts, func(p part) bool { return p.beyond }) { // to end a whole part takes time, too
+			reserve = left / 6
+		}
+		late = min(late, left-produce-reserve)
 	} else {
 		late = min(late, spoolTime)
 	}

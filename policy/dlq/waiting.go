@@ -87,6 +87,17 @@ func (p *Policy) Flush(ctx context.Context) {
 	}
 }
 
+// finishTime limits Finish, because a service manager kills a process that takes too long to stop.
+const finishTime = 30 * time.Second
+
+// Finish waits while the dead letters of records that the broker has given up are being saved, as long as that makes progress.
+// Close gives them only a few seconds.
+func (p *Policy) Finish() {
+	for began := time.Now(); p.archived.busy() && !p.inferFails.Load() && time.Since(began) < finishTime; {
+		time.Sleep(flushLook)
+	}
+}
+
 func (p *Policy) writesInBackground() bool {
 	return p.rechecks.busy() || p.archived.busy() || p.cancellations.busy()
 }

@@ -19,7 +19,7 @@ type workQueue[T any] struct {
 	running bool
 }
 
-// add returns false if the queue is full.
+// add returns false if the queue is full, or the policy is closed.
 func (q *workQueue[T]) add(work T) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -29,7 +29,7 @@ func (q *workQueue[T]) add(work T) bool {
 	if q.waiting = append(q.waiting, work); !q.running {
 		q.running = q.tasks.Run(q.run)
 	}
-	return true
+	return q.running
 }
 
 func (q *workQueue[T]) run() {

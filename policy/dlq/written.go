@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"github.com/ackproxy/ackproxy/internal/ranges"
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 const (
@@ -74,13 +75,45 @@ func (w *writtenLetters) within(at sharePartition, first, last int64) []ranges.R
 	return slices.Collect(m.Within(first, last))
 }
 
-// expectRetry notes the dead letters of a partition whose acknowledgements are not forwarded.
-func (w *work) expectRetry(p *part) {
-	l := writtenLetter{exists: true, principal: w.request.Principal.Name, until: w.began.Add(retryTime)}
+func retryExpected(principal string, count int16, since time.Time) writtenLetter {
+	return writtenLetter{exists: true, principal: principal, count: count, until: since.Add(retryTime)}
+}
+
+// serves reports whether a delivery needs no further dead letter.
+func (l writtenLetter) serves(principal string, count int16, now time.Time) bool {
+	return now.Before(l.until) && l.principal == principal && count >= l.count
+}
+
+// expectRetry notes the dead letters of a partition whose acknowledgements are not forwarded. A late verdict is not in the audit
+// log, so they are then reported by themselves.
+func (w *work) expectRetry(p *part, late bool) {
 	for _, it := range p.items {
-		if it.durable() {
-			l.count = it.count
-			w.policy.written.set(w.partition(p), it, l)
+		if !it.durable() {
+			continue
+		}
+		w.policy.written.set(w.partition(p), it, retryExpected(w.request.Principal.Name, it.count, w.began))
+		if late {
+			w.policy.report(it, w.letter(p.asked, it))
+		}
+	}
+}
+
+// finishLater writes the missing dead letters of last deliveries in the background, if only the size of the request has prevented them.
+// Most clients do not repeat a withheld acknowledgement.
+func (w *work) finishLater() {
+	progress := slices.ContainsFunc(w.parts, func(p part) bool { return p.has(produced) || p.has(spooled) })
+	if !progress || w.all.Err() == nil {
+		return
+	}
+	var records policy.Records
+	if w.policy.deps.Deliveries { // those of a plugin end with the decision
+		records = w.request.Records
+	}
+	for _, p := range w.parts {
+		for _, it := range p.items {
+			if (it.fate == withheld || it.fate == closed) && !it.final && !it.renewing && !w.group.ComesAgain(it.count) {
+				w.policy.archived.add(archivedRun{letter: *w.letter(p.asked, it), last: it.last(), records: records, acquired: it.acquired, existed: true, withheld: true})
+			}
 		}
 	}
 }
@@ -92,8 +125,7 @@ func (w *work) skipWritten() {
 		var rest []*item
 		for _, it := range p.items {
 			for _, r := range w.policy.written.within(w.partition(p), it.offset, it.last()) {
-				l := r.Value
-				if !w.began.Before(l.until) || l.principal != w.request.Principal.Name || it.count < l.count {
+				if !r.Value.serves(w.request.Principal.Name, it.count, w.began) {
 					rest = append(rest, it.slice(r.First, r.Last))
 				}
 			}

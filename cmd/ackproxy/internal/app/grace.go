@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
 // stopTimes divides drain.grace_period among the steps of a stop. Each step has its own end, so that one that hangs
@@ -37,9 +38,15 @@ func (a *App) until(ctx context.Context, end time.Time) (context.Context, contex
 	return context.WithDeadlineCause(ctx, end, fmt.Errorf("the grace period of %s is ending", settings.FormatDuration(a.config.Drain.GracePeriod)))
 }
 
-// flushPolicies gives the policies the rest of the grace period for the dead letters in their spools.
+// flushPolicies gives the policies the rest of the grace period for the dead letters in their spools. Without one, the spools
+// outlive the process, and only the dead letters that are not saved yet need time.
 func (a *App) flushPolicies(ctx context.Context) {
 	if a.stopTimes.letters.IsZero() {
+		for _, p := range a.letters {
+			if builtin, ok := p.(*dlq.Policy); ok {
+				builtin.Finish()
+			}
+		}
 		return
 	}
 	ctx, cancel := a.until(ctx, a.stopTimes.letters)
