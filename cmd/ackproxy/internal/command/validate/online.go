@@ -98,13 +98,20 @@ func askBrokers(ctx context.Context, c config.Config) []brokerReport {
 // askListed adds the brokers that Metadata names, at the addresses that the proxy would dial. Clients need each of them.
 func askListed(ctx context.Context, by asker, c *config.Config, reports []brokerReport) []brokerReport {
 	type listing struct {
-		node    int32
-		cluster string
+		node       int32
+		cluster    string
+		advertised map[int32]string // in the answer that lists it
 	}
 	listed := map[string]listing{}
-	for _, r := range reports {
+	for i, r := range reports {
+		owners := map[string]int32{}
 		for _, id := range r.Nodes {
-			listed[c.Upstream.Client().Address(id, r.advertised[id])] = listing{id, r.ClusterID}
+			address := c.Upstream.Client().Address(id, r.advertised[id])
+			if other, taken := owners[address]; taken {
+				reports[i].problem("the brokers %d and %d both have the address %s (correct advertised.listeners or upstream.nodes)", other, id, address)
+			}
+			owners[address] = id
+			listed[address] = listing{id, r.ClusterID, r.advertised}
 		}
 	}
 	configured := len(reports)
@@ -131,11 +138,23 @@ func askListed(ctx context.Context, by asker, c *config.Config, reports []broker
 				r.problem("ackproxy would send the clients of broker %d here (if that broker is up, correct its %s)", as.node, fix)
 			case r.ClusterID != as.cluster:
 				r.problem("this is not broker %d of the cluster %s (correct that broker's %s)", as.node, as.cluster, fix)
+			case as.advertised[as.node] == r.Address && c.Upstream.Nodes[as.node] == "" && disagree(as.advertised, r.advertised):
+				r.problem("broker %d advertises this address, but a proxy or another listener answers here, with other addresses (correct its %s)", as.node, fix)
 			}
 		})
 	}
 	asking.Wait()
 	return reports
+}
+
+// disagree reports whether two answers have different addresses for a broker.
+func disagree(a, b map[int32]string) bool {
+	for id, address := range a {
+		if b[id] != "" && b[id] != address {
+			return true
+		}
+	}
+	return false
 }
 
 func sortedIDs(nodes map[int32]settings.HostPort) []int32 {

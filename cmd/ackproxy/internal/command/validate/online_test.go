@@ -38,3 +38,11 @@ func TestOnlineAsksAdvertisedAddresses(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlineFindsASharedAddress(t *testing.T) {
+	first := testkit.Broker(t, kfake.NumBrokers(2)).ListenAddrs()[0]
+	file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%s], nodes: {1: %[1]s}}", first))
+	if r := clitest.InProcess(t, "validate", "--online", "-c", file); r.Status != 1 || !strings.Contains(r.Out, "0 and 1 both have the address") {
+		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
+	}
+}
