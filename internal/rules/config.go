@@ -57,8 +57,8 @@ func Parse(text []byte) ([]Rule, *settings.Mistakes) {
 	file, m := settings.Read[struct {
 		Rules []Rule `yaml:"rules" default:""`
 	}](text)
-	if len(m.All) == 0 && file.Rules == nil { // a write that has failed looks like this
-		m.Add("", "the file has no list of rules", "for no rules, write rules: []")
+	if len(m.All) == 0 && !m.Written("rules") { // a write that has failed looks like this
+		m.Add("", "the file is empty", "for no rules, write rules: []")
 	}
 	check(file.Rules, m)
 	return file.Rules, m

@@ -32,15 +32,16 @@ func TestMistakesAndWarnings(t *testing.T) {
 		`{name: x, match: {type: reject}, do: {change: release, double: true}}`: "there is no delay",
 		`{name: x, match: {type: reject}, do: {change: release}, dryrun: true}`: "unknown key",
 
-		`{name: x, match: {type: reject, group: ab}, do: {delay: 1s}}`:            "warning: rules[3]: the rule x can never match, because early or late",
-		`{name: x, match: {type: release, group: []}, do: {delay: 1s}}`:           "warning: rules[3].match.group: the rule can never match",
-		`{name: x, match: {type: reject, topic: "a, b"}, do: {delay: 1s}}`:        "warning: rules[3].match.topic",
-		`{name: x, match: {type: reject, principal: alice}, do: {delay: 1s}}`:     "warning: rules[3].match.principal",
-		`{name: x, match: {type: reject, delivery_count: 26}, do: {delay: 1s}}`:   "warning: rules[3].match.delivery_count",
-		`{name: x, match: {type: renew}, do: {change: reject, delay: 1s}}`:        "warning: rules[3].do.delay: has no effect",
-		`{name: x, match: {type: reject}, do: {delay: 1m}}`:                       "warning: rules[3].do.delay: no delay is longer",
-		`{name: x, match: {type: reject, group: ac}, do: {delay: 1s}}`:            "",
-		`{name: x, match: {type: [reject, release], group: ab}, do: {delay: 1s}}`: "",
+		`{name: x, match: {type: reject, group: ab}, do: {delay: 1s}}`:             "warning: rules[3]: the rule x can never match, because early or late",
+		`{name: x, match: {type: release, group: []}, do: {delay: 1s}}`:            "warning: rules[3].match.group: the rule can never match",
+		`{name: x, match: {type: reject, topic: "a, b"}, do: {delay: 1s}}`:         "warning: rules[3].match.topic",
+		`{name: x, match: {type: reject, principal: alice}, do: {delay: 1s}}`:      "warning: rules[3].match.principal",
+		`{name: x, match: {type: reject, delivery_count: 26}, do: {delay: 1s}}`:    "warning: rules[3].match.delivery_count",
+		`{name: x, match: {type: renew}, do: {change: reject}}`:                    "warning: rules[3].match.type: the rule rejects each record",
+		`{name: x, match: {type: renew, key: k}, do: {change: reject, delay: 1s}}`: "warning: rules[3].do.delay: has no effect",
+		`{name: x, match: {type: reject}, do: {delay: 1m}}`:                        "warning: rules[3].do.delay: no delay is longer",
+		`{name: x, match: {type: reject, group: ac}, do: {delay: 1s}}`:             "",
+		`{name: x, match: {type: [reject, release], group: ab}, do: {delay: 1s}}`:  "",
 	} {
 		_, m := Parse([]byte(before + rule))
 		found := slices.Concat(m.All, m.Warnings)
@@ -118,7 +119,7 @@ func TestReload(t *testing.T) {
 
 func TestTruncatedFileIsRefused(t *testing.T) {
 	t.Parallel()
-	for text, valid := range map[string]bool{"": false, "# generated\n": false, "rules:\n": false, "rules: []\n": true} {
+	for text, valid := range map[string]bool{"": false, "# generated\n": false, "rules:\n# - turned off\n": true, "rules: []\n": true} {
 		if _, found := Parse([]byte(text)); (found.Err() == nil) != valid {
 			t.Errorf("%q: %v", text, found.Err())
 		}

@@ -24,10 +24,15 @@ type launched struct {
 }
 
 // launch starts a plugin in the background.
-func (a *App) launch(p config.Policy) (*launched, error) {
+func (a *App) launch(ctx context.Context, p config.Policy) (_ *launched, err error) {
 	spec := a.spec(p)
 	spec.Backoff.Break = 5 * time.Second // deliveries may be paused until it runs
-	running, err := host.Launch(spec, a.log)
+	var running *host.Plugin
+	if a.options.RequirePlugins {
+		running, err = host.Start(ctx, spec, a.log)
+	} else {
+		running, err = host.Launch(spec, a.log)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -48,20 +53,17 @@ func (a *App) launch(p config.Policy) (*launched, error) {
 
 // open waits for the first start, unless an earlier run has shown that the settings are right, and that no client needs the plugin
 // for its broker addresses.
-func (l *launched) open(ctx context.Context, required bool) (o opened, err error) {
+func (l *launched) open(ctx context.Context) (o opened, err error) {
 	anyRole := opened{policy: l, filter: l, observer: l, maps: l, pauses: l.pauses}
 	if l.known.found {
 		return anyRole, nil
 	}
-	waiting := ctx
-	if deadline, _ := l.loading.Deadline(); !required {
-		var cancel context.CancelFunc
-		waiting, cancel = context.WithDeadline(ctx, deadline)
-		defer cancel()
-	}
+	deadline, _ := l.loading.Deadline()
+	waiting, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
 	switch err := l.FirstStart(waiting); {
 	case err == nil:
-	case required || ctx.Err() != nil || errors.Is(err, host.ErrSettings):
+	case ctx.Err() != nil || errors.Is(err, host.ErrSettings):
 		return o, err
 	default:
 		return anyRole, nil

@@ -64,7 +64,7 @@ func (a *App) startPolicies(ctx context.Context) (all policies, err error) {
 		if p.Builtin != "" || hasTwin(p) {
 			continue
 		}
-		if plugins[i], err = a.launch(p); err != nil {
+		if plugins[i], err = a.launch(ctx, p); err != nil {
 			return all, &NotStarted{i, err}
 		}
 	}
@@ -110,7 +110,7 @@ func hasTwin(p config.Policy) bool { return p.Plugin.Stock == "audit" || p.Plugi
 func (a *App) open(ctx context.Context, p config.Policy, plugin *launched) (opened, error) {
 	switch {
 	case plugin != nil:
-		return plugin.open(ctx, a.options.RequirePlugins)
+		return plugin.open(ctx)
 	case hasTwin(p):
 		return a.startStock(ctx, p)
 	}

@@ -68,7 +68,7 @@ func TestPluginsCheck(t *testing.T) {
 			t.Errorf("%+v", q)
 		}
 	}
-	if decided["mixed"] != "accept 0, release 1, reject 2 of t/6, with the next fetch: reject 2 becomes release: no error" ||
+	if decided["mixed"] != "accept 0, release 1, reject 2 of t/0, with the next fetch: reject 2 becomes release: no error" ||
 		!strings.HasSuffix(decided["accept"], ": forward: no error") || !strings.HasSuffix(decided["refused"], ": refused, with INVALID_SHARE_SESSION_EPOCH") {
 		t.Error(decided)
 	}
