@@ -160,14 +160,12 @@ func (r *outageRig) outage(failure, mode string) {
 	for _, m := range members {
 		r.awaitAck(m)
 	}
+	testkit.Eventually(r, "a failure", func() bool { return !r.hasMetric(noneFailed) })
 	time.Sleep(outageLength)
 	if mode == "forward" {
 		r.awaitSettled(members[0].Group)
 	} else if r.logs(`"forwarded":"same"`) {
 		r.Error("an acknowledgement has passed without a decision")
-	}
-	if r.hasMetric(noneFailed) {
-		r.Error("no decision has failed")
 	}
 	r.end()
 	r.checkLedgers(outageRecords+r.awaitDecision(), members...)
@@ -185,9 +183,9 @@ func (r *outageRig) firstStart() {
 	r.checkLedgers(outageRecords+r.awaitDecision(), m)
 }
 
-// The listeners do not wait for a plugin that has run before, and yet no request passes undecided.
+// A member fetches while the plugin loads, and yet no decision fails.
 func (r *outageRig) restartWhileLoading() {
-	r.startFaulty("load", "close")
+	r.start(fmt.Sprintf("{name: p, plugin: %s, on_failure: close, timeout: 1m, config: {failure: load, outage: %q}}", r.faulty, r.file))
 	noError(r, r.proxy.Stop())
 	r.begin()
 	ready := make(chan error, 1)
@@ -230,7 +228,7 @@ func (r *outageRig) otherGroup() {
 
 func (r *outageRig) deadLettersClose() {
 	r.start("{name: p, builtin: dlq, config: {on_failure: [close], budget: 1s}}")
-	m := r.member(client.Kgo, "g", 100)
+	m := r.member(client.Kgo, "g", 60)
 	r.awaitAck(m)
 	time.Sleep(outageLength)
 	_, err := r.cluster.CreateTopic(r.Context(), "dlq."+r.topic, 1)

@@ -120,9 +120,11 @@ func tryHang(t *testing.T, spec host.Spec) {
 	block := func() {
 		go decide(file, time.Minute)
 		testkit.Eventually(t, "the call", func() bool { _, err := os.Stat(file); return err == nil })
-		for range expired {
-			decide("", 25*time.Millisecond)
+		var late sync.WaitGroup
+		for i := range time.Duration(expired) {
+			late.Go(func() { decide("", (i+1)*25*time.Millisecond) })
 		}
+		late.Wait()
 	}
 	block()
 	os.Remove(file)

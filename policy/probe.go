@@ -2,10 +2,14 @@ package policy
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/ackproxy/ackproxy/codec"
 )
+
+// ErrDown is the error of a policy whose process has ended.
+var ErrDown = errors.New("the plugin is not running")
 
 // Pauses reports whether a policy cannot decide at present, so that no member should get new records.
 func (c *Chain) Pauses() bool {

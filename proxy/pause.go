@@ -49,14 +49,18 @@ func (r *requests) noteDecision(o *policy.Outcome) {
 			s.metrics.countDecision(step.Policy, step.Err)
 		}
 	}
+	describe := func() pause.Request { return pause.Request{Redelivered: count > 1, Types: unacceptedTypes(d)} }
 	failure, failed := failureOf(d)
 	if !failed {
-		s.pauses.Succeed(req.GroupID)
+		s.pauses.Succeed(req.GroupID, describe, func(name string) bool {
+			return slices.ContainsFunc(d.Trail, func(step policy.Step) bool { return step.Policy == name && step.Took > 0 && step.Err == nil })
+		})
 		return
 	}
 	group := string(req.GroupID)
 	pollsEnd := s.pauses.Fail(group, func() pause.Failure {
-		failure.Redelivered = count > 1
+		failure.Request = describe()
+		failure.Partial = d.Close != policy.CloseNever && s.cfg.Policies.ReadsRecords()
 		failure.Probe = s.probe(failure.Policy, req)
 		failure.Polls = s.openPolls(group, r.c)
 		return failure
@@ -65,6 +69,17 @@ func (r *requests) noteDecision(o *policy.Outcome) {
 	if wait := time.Until(pollsEnd); d.Close == policy.CloseBefore && wait > 0 {
 		_ = r.h.Delay(wait) // it fails only if the connection has ended
 	}
+}
+
+func unacceptedTypes(d *policy.Decision) (types uint8) {
+	for i := range d.Partitions {
+		for _, piece := range d.Partitions[i].Pieces {
+			if piece.Forwarded > policy.Accept {
+				types |= 1 << piece.Forwarded
+			}
+		}
+	}
+	return types
 }
 
 func highestCount(held []policy.Held) (count int16) {

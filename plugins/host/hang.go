@@ -22,12 +22,12 @@ func (s *session) watchDecisions(patience time.Duration) {
 		}
 		d := s.decisions
 		d.mu.Lock()
-		if d.silence.missed > 0 {
+		if d.silence.missed > 1 {
 			d.silence.checks++
 		}
 		now := d.silence
 		d.mu.Unlock()
-		if now.missed > 1 && now.checks > hangChecks {
+		if now.checks > hangChecks {
 			s.fail(fmt.Errorf("it has answered none of the last %d decisions, not even %v late, so ackproxy restarts it", now.missed, patience))
 		}
 	}
@@ -36,7 +36,7 @@ func (s *session) watchDecisions(patience time.Duration) {
 // silence is what has happened since a plugin's last answer.
 type silence struct {
 	missed int // decisions whose deadline has passed
-	checks int // since the first of them
+	checks int // since the second of them
 }
 
 func (d *decisions) noteMissed() {

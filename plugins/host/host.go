@@ -18,7 +18,7 @@ import (
 
 // Errors of a decision, in addition to those of its context and of the plugin.
 var (
-	ErrDown     = errors.New("the plugin is not running")
+	ErrDown     = policy.ErrDown
 	ErrTooLarge = wire.ErrTooLarge
 )
 

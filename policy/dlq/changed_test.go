@@ -8,9 +8,9 @@ import (
 
 func TestRenewWithoutALetterStaysARenew(t *testing.T) {
 	t.Parallel()
-	for _, choice := range []string{"release", "withhold", "forward", "close"} {
+	for _, choice := range [][]string{{"release", "withhold"}, {"withhold"}, {"forward"}, {"close"}} {
 		r := newRig(t)
-		r.start(map[string]any{"unavailable": "on_failure", "on_failure": []string{choice}})
+		r.start(map[string]any{"unavailable": "on_failure", "on_failure": choice})
 		r.keep(2)
 		q := r.request(1, reject(0, 2))
 		q.Partitions[0].Changed = []policy.Piece{{First: 1, Last: 2, Asked: policy.Renew, Forwarded: policy.Reject}}

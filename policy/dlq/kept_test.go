@@ -138,8 +138,12 @@ func TestWhatCancelsADeadLetter(t *testing.T) {
 		"only claimed":     func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.Held = nil },
 		"another group":    func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.GroupID = []byte("g2") },
 		"in a transaction": func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.Carrier = policy.TxnShareAcknowledge },
-		"withheld":         func(o *policy.Outcome, _ *policy.Acquisition) { o.Decision.Partitions[0].Pieces[0].Withheld = true },
-		"after the lock":   func(_ *policy.Outcome, a *policy.Acquisition) { a.LockUntil = a.Acquired },
+		"withheld": func(o *policy.Outcome, _ *policy.Acquisition) {
+			o.Decision.Partitions[0].Pieces[0].Withheld = true
+			o.Decision.Partitions[0].Pieces[0].ErrorCode = codeStorageError
+		},
+		"already settled": func(o *policy.Outcome, _ *policy.Acquisition) { o.Decision.Partitions[0].Pieces[0].Withheld = true },
+		"after the lock":  func(_ *policy.Outcome, a *policy.Acquisition) { a.LockUntil = a.Acquired },
 		"late and refused": func(o *policy.Outcome, a *policy.Acquisition) {
 			a.LockUntil = a.Acquired
 			a.DeliveryCount = 1
@@ -171,7 +175,8 @@ func TestWhatCancelsADeadLetter(t *testing.T) {
 			for _, c := range r.policy.cancellations.waiting {
 				got = c.entry.Kind
 			}
-			want := map[string]history.Kind{"cancels": history.Accepted, "after the lock": history.AcceptedLate, "late and refused": history.AcceptedLate}
+			want := map[string]history.Kind{"cancels": history.Accepted, "after the lock": history.AcceptedLate, "late and refused": history.AcceptedLate,
+				"already settled": history.AcceptedLate}
 			if got != want[name] {
 				t.Errorf("%s, Accept first %v: the history gets %q", name, acceptFirst, got)
 			}

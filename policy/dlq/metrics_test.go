@@ -19,7 +19,7 @@ func TestSeriesFromTheStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.Close()
-	for name, want := range map[string]int{"offsets_total": 7, "not_held_total": 1, "drained_total": 3, "verdicts_total": 3,
+	for name, want := range map[string]int{"offsets_total": 8, "not_held_total": 1, "drained_total": 3, "verdicts_total": 3,
 		"partitions_over_limit_total": 3, "lost_without_dlq_total": 1, "spool_damaged_total": 1, "spool_lost_total": 1} {
 		if got, err := testutil.GatherAndCount(registry, "ackproxy_dlq_"+name); err != nil || got != want {
 			t.Errorf("%s: %d series, want %d, %v", name, got, want, err)

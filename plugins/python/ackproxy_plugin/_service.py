@@ -5,6 +5,7 @@ import traceback
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
+from typing import cast
 
 import grpc
 
@@ -50,14 +51,13 @@ class PolicyService:
             context.abort(grpc.StatusCode.INVALID_ARGUMENT, str(error))
         except BaseException as error:
             context.abort(grpc.StatusCode.UNAVAILABLE, repr(error))
-        self._description.decides = isinstance(self._policy, Policy)
+        self._description.decides = hasattr(self._policy, "decide")  # isinstance would miss __getattr__
         self._description.observes = isinstance(self._policy, Observer)
         self._description.needs_records = reads_records(self._policy)
         return self._description
 
     def _decide(self, messages: Iterator[pb.DecideRequest], _: grpc.ServicerContext) -> Iterator[pb.DecideResponse]:
-        assert isinstance(self._policy, Policy)
-        return Decisions(self._policy, self._worker).serve(messages)
+        return Decisions(cast(Policy, self._policy), self._worker).serve(messages)
 
     def _observe(self, batches: Iterator[pb.ObserveRequest], _: grpc.ServicerContext) -> Iterator[pb.ObserveResponse]:
         assert isinstance(self._policy, Observer)

@@ -2,16 +2,20 @@
 // failure would use up a delivery of its records.
 //
 // A pause ends when a probe succeeds. But a probe cannot tell an outage from a request that will always fail, and some policies allow
-// none. So after a while the group gets single records, as through a half-open circuit breaker.
+// none. So after a while the group gets single records, as through a half-open circuit breaker, until the policy has decided
+// about a similar request and the redelivered records have passed.
 package pause
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 // State says how many records the fetches of a group may take.
@@ -24,8 +28,7 @@ const (
 	HalfOpen       // as few as the broker allows
 )
 
-// backoff has the length of a pause, by the number of pauses just before it. Without a probe, it is the shortest. That grows with a
-// probe too, which may succeed although real requests fail: it lacks the records of a closed connection.
+// backoff has the length of a pause, by the number of pauses since the policy last worked. It is the shortest unless probes fail.
 var backoff = [...]struct{ shortest, longest time.Duration }{
 	{250 * time.Millisecond, 10 * time.Second},
 	{4 * time.Second, 20 * time.Second},
@@ -39,13 +42,21 @@ const (
 	remembered = time.Minute
 )
 
-// Failure is a failed decision about records that a broker has delivered to the group.
+// Request describes a request that acknowledges records which a broker has delivered to the group.
+type Request struct {
+	Redelivered bool  // it was not the first delivery of all of them
+	Types       uint8 // a bit for each of Release, Reject and Renew: many policies have no work with an Accept
+}
+
+// Failure is a failed decision.
 type Failure struct {
-	Policy      string
-	Err         error
-	Redelivered bool                        // it was not the first delivery of all of them
-	Lasting     bool                        // the policy has tried for a while itself
-	Probe       func(context.Context) error // nil if the policy allows none
+	Request
+	Policy  string
+	Err     error
+	Lasting bool                        // the policy has tried for a while itself
+	Probe   func(context.Context) error // nil if the policy allows none
+	// Partial says that a probe may succeed although real requests fail, as when it lacks the records of a closed connection.
+	Partial bool
 	// Polls is for how long the group's fetches that are under way can still get records.
 	Polls time.Duration
 }
@@ -64,8 +75,11 @@ type Groups struct {
 
 type pause struct {
 	state    State
-	level    int  // in backoff
-	probed   bool // a probe has ended it
+	level    int // in backoff
+	policy   string
+	types    uint8
+	partial  bool
+	proven   bool // the policy has since decided about a similar request
 	pollsEnd time.Time
 }
 
@@ -104,12 +118,16 @@ func (g *Groups) Fail(group string, describe func() Failure) time.Time {
 		return before.pollsEnd
 	}
 	f := describe()
-	p := &pause{state: Paused, pollsEnd: time.Now().Add(f.Polls)}
-	if before != nil && (f.Redelivered || !before.probed) {
+	p := &pause{state: Paused, policy: f.Policy, types: f.Types, partial: f.Partial, pollsEnd: time.Now().Add(f.Polls)}
+	if before != nil && !before.proven {
 		p.level = min(before.level+1, len(backoff)-1)
+		p.partial = p.partial || before.partial || before.state == Running && f.Redelivered // the last probe has misled
 	}
 	if f.Lasting {
 		p.level = max(p.level, 1)
+	}
+	if errors.Is(f.Err, policy.ErrDown) { // the request may have caused the crash, which pauses all groups
+		f.Probe = nil
 	}
 	if g.groups == nil {
 		g.groups = map[string]*pause{}
@@ -121,14 +139,22 @@ func (g *Groups) Fail(group string, describe func() Failure) time.Time {
 	return p.pollsEnd
 }
 
-// Succeed notes a decision about delivered records. That ends only a half-open pause: a policy may fail for Rejects alone.
-func (g *Groups) Succeed(group []byte) {
+// Succeed notes a decision without a failure. asked reports whether a policy had a part in it.
+func (g *Groups) Succeed(group []byte, describe func() Request, asked func(policy string) bool) {
 	if !g.any.Load() {
 		return
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if p := g.groups[string(group)]; p != nil && p.state == HalfOpen {
+	p := g.groups[string(group)]
+	if p == nil || p.state == Paused {
+		return
+	}
+	r := describe()
+	if asked(p.policy) && (p.types == 0 || p.types&r.Types != 0) {
+		p.proven = true
+	}
+	if p.state == HalfOpen && p.proven && !r.Redelivered {
 		g.resume(string(group), p)
 	}
 }
@@ -139,11 +165,13 @@ func (g *Groups) resume(group string, p *pause) {
 }
 
 func (g *Groups) run(group string, p *pause, probe func(context.Context) error) {
-	recovered := g.wait(p.level, probe)
+	recovered := g.wait(p, probe)
+	for g.Down() && g.Context.Err() == nil {
+		sleep(g.Context, backoff[0].shortest)
+	}
 	g.mu.Lock()
 	p.state = HalfOpen
-	if recovered {
-		p.probed = true
+	if recovered && !p.partial {
 		g.resume(group, p)
 	}
 	g.mu.Unlock()
@@ -158,23 +186,20 @@ func (g *Groups) run(group string, p *pause, probe func(context.Context) error) 
 }
 
 // wait waits for the end of a pause, and reports whether a probe has succeeded.
-func (g *Groups) wait(level int, probe func(context.Context) error) bool {
-	ctx, cancel := context.WithTimeout(g.Context, backoff[level].longest)
+func (g *Groups) wait(p *pause, probe func(context.Context) error) bool {
+	ctx, cancel := context.WithTimeout(g.Context, backoff[p.level].longest)
 	defer cancel()
-	sleep(ctx, backoff[level].shortest)
-	if probe == nil {
-		return false
+	first := backoff[0].shortest
+	if probe == nil || p.partial {
+		first = backoff[p.level].shortest
 	}
-	probed := false
-	for interval := backoff[0].shortest; ctx.Err() == nil; interval = min(2*interval, longestProbeInterval) {
+	sleep(ctx, first)
+	for interval := backoff[0].shortest; probe != nil && ctx.Err() == nil; interval = min(2*interval, longestProbeInterval) {
 		if !g.Down() {
-			if probe(ctx) == nil {
-				return true
+			err := probe(ctx)
+			if err == nil || errors.Is(err, policy.ErrDown) {
+				return err == nil
 			}
-			probed = true
-		}
-		if probed && g.Down() { // the request may have crashed the policy, and that pauses all groups
-			<-ctx.Done()
 		}
 		sleep(ctx, interval)
 	}

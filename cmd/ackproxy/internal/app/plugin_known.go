@@ -49,3 +49,11 @@ func (k knownPlugin) update(p *host.Plugin) error {
 	}
 	return os.WriteFile(k.path, text, 0o600)
 }
+
+// remove makes the next start wait for the plugin.
+func (k knownPlugin) remove() error {
+	if !k.found {
+		return nil
+	}
+	return os.Remove(k.path)
+}

@@ -1,12 +1,16 @@
 package app
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/rs/zerolog"
+
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 func TestListenersWaitForAnUnknownPlugin(t *testing.T) {
@@ -26,5 +30,26 @@ func TestListenersWaitForAnUnknownPlugin(t *testing.T) {
 		if readKnownPlugin(dir, p).found != known {
 			t.Errorf("%s: want %v", text, known)
 		}
+	}
+}
+
+// The program of this plugin never gets as far as its handshake.
+func TestKnownPluginDelaysOnlyDeliveries(t *testing.T) {
+	dir, script := t.TempDir(), []byte("#!/bin/sh\nread line\n")
+	os.Chmod(dir, 0o700)
+	testkit.WriteProgram(t, dir+"/p", script)
+	p := config.Policy{Name: "p", Plugin: config.Plugin{Path: dir + "/p", SHA256: fmt.Sprintf("%x", sha256.Sum256(script))}}
+	known := readKnownPlugin(dir, p)
+	os.Mkdir(filepath.Dir(known.path), 0o700)
+	os.WriteFile(known.path, fmt.Appendf(nil, `{"settings_sha256":%q,"decides":true}`, known.Settings), 0o600)
+	a := &App{log: zerolog.Nop()}
+	a.config.State.Dir = dir
+	defer a.closePolicies()
+	l, err := a.launch(t.Context(), p)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if o, err := l.open(t.Context()); err != nil || !o.pauses.Pauses() || o.maps != nil {
+		t.Errorf("%+v, %v", o, err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
@@ -21,6 +22,7 @@ type launched struct {
 	config  config.Policy
 	loading context.Context // ends with the first start, or after loadTime
 	known   knownPlugin     // as it was at the launch
+	refused atomic.Bool     // its first start has shown wrong settings
 }
 
 // launch starts a plugin in the background.
@@ -36,16 +38,21 @@ func (a *App) launch(ctx context.Context, p config.Policy) (_ *launched, err err
 	if err != nil {
 		return nil, err
 	}
-	a.plugins = append(a.plugins, plugin{Plugin: running, needed: OnFailure(p) != config.OnFailureForward})
 	loading, loaded := context.WithTimeout(context.Background(), loadTime)
 	l := &launched{Plugin: running, config: p, loading: loading, known: readKnownPlugin(a.config.State.Dir, p)}
+	a.plugins = append(a.plugins, plugin{Plugin: running, needed: OnFailure(p) != config.OnFailureForward, launched: l})
 	a.launches.Go(func() {
 		defer loaded()
-		if running.FirstStart(context.Background()) != nil { // Close ends it
-			return
+		var err error
+		switch first := running.FirstStart(context.Background()); { // Close ends it
+		case first == nil:
+			err = l.known.update(running)
+		case errors.Is(first, host.ErrSettings):
+			l.refused.Store(true)
+			err = l.known.remove()
 		}
-		if err := l.known.update(running); err != nil {
-			a.log.Warn().Err(err).Str("plugin", p.Name).Msg("the next start of ackproxy may have to wait for the plugin")
+		if err != nil {
+			a.log.Warn().Err(err).Str("plugin", p.Name).Msg("ackproxy cannot save what the plugin has declared")
 		}
 	})
 	return l, nil
@@ -54,9 +61,11 @@ func (a *App) launch(ctx context.Context, p config.Policy) (_ *launched, err err
 // open waits for the first start, unless an earlier run has shown that the settings are right, and that no client needs the plugin
 // for its broker addresses.
 func (l *launched) open(ctx context.Context) (o opened, err error) {
-	anyRole := opened{policy: l, filter: l, observer: l, maps: l, pauses: l.pauses}
-	if l.known.found {
-		return anyRole, nil
+	switch {
+	case l.known.found && l.known.Decides:
+		return opened{policy: l, filter: l, observer: l, pauses: l.pauses}, nil
+	case l.known.found:
+		return opened{observer: l}, nil
 	}
 	deadline, _ := l.loading.Deadline()
 	waiting, cancel := context.WithDeadline(ctx, deadline)
@@ -66,7 +75,7 @@ func (l *launched) open(ctx context.Context) (o opened, err error) {
 	case ctx.Err() != nil || errors.Is(err, host.ErrSettings):
 		return o, err
 	default:
-		return anyRole, nil
+		return opened{policy: l, filter: l, observer: l, maps: l, pauses: l.pauses}, nil
 	}
 	if l.Decides() {
 		o.policy = l.Plugin
@@ -87,16 +96,19 @@ func (l *launched) pauses() bool {
 	return needed && l.Wants(nil) && l.Ready() != nil
 }
 
-// hasRun reports whether the plugin has declared what it does.
-func (l *launched) hasRun() bool { return l.Declared() != host.Declared{} }
+// misconfigured returns an error if it was wrong not to wait for the first start. The proxy is then not ready, which stops a rollout.
+func (l *launched) misconfigured() error {
+	switch hasRun := l.Declared() != (host.Declared{}); {
+	case !hasRun && l.refused.Load():
+		return l.Ready()
+	case hasRun && l.known.found && (l.MapsEndpoints() || l.Decides() && !l.known.Decides):
+		return errors.New("it has more roles than in its last run: restart ackproxy")
+	}
+	return nil
+}
 
 // Wants implements policy.Filter.
-func (l *launched) Wants(*policy.Request) bool {
-	if l.known.found && !l.hasRun() {
-		return l.known.Decides
-	}
-	return l.Decides()
-}
+func (l *launched) Wants(*policy.Request) bool { return l.Decides() }
 
 // Traits leaves the time limit to Decide and Endpoints.
 func (l *launched) Traits() policy.Traits {
@@ -129,9 +141,6 @@ func (l *launched) Decide(ctx context.Context, r *policy.Request) (policy.Verdic
 
 // Endpoints implements policy.EndpointPolicy.
 func (l *launched) Endpoints(ctx context.Context, c *policy.Client, nodes []policy.Node) (policy.Table, error) {
-	if l.known.found && !l.hasRun() {
-		return policy.Table{}, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, l.timeout())
 	defer cancel()
 	return l.Plugin.Endpoints(ctx, c, nodes)

@@ -36,6 +36,8 @@ type plugin struct {
 	*host.Plugin
 	needed bool          // whether readiness depends on it: without it, requests would not be forwarded unchanged
 	twin   *stock.Client // not nil: it is stopped as its built-in twin is, through App.letters or App.allLogs
+
+	launched *launched // nil with a twin
 }
 
 // policies has the configured policies, grouped by what they do. Each group keeps the order of the configuration.
@@ -144,10 +146,14 @@ func (a *App) spec(p config.Policy) host.Spec {
 func (a *App) pluginsReady() error {
 	var errs []error
 	for _, p := range a.plugins {
-		if !p.needed {
-			continue
+		var err error
+		if p.launched != nil {
+			err = p.launched.misconfigured()
 		}
-		if err := p.Ready(); err != nil {
+		if err == nil && p.needed {
+			err = p.Ready()
+		}
+		if err != nil {
 			errs = append(errs, fmt.Errorf("policy %s: %w", p.Name(), err))
 		}
 	}
