@@ -233,6 +233,9 @@ func (f *File) write(lines []byte) (int, error) {
 	open := f.open
 	if open.torn {
 		if _, err := open.Write([]byte("\n")); err != nil {
+			if f.rotator != nil { // this file may have filled the disk, and only a rotated one is shortened
+				f.rotate(info, len(lines))
+			}
 			return 0, err
 		}
 		open.torn = false
