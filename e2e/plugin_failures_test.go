@@ -41,6 +41,7 @@ func TestPluginFailures(t *testing.T) {
 		"first-start": (*outageRig).firstStart,
 		"restart":     (*outageRig).restartWhileLoading,
 		"other-group": (*outageRig).otherGroup,
+		"behind-hang": (*outageRig).behindHang,
 		"dlq-close":   (*outageRig).deadLettersClose,
 	}
 	for _, failure := range []string{"crash", "hang", "slow", "error", "start"} {
@@ -224,6 +225,18 @@ func (r *outageRig) otherGroup() {
 	testkit.Within(r, 3*time.Minute, "the pause", func() bool { return r.hasMetric("paused_groups 1") })
 	r.awaitSettled(r.member(client.Kgo, "healthy", 0).Group)
 	noError(r, r.proxy.Kill()) // a drain would wait for the withheld records
+}
+
+// The requests of one group keep blocking the plugin, and those of another wait behind them.
+func (r *outageRig) behindHang() {
+	r.startFaulty("hang", "close")
+	r.begin()
+	failing := r.member(client.Kgo, "failing", 0)
+	r.awaitAck(failing)
+	healthy := r.member(client.Kgo, "healthy", 0)
+	r.awaitSettled(healthy.Group)
+	r.end()
+	r.checkLedgers(outageRecords, healthy, failing)
 }
 
 func (r *outageRig) deadLettersClose() {

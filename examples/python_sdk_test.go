@@ -26,6 +26,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/plugin"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/plugins/host"
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 // faultyPolicy raises an exception, then returns a wrong type, and then returns None after a SIGTERM.
@@ -60,6 +61,7 @@ func TestPythonPackage(t *testing.T) {
 	tryExample(t, spec)
 
 	t.Run("hang", func(t *testing.T) { tryHang(t, spec) })
+	t.Run("observer", func(t *testing.T) { tryFaultyObserver(t, spec) })
 	t.Run("webhook", func(t *testing.T) { tryWebhook(t, spec) })
 
 	spec.Args = []string{"-c", unavailablePolicy}
@@ -170,4 +172,22 @@ func tryWebhook(t *testing.T, spec host.Spec) {
 	if err := run("updated", "validate"); !strings.Contains(fmt.Sprint(err), "sha256") {
 		t.Errorf("a changed script: %v", err)
 	}
+}
+
+const faultyObserver = `
+import sys, ackproxy_plugin
+steps = iter([lambda: 1 / 0, sys.exit])
+class Faulty:
+    def observe(self, outcome):
+        next(steps)()
+ackproxy_plugin.serve(lambda config: Faulty(), name="faulty")
+`
+
+func tryFaultyObserver(t *testing.T, spec host.Spec) {
+	spec.Args = []string{"-c", faultyObserver}
+	p := start(t, spec)
+	p.Observe(&policy.Outcome{Request: *request()})
+	testkit.Eventually(t, "the count of the exception", func() bool { return p.Stats().FailedOutcomes == 1 })
+	p.Observe(&policy.Outcome{Request: *request()})
+	testkit.Eventually(t, "a new process", func() bool { return p.Stats().Starts == 2 })
 }

@@ -103,6 +103,8 @@ func (m *member) wait(ctx context.Context, call func(context.Context) (Verdict, 
 		return a.verdict, a.err
 	case ctx.Err() != nil:
 		return Verdict{}, fmt.Errorf("the request was given up: %w", ctx.Err())
+	case errors.Is(a.err, ErrNotBegun):
+		return Verdict{}, fmt.Errorf("no answer within %v: %w", m.timeout, a.err)
 	}
 	return Verdict{}, fmt.Errorf("no answer within %v: %w", m.timeout, context.DeadlineExceeded)
 }

@@ -11,6 +11,9 @@ import (
 // ErrDown is the error of a policy whose process has ended.
 var ErrDown = errors.New("the plugin is not running")
 
+// ErrNotBegun marks a failure that its request has probably not caused: the policy was down already, or busy with another group.
+var ErrNotBegun = errors.New("the policy has not begun the decision")
+
 // Pauses reports whether a policy cannot decide at present, so that no member should get new records.
 func (c *Chain) Pauses() bool {
 	return slices.ContainsFunc(c.members, func(m *member) bool { return m.health != nil && m.health.Pauses() })

@@ -53,6 +53,7 @@ type ask struct {
 // question is a request that a caller waits for.
 type question struct {
 	m        *policyv1.DecideRequest
+	group    string
 	size     int // in bytes
 	deadline time.Time
 	sent     int                           // value of decisions.sent after this request; 0 if it was not sent
@@ -77,7 +78,7 @@ func (d *decisions) ask(ctx context.Context, r *policyv1.Request, of *policy.Req
 	if size > d.limit {
 		return v, fmt.Errorf("a request of %d bytes: %w", size, ErrTooLarge)
 	}
-	q := &question{m: &policyv1.DecideRequest{Request: r}, size: size, answer: make(chan *policyv1.DecideResponse, 2)}
+	q := &question{m: &policyv1.DecideRequest{Request: r}, group: r.GetGroupId(), size: size, answer: make(chan *policyv1.DecideResponse, 2)}
 	q.deadline, _ = ctx.Deadline()
 	id := d.expect(q)
 	defer d.forget(id)
@@ -104,7 +105,7 @@ func (d *decisions) ask(ctx context.Context, r *policyv1.Request, of *policy.Req
 		default:
 		}
 	}
-	return v, err
+	return v, d.explainMiss(q, err)
 }
 
 // put sends a message at once if it fits, and queues it otherwise.
@@ -168,6 +169,9 @@ func (d *decisions) expect(q *question) uint64 {
 	d.next++
 	q.m.Id = d.next
 	d.waiting[d.next] = q
+	if d.silence.group == nil {
+		d.silence.group = &q.group
+	}
 	return d.next
 }
 
@@ -254,6 +258,9 @@ func (d *decisions) receive(unknown func(id uint64)) error {
 		}
 		if m.GetRecords() == nil {
 			d.silence = silence{}
+			if next := d.waiting[m.GetId()+1]; next != nil {
+				d.silence.group = &next.group
+			}
 		}
 		switch {
 		case m.GetRecords() == nil || q == nil:

@@ -3,6 +3,8 @@ package host
 import (
 	"fmt"
 	"time"
+
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 // hangChecks is into how many checks the time for an answer is divided. They are counted instead of the time, so that a pause of
@@ -35,12 +37,48 @@ func (s *session) watchDecisions(patience time.Duration) {
 
 // silence is what has happened since a plugin's last answer.
 type silence struct {
-	missed int // decisions whose deadline has passed
-	checks int // since the second of them
+	missed int     // decisions whose deadline has passed
+	checks int     // since the second of them
+	group  *string // of the oldest request without an answer; nil: none is known
 }
 
 func (d *decisions) noteMissed() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.silence.missed++
+}
+
+// notBegunError is a policy.ErrNotBegun with a text of its own.
+type notBegunError struct{ error }
+
+func (e notBegunError) Unwrap() []error { return []error{e.error, policy.ErrNotBegun} }
+
+// explainMiss marks the error of an unanswered request if one of another group is ahead of it.
+func (d *decisions) explainMiss(q *question, err error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if ahead := d.silence.group; ahead != nil && *ahead != q.group {
+		return notBegunError{fmt.Errorf("%w, behind a request of the group %.100q", err, *ahead)}
+	}
+	return err
+}
+
+// watchOutcomes warns while a plugin takes no outcomes. A restart would lose those that it has, and it may only be slow.
+func (s *session) watchOutcomes(p *Plugin) {
+	interval := 3 * p.spec.healthEvery
+	t := time.NewTicker(interval)
+	defer t.Stop()
+	var before Stats
+	for {
+		select {
+		case <-t.C:
+		case <-s.ended:
+			return
+		}
+		now := p.Stats()
+		if before.Queued > 0 && now.Queued > 0 && now.Observed == before.Observed {
+			p.log.Warn().Int("waiting", now.Queued).Msgf("the plugin has finished no outcome in the last %v (if it hangs, end its process, and ackproxy starts another)", interval)
+		}
+		before = now
+	}
 }

@@ -156,7 +156,7 @@ func (p *Plugin) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 	}
 	s := p.session.Load()
 	if s == nil || s.decisions == nil {
-		return policy.Verdict{}, p.down()
+		return policy.Verdict{}, notBegunError{p.down()}
 	}
 	ctx, cancel := p.limit(ctx)
 	defer cancel()
@@ -198,7 +198,8 @@ type Stats struct {
 	Unknown              uint64 // answers to unknown requests
 	Observed             uint64 // outcomes that the plugin received
 	Dropped              uint64 // outcomes that were lost, because the queue was full or the process ended
-	Queued               int    // outcomes that wait
+	Queued               int    // outcomes that wait, here or in the plugin
+	FailedOutcomes       uint64 // part of Observed that the plugin could not handle
 }
 
 // counts has the counters that several parts update.
@@ -211,7 +212,8 @@ func (p *Plugin) Stats() Stats {
 	return Stats{
 		Starts: p.counts.starts.Load(), FailedStarts: p.counts.failed.Load(),
 		Answered: p.counts.answered.Load(), Late: p.counts.late.Load(), Unknown: p.counts.unknown.Load(),
-		Observed: p.outcomes.taken.Load(), Dropped: p.outcomes.dropped.Load(), Queued: len(p.outcomes.queue),
+		Observed: p.outcomes.taken.Load(), Dropped: p.outcomes.dropped.Load(),
+		Queued: len(p.outcomes.queue) + int(p.outcomes.unconfirmed.Load()), FailedOutcomes: p.outcomes.failed.Load(),
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/topicname"
 	"github.com/ackproxy/ackproxy/plugins/internal/wire"
-	"github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
+	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -32,11 +32,13 @@ const (
 
 // outcomes is the queue of outcomes for a plugin. It survives restarts of the process.
 type outcomes struct {
-	queue   chan *policy.Outcome
-	bytes   atomic.Int64
-	taken   atomic.Uint64
-	dropped atomic.Uint64
-	told    uint64 // part of dropped that the plugin knows about; only the sending goroutine uses it
+	queue       chan *policy.Outcome
+	bytes       atomic.Int64
+	taken       atomic.Uint64
+	dropped     atomic.Uint64
+	failed      atomic.Uint64 // part of taken
+	unconfirmed atomic.Int64  // sent to the present process, and not taken
+	told        uint64        // part of dropped that the plugin knows about; only the sending goroutine uses it
 }
 
 func newOutcomes() *outcomes { return &outcomes{queue: make(chan *policy.Outcome, maxOutcomes)} }
@@ -237,6 +239,7 @@ func (v *observation) flush() error {
 	}
 	v.batch.Dropped = dropped - v.told
 	v.told = dropped
+	v.unconfirmed.Add(int64(len(v.batch.Outcomes)))
 	v.sent.Add(uint64(len(v.batch.Outcomes)))
 	batch := v.batch
 	v.batch, v.size = &policyv1.ObserveRequest{}, 0
@@ -262,6 +265,8 @@ func (v *observation) receive() error {
 			return fmt.Errorf("its stream of outcomes: %w", err)
 		}
 		if took := min(m.GetTaken(), v.sent.Load()); took > v.took {
+			v.unconfirmed.Add(-int64(took - v.took))
+			v.failed.Add(min(m.GetFailed(), took-v.took))
 			v.taken.Add(took - v.took)
 			v.took = took
 		}
@@ -270,5 +275,6 @@ func (v *observation) receive() error {
 
 // settle counts unconfirmed outcomes as dropped. Call it when send and receive have returned.
 func (v *observation) settle() {
+	v.unconfirmed.Store(0)
 	v.dropped.Add(v.sent.Load() - v.took + uint64(len(v.batch.Outcomes)))
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"runtime"
@@ -80,6 +81,9 @@ func (p *process) Start(context.Context) error {
 	defer complain.Close()
 	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = stdin, out, complain
 	if err := p.cmd.Start(); err != nil {
+		if errors.Is(err, fs.ErrNotExist) { // the program itself was just read for its checksum
+			err = fmt.Errorf("%w (is the interpreter in its first line, or a C library, missing?)", err)
+		}
 		return errors.Join(err, hold.Close(), stdout.Close(), stderr.Close())
 	}
 	p.mu.Lock()

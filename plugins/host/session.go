@@ -231,6 +231,7 @@ func (s *session) serve(p *Plugin) {
 			outcomes: p.outcomes, stream: stream, ended: s.ended, closing: p.closing, wants: s.wants,
 			topicName: p.spec.TopicName, batch: &policyv1.ObserveRequest{},
 		}
+		s.workers.Go(func() { s.watchOutcomes(p) })
 		sent := make(chan struct{})
 		s.workers.Go(func() { defer close(sent); s.observed.send() })
 		s.workers.Go(func() {

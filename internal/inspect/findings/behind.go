@@ -304,6 +304,9 @@ func (v *view) judgeBacklog(b *backlog, w *work) (answer, []Finding) {
 		if !noMembers {
 			f.Evidence = append(f.Evidence, fmt.Sprintf("No member has received a record for %s.", duration(b.now-b.lastDelivery(v))))
 			f.Advice = "The members are still in the group. They do not poll, or wait on a dead connection, which can take two minutes. If it lasts, take a thread dump, and restart them."
+			if b.topic.total.sum().undecided > 0 {
+				f.Advice = "A policy has failed for this group, and with respond or close ackproxy then pauses its deliveries. Read the proxy's log before you restart a member."
+			}
 		}
 		if v.worksUnlogged(b.topic) && !v.offline() {
 			f.Causes = map[Cause]int64{CauseProxySilent: b.lag}

@@ -1,7 +1,6 @@
 """The stream of decisions."""
 
 import time
-import traceback
 from collections.abc import Iterator
 from concurrent.futures import Executor
 from contextlib import suppress
@@ -14,6 +13,7 @@ import grpc
 
 from . import policy_pb2 as pb
 from ._acks import Ack
+from ._log import warn
 from ._policy import Policy
 from ._records import decide_with_records
 
@@ -66,10 +66,11 @@ class Decisions:
             if decision.time_left() > 0:
                 verdict = decide_with_records(self._policy, decision.request, partial(self._fetch, decision))
                 self._answers.put(pb.DecideResponse(id=decision.id, verdict=verdict))
-        except SystemExit:
+        except SystemExit as error:
+            warn("decide", error)
             self._answers.put(None)  # ackproxy then starts another process
         except BaseException as error:  # the stream also carries the decisions for all other clients
-            traceback.print_exc()
+            warn("decide", error)
             self._answers.put(pb.DecideResponse(id=decision.id, error=repr(error)))
         finally:
             del self._open[decision.id]

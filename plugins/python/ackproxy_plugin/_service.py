@@ -1,7 +1,7 @@
 """The gRPC service that ackproxy calls."""
 
 import json
-import traceback
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
@@ -11,6 +11,7 @@ import grpc
 
 from . import policy_pb2 as pb
 from ._decisions import Decisions
+from ._log import warn
 from ._policy import Config, Observer, Policy, reads_records
 
 
@@ -47,6 +48,8 @@ class PolicyService:
             self._policy = self._worker.submit(self._factory, json.loads(request.config)).result()
         except KeyError as error:
             context.abort(grpc.StatusCode.INVALID_ARGUMENT, f"{error.args[0]} is missing")
+        except (json.JSONDecodeError, UnicodeDecodeError) as error:  # ValueErrors, but about an answer or a file
+            context.abort(grpc.StatusCode.UNAVAILABLE, repr(error))
         except (ValueError, TypeError) as error:
             context.abort(grpc.StatusCode.INVALID_ARGUMENT, str(error))
         except BaseException as error:
@@ -63,13 +66,22 @@ class PolicyService:
         assert isinstance(self._policy, Observer)
         dropped = getattr(self._policy, "dropped", None)
         taken = 0
+        confirmed = time.monotonic()
         for batch in batches:
             if batch.dropped and callable(dropped):
                 dropped(batch.dropped)
             for outcome in batch.outcomes:
+                failed = 0
                 try:
                     self._policy.observe(outcome)
-                except Exception:  # the end of the process would also cost decisions, and the other outcomes
-                    traceback.print_exc()
-            taken += len(batch.outcomes)
+                except SystemExit as error:
+                    warn("observe", error)
+                    return  # ackproxy then starts another process
+                except BaseException as error:  # the end of the process would also cost decisions, and other outcomes
+                    warn("observe", error)
+                    failed = 1
+                taken += 1
+                if failed or time.monotonic() - confirmed > 1:
+                    confirmed = time.monotonic()
+                    yield pb.ObserveResponse(taken=taken, failed=failed)
             yield pb.ObserveResponse(taken=taken)

@@ -223,10 +223,12 @@ class ObserveRequest(_message.Message):
     def __init__(self, outcomes: _Optional[_Iterable[_Union[Outcome, _Mapping]]] = ..., dropped: _Optional[int] = ...) -> None: ...
 
 class ObserveResponse(_message.Message):
-    __slots__ = ("taken",)
+    __slots__ = ("taken", "failed")
     TAKEN_FIELD_NUMBER: _ClassVar[int]
+    FAILED_FIELD_NUMBER: _ClassVar[int]
     taken: int
-    def __init__(self, taken: _Optional[int] = ...) -> None: ...
+    failed: int
+    def __init__(self, taken: _Optional[int] = ..., failed: _Optional[int] = ...) -> None: ...
 
 class Request(_message.Message):
     __slots__ = ("connection", "principal", "software", "api_key", "api_version", "correlation_id", "client_id", "carrier", "decoding", "problem", "group_id", "member_id", "session_epoch", "renew_ack", "partitions", "received", "frame")

@@ -126,7 +126,7 @@ func (g *Groups) Fail(group string, describe func() Failure) time.Time {
 	if f.Lasting {
 		p.level = max(p.level, 1)
 	}
-	if errors.Is(f.Err, policy.ErrDown) { // the request may have caused the crash, which pauses all groups
+	if caused(f.Err, policy.ErrDown) { // another crash would pause all groups
 		f.Probe = nil
 	}
 	if g.groups == nil {
@@ -197,14 +197,22 @@ func (g *Groups) wait(p *pause, probe func(context.Context) error) bool {
 	for interval := backoff[0].shortest; probe != nil && ctx.Err() == nil; interval = min(2*interval, longestProbeInterval) {
 		if !g.Down() {
 			err := probe(ctx)
-			if err == nil || errors.Is(err, policy.ErrDown) {
-				return err == nil
+			if err == nil {
+				return true
+			}
+			// Further probes would keep the policy from the other groups.
+			blocks := caused(err, context.DeadlineExceeded) && (p.level > 0 || interval >= time.Second)
+			if blocks || caused(err, policy.ErrDown) {
+				<-ctx.Done()
 			}
 		}
 		sleep(ctx, interval)
 	}
 	return false
 }
+
+// caused reports whether a request may itself have caused a kind of failure.
+func caused(err, kind error) bool { return errors.Is(err, kind) && !errors.Is(err, policy.ErrNotBegun) }
 
 func sleep(ctx context.Context, d time.Duration) {
 	select {

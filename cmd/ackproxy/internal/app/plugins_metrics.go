@@ -17,12 +17,13 @@ var (
 	pluginFailed   = pluginDesc("failed_starts_total", "Starts after which the plugin's process did not become healthy.")
 	pluginAnswers  = pluginDesc("answers_total", "Decisions of the plugin: in time, late, or for an unknown request.", "result")
 	pluginOutcomes = pluginDesc("outcomes_total", "Outcomes that the plugin received (taken) or missed (dropped).", "result")
+	pluginErrors   = pluginDesc("failed_outcomes_total", "Outcomes that the plugin received and could not handle, as after an exception in Python.")
 	pluginQueued   = pluginDesc("queued_outcomes", "Outcomes that wait for the plugin.")
 )
 
 // Describe implements prometheus.Collector.
 func (c pluginCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{pluginUp, pluginStarts, pluginFailed, pluginAnswers, pluginOutcomes, pluginQueued} {
+	for _, d := range []*prometheus.Desc{pluginUp, pluginStarts, pluginFailed, pluginAnswers, pluginOutcomes, pluginErrors, pluginQueued} {
 		ch <- d
 	}
 }
@@ -45,6 +46,7 @@ func (c pluginCollector) Collect(ch chan<- prometheus.Metric) {
 		count(pluginAnswers, s.Unknown, "unknown")
 		count(pluginOutcomes, s.Observed, "taken")
 		count(pluginOutcomes, s.Dropped, "dropped")
+		count(pluginErrors, s.FailedOutcomes)
 		ch <- prometheus.MustNewConstMetric(pluginQueued, prometheus.GaugeValue, float64(s.Queued), p.Name())
 	}
 }

@@ -239,6 +239,8 @@ func (t *trial) awaitObserved(ctx context.Context, before host.Stats) error {
 		return taken() || down != nil || t.plugin.Stats().Starts > before.Starts
 	})
 	switch {
+	case t.plugin.Stats().FailedOutcomes > before.FailedOutcomes:
+		return errors.New("it has failed to observe the broker's answer: see its output")
 	case taken():
 		return nil
 	case down != nil || t.plugin.Stats().Starts > before.Starts:

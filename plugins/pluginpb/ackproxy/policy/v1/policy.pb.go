@@ -1255,7 +1255,9 @@ func (x *ObserveRequest) GetDropped() uint64 {
 type ObserveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Total number of outcomes that the plugin has processed on this stream. If the plugin dies, the others count as dropped.
-	Taken         uint64 `protobuf:"varint,1,opt,name=taken,proto3" json:"taken,omitempty"`
+	Taken uint64 `protobuf:"varint,1,opt,name=taken,proto3" json:"taken,omitempty"`
+	// How many of the outcomes since the last message the plugin could not handle.
+	Failed        uint64 `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1293,6 +1295,13 @@ func (*ObserveResponse) Descriptor() ([]byte, []int) {
 func (x *ObserveResponse) GetTaken() uint64 {
 	if x != nil {
 		return x.Taken
+	}
+	return 0
+}
+
+func (x *ObserveResponse) GetFailed() uint64 {
+	if x != nil {
+		return x.Failed
 	}
 	return 0
 }
@@ -3530,9 +3539,10 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\x04last\x18\x04 \x01(\x03R\x04last\"c\n" +
 	"\x0eObserveRequest\x127\n" +
 	"\boutcomes\x18\x01 \x03(\v2\x1b.ackproxy.policy.v1.OutcomeR\boutcomes\x12\x18\n" +
-	"\adropped\x18\x02 \x01(\x04R\adropped\"'\n" +
+	"\adropped\x18\x02 \x01(\x04R\adropped\"?\n" +
 	"\x0fObserveResponse\x12\x14\n" +
-	"\x05taken\x18\x01 \x01(\x04R\x05taken\"\x87\x06\n" +
+	"\x05taken\x18\x01 \x01(\x04R\x05taken\x12\x16\n" +
+	"\x06failed\x18\x02 \x01(\x04R\x06failed\"\x87\x06\n" +
 	"\aRequest\x12>\n" +
 	"\n" +
 	"connection\x18\x01 \x01(\v2\x1e.ackproxy.policy.v1.ConnectionR\n" +
