@@ -88,6 +88,9 @@ func (p *process) Start(context.Context) error {
 	}
 	p.mu.Lock()
 	p.started, p.stdin = true, hold
+	if p.killed { // before it existed
+		killGroup(p.cmd.Process.Pid)
+	}
 	p.mu.Unlock()
 	go p.watch(stdout, stderr)
 	return nil
@@ -182,8 +185,10 @@ func (p *process) hangUp() {
 func (p *process) Kill(context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.started && p.ended == nil {
+	if p.ended == nil {
 		p.killed = true
+	}
+	if p.started && p.ended == nil {
 		killGroup(p.cmd.Process.Pid)
 	}
 	return nil
