@@ -53,6 +53,7 @@ func (r *rotator) beyondTotal(all []oldFile) (excess []oldFile, room int64) {
 	for i, f := range all {
 		// A file that was rotated a moment ago must not cost many compressed ones. Its turn comes next.
 		if !f.compressed && r.suffix() != "" && (len(r.work) > 0 || time.Since(f.rotated) < renameAgainAfter) {
+			r.unfinished.Store(true) // on a full disk, no further rotation comes
 			continue
 		}
 		if f.size > room {
