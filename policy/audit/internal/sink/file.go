@@ -240,7 +240,11 @@ func (f *File) write(lines []byte) (int, error) {
 		}
 		open.torn = false
 	}
-	return open.lines.writeTo(open, lines)
+	n, err := open.lines.writeTo(open, lines)
+	if err != nil && f.rotator != nil { // check is not called while writes fail
+		f.rotator.retry()
+	}
+	return n, err
 }
 
 func (f *File) check() {
