@@ -39,13 +39,13 @@ type Match struct {
 	Group            []pattern.Pattern `yaml:"group" single:"ok" help:"share groups; * matches any text"`
 	Topic            []pattern.Pattern `yaml:"topic" single:"ok" help:"names or ids of topics"`
 	Partitions       []int32           `yaml:"partitions" single:"ok" min:"0" help:"as in [0, 2]"`
-	Offsets          *OffsetRange      `yaml:"offsets" help:"as in 1000..2000, both included"`
-	Type             []AckType         `yaml:"type" single:"ok" one:"gap,accept,release,reject,renew" help:"types of acknowledgement"`
+	Offsets          *match.Offsets    `yaml:"offsets" help:"as in 1000..2000, both included"`
+	Type             []match.Type      `yaml:"type" single:"ok" one:"gap,accept,release,reject,renew" help:"types of acknowledgement"`
 	ClientID         []pattern.Pattern `yaml:"client_id" single:"ok" help:"client ids"`
 	Member           []pattern.Pattern `yaml:"member" single:"ok" help:"member ids"`
 	Principal        []pattern.Pattern `yaml:"principal" single:"ok" help:"as in User:alice"`
 	Source           []pattern.Network `yaml:"source" single:"ok" help:"IP addresses and networks of the client"`
-	DeliveryCount    *CountRange       `yaml:"delivery_count" help:"2, 1..3 or any; the default is 1, because a record that fails again and again reaches its delivery limit"`
+	DeliveryCount    *match.Counts     `yaml:"delivery_count" help:"2, 1..3 or any; the default is 1, because a record that fails again and again reaches its delivery limit"`
 	Everything       bool              `yaml:"everything" help:"must be true in a rule that names no group, topic or client, because it affects everyone"`
 }
 
