@@ -54,6 +54,7 @@ type tooLargeError struct {
 	limit   int
 }
 
+// Error implements error.
 func (e tooLargeError) Error() string {
 	text := fmt.Sprintf("%s, %d MiB", e.problem, e.limit>>20)
 	switch {
@@ -65,4 +66,5 @@ func (e tooLargeError) Error() string {
 	return text + " under this memory limit (raise the limit, or lower the producer's batch size)"
 }
 
+// Unwrap returns the general error.
 func (tooLargeError) Unwrap() error { return decompress.ErrTooLarge }

@@ -51,6 +51,7 @@ func (d *decisions) noteMissed() {
 // notBegunError is a policy.ErrNotBegun with a text of its own.
 type notBegunError struct{ error }
 
+// Unwrap returns the cause and the marker.
 func (e notBegunError) Unwrap() []error { return []error{e.error, policy.ErrNotBegun} }
 
 // explainMiss marks the error of an unanswered request if one of another group is ahead of it.

@@ -29,6 +29,7 @@ var ErrSettings = errors.New("the settings of the plugin are wrong")
 // settingsError is an ErrSettings with a text of its own.
 type settingsError struct{ error }
 
+// Unwrap returns the cause and the marker.
 func (e settingsError) Unwrap() []error { return []error{e.error, ErrSettings} }
 
 // Plugin is a policy in its own process. It keeps the process running.

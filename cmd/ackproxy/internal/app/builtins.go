@@ -55,6 +55,7 @@ type opened struct {
 // pauseFunc is a policy.Member.Health. It may be nil.
 type pauseFunc func() bool
 
+// Pauses calls f.
 func (f pauseFunc) Pauses() bool { return f != nil && f() }
 
 // builtins has the built-in policies by name. If the dead-letter policy fails, no Reject reaches the broker, unless
