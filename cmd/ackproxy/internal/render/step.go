@@ -246,7 +246,9 @@ func policyText(a *event.Action, s *story.Step, offset int64) string {
 		return "A policy closed the connection"
 	case "pass":
 		named := s.Letter != nil && s.Event.DeadLetters != nil
-		if a.CountsDeadLetters() && (named || s.Letter == nil && s.Asked != event.AckReject) {
+		change := s.Event.ChangeAt(offset)
+		retried := s.Sent == event.AckRelease && change != nil && change.Name != a.Name
+		if a.CountsDeadLetters() && (named || s.Letter == nil && (s.Asked != event.AckReject || retried)) {
 			return "" // the record's letter has a sentence of its own, or the letters are for other records
 		}
 	case "delay":
