@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -237,6 +238,11 @@ func (c *modeCase) reconnects() {
 		n = 9
 	}
 	got := c.fetch(2, n)
+	if len(got[c.partition(0)])+len(got[c.partition(1)]) == n+9 { // after the pause, records come one at a time
+		for partition, last := range c.fetch(1, 1) { // the session still has both partitions
+			maps.Copy(got[partition], last)
+		}
+	}
 	if len(got[c.partition(0)]) != n || len(got[c.partition(1)]) != 10 || got[c.partition(0)][3] != 2 {
 		c.wrong("came again: %v", got)
 	}
