@@ -90,7 +90,7 @@ func TestRecipesSelectSomething(t *testing.T) {
 			}
 			for _, m := range selection.FindAllStringSubmatch(command, -1) {
 				pattern, _, _ := strings.Cut(strings.ReplaceAll(m[2], "$$", "$"), "/")
-				if pattern == "^$" {
+				if pattern == "^$" || strings.Contains(command, "go run") { // a program has flags of its own
 					continue
 				}
 				checked++
