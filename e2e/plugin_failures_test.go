@@ -190,7 +190,8 @@ func (r *outageRig) restartWhileLoading() {
 	noError(r, r.proxy.Stop())
 	r.begin()
 	ready := make(chan error, 1)
-	go func() { ready <- r.proxy.Restart(r.Context()) }()
+	restarted := *r.proxy // Restart writes what Bootstrap reads
+	go func() { ready <- restarted.Restart(r.Context()) }()
 	testkit.Eventually(r, "the listener", func() bool {
 		conn, err := attack.Dial(r.proxy.Bootstrap(), "")
 		if err == nil {
@@ -202,6 +203,7 @@ func (r *outageRig) restartWhileLoading() {
 	time.Sleep(8 * time.Second) // of loading, in which the member joins and fetches
 	r.end()
 	noError(r, <-ready)
+	*r.proxy = restarted
 	r.awaitSettled(m.Group)
 	if !r.hasMetric(noneFailed) {
 		r.Error("a decision has failed")
