@@ -143,6 +143,27 @@ func TestLimitIsLoweredDuringADelay(t *testing.T) {
 	r.awaitLetters(1)
 }
 
+// The member may have stopped during the delay, and what its fetch takes then uses up a delivery.
+func TestDelayedFetchTakesNoRecords(t *testing.T) {
+	r := newRulesRig(t, sharedCluster(t, oneBroker), "rules: [{name: retry, match: {type: reject}, do: {change: release, delay: 2s}}]", false)
+	r.produce(20)
+	topics, err := r.cluster.Admin().ListTopics(t.Context(), r.topic)
+	noError(t, err)
+	id := [16]byte(topics[r.topic].ID)
+	conn, err := attack.Dial(r.proxy.Bootstrap(), "")
+	noError(t, err)
+	defer conn.Close()
+	m := attack.Member{Group: group(t, r.cluster, "g", nil), ID: "AAAAAAAAAAAAAAAAAAAAAg"}
+	noError(t, conn.Join(m, r.topic))
+	_, err = conn.Acquire(&m, id, 10)
+	noError(t, err)
+	answer, err := conn.Ask(m.Fetch(100, attack.Ack{Topic: id, Last: 9, Types: []int8{policy.Reject}}))
+	noError(t, err)
+	if row := answer.(*kmsg.ShareFetchResponse).Topics[0].Partitions[0]; row.AcknowledgeErrorCode != 0 || len(row.AcquiredRecords) > 0 {
+		t.Errorf("the code %d, and the records %v", row.AcknowledgeErrorCode, row.AcquiredRecords)
+	}
+}
+
 // A member renews three records, so that the broker's window fills. An edit of the file settles the middle one.
 func TestRuleFreesPartition(t *testing.T) {
 	r := newRulesRig(t, sharedCluster(t, oneBroker), "rules: []", true)

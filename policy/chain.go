@@ -110,6 +110,13 @@ func (c *Chain) Ignores(r *Request, topicName func(codec.UUID) (string, bool)) b
 	return !slices.ContainsFunc(c.members, func(m *member) bool { return !m.rules.Ignores(r, topicName) })
 }
 
+// DelaysByRule reports whether a decision delays its request, and rules had a part in that decision.
+func (c *Chain) DelaysByRule(d *Decision) bool {
+	return d.DelayForward > 0 && slices.ContainsFunc(c.members, func(m *member) bool {
+		return m.rules != nil && m.rules.Acts() && slices.ContainsFunc(d.Trail, func(s Step) bool { return s.Policy == m.name && s.Took > 0 })
+	})
+}
+
 // Guards reports whether no acknowledgement may pass without a decision. Neither a guest nor a dry run counts.
 func (c *Chain) Guards() bool {
 	return c != nil && slices.ContainsFunc(c.members, func(m *member) bool { return !m.dryRun && (m.rules == nil || m.rules.Acts()) })
