@@ -109,6 +109,16 @@ func (r *requests) apply(x *exchange, body int) ([]byte, error) {
 	return instead, nil
 }
 
+// yieldFetch lets a fetch that a rule has delayed take no records, because its member may have stopped meanwhile. The answer
+// waits a little, or the member would fetch again at once, and get its released records before the others.
+func (x *exchange) yieldFetch(frame []byte, body int) {
+	x.empty = frames.TakeNothing(frame, body, x.version)
+	if x.edit == nil {
+		x.edit = &answerEdit{}
+	}
+	x.edit.delay = max(x.edit.delay, min(x.outcome.Decision.DelayForward/10, pausedFetchWait))
+}
+
 // refusal returns the reason why a request is not forwarded.
 func refusal(d *policy.Decision) error {
 	if d.Gone {
