@@ -44,7 +44,8 @@ func span(in string, most int64, hint string) (low, high int64, err error) {
 		to = from
 	}
 	low, err = strconv.ParseInt(strings.TrimSpace(from), 10, 64)
-	if high = most; err == nil && strings.TrimSpace(to) != "" {
+	high = most
+	if err == nil && strings.TrimSpace(to) != "" {
 		high, err = strconv.ParseInt(strings.TrimSpace(to), 10, 64)
 	}
 	if err != nil || low < 0 || high < low || high > most {
