@@ -31,16 +31,17 @@ type Event struct {
 	Proxy struct {
 		Instance, Version, Listener string // the proxy's name and release, and the listener that the client used
 	} `json:"proxy"`
-	Actor     Actor    `json:"actor"`
-	Target    Target   `json:"target"`
-	Request   Request  `json:"request"`
-	Ack       Ack      `json:"ack"`
-	Lease     Lease    `json:"lease"`
-	Verdict   Verdict  `json:"verdict"`
-	Policy    []Action `json:"policy"` // what policies did
-	Control   *Control `json:"control"`
-	Note      string   `json:"note"`      // a remark in words
-	Anomalies []string `json:"anomalies"` // what looks wrong
+	Actor     Actor     `json:"actor"`
+	Target    Target    `json:"target"`
+	Request   Request   `json:"request"`
+	Ack       Ack       `json:"ack"`
+	Lease     Lease     `json:"lease"`
+	Verdict   Verdict   `json:"verdict"`
+	Policy    []Action  `json:"policy"` // what policies did
+	Control   *Control  `json:"control"`
+	Requests  *Requests `json:"requests"`
+	Note      string    `json:"note"`      // a remark in words
+	Anomalies []string  `json:"anomalies"` // what looks wrong
 
 	// DeadLetters names the records of the partition that have dead letters. It is nil if no policy has named any in the
 	// whole request, and in logs from before the field existed. Use DeadLetter to read both kinds of log.
@@ -93,6 +94,19 @@ type Request struct {
 	} `json:"problem"` // what is malformed
 	FrameBytes  int    `json:"frame_bytes"`  // the size of the request
 	FrameSHA256 string `json:"frame_sha256"` // its hash, if it is summarised or cannot be decoded
+}
+
+// Requests counts the requests of one client that got the same answer, from From to the time of the event. Without an
+// error, they are fetches that brought no records. An error concerns a partition only if Target.TopicID is set.
+type Requests struct {
+	API          string    `json:"api"`           // "ShareFetch", "ShareGroupHeartbeat" or "FindCoordinator"
+	From         time.Time `json:"from"`          // when the first of the answers came
+	Count        int64     `json:"count"`         // the number of answers
+	ErrorCode    int16     `json:"error_code"`    // the broker's error; absent for fetches without records
+	ErrorName    string    `json:"error_name"`    // its name, or "null" for an unknown code
+	ErrorMessage string    `json:"error_message"` // the text of the first, if it has one
+	Confirmed    bool      `json:"confirmed"`     // whether the broker has shown that the client may use the group
+	LongestMs    float64   `json:"longest_ms"`    // the longest time from a request to its answer
 }
 
 // Ack says what was asked, and what of it was forwarded to the broker.
@@ -240,6 +254,8 @@ type Control struct {
 	Kind            string            `json:"kind"`             // what the line reports
 	Previous        []Previous        `json:"previous"`         // in "start": how the earlier log of each sink ended
 	Policies        []Policy          `json:"policies"`         // in "start": the policies, in their order
+	RequestErrors   bool              `json:"request_errors"`   // in "start": the run counts errors in "share.requests"
+	EmptyFetches    bool              `json:"empty_fetches"`    // in "start": it also counts fetches without records
 	Reason          string            `json:"reason"`           // the cause, as of a "gap"
 	Sink            string            `json:"sink"`             // the sink that lacks the lines
 	Connection      string            `json:"connection"`       // in "coverage": the connection that could not be read

@@ -13,6 +13,7 @@ const (
 	TypeLeaseLapsed      = "share.lease_lapsed"
 	TypePresumedArchived = "share.presumed_archived"
 	TypeDeadLetter       = "share.dead_letter"
+	TypeRequests         = "share.requests"
 	TypeSummary          = "share.summary"
 	TypeSession          = "share.session"
 	TypeUndecodable      = "share.undecodable"
