@@ -25,6 +25,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
@@ -182,7 +183,7 @@ func optionalSeries() (text string) {
 			text += m[1] + " 0\n"
 		}
 	}
-	for _, cause := range []findings.Cause{findings.CauseRejected, findings.CauseDeliveryLimit, findings.CauseLetterLost, findings.CauseEndNotLogged} {
+	for _, cause := range []ledger.Cause{ledger.CauseRejected, findings.CauseDeliveryLimit, findings.CauseLetterLost, findings.CauseEndNotLogged} {
 		text += fmt.Sprintf("ackproxy_fleet_lost_records{cause=%q} 1\n", cause)
 	}
 	text += fmt.Sprintf("ackproxy_fleet_ongoing_findings{cause=%q} 1\n", findings.CauseDeadLetterTopic)

@@ -57,7 +57,7 @@ func (s *Survey) describeTopics(ctx context.Context, client *kgo.Client, names [
 	if err != nil {
 		return // the questions about the lag fail, too, and say why
 	}
-	maps.Copy(s.Topics, configsOf(ctx, client, kmsg.ConfigResourceTypeTopic, names, CleanupPolicy, minISR))
+	maps.Copy(s.Topics, configsOf(ctx, client, kmsg.ConfigResourceTypeTopic, names, CleanupPolicy, minISR, "retention.ms"))
 	for i := range response.Topics {
 		if t := &response.Topics[i]; t.Topic != nil {
 			s.Replication[*t.Topic] = replicationOf(t, response.Brokers, int(s.Topics[*t.Topic].Number(minISR)))

@@ -29,6 +29,9 @@ type Survey struct {
 	Err error
 	// Earlier is a Survey from some seconds before, which shows how fast the groups go on. See Follow.
 	Earlier *Survey
+	// History and Others are for a timeline. Others has the members of the share groups that were not asked for.
+	History History
+	Others  map[string]*Group
 }
 
 // Group is a share group.

@@ -5,13 +5,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
+
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 const timedOut = `"verdict":{"state":"refused","scope":"partition","answered_by":"broker","error_code":7,"error_name":"REQUEST_TIMED_OUT"}`
 
-func reportOn(log string, o Options, outside Outside) *Report {
+func reportOn(log string, o ledger.Options, outside ledger.Outside) *Report {
 	a := New(o)
 	addAll(a, []byte(log))
 	return a.Snapshot(outside)
@@ -44,7 +46,7 @@ func TestBrokerFaultsInTheLog(t *testing.T) {
 			for i := int64(100); i < 160; i++ {
 				c.end(l.Member("pod-a").Deliver(float64(i), 10*i, 10*i+9, 1), float64(i)+0.5)
 			}
-			checkAnswers(t, reportOn(l.String(), Options{}, Outside{}), c.want, c.text)
+			checkAnswers(t, reportOn(l.String(), ledger.Options{}, ledger.Outside{}), c.want, c.text)
 		})
 	}
 }
@@ -62,7 +64,7 @@ func TestOnePodCannotWriteItsLetters(t *testing.T) {
 		d = d.Part(d.First, d.First)
 		d.Ack(float64(i)+0.5, "reject", Accepted, strings.Replace(d.Letters(), "produced", state, 1))
 	}
-	checkAnswers(t, reportOn(l.String(), Options{}, Outside{}), "finding ok not_checked broker", "wait on pod-b.")
+	checkAnswers(t, reportOn(l.String(), ledger.Options{}, ledger.Outside{}), "finding ok not_checked broker", "wait on pod-b.")
 }
 
 func TestOutagesOfBrokers(t *testing.T) {
@@ -72,10 +74,10 @@ func TestOutagesOfBrokers(t *testing.T) {
 		every, pause int64 // seconds between deliveries, and without any from second 100 on
 		want, text   string
 	}{
-		"all are down":              {"all_brokers", 1, 60, "ok finding not_checked broker", "could not reach any broker"},
-		"all, in a quiet queue":     {"all_brokers", 100, 60, "ok finding not_checked broker", "could not reach any broker"},
+		"all are down":              {"all_brokers", 1, 60, "ok finding not_checked broker", "could not connect to any broker"},
+		"all, in a quiet queue":     {"all_brokers", 100, 60, "ok finding not_checked broker", "could not connect to any broker"},
 		"only new connections fail": {"all_brokers", 1, 0, "ok ok not_checked", ""},
-		"the leader is down":        {"one_broker", 1, 40, "ok finding not_checked broker", "Partition 0 had no delivery for 41 s"},
+		"the leader is down":        {"one_broker", 1, 40, "ok finding not_checked broker", "Partition 0 of orders had no delivery for 41 s"},
 		"another has taken over":    {"one_broker", 1, 5, "ok ok not_checked", ""},
 		"one, in a quiet queue":     {"one_broker", 25, 0, "ok ok not_checked", ""},
 	} {
@@ -89,12 +91,12 @@ func TestOutagesOfBrokers(t *testing.T) {
 					offset++
 				}
 			}
-			members := `,"reason":"` + c.reason + `","detail":"kafka-1:9092","from":` + l.Stamp(102)
+			members := `,"reason":"` + c.reason + `","detail":"kafka-1.kafka:9092","from":` + l.Stamp(102)
 			m.Control(130, `"kind":"unreachable"`+members)
 			m.Control(160, `"kind":"reachable"`+members)
-			report := reportOn(l.String(), Options{}, Outside{})
+			report := reportOn(l.String(), ledger.Options{}, ledger.Outside{})
 			checkAnswers(t, report, c.want, c.text)
-			noted := strings.Contains(strings.Join(report.Notes, " "), "pod-a failed to connect to")
+			noted := strings.Contains(strings.Join(report.Notes, " "), "pod-a could not connect to")
 			if noted == (len(report.Findings) > 0) {
 				t.Errorf("an outage is either a finding or a note: %q", report.Notes)
 			}
@@ -114,12 +116,12 @@ func TestStallOutlastsAnOutage(t *testing.T) {
 	for at := range int64(100) {
 		m.Deliver(float64(at), at, at, 1).Ack(float64(at)+0.1, "accept")
 	}
-	members := `,"reason":"one_broker","detail":"kafka-1:9092","from":` + l.Stamp(102)
+	members := `,"reason":"one_broker","detail":"kafka-1.kafka:9092","from":` + l.Stamp(102)
 	m.Control(130, `"kind":"unreachable"`+members)
 	m.Control(160, `"kind":"reachable"`+members)
 	m.Control(300, `"kind":"digest"`)
-	r := reportOn(l.String(), Options{}, Outside{})
-	checkAnswers(t, r, "ok finding not_checked broker", "It still has none, although the outage ended 2 min 20 s ago")
+	r := reportOn(l.String(), ledger.Options{}, ledger.Outside{})
+	checkAnswers(t, r, "ok finding not_checked broker", "had no delivery for 3 min 21 s")
 	if f := r.Findings[0]; !f.Until.Equal(Time(160)) || strings.Contains(f.Advice, "does not help") {
 		t.Errorf("%+v", f)
 	}
@@ -129,7 +131,7 @@ func TestQuotaExplainsTheBacklog(t *testing.T) {
 	t.Parallel()
 	f := flow{arrive: 20, finish: 10, members: 1}
 	log := strings.ReplaceAll(f.log(nil).String(), `"lease":{`, `"lease":{"throttle_ms":500,`)
-	checkAnswers(t, reportOn(log, Options{}, f.brokers()), "ok ok finding broker; behind", "restart members: see broker")
+	checkAnswers(t, reportOn(log, ledger.Options{}, f.brokers()), "ok ok finding broker; behind", "A quota throttles")
 }
 
 func TestWhatTheBrokersTell(t *testing.T) {
@@ -174,7 +176,7 @@ func TestWhatTheBrokersTell(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			outside := c.brokers()
 			c.change(outside.Brokers)
-			checkAnswers(t, reportOn(c.log(nil).String(), Options{}, outside), c.want, c.text)
+			checkAnswers(t, reportOn(c.log(nil).String(), ledger.Options{}, outside), c.want, c.text)
 		})
 	}
 }
@@ -187,7 +189,7 @@ func TestLinesThatNeverArrive(t *testing.T) {
 	m.Deliver(0, 0, 19, 1).Ack(0.1, "accept")
 	m.Deliver(1, 40, 59, 1).Ack(1.1, "accept")
 	for at, want := range map[int64]string{5: "not_checked ok ok", 20: "finding ok ok unseen"} {
-		checkAnswers(t, reportOn(l.String(), Options{Sink: "kafka:"}, standing{at: at, start: 40, end: 60}.brokers(m)), want, "")
+		checkAnswers(t, reportOn(l.String(), ledger.Options{Sink: "kafka:"}, standing{at: at, start: 40, end: 60}.brokers(m)), want, "")
 	}
 }
 
@@ -199,14 +201,14 @@ func TestSidecarInFrontOfAGateway(t *testing.T) {
 		lines = append(lines, line, inSidecar.Replace(line))
 	}
 	for _, order := range []string{"by time", "by proxy", "by proxy, backwards"} {
-		checkAnswers(t, read(t, New(Options{}), orders(lines)[order]).Snapshot(Outside{}), "ok ok not_checked", "of 1,000 deliveries")
+		checkAnswers(t, read(t, New(ledger.Options{}), orders(lines)[order]).Snapshot(ledger.Outside{}), "ok ok not_checked", "of 1,000 deliveries")
 	}
 }
 
 func TestSilentProxyProvesNoSuccess(t *testing.T) {
 	t.Parallel()
-	outside := Outside{Now: Time(160), Silent: map[string]time.Time{"pod-a/1": Time(100)}}
-	checkAnswers(t, reportOn(thousandAccepted().String(), Options{Sink: "kafka:"}, outside), "not_checked not_checked not_checked log_incomplete pod-a", "latest work")
+	outside := ledger.Outside{Now: Time(160), Silent: map[string]time.Time{"pod-a/1": Time(100)}}
+	checkAnswers(t, reportOn(thousandAccepted().String(), ledger.Options{Sink: "kafka:"}, outside), "not_checked not_checked not_checked log_incomplete pod-a", "latest work")
 }
 
 func TestPauseOfTheProducersIsNoDrain(t *testing.T) {
@@ -214,7 +216,7 @@ func TestPauseOfTheProducersIsNoDrain(t *testing.T) {
 	f := flow{finish: 2, backlog: 10_000, members: 1}
 	outside := f.brokers()
 	outside.Brokers.Groups["billing"].Partitions[0].Log.Arrived = []int64{0, 4000, 9000, 9000, 9000}
-	checkAnswers(t, reportOn(f.log(nil).String(), Options{}, outside), "ok ok not_checked", "long enough")
+	checkAnswers(t, reportOn(f.log(nil).String(), ledger.Options{}, outside), "ok ok not_checked", "long enough")
 }
 
 // The only member is busy with a long job, 200 offsets behind the latest delivery.
@@ -227,7 +229,7 @@ func TestBlockedNeedsAFullWindow(t *testing.T) {
 	d.Part(0, 0).Renew(60)
 	for window, want := range map[string]int{"200": 1, "2000": 0} {
 		outside := standing{at: 60, lag: 501, end: 700, config: sharelag.Config{sharelag.Window: window}}.brokers(m)
-		if found := ofKind(reportOn(l.String(), Options{}, outside), Blocked); len(found) != want {
+		if found := ofKind(reportOn(l.String(), ledger.Options{}, outside), Blocked); len(found) != want {
 			t.Errorf("a window of %s: %+v", window, found)
 		}
 	}
@@ -238,5 +240,5 @@ func TestOldSurveyOfAGrowingLag(t *testing.T) {
 	f := flow{arrive: 12, finish: 10, members: 1}
 	old := f.survey(250)
 	old.Follow(f.survey(220))
-	checkAnswers(t, reportOn(f.log(nil).String(), Options{Window: 10 * time.Minute}, Outside{Brokers: old}), "ok ok not_checked", "grown lately")
+	checkAnswers(t, reportOn(f.log(nil).String(), ledger.Options{Window: 10 * time.Minute}, ledger.Outside{Brokers: old}), "ok ok not_checked", "grown lately")
 }

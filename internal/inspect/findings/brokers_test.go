@@ -6,7 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
+
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
@@ -20,7 +22,7 @@ type standing struct {
 }
 
 // brokers returns the surveys of a group with one member.
-func (s standing) brokers(m Consumer) Outside {
+func (s standing) brokers(m Consumer) ledger.Outside {
 	survey := func(at int64) *sharelag.Survey {
 		all := flow{arrive: s.arrive, members: 1, config: s.config}.survey(at)
 		g := all.Groups["billing"]
@@ -38,7 +40,7 @@ func (s standing) brokers(m Consumer) Outside {
 	}
 	latest := survey(s.at + 5)
 	latest.Earlier = survey(s.at)
-	return Outside{Brokers: latest}
+	return ledger.Outside{Brokers: latest}
 }
 
 // thousandAccepted returns the log of a member that accepts the offsets 0 to 999 in 100 seconds.
@@ -70,9 +72,9 @@ func TestWhatHappensAfterTheLastDelivery(t *testing.T) {
 		"bypassed for an hour":     {leaves, standing{at: 3700, start: 1990, end: 2000}, false, "finding ok ok unseen", "1,000 unseen"},
 		"bypassed for one batch":   {leaves, standing{at: 200, start: 1000, end: 1050}, false, "finding ok ok unseen", "50 unseen"},
 		"settled after the log":    {holds, standing{at: 200, start: 1000, end: 1001}, false, "not_checked ok ok", "1 unknown"},
-		"the only member hangs":    {hangs, standing{at: 145, start: 990, lag: 450, end: 1450, arrive: 10}, false, "ok not_checked finding behind", "thread dump"},
-		"it has hung for an hour":  {hangs, standing{at: 3700, start: 990, lag: 450, end: 1450}, false, "ok finding finding outlier pod-a/worker; behind", "seems to hang"},
-		"it hangs, by one proxy":   {hangs, standing{at: 145, start: 990, lag: 450, end: 1450}, true, "ok not_checked finding behind", "Nobody fetches"},
+		"the only member hangs":    {hangs, standing{at: 145, start: 990, lag: 450, end: 1450, arrive: 10}, false, "ok not_checked finding behind", "receive nothing"},
+		"it has hung for an hour":  {hangs, standing{at: 3700, start: 990, lag: 450, end: 1450}, false, "ok not_checked finding behind", "The last deliveries failed"},
+		"it hangs, by one proxy":   {hangs, standing{at: 145, start: 990, lag: 450, end: 1450}, true, "ok not_checked finding behind", "receive nothing"},
 		"the lag stands still":     {holds, standing{at: 102, start: 990, lag: 200, end: 1200}, false, "ok ok not_checked", "Nothing was finished"},
 		"an open transaction": {nothing, standing{at: 200, start: 990, lag: 1000, end: 2000, arrive: 10, uncommitted: 1000, config: committed},
 			false, "ok ok finding behind", "open transaction holds back partition 0 of orders at offset 1000"},
@@ -96,7 +98,7 @@ func TestWhatHappensAfterTheLastDelivery(t *testing.T) {
 			c.then(m)
 			outside := c.brokers.brokers(m)
 			outside.OneProxy = c.oneProxy
-			checkAnswers(t, read(t, New(Options{}), l.Lines()).Snapshot(outside), c.want, c.text)
+			checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside), c.want, c.text)
 		})
 	}
 }
@@ -105,16 +107,16 @@ func TestRecordsBeforeThePeriodsFirstDelivery(t *testing.T) {
 	t.Parallel()
 	healthy := flow{arrive: 10, finish: 10, members: 1, logStart: 2000}
 	away := healthy.log(func(second int64) bool { return second/100 == 1 })
-	checkAnswers(t, read(t, New(Options{Since: Time(150)}), away.Lines()).Snapshot(healthy.brokers()), "finding ok ok unseen", "1,000 records of orders were deleted")
-	checkAnswers(t, read(t, New(Options{Since: Time(150)}), away.Lines()).Snapshot(Outside{}), "finding ok not_checked unseen", "passed 1,000 records")
+	checkAnswers(t, read(t, New(ledger.Options{Since: Time(150)}), away.Lines()).Snapshot(healthy.brokers()), "finding ok ok unseen", "1,000 records of orders were deleted")
+	checkAnswers(t, read(t, New(ledger.Options{Since: Time(150)}), away.Lines()).Snapshot(ledger.Outside{}), "finding ok not_checked unseen", "passed 1,000 records")
 
 	onlyAfter := healthy.log(func(second int64) bool { return second < 200 })
-	checkAnswers(t, read(t, New(Options{}), onlyAfter.Lines()).Snapshot(healthy.brokers()), "not_checked ok ok", "Only older logs")
+	checkAnswers(t, read(t, New(ledger.Options{}), onlyAfter.Lines()).Snapshot(healthy.brokers()), "not_checked ok ok", "Only older logs")
 
 	healthy.logStart = 0
 	healthy.config = sharelag.Config{sharelag.OffsetReset: "latest"}
 	late := healthy.log(func(second int64) bool { return second < 20 })
-	checkAnswers(t, read(t, New(Options{}), late.Lines()).Snapshot(healthy.brokers()), "ok ok ok", "200 records of orders are before")
+	checkAnswers(t, read(t, New(ledger.Options{}), late.Lines()).Snapshot(healthy.brokers()), "ok ok ok", "leaves out the 200 offsets")
 }
 
 func TestTopicThatWasCreatedAgain(t *testing.T) {
@@ -125,9 +127,9 @@ func TestTopicThatWasCreatedAgain(t *testing.T) {
 	m.Deliver(2, 10, 14, 1).Expire()
 	m.Topic = "second"
 	m.Deliver(30, 0, 9, 1).Ack(31, "accept")
-	a := New(Options{})
+	a := New(ledger.Options{})
 	addAll(a, []byte(strings.ReplaceAll(l.String(), `"second"`, `"orders"`)))
-	r := a.Snapshot(Outside{})
+	r := a.Snapshot(ledger.Outside{})
 	checkAnswers(t, r, "finding not_checked not_checked lost [topic_deleted:5]", "")
 	if r.Topics[1].Checks[Accounted] != OK {
 		t.Errorf("the new topic: %+v", r.Topics[1])
@@ -144,7 +146,7 @@ func TestDeployThatCrashesOnAnyRecord(t *testing.T) {
 		offset := int64(1000 + i/Limit)
 		m.Deliver(at, offset, offset, 1+i%Limit).Lapse(at+1, "connection_closed")
 	}
-	r := read(t, New(Options{}), l.Lines()).Snapshot(standing{at: 140, start: 1001, lag: 399, end: 1400, arrive: 10}.brokers(m))
+	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(standing{at: 140, start: 1001, lag: 399, end: 1400, arrive: 10}.brokers(m))
 	checkAnswers(t, r, "finding finding finding failing; behind; lost [delivery_limit:1]; repeated [connection_closed:2]", "of 1,007 deliveries accepted")
 	if strings.Contains(fmt.Sprint(r), "Add members") {
 		t.Errorf("%+v", r.Findings)
@@ -157,8 +159,8 @@ func TestProxyThatIsDownExplainsTheBacklog(t *testing.T) {
 	outside := standing{at: 200, start: 1000, lag: 1000, end: 2000, arrive: 10}.brokers(l.Member("pod-a"))
 	outside.Now = Time(205)
 	outside.Silent = map[string]time.Time{"pod-a/1": Time(101)}
-	found := ofKind(read(t, New(Options{Sink: "kafka:"}), l.Lines()).Snapshot(outside), Behind)
-	if len(found) != 1 || found[0].Causes[CauseProxySilent] == 0 || found[0].EffectOf != LogIncomplete {
+	found := ofKind(read(t, New(ledger.Options{Sink: "kafka:"}), l.Lines()).Snapshot(outside), Behind)
+	if len(found) != 1 || found[0].Causes[CauseProxySilent] == 0 {
 		t.Errorf("%+v", found)
 	}
 }

@@ -1,13 +1,12 @@
 package findings
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 )
 
 // This file answers the three questions. An answer is OK only if its evidence is there and good. It is never what
@@ -27,30 +26,36 @@ func notChecked(format string, args ...any) answer {
 
 var partlyOffline = notChecked("A part of the audit topic cannot be read: see log_incomplete.")
 
+// questionOf has the question that each kind answers. A gap in the log answers none, and only casts doubt.
+var questionOf = map[Kind]Question{
+	Lost: Accounted, Unseen: Accounted, Blocked: KeepsUp, Behind: KeepsUp,
+	Broker: Succeeds, Poison: Succeeds, Failing: Succeeds, Outlier: Succeeds, LockTooShort: Succeeds, Slow: Succeeds, Repeated: Succeeds,
+}
+
 // check sets the answers of a row.
-func (v *view) check(t *topic, row *Topic) {
+func check(v *ledger.View, t *ledger.Topic, row *Topic, r result, keepsUp answer) {
 	kinds := map[Question][]string{}
-	for i := range v.found {
-		f := &v.found[i]
+	for _, f := range slices.SortedFunc(slices.Values(r.findings), compareFindings) {
+		if f.questions == nil {
+			f.questions = []Question{questionOf[f.Kind]}
+		}
 		for _, q := range f.questions {
-			if f.isAbout(row.Group, row.Topic) && cmp.Or(f.topicID, t.id) == t.id && !slices.Contains(kinds[q], string(f.Kind)) {
-				kinds[q] = append(kinds[q], string(f.Kind))
-			}
+			kinds[q] = slices.Compact(append(kinds[q], string(f.Kind)))
 		}
 	}
-	keepsUp := cmp.Or(v.keepsUp[t], notChecked("%s", cmp.Or(v.NotAsked, "This needs the brokers: add --upstream HOST:PORT.")))
-	answers := map[Question]answer{Accounted: v.accounted(t, row, kinds[""] != nil), Succeeds: v.succeeds(t, row, t.work()), KeepsUp: keepsUp}
-	numbers := map[Question]string{Accounted: row.Balance.String(), Succeeds: outcomes(row)}
+	r.doubts = append(r.doubts, longHold(v, t, row)...)
+	answers := map[Question]answer{Accounted: accounted(v, t, row, kinds[""] != nil), Succeeds: succeeds(v, t, row, r), KeepsUp: keepsUp}
+	numbers := map[Question]string{Accounted: balanceText(row.Balance), Succeeds: outcomes(row)}
 	if row.Lag != nil {
 		numbers[KeepsUp] = fmt.Sprintf("The lag is %s.", Number(*row.Lag))
 	}
 	row.Checks = map[Question]Answer{}
 	row.Reasons = map[Question]string{}
 	for q, a := range answers {
-		if a.Answer == OK && v.Unread[q] != "" {
-			a = notChecked("%s", v.Unread[q])
+		if a.Answer == OK && v.Unread != "" {
+			a = notChecked("%s", v.Unread)
 		}
-		if a.Answer == OK && v.offline() {
+		if a.Answer == OK && v.Offline() {
 			a = partlyOffline
 		}
 		if kinds[q] != nil {
@@ -61,15 +66,15 @@ func (v *view) check(t *topic, row *Topic) {
 	}
 }
 
-// String returns a sentence with the classes that have offsets, or "" if none has.
-func (b Balance) String() string {
+// balanceText returns a sentence with the classes that have offsets, or "" if none has.
+func balanceText(b ledger.Balance) string {
 	var parts []string
 	for _, class := range []struct {
 		offsets int64
 		name    string
 	}{
-		{b.Accepted, "accepted"}, {b.DeadLetter, "with a dead letter"}, {b.Lost, "lost"}, {b.InFlight - b.unread, "in flight"},
-		{b.unread, "newer than the log"}, {b.Waiting, "waiting"}, {b.NoRecord, "without a record"}, {b.Unseen, "unseen"}, {b.Unknown, "unknown"},
+		{b.Accepted, "accepted"}, {b.DeadLetter, "with a dead letter"}, {b.Lost, "lost"}, {b.InFlight - b.Unread, "in flight"},
+		{b.Unread, "newer than the log"}, {b.Waiting, "waiting"}, {b.NoRecord, "without a record"}, {b.Unseen, "unseen"}, {b.Unknown, "unknown"},
 	} {
 		if class.offsets > 0 {
 			parts = append(parts, Number(class.offsets)+" "+class.name)
@@ -90,30 +95,32 @@ func outcomes(row *Topic) string {
 }
 
 // withoutDeliveries returns the answer for a topic of which the log has no delivery.
-func (v *view) withoutDeliveries(t *topic) answer {
+func withoutDeliveries(v *ledger.View, t *ledger.Topic) answer {
 	switch {
-	case v.offline():
+	case v.Offline():
 		return partlyOffline
-	case t.blind, t.acksOnly:
+	case t.Blind, t.AcksOnly:
 		return notChecked("The log has acknowledgements and no deliveries, as that of the audit plugin. Give the proxy's own audit log.")
-	case len(v.streams) == 0:
+	case v.Activities[t.Group.Name] != nil:
+		return notChecked("The log has no delivery in this period.")
+	case len(v.Streams) == 0:
 		return notChecked("This needs the audit log of proxies in front of the members.")
 	}
 	return notChecked("The log has no delivery in this period. Do the members connect through ackproxy, and can their proxies write the audit log?")
 }
 
-func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {
-	accounts := v.accounts[t]
-	if t.acksOnly || !slices.ContainsFunc(accounts, func(c *account) bool { return c.lowest > 0 }) {
-		return v.withoutDeliveries(t)
+func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) answer {
+	accounts := v.Accounts[t]
+	if t.AcksOnly || !slices.ContainsFunc(accounts, func(c *ledger.Account) bool { return c.Lowest > 0 }) {
+		return withoutDeliveries(v, t)
 	}
 	var reasons []string
-	if v.deleted[t] {
+	if v.Deleted[t] {
 		reasons = append(reasons, "The topic was deleted. Only its producers can tell whether it had more records.")
 	}
-	if i := slices.IndexFunc(accounts, (*account).beginsAtDeletion); i >= 0 {
+	if i := slices.IndexFunc(accounts, (*ledger.Account).BeginsAtDeletion); i >= 0 {
 		reasons = append(reasons, fmt.Sprintf("The logs begin with %s, and the records before it were deleted. Only older logs can tell whether the group had received them.",
-			name(accounts[i].record(accounts[i].lowest-1).String())))
+			name(accounts[i].Record(accounts[i].Lowest-1).String())))
 	}
 	unexplained := row.Balance.Unknown
 	explain := func(offsets int64, why string) {
@@ -122,25 +129,24 @@ func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {
 			unexplained -= offsets
 		}
 	}
-	var byKind [holeOutsideLog + 1]int64
-	var passed, deleted, forgotten, maybeGivenUp, spooled, bare, earlier int64
+	var byKind [ledger.HoleOutsideLog + 1]int64
+	var passed, deleted, forgotten, maybeGivenUp, spooled, earlier int64
 	for _, c := range accounts {
-		for _, h := range c.holes {
-			byKind[h.kind] += h.last - h.first + 1
+		for _, h := range c.Holes {
+			byKind[h.Kind] += h.Last - h.First + 1
 		}
-		passed += c.passedWaiting
-		deleted += c.deletedWaiting
-		maybeGivenUp += c.maybeGivenUp
-		spooled += c.spooled
-		bare += c.bareLetters
-		if c.lowest > 0 && c.broker.HasLag() {
-			earlier += max(c.lowest-1-c.broker.Log.Start, 0)
+		passed += c.PassedWaiting
+		deleted += c.DeletedWaiting
+		maybeGivenUp += c.MaybeGivenUp
+		spooled += c.Spooled
+		if c.Lowest > 0 && c.Broker.HasLag() {
+			earlier += max(c.Lowest-1-c.Broker.Log.Start, 0)
 		}
-		if c.lowest > 0 {
-			forgotten += max(min(c.floor(), c.top())-c.lowest+1, 0)
+		if c.Lowest > 0 {
+			forgotten += max(min(c.Floor(), c.Top())-c.Lowest+1, 0)
 		}
 	}
-	for kind := holeOtherProxy; kind <= holeOutsideLog; kind++ {
+	for kind := ledger.HoleOtherProxy; kind <= ledger.HoleOutsideLog; kind++ {
 		explain(byKind[kind], holeDoubts[kind])
 	}
 	explain(passed, "were given back and not redelivered in these logs. Give the logs of all proxies, and --upstream with DescribeConfigs on the group for its delivery limit")
@@ -149,7 +155,7 @@ func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {
 	explain(unexplained, "have no known end, because an answer or a line is missing")
 	if maybeGivenUp > 0 {
 		reasons = append(reasons, fmt.Sprintf("%s wait only if the group's delivery limit is above %d. To check that, add --upstream, with DescribeConfigs on the group.",
-			Number(maybeGivenUp), t.group.highestCount))
+			Number(maybeGivenUp), t.Group.HighestCount))
 	}
 	if spooled > 0 {
 		reasons = append(reasons, fmt.Sprintf("%s went to a proxy's disk, and no line says that it has passed them on. It loses them with that disk. Its log says why they wait.",
@@ -158,101 +164,77 @@ func (v *view) accounted(t *topic, row *Topic, logHasGaps bool) answer {
 	switch {
 	case reasons != nil:
 		return notChecked("%s", strings.Join(reasons, " "))
+	case v.Forgotten != "":
+		return notChecked("%s", v.Forgotten)
 	case logHasGaps:
 		return notChecked("The log has gaps: see log_incomplete.")
 	case row.Balance.Lost > 0: // before the period, so that it is in no finding
 		return notChecked("They were lost before the period. An earlier --since shows why.")
 	}
-	if bare > 0 {
-		reasons = append(reasons, fmt.Sprintf("The payload is missing in %s.", count(bare, "dead letter")))
-	}
 	if earlier > 0 {
-		reasons = append(reasons, fmt.Sprintf("That leaves out the %s before the first delivery in this period.", count(earlier, "offset")))
+		return ok("That leaves out the %s before the first delivery in this period.", count(earlier, "offset"))
 	}
-	return ok("%s", strings.Join(reasons, " "))
+	return answer{Answer: OK}
 }
 
-func (v *view) succeeds(t *topic, row *Topic, w *work) answer {
+func succeeds(v *ledger.View, t *ledger.Topic, row *Topic, r result) answer {
+	w := t.Work()
 	// What has failed since the latest Accept may be the beginning of an outage.
-	accepted := len(w.cells)
-	for accepted > 0 && w.cells[accepted-1].Accepted == 0 {
+	accepted := len(w.Cells)
+	for accepted > 0 && w.Cells[accepted-1].Accepted == 0 {
 		accepted--
 	}
-	before, since := sumCells(w.cells[:accepted]), sumCells(w.cells[accepted:])
-	failing := since.Expired+since.unconfirmed > 0
-	for _, f := range []fault{releasing, rejecting} {
-		failing = failing || since.samples[f].batches >= minFaultyBatches && before.samples[f].rate() < 0.5
+	before, since := ledger.SumCells(w.Cells[:accepted]), ledger.SumCells(w.Cells[accepted:])
+	failing := since.Expired+since.Unconfirmed > 0
+	for _, f := range []ledger.Fault{ledger.Releasing, ledger.Rejecting} {
+		failing = failing || since.Samples[f].Batches >= minFaultyBatches && before.Samples[f].Rate() < 0.5
 	}
-	failed := row.failed()
+	failed := row.Failed()
 	endBadly := float64(row.Rejected+row.GivenUp) / float64(max(row.Rejected+row.GivenUp+row.Accepted, 1))
 	switch {
-	case t.acksOnly, row.Delivered+row.Accepted+row.Held+failed == 0:
-		return v.withoutDeliveries(t)
+	case t.AcksOnly, row.Delivered+row.Accepted+row.Held+failed == 0:
+		return withoutDeliveries(v, t)
 	case row.Accepted == 0:
 		return notChecked("No record has been accepted yet.")
 	case float64(failed) > almostAll*float64(failed+row.Accepted):
 		return notChecked("Almost nothing is accepted, but the log has too few records to tell why.")
-	case v.doubts[t] != "":
-		return notChecked("%s", v.doubts[t])
+	case r.doubts != nil:
+		return notChecked("%s", r.doubts[0])
 	case endBadly > 0.5, endBadly >= largeShare && row.Rejected+row.GivenUp >= enoughRecords:
 		return notChecked("%s of the records are rejected or given up. Only a log from a better time can tell whether that is normal.", percent(endBadly))
 	case row.Expired >= enoughRecords && float64(row.Expired) >= largeShare*float64(failed+row.Accepted):
 		return notChecked("The locks of %s have expired. The log does not show yet whether their members hang or are slow.", count(row.Expired, "record"))
 	case row.Balance.Unseen > row.Delivered:
 		return notChecked("The log lacks most of the work: see unseen.")
-	case v.worksUnlogged(t):
+	case v.WorksUnlogged(t):
 		return notChecked("The log lacks the latest work, because a proxy is silent: see log_incomplete.")
-	case v.mayHideEpisode(t, row):
-		return notChecked("Some time stands out, and intervals of %s are too long to judge it. Choose this group, or a shorter time.", duration(max(t.width, t.totalWidth)))
-	case failing && v.presentOf(t)-row.LastDelivery.UnixMicro() > time.Minute.Microseconds():
+	case mayHideEpisode(v, t, row):
+		return notChecked("Some time stands out, and intervals of %s are too long to judge it. Choose this group, or a shorter time.", duration(max(t.Width, t.TotalWidth)))
+	case failing && v.PresentOf(t)-row.LastDelivery.UnixMicro() > time.Minute.Microseconds():
 		return notChecked("The last deliveries failed, and none has followed. They are too few to judge.")
 	case failing:
 		return notChecked("The latest deliveries have all failed, for too short a time to tell. Look again in a minute.")
 	}
-	if rise := v.smallRise(t); rise != "" {
-		return ok("%s", rise)
+	if r.remarks != nil {
+		return ok("%s", r.remarks[0])
 	}
-	if p := v.notablePause(t); p != nil {
-		return ok("%s", v.pauseText(p))
-	}
-	if v.harmless[t.group.name] != "" {
-		return ok("Only hold times differ, at no cost that shows.")
-	}
-	return ok("No pod, partition or period stands out.")
+	return ok("No pod, partition or period has far more failures or far longer holds.")
 }
 
-// worksUnlogged reports whether the proxies of all members of a topic are silent, or that of one which the brokers still list.
-func (v *view) worksUnlogged(t *topic) bool {
-	g := cmp.Or(v.groupOf(t), &sharelag.Group{})
-	silent, heard := false, false
-	for _, s := range v.series[t] {
-		m := s.member
-		switch {
-		case m.origin.stopped || m.origin.killed:
-		case !v.silent(m.origin):
-			heard = true
-		case slices.ContainsFunc(g.Members, func(listed sharelag.Member) bool { return listed.ID == m.id }):
-			return true
-		default:
-			silent = true
-		}
-	}
-	return silent && !heard
-}
-
-// doubtLongHold notes a doubt if a member holds records for far longer than any job has taken. Until the lock ends, a
+// longHold returns a doubt if a member holds records for far longer than any job has taken. Until the lock ends, a
 // hang looks like a long job.
-func (v *view) doubtLongHold(t *topic, row *Topic) {
-	usual := max(int64(row.Hold.MaxMs*1000)*minSlowdown, lasting)
-	now := v.presentOf(t)
-	for _, c := range v.accounts[t] {
-		for _, h := range v.held[c.partition] {
-			if age := now - h.batch.acquired; h.until == 0 && age > usual && v.doubts[t] == "" {
-				v.doubts[t] = fmt.Sprintf("%s has been held for %s, far longer than any other record. That is a long job or a hang: look again when it has ended.",
-					name(c.record(h.first).String()), duration(age))
+func longHold(v *ledger.View, t *ledger.Topic, row *Topic) []string {
+	usual := max(int64(row.Hold.MaxMs*1000)*minSlowdown, ledger.Lasting)
+	now := v.PresentOf(t)
+	for _, c := range v.Accounts[t] {
+		for _, h := range v.Held[c.Partition] {
+			if age := now - h.Batch.Acquired; h.Until == 0 && age > usual {
+				return []string{fmt.Sprintf("%s has been held for %s, far longer than any other record. That is a long job or a hang: look again when it has ended.",
+					name(c.Record(h.First).String()), duration(age))}
 			}
 		}
 	}
+	return nil
 }
 
 // Worst returns the worst answer of some topics to each question.
@@ -272,4 +254,39 @@ func Worst(topics []Topic) map[Question]Answer {
 		}
 	}
 	return worst
+}
+
+// mayHideEpisode reports whether the intervals of a topic are too long for the rules, and one has more failures than chance
+// explains, or holds that are far longer than the usual one.
+func mayHideEpisode(v *ledger.View, t *ledger.Topic, row *Topic) bool {
+	if t.Width <= ledger.Lasting && t.TotalWidth <= ledger.Lasting || len(v.Series[t]) == 0 {
+		return false
+	}
+	total := t.Total.Sum()
+	variance := max(total.Samples[ledger.Slowness].Variance(), minSpread*minSpread)
+	wait := ackDelay(v, t)
+	for _, s := range append([]*ledger.Series{&t.Total}, v.Series[t]...) {
+		whole := s.Sum()
+		enough := 2 * enoughEvidence(len(s.Cells)*len(v.Series[t])) // records do not fail independently
+		for i := range s.Cells {
+			c := &s.Cells[i]
+			for f := range ledger.Slowness {
+				own, other := c.Samples[f], whole.Samples[f]
+				other.Remove(&own)
+				differs := own.Faulty >= enoughRecords && own.Rate() > 2*other.Rate()
+				if differs && rateEvidence(own.Rate(), own.Records, other.Rate(), other.Records) >= enough {
+					return true
+				}
+			}
+			own, other := c.Samples[ledger.Slowness], whole.Samples[ledger.Slowness]
+			other.Remove(&own)
+			// A short episode widens the spread of its own interval, so that of the topic counts.
+			excess := max(own.MeanLog()-other.MeanLog(), 0)
+			differs := min(own.Batches, other.Batches) >= minFaultyBatches && excess*excess*float64(own.Batches)/variance/2 >= enough
+			if differs && row.Hold.MaxMs*1000 > minSlowdown*other.TimePerBatch()+wait {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -4,9 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
+
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
@@ -47,10 +48,10 @@ func (f flow) survey(at int64) *sharelag.Survey {
 	return &sharelag.Survey{At: Time(float64(at)), Groups: map[string]*sharelag.Group{"billing": g}, Topics: map[string]sharelag.Config{"orders": f.topic}}
 }
 
-func (f flow) brokers() Outside {
+func (f flow) brokers() ledger.Outside {
 	s := f.survey(305)
 	s.Earlier = f.survey(300)
-	return Outside{Brokers: s}
+	return ledger.Outside{Brokers: s}
 }
 
 // log writes a batch for each second, except for those that skip names.
@@ -74,25 +75,25 @@ func TestSpooledLettersAreNotAccountedFor(t *testing.T) {
 	d.Ack(1, "reject", Accepted, strings.Replace(d.Letters(), "produced", "spooled", 1))
 	a.Deliver(2, 10, 99, 1).Ack(3, "accept")
 	a.Line("share.dead_letter", 30, d.Part(0, 5).Letters())
-	checkAnswers(t, read(t, New(Options{}), l.Lines()).Snapshot(Outside{}), "not_checked not_checked not_checked", "4 dead letters went to a proxy's disk")
+	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{}), "not_checked not_checked not_checked", "4 dead letters went to a proxy's disk")
 
 	a.Line("share.dead_letter", 31, Letters(6, 9, "too large"))
-	checkAnswers(t, read(t, New(Options{}), l.Lines()).Snapshot(Outside{}), "ok not_checked not_checked", "The payload is missing in 4 dead letters.")
+	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{}), "finding not_checked not_checked lost [no_payload:4]", "too large")
 }
 
 // The line of a Release names the dead letters. A log that begins after it, as a rotated file may, proves no loss.
 func TestLogBeginsAfterTheLastRelease(t *testing.T) {
 	t.Parallel()
-	for name, outside := range map[string]Outside{
+	for name, outside := range map[string]ledger.Outside{
 		"alone":            {},
 		"with the brokers": flow{backlog: 100, config: sharelag.Config{sharelag.DeliveryLimit: "5"}}.brokers(),
 	} {
-		for skipped, want := range []Balance{{Lost: 10}, {Lost: 10}, {Unknown: 10}} {
+		for skipped, want := range []ledger.Balance{{Lost: 10}, {Lost: 10}, {Unknown: 10}} {
 			l := &Log{LimitSource: "broker"}
 			d := l.Member("pod-a").Deliver(0, 0, 9, 5)
 			d.Ack(1, "release")
 			d.Lapse(1, "released")
-			got := read(t, New(Options{}), l.Written()[skipped:]).Snapshot(outside).Topics[0]
+			got := read(t, New(ledger.Options{}), l.Written()[skipped:]).Snapshot(outside).Topics[0]
 			if got.Balance.Lost != want.Lost || got.Balance.Unknown != want.Unknown || got.Checks[Accounted] == OK {
 				t.Errorf("%s, without the first %d lines: %s, %+v", name, skipped, got.Checks[Accounted], got.Balance)
 			}
@@ -117,7 +118,7 @@ func TestHoleBeforeTheLogIsNotUnseen(t *testing.T) {
 		a := l.Member("pod-a")
 		c.old(a.Deliver(0, 0, 9, 1), a)
 		a.Deliver(13, 20, 29, 1).Ack(14, "accept")
-		if got := read(t, New(Options{}), l.Written()[c.skipped:]).Snapshot(Outside{}).Topics[0].Balance; got.Unseen != c.unseen || got.Accepted != 20 {
+		if got := read(t, New(ledger.Options{}), l.Written()[c.skipped:]).Snapshot(ledger.Outside{}).Topics[0].Balance; got.Unseen != c.unseen || got.Accepted != 20 {
 			t.Errorf("%s: %v, want 20 accepted and %d unseen", name, got, c.unseen)
 		}
 	}
@@ -130,7 +131,7 @@ func TestWaitingDependsOnTheDeliveryLimit(t *testing.T) {
 	a := l.Member("pod-a")
 	a.Deliver(0, 0, 9, 1).Ack(1, "release")
 	a.Deliver(2, 0, 9, 2).Ack(3, "release")
-	r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
 	if row := r.Topics[0]; row.Checks[Accounted] != NotChecked || !strings.Contains(row.Reasons[Accounted], "10 wait only if") {
 		t.Errorf("%+v", row)
 	}
@@ -140,7 +141,7 @@ func TestFailedPolicyIsNoted(t *testing.T) {
 	t.Parallel()
 	l := new(Log)
 	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "accept", Accepted, `"policy":[{"name":"validate","action":"failed"}]`)
-	if r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{}); !strings.Contains(fmt.Sprint(r.Notes), "failed to decide about 10 acknowledgements") {
+	if r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{}); !strings.Contains(fmt.Sprint(r.Notes), "failed to decide about 10 acknowledgements") {
 		t.Error(r.Notes)
 	}
 }
@@ -158,12 +159,11 @@ func TestKeepsUp(t *testing.T) {
 		"a standing lag":     {flow{arrive: 10, finish: 10, backlog: 9000, members: 2}, "ok ok finding behind", "not_checked not_checked finding behind", "does not drain"},
 		"no members":         {flow{backlog: 4280}, "not_checked not_checked finding behind", "not_checked not_checked finding behind", "Nobody fetches"},
 		"a long job":         {flow{backlog: 1, members: 1}, "not_checked not_checked not_checked", "not_checked not_checked not_checked", "jobs that are held"},
-		"a full window":      {flow{finish: 500, backlog: 1e6, members: 12, config: window}, "ok ok finding behind", "not_checked not_checked ok", "The lag is 847,500"},
 		"room in the window": {flow{finish: 500, backlog: 1e6, members: 4, config: window}, "ok ok ok", "not_checked not_checked ok", "It drains"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			checkAnswers(t, read(t, New(Options{}), c.log(nil).Lines()).Snapshot(c.brokers()), c.withLog, c.text)
-			checkAnswers(t, New(Options{}).Snapshot(c.brokers()), c.alone, c.text)
+			checkAnswers(t, read(t, New(ledger.Options{}), c.log(nil).Lines()).Snapshot(c.brokers()), c.withLog, c.text)
+			checkAnswers(t, New(ledger.Options{}).Snapshot(c.brokers()), c.alone, c.text)
 		})
 	}
 }
@@ -173,23 +173,23 @@ func TestStandstillIsNotSlowness(t *testing.T) {
 	t.Parallel()
 	f := flow{arrive: 20, finish: 10, members: 2}
 	dead := f.log(func(second int64) bool { return second >= 280 })
-	r := read(t, New(Options{}), dead.Lines()).Snapshot(f.brokers())
+	r := read(t, New(ledger.Options{}), dead.Lines()).Snapshot(f.brokers())
 	if behind := ofKind(r, Behind); len(behind) != 1 || !strings.Contains(behind[0].Text, "Nothing is finished") || strings.Contains(behind[0].Advice, "Add members") {
 		t.Errorf("%+v", r.Findings)
 	}
 }
 
-func TestKeysAreBlamedOnlyIfTheyAreUneven(t *testing.T) {
+func TestHotPartitionHasItsShareOfArrivals(t *testing.T) {
 	t.Parallel()
 	hot := flow{arrive: 20, finish: 10, members: 1}
-	for otherArrives, advice := range map[int64]string{1: "Spread the producers' keys", 20: "Look at the members that have it"} {
+	for otherArrives, text := range map[int64]string{1: "and 95 % of the last minute", 20: "and 50 % of the last minute"} {
 		outside := hot.brokers()
 		for _, s := range []*sharelag.Survey{outside.Brokers, outside.Brokers.Earlier} {
 			other := flow{arrive: otherArrives, finish: otherArrives}.survey(300).Groups["billing"].Partitions[0]
 			other.Partition = 1
 			s.Groups["billing"].Partitions = append(s.Groups["billing"].Partitions, other)
 		}
-		checkAnswers(t, New(Options{}).Snapshot(outside), "not_checked not_checked finding behind", advice)
+		checkAnswers(t, New(ledger.Options{}).Snapshot(outside), "not_checked not_checked finding behind", text)
 	}
 }
 
@@ -202,32 +202,32 @@ func TestNeglectedPartition(t *testing.T) {
 		stalled.Partition = 1
 		s.Groups["billing"].Partitions = append(s.Groups["billing"].Partitions, stalled)
 	}
-	checkAnswers(t, read(t, New(Options{}), draining.log(nil).Lines()).Snapshot(outside), "ok ok finding behind", "partition 1 of orders")
+	checkAnswers(t, read(t, New(ledger.Options{}), draining.log(nil).Lines()).Snapshot(outside), "ok ok finding behind", "Partition 1 of orders")
 }
 
 func TestHoles(t *testing.T) {
 	t.Parallel()
 	middle := func(second int64) bool { return second/10 == 10 }
 	healthy := flow{arrive: 10, finish: 10, members: 1}
-	with := func(change func(*flow)) Outside {
+	with := func(change func(*flow)) ledger.Outside {
 		f := healthy
 		change(&f)
 		return f.brokers()
 	}
 	for name, c := range map[string]struct {
 		skip       func(int64) bool
-		options    Options
-		outside    Outside
+		options    ledger.Options
+		outside    ledger.Outside
 		want, text string
 	}{
-		"files":                  {middle, Options{}, Outside{}, "finding ok not_checked unseen", "passed 100 records"},
-		"one proxy":              {middle, Options{}, Outside{OneProxy: true}, "not_checked ok not_checked", "100 are not in this proxy's log"},
-		"before the period":      {middle, Options{Since: Time(200)}, Outside{}, "ok ok not_checked", "1,000 accepted"},
-		"a line on its way":      {func(s int64) bool { return s == 298 }, Options{Sink: "kafka:"}, Outside{}, "ok ok not_checked", "10 newer than the log"},
-		"no proxy":               {middle, Options{}, healthy.brokers(), "finding ok ok unseen", `"direct\x1b"`},
-		"retention":              {middle, Options{}, with(func(f *flow) { f.logStart = 2000 }), "finding ok ok unseen", "100 records of orders were deleted"},
-		"compaction":             {middle, Options{}, with(func(f *flow) { f.topic = sharelag.Config{sharelag.CleanupPolicy: "compact"} }), "not_checked ok ok", "compacted"},
-		"the last proxy is gone": {func(s int64) bool { return s >= 200 }, Options{}, healthy.brokers(), "finding ok ok unseen", "passed 1,000 records"},
+		"files":                  {middle, ledger.Options{}, ledger.Outside{}, "finding ok not_checked unseen", "passed 100 records"},
+		"one proxy":              {middle, ledger.Options{}, ledger.Outside{OneProxy: true}, "not_checked ok not_checked", "100 are not in this proxy's log"},
+		"before the period":      {middle, ledger.Options{Since: Time(200)}, ledger.Outside{}, "ok ok not_checked", "1,000 accepted"},
+		"a line on its way":      {func(s int64) bool { return s == 298 }, ledger.Options{Sink: "kafka:"}, ledger.Outside{}, "ok ok not_checked", "10 newer than the log"},
+		"no proxy":               {middle, ledger.Options{}, healthy.brokers(), "finding ok ok unseen", `"direct\x1b"`},
+		"retention":              {middle, ledger.Options{}, with(func(f *flow) { f.logStart = 2000 }), "finding ok ok unseen", "100 records of orders were deleted"},
+		"compaction":             {middle, ledger.Options{}, with(func(f *flow) { f.topic = sharelag.Config{sharelag.CleanupPolicy: "compact"} }), "not_checked ok ok", "compacted"},
+		"the last proxy is gone": {func(s int64) bool { return s >= 200 }, ledger.Options{}, healthy.brokers(), "finding ok ok unseen", "passed 1,000 records"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			checkAnswers(t, read(t, New(c.options), healthy.log(c.skip).Lines()).Snapshot(c.outside), c.want, c.text)
@@ -243,9 +243,9 @@ func TestPartitionThatNoProxySaw(t *testing.T) {
 	m.Partition = 1
 	newTraffic(1).work(m, 0, 300, 1, 5, 0)
 	outside := flow{arrive: 10, finish: 10, members: 1}.brokers()
-	checkAnswers(t, read(t, New(Options{}), l.Lines()).Snapshot(outside), "finding ok not_checked unseen", "passed 1,200 records")
+	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside), "finding ok not_checked unseen", "passed 1,200 records")
 	outside.CompleteSince = Time(295)
-	checkAnswers(t, read(t, New(Options{}), l.Lines()).Snapshot(outside), "not_checked ok not_checked", "1,200 were passed")
+	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside), "not_checked ok not_checked", "1,200 were passed")
 }
 
 func TestAnswersFromTheLog(t *testing.T) {
@@ -260,7 +260,7 @@ func TestAnswersFromTheLog(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		write      func(w *traffic, a, b Consumer)
-		options    Options
+		options    ledger.Options
 		want, text string
 	}{
 		"everything is rejected from the start": {write: func(w *traffic, a, b Consumer) { badRecords(w, a, 1) }, want: "ok finding not_checked failing", text: "no better time"},
@@ -280,30 +280,30 @@ func TestAnswersFromTheLog(t *testing.T) {
 			steady(w, a, 0, 100)
 			b.Partition = 2
 			steady(w, b, 0, 100)
-		}, want: "ok not_checked not_checked", text: "from a better time"},
+		}, want: "ok not_checked not_checked", text: "of partition 0 are rejected"},
 		"one takes nearly all": {write: func(w *traffic, a, b Consumer) {
 			for at := 0.0; at < 100; at += 10 {
 				w.deliver(a, at, 400).Ack(at+8, "accept")
 				w.deliver(b, at, 10).Ack(at+0.2, "accept")
 			}
-		}, want: "ok finding not_checked outlier pod-a/worker", text: "max.poll.records to 10"},
+		}, want: "ok finding not_checked outlier pod-a/worker", text: "its peers 10 for"},
 		"a broker restarts before the period": {write: func(w *traffic, a, b Consumer) {
 			w.deliver(a, 0, 5).Lapse(1, "broker_closed")
 			b.Deliver(9, 0, 4, 1).Ack(10, "accept")
 			steady(w, b, 20, 100)
-		}, options: Options{Since: Time(50)}, want: clear},
+		}, options: ledger.Options{Since: Time(50)}, want: clear},
 		"a Release is on its way": {write: func(w *traffic, a, b Consumer) {
 			steady(w, b, 0, 100)
 			d := w.deliver(a, 100, 5)
 			b.Deliver(101, d.First, d.Last, 2)
-		}, options: Options{Sink: "kafka:"}, want: clear},
+		}, options: ledger.Options{Sink: "kafka:"}, want: clear},
 		"a member hung and closed before the period": {write: func(w *traffic, a, b Consumer) {
 			d := w.deliver(a, 0, 5)
 			d.Expire()
 			b.Deliver(10, d.First, d.Last, 2).Ack(11, "accept")
 			a.Close(70, Accepted)
 			steady(w, b, 12, 300)
-		}, options: Options{Since: Time(200)}, want: clear},
+		}, options: ledger.Options{Since: Time(200)}, want: clear},
 		"a late Accept got a dead letter": {write: func(w *traffic, a, b Consumer) {
 			d := untilLast(a, 0, 0)
 			d.Expire()
@@ -319,7 +319,7 @@ func TestAnswersFromTheLog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var l Log
 			c.write(newTraffic(1), l.Member("pod-a"), l.Member("pod-b"))
-			checkAnswers(t, read(t, New(c.options), l.Lines()).Snapshot(Outside{}), c.want, c.text)
+			checkAnswers(t, read(t, New(c.options), l.Lines()).Snapshot(ledger.Outside{}), c.want, c.text)
 		})
 	}
 }
@@ -331,9 +331,9 @@ func TestAcknowledgementThatABrokerNeverGot(t *testing.T) {
 	d.Ack(2, "accept", `"verdict":{"state":"not_sent","scope":"request","answered_by":"proxy","reason":"connection_ended"}`)
 	d.Lapse(2.1, "broker_closed")
 	l.Member("pod-b").Deliver(60, 0, 9, 1).Ack(61, "accept")
-	a := New(Options{})
+	a := New(ledger.Options{})
 	addAll(a, []byte(strings.Replace(l.String(), `"forwarded":"same"`, `"forwarded":[]`, 1)))
-	if got := brief(a.Snapshot(Outside{})); got != "repeated [broker_closed:10]" {
+	if got := brief(a.Snapshot(ledger.Outside{})); got != "repeated [broker_closed:10]" {
 		t.Error(got)
 	}
 }
@@ -348,36 +348,15 @@ func TestLowerDeliveryLimit(t *testing.T) {
 		m.Deliver(float64(count), 0, 4, count).Ack(float64(count)+0.5, "release")
 	}
 	w.work(m, 4, 60, 1, 5, 0)
-	a := New(Options{})
+	a := New(ledger.Options{})
 	addAll(a, []byte(strings.ReplaceAll(l.String(), `"limit_source":"broker"`, `"limit_source":"assumed"`)))
-	limit := func(n string) Outside {
-		return Outside{Brokers: &sharelag.Survey{Groups: map[string]*sharelag.Group{"billing": {Config: sharelag.Config{sharelag.DeliveryLimit: n}}}}}
+	limit := func(n string) ledger.Outside {
+		return ledger.Outside{Brokers: &sharelag.Survey{Groups: map[string]*sharelag.Group{"billing": {Config: sharelag.Config{sharelag.DeliveryLimit: n}}}}}
 	}
-	checkAnswers(t, a.Snapshot(Outside{}), "finding ok not_checked lost [delivery_limit:5]", "limit of 3 is an assumption")
+	checkAnswers(t, a.Snapshot(ledger.Outside{}), "finding ok not_checked lost [delivery_limit:5]", "limit of 3 is an assumption")
 	checkAnswers(t, a.Snapshot(limit("3")), "finding ok not_checked lost [delivery_limit:5]", "")
 	checkAnswers(t, a.Snapshot(limit("5")), "not_checked ok not_checked", "5 were given back")
-	checkAnswers(t, a.Snapshot(Outside{OneProxy: true}), "not_checked ok not_checked", "DescribeConfigs")
-}
-
-func TestAdviceFitsTheClient(t *testing.T) {
-	t.Parallel()
-	var l Log
-	w := newTraffic(1)
-	for i := range 3 {
-		w.late(l.Member("pod-a"), float64(30*i), 100, 15)
-	}
-	for software, want := range map[string][3]bool{ // share.acquire.mode, renew, kgo
-		"apache-kafka-java/4.4.0":                      {true, true, false},
-		"confluent-kafka-python/2.16.1-rdkafka-2.16.0": {false, false, false},
-		"kgo/v1.22.3": {false, true, true},
-	} {
-		a := New(Options{Window: time.Hour})
-		addAll(a, []byte(strings.ReplaceAll(l.String(), "apache-kafka-java/4.4.0", software)))
-		advice := a.Snapshot(Outside{}).Findings[0].Advice
-		if want != [3]bool{strings.Contains(advice, "share.acquire.mode"), strings.Contains(advice, "renew"), strings.Contains(advice, "kgo.")} {
-			t.Errorf("%s: %s", software, advice)
-		}
-	}
+	checkAnswers(t, a.Snapshot(ledger.Outside{OneProxy: true}), "not_checked ok not_checked", "DescribeConfigs")
 }
 
 func TestRecordsAfterThePeriodAreNotUnknown(t *testing.T) {
@@ -387,25 +366,9 @@ func TestRecordsAfterThePeriodAreNotUnknown(t *testing.T) {
 		q.next += unlogged
 		q.flow(100)
 		outside := standing{at: 201, start: q.next, end: q.next}.brokers(q.Consumer)
-		r := reportOn(q.String(), Options{Until: Time(100.5)}, outside)
+		r := reportOn(q.String(), ledger.Options{Until: Time(100.5)}, outside)
 		if r.Checks[Accounted] != want {
 			t.Errorf("%d unlogged: %v", unlogged, r.Topics[0].Reasons)
-		}
-	}
-}
-
-func TestOnlyARecentKillMayExplainUnseenRecords(t *testing.T) {
-	t.Parallel()
-	for later, want := range map[int]bool{0: true, 200: false} {
-		q := newSteadyQueue()
-		q.Proxy = "pod-b"
-		q.Control(q.at+0.5, `"kind":"start","previous":[{"ended":"cut_off","stream":"pod-a/1"}]`)
-		q.flow(later)
-		q.next += 20
-		q.flow(200)
-		found := ofKind(reportOn(q.String(), Options{}, Outside{}), Unseen)
-		if len(found) != 1 || strings.Contains(found[0].Advice, "was killed") != want {
-			t.Errorf("%d s later: %+v", later, found)
 		}
 	}
 }
@@ -418,5 +381,18 @@ func TestRetentionDeletesReleasedRecords(t *testing.T) {
 	q.flow(30)
 	outside := standing{at: 132, start: 140, end: 140}.brokers(q.Consumer)
 	outside.Brokers.Groups["billing"].Partitions[0].Log.Start = 107
-	checkAnswers(t, reportOn(q.String(), Options{}, outside), "not_checked ok ok", "7 were given back, and the topic no longer has them")
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, outside), "not_checked ok ok", "7 were given back, and the topic no longer has them")
+}
+
+func TestBacklogGetsFactsAndNoAdvice(t *testing.T) {
+	t.Parallel()
+	f := flow{arrive: 20, finish: 10, members: 2, config: sharelag.Config{sharelag.Window: "200"}}
+	for held, cause := range map[int64]ledger.Cause{10: CauseTooSlow, 200: CauseWindowFull} {
+		l := f.log(nil)
+		l.Member("pod-a").Deliver(300, 3000, 3049+held, 1)
+		behind := ofKind(reportOn(l.String(), ledger.Options{}, f.brokers()), Behind)
+		if len(behind) != 1 || behind[0].Causes[cause] == 0 || behind[0].Advice != "" {
+			t.Errorf("%d held: %+v", held, behind)
+		}
+	}
 }

@@ -1,113 +1,54 @@
 package findings
 
 import (
-	"cmp"
-	"fmt"
 	"math"
 	"math/bits"
-	"slices"
-	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 )
 
 // This file decides when trouble begins and ends.
 
-const (
-	second = int64(time.Second / time.Microsecond)
-	minute = 60 * second
-	// lasting is how long trouble must last to be more than a blip, which redeliveries are there to bridge.
-	lasting = 20 * second
-)
-
-// span is the time of some trouble.
-type span struct {
-	from, to int64
-	ongoing  bool // nothing shows that it has ended
-}
-
-func (s span) overlaps(o span) bool {
-	return (o.ongoing || s.from < o.to) && (s.ongoing || o.from < s.to)
-}
-
-func (s span) length() int64 { return s.to - s.from }
-
-// extended returns the span with a later end.
-func (s span) extended(by int64) span { return span{s.from, s.to + by, s.ongoing} }
-
-// tense returns the words for what goes on, or for what has ended.
-func (s span) tense(present, past string) string {
-	if s.ongoing {
-		return present
-	}
-	return past
-}
-
 // spanOfEvents returns the span of single events in a topic. They have ended once the next one is long overdue.
-func (v *view) spanOfEvents(t *topic, first, last, events int64) span {
+func spanOfEvents(v *ledger.View, t *ledger.Topic, first, last, events int64) ledger.Span {
 	overdue := min(5*(last-first)/max(events-1, 1), longestPause)
-	return span{first, last + 1, v.presentOf(t)-last < max(overdue, 2*t.lock, minute)}
+	return ledger.Span{From: first, To: last + 1, Ongoing: v.PresentOf(t)-last < max(overdue, 2*t.Lock, ledger.Minute)}
 }
 
-// longestPause is the longest time between two events or episodes of the same trouble.
-const longestPause = 5 * minute
-
-// noteRecurrences lets trouble that comes and goes go on, until its next episode is overdue.
-func (v *view) noteRecurrences(found []Finding) {
-	type subject struct {
-		group, topic, proxy, client string
-		cause                       Cause
-	}
-	bySubject := map[subject][]*Finding{}
-	for i := range found {
-		if f := &found[i]; f.span.ongoing || !f.closed && f.span.length() >= lasting {
-			key := subject{f.Group, f.Topic, f.Proxy, f.ClientID, f.soleCause()}
-			bySubject[key] = append(bySubject[key], f)
-		}
-	}
-	for _, all := range bySubject {
-		slices.SortFunc(all, func(a, b *Finding) int { return cmp.Compare(a.span.to, b.span.to) })
-		if len(all) < 2 || slices.ContainsFunc(all, func(f *Finding) bool { return f.span.ongoing }) {
-			continue
-		}
-		previous, last := all[len(all)-2], all[len(all)-1]
-		pause := last.span.from - previous.span.to
-		if 0 < pause && pause <= longestPause && v.now-last.span.to < pause+pause/2+lasting {
-			last.span.ongoing = true
-			last.Evidence = append(last.Evidence, fmt.Sprintf("It comes and goes: this was episode %d, after a pause of %s.", len(all), duration(pause)))
-		}
-	}
-}
+// longestPause is the longest time between two events of the same trouble.
+const longestPause = 5 * ledger.Minute
 
 // episode is a run of strata in which a fault goes beyond the tolerable.
 type episode struct {
-	span
+	ledger.Span
 	first, end int // indexes of the strata
-	own        sample
+	own        ledger.Sample
 }
 
 // episodes returns all episodes, oldest first. It is Page's cumulative sum of excess: an episode runs to the peak of the sum.
 // It has ended if the sum is back at zero, or if the time since the peak is better beyond chance.
-func episodes(strata []stratum, f fault, excess func(*stratum) float64) (all []episode) {
+func episodes(strata []stratum, f ledger.Fault, excess func(*stratum) float64) (all []episode) {
 	for next := 0; next < len(strata); {
-		e := episode{span: span{from: strata[next].start, ongoing: true}, first: next}
+		e := episode{Span: ledger.Span{From: strata[next].start, Ongoing: true}, first: next}
 		var sum, peak float64
-		var since sample
-		for i := next; i < len(strata) && e.ongoing; i++ {
+		var since ledger.Sample
+		for i := next; i < len(strata) && e.Ongoing; i++ {
 			sum += excess(&strata[i])
-			since.add(&strata[i].own)
+			since.Add(&strata[i].own)
 			if sum > peak {
 				peak = sum
 				e.end = i + 1
-				e.to = strata[i].end
-				e.own.add(&since)
-				since = sample{}
+				e.To = strata[i].end
+				e.own.Add(&since)
+				since = ledger.Sample{}
 			}
-			recovered := strata[i].end-e.to >= lasting && f.evidence(&e.own, &since) >= minEvidence
-			e.ongoing = sum > 0 && !recovered
+			recovered := strata[i].end-e.To >= ledger.Lasting && evidenceOf(f, &e.own, &since) >= minEvidence
+			e.Ongoing = sum > 0 && !recovered
 		}
 		if peak > 0 {
 			all = append(all, e)
 		}
-		if e.ongoing {
+		if e.Ongoing {
 			break
 		}
 		next = max(e.end, next+1)
@@ -115,21 +56,15 @@ func episodes(strata []stratum, f fault, excess func(*stratum) float64) (all []e
 	return all
 }
 
-// evidence returns the logarithm of the likelihood ratio for "the samples differ". Each batch is one trial.
-func (f fault) evidence(a, b *sample) float64 {
+// evidenceOf returns the logarithm of the likelihood ratio for "the samples differ". Each batch is one trial.
+func evidenceOf(f ledger.Fault, a, b *ledger.Sample) float64 {
 	switch {
-	case a.allBatches == 0 || b.allBatches == 0:
+	case a.AllBatches == 0 || b.AllBatches == 0:
 		return 0
-	case f == slowness:
+	case f == ledger.Slowness:
 		return slowEvidence(a, b)
 	}
-	return rateEvidence(a.rate(), a.trials(), b.rate(), b.trials())
-}
-
-// trials returns Kish's effective number of batches: a few large ones can decide a rate.
-func (s *sample) trials() int64 {
-	records := float64(s.records)
-	return int64(min(math.Ceil(records*records/max(s.recordsSquared, 1)), float64(s.allBatches)))
+	return rateEvidence(a.Rate(), a.Trials(), b.Rate(), b.Trials())
 }
 
 // rateEvidence is evidence for two rates, each of so many independent trials.
@@ -146,9 +81,22 @@ func rateEvidence(p float64, pTrials int64, q float64, qTrials int64) float64 {
 
 // above returns the excess over a share of the records.
 func above(share float64) func(*stratum) float64 {
-	return func(s *stratum) float64 { return float64(s.own.faulty) - share*float64(s.own.records) }
+	return func(s *stratum) float64 { return float64(s.own.Faulty) - share*float64(s.own.Records) }
 }
 
 // periodTries returns how many tries the choice of a period counts for. Periods that overlap are nearly the same try,
 // so their number counts by its logarithm.
 func periodTries(strata []stratum) int { return 1 + bits.Len(uint(len(strata))) }
+
+func strataOfWork(w *ledger.Work, f ledger.Fault) (all []stratum) {
+	if total := ledger.SumCells(w.Cells); f != ledger.Slowness && total.SampleOf(f).Faulty == 0 {
+		return nil
+	}
+	for i := range w.Cells {
+		c := &w.Cells[i]
+		if s := c.SampleOf(f); s.Records > 0 || s.AllBatches > 0 {
+			all = append(all, stratum{start: c.Start, end: c.Start + w.Width, own: s})
+		}
+	}
+	return all
+}

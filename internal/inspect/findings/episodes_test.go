@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
@@ -72,10 +74,10 @@ func TestNothingHidesAnIncident(t *testing.T) {
 			}
 			lines := l.Lines()
 			for _, cells := range []int{2000, 400} {
-				a := New(Options{})
-				a.limits.cells = cells
-				a.limits.totalCells = cells / 2
-				r := read(t, a, lines).Snapshot(Outside{})
+				a := New(ledger.Options{})
+				a.Limits.Cells = cells
+				a.Limits.TotalCells = cells / 2
+				r := read(t, a, lines).Snapshot(ledger.Outside{})
 				if r.Topics[0].Checks[Succeeds] == OK || cells == 2000 && len(ofKind(r, c.kind)) != 1 || Worst(r.Topics[1:])[Succeeds] != OK {
 					t.Errorf("seed %d, %+v, %d cells: %d findings, %v", seed, c, cells, len(ofKind(r, c.kind)), r.Topics[0].Reasons[Succeeds])
 				}
@@ -91,10 +93,10 @@ func TestEachEpisodeHasItsTime(t *testing.T) {
 		for _, c := range incidentKinds {
 			var l Log
 			writeGroup(&l, "billing", seed, 2000, 3, c.during(300, 1560), c.during(1800, 2000))
-			found := ofKind(read(t, New(Options{}), l.Lines()).Snapshot(Outside{}), c.kind)
+			found := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{}), c.kind)
 			if len(found) != 2 || !near(found[0].Since, 300) || !near(found[0].Until, 1560) || !near(found[1].Since, 1800) || !found[1].Ongoing {
 				t.Errorf("seed %d, %+v: %+v", seed, c, found)
-			} else if !slices.ContainsFunc([]string{" failed", " took", " was ", " rejected far"}, func(past string) bool { return strings.Contains(found[0].Text, past) }) {
+			} else if !slices.ContainsFunc([]string{" failed", " were held", " held records", " rejected far"}, func(past string) bool { return strings.Contains(found[0].Text, past) }) {
 				t.Errorf("it has ended: %s", found[0].Text)
 			}
 		}
@@ -108,9 +110,9 @@ func TestIncidentOutlastsTheWindow(t *testing.T) {
 		for _, c := range incidentKinds {
 			var l Log
 			writeGroup(&l, "billing", seed, 2100, 3, c.during(300, 1800))
-			a := New(Options{Window: 10 * time.Minute})
+			a := New(ledger.Options{Window: 10 * time.Minute})
 			for lines := range slices.Chunk(l.Lines(), 40) {
-				r := read(t, a, lines).Snapshot(Outside{})
+				r := read(t, a, lines).Snapshot(ledger.Outside{})
 				ongoing := slices.ContainsFunc(ofKind(r, c.kind), func(f Finding) bool { return f.Ongoing })
 				if now := r.To.Sub(Time(0)).Seconds(); 450 < now && now < 1800 && !ongoing || now > 1950 && ongoing {
 					t.Errorf("seed %d, %+v at %.0f: %+v", seed, c, now, r.Findings)
@@ -136,7 +138,7 @@ func TestPoisonExplainsOnlyItsOwnTime(t *testing.T) {
 			d.Expire()
 		}
 	}
-	r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
 	if poison, failing := ofKind(r, Poison), ofKind(r, Failing); len(poison) != 1 || poison[0].Ongoing || len(failing) != 1 || !failing[0].Ongoing {
 		t.Errorf("%+v", r.Findings)
 	}
@@ -150,7 +152,7 @@ func TestSlownessNeedsHarm(t *testing.T) {
 	} {
 		var l Log
 		writeGroup(&l, "billing", 1, 600, 2, incidents...)
-		if r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{}); r.Checks[Succeeds] != OK || !strings.Contains(fmt.Sprint(r.Notes), "Hold times differ") {
+		if r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{}); r.Checks[Succeeds] != OK || !strings.Contains(fmt.Sprint(r.Notes), "Hold times differ") {
 			t.Errorf("%s: %s %v", name, brief(r), r.Notes)
 		}
 	}
@@ -170,9 +172,9 @@ func TestLongJobsAreUsual(t *testing.T) {
 		}
 		w.deliver(m, float64(2*i), 1).Ack(float64(2*i)+hold, "accept")
 	}
-	a := New(Options{})
-	a.limits.cells = 400
-	if r := read(t, a, l.Lines()).Snapshot(Outside{OneProxy: true}); r.Checks[Succeeds] != OK {
+	a := New(ledger.Options{})
+	a.Limits.Cells = 400
+	if r := read(t, a, l.Lines()).Snapshot(ledger.Outside{OneProxy: true}); r.Checks[Succeeds] != OK {
 		t.Error(r.Topics[0].Reasons[Succeeds])
 	}
 }
@@ -186,22 +188,7 @@ func TestPodsThatHangTogetherAreNoOutliers(t *testing.T) {
 		w.deliver(m, 61, 1).Expire()
 		m.Control(200, `"kind":"digest"`)
 	}
-	checkAnswers(t, reportOn(l.String(), Options{}, Outside{}), "ok finding not_checked failing", "seem to hang")
-}
-
-func TestTroubleThatComesAndGoesGoesOn(t *testing.T) {
-	t.Parallel()
-	for _, c := range incidentKinds {
-		flaps := []incident{c.during(300, 380), c.during(480, 560), c.during(660, 740)}
-		for length, goesOn := range map[float64]bool{830: true, 1100: false} {
-			var l Log
-			writeGroup(&l, "billing", 1, length, 1, flaps...)
-			found := ofKind(read(t, New(Options{}), l.Lines()).Snapshot(Outside{}), c.kind)
-			if len(found) == 0 || found[len(found)-1].Ongoing != goesOn {
-				t.Errorf("%+v after %.0f s: %+v", c, length, found)
-			}
-		}
-	}
+	checkAnswers(t, reportOn(l.String(), ledger.Options{}, ledger.Outside{}), "ok not_checked not_checked", "The last deliveries failed")
 }
 
 func TestBurstEndsOnAQuietTopic(t *testing.T) {
@@ -214,31 +201,9 @@ func TestBurstEndsOnAQuietTopic(t *testing.T) {
 		w.deliver(m, at, 1).Ack(at+0.01, "reject")
 	}
 	for now, goesOn := range map[float64]bool{310: true, 380: false} {
-		found := ofKind(read(t, New(Options{}), l.Lines()).Snapshot(Outside{Now: Time(now)}), Failing)
+		found := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{Now: Time(now)}), Failing)
 		if len(found) != 1 || found[0].Ongoing != goesOn {
 			t.Errorf("at %.0f: %+v", now, found)
-		}
-	}
-}
-
-func TestHangThatIsOverIsStillNamed(t *testing.T) {
-	t.Parallel()
-	for pause, want := range map[float64]int{200: 1, 20: 0} {
-		var l Log
-		w, pods := newTraffic(1), threePods(&l)
-		for _, m := range pods {
-			w.work(m, 0, 300, 2, 1, 0)
-		}
-		for _, m := range pods {
-			w.deliver(m, 301, 1).Expire()
-			m.Deliver(301+pause, w.next-1, w.next-1, 2).Ack(301.1+pause, "accept")
-		}
-		for _, m := range pods {
-			w.work(m, 302+pause, 900, 2, 1, 0)
-		}
-		r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
-		if found := ofKind(r, Failing); len(found) != want || want > 0 && found[0].Ongoing || len(ofKind(r, Outlier)) > 0 {
-			t.Errorf("a pause of %.0f s: %+v", pause, r.Findings)
 		}
 	}
 }
@@ -252,7 +217,7 @@ func TestGapConcernsOnlyTheGroupsOfItsProxy(t *testing.T) {
 		newTraffic(1).work(m, 0, 100, 2, 1, 0)
 	}
 	l.Control("gateway", 50, `"kind":"missed"`)
-	r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
 	for i, want := range []Answer{NotChecked, NotChecked, OK} {
 		if got := r.Topics[i]; got.Checks[Accounted] != want {
 			t.Errorf("group %s: %s", got.Group, got.Reasons[Accounted])
@@ -271,7 +236,7 @@ func TestHolesInAnAuditTopic(t *testing.T) {
 	}
 	for missing, want := range map[string]Answer{"at 50": OK, "at 300": NotChecked, "at 580": OK} {
 		lines := slices.DeleteFunc(l.Lines(), func(line string) bool { return strings.Contains(line, missing) })
-		r := read(t, New(Options{Sink: "kafka:", Since: Time(100), SentBefore: Time(540)}), lines).Snapshot(Outside{})
+		r := read(t, New(ledger.Options{Sink: "kafka:", Since: Time(100), SentBefore: Time(540)}), lines).Snapshot(ledger.Outside{})
 		if r.Checks[Accounted] != want {
 			t.Errorf("without the line %s: %s", missing, r.Topics[0].Reasons[Accounted])
 		}
@@ -292,7 +257,7 @@ func TestPoisonOutlivesItsVictims(t *testing.T) {
 		for i, m := range threePods(l) {
 			m.Deliver(float64(100+11*i), 1000, 1000, i+1).Expire()
 		}
-		r := read(t, New(Options{}), l.Lines()).Snapshot(c.brokers.brokers(l.Member("pod-a")))
+		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(c.brokers.brokers(l.Member("pod-a")))
 		if poison := ofKind(r, Poison); len(poison) != 1 || poison[0].Ongoing != c.ongoing {
 			t.Errorf("%s: %+v", name, r.Findings)
 		}
@@ -315,7 +280,7 @@ func TestRetriesAfterABurstAreNoOutage(t *testing.T) {
 	for i := range int64(60) {
 		m.Deliver(3+float64(i)/3, 1000+i, 1000+i, 1).Ack(3.1+float64(i)/3, "accept")
 	}
-	if failing := ofKind(read(t, New(Options{}), l.Lines()).Snapshot(Outside{}), Failing); len(failing) > 0 {
+	if failing := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{}), Failing); len(failing) > 0 {
 		t.Errorf("%+v", failing)
 	}
 }
@@ -325,7 +290,7 @@ func TestSmallRiseOfRejectsIsNamed(t *testing.T) {
 	for rejects, named := range map[float64]bool{0.01: false, 0.05: true} {
 		var l Log
 		writeGroup(&l, "billing", 1, 600, 0.1, incident{from: 400, to: 600, pods: podsOfGroup, rejects: rejects})
-		r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
 		const text = "rose from"
 		if strings.Contains(fmt.Sprint(r.Notes), text) != named || strings.Contains(r.Topics[0].Reasons[Succeeds], text) != named {
 			t.Errorf("%v: %q, %q", rejects, r.Notes, r.Topics[0].Reasons[Succeeds])
@@ -352,7 +317,7 @@ func TestReleasesOfAClosingMemberAreNoFault(t *testing.T) {
 			}
 			log.WriteString(line)
 		}
-		if r := reportOn(log.String(), Options{}, Outside{}); len(ofKind(r, Outlier)) != outliers {
+		if r := reportOn(log.String(), ledger.Options{}, ledger.Outside{}); len(ofKind(r, Outlier)) != outliers {
 			t.Errorf("closes: %v, want %d outliers in %+v", closes, outliers, r.Findings)
 		}
 	}
@@ -370,22 +335,7 @@ func TestPeakOfALastingRiseHasNotEnded(t *testing.T) {
 			d.Ack(at+0.01, "accept")
 		}
 	}
-	checkAnswers(t, reportOn(m.String(), Options{}, Outside{}), "ok finding not_checked failing", "It eased after 5 s, to 10 %")
-}
-
-func TestRecoveryDoesNotClearAPod(t *testing.T) {
-	t.Parallel()
-	l := &Log{}
-	a, b := l.Member("pod-a"), l.Member("pod-b")
-	w := newTraffic(1)
-	w.work(a, 0, 100, 0.2, 1, 0)
-	w.work(a, 100, 140, 0.2, 1, 1)
-	w.work(b, 100, 140, 2, 1, 1)
-	w.work(b, 140, 150, 0.2, 1, 0)
-	found := ofKind(reportOn(l.String(), Options{}, Outside{}), Failing)
-	if !strings.Contains(fmt.Sprint(found), "All pods are alike") {
-		t.Errorf("%+v", found)
-	}
+	checkAnswers(t, reportOn(m.String(), ledger.Options{}, ledger.Outside{}), "ok finding not_checked failing", "Afterwards it was 10 %")
 }
 
 func TestSlowBatchesOfSeveralPartitionsBlameNone(t *testing.T) {
@@ -408,7 +358,7 @@ func TestSlowBatchesOfSeveralPartitionsBlameNone(t *testing.T) {
 	for at := 160.0; at < 190; at++ {
 		work(at, 0.01, 1)
 	}
-	found := ofKind(reportOn(m.String(), Options{}, Outside{}), Slow)
+	found := ofKind(reportOn(m.String(), ledger.Options{}, ledger.Outside{}), Slow)
 	if len(found) != 1 || found[0].Partition != nil {
 		t.Errorf("%+v", found)
 	}
@@ -427,7 +377,7 @@ func TestQuietPartitionRecoversWithItsTopic(t *testing.T) {
 			m.Deliver(float64(at), at/2, at/2, 1).Ack(float64(at)+took, "accept")
 		}
 	}
-	found := ofKind(reportOn(m.String(), Options{}, Outside{}), Slow)
+	found := ofKind(reportOn(m.String(), ledger.Options{}, ledger.Outside{}), Slow)
 	if len(found) != 1 || found[0].Partition != nil || found[0].Ongoing {
 		t.Errorf("%+v", found)
 	}
@@ -444,7 +394,7 @@ func TestSlowPodThatOutlastsItsLockIsNotHarmless(t *testing.T) {
 		w.deliver(slow, float64(at), 5).Ack(float64(at)+0.5, "accept")
 	}
 	w.deliver(slow, 10, 600).Ack(70, "accept", Refused)
-	if r := reportOn(l.String(), Options{}, Outside{}); len(ofKind(r, Outlier)) != 1 {
+	if r := reportOn(l.String(), ledger.Options{}, ledger.Outside{}); len(ofKind(r, Outlier)) != 1 {
 		t.Errorf("%+v %q", r.Findings, r.Notes)
 	}
 }
@@ -458,25 +408,9 @@ func TestOutlierEndsWithItsKilledMember(t *testing.T) {
 	w.work(bad, 0, 100, 1, 5, 0.8)
 	for ongoing, listed := range map[bool]Consumer{true: bad, false: good} {
 		outside := standing{at: 300, start: w.next, end: w.next}.brokers(listed)
-		found := ofKind(reportOn(l.String(), Options{}, outside), Outlier)
+		found := ofKind(reportOn(l.String(), ledger.Options{}, outside), Outlier)
 		if len(found) != 1 || found[0].Ongoing != ongoing {
 			t.Errorf("%s is listed: %+v", listed.ID, found)
 		}
-	}
-}
-
-func TestHangEndsWithItsKilledMember(t *testing.T) {
-	t.Parallel()
-	l := &Log{Lock: 30}
-	good, bad := l.Member("pod-a"), l.Member("pod-b")
-	w := newTraffic(1)
-	d := w.deliver(bad, 1, 5)
-	d.Lapse(36, "lock_expired")
-	d.Lapse(100, "connection_closed")
-	w.work(good, 2, 600, 1, 5, 0)
-	outside := standing{at: 600, start: w.next, end: w.next}.brokers(good)
-	found := ofKind(reportOn(l.String(), Options{}, outside), Outlier)
-	if len(found) != 1 || found[0].Ongoing || found[0].Until.After(Time(200)) {
-		t.Errorf("%+v", found)
 	}
 }

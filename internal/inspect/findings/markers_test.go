@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
@@ -37,7 +39,7 @@ func TestUnacknowledgedMarker(t *testing.T) {
 		if c.resumes {
 			work(100, marker+1+c.behind, 5000)
 		}
-		r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
 		got := ""
 		for _, f := range ofKind(r, Blocked) {
 			got += fmt.Sprint(*f.Offset, f.Ongoing)

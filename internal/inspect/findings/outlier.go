@@ -5,436 +5,312 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 )
 
-// suspect is a set of members that may share a fault. Member ids change and pods share client ids, so no single name
-// will do. The suspects of a group form a tree: proxies, the hosts behind each, their client ids, and members.
-type suspect struct {
-	members  []*member
-	children []*suspect // none, or at least two
+// differences is the rule for work that differs from other work. It looks at single records, then at pods, and then at
+// times. What stands out in one step is left out of the next, because it would only be reported again.
+func (b baselines) differences(v *ledger.View, t *ledger.Topic) (r result) {
+	if len(v.Series[t]) == 0 {
+		return r
+	}
+	poison, poisonedDeliveries := poisoned(v, t)
+	search := outlierSearch{view: v, topic: t, poisoned: poisonedDeliveries, outlying: map[*ledger.Member][]ledger.Span{}, slowOrSilent: map[*ledger.Member]bool{}}
+	search.run()
+	changes := changeSearch{view: v, baselines: b, poison: poison, outlying: search.outlying}
+	changes.run(t)
+	r.add(found(poison...))
+	r.add(search.result)
+	r.add(found(shortLock(v, t, search.slowOrSilent)...))
+	r.add(changes.result)
+	if !slices.ContainsFunc(slices.Concat(poison, changes.findings), func(f Finding) bool { return f.span.Ongoing }) {
+		r.add(unacknowledged(v, t))
+	}
+	r.remarks = r.remarks[:min(len(r.remarks), 2)]
+	return r
 }
 
-func (s *suspect) series() (all []*series) {
-	for _, m := range s.members {
-		all = append(all, m.series...)
+// suspect names members that may share a fault.
+type suspect struct{ proxy, host, clientID, memberID string }
+
+// levels has the ways to tell suspects apart. Member ids change and pods share client ids, so no single one will do.
+var levels = []func(*ledger.Member) suspect{
+	func(m *ledger.Member) suspect { return suspect{m.Client.Proxy, m.Host, m.Client.ID, ""} },
+	func(m *ledger.Member) suspect { return suspect{m.Client.Proxy, m.Host, "", ""} },
+	func(m *ledger.Member) suspect { return suspect{m.Client.Proxy, m.Host, m.Client.ID, m.ID} },
+}
+
+// deviation is a fault in which the work of a suspect differs from that of its peers.
+type deviation struct {
+	comparison
+	suspect  suspect
+	series   []*ledger.Series
+	compared []*ledger.Series // with its own
+	fault    ledger.Fault
+	alone    *ledger.Partition // if no peer had the one partition in which it differs
+}
+
+// outlierSearch compares the pods of a topic.
+type outlierSearch struct {
+	result
+	view     *ledger.View
+	topic    *ledger.Topic
+	poisoned map[*ledger.Member]int64
+
+	outlying     map[*ledger.Member][]ledger.Span
+	slowOrSilent map[*ledger.Member]bool // their locks expire at another pace than that of their peers
+}
+
+func (o *outlierSearch) run() {
+	var sets [][]deviation // of one suspect and time
+	for f := range ledger.FaultKinds {
+		for _, d := range o.deviations(f) {
+			if !o.isComparable(&d) {
+				continue
+			}
+			if i := slices.IndexFunc(sets, func(set []deviation) bool { return set[0].suspect == d.suspect && set[0].Overlaps(d.Span) }); i >= 0 {
+				sets[i] = append(sets[i], d)
+			} else {
+				sets = append(sets, []deviation{d})
+			}
+		}
+	}
+	for _, set := range sets {
+		f := o.finding(set)
+		o.add(found(f))
+		for _, s := range set[0].series {
+			o.outlying[s.Member] = append(o.outlying[s.Member], f.span)
+		}
+	}
+	o.largeBatches()
+}
+
+func bySuspect(all []*ledger.Series, level func(*ledger.Member) suspect) (order []suspect, of map[suspect][]*ledger.Series) {
+	of = map[suspect][]*ledger.Series{}
+	for _, s := range all {
+		key := level(s.Member)
+		if of[key] == nil {
+			order = append(order, key)
+		}
+		of[key] = append(of[key], s)
+	}
+	return order, of
+}
+
+// deviations returns the outliers in one fault. One can hide another, so it is no peer in the next round.
+func (o *outlierSearch) deviations(f ledger.Fault) (all []deviation) {
+	rest := o.view.WorkOn(o.topic)
+	test := judge
+	if f == ledger.Slowness {
+		test = judgePace
+	}
+	excluded, compared := map[*ledger.Member]bool{}, 0
+	isExcluded := func(s *ledger.Series) bool { return excluded[s.Member] }
+	for _, level := range slices.Concat(levels[:1], levels) {
+		suspects, seriesOf := bySuspect(slices.DeleteFunc(slices.Clone(rest.Series), isExcluded), level)
+		if len(suspects) < 2 || len(suspects) == compared || ledger.SumCells(rest.Cells).Samples[f].Batches < minFaultyBatches {
+			continue
+		}
+		compared = len(suspects)
+		rest = rest.Without(isExcluded)
+		everybody := strataOfWork(rest, f)
+		for _, one := range suspects {
+			own := strataOfWork((&ledger.Work{Topic: o.topic, Series: seriesOf[one]}).Without(isExcluded), f)
+			if len(own) == 0 {
+				continue
+			}
+			for _, c := range test(strataOf(own, everybody, o.topic), len(suspects)+1) {
+				all = append(all, deviation{comparison: c, suspect: commonTo(seriesOf[one]), series: seriesOf[one], compared: rest.Series, fault: f})
+				for _, s := range seriesOf[one] {
+					excluded[s.Member] = true
+				}
+			}
+		}
 	}
 	return all
 }
 
-// isDelay reports whether a broker that does not answer can cause a fault. Only an application releases and rejects.
-func (f fault) isDelay() bool { return f == expiring || f == slowness }
-
-// levels has what tells the suspects of each level of the tree apart.
-var levels = []func(*member) string{
-	func(m *member) string { return m.client.proxy },
-	func(m *member) string { return m.host },
-	func(m *member) string { return m.client.id },
-	func(m *member) string { return m.id },
-}
-
-// suspectOf builds the tree for members, and counts its nodes. It leaves out levels at which all are alike.
-func suspectOf(members []*member, level int, nodes *int) *suspect {
-	s := &suspect{members: members}
-	*nodes++
-	for ; level < len(levels) && s.children == nil; level++ {
-		parts := map[string][]*member{}
-		for _, m := range members {
-			key := levels[level](m)
-			parts[key] = append(parts[key], m)
-		}
-		if len(parts) < 2 {
-			continue
-		}
-		for _, key := range slices.Sorted(maps.Keys(parts)) {
-			s.children = append(s.children, suspectOf(parts[key], level+1, nodes))
-		}
+// commonTo returns the names that the members of one host share.
+func commonTo(all []*ledger.Series) suspect {
+	clients, members := map[string]bool{}, map[string]bool{}
+	for _, s := range all {
+		clients[s.Member.Client.ID] = true
+		members[s.Member.ID] = true
 	}
-	return s
+	return suspect{all[0].Member.Client.Proxy, all[0].Member.Host, only(clients), only(members)}
 }
 
-// deviation is a fault in which a suspect differs from its peers.
-type deviation struct {
-	suspect *suspect
-	fault   fault
-	comparison
-	silence int64      // for a member that hangs: the time since it last received records
-	alone   *partition // if no peer had the partition in which it differs
-}
-
-// outliers finds the pods and clients that differ from their peers.
-func (v *view) outliers() (found []Finding) {
-	byGroup := map[string][]*member{}
-	for _, m := range v.ordered {
-		byGroup[m.group] = append(byGroup[m.group], m)
-	}
-	for _, members := range byGroup {
-		nodes := 0
-		root := suspectOf(members, 0, &nodes)
-		var all []deviation
-		for f := range faultKinds {
-			for _, d := range v.deviations(root, f, nodes) {
-				if v.blamesSuspect(&d, members) {
-					all = append(all, d)
-				}
-			}
-		}
-		known := map[*member]bool{}
-		all = slices.DeleteFunc(all, func(d deviation) bool {
-			if d.fault != expiring {
-				return false
-			}
-			if 2*v.poisonedBatchesOf(d.suspect) >= d.own.batches {
-				return true
-			}
-			normal := worksNormally(d.suspect, root)
-			for _, m := range d.suspect.members {
-				known[m] = true
-				v.abnormal[m] = !normal
-			}
-			// Its peers have had nothing like its batches, so they might do no better.
-			return normal && d.byRecords < minEvidence
-		})
-		all = append(all, v.hanging(root, known)...)
-		all = slices.DeleteFunc(all, func(d deviation) bool {
-			during := d.withLateWork()
-			return d.fault.isDelay() && slices.ContainsFunc(d.suspect.series(), func(s *series) bool { return v.brokersExplain(s.topic, during) })
-		})
-		for _, together := range bySuspect(all) {
-			f := v.outlierFinding(together)
-			found = append(found, f)
-			for _, m := range together[0].suspect.members {
-				v.outlying[m] = append(v.outlying[m], f.span)
-			}
-		}
-	}
-	return found
-}
-
-func (v *view) poisonedBatchesOf(s *suspect) (n int64) {
-	for b := range v.poisonedBatches {
-		if slices.Contains(s.members, b.member) {
-			n++
-		}
-	}
-	return n
-}
-
-// worksNormally reports whether a suspect finishes its work at about the pace of its peers. Its locks expire because of
-// the size of its batches then.
-func worksNormally(s, everybody *suspect) bool {
-	const tolerance = 2
-	own, all := sumOf(s.members), sumOf(everybody.members)
-	ownPace := float64(own.busy) / float64(max(own.Delivered, 1))
-	peerPace := float64(all.busy-own.busy) / float64(max(all.Delivered-own.Delivered, 1))
-	return 2*own.Late >= own.Expired && ownPace <= tolerance*peerPace
-}
-
-func sumOf(members []*member) (total cell) {
-	for _, m := range members {
-		for _, s := range m.series {
-			sum := s.sum()
-			total.add(&sum)
-		}
+func sumOf(all []*ledger.Series) (total ledger.Cell) {
+	for _, s := range all {
+		total.Add(new(s.Sum()))
 	}
 	return total
 }
 
-// bySuspect puts the deviations of a suspect, and of those within it, together if they overlap. The widest suspect comes first.
-func bySuspect(all []deviation) (sets [][]deviation) {
-	slices.SortStableFunc(all, func(a, b deviation) int { return len(b.suspect.members) - len(a.suspect.members) })
-	for _, d := range all {
-		i := slices.IndexFunc(sets, func(set []deviation) bool {
-			return slices.Contains(set[0].suspect.members, d.suspect.members[0]) && set[0].overlaps(d.span)
-		})
-		switch {
-		case i < 0:
-			sets = append(sets, []deviation{d})
-		case !slices.ContainsFunc(sets[i], func(o deviation) bool { return o.fault == d.fault }):
-			sets[i] = append(sets[i], d)
+// isComparable reports whether the suspect and its peers have worked under the same conditions.
+func (o *outlierSearch) isComparable(d *deviation) bool {
+	v := o.view
+	own, all := sumOf(d.series), o.topic.Total.Sum()
+	switch {
+	case d.fault >= ledger.Expiring && v.BrokersFailed(o.topic, d.Span):
+		return false
+	case d.fault == ledger.Expiring:
+		var poisoned int64
+		samePace := 2*own.Late >= own.Expired && own.Busy/max(own.Delivered, 1) <= 2*(all.Busy-own.Busy)/max(all.Delivered-own.Delivered, 1)
+		for _, s := range slices.CompactFunc(slices.Clone(d.series), func(a, b *ledger.Series) bool { return a.Member == b.Member }) {
+			poisoned += o.poisoned[s.Member]
+			o.slowOrSilent[s.Member] = !samePace
+		}
+		return 2*poisoned < d.own.Batches && (!samePace || d.byRecords >= minEvidence)
+	case d.fault == ledger.Slowness:
+		// Where long jobs outlast the lock on all pods, they come again and again, and leave few batches to compare.
+		if own.LateBatches >= d.own.Batches && all.LateBatches >= 2*own.LateBatches {
+			return false
+		}
+		var earlier ledger.Sample
+		for _, s := range d.series {
+			earlier.Add(new(s.During(ledger.Span{To: d.own.First - d.own.First%o.topic.Width}).Samples[ledger.Slowness]))
+		}
+		unchanged := earlier.Batches >= 2*minFaultyBatches && d.own.TimePerRecord() < 2*earlier.TimePerRecord()
+		if unchanged || !slownessHarms(v, d.series, &d.own, &d.peers, d.Span) {
+			o.remarks = append(o.remarks, "Hold times differ between pods. "+paceEvidence(&d.own, &d.peers, "on others", d.Span))
+			return false
 		}
 	}
-	return sets
+	return o.differsOnSamePartitions(d)
 }
 
-// search looks for the outliers of one group in one fault.
-type search struct {
-	*view
-	fault     fault
-	suspects  int
-	batches   map[*member]int64 // with the fault
-	excluded  map[*member]bool  // outliers that were found are no peers
-	everybody map[*topic][]slot
-}
-
-// deviations returns the outliers in one fault. One outlier can hide another among its peers, so the search is repeated
-// without it.
-func (v *view) deviations(root *suspect, f fault, suspects int) (all []deviation) {
-	s := search{view: v, fault: f, suspects: suspects, batches: map[*member]int64{}, excluded: map[*member]bool{}}
-	for _, m := range root.members {
-		for _, series := range m.series {
-			for i := range series.cells {
-				s.batches[m] += series.cells[i].samples[f].batches
-			}
+// differsOnSamePartitions compares the suspect with the peers that had the partitions in which it differs.
+func (o *outlierSearch) differsOnSamePartitions(d *deviation) bool {
+	during := ledger.Span{From: d.own.First, To: d.To, Ongoing: d.Ongoing}
+	troubled := map[*ledger.Partition]bool{}
+	var own, peers ledger.Sample
+	for _, s := range d.series {
+		one := s.During(during).Samples[d.fault]
+		if d.fault == ledger.Slowness && farSlower(&one, &d.peers) || one.Rate() > (d.own.Rate()+d.peerRate)/3 {
+			troubled[s.Partition] = true
+			own.Add(&one)
 		}
 	}
-	const rounds = 3
-	for range rounds {
-		if !s.enoughBatches(root.members) {
-			break
-		}
-		s.everybody = s.timelineOf(root.members).sorted()
-		var found []deviation
-		for _, child := range root.children {
-			found = append(found, s.below(child)...)
-		}
-		if len(found) == 0 {
-			break
-		}
-		for _, d := range found {
-			for _, m := range d.suspect.members {
-				s.excluded[m] = true
-			}
-		}
-		all = append(all, found...)
-	}
-	return all
-}
-
-func (s *search) enoughBatches(members []*member) bool {
-	n := int64(0)
-	for _, m := range members {
-		if !s.excluded[m] {
-			n += s.batches[m]
+	for _, s := range d.compared {
+		if troubled[s.Partition] && !slices.Contains(d.series, s) {
+			peers.Add(new(s.During(during).Samples[d.fault]))
 		}
 	}
-	return n >= minFaultyBatches
-}
-
-func (s *search) timelineOf(members []*member) timeline {
-	t := timeline{}
-	for _, m := range members {
-		if !s.excluded[m] {
-			t.add(m, s.fault)
-		}
+	switch {
+	case peers.Records >= 2*enoughRecords:
+		return own.TimePerRecord() > 2*peers.TimePerRecord() || own.Rate() > 2*peers.Rate() || farMore(own.Rate(), peers.Rate())
+	case len(troubled) != 1 || len(o.view.Accounts[o.topic]) < 2:
+		return true
 	}
-	maps.DeleteFunc(t, func(topic *topic, _ map[int64]*sample) bool { return !s.shows(topic) })
-	return t
-}
-
-// below returns the outliers in the tree of a suspect. It names the narrowest suspects that explain the difference.
-func (s *search) below(node *suspect) []deviation {
-	if !s.enoughBatches(node.members) {
-		return nil
+	d.alone = slices.Collect(maps.Keys(troubled))[0]
+	if d.fault == ledger.Rejecting && own.Rate() < almostAll {
+		o.doubts = append(o.doubts, fmt.Sprintf("%s of the records of partition %d are rejected, and %s elsewhere. Only %s has worked on it, so either the records or that pod differ.",
+			percent(own.Rate()), d.alone.Index, percent(d.peerRate), o.title(d.suspect)))
+		return false
 	}
-	var narrower []deviation
-	for _, child := range node.children {
-		narrower = append(narrower, s.below(child)...)
-	}
-	own := s.timelineOf(node.members)
-	var reach int64
-	for t := range own {
-		reach = max(reach, t.lock, t.width)
-	}
-	test := judge
-	if s.fault == slowness {
-		test = judgePace
-	}
-	var whole []deviation
-	for _, c := range test(strataOf(own, s.everybody, reach), s.suspects) {
-		whole = append(whole, deviation{suspect: node, fault: s.fault, comparison: c})
-	}
-	if len(whole) == 0 || len(narrower) == 0 {
-		return append(whole, narrower...)
-	}
-	c := &whole[len(whole)-1]
-	rest := s.restOf(node, narrower)
-	if rest.records == 0 && narrower[0].suspect != narrower[len(narrower)-1].suspect || farMore(rest.rate(), c.peerRate) && rest.rate() > c.own.rate()/2 {
-		return whole
-	}
-	return narrower
-}
-
-// restOf returns the sample of a suspect without the outliers within it.
-func (s *search) restOf(node *suspect, outliers []deviation) (rest sample) {
-	within := map[*member]bool{}
-	for _, d := range outliers {
-		for _, m := range d.suspect.members {
-			within[m] = true
-		}
-	}
-	members := slices.DeleteFunc(slices.Clone(node.members), func(m *member) bool { return within[m] })
-	for _, slots := range s.timelineOf(members) {
-		for _, one := range slots {
-			rest.add(one)
-		}
-	}
-	return rest
-}
-
-// common returns the value that all members have, or nothing.
-func common(members []*member, value func(*member) string) string {
-	for _, m := range members {
-		if value(m) != value(members[0]) {
-			return ""
-		}
-	}
-	return value(members[0])
+	return true
 }
 
 var (
-	faultVerbs   = [faultKinds]string{"releases", "rejects", "lets locks expire"}
-	pastVerbs    = [faultKinds]string{"released", "rejected", "let locks expire"}
-	faultFormats = [faultKinds]string{
+	faultVerbs   = [ledger.FaultKinds]string{"releases far more", "rejects far more", "lets far more locks expire", "holds records far longer"}
+	pastVerbs    = [ledger.FaultKinds]string{"released far more", "rejected far more", "let far more locks expire", "held records far longer"}
+	faultFormats = [ledger.FaultKinds]string{
 		"It released %s of its first deliveries (%s of %s), its peers %s.",
 		"It rejected %s of its records (%s of %s), its peers %s.",
 		"It let the lock expire on %s of its records (%s of %s), its peers on %s.",
 	}
 )
 
-// outlierOf begins the finding about some members.
-func outlierOf(members []*member) Finding {
-	return Finding{
-		Group: members[0].group, Basis: Seen,
-		Proxy:    common(members, levels[0]),
-		Host:     common(members, levels[1]),
-		ClientID: common(members, levels[2]),
-		MemberID: common(members, levels[3]),
-		Advice:   "Compare its version, its settings and its own log with those of a peer.",
-	}
+func (o *outlierSearch) about(s suspect) Finding {
+	return Finding{Kind: Outlier, Group: o.topic.Group.Name, Topic: o.topic.Title(), Basis: Seen, Proxy: s.proxy, Host: s.host, ClientID: s.clientID, MemberID: s.memberID}
 }
 
-// withLateWork returns the span of a slowness that has not recovered, up to its last late acknowledgement. The span
-// itself ends when the last slow batch began.
-func (d *deviation) withLateWork() span {
-	during := d.span
-	if d.fault != slowness || !d.ongoing {
-		return during
-	}
-	for _, s := range d.suspect.series() {
-		for i := range s.cells {
-			if c := &s.cells[i]; c.Late > 0 {
-				during.to = max(during.to, c.start)
-			}
+// title names a suspect with no more words than tell it from the other members behind its proxy.
+func (o *outlierSearch) title(s suspect) string {
+	title := titleOf(ledger.ClientKey{Proxy: s.proxy, ID: s.clientID})
+	for _, other := range o.view.Series[o.topic] {
+		switch m := other.Member; {
+		case m.Client.Proxy != s.proxy || m.Client.ID != cmp.Or(s.clientID, m.Client.ID):
+		case m.Host != s.host:
+			return title + " (at " + name(s.host) + ")"
+		case m.ID != cmp.Or(s.memberID, m.ID):
+			return title + " (member " + name(s.memberID) + ")"
 		}
 	}
-	return during
+	return title
 }
 
-func (v *view) outlierFinding(all []deviation) Finding {
-	members := all[0].suspect.members
-	f := outlierOf(members)
-	subject := v.subject(&f)
-	slices.SortFunc(all, func(a, b deviation) int { return cmp.Compare(a.fault, b.fault) })
+func (o *outlierSearch) finding(set []deviation) Finding {
+	v, f := o.view, o.about(set[0].suspect)
+	present := slices.ContainsFunc(set[0].series, func(s *ledger.Series) bool {
+		return !v.IsGone(s.Member) && !v.IsUnlisted(s.Member) || v.End-s.Member.LastSeen < ledger.Minute
+	})
+	for _, d := range set {
+		f.span = f.span.With(ledger.Span{From: d.own.First, To: d.To, Ongoing: d.Ongoing && present})
+	}
 	var verbs []string
-	slow := false
-	var most int64
-	for i := range all {
-		d := &all[i]
-		present := slices.ContainsFunc(members, func(m *member) bool {
-			// A member that hangs leaves its group after a while, and its pod still needs a restart.
-			gone := v.isGone(m) || d.silence == 0 && v.isUnlisted(m)
-			return !gone || v.now-m.lastSeen < minute
-		})
-		d.ongoing = d.ongoing && present
-		f.span = span{earliest(f.span.from, d.own.first), max(f.span.to, d.to), f.span.ongoing || d.ongoing}
-	}
-	topics := map[string]bool{}
-	for _, d := range all {
-		f.Records += d.own.faulty
-		if d.fault == slowness && len(all) == 1 {
-			f.Records = d.own.records
+	for _, d := range set {
+		verbs = append(verbs, tense(f.span, faultVerbs[d.fault], pastVerbs[d.fault]))
+		f.Records = cmp.Or(f.Records+d.own.Faulty, d.own.Records)
+		f.Example = cmp.Or(f.Example, latestExample(d.series, d.fault, d.own.First))
+		if d.fault == ledger.Slowness {
+			f.addEvidence("%s", paceEvidence(&d.own, &d.peers, "for its peers", f.span))
+		} else {
+			f.addEvidence(faultFormats[d.fault], percent(d.own.Rate()), Number(d.own.Faulty), Number(d.own.Records), percent(d.peerRate))
 		}
-		latest := latestExample(d, topics)
-		if (d.own.faulty > most || f.Example == nil) && latest.partition != nil {
-			most = d.own.faulty
-			f.Example = latest.partition.record(latest.offset)
-		}
-		if d.silence > 0 {
-			f.Evidence = append(f.Evidence, fmt.Sprintf("It received %s, let the lock expire, and acknowledged nothing for %s.",
-				count(d.own.faulty, "record"), duration(d.silence)))
-			meanwhile := "No member in these logs has received the records since."
-			if d.peers.batches > 0 {
-				meanwhile = fmt.Sprintf("Its peers have finished %s meanwhile.", count(d.peers.batches, "batch"))
-			}
-			f.Evidence = append(f.Evidence, meanwhile)
-			continue
-		}
-		if d.alone != nil {
+		if d.alone != nil && f.Or == "" {
 			f.Basis = Inferred
-			f.Or = fmt.Sprint(d.alone.topic.title(), "/", d.alone.index)
-			f.Evidence = append(f.Evidence, fmt.Sprintf("No peer has worked on its partition %d, so the cause may also be in those records.", d.alone.index))
-		}
-		if d.fault == slowness {
-			slow = true
-			f.Evidence = append(f.Evidence, paceEvidence(&d.own, &d.peers, "for its peers", d.span))
-			continue
-		}
-		verbs = append(verbs, f.span.tense(faultVerbs[d.fault], pastVerbs[d.fault]))
-		f.Evidence = append(f.Evidence, fmt.Sprintf(faultFormats[d.fault], percent(d.own.rate()), Number(d.own.faulty), Number(d.own.records), percent(d.peerRate)))
-		if d.fault == expiring {
-			f.Evidence = append(f.Evidence, expiryEvidence(d.suspect.members))
+			f.Or = fmt.Sprint(f.Topic, "/", d.alone.Index)
+			f.addEvidence("No peer has worked on its partition %d, so those records may differ instead.", d.alone.Index)
 		}
 	}
-	f.Text = fmt.Sprintf("%s %s far more than its peers.", subject, list(verbs))
-	hangs := slices.ContainsFunc(all, func(d deviation) bool { return d.silence > 0 })
-	if len(verbs) == 0 && slow && !hangs {
-		f.Text = subject + f.span.tense(" is", " was") + " far slower than its peers."
-	} else if len(verbs) == 0 {
-		f.Basis = Inferred
-		f.Text = subject + f.span.tense(" seems", " seemed") + " to hang."
-		f.Advice = "Take a thread dump if it still runs, and restart it."
-	}
-	if len(topics) == 1 {
-		f.Topic = slices.Collect(maps.Keys(topics))[0]
-	}
+	f.Text = fmt.Sprintf("In %s, %s %s than its peers.", name(f.Topic), o.title(set[0].suspect), list(slices.Compact(verbs)))
 	return f
 }
 
-// subject names an outlier with no more words than tell it from the other members behind its proxy.
-func (v *view) subject(f *Finding) string {
-	sameHost, sameClient := true, true
-	for _, m := range v.ordered {
-		if m.group != f.Group || m.client.proxy != f.Proxy || m.client.id != f.ClientID {
+// latestExample returns the latest record with a fault since a time, or nil.
+func latestExample(all []*ledger.Series, f ledger.Fault, since int64) (record *ledger.Record) {
+	for _, s := range all {
+		for kind, e := range s.Examples {
+			if (ledger.Fault(kind) == f || f == ledger.Unaccepted && ledger.Fault(kind) != ledger.Slowness) && e.Partition != nil && e.At >= since {
+				since = e.At
+				record = e.Partition.Record(e.Offset)
+			}
+		}
+	}
+	return record
+}
+
+// largeBatches finds a pod that takes most records of the partitions that it shares, in far larger batches than its peers.
+func (o *outlierSearch) largeBatches() {
+	const minShare, minFactor, minHold = 2.0 / 3, 8, 5 * ledger.Second
+	first, shared := map[*ledger.Partition]*ledger.Client{}, map[*ledger.Partition]bool{}
+	for _, s := range o.view.Series[o.topic] {
+		first[s.Partition] = cmp.Or(first[s.Partition], s.Member.Client)
+		shared[s.Partition] = shared[s.Partition] || first[s.Partition] != s.Member.Client
+	}
+	all := slices.DeleteFunc(slices.Clone(o.view.Series[o.topic]), func(s *ledger.Series) bool { return !shared[s.Partition] })
+	total := sumOf(all)
+	_, seriesOf := bySuspect(all, levels[0])
+	for pod, series := range seriesOf {
+		own, latest := sumOf(series), series[len(series)-1].Member
+		peerBatches := total.Batches - own.Batches
+		share := float64(own.Delivered) / float64(max(total.Delivered, 1))
+		if share < minShare || min(own.Batches, peerBatches) < minFaultyBatches || own.Late > 0 || o.outlying[latest] != nil {
 			continue
 		}
-		sameHost = sameHost && m.host == f.Host
-		sameClient = sameClient && (m.host != f.Host || m.id == f.MemberID)
-	}
-	words := []string{clientKey{proxy: f.Proxy, id: f.ClientID}.title()}
-	if f.Host != "" && (!sameHost || f.ClientID == "") && !isLoopback(f.Host) {
-		words = append(words, "(at "+name(f.Host)+")")
-	}
-	if f.MemberID != "" && !sameClient {
-		words = append(words, "(member "+name(f.MemberID)+")")
-	}
-	return strings.Join(words, " ")
-}
-
-func isLoopback(host string) bool { return host == "::1" || strings.HasPrefix(host, "127.") }
-
-// latestExample returns the latest record with the fault, and adds the topics that have such records.
-func latestExample(d deviation, topics map[string]bool) (latest example) {
-	for _, m := range d.suspect.members {
-		for _, s := range m.series {
-			e := s.examples[d.fault]
-			if e.partition == nil || e.at < d.own.first {
-				continue
-			}
-			topics[s.topic.title()] = true
-			if e.at > latest.at {
-				latest = e
-			}
+		size, peerSize := own.Delivered/own.Batches, (total.Delivered-own.Delivered)/peerBatches
+		hold, peerHold := own.Busy/own.Batches, (total.Busy-own.Busy)/peerBatches
+		if size < minFactor*peerSize || hold < max(minFactor*peerHold, minHold, 2*int64(ackDelay(o.view, o.topic))) {
+			continue
 		}
+		f := o.about(commonTo(series))
+		f.Records = own.Delivered
+		f.span = spanOfEvents(o.view, o.topic, own.Samples[ledger.Slowness].First, latest.LastSeen, own.Batches)
+		f.Text = fmt.Sprintf("%s %s %s of the records of %s, in far larger batches than its peers.", o.title(pod), tense(f.span, "takes", "took"), percent(share), name(f.Topic))
+		f.addEvidence("It takes %s at once and holds them for %s, its peers %s for %s.", count(size, "record"), duration(hold), Number(peerSize), duration(peerHold))
+		o.add(found(f))
 	}
-	return latest
-}
-
-// expiryEvidence tells slow work from a hang.
-func expiryEvidence(members []*member) string {
-	total := sumOf(members)
-	if 2*total.Late >= total.Expired {
-		return "It acknowledged most of them afterwards, so it is slow, pauses, or takes larger batches."
-	}
-	return "It never acknowledged most of them, so it seems to hang."
 }

@@ -4,105 +4,24 @@ import (
 	"cmp"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
-	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// PolicyAction is one kind of thing that a policy has done, or would have done.
-type PolicyAction struct {
-	Policy string `json:"policy"`
-	Rule   string `json:"rule,omitempty"`
-	Action string `json:"action"`
-	From   string `json:"from,omitempty"` // this and the next are for "change"
-	To     string `json:"to,omitempty"`
-	DryRun bool   `json:"dry_run"`
-}
-
-// PolicyCount counts the acknowledgements of single records with an action. A change counts if the broker has applied it.
-type PolicyCount struct {
-	PolicyAction
-	Records int64 `json:"records"`
-}
-
-// maxActions limits the kinds that a topic counts by rule in a period.
-const maxActions = 256
-
-func (a *Analyzer) countAction(t *topic, at int64, key PolicyAction, records int64) {
-	if at < a.since {
-		return
-	}
-	p := a.periodOf(&t.periods, at)
-	if p.actions[key] == nil && len(p.actions) >= maxActions {
-		key = PolicyAction{Policy: others, Action: others, DryRun: key.DryRun}
-	}
-	if p.actions == nil {
-		p.actions = map[PolicyAction]*int64{}
-	}
-	if p.actions[key] == nil {
-		own := PolicyAction{strings.Clone(key.Policy), strings.Clone(key.Rule), strings.Clone(key.Action), strings.Clone(key.From), strings.Clone(key.To), key.DryRun}
-		p.actions[own] = new(int64)
-	}
-	*p.actions[key] += records
-}
-
-// countChange counts a part whose acknowledgement the broker has applied.
-func (a *Analyzer) countChange(e *story.Event, d *part) {
-	if change := e.ChangeAt(d.first); change != nil {
-		key := PolicyAction{Policy: change.Name, Rule: story.RuleOf(change), Action: change.Action}
-		key.From, key.To = e.Ack.Types(d.first)
-		a.countAction(d.partition.topic, e.At().UnixMicro(), key, d.size())
-	}
-}
-
-func (a *Analyzer) countDryRuns(e *story.Event, t *topic) {
-	for i := range e.Policy {
-		run := &e.Policy[i]
-		if run.Action != "dry_run" || len(run.Ranges) == 0 {
-			continue
-		}
-		key := PolicyAction{Policy: run.Name, Rule: story.RuleOf(run), Action: run.Would, DryRun: true}
-		if run.Would == "change" {
-			key.From = run.Ranges[0].From
-			key.To = run.Ranges[0].To
-		}
-		a.countAction(t, e.At().UnixMicro(), key, min(int64(run.Records), maxRange))
-	}
-}
-
-// isRetried reports whether a policy has chosen to release a rejected record. dlq does that only for want of a dead letter.
-func isRetried(e *story.Event, offset int64) bool {
-	change := e.ChangeAt(offset)
-	if change == nil || strings.HasPrefix(change.Reason, "released, not rejected") {
-		return false
-	}
-	asked, sent := e.Ack.Types(offset)
-	return asked == event.AckReject && sent == event.AckRelease
-}
-
-func (t *topic) policyCounts() (all []PolicyCount) {
-	sums := map[PolicyAction]int64{}
-	for _, p := range t.periods {
-		for key, records := range p.actions {
-			sums[key] += *records
-		}
-	}
-	for key, records := range sums {
-		all = append(all, PolicyCount{key, records})
-	}
-	slices.SortFunc(all, func(a, b PolicyCount) int { return cmp.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
-	return all
-}
-
 var actionVerbs = map[string]string{
 	"change": "changed", "withhold": "withheld", "delay": "delayed", "close": "closed the connection at", "answer": "given an error for",
+	"failed": "failed to decide about",
 }
 
 // policyNotes has a sentence for each of the topic's policyCounts.
-func (t *topic) policyNotes() (notes []string) {
-	for _, c := range t.policyCounts() {
+func policyNotes(t *ledger.Topic) (notes []string) {
+	for _, c := range t.PolicyCounts() {
 		who := "Policy " + name(c.Policy)
 		if c.Rule != "" {
 			who = "Rule " + name(c.Rule)
@@ -110,55 +29,39 @@ func (t *topic) policyNotes() (notes []string) {
 		if c.DryRun {
 			who += ", in a dry run, would have"
 		}
-		text := fmt.Sprintf("%s %s %s of %s in group %s", who, cmp.Or(actionVerbs[c.Action], "acted on"), count(c.Records, "acknowledgement"), name(t.title()), name(t.group.name))
+		text := fmt.Sprintf("%s %s %s of %s in group %s", who, cmp.Or(actionVerbs[c.Action], "acted on"), count(c.Records, "acknowledgement"), name(t.Title()), name(t.Group.Name))
 		if c.To != "" {
 			text += fmt.Sprintf(" from %s to %s", name(c.From), name(c.To))
+		}
+		if c.Action == "failed" {
+			text += ", so its on_failure applied. With respond or close, ackproxy then pauses the deliveries. The proxy's log says why"
 		}
 		notes = append(notes, text+".")
 	}
 	return notes
 }
 
-// settledRenew is a member's latest Renew of a record that was already settled.
-type settledRenew struct {
-	partition  *partition
-	offset, at int64
-}
-
-func (a *Analyzer) noteAlreadySettled(e *story.Event) {
-	m, p := a.members[memberKeyOf(e)], a.partitions[keyOf(&e.Target)]
-	if m == nil || p == nil {
-		return
-	}
-	m.settledRenew = nil
-	for _, r := range e.Ack.Asked {
-		if r.Type == event.AckRenew {
-			m.settledRenew = &settledRenew{p, int64(r.First), e.At().UnixMicro()}
-		}
-	}
-}
-
 const renewingMember = "A Java consumer takes no new records while it renews one, so it may need a restart."
 
 // settledRenewNotes names the members that have renewed a settled record within the last lock of their log.
-func (v *view) settledRenewNotes() (notes []string) {
-	for _, m := range v.ordered {
-		r := m.settledRenew
-		if r != nil && r.at > max(m.closedAt, m.origin.last-r.partition.topic.lock) && !m.origin.stopped && !m.origin.killed {
+func settledRenewNotes(v *ledger.View) (notes []string) {
+	for _, m := range v.Members {
+		r := m.SettledRenew
+		if r != nil && r.At > max(m.ClosedAt, m.Origin.Last-r.Partition.Topic.Lock) && !m.Origin.Stopped && !m.Origin.Killed {
 			notes = append(notes, fmt.Sprintf("In group %s, %s still renews %s, which a policy has settled. %s",
-				name(m.group), m.client.title(), name(r.partition.record(r.offset).String()), renewingMember))
+				name(m.Group), titleOf(m.Client.ClientKey), name(r.Partition.Record(r.Offset).String()), renewingMember))
 		}
 	}
 	return notes
 }
 
 // suggestRule gives the finding about a renewed record the rule that would free its partition.
-func suggestRule(f *Finding, proxy *stream) {
+func suggestRule(f *Finding, proxy *ledger.Stream) {
 	letter := "These lines do not show whether its proxy has the policy dlq. Without that, no dead letter would follow."
 	switch {
-	case proxy.deadLetters:
+	case proxy.DeadLetters:
 		letter = "Its proxy has the policy dlq, so a dead letter would follow."
-	case proxy.namesPolicies:
+	case proxy.NamesPolicies:
 		letter = "Its proxy has no policy dlq for Rejects, so no dead letter would follow."
 	}
 	f.Advice += " Without dry_run, the following rule would free the partition, by rejecting the record at its next Renew. " + letter +
@@ -167,4 +70,61 @@ func suggestRule(f *Finding, proxy *stream) {
 	unique := uint16(crc32.ChecksumIEEE([]byte(f.Group + "/" + f.Topic))) // several groups may be stuck on one record
 	f.Rule = fmt.Sprintf("{name: skip-%d-%d-%04x, match: {group: %q, topic: %q, partitions: [%[1]d], offsets: %[2]d, type: renew}, do: {change: reject}, dry_run: true}",
 		*f.Partition, *f.Offset, unique, group, f.Topic)
+}
+
+// Injection says that a rule has injected faults.
+type Injection struct {
+	Rule    string    `json:"rule"`
+	Times   int64     `json:"times"` // lines in which it has acted
+	Since   time.Time `json:"since"`
+	Until   time.Time `json:"until"`
+	Groups  []string  `json:"groups"`
+	Proxies []string  `json:"proxies"`
+	Text    string    `json:"text"`
+}
+
+func injections(v *ledger.View) (all []Injection) {
+	type sum struct {
+		ledger.Strike
+		groups, proxies map[string]bool
+	}
+	byRule := map[string]*sum{}
+	for _, s := range v.Streams {
+		for key, struck := range s.Strikes {
+			if struck.To < v.From {
+				continue
+			}
+			one := cmp.Or(byRule[key.Rule], &sum{groups: map[string]bool{}, proxies: map[string]bool{}})
+			one.Span = one.With(struck.Span)
+			one.Times += struck.Times
+			one.groups[key.Group] = true
+			one.proxies[coverage.ProxyOf(s.ID)] = true
+			byRule[key.Rule] = one
+		}
+	}
+	for _, rule := range slices.Sorted(maps.Keys(byRule)) {
+		one := byRule[rule]
+		where := few(names(one.proxies))
+		delete(one.groups, "")
+		if len(one.groups) > 0 {
+			where += ", in group " + few(names(one.groups))
+		}
+		all = append(all, Injection{
+			Rule: rule, Times: one.Times, Since: ledger.TimeOf(one.From), Until: ledger.TimeOf(one.To),
+			Groups: append([]string{}, slices.Sorted(maps.Keys(one.groups))...), Proxies: slices.Sorted(maps.Keys(one.proxies)),
+			Text: fmt.Sprintf("Faults were injected from %s to %s: the chaos rule %s acted %s on %s.", clock(one.From), clock(one.To), name(rule), count(one.Times, "time"), where),
+		})
+	}
+	return all
+}
+
+// actors names the policies and rules that have withheld acknowledgements of a topic, or made them a Release.
+func actors(t *ledger.Topic) string {
+	all := map[string]bool{}
+	for _, c := range t.PolicyCounts() {
+		if !c.DryRun && (c.Action != "change" || c.To == event.AckRelease) {
+			all[strings.TrimSuffix(c.Policy+"/"+c.Rule, "/")] = true
+		}
+	}
+	return few(names(all))
 }

@@ -4,7 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+
 	rulesfile "github.com/ackproxy/ackproxy/internal/rules"
+
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
@@ -19,7 +22,7 @@ func TestRuleForABlockedPartition(t *testing.T) {
 		m := l.Member("pod-a")
 		m.Group = "a\"}, *\n#"
 		m.Deliver(1, 10, 10, 1).Renew(200)
-		found := ofKind(reportOn(l.String(), Options{}, Outside{}), Blocked)
+		found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.Outside{}), Blocked)
 		if len(found) != 1 || !strings.Contains(found[0].Advice, want) || !strings.Contains(found[0].Advice, "may still be under way") {
 			t.Fatalf("%s: %+v", start, found)
 		}

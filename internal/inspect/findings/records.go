@@ -2,306 +2,155 @@ package findings
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
-	"github.com/ackproxy/ackproxy/internal/inspect/story"
-	"github.com/ackproxy/ackproxy/internal/ranges"
-	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 )
 
-// This file decides which records were repeated, lost or rejected.
-
-// outcome is the end of a delivery that may matter later, in less room than a part takes.
-type outcome struct {
-	partition   *partition
-	member      *member
-	first, last int64
-	at          int64
-	count       uint8
-	kind        outcomeKind
+// causeTexts explains each cause.
+var causeTexts = map[ledger.Cause]string{
+	ledger.CauseLateAck:          "the member finished after the lock had expired",
+	ledger.CauseLockExpired:      "the lock expired without an acknowledgement",
+	ledger.CauseConnectionClosed: "the connection ended before an acknowledgement",
+	ledger.CauseSessionClosed:    "the member closed its session cleanly, perhaps before any work",
+	ledger.CauseProxyStopped:     "the proxy stopped",
+	ledger.CauseBrokerClosed:     "the broker closed the connection",
+	ledger.CauseLeaderChanged:    "the partition got a new leader",
+	ledger.CauseAckRefused:       "the broker refused an acknowledgement that came in time",
+	ledger.CauseAckUnanswered:    "the acknowledgement had no answer, or no commit",
+	ledger.CausePolicy:           "a policy withheld the acknowledgement, or made it a Release",
+	ledger.CauseReplayed:         "settled before, so the group was reset or the broker had not kept that",
+	ledger.CauseEndNotLogged:     "no line ends the delivery: the pod was killed, or the log ends first",
+	ledger.CauseRejected:         "rejected",
+	ledger.CauseDeliveryLimit:    "given up by the broker at the delivery limit",
+	ledger.CauseLetterLost:       "the dead letter was lost from the spool",
+	ledger.CauseAcceptedLate:     "given up at the delivery limit, although a member had finished the work and accepted late",
+	ledger.CauseTopicDeleted:     "not settled when the topic was deleted",
+	ledger.CauseSkipped:          "acknowledged as a gap, although there was a record",
 }
 
-type outcomeKind uint8
-
-const (
-	rejection outcomeKind = iota
-	skip                  // a gap over a record
-	replay                // one of two deliveries, of which the earlier has settled the record
-)
-
-func (a *Analyzer) addOutcome(kind outcomeKind, m *member, d *part, first, last, at int64) {
-	if kind != replay {
-		a.noteLetters(d.partition, letterMissing, first, last, at)
-	}
-	if at < a.since {
-		return
-	}
-	if kind == rejection && !a.options.KeepRecords {
-		if letters := d.partition.letters.At(first, last); letters.Value >= letterProduced && letters.Last == last {
-			return
-		}
-	}
-	a.outcomes = append(a.outcomes, outcome{d.partition, m, first, last, at, d.count, kind})
-}
-
-// givenUp is no finding, but a column of the table of topics.
-const givenUp Kind = "given_up"
-
-// verdict says that something is true of a range of records, because of one delivery.
-type verdict struct {
-	outcome
-	kind    Kind
-	cause   Cause
-	assumed int // the delivery limit that it depends on, if that is only assumed
-}
-
-// verdicts returns the verdicts for some batches and outcomes. No record has two of one kind.
-func (v *view) verdicts(batches []*batch, outcomes []outcome) (all []verdict) {
-	var repeats []verdict
-	for _, b := range batches {
-		for i := range b.parts {
-			d := &b.parts[i]
-			if d.is(finished) || !v.shows(d.partition.topic) {
-				continue
-			}
-			status := d.lease.Status()
-			end, ended := v.endOf(b, &status)
-			// The line about a Release or a lapse comes a moment after the next delivery.
-			if !ended && v.mayStillBeLogged(b, d, &status) {
-				continue
-			}
-			of := outcome{d.partition, b.member, d.first, d.last, end, d.count, 0}
-			for r := range d.partition.history.Within(d.first, d.last) {
-				of.first = r.First
-				of.last = r.Last
-				h := r.Value
-				switch {
-				case h.highest == 0: // forgotten
-				case h.follows(d.count) && (ended || h.twice == 0):
-					if !d.is(released) && !h.totalled && h.recent && d.count >= h.early {
-						repeats = append(repeats, verdict{outcome: of, kind: Repeated, cause: v.causeOf(b, d, &status, end)})
-					}
-				case ended && end >= v.from && h.settled == 0:
-					all = v.appendGivenUp(all, b, d, &status, of)
-				}
-			}
-		}
-	}
-	for _, o := range outcomes {
-		if !v.shows(o.partition.topic) {
+// recordFindings returns a finding for each topic with records that are Lost, or Repeated.
+func recordFindings(v *ledger.View, kind Kind) (found []Finding) {
+	topics := map[*ledger.Topic]map[ledger.Cause]map[*ledger.Client]*ledger.Total{}
+	for key, t := range v.Sums {
+		if key.Kind != ledger.Fate(kind) {
 			continue
 		}
-		switch o.kind {
-		case rejection:
-			if v.options.KeepRecords {
-				all = append(all, verdict{outcome: o, kind: Rejected, cause: CauseRejected})
+		if topics[key.Topic] == nil {
+			topics[key.Topic] = map[ledger.Cause]map[*ledger.Client]*ledger.Total{}
+		}
+		if topics[key.Topic][key.Cause] == nil {
+			topics[key.Topic][key.Cause] = map[*ledger.Client]*ledger.Total{}
+		}
+		ledger.AddTotal(topics[key.Topic][key.Cause], key.Client, t)
+	}
+	for t, causes := range topics {
+		if len(causes) > 1 || causes[ledger.CauseSessionClosed] == nil {
+			f := recordFinding(v, t, kind, causes)
+			inTime := f.span.Ongoing || t.Refusal.At <= f.span.To+ledger.Minute
+			if inTime && f.Causes[ledger.CauseRejected] != f.Records { // or else the refusal has not caused it
+				f.Evidence = append(f.Evidence, refusalEvidence(t, v.From)...)
 			}
-			all = appendLost(all, verdict{outcome: o, cause: CauseRejected})
-		case skip:
-			all = appendLost(all, verdict{outcome: o, cause: CauseSkipped})
-		case replay:
-			for r := range o.partition.history.Within(o.first, o.last) {
-				if r.Value.replayed() && !r.Value.totalled {
-					repeats = append(repeats, verdict{outcome: o, kind: Repeated, cause: CauseReplayed}.narrowed(r.First, r.Last))
-				}
-			}
+			found = append(found, f)
 		}
 	}
-	return distinct(append(all, repeats...))
+	return found
 }
 
-func (r verdict) narrowed(first, last int64) verdict {
-	r.first = first
-	r.last = last
-	return r
-}
-
-// endOf returns when a delivery ended. One without a line about its end has ended with its lock, or with its proxy.
-// For a delivery that may still be open, it returns the time of its last line.
-func (v *view) endOf(b *batch, status *story.LeaseStatus) (at int64, ended bool) {
-	origin := b.member.origin
-	switch {
-	case status.Ended:
-		return status.Changed, true
-	case status.Expired, status.Overdue(v.Now):
-		return status.Until, true
-	case v.silent(origin) && origin.last <= v.now:
-		return max(origin.last, status.Changed), true
-	}
-	return status.Changed, false
-}
-
-// mayStillBeLogged reports whether the end of an open delivery may be on its way to the log.
-func (v *view) mayStillBeLogged(b *batch, d *part, status *story.LeaseStatus) bool {
-	origin := b.member.origin
-	switch {
-	case v.options.Window > 0: // a cause that changes would mislead
-		return true
-	case d.is(acked), v.hasEnded(origin), status.Until > 0 && status.Until <= v.now:
-		return false
-	}
-	return v.growing() || v.now-origin.last < story.Noticed.Microseconds()
-}
-
-// causeOf returns why the records of a part came again.
-func (v *view) causeOf(b *batch, d *part, status *story.LeaseStatus, end int64) Cause {
-	// A member that stops closes its sessions one by one, and may drop a connection on which a fetch is under way.
-	const stopping = 5_000_000
-	closedAt := b.member.closedAt
-	if d.cause == CauseConnectionClosed && end-stopping <= closedAt && closedAt <= end+stopping {
-		return CauseSessionClosed
-	}
-	// A proxy writes the line about an expired lock some seconds later. It is still to come if the proxy has outlived the
-	// lock, as its later lines or its heartbeats show.
-	origin := b.member.origin
-	alive := origin.last >= status.Until || v.Silent != nil && !v.hasEnded(origin)
-	if d.cause == "" && alive && status.Until > 0 && status.Until <= v.now && !status.Overdue(v.Now) {
-		return CauseLockExpired
-	}
-	return cmp.Or(d.cause, CauseEndNotLogged)
-}
-
-// appendGivenUp adds the verdicts for records whose latest delivery has ended without settling them, if that was the last.
-func (v *view) appendGivenUp(all []verdict, b *batch, d *part, status *story.LeaseStatus, of outcome) []verdict {
-	if !d.lease.AtLimit() && !status.Last || v.mayBeMarker(b, d) || d.lacksRelease() {
-		return all
-	}
-	g := d.partition.topic.group
-	told := v.configOf(d.partition.topic).Number(sharelag.DeliveryLimit)
-	result := d.lease.Result(&story.Scope{Group: g.name, HighestCount: g.highestCount, Limit: int(told)})
-	found := verdict{outcome: of, kind: givenUp, cause: CauseDeliveryLimit, assumed: result.AssumedLimit}
-	switch {
-	case result.State == story.Archived, result.State == story.DeadLettered:
-	case int(d.count) < g.highestCount || int64(d.count) < told || status.Moved:
-		return all
-	case status.Expired && (result.State == story.Acquired || result.Cause == story.NotHeld):
-		// The acknowledgement came after the lock, and before the proxy noticed that. A broker reports no error for a
-		// record that it has archived.
-	case result.State == story.Acquired:
-		found.cause = CauseEndNotLogged
-	default:
-		return all
-	}
-	// A policy writes the letter for a lapse a moment after the line about it.
-	pending := v.options.Window > 0 && !d.is(released) && v.now < of.at+story.Noticed.Microseconds()
-	for r := range of.partition.markers.Within(of.first, of.last) {
-		if r.Value {
-			continue
-		}
-		all = append(all, found.narrowed(r.First, r.Last))
-		if !pending {
-			all = appendLost(all, found.narrowed(r.First, r.Last))
+func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger.Cause]map[*ledger.Client]*ledger.Total) Finding {
+	f := Finding{Kind: kind, Group: t.Group.Name, Topic: t.Title(), Basis: Seen, Causes: map[ledger.Cause]int64{}, topicID: t.ID}
+	var all ledger.Total
+	byCause := map[ledger.Cause]*ledger.Total{}
+	proxies, clientIDs := map[string]bool{}, map[string]bool{}
+	for cause, clients := range causes {
+		for c, one := range clients {
+			all.Add(one)
+			ledger.AddTotal(byCause, cause, one)
+			f.Causes[cause] += one.Records
+			proxies[c.Proxy] = true
+			clientIDs[c.ID] = true
 		}
 	}
-	return all
-}
-
-// appendLost adds those of some records that have no dead letter.
-func appendLost(all []verdict, found verdict) []verdict {
-	found.kind = Lost
-	for r := range found.partition.letters.Within(found.first, found.last) {
-		one := found.narrowed(r.First, r.Last)
-		if r.Value == letterLost {
-			one.cause = CauseLetterLost
-		}
-		if r.Value.kept() {
-			continue
-		}
-		for h := range found.partition.history.Within(r.First, r.Last) {
-			lost := one.narrowed(h.First, h.Last)
-			if h.Value.acceptedLate && lost.cause == CauseDeliveryLimit {
-				lost.cause = CauseAcceptedLate
-			}
-			all = append(all, lost)
-		}
-	}
-	return all
-}
-
-// causeRank says which cause names a record that came again several times: the first one that is a fault.
-func causeRank(c Cause) int {
-	switch c {
-	case CauseReplayed: // the history also shows this for some records that have a better explanation
-		return 2
-	case CauseSessionClosed:
-		return 1
-	}
-	return 0
-}
-
-// distinct leaves each record one verdict of each kind.
-func distinct(all []verdict) []verdict {
-	slices.SortFunc(all, func(a, b verdict) int {
-		return cmp.Or(causeRank(a.cause)-causeRank(b.cause), cmp.Compare(a.count, b.count), cmp.Compare(a.at, b.at), cmp.Compare(a.first, b.first))
+	largestFirst := slices.SortedFunc(maps.Keys(causes), func(a, b ledger.Cause) int {
+		return cmp.Or(cmp.Compare(f.Causes[b], f.Causes[a]), strings.Compare(string(a), string(b)))
 	})
-	type subject struct {
-		partition *partition
-		kind      Kind
-	}
-	taken := map[subject]*ranges.Set{}
-	kept := make([]verdict, 0, len(all))
-	for _, one := range all {
-		key := subject{one.partition, one.kind}
-		if taken[key] == nil {
-			taken[key] = new(ranges.Set)
+	for _, cause := range largestFirst {
+		text := causeTexts[cause]
+		if who := actors(t); who != "" {
+			text = strings.Replace(text, "a policy", "the policy "+who, 1)
 		}
-		for r := range taken[key].Within(one.first, one.last) {
-			if !r.Value {
-				taken[key].Set(r.First, r.Last, true)
-				kept = append(kept, one.narrowed(r.First, r.Last))
-			}
+		f.addEvidence("%s: %s (held by %s).", count(f.Causes[cause], "record"), text, holders(causes[cause]))
+		if latest := byCause[cause].Latest; f.Example == nil && cause != ledger.CauseSessionClosed {
+			f.Example = latest.Partition.Record(latest.Offset)
 		}
 	}
-	return kept
+	f.Records = all.Records
+	f.span = spanOfEvents(v, t, all.Since, all.Latest.At, all.Ranges)
+	f.Proxy = only(proxies)
+	f.ClientID = only(clientIDs)
+	if all.Partition != nil {
+		index := all.Partition.Index
+		f.Partition = &index
+	}
+	if all.Records == 1 {
+		f.Offset = &all.Latest.Offset
+	}
+	records := count(all.Records, "record") + " of " + name(t.Title())
+	if kind == Repeated {
+		if f.Causes[ledger.CauseEndNotLogged] == all.Records { // the missing line may be a Release
+			f.Basis = Inferred
+		}
+		f.Text = fmt.Sprintf("%s %s redelivered without a Release, and may have been processed twice.", records, verb(all.Records, "was", "were"))
+		return f
+	}
+	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter of ours.", records, verb(all.Records, "has", "have"))
+	f.Advice = "The broker's own dead-letter queue may have them, if the group has one. They stay in their topic until its retention ends."
+	if f.Causes[ledger.CauseDeliveryLimit]+f.Causes[ledger.CauseAcceptedLate]+f.Causes[ledger.CauseEndNotLogged] > 0 {
+		f.Basis = Inferred // no broker says that it gives up
+	}
+	if f.Causes[ledger.CauseRejected] > 0 {
+		f.Advice += " With the policy dlq, ackproxy keeps rejected records."
+	}
+	if f.Causes[ledger.CauseAcceptedLate] > 0 {
+		f.Advice += " Those that were accepted late have been processed: do not run them again."
+	}
+	if f.Causes[ledger.CauseTopicDeleted] > 0 {
+		f.Basis = Inferred
+		f.Advice = "The records that the group had not reached are gone, too. Only their producers can tell how many, and send them again."
+	}
+	if all.AssumedLimit > 0 {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("The delivery limit of %d is an assumption: set audit.delivery_limits if the group has another.", all.AssumedLimit))
+	}
+	return f
 }
 
-func (v *view) allVerdicts() []verdict {
-	var batches []*batch
-	for _, m := range v.ordered {
-		batches = append(batches, m.batches...)
+// only returns the one element of a set, or nothing.
+func only(set map[string]bool) string {
+	if len(set) != 1 {
+		return ""
 	}
-	return distinct(append(v.verdicts(batches, v.outcomes), v.neverAgain()...))
+	return slices.Collect(maps.Keys(set))[0]
 }
 
-// Records returns the records that are Repeated, Lost, Rejected or Unseen, each once, in the order of their groups, topics,
-// partitions and offsets. The list is complete only with Options.KeepRecords.
-func (a *Analyzer) Records(kind Kind, o Outside) []Range {
-	if kind == Unseen {
-		return a.viewOf(o).unseenRanges()
-	}
-	all := slices.DeleteFunc(a.viewOf(o).allVerdicts(), func(v verdict) bool { return v.kind != kind })
-	slices.SortFunc(all, func(a, b verdict) int {
-		return cmp.Or(comparePartitions(a.partition, b.partition), cmp.Compare(a.first, b.first))
+// holders names the clients with the most records.
+func holders(clients map[*ledger.Client]*ledger.Total) string {
+	const named = 2
+	all := slices.SortedFunc(maps.Keys(clients), func(a, b *ledger.Client) int {
+		return cmp.Or(cmp.Compare(clients[b].Records, clients[a].Records), strings.Compare(titleOf(a.ClientKey), titleOf(b.ClientKey)))
 	})
-	listed := make([]Range, 0, len(all))
-	var previous verdict
-	for _, v := range all {
-		for letter := range v.partition.letters.Within(v.first, v.last) {
-			t, m := v.partition.topic, v.member
-			r := Range{
-				Group: t.group.name, Topic: t.title(), Partition: v.partition.index, First: letter.First, Last: letter.Last, Cause: v.cause,
-				Proxy: m.client.proxy, ClientID: m.client.id, MemberID: m.id, Delivery: int(v.count), Time: timeOf(v.at), DeadLetter: letter.Value.kept(),
-			}
-			if principal := m.principal; principal != "" {
-				r.Principal = &principal
-			}
-			n := len(listed) - 1
-			if v.narrowed(0, 0) == previous.narrowed(0, 0) && listed[n].Last+1 == r.First && listed[n].DeadLetter == r.DeadLetter {
-				listed[n].Last = r.Last
-			} else {
-				listed = append(listed, r)
-			}
-			previous = v
+	var names []string
+	for i, c := range all[:min(len(all), named)] {
+		if i > 0 && c.ID == all[0].ID && c.ID != "" {
+			names = append(names, "on "+name(c.Proxy))
+			continue
 		}
+		names = append(names, titleOf(c.ClientKey))
 	}
-	return listed
-}
-
-func compareTopics(a, b *topic) int {
-	return cmp.Or(strings.Compare(a.group.name, b.group.name), strings.Compare(a.title(), b.title()), strings.Compare(a.id, b.id))
-}
-
-func comparePartitions(a, b *partition) int {
-	return cmp.Or(compareTopics(a.topic, b.topic), cmp.Compare(a.index, b.index))
+	if len(all) > named {
+		names = append(names, count(int64(len(all)-named), "other"))
+	}
+	return list(names)
 }

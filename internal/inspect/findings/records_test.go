@@ -3,11 +3,12 @@ package findings
 import (
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"reflect"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
@@ -166,7 +167,7 @@ func TestRepeatedAndLost(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var l Log
 			c.write(l.Member("pod-a"), l.Member("pod-b"))
-			expect(t, &l, Options{}, Outside{}, c.want)
+			expect(t, &l, ledger.Options{}, ledger.Outside{}, c.want)
 		})
 	}
 }
@@ -182,25 +183,25 @@ func TestPeriod(t *testing.T) {
 	d.Expire()
 	a.Line("share.dead_letter", 30, d.Letters())
 
-	r := expect(t, &l, Options{Since: Time(50)}, Outside{}, "repeated [connection_closed:5]")
-	if want := (Counts{Delivered: 5, Redelivered: 5, Accepted: 5}); len(r.Members) != 1 || r.Members[0].Counts != want {
+	r := expect(t, &l, ledger.Options{Since: Time(50)}, ledger.Outside{}, "repeated [connection_closed:5]")
+	if want := (ledger.Counts{Delivered: 5, Redelivered: 5, Accepted: 5}); len(r.Members) != 1 || r.Members[0].Counts != want {
 		t.Errorf("%+v", r.Members)
 	}
-	expect(t, &l, Options{Until: Time(20)}, Outside{}, "repeated [connection_closed:5]")
-	expect(t, &l, Options{Until: Time(1.5)}, Outside{}, "")
+	expect(t, &l, ledger.Options{Until: Time(20)}, ledger.Outside{}, "repeated [connection_closed:5]")
+	expect(t, &l, ledger.Options{Until: Time(1.5)}, ledger.Outside{}, "")
 
 	// The report ends between the redelivery and the line about the lock.
 	l = Log{}
 	l.Member("pod-a").Deliver(0, 0, 9, 1).Expire()
 	l.Member("pod-b").Deliver(10.1, 0, 9, 2)
-	expect(t, &l, Options{Until: Time(11)}, Outside{}, "repeated [lock_expired:10]")
+	expect(t, &l, ledger.Options{Until: Time(11)}, ledger.Outside{}, "repeated [lock_expired:10]")
 }
 
 // A file that begins after a delivery lacks the only line that says that the offset is a marker.
 func TestLogBeginsAfterTheDeliveryOfAMarker(t *testing.T) {
 	var l Log
 	l.Member("pod-a").Deliver(0, 7, 7, Limit, 7).Expire()
-	if r := read(t, New(Options{}), l.Lines()[1:]).Snapshot(Outside{}); len(r.Findings) > 0 {
+	if r := read(t, New(ledger.Options{}), l.Lines()[1:]).Snapshot(ledger.Outside{}); len(r.Findings) > 0 {
 		t.Error(brief(r))
 	}
 }
@@ -213,11 +214,11 @@ func TestTopicIsNamedLater(t *testing.T) {
 	l.Member("pod-a").Deliver(2, 10, 10, 1).Ack(3, "accept")
 	a.Topic = "refunds"
 	a.Deliver(4, 0, 2, 1).Ack(5, "reject")
-	r := expect(t, &l, Options{Topic: "orders"}, Outside{}, "lost [rejected:10]")
+	r := expect(t, &l, ledger.Options{Topic: "orders"}, ledger.Outside{}, "lost [rejected:10]")
 	if r.Findings[0].Topic != "orders" || len(r.Topics) != 1 || r.Members[0].Delivered != 11 {
 		t.Errorf("%+v", r)
 	}
-	expect(t, &l, Options{Topic: TopicID("refunds")}, Outside{}, "lost [rejected:3]")
+	expect(t, &l, ledger.Options{Topic: TopicID("refunds")}, ledger.Outside{}, "lost [rejected:3]")
 }
 
 // A line names at most four deliveries, however many it acknowledges.
@@ -229,8 +230,8 @@ func TestOmittedDeliveries(t *testing.T) {
 	}
 	a.Line("share.ack", 4, `"ack":{"delivery":[{"first":0,"last":1,"count":1,"acquired":"2026-01-15T09:00:00Z","lock_ms":10000}],"delivery_omitted":2,`+
 		`"asked":[{"first":0,"last":4,"type":"accept"},{"first":5,"last":5,"type":"reject"}],"forwarded":"same"},`+Accepted)
-	r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
-	if want := (Counts{Delivered: 6, Accepted: 5, Rejected: 1}); r.Members[0].Counts != want || brief(r) != "lost [rejected:1]" {
+	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
+	if want := (ledger.Counts{Delivered: 6, Accepted: 5, Rejected: 1}); r.Members[0].Counts != want || brief(r) != "lost [rejected:1]" {
 		t.Errorf("%+v: %s", r.Members[0].Counts, brief(r))
 	}
 }
@@ -241,9 +242,9 @@ func TestLinesWithoutTheTimeOfTheirDelivery(t *testing.T) {
 	first := a.Deliver(0, 0, 9, 1)
 	a.Deliver(10, 0, 9, 2).Ack(11, "reject")
 	first.Lapse(10, "redelivered")
-	analyzer := New(Options{})
+	analyzer := New(ledger.Options{})
 	addAll(analyzer, regexp.MustCompile(`"acquired":"[^"]*",`).ReplaceAll([]byte(l.String()), nil))
-	if got := brief(analyzer.Snapshot(Outside{})); got != "lost [rejected:10]; repeated [lock_expired:10]" {
+	if got := brief(analyzer.Snapshot(ledger.Outside{})); got != "lost [rejected:10]; repeated [lock_expired:10]" {
 		t.Error(got)
 	}
 }
@@ -252,9 +253,9 @@ func TestLinesThatAreRecoveredAgain(t *testing.T) {
 	var l Log
 	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "accept")
 	again := strings.NewReplacer(`"id":"pod-a/1"`, `"id":"pod-a/2"`, `"actor":`, `"recovered_from":"pod-a/1","actor":`, Accepted, NoAnswer).Replace(l.String())
-	a := New(Options{})
+	a := New(ledger.Options{})
 	addAll(a, []byte(l.String()+again))
-	if r := a.Snapshot(Outside{}); len(r.Findings) > 0 || r.Topics[0].Counts != (Counts{Delivered: 10, Accepted: 10}) {
+	if r := a.Snapshot(ledger.Outside{}); len(r.Findings) > 0 || r.Topics[0].Counts != (ledger.Counts{Delivered: 10, Accepted: 10}) {
 		t.Errorf("%+v", r)
 	}
 }
@@ -279,7 +280,7 @@ func TestClaimsChangeNothing(t *testing.T) {
 				other.Claim(at, 0, 9, "reject", Accepted)
 			}
 		}
-		r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
 		r.Lines = 0
 		return r
 	}
@@ -288,71 +289,15 @@ func TestClaimsChangeNothing(t *testing.T) {
 	}
 }
 
-// randomLog delivers batches until each record is settled, and returns the truth about each offset.
-func randomLog(seed uint64, batches int) (l *Log, truth map[Kind]map[int64]bool) {
-	rng := rand.New(rand.NewPCG(seed, 2))
-	l = new(Log)
-	truth = map[Kind]map[int64]bool{Repeated: {}, Lost: {}, Rejected: {}}
-	mark := func(kind Kind, d *Delivery) {
-		for offset := d.First; offset <= d.Last; offset++ {
-			truth[kind][offset] = true
-		}
-	}
-	var deliver func(at float64, first, last int64, count int)
-	deliver = func(at float64, first, last int64, count int) {
-		whole := l.Member(fmt.Sprint("pod-", rng.IntN(3))).Deliver(at, first, last, count)
-		for first <= last {
-			d := whole.Part(first, first+rng.Int64N(last-first+1))
-			first = d.Last + 1
-			switch rng.IntN(7) {
-			case 0:
-				d.Ack(at+1, "reject", Accepted, d.Letters())
-				mark(Rejected, d)
-				continue
-			case 1:
-				d.Ack(at+1, "reject")
-				mark(Rejected, d)
-				mark(Lost, d)
-				continue
-			case 2, 3:
-				d.Ack(at+1, "release")
-				if count == Limit {
-					d.Lapse(at+1, "released")
-				}
-			case 4:
-				d.Expire()
-				if rng.IntN(2) == 0 {
-					d.Ack(at+13, "accept", Refused)
-				}
-				if count < Limit {
-					mark(Repeated, d)
-				}
-			default:
-				d.Ack(at+1, "accept")
-				continue
-			}
-			if count == Limit {
-				mark(Lost, d)
-			} else {
-				deliver(at+10+rng.Float64(), d.First, d.Last, count+1)
-			}
-		}
-	}
-	for i := range int64(batches) {
-		deliver(float64(i)+rng.Float64(), 10*i, 10*i+9, 1)
-	}
-	return l, truth
-}
-
 func TestRandomLogs(t *testing.T) {
 	for seed := range uint64(5) {
-		l, truth := randomLog(seed, 40)
+		l, truth := Random(seed, 40)
 		var first *Report
 		for order, lines := range orders(l.Lines()) {
-			a := read(t, New(Options{KeepRecords: true}), lines)
+			a := read(t, New(ledger.Options{KeepRecords: true}), lines)
 			for kind, want := range truth {
 				got := map[int64]bool{}
-				for _, r := range a.Records(kind, Outside{}) {
+				for _, r := range a.Records(ledger.Fate(kind), ledger.Outside{}) {
 					for offset := r.First; offset <= r.Last; offset++ {
 						if got[offset] {
 							t.Errorf("seed %d, %s: %d is %s twice", seed, order, offset, kind)
@@ -364,7 +309,7 @@ func TestRandomLogs(t *testing.T) {
 					t.Errorf("seed %d, %s: %d records are %s, and not %d", seed, order, len(got), kind, len(want))
 				}
 			}
-			r := a.Snapshot(Outside{})
+			r := a.Snapshot(ledger.Outside{})
 			if first == nil {
 				first = r
 			}

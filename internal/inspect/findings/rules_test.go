@@ -7,70 +7,67 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
+
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 func TestBlocked(t *testing.T) {
 	const blocked = "blocked orders/0/0 pod-a"
-	backlog := func(start, lag int64) Outside {
+	backlog := func(start, lag int64) ledger.Outside {
 		told := &sharelag.Group{Partitions: []sharelag.Partition{{Topic: "orders", TopicID: TopicID("orders"), Start: start, Lag: &lag}}}
-		return Outside{Brokers: &sharelag.Survey{Groups: map[string]*sharelag.Group{"billing": told}}}
+		return ledger.Outside{Brokers: &sharelag.Survey{Groups: map[string]*sharelag.Group{"billing": told}}}
 	}
 	// In each case, pod-a renews offset 0 from time 0 until the log ends. The lock is 10 s.
 	for _, c := range []struct {
 		name    string
 		end     float64
 		others  func(w *traffic, b Consumer)
-		outside Outside
+		outside ledger.Outside
 		want    string
 	}{
-		{"the window has filled", 60, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, Outside{}, blocked},
-		{"not for long yet", 35, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, Outside{}, ""},
-		{"the partition goes on", 600, func(w *traffic, b Consumer) { w.work(b, 0, 600, 5, 1, 0) }, Outside{}, ""},
+		{"the window has filled", 60, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, ledger.Outside{}, blocked},
+		{"not for long yet", 35, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, ledger.Outside{}, ""},
+		{"the partition goes on", 600, func(w *traffic, b Consumer) { w.work(b, 0, 600, 5, 1, 0) }, ledger.Outside{}, ""},
 		{"only redeliveries go on", 60, func(w *traffic, b Consumer) {
 			w.work(b, 0, 20, 1, 10, 0)
 			b.Deliver(55, w.next, w.next, 2).Ack(56, "accept")
-		}, Outside{}, blocked},
-		{"the last record", 60, func(*traffic, Consumer) {}, Outside{}, ""},
-		{"the last record, for very long", 120, func(*traffic, Consumer) {}, Outside{}, blocked},
+		}, ledger.Outside{}, blocked},
+		{"the last record", 60, func(*traffic, Consumer) {}, ledger.Outside{}, ""},
+		{"the last record, for very long", 120, func(*traffic, Consumer) {}, ledger.Outside{}, blocked},
 		{"the broker says that nothing waits", 600, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, backlog(0, 1), ""},
 		{"the broker says that it is settled", 600, func(*traffic, Consumer) {}, backlog(1, 500), ""},
 		{"the broker says that records wait", 45, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, backlog(0, 501), blocked},
 		{"another member gets none of them", 35, func(w *traffic, b Consumer) { w.work(b, 0, 1, 1, 10, 0) }, backlog(0, 501), blocked},
 		{"the only member is busy", 90, func(*traffic, Consumer) {}, backlog(0, 501), ""},
 		{"the lag is some acknowledgements behind", 600, func(w *traffic, b Consumer) { w.work(b, 0, 2, 1, 10, 0) }, backlog(0, 16), ""},
-		{"a long job after a few records", 90, func(w *traffic, b Consumer) { w.work(b, 0, 2, 1, 10, 0) }, Outside{}, ""},
-		{"another group has later records", 35, func(w *traffic, b Consumer) {
-			w.work(b, 0, 1, 1, 10, 0)
-			b.Group = "shipping"
-			w.work(b, 0, 20, 1, 10, 0)
-		}, Outside{}, blocked},
+		{"a long job after a few records", 90, func(w *traffic, b Consumer) { w.work(b, 0, 2, 1, 10, 0) }, ledger.Outside{}, ""},
 		{"all partitions are quiet", 50, func(w *traffic, b Consumer) {
 			w.work(b, 0, 5, 1, 30, 0)
 			b.Partition = 1
 			w.work(b, 0, 5, 1, 10, 0)
-		}, Outside{}, ""},
+		}, ledger.Outside{}, ""},
 		{"other partitions go on", 50, func(w *traffic, b Consumer) {
 			w.work(b, 0, 5, 1, 30, 0)
 			b.Partition = 1
 			w.work(b, 0, 50, 1, 10, 0)
-		}, Outside{}, blocked},
+		}, ledger.Outside{}, blocked},
 		{"jobs take that long", 200, func(w *traffic, b Consumer) {
 			d := w.deliver(b, 1, 1)
 			d.Renew(150)
 			d.Ack(151, "accept")
 		}, backlog(0, 501), ""},
 		{"its proxy has long been silent", 60, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) },
-			Outside{Now: Time(600), Silent: map[string]time.Time{"pod-a/1": Time(60)}}, "log_incomplete pod-a"},
+			ledger.Outside{Now: Time(600), Silent: map[string]time.Time{"pod-a/1": Time(60)}}, "log_incomplete pod-a"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var l Log
 			w := newTraffic(1)
 			w.deliver(l.Member("pod-a"), 0, 1).Renew(c.end)
 			c.others(w, l.Member("pod-b"))
-			r := expect(t, &l, Options{}, c.outside, c.want)
+			r := expect(t, &l, ledger.Options{}, c.outside, c.want)
 			if c.want != blocked || t.Failed() {
 				return
 			}
@@ -88,11 +85,11 @@ func TestBlockedSinceBeforeTheLog(t *testing.T) {
 	l.Member("pod-a").Deliver(0, 0, 0, 1).Renew(1200)
 	lines := l.Lines()
 	for name, a := range map[string]*Analyzer{
-		"cut":    read(t, New(Options{}), lines[len(lines)-5:]),
-		"since":  read(t, New(Options{Since: Time(1100)}), lines),
-		"window": read(t, New(Options{Window: time.Minute}), lines),
+		"cut":    read(t, New(ledger.Options{}), lines[len(lines)-5:]),
+		"since":  read(t, New(ledger.Options{Since: Time(1100)}), lines),
+		"window": read(t, New(ledger.Options{Window: time.Minute}), lines),
 	} {
-		r := a.Snapshot(Outside{})
+		r := a.Snapshot(ledger.Outside{})
 		if brief(r) != "blocked orders/0/0 pod-a" || r.Findings[0].AgeMs != 1200_000 || !r.Members[0].HeldSince.Equal(Time(0)) {
 			t.Errorf("%s: %+v", name, r)
 		}
@@ -107,12 +104,12 @@ func TestBlockedUntilTheConsumersStop(t *testing.T) {
 	d.Renew(600)
 	d.Lapse(601, "session_closed")
 	l.Control("pod-a", 602, `"kind":"stop"`)
-	if r := expect(t, &l, Options{}, Outside{}, "blocked orders/0/0 pod-a"); r.Topics[0].Held != 0 || !r.Members[0].Gone {
+	if r := expect(t, &l, ledger.Options{}, ledger.Outside{}, "blocked orders/0/0 pod-a"); r.Topics[0].Held != 0 || !r.Members[0].Gone {
 		t.Errorf("%+v", r)
 	}
-	expect(t, &l, Options{Window: time.Hour}, Outside{}, "")
+	expect(t, &l, ledger.Options{Window: time.Hour}, ledger.Outside{}, "")
 	l.Member("pod-b").Deliver(603, 0, 0, 2).Ack(604, "accept")
-	expect(t, &l, Options{}, Outside{}, "")
+	expect(t, &l, ledger.Options{}, ledger.Outside{}, "")
 }
 
 func TestLongJobThatHasFinished(t *testing.T) {
@@ -122,8 +119,8 @@ func TestLongJobThatHasFinished(t *testing.T) {
 	w.work(l.Member("pod-b"), 0, 20, 1, 10, 0)
 	d.Renew(600)
 	d.Ack(601, "accept")
-	expect(t, &l, Options{}, Outside{}, "")
-	expect(t, &l, Options{Until: Time(300)}, Outside{}, "blocked orders/0/0 pod-a")
+	expect(t, &l, ledger.Options{}, ledger.Outside{}, "")
+	expect(t, &l, ledger.Options{Until: Time(300)}, ledger.Outside{}, "blocked orders/0/0 pod-a")
 }
 
 // late adds a batch that outlasts the lock. With a time of 0, it is never acknowledged.
@@ -244,16 +241,6 @@ var peerCases = []struct {
 			w.late(pods[0], float64(60*i), 10, 0)
 		}
 	}, "outlier pod-a/worker"},
-	{"one hangs for good", func(w *traffic, pods []Consumer) {
-		w.all(pods[1:], 0)
-		w.work(pods[0], 0, 100, 5, 10, 0)
-		w.late(pods[0], 101, 10, 0)
-	}, "outlier pod-a/worker"},
-	{"the only one hangs", func(w *traffic, pods []Consumer) {
-		w.work(pods[0], 0, 100, 5, 10, 0)
-		w.late(pods[0], 101, 10, 0)
-		pods[0].Log.Control("pod-a", 200, `"kind":"digest"`)
-	}, "outlier pod-a/worker"},
 	{"one hangs once", func(w *traffic, pods []Consumer) {
 		w.all(pods, 0)
 		w.late(pods[0], 101, 10, 0)
@@ -322,8 +309,8 @@ func TestPeers(t *testing.T) {
 				var l Log
 				c.write(newTraffic(seed), threePods(&l))
 				if seed == 0 {
-					expect(t, &l, Options{}, Outside{}, c.want)
-				} else if got := brief(read(t, New(Options{}), l.Lines()).Snapshot(Outside{})); got != c.want {
+					expect(t, &l, ledger.Options{}, ledger.Outside{}, c.want)
+				} else if got := brief(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})); got != c.want {
 					t.Errorf("seed %d: %q", seed, got)
 				}
 			}
@@ -338,7 +325,7 @@ func TestOutlierSince(t *testing.T) {
 		w.work(pods[0], 0, began, 4, 10, 0.02)
 		w.work(pods[0], began, 1800, 4, 10, 0.5)
 		w.work(pods[1], 0, 1800, 4, 10, 0.02)
-		r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
 		if brief(r) != "outlier pod-a/worker" || r.Findings[0].Since.Sub(Time(began)).Abs() > 20*time.Second {
 			t.Errorf("from %v s: %+v", began, r.Findings)
 		}
@@ -359,7 +346,7 @@ func TestSlowMemberGetsItsOwnRedeliveries(t *testing.T) {
 			m.Deliver(at+10, d.First, d.Last, 2).Ack(at+14, "accept")
 			m.Claim(at+28, d.First, d.Last, "accept", verdict)
 		}
-		r := read(t, New(Options{}), l.Lines()).Snapshot(Outside{})
+		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
 		if brief(r) != want || verdict != Unauthorized && (r.Topics[0].Hold.MaxMs != 14000 || r.Topics[0].Late != 30 || r.Topics[0].Accepted != 30) {
 			t.Errorf("%s: %+v", brief(r), r.Topics)
 		}
@@ -373,7 +360,7 @@ func TestEnoughLock(t *testing.T) {
 		for i, takes := range []float64{13, 24, 17} {
 			w.late(l.Member("pod-a"), float64(30*i), size, takes)
 		}
-		r := expect(t, &l, Options{}, Outside{}, "lock_too_short")
+		r := expect(t, &l, ledger.Options{}, ledger.Outside{}, "lock_too_short")
 		if !strings.Contains(r.Findings[0].Text, want) || r.Topics[0].Hold.P50Ms != 17000 || r.Topics[0].Late != int64(3*size) {
 			t.Errorf("%+v", r)
 		}
@@ -384,24 +371,24 @@ func TestLogIncomplete(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		write   func(l *Log)
-		options Options
+		options ledger.Options
 		want    string
 	}{
-		{"an idle proxy", func(*Log) {}, Options{}, ""},
-		{"a stop", func(l *Log) { l.Control("pod-a", 20, `"kind":"stop"`) }, Options{}, ""},
-		{"a gap", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","lost":{"share.ack":3}`) }, Options{}, "log_incomplete pod-a"},
-		{"a gap of another group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["shipping"]`) }, Options{Group: "billing"}, ""},
-		{"a gap of an invented group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["invented"]`) }, Options{}, ""},
-		{"a gap of the group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["invented","billing"]`) }, Options{}, "log_incomplete pod-a"},
+		{"an idle proxy", func(*Log) {}, ledger.Options{}, ""},
+		{"a stop", func(l *Log) { l.Control("pod-a", 20, `"kind":"stop"`) }, ledger.Options{}, ""},
+		{"a gap", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","lost":{"share.ack":3}`) }, ledger.Options{}, "log_incomplete pod-a"},
+		{"a gap of another group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["shipping"]`) }, ledger.Options{Group: "billing"}, ""},
+		{"a gap of an invented group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["invented"]`) }, ledger.Options{}, ""},
+		{"a gap of the group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["invented","billing"]`) }, ledger.Options{}, "log_incomplete pod-a"},
 		{"a gap before the period", func(l *Log) {
 			l.Control("pod-a", 20, `"kind":"gap","from":"2026-01-15T09:00:18Z","to":"2026-01-15T09:00:19Z"`)
-		}, Options{Since: Time(30)}, ""},
+		}, ledger.Options{Since: Time(30)}, ""},
 		{"a kill", func(l *Log) {
 			l.Control("pod-a", 20, `"kind":"start","previous":[{"ended":"cut_off","stream":"pod-a/0"}]`)
-		}, Options{}, "log_incomplete pod-a"},
+		}, ledger.Options{}, "log_incomplete pod-a"},
 		{"a log without deliveries", func(l *Log) {
 			l.Member("pod-c").Line("share.ack", 20, `"ack":{"asked":[{"first":0,"last":1,"type":"reject"}],"forwarded":"same"},`+Accepted)
-		}, Options{}, "log_incomplete pod-c"},
+		}, ledger.Options{}, "log_incomplete pod-c"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var l Log
@@ -409,7 +396,7 @@ func TestLogIncomplete(t *testing.T) {
 			w.work(l.Member("pod-a"), 0, 10, 5, 1, 0)
 			w.work(l.Member("pod-b"), 0, 3600, 600, 1, 0)
 			c.write(&l)
-			expect(t, &l, c.options, Outside{}, c.want)
+			expect(t, &l, c.options, ledger.Outside{}, c.want)
 		})
 	}
 }
@@ -426,11 +413,11 @@ func TestLinesThatASinkLostAtTheEnd(t *testing.T) {
 	gap := fmt.Sprintf(`{"v":1,"type":"audit.control","stream":{"id":"pod-a/next","seq":2},"time":{"event":"2026-01-15T09:01:41Z"},`+
 		`"control":{"kind":"gap","reason":"sink_error","sink":"std\u001bout","first_seq":%d,"last_seq":%d,"lost":{"share.ack":10},`+
 		`"from":"2026-01-15T09:01:15Z","to":"2026-01-15T09:01:40Z"},"recovered_from":%q}`, last.Stream.Seq-9, last.Stream.Seq, last.Stream.ID)
-	r := read(t, New(Options{}), append(slices.Clone(lines[:len(lines)-10]), gap)).Snapshot(Outside{})
+	r := read(t, New(ledger.Options{}), append(slices.Clone(lines[:len(lines)-10]), gap)).Snapshot(ledger.Outside{})
 	if !strings.Contains(fmt.Sprint(r.Findings), `10 events, which the sink "std\x1bout" did not take`) {
 		t.Errorf("the sink that lost them: %+v", r.Findings)
 	}
-	if r := read(t, New(Options{}), append(lines, gap)).Snapshot(Outside{}); len(r.Findings) > 0 {
+	if r := read(t, New(ledger.Options{}), append(lines, gap)).Snapshot(ledger.Outside{}); len(r.Findings) > 0 {
 		t.Errorf("another sink: %+v", r.Findings)
 	}
 }
@@ -440,11 +427,11 @@ func TestMissingFile(t *testing.T) {
 	newTraffic(1).work(l.Member("pod-a"), 0, 100, 5, 1, 0)
 	lines := l.Lines()
 	lines = append(lines[:10:10], lines[20:]...)
-	r := read(t, New(Options{}), lines).Snapshot(Outside{})
+	r := read(t, New(ledger.Options{}), lines).Snapshot(ledger.Outside{})
 	if brief(r) != "unseen; log_incomplete pod-a" || !strings.Contains(r.Findings[1].Text, "10 lines") {
 		t.Errorf("%+v", r.Findings)
 	}
-	if r := read(t, New(Options{Since: Time(80)}), lines).Snapshot(Outside{}); len(r.Findings) > 0 {
+	if r := read(t, New(ledger.Options{Since: Time(80)}), lines).Snapshot(ledger.Outside{}); len(r.Findings) > 0 {
 		t.Errorf("after the hole: %+v", r.Findings)
 	}
 }

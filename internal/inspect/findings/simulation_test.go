@@ -8,7 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
+
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
@@ -246,7 +248,7 @@ func (s *simulation) acknowledge(d *Delivery, r *simRecord, kind string, at floa
 }
 
 // ledger returns the balance from the first delivery in the log to the last.
-func (s *simulation) ledger() (b Balance) {
+func (s *simulation) ledger() (b ledger.Balance) {
 	classes := map[string]*int64{"waiting": &b.Waiting, "held": &b.InFlight, "accepted": &b.Accepted, "dead letter": &b.DeadLetter, "lost": &b.Lost, "unseen": &b.Unseen}
 	for _, records := range s.partitions {
 		for len(records) > 0 && !records[0].log {
@@ -272,9 +274,9 @@ func (s *simulation) report(t *testing.T, seed uint64) *Report {
 	if seed%3 == 0 {
 		lines = orders(lines)["by proxy"]
 	}
-	r := read(t, New(Options{}), lines).Snapshot(Outside{})
+	r := read(t, New(ledger.Options{}), lines).Snapshot(ledger.Outside{})
 	if got, want := r.Topics[0].Balance, s.ledger(); got != want {
-		t.Errorf("seed %d:\n got %s\nwant %s", seed, got, want)
+		t.Errorf("seed %d:\n got %+v\nwant %+v", seed, got, want)
 	}
 	if s.harmed && r.Checks[Accounted] == OK && r.Checks[Succeeds] == OK {
 		t.Errorf("seed %d: records were harmed, and the log gets an all-clear: %v", seed, r.Topics[0].Reasons)
@@ -376,11 +378,11 @@ func TestSimulatedFaultsThatSilenceTheLog(t *testing.T) {
 		s.to = simulated
 		s.run()
 		survey, waiting, unseen := s.brokers()
-		r := read(t, New(Options{}), s.log.Lines()).Snapshot(Outside{Brokers: survey})
+		r := read(t, New(ledger.Options{}), s.log.Lines()).Snapshot(ledger.Outside{Brokers: survey})
 		b := r.Topics[0].Balance
 		switch {
 		case b.Waiting != waiting || b.Unseen+b.Unknown != unseen:
-			t.Errorf("seed %d, %s: %d wait and %d are unseen, but %s", seed, fault, waiting, unseen, b)
+			t.Errorf("seed %d, %s: %d wait and %d are unseen, but %+v", seed, fault, waiting, unseen, b)
 		case fault == "none" && (len(r.Findings) > 0 || r.Checks[Accounted] != OK),
 			fault == "all hang" && r.Checks[KeepsUp] != Found,
 			fault == "no proxies" && r.Checks[Accounted] == OK:

@@ -2,141 +2,127 @@ package findings
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
-	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 )
 
 // tables returns a report with only its pods and members, and the rows of its topics without their answers.
-func (v *view) tables() (*Report, map[*topic]*Topic) {
-	r := &Report{From: timeOf(v.begin), To: timeOf(v.now), Lines: v.lines, Proxies: []string{}, Topics: []Topic{}, Pods: []Pod{}, Members: []Member{}}
-	if v.begin > 0 && v.begin < v.from {
-		r.From = timeOf(v.from)
+func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
+	r := &Report{From: ledger.TimeOf(v.Begin), To: ledger.TimeOf(v.End), Lines: v.Lines, Proxies: []string{}, Topics: []Topic{}, Pods: []Pod{}, Members: []Member{}}
+	if v.Begin > 0 && v.Begin < v.From {
+		r.From = ledger.TimeOf(v.From)
 	}
-	for _, s := range v.streams {
-		if s.lines > 0 {
-			r.Proxies = append(r.Proxies, coverage.ProxyOf(s.id))
+	for _, s := range v.Streams {
+		if s.Lines > 0 {
+			r.Proxies = append(r.Proxies, coverage.ProxyOf(s.ID))
 		}
 	}
 	slices.Sort(r.Proxies)
 	r.Proxies = slices.Compact(r.Proxies)
 
-	topics := map[*topic]*Topic{}
-	row := func(t *topic) *Topic {
+	topics := map[*ledger.Topic]*Topic{}
+	row := func(t *ledger.Topic) *Topic {
 		if topics[t] == nil {
 			topics[t] = topicRow(t)
-			topics[t].Timeline = v.timeline(t)
-			topics[t].Deleted = v.deleted[t]
+			topics[t].Timeline = sparkline(v, t)
+			topics[t].Deleted = v.Deleted[t]
+			for _, p := range v.PausesOf(t) {
+				topics[t].Pauses = append(topics[t].Pauses, Pause{p.Partition.Index, ledger.TimeOf(p.From), ledger.TimeOf(p.To)})
+			}
 		}
 		return topics[t]
 	}
-	members := map[*member]*Member{}
-	for p, all := range v.held {
+	members := map[*ledger.Member]*Member{}
+	for p, all := range v.Held {
 		for _, h := range all {
-			m := h.batch.member
-			if h.until == 0 && v.shows(p.topic) {
+			m := h.Batch.Member
+			if h.Until == 0 && v.Shows(p.Topic) {
 				if members[m] == nil {
-					members[m] = v.memberRow(m)
+					members[m] = memberRow(v, m)
 				}
-				members[m].Held += h.size
-				if since := timeOf(h.batch.acquired); members[m].HeldSince.IsZero() || since.Before(members[m].HeldSince) {
+				members[m].Held += h.Size
+				if since := ledger.TimeOf(h.Batch.Acquired); members[m].HeldSince.IsZero() || since.Before(members[m].HeldSince) {
 					members[m].HeldSince = since
 				}
-				row(p.topic).Held += h.size
+				row(p.Topic).Held += h.Size
 			}
 		}
 	}
-	var previous *client
-	for _, m := range v.ordered {
-		for _, s := range m.series {
-			if !v.shows(s.topic) || len(s.cells) == 0 {
+	var previous *ledger.Client
+	for _, m := range v.Members {
+		for _, s := range m.Series {
+			if !v.Shows(s.Topic) || len(s.Cells) == 0 {
 				continue
 			}
 			if members[m] == nil {
-				members[m] = v.memberRow(m)
+				members[m] = memberRow(v, m)
 			}
-			sum := s.sum()
-			members[m].Counts.add(&sum.Counts)
-			row(s.topic).Counts.add(&sum.Counts)
+			sum := s.Sum()
+			members[m].Counts.Add(&sum.Counts)
+			row(s.Topic).Counts.Add(&sum.Counts)
 		}
 		if members[m] == nil {
 			continue
 		}
 		r.Members = append(r.Members, *members[m])
-		if m.client != previous {
-			total := m.client.periods.sum()
-			r.Pods = append(r.Pods, Pod{Group: m.group, Proxy: m.client.proxy, ClientID: m.client.id, Hold: total.holds.summary()})
-			previous = m.client
+		if m.Client != previous {
+			total := m.Client.Periods.Sum()
+			r.Pods = append(r.Pods, Pod{Group: m.Group, Proxy: m.Client.Proxy, ClientID: m.Client.ID, Hold: holdOf(&total.Holds)})
+			previous = m.Client
 		}
 		pod := &r.Pods[len(r.Pods)-1]
 		pod.Members++
-		pod.Counts.add(&members[m].Counts)
+		pod.Counts.Add(&members[m].Counts)
 	}
-	for key, t := range v.sums {
-		switch key.kind {
-		case Repeated:
-			row(key.topic).Repeated += t.records
-		case Lost:
-			row(key.topic).Lost += t.records
-		case givenUp:
-			row(key.topic).GivenUp += t.records
+	for key, t := range v.Sums {
+		switch key.Kind {
+		case ledger.FateRepeated:
+			row(key.Topic).Repeated += t.Records
+		case ledger.FateLost:
+			row(key.Topic).Lost += t.Records
+		case ledger.FateGivenUp:
+			row(key.Topic).GivenUp += t.Records
 		}
 	}
-	for t, accounts := range v.accounts {
-		if topics[t] != nil || t.blind || v.groupOf(t) != nil {
+	for t, accounts := range v.Accounts {
+		if topics[t] != nil || t.Blind || v.GroupOf(t) != nil || t.ID == "" || slices.ContainsFunc(v.Refused[t.Group.Name], func(r *ledger.Refusals) bool { return r.Own }) {
 			row(t).addAccounts(accounts)
 		}
 	}
 	return r, topics
 }
 
-func topicRow(t *topic) *Topic {
-	total := t.periods.sum()
+func topicRow(t *ledger.Topic) *Topic {
+	total := t.Periods.Sum()
 	return &Topic{
-		Group: t.group.name, Topic: t.title(), LockMs: t.lock / 1000, DeadLettered: max(total.letters, 0),
-		Hold: total.holds.summary(), AcceptedAtDelivery: append([]int64{}, total.accepted...), Policies: t.policyCounts(),
+		Group: t.Group.Name, Topic: t.Title(), LockMs: t.Lock / 1000, DeadLettered: max(total.Letters, 0),
+		Hold: holdOf(&total.Holds), AcceptedAtDelivery: append([]int64{}, total.Accepted...), Policies: t.PolicyCounts(),
 	}
 }
 
-// isGone reports whether a member has left, or its proxy has ended.
-func (v *view) isGone(m *member) bool {
-	// The lines about its last records can follow the close by a moment.
-	const afterClose = 1_000_000
-	return v.hasEnded(m.origin) || max(m.closedAt, m.leftAt)+afterClose >= m.lastSeen
-}
-
-// isUnlisted reports whether the brokers list other members of a group, and no longer this one. A member that is killed
-// while it holds nothing leaves no line.
-func (v *view) isUnlisted(m *member) bool {
-	if v.Brokers == nil || v.asked < m.lastSeen || m.id == others {
-		return false
-	}
-	g := v.Brokers.Groups[m.group]
-	return g != nil && len(g.Members) > 0 && !slices.ContainsFunc(g.Members, func(listed sharelag.Member) bool { return listed.ID == m.id })
-}
-
-func (v *view) memberRow(m *member) *Member {
+func memberRow(v *ledger.View, m *ledger.Member) *Member {
 	return &Member{
-		Group: m.group, Proxy: m.client.proxy, ClientID: m.client.id, MemberID: m.id, Principal: m.principal, Host: m.host,
-		FirstSeen: timeOf(m.firstSeen), LastSeen: timeOf(m.lastSeen), Gone: v.isGone(m),
+		Group: m.Group, Proxy: m.Client.Proxy, ClientID: m.Client.ID, MemberID: m.ID, Principal: m.Principal, Host: m.Host,
+		FirstSeen: ledger.TimeOf(m.FirstSeen), LastSeen: ledger.TimeOf(m.LastSeen), Gone: v.IsGone(m),
 	}
 }
 
 // addAccounts adds to the row of a topic what is kept for each partition.
-func (row *Topic) addAccounts(accounts []*account) {
+func (row *Topic) addAccounts(accounts []*ledger.Account) {
 	var lag int64
 	known, unknown := false, false
 	for _, c := range accounts {
-		row.Balance.add(&c.balance)
-		if at := timeOf(c.lastDelivery); at.After(row.LastDelivery) {
+		row.Balance.Add(&c.Balance)
+		if at := ledger.TimeOf(c.LastDelivery); at.After(row.LastDelivery) {
 			row.LastDelivery = at
 		}
-		if c.broker != nil && c.broker.Lag != nil {
-			lag += *c.broker.Lag
+		if c.Broker != nil && c.Broker.Lag != nil {
+			lag += *c.Broker.Lag
 			known = true
-		} else if c.lastDelivery > 0 {
+		} else if c.LastDelivery > 0 {
 			unknown = true
 		}
 	}
@@ -146,61 +132,51 @@ func (row *Topic) addAccounts(accounts []*account) {
 }
 
 // notes returns what a reader should know, although it may be normal.
-func (v *view) notes() []string {
-	notes := append([]string{}, v.harmlessOutages()...)
-	notes = append(notes, v.settledRenewNotes()...)
-	notes = append(notes, v.pauseNotes()...)
-	for _, t := range v.topics() {
-		notes = append(notes, v.skipped(t)...)
-		notes = append(notes, t.policyNotes()...)
-		if rise := v.smallRise(t); rise != "" {
-			notes = append(notes, fmt.Sprintf("%s in group %s: %s", name(t.title()), name(t.group.name), rise))
-		}
-		if undecided := t.total.sum().undecided; undecided > 0 {
-			notes = append(notes, fmt.Sprintf("A policy has failed to decide about %s of %s in group %s, so its on_failure applied. With respond or close, ackproxy then pauses the deliveries. The proxy's log says which policy, and why.",
-				count(undecided, "acknowledgement"), name(t.title()), name(t.group.name)))
+func notes(v *ledger.View) []string {
+	notes := append([]string{}, claimedRefusals(v)...)
+	notes = append(notes, settledRenewNotes(v)...)
+	var outage *ledger.SharedOutage // the latest without a finding
+	for _, t := range v.Topics() {
+		notes = append(notes, policyNotes(t)...)
+		for _, o := range v.Failures[t].Outages {
+			if o.Stalled.To == 0 && (outage == nil || o.From > outage.From) {
+				outage = &o
+			}
 		}
 		var late int64
-		for _, c := range v.accounts[t] {
-			late += c.lateLetters
+		for _, c := range v.Accounts[t] {
+			late += c.LateLetters
 		}
 		if late > 0 {
 			notes = append(notes, fmt.Sprintf("%s of %s in group %s got a dead letter although a member had finished the work and accepted late. A redrive runs that work again.",
-				count(late, "record"), name(t.title()), name(t.group.name)))
+				count(late, "record"), name(t.Title()), name(t.Group.Name)))
 		}
 	}
-	isSlow := func(group string) bool {
-		return slices.ContainsFunc(v.found, func(f Finding) bool { return f.Group == group && f.Kind == Slow })
+	if outage != nil {
+		notes = append(notes, outageText(outage))
 	}
-	if groups := slices.DeleteFunc(slices.Sorted(maps.Keys(v.harmless)), isSlow); len(groups) > 0 {
-		evidence := v.harmless[groups[0]]
-		for i := range groups {
-			groups[i] = name(groups[i])
-		}
-		notes = append(notes, fmt.Sprintf("Hold times differ between pods or periods in %s, at no cost that shows. A client may wait for a fetch before it acknowledges. %s", few(groups), evidence))
-	}
-	notes = append(notes, v.claimedGaps()...)
-	if unseen := v.unseenDeliveries(); unseen > 0 {
+	notes = append(notes, claimedGaps(v)...)
+	if unseen := v.UnseenDeliveries(); unseen > 0 {
 		notes = append(notes, fmt.Sprintf("%s %s redelivered after a delivery that is not in these logs, so the cause is unknown. A proxy's log may be missing, or a broker answered a member that had just left.",
 			count(unseen, "record"), verb(unseen, "was", "were")))
 	}
 	return notes
 }
 
-// unseenDeliveries counts the records that lack a delivery from the time that the log covers. First deliveries ascend, so
-// those are the records behind one whose first delivery is there.
-func (v *view) unseenDeliveries() (records int64) {
-	if v.options.Window > 0 { // a history has no time
-		return 0
+// sparkline divides the period of the report into equal parts.
+func sparkline(v *ledger.View, t *ledger.Topic) (line Timeline) {
+	from := max(v.Begin, v.From)
+	length := max(v.End-from, 1)
+	part := func(at int64) int64 { return min(max(at-from, 0)*TimelineParts/length, TimelineParts-1) }
+	for i := range t.Total.Cells {
+		c := &t.Total.Cells[i]
+		line.Accepted[part(c.Start)] += c.Accepted
+		line.Failed[part(c.Start)] += c.Failed() + c.Unconfirmed
 	}
-	for _, p := range v.partitions {
-		covered := false
-		for r := range p.history.All() {
-			if covered && !r.Value.complete() && r.Value.early < r.Value.highest && v.shows(p.topic) {
-				records += r.Size()
-			}
-			covered = covered || r.Value.has(1)
-		}
-	}
-	return records
+	return line
+}
+
+func holdOf(h *timeline.Histogram) Hold {
+	millis := func(share float64) float64 { return float64(h.Quantile(share)) / 1000 }
+	return Hold{Records: h.Count(), P50Ms: millis(0.5), P90Ms: millis(0.9), P99Ms: millis(0.99), MaxMs: millis(1)}
 }

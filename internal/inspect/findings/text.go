@@ -2,11 +2,15 @@ package findings
 
 import (
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 )
 
 // name returns a name that a client has chosen, for use in a sentence. It is quoted if it could pass for something
@@ -30,9 +34,6 @@ func visible(text string) string {
 	}
 	return text
 }
-
-// String returns the form that "ackproxy explain" takes.
-func (r *Record) String() string { return fmt.Sprintf("%s/%d/%d", r.Topic, r.Partition, r.Offset) }
 
 // Number returns a number with commas between the thousands.
 func Number(n int64) string {
@@ -118,10 +119,29 @@ func few(phrases []string) string {
 	return list(phrases)
 }
 
-// title names a client in a sentence.
-func (c clientKey) title() string {
-	if c.id == "" {
-		return name(c.proxy)
+// titleOf names a client in a sentence.
+func titleOf(c ledger.ClientKey) string {
+	if c.ID == "" {
+		return name(c.Proxy)
 	}
-	return name(c.id) + " on " + name(c.proxy)
+	return name(c.ID) + " on " + name(c.Proxy)
 }
+
+// names returns the keys of a set for a sentence.
+func names(set map[string]bool) (all []string) {
+	for _, key := range slices.Sorted(maps.Keys(set)) {
+		all = append(all, name(key))
+	}
+	return all
+}
+
+// tense returns the words for what goes on, or for what has ended.
+func tense(s ledger.Span, present, past string) string {
+	if s.Ongoing {
+		return present
+	}
+	return past
+}
+
+// clock returns a time as the timeline shows it.
+func clock(micros int64) string { return time.UnixMicro(micros).Format(time.TimeOnly) }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 )
 
 // State says how urgent a group is.
@@ -42,6 +44,7 @@ type Group struct {
 	Until    time.Time         `json:"until,omitzero"`
 	Records  int64             `json:"records"` // of the largest of these findings, since they may count the same records
 	Timeline findings.Timeline `json:"timeline"`
+	Series   *timeline.Series  `json:"series,omitempty"` // for the caller to set
 
 	// Findings has indexes into the report's findings, the leading one first.
 	Findings []int `json:"-"`
@@ -101,9 +104,6 @@ func (g *Group) addFindings(r *findings.Report) {
 	if lead.Or != "" {
 		g.Cause += " or " + lead.Or
 	}
-	if lead.EffectOf != "" { // its cause has ended, or comes and goes
-		g.Cause += ", after " + strings.ReplaceAll(string(lead.EffectOf), "_", " ")
-	}
 	g.Text = lead.Text
 	g.Since = lead.Since
 	for _, i := range g.Findings {
@@ -131,7 +131,7 @@ func (g *Group) stateOf(f *findings.Finding, r *findings.Report) State {
 	fresh := !f.Since.IsZero() && r.To.Sub(f.Since) < abandonedAfter
 	abandoned := f.Causes[findings.CauseNoMembers] > 0 && r.Lines > 0 && g.Timeline == findings.Timeline{} && !fresh
 	// A rise of Rejects has a finding of its own, and a large share leaves the answer open.
-	usual := f.Kind == findings.Lost && f.Causes[findings.CauseRejected] == f.Records && f.EffectOf == "" && g.Checks[findings.Succeeds] != findings.NotChecked
+	usual := f.Kind == findings.Lost && f.Causes[ledger.CauseRejected] == f.Records && f.EffectOf != findings.Failing && f.EffectOf != findings.Outlier && g.Checks[findings.Succeeds] != findings.NotChecked
 	switch {
 	case abandoned, usual && !g.beganInPeriod(f, r):
 		return Steady
@@ -159,15 +159,14 @@ func (g *Group) beganInPeriod(f *findings.Finding, r *findings.Report) bool {
 // causeOf returns what tells a finding from others of its kind.
 func causeOf(f *findings.Finding) string {
 	switch {
+	case f.Error != "":
+		return f.Error
 	case len(f.Causes) > 0:
 		causes := slices.Sorted(maps.Keys(f.Causes))
-		largest := slices.MaxFunc(causes, func(a, b findings.Cause) int { return cmp.Compare(f.Causes[a], f.Causes[b]) })
+		largest := slices.MaxFunc(causes, func(a, b ledger.Cause) int { return cmp.Compare(f.Causes[a], f.Causes[b]) })
 		words := strings.ReplaceAll(string(largest), "_", " ")
 		if largest == findings.CauseHotPartition {
 			return fmt.Sprint(words, " ", *f.Partition)
-		}
-		if (largest == findings.CauseConnectionClosed || largest == findings.CauseEndNotLogged) && f.Proxy != "" {
-			return words + " on " + f.Proxy
 		}
 		return words
 	case f.Kind == findings.Blocked, f.Kind == findings.Poison:

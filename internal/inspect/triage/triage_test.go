@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 )
 
 func TestMembersThatHaveJustDiedAreNotSteady(t *testing.T) {
 	now := time.Now()
 	for ago, want := range map[time.Duration]State{2 * time.Minute: Ongoing, time.Hour: Steady} {
-		gone := findings.Finding{Group: "billing", Kind: findings.Behind, Ongoing: true, Since: now.Add(-ago), Causes: map[findings.Cause]int64{findings.CauseNoMembers: 700}}
+		gone := findings.Finding{Group: "billing", Kind: findings.Behind, Ongoing: true, Since: now.Add(-ago), Causes: map[ledger.Cause]int64{findings.CauseNoMembers: 700}}
 		r := &findings.Report{Lines: 1, To: now, Findings: []findings.Finding{gone}, Topics: []findings.Topic{{Group: "billing"}}}
 		if got := Groups(r)[0].State; got != want {
 			t.Errorf("after %v: %s, want %s", ago, got, want)
@@ -27,7 +28,7 @@ func TestRejectsThatHaveJustBegunAreNotSteady(t *testing.T) {
 		topic.Timeline.Accepted[i] = 100
 	}
 	for ago, want := range map[time.Duration]State{20 * time.Minute: Ongoing, 54 * time.Minute: Steady} {
-		lost := findings.Finding{Group: "billing", Kind: findings.Lost, Ongoing: true, Since: now.Add(-ago), Records: 40, Causes: map[findings.Cause]int64{findings.CauseRejected: 40}}
+		lost := findings.Finding{Group: "billing", Kind: findings.Lost, Ongoing: true, Since: now.Add(-ago), Records: 40, Causes: map[ledger.Cause]int64{ledger.CauseRejected: 40}}
 		r := &findings.Report{Lines: 1, From: now.Add(-time.Hour), To: now, Findings: []findings.Finding{lost}, Topics: []findings.Topic{topic}}
 		if got := Groups(r)[0].State; got != want {
 			t.Errorf("since %v: %s, want %s", ago, got, want)
@@ -40,9 +41,9 @@ func TestOrder(t *testing.T) {
 		{Group: "over", Kind: findings.Failing, Records: 9000, Topic: "orders"},
 		{Group: "large", Kind: findings.Failing, Records: 9000},
 		{Group: "small", Kind: findings.Outlier, Records: 5, Ongoing: true, Proxy: "pod-a"},
-		{Group: "large", Kind: findings.Behind, Records: 50, Ongoing: true, Causes: map[findings.Cause]int64{findings.CauseTooSlow: 50}},
-		{Group: "abandoned", Kind: findings.Behind, Records: 700, Ongoing: true, Causes: map[findings.Cause]int64{findings.CauseNoMembers: 700}},
-		{Group: "usual", Kind: findings.Lost, Records: 60, Ongoing: true, Causes: map[findings.Cause]int64{findings.CauseRejected: 60}},
+		{Group: "large", Kind: findings.Behind, Records: 50, Ongoing: true, Causes: map[ledger.Cause]int64{findings.CauseTooSlow: 50}},
+		{Group: "abandoned", Kind: findings.Behind, Records: 700, Ongoing: true, Causes: map[ledger.Cause]int64{findings.CauseNoMembers: 700}},
+		{Group: "usual", Kind: findings.Lost, Records: 60, Ongoing: true, Causes: map[ledger.Cause]int64{ledger.CauseRejected: 60}},
 	}}
 	for _, name := range []string{"abandoned", "healthy", "large", "over", "small", "usual"} {
 		r.Topics = append(r.Topics, findings.Topic{Group: name})
@@ -60,7 +61,7 @@ func TestOrder(t *testing.T) {
 func TestSteadyLossShowsBehindWhatHasEnded(t *testing.T) {
 	r := &findings.Report{Lines: 1, Topics: []findings.Topic{{Group: "billing"}}, Findings: []findings.Finding{
 		{Group: "billing", Kind: findings.Repeated, Records: 7},
-		{Group: "billing", Kind: findings.Lost, Records: 60, Ongoing: true, Causes: map[findings.Cause]int64{findings.CauseRejected: 60}},
+		{Group: "billing", Kind: findings.Lost, Records: 60, Ongoing: true, Causes: map[ledger.Cause]int64{ledger.CauseRejected: 60}},
 	}}
 	g := Groups(r)[0]
 	if g.State != Ended || g.Records != 7 || !slices.Equal(g.AlsoSteady, []findings.Kind{findings.Lost}) {

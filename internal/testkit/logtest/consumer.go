@@ -14,12 +14,8 @@ type Consumer struct {
 	Group, Topic                         string
 	Partition                            int
 	WithoutTopicName, WithoutAcquireLine bool
-	Broker                               int      // 1 if it is 0
-	Session                              *Session // if it is nil, the member fetches twice a second on one connection
+	Broker                               int // 1 if it is 0
 }
-
-// Session is the place of a member's next acknowledgement.
-type Session struct{ Connection, Epoch int64 }
 
 // Member returns a member of the group billing behind a sidecar, on partition 0 of the topic orders.
 func (l *Log) Member(proxy string) Consumer {
@@ -83,9 +79,8 @@ func (m Consumer) actorAndTarget() string {
 
 // request returns the member of a line for the nth request of a connection.
 func (m Consumer) request(at float64, n int64, closes bool) string {
-	s := cmp.Or(m.Session, &Session{Connection: 6, Epoch: 1 + int64(2*at)})
 	return fmt.Sprintf(`"request":{"api":"ShareAcknowledge","carrier":"share_acknowledge","api_key":79,"api_version":2,"correlation_id":%d,"connection":"c-%d",`+
-		`"session_epoch":%d,"closes_session":%t,"renew_ack":false,"decode":"exact"}`, n+17, s.Connection, s.Epoch, closes)
+		`"session_epoch":%d,"closes_session":%t,"renew_ack":false,"decode":"exact"}`, n+17, 6, 1+int64(2*at), closes)
 }
 
 // Close adds the end of the member's session.
@@ -97,4 +92,12 @@ func (m Consumer) Close(at float64, verdict string) {
 func (m Consumer) Claim(at float64, first, last int64, kind, verdict string) {
 	m.Line(event.TypeAck, at, fmt.Sprintf(`%s,"ack":{"delivery":[],"asked":[{"first":%d,"last":%d,"type":%q}],"forwarded":"same"},%s,"anomalies":["ack_not_held"]`,
 		m.request(at, 1413, false), first, last, kind, verdict))
+}
+
+// EmptyFetches has the members of "requests" for fetches without records.
+const EmptyFetches = `"api":"ShareFetch","confirmed":true,"longest_ms":510`
+
+// Requests adds a line that counts requests. members has the other members of "requests".
+func (m Consumer) Requests(from, to float64, count int, members string) {
+	m.Line(event.TypeRequests, to, fmt.Sprintf(`"requests":{"from":%s,"count":%d,%s}`, m.Stamp(from), count, members))
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
@@ -113,6 +114,12 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 	}
 
 	survey := sharelag.Ask(ctx, source, groups...)
+	var columns []time.Time
+	const step = timeline.WindowStep * time.Microsecond
+	for age := time.Duration(0); age <= live.FindingsWindow+step; age += step {
+		columns = append(columns, survey.At.Truncate(step).Add(-age))
+	}
+	survey.AddHistory(ctx, source, columns, cmp.Or(w.latest.Load(), survey).History)
 	for len(w.recent) > 1 && survey.At.Sub(w.recent[1].At) >= rateInterval {
 		w.recent = slices.Delete(w.recent, 0, 1)
 	}

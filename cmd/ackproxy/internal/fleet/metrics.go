@@ -159,7 +159,7 @@ func causeLabel(f *findings.Finding) string {
 func collectLosses(out chan<- prometheus.Metric, report *findings.Report) {
 	lost := gauges{}
 	for _, f := range report.Findings {
-		if f.Kind != findings.Lost {
+		if f.Kind != findings.Lost || f.Causes[findings.CauseNoPayload] > 0 { // those have a letter, and an alert of their own
 			continue
 		}
 		for cause, records := range f.Causes {

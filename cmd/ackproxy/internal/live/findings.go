@@ -9,6 +9,8 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 )
 
@@ -28,15 +30,16 @@ const (
 // analysis computes the findings of a model.
 type analysis struct {
 	analyzer *findings.Analyzer
-	latest   *findings.Report // never changed, so readers may keep it
-	troubled []triage.Group   // of latest
-	began    time.Time        // earlier lines are a backlog, which reaches back further for some partitions than for others
+	latest   *findings.Report            // never changed, so readers may keep it
+	troubled []triage.Group              // of latest
+	series   map[string]*timeline.Series // of latest, for the groups that somebody has looked at
+	began    time.Time                   // earlier lines are a backlog, which reaches back further for some partitions than for others
 	at       time.Time
 	took     time.Duration
 }
 
 func newAnalysis(sink string) analysis {
-	return analysis{analyzer: findings.New(findings.Options{Window: FindingsWindow, Sink: sink}), latest: &findings.Report{}, began: time.Now()}
+	return analysis{analyzer: findings.New(ledger.Options{Window: FindingsWindow, Sink: sink}), latest: &findings.Report{}, began: time.Now()}
 }
 
 // Report returns what "ackproxy report" would say about the last minutes. It is empty unless Run is
@@ -69,7 +72,7 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	if now.Sub(a.at) < max(findingsInterval, 10*a.took) {
 		return a.latest
 	}
-	outside := findings.Outside{
+	outside := ledger.Outside{
 		Silent: map[string]time.Time{}, OneProxy: cfg.Sink == "", CompleteSince: a.began,
 		NotAsked: "This needs the brokers: run ackproxy live, or ackproxy report, with --upstream HOST:PORT.",
 	}
@@ -81,12 +84,7 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	if f.behind(now) == 0 && (cfg.Connected == nil || cfg.Connected()) {
 		outside.Now = now
 	}
-	if reason := f.unread(now, cfg); reason != "" {
-		outside.Unread = map[findings.Question]string{}
-		for _, question := range findings.Questions {
-			outside.Unread[question] = reason
-		}
-	}
+	outside.Unread = f.unread(now, cfg)
 	f.model.forgetIdle()
 	if cfg.Lacks != nil {
 		for _, gap := range cfg.Lacks() {
@@ -100,9 +98,38 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	began := time.Now()
 	a.latest = a.analyzer.Snapshot(outside)
 	a.troubled = slices.DeleteFunc(triage.Groups(a.latest), func(g triage.Group) bool { return !g.InTrouble() })
+	a.series = map[string]*timeline.Series{}
 	a.at = now
 	a.took = time.Since(began)
 	return a.latest
+}
+
+// seriesView is the timeline of a group. Both fields are empty if there is none.
+type seriesView struct {
+	Group string `json:"group"`
+	*timeline.Series
+}
+
+func (a *analysis) seriesOf(group string) seriesView {
+	if !a.hasGroup(group) {
+		return seriesView{}
+	}
+	if a.series[group] == nil {
+		a.series[group] = a.analyzer.Series(group).Merged()
+	}
+	return seriesView{group, a.series[group]}
+}
+
+func (a *analysis) hasGroup(name string) bool {
+	return slices.ContainsFunc(a.latest.Topics, func(t findings.Topic) bool { return t.Group == name })
+}
+
+// injectionNotes returns a note for each rule that has injected faults.
+func (a *analysis) injectionNotes() (notes []Note) {
+	for _, one := range a.latest.Injected[:min(len(a.latest.Injected), maxFindingNotes)] {
+		notes = append(notes, Note{Kind: "faults_injected", Text: one.Text, Time: one.Until.UnixMilli()})
+	}
+	return notes
 }
 
 // unread says why the model lacks lines that the log has, or nothing.

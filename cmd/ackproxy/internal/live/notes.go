@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -39,11 +40,11 @@ type Note struct {
 	Text     string `json:"text,omitempty"` // the sentence for a kind that the page does not know
 
 	// The fields below are set for findings only. Their kinds are those of package findings, and they have Text.
-	Basis    findings.Basis   `json:"basis,omitempty"`
-	Since    int64            `json:"since,omitempty"` // in milliseconds
-	Evidence []string         `json:"evidence,omitempty"`
-	Advice   string           `json:"advice,omitempty"`
-	Example  *findings.Record `json:"example,omitempty"` // a click on the note opens it
+	Basis    findings.Basis `json:"basis,omitempty"`
+	Since    int64          `json:"since,omitempty"` // in milliseconds
+	Evidence []string       `json:"evidence,omitempty"`
+	Advice   string         `json:"advice,omitempty"`
+	Example  *ledger.Record `json:"example,omitempty"` // a click on the note opens it
 }
 
 // ChaosNote returns the note for a scenario that is armed until a time.

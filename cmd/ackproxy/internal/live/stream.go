@@ -35,7 +35,7 @@ func (l *Live) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return max(least, min(n, most))
 	}
 	v := &viewer{feed: f, sent: map[string]json.RawMessage{}, query: query{
-		open: r.FormValue("open"), sort: r.FormValue("sort"), filter: r.FormValue("filter"),
+		open: r.FormValue("open"), sort: r.FormValue("sort"), filter: r.FormValue("filter"), group: r.FormValue("group"),
 		page: number("page", 0, maxWindows), size: cmp.Or(number("size", 0, mostRows), 12),
 	}}
 	w.Header().Set("Content-Type", "text/event-stream")

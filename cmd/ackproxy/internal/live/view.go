@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -18,6 +19,7 @@ import (
 // query describes the viewer's screen.
 type query struct {
 	open, sort, filter string
+	group              string // that the viewer has chosen; all panels show only this one
 	page, size         int
 }
 
@@ -190,17 +192,37 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 	if !slices.ContainsFunc(given, func(n Note) bool { return n.Kind == event.KindChaosArmed }) {
 		given = append(m.chaosNotes(now), given...)
 	}
-	notes := slices.Concat(m.analysis.findingNotes(v.filter), s.locks[:min(2, len(s.locks))], given, m.notes.latest(now))
-	groups := s.groupsFor(v.filter, m.analysis.troubled...)
+	chosen := cmp.Or(v.group, v.filter)
+	notes := slices.Concat(m.analysis.injectionNotes(), m.analysis.findingNotes(chosen), s.locks[:min(2, len(s.locks))], given, m.notes.latest(now))
+	notes = slices.DeleteFunc(notes, func(n Note) bool { return n.Group != "" && v.hides(n.Group) })
+	visible := survey{groups: slices.DeleteFunc(slices.Clone(s.groups), func(g groupView) bool { return v.hides(g.Group) })}
+	groups := visible.groupsFor(v.filter, m.analysis.troubled...)
+	topics := slices.DeleteFunc(slices.Clone(report.Topics), func(t findings.Topic) bool { return v.hides(t.Group) })
 	for name, part := range map[string]any{
-		"proxy": cfg.About(), "windows": rows, "groups": groups, "checks": checksFor(report.Topics, groups, v.filter),
-		"triage": append([]triage.Group{}, m.analysis.troubled...), "attention": append([]Note{}, notes...), "rates": m.ratesView(v.filter, now),
+		"proxy": cfg.About(), "windows": rows, "groups": groups, "checks": checksFor(topics, groups, v.filter), "series": m.analysis.seriesOf(v.groupOfSeries(m)),
+		"triage": append([]triage.Group{}, m.analysis.troubled...), "attention": append([]Note{}, notes...), "rates": m.ratesView(chosen, now),
 	} {
 		if err := v.part(parts, name, part); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (q *query) hides(group string) bool { return q.group != "" && group != q.group }
+
+// groupOfSeries returns the chosen group, or else the most urgent one, or that of the open window.
+func (v *viewer) groupOfSeries(m *model) string {
+	if chosen := cmp.Or(v.group, v.filter); v.group != "" || m.analysis.hasGroup(chosen) {
+		return chosen
+	}
+	if len(m.analysis.troubled) > 0 {
+		return m.analysis.troubled[0].Group
+	}
+	if w := v.find(m); w != nil {
+		return w.group
+	}
+	return ""
 }
 
 // ratesView returns the rates of the chosen group, or of all groups.
@@ -255,7 +277,7 @@ func (v *viewer) choose(m *model, now time.Time) {
 	var all []scored
 	find := strings.ToLower(v.filter)
 	for _, w := range m.windows.Values() {
-		if w.matches(find, m.scope(w)) {
+		if !v.hides(w.group) && w.matches(find, m.scope(w)) {
 			all = append(all, scored{w, w.score(v.sort, now, m.analysis.blocks(w))})
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
@@ -29,7 +30,7 @@ func (x *examiner) Write(lines []byte) (int, error) {
 			x.analyzer.Add(e)
 		}
 	}
-	x.latest = x.analyzer.Snapshot(findings.Outside{}).Findings
+	x.latest = x.analyzer.Snapshot(ledger.Outside{}).Findings
 	outlier := func(f findings.Finding) bool { return f.Kind == findings.Outlier && f.ClientID == memberName(3) }
 	crash := func(f findings.Finding) bool { return f.Kind == findings.Repeated && f.ClientID == crashName }
 	if slices.ContainsFunc(x.latest, outlier) && slices.ContainsFunc(x.latest, crash) {
@@ -42,7 +43,7 @@ func TestReportFindsTheFaults(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	x := &examiner{analyzer: findings.New(findings.Options{}), found: make(chan struct{})}
+	x := &examiner{analyzer: findings.New(ledger.Options{}), found: make(chan struct{})}
 	between := func(w io.Writer) io.Writer {
 		x.to = w
 		return x

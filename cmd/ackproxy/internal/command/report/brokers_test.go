@@ -1,6 +1,7 @@
 package report
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -36,8 +37,10 @@ func TestOnlyBrokers(t *testing.T) {
 
 	var lagIsNewer atomic.Bool
 	for _, key := range []kmsg.Key{kmsg.ListOffsets, kmsg.DescribeShareGroupOffsets} {
-		cluster.ControlKey(key.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
-			lagIsNewer.Store(key == kmsg.DescribeShareGroupOffsets)
+		cluster.ControlKey(key.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
+			if list, isList := request.(*kmsg.ListOffsetsRequest); !isList || list.Topics[0].Partitions[0].Timestamp == -1 {
+				lagIsNewer.Store(!isList)
+			}
 			return nil, nil, false
 		})
 	}
@@ -51,6 +54,9 @@ func TestOnlyBrokers(t *testing.T) {
 	}
 	if kinds != "" || len(d.Topics) != 1 || d.Checks[findings.KeepsUp] != findings.OK || d.Checks[findings.Accounted] != findings.NotChecked {
 		t.Errorf("%+v", d)
+	}
+	if r := clitest.Reading("", "report", "--upstream", address, "--group", "billing"); !regexp.MustCompile(`arrived( +0)+ +1\b`).MatchString(r.Out) {
+		t.Errorf("%+v", r)
 	}
 	if r := clitest.Reading("", "report", "--upstream", address, "--group", "biling"); !strings.Contains(r.Out, "no such share group") {
 		t.Errorf("%+v", r)

@@ -20,7 +20,7 @@ import (
 func (o *options) next(cmd *cobra.Command, a *analysis, f *findings.Finding) string {
 	var words []string
 	switch {
-	case f.Kind == findings.Lost, f.Kind == findings.Repeated, f.Kind == findings.Unseen:
+	case f.Kind == findings.Lost && f.Causes[findings.CauseNoPayload] == 0, f.Kind == findings.Repeated, f.Kind == findings.Unseen:
 		words = append(words, "report", "--records", string(f.Kind))
 		words = append(words, flag("--group", f.Group)...)
 		words = append(words, flag("--topic", f.Topic)...)

@@ -3,11 +3,12 @@ package report
 import (
 	"bytes"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
-	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -30,7 +31,7 @@ type parsedLine struct {
 	damaged bool
 	event   *story.Event
 
-	skipped      findings.Skipped
+	skipped      ledger.Skipped
 	group, topic string // of the first skipped delivery from a partition
 }
 
@@ -118,8 +119,20 @@ type blockParser struct {
 // target is what a blockParser knows about a partition of a group.
 type target struct {
 	group, topic string
-	other        bool // it is not selected
-	delivered    bool // a delivery from it was skipped
+	other        bool     // it is not selected
+	delivered    bool     // a delivery from it was skipped
+	clients      []string // the first few of its deliveries, in JSON
+}
+
+func (t *target) hasNewClient(line []byte) bool {
+	const mostClients = 8
+	_, id, _ := bytes.Cut(line, []byte(`"client_id":`))
+	id, _, _ = bytes.Cut(id, []byte(`,"`))
+	if len(t.clients) == mostClients || slices.ContainsFunc(t.clients, func(known string) bool { return known == string(id) }) {
+		return false
+	}
+	t.clients = append(t.clients, string(id))
+	return true
 }
 
 func (p *blockParser) parse(b *block) {
@@ -161,7 +174,10 @@ func (p *blockParser) skips(text []byte, to *parsedLine) bool {
 	if !old && !late && !target.other {
 		return false
 	}
-	to.skipped = findings.Skipped{Stream: p.streamID(&line), Seq: line.Seq, At: at, HasDelivery: line.HasDelivery(), Old: old}
+	if !old && !late && string(line.Type) == event.TypeAcquire && target.hasNewClient(text) {
+		return false // the timeline names the other readers of a topic
+	}
+	to.skipped = ledger.Skipped{Stream: p.streamID(&line), Seq: line.Seq, At: at, HasDelivery: line.HasDelivery(), Old: old}
 	if !target.delivered && to.skipped.HasDelivery && string(line.Type) != event.TypeAck {
 		to.group = target.group
 		to.topic = target.topic

@@ -14,6 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
@@ -33,7 +34,7 @@ const (
 // analysis is a log that has been read.
 type analysis struct {
 	*findings.Analyzer
-	outside      findings.Outside
+	outside      ledger.Outside
 	since, until time.Time
 	first, last  time.Time // of all lines, whatever the period is
 	lines        int64
@@ -46,7 +47,7 @@ type analysis struct {
 // begin starts an analysis. Ages in --since and --until count back from now.
 func (o *options) begin(now time.Time) (*analysis, error) {
 	a := &analysis{since: resolve(&o.since, now), until: resolve(&o.until, now), groups: map[string]bool{}, topics: map[string]bool{}}
-	options := findings.Options{Group: o.group, Topic: o.topic, KeepRecords: o.records != ""}
+	options := ledger.Options{Group: o.group, Topic: o.topic, KeepRecords: o.records != ""}
 	if o.inTopic {
 		options.Sink = "kafka:"
 		options.SentBefore = time.Now().Add(-time.Minute)
@@ -206,9 +207,7 @@ func (o *options) noteShortMemory(a *analysis) {
 	if r == nil || r.Files != nil || r.FromStart || r.First.Before(cmp.Or(a.since, time.Now().Add(-defaultPeriod))) {
 		return
 	}
-	a.outside.Unread = map[findings.Question]string{
-		findings.Accounted: "The proxy's memory has only its latest lines. Only its files or its topic can tell whether records were lost before.",
-	}
+	a.outside.Forgotten = "The proxy's memory has only its latest lines. Only its files or its topic can tell whether records were lost before."
 }
 
 func (o *options) readInput(cmd *cobra.Command, a *analysis) error {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
@@ -78,13 +79,13 @@ func TestSkippingChangesNothing(t *testing.T) {
 		for _, wanted := range []selection{{group: groups[0]}, {group: groups[1]}, {topic: "orders"}, {from: logtest.Time(300), until: logtest.Time(800)}} {
 			report := func(parsed selection) *findings.Report {
 				a := &analysis{groups: map[string]bool{}, topics: map[string]bool{}}
-				a.Analyzer = findings.New(findings.Options{Group: wanted.group, Topic: wanted.topic, Since: logtest.Time(600), Until: wanted.until})
+				a.Analyzer = findings.New(ledger.Options{Group: wanted.group, Topic: wanted.topic, Since: logtest.Time(600), Until: wanted.until})
 				parsing := startPipeline(parsed, a.add)
 				for _, line := range lines {
 					parsing.add([]byte(line))
 				}
 				parsing.finish()
-				return a.Snapshot(findings.Outside{})
+				return a.Snapshot(ledger.Outside{})
 			}
 			got, want := report(wanted), report(selection{})
 			if (got.Checks[findings.Accounted] == findings.OK) != (name == "whole") {

@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 )
 
@@ -23,12 +25,14 @@ func New() *cobra.Command {
 	o := &options{}
 	cmd := &cobra.Command{
 		Use:   "report [FILE...]",
-		Short: "Say what is wrong with a queue, and where to look next",
+		Short: "Show what happened to a queue, and what stands out",
 		Long: `Read an audit log and answer three questions for each group and topic: does every record reach a
 known end (accounted), does the work succeed as it did before (succeeds), and does the backlog
 drain (keeps up)? Each answer is ok, a finding, or not checked, with what that would take.
 The output begins with a row for each group in trouble, the most urgent first. Answers and findings
-follow for the worst three groups, or for that of --group.
+follow for the worst three groups, or for that of --group. Each group in trouble, and that of
+--group, has a timeline: counts over time, from which you can read the cause. Rows that look alike
+are merged, unless you add --all. --since and --until zoom in.
 
 Without a FILE, report reads the last hour of the audit files of the proxy on this machine. If it
 cannot, it has only that proxy's latest events, and its first line says so. Files may be in any
@@ -74,7 +78,7 @@ Exit status:
 }
 
 // listed has the values of --records.
-var listed = []string{string(findings.Repeated), string(findings.Lost), string(findings.Rejected), string(findings.Unseen)}
+var listed = []string{string(findings.Repeated), string(findings.Lost), string(ledger.FateRejected), string(findings.Unseen)}
 
 type options struct {
 	in           cli.LogInput
@@ -138,7 +142,7 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 	if o.records != "" {
 		err = o.printRecords(cmd, out, log)
 	} else {
-		err = o.printReport(cmd, out, log, note)
+		err = o.printReport(cmd, out, log, brokers, note)
 	}
 	if err != nil {
 		return err
@@ -186,9 +190,10 @@ func (o *options) scope(cmd *cobra.Command, log *analysis) string {
 	return o.in.Scope(cmd, period)
 }
 
-func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analysis, lagNote string) error {
+func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analysis, brokers *kgo.Client, lagNote string) error {
 	d := document{Report: log.Snapshot(log.outside), Findings: []finding{}, Read: o.scope(cmd, log)}
 	d.Groups = triage.Groups(d.Report)
+	o.addSeries(cmd, brokers, log, d.Groups)
 	if lagNote != "" {
 		d.Notes = append(d.Notes, lagNote)
 	}
@@ -198,10 +203,13 @@ func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analys
 	if o.format == cli.FormatJSON {
 		return cli.WriteJSON(out, d)
 	}
+	p := o.newPrinter(cmd, out, d.Report)
+	for _, fault := range d.Injected {
+		p.paragraph(term.Alarm, "", "", fault.Text)
+	}
 	if d.Read != "" { // on one line, so that its command can be copied
 		fmt.Fprintln(out, d.Read)
 	}
-	p := o.newPrinter(cmd, out, d.Report)
 	if told := log.outside.Brokers; told != nil && told.Err != nil && !told.Answered() {
 		p.paragraph(term.Alarm, "", "", "The brokers did not answer, so this is only what the log shows.")
 	} else if told != nil && told.Err != nil && len(d.Groups) > 1 {
@@ -220,7 +228,7 @@ func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analys
 }
 
 func (o *options) printRecords(cmd *cobra.Command, out *bufio.Writer, log *analysis) error {
-	ranges := log.Records(findings.Kind(o.records), log.outside)
+	ranges := log.Records(ledger.Fate(o.records), log.outside)
 	report := log.Snapshot(log.outside)
 	if scope := o.scope(cmd, log); scope != "" {
 		cmd.PrintErrln(scope)

@@ -75,7 +75,7 @@ func TestHealthy(t *testing.T) {
 group billing, topic orders
   accounted  ok           1,000 offsets: 1,000 accepted.
   succeeds   ok           100 % of 1,000 deliveries accepted, in a median of 250 ms. No pod, partition or
-                          period stands out.
+                          period has far more failures or far longer holds.
   keeps up   not checked  This needs the brokers: add --upstream HOST:PORT.
 
 Records by topic
@@ -221,7 +221,7 @@ func TestLongReportIsCut(t *testing.T) {
 		m.Deliver(0, 0, int64(i), 1).Ack(1, "reject")
 	}
 	r := clitest.Reading(l.String(), "report")
-	if strings.Count(r.Out, "Next:") != shownOfKind || strings.Count(r.Out, "Also:") != 27 || !strings.Contains(r.Out, "pod-29") || strings.Contains(r.Out, "pod-0") {
+	if strings.Count(r.Out, "Next:") != shownOfKind || strings.Count(r.Out, "Also:") != 27 || !strings.Contains(r.Out, "pod-29") || strings.Contains(r.Out, "billing  pod-0") {
 		t.Error(r.Out)
 	}
 	if r := clitest.Reading(l.String(), "report", "--all"); strings.Count(r.Out, "Next:") != 30 || !strings.Contains(r.Out, "pod-0") {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 )
 
 // shownRows is how many rows of a table are printed without --all.
@@ -28,13 +29,15 @@ func (p *printer) print(t table) {
 	widths := make([]int, len(t.head))
 	for _, row := range append([][]string{t.head}, t.rows...) {
 		for i, cell := range row {
-			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
+			if len(row) > 1 { // a heading may run across the columns
+				widths[i] = max(widths[i], utf8.RuneCountInString(cell))
+			}
 		}
 	}
 	format := func(row []string) string {
 		var line strings.Builder
 		for i, cell := range row {
-			padding := strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell))
+			padding := strings.Repeat(" ", max(widths[i]-utf8.RuneCountInString(cell), 0))
 			if i < t.names {
 				line.WriteString(cell + padding + "  ")
 			} else {
@@ -101,7 +104,7 @@ func holds(h findings.Hold, times ...float64) (cells []string) {
 }
 
 // mostTroubled returns the rows to print, in their order: all, or else those with the most trouble.
-func mostTroubled[Row any](p *printer, rows []Row, counts func(*Row) *findings.Counts) []Row {
+func mostTroubled[Row any](p *printer, rows []Row, counts func(*Row) *ledger.Counts) []Row {
 	if p.all || len(rows) <= shownRows {
 		return rows
 	}
@@ -130,11 +133,11 @@ func (p *printer) leftOut(shown, all int) {
 }
 
 func (p *printer) tables(r *findings.Report) {
-	topics := mostTroubled(p, r.Topics, func(t *findings.Topic) *findings.Counts { return &t.Counts })
+	topics := mostTroubled(p, r.Topics, func(t *findings.Topic) *ledger.Counts { return &t.Counts })
 	p.print(outcomeTable(topics))
 	p.leftOut(len(topics), len(r.Topics))
 	p.print(holdTable(topics))
-	pods := mostTroubled(p, r.Pods, func(p *findings.Pod) *findings.Counts { return &p.Counts })
+	pods := mostTroubled(p, r.Pods, func(p *findings.Pod) *ledger.Counts { return &p.Counts })
 	p.print(podTable(pods))
 	p.leftOut(len(pods), len(r.Pods))
 }
@@ -188,7 +191,7 @@ func podTable(pods []findings.Pod) table {
 }
 
 // ranges prints the list of --records.
-func (p *printer) ranges(all []findings.Range, kind string) {
+func (p *printer) ranges(all []ledger.Range, kind string) {
 	if len(all) == 0 {
 		fmt.Fprintf(p.w, "The log has no %s records.\n", kind)
 		return

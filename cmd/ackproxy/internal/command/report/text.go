@@ -47,6 +47,9 @@ func (p *printer) report(d *document, empty string) {
 	headline, style := p.headline(d)
 	if len(d.Topics) == 0 {
 		headline = empty
+		if len(d.Notes) > 0 {
+			headline = "No group has a delivery in this report. See the notes."
+		}
 		style = term.Bold
 	}
 	p.paragraph(style, "", "", headline)
@@ -102,7 +105,10 @@ func (p *printer) answers(topics []findings.Topic) {
 		shown = shown[:min(len(shown), shownAnswers)]
 	}
 	for _, t := range shown {
-		title := "group " + term.Visible(t.Group) + ", topic " + term.Visible(t.Topic)
+		title := "group " + term.Visible(t.Group)
+		if t.Topic != "" {
+			title += ", topic " + term.Visible(t.Topic)
+		}
 		if t.Deleted {
 			title += " (deleted)"
 		}
@@ -189,7 +195,7 @@ func (p *printer) finding(f *finding) {
 	}
 	about = append(about, string(f.Basis))
 	if f.EffectOf != "" {
-		about = append(about, "probably an effect of "+strings.ToUpper(words(f.EffectOf)))
+		about = append(about, "began during "+strings.ToUpper(words(f.EffectOf)))
 	}
 	fmt.Fprintf(p.w, "\n%s  %s\n", p.label(f.Kind), p.look.Paint(term.Dim, strings.Join(about, ", ")))
 	p.paragraph(term.Bold, indent, indent, f.Text)

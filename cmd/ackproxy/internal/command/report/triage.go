@@ -16,7 +16,7 @@ const detailedGroups = 3
 
 // triage prints a row for each group in trouble, and a line for the others. Only rows that do not go on are left out.
 func (p *printer) triage(d *document) {
-	t := table{head: []string{"group", "state", "since", "records", "accepted", "failed", "cause"}}
+	t := table{head: []string{"group", "state", "since", "records", "accepted", "failed", "findings"}}
 	t.names = len(t.head)
 	var omitted, healthy []string
 	open := map[string][]string{} // by the questions that are not checked
@@ -34,7 +34,6 @@ func (p *printer) triage(d *document) {
 			omitted = append(omitted, name)
 		}
 	}
-	p.brokersAtFault(d)
 	if len(t.rows) > 0 || len(d.Groups) > 1 {
 		fmt.Fprintln(p.w)
 	}
@@ -49,16 +48,6 @@ func (p *printer) triage(d *document) {
 		p.groupLine(term.Yellow, "No finding, but not checked ("+questions+")", open[questions])
 	}
 	p.groupLine(term.Green, "All ok", healthy)
-}
-
-// brokersAtFault says once what many rows have in common.
-func (p *printer) brokersAtFault(d *document) {
-	hit := slices.DeleteFunc(slices.Clone(d.Groups), func(g triage.Group) bool { return g.Kind != findings.Broker || g.State != triage.Ongoing })
-	if len(hit) > 1 {
-		lead := &d.Findings[hit[0].Findings[0]]
-		evidence := lead.Text + " " + strings.Join(lead.Evidence, " ")
-		p.paragraph(term.Alarm, "", "", fmt.Sprintf("The brokers are at fault in %d groups. In %s: %s", len(hit), term.Visible(hit[0].Group), evidence))
-	}
 }
 
 func openQuestions(checks map[findings.Question]findings.Answer) string {
@@ -141,12 +130,16 @@ func (p *printer) details(d *document) {
 		}
 		p.answers(topics)
 		p.findings(own)
+		p.series(&g)
+	}
+	for _, g := range d.Groups[len(shown):] {
+		p.series(&g)
 	}
 	p.findings(slices.DeleteFunc(slices.Clone(d.Findings), func(f finding) bool { // gaps that belong to no row
 		return slices.ContainsFunc(d.Groups, func(g triage.Group) bool { return g.Group == f.Group })
 	}))
 	if len(shown) < len(d.Groups) {
-		fmt.Fprintf(p.w, "\n--group NAME prints the details and tables of a group, and --all those of all %d.\n", len(d.Groups))
+		fmt.Fprintf(p.w, "\n--group NAME prints the details and the timeline of a group, and --all those of all %d.\n", len(d.Groups))
 	} else if len(d.Pods) > 0 {
 		p.tables(d.Report)
 	}

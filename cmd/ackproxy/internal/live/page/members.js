@@ -118,17 +118,17 @@ function showGroup(node, group, answers, filter) {
  * @param {Checks[]} checks also of groups whose members have gone
  * @param {{ group: string }[]} troubled these come first, in this order
  * @param {Note[]} notes
- * @param {string} filter
+ * @param {{ filter: string, group: string }} query
  * @param {string} sort "name", "oldest" or the name of a rate
  * @returns {void}
  */
-export function showMembers(all, checks, troubled, notes, filter, sort) {
+export function showMembers(all, checks, troubled, notes, query, sort) {
   const answers = new Map(checks.map(one => [one.group, one]));
   const empty = checks.filter(one => !all.rows.some(row => row.group === one.group)).map(({ group }) => ({ group, members: 0, held: 0, worst: [] }));
   const urgency = new Map(troubled.map((one, i) => [one.group, troubled.length - i]));
   const groups = [...all.rows, ...empty].sort((a, b) => (urgency.get(b.group) ?? 0) - (urgency.get(a.group) ?? 0) || names.compare(a.group, b.group));
   fill($('groups-title'), { total: number(all.total + empty.length) });
-  repeat($('groups'), 't-group', groups, (/** @type {HTMLElement} */ node, /** @type {Group} */ row) => showGroup(node, row, answers.get(row.group), filter));
+  repeat($('groups'), 't-group', groups, (/** @type {HTMLElement} */ node, /** @type {Group} */ row) => showGroup(node, row, answers.get(row.group), query.group));
 
   const rows = all.rows.flatMap(({ group, worst }) => worst.map(member => {
     const named = notes.some(note => isAbout(note, group, member));
@@ -137,5 +137,5 @@ export function showMembers(all, checks, troubled, notes, filter, sort) {
   rows.sort((a, b) => sortValue(b, sort) - sortValue(a, sort) || Number(b.named) - Number(a.named) || byName(a, b));
   const count = rows.length < all.members ? `${number(rows.length)} of ${number(all.members)}` : number(all.members);
   fill($('members-total'), { total: count + (all.omitted ? '; search to see the others' : '') });
-  repeat($('member-rows'), 't-member', rows, (/** @type {HTMLElement} */ node, /** @type {Row} */ member) => showMember(node, member, filter, all.total > 1));
+  repeat($('member-rows'), 't-member', rows, (/** @type {HTMLElement} */ node, /** @type {Row} */ member) => showMember(node, member, query.filter, all.total > 1));
 }

@@ -32,9 +32,10 @@ function drawTimeline(node, { accepted, failed }) {
 /**
  * Shows the table.
  * @param {Trouble[]} groups
+ * @param {string} chosen
  * @returns {void}
  */
-export function showTriage(groups) {
+export function showTriage(groups, chosen) {
   $('triage')?.toggleAttribute('hidden', !groups.length);
   repeat($('triage-rows'), 't-triage', groups, (/** @type {HTMLElement} */ node, /** @type {Trouble} */ row) => {
     const steady = (row.also_steady ?? []).map(name => `steady: ${name}`);
@@ -47,6 +48,7 @@ export function showTriage(groups) {
       records: row.records ? number(row.records) : '',
     });
     node.className = row.state;
+    node.querySelector('button')?.setAttribute('aria-pressed', String(row.group === chosen));
     node.title = `${row.group}: ${row.text}`;
     drawTimeline(node, row.timeline);
   });

@@ -1,4 +1,4 @@
-package findings
+package ledger
 
 import (
 	"slices"
@@ -15,25 +15,25 @@ type route struct {
 	broker    int32
 	upstream  string
 	duplicate bool
-	searched  int // the Analyzer's number of routes at the latest search for the other log
+	searched  int // the Ledger's number of routes at the latest search for the other log
 }
 
-func (m *member) routeTo(broker int32) *route {
-	if i := slices.IndexFunc(m.routes, func(r route) bool { return r.broker == broker }); i >= 0 {
-		return &m.routes[i]
+func (m *Member) routeTo(broker int32) *route {
+	if i := slices.IndexFunc(m.Routes, func(r route) bool { return r.broker == broker }); i >= 0 {
+		return &m.Routes[i]
 	}
 	return nil
 }
 
 // isDuplicate reports whether another proxy's log has the event of a line, too.
-func (a *Analyzer) isDuplicate(e *story.Event, p *partition, m *member) bool {
-	if e.Target.BrokerID == nil || m.id == others {
+func (a *Ledger) isDuplicate(e *story.Event, p *Partition, m *Member) bool {
+	if e.Target.BrokerID == nil || m.ID == others {
 		return false
 	}
 	r := m.routeTo(*e.Target.BrokerID)
 	if r == nil {
-		m.routes = append(m.routes, route{broker: *e.Target.BrokerID, upstream: strings.Clone(e.Target.Upstream)})
-		r = &m.routes[len(m.routes)-1]
+		m.Routes = append(m.Routes, route{broker: *e.Target.BrokerID, upstream: strings.Clone(e.Target.Upstream)})
+		r = &m.Routes[len(m.Routes)-1]
 		a.routes++
 	}
 	if r.duplicate || r.searched == a.routes || len(e.Lease.Ranges) == 0 || e.Lease.Reason != "" {
@@ -41,16 +41,16 @@ func (a *Analyzer) isDuplicate(e *story.Event, p *partition, m *member) bool {
 	}
 	d := &e.Lease.Ranges[0]
 	first := int64(d.First)
-	if !validDelivery(d) || first > p.highest || !p.history.At(first, first).Value.has(countOf(d)) {
+	if !validDelivery(d) || first > p.Highest || !p.History.At(first, first).Value.has(countOf(d)) {
 		return false
 	}
 	r.searched = a.routes
 	for _, other := range a.members {
-		if other.id != m.id || other.group != m.group || other.origin == m.origin {
+		if other.ID != m.ID || other.Group != m.Group || other.Origin == m.Origin {
 			continue
 		}
 		twin := other.routeTo(r.broker)
-		meanwhile := other.firstSeen-second <= m.lastSeen && m.firstSeen <= other.lastSeen+second
+		meanwhile := other.FirstSeen-Second <= m.LastSeen && m.FirstSeen <= other.LastSeen+Second
 		r.duplicate = r.duplicate || twin != nil && !twin.duplicate && twin.upstream != r.upstream && meanwhile
 	}
 	return r.duplicate

@@ -1,4 +1,4 @@
-package findings
+package ledger
 
 import (
 	"slices"
@@ -20,18 +20,18 @@ import (
 const overlappedBatches = 16
 
 // noteSuccessorAck notes the time of an acknowledgement in the member's earlier deliveries of the records that expired.
-func (a *Analyzer) noteSuccessorAck(b *batch, d *part, at int64) {
-	end, _ := b.member.findBatch(b.acquired)
-	for _, earlier := range b.member.batches[max(0, end-overlappedBatches):end] {
+func (a *Ledger) noteSuccessorAck(b *Batch, d *part, at int64) {
+	end, _ := b.Member.findBatch(b.Acquired)
+	for _, earlier := range b.Member.batches[max(0, end-overlappedBatches):end] {
 		a.eachExpired(earlier, d.partition, d.first, d.last, func(expired *part) {
-			expired.successorAcked = earliest(expired.successorAcked, at)
+			expired.successorAcked = Earliest(expired.successorAcked, at)
 		})
 	}
 }
 
 // noteSecondAck applies an acknowledgement of records that the member no longer holds. It proves that one more of its
 // deliveries was worked on, the oldest first.
-func (a *Analyzer) noteSecondAck(m *member, p *partition, first, last int64) {
+func (a *Ledger) noteSecondAck(m *Member, p *Partition, first, last int64) {
 	var proven ranges.Set
 	for _, b := range m.batches[max(0, len(m.batches)-overlappedBatches):] {
 		for open := range proven.Within(first, last) {
@@ -53,7 +53,7 @@ func (a *Analyzer) noteSecondAck(m *member, p *partition, first, last int64) {
 }
 
 // eachExpired calls do for the parts from first to last whose lock has expired without an acknowledgement.
-func (a *Analyzer) eachExpired(b *batch, p *partition, first, last int64, do func(*part)) {
+func (a *Ledger) eachExpired(b *Batch, p *Partition, first, last int64, do func(*part)) {
 	wanted := func(d part) bool {
 		return d.partition == p && d.first <= last && first <= d.last && d.is(countedExpiry) && !d.is(acked)
 	}

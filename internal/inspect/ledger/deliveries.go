@@ -1,36 +1,37 @@
-package findings
+package ledger
 
 import (
 	"cmp"
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// batch has the records that a member received with one answer of a broker.
-type batch struct {
-	member   *member
-	acquired int64
-	lock     int64 // without renewals; 0 if unknown
+// Batch has the records that a member received with one answer of a broker.
+type Batch struct {
+	Member   *Member
+	Acquired int64
+	Lock     int64 // without renewals; 0 if unknown
 	records  int64
 	parts    []part // those that are open, or that a rule still needs
 
-	ended  [faultKinds]int64 // records so far that could have had each fault
-	faults [faultKinds]int64 // those that had it
+	ended  [FaultKinds]int64 // records so far that could have had each fault
+	faults [FaultKinds]int64 // those that had it
 	took   int64             // until its latest acknowledgement; 0 before the first
-	late   *lateBatch
+	late   *LateBatch
 
 	repeats  bool       // it has records that are not known to have been released before
 	accepted int64      // records so far
 	pace     pace       // as it was counted
-	paced    *partition // in whose series it was counted
+	paced    *Partition // in whose series it was counted
 }
 
 // part is a range of a batch whose records have had the same events.
 type part struct {
-	partition      *partition
+	partition      *Partition
 	first, last    int64
 	lease          story.Lease
 	successorAcked int64 // when the member acknowledged a later delivery of these expired records: see overlap.go
@@ -82,40 +83,40 @@ func validDelivery(d *event.Delivery) bool { return validRange(d.First, d.Last) 
 // countOf returns the delivery count. Brokers allow 25 at most.
 func countOf(d *event.Delivery) uint8 { return uint8(min(max(d.Count, 0), 250)) }
 
-func (m *member) findBatch(acquired int64) (index int, found bool) {
-	return slices.BinarySearchFunc(m.batches, acquired, func(b *batch, at int64) int { return cmp.Compare(b.acquired, at) })
+func (m *Member) findBatch(acquired int64) (index int, found bool) {
+	return slices.BinarySearchFunc(m.batches, acquired, func(b *Batch, at int64) int { return cmp.Compare(b.Acquired, at) })
 }
 
 // batchAt returns the batch that was delivered at a time. Call tidy when done with it.
-func (m *member) batchAt(acquired int64) *batch {
+func (m *Member) batchAt(acquired int64) *Batch {
 	i, found := m.findBatch(acquired)
 	if !found {
-		m.batches = slices.Insert(m.batches, i, &batch{member: m, acquired: acquired})
+		m.batches = slices.Insert(m.batches, i, &Batch{Member: m, Acquired: acquired})
 	}
 	return m.batches[i]
 }
 
 // tidy removes the finished parts, and the batch if none is left. A part whose share.acquire may still be read stays, as
 // when files come newest first. Otherwise that line would look like another delivery.
-func (a *Analyzer) tidy(b *batch) {
+func (a *Ledger) tidy(b *Batch) {
 	before := len(b.parts)
 	b.parts = slices.DeleteFunc(b.parts, func(d part) bool { return d.is(finished) && !d.is(unannounced) })
-	a.used.parts -= before - len(b.parts)
+	a.Used.Parts -= before - len(b.parts)
 	if len(b.parts) > 0 {
 		if cap(b.parts) > 4*len(b.parts) {
 			b.parts = slices.Clone(b.parts)
 		}
 		return
 	}
-	if i, found := b.member.findBatch(b.acquired); found {
-		b.member.batches = slices.Delete(b.member.batches, i, i+1)
+	if i, found := b.Member.findBatch(b.Acquired); found {
+		b.Member.batches = slices.Delete(b.Member.batches, i, i+1)
 	}
 }
 
 // cut returns the part that begins at first and ends at last or before, and splits a larger one for that. If no part
 // has first, it returns nil. In both cases, end is the last offset for which the answer holds. The part is valid until
 // the next change of the batch.
-func (a *Analyzer) cut(b *batch, p *partition, first, last int64) (d *part, end int64) {
+func (a *Ledger) cut(b *Batch, p *Partition, first, last int64) (d *part, end int64) {
 	// An acknowledgement goes through its offsets in order, so the rest of the latest split is the likely one.
 	for i := len(b.parts) - 1; i >= 0; i-- {
 		found := &b.parts[i]
@@ -141,45 +142,48 @@ func (a *Analyzer) cut(b *batch, p *partition, first, last int64) (d *part, end 
 	return nil, last
 }
 
-func (a *Analyzer) addPart(b *batch, like part, first, last int64) *part {
+func (a *Ledger) addPart(b *Batch, like part, first, last int64) *part {
 	like.first = first
 	like.last = last
 	b.parts = append(b.parts, like)
-	a.used.parts++
+	a.Used.Parts++
 	return &b.parts[len(b.parts)-1]
 }
 
 // deliver adds a part for a delivery that is new.
-func (a *Analyzer) deliver(b *batch, like part, first, last int64) *part {
+func (a *Ledger) deliver(b *Batch, like part, first, last int64) *part {
 	d := a.addPart(b, like, first, last)
 	p := d.partition
 	b.records += d.size()
-	p.highest = max(p.highest, last)
-	p.lastDelivery = max(p.lastDelivery, b.acquired)
+	p.Highest = max(p.Highest, last)
+	p.LastDelivery = max(p.LastDelivery, b.Acquired)
 	if d.count == 1 {
-		p.advanced = max(p.advanced, b.acquired)
+		p.Advanced = max(p.Advanced, b.Acquired)
 	}
-	p.topic.group.highestCount = max(p.topic.group.highestCount, int(d.count))
+	p.Topic.Group.HighestCount = max(p.Topic.Group.HighestCount, int(d.count))
 	a.noteDelivery(b, d)
 	a.countDelivery(b, d)
 	a.addToBursts(b, d)
+	if b.records == d.size() {
+		a.recordBatch(b, p)
+	}
 	return d
 }
 
 // noteLock notes the length of a lock without renewals.
-func (b *batch) noteLock(t *topic, lock int64) {
+func (b *Batch) noteLock(t *Topic, lock int64) {
 	if lock <= 0 {
 		return
 	}
-	b.lock = lock
-	if b.acquired >= t.lockAt {
-		t.lock = lock
-		t.lockAt = b.acquired
+	b.Lock = lock
+	if b.Acquired >= t.LockAt {
+		t.Lock = lock
+		t.LockAt = b.Acquired
 	}
 }
 
 // acquire applies a share.acquire line.
-func (a *Analyzer) acquire(e *story.Event) {
+func (a *Ledger) acquire(e *story.Event) {
 	p, m := a.subjectOf(e)
 	if m == nil {
 		return
@@ -190,18 +194,21 @@ func (a *Analyzer) acquire(e *story.Event) {
 		}
 	}
 	b := m.batchAt(e.At().UnixMicro())
-	b.noteLock(p.topic, e.Lease.LockTimeoutMs*1000)
-	p.topic.announced = true
+	b.noteLock(p.Topic, e.Lease.LockTimeoutMs*1000)
+	p.Topic.announced = true
 	if delay := e.Lease.ThrottleMs * 1000; delay > 0 {
-		a.count(m, &part{partition: p}, b.acquired, func(c *cell) {
+		if b.records == 0 {
+			a.recordFor(p, timeline.Key{Measure: timeline.Throttled, Of: m.Subject}, b.Acquired, e.Lease.ThrottleMs)
+		}
+		a.count(m, &part{partition: p}, b.Acquired, func(c *Cell) {
 			c.throttled += int64(e.Lease.Records)
 			if b.records == 0 { // each partition of the answer states it
-				c.throttleTime += delay
+				c.ThrottleTime += delay
 			}
 		})
 	}
 	if e.Lease.LimitSource == event.LimitFromBroker {
-		p.topic.limitKnown = true
+		p.Topic.limitKnown = true
 	}
 	for i := range e.Lease.Ranges {
 		r := &e.Lease.Ranges[i]
@@ -210,8 +217,8 @@ func (a *Analyzer) acquire(e *story.Event) {
 		}
 		if r.Count == 1 {
 			first := int64(r.First) + 1
-			p.logBegins = earliest(p.logBegins, first)
-			a.count(m, &part{partition: p}, b.acquired, func(c *cell) { c.extent.add(&extent{first, first, int64(r.Last) + 1, b.acquired}) })
+			p.logBegins = Earliest(p.logBegins, first)
+			a.count(m, &part{partition: p}, b.Acquired, func(c *Cell) { c.extent.add(&extent{first, first, int64(r.Last) + 1, b.Acquired}) })
 		}
 		for records := range p.markers.Within(int64(r.First), int64(r.Last)) {
 			if records.Value && r.Count > 1 {
@@ -221,7 +228,7 @@ func (a *Analyzer) acquire(e *story.Event) {
 				d, end := a.cut(b, p, first, records.Last)
 				if d == nil && e.RecoveredFrom != "" {
 					// After a crash, a line can be written again under a new number.
-					known := p.history.At(first, end)
+					known := p.History.At(first, end)
 					end = known.Last
 					if known.Value.has(countOf(r)) {
 						first = end + 1
@@ -245,7 +252,7 @@ func (a *Analyzer) acquire(e *story.Event) {
 }
 
 // subjectOf returns the partition and the member of a line. The member is nil if the line does not count.
-func (a *Analyzer) subjectOf(e *story.Event) (*partition, *member) {
+func (a *Ledger) subjectOf(e *story.Event) (*Partition, *Member) {
 	p := a.partitionOf(e)
 	if p == nil {
 		return nil, nil
@@ -260,19 +267,19 @@ func (a *Analyzer) subjectOf(e *story.Event) (*partition, *member) {
 
 // eachNamed calls apply for the parts of a delivery that a line names, from first to last. It adds those that the log
 // has not shown yet.
-func (a *Analyzer) eachNamed(e *story.Event, b *batch, p *partition, named *event.Delivery, first, last int64, apply func(*part)) {
+func (a *Ledger) eachNamed(e *story.Event, b *Batch, p *Partition, named *event.Delivery, first, last int64, apply func(*part)) {
 	like := part{partition: p, count: countOf(named), flags: unannounced}
 	for first <= last {
 		d, end := a.cut(b, p, first, last)
 		if d == nil {
 			marker := p.markers.At(first, end)
-			known := p.history.At(first, marker.Last)
+			known := p.History.At(first, marker.Last)
 			end = known.Last
 			switch {
 			case marker.Value:
 			case !known.Value.has(like.count) || endsDelivery(e, first):
 				d = a.deliver(b, like, first, end)
-			case e.Type != event.TypeAck && e.Lease.Reason != event.ReasonReleased && b.acquired < b.member.origin.readSince:
+			case e.Type != event.TypeAck && e.Lease.Reason != event.ReasonReleased && b.Acquired < b.Member.Origin.readSince:
 				d = a.deliver(b, like, first, end) // the count was that of another delivery
 			case e.Lease.Reason == event.ReasonReleased:
 				// Older releases name the delivery limit only after the Release, whose part is gone by then.
@@ -309,7 +316,7 @@ var lapseCauses = map[string]Cause{
 }
 
 // lapse applies a share.lease_lapsed or share.presumed_archived line.
-func (a *Analyzer) lapse(e *story.Event) {
+func (a *Ledger) lapse(e *story.Event) {
 	p, m := a.subjectOf(e)
 	if m == nil {
 		return
@@ -340,7 +347,7 @@ func (a *Analyzer) lapse(e *story.Event) {
 	}
 }
 
-func (a *Analyzer) applyLapse(e *story.Event, r *event.Delivery, b *batch, d *part) {
+func (a *Ledger) applyLapse(e *story.Event, r *event.Delivery, b *Batch, d *part) {
 	at := e.At().UnixMicro()
 	d.lease.Apply(e, d.first)
 	if e.Lease.Reason == event.ReasonReleased {
@@ -351,11 +358,17 @@ func (a *Analyzer) applyLapse(e *story.Event, r *event.Delivery, b *batch, d *pa
 		return
 	}
 	if d.first < d.partition.forgottenBelow {
-		a.dropped.add(at, &a.dropped.undecided, d.size())
+		a.Dropped.add(at, &a.Dropped.Undecided, d.size())
 	}
 	cause := lapseCauses[e.Lease.Reason]
 	if e.Lease.Expired(*r) {
 		cause = CauseLockExpired
+	}
+	if cause != CauseLockExpired { // countExpiry has that
+		a.record(timeline.LockEnded, e.Lease.Reason, b.Member, d, at)
+	}
+	if e.Type == event.TypePresumedArchived {
+		a.recordFor(d.partition, timeline.Key{Measure: timeline.LastDelivery, Of: timeline.Group}, at, d.size())
 	}
 	d.cause = cmp.Or(d.cause, cause)
 	status := d.lease.Status()

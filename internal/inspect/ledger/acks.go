@@ -1,12 +1,13 @@
-package findings
+package ledger
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -21,7 +22,7 @@ const (
 )
 
 // acknowledge applies a share.ack line, as far as it is about records that were delivered to its sender.
-func (a *Analyzer) acknowledge(e *story.Event) {
+func (a *Ledger) acknowledge(e *story.Event) {
 	if e.Verdict.Reason == event.ReasonAlreadySettled {
 		a.noteAlreadySettled(e)
 		return
@@ -43,18 +44,18 @@ func (a *Analyzer) acknowledge(e *story.Event) {
 		return
 	}
 	if coverage.IsAcksOnly(e.Stream.ID) {
-		p.topic.acksOnly = true
+		p.Topic.AcksOnly = true
 	}
-	if e.At().UnixMicro() >= a.since && slices.ContainsFunc(e.Policy, func(p event.Action) bool { return p.Action == "failed" }) {
-		a.totalAt(p.topic, e.At().UnixMicro()).undecided += int64(e.Ack.Records)
+	a.notePolicies(e, m, p.Topic)
+	a.recordAnswer(e, p)
+	a.noteRefusedAck(e)
+	a.noteLetterFailure(e, p.Topic)
+	a.countDryRuns(e, p.Topic)
+	if len(e.DeadLetters) > 0 && !m.Origin.NamesPolicies {
+		m.Origin.DeadLetters = true
 	}
-	a.noteLetterFailure(e, p.topic)
-	a.countDryRuns(e, p.topic)
-	if len(e.DeadLetters) > 0 && !m.origin.namesPolicies {
-		m.origin.deadLetters = true
-	}
-	var current *batch // is tidied when the line goes on to another one
-	use := func(b *batch) {
+	var current *Batch // is tidied when the line goes on to another one
+	use := func(b *Batch) {
 		if current != nil && current != b {
 			a.tidy(current)
 		}
@@ -70,8 +71,8 @@ func (a *Analyzer) acknowledge(e *story.Event) {
 		named, isNamed := event.Find(e.Ack.Delivery, first)
 		if isNamed && validDelivery(&named) && !named.Acquired.IsZero() {
 			use(m.batchAt(named.Acquired.UnixMicro()))
-			if current.lock == 0 {
-				current.noteLock(p.topic, lockOf(e, &named))
+			if current.Lock == 0 {
+				current.noteLock(p.Topic, lockOf(e, &named))
 			}
 			a.eachNamed(e, current, p, &named, first, last, func(d *part) { a.applyAck(e, current, d) })
 			continue
@@ -97,7 +98,6 @@ func (a *Analyzer) acknowledge(e *story.Event) {
 		}
 	}
 	use(nil)
-	p.noteSession(e, m)
 }
 
 // lockOf returns the length of a lock for a delivery whose own line is missing.
@@ -114,7 +114,7 @@ func lockOf(e *story.Event, named *event.Delivery) int64 {
 
 // cutsOf returns the boundaries of all ranges of an acknowledgement, in ascending order. Between two of them, the line
 // says the same about all offsets.
-func (a *Analyzer) cutsOf(e *story.Event) []int64 {
+func (a *Ledger) cutsOf(e *story.Event) []int64 {
 	cuts := a.cuts[:0]
 	add := func(first, last event.Offset) {
 		if 0 <= first && first <= last {
@@ -142,7 +142,7 @@ func (a *Analyzer) cutsOf(e *story.Event) []int64 {
 
 // latestWith returns the latest batch that has an offset, or nil, and up to which offset that answer holds. A count
 // of 0 matches all deliveries.
-func (m *member) latestWith(p *partition, count uint8, first, last int64) (found *batch, end int64) {
+func (m *Member) latestWith(p *Partition, count uint8, first, last int64) (found *Batch, end int64) {
 	recent := m.batches[max(0, len(m.batches)-searchedBatches):]
 	for _, b := range slices.Backward(recent) {
 		for i := len(b.parts) - 1; i >= 0; i-- {
@@ -159,7 +159,7 @@ func (m *member) latestWith(p *partition, count uint8, first, last int64) (found
 }
 
 // applyAck applies an acknowledgement to a part.
-func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
+func (a *Ledger) applyAck(e *story.Event, b *Batch, d *part) {
 	at := e.At().UnixMicro()
 	asked, sent := e.Ack.Types(d.first)
 	a.noteLettersOfAck(e, d)
@@ -175,17 +175,23 @@ func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 		return
 	}
 	if e.Verdict.State == event.VerdictRefused && d.once(countedRefusal) {
-		a.count(b.member, d, at, func(c *cell) { c.Refused += d.size() })
-		a.noteRefusal(e, d.partition.topic, asked, late)
+		a.count(b.Member, d, at, func(c *Cell) { c.Refused += d.size() })
+		a.noteRefusal(e, d.partition.Topic, asked, late)
+	}
+	if problem := cmp.Or(e.Verdict.ErrorName, e.Verdict.Reason); e.Verdict.State != event.VerdictAccepted {
+		if e.Verdict.State == event.VerdictNotSent {
+			problem = "not sent, " + problem
+		}
+		a.record(timeline.Errors, asked+": "+problem, b.Member, d, at)
 	}
 	if brokerFailed(e) && d.once(countedUnconfirmed) {
-		a.count(b.member, d, at, func(c *cell) { c.unconfirmed += d.size() })
+		a.count(b.Member, d, at, func(c *Cell) { c.Unconfirmed += d.size() })
 	}
 	if sent == event.AckRenew && e.Verdict.State == event.VerdictAccepted {
 		d.flags |= renewed
+		a.record(timeline.Renewed, "", b.Member, d, at)
 	}
 	if isFinal(asked) || isFinal(sent) {
-		b.member.lastAnswer = max(b.member.lastAnswer, at)
 		if (asked == event.AckRelease || isRetried(e, d.first)) && !late && d.once(released) {
 			a.noteRelease(d)
 		}
@@ -208,7 +214,7 @@ func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 	if status.Answered && d.once(countedAnswer) {
 		// A client that closes gives back what it has fetched ahead, which says nothing about its work. Nor does a new rule for retries.
 		if status.State == story.Released && !e.Request.ClosesSession && !isRetried(e, d.first) {
-			a.countFault(b, d, releasing)
+			a.countFault(b, d, Releasing)
 		}
 		a.countChange(e, d)
 		a.applyAnswer(b, d, &status, at)
@@ -217,41 +223,32 @@ func (a *Analyzer) applyAck(e *story.Event, b *batch, d *part) {
 
 // refusal is the latest error with which the broker has refused an acknowledgement that came in time.
 type refusal struct {
-	at      int64
-	ackType string
-	text    string
+	At                          int64
+	AckType, ErrorName, Message string
 }
 
-func (a *Analyzer) noteRefusal(e *story.Event, t *topic, ackType string, late bool) {
+func (a *Ledger) noteRefusal(e *story.Event, t *Topic, ackType string, late bool) {
 	at := e.At().UnixMicro()
-	if late || at < max(a.since, t.refusal.at) {
+	if late || at < max(a.Since, t.Refusal.At) {
 		return
 	}
-	text := name(e.Verdict.ErrorName)
-	if message := e.Verdict.ErrorMessage; message != nil && *message != "" {
-		text += fmt.Sprintf(" (%.300q)", *message)
+	t.Refusal = refusal{at, strings.Clone(ackType), strings.Clone(e.Verdict.ErrorName), ""}
+	if e.Verdict.ErrorMessage != nil {
+		t.Refusal.Message = strings.Clone(*e.Verdict.ErrorMessage)
 	}
-	t.refusal = refusal{at, strings.Clone(ackType), strings.Clone(text)}
 }
 
-// evidence returns a sentence about the refusal, if there was one since a time.
-func (r *refusal) evidence(since int64) []string {
-	if r.at == 0 || r.at < since {
-		return nil
-	}
-	return []string{fmt.Sprintf("The broker refused an acknowledgement of the type %s that came in time: %s.", name(r.ackType), r.text)}
-}
-
-func (a *Analyzer) noteLettersOfAck(e *story.Event, d *part) {
+func (a *Ledger) noteLettersOfAck(e *story.Event, d *part) {
 	found := letterOf(e.DeadLetter(d.first))
 	// An older log may say only that some records of a request have letters. None of them is known to be lost then.
-	if found == noLetter && e.DeadLettersUnnamed() {
+	if found == NoLetter && e.DeadLettersUnnamed() {
 		if _, sent := e.Ack.Types(d.first); sent == event.AckReject {
 			found = letterProduced
 		}
 	}
-	if found != noLetter {
-		d.partition.topic.noteSpool(e, found)
+	if found != NoLetter {
+		d.partition.Topic.noteSpool(e, found)
+		d.partition.noteBareLetter(e, e.DeadLetter(d.first), d.first)
 		a.noteLetters(d.partition, found, d.first, d.last, e.At().UnixMicro())
 	}
 }
@@ -277,8 +274,8 @@ func ackCause(e *story.Event, d *part, status *story.LeaseStatus, late bool) Cau
 }
 
 // applyAnswer notes an acknowledgement that the broker has applied, and that ends the delivery.
-func (a *Analyzer) applyAnswer(b *batch, d *part, status *story.LeaseStatus, at int64) {
-	a.countAnswer(b.member, d, status.State, at)
+func (a *Ledger) applyAnswer(b *Batch, d *part, status *story.LeaseStatus, at int64) {
+	a.countAnswer(b.Member, d, status.State, at)
 	switch status.State {
 	case story.Released:
 		if d.is(released) && !status.Last {
@@ -286,14 +283,15 @@ func (a *Analyzer) applyAnswer(b *batch, d *part, status *story.LeaseStatus, at 
 			a.noteReturned(b, d, at)
 		}
 		if status.Last {
-			a.count(b.member, d, at, func(c *cell) { c.lastReleased += d.size() })
+			a.count(b.Member, d, at, func(c *Cell) { c.LastReleased += d.size() })
+			a.recordFor(d.partition, timeline.Key{Measure: timeline.LastDelivery, Of: timeline.Group}, at, d.size())
 		}
 		return
 	case story.Rejected:
-		a.countFault(b, d, rejecting)
-		a.addOutcome(rejection, b.member, d, d.first, d.last, at)
+		a.countFault(b, d, Rejecting)
+		a.addOutcome(rejection, b.Member, d, d.first, d.last, at)
 	case story.Archived:
-		a.addOutcome(skip, b.member, d, d.first, d.last, at)
+		a.addOutcome(skip, b.Member, d, d.first, d.last, at)
 	case story.Accepted:
 	default:
 		return
@@ -304,7 +302,7 @@ func (a *Analyzer) applyAnswer(b *batch, d *part, status *story.LeaseStatus, at 
 
 // countUnknownDelivery counts records that the proxy saw delivered, although no line says when: the acknowledgement has
 // more deliveries than it lists, and the log has no share.acquire lines.
-func (a *Analyzer) countUnknownDelivery(e *story.Event, m *member, d *part) {
+func (a *Ledger) countUnknownDelivery(e *story.Event, m *Member, d *part) {
 	asked, _ := e.Ack.Types(d.first)
 	if !isFinal(asked) || d.size() > maxRange {
 		return
@@ -313,9 +311,10 @@ func (a *Analyzer) countUnknownDelivery(e *story.Event, m *member, d *part) {
 	d.lease.Apply(e, d.first)
 	state := d.lease.Status().State
 	if e.Verdict.State == event.VerdictRefused {
-		a.count(m, d, at, func(c *cell) { c.Refused += d.size() })
+		a.count(m, d, at, func(c *Cell) { c.Refused += d.size() })
 	}
-	a.count(m, d, at, func(c *cell) { c.Delivered += d.size() })
+	a.count(m, d, at, func(c *Cell) { c.Delivered += d.size() })
+	a.record(timeline.Delivered, "", m, d, at)
 	a.countAnswer(m, d, state, at)
 	a.noteLettersOfAck(e, d)
 	if state == story.Rejected {

@@ -1,0 +1,90 @@
+package report
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/triage"
+)
+
+// addSeries gives groups their timelines.
+func (o *options) addSeries(cmd *cobra.Command, brokers *kgo.Client, log *analysis, groups []triage.Group) {
+	add := func() (times []time.Time) {
+		for i := range groups {
+			g := &groups[i]
+			doubtful := i < detailedGroups && g.Checks[findings.Succeeds] != findings.OK && log.lines > 0
+			if g.InTrouble() || doubtful || o.group != "" || o.all || o.format == cli.FormatJSON {
+				g.Series = log.Series(g.Group)
+				times = append(append(times, g.Series.Columns...), g.Series.Until)
+			}
+		}
+		return times
+	}
+	times := add()
+	// Only the columns tell for which times to ask.
+	if told := log.outside.Brokers; told != nil && told.Answered() && times != nil {
+		told.AddHistory(cli.ContextOf(cmd), brokers, times, nil)
+		told.AddOthers(cli.ContextOf(cmd), brokers)
+		add()
+	}
+}
+
+func (p *printer) series(g *triage.Group) {
+	s := g.Series
+	if s == nil {
+		return
+	}
+	if !p.all {
+		s = s.Merged()
+	}
+	step := time.Duration(s.StepMs) * time.Millisecond
+	t := table{names: 1, head: []string{""}}
+	t.title = fmt.Sprintf("Timeline of %s, %s to %s, %s a column", term.Visible(g.Group), p.moment(s.Columns[0]), p.moment(s.Until), findings.Duration(step))
+	for _, at := range s.Columns {
+		layout := "15:04"
+		if at.Second() != 0 {
+			layout = ":05"
+		} else if step >= 3*time.Hour {
+			layout = "Jan 2 15h"
+		}
+		t.head = append(t.head, at.Local().Format(layout))
+	}
+	const nameWidth, widest = 18, 48
+	var section string
+	for _, r := range s.Rows {
+		name, label := term.Visible(strings.TrimSuffix(r.Name+": "+r.Detail, ": ")), ""
+		if r.Label != "" {
+			label = cellOf(r.Label)
+		}
+		shown := name
+		if name == section {
+			shown = ""
+		}
+		section = name
+		if len(shown) > widest || len(shown) > nameWidth && label != "" { // it would widen every row
+			t.rows = append(t.rows, []string{shown})
+			shown = ""
+		}
+		row := []string{fmt.Sprintf("%-*s %s", nameWidth, shown, label)}
+		for _, n := range r.Values {
+			if n == nil {
+				row = append(row, ".")
+			} else {
+				row = append(row, strconv.FormatInt(*n, 10))
+			}
+		}
+		t.rows = append(t.rows, row)
+	}
+	p.print(t)
+	for _, sentence := range s.Context {
+		p.paragraph(term.Plain, "", indent, sentence)
+	}
+}

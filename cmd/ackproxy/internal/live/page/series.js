@@ -1,0 +1,46 @@
+// The timeline of a group: the table of "ackproxy report", with a bar behind each number.
+import { $, clock, fill, number, repeat } from './dom.js';
+import { short } from './names.js';
+
+/** @typedef {{ name: string, detail?: string, label?: string, values: (number | null)[] }} Row */
+/** @typedef {{ group: string, columns?: string[], step_ms?: number, rows?: Row[], context?: string[] }} Series */
+
+/** @type {(row: Row) => string} */
+const sectionOf = row => row.detail ? `${row.name}: ${row.detail}` : row.name;
+
+const compact = new Intl.NumberFormat('en', { notation: 'compact' });
+
+/**
+ * Shows a row. The bars of a section have one scale.
+ * @param {HTMLElement} node
+ * @param {Row} row
+ * @param {Row[]} section
+ * @returns {void}
+ */
+function showRow(node, row, section) {
+  const top = Math.max(1, ...section.flatMap(one => one.values.map(n => n ?? 0)));
+  node.classList.toggle('first', row === section[0]);
+  fill(node, { name: row === section[0] ? sectionOf(row) : '', label: row.label ?? '' });
+  repeat(node.lastElementChild, 't-series-cell', row.values, (/** @type {HTMLElement} */ cell, /** @type {number | null} */ n) => {
+    cell.textContent = n === null ? '' : n < 100_000 ? number(n) : compact.format(n);
+    cell.style.backgroundSize = `100% ${100 * (n ?? 0) / top}%`;
+  });
+}
+
+/**
+ * Shows the timeline.
+ * @param {Series} series
+ * @returns {void}
+ */
+export function showSeries({ group, columns = [], step_ms = 0, rows = [], context = [] }) {
+  $('series')?.toggleAttribute('hidden', !rows.length);
+  fill($('series-head'), { of: `group ${short(group, 20)}, ${step_ms / 1000}\u00a0s a column` });
+  fill($('series-context'), { text: context.join(' ') });
+  repeat($('series-columns'), 't-series-column', columns, (/** @type {HTMLElement} */ node, /** @type {string} */ at) => {
+    const time = clock(Date.parse(at));
+    node.textContent = time.endsWith(':00') ? time.slice(0, -3) : time.slice(-3);
+  });
+  repeat($('series-rows'), 't-series', rows, (/** @type {HTMLElement} */ node, /** @type {Row} */ row) => {
+    showRow(node, row, rows.filter(other => sectionOf(other) === sectionOf(row)));
+  });
+}

@@ -1,0 +1,119 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+)
+
+// incomplete returns a finding for each proxy whose log lacks something, and one for what the analysis has dropped.
+func incomplete(v *ledger.View) (found []Finding) {
+	served := map[string]map[string]bool{} // groups by proxy
+	for key := range v.Clients {
+		if served[key.Proxy] == nil {
+			served[key.Proxy] = map[string]bool{}
+		}
+		served[key.Proxy][key.Group] = true
+	}
+	for proxy, gaps := range v.GapsByProxy() {
+		f := gapFinding(v, proxy, gaps)
+		f.Group = v.Options.Group
+		if groups := served[proxy]; groups != nil {
+			f.groups = slices.Sorted(maps.Keys(groups))
+			for _, gap := range gaps {
+				f.groups = append(f.groups, gap.Groups...)
+			}
+			if len(groups) == 1 {
+				f.Group = f.groups[0]
+			}
+		}
+		found = append(found, f)
+	}
+	return append(found, droppedFinding(v)...)
+}
+
+// claimedGaps returns notes about what the log lacks, if a client without rights can have caused that.
+func claimedGaps(v *ledger.View) (notes []string) {
+	for _, s := range v.Streams {
+		if s.UnreadAt > 0 && s.UnreadAt >= v.From {
+			notes = append(notes, fmt.Sprintf("%s could not read a connection. What passed over it is not in the log.", name(coverage.ProxyOf(s.ID))))
+		}
+	}
+	for _, gap := range v.Gaps {
+		if v.Options.Group == "" && !v.Concerns(&gap) {
+			notes = append(notes, fmt.Sprintf("%s has dropped events of groups that have no delivery in the log.", name(gap.Proxy)))
+		}
+	}
+	slices.Sort(notes)
+	const most = 5
+	notes = slices.Compact(notes)
+	return notes[:min(len(notes), most)]
+}
+
+func gapFinding(v *ledger.View, proxy string, gaps []coverage.Gap) Finding {
+	f := Finding{Kind: LogIncomplete, Proxy: proxy, Basis: Seen, Advice: "What happened there is in no finding and no count."}
+	slices.SortStableFunc(gaps, func(a, b coverage.Gap) int {
+		return cmp.Or(cmp.Or(a.From, a.To).Compare(cmp.Or(b.From, b.To)), strings.Compare(a.What, b.What))
+	})
+	f.Since = cmp.Or(gaps[0].From, gaps[0].To).UTC()
+	if !slices.ContainsFunc(gaps, func(gap coverage.Gap) bool { return gap.Kind != coverage.Silent }) {
+		f.Basis = Inferred
+		f.Evidence = []string{"The proxy was killed or is frozen, its log is cut off, or it waits for a broker that does not answer."}
+		if v.Options.Sink != "" {
+			f.Evidence = []string{"The proxy was killed or cannot reach the audit topic, or its lines are late."}
+		}
+	}
+	if slices.ContainsFunc(gaps, func(gap coverage.Gap) bool { return gap.Kind == coverage.Offline }) {
+		f.Since = time.Time{} // the brokers do not tell
+		f.Advice = "Bring back the broker that has those lines. Until then, proxies keep new lines on their disks."
+	}
+	if !f.Since.IsZero() {
+		f.span.From = f.Since.UnixMicro()
+	}
+	for _, gap := range gaps {
+		f.span.To = max(f.span.To, gap.To.UnixMicro())
+		f.span.Ongoing = f.span.Ongoing || gap.To.IsZero() || v.End-f.span.To < ledger.Lasting
+	}
+	subject := "The log"
+	if proxy != "" && gaps[0].Kind != coverage.Silent { // a silence names its proxy
+		subject = "The log of " + name(proxy)
+	}
+	f.Text = fmt.Sprintf("%s lacks %s.", subject, visible(gaps[0].What))
+	const listed = 3
+	rest := gaps[1:]
+	for _, gap := range rest[:min(len(rest), listed)] {
+		when := "It"
+		if later := cmp.Or(gap.From, gap.To).Sub(f.Since); !f.Since.IsZero() && later >= time.Second {
+			when = Duration(later) + " later, it"
+		}
+		f.Evidence = append(f.Evidence, fmt.Sprintf("%s also lacks %s.", when, visible(gap.What)))
+	}
+	if len(rest) > listed {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("It has %s.", count(int64(len(rest)-listed), "more gap")))
+	}
+	return f
+}
+
+func droppedFinding(v *ledger.View) []Finding {
+	f := Finding{
+		Kind: LogIncomplete, Group: v.Options.Group, Basis: Seen, span: ledger.Span{Ongoing: true},
+		Text:   "The log has more than the analysis keeps in memory, so findings may be missing.",
+		Advice: "Choose a group, a topic or a shorter time.",
+	}
+	if n := v.Dropped.Lines; n > 0 {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("%s of further partitions, members or proxies were left out.", count(n, "line")))
+	}
+	if n := v.Dropped.Undecided; n > 0 {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("%s were forgotten before the log showed whether they were redelivered.", count(n, "record")))
+	}
+	if f.Evidence == nil {
+		return nil
+	}
+	return []Finding{f}
+}

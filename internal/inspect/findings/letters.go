@@ -1,0 +1,56 @@
+package findings
+
+import "github.com/ackproxy/ackproxy/internal/inspect/ledger"
+
+// deadLetters returns the dead letters that wait, were refused, or lack their payload.
+func deadLetters(v *ledger.View, t *ledger.Topic) (r result) {
+	var waiting, bare int64
+	for _, c := range v.Accounts[t] {
+		waiting += c.Spooled
+		bare += c.BareLetters
+	}
+	r.findings = waitingLetters(v, t, waiting)
+	if failure := &t.LetterFailure; failure.Last >= v.From && failure.Last-failure.First >= ledger.Lasting {
+		during := spanOfEvents(v, t, failure.First, failure.Last, failure.Requests)
+		f := about(Broker, t, during, "Dead letters of %s %s be written.", name(t.Title()), tense(during, "cannot", "could not"))
+		f.questions = []Question{Accounted}
+		f.addEvidence("At least %s were withheld or made a Release: %s.", count(failure.Requests, "Reject"), visible(failure.Why))
+		f.Advice = "These records use up their deliveries. ackproxy validate --online checks the topic."
+		r.add(found(f.withCause(CauseDeadLetterTopic, failure.Requests)))
+	}
+	if latest := &t.BareLetter; bare > 0 {
+		during := spanOfEvents(v, t, min(max(latest.Since, v.From), latest.At), latest.At, bare)
+		f := about(Lost, t, during, "%s of %s %s no payload.", count(bare, "dead letter"), name(t.Title()), verb(bare, "has", "have"))
+		f.addEvidence("The reason for the latest: %s.", visible(latest.Reason))
+		f.Advice = "Only the source topic has these records, until its retention ends."
+		f.Example = latest.Partition.Record(latest.Offset)
+		r.add(found(f.withCause(CauseNoPayload, bare)))
+	}
+	return r
+}
+
+func waitingLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Finding {
+	// A spool is sent in order, so the latest letters are those that wait.
+	since, left := v.From, waiting
+	for i := len(t.Total.Cells) - 1; i >= 0 && left > 0; i-- {
+		since = t.Total.Cells[i].Start
+		left -= t.Total.Cells[i].Spooled
+	}
+	oldest := since
+	if left > 0 { // some are from before the period
+		oldest = 1
+	}
+	stuck, othersWork := t.StuckSince(oldest, since)
+	if waiting == 0 || len(stuck) == 0 || v.PresentOf(t)-since < ledger.Lasting+t.TotalWidth || v.Offline() {
+		return nil
+	}
+	f := about(Broker, t, ledger.Span{From: since, To: v.End, Ongoing: true}, "Dead letters of %s wait on %s.", name(t.Title()), few(names(stuck)))
+	f.questions = []Question{Accounted}
+	f.Proxy = only(stuck)
+	f.addEvidence("%s went to a proxy's disk, and no line says that it has passed them on.", count(waiting, "dead letter"))
+	if othersWork {
+		f.addEvidence("Other proxies write theirs.")
+	}
+	f.Advice = "Keep that disk. The proxy's log says why they wait, and ackproxy validate --online checks the topic."
+	return []Finding{f.withCause(CauseDeadLetterTopic, waiting)}
+}

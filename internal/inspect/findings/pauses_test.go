@@ -1,0 +1,271 @@
+package findings
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+// steadyQueue has one record a second.
+type steadyQueue struct {
+	Consumer
+	at   float64
+	next int64
+}
+
+func newSteadyQueue() *steadyQueue {
+	q := &steadyQueue{Consumer: (&Log{Lock: 60}).Member("pod-a")}
+	q.Control(0, `"kind":"start","empty_fetches":true`)
+	q.flow(100)
+	return q
+}
+
+func (q *steadyQueue) take(records int64) *Delivery {
+	q.next += records
+	q.at++
+	return q.Deliver(q.at, q.next-records, q.next-1, 1)
+}
+
+func (q *steadyQueue) flow(seconds int) {
+	for range seconds {
+		q.resume(1, 1)
+	}
+}
+
+// resume delivers some records so many seconds after the last ones.
+func (q *steadyQueue) resume(after float64, records int64) {
+	q.at += after - 1
+	d := q.take(records)
+	d.Ack(q.at+0.1, "accept")
+}
+
+func (q *steadyQueue) replace() {
+	q.ID += "+"
+}
+
+func TestPauses(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		meanwhile  func(q *steadyQueue)
+		want, text string
+	}{
+		"no fetch is answered":        {func(*steadyQueue) {}, "slow", "no answered fetch"},
+		"the member crashes":          {(*steadyQueue).replace, "slow", "had no delivery for 60 s"},
+		"fetches are empty":           {func(q *steadyQueue) { q.Requests(q.at+1, q.at+59, 100, EmptyFetches) }, "", "kept answering"},
+		"fetches stop early":          {func(q *steadyQueue) { q.Requests(q.at+1, q.at+59, 2, EmptyFetches) }, "slow", "no answered fetch"},
+		"only another member fetches": {func(q *steadyQueue) { q.Member("pod-b").Requests(q.at+1, q.at+59, 100, EmptyFetches) }, "slow", "no answered fetch"},
+		"another partition gets the records": {func(q *steadyQueue) {
+			other := *q
+			other.Partition = 1
+			other.flow(90)
+		}, "", "kept answering"},
+		"the group is scaled to zero": {func(q *steadyQueue) {
+			q.Close(q.at+1, Accepted)
+			q.replace()
+		}, "", "closed its session"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			q := newSteadyQueue()
+			c.meanwhile(q)
+			q.resume(60, 60)
+			q.flow(30)
+			r := expect(t, q.Log, ledger.Options{}, ledger.Outside{}, c.want)
+			if text := fmt.Sprint(r.Findings, r.Topics[0].Reasons); !strings.Contains(text, c.text) || len(r.Topics[0].Pauses) != 1 {
+				t.Error(text)
+			}
+		})
+	}
+}
+
+func TestOlderLogNamesAPauseWithoutItsCause(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.resume(60, 60)
+	r := reportOn(strings.Replace(q.String(), `,"empty_fetches":true`, "", 1), ledger.Options{}, ledger.Outside{})
+	checkAnswers(t, r, "ok ok not_checked", "had no delivery for 60 s")
+}
+
+func TestPollingOnAScheduleIsNoPause(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	for range 20 {
+		q.resume(120, 600)
+		q.flow(5)
+	}
+	expect(t, q.Log, ledger.Options{Since: Time(300)}, ledger.Outside{}, "")
+}
+
+func TestStallInAnyPeriod(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.flow(3000)
+	began := q.at
+	for range 2 {
+		q.resume(30, 30)
+		q.flow(3)
+	}
+	for name, c := range map[string]struct {
+		ledger.Options
+		want int
+	}{
+		"a long log":         {ledger.Options{}, 2},
+		"only the stalls":    {ledger.Options{Since: Time(began + 1)}, 2},
+		"after them":         {ledger.Options{Since: Time(q.at - 1)}, 0},
+		"a window":           {ledger.Options{Window: time.Minute}, 2},
+		"a window with less": {ledger.Options{Window: 35 * time.Second}, 1},
+	} {
+		a := New(c.Options)
+		a.Limits.Cells = 50
+		found := ofKind(read(t, a, q.Lines()).Snapshot(ledger.Outside{}), Slow)
+		if len(found) != c.want {
+			t.Errorf("%s: %+v", name, found)
+		}
+		for _, f := range found {
+			if f.Ongoing || f.Until.Sub(f.Since) != 30*time.Second {
+				t.Errorf("%s: %+v", name, f)
+			}
+		}
+	}
+}
+
+func TestFaultsWithDifferentCausesDoNotRecur(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.Control(135, `"kind":"reachable","reason":"all_brokers","from":`+q.Stamp(101))
+	q.resume(36, 36)
+	q.flow(200)
+	for range 30 {
+		d := q.take(1)
+		d.Ack(q.at+0.1, "accept", timedOut)
+	}
+	q.flow(200)
+	found := ofKind(reportOn(q.String(), ledger.Options{}, ledger.Outside{}), Broker)
+	if len(found) != 2 || found[0].Ongoing || found[1].Ongoing {
+		t.Errorf("both have ended: %+v", found)
+	}
+}
+
+func TestOnePartitionStandsStill(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	other := &steadyQueue{Consumer: q.Member("pod-b")}
+	other.Partition = 1
+	other.flow(140)
+	outside := standing{at: 141, start: 100, end: 140, lag: 40}.brokers(q.Consumer)
+	g := outside.Brokers.Groups["billing"]
+	g.Partitions[0].Log.Arrived = []int64{10, 30, 60, 140, 140}
+	flowing := standing{at: 141, start: 140, end: 140}.brokers(other.Consumer).Brokers.Groups["billing"].Partitions[0]
+	flowing.Partition = 1
+	g.Partitions = append(g.Partitions, flowing)
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, outside), "ok ok finding behind", "Partition 0 of orders has no deliveries")
+}
+
+func TestBacklogHidesNoRiseOfRejects(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.flow(400)
+	q.resume(1, 2000)
+	for range 50 {
+		q.flow(9)
+		d := q.take(1)
+		d.Ack(q.at+0.1, "reject", Accepted, d.Letters())
+	}
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok ok not_checked", "Rejects rose from 0 % to 10 %")
+}
+
+func TestPartitionThatAnotherProxyServedIsNotPaused(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.next += 60
+	q.resume(60, 1)
+	q.flow(30)
+	r := reportOn(q.String(), ledger.Options{}, ledger.Outside{OneProxy: true})
+	if len(r.Findings)+len(r.Notes) > 0 {
+		t.Errorf("%+v %q", r.Findings, r.Notes)
+	}
+}
+
+func TestQuietQueuesDoNotDisplaceAStall(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.resume(25, 25)
+	q.Group = "quiet"
+	for range 500 {
+		q.resume(30, 1)
+	}
+	a := New(ledger.Options{})
+	a.Limits.Bursts = 40
+	r := read(t, a, q.Lines()).Snapshot(ledger.Outside{})
+	if a.Used.Bursts > 50 || brief(r) != "slow" {
+		t.Errorf("%d bursts, %+v", a.Used.Bursts, r.Findings)
+	}
+}
+
+func TestOutageDoesNotExplainAnEarlierMove(t *testing.T) {
+	t.Parallel()
+	for _, deploys := range []bool{true, false} {
+		q := newSteadyQueue()
+		quiet := 200
+		if deploys {
+			q.Close(q.at+0.5, Accepted)
+			q.replace()
+			quiet = 40
+		}
+		q.Partition = 1
+		q.flow(quiet)
+		q.Control(q.at+40, `"kind":"reachable","reason":"one_broker","detail":"kafka-3:9092","from":`+q.Stamp(q.at))
+		q.flow(80)
+		expect(t, q.Log, ledger.Options{}, ledger.Outside{OneProxy: true}, "")
+	}
+}
+
+func TestPauseLastsBeyondTheLastLineOfATopic(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	outside := standing{at: 130, start: 100, end: 100}.brokers(q.Consumer)
+	if r := reportOn(q.String(), ledger.Options{Sink: "kafka:audit"}, outside); !strings.Contains(fmt.Sprint(r.Notes), "no delivery for 30 s") {
+		t.Errorf("%q", r.Notes)
+	}
+}
+
+func TestManyExpiredLocksAreNoSuccess(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	busy := q.Member("pod-b")
+	busy.Partition = 1
+	busy.Deliver(100, 0, 99, 1).Lapse(160, "lock_expired")
+	q.flow(80)
+	if r := reportOn(q.String(), ledger.Options{}, ledger.Outside{}); r.Checks[Succeeds] == OK {
+		t.Error(r.Topics[0].Reasons)
+	}
+}
+
+// A copy of the audit topic has the closes in another partition than the deliveries.
+func TestCloseIsReadBeforeItsMember(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.Close(q.at+1, Accepted)
+	closing := len(q.Lines()) - 1
+	q.replace()
+	q.resume(60, 60)
+	lines := q.Lines()
+	a := read(t, New(ledger.Options{}), lines[closing:])
+	if r := read(t, a, lines[:closing]).Snapshot(ledger.Outside{}); len(r.Findings) > 0 {
+		t.Errorf("%+v", r.Findings)
+	}
+}
+
+func TestOutageOfOneBrokerDoesNotLengthenThatOfAll(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.Control(141, `"kind":"reachable","reason":"all_brokers","from":`+q.Stamp(101))
+	q.Control(190, `"kind":"reachable","reason":"one_broker","detail":"kafka-3:9092","from":`+q.Stamp(130))
+	q.resume(42, 42)
+	q.flow(100)
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok finding not_checked broker; slow", "to any broker for 40 s")
+}

@@ -1,0 +1,100 @@
+package findings
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+)
+
+// isRoutine reports whether clients recover from an error by themselves, as after a restart of a broker.
+func isRoutine(code int16) bool {
+	err := kerr.TypedErrorForCode(code)
+	return err == nil || err.Retriable || err == kerr.UnknownMemberID || err == kerr.FencedMemberEpoch || err == kerr.UnknownServerError
+}
+
+// refusedRequests returns a finding for each error that does not pass by itself, or has lasted.
+func refusedRequests(v *ledger.View) (all []Finding) {
+	for group, ofGroup := range v.Refused {
+		var served int64 // when a member was last seen with records
+		for _, m := range v.ByGroup[group] {
+			served = max(served, m.LastSeen)
+		}
+		for _, r := range ofGroup {
+			f := Finding{Kind: Failing, Group: group, Basis: Seen, span: r.Span, Text: refusalText(r), Error: r.ErrorName}
+			f.span.Ongoing = v.End-r.To < ledger.Minute || served < r.To+ledger.Minute && v.End-served >= ledger.Minute // some clients give up at once
+			if isRoutine(r.Code) {
+				f.Kind = Broker
+				f.span = ledger.Span{From: r.Run.From, To: r.Run.To, Ongoing: v.End-r.Run.To < ledger.Lasting}
+			}
+			if r.Own && f.span.To > v.From {
+				f.Evidence = []string{senders(r)}
+				all = append(all, f.withCause(CauseRefused, 0))
+			}
+		}
+	}
+	return all
+}
+
+func refusalText(r *ledger.Refusals) string {
+	what := count(r.Count, "acknowledgement")
+	if r.API != "" {
+		what = count(r.Count, name(r.API)+" request")
+	}
+	if r.Topic != "" {
+		what += " for " + name(r.Topic)
+	}
+	return fmt.Sprintf("The brokers refused %s with %s.", what, errorText(r.ErrorName, r.Message))
+}
+
+func errorText(errorName, message string) string {
+	if message == "" {
+		return name(errorName)
+	}
+	return fmt.Sprintf("%s (%.300q)", name(errorName), message)
+}
+
+func senders(r *ledger.Refusals) string {
+	var clients []string
+	for c := range r.Clients {
+		clients = append(clients, titleOf(c))
+	}
+	slices.Sort(clients)
+	text := "Among the senders: " + list(clients)
+	if r.Principal != "" {
+		text += ", as " + name(r.Principal)
+	}
+	return text + "."
+}
+
+// claimedRefusals returns notes about the refusals that a client without rights can cause. Groups with members come first.
+func claimedRefusals(v *ledger.View) (notes []string) {
+	const most = 10
+	groups := slices.Sorted(maps.Keys(v.Refused))
+	slices.SortStableFunc(groups, func(a, b string) int { return len(v.ByGroup[b]) - len(v.ByGroup[a]) })
+	for _, group := range groups {
+		for _, r := range v.Refused[group] {
+			if r.Own || isRoutine(r.Code) && r.Run.To == 0 {
+				continue
+			}
+			if len(notes) == most {
+				return append(notes, "Other clients were refused, too: --group NAME shows those of a group.")
+			}
+			notes = append(notes, fmt.Sprintf("For group %s, from %s to %s: %s %s Nothing confirms that they belong to the group.",
+				name(group), clock(r.From), clock(r.To), refusalText(r), senders(r)))
+		}
+	}
+	return notes
+}
+
+// refusalEvidence returns a sentence about the latest acknowledgement that was refused in time, if there was one since then.
+func refusalEvidence(t *ledger.Topic, since int64) []string {
+	r := &t.Refusal
+	if r.At == 0 || r.At < since {
+		return nil
+	}
+	return []string{fmt.Sprintf("At %s, the broker refused an acknowledgement of the type %s that came in time: %s.", clock(r.At), name(r.AckType), errorText(r.ErrorName, r.Message))}
+}

@@ -1,0 +1,489 @@
+package ledger
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/ranges"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
+)
+
+// This file puts each offset of a partition into exactly one class of a Balance.
+
+// extent says which offsets were delivered. It stores offsets plus one, so that the zero value has none.
+type extent struct {
+	Lowest                int64 // of all deliveries
+	lowestNew, highestNew int64 // of first deliveries whose share.acquire was read
+	highestAt             int64
+}
+
+func (x *extent) add(o *extent) {
+	x.Lowest = Earliest(x.Lowest, o.Lowest)
+	x.lowestNew = Earliest(x.lowestNew, o.lowestNew)
+	if o.highestNew > x.highestNew {
+		x.highestNew = o.highestNew
+		x.highestAt = o.highestAt
+	}
+}
+
+// offsetState is the state of a record that no acknowledgement has settled.
+type offsetState uint8
+
+const (
+	inDoubt offsetState = iota
+	inFlight
+	returned // it waits for its next delivery
+	moved    // likewise, and the broker may have forgotten this delivery
+)
+
+// pending is the latest delivery of records that no acknowledgement has settled.
+type pending struct {
+	member  *Member
+	at      int64 // its end
+	count   uint8
+	state   offsetState
+	overdue bool // no line has its end, although its lock is long over
+}
+
+// Account is a partition at the moment of a view.
+type Account struct {
+	*Partition
+	Broker *sharelag.Partition // nil if the brokers have not told
+	// earlier is from the first survey. For the audit topic, that was before the log was read.
+	earlier *sharelag.Partition
+	outrun  bool // the group has settled records, and the logs do not show that
+
+	extent
+	progress []extent // ascending by highestNew; highestAt is when the group had got that far at the latest
+	pending  ranges.Map[pending]
+	Holes    []hole
+
+	lost, GivenUp  ranges.Set
+	Balance        Balance
+	MaybeGivenUp   int64 // records that wait, unless the unknown delivery limit is lower than assumed
+	Spooled        int64 // dead letters that are not known to have reached their topic
+	BareLetters    int64 // dead letters without their payload
+	LateLetters    int64 // dead letters of records that a member has accepted late
+	PassedWaiting  int64 // records that were given back and passed over, and have not come again
+	DeletedWaiting int64 // the same, if the topic no longer has them
+}
+
+// Top returns the offset after the highest that was delivered.
+func (c *Account) Top() int64 { return max(c.Highest+1, c.highestNew) }
+
+// openAccounts returns the accounts of all topics that are shown, by the number of their partition.
+func (v *View) openAccounts() map[*Topic][]*Account {
+	accounts := map[*Partition]*Account{}
+	for _, p := range v.partitions {
+		if !v.Shows(p.Topic) {
+			continue
+		}
+		c := &Account{Partition: p, Broker: v.Brokers.Partition(p.Topic.Group.Name, p.Topic.ID, p.Index)}
+		for r := range p.released.All() {
+			c.pending.Set(r.First, r.Last, r.Value)
+		}
+		accounts[p] = c
+	}
+	for _, m := range v.Members {
+		for _, s := range m.Series {
+			if c := accounts[s.Partition]; c != nil {
+				c.addSeries(s)
+			}
+		}
+		for _, b := range m.batches {
+			for i := range b.parts {
+				if c := accounts[b.parts[i].partition]; c != nil {
+					v.addPending(c, b, &b.parts[i])
+				}
+			}
+		}
+	}
+
+	byTopic := map[*Topic][]*Account{}
+	for _, c := range accounts {
+		c.sortProgress()
+		byTopic[c.Topic] = append(byTopic[c.Topic], c)
+	}
+	v.addFromBrokers(byTopic)
+	for _, all := range byTopic {
+		slices.SortFunc(all, func(a, b *Account) int { return cmp.Compare(a.Index, b.Index) })
+		for _, c := range all {
+			c.earlier = v.firstSurvey().Partition(c.Topic.Group.Name, c.Topic.ID, c.Index)
+		}
+	}
+	return byTopic
+}
+
+func (c *Account) addSeries(s *Series) {
+	for i := range s.Cells {
+		x := &s.Cells[i].extent
+		c.extent.add(x)
+		if x.highestNew > 0 {
+			c.progress = append(c.progress, *x)
+		}
+	}
+}
+
+func (c *Account) sortProgress() {
+	slices.SortFunc(c.progress, func(a, b extent) int { return cmp.Compare(a.highestNew, b.highestNew) })
+	for i := len(c.progress) - 2; i >= 0; i-- {
+		c.progress[i].highestAt = min(c.progress[i].highestAt, c.progress[i+1].highestAt)
+	}
+}
+
+// progressBelow counts the steps of progress that have not reached an offset.
+func (c *Account) progressBelow(offset int64) int {
+	i, _ := slices.BinarySearchFunc(c.progress, offset+1, func(x extent, wanted int64) int { return cmp.Compare(x.highestNew, wanted) })
+	return i
+}
+
+// passedAt returns when the group had passed an offset at the latest.
+func (c *Account) passedAt(offset int64) int64 {
+	i := c.progressBelow(offset)
+	if i == len(c.progress) {
+		return c.LastDelivery
+	}
+	return c.progress[i].highestAt
+}
+
+// addPending adds the records of a part whose latest delivery it is.
+func (v *View) addPending(c *Account, b *Batch, d *part) {
+	if d.is(finished) {
+		return
+	}
+	status := d.lease.Status()
+	end, ended := v.endOf(b, &status)
+	now := pending{member: b.Member, at: end, count: d.count, overdue: status.Overdue(v.Now) && !d.is(acked) && d.cause == ""}
+	switch {
+	case d.lacksRelease():
+		now.state = inDoubt
+	case status.State == story.Acquired && !ended && !v.hasEnded(b.Member.Origin):
+		now.state = inFlight
+	case status.State.Waiting() && (status.Moved || d.cause == CauseBrokerClosed):
+		now.state = moved
+	case status.State.Waiting(), status.State == story.Acquired && status.Expired:
+		now.state = returned
+	}
+	for r := range d.partition.History.Within(d.first, d.last) {
+		if r.Value.Settled > 0 || r.Value.Highest > d.count && r.Value.twice == 0 {
+			continue
+		}
+		for known := range c.pending.Within(r.First, r.Last) {
+			if now.state == inFlight || known.Value.state != inFlight && known.Value.at <= end {
+				c.pending.Set(known.First, known.Last, now)
+			}
+		}
+		if now.state == inFlight { // it may be from before the period
+			c.Lowest = Earliest(c.Lowest, r.First+1)
+		}
+	}
+}
+
+// addFromBrokers adds the topics and partitions that only the brokers know.
+func (v *View) addFromBrokers(byTopic map[*Topic][]*Account) {
+	if v.Brokers == nil {
+		return
+	}
+	for groupName, told := range v.Brokers.Groups {
+		g := cmp.Or(v.GroupsByName[groupName], &group{Name: groupName})
+		topics := maps.Clone(g.Topics)
+		if topics == nil {
+			topics = map[string]*Topic{}
+		}
+		for i := range told.Partitions {
+			p := &told.Partitions[i]
+			if topics[p.TopicID] == nil {
+				topics[p.TopicID] = &Topic{Group: g, ID: p.TopicID}
+			}
+			t := topics[p.TopicID]
+			t.Name = cmp.Or(t.Name, p.Topic)
+			if v.Shows(t) && v.partitions[partitionKey{groupName, t.ID, p.Partition}] == nil {
+				byTopic[t] = append(byTopic[t], &Account{Partition: &Partition{Topic: t, Index: p.Partition, Highest: -1}, Broker: p})
+			}
+		}
+		// Members without an assignment have only the names of their topics.
+		named := map[string]bool{}
+		for _, t := range topics {
+			named[t.Name] = true
+		}
+		for _, m := range told.Members {
+			for _, name := range m.Subscribed {
+				t := &Topic{Group: g, Name: name}
+				if !named[name] && v.Shows(t) {
+					byTopic[t] = nil
+				}
+				named[name] = true
+			}
+		}
+	}
+}
+
+// passed reports whether the broker has gone on without records that were given back. It always delivers the lowest
+// available offsets first, so they would have come again before any new record.
+func (v *View) passed(c *Account, r ranges.Run[pending]) bool {
+	due := r.Value.at + story.Noticed.Microseconds()
+	return c.Advanced > due || v.Asked > due && c.hasSettled(r.Last)
+}
+
+// hasSettled reports whether the brokers say that an offset is settled.
+func (c *Account) hasSettled(offset int64) bool {
+	p := c.earlier
+	return p != nil && p.Start > offset || p.HasLag() && *p.Lag+p.Deleted == 0 && p.Log.End > offset
+}
+
+// Unsettled counts the offsets from the broker's start on that wait or are held, as far as the logs show.
+func (c *Account) Unsettled() (waiting, held int64) {
+	first := max(c.Broker.Start, c.Broker.Log.Start)
+	for r := range c.History.Within(first, c.Broker.Log.End-1) {
+		for latest := range c.pending.Within(r.First, r.Last) {
+			switch {
+			case r.Value.Settled > 0:
+			case latest.Value.state == inFlight:
+				held += latest.Size()
+			default:
+				waiting += latest.Size()
+			}
+		}
+	}
+	for _, h := range c.Holes {
+		if h.Kind == HoleMaybeEmpty {
+			waiting -= max(h.Last-max(h.First, first)+1, 0)
+		}
+	}
+	return waiting, held
+}
+
+// PresentOf returns the time up to which the logs have all that the group has done in a topic. An idle proxy writes
+// nothing, so that can be long after their last line: if the brokers know of no progress that the logs lack.
+func (v *View) PresentOf(t *Topic) int64 {
+	fresh := v.upToDate || v.Asked-v.End < story.Noticed.Microseconds()
+	differs := func(c *Account) bool { return c.outrun || c.Lowest > 0 && !c.Broker.HasLag() }
+	if !fresh && slices.ContainsFunc(v.Accounts[t], differs) {
+		return v.End
+	}
+	return max(v.End, v.Asked)
+}
+
+// deletedTopics returns the topics that no longer exist: another with their name has followed them on the same brokers, or
+// the brokers know a member, and so are the right cluster, and do not list them.
+func (v *View) deletedTopics() map[*Topic]bool {
+	upstreams := func(t *Topic) (all []string) {
+		for _, s := range v.Series[t] {
+			all = append(all, s.Member.Client.Proxy)
+			for _, r := range s.Member.Routes {
+				all = append(all, r.upstream)
+			}
+		}
+		slices.Sort(all)
+		return slices.Compact(all)
+	}
+	deleted := map[*Topic]bool{}
+	for t, all := range v.Series {
+		dropped := func(s *Series) bool { return v.Brokers.Dropped(t.Group.Name, s.Member.ID, t.ID) }
+		deleted[t] = v.Asked > t.LockAt && slices.ContainsFunc(all, dropped) // an older survey lacks a new topic
+		for _, next := range t.Group.Topics {
+			if next != t && next.Name != "" && next.Name == t.Name && next.firstAt > t.LockAt {
+				later := upstreams(next)
+				deleted[t] = deleted[t] || slices.ContainsFunc(upstreams(t), func(one string) bool { return slices.Contains(later, one) })
+			}
+		}
+	}
+	return deleted
+}
+
+// neverAgain returns the verdicts for records that their proxy expected to come again. Their topic was deleted, or the
+// group's delivery limit is lower than the proxy assumed.
+func (v *View) neverAgain() (all []verdict) {
+	for t, accounts := range v.Accounts {
+		told := v.ConfigOf(t).Number(sharelag.DeliveryLimit)
+		// Without the brokers, the highest count is the limit only if no other log can have the next delivery.
+		complete := !v.OneProxy && !t.limitKnown && !slices.ContainsFunc(accounts, func(c *Account) bool { return c.balanceOfHoles().Unseen > 0 })
+		for _, c := range accounts {
+			for r := range c.pending.All() {
+				last := r.Value
+				isHighest := int(last.count) == t.Group.HighestCount
+				found := verdict{outcome: outcome{c.Partition, last.member, r.First, r.Last, last.at, last.count, 0}, kind: FateGivenUp, cause: CauseDeliveryLimit}
+				switch {
+				case last.at < v.From || last.state == inDoubt:
+					continue
+				case v.Deleted[t] && !v.passed(c, r):
+					found.cause = CauseTopicDeleted
+					all = appendLost(all, found)
+					continue
+				case last.state != returned:
+					continue
+				case int64(last.count) == told && (v.Options.Window == 0 || v.passed(c, r)): // a dead letter may follow in a moment
+				case told == 0 && complete && isHighest && last.count > 1 && v.passed(c, r):
+					found.assumed = int(last.count)
+				default:
+					continue
+				}
+				all = appendLost(append(all, found), found)
+			}
+		}
+	}
+	return all
+}
+
+// closeAccounts computes the balances.
+func (v *View) closeAccounts(verdicts []verdict) {
+	byPartition := map[*Partition]*Account{}
+	for _, accounts := range v.Accounts {
+		for _, c := range accounts {
+			byPartition[c.Partition] = c
+		}
+	}
+	for _, one := range verdicts {
+		switch one.kind {
+		case FateLost:
+			byPartition[one.partition].lost.Set(one.first, one.last, true)
+		case FateGivenUp:
+			byPartition[one.partition].GivenUp.Set(one.first, one.last, true)
+		}
+	}
+	for _, c := range byPartition {
+		c.Balance = c.balanceOfHoles()
+		if c.Broker.HasLag() {
+			waiting, held := c.Unsettled()
+			c.outrun = c.outrun || waiting+held > *c.Broker.Lag
+		}
+		if c.Lowest == 0 {
+			continue
+		}
+		first := c.Lowest - 1
+		c.Balance.Unknown += max(min(c.Floor(), c.Top())-first, 0)
+		for r := range c.History.Within(max(first, c.Floor()), c.Top()-1) {
+			for r.Value.Highest > 0 && r.First <= r.Last {
+				class, last := v.classify(c, r)
+				*class += last - r.First + 1
+				r.First = last + 1
+			}
+		}
+	}
+}
+
+// classify returns the class of the first offset of a run that was delivered, and the last offset that is alike.
+func (v *View) classify(c *Account, r ranges.Run[history]) (class *int64, last int64) {
+	marker := c.markers.At(r.First, r.Last)
+	lost := c.lost.At(r.First, marker.Last)
+	gone := c.GivenUp.At(r.First, lost.Last)
+	letter := c.Letters.At(r.First, gone.Last)
+	latest := c.pending.At(r.First, letter.Last)
+	last = latest.Last
+
+	b := &c.Balance
+	state := latest.Value.state
+	open := r.Value.Settled == 0 && !gone.Value
+	switch {
+	case marker.Value:
+		return &b.NoRecord, last
+	case lost.Value:
+		return &b.Lost, last
+	case open && state == inFlight && v.Asked-v.End > story.Noticed.Microseconds() && c.hasSettled(last):
+		c.outrun = true
+		return &b.Unknown, last
+	case open && state == inFlight:
+		return &b.InFlight, last
+	case open && state != inDoubt && !v.passed(c, latest):
+		limitKnown := c.Topic.limitKnown || v.ConfigOf(c.Topic).Number(sharelag.DeliveryLimit) > 0
+		if count := int(latest.Value.count); !limitKnown && count > 1 && count == c.Topic.Group.HighestCount {
+			c.MaybeGivenUp += latest.Size()
+		}
+		return &b.Waiting, last
+	case letter.Value.kept():
+		if r.Value.acceptedLate && r.Value.Settled == 0 {
+			c.LateLetters += latest.Size()
+		}
+		switch letter.Value {
+		case letterSpooled:
+			c.Spooled += latest.Size()
+		case letterWithoutPayload:
+			c.BareLetters += latest.Size()
+		}
+		return &b.DeadLetter, last
+	case letter.Value != NoLetter:
+		return &b.Lost, last
+	case r.Value.Settled > 0:
+		return &b.Accepted, last
+	case gone.Value: // its dead letter is on its way
+		return &b.Waiting, last
+	case state != inDoubt:
+		var deleted int64
+		if c.Broker.HasLag() {
+			deleted = max(min(c.Broker.Log.Start, last+1)-r.First, 0)
+		}
+		c.DeletedWaiting += deleted
+		c.PassedWaiting += latest.Size() - deleted
+	}
+	return &b.Unknown, last
+}
+
+// Add adds another balance, and updates Offsets.
+func (b *Balance) Add(o *Balance) {
+	b.Accepted += o.Accepted
+	b.DeadLetter += o.DeadLetter
+	b.Lost += o.Lost
+	b.InFlight += o.InFlight
+	b.Unread += o.Unread
+	b.Waiting += o.Waiting
+	b.NoRecord += o.NoRecord
+	b.Unseen += o.Unseen
+	b.Unknown += o.Unknown
+	b.Offsets = b.Accepted + b.DeadLetter + b.Lost + b.InFlight + b.Waiting + b.NoRecord + b.Unseen + b.Unknown
+}
+
+// firstSurvey returns the earliest answer of the brokers, or nil.
+func (v *View) firstSurvey() *sharelag.Survey {
+	if v.Brokers == nil {
+		return nil
+	}
+	return cmp.Or(v.Brokers.Earlier, v.Brokers)
+}
+
+// GroupOf returns what the brokers say about the group of a topic, or nil.
+func (v *View) GroupOf(t *Topic) *sharelag.Group {
+	if v.Brokers == nil {
+		return nil
+	}
+	return v.Brokers.Groups[t.Group.Name]
+}
+
+// ConfigOf returns the settings of the group of a topic, or nil.
+func (v *View) ConfigOf(t *Topic) sharelag.Config {
+	if g := v.GroupOf(t); g != nil {
+		return g.Config
+	}
+	return nil
+}
+
+// Waiting counts the offsets of the lag that the log shows neither as settled nor as held. The broker's
+// lag can still have some of those, such as markers that a client never acknowledges.
+func (c *Account) Waiting() int64 {
+	waiting, _ := c.Unsettled()
+	return min(waiting, *c.Broker.Lag)
+}
+
+// AwaitsDelivery reports whether both the log and the brokers say that a record is not settled.
+func (c *Account) AwaitsDelivery(offset int64) bool {
+	return c.pending.At(offset, offset).Value.member != nil && c.Broker.HasLag() && *c.Broker.Lag > 0 && c.Broker.Start <= offset
+}
+
+// UnseenDeliveries counts the records that lack a delivery from the time that the log covers. First deliveries ascend, so
+// those are the records behind one whose first delivery is there.
+func (v *View) UnseenDeliveries() (records int64) {
+	if v.Options.Window > 0 { // a history has no time
+		return 0
+	}
+	for _, p := range v.partitions {
+		covered := false
+		for r := range p.History.All() {
+			if covered && !r.Value.complete() && r.Value.early < r.Value.Highest && v.Shows(p.Topic) {
+				records += r.Size()
+			}
+			covered = covered || r.Value.has(1)
+		}
+	}
+	return records
+}

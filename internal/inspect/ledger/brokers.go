@@ -1,0 +1,159 @@
+package ledger
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// brokerErrors are the errors for an acknowledgement that no client causes.
+var brokerErrors = []*kerr.Error{
+	kerr.UnknownServerError, kerr.LeaderNotAvailable, kerr.NotLeaderForPartition, kerr.RequestTimedOut, kerr.CoordinatorLoadInProgress,
+	kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.NotEnoughReplicas, kerr.KafkaStorageError, kerr.FencedLeaderEpoch,
+}
+
+// brokerFailed reports whether a broker has answered an acknowledgement with an error of its own, or has left it waiting.
+func brokerFailed(e *story.Event) bool {
+	const patience = 4 * Second // franz-go gives up after five
+	if e.Verdict.State == event.VerdictRefused && e.Verdict.ErrorCode != nil {
+		return slices.ContainsFunc(brokerErrors, func(known *kerr.Error) bool { return known.Code == *e.Verdict.ErrorCode })
+	}
+	return e.Time.LostAt != nil && e.RecoveredFrom == "" && e.Time.LostAt.Sub(e.At()).Microseconds() > patience
+}
+
+// outage is what the lines of one proxy say about one of them.
+type outage struct {
+	from, to int64  // to is 0 until a line has the end
+	broker   string // its address; empty if the proxy reached none
+}
+
+// noteOutage applies the line about the start or the end of an outage. Both have its start, so their order does not matter.
+func (s *Stream) noteOutage(e *story.Event) {
+	const mostOutages = 64
+	told := outage{from: e.Control.From.UnixMicro()}
+	if e.Control.Reason != event.ReasonAllBrokers {
+		told.broker = strings.Clone(e.Control.Detail)
+	}
+	i := slices.IndexFunc(s.outages, func(o outage) bool { return o.from == told.from && o.broker == told.broker })
+	if i < 0 {
+		s.outages = append(s.outages[max(len(s.outages)+1-mostOutages, 0):], told)
+		i = len(s.outages) - 1
+	}
+	if e.Control.Kind == event.KindReachable {
+		s.outages[i].to = e.At().UnixMicro()
+	}
+}
+
+// SharedOutage sums up outages that overlap.
+type SharedOutage struct {
+	Span
+	Proxies, Brokers map[string]bool // brokers has the empty address if a proxy reached none
+	Stalled          Span            // see stallIn; it may be empty
+}
+
+// outagesOf returns the outages of the proxies that have served a topic: those of single brokers, and then those of all.
+func (v *View) outagesOf(t *Topic) (joined []SharedOutage) {
+	origins := map[*Stream]bool{}
+	for _, s := range v.Series[t] {
+		origins[s.Member.Origin] = true
+	}
+	var all []SharedOutage
+	for s := range origins {
+		for _, o := range s.outages {
+			during := Span{o.from, o.to, false}
+			if o.to == 0 && v.hasEnded(s) {
+				during.To = s.Last
+			} else if o.to == 0 {
+				during = Span{o.from, v.End, true}
+			}
+			one := SharedOutage{Span: during, Proxies: map[string]bool{coverage.ProxyOf(s.ID): true}, Brokers: map[string]bool{o.broker: true}}
+			if during.To > v.From {
+				all = append(all, one)
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b SharedOutage) int {
+		return cmp.Or(cmp.Compare(fmt.Sprint(a.Brokers[""]), fmt.Sprint(b.Brokers[""])), cmp.Compare(a.From, b.From))
+	})
+	for _, o := range all {
+		if len(joined) == 0 || joined[len(joined)-1].Brokers[""] != o.Brokers[""] || !joined[len(joined)-1].Overlaps(o.Span) {
+			joined = append(joined, o)
+			continue
+		}
+		last := &joined[len(joined)-1]
+		last.Span = Span{last.From, max(last.To, o.To), last.Ongoing || o.Ongoing}
+		maps.Copy(last.Proxies, o.Proxies)
+		maps.Copy(last.Brokers, o.Brokers)
+	}
+	for i := range joined {
+		joined[i].Stalled = v.stallIn(t, &joined[i])
+	}
+	return joined
+}
+
+// brokerFailures is what shows that brokers have failed the members of a topic.
+type brokerFailures struct {
+	Outages []SharedOutage
+	// Unanswered counts the deliveries whose lock is long over, and whose running proxy has logged no end. It does that only
+	// while it waits for a broker's answer.
+	Unanswered, Records int64
+	Waited              Span
+}
+
+func (v *View) brokerFailuresOf(t *Topic) *brokerFailures {
+	f := &brokerFailures{Outages: v.outagesOf(t)}
+	for _, c := range v.Accounts[t] {
+		for r := range c.pending.All() {
+			p := r.Value
+			if p.overdue && p.at >= v.From && v.isComplete(p.member.Origin, p.at+story.Noticed.Microseconds()) {
+				f.Unanswered++
+				f.Records += r.Size()
+				f.Waited = Span{From: Earliest(f.Waited.From, p.at-t.Lock), To: max(f.Waited.To, p.at)}
+				f.Waited.Ongoing = v.End-f.Waited.To <= HistoricAfter
+			}
+		}
+	}
+	return f
+}
+
+// BrokersFailed reports whether brokers were failing a topic within a lock of both ends of a time. What a member did
+// not do then says nothing about the member.
+func (v *View) BrokersFailed(t *Topic, during Span) bool {
+	f, margin := v.Failures[t], max(t.Lock, DefaultLock)
+	failedAt := func(at int64) bool {
+		near := Span{From: at - margin, To: at + margin}
+		told := v.GroupOf(t) != nil && near.To >= v.End && v.Brokers.StateOutages(t.Group.Name, t.Name) != nil
+		stalled := func(o SharedOutage) bool { return o.Stalled.Overlaps(near) }
+		return told || f.Waited.Overlaps(near) || slices.ContainsFunc(f.Outages, stalled) || t.Work().Between(near.From, near.To).Unconfirmed > 0
+	}
+	return f != nil && failedAt(during.From) && failedAt(during.To)
+}
+
+// stallIn returns the part of an outage in which a partition, or for all brokers a proxy, had no delivery. Brokers that
+// restart in turn hand their partitions over first, and open connections outlive a failure of DNS.
+func (v *View) stallIn(t *Topic, o *SharedOutage) (longest Span) {
+	idle := maps.Clone(o.Proxies)
+	for _, s := range v.Series[t] {
+		if (&Work{Cells: s.Cells}).Since(o.From+Lasting/2, o.To-Lasting/2-t.Width).Delivered > 0 { // its ends are not exact
+			delete(idle, s.Member.Client.Proxy)
+		}
+	}
+	if o.Brokers[""] && len(idle) > 0 {
+		return o.Span
+	}
+	const noticedWithin = 6 * Second // a proxy may probe a broker only after its client has moved on
+	for _, p := range v.PausesOf(t) {
+		if p.Length() > longest.Length() && !p.Closed && p.Extended(noticedWithin).Overlaps(o.Span) && o.Brokers[p.upstream] {
+			longest = Span{p.From, max(min(p.To, o.To), p.From), p.Ongoing && o.Ongoing}
+		}
+	}
+	return longest
+}

@@ -1,0 +1,111 @@
+package ledger
+
+import (
+	"cmp"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+)
+
+// Holding is a range of records that a member holds.
+type Holding struct {
+	Batch *Batch
+	First int64
+	Size  int64
+	// Until is 0 if the member holds them now. Otherwise it has left at that time, or its log ends there.
+	Until   int64
+	Renewed bool
+}
+
+// justLeft is how long a record can still count as blocking after its holder has left, if the partition has not gone on.
+// People stop consumers before they collect logs, and collect them one after the other.
+const justLeft = 5 * 60_000_000
+
+// heldRecords returns by partition what is held now, and what was held until just now.
+func (v *View) heldRecords() map[*Partition][]Holding {
+	held := map[*Partition][]Holding{}
+	for _, m := range v.Members {
+		for _, b := range m.batches {
+			for i := range b.parts {
+				d := &b.parts[i]
+				until, counts := v.heldUntil(m, d)
+				if !counts {
+					continue
+				}
+				for r := range d.partition.History.Within(d.first, d.last) {
+					if r.Value.Highest <= d.count || r.Value.twice > 0 {
+						held[d.partition] = append(held[d.partition], Holding{b, r.First, r.Size(), until, d.is(renewed)})
+					}
+				}
+			}
+		}
+	}
+	return held
+}
+
+// heldUntil returns holding.until for a part, and whether it is a holding at all.
+func (v *View) heldUntil(m *Member, d *part) (until int64, counts bool) {
+	status := d.lease.Status()
+	switch {
+	case d.is(finished) || status.Expired:
+		return 0, false
+	case status.State == story.Lapsed && !status.Last:
+		until = status.Changed
+	case status.State != story.Acquired:
+		return 0, false
+	case status.Overdue(v.Now) || v.hasEnded(m.Origin):
+		until = min(m.Origin.Last, status.Until)
+	default:
+		return 0, true
+	}
+	return until, v.Options.Window == 0 && !d.is(acked) && v.End-until <= justLeft && d.partition.LastDelivery <= until
+}
+
+// redeliveredMarker is a marker that was redelivered while many later offsets had been delivered.
+type redeliveredMarker struct {
+	Offset int64
+	Ahead  int64 // offsets from it to the highest that was delivered
+	Client ClientKey
+	// From is about when it was first delivered, and until is when its latest lock ends.
+	From, Until int64
+}
+
+// noteRedeliveredMarker keeps the latest marker of a partition that may have filled the window.
+func (p *Partition) noteRedeliveredMarker(b *Batch, offset, deliveries int64) {
+	lock := cmp.Or(b.Lock, DefaultLock)
+	m := &redeliveredMarker{Offset: offset, Ahead: p.Highest - offset + 1, Client: b.Member.Client.ClientKey, Until: b.Acquired + lock}
+	m.From = m.Until - deliveries*lock
+	if m.Ahead >= SmallestWindow && (p.RedeliveredMarker == nil || p.RedeliveredMarker.Until < m.Until) {
+		p.RedeliveredMarker = m
+	}
+}
+
+// Abandoned is a delivery that ended with its lock, its connection or its log, and was never acknowledged.
+type Abandoned struct {
+	Batch            *Batch
+	First, Last, End int64
+	Cause            Cause
+}
+
+func (v *View) abandonedDeliveries() map[*Partition][]Abandoned {
+	all := map[*Partition][]Abandoned{}
+	for _, m := range v.Members {
+		for _, b := range m.batches {
+			for i := range b.parts {
+				d := &b.parts[i]
+				if d.is(finished|acked) || v.mayBeMarker(b, d) || d.size() == 1 && d.partition.markers.At(d.first, d.first).Value {
+					continue
+				}
+				status := d.lease.Status()
+				end, ended := v.endOf(b, &status)
+				if !ended || end < v.From || v.BrokersFailed(d.partition.Topic, Span{From: b.Acquired, To: end}) {
+					continue
+				}
+				switch cause := v.causeOf(b, d, &status, end); cause {
+				case CauseLockExpired, CauseConnectionClosed, CauseEndNotLogged:
+					all[d.partition] = append(all[d.partition], Abandoned{b, d.first, d.last, end, cause})
+				}
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,318 @@
+// Package ledger keeps the facts that an audit log and the brokers state about share groups. It judges nothing.
+//
+// A Ledger reads each line once, and keeps these things:
+//
+//   - The deliveries that are open, or did not end plainly (deliveries.go). Package story has the rules for their state.
+//   - A few bytes of history for each range of offsets (history.go). Ranges that were settled plainly join into one.
+//   - Counts for each member, topic and interval of time (counts.go).
+//   - The pauses of each partition (pauses.go), refused requests (requests.go), and the timeline of each group (timeline.go).
+//
+// A delivery begins and ends in the log of one proxy, and a history does not depend on the order of its deliveries. So
+// the logs of several proxies may be mixed or follow each other. limits.go keeps the memory bounded.
+// A View is the result at one moment. Other packages read it, and change nothing.
+package ledger
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// Options select what a Ledger looks at. The zero value selects everything.
+type Options struct {
+	// Since and Until limit the time. Earlier lines are not counted, but should be added: they tell how long a record has
+	// been held, and which offsets are transaction markers.
+	Since, Until time.Time
+	Group        string
+	Topic        string // a name or an id
+
+	// Window is for a log without an end. Snapshot then forgets what is older than this, apart from records that are
+	// still held.
+	Window time.Duration
+	// Sink is "kafka:" if the lines are from an audit topic: see story.Log.Sink. The partitions of a topic begin and end
+	// at different lines, so missing line numbers are a gap only between Since and SentBefore.
+	Sink string
+	// SentBefore is for an audit topic: the lines up to this time are no longer on their way to it.
+	SentBefore time.Time
+	// KeepRecords keeps every range that Records lists. Memory then grows with their number.
+	KeepRecords bool
+}
+
+// Outside is what the caller knows beyond the lines. All fields are optional.
+type Outside struct {
+	// Now is the present. If it is zero, it is where the log ends.
+	Now time.Time
+	// Lacks are gaps that no line reports, other than silent proxies.
+	Lacks []coverage.Gap
+	// Silent has the streams whose heartbeats have stopped, with the time of the last one. It is nil if there are no
+	// heartbeats to go by.
+	Silent map[string]time.Time
+	// OneProxy says that the lines are those of one proxy, of which the group may have several.
+	OneProxy bool
+	// CompleteSince is the time from which on the lines of all partitions were read, if that is later than the first line.
+	CompleteSince time.Time
+	// Brokers is what the brokers say now. Each of its groups gets rows, even without a line.
+	Brokers *sharelag.Survey
+	// NotAsked is a sentence about what it would take, for a group that Brokers does not have.
+	NotAsked string
+	// Unread is a sentence that says why the caller has not read all lines, and Forgotten why it lacks the older ones.
+	Unread, Forgotten string
+}
+
+// Ledger sums up the lines of an audit log. Only one goroutine may use it at a time.
+type Ledger struct {
+	Options      Options
+	Since, until int64 // in microseconds, as all times inside the package
+	sentBefore   int64
+	Begin, end   int64 // of the first and the last line in that time
+	Lines        int64
+
+	Streams      map[string]*Stream
+	GroupsByName map[string]*group
+	partitions   map[partitionKey]*Partition
+	members      map[memberKey]*Member
+	// earlyCloses has the times of closes that were read before any delivery to their member, by the hash of its key.
+	earlyCloses      map[uint64]int64
+	Clients          map[ClientKey]*Client
+	outcomes         []outcome
+	totals           map[totalKey]*Total
+	Gaps             []coverage.Gap
+	Activities       map[string]*activity // by group
+	timelineBudget   timeline.Budget
+	refusals, claims map[refusalKey]*Refusals
+	Readers          map[reader]bool
+	fetches          fetches
+
+	serial  int // of the latest partition
+	routes  int // that members have had
+	Limits  limits
+	Used    Usage
+	Dropped dropped
+	cuts    []int64 // scratch space of acknowledge
+}
+
+// New returns a Ledger without lines.
+func New(o Options) *Ledger {
+	a := &Ledger{
+		Options:      o,
+		sentBefore:   o.SentBefore.UnixMicro(),
+		until:        math.MaxInt64,
+		Streams:      map[string]*Stream{},
+		GroupsByName: map[string]*group{},
+		partitions:   map[partitionKey]*Partition{},
+		members:      map[memberKey]*Member{},
+		earlyCloses:  map[uint64]int64{},
+		Clients:      map[ClientKey]*Client{},
+		totals:       map[totalKey]*Total{},
+		Limits:       limitsFor(o),
+		Activities:   map[string]*activity{},
+		refusals:     map[refusalKey]*Refusals{},
+		claims:       map[refusalKey]*Refusals{},
+		Readers:      map[reader]bool{},
+	}
+	if !o.Since.IsZero() {
+		a.Since = o.Since.UnixMicro()
+	}
+	if !o.Until.IsZero() {
+		a.until = o.Until.UnixMicro()
+	}
+	return a
+}
+
+// Add adds a line. A line that was added before has no effect. The Ledger keeps nothing of e, so the caller may reuse
+// it and the memory of its strings.
+func (a *Ledger) Add(e *story.Event) {
+	at := e.At().UnixMicro()
+	if e.Stream.ID == "" || at <= 0 {
+		a.control(e, nil) // a reader's own note about lines that it has missed
+		return
+	}
+	s := a.noteLine(e.Stream.ID, e.Stream.Seq, at)
+	if s == nil {
+		return
+	}
+	if at > a.until {
+		a.addLater(e)
+		return
+	}
+	s.follows = s.follows || len(e.Lease.Ranges) > 0 || len(e.Ack.Delivery) > 0
+	switch {
+	case e.Type == event.TypeControl:
+		a.control(e, s)
+	case !a.selects(&e.Target):
+		a.noteReader(e)
+	case e.Type == event.TypeRequests:
+		a.addRequests(e, s)
+	case e.Type == event.TypePolicyAction:
+		a.notePolicies(e, a.members[memberKeyOf(e)], nil)
+	case e.Type == event.TypeAcquire:
+		a.acquire(e)
+	case e.Type == event.TypeAck:
+		a.acknowledge(e)
+		a.noteClose(e)
+	case e.Type == event.TypeLeaseLapsed, e.Type == event.TypePresumedArchived:
+		a.lapse(e)
+	case e.Type == event.TypeDeadLetter:
+		a.addLetters(e)
+	case e.Type == event.TypeSession:
+		a.noteClose(e)
+	}
+	a.enforceLimits()
+}
+
+// noteLine counts a line, and returns its stream. It returns nil if the line must have no further effect.
+func (a *Ledger) noteLine(id string, seq uint64, at int64) *Stream {
+	s := a.streamOf(id)
+	if s == nil || !a.isNew(s, seq, at) {
+		return nil
+	}
+	switch {
+	case at > a.until && a.end > 0:
+		a.end = a.until
+	case a.Since <= at && at <= a.until:
+		a.Lines++
+		a.Begin = min(cmp.Or(a.Begin, at), at)
+		a.end = max(a.end, at)
+	}
+	return s
+}
+
+// Skipped is a line that was not parsed: it is about another group or topic, or from long before the period.
+type Skipped struct {
+	Stream      string
+	Seq         uint64
+	At          time.Time
+	HasDelivery bool
+	// Old says that this line and all earlier ones of its stream do not matter. Those are not missed if they never come.
+	Old bool
+}
+
+// Skip is Add for such a line. Its number and time still show where the log has gaps.
+func (a *Ledger) Skip(line *Skipped) {
+	at := line.At.UnixMicro()
+	s := a.noteLine(line.Stream, line.Seq, at)
+	if s == nil {
+		return
+	}
+	if line.Old {
+		s.oldUpTo = max(s.oldUpTo, int64(line.Seq))
+	}
+	s.follows = s.follows || line.HasDelivery && at <= a.until
+	a.enforceLimits()
+}
+
+// addLater takes from a line after Options.Until what is true of earlier records: they have got a dead letter, or
+// they were the last of the period.
+func (a *Ledger) addLater(e *story.Event) {
+	p := a.partitions[keyOf(&e.Target)]
+	if p != nil && e.Type == event.TypeAcquire {
+		for i := range e.Lease.Ranges {
+			if r := &e.Lease.Ranges[i]; r.Count == 1 && validDelivery(r) {
+				p.laterBegins = Earliest(p.laterBegins, int64(r.First)+1)
+			}
+		}
+	}
+	if p != nil || e.Type == event.TypeDeadLetter && a.selects(&e.Target) {
+		a.addLetters(e)
+		a.enforceLimits()
+	}
+}
+
+// selects reports whether a line may be about the chosen group and topic. A line without the name of its topic may be.
+func (a *Ledger) selects(t *event.Target) bool {
+	if a.Options.Group != "" && t.Group != a.Options.Group {
+		return false
+	}
+	wanted := a.Options.Topic
+	return wanted == "" || t.Topic == "" || t.Topic == wanted || t.TopicID == wanted
+}
+
+// Shows reports whether a topic is the chosen one, now that all lines have had their chance to name it.
+func (a *Ledger) Shows(t *Topic) bool {
+	return a.Options.Topic == "" || a.Options.Topic == t.Name || a.Options.Topic == t.ID
+}
+
+// Groups returns the sorted names of the groups that the brokers have confirmed in the log.
+func (a *Ledger) Groups() []string { return slices.Sorted(maps.Keys(a.Activities)) }
+
+// View has the facts at one moment.
+type View struct {
+	*Ledger
+	Outside
+	End     int64     // the present of the report
+	Asked   int64     // when the brokers were first asked; 0 if they were not
+	From    int64     // nothing before it counts
+	Members []*Member // in a stable order
+
+	// upToDate says that the log was read to its end, and that lines reach it as they are written.
+	upToDate    bool
+	Accounts    map[*Topic][]*Account
+	Deleted     map[*Topic]bool
+	Series      map[*Topic][]*Series
+	ByGroup     map[string][]*Member
+	verdictList []verdict
+	Sums        map[totalKey]*Total
+	Held        map[*Partition][]Holding
+	Abandoned   map[*Partition][]Abandoned
+	Refused     map[string][]*Refusals // by group
+	Failures    map[*Topic]*brokerFailures
+}
+
+// View returns the facts so far. It takes time in proportion to what the Ledger holds.
+func (a *Ledger) View(o Outside) *View {
+	v := &View{Ledger: a, Outside: o, End: a.end, From: a.Since}
+	if !o.Now.IsZero() {
+		v.End = min(o.Now.UnixMicro(), a.until)
+	}
+	v.upToDate = v.growing() && a.Options.Until.IsZero() && (a.Options.Window == 0 || !o.Now.IsZero())
+	v.Now = time.UnixMicro(v.End)
+	if a.Options.Window > 0 {
+		v.From = max(v.From, v.End-a.Options.Window.Microseconds())
+		a.forgetBefore(v.From)
+	}
+	v.Members = slices.SortedFunc(maps.Values(a.members), compareMembers)
+	if first := v.firstSurvey(); first != nil {
+		v.Asked = first.At.UnixMicro()
+	}
+	v.ByGroup = map[string][]*Member{}
+	for _, m := range v.Members {
+		v.ByGroup[m.Group] = append(v.ByGroup[m.Group], m)
+	}
+	v.Refused = v.refusalsByGroup()
+	v.Accounts = v.openAccounts()
+	v.addGroupsWithoutRecords()
+	v.Series = v.seriesByTopic()
+	v.Deleted = v.deletedTopics()
+	v.Failures = map[*Topic]*brokerFailures{}
+	for t, accounts := range v.Accounts {
+		v.Failures[t] = v.brokerFailuresOf(t)
+		v.findHoles(accounts)
+	}
+	v.verdictList = v.allVerdicts()
+	v.closeAccounts(v.verdictList)
+	v.Sums = v.allTotals(v.verdictList)
+	v.Held = v.heldRecords()
+	v.Abandoned = v.abandonedDeliveries()
+	return v
+}
+
+// Topics returns the topics that are shown, in a stable order.
+func (v *View) Topics() []*Topic { return slices.SortedFunc(maps.Keys(v.Accounts), compareTopics) }
+
+func (v *View) seriesByTopic() map[*Topic][]*Series {
+	all := map[*Topic][]*Series{}
+	for _, m := range v.Members {
+		for _, s := range m.Series {
+			all[s.Topic] = append(all[s.Topic], s)
+		}
+	}
+	return all
+}

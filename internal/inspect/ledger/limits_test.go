@@ -1,0 +1,78 @@
+package ledger
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+// counted counts what a Ledger really keeps.
+func (a *Ledger) counted() (u Usage) {
+	for _, m := range a.members {
+		for _, b := range m.batches {
+			u.Parts += len(b.parts)
+		}
+		for _, s := range m.Series {
+			u.Cells += len(s.Cells)
+		}
+	}
+	for _, g := range a.GroupsByName {
+		for _, t := range g.Topics {
+			u.TotalCells += len(t.Total.Cells)
+		}
+	}
+	for _, p := range a.partitions {
+		u.Runs += p.History.Len()
+		u.Bursts += len(p.bursts)
+		u.Marks += p.markers.Len() + p.Letters.Len() + p.released.Len()
+	}
+	for _, s := range a.Streams {
+		u.Numbers += s.read.Len()
+	}
+	return u
+}
+
+func (a *Ledger) readAndCount(t *testing.T, log []byte) {
+	t.Helper()
+	for line := range bytes.Lines(log) {
+		if e, err := story.Parse(line); err == nil {
+			a.Add(e)
+		}
+	}
+	a.View(Outside{})
+	if a.Used != a.counted() {
+		t.Errorf("%+v are counted, and %+v kept", a.Used, a.counted())
+	}
+}
+
+func TestMemoryIsCounted(t *testing.T) {
+	l, _ := logtest.Random(1, 500)
+	small := New(Options{})
+	small.Limits.Usage = Usage{Parts: 200, Cells: 100, Runs: 400, Marks: 100, Numbers: 10}
+	small.Limits.Outcomes = 50
+	small.readAndCount(t, []byte(l.String()))
+	for seed := range uint64(20) {
+		New(Options{}).readAndCount(t, logtest.Damaged(seed))
+		New(Options{Window: time.Minute, KeepRecords: true}).readAndCount(t, logtest.Damaged(seed))
+	}
+}
+
+func TestWindowForgetsEverything(t *testing.T) {
+	l, _ := logtest.Random(1, 100)
+	l.Control("pod-0", 50, `"kind":"gap"`)
+	for _, confirmed := range []string{"true", "false"} {
+		l.Member("pod-0").Requests(10, 20, 5, `"api":"ShareFetch","error_code":29,"confirmed":`+confirmed)
+	}
+	a := New(Options{Window: 10 * time.Minute})
+	a.readAndCount(t, []byte(l.String()))
+	a.View(Outside{Now: logtest.Time(1000)})
+	left := len(a.members) + len(a.Clients) + len(a.partitions) + len(a.GroupsByName) + len(a.Streams) + len(a.outcomes) + len(a.totals) + len(a.Gaps) +
+		len(a.Activities) + len(a.refusals) + len(a.claims)
+	if left > 0 || a.Used != (Usage{}) || a.timelineBudget != (timeline.Budget{}) {
+		t.Errorf("%d things, %+v", left, a.Used)
+	}
+}

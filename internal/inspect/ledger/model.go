@@ -1,0 +1,282 @@
+package ledger
+
+import (
+	"cmp"
+	"hash/maphash"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/ranges"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// The things in this file are created only for lines that name a delivery, or a dead letter of ours. So nothing that a
+// client merely claims takes memory, or appears in a report.
+
+// group is a share group.
+type group struct {
+	Name         string
+	Topics       map[string]*Topic // by id
+	activity     *activity
+	HighestCount int // of any delivery
+}
+
+// Topic is a topic in a group.
+type Topic struct {
+	Group    *group
+	ID, Name string
+	Lock     int64 // of the latest delivery that states one
+	LockAt   int64
+	Periods  periods
+	Late     []*LateBatch     // the latest ones
+	firstAt  int64            // time of its first line
+	spools   map[string]spool // by proxy
+
+	// Total has the sum of its members' series, in intervals that stay short however many those are.
+	Total             Series
+	Width, TotalWidth int64 // of the intervals of those series, and of total
+
+	announced     bool // it has share.acquire lines
+	Blind         bool // it has acknowledgements from a log without deliveries
+	AcksOnly      bool // it has some from a log that shows no delivery without an acknowledgement
+	limitKnown    bool // a line has the delivery limit from the brokers
+	Refusal       refusal
+	BareLetter    bareLetter
+	LetterFailure letterFailure
+}
+
+// Title returns the name, or else the id.
+func (t *Topic) Title() string { return cmp.Or(t.Name, t.ID) }
+
+type partitionKey struct {
+	group, topicID string
+	index          int32
+}
+
+func keyOf(t *event.Target) partitionKey { return partitionKey{t.Group, t.TopicID, t.Partition} }
+
+// Partition is a partition in a group.
+type Partition struct {
+	Topic  *Topic
+	Index  int32
+	serial int // orders the series of a member
+
+	History ranges.Map[history]
+	markers ranges.Set // offsets without a record
+
+	RedeliveredMarker *redeliveredMarker // nil if there was none
+	Letters           ranges.Map[letter]
+	// released has the records whose latest delivery was released. Such a delivery needs no part.
+	released ranges.Map[pending]
+
+	bursts []burst // oldest first
+	// leader is the broker of the latest line, or -1. The subjects in the timeline are with and without it.
+	leader                           int32
+	atBroker, subject, brokerSubject timeline.Handle
+
+	forgottenBelow int64 // the history of lower offsets had to make room
+	unmarkedBelow  int64 // so had their markers and letters
+
+	logBegins    int64 // one more than the lowest offset whose first share.acquire was read, also before the period
+	laterBegins  int64 // the same, for those after the period
+	Highest      int64 // offset that was delivered
+	Advanced     int64 // the latest first delivery of a record
+	LastDelivery int64
+	LastAccept   int64
+	lastLine     int64
+}
+
+// Floor returns the lowest offset about which nothing was forgotten.
+func (p *Partition) Floor() int64 { return max(p.forgottenBelow, p.unmarkedBelow) }
+
+// Record names the record at an offset.
+func (p *Partition) Record(offset int64) *Record { return &Record{p.Topic.Title(), p.Index, offset} }
+
+// ClientKey identifies a Client.
+type ClientKey struct{ Group, Proxy, ID string }
+
+// Client is a client id behind a proxy.
+type Client struct {
+	ClientKey
+	Periods periods
+}
+
+// memberKey has the principal, because anybody can claim a member id.
+type memberKey struct{ Group, stream, ID, clientID, Principal string }
+
+// Member is a member of a group, as one process of a proxy saw it.
+type Member struct {
+	memberKey
+	Client      *Client
+	Origin      *Stream
+	Host        string
+	Software    string
+	Subject     timeline.Handle
+	fetchedAt   int64 // of the latest delivery that fetches has
+	fetchedFrom int32
+	Routes      []route
+
+	batches []*Batch  // that still have parts, by the time of their delivery
+	Series  []*Series // one for each partition, by its serial
+
+	SettledRenew *settledRenew // nil unless it still works on a record that a policy has settled
+
+	FirstSeen, LastSeen int64
+	ClosedAt            int64 // when it last closed a session
+	leftAt              int64 // when it last lost a connection while it held records
+}
+
+// WorksOn reports whether the member has counts in a topic.
+func (m *Member) WorksOn(t *Topic) bool {
+	return slices.ContainsFunc(m.Series, func(s *Series) bool { return s.Topic == t })
+}
+
+func compareMembers(a, b *Member) int {
+	return cmp.Or(
+		strings.Compare(a.Group, b.Group),
+		strings.Compare(a.Client.Proxy, b.Client.Proxy),
+		strings.Compare(a.Client.ID, b.Client.ID),
+		cmp.Compare(a.FirstSeen, b.FirstSeen),
+		strings.Compare(a.ID, b.ID),
+		strings.Compare(a.stream, b.stream),
+		strings.Compare(a.Principal, b.Principal),
+	)
+}
+
+// others stands for the ids of members and clients beyond the limits.
+const others = "(others)"
+
+// partitionOf returns the partition of a line, or nil if there are too many.
+func (a *Ledger) partitionOf(e *story.Event) *Partition {
+	p := a.partitions[keyOf(&e.Target)]
+	if p == nil {
+		if len(a.partitions) >= a.Limits.partitions {
+			a.Dropped.add(e.At().UnixMicro(), &a.Dropped.Lines, 1)
+			return nil
+		}
+		t := a.topicOf(&e.Target)
+		a.serial++
+		p = &Partition{Topic: t, Index: e.Target.Partition, serial: a.serial, Highest: -1}
+		a.partitions[partitionKey{t.Group.Name, t.ID, p.Index}] = p
+	}
+	p.noteBroker(brokerOf(e))
+	if p.Topic.Name == "" {
+		p.Topic.Name = strings.Clone(e.Target.Topic)
+	}
+	p.Topic.firstAt = Earliest(p.Topic.firstAt, e.At().UnixMicro())
+	p.lastLine = max(p.lastLine, e.At().UnixMicro())
+	return p
+}
+
+func (a *Ledger) topicOf(target *event.Target) *Topic {
+	g := a.GroupsByName[target.Group]
+	if g == nil {
+		g = &group{Name: strings.Clone(target.Group), Topics: map[string]*Topic{}}
+		g.activity = a.activityOf(g.Name)
+		a.GroupsByName[g.Name] = g
+	}
+	t := g.Topics[target.TopicID]
+	if t == nil {
+		t = &Topic{Group: g, ID: strings.Clone(target.TopicID), Width: Second, TotalWidth: Second, spools: map[string]spool{}}
+		g.Topics[t.ID] = t
+	}
+	return t
+}
+
+func memberKeyOf(e *story.Event) memberKey {
+	key := memberKey{Group: e.Target.Group, stream: e.Origin(), ID: e.Actor.MemberID, Principal: e.Actor.Principal}
+	if id := e.Actor.Claimed.ClientID; id != nil {
+		key.clientID = *id
+	}
+	return key
+}
+
+// memberOf returns the member of a line, or nil if there are far too many. Beyond the limit, the new members of a client
+// share one entry, and beyond one and a half times the limit, those of a proxy do.
+func (a *Ledger) memberOf(e *story.Event) *Member {
+	key := memberKeyOf(e)
+	m := a.members[key]
+	if m == nil && len(a.members) >= a.Limits.Members {
+		key.ID = others
+		m = a.members[key]
+	}
+	if m == nil && len(a.members) >= a.Limits.Members*3/2 {
+		key.clientID = others
+		m = a.members[key]
+	}
+	at := e.At().UnixMicro()
+	if m == nil {
+		origin := a.streamOf(key.stream)
+		if origin == nil || len(a.members) >= a.Limits.Members*2 {
+			a.Dropped.add(at, &a.Dropped.Lines, 1)
+			return nil
+		}
+		m = a.newMember(key, origin, e.Actor.Address)
+		m.FirstSeen = at
+		m.Software = strings.Clone(e.Actor.Claimed.Software)
+		origin.logsFetches = origin.logsFetches || logsFetches(e.Proxy.Version)
+	}
+	m.FirstSeen = min(m.FirstSeen, at)
+	m.LastSeen = max(m.LastSeen, at)
+	return m
+}
+
+func (a *Ledger) newMember(key memberKey, origin *Stream, address string) *Member {
+	key = memberKey{strings.Clone(key.Group), origin.ID, strings.Clone(key.ID), strings.Clone(key.clientID), strings.Clone(key.Principal)}
+	of := ClientKey{key.Group, coverage.ProxyOf(key.stream), key.clientID}
+	if a.Clients[of] == nil {
+		a.Clients[of] = &Client{ClientKey: of}
+	}
+	m := &Member{memberKey: key, Client: a.Clients[of], Origin: origin}
+	if key.ID != others {
+		m.Host = strings.Clone(hostOf(address))
+	}
+	m.Subject = podSubject(of.Proxy, of.ID, m.Host)
+	m.ClosedAt = a.earlyCloses[maphash.Comparable(hashSeed, key)]
+	a.members[key] = m
+	return m
+}
+
+// noteClose notes that a member has closed its session, if the broker has confirmed that.
+func (a *Ledger) noteClose(e *story.Event) {
+	if !e.Request.ClosesSession || e.Verdict.State != event.VerdictAccepted {
+		return
+	}
+	key, at := memberKeyOf(e), e.At().UnixMicro()
+	if m := a.members[key]; m != nil {
+		m.ClosedAt = max(m.ClosedAt, at)
+		return
+	}
+	if len(a.earlyCloses) >= a.Limits.Members { // most are of members that never got a record
+		clear(a.earlyCloses)
+	}
+	hash := maphash.Comparable(hashSeed, key)
+	a.earlyCloses[hash] = max(a.earlyCloses[hash], at)
+}
+
+func hostOf(address string) string {
+	return strings.Trim(address[:max(strings.LastIndexByte(address, ':'), 0)], "[]")
+}
+
+var hashSeed = maphash.MakeSeed()
+
+// IsGone reports whether a member has left, or its proxy has ended.
+func (v *View) IsGone(m *Member) bool {
+	// The lines about its last records can follow the close by a moment.
+	const afterClose = 1_000_000
+	return v.hasEnded(m.Origin) || max(m.ClosedAt, m.leftAt)+afterClose >= m.LastSeen
+}
+
+// IsUnlisted reports whether the brokers list other members of a group, and no longer this one. A member that is killed
+// while it holds nothing leaves no line.
+func (v *View) IsUnlisted(m *Member) bool {
+	if v.Brokers == nil || v.Asked < m.LastSeen || m.ID == others {
+		return false
+	}
+	g := v.Brokers.Groups[m.Group]
+	return g != nil && len(g.Members) > 0 && !slices.ContainsFunc(g.Members, func(listed sharelag.Member) bool { return listed.ID == m.ID })
+}

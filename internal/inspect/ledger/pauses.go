@@ -1,0 +1,171 @@
+package ledger
+
+import (
+	"fmt"
+	"hash/maphash"
+	"slices"
+	"sort"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/ranges"
+)
+
+// This file keeps the times in which a partition had deliveries, and a member had answers to its fetches. The cells cannot
+// tell those, because their intervals grow with the log.
+
+// shortestPause is above what a restart of a proxy, a member or a broker takes.
+const shortestPause = 10 * Second
+
+// burst is a run of deliveries from a partition without a pause. A queue that always flows has only one.
+type burst struct {
+	from, to, deliveries int64
+	lowest, highest      int64 // offsets
+	first, last          session
+}
+
+// session is a member at a broker.
+type session struct {
+	Member *Member
+	Broker int32
+}
+
+// join adds a burst that does not begin earlier.
+func (b *burst) join(later *burst) {
+	if later.to != b.to { // or else it is another range of the same answer
+		b.deliveries += later.deliveries
+	}
+	if later.to >= b.to {
+		b.to = later.to
+		b.last = later.last
+	}
+	b.lowest = min(b.lowest, later.lowest)
+	b.highest = max(b.highest, later.highest)
+}
+
+// burstsUpTo counts the bursts that have begun by a time.
+func (p *Partition) burstsUpTo(at int64) int {
+	return sort.Search(len(p.bursts), func(i int) bool { return p.bursts[i].from > at })
+}
+
+// addToBursts adds a delivery. They may come in any order.
+func (a *Ledger) addToBursts(b *Batch, d *part) {
+	p := d.partition
+	in := session{b.Member, p.leader}
+	one := burst{from: b.Acquired, to: b.Acquired, deliveries: 1, lowest: d.first, highest: d.last, first: in, last: in}
+	i := p.burstsUpTo(one.from) - 1
+	if i >= 0 && one.from-p.bursts[i].to < shortestPause {
+		p.bursts[i].join(&one)
+	} else {
+		i++
+		p.bursts = slices.Insert(p.bursts, i, one)
+		a.Used.Bursts++
+	}
+	if i+1 < len(p.bursts) && p.bursts[i+1].from-p.bursts[i].to < shortestPause {
+		p.bursts[i].join(&p.bursts[i+1])
+		p.bursts = slices.Delete(p.bursts, i+1, i+2)
+		a.Used.Bursts--
+	}
+}
+
+// forgetShortPauses joins bursts across the shorter half of the pauses.
+func (p *Partition) forgetShortPauses() {
+	var lengths []int64
+	for i := 1; i < len(p.bursts); i++ {
+		lengths = append(lengths, p.bursts[i].from-p.bursts[i-1].to)
+	}
+	slices.Sort(lengths)
+	median := lengths[(len(lengths)-1)/2]
+	kept := []burst{p.bursts[0]}
+	for _, b := range p.bursts[1:] {
+		if last := &kept[len(kept)-1]; b.from-last.to <= median {
+			last.join(&b)
+		} else {
+			kept = append(kept, b)
+		}
+	}
+	p.bursts = kept
+}
+
+// fetches has the seconds around which brokers have answered fetches, by a hash of group, member and broker.
+type fetches struct {
+	answered    map[uint64]*ranges.Set
+	runs        int
+	forgottenAt int64 // when they had to make room
+}
+
+func sessionHash(group, member string, broker int32) uint64 {
+	return maphash.Comparable(hashSeed, [2]string{group, member}) + uint64(broker)
+}
+
+func (a *Ledger) noteFetches(hash uint64, from, to int64) {
+	const margin, mostRuns = shortestPause / 2 / Second, 100_000
+	f := &a.fetches
+	if f.runs > mostRuns {
+		*f = fetches{forgottenAt: a.end}
+	}
+	if f.answered == nil {
+		f.answered = map[uint64]*ranges.Set{}
+	}
+	if f.answered[hash] == nil {
+		f.answered[hash] = new(ranges.Set)
+	}
+	f.runs += f.answered[hash].Set(max(from/Second-margin, 0), max(to/Second+margin, 0), true)
+}
+
+// logsFetches reports whether a release is known to log the fetches that bring no records.
+func logsFetches(version string) bool {
+	var major, minor int
+	_, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d.", &major, &minor)
+	return err == nil && (major > 0 || minor >= 7)
+}
+
+// Pause is a time in which a partition had no delivery, although it usually has many. It goes on if the log ends with it.
+type Pause struct {
+	Span
+	Partition    *Partition
+	session             // of the delivery before it
+	upstream     string // the address of that broker
+	Closed       bool   // the member closed its session in it
+	Fetched      bool   // brokers answered the fetches of that member, or of the next, in its middle
+	KnowsFetches bool   // the log would show that
+}
+
+// PausesOf returns the pauses of a topic that reach into the period.
+func (v *View) PausesOf(t *Topic) (all []Pause) {
+	const fewestMissed = 10 // with random arrivals, one gap in 20,000 has room for so many deliveries
+	for _, c := range v.Accounts[t] {
+		var flowed, deliveries, paused int64 // since the flow began
+		for i, before := range c.bursts {
+			p := Pause{Span: Span{before.to, v.PresentOf(t), true}, Partition: c.Partition, session: before.last}
+			after := burst{first: before.last}
+			if i+1 < len(c.bursts) {
+				after = c.bursts[i+1]
+				p.Span = Span{From: before.to, To: after.from}
+			}
+			if paused > flowed || before.to-before.from >= Minute {
+				flowed, deliveries, paused = 0, 0, 0
+			}
+			flowed += before.to - before.from
+			deliveries += before.deliveries
+			paused += p.Length()
+			unusual := flowed >= min(Minute, p.Length()) && deliveries*(p.Length()/Second) >= fewestMissed*(flowed/Second)
+			inOtherLog := after.lowest-before.highest > fewestMissed
+			if p.To <= v.From || p.Length() < shortestPause || !unusual || inOtherLog {
+				continue
+			}
+			if r := p.Member.routeTo(p.Broker); r != nil {
+				p.upstream = r.upstream
+			}
+			middle := (p.From + p.To) / 2 / Second
+			for _, s := range []session{before.last, after.first} {
+				answered := v.fetches.answered[sessionHash(s.Member.Group, s.Member.ID, s.Broker)]
+				p.Fetched = p.Fetched || answered != nil && answered.At(middle, middle).Value
+			}
+			p.Closed = p.From <= p.Member.ClosedAt && p.Member.ClosedAt <= p.To
+			complete := v.Options.Topic == "" && p.From > v.fetches.forgottenAt && p.Member.ID != others && t.announced
+			p.KnowsFetches = p.Member.Origin.logsFetches && complete && !p.Ongoing // the line about the latest comes late
+			all = append(all, p)
+		}
+	}
+	return all
+}

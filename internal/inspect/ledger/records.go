@@ -1,0 +1,304 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/ranges"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
+)
+
+// This file decides which records were repeated, lost or rejected.
+
+// outcome is the end of a delivery that may matter later, in less room than a part takes.
+type outcome struct {
+	partition   *Partition
+	member      *Member
+	first, last int64
+	at          int64
+	count       uint8
+	kind        outcomeKind
+}
+
+type outcomeKind uint8
+
+const (
+	rejection outcomeKind = iota
+	skip                  // a gap over a record
+	replay                // one of two deliveries, of which the earlier has settled the record
+)
+
+func (a *Ledger) addOutcome(kind outcomeKind, m *Member, d *part, first, last, at int64) {
+	if kind != replay {
+		a.noteLetters(d.partition, letterMissing, first, last, at)
+	}
+	if at < a.Since {
+		return
+	}
+	if kind == rejection && !a.Options.KeepRecords {
+		if letters := d.partition.Letters.At(first, last); letters.Value >= letterProduced && letters.Last == last {
+			return
+		}
+	}
+	a.outcomes = append(a.outcomes, outcome{d.partition, m, first, last, at, d.count, kind})
+}
+
+// verdict says that something is true of a range of records, because of one delivery.
+type verdict struct {
+	outcome
+	kind    Fate
+	cause   Cause
+	assumed int // the delivery limit that it depends on, if that is only assumed
+}
+
+// verdicts returns the verdicts for some batches and outcomes. No record has two of one kind.
+func (v *View) verdicts(batches []*Batch, outcomes []outcome) (all []verdict) {
+	var repeats []verdict
+	for _, b := range batches {
+		for i := range b.parts {
+			d := &b.parts[i]
+			if d.is(finished) || !v.Shows(d.partition.Topic) {
+				continue
+			}
+			status := d.lease.Status()
+			end, ended := v.endOf(b, &status)
+			// The line about a Release or a lapse comes a moment after the next delivery.
+			if !ended && v.mayStillBeLogged(b, d, &status) {
+				continue
+			}
+			of := outcome{d.partition, b.Member, d.first, d.last, end, d.count, 0}
+			for r := range d.partition.History.Within(d.first, d.last) {
+				of.first = r.First
+				of.last = r.Last
+				h := r.Value
+				switch {
+				case h.Highest == 0: // forgotten
+				case h.follows(d.count) && (ended || h.twice == 0):
+					if !d.is(released) && !h.totalled && h.recent && d.count >= h.early {
+						repeats = append(repeats, verdict{outcome: of, kind: FateRepeated, cause: v.causeOf(b, d, &status, end)})
+					}
+				case ended && end >= v.From && h.Settled == 0:
+					all = v.appendGivenUp(all, b, d, &status, of)
+				}
+			}
+		}
+	}
+	for _, o := range outcomes {
+		if !v.Shows(o.partition.Topic) {
+			continue
+		}
+		switch o.kind {
+		case rejection:
+			if v.Options.KeepRecords {
+				all = append(all, verdict{outcome: o, kind: FateRejected, cause: CauseRejected})
+			}
+			all = appendLost(all, verdict{outcome: o, cause: CauseRejected})
+		case skip:
+			all = appendLost(all, verdict{outcome: o, cause: CauseSkipped})
+		case replay:
+			for r := range o.partition.History.Within(o.first, o.last) {
+				if r.Value.replayed() && !r.Value.totalled {
+					repeats = append(repeats, verdict{outcome: o, kind: FateRepeated, cause: CauseReplayed}.narrowed(r.First, r.Last))
+				}
+			}
+		}
+	}
+	return distinct(append(all, repeats...))
+}
+
+func (r verdict) narrowed(first, last int64) verdict {
+	r.first = first
+	r.last = last
+	return r
+}
+
+// endOf returns when a delivery ended. One without a line about its end has ended with its lock, or with its proxy.
+// For a delivery that may still be open, it returns the time of its last line.
+func (v *View) endOf(b *Batch, status *story.LeaseStatus) (at int64, ended bool) {
+	origin := b.Member.Origin
+	switch {
+	case status.Ended:
+		return status.Changed, true
+	case status.Expired, status.Overdue(v.Now):
+		return status.Until, true
+	case v.silent(origin) && origin.Last <= v.End:
+		return max(origin.Last, status.Changed), true
+	}
+	return status.Changed, false
+}
+
+// mayStillBeLogged reports whether the end of an open delivery may be on its way to the log.
+func (v *View) mayStillBeLogged(b *Batch, d *part, status *story.LeaseStatus) bool {
+	origin := b.Member.Origin
+	switch {
+	case v.Options.Window > 0: // a cause that changes would mislead
+		return true
+	case d.is(acked), v.hasEnded(origin), status.Until > 0 && status.Until <= v.End:
+		return false
+	}
+	return v.growing() || v.End-origin.Last < story.Noticed.Microseconds()
+}
+
+// causeOf returns why the records of a part came again.
+func (v *View) causeOf(b *Batch, d *part, status *story.LeaseStatus, end int64) Cause {
+	// A member that stops closes its sessions one by one, and may drop a connection on which a fetch is under way.
+	const stopping = 5_000_000
+	closedAt := b.Member.ClosedAt
+	if d.cause == CauseConnectionClosed && end-stopping <= closedAt && closedAt <= end+stopping {
+		return CauseSessionClosed
+	}
+	// A proxy writes the line about an expired lock some seconds later. It is still to come if the proxy has outlived the
+	// lock, as its later lines or its heartbeats show.
+	origin := b.Member.Origin
+	alive := origin.Last >= status.Until || v.Silent != nil && !v.hasEnded(origin)
+	if d.cause == "" && alive && status.Until > 0 && status.Until <= v.End && !status.Overdue(v.Now) {
+		return CauseLockExpired
+	}
+	return cmp.Or(d.cause, CauseEndNotLogged)
+}
+
+// appendGivenUp adds the verdicts for records whose latest delivery has ended without settling them, if that was the last.
+func (v *View) appendGivenUp(all []verdict, b *Batch, d *part, status *story.LeaseStatus, of outcome) []verdict {
+	if !d.lease.AtLimit() && !status.Last || v.mayBeMarker(b, d) || d.lacksRelease() {
+		return all
+	}
+	g := d.partition.Topic.Group
+	told := v.ConfigOf(d.partition.Topic).Number(sharelag.DeliveryLimit)
+	result := d.lease.Result(&story.Scope{Group: g.Name, HighestCount: g.HighestCount, Limit: int(told)})
+	found := verdict{outcome: of, kind: FateGivenUp, cause: CauseDeliveryLimit, assumed: result.AssumedLimit}
+	switch {
+	case result.State == story.Archived, result.State == story.DeadLettered:
+	case int(d.count) < g.HighestCount || int64(d.count) < told || status.Moved:
+		return all
+	case status.Expired && (result.State == story.Acquired || result.Cause == story.NotHeld):
+		// The acknowledgement came after the lock, and before the proxy noticed that. A broker reports no error for a
+		// record that it has archived.
+	case result.State == story.Acquired:
+		found.cause = CauseEndNotLogged
+	default:
+		return all
+	}
+	// A policy writes the letter for a lapse a moment after the line about it.
+	pending := v.Options.Window > 0 && !d.is(released) && v.End < of.at+story.Noticed.Microseconds()
+	for r := range of.partition.markers.Within(of.first, of.last) {
+		if r.Value {
+			continue
+		}
+		all = append(all, found.narrowed(r.First, r.Last))
+		if !pending {
+			all = appendLost(all, found.narrowed(r.First, r.Last))
+		}
+	}
+	return all
+}
+
+// appendLost adds those of some records that have no dead letter.
+func appendLost(all []verdict, found verdict) []verdict {
+	found.kind = FateLost
+	for r := range found.partition.Letters.Within(found.first, found.last) {
+		one := found.narrowed(r.First, r.Last)
+		if r.Value == letterLost {
+			one.cause = CauseLetterLost
+		}
+		if r.Value.kept() {
+			continue
+		}
+		for h := range found.partition.History.Within(r.First, r.Last) {
+			lost := one.narrowed(h.First, h.Last)
+			if h.Value.acceptedLate && lost.cause == CauseDeliveryLimit {
+				lost.cause = CauseAcceptedLate
+			}
+			all = append(all, lost)
+		}
+	}
+	return all
+}
+
+// causeRank says which cause names a record that came again several times: the first one that is a fault.
+func causeRank(c Cause) int {
+	switch c {
+	case CauseReplayed: // the history also shows this for some records that have a better explanation
+		return 2
+	case CauseSessionClosed:
+		return 1
+	}
+	return 0
+}
+
+// distinct leaves each record one verdict of each kind.
+func distinct(all []verdict) []verdict {
+	slices.SortFunc(all, func(a, b verdict) int {
+		return cmp.Or(causeRank(a.cause)-causeRank(b.cause), cmp.Compare(a.count, b.count), cmp.Compare(a.at, b.at), cmp.Compare(a.first, b.first))
+	})
+	type subject struct {
+		partition *Partition
+		kind      Fate
+	}
+	taken := map[subject]*ranges.Set{}
+	kept := make([]verdict, 0, len(all))
+	for _, one := range all {
+		key := subject{one.partition, one.kind}
+		if taken[key] == nil {
+			taken[key] = new(ranges.Set)
+		}
+		for r := range taken[key].Within(one.first, one.last) {
+			if !r.Value {
+				taken[key].Set(r.First, r.Last, true)
+				kept = append(kept, one.narrowed(r.First, r.Last))
+			}
+		}
+	}
+	return kept
+}
+
+func (v *View) allVerdicts() []verdict {
+	var batches []*Batch
+	for _, m := range v.Members {
+		batches = append(batches, m.batches...)
+	}
+	return distinct(append(v.verdicts(batches, v.outcomes), v.neverAgain()...))
+}
+
+// Records returns the records with a fate, each once, in the order of their groups, topics,
+// partitions and offsets. The list is complete only with Options.KeepRecords.
+func (a *Ledger) Records(kind Fate, o Outside) []Range {
+	if kind == FateUnseen {
+		return a.View(o).unseenRanges()
+	}
+	all := slices.DeleteFunc(a.View(o).verdictList, func(v verdict) bool { return v.kind != kind })
+	slices.SortFunc(all, func(a, b verdict) int {
+		return cmp.Or(comparePartitions(a.partition, b.partition), cmp.Compare(a.first, b.first))
+	})
+	listed := make([]Range, 0, len(all))
+	var previous verdict
+	for _, v := range all {
+		for letter := range v.partition.Letters.Within(v.first, v.last) {
+			t, m := v.partition.Topic, v.member
+			r := Range{
+				Group: t.Group.Name, Topic: t.Title(), Partition: v.partition.Index, First: letter.First, Last: letter.Last, Cause: v.cause,
+				Proxy: m.Client.Proxy, ClientID: m.Client.ID, MemberID: m.ID, Delivery: int(v.count), Time: TimeOf(v.at), DeadLetter: letter.Value.kept(),
+			}
+			if principal := m.Principal; principal != "" {
+				r.Principal = &principal
+			}
+			n := len(listed) - 1
+			if v.narrowed(0, 0) == previous.narrowed(0, 0) && listed[n].Last+1 == r.First && listed[n].DeadLetter == r.DeadLetter {
+				listed[n].Last = r.Last
+			} else {
+				listed = append(listed, r)
+			}
+			previous = v
+		}
+	}
+	return listed
+}
+
+func compareTopics(a, b *Topic) int {
+	return cmp.Or(strings.Compare(a.Group.Name, b.Group.Name), strings.Compare(a.Title(), b.Title()), strings.Compare(a.ID, b.ID))
+}
+
+func comparePartitions(a, b *Partition) int {
+	return cmp.Or(compareTopics(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
+}

@@ -1,0 +1,204 @@
+package ledger
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"sort"
+)
+
+// Fault is a way in which a member can differ from its peers.
+type Fault int
+
+const (
+	Releasing Fault = iota
+	Rejecting
+	Expiring
+	Slowness // its sample has the accepted records, and the times of their batches
+	FaultKinds
+)
+
+// These are no faults of a member, and have no samples of their own.
+const (
+	Unaccepted = FaultKinds + iota // of all deliveries, where the samples of faults leave out retries
+	Unconfirmed
+	Throttled
+)
+
+// Sample counts the deliveries that have ended, and those of them with a fault.
+type Sample struct {
+	Records    int64
+	Faulty     int64
+	AllBatches int64
+	Batches    int64 // with faulty records
+	// These sums over the batches show how much the faults cluster.
+	FaultySquared, recordsSquared, faultyTimesRecords float64
+	First                                             int64 // time of the first delivery with the fault; 0 if there is none
+	Pace                                              pace
+}
+
+// Add adds another sample.
+func (s *Sample) Add(o *Sample) {
+	s.Records += o.Records
+	s.Faulty += o.Faulty
+	s.AllBatches += o.AllBatches
+	s.Batches += o.Batches
+	s.FaultySquared += o.FaultySquared
+	s.recordsSquared += o.recordsSquared
+	s.faultyTimesRecords += o.faultyTimesRecords
+	s.First = Earliest(s.First, o.First)
+	s.Pace.add(&o.Pace, 1)
+}
+
+// Remove undoes Add.
+func (s *Sample) Remove(o *Sample) {
+	s.Records -= o.Records
+	s.Faulty -= o.Faulty
+	s.AllBatches -= o.AllBatches
+	s.Batches -= o.Batches
+	s.FaultySquared -= o.FaultySquared
+	s.recordsSquared -= o.recordsSquared
+	s.faultyTimesRecords -= o.faultyTimesRecords
+	s.Pace.add(&o.Pace, -1)
+}
+
+// Rate returns the share of the records that have the fault.
+func (s *Sample) Rate() float64 { return min(float64(s.Faulty)/float64(max(s.Records, 1)), 1) }
+
+// pace has sums over batches of the logarithms of their times, in microseconds.
+type pace struct {
+	perBatch, PerRecord, perRecordSquared float64
+}
+
+func (p *pace) add(o *pace, sign float64) {
+	p.perBatch += sign * o.perBatch
+	p.PerRecord += sign * o.PerRecord
+	p.perRecordSquared += sign * o.perRecordSquared
+}
+
+// MeanLog returns the logarithm of TimePerRecord.
+func (s *Sample) MeanLog() float64 { return s.Pace.PerRecord / float64(max(s.Batches, 1)) }
+
+// TimePerRecord returns a geometric mean, in microseconds.
+func (s *Sample) TimePerRecord() float64 { return math.Exp(s.MeanLog()) }
+
+// TimePerBatch returns a geometric mean, in microseconds.
+func (s *Sample) TimePerBatch() float64 {
+	return math.Exp(s.Pace.perBatch / float64(max(s.Batches, 1)))
+}
+
+// Variance returns that of the logarithms of the times for a record.
+func (s *Sample) Variance() float64 {
+	n := float64(s.Batches)
+	return (s.Pace.perRecordSquared - n*s.MeanLog()*s.MeanLog()) / max(n-1, 1)
+}
+
+// Trials returns Kish's effective number of batches: a few large ones can decide a rate.
+func (s *Sample) Trials() int64 {
+	records := float64(s.Records)
+	return int64(min(math.Ceil(records*records/max(s.recordsSquared, 1)), float64(s.AllBatches)))
+}
+
+// Dispersion returns the variance of the faults between batches, in units of what independent records would give. If all
+// records have the fault, there is nothing to measure, and it returns unknown.
+func (s *Sample) Dispersion(unknown float64) float64 {
+	p := s.Rate()
+	switch p {
+	case 0:
+		return 0
+	case 1:
+		return unknown
+	}
+	residuals := s.FaultySquared - 2*p*s.faultyTimesRecords + p*p*s.recordsSquared
+	return residuals / (float64(s.Records) * p * (1 - p))
+}
+
+// SampleOf also serves the faults that have no sample of their own.
+func (c *Cell) SampleOf(f Fault) Sample {
+	switch f {
+	case Unaccepted:
+		// Only first deliveries are trials, because one bad record fails many times.
+		return Sample{Faulty: c.Failed(), Records: c.Failed() + c.Accepted, AllBatches: c.Samples[Releasing].AllBatches}
+	case Unconfirmed:
+		return Sample{Faulty: c.Unconfirmed, Records: c.Unconfirmed + c.Accepted + c.Released + c.Rejected, Batches: min(c.Unconfirmed, c.Batches), AllBatches: c.Batches}
+	case Throttled:
+		return Sample{Faulty: c.throttled, Records: c.Delivered, AllBatches: c.Batches}
+	}
+	return c.Samples[f]
+}
+
+// Failed counts the deliveries that were released, rejected or left to expire.
+func (c *Counts) Failed() int64 { return c.Released + c.Rejected + c.Expired }
+
+// Work is the cells of a topic, or of some of its series, added up by interval, oldest first.
+type Work struct {
+	Topic     *Topic
+	Partition *Partition // nil for the whole topic
+	Series    []*Series
+	Cells     []Cell
+	Width     int64
+}
+
+// Work returns the total of the topic, without its series.
+func (t *Topic) Work() *Work {
+	return &Work{Topic: t, Cells: t.Total.Cells, Width: max(t.TotalWidth, Second)}
+}
+
+// Without returns the work of the other series.
+func (w *Work) Without(excluded func(*Series) bool) *Work {
+	rest := &Work{Topic: w.Topic, Partition: w.Partition, Width: w.Topic.Width}
+	byStart := map[int64]int{}
+	for _, s := range w.Series {
+		if excluded(s) {
+			continue
+		}
+		rest.Series = append(rest.Series, s)
+		for i := range s.Cells {
+			byStart[s.Cells[i].Start] = 0
+		}
+	}
+	rest.Cells = make([]Cell, len(byStart))
+	for i, start := range slices.Sorted(maps.Keys(byStart)) {
+		rest.Cells[i].Start = start
+		byStart[start] = i
+	}
+	for _, s := range rest.Series {
+		for i := range s.Cells {
+			rest.Cells[byStart[s.Cells[i].Start]].Add(&s.Cells[i])
+		}
+	}
+	return rest
+}
+
+// SumCells adds up cells.
+func SumCells(cells []Cell) (total Cell) {
+	for i := range cells {
+		total.Add(&cells[i])
+	}
+	return total
+}
+
+// Since returns the sum of the intervals that begin in a time, with both ends.
+func (w *Work) Since(from, to int64) Cell {
+	first := sort.Search(len(w.Cells), func(i int) bool { return w.Cells[i].Start >= from })
+	end := sort.Search(len(w.Cells), func(i int) bool { return w.Cells[i].Start > to })
+	return SumCells(w.Cells[first:max(first, end)])
+}
+
+// Between returns the sum of the intervals that overlap a time.
+func (w *Work) Between(from, to int64) Cell { return w.Since(from-w.Width+1, to-1) }
+
+// During returns the sum of the intervals that overlap a span.
+func (s *Series) During(time Span) Cell {
+	if time.Ongoing {
+		time.To = math.MaxInt64
+	}
+	return (&Work{Cells: s.Cells, Width: s.Topic.Width}).Between(time.From, time.To)
+}
+
+// WorkOn returns the work on a topic, with its series.
+func (v *View) WorkOn(t *Topic) *Work {
+	w := t.Work()
+	w.Series = v.Series[t]
+	return w
+}

@@ -1,0 +1,72 @@
+package ledger
+
+import (
+	"cmp"
+)
+
+// totalKey says which verdicts are added up.
+type totalKey struct {
+	Topic  *Topic
+	Kind   Fate
+	Cause  Cause
+	Client *Client
+	period int64 // its start, so that old totals can be forgotten
+}
+
+// Total is the sum of verdicts.
+type Total struct {
+	Records, Ranges int64
+	Since           int64
+	Latest          example
+	Partition       *Partition // nil if there are several
+	AssumedLimit    int
+}
+
+// Add adds another total.
+func (t *Total) Add(o *Total) {
+	if t.Records == 0 {
+		*t = *o
+		return
+	}
+	t.Records += o.Records
+	t.Ranges += o.Ranges
+	t.Since = min(t.Since, o.Since)
+	t.AssumedLimit = max(t.AssumedLimit, o.AssumedLimit)
+	if t.Partition != o.Partition {
+		t.Partition = nil
+	}
+	newer := cmp.Or(cmp.Compare(o.Latest.At, t.Latest.At), cmp.Compare(t.Latest.Partition.Index, o.Latest.Partition.Index), cmp.Compare(t.Latest.Offset, o.Latest.Offset))
+	if newer > 0 {
+		t.Latest = o.Latest
+	}
+}
+
+// AddTotal adds to the total of a key, which may be new.
+func AddTotal[K comparable](all map[K]*Total, key K, t *Total) {
+	if all[key] == nil {
+		all[key] = new(Total)
+	}
+	all[key].Add(t)
+}
+
+func (a *Ledger) addVerdicts(totals map[totalKey]*Total, verdicts []verdict) {
+	for _, v := range verdicts {
+		key := totalKey{Topic: v.partition.Topic, Kind: v.kind, Cause: v.cause, Client: v.member.Client}
+		if width := a.periodWidth(); width > 0 {
+			key.period = v.at - v.at%width
+		}
+		AddTotal(totals, key, &Total{v.last - v.first + 1, 1, v.at, example{v.partition, v.first, v.at}, v.partition, v.assumed})
+	}
+}
+
+// allTotals returns the totals of the deliveries that are kept, and of those that had to make room.
+func (v *View) allTotals(verdicts []verdict) map[totalKey]*Total {
+	all := map[totalKey]*Total{}
+	for key, t := range v.totals {
+		if v.Shows(key.Topic) {
+			AddTotal(all, key, t)
+		}
+	}
+	v.addVerdicts(all, verdicts)
+	return all
+}

@@ -1,0 +1,158 @@
+package ledger
+
+import (
+	"fmt"
+	"time"
+)
+
+// Balance has each offset of a topic in exactly one class.
+type Balance struct {
+	Offsets    int64 `json:"offsets"` // the sum of the others
+	Accepted   int64 `json:"accepted"`
+	DeadLetter int64 `json:"dead_letter"`
+	Lost       int64 `json:"lost"`
+	InFlight   int64 `json:"in_flight"`
+	Waiting    int64 `json:"waiting"`
+	NoRecord   int64 `json:"no_record"`
+	Unseen     int64 `json:"unseen"`
+	Unknown    int64 `json:"unknown"`
+
+	Unread int64 `json:"-"` // the part of InFlight whose deliveries are newer than the lines that were read
+}
+
+// Record names a record.
+type Record struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+}
+
+// Counts are numbers of records. A record counts once for each delivery. Transaction markers do not count.
+type Counts struct {
+	Delivered   int64 `json:"delivered"`
+	Redelivered int64 `json:"redelivered"` // of these, with a delivery count above 1
+	Accepted    int64 `json:"accepted"`    // this and the next two as the broker applied them
+	Released    int64 `json:"released"`
+	Rejected    int64 `json:"rejected"`
+	Refused     int64 `json:"refused"` // the broker refused the acknowledgement
+	Expired     int64 `json:"expired"` // the lock expired
+	Late        int64 `json:"late"`    // of these, acknowledged afterwards
+	Held        int64 `json:"held"`    // at the end
+}
+
+// Range is a range of records (both ends included) that Records lists.
+type Range struct {
+	Group     string `json:"group"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	First     int64  `json:"first"`
+	Last      int64  `json:"last"`
+	Cause     Cause  `json:"cause"`
+	// The fields below are about the delivery that had the cause.
+	Principal  *string   `json:"principal"` // nil if nobody has verified one
+	Proxy      string    `json:"proxy"`
+	ClientID   string    `json:"client_id"`
+	MemberID   string    `json:"member_id"`
+	Delivery   int       `json:"delivery,omitempty"` // its count
+	Time       time.Time `json:"time"`               // of its end
+	DeadLetter bool      `json:"dead_letter"`
+}
+
+// Cause says why records were repeated or lost.
+type Cause string
+
+// Causes of Repeated.
+const (
+	CauseLateAck          Cause = "late_ack"          // the lock expired, and the member acknowledged afterwards
+	CauseLockExpired      Cause = "lock_expired"      // the lock expired, and no acknowledgement followed
+	CauseConnectionClosed Cause = "connection_closed" // the member's connection ended
+	CauseSessionClosed    Cause = "session_closed"    // the member closed its session cleanly
+	CauseProxyStopped     Cause = "proxy_stopped"
+	CauseBrokerClosed     Cause = "broker_closed"
+	CauseLeaderChanged    Cause = "leader_changed"
+	CauseAckRefused       Cause = "ack_refused"    // the broker refused an acknowledgement that came in time
+	CauseAckUnanswered    Cause = "ack_unanswered" // the acknowledgement had no answer, or its transaction did not commit
+	CausePolicy           Cause = "policy"         // a policy withheld the acknowledgement, or made it a Release
+	CauseReplayed         Cause = "replayed"       // the record had been settled, as before a reset of the group
+	CauseEndNotLogged     Cause = "end_not_logged" // no line ends the delivery, as on a killed pod; also a cause of Lost
+)
+
+// Causes of Lost. The first is also that of Rejected.
+const (
+	CauseRejected      Cause = "rejected"
+	CauseDeliveryLimit Cause = "delivery_limit" // the broker gave the record up after its last delivery
+	CauseLetterLost    Cause = "letter_lost"    // its dead letter was spooled, and never reached its topic
+	CauseSkipped       Cause = "skipped"        // the client said that the offset has no record, but it had one
+	CauseAcceptedLate  Cause = "accepted_late"  // given up at the limit, but a member had finished it and accepted it after its lock
+	CauseTopicDeleted  Cause = "topic_deleted"  // its topic was deleted before the record was settled
+)
+
+// Causes of Unseen.
+const (
+	CauseNotLogged Cause = "not_logged" // a log is missing, a member has no proxy, or the cause is unknown
+	CauseDeleted   Cause = "deleted"    // the topic no longer has the records
+)
+
+// String returns the form that "ackproxy explain" takes.
+func (r *Record) String() string { return fmt.Sprintf("%s/%d/%d", r.Topic, r.Partition, r.Offset) }
+
+// Times are in microseconds.
+const (
+	Second = int64(time.Second / time.Microsecond)
+	Minute = 60 * Second
+	// Lasting is how long trouble must last to be more than a blip, which redeliveries are there to bridge.
+	Lasting = 20 * Second
+	// DefaultLock is that of brokers. It stands in where no line states the lock.
+	DefaultLock = 30 * Second
+	// SmallestWindow is the lowest value of group.share.partition.max.record.locks.
+	SmallestWindow = 100
+)
+
+// Span is the time of some trouble.
+type Span struct {
+	From, To int64
+	Ongoing  bool // nothing shows that it has ended
+}
+
+// Overlaps reports whether two spans share some time.
+func (s Span) Overlaps(o Span) bool {
+	return (o.Ongoing || s.From < o.To) && (s.Ongoing || o.From < s.To)
+}
+
+// Length returns the time so far.
+func (s Span) Length() int64 { return s.To - s.From }
+
+// Extended returns the span with a later end.
+func (s Span) Extended(by int64) Span { return Span{s.From, s.To + by, s.Ongoing} }
+
+// TimeOf returns a time in UTC, and the zero time for 0.
+func TimeOf(micros int64) time.Time {
+	if micros == 0 {
+		return time.Time{}
+	}
+	return time.UnixMicro(micros).UTC()
+}
+
+// Fate is what has become of a record.
+type Fate string
+
+// The fates.
+const (
+	FateRepeated Fate = "repeated"
+	FateLost     Fate = "lost"
+	FateRejected Fate = "rejected"
+	FateUnseen   Fate = "unseen"
+	FateGivenUp  Fate = "given_up"
+)
+
+// Indexes of sharelag.Ages.
+const (
+	Age10s = iota
+	Age30s
+	Age1m
+)
+
+// With returns the span that covers both. The zero value covers nothing.
+func (s Span) With(o Span) Span {
+	return Span{Earliest(s.From, o.From), max(s.To, o.To), s.Ongoing || o.Ongoing}
+}

@@ -1,0 +1,130 @@
+package timeline
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+)
+
+// Series is a table over time.
+type Series struct {
+	Columns []time.Time `json:"columns"` // when each begins
+	StepMs  int64       `json:"step_ms"`
+	Until   time.Time   `json:"until"` // the end of the last column
+	Rows    []Row       `json:"rows"`
+	Context []string    `json:"context,omitempty"` // sentences about the group's clients, settings and neighbours
+}
+
+// Row is a row of a Series. Detail and Label may have any text that a client has chosen.
+type Row struct {
+	Name   string   `json:"name"`
+	Detail string   `json:"detail,omitempty"`
+	By     string   `json:"by,omitempty"`
+	Label  string   `json:"label,omitempty"`
+	Values []*int64 `json:"values"` // nil where nothing was recorded
+
+	measure  *Measure
+	events   int64
+	subjects []Subject
+}
+
+// Series returns the rows of a Recorder from Columns. topics has the names of the topics to show, by their ids.
+func (r *Recorder) Series(topics map[string]string) *Series {
+	s := &Series{StepMs: r.width / 1000, Until: time.UnixMicro(r.last).UTC(), Rows: []Row{}}
+	for at := r.first; at <= r.last; at += r.width {
+		s.Columns = append(s.Columns, time.UnixMicro(at).UTC())
+	}
+	keys := slices.SortedFunc(maps.Keys(r.rows), func(a, b Key) int {
+		x, y := a.Of.Value(), b.Of.Value()
+		return cmp.Or(a.Measure.order-b.Measure.order, cmp.Compare(a.Detail, b.Detail), cmp.Compare(y.By, x.By),
+			cmp.Compare(x.Proxy, y.Proxy), cmp.Compare(x.ClientID, y.ClientID), cmp.Compare(x.Host, y.Host),
+			cmp.Compare(topics[x.Topic], topics[y.Topic]), cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition), cmp.Compare(x.Broker, y.Broker))
+	})
+	label := labeller(keys, topics)
+	for _, k := range keys {
+		of := k.Of.Value()
+		one := Row{Name: k.Measure.name, Detail: k.Detail, By: of.By, Label: label(of), measure: k.Measure, subjects: []Subject{of}}
+		one.Values, one.events = r.values(k, len(s.Columns))
+		// That nothing arrives or waits is worth a row.
+		shown := slices.ContainsFunc(one.Values, func(n *int64) bool {
+			return n != nil && (*n != 0 || k.Measure.aggregate >= median || k.Measure == Arrived || k.Measure == Lag)
+		})
+		if shown && (of.Topic == "" || topics[of.Topic] != "") {
+			s.Rows = append(s.Rows, one)
+		}
+	}
+	return s
+}
+
+func (r *Recorder) values(k Key, columns int) (values []*int64, events int64) {
+	values = make([]*int64, columns)
+	for i := 0; i < columns && k.Measure.aggregate == level; i++ {
+		values[i] = new(int64)
+	}
+	for _, c := range r.rows[k].cells {
+		column := int((c.start - r.first) / r.width)
+		events += c.events
+		switch {
+		case k.Measure.aggregate == level: // it returns to 0 in the end, so the later changes tell its value
+			for i := range min(column, columns) {
+				*values[i] -= c.value
+			}
+		case column < 0 || column >= columns:
+		case k.Measure.aggregate == median:
+			values[column] = millis(c.times.Quantile(0.5))
+		case k.Measure.aggregate == maximum:
+			values[column] = millis(c.value)
+		default:
+			values[column] = &c.value
+		}
+	}
+	return values, events
+}
+
+func millis(micros int64) *int64 { return new(int64(math.Round(float64(micros) / 1000))) }
+
+func valueOf(n *int64) int64 {
+	if n == nil {
+		return 0
+	}
+	return *n
+}
+
+// labeller returns a function that names a subject with no more words than tell it from the others.
+func labeller(keys []Key, topics map[string]string) func(Subject) string {
+	clients, hosts, severalHosts := map[string]bool{}, map[[2]string]string{}, map[[2]string]bool{}
+	for _, k := range keys {
+		s := k.Of.Value()
+		pod := [2]string{s.Proxy, s.ClientID}
+		clients[s.ClientID] = true
+		if s.Host != "" {
+			severalHosts[pod] = severalHosts[pod] || cmp.Or(hosts[pod], s.Host) != s.Host
+			hosts[pod] = s.Host
+		}
+	}
+	delete(clients, "")
+	return func(s Subject) string {
+		switch {
+		case s.Topic != "" && s.Broker >= 0:
+			return fmt.Sprintf("%s/%d (broker %d)", topics[s.Topic], s.Partition, s.Broker)
+		case s.Topic != "":
+			return fmt.Sprintf("%s/%d", topics[s.Topic], s.Partition)
+		case s.By == ByBroker && s.Broker >= 0:
+			return fmt.Sprint("broker ", s.Broker)
+		}
+		label := cmp.Or(s.Proxy, s.By)
+		if len(clients) > 1 && s.ClientID != "" {
+			label = s.ClientID + " on " + label
+		}
+		if severalHosts[[2]string{s.Proxy, s.ClientID}] {
+			label += " at " + s.Host
+		}
+		return label
+	}
+}
+
+// Is reports whether the row has a measure.
+func (r *Row) Is(m *Measure) bool { return r.measure == m }

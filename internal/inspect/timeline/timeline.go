@@ -1,0 +1,286 @@
+// Package timeline counts what happens to a share group over time. It has no rule, and judges nothing. Times are in
+// microseconds.
+package timeline
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"unique"
+)
+
+// Measure is what a row counts.
+type Measure struct {
+	name      string
+	aggregate aggregate
+	order     int
+}
+
+type aggregate uint8
+
+const (
+	sum     aggregate = iota
+	level             // a gauge, which is recorded as its changes
+	median            // of times, which the rows show in milliseconds
+	maximum           // likewise
+)
+
+var measures int
+
+func measure(name string, a aggregate) *Measure {
+	measures++
+	return &Measure{name, a, measures}
+}
+
+// The measures, in the order of their rows.
+var (
+	Arrived       = measure("arrived", sum)
+	Lag           = measure("lag", sum)
+	InFlight      = measure("in flight", level)
+	Delivered     = measure("delivered", sum)
+	Redelivered   = measure("redelivered", sum)
+	Batches       = measure("batches", sum)
+	EmptyFetches  = measure("empty fetches", sum)
+	Accepted      = measure("accepted", sum)
+	Released      = measure("released", sum)
+	Rejected      = measure("rejected", sum)
+	Renewed       = measure("renewed", sum)
+	Errors        = measure("error", sum)
+	LockEnded     = measure("lock ended", sum)
+	Late          = measure("acknowledged late", sum)
+	LastDelivery  = measure("at delivery limit", sum)
+	DeadLetters   = measure("dead letters", sum)
+	Policy        = measure("policy", sum)
+	NewMembers    = measure("new members", sum)
+	MembersLeft   = measure("members left", sum)
+	MedianHold    = measure("median hold, ms", median)
+	LongestHold   = measure("longest hold, ms", maximum)
+	Lock          = measure("lock, ms", maximum)
+	MedianAnswer  = measure("median answer, ms", median)
+	LongestAnswer = measure("longest answer, ms", maximum)
+	Throttled     = measure("throttled, ms", sum)
+	Proxy         = measure("proxy", sum)
+)
+
+// The values of Subject.By.
+const (
+	ByPod       = "pod"
+	ByPartition = "partition"
+	ByBroker    = "broker"
+)
+
+// Subject is a pod, a partition or a broker. The zero value is the whole group.
+type Subject struct {
+	By                    string
+	Proxy, ClientID, Host string
+	Topic                 string // its id
+	Partition, Broker     int32  // Broker is -1 if it is unknown
+}
+
+// Handle is a Subject that is cheap to compare.
+type Handle = unique.Handle[Subject]
+
+// Group is the subject of a row about the whole group.
+var Group = unique.Make(Subject{})
+
+// Key identifies a row.
+type Key struct {
+	Measure *Measure
+	Detail  string // such as the name of an error
+	Of      Handle
+}
+
+type cell struct {
+	start, value, events int64
+	times                *Histogram // for a median
+}
+
+type row struct{ cells []cell }
+
+// Budget bounds the memory of all Recorders that share it. Beyond the limit, new rows of a measure share one row.
+type Budget struct{ used int }
+
+const (
+	second = 1_000_000
+	// rowLimit is in rows of counts, of up to 35 cells. A row of medians takes as much as medianCost of those.
+	rowLimit, medianCost, cellBuckets = 40_000, 16, 32
+	fewestColumns, mostColumns        = 7, 14
+)
+
+func (m *Measure) cost() int {
+	if m.aggregate == median {
+		return medianCost
+	}
+	return 1
+}
+
+// Recorder has the rows of one group, in intervals that grow with its log.
+type Recorder struct {
+	rows        map[Key]*row
+	budget      *Budget // nil for the copy of Columns
+	window      int64
+	width       int64
+	first, last int64
+}
+
+// WindowStep is the interval of a Recorder with a window.
+const WindowStep = 30 * second
+
+// New returns a Recorder. If window is not 0, it keeps only so much time.
+func New(budget *Budget, window int64) *Recorder {
+	r := &Recorder{rows: map[Key]*row{}, budget: budget, window: window, width: second}
+	if window > 0 {
+		r.width = WindowStep
+	}
+	return r
+}
+
+// wider returns the next width of the intervals. It is a multiple, and a round time.
+func wider(width int64) int64 {
+	for _, seconds := range [...]int64{5, 10, 30, 60, 300, 600, 1800, 3600, 3 * 3600} {
+		if seconds*second > width {
+			return seconds * second
+		}
+	}
+	return 2 * width
+}
+
+// Add counts something, or notes a time for a maximum.
+func (r *Recorder) Add(k Key, at, value int64) {
+	r.cellAt(k, at).add(k.Measure, &cell{value: value, events: 1})
+}
+
+// Observe notes a time for a median, so many times.
+func (r *Recorder) Observe(k Key, at, value, count int64) {
+	c := r.cellAt(k, at)
+	c.events++
+	c.times.Add(value, count)
+	c.times.shrink(cellBuckets)
+}
+
+// Spread divides a count among the intervals of the time in which it was made.
+func (r *Recorder) Spread(k Key, from, to, count int64) {
+	for from < to && count > 0 {
+		end := min(from-from%r.width+r.width, to)
+		share := int64(float64(count) * (float64(end-from) / float64(to-from)))
+		if share > 0 {
+			r.Add(k, from, share)
+		}
+		count -= share
+		from = end
+	}
+	if count > 0 {
+		r.Add(k, to, count)
+	}
+}
+
+// Raise adds to a gauge for some time.
+func (r *Recorder) Raise(k Key, from, to, value int64) {
+	if from/r.width < to/r.width {
+		r.Add(k, from, value)
+		r.Add(k, to, -value)
+	}
+}
+
+func (c *cell) add(m *Measure, o *cell) {
+	c.events += o.events
+	switch {
+	case o.times != nil:
+		c.times.Merge(o.times)
+		c.times.shrink(cellBuckets)
+	case m.aggregate == maximum:
+		c.value = max(c.value, o.value)
+	default:
+		c.value += o.value
+	}
+}
+
+func (r *Recorder) cellAt(k Key, at int64) *cell {
+	if r.budget != nil && (at > r.last || at < r.first) {
+		r.extend(at)
+	}
+	found := r.rows[k]
+	if found == nil && r.budget != nil && r.budget.used >= rowLimit {
+		k = Key{k.Measure, "(others)", unique.Make(Subject{By: k.Of.Value().By, Broker: -1})}
+		found = r.rows[k]
+	}
+	if found == nil {
+		found = new(row)
+		k.Detail = strings.Clone(k.Detail)
+		r.rows[k] = found
+		if r.budget != nil {
+			r.budget.used += k.Measure.cost()
+		}
+	}
+	if r.window > 0 && int64(len(found.cells)) > r.window/r.width+2 { // a backlog can be much longer than the window
+		found.cells = slices.Delete(found.cells, 0, 1)
+	}
+	return found.cellAt(k.Measure, at-at%r.width)
+}
+
+func (w *row) cellAt(m *Measure, start int64) *cell {
+	if n := len(w.cells); n > 0 && w.cells[n-1].start == start {
+		return &w.cells[n-1]
+	}
+	i, found := slices.BinarySearchFunc(w.cells, start, func(c cell, start int64) int { return cmp.Compare(c.start, start) })
+	if !found {
+		w.cells = slices.Insert(w.cells, i, cell{start: start})
+		if m.aggregate == median {
+			w.cells[i].times = new(Histogram)
+		}
+	}
+	return &w.cells[i]
+}
+
+func (r *Recorder) extend(at int64) {
+	r.first = min(cmp.Or(r.first, at), at)
+	r.last = max(r.last, at)
+	for r.window == 0 && (r.last-r.first)/fewestColumns >= wider(r.width) {
+		r.width = wider(r.width)
+		r.rows = r.resampled(r.width)
+	}
+}
+
+func (r *Recorder) resampled(width int64) map[Key]*row {
+	rows := make(map[Key]*row, len(r.rows))
+	for k, narrow := range r.rows {
+		wide := new(row)
+		for _, c := range narrow.cells {
+			wide.cellAt(k.Measure, c.start-c.start%width).add(k.Measure, &c)
+		}
+		rows[k] = wide
+	}
+	return rows
+}
+
+// Forget drops what has ended before a time, and reports whether nothing is left.
+func (r *Recorder) Forget(before int64) (empty bool) {
+	maps.DeleteFunc(r.rows, func(k Key, w *row) bool {
+		w.cells = slices.DeleteFunc(w.cells, func(c cell) bool { return c.start+r.width <= before })
+		if len(w.cells) == 0 {
+			r.budget.used -= k.Measure.cost()
+		}
+		return len(w.cells) == 0
+	})
+	return len(r.rows) == 0
+}
+
+// Columns returns a copy with about a dozen intervals, to which more rows may be added, and the boundaries of those
+// intervals. They begin with the first thing that was recorded, and not before from.
+func (r *Recorder) Columns(from, to int64) (table *Recorder, boundaries []int64) {
+	from = min(max(from, r.first), to)
+	fits := func(step int64) bool { return to/step-from/step < mostColumns }
+	step := r.width
+	for !fits(2 * step) {
+		step = wider(step)
+	}
+	if !fits(step) {
+		step *= 2
+	}
+	from -= from % step
+	for at := from; at <= to+step; at += step {
+		boundaries = append(boundaries, at)
+	}
+	return &Recorder{rows: r.resampled(step), width: step, first: from, last: to}, boundaries
+}

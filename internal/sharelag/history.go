@@ -1,0 +1,86 @@
+package sharelag
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// History has the ends that partitions had at some past times, in microseconds, by the timestamps of their records.
+type History map[int64]map[place]int64
+
+// AddHistory sets History for some times. It takes from known what that has. It needs Describe on the topics.
+func (s *Survey) AddHistory(ctx context.Context, client *kgo.Client, times []time.Time, known History) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	var partitions []Partition
+	for _, g := range s.Groups {
+		partitions = append(partitions, g.Partitions...)
+	}
+	partitions = slices.DeleteFunc(partitions, func(p Partition) bool { return p.Log == nil })
+	s.History = History{}
+	for _, at := range times {
+		if at.After(s.At) || s.History[at.UnixMicro()] != nil {
+			continue
+		}
+		ends := map[place]int64{}
+		var missing []Partition
+		for _, p := range partitions {
+			key := place{p.TopicID, p.Partition}
+			if end, found := known[at.UnixMicro()][key]; found {
+				ends[key] = end
+			} else {
+				missing = append(missing, p)
+			}
+		}
+		if len(missing) > 0 {
+			maps.Copy(ends, endsAt(ctx, client, missing, at))
+		}
+		s.History[at.UnixMicro()] = ends
+	}
+}
+
+// endsAt has the ids of the topics in its keys, because a name can pass to a new topic.
+func endsAt(ctx context.Context, client *kgo.Client, partitions []Partition, at time.Time) map[place]int64 {
+	offsets := listOffsets(ctx, client, partitions, at.UnixMilli(), readUncommitted)
+	ends := map[place]int64{}
+	for _, p := range partitions {
+		offset, answered := offsets[place{p.Topic, p.Partition}]
+		if offset < 0 { // no record is that young
+			offset = p.Log.End
+		}
+		if answered && (offset > p.Log.Start || p.Log.Start == 0) { // deleted records have no times
+			ends[place{p.TopicID, p.Partition}] = min(offset, p.Log.End)
+		}
+	}
+	return ends
+}
+
+// EndAt returns the end that a partition had at a time of History, or its present end for a later time.
+func (s *Survey) EndAt(p *Partition, micros int64) (end int64, known bool) {
+	if micros >= s.At.UnixMicro() {
+		return p.Log.End, true
+	}
+	end, known = s.History[micros][place{p.TopicID, p.Partition}]
+	return end, known
+}
+
+// AddOthers sets Others.
+func (s *Survey) AddOthers(ctx context.Context, client *kgo.Client) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	listed, _ := Groups(ctx, client) // nothing relies on the list being complete
+	others := Survey{Groups: map[string]*Group{}}
+	for _, name := range listed {
+		if s.Groups[name] == nil {
+			others.Groups[name] = &Group{}
+		}
+	}
+	if len(others.Groups) > 0 {
+		others.describeGroups(ctx, client)
+	}
+	s.Others = others.Groups
+}
