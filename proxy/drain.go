@@ -72,6 +72,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 			watch.look(time.Now(), s.connections())
 		case <-tell.C:
 			s.leases.Sweep()
+			s.requestCounts.Sweep(time.Now(), false)
 			s.tellDrain()
 		}
 	}
@@ -87,6 +88,7 @@ func (s *Server) close() <-chan struct{} {
 	idle := make(chan struct{})
 	go func() {
 		s.work.Wait()
+		s.requestCounts.Sweep(time.Now(), true)
 		s.topology.Monitor.Close()
 		s.loops.Close()
 		close(idle)

@@ -22,6 +22,9 @@ func (x *exchange) keeps() int {
 			n += int(unsafe.Sizeof(policy.Held{})) + int(unsafe.Sizeof(policy.Acquisition{}))*cap(x.outcome.Request.Held[i].Acquired)
 		}
 	}
+	if s := x.source; s != nil {
+		n += int(unsafe.Sizeof(*s)) + len(s.Client.ClientID) + len(s.Group) + len(s.Member)
+	}
 	if x.edit != nil {
 		n += x.edit.merge.Size() + x.edit.errors.Size()
 	}

@@ -18,6 +18,7 @@ func (r *requests) isShareRequest(frame []byte, body int) bool {
 
 // otherRequest follows a request that is held whole, but is no share request. It returns the frame to forward instead, or nil.
 func (r *requests) otherRequest(x exchange, frame []byte, body int) ([]byte, error) {
+	r.noteSource(&x, frame, len(frame))
 	switch {
 	case r.key == codec.KeyApiVersions:
 		r.learnSoftware(frame[body:])

@@ -31,6 +31,7 @@ type Auditor struct {
 	now          func() time.Time
 	lookup       *record.Lookup
 	acquisitions bool
+	requests     bool
 
 	metrics   *metrics
 	reporter  *reporter
@@ -82,7 +83,7 @@ func build(cfg Config, s seams) (*Auditor, error) {
 	cfg.fill()
 	cfg.Sinks = slices.DeleteFunc(slices.Clone(cfg.Sinks), func(s Sink) bool { return s.Type == None })
 	a := &Auditor{
-		id: streamID(cfg.Instance, s.random), now: s.now, acquisitions: cfg.Acquisitions,
+		id: streamID(cfg.Instance, s.random), now: s.now, acquisitions: cfg.Acquisitions, requests: cfg.Requests && !cfg.AcksOnly,
 		lookup:   &record.Lookup{TopicName: cfg.TopicName, Limits: cfg.DeliveryLimits},
 		reporter: newReporter(cfg.OnError), done: make(chan struct{}),
 		unsent: unsentCopy{closing: make(chan struct{}), ended: make(chan struct{})},
@@ -180,6 +181,10 @@ func (a *Auditor) startMembers(digestEvery time.Duration, policies []event.Polic
 	}
 	if run := a.storage.unknownEnd(a.outputs); run != "" && digestEvery > 0 {
 		members.Add("unknown_end", run)
+	}
+	if a.requests {
+		members.Add("request_errors", true)
+		members.Add("empty_fetches", a.acquisitions)
 	}
 	if policies != nil {
 		members.Add("policies", policies)

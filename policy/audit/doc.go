@@ -23,6 +23,7 @@
 //
 // Other events:
 //
+//   - "share.requests": a count of the broker's errors, or of fetches without records.
 //   - "share.session": a session was closed by a request without acknowledgements.
 //   - "share.undecodable": a frame that may carry acknowledgements but that no broker would accept, with its SHA-256.
 //   - "policy.action": a policy interfered with a request that acknowledges nothing.

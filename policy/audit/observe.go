@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ackproxy/ackproxy/internal/requestcount"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
@@ -125,6 +126,15 @@ func (a *Auditor) DeadLettered(r policy.DeadLetterReport) {
 	if a.stream.Active() {
 		e := journal.NewEntry(fair.Owner{Confirmed: true})
 		e.Data = record.AppendDeadLetter(e.Data, &r, a.now())
+		a.add(nil, e)
+	}
+}
+
+// Counted queues a share.requests event, if those are turned on. Only the proxy calls it. Like Observe, it never waits.
+func (a *Auditor) Counted(c *requestcount.Count) {
+	if a.requests && (c.Code != 0 || a.acquisitions && a.stream.Active()) {
+		e := journal.NewEntry(fair.Owner{Connection: c.Client.Conn.ID, Confirmed: !c.Unauthorized()})
+		e.Data = record.AppendRequests(e.Data, c, a.lookup)
 		a.add(nil, e)
 	}
 }

@@ -40,7 +40,7 @@ func (s *searcher) line(text []byte) {
 		return
 	}
 	target, ok := line.Target()
-	if !ok {
+	if !ok || string(line.Type) == event.TypeRequests { // a refused group was not served
 		return
 	}
 	s.noteCount(target.Group, line.HighestCount())

@@ -119,6 +119,7 @@ func (a *Answer) findCoordinator(m *kmsg.FindCoordinatorResponse) {
 		}
 	}
 	if a.Version <= 3 {
+		a.noteError(PartError{Code: m.ErrorCode}, m.ErrorMessage)
 		one(&m.ErrorCode, &m.NodeID, &m.Host, &m.Port)
 	}
 	for _, c := range m.Coordinators {
@@ -126,6 +127,7 @@ func (a *Answer) findCoordinator(m *kmsg.FindCoordinatorResponse) {
 	}
 	for i := range m.Coordinators {
 		c := &m.Coordinators[i]
+		a.noteError(PartError{Key: c.Key, Code: c.ErrorCode}, c.ErrorMessage)
 		one(&c.ErrorCode, &c.NodeID, &c.Host, &c.Port)
 	}
 }

@@ -30,6 +30,7 @@ type Answer struct {
 	Delivers     *leases.Answer // filled in from a ShareFetch; nil: not needed
 
 	Reply      policy.Reply // the results of acknowledgements
+	Errors     []PartError  // as the broker gave them
 	ThrottleMs int32        // how long the broker will not read from the connection; only from share requests and Produce
 	Listed     int          // how many brokers a Metadata answer has named
 	Removed    []int32      // brokers that clients cannot reach

@@ -98,7 +98,9 @@ func (a *Answer) shareFetch(s *scanner) {
 		s.each(func() {
 			result := policy.PartitionResult{TopicID: topic, Partition: s.int32()}
 			fetchError := s.int16()
-			s.text()
+			if message := s.text(); fetchError != 0 {
+				a.noteError(PartError{Partition: policy.PartitionID{Topic: topic, Index: result.Partition}, Code: fetchError, Message: string(message)}, nil)
+			}
 			result.ErrorCode = s.int16()
 			confirmed = confirmed || confirms(fetchError) && confirms(result.ErrorCode) // a broker leaves 0 for what was not asked
 			if message := s.text(); a.Collect {

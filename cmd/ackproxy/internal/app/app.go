@@ -22,6 +22,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/stock"
 	"github.com/ackproxy/ackproxy/internal/liveness"
+	"github.com/ackproxy/ackproxy/internal/requestcount"
 	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
@@ -92,6 +93,9 @@ func (l *auditLog) Delivered(d *policy.Delivery) { l.to.Delivered(d) }
 
 // Lapsed implements policy.LeaseObserver.
 func (l *auditLog) Lapsed(e *policy.Lapse) { l.to.Lapsed(e) }
+
+// Counted implements requestcount.Observer.
+func (l *auditLog) Counted(c *requestcount.Count) { l.to.Counted(c) }
 
 // New binds all listeners and opens all sinks, but does not serve yet. On an error it cleans up. Cancel ctx to stop
 // it early.
@@ -242,6 +246,7 @@ func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 		QueueBytes:     a.config.Memory.AuditQueue / int64(a.config.AuditLogs()),
 		RecentBytes:    int(a.config.Memory.RecentLines) / a.config.AuditLogs(),
 		Acquisitions:   a.config.Audit.Acquisitions,
+		Requests:       true,
 		DeliveryLimits: a.limits,
 		Instance:       cmp.Or(a.options.Instance, a.config.Audit.Instance),
 		Policies:       chain,

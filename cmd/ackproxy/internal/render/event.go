@@ -24,6 +24,8 @@ type eventWriter struct {
 	columns int  // width of the terminal; 0 means that lines are not cut
 	group   bool // whether to show the group
 	Proxy   bool // whether to show the proxy
+	// EmptyFetches says whether to show the counts of fetches without records.
+	EmptyFetches bool
 	// Focus, if set, chooses the ranges of an acknowledgement whose type gets the columns.
 	Focus func(event.Range) bool
 	// TopicName, if set, names the topic of a line that has only its id. It may return "".
@@ -74,6 +76,9 @@ func (w *eventWriter) event(e *story.Event) {
 	if e.Control != nil && e.Control.Kind == event.KindDigest {
 		return
 	}
+	if e.Requests != nil && e.Requests.ErrorCode == 0 && !w.EmptyFetches {
+		return
+	}
 	t := told{who: term.Visible(e.Client())}
 	if e.Target.TopicID != "" {
 		topic := e.Target.Topic
@@ -98,6 +103,8 @@ func (w *eventWriter) event(e *story.Event) {
 			t.what, t.style = "lost", term.Alarm
 		}
 		w.deadLetters(e, &t)
+	case event.TypeRequests:
+		w.requests(e, &t)
 	case "audit.control":
 		w.control(e, &t)
 	case "share.session":
@@ -262,6 +269,26 @@ func (w *eventWriter) lapse(e *story.Event, t *told) {
 		t.offsets = w.delivered(e.Lease.Ranges)
 		t.add(term.Plain, term.Visible(words(e.Lease.Reason)))
 		t.add(term.Plain, "held "+lasting(e.Lease.Ranges[0].HeldMs))
+	}
+}
+
+func (w *eventWriter) requests(e *story.Event, t *told) {
+	r := e.Requests
+	if r == nil {
+		return
+	}
+	t.what, t.style = "idle", term.Dim
+	answer := "no records"
+	if r.ErrorCode != 0 {
+		t.what, t.style = "refused", term.Alarm
+		answer = cmp.Or(term.Visible(r.ErrorName), fmt.Sprint("error ", r.ErrorCode))
+	}
+	t.add(t.style, fmt.Sprintf("%s for %d %s", answer, r.Count, term.Visible(r.API)))
+	if !r.Confirmed {
+		t.add(term.Yellow, "unconfirmed")
+	}
+	if r.ErrorMessage != "" {
+		t.add(term.Plain, term.Visible(strings.TrimSuffix(r.ErrorMessage, ".")))
 	}
 }
 

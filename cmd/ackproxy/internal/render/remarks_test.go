@@ -30,6 +30,7 @@ func TestEventsSayWhatHappened(t *testing.T) {
 		{"share.ack", ack("reject") + `"policy":[{"name":"p","action":"change","ranges":[{"first":0,"last":0,"to":"release"}]}]`, "reject orders/0 0 ok, 0 sent as release, policy p"},
 		{"share.ack", ack("accept") + `"request":{"carrier":"txn_share_acknowledge"}`, "accept orders/0 0 pending in a transaction"},
 		{"share.ack", ack("reject", "reject") + logtest.Letters(1, 1, "too large"), "reject orders/0 0-1 ok, dead letter 1 without its payload (unavailable: too large)"},
+		{"share.requests", `"requests":{"api":"ShareFetch","count":7,"error_code":999,"error_message":"No."}`, "refused orders/0 error 999 for 7 ShareFetch, unconfirmed, No"},
 		{"share.dead_letter", logtest.Letters(4, 4, ""), "kept orders/0 dead letter 4"},
 		{"share.dead_letter", strings.Replace(logtest.Letters(4, 4, ""), "produced", "lost", 1), "lost orders/0 dead letter 4 lost"},
 	} {

@@ -90,6 +90,8 @@ func (f *Formatter) Format(r *record.Record, joined *join.Result, seq uint64) *L
 		}
 	case record.KindDeadLetter:
 		f.deadLetterReport()
+	case record.KindRequests:
+		f.requests()
 	case record.KindControl:
 		f.control()
 	case record.KindGap:

@@ -36,6 +36,7 @@ type Meter struct {
 	unconfirmed *series                           // for everything that the broker has not confirmed
 	latest      found
 	counted     *countedDeliveries
+	requests    requestErrors
 }
 
 // owners says which open Meter counts in a vector. When it closes, the vector stays registered with its counts.
@@ -55,6 +56,7 @@ func New(r *Registry, maxSeries int, policies *policy.Chain, lookup *record.Look
 	m.anomaliesVec = r.Counter("ackproxy_share_anomalies_total", "Unexpected requests and answers.", "group", "kind")
 	m.editsVec = r.Counter("ackproxy_policy_edits_total", "Records whose acknowledgement a policy changed or withheld.", "policy", "action")
 	m.holdVecs = newHoldVecs(r)
+	m.requests = newRequestErrors(r, maxSeries)
 	if _, taken := owners.LoadOrStore(m.acksVec, m); taken {
 		return nil
 	}
@@ -89,6 +91,8 @@ func (m *Meter) Count(r *record.Record, joined *join.Result) {
 		m.countExchange(r, joined)
 	case record.KindLease:
 		m.countLease(r)
+	case record.KindRequests:
+		m.requests.count(r)
 	}
 }
 

@@ -67,6 +67,9 @@ func (d *Decoder) Decode(data []byte) (*Record, error) {
 		d.letter(&r.DeadLetter.DeadLetter)
 		r.DeadLetter.At = d.time()
 		r.DeadLetter.DeliveryCount = int16(d.int())
+	case KindRequests:
+		d.actor(r)
+		d.requests(&r.Requests)
 	case KindControl:
 		r.Control.Kind = d.string()
 		r.Control.At = d.time()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/requestcount"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
@@ -25,6 +26,7 @@ const (
 	KindControl
 	KindGap
 	KindLines // an intent of a release that kept them as lines
+	KindRequests
 )
 
 // The tags of later sections.
@@ -42,7 +44,7 @@ type Record struct {
 	Origin     string
 	ThrottleMs int64 // for a lease
 
-	Actor Actor // for an exchange, a lease and dead letters
+	Actor Actor // for an exchange, a lease, dead letters and requests
 	// Topics and Limit are what was known when the record was made. A run that recovers it may not know them yet.
 	Topics []Topic
 	Limit  policy.DeliveryLimit
@@ -50,6 +52,7 @@ type Record struct {
 	Exchange   Exchange
 	Lease      Lease
 	DeadLetter DeadLetter
+	Requests   requestcount.Count // Actor has its source
 	Control    Control
 	Gap        tally.Gap
 	Lines      []byte

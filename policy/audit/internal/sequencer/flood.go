@@ -77,6 +77,9 @@ func anyAccepted(joined *join.Result) bool {
 
 // effect is join.EffectOf, with what is known about the connection and the brokers.
 func (f *flood) effect(r *record.Record, joined *join.Result) join.Effect {
+	if r.Kind == record.KindRequests && r.Requests.Unauthorized() {
+		return join.Impossible
+	}
 	effect := join.EffectOf(r, joined)
 	if effect == join.Possible || r.Actor.Conn == nil {
 		return join.Possible
@@ -108,10 +111,14 @@ func (s *Sequencer) exceedsRate(r *record.Record, joined *join.Result) bool {
 	if hasLogin(r) {
 		rate = s.flood.loggedIn
 	}
+	payer := r.Actor.Conn.ID
+	if r.Kind == record.KindRequests && hasLogin(r) { // a count spans connections
+		payer = r.Actor.Principal.Name
+	}
 	trial := s.spare.Get().(*converter) // the stream's own formatter would use up ids
 	defer s.spare.Put(trial)
 	lines := trial.formatter.Format(r, joined, 1)
-	if len(lines.Text) == 0 || rate.Take(r.Actor.Conn.ID, len(lines.Text), s.cfg.Line.Now()) || !s.isHarmless(effect) {
+	if len(lines.Text) == 0 || rate.Take(payer, len(lines.Text), s.cfg.Line.Now()) || !s.isHarmless(effect) {
 		return false
 	}
 	s.countSuppressed(r, &lines.Tally)

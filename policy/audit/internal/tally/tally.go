@@ -25,12 +25,13 @@ const (
 	PresumedArchived
 	PolicyAction
 	DeadLetter
+	Requests
 	Types // their number
 )
 
 var names = [Types]string{
 	event.TypeAck, event.TypeSummary, event.TypeSession, event.TypeUndecodable, event.TypeAdminRequest, event.TypeControl,
-	event.TypeAcquire, event.TypeLeaseLapsed, event.TypePresumedArchived, event.TypePolicyAction, event.TypeDeadLetter,
+	event.TypeAcquire, event.TypeLeaseLapsed, event.TypePresumedArchived, event.TypePolicyAction, event.TypeDeadLetter, event.TypeRequests,
 }
 
 // String returns the name that lines have for the type.

@@ -137,6 +137,7 @@ func (t *tally) Write(lines []byte) (int, error) {
 			t.problem(err.Error())
 		case e.Type == "share.ack":
 			t.audited(e)
+		case e.Requests != nil:
 		case e.Type == "share.session" || e.Lease.Connection != "" || e.Type == "audit.control" && e.Control != nil && e.Control.Kind != "gap" && e.Control.Kind != "coverage":
 		default:
 			t.problem("audit: " + string(bytes.TrimSpace(line)))

@@ -19,7 +19,7 @@ import (
 
 var (
 	ackTypes   = []string{"accept", "release", "reject", "renew", "gap"}
-	eventTypes = []string{"acquire", "ack", "lease_lapsed", "presumed_archived", "dead_letter", "summary", "session", "undecodable", "policy.action", "admin.request", "audit.control"}
+	eventTypes = []string{"acquire", "ack", "lease_lapsed", "presumed_archived", "dead_letter", "requests", "summary", "session", "undecodable", "policy.action", "admin.request", "audit.control"}
 	verdicts   = []string{"accepted", "refused", "unknown", "not_sent"}
 	// printedTypes has the types for the words that tail prints.
 	printedTypes = map[string]string{"got": "acquire", "lapsed": "lease_lapsed", "kept": "dead_letter", "left": "session"}
@@ -115,6 +115,9 @@ func (f *eventFilter) choosesLine(line []byte, hold bool) (bool, error) {
 // chooses reports whether an event matches, apart from its topic. Offset and type must match the same range.
 func (f *eventFilter) chooses(e *story.Event) bool {
 	if e.Control != nil && e.Control.Kind == event.KindDigest && f.kind != event.TypeControl {
+		return false
+	}
+	if e.Requests != nil && e.Requests.ErrorCode == 0 && f.kind != "requests" {
 		return false
 	}
 	t := &e.Target

@@ -76,6 +76,7 @@ Exit status:
 			events := render.NewEventWriter(cmd.OutOrStdout(), f.group == "")
 			events.Proxy = inTopic
 			events.Focus = f.focuses
+			events.EmptyFetches = true // the filter decides
 			if f.topics != nil {
 				events.TopicName = f.topics.nameOf
 			}

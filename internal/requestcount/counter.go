@@ -1,0 +1,189 @@
+// Package requestcount counts the brokers' errors, and fetches without records, over intervals and across connections.
+// The proxy counts, and the audit log writes the counts as share.requests lines.
+package requestcount
+
+import (
+	"net"
+	"sync"
+	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+const (
+	interval        = 10 * time.Second
+	longestInterval = time.Minute // for a member that stays without records
+	maxRights       = 4096
+)
+
+// Source says who has sent a request. The names are the client's claims.
+type Source struct {
+	Client        policy.Client
+	Group, Member string
+}
+
+// Result is what a broker has answered.
+type Result struct {
+	API, Code int16
+	Partition policy.PartitionID // zero for the whole request
+	Confirmed bool               // the broker has shown that the client may use the group
+}
+
+// Unauthorized reports whether a client without any right can cause the result.
+func (r *Result) Unauthorized() bool {
+	return !r.Confirmed || r.Code == kerr.GroupAuthorizationFailed.Code
+}
+
+// Count counts equal results of one source. Code 0 stands for fetches without records.
+type Count struct {
+	Source
+	Result
+	Message  string
+	From, To time.Time // of the first and the last answer
+	Answers  int64
+	Longest  time.Duration
+}
+
+// Observer is a policy.Observer that wants the counts. It must return at once.
+type Observer interface{ Counted(*Count) }
+
+// quota limits the entries of one kind: for each owner, and for all together.
+type quota struct{ each, all int }
+
+var (
+	unauthorizedQuota = &quota{16, 512}
+	errorQuota        = &quota{512, 4096}
+	memberQuota       = &quota{8192, 16384}
+)
+
+// account is an owner's use of a quota. The owner is a principal, or else a host. Without one, it is the use of all.
+type account struct {
+	quota *quota
+	owner string
+}
+
+type key struct {
+	account
+	Result
+	broker                  int32
+	clientID, group, member string
+}
+
+func keyOf(s *Source, r Result) key {
+	a := account{errorQuota, s.Client.Principal.Name}
+	if a.owner == "" {
+		a.owner, _, _ = net.SplitHostPort(s.Client.Conn.Client)
+	}
+	if r.Code == 0 {
+		a.quota = memberQuota
+	} else if r.Unauthorized() {
+		a.quota = unauthorizedQuota
+	}
+	return key{a, r, s.Client.Conn.BrokerID, s.Client.ClientID, s.Group, s.Member}
+}
+
+// right says that a broker has let a principal use a group.
+type right struct{ principal, group string }
+
+// Counter has the counts of a proxy. It is safe for concurrent use.
+type Counter struct {
+	observers []Observer
+	rights    *lru.Cache[right, struct{}]
+
+	mu      sync.Mutex // taken before the lock of an entry
+	entries map[key]*entry
+	used    map[account]int
+}
+
+// New returns a Counter, or nil if none of the observers is an Observer.
+func New(observers []policy.Observer) *Counter {
+	c := &Counter{entries: map[key]*entry{}, used: map[account]int{}}
+	for _, o := range observers {
+		if wants, ok := o.(Observer); ok {
+			c.observers = append(c.observers, wants)
+		}
+	}
+	if c.observers == nil {
+		return nil
+	}
+	c.rights, _ = lru.New[right, struct{}](maxRights) // the size is valid
+	return c
+}
+
+// lockEntry returns the locked entry for a result. Beyond its quota, an error is counted without client, member and
+// partition, and beyond twice the quota without any name. Fetches without records then get nil.
+func (c *Counter) lockEntry(s Source, r Result) *entry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	k := keyOf(&s, r)
+	if !c.fits(k, 1) {
+		if r.Code == 0 {
+			return nil
+		}
+		s.Client.ClientID, s.Member = "", ""
+		r.Partition = policy.PartitionID{}
+		k = keyOf(&s, r)
+	}
+	if !c.fits(k, 2) {
+		s = Source{Client: policy.Client{Conn: &policy.Conn{BrokerID: k.broker}}}
+		r.Confirmed = false
+		k = keyOf(&s, r)
+	}
+	e := c.entries[k]
+	if e == nil {
+		e = &entry{count: Count{Result: r}}
+		c.entries[k] = e
+		c.charge(k.account, 1)
+	}
+	e.mu.Lock()
+	e.count.Source = s
+	return e
+}
+
+func (c *Counter) fits(k key, factor int) bool {
+	return c.entries[k] != nil || c.used[k.account] < factor*k.quota.each && c.used[account{quota: k.quota}] < factor*k.quota.all
+}
+
+func (c *Counter) charge(own account, n int) {
+	for _, a := range [...]account{own, {quota: own.quota}} {
+		c.used[a] += n
+		if c.used[a] == 0 {
+			delete(c.used, a)
+		}
+	}
+}
+
+// Sweep reports the counts that are due, and forgets unused entries. With final, no count waits for its interval to end.
+// A nil Counter does nothing.
+func (c *Counter) Sweep(now time.Time, final bool) {
+	if c == nil {
+		return
+	}
+	var due []*Count
+	c.mu.Lock()
+	for k, e := range c.entries {
+		e.mu.Lock()
+		unused := now.Sub(e.count.To) >= interval
+		if e.reportable(now) && (final || unused || !now.Before(e.due)) {
+			due = append(due, e.take(now))
+		} else if unused && !now.Before(e.due) {
+			e.removed = true
+			delete(c.entries, k)
+			c.charge(k.account, -1)
+		}
+		e.mu.Unlock()
+	}
+	c.mu.Unlock()
+	for _, count := range due {
+		c.report(count)
+	}
+}
+
+func (c *Counter) report(count *Count) {
+	for _, o := range c.observers {
+		o.Counted(count)
+	}
+}

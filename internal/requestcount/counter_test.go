@@ -1,0 +1,148 @@
+package requestcount
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+type recorder struct {
+	policy.Observer
+	counts  []*Count
+	answers []int64
+}
+
+func (r *recorder) Counted(c *Count) {
+	r.counts = append(r.counts, c)
+	r.answers = append(r.answers, c.Answers)
+}
+
+func newCounter() (*Counter, *recorder) {
+	r := new(recorder)
+	return New([]policy.Observer{r}), r
+}
+
+func at(second int) time.Time { return time.Unix(int64(1000+second), 0) }
+
+func source(principal, group string) *Source {
+	return &Source{Client: policy.Client{Conn: &policy.Conn{Client: "host:1"}, Principal: policy.Principal{Name: principal}}, Group: group, Member: "m"}
+}
+
+// answerOnce uses a new connection.
+func answerOnce(c *Counter, s *Source, api, code int16, second int) {
+	(&Connection{Counter: c}).Answered(s, Result{API: api, Code: code}, "", at(second), at(second))
+}
+
+func TestErrorsSpanConnections(t *testing.T) {
+	c, got := newCounter()
+	for second := range 25 {
+		answerOnce(c, source("a", "g"), codec.KeyShareGroupHeartbeat, 81, second)
+		c.Sweep(at(second), second == 24)
+	}
+	if !slices.Equal(got.answers, []int64{1, 10, 10, 4}) {
+		t.Error(got.answers)
+	}
+}
+
+func TestConfirmed(t *testing.T) {
+	const heartbeat, find = codec.KeyShareGroupHeartbeat, codec.KeyFindCoordinator
+	for name, one := range map[string]struct {
+		earlier, later *Source
+		api, code      int16 // of the earlier answer
+		want           bool
+	}{
+		"same principal":   {source("a", "g"), source("a", "g"), heartbeat, 0, true},
+		"full group":       {source("a", "g"), source("a", "g"), heartbeat, 81, true},
+		"other principal":  {source("a", "g"), source("b", "g"), heartbeat, 0, false},
+		"other group":      {source("a", "h"), source("a", "g"), heartbeat, 0, false},
+		"anonymous":        {source("", "g"), source("", "g"), heartbeat, 0, false},
+		"only Describe":    {source("a", "g"), source("a", "g"), find, 15, false},
+		"before the check": {source("a", "g"), source("a", "g"), heartbeat, 42, false},
+		"unknown code":     {source("a", "g"), source("a", "g"), heartbeat, 999, false},
+	} {
+		c, got := newCounter()
+		answerOnce(c, one.earlier, one.api, one.code, 0)
+		c.Sweep(at(0), true)
+		answerOnce(c, one.later, find, 30, 1)
+		c.Sweep(at(1), true)
+		if last := got.counts[len(got.counts)-1]; last.Code != 30 || last.Confirmed != one.want {
+			t.Errorf("%s: %+v", name, last)
+		}
+	}
+}
+
+func TestInventedNames(t *testing.T) {
+	const invented = 10000
+	for principals, most := range map[int]int{1: 2 * unauthorizedQuota.each, invented: 2 * unauthorizedQuota.all} {
+		c, got := newCounter()
+		for i := range invented {
+			answerOnce(c, source(fmt.Sprint(i%principals), fmt.Sprint(i)), codec.KeyFindCoordinator, 30, 0)
+		}
+		answerOnce(c, source("honest", "full"), codec.KeyShareGroupHeartbeat, 81, 0)
+		answerOnce(c, source("honest", "denied"), codec.KeyFindCoordinator, 30, 0)
+		c.Sweep(at(0), false)
+		sum, named := int64(0), map[string]bool{}
+		for _, count := range got.counts {
+			sum += count.Answers
+			named[count.Group] = count.Member != ""
+		}
+		if sum != invented+2 || len(got.counts) > most+3 || !named["full"] || principals == 1 && !named["denied"] {
+			t.Errorf("%d principals: %d answers in %d counts; named: %v, %v", principals, sum, len(got.counts), named["full"], named["denied"])
+		}
+		c.Sweep(at(10), false)
+		if len(c.entries)+len(c.used) > 0 {
+			t.Errorf("%d entries and %d accounts stay", len(c.entries), len(c.used))
+		}
+	}
+}
+
+func TestFetchesWithoutRecords(t *testing.T) {
+	for name, one := range map[string]struct {
+		fetches, recordsEvery int
+		want                  []int64
+	}{
+		"busy":               {200, 5, nil},
+		"idle, then silent":  {205, 1000, []int64{10, 10, 20, 40, 60, 60, 5}},
+		"idle, then records": {35, 35, []int64{10, 10, 14}},
+	} {
+		c, got := newCounter()
+		conn := Connection{Counter: c}
+		for second := 1; second <= one.fetches+10; second++ {
+			if second <= one.fetches {
+				conn.Fetched(source("a", "g"), second%one.recordsEvery == 0, at(second-1), at(second))
+			}
+			c.Sweep(at(second), false)
+		}
+		if !slices.Equal(got.answers, one.want) || slices.ContainsFunc(got.counts, func(c *Count) bool { return c.Longest != time.Second }) {
+			t.Errorf("%s: %v", name, got.answers)
+		}
+	}
+}
+
+func TestFetchAfterPause(t *testing.T) {
+	c, got := newCounter()
+	conn := Connection{Counter: c}
+	conn.Fetched(source("a", "g"), true, at(0), at(0))
+	c.Sweep(at(20), false)
+	conn.Fetched(source("a", "g"), false, at(0), at(30))
+	c.Sweep(at(30), false)
+	if len(got.counts) != 1 || got.counts[0].Longest != 30*time.Second {
+		t.Error(got.counts)
+	}
+}
+
+func TestFetchAllocatesNothing(t *testing.T) {
+	c, _ := newCounter()
+	conn, s := Connection{Counter: c}, source("a", "g")
+	if n := testing.AllocsPerRun(100, func() {
+		onStack := *s
+		conn.Fetched(&onStack, false, at(0), at(0))
+		conn.Fetched(&onStack, true, at(0), at(0))
+	}); n > 0 {
+		t.Errorf("%v allocations", n)
+	}
+}

@@ -1,0 +1,41 @@
+package meter
+
+import (
+	"cmp"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/metriclabel"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
+)
+
+// requestErrors has a limit of its own, so that refused groups cannot replace the series of those that get records.
+type requestErrors struct {
+	vec    *prometheus.CounterVec
+	recent *simplelru.LRU[[3]string, struct{}] // the labels of confirmed groups
+}
+
+func newRequestErrors(r *Registry, maxSeries int) requestErrors {
+	vec := r.Counter("ackproxy_share_request_errors_total",
+		"Errors of the brokers for ShareFetch (one for each partition), ShareGroupHeartbeat and FindCoordinator. They are added every 10 seconds.", "group", "api", "error")
+	vec.WithLabelValues(metriclabel.Unconfirmed, codec.Name(codec.KeyFindCoordinator), kerr.GroupAuthorizationFailed.Message)
+	recent, _ := simplelru.NewLRU(maxSeries, func(labels [3]string, _ struct{}) { vec.DeleteLabelValues(labels[:]...) }) // the size is valid
+	return requestErrors{vec, recent}
+}
+
+func (m requestErrors) count(r *record.Record) {
+	c := &r.Requests
+	if c.Code == 0 {
+		return
+	}
+	labels := [3]string{metriclabel.Unconfirmed, codec.Name(c.API), cmp.Or(join.ErrorName(c.Code), otherLabel)}
+	if c.Confirmed {
+		labels[0] = metriclabel.Of(string(r.Actor.Group))
+		m.recent.Add(labels, struct{}{})
+	}
+	m.vec.WithLabelValues(labels[:]...).Add(float64(c.Answers))
+}
