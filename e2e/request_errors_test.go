@@ -91,13 +91,13 @@ func (r *attackRig) awaitSeries(t *testing.T, prefix string) {
 func (r *attackRig) awaitRefusal(t *testing.T, api, name, groupLabel string) *audit.Event {
 	t.Helper()
 	r.awaitSeries(t, fmt.Sprintf("ackproxy_share_request_errors_total{api=%q,error=%q,group=%q}", api, name, groupLabel))
-	lines := r.audited(t, r.group)
+	lines := audited(t, r.Gateway)
 	i := slices.IndexFunc(lines, func(e *audit.Event) bool { return e.Requests != nil && e.Requests.ErrorName == name })
 	if i < 0 {
 		t.Fatalf("no line has %s", name)
 	}
 	e := lines[i]
-	if q := e.Requests; q.API != api || q.Count < 1 || q.Confirmed != (groupLabel == r.group) || e.Client() != "pod-a" {
+	if q := e.Requests; q.API != api || q.Count < 1 || q.Confirmed != (groupLabel == r.group) || e.Client() != "pod-a" || e.Target.Group != r.group {
 		t.Errorf("%+v of %+v", q, e.Actor)
 	}
 	out, said, _ := fleetCommand(t, "tail", "--group", r.group, "--until", time.Now().Format(time.RFC3339Nano), r.Audit)
