@@ -67,7 +67,7 @@ func TestDefaultPathAllocations(t *testing.T) {
 }
 
 func defaultAuditor(t *testing.T, withFile bool) *audit.Auditor {
-	cfg := audit.Config{StateDir: t.TempDir(), Acquisitions: true, Digest: audit.Digest{Every: time.Minute}, Registerer: prometheus.NewRegistry(),
+	cfg := audit.Config{StateDir: t.TempDir(), Acquisitions: true, Requests: true, Digest: audit.Digest{Every: time.Minute}, Registerer: prometheus.NewRegistry(),
 		TopicName: func(codec.UUID) (string, bool) { return "orders", true }, OnError: func(err error) { t.Error(err) }}
 	if withFile {
 		cfg.Sinks = []audit.Sink{{Type: audit.File, Path: filepath.Join(cfg.StateDir, "audit.jsonl")}}
