@@ -58,6 +58,7 @@ var faults = []fault{
 	{name: "deploy", help: "the members restart in turn", start: (*rig).deploy, measure: onPurpose},
 	{name: "scale-to-zero", help: "all members stop for a while, as on a schedule", start: (*rig).scaleToZero, lasts: 15 * time.Second, measure: onPurpose},
 	{name: "backfill", help: "1,000 records arrive at once", start: (*rig).backfill, lasts: 10 * time.Second},
+	{name: "new-rules", help: "the file of rules changes", start: (*rig).changeRules, lasts: 5 * time.Second},
 	{name: "upgrade", help: "the proxies restart in turn, with the program under test", start: (*rig).upgrade, measure: againstNothing},
 	{name: "burst", help: "the worker rejects 30 records at once, and nobody may be paged", start: (*rig).rejectBurst, lasts: 200 * time.Second},
 	{name: "spool-lost", help: "its pod is replaced while dead letters wait in the spool", start: (*rig).loseSpool,

@@ -30,6 +30,7 @@ type evidence struct {
 	produced map[client.Record]time.Time
 	audited  map[groupRecord][]string // the types that the audit lines say were asked
 	letters  map[groupRecord]bool
+	changes  map[groupRecord]change
 }
 
 // finish lets the members settle all records, stops them and the proxies, and reads the topics.
@@ -37,7 +38,7 @@ func (r *rig) finish(ctx context.Context) (e *evidence, err error) {
 	log.Print("comparing the ledgers")
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	e = &evidence{audited: map[groupRecord][]string{}, letters: map[groupRecord]bool{}}
+	e = &evidence{audited: map[groupRecord][]string{}, letters: map[groupRecord]bool{}, changes: map[groupRecord]change{}}
 	e.produced, err = r.producer.stop(ctx)
 	if err != nil {
 		return nil, err
@@ -76,6 +77,7 @@ func (e *evidence) readAudit(ctx context.Context, bootstrap, file string) error 
 		if err != nil {
 			return fmt.Errorf("%s/%d/%d: %w", r.Topic, r.Partition, r.Offset, err)
 		}
+		e.addChanges(line)
 		for _, asked := range line.Ack.Asked {
 			for offset := asked.First; offset <= asked.Last; offset++ {
 				key := groupRecord{line.Target.Group, client.Record{Partition: line.Target.Partition, Offset: int64(offset)}}
@@ -84,6 +86,20 @@ func (e *evidence) readAudit(ctx context.Context, bootstrap, file string) error 
 		}
 	}
 	return errors.Join(err, os.WriteFile(file, text, 0o644))
+}
+
+func (e *evidence) addChanges(line *event.Event) {
+	for _, action := range line.Policy {
+		if action.Action != "change" || action.Name == "dlq" || line.Verdict.State != event.VerdictAccepted {
+			continue
+		}
+		for _, changed := range action.Ranges {
+			for offset := changed.First; offset <= changed.Last; offset++ {
+				key := groupRecord{line.Target.Group, client.Record{Partition: line.Target.Partition, Offset: int64(offset)}}
+				e.changes[key] = change{action.Name, action.Reason, line.At()}
+			}
+		}
+	}
 }
 
 func (e *evidence) readLetters(ctx context.Context, bootstrap string) error {
@@ -104,13 +120,13 @@ func (e *evidence) readLetters(ctx context.Context, bootstrap string) error {
 // tally is what the ledgers say about some members' records.
 type tally struct {
 	records  int
-	repeated int // finished more than once
+	repeated int // finished more than once, apart from the try that a policy has added
 	lost     int // never finished; or, behind a proxy, without its audit line or dead letter
 	invented int // with a dead letter, or an Accept or Reject in the audit, that the member never asked for
 }
 
-// add counts a member's records that were produced in a period.
-func (t *tally) add(m *member, acks []client.Event, p period, e *evidence) {
+// finishedBy returns the Accepts and Rejects of each record in a ledger.
+func finishedBy(acks []client.Event) map[client.Record][]string {
 	finished := map[client.Record][]string{}
 	for _, ack := range acks {
 		if ack.Type != "release" {
@@ -118,16 +134,26 @@ func (t *tally) add(m *member, acks []client.Event, p period, e *evidence) {
 			finished[record] = append(finished[record], ack.Type)
 		}
 	}
+	return finished
+}
+
+// add counts a member's records that were produced in a period.
+func (t *tally) add(m *member, acks []client.Event, p period, e *evidence) {
+	finished := finishedBy(acks)
 	for record, at := range e.produced {
 		if at.Before(p.from) || !at.Before(p.to) {
 			continue
 		}
 		t.records++
 		asked := finished[record]
-		if len(asked) > 1 {
+		key := groupRecord{m.Group, record}
+		expected := 1
+		if _, changed := e.changes[key]; changed {
+			expected++
+		}
+		if len(asked) > expected {
 			t.repeated++
 		}
-		key := groupRecord{m.Group, record}
 		lost, invented := len(asked) == 0, false
 		compare := func(kind string, stored bool) {
 			lost = lost || !stored && slices.Contains(asked, kind)

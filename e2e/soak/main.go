@@ -45,7 +45,7 @@ func main() {
 	flag.BoolVar(&o.tls, "tls", false, "brokers and gateway use TLS")
 	flag.DurationVar(&o.stay, "stay", 0, "run no fault, but stay up so long for faults by hand")
 	flag.StringVar(&o.program, "program", "", "path of another ackproxy than that of the checkout")
-	flag.StringVar(&o.from, "from", "", "path of an older ackproxy: the proxies begin with it, and the first fault is upgrade")
+	flag.StringVar(&o.from, "from", "", "path of an older ackproxy: the proxies begin with it, have no rule or plugin, and the first fault is upgrade")
 	flag.Usage = usage
 	flag.Parse()
 	log.SetFlags(log.Ltime)
@@ -109,11 +109,12 @@ func run(ctx context.Context, o options) error {
 		return err
 	}
 	ledgersOK := r.printTable(os.Stdout, periods, stored)
+	changesOK := r.printChanges(os.Stdout, stored)
 	alertsOK := printAlerts(os.Stdout, r.happened, alerts)
 	reportOK := r.printStalls(os.Stdout, periods, found)
 	printCheckpoints(os.Stdout, checkpoints)
 	logOK := r.verify(ctx, os.Stdout)
-	if !ledgersOK || !alertsOK || !reportOK || !logOK {
+	if !ledgersOK || !changesOK || !alertsOK || !reportOK || !logOK {
 		return fmt.Errorf("not all rows are ok; the logs are in %s", r.dir)
 	}
 	return os.RemoveAll(r.dir)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
@@ -29,7 +30,7 @@ type proxy struct {
 
 func allBrokers() []string { return []string{brokerAddress(1), brokerAddress(2), brokerAddress(3)} }
 
-// configure writes the configuration: an audit topic and dead letters, as in the recipe for Kubernetes.
+// configure writes the configuration: an audit topic and dead letters, as in the recipe for Kubernetes, and the rig's policies.
 func (p *proxy) configure(listen, upstream settings) error {
 	r := p.rig
 	listen["bootstrap"] = p.ip + ":19092"
@@ -52,7 +53,7 @@ func (p *proxy) configure(listen, upstream settings) error {
 		"state":    state,
 		"drain":    drain,
 		"audit":    settings{"instance": p.name, "sinks": []settings{{"type": "kafka", "topic": auditTopic}}},
-		"policies": []settings{{"name": "dlq", "builtin": "dlq", "config": letters}},
+		"policies": append(slices.Clip(r.policies), settings{"name": "dlq", "builtin": "dlq", "config": letters}),
 	}, "", "  ")
 	if err != nil {
 		return err

@@ -52,6 +52,9 @@ type rig struct {
 	all      []*member
 	worker   *worker
 
+	policies     []settings  // those before dlq
+	rulesWritten []time.Time // for each version of the rules
+
 	installed  string // the program of new proxies
 	prometheus *prometheus.Server
 	happened   []occurrence
@@ -67,7 +70,7 @@ func (r *rig) start(ctx context.Context) (err error) {
 	r.installed = cmp.Or(r.from, r.program)
 	steps := []func(context.Context) error{r.network.create, r.startBrokers}
 	if r.members > 0 {
-		steps = append(steps, r.createTopics, r.startGateway, r.startPage, r.startMembers, r.startWorker, r.startProducer, r.awaitMembers, r.startPrometheus)
+		steps = append(steps, r.preparePolicies, r.createTopics, r.startGateway, r.startPage, r.startMembers, r.startWorker, r.startProducer, r.awaitMembers, r.startPrometheus)
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
