@@ -96,7 +96,10 @@ func otherPositions(f *dlqFixture) {
 		return err == nil
 	})
 	f.redrive("", 0, "3 records read, 0 redriven")
+	f.redrive("--group "+f.topic+"-g", 1, "group of an application")
+	f.redrive("--group "+f.join("idle").Group, 1, "group of an application")
 	f.redrive("--group afresh", 0, " 3 redriven")
+	f.redrive("--afresh afresh", 0, " 0 redriven")
 	f.read(f.topic, 9)
 }
 

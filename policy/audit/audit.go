@@ -84,7 +84,7 @@ func build(cfg Config, s seams) (*Auditor, error) {
 	cfg.Sinks = slices.DeleteFunc(slices.Clone(cfg.Sinks), func(s Sink) bool { return s.Type == None })
 	a := &Auditor{
 		id: streamID(cfg.Instance, s.random), now: s.now, acquisitions: cfg.Acquisitions, requests: cfg.Requests && !cfg.AcksOnly,
-		lookup:   &record.Lookup{TopicName: cfg.TopicName, Limits: cfg.DeliveryLimits},
+		lookup:   &record.Lookup{TopicName: cfg.TopicName, Limits: cfg.DeliveryLimits, OmitAddresses: cfg.OmitAddresses},
 		reporter: newReporter(cfg.OnError), done: make(chan struct{}),
 		unsent: unsentCopy{closing: make(chan struct{}), ended: make(chan struct{})},
 	}

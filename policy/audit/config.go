@@ -41,6 +41,8 @@ type Config struct {
 	Acquisitions bool
 	// Requests turns on share.requests events. The Auditor itself must be an observer of the proxy, or be embedded in one.
 	Requests bool
+	// OmitAddresses keeps the addresses of clients out of the lines and the journal.
+	OmitAddresses bool
 	// AcksOnly says that the program calls neither Delivered nor Lapsed, as in a plugin. Each line then tells its readers so.
 	AcksOnly bool
 	// DeliveryLimit is the broker's delivery limit: after so many deliveries, it no longer delivers a record. 5 if 0,

@@ -48,8 +48,13 @@ func TestRotationByAge(t *testing.T) {
 	os.WriteFile(path, []byte("from an earlier day\n"), 0o600)
 	os.Chtimes(path, time.Time{}, time.Now().Add(-25*time.Hour))
 	stop(t, opened(t, cfg))
-	if old, _ := filepath.Glob(path + "-*"); len(old) != 1 || !strings.HasSuffix(old[0], "-time.gz") {
-		t.Errorf("old files: %v", old)
+	if old, _ := filepath.Glob(path + "-*"); len(old) != 1 || !strings.HasSuffix(old[0], "-time") {
+		t.Errorf("the newest old file must stay plain, for log shippers: %v", old)
+	}
+	os.Chtimes(path, time.Time{}, time.Now().Add(-25*time.Hour))
+	stop(t, opened(t, cfg))
+	if old, _ := filepath.Glob(path + "-*"); len(old) != 2 || !strings.HasSuffix(old[0], "-time.gz") || !strings.HasSuffix(old[1], "-time") {
+		t.Errorf("after the next rotation: %v", old)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the new file has other permissions than the old one: %v, %v", info, err)

@@ -57,11 +57,11 @@ func (a *Auditor) Observe(o *policy.Outcome) {
 	memory := answers.Get().(*[256]byte)
 	defer answers.Put(memory)
 	answer := record.AppendAnswer(memory[:0], o)
+	if a.storage.intents && a.journal.Complete(o, answer, consents(&o.Reply)) {
+		return
+	}
 	var lookup *record.Lookup
-	if a.storage.intents {
-		if a.journal.Complete(o, answer, consents(&o.Reply)) {
-			return
-		}
+	if a.storage.intents || a.lookup.OmitAddresses {
 		lookup = a.lookup
 	}
 	e := journal.NewEntry(ownerOf(o))

@@ -15,7 +15,7 @@ type Rotate struct {
 	Every    time.Duration `yaml:"every" default:"1d" help:"start a new file with the first line of each such period, in UTC; 0s: never"`
 	MaxAge   time.Duration `yaml:"max_age" default:"0s" help:"remove old files after this time, rounded up to whole days; 0s keeps them"`
 	MaxFiles int           `yaml:"max_files" default:"0" min:"0" help:"keep at most so many old files; 0 keeps all"`
-	Compress string        `yaml:"compress" default:"zstd" one:"zstd,gzip,none" help:"how old files are compressed"`
+	Compress string        `yaml:"compress" default:"zstd" one:"zstd,gzip,none" help:"how old files are compressed; the newest stays plain, for log shippers"`
 	MaxTotal int64         `yaml:"max_total" default:"0" help:"remove the oldest files so that all together stay below this size, at least 1MiB; a file then has at most an eighth of it; 0 keeps all"`
 }
 

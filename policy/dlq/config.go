@@ -58,6 +58,7 @@ type Config struct {
 	Create        *Create `yaml:"create" help:"create missing dead-letter topics; without this setting, none is created"`
 
 	Profile           letter.Profile `yaml:"profile" default:"kip1191" one:"kip1191,spring,connect" help:"format of the headers: Kafka's own dead-letter queue, Spring Kafka, or Kafka Connect"`
+	OmitPayload       bool           `yaml:"payload" default:"full" one:"full,omitted" help:"omitted: dead letters, also in the spool, lack the key, value and headers of their record, and cannot be redriven"`
 	OriginalTimestamp bool           `yaml:"timestamp" default:"now" one:"now,original" help:"timestamp of a dead letter: the time of writing, or that of the original record"`
 
 	On               []string `yaml:"on" default:"reject,release_at_limit" one:"reject,release_at_limit" help:"which acknowledgements make a dead letter: Rejects, and Releases of a record's last delivery"`

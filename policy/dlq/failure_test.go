@@ -2,19 +2,19 @@ package dlq
 
 import (
 	"context"
-	"errors"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/spoolrequest"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/outbox"
@@ -349,7 +349,7 @@ func TestFullSpool(t *testing.T) {
 }
 
 // TestRefused: dead letters that the topic does not accept are set aside, and do not block others. After the topic was
-// changed, an operator can put them back as the documentation says.
+// changed, an operator can have them tried again.
 func TestRefused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -373,27 +373,46 @@ func TestRefused(t *testing.T) {
 	if _, age, refused := r.policy.Waiting(); age != 0 || refused != 2 {
 		t.Errorf("%d are refused, others wait for %v", refused, age)
 	}
+	ask := func(request spoolrequest.Request) {
+		if err := request.Send(t.Context(), SpoolDir(r.state, "dlq")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ask(spoolrequest.Retry)
+	testkit.Eventually(t, "both are refused again", func() bool {
+		return testutil.ToFloat64(r.policy.metrics.drained.WithLabelValues("refused")) == 4 && aside(2)()
+	})
 	small()
 	if v := r.decide(r.request(5, reject(2, 2))); v.Reason != "dead letters: 1 produced" {
 		t.Errorf("verdict %+v", v)
 	}
-	if err := r.policy.Close(); err != nil {
-		t.Fatal(err)
-	}
-	own, set := filepath.Join(SpoolDir(r.state, "dlq"), "q-@dlq.orders"), filepath.Join(SpoolDir(r.state, "dlq"), "q-@dlq.orders%21refused")
-	if left, err := filepath.Glob(own + "/*.spool"); err != nil || len(left) > 0 {
-		t.Fatalf("%v wait: %v", left, err)
-	}
-	if err := errors.Join(os.RemoveAll(own), os.Rename(set, own)); err != nil {
-		t.Fatal(err)
-	}
-	r.start(further)
+	ask(spoolrequest.Retry)
 	testkit.Eventually(t, "none is set aside", aside(0))
 	got := r.distinct("dlq.orders", 3)
 	slices.Sort(got)
 	if want := r.ids(0, 1, 2); !slices.Equal(got, want) {
 		t.Errorf("dead letters %v instead of %v", got, want)
 	}
+}
+
+func TestDeleteRefused(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	up := r.down(kerr.NotEnoughReplicas)
+	r.start(map[string]any{"too_large": "on_failure", "on_failure": []string{"spool", "withhold"}, "budget": "50ms"})
+	r.keep(2)
+	r.decide(r.request(5, reject(0, 0)))
+	small := r.down(kerr.MessageTooLarge)
+	up()
+	refused := func() int { n, _ := r.policy.outbox.Spool().Aside(); return n }
+	testkit.Eventually(t, "one is set aside", func() bool { return refused() == 1 })
+	r.down(kerr.NotEnoughReplicas)
+	small()
+	r.decide(r.request(5, reject(1, 1)))
+	if err := spoolrequest.Delete.Send(t.Context(), SpoolDir(r.state, "dlq")); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "only the waiting one stays", func() bool { return refused() == 0 && len(r.spool()) == 1 })
 }
 
 // TestProducerIDRefused: for a while, the cluster refuses the producer id that idempotence needs.

@@ -72,7 +72,7 @@ func newMetrics(p *Policy) *metrics {
 			m.fates[f] = offsets.WithLabelValues(name)
 		}
 	}
-	for _, kind := range [...]letter.Payload{letter.Full, letter.Refetched, letter.Unavailable} {
+	for _, kind := range [...]letter.Payload{letter.Full, letter.Refetched, letter.Unavailable, letter.Omitted} {
 		m.payloads[kind] = payloads.WithLabelValues(string(kind))
 	}
 	for of, results := range map[*prometheus.CounterVec][]string{ // create the series at 0: Prometheus sees no increase in a series that first appears at 1

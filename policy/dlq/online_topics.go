@@ -47,7 +47,7 @@ func (k *checker) sourceSizes(ctx context.Context, topics []kmsg.MetadataRespons
 			large = append(large, name)
 		}
 	}
-	if len(large) > 0 {
+	if len(large) > 0 && !k.config.OmitPayload {
 		k.note("max_record", "is below the "+keyMaxMessage+" of "+few(large)+", so the largest records cannot be kept")
 	}
 }
@@ -74,7 +74,7 @@ func (k *checker) keeps(ctx context.Context, key, template string, topics ...str
 		}
 		source, need := k.largestSource(template, topic)
 		for _, setting := range []string{keyMaxMessage, "segment.bytes", "max.decompressed.message.bytes"} {
-			if has, err := strconv.ParseInt(all[topic][setting], 10, 64); err == nil && source != "" && has < need+usualHeaders {
+			if has, err := strconv.ParseInt(all[topic][setting], 10, 64); err == nil && source != "" && !k.config.OmitPayload && has < need+usualHeaders {
 				k.note(key, fmt.Sprintf("%s: %s=%d is too small for the largest records of %s with their headers (set it to %d)",
 					topic, setting, has, source, need+headerRoom))
 			}

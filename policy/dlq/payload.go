@@ -63,6 +63,9 @@ func payloadOf(r *letter.Record) (kind letter.Payload, missing string) {
 		case letter.HeaderMissing:
 			missing = string(h.Value)
 		case letter.HeaderPayload:
+			if missing == string(letter.Omitted) {
+				return letter.Omitted, missing
+			}
 			return letter.Payload(h.Value), missing
 		}
 	}

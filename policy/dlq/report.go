@@ -11,12 +11,14 @@ func (it *item) durable() bool { return it.fate == produced || it.fate == spoole
 
 // deadLetter describes the dead letter of an item for the audit log.
 func (it *item) deadLetter(topic codec.UUID, partition int32) policy.DeadLetter {
-	payload := letter.Full
-	if it.missing != "" {
-		payload = letter.Unavailable
+	payload, reason := letter.Full, ""
+	if it.missing == string(letter.Omitted) {
+		payload = letter.Omitted
+	} else if it.missing != "" {
+		payload, reason = letter.Unavailable, it.missing
 	}
 	return policy.DeadLetter{TopicID: topic, Partition: partition, First: it.offset, Last: it.last(), Topic: it.topic, Spooled: it.fate == spooled,
-		Payload: string(payload), PayloadReason: it.missing}
+		Payload: string(payload), PayloadReason: reason}
 }
 
 // appendDeadLetter appends l, or extends the last range if l continues it.
@@ -48,7 +50,8 @@ func (p *Policy) deliveredFromSpool(r *letter.Record, stripped bool) {
 	p.stored(r)
 	// Its request may have given up before the disk answered, so nothing may know of it yet.
 	i, _ := letter.Read(r.Headers)
-	it := &item{offset: i.Offset, fate: produced, topic: r.Topic, missing: i.Missing}
+	it := &item{offset: i.Offset, fate: produced, topic: r.Topic}
+	_, it.missing = payloadOf(r)
 	at := sharePartition{i.Group, policy.PartitionID{Topic: i.TopicID, Index: i.Partition}}
 	if !p.written.within(at, i.Offset, i.Offset)[0].Value.exists { // otherwise a retry may be expected
 		p.written.set(at, it, writtenLetter{exists: true})

@@ -100,7 +100,9 @@ func (c *Config) record(l *letter.Letter) (letter.Record, error) {
 	}
 	r := letter.Record{Cluster: cluster, Topic: topic, Partition: l.Partition, Headers: l.Headers(c.Profile)}
 	if s := l.Source; s != nil {
-		r.Key, r.Value = s.Key, s.Value
+		if l.Payload != letter.Omitted {
+			r.Key, r.Value = s.Key, s.Value
+		}
 		if c.OriginalTimestamp {
 			r.Timestamp = s.Timestamp
 		}

@@ -247,7 +247,7 @@ func (w *work) tally(v *policy.Verdict) {
 			if it.asked == policy.Release && it.durable() {
 				last += n
 			}
-			if it.missing != "" && it.durable() {
+			if it.missing != "" && !w.policy.config.OmitPayload && it.durable() {
 				bare, missing = bare+n, it.missing
 			}
 			if errs[it.fate] == nil {

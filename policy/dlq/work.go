@@ -239,7 +239,7 @@ func (w *work) write(ctx context.Context, it *item, from *origin) bool {
 		l.Message = text
 	}
 	isRecord, temporary := payload(w.fetching, from.records, l, from.fetch, from.existed)
-	if temporary != nil && w.getsAnotherChance(it) { // a dead letter without payload is the last resort
+	if temporary != nil && !w.policy.config.OmitPayload && w.getsAnotherChance(it) { // a dead letter without payload is the last resort
 		it.err, it.final = temporary, true
 		if w.policy.notices.Due("fetching again", time.Minute) {
 			w.policy.deps.Notify(fmt.Sprintf("rejected records will be delivered again, as %s/%d/%d: %v", l.Topic, l.Partition, l.Offset, temporary))
@@ -263,6 +263,8 @@ func (c *Config) fill(it *item, l *letter.Letter, isRecord bool) bool {
 	case c.again(l):
 		it.fate = skipped
 		return false
+	case c.OmitPayload: // the record was needed only for the cases above
+		l.Payload = letter.Omitted
 	case c.TooLargeFails && recordTooLarge(l.Missing):
 		it.err, it.final = errors.New(l.Missing), true
 		return false

@@ -135,6 +135,9 @@ func (row *Topic) addAccounts(accounts []*ledger.Account) {
 func notes(v *ledger.View) []string {
 	notes := append([]string{}, claimedRefusals(v)...)
 	notes = append(notes, settledRenewNotes(v)...)
+	if slices.ContainsFunc(v.Members, func(m *ledger.Member) bool { return m.NoAddress }) {
+		notes = append(notes, "A proxy logs no client addresses, so hosts behind it cannot be named or compared. Give each pod its own client id.")
+	}
 	var outage *ledger.SharedOutage // the latest without a finding
 	for _, t := range v.Topics() {
 		notes = append(notes, policyNotes(t)...)

@@ -128,6 +128,8 @@ type Member struct {
 	FirstSeen, LastSeen int64
 	ClosedAt            int64 // when it last closed a session
 	leftAt              int64 // when it last lost a connection while it held records
+
+	NoAddress bool // its proxy does not log addresses
 }
 
 // WorksOn reports whether the member has counts in a topic.
@@ -216,6 +218,7 @@ func (a *Ledger) memberOf(e *story.Event) *Member {
 			return nil
 		}
 		m = a.newMember(key, origin, e.Actor.Address)
+		m.NoAddress = e.Actor.AddressSource == "omitted"
 		m.FirstSeen = at
 		m.Software = strings.Clone(e.Actor.Claimed.Software)
 		origin.logsFetches = origin.logsFetches || logsFetches(e.Proxy.Version)

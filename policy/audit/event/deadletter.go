@@ -29,10 +29,13 @@ const (
 	LetterSpooled  = "spooled"
 	LetterLost     = "lost" // the letters were spooled, and will never reach their topic
 	PayloadFull    = "full"
+	PayloadOmitted = "omitted" // the configuration leaves the payload out
 )
 
-// LacksPayload reports whether the letters are known not to have the whole record.
-func (l *DeadLetters) LacksPayload() bool { return l.Payload != "" && l.Payload != PayloadFull }
+// LacksPayload reports whether the letters are known not to have the whole record, although they should.
+func (l *DeadLetters) LacksPayload() bool {
+	return l.Payload != "" && l.Payload != PayloadFull && l.Payload != PayloadOmitted
+}
 
 // DeadLetter returns what the event says about the dead letter of an offset, or nil. If several policies wrote one, it
 // prefers a letter with a payload.

@@ -55,8 +55,8 @@ type Actor struct {
 	PrincipalSource string `json:"principal_source"` // "sasl:MECHANISM", "mtls" or "delegation_token"
 	PrincipalClaim  string `json:"principal_claim"`  // the claim of an OAuth token that has the name
 	VerifiedBy      string `json:"verified_by"`      // "broker" for SASL, "proxy" for a client certificate
-	Address         string `json:"address"`          // the client's address
-	AddressSource   string `json:"address_source"`   // "socket", or "proxy_protocol" if a load balancer named it
+	Address         string `json:"address"`          // the client's address, or "null" with "audit.client_addresses: false"
+	AddressSource   string `json:"address_source"`   // "socket", "proxy_protocol" if a load balancer named it, or "omitted"
 	Claimed         struct {
 		ClientID *string `json:"client_id"`
 		Software string  `json:"software"`

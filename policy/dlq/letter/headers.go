@@ -138,6 +138,9 @@ func (l *Letter) Headers(p Profile) []policy.RecordHeader {
 			original, hops = Original(original), before.Hops+1
 		}
 	}
+	if l.Payload == Omitted {
+		original = nil
+	}
 	b := builder{headers: make([]policy.RecordHeader, 0, len(original)+len(written)), values: make([]byte, 0, 512)}
 	b.headers = append(b.headers, original...)
 	switch p {
@@ -195,8 +198,12 @@ func (l *Letter) ours(b *builder, hops int) {
 	b.known(HeaderMember, l.Member)
 	b.known(HeaderClientID, l.ClientID)
 	b.known(HeaderPrincipal, l.Principal)
-	b.text(HeaderPayload, string(l.Payload))
-	b.known(HeaderMissing, l.Missing)
+	payload, missing := l.Payload, l.Missing
+	if payload == Omitted {
+		payload, missing = Unavailable, string(Omitted)
+	}
+	b.text(HeaderPayload, string(payload))
+	b.known(HeaderMissing, missing)
 	b.known(HeaderAPI, l.API)
 	b.known(HeaderAuditRef, l.AuditRef)
 }

@@ -39,6 +39,10 @@ const (
 	Full        Payload = "full"        // from the record as it was delivered
 	Refetched   Payload = "refetched"   // read again from the topic
 	Unavailable Payload = "unavailable" // not available; key and value are null
+
+	// Omitted means that the configuration leaves the payload out. The headers give it as the reason for Unavailable,
+	// because earlier releases take any other payload for a whole record, and would redrive an empty one.
+	Omitted Payload = "omitted"
 )
 
 // Letter is a record to dead-letter, with the facts about its rejection.

@@ -176,6 +176,9 @@ func (i *Info) facts(key, text string) {
 		i.Payload = Payload(text)
 	case HeaderMissing:
 		i.Missing = text
+		if i.Payload == Unavailable && text == string(Omitted) {
+			i.Payload, i.Missing = Omitted, ""
+		}
 	}
 }
 

@@ -109,7 +109,7 @@ func (c *catalog) read(r *kgo.Record, to string) *deadLetter {
 	}
 	l.source.Kind, l.source.Target = history.Returned, cmp.Or(to, l.Topic)
 	switch {
-	case l.Payload == letter.Unavailable, l.Payload == "" && r.Key == nil && r.Value == nil:
+	case l.Payload == letter.Unavailable, l.Payload == letter.Omitted, l.Payload == "" && r.Key == nil && r.Value == nil:
 	case l.Payload != "":
 		l.rank = rankComplete
 	default:

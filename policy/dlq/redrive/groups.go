@@ -3,6 +3,7 @@ package redrive
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -56,6 +57,12 @@ func (r *run) listGroups(ctx context.Context) kadm.ListedGroups {
 		}
 	}
 	return r.groups
+}
+
+// scopeIsTaken is the error for a user who has probably meant to choose a group, and would get duplicates for all groups.
+func (r *run) scopeIsTaken() error {
+	return fmt.Errorf("%[1]s is the group of an application, and cannot keep the position of a redrive "+
+		"(--filter group=%[1]s chooses its dead letters; --afresh with a new name returns records again)", r.scope)
 }
 
 // otherGroups returns the bystanders of each topic.

@@ -82,6 +82,9 @@ func (r *run) indexLetters(ctx context.Context, positions positions) error {
 		}
 		key, s, _ := r.index.find(&l.source)
 		s.rank = max(s.rank, l.rank)
+		if r.scope != "" && l.Group == r.scope { // the brokers may not list that group
+			return r.scopeIsTaken()
+		}
 		if group := r.bystanders.bit(l); !l.accepted {
 			s.groups |= group
 		}

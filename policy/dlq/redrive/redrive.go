@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -202,6 +203,9 @@ func (r *run) execute(ctx context.Context) error {
 }
 
 func (r *run) redrive(ctx context.Context) error {
+	if r.scope != "" && strings.EqualFold(r.listGroups(ctx)[r.scope].GroupType, "share") {
+		return r.scopeIsTaken()
+	}
 	committed, legacy, err := r.position(ctx)
 	if err != nil {
 		return err

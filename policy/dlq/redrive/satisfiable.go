@@ -17,7 +17,7 @@ import (
 // enumerations has the keys with a fixed set of values. In dead letters of other tools, they are empty.
 var enumerations = map[string][]string{
 	"reason":  {string(letter.ClientReject), string(letter.ReleaseAtLimit), string(letter.LockExpiredAtLimit), string(letter.ByPolicy)},
-	"payload": {string(letter.Full), string(letter.Refetched), string(letter.Unavailable)},
+	"payload": {string(letter.Full), string(letter.Refetched), string(letter.Unavailable), string(letter.Omitted)},
 }
 
 // checkSatisfiable returns an error if no dead letter can match. A run with such a filter would look like a success.

@@ -246,6 +246,7 @@ func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 		QueueBytes:     a.config.Memory.AuditQueue / int64(a.config.AuditLogs()),
 		RecentBytes:    int(a.config.Memory.RecentLines) / a.config.AuditLogs(),
 		Acquisitions:   a.config.Audit.Acquisitions,
+		OmitAddresses:  !a.config.Audit.ClientAddresses,
 		Requests:       true,
 		DeliveryLimits: a.limits,
 		Instance:       cmp.Or(a.options.Instance, a.config.Audit.Instance),

@@ -135,7 +135,7 @@ func warnDLQ(p *config.Policy, c *config.Config) error {
 		err = errors.Join(err, &policy.ConfigError{Key: "on_failure", Hint: "put spool first, or remove the key",
 			Problem: "has no spool: while the dead-letter topic is away, a rejected record uses up its deliveries at once, and is lost"})
 	}
-	if parsed.Source != nil || c.Protocol.KeepRecords > 0 {
+	if parsed.Source != nil || c.Protocol.KeepRecords > 0 || parsed.OmitPayload {
 		return err
 	}
 	return errors.Join(err, &policy.ConfigError{Problem: "protocol.keep_records is 0 and there is no source, so dead letters will have no payload",

@@ -112,10 +112,11 @@ type PluginFile struct {
 
 // Audit has the settings of the audit log.
 type Audit struct {
-	Sinks          []audit.Sink   `yaml:"sinks" expand:"path" default:"stdout" help:"where the audit log goes; [] writes no log and only counts in metrics"`
-	Acquisitions   bool           `yaml:"acquisitions" default:"true" help:"also log each delivery of records (share.acquire)"`
-	DeliveryLimit  int            `yaml:"delivery_limit" default:"5" min:"2" max:"32767" help:"delivery limit to assume for a group if neither the brokers nor delivery_limits give one; a higher delivery count that is seen replaces it"`
-	DeliveryLimits map[string]int `yaml:"delivery_limits" default:"" min:"2" max:"32767" help:"share.delivery.count.limit by group, for when no dlq policy can read it from the brokers"`
+	Sinks           []audit.Sink   `yaml:"sinks" expand:"path" default:"stdout" help:"where the audit log goes; [] writes no log and only counts in metrics"`
+	Acquisitions    bool           `yaml:"acquisitions" default:"true" help:"also log each delivery of records (share.acquire)"`
+	ClientAddresses bool           `yaml:"client_addresses" default:"true" help:"false keeps the addresses of clients out of the audit logs and their journal"`
+	DeliveryLimit   int            `yaml:"delivery_limit" default:"5" min:"2" max:"32767" help:"delivery limit to assume for a group if neither the brokers nor delivery_limits give one; a higher delivery count that is seen replaces it"`
+	DeliveryLimits  map[string]int `yaml:"delivery_limits" default:"" min:"2" max:"32767" help:"share.delivery.count.limit by group, for when no dlq policy can read it from the brokers"`
 
 	ExtraSink string        `yaml:"extra_sink" help:"one more sink, for an environment variable: as in --audit, or an entry of sinks on one line"`
 	Stdout    string        `yaml:"stdout" default:"all" one:"all,unsent" help:"which lines standard output gets beside a kafka sink, unless sinks names stdout: unsent replaces the default sink, and prints only the lines that cannot be sent when ackproxy stops"`

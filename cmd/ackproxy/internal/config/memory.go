@@ -195,7 +195,7 @@ func (l *loader) fitMemory(limit MemoryLimit) {
 		if refetches && c.Source != nil && d.policy.Timeout == 0 {
 			d.policy.Timeout = c.Budget + refetchTime
 		}
-		if refetches && c.Source == nil && !b.kept.set {
+		if refetches && c.Source == nil && !b.kept.set && !c.OmitPayload {
 			path := strings.TrimSuffix(d.memory.path, ".memory")
 			l.warn(l.around(path), path, fmt.Sprintf("%s lowers protocol.keep_records to %s and there is no source, so dead letters from larger fetches will have no payload",
 				limit, settings.FormatSize(protocol.KeepRecords)), "set source, or raise the limit")

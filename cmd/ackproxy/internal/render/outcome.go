@@ -132,7 +132,7 @@ func lacksRelease(s *story.Story) bool {
 // withoutPayload says that a letter lacks its payload, and why. It is empty for other letters.
 func withoutPayload(l *event.DeadLetters) string {
 	switch {
-	case !l.LacksPayload():
+	case !l.LacksPayload() && l.Payload != event.PayloadOmitted:
 		return ""
 	case l.PayloadReason == "":
 		return " without its payload (" + term.Visible(l.Payload) + ")"

@@ -215,6 +215,9 @@ func who(e *story.Event) string {
 			known = append(known, term.Visible(text))
 		}
 	}
+	if e.Actor.AddressSource == "omitted" {
+		known = append(known, "address not logged")
+	}
 	if known == nil {
 		return term.Visible(e.Client())
 	}

@@ -108,10 +108,13 @@ func (b *buffer) actor(a *record.Actor) {
 	}
 	b.text(`,"verified_by":`, cmp.Or(a.Principal.VerifiedBy, "nobody"))
 	if conn := a.Conn; conn != nil {
-		b.text(`,"address":`, conn.Client)
-		if conn.LoadBalancer == "" {
+		b.textOrNull(`,"address":`, conn.Client)
+		switch {
+		case conn.Client == "":
+			b.raw(`,"address_source":"omitted"`)
+		case conn.LoadBalancer == "":
 			b.raw(`,"address_source":"socket"`)
-		} else {
+		default:
 			b.raw(`,"address_source":"proxy_protocol"`)
 		}
 		if conn.Certificate != "" {

@@ -18,6 +18,8 @@ const maxNamedTopics = 64
 type Lookup struct {
 	TopicName func(codec.UUID) (string, bool) // may be nil
 	Limits    *policy.DeliveryLimits
+
+	OmitAddresses bool // records get no client address, so neither the journal nor any line has one
 }
 
 // Name returns the name of a topic, or "".
@@ -37,7 +39,7 @@ func AppendRequest(dst []byte, o *policy.Outcome, lookup *Lookup) []byte {
 	r := &o.Request
 	e := encoder{dst}
 	e.byte(byte(KindExchange))
-	e.identity(r.Conn, &r.Principal, r.Software)
+	e.identity(r.Conn, &r.Principal, r.Software, lookup)
 	e.nullable(r.ClientID)
 	e.nullable(r.GroupID)
 	e.nullable(r.MemberID)
@@ -134,7 +136,7 @@ func AppendAnswer(dst []byte, o *policy.Outcome) []byte {
 func AppendDelivery(dst []byte, d *policy.Delivery, lookup *Lookup) []byte {
 	e := encoder{dst}
 	e.byte(byte(KindLease))
-	e.member(d.Client, d.Group, d.Member)
+	e.member(d.Client, d.Group, d.Member, lookup)
 	e.lease(d, d.Acquired[0].Acquired, lookup)
 	e.bool(false)
 	e.byte(0)
@@ -149,7 +151,7 @@ func AppendDelivery(dst []byte, d *policy.Delivery, lookup *Lookup) []byte {
 func AppendLapse(dst []byte, l *policy.Lapse, at time.Time, lookup *Lookup) []byte {
 	e := encoder{dst}
 	e.byte(byte(KindLease))
-	e.member(l.Client, l.Group, l.Member)
+	e.member(l.Client, l.Group, l.Member, lookup)
 	e.lease(&l.Delivery, at, lookup)
 	e.bool(true)
 	e.byte(byte(l.Why))
@@ -157,8 +159,8 @@ func AppendLapse(dst []byte, l *policy.Lapse, at time.Time, lookup *Lookup) []by
 }
 
 // member appends the actor for a member of a client.
-func (e *encoder) member(client *policy.Client, group, member string) {
-	e.identity(client.Conn, &client.Principal, client.Software)
+func (e *encoder) member(client *policy.Client, group, member string, lookup *Lookup) {
+	e.identity(client.Conn, &client.Principal, client.Software, lookup)
 	if client.ClientID == "" {
 		e.nullable(nil)
 	} else {
@@ -189,7 +191,7 @@ func (e *encoder) lease(d *policy.Delivery, at time.Time, lookup *Lookup) {
 func AppendDeadLetter(dst []byte, r *policy.DeadLetterReport, at time.Time) []byte {
 	e := encoder{dst}
 	e.byte(byte(KindDeadLetter))
-	e.identity(nil, &policy.Principal{}, "")
+	e.identity(nil, &policy.Principal{}, "", nil)
 	e.nullable(nil)
 	e.notNull(r.Group)
 	e.notNull(r.Member)
@@ -316,18 +318,22 @@ func (e *encoder) time(at time.Time) {
 }
 
 // identity has its size in front, so that a decoder can recognise it without reading it.
-func (e *encoder) identity(c *policy.Conn, p *policy.Principal, software string) {
+func (e *encoder) identity(c *policy.Conn, p *policy.Principal, software string, lookup *Lookup) {
 	e.b = append(e.b, 0, 0, 0, 0)
 	start := len(e.b)
 	e.bool(c != nil)
 	if c != nil {
+		client, balancer := c.Client, c.LoadBalancer
+		if lookup != nil && lookup.OmitAddresses {
+			client, balancer = "", ""
+		}
 		e.string(c.ID)
 		e.string(c.Listener)
 		e.int(int64(c.BrokerID))
-		e.string(c.Client)
+		e.string(client)
 		e.string(c.Upstream)
 		e.string(c.Certificate)
-		e.string(c.LoadBalancer)
+		e.string(balancer)
 	}
 	e.string(p.Name)
 	e.string(p.Source)

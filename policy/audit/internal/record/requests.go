@@ -11,7 +11,7 @@ import (
 func AppendRequests(dst []byte, c *requestcount.Count, lookup *Lookup) []byte {
 	e := encoder{dst}
 	e.byte(byte(KindRequests))
-	e.identity(c.Client.Conn, &c.Client.Principal, c.Client.Software)
+	e.identity(c.Client.Conn, &c.Client.Principal, c.Client.Software, lookup)
 	for _, name := range [...]string{c.Client.ClientID, c.Group, c.Member} {
 		e.repeated(name, "") // null if it is empty
 	}

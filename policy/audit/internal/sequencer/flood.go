@@ -1,6 +1,7 @@
 package sequencer
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
@@ -30,7 +31,7 @@ type flood struct {
 	// The broker has served a member with a login, or one without.
 	servedLogin, servedAnonymous bool
 	events                       tally.Tally // since the last line
-	client                       string      // the address of the latest
+	client                       string      // the address of the latest, or else its connection
 
 	// Only the sequencer uses the rest. Clients without a login cannot use up the rate of those with one.
 	loggedIn, anonymous *fair.Rate
@@ -148,7 +149,7 @@ func (s *Sequencer) countSuppressed(r *record.Record, events *tally.Tally) {
 	s.flood.mu.Lock()
 	defer s.flood.mu.Unlock()
 	s.flood.events.Merge(events)
-	s.flood.client = r.Actor.Conn.Client
+	s.flood.client = cmp.Or(r.Actor.Conn.Client, r.Actor.Conn.ID)
 }
 
 // noteSuppressed keeps the count in the journal, and writes its line when that is due.

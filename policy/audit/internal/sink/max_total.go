@@ -51,8 +51,8 @@ func (r *rotator) isUnusual(size int64) bool { return size > r.MaxTotal/4 }
 func (r *rotator) beyondTotal(all []oldFile) (excess []oldFile, room int64) {
 	room = r.MaxTotal - 2*r.MaxBytes
 	for i, f := range all {
-		// A file that was rotated a moment ago must not cost many compressed ones. Its turn comes next.
-		if !f.compressed && r.suffix() != "" && (len(r.work) > 0 || time.Since(f.rotated) < renameAgainAfter) {
+		// A file that became due a moment ago, with the rotation after its own, must not cost many compressed ones. Its turn comes next.
+		if r.needsCompression(f) && (len(r.work) > 0 || time.Since(all[max(i-1, 0)].rotated) < renameAgainAfter) {
 			r.unfinished.Store(true) // on a full disk, no further rotation comes
 			continue
 		}

@@ -34,6 +34,7 @@ type oldFile struct {
 	rotated    time.Time
 	compressed bool
 	size       int64
+	staysPlain bool // a log shipper may not have read its end yet
 }
 
 // oldFiles returns the rotated files, newest first.
@@ -67,6 +68,10 @@ func (r *rotator) oldFiles() ([]oldFile, error) {
 			files = append(files, oldFile{path: path, rotated: rotated, compressed: parts[2] != "", size: info.Size()})
 		}
 	}
+	// A file from a time without MaxTotal keeps far more of its lines if it is compressed before it is cut.
+	if len(files) > 0 && (r.MaxTotal == 0 || !r.isUnusual(files[0].size)) {
+		files[0].staysPlain = !files[0].compressed
+	}
 	return files, nil
 }
 
@@ -80,11 +85,15 @@ func (r *rotator) compressAndExpire() error {
 			newer++
 		}
 		expired := r.MaxFiles > 0 && newer >= r.MaxFiles || maxAge > 0 && time.Since(f.rotated) > maxAge
-		if expired || !f.compressed && r.suffix() != "" {
+		if expired || r.needsCompression(f) {
 			errs = append(errs, r.retire(f.path, expired))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func (r *rotator) needsCompression(f oldFile) bool {
+	return !f.compressed && !f.staysPlain && r.suffix() != ""
 }
 
 func (r *rotator) suffix() string {

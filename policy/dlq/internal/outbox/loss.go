@@ -32,8 +32,8 @@ func labelOf(entry io.WriterTo) any {
 		return nil
 	}
 	payload := letter.Full
-	if info.Missing != "" {
-		payload = letter.Unavailable
+	if info.Missing != "" || info.Payload == letter.Omitted {
+		payload = info.Payload
 	}
 	report := policy.DeadLetterReport{
 		DeadLetter:  policy.DeadLetter{TopicID: info.TopicID, Partition: info.Partition, Topic: record.Topic, Payload: string(payload), PayloadReason: info.Missing},
@@ -54,6 +54,10 @@ func (s *Outbox) reportLoss(loss spool.Loss) {
 		text += fmt.Sprintf(". The first is for %s/%d/%d in the group %s", first.SourceTopic, first.Partition, first.First, first.Group)
 	}
 	s.Notify(text)
+	s.reportGone(reports)
+}
+
+func (s *Outbox) reportGone(reports []policy.DeadLetterReport) {
 	for _, r := range reports {
 		r.Spooled, r.Lost = true, true
 		r.Payload, r.PayloadReason = "", ""

@@ -24,7 +24,7 @@ const (
 	spoolRetry   = time.Second // between two attempts to open the spool, and between two checks of its files
 	PieceSize    = 1 << 20     // bytes that are written to the spool at a time; on a slow disk, some dead letters of a request are then saved in time
 	refusedQueue = "!refused"  // suffix of queues with dead letters that their topic will never accept
-	retryQueue   = "!retry"    // suffix of queues with dead letters that break their connection, and must not stop the others
+	retryQueue   = "!retry"    // suffix of queues with dead letters that break their connection or were refused before, and must not stop the others
 )
 
 // maxQueueName leaves room in a file name of 255 bytes for the prefix of the directory, and for refusedQueue.
@@ -119,6 +119,7 @@ func (s *Outbox) tryOpen() error {
 	s.spool.Store(opened)
 	s.drainAll(opened)
 	s.Tasks.Run(func() { s.watch(opened) })
+	s.Tasks.Run(func() { s.serveRequests(opened) })
 	return nil
 }
 

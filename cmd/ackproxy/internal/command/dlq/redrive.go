@@ -36,7 +36,7 @@ record gets its key, value and headers back. Start with --dry-run, which only co
 
 Each record returns to a topic once, however many dead letters it has, whatever the filters, and also
 if the command is interrupted and run again. The topic ackproxy-redrive.history remembers that.
---group NAME starts afresh, and returns records again. A record that its group has accepted since is
+--afresh NAME ignores it, and returns records again. A record that its group has accepted since is
 not returned. Share groups need share.isolation.level=read_committed, or they also receive what an
 interrupted run wrote. A record that was accepted only after its lock had expired is returned, and
 so runs again. The command counts these, also with --dry-run.
@@ -77,13 +77,19 @@ Exit status:
 	cmd.Flags().IntVar(&o.Rate, "rate", 0, "return at most `N` records a second (default no limit)")
 	cmd.Flags().IntVar(&o.BatchRecords, "batch-records", redrive.DefaultBatchRecords, "write up to `N` records in one batch; a member must finish a whole batch within its lock")
 	cmd.Flags().IntVar(&o.MaxHops, "max-hops", redrive.DefaultMaxHops, "skip records that were dead-lettered more than `N` times; 0 means no limit")
-	cmd.Flags().StringVar(&o.Group, "group", "",
-		"start afresh, with the position in this consumer `GROUP` (default a name made from the other flags)")
+	cmd.Flags().StringVar(&o.Group, "afresh", "", "also return records that other runs have returned; a consumer group with this new `NAME` keeps the position")
+	cmd.Flags().StringVar(&o.Group, "group", "", "deprecated: the same as --afresh `NAME`")
 	cmd.Flags().BoolVar(&o.Overwrite, "overwrite", false, "return records to a compacted topic even if their key has a newer value or was deleted")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only count what would be returned")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if len(slices.Compact(topics)) > 1 {
 			return cli.Misused("--topic: a run reads one topic, so run the command for each")
+		}
+		if cmd.Flags().Changed("group") {
+			if cmd.Flags().Changed("afresh") {
+				return cli.Misused("--group is the old name of --afresh (to choose a share group, write --filter group=NAME)")
+			}
+			warner(cmd)("--group is deprecated: write --afresh NAME to return records again, or --filter group=NAME to choose a share group")
 		}
 		o.Topic = cmp.Or(topics...)
 		var err error
@@ -197,7 +203,9 @@ func printRedrive(cmd *cobra.Command, r redrive.Result) {
 		why string
 	}{
 		{r.AcceptedLate, "of these were finished and accepted late, after their lock: that work runs again"},
-		{r.Filtered, "not chosen by the filter"}, {r.Skipped.Hops, "skipped: more hops than --max-hops"}, {r.Skipped.NoPayload, "skipped: without payload"},
+		{r.Filtered, "not chosen by the filter"}, {r.Skipped.Hops, "skipped: more hops than --max-hops"},
+		{r.Skipped.NoPayload, "skipped: without payload (a redrive needs the key and value, which only the setting payload: full keeps; " +
+			"dlq inspect --letters shows where the records are)"},
 		{r.Skipped.NoTopic, "skipped: their topic is missing"}, {r.Skipped.Refused, "skipped: their topic refuses them (too large, or without a key)"},
 		{r.Skipped.Superseded, "skipped: their topic is compacted, and their key has a newer value or was deleted (--overwrite returns them)"},
 		{r.Skipped.Newer, "skipped: written by a newer ackproxy"},
