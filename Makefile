@@ -121,6 +121,7 @@ k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOlderCluster ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestAlerts ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRulesInPods ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestChaosInPods ./e2e/k8s/node
 
 k8s-playground: ## run the cluster of k8s-pods until Ctrl-C, to try the manual by hand; needs root. Options: KUBERNETES_VERSION=1.34.3 BROKERS=3 SASL=1
 	e2e/k8s/cluster/build.sh
@@ -206,6 +207,10 @@ bench-auditor: ## measure audit verify and audit export with 1 and 10 million li
 restart: RUNS = 20
 restart: ## restart ackproxy RUNS times (20) under load, and count redeliveries and failed acknowledgements
 	go run ./e2e/run restart -runs $(RUNS)
+
+.PHONY: chaos-fixtures
+chaos-fixtures: ## run the pytest and JUnit examples of "chaos serve" with each planted bug, on both kinds of broker (5 minutes)
+	E2E_ALL_EXAMPLES=1 go test -v -count 1 -timeout 60m -run TestChaosServeExamples ./e2e
 
 .PHONY: topic-names
 topic-names: RUNS = 10

@@ -80,7 +80,7 @@ func NewChain(members ...Member) (*Chain, error) {
 
 // Invite adds a temporary policy, the guest. It is asked last, and about every share request, even about those that
 // acknowledge nothing. It stays until leave is called. A guest must not wait, and there can be only one at a time.
-// Without a guest, this costs nothing.
+// Without a guest, this costs nothing. If the guest has a method Done like that of a context, its delays end when it is done.
 func (c *Chain) Invite(m Member) (leave func(), err error) {
 	guest, err := newMember(m)
 	switch {
@@ -183,7 +183,8 @@ func (c *Chain) decide(ctx context.Context, beforeWait func() context.Context, r
 	if unreadable == nil && !slices.ContainsFunc(partitions, needsDecision) {
 		members = nil
 	}
-	if guest := c.guest.Load(); guest != nil {
+	guest := c.guest.Load()
+	if guest != nil {
 		members = append(slices.Clip(members), guest)
 	}
 	for _, m := range members {
@@ -200,15 +201,28 @@ func (c *Chain) decide(ctx context.Context, beforeWait func() context.Context, r
 			d.Trail = append(d.Trail, Step{Policy: m.name})
 			continue
 		}
+		if m == guest {
+			d.allowInterrupt(m.policy)
+		}
 		a.ask(ctx, m)
 		if d.Close == CloseBefore {
 			break
 		}
 	}
 	if a.ruleDelay > 0 {
-		d.DelayForward = max(d.DelayForward, (a.ruleDelay - time.Since(r.Received)).Round(time.Millisecond))
+		left := (a.ruleDelay - time.Since(r.Received)).Round(time.Millisecond)
+		d.DelayForward = max(d.DelayForward, left)
+		d.MinDelayForward = max(d.MinDelayForward, left)
 	}
 	return d
+}
+
+// allowInterrupt lets the guest end the delays that it is about to add.
+func (d *Decision) allowInterrupt(guest Policy) {
+	if ending, ok := guest.(interface{ Done() <-chan struct{} }); ok {
+		d.Interrupt = ending.Done()
+		d.MinDelayForward, d.MinDelayReply = d.DelayForward, d.DelayReply
+	}
 }
 
 // name fills in the topic names. Adjacent partitions of the same topic need only one lookup.

@@ -23,6 +23,11 @@ type Decision struct {
 	Trail                    []Step       // one for each policy that was asked, in order
 	DeadLetters              []DeadLetter // of all policies, in order
 	DryRuns                  []DryRun     // likewise
+
+	// Interrupt is closed when the delays of the guest end early: see Chain.Invite. Only those of the other policies then
+	// remain, which are MinDelayForward and MinDelayReply. It may be nil.
+	Interrupt                      <-chan struct{}
+	MinDelayForward, MinDelayReply time.Duration
 }
 
 // Edited reports whether the request must be changed before it is forwarded.

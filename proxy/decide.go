@@ -17,7 +17,7 @@ import (
 type answerEdit struct {
 	merge      *frames.Merge  // nil: the answer passes unchanged
 	errors     *apierror.Edit // in place of merge, for a request outside share groups
-	delay      time.Duration
+	delay      delay
 	close      policy.Close
 	closeAfter int // number of bytes of the answer to send before closing
 }
@@ -90,14 +90,14 @@ func (r *requests) apply(x *exchange, body int) ([]byte, error) {
 	if d.DelayForward > 0 {
 		err := r.c.pending.reserve(x.keeps())
 		if err == nil {
-			err = r.h.Delay(d.DelayForward)
+			err = r.delayRequest(d)
 		}
 		if err != nil {
 			return nil, r.connectionGone(o, err)
 		}
 	}
 	if m := frames.NewMerge(d, o.Request.Carrier); m != nil || d.DelayReply > 0 || d.Close != policy.CloseNever {
-		x.edit = &answerEdit{merge: m, delay: d.DelayReply, close: d.Close, closeAfter: d.CloseAfter}
+		x.edit = &answerEdit{merge: m, delay: replyDelay(d), close: d.Close, closeAfter: d.CloseAfter}
 	}
 	if !d.Edited() {
 		return nil, nil
@@ -116,7 +116,7 @@ func (x *exchange) yieldFetch(frame []byte, body int) {
 	if x.edit == nil {
 		x.edit = &answerEdit{}
 	}
-	x.edit.delay = max(x.edit.delay, min(x.outcome.Decision.DelayForward/10, pausedFetchWait))
+	x.edit.delay.full = max(x.edit.delay.full, min(x.outcome.Decision.DelayForward/10, pausedFetchWait))
 }
 
 // refusal returns the reason why a request is not forwarded.
@@ -176,8 +176,8 @@ func (r *responses) applyEdit(x exchange, frame []byte, body int, instead []byte
 			instead = merged
 		}
 	}
-	if v.delay > 0 {
-		if err := r.h.Delay(v.delay); err != nil {
+	if v.delay.full > 0 {
+		if err := v.delay.wait(r.h); err != nil {
 			return nil, err
 		}
 	}

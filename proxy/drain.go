@@ -172,7 +172,7 @@ func (r *requests) duringDrain(x *exchange, req *policy.Request, frame []byte, b
 		return frames.EndSession(req, frame, body, x.version)
 	}
 	if x.empty = frames.TakeNothing(frame, body, x.version); x.empty {
-		x.edit = &answerEdit{delay: holdBack}
+		x.edit = &answerEdit{delay: delay{full: holdBack}}
 	}
 	return nil
 }

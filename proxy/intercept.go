@@ -47,6 +47,9 @@ func (r *requests) intercept(x *exchange, frame []byte, body int) ([]byte, error
 		o.Release()
 		return nil, nil
 	}
+	if ending, ok := guest.(interface{ Done() <-chan struct{} }); ok {
+		d.Interrupt = ending.Done()
+	}
 	x.outcome, o.Decision = o, d
 	if _, err := r.apply(x, body); err != nil {
 		return nil, err
@@ -60,7 +63,7 @@ func (r *requests) intercept(x *exchange, frame []byte, body int) ([]byte, error
 		}
 	}
 	x.need |= intercepted
-	x.edit = &answerEdit{errors: edit, delay: d.DelayReply, close: d.Close, closeAfter: d.CloseAfter}
+	x.edit = &answerEdit{errors: edit, delay: replyDelay(d), close: d.Close, closeAfter: d.CloseAfter}
 	return instead, nil
 }
 

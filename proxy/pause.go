@@ -30,7 +30,7 @@ func (r *requests) limitFetch(x *exchange, req *policy.Request, frame []byte, bo
 	case state == pause.Paused || s.cfg.Policies.Pauses():
 		x.empty = frames.TakeNothing(frame, body, x.version)
 		if x.edit == nil && !concernsAcknowledgements(req) {
-			x.edit = &answerEdit{delay: pausedFetchWait}
+			x.edit = &answerEdit{delay: delay{full: pausedFetchWait}}
 		}
 	case state == pause.HalfOpen:
 		frames.TakeOne(frame, body, x.version)

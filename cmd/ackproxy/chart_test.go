@@ -187,7 +187,7 @@ func valueSchema(of reflect.Type, tag reflect.StructTag) schema {
 		return ref("sizeOrNone")
 	case of == reflect.TypeFor[settings.HostPort]() || tag.Get("brokers") != "":
 		return ref("address")
-	case of == reflect.TypeFor[settings.Port]():
+	case of == reflect.TypeFor[settings.Port](), of == reflect.TypeFor[config.BasePort](): // a Service cannot lead to free ports
 		return schema{"type": "integer", "minimum": 1, "maximum": 65535}
 	case tag.Get("expand") == "path":
 		return ref("file")

@@ -120,6 +120,8 @@ func (w *exampleWorld) run(t *testing.T, example string) (status int, output str
 		stdin = "\xd4\xc3\xb2\xa1\x02\x00\x04\x00" + strings.Repeat("\x00", 8) + "\xff\xff\x00\x00\x01\x00\x00\x00"
 	case strings.Contains(example, "| ackproxy"):
 		stdin, ready = clitest.Trouble(t), ""
+	case strings.Contains(example, "chaos serve"):
+		ready = `"bootstrap"`
 	case args[0] == "run":
 		args = append(args, "--listen", "127.0.0.1:0", "--admin", "none")
 	case c.Flags().Lookup("admin") == nil:

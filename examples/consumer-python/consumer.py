@@ -8,6 +8,7 @@ import os
 import signal
 import sys
 import time
+from collections.abc import Callable
 
 from confluent_kafka import ShareConsumer
 
@@ -15,33 +16,38 @@ from confluent_kafka import ShareConsumer
 def main(bootstrap, careless=False):
     stop = []
     signal.signal(signal.SIGTERM, lambda *_: stop.append(True))
+    consume(bootstrap, "orders", lambda key: print(key, flush=True), lambda: bool(stop), careless)
+
+
+def consume(bootstrap: str, name: str, work: Callable[[str], None], until: Callable[[], bool], careless: bool = False) -> None:
+    """Calls work with the key of each record. name is that of the topic and of the group."""
     consumer = ShareConsumer(
-        {"bootstrap.servers": bootstrap, "group.id": "orders", "share.acknowledgement.mode": "explicit", "max.poll.records": "10"}
+        {"bootstrap.servers": bootstrap, "group.id": name, "share.acknowledgement.mode": "explicit", "max.poll.records": "10"}
     )
-    consumer.subscribe(["orders"])
+    consumer.subscribe([name])
     done = set()  # a real consumer saves this in its database, in the same transaction as its work
-    while not stop:
+    while not until():
         records = [m for m in consumer.poll(0.2) if not m.error()]
         if careless:
-            trust(consumer, records)
+            trust(consumer, records, work)
             continue
         for m in records:
             if m.key() not in done:
                 time.sleep(int(os.environ.get("WORK_MS", "0")) / 1000)
-                print(m.key().decode(), flush=True)  # the work is done
+                work(m.key().decode())
                 done.add(m.key())
             consumer.acknowledge(m)
     consumer.close()
 
 
-def trust(consumer, records):
+def trust(consumer, records, work):
     """The bug: accepts records first, and works only on those whose acknowledgement succeeded. It expects the others to come again."""
     for m in records:
         consumer.acknowledge(m)
     failed = {p.partition for p, error in consumer.commit_sync(30.0).items() if error} if records else set()
     for m in records:
         if m.partition() not in failed:
-            print(m.key().decode(), flush=True)  # this is the work
+            work(m.key().decode())
 
 
 if __name__ == "__main__":

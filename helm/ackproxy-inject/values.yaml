@@ -35,6 +35,11 @@ deadLetters:
     create: {} # creates missing topics; null: none is created
   secret: "" # mounted at /secrets/dlq; config.cluster.sasl uses its key password. It must be in the namespace of each pod
 
+# Where "ackproxy chaos arm" may inject faults. No annotation changes this.
+chaos:
+  namespaces: [] # as in [staging]
+  protect: [] # never affected, as in ["group:payments-*", "topic:orders", "principal:User:ops"]; write ? for a comma, " or $
+
 # A PodMonitor for the sidecars and the page, and a PrometheusRule with the alerts. It needs the Prometheus Operator.
 monitoring:
   enabled: false

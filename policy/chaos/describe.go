@@ -14,6 +14,9 @@ import (
 func (r *Rule) hits() string {
 	m := &r.Match
 	words := []string{match.List(m.apis(), " and ")}
+	if m.Acknowledgements == some {
+		words[0] += " with acknowledgements"
+	}
 	share := m.apis()[0].share()
 	if share && m.Group == nil {
 		words = append(words, "every group")

@@ -21,12 +21,14 @@ func (p *Policy) Intercept(r *policy.Request, targets []policy.Target) policy.In
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := interception{strike: strike{policy: p, request: r, since: p.now().Sub(p.began)}, api: otherAPIs + API(r.APIKey), targets: targets}
-	if p.over.Load() || s.protectedConnection() {
+	if p.over.Load() {
 		return policy.Interception{}
 	}
+	protected := s.protectedConnection()
 	for i := range p.rules {
 		switch a := &p.rules[i]; {
-		case s.over || !slices.Contains(a.Match.API, s.api) || !a.Match.selector().MatchesClient(r):
+		case !slices.Contains(a.Match.API, s.api), a.misses(otherClient, !a.Match.selector().MatchesClient(r)):
+		case a.misses(isProtected, protected):
 		case a.Do.Error.name != "":
 			s.eachTarget(a)
 		default:
@@ -77,11 +79,15 @@ func (m *Match) coversTarget(t policy.Target) bool {
 
 // eachTarget makes the matching targets fail. The others are not affected, unless the rule has a delay.
 func (s *interception) eachTarget(a *armed) {
-	if a.Do.Delay > 0 && slices.ContainsFunc(s.targets, s.protectedTarget) {
+	if a.misses(isProtected, a.Do.Delay > 0 && slices.ContainsFunc(s.targets, s.protectedTarget)) {
 		return
 	}
 	for i, t := range s.targets {
-		if s.errors[i].Code == 0 && a.Match.coversTarget(t) && !s.protectedTarget(t) && a.strikes(a.turn(), s.since, &s.policy.limits) {
+		if a.misses(otherTarget, !a.Match.coversTarget(t)) || a.misses(earlierRule, s.over || s.errors[i].Code != 0) ||
+			a.misses(isProtected, s.protectedTarget(t)) {
+			continue
+		}
+		if a.strikes(a.turn(), s.since, &s.policy.limits) {
 			s.failTarget(a, i)
 			s.note(a, "error")
 			s.delay(a, a.turn())
@@ -93,7 +99,8 @@ func (s *interception) eachTarget(a *armed) {
 func (s *interception) allTargets(a *armed) {
 	fails, faults := a.Do.TopLevelError.name != "", a.Do.faults()
 	covered := slices.ContainsFunc(s.targets, a.Match.coversTarget) || !fails && !a.Match.selects() && a.Match.Group == nil
-	if !covered || slices.ContainsFunc(s.targets, s.protectedTarget) || len(faults) > 0 && !s.mayFree(a) || !a.strikes(a.turn(), s.since, &s.policy.limits) {
+	if a.misses(otherTarget, !covered) || a.misses(earlierRule, s.over) || a.misses(isProtected, slices.ContainsFunc(s.targets, s.protectedTarget)) ||
+		a.misses(holdsOthers, len(faults) > 0 && !s.mayFree(a)) || !a.strikes(a.turn(), s.since, &s.policy.limits) {
 		return
 	}
 	s.disturb(a, a.turn())

@@ -25,6 +25,7 @@ type Policy struct {
 	began     time.Time // when the scenario was armed, with a monotonic reading
 	now       func() time.Time
 	over      atomic.Bool // no more faults, even if requests still ask the policy
+	done      chan struct{}
 
 	mu    sync.Mutex
 	rules []armed
@@ -52,9 +53,10 @@ type Fault struct {
 func New(s *Scenario, o Options) *Policy {
 	p := &Policy{protect: []Protect{s.Protect, o.Protect}, limits: o.Limits, dry: o.DryRun, topicName: o.TopicName, fault: o.Fault, now: time.Now}
 	for i := range s.Rules {
-		p.rules = append(p.rules, armed{Rule: &s.Rules[i], seed: uint64(s.Seed)})
+		p.rules = append(p.rules, armed{Rule: &s.Rules[i], description: s.Rules[i].hits(), seed: uint64(s.Seed)})
 		p.apis = append(p.apis, s.Rules[i].Match.API...)
 	}
+	p.done = make(chan struct{})
 	p.began = p.now()
 	return p
 }
@@ -64,6 +66,9 @@ func (p *Policy) Name() string { return Name }
 
 // Traits says that the policy does not wait. It asks for records only because it needs their delivery counts.
 func (p *Policy) Traits() policy.Traits { return policy.Traits{Records: true} }
+
+// Done returns a channel that is closed when a Switch ends the scenario. The delays that are under way then end, too.
+func (p *Policy) Done() <-chan struct{} { return p.done }
 
 // Decide implements policy.Policy.
 func (p *Policy) Decide(_ context.Context, r *policy.Request) (policy.Verdict, error) {
@@ -75,7 +80,7 @@ func (p *Policy) Decide(_ context.Context, r *policy.Request) (policy.Verdict, e
 	s := strike{policy: p, request: r, since: p.now().Sub(p.began)}
 	for i := range p.rules {
 		a := &p.rules[i]
-		if s.over || !a.Match.covers(r) || s.protected() {
+		if !a.covers(r) || a.misses(isProtected, s.protected()) {
 			continue
 		}
 		if a.Do.Error.name != "" {
@@ -103,17 +108,27 @@ type Count struct {
 	Rule    string `json:"rule"`
 	Matched int    `json:"matched"`
 	Struck  int    `json:"struck"`
-	Spared  int    `json:"spared"`         // it would have struck, but a limit was reached
-	Hits    string `json:"hits,omitempty"` // which requests it strikes, and with what; only in a Status
+	Spared  int    `json:"spared"`             // it would have struck, but a limit was reached
+	Hits    string `json:"hits,omitempty"`     // which requests it strikes, and with what; only in a Status
+	WhyNone string `json:"why_none,omitempty"` // why it has not struck; only in a Status
 }
 
 // Counts returns the counts of all rules.
-func (p *Policy) Counts() (all []Count) {
+func (p *Policy) Counts() []Count { return p.counts(false) }
+
+func (p *Policy) counts(described bool) (all []Count) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range p.rules {
 		a := &p.rules[i]
-		all = append(all, Count{Rule: a.Name, Matched: a.matched, Struck: a.struck, Spared: a.spared})
+		c := Count{Rule: a.Name, Matched: a.matched, Struck: a.struck, Spared: a.spared}
+		if described {
+			c.Hits = a.description
+		}
+		if described && a.struck == 0 {
+			c.WhyNone = missTexts[a.nearest]
+		}
+		all = append(all, c)
 	}
 	return all
 }

@@ -12,13 +12,15 @@ import (
 )
 
 // covers reports whether a rule applies to a request. It does not look at the records that the request acknowledges.
-func (m *Match) covers(r *policy.Request) bool {
-	if api, ok := apiOf[r.Carrier]; !ok || !slices.Contains(m.apis(), api) {
+func (a *armed) covers(r *policy.Request) bool {
+	m := &a.Match
+	if api, ok := apiOf[r.Carrier]; !ok || !slices.Contains(m.apis(), api) || a.misses(otherClient, !m.selector().MatchesMember(r)) {
 		return false
 	}
-	acknowledges := len(r.Partitions) > 0
-	return (m.Acknowledgements != some || acknowledges) && (m.Acknowledgements != none || !acknowledges) &&
-		m.selector().MatchesMember(r)
+	if len(r.Partitions) > 0 {
+		return !a.misses(otherTarget, m.Acknowledgements == none)
+	}
+	return !a.misses(noAcknowledgement, m.Acknowledgements == some || m.selects() || a.Do.Error.name != "" || a.Do.Hold > 0)
 }
 
 // coversPartition reports whether a rule applies to the acknowledgements for a partition.
@@ -42,16 +44,19 @@ func (m *Match) mayCount(count int16) bool {
 // armed is a rule with its counts. The policy's lock guards it.
 type armed struct {
 	*Rule
-	seed    uint64
-	matched int // how often the rule has matched
-	struck  int // how often it has struck
-	spared  int // how often it would have struck if no limit had been reached
+	description string
+	seed        uint64
+	matched     int // how often the rule has matched
+	struck      int // how often it has struck
+	spared      int // how often it would have struck if no limit had been reached
+	nearest     miss
 }
 
 // strikes reports whether the rule strikes what it has just matched. what identifies the match. The random decision
 // depends on it, so that it is the same in each run, whatever else happens.
 func (a *armed) strikes(what string, since time.Duration, most *Limits) bool {
 	w := &a.When
+	a.nearest = notDue
 	if w.Between != nil && (since < w.Between.from || since >= w.Between.to) {
 		return false
 	}

@@ -53,7 +53,6 @@ type Switch struct {
 	mu     sync.Mutex
 	policy *Policy // nil: nothing is armed
 	last   Status
-	hits   []string // for each rule
 	leave  func()
 	until  time.Time     // with a monotonic reading
 	over   chan struct{} // closed when the armed scenario ends
@@ -78,12 +77,8 @@ func (s *Switch) Arm(name string, scenario *Scenario, t Terms) error {
 	if err != nil {
 		return err
 	}
-	s.policy, s.leave, s.until, s.over = p, leave, s.clock().Add(t.For), make(chan struct{})
+	s.policy, s.leave, s.until, s.over = p, leave, s.clock().Add(t.For), p.done
 	s.last = Status{Armed: true, Name: name, DryRun: t.DryRun, Warnings: scenario.idleRules(s.Protect)}
-	s.hits = nil
-	for i := range scenario.Rules {
-		s.hits = append(s.hits, scenario.Rules[i].hits())
-	}
 	go s.watch(s.over)
 	s.tell()
 	return nil
@@ -117,7 +112,7 @@ func (s *Switch) look(over <-chan struct{}) {
 	}
 }
 
-// Off ends the scenario, and reports whether there was one. Later requests get no faults.
+// Off ends the scenario, and reports whether there was one. Delays that are under way end, and later requests get no faults.
 func (s *Switch) Off(why string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,7 +128,7 @@ func (s *Switch) end(why string) {
 	s.policy.over.Store(true) // stops faults for requests that already use the policy
 	s.leave()
 	close(s.over)
-	s.last.Armed, s.last.Rules, s.last.Ended = false, s.counts(), why
+	s.last.Armed, s.last.Rules, s.last.Ended = false, s.policy.counts(true), why
 	s.policy = nil
 	s.tell()
 }
@@ -155,18 +150,10 @@ func (s *Switch) Status() Status {
 func (s *Switch) status() Status {
 	now := s.last
 	if s.policy != nil {
-		now.Rules, now.Left = s.counts(), max(0, s.until.Sub(s.clock()))
+		now.Rules, now.Left = s.policy.counts(true), max(0, s.until.Sub(s.clock()))
 		now.LeftMs = now.Left.Milliseconds()
 	}
 	return now
-}
-
-func (s *Switch) counts() []Count {
-	all := s.policy.Counts()
-	for i := range all {
-		all[i].Hits = s.hits[i]
-	}
-	return all
 }
 
 func (s *Switch) clock() time.Time {

@@ -46,7 +46,8 @@ func (s *strike) partitions(a *armed) {
 	for i := range s.request.Partitions {
 		p := &s.request.Partitions[i]
 		at := policy.PartitionID{Topic: p.TopicID, Index: p.Index}
-		if s.struck[at] || !a.Match.coversPartition(p) || s.protectedTopic(p.Topic) || !firstDeliveries(&a.Match, p) {
+		if a.misses(otherTarget, !a.Match.coversPartition(p)) || a.misses(earlierRule, s.over || s.struck[at]) ||
+			a.misses(isProtected, s.protectedTopic(p.Topic)) || a.misses(otherDelivery, !firstDeliveries(&a.Match, p)) {
 			continue
 		}
 		what := nameOf(s.request, p)
@@ -85,7 +86,7 @@ func (s *strike) whole(a *armed) {
 	what := string(r.GroupID) + "\x00" + r.Carrier.String() + "\x00" + a.turn()
 	for i := range r.Partitions {
 		p := &r.Partitions[i]
-		if s.protectedTopic(p.Topic) {
+		if a.misses(isProtected, s.protectedTopic(p.Topic)) {
 			return
 		}
 		if a.Match.coversPartition(p) && len(p.Ranges) > 0 {
@@ -93,7 +94,8 @@ func (s *strike) whole(a *armed) {
 		}
 	}
 	frees := len(a.Do.faults()) > 0
-	if !about || frees && !s.mayFree(a) || a.Do.Hold > 0 && s.lockEnds() == 0 || !a.strikes(what, s.since, &s.policy.limits) {
+	if a.misses(otherTarget, !about) || a.misses(earlierRule, s.over) || a.misses(holdsOthers, frees && !s.mayFree(a)) ||
+		a.misses(noLock, a.Do.Hold > 0 && s.lockEnds() == 0) || !a.strikes(what, s.since, &s.policy.limits) {
 		return
 	}
 	s.disturb(a, what)

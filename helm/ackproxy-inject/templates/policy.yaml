@@ -57,6 +57,10 @@ spec:
             JSONPatch{op: 'add', path: '/spec/initContainers/0/env', value: variables.env},
             JSONPatch{op: 'add', path: '/spec/initContainers/0/ports', value: [{'name': dyn('ackproxy-admin'), 'containerPort': dyn(variables.admin)}]}
           ]
+          {{- with (.Values.chaos).namespaces }}
+          + (request.namespace in {{ toJson . }} ? ['--allow-chaos'{{ range $.Values.chaos.protect }}, {{ print "--chaos-protect=" . | toJson }}{{ end }}] : [])
+            .map(a, JSONPatch{op: 'add', path: '/spec/initContainers/0/args/-', value: a})
+          {{- end }}
           {{- include "inject.resourcePatches" . | nindent 10 }}
           + {{ include "inject.cel" $sidecar.volumes }}.map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v})
           + (variables.extraDisk == 0 ? [] : [JSONPatch{op: 'replace', path: '/spec/volumes/' + string(size(object.spec.?volumes.orValue([]))) + '/emptyDir/sizeLimit',

@@ -79,7 +79,10 @@ var errReset = fmt.Errorf("read from %w: %w", Client, syscall.ECONNRESET)
 
 // Delay makes h wait for d. It ends early if the connection fails, or soon after the client has reset it. The delayed
 // data is then not sent.
-func (h *Half) Delay(d time.Duration) error {
+func (h *Half) Delay(d time.Duration) error { return h.DelayUnless(nil, d) }
+
+// DelayUnless is like Delay, but returns nil as soon as interrupt is closed.
+func (h *Half) DelayUnless(interrupt <-chan struct{}, d time.Duration) error {
 	c := h.conn
 	if err := h.PrepareWait(); err != nil {
 		return err
@@ -91,6 +94,7 @@ func (h *Half) Delay(d time.Duration) error {
 	case <-c.failed:
 		return ErrClosed
 	case <-t.C:
+	case <-interrupt:
 	}
 	if wasReset(c.Up.src) { // the client may have reset the connection since the last check
 		return errReset

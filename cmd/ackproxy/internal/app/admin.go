@@ -41,12 +41,24 @@ func newAdminServer(ln net.Listener, a *App) *AdminServer {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(prometheus.GathererFunc(a.gather), promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	open := func(ctx context.Context) source.Source { return source.Follow(ctx, a.logs[0].to.Follow()) }
 	live.New(live.Config{Open: open, About: a.about, Notes: a.notes}).Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)
-	mux.HandleFunc("GET /sinks", live.Local(a.serveSinks))
+	mux.HandleFunc("GET /sinks", onlyLocal(a.serveSinks))
 	a.serveChaos(mux)
 	servePprof(mux)
 	server := NewHTTPServer(AcceptProxyHeaders(ln, a.config.Listen.ProxyProtocol.Prefixes()), mux)
 	server.http.ErrorLog = log.New(a.log.With().Str(zerolog.LevelFieldName, "warn").Logger(), "", 0) // the default waits for standard error
 	return server
+}
+
+// onlyLocal lets only users of this machine call next, whatever admin.readable_from says.
+func onlyLocal(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if !live.IsLocal(r) {
+			http.Error(w, "only users of the proxy's machine can use this, and no setting changes that: "+
+				"use kubectl exec, kubectl port-forward or ssh, and connect to localhost", http.StatusForbidden)
+			return
+		}
+		next(w, r)
+	}
 }
 
 func answerProbe(w http.ResponseWriter, err error) {

@@ -318,6 +318,7 @@ func (a *App) ReopenFiles(why os.Signal) {
 // A signal during the drain stops everything at once; then atOnce is true.
 func (a *App) Drain(signals <-chan os.Signal) (atOnce bool) {
 	a.draining.Store(true)
+	a.ChaosOff("ackproxy stops")
 	if a.config.Audit.PrintsUnsent() { // from now on, because the kill may come during any step
 		a.logs[0].to.CopyUnsent(os.Stdout)
 	}

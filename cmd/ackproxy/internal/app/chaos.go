@@ -3,18 +3,11 @@
 package app
 
 import (
-	"encoding/json"
-	"errors"
-	"fmt"
-	"mime"
-	"net/http"
 	"path/filepath"
 	"time"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/chaos"
@@ -26,37 +19,6 @@ const KillFile = "chaos.off"
 
 // chaosSwitch controls fault injection in the proxy.
 type chaosSwitch = *chaos.Switch
-
-// ArmRequest is the request of "chaos arm".
-type ArmRequest struct {
-	Name     string   `json:"name"`
-	Scenario string   `json:"scenario"` // the text of the scenario
-	Groups   []string `json:"groups"`
-	Topics   []string `json:"topics"`
-	Seconds  float64  `json:"seconds"`
-	Ratio    float64  `json:"ratio"`
-	Times    int      `json:"times"`
-	DryRun   bool     `json:"dry_run"`
-}
-
-// Check validates the limits of the request.
-func (r *ArmRequest) Check() error {
-	switch {
-	case !(r.Seconds > 0 && r.Seconds <= chaos.Longest.Seconds()):
-		return fmt.Errorf("--for: write more than 0 and at most %s", settings.FormatDuration(chaos.Longest))
-	case !(r.Ratio > 0 && r.Ratio <= 1):
-		return errors.New("--ratio: write more than 0 and at most 1")
-	case r.Times < 1:
-		return errors.New("--times: write 1 or more")
-	}
-	return nil
-}
-
-// Narrow limits the scenario to the groups and topics of the request, and reports rules that would strike everyone.
-func (r *ArmRequest) Narrow(s *chaos.Scenario, m *settings.Mistakes) {
-	s.Narrow(r.Groups, r.Topics)
-	s.CheckScope(m)
-}
 
 // allowChaos creates the switch for fault injection if --allow-chaos is set.
 func (a *App) allowChaos(all *policies) (err error) {
@@ -72,8 +34,11 @@ func (a *App) allowChaos(all *policies) (err error) {
 	if err != nil {
 		return err
 	}
-	a.chaos = &chaos.Switch{Chain: all.chain, Protect: protect, Kill: filepath.Join(a.config.State.Dir, KillFile), Changed: a.chaosChanged,
+	a.chaos = &chaos.Switch{Chain: all.chain, Protect: protect, Changed: a.chaosChanged,
 		TopicName: func(id codec.UUID) (string, bool) { return a.server.TopicName(id) }}
+	if !a.options.ForTests {
+		a.chaos.Kill = filepath.Join(a.config.State.Dir, KillFile)
+	}
 	a.log.Warn().Strs("protected", a.config.Chaos.Protect).Str("off", a.chaos.Kill).Msg("users of this machine can inject faults (--allow-chaos)")
 	return a.chaos.Register(a.Metrics)
 }
@@ -101,59 +66,6 @@ func (a *App) ChaosOff(why string) {
 	if a.chaos != nil {
 		a.chaos.Off(why)
 	}
-}
-
-// serveChaos adds the paths for fault injection to the admin port. Only users of this machine may use them, whatever
-// admin.readable_from says.
-func (a *App) serveChaos(mux *http.ServeMux) {
-	if !a.config.Chaos.Allowed {
-		return
-	}
-	mux.HandleFunc("GET /chaos", live.Local(a.chaosStatus))
-	mux.HandleFunc("POST /chaos", live.Local(fromPrograms(a.armChaos)))
-	mux.HandleFunc("POST /chaos/off", live.Local(fromPrograms(func(w http.ResponseWriter, r *http.Request) {
-		a.ChaosOff("chaos off was called")
-		a.chaosStatus(w, r)
-	})))
-}
-
-// fromPrograms refuses requests that a web page can send without a preflight request of the browser.
-func fromPrograms(next http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
-			http.Error(w, "send Content-Type: application/json", http.StatusUnsupportedMediaType)
-			return
-		}
-		next(w, r)
-	}
-}
-
-func (a *App) chaosStatus(w http.ResponseWriter, _ *http.Request) {
-	w.Header().Set("Content-Type", "application/json")
-	_ = term.WriteJSON(w, a.chaos.Status())
-}
-
-func (a *App) armChaos(w http.ResponseWriter, r *http.Request) {
-	var in ArmRequest
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 1<<20)).Decode(&in)
-	if err == nil {
-		err = in.Check()
-	}
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
-	}
-	s, m := chaos.Parse([]byte(in.Scenario))
-	if in.Narrow(s, m); m.Err() != nil {
-		http.Error(w, m.Err().Error(), http.StatusBadRequest)
-		return
-	}
-	terms := chaos.Terms{For: time.Duration(in.Seconds * float64(time.Second)), Limits: chaos.Limits{Ratio: in.Ratio, Times: in.Times}, DryRun: in.DryRun}
-	if err := a.chaos.Arm(in.Name, s, terms); err != nil {
-		http.Error(w, err.Error(), http.StatusConflict)
-		return
-	}
-	a.chaosStatus(w, r)
 }
 
 // chaosNotes returns a note for the live page while a scenario is armed.

@@ -61,7 +61,7 @@ func unservedAddress(r endpoints.Rule, c *config.Config) string {
 	switch {
 	case r.Advertise != "" && !listen.MayServe(r.Advertise) && !ownNames(r, &c.Upstream):
 		return "the host " + r.Advertise
-	case r.Ports.Base != 0 && r.Ports.Base != listen.BrokerPorts.Base:
+	case r.Ports.Base != 0 && int(r.Ports.Base) != int(listen.BrokerPorts.Base):
 		return fmt.Sprint("the ports from ", r.Ports.Base)
 	}
 	for _, id := range slices.Sorted(maps.Keys(r.Nodes)) {

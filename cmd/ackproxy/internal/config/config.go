@@ -50,7 +50,7 @@ type Listen struct {
 
 // BrokerPorts has the ports for the brokers.
 type BrokerPorts struct {
-	Base  settings.Port           `yaml:"base" default:"19100" help:"broker N has the port base + N; brokers beyond port 65535 are left out"`
+	Base  BasePort                `yaml:"base" default:"19100" help:"broker N has the port base + N; brokers beyond port 65535 are left out; 0 takes free ports, which differ at each start"`
 	Nodes map[int32]settings.Port `yaml:"nodes" default:"" help:"ports by broker id, for ids that are too large for base, as in {100001: 19101}"`
 }
 

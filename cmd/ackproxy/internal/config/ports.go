@@ -6,12 +6,30 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
-// Of returns the port of a broker. It can be above 65535.
+// BasePort is the port of broker 0, or 0 for free ports.
+type BasePort settings.Port
+
+// UnmarshalText checks the range.
+func (p *BasePort) UnmarshalText(b []byte) error {
+	if strings.TrimSpace(string(b)) == "0" {
+		*p = 0
+		return nil
+	}
+	return (*settings.Port)(p).UnmarshalText(b)
+}
+
+// Of returns the port of a broker, or 0 for any free one. It can be above 65535.
 func (p BrokerPorts) Of(id int32) int {
 	if port, ok := p.Nodes[id]; ok {
 		return int(port)
+	}
+	if p.Base == 0 {
+		return 0
 	}
 	return int(p.Base) + int(id)
 }
@@ -39,7 +57,7 @@ func (l *loader) checkBrokerPorts(host, port string) {
 			hint = "choose another port"
 		}
 		switch other, twice := taken[own]; {
-		case own == 0: // already reported
+		case own == 0: // a free port, or already reported
 		case own > 65535:
 			l.add(l.around(node), node, fmt.Sprintf("the broker would have the port %d, which does not exist", own), "give it a port in listen.broker_ports.nodes")
 		case same(address, string(c.Upstream.Nodes[id])):

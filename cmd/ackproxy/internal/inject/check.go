@@ -68,7 +68,7 @@ func (p *pod) warnings() (all []string) {
 			all = append(all, text)
 		}
 	}
-	base := cmp.Or(port(p.setting("ACKPROXY_LISTEN_BROKER_PORTS_BASE")), 19100)
+	base := port(cmp.Or(p.setting("ACKPROXY_LISTEN_BROKER_PORTS_BASE"), "19100"))
 	warn(p.upstream == "" && p.severalOrigins(),
 		"containers may get "+p.variable+" from different places, and all of them now use one cluster. Set ackproxy.io/upstream to say which")
 	warn(!p.hosts && p.bypassed(),
@@ -79,7 +79,7 @@ func (p *pod) warnings() (all []string) {
 		"a variable with the value SSL or SASL_SSL was not changed. If it is for this cluster, name it in ackproxy.io/protocol-variable")
 	warn(p.upstreamTLS() && p.setting("ACKPROXY_UPSTREAM_TLS_CA") == "" && text(p.annotations, settingPrefix+"upstream.tls.enabled") == "" && !strings.Contains(p.said("config"), "ca:"),
 		"the sidecar uses TLS to the brokers, and trusts only public CAs. Set ackproxy.io/ca for a private CA, and ackproxy.io/client-cert for a client certificate")
-	warn(slices.ContainsFunc(p.declaredPorts(), func(n int) bool { return n >= base && n < base+100 }),
+	warn(base > 0 && slices.ContainsFunc(p.declaredPorts(), func(n int) bool { return n >= base && n < base+100 }),
 		"the application declares a port that the sidecar may need for a broker. Set set.ackproxy.io/listen.broker_ports.base")
 	warn(p.extraDisk() > 0 && slices.ContainsFunc(p.containers, func(c object) bool { return child(child(c, "resources"), "limits")["ephemeral-storage"] != nil }),
 		"the files of the sidecar count against the ephemeral-storage limit of the pod. Leave room for the volume ackproxy-state")

@@ -19,6 +19,8 @@ type Result struct {
 type Options struct {
 	Image  string  // of the sidecar, unless the pod has an annotation; empty means that of the values
 	Values *Values // nil means the defaults of the chart, and that a sidecar from an earlier injection keeps what it has
+
+	namespace string // of the current object; empty if it names none
 }
 
 // Manifest adds the sidecar to the pods and pod templates that need it. Other documents keep their text.
@@ -109,6 +111,7 @@ func (v *visitor) place(owner object) string {
 
 func (v *visitor) inject(template, owner object) error {
 	before := clone(template)
+	v.options.namespace = nameOf(owner).namespace
 	p := newPod(template, v.options, func(name string) object { return v.configMaps[objectName{nameOf(owner).namespace, name}] })
 	if namespace := nameOf(owner).namespace; v.options.Values.excludes(namespace) && p.label != "false" {
 		v.Warnings = append(v.Warnings, v.place(owner)+"no sidecar was added, because "+namespace+" is in excludedNamespaces")

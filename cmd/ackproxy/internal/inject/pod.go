@@ -119,7 +119,7 @@ func (p *pod) inject() (warnings []string, err error) {
 	if err := p.check(addresses); err != nil {
 		return nil, err
 	}
-	warnings = append(p.warnings(), p.addPullSecrets()...)
+	warnings = slices.Concat(p.warnings(), p.addPullSecrets(), p.allowChaos())
 	if len(named(p.sidecar["env"], upstreamVariable)) > 1 {
 		warnings = append(warnings, "an image before 0.6.0 needs "+upstreamVariable+" once for each source in envFrom, which server-side apply and Helm 4 refuse. Use a newer image, or set ackproxy.io/upstream")
 	}

@@ -59,6 +59,10 @@ type valuesFile struct {
 		Config  json.RawMessage `yaml:"config"`
 		Secret  string          `yaml:"secret"`
 	} `yaml:"deadLetters"`
+	Chaos struct {
+		Namespaces []string `yaml:"namespaces"`
+		Protect    []string `yaml:"protect"`
+	} `yaml:"chaos"`
 	Monitoring struct {
 		Enabled  json.RawMessage   `yaml:"enabled"`
 		Labels   map[string]string `yaml:"labels"`
@@ -121,6 +125,7 @@ func ReadValues(in ...File) (*Values, error) {
 	}
 	k.Values = newValues(all)
 	k.checkForms()
+	k.checkChaos()
 	k.checkSettings()
 	k.checkResources("resources", k.all)
 	k.checkResources("live.resources", child(k.all, "live"))

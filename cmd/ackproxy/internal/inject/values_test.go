@@ -50,10 +50,13 @@ func TestMistakesInValues(t *testing.T) {
 		"resources: {limits: {memroy: 1Gi}}":                                  "resources.limits.memroy: unknown resource",
 		"resources: {limits: {memory: 48Mi}}":                                 "48Mi is below the request of 64Mi",
 		"defaultAnnotations: {ackproxy.io/ca: kafka-ca}":                      "write secret/NAME or configmap/NAME",
-		"runAsUser: 0":                       "runAsUser",
-		"image: {tag: 1.10}":                 "write it in quotes",
-		"- a":                                "where keys are expected",
-		"a: " + strings.Repeat("[", 200_000): "nested more than",
+		"chaos: {namespaces: ['*']}":                                          "chaos.namespaces[0]",
+		"chaos: {protect: [payments]}":                                        "write group:NAME",
+		"chaos: {protect: ['group:$(A)']}":                                    "chaos.protect[0]",
+		"runAsUser: 0":                                                        "runAsUser",
+		"image: {tag: 1.10}":                                                  "write it in quotes",
+		"- a":                                                                 "where keys are expected",
+		"a: " + strings.Repeat("[", 200_000):                                  "nested more than",
 	} {
 		_, err := ReadValues(File{"values.yaml", []byte(values)})
 		contains(t, fmt.Sprint(err), want)

@@ -56,43 +56,14 @@ func checkAim(cmd *cobra.Command, s *chaos.Scenario, kind string, flag []string,
 	return nil
 }
 
-// errorPlaces has the rules that --error tries: first those that concern acknowledgements.
-var errorPlaces = []string{
-	`do: {error: %q}`,
-	`do: {top_level_error: %q}`,
-	`match: {api: ShareFetch}, do: {top_level_error: %q}`,
-	`match: {api: ShareGroupHeartbeat}, phase: response, do: {top_level_error: %q}`,
-	`match: {api: Produce}, do: {error: %q}`,
-	`match: {api: Produce}, phase: response, do: {error: %q}`,
-	`match: {api: Metadata}, do: {error: %q}`,
-}
-
-// useError puts a scenario with one error into a request, at the first place where brokers send that error.
-func useError(in *app.ArmRequest, code string) error {
-	if err := new(chaos.ErrorCode).UnmarshalText([]byte(code)); err != nil {
-		return cli.Misused("--error: %w", err)
+// useError turns --error into a scenario, which older proxies understand too.
+func useError(cmd *cobra.Command, in *app.ArmRequest) error {
+	warnings, err := in.UseError()
+	if err != nil {
+		return cli.Misused("%w", err)
 	}
-	if len(in.Groups)+len(in.Topics) == 0 {
-		return cli.Misused("--error needs a target: add --group or --topic")
+	for _, warning := range warnings {
+		cmd.PrintErrf("warning: %s\n", term.Visible(warning))
 	}
-	problem := "brokers do not send it to share consumers or to Produce (a scenario file can name other APIs, or force it)"
-	for _, place := range errorPlaces {
-		text := fmt.Sprintf("rules: [{name: error, "+place+"}]", code)
-		s, m := chaos.Parse([]byte(text))
-		if len(m.All) > 0 {
-			continue
-		}
-		if len(in.Topics) > 0 && slices.Contains(s.Rules[0].Match.API, chaos.ShareGroupHeartbeat) {
-			problem = "share consumers get it with a heartbeat, which has no topic (write --group without --topic)"
-			continue
-		}
-		in.Narrow(s, m)
-		if len(m.All) == 0 {
-			in.Name = "error " + strings.ToUpper(code)
-			in.Scenario = text
-			return nil
-		}
-		problem = fmt.Sprintf("%s (%s)", m.All[0].Problem, m.All[0].Hint)
-	}
-	return cli.Misused("--error %s: %s", code, problem)
+	return nil
 }

@@ -29,13 +29,14 @@ func New() *cobra.Command {
 locks and crashes.
 
 "ackproxy chaos test" starts a broker and your consumer, and needs no cluster.
+"ackproxy chaos serve" starts a broker and a proxy for your own tests.
 "ackproxy chaos arm" injects faults into a running proxy.`,
 		Example: `  ackproxy chaos test lost-replies -- ./my-consumer --bootstrap {bootstrap}
   ackproxy chaos arm lock-expiry --for 10m --group billing-canary`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newChaosTestCmd(), newChaosListCmd(), newChaosArmCmd(), newChaosStatusCmd(), newChaosOffCmd())
+	cmd.AddCommand(newChaosTestCmd(), newChaosServeCmd(), newChaosListCmd(), newChaosArmCmd(), newChaosStatusCmd(), newChaosOffCmd())
 	return cmd
 }
 

@@ -22,14 +22,14 @@ import (
 
 func newChaosArmCmd() *cobra.Command {
 	var format cli.OutputFormat
-	var admin, lasts, code string
+	var admin, lasts string
 	var in app.ArmRequest
 	cmd := &cobra.Command{
 		Use:   "arm SCENARIO|--error CODE --for TIME",
 		Short: "Inject faults into a running proxy",
 		Long: `Inject the faults of a scenario into the proxy on this machine. The proxy must run with
 --allow-chaos. SCENARIO is the name of a built-in scenario or a file. For one error, write
---error instead: it goes to a request and a place where brokers send it.
+--error instead: it hits acknowledgements, or warns that brokers send it only to other requests.
 
 The faults end after TIME, when the proxy stops, with "ackproxy chaos off", and with the signal
 USR1. A file named chaos.off in the state directory also ends them, and prevents new ones.
@@ -37,7 +37,7 @@ USR1. A file named chaos.off in the state directory also ends them, and prevents
 Each rule of the scenario affects only a part of the requests that match it (--ratio), and only a
 limited number of times (--times). It affects only records that are delivered for the first time,
 unless the rule names a delivery count. A rule must name a target: add --group or --topic, or write
-"everything: true" in the rule.
+"everything: true" in the rule. With "chaos serve", --ratio and --times have no limit by default.
 
 Exit status:
   0  the faults are armed
@@ -49,16 +49,17 @@ Exit status:
 		Args: cobra.MaximumNArgs(1),
 	}
 	cmd.Flags().StringVar(&lasts, "for", "", "inject faults for this `TIME`, at most 1h")
-	cmd.Flags().StringVar(&code, "error", "", "inject the Kafka error `CODE`, a name or a number, instead of a scenario")
+	cmd.Flags().StringVar(&in.Error, "error", "", "inject the Kafka error `CODE`, a name or a number, instead of a scenario")
+	cmd.Flags().StringVar(&in.Phase, "phase", "", "`PHASE` of --error: request keeps the acknowledgement from the broker, response lets the broker apply it")
 	cmd.Flags().StringSliceVar(&in.Groups, "group", nil, "share groups `NAME,NAME` to affect, for rules that name none; * matches any text")
 	cmd.Flags().StringSliceVar(&in.Topics, "topic", nil, "topics `NAME,NAME` to affect, for rules that name none; * matches any text")
-	cmd.Flags().Float64Var(&in.Ratio, "ratio", 0.1, "affect at most this `SHARE` of the requests that match a rule, from 0 to 1")
-	cmd.Flags().IntVar(&in.Times, "times", 100, "at most `N` faults for each rule")
+	cmd.Flags().Float64Var(&in.Ratio, "ratio", app.DefaultRatio, "affect at most this `SHARE` of the requests that match a rule, from 0 to 1")
+	cmd.Flags().IntVar(&in.Times, "times", app.DefaultTimes, "at most `N` faults for each rule")
 	cmd.Flags().BoolVar(&in.DryRun, "dry-run", false, "only count the faults, and inject none")
 	cli.AddAdminFlag(cmd, &admin)
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if (code == "") == (len(args) == 0) {
+		if (in.Error == "") == (len(args) == 0) {
 			return cli.Misused("write a scenario, or --error with a code, but not both")
 		}
 		for _, names := range [][]string{in.Groups, in.Topics} {
@@ -73,8 +74,10 @@ Exit status:
 		if in.Seconds = d.Seconds(); in.Check() != nil {
 			return cli.Misused("%w", in.Check())
 		}
-		if code != "" {
-			err = useError(&in, code)
+		in.RatioUnset = !cmd.Flags().Changed("ratio")
+		in.TimesUnset = !cmd.Flags().Changed("times")
+		if in.Error != "" {
+			err = useError(cmd, &in)
 		} else {
 			err = useScenario(cmd, &in, args[0])
 		}
@@ -93,7 +96,7 @@ func newChaosStatusCmd() *cobra.Command {
 
 func newChaosOffCmd() *cobra.Command {
 	return chaosAsks("off", "POST /chaos/off", "Stop injecting faults into a running proxy",
-		"Stop injecting faults into the proxy on this machine. Delays that have already begun are not cut short.")
+		"Stop injecting faults into the proxy on this machine. Delayed requests and answers pass at once,\nand a connection that waits in no_answer is closed.")
 }
 
 func chaosAsks(name, what, short, long string) *cobra.Command {
@@ -143,7 +146,7 @@ func askChaos(cmd *cobra.Command, admin, what string, in *app.ArmRequest, format
 	case err != nil:
 		return cli.Failed(err)
 	case answer.StatusCode == http.StatusNotFound, answer.StatusCode == http.StatusMethodNotAllowed:
-		return cli.Failed(fmt.Errorf("the ackproxy at %s does not allow faults: start it with --allow-chaos", term.Visible(admin)))
+		return cli.Failed(fmt.Errorf("the ackproxy at %s does not allow faults: start it with --allow-chaos, or for a sidecar, set chaos.namespaces in the chart ackproxy-inject", term.Visible(admin)))
 	case answer.StatusCode != http.StatusOK:
 		return cli.Failed(fmt.Errorf("%s: %s", term.Visible(admin), term.Visible(strings.TrimSpace(string(said)))))
 	}
@@ -156,11 +159,11 @@ func askChaos(cmd *cobra.Command, admin, what string, in *app.ArmRequest, format
 	if format == cli.FormatJSON {
 		return cli.WriteJSON(cmd.OutOrStdout(), s)
 	}
-	printChaos(cmd.OutOrStdout(), &s)
+	printChaos(cmd.OutOrStdout(), &s, in != nil)
 	return nil
 }
 
-func printChaos(w io.Writer, s *chaos.Status) {
+func printChaos(w io.Writer, s *chaos.Status, justArmed bool) {
 	switch left := (time.Duration(s.LeftMs) * time.Millisecond).Round(time.Second); {
 	case s.Armed && s.DryRun:
 		fmt.Fprintf(w, "%s is armed for %s, as a dry run.\n", term.Visible(s.Name), left)
@@ -175,6 +178,9 @@ func printChaos(w io.Writer, s *chaos.Status) {
 		fmt.Fprintf(w, "  %s: %d faults in %d matches, %d more prevented by a limit\n", term.Visible(r.Rule), r.Struck, r.Matched, r.Spared)
 		if r.Hits != "" { // earlier releases do not say
 			fmt.Fprintf(w, "    %s\n", term.Visible(r.Hits))
+		}
+		if r.WhyNone != "" && !justArmed {
+			fmt.Fprintf(w, "    nothing struck: %s\n", term.Visible(r.WhyNone))
 		}
 	}
 }

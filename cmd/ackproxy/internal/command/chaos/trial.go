@@ -129,7 +129,7 @@ var topicName = regexp.MustCompile(`^[\w.-]{1,249}$`)
 
 const topicHint = "write up to 249 letters, digits, dots, hyphens and underscores"
 
-func (c *testCommand) checkFlags() error {
+func (c *testCommand) checkFlags() (err error) {
 	switch {
 	case c.Members < 1 || c.Members > maxMembers:
 		return cli.Misused("--members: write 1 to %d", maxMembers)
@@ -154,20 +154,26 @@ func (c *testCommand) checkFlags() error {
 			return cli.Misused("%q is not the name of a topic: %s", name, topicHint)
 		}
 	}
-	if len(c.upstream) == 0 {
-		return nil
+	c.Upstream, err = plaintextBrokers(c.upstream)
+	return err
+}
+
+// plaintextBrokers returns the addresses in --upstream.
+func plaintextBrokers(upstream []string) (addresses []string, err error) {
+	if len(upstream) == 0 {
+		return nil, nil
 	}
-	brokers, err := settings.ParseBrokers(c.upstream...)
+	brokers, err := settings.ParseBrokers(upstream...)
 	if err != nil {
-		return cli.Misused("--upstream: %w", err)
+		return nil, cli.Misused("--upstream: %w", err)
 	}
 	for _, b := range brokers {
 		if b.TLS() || b.SASL() {
-			return cli.Misused("--upstream: the test uses neither TLS nor SASL: name a PLAINTEXT listener")
+			return nil, cli.Misused("--upstream: the test uses neither TLS nor SASL: name a PLAINTEXT listener")
 		}
-		c.Upstream = append(c.Upstream, b.Addr())
+		addresses = append(addresses, b.Addr())
 	}
-	return nil
+	return addresses, nil
 }
 
 func (c *testCommand) readPattern() (err error) {

@@ -138,7 +138,7 @@ func serve(ctx context.Context, c config.Config, file *startupFile, queue *app.L
 	moved := make(chan os.Signal, 1)
 	signal.Notify(moved, syscall.SIGHUP)
 	defer signal.Stop(moved)
-	noFaults := chaosSignals()
+	noFaults := app.ChaosSignals()
 	defer signal.Stop(noFaults)
 	orphaned := orphans()
 	defer signal.Stop(orphaned)
@@ -170,7 +170,6 @@ func serve(ctx context.Context, c config.Config, file *startupFile, queue *app.L
 			log.Error().Err(err).Msg("stopped serving after an error")
 		}
 	}
-	a.ChaosOff("ackproxy stops")
 	atOnce := a.Drain(signals)
 	if err == nil && atOnce {
 		return errors.New("stopped by a second signal")

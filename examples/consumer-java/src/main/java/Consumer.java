@@ -3,6 +3,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.Callable;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
@@ -16,10 +17,15 @@ import org.apache.kafka.common.serialization.StringDeserializer;
  */
 public class Consumer {
     static volatile boolean stop;
+    static boolean careless;
+
+    /** The work on a record. */
+    interface Work {
+        void on(String key);
+    }
 
     public static void main(String[] args) throws Exception {
-        boolean careless = args.length > 1 && args[1].equals("careless");
-        long workMs = Long.parseLong(System.getenv().getOrDefault("WORK_MS", "0"));
+        careless = args.length > 1 && args[1].equals("careless");
         Thread main = Thread.currentThread();
         Runtime.getRuntime().addShutdownHook(new Thread(() -> {
             stop = true;
@@ -29,20 +35,26 @@ public class Consumer {
                 Thread.currentThread().interrupt();
             }
         }));
-        Map<String, Object> config = Map.of("bootstrap.servers", args[0], "group.id", "orders", "share.acknowledgement.mode", "explicit", "max.poll.records", "10");
+        consume(args[0], "orders", System.out::println, () -> stop);
+    }
+
+    /** Calls work with the key of each record. name is that of the topic and of the group. */
+    static void consume(String bootstrap, String name, Work work, Callable<Boolean> until) throws Exception {
+        long workMs = Long.parseLong(System.getenv().getOrDefault("WORK_MS", "0"));
+        Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "group.id", name, "share.acknowledgement.mode", "explicit", "max.poll.records", "10");
         try (var consumer = new KafkaShareConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
-            consumer.subscribe(List.of("orders"));
+            consumer.subscribe(List.of(name));
             Set<String> done = new HashSet<>(); // a real consumer saves this in its database, in the same transaction as its work
-            while (!stop) {
+            while (!until.call()) {
                 ConsumerRecords<String, String> records = consumer.poll(Duration.ofMillis(200));
                 if (careless) {
-                    trust(consumer, records);
+                    trust(consumer, records, work);
                     continue;
                 }
                 for (ConsumerRecord<String, String> r : records) {
                     if (done.add(r.key())) {
                         Thread.sleep(workMs);
-                        System.out.println(r.key()); // the work is done
+                        work.on(r.key());
                     }
                     consumer.acknowledge(r);
                 }
@@ -51,12 +63,12 @@ public class Consumer {
     }
 
     /** The bug: accepts records first, and works only on those whose acknowledgement succeeded. It expects the others to come again. */
-    static void trust(KafkaShareConsumer<String, String> consumer, ConsumerRecords<String, String> records) {
+    static void trust(KafkaShareConsumer<String, String> consumer, ConsumerRecords<String, String> records, Work work) {
         records.forEach(consumer::acknowledge);
         Map<TopicIdPartition, java.util.Optional<KafkaException>> said = consumer.commitSync();
         for (ConsumerRecord<String, String> r : records) {
             boolean failed = said.entrySet().stream().anyMatch(e -> e.getKey().partition() == r.partition() && e.getValue().isPresent());
-            if (!failed) System.out.println(r.key()); // this is the work
+            if (!failed) work.on(r.key());
         }
     }
 }

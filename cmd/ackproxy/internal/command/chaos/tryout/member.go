@@ -66,7 +66,7 @@ func (m *member) serve(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("proxy: %w", err)
 	}
-	m.app.DeliveryLimits().Broker = func(group string) (int, bool) { return s.limit, s.limit > 0 && group == s.Group }
+	m.app.DeliveryLimits().Broker = s.limitOf
 	m.served = m.app.Start()
 	return nil
 }

@@ -47,6 +47,7 @@ type stage struct {
 	fetchLimit  atomic.Int32     // the most records that the embedded broker delivers at a time
 	added       atomic.Int64     // what fitPace has added to the lock of the scenario
 	limit       int              // the group's delivery limit; 0 if the brokers do not tell
+	anyTopic    bool             // the topic may exist already
 	leaves      leaves
 	filled      time.Time
 	outputStart map[int32]kadm.ListedOffset // of an evidence topic that existed before
@@ -76,9 +77,9 @@ func (s *stage) open(ctx context.Context, o *Options, records int) (err error) {
 		}
 	}
 	made, err := s.createTopic(ctx, s.Topic)
-	if errors.Is(err, kerr.TopicAlreadyExists) {
+	if exists := errors.Is(err, kerr.TopicAlreadyExists); exists && !s.anyTopic {
 		return fmt.Errorf("the topic %s already exists, and the test needs a new one: delete it, or name another with --topic", s.Topic)
-	} else if err != nil {
+	} else if err != nil && !exists {
 		return fmt.Errorf("topic %s: %w", s.Topic, err)
 	}
 	s.topicID = codec.UUID(made.ID)
@@ -88,6 +89,8 @@ func (s *stage) open(ctx context.Context, o *Options, records int) (err error) {
 	s.limit = deliveryLimit(ctx, s.client, s.Group)
 	return s.createOutputs(ctx, o)
 }
+
+func (s *stage) limitOf(group string) (int, bool) { return s.limit, s.limit > 0 && group == s.Group }
 
 func (s *stage) listNodes(ctx context.Context) error {
 	brokers, err := s.admin.ListBrokers(ctx)

@@ -1,0 +1,146 @@
+//go:build !nochaos
+
+package app
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"math"
+	"mime"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy/chaos"
+)
+
+// serveChaos adds the paths for fault injection to the admin port. Only users of this machine may use them, whatever
+// admin.readable_from says.
+func (a *App) serveChaos(mux *http.ServeMux) {
+	if !a.config.Chaos.Allowed {
+		return
+	}
+	mux.HandleFunc("GET /chaos", onlyLocal(a.chaosStatus))
+	mux.HandleFunc("GET /chaos/struck", onlyLocal(a.awaitFault))
+	mux.HandleFunc("POST /chaos", onlyLocal(fromPrograms(a.armChaos)))
+	mux.HandleFunc("POST /chaos/off", onlyLocal(fromPrograms(func(w http.ResponseWriter, r *http.Request) {
+		a.ChaosOff("chaos off was called")
+		a.chaosStatus(w, r)
+	})))
+}
+
+// fromPrograms refuses requests that a web page can send without a preflight request of the browser.
+func fromPrograms(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
+			http.Error(w, "send Content-Type: application/json", http.StatusUnsupportedMediaType)
+			return
+		}
+		next(w, r)
+	}
+}
+
+func (a *App) chaosStatus(w http.ResponseWriter, _ *http.Request) {
+	writeStatus(w, a.chaos.Status())
+}
+
+func writeStatus(w http.ResponseWriter, s chaos.Status) {
+	w.Header().Set("Content-Type", "application/json")
+	_ = term.WriteJSON(w, s)
+}
+
+// fieldNames turns the flags in a message into the fields of an ArmRequest.
+var fieldNames = strings.NewReplacer("--for", "seconds", "--group", "groups", "--topic", "topics", "--", "")
+
+// readArmRequest returns a checked request that has the text of its scenario.
+func (a *App) readArmRequest(body io.Reader) (in ArmRequest, warnings []string, err error) {
+	decoder := json.NewDecoder(body)
+	defaults := ArmRequest{Ratio: DefaultRatio, Times: DefaultTimes}
+	if a.options.ForTests {
+		defaults = ArmRequest{Seconds: chaos.Longest.Seconds(), Ratio: 1, Times: math.MaxInt, everyone: true}
+		decoder.DisallowUnknownFields()
+	}
+	in = defaults
+	if err := decoder.Decode(&in); err != nil {
+		return in, nil, fmt.Errorf(`%w (write JSON such as {"error": "INVALID_RECORD_STATE", "groups": ["orders"], "times": 1, "seconds": 60})`, err)
+	}
+	if in.RatioUnset {
+		in.Ratio = defaults.Ratio
+	}
+	if in.TimesUnset {
+		in.Times = defaults.Times
+	}
+	if text, ok := chaos.Preset(in.Scenario); ok {
+		in.Name = cmp.Or(in.Name, in.Scenario)
+		in.Scenario = string(text)
+	}
+	err = in.Check()
+	if err == nil && in.Error != "" {
+		warnings, err = in.UseError()
+	}
+	return in, warnings, err
+}
+
+func (a *App) armChaos(w http.ResponseWriter, r *http.Request) {
+	in, warnings, err := a.readArmRequest(http.MaxBytesReader(w, r.Body, 1<<20))
+	if err != nil {
+		http.Error(w, fieldNames.Replace(err.Error()), http.StatusBadRequest)
+		return
+	}
+	s, m := chaos.Parse([]byte(in.Scenario))
+	if in.Narrow(s, m); m.Err() != nil {
+		http.Error(w, m.Err().Error(), http.StatusBadRequest)
+		return
+	}
+	if a.draining.Load() {
+		http.Error(w, "ackproxy stops, and takes no new faults", http.StatusConflict)
+		return
+	}
+	terms := chaos.Terms{For: time.Duration(in.Seconds * float64(time.Second)), Limits: chaos.Limits{Ratio: in.Ratio, Times: in.Times}, DryRun: in.DryRun}
+	if err := a.chaos.Arm(cmp.Or(in.Name, "unnamed"), s, terms); err != nil {
+		http.Error(w, err.Error(), http.StatusConflict)
+		return
+	}
+	status := a.chaos.Status()
+	status.Warnings = append(warnings, status.Warnings...)
+	writeStatus(w, status)
+}
+
+// awaitFault answers once the armed scenario has injected a fault. Anything else is an HTTP error, so that a test cannot overlook it.
+func (a *App) awaitFault(w http.ResponseWriter, r *http.Request) {
+	wait, err := settings.ParseDuration(cmp.Or(r.FormValue("wait"), "0s"))
+	if err != nil || wait < 0 || wait > chaos.Longest {
+		http.Error(w, "wait: write a time such as 30s, at most 1h", http.StatusBadRequest)
+		return
+	}
+	deadline := time.Now().Add(wait)
+	control := http.NewResponseController(w) // the wait may be longer than the server's timeouts
+	_ = control.SetReadDeadline(time.Time{})
+	_ = control.SetWriteDeadline(deadline.Add(time.Minute))
+	for r.Context().Err() == nil {
+		switch s := a.chaos.Status(); {
+		case !s.Armed: // the faults of an earlier test do not count
+			http.Error(w, strings.TrimSuffix("nothing is armed: "+s.Ended, ": "), http.StatusConflict)
+		case s.DryRun:
+			http.Error(w, "nothing struck: the scenario is armed as a dry run", http.StatusConflict)
+		case slices.ContainsFunc(s.Rules, func(c chaos.Count) bool { return c.Struck > 0 }):
+			writeStatus(w, s)
+		case time.Now().Before(deadline):
+			time.Sleep(20 * time.Millisecond)
+			continue
+		default:
+			text := "nothing struck"
+			for _, c := range s.Rules {
+				text += "\n" + term.Visible(fmt.Sprintf("rule %s (%s): %s", c.Rule, c.Hits, c.WhyNone))
+			}
+			http.Error(w, text, http.StatusConflict)
+		}
+		return
+	}
+	http.Error(w, "the request was cancelled", http.StatusServiceUnavailable)
+}

@@ -1,0 +1,86 @@
+//go:build !nochaos
+
+package chaos
+
+import (
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy/chaos"
+)
+
+const serveHelp = `Start a broker and a proxy that allows faults, on free ports of 127.0.0.1, for your own tests.
+A missing topic is created with one partition, and the group begins at the earliest offset.
+
+When it is ready, the command prints one line of JSON. Clients connect to "bootstrap". "admin" is
+the address for "ackproxy chaos arm --admin", and for these HTTP routes:
+
+  POST /chaos                  arm a fault: {"error": "INVALID_RECORD_STATE", "times": 1}
+  GET  /chaos/struck?wait=30s  wait until a fault has struck, or learn why none has
+  GET  /explain?group=orders&topic=orders&partition=0&offset=0    the state of a record
+  POST /chaos/off              end all faults
+
+Exit status:
+  0  stopped by SIGINT or SIGTERM, or by the end of its input
+  1  could not start or go on
+  2  the command line is wrong`
+
+func newChaosServeCmd() *cobra.Command {
+	var upstream []string
+	var lock string
+	var untilStdinCloses bool
+	traffic := chaos.Traffic{Partitions: 1}
+	cmd := &cobra.Command{
+		Use:     "serve",
+		Short:   "Start a broker and a proxy for your own tests",
+		Long:    serveHelp,
+		Example: "  ackproxy chaos serve --until-stdin-closes\n  ackproxy chaos serve --upstream localhost:9092 --topic purchases --group billing",
+		Args:    cobra.NoArgs,
+	}
+	f := cmd.Flags()
+	f.StringVar(&traffic.Topic, "topic", "orders", "the consumer reads the topic `NAME`")
+	f.StringVar(&traffic.Group, "group", "orders", "the consumer joins the share group `NAME`")
+	f.StringSliceVar(&upstream, "upstream", nil, "use the Kafka brokers at `ADDR,ADDR` instead of starting one")
+	f.StringVar(&lock, "lock", "5s", "the embedded broker locks a delivered record for this `TIME`")
+	f.BoolVar(&untilStdinCloses, "until-stdin-closes", false, "also stop when standard input ends, so that a killed test leaves nothing behind")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		brokers, err := plaintextBrokers(upstream)
+		if err != nil {
+			return err
+		}
+		traffic.Lock, err = settings.ParseDuration(lock)
+		switch {
+		case err != nil || traffic.Lock < time.Second || traffic.Lock > time.Hour:
+			return cli.Misused("--lock: write a time from 1s to 1h")
+		case f.Changed("lock") && brokers != nil:
+			return cli.Misused("--lock is only for the embedded broker: set share.record.lock.duration.ms of the group instead")
+		case !topicName.MatchString(traffic.Topic):
+			return cli.Misused("--topic: %s", topicHint)
+		case strings.TrimSpace(traffic.Group) == "":
+			return cli.Misused("--group: write the name of a share group")
+		}
+		ctx, stop := signal.NotifyContext(cli.ContextOf(cmd), os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		if untilStdinCloses {
+			go func() {
+				_, _ = io.Copy(io.Discard, cmd.InOrStdin()) // an error ends the input, too
+				stop()
+			}()
+		}
+		err = tryout.Serve(ctx, traffic, brokers, cmd.OutOrStdout())
+		if err != nil && ctx.Err() == nil {
+			return cli.Failed(err)
+		}
+		return nil
+	}
+	return cmd
+}

@@ -1,0 +1,259 @@
+//go:build unix && !nochaos
+
+package chaos
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy/chaos"
+)
+
+// serve starts "chaos serve", and returns it with its standard input.
+func serve(t *testing.T, args ...string) (*clitest.Instance, io.Closer) {
+	t.Helper()
+	cmd := clitest.Command(t, append([]string{"chaos", "serve", "--until-stdin-closes"}, args...)...)
+	cmd.Stderr = os.Stderr
+	in, inErr := cmd.StdinPipe()
+	out, outErr := cmd.StdoutPipe()
+	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
+	var ready struct{ Bootstrap, Admin string }
+	if err := json.NewDecoder(out).Decode(&ready); err != nil {
+		t.Fatal(err)
+	}
+	return &clitest.Instance{T: t, Cmd: cmd, Address: ready.Bootstrap, Admin: ready.Admin}, in
+}
+
+// expect sends a POST, or a GET if there is no body, and checks the answer.
+func expect(p *clitest.Instance, path, body string, status int, says string) {
+	p.T.Helper()
+	r, _ := http.NewRequest(http.MethodGet, "http://"+p.Admin+path, strings.NewReader(body))
+	if body != "" {
+		r.Method = http.MethodPost
+	}
+	expectAnswer(p.T, r, status, says)
+}
+
+func expectAnswer(t *testing.T, r *http.Request, status int, says string) {
+	t.Helper()
+	r.Header.Set("Content-Type", "application/json")
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	if text, _ := io.ReadAll(answer.Body); answer.StatusCode != status || !strings.Contains(string(text), says) {
+		t.Fatalf("%s: %d %s; want %d %s", r.URL, answer.StatusCode, text, status, says)
+	}
+}
+
+func awaitText(p *clitest.Instance, path, pattern string) {
+	p.T.Helper()
+	var text string
+	defer func() {
+		if p.T.Failed() {
+			p.T.Log("the last answer: ", text)
+		}
+	}()
+	testkit.Within(p.T, clitest.Patience, pattern+" in "+path, func() bool {
+		_, text = p.Get(path)
+		return regexp.MustCompile(pattern).MatchString(text)
+	})
+}
+
+func connect(p *clitest.Instance, options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(p.Address), kgo.WithContext(p.T.Context()), kgo.ProducerLinger(0))...)
+	if err != nil {
+		p.T.Fatal(err)
+	}
+	p.T.Cleanup(client.Close)
+	return client
+}
+
+func produce(t *testing.T, client *kgo.Client) {
+	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// consume accepts all records until the test ends.
+func consume(p *clitest.Instance) {
+	client := connect(p, kgo.ShareGroup("orders"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(50*time.Millisecond), kgo.RequestTimeoutOverhead(10*time.Minute))
+	go func() {
+		for p.T.Context().Err() == nil {
+			client.PollFetches(p.T.Context())
+		}
+	}()
+}
+
+func TestServeEnds(t *testing.T) {
+	t.Parallel()
+	first, input := serve(t)
+	second, _ := serve(t, "--upstream", first.Address) // which has the topic already
+	produce(t, connect(second))
+	second.Signal(syscall.SIGTERM)
+	input.Close()
+	for _, p := range []*clitest.Instance{first, second} {
+		err := p.Cmd.Wait()
+		if files, _ := os.ReadDir(p.Cmd.Dir); err != nil || len(files) > 0 || !strings.HasPrefix(p.Admin, "127.0.0.1:") || !strings.HasPrefix(p.Address, "127.0.0.1:") {
+			t.Errorf("%v, files %v, at %s and %s", err, files, p.Admin, p.Address)
+		}
+	}
+}
+
+func TestServeMistakes(t *testing.T) {
+	for args, says := range map[string]string{"--topic a/b": "--topic", "--group=": "--group", "--lock 0s": "--lock", "--lock 9s --upstream 127.0.0.1:1": "embedded"} {
+		if r := clitest.InProcess(t, strings.Fields("chaos serve "+args)...); r.Status != 2 || !strings.Contains(r.Err, says) {
+			t.Errorf("%s: %+v", args, r)
+		}
+	}
+	p, _ := serve(t)
+	for body, says := range map[string]string{
+		`{"error": "6", "group": "a"}`:              `unknown field "group"`,
+		`{"error": "6", "times": 0}`:                "times: write 1",
+		`{"error": "6", "phase": "late"}`:           "phase: write request",
+		`{"error": "NONE"}`:                         "cannot fake success",
+		`{"error": "6", "scenario": "lock-expiry"}`: "not both",
+		`{"scenario": "consumer-crash"}`:            "signals no process",
+	} {
+		expect(p, "/chaos", body, 400, says)
+	}
+	expect(p, "/chaos/struck?wait=soon", "", 400, "wait: write")
+	expect(p, "/chaos/struck?wait=1h", "", 409, "nothing is armed")
+	expect(p, "/chaos", `{"error": "6", "dry_run": true}`, 200, "")
+	expect(p, "/chaos/struck?wait=1h", "", 409, "dry run")
+}
+
+// TestErrorHitsAcknowledgement lets empty fetches come first, for each error of a whole request.
+func TestErrorHitsAcknowledgement(t *testing.T) {
+	t.Parallel()
+	for _, code := range chaos.Codes() {
+		if code.API != chaos.ShareAcknowledge || !code.Whole {
+			continue
+		}
+		t.Run(code.Name, func(t *testing.T) {
+			t.Parallel()
+			p, _ := serve(t, "--lock", "5m")
+			expect(p, "/chaos", `{"error": "`+code.Name+`", "times": 1}`, 200, "")
+			expect(p, "/chaos/struck?wait=1ms", "", 409, "no such request has come")
+			consume(p)
+			awaitText(p, "/chaos/struck", "nothing struck\n.*but no acknowledgement")
+			produce(t, connect(p))
+			expect(p, "/chaos/struck?wait=1m", "", 200, `"struck":1`)
+			awaitText(p, "/events", `"name":"chaos","action":"withhold".*"reason":"rule error"`)
+			expect(p, "/chaos/off", "{}", 200, "")
+			expect(p, "/chaos/struck", "", 409, "nothing is armed")
+		})
+	}
+}
+
+// TestDisarmingEndsFaults has faults that last longer than its patience.
+func TestDisarmingEndsFaults(t *testing.T) {
+	t.Parallel()
+	for _, fault := range []string{"do: {delay: 1m}", "phase: response, do: {delay: 1m}", "do: {hold: 1m}", "phase: response, do: {no_answer: 5m}"} {
+		for _, way := range []string{"off", "signal", "file"} {
+			t.Run(fault+" "+way, func(t *testing.T) {
+				t.Parallel()
+				broker, _ := serve(t, "--lock", "4m")
+				p := clitest.Start(t, "--upstream", broker.Address, "--allow-chaos", "--audit", "file:audit.jsonl", "--state", ".", "--broker-ports", "0")
+				expect(p, "/chaos", `{"seconds": 600, "scenario": "rules: [{name: stuck, match: {topic: orders}, `+fault+`}]"}`, 200, "")
+				producer := connect(broker)
+				produce(t, producer)
+				consume(p)
+				expect(p, "/chaos/struck?wait=1m", "", 200, "")
+				switch way {
+				case "off":
+					expect(p, "/chaos/off", "{}", 200, "")
+				case "signal":
+					p.Signal(syscall.SIGUSR1)
+				case "file":
+					if err := os.WriteFile(filepath.Join(p.Cmd.Dir, app.KillFile), nil, 0o600); err != nil {
+						t.Fatal(err)
+					}
+				}
+				produce(t, producer)
+				for _, offset := range []string{"0", "1"} {
+					awaitText(p, "/explain?events=none&group=orders&topic=orders&partition=0&offset="+offset, `"state":"accepted"`)
+				}
+				awaitText(p, "/events", `"forward_ms":[0-5]?\d{1,4}\b.*"name":"chaos","action":"pass","reason":"rule stuck"`) // less than a minute
+				awaitText(p, "/events", `chaos_off`)
+			})
+		}
+	}
+}
+
+func TestOffEndsDelayOfProduce(t *testing.T) {
+	t.Parallel()
+	p, _ := serve(t)
+	expect(p, "/chaos", `{"scenario": "rules: [{name: slow, match: {api: Produce}, do: {delay: 1m}}]"}`, 200, "")
+	connect(p, kgo.RequestTimeoutOverhead(10*time.Minute)).Produce(t.Context(), &kgo.Record{Topic: "orders"}, nil)
+	expect(p, "/chaos/struck?wait=1m", "", 200, "")
+	p.Signal(syscall.SIGUSR1)
+	awaitText(p, "/events", `"state":"accepted".*rule slow`)
+}
+
+// TestStopEndsFaults holds an acknowledgement for longer than a drain may take.
+func TestStopEndsFaults(t *testing.T) {
+	t.Parallel()
+	log := filepath.Join(t.TempDir(), "audit.jsonl")
+	broker, _ := serve(t, "--lock", "4m")
+	p := clitest.Start(t, "--upstream", broker.Address, "--allow-chaos", "--audit", "file:"+log)
+	expect(p, "/chaos", `{"seconds": 600, "scenario": "rules: [{name: slow, match: {topic: orders}, do: {hold: 1m}}]"}`, 200, "")
+	produce(t, connect(broker))
+	consume(p)
+	expect(p, "/chaos/struck?wait=1m", "", 200, "")
+	p.Signal(syscall.SIGTERM)
+	status := p.Wait()
+	text, _ := os.ReadFile(log)
+	if status != 0 || !regexp.MustCompile(`"state":"accepted".*rule slow`).Match(text) || !strings.Contains(string(text), "chaos_off") {
+		t.Errorf("status %d:\n%s", status, text)
+	}
+}
+
+func TestOnlyServeHasNoLimits(t *testing.T) {
+	t.Parallel()
+	served, _ := serve(t)
+	running := clitest.Start(t, "--upstream", clitest.Cluster(t, kfake.SeedTopics(1, "orders")), "--allow-chaos", "--audit", "none")
+	expect(running, "/chaos", `{"error": "6", "seconds": 9}`, 400, "needs a target")
+	expect(running, "/chaos", `{"error": "6", "groups": ["a"]}`, 400, "seconds: write")
+	file := clitest.ConfigFile(t, "rules: [{name: a, match: {api: Produce, topic: orders}, do: {delay: 1ms}}]")
+	for p, want := range map[*clitest.Instance]string{served: `"struck":105,`, running: `"struck":10,`} {
+		if out, err := clitest.Command(t, "chaos", "arm", file, "--for", "1h", "--admin", p.Admin).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		producer := connect(p)
+		for range 105 {
+			produce(t, producer)
+		}
+		expect(p, "/chaos", "", 200, want)
+	}
+}
+
+func TestAdviceForOtherHosts(t *testing.T) {
+	t.Parallel()
+	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--allow-chaos", "-c", clitest.ConfigFile(t, "admin: {readable_from: anywhere}"))
+	for _, route := range []string{"GET /chaos", "GET /chaos/struck", "POST /chaos", "POST /chaos/off", "GET /sinks"} {
+		method, path, _ := strings.Cut(route, " ")
+		r, _ := http.NewRequest(method, "http://"+p.Admin+path, nil)
+		r.Host = "proxy.example.com"
+		expectAnswer(t, r, 403, "no setting changes that")
+	}
+}

@@ -1,0 +1,56 @@
+package tryout
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os/signal"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/policy/chaos"
+)
+
+// Serve runs a proxy that allows faults until ctx ends, and the embedded broker unless there is an upstream. Once clients
+// can connect, it writes the addresses to ready, as a line of JSON.
+func Serve(ctx context.Context, traffic chaos.Traffic, upstream []string, ready io.Writer) (err error) {
+	s := &stage{Traffic: traffic, anyTopic: true}
+	defer func() { err = errors.Join(err, s.close(false)) }()
+	opening, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	o := &Options{Scenario: &chaos.Scenario{}, Upstream: upstream, Members: 1}
+	if err := s.open(opening, o, math.MaxInt32); err != nil { // with so many records, only the consumer limits a batch
+		return fmt.Errorf("preparing the brokers %v: %w", s.brokers, err)
+	}
+	admin, err := o.Ports.Listen()
+	if err != nil {
+		return err
+	}
+	c := app.Embedded(s.brokers, io.Discard)
+	c.Chaos.Allowed = true
+	c.Drain.Timeout = time.Second // a test may have left its consumer running
+	a, err := app.New(ctx, c, zerolog.Nop(), app.Options{Admin: admin, ForTests: true})
+	if err != nil {
+		return fmt.Errorf("proxy: %w", err)
+	}
+	a.DeliveryLimits().Broker = s.limitOf
+	noFaults := app.ChaosSignals()
+	defer signal.Stop(noFaults)
+	ended := a.Start()
+	defer a.Drain(nil)
+	err = json.NewEncoder(ready).Encode(map[string]string{"bootstrap": a.Server().Addr(), "admin": admin.Addr().String()})
+	for err == nil && ctx.Err() == nil {
+		select {
+		case <-noFaults:
+			a.ChaosOff("a signal")
+		case err = <-ended:
+		case <-ctx.Done():
+		}
+	}
+	return err
+}

@@ -1,9 +1,0 @@
-//go:build !unix
-
-package run
-
-import (
-	"os"
-)
-
-func chaosSignals() chan os.Signal { return make(chan os.Signal) }

@@ -1,0 +1,42 @@
+package inject
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+)
+
+// chaosList returns a list of the value chaos.
+func (v *Values) chaosList(key string) []any {
+	list, _ := child(v.all, "chaos")[key].([]any)
+	return list
+}
+
+// allowChaos lets a new sidecar inject faults, if the values name its namespace.
+func (p *pod) allowChaos() (warnings []string) {
+	namespaces := p.values.chaosList("namespaces")
+	if len(namespaces) > 0 && p.options.namespace == "" {
+		return []string{"the sidecar allows no faults, because the manifest names no namespace. For chaos.namespaces, set metadata.namespace"}
+	}
+	if slices.Contains(namespaces, any(p.options.namespace)) {
+		args := append(p.sidecar["args"].([]any), "--allow-chaos")
+		for _, protected := range p.values.chaosList("protect") {
+			args = append(args, fmt.Sprint("--chaos-protect=", protected))
+		}
+		p.sidecar["args"] = args
+	}
+	return nil
+}
+
+func (k *valuesCheck) checkChaos() {
+	check := func(key string, form *regexp.Regexp, hint string) {
+		for i, item := range k.chaosList(key) {
+			if value, _ := item.(string); !form.MatchString(value) {
+				k.add(fmt.Sprintf("chaos.%s[%d]", key, i), toJSON(item)+" is not valid", hint)
+			}
+		}
+	}
+	check("namespaces", regexp.MustCompile(`^[a-z0-9-]+$`), "write the whole name of a namespace, in quotes")
+	// The flag is read as CSV, and Kubernetes would replace $(NAME) with a variable that an annotation can set.
+	check("protect", regexp.MustCompile(`^(group|topic|principal):[^,"$\r\n]+$`), `write group:NAME, topic:NAME or principal:NAME, with ? for a comma, " or $`)
+}

@@ -1,0 +1,88 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/e2e/kafka"
+)
+
+// exampleChange edits a copy of an example. Its tests must then print want.
+type exampleChange struct{ name, file, old, new, want string }
+
+const (
+	javaConsumer = "src/main/java/Consumer.java"
+	javaTest     = "src/test/java/AcknowledgementTest.java"
+)
+
+var exampleChanges = map[string][]exampleChange{
+	"python": {
+		{name: "careful", want: `2 passed`},
+		{"repeats", "consumer.py", "done.add(m.key())", "pass", `(?s)\['order-1', 'order-1'\].*FAILED \S+\[request\].*1 failed, 1 passed`},
+		{"loses", "consumer.py", "if careless:", "if True:", `(?s)assert \[\] ==.*FAILED \S+\[response\].*1 failed, 1 passed`},
+		{"no-fault", "test_acknowledgement.py", "ackproxy.fail_next", "# ", `(?s)nothing is armed.*2 errors`},
+	},
+	"java": {
+		{name: "careful", want: `Tests run: 2, Failures: 0, Errors: 0, Skipped: 0`},
+		{"repeats", javaConsumer, "done.add(r.key())", "true", `(?s)but was: <\[order-1, order-1\]>.*Tests run: 2, Failures: 1, Errors: 0`},
+		{"loses", javaConsumer, "if (careless)", "if (true)", `(?s)but was: <\[\]>.*Tests run: 2, Failures: 1, Errors: 0`},
+		{"no-fault", javaTest, "ackproxy.failNext", "// ", `(?s)nothing is armed.*Tests run: 2, Failures: 2, Errors: 0`},
+	},
+}
+
+// TestChaosServeExamples runs the examples for pytest and JUnit, each with two tests at once. Without E2E_ALL_EXAMPLES, it
+// plants bugs only in Python on the embedded broker.
+func TestChaosServeExamples(t *testing.T) {
+	cluster := sharedCluster(t, oneBroker)
+	program, err := gateway.Program()
+	noError(t, err)
+	bin := t.TempDir()
+	noError(t, os.Symlink(program, filepath.Join(bin, "ackproxy")))
+	venv, err := kafka.Venv(t.Context(), "../examples/consumer-python/requirements-test.txt")
+	noError(t, err)
+	const parallel = "-Djunit.jupiter.execution.parallel."
+	commands := map[string][]string{
+		"python": {venv + "/bin/python", "-m", "pytest", "-n", "2", "test_acknowledgement.py"},
+		"java": {"mvn", "-B", "-ntp", "test", "-Dtest=AcknowledgementTest", "-DforkCount=0", parallel + "enabled=true",
+			parallel + "mode.default=concurrent", parallel + "config.strategy=fixed", parallel + "config.fixed.parallelism=2"},
+	}
+	for language, changes := range exampleChanges {
+		t.Run(language, func(t *testing.T) {
+			t.Parallel() // but not the runs of Maven, which may download the same files
+			for broker, upstream := range map[string]string{"embedded": "", "kafka": cluster.Bootstrap()} {
+				for _, c := range changes {
+					if c.file != "" && (language == "java" || upstream != "") && os.Getenv("E2E_ALL_EXAMPLES") == "" {
+						continue
+					}
+					t.Run(broker+"-"+c.name, func(t *testing.T) {
+						cmd := exec.CommandContext(t.Context(), commands[language][0], commands[language][1:]...)
+						cmd.Dir = c.copyOf(t, "../examples/consumer-"+language)
+						cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "KAFKA_UPSTREAM="+upstream, "MAVEN_OPTS=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC")
+						out, err := cmd.CombinedOutput()
+						if (err == nil) != (c.file == "") || !regexp.MustCompile(c.want).Match(out) {
+							t.Errorf("%v, want %s in\n%s", err, c.want, out)
+						}
+					})
+				}
+			}
+		})
+	}
+}
+
+func (c exampleChange) copyOf(t *testing.T, example string) string {
+	dir := t.TempDir()
+	noError(t, os.CopyFS(dir, os.DirFS(example)))
+	noError(t, os.RemoveAll(filepath.Join(dir, "target")))
+	if c.file != "" {
+		file := filepath.Join(dir, c.file)
+		text, err := os.ReadFile(file)
+		noError(t, err)
+		noError(t, os.WriteFile(file, []byte(strings.Replace(string(text), c.old, c.new, 1)), 0o600))
+	}
+	return dir
+}
