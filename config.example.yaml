@@ -17,7 +17,8 @@ listen:
   # names a single host, that host
   advertise: 127.0.0.1
   broker_ports:
-    # broker N has the port base + N; brokers beyond port 65535 are left out
+    # broker N has the port base + N; brokers beyond port 65535 are left out; 0 takes free ports, which differ at
+    # each start
     base: 19100
     # ports by broker id, for ids that are too large for base, as in {100001: 19101}
     nodes: {}

@@ -341,7 +341,7 @@ spec:
           ? ['a variable with the value SSL or SASL_SSL was not changed. If it is for this cluster, name it in ackproxy.io/protocol-variable'] : [])
         + (variables.upstreamTLS && !('UPSTREAM_TLS_CA' in variables.setting) && !('set.ackproxy.io/upstream.tls.enabled' in variables.said) && !variables.config.contains('ca:')
           ? ['the sidecar uses TLS to the brokers, and trusts only public CAs. Set ackproxy.io/ca for a private CA, and ackproxy.io/client-cert for a client certificate'] : [])
-        + (variables.taken.exists(n, n >= variables.base && n < variables.base + 100)
+        + (variables.base > 0 && variables.taken.exists(n, n >= variables.base && n < variables.base + 100)
           ? ['the application declares a port that the sidecar may need for a broker. Set set.ackproxy.io/listen.broker_ports.base'] : [])
         + (variables.extraDisk > 0 && object.spec.containers.exists(c, has(c.resources) && has(c.resources.limits) && 'ephemeral-storage' in c.resources.limits)
           ? ['the files of the sidecar count against the ephemeral-storage limit of the pod. Leave room for the volume ackproxy-state'] : [])

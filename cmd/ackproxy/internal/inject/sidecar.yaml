@@ -67,6 +67,9 @@ values:
     secret: ""
     stdout: all
     topic: ""
+  chaos:
+    namespaces: []
+    protect: []
   commonLabels: {}
   deadLetters:
     config:
