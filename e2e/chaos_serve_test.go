@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 // exampleChange edits a copy of an example. Its tests must then print want.
@@ -36,9 +37,16 @@ var exampleChanges = map[string][]exampleChange{
 }
 
 // TestChaosServeExamples runs the examples for pytest and JUnit, each with two tests at once. Without E2E_ALL_EXAMPLES, it
-// plants bugs only in Python on the embedded broker.
+// plants bugs only in Python, and leaves out Kafka, whose locks last 30 s.
 func TestChaosServeExamples(t *testing.T) {
-	cluster := sharedCluster(t, oneBroker)
+	testenv.Needs(t, "Python and Maven")
+	all := os.Getenv("E2E_ALL_EXAMPLES") != ""
+	brokers := map[string]string{"embedded": ""}
+	if all {
+		brokers["kafka"] = sharedCluster(t, oneBroker).Bootstrap()
+	} else {
+		t.Parallel()
+	}
 	program, err := gateway.Program()
 	noError(t, err)
 	bin := t.TempDir()
@@ -54,9 +62,9 @@ func TestChaosServeExamples(t *testing.T) {
 	for language, changes := range exampleChanges {
 		t.Run(language, func(t *testing.T) {
 			t.Parallel() // but not the runs of Maven, which may download the same files
-			for broker, upstream := range map[string]string{"embedded": "", "kafka": cluster.Bootstrap()} {
+			for broker, upstream := range brokers {
 				for _, c := range changes {
-					if c.file != "" && (language == "java" || upstream != "") && os.Getenv("E2E_ALL_EXAMPLES") == "" {
+					if !all && language == "java" && c.file != "" {
 						continue
 					}
 					t.Run(broker+"-"+c.name, func(t *testing.T) {

@@ -80,7 +80,7 @@ func TestChaosInPods(t *testing.T) {
 	if out := run(t, "", "sh", "-ec", lines[1]+lines[4]); strings.Count(out, "Nothing is armed") != 2 {
 		t.Error(out)
 	}
-	await("billing", `(?s)chaos_off(.*`+applied+`){12}`) // the default ratio would have struck one of them
+	await("billing", `(?s)chaos_off(.*`+applied+`){20}`) // the default ratio would have struck one of them
 	if podsWith("billing", `(?s)chaos_off.*`+applied+`.*`+fault) > 0 || podsWith("shipping", fault+"|chaos_armed") > 0 {
 		t.Error("a fault has struck after the end, or in the other Deployment")
 	}
