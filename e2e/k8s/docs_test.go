@@ -66,8 +66,31 @@ func TestDocs(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	run(t, "", "kubectl rollout status --timeout 120s deployment/billing")
-	if label := run(t, "", "kubectl get deployment billing -o", "jsonpath={..ackproxy\\.io/inject}"); label != "false" {
-		t.Errorf("the last command takes the sidecar from billing; its label is %q", label)
-	}
 	run(t, "", "kubectl rollout status --timeout 120s deployment/ackproxy-live --namespace ackproxy")
+}
+
+// TestDocsWithoutChart deploys with the page's first command, and again after each change that the page shows. No admission
+// policy helps, as below Kubernetes 1.36.
+func TestDocsWithoutChart(t *testing.T) {
+	text, err := os.ReadFile(root + "/docs/kubernetes.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	deploy := regexp.MustCompile("```sh\nackproxy( inject .*)").FindStringSubmatch(string(text))[1]
+	changes := regexp.MustCompile("(?s)```yaml\n(spec:.*?)```").FindAllStringSubmatch(string(text), -1)
+	namespace(t, "manual")
+	dir := t.TempDir()
+	manifest := run(t, "", "kubectl create deployment billing --image app --namespace manual --dry-run=client -o yaml")
+	manifest = run(t, manifest, "kubectl set env --local -f - -o yaml KAFKA_BOOTSTRAP_SERVERS=kafka:9092")
+	for i, want := range []string{`^127.0.0.1:19092 512Mi \S+/ackproxy:`, `^127.0.0.1:19092 128Mi \S+-no-rejects:1$`, `^kafka:9092 *$`} {
+		if i > 0 {
+			manifest = run(t, manifest, "kubectl patch --local -f - -o yaml --patch", changes[i-1][1])
+		}
+		run(t, manifest, "bash -ec", `cd "$1"; cat > app.yaml; "$0"`+deploy, ackproxy, dir)
+		got := run(t, "", "kubectl get deployment billing --namespace manual -o",
+			"jsonpath={..containers[0].env[0].value} {..initContainers[0].resources.limits.memory} {..initContainers[0].image}")
+		if !regexp.MustCompile(want).MatchString(got) {
+			t.Errorf("after %d changes: %q, want %s", i, got, want)
+		}
+	}
 }

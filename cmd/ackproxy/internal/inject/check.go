@@ -42,7 +42,7 @@ func (p *pod) check(addresses []string) error {
 	case slices.Contains(taken, port(p.setting(adminVariable))), slices.Contains(taken, port(p.setting(listenVariable))):
 		return errors.New("the application declares a port that the sidecar is told to use. Change set.ackproxy.io/admin.listen or set.ackproxy.io/listen.bootstrap")
 	}
-	return p.checkResources()
+	return cmp.Or(p.checkResources(), p.checkSettings())
 }
 
 // twoClusters reports whether an address list has no broker in common with the first one.

@@ -137,7 +137,7 @@ func TestWorkloads(t *testing.T) {
 
 func TestNewAnnotationsOnAnInjectedManifest(t *testing.T) {
 	injected := string(mustInject(t, "kind: Pod\nspec: "+podSpec).Manifest)
-	r := mustInject(t, injected+`metadata: {annotations: {ackproxy.io/image: "new:2", set.ackproxy.io/listen.bootstrap: "127.0.0.1:1", ackproxy.io/config: "builtin: dlq"}}`)
+	r := mustInject(t, injected+`metadata: {annotations: {ackproxy.io/image: "new:2", set.ackproxy.io/listen.bootstrap: "127.0.0.1:1", ackproxy.io/config: "policies: [{name: a, builtin: dlq}]"}}`)
 	contains(t, describe(t, r.Manifest), `"image":"new:2"`, "app KAFKA_BOOTSTRAP_SERVERS=127.0.0.1:1", "ACKPROXY_UPSTREAM_BOOTSTRAP=kafka:9092", "1088Mi")
 	if n := strings.Count(string(r.Manifest), "restartPolicy"); n != 1 {
 		t.Errorf("%d sidecars", n)
@@ -159,6 +159,6 @@ func TestHostNetworkIsNotSkippedSilently(t *testing.T) {
 }
 
 func TestStockDLQHasRoomForItsSpool(t *testing.T) {
-	r := mustInject(t, "kind: Pod\nmetadata: {annotations: {ackproxy.io/config: 'plugin: {stock: dlq}'}}\nspec: "+podSpec)
+	r := mustInject(t, "kind: Pod\nmetadata: {annotations: {ackproxy.io/config: 'policies: [{name: a, plugin: {stock: dlq}}]'}}\nspec: "+podSpec)
 	contains(t, describe(t, r.Manifest), "1088Mi")
 }

@@ -230,22 +230,12 @@ func (k *valuesCheck) checkForms() {
 }
 
 func (k *valuesCheck) checkSettings() {
-	paths := map[string]string{}
-	for _, s := range config.Settings() {
-		paths[s.Env] = s.Path
-	}
 	given := child(k.all, "settings")
 	for _, name := range slices.Sorted(maps.Keys(given)) {
-		key, path := "settings."+name, paths[variableOf(name)]
-		_, isList := given[name].([]any)
-		switch {
-		case isList || child(given, name) != nil:
-			k.add(key, "is not a single value", "write the whole name as the key, as in drain.timeout: 5s")
-		case path == "":
-			nearest, _ := settings.Closest(name, slices.Sorted(maps.Values(paths)))
-			k.add(key, "unknown setting", "the nearest is "+nearest)
-		case text(given, name) != "": // ackproxy ignores an empty variable
-			k.addAll(key, config.CheckValue(path, text(given, name)))
+		if _, isList := given[name].([]any); isList || child(given, name) != nil {
+			k.add("settings."+name, "is not a single value", "write the whole name as the key, as in drain.timeout: 5s")
+		} else {
+			k.addAll("settings."+name, checkSetting(name, text(given, name)))
 		}
 	}
 }
@@ -287,7 +277,6 @@ func (k *valuesCheck) checkKafka() {
 		k.add("audit.topic", "is missing", "set it to ackproxy.audit")
 	}
 
-	anyUpstream := &kafkaclient.Upstream{Bootstrap: []string{"kafka:9092"}} // each pod has its own
 	_, err := dlq.ParseWithUpstream([]byte(toJSON(k.policy())), anyUpstream)
 	k.addAll("deadLetters.config", err)
 	if k.keepsDeadLetters() {

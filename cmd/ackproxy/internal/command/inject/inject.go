@@ -51,7 +51,7 @@ from the manifest, is a warning on standard error.
 Exit status:
   0  the manifest was printed
   1  a file could not be read
-  2  the manifest or the values are not valid, or a pod lacks a setting`,
+  2  the manifest or the values are not valid, or a setting of a pod is missing or wrong`,
 		Example: `  ackproxy inject -f deployment.yaml --image registry.example.com/ackproxy:` + buildinfo.Release + ` | kubectl apply -f -
   kubectl kustomize . | ackproxy inject -f - --values values.yaml | kubectl apply --server-side -f -`,
 		Args: cobra.NoArgs,

@@ -1,0 +1,110 @@
+package inject
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/rules"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/dlq"
+	"github.com/ackproxy/ackproxy/policy/endpoints"
+)
+
+// checkSettings finds the mistakes in annotations that show without the pod's files and variables. The admission policy
+// cannot do that, because it cannot parse YAML.
+func (p *pod) checkSettings() error {
+	text := p.said("config")
+	c, found := settings.Read[config.Config]([]byte(text))
+	problems := config.ProblemsIn("ackproxy.io/config", found.All)
+	for i, one := range c.Policies {
+		for _, m := range config.Mistakes(checkPolicy(&one)) {
+			key := settings.Join(fmt.Sprintf("policies[%d]", i), m.Key)
+			at := found.Places[key]
+			problems = append(problems, config.Problem{File: "ackproxy.io/config", Line: at.Line, Column: at.Column, Key: key, Problem: m.Problem, Hint: m.Hint})
+		}
+	}
+	if hasVariable(text) {
+		problems = slices.DeleteFunc(problems, func(m config.Problem) bool { return m.Problem != "unknown key" && m.Key != settings.SyntaxKey })
+	}
+	var all []error
+	for _, m := range slices.Concat(problems, p.checkSingleSettings()) {
+		all = append(all, errors.New(m.String()))
+	}
+	return errors.Join(all...)
+}
+
+func (p *pod) checkSingleSettings() (problems []config.Problem) {
+	for _, key := range slices.Sorted(maps.Keys(p.annotations)) {
+		name, isSetting := strings.CutPrefix(key, settingPrefix)
+		if !isSetting || strings.Contains(p.said("config"), variableOf(name)) { // the file or a plugin may use any variable
+			continue
+		}
+		for _, m := range config.Mistakes(checkSetting(name, text(p.annotations, key))) {
+			problems = append(problems, config.Problem{File: key, Key: m.Key, Problem: m.Problem, Hint: m.Hint})
+		}
+	}
+	return problems
+}
+
+// hasVariable reports whether the sidecar, Kubernetes or a later step of the deployment may replace a part of a text.
+func hasVariable(text string) bool { return strings.Contains(text, "$") }
+
+// checkSetting checks a setting that becomes an environment variable.
+func checkSetting(name, value string) error {
+	paths := map[string]string{}
+	for _, s := range config.Settings() {
+		paths[s.Env] = s.Path
+	}
+	path := paths[variableOf(name)]
+	switch {
+	case path == "":
+		nearest, _ := settings.Closest(name, slices.Sorted(maps.Values(paths)))
+		return &policy.ConfigError{Problem: "unknown setting", Hint: "the nearest is " + nearest}
+	case value == "" || hasVariable(value): // ackproxy ignores an empty variable
+		return nil
+	case path == "audit.extra_sink":
+		return mistakesIn[audit.Sink]([]byte(value))
+	case path == "extra_policy" && value != "none":
+		one, found := settings.Read[config.Policy]([]byte(value))
+		return errors.Join(found.Err(), checkPolicy(one))
+	}
+	return config.CheckValue(path, value)
+}
+
+// checkPolicy checks the settings of a built-in policy or stock plugin.
+func checkPolicy(p *config.Policy) error {
+	var err error
+	switch name := p.Implementation(); name {
+	case "":
+	case "audit":
+		err = mistakesIn[audit.LogConfig](p.Config)
+	case "dlq":
+		_, err = dlq.ParseWithUpstream(p.Config, anyUpstream)
+	case "endpoints":
+		err = mistakesIn[endpoints.Config](p.Config)
+	case config.Rules:
+		err = mistakesIn[rules.Config](p.Config)
+	default:
+		return &policy.ConfigError{Key: "builtin", Problem: "there is no built-in policy " + name, Hint: "write audit, dlq, endpoints or rules"}
+	}
+	var all []error
+	for _, m := range config.Mistakes(err) {
+		all = append(all, settings.Below("config", m))
+	}
+	return errors.Join(all...)
+}
+
+// anyUpstream stands for the brokers of a pod.
+var anyUpstream = &kafkaclient.Upstream{Bootstrap: []string{"kafka:9092"}}
+
+func mistakesIn[T any](text []byte) error {
+	_, found := settings.ReadOptional[T](text)
+	return found.Err()
+}

@@ -1,0 +1,42 @@
+package inject
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestSettingsInAnnotations(t *testing.T) {
+	const file = "ackproxy.io/config"
+	for _, c := range []struct{ key, value, want string }{
+		{file, "policies: [{name: a", "ackproxy.io/config:1:"},
+		{file, "log: {level: info}\npolices: []", "ackproxy.io/config:2:1: polices: unknown key"},
+		{file, "drain: {timeout: soon}", "drain.timeout"},
+		{file, "policies: [{name: a, builtin: dql}]", "no built-in policy dql"},
+		{file, "policies: [{name: a, builtin: dlq, config: {topik: a}}]", "policies[0].config.topik: unknown key"},
+		{file, "policies: [{name: a, plugin: {stock: audit}, config: {sink: a}}]", "config.sink: unknown key"},
+		{file, "policies: [{name: a, builtin: rules, config: {rules: [{name: a, mach: {}}]}}]", "mach: unknown key"},
+		{file, "state: {dri: '${HOME}'}", "unknown key"},
+		{file, "state: {dir: '${HOME}'", "ackproxy.io/config:1:"},
+		{"set.ackproxy.io/log.levle", "debug", "set.ackproxy.io/log.levle: unknown setting (the nearest is log.level)"},
+		{"set.ackproxy.io/log.level", "loud", "loud"},
+		{"set.ackproxy.io/extra_policy", "{name: a, builtin: dlq, config: {topik: a}}", "config.topik"},
+		{"set.ackproxy.io/audit.extra_sink", "{type: kafka, topik: a}", "topik"},
+
+		// Only the pod has these files and variables.
+		{file, "upstream: {bootstrap: ['${BROKER}']}", ""},
+		{file, "upstream: {tls: {enabled: true, ca: /secrets/ca}}\naudit: {digest: {key_file: /secrets/key}}", ""},
+		{file, "policies: [{name: a, plugin: {path: /plugin, sha256: " + strings.Repeat("a", 64) + "}, config: {any: 1}}]", ""},
+		{file, "policies: [{name: a, builtin: rules, config: {file: /secrets/rules}}]", ""},
+		{file, "policies: [{name: a, builtin: dlq, config: {cluster: {sasl: {mechanism: PLAIN, username: a, password_file: /secrets/a}}}}]", ""},
+		{file, "policies: [{name: a, builtin: dlq, config: {cluster: {sasl: {mechanism: OAUTHBEARER, aws_region: eu-west-1}}}}]", ""},
+		{"set.ackproxy.io/log.level", "$(LEVEL)", ""},
+		{"set.ackproxy.io/extra_policy", "none", ""},
+		{"set.ackproxy.io/audit.extra_sink", "none", ""},
+	} {
+		_, err := Manifest(fmt.Appendf(nil, "kind: Pod\nmetadata: {annotations: {%s: %q}}\nspec: %s", c.key, c.value, podSpec), Options{})
+		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%s: %s: got %v, want %q", c.key, c.value, err, c.want)
+		}
+	}
+}
