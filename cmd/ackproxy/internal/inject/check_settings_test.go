@@ -9,7 +9,7 @@ import (
 func TestSettingsInAnnotations(t *testing.T) {
 	const file = "ackproxy.io/config"
 	for _, c := range []struct{ key, value, want string }{
-		{file, "policies: [{name: a", "ackproxy.io/config:1:"},
+		{file, "policies: [{name: a", "not valid YAML"},
 		{file, "log: {level: info}\npolices: []", "ackproxy.io/config:2:1: polices: unknown key"},
 		{file, "drain: {timeout: soon}", "drain.timeout"},
 		{file, "policies: [{name: a, builtin: dql}]", "no built-in policy dql"},
@@ -17,7 +17,7 @@ func TestSettingsInAnnotations(t *testing.T) {
 		{file, "policies: [{name: a, plugin: {stock: audit}, config: {sink: a}}]", "config.sink: unknown key"},
 		{file, "policies: [{name: a, builtin: rules, config: {rules: [{name: a, mach: {}}]}}]", "mach: unknown key"},
 		{file, "state: {dri: '${HOME}'}", "unknown key"},
-		{file, "state: {dir: '${HOME}'", "ackproxy.io/config:1:"},
+		{file, "state: {dir: '${HOME}'", "not valid YAML"},
 		{"set.ackproxy.io/log.levle", "debug", "set.ackproxy.io/log.levle: unknown setting (the nearest is log.level)"},
 		{"set.ackproxy.io/log.level", "loud", "loud"},
 		{"set.ackproxy.io/extra_policy", "{name: a, builtin: dlq, config: {topik: a}}", "config.topik"},
