@@ -17,7 +17,7 @@ func TestPlainExchangeOfAnEarlierRelease(t *testing.T) {
 	t.Parallel()
 	var e encoder
 	e.byte(tagPlainExchange)
-	e.member(&policy.Client{ClientID: "worker"}, "billing", "m")
+	e.member(&policy.Client{ClientID: "worker"}, "billing", "m", nil)
 	e.count(0) // names of topics
 	e.limit(policy.DeliveryLimit{})
 	e.byte(byte(policy.ShareFetch))
