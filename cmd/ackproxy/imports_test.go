@@ -20,6 +20,7 @@ var importRules = []struct{ why, from, to, except string }{
 	{"built-in policies do not know each other", `policy/(audit|chaos|dlq|endpoints)(/.*)?`, `policy/(audit|chaos|dlq|endpoints)(/.*)?`, ``},
 	{"rules do not know other policies", `internal/(rules|match)`, `policy/.*`, ``},
 	{"readers of the log do not know its writer", `@live|@render|internal/inspect/.*`, `proxy|policy/audit|@config`, ``},
+	{"facts do not know the rules that judge them", `internal/inspect/(ledger|timeline)`, `internal/inspect/(findings|triage)`, ``},
 	{"text does not know the page", `@render`, `@live`, ``},
 	{"rules and sources meet only in render and live", `internal/inspect/(story|source)(/.*)?`, `internal/inspect/(story|source)(/.*)?`, ``},
 	{"nothing that forwards reads the log", `codec|(proxy|policy|plugins|internal/auditformat)(/.*)?`, `internal/inspect/.*`, ``},

@@ -732,7 +732,7 @@ tests:
           - exp_labels: {severity: ticket, kind: behind, group: billing, topic: orders}
             exp_annotations:
               summary: 'billing is behind on orders'
-              action: 'Run ackproxy report for the group. It has the rates, and says whether more pods will help.'
+              action: 'Run ackproxy report for the group. Its timeline has the arrivals, the work of each pod, and the errors.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharegroupfallsbehind
   - name: ShareGroupFallsBehind is quiet without such a finding
     interval: 1m

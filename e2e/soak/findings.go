@@ -15,11 +15,14 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
 
-// A report names stalls from 10 s on. A ledger has the times of acknowledgements, not of deliveries, so both bounds have a margin.
+// A report names pauses from 10 s on. A ledger has the times of acknowledgements, not of deliveries, so both bounds have a margin.
 const (
 	mustBeNamed = 12 * time.Second
 	mayBeNamed  = 8 * time.Second
 )
+
+// pause stands for a pause that a report lists, with or without a finding.
+const pause findings.Kind = "pause"
 
 // findingsSince runs "ackproxy report".
 func (r *rig) findingsSince(ctx context.Context, since time.Time) ([]findings.Finding, error) {
@@ -29,6 +32,11 @@ func (r *rig) findingsSince(ctx context.Context, since time.Time) ([]findings.Fi
 	}
 	var report findings.Report
 	err = json.Unmarshal(text, &report)
+	for _, t := range report.Topics {
+		for _, p := range t.Pauses {
+			report.Findings = append(report.Findings, findings.Finding{Kind: pause, Group: t.Group, Since: p.Since, Until: p.Until})
+		}
+	}
 	return report.Findings, err
 }
 
@@ -65,9 +73,9 @@ func summarize(all []findings.Finding) string {
 	return strings.Join(found, ", ")
 }
 
-// namesPause reports whether a finding says why a member paused in a period.
+// namesPause reports whether a finding says that a member paused in a period.
 func namesPause(f findings.Finding, m *member, p period) bool {
-	aboutWork := f.Kind == findings.Broker || f.Kind == findings.Slow || f.Kind == findings.Failing
+	aboutWork := f.Kind == findings.Broker || f.Kind == findings.Slow || f.Kind == findings.Failing || f.Kind == pause
 	inPeriod := f.Since.Before(p.to.Add(-mayBeNamed/2)) && (f.Ongoing || f.Until.After(p.from))
 	return f.Group == m.Group && aboutWork && inPeriod
 }

@@ -24,6 +24,9 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 			s.Context = append(s.Context, fmt.Sprintf(format, strings.Join(items, "; ")))
 		}
 	}
+	if slices.ContainsFunc(s.Rows, func(r timeline.Row) bool { return r.Is(timeline.EmptyFetches) }) {
+		s.Context = append(s.Context, "Empty fetches count after 10 s without records, and reach the log up to a minute late.")
+	}
 	clients := sets{}
 	for _, m := range v.ByGroup[group] {
 		if m.LastSeen >= v.From {

@@ -3,6 +3,7 @@ package live
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -95,6 +96,33 @@ func TestMissedLinesAreNoFinding(t *testing.T) {
 	f.read(source.Batch{Missed: 3, CaughtUp: true}, nil, true)
 	feedLines(t, f.model, p.Written()[4:]...)
 	if notes := attention(t, f, Config{}, after(60)); len(notes) > 0 {
+		t.Errorf("%+v", notes)
+	}
+}
+
+func TestChosenGroupIsAloneInEveryPanel(t *testing.T) {
+	var l logtest.Log
+	for _, group := range []string{"billing", "billing-eu"} {
+		m := l.Member("pod-a")
+		m.Group = group
+		m.Deliver(0, 0, 9, 1).Ack(1, "reject")
+	}
+	f := feedOf(t, l.Lines()...)
+	v := &viewer{feed: f, sent: map[string]json.RawMessage{}, query: query{size: 5, group: "billing"}}
+	if _, err := v.next(after(2), &Config{About: func() About { return About{} }}); err != nil {
+		t.Fatal(err)
+	}
+	for _, panel := range []string{"windows", "groups", "checks", "attention", "rates", "series"} {
+		if text := string(v.sent[panel]); !strings.Contains(text, `"group":"billing"`) || strings.Contains(text, `"group":"billing-eu"`) {
+			t.Errorf("%s: %s", panel, text)
+		}
+	}
+}
+
+func TestInjectedFaultsAreTheFirstNote(t *testing.T) {
+	var l logtest.Log
+	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "reject", logtest.Accepted, `"policy":[{"name":"chaos","action":"pass","reason":"rule slow"}]`)
+	if notes := attention(t, feedOf(t, l.Lines()...), Config{}, after(2)); len(notes) != 2 || !strings.Contains(notes[0].Text, "chaos rule slow") {
 		t.Errorf("%+v", notes)
 	}
 }

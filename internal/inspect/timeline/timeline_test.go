@@ -1,0 +1,48 @@
+package timeline
+
+import (
+	"fmt"
+	"testing"
+	"unique"
+)
+
+const start = 1_800_000_017 * second
+
+func TestAnyPeriodHasAboutADozenColumns(t *testing.T) {
+	for length := int64(10 * second); length < 400*86400*second; length += length / 7 {
+		r, key := New(new(Budget), 0), Key{Measure: Accepted, Of: Group}
+		for i := range int64(101) {
+			r.Add(key, start+length/100*(i*37%101), 1)
+		}
+		table, _ := r.Columns(0, start+length)
+		s := table.Series(nil)
+		var sum int64
+		for _, n := range s.Rows[0].Values {
+			sum += valueOf(n)
+		}
+		if len(s.Columns) < 6 || len(s.Columns) > mostColumns || sum != 101 || len(r.rows[key].cells) > 36 {
+			t.Errorf("%d s: %d columns with %d events, from %d cells", length/second, len(s.Columns), sum, len(r.rows[key].cells))
+		}
+	}
+}
+
+func TestRowsBeyondTheBudgetKeepTheirSum(t *testing.T) {
+	r := New(&Budget{used: rowLimit - 3}, 0)
+	for i := range 100 {
+		r.Add(Key{Measure: Delivered, Of: unique.Make(Subject{By: ByPod, Proxy: fmt.Sprint(i)})}, start, 1)
+	}
+	table, _ := r.Columns(0, start)
+	if rows := table.Series(nil).Rows; len(rows) != 4 || *rows[3].Values[0] != 97 {
+		t.Errorf("%+v", rows)
+	}
+}
+
+func TestGaugeSurvivesTheEndOfTheWindow(t *testing.T) {
+	r := New(new(Budget), 600*second)
+	r.Raise(Key{Measure: InFlight, Of: Group}, start, start+900*second, 7)
+	r.Forget(start + 400*second)
+	table, _ := r.Columns(start+400*second, start+1000*second)
+	if values := table.Series(nil).Rows[0].Values; *values[0] != 7 || *values[len(values)-1] != 0 {
+		t.Errorf("%d, then %d", *values[0], *values[len(values)-1])
+	}
+}
