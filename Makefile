@@ -86,7 +86,7 @@ gofmt:
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go' | grep -vxFe "$$(git ls-files -d)")) && test -z "$$out" || { echo "not formatted; run: gofmt -w" $$out; exit 1; }
 
 vet:
-	go vet -tags dist,k8s,logins,machine,playground,rules,targets ./...
+	go vet -tags dist,k8s,logins,machine,pictures,playground,rules,targets ./...
 	go vet -C packaging/image .
 
 staticcheck:
@@ -133,6 +133,10 @@ logins: ## log in with Kerberos, and with Amazon MSK's IAM until the first token
 
 docs: ## update the generated pages in docs, config.example.yaml, the schema and alerts of the charts, and the version everywhere
 	go test ./cmd/ackproxy -run 'Test(Commands|Configuration|Example|Metrics|Chaos|Scenarios|Audit)Page|TestChartFiles|TestOneVersion' -update
+
+.PHONY: pictures
+pictures: ## take the pictures of the manual from the demo (4 minutes)
+	go test -tags pictures -count 1 -timeout 20m -run TestPictures ./e2e/page
 
 bench: ## compare ackproxy with other proxies (15 minutes); BENCH has other arguments for go run ./bench
 	-go run ./bench install

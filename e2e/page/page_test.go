@@ -24,10 +24,10 @@ import (
 const patience = time.Minute
 
 // demo runs "ackproxy demo" and returns the address that it prints first.
-func demo(t *testing.T, program string) string {
+func demo(t *testing.T, program string, args ...string) string {
 	t.Helper()
 	in, out := io.Pipe()
-	p, err := kafka.Start(program, []string{"demo"}, kafka.ProcessOptions{Output: out, Dir: t.TempDir()})
+	p, err := kafka.Start(program, append([]string{"demo"}, args...), kafka.ProcessOptions{Output: out, Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,6 +118,11 @@ func TestPage(t *testing.T) {
 		if row := eval(t, ctx, chromedp.Evaluate[int64](first, chromedp.EvalAwaitPromise)); row != 0 {
 			t.Errorf("the first line for the records 5 to 9 is %d, and its offsets do not exist", row)
 		}
+	})
+	t.Run("choose a group", func(t *testing.T) {
+		do(t, ctx, chromedp.Click("#groups button"))
+		until[bool](t, ctx, `document.querySelector('#chosen').textContent.includes('demo') && document.querySelector('#series-rows').textContent.includes('delivered')`)
+		until[bool](t, ctx, `document.querySelector('#groups button').ariaPressed === 'true' && document.querySelector('#rows .open') !== null`)
 	})
 	t.Run("axe", func(t *testing.T) { axe(t, ctx) })
 	t.Run("command", func(t *testing.T) { command(t, ctx) })

@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -48,6 +47,7 @@ func (a *Ledger) acknowledge(e *story.Event) {
 	}
 	a.notePolicies(e, m, p.Topic)
 	a.recordAnswer(e, p)
+	a.recordErrors(e, m, p)
 	a.noteRefusedAck(e)
 	a.noteLetterFailure(e, p.Topic)
 	a.countDryRuns(e, p.Topic)
@@ -177,12 +177,6 @@ func (a *Ledger) applyAck(e *story.Event, b *Batch, d *part) {
 	if e.Verdict.State == event.VerdictRefused && d.once(countedRefusal) {
 		a.count(b.Member, d, at, func(c *Cell) { c.Refused += d.size() })
 		a.noteRefusal(e, d.partition.Topic, asked, late)
-	}
-	if problem := cmp.Or(e.Verdict.ErrorName, e.Verdict.Reason); e.Verdict.State != event.VerdictAccepted {
-		if e.Verdict.State == event.VerdictNotSent {
-			problem = "not sent, " + problem
-		}
-		a.record(timeline.Errors, asked+": "+problem, b.Member, d, at)
 	}
 	if brokerFailed(e) && d.once(countedUnconfirmed) {
 		a.count(b.Member, d, at, func(c *Cell) { c.Unconfirmed += d.size() })

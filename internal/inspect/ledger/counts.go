@@ -84,10 +84,14 @@ func (s *Series) noteExample(f Fault, e example) {
 }
 
 func (m *Member) seriesOf(p *Partition) *Series {
+	if s := p.latestSeries; s != nil && s.Member == m && len(s.Cells) > 0 { // one without cells may have been forgotten
+		return s
+	}
 	i, found := slices.BinarySearchFunc(m.Series, p.serial, func(s *Series, serial int) int { return s.Partition.serial - serial })
 	if !found {
 		m.Series = slices.Insert(m.Series, i, &Series{Member: m, Topic: p.Topic, Partition: p})
 	}
+	p.latestSeries = m.Series[i]
 	return m.Series[i]
 }
 

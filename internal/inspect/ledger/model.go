@@ -73,7 +73,8 @@ type Partition struct {
 	// released has the records whose latest delivery was released. Such a delivery needs no part.
 	released ranges.Map[pending]
 
-	bursts []burst // oldest first
+	latestSeries *Series // a line counts in it several times
+	bursts       []burst // oldest first
 	// leader is the broker of the latest line, or -1. The subjects in the timeline are with and without it.
 	leader                           int32
 	atBroker, subject, brokerSubject timeline.Handle

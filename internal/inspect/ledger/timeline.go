@@ -89,7 +89,6 @@ func (a *Ledger) recordHold(b *Batch, d *part, at int64) {
 	of, hold := d.partition.timeline(), max(at-b.Acquired, 0)
 	of.Observe(timeline.Key{Measure: timeline.MedianHold, Of: b.Member.Subject}, at, hold, d.size())
 	of.Observe(timeline.Key{Measure: timeline.MedianHold, Of: d.partition.subject}, at, hold, d.size())
-	of.Add(timeline.Key{Measure: timeline.LongestHold, Of: b.Member.Subject}, at, hold)
 }
 
 // recordAnswer keeps the answers apart that have also waited for records, or for a policy.
@@ -106,7 +105,18 @@ func (a *Ledger) recordAnswer(e *story.Event, p *Partition) {
 		key.Detail = "with a fetch"
 	}
 	p.timeline().Observe(key, at, took, 1)
-	p.timeline().Add(timeline.Key{Measure: timeline.LongestAnswer, Of: key.Of}, at, took)
+}
+
+func (a *Ledger) recordErrors(e *story.Event, m *Member, p *Partition) {
+	problem := cmp.Or(e.Verdict.ErrorName, e.Verdict.Reason)
+	if e.Verdict.State == event.VerdictNotSent {
+		problem = "not sent, " + problem
+	}
+	for i := range e.Ack.Asked {
+		if r := &e.Ack.Asked[i]; e.Verdict.State != event.VerdictAccepted && validRange(r.First, r.Last) {
+			a.recordBoth(timeline.Key{Measure: timeline.Errors, Detail: r.Type + ": " + problem}, m, p, e.At().UnixMicro(), int64(r.Last-r.First)+1)
+		}
+	}
 }
 
 // control is a line about a proxy itself.

@@ -107,6 +107,7 @@ func mergeAlike(section []Row) (merged []Row) {
 			model = slices.MaxFunc(rest, func(a, b Row) int { return cmp.Compare(oddness[a.Label], oddness[b.Label]) })
 		}
 	}
+	slices.SortStableFunc(merged, func(a, b Row) int { return cmp.Compare(a.Label, b.Label) })
 	return merged
 }
 

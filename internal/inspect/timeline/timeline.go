@@ -282,5 +282,14 @@ func (r *Recorder) Columns(from, to int64) (table *Recorder, boundaries []int64)
 	for at := from; at <= to+step; at += step {
 		boundaries = append(boundaries, at)
 	}
-	return &Recorder{rows: r.resampled(step), width: step, first: from, last: to}, boundaries
+	table = &Recorder{rows: r.resampled(step), width: step, first: from, last: to}
+	longest := map[*Measure]*Measure{MedianHold: LongestHold, MedianAnswer: LongestAnswer}
+	for k, w := range r.rows {
+		for _, c := range w.cells {
+			if c.times != nil && k.Of.Value().By != ByPartition {
+				table.Add(Key{Measure: longest[k.Measure], Of: k.Of}, c.start, c.times.Quantile(1))
+			}
+		}
+	}
+	return table, boundaries
 }

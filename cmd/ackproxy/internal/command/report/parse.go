@@ -126,7 +126,7 @@ type target struct {
 
 func (t *target) hasNewClient(line []byte) bool {
 	const mostClients = 8
-	_, id, _ := bytes.Cut(line, []byte(`"client_id":`))
+	_, id, _ := bytes.Cut(line, []byte(`{"client_id":`))
 	id, _, _ = bytes.Cut(id, []byte(`,"`))
 	if len(t.clients) == mostClients || slices.ContainsFunc(t.clients, func(known string) bool { return known == string(id) }) {
 		return false
