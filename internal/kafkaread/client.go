@@ -1,4 +1,4 @@
-// Package kafkaread reads ranges of Kafka partitions for commands. It has their only Fetch loop.
+// Package kafkaread reads ranges of Kafka partitions for commands.
 //
 // A reader must work on a cluster as it is: with quotas, slow links, moving leaders, and records and topics that vanish.
 // So nothing here limits how long a read takes. Time-outs count from the last progress.
