@@ -134,6 +134,8 @@ audit:
   # - {type: kafka, topic: ackproxy.audit}
   # also log each delivery of records (share.acquire)
   acquisitions: true
+  # false keeps the addresses of clients out of the audit logs and their journal
+  client_addresses: true
   # delivery limit to assume for a group if neither the brokers nor delivery_limits give one; a higher delivery
   # count that is seen replaces it
   delivery_limit: 5

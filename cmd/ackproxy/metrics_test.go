@@ -183,7 +183,7 @@ func optionalSeries() (text string) {
 			text += m[1] + " 0\n"
 		}
 	}
-	for _, cause := range []ledger.Cause{ledger.CauseRejected, findings.CauseDeliveryLimit, findings.CauseLetterLost, findings.CauseEndNotLogged} {
+	for _, cause := range []ledger.Cause{ledger.CauseRejected, ledger.CauseDeliveryLimit, ledger.CauseLetterLost, ledger.CauseEndNotLogged} {
 		text += fmt.Sprintf("ackproxy_fleet_lost_records{cause=%q} 1\n", cause)
 	}
 	text += fmt.Sprintf("ackproxy_fleet_ongoing_findings{cause=%q} 1\n", findings.CauseDeadLetterTopic)

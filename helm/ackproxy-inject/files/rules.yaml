@@ -343,7 +343,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.group }} is {{ if eq $labels.kind "broker" }}throttled by a quota{{ else }}{{ $labels.kind }}{{ end }} on {{ $labels.topic }}'
-          action: 'Run ackproxy report for the group. It has the rates, and says whether more pods will help.'
+          action: 'Run ackproxy report for the group. Its timeline has the arrivals, the work of each pod, and the errors.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharegroupfallsbehind
       - alert: ShareRecordsUnseen
         expr: max by (kind, group, topic) (ackproxy_fleet_findings{kind="unseen"}) > 0

@@ -37,6 +37,7 @@
 - protocol.txn_share_acknowledge.api_key
 - protocol.txn_share_acknowledge.arm
 - audit.acquisitions
+- audit.client_addresses
 - audit.delivery_limit
 - audit.extra_sink
 - audit.stdout
