@@ -20,7 +20,7 @@ func TestDocs(t *testing.T) {
 		t.Fatal(err)
 	}
 	// kubectl refuses a second restart within the same second of the clock
-	commands := "set -eux\nkubectl() { [ \"$2\" != restart ] || sleep 1; case $1 in exec|debug|logs|port-forward) ;; *) command kubectl \"$@\" ;; esac; }\n"
+	commands := "set -eux\nkubectl() { [ \"$2\" != restart ] || sleep 1; case $1 in exec|port-forward) ;; *) command kubectl \"$@\" ;; esac; }\n"
 	commands += "kubectl apply -f examples/kubernetes/orders.yaml\n"
 	commands += "make() { :; }\ndocker() { :; }\n" // nothing pulls the image
 	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(text), -1)
@@ -28,6 +28,9 @@ func TestDocs(t *testing.T) {
 		t.Fatalf("%d blocks of commands", len(blocks))
 	}
 	for _, block := range blocks {
+		if strings.Contains(block[1], "kubectl debug") { // it waits for a container to end
+			continue
+		}
 		if !strings.Contains(block[1], "--values=values.yaml") && !strings.Contains(block[1], "ackproxy inject") { // those for older clusters
 			commands += block[1]
 		}

@@ -22,7 +22,12 @@ func newRefusedCmd() *cobra.Command {
 running proxy to act on all of them. Run the command on the machine of the proxy, as its user.
 
 The proxy sets aside again what the topic still refuses, and logs why. The audit log names deleted
-dead letters as lost. "ackproxy dlq inspect --spool DIR --letters" lists them beforehand.`,
+dead letters as lost. "ackproxy dlq inspect --spool DIR --letters" lists them beforehand.
+
+Exit status:
+  0  the dead letters were counted, and the proxy has taken any request
+  1  the spool could not be read, or no proxy took the request
+  2  the command line is wrong`,
 		Example: `  ackproxy dlq refused --spool /var/lib/ackproxy/dlq-dlq --retry`,
 		Args:    cobra.NoArgs,
 	}
