@@ -16,7 +16,7 @@ kind: Pod
 metadata:
   namespace: %q
   labels: {ackproxy.io/inject: "true"}
-  annotations: {ackproxy.io/upstream: "kafka:9092", ackproxy.io/config: "chaos: {allowed: true}"}
+  annotations: {ackproxy.io/upstream: "kafka:9092"}
 spec: {containers: [{name: a}]}`
 	file := filepath.Join(t.TempDir(), "values.yaml")
 	values := "chaos: {namespaces: [" + labelled + `], protect: ["group:payments-*", "principal:User:CN=O'Neil & Co\\"]}`
@@ -30,6 +30,7 @@ spec: {containers: [{name: a}]}`
 	} {
 		text := fmt.Sprintf(manifest, namespace)
 		admitted := pods(t, text)[0]
+		admitted.Annotations["ackproxy.io/config"] = "chaos: {allowed: true}" // the command refuses this unknown key
 		if _, err := s.create(admitted, namespace); err != nil {
 			t.Fatal(err)
 		}
