@@ -16,7 +16,8 @@ type errorCounts map[string]int64
 
 func (errorCounts) Observe(*policy.Outcome) {}
 
-func (all errorCounts) Counted(c *requestcount.Count) {
+func (all errorCounts) Counted(count any) {
+	c := count.(*requestcount.Count)
 	all[fmt.Sprintf("%s %s/%d error %d %v", apiName(c.API), c.Group, c.Partition.Index, c.Code, c.Confirmed)] += c.Answers
 }
 

@@ -47,8 +47,9 @@ type Count struct {
 	Longest  time.Duration
 }
 
-// Observer is a policy.Observer that wants the counts. It must return at once.
-type Observer interface{ Counted(*Count) }
+// Observer is a policy.Observer that wants the counts. It must return at once. The argument is a *Count: that type stays
+// out of the signature, so that it does not become a part of the observer's public API.
+type Observer interface{ Counted(count any) }
 
 // quota limits the entries of one kind: for each owner, and for all together.
 type quota struct{ each, all int }

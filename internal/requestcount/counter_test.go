@@ -16,7 +16,8 @@ type recorder struct {
 	answers []int64
 }
 
-func (r *recorder) Counted(c *Count) {
+func (r *recorder) Counted(count any) {
+	c := count.(*Count)
 	r.counts = append(r.counts, c)
 	r.answers = append(r.answers, c.Answers)
 }

@@ -131,8 +131,9 @@ func (a *Auditor) DeadLettered(r policy.DeadLetterReport) {
 }
 
 // Counted queues a share.requests event, if those are turned on. Only the proxy calls it. Like Observe, it never waits.
-func (a *Auditor) Counted(c *requestcount.Count) {
-	if a.requests && (c.Code != 0 || a.acquisitions && a.stream.Active()) {
+func (a *Auditor) Counted(count any) {
+	c, valid := count.(*requestcount.Count)
+	if valid && a.requests && (c.Code != 0 || a.acquisitions && a.stream.Active()) {
 		e := journal.NewEntry(fair.Owner{Connection: c.Client.Conn.ID, Confirmed: !c.Unauthorized()})
 		e.Data = record.AppendRequests(e.Data, c, a.lookup)
 		a.add(nil, e)

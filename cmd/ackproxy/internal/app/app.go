@@ -22,7 +22,6 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/stock"
 	"github.com/ackproxy/ackproxy/internal/liveness"
-	"github.com/ackproxy/ackproxy/internal/requestcount"
 	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
@@ -95,7 +94,7 @@ func (l *auditLog) Delivered(d *policy.Delivery) { l.to.Delivered(d) }
 func (l *auditLog) Lapsed(e *policy.Lapse) { l.to.Lapsed(e) }
 
 // Counted implements requestcount.Observer.
-func (l *auditLog) Counted(c *requestcount.Count) { l.to.Counted(c) }
+func (l *auditLog) Counted(count any) { l.to.Counted(count) }
 
 // New binds all listeners and opens all sinks, but does not serve yet. On an error it cleans up. Cancel ctx to stop
 // it early.
