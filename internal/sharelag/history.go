@@ -12,6 +12,9 @@ import (
 // History has the ends that partitions had at some past times, in microseconds, by the timestamps of their records.
 type History map[int64]map[place]int64
 
+// deleted stands for an end that nobody can tell any more, because deleted records have no times.
+const deleted = -1
+
 // AddHistory sets History for some times. It takes from known what that has. It needs Describe on the topics.
 func (s *Survey) AddHistory(ctx context.Context, client *kgo.Client, times []time.Time, known History) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
@@ -52,7 +55,10 @@ func endsAt(ctx context.Context, client *kgo.Client, partitions []Partition, at 
 		if offset < 0 { // no record is that young
 			offset = p.Log.End
 		}
-		if answered && (offset > p.Log.Start || p.Log.Start == 0) { // deleted records have no times
+		if offset <= p.Log.Start && p.Log.Start > 0 {
+			offset = deleted
+		}
+		if answered {
 			ends[place{p.TopicID, p.Partition}] = min(offset, p.Log.End)
 		}
 	}
@@ -65,7 +71,7 @@ func (s *Survey) EndAt(p *Partition, micros int64) (end int64, known bool) {
 		return p.Log.End, true
 	}
 	end, known = s.History[micros][place{p.TopicID, p.Partition}]
-	return end, known
+	return end, known && end != deleted
 }
 
 // AddOthers sets Others.
@@ -83,4 +89,20 @@ func (s *Survey) AddOthers(ctx context.Context, client *kgo.Client) {
 		others.describeGroups(ctx, client)
 	}
 	s.Others = others.Groups
+}
+
+// FirstSince returns the lowest offset of a partition that is known to have arrived after a time, or else its end.
+func (s *Survey) FirstSince(p *Partition, micros int64) int64 {
+	first := p.Log.End
+	for i, arrived := range p.Log.Arrived {
+		if s.At.Add(-Ages[i]).UnixMicro() >= micros {
+			first = min(first, p.Log.End-arrived)
+		}
+	}
+	for at := range s.History {
+		if end, known := s.EndAt(p, at); known && at >= micros {
+			first = min(first, end)
+		}
+	}
+	return first
 }

@@ -130,7 +130,7 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 		}
 	}
 	var byKind [ledger.HoleOutsideLog + 1]int64
-	var passed, deleted, forgotten, maybeGivenUp, spooled, earlier int64
+	var passed, deleted, forgotten, maybeGivenUp, spooled, earlier, bypassed int64
 	for _, c := range accounts {
 		for _, h := range c.Holes {
 			byKind[h.Kind] += h.Last - h.First + 1
@@ -139,6 +139,7 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 		deleted += c.DeletedWaiting
 		maybeGivenUp += c.MaybeGivenUp
 		spooled += c.Spooled
+		bypassed += v.Bypassed(c)
 		if c.Lowest > 0 && c.Broker.HasLag() {
 			earlier += max(c.Lowest-1-c.Broker.Log.Start, 0)
 		}
@@ -156,6 +157,10 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 	if maybeGivenUp > 0 {
 		reasons = append(reasons, fmt.Sprintf("%s wait only if the group's delivery limit is above %d. To check that, add --upstream, with DescribeConfigs on the group.",
 			Number(maybeGivenUp), t.Group.HighestCount))
+	}
+	if bypassed > 0 {
+		reasons = append(reasons, fmt.Sprintf("At least %s arrived while the group was at work, and the deliveries in these logs begin behind them. "+
+			"With share.auto.offset.reset=latest, a group skips what a partition has when it first reads that.", count(bypassed, "offset")))
 	}
 	if spooled > 0 {
 		reasons = append(reasons, fmt.Sprintf("%s went to a proxy's disk, and no line says that it has passed them on. It loses them with that disk. Its log says why they wait.",

@@ -53,7 +53,7 @@ func (a *Analyzer) Snapshot(o ledger.Outside) *Report {
 	r.Findings = slices.Concat(blocked(v), refusedRequests(v), recordFindings(v, Lost), recordFindings(v, Repeated), incomplete(v))
 	common := slices.Clone(r.Findings)
 	r.Notes = notes(v)
-	rules := []func(*ledger.View, *ledger.Topic) result{brokerFaults, deadLetters, blockedByMarkers, a.baselines.differences, stalls, unseen}
+	rules := []func(*ledger.View, *ledger.Topic) result{brokerFaults, deadLetters, blockedByMarkers, a.baselines.differences, refusedAlike, stalls, unseen}
 	for _, t := range v.Topics() {
 		row := rows[t]
 		if row == nil {

@@ -21,7 +21,7 @@ func incomplete(v *ledger.View) (found []Finding) {
 		}
 		served[key.Proxy][key.Group] = true
 	}
-	for proxy, gaps := range v.GapsByProxy() {
+	for proxy, gaps := range v.GapsByProxy {
 		f := gapFinding(v, proxy, gaps)
 		f.Group = v.Options.Group
 		if groups := served[proxy]; groups != nil {

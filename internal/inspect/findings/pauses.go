@@ -23,6 +23,8 @@ func stalls(v *ledger.View, t *ledger.Topic) (r result) {
 			text += " The broker kept answering fetches."
 		case p.Closed:
 			text += " " + member + " closed its session."
+		case p.KnowsFetches && p.Ongoing: // a member that has had no record yet may have taken over
+			r.doubts = append(r.doubts, text+" The log has no answered fetch of "+member+" in the middle of that time.")
 		case p.KnowsFetches && p.Length() >= ledger.Lasting:
 			i := slices.IndexFunc(r.findings, func(f Finding) bool { return f.span.Overlaps(p.Span) })
 			if i >= 0 {

@@ -54,9 +54,15 @@ func TestPauses(t *testing.T) {
 		meanwhile  func(q *steadyQueue)
 		want, text string
 	}{
-		"no fetch is answered":        {func(*steadyQueue) {}, "slow", "no answered fetch"},
-		"the member crashes":          {(*steadyQueue).replace, "slow", "had no delivery for 60 s"},
-		"fetches are empty":           {func(q *steadyQueue) { q.Requests(q.at+1, q.at+59, 100, EmptyFetches) }, "", "kept answering"},
+		"no fetch is answered": {func(*steadyQueue) {}, "slow", "no answered fetch"},
+		"the member crashes":   {(*steadyQueue).replace, "slow", "had no delivery for 60 s"},
+		"fetches are empty":    {func(q *steadyQueue) { q.Requests(q.at+1, q.at+59, 100, EmptyFetches) }, "", "kept answering"},
+		"the log has a gap": {func(q *steadyQueue) {
+			q.Control(q.at+50, `"kind":"gap","reason":"queue_full","events":9,"from":`+q.Stamp(q.at+1)+`,"to":`+q.Stamp(q.at+50))
+		}, "log_incomplete pod-a", "had no delivery"},
+		"fetches are refused": {func(q *steadyQueue) {
+			q.Requests(q.at+1, q.at+59, 100, refused("ShareFetch", 6, "NOT_LEADER_OR_FOLLOWER", true))
+		}, "broker", "NOT_LEADER"},
 		"fetches stop early":          {func(q *steadyQueue) { q.Requests(q.at+1, q.at+59, 2, EmptyFetches) }, "slow", "no answered fetch"},
 		"only another member fetches": {func(q *steadyQueue) { q.Member("pod-b").Requests(q.at+1, q.at+59, 100, EmptyFetches) }, "slow", "no answered fetch"},
 		"another partition gets the records": {func(q *steadyQueue) {
@@ -268,4 +274,15 @@ func TestOutageOfOneBrokerDoesNotLengthenThatOfAll(t *testing.T) {
 	q.resume(42, 42)
 	q.flow(100)
 	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok finding not_checked broker; slow", "to any broker for 40 s")
+}
+
+func TestStallThatGoesOnIsNoSuccess(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	other := &steadyQueue{Consumer: q.Member("pod-b")}
+	other.Partition = 1
+	other.flow(300)
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok not_checked not_checked", "no answered fetch")
+	q.Requests(101, 250, 300, EmptyFetches)
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok ok not_checked", "kept answering")
 }

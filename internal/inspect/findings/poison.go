@@ -13,8 +13,10 @@ import (
 // those deliveries by member.
 func poisoned(v *ledger.View, t *ledger.Topic) (all []Finding, deliveries map[*ledger.Member]int64) {
 	deliveries = map[*ledger.Member]int64{}
+	const most = 60 // more than that is an outage, and each costs a pass over the deliveries
 	for _, c := range v.Accounts[t] {
-		for _, records := range mostAbandoned(c, v.Abandoned[c.Partition]) {
+		worst := mostAbandoned(c, v.Abandoned[c.Partition])
+		for _, records := range worst[:min(len(worst), most/max(len(v.Accounts[t]), 3)+1)] {
 			own := slices.DeleteFunc(slices.Clone(v.Abandoned[c.Partition]), func(d ledger.Abandoned) bool { return d.Last < records.First || d.First > records.First })
 			slices.SortFunc(own, func(a, b ledger.Abandoned) int { return cmp.Compare(a.Batch.Acquired, b.Batch.Acquired) })
 			first, last := own[0].Batch, own[len(own)-1]
@@ -48,7 +50,6 @@ func mostAbandoned(c *ledger.Account, deliveries []ledger.Abandoned) (worst []ra
 			times.Set(r.First, r.Last, r.Value+1)
 		}
 	}
-	const most = 20 // more than that is an outage, and each costs a pass over the deliveries
 	end := int64(-2)
 	for r := range times.All() {
 		for first := r.First; r.Value > 1 && first <= r.Last; {
@@ -71,7 +72,7 @@ func mostAbandoned(c *ledger.Account, deliveries []ledger.Abandoned) (worst []ra
 		}
 	}
 	slices.SortStableFunc(worst, func(a, b ranges.Run[int]) int { return b.Value - a.Value })
-	return worst[:min(len(worst), most)]
+	return worst
 }
 
 // abandonedBatches returns those that were delivered in a time, with their ends.

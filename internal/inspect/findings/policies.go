@@ -66,6 +66,9 @@ func suggestRule(f *Finding, proxy *ledger.Stream) {
 	}
 	f.Advice += " Without dry_run, the following rule would free the partition, by rejecting the record at its next Renew. " + letter +
 		" The work may still be under way, and the rule does not stop it. " + renewingMember
+	if f.Basis == Inferred {
+		f.Advice += " Keep dry_run until you know that other records wait because of this one."
+	}
 	group := strings.ReplaceAll(f.Group, "*", "?")                        // a pattern has no escape, and this matches the least
 	unique := uint16(crc32.ChecksumIEEE([]byte(f.Group + "/" + f.Topic))) // several groups may be stuck on one record
 	f.Rule = fmt.Sprintf("{name: skip-%d-%d-%04x, match: {group: %q, topic: %q, partitions: [%[1]d], offsets: %[2]d, type: renew}, do: {change: reject}, dry_run: true}",

@@ -1,6 +1,7 @@
 package findings
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,17 +13,37 @@ import (
 
 // isRoutine reports whether clients recover from an error by themselves, as after a restart of a broker.
 func isRoutine(code int16) bool {
-	err := kerr.TypedErrorForCode(code)
-	return err == nil || err.Retriable || err == kerr.UnknownMemberID || err == kerr.FencedMemberEpoch || err == kerr.UnknownServerError
+	switch err := kerr.TypedErrorForCode(code); err {
+	case nil, kerr.UnknownMemberID, kerr.FencedMemberEpoch, kerr.UnknownServerError, kerr.ShareSessionNotFound, kerr.InvalidShareSessionEpoch, kerr.FencedStateEpoch:
+		return true
+	default:
+		return err.Retriable
+	}
+}
+
+// lastServed returns when a member of a group was last seen with records.
+func lastServed(v *ledger.View, group string) (at int64) {
+	for _, m := range v.ByGroup[group] {
+		at = max(at, m.LastSeen)
+	}
+	return at
+}
+
+// refusedAlike returns a doubt if a group's work has ended, and clients that look like its members were refused.
+func refusedAlike(v *ledger.View, t *ledger.Topic) (all result) {
+	served := lastServed(v, t.Group.Name)
+	for _, r := range v.Refused[t.Group.Name] {
+		if r.Alike && !r.Own && !isRoutine(r.Code) && (served < r.From || r.To-served >= ledger.Minute) {
+			all.doubts = append(all.doubts, refusalText(r)+" They had the client id of a member, and nothing has been delivered since.")
+		}
+	}
+	return all
 }
 
 // refusedRequests returns a finding for each error that does not pass by itself, or has lasted.
 func refusedRequests(v *ledger.View) (all []Finding) {
 	for group, ofGroup := range v.Refused {
-		var served int64 // when a member was last seen with records
-		for _, m := range v.ByGroup[group] {
-			served = max(served, m.LastSeen)
-		}
+		served := lastServed(v, group)
 		for _, r := range ofGroup {
 			f := Finding{Kind: Failing, Group: group, Basis: Seen, span: r.Span, Text: refusalText(r), Error: r.ErrorName}
 			f.span.Ongoing = v.End-r.To < ledger.Minute || served < r.To+ledger.Minute && v.End-served >= ledger.Minute // some clients give up at once
@@ -74,7 +95,9 @@ func senders(r *ledger.Refusals) string {
 func claimedRefusals(v *ledger.View) (notes []string) {
 	const most = 10
 	groups := slices.Sorted(maps.Keys(v.Refused))
-	slices.SortStableFunc(groups, func(a, b string) int { return len(v.ByGroup[b]) - len(v.ByGroup[a]) })
+	slices.SortStableFunc(groups, func(a, b string) int {
+		return cmp.Or(len(v.ByGroup[b])-len(v.ByGroup[a]), cmp.Compare(v.Refused[b][0].Count, v.Refused[a][0].Count))
+	})
 	for _, group := range groups {
 		for _, r := range v.Refused[group] {
 			if r.Own || isRoutine(r.Code) && r.Run.To == 0 {

@@ -29,6 +29,7 @@ func TestRefusedRequests(t *testing.T) {
 		"the service loses its group": {"User:billing", noGroup, 1, "ok finding not_checked failing", "GROUP_AUTHORIZATION_FAILED"},
 		"a stranger lacks the topic":  {"User:other", noRead, 3, "ok ok not_checked", "as User:other"},
 		"a stranger lacks the group":  {"User:other", noGroup, 3, "ok ok not_checked", "GROUP_AUTHORIZATION_FAILED"},
+		"a session is lost":           {"User:billing", refused("ShareFetch", 122, "SHARE_SESSION_NOT_FOUND", true), 1, "ok ok not_checked", ""},
 		"a coordinator moves":         {"User:billing", noCoordinator, 1, "ok ok not_checked", ""},
 		"a coordinator stays away":    {"User:billing", noCoordinator, 3, "ok finding not_checked broker", "COORDINATOR_NOT_AVAILABLE"},
 	} {
@@ -73,4 +74,31 @@ func TestRefusedAcceptIsNoSuccess(t *testing.T) {
 	l := thousandAccepted()
 	l.Member("pod-a").Deliver(100, 1000, 1001, 1).Ack(101, "accept", Unauthorized)
 	checkAnswers(t, reportOn(l.String(), ledger.Options{}, ledger.Outside{}), "ok finding not_checked failing", "GROUP_AUTHORIZATION_FAILED")
+}
+
+func TestRefusalsWithoutAUser(t *testing.T) {
+	t.Parallel()
+	noRead := refused("ShareGroupHeartbeat", 29, "TOPIC_AUTHORIZATION_FAILED", true)
+	noGroup := refused("FindCoordinator", 30, "GROUP_AUTHORIZATION_FAILED", false)
+	for _, c := range []struct{ suffix, answer, want string }{
+		{"", noRead, "ok finding not_checked failing"},
+		{"", noGroup, "ok not_checked not_checked"},
+		{"-stranger", noRead, "ok ok not_checked"},
+		{"-stranger", noGroup, "ok ok not_checked"},
+	} {
+		l := thousandAccepted()
+		m := l.Member("pod-b")
+		m.Client += c.suffix
+		m.Requests(110, 120, 20, c.answer)
+		checkAnswers(t, reportOn(strings.ReplaceAll(l.String(), m.Principal, ""), ledger.Options{}, ledger.Outside{}), c.want, "AUTHORIZATION_FAILED")
+	}
+}
+
+func TestRefusalsOfSeveralPodsJoinInAnyOrder(t *testing.T) {
+	t.Parallel()
+	l := thousandAccepted()
+	for i, at := range []float64{10, 70, 25, 85} {
+		l.Member(fmt.Sprint("pod-", i)).Requests(at, at+10, 20, refused("ShareGroupHeartbeat", 15, "COORDINATOR_NOT_AVAILABLE", true))
+	}
+	checkAnswers(t, read(t, New(ledger.Options{}), l.Written()).Snapshot(ledger.Outside{}), "ok finding not_checked broker", "COORDINATOR_NOT_AVAILABLE")
 }

@@ -82,6 +82,8 @@ func (v *View) findHoles(accounts []*Account) {
 				h.Kind = HoleLate
 			case !c.hasSettled(h.Last) && v.BrokersFailed(t, Span{From: h.At, To: h.At}):
 				h.Kind = HoleBroker
+			case c.Broker.HasLag() && c.Broker.Start <= h.First && !c.hasSettled(h.Last) && h.At > v.Asked-t.Lock:
+				h.Kind = HoleLate // if their answer was lost, they come again after their lock
 			case kind == holeNotLogged && (h.At > horizon || partlyRead && h.At < v.CompleteSince.UnixMicro()):
 				h.Kind = HoleOutsideLog
 			}
@@ -112,6 +114,40 @@ func (c *Account) BeginsAtDeletion() bool {
 	}
 	earlier := c.History.At(0, c.Lowest-2)
 	return earlier.Value.Highest == 0 && earlier.Last == c.Lowest-2
+}
+
+// coveredFrom returns a round time soon after the first delivery to a group in the period. The margin is for the clocks of
+// producers, and for partitions that start one after the other.
+func (a *Ledger) coveredFrom(g *group) (at int64) {
+	for _, t := range g.Topics {
+		at = Earliest(at, t.firstAt)
+	}
+	return (max(at, a.Since)/Lasting + 2) * Lasting
+}
+
+// Beginnings returns the times for which Bypassed needs the History of a survey.
+func (a *Ledger) Beginnings() (times []time.Time) {
+	const most = 10 // each costs a request
+	for _, g := range a.GroupsByName {
+		times = append(times, TimeOf(a.coveredFrom(g)))
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	times = slices.CompactFunc(times, time.Time.Equal)
+	return times[:min(len(times), most)]
+}
+
+// Bypassed counts the offsets before a partition's first delivery that are known to have arrived while the group was at work.
+func (v *View) Bypassed(c *Account) int64 {
+	if c.Lowest == 0 || !c.Broker.HasLag() || v.OneProxy {
+		return 0
+	}
+	from := max(v.coveredFrom(c.Topic.Group), v.From+Lasting, v.CompleteSince.UnixMicro())
+	first := v.Brokers.FirstSince(c.Broker, from)
+	before := c.History.At(first, max(first, c.Lowest-2))
+	if first == c.Broker.Log.End || first >= c.Lowest-1 || before.Value.Highest > 0 {
+		return 0
+	}
+	return before.Size()
 }
 
 // growing reports whether the log goes on beyond the lines that were read.

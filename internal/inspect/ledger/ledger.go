@@ -263,6 +263,7 @@ type View struct {
 	Held        map[*Partition][]Holding
 	Abandoned   map[*Partition][]Abandoned
 	Refused     map[string][]*Refusals // by group
+	GapsByProxy map[string][]coverage.Gap
 	Failures    map[*Topic]*brokerFailures
 }
 
@@ -299,6 +300,7 @@ func (a *Ledger) View(o Outside) *View {
 	v.verdictList = v.allVerdicts()
 	v.closeAccounts(v.verdictList)
 	v.Sums = v.allTotals(v.verdictList)
+	v.GapsByProxy = v.gapsByProxy()
 	v.Held = v.heldRecords()
 	v.Abandoned = v.abandonedDeliveries()
 	return v

@@ -7,6 +7,7 @@ import (
 	"sort"
 	"strings"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/ranges"
 )
 
@@ -163,9 +164,17 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 			}
 			p.Closed = p.From <= p.Member.ClosedAt && p.Member.ClosedAt <= p.To
 			complete := v.Options.Topic == "" && p.From > v.fetches.forgottenAt && p.Member.ID != others && t.announced
-			p.KnowsFetches = p.Member.Origin.logsFetches && complete && !p.Ongoing // the line about the latest comes late
+			due := !p.Ongoing || p.Length() >= 3*Minute // the line about its middle comes up to a minute late
+			p.KnowsFetches = p.Member.Origin.logsFetches && complete && due && !v.lacksLines(p.Member, p.Span)
 			all = append(all, p)
 		}
 	}
 	return all
+}
+
+// lacksLines reports whether the log of a member's proxy has a gap in a time.
+func (v *View) lacksLines(m *Member, during Span) bool {
+	return slices.ContainsFunc(slices.Concat(v.GapsByProxy[m.Client.Proxy], v.GapsByProxy[""]), func(g coverage.Gap) bool {
+		return g.From.UnixMicro() <= during.To && (g.To.IsZero() || g.To.UnixMicro() >= during.From)
+	})
 }

@@ -34,7 +34,7 @@ func (a *Ledger) addOutcome(kind outcomeKind, m *Member, d *part, first, last, a
 	if kind != replay {
 		a.noteLetters(d.partition, letterMissing, first, last, at)
 	}
-	if at < a.Since {
+	if at < a.Since && (kind != replay || d.partition.LastDelivery < a.Since) { // the later delivery may have been read first
 		return
 	}
 	if kind == rejection && !a.Options.KeepRecords {
@@ -85,6 +85,7 @@ func (v *View) verdicts(batches []*Batch, outcomes []outcome) (all []verdict) {
 			}
 		}
 	}
+	latest := v.latestFirstDeliveries(outcomes)
 	for _, o := range outcomes {
 		if !v.Shows(o.partition.Topic) {
 			continue
@@ -98,14 +99,46 @@ func (v *View) verdicts(batches []*Batch, outcomes []outcome) (all []verdict) {
 		case skip:
 			all = appendLost(all, verdict{outcome: o, cause: CauseSkipped})
 		case replay:
-			for r := range o.partition.History.Within(o.first, o.last) {
-				if r.Value.replayed() && !r.Value.totalled {
-					repeats = append(repeats, verdict{outcome: o, kind: FateRepeated, cause: CauseReplayed}.narrowed(r.First, r.Last))
+			repeats = v.appendReplays(repeats, o, latest[o.partition])
+		}
+	}
+	return distinct(append(all, repeats...))
+}
+
+func (v *View) appendReplays(all []verdict, o outcome, latest *ranges.Map[int64]) []verdict {
+	for delivered := range latest.Within(o.first, o.last) {
+		one := verdict{outcome: o, kind: FateRepeated, cause: CauseReplayed}
+		one.at = max(o.at, delivered.Value)
+		for r := range o.partition.History.Within(delivered.First, delivered.Last) {
+			if r.Value.replayed() && !r.Value.totalled && one.at >= v.Since {
+				all = append(all, one.narrowed(r.First, r.Last))
+			}
+		}
+	}
+	return all
+}
+
+// latestFirstDeliveries returns, for the partitions with a replay, about when each offset last had the delivery count 1. The
+// outcome has only the time of the delivery that was read later, and files come in any order.
+func (v *View) latestFirstDeliveries(outcomes []outcome) map[*Partition]*ranges.Map[int64] {
+	all := map[*Partition]*ranges.Map[int64]{}
+	for _, o := range outcomes {
+		if o.kind == replay && all[o.partition] == nil {
+			all[o.partition] = new(ranges.Map[int64])
+		}
+	}
+	for _, m := range v.members {
+		for _, s := range m.Series {
+			times := all[s.Partition]
+			for i := 0; times != nil && i < len(s.Cells); i++ {
+				c := &s.Cells[i]
+				for r := range times.Within(max(c.extent.lowestNew-1, 0), c.extent.highestNew-1) {
+					times.Set(r.First, r.Last, max(r.Value, c.Start, v.Since))
 				}
 			}
 		}
 	}
-	return distinct(append(all, repeats...))
+	return all
 }
 
 func (r verdict) narrowed(first, last int64) verdict {

@@ -7,9 +7,12 @@ import (
 	"strings"
 	"unique"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -25,14 +28,16 @@ type refusalKey struct {
 type Refusals struct {
 	refusalKey
 	Span
-	Run     Span // the latest time in which they have lasted without a break; it may be empty
-	latest  Span // the same, however short
+	Run     Span       // the latest time in which they have lasted without a break; it may be empty
+	times   ranges.Set // around the refusals, so that close ones join in any order
 	Count   int64
 	Message string
 	Clients map[ClientKey]bool // a few
 	// Own says that they concern the group: their user has received its records, or the brokers have let the client use a
 	// group that has no deliveries. Anybody can cause the others.
 	Own bool
+	// Alike says that they have no user, and the client id of a member. That is only a claim.
+	Alike bool
 }
 
 // addRequests applies a share.requests line.
@@ -45,7 +50,8 @@ func (a *Ledger) addRequests(e *story.Event, s *Stream) {
 	longest := int64(r.LongestMs * 1000)
 	empty := r.ErrorCode == 0
 	s.logsFetches = s.logsFetches || empty
-	if empty && float64(count)*float64(shortestPause+longest) >= float64(at-from) { // or else it has stopped in between
+	fetched := empty || r.Confirmed && r.API == "ShareFetch"
+	if fetched && float64(count)*float64(shortestPause+longest) >= float64(at-from) { // or else it has stopped in between
 		a.noteFetches(sessionHash(e.Target.Group, e.Actor.MemberID, brokerOf(e)), from, at)
 	}
 	if at < a.Since {
@@ -76,7 +82,7 @@ func (a *Ledger) addRequests(e *story.Event, s *Stream) {
 	key.Of = brokerSubject(brokerOf(e))
 	of.Spread(key, from, at, count)
 	if empty {
-		of.Add(timeline.Key{Measure: timeline.LongestAnswer, Of: key.Of}, at, longest)
+		of.Add(timeline.Key{Measure: timeline.LongestAnswer, Detail: "empty fetch", Of: key.Of}, at, longest)
 	}
 }
 
@@ -113,24 +119,41 @@ func (a *Ledger) addRefusals(e *story.Event, confirmed bool, more *Refusals) {
 	}
 	r.Count += more.Count
 	r.Span = r.Span.With(more.Span)
-	if !r.latest.Extended(Lasting / 2).Overlaps(more.Extended(Lasting / 2)) {
-		r.latest = Span{}
-	}
-	r.latest = r.latest.With(more.Span)
-	if r.latest.Length() >= Lasting && r.latest.To > r.Run.To {
-		r.Run = r.latest
-	}
+	r.extendRun(more.Span)
 	if len(r.Clients) < mostClients {
 		r.Clients[unique.Make(ClientKey{r.group, coverage.ProxyOf(e.Origin()), memberKeyOf(e).clientID}).Value()] = true
 	}
 }
 
+func (r *Refusals) extendRun(more Span) {
+	const margin, mostRuns = Lasting / 2, 32
+	r.times.Set(more.From, more.To+2*margin, true)
+	for joined := range r.times.All() {
+		run := Span{From: joined.First, To: joined.Last - 2*margin}
+		if run.Length() >= Lasting && run.To >= r.Run.To {
+			r.Run = run
+		}
+	}
+	if r.times.Len() > mostRuns {
+		r.times.DropLowerHalf()
+	}
+}
+
 func (v *View) refusalsByGroup() map[string][]*Refusals {
+	type inGroup struct{ group, name string }
+	users, clientIDs := map[inGroup]bool{}, map[inGroup]bool{}
+	for _, m := range v.Members {
+		users[inGroup{m.Group, m.Principal}] = true
+		clientIDs[inGroup{m.Group, m.Client.ID}] = true
+	}
 	all := map[string][]*Refusals{}
 	add := func(r Refusals, confirmed bool) {
-		members := v.ByGroup[r.group]
-		sameUser := slices.ContainsFunc(members, func(m *Member) bool { return m.Principal == r.Principal })
-		r.Own = confirmed && members == nil || sameUser && (confirmed || r.Principal != "")
+		for c := range r.Clients {
+			r.Alike = r.Alike || r.Principal == "" && clientIDs[inGroup{r.group, c.ID}]
+		}
+		// Two clients whose users are unknown may have different rights.
+		sameRights := r.Principal != "" || confirmed && (r.Alike || r.Code != kerr.TopicAuthorizationFailed.Code)
+		r.Own = confirmed && v.ByGroup[r.group] == nil || users[inGroup{r.group, r.Principal}] && sameRights
 		all[r.group] = append(all[r.group], &r)
 	}
 	for _, r := range v.refusals {
@@ -141,7 +164,8 @@ func (v *View) refusalsByGroup() map[string][]*Refusals {
 	}
 	for _, ofGroup := range all {
 		slices.SortFunc(ofGroup, func(a, b *Refusals) int {
-			return cmp.Compare(fmt.Sprint(a.refusalKey, a.Span), fmt.Sprint(b.refusalKey, b.Span))
+			return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.From, b.From), cmp.Compare(a.Code, b.Code),
+				cmp.Compare(a.API, b.API), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Principal, b.Principal))
 		})
 	}
 	return all
@@ -154,7 +178,8 @@ func (v *View) addGroupsWithoutRecords() {
 		known[t.Group.Name] = true
 	}
 	for name := range v.Activities {
-		if !known[name] && v.GroupsByName[name] == nil && (v.Options.Topic == "" || v.Refused[name] != nil) {
+		selected := v.Options.Topic == "" || slices.ContainsFunc(v.Refused[name], func(r *Refusals) bool { return r.Topic != "" || v.Options.Group != "" })
+		if !known[name] && v.GroupsByName[name] == nil && selected {
 			v.Accounts[&Topic{Group: &group{Name: name}}] = nil
 		}
 	}

@@ -302,8 +302,8 @@ func (v *View) silences() (gaps []coverage.Gap) {
 	return gaps
 }
 
-// GapsByProxy returns what the logs lack in the period.
-func (v *View) GapsByProxy() map[string][]coverage.Gap {
+// gapsByProxy returns what the logs lack in the period.
+func (v *View) gapsByProxy() map[string][]coverage.Gap {
 	byProxy := map[string][]coverage.Gap{}
 	for _, gap := range slices.Concat(v.Gaps, v.Lacks, v.holes(), v.silences()) {
 		over := !gap.To.IsZero() && gap.To.UnixMicro() < v.From

@@ -106,6 +106,8 @@ const (
 	// rowLimit is in rows of counts, of up to 35 cells. A row of medians takes as much as medianCost of those.
 	rowLimit, medianCost, cellBuckets = 40_000, 16, 32
 	fewestColumns, mostColumns        = 7, 14
+	// detailReserve lets a new error keep its name, although the rows of healthy pods came first.
+	detailReserve = 4000
 )
 
 func (m *Measure) cost() int {
@@ -202,7 +204,12 @@ func (r *Recorder) cellAt(k Key, at int64) *cell {
 	}
 	found := r.rows[k]
 	if found == nil && r.budget != nil && r.budget.used >= rowLimit {
-		k = Key{k.Measure, "(others)", unique.Make(Subject{By: k.Of.Value().By, Broker: -1})}
+		if k.Of != Group {
+			k.Of = unique.Make(Subject{By: k.Of.Value().By, Proxy: "(others)", Broker: -1})
+		}
+		if r.rows[k] == nil && r.budget.used >= rowLimit+detailReserve {
+			k.Detail = "(others)"
+		}
 		found = r.rows[k]
 	}
 	if found == nil {

@@ -29,10 +29,10 @@ func TestAnyPeriodHasAboutADozenColumns(t *testing.T) {
 func TestRowsBeyondTheBudgetKeepTheirSum(t *testing.T) {
 	r := New(&Budget{used: rowLimit - 3}, 0)
 	for i := range 100 {
-		r.Add(Key{Measure: Delivered, Of: unique.Make(Subject{By: ByPod, Proxy: fmt.Sprint(i)})}, start, 1)
+		r.Add(Key{Measure: Errors, Detail: "name", Of: unique.Make(Subject{By: ByPod, Proxy: fmt.Sprint(i)})}, start, 1)
 	}
 	table, _ := r.Columns(0, start)
-	if rows := table.Series(nil).Rows; len(rows) != 4 || *rows[3].Values[0] != 97 {
+	if rows := table.Series(nil).Rows; len(rows) != 4 || *rows[0].Values[0] != 97 || rows[0].Detail != "name" {
 		t.Errorf("%+v", rows)
 	}
 }

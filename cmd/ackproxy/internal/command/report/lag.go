@@ -16,7 +16,7 @@ import (
 
 const (
 	// freshFor is how long after --until the brokers' present state is taken to be that of the report.
-	freshFor = 5 * time.Minute
+	freshFor = 30 * time.Second
 	// secondLookAfter is the time between two surveys, whose difference shows how fast a backlog drains.
 	secondLookAfter = 5 * time.Second
 	remedy          = " --upstream and --source set the brokers and the credentials."
@@ -111,6 +111,9 @@ func (o *options) askBrokers(cmd *cobra.Command, brokers *kgo.Client, a *analysi
 	}
 	if latest.Err != nil && first.Err == nil && !unasked { // only groups with a backlog need the second look
 		latest = first
+	}
+	if latest.Err == nil {
+		latest.AddHistory(cli.ContextOf(cmd), brokers, a.Beginnings(), nil)
 	}
 	a.outside.Brokers = latest
 	if latest.Err != nil {

@@ -76,7 +76,7 @@ func (o *options) begin(now time.Time) (*analysis, error) {
 // queue from dead consumers.
 func (a *analysis) silence(now time.Time) string {
 	age := now.Sub(a.last)
-	if a.last.IsZero() || age < freshFor || !a.until.IsZero() || a.outside.Brokers != nil {
+	if a.last.IsZero() || age.Microseconds() < ledger.HistoricAfter || !a.until.IsZero() || a.outside.Brokers != nil {
 		return ""
 	}
 	return "The log has had no line for " + findings.Duration(age) + ", and this report ends there. The queue is empty, or the consumers have stopped: --upstream tells which."
