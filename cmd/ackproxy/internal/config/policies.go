@@ -174,6 +174,9 @@ func (l *loader) checkPolicies() {
 			path := policyPath(i, "name")
 			l.warn(l.around(path), path, "a Reject that this policy makes gets no dead letter, because dlq comes before it", "put dlq last")
 		}
+		if !l.config.Audit.ClientAddresses && p.Plugin.Path != "" && p.Origin() == "audit" {
+			add("plugin.path", "this program would log the addresses of clients, despite audit.client_addresses", "write plugin: {stock: audit}")
+		}
 		if p.DryRun && p.Origin() != "" && p.Builtin != Rules {
 			add("dry_run", p.Origin()+" has no dry run", "remove the key")
 		}

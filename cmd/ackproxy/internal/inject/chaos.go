@@ -28,6 +28,15 @@ func (p *pod) allowChaos() (warnings []string) {
 	return nil
 }
 
+// keptChaos warns of a sidecar that earlier values have let inject faults. The manifest may have moved to another namespace.
+func (p *pod) keptChaos() (warnings []string) {
+	args, _ := p.sidecar["args"].([]any)
+	if p.updating && p.options.Values == nil && slices.Contains(args, any("--allow-chaos")) {
+		return []string{"the sidecar still allows faults. With --values, chaos.namespaces decides that again"}
+	}
+	return nil
+}
+
 func (k *valuesCheck) checkChaos() {
 	check := func(key string, form *regexp.Regexp, hint string) {
 		for i, item := range k.chaosList(key) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -30,9 +31,10 @@ func (p *pod) checkSettings() error {
 			problems = append(problems, config.Problem{File: "ackproxy.io/config", Line: at.Line, Column: at.Column, Key: key, Problem: m.Problem, Hint: m.Hint})
 		}
 	}
-	if hasVariable(text) {
-		problems = slices.DeleteFunc(problems, func(m config.Problem) bool { return m.Problem != "unknown key" && m.Key != settings.SyntaxKey })
-	}
+	open := sectionsWithVariables(text, found.Places)
+	problems = slices.DeleteFunc(problems, func(m config.Problem) bool {
+		return open[sectionOf(m.Key)] && m.Problem != "unknown key" && m.Key != settings.SyntaxKey
+	})
 	var all []error
 	for _, m := range slices.Concat(problems, p.checkSingleSettings()) {
 		all = append(all, errors.New(m.String()))
@@ -54,7 +56,32 @@ func (p *pod) checkSingleSettings() (problems []config.Problem) {
 }
 
 // hasVariable reports whether the sidecar, Kubernetes or a later step of the deployment may replace a part of a text.
-func hasVariable(text string) bool { return strings.Contains(text, "$") }
+var hasVariable = regexp.MustCompile(`\$[{(A-Za-z_]`).MatchString
+
+func sectionOf(key string) string {
+	section, _, _ := strings.Cut(key, ".")
+	return section
+}
+
+// sectionsWithVariables returns the top-level keys and the policies whose values are not known yet. The settings of
+// a section depend on each other.
+func sectionsWithVariables(text string, places map[string]settings.Place) map[string]bool {
+	byLine := map[int][]string{}
+	for key, at := range places {
+		byLine[at.Line] = append(byLine[at.Line], sectionOf(key))
+	}
+	open := map[string]bool{}
+	var sections []string
+	for i, line := range strings.Split(text, "\n") {
+		if byLine[i+1] != nil {
+			sections = byLine[i+1]
+		}
+		for _, section := range sections {
+			open[section] = open[section] || hasVariable(line)
+		}
+	}
+	return open
+}
 
 // checkSetting checks a setting that becomes an environment variable.
 func checkSetting(name, value string) error {

@@ -18,6 +18,9 @@ func TestSettingsInAnnotations(t *testing.T) {
 		{file, "policies: [{name: a, builtin: rules, config: {rules: [{name: a, mach: {}}]}}]", "mach: unknown key"},
 		{file, "state: {dri: '${HOME}'}", "unknown key"},
 		{file, "state: {dir: '${HOME}'", "not valid YAML"},
+		{file, "drain: {timeout: soon} # 5$", "drain.timeout"},
+		{file, "upstream:\n  bootstrap:\n  - ${BROKER}\ndrain: {timeout: soon}", "drain.timeout"},
+		{"set.ackproxy.io/drain.timeout", "5$", "5$"},
 		{"set.ackproxy.io/log.levle", "debug", "set.ackproxy.io/log.levle: unknown setting (the nearest is log.level)"},
 		{"set.ackproxy.io/log.level", "loud", "loud"},
 		{"set.ackproxy.io/extra_policy", "{name: a, builtin: dlq, config: {topik: a}}", "config.topik"},
@@ -25,6 +28,8 @@ func TestSettingsInAnnotations(t *testing.T) {
 
 		// Only the pod has these files and variables.
 		{file, "upstream: {bootstrap: ['${BROKER}']}", ""},
+		{file, "log: {level: info}\nupstream:\n  bootstrap:\n  - ${BROKER}", ""},
+		{file, "policies:\n- name: a\n  builtin: dlq\n  config:\n    cluster:\n      bootstrap:\n      - ${BROKER}", ""},
 		{file, "upstream: {tls: {enabled: true, ca: /secrets/ca}}\naudit: {digest: {key_file: /secrets/key}}", ""},
 		{file, "policies: [{name: a, plugin: {path: /plugin, sha256: " + strings.Repeat("a", 64) + "}, config: {any: 1}}]", ""},
 		{file, "policies: [{name: a, builtin: rules, config: {file: /secrets/rules}}]", ""},

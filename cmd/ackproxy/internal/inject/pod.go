@@ -78,9 +78,9 @@ func (p *pod) apply() (warnings []string, err error) {
 	}
 	p.reread(p.template).remember(original)
 	if p.sidecar != nil && equal(before, p.template) { // the first injection has warned
-		return nil, nil
+		warnings = nil
 	}
-	return warnings, nil
+	return append(warnings, p.keptChaos()...), nil
 }
 
 // startOver removes the sidecar, so that nothing of earlier values stays. A volume that the user has put in place of the

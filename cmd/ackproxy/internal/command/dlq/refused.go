@@ -43,9 +43,9 @@ Exit status:
 		case retry && remove:
 			return cli.Misused("--retry and --delete cannot be used together")
 		case retry:
-			request, outcome = spoolrequest.Retry, "; the proxy now tries them again"
+			request, outcome = spoolrequest.Retry, "; the proxy now tries the refused ones again"
 		case remove:
-			request, outcome = spoolrequest.Delete, "; the proxy now deletes them"
+			request, outcome = spoolrequest.Delete, "; the proxy now deletes the refused ones"
 		}
 		refused := 0
 		unreadable, err := dlq.ReadSpool(dir, func(w *dlq.Waiting) {
