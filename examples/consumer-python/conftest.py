@@ -56,4 +56,4 @@ def ackproxy() -> Iterator[Ackproxy]:
         ready = json.loads(line)
         proxy = Ackproxy(ready["bootstrap"], ready["admin"], name, time.monotonic() + 120)
         yield proxy
-        proxy.call("/chaos/struck")  # a test in which no fault has struck must not pass
+        proxy.call("/chaos/struck?scenario=latest")  # a test in which no fault has struck must not pass

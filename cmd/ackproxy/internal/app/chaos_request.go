@@ -48,6 +48,8 @@ func (r *ArmRequest) Check() error {
 		return errors.New("--ratio: write more than 0 and at most 1")
 	case r.Times < 1:
 		return errors.New("--times: write 1 or more")
+	case r.everyone && slices.Contains(slices.Concat(r.Groups, r.Topics), ""):
+		return errors.New("--group, --topic: a name is empty")
 	case r.Error != "" && r.Scenario != "":
 		return errors.New("write a scenario or --error, but not both")
 	case r.Phase != "" && (r.Error == "" || r.Phase != "request" && r.Phase != "response"):

@@ -78,6 +78,9 @@ func (a *App) readArmRequest(body io.Reader) (in ArmRequest, warnings []string, 
 	if text, ok := chaos.Preset(in.Scenario); ok {
 		in.Name = cmp.Or(in.Name, in.Scenario)
 		in.Scenario = string(text)
+	} else if in.Scenario != "" && !strings.Contains(in.Scenario, ":") {
+		nearest, _ := settings.Closest(in.Scenario, chaos.Presets())
+		return in, nil, fmt.Errorf("there is no scenario %.100q (the nearest is %s)", in.Scenario, nearest)
 	}
 	err = in.Check()
 	if err == nil && in.Error != "" {
@@ -106,6 +109,9 @@ func (a *App) armChaos(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusConflict)
 		return
 	}
+	if a.draining.Load() { // the stop may have disarmed since the check above
+		a.ChaosOff("ackproxy stops")
+	}
 	status := a.chaos.Status()
 	status.Warnings = append(warnings, status.Warnings...)
 	writeStatus(w, status)
@@ -124,13 +130,13 @@ func (a *App) awaitFault(w http.ResponseWriter, r *http.Request) {
 	_ = control.SetWriteDeadline(deadline.Add(time.Minute))
 	for r.Context().Err() == nil {
 		switch s := a.chaos.Status(); {
-		case !s.Armed: // the faults of an earlier test do not count
+		case !s.Armed && (s.Rules == nil || r.FormValue("scenario") != "latest"): // the faults may be those of an earlier test
 			http.Error(w, strings.TrimSuffix("nothing is armed: "+s.Ended, ": "), http.StatusConflict)
 		case s.DryRun:
 			http.Error(w, "nothing struck: the scenario is armed as a dry run", http.StatusConflict)
 		case slices.ContainsFunc(s.Rules, func(c chaos.Count) bool { return c.Struck > 0 }):
 			writeStatus(w, s)
-		case time.Now().Before(deadline):
+		case s.Armed && time.Now().Before(deadline):
 			time.Sleep(20 * time.Millisecond)
 			continue
 		default:

@@ -252,6 +252,9 @@ func policyText(a *event.Action, s *story.Step, offset int64) string {
 			return "" // the record's letter has a sentence of its own, or the letters are for other records
 		}
 	case "delay":
+		if a.ReplyMs > 0 { // the line is made before that wait, which the end of an injected fault cuts short
+			return "Policies took up to " + lasting(a.ForwardMs+a.ReplyMs)
+		}
 		return "Policies took " + lasting(a.ForwardMs+a.ReplyMs)
 	}
 	if a.Reason != "" {

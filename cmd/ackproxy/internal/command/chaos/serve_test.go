@@ -130,6 +130,8 @@ func TestServeMistakes(t *testing.T) {
 		`{"error": "6", "group": "a"}`:              `unknown field "group"`,
 		`{"error": "6", "times": 0}`:                "times: write 1",
 		`{"error": "6", "phase": "late"}`:           "phase: write request",
+		`{"scenario": "lost-replie"}`:               "nearest is lost-replies",
+		`{"error": "6", "groups": [""]}`:            "a name is empty",
 		`{"error": "NONE"}`:                         "cannot fake success",
 		`{"error": "6", "scenario": "lock-expiry"}`: "not both",
 		`{"scenario": "consumer-crash"}`:            "signals no process",
@@ -138,6 +140,10 @@ func TestServeMistakes(t *testing.T) {
 	}
 	expect(p, "/chaos/struck?wait=soon", "", 400, "wait: write")
 	expect(p, "/chaos/struck?wait=1h", "", 409, "nothing is armed")
+	expect(p, "/chaos/struck?scenario=latest", "", 409, "nothing is armed")
+	expect(p, "/chaos", `{"error": "6"}`, 200, "")
+	expect(p, "/chaos/off", "{}", 200, "")
+	expect(p, "/chaos/struck?scenario=latest&wait=1h", "", 409, "no such request has come")
 	expect(p, "/chaos", `{"error": "6", "dry_run": true}`, 200, "")
 	expect(p, "/chaos/struck?wait=1h", "", 409, "dry run")
 }
@@ -161,6 +167,7 @@ func TestErrorHitsAcknowledgement(t *testing.T) {
 			awaitText(p, "/events", `"name":"chaos","action":"withhold".*"reason":"rule error"`)
 			expect(p, "/chaos/off", "{}", 200, "")
 			expect(p, "/chaos/struck", "", 409, "nothing is armed")
+			expect(p, "/chaos/struck?scenario=latest", "", 200, `"struck":1`)
 		})
 	}
 }

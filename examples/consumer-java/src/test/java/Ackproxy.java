@@ -30,7 +30,7 @@ public class Ackproxy implements BeforeEachCallback, AfterEachCallback {
     public void afterEach(ExtensionContext context) throws Exception {
         if (admin == null) return; // the start has failed
         try (var stopsAckproxy = process.getOutputStream()) {
-            call("/chaos/struck", null); // a test in which no fault has struck must not pass
+            call("/chaos/struck?scenario=latest", null); // a test in which no fault has struck must not pass
         }
     }
 
