@@ -41,6 +41,9 @@ spec: {containers: [{name: a}]}`
 				t.Errorf("%s: got %q, want %q", namespace, got, want)
 			}
 		}
+		if _, warned := ackproxy.inject(t, once); strings.Contains(fmt.Sprint(warned), "still allows faults") != (want != nil) {
+			t.Errorf("%s, again without values: %q", namespace, warned)
+		}
 		if off, _ := ackproxy.inject(t, once, "--values", "helm/ackproxy-inject/values.yaml"); strings.Contains(off, "--allow-chaos") {
 			t.Errorf("the default values allow faults:\n%s", off)
 		}

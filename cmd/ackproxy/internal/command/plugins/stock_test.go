@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
@@ -83,6 +84,17 @@ func TestValidateWarnsOfRejectsWithoutLetters(t *testing.T) {
 		"  - {name: letters, plugin: {stock: dlq}, on_failure: forward}\n"+clitest.PolicyLine("later", path, sum, ""))
 	r := clitest.InProcess(t, "validate", "-c", file)
 	if r.Status != 0 || !strings.Contains(r.Err, "Rejects pass without a dead letter") || !strings.Contains(r.Err, "put dlq last") {
+		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
+	}
+}
+
+func TestAuditProgramCannotLeaveOutAddresses(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "audit")
+	if out, err := testenv.Go(t, "build", "-buildvcs=false", "-o", program, "github.com/ackproxy/ackproxy/plugins/audit").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	file := clitest.ConfigFile(t, "audit: {client_addresses: false}\npolicies:\n"+clitest.PolicyLine("second", program, strings.Repeat("a", 64), ""))
+	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || !strings.Contains(r.Err, "would log the addresses") {
 		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
 	}
 }
