@@ -115,7 +115,7 @@ func injections(v *ledger.View) (all []Injection) {
 		all = append(all, Injection{
 			Rule: rule, Times: one.Times, Since: ledger.TimeOf(one.From), Until: ledger.TimeOf(one.To),
 			Groups: append([]string{}, slices.Sorted(maps.Keys(one.groups))...), Proxies: slices.Sorted(maps.Keys(one.proxies)),
-			Text: fmt.Sprintf("Faults were injected from %s to %s: the chaos rule %s acted %s on %s.", clock(one.From), clock(one.To), name(rule), count(one.Times, "time"), where),
+			Text: fmt.Sprintf("Faults were injected from %s to %s: the chaos rule %s acted on %s (%s).", clock(one.From), clock(one.To), name(rule), where, count(one.Times, "audit line")),
 		})
 	}
 	return all
@@ -125,7 +125,8 @@ func injections(v *ledger.View) (all []Injection) {
 func actors(t *ledger.Topic) string {
 	all := map[string]bool{}
 	for _, c := range t.PolicyCounts() {
-		if !c.DryRun && (c.Action != "change" || c.To == event.AckRelease) {
+		retries := c.Rule != "" && c.From == event.AckReject
+		if !c.DryRun && (c.Action != "change" || c.To == event.AckRelease && !retries) {
 			all[strings.TrimSuffix(c.Policy+"/"+c.Rule, "/")] = true
 		}
 	}

@@ -32,3 +32,15 @@ func TestRuleForABlockedPartition(t *testing.T) {
 		}
 	}
 }
+
+func TestMemberIsNotBlamedForAnInjectedHold(t *testing.T) {
+	t.Parallel()
+	var l Log
+	m := l.Member("pod-a")
+	m.Deliver(1, 0, 0, 1).AnsweredAfter(12).Ack(2, "accept", Refused, `"policy":[{"action":"delay","forward_ms":11000}]`)
+	l.Member("pod-b").Deliver(12, 0, 0, 2).Ack(15, "accept")
+	found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.Outside{}), Repeated)
+	if len(found) != 1 || found[0].Causes[ledger.CausePolicy] != 1 {
+		t.Errorf("%+v", found)
+	}
+}

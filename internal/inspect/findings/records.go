@@ -21,7 +21,7 @@ var causeTexts = map[ledger.Cause]string{
 	ledger.CauseLeaderChanged:    "the partition got a new leader",
 	ledger.CauseAckRefused:       "the broker refused an acknowledgement that came in time",
 	ledger.CauseAckUnanswered:    "the acknowledgement had no answer, or no commit",
-	ledger.CausePolicy:           "a policy withheld the acknowledgement, or made it a Release",
+	ledger.CausePolicy:           "a policy withheld or delayed the acknowledgement, or made it a Release",
 	ledger.CauseReplayed:         "settled before, so the group was reset or the broker had not kept that",
 	ledger.CauseEndNotLogged:     "no line ends the delivery: the pod was killed, or the log ends first",
 	ledger.CauseRejected:         "rejected",

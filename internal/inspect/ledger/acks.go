@@ -190,7 +190,8 @@ func (a *Ledger) applyAck(e *story.Event, b *Batch, d *part) {
 			a.noteRelease(d)
 		}
 		if !d.is(acked) {
-			a.countHold(b, d, &status, at, late)
+			delayed := late && at < status.Until && slices.ContainsFunc(e.Policy, func(p event.Action) bool { return at+int64(p.ForwardMs*1000) >= status.Until })
+			a.countHold(b, d, &status, at, late && !delayed)
 			d.flags |= acked
 			if asked == event.AckAccept {
 				a.countPace(b, d, at)
@@ -199,6 +200,9 @@ func (a *Ledger) applyAck(e *story.Event, b *Batch, d *part) {
 				a.noteLateAccept(d)
 			}
 			d.cause = ackCause(e, d, &status, late)
+			if delayed {
+				d.cause = CausePolicy
+			}
 			if d.count > 1 && !late {
 				a.noteSuccessorAck(b, d, at)
 			}

@@ -72,7 +72,7 @@ const (
 	CauseLeaderChanged    Cause = "leader_changed"
 	CauseAckRefused       Cause = "ack_refused"    // the broker refused an acknowledgement that came in time
 	CauseAckUnanswered    Cause = "ack_unanswered" // the acknowledgement had no answer, or its transaction did not commit
-	CausePolicy           Cause = "policy"         // a policy withheld the acknowledgement, or made it a Release
+	CausePolicy           Cause = "policy"         // a policy withheld or delayed the acknowledgement, or made it a Release
 	CauseReplayed         Cause = "replayed"       // the record had been settled, as before a reset of the group
 	CauseEndNotLogged     Cause = "end_not_logged" // no line ends the delivery, as on a killed pod; also a cause of Lost
 )

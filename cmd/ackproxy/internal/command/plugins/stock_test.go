@@ -94,7 +94,7 @@ func TestAuditProgramCannotLeaveOutAddresses(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	file := clitest.ConfigFile(t, "audit: {client_addresses: false}\npolicies:\n"+clitest.PolicyLine("second", program, strings.Repeat("a", 64), ""))
-	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || !strings.Contains(r.Err, "would log the addresses") {
+	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || !strings.Contains(r.Out, "would log the addresses") {
 		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
 	}
 }
