@@ -61,3 +61,15 @@ func (s *Scenario) idleRules(proxy Protect) (warnings []string) {
 	}
 	return warnings
 }
+
+// vagueRules returns a warning for each rule whose only fault is likely to go to the first, empty fetch.
+func (s *Scenario) vagueRules(limits Limits) (warnings []string) {
+	for i := range s.Rules {
+		r := &s.Rules[i]
+		anyRequest := r.Match.API == nil && r.Match.Acknowledgements != some && r.Match.Acknowledgements != none && !r.Match.selects()
+		if anyRequest && r.Do.Error.name == "" && r.Do.Hold == 0 && (limits.Times == 1 || r.When.Once) {
+			warnings = append(warnings, fmt.Sprintf("the rule %s may use its one fault on an empty fetch (add match: {acknowledgements: some})", r.Name))
+		}
+	}
+	return warnings
+}

@@ -77,3 +77,16 @@ func TestNarrowOtherAPIs(t *testing.T) {
 		t.Error(m.All)
 	}
 }
+
+func TestClientWithoutALoginCanBeProtected(t *testing.T) {
+	protect, _ := ParseProtect([]string{"principal:User:ANONYMOUS"})
+	p := armedWith(t, "rules: [{name: a, match: {api: Produce}, do: {error: REQUEST_TIMED_OUT}}]", Options{Protect: protect})
+	for user, want := range map[string]int{"": 0, "User:bob": 1} {
+		r := accepts(0)
+		r.APIKey = int16(Produce - otherAPIs)
+		r.Principal.Name = user
+		if v := p.Intercept(r, []policy.Target{{Topic: "a"}}); len(v.Errors) != want {
+			t.Errorf("%q: %+v", user, v)
+		}
+	}
+}

@@ -111,6 +111,8 @@ type Count struct {
 	Spared  int    `json:"spared"`             // it would have struck, but a limit was reached
 	Hits    string `json:"hits,omitempty"`     // which requests it strikes, and with what; only in a Status
 	WhyNone string `json:"why_none,omitempty"` // why it has not struck; only in a Status
+	// Shortened counts the delays that were cut to half of a remaining lock; only in a Status.
+	Shortened int `json:"shortened,omitempty"`
 }
 
 // Counts returns the counts of all rules.
@@ -124,6 +126,7 @@ func (p *Policy) counts(described bool) (all []Count) {
 		c := Count{Rule: a.Name, Matched: a.matched, Struck: a.struck, Spared: a.spared}
 		if described {
 			c.Hits = a.description
+			c.Shortened = a.shortened
 		}
 		if described && a.struck == 0 {
 			c.WhyNone = missTexts[a.nearest]

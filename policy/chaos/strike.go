@@ -50,6 +50,8 @@ type armed struct {
 	struck      int // how often it has struck
 	spared      int // how often it would have struck if no limit had been reached
 	nearest     miss
+
+	shortened int // delays that a lock has limited
 }
 
 // strikes reports whether the rule strikes what it has just matched. what identifies the match. The random decision

@@ -78,7 +78,7 @@ func (s *Switch) Arm(name string, scenario *Scenario, t Terms) error {
 		return err
 	}
 	s.policy, s.leave, s.until, s.over = p, leave, s.clock().Add(t.For), p.done
-	s.last = Status{Armed: true, Name: name, DryRun: t.DryRun, Warnings: scenario.idleRules(s.Protect)}
+	s.last = Status{Armed: true, Name: name, DryRun: t.DryRun, Warnings: append(scenario.idleRules(s.Protect), scenario.vagueRules(t.Limits)...)}
 	go s.watch(s.over)
 	s.tell()
 	return nil
@@ -216,6 +216,14 @@ func ParseProtect(all []string) (p Protect, err error) {
 			return p, fmt.Errorf("%q: write group:NAME, topic:NAME or principal:NAME, as in group:payments-*", one)
 		}
 		*list = append(*list, pattern.Pattern(name))
+		// A slip must not leave unprotected what was meant.
+		meant := strings.TrimSpace(name)
+		if kind == "principal" && !strings.Contains(meant, ":") {
+			meant = "User:" + meant
+		}
+		if meant != name {
+			*list = append(*list, pattern.Pattern(meant))
+		}
 	}
 	return p, nil
 }

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -137,6 +138,10 @@ func TestParseProtect(t *testing.T) {
 	p, err := ParseProtect([]string{"group:payments-*", "topic:a", "principal:User:bob"})
 	if err != nil || len(p.Groups) != 1 || len(p.Topics) != 1 || p.Principals[0] != "User:bob" {
 		t.Errorf("%+v, %v", p, err)
+	}
+	p, _ = ParseProtect([]string{"group: a ", "principal:bob"})
+	if !slices.Contains(p.Groups, "a") || !slices.Contains(p.Principals, "User:bob") {
+		t.Errorf("with slips: %+v", p)
 	}
 	for _, bad := range []string{"payments", "group:", "user:bob"} {
 		if _, err := ParseProtect([]string{bad}); err == nil {

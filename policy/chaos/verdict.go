@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -22,7 +23,7 @@ type strike struct {
 // protected reports whether no fault may strike the request.
 func (s *strike) protected() bool {
 	return s.protectedGroup(string(s.request.GroupID)) || slices.ContainsFunc(s.policy.protect, func(p Protect) bool {
-		return p.Principals != nil && pattern.FitsAny(p.Principals, s.request.Principal.Name)
+		return p.Principals != nil && pattern.FitsAny(p.Principals, cmp.Or(s.request.Principal.Name, "User:ANONYMOUS")) // as brokers call it
 	})
 }
 
@@ -179,7 +180,8 @@ func (s *strike) delay(a *armed, what string) {
 	if a.Do.Delay == 0 {
 		return
 	}
-	d, now := a.pause(what), s.policy.now()
+	wanted, now := a.pause(what), s.policy.now()
+	d := wanted
 	if all, ok := s.request.Records.(policy.Leases); ok {
 		all.Leases(func(_ string, _ policy.PartitionID, held policy.Acquisition) bool {
 			if left := held.LockUntil.Sub(now); left > 0 {
@@ -187,6 +189,9 @@ func (s *strike) delay(a *armed, what string) {
 			}
 			return true
 		})
+	}
+	if d < wanted {
+		a.shortened++
 	}
 	if a.Phase == OnRequest {
 		s.verdict.DelayForward = max(s.verdict.DelayForward, d)

@@ -67,7 +67,7 @@ func (a *App) readArmRequest(body io.Reader) (in ArmRequest, warnings []string, 
 	}
 	in = defaults
 	if err := decoder.Decode(&in); err != nil {
-		return in, nil, fmt.Errorf(`%w (write JSON such as {"error": "INVALID_RECORD_STATE", "groups": ["orders"], "times": 1, "seconds": 60})`, err)
+		return in, nil, fmt.Errorf(`%w (write JSON such as {"error": "INVALID_RECORD_STATE", "groups": ["orders"], "times": 1, "seconds": 60}; other faults go into "scenario")`, err)
 	}
 	if in.RatioUnset {
 		in.Ratio = defaults.Ratio
@@ -117,36 +117,61 @@ func (a *App) armChaos(w http.ResponseWriter, r *http.Request) {
 	writeStatus(w, status)
 }
 
-// awaitFault answers once the armed scenario has injected a fault. Anything else is an HTTP error, so that a test cannot overlook it.
+// awaitFault answers once each rule of the armed scenario has injected a fault. Anything else is an HTTP error, so that a test cannot overlook it.
 func (a *App) awaitFault(w http.ResponseWriter, r *http.Request) {
 	wait, err := settings.ParseDuration(cmp.Or(r.FormValue("wait"), "0s"))
 	if err != nil || wait < 0 || wait > chaos.Longest {
 		http.Error(w, "wait: write a time such as 30s, at most 1h", http.StatusBadRequest)
 		return
 	}
+	for key := range r.Form {
+		if key != "wait" && key != "rule" && (key != "scenario" || r.FormValue(key) != "latest") {
+			http.Error(w, "the parameters are wait=TIME, rule=NAME and scenario=latest", http.StatusBadRequest)
+			return
+		}
+	}
 	deadline := time.Now().Add(wait)
 	control := http.NewResponseController(w) // the wait may be longer than the server's timeouts
 	_ = control.SetReadDeadline(time.Time{})
 	_ = control.SetWriteDeadline(deadline.Add(time.Minute))
 	for r.Context().Err() == nil {
-		switch s := a.chaos.Status(); {
+		s := a.chaos.Status()
+		missing := missingFaults(s.Rules, r.FormValue("rule"))
+		switch {
 		case !s.Armed && (s.Rules == nil || r.FormValue("scenario") != "latest"): // the faults may be those of an earlier test
 			http.Error(w, strings.TrimSuffix("nothing is armed: "+s.Ended, ": "), http.StatusConflict)
 		case s.DryRun:
 			http.Error(w, "nothing struck: the scenario is armed as a dry run", http.StatusConflict)
-		case slices.ContainsFunc(s.Rules, func(c chaos.Count) bool { return c.Struck > 0 }):
+		case missing == "":
 			writeStatus(w, s)
 		case s.Armed && time.Now().Before(deadline):
 			time.Sleep(20 * time.Millisecond)
 			continue
 		default:
-			text := "nothing struck"
-			for _, c := range s.Rules {
-				text += "\n" + term.Visible(fmt.Sprintf("rule %s (%s): %s", c.Rule, c.Hits, c.WhyNone))
-			}
-			http.Error(w, text, http.StatusConflict)
+			http.Error(w, missing, http.StatusConflict)
 		}
 		return
 	}
 	http.Error(w, "the request was cancelled", http.StatusServiceUnavailable)
+}
+
+// missingFaults explains the rules that have not struck as they say. If only is not empty, it names the one rule that counts.
+func missingFaults(rules []chaos.Count, only string) string {
+	if only != "" && !slices.ContainsFunc(rules, func(c chaos.Count) bool { return c.Rule == only }) {
+		return "the scenario has no such rule"
+	}
+	title, reasons := "nothing struck", ""
+	for _, c := range rules {
+		if c.Struck > 0 {
+			title = "not every rule struck in full"
+		}
+		if c.Struck <= c.Shortened && cmp.Or(only, c.Rule) == c.Rule {
+			why := cmp.Or(c.WhyNone, "each delay was cut to half of the remaining lock (use a longer lock, as with --lock, or the fault hold)")
+			reasons += "\n" + term.Visible(fmt.Sprintf("rule %s (%s): %s", c.Rule, c.Hits, why))
+		}
+	}
+	if reasons == "" && rules != nil {
+		return ""
+	}
+	return title + reasons
 }

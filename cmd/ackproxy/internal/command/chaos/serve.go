@@ -20,6 +20,7 @@ import (
 
 const serveHelp = `Start a broker and a proxy that allows faults, on free ports of 127.0.0.1, for your own tests.
 A missing topic is created with one partition, and the group begins at the earliest offset.
+With --upstream, both stay so afterwards. A group that is set to begin elsewhere is refused.
 
 When it is ready, the command prints one line of JSON. Clients connect to "bootstrap". "admin" is
 the address for "ackproxy chaos arm --admin", and for these HTTP routes:
@@ -51,7 +52,7 @@ func newChaosServeCmd() *cobra.Command {
 	f.StringVar(&traffic.Group, "group", "orders", "the consumer joins the share group `NAME`")
 	f.StringSliceVar(&upstream, "upstream", nil, "use the Kafka brokers at `ADDR,ADDR` instead of starting one")
 	f.StringVar(&lock, "lock", "5s", "the embedded broker locks a delivered record for this `TIME`")
-	f.BoolVar(&untilStdinCloses, "until-stdin-closes", false, "also stop when standard input ends, so that a killed test leaves nothing behind")
+	f.BoolVar(&untilStdinCloses, "until-stdin-closes", false, "also stop when standard input ends, so that a killed test leaves no process behind")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		brokers, err := plaintextBrokers(upstream)
 		if err != nil {

@@ -264,3 +264,32 @@ func TestAdviceForOtherHosts(t *testing.T) {
 		expectAnswer(t, r, 403, "no setting changes that")
 	}
 }
+
+func TestServeKeepsTheSettingOfAGroup(t *testing.T) {
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	cluster.SetGroupConfigs("team", map[string]string{"share.auto.offset.reset": "latest"})
+	cmd := clitest.Command(t, "chaos", "serve", "--group", "team", "--upstream", cluster.ListenAddrs()[0])
+	timer := time.AfterFunc(clitest.Patience, func() { cmd.Process.Kill() })
+	defer timer.Stop()
+	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "reset=latest") {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
+func TestStruckNeedsEveryRuleInFull(t *testing.T) {
+	t.Parallel()
+	p, _ := serve(t, "--lock", "100s")
+	rules := "{name: short, do: {delay: 1ms}}, {name: long, match: {type: accept}, do: {delay: 1m}}, {name: idle, match: {type: reject}, do: {delay: 1ms}}"
+	expect(p, "/chaos", `{"times": 1, "scenario": "rules: [`+rules+`]"}`, 200, "short may use its one fault on an empty fetch")
+	produce(t, connect(p))
+	consume(p)
+	awaitText(p, "/chaos/struck", "in full\nrule long .*cut to half.*\nrule idle")
+	expect(p, "/chaos/struck?rule=short", "", 200, `"shortened":1`)
+	expect(p, "/chaos/struck?rule=long", "", 409, "cut to half")
+	expect(p, "/chaos/struck?rule=other", "", 409, "no such rule")
+	expect(p, "/chaos/struck?times=5", "", 400, "the parameters are")
+}

@@ -76,6 +76,11 @@ func (s *stage) open(ctx context.Context, o *Options, records int) (err error) {
 			return err
 		}
 	}
+	if s.anyTopic && s.cluster == nil {
+		if own := ownOffsetReset(ctx, s.client, s.Group); own != "" && own != "earliest" {
+			return fmt.Errorf("somebody has set share.auto.offset.reset=%s for the group %s, and a test needs earliest: name another with --group", own, s.Group)
+		}
+	}
 	made, err := s.createTopic(ctx, s.Topic)
 	if exists := errors.Is(err, kerr.TopicAlreadyExists); exists && !s.anyTopic {
 		return fmt.Errorf("the topic %s already exists, and the test needs a new one: delete it, or name another with --topic", s.Topic)
@@ -218,6 +223,22 @@ func (s *stage) settled(ctx context.Context, b *book) bool {
 		all = b.startsAt(p, at.StartOffset) && all
 	}
 	return all
+}
+
+// ownOffsetReset returns where a group begins, or "" if that is the default or the brokers do not tell.
+func ownOffsetReset(ctx context.Context, cl *kgo.Client, group string) string {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}}
+	resp, err := req.RequestWith(ctx, cl)
+	if err != nil || len(resp.Resources) == 0 {
+		return ""
+	}
+	for _, c := range resp.Resources[0].Configs {
+		if c.Name == "share.auto.offset.reset" && c.Value != nil && c.Source == kmsg.ConfigSourceGroupConfig {
+			return *c.Value
+		}
+	}
+	return ""
 }
 
 // earliest makes a new share group start with the first record.
