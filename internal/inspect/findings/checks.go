@@ -122,6 +122,13 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 		reasons = append(reasons, fmt.Sprintf("The logs begin with %s, and the records before it were deleted. Only older logs can tell whether the group had received them.",
 			name(accounts[i].Record(accounts[i].Lowest-1).String())))
 	}
+	unstarted := func(c *ledger.Account) bool {
+		return c.Lowest == 0 && c.Broker != nil && c.Broker.Start < 0 && c.Broker.Log != nil && c.Broker.Log.End > 0
+	}
+	if i := slices.IndexFunc(accounts, unstarted); i >= 0 && len(v.GroupOf(t).Members) == 0 {
+		reasons = append(reasons, fmt.Sprintf("Partition %d has had %s. The group has acknowledged none of them, and has no member.",
+			accounts[i].Index, count(accounts[i].Broker.Log.End, "offset")))
+	}
 	unexplained := row.Balance.Unknown
 	explain := func(offsets int64, why string) {
 		if offsets > 0 {

@@ -55,3 +55,19 @@ func TestRecordThatMayStillBeLockedIsNotUnseen(t *testing.T) {
 		}
 	}
 }
+
+func TestPartitionThatAnAbsentGroupHasNotBegun(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	outside := standing{at: 101, start: 100, end: 100}.brokers(q.Consumer)
+	added := standing{at: 101, start: -1, end: 30}.brokers(q.Consumer).Brokers.Groups["billing"].Partitions[0]
+	added.Partition = 1
+	added.Lag = nil
+	added.Log.Start = 30
+	g := outside.Brokers.Groups["billing"]
+	g.Partitions = append(g.Partitions, added)
+	g.Members = nil
+	if r := reportOn(q.String(), ledger.Options{}, outside); r.Checks[Accounted] != NotChecked {
+		t.Error(r.Topics[0].Reasons)
+	}
+}
