@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
@@ -27,7 +28,8 @@ func (a *App) serveChaos(mux *http.ServeMux) {
 	}
 	mux.HandleFunc("GET /chaos", onlyLocal(a.chaosStatus))
 	mux.HandleFunc("GET /chaos/struck", onlyLocal(a.awaitFault))
-	mux.HandleFunc("POST /chaos", onlyLocal(fromPrograms(a.armChaos)))
+	var times atomic.Int64
+	mux.HandleFunc("POST /chaos", onlyLocal(fromPrograms(func(w http.ResponseWriter, r *http.Request) { a.armChaos(w, r, &times) })))
 	mux.HandleFunc("POST /chaos/off", onlyLocal(fromPrograms(func(w http.ResponseWriter, r *http.Request) {
 		a.ChaosOff("chaos off was called")
 		a.chaosStatus(w, r)
@@ -89,7 +91,8 @@ func (a *App) readArmRequest(body io.Reader) (in ArmRequest, warnings []string, 
 	return in, warnings, err
 }
 
-func (a *App) armChaos(w http.ResponseWriter, r *http.Request) {
+// armChaos arms a scenario. times is the limit of the latest one: a test may replace a scenario that has used that up.
+func (a *App) armChaos(w http.ResponseWriter, r *http.Request, times *atomic.Int64) {
 	in, warnings, err := a.readArmRequest(http.MaxBytesReader(w, r.Body, 1<<20))
 	if err != nil {
 		http.Error(w, fieldNames.Replace(err.Error()), http.StatusBadRequest)
@@ -104,11 +107,16 @@ func (a *App) armChaos(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "ackproxy stops, and takes no new faults", http.StatusConflict)
 		return
 	}
+	before := a.chaos.Status()
+	if a.options.ForTests && before.Armed && !slices.ContainsFunc(before.Rules, func(c chaos.Count) bool { return int64(c.Struck) < times.Load() }) {
+		a.ChaosOff("its faults are used up")
+	}
 	terms := chaos.Terms{For: time.Duration(in.Seconds * float64(time.Second)), Limits: chaos.Limits{Ratio: in.Ratio, Times: in.Times}, DryRun: in.DryRun}
 	if err := a.chaos.Arm(cmp.Or(in.Name, "unnamed"), s, terms); err != nil {
 		http.Error(w, err.Error(), http.StatusConflict)
 		return
 	}
+	times.Store(int64(in.Times))
 	if a.draining.Load() { // the stop may have disarmed since the check above
 		a.ChaosOff("ackproxy stops")
 	}

@@ -20,7 +20,7 @@ import (
 
 const serveHelp = `Start a broker and a proxy that allows faults, on free ports of 127.0.0.1, for your own tests.
 A missing topic is created with one partition, and the group begins at the earliest offset.
-With --upstream, both stay so afterwards. A group that is set to begin elsewhere is refused.
+With --upstream, both stay so afterwards. An existing group that begins elsewhere is refused.
 
 When it is ready, the command prints one line of JSON. Clients connect to "bootstrap". "admin" is
 the address for "ackproxy chaos arm --admin", and for these HTTP routes:

@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -266,18 +268,37 @@ func TestAdviceForOtherHosts(t *testing.T) {
 }
 
 func TestServeKeepsTheSettingOfAGroup(t *testing.T) {
-	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	var joined atomic.Bool
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer cluster.Close()
 	cluster.SetGroupConfigs("team", map[string]string{"share.auto.offset.reset": "latest"})
-	cmd := clitest.Command(t, "chaos", "serve", "--group", "team", "--upstream", cluster.ListenAddrs()[0])
-	timer := time.AfterFunc(clitest.Patience, func() { cmd.Process.Kill() })
-	defer timer.Stop()
-	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "reset=latest") {
-		t.Errorf("%v: %s", err, out)
+	connect(&clitest.Instance{T: t, Address: cluster.ListenAddrs()[0]}, kgo.ConsumerGroup("busy"), kgo.ConsumeTopics("orders"),
+		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { joined.Store(true) }))
+	testkit.Eventually(t, "the member", joined.Load)
+	for _, group := range []string{"team", "busy"} {
+		cmd := clitest.Command(t, "chaos", "serve", "--group", group, "--upstream", cluster.ListenAddrs()[0])
+		timer := time.AfterFunc(clitest.Patience, func() { cmd.Process.Kill() })
+		out, err := cmd.CombinedOutput()
+		timer.Stop()
+		if err == nil || !strings.Contains(string(out), "reset=latest") {
+			t.Errorf("%s: %v: %s", group, err, out)
+		}
 	}
+}
+
+func TestServeReplacesOnlyAFaultThatIsUsedUp(t *testing.T) {
+	t.Parallel()
+	p, _ := serve(t)
+	const once = `{"error": "INVALID_RECORD_STATE", "times": 1}`
+	expect(p, "/chaos", once, 200, "")
+	expect(p, "/chaos", once, 409, "armed already")
+	produce(t, connect(p))
+	consume(p)
+	expect(p, "/chaos/struck?wait=1m", "", 200, "")
+	expect(p, "/chaos", once, 200, `"struck":0`)
 }
 
 func TestStruckNeedsEveryRuleInFull(t *testing.T) {

@@ -77,8 +77,8 @@ func (s *stage) open(ctx context.Context, o *Options, records int) (err error) {
 		}
 	}
 	if s.anyTopic && s.cluster == nil {
-		if own := ownOffsetReset(ctx, s.client, s.Group); own != "" && own != "earliest" {
-			return fmt.Errorf("somebody has set share.auto.offset.reset=%s for the group %s, and a test needs earliest: name another with --group", own, s.Group)
+		if err := s.checkGroup(ctx); err != nil {
+			return err
 		}
 	}
 	made, err := s.createTopic(ctx, s.Topic)
@@ -223,6 +223,27 @@ func (s *stage) settled(ctx context.Context, b *book) bool {
 		all = b.startsAt(p, at.StartOffset) && all
 	}
 	return all
+}
+
+// checkGroup refuses to change where somebody else's group begins, because that would outlast the test.
+func (s *stage) checkGroup(ctx context.Context) error {
+	own := ownOffsetReset(ctx, s.client, s.Group)
+	if own == "" && s.groupExists(ctx) {
+		own = "latest"
+	}
+	if own == "" || own == "earliest" {
+		return nil
+	}
+	return fmt.Errorf("the group %s already exists with share.auto.offset.reset=%s: set that to earliest, or name another with --group", s.Group, own)
+}
+
+// groupExists reports whether a broker lists the group soon. A test must also start while one of them is silent.
+func (s *stage) groupExists(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	groups, _ := s.admin.ListGroups(ctx)
+	_, found := groups[s.Group]
+	return found
 }
 
 // ownOffsetReset returns where a group begins, or "" if that is the default or the brokers do not tell.
