@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,7 +18,8 @@ import (
 
 // attackFindings claims, in Alice's name and in invented ones, everything that a finding is made of: Rejects without dead
 // letters, Releases, Renews, late Accepts and the close of her session. Alice holds some records meanwhile, and then dies.
-// The report must have that crash, and nothing else.
+// The report must have that crash, and nothing else about her. Bob's refusals are a finding only for his own group, and
+// invented names are only in notes.
 func attackFindings(t *testing.T, r *attackRig) {
 	const held = 10
 	conn, hers := r.member(t, alice, r.group, r.topic)
@@ -66,12 +68,14 @@ func attackFindings(t *testing.T, r *attackRig) {
 	}
 
 	out, said, _ := fleetCommand(t, "report", "-o", "json", r.Audit)
+	type finding struct {
+		Kind, Group, Error string
+		Causes             map[string]int
+	}
 	var report struct {
-		Findings []struct {
-			Kind, Group string
-			Causes      map[string]int
-		}
-		Members []struct {
+		Notes    json.RawMessage
+		Findings []finding
+		Members  []struct {
 			Group, Principal                                 string
 			Delivered, Accepted, Released, Rejected, Refused int
 		}
@@ -80,7 +84,7 @@ func attackFindings(t *testing.T, r *attackRig) {
 		t.Fatalf("%v: %s", err, said)
 	}
 	// On a very busy machine, her lock expires before she dies.
-	f := report.Findings
+	f := slices.DeleteFunc(report.Findings, func(f finding) bool { return f.Group == "bob-findings" && f.Error != "" })
 	if len(f) != 1 || f[0].Kind != "repeated" || f[0].Causes["connection_closed"]+f[0].Causes["lock_expired"] != held {
 		t.Errorf("the findings are not just Alice's crash: %s", out)
 	}
@@ -92,7 +96,7 @@ func attackFindings(t *testing.T, r *attackRig) {
 			t.Errorf("a claim counts: %+v", m)
 		}
 	}
-	if delivered != attackRecords+held || accepted != attackRecords || strings.Contains(out, "invented-") || strings.Contains(out, "bob-") {
+	if delivered != attackRecords+held || accepted != attackRecords || strings.Contains(strings.Replace(out, string(report.Notes), "", 1), "invented-") {
 		t.Errorf("%d records were delivered and %d accepted: %s", delivered, accepted, out)
 	}
 }
