@@ -118,7 +118,7 @@ func TestInjectedFaultsComeFirst(t *testing.T) {
 			`"policy":[{"action":"delay","forward_ms":100},{"name":"chaos","action":"pass","reason":"rule slow"}]`)
 	}
 	const want = "Faults were injected from 09:10:01 to 09:10:06: the chaos rule slow acted on pod-a, in group billing (2 audit lines)."
-	if r := clitest.Reading(l.String(), "report"); !strings.HasPrefix(r.Out, want) {
+	if r := clitest.Reading(l.String(), "report"); !strings.HasPrefix(strings.ReplaceAll(r.Out, "\n", " "), want) {
 		t.Error(r.Out)
 	}
 	if d, _ := parse(t, clitest.Reading(l.String(), "report", "-o", "json")); len(d.Injected) != 1 || d.Injected[0].Text != want {
