@@ -55,7 +55,7 @@ func TestVersionOfBuildsAndRelease(t *testing.T) {
 			t.Errorf("make does not use %q: %v\n%s", want, err, out)
 		}
 	}
-	if first := regexp.MustCompile(`(?m)^## (\d\S+)`).FindStringSubmatch(readFromRoot(t, "CHANGELOG.md")); first[1] != buildinfo.Release {
+	if first := regexp.MustCompile(`(?m)^## (\S+)`).FindStringSubmatch(readFromRoot(t, "CHANGELOG.md")); first[1] != buildinfo.Release {
 		t.Errorf("the changelog begins with %s", first[1])
 	}
 	if !strings.Contains(readFromRoot(t, "docs/compatibility.md"), "\n| "+buildinfo.Release+" |") {
