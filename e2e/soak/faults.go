@@ -40,6 +40,7 @@ const (
 func (m measure) hasLimit() bool { return m == againstControl || m == againstRestartLimit }
 
 var faults = []fault{
+	{name: "none", help: "nothing fails for a minute", start: func(*rig, context.Context, int) (undo, error) { return nil, nil }, lasts: time.Minute},
 	{name: "silent", help: "all packets of the broker are dropped", start: (*rig).silence, ofBroker: true, lasts: 20 * time.Second, failover: true},
 	{name: "frozen", help: "its process is stopped, and its kernel still answers", start: (*rig).freeze, ofBroker: true, lasts: 20 * time.Second, failover: true},
 	{name: "killed", help: "it gets SIGKILL", start: (*rig).kill, ofBroker: true, lasts: 15 * time.Second, failover: true},

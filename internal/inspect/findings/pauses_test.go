@@ -286,3 +286,16 @@ func TestStallThatGoesOnIsNoSuccess(t *testing.T) {
 	q.Requests(101, 250, 300, EmptyFetches)
 	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok ok not_checked", "kept answering")
 }
+
+func TestOutagesInARow(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	for range 4 {
+		q.Control(q.at+70, `"kind":"reachable","reason":"one_broker","detail":"kafka-1.kafka:9092","from":`+q.Stamp(q.at+15))
+		q.resume(70, 70)
+		q.flow(20)
+	}
+	if found := ofKind(reportOn(q.String(), ledger.Options{}, ledger.Outside{}), Broker); len(found) != 4 {
+		t.Errorf("%d of 4 outages are named: %+v", len(found), found)
+	}
+}

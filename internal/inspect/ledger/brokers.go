@@ -52,6 +52,29 @@ func (s *Stream) noteOutage(e *story.Event) {
 	}
 }
 
+// noticedWithin is how long after a pause its outage may begin: a proxy may probe a broker only after its client has moved on.
+const noticedWithin = 6 * Second
+
+func (v *View) outageStartsByBroker() map[string][]int64 {
+	all := map[string][]int64{}
+	for _, s := range v.Streams {
+		for _, o := range s.outages {
+			all[o.broker] = append(all[o.broker], o.from)
+		}
+	}
+	for _, starts := range all {
+		slices.Sort(starts)
+	}
+	return all
+}
+
+// beginsWithOutage reports whether some proxy lost the broker of a pause in its first minute.
+func (v *View) beginsWithOutage(p *Pause) bool {
+	starts := v.outageStarts[p.upstream]
+	i, _ := slices.BinarySearch(starts, p.From)
+	return i < len(starts) && starts[i] <= min(p.To, p.From+Minute)+noticedWithin
+}
+
 // SharedOutage sums up outages that overlap.
 type SharedOutage struct {
 	Span
@@ -149,7 +172,6 @@ func (v *View) stallIn(t *Topic, o *SharedOutage) (longest Span) {
 	if o.Brokers[""] && len(idle) > 0 {
 		return o.Span
 	}
-	const noticedWithin = 6 * Second // a proxy may probe a broker only after its client has moved on
 	for _, p := range v.PausesOf(t) {
 		if p.Length() > longest.Length() && !p.Closed && p.Extended(noticedWithin).Overlaps(o.Span) && o.Brokers[p.upstream] {
 			longest = Span{p.From, max(min(p.To, o.To), p.From), p.Ongoing && o.Ongoing}

@@ -253,18 +253,19 @@ type View struct {
 	Members []*Member // in a stable order
 
 	// upToDate says that the log was read to its end, and that lines reach it as they are written.
-	upToDate    bool
-	Accounts    map[*Topic][]*Account
-	Deleted     map[*Topic]bool
-	Series      map[*Topic][]*Series
-	ByGroup     map[string][]*Member
-	verdictList []verdict
-	Sums        map[totalKey]*Total
-	Held        map[*Partition][]Holding
-	Abandoned   map[*Partition][]Abandoned
-	Refused     map[string][]*Refusals // by group
-	GapsByProxy map[string][]coverage.Gap
-	Failures    map[*Topic]*brokerFailures
+	upToDate     bool
+	Accounts     map[*Topic][]*Account
+	Deleted      map[*Topic]bool
+	Series       map[*Topic][]*Series
+	ByGroup      map[string][]*Member
+	verdictList  []verdict
+	Sums         map[totalKey]*Total
+	Held         map[*Partition][]Holding
+	Abandoned    map[*Partition][]Abandoned
+	Refused      map[string][]*Refusals // by group
+	GapsByProxy  map[string][]coverage.Gap
+	Failures     map[*Topic]*brokerFailures
+	outageStarts map[string][]int64 // sorted, by the address of the broker
 }
 
 // View returns the facts so far. It takes time in proportion to what the Ledger holds.
@@ -292,6 +293,7 @@ func (a *Ledger) View(o Outside) *View {
 	v.addGroupsWithoutRecords()
 	v.Series = v.seriesByTopic()
 	v.Deleted = v.deletedTopics()
+	v.outageStarts = v.outageStartsByBroker()
 	v.Failures = map[*Topic]*brokerFailures{}
 	for t, accounts := range v.Accounts {
 		v.Failures[t] = v.brokerFailuresOf(t)

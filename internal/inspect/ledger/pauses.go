@@ -148,14 +148,18 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 			}
 			flowed += before.to - before.from
 			deliveries += before.deliveries
-			paused += p.Length()
-			unusual := flowed >= min(Minute, p.Length()) && deliveries*(p.Length()/Second) >= fewestMissed*(flowed/Second)
+			if r := p.Member.routeTo(p.Broker); r != nil {
+				p.upstream = r.upstream
+			}
+			// A queue that pauses more than it flows may work on a schedule. An outage is no part of that.
+			interrupted := flowed >= shortestPause && v.beginsWithOutage(&p)
+			if !interrupted {
+				paused += p.Length()
+			}
+			unusual := (interrupted || flowed >= min(Minute, p.Length())) && deliveries*(p.Length()/Second) >= fewestMissed*(flowed/Second)
 			inOtherLog := after.lowest-before.highest > fewestMissed
 			if p.To <= v.From || p.Length() < shortestPause || !unusual || inOtherLog {
 				continue
-			}
-			if r := p.Member.routeTo(p.Broker); r != nil {
-				p.upstream = r.upstream
 			}
 			middle := (p.From + p.To) / 2 / Second
 			for _, s := range []session{before.last, after.first} {
