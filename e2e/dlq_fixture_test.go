@@ -31,6 +31,7 @@ type dlqFixture struct {
 	config     string
 	topic, dlq string
 	id         [16]byte
+	budget     time.Duration // of the policy
 }
 
 // dlqCases runs cases all at once, whatever -parallel says, since they mostly wait.
@@ -44,7 +45,7 @@ func dlqCases(t *testing.T, c *kafka.Cluster, cases map[string]func(*dlqFixture)
 
 func newDLQFixture(t *testing.T, c *kafka.Cluster) *dlqFixture {
 	name := strings.ReplaceAll(t.Name(), "/", "-")
-	return &dlqFixture{T: t, ctx: within(t, 5*time.Minute), cluster: c, topic: name, dlq: "dlq." + name}
+	return &dlqFixture{T: t, ctx: within(t, 5*time.Minute), cluster: c, topic: name, dlq: "dlq." + name, budget: 15 * time.Second}
 }
 
 func (f *dlqFixture) must(err error) {
@@ -86,7 +87,7 @@ func (f *dlqFixture) start(policy string, topicSettings ...string) {
 	f.Helper()
 	f.id = f.create(f.topic, topicSettings...)
 	f.config = f.file("upstream: {bootstrap: [" + f.cluster.Bootstrap() + "]}\nstate: {dir: " + dir(f.T) + "}\n" +
-		"policies: [{name: dlq, builtin: dlq, config: {create: {}, budget: 15s, " + policy + "}}]")
+		"policies: [{name: dlq, builtin: dlq, config: {create: {}, budget: " + f.budget.String() + ", " + policy + "}}]")
 	f.proxy = proxy(f.T, f.cluster, gateway.Options{Args: []string{"--config", f.config}})
 }
 

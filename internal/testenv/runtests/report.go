@@ -56,6 +56,7 @@ type report struct {
 	open         map[testName]bool // started, and neither passed nor skipped
 	passed       []event
 	failed       map[testName]bool
+	messages     []string          // the first lines of each test that has failed
 	finished     map[string]bool   // packages that have come to the end of their tests
 	repeat       map[testName]bool // what has failed, or could not run because of a failure
 }
@@ -142,7 +143,9 @@ func (r *report) noteResult(e event) (ran bool) {
 
 func (r *report) fail(e event) {
 	if e.Test != "" {
-		fmt.Fprint(r.out, r.takeOutput(e)) // at once, because the package can run for minutes yet
+		output := r.takeOutput(e)
+		fmt.Fprint(r.out, output) // at once, because the package can run for minutes yet
+		r.noteFailure(e, output)
 		r.failed[e.name()] = true
 		r.repeat[e.name()] = true
 		return
@@ -174,6 +177,15 @@ func (r *report) fail(e event) {
 	}
 	if r.selected[pkg] == nil {
 		r.repeat[e.name()] = true
+	}
+}
+
+// noteFailure keeps a few lines for the end of the run, since a CI service may show only the end of a long log.
+func (r *report) noteFailure(e event, output string) {
+	const mostLines = 8
+	lines := strings.Split(strings.TrimSpace(output), "\n")
+	for _, line := range lines[:min(len(lines), mostLines)] {
+		r.messages = append(r.messages, fmt.Sprintf("%s: %.240s", e.Test, strings.TrimSpace(line)))
 	}
 }
 
@@ -243,6 +255,7 @@ func (r *report) repeatCommand() string {
 }
 
 // appendResults adds a line for each test, and for each name to repeat: pass, fail or repeat, seconds, name, target.
+// Lines that begin with "message 0" have the output of failed tests.
 func (r *report) appendResults(path string) error {
 	var text []byte
 	for _, e := range r.passed {
@@ -253,6 +266,9 @@ func (r *report) appendResults(path string) error {
 	}
 	for _, name := range sortedNames(r.failed) {
 		text = fmt.Appendf(text, "fail 0 %s %s\n", name, r.target)
+	}
+	for _, message := range r.messages {
+		text = fmt.Appendf(text, "message 0 %s\n", message)
 	}
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
