@@ -122,16 +122,6 @@ type finalError struct{ error }
 // Unwrap returns the cause.
 func (e finalError) Unwrap() error { return e.error }
 
-// Sleep waits for a time. It returns an error if ctx ends first.
-func Sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // throttleHook notes until when brokers have asked the reader to wait. The Kafka client does the waiting.
 type throttleHook struct{ until atomic.Pointer[time.Time] }
 

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/internal/contexts"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
@@ -91,21 +93,14 @@ func (p *Producer) entries(lines []line, stored []*kgo.Record) (entries []*kgo.R
 		switch l := &lines[i]; {
 		case r.Offset < 0: // refused
 		case ConcernsAll(r.Value):
-			entries = append(entries, p.record(CommonPartition, Entry{Kind: KindControl, Stream: unquote(l.stream), Line: r.Value}))
+			entries = append(entries, p.record(CommonPartition, Entry{Kind: KindControl, Stream: auditline.Unquote(l.stream), Line: r.Value}))
 		case l.target != nil:
 			if s := p.index.add(l, r.Partition, r.Offset, now); s != nil {
-				entries = append(entries, p.record(SpanPartition(s.Topic, s.Partition, p.partitions), Entry{Kind: KindSpan, Stream: unquote(l.stream), Span: s}))
+				entries = append(entries, p.record(SpanPartition(s.Topic, s.Partition, p.partitions), Entry{Kind: KindSpan, Stream: auditline.Unquote(l.stream), Span: s}))
 			}
 		}
 	}
 	return entries
-}
-
-func unquote(content []byte) (text string) {
-	if json.Unmarshal(slices.Concat([]byte(`"`), content, []byte(`"`)), &text) != nil {
-		return string(content)
-	}
-	return text
 }
 
 // Heartbeat says that all lines so far were sent. stopped says that no more will come. It makes only one attempt,
@@ -158,7 +153,7 @@ func (p *Producer) produce(ctx context.Context, records []*kgo.Record) error {
 			p.batchBytes = max(cmp.Or(p.batchBytes, largestBatch)/2, smallestBatch)
 		case tooLarge(err):
 			return p.produceSingly(ctx, records)
-		case sleep(ctx, retryEvery) != nil:
+		case contexts.Sleep(ctx, retryEvery) != nil:
 			return err
 		}
 	}
@@ -184,7 +179,7 @@ func (p *Producer) produceSingly(ctx context.Context, records []*kgo.Record) err
 			return err
 		})
 		if err != nil {
-			if sleep(ctx, retryEvery) != nil {
+			if contexts.Sleep(ctx, retryEvery) != nil {
 				return err
 			}
 			continue

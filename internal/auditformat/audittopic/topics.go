@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/contexts"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
@@ -63,7 +64,7 @@ func (t Topics) ensure(ctx context.Context, client *kgo.Client, topic string, wa
 			return found, Explain(err, "Write", topic)
 		}
 		if created {
-			err = sleep(ctx, 100*time.Millisecond) // brokers learn of a new topic a little later
+			err = contexts.Sleep(ctx, 100*time.Millisecond) // brokers learn of a new topic a little later
 		} else {
 			err = t.create(ctx, client, topic, false, warn)
 		}
@@ -167,13 +168,4 @@ func (t Topics) Check(ctx context.Context, client *kgo.Client) (problems, notes 
 		}
 	}
 	return problems, notes
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/contexts"
 	"github.com/ackproxy/ackproxy/internal/kafkaread"
 )
 
@@ -325,7 +326,7 @@ func (r *run) move(ctx context.Context, positions positions) error {
 	defer closeSession()
 	defer moved()
 	defer context.AfterFunc(ctx, func() {
-		if kafkaread.Sleep(moving, stopTime) == nil {
+		if contexts.Sleep(moving, stopTime) == nil {
 			closeSession()
 		}
 	})()
@@ -366,5 +367,5 @@ func (r *run) pace(ctx context.Context) error {
 		return nil
 	}
 	due := time.Duration(float64(r.result.Redriven-r.earlier) / float64(r.Rate) * float64(time.Second))
-	return kafkaread.Sleep(ctx, time.Until(r.begun.Add(due)))
+	return contexts.Sleep(ctx, time.Until(r.begun.Add(due)))
 }

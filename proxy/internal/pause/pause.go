@@ -15,6 +15,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/ackproxy/ackproxy/internal/contexts"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -167,7 +168,7 @@ func (g *Groups) resume(group string, p *pause) {
 func (g *Groups) run(group string, p *pause, probe func(context.Context) error) {
 	recovered := g.wait(p, probe)
 	for g.Down() && g.Context.Err() == nil {
-		sleep(g.Context, backoff[0].shortest)
+		_ = contexts.Sleep(g.Context, backoff[0].shortest)
 	}
 	g.mu.Lock()
 	p.state = HalfOpen
@@ -176,7 +177,7 @@ func (g *Groups) run(group string, p *pause, probe func(context.Context) error) 
 	}
 	g.mu.Unlock()
 
-	sleep(g.Context, remembered)
+	_ = contexts.Sleep(g.Context, remembered)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.groups[group] == p {
@@ -193,7 +194,7 @@ func (g *Groups) wait(p *pause, probe func(context.Context) error) bool {
 	if probe == nil || p.partial {
 		first = backoff[p.level].shortest
 	}
-	sleep(ctx, first)
+	_ = contexts.Sleep(ctx, first)
 	for interval := backoff[0].shortest; probe != nil && ctx.Err() == nil; interval = min(2*interval, longestProbeInterval) {
 		if !g.Down() {
 			err := probe(ctx)
@@ -206,17 +207,10 @@ func (g *Groups) wait(p *pause, probe func(context.Context) error) bool {
 				<-ctx.Done()
 			}
 		}
-		sleep(ctx, interval)
+		_ = contexts.Sleep(ctx, interval)
 	}
 	return false
 }
 
 // caused reports whether a request may itself have caused a kind of failure.
 func caused(err, kind error) bool { return errors.Is(err, kind) && !errors.Is(err, policy.ErrNotBegun) }
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
-	"github.com/ackproxy/ackproxy/internal/kafkaread"
+	"github.com/ackproxy/ackproxy/internal/contexts"
 )
 
 // No request returns the time of a broker, and the asker's clock may be far from it. The newest heartbeat has that time,
@@ -81,7 +81,7 @@ func (t *Topic) brokerTime(ctx context.Context, index *snapshot, described, newe
 		if waited > audittopic.SilentAfter {
 			return newest.Add(waited), false, nil
 		}
-		if err := kafkaread.Sleep(ctx, pollEvery); err != nil {
+		if err := contexts.Sleep(ctx, pollEvery); err != nil {
 			return now, false, err
 		}
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/contexts"
 )
 
 const (
@@ -25,7 +27,7 @@ func crashes(ctx context.Context, stop <-chan struct{}, s *stage, note func(stri
 		if err != nil && ctx.Err() == nil {
 			note(crashName + ": " + err.Error())
 		}
-		if !sleep(ctx, crashEvery) {
+		if contexts.Sleep(ctx, crashEvery) != nil {
 			return
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/portrange"
+	"github.com/ackproxy/ackproxy/internal/contexts"
 )
 
 // Limits of Options.
@@ -160,7 +161,7 @@ func (d *demo) join(ctx context.Context) error {
 			d.tally.enrol(ids)
 			return nil
 		}
-		if !sleep(ctx, 20*time.Millisecond) {
+		if contexts.Sleep(ctx, 20*time.Millisecond) != nil {
 			return fmt.Errorf("members did not join: %w", errors.Join(context.Cause(ctx), err, g.Err))
 		}
 	}
@@ -193,18 +194,6 @@ func (d *demo) end() error {
 		d.admin.Close() // also closes the client of the producer
 	}
 	return d.stage.close()
-}
-
-// sleep waits for d, and returns false if ctx was cancelled.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // notes collects problems, each one once. It also receives the log of the proxy.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
 
 const (
@@ -100,8 +102,8 @@ func (d *demo) heading(now time.Time, l look) []line {
 // progress returns the progress: a bar if the number of records is limited, and a chart.
 func (d *demo) progress(s *snapshot, columns int, l look) []line {
 	produced := d.producer.produced.Load()
-	numbers := line{text(fmt.Sprintf(" %s produced %s %s delivered %s %s settled", itoa(produced), l.Dot, itoa(s.deliveries), l.Dot, itoa(s.settled)))}
-	rate := fmt.Sprintf(" %s acknowledgements/s ", itoa(int64(d.history.rate())))
+	numbers := line{text(fmt.Sprintf(" %s produced %s %s delivered %s %s settled", findings.Number(produced), l.Dot, findings.Number(s.deliveries), l.Dot, findings.Number(s.settled)))}
+	rate := fmt.Sprintf(" %s acknowledgements/s ", findings.Number(int64(d.history.rate())))
 	chart := line{{bold, rate}, {green, d.history.picture(l.Glyphs)}}
 	if d.Records == 0 {
 		return []line{numbers, chart}
@@ -123,15 +125,15 @@ func (d *demo) comparison(s *snapshot, l look) line {
 	escapes := d.stage.lookout.escapes()
 	leaked := piece{green, "no address leaked"}
 	if escapes > 0 {
-		leaked = piece{alarm, itoa(escapes) + " addresses leaked"}
+		leaked = piece{alarm, findings.Number(escapes) + " addresses leaked"}
 	}
-	return line{text(" members sent "), {bold, itoa(said)}, text(dot + "audit log has "), {bold, itoa(s.audited())},
-		{dim, dot + itoa(s.waiting) + " on the way" + dot}, leaked}
+	return line{text(" members sent "), {bold, findings.Number(said)}, text(dot + "audit log has "), {bold, findings.Number(s.audited())},
+		{dim, dot + findings.Number(s.waiting) + " on the way" + dot}, leaked}
 }
 
 // letterLines returns the number of dead letters and the latest one, in at most most lines.
 func letterLines(s *snapshot, columns, most int) []line {
-	lines := []line{{text(" "), {bold, itoa(s.letters)}, text(" dead letters in " + dlqTopic), {dim, ", each written before the broker got the Reject"}}}
+	lines := []line{{text(" "), {bold, findings.Number(s.letters)}, text(" dead letters in " + dlqTopic), {dim, ", each written before the broker got the Reject"}}}
 	latest := s.letter
 	if latest == nil {
 		return lines[:min(1, most)]

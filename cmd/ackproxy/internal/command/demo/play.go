@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/ackproxy/ackproxy/internal/contexts"
 )
 
 const (
@@ -47,7 +49,7 @@ func (d *demo) watch(ctx context.Context, stop <-chan struct{}, all <-chan struc
 		over = stop
 	}
 	last, progress, trimmed := int64(-1), time.Now(), time.Now()
-	for sleep(ctx, checkEvery) {
+	for contexts.Sleep(ctx, checkEvery) == nil {
 		if err := d.producer.failure(); err != nil {
 			return err
 		}

@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
 
 // column is one column of a table.
@@ -145,14 +146,5 @@ func count(n int64) piece {
 	if n == 0 {
 		return piece{dim, "-"}
 	}
-	return text(itoa(n))
-}
-
-// itoa formats a number with commas between the thousands.
-func itoa(n int64) string {
-	s := strconv.FormatInt(n, 10)
-	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
+	return text(findings.Number(n))
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/contexts"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -62,7 +63,7 @@ func (m *member) confirmEnd(ctx context.Context, hit *strike) {
 		return
 	}
 	deadline := time.Now().Add(stopTimeout) // the proxy keeps a connection until the broker has answered a waiting fetch
-	for m.connected() && sleep(ctx, pollInterval/5) {
+	for m.connected() && contexts.Sleep(ctx, pollInterval/5) == nil {
 		if time.Now().After(deadline) {
 			m.trial.mu.Lock()
 			defer m.trial.mu.Unlock()

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/contexts"
 )
 
 // process is a program that the test has started, with its children. The caller must call close.
@@ -78,7 +80,7 @@ func (p *process) wait(ctx context.Context, limit time.Duration) bool {
 		return false
 	}
 	for p.running() {
-		if !sleep(ctx, pollInterval) {
+		if contexts.Sleep(ctx, pollInterval) != nil {
 			return false
 		}
 	}
@@ -105,7 +107,7 @@ func (p *process) flush(ctx context.Context) {
 		if now := p.printed.Load(); now != lines {
 			lines, lastLine = now, time.Now()
 		}
-		if time.Since(lastLine) > quiet || !sleep(ctx, pollInterval/10) {
+		if time.Since(lastLine) > quiet || contexts.Sleep(ctx, pollInterval/10) != nil {
 			return
 		}
 	}
@@ -138,7 +140,7 @@ func (p *process) awaitStop(ctx context.Context, limit time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for p.consumerRunning() {
-		if !sleep(ctx, pollInterval/5) {
+		if contexts.Sleep(ctx, pollInterval/5) != nil {
 			return false
 		}
 	}
@@ -163,14 +165,4 @@ func (p *process) close() {
 	})
 	defer giveUp.Stop()
 	p.readers.Wait()
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/contexts"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
@@ -215,7 +216,7 @@ func (m *member) complete(ctx context.Context, p *instance, s *strike) {
 		p.flush(ctx)
 	case chaos.Freeze:
 		// The lock can grow while the consumer is frozen.
-		for time.Since(began) < max(t.book.times().lock, t.stage.Lock+t.stage.addedLock())+time.Second && sleep(ctx, pollInterval) {
+		for time.Since(began) < max(t.book.times().lock, t.stage.Lock+t.stage.addedLock())+time.Second && contexts.Sleep(ctx, pollInterval) == nil {
 		}
 		t.mu.Lock()
 		defer t.mu.Unlock()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/portrange"
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/contexts"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
@@ -196,7 +197,7 @@ func (t *trial) consume(ctx context.Context) error {
 
 // watch waits until the consumer is done, has stopped, or takes too long.
 func (t *trial) watch(ctx context.Context, stopped <-chan error) error {
-	for t.ended == "" && sleep(ctx, pollInterval) {
+	for t.ended == "" && contexts.Sleep(ctx, pollInterval) == nil {
 		if err := t.fitPace(ctx); err != nil {
 			return err
 		}
@@ -283,7 +284,7 @@ func (t *trial) drain(ctx context.Context) {
 		if len(work.counts) > seen {
 			last, seen = time.Now(), len(work.counts)
 		}
-		if err != nil || work.source == "" || seen == len(t.ids.records) || time.Since(last) > quiet || !sleep(ctx, 3*pollInterval) {
+		if err != nil || work.source == "" || seen == len(t.ids.records) || time.Since(last) > quiet || contexts.Sleep(ctx, 3*pollInterval) != nil {
 			return
 		}
 	}
