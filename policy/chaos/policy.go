@@ -113,6 +113,8 @@ type Count struct {
 	WhyNone string `json:"why_none,omitempty"` // why it has not struck; only in a Status
 	// Shortened counts the delays that were cut to half of a remaining lock; only in a Status.
 	Shortened int `json:"shortened,omitempty"`
+	// Delaying says that the time of a delay, hold or no_answer is not over; only in a Status.
+	Delaying bool `json:"delaying,omitempty"`
 }
 
 // Counts returns the counts of all rules.
@@ -127,6 +129,7 @@ func (p *Policy) counts(described bool) (all []Count) {
 		if described {
 			c.Hits = a.description
 			c.Shortened = a.shortened
+			c.Delaying = p.now().Before(a.delaysUntil)
 		}
 		if described && a.struck == 0 {
 			c.WhyNone = missTexts[a.nearest]

@@ -51,7 +51,8 @@ type armed struct {
 	spared      int // how often it would have struck if no limit had been reached
 	nearest     miss
 
-	shortened int // delays that a lock has limited
+	shortened   int // delays that a lock has limited
+	delaysUntil time.Time
 }
 
 // strikes reports whether the rule strikes what it has just matched. what identifies the match. The random decision

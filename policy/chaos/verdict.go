@@ -177,6 +177,7 @@ func (s *strike) mayFree(a *armed) bool {
 // delay delays the request or its answer, and with it everything that follows on the connection. It lasts at most half
 // the time that is left of any lock on the connection.
 func (s *strike) delay(a *armed, what string) {
+	defer s.noteEnd(a)
 	if a.Do.Delay == 0 {
 		return
 	}
@@ -197,6 +198,13 @@ func (s *strike) delay(a *armed, what string) {
 		s.verdict.DelayForward = max(s.verdict.DelayForward, d)
 	} else {
 		s.verdict.DelayReply = max(s.verdict.DelayReply, d)
+	}
+}
+
+// noteEnd remembers until when the request and its answer wait.
+func (s *strike) noteEnd(a *armed) {
+	if end := s.policy.now().Add(s.verdict.DelayForward + s.verdict.DelayReply); !s.policy.dry && end.After(a.delaysUntil) {
+		a.delaysUntil = end
 	}
 }
 

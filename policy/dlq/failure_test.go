@@ -398,6 +398,8 @@ func TestRefused(t *testing.T) {
 func TestDeleteRefused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
+	reports := make(chan policy.DeadLetterReport, 10)
+	r.report = func(l policy.DeadLetterReport) { reports <- l }
 	up := r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"too_large": "on_failure", "on_failure": []string{"spool", "withhold"}, "budget": "50ms"})
 	r.keep(2)
@@ -413,6 +415,10 @@ func TestDeleteRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	testkit.Eventually(t, "only the waiting one stays", func() bool { return refused() == 0 && len(r.spool()) == 1 })
+	testkit.Eventually(t, "a report", func() bool { return len(reports) > 0 })
+	if l := <-reports; !l.Lost || l.First != 0 || l.Last != 0 {
+		t.Errorf("%+v", l)
+	}
 }
 
 // TestProducerIDRefused: for a while, the cluster refuses the producer id that idempotence needs.

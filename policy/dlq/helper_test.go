@@ -22,6 +22,8 @@ import (
 
 // rig is a policy with a fake cluster.
 type rig struct {
+	report func(policy.DeadLetterReport) // may be nil
+
 	t       testing.TB
 	cluster *kfake.Cluster
 	policy  *Policy
@@ -85,7 +87,7 @@ func (r *rig) start(further map[string]any) {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	r.policy, err = New(r.t.Context(), "dlq", text, Deps{StateDir: r.state, Notify: r.notices.add, Now: r.now, Deliveries: true})
+	r.policy, err = New(r.t.Context(), "dlq", text, Deps{StateDir: r.state, Notify: r.notices.add, Now: r.now, Deliveries: true, DeadLettered: r.report})
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -170,7 +170,7 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 			"With share.auto.offset.reset=latest, a group skips what a partition has when it first reads that.", count(bypassed, "offset")))
 	}
 	if spooled > 0 {
-		reasons = append(reasons, fmt.Sprintf("%s went to a proxy's disk, and no line says that it has passed them on. It loses them with that disk. Its log says why they wait.",
+		reasons = append(reasons, fmt.Sprintf("%s went to a proxy's disk, and no line says that it has passed them on. It loses them with that disk. Its log says why they wait, and --records spooled lists them.",
 			count(spooled, "dead letter")))
 	}
 	switch {

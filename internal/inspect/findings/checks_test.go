@@ -76,6 +76,10 @@ func TestSpooledLettersAreNotAccountedFor(t *testing.T) {
 	a.Deliver(2, 10, 99, 1).Ack(3, "accept")
 	a.Line("share.dead_letter", 30, d.Part(0, 5).Letters())
 	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{}), "not_checked not_checked not_checked", "4 dead letters went to a proxy's disk")
+	listed := read(t, New(ledger.Options{KeepRecords: true}), l.Lines()).Ledger.Records(ledger.FateSpooled, ledger.Outside{})
+	if len(listed) != 1 || listed[0].First != 6 || listed[0].Last != 9 || listed[0].Proxy != "pod-a" {
+		t.Errorf("spooled: %+v", listed)
+	}
 
 	a.Line("share.dead_letter", 31, Letters(6, 9, "too large"))
 	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{}), "finding not_checked not_checked lost [no_payload:4]", "too large")

@@ -300,7 +300,11 @@ func (a *Ledger) Records(kind Fate, o Outside) []Range {
 	if kind == FateUnseen {
 		return a.View(o).unseenRanges()
 	}
-	all := slices.DeleteFunc(a.View(o).verdictList, func(v verdict) bool { return v.kind != kind })
+	all := a.View(o).verdictList
+	if kind == FateSpooled {
+		all = stillSpooled(all)
+	}
+	all = slices.DeleteFunc(all, func(v verdict) bool { return v.kind != kind })
 	slices.SortFunc(all, func(a, b verdict) int {
 		return cmp.Or(comparePartitions(a.partition, b.partition), cmp.Compare(a.first, b.first))
 	})
@@ -326,6 +330,22 @@ func (a *Ledger) Records(kind Fate, o Outside) []Range {
 		}
 	}
 	return listed
+}
+
+// stillSpooled returns verdicts for the rejected and given-up records whose dead letters are not known to be in their topic.
+func stillSpooled(all []verdict) (spooled []verdict) {
+	for _, v := range all {
+		if v.kind != FateRejected && v.kind != FateGivenUp {
+			continue
+		}
+		v.kind = FateSpooled
+		for r := range v.partition.Letters.Within(v.first, v.last) {
+			if r.Value == letterSpooled {
+				spooled = append(spooled, v.narrowed(r.First, r.Last))
+			}
+		}
+	}
+	return distinct(spooled)
 }
 
 func compareTopics(a, b *Topic) int {

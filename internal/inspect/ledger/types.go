@@ -143,6 +143,7 @@ const (
 	FateRejected Fate = "rejected"
 	FateUnseen   Fate = "unseen"
 	FateGivenUp  Fate = "given_up"
+	FateSpooled  Fate = "spooled" // no line says that its dead letter has left the spool
 )
 
 // Indexes of sharelag.Ages.

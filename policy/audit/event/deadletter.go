@@ -45,7 +45,9 @@ func (e *Event) DeadLetter(offset int64) (found *DeadLetters) {
 	}
 	covers := func(s Span) bool { return int64(s.First) <= offset && offset <= int64(s.Last) }
 	for i := range e.DeadLetters {
-		if l := &e.DeadLetters[i]; (found == nil || found.LacksPayload()) && slices.ContainsFunc(l.Ranges, covers) {
+		l := &e.DeadLetters[i]
+		better := found == nil || found.LacksPayload() || found.Payload == PayloadOmitted && !l.LacksPayload()
+		if better && slices.ContainsFunc(l.Ranges, covers) {
 			found = l
 		}
 	}

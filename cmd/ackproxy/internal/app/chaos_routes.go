@@ -108,7 +108,8 @@ func (a *App) armChaos(w http.ResponseWriter, r *http.Request, times *atomic.Int
 		return
 	}
 	before := a.chaos.Status()
-	if a.options.ForTests && before.Armed && !slices.ContainsFunc(before.Rules, func(c chaos.Count) bool { return int64(c.Struck) < times.Load() }) {
+	unfinished := func(c chaos.Count) bool { return int64(c.Struck) < times.Load() || c.Delaying }
+	if a.options.ForTests && before.Armed && !slices.ContainsFunc(before.Rules, unfinished) {
 		a.ChaosOff("its faults are used up")
 	}
 	terms := chaos.Terms{For: time.Duration(in.Seconds * float64(time.Second)), Limits: chaos.Limits{Ratio: in.Ratio, Times: in.Times}, DryRun: in.DryRun}

@@ -2,6 +2,8 @@ package config
 
 import (
 	"cmp"
+	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
@@ -23,10 +25,34 @@ func (l *loader) addExtraPolicy() {
 		l.add(source, extraPolicy, strings.TrimPrefix(m.Key+": "+m.Problem, ": "), cmp.Or(m.Hint, "write {name: dlq, builtin: dlq}, or none"))
 	}
 	same := func(p Policy) bool { return p.Implementation() != "" && p.Implementation() == read.Implementation() }
-	if mistakes.Err() != nil || slices.ContainsFunc(c.Policies, same) {
+	if mistakes.Err() != nil {
+		return
+	}
+	if slices.ContainsFunc(c.Policies, same) {
+		for i, p := range c.Policies {
+			if same(p) {
+				c.Policies[i].Config = inheritPayload(p.Config, read.Config)
+			}
+		}
 		return
 	}
 	// The variable takes the place of a file, so that a mistake keeps its path inside the policy.
 	l.origins[policyPath(len(c.Policies), "")] = origin{file: cmp.Or(source.key, source.file), line: source.line, column: source.column}
 	c.Policies = append(c.Policies, *read)
+}
+
+// inheritPayload gives a policy the setting payload of the one that it replaces, unless it has its own. Otherwise a pod
+// that only chooses its topic would store the personal data that the chart leaves out.
+func inheritPayload(own, replaced json.RawMessage) json.RawMessage {
+	var ours, theirs map[string]json.RawMessage
+	if json.Unmarshal(replaced, &theirs) != nil || theirs["payload"] == nil {
+		return own
+	}
+	if len(own) > 0 && json.Unmarshal(own, &ours) != nil {
+		return own // the policy names the mistake
+	}
+	merged := map[string]json.RawMessage{"payload": theirs["payload"]}
+	maps.Copy(merged, ours)
+	text, _ := json.Marshal(merged) // all parts were just read
+	return text
 }

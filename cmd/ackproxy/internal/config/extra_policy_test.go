@@ -27,3 +27,17 @@ func TestExtraPolicy(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnPolicyKeepsPayloadOfExtraPolicy(t *testing.T) {
+	for own, want := range map[string]string{
+		"":                          `{"payload":"omitted"}`,
+		", config: {topic: dlq.a}":  `{"payload":"omitted","topic":"dlq.a"}`,
+		", config: {payload: full}": `{"payload":"full"}`,
+	} {
+		got, _ := load(t, "policies: [{name: own, builtin: dlq"+own+"}]",
+			Sources{Environ: []string{"ACKPROXY_EXTRA_POLICY={name: dlq, builtin: dlq, config: {payload: omitted, infer: true}}"}, Builtins: builtins})
+		if len(got.Policies) != 1 || string(got.Policies[0].Config) != want {
+			t.Errorf("%q: %s", own, got.Policies[0].Config)
+		}
+	}
+}

@@ -131,9 +131,22 @@ func (l *loader) expandPolicies() {
 	}
 }
 
+// CheckEntry finds the mistakes in the name and the dry_run of a policy. origin is that of Policy.Origin, if it is known.
+func CheckEntry(all []Policy, i int, origin string) (found []*policy.ConfigError) {
+	p := all[i]
+	if p.Name == "" {
+		found = append(found, &policy.ConfigError{Key: "name", Problem: "the policy has no name", Hint: "write one: the audit log uses it"})
+	} else if n := slices.IndexFunc(all, func(other Policy) bool { return other.Name == p.Name }); n < i {
+		found = append(found, &policy.ConfigError{Key: "name", Problem: fmt.Sprintf("policies[%d] has the same name, %s", n, p.Name), Hint: "give each policy its own name"})
+	}
+	if p.DryRun && origin != "" && p.Builtin != Rules {
+		found = append(found, &policy.ConfigError{Key: "dry_run", Problem: origin + " has no dry run", Hint: "remove the key"})
+	}
+	return found
+}
+
 // checkPolicies finds mistakes that would keep a policy from starting.
 func (l *loader) checkPolicies() {
-	first := map[string]int{}
 	for i, p := range l.config.Policies {
 		o := l.around(fmt.Sprintf("policies[%d]", i))
 		l.report.Policies = append(l.report.Policies, fmt.Sprintf("%s:%d:%d: policies[%d]", o.file, o.line, o.column, i))
@@ -141,12 +154,9 @@ func (l *loader) checkPolicies() {
 			path := policyPath(i, field)
 			l.add(l.around(path), path, problem, hint)
 		}
-		if p.Name == "" {
-			add("name", "the policy has no name", "write one: the audit log uses it")
-		} else if n, twice := first[p.Name]; twice {
-			add("name", fmt.Sprintf("policies[%d] has the same name, %s", n, p.Name), "give each policy its own name")
+		for _, m := range CheckEntry(l.config.Policies, i, p.Origin()) {
+			add(m.Key, m.Problem, m.Hint)
 		}
-		first[p.Name] = i
 		_, plugin := l.origins[policyPath(i, "plugin")]
 		switch {
 		case p.Builtin != "" && plugin:
@@ -176,9 +186,6 @@ func (l *loader) checkPolicies() {
 		}
 		if !l.config.Audit.ClientAddresses && p.Plugin.Path != "" && p.Origin() == "audit" {
 			add("plugin.path", "this program would log the addresses of clients, despite audit.client_addresses", "write plugin: {stock: audit}")
-		}
-		if p.DryRun && p.Origin() != "" && p.Builtin != Rules {
-			add("dry_run", p.Origin()+" has no dry run", "remove the key")
 		}
 		if p.OnFailure == OnFailureForward && p.Origin() == "dlq" {
 			path := policyPath(i, "on_failure")

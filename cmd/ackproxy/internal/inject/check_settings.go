@@ -25,7 +25,7 @@ func (p *pod) checkSettings() error {
 	c, found := settings.Read[config.Config]([]byte(text))
 	problems := config.ProblemsIn("ackproxy.io/config", found.All)
 	for i, one := range c.Policies {
-		for _, m := range config.Mistakes(checkPolicy(&one)) {
+		for _, m := range slices.Concat(config.CheckEntry(c.Policies, i, one.Implementation()), config.Mistakes(checkPolicy(&one))) {
 			key := settings.Join(fmt.Sprintf("policies[%d]", i), m.Key)
 			at := found.Places[key]
 			problems = append(problems, config.Problem{File: "ackproxy.io/config", Line: at.Line, Column: at.Column, Key: key, Problem: m.Problem, Hint: m.Hint})
@@ -58,6 +58,9 @@ func (p *pod) checkSingleSettings() (problems []config.Problem) {
 // hasVariable reports whether the sidecar, Kubernetes or a later step of the deployment may replace a part of a text.
 var hasVariable = regexp.MustCompile(`\$[{(A-Za-z_]`).MatchString
 
+// comment matches the end of a line of YAML that cannot be within quotes.
+var comment = regexp.MustCompile(`(^|\s)#[^'"]*$`)
+
 func sectionOf(key string) string {
 	section, _, _ := strings.Cut(key, ".")
 	return section
@@ -77,7 +80,7 @@ func sectionsWithVariables(text string, places map[string]settings.Place) map[st
 			sections = byLine[i+1]
 		}
 		for _, section := range sections {
-			open[section] = open[section] || hasVariable(line)
+			open[section] = open[section] || hasVariable(comment.ReplaceAllString(line, ""))
 		}
 	}
 	return open
@@ -107,6 +110,9 @@ func checkSetting(name, value string) error {
 
 // checkPolicy checks the settings of a built-in policy or stock plugin.
 func checkPolicy(p *config.Policy) error {
+	if (p.Builtin == "") == (p.Plugin.Stock+p.Plugin.Path == "") {
+		return &policy.ConfigError{Key: "plugin", Problem: "the policy needs either builtin or plugin", Hint: "write one of them"}
+	}
 	var err error
 	switch name := p.Implementation(); name {
 	case "":

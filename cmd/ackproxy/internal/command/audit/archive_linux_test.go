@@ -21,8 +21,11 @@ func TestKeepAYear(t *testing.T) {
 	page := string(must(os.ReadFile("../../../../../docs/auditor.md")))
 	recipe := regexp.MustCompile("(?s)## Keep a year.*?```sh\n(.*?)```").FindStringSubmatch(page)[1]
 	recipe = strings.NewReplacer("--from kafka://localhost:9092/ackproxy.audit", newTopic(t).put(lines).from,
-		"--key audit.pub", f.key, "yesterday", "$1", "ackproxy audit", `"$0" audit`).Replace(recipe)
+		"--key audit.pub", f.key, "ackproxy audit", `"$0" audit`).Replace(recipe)
 	program := clitest.Command(t)
+	older := exec.Command("sh", "-c", "mkdir archive && touch -d '400 days ago' archive/2020-01-01.jsonl.gz archive/retired.pub")
+	older.Dir = program.Dir
+	must(older.Output())
 	for day := range 3 {
 		cmd := exec.Command("sh", "-c", recipe, program.Path, tuesday.AddDate(0, 0, day).Format(time.DateOnly))
 		cmd.Dir, cmd.Env = program.Dir, program.Env
@@ -31,6 +34,9 @@ func TestKeepAYear(t *testing.T) {
 		}
 	}
 	archive := must(filepath.Glob(program.Dir + "/archive/*.gz"))
+	if _, err := os.Stat(program.Dir + "/archive/retired.pub"); err != nil || len(archive) != 3 {
+		t.Fatalf("only old days may be deleted: %v, %q", err, archive)
+	}
 	if r := judged(t, "ok", archive, f.key, period(0, 72)); r.Verified != int64(len(between(lines, 0, 72))) {
 		t.Errorf("%d lines are verified", r.Verified)
 	}

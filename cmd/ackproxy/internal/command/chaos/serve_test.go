@@ -17,8 +17,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
@@ -313,4 +315,40 @@ func TestStruckNeedsEveryRuleInFull(t *testing.T) {
 	expect(p, "/chaos/struck?rule=long", "", 409, "cut to half")
 	expect(p, "/chaos/struck?rule=other", "", 409, "no such rule")
 	expect(p, "/chaos/struck?times=5", "", 400, "the parameters are")
+}
+
+func TestServeReplacesNoFaultThatIsUnderWay(t *testing.T) {
+	t.Parallel()
+	p, _ := serve(t, "--lock", "100s")
+	const hold = `{"times": 1, "scenario": "rules: [{name: late, match: {type: accept}, do: {hold: 2s}}]"}`
+	expect(p, "/chaos", hold, 200, "")
+	produce(t, connect(p))
+	consume(p)
+	expect(p, "/chaos/struck?wait=1m", "", 200, `"delaying":true`)
+	expect(p, "/chaos", hold, 409, "armed already")
+}
+
+func TestServeChangesNoGroupThatItCannotSee(t *testing.T) {
+	t.Parallel()
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	cluster.ControlKey(int16(kmsg.ListGroups), func(q kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		return &kmsg.ListGroupsResponse{Version: q.GetVersion(), ErrorCode: kerr.UnknownServerError.Code}, nil, true
+	})
+	serve(t, "--group", "new", "--upstream", cluster.ListenAddrs()[0]) // its coordinator knows that it does not exist
+
+	cluster.ControlKey(int16(kmsg.ShareGroupDescribe), func(q kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		groups := []kmsg.ShareGroupDescribeResponseGroup{{GroupID: "team", ErrorCode: kerr.UnknownServerError.Code}}
+		return &kmsg.ShareGroupDescribeResponse{Version: q.GetVersion(), Groups: groups}, nil, true
+	})
+	cmd := clitest.Command(t, "chaos", "serve", "--group", "team", "--upstream", cluster.ListenAddrs()[0])
+	defer time.AfterFunc(clitest.Patience, func() { cmd.Process.Kill() }).Stop()
+	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "whether the group team is in use") {
+		t.Errorf("%v: %s", err, out)
+	}
 }

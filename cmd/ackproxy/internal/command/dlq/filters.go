@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -63,7 +64,8 @@ func (i *inspection) printCommands(out io.Writer, rows []redrive.Row) {
 			args = append(args, "--filter", filter)
 		}
 		command := suggestion(i.cmd, "redrive", append(args, "--dry-run")...)
-		if row.Where == redrive.InSpool { // they cannot be returned yet
+		lacksPayload := row.Payload == string(letter.Omitted) || row.Payload == string(letter.Unavailable)
+		if row.Where == redrive.InSpool || lacksPayload { // they cannot be returned
 			command = suggestion(i.cmd, "inspect", slices.Concat(cli.GivenFlags(i.cmd, "spool"), args, []string{"--letters"})...)
 		}
 		fmt.Fprintf(out, "  %s\n", command)

@@ -67,7 +67,7 @@ Exit status:
 	f.StringVar(&o.topic, "topic", "", "look only at the topic with this `NAME` or id")
 	f.Var(&o.since, "since", "begin at this age or time")
 	f.Var(&o.until, "until", "end at this age or time")
-	f.StringVar(&o.records, "records", "", "list the records that are `repeated|lost|rejected|unseen` instead")
+	f.StringVar(&o.records, "records", "", "instead, list the records of a `KIND`: repeated, lost, rejected, spooled or unseen")
 	f.BoolVar(&o.all, "all", false, "print all findings and rows, however many there are")
 	o.source = cli.AddSourceFlags(cmd, "the groups' topics")
 	cli.AddAdminFlag(cmd, &o.in.Admin)
@@ -78,7 +78,7 @@ Exit status:
 }
 
 // listed has the values of --records.
-var listed = []string{string(findings.Repeated), string(findings.Lost), string(ledger.FateRejected), string(findings.Unseen)}
+var listed = []string{string(findings.Repeated), string(findings.Lost), string(ledger.FateRejected), string(ledger.FateSpooled), string(findings.Unseen)}
 
 type options struct {
 	in           cli.LogInput
@@ -100,7 +100,7 @@ const softMemoryLimit = 200 << 20
 func (o *options) run(cmd *cobra.Command, args []string) error {
 	o.in.Files = args
 	if cmd.Flags().Changed("records") && !slices.Contains(listed, o.records) {
-		return cli.Misused("--records: write repeated, lost, rejected or unseen")
+		return cli.Misused("--records: write repeated, lost, rejected, spooled or unseen")
 	}
 	var err error
 	if o.inTopic, err = o.from.Given(cmd, o.in); err != nil {

@@ -38,11 +38,15 @@ func TestReadersWithoutPersonalData(t *testing.T) {
 			{"explain orders/0/0 " + own, "without its payload (omitted)"},
 			{"report " + own, "no client addresses"},
 			{"dlq inspect --filter payload=omitted --bootstrap " + broker, "client_reject omitted 1"},
+			{"dlq inspect --bootstrap " + broker, "--letters"},
 			{redrive, "1 skipped: without payload (a redrive needs"},
 			{redrive + " --group billing", "--filter group=billing"},
 			{redrive + " --afresh billing", "--filter group=billing"},
 		} {
-			out, _ := clitest.Command(t, strings.Fields(c.command)...).CombinedOutput()
+			out, err := clitest.Command(t, strings.Fields(c.command)...).CombinedOutput()
+			if refused := strings.HasSuffix(c.command, " billing"); c.command != redrive && refused != (err != nil) {
+				t.Errorf("%s: %v", c.command, err)
+			}
 			if text := strings.Join(strings.Fields(string(out)), " "); !strings.Contains(text, c.want) || strings.Contains(text, "no payload") {
 				t.Errorf("%s, want %q:\n%s", c.command, c.want, out)
 			}

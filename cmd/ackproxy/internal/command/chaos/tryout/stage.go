@@ -227,8 +227,15 @@ func (s *stage) settled(ctx context.Context, b *book) bool {
 
 // checkGroup refuses to change where somebody else's group begins, because that would outlast the test.
 func (s *stage) checkGroup(ctx context.Context) error {
-	own := ownOffsetReset(ctx, s.client, s.Group)
-	if own == "" && s.groupExists(ctx) {
+	own, err := ownOffsetReset(ctx, s.client, s.Group)
+	exists := false
+	if err == nil && own == "" {
+		exists, err = s.groupExists(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("the brokers do not tell whether the group %s is in use: %w", s.Group, err)
+	}
+	if exists {
 		own = "latest"
 	}
 	if own == "" || own == "earliest" {
@@ -237,29 +244,36 @@ func (s *stage) checkGroup(ctx context.Context) error {
 	return fmt.Errorf("the group %s already exists with share.auto.offset.reset=%s: set that to earliest, or name another with --group", s.Group, own)
 }
 
-// groupExists reports whether a broker lists the group soon. A test must also start while one of them is silent.
-func (s *stage) groupExists(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+// groupExists asks all brokers, which is quick also on a new cluster. If one is silent, the group's coordinator decides.
+func (s *stage) groupExists(ctx context.Context) (bool, error) {
+	listing, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	groups, _ := s.admin.ListGroups(ctx)
-	_, found := groups[s.Group]
-	return found
+	groups, err := s.admin.ListGroups(listing)
+	if _, found := groups[s.Group]; found || err == nil {
+		return found, nil
+	}
+	described, err := s.admin.DescribeShareGroups(ctx, s.Group)
+	err = cmp.Or(err, described[s.Group].Err)
+	if errors.Is(err, kerr.GroupIDNotFound) {
+		return false, nil
+	}
+	return true, err
 }
 
-// ownOffsetReset returns where a group begins, or "" if that is the default or the brokers do not tell.
-func ownOffsetReset(ctx context.Context, cl *kgo.Client, group string) string {
+// ownOffsetReset returns where a group begins, or "" if that is the default.
+func ownOffsetReset(ctx context.Context, cl *kgo.Client, group string) (string, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}}
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil || len(resp.Resources) == 0 {
-		return ""
+		return "", err
 	}
 	for _, c := range resp.Resources[0].Configs {
 		if c.Name == "share.auto.offset.reset" && c.Value != nil && c.Source == kmsg.ConfigSourceGroupConfig {
-			return *c.Value
+			return *c.Value, nil
 		}
 	}
-	return ""
+	return "", nil
 }
 
 // earliest makes a new share group start with the first record.
