@@ -166,11 +166,11 @@ withhold: ## withhold random acknowledgements for SECONDS (600), and compare the
 rules: ## measure how many records a rule saves with each client, and what it costs a busy member (5 minutes)
 	go test -tags rules -v -count 1 -timeout 60m -run 'TestRules(Table|Rate)' ./e2e
 
-chaos-table: ## find out what clients do after each error, and update docs/reference/chaos.md (3 minutes)
-	go run ./e2e/reactions/run -write docs/reference/chaos.md
+chaos-table: ## find out what clients do after each error, and update e2e/reactions/README.md (3 minutes)
+	go run ./e2e/reactions/run -write e2e/reactions/README.md
 
 .PHONY: chaos-bugs chaos-runs chaos-tools chaos-spring
-chaos-bugs: ## run consumers with planted bugs through all scenarios and 10 seeds, and update docs/reference/chaos-test.md (15 minutes)
+chaos-bugs: ## run consumers with planted bugs through all scenarios and 10 seeds, and update e2e/chaos/README.md (15 minutes)
 	go test -v -count 1 -timeout 60m ./e2e/chaos -run TestPlantedBugs -all -runs 10
 
 chaos-runs chaos-tools: RUNS = 10

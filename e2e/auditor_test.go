@@ -188,11 +188,9 @@ func (r *auditCluster) testExport(t *testing.T) {
 // checkSQL reads the export with the views of docs/queries.md.
 func (r *auditCluster) checkSQL(t *testing.T, acks int) {
 	duckdb, err := client.DuckDB(t.Context())
-	page, err2 := os.ReadFile("../docs/queries.md")
+	views, err2 := os.ReadFile(duckDBViews)
 	noError(t, err, err2)
-	_, views, _ := strings.Cut(string(page), "```sql\n")
-	views, _, _ = strings.Cut(views, "```")
-	init := r.file(t, "audit.sql", strings.ReplaceAll(views, "audit.jsonl*", filepath.Join(r.dir, "export.jsonl")))
+	init := r.file(t, "audit.sql", strings.ReplaceAll(string(views), "audit.jsonl*", filepath.Join(r.dir, "export.jsonl")))
 	out, err := exec.CommandContext(t.Context(), duckdb, "-init", init, "-csv", "-noheader", "-c", "SELECT count(*) FROM log WHERE type = 'share.ack'").Output()
 	if noError(t, err); strings.TrimSpace(string(out)) != fmt.Sprint(acks) {
 		t.Errorf("SQL counts %s acknowledgements, want %d", out, acks)

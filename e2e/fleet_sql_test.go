@@ -17,7 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
-// TestFleetClickHouse: the tables read the topic through the Kafka engine, and the query of docs/fleet.md agrees with
+// TestFleetClickHouse: the tables read the topic through the Kafka engine, and the query of deploy/clickhouse/README.md agrees with
 // the member's ledger, although every line is there twice.
 func TestFleetClickHouse(t *testing.T) {
 	c := sharedCluster(t, oneBroker)
@@ -36,7 +36,7 @@ func TestFleetClickHouse(t *testing.T) {
 		noError(t, err, c.Client().ProduceSync(ctx, &kgo.Record{Topic: auditTopic, Key: []byte("one"), Value: []byte(text)}).FirstErr())
 	}
 	tables, err := os.ReadFile("../deploy/clickhouse/tables.sql")
-	page, err2 := os.ReadFile("../docs/fleet.md")
+	page, err2 := os.ReadFile("../deploy/clickhouse/README.md")
 	noError(t, err, err2)
 	cmd := exec.CommandContext(ctx, venv+"/bin/python", "clients/chdb/test_tables.py", dir(t),
 		fmt.Sprintf("SELECT (SELECT count() FROM ackproxy.skipped FINAL) = 2 AND (SELECT count() FROM ackproxy.audit FINAL) > %d", len(lines)),

@@ -72,11 +72,12 @@ func TestQueryOfHoldTimes(t *testing.T) {
 	testenv.Needs(t, "DuckDB")
 	duckdb, err := client.DuckDB(t.Context())
 	page, readErr := os.ReadFile("../docs/queries.md")
-	noError(t, err, readErr)
-	sql := regexp.MustCompile("(?s)```sql\n(.*?)```.*How did hold times.*?```sql\n(.*?);\n```").FindStringSubmatch(string(page))
+	views, viewsErr := os.ReadFile(duckDBViews)
+	noError(t, err, readErr, viewsErr)
+	sql := regexp.MustCompile("(?s)How did hold times.*?```sql\n(.*?);\n```").FindStringSubmatch(string(page))
 	cmd := exec.CommandContext(t.Context(), duckdb, "-csv", "-noheader")
 	cmd.Dir = endings(t)
-	cmd.Stdin = strings.NewReader(sql[1] + "SELECT proxy, records, p99_ms::INT FROM (" + sql[2] + ") ORDER BY proxy;")
+	cmd.Stdin = strings.NewReader(string(views) + "SELECT proxy, records, p99_ms::INT FROM (" + sql[1] + ") ORDER BY proxy;")
 	out, err := cmd.CombinedOutput()
 	want := []string{"closed,3,12000", "late,3,13000", "marker,3,1000", "overlap,6,12000", "redelivered,3,12000", "refused,3,15000", "renewed,3,9000",
 		"retried,3,1000", "timeout,3,12000", "unanswered,3,3000", "unlisted,1,1000"}

@@ -18,6 +18,8 @@ import (
 // question is a section of docs/queries.md: a query, and below it an answer of which the columns must be right.
 var question = regexp.MustCompile("(?s)\n## ([^\n]*\\?)\n.*?```sql\n(.*?)```\n\n\\| ([^\n]*) \\|\n")
 
+const duckDBViews = "../deploy/duckdb/audit.sql"
+
 // TestQueries runs the queries of docs/queries.md as they stand there, on a log that has all that they ask for, and compares their answers with those that
 // Go finds in the same lines.
 func TestQueries(t *testing.T) {
@@ -35,9 +37,9 @@ func TestQueries(t *testing.T) {
 	rig.play(t)
 	files := dir(t)
 	events := rig.archive(t, files)
-	_, views, _ := strings.Cut(string(page), "```sql\n")
-	views, _, _ = strings.Cut(views, "```")
-	if err := os.WriteFile(filepath.Join(files, "audit.sql"), []byte(views), 0o644); err != nil {
+	views, err := os.ReadFile(duckDBViews)
+	noError(t, err)
+	if err := os.WriteFile(filepath.Join(files, "audit.sql"), views, 0o644); err != nil {
 		t.Fatal(err)
 	}
 

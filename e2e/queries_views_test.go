@@ -18,7 +18,7 @@ import (
 )
 
 // askViews loads the log in a folder into ClickHouse, and returns the rows of the views pods and hold_times as CSV.
-// All statements are those of docs/queries.md.
+// All statements are those of deploy/clickhouse/README.md.
 func askViews(t *testing.T, folder string) (pods, holds []string) {
 	venv, err := kafka.Venv(t.Context(), "clients/chdb/requirements.txt")
 	noError(t, err)
@@ -28,7 +28,7 @@ func askViews(t *testing.T, folder string) (pods, holds []string) {
 		return string(text)
 	}
 	tables, _, _ := strings.Cut(read("../deploy/clickhouse/tables.sql"), "-- RawBLOB") // the rest reads a topic
-	page := read("../docs/queries.md")
+	page := read("../deploy/clickhouse/README.md")
 	load := regexp.MustCompile(`INSERT INTO ackproxy.*\n`).FindString(page)
 	load = strings.Replace(load, "audit.jsonl", filepath.Join(folder, "audit.jsonl"), 1)
 	queries := regexp.MustCompile(`SELECT \* FROM ackproxy.*`).FindAllString(strings.ReplaceAll(page, "INTERVAL 1 DAY", "INTERVAL 50 YEAR"), -1)

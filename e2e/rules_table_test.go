@@ -17,7 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
-// measuredRules has the rule of docs/retries.md for the groups that end in -delay.
+// measuredRules has the rule of docs/rules.md for the groups that end in -delay.
 const measuredRules = `rules:
 - {name: release, match: {group: "*-release", type: reject}, do: {change: release}}
 - {name: retry, match: {group: "*-delay", type: reject}, do: {change: release, delay: 1s}}`

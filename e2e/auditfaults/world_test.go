@@ -368,7 +368,7 @@ func (w *world) heal(p *pod) {
 	p.troubled = false
 }
 
-// logrotate does what the configuration in docs/sidecar.md does: missingok, nocreate, compress and delaycompress.
+// logrotate does what the configuration in docs/reference/audit-storage.md does: missingok, nocreate, compress and delaycompress.
 func (w *world) logrotate(p *pod) {
 	w.did(p, "logrotate")
 	if info, err := os.Stat(p.File); err != nil || info.Size() == 0 {

@@ -132,7 +132,7 @@ func TestPlantedBugs(t *testing.T) {
 }
 
 func writeTable(t *testing.T, table []*row) {
-	const page, begin, end = "../../docs/reference/chaos-test.md", "<!-- make chaos-bugs -->\n", "<!-- end -->\n"
+	const page, begin, end = "README.md", "<!-- make chaos-bugs -->\n", "<!-- end -->\n"
 	text := "| bug | also run with each seed | scenarios that are not ok |\n|---|---|---|\n"
 	for _, row := range table {
 		scenarios := map[string][]string{}

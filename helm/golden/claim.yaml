@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: ackproxy-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: ackproxy-0.7.0
 spec:
   maxUnavailable: 0
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: ackproxy-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: ackproxy-0.7.0
 data:
   config.yaml: |
     admin:
@@ -74,8 +74,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: ackproxy-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: ackproxy-0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -101,8 +101,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: ackproxy-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: ackproxy-0.7.0
 spec:
   replicas: 1
   selector:
@@ -115,14 +115,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 05c4d27933dc87719deea13b82a70a7fe0739b78de7dbc6884dab8b0cfda7ff7
+        checksum/config: a07e4f01b19088b806ce51e5e21ff13f203e0833135392441dca23bd6d22d9f9
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: ackproxy-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: ackproxy-0.7.0
     spec:
       serviceAccountName: own
       automountServiceAccountToken: false
@@ -139,7 +139,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.6.0
+          image: ghcr.io/ackproxy/ackproxy:0.7.0
           imagePullPolicy: IfNotPresent
           args:
             - run

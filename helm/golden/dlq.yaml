@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: ackproxy-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: ackproxy-0.7.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: ackproxy-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: ackproxy-0.7.0
 data:
   config.yaml: |
     admin:
@@ -109,8 +109,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: ackproxy-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: ackproxy-0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -136,8 +136,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: ackproxy-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: ackproxy-0.7.0
 spec:
   replicas: 1
   selector:
@@ -153,14 +153,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 51ce3255757e6a70286476e086413f13c46ab76775268f82bcd9c7a41272b91a
+        checksum/config: 6cdc2baedbe0371435bae405bd6725d85a1e42870e3c1f253a119fff84ce08d7
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: ackproxy-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: ackproxy-0.7.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -177,7 +177,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.6.0
+          image: ghcr.io/ackproxy/ackproxy:0.7.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -14,6 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/contexts"
 )
 
 const (
@@ -98,7 +100,7 @@ func (c *Client) Retry(ctx context.Context, request func() error) error {
 		if !c.mayPass(err) || c.stalled(began) {
 			return err
 		}
-		if err := Sleep(ctx, retryPause); err != nil {
+		if err := contexts.Sleep(ctx, retryPause); err != nil {
 			return err
 		}
 	}

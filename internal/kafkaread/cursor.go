@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/contexts"
 )
 
 var (
@@ -79,7 +81,7 @@ func (c *Cursor) Read(ctx context.Context) ([]*kgo.Record, error) {
 		case !c.client.mayPass(err) || c.client.stalled(progress):
 			return nil, fmt.Errorf("partition %d, offset %d: %w", c.partition, c.Next, err)
 		}
-		if err := Sleep(ctx, retryPause); err != nil {
+		if err := contexts.Sleep(ctx, retryPause); err != nil {
 			return nil, err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/contexts"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
@@ -61,7 +62,7 @@ func TopicOf(name string, found *kmsg.MetadataResponseTopic) *Topic {
 func (c *Client) Refresh(ctx context.Context, topic *Topic) error {
 	now, err := c.describe(ctx, topic.Name)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		if err := Sleep(ctx, metadataLag); err != nil {
+		if err := contexts.Sleep(ctx, metadataLag); err != nil {
 			return err
 		}
 		now, err = c.describe(ctx, topic.Name)

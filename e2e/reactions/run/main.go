@@ -1,6 +1,6 @@
-// Command run tries share consumers with each error that a broker can answer, and writes what they do into docs/reference/chaos.md.
+// Command run tries share consumers with each error that a broker can answer, and writes what they do into e2e/reactions/README.md.
 //
-//	go run ./e2e/reactions/run -write docs/reference/chaos.md
+//	go run ./e2e/reactions/run -write e2e/reactions/README.md
 package main
 
 import (

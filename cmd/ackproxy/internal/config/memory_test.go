@@ -115,7 +115,7 @@ func TestBudgetsThatCannotFit(t *testing.T) {
 
 // The table in the manual has the sizes that a limit gives.
 func TestSizingTable(t *testing.T) {
-	page, err := os.ReadFile("../../../../docs/sidecar.md")
+	page, err := os.ReadFile("../../../../docs/sizing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func TestSizingTable(t *testing.T) {
 			row += " " + strings.TrimSuffix(fmt.Sprintf("%.1f", math.Floor(float64(bytes)/mib*10)/10), ".0") + " |"
 		}
 		if !strings.Contains(string(page), row) {
-			t.Errorf("docs/sidecar.md lacks the row\n%s", row)
+			t.Errorf("docs/sizing.md lacks the row\n%s", row)
 		}
 	}
 }

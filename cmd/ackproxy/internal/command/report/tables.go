@@ -210,6 +210,9 @@ func (p *printer) ranges(all []ledger.Range, kind string) {
 		if r.DeadLetter {
 			letter = "yes"
 		}
+		if kind == string(ledger.FateSpooled) {
+			letter = "spooled"
+		}
 		records += r.Last - r.First + 1
 		t.rows = append(t.rows, []string{cellOf(r.Group), fmt.Sprintf("%s/%d", term.Visible(r.Topic), r.Partition), offsets, string(r.Cause),
 			p.moment(r.Time), cellOf(r.Proxy), cellOf(r.ClientID), cellOf(principal), letter, findings.Number(r.Last - r.First + 1)})
