@@ -194,7 +194,7 @@ func TestLockedSpool(t *testing.T) {
 func TestTooLarge(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{200, 2 << 20} { // the first size shares a batch, the second one does not
-		for _, c := range []struct{ mode, fate string }{{"headers_only", "3 produced"}, {"on_failure", "2 produced, 1 withheld"}} {
+		for _, c := range []struct{ mode, fate string }{{"headers_only", "3 produced"}, {"on_failure", "2 produced, 1 spooled"}} {
 			r := newRig(t)
 			r.cluster.ControlKey(int16(kmsg.Produce), func(q kmsg.Request) (kmsg.Response, error, bool) {
 				r.cluster.KeepControl()
@@ -210,6 +210,7 @@ func TestTooLarge(t *testing.T) {
 				t.Errorf("%s, %d bytes: %q", c.mode, size, v.Reason)
 			}
 			if c.mode == "on_failure" {
+				testkit.Eventually(t, "it is kept as refused", func() bool { _, _, refused := r.policy.Waiting(); return refused == 1 })
 				continue
 			}
 			for _, l := range r.letters("dlq.orders", 3) {

@@ -137,12 +137,11 @@ func (p *Policy) produceNow(ctx context.Context, it *item) {
 	p.produce(ctx, it, func(r *letter.Record, err error) { sent = r; answer <- err })
 	select {
 	case err := <-answer:
-		if it.err, it.final = cmp.Or(it.err, err), tooLarge(err); err == nil {
+		it.err = cmp.Or(it.err, err)
+		if err == nil {
 			p.produced(it, sent)
 		}
 	case <-ctx.Done():
 		it.err = cmp.Or(it.err, ctx.Err())
 	}
 }
-
-func tooLarge(err error) bool { return errors.Is(err, kerr.MessageTooLarge) }

@@ -308,7 +308,8 @@ func (w *work) outcome(it *item, r *letter.Record, err error) {
 	if w.over {
 		return
 	}
-	if it.err, it.final = err, tooLarge(err); err == nil {
+	it.err = err
+	if err == nil {
 		w.policy.produced(it, r)
 		it.drop()
 	}

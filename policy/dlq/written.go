@@ -1,12 +1,14 @@
 package dlq
 
 import (
+	"errors"
 	"math"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy"
@@ -111,7 +113,8 @@ func (w *work) finishLater() {
 	}
 	for _, p := range w.parts {
 		for _, it := range p.items {
-			if (it.fate == withheld || it.fate == closed) && !it.final && !it.renewing && !w.group.ComesAgain(it.count) {
+			hopeless := it.final || errors.Is(it.err, kerr.MessageTooLarge)
+			if (it.fate == withheld || it.fate == closed) && !hopeless && !it.renewing && !w.group.ComesAgain(it.count) {
 				w.policy.archived.add(archivedRun{letter: *w.letter(p.asked, it), last: it.last(), records: records, acquired: it.acquired, existed: true, withheld: true})
 			}
 		}

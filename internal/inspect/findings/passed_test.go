@@ -71,3 +71,15 @@ func TestPartitionThatAnAbsentGroupHasNotBegun(t *testing.T) {
 		t.Error(r.Topics[0].Reasons)
 	}
 }
+
+func TestRecordThatComesWhileTheLogIsReadIsNotUnseen(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.next++
+	q.flow(15)
+	outside := standing{at: 116, start: 116, end: 116}.brokers(q.Consumer)
+	outside.Brokers.Earlier = standing{at: 116, start: 100, end: 116, lag: 1}.brokers(q.Consumer).Brokers.Earlier
+	if r := reportOn(q.String(), ledger.Options{Sink: "kafka:audit"}, outside); r.Checks[Accounted] != NotChecked {
+		t.Error(r.Topics[0].Reasons)
+	}
+}

@@ -82,7 +82,7 @@ func (v *View) findHoles(accounts []*Account) {
 				h.Kind = HoleLate
 			case !c.hasSettled(h.Last) && v.BrokersFailed(t, Span{From: h.At, To: h.At}):
 				h.Kind = HoleBroker
-			case c.Broker.HasLag() && c.Broker.Start <= h.First && !c.hasSettled(h.Last) && h.At > v.Asked-t.Lock:
+			case c.Broker.HasLag() && !c.hasSettled(h.Last) && h.At > v.Asked-t.Lock:
 				h.Kind = HoleLate // if their answer was lost, they come again after their lock
 			case kind == holeNotLogged && (h.At > horizon || partlyRead && h.At < v.CompleteSince.UnixMicro()):
 				h.Kind = HoleOutsideLog

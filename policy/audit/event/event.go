@@ -277,9 +277,10 @@ type Control struct {
 // Policy describes a configured policy. It has none of the policy's own settings, which may be secret.
 type Policy struct {
 	Name        string   `json:"name"`
-	Builtin     string   `json:"builtin,omitempty"`      // also for a stock plugin
-	SHA256      string   `json:"sha256,omitempty"`       // of a plugin's program
-	Files       []string `json:"files_sha256,omitempty"` // of its other files
+	Builtin     string   `json:"builtin,omitempty"`       // also for a stock plugin
+	SHA256      string   `json:"sha256,omitempty"`        // of a plugin's program
+	Files       []string `json:"files_sha256,omitempty"`  // of its other files
+	Config      string   `json:"config_sha256,omitempty"` // of the settings of a built-in policy; those of other plugins may have secrets
 	OnFailure   string   `json:"on_failure"`
 	DryRun      bool     `json:"dry_run,omitempty"`
 	DeadLetters bool     `json:"dead_letters,omitempty"` // it is dlq, and writes dead letters for Rejects

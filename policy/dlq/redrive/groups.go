@@ -61,7 +61,7 @@ func (r *run) listGroups(ctx context.Context) kadm.ListedGroups {
 
 // scopeIsTaken is the error for a user who has probably meant to choose a group, and would get duplicates for all groups.
 func (r *run) scopeIsTaken() error {
-	return fmt.Errorf("%[1]s is the group of an application, and cannot keep the position of a redrive "+
+	return fmt.Errorf("%[1]s is the group of an application, and cannot name a redrive "+
 		"(--filter group=%[1]s chooses its dead letters; --afresh with a new name returns records again)", r.scope)
 }
 

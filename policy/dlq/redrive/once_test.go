@@ -288,3 +288,18 @@ func TestCompactedBehindOpenTransaction(t *testing.T) {
 	})
 	returns(t, 0, Options{Client: opts, To: "table"})
 }
+
+func TestAfreshWithOtherFilters(t *testing.T) {
+	t.Parallel()
+	opts, cl := brokers(t, "orders", "dlq.orders")
+	put(t, cl, dead(0, nil), dead(1, nil), dead(2, nil))
+	returns(t, 3, Options{Client: opts})
+	again := Options{Client: opts, Afresh: "again"}
+	returns(t, 0, again, "group=misspelled")
+	returns(t, 1, again, "offset=1")
+	returns(t, 2, again)
+	groups, err := kadm.NewClient(cl).ListGroups(t.Context())
+	if _, taken := groups["again"]; taken || err != nil {
+		t.Errorf("no application can use that name any more: %v", err)
+	}
+}

@@ -52,6 +52,10 @@ type Options struct {
 	Scanning  func(done, total int64) // called with offsets while the run reads ahead, or reads a target; may be nil
 
 	BatchRecords int // most records in one batch of a target; 0: DefaultBatchRecords
+
+	// Afresh names a series of runs that also return what other runs have returned, each record once. Unlike with Group,
+	// each choice of the other options has its own position.
+	Afresh string
 }
 
 // Result says what a redrive has done, or would do.
@@ -118,7 +122,7 @@ type run struct {
 	Options
 	result  Result
 	client  *kafkaread.Client
-	scope   string // the group, if the user has named it
+	scope   string // Afresh, or the group if the user has named it
 	begun   time.Time
 	earlier int64     // records that were returned before begun
 	started bool      // its topics have existed
@@ -180,6 +184,7 @@ func newRun(o Options, result Result) *run {
 	r.result.To = maps.Clone(result.To)
 	r.earlier = result.Redriven
 	r.transactionRecords = min(firstBatches*min(o.BatchRecords, batch), batch)
+	r.scope = o.Afresh
 	if o.Group != groupOf(o) {
 		r.scope = o.Group
 	}
@@ -279,6 +284,9 @@ func groupOf(o Options) string {
 	}
 	if o.Overwrite {
 		extra += "\noverwrite"
+	}
+	if o.Afresh != "" {
+		extra += "\nafresh " + o.Afresh
 	}
 	if extra != "\n" {
 		sum := sha256.Sum256([]byte(extra))

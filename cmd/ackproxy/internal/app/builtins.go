@@ -135,6 +135,10 @@ func warnDLQ(p *config.Policy, c *config.Config) error {
 		err = errors.Join(err, &policy.ConfigError{Key: "on_failure", Hint: "put spool first, or remove the key",
 			Problem: "has no spool: while the dead-letter topic is away, a rejected record uses up its deliveries at once, and is lost"})
 	}
+	if dir := dlq.SpoolDir(c.State.Dir, p.Name); parsed.OmitPayload && c.State.Dir != "" && spoolHasPayload(dir) {
+		err = errors.Join(err, &policy.ConfigError{Key: "payload", Problem: "earlier dead letters in " + dir + " keep their payload, also when they reach their topic",
+			Hint: "ackproxy dlq inspect lists them"})
+	}
 	if parsed.Source != nil || c.Protocol.KeepRecords > 0 || parsed.OmitPayload {
 		return err
 	}

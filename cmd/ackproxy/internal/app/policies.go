@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"sync"
@@ -194,6 +195,9 @@ func (a *App) describePolicies() []event.Policy {
 		one := event.Policy{Name: p.Name, Builtin: p.Origin(), SHA256: p.Plugin.SHA256, OnFailure: string(OnFailure(p)), DryRun: p.DryRun}
 		for _, file := range p.Plugin.Files {
 			one.Files = append(one.Files, file.SHA256)
+		}
+		if one.Builtin != "" { // they name secrets only by their files
+			one.Config = fmt.Sprintf("%x", sha256.Sum256(p.Config))
 		}
 		if one.Builtin == "dlq" {
 			parsed, _ := dlq.ParseWithUpstream(p.Config, a.config.Upstream.Client()) // the policy has accepted its settings

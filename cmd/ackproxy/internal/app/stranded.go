@@ -37,3 +37,8 @@ func Stranded(c config.Config, file string) (warnings []config.Problem) {
 	}
 	return warnings
 }
+
+func spoolHasPayload(dir string) (found bool) {
+	_, _ = dlq.ReadSpool(dir, func(w *dlq.Waiting) { found = found || w.Key != nil || w.Value != nil }) // the policy reports a damaged spool
+	return found
+}

@@ -141,3 +141,23 @@ func mistakesIn[T any](text []byte) error {
 	_, found := settings.ReadOptional[T](text)
 	return found.Err()
 }
+
+// strayAnnotations warns of annotations that look like settings, and that the sidecar will not get.
+func (p *pod) strayAnnotations(owner object) (warnings []string) {
+	for _, key := range slices.Sorted(maps.Keys(child(child(owner, "metadata"), "annotations"))) {
+		if _, inTemplate := p.annotations[key]; !inTemplate && strings.Contains(key, "ackproxy.io/") {
+			warnings = append(warnings, "the annotation "+key+" has no effect here. Move it to the pod template")
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(p.annotations)) {
+		domain, name, _ := strings.Cut(key, "/")
+		nearest, distance := settings.Closest(domain+"/", []string{"ackproxy.io/", settingPrefix})
+		switch {
+		case nearest != domain+"/" && distance <= 3:
+			warnings = append(warnings, "the annotation "+key+" has no effect. Its name must begin with "+nearest)
+		case key == settingPrefix+name && text(p.annotations, key) == "" && p.values.sets(name):
+			warnings = append(warnings, "the empty annotation "+key+" removes that setting of the values")
+		}
+	}
+	return warnings
+}

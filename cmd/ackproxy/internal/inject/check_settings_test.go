@@ -51,3 +51,18 @@ func TestSettingsInAnnotations(t *testing.T) {
 		}
 	}
 }
+
+func TestStrayAnnotations(t *testing.T) {
+	for _, c := range []struct{ ofOwner, ofPod, want string }{
+		{"set.ackproxy.io/log.level: warn", "", "Move it to the pod template"},
+		{"", "sets.ackproxy.io/log.level: warn", "must begin with set.ackproxy.io/"},
+		{"", "set.ackproxy.com/log.level: warn", "must begin with set.ackproxy.io/"},
+		{"", "akproxy.io/image: a", "must begin with ackproxy.io/"},
+		{"set.ackproxy.io/log.level: warn", "set.ackproxy.io/log.level: warn, prometheus.io/scrape: a, haproxy.org/check: a, note: a", "[]"},
+	} {
+		r, err := Manifest(fmt.Appendf(nil, "kind: Deployment\nmetadata: {annotations: {%s}}\nspec: {template: {metadata: {annotations: {%s}}, spec: %s}}", c.ofOwner, c.ofPod, podSpec), Options{})
+		if err != nil || !strings.Contains(fmt.Sprint(r.Warnings), c.want) {
+			t.Errorf("%+v: %q, %v", c, r.Warnings, err)
+		}
+	}
+}

@@ -124,6 +124,7 @@ func (v *visitor) inject(template, owner object) error {
 	if p.label != "" && p.label != "true" && p.label != "false" {
 		warnings = append(warnings, `the label ackproxy.io/inject has no effect unless it is "true" or "false", in lower case`)
 	}
+	warnings = append(warnings, p.strayAnnotations(owner)...)
 	for _, w := range warnings {
 		v.Warnings = append(v.Warnings, v.place(owner)+w)
 	}

@@ -77,8 +77,8 @@ Exit status:
 	cmd.Flags().IntVar(&o.Rate, "rate", 0, "return at most `N` records a second (default no limit)")
 	cmd.Flags().IntVar(&o.BatchRecords, "batch-records", redrive.DefaultBatchRecords, "write up to `N` records in one batch; a member must finish a whole batch within its lock")
 	cmd.Flags().IntVar(&o.MaxHops, "max-hops", redrive.DefaultMaxHops, "skip records that were dead-lettered more than `N` times; 0 means no limit")
-	cmd.Flags().StringVar(&o.Group, "afresh", "", "also return records that other runs have returned; a consumer group with this new `NAME` keeps the position")
-	cmd.Flags().StringVar(&o.Group, "group", "", "deprecated: the same as --afresh `NAME`")
+	cmd.Flags().StringVar(&o.Afresh, "afresh", "", "return records again; all runs with this `NAME` together return each once")
+	cmd.Flags().StringVar(&o.Group, "group", "", "deprecated: like --afresh, with one position for all filters in the consumer group `NAME`")
 	cmd.Flags().BoolVar(&o.Overwrite, "overwrite", false, "return records to a compacted topic even if their key has a newer value or was deleted")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only count what would be returned")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -113,17 +113,24 @@ Exit status:
 			return err
 		}
 		o.Client = withQuotaWarning(cmd, at.opts)
-		spooled, spoolErr := countSpooled(at.spool, flags.cluster, &o) // first, because the run reads no letter that arrives later
+		spooled, refused, spoolErr := countSpooled(at.spool, flags.cluster, &o) // first, because the run reads no letter that arrives later
 		if err := runRedrive(cmd, format, o); err != nil {
 			return err
 		}
 		if spoolErr != nil { // no failure, because the command often runs on another machine, or as another user
 			cmd.PrintErrln("dead letters may still wait in a spool, which was not read:", term.Visible(spoolErr.Error()))
 		}
-		if spooled == 0 {
+		var left []error
+		if spooled > 0 {
+			left = append(left, fmt.Errorf("%d letters were still in the spool %s: run the command again once the proxy has sent them", spooled, at.spool))
+		}
+		if refused > 0 {
+			left = append(left, fmt.Errorf("%d letters stay in the spool %s, because their topic has refused them (see ackproxy dlq refused -h)", refused, at.spool))
+		}
+		if left == nil {
 			return nil
 		}
-		return cli.Failed(fmt.Errorf("%d letters were still in the spool %s: run the command again once the proxy has sent them", spooled, at.spool))
+		return cli.Failed(errors.Join(left...))
 	}
 	return cmd
 }
@@ -137,20 +144,24 @@ func stopSignals() []os.Signal {
 }
 
 // countSpooled returns how many of the chosen dead letters wait in a spool on this machine.
-func countSpooled(dir, cluster string, o *redrive.Options) (n int, err error) {
+func countSpooled(dir, cluster string, o *redrive.Options) (waiting, refused int, err error) {
 	if dir == "" {
-		return 0, nil
+		return 0, 0, nil
 	}
 	_, err = dlq.ReadSpool(dir, func(w *dlq.Waiting) {
 		_, is, chosen := redrive.Inspect(recordOf(w), o.Filter, time.Now())
-		if is && chosen && !w.Refused && w.Cluster == cluster && w.Topic == o.Topic {
-			n++
+		switch {
+		case !is || !chosen || w.Cluster != cluster || w.Topic != o.Topic:
+		case w.Refused:
+			refused++
+		default:
+			waiting++
 		}
 	})
 	if errors.Is(err, fs.ErrNotExist) { // it was never needed, if a proxy has run here
 		_, err = os.Stat(filepath.Dir(dir))
 	}
-	return n, err
+	return waiting, refused, err
 }
 
 func runRedrive(cmd *cobra.Command, format cli.OutputFormat, o redrive.Options) error {

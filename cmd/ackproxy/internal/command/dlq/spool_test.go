@@ -205,7 +205,7 @@ func TestRedriveIsNoSuccessWhileLettersAreSpooled(t *testing.T) {
 	file := dlqConfig(t, withLetters(t, 0), withSpool(t))
 	for filter, status := range map[string]int{"group=billing": 1, "group=other": 0} {
 		r := clitest.InProcess(t, "dlq", "redrive", "-c", file, "--topic", "dlq.orders", "--filter", filter)
-		if r.Status != status || strings.Contains(r.Err, "2 letters were still in the spool") != (status == 1) {
+		if r.Status != status || strings.Contains(r.Err, "2 letters were still in the spool") != (status == 1) || strings.Contains(r.Err, "has refused them") != (status == 1) {
 			t.Errorf("%s: %d: %s%s", filter, r.Status, r.Out, r.Err)
 		}
 	}
@@ -215,5 +215,15 @@ func TestRedriveNamesASpoolThatItCannotRead(t *testing.T) {
 	file := dlqConfig(t, withLetters(t, 0), filepath.Join(t.TempDir(), "elsewhere"))
 	if r := clitest.InProcess(t, "dlq", "redrive", "-c", file, "--topic", "dlq.orders"); r.Status != 0 || !strings.Contains(r.Err, "spool, which was not read") {
 		t.Errorf("%d: %s", r.Status, r.Err)
+	}
+}
+
+func TestPayloadsInTheSpoolAreNamedOnceTheyAreOmitted(t *testing.T) {
+	const config = "state: {dir: %q}\npolicies: [{name: dead, builtin: dlq, config: {payload: omitted}}]"
+	for state, warned := range map[string]bool{withSpool(t): true, t.TempDir(): false} {
+		r := clitest.InProcess(t, "validate", "-c", clitest.ConfigFile(t, fmt.Sprintf(config, state)))
+		if r.Status != 0 || strings.Contains(r.Err, "keep their payload") != warned {
+			t.Errorf("%+v", r)
+		}
 	}
 }

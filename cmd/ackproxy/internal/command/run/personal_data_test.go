@@ -1,6 +1,7 @@
 package run
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -65,7 +66,8 @@ func TestStartLineNamesPoliciesWithoutTheirSettings(t *testing.T) {
 	text, _ := os.ReadFile(log)
 	line, _, _ := strings.Cut(string(text), "\n")
 	start, err := event.Parse([]byte(line))
-	want := []event.Policy{{Name: "mine", SHA256: sum, OnFailure: "forward"}, {Name: "letters", Builtin: "dlq", OnFailure: "close", DeadLetters: true}}
+	settings := fmt.Sprintf("%x", sha256.Sum256([]byte(`{"topic":"dlq.secret"}`)))
+	want := []event.Policy{{Name: "mine", SHA256: sum, OnFailure: "forward"}, {Name: "letters", Builtin: "dlq", Config: settings, OnFailure: "close", DeadLetters: true}}
 	if err != nil || !reflect.DeepEqual(start.Control.Policies, want) || strings.Contains(line, "secret") {
 		t.Errorf("%v: %s", err, line)
 	}
