@@ -196,5 +196,5 @@ log:
 rules: ""
 
 # one more policy, for an environment variable: an entry of policies on one line, or none. It comes last, and is
-# left out if policies has the same builtin
+# left out if policies has the same builtin, which inherits its payload
 extra_policy: ""

@@ -71,7 +71,7 @@ resources:
     cpu: 50m
     memory: 64Mi
   limits:
-    memory: 512Mi # ackproxy fits its memory to this: see the table in docs/sidecar.md
+    memory: 512Mi # ackproxy fits its memory to this: see the table in docs/sizing.md
 
 stateSize: 64Mi # size limit of the emptyDir, at least 40Mi for the audit journal; the spool of each dlq policy and every max_bytes in the settings are added
 

@@ -129,7 +129,7 @@ resources:
     cpu: 100m
     memory: 64Mi
   limits:
-    memory: 512Mi # ackproxy fits its memory to this: see the table in docs/sidecar.md
+    memory: 512Mi # ackproxy fits its memory to this: see the table in docs/sizing.md
 
 # A pod is ready when it can reach a broker. If Kafka is down, pods are not ready, but they are not restarted.
 startupProbe:

@@ -3,11 +3,14 @@ package app
 import (
 	"cmp"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/policy/dlq"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+	"github.com/ackproxy/ackproxy/policy/dlq/spool"
 )
 
 // Stranded warns about dead letters that no policy delivers any more: the policy was renamed or removed, or its
@@ -38,7 +41,18 @@ func Stranded(c config.Config, file string) (warnings []config.Problem) {
 	return warnings
 }
 
+// spoolHasPayload reads only the oldest letters, because clients wait for the start. Right after a change of the setting,
+// all letters have their payload.
 func spoolHasPayload(dir string) (found bool) {
-	_, _ = dlq.ReadSpool(dir, func(w *dlq.Waiting) { found = found || w.Key != nil || w.Value != nil }) // the policy reports a damaged spool
+	left := 1000
+	_ = spool.Read(dir, func(_ string, e spool.Entry) error { // the policy reports a damaged spool
+		r, err := letter.Decode(e.Data)
+		found = err == nil && (r.Key != nil || r.Value != nil)
+		left--
+		if found || left == 0 {
+			return fs.SkipAll
+		}
+		return nil
+	})
 	return found
 }

@@ -26,7 +26,7 @@ type Config struct {
 	Memory   Memory   `yaml:"-"`
 
 	Rules       string `yaml:"rules" expand:"path" help:"file of rules that change or delay acknowledgements; it adds the policy rules, before dlq"`
-	ExtraPolicy string `yaml:"extra_policy" help:"one more policy, for an environment variable: an entry of policies on one line, or none. It comes last, and is left out if policies has the same builtin"`
+	ExtraPolicy string `yaml:"extra_policy" help:"one more policy, for an environment variable: an entry of policies on one line, or none. It comes last, and is left out if policies has the same builtin, which inherits its payload"`
 }
 
 // Chaos says whether faults may be injected. Only flags can set it.

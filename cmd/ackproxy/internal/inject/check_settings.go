@@ -144,8 +144,9 @@ func mistakesIn[T any](text []byte) error {
 
 // strayAnnotations warns of annotations that look like settings, and that the sidecar will not get.
 func (p *pod) strayAnnotations(owner object) (warnings []string) {
+	inTemplate := child(child(p.template, "metadata"), "annotations")
 	for _, key := range slices.Sorted(maps.Keys(child(child(owner, "metadata"), "annotations"))) {
-		if _, inTemplate := p.annotations[key]; !inTemplate && strings.Contains(key, "ackproxy.io/") {
+		if _, found := inTemplate[key]; !found && strings.Contains(key, "ackproxy.io/") {
 			warnings = append(warnings, "the annotation "+key+" has no effect here. Move it to the pod template")
 		}
 	}

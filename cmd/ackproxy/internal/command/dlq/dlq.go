@@ -270,7 +270,7 @@ var remedies = []struct {
 	{kerr.GroupAuthorizationFailed, "allow READ on that group"},
 	{kerr.TopicAuthorizationFailed, "allow READ on the dead-letter topics, and WRITE on the topics that the letters return to"},
 	{kerr.CoordinatorNotAvailable, "on a cluster with fewer than three brokers, lower offsets.topic.replication.factor, transaction.state.log.replication.factor and transaction.state.log.min.isr"},
-	{kerr.InconsistentGroupProtocol, "--afresh names a new group for the position; --filter group=NAME chooses the dead letters of a share group"},
+	{kerr.InconsistentGroupProtocol, "--group must name a new group, so prefer --afresh; --filter group=NAME chooses the dead letters of a share group"},
 	{kerr.UnknownTopicID, "a topic was deleted, or a broker has just failed: run the command again"},
 	{kerr.CoordinatorLoadInProgress, "a broker has just failed or started: run the command again"},
 	{kerr.InvalidTimestamp, "the clock of this machine is too far from that of the brokers: set it, and run the command again"},

@@ -87,7 +87,7 @@ Exit status:
 		}
 		if cmd.Flags().Changed("group") {
 			if cmd.Flags().Changed("afresh") {
-				return cli.Misused("--group is the old name of --afresh (to choose a share group, write --filter group=NAME)")
+				return cli.Misused("--group and --afresh exclude each other (to choose a share group, write --filter group=NAME)")
 			}
 			warner(cmd)("--group is deprecated: write --afresh NAME to return records again, or --filter group=NAME to choose a share group")
 		}
