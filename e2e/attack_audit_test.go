@@ -74,6 +74,8 @@ func (r *attackRig) offsets(lines []*audit.Event, kind string) map[int64]bool {
 // in another group.
 func attackFlood(t *testing.T, r *attackRig) {
 	const rejected, junk = 9, 900_000 // brokers refuse more than a million types
+	// All Rejects share one lock, and the junk of each takes seconds on a busy machine.
+	noError(t, r.cluster.ShareGroup(t.Context(), r.group, map[string]string{"share.record.lock.duration.ms": "60000"}))
 	c, m := r.member(t, alice, r.group, r.topic)
 	first, err := c.Acquire(m, r.id, rejected)
 	if err != nil {
