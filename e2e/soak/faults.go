@@ -53,12 +53,13 @@ var faults = []fault{
 	{name: "nat-idle", help: "a NAT forgets connections that are idle for 10 s", start: (*rig).forgetIdle, lasts: time.Minute},
 	{name: "nat-reset", help: "a NAT forgets all connections", start: (*rig).forgetAll, lasts: 10 * time.Second, failover: true},
 	{name: "dns", help: "the brokers' names do not resolve", start: (*rig).hideNames, lasts: time.Minute},
-	{name: "proxy-restart", help: "the sidecars get SIGTERM, and start again", start: (*rig).restartSidecars, lasts: 2 * time.Second, failover: true, measure: againstRestartLimit},
-	{name: "proxy-kill", help: "the same with SIGKILL", start: (*rig).killSidecars, measure: againstNothing},
+	{name: "proxy-restart", help: "the sidecars get SIGTERM, three at a time, and start again", start: (*rig).restartSidecars, lasts: 2 * time.Second, failover: true, measure: againstRestartLimit},
+	{name: "proxy-kill", help: "all get SIGKILL at once, and start again", start: (*rig).killSidecars, measure: againstNothing},
 	{name: "replica-lost", help: "a replica of the gateway vanishes, and leaves its Service after 10 s", start: (*rig).loseReplica, failover: true, measure: againstNothing},
 	{name: "deploy", help: "the members restart in turn", start: (*rig).deploy, measure: onPurpose},
 	{name: "scale-to-zero", help: "all members stop for a while, as on a schedule", start: (*rig).scaleToZero, lasts: 15 * time.Second, measure: onPurpose},
 	{name: "backfill", help: "1,000 records arrive at once", start: (*rig).backfill, lasts: 10 * time.Second},
+	{name: "no-records", help: "no record arrives for 6 s, and the next fault begins meanwhile", start: (*rig).pauseProducer, lasts: 4 * time.Second},
 	{name: "new-rules", help: "the file of rules changes", start: (*rig).changeRules, lasts: 5 * time.Second},
 	{name: "upgrade", help: "the proxies restart in turn, with the program under test", start: (*rig).upgrade, measure: againstNothing},
 	{name: "burst", help: "the worker rejects 30 records at once, and nobody may be paged", start: (*rig).rejectBurst, lasts: 200 * time.Second},
@@ -196,8 +197,15 @@ func (r *rig) hideNames(context.Context, int) (undo, error) {
 	return func() error { return r.network.publishNames(true) }, r.network.publishNames(false)
 }
 
+// restartSidecars takes three at a time. Pods have processors of their own, but these share them with brokers and members. On two
+// cores, nine starts at once pause even the direct members for 3 s.
 func (r *rig) restartSidecars(ctx context.Context, _ int) (undo, error) {
-	return nil, inParallel(r.sidecars, func(p *proxy) error { return errors.Join(p.stop(), p.start(ctx)) })
+	for batch := range slices.Chunk(r.sidecars, 3) {
+		if err := inParallel(batch, func(p *proxy) error { return errors.Join(p.stop(), p.start(ctx)) }); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
 }
 
 func (r *rig) killSidecars(ctx context.Context, _ int) (undo, error) {
@@ -238,5 +246,16 @@ func (r *rig) backfill(context.Context, int) (undo, error) {
 	for n := range 1000 {
 		r.producer.send(n)
 	}
+	return nil, nil
+}
+
+// pauseProducer lets the next fault find all members in the same state: with nothing to acknowledge. librdkafka keeps fetching from
+// other brokers while a ShareAcknowledge hangs, but not while a ShareFetch does. A NAT then forgets its other connections, which costs
+// it a second time-out. Without this, chance decides whether that hits the direct members or the proxied ones.
+func (r *rig) pauseProducer(context.Context, int) (undo, error) {
+	if r.members == 0 {
+		return nil, errOnlyBrokers
+	}
+	r.producer.pause.Store(int64(6 * time.Second))
 	return nil, nil
 }

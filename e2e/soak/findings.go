@@ -50,7 +50,9 @@ func (r *rig) reported(ctx context.Context, since time.Time) string {
 	for _, f := range all {
 		if f.Group == "" || f.Group == workerGroup || slices.ContainsFunc(r.all, func(m *member) bool { return m.Group == f.Group && m.path != direct }) {
 			proxied = append(proxied, f)
-			log.Printf("report: %s, %s: %s", f.Kind, f.Group, f.Text)
+			if f.Kind != pause { // which has no text
+				log.Printf("report: %s, %s: %s", f.Kind, f.Group, f.Text)
+			}
 		}
 	}
 	return summarize(proxied)
@@ -82,7 +84,7 @@ func namesPause(f findings.Finding, m *member, p period) bool {
 
 // printStalls holds the findings of the whole run against the ledgers. It reports whether each long pause of a proxied
 // member has a finding, and each stall in a finding has happened.
-func (r *rig) printStalls(out io.Writer, periods []period, all []findings.Finding) (ok bool) {
+func (r *rig) printStalls(out io.Writer, periods []period, e *evidence, all []findings.Finding) (ok bool) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	defer table.Flush()
 	fmt.Fprintf(table, "\nFAULT\tPAUSED %v\tNOT NAMED\tNAMED AS\n", mustBeNamed)
@@ -91,7 +93,7 @@ func (r *rig) printStalls(out io.Writer, periods []period, all []findings.Findin
 		var named []findings.Finding
 		var unnamed []string
 		for _, m := range r.all {
-			if m.path == direct || p.measure == onPurpose || longestPause(m.acks(), p) < mustBeNamed {
+			if m.path == direct || p.measure == onPurpose || longestPause(e.deliveries(m), p) < mustBeNamed {
 				continue
 			}
 			if i := slices.IndexFunc(all, func(f findings.Finding) bool { return namesPause(f, m, p) }); i >= 0 {

@@ -31,6 +31,7 @@ type evidence struct {
 	audited  map[groupRecord][]string // the types that the audit lines say were asked
 	letters  map[groupRecord]bool
 	changes  map[groupRecord]change
+	dropped  map[string][]client.Event // by group: the deliveries that ended with their connection
 }
 
 // finish lets the members settle all records, stops them and the proxies, and reads the topics.
@@ -39,6 +40,7 @@ func (r *rig) finish(ctx context.Context) (e *evidence, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	e = &evidence{audited: map[groupRecord][]string{}, letters: map[groupRecord]bool{}, changes: map[groupRecord]change{}}
+	e.dropped = map[string][]client.Event{}
 	e.produced, err = r.producer.stop(ctx)
 	if err != nil {
 		return nil, err
@@ -78,6 +80,7 @@ func (e *evidence) readAudit(ctx context.Context, bootstrap, file string) error 
 			return fmt.Errorf("%s/%d/%d: %w", r.Topic, r.Partition, r.Offset, err)
 		}
 		e.addChanges(line)
+		e.addDropped(line)
 		for _, asked := range line.Ack.Asked {
 			for offset := asked.First; offset <= asked.Last; offset++ {
 				key := groupRecord{line.Target.Group, client.Record{Partition: line.Target.Partition, Offset: int64(offset)}}
@@ -100,6 +103,23 @@ func (e *evidence) addChanges(line *event.Event) {
 			}
 		}
 	}
+}
+
+func (e *evidence) addDropped(line *event.Event) {
+	if line.Lease.Reason != event.ReasonConnectionClosed {
+		return
+	}
+	group := line.Target.Group
+	for _, delivery := range line.Lease.Ranges {
+		e.dropped[group] = append(e.dropped[group], client.Event{Partition: line.Target.Partition, At: delivery.Acquired})
+	}
+}
+
+// deliveries returns when a member's partitions had deliveries. Its ledger lacks an answer that came after it had hung up.
+func (e *evidence) deliveries(m *member) []client.Event {
+	all := slices.Concat(m.acks(), e.dropped[m.Group])
+	slices.SortFunc(all, func(a, b client.Event) int { return a.At.Compare(b.At) })
+	return all
 }
 
 func (e *evidence) readLetters(ctx context.Context, bootstrap string) error {

@@ -111,7 +111,7 @@ func run(ctx context.Context, o options) error {
 	ledgersOK := r.printTable(os.Stdout, periods, stored)
 	changesOK := r.printChanges(os.Stdout, stored)
 	alertsOK := printAlerts(os.Stdout, r.happened, alerts)
-	reportOK := r.printStalls(os.Stdout, periods, found)
+	reportOK := r.printStalls(os.Stdout, periods, stored, found)
 	printCheckpoints(os.Stdout, checkpoints)
 	logOK := r.verify(ctx, os.Stdout)
 	if !ledgersOK || !changesOK || !alertsOK || !reportOK || !logOK {

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -23,6 +24,7 @@ type producer struct {
 	loop   sync.WaitGroup
 	began  time.Time
 	ended  time.Time
+	pause  atomic.Int64 // a time.Duration that is added once, after the next record
 
 	mu     sync.Mutex
 	stored map[client.Record]time.Time
@@ -43,7 +45,8 @@ func (r *rig) startProducer(ctx context.Context) error {
 		for n := 0; ctx.Err() == nil; n++ {
 			p.send(n)
 			seconds := (0.5 + random.Float64()) / r.rate
-			_ = kafka.Sleep(ctx, time.Duration(seconds*float64(time.Second))) // the loop checks the context
+			extra := time.Duration(p.pause.Swap(0))
+			_ = kafka.Sleep(ctx, extra+time.Duration(seconds*float64(time.Second))) // the loop checks the context
 		}
 	})
 	r.producer = p
