@@ -156,9 +156,13 @@ func (s *Store) Damaged() []Damage {
 	return all
 }
 
+// ErrSkipQueue tells Read to omit the rest of a queue.
+var ErrSkipQueue = errors.New("skip this queue")
+
 // Read calls each for the undelivered entries of a spool: queue by queue, oldest first. It works while another process
 // has the spool open, and changes nothing. It is meant for people: entries that are written or delivered in the
 // meantime may be missing or still present. If the directory is not a spool, the error wraps fs.ErrNotExist.
+// If each returns ErrSkipQueue, Read goes on with the next queue.
 func Read(dir string, each func(queue string, e Entry) error) error {
 	names, err := queueNames(dir)
 	if err == nil && len(names) == 0 { // a spool with queues needs no other sign: its lock may have been removed
@@ -171,7 +175,8 @@ func Read(dir string, each func(queue string, e Entry) error) error {
 		return fmt.Errorf("spool: %w", err)
 	}
 	for _, name := range names {
-		if err := readQueue(queueDir(dir, name), func(e Entry) error { return each(name, e) }); err != nil {
+		err := readQueue(queueDir(dir, name), func(e Entry) error { return each(name, e) })
+		if err != nil && !errors.Is(err, ErrSkipQueue) {
 			return err
 		}
 	}

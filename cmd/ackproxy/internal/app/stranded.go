@@ -41,16 +41,19 @@ func Stranded(c config.Config, file string) (warnings []config.Problem) {
 	return warnings
 }
 
-// spoolHasPayload reads only the oldest letters, because clients wait for the start. Right after a change of the setting,
+// spoolHasPayload reads only the oldest letters of each queue, because clients wait for the start. Right after a change of the setting,
 // all letters have their payload.
 func spoolHasPayload(dir string) (found bool) {
-	left := 1000
-	_ = spool.Read(dir, func(_ string, e spool.Entry) error { // the policy reports a damaged spool
+	read := map[string]int{}
+	_ = spool.Read(dir, func(queue string, e spool.Entry) error { // the policy reports a damaged spool
 		r, err := letter.Decode(e.Data)
 		found = err == nil && (r.Key != nil || r.Value != nil)
-		left--
-		if found || left == 0 {
+		if found {
 			return fs.SkipAll
+		}
+		read[queue]++
+		if read[queue] == 1000 {
+			return spool.ErrSkipQueue
 		}
 		return nil
 	})
