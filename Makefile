@@ -235,7 +235,7 @@ memory-limit: ## work off a backlog of large records in cgroups of 64 and 128 Mi
 	go run ./e2e/memorylimit -run gzip -limits 512
 
 .PHONY: soak
-soak: ## compare proxied and direct consumers under faults, and check the alerts; SOAK=-h lists the options; needs root (an hour)
+soak: ## compare proxied and direct consumers under faults, and check the alerts; SOAK=-h lists the options; needs root (70 minutes)
 	go run ./e2e/soak $(SOAK)
 
 RECORDS ?= 10000

@@ -34,7 +34,7 @@ const (
 	againstControl measure = iota
 	againstRestartLimit
 	againstNothing // a direct member has no such fault
-	onPurpose      // the rig stops the members
+	onPurpose      // the rig stops the members or their records
 )
 
 func (m measure) hasLimit() bool { return m == againstControl || m == againstRestartLimit }
@@ -59,7 +59,7 @@ var faults = []fault{
 	{name: "deploy", help: "the members restart in turn", start: (*rig).deploy, measure: onPurpose},
 	{name: "scale-to-zero", help: "all members stop for a while, as on a schedule", start: (*rig).scaleToZero, lasts: 15 * time.Second, measure: onPurpose},
 	{name: "backfill", help: "1,000 records arrive at once", start: (*rig).backfill, lasts: 10 * time.Second},
-	{name: "no-records", help: "no record arrives for 6 s, and the next fault begins meanwhile", start: (*rig).pauseProducer, lasts: 4 * time.Second},
+	{name: "no-records", help: "no record arrives for 6 s, and the next fault begins meanwhile", start: (*rig).pauseProducer, lasts: 4 * time.Second, measure: onPurpose},
 	{name: "new-rules", help: "the file of rules changes", start: (*rig).changeRules, lasts: 5 * time.Second},
 	{name: "upgrade", help: "the proxies restart in turn, with the program under test", start: (*rig).upgrade, measure: againstNothing},
 	{name: "burst", help: "the worker rejects 30 records at once, and nobody may be paged", start: (*rig).rejectBurst, lasts: 200 * time.Second},
@@ -251,11 +251,11 @@ func (r *rig) backfill(context.Context, int) (undo, error) {
 
 // pauseProducer lets the next fault find all members in the same state: with nothing to acknowledge. librdkafka keeps fetching from
 // other brokers while a ShareAcknowledge hangs, but not while a ShareFetch does. A NAT then forgets its other connections, which costs
-// it a second time-out. Without this, chance decides whether that hits the direct members or the proxied ones.
+// it a second time-out.
 func (r *rig) pauseProducer(context.Context, int) (undo, error) {
 	if r.members == 0 {
 		return nil, errOnlyBrokers
 	}
-	r.producer.pause.Store(int64(6 * time.Second))
+	r.producer.pausedUntil.Store(time.Now().Add(6 * time.Second).UnixMilli())
 	return nil, nil
 }

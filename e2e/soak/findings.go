@@ -87,23 +87,25 @@ func namesPause(f findings.Finding, m *member, p period) bool {
 func (r *rig) printStalls(out io.Writer, periods []period, e *evidence, all []findings.Finding) (ok bool) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	defer table.Flush()
-	fmt.Fprintf(table, "\nFAULT\tPAUSED %v\tNOT NAMED\tNAMED AS\n", mustBeNamed)
+	fmt.Fprintf(table, "\nFAULT\tPAUSED %v\tNOT NAMED\tSPLIT\tNAMED AS\n", mustBeNamed)
 	ok = true
 	for _, p := range periods {
 		var named []findings.Finding
-		var unnamed []string
+		var unnamed, split []string
 		for _, m := range r.all {
-			if m.path == direct || p.measure == onPurpose || longestPause(e.deliveries(m), p) < mustBeNamed {
+			if m.path == direct || p.measure == onPurpose || longestPause(m.acks(), p) < mustBeNamed {
 				continue
 			}
 			if i := slices.IndexFunc(all, func(f findings.Finding) bool { return namesPause(f, m, p) }); i >= 0 {
 				named = append(named, all[i])
+			} else if e.splitsPause(m, p) {
+				split = append(split, m.Group)
 			} else {
 				unnamed = append(unnamed, m.Group)
 			}
 		}
 		ok = ok && unnamed == nil
-		fmt.Fprintf(table, "%s\t%d\t%s\t%s\n", p.name, len(named)+len(unnamed), strings.Join(unnamed, " "), summarize(named))
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", p.name, len(named)+len(unnamed)+len(split), strings.Join(unnamed, " "), strings.Join(split, " "), summarize(named))
 	}
 	for _, m := range r.all {
 		for _, f := range all {

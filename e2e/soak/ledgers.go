@@ -115,11 +115,12 @@ func (e *evidence) addDropped(line *event.Event) {
 	}
 }
 
-// deliveries returns when a member's partitions had deliveries. Its ledger lacks an answer that came after it had hung up.
-func (e *evidence) deliveries(m *member) []client.Event {
+// splitsPause reports whether a short pause in a member's ledger was two shorter ones in its deliveries, which a report does not name.
+// The ledger lacks an answer that came after the member had hung up.
+func (e *evidence) splitsPause(m *member, p period) bool {
 	all := slices.Concat(m.acks(), e.dropped[m.Group])
 	slices.SortFunc(all, func(a, b client.Event) int { return a.At.Compare(b.At) })
-	return all
+	return longestPause(m.acks(), p) < 20*time.Second && longestPause(all, p) < mustBeNamed
 }
 
 func (e *evidence) readLetters(ctx context.Context, bootstrap string) error {

@@ -10,19 +10,25 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ackproxy/ackproxy/e2e/client"
 )
 
-// allFaults takes an hour.
+// frozenBehindNAT costs each member of librdkafka one time-out or two, with or without a proxy: see pauseProducer. So the direct
+// members are no yardstick for the others, which only have to recover.
+const frozenBehindNAT = "nat-idle+frozen:3"
+
+// allFaults takes a good hour.
 var allFaults = []string{
 	"none", "silent:1+proxy-restart", "silent:2", "silent:3", "frozen:3", "killed:2", "moved:1", "blip:3", "rolling-restart", "min-isr:1", "quota",
 	"packet-loss", "nat-idle", "nat-reset", "dns", "replica-lost", "proxy-kill", "deploy", "scale-to-zero", "backfill", "new-rules",
 	"burst", "spool-lost", "hang", "no-start", "brokers-down",
-	"silent:2+proxy-restart", "silent:3+proxy-kill", "nat-idle+no-records+frozen:3", "packet-loss+killed:2", "dns+blip:3",
+	"silent:2+proxy-restart", "silent:3+proxy-kill", frozenBehindNAT, "nat-idle+no-records+frozen:3", "packet-loss+killed:2", "dns+blip:3",
 	"frozen:1", "frozen:2", "killed:1", "killed:3", "moved:2", "blip:1", "min-isr:3", "silent:1", "blip:2", "moved:3",
 }
 
-// maxFailover is how long a fault waits for members that have not recovered.
-const maxFailover = 100 * time.Second
+// maxFailover is how long a fault waits for members that have not recovered. It outlasts two time-outs of librdkafka.
+const maxFailover = 150 * time.Second
 
 func faultHelp() string {
 	text := "Faults. Each broker N leads a partition of the records, and a third of the audit topic. Broker 1 is also the only\n" +
@@ -79,6 +85,14 @@ type period struct {
 	name     string
 	measure  measure
 	from, to time.Time
+	stuck    []string // the members that could have recovered while the fault lasted, and have not
+}
+
+func (p period) measureFor(kind client.Kind) measure {
+	if p.name == frozenBehindNAT && kind == client.Python {
+		return againstNothing
+	}
+	return p.measure
 }
 
 // outage has the faults that have begun and not ended.
@@ -141,11 +155,14 @@ func (r *rig) runStep(ctx context.Context, s step) ([]period, error) {
 			r.awaitAlert(ctx, f.alert, o.last().from)
 		}
 		due := time.Now().Add(f.lasts)
-		// A member that has not recovered in time shows that in its pause.
+		// A time-out fails the rows of the stuck members, not the step.
 		_ = await(ctx, max(maxFailover, f.lasts), "the members", func() bool {
 			recovered := r.paused(ctx, due) == nil
 			return time.Now().After(due) && (recovered || !f.failover)
 		})
+		if f.failover {
+			o.last().stuck = r.paused(ctx, due)
+		}
 	}
 	err := r.heal(ctx, &o)
 	return o.periods, err

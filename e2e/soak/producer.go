@@ -24,7 +24,8 @@ type producer struct {
 	loop   sync.WaitGroup
 	began  time.Time
 	ended  time.Time
-	pause  atomic.Int64 // a time.Duration that is added once, after the next record
+
+	pausedUntil atomic.Int64 // in Unix milliseconds
 
 	mu     sync.Mutex
 	stored map[client.Record]time.Time
@@ -45,8 +46,8 @@ func (r *rig) startProducer(ctx context.Context) error {
 		for n := 0; ctx.Err() == nil; n++ {
 			p.send(n)
 			seconds := (0.5 + random.Float64()) / r.rate
-			extra := time.Duration(p.pause.Swap(0))
-			_ = kafka.Sleep(ctx, extra+time.Duration(seconds*float64(time.Second))) // the loop checks the context
+			_ = kafka.Sleep(ctx, time.Duration(seconds*float64(time.Second))) // the loop checks the context
+			_ = kafka.Sleep(ctx, time.Until(time.UnixMilli(p.pausedUntil.Load())))
 		}
 	})
 	r.producer = p

@@ -41,7 +41,7 @@ func (p pauses) String() string {
 type row struct {
 	pauses           map[path]pauses
 	control, proxied tally
-	crashes          int // of proxied members
+	crashes, stuck   int // of proxied members
 }
 
 func (r *rig) row(kind client.Kind, p period, e *evidence) row {
@@ -58,6 +58,9 @@ func (r *rig) row(kind client.Kind, p period, e *evidence) row {
 		}
 		if e != nil {
 			counts.add(m, acks, p, e)
+		}
+		if m.path != direct && slices.Contains(p.stuck, m.ID) {
+			result.stuck++
 		}
 		for _, at := range m.crashes {
 			if m.path != direct && at.After(p.from) && at.Before(p.to) {
@@ -79,6 +82,13 @@ func (w row) problems(m measure) (all []string) {
 		if m.hasLimit() && w.pauses[via].median() > limit {
 			all = append(all, fmt.Sprintf("%s above %.1f s", via, limit.Seconds()))
 		}
+	}
+	// Only one sidecar of each library has a single bootstrap broker, and a median would hide it.
+	if m == againstRestartLimit && slices.Max(w.pauses[viaSidecar]) > 2*limit {
+		all = append(all, fmt.Sprintf("one sidecar above %.1f s", 2*limit.Seconds()))
+	}
+	if w.stuck > 0 {
+		all = append(all, fmt.Sprint(w.stuck, " not recovered"))
 	}
 	if w.crashes > 0 {
 		all = append(all, fmt.Sprint(w.crashes, " crashes"))
@@ -109,14 +119,14 @@ func (r *rig) printTable(out io.Writer, periods []period, e *evidence) (ok bool)
 			w := r.row(kind, p, e)
 			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t", p.name, libraries[kind], w.pauses[direct], w.pauses[viaSidecar], w.pauses[viaGateway])
 			var checked []string
-			if p.measure.hasLimit() {
+			if p.measureFor(kind).hasLimit() {
 				checked = append(checked, "pauses ok")
 			}
 			if e != nil {
 				fmt.Fprintf(table, "%d/%d\t%d/%d\t%d/%d\t", w.control.records, w.proxied.records, w.control.repeated, w.proxied.repeated, w.control.lost, w.proxied.lost)
 				checked = append(checked, "ledgers ok")
 			}
-			problems := w.problems(p.measure)
+			problems := w.problems(p.measureFor(kind))
 			ok = ok && problems == nil
 			fmt.Fprintln(table, cmp.Or(strings.ToUpper(strings.Join(problems, ", ")), strings.Join(checked, ", ")))
 		}
