@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/files"
 )
 
 // openQueue opens the directory of a queue, and creates it if necessary. It cuts off an incomplete entry that a crash
@@ -156,13 +158,9 @@ func (s *Store) Damaged() []Damage {
 	return all
 }
 
-// ErrSkipQueue tells Read to omit the rest of a queue.
-var ErrSkipQueue = errors.New("skip this queue")
-
 // Read calls each for the undelivered entries of a spool: queue by queue, oldest first. It works while another process
 // has the spool open, and changes nothing. It is meant for people: entries that are written or delivered in the
 // meantime may be missing or still present. If the directory is not a spool, the error wraps fs.ErrNotExist.
-// If each returns ErrSkipQueue, Read goes on with the next queue.
 func Read(dir string, each func(queue string, e Entry) error) error {
 	names, err := queueNames(dir)
 	if err == nil && len(names) == 0 { // a spool with queues needs no other sign: its lock may have been removed
@@ -176,7 +174,7 @@ func Read(dir string, each func(queue string, e Entry) error) error {
 	}
 	for _, name := range names {
 		err := readQueue(queueDir(dir, name), func(e Entry) error { return each(name, e) })
-		if err != nil && !errors.Is(err, ErrSkipQueue) {
+		if err != nil && !errors.Is(err, files.ErrSkipDir) {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/files"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
@@ -53,7 +54,7 @@ func spoolHasPayload(dir string) (found bool) {
 		}
 		read[queue]++
 		if read[queue] == 1000 {
-			return spool.ErrSkipQueue
+			return files.ErrSkipDir
 		}
 		return nil
 	})
