@@ -178,8 +178,10 @@ func nat(timeout, match string) string {
 		chain("input", "tcp dport 9092 jump learn", "tcp dport 9092 ip saddr . tcp sport @flows update @flows { ip saddr . tcp sport } accept", "tcp dport 9092 drop")
 }
 
+// forgetAll also drops the brokers' packets, as a NAT does. Otherwise an answer that is retransmitted lets its connection look alive.
 func (r *rig) forgetAll(ctx context.Context, _ int) (undo, error) {
-	return filter(ctx, "forget", nat("1h", "tcp flags syn"), brokerHosts...)
+	answers := chain("output", "tcp sport 9092 ip daddr . tcp dport @flows accept", "tcp sport 9092 drop")
+	return filter(ctx, "forget", nat("1h", "tcp flags syn")+answers, brokerHosts...)
 }
 
 // forgetIdle first learns the connections that are in use, and then only new ones.

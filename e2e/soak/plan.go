@@ -27,8 +27,8 @@ var allFaults = []string{
 	"frozen:1", "frozen:2", "killed:1", "killed:3", "moved:2", "blip:1", "min-isr:3", "silent:1", "blip:2", "moved:3",
 }
 
-// maxFailover is how long a fault waits for members that have not recovered. It outlasts two time-outs of librdkafka.
-const maxFailover = 150 * time.Second
+// maxFailover is how long a fault waits for members that have not recovered. librdkafka can wait a minute for each broker in turn.
+const maxFailover = 200 * time.Second
 
 func faultHelp() string {
 	text := "Faults. Each broker N leads a partition of the records, and a third of the audit topic. Broker 1 is also the only\n" +
