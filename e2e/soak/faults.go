@@ -34,7 +34,7 @@ const (
 	againstControl measure = iota
 	againstRestartLimit
 	againstNothing // a direct member has no such fault
-	onPurpose      // the rig stops the members or their records
+	onPurpose      // the rig stops the members
 )
 
 func (m measure) hasLimit() bool { return m == againstControl || m == againstRestartLimit }
@@ -50,7 +50,8 @@ var faults = []fault{
 	{name: "min-isr", help: "the broker stops, and the groups' state needs three in-sync replicas", start: (*rig).lackReplicas, ofBroker: true, lasts: 15 * time.Second},
 	{name: "quota", help: "each member may fetch 200 bytes a second from a broker", start: (*rig).throttle, lasts: 30 * time.Second},
 	{name: "packet-loss", help: "2 % of the packets between clients and brokers are dropped", start: (*rig).losePackets, lasts: 45 * time.Second},
-	{name: "nat-idle", help: "a NAT forgets connections that are idle for 10 s", start: (*rig).forgetIdle, lasts: time.Minute},
+	{name: "nat-idle", help: "a NAT forgets connections that are idle for 10 s", start: forgetIdle(10 * time.Second), lasts: time.Minute},
+	{name: "nat-idle-45s", help: "the same after 45 s, which the keep-alive of a proxy prevents", start: forgetIdle(45 * time.Second)},
 	{name: "nat-reset", help: "a NAT forgets all connections", start: (*rig).forgetAll, lasts: 10 * time.Second, failover: true},
 	{name: "dns", help: "the brokers' names do not resolve", start: (*rig).hideNames, lasts: time.Minute},
 	{name: "proxy-restart", help: "the sidecars get SIGTERM, three at a time, and start again", start: (*rig).restartSidecars, lasts: 2 * time.Second, failover: true, measure: againstRestartLimit},
@@ -59,7 +60,6 @@ var faults = []fault{
 	{name: "deploy", help: "the members restart in turn", start: (*rig).deploy, measure: onPurpose},
 	{name: "scale-to-zero", help: "all members stop for a while, as on a schedule", start: (*rig).scaleToZero, lasts: 15 * time.Second, measure: onPurpose},
 	{name: "backfill", help: "1,000 records arrive at once", start: (*rig).backfill, lasts: 10 * time.Second},
-	{name: "no-records", help: "no record arrives for 6 s, and the next fault begins meanwhile", start: (*rig).pauseProducer, lasts: 4 * time.Second, measure: onPurpose},
 	{name: "new-rules", help: "the file of rules changes", start: (*rig).changeRules, lasts: 5 * time.Second},
 	{name: "upgrade", help: "the proxies restart in turn, with the program under test", start: (*rig).upgrade, measure: againstNothing},
 	{name: "burst", help: "the worker rejects 30 records at once, and nobody may be paged", start: (*rig).rejectBurst, lasts: 200 * time.Second},
@@ -185,14 +185,16 @@ func (r *rig) forgetAll(ctx context.Context, _ int) (undo, error) {
 }
 
 // forgetIdle first learns the connections that are in use, and then only new ones.
-func (r *rig) forgetIdle(ctx context.Context, _ int) (undo, error) {
-	end, err := filter(ctx, "idle", nat("10s", ""), brokerHosts...)
-	if err := errors.Join(err, kafka.Sleep(ctx, 10*time.Second)); err != nil {
-		return end, err
+func forgetIdle(after time.Duration) func(*rig, context.Context, int) (undo, error) {
+	return func(_ *rig, ctx context.Context, _ int) (undo, error) {
+		end, err := filter(ctx, "idle", nat(after.String(), ""), brokerHosts...)
+		if err := errors.Join(err, kafka.Sleep(ctx, after)); err != nil {
+			return end, err
+		}
+		return end, inParallel(brokerHosts, func(host string) error {
+			return nft(ctx, host, "insert rule ip idle learn tcp flags & syn == 0 return")
+		})
 	}
-	return end, inParallel(brokerHosts, func(host string) error {
-		return nft(ctx, host, "insert rule ip idle learn tcp flags & syn == 0 return")
-	})
 }
 
 func (r *rig) hideNames(context.Context, int) (undo, error) {
@@ -248,16 +250,5 @@ func (r *rig) backfill(context.Context, int) (undo, error) {
 	for n := range 1000 {
 		r.producer.send(n)
 	}
-	return nil, nil
-}
-
-// pauseProducer lets the next fault find all members in the same state: with nothing to acknowledge. librdkafka keeps fetching from
-// other brokers while a ShareAcknowledge hangs, but not while a ShareFetch does. A NAT then forgets its other connections, which costs
-// it a second time-out.
-func (r *rig) pauseProducer(context.Context, int) (undo, error) {
-	if r.members == 0 {
-		return nil, errOnlyBrokers
-	}
-	r.producer.pausedUntil.Store(time.Now().Add(6 * time.Second).UnixMilli())
 	return nil, nil
 }

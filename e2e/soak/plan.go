@@ -14,8 +14,8 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/client"
 )
 
-// frozenBehindNAT costs each member of librdkafka one time-out or two, with or without a proxy: see pauseProducer. So the direct
-// members are no yardstick for the others, which only have to recover.
+// frozenBehindNAT can stall librdkafka for as long as it lasts, with or without a proxy. The library fetches from one broker at a time.
+// While it waits a minute for one connection, the NAT forgets the others, also the new ones. So only its ledgers are judged.
 const frozenBehindNAT = "nat-idle+frozen:3"
 
 // allFaults takes a good hour.
@@ -23,7 +23,7 @@ var allFaults = []string{
 	"none", "silent:1+proxy-restart", "silent:2", "silent:3", "frozen:3", "killed:2", "moved:1", "blip:3", "rolling-restart", "min-isr:1", "quota",
 	"packet-loss", "nat-idle", "nat-reset", "dns", "replica-lost", "proxy-kill", "deploy", "scale-to-zero", "backfill", "new-rules",
 	"burst", "spool-lost", "hang", "no-start", "brokers-down",
-	"silent:2+proxy-restart", "silent:3+proxy-kill", frozenBehindNAT, "nat-idle+no-records+frozen:3", "packet-loss+killed:2", "dns+blip:3",
+	"silent:2+proxy-restart", "silent:3+proxy-kill", frozenBehindNAT, "nat-idle-45s+frozen:3", "packet-loss+killed:2", "dns+blip:3",
 	"frozen:1", "frozen:2", "killed:1", "killed:3", "moved:2", "blip:1", "min-isr:3", "silent:1", "blip:2", "moved:3",
 }
 
@@ -88,8 +88,12 @@ type period struct {
 	stuck    []string // the members that could have recovered while the fault lasted, and have not
 }
 
+func (p period) mayStall(kind client.Kind) bool {
+	return p.name == frozenBehindNAT && kind == client.Python
+}
+
 func (p period) measureFor(kind client.Kind) measure {
-	if p.name == frozenBehindNAT && kind == client.Python {
+	if p.mayStall(kind) {
 		return againstNothing
 	}
 	return p.measure

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -24,8 +23,6 @@ type producer struct {
 	loop   sync.WaitGroup
 	began  time.Time
 	ended  time.Time
-
-	pausedUntil atomic.Int64 // in Unix milliseconds
 
 	mu     sync.Mutex
 	stored map[client.Record]time.Time
@@ -47,7 +44,6 @@ func (r *rig) startProducer(ctx context.Context) error {
 			p.send(n)
 			seconds := (0.5 + random.Float64()) / r.rate
 			_ = kafka.Sleep(ctx, time.Duration(seconds*float64(time.Second))) // the loop checks the context
-			_ = kafka.Sleep(ctx, time.Until(time.UnixMilli(p.pausedUntil.Load())))
 		}
 	})
 	r.producer = p

@@ -59,7 +59,7 @@ func (r *rig) row(kind client.Kind, p period, e *evidence) row {
 		if e != nil {
 			counts.add(m, acks, p, e)
 		}
-		if m.path != direct && slices.Contains(p.stuck, m.ID) {
+		if m.path != direct && slices.Contains(p.stuck, m.ID) && !p.mayStall(kind) {
 			result.stuck++
 		}
 		for _, at := range m.crashes {
