@@ -14,16 +14,12 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/client"
 )
 
-// frozenBehindNAT can stall librdkafka for as long as it lasts, with or without a proxy. The library fetches from one broker at a time.
-// While it waits a minute for one connection, the NAT forgets the others, also the new ones. So only its ledgers are judged.
-const frozenBehindNAT = "nat-idle+frozen:3"
-
 // allFaults takes a good hour.
 var allFaults = []string{
 	"none", "silent:1+proxy-restart", "silent:2", "silent:3", "frozen:3", "killed:2", "moved:1", "blip:3", "rolling-restart", "min-isr:1", "quota",
 	"packet-loss", "nat-idle", "nat-reset", "dns", "replica-lost", "proxy-kill", "deploy", "scale-to-zero", "backfill", "new-rules",
 	"burst", "spool-lost", "hang", "no-start", "brokers-down",
-	"silent:2+proxy-restart", "silent:3+proxy-kill", frozenBehindNAT, "nat-idle-45s+frozen:3", "packet-loss+killed:2", "dns+blip:3",
+	"silent:2+proxy-restart", "silent:3+proxy-kill", "nat-idle+frozen:3", "nat-idle-45s+frozen:3", "packet-loss+killed:2", "dns+blip:3",
 	"frozen:1", "frozen:2", "killed:1", "killed:3", "moved:2", "blip:1", "min-isr:3", "silent:1", "blip:2", "moved:3",
 }
 
@@ -88,8 +84,18 @@ type period struct {
 	stuck    []string // the members that could have recovered while the fault lasted, and have not
 }
 
+// mayStall reports whether a library can stall for as long as the faults last, with or without a proxy. librdkafka fetches from one
+// broker at a time. While it waits a minute for one connection, the NAT forgets the others, also the new ones.
 func (p period) mayStall(kind client.Kind) bool {
-	return p.name == frozenBehindNAT && kind == client.Python
+	return strings.HasPrefix(p.name, "nat-idle+frozen") && kind == client.Python
+}
+
+// control returns the pause that those of the proxied members are held against.
+func (p period) control(direct pauses) time.Duration {
+	if strings.HasPrefix(p.name, "nat-idle-45s+frozen") {
+		return min(direct.median(), time.Minute) // direct members can stall, but keep-alive leaves the others one time-out
+	}
+	return direct.median()
 }
 
 func (p period) measureFor(kind client.Kind) measure {

@@ -72,11 +72,11 @@ func (r *rig) row(kind client.Kind, p period, e *evidence) row {
 }
 
 // problems returns what is wrong with a row.
-func (w row) problems(m measure) (all []string) {
+func (w row) problems(m measure, control time.Duration) (all []string) {
 	const allowance = 5 * time.Second
 	limit := allowance
 	if m == againstControl {
-		limit += w.pauses[direct].median() * 12 / 10
+		limit += control * 12 / 10
 	}
 	for _, via := range []path{viaSidecar, viaGateway} {
 		if m.hasLimit() && w.pauses[via].median() > limit {
@@ -126,7 +126,7 @@ func (r *rig) printTable(out io.Writer, periods []period, e *evidence) (ok bool)
 				fmt.Fprintf(table, "%d/%d\t%d/%d\t%d/%d\t", w.control.records, w.proxied.records, w.control.repeated, w.proxied.repeated, w.control.lost, w.proxied.lost)
 				checked = append(checked, "ledgers ok")
 			}
-			problems := w.problems(p.measureFor(kind))
+			problems := w.problems(p.measureFor(kind), p.control(w.pauses[direct]))
 			ok = ok && problems == nil
 			fmt.Fprintln(table, cmp.Or(strings.ToUpper(strings.Join(problems, ", ")), strings.Join(checked, ", ")))
 		}
