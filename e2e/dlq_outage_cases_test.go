@@ -49,7 +49,6 @@ func (c *modeCase) reject() {
 	start := time.Now()
 	types := slices.Concat(attack.Repeat(3-int(first), accepts), attack.Repeat(2, rejects), attack.Repeat(5, accepts))
 	x, err := c.hand.Acknowledge(attack.Ack{First: first, Last: 9, Types: types}, attack.Ack{Partition: 1, Last: 9, Types: []int8{accepts}})
-	c.t.Logf("%s, %s: answered after %v", c.mode, c.failure, time.Since(start).Round(time.Millisecond))
 	if c.mode == "close" {
 		if err == nil || c.at() != nil {
 			c.wrong("answered %+v; %+v reached the broker", x, c.at())
@@ -72,7 +71,7 @@ func (c *modeCase) reject() {
 	}
 	c.sent(1, 0, accepts)
 	if got := x.Codes; x.Top != 0 || got[c.partition(0)] != want || got[c.partition(1)] != 0 {
-		c.wrong("the client is told %d, %v", x.Top, got)
+		c.wrong("after %v, the client is told %d, %v", time.Since(start), x.Top, got)
 	}
 }
 

@@ -35,8 +35,15 @@ var failureModes = []struct {
 	{"close", "too_large: on_failure, on_failure: [close]", map[string]int{"closed": 10, "produced": 1}},
 }
 
-// failures has the faults of the dead-letter topics. "slow" answers after 4.5 s, while a lock lasts 3 s.
+// failures has the faults of the dead-letter topics. "slow" answers only after its repair.
 var failures = []string{"slow", "missing", "unauthorised", "throttled", "large"}
+
+// All cases run at once, and the throttled ones hold their records while the others join. The lock leaves time for that on
+// a busy machine, and still ends before the throttling does. The budget allows the two writes of a record that is too large.
+const (
+	modesLock   = 15 * time.Second
+	modesBudget = 4 * time.Second
+)
 
 // modesRig is a broker with a tap, and a proxy for each mode.
 type modesRig struct {
@@ -147,8 +154,8 @@ func (r *modesRig) start(t *testing.T, mode, config string) {
 		clusters = append(clusters, fmt.Sprintf("%s: {bootstrap: [%q]}", f, bootstrap))
 		rules = append(rules, fmt.Sprintf("{match: {topic: %q}, cluster: %s}", "*-"+f, f))
 	}
-	text := fmt.Sprintf("policies:\n- name: dlq\n  builtin: dlq\n  config: {cluster: {bootstrap: [%q]}, source: {bootstrap: [%[1]q]}, clusters: {%s}, rules: [%s], %s}\n",
-		r.source.Bootstrap(), strings.Join(clusters, ", "), strings.Join(rules, ", "), config)
+	text := fmt.Sprintf("policies:\n- name: dlq\n  builtin: dlq\n  config: {cluster: {bootstrap: [%q]}, source: {bootstrap: [%[1]q]}, clusters: {%s}, rules: [%s], budget: %v, %s}\n",
+		r.source.Bootstrap(), strings.Join(clusters, ", "), strings.Join(rules, ", "), modesBudget, config)
 	path := filepath.Join(dir(t), "ackproxy.yaml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -163,7 +170,7 @@ func (r *modesRig) prepare(t *testing.T, mode, failure string) *modeCase {
 	if c.id, err = r.source.CreateTopic(t.Context(), c.topic, 2); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.source.ShareGroup(t.Context(), c.topic, map[string]string{"share.record.lock.duration.ms": "3000", "share.delivery.count.limit": "2"}); err != nil {
+	if err := r.source.ShareGroup(t.Context(), c.topic, map[string]string{"share.record.lock.duration.ms": fmt.Sprint(modesLock.Milliseconds()), "share.delivery.count.limit": "2"}); err != nil {
 		t.Fatal(err)
 	}
 	if failure == "throttled" {

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,21 +18,21 @@ import (
 )
 
 const (
-	slowness = 4500 * time.Millisecond // delay of each produce request
-	largest  = 3000                    // maximum size of a batch in bytes, if larger ones are refused
-	quota    = 20_000                  // bytes a second; a broker averages over ten seconds
+	largest = 3000  // maximum size of a batch in bytes, if larger ones are refused
+	quota   = 9_000 // bytes a second; a broker averages over ten seconds
 )
 
 // Fakes are embedded clusters for dead letters, each with its own fault. The caller must call Close.
 type Fakes struct {
 	clusters map[string]*kfake.Cluster
-	repaired atomic.Bool // the cluster "slow" is fast again
+	resume   func() // lets the cluster "slow" answer its produce requests
 	refusals *kfake.FaultHandle
 }
 
 // NewFakes starts the clusters "slow", "missing", "unauthorised" and "large".
 func NewFakes() (*Fakes, error) {
-	f := &Fakes{clusters: map[string]*kfake.Cluster{}}
+	stall, resume := context.WithCancel(context.Background())
+	f := &Fakes{clusters: map[string]*kfake.Cluster{}, resume: resume}
 	for _, name := range []string{"slow", "missing", "unauthorised", "large"} {
 		c, err := testkit.NewBroker()
 		if err != nil {
@@ -46,8 +44,8 @@ func NewFakes() (*Fakes, error) {
 	slow, large := f.clusters["slow"], f.clusters["large"]
 	slow.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		slow.KeepControl()
-		if !f.repaired.Load() {
-			slow.SleepControl(func() { time.Sleep(slowness) })
+		if stall.Err() == nil {
+			slow.SleepControl(func() { <-stall.Done() })
 		}
 		return nil, nil, false
 	})
@@ -106,7 +104,7 @@ func (f *Fakes) create(ctx context.Context, name, topic string) error {
 func (f *Fakes) Repair(ctx context.Context, name, topic string) error {
 	switch name {
 	case "slow":
-		f.repaired.Store(true)
+		f.resume()
 	case "missing":
 		return f.create(ctx, name, topic)
 	case "unauthorised":
@@ -117,6 +115,7 @@ func (f *Fakes) Repair(ctx context.Context, name, topic string) error {
 
 // Close stops the clusters.
 func (f *Fakes) Close() {
+	f.resume()
 	for _, c := range f.clusters {
 		c.Close()
 	}
@@ -143,7 +142,7 @@ func Value(failure string, partition int32, offset int) []byte {
 	case failure == "large" && partition == 0:
 		n = 2 * largest
 	case failure == "throttled" && partition == 0 && offset == 0:
-		n = 14 * quota // takes a few seconds longer than the ten
+		n = 30 * quota // the broker throttles for the 20 seconds beyond its ten
 	}
 	value := make([]byte, n)
 	_, _ = rand.NewChaCha8([32]byte{byte(partition), byte(offset)}).Read(value)

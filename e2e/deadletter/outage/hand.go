@@ -3,6 +3,7 @@ package outage
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -82,6 +83,9 @@ func (h *Hand) Fetch(ctx context.Context, partitions int32, n int) (map[tap.Targ
 			if code != 0 { // the broker does not know the group yet, and the error stays for the whole session
 				h.Epoch = 0
 			}
+		}
+		if h.Epoch == 0 { // the error comes at once, so many members would keep the broker busy
+			time.Sleep(50 * time.Millisecond)
 		}
 	}
 	return got, nil
