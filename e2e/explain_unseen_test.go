@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -9,18 +10,37 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/deadletter/outage"
+	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // TestBrokerDeliversToClosedConnections has no proxy. It shows why no log can have every record after a kill: each
-// fetch that waits at the broker uses up a delivery, although its connection was closed before the record existed.
+// fetch that waits at the broker can use up a delivery, although its connection was closed before the record existed.
+// In a few of a hundred cases, the broker answers one of the fetches empty instead. So several groups try.
 func TestBrokerDeliversToClosedConnections(t *testing.T) {
-	const limit = 2
-	name := t.Name()
 	c, ctx := sharedCluster(t, oneBroker), within(t, 3*time.Minute)
+	groups := map[string]string{} // by topic
+	for i := range 5 {
+		topic := fmt.Sprint(t.Name(), "-", i)
+		groups[topic] = produceToClosedConnections(ctx, t, c, topic)
+	}
+	testkit.Within(t, time.Minute, "the broker to give up a record that nobody has received", func() bool {
+		for topic, g := range groups {
+			if lag, err := c.ShareLag(ctx, g, topic, 1); err == nil && lag == 0 {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// produceToClosedConnections creates a topic, and returns its group. For each delivery that the group allows, a member
+// sends a fetch and closes its connection. Then a record arrives.
+func produceToClosedConnections(ctx context.Context, t *testing.T, c *kafka.Cluster, name string) string {
+	const limit = 2
 	id, err := c.CreateTopic(ctx, name, 1)
 	noError(t, err)
-	g := group(t, c, "g", map[string]string{"share.delivery.count.limit": fmt.Sprint(limit)})
+	g := group(t, c, name, map[string]string{"share.delivery.count.limit": fmt.Sprint(limit)})
 	var members []*outage.Hand
 	for offset := range int64(limit) { // each member opens its session with one record
 		m, err := outage.Join(c.Bootstrap(), g, name, id)
@@ -38,8 +58,5 @@ func TestBrokerDeliversToClosedConnections(t *testing.T) {
 		noError(t, m.Send(q), m.Close())
 	}
 	noError(t, c.Produce(ctx, name, 1, 1))
-	testkit.Within(t, time.Minute, "the broker to give up a record that nobody has received", func() bool {
-		lag, err := c.ShareLag(ctx, g, name, 1)
-		return err == nil && lag == 0
-	})
+	return g
 }

@@ -39,7 +39,7 @@ type seen struct {
 }
 
 // killWindow covers the fetches that a killed proxy leaves at the broker. The broker does not notice that their
-// connections are gone, so each still uses up a delivery, and no process sees it. TestBrokerDeliversToClosedConnections
+// connections are gone, so each can use up a delivery, and no process sees it. TestBrokerDeliversToClosedConnections
 // shows that without a proxy.
 const killWindow = time.Second
 
