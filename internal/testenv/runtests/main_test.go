@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -62,6 +63,12 @@ func TestReportsEveryFailure(t *testing.T) {
 	if !strings.HasSuffix(out, "\n  make test ONLY='a b'\n") { // a has ended early
 		t.Errorf("the output does not end with the command that repeats the failures:\n%s", out)
 	}
+}
+
+func TestLogLinesLeaveRoomForTheError(t *testing.T) {
+	r := newReport(io.Discard, "test")
+	r.noteFailure(event{Test: "TestFail"}, strings.Repeat("    a_test.go:5: noise\n", 20)+"    a_test.go:9: wrong value\n")
+	wantTexts(t, strings.Join(r.messages, "\n"), "TestFail: a_test.go:9: wrong value")
 }
 
 func TestRepeatsOnlyWhatIsNamed(t *testing.T) {

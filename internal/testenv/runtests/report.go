@@ -182,11 +182,18 @@ func (r *report) fail(e event) {
 
 // noteFailure keeps a few lines for the end of the run, since a CI service may show only the end of a long log.
 func (r *report) noteFailure(e event, output string) {
-	const mostLines = 8
-	lines := strings.Split(strings.TrimSpace(output), "\n")
-	for _, line := range lines[:min(len(lines), mostLines)] {
-		r.messages = append(r.messages, fmt.Sprintf("%s: %.240s", e.Test, strings.TrimSpace(line)))
+	const mostLines, mostPerPlace = 8, 2
+	var lines []string
+	seen := map[string]int{} // by file and line, so that a log call in a loop leaves room for the error
+	for line := range strings.Lines(strings.TrimSpace(output)) {
+		line = strings.TrimSpace(line)
+		place, _, _ := strings.Cut(line, ": ")
+		seen[place]++
+		if seen[place] <= mostPerPlace && len(lines) < mostLines {
+			lines = append(lines, fmt.Sprintf("%s: %.240s", e.Test, line))
+		}
 	}
+	r.messages = append(r.messages, lines...)
 }
 
 // takeOutput removes and returns the output of one test. The lines of the tests that run beside it stay.
