@@ -131,20 +131,16 @@ func (c *modeCase) spooled() {
 
 // drained checks the mode spool after the repair: both dead letters reach their topic.
 func (c *modeCase) drained() {
-	if c.throttledSpool() == 0 { // the throttled case was checked before: brokers throttle only for some seconds
+	if !c.rejectsAlone() { // those were checked before: brokers throttle only for some seconds
 		c.spooled()
 	}
-	var err error
 	bootstrap := c.source.Bootstrap()
-	if c.failure == "throttled" {
-		err = outage.Throttle(c.t.Context(), c.source, false)
-	} else {
+	if c.failure != "throttled" {
 		bootstrap = c.fakes.Bootstrap(c.failure)
-		err = c.fakes.Repair(c.t.Context(), c.failure, "dlq."+c.topic)
-	}
-	if err != nil {
-		c.wrong("%v", err)
-		return
+		if err := c.fakes.Repair(c.t.Context(), c.failure, "dlq."+c.topic); err != nil {
+			c.wrong("%v", err)
+			return
+		}
 	}
 	if err := testkit.Until(within(c.t, time.Minute), "the letters to be delivered", func(ctx context.Context) bool {
 		kept, _, err := outage.Spooled(c.spoolDir())

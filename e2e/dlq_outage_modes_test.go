@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -38,8 +37,8 @@ var failureModes = []struct {
 // failures has the faults of the dead-letter topics. "slow" answers only after its repair.
 var failures = []string{"slow", "missing", "unauthorised", "throttled", "large"}
 
-// All cases run at once, and the throttled ones hold their records while the others join. The lock leaves time for that on
-// a busy machine, and still ends before the throttling does. The budget allows the two writes of a record that is too large.
+// The throttled cases hold their records while later ones join, and then most cases reject at once. The lock leaves time
+// for that on a busy machine. The budget leaves time for the several attempts to write a record that is too large.
 const (
 	modesLock   = 15 * time.Second
 	modesBudget = 4 * time.Second
@@ -67,7 +66,7 @@ type modeCase struct {
 }
 
 // TestDeadLetterFailures: each failure mode does what it says, whatever the fault of the dead-letter topic. Accepts of
-// other partitions in the same request succeed in time.
+// other partitions in the same request succeed.
 func TestDeadLetterFailures(t *testing.T) {
 	r := newModesRig(t)
 	var cases []*modeCase
@@ -77,19 +76,19 @@ func TestDeadLetterFailures(t *testing.T) {
 			cases = append(cases, r.prepare(t, m.name, f))
 		}
 	}
-	// All clients of the policies share one quota. This case comes first, before the others make the broker throttle
-	// for much longer.
-	slices.SortStableFunc(cases, func(a, b *modeCase) int { return b.throttledSpool() - a.throttledSpool() })
+	// The cases of the spool come first. The large one must produce in time, so it runs alone. The throttled one must see
+	// its throttling end, which takes longer with each case: all clients of the policies share one quota.
 	for _, c := range cases {
 		if c.failure == "throttled" {
 			c.exhaust()
 		}
-		if c.throttledSpool() > 0 {
+		if c.rejectsAlone() {
 			c.reject()
 			c.spooled()
 		}
 	}
-	each := func(of func(*modeCase) func()) { // run all cases in parallel: most of the time is waiting
+	noError(t, outage.Throttle(t.Context(), r.source, false)) // throttling that has begun goes on
+	each := func(of func(*modeCase) func()) {                 // run all cases in parallel: most of the time is waiting
 		var all sync.WaitGroup
 		for _, c := range cases {
 			if f := of(c); f != nil {
@@ -98,7 +97,7 @@ func TestDeadLetterFailures(t *testing.T) {
 		}
 		all.Wait()
 	}
-	each(func(c *modeCase) func() { return map[int]func(){0: c.reject}[c.throttledSpool()] })
+	each(func(c *modeCase) func() { return map[bool]func(){false: c.reject}[c.rejectsAlone()] })
 	each(func(c *modeCase) func() { return map[string]func(){"release": c.again}[c.mode] })
 	each(func(c *modeCase) func() { // from here on, faults may be repaired
 		return map[string]func(){"spool": c.drained, "withhold": c.comesBack, "forward": c.gone, "close": c.reconnects}[c.mode]
@@ -192,11 +191,8 @@ func (r *modesRig) prepare(t *testing.T, mode, failure string) *modeCase {
 	return c
 }
 
-func (c *modeCase) throttledSpool() int {
-	if c.mode == "spool" && c.failure == "throttled" {
-		return 1
-	}
-	return 0
+func (c *modeCase) rejectsAlone() bool {
+	return c.mode == "spool" && (c.failure == "throttled" || c.failure == "large")
 }
 
 // join joins the group and acquires all records.
@@ -221,6 +217,7 @@ func (c *modeCase) fetch(partitions int32, n int) map[tap.Target]map[int64]int16
 }
 
 func (c *modeCase) wrong(format string, args ...any) {
+	c.t.Helper()
 	c.t.Errorf("%s, %s: %s", c.mode, c.failure, fmt.Sprintf(format, args...))
 }
 

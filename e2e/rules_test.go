@@ -179,6 +179,9 @@ func TestRuleFreesPartition(t *testing.T) {
 	noError(t, err)
 	defer cl.Close()
 	first := cl.PollFetches(within(t, time.Minute)).Records()
+	if len(first) < 3 {
+		t.Fatalf("the first poll has %d records", len(first))
+	}
 	stuck, slow := first[1], []*kgo.Record{first[0], first[2]}
 	cl.MarkAcks(kgo.AckAccept, first[3:]...)
 	renewUntil := func(what string, done func() bool, records ...*kgo.Record) {

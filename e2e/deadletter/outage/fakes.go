@@ -142,7 +142,7 @@ func Value(failure string, partition int32, offset int) []byte {
 	case failure == "large" && partition == 0:
 		n = 2 * largest
 	case failure == "throttled" && partition == 0 && offset == 0:
-		n = 30 * quota // the broker throttles for the 20 seconds beyond its ten
+		n = 30 * quota // the broker throttles for at least the 20 seconds beyond its ten
 	}
 	value := make([]byte, n)
 	_, _ = rand.NewChaCha8([32]byte{byte(partition), byte(offset)}).Read(value)
