@@ -112,6 +112,7 @@ type validator string
 func newValidator(t *testing.T) validator {
 	dir := t.TempDir()
 	writeCredentials(t, dir)
+	write(t, filepath.Join(dir, "rules.yaml"), "rules: [{name: retry, match: {type: reject, delivery_count: 1}, do: {change: release}}]")
 	return validator(dir)
 }
 

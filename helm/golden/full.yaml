@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: gate
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
     team: events
 spec:
   minAvailable: 50%
@@ -32,8 +32,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: gate
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
     team: events
   annotations:
     example.com/role: gate
@@ -50,8 +50,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: gate
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
     team: events
 data:
   config.yaml: |
@@ -112,8 +112,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: gate
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
     team: events
   annotations:
     example.com/internal: "true"
@@ -150,8 +150,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: gate
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
     team: events
 spec:
   replicas: 3
@@ -168,15 +168,15 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 585463d1e665efde8b60eec084e791ade963fdcfed40375256cf1e944b38be61
+        checksum/config: 2393b04003b43620bd0089b7ae3697b99385fe4cfbdd1c5a6c38dbaf23c65906
         prometheus.io/scrape: "true"
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: gate
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: ackproxy-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: ackproxy-0.8.0
         team: events
         tier: edge
     spec:

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 data:
   config.yaml: |
     admin:
@@ -73,8 +73,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 spec:
   type: ClusterIP
   selector:
@@ -106,8 +106,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 spec:
   replicas: 2
   selector:
@@ -123,14 +123,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 845dbfff62bb48ef2da51b16f3ad94caf64790a548da1b03b80317346d385a38
+        checksum/config: f6e9fbfd79e6de8162c15d5c00d698fd8f9a40420212814764f79a1f0234e6a5
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: ackproxy-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: ackproxy-0.8.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -147,7 +147,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.7.0
+          image: ghcr.io/ackproxy/ackproxy:0.8.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 spec:
   maxUnavailable: 1
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 data:
   config.yaml: |
     admin:
@@ -74,8 +74,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
   annotations:
     example.com/backup: "true"
 spec:
@@ -97,8 +97,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 spec:
   type: ClusterIP
   selector:
@@ -124,8 +124,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 spec:
   replicas: 1
   selector:
@@ -138,14 +138,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 8641155b1261b209614289c5c0397d55fb45e4c10ffcb49803dc518199b313e4
+        checksum/config: 8fcc20e03e4f2fb16c80d20902db4ff9dc5b47afafb511131a19701949815a6c
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: ackproxy-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: ackproxy-0.8.0
     spec:
       serviceAccountName: default
       automountServiceAccountToken: false
@@ -162,7 +162,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.7.0
+          image: ghcr.io/ackproxy/ackproxy:0.8.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 spec:
   podSelector:
     matchLabels:
@@ -37,8 +37,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -52,8 +52,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 data:
   config.yaml: |
     admin:
@@ -114,8 +114,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 spec:
   type: ClusterIP
   selector:
@@ -147,8 +147,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 spec:
   replicas: 1
   selector:
@@ -164,14 +164,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 83b3326c94bec3f12bcfb40b31ffe8182d9ec3b8cf35d24d64919a720ce4c716
+        checksum/config: d2fa92a316a3d2c38fecf98e629d760046c74c0d6e575b4e688506462a167e93
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: ackproxy-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: ackproxy-0.8.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -188,7 +188,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.7.0
+          image: ghcr.io/ackproxy/ackproxy:0.8.0
           imagePullPolicy: IfNotPresent
           args:
             - run
@@ -266,8 +266,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 spec:
   secretName: edge-ackproxy-tls
   ipAddresses: ["192.0.2.1"]

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 data:
   config.yaml: |
     admin:
@@ -83,8 +83,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 spec:
   type: ClusterIP
   selector:
@@ -113,8 +113,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: ackproxy-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: ackproxy-0.8.0
 spec:
   replicas: 1
   selector:
@@ -130,14 +130,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 764d2aaf25c371c893c46b92bf2bd4e04b8cd7cd0635f5ed04746090bf8d91d5
+        checksum/config: 32ecb65c6703f455b86bf23e895b1f5acba5f5745dfb57a7c907564c3c60e9ac
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: ackproxy-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: ackproxy-0.8.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -154,7 +154,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.7.0
+          image: ghcr.io/ackproxy/ackproxy:0.8.0
           imagePullPolicy: IfNotPresent
           args:
             - run
