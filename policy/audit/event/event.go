@@ -267,11 +267,14 @@ type Control struct {
 	Lost            map[string]uint64 `json:"lost"`             // in "gap": lost events by type
 	FirstSeq        uint64            `json:"first_seq"`        // the number of the first lost line
 	LastSeq         uint64            `json:"last_seq"`         // that of the last
-	From            time.Time         `json:"from"`             // the time of the first lost event, or the start of an outage
-	To              time.Time         `json:"to"`               // that of the last
+	From            time.Time         `json:"from"`             // the time of the first lost event, or the start of an outage or a limit
+	To              time.Time         `json:"to"`               // that of the last, or the end of a limit
 	Groups          []string          `json:"groups"`           // up to 16 groups that have lost events
 	GroupsTruncated bool              `json:"groups_truncated"` // whether there are more
 	Detail          string            `json:"detail"`           // what was wrong with the sink, the address that is unreachable, or the names of the "rules"
+
+	Limit   *FetchLimit     `json:"limit"`   // in "limited" and "limit_ended": what the fetches of a group may take
+	Members []LimitedMember `json:"members"` // there, too: up to 16 members that the limit has met within a minute
 }
 
 // Policy describes a configured policy. It has none of the policy's own settings, which may be secret.

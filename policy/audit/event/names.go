@@ -58,6 +58,20 @@ const (
 
 	KindUnreachable = "unreachable" // the proxy cannot connect to brokers
 	KindReachable   = "reachable"   // that has ended
+
+	KindLimited    = "limited"     // the proxy has begun to pause or limit the deliveries to a group, or still does
+	KindLimitEnded = "limit_ended" // that has ended
+)
+
+// Values of Control.Reason for KindLimited and KindLimitEnded.
+const (
+	ReasonRule         = "rule"          // a rule with the type fetch
+	ReasonPolicyDown   = "policy_down"   // the process of a policy is down
+	ReasonPolicyFailed = "policy_failed" // a policy has failed to decide about the group's records
+	ReasonDrain        = "drain"         // the proxy stops
+	ReasonDelay        = "delay"         // a policy has delayed the fetch
+	ReasonUndelivered  = "undelivered"   // the client will not get the answer
+	ReasonMemory       = "memory"        // the answer must fit in protocol.max_buffered
 )
 
 // Values of Control.Reason for KindUnreachable and KindReachable.

@@ -1,0 +1,30 @@
+package event
+
+import "time"
+
+// FetchLimit says how the proxy limits the fetches of a group. Control.Reason says why, and Control.From since when. The line is
+// repeated each minute, and soon after the limit has met another member.
+type FetchLimit struct {
+	Group  string `json:"group"`
+	Policy string `json:"policy,omitempty"` // that has the rule, is down, or has failed
+	Rule   string `json:"rule,omitempty"`
+	Match  string `json:"match,omitempty"` // the conditions of the rule, in words
+
+	Pause         bool      `json:"pause,omitempty"` // the fetches take no records
+	Leave         bool      `json:"leave,omitempty"` // the members also leave their group
+	MaxRecords    int32     `json:"max_records,omitempty"`
+	RatePerMember float64   `json:"rate_per_member,omitempty"` // records a second
+	Until         time.Time `json:"until,omitzero"`            // when the rule expires
+	DryRun        bool      `json:"dry_run,omitempty"`         // nothing is limited
+
+	AllMembers     bool  `json:"all_members"`               // it applies to each member of the group that uses this proxy
+	MembersOmitted bool  `json:"members_omitted,omitempty"` // it has met more members than Control.Members names
+	Fetches        int64 `json:"fetches"`                   // that it has met since Control.From
+	AtStop         bool  `json:"at_stop,omitempty"`         // it has ended only because the proxy has stopped
+}
+
+// LimitedMember is a member whose fetches are limited.
+type LimitedMember struct {
+	MemberID string `json:"member_id"`
+	ClientID string `json:"client_id"`
+}
