@@ -110,13 +110,6 @@ func (c *Chain) Ignores(r *Request, topicName func(codec.UUID) (string, bool)) b
 	return !slices.ContainsFunc(c.members, func(m *member) bool { return !m.rules.Ignores(r, topicName) })
 }
 
-// DelaysByRule reports whether a decision delays its request, and rules had a part in that decision.
-func (c *Chain) DelaysByRule(d *Decision) bool {
-	return d.DelayForward > 0 && slices.ContainsFunc(c.members, func(m *member) bool {
-		return m.rules != nil && m.rules.Acts() && slices.ContainsFunc(d.Trail, func(s Step) bool { return s.Policy == m.name && s.Took > 0 })
-	})
-}
-
 // Guards reports whether no acknowledgement may pass without a decision. Neither a guest nor a dry run counts.
 func (c *Chain) Guards() bool {
 	return c != nil && slices.ContainsFunc(c.members, func(m *member) bool { return !m.dryRun && (m.rules == nil || m.rules.Acts()) })
@@ -201,10 +194,12 @@ func (c *Chain) decide(ctx context.Context, beforeWait func() context.Context, r
 			d.Trail = append(d.Trail, Step{Policy: m.name})
 			continue
 		}
+		a.ask(ctx, m)
 		if m == guest {
 			d.allowInterrupt(m.policy)
+		} else {
+			d.MinDelayForward, d.MinDelayReply = d.DelayForward, d.DelayReply
 		}
-		a.ask(ctx, m)
 		if d.Close == CloseBefore {
 			break
 		}
@@ -217,11 +212,10 @@ func (c *Chain) decide(ctx context.Context, beforeWait func() context.Context, r
 	return d
 }
 
-// allowInterrupt lets the guest end the delays that it is about to add.
+// allowInterrupt lets the guest end the delays that it has added.
 func (d *Decision) allowInterrupt(guest Policy) {
 	if ending, ok := guest.(interface{ Done() <-chan struct{} }); ok {
 		d.Interrupt = ending.Done()
-		d.MinDelayForward, d.MinDelayReply = d.DelayForward, d.DelayReply
 	}
 }
 

@@ -24,9 +24,9 @@ type Decision struct {
 	DeadLetters              []DeadLetter // of all policies, in order
 	DryRuns                  []DryRun     // likewise
 
-	// Interrupt is closed when the delays of the guest end early: see Chain.Invite. Only those of the other policies then
-	// remain, which are MinDelayForward and MinDelayReply. It may be nil.
-	Interrupt                      <-chan struct{}
+	// Interrupt is closed when the delays of the guest end early: see Chain.Invite. It may be nil.
+	Interrupt <-chan struct{}
+	// MinDelayForward and MinDelayReply are the delays of all policies but the guest. They remain after an Interrupt.
 	MinDelayForward, MinDelayReply time.Duration
 }
 

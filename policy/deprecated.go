@@ -88,3 +88,12 @@ func (c *Chain) EndTransaction(context.Context, *TransactionEnd) *Decision { ret
 //
 // Deprecated: It has no effect. Policies are not told about transactions.
 func (c *Chain) TransactionEnded(*TransactionEnd, int16) {}
+
+// DelaysByRule reports whether a decision delays its request, and rules had a part in that decision.
+//
+// Deprecated: Use Decision.MinDelayForward. The proxy treats the delays of all policies alike.
+func (c *Chain) DelaysByRule(d *Decision) bool {
+	return d.DelayForward > 0 && slices.ContainsFunc(c.members, func(m *member) bool {
+		return m.rules != nil && m.rules.Acts() && slices.ContainsFunc(d.Trail, func(s Step) bool { return s.Policy == m.name && s.Took > 0 })
+	})
+}

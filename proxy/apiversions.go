@@ -100,8 +100,11 @@ func (r *responses) versions(frame []byte, body int) []byte {
 func (s *Server) learnVersions(keys []kmsg.ApiVersionsResponseApiKey, upstream string) {
 	for _, k := range keys {
 		s.noteOffered(k, upstream)
-		if k.ApiKey == codec.KeyMetadata {
+		switch k.ApiKey {
+		case codec.KeyMetadata:
 			s.topology.Names.NoteVersions(k.MinVersion, k.MaxVersion)
+		case codec.KeyShareFetch:
+			s.brokerAt(upstream).recordLimit.Store(k.MaxVersion >= frames.RecordLimitVersion)
 		}
 	}
 }

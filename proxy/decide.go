@@ -50,9 +50,22 @@ func (r *requests) decide(x *exchange) error {
 		return r.connectionGone(o, err)
 	}
 	s.metrics.decided(o.Decision)
-	r.noteDecision(o)
+	r.heldUp = r.heldUp || o.Decision.MinDelayForward > 0 || stop != nil && time.Since(o.Request.Received) > longDecision
+	if !hasDeliveries(&o.Request) || o.Decision.Gone {
+		return nil
+	}
+	s.metrics.countDecisions(o.Decision)
+	pollsEnd := r.pauseIfFailed(o)
+
+	// The close releases the records. They would go from one waiting member to the next, and use up a delivery with each.
+	if wait := time.Until(pollsEnd); o.Decision.Close == policy.CloseBefore && wait > 0 {
+		_ = r.h.Delay(wait) // it fails only if the connection has ended
+	}
 	return nil
 }
+
+// longDecision is the time after which it is worth a system call to see whether the client is still there.
+const longDecision = 10 * time.Millisecond
 
 // noteDeciding lets the audit journal a request before a policy waits. What the policy does meanwhile may outlast a crash.
 func (r *requests) noteDeciding(o *policy.Outcome) {
@@ -109,14 +122,13 @@ func (r *requests) apply(x *exchange, body int) ([]byte, error) {
 	return instead, nil
 }
 
-// yieldFetch lets a fetch that a rule has delayed take no records, because its member may have stopped meanwhile. The answer
-// waits a little, or the member would fetch again at once, and get its released records before the others.
-func (x *exchange) yieldFetch(frame []byte, body int) {
-	x.empty = frames.TakeNothing(frame, body, x.version)
+// delayAnswer lets the answer wait for at least d.
+func (x *exchange) delayAnswer(d time.Duration) {
 	if x.edit == nil {
 		x.edit = &answerEdit{}
 	}
-	x.edit.delay.full = max(x.edit.delay.full, min(x.outcome.Decision.DelayForward/10, pausedFetchWait))
+	x.edit.delay.full = max(x.edit.delay.full, d)
+	x.edit.delay.least = max(x.edit.delay.least, d)
 }
 
 // refusal returns the reason why a request is not forwarded.

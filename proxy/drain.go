@@ -29,7 +29,6 @@ const (
 const (
 	drainLook  = 20 * time.Millisecond // between two checks of the connections
 	drainTell  = time.Second           // between two log lines
-	holdBack   = 50 * time.Millisecond // delay of an answer without records, since clients ask again at once
 	lastChance = time.Second           // time for a share consumer to send its next fetch, which ends its session
 )
 
@@ -89,6 +88,7 @@ func (s *Server) close() <-chan struct{} {
 	go func() {
 		s.work.Wait()
 		s.requestCounts.Sweep(time.Now(), true)
+		s.fetchLimits.Close()
 		s.topology.Monitor.Close()
 		s.loops.Close()
 		close(idle)
@@ -156,27 +156,19 @@ func (s *Server) tellDrain() {
 	line.Msg("draining")
 }
 
-// duringDrain handles a request that arrives during a drain. A share fetch then takes no new records. Once its member holds
-// nothing, the fetch is replaced by a request that ends the member's share session. This is needed because brokers
-// notice a closed connection late: records that the member gets over its next connection would count as part of the old
-// session.
-func (r *requests) duringDrain(x *exchange, req *policy.Request, frame []byte, body int) (instead []byte) {
-	if x.key != codec.KeyShareFetch || req.ClosesSession() {
+// endSession returns a request that ends the share session in place of a fetch, if a drain is closing connections and the member
+// holds nothing. Otherwise it returns nil. This is needed because brokers notice a closed connection late: records that the
+// member gets over its next connection would count as part of the old session.
+func (r *requests) endSession(x *exchange, req *policy.Request, frame []byte, body int) (instead []byte) {
+	if r.c.srv.stage.Load() != parting || x.key != codec.KeyShareFetch || req.ClosesSession() {
 		return nil
 	}
-	if concernsAcknowledgements(req) {
-		x.empty = frames.TakeNothing(frame, body, x.version)
+	if concernsAcknowledgements(req) || r.c.holds() {
 		return nil
 	}
-	if r.c.srv.stage.Load() == parting && !r.c.holds() {
-		r.left = true
-		*x = exchange{correlationID: x.correlationID, key: codec.KeyShareAcknowledge, version: x.version, need: ours}
-		return frames.EndSession(req, frame, body, x.version)
-	}
-	if x.empty = frames.TakeNothing(frame, body, x.version); x.empty {
-		x.edit = &answerEdit{delay: delay{full: holdBack}}
-	}
-	return nil
+	r.left = true
+	*x = exchange{correlationID: x.correlationID, key: codec.KeyShareAcknowledge, version: x.version, need: ours}
+	return frames.EndSession(req, frame, body, x.version)
 }
 
 // stays reports whether a request may still go to the broker. Clients repeat requests that got no answer.

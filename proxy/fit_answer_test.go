@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/gate"
 )
 
 // If a policy changes the answer to a fetch, that answer must fit in memory. Other fetches pass as they are.
@@ -19,8 +20,8 @@ func TestEditedAnswersFit(t *testing.T) {
 		want     int32
 	}{
 		"withheld, little memory": {withhold, 8 << 20, 512 << 10},
-		"withheld, the default":   {withhold, 0, usualFetch},
-		"passed, little memory":   {policy.Verdict{}, 8 << 20, usualFetch},
+		"withheld, the default":   {withhold, 0, gate.UsualFetch},
+		"passed, little memory":   {policy.Verdict{}, 8 << 20, gate.UsualFetch},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, src source) {
@@ -34,7 +35,8 @@ func TestEditedAnswersFit(t *testing.T) {
 				q := kmsg.NewPtrShareFetchRequest()
 				q.GroupID, q.MemberID = new("g"), new("m")
 				q.ShareSessionEpoch = 1
-				q.MaxBytes = usualFetch
+				q.MaxRecords = 500
+				q.MaxBytes = gate.UsualFetch
 				q.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: withhold.Edits[0].TopicID, Partitions: []kmsg.ShareFetchRequestTopicPartition{{
 					Partition:              withhold.Edits[0].Partition,
 					AcknowledgementBatches: []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{{AcknowledgeTypes: []int8{policy.Accept}}}}}}}

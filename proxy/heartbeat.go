@@ -28,13 +28,26 @@ func (r *requests) noteHeartbeat(frame []byte, version int16) {
 	}
 }
 
-// heartbeat lets the policies decide about a ShareGroupHeartbeat. It is called only if a policy wants heartbeats.
-// Observers learn only of heartbeats that a policy changes or refuses.
+// readsHeartbeats reports whether a policy or a rule wants heartbeats.
+func (s *Server) readsHeartbeats() bool { return s.cfg.Policies.Asks(false) || s.removesMembers() }
+
+// heartbeat is the way of a ShareGroupHeartbeat that a policy or a rule wants.
 func (r *requests) heartbeat(x *exchange, frame []byte, body int) error {
 	m := readHeartbeat(frame[body:], x.version)
 	if m == nil {
 		return nil // leave it to the broker
 	}
+	if r.c.srv.cfg.Policies.Asks(false) {
+		if err := r.decideHeartbeat(x, m, frame, body); err != nil {
+			return err
+		}
+	}
+	r.removeMember(x, m, frame, body)
+	return nil
+}
+
+// decideHeartbeat lets the policies decide. Observers learn only of heartbeats that a policy changes or refuses.
+func (r *requests) decideHeartbeat(x *exchange, m *kmsg.ShareGroupHeartbeatRequest, frame []byte, body int) error {
 	o := r.remember(policy.GroupRequest, frame)
 	o.Request.Carrier, o.Request.GroupID, o.Request.MemberID = policy.NoCarrier, []byte(m.GroupID), []byte(m.MemberID)
 	o.Request.Records = r.c.srv.leases.Everywhere(m.GroupID, m.MemberID) // the member's records came over other connections
@@ -54,8 +67,27 @@ func (r *requests) heartbeat(x *exchange, frame []byte, body int) error {
 	return nil
 }
 
-// heartbeatAnswer reads the broker's answer for the observers.
-func (r *responses) heartbeatAnswer(frame []byte, body int) {
+// heartbeatAnswer is the way of the answer to a heartbeat that a policy or a rule has acted on. It returns the frame to send
+// instead, or nil.
+func (r *responses) heartbeatAnswer(frame []byte, body int) (instead []byte, err error) {
+	if r.x.need&removed != 0 {
+		if instead, err = r.hideLeave(frame, body); err != nil {
+			return nil, r.unread(err)
+		}
+		if r.x.source != nil {
+			r.countHeartbeat(frame)
+		}
+	}
+	if instead != nil {
+		r.observeHeartbeat(instead, body)
+	} else {
+		r.observeHeartbeat(frame, body)
+	}
+	return r.applyEdit(r.x, frame, body, instead)
+}
+
+// observeHeartbeat reads an answer for the observers.
+func (r *responses) observeHeartbeat(frame []byte, body int) {
 	m := kmsg.NewPtrShareGroupHeartbeatResponse()
 	if m.SetVersion(r.x.version); m.ReadFrom(frame[body:]) != nil {
 		r.observeReply(policy.Reply{State: policy.Unreadable})

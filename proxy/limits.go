@@ -3,7 +3,6 @@ package proxy
 import (
 	"fmt"
 
-	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
@@ -33,17 +32,6 @@ func newLimits(c *Config) limits {
 // buffered returns how many bytes are held in all budgets.
 func (l *limits) buffered() int64 {
 	return l.answers.Used() + l.requests.Used() + l.strangers.Used()
-}
-
-// usualFetch is how many bytes the client libraries ask for by default.
-const usualFetch = 50 << 20
-
-// fitAnswer makes a ShareFetch ask for less if a policy changes its answer, and memory is small. That answer is held
-// whole. If it did not fit, the connection would end, and its records would lose a delivery that nobody has seen.
-func (l *limits) fitAnswer(frame []byte, body int) {
-	if l.answers.Size < 2*usualFetch {
-		frames.TakeAtMost(frame, body, int32(l.answers.Size/8)) // leaves room for the fetches from other brokers
-	}
 }
 
 // frame checks the size prefix of a frame. It must be at least least and at most the limit.

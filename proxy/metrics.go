@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/admission"
 	"github.com/ackproxy/ackproxy/proxy/internal/topology"
@@ -32,7 +33,9 @@ type metrics struct {
 	failures    *prometheus.CounterVec   // policy, done
 	dryRuns     *prometheus.CounterVec   // policy, would
 	results     *prometheus.CounterVec   // policy, result
+	limited     *prometheus.CounterVec   // reason
 	paused      prometheus.GaugeFunc
+	rulePauses  rulePauseCollector
 	took        [3]prometheus.Observer // the series of upstream, by carrier: looking one up would cost more than the observation
 	buffered    prometheus.GaugeFunc
 	held        prometheus.GaugeFunc
@@ -62,11 +65,13 @@ func newMetrics(s *Server) *metrics {
 			Help: "Time from forwarding an audited request to the broker's answer.", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 16)}, []string{"api"}),
 		decision: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "ackproxy_policy_seconds",
 			Help: "Time that a policy took for a decision.", Buckets: prometheus.ExponentialBuckets(0.000005, 4, 10)}, []string{"policy"}),
-		failures: counter("policy_failures_total", "Decisions that a policy failed to make, by what was done instead.", "policy", "done"),
-		dryRuns:  counter("policy_dry_run_records_total", "Records on which a policy would have acted without dry_run, by the action.", "policy", "would"),
-		results:  counter("policy_decisions_total", "Decisions about delivered records that a policy was asked for: made or failed. Failed probes count too.", "policy", "result"),
+		failures:   counter("policy_failures_total", "Decisions that a policy failed to make, by what was done instead.", "policy", "done"),
+		dryRuns:    counter("policy_dry_run_records_total", "Records on which a policy would have acted without dry_run, by the action.", "policy", "would"),
+		results:    counter("policy_decisions_total", "Decisions about delivered records that a policy was asked for: made or failed. Failed probes count too.", "policy", "result"),
+		limited:    counter("limited_fetches_total", "Fetches that the proxy has let take no records or fewer, by the reason.", "reason"),
+		rulePauses: rulePauseCollector{srv: s},
 		paused: prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_paused_groups",
-			Help: "Share groups that get no records, or only single ones, because a policy has failed to decide."}, func() float64 { return float64(s.pauses.Count()) }),
+			Help: "Share groups that get no records, or only single ones, because a policy has failed to decide or is down."}, func() float64 { return float64(s.pausedGroups()) }),
 		buffered: prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_buffered_bytes",
 			Help: "Memory in use for buffered messages. protocol.max_buffered limits it."},
 			func() float64 { return float64(s.limits.buffered()) }),
@@ -109,6 +114,9 @@ func (m *metrics) begin(policies *policy.Chain) {
 	m.saslRefused.WithLabelValues()
 	m.total.WithLabelValues("client", "tls_error")
 	m.total.WithLabelValues("broker", "dial_error")
+	for _, reason := range fetchlimit.Reasons {
+		m.limited.WithLabelValues(string(reason))
+	}
 	policies.Failures(func(name string, done policy.FailureMode) {
 		m.failures.WithLabelValues(name, done.String())
 		m.results.WithLabelValues(name, "made")
@@ -117,12 +125,21 @@ func (m *metrics) begin(policies *policy.Chain) {
 }
 
 func (m *metrics) register(r prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.saslRefused, m.unmapped, m.throttled, m.tables, m.upstream, m.decision, m.failures, m.dryRuns, m.results, m.paused, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages, m.routes} {
+	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.saslRefused, m.unmapped, m.throttled, m.tables, m.upstream, m.decision, m.failures, m.dryRuns, m.results, m.limited, m.paused, m.rulePauses, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages, m.routes} {
 		if err := r.Register(c); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// countDecisions counts the results of the policies that were asked about delivered records.
+func (m *metrics) countDecisions(d *policy.Decision) {
+	for i := range d.Trail {
+		if step := &d.Trail[i]; step.Took > 0 { // otherwise the policy was not asked
+			m.countDecision(step.Policy, step.Err)
+		}
+	}
 }
 
 // decided counts how long policies took, and how often they failed.

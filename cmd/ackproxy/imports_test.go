@@ -59,6 +59,7 @@ var layers = map[string]map[string]string{
 		"apierror":  ``,
 		"frametest": ``,
 		"frames":    `relay|leases`,
+		"gate":      `frames`,
 		"admission": `relay|frames`,
 		"topology":  `relay|frames`,
 	},

@@ -88,6 +88,14 @@ func (a *Answer) Add(r Range) bool {
 	return true
 }
 
+// Records returns the number of offsets that the answer delivers.
+func (a *Answer) Records() (n int64) {
+	for _, r := range a.ranges {
+		n += min(max(r.Last-r.First+1, 0), policy.MostCounted)
+	}
+	return n
+}
+
 // Deliver notes what an answer delivers.
 func (m *Member) Deliver(a *Answer) {
 	like := span{acquired: a.At, lock: a.Lock}

@@ -1,9 +1,9 @@
 // Package pause stops the deliveries to a share group while a policy cannot decide about its acknowledgements. Otherwise each
 // failure would use up a delivery of its records.
 //
-// A pause ends when a probe succeeds. But a probe cannot tell an outage from a request that will always fail, and some policies allow
-// none. So after a while the group gets single records, as through a half-open circuit breaker, until the policy has decided
-// about a similar request and the redelivered records have passed.
+// A pause ends as soon as there is evidence that the policy works again: the records that have failed pass, or a probe succeeds
+// that has failed before. Without evidence, the group gets single records after a while, as through a half-open circuit breaker.
+// If those pass for a few seconds, the pause ends. If one fails, the next pause is longer.
 package pause
 
 import (
@@ -39,25 +39,17 @@ var backoff = [...]struct{ shortest, longest time.Duration }{
 
 const (
 	longestProbeInterval = 4 * time.Second
-	// remembered is for how long after its end a pause makes the next one longer.
-	remembered = time.Minute
+	// trialTime is for how long single records must pass. A failure within that time after a pause continues the same outage.
+	trialTime = 3 * time.Second
+	// remembered is for how long a failure of the same records continues it. They may come again only after their lock.
+	remembered = 2 * time.Minute
 )
-
-// Request describes a request that acknowledges records which a broker has delivered to the group.
-type Request struct {
-	Redelivered bool  // it was not the first delivery of all of them
-	Types       uint8 // a bit for each of Release, Reject and Renew: many policies have no work with an Accept
-}
 
 // Failure is a failed decision.
 type Failure struct {
-	Request
-	Policy  string
-	Err     error
-	Lasting bool                        // the policy has tried for a while itself
-	Probe   func(context.Context) error // nil if the policy allows none
-	// Partial says that a probe may succeed although real requests fail, as when it lacks the records of a closed connection.
-	Partial bool
+	Policy string
+	Err    error
+	Probe  func(context.Context) error // nil if the policy allows none
 	// Polls is for how long the group's fetches that are under way can still get records.
 	Polls time.Duration
 }
@@ -75,58 +67,62 @@ type Groups struct {
 }
 
 type pause struct {
-	state    State
-	level    int // in backoff
-	policy   string
-	types    uint8
-	partial  bool
-	proven   bool // the policy has since decided about a similar request
+	state  State
+	level  int // in backoff
+	policy string
+	failed records // whose decision has failed, and that have not passed since
+
 	pollsEnd time.Time
+	trial    time.Time          // since when single records pass
+	ended    time.Time          // when the state became Running
+	stopWait context.CancelFunc // ends the probes
 }
 
-// State returns the state of a group.
-func (g *Groups) State(group []byte) State {
+// State returns the state of a group, and the policy that has failed.
+func (g *Groups) State(group []byte) (state State, policy string) {
 	if !g.any.Load() {
-		return Running
+		return Running, ""
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if p := g.groups[string(group)]; p != nil {
-		return p.state
+	p := g.groups[string(group)]
+	if p == nil {
+		return Running, ""
 	}
-	return Running
+	g.endTrial(string(group), p)
+	return p.state, p.policy
 }
 
-// Count returns how many groups are paused or half open.
-func (g *Groups) Count() (n int) {
+// Names returns the groups that are paused or half open.
+func (g *Groups) Names() (names []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, p := range g.groups {
+	for name, p := range g.groups {
+		g.endTrial(name, p)
 		if p.state != Running {
-			n++
+			names = append(names, name)
 		}
 	}
-	return n
+	return names
 }
 
-// Fail pauses a group. It calls describe only if the group is not paused yet. The result is the time until which earlier fetches can
-// still get records.
-func (g *Groups) Fail(group string, describe func() Failure) time.Time {
+// Fail pauses a group, because the decision about delivered records has failed. It calls describe only if the group is not paused
+// yet. The result is the time until which earlier fetches can still get records.
+func (g *Groups) Fail(group string, held []policy.Held, describe func() Failure) time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	before := g.groups[group]
 	if before != nil && before.state == Paused {
+		before.failed.add(held)
 		return before.pollsEnd
 	}
 	f := describe()
-	p := &pause{state: Paused, policy: f.Policy, types: f.Types, partial: f.Partial, pollsEnd: time.Now().Add(f.Polls)}
-	if before != nil && !before.proven {
+	p := &pause{state: Paused, policy: f.Policy, failed: records{}, pollsEnd: time.Now().Add(f.Polls)}
+	if before != nil && (before.state == HalfOpen || time.Since(before.ended) < trialTime || before.failed.hasAny(held)) {
 		p.level = min(before.level+1, len(backoff)-1)
-		p.partial = p.partial || before.partial || before.state == Running && f.Redelivered // the last probe has misled
+		p.failed = before.failed
 	}
-	if f.Lasting {
-		p.level = max(p.level, 1)
-	}
+	p.failed.add(held)
 	if caused(f.Err, policy.ErrDown) { // another crash would pause all groups
 		f.Probe = nil
 	}
@@ -136,44 +132,66 @@ func (g *Groups) Fail(group string, describe func() Failure) time.Time {
 	g.groups[group] = p
 	g.any.Store(true)
 	g.Log.Warn().Str("group", group).Str("policy", f.Policy).Err(f.Err).Msg("ackproxy pauses the deliveries to a group, because a policy has failed")
-	g.Work.Go(func() { g.run(group, p, f.Probe) })
+	ctx, cancel := context.WithCancel(g.Context)
+	p.stopWait = cancel
+	g.Work.Go(func() { g.run(ctx, group, p, f.Probe) })
 	return p.pollsEnd
 }
 
-// Succeed notes a decision without a failure. asked reports whether a policy had a part in it.
-func (g *Groups) Succeed(group []byte, describe func() Request, asked func(policy string) bool) {
+// Succeed notes a decision about delivered records without a failure.
+func (g *Groups) Succeed(group []byte, held []policy.Held) {
 	if !g.any.Load() {
 		return
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p := g.groups[string(group)]
-	if p == nil || p.state == Paused {
+	if p == nil {
 		return
 	}
-	r := describe()
-	if asked(p.policy) && (p.types == 0 || p.types&r.Types != 0) {
-		p.proven = true
-	}
-	if p.state == HalfOpen && p.proven && !r.Redelivered {
+	p.failed.remove(held)
+	switch {
+	case len(p.failed) == 0:
 		g.resume(string(group), p)
+	case p.state == HalfOpen && p.trial.IsZero():
+		p.trial = time.Now()
+	}
+}
+
+// endTrial is for records that do not come again: another proxy has got them, or the broker has given them up.
+func (g *Groups) endTrial(group string, p *pause) {
+	if !p.trial.IsZero() && time.Since(p.trial) >= trialTime {
+		g.resume(group, p)
 	}
 }
 
 func (g *Groups) resume(group string, p *pause) {
+	if p.state == Running {
+		return
+	}
 	p.state = Running
+	p.ended = time.Now()
+	p.stopWait()
 	g.Log.Info().Str("group", group).Msg("the deliveries to a group go on")
 }
 
-func (g *Groups) run(group string, p *pause, probe func(context.Context) error) {
-	recovered := g.wait(p, probe)
-	for g.Down() && g.Context.Err() == nil {
-		_ = contexts.Sleep(g.Context, backoff[0].shortest)
+// run ends a pause unless Succeed does so first, and later forgets it.
+func (g *Groups) run(ctx context.Context, group string, p *pause, probe func(context.Context) error) {
+	defer p.stopWait()
+	result := g.wait(ctx, p.level, probe)
+	for g.Down() && ctx.Err() == nil {
+		_ = contexts.Sleep(ctx, backoff[0].shortest)
 	}
 	g.mu.Lock()
-	p.state = HalfOpen
-	if recovered && !p.partial {
+	switch {
+	case p.state != Paused:
+	case result == recovered, result == neverFailed && p.level == 0:
 		g.resume(group, p)
+	case result == notKnown && p.level == 0: // a single failure does not keep an idle group on trial
+		p.state = HalfOpen
+		p.trial = time.Now()
+	default:
+		p.state = HalfOpen
 	}
 	g.mu.Unlock()
 
@@ -186,30 +204,45 @@ func (g *Groups) run(group string, p *pause, probe func(context.Context) error) 
 	}
 }
 
-// wait waits for the end of a pause, and reports whether a probe has succeeded.
-func (g *Groups) wait(p *pause, probe func(context.Context) error) bool {
-	ctx, cancel := context.WithTimeout(g.Context, backoff[p.level].longest)
+// evidence is what probes have shown.
+type evidence uint8
+
+const (
+	notKnown evidence = iota
+	failing
+	neverFailed // a probe may not meet the fault, as when it lacks the records of a closed connection
+	recovered
+)
+
+// wait waits for the end of a pause.
+func (g *Groups) wait(ctx context.Context, level int, probe func(context.Context) error) (result evidence) {
+	shortestEnd := time.Now().Add(backoff[level].shortest)
+	ctx, cancel := context.WithTimeout(ctx, backoff[level].longest)
 	defer cancel()
-	first := backoff[0].shortest
-	if probe == nil || p.partial {
-		first = backoff[p.level].shortest
-	}
-	_ = contexts.Sleep(ctx, first)
-	for interval := backoff[0].shortest; probe != nil && ctx.Err() == nil; interval = min(2*interval, longestProbeInterval) {
-		if !g.Down() {
-			err := probe(ctx)
-			if err == nil {
-				return true
-			}
-			// Further probes would keep the policy from the other groups.
-			blocks := caused(err, context.DeadlineExceeded) && (p.level > 0 || interval >= time.Second)
-			if blocks || caused(err, policy.ErrDown) {
-				<-ctx.Done()
-			}
+	for interval := backoff[0].shortest; probe != nil; interval = min(2*interval, longestProbeInterval) {
+		if contexts.Sleep(ctx, interval) != nil {
+			return result
 		}
-		_ = contexts.Sleep(ctx, interval)
+		if g.Down() {
+			continue
+		}
+		err := probe(ctx)
+		if err == nil && result == failing {
+			return recovered
+		}
+		if err == nil {
+			result = neverFailed
+			break
+		}
+		result = failing
+		// Further probes would keep the policy from the other groups.
+		blocks := caused(err, context.DeadlineExceeded) && (level > 0 || interval >= time.Second)
+		if blocks || caused(err, policy.ErrDown) {
+			<-ctx.Done()
+		}
 	}
-	return false
+	_ = contexts.Sleep(ctx, time.Until(shortestEnd))
+	return result
 }
 
 // caused reports whether a request may itself have caused a kind of failure.

@@ -3,7 +3,6 @@ package pause
 import (
 	"context"
 	"io"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -13,6 +12,15 @@ import (
 
 	"github.com/ackproxy/ackproxy/policy"
 )
+
+func stateOf(g *Groups) State {
+	state, _ := g.State([]byte("a"))
+	return state
+}
+
+func offsetsHeld(first, last int) []policy.Held {
+	return []policy.Held{{Acquired: []policy.Acquisition{{First: int64(first), Last: int64(last)}}}}
+}
 
 // A member gets 100 records at a time, and rejects every tenth. In an outage, requests with a Reject fail, and all their records
 // come again, up to five times.
@@ -54,34 +62,75 @@ func TestOutage(t *testing.T) {
 			next, givenUp := 0, 0
 			for ; next < len(deliveries) && time.Since(began) < c.done; time.Sleep(10 * time.Millisecond) {
 				synctest.Wait()
-				end := min(next+[]int{Running: 100, Paused: 0, HalfOpen: 1}[g.State([]byte("a"))], len(deliveries))
+				end := min(next+[]int{Running: 100, Paused: 0, HalfOpen: 1}[stateOf(&g)], len(deliveries))
 				if end == next {
 					continue
 				}
-				f.Request = Request{Redelivered: slices.Max(deliveries[next:end]) > 0}
+				held, rejects := offsetsHeld(next, end-1), false
 				for i := next; i < end; i++ {
 					deliveries[i]++
-					if i%10 == 5 {
-						f.Types = 1 << policy.Reject
-					}
+					rejects = rejects || i%10 == 5
 				}
-				if f.Types != 0 && time.Since(began) < c.outage || c.probe == "fails" && next <= 55 && 55 < end {
-					g.Fail("a", func() Failure { return f })
+				if rejects && time.Since(began) < c.outage || c.probe == "fails" && next <= 55 && 55 < end {
+					g.Fail("a", held, func() Failure { return f })
 				} else {
-					g.Succeed([]byte("a"), func() Request { return f.Request }, func(string) bool { return true })
+					g.Succeed([]byte("a"), held)
 					next = end
 				}
 				for ; next < end && deliveries[next] == 5; next++ {
 					givenUp++
 				}
 			}
-			if givenUp > c.givenUp || next < len(deliveries) || g.Count() != 0 {
-				t.Errorf("%s: %d of %d records are given up, %d paused groups", name, givenUp, next, g.Count())
+			time.Sleep(trialTime) // records that were given up never pass
+			if givenUp > c.givenUp || next < len(deliveries) || len(g.Names()) != 0 {
+				t.Errorf("%s: %d of %d records are given up, %d paused groups", name, givenUp, next, len(g.Names()))
 			}
 			g.Work.Wait()
 			if len(g.groups) > 0 {
 				t.Errorf("%s: the group is never forgotten", name)
 			}
+		})
+	}
+}
+
+// The policy fails once, and allows no probe. No later request is like the one that has failed.
+func TestPolicyThatWorksAgain(t *testing.T) {
+	for name, c := range map[string]struct {
+		failures int  // in a row, of the same records
+		repeated bool // the client repeats its request, with success
+		within   time.Duration
+	}{
+		"the request is repeated":              {1, true, 0},
+		"it is repeated after three failures":  {3, true, 0},
+		"it is not repeated":                   {1, false, 4 * time.Second},
+		"its records go to another proxy then": {2, false, 8 * time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := Groups{Context: t.Context(), Down: func() bool { return false }, Log: zerolog.Nop(), Work: new(sync.WaitGroup)}
+			for range 3 { // a later failure of other records is no worse than the first
+				for range c.failures {
+					for stateOf(&g) == Paused {
+						time.Sleep(time.Second)
+					}
+					g.Fail("a", offsetsHeld(0, 9), func() Failure { return Failure{Err: policy.ErrDown} })
+				}
+				if c.repeated {
+					g.Succeed([]byte("a"), offsetsHeld(0, 9))
+				}
+				began := time.Now()
+				for next := 1000; stateOf(&g) != Running; next++ {
+					time.Sleep(100 * time.Millisecond)
+					if stateOf(&g) == HalfOpen {
+						g.Succeed([]byte("a"), offsetsHeld(next, next))
+					}
+				}
+				if took := time.Since(began); took > c.within {
+					t.Errorf("%s: the pause has ended after %v, want %v at most", name, took, c.within)
+				}
+				g.Succeed([]byte("a"), offsetsHeld(0, 9))
+				time.Sleep(10 * time.Second)
+			}
+			g.Work.Wait()
 		})
 	}
 }

@@ -37,6 +37,8 @@ func SpeaksTLS(context.Context, net.Conn) (bool, error) {
 // wasReset cannot tell on this system. The end of the connection is noticed after the wait.
 func wasReset(net.Conn) bool { return false }
 
+func peerHasClosed(net.Conn) bool { return false }
+
 // unanswered cannot tell on this system, so the time-outs of its TCP apply.
 func unanswered(net.Conn) time.Duration { return 0 }
 

@@ -35,6 +35,12 @@ func control(c net.Conn, f func(fd int) error) {
 // wasReset reports whether the peer has reset the connection. It does not read from it.
 func wasReset(c net.Conn) bool { return tcpInfo(c).State == unix.BPF_TCP_CLOSE }
 
+// peerHasClosed reports whether the peer has closed or reset the connection. It does not read from it.
+func peerHasClosed(c net.Conn) bool {
+	state := tcpInfo(c).State
+	return state == unix.BPF_TCP_CLOSE_WAIT || state == unix.BPF_TCP_CLOSE
+}
+
 // unanswered returns for how long a peer has sent no TCP acknowledgement, if it has missed several in a row. Otherwise it
 // returns 0.
 func unanswered(c net.Conn) time.Duration {

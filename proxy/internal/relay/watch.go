@@ -74,6 +74,9 @@ func (w *watch) stop() {
 	}
 }
 
+// ClientHasClosed reports whether the client is known to have closed its side, even if that was not read yet.
+func (c *Conn) ClientHasClosed() bool { return peerHasClosed(c.Up.src) }
+
 // errReset is the error that a read from the client would return if the proxy were reading.
 var errReset = fmt.Errorf("read from %w: %w", Client, syscall.ECONNRESET)
 

@@ -1,0 +1,82 @@
+// Package fetchlimit describes the limits that the proxy puts on the fetches of share groups, and keeps track of those in force.
+// The policy rules makes limits, the proxy applies them, and the audit log states them.
+package fetchlimit
+
+import (
+	"context"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// Reason says why a fetch is limited. Its text is in the audit log and in metrics.
+type Reason string
+
+// The reasons.
+const (
+	ByRule       Reason = event.ReasonRule
+	PolicyDown   Reason = event.ReasonPolicyDown
+	PolicyFailed Reason = event.ReasonPolicyFailed
+	Drain        Reason = event.ReasonDrain
+	Delay        Reason = event.ReasonDelay
+	Undelivered  Reason = event.ReasonUndelivered
+	Memory       Reason = event.ReasonMemory
+)
+
+// Reasons has all reasons.
+var Reasons = []Reason{ByRule, PolicyDown, PolicyFailed, Drain, Delay, Undelivered, Memory}
+
+// brief reports whether a reason concerns single fetches, and not a state that has an end of its own.
+func (r Reason) brief() bool { return r == Delay || r == Undelivered || r == Memory }
+
+// Limit is one reason to let fetches take fewer records than they ask for. Equal values are the same limit.
+type Limit struct {
+	Reason Reason
+	Policy string // that has the rule, is down, or has failed
+	Rule   string
+	Match  string // the conditions of the rule, in words
+
+	Pause      bool
+	Leave      bool      // the members also leave their group
+	MaxRecords int32     // 0: no limit
+	Rate       float64   // records a second for each member; 0: no limit
+	Until      time.Time // in UTC; zero: it does not expire
+	DryRun     bool
+	AllMembers bool // it applies to each member of its groups that uses this proxy
+}
+
+// Rules is a set of rules that may limit fetches. Its methods return at once.
+type Rules interface {
+	// FetchLimits appends the limits for the member that has sent a request. It reads only who that is.
+	FetchLimits(to []Limit, r *policy.Request) []Limit
+	// RemovesMembers reports whether any rule may make members leave their group.
+	RemovesMembers() bool
+	// InForce reports whether a limit from FetchLimits still has its rule.
+	InForce(Limit) bool
+	// CountFetch counts a fetch that a limit has met, if the limit is from these rules.
+	CountFetch(Limit)
+}
+
+// Hooks connect a proxy to the rest of the program. All fields are optional.
+type Hooks struct {
+	Rules []Rules
+	// DownPolicy names a policy that pauses all deliveries because its process is down.
+	DownPolicy func() string
+	// Report is told of the start and the end of each limit, and each minute in between. It may wait.
+	Report func(kind string, c *event.Control)
+}
+
+type contextKey struct{}
+
+// NewContext returns a context that gives the hooks to proxy.Server.Serve. They are not in its Config, because only this
+// module can use them.
+func NewContext(ctx context.Context, h Hooks) context.Context {
+	return context.WithValue(ctx, contextKey{}, h)
+}
+
+// FromContext returns the hooks of a context, or the zero value.
+func FromContext(ctx context.Context) Hooks {
+	h, _ := ctx.Value(contextKey{}).(Hooks)
+	return h
+}

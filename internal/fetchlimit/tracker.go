@@ -1,0 +1,262 @@
+package fetchlimit
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+const (
+	checkInterval  = 250 * time.Millisecond // between two looks at whether the limits are still in force
+	repeatInterval = time.Minute            // readers may lack the earlier lines
+	memberInterval = 2 * time.Second        // the least time between two lines that add members
+	briefEnd       = 30 * time.Second       // without a fetch, after which a brief limit has ended
+	abandonedAfter = 10 * time.Minute       // without a fetch, after which the line is no longer repeated
+
+	maxPerPrincipal = 1024 // limits that the fetches of one principal can begin
+	maxMembers      = 16   // that a line names
+	maxName         = 100  // characters of a member's names
+)
+
+// Member is a member whose group a broker has confirmed.
+type Member struct{ Principal, Group, ID, ClientID string }
+
+// Tracker knows which limits are in force for which groups, and reports their starts and ends. Set the fields before the first
+// call. It is safe for concurrent use.
+type Tracker struct {
+	// InForce reports whether the cause of a limit still exists. It is not asked about brief limits.
+	InForce func(l Limit, group string) bool
+	Report  func(kind string, c *event.Control) // may be nil
+	Log     zerolog.Logger
+
+	mu       sync.Mutex
+	active   map[key]*period
+	begun    map[string]int // how many of them each principal has begun
+	closed   bool
+	stop     chan struct{} // nil unless watch runs
+	watching sync.WaitGroup
+}
+
+type key struct {
+	Limit
+	group string
+}
+
+// period is the time in which a limit is in force for a group.
+type period struct {
+	key
+	principal  string
+	from, last time.Time // of the first and the latest fetch
+	fetches    int64
+	members    map[event.LimitedMember]time.Time // with their latest fetch
+	omitted    time.Time                         // the latest fetch of a member without room in members
+	reported   time.Time                         // zero: never
+	newMember  bool                              // since then
+}
+
+// Note records that a limit has met a request of a member. It returns at once.
+func (t *Tracker) Note(l Limit, m Member) {
+	now := time.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.active[key{l, m.Group}]
+	if p == nil {
+		if t.closed || t.begun[m.Principal] >= maxPerPrincipal {
+			return
+		}
+		p = t.begin(key{l, m.Group}, m.Principal, now)
+	}
+	p.last = now
+	p.fetches++
+	p.noteMember(event.LimitedMember{MemberID: shorten(m.ID), ClientID: shorten(m.ClientID)}, now)
+}
+
+func shorten(name string) string {
+	if len(name) <= maxName {
+		return name
+	}
+	return fmt.Sprintf("%.*s", maxName, name)
+}
+
+func (t *Tracker) begin(k key, principal string, now time.Time) *period {
+	if t.active == nil {
+		t.active = map[key]*period{}
+		t.begun = map[string]int{}
+	}
+	p := &period{key: k, principal: principal, from: now, members: map[event.LimitedMember]time.Time{}}
+	t.active[k] = p
+	t.begun[principal]++
+	if t.stop == nil {
+		stop := make(chan struct{})
+		t.stop = stop
+		t.watching.Go(func() { t.watch(stop) })
+	}
+	return p
+}
+
+func (p *period) noteMember(m event.LimitedMember, now time.Time) {
+	_, known := p.members[m]
+	if !known && len(p.members) == maxMembers {
+		p.newMember = p.newMember || now.Sub(p.omitted) > repeatInterval
+		p.omitted = now
+		return
+	}
+	p.newMember = p.newMember || !known
+	p.members[m] = now
+}
+
+// watch reports until no limit is left.
+func (t *Tracker) watch(stop <-chan struct{}) {
+	tick := time.NewTicker(checkInterval)
+	defer tick.Stop()
+	for t.check() {
+		select {
+		case <-stop:
+			return
+		case <-tick.C:
+		}
+	}
+}
+
+// check reports what is due, and returns false if no limit is left.
+func (t *Tracker) check() bool {
+	for _, p := range t.periods() {
+		inForce := p.Reason.brief() || t.InForce(p.Limit, p.group) // without the lock, because it takes others
+		t.report(t.advance(p, inForce, false))
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.active) == 0 {
+		t.stop = nil
+	}
+	return len(t.active) > 0
+}
+
+// periods returns the limits in force, the oldest first.
+func (t *Tracker) periods() []*period {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.SortedFunc(maps.Values(t.active), func(a, b *period) int { return a.from.Compare(b.from) })
+}
+
+// line is a report about a period.
+type line struct {
+	event.Control
+	first bool
+}
+
+// advance returns the lines that are due for a period, and forgets it at its end.
+func (t *Tracker) advance(p *period, inForce, stopping bool) (due []line) {
+	now := time.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	ended := stopping || !inForce || p.Reason.brief() && now.Sub(p.last) >= briefEnd
+	if p.reported.IsZero() || !ended && p.repeats(now) {
+		maps.DeleteFunc(p.members, func(_ event.LimitedMember, at time.Time) bool { return p.last.Sub(at) > repeatInterval })
+		due = append(due, line{p.describe(event.KindLimited), p.reported.IsZero()})
+		p.reported = now
+		p.newMember = false
+	}
+	if !ended {
+		return due
+	}
+	end := p.describe(event.KindLimitEnded)
+	end.To = inLog(now)
+	if p.Reason.brief() {
+		end.To = inLog(p.last)
+	} else {
+		end.Limit.AtStop = inForce
+	}
+	delete(t.active, p.key)
+	t.begun[p.principal]--
+	if t.begun[p.principal] == 0 {
+		delete(t.begun, p.principal)
+	}
+	return append(due, line{Control: end})
+}
+
+func (p *period) repeats(now time.Time) bool {
+	since := now.Sub(p.reported)
+	if p.newMember && !p.AllMembers && !p.Reason.brief() {
+		return since >= memberInterval
+	}
+	return since >= repeatInterval && now.Sub(p.last) < abandonedAfter
+}
+
+func (p *period) describe(kind string) event.Control {
+	limit := &event.FetchLimit{
+		Group: p.group, Policy: p.Policy, Rule: p.Rule, Match: p.Match,
+		Pause: p.Pause, Leave: p.Leave, MaxRecords: p.MaxRecords, RatePerMember: p.Rate, Until: p.Until, DryRun: p.DryRun,
+		AllMembers: p.AllMembers, MembersOmitted: p.last.Sub(p.omitted) < repeatInterval, Fetches: p.fetches,
+	}
+	members := slices.SortedFunc(maps.Keys(p.members), func(a, b event.LimitedMember) int {
+		return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.MemberID, b.MemberID))
+	})
+	return event.Control{Kind: kind, Reason: string(p.Reason), From: inLog(p.from), Limit: limit, Members: members}
+}
+
+func inLog(t time.Time) time.Time { return t.UTC().Truncate(time.Microsecond) }
+
+func (t *Tracker) report(lines []line) {
+	for i := range lines {
+		t.log(&lines[i])
+		if t.Report != nil {
+			t.Report(lines[i].Kind, &lines[i].Control)
+		}
+	}
+}
+
+// log tells the operator of rules and of policies that are down. Failed policies and drains have log lines of their own.
+func (t *Tracker) log(l *line) {
+	if reason := Reason(l.Reason); reason != ByRule && reason != PolicyDown || l.Limit.AtStop {
+		return
+	}
+	log := t.Log.With().Str("group", l.Limit.Group).Str("reason", l.Reason).Str("policy", l.Limit.Policy).Logger()
+	if l.Limit.Rule != "" {
+		log = log.With().Str("rule", l.Limit.Rule).Bool("dry_run", l.Limit.DryRun).Logger()
+	}
+	switch {
+	case l.Kind == event.KindLimitEnded:
+		log.Info().Msg("a limit on the deliveries to a group has ended")
+	case !l.first:
+	case l.Limit.DryRun:
+		log.Info().Msg("a rule would limit the deliveries to a group")
+	case l.Limit.Pause:
+		log.Warn().Bool("members_leave", l.Limit.Leave).Msg("ackproxy pauses the deliveries to a group")
+	default:
+		log.Info().Msg("ackproxy limits the deliveries to a group")
+	}
+}
+
+// Each calls f for each limit in force, with its group.
+func (t *Tracker) Each(f func(l Limit, group string)) {
+	for _, p := range t.periods() {
+		f(p.Limit, p.group)
+	}
+}
+
+// Close reports the end of all limits. Later calls of Note have no effect.
+func (t *Tracker) Close() {
+	t.mu.Lock()
+	first := !t.closed
+	t.closed = true
+	if t.stop != nil {
+		close(t.stop)
+		t.stop = nil
+	}
+	t.mu.Unlock()
+	t.watching.Wait()
+	if !first {
+		return
+	}
+	for _, p := range t.periods() {
+		t.report(t.advance(p, p.Reason.brief() || t.InForce(p.Limit, p.group), true))
+	}
+}
