@@ -192,7 +192,7 @@ log:
   # format of log lines; auto means text on a terminal and JSON elsewhere (auto, text, json)
   format: auto
 
-# file of rules that change or delay acknowledgements; it adds the policy rules, before dlq
+# file of rules that change or delay acknowledgements, or limit deliveries; it adds the policy rules, before dlq
 rules: ""
 
 # one more policy, for an environment variable: an entry of policies on one line, or none. It comes last, and is

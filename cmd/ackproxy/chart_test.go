@@ -64,8 +64,10 @@ func TestChartFiles(t *testing.T) {
 	generated["$comment"] = "make docs generates this definition and the next from the settings. They must be the last ones."
 	span := `{"type": ["integer", "string"], "pattern": "^(any|[0-9]+ *([.][.] *[0-9]*)?)$"}`
 	rule := schemaRules{
-		"": `{"required": ["name", "match", "do"]}`, "match": `{"required": ["type"]}`, "match.type[]": `{"enum": ["release", "reject", "renew"]}`,
+		"": `{"required": ["name", "match", "do"]}`, "match": `{"required": ["type"]}`, "match.type[]": `{"enum": ["release", "reject", "renew", "fetch"]}`,
 		"match.offsets": span, "match.delivery_count": span, "match.partitions": `{"if": {"type": "integer"}}`, "do.change": `{"enum": ["release", "reject"]}`,
+		"do.pause": `{"const": true}`, "do.rate_per_member": `{"type": ["number", "string"], "exclusiveMinimum": 0}`,
+		"until": `{"type": "string", "pattern": "([Zz]|UTC|utc|:[0-9.]+ ?[+-][0-9:]+)$"}`,
 	}.schemaOf(reflect.TypeFor[rules.Rule](), "", "")
 	compareDocument(t, chart+"values.schema.json", head+"\n    \"config\": "+formatSchema(generated, "    ")+",\n    \"rule\": "+formatSchema(rule, "    ")+"\n  }\n}\n")
 	if len(unused) > 0 {

@@ -15,8 +15,11 @@ import (
 // Type is a type of acknowledgement.
 type Type uint8
 
+// Fetch stands in the place of a Type in a rule that acts on deliveries.
+const Fetch Type = 5
+
 // TypeNames has the name of each Type.
-var TypeNames = [...]string{"gap", "accept", "release", "reject", "renew"}
+var TypeNames = [...]string{"gap", "accept", "release", "reject", "renew", Fetch: "fetch"}
 
 // Selector has the conditions of a rule. A nil field matches everything. Of several values, one must match.
 type Selector struct {
@@ -33,6 +36,9 @@ type Selector struct {
 func (s *Selector) MatchesMember(r *policy.Request) bool {
 	return fits(s.Group, r.GroupID) && fits(s.Member, r.MemberID) && s.MatchesClient(r)
 }
+
+// MatchesGroup checks the name of a group.
+func (s *Selector) MatchesGroup(name string) bool { return pattern.FitsAny(s.Group, name) }
 
 // MatchesClient checks the client of a request.
 func (s *Selector) MatchesClient(r *policy.Request) bool {

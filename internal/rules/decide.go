@@ -21,6 +21,7 @@ const (
 	lastDelivery = "last_delivery"
 	limitAssumed = "limit_assumed"
 	unknown      = "unknown"
+	notFailed    = "given_back"
 )
 
 // skipReasons tells the audit log why a rule has not acted.
@@ -28,6 +29,7 @@ var skipReasons = map[string]string{
 	lastDelivery: "makes no Release of a last delivery",
 	limitAssumed: "releases only first deliveries, because the delivery limit is assumed",
 	unknown:      "is skipped where the record or its topic is not known",
+	notFailed:    "makes no Reject of records that the member gives back as it closes or leaves their partition",
 }
 
 // maxDryRuns limits the ranges of dry runs in a verdict, so that they cannot make it invalid. The metric counts all.
@@ -55,6 +57,7 @@ type evaluation struct {
 	request      *policy.Request
 	limit        func() policy.DeliveryLimit
 	longestDelay func() time.Duration
+	givenBack    func() func(*policy.Partition) bool
 
 	verdict policy.Verdict
 	notes   []string
@@ -72,25 +75,25 @@ type span struct {
 func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict, error) {
 	e := evaluation{policy: p, request: r, dryRuns: map[*prepared]int{}}
 	e.limit = sync.OnceValue(func() policy.DeliveryLimit { return p.options.Limit(ctx, string(r.GroupID)) })
-	e.longestDelay = sync.OnceValue(func() time.Duration { return longestDelay(r) })
+	e.longestDelay = sync.OnceValue(func() time.Duration { return longestDelay(r, p.budgets.of(r)) })
+	e.givenBack = sync.OnceValue(func() func(*policy.Partition) bool { return givenBack(r) })
 	set := p.set.Load()
 	for i := range r.Partitions {
 		e.partition(ctx, set, &r.Partitions[i])
+	}
+	if e.verdict.DelayForward > 0 {
+		p.budgets.of(r).spend(r, e.verdict.DelayForward)
 	}
 	e.verdict.Reason = strings.Join(e.notes, "; ")
 	return e.verdict, nil
 }
 
 func (e *evaluation) partition(ctx context.Context, set *Set, p *policy.Partition) {
-	ranges := p.Ranges
-	for i, a := range p.Acquired {
-		for ranges[0].Last < a.First { // each delivery lies within one range
-			ranges = ranges[1:]
-		}
-		d := delivered{p.TopicID, p.Topic, p.Index, p.Acquired[i : i+1], 0}
-		d.types.add(uint8(ranges[0].Type))
+	eachDelivery(p, func(a *policy.Acquisition, ack int8) {
+		d := delivered{p.TopicID, p.Topic, p.Index, []policy.Acquisition{*a}, 0}
+		d.types.add(uint8(ack))
 		if !set.mayMatch(e.request, &d) {
-			continue
+			return
 		}
 		var candidates []*prepared
 		for j := range set.prepared {
@@ -100,10 +103,10 @@ func (e *evaluation) partition(ctx context.Context, set *Set, p *policy.Partitio
 		}
 		for first := a.First; first <= a.Last; {
 			last := alikeUntil(candidates, first, a.Last)
-			e.search(ctx, candidates, span{p, policy.Range{First: first, Last: last, Type: ranges[0].Type}, a.DeliveryCount})
+			e.search(ctx, candidates, span{p, policy.Range{First: first, Last: last, Type: ack}, a.DeliveryCount})
 			first = last + 1
 		}
-	}
+	})
 }
 
 // alikeUntil returns up to which offset all rules say the same as about first.
@@ -134,6 +137,11 @@ func (e *evaluation) search(ctx context.Context, candidates []*prepared, s span)
 	for _, rule := range candidates {
 		matches, err := rule.matches(s, record)
 		switch {
+		case err != nil && s.Type == policy.Reject && rule.retries(): // a Release costs a delivery, and a Reject is for good
+			e.count(rule, s, unknown)
+			e.note(fmt.Sprintf("%s also applies where the record or its topic is not known (%s/%d)", rule.reason, s.Topic, s.Index))
+			e.policy.warn(rule.Name, "the rule %s applies to records of %q that it cannot check: %v", rule.Name, s.Topic, err)
+			e.apply(rule, s)
 		case err != nil:
 			e.skip(rule, s, unknown)
 			e.policy.warn(rule.Name, "the rule %s is skipped for records of %q: %v", rule.Name, s.Topic, err)
@@ -174,8 +182,12 @@ func (e *evaluation) apply(rule *prepared, s span) {
 			return
 		}
 	}
+	if s.Type == policy.Release && to == policy.Reject && e.givenBack()(s.Partition) {
+		e.skip(rule, s, notFailed)
+		return
+	}
 	var delay time.Duration
-	if rule.Do.Delay > 0 {
+	if rule.Do.Delay > 0 && !e.isLast(s.count) {
 		delay = min(rule.Do.delayAt(s.count), e.longestDelay())
 	}
 	if to == s.Type && delay == 0 {
@@ -194,6 +206,11 @@ func (e *evaluation) apply(rule *prepared, s span) {
 		e.note(rule.reason + " delays the request")
 	}
 	e.verdict.DelayForward = max(e.verdict.DelayForward, delay)
+}
+
+// isLast reports whether a record is known not to come again. Its delay would then gain nothing.
+func (e *evaluation) isLast(count int16) bool {
+	return count >= policy.MinDeliveryLimit && int(count) == e.limit().Count
 }
 
 // againstRelease returns why a record with this delivery count may not come again after a Release, or "". The broker would then

@@ -29,7 +29,7 @@ type leaseHolder interface {
 }
 
 // longestDelay returns how long after its arrival a request may be forwarded. A delay holds the whole connection.
-func longestDelay(r *policy.Request) time.Duration {
+func longestDelay(r *policy.Request, b *budget) time.Duration {
 	if r.ClosesSession() || r.RenewAck || slices.ContainsFunc(r.Partitions, accepts) {
 		return 0
 	}
@@ -41,12 +41,19 @@ func longestDelay(r *policy.Request) time.Duration {
 			lock = min(lock, a.LockUntil.Sub(a.Acquired))
 		}
 	}
+	var heldSince time.Time // when the oldest lock began of the records that the member has yet to work on
 	protect := func(_ string, at policy.PartitionID, held policy.Acquisition) bool {
 		left := held.LockUntil.Sub(r.Received)
 		if left > 0 && !acknowledges(r, at, &held) {
 			// The member still has to work on these. It may acknowledge them one by one, and meet a delay each time. So
 			// the second half of their lock has none.
-			longest = min(longest, nearlyHalf(left), left-min(lock, held.LockUntil.Sub(held.Acquired))/2)
+			length := min(lock, held.LockUntil.Sub(held.Acquired))
+			longest = min(longest, nearlyHalf(left), left-length/2)
+			began := held.LockUntil.Add(-length)
+			inHand := held.Forwarded == 0 || held.Forwarded == policy.Renew
+			if inHand && (heldSince.IsZero() || began.Before(heldSince)) {
+				heldSince = began
+			}
 		}
 		return true
 	}
@@ -54,6 +61,7 @@ func longestDelay(r *policy.Request) time.Duration {
 		member.Leases(protect)
 		member.Everywhere().Leases(protect) // a member that waits for this answer works on nothing else
 	}
+	longest = min(longest, b.allows(r, heldSince))
 	return max(longest, 0).Truncate(time.Millisecond)
 }
 

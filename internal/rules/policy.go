@@ -20,7 +20,11 @@ import (
 type Options struct {
 	Limit       func(ctx context.Context, group string) policy.DeliveryLimit
 	DeadLetters bool // a policy follows that writes a dead letter for each Reject
-	DryRun      bool // no rule changes anything
+	Letters     Letters
+	DryRun      bool   // no rule changes anything
+	DryFetches  bool   // no rule for fetches does
+	Instance    string // the name of this proxy
+	StateDir    string // for the last good rules; empty: they are not kept
 	Metrics     prometheus.Registerer
 	Log         zerolog.Logger
 }
@@ -31,32 +35,39 @@ type Policy struct {
 	options Options
 	set     atomic.Pointer[Set]
 	warned  *lru.Cache[[2]string, time.Time] // by subject and format
+	budgets *budgets
+
+	mu    sync.Mutex
+	ended []endedRule
 
 	records *prometheus.CounterVec // rule, result
+	fetches *prometheus.CounterVec // likewise
 	broken  atomic.Bool            // the file cannot be used
 
 	stop     context.CancelFunc
 	watching sync.WaitGroup
 }
 
-// New returns the policy for a JSON configuration, with the rules that its file has now.
+// New returns the policy for a JSON configuration, with the rules that its file has now, or else its last good ones.
 func New(name string, config []byte, o Options) (*Policy, error) {
 	c, mistakes := ParseConfig(config)
 	if err := mistakes.Err(); err != nil {
 		return nil, err
 	}
+	p := &Policy{name: name, options: o, budgets: newBudgets(), stop: func() {}}
 	set := newSet("", config, c.Rules)
 	if c.File != "" {
 		var err error
-		if set, _, err = read(c.File).parse(); err != nil {
+		if set, err = p.load(c.File); err != nil {
 			return nil, err
 		}
 	}
-	p := &Policy{name: name, options: o, stop: func() {}}
 	p.warned, _ = lru.New[[2]string, time.Time](1024) // fails only for sizes below 1
 	labels := prometheus.Labels{"policy": name}
 	p.records = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "ackproxy_rule_records_total", ConstLabels: labels,
 		Help: "Records that a rule has matched, by what it did or why it did not."}, []string{"rule", "result"})
+	p.fetches = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "ackproxy_rule_fetches_total", ConstLabels: labels,
+		Help: "Fetches that a rule has matched: limited, or dry_run."}, []string{"rule", "result"})
 	stale := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_rules_stale", ConstLabels: labels,
 		Help: "1 while the file of rules is broken or missing and earlier rules are in force, otherwise 0."}, func() float64 {
 		if p.broken.Load() {
@@ -65,27 +76,36 @@ func New(name string, config []byte, o Options) (*Policy, error) {
 		return 0
 	})
 	p.use(set)
-	return p, errors.Join(o.Metrics.Register(p.records), o.Metrics.Register(stale))
+	return p, errors.Join(o.Metrics.Register(p.records), o.Metrics.Register(p.fetches), o.Metrics.Register(stale))
 }
 
 // use puts a set of rules in force.
 func (p *Policy) use(set *Set) {
-	for _, r := range set.Rules {
-		p.records.WithLabelValues(r.Name, p.resultOf(&r, r.Do.Change != "")) // Prometheus sees no increase in a series that begins at 1
+	p.prepare(set)
+	for _, r := range set.Rules { // Prometheus sees no increase in a series that begins at 1
+		if r.LimitsFetches() {
+			p.fetches.WithLabelValues(r.Name, fetchResult(p.IsDry(&r)))
+		} else {
+			p.records.WithLabelValues(r.Name, p.resultOf(&r, r.Do.Change != ""))
+		}
 	}
 	old := p.set.Swap(set)
 	if old == nil {
 		return
 	}
+	p.noteEnded(old)
 	for _, r := range old.Rules {
 		if !slices.ContainsFunc(set.Rules, func(kept Rule) bool { return kept.Name == r.Name }) {
 			p.records.DeletePartialMatch(prometheus.Labels{"rule": r.Name})
+			p.fetches.DeletePartialMatch(prometheus.Labels{"rule": r.Name})
 		}
 	}
 }
 
 // IsDry reports whether a rule changes nothing, by its own setting or that of the policy.
-func (p *Policy) IsDry(r *Rule) bool { return r.DryRun || p.options.DryRun }
+func (p *Policy) IsDry(r *Rule) bool {
+	return r.DryRun || p.options.DryRun || p.options.DryFetches && r.LimitsFetches()
+}
 
 // Name implements policy.Policy.
 func (p *Policy) Name() string { return p.name }
@@ -98,14 +118,17 @@ func (p *Policy) Traits() policy.Traits {
 // ReadsRecords reports whether a present rule has a key or a header.
 func (p *Policy) ReadsRecords() bool { return p.set.Load().readsRecords }
 
-// Acts reports whether a present rule is more than a dry run.
+// Acts reports whether a present rule for acknowledgements is more than a dry run.
 func (p *Policy) Acts() bool {
-	return slices.ContainsFunc(p.set.Load().Rules, func(r Rule) bool { return !p.IsDry(&r) })
+	return slices.ContainsFunc(p.set.Load().prepared, func(r prepared) bool { return !p.IsDry(r.Rule) && !r.expired() })
 }
 
-// Ignores reports whether no rule can match a request as the client has sent it.
+// Ignores reports whether no rule can match a request as the client has sent it, and Wants need not see it.
 func (p *Policy) Ignores(r *policy.Request, topicName func(codec.UUID) (string, bool)) bool {
 	set := p.set.Load()
+	if set.delays && p.budgets.find(r) != nil {
+		return false
+	}
 	var types typeSet
 	for topic := range r.Topics.All() {
 		for partition := range topic.Partitions.All() {
@@ -129,16 +152,29 @@ func (p *Policy) Ignores(r *policy.Request, topicName func(codec.UUID) (string, 
 	return true
 }
 
-// Wants implements policy.Filter.
+// Wants implements policy.Filter. It also keeps the budgets for delays, because Decide does not see requests that only accept.
 func (p *Policy) Wants(r *policy.Request) bool {
 	set := p.set.Load()
+	wanted := set.wants(r)
+	if !set.delays {
+		return wanted
+	}
+	if wanted {
+		p.budgets.of(r).note(r)
+	} else if b := p.budgets.find(r); b != nil {
+		b.note(r)
+	}
+	return wanted
+}
+
+func (s *Set) wants(r *policy.Request) bool {
 	for i := range r.Partitions {
 		asked := &r.Partitions[i]
 		d := delivered{asked.TopicID, asked.Topic, asked.Index, asked.Acquired, 0}
 		for _, one := range asked.Ranges {
 			d.types.add(uint8(one.Type))
 		}
-		if set.mayMatch(r, &d) {
+		if s.mayMatch(r, &d) {
 			return true
 		}
 	}

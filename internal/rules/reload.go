@@ -23,13 +23,17 @@ func read(path string) snapshot {
 	return snapshot{path: path, text: string(text)}
 }
 
-func (s snapshot) parse() (set *Set, warnings []error, err error) {
+// parse also warns of losses, unless letters is nil.
+func (s snapshot) parse(letters *Letters) (set *Set, warnings []error, err error) {
 	if s.failure != "" {
 		return nil, nil, fmt.Errorf("%s cannot be read: %s", s.path, s.failure)
 	}
 	rules, m := Parse([]byte(s.text))
 	if len(m.All) > 0 {
 		return nil, nil, errors.Join(s.withPlaces(m.All)...)
+	}
+	if letters != nil {
+		WarnOfLosses(rules, *letters, m)
 	}
 	return newSet(s.path, []byte(s.text), rules), s.withPlaces(m.Warnings), nil
 }
@@ -39,6 +43,22 @@ func (s snapshot) withPlaces(mistakes []*settings.Mistake) (all []error) {
 		all = append(all, fmt.Errorf("%s:%d:%d: %w", s.path, max(m.Line, 1), max(m.Column, 1), m))
 	}
 	return all
+}
+
+// load returns the rules with which the policy starts.
+func (p *Policy) load(path string) (*Set, error) {
+	file := read(path)
+	set, _, err := file.parse(nil)
+	if err == nil {
+		p.saveLastGood(file)
+		return set, nil
+	}
+	set, noCopy := readLastGood(p.options.StateDir, p.name, path)
+	if noCopy != nil {
+		return nil, err
+	}
+	p.broken.Store(true)
+	return set, nil
 }
 
 // Watch follows the file until Close. It calls announce with the present rules, and with each later set before that takes effect.
@@ -71,17 +91,22 @@ func (p *Policy) Watch(announce func(*Set)) {
 
 func (p *Policy) reload(file snapshot, announce func(*Set)) {
 	log := &p.options.Log
-	set, warnings, err := file.parse()
+	letters := &p.options.Letters
+	if p.options.DryRun {
+		letters = nil
+	}
+	set, warnings, err := file.parse(letters)
 	wasBroken := p.broken.Swap(err != nil)
 	switch {
 	case err != nil:
-		log.Warn().Err(err).Msg("the file of rules cannot be used: the earlier rules stay in force, and a restart would fail")
+		log.Warn().Err(err).Msg("the file of rules cannot be used: the earlier rules stay in force, and a proxy that has never had them will not start")
 	case set.SHA256 != p.set.Load().SHA256:
 		for _, warning := range warnings {
 			log.Warn().Msg(warning.Error())
 		}
 		announce(set)
 		p.use(set)
+		p.saveLastGood(file)
 	case wasBroken:
 		log.Info().Msg("the file of rules can be used again, and has the rules that are in force")
 	}

@@ -1,4 +1,4 @@
-// Package rules is the built-in policy that changes and delays acknowledgements by rules.
+// Package rules is the built-in policy that changes and delays acknowledgements, and limits deliveries, by rules.
 package rules
 
 import (
@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/ackproxy/ackproxy/internal/match"
 	"github.com/ackproxy/ackproxy/internal/pattern"
@@ -23,12 +22,16 @@ type Rule struct {
 	Name   string `yaml:"name" help:"name of the rule in the audit log and in metrics"`
 	Match  Match  `yaml:"match"`
 	Do     Do     `yaml:"do"`
+	Until  *Time  `yaml:"until" help:"the rule ends at this time, as in 2027-01-05T09:30:00Z; the zone is required"`
 	DryRun bool   `yaml:"dry_run" help:"change nothing, and say what the rule would have done; later rules still apply"`
 }
 
-// Match selects records. It has the keys of a rule for faults, and key and header.
+// LimitsFetches reports whether the rule acts on deliveries, and not on acknowledgements.
+func (r *Rule) LimitsFetches() bool { return slices.Contains(r.Match.Type, match.Fetch) }
+
+// Match selects records, or the fetches of members. It has the keys of a rule for faults, and key, header and proxy.
 type Match struct {
-	Type          []match.Type                 `yaml:"type" single:"ok" one:"gap,accept,release,reject,renew" help:"required; a rule can act on release, reject and renew"`
+	Type          []match.Type                 `yaml:"type" single:"ok" one:"gap,accept,release,reject,renew,fetch" help:"required; a rule can act on release, reject and renew, or on fetch alone"`
 	Group         []pattern.Pattern            `yaml:"group" single:"ok" help:"share groups; * matches any text, and ? one character"`
 	Topic         []pattern.Pattern            `yaml:"topic" single:"ok" help:"names or ids of topics"`
 	Partitions    []int32                      `yaml:"partitions" single:"ok" min:"0" help:"as in [0, 2]"`
@@ -40,6 +43,7 @@ type Match struct {
 	Member        []pattern.Pattern            `yaml:"member" single:"ok" help:"member ids"`
 	Principal     []pattern.Pattern            `yaml:"principal" single:"ok" help:"as in User:alice"`
 	Source        []pattern.Network            `yaml:"source" single:"ok" help:"IP addresses and networks of the client"`
+	Proxy         []pattern.Pattern            `yaml:"proxy" single:"ok" help:"names of proxies, as in audit.instance; that of a sidecar is its pod"`
 	API           []policy.Carrier             `yaml:"api" single:"ok" one:"ShareFetch,ShareAcknowledge" help:"the request that carries the acknowledgement"`
 
 	Acknowledgements string `yaml:"acknowledgements" one:"any,some" help:"has no effect; for a match that is copied from a chaos rule"`
@@ -70,6 +74,9 @@ func (m *Match) matchesRecord(r *policy.Record) bool {
 func (m *Match) String() string {
 	selector := m.selector()
 	words := selector.Words()
+	if m.Proxy != nil {
+		words = append(words, "proxy "+match.List(m.Proxy, " or "))
+	}
 	if m.API != nil {
 		words = append(words, "in "+match.List(m.API, " or "))
 	}
@@ -82,11 +89,15 @@ func (m *Match) String() string {
 	return strings.Join(words, ", ")
 }
 
-// Do says what happens to the records that a rule matches.
+// Do says what happens to the records or the fetches that a rule matches.
 type Do struct {
 	Change string        `yaml:"change" help:"release, for a Reject; or reject, for a Release or Renew"`
 	Delay  time.Duration `yaml:"delay" min:"0s" help:"hold the request for this long, at most 4s"`
 	Double bool          `yaml:"double" help:"double the delay with each delivery after the first"`
+
+	Pause         bool  `yaml:"pause" help:"for fetch: the members get no new records; with a key besides group and type, they also leave the group"`
+	MaxRecords    int32 `yaml:"max_records" min:"1" help:"for fetch: each takes at most so many records"`
+	RatePerMember Rate  `yaml:"rate_per_member" help:"for fetch: records a second that each member gets through this proxy, as in 3 or 0.5"`
 }
 
 // typeFor returns the type that the broker gets for an acknowledgement.
@@ -112,34 +123,14 @@ func (d *Do) String() string {
 	if d.Double {
 		words = append(words, "doubling")
 	}
+	if d.Pause {
+		words = append(words, "pause")
+	}
+	if d.MaxRecords > 0 {
+		words = append(words, fmt.Sprintf("at most %d records a fetch", d.MaxRecords))
+	}
+	if d.RatePerMember > 0 {
+		words = append(words, fmt.Sprintf("%.6g records a second for each member", d.RatePerMember))
+	}
 	return strings.Join(words, ", ")
-}
-
-// Validate implements settings.Validator.
-func (r *Rule) Validate(m *settings.Mistakes, key string) {
-	if m.Has(key) {
-		return
-	}
-	switch {
-	case r.Name == "":
-		m.Add(key, "the rule has no name", "write one: the audit log names the rule of each change")
-	case len(r.Name) > maxName || strings.ContainsFunc(r.Name, unicode.IsControl):
-		m.Add(key+".name", "is too long, or has a control character", fmt.Sprintf("write one line of up to %d bytes", maxName))
-	}
-	has := func(t int8) bool { return slices.Contains(r.Match.Type, match.Type(t)) }
-	changes := slices.ContainsFunc(r.Match.Type, func(t match.Type) bool { return r.Do.typeFor(int8(t)) != int8(t) })
-	switch d := &r.Do; {
-	case len(r.Match.Type) == 0:
-		m.Add(key, "match has no type", "write type: reject, release or renew")
-	case has(policy.Accept) || has(policy.Gap):
-		m.Add(key+".match.type", "a rule never changes or delays an Accept or a gap", "write reject, release or renew")
-	case d.Change != "" && d.Change != "release" && d.Change != "reject":
-		m.Add(key+".do.change", fmt.Sprintf("a rule cannot change an acknowledgement to %q", d.Change), "write release or reject")
-	case d.Change == "release" && has(policy.Renew):
-		m.Add(key+".do.change", "a Renew cannot become a Release: two members would work on the record at once", "write reject, or remove renew from type")
-	case d.Double && d.Delay == 0:
-		m.Add(key+".do.double", "there is no delay", "write delay as well")
-	case !changes && d.Delay == 0:
-		m.Add(key, "the rule does nothing", "write do: {change: release} for a Reject, {change: reject} for a Release or Renew, or {delay: 1s}")
-	}
 }

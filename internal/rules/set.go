@@ -7,18 +7,22 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/match"
+	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// Set is the rules that are in force together. It never changes.
+// Set is the rules that are in force together. It never changes once it is.
 type Set struct {
 	File   string // empty if the rules are in the configuration
 	SHA256 string // of the file, or of the configuration
 	Rules  []Rule
 
-	prepared     []prepared
-	types        typeSet // of all rules
+	// These have only the rules for this proxy.
+	prepared     []prepared // for acknowledgements
+	types        typeSet    // of all those
 	readsRecords bool
+	delays       bool
+	forFetches   []fetchRule
 }
 
 // prepared is a rule with what each request needs of it.
@@ -35,17 +39,29 @@ type typeSet uint8
 func (s *typeSet) add(t uint8) { *s |= 1 << t }
 
 func newSet(file string, text []byte, rules []Rule) *Set {
-	s := &Set{File: file, SHA256: fmt.Sprintf("%x", sha256.Sum256(text)), Rules: rules}
-	for i := range rules {
-		r := prepared{Rule: &rules[i], Selector: rules[i].Match.selector(), reason: "rule " + rules[i].Name}
+	return &Set{File: file, SHA256: fmt.Sprintf("%x", sha256.Sum256(text)), Rules: rules}
+}
+
+// prepare completes a set before it takes effect.
+func (p *Policy) prepare(s *Set) {
+	for i := range s.Rules {
+		rule := &s.Rules[i]
+		if !pattern.FitsAny(rule.Match.Proxy, p.options.Instance) {
+			continue
+		}
+		if rule.LimitsFetches() {
+			s.forFetches = append(s.forFetches, p.newFetchRule(rule))
+			continue
+		}
+		r := prepared{Rule: rule, Selector: rule.Match.selector(), reason: "rule " + rule.Name}
 		for _, t := range r.Type {
 			r.types.add(uint8(t))
 		}
 		s.prepared = append(s.prepared, r)
 		s.types |= r.types
 		s.readsRecords = s.readsRecords || r.Match.ReadsRecords()
+		s.delays = s.delays || r.Do.Delay > 0
 	}
-	return s
 }
 
 // delivered is the known deliveries of one partition of a request.
@@ -75,7 +91,7 @@ func (r *prepared) mayMatch(request *policy.Request, d *delivered) bool {
 	if r.types&d.types == 0 || !r.MatchesPartition(d.partition) || d.topic != "" && !r.MatchesTopic(d.topic, d.topicID) {
 		return false
 	}
-	if !r.MatchesMember(request) || r.Match.API != nil && !slices.Contains(r.Match.API, request.Carrier) {
+	if !r.MatchesMember(request) || r.Match.API != nil && !slices.Contains(r.Match.API, request.Carrier) || r.expired() {
 		return false
 	}
 	for i := range d.acquired {

@@ -19,7 +19,7 @@ var topicPattern = regexp.MustCompile(`^[A-Za-z0-9._*?-]+$`)
 // warn says what can have no effect in a valid rule, or more than is meant.
 func warn(r *Rule, earlier []Rule, m *settings.Mistakes, key string) {
 	in := key + ".match."
-	lists := []string{"group", "topic", "partitions", "key", "client_id", "member", "principal", "source", "api"}
+	lists := []string{"group", "topic", "partitions", "key", "client_id", "member", "principal", "source", "proxy", "api"}
 	for name := range r.Match.Header {
 		lists = append(lists, "header."+name)
 	}
@@ -44,6 +44,12 @@ func warn(r *Rule, earlier []Rule, m *settings.Mistakes, key string) {
 	selector := r.Match.selector()
 	if low, _ := selector.CountBounds(); low > highestLimit {
 		m.Warn(in+"delivery_count", fmt.Sprintf("the rule can never match: brokers deliver a record at most %d times", highestLimit), "write a lower count")
+	}
+	if r.expired() {
+		m.Warn(key+".until", "has passed, so the rule "+r.Name+" has no effect", "remove the rule, or write a later time")
+	}
+	if r.LimitsFetches() { // all that match apply, so none shadows another
+		return
 	}
 	if by := shadowedBy(r, earlier); by != nil {
 		m.Warn(key, fmt.Sprintf("the rule %s can never match, because %s decides about all its records first", r.Name, match.List(by, " or ")), "move it up")
@@ -79,7 +85,7 @@ func shadowedBy(r *Rule, earlier []Rule) (names []string) {
 		}
 	}
 	for i := range earlier {
-		if earlier[i].DryRun || !earlier[i].Match.covers(&r.Match) {
+		if earlier[i].DryRun || earlier[i].Until != nil || !earlier[i].Match.covers(&r.Match) {
 			continue
 		}
 		other := earlier[i].Match.selector()
@@ -109,7 +115,7 @@ func (m *Match) covers(other *Match) bool {
 	first, last := narrow.OffsetBounds()
 	return wide.MatchesOffsets(first, first) && wide.MatchesOffsets(last, last) &&
 		names(m.Group, other.Group) && names(m.Topic, other.Topic) && names(m.ClientID, other.ClientID) &&
-		names(m.Member, other.Member) && names(m.Principal, other.Principal) &&
+		names(m.Member, other.Member) && names(m.Principal, other.Principal) && names(m.Proxy, other.Proxy) &&
 		coversAll(m.Key, other.Key, pattern.Pattern.Covers) && coversAll(m.Partitions, other.Partitions, equal) && coversAll(m.API, other.API, equal) &&
 		coversAll(m.Source, other.Source, func(a, b pattern.Network) bool { return a.Bits() <= b.Bits() && a.Contains(b.Addr()) })
 }

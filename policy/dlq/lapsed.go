@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/retries"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/source"
@@ -26,6 +27,7 @@ type archivedRun struct {
 	existed  bool // each offset had a record
 	late     bool // the member is still connected, and may yet reject or release the records
 	again    bool // an earlier check may have written the dead letters
+	doubtful bool // the broker has ended the connection, and may deliver the records again
 	withheld bool // the time of their request was too short, and the member may repeat it
 }
 
@@ -57,7 +59,7 @@ func (p *Policy) Delivered(d *policy.Delivery) {
 // policy neither counts nor dead-letters records that are lost this way.
 func (p *Policy) Lapsed(l *policy.Lapse) {
 	// Records that came again are not lost. A broker that restarts can deliver records again even after their last delivery.
-	if l.Why == policy.Redelivered || l.Why == policy.LeaderChanged || l.Why == policy.BrokerClosed && !p.config.Infer {
+	if l.Why == policy.Redelivered || l.Why == policy.LeaderChanged || l.Why == policy.BrokerClosed && !p.config.Infer && p.retried == nil {
 		return
 	}
 	g := p.groups.Current(l.Group)
@@ -70,6 +72,7 @@ func (p *Policy) Lapsed(l *policy.Lapse) {
 			r.letter.Principal = l.Client.Principal.Name
 		}
 		r.late = l.Why == policy.LockExpired && l.Client != nil
+		r.doubtful = l.Why == policy.BrokerClosed && !p.config.Infer
 		switch {
 		case lettered(a, g.Limit):
 		case int(a.DeliveryCount) >= limit && (g.FromBroker || !g.Readable): // otherwise the true limit is about to be known
@@ -82,7 +85,7 @@ func (p *Policy) Lapsed(l *policy.Lapse) {
 
 // archive queues a range for lose. If too many are waiting, it is only counted as lost.
 func (p *Policy) archive(r archivedRun) {
-	if !p.archived.add(r) {
+	if !p.archived.add(r) && !r.doubtful {
 		p.noteLoss(&r, r.letter.Offset, r.last)
 	}
 }
@@ -93,8 +96,8 @@ func (p *Policy) loseAll(all []archivedRun) {
 	}
 }
 
-// lose handles records that were archived. If they were acknowledged, or if the configuration says so, it writes their
-// dead letters. It counts the records that have none.
+// lose handles records that were archived. If they were acknowledged, if a rule may have retried them, or if the
+// configuration says so, it writes their dead letters. It counts the records that have none.
 func (p *Policy) lose(r *archivedRun) {
 	ctx, cancel := context.WithTimeout(p.tasks.Context(), archivedTime)
 	defer cancel()
@@ -110,6 +113,43 @@ func (p *Policy) lose(r *archivedRun) {
 		p.infer(r, fetch)
 		return
 	}
+	for part := *r; part.letter.Offset <= r.last; part.letter.Offset = part.last + 1 {
+		var retried bool
+		part.last, retried = p.retriedUntil(ctx, &part, r.last, fetch)
+		if retried {
+			p.infer(&part, fetch)
+		} else if !r.doubtful {
+			p.countUnlettered(ctx, part, fetch)
+		}
+	}
+}
+
+// retriedUntil reports whether a rule may have retried the first record of a run, and up to which offset that is the same.
+func (p *Policy) retriedUntil(ctx context.Context, r *archivedRun, last int64, fetch *source.Reader) (until int64, retried bool) {
+	if p.retried == nil {
+		return last, false
+	}
+	l := &r.letter
+	check := func(offset int64) bool {
+		read := func() *policy.Record {
+			one := letter.Letter{TopicID: l.TopicID, Partition: l.Partition, Offset: offset}
+			_, _ = payload(ctx, r.records, &one, fetch, r.existed) // without a record, one has no Source
+			return one.Source
+		}
+		return p.retried(retries.Record{Group: l.Group, Topic: l.Topic, TopicID: l.TopicID, Partition: l.Partition, Offset: offset, Read: read})
+	}
+	retried = check(l.Offset)
+	for until = l.Offset; until < last && check(until+1) == retried; until++ {
+		if until-l.Offset >= int64(p.config.MaxLetters) { // a compacted topic can have a huge range
+			return last, retried
+		}
+	}
+	return until, retried
+}
+
+// countUnlettered counts the records of a run as lost.
+func (p *Policy) countUnlettered(ctx context.Context, run archivedRun, fetch *source.Reader) {
+	r := &run
 	unlettered := r.letter.Offset // the offsets from here to the current one have a record
 	for ; !r.existed && r.letter.Offset <= r.last && p.tasks.Context().Err() == nil; r.letter.Offset++ {
 		one := r.letter

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/retries"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/memory"
@@ -74,7 +75,8 @@ type Policy struct {
 	losses             *workQueue[loss]
 	lateAckTime        time.Duration // how long losses wait
 
-	inferFails atomic.Bool // the latest part of an archived range has got no dead letter
+	retried    retries.Check // nil: no rule retries records
+	inferFails atomic.Bool   // the latest part of an archived range has got no dead letter
 }
 
 var (
@@ -102,6 +104,9 @@ func New(ctx context.Context, name string, config []byte, deps Deps) (*Policy, e
 	}
 	p := &Policy{name: name, config: c, deps: deps, tasks: tasks.New(ctx), room: memory.New(c.Memory), late: memory.New(c.beside()),
 		senders: make(map[string]*produce.Sender)}
+	if c.OnReject && deps.Deliveries {
+		p.retried = retries.FromContext(ctx)
+	}
 	if err := p.open(); err != nil {
 		return nil, errors.Join(err, p.Close())
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/stock"
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/liveness"
 	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/policy"
@@ -32,21 +33,22 @@ import (
 // App is the running proxy with everything that belongs to it. Stop it with Drain or Stop, or with Close
 // if it was never started.
 type App struct {
-	config  config.Config
-	options Options
-	limits  *policy.DeliveryLimits
-	reports deadLetterReports
-	log     zerolog.Logger
-	Metrics *prometheus.Registry
-	server  *proxy.Server
-	logs    []*auditLog // in this process; the first is the one of the section audit
-	allLogs []openLog   // those of stock plugins, too
-	plugins []plugin
-	letters []stock.Letters // built-in or stock
-	rules   []*rules.Policy
-	admin   *AdminServer  // nil if admin.listen is none
-	chaos   chaosSwitch   // nil if faults are not allowed
-	Lost    chan struct{} // receives a value when the reader of standard output, an audit sink, is gone
+	config   config.Config
+	options  Options
+	limits   *policy.DeliveryLimits
+	reports  deadLetterReports
+	log      zerolog.Logger
+	Metrics  *prometheus.Registry
+	server   *proxy.Server
+	logs     []*auditLog // in this process; the first is the one of the section audit
+	allLogs  []openLog   // those of stock plugins, too
+	plugins  []plugin
+	letters  []stock.Letters // built-in or stock
+	rules    []*rules.Policy
+	deciders []decider
+	admin    *AdminServer  // nil if admin.listen is none
+	chaos    chaosSwitch   // nil if faults are not allowed
+	Lost     chan struct{} // receives a value when the reader of standard output, an audit sink, is gone
 
 	watchdog  *liveness.Watchdog
 	stopTimes stopTimes // set by Drain
@@ -248,7 +250,7 @@ func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 		OmitAddresses:  !a.config.Audit.ClientAddresses,
 		Requests:       true,
 		DeliveryLimits: a.limits,
-		Instance:       cmp.Or(a.options.Instance, a.config.Audit.Instance),
+		Instance:       a.instance(),
 		Policies:       chain,
 		Configured:     a.describePolicies(),
 		Version:        buildinfo.ReadVersion().Version,
@@ -257,6 +259,12 @@ func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 		OnError:        a.sinkFailed,
 		RequiresLogin:  (&loginProbe{upstream: a.config.Upstream.Client()}).requiresLogin,
 	}
+}
+
+// instance returns the name of this proxy, for the audit log and for rules.
+func (a *App) instance() string {
+	host, _ := os.Hostname()
+	return cmp.Or(a.options.Instance, a.config.Audit.Instance, host)
 }
 
 // sinkFailed logs that a sink cannot be written. If the reader of standard output is gone, it starts a drain.
@@ -297,7 +305,8 @@ func (a *App) Start() <-chan error {
 	}
 	ended := make(chan error, 2)
 	a.serving.Go(func() {
-		if err := a.server.Serve(liveness.NewContext(context.Background(), a.watchdog)); err != nil {
+		ctx := liveness.NewContext(context.Background(), a.watchdog)
+		if err := a.server.Serve(fetchlimit.NewContext(ctx, a.fetchHooks())); err != nil {
 			ended <- err
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/retries"
 	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
@@ -33,7 +34,11 @@ type dependencies struct {
 	stateDir     string
 	ephemeral    bool // stateDir is deleted with the pod
 	deadLetters  bool // a policy writes them
+	letters      rules.Letters
+	retried      retries.Check // nil without rules
+	instance     string
 	dryRun       bool
+	dryFetches   bool
 	upstream     *dlq.Upstream
 	log          zerolog.Logger
 	metrics      prometheus.Registerer
@@ -148,7 +153,7 @@ func warnDLQ(p *config.Policy, c *config.Config) error {
 
 // openDLQ opens the dead-letter policy. The policy is also an observer.
 func openDLQ(d dependencies, name string, config []byte) (opened, error) {
-	p, err := dlq.New(context.Background(), name, config, dlq.Deps{StateDir: d.stateDir, Metrics: d.metrics, Deliveries: true,
+	p, err := dlq.New(retries.NewContext(context.Background(), d.retried), name, config, dlq.Deps{StateDir: d.stateDir, Metrics: d.metrics, Deliveries: true,
 		Upstream: d.upstream, Limits: d.limits, DeadLettered: d.deadLettered, Ephemeral: d.ephemeral,
 		Notify: func(text string) { d.log.Warn().Str("policy", name).Msg(text) }})
 	if err != nil {

@@ -22,6 +22,7 @@ type Options struct {
 	Guest     policy.Policy     // asked after the configured policies, about every share request; may be nil
 
 	RequirePlugins bool // New fails unless each plugin starts at its first attempt
+	DryFetchRules  bool // rules for fetches are dry runs
 	ForTests       bool // faults need no target, have no limits by default, and there is no KillFile
 }
 

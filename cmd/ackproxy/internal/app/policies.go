@@ -84,6 +84,7 @@ func (a *App) startPolicies(ctx context.Context) (all policies, err error) {
 				m.Timeout = p.Timeout
 			}
 			members = append(members, m)
+			a.deciders = append(a.deciders, decider{p.Name, o.pauses})
 		}
 		if o.observer != nil {
 			all.observers = append(all.observers, o.observer)
@@ -123,7 +124,8 @@ func (a *App) open(ctx context.Context, p config.Policy, plugin *launched) (open
 // openBuiltin opens a policy in this process, which is the proxy or a stock plugin.
 func (a *App) openBuiltin(p config.Policy, report func(policy.DeadLetterReport)) (opened, error) {
 	d := dependencies{stateDir: a.config.State.Dir, upstream: a.config.Upstream.Client(), log: a.log, metrics: a.Metrics, limits: a.limits, limit: a.deliveryLimit,
-		deadLettered: report, addLog: a.addLog, ephemeral: a.config.State.Ephemeral, deadLetters: a.config.HasDeadLetters(), dryRun: p.DryRun}
+		deadLettered: report, addLog: a.addLog, ephemeral: a.config.State.Ephemeral, deadLetters: a.config.HasDeadLetters(), dryRun: p.DryRun,
+		letters: a.config.Letters(), retried: a.retriesCheck(), instance: a.instance(), dryFetches: a.options.DryFetchRules}
 	o, err := builtins[p.Implementation()].open(d, p.Name, p.Config)
 	if err != nil {
 		return o, fmt.Errorf("policy %s: %w", p.Name, err)

@@ -2,10 +2,12 @@ package app
 
 import (
 	"encoding/json"
-	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/retries"
 	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/audit"
@@ -17,18 +19,33 @@ func checkRules(p *config.Policy, _ *config.Config) error {
 	return found.Err()
 }
 
-func warnRules(p *config.Policy, _ *config.Config) error {
-	_, found := rules.ParseConfig(p.Config)
+func warnRules(p *config.Policy, proxy *config.Config) error {
+	c, found := rules.ParseConfig(p.Config)
+	if len(found.All) == 0 && !p.DryRun {
+		rules.WarnOfLosses(c.Rules, proxy.Letters(), found)
+	}
 	return (&settings.Mistakes{All: found.Warnings}).Err()
 }
 
 func openRules(d dependencies, name string, config []byte) (opened, error) {
-	p, err := rules.New(name, config, rules.Options{Limit: d.limit, DeadLetters: d.deadLetters, DryRun: d.dryRun, Metrics: d.metrics,
-		Log: d.log.With().Str("policy", name).Logger()})
+	p, err := rules.New(name, config, rules.Options{Limit: d.limit, DeadLetters: d.deadLetters, Letters: d.letters, DryRun: d.dryRun, DryFetches: d.dryFetches,
+		Instance: d.instance, StateDir: d.stateDir, Metrics: d.metrics, Log: d.log.With().Str("policy", name).Logger()})
 	if err != nil {
 		return opened{}, err
 	}
 	return opened{policy: p, filter: p}, nil
+}
+
+// retriesCheck returns the check whether a rule may have retried a record, or nil if the proxy has no rules. Rules come before
+// dlq, so all are open by now.
+func (a *App) retriesCheck() retries.Check {
+	all := slices.Clone(a.rules)
+	if len(all) == 0 {
+		return nil
+	}
+	return func(r retries.Record) bool {
+		return slices.ContainsFunc(all, func(p *rules.Policy) bool { return p.MayHaveRetried(r) })
+	}
 }
 
 // auditedRule is a rule in the audit log.
@@ -37,12 +54,11 @@ type auditedRule struct {
 	Match  string `json:"match"`
 	Do     string `json:"do"`
 	DryRun bool   `json:"dry_run"`
+
+	Until time.Time `json:"until,omitzero"`
 }
 
-const (
-	rulesInLine  = 3 << 10 // bytes; a larger set takes several lines
-	longestMatch = 600     // characters
-)
+const rulesInLine = 3 << 10 // bytes; a larger set takes several lines
 
 // announceRules logs and audits a set of rules that takes effect.
 func (a *App) announceRules(p *rules.Policy, set *rules.Set) {
@@ -50,10 +66,7 @@ func (a *App) announceRules(p *rules.Policy, set *rules.Set) {
 	parts := [][]auditedRule{{}}
 	size := 0
 	for _, r := range set.Rules {
-		one := auditedRule{r.Name, r.Match.String(), r.Do.String(), p.IsDry(&r)}
-		if short := fmt.Sprintf("%.*s", longestMatch, one.Match); short != one.Match {
-			one.Match = short + "…"
-		}
+		one := auditedRule{r.Name, r.Match.Short(), r.Do.String(), p.IsDry(&r), r.Until.UTC()}
 		encoded, _ := json.Marshal(one) // cannot fail
 		if size > 0 && size+len(encoded) > rulesInLine {
 			parts = append(parts, nil)

@@ -54,7 +54,7 @@ func AddSettingFlags(cmd *cobra.Command) {
 
 // AddRulesFlag adds --rules.
 func AddRulesFlag(cmd *cobra.Command) {
-	cmd.Flags().String(config.Rules, "", "YAML `FILE` with rules that change or delay acknowledgements")
+	cmd.Flags().String(config.Rules, "", "YAML `FILE` with rules for acknowledgements and deliveries")
 }
 
 // AddConfigFlag adds -c.

@@ -25,7 +25,7 @@ type Config struct {
 	Chaos    Chaos    `yaml:"-"`
 	Memory   Memory   `yaml:"-"`
 
-	Rules       string `yaml:"rules" expand:"path" help:"file of rules that change or delay acknowledgements; it adds the policy rules, before dlq"`
+	Rules       string `yaml:"rules" expand:"path" help:"file of rules that change or delay acknowledgements, or limit deliveries; it adds the policy rules, before dlq"`
 	ExtraPolicy string `yaml:"extra_policy" help:"one more policy, for an environment variable: an entry of policies on one line, or none. It comes last, and is left out if policies has the same builtin, which inherits its payload"`
 }
 

@@ -37,6 +37,8 @@ type Sources struct {
 	Memory MemoryLimit // the budgets that are not set follow it
 
 	SkipRules bool // for commands that apply no rules, and must work while a file of rules is broken
+	// LastGoodRules turns the mistakes in a file of rules into warnings if state.dir has a good copy. It is for a proxy that starts.
+	LastGoodRules bool
 
 	Builtins map[string]Builtin // by name
 	// Try starts and stops a plugin, to find out whether it works. Load calls it only if nothing else is wrong. It may
@@ -46,7 +48,7 @@ type Sources struct {
 
 // Load reads all sources and checks the result. The Config is usable only if the Report has no Problems.
 func Load(s Sources) (Config, Report) {
-	l := loader{origins: map[string]origin{}, builtins: s.Builtins}
+	l := loader{origins: map[string]origin{}, builtins: s.Builtins, lastGoodRules: s.LastGoodRules}
 	vars := env.ToMap(s.Environ)
 	l.vars = func(name string) string { return vars[name] }
 	l.file(s.File)
@@ -83,7 +85,9 @@ type loader struct {
 	origins  map[string]origin
 	builtins map[string]Builtin
 	vars     settings.Variables
-	report   Report
+
+	lastGoodRules bool
+	report        Report
 }
 
 func (l *loader) add(o origin, path, problem, hint string) {

@@ -2,9 +2,12 @@ package config
 
 import (
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/rules"
+	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
 // Rules is the name of the built-in policy, and of the setting that adds it.
@@ -15,9 +18,31 @@ func (c *Config) HasDeadLetters() bool { return slices.ContainsFunc(c.Policies, 
 
 func isDLQ(p Policy) bool { return p.Origin() == "dlq" }
 
+// Letters tells rules what the policies dlq do.
+func (c *Config) Letters() (letters rules.Letters) {
+	for _, p := range c.Policies {
+		if !isDLQ(p) {
+			continue
+		}
+		parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
+		switch {
+		case err != nil: // checkPolicies reports that
+			return rules.Letters{OnReject: true}
+		case !parsed.OnReject:
+		case p.Builtin == "":
+			letters = rules.Letters{OnReject: true, ToInfer: "write builtin: dlq in place of the plugin"}
+		case parsed.Source == nil && !slices.Contains(parsed.OnFailure, dlq.Spool):
+			letters = rules.Letters{OnReject: true, ToInfer: "give dlq a source, or a spool"}
+		default:
+			return rules.Letters{OnReject: true}
+		}
+	}
+	return letters
+}
+
 // checkRules checks the files of all rules, and their place among the policies.
 func (l *loader) checkRules() {
-	l.checkRulesFile(l.config.Rules, Rules)
+	l.checkRulesFile(Policy{Name: Rules}, l.config.Rules, Rules)
 	for i, p := range l.config.Policies {
 		if path := policyPath(i, "name"); p.Name == Rules && l.config.Rules != "" {
 			l.add(l.around(path), path, "--rules or the setting rules adds a policy with this name", "keep one of them, or rename this policy to have both")
@@ -29,25 +54,39 @@ func (l *loader) checkRules() {
 			l.add(l.around(path), path, "a Reject that a rule makes would get no dead letter, because dlq comes before it", "put dlq last")
 		}
 		c, _ := rules.ParseConfig(p.Config) // checkPolicies reports the mistakes
-		l.checkRulesFile(c.File, policyPath(i, "config.file"))
+		l.checkRulesFile(p, c.File, policyPath(i, "config.file"))
 		l.checkRecordsKept(c.Rules)
 	}
 }
 
-// checkRulesFile reports mistakes at their lines in a file of rules. path is the setting that names it.
-func (l *loader) checkRulesFile(file, path string) {
+// checkRulesFile reports mistakes at their lines in the file of a policy. path is the setting that names it.
+func (l *loader) checkRulesFile(p Policy, file, path string) {
 	if file == "" {
 		return
 	}
-	text, err := rules.ReadFile(file)
-	if err != nil {
+	before := len(l.report.Problems)
+	if text, err := rules.ReadFile(file); err != nil {
 		l.add(l.around(path), path, file+" cannot be read: "+err.Error(), "give a YAML file with the key rules")
+	} else {
+		all, found := rules.Parse(text)
+		if len(found.All) == 0 && !p.DryRun {
+			rules.WarnOfLosses(all, l.config.Letters(), found)
+		}
+		l.report.Problems = append(l.report.Problems, ProblemsIn(file, found.All)...)
+		l.report.Warnings = append(l.report.Warnings, ProblemsIn(file, found.Warnings)...)
+		l.checkRecordsKept(all)
+	}
+	if !l.lastGoodRules || len(l.report.Problems) == before {
 		return
 	}
-	all, found := rules.Parse(text)
-	l.report.Problems = append(l.report.Problems, ProblemsIn(file, found.All)...)
-	l.report.Warnings = append(l.report.Warnings, ProblemsIn(file, found.Warnings)...)
-	l.checkRecordsKept(all)
+	switch err := rules.CheckLastGood(l.config.State.Dir, p.Name, file); {
+	case err == nil:
+		l.report.Warnings = append(l.report.Warnings, l.report.Problems[before:]...)
+		l.report.Problems = l.report.Problems[:before]
+		l.warn(l.around(path), path, file+" cannot be used, so its last good rules from state.dir are in force", "correct the file")
+	case !errors.Is(err, fs.ErrNotExist):
+		l.warn(l.around(path), path, "the last good rules cannot be used either: "+err.Error(), "correct "+file)
+	}
 }
 
 func (l *loader) checkRecordsKept(all []rules.Rule) {

@@ -160,7 +160,8 @@ func (f *checkFlags) trials(cmd *cobra.Command, file string, names []string) ([]
 		}
 		found = append(found, p.Name)
 		if canTry {
-			trials = append(trials, trial{policy: p, traffic: &f.traffic, limit: cmp.Or(c.Audit.DeliveryLimits[f.traffic.group], c.Audit.DeliveryLimit)})
+			limit := cmp.Or(c.Audit.DeliveryLimits[f.traffic.group], c.Audit.DeliveryLimit)
+			trials = append(trials, trial{policy: p, traffic: &f.traffic, limit: limit, instance: c.Audit.Instance})
 		} else if len(names) > 0 {
 			return nil, cli.Misused("%s is a built-in policy, not a plugin", p.Name)
 		}

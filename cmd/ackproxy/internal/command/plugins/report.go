@@ -33,7 +33,8 @@ type trialReport struct {
 	Endpoints     string   `json:"endpoints,omitempty"` // addresses of brokers 1 and 2; without the plugin they are proxy:19101 and proxy:19102
 	Problems      []string `json:"problems"`
 
-	Matched map[string]int `json:"matched,omitzero"` // for rules: the records that each has matched
+	Matched      map[string]int `json:"matched,omitzero"`        // for rules: the records or fetches that each has matched
+	LimitFetches []string       `json:"limit_fetches,omitempty"` // the rules that would limit the member's fetches
 }
 
 // tried is the result for one sample. The texts are about its first round, or about the one that failed.
@@ -89,6 +90,9 @@ func (r *trialReport) print(w io.Writer, format cli.OutputFormat) error {
 		if q.Later != "" {
 			fmt.Fprintf(&b, "           later:  %s\n", term.Visible(q.Later))
 		}
+	}
+	for _, rule := range r.LimitFetches {
+		fmt.Fprintf(&b, "  fetch:   the rule %s would limit this member's fetches; the check lets them pass\n", term.Visible(rule))
 	}
 	if r.Endpoints != "" {
 		fmt.Fprintf(&b, "  endpoints: %s\n", term.Visible(r.Endpoints))

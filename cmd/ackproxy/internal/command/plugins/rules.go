@@ -36,9 +36,15 @@ func (t *trial) tryRules(ctx context.Context, proxy *app.App) {
 	r.Matched = map[string]int{}
 	for _, family := range families {
 		for _, series := range family.Metric {
+			forFetches := family.GetName() == "ackproxy_rule_fetches_total"
 			for _, label := range series.Label {
-				if family.GetName() == "ackproxy_rule_records_total" && label.GetName() == "rule" {
-					r.Matched[label.GetValue()] += int(series.Counter.GetValue())
+				if label.GetName() != "rule" || !forFetches && family.GetName() != "ackproxy_rule_records_total" {
+					continue
+				}
+				matches := int(series.Counter.GetValue())
+				r.Matched[label.GetValue()] += matches
+				if forFetches && matches > 0 {
+					r.LimitFetches = append(r.LimitFetches, label.GetValue())
 				}
 			}
 		}

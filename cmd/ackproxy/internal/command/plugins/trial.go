@@ -23,9 +23,10 @@ import (
 
 // trial is the test of one plugin, or of rules.
 type trial struct {
-	policy  config.Policy
-	traffic *traffic
-	limit   int // of deliveries, as configured for the group; 0: the default
+	policy   config.Policy
+	traffic  *traffic
+	limit    int    // of deliveries, as configured for the group; 0: the default
+	instance string // the name of the proxy, as configured
 
 	report   *trialReport
 	broker   *broker
@@ -127,7 +128,9 @@ func (t *trial) startProxy(ctx context.Context, dir string, printed io.Writer) (
 	c.Audit.DeliveryLimit = cmp.Or(t.limit, c.Audit.DeliveryLimit)
 	c.State.Dir = dir
 	c.Policies = []config.Policy{p}
-	proxy, err = app.New(ctx, c, zerolog.New(pluginLines{printed}).Level(zerolog.InfoLevel), app.Options{Observers: []policy.Observer{t}, RequirePlugins: true})
+	// The samples need their records, whatever a rule says about fetches.
+	options := app.Options{Instance: t.instance, Observers: []policy.Observer{t}, RequirePlugins: true, DryFetchRules: true}
+	proxy, err = app.New(ctx, c, zerolog.New(pluginLines{printed}).Level(zerolog.InfoLevel), options)
 	if err != nil {
 		return nil, err
 	}

@@ -56,6 +56,7 @@ Exit status:
 		if err != nil {
 			return err
 		}
+		s.LastGoodRules = true
 		var unread error
 		s.Memory, unread = config.ReadMemoryLimit()
 		started := readStartupFile(s)

@@ -1,0 +1,44 @@
+package app
+
+import (
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// decider is a policy of the chain.
+type decider struct {
+	name   string
+	pauses pauseFunc
+}
+
+// fetchHooks gives the proxy the rules for fetches, and lets it write its limits to the audit logs.
+func (a *App) fetchHooks() fetchlimit.Hooks {
+	hooks := fetchlimit.Hooks{DownPolicy: a.downPolicy, Report: a.auditLimit}
+	for _, p := range a.rules {
+		hooks.Rules = append(hooks.Rules, p)
+	}
+	return hooks
+}
+
+// downPolicy names the first policy that pauses all deliveries.
+func (a *App) downPolicy() string {
+	for _, d := range a.deciders {
+		if d.pauses.Pauses() {
+			return d.name
+		}
+	}
+	return ""
+}
+
+// auditLimit writes a line about a limit on fetches. The members come last, so that their names cannot take the room of the rest.
+func (a *App) auditLimit(kind string, c *event.Control) {
+	fields := []audit.Field{{Name: "reason", Value: c.Reason}, {Name: "from", Value: c.From}}
+	if !c.To.IsZero() {
+		fields = append(fields, audit.Field{Name: "to", Value: c.To})
+	}
+	fields = append(fields, audit.Field{Name: "limit", Value: c.Limit}, audit.Field{Name: "members", Value: c.Members})
+	for _, l := range a.allLogs {
+		l.Control(kind, fields...)
+	}
+}

@@ -1,0 +1,37 @@
+// Package retries tells the policy dlq which records a rule gives further deliveries. Such a record would have had its dead letter
+// at its first Reject. So it gets one, too, if its last delivery ends without an acknowledgement.
+package retries
+
+import (
+	"context"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// Record is a delivered record.
+type Record struct {
+	Group     string
+	Topic     string // empty if the name is not known
+	TopicID   codec.UUID
+	Partition int32
+	Offset    int64
+	// Read returns the content, or nil if that is not available. It may ask a broker.
+	Read func() *policy.Record
+}
+
+// Check reports whether a rule may have turned a Reject of the record into a Release.
+type Check func(Record) bool
+
+type contextKey struct{}
+
+// NewContext returns a context that gives the check to dlq.New. It is not in dlq.Deps, because only this module can use it.
+func NewContext(ctx context.Context, c Check) context.Context {
+	return context.WithValue(ctx, contextKey{}, c)
+}
+
+// FromContext returns the check of a context, or nil.
+func FromContext(ctx context.Context) Check {
+	c, _ := ctx.Value(contextKey{}).(Check)
+	return c
+}

@@ -1,0 +1,205 @@
+package rules
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// queue is one partition with one member. Like Kafka, it offers the lowest offsets first, and the last two deliveries alone.
+type queue struct {
+	*rig
+	perSecond int  // at which records arrive; 0: all are there
+	batch     int  // records a fetch
+	each      bool // a request for each record
+	fails     func(offset int, at time.Duration) bool
+
+	began    time.Time
+	counts   []int16 // by offset
+	waiting  []int
+	lost     int
+	accepted int
+}
+
+const workTime, roundTripTime = time.Millisecond, 5 * time.Millisecond
+
+func (q *queue) run(records int) time.Duration {
+	q.began = time.Now()
+	for q.lost+q.accepted < records {
+		arrived := records
+		if q.perSecond > 0 {
+			arrived = min(records, int(time.Since(q.began).Seconds()*float64(q.perSecond)))
+		}
+		for len(q.counts) < arrived {
+			q.waiting = append(q.waiting, len(q.counts))
+			q.counts = append(q.counts, 0)
+		}
+		time.Sleep(roundTripTime)
+		q.work(q.fetch())
+	}
+	return time.Since(q.began)
+}
+
+func (q *queue) fetch() (held holder) {
+	n := min(len(q.waiting), q.batch)
+	if isolated := slices.IndexFunc(q.waiting[:n], func(offset int) bool { return q.counts[offset] >= 3 }); isolated >= 0 {
+		n = max(isolated, 1)
+	}
+	now := time.Now()
+	for _, offset := range q.waiting[:n] {
+		q.counts[offset]++
+		held = append(held, policy.Acquisition{First: int64(offset), Last: int64(offset), DeliveryCount: q.counts[offset], Acquired: now,
+			LockUntil: now.Add(30 * time.Second)})
+	}
+	q.waiting = q.waiting[n:]
+	return held
+}
+
+func (q *queue) work(held holder) {
+	for len(held) > 0 {
+		n := len(held)
+		if q.each {
+			n = 1
+		}
+		time.Sleep(time.Duration(n) * workTime)
+		q.acknowledge(held[:n], held)
+		held = held[n:]
+	}
+}
+
+func (q *queue) acknowledge(done, held holder) {
+	var partition codec.AckPartition
+	var again []int
+	for _, a := range done {
+		ack := policy.Release
+		switch {
+		case !q.fails(int(a.First), time.Since(q.began)):
+			ack = policy.Accept
+			q.accepted++
+		case a.DeliveryCount == policy.DefaultDeliveryLimit:
+			q.lost++
+		default:
+			again = append(again, int(a.First))
+		}
+		partition.Batches.Append(codec.AckBatch{FirstOffset: a.First, LastOffset: a.Last, Types: []byte{byte(ack)}})
+	}
+	var topic codec.AckTopic
+	topic.Partitions.Append(partition)
+	r := &policy.Request{GroupID: []byte("billing"), SessionEpoch: 1, Held: []policy.Held{{Acquired: done}}, Records: held, Received: time.Now()}
+	r.Topics.Append(topic)
+	name := func(codec.UUID) (string, bool) { return "orders", true }
+	if !q.chain.Ignores(r, name) {
+		time.Sleep(q.chain.Decide(q.Context(), r, name).DelayForward)
+	}
+	if len(again) > 0 {
+		q.waiting = slices.Concat(again, q.waiting)
+		slices.Sort(q.waiting[:min(len(q.waiting), 2*q.batch)])
+	}
+}
+
+const (
+	delayRule  = "rules: [{name: retry, match: {type: [reject, release]}, do: {change: release, delay: 1s}}]"
+	doubleRule = "rules: [{name: retry, match: {type: [reject, release]}, do: {change: release, delay: 1s, double: true}}]"
+)
+
+// simulate runs a queue, and returns it with its duration.
+func simulate(t *testing.T, rules string, q queue, records int) (_ queue, took time.Duration) {
+	synctest.Test(t, func(t *testing.T) {
+		q.rig = newRig(t, rules, Options{})
+		took = q.run(records)
+	})
+	return q, took
+}
+
+var shapes = map[string]queue{
+	"backlog":                 {batch: 500},
+	"backlog, commit of each": {batch: 500, each: true},
+	"backlog, one at a time":  {batch: 1},
+	"steady":                  {batch: 500, perSecond: 200},
+	"steady, commit of each":  {batch: 500, perSecond: 200, each: true},
+}
+
+func TestRecordsThatAlwaysFailCostLittle(t *testing.T) {
+	t.Parallel()
+	for name, q := range shapes {
+		for _, place := range []int{25, 49} { // also at the end of each batch
+			q.fails = func(offset int, _ time.Duration) bool { return offset%50 == place }
+			_, direct := simulate(t, "rules: []", q, 12_000)
+			for _, rules := range []string{delayRule, doubleRule} {
+				if _, took := simulate(t, rules, q, 12_000); direct.Seconds()/took.Seconds() < 0.8 {
+					t.Errorf("%s, offset %d of 50, %s: %v, want at least 80 %% of the rate without a rule (%v)", name, place, rules, took, direct)
+				}
+			}
+		}
+	}
+}
+
+func TestOutagesAreSurvived(t *testing.T) {
+	t.Parallel()
+	for _, perSecond := range []int{1, 30, 200} {
+		for rules, length := range map[string]time.Duration{delayRule: 2900 * time.Millisecond, doubleRule: 9900 * time.Millisecond} {
+			q := queue{batch: 500, perSecond: perSecond}
+			q.fails = func(_ int, at time.Duration) bool { return at%(20*time.Second) > 20*time.Second-length } // three in a row
+			if q, _ = simulate(t, rules, q, 60*perSecond); q.lost > 0 {
+				t.Errorf("%d records a second, %s: outages of %v lose %d records, want none", perSecond, rules, length, q.lost)
+			}
+		}
+	}
+}
+
+func TestOutageBesideRecordsThatAlwaysFail(t *testing.T) {
+	t.Parallel()
+	q := queue{batch: 500, perSecond: 200}
+	q.fails = func(offset int, at time.Duration) bool {
+		return offset%50 == 0 || at > 20*time.Second && at < 23*time.Second
+	}
+	if q, _ = simulate(t, delayRule, q, 6000); q.lost > 6000/50 {
+		t.Errorf("%d records are lost, want only the %d that always fail", q.lost, 6000/50)
+	}
+}
+
+func TestOutageOfATenth(t *testing.T) {
+	t.Parallel()
+	for perSecond, records := range map[int]int{0: 10_000, 20: 200, 200: 2000} {
+		q := queue{batch: 500, perSecond: perSecond}
+		q.fails = func(offset int, at time.Duration) bool {
+			return offset%10 == 0 && at > 2*time.Second && at < 5*time.Second
+		}
+		q, _ = simulate(t, delayRule, q, records)
+		if q.lost > 5 {
+			t.Errorf("%d records a second: %d are lost, want 5 at most", perSecond, q.lost)
+		}
+	}
+}
+
+// A member commits after each of 40 records, and all fail.
+func TestDelaysOfOneLock(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		q := queue{rig: newRig(t, delayRule, Options{}), batch: 40, each: true, counts: make([]int16, 40), began: time.Now()}
+		q.fails = func(int, time.Duration) bool { return true }
+		for offset := range q.counts {
+			q.waiting = append(q.waiting, offset)
+		}
+		held := q.fetch()
+		for i := range held[:39] {
+			q.acknowledge(held[i:i+1], held[i:])
+		}
+		if total := time.Since(q.began); total != maxDelay {
+			t.Errorf("the delays total %v while the member holds other records, want %v", total, maxDelay)
+		}
+	})
+}
+
+func TestLastDeliveryIsNotDelayed(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, delayRule, Options{})
+	if got := fmt.Sprint(r.decide(request("l", 5)).Disturbs(), r.decide(request("l", 4)).Disturbs()); got != "false true" {
+		t.Errorf("delays of the last delivery and the one before: %s, want false true", got)
+	}
+}

@@ -1,0 +1,84 @@
+package rules
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/match"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+var _ fetchlimit.Rules = (*Policy)(nil)
+
+// limited is the result of a rule for fetches that is no dry run, as the metric names it.
+const limited = "limited"
+
+// longestMatch limits the description of a rule's conditions in the audit log, in characters.
+const longestMatch = 600
+
+// fetchRule is a rule with the type fetch.
+type fetchRule struct {
+	*Rule
+	match.Selector
+	limit fetchlimit.Limit
+}
+
+func (p *Policy) newFetchRule(r *Rule) fetchRule {
+	m := &r.Match
+	allMembers := m.ClientID == nil && m.Member == nil && m.Principal == nil && m.Source == nil
+	return fetchRule{Rule: r, Selector: m.selector(), limit: fetchlimit.Limit{
+		Reason: fetchlimit.ByRule, Policy: p.name, Rule: r.Name, Match: m.Short(),
+		Pause: r.Do.Pause, Leave: r.Do.Pause && (!allMembers || m.Proxy != nil),
+		MaxRecords: r.Do.MaxRecords, Rate: float64(r.Do.RatePerMember),
+		Until: r.Until.UTC(), DryRun: p.IsDry(r), AllMembers: allMembers,
+	}}
+}
+
+// Short is String for the audit log, whose lines have a limit.
+func (m *Match) Short() string {
+	whole := m.String()
+	if short := fmt.Sprintf("%.*s", longestMatch, whole); short != whole {
+		return short + "…"
+	}
+	return whole
+}
+
+// FetchLimits implements fetchlimit.Rules. All rules that match apply.
+func (p *Policy) FetchLimits(to []fetchlimit.Limit, r *policy.Request) []fetchlimit.Limit {
+	all := p.set.Load().forFetches
+	for i := range all {
+		if rule := &all[i]; rule.MatchesMember(r) && !rule.expired() {
+			to = append(to, rule.limit)
+		}
+	}
+	return to
+}
+
+// RemovesMembers implements fetchlimit.Rules.
+func (p *Policy) RemovesMembers() bool {
+	return slices.ContainsFunc(p.set.Load().forFetches, func(r fetchRule) bool { return r.limit.Leave && !r.limit.DryRun && !r.expired() })
+}
+
+// InForce implements fetchlimit.Rules.
+func (p *Policy) InForce(l fetchlimit.Limit) bool {
+	return slices.ContainsFunc(p.set.Load().forFetches, func(r fetchRule) bool { return r.limit == l && !r.expired() })
+}
+
+// CountFetch implements fetchlimit.Rules.
+func (p *Policy) CountFetch(l fetchlimit.Limit) {
+	if l.Reason == fetchlimit.ByRule && p.InForce(l) { // otherwise the series of a removed rule would return
+		p.fetches.WithLabelValues(l.Rule, fetchResult(l.DryRun)).Inc()
+	}
+}
+
+func fetchResult(dry bool) string {
+	if dry {
+		return dryRun
+	}
+	return limited
+}
+
+// expired reports whether the time in until has come.
+func (r *Rule) expired() bool { return r.Until != nil && !time.Now().Before(r.Until.utc) }

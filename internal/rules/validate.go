@@ -1,0 +1,90 @@
+package rules
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/ackproxy/ackproxy/internal/match"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// The keys that have a meaning for only one kind of rule.
+var (
+	keysOfRecords          = []string{"topic", "partitions", "offsets", "delivery_count", "key", "header"}
+	keysOfAcknowledgements = []string{"api", "acknowledgements"}
+	acknowledgementActions = []string{"change", "delay", "double"}
+	fetchActions           = []string{"pause", "max_records", "rate_per_member"}
+)
+
+// Validate implements settings.Validator.
+func (r *Rule) Validate(m *settings.Mistakes, key string) {
+	if m.Has(key) {
+		return
+	}
+	switch {
+	case r.Name == "":
+		m.Add(key, "the rule has no name", "write one: the audit log names the rule of each change")
+	case len(r.Name) > maxName || strings.ContainsFunc(r.Name, unicode.IsControl):
+		m.Add(key+".name", "is too long, or has a control character", fmt.Sprintf("write one line of up to %d bytes", maxName))
+	}
+	switch {
+	case len(r.Match.Type) == 0:
+		m.Add(key, "match has no type", "write type: reject, release, renew or fetch")
+	case r.LimitsFetches():
+		r.validateForFetches(m, key)
+	default:
+		r.validateForAcknowledgements(m, key)
+	}
+}
+
+// refuse adds a mistake for each of the keys below a section that is written, and reports whether there was one.
+func refuse(m *settings.Mistakes, section string, keys []string, problem, hint string) (found bool) {
+	for _, key := range keys {
+		if m.Written(section + "." + key) {
+			m.Add(section+"."+key, problem, hint)
+			found = true
+		}
+	}
+	return found
+}
+
+func (r *Rule) validateForFetches(m *settings.Mistakes, key string) {
+	in, do := key+".match", key+".do"
+	if slices.ContainsFunc(r.Match.Type, func(t match.Type) bool { return t != match.Fetch }) {
+		m.Add(in+".type", "fetch cannot stand beside another type", "write two rules")
+		return
+	}
+	if len(r.Match.Group) == 0 {
+		m.Add(in, "a rule for fetches has no group", `write one, or group: "*" for all`)
+	}
+	refuse(m, in, keysOfRecords, "a rule for fetches cannot select records: a fetch has one limit for all its topics", "remove the key")
+	refuse(m, in, keysOfAcknowledgements, "a rule for fetches cannot select acknowledgements", "remove the key")
+	switch d := &r.Do; {
+	case refuse(m, do, acknowledgementActions, "a rule for fetches cannot change or delay", "write pause, max_records or rate_per_member"):
+	case m.Written(do+".pause") && !d.Pause:
+		m.Add(do+".pause", "false has no meaning: no rule lifts the pause of another", "to end the pause, remove the rule")
+	case !d.Pause && d.MaxRecords == 0 && d.RatePerMember == 0:
+		m.Add(key, "the rule does nothing", "write do: {pause: true}, {max_records: 5} or {rate_per_member: 3}")
+	}
+}
+
+func (r *Rule) validateForAcknowledgements(m *settings.Mistakes, key string) {
+	has := func(t int8) bool { return slices.Contains(r.Match.Type, match.Type(t)) }
+	changes := slices.ContainsFunc(r.Match.Type, func(t match.Type) bool { return r.Do.typeFor(int8(t)) != int8(t) })
+	switch d := &r.Do; {
+	case refuse(m, key+".do", fetchActions, "acts on deliveries, and not on acknowledgements", "write type: fetch, in a rule of its own"):
+	case has(policy.Accept) || has(policy.Gap):
+		m.Add(key+".match.type", "a rule never changes or delays an Accept or a gap", "write reject, release or renew")
+	case d.Change != "" && d.Change != "release" && d.Change != "reject":
+		m.Add(key+".do.change", fmt.Sprintf("a rule cannot change an acknowledgement to %q", d.Change), "write release or reject")
+	case d.Change == "release" && has(policy.Renew):
+		m.Add(key+".do.change", "a Renew cannot become a Release: two members would work on the record at once", "write reject, or remove renew from type")
+	case d.Double && d.Delay == 0:
+		m.Add(key+".do.double", "there is no delay", "write delay as well")
+	case !changes && d.Delay == 0:
+		m.Add(key, "the rule does nothing", "write do: {change: release} for a Reject, {change: reject} for a Release or Renew, or {delay: 1s}")
+	}
+}
