@@ -121,6 +121,7 @@ k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOlderCluster ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestAlerts ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRulesInPods ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPauseInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestChaosInPods ./e2e/k8s/node
 
 k8s-playground: ## run the cluster of k8s-pods until Ctrl-C, to try the manual by hand; needs root. Options: KUBERNETES_VERSION=1.34.3 BROKERS=3 SASL=1
@@ -163,8 +164,8 @@ withhold: ## withhold random acknowledgements for SECONDS (600), and compare the
 	go run ./e2e/run withhold -seconds $(SECONDS)
 
 .PHONY: rules
-rules: ## measure how many records a rule saves with each client, and what it costs a busy member (5 minutes)
-	go test -tags rules -v -count 1 -timeout 60m -run 'TestRules(Table|Rate)' ./e2e
+rules: ## measure with each client what rules save, cost, pause and limit, beside groups without a proxy (25 minutes)
+	go test -tags rules -v -count 1 -timeout 90m -run 'TestRules(Table|PartialOutage|Rate|CommitEach|CleanStop|ForFetches)' ./e2e
 
 chaos-table: ## find out what clients do after each error, and update e2e/reactions/README.md (3 minutes)
 	go run ./e2e/reactions/run -write e2e/reactions/README.md

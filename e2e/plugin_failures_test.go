@@ -10,8 +10,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/client"
@@ -43,6 +46,8 @@ func TestPluginFailures(t *testing.T) {
 		"other-group": (*outageRig).otherGroup,
 		"behind-hang": (*outageRig).behindHang,
 		"dlq-close":   (*outageRig).deadLettersClose,
+		"dlq-killed":  (*outageRig).deadLettersKilled,
+		"delay":       (*outageRig).memberDiesInDelay,
 	}
 	for _, failure := range []string{"crash", "hang", "slow", "error", "start"} {
 		for _, mode := range []string{"forward", "respond", "close"} {
@@ -97,12 +102,6 @@ func (r *outageRig) awaitAck(m *client.Client) {
 	testkit.Within(r, 3*time.Minute, "an acknowledgement", func() bool {
 		return slices.ContainsFunc(m.Events(), func(e client.Event) bool { return e.Event == "ack" })
 	})
-}
-
-func (r *outageRig) hasMetric(line string) bool {
-	text, err := r.proxy.Metrics(r.Context())
-	noError(r, err)
-	return strings.Contains(text, "\nackproxy_"+line+"\n")
 }
 
 const (
@@ -168,8 +167,14 @@ func (r *outageRig) outage(failure, mode string) {
 	} else if r.logs(`"forwarded":"same"`) {
 		r.Error("an acknowledgement has passed without a decision")
 	}
+	if failure == "start" && mode == "respond" {
+		r.checkPauseIsStated(members[0].Group)
+	}
 	r.end()
 	r.checkLedgers(outageRecords+r.awaitDecision(), members...)
+	if mode != "forward" && !(r.logs(`"kind":"limited","reason":"policy_`) && r.logs(`"kind":"limit_ended","reason":"policy_`)) {
+		r.Error("the audit log lacks the start or the end of the pause")
+	}
 	if failure == "hang" && !strings.Contains(r.proxy.Logs(1000), "so ackproxy restarts it") {
 		r.Error("the log does not tell of the hang")
 	}
@@ -252,4 +257,73 @@ func (r *outageRig) deadLettersClose() {
 	if !strings.Contains(r.proxy.Logs(1000), "pauses the deliveries") {
 		r.Error("the group was not paused")
 	}
+}
+
+// The plugin's process is down, so all groups are paused.
+func (r *outageRig) checkPauseIsStated(group string) {
+	testkit.Eventually(r, "the pause in the log and in the metric", func() bool {
+		return r.logs(fmt.Sprintf(`"limit":{"group":%q,"policy":"p","pause":true`, group)) && r.logs(`"reason":"policy_down"`) &&
+			r.hasMetric("paused_groups 1")
+	})
+	if report := string(r.read("report", "--group", group)); strings.Contains(report, "not fetching") || !strings.Contains(strings.ToLower(report), "paused") {
+		r.Errorf("the report must name the pause, and not blame the member:\n%s", report)
+	}
+}
+
+// The stock plugin is killed while it decides about the only Reject, and is back at once. Java repeats the Reject.
+func (r *outageRig) deadLettersKilled() {
+	const records = 3000
+	_, err := r.cluster.CreateTopic(r.Context(), "dlq."+r.topic, 1)
+	noError(r, err)
+	r.start("{name: p, plugin: {stock: dlq}, timeout: 1m}")
+	g := group(r.T, r.cluster, "g", nil)
+	m := start(r.T, client.Spec{Kind: client.Java, Bootstrap: r.proxy.Bootstrap(), Topic: r.topic, Group: g, ID: g, Mode: client.ExplicitSync,
+		Work: time.Millisecond, Outage: r.file})
+	r.awaitSettled(g)
+	plugins := descendants(r.proxy.PID())
+	if len(plugins) == 0 {
+		r.Fatal("the proxy has no plugin process")
+	}
+	signal := func(s syscall.Signal) {
+		for _, pid := range plugins {
+			_ = syscall.Kill(pid, s) // one may have ended with another
+		}
+	}
+	r.begin()
+	signal(syscall.SIGSTOP)
+	stopped := time.Now()
+	r.produce(1)
+	r.awaitAcks(stopped, m)
+	r.end()
+	time.Sleep(time.Second) // the Reject reaches the plugin; a later one would fail in the same way while the plugin starts
+	signal(syscall.SIGKILL)
+	r.produce(records - outageRecords - 1)
+	r.awaitSettled(g)
+	r.checkLedgers(records, m)
+	if !strings.Contains(r.proxy.Logs(1000), "pauses the deliveries") {
+		r.Error("no decision has failed, so this test shows nothing")
+	}
+	polls := slices.DeleteFunc(slices.Clone(m.Events()), func(e client.Event) bool { return e.Event != "poll" })
+	if len(polls) > records/5 {
+		r.Errorf("the member has needed %d polls for %d records, want at least the 10 of a batch in each", len(polls), records)
+	}
+}
+
+// A member releases a record in the delivery before the last, and dies while a plugin delays that fetch.
+func (r *outageRig) memberDiesInDelay() {
+	topic := r.startFaulty("delay", "forward")
+	r.begin()
+	conn, err := attack.Dial(r.proxy.Bootstrap(), "")
+	noError(r, err)
+	defer conn.Close()
+	m := attack.Member{Group: group(r.T, r.cluster, "g", map[string]string{"share.delivery.count.limit": "2"}), ID: "AAAAAAAAAAAAAAAAAAAAAg"}
+	noError(r, conn.Join(m, r.topic))
+	_, err = conn.Acquire(&m, topic, outageRecords)
+	noError(r, err)
+	fetch := m.Fetch(100, attack.Ack{Topic: topic, Last: outageRecords - 1, Types: []int8{policy.Release}})
+	fetch.(*kmsg.ShareFetchRequest).MaxWaitMillis = 1000
+	noError(r, conn.Send(fetch), conn.Close())
+	testkit.Eventually(r, "the Release", func() bool { return r.logs(`"type":"release"`) })
+	r.end()
+	r.checkLedgers(outageRecords, r.member(client.Kgo, "g", 0))
 }

@@ -33,11 +33,17 @@ type rulesRig struct {
 	cluster     *kafka.Cluster
 	proxy       *gateway.Gateway
 	topic, file string
+	partitions  int32 // 0 means 1
 }
 
 func newRulesRig(t *testing.T, c *kafka.Cluster, rules string, letters bool) *rulesRig {
-	r := &rulesRig{T: t, cluster: c, topic: strings.ReplaceAll(t.Name(), "/", "-"), file: filepath.Join(dir(t), "rules.yaml")}
-	_, err := c.CreateTopic(t.Context(), r.topic, 1)
+	return newWideRulesRig(t, c, rules, letters, 1)
+}
+
+// newWideRulesRig is newRulesRig for a topic with several partitions.
+func newWideRulesRig(t *testing.T, c *kafka.Cluster, rules string, letters bool, partitions int32) *rulesRig {
+	r := &rulesRig{T: t, cluster: c, topic: strings.ReplaceAll(t.Name(), "/", "-"), file: filepath.Join(dir(t), "rules.yaml"), partitions: partitions}
+	_, err := c.CreateTopic(t.Context(), r.topic, partitions)
 	noError(t, err, os.WriteFile(r.file, []byte(rules), 0o600))
 	args := []string{"--rules", r.file}
 	if letters {
@@ -72,7 +78,7 @@ func (r *rulesRig) logs(text string) bool {
 
 func (r *rulesRig) awaitSettled(group string) {
 	testkit.Within(r, 2*time.Minute, "a lag of 0", func() bool {
-		lag, err := r.cluster.ShareLag(r.Context(), group, r.topic, 1)
+		lag, err := r.cluster.ShareLag(r.Context(), group, r.topic, max(r.partitions, 1))
 		return err == nil && lag == 0
 	})
 }

@@ -40,7 +40,8 @@ const (
 	ImplicitSync = "implicit-sync"
 	Explicit     = "explicit"
 	ExplicitSync = "explicit-sync"
-	Produce      = "produce" // Kgo only: produce Count records instead
+	ExplicitEach = "explicit-each" // Java only: a commit follows each record
+	Produce      = "produce"       // Kgo only: produce Count records instead
 )
 
 // Spec says how to run a client.
@@ -55,6 +56,7 @@ type Spec struct {
 	Poison           int           // above 0: records whose offset is a multiple of this are always released
 	Failures         int           // percent of the deliveries that are rejected, at random
 	Outage           string        // all deliveries are rejected while this file exists
+	OutageEvery      int           // above 0: the outage concerns only offsets that are multiples of this
 	MaxPoll          int           // maximum number of records in a poll; 0: 100
 	Work             time.Duration // time spent on each record, in whole milliseconds; above 0, all records are accepted
 	Renew            bool
@@ -144,7 +146,7 @@ func (s Spec) args() []string {
 		"--poison", strconv.Itoa(s.Poison)}
 	a = append(a, s.Security.args()...)
 	if s.Failures > 0 || s.Outage != "" {
-		a = append(a, "--failures", strconv.Itoa(s.Failures), "--outage", s.Outage)
+		a = append(a, "--failures", strconv.Itoa(s.Failures), "--outage", s.Outage, "--outage-every", strconv.Itoa(max(s.OutageEvery, 1)))
 	}
 	if s.Defaults {
 		a = append(a, "--settings", "default")

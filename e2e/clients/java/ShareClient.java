@@ -131,6 +131,7 @@ public class ShareClient {
                     if (work > 0) Thread.sleep(work);
                     if (explicit) acknowledge(r);
                     else implied.add(r);
+                    if (args.get("mode").endsWith("each")) commit();
                 }
                 if (sync && !records.isEmpty()) commit();
                 OUT.flush();
@@ -168,7 +169,8 @@ public class ShareClient {
      */
     AcknowledgeType choose(ConsumerRecord<byte[], byte[]> r) {
         if (Math.random() * 100 < Integer.parseInt(args.getOrDefault("failures", "0"))) return AcknowledgeType.REJECT;
-        if (!args.getOrDefault("outage", "").isEmpty() && new java.io.File(args.get("outage")).exists()) return AcknowledgeType.REJECT;
+        if (!args.getOrDefault("outage", "").isEmpty() && r.offset() % Integer.parseInt(args.get("outage-every")) == 0
+            && new java.io.File(args.get("outage")).exists()) return AcknowledgeType.REJECT;
         if (poison > 0 && r.offset() % poison == 0) return AcknowledgeType.RELEASE;
         if (work > 0) return AcknowledgeType.ACCEPT;
         int delivery = r.deliveryCount().orElse((short) 1);

@@ -120,7 +120,7 @@ func (m *member) acknowledge(records []*kgo.Record) {
 	final, renew := map[*kgo.Record]kgo.AckStatus{}, map[*kgo.Record]kgo.AckStatus{}
 	for _, r := range records {
 		final[r] = kgo.AckAccept
-		if _, err := os.Stat(m.outage); err == nil || rand.IntN(100) < m.failures {
+		if _, err := os.Stat(m.outage); err == nil && r.Offset%int64(m.outageEvery) == 0 || rand.IntN(100) < m.failures {
 			final[r] = kgo.AckReject
 			continue
 		}

@@ -112,7 +112,8 @@ class Client:
         With --rejects so many of a hundred records are released at first and rejected when they come again, and all others accepted.
         With --work all are accepted. With --poison N every Nth record is released whenever it comes.
         """
-        if random.randrange(100) < self.args.failures or os.path.exists(self.args.outage):
+        in_outage = m.offset() % self.args.outage_every == 0 and os.path.exists(self.args.outage)
+        if random.randrange(100) < self.args.failures or in_outage:
             return "reject"
         if self.args.poison > 0 and m.offset() % self.args.poison == 0:
             return "release"
@@ -161,6 +162,7 @@ def main():
         p.add_argument("--" + name, required=True, type=int)
     for name in ("rejects", "work", "poison", "failures"):
         p.add_argument("--" + name, default=0, type=int)
+    p.add_argument("--outage-every", default=1, type=int)
     for name in ("ca", "cert", "mechanism", "user", "password", "settings", "outage"):
         p.add_argument("--" + name, default="")
     Client(p.parse_args()).run()

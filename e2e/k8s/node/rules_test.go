@@ -70,3 +70,48 @@ func TestRulesInPods(t *testing.T) {
 		t.Errorf("the containers were %s, and are %s", before, after)
 	}
 }
+
+// TestPauseInPods pauses a group with the commands of docs/rules.md.
+func TestPauseInPods(t *testing.T) {
+	t.Setenv("KUBERNETES_VERSION", "1.34.3")
+	node(t)
+	c, dir := setup{brokers: 1}.start(t)
+	page, err := os.ReadFile(root + "/docs/rules.md")
+	check(t, err)
+	_, recipe, _ := strings.Cut(string(page), "## In Kubernetes")
+	_, recipe, _ = strings.Cut(recipe, "```sh\n")
+	recipe, _, _ = strings.Cut(recipe, "```")
+	apply := func(rules string) {
+		check(t, os.WriteFile(dir+"/rules.yaml", []byte(rules), 0o600))
+		script(t, dir, recipe)
+	}
+	apply("rules: []")
+	script(t, dir, `kubectl get deployment billing -o json |
+		jq '.spec.template.metadata.annotations = {"ackproxy.io/rules": "configmap/ackproxy-rules", "ackproxy.io/ca": "configmap/billing-ca"}' |
+		jq 'del(.metadata.resourceVersion)' | ackproxy inject -f - --image registry.example.com/ackproxy:0.8.0 | kubectl replace -f -`)
+	wantSidecars(t, dir, "ackproxy ackproxy")
+	await := func(text string, times int) {
+		testkit.Within(t, 4*time.Minute, text+" in both sidecars", func() bool {
+			return strings.Count(run(t, "", "kubectl", "logs", "-l", "app=billing", "-c", "ackproxy", "--tail=-1"), text) >= times
+		})
+	}
+	check(t, c.Produce(t.Context(), "orders", partitions, 10))
+	await(`"type":"share.ack"`, 2)
+	before := run(t, "", "kubectl", "get", "pods", "-o", "jsonpath={..containerID}")
+
+	for round := 1; round <= 3; round++ {
+		began := time.Now()
+		apply("rules: [{name: database-down, match: {group: billing, type: fetch}, do: {pause: true}}]")
+		await(`"kind":"limited","reason":"rule"`, 2*round)
+		took := time.Since(began)
+		t.Logf("both pods are paused after %v", took.Round(100*time.Millisecond))
+		if took > 10*time.Second {
+			t.Errorf("the pause has taken %v, want 10 s at most", took)
+		}
+		apply("rules: []")
+		await(`"kind":"limit_ended","reason":"rule"`, 2*round)
+	}
+	if after := run(t, "", "kubectl", "get", "pods", "-o", "jsonpath={..containerID}"); after != before {
+		t.Errorf("the containers were %s, and are %s", before, after)
+	}
+}

@@ -15,7 +15,7 @@ import (
 )
 
 type faulty struct {
-	Failure string // crash, hang, slow, error, start (it crashes, and cannot start), or load (its start waits)
+	Failure string // crash, hang, slow, error, delay (a verdict that delays the request), start (it crashes, and cannot start), or load (its start waits)
 	Outage  string // the file
 }
 
@@ -56,6 +56,8 @@ func (p faulty) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, 
 		select {}
 	case "slow":
 		time.Sleep(3 * time.Second)
+	case "delay":
+		v.DelayForward = 2 * time.Second
 	case "error":
 		err = errors.New("the database is down")
 	}
