@@ -160,7 +160,7 @@ tests:
           - exp_labels: {severity: ticket, namespace: shop, policy: rules}
             exp_annotations:
               summary: 'The file of the policy rules is broken or missing in shop'
-              action: 'The earlier rules stay in force, but a new process would not start. The log of ackproxy names the mistake.'
+              action: 'The earlier rules stay in force, but new pods will not start. The log of ackproxy names the mistake.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyrulesstale
   - name: AckproxyRulesStale is quiet
     interval: 1m
@@ -169,6 +169,28 @@ tests:
     alert_rule_test:
       - alertname: AckproxyRulesStale
         eval_time: 3m
+        exp_alerts: []
+  - name: AckproxyRulePausesGroup fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_rule_paused_groups{instance="i",namespace="shop",policy="rules",rule="database-down"}', values: '1x30 stale'}
+      - {series: 'ackproxy_rule_paused_groups{instance="j",namespace="shop",policy="rules",rule="database-down"}', values: '_x32 1x40'}
+    alert_rule_test:
+      - alertname: AckproxyRulePausesGroup
+        eval_time: 62m
+        exp_alerts:
+          - exp_labels: {severity: ticket, namespace: shop, rule: database-down}
+            exp_annotations:
+              summary: 'The rule database-down has paused deliveries for an hour in shop'
+              action: 'Remove the rule when its cause is gone. Records that wait for longer than the retention of their topic are lost.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyrulepausesgroup
+  - name: AckproxyRulePausesGroup is quiet
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_rule_paused_groups{instance="i",policy="rules",rule="database-down"}', values: '1x50 stale'}
+    alert_rule_test:
+      - alertname: AckproxyRulePausesGroup
+        eval_time: 62m
         exp_alerts: []
   - name: AckproxyPluginDown fires
     interval: 1m

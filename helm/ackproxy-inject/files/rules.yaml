@@ -240,8 +240,17 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'The file of the policy {{ $labels.policy }} is broken or missing{{ with $labels.namespace }} in {{ . }}{{ end }}'
-          action: 'The earlier rules stay in force, but a new process would not start. The log of ackproxy names the mistake.'
+          action: 'The earlier rules stay in force, but new pods will not start. The log of ackproxy names the mistake.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyrulesstale
+      - alert: AckproxyRulePausesGroup
+        # The window bridges restarts of the proxies.
+        expr: count by (namespace, rule) (max_over_time(ackproxy_rule_paused_groups[3m]) > 0)
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The rule {{ $labels.rule }} has paused deliveries for an hour{{ with $labels.namespace }} in {{ . }}{{ end }}'
+          action: 'Remove the rule when its cause is gone. Records that wait for longer than the retention of their topic are lost.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyrulepausesgroup
       - alert: AckproxyPluginDown
         expr: count by (namespace, policy) (count by (namespace, policy, name) (ackproxy:fault{alert="AckproxyPluginDown"}))
         labels: {severity: page}
