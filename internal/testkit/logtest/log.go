@@ -44,6 +44,8 @@ type Log struct {
 	To   io.Writer // if it is set, it gets the lines at once, and the Log keeps none
 	Skew float64   // how far the clock is ahead
 
+	Version string // of the proxies; "test" if it is empty
+
 	Limit       int    // the delivery limit; Limit if it is 0
 	LimitSource string // "broker" if it is empty
 
@@ -84,7 +86,7 @@ func (l *Log) add(proxy, typ string, at, took float64, rest string) {
 	if typ == event.TypeAck || typ == event.TypeSession {
 		when = fmt.Sprintf(`"request":%s,"reply":%s,"took_ms":%.3f`, l.Stamp(at), l.Stamp(at+took), took*1000)
 	}
-	one := line{at + took + l.Skew, proxy, typ, `,"time":{` + when + `},"proxy":{"instance":"` + proxy + `","version":"test","listener":"broker-1"},` + rest}
+	one := line{at + took + l.Skew, proxy, typ, `,"time":{` + when + `},"proxy":{"instance":"` + proxy + `","version":"` + cmp.Or(l.Version, "test") + `","listener":"broker-1"},` + rest}
 	if l.To == nil {
 		l.lines = append(l.lines, one)
 		return

@@ -1,0 +1,168 @@
+package fetchlimit
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+)
+
+// RepeatedWithin is how soon a proxy repeats the line about a limit that lasts. It does so each minute.
+const RepeatedWithin = 2 * time.Minute
+
+// State says whether a limit lasts.
+type State string
+
+// The states.
+const (
+	InForce State = "in_force"
+	Unknown State = "unknown" // its proxies have stopped, or no longer report it
+	Ended   State = "ended"
+)
+
+var stateOrder = []State{InForce, Unknown, Ended}
+
+// Part is a limit on one run of a proxy.
+type Part struct {
+	Proxy    string
+	From, To int64 // To is the present while it is in force
+	State    State
+	Members  map[string]string // client ids by member id, of those that it has met
+}
+
+// Limit is a time in which some proxies had the same terms for a group.
+type Limit struct {
+	Terms
+	From, To       int64 // To is the present while it is in force
+	Reported       int64 // the time of the latest line
+	State          State
+	Fetches        int64
+	Parts          []Part
+	MembersOmitted bool
+	// NotOn has the proxies that have served the group without this limit: lately, if it is in force.
+	NotOn []string
+}
+
+// Fleet is what a reader knows about the proxies.
+type Fleet struct {
+	Now int64
+	// HasEnded reports whether a stream has stopped, was killed, or has fallen silent.
+	HasEnded func(stream string) bool
+	// Serving returns the proxies that have served a group between two times.
+	Serving func(group string, from, to int64) []string
+}
+
+// Limits returns those in force first, then the latest first. Dry runs come last.
+func (rs *Reports) Limits(f Fleet) []*Limit {
+	keys := slices.SortedFunc(maps.Keys(rs.all), func(a, b reportKey) int {
+		return cmp.Or(cmp.Compare(a.from, b.from), strings.Compare(a.stream, b.stream))
+	})
+	var all []*Limit
+	latest := map[Terms]*Limit{}
+	for _, key := range keys {
+		r := rs.all[key]
+		part := r.part(key, f)
+		l := latest[key.Terms]
+		if l == nil || !l.goesOnAt(part.From) {
+			l = &Limit{Terms: key.Terms, From: part.From}
+			latest[key.Terms] = l
+			all = append(all, l)
+		}
+		l.add(part, r)
+	}
+	for _, l := range all {
+		l.findOtherProxies(f)
+	}
+	slices.SortFunc(all, compareLimits)
+	return all
+}
+
+func (r *report) part(key reportKey, f Fleet) Part {
+	p := Part{Proxy: coverage.ProxyOf(key.stream), From: key.from, To: r.to, State: Ended, Members: r.members}
+	switch {
+	case r.atStop:
+		p.State = Unknown
+	case r.to > 0:
+	case f.HasEnded(key.stream) || f.Now-r.reported > RepeatedWithin.Microseconds():
+		p.To = max(r.reported, p.From)
+		p.State = Unknown
+	default:
+		p.To = max(f.Now, r.reported, p.From)
+		p.State = InForce
+	}
+	if p.State == InForce && key.Expires != 0 && key.Expires <= f.Now { // the line about its end is on its way
+		p.To = max(key.Expires, p.From)
+		p.State = Ended
+	}
+	return p
+}
+
+// goesOnAt reports whether a part that begins at a time continues the limit. A proxy's successor needs a while to start.
+func (l *Limit) goesOnAt(at int64) bool {
+	return at <= l.To || l.State == InForce || l.State == Unknown && at-l.To <= RepeatedWithin.Microseconds()
+}
+
+func (l *Limit) add(p Part, r *report) {
+	if p.State == InForce || l.State != InForce && p.To >= l.To {
+		l.State = p.State
+	}
+	l.Parts = append(l.Parts, p)
+	l.To = max(l.To, p.To)
+	l.Reported = max(l.Reported, r.reported)
+	l.Fetches += r.fetches
+	l.MembersOmitted = l.MembersOmitted || r.omitted
+}
+
+func (l *Limit) findOtherProxies(f Fleet) {
+	if !l.AllMembers {
+		return
+	}
+	from := l.From
+	if l.State == InForce {
+		from = max(from, f.Now-RepeatedWithin.Microseconds())
+	}
+	own := map[string]bool{}
+	for _, p := range l.Parts {
+		// A proxy that has stopped had the limit to its end, but one that has lifted it serves the group again.
+		own[p.Proxy] = own[p.Proxy] || l.State != InForce || p.State != Ended
+	}
+	others := slices.DeleteFunc(f.Serving(l.Group, from, l.To), func(proxy string) bool { return own[proxy] })
+	slices.Sort(others)
+	l.NotOn = slices.Compact(others)
+}
+
+func compareLimits(a, b *Limit) int {
+	rank := func(l *Limit) int {
+		if l.DryRun {
+			return len(stateOrder) + slices.Index(stateOrder, l.State)
+		}
+		return slices.Index(stateOrder, l.State)
+	}
+	return cmp.Or(
+		cmp.Compare(rank(a), rank(b)),
+		cmp.Compare(b.From, a.From),
+		strings.Compare(a.Group, b.Group),
+		strings.Compare(a.Rule, b.Rule),
+		strings.Compare(a.Policy, b.Policy),
+	)
+}
+
+// CurrentParts returns the parts in force, or all if the limit is over.
+func (l *Limit) CurrentParts() []Part {
+	return slices.DeleteFunc(slices.Clone(l.Parts), func(p Part) bool { return l.State == InForce && p.State != InForce })
+}
+
+// CoversGroup reports whether the limit is for each member, and no proxy is known to serve the group without it. A limit
+// that makes members leave selects some.
+func (l *Limit) CoversGroup() bool { return l.AllMembers && !l.Leave && len(l.NotOn) == 0 }
+
+// HasMet reports whether a line names a member.
+func (l *Limit) HasMet(memberID string) bool {
+	return slices.ContainsFunc(l.Parts, func(p Part) bool {
+		_, met := p.Members[memberID]
+		return met
+	})
+}

@@ -1,0 +1,208 @@
+// Package fetchlimit is the one model of the pauses and limits that proxies put on deliveries. Reports keeps what each
+// proxy has said, in any order, and a Limit joins that for all proxies. Times are in microseconds.
+package fetchlimit
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+const (
+	// maxBytes bounds the memory of Reports. Beyond it, the limits that were reported longest ago are forgotten.
+	maxBytes = 16 << 20
+	// entryBytes is about the size of a report or a member, without its texts.
+	entryBytes = 256
+	maxMembers = 256 // of a report
+)
+
+// Terms say who limits the fetches of a group, and how.
+type Terms struct {
+	Group  string `json:"group"`
+	Reason string `json:"reason"`
+	Policy string `json:"policy,omitempty"`
+	Rule   string `json:"rule,omitempty"`
+	Match  string `json:"match,omitempty"`
+
+	Pause         bool    `json:"pause,omitempty"`
+	Leave         bool    `json:"leave,omitempty"`
+	MaxRecords    int32   `json:"max_records,omitempty"`
+	RatePerMember float64 `json:"rate_per_member,omitempty"`
+	DryRun        bool    `json:"dry_run,omitempty"`
+	AllMembers    bool    `json:"all_members"` // on the proxies that report it
+
+	Expires int64 `json:"-"` // 0 if the rule has no end
+}
+
+// TermsOf returns the terms in a line about a limit. They share its memory.
+func TermsOf(c *event.Control) Terms {
+	l := c.Limit
+	t := Terms{
+		Group: l.Group, Reason: c.Reason, Policy: l.Policy, Rule: l.Rule, Match: l.Match, Pause: l.Pause, Leave: l.Leave,
+		MaxRecords: l.MaxRecords, RatePerMember: l.RatePerMember, DryRun: l.DryRun, AllMembers: l.AllMembers,
+	}
+	if !l.Until.IsZero() {
+		t.Expires = l.Until.UnixMicro()
+	}
+	return t
+}
+
+// Withholds reports whether members can go without records although some wait. A cap only makes their batches smaller.
+func (t *Terms) Withholds() bool { return !t.DryRun && (t.Pause || t.RatePerMember > 0) }
+
+// IsKind reports whether control lines of a kind are about a limit.
+func IsKind(kind string) bool { return kind == event.KindLimited || kind == event.KindLimitEnded }
+
+// IsLasting reports whether a line is about the limit of a rule or a policy. The others concern single fetches, and
+// explain no stall.
+func IsLasting(c *event.Control) bool {
+	if c == nil || c.Limit == nil || !IsKind(c.Kind) {
+		return false
+	}
+	return c.Reason == event.ReasonRule || c.Reason == event.ReasonPolicyDown || c.Reason == event.ReasonPolicyFailed
+}
+
+type reportKey struct {
+	Terms
+	stream string
+	from   int64
+}
+
+// report is what one run of a proxy has said about one limit.
+type report struct {
+	reported int64 // the time of its latest line
+	to       int64 // 0 until a line has the end
+	atStop   bool
+	fetches  int64
+	members  map[string]string // client ids by member id
+	omitted  bool
+	bytes    int
+}
+
+// Reports collects the lines about limits. The zero value has none.
+type Reports struct {
+	all   map[reportKey]*report
+	bytes int
+}
+
+// Parse returns the event of a line if that is about a limit, and else nil. It does not parse the others.
+func Parse(text []byte) *event.Event {
+	line := auditline.Scan(text)
+	if !IsKind(string(line.ControlKind())) {
+		return nil
+	}
+	e, err := event.Parse(text)
+	if err != nil || e.Control == nil || e.Control.Limit == nil {
+		return nil
+	}
+	return e
+}
+
+// AddLine is Add for the text of a line.
+func (rs *Reports) AddLine(text []byte) {
+	if e := Parse(text); e != nil {
+		rs.Add(e)
+	}
+}
+
+// Add takes a line of any kind, and keeps none of its memory.
+func (rs *Reports) Add(e *event.Event) {
+	c := e.Control
+	if !IsLasting(c) {
+		return
+	}
+	at := e.At().UnixMicro()
+	key := reportKey{TermsOf(c), e.Stream.ID, c.From.UnixMicro()}
+	if key.from <= 0 {
+		key.from = at
+	}
+	r := rs.reportOf(key)
+	r.reported = max(r.reported, at)
+	r.fetches = max(r.fetches, c.Limit.Fetches)
+	r.omitted = r.omitted || c.Limit.MembersOmitted
+	if c.Kind == event.KindLimitEnded {
+		r.to = max(cmp.Or(c.To, e.At()).UnixMicro(), key.from)
+		r.atStop = c.Limit.AtStop
+	}
+	for _, m := range c.Members {
+		rs.addMember(r, m)
+	}
+	for rs.bytes > maxBytes {
+		rs.forgetOlderHalf()
+	}
+}
+
+func (rs *Reports) reportOf(key reportKey) *report {
+	if r := rs.all[key]; r != nil {
+		return r
+	}
+	r := &report{members: map[string]string{}}
+	rs.charge(r, entryBytes)
+	for _, text := range []*string{&key.Group, &key.Reason, &key.Policy, &key.Rule, &key.Match, &key.stream} {
+		*text = strings.Clone(*text)
+		rs.charge(r, len(*text))
+	}
+	if rs.all == nil {
+		rs.all = map[reportKey]*report{}
+	}
+	rs.all[key] = r
+	return r
+}
+
+func (rs *Reports) addMember(r *report, m event.LimitedMember) {
+	if _, known := r.members[m.MemberID]; known {
+		return
+	}
+	if len(r.members) == maxMembers {
+		r.omitted = true
+		return
+	}
+	r.members[strings.Clone(m.MemberID)] = strings.Clone(m.ClientID)
+	rs.charge(r, entryBytes+len(m.MemberID)+len(m.ClientID))
+}
+
+func (rs *Reports) charge(r *report, bytes int) {
+	r.bytes += bytes
+	rs.bytes += bytes
+}
+
+func (rs *Reports) forgetOlderHalf() {
+	keys := slices.SortedFunc(maps.Keys(rs.all), func(a, b reportKey) int {
+		return cmp.Compare(rs.all[a].reported, rs.all[b].reported)
+	})
+	for _, key := range keys[:(len(keys)+1)/2] {
+		rs.forget(key)
+	}
+}
+
+func (rs *Reports) forget(key reportKey) {
+	rs.bytes -= rs.all[key].bytes
+	delete(rs.all, key)
+}
+
+// Forget drops the limits of which no proxy has said anything since a time. Until then, it keeps the reports of proxies
+// that have stopped, because they tell since when the limit has lasted.
+func (rs *Reports) Forget(before int64) {
+	recent := map[Terms]bool{}
+	for key, r := range rs.all {
+		recent[key.Terms] = recent[key.Terms] || r.reported >= before
+	}
+	for key, r := range rs.all {
+		lifted := r.to > 0 && !r.atStop
+		if r.reported < before && (lifted || !recent[key.Terms]) {
+			rs.forget(key)
+		}
+	}
+}
+
+// Groups returns the groups that have had a limit, in no order and not each once.
+func (rs *Reports) Groups() (groups []string) {
+	for key := range rs.all {
+		groups = append(groups, key.Group)
+	}
+	return groups
+}
