@@ -77,6 +77,7 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 	b.logged = row.Delivered+row.Held > 0 && whole && row.Balance.Unseen == 0 && b.now >= v.Asked
 	addRates(v, b, w, row)
 	a, findings := judgeBacklog(v, b)
+	a, findings = b.withoutLimited(v, a, findings)
 	// A page's log runs ahead of its survey. It shows the old backlog as settled, and not what has arrived since.
 	if a.Answer == OK && v.Options.Window > 0 && b.rose && b.lag-b.held-b.arrived[ledger.Age10s] >= enoughRecords {
 		a = notChecked("It has grown lately. Look again in a minute.")
@@ -178,7 +179,7 @@ func addRates(v *ledger.View, b *backlog, w *ledger.Work, row *Topic) {
 	// The log covers a longer time, which evens out large batches. The shortest time with a few of them is the latest rate.
 	b.measuredFor = slices.Max(sharelag.Ages)
 	for _, age := range sharelag.Ages {
-		from := max(b.now-age.Microseconds(), v.Begin)
+		from := max(b.now-age.Microseconds(), v.Begin, min(unlimitedSince(v, b.topic.Group.Name), b.now-ledger.Lasting))
 		from -= from % w.Width
 		recent := w.Since(from, b.now)
 		b.finishRate = float64(recent.Accepted+recent.Rejected+recent.LastReleased) * 1e6 / float64(max(b.now-from, 1))
@@ -298,7 +299,7 @@ func neglectedPartition(v *ledger.View, b *backlog) *ledger.Account {
 		if !b.logged || p.Lag == nil || c.Balance.InFlight > 0 || b.now-max(c.LastDelivery, v.Begin) < sharelag.Ages[age].Microseconds() {
 			continue
 		}
-		if c.Waiting()-max(p.Log.Arrived[age], b.uncommitted(c)) > 1 { // one may be a marker
+		if c.Waiting()-max(p.Log.Arrived[age], b.uncommitted(c)) > 1 && !b.limitsExplain(v, &c.Index) { // one may be a marker
 			return c
 		}
 	}

@@ -68,7 +68,7 @@ type stall struct {
 	now       int64
 	since     int64 // the delivery of the record
 	age       int64
-	still     int64 // time since the partition last delivered a record for the first time
+	still     int64 // time since the partition last delivered a record for the first time, unless a limit has kept it from that
 	held      int64 // records of the partition
 	window    int64 // of the broker; 0 if it is unknown
 	usual     *timeline.Histogram
@@ -99,7 +99,11 @@ func stallOf(v *ledger.View, p *ledger.Partition, all []ledger.Holding) *stall {
 	s.since = s.Batch.Acquired
 	end := cmp.Or(s.Until, v.End)
 	s.age = end - s.since
-	s.still = end - max(p.Advanced, s.since)
+	still := ledger.Span{From: max(p.Advanced, s.since), To: end}
+	if s.span() < cmp.Or(s.window, defaultWindow) { // a full window stops the partition with or without a limit
+		still = v.LongestUnlimited(s.Batch.Member, still)
+	}
+	s.still = still.Length()
 	if told := v.Brokers.Partition(p.Topic.Group.Name, p.Topic.ID, p.Index); told != nil && told.Lag != nil && v.PresentOf(p.Topic) > v.Asked-ledger.HistoricAfter {
 		s.asked = true
 		s.settled = told.Start > s.First
@@ -141,7 +145,7 @@ func (s *stall) blocks() bool {
 	return s.longerThan(locksIfOvertaken)
 }
 
-// hasIdleMember reports whether a member of a topic is there and holds nothing.
+// hasIdleMember reports whether a member of a topic is there and holds nothing, although it may.
 func hasIdleMember(v *ledger.View, t *ledger.Topic, held map[*ledger.Partition][]ledger.Holding) bool {
 	busy := map[*ledger.Member]bool{}
 	for _, all := range held {
@@ -150,7 +154,7 @@ func hasIdleMember(v *ledger.View, t *ledger.Topic, held map[*ledger.Partition][
 		}
 	}
 	return slices.ContainsFunc(v.Members, func(m *ledger.Member) bool {
-		return !busy[m] && !v.IsGone(m) && m.WorksOn(t)
+		return !busy[m] && !v.IsGone(m) && m.WorksOn(t) && !isWithheld(v, m, v.Present())
 	})
 }
 

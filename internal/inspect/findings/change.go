@@ -331,6 +331,9 @@ func (cs *changeSearch) changeFinding(w *ledger.Work, c *change) Finding {
 	if f.Or != "" {
 		f.addEvidence("Only %s worked on it.", f.Or)
 	}
+	if f.Kind == Failing && w.Partition == nil && allWorkFails(w, c.Span) {
+		suggestPause(cs.view, w.Topic, &f)
+	}
 	return f
 }
 

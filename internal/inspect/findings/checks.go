@@ -28,7 +28,7 @@ var partlyOffline = notChecked("A part of the audit topic cannot be read: see lo
 
 // questionOf has the question that each kind answers. A gap in the log answers none, and only casts doubt.
 var questionOf = map[Kind]Question{
-	Lost: Accounted, Unseen: Accounted, Blocked: KeepsUp, Behind: KeepsUp,
+	Lost: Accounted, Unseen: Accounted, Blocked: KeepsUp, Behind: KeepsUp, Limited: KeepsUp,
 	Broker: Succeeds, Poison: Succeeds, Failing: Succeeds, Outlier: Succeeds, LockTooShort: Succeeds, Slow: Succeeds, Repeated: Succeeds,
 }
 
@@ -101,7 +101,7 @@ func withoutDeliveries(v *ledger.View, t *ledger.Topic) answer {
 		return partlyOffline
 	case t.Blind, t.AcksOnly:
 		return notChecked("The log has acknowledgements and no deliveries, as that of the audit plugin. Give the proxy's own audit log.")
-	case v.Activities[t.Group.Name] != nil:
+	case v.Activities[t.Group.Name] != nil, v.LimitsByGroup[t.Group.Name] != nil:
 		return notChecked("The log has no delivery in this period.")
 	case len(v.Streams) == 0:
 		return notChecked("This needs the audit log of proxies in front of the members.")

@@ -50,7 +50,8 @@ func (a *Analyzer) Snapshot(o ledger.Outside) *Report {
 	maps.DeleteFunc(a.baselines, func(_ changeKey, c change) bool { return c.To < v.From })
 	r, rows := tables(v)
 	r.Injected = injections(v)
-	r.Findings = slices.Concat(blocked(v), refusedRequests(v), recordFindings(v, Lost), recordFindings(v, Repeated), incomplete(v))
+	r.Limits, r.Findings = limits(v, rows)
+	r.Findings = slices.Concat(r.Findings, blocked(v), refusedRequests(v), recordFindings(v, Lost), recordFindings(v, Repeated), incomplete(v))
 	common := slices.Clone(r.Findings)
 	r.Notes = notes(v)
 	rules := []func(*ledger.View, *ledger.Topic) result{brokerFaults, deadLetters, blockedByMarkers, a.baselines.differences, refusedAlike, stalls, unseen}
@@ -94,7 +95,9 @@ func inOrder(all []Finding, now int64) []Finding {
 		}
 		start := ledger.Span{From: cmp.Or(f.span.From, now), To: cmp.Or(f.span.From, now) + 1}
 		for j := 0; slices.Index(Kinds, f.Kind) >= effects && f.EffectOf == "" && slices.Index(Kinds, all[j].Kind) < effects; j++ {
-			if other := &all[j]; other.isAbout(f.Group, f.Topic) && other.span.From > 0 && other.span.Extended(ledger.Lasting).Overlaps(start) {
+			other := &all[j]
+			causes := other.Kind != Limited // a limit loses and repeats nothing, and behind knows its own
+			if causes && other.isAbout(f.Group, f.Topic) && other.span.From > 0 && other.span.Extended(ledger.Lasting).Overlaps(start) {
 				f.EffectOf = other.Kind
 			}
 		}

@@ -78,12 +78,12 @@ func shortLockFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell, late 
 		Example: longest.Example.Partition.Record(longest.Example.Offset),
 		LockMs:  lock / 1000, EnoughLockMs: enough.Milliseconds(), EnoughBatchSize: size,
 	}
-	remedy := "a lock of " + Duration(enough)
+	needed := "a lock of " + Duration(enough)
 	if size > 0 {
-		remedy += " or batches of " + count(size, "record")
+		needed += " or batches of " + count(size, "record")
 	}
 	f.Advice = "The timeline shows whether the holds, the batches or the lock have changed. The lock is the group's share.record.lock.duration.ms."
-	f.Text = fmt.Sprintf("Work on %s %s longer than the lock of %s: %s would have been enough.", name(t.Title()), tense(f.span, "takes", "took"), duration(lock), remedy)
+	f.Text = fmt.Sprintf("Work on %s %s longer than the lock of %s: %s would have been enough.", name(t.Title()), tense(f.span, "takes", "took"), duration(lock), needed)
 
 	by := count(int64(len(clients)), "pod")
 	if len(clients) == 1 {
@@ -97,6 +97,8 @@ func shortLockFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell, late 
 	f.Evidence = append(f.Evidence, refusalEvidence(t, v.From)...)
 	if t.Lock > lock && t.LockAt > latest.Acquired {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("Since then, the lock has been raised to %s.", duration(t.Lock)))
+	} else if size > 0 {
+		suggestFetchRule(v, &f, remedy{name: "cap", maxRecords: size, effect: "make the batches that small, without a deploy."})
 	}
 	return f
 }

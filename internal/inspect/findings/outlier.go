@@ -267,6 +267,7 @@ func (o *outlierSearch) finding(set []deviation) Finding {
 		}
 	}
 	f.Text = fmt.Sprintf("In %s, %s %s than its peers.", name(f.Topic), o.title(set[0].suspect), list(slices.Compact(verbs)))
+	suggestRemoval(v, &f, set[0].series)
 	return f
 }
 
@@ -306,11 +307,18 @@ func (o *outlierSearch) largeBatches() {
 		if size < minFactor*peerSize || hold < max(minFactor*peerHold, minHold, 2*int64(ackDelay(o.view, o.topic))) {
 			continue
 		}
+		limitedPeer := func(s *ledger.Series) bool {
+			return !slices.Contains(series, s) && len(o.view.LimitsOn(s.Member, ledger.Span{Ongoing: true})) > 0
+		}
+		if slices.ContainsFunc(all, limitedPeer) {
+			continue
+		}
 		f := o.about(commonTo(series))
 		f.Records = own.Delivered
 		f.span = spanOfEvents(o.view, o.topic, own.Samples[ledger.Slowness].First, latest.LastSeen, own.Batches)
 		f.Text = fmt.Sprintf("%s %s %s of the records of %s, in far larger batches than its peers.", o.title(pod), tense(f.span, "takes", "took"), percent(share), name(f.Topic))
 		f.addEvidence("It takes %s at once and holds them for %s, its peers %s for %s.", count(size, "record"), duration(hold), Number(peerSize), duration(peerHold))
+		suggestFetchRule(o.view, &f, remedy{name: "cap", maxRecords: max(peerSize, 1), members: membersOf(series), effect: "make its batches as small as theirs."})
 		o.add(found(f))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 )
 
@@ -67,9 +68,14 @@ func judgePace(strata []stratum, suspects int) (all []comparison) {
 // slownessHarms reports whether longer holds in some series cost something, or are beyond what waiting explains. An
 // acknowledgement can wait for a fetch, so hold time is not work time.
 func slownessHarms(v *ledger.View, slow []*ledger.Series, own, usual *ledger.Sample, during ledger.Span) bool {
+	wait := ackDelay(v, slow[0].Topic)
 	for _, s := range slow {
 		p := v.Brokers.Partition(s.Member.Group, s.Topic.ID, s.Partition.Index)
 		backlog := p.HasLag() && p.Log.Arrived != nil && *p.Lag-p.Log.Arrived[ledger.Age30s] >= enoughRecords
+		if isWithheld(v, s.Member, during) { // the backlog is the limit's, and acknowledgements wait for empty fetches
+			backlog = false
+			wait = longestAckDelay
+		}
 		// A member that only waits takes all that has arrived meanwhile, and so leaves no backlog.
 		if backlog && during.Ongoing && s.During(during).Batches > 0 || own.TimePerBatch() > float64(cmp.Or(s.Topic.Lock, ledger.DefaultLock)) {
 			return true
@@ -78,15 +84,23 @@ func slownessHarms(v *ledger.View, slow []*ledger.Series, own, usual *ledger.Sam
 			return true
 		}
 	}
-	return own.TimePerBatch() > 2*usual.TimePerBatch()+ackDelay(v, slow[0].Topic)
+	return own.TimePerBatch() > 2*usual.TimePerBatch()+wait
 }
+
+// isWithheld reports whether a limit has kept records from a member in some time.
+func isWithheld(v *ledger.View, m *ledger.Member, during ledger.Span) bool {
+	return slices.ContainsFunc(v.LimitsOn(m, during), (*fetchlimit.Limit).Withholds)
+}
+
+// longestAckDelay is that of franz-go, whose fetches wait longest.
+const longestAckDelay = 5.1 * float64(ledger.Second)
 
 // ackDelay returns how long an acknowledgement may wait in its client. franz-go keeps it during a fetch from another broker.
 func ackDelay(v *ledger.View, t *ledger.Topic) float64 {
 	if slices.ContainsFunc(v.Series[t], func(s *ledger.Series) bool {
 		return len(s.Member.Routes) > 1 && strings.HasPrefix(s.Member.Software, "kgo")
 	}) {
-		return 5.1 * float64(ledger.Second)
+		return longestAckDelay
 	}
 	return 1.1 * float64(ledger.Second)
 }

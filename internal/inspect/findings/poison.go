@@ -144,5 +144,7 @@ func unacknowledged(v *ledger.View, t *ledger.Topic) result {
 	if batches < minFaultyBatches || during.Length() < ledger.Lasting || t.Work().Between(during.From, v.End+1).Late > 0 {
 		return result{}
 	}
-	return found(about(Failing, t, during, "Since the latest Accept, %s of %s have ended without an acknowledgement.", count(batches, "batch"), name(t.Title())))
+	f := about(Failing, t, during, "Since the latest Accept, %s of %s have ended without an acknowledgement.", count(batches, "batch"), name(t.Title()))
+	suggestPause(v, t, &f)
+	return found(f)
 }

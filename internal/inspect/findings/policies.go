@@ -19,9 +19,14 @@ var actionVerbs = map[string]string{
 	"failed": "failed to decide about",
 }
 
-// policyNotes has a sentence for each of the topic's policyCounts.
-func policyNotes(t *ledger.Topic) (notes []string) {
-	for _, c := range t.PolicyCounts() {
+// RuleNotes has a sentence for each thing that a rule has done in the topic.
+func (t *Topic) RuleNotes() []string {
+	return policyNotes(t.Group, t.Topic, slices.DeleteFunc(slices.Clone(t.Policies), func(c ledger.PolicyCount) bool { return c.Rule == "" }))
+}
+
+// policyNotes has a sentence for each count.
+func policyNotes(group, topic string, counts []ledger.PolicyCount) (notes []string) {
+	for _, c := range counts {
 		who := "Policy " + name(c.Policy)
 		if c.Rule != "" {
 			who = "Rule " + name(c.Rule)
@@ -29,7 +34,7 @@ func policyNotes(t *ledger.Topic) (notes []string) {
 		if c.DryRun {
 			who += ", in a dry run, would have"
 		}
-		text := fmt.Sprintf("%s %s %s of %s in group %s", who, cmp.Or(actionVerbs[c.Action], "acted on"), count(c.Records, "acknowledgement"), name(t.Title()), name(t.Group.Name))
+		text := fmt.Sprintf("%s %s %s of %s in group %s", who, cmp.Or(actionVerbs[c.Action], "acted on"), count(c.Records, "acknowledgement"), name(topic), name(group))
 		if c.To != "" {
 			text += fmt.Sprintf(" from %s to %s", name(c.From), name(c.To))
 		}

@@ -23,10 +23,11 @@ const (
 	Behind        Kind = "behind"         // the backlog does not drain
 	Poison        Kind = "poison"         // nobody who got a record has acknowledged it
 	Broker        Kind = "broker"         // the brokers keep the group from fetching or acknowledging, or refuse its dead letters
+	Limited       Kind = "limited"        // the proxies pause or limit the deliveries, for a rule or a policy
 )
 
 // Kinds has all kinds of findings, causes before their effects.
-var Kinds = []Kind{Broker, Blocked, Poison, Failing, Outlier, LockTooShort, Slow, Behind, Unseen, Lost, Repeated, LogIncomplete}
+var Kinds = []Kind{Limited, Broker, Blocked, Poison, Failing, Outlier, LockTooShort, Slow, Behind, Unseen, Lost, Repeated, LogIncomplete}
 
 // Question is what a report asks about each topic of each group.
 type Question string
@@ -65,8 +66,9 @@ const (
 
 // Report is the result of an analysis. Its lists are never nil.
 type Report struct {
-	From     time.Time           `json:"from,omitzero"` // the first line that counts
-	To       time.Time           `json:"to,omitzero"`   // "now"
+	From     time.Time           `json:"from,omitzero"`    // the first line that counts
+	To       time.Time           `json:"to,omitzero"`      // "now"
+	Limits   []FetchLimit        `json:"limits,omitempty"` // those in force first
 	Injected []Injection         `json:"injected,omitempty"`
 	Lines    int64               `json:"lines"`
 	Proxies  []string            `json:"proxies"`  // whose logs were read
@@ -81,16 +83,17 @@ type Report struct {
 // Finding is something that is wrong. Fields that do not apply, or that have several values, are left out. In the
 // sentences, names with invisible characters are quoted.
 type Finding struct {
-	Kind     Kind     `json:"kind"`
-	Group    string   `json:"group"` // empty for a gap in the log that may concern several
-	Text     string   `json:"text"`  // one sentence
-	Basis    Basis    `json:"basis"`
-	Evidence []string `json:"evidence,omitempty"` // sentences
-	Advice   string   `json:"advice,omitempty"`
-	Rule     string   `json:"rule,omitempty"`      // that the advice speaks of, as one line of YAML
-	EffectOf Kind     `json:"effect_of,omitempty"` // a finding in the topic that was under way when this one began
-	Error    string   `json:"error,omitempty"`     // the name of the brokers' error, for CauseRefused
-	Ongoing  bool     `json:"ongoing"`             // nothing shows that it has ended
+	Kind      Kind     `json:"kind"`
+	Group     string   `json:"group"` // empty for a gap in the log that may concern several
+	Text      string   `json:"text"`  // one sentence
+	Basis     Basis    `json:"basis"`
+	Evidence  []string `json:"evidence,omitempty"` // sentences
+	Advice    string   `json:"advice,omitempty"`
+	Rule      string   `json:"rule,omitempty"`       // that the advice speaks of, as one line of YAML
+	EffectOf  Kind     `json:"effect_of,omitempty"`  // a finding in the topic that was under way when this one began
+	Error     string   `json:"error,omitempty"`      // the name of the brokers' error, for CauseRefused
+	LimitedBy string   `json:"limited_by,omitempty"` // of Limited: the name of the rule, or else of the policy
+	Ongoing   bool     `json:"ongoing"`              // nothing shows that it has ended
 
 	Topic     string    `json:"topic,omitempty"`
 	Partition *int32    `json:"partition,omitempty"`
@@ -106,7 +109,7 @@ type Finding struct {
 	// Or names the other suspect, if a pod was alone on a partition: that partition for Outlier, and else the pod.
 	Or      string                 `json:"or,omitempty"`
 	Example *ledger.Record         `json:"example,omitempty"` // a record whose story shows the problem
-	Causes  map[ledger.Cause]int64 `json:"causes,omitempty"`  // of Repeated, Lost, Unseen, Broker, Slow and Behind, in records
+	Causes  map[ledger.Cause]int64 `json:"causes,omitempty"`  // of Repeated, Lost, Unseen, Broker, Slow, Behind and Limited, in records
 
 	AgeMs           int64 `json:"age_ms,omitempty"`            // of Blocked: since the delivery, across Renews
 	LockMs          int64 `json:"lock_ms,omitempty"`           // of Blocked and LockTooShort

@@ -88,7 +88,8 @@ func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
 		}
 	}
 	for t, accounts := range v.Accounts {
-		if topics[t] != nil || t.Blind || v.GroupOf(t) != nil || t.ID == "" || slices.ContainsFunc(v.Refused[t.Group.Name], func(r *ledger.Refusals) bool { return r.Own }) {
+		limited := v.LimitsByGroup[t.Group.Name] != nil
+		if topics[t] != nil || limited || t.Blind || v.GroupOf(t) != nil || t.ID == "" || slices.ContainsFunc(v.Refused[t.Group.Name], func(r *ledger.Refusals) bool { return r.Own }) {
 			row(t).addAccounts(accounts)
 		}
 	}
@@ -140,7 +141,7 @@ func notes(v *ledger.View) []string {
 	}
 	var outage *ledger.SharedOutage // the latest without a finding
 	for _, t := range v.Topics() {
-		notes = append(notes, policyNotes(t)...)
+		notes = append(notes, policyNotes(t.Group.Name, t.Title(), t.PolicyCounts())...)
 		for _, o := range v.Failures[t].Outages {
 			if o.Stalled.To == 0 && (outage == nil || o.From > outage.From) {
 				outage = &o

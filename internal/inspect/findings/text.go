@@ -128,9 +128,12 @@ func titleOf(c ledger.ClientKey) string {
 }
 
 // names returns the keys of a set for a sentence.
-func names(set map[string]bool) (all []string) {
-	for _, key := range slices.Sorted(maps.Keys(set)) {
-		all = append(all, name(key))
+func names(set map[string]bool) []string { return quoted(slices.Sorted(maps.Keys(set))) }
+
+// quoted returns names for a sentence.
+func quoted(texts []string) (all []string) {
+	for _, text := range texts {
+		all = append(all, name(text))
 	}
 	return all
 }
@@ -141,6 +144,14 @@ func tense(s ledger.Span, present, past string) string {
 		return present
 	}
 	return past
+}
+
+// moment returns a time, with its date unless that is the one of now.
+func moment(at, now time.Time) string {
+	if at.Local().Format(time.DateOnly) == now.Local().Format(time.DateOnly) {
+		return at.Local().Format(time.TimeOnly)
+	}
+	return at.Local().Format(time.DateTime)
 }
 
 // clock returns a time as the timeline shows it.

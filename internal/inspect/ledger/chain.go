@@ -27,7 +27,7 @@ func (m *Member) routeTo(broker int32) *route {
 
 // isDuplicate reports whether another proxy's log has the event of a line, too.
 func (a *Ledger) isDuplicate(e *story.Event, p *Partition, m *Member) bool {
-	if e.Target.BrokerID == nil || m.ID == others {
+	if e.Target.BrokerID == nil || m.ID == Others {
 		return false
 	}
 	r := m.routeTo(*e.Target.BrokerID)

@@ -5,6 +5,7 @@
 //   - The deliveries that are open, or did not end plainly (deliveries.go). Package story has the rules for their state.
 //   - A few bytes of history for each range of offsets (history.go). Ranges that were settled plainly join into one.
 //   - Counts for each member, topic and interval of time (counts.go).
+//   - The limits that proxies have put on deliveries (fetch_limits.go).
 //   - The pauses of each partition (pauses.go), refused requests (requests.go), and the timeline of each group (timeline.go).
 //
 // A delivery begins and ends in the log of one proxy, and a history does not depend on the order of its deliveries. So
@@ -20,6 +21,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
@@ -90,6 +92,7 @@ type Ledger struct {
 	refusals, claims map[refusalKey]*Refusals
 	Readers          map[reader]bool
 	fetches          fetches
+	limitReports     fetchlimit.Reports
 
 	serial  int // of the latest partition
 	routes  int // that members have had
@@ -142,6 +145,10 @@ func (a *Ledger) Add(e *story.Event) {
 	if at > a.until {
 		a.addLater(e)
 		return
+	}
+	if !s.hasRelease && e.RecoveredFrom == "" {
+		s.release = releaseOf(e.Proxy.Version)
+		s.hasRelease = true
 	}
 	s.follows = s.follows || len(e.Lease.Ranges) > 0 || len(e.Ack.Delivery) > 0
 	switch {
@@ -241,7 +248,11 @@ func (a *Ledger) Shows(t *Topic) bool {
 }
 
 // Groups returns the sorted names of the groups that the brokers have confirmed in the log.
-func (a *Ledger) Groups() []string { return slices.Sorted(maps.Keys(a.Activities)) }
+func (a *Ledger) Groups() []string {
+	groups := slices.AppendSeq(a.limitReports.Groups(), maps.Keys(a.Activities))
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}
 
 // View has the facts at one moment.
 type View struct {
@@ -266,6 +277,9 @@ type View struct {
 	GapsByProxy  map[string][]coverage.Gap
 	Failures     map[*Topic]*brokerFailures
 	outageStarts map[string][]int64 // sorted, by the address of the broker
+
+	FetchLimits   []*fetchlimit.Limit
+	LimitsByGroup map[string][]*fetchlimit.Limit // without dry runs
 }
 
 // View returns the facts so far. It takes time in proportion to what the Ledger holds.
@@ -288,6 +302,7 @@ func (a *Ledger) View(o Outside) *View {
 	for _, m := range v.Members {
 		v.ByGroup[m.Group] = append(v.ByGroup[m.Group], m)
 	}
+	v.findFetchLimits()
 	v.Refused = v.refusalsByGroup()
 	v.Accounts = v.openAccounts()
 	v.addGroupsWithoutRecords()

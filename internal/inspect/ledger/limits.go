@@ -290,6 +290,7 @@ func (a *Ledger) forgetBefore(from int64) {
 	a.outcomes = slices.DeleteFunc(a.outcomes, func(o outcome) bool { return o.at < from })
 	a.Gaps = slices.DeleteFunc(a.Gaps, func(gap coverage.Gap) bool { return gap.To.UnixMicro() < from })
 	maps.DeleteFunc(a.totals, func(key totalKey, _ *Total) bool { return key.period+a.periodWidth() <= from })
+	a.limitReports.Forget(from)
 	if a.Dropped.last < from {
 		a.Dropped = dropped{}
 	}

@@ -150,8 +150,8 @@ func compareMembers(a, b *Member) int {
 	)
 }
 
-// others stands for the ids of members and clients beyond the limits.
-const others = "(others)"
+// Others stands for the ids of members and clients beyond the limits.
+const Others = "(others)"
 
 // partitionOf returns the partition of a line, or nil if there are too many.
 func (a *Ledger) partitionOf(e *story.Event) *Partition {
@@ -204,11 +204,11 @@ func (a *Ledger) memberOf(e *story.Event) *Member {
 	key := memberKeyOf(e)
 	m := a.members[key]
 	if m == nil && len(a.members) >= a.Limits.Members {
-		key.ID = others
+		key.ID = Others
 		m = a.members[key]
 	}
 	if m == nil && len(a.members) >= a.Limits.Members*3/2 {
-		key.clientID = others
+		key.clientID = Others
 		m = a.members[key]
 	}
 	at := e.At().UnixMicro()
@@ -222,7 +222,7 @@ func (a *Ledger) memberOf(e *story.Event) *Member {
 		m.NoAddress = e.Actor.AddressSource == "omitted"
 		m.FirstSeen = at
 		m.Software = strings.Clone(e.Actor.Claimed.Software)
-		origin.logsFetches = origin.logsFetches || logsFetches(e.Proxy.Version)
+		origin.logsFetches = origin.logsFetches || releaseOf(e.Proxy.Version).logsFetches()
 	}
 	m.FirstSeen = min(m.FirstSeen, at)
 	m.LastSeen = max(m.LastSeen, at)
@@ -236,7 +236,7 @@ func (a *Ledger) newMember(key memberKey, origin *Stream, address string) *Membe
 		a.Clients[of] = &Client{ClientKey: of}
 	}
 	m := &Member{memberKey: key, Client: a.Clients[of], Origin: origin}
-	if key.ID != others {
+	if key.ID != Others {
 		m.Host = strings.Clone(hostOf(address))
 	}
 	m.Subject = podSubject(of.Proxy, of.ID, m.Host)
@@ -278,7 +278,7 @@ func (v *View) IsGone(m *Member) bool {
 // IsUnlisted reports whether the brokers list other members of a group, and no longer this one. A member that is killed
 // while it holds nothing leaves no line.
 func (v *View) IsUnlisted(m *Member) bool {
-	if v.Brokers == nil || v.Asked < m.LastSeen || m.ID == others {
+	if v.Brokers == nil || v.Asked < m.LastSeen || m.ID == Others {
 		return false
 	}
 	g := v.Brokers.Groups[m.Group]

@@ -1,11 +1,9 @@
 package ledger
 
 import (
-	"fmt"
 	"hash/maphash"
 	"slices"
 	"sort"
-	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/ranges"
@@ -113,13 +111,6 @@ func (a *Ledger) noteFetches(hash uint64, from, to int64) {
 	f.runs += f.answered[hash].Set(max(from/Second-margin, 0), max(to/Second+margin, 0), true)
 }
 
-// logsFetches reports whether a release is known to log the fetches that bring no records.
-func logsFetches(version string) bool {
-	var major, minor int
-	_, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d.", &major, &minor)
-	return err == nil && (major > 0 || minor >= 7)
-}
-
 // Pause is a time in which a partition had no delivery, although it usually has many. It goes on if the log ends with it.
 type Pause struct {
 	Span
@@ -131,7 +122,7 @@ type Pause struct {
 	KnowsFetches bool   // the log would show that
 }
 
-// PausesOf returns the pauses of a topic that reach into the period.
+// PausesOf returns the pauses of a topic that reach into the period, without the time in which a limit has caused them.
 func (v *View) PausesOf(t *Topic) (all []Pause) {
 	const fewestMissed = 10 // with random arrivals, one gap in 20,000 has room for so many deliveries
 	for _, c := range v.Accounts[t] {
@@ -151,6 +142,12 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 			if r := p.Member.routeTo(p.Broker); r != nil {
 				p.upstream = r.upstream
 			}
+			if unlimited := v.LongestUnlimited(p.Member, p.Span); unlimited != p.Span {
+				if unlimited.Length() < Lasting { // members need a while to rejoin
+					continue
+				}
+				p.Span = unlimited
+			}
 			// A queue that pauses more than it flows may work on a schedule. An outage is no part of that.
 			interrupted := flowed >= shortestPause && v.beginsWithOutage(&p)
 			if !interrupted {
@@ -167,7 +164,7 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 				p.Fetched = p.Fetched || answered != nil && answered.At(middle, middle).Value
 			}
 			p.Closed = p.From <= p.Member.ClosedAt && p.Member.ClosedAt <= p.To
-			complete := v.Options.Topic == "" && p.From > v.fetches.forgottenAt && p.Member.ID != others && t.announced
+			complete := v.Options.Topic == "" && p.From > v.fetches.forgottenAt && p.Member.ID != Others && t.announced
 			due := !p.Ongoing || p.Length() >= 3*Minute // the line about its middle comes up to a minute late
 			p.KnowsFetches = p.Member.Origin.logsFetches && complete && due && !v.lacksLines(p.Member, p.Span)
 			all = append(all, p)

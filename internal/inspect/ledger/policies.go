@@ -36,7 +36,7 @@ func (a *Ledger) countAction(t *Topic, at int64, key PolicyAction, records int64
 	}
 	p := a.periodOf(&t.Periods, at)
 	if p.actions[key] == nil && len(p.actions) >= maxActions {
-		key = PolicyAction{Policy: others, Action: others, DryRun: key.DryRun}
+		key = PolicyAction{Policy: Others, Action: Others, DryRun: key.DryRun}
 	}
 	if p.actions == nil {
 		p.actions = map[PolicyAction]*int64{}
@@ -140,10 +140,14 @@ func (a *Ledger) notePolicies(e *story.Event, m *Member, t *Topic) {
 		if did.Name == chaosPolicy {
 			struck = append(struck, strings.Split(did.Reason, ", ")...)
 		}
-		if m == nil || did.Action == "pass" {
+		if m == nil {
 			continue
 		}
 		records, change := min(max(int64(e.Ack.Records), 1), maxRange), ""
+		if did.Action == "pass" {
+			a.countDelays(did, m, t, at, records)
+			continue
+		}
 		if len(did.Ranges) > 0 {
 			records = 0
 			change = strings.TrimSuffix(did.Ranges[0].From+" to "+did.Ranges[0].To, " to ")
@@ -163,13 +167,23 @@ func (a *Ledger) notePolicies(e *story.Event, m *Member, t *Topic) {
 	}
 }
 
+// countDelays counts all acknowledgements of a line for each rule that has delayed its request, because they have all waited.
+func (a *Ledger) countDelays(did *event.Action, m *Member, t *Topic, at, records int64) {
+	for _, rule := range story.DelayingRules(did) {
+		a.activityOf(m.Group).Add(timeline.Key{Measure: timeline.Policy, Detail: did.Name + " " + rule + " delay", Of: m.Subject}, at, records)
+		if t != nil {
+			a.countAction(t, at, PolicyAction{Policy: did.Name, Rule: rule, Action: "delay"}, records)
+		}
+	}
+}
+
 func (s *Stream) noteStrike(rule string, m *Member, at int64) {
 	key := strikeKey{Rule: strings.Clone(rule)}
 	if m != nil {
 		key.Group = m.Group
 	}
 	if s.Strikes[key] == nil && len(s.Strikes) >= maxActions {
-		key = strikeKey{Rule: others}
+		key = strikeKey{Rule: Others}
 	}
 	if s.Strikes == nil {
 		s.Strikes = map[strikeKey]*Strike{}

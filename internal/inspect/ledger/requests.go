@@ -3,6 +3,7 @@ package ledger
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"unique"
@@ -171,16 +172,22 @@ func (v *View) refusalsByGroup() map[string][]*Refusals {
 	return all
 }
 
-// addGroupsWithoutRecords gives a topic without a name to the groups that only their requests show.
+// addGroupsWithoutRecords gives a topic without a name to the groups that only their requests or limits show.
 func (v *View) addGroupsWithoutRecords() {
 	known := map[string]bool{}
 	for t := range v.Accounts {
 		known[t.Group.Name] = true
 	}
-	for name := range v.Activities {
-		selected := v.Options.Topic == "" || slices.ContainsFunc(v.Refused[name], func(r *Refusals) bool { return r.Topic != "" || v.Options.Group != "" })
+	names := slices.Collect(maps.Keys(v.Activities))
+	for _, l := range v.FetchLimits {
+		names = append(names, l.Group)
+	}
+	for _, name := range names {
+		selected := v.Options.Topic == "" || v.Options.Group != "" && v.LimitsByGroup[name] != nil ||
+			slices.ContainsFunc(v.Refused[name], func(r *Refusals) bool { return r.Topic != "" || v.Options.Group != "" })
 		if !known[name] && v.GroupsByName[name] == nil && selected {
 			v.Accounts[&Topic{Group: &group{Name: name}}] = nil
+			known[name] = true
 		}
 	}
 }

@@ -39,6 +39,9 @@ type Stream struct {
 	controls []control // likewise
 	Strikes  map[strikeKey]*Strike
 
+	release    release
+	hasRelease bool // a line has told it
+
 	logsFetches   bool // also those without records
 	NamesPolicies bool // its start line was read, and lists them
 	DeadLetters   bool // its proxy writes them for Rejects
@@ -113,6 +116,7 @@ func (a *Ledger) control(e *story.Event, s *Stream) {
 	}
 	if s != nil {
 		s.noteControl(e)
+		a.noteFetchLimit(e)
 	}
 	if s != nil && e.Control.Kind == event.KindStop {
 		s.Stopped = true

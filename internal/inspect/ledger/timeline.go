@@ -176,6 +176,7 @@ func (v *View) TimelineOf(topics []*Topic) *timeline.Series {
 	from := max(cmp.Or(v.Begin, to-withoutLog), v.From)
 	table, boundaries := of.Columns(from, to)
 	proxies := v.addMembers(table, v.ByGroup[group], from)
+	v.addFetchLimits(table, group, boundaries)
 	for _, s := range v.Streams {
 		proxy := coverage.ProxyOf(s.ID)
 		for _, c := range s.controls {

@@ -35,6 +35,8 @@ func measure(name string, a aggregate) *Measure {
 
 // The measures, in the order of their rows.
 var (
+	Paused        = measure("paused, s", sum)
+	Limited       = measure("limited, s", sum)
 	Arrived       = measure("arrived", sum)
 	Lag           = measure("lag", sum)
 	InFlight      = measure("in flight", level)

@@ -168,7 +168,7 @@ func causeOf(f *findings.Finding) string {
 		if largest == findings.CauseHotPartition {
 			return fmt.Sprint(words, " ", *f.Partition)
 		}
-		return words
+		return strings.TrimSpace(words + " " + f.LimitedBy)
 	case f.Kind == findings.Blocked, f.Kind == findings.Poison:
 		return f.Example.String()
 	case f.Proxy != "" && f.ClientID != "":

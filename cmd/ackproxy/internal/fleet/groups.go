@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 )
 
 // groupFilter selects share groups. The zero value selects all.
@@ -29,7 +30,7 @@ func (f groupFilter) excludesProxy(groups []string) bool {
 	return f.matches != nil && len(groups) > 0 && !slices.ContainsFunc(groups, f.matches)
 }
 
-// excludesLine does not parse the line. Lines about the log itself stay, because they report its gaps.
+// excludesLine parses only a line about a limit. Lines about the log itself stay, because they report its gaps.
 func (f groupFilter) excludesLine(text []byte) bool {
 	if f.matches == nil {
 		return false
@@ -37,7 +38,10 @@ func (f groupFilter) excludesLine(text []byte) bool {
 	line := auditline.Scan(text)
 	target, _ := line.Target()
 	switch {
-	case line.Control || target.Group == nil:
+	case line.Control:
+		e := fetchlimit.Parse(text)
+		return e != nil && f.excludes(e.Control.Limit.Group)
+	case target.Group == nil:
 		return false
 	case bytes.IndexByte(target.Group, '\\') >= 0:
 		return f.excludes(auditline.Unquote(target.Group))

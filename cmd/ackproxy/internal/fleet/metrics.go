@@ -27,7 +27,7 @@ var (
 		"group", "topic", "partition")
 	findingsDesc = describe("findings", "Findings of ackproxy report in the last ten minutes. Labels that do not apply are empty.",
 		"kind", "group", "topic", "proxy")
-	ongoingDesc = describe("ongoing_findings", "Those of ackproxy_fleet_findings that have not ended. The kinds broker and behind have a cause.",
+	ongoingDesc = describe("ongoing_findings", "Those of ackproxy_fleet_findings that have not ended. The kinds broker, behind and limited have a cause.",
 		"kind", "group", "topic", "proxy", "cause")
 	lostDesc = describe("lost_records", "Records that were lost in the last ten minutes, by the cause in ackproxy report. Absent if there are none.",
 		"group", "topic", "proxy", "cause")
@@ -148,7 +148,7 @@ func collectFindings(out chan<- prometheus.Metric, found []findings.Finding) {
 
 // causeLabel leaves out the causes of single records, of which one finding can have many.
 func causeLabel(f *findings.Finding) string {
-	if f.Kind == findings.Broker || f.Kind == findings.Behind {
+	if f.Kind == findings.Broker || f.Kind == findings.Behind || f.Kind == findings.Limited {
 		for cause := range f.Causes { // it has one
 			return string(cause)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // FindingsWindow is the time that findings cover. A record that is still held counts however old it is.
@@ -132,6 +133,39 @@ func (a *analysis) injectionNotes() (notes []Note) {
 	return notes
 }
 
+// limitNotes returns the notes about limits on deliveries that come before all findings.
+func (a *analysis) limitNotes(hides func(group string) bool) (notes []Note) {
+	const most = 5
+	for _, l := range a.latest.Limits {
+		if !hides(l.Group) {
+			notes = append(notes, Note{Kind: "deliveries_limited", Text: l.Text, Group: l.Group})
+		}
+	}
+	return firstOf(notes, most, "pauses and limits")
+}
+
+// ruleNotes names the rules that have acted on acknowledgements.
+func (a *analysis) ruleNotes(hides func(group string) bool) (notes []Note) {
+	for i := range a.latest.Topics {
+		t := &a.latest.Topics[i]
+		if hides(t.Group) {
+			continue
+		}
+		for _, text := range t.RuleNotes() {
+			notes = append(notes, Note{Kind: "rule_acted", Text: text, Group: t.Group})
+		}
+	}
+	return firstOf(notes, maxFindingNotes, "actions of rules")
+}
+
+// firstOf replaces the notes beyond a number with one that counts them.
+func firstOf(notes []Note, most int, what string) []Note {
+	if len(notes) <= most {
+		return notes
+	}
+	return append(notes[:most], Note{Kind: notes[0].Kind, Text: fmt.Sprintf("Choose a group to see its %s: %d more.", what, len(notes)-most)})
+}
+
 // unread says why the model lacks lines that the log has, or nothing.
 func (f *feed) unread(now time.Time, cfg *Config) string {
 	advice := "ackproxy report reads all lines."
@@ -183,6 +217,9 @@ func findingNote(f *findings.Finding) Note {
 		Kind: string(f.Kind), Text: f.Text, Basis: f.Basis, Evidence: f.Evidence, Advice: strings.TrimSpace(f.Advice + " " + f.Rule),
 		Group: f.Group, Topic: f.Topic, Partition: f.Partition, Offset: f.Offset,
 		Proxy: f.Proxy, Client: f.ClientID, Records: f.Records, Example: f.Example,
+	}
+	if _, ordered := f.Causes[event.ReasonRule]; ordered && f.Kind == findings.Limited {
+		n.Reason = event.ReasonRule
 	}
 	if !f.Since.IsZero() {
 		n.Since = f.Since.UnixMilli()

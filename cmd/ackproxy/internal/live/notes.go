@@ -27,7 +27,7 @@ type Note struct {
 	Records int64  `json:"records,omitempty"` // only lock_ending, dead letters and findings
 	Bytes   int64  `json:"bytes,omitempty"`   // only dead_letters_waiting, with Policy
 	Lost    uint64 `json:"lost,omitempty"`
-	Reason  string `json:"reason,omitempty"` // only audit_gap
+	Reason  string `json:"reason,omitempty"` // only audit_gap, and limited if a rule has ordered it
 	Policy  string `json:"policy,omitempty"` // only policy_failed, like Error and Did
 	Error   string `json:"error,omitempty"`
 	Did     string `json:"did,omitempty"`

@@ -193,7 +193,8 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 		given = append(m.chaosNotes(now), given...)
 	}
 	chosen := cmp.Or(v.group, v.filter)
-	notes := slices.Concat(m.analysis.injectionNotes(), m.analysis.findingNotes(chosen), s.locks[:min(2, len(s.locks))], given, m.notes.latest(now))
+	notes := slices.Concat(m.analysis.limitNotes(v.hides), m.analysis.injectionNotes(), m.analysis.findingNotes(chosen),
+		s.locks[:min(2, len(s.locks))], given, m.notes.latest(now), m.analysis.ruleNotes(v.hides))
 	notes = slices.DeleteFunc(notes, func(n Note) bool { return n.Group != "" && v.hides(n.Group) })
 	visible := survey{groups: slices.DeleteFunc(slices.Clone(s.groups), func(g groupView) bool { return v.hides(g.Group) })}
 	groups := visible.groupsFor(v.filter, m.analysis.troubled...)

@@ -204,6 +204,7 @@ func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analys
 		return cli.WriteJSON(out, d)
 	}
 	p := o.newPrinter(cmd, out, d.Report)
+	p.limits(d.Limits)
 	for _, fault := range d.Injected {
 		p.paragraph(term.Alarm, "", "", fault.Text)
 	}

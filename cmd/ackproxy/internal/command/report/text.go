@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
 
@@ -22,7 +23,9 @@ const (
 	shownOfKind = 3
 	// shownAnswers is for how many topics the answers are printed without --all.
 	shownAnswers = 10
-	indent       = "  "
+	// shownLimits is how many limits come before the headline without --all.
+	shownLimits = 5
+	indent      = "  "
 )
 
 // printer writes a report for a person.
@@ -40,6 +43,24 @@ func (o *options) newPrinter(cmd *cobra.Command, w io.Writer, r *findings.Report
 		p.width = min(max(columns-1, 40), textWidth)
 	}
 	return p
+}
+
+// limits prints how the proxies have paused or limited deliveries. All else must be read with that in mind.
+func (p *printer) limits(all []findings.FetchLimit) {
+	shown := all
+	if !p.all {
+		shown = all[:min(len(all), shownLimits)]
+	}
+	for _, l := range shown {
+		style := term.Plain
+		if l.State == fetchlimit.InForce && !l.DryRun {
+			style = term.Bold + ";" + term.Yellow
+		}
+		p.paragraph(style, "", "", l.Text)
+	}
+	if more := len(all) - len(shown); more > 0 {
+		fmt.Fprintf(p.w, "--all prints %s.\n", plural(int64(more), "more pause or limit", "more pauses and limits"))
+	}
 }
 
 // report prints the document. empty is the sentence for one without records.

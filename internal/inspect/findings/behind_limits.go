@@ -1,0 +1,92 @@
+package findings
+
+import (
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// This file tells a backlog that the proxies have made from one that members have.
+
+// recoveryTime is how long after a limit the members may need to rejoin, and the rates to be their own again.
+const recoveryTime = ledger.Minute
+
+// throttles reports whether a limit sets the pace of its members. The cap of a rule does not, and it may stay for good, so
+// it must not hide a group that is too slow.
+func throttles(l *fetchlimit.Limit) bool { return l.Withholds() || l.Reason != event.ReasonRule }
+
+// recentLimits returns the limits that throttle a group, or have until a moment ago.
+func recentLimits(v *ledger.View, group string) []*fetchlimit.Limit {
+	return slices.DeleteFunc(slices.Clone(v.LimitsByGroup[group]), func(l *fetchlimit.Limit) bool {
+		return !throttles(l) || !ledger.SpanOfLimit(l).Extended(recoveryTime).Overlaps(v.Present())
+	})
+}
+
+// unlimitedSince returns when the last limit that throttled a group has ended, or 0.
+func unlimitedSince(v *ledger.View, group string) (at int64) {
+	for _, l := range v.LimitsByGroup[group] {
+		if throttles(l) && l.State != fetchlimit.InForce {
+			at = max(at, l.To)
+		}
+	}
+	return at
+}
+
+// limitsExplain reports whether limits apply to all members that could work off a backlog, in a partition or, if that is
+// nil, in the topic.
+func (b *backlog) limitsExplain(v *ledger.View, partition *int32) bool {
+	recent := recentLimits(v, b.topic.Group.Name)
+	if len(recent) == 0 {
+		return false
+	}
+	if !b.group.Described {
+		return slices.ContainsFunc(recent, (*fetchlimit.Limit).CoversGroup)
+	}
+	holders := 0
+	for i := range b.group.Members {
+		m := &b.group.Members[i]
+		assigned := m.Assigned[b.topic.Name]
+		if len(assigned) == 0 || partition != nil && !slices.Contains(assigned, *partition) {
+			continue
+		}
+		if !slices.ContainsFunc(recent, func(l *fetchlimit.Limit) bool { return appliesToListed(v, l, m) }) {
+			return false
+		}
+		holders++
+	}
+	return holders > 0 || b.assigned == 0 && slices.ContainsFunc(recent, func(l *fetchlimit.Limit) bool { return l.Leave })
+}
+
+// appliesToListed reports whether a limit applies to a member that the brokers list. It may have had no delivery in the log.
+func appliesToListed(v *ledger.View, l *fetchlimit.Limit, listed *sharelag.Member) bool {
+	if l.CoversGroup() || l.HasMet(listed.ID) {
+		return true
+	}
+	return slices.ContainsFunc(v.ByGroup[l.Group], func(m *ledger.Member) bool {
+		return m.ID == listed.ID && v.Applies(l, m, ledger.SpanOfLimit(l))
+	})
+}
+
+// withoutLimited removes the findings about a backlog that limits explain. The finding Limited has its lag.
+func (b *backlog) withoutLimited(v *ledger.View, a answer, all []Finding) (answer, []Finding) {
+	explained := func(f Finding) bool {
+		_, transaction := f.Causes[CauseOpenTransaction]
+		_, silent := f.Causes[CauseProxySilent]
+		return !transaction && !silent && b.limitsExplain(v, f.Partition)
+	}
+	if slices.ContainsFunc(all, explained) {
+		a = notChecked("The deliveries were paused or limited within the last minute. Look again in a minute.")
+	}
+	all = slices.DeleteFunc(all, explained)
+	inForce := func(l *fetchlimit.Limit) bool { return l.State == fetchlimit.InForce }
+	for i := range all {
+		if _, slow := all[i].Causes[CauseTooSlow]; slow && slices.ContainsFunc(v.LimitsByGroup[all[i].Group], inForce) {
+			all[i].addEvidence("A limit is in force, and may be the reason: see limited.")
+			all[i].EffectOf = Limited
+		}
+	}
+	return a, all
+}

@@ -1,0 +1,215 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// This file says how the proxies themselves have paused or limited deliveries.
+
+// FetchLimit says that a rule or a policy has paused or limited the deliveries to a group, or would have.
+type FetchLimit struct {
+	fetchlimit.Terms
+	State    fetchlimit.State `json:"state"`
+	Since    time.Time        `json:"since"`
+	Until    time.Time        `json:"until,omitzero"`   // if it is not in force: up to when it is known to have been
+	Expires  time.Time        `json:"expires,omitzero"` // the until of the rule
+	Reported time.Time        `json:"reported"`         // the time of the latest line
+	Fetches  int64            `json:"fetches"`
+
+	Proxies        []string              `json:"proxies"`
+	NotOn          []string              `json:"not_on,omitempty"` // proxies that serve the group without it
+	Members        []event.LimitedMember `json:"members"`
+	MembersOmitted bool                  `json:"members_omitted,omitempty"`
+
+	Text string `json:"text"`
+}
+
+// DescribeLimit returns a limit with its sentences. They have the date of a time unless it is that of now.
+func DescribeLimit(l *fetchlimit.Limit, now time.Time) FetchLimit {
+	const mostMembers = 100
+	out := FetchLimit{
+		Terms: l.Terms, State: l.State, Since: ledger.TimeOf(l.From), Expires: ledger.TimeOf(l.Expires), Reported: ledger.TimeOf(l.Reported),
+		Fetches: l.Fetches, NotOn: l.NotOn, Members: []event.LimitedMember{}, MembersOmitted: l.MembersOmitted,
+	}
+	if l.State != fetchlimit.InForce {
+		out.Until = ledger.TimeOf(l.To)
+	}
+	proxies, members := map[string]bool{}, map[string]string{}
+	for _, p := range l.CurrentParts() {
+		proxies[p.Proxy] = true
+		maps.Copy(members, p.Members)
+	}
+	out.Proxies = slices.Sorted(maps.Keys(proxies))
+	for _, id := range slices.Sorted(maps.Keys(members)) {
+		if len(out.Members) == mostMembers {
+			out.MembersOmitted = true
+			break
+		}
+		out.Members = append(out.Members, event.LimitedMember{MemberID: id, ClientID: members[id]})
+	}
+	out.Text = out.sentences(now)
+	return out
+}
+
+func (l *FetchLimit) sentences(now time.Time) string {
+	text := fmt.Sprintf("%s %s %s", l.actor(), l.verb(), l.whom())
+	if !l.Pause {
+		text += " to " + LimitAmounts(&l.Terms)
+	}
+	since := moment(l.Since, now)
+	switch {
+	case l.State == fetchlimit.Ended:
+		text += fmt.Sprintf(" from %s to %s.", since, moment(l.Until, now))
+	case l.State == fetchlimit.Unknown:
+		text += fmt.Sprintf(" from %s to at least %s. No running proxy has reported it since, so it is not known to be in force.", since, moment(l.Until, now))
+	case !l.Expires.IsZero():
+		text += fmt.Sprintf(" since %s, until %s.", since, moment(l.Expires, now))
+	case l.Reason == event.ReasonRule:
+		text += fmt.Sprintf(" since %s, until the rule is removed.", since)
+	default:
+		text += fmt.Sprintf(" since %s, until the policy works again.", since)
+	}
+	during := ledger.Span{Ongoing: l.State == fetchlimit.InForce}
+	if l.Leave && !l.DryRun {
+		text += " " + tense(during, "They are out of the group, so that others get their partitions.", "They were out of the group meanwhile.")
+	}
+	if others := int64(len(l.NotOn)); others > 0 && !l.Leave {
+		text += fmt.Sprintf(" %s %s the group without it.", few(quoted(l.NotOn)), tense(during, verb(others, "serves", "serve"), "served"))
+	}
+	return text
+}
+
+func (l *FetchLimit) actor() string {
+	inForce := l.State == fetchlimit.InForce
+	switch {
+	case l.Reason == event.ReasonPolicyDown && inForce:
+		return "Policy " + name(l.Policy) + " is down, so ackproxy"
+	case l.Reason == event.ReasonPolicyDown:
+		return "Policy " + name(l.Policy) + " was down, so ackproxy"
+	case l.Reason == event.ReasonPolicyFailed:
+		return "Policy " + name(l.Policy) + " failed to decide, so ackproxy"
+	case l.DryRun:
+		return "Rule " + name(l.Rule) + ", in a dry run,"
+	}
+	return "Rule " + name(l.Rule)
+}
+
+func (l *FetchLimit) verb() string {
+	present, past := "limit", "limited"
+	if l.Pause {
+		present, past = "pause", "paused"
+	}
+	switch inForce := l.State == fetchlimit.InForce; {
+	case l.DryRun && inForce:
+		return "would " + present
+	case l.DryRun:
+		return "would have " + past
+	case inForce:
+		return "has " + past
+	}
+	return past
+}
+
+// whom always names the proxies, because the log of another may not have been read.
+func (l *FetchLimit) whom() string {
+	group, proxies := "group "+name(l.Group), few(quoted(l.Proxies))
+	switch {
+	case l.AllMembers && l.Leave:
+		return fmt.Sprintf("the members of %s on %s", group, proxies)
+	case l.AllMembers && len(l.NotOn) > 0:
+		return fmt.Sprintf("only the members of %s on %s", group, proxies)
+	case l.AllMembers:
+		return fmt.Sprintf("%s on %s", group, proxies)
+	case len(l.Members) == 0:
+		return fmt.Sprintf("some members of %s on %s", group, proxies)
+	}
+	clients := map[string]bool{}
+	for _, m := range l.Members {
+		clients[cmp.Or(m.ClientID, m.MemberID)] = true
+	}
+	members := count(int64(len(l.Members)), "member")
+	if l.MembersOmitted {
+		members = "more than " + members
+	}
+	return fmt.Sprintf("%s of %s (%s) on %s", members, group, few(names(clients)), proxies)
+}
+
+// LimitAmounts says how much a limit that is no pause lets through.
+func LimitAmounts(t *fetchlimit.Terms) string {
+	var amounts []string
+	if t.MaxRecords > 0 {
+		amounts = append(amounts, count(int64(t.MaxRecords), "record")+" a fetch")
+	}
+	switch rate := strconv.FormatFloat(t.RatePerMember, 'g', -1, 64); {
+	case t.RatePerMember == 1:
+		amounts = append(amounts, "1 record a second for each member")
+	case t.RatePerMember > 0:
+		amounts = append(amounts, rate+" records a second for each member")
+	}
+	return cmp.Or(list(amounts), "fewer records")
+}
+
+// limits returns the limits of the groups that have rows, and a finding for each that is no dry run.
+func limits(v *ledger.View, rows map[*ledger.Topic]*Topic) (all []FetchLimit, found []Finding) {
+	byGroup := map[string][]*Topic{}
+	for _, t := range v.Topics() {
+		if row := rows[t]; row != nil {
+			byGroup[row.Group] = append(byGroup[row.Group], row)
+		}
+	}
+	for _, l := range v.FetchLimits {
+		if byGroup[l.Group] == nil && v.Options.Topic != "" {
+			continue
+		}
+		described := DescribeLimit(l, v.Now)
+		all = append(all, described)
+		if !l.DryRun {
+			found = append(found, limitFinding(v, &described, ledger.SpanOfLimit(l), byGroup[l.Group]))
+		}
+	}
+	return all, found
+}
+
+func limitFinding(v *ledger.View, l *FetchLimit, during ledger.Span, topics []*Topic) Finding {
+	f := Finding{Kind: Limited, Group: l.Group, Text: l.Text, Basis: Seen, span: during, LimitedBy: cmp.Or(l.Rule, l.Policy)}
+	if len(l.Proxies) == 1 {
+		f.Proxy = l.Proxies[0]
+	}
+	if l.Match != "" {
+		f.addEvidence("The rule matches %s.", visible(l.Match))
+	}
+	if !during.Ongoing {
+		f.questions = []Question{} // whether the backlog drains now is for the brokers to tell
+		return f.withCause(ledger.Cause(l.Reason), 0)
+	}
+	var lag int64
+	var lags []string
+	for _, t := range topics {
+		if t.Lag != nil {
+			lag += *t.Lag
+			lags = append(lags, Number(*t.Lag)+" in "+name(t.Topic))
+		}
+	}
+	if lags != nil {
+		f.addEvidence("The lag is %s.", few(lags))
+	}
+	if v.OneProxy {
+		f.addEvidence("Other proxies of the group may differ: their logs were not read.")
+	}
+	switch {
+	case l.Reason != event.ReasonRule:
+		f.Advice = "That keeps records from using up their deliveries. The proxy's log says what is wrong with the policy."
+	case len(l.NotOn) > 0 && !l.Leave:
+		f.Advice = "Unless the rule selects these proxies, check that the others have read the same rules."
+	}
+	return f.withCause(ledger.Cause(l.Reason), lag)
+}

@@ -1,0 +1,197 @@
+package findings
+
+import (
+	"fmt"
+	"hash/crc32"
+	"net/netip"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+)
+
+// This file writes the rules of the type fetch that would stop the harm of a finding. It adds no judgement of its own.
+
+// remedy is a rule for a finding.
+type remedy struct {
+	name       string
+	maxRecords int64            // 0 for a pause
+	members    []*ledger.Member // nil for the whole group
+	effect     string           // completes "The following rule would"
+}
+
+// suggestFetchRule gives a finding that goes on its rule, or says why there is none.
+func suggestFetchRule(v *ledger.View, f *Finding, r remedy) {
+	if !f.span.Ongoing || r.isInForce(v, f.Group) {
+		return
+	}
+	advise := func(text string) { f.Advice = strings.TrimSpace(f.Advice + " " + text) }
+	if old := v.ProxiesWithoutFetchRules(f.Group); len(old) > 0 {
+		advise(fmt.Sprintf("From ackproxy 0.8.0 on, a rule can stop this. Upgrade %s first: an older proxy refuses the whole file.", few(quoted(old))))
+		return
+	}
+	match := "group: " + fmt.Sprintf("%q", f.Group) + ", type: fetch"
+	s, selects := selector{}, true
+	if r.members != nil {
+		s, selects = selectorOf(v, r.members)
+		match += ", " + s.keys
+	}
+	if !selects || !isLiteral(f.Group) {
+		advise("No rule is suggested, because none is known to select just these members.")
+		return
+	}
+	do := "pause: true"
+	if r.maxRecords > 0 {
+		do = fmt.Sprint("max_records: ", r.maxRecords)
+	}
+	advise("The following rule would " + r.effect)
+	advise(s.caveat)
+	unique := uint16(crc32.ChecksumIEEE([]byte(match + do))) // a file may have the rules of several findings
+	f.Rule = fmt.Sprintf("{name: %s-%04x, match: {%s}, do: {%s}}", r.name, unique, match, do)
+}
+
+// isInForce reports whether a rule already does as much as the remedy.
+func (r *remedy) isInForce(v *ledger.View, group string) bool {
+	return slices.ContainsFunc(v.LimitsByGroup[group], func(l *fetchlimit.Limit) bool {
+		asStrict := l.Pause && r.maxRecords == 0 || l.MaxRecords > 0 && int64(l.MaxRecords) <= r.maxRecords
+		applies := l.CoversGroup() || slices.ContainsFunc(r.members, func(m *ledger.Member) bool { return v.Applies(l, m, v.Present()) })
+		return l.Rule != "" && l.State == fetchlimit.InForce && asStrict && applies
+	})
+}
+
+// suggestPause is for a topic in which all work fails.
+func suggestPause(v *ledger.View, t *ledger.Topic, f *Finding) {
+	r := remedy{name: "pause", effect: "pause the group, so that no more records use up their deliveries. Remove it when the work can succeed again."}
+	if len(t.Group.Topics) > 1 {
+		r.effect += " It pauses the group's other topics, too."
+	}
+	suggestFetchRule(v, f, r)
+}
+
+// allWorkFails reports whether almost nothing was accepted in a time, by any member.
+func allWorkFails(w *ledger.Work, during ledger.Span) bool {
+	during.From += w.Width // the first interval may begin with good work
+	works := func(s *ledger.Series) bool {
+		own := s.During(during)
+		return own.Accepted >= enoughRecords && own.Accepted > own.Failed()
+	}
+	all := w.Between(during.From, during.To)
+	unaccepted := all.SampleOf(ledger.Unaccepted)
+	return unaccepted.Rate() >= almostAll && !slices.ContainsFunc(w.Series, works)
+}
+
+// suggestRemoval is for a pod that stands out. It needs a peer that can take over.
+func suggestRemoval(v *ledger.View, f *Finding, series []*ledger.Series) {
+	r := remedy{name: "take-out", members: membersOf(series), effect: "take it out of the group, so that its peers get its partitions."}
+	if f.Or != "" {
+		r.effect += " If the trouble moves to the peer that takes over, it is in the records: remove the rule then."
+	}
+	isPeer := func(s *ledger.Series) bool {
+		return !slices.Contains(r.members, s.Member) && !v.IsGone(s.Member) && !v.IsUnlisted(s.Member)
+	}
+	if slices.ContainsFunc(v.Series[series[0].Topic], isPeer) {
+		suggestFetchRule(v, f, r)
+	}
+}
+
+func membersOf(series []*ledger.Series) (members []*ledger.Member) {
+	for _, s := range series {
+		members = append(members, s.Member)
+	}
+	return slices.Compact(members)
+}
+
+// selector has the keys of a rule that select some members.
+type selector struct {
+	keys   string // in YAML; empty if the member cannot be selected in this way
+	caveat string
+}
+
+// selectors has the ways to select a member. Those that outlast a restart come first.
+var selectors = []func(*ledger.Member) selector{
+	func(m *ledger.Member) selector { return onSidecar(m, selector{keys: key("proxy", m.Client.Proxy)}) },
+	func(m *ledger.Member) selector {
+		if !isLiteral(m.Client.ID) {
+			return selector{}
+		}
+		return onSidecar(m, selector{keys: key("proxy", m.Client.Proxy) + ", " + key("client_id", m.Client.ID)})
+	},
+	func(m *ledger.Member) selector { return selector{keys: key("client_id", m.Client.ID)} },
+	func(m *ledger.Member) selector {
+		if host, err := netip.ParseAddr(m.Host); err != nil || host.IsLoopback() || host.Zone() != "" {
+			return selector{}
+		}
+		return selector{key("source", m.Host), "Another pod may get this address later."}
+	},
+	func(m *ledger.Member) selector { return selector{keys: key("principal", m.Principal)} },
+	func(m *ledger.Member) selector {
+		return selector{key("member", m.ID), "The member gets another id when it restarts, and the rule then no longer applies."}
+	},
+}
+
+// onSidecar returns s only for a member on the proxy's own machine. A gateway may get other members at any time.
+func onSidecar(m *ledger.Member, s selector) selector {
+	if host, err := netip.ParseAddr(m.Host); err != nil || !host.IsLoopback() || !isLiteral(m.Client.Proxy) {
+		return selector{}
+	}
+	return s
+}
+
+// key returns a key of a match that selects just one value, or "" if there is none.
+func key(name, value string) string {
+	if !isLiteral(value) {
+		return ""
+	}
+	return fmt.Sprintf("%s: %q", name, value)
+}
+
+// isLiteral reports whether a name from the log is a pattern for itself alone. A pattern has no escape, and the log may
+// have cut a long name, or replaced bytes that are no text.
+func isLiteral(value string) bool {
+	const longest = 249
+	odd := strings.ContainsAny(value, "*?"+string(utf8.RuneError)) || visible(value) != value
+	return !odd && value != "" && value != ledger.Others && len(value) <= longest
+}
+
+// selectorOf returns keys that select the present ones of some members, and no other member of their group.
+func selectorOf(v *ledger.View, suspects []*ledger.Member) (s selector, found bool) {
+	present := slices.DeleteFunc(slices.Clone(suspects), func(m *ledger.Member) bool { return v.IsGone(m) || v.IsUnlisted(m) })
+	if len(present) == 0 { // it keeps restarting
+		present = suspects
+	}
+	for _, of := range selectors {
+		s = of(present[0])
+		missed := func(m *ledger.Member) bool { return of(m) != s }
+		if s.keys != "" && !slices.ContainsFunc(present, missed) && !selectsOthers(v, suspects, of, s) {
+			return s, true
+		}
+	}
+	return selector{}, false
+}
+
+// selectsOthers also counts members that have gone, because they may return, and those that only the brokers know.
+func selectsOthers(v *ledger.View, suspects []*ledger.Member, of func(*ledger.Member) selector, s selector) bool {
+	group := suspects[0].Group
+	logged := map[string]bool{}
+	for _, m := range v.ByGroup[group] {
+		logged[m.ID] = true
+		isSuspect := slices.ContainsFunc(suspects, func(suspect *ledger.Member) bool {
+			predecessor := v.IsGone(m) && m.Client == suspect.Client && m.Host == suspect.Host
+			return m.ID == suspect.ID || predecessor
+		})
+		if !isSuspect && of(m) == s {
+			return true
+		}
+	}
+	if v.Brokers == nil || v.Brokers.Groups[group] == nil {
+		return false
+	}
+	for _, listed := range v.Brokers.Groups[group].Members {
+		if !logged[listed.ID] && s.keys == key("client_id", listed.ClientID) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,130 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/ranges"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// This file tells whose deliveries the proxies have paused or limited, and when.
+
+func (a *Ledger) noteFetchLimit(e *story.Event) {
+	if l := e.Control.Limit; l != nil && (a.Options.Group == "" || l.Group == a.Options.Group) {
+		a.limitReports.Add(&e.Event)
+	}
+}
+
+// findFetchLimits sets the limits that reach into the period.
+func (v *View) findFetchLimits() {
+	hasEnded := func(id string) bool { return v.Streams[id] == nil || v.hasEnded(v.Streams[id]) }
+	// The brokers' answers are about their present, so a limit explains them only if it was still reported then.
+	fleet := fetchlimit.Fleet{Now: max(v.End, v.Asked), HasEnded: hasEnded, Serving: v.ProxiesServing}
+	v.FetchLimits = slices.DeleteFunc(v.limitReports.Limits(fleet), func(l *fetchlimit.Limit) bool { return l.To < v.From })
+	v.LimitsByGroup = map[string][]*fetchlimit.Limit{}
+	for _, l := range v.FetchLimits {
+		if !l.DryRun {
+			v.LimitsByGroup[l.Group] = append(v.LimitsByGroup[l.Group], l)
+		}
+	}
+}
+
+// ProxiesServing returns the proxies that have had members of a group between two times, not each once.
+func (v *View) ProxiesServing(group string, from, to int64) (proxies []string) {
+	for _, m := range v.ByGroup[group] {
+		if m.LastSeen >= from && m.FirstSeen <= to && !(v.IsGone(m) && to >= v.End) {
+			proxies = append(proxies, m.Client.Proxy)
+		}
+	}
+	if of := v.Activities[group]; of != nil && to >= v.End { // of idle members, only the latest time is known
+		for proxy, at := range of.proxies {
+			if at >= from {
+				proxies = append(proxies, proxy)
+			}
+		}
+	}
+	return proxies
+}
+
+// SpanOfLimit returns the time of a limit.
+func SpanOfLimit(l *fetchlimit.Limit) Span { return Span{l.From, l.To, l.State == fetchlimit.InForce} }
+
+// limitedTime returns when a limit applied to a member. That may be never.
+func (v *View) limitedTime(l *fetchlimit.Limit, m *Member) (during Span) {
+	for _, p := range l.Parts {
+		_, met := p.Members[m.ID]
+		if met || p.Proxy == m.Client.Proxy && (l.AllMembers || l.MembersOmitted && hasClient(&p, m.Client.ID)) {
+			during = during.With(Span{p.From, p.To, p.State == fetchlimit.InForce})
+		}
+	}
+	if l.CoversGroup() && v.IsGone(m) { // it applies to whoever has replaced the member
+		return SpanOfLimit(l)
+	}
+	return during
+}
+
+func hasClient(p *fetchlimit.Part, clientID string) bool {
+	for _, met := range p.Members {
+		if met == clientID {
+			return true
+		}
+	}
+	return false
+}
+
+// Applies reports whether a limit has applied to a member in some time.
+func (v *View) Applies(l *fetchlimit.Limit, m *Member, during Span) bool {
+	limited := v.limitedTime(l, m)
+	return limited.From > 0 && limited.Overlaps(during)
+}
+
+// LimitsOn returns the limits that have applied to a member in some time.
+func (v *View) LimitsOn(m *Member, during Span) []*fetchlimit.Limit {
+	return slices.DeleteFunc(slices.Clone(v.LimitsByGroup[m.Group]), func(l *fetchlimit.Limit) bool { return !v.Applies(l, m, during) })
+}
+
+// Present is the span of what goes on at the end of the period.
+func (v *View) Present() Span { return Span{From: max(v.End, v.Asked), Ongoing: true} }
+
+// LongestUnlimited returns the longest part of a time in which no limit has kept records from a member.
+func (v *View) LongestUnlimited(m *Member, during Span) Span {
+	var withheld ranges.Set
+	for _, l := range v.LimitsByGroup[m.Group] {
+		if limited := v.limitedTime(l, m); l.Withholds() && limited.From > 0 && limited.Overlaps(during) {
+			withheld.Set(limited.From, min(limited.To, ranges.Max), true)
+		}
+	}
+	if withheld.Len() == 0 {
+		return during
+	}
+	longest := Span{From: during.From, To: during.From}
+	for r := range withheld.Within(during.From, during.To) {
+		if !r.Value && r.Last-r.First > longest.Length() {
+			longest = Span{r.First, r.Last, during.Ongoing && r.Last == during.To}
+		}
+	}
+	return longest
+}
+
+// addFetchLimits adds the seconds of each column in which a proxy had a limit for the group.
+func (v *View) addFetchLimits(table *timeline.Recorder, group string, boundaries []int64) {
+	for _, l := range v.LimitsByGroup[group] {
+		who := "rule " + l.Rule
+		if l.Reason != event.ReasonRule {
+			who = "policy " + cmp.Or(l.Policy, l.Reason)
+		}
+		measure := timeline.Limited
+		if l.Pause {
+			measure = timeline.Paused
+		}
+		for i, start := range boundaries[:len(boundaries)-1] {
+			if length := min(l.To, boundaries[i+1]) - max(l.From, start); length > 0 {
+				table.Add(timeline.Key{Measure: measure, Detail: who, Of: timeline.Group}, start, (length+Second-1)/Second)
+			}
+		}
+	}
+}
