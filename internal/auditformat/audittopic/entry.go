@@ -28,6 +28,7 @@ const (
 	KindLayout    = "layout"    // how a proxy writes the index
 	KindControl   = "control"   // a copy of a line that concerns all records
 	KindHeartbeat = "heartbeat" // all earlier lines of the proxy are in the topic
+	KindLimit     = "limit"     // a copy of a line about a pause or a limit of deliveries
 	KindSpan      = "span"
 )
 
@@ -40,7 +41,7 @@ type Entry struct {
 	LogID      string `json:"log_id,omitempty"`     // layout: id of the log topic; a mirror has another id, and other offsets
 	Partitions int32  `json:"partitions,omitempty"` // layout: partitions of the index
 
-	Line json.RawMessage `json:"line,omitempty"` // control
+	Line json.RawMessage `json:"line,omitempty"` // control and limit
 
 	Groups   []string `json:"groups,omitempty"`   // heartbeat: the groups that the proxy serves; empty: any
 	Replaces string   `json:"replaces,omitempty"` // heartbeat: the run whose journal this one has taken over after a crash

@@ -109,6 +109,10 @@ func ConcernsAll(text []byte) bool {
 	return false
 }
 
+func (l *line) isAboutLimit() bool {
+	return string(l.control) == event.KindLimited || string(l.control) == event.KindLimitEnded
+}
+
 // HighestCount returns the highest delivery count in a line, with its group. It returns 0 for counts that are too low to
 // say anything about a delivery limit.
 func HighestCount(text []byte) (group string, count int) {

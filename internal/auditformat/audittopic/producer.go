@@ -94,6 +94,8 @@ func (p *Producer) entries(lines []line, stored []*kgo.Record) (entries []*kgo.R
 		case r.Offset < 0: // refused
 		case ConcernsAll(r.Value):
 			entries = append(entries, p.record(CommonPartition, Entry{Kind: KindControl, Stream: auditline.Unquote(l.stream), Line: r.Value}))
+		case l.isAboutLimit(): // it is repeated, and only the latest matter, so it goes where readers go by time
+			entries = append(entries, p.record(HeartbeatPartition(p.partitions), Entry{Kind: KindLimit, Stream: auditline.Unquote(l.stream), Line: r.Value}))
 		case l.target != nil:
 			if s := p.index.add(l, r.Partition, r.Offset, now); s != nil {
 				entries = append(entries, p.record(SpanPartition(s.Topic, s.Partition, p.partitions), Entry{Kind: KindSpan, Stream: auditline.Unquote(l.stream), Span: s}))

@@ -4,20 +4,22 @@ import (
 	"bytes"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // searcher searches blocks. Only one goroutine may use it.
 type searcher struct {
 	finding
-	record Record
-	id     []byte // topic id in the latest line
-	stream []byte // stream id of the previous line
-	run    *run   // run of the previous line
+	record   Record
+	addLimit func(line []byte)
+	id       []byte // topic id in the latest line
+	stream   []byte // stream id of the previous line
+	run      *run   // run of the previous line
 }
 
-func newSearcher(r Record) *searcher {
-	return &searcher{record: r, finding: newFinding()}
+func newSearcher(r Record, addLimit func(line []byte)) *searcher {
+	return &searcher{record: r, addLimit: addLimit, finding: newFinding()}
 }
 
 // block searches complete lines.
@@ -34,7 +36,10 @@ func (s *searcher) line(text []byte) {
 	line := auditline.Scan(text)
 	s.place(&line)
 	if line.Control {
-		if string(line.ControlKind()) != event.KindDigest {
+		switch kind := string(line.ControlKind()); {
+		case fetchlimit.IsKind(kind):
+			s.addLimit(text)
+		case kind != event.KindDigest:
 			s.lines = append(s.lines, bytes.Clone(text))
 		}
 		return

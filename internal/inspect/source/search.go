@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 )
 
 // Record is the record to search for. Topic is a name, or an id in Kafka's form with 22 characters.
@@ -47,8 +48,9 @@ type Search struct {
 	blocks  sync.Pool
 	damaged []coverage.Gap
 
-	mu    sync.Mutex
-	found finding
+	mu     sync.Mutex
+	found  finding
+	limits fetchlimit.Reports
 }
 
 // finding has the results of one searcher.
@@ -118,7 +120,7 @@ func (l *Search) Read(source Source) error {
 	var searching sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		searching.Go(func() {
-			s := newSearcher(l.record)
+			s := newSearcher(l.record, l.addLimit)
 			for b := range blocks {
 				s.block(*b)
 				l.blocks.Put(b)
@@ -141,6 +143,16 @@ func (l *Search) Read(source Source) error {
 	searching.Wait()
 	return err
 }
+
+// addLimit sums up a line about a limit at once, because a limit repeats its line for as long as it lasts.
+func (l *Search) addLimit(line []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.limits.AddLine(line)
+}
+
+// Limits returns what the proxies have reported about their limits on deliveries.
+func (l *Search) Limits() *fetchlimit.Reports { return &l.limits }
 
 // merge adds the results of a searcher.
 func (l *Search) merge(f *finding) {

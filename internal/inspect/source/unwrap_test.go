@@ -224,7 +224,7 @@ func FuzzUnwrap(f *testing.F) {
 				t.Errorf("%q", line)
 			}
 		}
-		newSearcher(Record{Topic: "orders"}).block(out)
+		newSearcher(Record{Topic: "orders"}, func([]byte) {}).block(out)
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 )
 
 // Log has general facts about the log.
@@ -18,6 +19,8 @@ type Log struct {
 	// Sink is the start of the name of the sink that was read, such as "kafka:", if the lines that it has lost are not
 	// among Lacks.
 	Sink string
+	// Limits has the pauses and limits that the proxies have put on deliveries, of all groups.
+	Limits []*fetchlimit.Limit
 }
 
 // Stream is the part of one process's log that was read.

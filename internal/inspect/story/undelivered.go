@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/ranges"
 )
 
@@ -22,6 +23,7 @@ const (
 	NoSuchGroup     Reason = "no_such_group"    // the brokers know no share group with the name
 	NotStarted      Reason = "not_started"      // the group has settled nothing in the partition
 	NoMembers       Reason = "no_members"       // the partition is assigned to no member of the group
+	Paused          Reason = "paused"           // the proxies pause the group, or have taken out the members of the partition
 	Blocked         Reason = "blocked"          // an older, unsettled record keeps the group from going on
 	NotReached      Reason = "not_reached"      // the group has not come this far
 	Passed          Reason = "passed"           // the group is beyond the record: it skipped it, or got it unseen
@@ -109,10 +111,14 @@ func (u *Undelivered) Reason() Reason {
 		return NoSuchGroup
 	case u.passed():
 		return Passed
+	case group.Unassigned && u.isLimited(takesMembersOut):
+		return Paused
 	case group.Unassigned && started:
 		return NoMembers
 	case u.blocked():
 		return Blocked
+	case u.isLimited(pausesGroup):
+		return Paused
 	case started:
 		return NotReached
 	case u.Group != nil:
@@ -141,7 +147,7 @@ func (u *Undelivered) blocked() bool {
 	}
 	oldest := u.Oldest.Record.Offset
 	inWindow := u.Progress.Highest.Offset - oldest + 1
-	stalled := u.Log.End.Sub(u.Progress.Highest.At) > Noticed
+	stalled := u.Log.End.Sub(u.Progress.Highest.At) > Noticed && !u.isLimited((*fetchlimit.Limit).Withholds)
 	unsettled := int64(0)
 	for _, r := range u.Progress.unsettled(oldest, ranges.Max) {
 		unsettled += r.Size()

@@ -60,9 +60,13 @@ func Find(ctx context.Context, topic *kafkalog.Topic, record source.Record, grou
 	return s, s.ConfirmSilent(ctx)
 }
 
-// ConfirmSilent makes sure that the proxies which seem to be alive are. Find leaves that out for a settled record.
+// ConfirmSilent makes sure that the proxies which seem to be alive are, and reads their limits on deliveries. Find
+// leaves that out for a settled record.
 func (s *Search) ConfirmSilent(ctx context.Context) error {
 	err := s.Found.ConfirmSilent(ctx)
+	if err == nil {
+		err = s.Found.ReadLimits(ctx)
+	}
 	s.describeLog()
 	return err
 }
@@ -84,6 +88,7 @@ func (s *Search) describeLog() {
 			}
 		}
 	}
+	log.SetLimits(&found.Limits, s.Findings.Events, found.Gone()...)
 	s.Findings.Log = log
 }
 

@@ -248,6 +248,9 @@ func (w *eventWriter) verdict(e *story.Event, t *told) {
 		if a.Action == "dry_run" && name != "" {
 			name += " (dry run)"
 		}
+		if rules := story.DelayingRules(&a); rules != nil {
+			name += "/" + term.Visible(strings.Join(rules, ","))
+		}
 		if name != "" && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
@@ -302,6 +305,10 @@ func (w *eventWriter) control(e *story.Event, t *told) {
 	switch e.Control.Kind {
 	case event.KindRules:
 		t.add(term.Plain, "in force: "+cmp.Or(term.Visible(e.Control.Detail), "none"))
+	case event.KindLimited, event.KindLimitEnded:
+		if e.Control.Limit != nil {
+			w.fetchLimit(e.Control, t)
+		}
 	case "suppressed":
 		t.add(term.Plain, fmt.Sprintf("%d events of a flood without effect", e.Control.LostEvents()))
 		t.add(term.Plain, term.Visible(e.Control.Detail))

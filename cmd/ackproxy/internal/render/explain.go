@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -21,17 +22,19 @@ type Explained struct {
 	Events []json.RawMessage `json:"events,omitempty"` // lines of the audit log; a story has at least one
 	Lacks  []coverage.Gap    `json:"lacks"`
 
-	Proxies        []string           `json:"proxies"`                 // whose logs were read
-	AssumedLimit   int                `json:"assumed_limit,omitempty"` // the state holds only if this is the group's delivery limit
-	Cause          string             `json:"cause,omitempty"`         // why the state is unknown
-	DeadLetter     *event.DeadLetters `json:"dead_letter,omitempty"`
-	OrderedByClock bool               `json:"ordered_by_clock,omitempty"`
+	Proxies        []string              `json:"proxies"`                 // whose logs were read
+	AssumedLimit   int                   `json:"assumed_limit,omitempty"` // the state holds only if this is the group's delivery limit
+	Cause          string                `json:"cause,omitempty"`         // why the state is unknown
+	DeadLetter     *event.DeadLetters    `json:"dead_letter,omitempty"`
+	Limits         []findings.FetchLimit `json:"limits,omitempty"`
+	OrderedByClock bool                  `json:"ordered_by_clock,omitempty"`
 }
 
 // ExplainWithoutEvents returns the part of a story's JSON form that has a bounded size.
 func ExplainWithoutEvents(s *story.Story) Explained {
 	return Explained{Record: s.Record, State: s.State, Lacks: append([]coverage.Gap{}, s.Lacks...),
-		Proxies: s.Proxies, AssumedLimit: s.AssumedLimit, Cause: s.Cause.String(), DeadLetter: s.Letter, OrderedByClock: s.ByClock}
+		Proxies: s.Proxies, AssumedLimit: s.AssumedLimit, Cause: s.Cause.String(), DeadLetter: s.Letter, OrderedByClock: s.ByClock,
+		Limits: describeLimits(s.Limits)}
 }
 
 // Explain returns the JSON form of a story.

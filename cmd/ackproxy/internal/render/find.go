@@ -52,6 +52,7 @@ func Find(src source.Source, record source.Record) (*Findings, error) {
 			f.Log.Lacks = append(f.Log.Lacks, gap)
 		}
 	}
+	f.Log.SetLimits(search.Limits(), f.Events)
 	return f, nil
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
@@ -29,12 +30,14 @@ type ExplainedUndelivered struct {
 	OldestUnsettled *int64       `json:"oldest_unsettled,omitempty"`
 	StartOffset     *int64       `json:"start_offset,omitempty"`
 	Lag             *int64       `json:"lag,omitempty"`
+
+	Limits []findings.FetchLimit `json:"limits,omitempty"`
 }
 
 // ExplainUndelivered returns the JSON form of a record without a delivery.
 func ExplainUndelivered(u *story.Undelivered) ExplainedUndelivered {
 	out := ExplainedUndelivered{Record: u.Record, State: NoDelivery, Events: []json.RawMessage{}, Lacks: append([]coverage.Gap{}, u.Lacks...),
-		Proxies: u.Log.Proxies(), Reason: u.Reason(), Text: strings.Join(whyUndelivered(u), " ")}
+		Proxies: u.Log.Proxies(), Reason: u.Reason(), Text: strings.Join(whyUndelivered(u), " "), Limits: describeLimits(u.Limits())}
 	if u.Oldest != nil {
 		out.OldestUnsettled = &u.Oldest.Record.Offset
 	}
@@ -55,6 +58,7 @@ var reasonHeadlines = map[story.Reason]string{
 	story.NoSuchGroup:     "the brokers know no such share group",
 	story.NotStarted:      "no delivery in the log, and the group has settled nothing in the partition",
 	story.NoMembers:       "not delivered yet, no member reads the partition",
+	story.Paused:          "no delivery yet, ackproxy has paused the deliveries",
 	story.Blocked:         "not delivered yet, it waits behind a blocked offset",
 	story.NotReached:      "no delivery yet, the group has not come this far",
 	story.Passed:          "no delivery in the log, and the group has passed it",
@@ -66,6 +70,7 @@ func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
 	const maxLacks = 5
 	t := &teller{look: term.LookOf(term.IsTerminal(w), os.Getenv), columns: term.Columns(w)}
 	r := &u.Record
+	t.limits(u.Limits())
 	t.text.WriteString(t.look.Paint(term.Bold, fmt.Sprintf("%s/%d/%d", term.Visible(cmp.Or(r.Topic, r.TopicID)), r.Partition, r.Offset)))
 	if r.Group != "" {
 		t.text.WriteString(" in group " + term.Visible(r.Group))
@@ -141,6 +146,8 @@ func whyUndelivered(u *story.Undelivered) []string {
 		return append([]string{text}, startOfNewGroup(u)...)
 	case story.NoMembers:
 		return append(position(u), "The record stays in the topic until a member of the group subscribes to it.")
+	case story.Paused:
+		return append(position(u), "A pause uses up no delivery of a record.")
 	case story.Blocked:
 		limit := "share.partition.max.record.locks"
 		if u.Group != nil && u.Group.Window > 0 {

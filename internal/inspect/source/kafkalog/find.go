@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafkaread"
@@ -30,6 +31,7 @@ type Found struct {
 	GroupStreams  map[string]map[string]bool // the latter, by group
 	HighestCounts map[string]int             // of the deliveries in the lines that were read, by group
 	Silent        []Silent                   // proxies whose missing lines may be about the record
+	Limits        fetchlimit.Reports         // in the lines that were read; see ReadLimits
 	Notes         []string                   // what the asker should know about the search
 	Offline       string                     // names the partitions that could not be read
 
@@ -59,6 +61,7 @@ type search struct {
 	groupsOfTopic   map[string]bool
 	groupsWithLines map[string]bool // about the record
 	partitionsRead  map[int32]bool  // of the index
+	limitsRead      bool
 	slotsRead       map[int64]bool
 	unnamed         map[streamTarget]bool // targets that may be the record's partition, but have only the id of their topic
 }
@@ -329,6 +332,9 @@ func (s *search) record(r *kgo.Record) {
 	s.found.End = later(s.found.End, r.Timestamp)
 	if group, count := audittopic.HighestCount(r.Value); count > s.found.HighestCounts[group] {
 		s.found.HighestCounts[group] = count
+	}
+	if s.indexed.IsZero() { // otherwise the line about its end may be among those that are not read
+		s.found.Limits.AddLine(r.Value)
 	}
 	if audittopic.ConcernsAll(r.Value) {
 		s.keep(r, audittopic.Target{})

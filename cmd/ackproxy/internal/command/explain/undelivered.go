@@ -97,7 +97,7 @@ func (x *inquiry) addUndelivered(ctx context.Context, a *answer, u *story.Undeli
 	case reason == story.NoSuchGroup:
 		others := slices.AppendSeq(x.source.groupsOf(ctx, a.Partition, "", nil), maps.Keys(a.log.GroupStreams))
 		u.Others = slices.Compact(slices.Sorted(slices.Values(others)))
-	case reason == story.NotReached || reason == story.NoMembers:
+	case reason == story.NotReached || reason == story.NoMembers || reason == story.Paused:
 		u.Oldest, err = x.oldestUnsettled(ctx, a, u)
 	}
 	u.FindLacks(a.gaps)

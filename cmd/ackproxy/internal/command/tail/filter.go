@@ -121,7 +121,11 @@ func (f *eventFilter) chooses(e *story.Event) bool {
 		return false
 	}
 	t := &e.Target
-	return (f.group == "" || t.Group == f.group) &&
+	group := t.Group
+	if e.Control != nil && e.Control.Limit != nil {
+		group = e.Control.Limit.Group
+	}
+	return (f.group == "" || group == f.group) &&
 		(f.partition < 0 || t.TopicID != "" && t.Partition == f.partition) &&
 		(f.client == "" || e.Client() == f.client) &&
 		(f.proxy == "" || coverage.ProxyOf(e.Origin()) == f.proxy) &&
