@@ -32,7 +32,7 @@ func suggestFetchRule(v *ledger.View, f *Finding, r remedy) {
 		advise(fmt.Sprintf("From ackproxy 0.8.0 on, a rule can stop this. Upgrade %s first: an older proxy refuses the whole file.", few(quoted(old))))
 		return
 	}
-	match := "group: " + fmt.Sprintf("%q", f.Group) + ", type: fetch"
+	match := key("group", f.Group) + ", type: fetch"
 	s, selects := selector{}, true
 	if r.members != nil {
 		s, selects = selectorOf(v, r.members)
@@ -66,6 +66,9 @@ func suggestPause(v *ledger.View, t *ledger.Topic, f *Finding) {
 	r := remedy{name: "pause", effect: "pause the group, so that no more records use up their deliveries. Remove it when the work can succeed again."}
 	if len(t.Group.Topics) > 1 {
 		r.effect += " It pauses the group's other topics, too."
+	}
+	if f.span.Ongoing && r.isInForce(v, f.Group) {
+		f.addEvidence("A rule has paused the group since, so the log cannot show whether the work would succeed now.")
 	}
 	suggestFetchRule(v, f, r)
 }

@@ -72,7 +72,7 @@ func remedyCases() map[string]remedyCase {
 	return map[string]remedyCase{
 		"all work fails":     {outage("0.8.0", "billing", 1), Failing, group + pause, "would pause the group"},
 		"some work fails":    {outage("0.8.0", "billing", 0.5), Failing, "", ""},
-		"already paused":     {paused, Failing, "", ""},
+		"already paused":     {paused, Failing, "", "whether the work would succeed now"},
 		"an old proxy":       {outage("0.7.0", "billing", 1), Failing, "", "Upgrade pod-a and pod-b first"},
 		"an old, idle proxy": {mixed, Failing, "", "Upgrade pod-old first"},
 		"an early build":     {outage("0.8.0-rc1", "billing", 1), Failing, "", "Upgrade"},
@@ -110,7 +110,7 @@ func TestSuggestedFetchRules(t *testing.T) {
 	ruleName := regexp.MustCompile(`^\{name: [a-z-]+-[0-9a-f]{4}, `)
 	for name, c := range remedyCases() {
 		f := c.finding(t, name)
-		if got := ruleName.ReplaceAllString(f.Rule, ""); got != c.rule || !strings.Contains(f.Advice, c.advice) {
+		if got := ruleName.ReplaceAllString(f.Rule, ""); got != c.rule || !strings.Contains(fmt.Sprint(f.Evidence, f.Advice), c.advice) {
 			t.Errorf("%s:\n got %s (%s)\nwant %s (%s)", name, got, f.Advice, c.rule, c.advice)
 		}
 	}
