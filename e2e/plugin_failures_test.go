@@ -46,7 +46,8 @@ func TestPluginFailures(t *testing.T) {
 		"other-group": (*outageRig).otherGroup,
 		"behind-hang": (*outageRig).behindHang,
 		"dlq-close":   (*outageRig).deadLettersClose,
-		"dlq-killed":  (*outageRig).deadLettersKilled,
+		"dlq-killed":  func(r *outageRig) { r.deadLettersKilled(client.Explicit) },
+		"dlq-repeat":  func(r *outageRig) { r.deadLettersKilled(client.ExplicitSync) },
 		"delay":       (*outageRig).memberDiesInDelay,
 	}
 	for _, failure := range []string{"crash", "hang", "slow", "error", "start"} {
@@ -270,14 +271,15 @@ func (r *outageRig) checkPauseIsStated(group string) {
 	}
 }
 
-// The stock plugin is killed while it decides about the only Reject, and is back at once. Java repeats the Reject.
-func (r *outageRig) deadLettersKilled() {
+// The stock plugin is killed while it decides about the only Reject, and is back at once. Java repeats the Reject after a
+// commit. Otherwise no Reject follows that could show that the policy works.
+func (r *outageRig) deadLettersKilled(mode string) {
 	const records = 3000
 	_, err := r.cluster.CreateTopic(r.Context(), "dlq."+r.topic, 1)
 	noError(r, err)
 	r.start("{name: p, plugin: {stock: dlq}, timeout: 1m}")
-	g := group(r.T, r.cluster, "g", nil)
-	m := start(r.T, client.Spec{Kind: client.Java, Bootstrap: r.proxy.Bootstrap(), Topic: r.topic, Group: g, ID: g, Mode: client.ExplicitSync,
+	g := group(r.T, r.cluster, "g", map[string]string{"share.record.lock.duration.ms": "15000"})
+	m := start(r.T, client.Spec{Kind: client.Java, Bootstrap: r.proxy.Bootstrap(), Topic: r.topic, Group: g, ID: g, Mode: mode,
 		Work: time.Millisecond, Outage: r.file})
 	r.awaitSettled(g)
 	plugins := descendants(r.proxy.PID())
@@ -304,8 +306,8 @@ func (r *outageRig) deadLettersKilled() {
 		r.Error("no decision has failed, so this test shows nothing")
 	}
 	polls := slices.DeleteFunc(slices.Clone(m.Events()), func(e client.Event) bool { return e.Event != "poll" })
-	if len(polls) > records/5 {
-		r.Errorf("the member has needed %d polls for %d records, want at least the 10 of a batch in each", len(polls), records)
+	if len(polls) > records*2/3 { // even the quickest machine takes fewer single records in the trial of 3 s
+		r.Errorf("the member has needed %d polls for %d records, want whole batches again after a few seconds", len(polls), records)
 	}
 }
 

@@ -346,7 +346,7 @@ groups:
       - alert: ShareGroupFallsBehind
         expr: |
           max by (kind, group, topic) (
-            ackproxy_fleet_ongoing_findings{kind=~"behind|slow"} or ackproxy_fleet_ongoing_findings{cause=~"throttled"}
+            ackproxy_fleet_ongoing_findings{kind=~"behind|slow"} or ackproxy_fleet_ongoing_findings{cause=~"throttled|policy_down|policy_failed"}
           ) > 0
         for: 15m
         labels: {severity: ticket}
