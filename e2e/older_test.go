@@ -22,6 +22,7 @@ func TestOlderBrokers(t *testing.T) {
 			}
 			matrix(t, c, kinds, []string{client.Explicit, client.ExplicitSync})
 			t.Run("dead letters", func(t *testing.T) { clientsReject(t, c, kinds) })
+			t.Run("rules", func(t *testing.T) { olderLimits(t, c, v >= "4.2") })
 			t.Run("lag", func(t *testing.T) { olderLag(t, c) })
 		})
 	}

@@ -294,6 +294,26 @@ func (f fetchTrial) newGroup(t *testing.T) {
 	r.stopWithoutErrors(members...)
 }
 
+// A pause works on each release. A cap needs record_limit, and otherwise gives a warning.
+func olderLimits(t *testing.T, c *kafka.Cluster, recordLimit bool) {
+	r := newRulesRig(t, c, `rules: [{name: pause, match: {group: "*", type: fetch}, do: {pause: true}}]`, false)
+	r.produce(20)
+	m := start(t, r.worker(client.Kgo, group(t, c, "g", nil), 0))
+	testkit.Within(t, 3*time.Minute, "a paused fetch", func() bool { return len(r.limitLines(event.KindLimited, m.Group)) > 0 })
+	capped := r.setRules(`rules: [{name: cap, match: {group: "*", type: fetch}, do: {max_records: 3}}]`)
+	testkit.Within(t, time.Minute, "all records", func() bool { return len(acceptances(m)) == 20 })
+	r.stopWithoutErrors(m)
+	noError(t, r.proxy.Stop())
+	for _, e := range r.deliveries(m.Group) {
+		if e.At().Before(capped) || recordLimit && e.Lease.Records > 3 {
+			t.Errorf("%d records at %v, want none before %v, and then 3 at most", e.Lease.Records, e.At(), capped)
+		}
+	}
+	if warned := strings.Contains(r.proxy.Logs(100), "only whole batches"); warned == recordLimit {
+		t.Errorf("a warning about whole batches: %v, want %v", warned, !recordLimit)
+	}
+}
+
 // awaitStartOffset waits until the partition's leader has set the start offset of a group. It stores that only with the first
 // acknowledgement, so no administrator can ask for it. But it refuses an acknowledgement in another way before that.
 func (r *rulesRig) awaitStartOffset(group string) {

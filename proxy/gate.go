@@ -133,10 +133,12 @@ func (s *Server) inForce(l fetchlimit.Limit, group string) bool {
 // noteLimited logs and counts the limits of a fetch that the broker has served. delivered may be nil.
 func (r *responses) noteLimited(l *limited, delivered *leases.Answer) {
 	s := r.c.srv
-	if l.rate > 0 && delivered != nil {
-		if records := delivered.Records(); records > 0 {
-			s.rates.Spend(l.rateKey(), l.rate, records)
-		}
+	var records int64
+	if delivered != nil {
+		records = delivered.Records()
+	}
+	if l.rate > 0 && records > 0 {
+		s.rates.Spend(l.rateKey(), l.rate, records)
 	}
 	var counted []fetchlimit.Reason
 	for _, limit := range l.why {
@@ -148,16 +150,22 @@ func (r *responses) noteLimited(l *limited, delivered *leases.Answer) {
 			counted = append(counted, limit.Reason)
 			s.metrics.limited.WithLabelValues(string(limit.Reason)).Inc()
 		}
-		if limit.Reason == fetchlimit.ByRule && !limit.Pause {
-			r.warnOfWholeBatches(limit.Rule)
+		if limit.Reason == fetchlimit.ByRule {
+			r.warnIfIneffective(&limit, records)
 		}
 	}
 }
 
-func (r *responses) warnOfWholeBatches(rule string) {
-	if r.x.version >= frames.RecordLimitVersion || r.c.broker.recordLimit.Load() || r.c.srv.quiet(r.c.info.Upstream, "record_limit") {
-		return
+// warnIfIneffective says if the broker cannot do what a rule asks for. records is how many it has just delivered.
+func (r *responses) warnIfIneffective(l *fetchlimit.Limit, records int64) {
+	var problem string
+	switch {
+	case r.x.empty && records > 0:
+		problem = "this broker has delivered records to a fetch that asked for none, as the embedded broker does, so the rule cannot hold them back"
+	case !l.Pause && r.x.version < frames.RecordLimitVersion && !r.c.broker.recordLimit.Load():
+		problem = "this broker lacks the mode record_limit (Kafka 4.2), so the rule can limit only whole batches of the producer"
 	}
-	r.c.srv.log.Warn().Str("rule", rule).Str("upstream", r.c.info.Upstream).
-		Msg("this broker lacks the mode record_limit (Kafka 4.2), so the rule can limit only whole batches of the producer")
+	if problem != "" && !r.c.srv.quiet(r.c.info.Upstream, problem) {
+		r.c.srv.log.Warn().Str("rule", l.Rule).Str("upstream", r.c.info.Upstream).Msg(problem)
+	}
 }
