@@ -42,6 +42,16 @@ func (o *occurrence) explains(a prometheus.Alert) bool {
 	return named && a.From.After(o.from) && a.From.Before(o.to.Add(maxAfterFault))
 }
 
+// cause returns the index of the fault that explains an alert, or -1. If the fault was repeated, that is the later one.
+func cause(happened []occurrence, a prometheus.Alert) int {
+	for i, o := range slices.Backward(happened) {
+		if o.explains(a) {
+			return i
+		}
+	}
+	return -1
+}
+
 // awaitAlert lets a fault last until its alert has fired. The table shows if it has not.
 func (r *rig) awaitAlert(ctx context.Context, name string, since time.Time) {
 	_ = await(ctx, maxAlertWait+followUp, name, func() bool {
@@ -69,7 +79,7 @@ func printAlerts(out io.Writer, happened []occurrence, alerts []prometheus.Alert
 	pages := make([]int, len(happened))
 	for _, a := range alerts {
 		fault, after, result := "none", "", "not checked"
-		if i := slices.IndexFunc(happened, func(o occurrence) bool { return o.explains(a) }); i >= 0 {
+		if i := cause(happened, a); i >= 0 {
 			if a.Page {
 				pages[i]++
 			}

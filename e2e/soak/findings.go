@@ -105,7 +105,7 @@ func (r *rig) printStalls(out io.Writer, periods []period, e *evidence, all []fi
 			}
 		}
 		ok = ok && unnamed == nil
-		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", p.name, len(named)+len(unnamed)+len(split), strings.Join(unnamed, " "), strings.Join(split, " "), summarize(named))
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", p.title(), len(named)+len(unnamed)+len(split), strings.Join(unnamed, " "), strings.Join(split, " "), summarize(named))
 	}
 	for _, m := range r.all {
 		for _, f := range all {

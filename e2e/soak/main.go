@@ -89,13 +89,16 @@ func run(ctx context.Context, o options) error {
 
 	var periods []period
 	var checkpoints []checkpoint
+	var repeated []string
 	for _, s := range plan {
-		more, err := r.runStep(ctx, s)
+		more, err := runWithRepeat(r.row, func(a attempt) ([]period, error) { return r.runAttempt(ctx, s, a) })
 		if err != nil {
 			return err
 		}
 		periods = append(periods, more...)
-		r.printTable(os.Stderr, more, nil)
+		if more[0].attempt == firstOfTwo {
+			repeated = append(repeated, s.String())
+		}
 		checkpoints = append(checkpoints, r.checkpoint(ctx, more[0]))
 		printCheckpoints(os.Stderr, checkpoints[len(checkpoints)-1:])
 	}
@@ -114,6 +117,7 @@ func run(ctx context.Context, o options) error {
 	reportOK := r.printStalls(os.Stdout, periods, stored, found)
 	printCheckpoints(os.Stdout, checkpoints)
 	logOK := r.verify(ctx, os.Stdout)
+	fmt.Printf("\nsteps=%d repeated=%d %s\n", len(plan), len(repeated), strings.Join(repeated, " "))
 	if !ledgersOK || !changesOK || !alertsOK || !reportOK || !logOK {
 		return fmt.Errorf("not all rows are ok; the logs are in %s", r.dir)
 	}

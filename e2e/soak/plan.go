@@ -58,6 +58,15 @@ func parseInjection(label string) (injection, error) {
 // step has faults that add up: each begins when the one before it has had its time, and all end together.
 type step []injection
 
+// String returns the step as the flag -faults takes it.
+func (s step) String() string {
+	var labels []string
+	for _, f := range s {
+		labels = append(labels, f.label)
+	}
+	return strings.Join(labels, "+")
+}
+
 func parsePlan(text string, seed uint64) (plan []step, err error) {
 	for labels := range strings.SplitSeq(text, ",") {
 		var s step
@@ -82,6 +91,7 @@ type period struct {
 	measure  measure
 	from, to time.Time
 	stuck    []string // the members that could have recovered while the fault lasted, and have not
+	attempt  attempt
 }
 
 // mayStall reports whether a library can stall for as long as the faults last, with or without a proxy. librdkafka fetches from one

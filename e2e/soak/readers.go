@@ -39,7 +39,7 @@ var levels = []string{
 }
 
 func (r *rig) checkpoint(ctx context.Context, first period) checkpoint {
-	c := checkpoint{step: first.name, at: time.Since(r.producer.began).Round(time.Second), findings: r.reported(ctx, first.from)}
+	c := checkpoint{step: first.title(), at: time.Since(r.producer.began).Round(time.Second), findings: r.reported(ctx, first.from)}
 	for _, query := range levels {
 		value, err := r.prometheus.Value(ctx, query)
 		if err != nil {

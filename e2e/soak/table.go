@@ -71,35 +71,58 @@ func (r *rig) row(kind client.Kind, p period, e *evidence) row {
 	return result
 }
 
-// problems returns what is wrong with a row.
-func (w row) problems(m measure, control time.Duration) (all []string) {
+// problems has what is wrong with a row.
+type problems struct {
+	// comparison has the pauses that are too long only beside those of the direct members, who can be lucky.
+	comparison []string
+	certain    []string
+}
+
+// judge returns what is wrong with the row of a library in a period.
+func (w row) judge(kind client.Kind, p period) (found problems) {
+	m := p.measureFor(kind)
 	const allowance = 5 * time.Second
 	limit := allowance
 	if m == againstControl {
-		limit += control * 12 / 10
+		limit += p.control(w.pauses[direct]) * 12 / 10
 	}
 	for _, via := range []path{viaSidecar, viaGateway} {
-		if m.hasLimit() && w.pauses[via].median() > limit {
-			all = append(all, fmt.Sprintf("%s above %.1f s", via, limit.Seconds()))
+		if !m.hasLimit() || w.pauses[via].median() <= limit {
+			continue
+		}
+		text := fmt.Sprintf("%s above %.1f s", via, limit.Seconds())
+		if m == againstControl {
+			found.comparison = append(found.comparison, text)
+		} else {
+			found.certain = append(found.certain, text)
 		}
 	}
 	// Only one sidecar of each library has a single bootstrap broker, and a median would hide it.
 	if m == againstRestartLimit && slices.Max(w.pauses[viaSidecar]) > 2*limit {
-		all = append(all, fmt.Sprintf("one sidecar above %.1f s", 2*limit.Seconds()))
+		found.certain = append(found.certain, fmt.Sprintf("one sidecar above %.1f s", 2*limit.Seconds()))
 	}
 	if w.stuck > 0 {
-		all = append(all, fmt.Sprint(w.stuck, " not recovered"))
+		found.certain = append(found.certain, fmt.Sprint(w.stuck, " not recovered"))
 	}
 	if w.crashes > 0 {
-		all = append(all, fmt.Sprint(w.crashes, " crashes"))
+		found.certain = append(found.certain, fmt.Sprint(w.crashes, " crashes"))
 	}
 	if w.proxied.lost > 0 {
-		all = append(all, fmt.Sprint(w.proxied.lost, " lost"))
+		found.certain = append(found.certain, fmt.Sprint(w.proxied.lost, " lost"))
 	}
 	if w.proxied.invented > 0 {
-		all = append(all, fmt.Sprint(w.proxied.invented, " invented"))
+		found.certain = append(found.certain, fmt.Sprint(w.proxied.invented, " invented"))
 	}
-	return all
+	return found
+}
+
+// verdict returns the problems as the table shows them, and whether the row is ok.
+func (p problems) verdict(a attempt) (text string, ok bool) {
+	text = strings.ToUpper(strings.Join(slices.Concat(p.comparison, p.certain), ", "))
+	if a == firstOfTwo && p.comparison != nil && p.certain == nil {
+		return text + ": see the repeat", true
+	}
+	return text, text == ""
 }
 
 // printTable prints a row for each period and library, and reports whether all are ok. Without evidence, it has only the pauses.
@@ -117,7 +140,7 @@ func (r *rig) printTable(out io.Writer, periods []period, e *evidence) (ok bool)
 	for _, p := range periods {
 		for _, kind := range client.Kinds {
 			w := r.row(kind, p, e)
-			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t", p.name, libraries[kind], w.pauses[direct], w.pauses[viaSidecar], w.pauses[viaGateway])
+			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t", p.title(), libraries[kind], w.pauses[direct], w.pauses[viaSidecar], w.pauses[viaGateway])
 			var checked []string
 			if p.measureFor(kind).hasLimit() {
 				checked = append(checked, "pauses ok")
@@ -126,9 +149,9 @@ func (r *rig) printTable(out io.Writer, periods []period, e *evidence) (ok bool)
 				fmt.Fprintf(table, "%d/%d\t%d/%d\t%d/%d\t", w.control.records, w.proxied.records, w.control.repeated, w.proxied.repeated, w.control.lost, w.proxied.lost)
 				checked = append(checked, "ledgers ok")
 			}
-			problems := w.problems(p.measureFor(kind), p.control(w.pauses[direct]))
-			ok = ok && problems == nil
-			fmt.Fprintln(table, cmp.Or(strings.ToUpper(strings.Join(problems, ", ")), strings.Join(checked, ", ")))
+			text, rowOK := w.judge(kind, p).verdict(p.attempt)
+			ok = ok && rowOK
+			fmt.Fprintln(table, cmp.Or(text, strings.Join(checked, ", ")))
 		}
 	}
 	return ok
