@@ -31,11 +31,12 @@ func TestStoredRotatedLog(t *testing.T) {
 		if len(files) < 3 || !strings.HasSuffix(files[1], ".zst") {
 			t.Fatalf("the sample is not rotated and compressed: %v", files)
 		}
+		got := rig.verify(current(t), files...)
+		wantStories(t, current(t), sampleGroups, files...)
 		stored := rig.verify(r.program(t), files...)
-		if got := rig.verify(current(t), files...); got != stored {
+		if got != stored {
 			t.Errorf("the checkout reads %d of %d lines", got, stored)
 		}
-		wantStories(t, current(t), sampleGroups, files...)
 
 		rig.run(current(t), rig.rotatingSink(), "new")
 		rig.run(r.program(t), rig.rotatingSink(), "old")

@@ -9,6 +9,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -54,8 +56,34 @@ func eachReleaseWith(t *testing.T, sample string, test func(*testing.T, release)
 // sample returns the path of a file that is stored for the release.
 func (r release) sample(name string) string { return filepath.Join("testdata", string(r), name) }
 
-// source returns the directory with the files of the release.
+// newest returns the last release in the table of releases.
+func newest(t *testing.T) release {
+	rows := regexp.MustCompile("(?m)^\\| [0-9.]+ \\| `([0-9a-f]+)` \\|$").FindAllStringSubmatch(read(t, root(t), "docs/compatibility.md"), -1)
+	var listed []release
+	for _, row := range rows {
+		listed = append(listed, release(row[1]))
+	}
+	if stored := releases(t); !slices.Equal(slices.Sorted(slices.Values(listed)), stored) {
+		t.Fatalf("docs/compatibility.md lists the releases %v, want those in testdata: %v", listed, stored)
+	}
+	return listed[len(listed)-1]
+}
+
+// isBuilt reports whether this run builds the release. A quick run builds only the newest.
+func (r release) isBuilt(t *testing.T) bool { return !testenv.Quick() || r == newest(t) }
+
+// source returns the directory in which the release is built. If this run does not build it, the test ends here. So a
+// test gives the samples to the checkout first.
 func (r release) source(t *testing.T) string {
+	t.Helper()
+	if r != newest(t) {
+		testenv.BeforeRelease(t, "builds of the older releases")
+	}
+	return r.files(t)
+}
+
+// files returns the directory with the files of the release, for a test that only reads them.
+func (r release) files(t *testing.T) string {
 	t.Helper()
 	testenv.Needs(t, "builds of the releases")
 	dir, err := kafka.Cached("release-"+string(r), func(dir string) error {

@@ -46,8 +46,9 @@ func TestRunningProxy(t *testing.T) {
 	testenv.Needs(t, "builds of the releases")
 	eachRelease(t, func(t *testing.T, r release) {
 		routes := lines(read(t, r.sample("routes.txt")))
+		older := r.program(t)
 		now := observe(t, current(t), routes)
-		for kind, released := range observe(t, r.program(t), routes) {
+		for kind, released := range observe(t, older, routes) {
 			wantAll(t, kind, released, now[kind])
 		}
 	})

@@ -19,10 +19,14 @@ func TestSettings(t *testing.T) {
 	t.Parallel()
 	v, documented, tried := newValidator(t), documentedSettings(t), set{}
 	eachRelease(t, func(t *testing.T, r release) {
-		v.compare(t, "config.example.yaml", read(t, r.source(t), "config.example.yaml"))
-		for _, text := range lines(strings.ReplaceAll(read(t, r.sample("settings.txt")), "PLUGIN", r.plugin(t))) {
-			if out, err := v.validate(t, r.program(t), text); err != nil {
-				t.Errorf("the release refuses its own sample %s\n%s", text, out)
+		v.compare(t, "config.example.yaml", read(t, r.files(t), "config.example.yaml"))
+		author := r
+		if !r.isBuilt(t) {
+			author = newest(t) // it must accept the samples of the older ones, too
+		}
+		for _, text := range lines(strings.ReplaceAll(read(t, r.sample("settings.txt")), "PLUGIN", author.plugin(t))) {
+			if out, err := v.validate(t, author.program(t), text); err != nil {
+				t.Errorf("%s refuses the sample %s\n%s", author, text, out)
 			}
 			if !v.compare(t, text, text) {
 				continue
@@ -91,7 +95,7 @@ func TestVariables(t *testing.T) {
 func documentedSettings(t *testing.T) map[string][]string {
 	row, all := regexp.MustCompile("(?m)^\\| `(\\S+)` \\|[^|]*\\| ([^|]*) \\|"), map[string][]string{}
 	for _, r := range releases(t) {
-		page, _ := os.ReadFile(filepath.Join(r.source(t), "docs/reference/configuration.md")) // the first release has none
+		page, _ := os.ReadFile(filepath.Join(r.files(t), "docs/reference/configuration.md")) // the first release has none
 		for _, m := range row.FindAllStringSubmatch(string(page), -1) {
 			choices := all[m[1]]
 			if strings.Contains(m[2], ", ") {
@@ -141,6 +145,9 @@ func (v validator) compare(t *testing.T, what, config string) bool {
 		return true
 	}
 	for _, r := range releases(t) {
+		if !r.isBuilt(t) {
+			continue
+		}
 		if _, err := v.validate(t, r.program(t), config); err == nil {
 			t.Errorf("%s: %s accepts it, but the checkout says:\n%s", what, r, out)
 			break

@@ -1,5 +1,5 @@
 // Package testenv is for tests that run other programs: it leaves them out under -short, and keeps the test cache
-// correct.
+// correct. It also shortens tests for the check before a merge.
 package testenv
 
 import (
@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// SkipPrefix begins the message of a test that Needs has left out. "make test" looks for it.
-const SkipPrefix = "left out by -short: needs "
+// SkipPrefix begins the message of a test that is left to "make test-all". The summary of a run looks for it.
+const SkipPrefix = "left out: needs "
 
 // Needs marks a test that needs more than Go, git and make, such as "Kafka" or "Chromium". Under -short, it skips the
 // test. Otherwise the test runs, and must fail if the tool is missing.
@@ -24,6 +24,26 @@ func Needs(t testing.TB, tool string) {
 		t.Skip(SkipPrefix + tool)
 	}
 	Track(t)
+}
+
+// Quick reports whether this run guards only a merge: $QUICK is set. It still has real Kafka and all other tools.
+func Quick() bool { return os.Getenv("QUICK") != "" }
+
+// BeforeRelease leaves a slow test out of a quick run, and says what it needs. A test is no candidate if only it shows
+// that traffic or stored data are safe.
+func BeforeRelease(t testing.TB, needs string) {
+	t.Helper()
+	if Quick() {
+		t.Skip(SkipPrefix + needs)
+	}
+}
+
+// Rounds returns how often a test repeats something: all times, or fewer under -short and in a quick run.
+func Rounds(all, fewer int) int {
+	if testing.Short() || Quick() {
+		return fewer
+	}
+	return all
 }
 
 // Go returns a command of the Go tool, for a test that builds or runs a program of this module.

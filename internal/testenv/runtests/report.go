@@ -228,7 +228,7 @@ func sortedNames(set map[testName]bool) (names []string) {
 
 func (r *report) summarize() {
 	if len(r.leftOut) > 0 {
-		fmt.Fprintln(r.out, "\nLeft out (make test-all runs them): the race detector, the linters, the packages, and tests that need")
+		fmt.Fprintln(r.out, "\nLeft out (make test-all runs them): tests that need")
 	}
 	for _, tool := range slices.Sorted(maps.Keys(r.leftOut)) {
 		fmt.Fprintf(r.out, "  %s (%d)\n", tool, r.leftOut[tool])
