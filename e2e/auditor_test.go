@@ -76,6 +76,7 @@ func (r *auditCluster) verify(t *testing.T, status int, text string, args ...str
 }
 
 func TestAuditor(t *testing.T) {
+	testenv.BeforeRelease(t, "Kafka for a reader of the log")
 	testenv.Needs(t, "Kafka")
 	t.Parallel()
 	c, err := kafka.Boot(t.Context(), kafka.Options{Version: kafka.Versions[0], Nodes: 1, Users: "app,writer,reader,half,operator", Patience: 15 * time.Second})

@@ -90,7 +90,7 @@ func (g *gate) renewed(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer cl.Close()
-		if err := cl.Ping(within(t, 10*time.Second)); err != nil {
+		if err := cl.Ping(within(t, testkit.Patience)); err != nil {
 			t.Fatal(err)
 		}
 		return shown.Equal(g.newest)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -13,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/wire"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // frontHost is the address of the relays in front of the gateway. They listen at the gateway's ports, and the gateway
@@ -127,7 +127,7 @@ func others(t *testing.T, g *gateway.Gateway, topic string) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	ctx := within(t, 30*time.Second)
+	ctx := within(t, testkit.Patience)
 	if _, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, cl); err != nil {
 		t.Fatal(err)
 	}

@@ -39,6 +39,7 @@ var exampleChanges = map[string][]exampleChange{
 // TestChaosServeExamples runs the examples for pytest and JUnit, each with two tests at once. Without E2E_ALL_EXAMPLES, it
 // plants bugs only in Python, and leaves out Kafka, whose locks last 30 s.
 func TestChaosServeExamples(t *testing.T) {
+	testenv.BeforeRelease(t, "Python and Maven")
 	testenv.Needs(t, "Python and Maven")
 	all := os.Getenv("E2E_ALL_EXAMPLES") != ""
 	brokers := map[string]string{"embedded": ""}

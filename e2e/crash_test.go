@@ -6,6 +6,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/crash"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 // TestKilledBetweenLetterAndReject kills the program while it writes dead letters. The broker never gets a Reject
@@ -20,7 +21,7 @@ func TestKilledBetweenLetterAndReject(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := crash.Run(within(t, 4*time.Minute), crash.Options{Broker: broker, Dir: dir(t), Runs: 15, Seed: 1})
+	r, err := crash.Run(within(t, 4*time.Minute), crash.Options{Broker: broker, Dir: dir(t), Runs: testenv.Rounds(15, 5), Seed: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -81,7 +81,7 @@ func TestBrokersOwnQueue(t *testing.T) {
 				if _, err := (deadletter.Consumer{Bootstrap: one.proxy.Bootstrap(), Group: g, Topic: one.name}).Settle(ctx, n/2); err != nil {
 					t.Fatal(err)
 				}
-				testkit.Within(t, 30*time.Second, "letters", func() bool { // the broker writes them after it has answered
+				testkit.Eventually(t, "letters", func() bool { // the broker writes them after it has answered
 					ours, broker := writers(t, ctx, c, target)
 					return len(ours)+len(broker) >= half*(one.ours+one.broker)/2
 				})

@@ -77,7 +77,7 @@ func TestStockHeaders(t *testing.T) {
 		if _, err := consumer.Settle(ctx, partitions*(1+2+2)); err != nil {
 			t.Fatal(err)
 		}
-		testkit.Within(t, 30*time.Second, "letters in "+target, func() bool {
+		testkit.Eventually(t, "letters in "+target, func() bool {
 			all, err := deadletter.Read(ctx, c.Bootstrap(), target)
 			if err != nil {
 				t.Fatal(err)

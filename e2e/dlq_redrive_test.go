@@ -246,7 +246,7 @@ func TestRedriveTwice(t *testing.T) {
 		t.Fatal(err)
 	}
 	slow, slowLog := redrive(t, c, "dlq."+name, "--rate", "50")
-	testkit.Within(t, 20*time.Second, "the first redrive to have begun", func() bool {
+	testkit.Eventually(t, "the first redrive to have begun", func() bool {
 		all, err := deadletter.Read(ctx, c.Bootstrap(), name)
 		return err == nil && len(all) > partitions*each
 	})

@@ -42,7 +42,7 @@ func missingTopic(t *testing.T, c *kafka.Cluster) {
 		t.Fatal(err)
 	}
 	target := "dlq." + name
-	testkit.Within(t, 30*time.Second, "letters", func() bool {
+	testkit.Eventually(t, "letters", func() bool {
 		all, err := c.Admin().ListEndOffsets(ctx, target)
 		return err == nil && len(all[target]) == made && all[target][0].Offset+all[target][1].Offset >= partitions*each
 	})
@@ -109,7 +109,7 @@ func lastLockExpires(t *testing.T, c *kafka.Cluster) {
 			}
 		}
 	}
-	testkit.Within(t, 30*time.Second, "letters", func() bool {
+	testkit.Eventually(t, "letters", func() bool {
 		lag, err := c.ShareLag(ctx, g, name, 1)
 		ends, endsErr := c.Admin().ListEndOffsets(ctx, "dlq."+name)
 		return err == nil && endsErr == nil && lag == 0 && ends["dlq."+name][0].Offset >= n

@@ -13,6 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
@@ -82,6 +83,7 @@ func (r *storyRig) says(offset int, headline, logged string) (log string) {
 
 // TestExplainOnKafka tells stories that depend on the group's own delivery limit, on markers and on a new leader.
 func TestExplainOnKafka(t *testing.T) {
+	testenv.BeforeRelease(t, "Kafka for a reader of the log")
 	if gateway.Direct() {
 		t.Log("direct: there is no audit")
 		return

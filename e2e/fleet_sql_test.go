@@ -20,6 +20,7 @@ import (
 // TestFleetClickHouse: the tables read the topic through the Kafka engine, and the query of deploy/clickhouse/README.md agrees with
 // the member's ledger, although every line is there twice.
 func TestFleetClickHouse(t *testing.T) {
+	testenv.BeforeRelease(t, "ClickHouse")
 	c := sharedCluster(t, oneBroker)
 	testenv.Track(t)
 	ctx, auditTopic := within(t, 10*time.Minute), t.Name()+".audit"

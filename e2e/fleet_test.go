@@ -142,6 +142,7 @@ func skewedProgram(t *testing.T) string {
 
 // TestFleetPodDies: three sidecars with different clocks serve one partition, and one dies with its disk.
 func TestFleetPodDies(t *testing.T) {
+	testenv.BeforeRelease(t, "Kafka for a reader of the log")
 	c := sharedCluster(t, oneBroker)
 	program, g, auditTopic := skewedProgram(t), group(t, c, "g", nil), t.Name()+".audit"
 	from := "--from=kafka://" + c.Bootstrap() + "/" + auditTopic

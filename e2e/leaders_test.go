@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/ledger"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
@@ -56,7 +57,7 @@ func (l load) more(t *testing.T, n int) {
 // move makes the next broker the leader of a partition.
 func (l load) move(t *testing.T, c *kafka.Cluster, partition int32) {
 	t.Helper()
-	ctx := within(t, 30*time.Second)
+	ctx := within(t, testkit.Patience)
 	leader, err := c.Leader(ctx, l.topic, partition)
 	if err != nil {
 		t.Fatal(err)
@@ -120,7 +121,7 @@ func (l load) check(t *testing.T, g *gateway.Gateway, records int) {
 // TestLeaderMoves moves leaders a hundred times under load. No client ever connects to a broker directly or learns a
 // broker's address. The audit has every acknowledgement that succeeded for a client.
 func TestLeaderMoves(t *testing.T) {
-	const moves = 100
+	moves := testenv.Rounds(100, 20)
 	c := sharedCluster(t, threeBrokers)
 	g := proxy(t, c, gateway.Options{})
 	l := startLoad(t, c, g, client.Explicit)

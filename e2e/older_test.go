@@ -1,11 +1,13 @@
 package e2e
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 // TestOlderBrokers runs TestClients on the older releases that have share groups.
@@ -13,6 +15,9 @@ func TestOlderBrokers(t *testing.T) {
 	t.Parallel()
 	for _, v := range kafka.Versions[1:] {
 		t.Run(v, func(t *testing.T) {
+			if v != slices.Min(kafka.Versions) {
+				testenv.BeforeRelease(t, "the versions of Kafka between the oldest and the newest")
+			}
 			c := sharedCluster(t, kafka.Options{Version: v, Nodes: 1, Patience: time.Minute})
 			kinds := client.Kinds
 			if v < "4.2" {

@@ -68,6 +68,7 @@ func endings(t *testing.T) string {
 
 // The query for hold times has each late or expired record once, whatever the proxy noticed first.
 func TestQueryOfHoldTimes(t *testing.T) {
+	testenv.BeforeRelease(t, "an SQL database")
 	t.Parallel()
 	testenv.Needs(t, "DuckDB")
 	duckdb, err := client.DuckDB(t.Context())
@@ -87,6 +88,7 @@ func TestQueryOfHoldTimes(t *testing.T) {
 }
 
 func TestQueryViewsOfEndings(t *testing.T) {
+	testenv.BeforeRelease(t, "an SQL database")
 	t.Parallel()
 	compareViewsWithReport(t, endings(t))
 }

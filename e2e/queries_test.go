@@ -23,6 +23,7 @@ const duckDBViews = "../deploy/duckdb/audit.sql"
 // TestQueries runs the queries of docs/queries.md as they stand there, on a log that has all that they ask for, and compares their answers with those that
 // Go finds in the same lines.
 func TestQueries(t *testing.T) {
+	testenv.BeforeRelease(t, "an SQL database")
 	t.Parallel()
 	testenv.Needs(t, "DuckDB")
 	duckdb, err := client.DuckDB(t.Context())

@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -24,6 +25,7 @@ import (
 
 // TestReaders follows records from a ticket to their reason and back, where the broker decides.
 func TestReaders(t *testing.T) {
+	testenv.BeforeRelease(t, "Kafka for a reader of the log")
 	if gateway.Direct() {
 		t.Log("direct: there is no audit")
 		return

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/restart"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 // TestRestart restarts ackproxy under load. No member gets a record twice, and no acknowledgement fails. "make restart"
@@ -15,7 +16,7 @@ func TestRestart(t *testing.T) {
 		t.Fatal("there is nothing to restart without ackproxy")
 	}
 	c := sharedCluster(t, restart.Brokers)
-	r, err := restart.Run(within(t, 10*time.Minute), restart.Options{Cluster: c, Dir: dir(t), Runs: 3, Rate: 200, Seed: uint64(time.Now().UnixNano()), Progress: t.Output()})
+	r, err := restart.Run(within(t, 10*time.Minute), restart.Options{Cluster: c, Dir: dir(t), Runs: testenv.Rounds(3, 2), Rate: 200, Seed: uint64(time.Now().UnixNano()), Progress: t.Output()})
 	if err != nil {
 		t.Fatal(err)
 	}

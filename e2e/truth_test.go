@@ -5,6 +5,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/truth"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 // TestAuditTruth is a short run of "make audit-truth". It kills, stops and freezes brokers, the proxy and members of
@@ -14,7 +15,8 @@ func TestAuditTruth(t *testing.T) {
 		t.Log("direct: there is no audit")
 		return
 	}
-	r, err := truth.Run(t.Context(), truth.Options{Cluster: exclusiveCluster(t, failingBrokers), Name: t.Name(), Dir: dir(t), Records: 5000, Rounds: 4, Seed: 1})
+	rounds := testenv.Rounds(4, 2)
+	r, err := truth.Run(t.Context(), truth.Options{Cluster: exclusiveCluster(t, failingBrokers), Name: t.Name(), Dir: dir(t), Records: 1250 * rounds, Rounds: rounds, Seed: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

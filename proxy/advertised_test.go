@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/topology"
 )
@@ -147,7 +148,7 @@ func TestAdvertised(t *testing.T) {
 			onBothCalls(t, func(t *testing.T, src source, waits bool) {
 				cfg := Config{Upstream: []string{script(t, metadataBroker)}}
 				for _, f := range c.tables {
-					cfg.Endpoints = append(cfg.Endpoints, policy.EndpointMember{Policy: mapping{waits: waits, table: f}, Timeout: 20 * time.Second})
+					cfg.Endpoints = append(cfg.Endpoints, policy.EndpointMember{Policy: mapping{waits: waits, table: f}, Timeout: testkit.Patience})
 				}
 				s := start(t, cfg, src)
 				client := dial(t, s)
@@ -175,7 +176,7 @@ func TestAdvertisedAgain(t *testing.T) {
 	t.Parallel()
 	onBothCalls(t, func(t *testing.T, src source, waits bool) {
 		var asked atomic.Int32
-		p := mapping{waits: waits, budget: 20 * time.Second, asked: &asked, table: func(_ context.Context, c *policy.Client, nodes []policy.Node) (policy.Table, error) {
+		p := mapping{waits: waits, budget: testkit.Patience, asked: &asked, table: func(_ context.Context, c *policy.Client, nodes []policy.Node) (policy.Table, error) {
 			if c.ClientID != "test" || c.Conn.Listener != "bootstrap" {
 				return policy.Table{}, fmt.Errorf("client %+v", c)
 			}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
@@ -35,7 +36,7 @@ func TestHalfClose(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		s := start(t, Config{Upstream: []string{script(t, answering(echo))}}, src)
-		for i := range int32(300) {
+		for i := range int32(testenv.Rounds(300, 50)) {
 			c := dial(t, s)
 			c.Write(opaque(i, 20))
 			c.CloseWrite()
@@ -330,9 +331,9 @@ func TestNoLeaks(t *testing.T) {
 		}
 		testkit.Eventually(t, "quiet", func() bool { return testutil.ToFloat64(s.metrics.connections.WithLabelValues("client")) == 0 })
 		goroutines, fds := runtime.NumGoroutine(), descriptors(t)
-		each := 100
+		each := testenv.Rounds(100, 25)
 		if overTLS(t, relay.Client) || overTLS(t, relay.Broker) {
-			each = 20
+			each = testenv.Rounds(20, 5)
 		}
 		var work sync.WaitGroup
 		for w := range 20 {

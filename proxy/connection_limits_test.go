@@ -39,8 +39,24 @@ func TestConnectionLimitsRate(t *testing.T) {
 	if first, second := connects(), connects(); !first || !second {
 		t.Error("the burst is refused")
 	}
-	testkit.Eventually(t, "a refusal", func() bool { return !connects() })
-	wantRefused(t, s, "rate_limit", 1)
+
+	// These clients do not wait for each other's answers. On a busy machine, that would keep them below the rate.
+	var crowd []peer
+	for range 200 {
+		c := dial(t, s)
+		c.Write(append([]byte(headerV1), opaque(1, 0)...))
+		crowd = append(crowd, c)
+	}
+	refused := 0
+	for _, c := range crowd {
+		if _, err := readFrame(c); err != nil {
+			refused++
+		}
+	}
+	if refused == 0 {
+		t.Errorf("all %d clients are served, want refusals", len(crowd))
+	}
+	wantRefused(t, s, "rate_limit", refused)
 	testkit.Eventually(t, "a new connection", connects)
 }
 

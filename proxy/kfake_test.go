@@ -75,9 +75,7 @@ func start(t *testing.T, cfg Config, src source) *Server {
 	if !cfg.Log.Error().Enabled() { // the test has no log of its own
 		cfg.Log = zerolog.New(zerolog.NewTestWriter(t)).Level(zerolog.WarnLevel)
 	}
-	// A test of a time-out sets it. In the others, a process that stalls must not look like a dead broker or a slow client.
-	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, testkit.Patience)
-	cfg.HeaderTimeout = cmp.Or(cfg.HeaderTimeout, testkit.Patience)
+	bePatient(&cfg)
 	s, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -89,6 +87,13 @@ func start(t *testing.T, cfg Config, src source) *Server {
 	s.topology.NoteReached()
 	serve(t, s)
 	return s
+}
+
+// bePatient lengthens the time-outs that a test has not set. A process that stalls must not look like a dead broker or a
+// slow client.
+func bePatient(cfg *Config) {
+	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, testkit.Patience)
+	cfg.HeaderTimeout = cmp.Or(cfg.HeaderTimeout, testkit.Patience)
 }
 
 // serve runs s until the test ends.

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
@@ -109,7 +110,7 @@ func order(t *testing.T, src source, limit int) {
 	var sent []byte
 	var owed []int32
 	acks := 0
-	for i := range int32(1000) {
+	for i := range int32(testenv.Rounds(1000, 200)) {
 		id := i * 7919 // ids that are neither small nor consecutive
 		f, answered := mixed(rnd, id)
 		sent = append(sent, f...)
@@ -154,7 +155,7 @@ func TestAnswersPassUnchanged(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(3, 4))
 			var sent, all []byte
-			for i := range int32(300) {
+			for i := range int32(testenv.Rounds(300, 100)) {
 				sent = append(sent, opaque(i, rnd.IntN(100))...)
 				all = append(all, opaqueReply(i, 1<<rnd.IntN(21))...)
 			}

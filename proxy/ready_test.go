@@ -66,6 +66,7 @@ func probed(t *testing.T, cfg Config, upstream string) (*Server, *heard) {
 	t.Helper()
 	log := new(heard)
 	cfg.Bootstrap, cfg.Advertise, cfg.Upstream, cfg.Log, cfg.DrainTimeout = "127.0.0.1:0", "127.0.0.1", []string{upstream}, zerolog.New(log), 1
+	bePatient(&cfg)
 	s, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -3,6 +3,7 @@ package proxy
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -129,7 +130,8 @@ func asked(key, version int16, id int32) []byte {
 func TestStreamed(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
-		for name, write := range in {
+		for turn, name := range slices.Sorted(maps.Keys(in)) {
+			write := in[name]
 			answers := make(chan []byte, 1)
 			seen := new(recorder)
 			addr := script(t, func(c peer) {
@@ -146,8 +148,15 @@ func TestStreamed(t *testing.T) {
 			s := start(t, Config{Upstream: []string{addr}, Observers: []policy.Observer{seen}}, src)
 			c := dial(t, s)
 			rnd := rand.New(rand.NewPCG(11, 12))
-			for _, v := range []struct{ key, version int16 }{{0, 10}, {0, 12}, {1, 16}, {1, 18}, {78, 0}, {78, 1}, {78, 2}} {
-				for _, hosts := range [][]string{nil, {"long" + upstreamHosts}, {"b" + upstreamHosts, "c" + upstreamHosts, "d" + upstreamHosts}, {"s"}} {
+			acknowledgements := 0
+			for i, v := range []struct{ key, version int16 }{{0, 10}, {0, 12}, {1, 16}, {1, 18}, {78, 0}, {78, 1}, {78, 2}} {
+				for j, hosts := range [][]string{nil, {"long" + upstreamHosts}, {"b" + upstreamHosts, "c" + upstreamHosts, "d" + upstreamHosts}, {"s"}} {
+					if testing.Short() && (i+j)%len(in) != turn { // each answer is then written in only one of the ways
+						continue
+					}
+					if v.key == codec.KeyShareFetch {
+						acknowledgements++
+					}
 					m := large(rnd, v.key, v.version, hosts)
 					frame := reply(m, 0)
 					answers <- slices.Clone(frame)
@@ -160,7 +169,7 @@ func TestStreamed(t *testing.T) {
 					checkLarge(t, s, fmt.Sprint(name, v, hosts), frame, got, m, hosts)
 				}
 			}
-			testkit.Eventually(t, "12 outcomes", func() bool { return len(seen.seen()) == 12 })
+			testkit.Eventually(t, fmt.Sprint(acknowledgements, " outcomes"), func() bool { return len(seen.seen()) == acknowledgements })
 			for _, o := range seen.seen() {
 				checkVerdicts(t, o)
 			}

@@ -120,7 +120,7 @@ func TestRequestsRightBehindTheHandshake(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer tcp.Close()
-			tcp.SetDeadline(time.Now().Add(10 * time.Second))
+			tcp.SetDeadline(time.Now().Add(testkit.Patience))
 			held := &heldBack{Conn: tcp}
 			c := tls.Client(held, configs()[relay.Broker])
 			if _, err := c.Write(opaque(1, 10)); err != nil {

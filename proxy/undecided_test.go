@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"testing"
-	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
@@ -30,7 +29,6 @@ func TestUnreadableRequestDoesNotPass(t *testing.T) {
 			p := fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) { return policy.Verdict{}, nil }}
 			got := new(recorder)
 			c := dial(t, start(t, Config{Upstream: []string{addr}, Policies: chainOf(t, policy.FailForward, p), Observers: []policy.Observer{got}}, src))
-			c.SetDeadline(time.Now().Add(10 * time.Second))
 			c.Write(f)
 			if answer, err := closedBy(c); err != nil || len(answer) > 0 {
 				t.Fatalf("%s: %v, %x", name, err, answer)

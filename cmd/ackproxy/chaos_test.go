@@ -114,7 +114,8 @@ func TestScenarioOfFallbackParser(t *testing.T) {
 	}
 }
 
-// TestWithoutChaos checks that the build tag nochaos removes fault injection.
+// TestWithoutChaos checks that the build tag nochaos removes fault injection, and that the rest compiles. "make vet" checks
+// the rest and its tests.
 func TestWithoutChaos(t *testing.T) {
 	t.Parallel()
 	deps := func(args ...string) bool {
@@ -127,7 +128,7 @@ func TestWithoutChaos(t *testing.T) {
 	if !deps(".") || deps("-tags", "nochaos", ".") {
 		t.Error("policy/chaos is in the wrong one")
 	}
-	if out, err := testenv.Go(t, "vet", "-tags", "nochaos", ".").CombinedOutput(); err != nil {
+	if out, err := testenv.Go(t, "list", "-export", "-tags", "nochaos", ".").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -118,6 +118,7 @@ func TestMetricsOfDashboards(t *testing.T) {
 	broker := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
 	broker.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 	p := clitest.Start(t, "-c", withAll(t, broker.ListenAddrs()[0]))
+	p.AwaitPlugins()
 	here := func(ctx context.Context, network, address string) (net.Conn, error) { // the plugin sends clients to another host
 		_, port, _ := net.SplitHostPort(address)
 		return (&tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}).DialContext(ctx, network, "127.0.0.1:"+port)

@@ -116,6 +116,7 @@ func TestEndpointPolicies(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := clitest.Start(t, "-c", clitest.ConfigFile(t, "policies:\n"+c.policies), "--upstream", broker, "--state", "st", "--advertise", "127.0.0.9")
+			p.AwaitPlugins()
 			p.Answers("/readyz", 200)
 			want := c.want
 			if want == "" {

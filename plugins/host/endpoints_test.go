@@ -58,25 +58,25 @@ func TestEndpoints(t *testing.T) {
 	well := func(what string) {
 		t.Helper()
 		want := policy.Table{Host: "User:a.client:1.s/1." + what, PortBase: 5, Nodes: map[int32]policy.Endpoint{7: {Host: "up:1", Port: 9}}}
-		if got, err := ask(what, 20*time.Second); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := ask(what, testkit.Patience); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%+v, %v, want %+v", got, err, want)
 		}
 	}
 	well("id")
 	well("")
 	for order, want := range map[string]string{"fail": "no mood", "panic": "panic: at the disco"} {
-		if got, err := ask(order, 20*time.Second); err == nil || err.Error() != want || got.Nodes != nil {
+		if got, err := ask(order, testkit.Patience); err == nil || err.Error() != want || got.Nodes != nil {
 			t.Errorf("%s: %+v, %v", order, got, err)
 		}
 	}
 	if _, err := ask("sleep", 50*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a sleeper: %v", err)
 	}
-	if _, err := ask("exit", 20*time.Second); err == nil {
+	if _, err := ask("exit", testkit.Patience); err == nil {
 		t.Error("one that ended has answered")
 	}
 	testkit.Eventually(t, "another process", func() bool {
-		_, err := ask("id", 20*time.Second)
+		_, err := ask("id", testkit.Patience)
 		return err == nil
 	})
 	well("id")

@@ -21,6 +21,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
@@ -96,16 +97,17 @@ func TestHundredKills(t *testing.T) {
 	p := start(t, spec(t, "sdk", nil))
 	kills(t, p, 3)
 	goroutines, fds := runtime.NumGoroutine(), descriptors(t)
-	failed := kills(t, p, 97)
+	more := testenv.Rounds(97, 12)
+	failed := kills(t, p, more)
 	if failed == 0 {
 		t.Error("no call was hit")
 	}
 	testkit.Eventually(t, "goroutines as before", func() bool { return runtime.NumGoroutine() <= goroutines })
 	testkit.Eventually(t, "descriptors as before", func() bool { return descriptors(t) <= fds })
-	if s := p.Stats(); s.FailedStarts != 0 || s.Starts != 101 {
-		t.Errorf("%+v", s)
+	if s := p.Stats(); s.FailedStarts != 0 || int(s.Starts) != 4+more {
+		t.Errorf("%+v, want %d starts, and none that failed", s, 4+more)
 	}
-	if v, err := decide(p, "g", 10*time.Second); err != nil || len(v.Edits) != 1 {
+	if v, err := decide(p, "g", testkit.Patience); err != nil || len(v.Edits) != 1 {
 		t.Errorf("%+v, %v", v, err)
 	}
 	if left, err := os.ReadDir(p.sockets.dir); err != nil || len(left) != 1 {
@@ -122,6 +124,9 @@ func TestBreaker(t *testing.T) {
 		t.Fatal(err)
 	}
 	syscall.Kill(p.pid(t), syscall.SIGKILL)
+	for n := range breakAfter { // each start takes its time
+		testkit.Eventually(t, "another failed start", func() bool { return int(p.Stats().FailedStarts) > n })
+	}
 	testkit.Eventually(t, "the breaker opens", func() bool {
 		err := p.Ready()
 		return err != nil && strings.Contains(err.Error(), "failed to start 5 times")
@@ -145,7 +150,7 @@ func TestRecoveryAfterFailedStarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	syscall.Kill(p.pid(t), syscall.SIGKILL)
-	for n := range uint64(20) { // each start takes its time
+	for n := range uint64(testenv.Rounds(20, 2*breakAfter)) { // each start takes its time
 		testkit.Eventually(t, "another failed start", func() bool { return uint64(p.Stats().FailedStarts) > n })
 	}
 	if err := os.Remove(exists); err != nil {
@@ -235,7 +240,7 @@ func TestFlood(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 20 {
-		if _, err := decide(p, "g", 10*time.Second); err != nil {
+		if _, err := decide(p, "g", testkit.Patience); err != nil {
 			t.Error(err)
 		}
 	}
@@ -253,7 +258,7 @@ func TestUnusualOutput(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := decide(p, "g", 10*time.Second); err != nil {
+		if _, err := decide(p, "g", testkit.Patience); err != nil {
 			t.Error(err)
 		}
 		testkit.Eventually(t, "logged", func() bool { log.mu.Lock(); defer log.mu.Unlock(); return len(log.text) >= 2 })
@@ -267,7 +272,7 @@ func init() { plugins["host"] = serveAsHost }
 
 // serveAsHost runs a plugin until it is killed.
 func serveAsHost() {
-	s := Spec{Name: "child", Path: os.Args[2], SHA256: os.Args[3], Args: []string{"plugin=sdk"}, SocketDir: os.Args[4]}
+	s := Spec{Name: "child", Path: os.Args[2], SHA256: os.Args[3], Args: []string{"plugin=sdk"}, SocketDir: os.Args[4], StartTimeout: testkit.Patience}
 	p, err := Start(context.Background(), s, zerolog.Nop())
 	if err != nil {
 		fmt.Println(err)
@@ -305,7 +310,7 @@ func TestRestartWithoutSocketDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	kills(t, p, 1)
-	if v, err := decide(p, "g", 10*time.Second); err != nil || len(v.Edits) != 1 {
+	if v, err := decide(p, "g", testkit.Patience); err != nil || len(v.Edits) != 1 {
 		t.Errorf("%+v, %v", v, err)
 	}
 }

@@ -20,7 +20,7 @@ import (
 func TestDecidesAsInProcess(t *testing.T) {
 	t.Parallel()
 	p := start(t, spec(t, "sdk", &tried{Budget: 70 * time.Millisecond}))
-	got, err := decide(p, "g", 10*time.Second)
+	got, err := decide(p, "g", testkit.Patience)
 	if want := release(request("g")); err != nil || !reflect.DeepEqual(got, want) || len(want.Edits) != 1 {
 		t.Errorf("%+v, %v; in process %+v", got, err, want)
 	}
@@ -50,7 +50,7 @@ func TestFailuresAreIndependent(t *testing.T) {
 			t.Errorf("%s: %v", order, err)
 		}
 	}
-	if v, err := decide(p, "g", 10*time.Second); err != nil || len(v.Edits) != 1 {
+	if v, err := decide(p, "g", testkit.Patience); err != nil || len(v.Edits) != 1 {
 		t.Errorf("beside them: %+v, %v", v, err)
 	}
 	asleep.Wait()
@@ -78,7 +78,7 @@ func TestOutcomesArriveInOrder(t *testing.T) {
 		o.Release()
 	}
 	testkit.Eventually(t, "all observed", func() bool { return p.Stats().Observed == n })
-	if v, err := decide(p, "seen", 10*time.Second); err != nil || v.Reason != fmt.Sprintf("seen=%d dropped=0 disorder=0", n) {
+	if v, err := decide(p, "seen", testkit.Patience); err != nil || v.Reason != fmt.Sprintf("seen=%d dropped=0 disorder=0", n) {
 		t.Errorf("%q, %v", v.Reason, err)
 	}
 	if s := p.Stats(); s.Dropped != 0 || s.Queued != 0 || p.outcomes.bytes.Load() != 0 {
@@ -99,7 +99,7 @@ func TestObserverThatHangs(t *testing.T) {
 		p.Observe(o) // must not block
 	}
 	o.Release()
-	if _, err := decide(p, "g", 10*time.Second); err != nil {
+	if _, err := decide(p, "g", testkit.Patience); err != nil {
 		t.Errorf("a decision meanwhile: %v", err)
 	}
 	if s := p.Stats(); s.Dropped < n/2 || p.outcomes.bytes.Load() > maxOutcomeBytes {
@@ -122,7 +122,7 @@ func TestDroppedOutcomesAreReported(t *testing.T) {
 	p.Observe(o)
 	o.Release()
 	testkit.Eventually(t, "observed", func() bool { return p.Stats().Observed == 1 })
-	if v, err := decide(p, "seen", 10*time.Second); err != nil || v.Reason != "seen=1 dropped=2 disorder=0" {
+	if v, err := decide(p, "seen", testkit.Patience); err != nil || v.Reason != "seen=1 dropped=2 disorder=0" {
 		t.Errorf("%q, %v", v.Reason, err)
 	}
 }
@@ -172,7 +172,7 @@ func TestEnvironmentIsAllowed(t *testing.T) {
 			t.Error(v)
 		}
 	}
-	v, err := decide(start(t, s), "environment", 10*time.Second)
+	v, err := decide(start(t, s), "environment", testkit.Patience)
 	if err != nil || strings.Contains(v.Reason, "hush") || !strings.Contains(v.Reason, "LANG=C") {
 		t.Errorf("%q, %v", v.Reason, err)
 	}
@@ -186,7 +186,7 @@ func TestTooLarge(t *testing.T) {
 	if _, err := p.Decide(t.Context(), r); !errors.Is(err, ErrTooLarge) || !errors.Is(err, policy.ErrTooMuch) {
 		t.Error(err)
 	}
-	if _, err := decide(p, "g", 10*time.Second); err != nil {
+	if _, err := decide(p, "g", testkit.Patience); err != nil {
 		t.Error("afterwards: ", err)
 	}
 }

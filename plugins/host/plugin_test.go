@@ -165,6 +165,8 @@ func spec(t testing.TB, plugin string, config *tried) Spec {
 	s := Spec{
 		Name: t.Name(), Path: self.Path, SHA256: self.SHA256, Args: []string{"plugin=" + plugin}, SocketDir: "/tmp", HostVersion: "1.2.3",
 		Backoff: Backoff{Min: time.Millisecond, Max: 5 * time.Millisecond, Break: time.Hour},
+		// A test of a time-out sets it. In the others, a process that stalls must not look like one that hangs.
+		StartTimeout: testkit.Patience, healthEvery: testkit.Patience,
 	}
 	if config != nil {
 		s.Config, _ = json.Marshal(config)

@@ -89,11 +89,11 @@ func TestInvalidAnswers(t *testing.T) {
 	for order, want := range map[string]string{
 		"nothing": "neither a verdict nor an error", "half an edit": "neither change nor withhold", "short id": "3 bytes", "bad type": "unknown type 9",
 	} {
-		if v, err := decide(p, order, 10*time.Second); err == nil || !strings.Contains(err.Error(), want) || v.Edits != nil {
+		if v, err := decide(p, order, testkit.Patience); err == nil || !strings.Contains(err.Error(), want) || v.Edits != nil {
 			t.Errorf("%s: %+v, %v", order, v, err)
 		}
 	}
-	if v, err := decide(p, "twice", 10*time.Second); err != nil || v.Reason != "twice" {
+	if v, err := decide(p, "twice", testkit.Patience); err != nil || v.Reason != "twice" {
 		t.Errorf("%+v, %v", v, err)
 	}
 	testkit.Eventually(t, "the second answer is counted", func() bool { return p.Stats().Late == 1 })
@@ -101,7 +101,7 @@ func TestInvalidAnswers(t *testing.T) {
 		t.Error(err)
 	}
 	testkit.Eventually(t, "others are counted", func() bool { return p.Stats().Unknown == 1001 })
-	if v, err := decide(p, "g", 10*time.Second); err != nil || v.Reason != "g" {
+	if v, err := decide(p, "g", testkit.Patience); err != nil || v.Reason != "g" {
 		t.Errorf("afterwards: %+v, %v", v, err)
 	}
 	if s := p.Stats(); s.Starts != 1 {
@@ -113,12 +113,12 @@ func TestStreamThatEndsIsANewProcess(t *testing.T) {
 	t.Parallel()
 	p := start(t, spec(t, "raw", nil))
 	for i, order := range []string{"end", "huge"} {
-		if _, err := decide(p, order, 10*time.Second); !errors.Is(err, ErrDown) {
+		if _, err := decide(p, order, testkit.Patience); !errors.Is(err, ErrDown) {
 			t.Errorf("%s: %v", order, err)
 		}
 		testkit.Eventually(t, "a new one", func() bool { return p.Stats().Starts == uint64(i+2) && p.Ready() == nil })
 	}
-	if v, err := decide(p, "g", 10*time.Second); err != nil || v.Reason != "g" {
+	if v, err := decide(p, "g", testkit.Patience); err != nil || v.Reason != "g" {
 		t.Errorf("%+v, %v", v, err)
 	}
 }
@@ -167,7 +167,6 @@ func TestStartsThatFail(t *testing.T) {
 	} {
 		t.Run(plugin, func(t *testing.T) {
 			s := spec(t, plugin, nil)
-			s.StartTimeout = testkit.Patience
 			if plugin == "silent" { // the others must get to say their line, however busy the machine is
 				s.StartTimeout = 500 * time.Millisecond
 			}

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/plugins/internal/wire"
 	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
 	"github.com/ackproxy/ackproxy/plugins/sdk"
@@ -32,7 +33,7 @@ type reader struct{}
 func (reader) Name() string { return "reader" }
 
 // Traits does not declare Waits: the SDK must know that a policy that reads records waits.
-func (reader) Traits() policy.Traits { return policy.Traits{Records: true, Budget: 20 * time.Second} }
+func (reader) Traits() policy.Traits { return policy.Traits{Records: true, Budget: testkit.Patience} }
 
 func (reader) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, err error) {
 	for _, p := range r.Partitions {
@@ -124,7 +125,10 @@ func TestRecordsOfOneDecisionAreBounded(t *testing.T) {
 	for i := range int64(5) {
 		s[i] = policy.Record{Offset: i, Value: make([]byte, wire.MaxRecords/4)}
 	}
-	v, err := p.Decide(t.Context(), wanting(0, 4, s))
+	// Tens of megabytes cross the socket. On a busy machine, that can take longer than any budget that a plugin may declare.
+	ctx, cancel := context.WithTimeout(t.Context(), 5*testkit.Patience)
+	defer cancel()
+	v, err := p.Decide(ctx, wanting(0, 4, s))
 	if err != nil || strings.Count(v.Reason, "nil=") != 2*3 || strings.Count(v.Reason, errTooMany.Error()) != 2 {
 		t.Errorf("%v: %s", err, v.Reason)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -93,11 +94,11 @@ func TestBlockedSinkDelaysNoOther(t *testing.T) {
 // While the only sink blocks, the metrics go on, and lines wait with their verdicts for as long as the journal has room.
 func TestOnlySinkBlocks(t *testing.T) {
 	t.Parallel()
-	const n = 12_000
+	n := testenv.Rounds(12_000, 4000)
 	v, reg := newValve(t), prometheus.NewRegistry()
 	a := opened(t, Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: v}}, Journal: Journal{MaxBytes: 1 << 30}, QueueBytes: 1 << 20, Registerer: reg})
-	acknowledge(t, a, 0, n)
-	if got := metric(t, reg, "ackproxy_share_acks_total", "share_acknowledge", "orders", "orders.v1", "accept", "accepted"); got != n {
+	acknowledge(t, a, 0, int64(n))
+	if got := metric(t, reg, "ackproxy_share_acks_total", "share_acknowledge", "orders", "orders.v1", "accept", "accepted"); got != float64(n) {
 		t.Errorf("%v records in the metrics", got)
 	}
 	if s := a.Stats(); s.Written != 0 || s.Dropped != 0 || metric(t, reg, "ackproxy_audit_backlog_bytes", "writer", "audit") == 0 {

@@ -7,9 +7,9 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
@@ -231,7 +231,7 @@ func TestWrittenEvents(t *testing.T) {
 	o.Decision = randomDecision(t, rnd, &o.Request, 5)
 	a := start(t, Config{Sinks: []Sink{{Type: Writer, W: &buffer{}}}})
 	a.Observe(o)
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testkit.Patience)
 	defer cancel()
 	if err := a.Close(ctx); err != nil {
 		t.Fatal(err)

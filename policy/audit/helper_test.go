@@ -153,7 +153,7 @@ func (b *buffer) Write(p []byte) (int, error) {
 // wait waits until the buffer holds n lines.
 func (b *buffer) wait(t testing.TB, n int) {
 	t.Helper()
-	late := time.After(30 * time.Second)
+	late := time.After(testkit.Patience)
 	for {
 		b.mu.Lock()
 		have := bytes.Count(b.b.Bytes(), []byte("\n"))
@@ -220,7 +220,7 @@ func begin(t testing.TB, cfg Config, s seams) *Auditor {
 
 func stop(t testing.TB, a *Auditor) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testkit.Patience)
 	defer cancel()
 	if err := a.Close(ctx); err != nil {
 		t.Fatal(err)

@@ -28,7 +28,7 @@ func fakeCluster(t *testing.T) (s Sink, down *atomic.Bool) {
 		c.KeepControl()
 		return nil, net.ErrClosed, down.Load()
 	})
-	return Sink{Type: Kafka, Topic: "audit", Cluster: &Cluster{Bootstrap: c.ListenAddrs()}, Create: &Create{Partitions: 1}, Linger: 100 * time.Millisecond, FlushTimeout: 25 * time.Second}, down
+	return Sink{Type: Kafka, Topic: "audit", Cluster: &Cluster{Bootstrap: c.ListenAddrs()}, Create: &Create{Partitions: 1}, Linger: 100 * time.Millisecond, FlushTimeout: testkit.Patience}, down
 }
 
 // stored returns the lines in the topic, up to the stop of a. Like readers, it ignores repeated lines.
@@ -39,7 +39,7 @@ func stored(t *testing.T, s Sink, a *Auditor) (lines []string) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
 	defer cancel()
 	seen := map[string]bool{}
 	for ctx.Err() == nil {

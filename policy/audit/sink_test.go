@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -281,6 +282,7 @@ func TestDiskFull(t *testing.T) {
 		OnError: func(err error) { mu.Lock(); defer mu.Unlock(); reports = append(reports, err) },
 	}, seams{now: time.Now, random: fixed().random})
 	const n = 3000
+	began := time.Now()
 	for i := range n {
 		o := answered(share(t, orders(0, batch(int64(i), int64(i), 1))), row(ordersID, 0, 0))
 		o.Request.GroupID = fmt.Appendf(nil, "group-%d", i%40)
@@ -331,11 +333,13 @@ func TestDiskFull(t *testing.T) {
 			t.Errorf("write %d does not end on a line end", i)
 		}
 	}
-	if len(reports) != 2 || !errors.Is(reports[0], syscall.ENOSPC) || strings.Contains(reports[0].Error(), "(0 bytes") {
-		t.Fatalf("reports: %v", reports)
+	reminders := int(time.Since(began) / (10 * time.Second)) // the failure is reported again while it lasts
+	if len(reports) < 2 || len(reports) > 2+reminders || !errors.Is(reports[0], syscall.ENOSPC) || strings.Contains(reports[0].Error(), "(0 bytes") {
+		t.Fatalf("reports: %v; want the full disk, at most %d reminders, and the recovery", reports, reminders)
 	}
-	if !errors.Is(reports[1], ErrHandled) || !strings.Contains(reports[1].Error(), fmt.Sprintf("works again, and no line waits (%d events lost", lost)) {
-		t.Errorf("the recovery: %v", reports[1])
+	recovery := reports[len(reports)-1]
+	if !errors.Is(recovery, ErrHandled) || !strings.Contains(recovery.Error(), fmt.Sprintf("works again, and no line waits (%d events lost", lost)) {
+		t.Errorf("the recovery: %v", recovery)
 	}
 }
 
@@ -345,7 +349,7 @@ func TestDiskStaysFull(t *testing.T) {
 	d := &disk{free: 100}
 	a := start(t, Config{Sinks: []Sink{{Type: Writer, W: d}}})
 	a.Observe(share(t, orders(0, batch(0, 0, 1))))
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testkit.Patience)
 	defer cancel()
 	if err := a.Close(ctx); !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "3 events not written") {
 		t.Errorf("%v", err)

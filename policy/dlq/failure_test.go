@@ -59,7 +59,7 @@ func TestSpool(t *testing.T) {
 	t.Parallel()
 	for name, way := range ways {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
+			r := newImpatientRig(t)
 			up := way(r)
 			r.start(nil)
 			r.keep(4)
@@ -90,7 +90,7 @@ func TestSpool(t *testing.T) {
 
 func TestSpoolSurvivesRestart(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := newImpatientRig(t)
 	up := r.down(kerr.NotEnoughReplicas)
 	r.start(nil)
 	r.keep(3)
@@ -344,7 +344,7 @@ func TestFullSpool(t *testing.T) {
 		t.Errorf("the second: verdict %+v", v)
 	}
 	up()
-	r.limit = 10 * time.Second
+	r.limit = testkit.Patience
 	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 	testkit.Eventually(t, "the third is produced", func() bool { return r.decide(r.request(5, reject(2, 2))).Reason == "dead letters: 1 produced" })
 }
@@ -384,6 +384,7 @@ func TestRefused(t *testing.T) {
 		return testutil.ToFloat64(r.policy.metrics.drained.WithLabelValues("refused")) == 4 && aside(2)()
 	})
 	small()
+	r.policy.config.Budget = patientBudget // the outage is over
 	if v := r.decide(r.request(5, reject(2, 2))); v.Reason != "dead letters: 1 produced" {
 		t.Errorf("verdict %+v", v)
 	}

@@ -12,7 +12,7 @@ import (
 // Dead letters in a spool that ends with the pod are reported as lost. A container that restarts in the pod corrects that.
 func TestEphemeralSpool(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := newImpatientRig(t)
 	up := r.down(kerr.NotEnoughReplicas)
 	config, err := json.Marshal(r.config)
 	if err != nil {

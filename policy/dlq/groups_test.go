@@ -181,7 +181,7 @@ func TestBrokerQueueTurnedOff(t *testing.T) {
 	t.Parallel()
 	for _, quiet := range []time.Duration{2*groups.RetryInterval + time.Millisecond, time.Hour} {
 		for _, how := range []string{"off", "unreadable", "silent"} {
-			r := newRig(t)
+			r := newImpatientRig(t)
 			var now atomic.Value
 			now.Store("on")
 			r.cluster.ControlKey(int16(kmsg.DescribeConfigs), func(kmsg.Request) (kmsg.Response, error, bool) {
@@ -221,7 +221,7 @@ func TestBrokerQueueTurnedOff(t *testing.T) {
 func TestLimitIsLowered(t *testing.T) {
 	t.Parallel()
 	for _, silent := range []bool{false, true} {
-		r := newRig(t)
+		r := newImpatientRig(t)
 		var limit atomic.Value
 		limit.Store("10")
 		r.cluster.ControlKey(int16(kmsg.DescribeConfigs), func(kmsg.Request) (kmsg.Response, error, bool) {
@@ -288,7 +288,7 @@ func TestBusyGroupDoesNotWait(t *testing.T) {
 // waits again.
 func TestWaitsAgain(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := newImpatientRig(t)
 	on := groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingQueueTopic: "dlq.g", settingQueueCopy: "true"}},
 		kmsg.ConfigResourceTypeTopic: {"dlq.g": {settingQueueAllow: "true"}}}
 	var now atomic.Value

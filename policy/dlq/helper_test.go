@@ -65,15 +65,26 @@ func (r records) Record(_ codec.UUID, _ int32, offset int64) (policy.Record, err
 	return policy.Record{}, policy.ErrNotKept
 }
 
+// patientBudget is for dead letters that must be produced.
+const patientBudget = testkit.Patience / 2
+
 // newRig starts a cluster with the topic orders and a dead-letter topic. It does not create the policy yet.
 func newRig(t testing.TB, opts ...kfake.Opt) *rig {
 	t.Helper()
 	opts = append([]kfake.Opt{kfake.SeedTopics(3, "orders", "dlq.orders")}, opts...)
 	c := testkit.Broker(t, opts...)
-	r := &rig{t: t, cluster: c, state: t.TempDir(), kept: records{}, limit: 10 * time.Second}
+	r := &rig{t: t, cluster: c, state: t.TempDir(), kept: records{}, limit: testkit.Patience}
 	r.topic = codec.UUID(c.TopicInfo("orders").TopicID)
 	// On a busy machine, a healthy broker must still answer in time. A test of an outage sets a short budget itself.
-	r.config = map[string]any{"cluster": r.address(), "budget": "4s"}
+	r.config = map[string]any{"cluster": r.address(), "budget": patientBudget.String()}
+	return r
+}
+
+// newImpatientRig is for a test that waits for the end of the budget.
+func newImpatientRig(t testing.TB, opts ...kfake.Opt) *rig {
+	t.Helper()
+	r := newRig(t, opts...)
+	r.config["budget"] = "4s"
 	return r
 }
 
@@ -111,7 +122,7 @@ func (r *rig) request(count int16, ranges ...policy.Range) *policy.Request {
 	p := policy.Partition{TopicID: r.topic, Topic: "orders", Index: 1, Ranges: ranges}
 	if count > 0 {
 		p.Acquired = []policy.Acquisition{{First: ranges[0].First, Last: ranges[len(ranges)-1].Last, DeliveryCount: count,
-			Acquired: r.now(), LockUntil: r.now().Add(30 * time.Second)}}
+			Acquired: r.now(), LockUntil: r.now().Add(4 * patientBudget)}} // a quarter of the lock limits the budget
 	}
 	return &policy.Request{Conn: &policy.Conn{ID: "c-1"}, CorrelationID: 7, Principal: policy.Principal{Name: "User:alice"},
 		GroupID: []byte("g1"), MemberID: []byte("m1"), ClientID: []byte("app"), Carrier: policy.ShareAcknowledge,

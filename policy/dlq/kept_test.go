@@ -25,7 +25,7 @@ func TestCountedAfterTheLastFallback(t *testing.T) {
 	for _, way := range []string{"topic", "max_record", "spool", "infer"} {
 		t.Run(way, func(t *testing.T) {
 			r := newRig(t)
-			r.start(map[string]any{"infer": true, "budget": "5s", "max_record": map[bool]string{true: "64KiB", false: "1MiB"}[way == "max_record"]})
+			r.start(map[string]any{"infer": true, "max_record": map[bool]string{true: "64KiB", false: "1MiB"}[way == "max_record"]})
 			if _, err := r.admin().AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: keyMaxMessage, Value: new("20000")}}, "dlq.orders"); err != nil {
 				t.Fatal(err)
 			}
@@ -72,7 +72,7 @@ func TestCreateWithinClusterPolicy(t *testing.T) {
 		answer.Topics = []kmsg.CreateTopicsResponseTopic{{Topic: topic.Topic, ErrorCode: kerr.PolicyViolation.Code}}
 		return answer, nil, true
 	})
-	r.start(map[string]any{"topic": "dlq.new", "create": map[string]any{}, "budget": "5s"})
+	r.start(map[string]any{"topic": "dlq.new", "create": map[string]any{}})
 	r.keep(1)
 	r.decide(r.request(1, reject(0, 0)))
 	r.distinct("dlq.new", 1)
@@ -111,7 +111,7 @@ func TestSpoolBelongsToItsCluster(t *testing.T) {
 	})
 	old.policy.Close()
 
-	other.start(map[string]any{"budget": "5s"})
+	other.start(nil)
 	testkit.Eventually(t, "a notice", func() bool { return other.notices.has("they are for the cluster old") })
 	if v := other.decide(other.request(1, reject(1, 1))); v.Reason != "dead letters: 1 produced" {
 		t.Errorf("a new dead letter: %+v", v)
@@ -194,7 +194,7 @@ func TestLapsedBeforeTheLimitIsKnown(t *testing.T) {
 			<-lapsed
 			return groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingGroupLimit: limit}}}
 		})
-		r.start(map[string]any{"source": r.address(), "infer": true, "budget": "5s"})
+		r.start(map[string]any{"source": r.address(), "infer": true})
 		r.keep(2)
 		r.policy.Lapsed(r.lapse(0, counts[0]))
 		r.policy.Lapsed(r.lapse(1, counts[1]))
@@ -208,7 +208,7 @@ func TestLapsedBeforeTheLimitIsKnown(t *testing.T) {
 func TestLapsedMarkerWithoutSource(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.start(map[string]any{"infer": true, "budget": "5s"})
+	r.start(map[string]any{"infer": true})
 	l := r.lapse(0, 5)
 	l.Acquired[0].Last, l.Markers = 1, []int64{0}
 	r.policy.Delivered(&l.Delivery)

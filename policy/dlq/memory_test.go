@@ -149,7 +149,7 @@ func TestNoRoomToFetch(t *testing.T) {
 // TestNoRoomToDrain: dead letters that are read back from the spool have their own memory.
 func TestNoRoomToDrain(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := newImpatientRig(t)
 	up := r.down(kerr.NotEnoughReplicas)
 	r.start(nil)
 	r.keep(1)
@@ -169,7 +169,7 @@ func TestNoRoomToDrain(t *testing.T) {
 // They do not block the next one of the same request.
 func TestBacklogMakesRoom(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := newImpatientRig(t)
 	r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"memory": "1MiB", "max_record": "128KiB"})
 	r.keep(1)

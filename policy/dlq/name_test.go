@@ -96,7 +96,7 @@ func TestUnknownNameIsAskedOnce(t *testing.T) {
 // while there is still time.
 func TestSourceIsSilent(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, kfake.SeedTopics(3, "dlq.all"))
+	r := newImpatientRig(t, kfake.SeedTopics(3, "dlq.all"))
 	r.cluster.ControlKey(int16(kmsg.Metadata), func(q kmsg.Request) (kmsg.Response, error, bool) {
 		r.cluster.KeepControl()
 		m := q.(*kmsg.MetadataRequest)

@@ -73,7 +73,11 @@ func TestKill(t *testing.T) {
 	t.Parallel()
 	dir, next := t.TempDir(), 1
 	delivered := 0
-	for round := 0; round < 15 || delivered == 0; round++ { // on a busy machine, the first processes may deliver nothing
+	longestLife := 40 * time.Millisecond
+	for round := 0; round < 15 || delivered == 0; round++ {
+		if round > 0 && delivered == 0 { // on a busy machine, a process needs longer to deliver anything
+			longestLife = min(longestLife*3/2, 10*time.Second)
+		}
 		cmd := exec.Command(os.Args[0], strconv.Itoa(next))
 		cmd.Env = append(os.Environ(), childDir+"="+dir)
 		out, err := cmd.StdoutPipe()
@@ -83,7 +87,7 @@ func TestKill(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		kill := time.AfterFunc(time.Duration(5+rand.IntN(40))*time.Millisecond, func() { cmd.Process.Kill() })
+		kill := time.AfterFunc(5*time.Millisecond+rand.N(longestLife), func() { cmd.Process.Kill() })
 		for lines := bufio.NewScanner(out); lines.Scan(); {
 			var n int
 			if _, err := fmt.Sscanf(lines.Text(), "kept %d", &n); err == nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -34,7 +35,8 @@ func chainOf(t *testing.T, d decider) *policy.Chain {
 // because of a policy.
 func TestChainAndRewriteAgree(t *testing.T) {
 	edited := 0
-	for seed := range uint64(3000) {
+	seeds := testenv.Rounds(3000, 900)
+	for seed := range uint64(seeds) {
 		g := newGen(seed)
 		frame, body := g.request()
 		was := decodeRequest(g.carrier, frame[body:], g.version)
@@ -76,7 +78,7 @@ func TestChainAndRewriteAgree(t *testing.T) {
 			edited++
 		}
 	}
-	if edited < 1000 {
+	if edited < seeds/3 {
 		t.Errorf("%d requests edited", edited)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -45,7 +46,8 @@ func decodeRequest(carrier policy.Carrier, body []byte, version int16) (is asRea
 // each partition.
 func TestRewriteProperties(t *testing.T) {
 	edited, merged := 0, 0
-	for seed := range uint64(3000) {
+	seeds := testenv.Rounds(3000, 900)
+	for seed := range uint64(seeds) {
 		g := newGen(seed)
 		frame, body := g.request()
 		before := slices.Clone(frame)
@@ -68,7 +70,7 @@ func TestRewriteProperties(t *testing.T) {
 			edited++
 		}
 	}
-	if edited < 1000 || merged < 700 {
+	if edited < seeds/3 || merged < seeds*7/30 {
 		t.Errorf("%d requests edited, %d answers merged", edited, merged)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -22,7 +23,7 @@ import (
 )
 
 // Patience is the maximum time for something that must happen.
-const Patience = 30 * time.Second
+const Patience = testkit.Patience
 
 // Instance is a running ackproxy.
 type Instance struct {
@@ -134,6 +135,16 @@ func (p *Instance) Answers(path string, want int) {
 	testkit.Eventually(p.T, fmt.Sprint(path, " to be ", want), func() bool {
 		status, _ := p.Get(path)
 		return status == want
+	})
+}
+
+// AwaitPlugins waits until all plugins run. After ten seconds, ackproxy serves without one that is still starting.
+func (p *Instance) AwaitPlugins() {
+	p.T.Helper()
+	down := regexp.MustCompile(`(?m)^ackproxy_plugin_up\{.*\} 0$`)
+	testkit.Eventually(p.T, "all plugins to run", func() bool {
+		status, metrics := p.Get("/metrics")
+		return status == http.StatusOK && !down.MatchString(metrics)
 	})
 }
 

@@ -14,7 +14,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/plugins/sdk"
@@ -51,7 +50,7 @@ func ServePlugin() {
 
 func (gives) Name() string { return "gives" }
 
-func (gives) Traits() policy.Traits { return policy.Traits{Budget: 20 * time.Second, Records: true} }
+func (gives) Traits() policy.Traits { return policy.Traits{Budget: Patience, Records: true} }
 
 func (p gives) Observe(o *policy.Outcome) {
 	for ack := range o.Applied() {

@@ -88,6 +88,7 @@ func TestConfiguredDeliveryLimit(t *testing.T) {
 			file := clitest.ConfigFile(t, fmt.Sprintf("audit: {delivery_limits: {billing: 2}}\npolicies: [{name: letters, %s, config: {budget: 10s, cluster: {bootstrap: [%s]}}}]",
 				as("dlq"), clitest.Cluster(t, kfake.SeedTopics(1, "dlq.orders"))))
 			p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit", "file:own.jsonl")
+			p.AwaitPlugins()
 			crash := deliver(t, p.Address, 2, releases)
 			crash()
 			awaitMetric(p, want)
@@ -101,6 +102,7 @@ func TestFurtherLogIsReopenedAndVerified(t *testing.T) {
 		file := clitest.ConfigFile(t, fmt.Sprintf("audit: {instance: pod-7, digest: {every: 1h}}\n"+
 			"policies: [{name: copy, %s, config: {sinks: [{type: file, path: %q}]}}, {name: letters, %s, config: {budget: 10s, create: {}}}]", as("audit"), log, as("dlq")))
 		p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit", "file:own.jsonl")
+		p.AwaitPlugins()
 		testkit.Eventually(t, "the start line", func() bool {
 			text, _ := os.ReadFile(log)
 			return strings.Contains(string(text), `"pod-7/`)
@@ -171,6 +173,7 @@ func TestProducerIDIsRefused(t *testing.T) {
 				t.Errorf("%v\n%s", err, out)
 			}
 			p := clitest.Start(t, "-c", file, "--audit", "file:own.jsonl")
+			p.AwaitPlugins()
 			rejectOne(t, p.Address, 1)
 			for line := ""; !strings.Contains(line, permission); {
 				line = fmt.Sprint(p.Line("message", ""))

@@ -18,6 +18,7 @@ func TestStockLogSaysWhatItMissed(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "copy.jsonl")
 	file := clitest.ConfigFile(t, fmt.Sprintf("drain: {grace_period: 10m}\npolicies: [{name: copy, plugin: {stock: audit}, config: {sinks: [{type: file, path: %q}]}}]", log))
 	p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit", "file:own.jsonl")
+	p.AwaitPlugins()
 	plugin := clitest.Children(t, p.Cmd.Process.Pid)[0]
 	if err := syscall.Kill(plugin, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
@@ -38,6 +39,7 @@ func TestStockDLQDelaysOnlyItsOwnRequests(t *testing.T) {
 	t.Parallel()
 	file := clitest.ConfigFile(t, "policies: [{name: letters, plugin: {stock: dlq}}]")
 	p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit", "file:own.jsonl")
+	p.AwaitPlugins()
 	plugin := clitest.Children(t, p.Cmd.Process.Pid)[0]
 	if err := syscall.Kill(plugin, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
