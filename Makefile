@@ -28,7 +28,7 @@ GOFLAGS += -gcflags=all=-dwarf=false -ldflags=-w
 GOFLAGS += '-toolexec=env GOGC=300'
 
 .PHONY: compile compile-race install-tools install-clients
-.PHONY: install test-all test-race test-allocations test-dist test-cel test-targets compat gofmt vet staticcheck lint-scripts lint-workflows dist
+.PHONY: install test-all test-tools test-race test-allocations test-dist test-cel test-targets compat gofmt vet staticcheck lint-scripts lint-workflows dist
 .PHONY: help build test lint golden docs bench fuzz e2e plugin-kill withhold crash restart audit-truth incidents chaos-table cover image
 
 help: ## list the targets
@@ -43,23 +43,27 @@ install: ## install ackproxy into Go's bin directory
 test: ## run the tests that need only Go, git and make; ONLY='proxy:TestOrder policy/dlq' chooses some
 	@$(RUNTESTS) -short -p 5 $(PACKAGES) $(TESTFLAGS)
 
-test-all: ## install what is missing, and run all checks and tests, with the race detector
-	.ci/run --no-short
+test-all: ## install what is missing, and run all checks and tests, as before a release; .ci/run has those for a merge
+	.ci/run --all
+
+test-tools: ## run tests with the tools that they need, without the race detector; takes ONLY, too
+	@$(RUNTESTS) -p 3 -timeout 45m $(PACKAGES) $(TESTFLAGS)
 
 # The race detector waits 1 s at the end of each process by default, and the tests start hundreds.
 RACE_OPTIONS := atexit_sleep_ms=20
 # It also maps new shadow memory for each allocation above 64 KiB. Overwriting the old memory avoids the page faults.
 RACE_OPTIONS += clear_shadow_mmap_threshold=16777216
 test-race: JOBS = 3
-test-race: ## run all tests with the race detector, real Kafka and real clients; takes ONLY, too
+test-race: ## run all tests with the race detector, real Kafka and real clients; takes ONLY, and QUICK=1 for the tests of a merge
 	@GORACE="$(RACE_OPTIONS) $$GORACE" $(RUNTESTS) -race -p $(JOBS) -timeout 45m $(PACKAGES) $(TESTFLAGS)
 
 # The race detector empties pools at random, so allocations are counted without it.
 test-allocations:
 	go test -vet=off -count 1 -run Allocations ./proxy
 
+# Unlike "go build", this links no program.
 compile:
-	go build ./...
+	go list -export ./... >/dev/null
 
 compile-race:
 	CGO_ENABLED=1 go build -race ./cmd/ackproxy/internal/...
@@ -77,8 +81,8 @@ test-cel: ## check that the injection chart and ackproxy inject agree, without a
 test-targets: ## check that the make targets in the docs exist and select their tests, and run the quick ones once
 	go test -vet=off -tags targets -count 1 -timeout 45m ./e2e/targets
 
-compat: ## check that nothing of a release has broken
-	go test ./e2e/compat
+compat: ## check that nothing of a release has broken; QUICK=1 builds only the newest release
+	@$(RUNTESTS) -timeout 45m ./e2e/compat $(TESTFLAGS)
 
 lint: gofmt vet staticcheck ## run gofmt, go vet and staticcheck
 
@@ -87,6 +91,7 @@ gofmt:
 
 vet:
 	go vet -tags dist,k8s,logins,machine,pictures,playground,rules,targets ./...
+	go vet -tags nochaos ./cmd/ackproxy
 	go vet -C packaging/image .
 
 staticcheck:

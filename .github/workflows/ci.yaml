@@ -23,7 +23,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the compatibility checks build earlier releases
+          fetch-depth: 0 # the compatibility checks build the newest release
           persist-credentials: false
       - uses: actions/cache@v4
         with:
@@ -36,5 +36,3 @@ jobs:
         with:
           init-shell: none
       - run: .ci/run
-      - name: Build the packages of all systems
-        run: git config --global --add safe.directory "$PWD" && make dist
