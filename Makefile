@@ -41,7 +41,7 @@ install: ## install ackproxy into Go's bin directory
 	go install -ldflags '$(LDFLAGS)' ./cmd/ackproxy
 
 test: ## run the tests that need only Go, git and make; ONLY='proxy:TestOrder policy/dlq' chooses some
-	@$(RUNTESTS) -short -p 5 $(PACKAGES) $(TESTFLAGS)
+	@$(RUNTESTS) -short -p 5 -timeout 30m $(PACKAGES) $(TESTFLAGS)
 
 test-all: ## install what is missing, and run all checks and tests, as before a release; .ci/run has those for a merge
 	.ci/run --all

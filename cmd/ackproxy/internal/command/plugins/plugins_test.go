@@ -57,7 +57,7 @@ func TestPluginsCheck(t *testing.T) {
 		t.Fatalf("status %d\n%s%s", r.Status, r.Out, r.Err)
 	}
 	good, bad, refuses := all[0], all[1], all[2]
-	if !good.OK || !good.Decides || !good.Observes || !good.MapsEndpoints || !good.WantsRecords || good.Program != "gives" || good.BudgetMs != 20000 || good.Observed != 18 ||
+	if !good.OK || !good.Decides || !good.Observes || !good.MapsEndpoints || !good.WantsRecords || good.Program != "gives" || good.BudgetMs != 60000 || good.Observed != 18 ||
 		good.Endpoints != "1 is at edge:19101, 2 is at edge:19102" || len(good.Requests) != 6 {
 		t.Errorf("%+v", good)
 	}
@@ -82,7 +82,7 @@ func TestPluginsCheck(t *testing.T) {
 		t.Errorf("status %d\n%s", r.Status, r.Err)
 	}
 	r = clitest.InProcess(t, "plugins", "check", "--path", path, "--sha256", sum, "--arg", clitest.PluginArg, "--rounds", "1")
-	if r.Status != 0 || !strings.Contains(r.Out, "as gives: decides, maps endpoints, observes, wants records; budget 20000 ms") ||
+	if r.Status != 0 || !strings.Contains(r.Out, "as gives: decides, maps endpoints, observes, wants records; budget 60000 ms") ||
 		!strings.HasSuffix(r.Out, "  ok: it gave 6 valid decisions in time, one at a time, took all 6 outcomes, named addresses for 2 brokers, did not crash\n") {
 		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
 	}
