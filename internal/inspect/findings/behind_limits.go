@@ -3,8 +3,8 @@ package findings
 import (
 	"slices"
 
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -16,11 +16,11 @@ const recoveryTime = ledger.Minute
 
 // throttles reports whether a limit sets the pace of its members. The cap of a rule does not, and it may stay for good, so
 // it must not hide a group that is too slow.
-func throttles(l *fetchlimit.Limit) bool { return l.Withholds() || l.Reason != event.ReasonRule }
+func throttles(l *limitlog.Limit) bool { return l.Withholds() || l.Reason != event.ReasonRule }
 
 // recentLimits returns the limits that throttle a group, or have until a moment ago.
-func recentLimits(v *ledger.View, group string) []*fetchlimit.Limit {
-	return slices.DeleteFunc(slices.Clone(v.LimitsByGroup[group]), func(l *fetchlimit.Limit) bool {
+func recentLimits(v *ledger.View, group string) []*limitlog.Limit {
+	return slices.DeleteFunc(slices.Clone(v.LimitsByGroup[group]), func(l *limitlog.Limit) bool {
 		return !throttles(l) || !ledger.SpanOfLimit(l).Extended(recoveryTime).Overlaps(v.Present())
 	})
 }
@@ -28,7 +28,7 @@ func recentLimits(v *ledger.View, group string) []*fetchlimit.Limit {
 // unlimitedSince returns when the last limit that throttled a group has ended, or 0.
 func unlimitedSince(v *ledger.View, group string) (at int64) {
 	for _, l := range v.LimitsByGroup[group] {
-		if throttles(l) && l.State != fetchlimit.InForce {
+		if throttles(l) && l.State != limitlog.InForce {
 			at = max(at, l.To)
 		}
 	}
@@ -43,7 +43,7 @@ func (b *backlog) limitsExplain(v *ledger.View, partition *int32) bool {
 		return false
 	}
 	if !b.group.Described {
-		return slices.ContainsFunc(recent, (*fetchlimit.Limit).CoversGroup)
+		return slices.ContainsFunc(recent, (*limitlog.Limit).CoversGroup)
 	}
 	holders := 0
 	for i := range b.group.Members {
@@ -52,16 +52,16 @@ func (b *backlog) limitsExplain(v *ledger.View, partition *int32) bool {
 		if len(assigned) == 0 || partition != nil && !slices.Contains(assigned, *partition) {
 			continue
 		}
-		if !slices.ContainsFunc(recent, func(l *fetchlimit.Limit) bool { return appliesToListed(v, l, m) }) {
+		if !slices.ContainsFunc(recent, func(l *limitlog.Limit) bool { return appliesToListed(v, l, m) }) {
 			return false
 		}
 		holders++
 	}
-	return holders > 0 || b.assigned == 0 && slices.ContainsFunc(recent, func(l *fetchlimit.Limit) bool { return l.Leave })
+	return holders > 0 || b.assigned == 0 && slices.ContainsFunc(recent, func(l *limitlog.Limit) bool { return l.Leave })
 }
 
 // appliesToListed reports whether a limit applies to a member that the brokers list. It may have had no delivery in the log.
-func appliesToListed(v *ledger.View, l *fetchlimit.Limit, listed *sharelag.Member) bool {
+func appliesToListed(v *ledger.View, l *limitlog.Limit, listed *sharelag.Member) bool {
 	if l.CoversGroup() || l.HasMet(listed.ID) {
 		return true
 	}
@@ -81,7 +81,7 @@ func (b *backlog) withoutLimited(v *ledger.View, a answer, all []Finding) (answe
 		a = notChecked("The deliveries were paused or limited within the last minute. Look again in a minute.")
 	}
 	all = slices.DeleteFunc(all, explained)
-	inForce := func(l *fetchlimit.Limit) bool { return l.State == fetchlimit.InForce }
+	inForce := func(l *limitlog.Limit) bool { return l.State == limitlog.InForce }
 	for i := range all {
 		if _, slow := all[i].Causes[CauseTooSlow]; slow && slices.ContainsFunc(v.LimitsByGroup[all[i].Group], inForce) {
 			all[i].addEvidence("A limit is in force, and may be the reason: see limited.")

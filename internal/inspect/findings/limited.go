@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -17,13 +17,13 @@ import (
 
 // FetchLimit says that a rule or a policy has paused or limited the deliveries to a group, or would have.
 type FetchLimit struct {
-	fetchlimit.Terms
-	State    fetchlimit.State `json:"state"`
-	Since    time.Time        `json:"since"`
-	Until    time.Time        `json:"until,omitzero"`   // if it is not in force: up to when it is known to have been
-	Expires  time.Time        `json:"expires,omitzero"` // the until of the rule
-	Reported time.Time        `json:"reported"`         // the time of the latest line
-	Fetches  int64            `json:"fetches"`
+	limitlog.Terms
+	State    limitlog.State `json:"state"`
+	Since    time.Time      `json:"since"`
+	Until    time.Time      `json:"until,omitzero"`   // if it is not in force: up to when it is known to have been
+	Expires  time.Time      `json:"expires,omitzero"` // the until of the rule
+	Reported time.Time      `json:"reported"`         // the time of the latest line
+	Fetches  int64          `json:"fetches"`
 
 	Proxies        []string              `json:"proxies"`
 	NotOn          []string              `json:"not_on,omitempty"` // proxies that serve the group without it
@@ -34,13 +34,13 @@ type FetchLimit struct {
 }
 
 // DescribeLimit returns a limit with its sentences. They have the date of a time unless it is that of now.
-func DescribeLimit(l *fetchlimit.Limit, now time.Time) FetchLimit {
+func DescribeLimit(l *limitlog.Limit, now time.Time) FetchLimit {
 	const mostMembers = 100
 	out := FetchLimit{
 		Terms: l.Terms, State: l.State, Since: ledger.TimeOf(l.From), Expires: ledger.TimeOf(l.Expires), Reported: ledger.TimeOf(l.Reported),
 		Fetches: l.Fetches, NotOn: l.NotOn, Members: []event.LimitedMember{}, MembersOmitted: l.MembersOmitted,
 	}
-	if l.State != fetchlimit.InForce {
+	if l.State != limitlog.InForce {
 		out.Until = ledger.TimeOf(l.To)
 	}
 	proxies, members := map[string]bool{}, map[string]string{}
@@ -67,9 +67,9 @@ func (l *FetchLimit) sentences(now time.Time) string {
 	}
 	since := moment(l.Since, now)
 	switch {
-	case l.State == fetchlimit.Ended:
+	case l.State == limitlog.Ended:
 		text += fmt.Sprintf(" from %s to %s.", since, moment(l.Until, now))
-	case l.State == fetchlimit.Unknown:
+	case l.State == limitlog.Unknown:
 		text += fmt.Sprintf(" from %s to at least %s. No running proxy has reported it since, so it is not known to be in force.", since, moment(l.Until, now))
 	case !l.Expires.IsZero():
 		text += fmt.Sprintf(" since %s, until %s.", since, moment(l.Expires, now))
@@ -78,7 +78,7 @@ func (l *FetchLimit) sentences(now time.Time) string {
 	default:
 		text += fmt.Sprintf(" since %s, until the policy works again.", since)
 	}
-	during := ledger.Span{Ongoing: l.State == fetchlimit.InForce}
+	during := ledger.Span{Ongoing: l.State == limitlog.InForce}
 	if l.Leave && !l.DryRun {
 		text += " " + tense(during, "They are out of the group, so that others get their partitions.", "They were out of the group meanwhile.")
 	}
@@ -89,7 +89,7 @@ func (l *FetchLimit) sentences(now time.Time) string {
 }
 
 func (l *FetchLimit) actor() string {
-	inForce := l.State == fetchlimit.InForce
+	inForce := l.State == limitlog.InForce
 	switch {
 	case l.Reason == event.ReasonPolicyDown && inForce:
 		return "Policy " + name(l.Policy) + " is down, so ackproxy"
@@ -108,7 +108,7 @@ func (l *FetchLimit) verb() string {
 	if l.Pause {
 		present, past = "pause", "paused"
 	}
-	switch inForce := l.State == fetchlimit.InForce; {
+	switch inForce := l.State == limitlog.InForce; {
 	case l.DryRun && inForce:
 		return "would " + present
 	case l.DryRun:
@@ -144,7 +144,7 @@ func (l *FetchLimit) whom() string {
 }
 
 // LimitAmounts says how much a limit that is no pause lets through.
-func LimitAmounts(t *fetchlimit.Terms) string {
+func LimitAmounts(t *limitlog.Terms) string {
 	var amounts []string
 	if t.MaxRecords > 0 {
 		amounts = append(amounts, count(int64(t.MaxRecords), "record")+" a fetch")

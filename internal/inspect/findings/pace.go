@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 )
 
 // This file has the statistics of slowness. They use logarithms, so that a few long jobs do not move the mean.
@@ -89,7 +89,7 @@ func slownessHarms(v *ledger.View, slow []*ledger.Series, own, usual *ledger.Sam
 
 // isWithheld reports whether a limit has kept records from a member in some time.
 func isWithheld(v *ledger.View, m *ledger.Member, during ledger.Span) bool {
-	return slices.ContainsFunc(v.LimitsOn(m, during), (*fetchlimit.Limit).Withholds)
+	return slices.ContainsFunc(v.LimitsOn(m, during), (*limitlog.Limit).Withholds)
 }
 
 // longestAckDelay is that of franz-go, whose fetches wait longest.

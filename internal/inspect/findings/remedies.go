@@ -8,8 +8,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 )
 
 // This file writes the rules of the type fetch that would stop the harm of a finding. It adds no judgement of its own.
@@ -54,10 +54,10 @@ func suggestFetchRule(v *ledger.View, f *Finding, r remedy) {
 
 // isInForce reports whether a rule already does as much as the remedy.
 func (r *remedy) isInForce(v *ledger.View, group string) bool {
-	return slices.ContainsFunc(v.LimitsByGroup[group], func(l *fetchlimit.Limit) bool {
+	return slices.ContainsFunc(v.LimitsByGroup[group], func(l *limitlog.Limit) bool {
 		asStrict := l.Pause && r.maxRecords == 0 || l.MaxRecords > 0 && int64(l.MaxRecords) <= r.maxRecords
 		applies := l.CoversGroup() || slices.ContainsFunc(r.members, func(m *ledger.Member) bool { return v.Applies(l, m, v.Present()) })
-		return l.Rule != "" && l.State == fetchlimit.InForce && asStrict && applies
+		return l.Rule != "" && l.State == limitlog.InForce && asStrict && applies
 	})
 }
 

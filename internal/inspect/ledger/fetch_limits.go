@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/ranges"
@@ -23,9 +23,9 @@ func (a *Ledger) noteFetchLimit(e *story.Event) {
 func (v *View) findFetchLimits() {
 	hasEnded := func(id string) bool { return v.Streams[id] == nil || v.hasEnded(v.Streams[id]) }
 	// The brokers' answers are about their present, so a limit explains them only if it was still reported then.
-	fleet := fetchlimit.Fleet{Now: max(v.End, v.Asked), HasEnded: hasEnded, Serving: v.ProxiesServing}
-	v.FetchLimits = slices.DeleteFunc(v.limitReports.Limits(fleet), func(l *fetchlimit.Limit) bool { return l.To < v.From })
-	v.LimitsByGroup = map[string][]*fetchlimit.Limit{}
+	fleet := limitlog.Fleet{Now: max(v.End, v.Asked), HasEnded: hasEnded, Serving: v.ProxiesServing}
+	v.FetchLimits = slices.DeleteFunc(v.limitReports.Limits(fleet), func(l *limitlog.Limit) bool { return l.To < v.From })
+	v.LimitsByGroup = map[string][]*limitlog.Limit{}
 	for _, l := range v.FetchLimits {
 		if !l.DryRun {
 			v.LimitsByGroup[l.Group] = append(v.LimitsByGroup[l.Group], l)
@@ -51,14 +51,14 @@ func (v *View) ProxiesServing(group string, from, to int64) (proxies []string) {
 }
 
 // SpanOfLimit returns the time of a limit.
-func SpanOfLimit(l *fetchlimit.Limit) Span { return Span{l.From, l.To, l.State == fetchlimit.InForce} }
+func SpanOfLimit(l *limitlog.Limit) Span { return Span{l.From, l.To, l.State == limitlog.InForce} }
 
 // limitedTime returns when a limit applied to a member. That may be never.
-func (v *View) limitedTime(l *fetchlimit.Limit, m *Member) (during Span) {
+func (v *View) limitedTime(l *limitlog.Limit, m *Member) (during Span) {
 	for _, p := range l.Parts {
 		_, met := p.Members[m.ID]
 		if met || p.Proxy == m.Client.Proxy && (l.AllMembers || l.MembersOmitted && hasClient(&p, m.Client.ID)) {
-			during = during.With(Span{p.From, p.To, p.State == fetchlimit.InForce})
+			during = during.With(Span{p.From, p.To, p.State == limitlog.InForce})
 		}
 	}
 	if l.CoversGroup() && v.IsGone(m) { // it applies to whoever has replaced the member
@@ -67,7 +67,7 @@ func (v *View) limitedTime(l *fetchlimit.Limit, m *Member) (during Span) {
 	return during
 }
 
-func hasClient(p *fetchlimit.Part, clientID string) bool {
+func hasClient(p *limitlog.Part, clientID string) bool {
 	for _, met := range p.Members {
 		if met == clientID {
 			return true
@@ -77,14 +77,14 @@ func hasClient(p *fetchlimit.Part, clientID string) bool {
 }
 
 // Applies reports whether a limit has applied to a member in some time.
-func (v *View) Applies(l *fetchlimit.Limit, m *Member, during Span) bool {
+func (v *View) Applies(l *limitlog.Limit, m *Member, during Span) bool {
 	limited := v.limitedTime(l, m)
 	return limited.From > 0 && limited.Overlaps(during)
 }
 
 // LimitsOn returns the limits that have applied to a member in some time.
-func (v *View) LimitsOn(m *Member, during Span) []*fetchlimit.Limit {
-	return slices.DeleteFunc(slices.Clone(v.LimitsByGroup[m.Group]), func(l *fetchlimit.Limit) bool { return !v.Applies(l, m, during) })
+func (v *View) LimitsOn(m *Member, during Span) []*limitlog.Limit {
+	return slices.DeleteFunc(slices.Clone(v.LimitsByGroup[m.Group]), func(l *limitlog.Limit) bool { return !v.Applies(l, m, during) })
 }
 
 // Present is the span of what goes on at the end of the period.

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
@@ -92,7 +92,7 @@ type Ledger struct {
 	refusals, claims map[refusalKey]*Refusals
 	Readers          map[reader]bool
 	fetches          fetches
-	limitReports     fetchlimit.Reports
+	limitReports     limitlog.Reports
 
 	serial  int // of the latest partition
 	routes  int // that members have had
@@ -278,8 +278,8 @@ type View struct {
 	Failures     map[*Topic]*brokerFailures
 	outageStarts map[string][]int64 // sorted, by the address of the broker
 
-	FetchLimits   []*fetchlimit.Limit
-	LimitsByGroup map[string][]*fetchlimit.Limit // without dry runs
+	FetchLimits   []*limitlog.Limit
+	LimitsByGroup map[string][]*limitlog.Limit // without dry runs
 }
 
 // View returns the facts so far. It takes time in proportion to what the Ledger holds.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -37,7 +37,7 @@ func (s *searcher) line(text []byte) {
 	s.place(&line)
 	if line.Control {
 		switch kind := string(line.ControlKind()); {
-		case fetchlimit.IsKind(kind):
+		case limitlog.IsKind(kind):
 			s.addLimit(text)
 		case kind != event.KindDigest:
 			s.lines = append(s.lines, bytes.Clone(text))

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 )
 
 // Record is the record to search for. Topic is a name, or an id in Kafka's form with 22 characters.
@@ -50,7 +50,7 @@ type Search struct {
 
 	mu     sync.Mutex
 	found  finding
-	limits fetchlimit.Reports
+	limits limitlog.Reports
 }
 
 // finding has the results of one searcher.
@@ -152,7 +152,7 @@ func (l *Search) addLimit(line []byte) {
 }
 
 // Limits returns what the proxies have reported about their limits on deliveries.
-func (l *Search) Limits() *fetchlimit.Reports { return &l.limits }
+func (l *Search) Limits() *limitlog.Reports { return &l.limits }
 
 // merge adds the results of a searcher.
 func (l *Search) merge(f *finding) {

@@ -4,13 +4,13 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // SetLimits sets Limits from what the proxies have reported. events must have the lines about their starts and stops.
 // gone has further streams that are known to have ended.
-func (l *Log) SetLimits(reports *fetchlimit.Reports, events []*Event, gone ...string) {
+func (l *Log) SetLimits(reports *limitlog.Reports, events []*Event, gone ...string) {
 	ended := map[string]bool{}
 	for _, id := range gone {
 		ended[id] = true
@@ -35,11 +35,11 @@ func (l *Log) SetLimits(reports *fetchlimit.Reports, events []*Event, gone ...st
 		}
 		return proxies
 	}
-	l.Limits = reports.Limits(fetchlimit.Fleet{Now: l.End.UnixMicro(), HasEnded: func(id string) bool { return ended[id] }, Serving: serving})
+	l.Limits = reports.Limits(limitlog.Fleet{Now: l.End.UnixMicro(), HasEnded: func(id string) bool { return ended[id] }, Serving: serving})
 }
 
 // limitsOn returns the limits of a group that pass a test.
-func (l *Log) limitsOn(group string, test func(*fetchlimit.Limit) bool) (found []*fetchlimit.Limit) {
+func (l *Log) limitsOn(group string, test func(*limitlog.Limit) bool) (found []*limitlog.Limit) {
 	for _, limit := range l.Limits {
 		if limit.Group == group && test(limit) {
 			found = append(found, limit)
@@ -49,31 +49,31 @@ func (l *Log) limitsOn(group string, test func(*fetchlimit.Limit) bool) (found [
 }
 
 // waitsFor reports whether a limit may have put off a delivery of the record, or may put off the next.
-func (s *Story) waitsFor(l *fetchlimit.Limit) bool {
+func (s *Story) waitsFor(l *limitlog.Limit) bool {
 	first := s.Events[0].At().UnixMicro()
 	if !s.State.Settled() {
-		return l.State == fetchlimit.InForce || l.To >= first
+		return l.State == limitlog.InForce || l.To >= first
 	}
 	return !l.DryRun && len(s.Deliveries) > 1 && l.To >= first && l.From <= s.Last.Began().UnixMicro()
 }
 
 // Limits returns the limits that the record may wait for, or may have waited for since the group's last progress.
-func (u *Undelivered) Limits() []*fetchlimit.Limit {
+func (u *Undelivered) Limits() []*limitlog.Limit {
 	if !slices.Contains([]Reason{Paused, NoMembers, Blocked, NotReached, NotStarted, OpenTransaction}, u.Reason()) {
 		return nil
 	}
-	return u.Log.limitsOn(u.Record.Group, func(l *fetchlimit.Limit) bool {
-		return l.State == fetchlimit.InForce || u.Progress.Started() && l.To >= u.Progress.Highest.At.UnixMicro()
+	return u.Log.limitsOn(u.Record.Group, func(l *limitlog.Limit) bool {
+		return l.State == limitlog.InForce || u.Progress.Started() && l.To >= u.Progress.Highest.At.UnixMicro()
 	})
 }
 
 // isLimited reports whether a limit in force on the group passes a test.
-func (u *Undelivered) isLimited(test func(*fetchlimit.Limit) bool) bool {
-	return u.Log != nil && slices.ContainsFunc(u.Log.Limits, func(l *fetchlimit.Limit) bool {
-		return l.Group == u.Record.Group && l.State == fetchlimit.InForce && !l.DryRun && test(l)
+func (u *Undelivered) isLimited(test func(*limitlog.Limit) bool) bool {
+	return u.Log != nil && slices.ContainsFunc(u.Log.Limits, func(l *limitlog.Limit) bool {
+		return l.Group == u.Record.Group && l.State == limitlog.InForce && !l.DryRun && test(l)
 	})
 }
 
-func pausesGroup(l *fetchlimit.Limit) bool { return l.Pause && l.CoversGroup() }
+func pausesGroup(l *limitlog.Limit) bool { return l.Pause && l.CoversGroup() }
 
-func takesMembersOut(l *fetchlimit.Limit) bool { return l.Leave }
+func takesMembersOut(l *limitlog.Limit) bool { return l.Leave }

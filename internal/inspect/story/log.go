@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 )
 
 // Log has general facts about the log.
@@ -20,7 +20,7 @@ type Log struct {
 	// among Lacks.
 	Sink string
 	// Limits has the pauses and limits that the proxies have put on deliveries, of all groups.
-	Limits []*fetchlimit.Limit
+	Limits []*limitlog.Limit
 }
 
 // Stream is the part of one process's log that was read.

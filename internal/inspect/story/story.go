@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -31,14 +31,14 @@ type Record struct {
 type Story struct {
 	Record Record
 	Result
-	Deliveries []*Delivery         // in the order in which the broker made them; at least one
-	Last       *Delivery           // the one that decides the state
-	Letter     *event.DeadLetters  // the record's latest dead letter, or nil
-	ByClock    bool                // delivery counts did not tell the order, so clocks of different proxies did
-	Proxies    []string            // whose logs were read
-	Lacks      []coverage.Gap      // gaps in the log that may concern the record
-	Limits     []*fetchlimit.Limit // on the group, that the record has waited for or may wait for
-	Events     []*Event            // the events of the story, in order of time
+	Deliveries []*Delivery        // in the order in which the broker made them; at least one
+	Last       *Delivery          // the one that decides the state
+	Letter     *event.DeadLetters // the record's latest dead letter, or nil
+	ByClock    bool               // delivery counts did not tell the order, so clocks of different proxies did
+	Proxies    []string           // whose logs were read
+	Lacks      []coverage.Gap     // gaps in the log that may concern the record
+	Limits     []*limitlog.Limit  // on the group, that the record has waited for or may wait for
+	Events     []*Event           // the events of the story, in order of time
 
 	latest Latest
 	scope  Scope

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/internal/ranges"
 )
 
@@ -147,7 +147,7 @@ func (u *Undelivered) blocked() bool {
 	}
 	oldest := u.Oldest.Record.Offset
 	inWindow := u.Progress.Highest.Offset - oldest + 1
-	stalled := u.Log.End.Sub(u.Progress.Highest.At) > Noticed && !u.isLimited((*fetchlimit.Limit).Withholds)
+	stalled := u.Log.End.Sub(u.Progress.Highest.At) > Noticed && !u.isLimited((*limitlog.Limit).Withholds)
 	unsettled := int64(0)
 	for _, r := range u.Progress.unsettled(oldest, ranges.Max) {
 		unsettled += r.Size()

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 )
 
 // groupFilter selects share groups. The zero value selects all.
@@ -39,7 +39,7 @@ func (f groupFilter) excludesLine(text []byte) bool {
 	target, _ := line.Target()
 	switch {
 	case line.Control:
-		e := fetchlimit.Parse(text)
+		e := limitlog.Parse(text)
 		return e != nil && f.excludes(e.Control.Limit.Group)
 	case target.Group == nil:
 		return false

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -15,7 +15,7 @@ import (
 const maxLimits = 5
 
 // describeLimits gives each time its date, because a record can be of any day.
-func describeLimits(limits []*fetchlimit.Limit) (described []findings.FetchLimit) {
+func describeLimits(limits []*limitlog.Limit) (described []findings.FetchLimit) {
 	for _, l := range limits[:min(len(limits), maxLimits)] {
 		described = append(described, findings.DescribeLimit(l, time.Time{}))
 	}
@@ -23,7 +23,7 @@ func describeLimits(limits []*fetchlimit.Limit) (described []findings.FetchLimit
 }
 
 // limits writes how the proxies have paused or limited the group's deliveries.
-func (t *teller) limits(limits []*fetchlimit.Limit) {
+func (t *teller) limits(limits []*limitlog.Limit) {
 	for _, l := range describeLimits(limits) {
 		t.sentence(0, term.Plain, "", l.Text)
 	}
@@ -34,7 +34,7 @@ func (t *teller) limits(limits []*fetchlimit.Limit) {
 
 // fetchLimit writes a line about the start, the course or the end of a limit.
 func (w *eventWriter) fetchLimit(c *event.Control, t *told) {
-	terms := fetchlimit.TermsOf(c)
+	terms := limitlog.TermsOf(c)
 	effect := "paused"
 	switch {
 	case !terms.Pause:
@@ -48,7 +48,7 @@ func (w *eventWriter) fetchLimit(c *event.Control, t *told) {
 	}
 	if terms.DryRun {
 		by += " (dry run)"
-	} else if fetchlimit.IsLasting(c) {
+	} else if limitlog.IsLasting(c) {
 		t.style = term.Yellow
 	}
 	t.add(term.Plain, term.Visible(by)+": "+effect) // in one remark, so that a narrow terminal cannot cut it off

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafkaread"
@@ -31,7 +31,7 @@ type Found struct {
 	GroupStreams  map[string]map[string]bool // the latter, by group
 	HighestCounts map[string]int             // of the deliveries in the lines that were read, by group
 	Silent        []Silent                   // proxies whose missing lines may be about the record
-	Limits        fetchlimit.Reports         // in the lines that were read; see ReadLimits
+	Limits        limitlog.Reports           // in the lines that were read; see ReadLimits
 	Notes         []string                   // what the asker should know about the search
 	Offline       string                     // names the partitions that could not be read
 

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 )
 
 // ReadLimits adds to Limits those that proxies have reported lately. That is needless if the record is settled.
@@ -18,7 +18,7 @@ func (f *Found) ReadLimits(ctx context.Context) error {
 		return nil
 	}
 	s.limitsRead = true
-	first, err := s.topic.offsetsAt(ctx, s.index, s.newest.Add(-fetchlimit.RepeatedWithin))
+	first, err := s.topic.offsetsAt(ctx, s.index, s.newest.Add(-limitlog.RepeatedWithin))
 	if err != nil {
 		return err
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/inspect/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 )
 
 const (
@@ -53,7 +53,7 @@ func (p *printer) limits(all []findings.FetchLimit) {
 	}
 	for _, l := range shown {
 		style := term.Plain
-		if l.State == fetchlimit.InForce && !l.DryRun {
+		if l.State == limitlog.InForce && !l.DryRun {
 			style = term.Bold + ";" + term.Yellow
 		}
 		p.paragraph(style, "", "", l.Text)

@@ -1,6 +1,6 @@
-// Package fetchlimit is the one model of the pauses and limits that proxies put on deliveries. Reports keeps what each
+// Package limitlog is the one model of the pauses and limits that proxies put on deliveries. Reports keeps what each
 // proxy has said, in any order, and a Limit joins that for all proxies. Times are in microseconds.
-package fetchlimit
+package limitlog
 
 import (
 	"cmp"

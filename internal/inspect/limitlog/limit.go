@@ -1,4 +1,4 @@
-package fetchlimit
+package limitlog
 
 import (
 	"cmp"
