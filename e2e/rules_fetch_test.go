@@ -37,10 +37,13 @@ func TestRulesOnDeliveries(t *testing.T) {
 // groups creates a group for each library, and its twin.
 func (f fetchTrial) groups(t *testing.T, each func(kind client.Kind, group string)) {
 	for _, kind := range f.kinds {
-		each(kind, group(t, f.cluster, string(kind), nil))
-		if f.timed {
-			each(kind, group(t, f.cluster, string(kind)+"-direct", nil))
+		if !f.timed {
+			each(kind, group(t, f.cluster, string(kind), nil))
+			continue
 		}
+		usual := map[string]string{"share.heartbeat.interval.ms": "5000", "share.assignment.interval.ms": "1000"} // Kafka's defaults
+		each(kind, group(t, f.cluster, string(kind), usual))
+		each(kind, group(t, f.cluster, string(kind)+"-direct", usual))
 	}
 }
 

@@ -37,12 +37,11 @@ func (r *requests) passGate(x *exchange, req *policy.Request, frame []byte, body
 		return nil
 	}
 	l := &limited{member: r.limitedMember(req)}
-	acknowledges := concernsAcknowledgements(req)
 	d := gate.Decide(in, gate.Fetch{
 		MaxRecords:     frames.MaxRecords(frame, body, x.version),
 		MaxWait:        time.Duration(x.maxWaitMs) * time.Millisecond,
-		Acknowledges:   acknowledges,
-		AddsPartitions: !acknowledges && req.Topics.Len() > 0,
+		Acknowledges:   concernsAcknowledgements(req),
+		AddsPartitions: addsPartitions(req),
 		Busy:           r.c.leases.Holds(),
 		Allowance:      func(rate float64) (int32, time.Duration) { return r.c.srv.rates.Allowance(l.rateKey(), rate) },
 	})
@@ -141,8 +140,11 @@ func (r *responses) noteLimited(l *limited, delivered *leases.Answer) {
 		s.rates.Spend(l.rateKey(), l.rate, records)
 	}
 	var counted []fetchlimit.Reason
-	for _, limit := range l.why {
+	for i, limit := range l.why {
 		s.fetchLimits.Note(limit, l.member)
+		if i > 0 && limit.Rule != "" && limit.Rule == l.why[i-1].Rule && limit.Policy == l.why[i-1].Policy { // its cap and its rate
+			continue
+		}
 		for _, rules := range s.hooks.Rules {
 			rules.CountFetch(limit)
 		}

@@ -124,7 +124,6 @@ func TestClaimsLimitNobody(t *testing.T) {
 		r.exchange(q, 2, answer)
 		return q.MaxRecords
 	}
-	takes("forbidden", &kmsg.ShareFetchResponse{ErrorCode: kerr.GroupAuthorizationFailed.Code})
 	takes("g", &kmsg.ShareFetchResponse{ErrorCode: kerr.GroupAuthorizationFailed.Code})
 	takes("g", &kmsg.ShareFetchResponse{})
 	delivery := kmsg.NewShareFetchResponseTopicPartition()
@@ -133,6 +132,10 @@ func TestClaimsLimitNobody(t *testing.T) {
 	if after := takes("g", &kmsg.ShareFetchResponse{}); before != 1 || after != 0 {
 		t.Errorf("a fetch may take %d records after refused and empty ones, and %d after a delivery; want 1 and 0", before, after)
 	}
+
+	r = newGateRig(t, fetchlimit.Limit{MaxRecords: 5})
+	takes("forbidden", &kmsg.ShareFetchResponse{ErrorCode: kerr.GroupAuthorizationFailed.Code})
+	takes("g", &kmsg.ShareFetchResponse{})
 	r.stop()
 	if len(r.groups) != 1 || r.groups[0] != "g" {
 		t.Errorf("the log has limits for %q, want one for the group that the broker has confirmed", r.groups)

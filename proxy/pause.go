@@ -27,7 +27,9 @@ func (r *requests) pauseIfFailed(o *policy.Outcome) (pollsEnd time.Time) {
 	s, req := r.c.srv, &o.Request
 	failure, failed := failureOf(o.Decision)
 	if !failed {
-		s.pauses.Succeed(req.GroupID, req.Held)
+		if !req.RenewAck { // most policies have no work with a Renew, and the verdict on its records is still to come
+			s.pauses.Succeed(req.GroupID, req.Held)
+		}
 		return time.Time{}
 	}
 	group := string(req.GroupID)

@@ -46,6 +46,12 @@ type Limit struct {
 	AllMembers bool // it applies to each member of its groups that uses this proxy
 }
 
+// IsRate reports whether a limit is a rate in force. It counts as a limit only for fetches that find it used up. Otherwise a
+// generous rate would be blamed for a group that is slow by itself.
+func (l *Limit) IsRate() bool { return l.Rate > 0 && !l.Pause && !l.DryRun }
+
+func (l *Limit) isPause() bool { return l.Pause && !l.DryRun && !l.Reason.brief() }
+
 // Rules is a set of rules that may limit fetches. Its methods return at once.
 type Rules interface {
 	// FetchLimits appends the limits for the member that has sent a request. It reads only who that is.

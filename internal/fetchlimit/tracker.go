@@ -17,10 +17,10 @@ const (
 	checkInterval  = 250 * time.Millisecond // between two looks at whether the limits are still in force
 	repeatInterval = time.Minute            // readers may lack the earlier lines
 	memberInterval = 2 * time.Second        // the least time between two lines that add members
-	briefEnd       = 30 * time.Second       // without a fetch, after which a brief limit has ended
-	abandonedAfter = 10 * time.Minute       // without a fetch, after which the line is no longer repeated
+	briefEnd       = 30 * time.Second       // without a fetch, after which a brief limit or a rate has ended
+	abandonedAfter = 10 * time.Minute       // without a fetch, after which a cap has ended, and a pause is no longer repeated
 
-	maxPerPrincipal = 1024 // limits that the fetches of one principal can begin
+	maxPerPrincipal = 1024 // pauses that the fetches of one principal can begin, and as many other limits
 	maxMembers      = 16   // that a line names
 	maxName         = 100  // characters of a member's names
 )
@@ -38,7 +38,8 @@ type Tracker struct {
 
 	mu       sync.Mutex
 	active   map[key]*period
-	begun    map[string]int // how many of them each principal has begun
+	begun    map[quota]int // how many of them count against each
+	warned   time.Time     // of a quota that is used up
 	closed   bool
 	stop     chan struct{} // nil unless watch runs
 	watching sync.WaitGroup
@@ -49,10 +50,16 @@ type key struct {
 	group string
 }
 
+// quota keeps pauses apart, so that caps and dry runs cannot hide one.
+type quota struct {
+	principal string
+	pauses    bool
+}
+
 // period is the time in which a limit is in force for a group.
 type period struct {
 	key
-	principal  string
+	quota      quota
 	from, last time.Time // of the first and the latest fetch
 	fetches    int64
 	members    map[event.LimitedMember]time.Time // with their latest fetch
@@ -68,14 +75,26 @@ func (t *Tracker) Note(l Limit, m Member) {
 	defer t.mu.Unlock()
 	p := t.active[key{l, m.Group}]
 	if p == nil {
-		if t.closed || t.begun[m.Principal] >= maxPerPrincipal {
+		q := quota{m.Principal, l.isPause()}
+		if t.closed || !t.hasRoom(q, now) {
 			return
 		}
-		p = t.begin(key{l, m.Group}, m.Principal, now)
+		p = t.begin(key{l, m.Group}, q, now)
 	}
 	p.last = now
 	p.fetches++
 	p.noteMember(event.LimitedMember{MemberID: shorten(m.ID), ClientID: shorten(m.ClientID)}, now)
+}
+
+func (t *Tracker) hasRoom(q quota, now time.Time) bool {
+	if t.begun[q] < maxPerPrincipal {
+		return true
+	}
+	if now.Sub(t.warned) >= repeatInterval {
+		t.warned = now
+		t.Log.Warn().Str("principal", q.principal).Msg("this user has too many limited groups: further limits apply, but are not in the audit log")
+	}
+	return false
 }
 
 func shorten(name string) string {
@@ -85,14 +104,14 @@ func shorten(name string) string {
 	return fmt.Sprintf("%.*s", maxName, name)
 }
 
-func (t *Tracker) begin(k key, principal string, now time.Time) *period {
+func (t *Tracker) begin(k key, q quota, now time.Time) *period {
 	if t.active == nil {
 		t.active = map[key]*period{}
-		t.begun = map[string]int{}
+		t.begun = map[quota]int{}
 	}
-	p := &period{key: k, principal: principal, from: now, members: map[event.LimitedMember]time.Time{}}
+	p := &period{key: k, quota: q, from: now, members: map[event.LimitedMember]time.Time{}}
 	t.active[k] = p
-	t.begun[principal]++
+	t.begun[q]++
 	if t.stop == nil {
 		stop := make(chan struct{})
 		t.stop = stop
@@ -157,7 +176,8 @@ func (t *Tracker) advance(p *period, inForce, stopping bool) (due []line) {
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	ended := stopping || !inForce || p.Reason.brief() && now.Sub(p.last) >= briefEnd
+	unused := p.isUnused(now)
+	ended := stopping || !inForce || unused
 	if p.reported.IsZero() || !ended && p.repeats(now) {
 		maps.DeleteFunc(p.members, func(_ event.LimitedMember, at time.Time) bool { return p.last.Sub(at) > repeatInterval })
 		due = append(due, line{p.describe(event.KindLimited), p.reported.IsZero()})
@@ -169,17 +189,26 @@ func (t *Tracker) advance(p *period, inForce, stopping bool) (due []line) {
 	}
 	end := p.describe(event.KindLimitEnded)
 	end.To = inLog(now)
-	if p.Reason.brief() {
+	if unused || p.Reason.brief() {
 		end.To = inLog(p.last)
 	} else {
 		end.Limit.AtStop = inForce
 	}
 	delete(t.active, p.key)
-	t.begun[p.principal]--
-	if t.begun[p.principal] == 0 {
-		delete(t.begun, p.principal)
+	t.begun[p.quota]--
+	if t.begun[p.quota] == 0 {
+		delete(t.begun, p.quota)
 	}
 	return append(due, line{Control: end})
+}
+
+// isUnused reports whether a limit has ended because it meets no more fetches. A pause lasts even without members.
+func (p *period) isUnused(now time.Time) bool {
+	idle := now.Sub(p.last)
+	if p.Reason.brief() || p.IsRate() {
+		return idle >= briefEnd
+	}
+	return idle >= abandonedAfter && !p.isPause()
 }
 
 func (p *period) repeats(now time.Time) bool {

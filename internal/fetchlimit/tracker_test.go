@@ -66,18 +66,22 @@ func TestStartRepetitionAndEnd(t *testing.T) {
 	})
 }
 
-func TestBriefLimitEndsWithItsLastFetch(t *testing.T) {
+func TestBriefLimitsAndRatesEndWithTheirLastFetch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
-		for range 5 {
-			r.Note(Limit{Reason: Delay}, Member{Group: "g"})
-			time.Sleep(time.Second)
+		for _, l := range []Limit{{Reason: Delay}, {Reason: ByRule, Rate: 3}} {
+			for range 5 {
+				r.Note(l, Member{Group: "g"})
+				time.Sleep(time.Second)
+			}
+			time.Sleep(55 * time.Second)
 		}
-		time.Sleep(time.Minute)
-		r.want(t, "0s limited 1", "34s limit_ended 1")
-		if end := r.lines[1]; end.To.Sub(end.From) != 4*time.Second {
-			t.Errorf("the limit has lasted from %v to %v, want 4 s", end.From, end.To)
+		r.want(t, "0s limited 1", "34s limit_ended 1", "1m0s limited 1", "1m34s limit_ended 1")
+		for _, end := range []event.Control{r.lines[1], r.lines[3]} {
+			if end.To.Sub(end.From) != 4*time.Second || end.Limit.AtStop {
+				t.Errorf("the limit %s has lasted from %v to %v, want 4 s", end.Reason, end.From, end.To)
+			}
 		}
 	})
 }
@@ -115,6 +119,24 @@ func TestOnePrincipalCannotFillTheLog(t *testing.T) {
 			if len(c.Members) > maxMembers || len(c.Members[len(c.Members)-1].ClientID) > maxName {
 				t.Fatalf("a line has the members %v, want %d short ones at most", c.Members, maxMembers)
 			}
+		}
+	})
+}
+
+func TestCapsHideNoPause(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig()
+		for i := range maxPerPrincipal {
+			r.Note(Limit{Reason: ByRule, MaxRecords: 5}, Member{Group: fmt.Sprint(i)})
+		}
+		r.Note(pause, Member{Group: "payouts"})
+		time.Sleep(abandonedAfter + time.Second)
+		var left []string
+		r.Each(func(_ Limit, group string) { left = append(left, group) })
+		r.Close()
+		if !slices.Equal(left, []string{"payouts"}) {
+			t.Errorf("%d limits are left without a fetch, want only the pause", len(left))
 		}
 	})
 }

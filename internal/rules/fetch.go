@@ -25,6 +25,18 @@ type fetchRule struct {
 	limit fetchlimit.Limit
 }
 
+// newFetchRules returns a rule's cap and its rate apart, because the log states a rate only while it is used up.
+func (p *Policy) newFetchRules(r *Rule) []fetchRule {
+	whole := p.newFetchRule(r)
+	if !whole.limit.IsRate() || whole.limit.MaxRecords == 0 {
+		return []fetchRule{whole}
+	}
+	capped, rated := whole, whole
+	capped.limit.Rate = 0
+	rated.limit.MaxRecords = 0
+	return []fetchRule{capped, rated}
+}
+
 func (p *Policy) newFetchRule(r *Rule) fetchRule {
 	m := &r.Match
 	allMembers := m.ClientID == nil && m.Member == nil && m.Principal == nil && m.Source == nil

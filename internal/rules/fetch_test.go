@@ -98,7 +98,9 @@ func TestFetchLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, config, Options{Instance: "pod-a"})
 		first := r.rules.FetchLimits(nil, request("a", 1))
-		for _, want := range []string{"group slow pod+leave dry+leave; true l true", "slow pod+leave dry+leave; true j false", "slow dry+leave; false j false"} {
+		for _, want := range []string{
+			"group slow slow pod+leave dry+leave; true l true", "slow slow pod+leave dry+leave; true j false", "slow slow dry+leave; false j false",
+		} {
 			limits := r.rules.FetchLimits(nil, request("a", 1))
 			var names []string
 			for _, l := range limits {

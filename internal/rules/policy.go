@@ -116,7 +116,9 @@ func (p *Policy) Traits() policy.Traits {
 }
 
 // ReadsRecords reports whether a present rule has a key or a header.
-func (p *Policy) ReadsRecords() bool { return p.set.Load().readsRecords }
+func (p *Policy) ReadsRecords() bool {
+	return slices.ContainsFunc(p.set.Load().readRecords, func(r *Rule) bool { return !r.expired() })
+}
 
 // Acts reports whether a present rule for acknowledgements is more than a dry run.
 func (p *Policy) Acts() bool {

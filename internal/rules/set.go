@@ -18,11 +18,11 @@ type Set struct {
 	Rules  []Rule
 
 	// These have only the rules for this proxy.
-	prepared     []prepared // for acknowledgements
-	types        typeSet    // of all those
-	readsRecords bool
-	delays       bool
-	forFetches   []fetchRule
+	prepared    []prepared // for acknowledgements
+	types       typeSet    // of all those
+	readRecords []*Rule    // those with a key or a header
+	delays      bool
+	forFetches  []fetchRule
 }
 
 // prepared is a rule with what each request needs of it.
@@ -50,7 +50,7 @@ func (p *Policy) prepare(s *Set) {
 			continue
 		}
 		if rule.LimitsFetches() {
-			s.forFetches = append(s.forFetches, p.newFetchRule(rule))
+			s.forFetches = append(s.forFetches, p.newFetchRules(rule)...)
 			continue
 		}
 		r := prepared{Rule: rule, Selector: rule.Match.selector(), reason: "rule " + rule.Name}
@@ -59,7 +59,9 @@ func (p *Policy) prepare(s *Set) {
 		}
 		s.prepared = append(s.prepared, r)
 		s.types |= r.types
-		s.readsRecords = s.readsRecords || r.Match.ReadsRecords()
+		if rule.Match.ReadsRecords() {
+			s.readRecords = append(s.readRecords, rule)
+		}
 		s.delays = s.delays || r.Do.Delay > 0
 	}
 }

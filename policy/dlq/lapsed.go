@@ -77,7 +77,7 @@ func (p *Policy) Lapsed(l *policy.Lapse) {
 		case lettered(a, g.Limit):
 		case int(a.DeliveryCount) >= limit && (g.FromBroker || !g.Readable): // otherwise the true limit is about to be known
 			p.archive(r)
-		case a.Forwarded != policy.Release: // a Release has been checked already
+		case a.Forwarded != policy.Release && !r.doubtful: // a Release has been checked already
 			p.recheck(&g, r)
 		}
 	}

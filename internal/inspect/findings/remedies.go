@@ -110,6 +110,7 @@ func membersOf(series []*ledger.Series) (members []*ledger.Member) {
 type selector struct {
 	keys   string // in YAML; empty if the member cannot be selected in this way
 	caveat string
+	proxy  string // that the keys take for a sidecar
 }
 
 // selectors has the ways to select a member. Those that outlast a restart come first.
@@ -126,20 +127,26 @@ var selectors = []func(*ledger.Member) selector{
 		if host, err := netip.ParseAddr(m.Host); err != nil || host.IsLoopback() || host.Zone() != "" {
 			return selector{}
 		}
-		return selector{key("source", m.Host), "Another pod may get this address later."}
+		return selector{keys: key("source", m.Host), caveat: "Another pod may get this address later."}
 	},
 	func(m *ledger.Member) selector { return selector{keys: key("principal", m.Principal)} },
 	func(m *ledger.Member) selector {
-		return selector{key("member", m.ID), "The member gets another id when it restarts, and the rule then no longer applies."}
+		return selector{keys: key("member", m.ID), caveat: "The member gets another id when it restarts, and the rule then no longer applies."}
 	},
 }
 
 // onSidecar returns s only for a member on the proxy's own machine. A gateway may get other members at any time.
 func onSidecar(m *ledger.Member, s selector) selector {
-	if host, err := netip.ParseAddr(m.Host); err != nil || !host.IsLoopback() || !isLiteral(m.Client.Proxy) {
+	if !isOnLoopback(m) || !isLiteral(m.Client.Proxy) {
 		return selector{}
 	}
+	s.proxy = m.Client.Proxy
 	return s
+}
+
+func isOnLoopback(m *ledger.Member) bool {
+	host, err := netip.ParseAddr(m.Host)
+	return err == nil && host.IsLoopback()
 }
 
 // key returns a key of a match that selects just one value, or "" if there is none.
@@ -176,6 +183,10 @@ func selectorOf(v *ledger.View, suspects []*ledger.Member) (s selector, found bo
 
 // selectsOthers also counts members that have gone, because they may return, and those that only the brokers know.
 func selectsOthers(v *ledger.View, suspects []*ledger.Member, of func(*ledger.Member) selector, s selector) bool {
+	servesOtherHosts := func(m *ledger.Member) bool { return m.Client.Proxy == s.proxy && !isOnLoopback(m) }
+	if s.proxy != "" && slices.ContainsFunc(v.Members, servesOtherHosts) { // it is a gateway after all
+		return true
+	}
 	group := suspects[0].Group
 	logged := map[string]bool{}
 	for _, m := range v.ByGroup[group] {

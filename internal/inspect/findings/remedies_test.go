@@ -92,6 +92,8 @@ func remedyCases() map[string]remedyCase {
 			Outlier, group + `, client_id: "worker-0"` + pause, ""},
 		"its own user": {gateway(func(i int, m *Consumer) { m.Principal = fmt.Sprint("User:", i) }),
 			Outlier, group + `, principal: "User:0"` + pause, ""},
+		"on a gateway's own machine": {gateway(func(i int, m *Consumer) { m.Host = []string{"127.0.0.1", "10.0.0.1", "10.0.0.2"}[i] }),
+			Outlier, group + `, member: "member-of-pod-0"` + pause, "when it restarts"},
 		"only its id": {gateway(func(int, *Consumer) {}), Outlier, group + `, member: "member-of-pod-0"` + pause, "when it restarts"},
 	}
 }

@@ -65,7 +65,7 @@ type Decision struct {
 	Bytes   int32         // likewise; 0 leaves them to the client
 	Wait    time.Duration // before the client gets the empty answer
 	Rate    float64       // against which its records count; 0: none
-	// Why has all limits that it has met, with those of dry runs.
+	// Why has all limits that it has met, with those of dry runs. It has a rate only if that is used up.
 	Why []fetchlimit.Limit
 
 	// initializes says that the broker must set up the partitions although it delivers nothing.
@@ -77,7 +77,7 @@ func Decide(in Inputs, f Fetch) Decision {
 	if f.MaxRecords <= 0 { // as with a Renew, which the broker refuses with any other number
 		return Decision{}
 	}
-	d := Decision{Records: Unlimited, Why: in.Limits}
+	d := Decision{Records: Unlimited}
 	var wait time.Duration
 	for _, l := range in.Limits {
 		switch {
@@ -85,7 +85,6 @@ func Decide(in Inputs, f Fetch) Decision {
 			continue
 		case l.Pause:
 			d.Records = 0
-			d.initializes = f.AddsPartitions
 			wait = min(max(f.MaxWait, shortestPausedWait), longestPausedWait)
 		case l.MaxRecords > 0:
 			d.Records = min(d.Records, l.MaxRecords)
@@ -94,11 +93,19 @@ func Decide(in Inputs, f Fetch) Decision {
 			d.Rate = l.Rate
 		}
 	}
+	usedUp := false
 	if d.Rate > 0 && d.Records > 0 {
 		records, until := f.Allowance(d.Rate)
+		usedUp = records == 0
 		d.Records = min(d.Records, records)
 		wait = min(until, longestPausedWait)
 	}
+	for _, l := range in.Limits {
+		if !l.IsRate() || usedUp && l.Rate == d.Rate {
+			d.Why = append(d.Why, l)
+		}
+	}
+	d.initializes = d.Records == 0 && f.AddsPartitions // the causes below do not last
 	if in.Draining {
 		d.takeNothing(fetchlimit.Drain)
 		wait = drainWait

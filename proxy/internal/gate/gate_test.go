@@ -21,7 +21,7 @@ type cause struct {
 	set     func(*Inputs)
 	records int32
 	wait    time.Duration
-	reason  fetchlimit.Reason
+	reason  fetchlimit.Reason // empty: it is not named
 }
 
 func limit(l fetchlimit.Limit) func(*Inputs) {
@@ -35,8 +35,8 @@ var causes = []cause{
 	{"pause", limit(fetchlimit.Limit{Reason: fetchlimit.ByRule, Pause: true}), 0, 300 * time.Millisecond, fetchlimit.ByRule},
 	{"cap", limit(fetchlimit.Limit{Reason: fetchlimit.ByRule, MaxRecords: 5}), 5, 0, fetchlimit.ByRule},
 	{"high cap", limit(fetchlimit.Limit{Reason: fetchlimit.ByRule, MaxRecords: 900}), 500, 0, fetchlimit.ByRule},
-	{"rate", limit(fetchlimit.Limit{Reason: fetchlimit.ByRule, Rate: 7}), 7, 0, fetchlimit.ByRule},
-	{"lower rate", limit(fetchlimit.Limit{Reason: fetchlimit.ByRule, Rate: 3}), 3, 0, fetchlimit.ByRule},
+	{"rate", limit(fetchlimit.Limit{Reason: fetchlimit.ByRule, Rate: 7}), 7, 0, ""},
+	{"lower rate", limit(fetchlimit.Limit{Reason: fetchlimit.ByRule, Rate: 3}), 3, 0, ""},
 	{"dry run", limit(fetchlimit.Limit{Reason: fetchlimit.ByRule, Pause: true, Rate: 1, DryRun: true}), 500, 0, fetchlimit.ByRule},
 	{"delay", func(in *Inputs) { in.Delay = time.Second }, 0, 100 * time.Millisecond, fetchlimit.Delay},
 	{"undelivered", func(in *Inputs) { in.Undelivered = true }, 0, 0, fetchlimit.Undelivered},
@@ -116,7 +116,7 @@ func checkCombination(t *testing.T, chosen []cause, f Fetch) {
 	}
 	for _, c := range chosen {
 		named := slices.ContainsFunc(d.Why, func(l fetchlimit.Limit) bool { return l.Reason == c.reason })
-		if named != (c.name != "memory" || records > 0) {
+		if named != (c.reason != "" && (c.name != "memory" || records > 0)) {
 			t.Fatalf("%s: the reasons are %v; want %s, but memory only if the fetch takes records", name, d.Why, c.reason)
 		}
 	}
@@ -136,6 +136,16 @@ func TestSpecialFetches(t *testing.T) {
 
 	if got := forward(t, Decide(pause, Fetch{MaxRecords: 500, AddsPartitions: true}), usualRequest(2), true); got.MaxRecords != -1 {
 		t.Errorf("a paused fetch with new partitions asks for %d records, want -1, which sets their start offsets", got.MaxRecords)
+	}
+	rate := Inputs{Limits: []fetchlimit.Limit{{Rate: 3}, {Rate: 100}}}
+	for allowance, want := range map[int32]string{1: "1 record, 0s, 0 reasons", 0: "-1 record, 300ms, 1 reasons"} {
+		allow := func(float64) (int32, time.Duration) {
+			return allowance, time.Duration(1-allowance) * 300 * time.Millisecond
+		}
+		d := Decide(rate, Fetch{MaxRecords: 500, AddsPartitions: true, Allowance: allow})
+		if got := fmt.Sprintf("%d record, %v, %d reasons", forward(t, d, usualRequest(2), true).MaxRecords, d.Wait, len(d.Why)); got != want {
+			t.Errorf("a rate that allows %d: %s, want %s", allowance, got, want)
+		}
 	}
 	renew := usualRequest(2)
 	renew.MaxRecords, renew.IsRenewAck = 0, true

@@ -1,9 +1,11 @@
 package leases
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/batch"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -88,10 +90,15 @@ func (a *Answer) Add(r Range) bool {
 	return true
 }
 
-// Records returns the number of offsets that the answer delivers.
+// Records returns the number of offsets that the answer delivers, apart from known transaction markers.
 func (a *Answer) Records() (n int64) {
-	for _, r := range a.ranges {
-		n += min(max(r.Last-r.First+1, 0), policy.MostCounted)
+	for _, d := range a.Partitions {
+		markers := batch.AppendMarkers(nil, d.Records) // sorted
+		for _, r := range d.Ranges {
+			from, _ := slices.BinarySearch(markers, r.First)
+			to, _ := slices.BinarySearch(markers, r.Last+1)
+			n += min(max(r.Last-r.First+1-int64(to-from), 0), policy.MostCounted)
+		}
 	}
 	return n
 }

@@ -70,7 +70,8 @@ type pause struct {
 	state  State
 	level  int // in backoff
 	policy string
-	failed records // whose decision has failed, and that have not passed since
+	failed records // whose decision has failed in this outage
+	open   records // those of them that have not passed since
 
 	pollsEnd time.Time
 	trial    time.Time          // since when single records pass
@@ -114,15 +115,17 @@ func (g *Groups) Fail(group string, held []policy.Held, describe func() Failure)
 	before := g.groups[group]
 	if before != nil && before.state == Paused {
 		before.failed.add(held)
+		before.open.add(held)
 		return before.pollsEnd
 	}
 	f := describe()
-	p := &pause{state: Paused, policy: f.Policy, failed: records{}, pollsEnd: time.Now().Add(f.Polls)}
+	p := &pause{state: Paused, policy: f.Policy, failed: records{}, open: records{}, pollsEnd: time.Now().Add(f.Polls)}
 	if before != nil && (before.state == HalfOpen || time.Since(before.ended) < trialTime || before.failed.hasAny(held)) {
 		p.level = min(before.level+1, len(backoff)-1)
-		p.failed = before.failed
+		p.failed, p.open = before.failed, before.open
 	}
 	p.failed.add(held)
+	p.open.add(held)
 	if caused(f.Err, policy.ErrDown) { // another crash would pause all groups
 		f.Probe = nil
 	}
@@ -149,9 +152,9 @@ func (g *Groups) Succeed(group []byte, held []policy.Held) {
 	if p == nil {
 		return
 	}
-	p.failed.remove(held)
+	p.open.remove(held)
 	switch {
-	case len(p.failed) == 0:
+	case len(p.open) == 0:
 		g.resume(string(group), p)
 	case p.state == HalfOpen && p.trial.IsZero():
 		p.trial = time.Now()

@@ -107,15 +107,15 @@ func TestPolicyThatWorksAgain(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			g := Groups{Context: t.Context(), Down: func() bool { return false }, Log: zerolog.Nop(), Work: new(sync.WaitGroup)}
-			for range 3 { // a later failure of other records is no worse than the first
+			for first := 0; first < 30; first += 10 { // a later failure of other records is no worse than the first
 				for range c.failures {
 					for stateOf(&g) == Paused {
 						time.Sleep(time.Second)
 					}
-					g.Fail("a", offsetsHeld(0, 9), func() Failure { return Failure{Err: policy.ErrDown} })
+					g.Fail("a", offsetsHeld(first, first+9), func() Failure { return Failure{Err: policy.ErrDown} })
 				}
 				if c.repeated {
-					g.Succeed([]byte("a"), offsetsHeld(0, 9))
+					g.Succeed([]byte("a"), offsetsHeld(first, first+9))
 				}
 				began := time.Now()
 				for next := 1000; stateOf(&g) != Running; next++ {
@@ -127,10 +127,30 @@ func TestPolicyThatWorksAgain(t *testing.T) {
 				if took := time.Since(began); took > c.within {
 					t.Errorf("%s: the pause has ended after %v, want %v at most", name, took, c.within)
 				}
-				g.Succeed([]byte("a"), offsetsHeld(0, 9))
+				g.Succeed([]byte("a"), offsetsHeld(first, first+9))
 				time.Sleep(10 * time.Second)
 			}
 			g.Work.Wait()
 		})
 	}
+}
+
+// A record passes in between, as when it is released, although the policy is still broken for its Reject.
+func TestRecordThatFailsAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := Groups{Context: t.Context(), Down: func() bool { return false }, Log: zerolog.Nop(), Work: new(sync.WaitGroup)}
+		for _, want := range []time.Duration{0, 4 * time.Second, 16 * time.Second, time.Minute} {
+			began := time.Now()
+			g.Fail("a", offsetsHeld(7, 7), func() Failure { return Failure{Err: io.EOF} })
+			for stateOf(&g) == Paused {
+				time.Sleep(300 * time.Millisecond)
+			}
+			if took := time.Since(began).Truncate(time.Second); took != want {
+				t.Errorf("a pause of %v, want %v", took, want)
+			}
+			g.Succeed([]byte("a"), offsetsHeld(7, 7))
+			time.Sleep(10 * time.Second)
+		}
+		g.Work.Wait()
+	})
 }
