@@ -188,6 +188,7 @@ func optionalSeries() (text string) {
 		text += fmt.Sprintf("ackproxy_fleet_lost_records{cause=%q} 1\n", cause)
 	}
 	text += fmt.Sprintf("ackproxy_fleet_ongoing_findings{cause=%q} 1\n", findings.CauseDeadLetterTopic)
+	text += "ackproxy_rule_paused_groups 1\n" // only during a pause: TestRulesOnDeliveries in e2e sees it
 	return text
 }
 

@@ -148,6 +148,27 @@ tests:
       - alertname: AckproxyPolicyDecidesNothing
         eval_time: 5m
         exp_alerts: []
+  - name: AckproxyPolicyPausesGroup fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_paused_groups{instance="i",namespace="shop"}', values: '1x7 0 1x10'}
+    alert_rule_test:
+      - alertname: AckproxyPolicyPausesGroup
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: ticket, namespace: shop}
+            exp_annotations:
+              summary: 'A failing policy keeps deliveries paused in shop'
+              action: 'Read in the log of ackproxy which policy fails, and why. ackproxy report names the groups.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxypolicypausesgroup
+  - name: AckproxyPolicyPausesGroup is quiet
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_paused_groups{instance="i"}', values: '1x5 0x15'}
+    alert_rule_test:
+      - alertname: AckproxyPolicyPausesGroup
+        eval_time: 17m
+        exp_alerts: []
   - name: AckproxyRulesStale fires
     interval: 1m
     input_series:

@@ -234,6 +234,14 @@ groups:
           summary: 'Every decision of the policy {{ $labels.policy }} fails{{ with $labels.namespace }} in {{ . }}{{ end }}'
           action: 'Acknowledgements pass undecided, or deliveries are paused, as on_failure says. Read the error in the audit log.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxypolicydecidesnothing
+      - alert: AckproxyPolicyPausesGroup
+        expr: count by (namespace) (max_over_time(ackproxy_paused_groups[2m]) > 0)
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'A failing policy keeps deliveries paused{{ with $labels.namespace }} in {{ . }}{{ end }}'
+          action: 'Read in the log of ackproxy which policy fails, and why. ackproxy report names the groups.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxypolicypausesgroup
       - alert: AckproxyRulesStale
         expr: count by (namespace, policy) (ackproxy_rules_stale == 1)
         for: 1m
@@ -346,7 +354,7 @@ groups:
       - alert: ShareGroupFallsBehind
         expr: |
           max by (kind, group, topic) (
-            ackproxy_fleet_ongoing_findings{kind=~"behind|slow"} or ackproxy_fleet_ongoing_findings{cause=~"throttled|policy_down|policy_failed"}
+            ackproxy_fleet_ongoing_findings{kind=~"behind|slow"} or ackproxy_fleet_ongoing_findings{cause=~"throttled"}
           ) > 0
         for: 15m
         labels: {severity: ticket}
