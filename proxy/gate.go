@@ -129,6 +129,13 @@ func (s *Server) inForce(l fetchlimit.Limit, group string) bool {
 	return true // a drain lasts until the proxy has stopped
 }
 
+// noteLimit leaves out a rule that has ended while its request was at the broker. It would seem to begin again.
+func (s *Server) noteLimit(l fetchlimit.Limit, m fetchlimit.Member) {
+	if l.Reason != fetchlimit.ByRule || s.inForce(l, m.Group) {
+		s.fetchLimits.Note(l, m)
+	}
+}
+
 // noteLimited logs and counts the limits of a fetch that the broker has served. delivered may be nil.
 func (r *responses) noteLimited(l *limited, delivered *leases.Answer) {
 	s := r.c.srv
@@ -141,7 +148,7 @@ func (r *responses) noteLimited(l *limited, delivered *leases.Answer) {
 	}
 	var counted []fetchlimit.Reason
 	for i, limit := range l.why {
-		s.fetchLimits.Note(limit, l.member)
+		s.noteLimit(limit, l.member)
 		if i > 0 && limit.Rule != "" && limit.Rule == l.why[i-1].Rule && limit.Policy == l.why[i-1].Policy { // its cap and its rate
 			continue
 		}

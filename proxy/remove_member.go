@@ -42,7 +42,7 @@ func (r *responses) hideLeave(frame []byte, body int) ([]byte, error) {
 	}
 	r.x.source = nil // UNKNOWN_MEMBER_ID is the proxy's doing, and no refusal of the client
 	for _, limit := range l.why {
-		r.c.srv.fetchLimits.Note(limit, l.member)
+		r.c.srv.noteLimit(limit, l.member)
 	}
 	return instead, nil
 }

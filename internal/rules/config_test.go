@@ -34,6 +34,7 @@ func TestMistakesAndWarnings(t *testing.T) {
 
 		`{name: x, match: {type: reject, group: ab}, do: {delay: 1s}}`:             "warning: rules[3]: the rule x can never match, because early or late",
 		`{name: x, match: {type: release, group: []}, do: {delay: 1s}}`:            "warning: rules[3].match.group: the rule can never match",
+		`{name: x, match: {type: release, proxy: ""}, do: {delay: 1s}}`:            "warning: rules[3].match.proxy: an empty name",
 		`{name: x, match: {type: reject, topic: "a, b"}, do: {delay: 1s}}`:         "warning: rules[3].match.topic",
 		`{name: x, match: {type: reject, principal: alice}, do: {delay: 1s}}`:      "warning: rules[3].match.principal",
 		`{name: x, match: {type: reject, delivery_count: 26}, do: {delay: 1s}}`:    "warning: rules[3].match.delivery_count",

@@ -36,6 +36,9 @@ func warn(r *Rule, earlier []Rule, m *settings.Mistakes, key string) {
 	if slices.Contains(r.Match.Group, "") {
 		m.Warn(in+"group", "an empty name can never match", "write a group, or remove the key")
 	}
+	if slices.Contains(r.Match.Proxy, "") {
+		m.Warn(in+"proxy", "an empty name can never match", "write the name of a pod or proxy, or remove the key")
+	}
 	impossible := settings.Mistakes{Places: m.Places}
 	for _, principal := range r.Match.Principal {
 		principal.Principal(&impossible, in+"principal")
