@@ -23,6 +23,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/inprocess"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -125,7 +126,11 @@ func TestRuleRetries(t *testing.T) {
 	noError(t, r.proxy.Stop())
 	for _, m := range members {
 		row := r.report(m.Group).Topics[0]
-		if got := fmt.Sprint(row.Policies); row.Rejected != 10 || row.Lost > 0 || got != "[{{rules one change reject release true} 2} {{rules retry change reject release false} 20}]" {
+		changes := slices.DeleteFunc(slices.Clone(row.Policies), func(c ledger.PolicyCount) bool { return c.Action == "delay" && c.Rule == "retry" })
+		if len(changes) == len(row.Policies) {
+			t.Errorf("%s: %v, want the delays of the rule, too", m.Kind, row.Policies)
+		}
+		if got := fmt.Sprint(changes); row.Rejected != 10 || row.Lost > 0 || got != "[{{rules one change reject release true} 2} {{rules retry change reject release false} 20}]" {
 			t.Errorf("%s: %+v", m.Kind, row)
 		}
 	}

@@ -30,9 +30,13 @@ const (
 	shortestDelay = 250 * time.Millisecond
 
 	// A run of failed first deliveries without an Accept counts as an outage, whose delays have no budget. One record is enough,
-	// and one more for each debtPerRecord that was spent in vain. certainRun is always enough.
+	// and one more for each debtPerRecord that was spent in vain, up to longRun.
 	debtPerRecord = 500 * time.Millisecond
-	certainRun    = 10
+	longRun       = 10
+	// Bad records can come in runs, too. That shows only afterwards: they use up their deliveries, and none recovers. For
+	// badRunMemory, only a longer run then counts as an outage.
+	badRunMemory = 10 * time.Minute
+	maxDebt      = 30 * time.Second
 
 	// The share of failures is that of about the last second, and counts for little below sampleSize records.
 	halfLife   = time.Second
@@ -93,10 +97,16 @@ type budget struct {
 	first, failed float64       // its recent first deliveries, and those of them that have failed
 	debt          time.Duration // delays that have held up good records
 
+	badRun   int64 // the longest run of bad records
+	badRunAt time.Time
+
 	// These count since the latest Accept.
-	run        []recordID // first deliveries that have failed, up to certainRun
+	runLength  int64      // first deliveries that have failed
+	run        []recordID // the first longRun of them
+	lost       bool       // a record has failed in its last delivery, after delays without a budget
 	idle       time.Duration
 	outage     time.Duration // delays without a budget
+	sinceFirst time.Duration // those since the latest first delivery that has failed
 	outageHits int           // their number
 
 	delays []pastDelay // the oldest first
@@ -131,14 +141,16 @@ func (b *budget) note(r *policy.Request) {
 	b.advance(r)
 	var accepted, acceptedAgain bool
 	var failures []recordID // that follow the last Accept of their partition
+	var failureCount int64
 	for i := range r.Partitions {
-		p, before := &r.Partitions[i], len(failures)
+		p, before, countBefore := &r.Partitions[i], len(failures), failureCount
 		eachDelivery(p, func(a *policy.Acquisition, ack int8) {
 			failed := ack == policy.Release || ack == policy.Reject
 			if ack == policy.Accept {
 				accepted = true
 				acceptedAgain = acceptedAgain || a.DeliveryCount > 1
 				failures = failures[:before]
+				failureCount = countBefore
 			}
 			if a.DeliveryCount > 1 || !failed && ack != policy.Accept {
 				return
@@ -148,7 +160,8 @@ func (b *budget) note(r *policy.Request) {
 				return
 			}
 			b.failed += float64(a.Last - a.First + 1)
-			for offset := a.First; offset <= a.Last && len(failures) < certainRun; offset++ {
+			failureCount += a.Last - a.First + 1
+			for offset := a.First; offset <= a.Last && len(failures) < longRun; offset++ {
 				failures = append(failures, recordID{policy.PartitionID{Topic: p.TopicID, Index: p.Index}, offset})
 			}
 		})
@@ -156,7 +169,30 @@ func (b *budget) note(r *policy.Request) {
 	if accepted {
 		b.endRun(acceptedAgain)
 	}
-	b.run = append(b.run, failures[:min(len(failures), certainRun-len(b.run))]...)
+	if failureCount > 0 {
+		b.sinceFirst = 0
+	}
+	b.runLength += failureCount
+	b.run = append(b.run, failures[:min(len(failures), longRun-len(b.run))]...)
+}
+
+// noteLastFailure notes that a record has failed, and will not come again.
+func (b *budget) noteLastFailure() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.lost = b.lost || b.outage > 0
+}
+
+// stillOwed returns how much of the delays of a record's deliveries so far has yet to pass. Brokers deliver records one by one
+// when they near their limit, and each would be delayed anew. Once records are being lost all the same, the delays of the others
+// count for it, too.
+func (b *budget) stillOwed(total time.Duration) time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.lost {
+		return total
+	}
+	return max(0, total-b.sinceFirst)
 }
 
 // advance refills the budget for the time up to a request.
@@ -174,6 +210,9 @@ func (b *budget) advance(r *policy.Request) {
 	decay := math.Exp2(-float64(elapsed) / float64(halfLife))
 	b.first *= decay
 	b.failed *= decay
+	if r.Received.Sub(b.badRunAt) > badRunMemory {
+		b.badRun = 0
+	}
 	b.updated = later(b.updated, r.Received)
 	b.busyUntil = later(b.busyUntil, r.Received)
 }
@@ -181,11 +220,19 @@ func (b *budget) advance(r *policy.Request) {
 // endRun is for an Accept. The delays since the last one become debt, unless they have bridged a true outage. recovered says that
 // a record was accepted that had failed before.
 func (b *budget) endRun(recovered bool) {
-	wasOutage := len(b.run) == certainRun || recovered && b.outageHits > 1
+	wereBad := b.lost && !recovered
+	if wereBad {
+		b.badRun = max(b.badRun, b.runLength)
+		b.badRunAt = b.updated
+	}
+	wasOutage := b.runLength >= longRun && !wereBad || recovered && b.outageHits > 1 // other members may get the records that recover
 	if !wasOutage {
-		b.debt += b.outage
+		b.debt = min(b.debt+b.outage, maxDebt)
 	}
 	b.accepts = true
+	b.lost = false
+	b.sinceFirst = 0
+	b.runLength = 0
 	b.run = b.run[:0]
 	b.idle = 0
 	b.outage = 0
@@ -195,9 +242,9 @@ func (b *budget) endRun(recovered bool) {
 // inOutage reports whether all work seems to fail, and a request is about that.
 func (b *budget) inOutage(r *policy.Request) bool {
 	switch {
-	case !b.accepts || len(b.run) == certainRun:
+	case !b.accepts || b.hasLongRun():
 		return true
-	case len(b.run) <= int(b.debt/debtPerRecord):
+	case b.runLength <= max(b.badRun, int64(b.debt/debtPerRecord)):
 		return false
 	}
 	return slices.ContainsFunc(b.run, func(id recordID) bool {
@@ -205,11 +252,22 @@ func (b *budget) inOutage(r *policy.Request) bool {
 	})
 }
 
-// allows returns for how long a request may be delayed. heldSince is when the oldest lock began of the other records that the
-// member holds, or zero.
-func (b *budget) allows(r *policy.Request, heldSince time.Time) time.Duration {
+func (b *budget) hasLongRun() bool { return b.runLength >= longRun && b.runLength > b.badRun }
+
+// otherWork describes the records that a member holds beside those of a request, and has yet to acknowledge.
+type otherWork struct {
+	since     time.Time // when their oldest lock began; zero: there are none
+	sameBatch bool      // some came with those of the request, and all of that are first deliveries
+}
+
+// allows returns for how long a request may be delayed.
+func (b *budget) allows(r *policy.Request, other otherWork) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	// The rest of the batch is about to show whether all work fails. A delay would hold up its Accepts, and shorten its lock.
+	if other.sameBatch && !b.hasLongRun() {
+		return 0
+	}
 	left := maxDelay
 	if !b.inOutage(r) {
 		left = smallBudget - b.debt
@@ -217,8 +275,8 @@ func (b *budget) allows(r *policy.Request, heldSince time.Time) time.Duration {
 			left = fullBudget - b.debt
 		}
 	}
-	if !heldSince.IsZero() {
-		left = min(left, maxDelay-b.delayedSince(heldSince))
+	if !other.since.IsZero() {
+		left = min(left, maxDelay-b.delayedSince(other.since))
 	}
 	if left < shortestDelay {
 		left = 0
@@ -251,6 +309,7 @@ func (b *budget) spend(r *policy.Request, delay time.Duration) {
 	}
 	if b.inOutage(r) {
 		b.outage += added
+		b.sinceFirst += added
 		b.outageHits++
 	} else {
 		b.debt += added

@@ -139,14 +139,55 @@ func TestRecordsThatAlwaysFailCostLittle(t *testing.T) {
 	}
 }
 
+// Every fifth upload of 20 records is bad. The first looks like an outage.
+func TestRunsOfBadRecordsCostLittle(t *testing.T) {
+	t.Parallel()
+	for _, batch := range []int{10, 500} {
+		q := queue{batch: batch, fails: func(offset int, _ time.Duration) bool { return offset%100 >= 80 }}
+		_, direct := simulate(t, "rules: []", q, 12_000)
+		for rules, firstRun := range map[string]time.Duration{delayRule: 8 * time.Second, doubleRule: 22 * time.Second} {
+			if _, took := simulate(t, rules, q, 12_000); direct.Seconds()/(took-firstRun).Seconds() < 0.8 {
+				t.Errorf("batches of %d, %s: %v, want about %v, and %v for the first run", batch, rules, took, direct, firstRun)
+			}
+		}
+	}
+}
+
+// An outage that is too long for some records is no run of bad ones, because the last of them recover.
+func TestOutageAfterALongerOne(t *testing.T) {
+	t.Parallel()
+	long := func(_ int, at time.Duration) bool { return at > 5*time.Second && at < 19500*time.Millisecond }
+	both := func(offset int, at time.Duration) bool {
+		return long(offset, at) || at > 30*time.Second && at < 33*time.Second
+	}
+	first, _ := simulate(t, delayRule, queue{batch: 500, perSecond: 30, fails: long}, 1200)
+	second, _ := simulate(t, delayRule, queue{batch: 500, perSecond: 30, fails: both}, 1200)
+	if first.lost == 0 || second.lost != first.lost {
+		t.Errorf("the long outage loses %d records, and both %d; want some, and no more by the second", first.lost, second.lost)
+	}
+}
+
+// The first three records of a batch are bad, and the member commits after each record.
+func TestBadRecordsDoNotHoldUpTheirBatch(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		q := queue{rig: newRig(t, delayRule, Options{}), batch: 5, each: true, counts: make([]int16, 5), waiting: []int{0, 1, 2, 3, 4}, began: time.Now()}
+		q.fails = func(offset int, _ time.Duration) bool { return offset < 3 }
+		q.work(q.fetch())
+		if took := time.Since(q.began); took != 5*workTime {
+			t.Errorf("the batch has taken %v, want no delay", took)
+		}
+	})
+}
+
 func TestOutagesAreSurvived(t *testing.T) {
 	t.Parallel()
-	for _, perSecond := range []int{1, 30, 200} {
+	for i, perSecond := range []int{1, 30, 200, 1, 30, 200} {
 		for rules, length := range map[string]time.Duration{delayRule: 2900 * time.Millisecond, doubleRule: 9900 * time.Millisecond} {
-			q := queue{batch: 500, perSecond: perSecond}
+			q := queue{batch: 500, perSecond: perSecond, each: i >= 3}
 			q.fails = func(_ int, at time.Duration) bool { return at%(20*time.Second) > 20*time.Second-length } // three in a row
 			if q, _ = simulate(t, rules, q, 60*perSecond); q.lost > 0 {
-				t.Errorf("%d records a second, %s: outages of %v lose %d records, want none", perSecond, rules, length, q.lost)
+				t.Errorf("%d records a second, commit of each %v, %s: outages of %v lose %d records, want none", perSecond, q.each, rules, length, q.lost)
 			}
 		}
 	}

@@ -59,9 +59,10 @@ type evaluation struct {
 	longestDelay func() time.Duration
 	givenBack    func() func(*policy.Partition) bool
 
-	verdict policy.Verdict
-	notes   []string
-	dryRuns map[*prepared]int // the latest of each rule in the verdict
+	verdict   policy.Verdict
+	notes     []string
+	delayedBy string            // the rule with the longest delay
+	dryRuns   map[*prepared]int // the latest of each rule in the verdict
 }
 
 // span is delivered records of one partition with the same acknowledgement and delivery count.
@@ -83,6 +84,7 @@ func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 	}
 	if e.verdict.DelayForward > 0 {
 		p.budgets.of(r).spend(r, e.verdict.DelayForward)
+		p.delays.WithLabelValues(e.delayedBy).Add(e.verdict.DelayForward.Seconds())
 	}
 	e.verdict.Reason = strings.Join(e.notes, "; ")
 	return e.verdict, nil
@@ -176,6 +178,10 @@ func (r *prepared) matches(s span, read func() (policy.Record, error)) (bool, er
 
 func (e *evaluation) apply(rule *prepared, s span) {
 	to := rule.Do.typeFor(s.Type)
+	isLast := rule.Do.Delay > 0 && e.isLast(s.count)
+	if isLast {
+		e.policy.budgets.of(e.request).noteLastFailure()
+	}
 	if s.Type == policy.Reject && to == policy.Release {
 		if why := e.againstRelease(s.count); why != "" {
 			e.skip(rule, s, why)
@@ -187,8 +193,9 @@ func (e *evaluation) apply(rule *prepared, s span) {
 		return
 	}
 	var delay time.Duration
-	if rule.Do.Delay > 0 && !e.isLast(s.count) {
-		delay = min(rule.Do.delayAt(s.count), e.longestDelay())
+	if rule.Do.Delay > 0 && !isLast {
+		owed := e.policy.budgets.of(e.request).stillOwed(rule.Do.delaysUpTo(s.count))
+		delay = min(rule.Do.delayAt(s.count), owed, e.longestDelay())
 	}
 	if to == s.Type && delay == 0 {
 		e.count(rule, s, notDelayed)
@@ -202,10 +209,14 @@ func (e *evaluation) apply(rule *prepared, s span) {
 		return
 	case changed:
 		e.verdict.Edits = append(e.verdict.Edits, policy.Edit{TopicID: s.TopicID, Partition: s.Index, First: s.First, Last: s.Last, Type: to, Reason: rule.reason})
-	case delayed:
+	}
+	if delay > 0 {
 		e.note(rule.reason + " delays the request")
 	}
-	e.verdict.DelayForward = max(e.verdict.DelayForward, delay)
+	if delay > e.verdict.DelayForward {
+		e.verdict.DelayForward = delay
+		e.delayedBy = rule.Name
+	}
 }
 
 // isLast reports whether a record is known not to come again. Its delay would then gain nothing.

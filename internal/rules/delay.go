@@ -21,6 +21,14 @@ func (d *Do) delayAt(count int16) time.Duration {
 	return delay
 }
 
+// delaysUpTo returns the sum of the delays of all deliveries up to a count.
+func (d *Do) delaysUpTo(count int16) (total time.Duration) {
+	for n := range min(count, highestLimit) {
+		total += min(d.delayAt(n+1), maxDelay)
+	}
+	return total
+}
+
 // leaseHolder is what the proxy puts into Request.Records.
 type leaseHolder interface {
 	policy.Leases
@@ -35,13 +43,17 @@ func longestDelay(r *policy.Request, b *budget) time.Duration {
 	}
 	longest := maxDelay
 	lock := time.Duration(math.MaxInt64) // of the group; a record that was renewed seems to have a longer one
+	var delivered time.Time
+	var redelivered bool
 	for i := range r.Partitions {
 		for _, a := range r.Partitions[i].Acquired {
+			delivered = later(delivered, a.Acquired)
+			redelivered = redelivered || a.DeliveryCount > 1
 			longest = min(longest, nearlyHalf(a.LockUntil.Sub(r.Received)))
 			lock = min(lock, a.LockUntil.Sub(a.Acquired))
 		}
 	}
-	var heldSince time.Time // when the oldest lock began of the records that the member has yet to work on
+	var other otherWork
 	protect := func(_ string, at policy.PartitionID, held policy.Acquisition) bool {
 		left := held.LockUntil.Sub(r.Received)
 		if left > 0 && !acknowledges(r, at, &held) {
@@ -49,10 +61,8 @@ func longestDelay(r *policy.Request, b *budget) time.Duration {
 			// the second half of their lock has none.
 			length := min(lock, held.LockUntil.Sub(held.Acquired))
 			longest = min(longest, nearlyHalf(left), left-length/2)
-			began := held.LockUntil.Add(-length)
-			inHand := held.Forwarded == 0 || held.Forwarded == policy.Renew
-			if inHand && (heldSince.IsZero() || began.Before(heldSince)) {
-				heldSince = began
+			if held.Forwarded == 0 || held.Forwarded == policy.Renew {
+				other.add(held.LockUntil.Add(-length), !redelivered && held.Acquired.Equal(delivered))
 			}
 		}
 		return true
@@ -61,8 +71,15 @@ func longestDelay(r *policy.Request, b *budget) time.Duration {
 		member.Leases(protect)
 		member.Everywhere().Leases(protect) // a member that waits for this answer works on nothing else
 	}
-	longest = min(longest, b.allows(r, heldSince))
+	longest = min(longest, b.allows(r, other))
 	return max(longest, 0).Truncate(time.Millisecond)
+}
+
+func (w *otherWork) add(lockBegan time.Time, sameBatch bool) {
+	if w.since.IsZero() || lockBegan.Before(w.since) {
+		w.since = lockBegan
+	}
+	w.sameBatch = w.sameBatch || sameBatch
 }
 
 // nearlyHalf leaves room for a timer that is late.

@@ -42,6 +42,7 @@ type Policy struct {
 
 	records *prometheus.CounterVec // rule, result
 	fetches *prometheus.CounterVec // likewise
+	delays  *prometheus.CounterVec // rule
 	broken  atomic.Bool            // the file cannot be used
 
 	stop     context.CancelFunc
@@ -68,6 +69,8 @@ func New(name string, config []byte, o Options) (*Policy, error) {
 		Help: "Records that a rule has matched, by what it did or why it did not."}, []string{"rule", "result"})
 	p.fetches = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "ackproxy_rule_fetches_total", ConstLabels: labels,
 		Help: "Fetches that a rule has matched: limited, or dry_run."}, []string{"rule", "result"})
+	p.delays = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "ackproxy_rule_delay_seconds_total", ConstLabels: labels,
+		Help: "Time for which a rule has held requests, and so their connections."}, []string{"rule"})
 	stale := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_rules_stale", ConstLabels: labels,
 		Help: "1 while the file of rules is broken or missing and earlier rules are in force, otherwise 0."}, func() float64 {
 		if p.broken.Load() {
@@ -76,13 +79,16 @@ func New(name string, config []byte, o Options) (*Policy, error) {
 		return 0
 	})
 	p.use(set)
-	return p, errors.Join(o.Metrics.Register(p.records), o.Metrics.Register(p.fetches), o.Metrics.Register(stale))
+	return p, errors.Join(o.Metrics.Register(p.records), o.Metrics.Register(p.fetches), o.Metrics.Register(p.delays), o.Metrics.Register(stale))
 }
 
 // use puts a set of rules in force.
 func (p *Policy) use(set *Set) {
 	p.prepare(set)
 	for _, r := range set.Rules { // Prometheus sees no increase in a series that begins at 1
+		if r.Do.Delay > 0 {
+			p.delays.WithLabelValues(r.Name)
+		}
 		if r.LimitsFetches() {
 			p.fetches.WithLabelValues(r.Name, fetchResult(p.IsDry(&r)))
 		} else {
@@ -97,6 +103,7 @@ func (p *Policy) use(set *Set) {
 	for _, r := range old.Rules {
 		if !slices.ContainsFunc(set.Rules, func(kept Rule) bool { return kept.Name == r.Name }) {
 			p.records.DeletePartialMatch(prometheus.Labels{"rule": r.Name})
+			p.delays.DeleteLabelValues(r.Name)
 			p.fetches.DeletePartialMatch(prometheus.Labels{"rule": r.Name})
 		}
 	}
