@@ -14,33 +14,40 @@ import (
 )
 
 // A delay stops the member's whole connection. While all its work fails, that costs nothing. Otherwise good records wait, and a
-// record that always fails would cost them a delay in each of its deliveries. So a member that also accepts has a budget.
+// record that always fails would cost them a delay in each of its deliveries. At first the two look alike: a run of records fails
+// without an Accept. So a member that also accepts has three accounts for delays, by the evidence for an outage. Records that
+// always fail can empty the first two, and still leave the third for an outage. Only a long run needs none.
 const (
-	// smallBudget is how long a member may be delayed at once while few of its records fail.
+	noRun = iota // the request is about no record of the present run
+	oneRecord
+	several
+	accounts
+)
+
+// refillShare is the part of the time that the delays of each account may take in the long run. Idle time refills all in full.
+var refillShare = [accounts]float64{noRun: 0.025, oneRecord: 0.025, several: 0.05}
+
+const (
+	// smallBudget is the size of the account noRun while few records fail. The others have what one record needs to survive.
 	smallBudget = time.Second
 	// fullBudget applies if so many fail that a part of the work may be down, or if the member has had nothing to do.
 	fullBudget   = maxDelay
 	manyFailures = 0.04
 	longIdle     = 500 * time.Millisecond
-	// refillShare is the part of the time that delays may take in the long run. Idle time refills the budget in full.
-	refillShare = 0.025
 	// roundTrip is the part of a wait for records that is not idle time.
 	roundTrip = 200 * time.Millisecond
-	// shortestDelay keeps the budget from being spent in pieces that help no record.
+	// shortestDelay keeps an account from being spent in pieces that help no record.
 	shortestDelay = 250 * time.Millisecond
 
-	// A run of failed first deliveries without an Accept counts as an outage, whose delays have no budget. One record is enough,
-	// and one more for each debtPerRecord that was spent in vain, up to longRun.
-	debtPerRecord = 500 * time.Millisecond
-	longRun       = 10
-	// Bad records can come in runs, too. That shows only afterwards: they use up their deliveries, and none recovers. For
-	// badRunMemory, only a longer run then counts as an outage.
+	// longRun is how many first deliveries must fail in a row for delays without a limit. They keep an outage from burning a backlog.
+	longRun = 10
+	// Bad records can come in runs, too. That shows only afterwards: the next Accept is not for a record that has failed. For
+	// badRunMemory, a run must then be twice as long.
 	badRunMemory = 10 * time.Minute
-	maxDebt      = 30 * time.Second
 
 	// The share of failures is that of about the last second, and counts for little below sampleSize records.
 	halfLife   = time.Second
-	sampleSize = 20
+	sampleSize = 30
 
 	maxBudgets = 1 << 14 // members; one that is forgotten starts anew
 	maxDelays  = 64      // that a budget remembers one by one
@@ -93,23 +100,26 @@ type budget struct {
 	updated   time.Time
 	busyUntil time.Time // its latest request, or the end of its latest delay
 
-	accepts       bool          // it has accepted a record
-	first, failed float64       // its recent first deliveries, and those of them that have failed
-	debt          time.Duration // delays that have held up good records
+	accepts       bool    // it has accepted a record
+	first, failed float64 // its recent first deliveries, and those of them that have failed
+	spent         [accounts]time.Duration
 
-	badRun   int64 // the longest run of bad records
+	badRun   int64 // the length of the longest run of bad records
 	badRunAt time.Time
 
-	// These count since the latest Accept.
-	runLength  int64      // first deliveries that have failed
-	run        []recordID // the first longRun of them
-	lost       bool       // a record has failed in its last delivery, after delays without a budget
-	idle       time.Duration
-	outage     time.Duration // delays without a budget
-	sinceFirst time.Duration // those since the latest first delivery that has failed
-	outageHits int           // their number
-
+	run    run
 	delays []pastDelay // the oldest first
+}
+
+// run is what has happened since a member's latest Accept.
+type run struct {
+	length  int64      // first deliveries that have failed
+	records []recordID // the first longRun of them
+	lost    bool       // since the first of them, a record has failed in its last delivery
+
+	idle       time.Duration
+	spent      [accounts]time.Duration
+	sinceFirst time.Duration // the delays since the latest first delivery that has failed
 }
 
 type recordID struct {
@@ -170,29 +180,17 @@ func (b *budget) note(r *policy.Request) {
 		b.endRun(acceptedAgain)
 	}
 	if failureCount > 0 {
-		b.sinceFirst = 0
+		b.run.sinceFirst = 0
 	}
-	b.runLength += failureCount
-	b.run = append(b.run, failures[:min(len(failures), longRun-len(b.run))]...)
+	b.run.length += failureCount
+	b.run.records = append(b.run.records, failures[:min(len(failures), longRun-len(b.run.records))]...)
 }
 
 // noteLastFailure notes that a record has failed, and will not come again.
 func (b *budget) noteLastFailure() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.lost = b.lost || b.outage > 0
-}
-
-// stillOwed returns how much of the delays of a record's deliveries so far has yet to pass. Brokers deliver records one by one
-// when they near their limit, and each would be delayed anew. Once records are being lost all the same, the delays of the others
-// count for it, too.
-func (b *budget) stillOwed(total time.Duration) time.Duration {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if !b.lost {
-		return total
-	}
-	return max(0, total-b.sinceFirst)
+	b.run.lost = b.run.length > 0
 }
 
 // advance refills the budget for the time up to a request.
@@ -205,8 +203,10 @@ func (b *budget) advance(r *policy.Request) {
 	}
 	idle := max(0, delivered.Sub(b.busyUntil)-roundTrip)
 	elapsed := max(0, r.Received.Sub(b.updated))
-	b.idle += idle
-	b.debt = max(0, b.debt-idle-time.Duration(float64(elapsed)*refillShare))
+	b.run.idle += idle
+	for i, share := range refillShare {
+		b.spent[i] = max(0, b.spent[i]-idle-time.Duration(float64(elapsed)*share))
+	}
 	decay := math.Exp2(-float64(elapsed) / float64(halfLife))
 	b.first *= decay
 	b.failed *= decay
@@ -217,42 +217,56 @@ func (b *budget) advance(r *policy.Request) {
 	b.busyUntil = later(b.busyUntil, r.Received)
 }
 
-// endRun is for an Accept. The delays since the last one become debt, unless they have bridged a true outage. recovered says that
-// a record was accepted that had failed before.
+// endRun is for an Accept. recovered says that a record was accepted that had failed before.
 func (b *budget) endRun(recovered bool) {
-	wereBad := b.lost && !recovered
-	if wereBad {
-		b.badRun = max(b.badRun, b.runLength)
+	switch r := &b.run; {
+	case !recovered && r.length >= longRun:
+		b.badRun = max(b.badRun, r.length)
 		b.badRunAt = b.updated
-	}
-	wasOutage := b.runLength >= longRun && !wereBad || recovered && b.outageHits > 1 // other members may get the records that recover
-	if !wasOutage {
-		b.debt = min(b.debt+b.outage, maxDebt)
+	case recovered && !r.lost && r.length > 1: // an outage was bridged, and the next may come soon
+		for i := range b.spent {
+			b.spent[i] = max(0, b.spent[i]-r.spent[i])
+		}
 	}
 	b.accepts = true
-	b.lost = false
-	b.sinceFirst = 0
-	b.runLength = 0
-	b.run = b.run[:0]
-	b.idle = 0
-	b.outage = 0
-	b.outageHits = 0
+	b.run = run{records: b.run.records[:0]}
 }
 
-// inOutage reports whether all work seems to fail, and a request is about that.
-func (b *budget) inOutage(r *policy.Request) bool {
-	switch {
-	case !b.accepts || b.hasLongRun():
-		return true
-	case b.runLength <= max(b.badRun, int64(b.debt/debtPerRecord)):
-		return false
-	}
-	return slices.ContainsFunc(b.run, func(id recordID) bool {
+func (b *budget) hasLongRun() bool { return b.run.length >= max(longRun, 2*b.badRun) }
+
+// continuesRun reports whether a request is about a record that has failed since the latest Accept.
+func (b *budget) continuesRun(r *policy.Request) bool {
+	return b.run.length >= longRun || slices.ContainsFunc(b.run.records, func(id recordID) bool {
 		return acknowledges(r, id.partition, &policy.Acquisition{First: id.offset, Last: id.offset})
 	})
 }
 
-func (b *budget) hasLongRun() bool { return b.runLength >= longRun && b.runLength > b.badRun }
+// grant is a delay that a budget allows.
+type grant struct {
+	delay   time.Duration
+	account int // accounts: none
+}
+
+// fullestAccount returns the most that a request can get from one account. whole is what one record needs to survive.
+func (b *budget) fullestAccount(r *policy.Request, whole time.Duration, other otherWork) grant {
+	size := smallBudget
+	if b.run.idle >= longIdle || b.failed >= manyFailures*(b.first+sampleSize) {
+		size = fullBudget
+	}
+	best := grant{size - b.spent[noRun], noRun}
+	aboutToShow := b.run.length == 1 && !other.since.IsZero() // whether more than one record fails
+	if !b.continuesRun(r) || aboutToShow {
+		return best
+	}
+	account := oneRecord
+	if b.run.length > 1 {
+		account = several
+	}
+	if left := whole - b.spent[account]; left >= best.delay {
+		return grant{left, account}
+	}
+	return best
+}
 
 // otherWork describes the records that a member holds beside those of a request, and has yet to acknowledge.
 type otherWork struct {
@@ -260,28 +274,34 @@ type otherWork struct {
 	sameBatch bool      // some came with those of the request, and all of that are first deliveries
 }
 
-// allows returns for how long a request may be delayed.
-func (b *budget) allows(r *policy.Request, other otherWork) time.Duration {
+// allow returns the delay that a request gets for a record with a delivery count.
+func (b *budget) allow(r *policy.Request, do *Do, count int16, other otherWork) grant {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	// The rest of the batch is about to show whether all work fails. A delay would hold up its Accepts, and shorten its lock.
-	if other.sameBatch && !b.hasLongRun() {
-		return 0
+	if other.sameBatch && b.run.length < longRun {
+		return grant{}
 	}
-	left := maxDelay
-	if !b.inOutage(r) {
-		left = smallBudget - b.debt
-		if b.idle >= longIdle || b.failed >= manyFailures*(b.first+sampleSize) {
-			left = fullBudget - b.debt
-		}
+	var g grant
+	onlyFails := !b.accepts && b.run.length != 1 // a budget begins with a failure, so one record says nothing yet
+	if onlyFails || b.hasLongRun() {
+		g = grant{maxDelay, accounts}
+	} else {
+		g = b.fullestAccount(r, do.delaysUpTo(max(count, policy.DefaultDeliveryLimit-1)), other)
+	}
+	// Brokers deliver records one by one when they near their limit, and each would be delayed anew. Once records are being lost
+	// all the same, the delays of the others count for it, too.
+	if b.run.lost {
+		g.delay = min(g.delay, do.delaysUpTo(count)-b.run.sinceFirst)
 	}
 	if !other.since.IsZero() {
-		left = min(left, maxDelay-b.delayedSince(other.since))
+		g.delay = min(g.delay, maxDelay-b.delayedSince(other.since))
 	}
-	if left < shortestDelay {
-		left = 0
+	if g.delay < min(shortestDelay, do.Delay) {
+		g.delay = 0
 	}
-	return left + b.running(r.Received)
+	g.delay = min(g.delay+b.running(r.Received), do.delayAt(count))
+	return g
 }
 
 // running returns what is left of the delays on the member's other connections. A delay beside them costs nothing more.
@@ -300,20 +320,19 @@ func (b *budget) delayedSince(t time.Time) (total time.Duration) {
 }
 
 // spend counts the delay of a request.
-func (b *budget) spend(r *policy.Request, delay time.Duration) {
+func (b *budget) spend(r *policy.Request, g grant) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	delay := g.delay
 	added := delay - b.running(r.Received)
 	if added <= 0 {
 		return
 	}
-	if b.inOutage(r) {
-		b.outage += added
-		b.sinceFirst += added
-		b.outageHits++
-	} else {
-		b.debt += added
+	if g.account < accounts {
+		b.spent[g.account] += added
+		b.run.spent[g.account] += added
 	}
+	b.run.sinceFirst += added
 	end := r.Received.Add(delay)
 	b.busyUntil = later(b.busyUntil, end.Add(delay/10)) // the empty answer of a delayed fetch waits, too
 	if len(b.delays) == maxDelays {                     // the sum stays right for a lock that is older than both

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -24,11 +25,12 @@ type queue struct {
 	waiting  []int
 	lost     int
 	accepted int
+	took     time.Duration // until the last Accept
 }
 
 const workTime, roundTripTime = time.Millisecond, 5 * time.Millisecond
 
-func (q *queue) run(records int) time.Duration {
+func (q *queue) run(records int) {
 	q.began = time.Now()
 	for q.lost+q.accepted < records {
 		arrived := records
@@ -42,7 +44,6 @@ func (q *queue) run(records int) time.Duration {
 		time.Sleep(roundTripTime)
 		q.work(q.fetch())
 	}
-	return time.Since(q.began)
 }
 
 func (q *queue) fetch() (held holder) {
@@ -81,6 +82,7 @@ func (q *queue) acknowledge(done, held holder) {
 		case !q.fails(int(a.First), time.Since(q.began)):
 			ack = policy.Accept
 			q.accepted++
+			q.took = time.Since(q.began)
 		case a.DeliveryCount == policy.DefaultDeliveryLimit:
 			q.lost++
 		default:
@@ -107,13 +109,13 @@ const (
 	doubleRule = "rules: [{name: retry, match: {type: [reject, release]}, do: {change: release, delay: 1s, double: true}}]"
 )
 
-// simulate runs a queue, and returns it with its duration.
-func simulate(t *testing.T, rules string, q queue, records int) (_ queue, took time.Duration) {
+// simulate runs a queue, and returns it with the time that its good records have taken.
+func simulate(t *testing.T, rules string, q queue, records int) (queue, time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		q.rig = newRig(t, rules, Options{})
-		took = q.run(records)
+		q.run(records)
 	})
-	return q, took
+	return q, q.took
 }
 
 var shapes = map[string]queue{
@@ -139,16 +141,15 @@ func TestRecordsThatAlwaysFailCostLittle(t *testing.T) {
 	}
 }
 
-// Every fifth upload of 20 records is bad. The first looks like an outage.
+// Each tenth upload of 20 records is bad. The first looks like an outage, and the next few may be one.
 func TestRunsOfBadRecordsCostLittle(t *testing.T) {
 	t.Parallel()
-	for _, batch := range []int{10, 500} {
-		q := queue{batch: batch, fails: func(offset int, _ time.Duration) bool { return offset%100 >= 80 }}
-		_, direct := simulate(t, "rules: []", q, 12_000)
-		for rules, firstRun := range map[string]time.Duration{delayRule: 8 * time.Second, doubleRule: 22 * time.Second} {
-			if _, took := simulate(t, rules, q, 12_000); direct.Seconds()/(took-firstRun).Seconds() < 0.8 {
-				t.Errorf("batches of %d, %s: %v, want about %v, and %v for the first run", batch, rules, took, direct, firstRun)
-			}
+	const once = 20 * time.Second
+	for _, q := range []queue{{batch: 10}, {batch: 500}, {batch: 500, each: true}, {batch: 500, perSecond: 200}} {
+		q.fails = func(offset int, _ time.Duration) bool { return offset%200 >= 100 && offset%200 < 120 }
+		_, direct := simulate(t, "rules: []", q, 6000)
+		if _, took := simulate(t, delayRule, q, 6000); took-once > direct*5/4 {
+			t.Errorf("batches of %d, commit of each %v: %v, want little more than %v, and %v once", q.batch, q.each, took, direct, once)
 		}
 	}
 }
@@ -193,14 +194,32 @@ func TestOutagesAreSurvived(t *testing.T) {
 	}
 }
 
-func TestOutageBesideRecordsThatAlwaysFail(t *testing.T) {
+func TestOutageAfterBadRecords(t *testing.T) {
 	t.Parallel()
-	q := queue{batch: 500, perSecond: 200}
-	q.fails = func(offset int, at time.Duration) bool {
-		return offset%50 == 0 || at > 20*time.Second && at < 23*time.Second
-	}
-	if q, _ = simulate(t, delayRule, q, 6000); q.lost > 6000/50 {
-		t.Errorf("%d records are lost, want only the %d that always fail", q.lost, 6000/50)
+	for name, q := range shapes {
+		for kind, isBad := range map[string]func(int) bool{
+			"2 %":        func(offset int) bool { return offset%50 == 25 },
+			"one upload": func(offset int) bool { return offset >= 100 && offset < 130 },
+		} {
+			var began time.Duration
+			goodFailures := map[int]int{}
+			q.fails = func(offset int, at time.Duration) bool {
+				if began == 0 && offset >= 1010 {
+					began = at
+				}
+				inOutage := began > 0 && at < began+2900*time.Millisecond
+				if inOutage && !isBad(offset) {
+					goodFailures[offset]++
+				}
+				return inOutage || isBad(offset)
+			}
+			simulate(t, delayRule, q, 2000)
+			maps.DeleteFunc(goodFailures, func(_, n int) bool { return n < policy.DefaultDeliveryLimit })
+			// One record alone cannot be told from a bad one.
+			if mayLose := map[bool]int{true: 1}[q.batch == 1]; len(goodFailures) > mayLose {
+				t.Errorf("%s, %s bad: an outage loses %d good records, want %d at most", name, kind, len(goodFailures), mayLose)
+			}
+		}
 	}
 }
 

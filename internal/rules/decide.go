@@ -56,12 +56,13 @@ type evaluation struct {
 	policy       *Policy
 	request      *policy.Request
 	limit        func() policy.DeliveryLimit
-	longestDelay func() time.Duration
+	longestDelay func() (time.Duration, otherWork)
 	givenBack    func() func(*policy.Partition) bool
 
 	verdict   policy.Verdict
 	notes     []string
-	delayedBy string            // the rule with the longest delay
+	granted   grant             // the longest delay
+	delayedBy string            // its rule
 	dryRuns   map[*prepared]int // the latest of each rule in the verdict
 }
 
@@ -76,14 +77,14 @@ type span struct {
 func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict, error) {
 	e := evaluation{policy: p, request: r, dryRuns: map[*prepared]int{}}
 	e.limit = sync.OnceValue(func() policy.DeliveryLimit { return p.options.Limit(ctx, string(r.GroupID)) })
-	e.longestDelay = sync.OnceValue(func() time.Duration { return longestDelay(r, p.budgets.of(r)) })
+	e.longestDelay = sync.OnceValues(func() (time.Duration, otherWork) { return longestDelay(r) })
 	e.givenBack = sync.OnceValue(func() func(*policy.Partition) bool { return givenBack(r) })
 	set := p.set.Load()
 	for i := range r.Partitions {
 		e.partition(ctx, set, &r.Partitions[i])
 	}
 	if e.verdict.DelayForward > 0 {
-		p.budgets.of(r).spend(r, e.verdict.DelayForward)
+		p.budgets.of(r).spend(r, e.granted)
 		p.delays.WithLabelValues(e.delayedBy).Add(e.verdict.DelayForward.Seconds())
 	}
 	e.verdict.Reason = strings.Join(e.notes, "; ")
@@ -192,11 +193,11 @@ func (e *evaluation) apply(rule *prepared, s span) {
 		e.skip(rule, s, notFailed)
 		return
 	}
-	var delay time.Duration
+	var granted grant
 	if rule.Do.Delay > 0 && !isLast {
-		owed := e.policy.budgets.of(e.request).stillOwed(rule.Do.delaysUpTo(s.count))
-		delay = min(rule.Do.delayAt(s.count), owed, e.longestDelay())
+		granted = e.allowDelay(&rule.Do, s.count)
 	}
+	delay := granted.delay
 	if to == s.Type && delay == 0 {
 		e.count(rule, s, notDelayed)
 		return
@@ -215,8 +216,20 @@ func (e *evaluation) apply(rule *prepared, s span) {
 	}
 	if delay > e.verdict.DelayForward {
 		e.verdict.DelayForward = delay
+		e.granted = granted
 		e.delayedBy = rule.Name
 	}
+}
+
+// allowDelay returns the delay that the locks and the member's budget leave for a record.
+func (e *evaluation) allowDelay(do *Do, count int16) grant {
+	longest, other := e.longestDelay()
+	if longest == 0 {
+		return grant{}
+	}
+	g := e.policy.budgets.of(e.request).allow(e.request, do, count, other)
+	g.delay = min(g.delay, longest).Truncate(time.Millisecond)
+	return g
 }
 
 // isLast reports whether a record is known not to come again. Its delay would then gain nothing.

@@ -36,12 +36,13 @@ type leaseHolder interface {
 	Everywhere() policy.Leases
 }
 
-// longestDelay returns how long after its arrival a request may be forwarded. A delay holds the whole connection.
-func longestDelay(r *policy.Request, b *budget) time.Duration {
+// longestDelay returns how long after its arrival the locks let a request be forwarded, and what else its member holds. A delay
+// holds the whole connection.
+func longestDelay(r *policy.Request) (longest time.Duration, other otherWork) {
 	if r.ClosesSession() || r.RenewAck || slices.ContainsFunc(r.Partitions, accepts) {
-		return 0
+		return 0, other
 	}
-	longest := maxDelay
+	longest = maxDelay
 	lock := time.Duration(math.MaxInt64) // of the group; a record that was renewed seems to have a longer one
 	var delivered time.Time
 	var redelivered bool
@@ -53,7 +54,6 @@ func longestDelay(r *policy.Request, b *budget) time.Duration {
 			lock = min(lock, a.LockUntil.Sub(a.Acquired))
 		}
 	}
-	var other otherWork
 	protect := func(_ string, at policy.PartitionID, held policy.Acquisition) bool {
 		left := held.LockUntil.Sub(r.Received)
 		if left > 0 && !acknowledges(r, at, &held) {
@@ -71,8 +71,7 @@ func longestDelay(r *policy.Request, b *budget) time.Duration {
 		member.Leases(protect)
 		member.Everywhere().Leases(protect) // a member that waits for this answer works on nothing else
 	}
-	longest = min(longest, b.allows(r, other))
-	return max(longest, 0).Truncate(time.Millisecond)
+	return max(longest, 0), other
 }
 
 func (w *otherWork) add(lockBegan time.Time, sameBatch bool) {
