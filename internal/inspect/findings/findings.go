@@ -135,3 +135,5 @@ func (f Finding) withCause(cause ledger.Cause, records int64) Finding {
 func (f *Finding) addEvidence(format string, args ...any) {
 	f.Evidence = append(f.Evidence, fmt.Sprintf(format, args...))
 }
+
+func (f *Finding) advise(text string) { f.Advice = strings.TrimSpace(f.Advice + " " + text) }

@@ -80,7 +80,7 @@ func (l *FetchLimit) sentences(now time.Time) string {
 	}
 	during := ledger.Span{Ongoing: l.State == limitlog.InForce}
 	if l.Leave && !l.DryRun {
-		text += " " + tense(during, "They are out of the group, so that others get their partitions.", "They were out of the group meanwhile.")
+		text += " " + tense(during, "They are out of the group.", "They were out of the group meanwhile.")
 	}
 	if others := int64(len(l.NotOn)); others > 0 && !l.Leave {
 		text += fmt.Sprintf(" %s %s the group without it.", few(quoted(l.NotOn)), tense(during, verb(others, "serves", "serve"), "served"))
@@ -171,12 +171,30 @@ func limits(v *ledger.View, rows map[*ledger.Topic]*Topic) (all []FetchLimit, fo
 			continue
 		}
 		described := DescribeLimit(l, v.Now)
+		if l.Leave && !l.DryRun && l.State == limitlog.InForce {
+			described.Text += unreadTopics(v, l.Group, byGroup[l.Group])
+		}
 		all = append(all, described)
 		if !l.DryRun {
 			found = append(found, limitFinding(v, &described, ledger.SpanOfLimit(l), byGroup[l.Group]))
 		}
 	}
 	return all, found
+}
+
+// unreadTopics returns a further sentence about a take-out, if it leaves topics without a member.
+func unreadTopics(v *ledger.View, group string, rows []*Topic) string {
+	var topics []string
+	for _, t := range rows {
+		if !t.Deleted {
+			topics = append(topics, t.Topic)
+		}
+	}
+	unread := withoutReader(v, group, topics, nil)
+	if len(unread) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" No other member is known to read %s.", few(quoted(unread)))
 }
 
 func limitFinding(v *ledger.View, l *FetchLimit, during ledger.Span, topics []*Topic) Finding {

@@ -27,9 +27,8 @@ func suggestFetchRule(v *ledger.View, f *Finding, r remedy) {
 	if !f.span.Ongoing || r.isInForce(v, f.Group) {
 		return
 	}
-	advise := func(text string) { f.Advice = strings.TrimSpace(f.Advice + " " + text) }
 	if old := v.ProxiesWithoutFetchRules(f.Group); len(old) > 0 {
-		advise(fmt.Sprintf("From ackproxy 0.8.0 on, a rule can stop this. Upgrade %s first: an older proxy refuses the whole file.", few(quoted(old))))
+		f.advise(fmt.Sprintf("From ackproxy 0.8.0 on, a rule can stop this. Upgrade %s first: an older proxy refuses the whole file.", few(quoted(old))))
 		return
 	}
 	match := key("group", f.Group) + ", type: fetch"
@@ -39,15 +38,15 @@ func suggestFetchRule(v *ledger.View, f *Finding, r remedy) {
 		match += ", " + s.keys
 	}
 	if !selects || !isLiteral(f.Group) {
-		advise("No rule is suggested, because none is known to select just these members.")
+		f.advise("No rule is suggested, because none is known to select just these members.")
 		return
 	}
 	do := "pause: true"
 	if r.maxRecords > 0 {
 		do = fmt.Sprint("max_records: ", r.maxRecords)
 	}
-	advise("The following rule would " + r.effect)
-	advise(s.caveat)
+	f.advise("The following rule would " + r.effect)
+	f.advise(s.caveat)
 	unique := uint16(crc32.ChecksumIEEE([]byte(match + do))) // a file may have the rules of several findings
 	f.Rule = fmt.Sprintf("{name: %s-%04x, match: {%s}, do: {%s}}", r.name, unique, match, do)
 }
@@ -85,18 +84,21 @@ func allWorkFails(w *ledger.Work, during ledger.Span) bool {
 	return unaccepted.Rate() >= almostAll && !slices.ContainsFunc(w.Series, works)
 }
 
-// suggestRemoval is for a pod that stands out. It needs a peer that can take over.
+// suggestRemoval is for a pod that stands out. Each of its topics needs a peer that can take over.
 func suggestRemoval(v *ledger.View, f *Finding, series []*ledger.Series) {
 	r := remedy{name: "take-out", members: membersOf(series), effect: "take it out of the group, so that its peers get its partitions."}
 	if f.Or != "" {
 		r.effect += " If the trouble moves to the peer that takes over, it is in the records: remove the rule then."
 	}
-	isPeer := func(s *ledger.Series) bool {
-		return !slices.Contains(r.members, s.Member) && !v.IsGone(s.Member) && !v.IsUnlisted(s.Member)
+	if !f.span.Ongoing || r.isInForce(v, f.Group) {
+		return
 	}
-	if slices.ContainsFunc(v.Series[series[0].Topic], isPeer) {
+	unread := withoutReader(v, f.Group, topicsReadBy(v, r.members), r.members)
+	if len(unread) == 0 {
 		suggestFetchRule(v, f, r)
+		return
 	}
+	f.advise(fmt.Sprintf("No rule to take it out is suggested, because no other member is known to read %s.", few(quoted(unread))))
 }
 
 func membersOf(series []*ledger.Series) (members []*ledger.Member) {

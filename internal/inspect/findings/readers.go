@@ -1,0 +1,76 @@
+package findings
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
+)
+
+// This file tells who is left to read a topic when members are taken out of their group.
+
+// listedMembers returns the members of a group, if the brokers have told them.
+func listedMembers(v *ledger.View, group string) (members []sharelag.Member, known bool) {
+	if v.Brokers == nil || v.Brokers.Groups[group] == nil {
+		return nil, false
+	}
+	g := v.Brokers.Groups[group]
+	return g.Members, g.Described
+}
+
+// topicsReadBy returns the topics from which some members have had records, or to which they subscribe.
+func topicsReadBy(v *ledger.View, members []*ledger.Member) []string {
+	topics := map[string]bool{}
+	for _, m := range members {
+		for _, s := range m.Series {
+			if !v.Deleted[s.Topic] {
+				topics[s.Topic.Title()] = true
+			}
+		}
+	}
+	listed, _ := listedMembers(v, members[0].Group)
+	for _, m := range listed {
+		if hasMember(members, m.ID) {
+			for _, topic := range m.Subscribed {
+				topics[topic] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(topics))
+}
+
+func hasMember(members []*ledger.Member, id string) bool {
+	return slices.ContainsFunc(members, func(m *ledger.Member) bool { return m.ID == id })
+}
+
+// withoutReader returns those of some topics for which no member is known, but for the leaving ones and those that a
+// rule has taken out.
+func withoutReader(v *ledger.View, group string, topics []string, leaving []*ledger.Member) []string {
+	takeOuts := slices.DeleteFunc(slices.Clone(v.LimitsByGroup[group]), func(l *limitlog.Limit) bool {
+		return !l.Leave || l.State != limitlog.InForce
+	})
+	read := map[string]bool{}
+	listed, known := listedMembers(v, group)
+	for i := range listed {
+		m := &listed[i]
+		// A member that keeps restarting is listed under an id that the log does not have yet.
+		mayBeSuccessor := !hasMember(v.ByGroup[group], m.ID) && slices.ContainsFunc(leaving, func(o *ledger.Member) bool { return o.Client.ID == m.ClientID })
+		takenOut := slices.ContainsFunc(takeOuts, func(l *limitlog.Limit) bool { return appliesToListed(v, l, m) })
+		if !hasMember(leaving, m.ID) && !mayBeSuccessor && !takenOut {
+			for _, topic := range m.Subscribed {
+				read[topic] = true
+			}
+		}
+	}
+	for _, m := range v.ByGroup[group] {
+		takenOut := slices.ContainsFunc(takeOuts, func(l *limitlog.Limit) bool { return v.Applies(l, m, v.Present()) })
+		if !known && !hasMember(leaving, m.ID) && !v.IsGone(m) && !takenOut {
+			for _, s := range m.Series {
+				read[s.Topic.Title()] = true
+			}
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return read[topic] })
+}

@@ -1,0 +1,76 @@
+package findings
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+func readsMail(m Consumer, w *traffic) {
+	m.Topic = "mail"
+	w.work(m, 0, 100, 2, 10, 0)
+}
+
+func listed(pod string, topics ...string) sharelag.Member {
+	return sharelag.Member{ID: "member-of-" + pod, ClientID: "worker", Subscribed: topics}
+}
+
+// pod-0 stands out in orders.
+func TestTakeOutLeavesEachTopicAReader(t *testing.T) {
+	t.Parallel()
+	const suggested, noMailReader = "would take it out", "no other member is known to read mail"
+	for name, c := range map[string]struct {
+		mailReaders, takenOut []string
+		members               []sharelag.Member // nil if the brokers were not asked
+		want                  string
+	}{
+		"the only reader of mail": {mailReaders: []string{"pod-0"}, want: noMailReader},
+		"a peer reads mail, too":  {mailReaders: []string{"pod-0", "pod-1"}, want: suggested},
+		"that peer is taken out":  {mailReaders: []string{"pod-0", "pod-1"}, takenOut: []string{"pod-1"}, want: noMailReader},
+		"all peers are taken out": {takenOut: []string{"pod-1", "pod-2"}, want: "no other member is known to read orders"},
+		"only the brokers know of mail": {
+			members: []sharelag.Member{listed("pod-0", "orders", "mail"), listed("pod-1", "orders")}, want: noMailReader},
+		"only the brokers know of the peer": {mailReaders: []string{"pod-0"},
+			members: []sharelag.Member{listed("pod-0", "orders", "mail"), listed("pod-1", "orders", "mail")}, want: suggested},
+		"an unknown member may be its successor": {mailReaders: []string{"pod-0"},
+			members: []sharelag.Member{listed("pod-0", "orders", "mail"), listed("pod-1", "orders"), listed("new", "mail")}, want: noMailReader},
+	} {
+		l, mail := badPod(func(int, *Consumer) {}), newTraffic(2)
+		for _, pod := range c.mailReaders {
+			readsMail(l.Member(pod), mail)
+		}
+		for _, pod := range c.takenOut {
+			l.Member(pod).Limited(100, 100, event.ReasonRule, PodByRule)
+		}
+		var outside ledger.Outside
+		if c.members != nil {
+			outside = standing{at: 100}.brokers(l.Member("pod-0"))
+			outside.Brokers.Groups["billing"].Members = c.members
+		}
+		found := ofKind(reportOn(l.String(), ledger.Options{}, outside), Outlier)
+		if len(found) != 1 || !strings.Contains(found[0].Advice, c.want) || (found[0].Rule != "") != (c.want == suggested) {
+			t.Errorf("%s: want one outlier with the advice %q, and a rule only if that suggests one; got %+v", name, c.want, found)
+		}
+	}
+}
+
+func TestTakeOutNamesTopicsWithoutAReader(t *testing.T) {
+	t.Parallel()
+	for mailReader, want := range map[string]string{
+		"pod-0": "They are out of the group. No other member is known to read mail.",
+		"pod-1": "They are out of the group.",
+	} {
+		l := badPod(func(int, *Consumer) {})
+		readsMail(l.Member(mailReader), newTraffic(2))
+		l.Member("pod-0").Limited(100, 100, event.ReasonRule, PodByRule)
+		r := reportOn(l.String(), ledger.Options{}, ledger.Outside{})
+		if got := r.Limits[0].Text; !strings.HasSuffix(got, want) {
+			t.Errorf("%s reads mail: got %q, want it to end with %q", mailReader, got, want)
+		}
+	}
+}
