@@ -57,7 +57,29 @@ func (b *backlog) limitsExplain(v *ledger.View, partition *int32) bool {
 		}
 		holders++
 	}
-	return holders > 0 || b.assigned == 0 && slices.ContainsFunc(recent, func(l *limitlog.Limit) bool { return l.Leave })
+	return holders > 0 || b.assigned == 0 && allTakenOut(v, b.topic, recent)
+}
+
+// allTakenOut reports whether some limits have taken out each member that a topic had when they began, or has had since.
+func allTakenOut(v *ledger.View, t *ledger.Topic, limits []*limitlog.Limit) (all bool) {
+	var began int64
+	for _, l := range limits {
+		if l.Leave {
+			began = ledger.Earliest(began, l.From)
+		}
+	}
+	for _, s := range v.Series[t] {
+		m := s.Member
+		takesOut := func(l *limitlog.Limit) bool { return l.Leave && v.Applies(l, m, ledger.SpanOfLimit(l)) }
+		leftBefore := v.IsGone(m) && max(m.LastSeen, m.ClosedAt) < began
+		switch {
+		case slices.ContainsFunc(limits, takesOut):
+			all = true
+		case !leftBefore:
+			return false
+		}
+	}
+	return all
 }
 
 // appliesToListed reports whether a limit applies to a member that the brokers list. It may have had no delivery in the log.

@@ -59,6 +59,16 @@ func TestLimitExplainsABacklog(t *testing.T) {
 			want: "limited:rule behind:not_fetching"},
 		"the only member is taken out": {write: func(a Consumer) { a.Limited(100, 300, rule, PodByRule) }, noMembers: true,
 			want: "limited:rule", text: "out of the group"},
+		"one is taken out, and the other has stopped": {write: func(a Consumer) {
+			a.Member("pod-b").Limited(90, 300, rule, PodByRule)
+			a.Close(101, Accepted)
+		}, noMembers: true, want: "limited:rule behind:no_members", text: "No other member is known to read orders."},
+		"the successor of a stopped member is taken out": {write: func(a Consumer) {
+			a.Close(101, Accepted)
+			b := a.Member("pod-b")
+			b.Deliver(110, 1000, 1000, 1).Ack(111, "accept")
+			b.Limited(120, 300, rule, PodByRule)
+		}, noMembers: true, want: "limited:rule"},
 		"the members have died in a pause": {write: func(a Consumer) { a.Limited(100, 300, rule, PauseByRule) }, noMembers: true,
 			want: "limited:rule behind:no_members"},
 	} {

@@ -75,5 +75,3 @@ func (u *Undelivered) isLimited(test func(*limitlog.Limit) bool) bool {
 }
 
 func pausesGroup(l *limitlog.Limit) bool { return l.Pause && l.CoversGroup() }
-
-func takesMembersOut(l *limitlog.Limit) bool { return l.Leave }

@@ -23,7 +23,7 @@ const (
 	NoSuchGroup     Reason = "no_such_group"    // the brokers know no share group with the name
 	NotStarted      Reason = "not_started"      // the group has settled nothing in the partition
 	NoMembers       Reason = "no_members"       // the partition is assigned to no member of the group
-	Paused          Reason = "paused"           // the proxies pause the group, or have taken out the members of the partition
+	Paused          Reason = "paused"           // the proxies pause the group
 	Blocked         Reason = "blocked"          // an older, unsettled record keeps the group from going on
 	NotReached      Reason = "not_reached"      // the group has not come this far
 	Passed          Reason = "passed"           // the group is beyond the record: it skipped it, or got it unseen
@@ -111,8 +111,6 @@ func (u *Undelivered) Reason() Reason {
 		return NoSuchGroup
 	case u.passed():
 		return Passed
-	case group.Unassigned && u.isLimited(takesMembersOut):
-		return Paused
 	case group.Unassigned && started:
 		return NoMembers
 	case u.blocked():
