@@ -332,7 +332,7 @@ func (cs *changeSearch) changeFinding(w *ledger.Work, c *change) Finding {
 		f.addEvidence("Only %s worked on it.", f.Or)
 	}
 	if f.Kind == Failing && w.Partition == nil && allWorkFails(w, c.Span) {
-		suggestPause(cs.view, w.Topic, &f)
+		suggestForFailure(cs.view, w, &f, c.Span)
 	}
 	return f
 }

@@ -65,11 +65,10 @@ func shortLockFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell, late 
 	longest := slices.MaxFunc(late, func(a, b *ledger.LateBatch) int { return cmp.Compare(a.Hold, b.Hold) })
 	lock := latest.Lock
 	enough := roundUp(time.Duration(float64(longest.Hold)*headroom) * time.Microsecond)
-	since, size := latest.Acquired, int64(math.MaxInt64)
+	since, size := latest.Acquired, enoughBatchSize(late)
 	clients := map[*ledger.Client]bool{}
 	for _, b := range late {
 		since = min(since, b.Acquired)
-		size = min(size, int64(float64(b.Records)*float64(b.Lock)/(float64(b.Hold)*headroom)))
 		clients[b.Member.Client] = true
 	}
 	f := Finding{
@@ -95,12 +94,25 @@ func shortLockFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell, late 
 		fmt.Sprintf("The slowest had %s and took %s.", count(longest.Records, "record"), duration(longest.Hold)),
 	}
 	f.Evidence = append(f.Evidence, refusalEvidence(t, v.From)...)
-	if t.Lock > lock && t.LockAt > latest.Acquired {
+	if lockWasRaised(t, latest) {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("Since then, the lock has been raised to %s.", duration(t.Lock)))
 	} else if size > 0 {
 		suggestFetchRule(v, &f, remedy{name: "cap", maxRecords: size, effect: "make the batches that small, without a deploy."})
 	}
 	return f
+}
+
+// enoughBatchSize returns how many records each of some batches would have finished within its lock. That may be none.
+func enoughBatchSize(late []*ledger.LateBatch) int64 {
+	size := int64(math.MaxInt64)
+	for _, b := range late {
+		size = min(size, int64(float64(b.Records)*float64(b.Lock)/(float64(b.Hold)*headroom)))
+	}
+	return size
+}
+
+func lockWasRaised(t *ledger.Topic, since *ledger.LateBatch) bool {
+	return t.Lock > since.Lock && t.LockAt > since.Acquired
 }
 
 // roundUp rounds to a length that somebody would set.

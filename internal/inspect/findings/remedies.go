@@ -60,7 +60,23 @@ func (r *remedy) isInForce(v *ledger.View, group string) bool {
 	})
 }
 
-// suggestPause is for a topic in which all work fails.
+// suggestForFailure is for a time in which all work on a topic fails. A pause helps only where the members themselves
+// give up on the records. Locks that expire would do so again after it.
+func suggestForFailure(v *ledger.View, w *ledger.Work, f *Finding, during ledger.Span) {
+	if all := w.Between(during.From, during.To); all.Released+all.Rejected > all.Expired {
+		suggestPause(v, w.Topic, f)
+		return
+	}
+	late := slices.DeleteFunc(slices.Clone(w.Topic.Late), func(b *ledger.LateBatch) bool {
+		return b.Acquired+b.Hold < during.From || lockWasRaised(w.Topic, b)
+	})
+	if size := enoughBatchSize(late); len(late) > 0 && size > 0 {
+		batches := int64(len(late))
+		effect := fmt.Sprintf("make the batches small enough for the lock, at the pace of the %s that %s acknowledged after it.", count(batches, "batch"), verb(batches, "was", "were"))
+		suggestFetchRule(v, f, remedy{name: "cap", maxRecords: size, effect: effect})
+	}
+}
+
 func suggestPause(v *ledger.View, t *ledger.Topic, f *Finding) {
 	r := remedy{name: "pause", effect: "pause the group, so that no more records use up their deliveries. Remove it when the work can succeed again."}
 	if len(t.Group.Topics) > 1 {

@@ -47,6 +47,18 @@ func lateBatches() *Log {
 	return l
 }
 
+// expiredBatches has two batches whose locks expire. The first may be accepted late, which alone is no habit.
+func expiredBatches(acceptsLate bool) *Log {
+	l, w := &Log{Version: "0.8.0"}, newTraffic(1)
+	first := w.deliver(l.Member("pod-a"), 0, 240)
+	first.Expire()
+	if acceptsLate {
+		first.Ack(40, "accept", Refused)
+	}
+	w.deliver(l.Member("pod-a"), 40, 400).Expire()
+	return l
+}
+
 type remedyCase struct {
 	log          *Log
 	kind         Kind
@@ -79,6 +91,8 @@ func remedyCases() map[string]remedyCase {
 		"an unknown version": {outage("dev", "billing", 1), Failing, "", "Upgrade"},
 		"a wildcard":         {outage("0.8.0", "bill*", 1), Failing, "", "No rule is suggested"},
 		"YAML in a name":     {outage("0.8.0", `a"}, #\`, 1), Failing, `match: {group: "a\"}, #\\", type: fetch` + pause, ""},
+		"locks expire":       {expiredBatches(false), Failing, "", ""},
+		"one late batch":     {expiredBatches(true), Failing, group + `}, do: {max_records: 50}}`, "acknowledged after"},
 		"late batches":       {lateBatches(), LockTooShort, group + `}, do: {max_records: 50}}`, "without a deploy"},
 
 		"a sidecar": {badPod(func(int, *Consumer) {}), Outlier, group + `, proxy: "pod-0"` + pause, "take it out"},
