@@ -199,6 +199,7 @@ func unreadTopics(v *ledger.View, group string, rows []*Topic) string {
 
 func limitFinding(v *ledger.View, l *FetchLimit, during ledger.Span, topics []*Topic) Finding {
 	f := Finding{Kind: Limited, Group: l.Group, Text: l.Text, Basis: Seen, span: during, LimitedBy: cmp.Or(l.Rule, l.Policy)}
+	f.EndUnknown = l.State == limitlog.Unknown
 	if len(l.Proxies) == 1 {
 		f.Proxy = l.Proxies[0]
 	}

@@ -94,6 +94,8 @@ type Finding struct {
 	Error     string   `json:"error,omitempty"`      // the name of the brokers' error, for CauseRefused
 	LimitedBy string   `json:"limited_by,omitempty"` // of Limited: the name of the rule, or else of the policy
 	Ongoing   bool     `json:"ongoing"`              // nothing shows that it has ended
+	// EndUnknown says of Limited that its proxies no longer report it, and have not reported its end. It lasted at least to Until.
+	EndUnknown bool `json:"end_unknown,omitempty"`
 
 	Topic     string    `json:"topic,omitempty"`
 	Partition *int32    `json:"partition,omitempty"`

@@ -20,6 +20,7 @@ type State string
 // The states.
 const (
 	Ongoing    State = "ongoing"     // a finding goes on
+	Unknown    State = "unknown"     // a limit may still be in force
 	Ended      State = "ended"       // it had trouble in the period
 	Steady     State = "steady"      // it was abandoned before the period, or rejects records at its usual rate
 	NotChecked State = "not_checked" // it has no finding, and some answer is open
@@ -29,7 +30,7 @@ const (
 // abandonedAfter keeps a short period from making an outage of all members look normal.
 const abandonedAfter = 10 * time.Minute
 
-var urgency = []State{Ongoing, Ended, Steady, NotChecked, OK}
+var urgency = []State{Ongoing, Unknown, Ended, Steady, NotChecked, OK}
 
 // Group is the row of a group. Kind, Cause and Text are those of its leading finding. So is Since, unless the trouble
 // has ended: then Since and Until span all of it.
@@ -137,6 +138,8 @@ func (g *Group) stateOf(f *findings.Finding, r *findings.Report) State {
 		return Steady
 	case f.Ongoing:
 		return Ongoing
+	case f.EndUnknown:
+		return Unknown
 	}
 	return Ended
 }

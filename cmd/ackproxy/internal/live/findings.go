@@ -226,6 +226,7 @@ func findingNote(f *findings.Finding) Note {
 	}
 	if !f.Until.IsZero() {
 		n.Until = f.Until.UnixMilli()
+		n.EndUnknown = f.EndUnknown
 	}
 	return n
 }

@@ -22,8 +22,11 @@ type Note struct {
 	Partition *int32   `json:"partition,omitempty"`
 	Offset    *int64   `json:"offset,omitempty"`
 
-	Client  string `json:"client_id,omitempty"` // only lock_ending and findings
-	Until   int64  `json:"until,omitempty"`
+	Client string `json:"client_id,omitempty"` // only lock_ending and findings
+	Until  int64  `json:"until,omitempty"`
+
+	EndUnknown bool `json:"end_unknown,omitempty"` // of a finding: it may have gone on after Until
+
 	Records int64  `json:"records,omitempty"` // only lock_ending, dead letters and findings
 	Bytes   int64  `json:"bytes,omitempty"`   // only dead_letters_waiting, with Policy
 	Lost    uint64 `json:"lost,omitempty"`

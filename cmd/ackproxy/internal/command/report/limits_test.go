@@ -46,3 +46,15 @@ func TestNamesInALimitStayText(t *testing.T) {
 		t.Errorf("want the names with escapes, got %q, %q", r.Out, r.Err)
 	}
 }
+
+func TestLimitThatIsNoLongerReportedHasNotEnded(t *testing.T) {
+	clitest.UTC(t)
+	m := logtest.Sidecar("a")
+	m.Deliver(1, 0, 9, 1).Ack(2, "accept")
+	m.Limited(60, 120, event.ReasonRule, logtest.PauseByRule)
+	m.Control(600, `"kind":"digest"`)
+	out := clitest.Reading(m.String(), "report", "-").Out
+	if strings.Contains(out, "ended") || !strings.Contains(out, "g      unknown") || !strings.Contains(out, "last reported 09:02:00") {
+		t.Errorf("want the state unknown and the time of the last line, and nothing that has ended:\n%s", out)
+	}
+}

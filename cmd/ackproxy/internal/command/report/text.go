@@ -211,7 +211,9 @@ func (p *printer) finding(f *finding) {
 	if !f.Since.IsZero() {
 		about = append(about, "since "+p.moment(f.Since))
 	}
-	if !f.Until.IsZero() {
+	if f.EndUnknown {
+		about = append(about, "last reported "+p.moment(f.Until))
+	} else if !f.Until.IsZero() {
 		about = append(about, "ended "+p.moment(f.Until))
 	}
 	about = append(about, string(f.Basis))

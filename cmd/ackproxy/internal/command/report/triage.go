@@ -14,7 +14,7 @@ import (
 // detailedGroups is for how many groups the details are printed without --all.
 const detailedGroups = 3
 
-// triage prints a row for each group in trouble, and a line for the others. Only rows that do not go on are left out.
+// triage prints a row for each group in trouble, and a line for the others. Only rows that have ended or are steady are left out.
 func (p *printer) triage(d *document) {
 	t := table{head: []string{"group", "state", "since", "records", "accepted", "failed", "findings"}}
 	t.names = len(t.head)
@@ -28,7 +28,7 @@ func (p *printer) triage(d *document) {
 		case !g.InTrouble():
 			questions := openQuestions(g.Checks)
 			open[questions] = append(open[questions], name)
-		case p.all || g.State == triage.Ongoing || len(t.rows) < shownRows:
+		case p.all || g.State == triage.Ongoing || g.State == triage.Unknown || len(t.rows) < shownRows:
 			t.rows = append(t.rows, p.triageRow(&g))
 		default:
 			omitted = append(omitted, name)
