@@ -66,6 +66,7 @@ func (o *outlierSearch) run() {
 	var sets [][]deviation // of one suspect and time
 	for f := range ledger.FaultKinds {
 		for _, d := range o.deviations(f) {
+			d.Ongoing = d.Ongoing && !d.hasRecovered()
 			if !o.isComparable(&d) {
 				continue
 			}
@@ -148,6 +149,22 @@ func sumOf(all []*ledger.Series) (total ledger.Cell) {
 	return total
 }
 
+// hasRecovered reports whether the suspect's later work is as good as that of its peers was. The comparison lacks what it
+// did while no peer worked.
+func (d *deviation) hasRecovered() bool {
+	var since ledger.Sample
+	var latest int64
+	for _, s := range d.series {
+		since.Add(new(s.During(ledger.Span{From: d.To, Ongoing: true}).Samples[d.fault]))
+		latest = max(latest, s.Member.LastSeen)
+	}
+	differs := farMore(since.Rate(), d.peerRate)
+	if d.fault == ledger.Slowness {
+		differs = farSlower(&since, &d.peers)
+	}
+	return !differs && latest-d.To >= ledger.Lasting && evidenceOf(d.fault, &d.own, &since) >= minEvidence
+}
+
 // isComparable reports whether the suspect and its peers have worked under the same conditions.
 func (o *outlierSearch) isComparable(d *deviation) bool {
 	v := o.view
@@ -193,9 +210,10 @@ func (o *outlierSearch) differsOnSamePartitions(d *deviation) bool {
 			own.Add(&one)
 		}
 	}
+	ofPeers := withTakeOuts(o.view, membersOf(d.series), during)
 	for _, s := range d.compared {
 		if troubled[s.Partition] && !slices.Contains(d.series, s) {
-			peers.Add(new(s.During(during).Samples[d.fault]))
+			peers.Add(new(s.During(ofPeers).Samples[d.fault]))
 		}
 	}
 	switch {

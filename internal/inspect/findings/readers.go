@@ -74,3 +74,16 @@ func withoutReader(v *ledger.View, group string, topics []string, leaving []*led
 	}
 	return slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return read[topic] })
 }
+
+// withTakeOuts extends a time by the take-outs of some members that end it. Their peers had their partitions then.
+func withTakeOuts(v *ledger.View, members []*ledger.Member, during ledger.Span) ledger.Span {
+	extended := during
+	for _, m := range members {
+		for _, l := range v.LimitsOn(m, during.Extended(ledger.Lasting)) {
+			if l.Leave {
+				extended.To = max(extended.To, l.To)
+			}
+		}
+	}
+	return extended
+}

@@ -74,3 +74,28 @@ func TestTakeOutNamesTopicsWithoutAReader(t *testing.T) {
 		}
 	}
 }
+
+// pod-0 fails on its partition, and is taken out. pod-1 works on both, until it is taken out and the repaired pod-0 is alone.
+func TestRepairedPodIsNoLongerAnOutlier(t *testing.T) {
+	t.Parallel()
+	l, partitions := &Log{Version: "0.8.0"}, []*traffic{newTraffic(1), newTraffic(2)}
+	work := func(pod string, partition int, from, to, releases float64) {
+		m := l.Member(pod)
+		m.Partition = partition
+		partitions[partition].work(m, from, to, 1, 3, releases)
+	}
+	work("pod-0", 0, 0, 60, 1)
+	l.Member("pod-0").Limited(60, 200, event.ReasonRule, PodByRule).End(200)
+	work("pod-1", 0, 61, 200, 0)
+	work("pod-1", 1, 0, 200, 0)
+	l.Member("pod-1").Limited(200, 260, event.ReasonRule, PodByRule).End(260)
+	work("pod-0", 0, 201, 320, 0)
+	work("pod-0", 1, 201, 260, 0)
+	work("pod-1", 1, 261, 320, 0)
+	for _, until := range []float64{230, 320} {
+		found := ofKind(reportOn(l.String(), ledger.Options{Until: Time(until)}, ledger.Outside{}), Outlier)
+		if len(found) != 1 || found[0].Ongoing || found[0].Or != "" {
+			t.Errorf("at %v: want one outlier that has ended, and no doubt about the partition that its peer has had; got %+v", until, found)
+		}
+	}
+}
