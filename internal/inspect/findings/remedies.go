@@ -115,6 +115,25 @@ func suggestRemoval(v *ledger.View, f *Finding, series []*ledger.Series) {
 		return
 	}
 	f.advise(fmt.Sprintf("No rule to take it out is suggested, because no other member is known to read %s.", few(quoted(unread))))
+	if t := series[0].Topic; slices.Contains(unread, t.Title()) {
+		suggestForLastMember(v, v.WorkOn(t), f, series)
+	}
+}
+
+// suggestForLastMember is for an outlier whose peers have gone. Its finding counts only what could be compared with them.
+func suggestForLastMember(v *ledger.View, w *ledger.Work, f *Finding, own []*ledger.Series) {
+	alone := ledger.Span{To: v.End + 1, Ongoing: true}
+	for _, s := range w.Series {
+		if !slices.Contains(own, s) && len(s.Cells) > 0 {
+			alone.From = max(alone.From, s.Cells[len(s.Cells)-1].Start+w.Topic.Width)
+		}
+	}
+	since := w.Between(alone.From, alone.To)
+	if since.Failed() >= enoughRecords && allWorkFails(w, alone) {
+		f.addEvidence("No peer has worked for %s. In that time, it has accepted %s of %s.",
+			duration(alone.Length()), Number(since.Accepted), count(since.Accepted+since.Failed(), "delivery"))
+		suggestForFailure(v, w, f, alone)
+	}
 }
 
 func membersOf(series []*ledger.Series) (members []*ledger.Member) {

@@ -99,3 +99,17 @@ func TestRepairedPodIsNoLongerAnOutlier(t *testing.T) {
 		}
 	}
 }
+
+func TestOutlierWhosePeersHaveStopped(t *testing.T) {
+	t.Parallel()
+	for releases, want := range map[float64]string{1: "would pause the group", 0.5: "no other member is known to read orders"} {
+		l, w := &Log{Version: "0.8.0"}, newTraffic(1)
+		w.work(l.Member("pod-1"), 0, 100, 2, 10, 0)
+		l.Member("pod-1").Close(100, Accepted)
+		w.work(l.Member("pod-0"), 0, 200, 2, 10, releases)
+		found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.Outside{}), Outlier)
+		if len(found) != 1 || !strings.Contains(found[0].Advice, want) || (found[0].Rule != "") != (releases == 1) {
+			t.Errorf("it releases %v: want one outlier with the advice %q, and a rule only if all work fails; got %+v", releases, want, found)
+		}
+	}
+}
