@@ -248,3 +248,23 @@ func TestRuleThatOnlyDelaysIsNamed(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+// Holds grow by half a second at the time 100, which a wait for a fetch explains. Only a backlog makes that a finding.
+func TestBacklogOfALiftedRateMakesNoMemberSlow(t *testing.T) {
+	t.Parallel()
+	for lifted, want := range map[float64]int{99: 0, 30: 1} {
+		a := new(Log).Member("pod-a")
+		for i := range int64(200) {
+			hold := 0.02
+			if i >= 100 {
+				hold = 0.5
+			}
+			a.Deliver(float64(i), i, i, 1).Ack(float64(i)+hold, "accept")
+		}
+		a.Limited(0, lifted, event.ReasonRule, RateByRule).End(lifted)
+		outside := standing{at: 200, start: 200, lag: 2000, end: 2200, arrive: 10}.brokers(a)
+		if got := ofKind(reportOn(a.String(), ledger.Options{}, outside), Slow); len(got) != want {
+			t.Errorf("lifted at %v: want %d findings of the kind slow, got %+v", lifted, want, got)
+		}
+	}
+}
