@@ -72,7 +72,7 @@ func suggestForFailure(v *ledger.View, w *ledger.Work, f *Finding, during ledger
 	})
 	if size := enoughBatchSize(late); len(late) > 0 && size > 0 {
 		batches := int64(len(late))
-		effect := fmt.Sprintf("make the batches small enough for the lock, at the pace of the %s that %s acknowledged after it.", count(batches, "batch"), verb(batches, "was", "were"))
+		effect := fmt.Sprintf("make the batches small enough for the lock, at the pace of %s that %s acknowledged after it.", count(batches, "batch"), verb(batches, "was", "were"))
 		suggestFetchRule(v, f, remedy{name: "cap", maxRecords: size, effect: effect})
 	}
 }
