@@ -21,3 +21,14 @@ func TestPageBeginsWithAPauseAndNamesRules(t *testing.T) {
 		t.Errorf("want the policy first and the rule last, got %+v", notes)
 	}
 }
+
+func TestPageDoesNotEndALimitThatIsNoLongerReported(t *testing.T) {
+	p := logtest.Sidecar("a")
+	p.Deliver(1, 0, 0, 1).Ack(2, "accept")
+	p.Limited(3, 100, event.ReasonRule, logtest.PauseByRule)
+	p.Control(300, `"kind":"digest"`)
+	notes := attention(t, feedOf(t, p.Lines()...), Config{}, after(300))
+	if !slices.ContainsFunc(notes, func(n Note) bool { return n.Kind == "limited" && n.EndUnknown }) {
+		t.Errorf("want a finding limited whose end is unknown, got %+v", notes)
+	}
+}
