@@ -59,6 +59,16 @@ func TestLimitExplainsABacklog(t *testing.T) {
 			want: "limited:rule behind:not_fetching"},
 		"the only member is taken out": {write: func(a Consumer) { a.Limited(100, 300, rule, PodByRule) }, noMembers: true,
 			want: "limited:rule", text: "out of the group"},
+		"one is taken out, and the other has stopped": {write: func(a Consumer) {
+			a.Member("pod-b").Limited(90, 300, rule, PodByRule)
+			a.Close(101, Accepted)
+		}, noMembers: true, want: "limited:rule behind:no_members", text: "No other member is known to read orders."},
+		"the successor of a stopped member is taken out": {write: func(a Consumer) {
+			a.Close(101, Accepted)
+			b := a.Member("pod-b")
+			b.Deliver(110, 1000, 1000, 1).Ack(111, "accept")
+			b.Limited(120, 300, rule, PodByRule)
+		}, noMembers: true, want: "limited:rule"},
 		"the members have died in a pause": {write: func(a Consumer) { a.Limited(100, 300, rule, PauseByRule) }, noMembers: true,
 			want: "limited:rule behind:no_members"},
 	} {
@@ -236,5 +246,25 @@ func TestRuleThatOnlyDelaysIsNamed(t *testing.T) {
 	want := "Rule b delayed 10 acknowledgements of orders in group billing.\n" + `Rule "back; off" delayed 10 acknowledgements of orders in group billing.`
 	if got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// Holds grow by half a second at the time 100, which a wait for a fetch explains. Only a backlog makes that a finding.
+func TestBacklogOfALiftedRateMakesNoMemberSlow(t *testing.T) {
+	t.Parallel()
+	for lifted, want := range map[float64]int{99: 0, 30: 1} {
+		a := new(Log).Member("pod-a")
+		for i := range int64(200) {
+			hold := 0.02
+			if i >= 100 {
+				hold = 0.5
+			}
+			a.Deliver(float64(i), i, i, 1).Ack(float64(i)+hold, "accept")
+		}
+		a.Limited(0, lifted, event.ReasonRule, RateByRule).End(lifted)
+		outside := standing{at: 200, start: 200, lag: 2000, end: 2200, arrive: 10}.brokers(a)
+		if got := ofKind(reportOn(a.String(), ledger.Options{}, outside), Slow); len(got) != want {
+			t.Errorf("lifted at %v: want %d findings of the kind slow, got %+v", lifted, want, got)
+		}
 	}
 }

@@ -27,9 +27,8 @@ func suggestFetchRule(v *ledger.View, f *Finding, r remedy) {
 	if !f.span.Ongoing || r.isInForce(v, f.Group) {
 		return
 	}
-	advise := func(text string) { f.Advice = strings.TrimSpace(f.Advice + " " + text) }
 	if old := v.ProxiesWithoutFetchRules(f.Group); len(old) > 0 {
-		advise(fmt.Sprintf("From ackproxy 0.8.0 on, a rule can stop this. Upgrade %s first: an older proxy refuses the whole file.", few(quoted(old))))
+		f.advise(fmt.Sprintf("From ackproxy 0.8.0 on, a rule can stop this. Upgrade %s first: an older proxy refuses the whole file.", few(quoted(old))))
 		return
 	}
 	match := key("group", f.Group) + ", type: fetch"
@@ -39,15 +38,15 @@ func suggestFetchRule(v *ledger.View, f *Finding, r remedy) {
 		match += ", " + s.keys
 	}
 	if !selects || !isLiteral(f.Group) {
-		advise("No rule is suggested, because none is known to select just these members.")
+		f.advise("No rule is suggested, because none is known to select just these members.")
 		return
 	}
 	do := "pause: true"
 	if r.maxRecords > 0 {
 		do = fmt.Sprint("max_records: ", r.maxRecords)
 	}
-	advise("The following rule would " + r.effect)
-	advise(s.caveat)
+	f.advise("The following rule would " + r.effect)
+	f.advise(s.caveat)
 	unique := uint16(crc32.ChecksumIEEE([]byte(match + do))) // a file may have the rules of several findings
 	f.Rule = fmt.Sprintf("{name: %s-%04x, match: {%s}, do: {%s}}", r.name, unique, match, do)
 }
@@ -61,7 +60,23 @@ func (r *remedy) isInForce(v *ledger.View, group string) bool {
 	})
 }
 
-// suggestPause is for a topic in which all work fails.
+// suggestForFailure is for a time in which all work on a topic fails. A pause helps only where the members themselves
+// give up on the records. Locks that expire would do so again after it.
+func suggestForFailure(v *ledger.View, w *ledger.Work, f *Finding, during ledger.Span) {
+	if all := w.Between(during.From, during.To); all.Released+all.Rejected > all.Expired {
+		suggestPause(v, w.Topic, f)
+		return
+	}
+	late := slices.DeleteFunc(slices.Clone(w.Topic.Late), func(b *ledger.LateBatch) bool {
+		return b.Acquired+b.Hold < during.From || lockWasRaised(w.Topic, b)
+	})
+	if size := enoughBatchSize(late); len(late) > 0 && size > 0 {
+		batches := int64(len(late))
+		effect := fmt.Sprintf("make the batches small enough for the lock, at the pace of %s that %s acknowledged after it.", count(batches, "batch"), verb(batches, "was", "were"))
+		suggestFetchRule(v, f, remedy{name: "cap", maxRecords: size, effect: effect})
+	}
+}
+
 func suggestPause(v *ledger.View, t *ledger.Topic, f *Finding) {
 	r := remedy{name: "pause", effect: "pause the group, so that no more records use up their deliveries. Remove it when the work can succeed again."}
 	if len(t.Group.Topics) > 1 {
@@ -85,17 +100,39 @@ func allWorkFails(w *ledger.Work, during ledger.Span) bool {
 	return unaccepted.Rate() >= almostAll && !slices.ContainsFunc(w.Series, works)
 }
 
-// suggestRemoval is for a pod that stands out. It needs a peer that can take over.
+// suggestRemoval is for a pod that stands out. Each of its topics needs a peer that can take over.
 func suggestRemoval(v *ledger.View, f *Finding, series []*ledger.Series) {
 	r := remedy{name: "take-out", members: membersOf(series), effect: "take it out of the group, so that its peers get its partitions."}
 	if f.Or != "" {
 		r.effect += " If the trouble moves to the peer that takes over, it is in the records: remove the rule then."
 	}
-	isPeer := func(s *ledger.Series) bool {
-		return !slices.Contains(r.members, s.Member) && !v.IsGone(s.Member) && !v.IsUnlisted(s.Member)
+	if !f.span.Ongoing || r.isInForce(v, f.Group) {
+		return
 	}
-	if slices.ContainsFunc(v.Series[series[0].Topic], isPeer) {
+	unread := withoutReader(v, f.Group, topicsReadBy(v, r.members), r.members)
+	if len(unread) == 0 {
 		suggestFetchRule(v, f, r)
+		return
+	}
+	f.advise(fmt.Sprintf("No rule to take it out is suggested, because no other member is known to read %s.", few(quoted(unread))))
+	if t := series[0].Topic; slices.Contains(unread, t.Title()) {
+		suggestForLastMember(v, v.WorkOn(t), f, series)
+	}
+}
+
+// suggestForLastMember is for an outlier whose peers have gone. Its finding counts only what could be compared with them.
+func suggestForLastMember(v *ledger.View, w *ledger.Work, f *Finding, own []*ledger.Series) {
+	alone := ledger.Span{To: v.End + 1, Ongoing: true}
+	for _, s := range w.Series {
+		if !slices.Contains(own, s) && len(s.Cells) > 0 {
+			alone.From = max(alone.From, s.Cells[len(s.Cells)-1].Start+w.Topic.Width)
+		}
+	}
+	since := w.Between(alone.From, alone.To)
+	if since.Failed() >= enoughRecords && allWorkFails(w, alone) {
+		f.addEvidence("No peer has worked for %s. In that time, it has accepted %s of %s.",
+			duration(alone.Length()), Number(since.Accepted), count(since.Accepted+since.Failed(), "delivery"))
+		suggestForFailure(v, w, f, alone)
 	}
 }
 
