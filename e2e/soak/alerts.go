@@ -98,8 +98,8 @@ func printAlerts(out io.Writer, happened []occurrence, alerts []prometheus.Alert
 		}
 		fmt.Fprintf(table, "%s\t%s\t%v\t%s\t%s\t%s\t%s\n", fault, a.Name, a.Page, after, lasted, result, a.Summary)
 	}
-	for _, o := range happened {
-		fired := slices.ContainsFunc(alerts, func(a prometheus.Alert) bool { return a.Name == o.alert && o.explains(a) })
+	for i, o := range happened {
+		fired := slices.ContainsFunc(alerts, func(a prometheus.Alert) bool { return a.Name == o.alert && cause(happened, a) == i })
 		if o.alert != "" && !fired {
 			ok = false
 			fmt.Fprintf(table, "%s\t%s\t\t\t\tMISSING\t\n", o.label, o.alert)
