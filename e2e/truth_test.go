@@ -15,8 +15,8 @@ func TestAuditTruth(t *testing.T) {
 		t.Log("direct: there is no audit")
 		return
 	}
-	rounds := testenv.Rounds(4, 2)
-	r, err := truth.Run(t.Context(), truth.Options{Cluster: exclusiveCluster(t, failingBrokers), Name: t.Name(), Dir: dir(t), Records: 1250 * rounds, Rounds: rounds, Seed: 1})
+	records := testenv.Rounds(5000, 2500)
+	r, err := truth.Run(t.Context(), truth.Options{Cluster: exclusiveCluster(t, failingBrokers), Name: t.Name(), Dir: dir(t), Records: records, Rounds: 4, Seed: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
