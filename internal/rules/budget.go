@@ -30,7 +30,8 @@ var refillShare = [accounts]float64{noRun: 0.025, oneRecord: 0.025, several: 0.0
 const (
 	// smallBudget is the size of the account noRun while few records fail. The others have what one record needs to survive.
 	smallBudget = time.Second
-	// fullBudget applies if so many fail that a part of the work may be down, or if the member has had nothing to do.
+	// fullBudget applies if so many fail that a part of the work may be down, if the member has too few records to tell,
+	// or if it has had nothing to do.
 	fullBudget   = maxDelay
 	manyFailures = 0.04
 	longIdle     = 500 * time.Millisecond
@@ -250,7 +251,7 @@ type grant struct {
 // fullestAccount returns the most that a request can get from one account. whole is what one record needs to survive.
 func (b *budget) fullestAccount(r *policy.Request, whole time.Duration, other otherWork) grant {
 	size := smallBudget
-	if b.run.idle >= longIdle || b.failed >= manyFailures*(b.first+sampleSize) {
+	if b.run.idle >= longIdle || b.first < 2*sampleSize || b.failed >= manyFailures*(b.first+sampleSize) {
 		size = fullBudget
 	}
 	best := grant{size - b.spent[noRun], noRun}

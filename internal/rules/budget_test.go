@@ -225,14 +225,14 @@ func TestOutageAfterBadRecords(t *testing.T) {
 
 func TestOutageOfATenth(t *testing.T) {
 	t.Parallel()
-	for perSecond, records := range map[int]int{0: 10_000, 20: 200, 200: 2000} {
+	for perSecond, records := range map[int]int{0: 10_000, 10: 100, 20: 200, 200: 2000} {
 		q := queue{batch: 500, perSecond: perSecond}
 		q.fails = func(offset int, at time.Duration) bool {
 			return offset%10 == 0 && at > 2*time.Second && at < 5*time.Second
 		}
 		q, _ = simulate(t, delayRule, q, records)
-		if q.lost > 5 {
-			t.Errorf("%d records a second: %d are lost, want 5 at most", perSecond, q.lost)
+		if mayLose := min(5, records/1000); q.lost > mayLose {
+			t.Errorf("%d records a second: %d are lost, want %d at most", perSecond, q.lost, mayLose)
 		}
 	}
 }
