@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/client"
@@ -21,6 +22,7 @@ func TestRulesDoNoHarm(t *testing.T) {
 	sideBySide(t, map[string]func(*testing.T){
 		"clean-stop":       func(t *testing.T) { cleanStop(t, c, client.Kgo, "proxied") },
 		"paused-partition": func(t *testing.T) { pausedPartition(t, c) },
+		"late-release":     func(t *testing.T) { releaseAfterLeavingSession(t, c) },
 		"last-delivery":    func(t *testing.T) { diesInLastDelivery(t, c) },
 		"typo":             func(t *testing.T) { restartAfterTypo(t, c) },
 	})
@@ -63,11 +65,40 @@ func pausedPartition(t *testing.T, c *kafka.Cluster) {
 	seen := cl.PollFetches(within(t, time.Minute)).NumRecords()
 	testkit.Within(t, time.Minute, "the batch that is fetched ahead", func() bool { return len(r.deliveries(g)) == 2 })
 	cl.PauseFetchTopics(r.topic)
-	seen += cl.PollFetches(within(t, 100*time.Millisecond)).NumRecords()
-	testkit.Within(t, time.Minute, "its Release", func() bool { return r.logs(`"type":"release"`) })
+	testkit.Within(t, time.Minute, "its Release", func() bool {
+		seen += cl.PollFetches(within(t, 100*time.Millisecond)).NumRecords()
+		return r.logs(`"type":"release"`)
+	})
 	cl.ResumeFetchTopics(r.topic)
 	if r.logs(`"action":"change"`) {
 		t.Fatalf("the rule has rejected %d records that the application has never seen", records-seen)
+	}
+}
+
+// franz-go's Release can also come after the fetch that takes the paused partition out of the share session.
+func releaseAfterLeavingSession(t *testing.T, c *kafka.Cluster) {
+	r := newRulesRig(t, c, rejectReleases, true)
+	r.produce(3)
+	topics, err := c.Admin().ListTopics(t.Context(), r.topic)
+	noError(t, err)
+	id := [16]byte(topics[r.topic].ID)
+	conn, err := attack.Dial(r.proxy.Bootstrap(), "")
+	noError(t, err)
+	defer conn.Close()
+	m := attack.Member{Group: group(t, c, "g", nil), ID: "AAAAAAAAAAAAAAAAAAAAAw"}
+	noError(t, conn.Join(m, r.topic))
+	_, err = conn.Acquire(&m, id, 3)
+	noError(t, err)
+	forget := m.Fetch(0).(*kmsg.ShareFetchRequest)
+	forget.ForgottenTopicsData = []kmsg.ShareFetchRequestForgottenTopicsData{{TopicID: id, Partitions: []int32{0}}}
+	_, err = conn.Ask(forget)
+	noError(t, err)
+	m.Epoch++
+	_, err = conn.Ask(m.Acknowledge(attack.Ack{Topic: id, Last: 2, Types: []int8{policy.Release}}))
+	noError(t, err)
+	testkit.Within(t, time.Minute, "the Release", func() bool { return r.logs(`"type":"release"`) })
+	if r.logs(`"action":"change"`) {
+		t.Error("the rule has rejected the records, want the Release to stay")
 	}
 }
 

@@ -57,7 +57,6 @@ type evaluation struct {
 	request      *policy.Request
 	limit        func() policy.DeliveryLimit
 	longestDelay func() (time.Duration, otherWork)
-	givenBack    func() func(*policy.Partition) bool
 
 	verdict   policy.Verdict
 	notes     []string
@@ -78,7 +77,6 @@ func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 	e := evaluation{policy: p, request: r, dryRuns: map[*prepared]int{}}
 	e.limit = sync.OnceValue(func() policy.DeliveryLimit { return p.options.Limit(ctx, string(r.GroupID)) })
 	e.longestDelay = sync.OnceValues(func() (time.Duration, otherWork) { return longestDelay(r) })
-	e.givenBack = sync.OnceValue(func() func(*policy.Partition) bool { return givenBack(r) })
 	set := p.set.Load()
 	for i := range r.Partitions {
 		e.partition(ctx, set, &r.Partitions[i])
@@ -189,7 +187,7 @@ func (e *evaluation) apply(rule *prepared, s span) {
 			return
 		}
 	}
-	if s.Type == policy.Release && to == policy.Reject && e.givenBack()(s.Partition) {
+	if s.Type == policy.Release && to == policy.Reject && isGivenBack(e.request, s) {
 		e.skip(rule, s, notFailed)
 		return
 	}

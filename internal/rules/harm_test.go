@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/retries"
 	"github.com/ackproxy/ackproxy/policy"
@@ -26,15 +25,22 @@ func TestReleasesOfALibraryStay(t *testing.T) {
 	if got := forwarded(r.decide(closing)); got != "all" {
 		t.Errorf("at the end of the session: %s, want all", got)
 	}
-	for forgotten, want := range map[int32]string{0: "all", 1: "ajj"} {
+	for afterDelivery, want := range map[time.Duration]string{time.Millisecond: "all", -time.Millisecond: "ajj"} {
 		q := request("all", 1)
-		fetch := &kmsg.ShareFetchRequest{Version: 2, ForgottenTopicsData: []kmsg.ShareFetchRequestForgottenTopicsData{{Partitions: []int32{forgotten}}}}
-		q.Frame = kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 1)
+		q.Records = pausing{q.Records, q.Received.Add(afterDelivery)}
 		if got := forwarded(r.decide(q)); got != want {
-			t.Errorf("partition 0, in a fetch that forgets partition %d: %s, want %s", forgotten, got, want)
+			t.Errorf("the partition has left the session %v after the delivery: %s, want %s", afterDelivery, got, want)
 		}
 	}
 }
+
+// pausing is a member that has taken its partitions out of the share session.
+type pausing struct {
+	policy.Records
+	at time.Time
+}
+
+func (p pausing) LeftSession(policy.PartitionID) time.Time { return p.at }
 
 func TestReleaseIfARuleMayMatch(t *testing.T) {
 	t.Parallel()

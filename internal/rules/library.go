@@ -1,28 +1,32 @@
 package rules
 
 import (
-	"github.com/ackproxy/ackproxy/codec"
+	"sort"
+	"time"
+
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// givenBack returns the partitions whose Releases may be the client library's own, for records that the application has never
-// seen. franz-go releases what it has fetched ahead when it closes, and when the application pauses a partition. The wire shows
-// that only if the request closes the share session, or takes the partition out of it. Other Releases of libraries, for records
-// that they cannot decode, look like the application's, and are failures too.
-func givenBack(r *policy.Request) func(*policy.Partition) bool {
+// sessionTracker is what the proxy puts into Request.Records.
+type sessionTracker interface {
+	// LeftSession returns when the member last took a partition out of its share session, or zero.
+	LeftSession(policy.PartitionID) time.Time
+}
+
+// isGivenBack reports whether a Release may be the client library's own, for records that the application has never seen.
+// franz-go releases what it has fetched ahead when it closes, and when the application pauses a partition. The wire shows that
+// only if the request closes the share session, or if the partition has left it since the delivery. That can be in the same
+// request or in an earlier one. Other Releases of libraries, for records that they cannot decode, look like the application's,
+// and are failures too.
+func isGivenBack(r *policy.Request, s span) bool {
 	if r.ClosesSession() {
-		return func(*policy.Partition) bool { return true }
+		return true
 	}
-	forgotten := map[policy.PartitionID]bool{}
-	if r.Carrier == policy.ShareFetch && len(r.Frame) > 0 {
-		var fetch codec.ShareFetchRequest
-		_, body, _, _ := codec.DecodeRequestHeader(r.Frame, codec.KeyShareFetch)
-		fetch.Decode(r.Frame[body:], body, r.APIVersion) // the proxy has decoded it before
-		for topic := range fetch.ForgottenTopicsData.All() {
-			for partition := range topic.Partitions.All() {
-				forgotten[policy.PartitionID{Topic: topic.TopicID, Index: partition}] = true
-			}
-		}
+	member, ok := r.Records.(sessionTracker)
+	if !ok {
+		return false
 	}
-	return func(p *policy.Partition) bool { return forgotten[policy.PartitionID{Topic: p.TopicID, Index: p.Index}] }
+	left := member.LeftSession(policy.PartitionID{Topic: s.TopicID, Index: s.Index})
+	i := sort.Search(len(s.Acquired), func(i int) bool { return s.Acquired[i].Last >= s.First })
+	return i < len(s.Acquired) && left.After(s.Acquired[i].Acquired)
 }

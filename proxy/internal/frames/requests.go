@@ -30,8 +30,8 @@ func (s *scratch) message(carrier policy.Carrier) (m message, topics *codec.Arra
 }
 
 // ReadRequest reads the acknowledgements of a request into req. carrier says which message it is. The slices in req
-// point into frame.
-func ReadRequest(req *policy.Request, carrier policy.Carrier, frame []byte, body int, version int16) {
+// point into frame, and so do the partitions that a ShareFetch takes out of its share session.
+func ReadRequest(req *policy.Request, carrier policy.Carrier, frame []byte, body int, version int16) (forgotten codec.Array[codec.ForgottenTopic]) {
 	s := scratches.Get().(*scratch)
 	defer scratches.Put(s)
 	m, topics, renew := s.message(carrier)
@@ -41,12 +41,14 @@ func ReadRequest(req *policy.Request, carrier policy.Carrier, frame []byte, body
 	switch carrier {
 	case policy.ShareFetch:
 		req.GroupID, req.MemberID, req.SessionEpoch = s.fetch.GroupID, s.fetch.MemberID, s.fetch.ShareSessionEpoch
+		forgotten = s.fetch.ForgottenTopicsData
 	case policy.ShareAcknowledge:
 		req.GroupID, req.MemberID, req.SessionEpoch = s.ack.GroupID, s.ack.MemberID, s.ack.ShareSessionEpoch
 	case policy.TxnShareAcknowledge:
 		req.GroupID, req.MemberID = s.txn.GroupID, s.txn.MemberID
 		req.TransactionalID, req.ProducerID, req.ProducerEpoch = s.txn.TransactionalID, s.txn.ProducerID, s.txn.ProducerEpoch
 	}
+	return forgotten
 }
 
 // ProduceAcks reads the field acks of a Produce request. p is what has arrived of a frame of the given size. It returns

@@ -24,6 +24,8 @@ type holding struct {
 	used      uint64    // number of the latest delivery, from owner.uses
 	forgotten bool
 
+	leftSession time.Time // when the member last took the partition out of its share session
+
 	settled []policy.Piece // see settled_early.go; sorted, and without overlaps with each other or with spans
 
 	spanMemory [1]span // enough for a member that acknowledges all of an answer before the next
