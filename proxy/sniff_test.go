@@ -51,7 +51,10 @@ func TestNotKafka(t *testing.T) {
 						c.Write([]byte(f.bytes))
 					}
 					p, _ := io.ReadAll(c)
-					passed <- len(p)
+					select {
+					case passed <- len(p):
+					case <-t.Context().Done(): // a client of another test may still dial a port that it once knew
+					}
 				})
 				s := start(t, Config{Upstream: []string{addr}, Log: zerolog.New(heardOf).Level(zerolog.WarnLevel)}, src)
 				for range 2 {
@@ -64,6 +67,7 @@ func TestNotKafka(t *testing.T) {
 					if p, err := closedBy(c); err != nil || len(p) > 0 {
 						t.Errorf("%q from the %s: %v, the client got %q", f.bytes, from, err, p)
 					}
+					testkit.Eventually(t, "the end of the broker's connection", func() bool { return len(passed) > 0 })
 					if n := <-passed; n > 0 {
 						t.Errorf("%q from the %s: the broker got %d bytes", f.bytes, from, n)
 					}
