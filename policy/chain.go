@@ -268,7 +268,7 @@ func (a *asking) ask(ctx context.Context, m *member) {
 		}
 		a.stale = a.stale || len(v.Edits) > 0
 	}
-	step.Reason, step.Err = v.Reason, err
+	step.Reason, step.Cause, step.Err = v.Reason, v.Cause, err
 	if err != nil {
 		step.Failed = a.failed(ctx, m, errors.Is(err, ErrTooMuch))
 	}
@@ -375,6 +375,7 @@ func (d *Decision) withholdRest(policy string) {
 		for j := range pieces {
 			if p := &pieces[j]; !p.Withheld {
 				p.Withheld, p.ErrorCode, p.Policy, p.Reason = true, codeKafkaStorageError, policy, "the policy failed"
+				p.Cause, p.Rule = NoCause, ""
 			}
 		}
 		d.Partitions[i].Pieces = coalesce(pieces)

@@ -23,6 +23,8 @@ type Decision struct {
 	Trail                    []Step       // one for each policy that was asked, in order
 	DeadLetters              []DeadLetter // of all policies, in order
 	DryRuns                  []DryRun     // likewise
+	// Rules has Verdict.Rules by the name of the policy. It is nil if no verdict has any.
+	Rules map[string][]string
 
 	// Interrupt is closed when the delays of the guest end early: see Chain.Invite. It may be nil.
 	Interrupt <-chan struct{}
@@ -76,7 +78,12 @@ func (d *Decision) Size() int {
 		n += int(unsafe.Sizeof(*l)) + len(l.Topic) + len(l.PayloadReason)
 	}
 	for i := range d.DryRuns {
-		n += int(unsafe.Sizeof(DryRun{})) + len(d.DryRuns[i].Reason)
+		n += int(unsafe.Sizeof(DryRun{})) + len(d.DryRuns[i].Reason) + len(d.DryRuns[i].Rule)
+	}
+	for _, rules := range d.Rules {
+		for _, name := range rules {
+			n += len(name)
+		}
 	}
 	for i := range d.Trail {
 		n += len(d.Trail[i].Reason)
@@ -90,6 +97,9 @@ func (d *Decision) Size() int {
 		for j := range pieces {
 			if j == 0 || pieces[j].Reason != pieces[j-1].Reason {
 				n += len(pieces[j].Reason)
+			}
+			if j == 0 || pieces[j].Rule != pieces[j-1].Rule {
+				n += len(pieces[j].Rule)
 			}
 		}
 	}
@@ -158,8 +168,10 @@ type Piece struct {
 	Forwarded   int8 // differs from Asked if a policy changed the type; for a withheld piece, the type before it was withheld
 	Withheld    bool
 	ErrorCode   int16  // what the client gets for a withheld piece; 0 only if it is AlreadySettled
-	Policy      string // the last policy that changed or withheld it; empty: none did
+	Cause       Cause  // this and the fields below are from the last edit
+	Policy      string // empty: no policy has changed or withheld it
 	Reason      string
+	Rule        string
 }
 
 // Step is the result of asking one policy.
@@ -167,6 +179,7 @@ type Step struct {
 	Policy string
 	Took   time.Duration
 	Reason string      // from the policy's verdict
+	Cause  Cause       // likewise
 	Err    error       // the policy failed or was late
 	Failed FailureMode // what was done about the failure; valid if Err is not nil
 }

@@ -18,6 +18,7 @@ type DryRun struct {
 	From, To    int8          // the type of the acknowledgement; To differs only for "change"
 	Delay       time.Duration // of the request and its answer
 	Reason      string
+	Rule        string // as in Edit
 	Policy      string // set by the chain
 }
 
@@ -57,6 +58,7 @@ func (a *asking) asDryRun(policy string, v *Verdict) (Verdict, error) {
 			}
 			if piece.Policy == policy {
 				run.Reason = cmp.Or(piece.Reason, run.Reason)
+				run.Rule = piece.Rule
 			}
 			for len(seen) > 0 && seen[0].Last < piece.First {
 				seen = seen[1:]

@@ -96,4 +96,5 @@ func (e *editor) touch(p *Piece, edit *Edit) {
 		p.Withheld, p.ErrorCode = true, cmp.Or(edit.ErrorCode, codeInvalidRecordState)
 	}
 	p.Policy, p.Reason = e.policy, cmp.Or(edit.Reason, e.reason)
+	p.Cause, p.Rule = edit.Cause, edit.Rule
 }

@@ -35,6 +35,12 @@ func (d *Decision) fold(policy string, r *Request, v *Verdict) error {
 		run.Policy = policy
 		d.DryRuns = append(d.DryRuns, run)
 	}
+	if len(v.Rules) > 0 {
+		if d.Rules == nil {
+			d.Rules = map[string][]string{}
+		}
+		d.Rules[policy] = v.Rules[:min(len(v.Rules), MaxRules)]
+	}
 	d.foldReplies(v.Replies)
 	d.DelayForward, d.DelayReply = addDelays(d.DelayForward, v.DelayForward), addDelays(d.DelayReply, v.DelayReply)
 	d.foldClose(v)

@@ -37,6 +37,7 @@ type Interception struct {
 	Close                    Close
 	CloseAfter               int
 	Reason                   string
+	Rules                    []string
 }
 
 // TargetError is the error that a client gets for a Target.

@@ -85,7 +85,10 @@ type Verdict struct {
 	DelayForward, DelayReply time.Duration
 	Close                    Close
 	CloseAfter               int    // for CloseTruncated: how many bytes of the answer to send, including the size prefix
-	Reason                   string // for the audit log
+	Reason                   string // for the people who read the audit log
+	Cause                    Cause
+	// Rules names the policy's own rules that have acted on the whole request, as with a delay. The first MaxRules count.
+	Rules []string
 	// DeadLetters names the records for which the policy has written dead letters. It changes only the audit log.
 	DeadLetters []DeadLetter
 	// DryRuns says what the policy would have done, but leaves undone. It changes only the audit log and the metrics.
@@ -102,7 +105,12 @@ type Edit struct {
 	Type        int8   // for Change
 	ErrorCode   int16  // for Withhold: the error that the client gets; 0 means INVALID_RECORD_STATE
 	Reason      string // for the audit log; empty: the Reason of the verdict
+	Cause       Cause
+	Rule        string // the policy's own rule that has made the edit; may be empty
 }
+
+// MaxRules limits Verdict.Rules.
+const MaxRules = 16
 
 // Action is what an Edit does.
 type Action uint8

@@ -47,6 +47,9 @@ func (r *requests) intercept(x *exchange, frame []byte, body int) ([]byte, error
 		o.Release()
 		return nil, nil
 	}
+	if len(v.Rules) > 0 {
+		d.Rules = map[string][]string{guest.Name(): v.Rules}
+	}
 	if ending, ok := guest.(interface{ Done() <-chan struct{} }); ok {
 		d.Interrupt = ending.Done()
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/fetchlimit"
@@ -52,9 +51,8 @@ func failureOf(d *policy.Decision) (f pause.Failure, failed bool) {
 	if d.Close != policy.CloseBefore {
 		return f, false
 	}
-	// dlq closes a connection only if it cannot write. It gives this reason as a plugin, too.
 	last := &d.Trail[len(d.Trail)-1]
-	return pause.Failure{Policy: last.Policy, Err: errors.New(last.Reason)}, strings.HasPrefix(last.Reason, "dead letters: ")
+	return pause.Failure{Policy: last.Policy, Err: errors.New(last.Reason)}, last.Cause == policy.CauseNoDeadLetter
 }
 
 // probe counts its failures like those of decisions, so that alerts go on during a pause.

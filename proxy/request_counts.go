@@ -14,6 +14,8 @@ const (
 	maxCountedNames = 1 << 10
 	// maxCountedBytes is how much of a request, or of the answer to a heartbeat, is held back in order to count it.
 	maxCountedBytes = 4 << 10
+	// longestWait limits a client's claim of how long its fetch waits. Clients give up a request after this time by default.
+	longestWait = 30 * time.Second
 )
 
 // noteSource sets x.source for a heartbeat, or a FindCoordinator for groups. p is what has arrived of a frame of the given
@@ -54,6 +56,18 @@ func (r *responses) countCoordinators(a *frames.Answer) {
 		}
 		r.counts.Answered(&source, requestcount.Result{API: a.Key, Code: e.Code}, e.Message, r.sent(), r.came)
 	}
+}
+
+// countUnanswered counts a request that will get no answer, if it is a fetch that can take records.
+func (r *responses) countUnanswered(x *exchange) {
+	if r.c.srv.requestCounts == nil || !x.delivers() || x.empty {
+		return
+	}
+	source := requestcount.Source{Client: *r.c.client.Load()}
+	source.Group, source.Member = x.member.Names()
+	// A broker goes on waiting for records after the connection has ended.
+	wait := min(time.Duration(max(x.maxWaitMs, 0))*time.Millisecond, longestWait)
+	r.counts.Unanswered(&source, r.c.info.Opened.Add(x.sent), time.Now().Add(wait))
 }
 
 // countFetch counts the answer to a ShareFetch of a tracked member.

@@ -99,7 +99,8 @@ func (e *evidence) addChanges(line *event.Event) {
 		for _, changed := range action.Ranges {
 			for offset := changed.First; offset <= changed.Last; offset++ {
 				key := groupRecord{line.Target.Group, client.Record{Partition: line.Target.Partition, Offset: int64(offset)}}
-				e.changes[key] = change{action.Name, action.Reason, line.At()}
+				_, rules := action.Facts()
+				e.changes[key] = change{action.Name, rules, line.At()}
 			}
 		}
 	}

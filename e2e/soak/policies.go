@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -67,8 +66,9 @@ func (r *rig) changeRules(ctx context.Context, _ int) (undo, error) {
 
 // change is an acknowledgement that a policy has changed, and the broker has accepted.
 type change struct {
-	policy, reason string
-	at             time.Time
+	policy string
+	rules  []string
+	at     time.Time
 }
 
 // inForce reports whether a version of the rules may have acted at a time.
@@ -91,7 +91,7 @@ func (r *rig) countChanges(m *member, e *evidence) (counts []int, wrong int) {
 			author = 0
 		}
 		for version := range r.rulesWritten {
-			if strings.HasSuffix(c.reason, ruleName(version)) && int(key.Partition) == version%brokers && r.inForce(version, c.at) {
+			if slices.Contains(c.rules, ruleName(version)) && int(key.Partition) == version%brokers && r.inForce(version, c.at) {
 				author = 1 + version
 			}
 		}

@@ -30,6 +30,12 @@ func FromContext(ctx context.Context) Hooks {
 	return none{}
 }
 
+// IsStock reports whether hooks are those of a stock plugin.
+func IsStock(h Hooks) bool {
+	_, absent := h.(none)
+	return !absent
+}
+
 type none struct{}
 
 // Starting implements Hooks.

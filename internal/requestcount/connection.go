@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 // MaxText limits the client ids and messages that are kept. The audit log cuts them shorter, and marks the cut.
@@ -55,6 +56,24 @@ func (c *Connection) Fetched(s *Source, records bool, sent, answered time.Time) 
 	}
 }
 
+// Unanswered counts a ShareFetch whose connection has ended before its answer. The broker may have given it records until a
+// time. It counts only if the brokers have let this connection, or its owner, use the group.
+func (c *Connection) Unanswered(s *Source, sent, until time.Time) {
+	if s.Group == "" || s.Group != c.allowed && !c.Counter.rights.Contains(right{ownerOf(s), s.Group}) {
+		return
+	}
+	all := Source{Client: policy.Client{Conn: s.Client.Conn, Principal: s.Client.Principal}, Group: s.Group}
+	e := c.Counter.lockEntry(all, Result{API: codec.KeyShareFetch, Confirmed: true, Unanswered: true})
+	if e == nil {
+		return
+	}
+	defer e.mu.Unlock()
+	e.add(sent, until)
+	if sent.Before(e.count.From) {
+		e.count.From = sent
+	}
+}
+
 func (c *Connection) lockMember(s *Source) *entry {
 	if e := c.member; e != nil {
 		e.mu.Lock()
@@ -70,9 +89,7 @@ func (c *Connection) lockMember(s *Source) *entry {
 
 func (c *Connection) allow(s *Source) {
 	c.allowed = s.Group
-	if name := s.Client.Principal.Name; name != "" {
-		c.Counter.rights.Add(right{name, s.Group}, struct{}{})
-	}
+	c.Counter.rights.Add(right{ownerOf(s), s.Group}, struct{}{})
 }
 
 // provesRight reports whether brokers give a result only after they have checked Read on the group (KafkaApis, 4.1 to 4.4).

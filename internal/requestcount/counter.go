@@ -30,14 +30,18 @@ type Result struct {
 	API, Code int16
 	Partition policy.PartitionID // zero for the whole request
 	Confirmed bool               // the broker has shown that the client may use the group
+	// Unanswered says that the connection ended first. Such a count has all members of the group at one broker.
+	Unanswered bool
 }
+
+func (r *Result) isEmptyFetch() bool { return r.Code == 0 && !r.Unanswered }
 
 // Unauthorized reports whether a client without any right can cause the result.
 func (r *Result) Unauthorized() bool {
 	return !r.Confirmed || r.Code == kerr.GroupAuthorizationFailed.Code
 }
 
-// Count counts equal results of one source. Code 0 stands for fetches without records.
+// Count counts equal results of one source. Code 0 stands for fetches without records, or without an answer.
 type Count struct {
 	Source
 	Result
@@ -73,11 +77,17 @@ type key struct {
 	clientID, group, member string
 }
 
-func keyOf(s *Source, r Result) key {
-	a := account{errorQuota, s.Client.Principal.Name}
-	if a.owner == "" {
-		a.owner, _, _ = net.SplitHostPort(s.Client.Conn.Client)
+// ownerOf returns the principal, or else the host.
+func ownerOf(s *Source) string {
+	if s.Client.Principal.Name != "" {
+		return s.Client.Principal.Name
 	}
+	host, _, _ := net.SplitHostPort(s.Client.Conn.Client)
+	return host
+}
+
+func keyOf(s *Source, r Result) key {
+	a := account{errorQuota, ownerOf(s)}
 	if r.Code == 0 {
 		a.quota = memberQuota
 	} else if r.Unauthorized() {
@@ -86,8 +96,8 @@ func keyOf(s *Source, r Result) key {
 	return key{a, r, s.Client.Conn.BrokerID, s.Client.ClientID, s.Group, s.Member}
 }
 
-// right says that a broker has let a principal use a group.
-type right struct{ principal, group string }
+// right says that a broker has let an owner use a group.
+type right struct{ owner, group string }
 
 // Counter has the counts of a proxy. It is safe for concurrent use.
 type Counter struct {

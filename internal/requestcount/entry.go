@@ -30,7 +30,7 @@ func (e *entry) add(sent, answered time.Time) {
 
 // reportable is false for a short time without records, which busy members have too.
 func (e *entry) reportable(now time.Time) bool {
-	return e.count.Answers > 0 && (e.count.Code != 0 || now.Sub(e.began) >= interval)
+	return e.count.Answers > 0 && (!e.count.isEmptyFetch() || now.Sub(e.began) >= interval)
 }
 
 // take returns the count, and begins the next interval.
@@ -38,7 +38,7 @@ func (e *entry) take(now time.Time) *Count {
 	count := e.count
 	e.count.Answers, e.count.Longest = 0, 0
 	e.due = now.Add(interval)
-	if count.Code == 0 {
+	if count.isEmptyFetch() {
 		e.due = now.Add(min(now.Sub(e.began), longestInterval))
 	}
 	return &count

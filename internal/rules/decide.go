@@ -207,9 +207,11 @@ func (e *evaluation) apply(rule *prepared, s span) {
 		e.addDryRun(rule, s, to, delay)
 		return
 	case changed:
-		e.verdict.Edits = append(e.verdict.Edits, policy.Edit{TopicID: s.TopicID, Partition: s.Index, First: s.First, Last: s.Last, Type: to, Reason: rule.reason})
+		e.verdict.Edits = append(e.verdict.Edits, policy.Edit{TopicID: s.TopicID, Partition: s.Index, First: s.First, Last: s.Last, Type: to,
+			Rule: rule.Name, Reason: rule.reason})
 	}
-	if delay > 0 {
+	if delay > 0 && !slices.Contains(e.verdict.Rules, rule.Name) {
+		e.verdict.Rules = append(e.verdict.Rules, rule.Name)
 		e.note(rule.reason + " delays the request")
 	}
 	if delay > e.verdict.DelayForward {
@@ -254,7 +256,7 @@ func (e *evaluation) againstRelease(count int16) string {
 
 func (e *evaluation) addDryRun(rule *prepared, s span, to int8, delay time.Duration) {
 	run := policy.DryRun{TopicID: s.TopicID, Partition: s.Index, First: s.First, Last: s.Last, Would: "change", From: s.Type, To: to,
-		Delay: delay, Reason: rule.reason}
+		Delay: delay, Rule: rule.Name, Reason: rule.reason}
 	if to == s.Type {
 		run.Would = "delay"
 	}

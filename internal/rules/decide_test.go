@@ -182,8 +182,8 @@ func TestFirstRuleDecidesAndDryRunsGoOn(t *testing.T) {
 - {name: rest, match: {type: [release, renew]}, do: {change: reject}}
 - {name: undo, match: {type: reject}, do: {change: release}}`
 	d := newRig(t, config, Options{}).decide(request("llln", 1))
-	want := policy.DryRun{Last: 2, Would: "change", From: policy.Release, To: policy.Reject, Reason: "rule dry", Policy: "rules"}
-	if forwarded(d) != "jljj" || d.Partitions[0].Pieces[0].Reason != "rule rest" || len(d.DryRuns) != 1 || d.DryRuns[0] != want {
+	want := policy.DryRun{Last: 2, Would: "change", From: policy.Release, To: policy.Reject, Reason: "rule dry", Rule: "dry", Policy: "rules"}
+	if forwarded(d) != "jljj" || d.Partitions[0].Pieces[0].Rule != "rest" || len(d.DryRuns) != 1 || d.DryRuns[0] != want {
 		t.Errorf("%+v", d)
 	}
 	d = newRig(t, config, Options{DryRun: true}).decide(request("lll", 1))

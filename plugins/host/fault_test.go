@@ -23,6 +23,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 func (p *Plugin) pid(t testing.TB) int {
@@ -138,6 +139,39 @@ func TestBreaker(t *testing.T) {
 	if s := p.Stats(); s.Starts != 6 || s.FailedStarts != 5 {
 		t.Errorf("%+v", s)
 	}
+}
+
+func TestOutcomesThatAPluginMissesAreCounted(t *testing.T) {
+	t.Parallel()
+	exists := filepath.Join(t.TempDir(), "go")
+	s := spec(t, "sdk", &tried{Exists: exists})
+	s.Backoff.Break = time.Millisecond
+	p := start(t, s)
+	observe := func(n int) {
+		for range n {
+			o := policy.NewOutcome(policy.Acknowledgement, nil)
+			p.Observe(o)
+			o.Release()
+		}
+	}
+	if err := os.WriteFile(exists, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	syscall.Kill(p.pid(t), syscall.SIGKILL)
+	for n := range uint64(breakAfter + 1) { // each start takes its time
+		testkit.Eventually(t, "another failed start", func() bool { return p.Stats().FailedStarts > n })
+		observe(5)
+	}
+	if got, want := p.Stats(), uint64(5*(breakAfter+1)); got.Dropped != want || got.Queued != 0 {
+		t.Errorf("%+v, want %d dropped outcomes, and none that wait", got, want)
+	}
+
+	if err := os.Remove(exists); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "healthy again", func() bool { return p.Ready() == nil })
+	observe(1)
+	testkit.Eventually(t, "it observes again", func() bool { return p.Stats().Observed == 1 })
 }
 
 func TestRecoveryAfterFailedStarts(t *testing.T) {

@@ -176,7 +176,7 @@ func (p *Plugin) limit(ctx context.Context) (context.Context, context.CancelFunc
 	return context.WithTimeout(ctx, cmp.Or(p.wants.Load().budget, policy.DefaultBudget))
 }
 
-// Observe queues an outcome for the plugin. If the queue is full, the outcome is dropped.
+// Observe queues an outcome for the plugin. If the queue is full, or five starts in a row have failed, the outcome is dropped.
 func (p *Plugin) Observe(o *policy.Outcome) {
 	if p.Observes() && o.Kind != policy.GroupRequest {
 		p.outcomes.add(o)
@@ -198,7 +198,7 @@ type Stats struct {
 	Late                 uint64 // answers after the deadline, including second answers
 	Unknown              uint64 // answers to unknown requests
 	Observed             uint64 // outcomes that the plugin received
-	Dropped              uint64 // outcomes that were lost, because the queue was full or the process ended
+	Dropped              uint64 // outcomes that were lost, because the queue was full, or the process ended or could not start
 	Queued               int    // outcomes that wait, here or in the plugin
 	FailedOutcomes       uint64 // part of Observed that the plugin could not handle
 }

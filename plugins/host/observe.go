@@ -38,6 +38,7 @@ type outcomes struct {
 	dropped     atomic.Uint64
 	failed      atomic.Uint64 // part of taken
 	unconfirmed atomic.Int64  // sent to the present process, and not taken
+	refusing    atomic.Bool   // the plugin cannot start
 	told        uint64        // part of dropped that the plugin knows about; only the sending goroutine uses it
 }
 
@@ -50,6 +51,10 @@ func cost(o *policy.Outcome) int64 {
 
 // add must not block, because it runs on the event loop of a connection.
 func (q *outcomes) add(o *policy.Outcome) {
+	if q.refusing.Load() {
+		q.dropped.Add(1)
+		return
+	}
 	n := cost(o)
 	if q.bytes.Add(n) > maxOutcomeBytes {
 		q.bytes.Add(-n)
@@ -75,7 +80,7 @@ func (q *outcomes) crowded() bool {
 	return len(q.queue) > maxOutcomes/8 || q.bytes.Load() > maxOutcomeBytes/8
 }
 
-// drop empties the queue when the plugin is closed.
+// drop empties the queue.
 func (q *outcomes) drop() {
 	for {
 		select {

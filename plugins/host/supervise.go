@@ -8,6 +8,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/ackproxy/ackproxy/internal/pluginhook"
 )
 
 const (
@@ -70,6 +72,7 @@ func (p *Plugin) open(s *session) {
 	p.log.Info().Str("pid", s.process.ID()).Str("program", printable(s.wants.name)).Msg("plugin runs")
 	declared := s.wants // a copy does not keep the session in memory
 	p.wants.Store(&declared)
+	p.outcomes.refusing.Store(false)
 	if !declared.observes {
 		p.outcomes.drop()
 		p.outcomes.dropped.Store(0) // they were queued in case it would
@@ -103,6 +106,10 @@ func (p *Plugin) rest(r *rhythm, healthy bool, lived time.Duration, why error) b
 	}
 	pause := r.next(healthy, lived)
 	p.setState(state{why: why, next: time.Now().Add(pause), broken: r.broken()})
+	if r.broken() && !pluginhook.IsStock(p.hooks) { // the audit log must get its outcomes, however late
+		p.outcomes.refusing.Store(true)
+		p.outcomes.drop()
+	}
 	e := p.log.Warn()
 	if r.broken() {
 		e = p.log.Error().Int("starts_failed", r.failed)

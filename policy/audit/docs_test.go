@@ -36,6 +36,7 @@ func TestDocumentedLine(t *testing.T) {
 	}
 	// The policy dlq withholds a whole partition, with this code and such a reason.
 	withheld := withheldPiece(23, 24, 3, 56, "dlq", "no dead letter: no answer in time")
+	withheld.Cause = policy.CauseNoDeadLetter
 	lines, _ := audit(t, decided(answered(share(t, orders(4, batch(23, 24, 3)))), withheld))
 	if err := json.Unmarshal([]byte(lines[0]), &got); err != nil {
 		t.Fatal(err)

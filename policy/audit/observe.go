@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/ackproxy/ackproxy/internal/requestcount"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
@@ -130,10 +132,18 @@ func (a *Auditor) DeadLettered(r policy.DeadLetterReport) {
 	}
 }
 
-// Counted queues a share.requests event, if those are turned on. Only the proxy calls it. Like Observe, it never waits.
+// Counted queues a share.requests event, or one about unanswered fetches, if those are turned on. Only the proxy calls it.
+// Like Observe, it never waits.
 func (a *Auditor) Counted(count any) {
 	c, valid := count.(*requestcount.Count)
-	if valid && a.requests && (c.Code != 0 || a.acquisitions && a.stream.Active()) {
+	switch {
+	case !valid || !a.requests:
+	case c.Unanswered:
+		limit := a.lookup.Limits.Of(c.Group)
+		fetches := event.UnansweredFetches{Group: c.Group, BrokerID: c.Client.Conn.BrokerID, Count: c.Answers, DeliveryLimit: limit.Count}
+		from, to := c.From.UTC().Truncate(time.Microsecond), c.To.UTC().Truncate(time.Microsecond)
+		a.Control(event.KindUnanswered, Field{"from", from}, Field{"to", to}, Field{"fetches", fetches})
+	case c.Code != 0 || a.acquisitions && a.stream.Active():
 		e := journal.NewEntry(fair.Owner{Connection: c.Client.Conn.ID, Confirmed: !c.Unauthorized()})
 		e.Data = record.AppendRequests(e.Data, c, a.lookup)
 		a.add(nil, e)

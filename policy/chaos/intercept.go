@@ -39,7 +39,8 @@ func (p *Policy) Intercept(r *policy.Request, targets []policy.Target) policy.In
 		return policy.Interception{}
 	}
 	v := &s.verdict
-	return policy.Interception{Errors: s.errors, DelayForward: v.DelayForward, DelayReply: v.DelayReply, Close: v.Close, CloseAfter: v.CloseAfter, Reason: v.Reason}
+	return policy.Interception{Errors: s.errors, DelayForward: v.DelayForward, DelayReply: v.DelayReply, Close: v.Close, CloseAfter: v.CloseAfter,
+		Reason: v.Reason, Rules: v.Rules}
 }
 
 // interception builds the verdict for one request outside share groups.

@@ -61,7 +61,7 @@ func (s *strike) partitions(a *armed) {
 		s.struck[at] = true
 		if a.Phase == OnRequest {
 			s.verdict.Edits = append(s.verdict.Edits, policy.Edit{TopicID: p.TopicID, Partition: p.Index, Last: math.MaxInt64, Action: policy.Withhold,
-				ErrorCode: a.Do.Error.code, Reason: a.reason()})
+				ErrorCode: a.Do.Error.code, Rule: a.Name, Reason: a.reason()})
 		} else {
 			s.verdict.Replies = append(s.verdict.Replies, policy.ReplyEdit{TopicID: p.TopicID, Partition: p.Index, ErrorCode: a.Do.Error.code, Message: a.message()})
 		}
@@ -154,7 +154,7 @@ func (s *strike) fail(a *armed) {
 	for i := range s.request.Partitions {
 		if p := &s.request.Partitions[i]; !p.Malformed {
 			s.verdict.Edits = append(s.verdict.Edits, policy.Edit{TopicID: p.TopicID, Partition: p.Index, Last: math.MaxInt64, Action: policy.Withhold,
-				ErrorCode: code, Reason: a.reason()})
+				ErrorCode: code, Rule: a.Name, Reason: a.reason()})
 		}
 	}
 }
@@ -214,6 +214,9 @@ func (s *strike) note(a *armed, action string) {
 		s.verdict.Reason += ", "
 	}
 	s.verdict.Reason += a.reason()
+	if !slices.Contains(s.verdict.Rules, a.Name) {
+		s.verdict.Rules = append(s.verdict.Rules, a.Name)
+	}
 	if s.policy.fault != nil && !s.policy.dry {
 		s.policy.fault(Fault{Rule: a.Name, Action: action, At: s.policy.now()})
 	}

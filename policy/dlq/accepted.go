@@ -21,8 +21,8 @@ const (
 	recentAcceptsEach = 256
 )
 
-// recentLetters matches dead letters with Accepts of a later delivery of the same record. Such a dead letter comes from
-// a Reject that the broker refused. Either can be seen first: a slow member may reject after another has accepted.
+// recentLetters matches dead letters with Accepts of the same or a later delivery of their record. Such a dead letter comes from
+// a Reject that the broker refused, or never got. Either can be seen first: a slow member may reject after another has accepted.
 type recentLetters struct {
 	// ends has the offset after the highest dead letter, for all partitions that share a slot. A first delivery is
 	// usually beyond it, so its Accept needs no lock. It is written with mu.
@@ -50,6 +50,7 @@ type recentLetter struct {
 	written        int64     // as in its header, in milliseconds
 	cluster, topic string
 	late           bool // the history has been told of a late Accept
+	cancelled      bool // it has been told of an Accept in time
 }
 
 // cancellation says that a dead letter need not be returned, or that its record was accepted late.
@@ -134,16 +135,18 @@ func (r *recentLetters) written(at sharePartition, l recentLetter) (due []cancel
 	return due
 }
 
-// accepted notes a confirmed Accept of a delivery, and returns the cancellations for the earlier ones.
+// accepted notes a confirmed Accept of a delivery, and returns the cancellations for the letters up to it.
 func (r *recentLetters) accepted(at sharePartition, a policy.Acquisition) (due []cancellation) {
 	r.update(at, a.DeliveryCount > 1, func(p *recent) {
 		if a.DeliveryCount > 1 {
 			p.accepts = append(p.accepts, a)
 		}
 		for i, _ := p.find(a.First); i < len(p.letters) && p.letters[i].offset <= a.Last; i++ {
-			if l := &p.letters[i]; a.Acquired.After(l.acquired) {
+			l := &p.letters[i]
+			if a.Acquired.After(l.acquired) || a.Acquired.Equal(l.acquired) && !l.cancelled {
 				due = append(due, l.cancel(history.Accepted, at, &a))
 				l.acquired = a.Acquired // a repeated Accept cancels nothing
+				l.cancelled = true
 			}
 		}
 	})

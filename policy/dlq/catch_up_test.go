@@ -2,7 +2,6 @@ package dlq
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -24,7 +23,7 @@ func TestSpoolIsLeftUnderTraffic(t *testing.T) {
 		offset := int64(len(offsets))
 		offsets = append(offsets, offset)
 		r.kept[offset] = policy.Record{Offset: offset, Value: []byte("order")}
-		return strings.Contains(r.decide(r.request(1, reject(offset, offset))).Reason, "spooled")
+		return hasSpooled(r.decide(r.request(1, reject(offset, offset))), 1)
 	}
 	if !spools() {
 		t.Fatal("the outage has no effect")

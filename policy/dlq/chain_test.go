@@ -47,7 +47,7 @@ func TestLittleTime(t *testing.T) {
 		r.keep(2)
 		r.decide(r.request(1, reject(0, 0))) // opens the connection
 		r.limit = limit
-		testkit.Eventually(t, "a letter in "+limit.String(), func() bool { return r.decide(r.request(1, reject(1, 1))).Reason == "dead letters: 1 produced" })
+		testkit.Eventually(t, "a letter in "+limit.String(), func() bool { return hasProduced(r.decide(r.request(1, reject(1, 1))), 1) })
 	}
 }
 

@@ -33,7 +33,7 @@ func TestSASL(t *testing.T) {
 				t.Fatal(err)
 			}
 			testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
-			if v := r.decide(r.request(5, reject(1, 1))); v.Reason != "dead letters: 1 produced" {
+			if v := r.decide(r.request(5, reject(1, 1))); !hasProduced(v, 1) {
 				t.Errorf("verdict %+v", v)
 			}
 			r.read = []kgo.Opt{kgo.SASL(plain.Auth{User: "reader", Pass: "r"}.AsMechanism())}

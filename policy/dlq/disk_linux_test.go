@@ -47,7 +47,7 @@ func TestFullDisk(t *testing.T) {
 	}
 	limit(1 << 30)
 	testkit.Eventually(t, "the spool is usable", usable)
-	if v := r.decide(r.request(2, reject(0, 0))); !strings.Contains(v.Reason, "1 spooled") {
+	if v := r.decide(r.request(2, reject(0, 0))); !hasSpooled(v, 1) {
 		t.Errorf("with room: %+v", v)
 	}
 

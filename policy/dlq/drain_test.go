@@ -26,7 +26,7 @@ func (r *rig) spoolLarge(further map[string]any, err *kerr.Error) {
 	big.Value = incompressible(700 << 10)
 	r.kept[0] = big
 	for o := range int64(3) {
-		if v := r.decide(r.request(1, reject(o, o))); !strings.HasPrefix(v.Reason, "dead letters: 1 spooled") {
+		if v := r.decide(r.request(1, reject(o, o))); !hasSpooled(v, 1) {
 			r.t.Fatalf("verdict %+v", v)
 		}
 	}
@@ -96,7 +96,7 @@ func TestPartitionDown(t *testing.T) {
 	for o := range int64(2) {
 		q := r.request(5, reject(o, o))
 		q.Partitions[0].Index = int32(o)
-		if v := r.decide(q); !strings.HasPrefix(v.Reason, "dead letters: 1 spooled") {
+		if v := r.decide(q); !hasSpooled(v, 1) {
 			t.Fatalf("verdict %+v", v)
 		}
 	}
@@ -128,7 +128,7 @@ func TestOrderAtTheEndOfAnOutage(t *testing.T) {
 	const large = 950 << 10 // it has a request of its own
 	r.kept[0] = policy.Record{Value: incompressible(large)}
 	for o := range int64(2) {
-		if v := r.decide(r.request(1, reject(o, o))); !strings.HasPrefix(v.Reason, "dead letters: 1 spooled") {
+		if v := r.decide(r.request(1, reject(o, o))); !hasSpooled(v, 1) {
 			t.Fatalf("verdict %+v", v)
 		}
 	}

@@ -64,12 +64,12 @@ func TestSpool(t *testing.T) {
 			r.start(nil)
 			r.keep(4)
 			v := r.decide(r.request(5, reject(0, 1), accept(2, 2)))
-			if len(v.Edits) != 0 || !strings.HasPrefix(v.Reason, "dead letters: 2 spooled") {
+			if len(v.Edits) != 0 || !hasSpooled(v, 2) {
 				t.Fatalf("verdict %+v", v)
 			}
 			// The next dead letter for the topic goes to the spool at once, which keeps the order.
 			v = r.decide(r.request(5, reject(3, 3)))
-			if len(v.Edits) != 0 || !strings.HasPrefix(v.Reason, "dead letters: 1 spooled") {
+			if len(v.Edits) != 0 || !hasSpooled(v, 1) {
 				t.Fatalf("the second verdict %+v", v)
 			}
 			if s := r.spool(); len(s) != 3 {
@@ -112,9 +112,11 @@ func TestSpoolSurvivesRestart(t *testing.T) {
 func TestFailureModes(t *testing.T) {
 	t.Parallel()
 	change := func(first, last int64) policy.Edit {
-		return policy.Edit{Partition: 1, First: first, Last: last, Action: policy.Change, Type: policy.Release}
+		return policy.Edit{Partition: 1, First: first, Last: last, Action: policy.Change, Type: policy.Release, Cause: policy.CauseNoDeadLetter}
 	}
-	withhold := policy.Edit{Partition: 1, First: 0, Last: 9, Action: policy.Withhold, ErrorCode: 56}
+	unseen := change(3, 4)
+	unseen.Cause = policy.CauseNotHeld
+	withhold := policy.Edit{Partition: 1, First: 0, Last: 9, Action: policy.Withhold, ErrorCode: 56, Cause: policy.CauseNoDeadLetter}
 	all := []policy.Range{accept(0, 2), reject(3, 4), accept(5, 9)}
 	for _, c := range []struct {
 		name    string
@@ -126,7 +128,7 @@ func TestFailureModes(t *testing.T) {
 	}{
 		{"release below the limit", []string{"release", "withhold"}, 4, all, []policy.Edit{change(3, 4)}, 0},
 		{"release at the limit", []string{"release", "withhold"}, 5, all, []policy.Edit{withhold}, 0},
-		{"not seen delivered", []string{"close"}, 0, all, []policy.Edit{change(3, 4)}, 0},
+		{"not seen delivered", []string{"close"}, 0, all, []policy.Edit{unseen}, 0},
 		{"a release at the limit is not released", []string{"release", "withhold"}, 5, []policy.Range{accept(0, 2), release(3, 9)},
 			[]policy.Edit{withhold}, 0},
 		{"withhold", []string{"withhold"}, 1, all, []policy.Edit{withhold}, 0},
@@ -149,7 +151,7 @@ func TestFailureModes(t *testing.T) {
 				}
 				v.Edits[i].Reason, v.Edits[i].TopicID = "", codecZero
 			}
-			if !slices.Equal(v.Edits, c.edits) || v.Close != c.close || v.Reason == "" {
+			if !slices.Equal(v.Edits, c.edits) || v.Close != c.close || v.Reason == "" || v.Cause != policy.CauseNoDeadLetter {
 				t.Errorf("verdict %+v", v)
 			}
 		})
@@ -252,7 +254,7 @@ func TestSpoolTakesLargeLettersInPieces(t *testing.T) {
 		r.kept[o] = policy.Record{Offset: o, Value: incompressible(outbox.PieceSize * 9 / 10)}
 	}
 	v := r.decide(r.request(2, reject(0, 3)))
-	if !strings.HasPrefix(v.Reason, "dead letters: 3 spooled") || len(v.Edits) != 1 || v.Edits[0].First != 3 || v.Edits[0].Type != policy.Release {
+	if !hasSpooled(v, 3) || len(v.Edits) != 1 || v.Edits[0].First != 3 || v.Edits[0].Type != policy.Release {
 		t.Errorf("verdict %+v", v)
 	}
 	testkit.Eventually(t, "no memory is taken", func() bool { return r.policy.room.Used() == 0 })
@@ -336,7 +338,7 @@ func TestFullSpool(t *testing.T) {
 		one.Value = incompressible(700 << 10)
 		r.kept[o] = one
 	}
-	if v := r.decide(r.request(5, reject(0, 0))); len(v.Edits) != 0 || !strings.HasPrefix(v.Reason, "dead letters: 1 spooled") {
+	if v := r.decide(r.request(5, reject(0, 0))); len(v.Edits) != 0 || !hasSpooled(v, 1) {
 		t.Fatalf("the first: verdict %+v", v)
 	}
 	v := r.decide(r.request(5, reject(1, 1)))
@@ -346,7 +348,7 @@ func TestFullSpool(t *testing.T) {
 	up()
 	r.limit = testkit.Patience
 	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
-	testkit.Eventually(t, "the third is produced", func() bool { return r.decide(r.request(5, reject(2, 2))).Reason == "dead letters: 1 produced" })
+	testkit.Eventually(t, "the third is produced", func() bool { return hasProduced(r.decide(r.request(5, reject(2, 2))), 1) })
 }
 
 // TestRefused: dead letters that the topic does not accept are set aside, and do not block others. After the topic was
@@ -385,7 +387,7 @@ func TestRefused(t *testing.T) {
 	})
 	small()
 	r.policy.config.Budget = patientBudget // the outage is over
-	if v := r.decide(r.request(5, reject(2, 2))); v.Reason != "dead letters: 1 produced" {
+	if v := r.decide(r.request(5, reject(2, 2))); !hasProduced(v, 1) {
 		t.Errorf("verdict %+v", v)
 	}
 	ask(spoolrequest.Retry)
@@ -430,7 +432,7 @@ func TestProducerIDRefused(t *testing.T) {
 	fault := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.ClusterAuthorizationFailed, Count: -1, TopLevel: true})
 	r.start(nil)
 	r.keep(1)
-	if v := r.decide(r.request(5, reject(0, 0))); !strings.Contains(v.Reason, "1 spooled") {
+	if v := r.decide(r.request(5, reject(0, 0))); !hasSpooled(v, 1) {
 		t.Fatalf("verdict %+v", v)
 	}
 	if fault.Hits() == 0 {

@@ -118,7 +118,7 @@ func TestStandDown(t *testing.T) {
 			r.start(map[string]any{"source": r.address(), "stand_down": c.config})
 			r.keep(1)
 			v := r.decide(r.request(1, reject(0, 0)))
-			if down := strings.HasPrefix(v.Reason, "the broker"); down != c.down || !down && v.Reason != "dead letters: 1 produced" {
+			if down := strings.HasPrefix(v.Reason, "the broker"); down != c.down || !down && !hasProduced(v, 1) {
 				t.Errorf("verdict %+v", v)
 			}
 			if !r.notices.has(c.notice) {
@@ -167,7 +167,7 @@ func TestGroupSettingsUnreadable(t *testing.T) {
 	r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeConfigs}, Err: kerr.GroupAuthorizationFailed, Count: -1})
 	r.start(map[string]any{"source": r.address()})
 	r.keep(1)
-	if v := r.decide(r.request(1, reject(0, 0))); v.Reason != "dead letters: 1 produced" {
+	if v := r.decide(r.request(1, reject(0, 0))); !hasProduced(v, 1) {
 		t.Errorf("verdict %+v", v)
 	}
 	if g := r.policy.groups.Current("g1"); g.Limit != 5 {
@@ -208,7 +208,7 @@ func TestBrokerQueueTurnedOff(t *testing.T) {
 			now.Store(how)
 			r.ahead.Store(int64(quiet))
 			for range 2 {
-				if v := r.decide(r.request(1, reject(0, 0))); v.Reason != "dead letters: 1 produced" {
+				if v := r.decide(r.request(1, reject(0, 0))); !hasProduced(v, 1) {
 					t.Errorf("%s, after %v: verdict %+v", how, quiet, v)
 				}
 			}
@@ -396,7 +396,7 @@ func TestRefusedRejectsDoNotOpenBreaker(t *testing.T) {
 		r.decide(q)
 		r.rejected(q, kerr.GroupAuthorizationFailed.Code)
 	}
-	if v := r.decide(r.request(1, reject(0, 1))); v.Reason != "dead letters: 2 produced" || r.policy.brakes.opened() != 0 {
+	if v := r.decide(r.request(1, reject(0, 1))); !hasProduced(v, 2) || r.policy.brakes.opened() != 0 {
 		t.Errorf("verdict %+v, %d open", v, r.policy.brakes.opened())
 	}
 }

@@ -129,6 +129,24 @@ func (r *rig) request(count int16, ranges ...policy.Range) *policy.Request {
 		Partitions: []policy.Partition{p}, Records: r.kept}
 }
 
+// hasProduced reports whether a verdict names so many whole dead letters in their topic, and no others.
+func hasProduced(v policy.Verdict, letters int64) bool {
+	isOther := func(l policy.DeadLetter) bool { return l.Spooled || l.Payload != "full" }
+	return countLetters(v) == letters && !slices.ContainsFunc(v.DeadLetters, isOther) && len(v.Edits) == 0
+}
+
+// hasSpooled reports whether a verdict names so many dead letters in the spool, and no others.
+func hasSpooled(v policy.Verdict, letters int64) bool {
+	return countLetters(v) == letters && !slices.ContainsFunc(v.DeadLetters, func(l policy.DeadLetter) bool { return !l.Spooled })
+}
+
+func countLetters(v policy.Verdict) (letters int64) {
+	for _, l := range v.DeadLetters {
+		letters += l.Last - l.First + 1
+	}
+	return letters
+}
+
 func reject(first, last int64) policy.Range {
 	return policy.Range{First: first, Last: last, Type: policy.Reject}
 }

@@ -89,7 +89,7 @@ func TestLongestTopicNameFitsTheSpool(t *testing.T) {
 	r.keep(1)
 	q := r.request(1, reject(0, 0))
 	q.Partitions[0].Topic = strings.Repeat("x", maxTopic)
-	if v := r.decide(q); !strings.Contains(v.Reason, "1 spooled") {
+	if v := r.decide(q); !hasSpooled(v, 1) {
 		t.Fatalf("verdict %+v", v)
 	}
 	up()
@@ -113,7 +113,7 @@ func TestSpoolBelongsToItsCluster(t *testing.T) {
 
 	other.start(nil)
 	testkit.Eventually(t, "a notice", func() bool { return other.notices.has("they are for the cluster old") })
-	if v := other.decide(other.request(1, reject(1, 1))); v.Reason != "dead letters: 1 produced" {
+	if v := other.decide(other.request(1, reject(1, 1))); !hasProduced(v, 1) {
 		t.Errorf("a new dead letter: %+v", v)
 	}
 	if l := other.letters("dlq.orders", 1)[0]; string(l.Value) != "b" {
@@ -182,6 +182,27 @@ func TestWhatCancelsADeadLetter(t *testing.T) {
 			}
 			r.policy.cancellations.running = false
 		}
+	}
+}
+
+// A rule can reject a record at a Renew. If that does not reach the broker, the member goes on, and accepts it.
+func TestAcceptOfTheSameDeliveryCancelsItsLetter(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.start(nil)
+	r.keep(1)
+	q := r.request(1, reject(0, 0))
+	r.decide(q)
+
+	r.policy.cancellations.running = true // keeps them in the queue
+	defer func() { r.policy.cancellations.running = false }()
+	o := r.answered(0, policy.Accept, 0, r.now())
+	o.Request.Received = r.now()
+	o.Request.Held = []policy.Held{{TopicID: r.topic, Partition: 1, Acquired: q.Partitions[0].Acquired}}
+	r.policy.Observe(o)
+	r.policy.Observe(o)
+	if got := r.policy.cancellations.waiting; len(got) != 1 || got[0].entry.Kind != history.Accepted {
+		t.Errorf("the history gets %+v, want one entry of the kind %q", got, history.Accepted)
 	}
 }
 

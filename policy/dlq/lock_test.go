@@ -84,7 +84,7 @@ func TestExpiredLock(t *testing.T) {
 	testkit.Eventually(t, "a letter", func() bool {
 		q := r.request(1, reject(1, 1))
 		q.Partitions[0].Acquired[0].LockUntil = time.Now().Add(-time.Second)
-		return r.decide(q).Reason == "dead letters: 1 produced"
+		return hasProduced(r.decide(q), 1)
 	})
 }
 
@@ -100,7 +100,7 @@ func TestLastDeliveryBeforeTheLock(t *testing.T) {
 		q := r.request(count, reject(0, 0))
 		q.Partitions[0].Acquired[0].LockUntil = time.Now().Add(400 * time.Millisecond)
 		time.AfterFunc(500*time.Millisecond, up)
-		if v := r.decide(q); (v.Reason == "dead letters: 1 produced") != (count == 5) {
+		if v := r.decide(q); hasProduced(v, 1) != (count == 5) {
 			t.Errorf("delivery %d: verdict %+v", count, v)
 		}
 	}

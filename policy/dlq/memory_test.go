@@ -89,7 +89,7 @@ func TestNoRoom(t *testing.T) {
 		t.Errorf("looked up %d times before it waits", n)
 	}
 	empty()
-	if v := <-verdict; v.Reason != "dead letters: 1 produced" || seen.n.Load() != 2 {
+	if v := <-verdict; !hasProduced(v, 1) || seen.n.Load() != 2 {
 		t.Errorf("verdict %+v, looked up %d times", v, seen.n.Load())
 	}
 	if l := r.letters("dlq.orders", 1)[0]; string(l.Value) != "a" {
@@ -135,7 +135,7 @@ func TestNoRoomToFetch(t *testing.T) {
 	verdict := r.deciding(q)
 	testkit.Eventually(t, "a fetch waits", waits(r.policy.source.Room))
 	empty()
-	if v := <-verdict; v.Reason != "dead letters: 2 produced" {
+	if v := <-verdict; !hasProduced(v, 2) {
 		t.Errorf("verdict %+v", v)
 	}
 	for _, l := range r.letters("dlq.orders", 2) {
@@ -179,7 +179,7 @@ func TestBacklogMakesRoom(t *testing.T) {
 	for o := range int64(n) {
 		r.kept[o] = policy.Record{Offset: o, Value: incompressible(size)}
 	}
-	if v := r.decide(r.request(1, reject(0, n-1))); len(v.Edits) > 0 || !strings.HasPrefix(v.Reason, "dead letters: 40 spooled") {
+	if v := r.decide(r.request(1, reject(0, n-1))); len(v.Edits) > 0 || !hasSpooled(v, 40) {
 		t.Errorf("verdict %+v", v)
 	}
 	if got := len(r.spool()); got != n+1 {

@@ -42,7 +42,7 @@ func TestUnknownName(t *testing.T) {
 			q.Partitions[0].Topic = ""
 			v := r.decide(q)
 			if c.target != "" {
-				if v.Reason != "dead letters: 1 produced" {
+				if !hasProduced(v, 1) {
 					t.Fatalf("verdict %+v", v)
 				}
 				if l := r.letters(c.target, 1)[0]; header(l, "__dlq.errors.topic") != r.topic.String() {
@@ -106,7 +106,7 @@ func TestSourceIsSilent(t *testing.T) {
 	r.keep(1)
 	q := r.request(1, reject(0, 0))
 	q.Partitions[0].Topic = ""
-	if v := r.decide(q); v.Reason != "dead letters: 1 produced" {
+	if v := r.decide(q); !hasProduced(v, 1) {
 		t.Errorf("verdict %+v", v)
 	}
 }

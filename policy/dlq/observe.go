@@ -2,7 +2,6 @@ package dlq
 
 import (
 	"math"
-	"strings"
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
@@ -50,7 +49,7 @@ func (p *Policy) Observe(o *policy.Outcome) {
 				p.observeAccept(&o.Request, d, piece, answer == answerAccepted)
 			}
 			// A Reject that an earlier policy has made a Release needs no dead letter, so it must not open the breaker.
-			neededLetter := piece.Forwarded == policy.Reject || strings.HasPrefix(piece.Reason, releasedInstead)
+			neededLetter := piece.Forwarded == policy.Reject || piece.Forwarded == policy.Release && piece.Cause != policy.NoCause
 			if neededLetter && answer == answerAccepted {
 				rejected += n
 			}

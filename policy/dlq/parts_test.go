@@ -49,12 +49,12 @@ func TestRetrySkipsWrittenLetters(t *testing.T) {
 			t.Fatalf("verdict %+v", v)
 		}
 		r.keep(25)
-		if v := r.decide(r.request(delivery, reject(0, 24))); len(v.Edits) > 0 || v.Reason != "dead letters: 10 produced" {
+		if v := r.decide(r.request(delivery, reject(0, 24))); len(v.Edits) > 0 || !hasProduced(v, 10) {
 			t.Fatalf("verdict %+v", v)
 		}
 		r.letters("dlq.orders", 25)
 		r.ahead.Add(int64(time.Hour))
-		if v := r.decide(r.request(1, reject(0, 24))); v.Reason != "dead letters: 25 produced" {
+		if v := r.decide(r.request(1, reject(0, 24))); !hasProduced(v, 25) {
 			t.Errorf("after a reset: %+v", v)
 		}
 	}

@@ -53,7 +53,7 @@ func TestFetchedAgain(t *testing.T) {
 			r.start(map[string]any{"source": r.address(), "timestamp": "original"})
 			q := r.request(1, reject(3, 17))
 			q.Partitions[0].Topic = "" // the proxy has not seen the name either
-			if v := r.decide(q); v.Reason != "dead letters: 15 produced" {
+			if v := r.decide(q); !hasProduced(v, 15) {
 				t.Fatalf("verdict %+v", v)
 			}
 			letters := r.letters("dlq.orders", 15)
@@ -240,7 +240,7 @@ func TestLeaderMoves(t *testing.T) {
 	r.fill(2, kgo.NoCompression())
 	r.start(map[string]any{"source": r.address()})
 	for offset := range int64(2) {
-		if v := r.decide(r.request(1, reject(offset, offset))); v.Reason != "dead letters: 1 produced" {
+		if v := r.decide(r.request(1, reject(offset, offset))); !hasProduced(v, 1) {
 			t.Fatalf("verdict %+v", v)
 		}
 		leader := r.cluster.LeaderFor("orders", 1)

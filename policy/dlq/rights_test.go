@@ -27,7 +27,8 @@ func TestClaimedRecords(t *testing.T) {
 	q := r.request(0, accept(0, 2), reject(3, 7), release(8, 9))
 	q.Partitions[0].Topic = ""
 	v := r.decide(q)
-	want := policy.Edit{TopicID: r.topic, Partition: 1, First: 3, Last: 7, Action: policy.Change, Type: policy.Release, Reason: "released, not rejected: " + notHeld}
+	want := policy.Edit{TopicID: r.topic, Partition: 1, First: 3, Last: 7, Action: policy.Change, Type: policy.Release,
+		Cause: policy.CauseNotHeld, Reason: "released, not rejected: " + notHeld}
 	if len(v.Edits) != 1 || v.Edits[0] != want || !strings.Contains(v.Reason, notHeld) || value(r.policy.metrics.notHeld) != 1 {
 		t.Errorf("verdict %+v", v)
 	}

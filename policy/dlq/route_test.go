@@ -69,7 +69,7 @@ func TestOtherCluster(t *testing.T) {
 	for _, group := range []string{"g1", "g2"} {
 		q := r.request(1, reject(0, 0))
 		q.GroupID = []byte(group)
-		if v := r.decide(q); v.Reason != "dead letters: 1 produced" {
+		if v := r.decide(q); !hasProduced(v, 1) {
 			t.Fatalf("%s: verdict %+v", group, v)
 		}
 	}
@@ -102,7 +102,7 @@ func TestAgain(t *testing.T) {
 			}
 			continue
 		}
-		if v.Reason != "dead letters: 1 produced" {
+		if !hasProduced(v, 1) {
 			t.Fatalf("verdict %+v", v)
 		}
 		if l := r.letters("dlq.dlq.orders", 1)[0]; header(l, letter.HeaderHops) != "2" || len(l.Headers) > 20 {

@@ -1,7 +1,6 @@
 package dlq
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,13 +26,13 @@ func TestLargeLettersOfOtherTopics(t *testing.T) {
 		t.Helper()
 		q := r.request(1, reject(1, 1))
 		q.Partitions[0].Topic = "other"
-		if v := r.decide(q); v.Reason != "dead letters: 1 produced" {
+		if v := r.decide(q); !hasProduced(v, 1) {
 			t.Errorf("%s: verdict %+v", when, v)
 		}
 	}
 	testkit.Eventually(t, "it is produced", func() bool { return refused.Hits() > 0 })
 	other("while another is produced")
-	if v := <-stuck; !strings.HasPrefix(v.Reason, "dead letters: 1 spooled") {
+	if v := <-stuck; !hasSpooled(v, 1) {
 		t.Fatalf("verdict %+v", v)
 	}
 	before := refused.Hits()

@@ -32,7 +32,7 @@ func TestTopicIsMadeAnew(t *testing.T) {
 	r.keep(3)
 	r.kept[3] = policy.Record{Offset: 3, Value: incompressible(1_000_000)} // large dead letters have their own client
 	for offset, size := range map[int64]string{0: "small", 3: "large"} {
-		if v := r.decide(r.request(5, reject(offset, offset))); v.Reason != "dead letters: 1 produced" {
+		if v := r.decide(r.request(5, reject(offset, offset))); !hasProduced(v, 1) {
 			t.Fatalf("a %s one: verdict %+v", size, v)
 		}
 	}
@@ -49,7 +49,7 @@ func TestTopicIsMadeAnew(t *testing.T) {
 		}
 		testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 	}
-	if v := r.decide(r.request(5, reject(2, 2))); v.Reason != "dead letters: 1 produced" {
+	if v := r.decide(r.request(5, reject(2, 2))); !hasProduced(v, 1) {
 		t.Errorf("verdict %+v", v)
 	}
 	r.distinct("dlq.orders", 3)
@@ -62,13 +62,13 @@ func TestTopicIsMadeAgain(t *testing.T) {
 	r.start(map[string]any{"topic": "dlq.made", "create": map[string]any{"replication": 1}, "on_failure": []string{"withhold"},
 		"budget": "5s"}) // enough time for the client to learn that the topic is gone
 	r.keep(2)
-	if v := r.decide(r.request(5, reject(0, 0))); v.Reason != "dead letters: 1 produced" {
+	if v := r.decide(r.request(5, reject(0, 0))); !hasProduced(v, 1) {
 		t.Fatalf("verdict %+v", v)
 	}
 	if _, err := r.admin().DeleteTopic(t.Context(), "dlq.made"); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "a letter is produced", func() bool { return r.decide(r.request(5, reject(1, 1))).Reason == "dead letters: 1 produced" })
+	testkit.Eventually(t, "a letter is produced", func() bool { return hasProduced(r.decide(r.request(5, reject(1, 1))), 1) })
 }
 
 // TestTopicCannotBeMade: the reason says why the topic could not be created, not only that it is missing.
@@ -92,7 +92,7 @@ func TestTopicIsThereAlready(t *testing.T) {
 	r.start(map[string]any{"create": map[string]any{"replication": 1}, "on_failure": []string{"withhold"}})
 	r.keep(3)
 	for offset := range int64(3) {
-		if v := r.decide(r.request(5, reject(offset, offset))); v.Reason != "dead letters: 1 produced" {
+		if v := r.decide(r.request(5, reject(offset, offset))); !hasProduced(v, 1) {
 			t.Fatalf("verdict %+v", v)
 		}
 	}

@@ -77,8 +77,12 @@ func (w *work) verdict() policy.Verdict {
 			}
 		}
 	}
-	if w.tally(&v); v.Close != policy.CloseNever {
+	w.tally(&v)
+	if v.Close != policy.CloseNever {
 		v.Edits = nil // nothing is forwarded
+	}
+	if v.Close != policy.CloseNever || len(v.DeadLetters) == 0 {
+		v.Cause = policy.CauseNoDeadLetter
 	}
 	return v
 }
@@ -172,35 +176,32 @@ func (w *work) edits(v *policy.Verdict, p *part) {
 	for _, it := range p.items {
 		if it.fate == renewed {
 			v.Edits = append(v.Edits, policy.Edit{TopicID: p.asked.TopicID, Partition: p.asked.Index, First: it.offset, Last: it.last(),
-				Type: policy.Renew, Reason: "no dead letter: " + notices.Cause(it.err)})
+				Type: policy.Renew, Cause: policy.CauseNoDeadLetter, Reason: "no dead letter: " + notices.Cause(it.err)})
 		}
 		if it.fate == released {
-			w.release(v, p, it.offset, it.last(), notices.Cause(it.err))
+			w.release(v, p, it.offset, it.last(), policy.CauseNoDeadLetter, notices.Cause(it.err))
 			w.recheck(p.asked, it, it.last())
 		}
 	}
 	for _, r := range p.unseen {
-		w.release(v, p, r.First, r.Last, notHeld)
+		w.release(v, p, r.First, r.Last, policy.CauseNotHeld, notHeld)
 	}
 }
 
 // notHeld is the reason for changing a Reject to a Release, so that the broker checks it.
 const notHeld = "the proxy did not see this member receive them"
 
-// releasedInstead begins the reason of each Release that this policy makes.
-const releasedInstead = "released, not rejected: "
-
 // release changes a range of Rejects to Releases. If the previous edit ends there and has the same reason, that edit is
 // extended.
-func (w *work) release(v *policy.Verdict, p *part, first, last int64, why string) {
-	reason := releasedInstead + why
+func (w *work) release(v *policy.Verdict, p *part, first, last int64, cause policy.Cause, why string) {
+	reason := "released, not rejected: " + why
 	if n := len(v.Edits) - 1; n >= 0 && v.Edits[n].TopicID == p.asked.TopicID && v.Edits[n].Partition == p.asked.Index &&
 		v.Edits[n].Last+1 == first && v.Edits[n].Reason == reason {
 		v.Edits[n].Last = last
 		return
 	}
 	v.Edits = append(v.Edits, policy.Edit{TopicID: p.asked.TopicID, Partition: p.asked.Index, First: first, Last: last,
-		Action: policy.Change, Type: policy.Release, Reason: reason})
+		Action: policy.Change, Type: policy.Release, Cause: cause, Reason: reason})
 }
 
 func (p *part) has(f fate) bool {
@@ -224,7 +225,8 @@ func (w *work) whole(v *policy.Verdict, p *part, f fate, err error) {
 	case withheld:
 		ranges := p.asked.Ranges
 		v.Edits = append(v.Edits, policy.Edit{TopicID: p.asked.TopicID, Partition: p.asked.Index, First: ranges[0].First,
-			Last: ranges[len(ranges)-1].Last, Action: policy.Withhold, ErrorCode: codeStorageError, Reason: "no dead letter: " + notices.Cause(err)})
+			Last: ranges[len(ranges)-1].Last, Action: policy.Withhold, ErrorCode: codeStorageError,
+			Cause: policy.CauseNoDeadLetter, Reason: "no dead letter: " + notices.Cause(err)})
 	}
 	if p.over {
 		w.policy.metrics.unseen.WithLabelValues(fateNames[f]).Inc()

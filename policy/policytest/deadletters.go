@@ -148,6 +148,16 @@ func (b *letterbox) check(all []*kgo.Record) {
 // same compares two values, and distinguishes null from empty.
 func same(a, b []byte) bool { return string(a) == string(b) && (a == nil) == (b == nil) }
 
+// lettersOf counts the letters of a verdict that are in the spool, or those that are not.
+func lettersOf(v *policy.Verdict, spooled bool) (letters int64) {
+	for _, l := range v.DeadLetters {
+		if l.Spooled == spooled {
+			letters += l.Last - l.First + 1
+		}
+	}
+	return letters
+}
+
 func letters(t *testing.T, open OpenDeadLetters) {
 	b := newLetterbox(t)
 	p, _, err := open(t, b.config(`, "max_record": "8MiB"`), t.TempDir())
@@ -155,8 +165,8 @@ func letters(t *testing.T, open OpenDeadLetters) {
 		t.Fatal(err)
 	}
 	v, err := b.reject(p, 3, 1)
-	if err != nil || len(v.Edits) != 0 || v.Reason != "dead letters: 4 produced" {
-		t.Fatalf("%+v, %v", v, err)
+	if err != nil || len(v.Edits) != 0 || lettersOf(&v, false) != 4 {
+		t.Fatalf("got %+v, %v, want four letters in their topic, and no edit", v, err)
 	}
 	b.check(b.read(4))
 }
@@ -185,7 +195,10 @@ func letterFailure(t *testing.T, open OpenDeadLetters) {
 			for i := range got.Edits {
 				got.Edits[i].Reason = ""
 			}
-			if err != nil || !slices.Equal(got.Edits, c.want.Edits) || got.Close != c.want.Close {
+			for i := range c.want.Edits {
+				c.want.Edits[i].Cause = policy.CauseNoDeadLetter
+			}
+			if err != nil || !slices.Equal(got.Edits, c.want.Edits) || got.Close != c.want.Close || got.Cause != policy.CauseNoDeadLetter {
 				t.Errorf("%+v, %v, want %+v", got, err, c.want)
 			}
 			if err := closer.Close(); err != nil {
@@ -204,8 +217,8 @@ func letterSpool(t *testing.T, open OpenDeadLetters) {
 		t.Fatal(err)
 	}
 	v, err := b.reject(p, 2, 5)
-	if err != nil || len(v.Edits) != 0 || !strings.HasPrefix(v.Reason, "dead letters: 3 spooled") {
-		t.Fatalf("%+v, %v", v, err)
+	if err != nil || len(v.Edits) != 0 || lettersOf(&v, true) != 3 {
+		t.Fatalf("got %+v, %v, want three letters in the spool, and no edit", v, err)
 	}
 	if err := closer.Close(); err != nil {
 		t.Error(err)

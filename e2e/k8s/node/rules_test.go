@@ -63,7 +63,7 @@ func TestRulesInPods(t *testing.T) {
 
 	began := time.Now()
 	apply("rules: [{name: retry, match: {type: reject}, do: {change: release}}, {name: far, match: {type: renew, offsets: 12000000}, do: {change: reject}}]")
-	await("billing", `"reason":"rule retry"`)
+	await("billing", `"rules":["retry"]`)
 	await("gateway", "offsets 12000000")
 	t.Logf("both have the new rules after %v", time.Since(began).Round(time.Second))
 	if after := run(t, "", "kubectl", "get", "pods", "-o", "jsonpath={..containerID}"); after != before {

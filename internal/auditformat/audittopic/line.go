@@ -103,7 +103,7 @@ func (l *line) parseTarget() (Target, bool) {
 func ConcernsAll(text []byte) bool {
 	l := auditline.Scan(text)
 	switch string(l.ControlKind()) {
-	case event.KindStart, event.KindStop, event.KindGap, event.KindMissed:
+	case event.KindStart, event.KindStop, event.KindGap, event.KindMissed, event.KindUnanswered:
 		return true
 	}
 	return false

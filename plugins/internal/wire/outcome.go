@@ -103,7 +103,8 @@ func fromDecision(d *policy.Decision) (*policyv1.Decision, error) {
 		m.Partitions = append(m.Partitions, q)
 	}
 	for _, s := range d.Trail {
-		step := &policyv1.Step{Policy: text(s.Policy), Took: duration(s.Took), Reason: text(s.Reason)}
+		step := &policyv1.Step{Policy: text(s.Policy), Took: duration(s.Took), Reason: text(s.Reason),
+			Cause: policyv1.Cause(s.Cause), Rules: fromRules(d.Rules[s.Policy])}
 		if s.Err != nil {
 			why := text(s.Err.Error())
 			step.Error, step.Failed = &why, policyv1.FailureMode(s.Failed)
@@ -118,6 +119,7 @@ func fromPieces(pieces []policy.Piece) (all []*policyv1.Piece) {
 		all = append(all, &policyv1.Piece{
 			First: x.First, Last: x.Last, Asked: policyv1.AcknowledgeType(x.Asked), Forwarded: policyv1.AcknowledgeType(x.Forwarded),
 			Withheld: x.Withheld, ErrorCode: int32(x.ErrorCode), Policy: text(x.Policy), Reason: text(x.Reason),
+			Cause: policyv1.Cause(x.Cause), Rule: text(x.Rule),
 		})
 	}
 	return all
@@ -128,6 +130,7 @@ func toPieces(pieces []*policyv1.Piece) (all []policy.Piece) {
 		all = append(all, policy.Piece{
 			First: x.GetFirst(), Last: x.GetLast(), Asked: int8(x.GetAsked()), Forwarded: int8(x.GetForwarded()),
 			Withheld: x.GetWithheld(), ErrorCode: int16(x.GetErrorCode()), Policy: x.GetPolicy(), Reason: x.GetReason(),
+			Cause: causeOf(x.GetCause(), "change", x.GetReason()), Rule: x.GetRule(),
 		})
 	}
 	return all
@@ -202,7 +205,13 @@ func toDecision(m *policyv1.Decision) (d *policy.Decision, err error) {
 		d.Partitions = append(d.Partitions, p)
 	}
 	for _, x := range m.GetTrail() {
-		s := policy.Step{Policy: x.GetPolicy(), Took: x.GetTook().AsDuration(), Reason: x.GetReason()}
+		s := policy.Step{Policy: x.GetPolicy(), Took: x.GetTook().AsDuration(), Reason: x.GetReason(), Cause: toCause(x.GetCause())}
+		if rules := toRules(x.GetRules()); rules != nil {
+			if d.Rules == nil {
+				d.Rules = map[string][]string{}
+			}
+			d.Rules[s.Policy] = rules
+		}
 		if x.Error != nil {
 			s.Err, s.Failed = errors.New(x.GetError()), policy.FailureMode(x.GetFailed())
 		}

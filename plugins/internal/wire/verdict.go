@@ -25,10 +25,12 @@ func FromVerdict(v *policy.Verdict) *policyv1.Verdict {
 	m := &policyv1.Verdict{
 		DelayForward: duration(v.DelayForward), DelayReply: duration(v.DelayReply),
 		Close: policyv1.Close(v.Close), CloseAfter: int32(v.CloseAfter), Reason: text(v.Reason),
+		Cause: policyv1.Cause(v.Cause), Rules: fromRules(v.Rules),
 	}
 	for i := range min(len(v.Edits), maxEdits+1) {
 		e := &v.Edits[i]
-		edit := &policyv1.Edit{TopicId: e.TopicID[:], Partition: e.Partition, First: e.First, Last: e.Last, Reason: text(e.Reason)}
+		edit := &policyv1.Edit{TopicId: e.TopicID[:], Partition: e.Partition, First: e.First, Last: e.Last, Reason: text(e.Reason),
+			Cause: policyv1.Cause(e.Cause), Rule: text(e.Rule)}
 		if e.Action == policy.Withhold {
 			edit.Action = &policyv1.Edit_Withhold{Withhold: &policyv1.Withhold{ErrorCode: int32(e.ErrorCode)}}
 		} else {
@@ -70,6 +72,8 @@ func ToVerdict(m *policyv1.Verdict) (v policy.Verdict, err error) {
 		return v, fmt.Errorf("close_after of %d bytes", v.CloseAfter)
 	}
 	v.Reason = cut(m.GetReason())
+	v.Cause = causeOf(m.GetCause(), "pass", v.Reason)
+	v.Rules = toRules(m.GetRules())
 	for i, e := range m.GetEdits() {
 		edit, err := toEdit(e)
 		if err != nil {
@@ -88,7 +92,8 @@ func ToVerdict(m *policyv1.Verdict) (v policy.Verdict, err error) {
 }
 
 func toEdit(m *policyv1.Edit) (e policy.Edit, err error) {
-	e = policy.Edit{Partition: m.GetPartition(), First: m.GetFirst(), Last: m.GetLast(), Reason: cut(m.GetReason())}
+	e = policy.Edit{Partition: m.GetPartition(), First: m.GetFirst(), Last: m.GetLast(), Reason: cut(m.GetReason()), Rule: cut(m.GetRule())}
+	e.Cause = causeOf(m.GetCause(), "change", e.Reason)
 	if e.First > e.Last {
 		return e, fmt.Errorf("offsets %d to %d", e.First, e.Last)
 	}

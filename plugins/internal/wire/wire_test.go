@@ -255,9 +255,10 @@ func TestTooManyRanges(t *testing.T) {
 func TestVerdicts(t *testing.T) {
 	want := policy.Verdict{
 		Edits: []policy.Edit{
-			{TopicID: codec.UUID{1}, Partition: 2, First: 3, Last: 1<<63 - 2, Type: policy.Gap, Reason: "r"},
-			{TopicID: codec.UUID{1}, Partition: 2, First: 3, Last: 3, Action: policy.Withhold, ErrorCode: 56},
+			{TopicID: codec.UUID{1}, Partition: 2, First: 3, Last: 1<<63 - 2, Type: policy.Gap, Reason: "r", Rule: "one"},
+			{TopicID: codec.UUID{1}, Partition: 2, First: 3, Last: 3, Action: policy.Withhold, ErrorCode: 56, Cause: policy.CauseNotHeld},
 		},
+		Cause: policy.CauseNoDeadLetter, Rules: []string{"two", "three"},
 		DeadLetters:  []policy.DeadLetter{{TopicID: codec.UUID{3}, Partition: 4, First: 5, Last: 6, Topic: "dlq", Spooled: true, Payload: "unavailable", PayloadReason: "gone", Policy: "p"}, {First: 7, Last: 7}},
 		Replies:      []policy.ReplyEdit{{TopLevel: true, ErrorCode: -1}, {TopicID: codec.UUID{3}, Partition: 4, ErrorCode: 5, Message: "m"}},
 		DelayForward: time.Minute, DelayReply: time.Nanosecond, Close: policy.CloseTruncated, CloseAfter: 9, Reason: "all",

@@ -34,6 +34,12 @@ class AcknowledgeType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ACKNOWLEDGE_TYPE_REJECT: _ClassVar[AcknowledgeType]
     ACKNOWLEDGE_TYPE_RENEW: _ClassVar[AcknowledgeType]
 
+class Cause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    CAUSE_UNSPECIFIED: _ClassVar[Cause]
+    CAUSE_NO_DEAD_LETTER: _ClassVar[Cause]
+    CAUSE_NOT_HELD: _ClassVar[Cause]
+
 class Close(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     CLOSE_UNSPECIFIED: _ClassVar[Close]
@@ -76,6 +82,9 @@ ACKNOWLEDGE_TYPE_ACCEPT: AcknowledgeType
 ACKNOWLEDGE_TYPE_RELEASE: AcknowledgeType
 ACKNOWLEDGE_TYPE_REJECT: AcknowledgeType
 ACKNOWLEDGE_TYPE_RENEW: AcknowledgeType
+CAUSE_UNSPECIFIED: Cause
+CAUSE_NO_DEAD_LETTER: Cause
+CAUSE_NOT_HELD: Cause
 CLOSE_UNSPECIFIED: Close
 CLOSE_BEFORE: Close
 CLOSE_AFTER: Close
@@ -353,7 +362,7 @@ class Range(_message.Message):
     def __init__(self, first: _Optional[int] = ..., last: _Optional[int] = ..., type: _Optional[_Union[AcknowledgeType, str]] = ...) -> None: ...
 
 class Verdict(_message.Message):
-    __slots__ = ("edits", "replies", "delay_forward", "delay_reply", "close", "close_after", "reason", "dead_letters", "dry_runs")
+    __slots__ = ("edits", "replies", "delay_forward", "delay_reply", "close", "close_after", "reason", "dead_letters", "dry_runs", "cause", "rules")
     EDITS_FIELD_NUMBER: _ClassVar[int]
     REPLIES_FIELD_NUMBER: _ClassVar[int]
     DELAY_FORWARD_FIELD_NUMBER: _ClassVar[int]
@@ -363,6 +372,8 @@ class Verdict(_message.Message):
     REASON_FIELD_NUMBER: _ClassVar[int]
     DEAD_LETTERS_FIELD_NUMBER: _ClassVar[int]
     DRY_RUNS_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    RULES_FIELD_NUMBER: _ClassVar[int]
     edits: _containers.RepeatedCompositeFieldContainer[Edit]
     replies: _containers.RepeatedCompositeFieldContainer[ReplyEdit]
     delay_forward: _duration_pb2.Duration
@@ -372,10 +383,12 @@ class Verdict(_message.Message):
     reason: str
     dead_letters: _containers.RepeatedCompositeFieldContainer[DeadLetter]
     dry_runs: _containers.RepeatedCompositeFieldContainer[DryRun]
-    def __init__(self, edits: _Optional[_Iterable[_Union[Edit, _Mapping]]] = ..., replies: _Optional[_Iterable[_Union[ReplyEdit, _Mapping]]] = ..., delay_forward: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., delay_reply: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., close: _Optional[_Union[Close, str]] = ..., close_after: _Optional[int] = ..., reason: _Optional[str] = ..., dead_letters: _Optional[_Iterable[_Union[DeadLetter, _Mapping]]] = ..., dry_runs: _Optional[_Iterable[_Union[DryRun, _Mapping]]] = ...) -> None: ...
+    cause: Cause
+    rules: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, edits: _Optional[_Iterable[_Union[Edit, _Mapping]]] = ..., replies: _Optional[_Iterable[_Union[ReplyEdit, _Mapping]]] = ..., delay_forward: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., delay_reply: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., close: _Optional[_Union[Close, str]] = ..., close_after: _Optional[int] = ..., reason: _Optional[str] = ..., dead_letters: _Optional[_Iterable[_Union[DeadLetter, _Mapping]]] = ..., dry_runs: _Optional[_Iterable[_Union[DryRun, _Mapping]]] = ..., cause: _Optional[_Union[Cause, str]] = ..., rules: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DryRun(_message.Message):
-    __slots__ = ("topic_id", "partition", "first", "last", "would", "from_type", "to_type", "delay", "reason", "policy")
+    __slots__ = ("topic_id", "partition", "first", "last", "would", "from_type", "to_type", "delay", "reason", "policy", "rule")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     FIRST_FIELD_NUMBER: _ClassVar[int]
@@ -386,6 +399,7 @@ class DryRun(_message.Message):
     DELAY_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     POLICY_FIELD_NUMBER: _ClassVar[int]
+    RULE_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     partition: int
     first: int
@@ -396,7 +410,8 @@ class DryRun(_message.Message):
     delay: _duration_pb2.Duration
     reason: str
     policy: str
-    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., first: _Optional[int] = ..., last: _Optional[int] = ..., would: _Optional[str] = ..., from_type: _Optional[_Union[AcknowledgeType, str]] = ..., to_type: _Optional[_Union[AcknowledgeType, str]] = ..., delay: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., reason: _Optional[str] = ..., policy: _Optional[str] = ...) -> None: ...
+    rule: str
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., first: _Optional[int] = ..., last: _Optional[int] = ..., would: _Optional[str] = ..., from_type: _Optional[_Union[AcknowledgeType, str]] = ..., to_type: _Optional[_Union[AcknowledgeType, str]] = ..., delay: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., reason: _Optional[str] = ..., policy: _Optional[str] = ..., rule: _Optional[str] = ...) -> None: ...
 
 class DeadLetter(_message.Message):
     __slots__ = ("topic_id", "partition", "first", "last", "topic", "spooled", "payload", "payload_reason", "policy")
@@ -421,7 +436,7 @@ class DeadLetter(_message.Message):
     def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., first: _Optional[int] = ..., last: _Optional[int] = ..., topic: _Optional[str] = ..., spooled: _Optional[bool] = ..., payload: _Optional[str] = ..., payload_reason: _Optional[str] = ..., policy: _Optional[str] = ...) -> None: ...
 
 class Edit(_message.Message):
-    __slots__ = ("topic_id", "partition", "first", "last", "change", "withhold", "reason")
+    __slots__ = ("topic_id", "partition", "first", "last", "change", "withhold", "reason", "cause", "rule")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     FIRST_FIELD_NUMBER: _ClassVar[int]
@@ -429,6 +444,8 @@ class Edit(_message.Message):
     CHANGE_FIELD_NUMBER: _ClassVar[int]
     WITHHOLD_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    RULE_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     partition: int
     first: int
@@ -436,7 +453,9 @@ class Edit(_message.Message):
     change: AcknowledgeType
     withhold: Withhold
     reason: str
-    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., first: _Optional[int] = ..., last: _Optional[int] = ..., change: _Optional[_Union[AcknowledgeType, str]] = ..., withhold: _Optional[_Union[Withhold, _Mapping]] = ..., reason: _Optional[str] = ...) -> None: ...
+    cause: Cause
+    rule: str
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., first: _Optional[int] = ..., last: _Optional[int] = ..., change: _Optional[_Union[AcknowledgeType, str]] = ..., withhold: _Optional[_Union[Withhold, _Mapping]] = ..., reason: _Optional[str] = ..., cause: _Optional[_Union[Cause, str]] = ..., rule: _Optional[str] = ...) -> None: ...
 
 class Withhold(_message.Message):
     __slots__ = ("error_code",)
@@ -539,7 +558,7 @@ class DecidedPartition(_message.Message):
     def __init__(self, topic_id: _Optional[bytes] = ..., topic: _Optional[str] = ..., index: _Optional[int] = ..., pieces: _Optional[_Iterable[_Union[Piece, _Mapping]]] = ..., malformed: _Optional[bool] = ...) -> None: ...
 
 class Piece(_message.Message):
-    __slots__ = ("first", "last", "asked", "forwarded", "withheld", "error_code", "policy", "reason")
+    __slots__ = ("first", "last", "asked", "forwarded", "withheld", "error_code", "policy", "reason", "cause", "rule")
     FIRST_FIELD_NUMBER: _ClassVar[int]
     LAST_FIELD_NUMBER: _ClassVar[int]
     ASKED_FIELD_NUMBER: _ClassVar[int]
@@ -548,6 +567,8 @@ class Piece(_message.Message):
     ERROR_CODE_FIELD_NUMBER: _ClassVar[int]
     POLICY_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    RULE_FIELD_NUMBER: _ClassVar[int]
     first: int
     last: int
     asked: AcknowledgeType
@@ -556,21 +577,27 @@ class Piece(_message.Message):
     error_code: int
     policy: str
     reason: str
-    def __init__(self, first: _Optional[int] = ..., last: _Optional[int] = ..., asked: _Optional[_Union[AcknowledgeType, str]] = ..., forwarded: _Optional[_Union[AcknowledgeType, str]] = ..., withheld: _Optional[bool] = ..., error_code: _Optional[int] = ..., policy: _Optional[str] = ..., reason: _Optional[str] = ...) -> None: ...
+    cause: Cause
+    rule: str
+    def __init__(self, first: _Optional[int] = ..., last: _Optional[int] = ..., asked: _Optional[_Union[AcknowledgeType, str]] = ..., forwarded: _Optional[_Union[AcknowledgeType, str]] = ..., withheld: _Optional[bool] = ..., error_code: _Optional[int] = ..., policy: _Optional[str] = ..., reason: _Optional[str] = ..., cause: _Optional[_Union[Cause, str]] = ..., rule: _Optional[str] = ...) -> None: ...
 
 class Step(_message.Message):
-    __slots__ = ("policy", "took", "reason", "error", "failed")
+    __slots__ = ("policy", "took", "reason", "error", "failed", "cause", "rules")
     POLICY_FIELD_NUMBER: _ClassVar[int]
     TOOK_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     FAILED_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    RULES_FIELD_NUMBER: _ClassVar[int]
     policy: str
     took: _duration_pb2.Duration
     reason: str
     error: str
     failed: FailureMode
-    def __init__(self, policy: _Optional[str] = ..., took: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ..., failed: _Optional[_Union[FailureMode, str]] = ...) -> None: ...
+    cause: Cause
+    rules: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, policy: _Optional[str] = ..., took: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ..., failed: _Optional[_Union[FailureMode, str]] = ..., cause: _Optional[_Union[Cause, str]] = ..., rules: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class EndpointsRequest(_message.Message):
     __slots__ = ("connection", "principal", "client_id", "software", "nodes")

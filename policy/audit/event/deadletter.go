@@ -1,10 +1,6 @@
 package event
 
-import (
-	"regexp"
-	"slices"
-	"strings"
-)
+import "slices"
 
 // DeadLetters names records whose dead letters are alike.
 type DeadLetters struct {
@@ -54,43 +50,8 @@ func (e *Event) DeadLetter(offset int64) (found *DeadLetters) {
 	return found
 }
 
-// Older logs only count the dead letters of a request, in the reason of a policy.
-var (
-	written   = regexp.MustCompile(`\d+ (produced|spooled)`)
-	unwritten = regexp.MustCompile(`\d+ (skipped|forwarded|partitions without dead letters)`)
-	atLimit   = regexp.MustCompile(`\d+ for a release at the delivery limit`)
-)
-
 // CountsDeadLetters reports whether the action is a policy's count of the dead letters of the whole request.
 func (a *Action) CountsDeadLetters() bool {
-	return a.Action == "pass" && strings.HasPrefix(a.Reason, "dead letters: ")
-}
-
-// DeadLettersUnnamed reports whether the event says that only some records of the request have dead letters, but not
-// which.
-func (e *Event) DeadLettersUnnamed() bool {
-	return e.DeadLetters == nil && slices.ContainsFunc(e.Policy, func(a Action) bool {
-		return a.CountsDeadLetters() && written.MatchString(a.Reason) && unwritten.MatchString(a.Reason)
-	})
-}
-
-// deadLetterFromReason finds a letter if a policy wrote one for every record of the request that needed one.
-func (e *Event) deadLetterFromReason(offset int64) *DeadLetters {
-	for i := range e.Policy {
-		a := &e.Policy[i]
-		if !a.CountsDeadLetters() || !written.MatchString(a.Reason) || unwritten.MatchString(a.Reason) {
-			continue
-		}
-		if _, sent := e.Ack.Types(offset); sent == AckReject || sent == AckRelease && atLimit.MatchString(a.Reason) && e.Ack.mayBeLast(offset) {
-			return &DeadLetters{Policy: a.Name}
-		}
-	}
-	return nil
-}
-
-// mayBeLast reports whether the delivery of an offset can be the last one: it is not the first, and no other record of
-// the line was delivered more often.
-func (a *Ack) mayBeLast(offset int64) bool {
-	own, known := Find(a.Delivery, offset)
-	return !known || own.Count > 1 && !slices.ContainsFunc(a.Delivery, func(d Delivery) bool { return d.Count > own.Count })
+	cause, _ := a.Facts()
+	return a.Action == "pass" && (cause == CauseDeadLetters || cause == CauseNoDeadLetter)
 }

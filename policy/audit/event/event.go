@@ -184,7 +184,11 @@ type Action struct {
 	Name   string      `json:"name"`
 	Action string      `json:"action"` // change, withhold, pass, failed, answer, delay, close or dry_run
 	Ranges []EditRange `json:"ranges"` // for change, withhold and dry_run
-	Reason string      `json:"reason"` // for those, and for pass
+	Reason string      `json:"reason"` // for those, and for pass; it is for people
+
+	// These are for the same actions. Use Facts to read older logs, too.
+	Cause string   `json:"cause"` // CauseNoDeadLetter, CauseNotHeld or CauseDeadLetters
+	Rules []string `json:"rules"` // the rule behind the ranges; for pass, those that have acted on the whole request
 
 	Error   string  `json:"error"` // this and the next two fields are for failed
 	Did     string  `json:"did"`   // forward, respond or close
@@ -275,6 +279,16 @@ type Control struct {
 
 	Limit   *FetchLimit     `json:"limit"`   // in "limited" and "limit_ended": what the fetches of a group may take
 	Members []LimitedMember `json:"members"` // there, too: up to 16 members that the limit has met within a minute
+
+	Fetches *UnansweredFetches `json:"fetches"` // in "unanswered": fetches that may have taken records between "from" and "to"
+}
+
+// UnansweredFetches counts fetches whose answer the proxy has not seen. Each may have used up a delivery of any waiting record.
+type UnansweredFetches struct {
+	Group         string `json:"group"`
+	BrokerID      int32  `json:"broker_id"`
+	Count         int64  `json:"count"`
+	DeliveryLimit int    `json:"delivery_limit"` // of the group, as the proxy knew or assumed it
 }
 
 // Policy describes a configured policy. It has none of the policy's own settings, which may be secret.

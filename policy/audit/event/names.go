@@ -43,6 +43,13 @@ const (
 // at an earlier Renew.
 const ReasonAlreadySettled = "already_settled"
 
+// Values of Action.Cause.
+const (
+	CauseNoDeadLetter = "no_dead_letter" // records need a dead letter, and have got none
+	CauseNotHeld      = "not_held"       // the proxy has not seen the member receive the records
+	CauseDeadLetters  = "dead_letters"   // for pass: the policy has written dead letters for the request
+)
+
 // Values of Control.Kind.
 const (
 	KindStart      = "start"
@@ -58,6 +65,8 @@ const (
 
 	KindUnreachable = "unreachable" // the proxy cannot connect to brokers
 	KindReachable   = "reachable"   // that has ended
+
+	KindUnanswered = "unanswered" // connections have ended before the answers to fetches
 
 	KindLimited    = "limited"     // the proxy has begun to pause or limit the deliveries to a group, or still does
 	KindLimitEnded = "limit_ended" // that has ended

@@ -76,7 +76,7 @@ type entry struct {
 	edited *policy.Decided             // nil if everything was forwarded unchanged
 	reply  *policy.ReplyEdit           // the error that a policy has put into the row
 	asked  codec.Array[codec.AckBatch] // of the last entry; only in a large request
-	pieces []policy.Piece              // those of edited; in a large request, only the parts with known deliveries
+	pieces []policy.Piece              // those of edited; in a large request, only the parts with known deliveries, or already settled
 }
 
 // refused reports whether the broker's row has an error.
@@ -259,7 +259,11 @@ func (r *request) keepDelivered(x *record.Exchange) {
 		c := cutter{deliveries: e.held.Deliveries, most: Delivered(e.held.Deliveries), pieces: r.cut[:0]}
 		if e.edited != nil {
 			for _, piece := range e.edited.Pieces {
-				c.add(piece)
+				if piece.AlreadySettled() {
+					c.addSettled(piece)
+				} else {
+					c.add(piece)
+				}
 			}
 		} else {
 			c.addBatches(e.asked)
@@ -289,6 +293,12 @@ func (c *cutter) addBatches(batches codec.Array[codec.AckBatch]) {
 			c.add(policy.Piece{First: span.First, Last: span.Last, Asked: span.Type, Forwarded: span.Type})
 		}
 	}
+}
+
+// addSettled adds records whose delivery was known, and has ended at a Renew. The proxy limits the number of such ranges.
+func (c *cutter) addSettled(piece policy.Piece) {
+	c.pieces = append(c.pieces, piece)
+	c.most++
 }
 
 // add lets the later type count if a piece begins with the last offset of the one before it, as the broker does.

@@ -45,7 +45,7 @@ func groupDryRuns(runs []policy.DryRun, target record.Target) (all []dryRun) {
 		if run.TopicID != target.Topic || run.Partition != target.Partition {
 			continue
 		}
-		key := policy.DryRun{Policy: run.Policy, Reason: run.Reason, Would: run.Would, Delay: run.Delay}
+		key := policy.DryRun{Policy: run.Policy, Reason: run.Reason, Rule: run.Rule, Would: run.Would, Delay: run.Delay}
 		if run.Would == "change" {
 			key.From = run.From
 			key.To = run.To
@@ -70,6 +70,7 @@ func (b *buffer) dryRun(group *dryRun, room int) {
 	if first.Reason != "" {
 		b.short(`,"reason":`, first.Reason)
 	}
+	b.facts("", first.Rule)
 	if first.Delay > 0 {
 		b.millis(`,"delay_ms":`, first.Delay)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
 )
 
@@ -62,12 +63,15 @@ func (b *buffer) answer(scope string, e *policy.ReplyEdit) {
 func (b *buffer) passes(d *policy.Decision) {
 	for i := range d.Trail {
 		step := &d.Trail[i]
-		if step.Err != nil || step.Reason == "" || shownWithEdit(d, step) {
+		rules := d.Rules[step.Policy]
+		silent := step.Reason == "" && step.Cause == policy.NoCause && len(rules) == 0
+		if step.Err != nil || silent || shownWithEdit(d, step) {
 			continue
 		}
 		before := b.len()
 		b.short(`,{"name":`, step.Policy)
 		b.short(`,"action":"pass","reason":`, step.Reason)
+		b.facts(causeOfPass(d, step), rules...)
 		b.raw("}")
 		if b.len() > effectsRoom {
 			b.truncate(before)
@@ -76,11 +80,40 @@ func (b *buffer) passes(d *policy.Decision) {
 	}
 }
 
-// shownWithEdit reports whether an edit of the same policy has the same reason.
+func causeOfPass(d *policy.Decision, step *policy.Step) string {
+	wrote := func(l policy.DeadLetter) bool { return l.Policy == step.Policy }
+	if step.Cause == policy.NoCause && slices.ContainsFunc(d.DeadLetters, wrote) {
+		return event.CauseDeadLetters
+	}
+	return step.Cause.String()
+}
+
+// facts appends the members "cause" and "rules" of an element of "policy", unless they are empty.
+func (b *buffer) facts(cause string, rules ...string) {
+	const rulesRoom = 256 // bytes; no further name begins beyond them
+	if cause != "" {
+		b.word(`,"cause":`, cause)
+	}
+	start := b.len()
+	before := `,"rules":[`
+	for _, name := range rules {
+		if name != "" && b.len()-start < rulesRoom {
+			b.short(before, name)
+			before = ","
+		}
+	}
+	if b.len() > start {
+		b.raw("]")
+	}
+}
+
+// shownWithEdit reports whether an edit of the same policy says all that the step does.
 func shownWithEdit(d *policy.Decision, step *policy.Step) bool {
+	rules := d.Rules[step.Policy]
 	for i := range d.Partitions {
 		for _, piece := range d.Partitions[i].Pieces {
-			if piece.Policy == step.Policy && piece.Reason == step.Reason {
+			sameRules := len(rules) == 0 || len(rules) == 1 && rules[0] == piece.Rule
+			if piece.Policy == step.Policy && piece.Reason == step.Reason && sameRules {
 				return true
 			}
 		}

@@ -17,9 +17,14 @@ type page struct {
 
 // edit is an element of "policy": the ranges that one policy edited for one reason.
 type edit struct {
-	policy, reason string
-	action         policy.Action
-	ranges         buffer
+	editKind
+	ranges buffer
+}
+
+type editKind struct {
+	policy, reason, rule string
+	cause                policy.Cause
+	action               policy.Action
 }
 
 // pager distributes the ranges of an event over its lines.
@@ -104,7 +109,7 @@ func (p *pager) format(r *join.Range, listsForwarded bool) {
 		p.forwarded.askedRange(&join.Range{Span: join.Span{First: r.First, Last: r.Last, Type: r.Piece.Forwarded}})
 	}
 	if action, edited := r.Edit(); edited {
-		p.edit = edit{policy: r.Piece.Policy, reason: r.Piece.Reason, action: action}
+		p.edit = edit{editKind: editKind{r.Piece.Policy, r.Piece.Reason, r.Piece.Rule, r.Piece.Cause, action}}
 		p.edited.editedRange(r.Piece)
 	}
 }
@@ -134,11 +139,11 @@ func (p *pager) addTo(to *page) {
 	e.ranges.element(p.edited.b)
 }
 
-// find returns the page's edit with the same policy, reason and action, or nil. It searches from the end, because
+// find returns the page's edit of the same kind, or nil. It searches from the end, because
 // adjacent ranges mostly belong to the same edit.
 func (p *page) find(like *edit) *edit {
 	for i := len(p.edits) - 1; i >= 0; i-- {
-		if e := &p.edits[i]; e.action == like.action && e.policy == like.policy && e.reason == like.reason {
+		if e := &p.edits[i]; e.editKind == like.editKind {
 			return e
 		}
 	}
@@ -211,5 +216,6 @@ func (b *buffer) edit(e *edit) {
 	} else {
 		b.short(`],"reason":`, e.reason)
 	}
+	b.facts(e.cause.String(), e.rule)
 	b.raw("}")
 }

@@ -88,6 +88,8 @@ func (d *Decoder) Decode(data []byte) (*Record, error) {
 			d.answer(&r.Exchange)
 		case tagDryRuns:
 			d.dryRuns()
+		case tagFacts:
+			d.facts()
 		case tagThrottle:
 			r.ThrottleMs = d.int()
 		case tagOrigin:

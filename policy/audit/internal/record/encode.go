@@ -70,6 +70,7 @@ func AppendRequest(dst []byte, o *policy.Outcome, lookup *Lookup) []byte {
 	}
 	e.decision(o.Decision)
 	e.dryRuns(o.Decision)
+	e.facts(o.Decision)
 	return e.b
 }
 
@@ -129,6 +130,7 @@ func AppendAnswer(dst []byte, o *policy.Outcome) []byte {
 		e.string(row.ErrorMessage)
 	}
 	e.dryRuns(o.Decision)
+	e.facts(o.Decision)
 	return e.b
 }
 

@@ -35,6 +35,7 @@ const (
 	tagOrigin
 	tagThrottle
 	tagDryRuns
+	tagFacts
 )
 
 // Record is a decoded record. Its slices point into the encoded one, or into memory that the next Decode reuses.

@@ -168,7 +168,7 @@ func TestErrorHitsAcknowledgement(t *testing.T) {
 			awaitText(p, "/chaos/struck", "nothing struck\n.*but no acknowledgement")
 			produce(t, connect(p))
 			expect(p, "/chaos/struck?wait=1m", "", 200, `"struck":1`)
-			awaitText(p, "/events", `"name":"chaos","action":"withhold".*"reason":"rule error"`)
+			awaitText(p, "/events", `"name":"chaos","action":"withhold".*"rules":\["error"\]`)
 			expect(p, "/chaos/off", "{}", 200, "")
 			expect(p, "/chaos/struck", "", 409, "nothing is armed")
 			expect(p, "/chaos/struck?scenario=latest", "", 200, `"struck":1`)
@@ -204,7 +204,7 @@ func TestDisarmingEndsFaults(t *testing.T) {
 				for _, offset := range []string{"0", "1"} {
 					awaitText(p, "/explain?events=none&group=orders&topic=orders&partition=0&offset="+offset, `"state":"accepted"`)
 				}
-				awaitText(p, "/events", `"forward_ms":[0-5]?\d{1,4}\b.*"name":"chaos","action":"pass","reason":"rule stuck"`) // less than a minute
+				awaitText(p, "/events", `"forward_ms":[0-5]?\d{1,4}\b.*"name":"chaos","action":"pass","reason":"[^"]*","rules":\["stuck"\]`) // less than a minute
 				awaitText(p, "/events", `chaos_off`)
 			})
 		}

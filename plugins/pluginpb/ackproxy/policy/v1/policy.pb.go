@@ -212,6 +212,58 @@ func (AcknowledgeType) EnumDescriptor() ([]byte, []int) {
 	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{2}
 }
 
+// Cause says why a policy has acted. Decide by it, and never by the wording of a reason.
+type Cause int32
+
+const (
+	Cause_CAUSE_UNSPECIFIED Cause = 0
+	// Records need a dead letter, and have got none. With CLOSE_BEFORE, ackproxy pauses their group as if the policy had failed.
+	Cause_CAUSE_NO_DEAD_LETTER Cause = 1
+	// ackproxy has not seen the member receive the records.
+	Cause_CAUSE_NOT_HELD Cause = 2
+)
+
+// Enum value maps for Cause.
+var (
+	Cause_name = map[int32]string{
+		0: "CAUSE_UNSPECIFIED",
+		1: "CAUSE_NO_DEAD_LETTER",
+		2: "CAUSE_NOT_HELD",
+	}
+	Cause_value = map[string]int32{
+		"CAUSE_UNSPECIFIED":    0,
+		"CAUSE_NO_DEAD_LETTER": 1,
+		"CAUSE_NOT_HELD":       2,
+	}
+)
+
+func (x Cause) Enum() *Cause {
+	p := new(Cause)
+	*p = x
+	return p
+}
+
+func (x Cause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Cause) Descriptor() protoreflect.EnumDescriptor {
+	return file_ackproxy_policy_v1_policy_proto_enumTypes[3].Descriptor()
+}
+
+func (Cause) Type() protoreflect.EnumType {
+	return &file_ackproxy_policy_v1_policy_proto_enumTypes[3]
+}
+
+func (x Cause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Cause.Descriptor instead.
+func (Cause) EnumDescriptor() ([]byte, []int) {
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{3}
+}
+
 // Close says when to close the connection.
 type Close int32
 
@@ -257,11 +309,11 @@ func (x Close) String() string {
 }
 
 func (Close) Descriptor() protoreflect.EnumDescriptor {
-	return file_ackproxy_policy_v1_policy_proto_enumTypes[3].Descriptor()
+	return file_ackproxy_policy_v1_policy_proto_enumTypes[4].Descriptor()
 }
 
 func (Close) Type() protoreflect.EnumType {
-	return &file_ackproxy_policy_v1_policy_proto_enumTypes[3]
+	return &file_ackproxy_policy_v1_policy_proto_enumTypes[4]
 }
 
 func (x Close) Number() protoreflect.EnumNumber {
@@ -270,7 +322,7 @@ func (x Close) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Close.Descriptor instead.
 func (Close) EnumDescriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{3}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{4}
 }
 
 // OutcomeKind says what an outcome is about.
@@ -317,11 +369,11 @@ func (x OutcomeKind) String() string {
 }
 
 func (OutcomeKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_ackproxy_policy_v1_policy_proto_enumTypes[4].Descriptor()
+	return file_ackproxy_policy_v1_policy_proto_enumTypes[5].Descriptor()
 }
 
 func (OutcomeKind) Type() protoreflect.EnumType {
-	return &file_ackproxy_policy_v1_policy_proto_enumTypes[4]
+	return &file_ackproxy_policy_v1_policy_proto_enumTypes[5]
 }
 
 func (x OutcomeKind) Number() protoreflect.EnumNumber {
@@ -330,7 +382,7 @@ func (x OutcomeKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OutcomeKind.Descriptor instead.
 func (OutcomeKind) EnumDescriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{4}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{5}
 }
 
 // ReplyState says how an exchange ended.
@@ -372,11 +424,11 @@ func (x ReplyState) String() string {
 }
 
 func (ReplyState) Descriptor() protoreflect.EnumDescriptor {
-	return file_ackproxy_policy_v1_policy_proto_enumTypes[5].Descriptor()
+	return file_ackproxy_policy_v1_policy_proto_enumTypes[6].Descriptor()
 }
 
 func (ReplyState) Type() protoreflect.EnumType {
-	return &file_ackproxy_policy_v1_policy_proto_enumTypes[5]
+	return &file_ackproxy_policy_v1_policy_proto_enumTypes[6]
 }
 
 func (x ReplyState) Number() protoreflect.EnumNumber {
@@ -385,7 +437,7 @@ func (x ReplyState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReplyState.Descriptor instead.
 func (ReplyState) EnumDescriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{5}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{6}
 }
 
 // FailureMode says what happens to a request when a policy fails or is late.
@@ -425,11 +477,11 @@ func (x FailureMode) String() string {
 }
 
 func (FailureMode) Descriptor() protoreflect.EnumDescriptor {
-	return file_ackproxy_policy_v1_policy_proto_enumTypes[6].Descriptor()
+	return file_ackproxy_policy_v1_policy_proto_enumTypes[7].Descriptor()
 }
 
 func (FailureMode) Type() protoreflect.EnumType {
-	return &file_ackproxy_policy_v1_policy_proto_enumTypes[6]
+	return &file_ackproxy_policy_v1_policy_proto_enumTypes[7]
 }
 
 func (x FailureMode) Number() protoreflect.EnumNumber {
@@ -438,7 +490,7 @@ func (x FailureMode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FailureMode.Descriptor instead.
 func (FailureMode) EnumDescriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{6}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{7}
 }
 
 // ConfigureRequest is the configuration of one policy.
@@ -1991,7 +2043,10 @@ type Verdict struct {
 	// The records for which the policy has written dead letters. This changes only the audit log.
 	DeadLetters []*DeadLetter `protobuf:"bytes,8,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
 	// What the policy would have done, but leaves undone. This changes only the audit log and the metrics.
-	DryRuns       []*DryRun `protobuf:"bytes,9,rep,name=dry_runs,json=dryRuns,proto3" json:"dry_runs,omitempty"`
+	DryRuns []*DryRun `protobuf:"bytes,9,rep,name=dry_runs,json=dryRuns,proto3" json:"dry_runs,omitempty"`
+	Cause   Cause     `protobuf:"varint,10,opt,name=cause,proto3,enum=ackproxy.policy.v1.Cause" json:"cause,omitempty"`
+	// The policy's own rules that have acted on the whole request, as with a delay. The first 16 count.
+	Rules         []string `protobuf:"bytes,11,rep,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2089,6 +2144,20 @@ func (x *Verdict) GetDryRuns() []*DryRun {
 	return nil
 }
 
+func (x *Verdict) GetCause() Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return Cause_CAUSE_UNSPECIFIED
+}
+
+func (x *Verdict) GetRules() []string {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
 // DryRun says what a policy would have done with the delivered records first to last, both included.
 type DryRun struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2105,7 +2174,9 @@ type DryRun struct {
 	Delay  *durationpb.Duration `protobuf:"bytes,8,opt,name=delay,proto3" json:"delay,omitempty"`
 	Reason string               `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Set by ackproxy.
-	Policy        string `protobuf:"bytes,10,opt,name=policy,proto3" json:"policy,omitempty"`
+	Policy string `protobuf:"bytes,10,opt,name=policy,proto3" json:"policy,omitempty"`
+	// As in Edit.
+	Rule          string `protobuf:"bytes,11,opt,name=rule,proto3" json:"rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2206,6 +2277,13 @@ func (x *DryRun) GetReason() string {
 func (x *DryRun) GetPolicy() string {
 	if x != nil {
 		return x.Policy
+	}
+	return ""
+}
+
+func (x *DryRun) GetRule() string {
+	if x != nil {
+		return x.Rule
 	}
 	return ""
 }
@@ -2340,7 +2418,10 @@ type Edit struct {
 	//	*Edit_Withhold
 	Action isEdit_Action `protobuf_oneof:"action"`
 	// For the audit log; empty means the reason of the verdict.
-	Reason        string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	Cause  Cause  `protobuf:"varint,8,opt,name=cause,proto3,enum=ackproxy.policy.v1.Cause" json:"cause,omitempty"`
+	// The policy's own rule that has made the edit; may be empty.
+	Rule          string `protobuf:"bytes,9,opt,name=rule,proto3" json:"rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2431,6 +2512,20 @@ func (x *Edit) GetWithhold() *Withhold {
 func (x *Edit) GetReason() string {
 	if x != nil {
 		return x.Reason
+	}
+	return ""
+}
+
+func (x *Edit) GetCause() Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return Cause_CAUSE_UNSPECIFIED
+}
+
+func (x *Edit) GetRule() string {
+	if x != nil {
+		return x.Rule
 	}
 	return ""
 }
@@ -3027,8 +3122,11 @@ type Piece struct {
 	// For a withheld piece. 0 means that a policy has settled the records at an earlier Renew, and the client gets no error.
 	ErrorCode int32 `protobuf:"varint,6,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
 	// Policy that changed or withheld it last; empty if none did.
-	Policy        string `protobuf:"bytes,7,opt,name=policy,proto3" json:"policy,omitempty"`
-	Reason        string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
+	Policy string `protobuf:"bytes,7,opt,name=policy,proto3" json:"policy,omitempty"`
+	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
+	// This and the next are as in that policy's Edit.
+	Cause         Cause  `protobuf:"varint,9,opt,name=cause,proto3,enum=ackproxy.policy.v1.Cause" json:"cause,omitempty"`
+	Rule          string `protobuf:"bytes,10,opt,name=rule,proto3" json:"rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3119,6 +3217,20 @@ func (x *Piece) GetReason() string {
 	return ""
 }
 
+func (x *Piece) GetCause() Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return Cause_CAUSE_UNSPECIFIED
+}
+
+func (x *Piece) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
 // Step is the decision of one policy.
 type Step struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -3128,7 +3240,10 @@ type Step struct {
 	// Why the policy failed; absent if it did not.
 	Error *string `protobuf:"bytes,4,opt,name=error,proto3,oneof" json:"error,omitempty"`
 	// What was done after the failure.
-	Failed        FailureMode `protobuf:"varint,5,opt,name=failed,proto3,enum=ackproxy.policy.v1.FailureMode" json:"failed,omitempty"`
+	Failed FailureMode `protobuf:"varint,5,opt,name=failed,proto3,enum=ackproxy.policy.v1.FailureMode" json:"failed,omitempty"`
+	// This and the next are as in the policy's Verdict.
+	Cause         Cause    `protobuf:"varint,6,opt,name=cause,proto3,enum=ackproxy.policy.v1.Cause" json:"cause,omitempty"`
+	Rules         []string `protobuf:"bytes,7,rep,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3196,6 +3311,20 @@ func (x *Step) GetFailed() FailureMode {
 		return x.Failed
 	}
 	return FailureMode_FAILURE_MODE_FORWARD_UNSPECIFIED
+}
+
+func (x *Step) GetCause() Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return Cause_CAUSE_UNSPECIFIED
+}
+
+func (x *Step) GetRules() []string {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
 }
 
 // EndpointsRequest describes the client, and the broker addresses that it would get without the plugin.
@@ -3609,7 +3738,7 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\x05Range\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\x127\n" +
-	"\x04type\x18\x03 \x01(\x0e2#.ackproxy.policy.v1.AcknowledgeTypeR\x04type\"\xd2\x03\n" +
+	"\x04type\x18\x03 \x01(\x0e2#.ackproxy.policy.v1.AcknowledgeTypeR\x04type\"\x99\x04\n" +
 	"\aVerdict\x12.\n" +
 	"\x05edits\x18\x01 \x03(\v2\x18.ackproxy.policy.v1.EditR\x05edits\x127\n" +
 	"\areplies\x18\x02 \x03(\v2\x1d.ackproxy.policy.v1.ReplyEditR\areplies\x12>\n" +
@@ -3621,7 +3750,10 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"closeAfter\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12A\n" +
 	"\fdead_letters\x18\b \x03(\v2\x1e.ackproxy.policy.v1.DeadLetterR\vdeadLetters\x125\n" +
-	"\bdry_runs\x18\t \x03(\v2\x1a.ackproxy.policy.v1.DryRunR\adryRuns\"\xe2\x02\n" +
+	"\bdry_runs\x18\t \x03(\v2\x1a.ackproxy.policy.v1.DryRunR\adryRuns\x12/\n" +
+	"\x05cause\x18\n" +
+	" \x01(\x0e2\x19.ackproxy.policy.v1.CauseR\x05cause\x12\x14\n" +
+	"\x05rules\x18\v \x03(\tR\x05rules\"\xf6\x02\n" +
 	"\x06DryRun\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x14\n" +
@@ -3633,7 +3765,8 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\x05delay\x18\b \x01(\v2\x19.google.protobuf.DurationR\x05delay\x12\x16\n" +
 	"\x06reason\x18\t \x01(\tR\x06reason\x12\x16\n" +
 	"\x06policy\x18\n" +
-	" \x01(\tR\x06policy\"\xf8\x01\n" +
+	" \x01(\tR\x06policy\x12\x12\n" +
+	"\x04rule\x18\v \x01(\tR\x04rule\"\xf8\x01\n" +
 	"\n" +
 	"DeadLetter\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
@@ -3644,7 +3777,7 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\aspooled\x18\x06 \x01(\bR\aspooled\x12\x18\n" +
 	"\apayload\x18\a \x01(\tR\apayload\x12%\n" +
 	"\x0epayload_reason\x18\b \x01(\tR\rpayloadReason\x12\x16\n" +
-	"\x06policy\x18\t \x01(\tR\x06policy\"\x86\x02\n" +
+	"\x06policy\x18\t \x01(\tR\x06policy\"\xcb\x02\n" +
 	"\x04Edit\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x14\n" +
@@ -3652,7 +3785,9 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\x04last\x18\x04 \x01(\x03R\x04last\x12=\n" +
 	"\x06change\x18\x05 \x01(\x0e2#.ackproxy.policy.v1.AcknowledgeTypeH\x00R\x06change\x12:\n" +
 	"\bwithhold\x18\x06 \x01(\v2\x1c.ackproxy.policy.v1.WithholdH\x00R\bwithhold\x12\x16\n" +
-	"\x06reason\x18\a \x01(\tR\x06reasonB\b\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\x12/\n" +
+	"\x05cause\x18\b \x01(\x0e2\x19.ackproxy.policy.v1.CauseR\x05cause\x12\x12\n" +
+	"\x04rule\x18\t \x01(\tR\x04ruleB\b\n" +
 	"\x06action\")\n" +
 	"\bWithhold\x12\x1d\n" +
 	"\n" +
@@ -3707,7 +3842,7 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x05R\x05index\x121\n" +
 	"\x06pieces\x18\x04 \x03(\v2\x19.ackproxy.policy.v1.PieceR\x06pieces\x12\x1c\n" +
-	"\tmalformed\x18\x05 \x01(\bR\tmalformed\"\x9a\x02\n" +
+	"\tmalformed\x18\x05 \x01(\bR\tmalformed\"\xdf\x02\n" +
 	"\x05Piece\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\x129\n" +
@@ -3717,13 +3852,18 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\n" +
 	"error_code\x18\x06 \x01(\x05R\terrorCode\x12\x16\n" +
 	"\x06policy\x18\a \x01(\tR\x06policy\x12\x16\n" +
-	"\x06reason\x18\b \x01(\tR\x06reason\"\xc3\x01\n" +
+	"\x06reason\x18\b \x01(\tR\x06reason\x12/\n" +
+	"\x05cause\x18\t \x01(\x0e2\x19.ackproxy.policy.v1.CauseR\x05cause\x12\x12\n" +
+	"\x04rule\x18\n" +
+	" \x01(\tR\x04rule\"\x8a\x02\n" +
 	"\x04Step\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12-\n" +
 	"\x04took\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04took\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x19\n" +
 	"\x05error\x18\x04 \x01(\tH\x00R\x05error\x88\x01\x01\x127\n" +
-	"\x06failed\x18\x05 \x01(\x0e2\x1f.ackproxy.policy.v1.FailureModeR\x06failedB\b\n" +
+	"\x06failed\x18\x05 \x01(\x0e2\x1f.ackproxy.policy.v1.FailureModeR\x06failed\x12/\n" +
+	"\x05cause\x18\x06 \x01(\x0e2\x19.ackproxy.policy.v1.CauseR\x05cause\x12\x14\n" +
+	"\x05rules\x18\a \x03(\tR\x05rulesB\b\n" +
 	"\x06_error\"\x8b\x02\n" +
 	"\x10EndpointsRequest\x12>\n" +
 	"\n" +
@@ -3764,7 +3904,11 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\x17ACKNOWLEDGE_TYPE_ACCEPT\x10\x01\x12\x1c\n" +
 	"\x18ACKNOWLEDGE_TYPE_RELEASE\x10\x02\x12\x1b\n" +
 	"\x17ACKNOWLEDGE_TYPE_REJECT\x10\x03\x12\x1a\n" +
-	"\x16ACKNOWLEDGE_TYPE_RENEW\x10\x04*i\n" +
+	"\x16ACKNOWLEDGE_TYPE_RENEW\x10\x04*L\n" +
+	"\x05Cause\x12\x15\n" +
+	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14CAUSE_NO_DEAD_LETTER\x10\x01\x12\x12\n" +
+	"\x0eCAUSE_NOT_HELD\x10\x02*i\n" +
 	"\x05Close\x12\x15\n" +
 	"\x11CLOSE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fCLOSE_BEFORE\x10\x01\x12\x0f\n" +
@@ -3805,130 +3949,135 @@ func file_ackproxy_policy_v1_policy_proto_rawDescGZIP() []byte {
 	return file_ackproxy_policy_v1_policy_proto_rawDescData
 }
 
-var file_ackproxy_policy_v1_policy_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
+var file_ackproxy_policy_v1_policy_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
 var file_ackproxy_policy_v1_policy_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_ackproxy_policy_v1_policy_proto_goTypes = []any{
 	(Carrier)(0),                  // 0: ackproxy.policy.v1.Carrier
 	(Decoding)(0),                 // 1: ackproxy.policy.v1.Decoding
 	(AcknowledgeType)(0),          // 2: ackproxy.policy.v1.AcknowledgeType
-	(Close)(0),                    // 3: ackproxy.policy.v1.Close
-	(OutcomeKind)(0),              // 4: ackproxy.policy.v1.OutcomeKind
-	(ReplyState)(0),               // 5: ackproxy.policy.v1.ReplyState
-	(FailureMode)(0),              // 6: ackproxy.policy.v1.FailureMode
-	(*ConfigureRequest)(nil),      // 7: ackproxy.policy.v1.ConfigureRequest
-	(*ConfigureResponse)(nil),     // 8: ackproxy.policy.v1.ConfigureResponse
-	(*DecideRequest)(nil),         // 9: ackproxy.policy.v1.DecideRequest
-	(*RecordsChunk)(nil),          // 10: ackproxy.policy.v1.RecordsChunk
-	(*Records)(nil),               // 11: ackproxy.policy.v1.Records
-	(*Record)(nil),                // 12: ackproxy.policy.v1.Record
-	(*RecordHeader)(nil),          // 13: ackproxy.policy.v1.RecordHeader
-	(*DecideResponse)(nil),        // 14: ackproxy.policy.v1.DecideResponse
-	(*RecordsWanted)(nil),         // 15: ackproxy.policy.v1.RecordsWanted
-	(*OffsetRange)(nil),           // 16: ackproxy.policy.v1.OffsetRange
-	(*ObserveRequest)(nil),        // 17: ackproxy.policy.v1.ObserveRequest
-	(*ObserveResponse)(nil),       // 18: ackproxy.policy.v1.ObserveResponse
-	(*Request)(nil),               // 19: ackproxy.policy.v1.Request
-	(*Connection)(nil),            // 20: ackproxy.policy.v1.Connection
-	(*Principal)(nil),             // 21: ackproxy.policy.v1.Principal
-	(*Problem)(nil),               // 22: ackproxy.policy.v1.Problem
-	(*Partition)(nil),             // 23: ackproxy.policy.v1.Partition
-	(*Acquisition)(nil),           // 24: ackproxy.policy.v1.Acquisition
-	(*Range)(nil),                 // 25: ackproxy.policy.v1.Range
-	(*Verdict)(nil),               // 26: ackproxy.policy.v1.Verdict
-	(*DryRun)(nil),                // 27: ackproxy.policy.v1.DryRun
-	(*DeadLetter)(nil),            // 28: ackproxy.policy.v1.DeadLetter
-	(*Edit)(nil),                  // 29: ackproxy.policy.v1.Edit
-	(*Withhold)(nil),              // 30: ackproxy.policy.v1.Withhold
-	(*ReplyEdit)(nil),             // 31: ackproxy.policy.v1.ReplyEdit
-	(*Outcome)(nil),               // 32: ackproxy.policy.v1.Outcome
-	(*Reply)(nil),                 // 33: ackproxy.policy.v1.Reply
-	(*PartitionResult)(nil),       // 34: ackproxy.policy.v1.PartitionResult
-	(*Decision)(nil),              // 35: ackproxy.policy.v1.Decision
-	(*DecidedPartition)(nil),      // 36: ackproxy.policy.v1.DecidedPartition
-	(*Piece)(nil),                 // 37: ackproxy.policy.v1.Piece
-	(*Step)(nil),                  // 38: ackproxy.policy.v1.Step
-	(*EndpointsRequest)(nil),      // 39: ackproxy.policy.v1.EndpointsRequest
-	(*Node)(nil),                  // 40: ackproxy.policy.v1.Node
-	(*EndpointsResponse)(nil),     // 41: ackproxy.policy.v1.EndpointsResponse
-	(*NodeEndpoint)(nil),          // 42: ackproxy.policy.v1.NodeEndpoint
-	(*durationpb.Duration)(nil),   // 43: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 44: google.protobuf.Timestamp
+	(Cause)(0),                    // 3: ackproxy.policy.v1.Cause
+	(Close)(0),                    // 4: ackproxy.policy.v1.Close
+	(OutcomeKind)(0),              // 5: ackproxy.policy.v1.OutcomeKind
+	(ReplyState)(0),               // 6: ackproxy.policy.v1.ReplyState
+	(FailureMode)(0),              // 7: ackproxy.policy.v1.FailureMode
+	(*ConfigureRequest)(nil),      // 8: ackproxy.policy.v1.ConfigureRequest
+	(*ConfigureResponse)(nil),     // 9: ackproxy.policy.v1.ConfigureResponse
+	(*DecideRequest)(nil),         // 10: ackproxy.policy.v1.DecideRequest
+	(*RecordsChunk)(nil),          // 11: ackproxy.policy.v1.RecordsChunk
+	(*Records)(nil),               // 12: ackproxy.policy.v1.Records
+	(*Record)(nil),                // 13: ackproxy.policy.v1.Record
+	(*RecordHeader)(nil),          // 14: ackproxy.policy.v1.RecordHeader
+	(*DecideResponse)(nil),        // 15: ackproxy.policy.v1.DecideResponse
+	(*RecordsWanted)(nil),         // 16: ackproxy.policy.v1.RecordsWanted
+	(*OffsetRange)(nil),           // 17: ackproxy.policy.v1.OffsetRange
+	(*ObserveRequest)(nil),        // 18: ackproxy.policy.v1.ObserveRequest
+	(*ObserveResponse)(nil),       // 19: ackproxy.policy.v1.ObserveResponse
+	(*Request)(nil),               // 20: ackproxy.policy.v1.Request
+	(*Connection)(nil),            // 21: ackproxy.policy.v1.Connection
+	(*Principal)(nil),             // 22: ackproxy.policy.v1.Principal
+	(*Problem)(nil),               // 23: ackproxy.policy.v1.Problem
+	(*Partition)(nil),             // 24: ackproxy.policy.v1.Partition
+	(*Acquisition)(nil),           // 25: ackproxy.policy.v1.Acquisition
+	(*Range)(nil),                 // 26: ackproxy.policy.v1.Range
+	(*Verdict)(nil),               // 27: ackproxy.policy.v1.Verdict
+	(*DryRun)(nil),                // 28: ackproxy.policy.v1.DryRun
+	(*DeadLetter)(nil),            // 29: ackproxy.policy.v1.DeadLetter
+	(*Edit)(nil),                  // 30: ackproxy.policy.v1.Edit
+	(*Withhold)(nil),              // 31: ackproxy.policy.v1.Withhold
+	(*ReplyEdit)(nil),             // 32: ackproxy.policy.v1.ReplyEdit
+	(*Outcome)(nil),               // 33: ackproxy.policy.v1.Outcome
+	(*Reply)(nil),                 // 34: ackproxy.policy.v1.Reply
+	(*PartitionResult)(nil),       // 35: ackproxy.policy.v1.PartitionResult
+	(*Decision)(nil),              // 36: ackproxy.policy.v1.Decision
+	(*DecidedPartition)(nil),      // 37: ackproxy.policy.v1.DecidedPartition
+	(*Piece)(nil),                 // 38: ackproxy.policy.v1.Piece
+	(*Step)(nil),                  // 39: ackproxy.policy.v1.Step
+	(*EndpointsRequest)(nil),      // 40: ackproxy.policy.v1.EndpointsRequest
+	(*Node)(nil),                  // 41: ackproxy.policy.v1.Node
+	(*EndpointsResponse)(nil),     // 42: ackproxy.policy.v1.EndpointsResponse
+	(*NodeEndpoint)(nil),          // 43: ackproxy.policy.v1.NodeEndpoint
+	(*durationpb.Duration)(nil),   // 44: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 45: google.protobuf.Timestamp
 }
 var file_ackproxy_policy_v1_policy_proto_depIdxs = []int32{
-	43, // 0: ackproxy.policy.v1.ConfigureResponse.budget:type_name -> google.protobuf.Duration
-	19, // 1: ackproxy.policy.v1.DecideRequest.request:type_name -> ackproxy.policy.v1.Request
-	43, // 2: ackproxy.policy.v1.DecideRequest.time_left:type_name -> google.protobuf.Duration
-	10, // 3: ackproxy.policy.v1.DecideRequest.records:type_name -> ackproxy.policy.v1.RecordsChunk
-	12, // 4: ackproxy.policy.v1.Records.records:type_name -> ackproxy.policy.v1.Record
-	13, // 5: ackproxy.policy.v1.Record.headers:type_name -> ackproxy.policy.v1.RecordHeader
-	26, // 6: ackproxy.policy.v1.DecideResponse.verdict:type_name -> ackproxy.policy.v1.Verdict
-	15, // 7: ackproxy.policy.v1.DecideResponse.records:type_name -> ackproxy.policy.v1.RecordsWanted
-	16, // 8: ackproxy.policy.v1.RecordsWanted.ranges:type_name -> ackproxy.policy.v1.OffsetRange
-	32, // 9: ackproxy.policy.v1.ObserveRequest.outcomes:type_name -> ackproxy.policy.v1.Outcome
-	20, // 10: ackproxy.policy.v1.Request.connection:type_name -> ackproxy.policy.v1.Connection
-	21, // 11: ackproxy.policy.v1.Request.principal:type_name -> ackproxy.policy.v1.Principal
+	44, // 0: ackproxy.policy.v1.ConfigureResponse.budget:type_name -> google.protobuf.Duration
+	20, // 1: ackproxy.policy.v1.DecideRequest.request:type_name -> ackproxy.policy.v1.Request
+	44, // 2: ackproxy.policy.v1.DecideRequest.time_left:type_name -> google.protobuf.Duration
+	11, // 3: ackproxy.policy.v1.DecideRequest.records:type_name -> ackproxy.policy.v1.RecordsChunk
+	13, // 4: ackproxy.policy.v1.Records.records:type_name -> ackproxy.policy.v1.Record
+	14, // 5: ackproxy.policy.v1.Record.headers:type_name -> ackproxy.policy.v1.RecordHeader
+	27, // 6: ackproxy.policy.v1.DecideResponse.verdict:type_name -> ackproxy.policy.v1.Verdict
+	16, // 7: ackproxy.policy.v1.DecideResponse.records:type_name -> ackproxy.policy.v1.RecordsWanted
+	17, // 8: ackproxy.policy.v1.RecordsWanted.ranges:type_name -> ackproxy.policy.v1.OffsetRange
+	33, // 9: ackproxy.policy.v1.ObserveRequest.outcomes:type_name -> ackproxy.policy.v1.Outcome
+	21, // 10: ackproxy.policy.v1.Request.connection:type_name -> ackproxy.policy.v1.Connection
+	22, // 11: ackproxy.policy.v1.Request.principal:type_name -> ackproxy.policy.v1.Principal
 	0,  // 12: ackproxy.policy.v1.Request.carrier:type_name -> ackproxy.policy.v1.Carrier
 	1,  // 13: ackproxy.policy.v1.Request.decoding:type_name -> ackproxy.policy.v1.Decoding
-	22, // 14: ackproxy.policy.v1.Request.problem:type_name -> ackproxy.policy.v1.Problem
-	23, // 15: ackproxy.policy.v1.Request.partitions:type_name -> ackproxy.policy.v1.Partition
-	44, // 16: ackproxy.policy.v1.Request.received:type_name -> google.protobuf.Timestamp
-	44, // 17: ackproxy.policy.v1.Connection.opened:type_name -> google.protobuf.Timestamp
-	25, // 18: ackproxy.policy.v1.Partition.ranges:type_name -> ackproxy.policy.v1.Range
-	24, // 19: ackproxy.policy.v1.Partition.acquired:type_name -> ackproxy.policy.v1.Acquisition
-	37, // 20: ackproxy.policy.v1.Partition.changed:type_name -> ackproxy.policy.v1.Piece
-	44, // 21: ackproxy.policy.v1.Acquisition.acquired:type_name -> google.protobuf.Timestamp
-	43, // 22: ackproxy.policy.v1.Acquisition.lock_left:type_name -> google.protobuf.Duration
+	23, // 14: ackproxy.policy.v1.Request.problem:type_name -> ackproxy.policy.v1.Problem
+	24, // 15: ackproxy.policy.v1.Request.partitions:type_name -> ackproxy.policy.v1.Partition
+	45, // 16: ackproxy.policy.v1.Request.received:type_name -> google.protobuf.Timestamp
+	45, // 17: ackproxy.policy.v1.Connection.opened:type_name -> google.protobuf.Timestamp
+	26, // 18: ackproxy.policy.v1.Partition.ranges:type_name -> ackproxy.policy.v1.Range
+	25, // 19: ackproxy.policy.v1.Partition.acquired:type_name -> ackproxy.policy.v1.Acquisition
+	38, // 20: ackproxy.policy.v1.Partition.changed:type_name -> ackproxy.policy.v1.Piece
+	45, // 21: ackproxy.policy.v1.Acquisition.acquired:type_name -> google.protobuf.Timestamp
+	44, // 22: ackproxy.policy.v1.Acquisition.lock_left:type_name -> google.protobuf.Duration
 	2,  // 23: ackproxy.policy.v1.Acquisition.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
 	2,  // 24: ackproxy.policy.v1.Range.type:type_name -> ackproxy.policy.v1.AcknowledgeType
-	29, // 25: ackproxy.policy.v1.Verdict.edits:type_name -> ackproxy.policy.v1.Edit
-	31, // 26: ackproxy.policy.v1.Verdict.replies:type_name -> ackproxy.policy.v1.ReplyEdit
-	43, // 27: ackproxy.policy.v1.Verdict.delay_forward:type_name -> google.protobuf.Duration
-	43, // 28: ackproxy.policy.v1.Verdict.delay_reply:type_name -> google.protobuf.Duration
-	3,  // 29: ackproxy.policy.v1.Verdict.close:type_name -> ackproxy.policy.v1.Close
-	28, // 30: ackproxy.policy.v1.Verdict.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
-	27, // 31: ackproxy.policy.v1.Verdict.dry_runs:type_name -> ackproxy.policy.v1.DryRun
-	2,  // 32: ackproxy.policy.v1.DryRun.from_type:type_name -> ackproxy.policy.v1.AcknowledgeType
-	2,  // 33: ackproxy.policy.v1.DryRun.to_type:type_name -> ackproxy.policy.v1.AcknowledgeType
-	43, // 34: ackproxy.policy.v1.DryRun.delay:type_name -> google.protobuf.Duration
-	2,  // 35: ackproxy.policy.v1.Edit.change:type_name -> ackproxy.policy.v1.AcknowledgeType
-	30, // 36: ackproxy.policy.v1.Edit.withhold:type_name -> ackproxy.policy.v1.Withhold
-	4,  // 37: ackproxy.policy.v1.Outcome.kind:type_name -> ackproxy.policy.v1.OutcomeKind
-	19, // 38: ackproxy.policy.v1.Outcome.request:type_name -> ackproxy.policy.v1.Request
-	33, // 39: ackproxy.policy.v1.Outcome.reply:type_name -> ackproxy.policy.v1.Reply
-	35, // 40: ackproxy.policy.v1.Outcome.decision:type_name -> ackproxy.policy.v1.Decision
-	5,  // 41: ackproxy.policy.v1.Reply.state:type_name -> ackproxy.policy.v1.ReplyState
-	43, // 42: ackproxy.policy.v1.Reply.after:type_name -> google.protobuf.Duration
-	34, // 43: ackproxy.policy.v1.Reply.partitions:type_name -> ackproxy.policy.v1.PartitionResult
-	36, // 44: ackproxy.policy.v1.Decision.partitions:type_name -> ackproxy.policy.v1.DecidedPartition
-	31, // 45: ackproxy.policy.v1.Decision.replies:type_name -> ackproxy.policy.v1.ReplyEdit
-	43, // 46: ackproxy.policy.v1.Decision.delay_forward:type_name -> google.protobuf.Duration
-	43, // 47: ackproxy.policy.v1.Decision.delay_reply:type_name -> google.protobuf.Duration
-	3,  // 48: ackproxy.policy.v1.Decision.close:type_name -> ackproxy.policy.v1.Close
-	38, // 49: ackproxy.policy.v1.Decision.trail:type_name -> ackproxy.policy.v1.Step
-	28, // 50: ackproxy.policy.v1.Decision.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
-	27, // 51: ackproxy.policy.v1.Decision.dry_runs:type_name -> ackproxy.policy.v1.DryRun
-	37, // 52: ackproxy.policy.v1.DecidedPartition.pieces:type_name -> ackproxy.policy.v1.Piece
-	2,  // 53: ackproxy.policy.v1.Piece.asked:type_name -> ackproxy.policy.v1.AcknowledgeType
-	2,  // 54: ackproxy.policy.v1.Piece.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
-	43, // 55: ackproxy.policy.v1.Step.took:type_name -> google.protobuf.Duration
-	6,  // 56: ackproxy.policy.v1.Step.failed:type_name -> ackproxy.policy.v1.FailureMode
-	20, // 57: ackproxy.policy.v1.EndpointsRequest.connection:type_name -> ackproxy.policy.v1.Connection
-	21, // 58: ackproxy.policy.v1.EndpointsRequest.principal:type_name -> ackproxy.policy.v1.Principal
-	40, // 59: ackproxy.policy.v1.EndpointsRequest.nodes:type_name -> ackproxy.policy.v1.Node
-	42, // 60: ackproxy.policy.v1.EndpointsResponse.nodes:type_name -> ackproxy.policy.v1.NodeEndpoint
-	7,  // 61: ackproxy.policy.v1.PolicyService.Configure:input_type -> ackproxy.policy.v1.ConfigureRequest
-	9,  // 62: ackproxy.policy.v1.PolicyService.Decide:input_type -> ackproxy.policy.v1.DecideRequest
-	17, // 63: ackproxy.policy.v1.PolicyService.Observe:input_type -> ackproxy.policy.v1.ObserveRequest
-	39, // 64: ackproxy.policy.v1.PolicyService.Endpoints:input_type -> ackproxy.policy.v1.EndpointsRequest
-	8,  // 65: ackproxy.policy.v1.PolicyService.Configure:output_type -> ackproxy.policy.v1.ConfigureResponse
-	14, // 66: ackproxy.policy.v1.PolicyService.Decide:output_type -> ackproxy.policy.v1.DecideResponse
-	18, // 67: ackproxy.policy.v1.PolicyService.Observe:output_type -> ackproxy.policy.v1.ObserveResponse
-	41, // 68: ackproxy.policy.v1.PolicyService.Endpoints:output_type -> ackproxy.policy.v1.EndpointsResponse
-	65, // [65:69] is the sub-list for method output_type
-	61, // [61:65] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	30, // 25: ackproxy.policy.v1.Verdict.edits:type_name -> ackproxy.policy.v1.Edit
+	32, // 26: ackproxy.policy.v1.Verdict.replies:type_name -> ackproxy.policy.v1.ReplyEdit
+	44, // 27: ackproxy.policy.v1.Verdict.delay_forward:type_name -> google.protobuf.Duration
+	44, // 28: ackproxy.policy.v1.Verdict.delay_reply:type_name -> google.protobuf.Duration
+	4,  // 29: ackproxy.policy.v1.Verdict.close:type_name -> ackproxy.policy.v1.Close
+	29, // 30: ackproxy.policy.v1.Verdict.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
+	28, // 31: ackproxy.policy.v1.Verdict.dry_runs:type_name -> ackproxy.policy.v1.DryRun
+	3,  // 32: ackproxy.policy.v1.Verdict.cause:type_name -> ackproxy.policy.v1.Cause
+	2,  // 33: ackproxy.policy.v1.DryRun.from_type:type_name -> ackproxy.policy.v1.AcknowledgeType
+	2,  // 34: ackproxy.policy.v1.DryRun.to_type:type_name -> ackproxy.policy.v1.AcknowledgeType
+	44, // 35: ackproxy.policy.v1.DryRun.delay:type_name -> google.protobuf.Duration
+	2,  // 36: ackproxy.policy.v1.Edit.change:type_name -> ackproxy.policy.v1.AcknowledgeType
+	31, // 37: ackproxy.policy.v1.Edit.withhold:type_name -> ackproxy.policy.v1.Withhold
+	3,  // 38: ackproxy.policy.v1.Edit.cause:type_name -> ackproxy.policy.v1.Cause
+	5,  // 39: ackproxy.policy.v1.Outcome.kind:type_name -> ackproxy.policy.v1.OutcomeKind
+	20, // 40: ackproxy.policy.v1.Outcome.request:type_name -> ackproxy.policy.v1.Request
+	34, // 41: ackproxy.policy.v1.Outcome.reply:type_name -> ackproxy.policy.v1.Reply
+	36, // 42: ackproxy.policy.v1.Outcome.decision:type_name -> ackproxy.policy.v1.Decision
+	6,  // 43: ackproxy.policy.v1.Reply.state:type_name -> ackproxy.policy.v1.ReplyState
+	44, // 44: ackproxy.policy.v1.Reply.after:type_name -> google.protobuf.Duration
+	35, // 45: ackproxy.policy.v1.Reply.partitions:type_name -> ackproxy.policy.v1.PartitionResult
+	37, // 46: ackproxy.policy.v1.Decision.partitions:type_name -> ackproxy.policy.v1.DecidedPartition
+	32, // 47: ackproxy.policy.v1.Decision.replies:type_name -> ackproxy.policy.v1.ReplyEdit
+	44, // 48: ackproxy.policy.v1.Decision.delay_forward:type_name -> google.protobuf.Duration
+	44, // 49: ackproxy.policy.v1.Decision.delay_reply:type_name -> google.protobuf.Duration
+	4,  // 50: ackproxy.policy.v1.Decision.close:type_name -> ackproxy.policy.v1.Close
+	39, // 51: ackproxy.policy.v1.Decision.trail:type_name -> ackproxy.policy.v1.Step
+	29, // 52: ackproxy.policy.v1.Decision.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
+	28, // 53: ackproxy.policy.v1.Decision.dry_runs:type_name -> ackproxy.policy.v1.DryRun
+	38, // 54: ackproxy.policy.v1.DecidedPartition.pieces:type_name -> ackproxy.policy.v1.Piece
+	2,  // 55: ackproxy.policy.v1.Piece.asked:type_name -> ackproxy.policy.v1.AcknowledgeType
+	2,  // 56: ackproxy.policy.v1.Piece.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
+	3,  // 57: ackproxy.policy.v1.Piece.cause:type_name -> ackproxy.policy.v1.Cause
+	44, // 58: ackproxy.policy.v1.Step.took:type_name -> google.protobuf.Duration
+	7,  // 59: ackproxy.policy.v1.Step.failed:type_name -> ackproxy.policy.v1.FailureMode
+	3,  // 60: ackproxy.policy.v1.Step.cause:type_name -> ackproxy.policy.v1.Cause
+	21, // 61: ackproxy.policy.v1.EndpointsRequest.connection:type_name -> ackproxy.policy.v1.Connection
+	22, // 62: ackproxy.policy.v1.EndpointsRequest.principal:type_name -> ackproxy.policy.v1.Principal
+	41, // 63: ackproxy.policy.v1.EndpointsRequest.nodes:type_name -> ackproxy.policy.v1.Node
+	43, // 64: ackproxy.policy.v1.EndpointsResponse.nodes:type_name -> ackproxy.policy.v1.NodeEndpoint
+	8,  // 65: ackproxy.policy.v1.PolicyService.Configure:input_type -> ackproxy.policy.v1.ConfigureRequest
+	10, // 66: ackproxy.policy.v1.PolicyService.Decide:input_type -> ackproxy.policy.v1.DecideRequest
+	18, // 67: ackproxy.policy.v1.PolicyService.Observe:input_type -> ackproxy.policy.v1.ObserveRequest
+	40, // 68: ackproxy.policy.v1.PolicyService.Endpoints:input_type -> ackproxy.policy.v1.EndpointsRequest
+	9,  // 69: ackproxy.policy.v1.PolicyService.Configure:output_type -> ackproxy.policy.v1.ConfigureResponse
+	15, // 70: ackproxy.policy.v1.PolicyService.Decide:output_type -> ackproxy.policy.v1.DecideResponse
+	19, // 71: ackproxy.policy.v1.PolicyService.Observe:output_type -> ackproxy.policy.v1.ObserveResponse
+	42, // 72: ackproxy.policy.v1.PolicyService.Endpoints:output_type -> ackproxy.policy.v1.EndpointsResponse
+	69, // [69:73] is the sub-list for method output_type
+	65, // [65:69] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_ackproxy_policy_v1_policy_proto_init() }
@@ -3955,7 +4104,7 @@ func file_ackproxy_policy_v1_policy_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ackproxy_policy_v1_policy_proto_rawDesc), len(file_ackproxy_policy_v1_policy_proto_rawDesc)),
-			NumEnums:      7,
+			NumEnums:      8,
 			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -1,0 +1,44 @@
+package wire
+
+import (
+	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// toCause translates a cause. One that this release does not know counts as none.
+func toCause(m policyv1.Cause) policy.Cause {
+	if m < 0 || m > policyv1.Cause(policy.CauseNotHeld) {
+		return policy.NoCause
+	}
+	return policy.Cause(m)
+}
+
+// causeOf also understands a dlq of an older release, which states its causes only in its reasons. action is as in the audit log.
+func causeOf(m policyv1.Cause, action, reason string) policy.Cause {
+	if m != policyv1.Cause_CAUSE_UNSPECIFIED || reason == "" {
+		return toCause(m)
+	}
+	older := event.Action{Action: action, Reason: reason}
+	switch cause, _ := older.Facts(); cause {
+	case event.CauseNoDeadLetter:
+		return policy.CauseNoDeadLetter
+	case event.CauseNotHeld:
+		return policy.CauseNotHeld
+	}
+	return policy.NoCause
+}
+
+func toRules(names []string) (rules []string) {
+	for _, name := range names[:min(len(names), policy.MaxRules)] {
+		rules = append(rules, cut(name))
+	}
+	return rules
+}
+
+func fromRules(rules []string) (names []string) {
+	for _, name := range rules {
+		names = append(names, text(name))
+	}
+	return names
+}
