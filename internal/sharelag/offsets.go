@@ -98,6 +98,11 @@ func arrivals(byAge []map[place]int64, at place, end int64) (arrived []int64) {
 
 // listOffsets returns the first offsets at or after a timestamp. It leaves out partitions that fail.
 func listOffsets(ctx context.Context, client *kgo.Client, partitions []Partition, timestamp int64, isolation int8) map[place]int64 {
+	return listOffsetsAt(ctx, client, partitions, func(place) int64 { return timestamp }, isolation)
+}
+
+// listOffsetsAt is listOffsets with a timestamp for each partition.
+func listOffsetsAt(ctx context.Context, client *kgo.Client, partitions []Partition, timestamp func(place) int64, isolation int8) map[place]int64 {
 	byTopic := map[string][]int32{}
 	for _, p := range partitions {
 		byTopic[p.Topic] = append(byTopic[p.Topic], p.Partition)
@@ -111,7 +116,7 @@ func listOffsets(ctx context.Context, client *kgo.Client, partitions []Partition
 		for _, index := range slices.Compact(indexes) { // a broker refuses a partition that is named twice
 			partition := kmsg.NewListOffsetsRequestTopicPartition()
 			partition.Partition = index
-			partition.Timestamp = timestamp
+			partition.Timestamp = timestamp(place{name, index})
 			topic.Partitions = append(topic.Partitions, partition)
 		}
 		request.Topics = append(request.Topics, topic)

@@ -32,6 +32,8 @@ type Partition struct {
 	// Deleted counts the records that were deleted before the group had settled them. They are not in Lag.
 	Deleted int64
 	Log     *Log // nil if its leader has not answered
+	// Waited is how long the oldest record of the lag has been in the partition, at least. Only Survey.AddWaits sets it.
+	Waited time.Duration
 }
 
 // HasLag reports whether the brokers have told the lag and the offsets of a partition, which may be nil.

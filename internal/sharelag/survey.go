@@ -37,6 +37,7 @@ type Survey struct {
 // Group is a share group.
 type Group struct {
 	Described  bool   // State and Members are known
+	Missing    bool   // the cluster has no such share group
 	State      string // such as Stable or Empty
 	Members    []Member
 	Partitions []Partition // sorted; Start is -1 until the first acknowledgement
@@ -239,6 +240,7 @@ func (s *Survey) describeGroups(ctx context.Context, client *kgo.Client) {
 func (g *Group) describe(answer *kmsg.ShareGroupDescribeResponseGroup) {
 	if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
 		g.Problem = describeProblem(err, answer.ErrorMessage)
+		g.Missing = errors.Is(err, kerr.GroupIDNotFound)
 		return
 	}
 	g.Described = true

@@ -20,12 +20,13 @@ func brokerFaults(v *ledger.View, t *ledger.Topic) (r result) {
 	}
 	w := t.Work()
 	for _, e := range episodes(strataOfWork(w, ledger.Throttled), ledger.Throttled, above(largeShare)) {
-		if delay := w.Between(e.From, e.To).ThrottleTime; delay >= ledger.Lasting {
+		during := w.Between(e.From, e.To)
+		if delay := during.ThrottleTime; delay >= ledger.Lasting {
 			f := about(Broker, t, e.Span, "A quota %s the fetches from %s.", tense(e.Span, "throttles", "throttled"), name(t.Title()))
 			f.questions = []Question{KeepsUp}
 			f.addEvidence("The brokers told the members to wait for %s in all.", duration(delay))
 			f.Advice = "Look at the consumer_byte_rate and request_percentage of their user and client id."
-			r.add(found(f.withCause(CauseThrottled, e.own.Faulty)))
+			r.add(found(f.withCause(CauseThrottled, during.RecordsWith(ledger.Throttled, &e.own))))
 		}
 	}
 	return r
@@ -48,7 +49,8 @@ func unconfirmedAcks(v *ledger.View, t *ledger.Topic) (all []Finding) {
 	}
 	for _, e := range episodes(strataOfWork(t.Work(), ledger.Unconfirmed), ledger.Unconfirmed, above(largeShare)) {
 		if e.own.Batches >= minFaultyBatches && e.Length() >= ledger.Lasting {
-			all = append(all, finding(e.own.Faulty, e.Span))
+			during := t.Work().Between(e.From, e.To)
+			all = append(all, finding(during.RecordsWith(ledger.Unconfirmed, &e.own), e.Span))
 		}
 	}
 	if open := v.Failures[t]; open.Unanswered >= minFaultyBatches && open.Waited.Ongoing && (all == nil || !all[len(all)-1].span.Ongoing) {

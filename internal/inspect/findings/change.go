@@ -290,8 +290,18 @@ func (c *change) spared(w, whole *ledger.Work) bool {
 
 var failureVerbs = map[ledger.Fault]string{ledger.Releasing: "released at their first delivery", ledger.Rejecting: "rejected", ledger.Expiring: "left to expire", ledger.Unaccepted: "not accepted"}
 
+// unitOf says what the sample of a fault counts. That of Releases has only the first delivery of each record.
+func unitOf(f ledger.Fault) string {
+	if f == ledger.Releasing {
+		return "records"
+	}
+	return "deliveries"
+}
+
 func (cs *changeSearch) changeFinding(w *ledger.Work, c *change) Finding {
-	f := Finding{Kind: Failing, Group: w.Topic.Group.Name, Topic: w.Topic.Title(), Basis: Seen, span: c.Span, Records: c.own.Faulty}
+	f := Finding{Kind: Failing, Group: w.Topic.Group.Name, Topic: w.Topic.Title(), Basis: Seen, span: c.Span}
+	during := w.Between(c.From, c.To)
+	f.Records = during.RecordsWith(c.fault, &c.own)
 	f.span.From = max(c.From, cs.view.Since)
 	if cs.view.Options.Window > 0 {
 		cs.baselines[changeKey{w.Topic, w.Partition, c.fault}] = *c
@@ -307,12 +317,17 @@ func (cs *changeSearch) changeFinding(w *ledger.Work, c *change) Finding {
 		f.Text = fmt.Sprintf("Records of %s %s held %.0f times as long as before.", where, tense(c.Span, "are", "were"), c.own.TimePerRecord()/c.before.TimePerRecord())
 		f.Evidence = []string{paceEvidence(&c.own, &c.before, "before", c.Span)}
 	} else {
-		f.Text = fmt.Sprintf("Work on %s %s: %s of the records %s %s.", where, tense(c.Span, "fails", "failed"), percent(c.own.Rate()), tense(c.Span, "are", "were"), failureVerbs[c.fault])
+		f.Text = fmt.Sprintf("Work on %s %s: %s of the %s %s %s.", where, tense(c.Span, "fails", "failed"), percent(c.own.Rate()), unitOf(c.fault),
+			tense(c.Span, "are", "were"), failureVerbs[c.fault])
 		usual := "The log has no better time to compare with."
 		if c.before.Records >= enoughRecords {
 			usual = fmt.Sprintf("Outside such episodes it was %s.", percent(c.before.Rate()))
 		}
-		f.Evidence = []string{fmt.Sprintf("That is %s of %s. %s", Number(c.own.Faulty), Number(c.own.Records), usual)}
+		share := fmt.Sprintf("%s of %s %s", Number(c.own.Faulty), Number(c.own.Records), unitOf(c.fault))
+		if f.Records < c.own.Faulty {
+			share += ", of at least " + count(f.Records, "record")
+		}
+		f.addEvidence("That is %s. %s", share, usual)
 	}
 	next := w.Between(c.To+ledger.Lasting/4, c.To+ledger.Lasting/4+ledger.Lasting) // the margin leaves out the redeliveries of what has failed
 	if after := next.SampleOf(c.fault); !c.Ongoing && after.Faulty > 0 {

@@ -117,6 +117,9 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 	var reasons []string
 	if v.Deleted[t] {
 		reasons = append(reasons, "The topic was deleted. Only its producers can tell whether it had more records.")
+	} else if v.Unlisted[t] {
+		reasons = append(reasons, "The brokers no longer list the topic in this group. Unless they are another cluster, or the user lacks Describe "+
+			"on the topic, it was deleted, or the group's offsets were. What the group had not settled will not come again.")
 	}
 	if i := slices.IndexFunc(accounts, (*ledger.Account).BeginsAtDeletion); i >= 0 {
 		reasons = append(reasons, fmt.Sprintf("The logs begin with %s, and the records before it were deleted. Only older logs can tell whether the group had received them.",
@@ -137,13 +140,14 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 		}
 	}
 	var byKind [ledger.HoleOutsideLog + 1]int64
-	var passed, deleted, forgotten, maybeGivenUp, spooled, earlier, bypassed int64
+	var passed, deleted, undecided, forgotten, maybeGivenUp, spooled, earlier, bypassed int64
 	for _, c := range accounts {
 		for _, h := range c.Holes {
 			byKind[h.Kind] += h.Last - h.First + 1
 		}
 		passed += c.PassedWaiting
 		deleted += c.DeletedWaiting
+		undecided += c.Undecided
 		maybeGivenUp += c.MaybeGivenUp
 		spooled += c.Spooled
 		bypassed += v.Bypassed(c)
@@ -159,8 +163,12 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 	}
 	explain(passed, "were given back and not redelivered in these logs. Give the logs of all proxies, and --upstream with DescribeConfigs on the group for its delivery limit")
 	explain(deleted, "were given back, and the topic no longer has them. Unless a log is missing, they were deleted unprocessed")
+	explain(undecided, "may have been given up: a connection to a broker ended during their last delivery, or before the answer to a fetch that "+
+		"may have taken it. A redelivery would tell. So can --upstream, with the newest logs of all proxies, once their locks are over")
 	explain(forgotten, "are beyond what the analysis keeps in memory. Choose a group, a topic or a shorter time")
-	explain(unexplained, "have no known end, because an answer or a line is missing")
+	if !v.Unlisted[t] {
+		explain(unexplained, "have no known end, because an answer or a line is missing")
+	}
 	if maybeGivenUp > 0 {
 		reasons = append(reasons, fmt.Sprintf("%s wait only if the group's delivery limit is above %d. To check that, add --upstream, with DescribeConfigs on the group.",
 			Number(maybeGivenUp), t.Group.HighestCount))
@@ -215,7 +223,7 @@ func succeeds(v *ledger.View, t *ledger.Topic, row *Topic, r result) answer {
 	case endBadly > 0.5, endBadly >= largeShare && row.Rejected+row.GivenUp >= enoughRecords:
 		return notChecked("%s of the records are rejected or given up. Only a log from a better time can tell whether that is normal.", percent(endBadly))
 	case row.Expired >= enoughRecords && float64(row.Expired) >= largeShare*float64(failed+row.Accepted):
-		return notChecked("The locks of %s have expired. The log does not show yet whether their members hang or are slow.", count(row.Expired, "record"))
+		return notChecked("The locks of %s have expired. The log does not show yet whether their members hang or are slow.", count(row.Expired, "delivery"))
 	case row.Balance.Unseen > row.Delivered:
 		return notChecked("The log lacks most of the work: see unseen.")
 	case v.WorksUnlogged(t):

@@ -3,7 +3,6 @@ package findings
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,24 +13,12 @@ import (
 
 // incomplete returns a finding for each proxy whose log lacks something, and one for what the analysis has dropped.
 func incomplete(v *ledger.View) (found []Finding) {
-	served := map[string]map[string]bool{} // groups by proxy
-	for key := range v.Clients {
-		if served[key.Proxy] == nil {
-			served[key.Proxy] = map[string]bool{}
-		}
-		served[key.Proxy][key.Group] = true
-	}
 	for proxy, gaps := range v.GapsByProxy {
 		f := gapFinding(v, proxy, gaps)
 		f.Group = v.Options.Group
-		if groups := served[proxy]; groups != nil {
-			f.groups = slices.Sorted(maps.Keys(groups))
-			for _, gap := range gaps {
-				f.groups = append(f.groups, gap.Groups...)
-			}
-			if len(groups) == 1 {
-				f.Group = f.groups[0]
-			}
+		f.groups = v.GroupsOf(gaps...)
+		if len(f.groups) == 1 {
+			f.Group = f.groups[0]
 		}
 		found = append(found, f)
 	}

@@ -14,9 +14,9 @@ func deadLetters(v *ledger.View, t *ledger.Topic) (r result) {
 		during := spanOfEvents(v, t, failure.First, failure.Last, failure.Requests)
 		f := about(Broker, t, during, "Dead letters of %s %s be written.", name(t.Title()), tense(during, "cannot", "could not"))
 		f.questions = []Question{Accounted}
-		f.addEvidence("At least %s were withheld or made a Release: %s.", count(failure.Requests, "Reject"), visible(failure.Why))
+		f.addEvidence("At least %s were withheld or made a Release. The latest reason: %s.", count(failure.Requests, "Reject"), visible(failure.Why))
 		f.Advice = "These records use up their deliveries. ackproxy validate --online checks the topic."
-		r.add(found(f.withCause(CauseDeadLetterTopic, failure.Requests)))
+		r.add(found(f.withCause(CauseDeadLetterTopic, failure.Deliveries.Records())))
 	}
 	if latest := &t.BareLetter; bare > 0 {
 		during := spanOfEvents(v, t, min(max(latest.Since, v.From), latest.At), latest.At, bare)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
@@ -72,17 +73,27 @@ func shortLockFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell, late 
 		clients[b.Member.Client] = true
 	}
 	f := Finding{
-		Kind: LockTooShort, Group: t.Group.Name, Topic: t.Title(), Basis: Seen, Records: total.Late,
+		Kind: LockTooShort, Group: t.Group.Name, Topic: t.Title(), Basis: Seen, Records: total.Distinct.Late.Records(),
 		span:    spanOfEvents(v, t, since, latest.Acquired+latest.Hold, int64(len(occasions(late)))),
 		Example: longest.Example.Partition.Record(longest.Example.Offset),
 		LockMs:  lock / 1000, EnoughLockMs: enough.Milliseconds(), EnoughBatchSize: size,
 	}
-	needed := "a lock of " + Duration(enough)
+	var needed []string
+	if enough > highestLock {
+		f.EnoughLockMs = 0
+	} else {
+		needed = append(needed, "a lock of "+Duration(enough))
+	}
 	if size > 0 {
-		needed += " or batches of " + count(size, "record")
+		needed = append(needed, "batches of "+count(size, "record"))
 	}
 	f.Advice = "The timeline shows whether the holds, the batches or the lock have changed. The lock is the group's share.record.lock.duration.ms."
-	f.Text = fmt.Sprintf("Work on %s %s longer than the lock of %s: %s would have been enough.", name(t.Title()), tense(f.span, "takes", "took"), duration(lock), needed)
+	f.Text = fmt.Sprintf("Work on %s %s longer than the lock of %s", name(t.Title()), tense(f.span, "takes", "took"), duration(lock))
+	if needed != nil {
+		f.Text += ": " + strings.Join(needed, " or ") + " would have been enough"
+	}
+	f.Text += "."
+	f.advise(lockLimitAdvice(enough))
 
 	by := count(int64(len(clients)), "pod")
 	if len(clients) == 1 {
@@ -90,7 +101,7 @@ func shortLockFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell, late 
 	}
 	f.Evidence = []string{
 		fmt.Sprintf("%s of %s, with %s, %s acknowledged after the lock had expired, by %s.",
-			Number(total.LateBatches), count(max(total.Batches, total.LateBatches), "batch"), count(total.Late, "record"), verb(total.LateBatches, "was", "were"), by),
+			Number(total.LateBatches), count(max(total.Batches, total.LateBatches), "batch"), count(total.Late, "delivery"), verb(total.LateBatches, "was", "were"), by),
 		fmt.Sprintf("The slowest had %s and took %s.", count(longest.Records, "record"), duration(longest.Hold)),
 	}
 	f.Evidence = append(f.Evidence, refusalEvidence(t, v.From)...)
@@ -100,6 +111,21 @@ func shortLockFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell, late 
 		suggestFetchRule(v, &f, remedy{name: "cap", maxRecords: size, effect: "make the batches that small, without a deploy."})
 	}
 	return f
+}
+
+// The values of group.share.max.record.lock.duration.ms: its default, and the highest that a broker starts with.
+const defaultLongestLock, highestLock = time.Minute, time.Hour
+
+// lockLimitAdvice says what keeps brokers from allowing a lock, or returns "".
+func lockLimitAdvice(lock time.Duration) string {
+	switch {
+	case lock > highestLock:
+		return fmt.Sprintf("No broker allows a lock above %s, so members have to renew the locks of such long work.", Duration(highestLock))
+	case lock > defaultLongestLock:
+		return fmt.Sprintf("Brokers refuse a lock above their group.share.max.record.lock.duration.ms, which is %s by default. "+
+			"Raise that first, or let the members renew their locks.", Duration(defaultLongestLock))
+	}
+	return ""
 }
 
 // enoughBatchSize returns how many records each of some batches would have finished within its lock. That may be none.

@@ -236,8 +236,8 @@ var (
 	pastVerbs    = [ledger.FaultKinds]string{"released far more", "rejected far more", "let far more locks expire", "held records far longer"}
 	faultFormats = [ledger.FaultKinds]string{
 		"It released %s of its first deliveries (%s of %s), its peers %s.",
-		"It rejected %s of its records (%s of %s), its peers %s.",
-		"It let the lock expire on %s of its records (%s of %s), its peers on %s.",
+		"It rejected %s of its deliveries (%s of %s), its peers %s.",
+		"It let the lock expire on %s of its deliveries (%s of %s), its peers on %s.",
 	}
 )
 
@@ -271,7 +271,12 @@ func (o *outlierSearch) finding(set []deviation) Finding {
 	var verbs []string
 	for _, d := range set {
 		verbs = append(verbs, tense(f.span, faultVerbs[d.fault], pastVerbs[d.fault]))
-		f.Records = cmp.Or(f.Records+d.own.Faulty, d.own.Records)
+		var during ledger.Cell
+		for _, s := range d.series {
+			own := s.During(f.span)
+			during.Add(&own)
+		}
+		f.Records = cmp.Or(f.Records+during.RecordsWith(d.fault, &d.own), d.own.Records)
 		f.Example = cmp.Or(f.Example, latestExample(d.series, d.fault, d.own.First))
 		if d.fault == ledger.Slowness {
 			f.addEvidence("%s", paceEvidence(&d.own, &d.peers, "for its peers", f.span))
@@ -332,9 +337,9 @@ func (o *outlierSearch) largeBatches() {
 			continue
 		}
 		f := o.about(commonTo(series))
-		f.Records = own.Delivered
+		f.Records = own.Delivered - own.Redelivered
 		f.span = spanOfEvents(o.view, o.topic, own.Samples[ledger.Slowness].First, latest.LastSeen, own.Batches)
-		f.Text = fmt.Sprintf("%s %s %s of the records of %s, in far larger batches than its peers.", o.title(pod), tense(f.span, "takes", "took"), percent(share), name(f.Topic))
+		f.Text = fmt.Sprintf("%s %s %s of the deliveries from %s, in far larger batches than its peers.", o.title(pod), tense(f.span, "takes", "took"), percent(share), name(f.Topic))
 		f.addEvidence("It takes %s at once and holds them for %s, its peers %s for %s.", count(size, "record"), duration(hold), Number(peerSize), duration(peerHold))
 		suggestFetchRule(o.view, &f, remedy{name: "cap", maxRecords: max(peerSize, 1), members: membersOf(series), effect: "make its batches as small as theirs."})
 		o.add(found(f))

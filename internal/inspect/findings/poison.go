@@ -54,10 +54,10 @@ func mostAbandoned(c *ledger.Account, deliveries []ledger.Abandoned) (worst []ra
 	for r := range times.All() {
 		for first := r.First; r.Value > 1 && first <= r.Last; {
 			h := c.History.At(first, r.Last)
-			letter := c.Letters.At(first, h.Last)
-			run := ranges.Run[int]{First: first, Last: letter.Last, Value: r.Value}
+			accepted := c.Accepted(first, h.Last)
+			run := ranges.Run[int]{First: first, Last: accepted.Last, Value: r.Value}
 			first = run.Last + 1
-			if h.Value.Settled > 0 && letter.Value == ledger.NoLetter || h.Value.Highest == 0 {
+			if accepted.Value || h.Value.Highest == 0 {
 				continue
 			}
 			switch n := len(worst) - 1; {

@@ -121,6 +121,9 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 		f.Basis = Inferred
 		f.Advice = "The records that the group had not reached are gone, too. Only their producers can tell how many, and send them again."
 	}
+	if f.Causes[ledger.CauseEndNotLogged] > 0 {
+		f.addEvidence("A missing line may be an Accept, so the balance has those records as unknown.")
+	}
 	if all.AssumedLimit > 0 {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("The delivery limit of %d is an assumption: set audit.delivery_limits if the group has another.", all.AssumedLimit))
 	}

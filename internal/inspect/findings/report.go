@@ -115,7 +115,7 @@ type Finding struct {
 
 	AgeMs           int64 `json:"age_ms,omitempty"`            // of Blocked: since the delivery, across Renews
 	LockMs          int64 `json:"lock_ms,omitempty"`           // of Blocked and LockTooShort
-	EnoughLockMs    int64 `json:"enough_lock_ms,omitempty"`    // of LockTooShort
+	EnoughLockMs    int64 `json:"enough_lock_ms,omitempty"`    // of LockTooShort, if brokers can allow it
 	EnoughBatchSize int64 `json:"enough_batch_size,omitempty"` // of LockTooShort, if smaller batches would do
 
 	topicID   string   // if set, it tells the topic from others with its name
@@ -148,9 +148,11 @@ type Topic struct {
 	Lost         int64 `json:"lost"`
 	Repeated     int64 `json:"repeated"`
 	// Lag is the broker's count of unsettled records. It is nil unless that of every partition with a delivery is known.
-	Lag    *int64 `json:"lag,omitempty"`
-	LockMs int64  `json:"lock_ms,omitempty"` // of the latest delivery
-	Hold   Hold   `json:"hold"`
+	Lag *int64 `json:"lag,omitempty"`
+	// OldestWaitingMs is the age of the oldest record of the lag, at least.
+	OldestWaitingMs int64 `json:"oldest_waiting_ms,omitempty"`
+	LockMs          int64 `json:"lock_ms,omitempty"` // of the latest delivery
+	Hold            Hold  `json:"hold"`
 	// AcceptedAtDelivery has the records that were accepted at their first delivery, at their second, and so on.
 	AcceptedAtDelivery []int64   `json:"accepted_at_delivery"`
 	LastDelivery       time.Time `json:"last_delivery,omitzero"`

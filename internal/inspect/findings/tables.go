@@ -90,7 +90,7 @@ func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
 	for t, accounts := range v.Accounts {
 		limited := v.LimitsByGroup[t.Group.Name] != nil
 		if topics[t] != nil || limited || t.Blind || v.GroupOf(t) != nil || t.ID == "" || slices.ContainsFunc(v.Refused[t.Group.Name], func(r *ledger.Refusals) bool { return r.Own }) {
-			row(t).addAccounts(accounts)
+			row(t).addAccounts(v, accounts)
 		}
 	}
 	return r, topics
@@ -112,11 +112,12 @@ func memberRow(v *ledger.View, m *ledger.Member) *Member {
 }
 
 // addAccounts adds to the row of a topic what is kept for each partition.
-func (row *Topic) addAccounts(accounts []*ledger.Account) {
+func (row *Topic) addAccounts(v *ledger.View, accounts []*ledger.Account) {
 	var lag int64
 	known, unknown := false, false
 	for _, c := range accounts {
 		row.Balance.Add(&c.Balance)
+		row.OldestWaitingMs = max(row.OldestWaitingMs, v.OldestWait(c)/1000)
 		if at := ledger.TimeOf(c.LastDelivery); at.After(row.LastDelivery) {
 			row.LastDelivery = at
 		}

@@ -179,7 +179,10 @@ func (a *Ledger) applyAck(e *story.Event, b *Batch, d *part) {
 		a.noteRefusal(e, d.partition.Topic, asked, late)
 	}
 	if brokerFailed(e) && d.once(countedUnconfirmed) {
-		a.count(b.Member, d, at, func(c *Cell) { c.Unconfirmed += d.size() })
+		a.count(b.Member, d, at, func(c *Cell) {
+			c.Unconfirmed += d.size()
+			c.Distinct.unconfirmed.add(d.count, d.size())
+		})
 	}
 	if sent == event.AckRenew && e.Verdict.State == event.VerdictAccepted {
 		d.flags |= renewed
@@ -239,15 +242,14 @@ func (a *Ledger) noteRefusal(e *story.Event, t *Topic, ackType string, late bool
 func (a *Ledger) noteLettersOfAck(e *story.Event, d *part) {
 	found := letterOf(e.DeadLetter(d.first))
 	// An older log may say only that some records of a request have letters. None of them is known to be lost then.
-	if found == NoLetter && e.DeadLettersUnnamed() {
+	if found == noLetter && e.DeadLettersUnnamed() {
 		if _, sent := e.Ack.Types(d.first); sent == event.AckReject {
 			found = letterProduced
 		}
 	}
-	if found != NoLetter {
-		d.partition.Topic.noteSpool(e, found)
+	if found != noLetter {
 		d.partition.noteBareLetter(e, e.DeadLetter(d.first), d.first)
-		a.noteLetters(d.partition, found, d.first, d.last, e.At().UnixMicro())
+		a.noteLetters(e, d.partition, ending{letter: found}, d.first, d.last)
 	}
 }
 
@@ -278,7 +280,7 @@ func (a *Ledger) applyAnswer(b *Batch, d *part, status *story.LeaseStatus, at in
 	case story.Released:
 		if d.is(released) && !status.Last {
 			d.flags |= finished
-			a.noteReturned(b, d, at)
+			a.noteReturned(b, d, status, at)
 		}
 		if status.Last {
 			a.count(b.Member, d, at, func(c *Cell) { c.LastReleased += d.size() })

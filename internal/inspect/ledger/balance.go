@@ -28,25 +28,6 @@ func (x *extent) add(o *extent) {
 	}
 }
 
-// offsetState is the state of a record that no acknowledgement has settled.
-type offsetState uint8
-
-const (
-	inDoubt offsetState = iota
-	inFlight
-	returned // it waits for its next delivery
-	moved    // likewise, and the broker may have forgotten this delivery
-)
-
-// pending is the latest delivery of records that no acknowledgement has settled.
-type pending struct {
-	member  *Member
-	at      int64 // its end
-	count   uint8
-	state   offsetState
-	overdue bool // no line has its end, although its lock is long over
-}
-
 // Account is a partition at the moment of a view.
 type Account struct {
 	*Partition
@@ -63,6 +44,7 @@ type Account struct {
 	lost, GivenUp  ranges.Set
 	Balance        Balance
 	MaybeGivenUp   int64 // records that wait, unless the unknown delivery limit is lower than assumed
+	Undecided      int64 // records whose last delivery may have ended unseen
 	Spooled        int64 // dead letters that are not known to have reached their topic
 	BareLetters    int64 // dead letters without their payload
 	LateLetters    int64 // dead letters of records that a member has accepted late
@@ -148,39 +130,6 @@ func (c *Account) passedAt(offset int64) int64 {
 	return c.progress[i].highestAt
 }
 
-// addPending adds the records of a part whose latest delivery it is.
-func (v *View) addPending(c *Account, b *Batch, d *part) {
-	if d.is(finished) {
-		return
-	}
-	status := d.lease.Status()
-	end, ended := v.endOf(b, &status)
-	now := pending{member: b.Member, at: end, count: d.count, overdue: status.Overdue(v.Now) && !d.is(acked) && d.cause == ""}
-	switch {
-	case d.lacksRelease():
-		now.state = inDoubt
-	case status.State == story.Acquired && !ended && !v.hasEnded(b.Member.Origin):
-		now.state = inFlight
-	case status.State.Waiting() && (status.Moved || d.cause == CauseBrokerClosed):
-		now.state = moved
-	case status.State.Waiting(), status.State == story.Acquired && status.Expired:
-		now.state = returned
-	}
-	for r := range d.partition.History.Within(d.first, d.last) {
-		if r.Value.Settled > 0 || r.Value.Highest > d.count && r.Value.twice == 0 {
-			continue
-		}
-		for known := range c.pending.Within(r.First, r.Last) {
-			if now.state == inFlight || known.Value.state != inFlight && known.Value.at <= end {
-				c.pending.Set(known.First, known.Last, now)
-			}
-		}
-		if now.state == inFlight { // it may be from before the period
-			c.Lowest = Earliest(c.Lowest, r.First+1)
-		}
-	}
-}
-
 // addFromBrokers adds the topics and partitions that only the brokers know.
 func (v *View) addFromBrokers(byTopic map[*Topic][]*Account) {
 	if v.Brokers == nil {
@@ -220,13 +169,6 @@ func (v *View) addFromBrokers(byTopic map[*Topic][]*Account) {
 	}
 }
 
-// passed reports whether the broker has gone on without records that were given back. It always delivers the lowest
-// available offsets first, so they would have come again before any new record.
-func (v *View) passed(c *Account, r ranges.Run[pending]) bool {
-	due := r.Value.at + story.Noticed.Microseconds()
-	return c.Advanced > due || v.Asked > due && c.hasSettled(r.Last)
-}
-
 // hasSettled reports whether the brokers say that an offset is settled.
 func (c *Account) hasSettled(offset int64) bool {
 	p := c.earlier
@@ -239,7 +181,7 @@ func (c *Account) Unsettled() (waiting, held int64) {
 	for r := range c.History.Within(first, c.Broker.Log.End-1) {
 		for latest := range c.pending.Within(r.First, r.Last) {
 			switch {
-			case r.Value.Settled > 0:
+			case r.Value.settled > 0:
 			case latest.Value.state == inFlight:
 				held += latest.Size()
 			default:
@@ -260,7 +202,7 @@ func (c *Account) Unsettled() (waiting, held int64) {
 func (v *View) PresentOf(t *Topic) int64 {
 	fresh := v.upToDate || v.Asked-v.End < story.Noticed.Microseconds()
 	differs := func(c *Account) bool { return c.outrun || c.Lowest > 0 && !c.Broker.HasLag() }
-	if !fresh && slices.ContainsFunc(v.Accounts[t], differs) {
+	if v.End > 0 && !fresh && slices.ContainsFunc(v.Accounts[t], differs) {
 		return v.End
 	}
 	return max(v.End, v.Asked)
@@ -293,40 +235,6 @@ func (v *View) deletedTopics() map[*Topic]bool {
 	return deleted
 }
 
-// neverAgain returns the verdicts for records that their proxy expected to come again. Their topic was deleted, or the
-// group's delivery limit is lower than the proxy assumed.
-func (v *View) neverAgain() (all []verdict) {
-	for t, accounts := range v.Accounts {
-		told := v.ConfigOf(t).Number(sharelag.DeliveryLimit)
-		// Without the brokers, the highest count is the limit only if no other log can have the next delivery.
-		complete := !v.OneProxy && !t.limitKnown && !slices.ContainsFunc(accounts, func(c *Account) bool { return c.balanceOfHoles().Unseen > 0 })
-		for _, c := range accounts {
-			for r := range c.pending.All() {
-				last := r.Value
-				isHighest := int(last.count) == t.Group.HighestCount
-				found := verdict{outcome: outcome{c.Partition, last.member, r.First, r.Last, last.at, last.count, 0}, kind: FateGivenUp, cause: CauseDeliveryLimit}
-				switch {
-				case last.at < v.From || last.state == inDoubt:
-					continue
-				case v.Deleted[t] && !v.passed(c, r):
-					found.cause = CauseTopicDeleted
-					all = appendLost(all, found)
-					continue
-				case last.state != returned:
-					continue
-				case int64(last.count) == told && (v.Options.Window == 0 || v.passed(c, r)): // a dead letter may follow in a moment
-				case told == 0 && complete && isHighest && last.count > 1 && v.passed(c, r):
-					found.assumed = int(last.count)
-				default:
-					continue
-				}
-				all = appendLost(append(all, found), found)
-			}
-		}
-	}
-	return all
-}
-
 // closeAccounts computes the balances.
 func (v *View) closeAccounts(verdicts []verdict) {
 	byPartition := map[*Partition]*Account{}
@@ -336,10 +244,11 @@ func (v *View) closeAccounts(verdicts []verdict) {
 		}
 	}
 	for _, one := range verdicts {
-		switch one.kind {
-		case FateLost:
+		switch {
+		case one.cause == CauseEndNotLogged: // the missing line may be an Accept
+		case one.kind == FateLost:
 			byPartition[one.partition].lost.Set(one.first, one.last, true)
-		case FateGivenUp:
+		case one.kind == FateGivenUp:
 			byPartition[one.partition].GivenUp.Set(one.first, one.last, true)
 		}
 	}
@@ -369,55 +278,74 @@ func (v *View) classify(c *Account, r ranges.Run[history]) (class *int64, last i
 	marker := c.markers.At(r.First, r.Last)
 	lost := c.lost.At(r.First, marker.Last)
 	gone := c.GivenUp.At(r.First, lost.Last)
-	letter := c.Letters.At(r.First, gone.Last)
-	latest := c.pending.At(r.First, letter.Last)
+	end := c.ends.At(r.First, gone.Last)
+	latest := c.pending.At(r.First, end.Last)
+	if start := c.logStart(); r.First < start {
+		latest.Last = min(latest.Last, start-1)
+	}
 	last = latest.Last
 
 	b := &c.Balance
-	state := latest.Value.state
-	open := r.Value.Settled == 0 && !gone.Value
+	state, letter := latest.Value.state, end.Value.letter
+	// A policy may know of a limit that the log does not.
+	letteredAtLimit := state == returned && end.Value.inferredAt == latest.Value.count
+	forGood := end.Value.discarded || gone.Value || state == givenUp || state == givenUpUnnamed || letteredAtLimit
 	switch {
 	case marker.Value:
 		return &b.NoRecord, last
 	case lost.Value:
 		return &b.Lost, last
-	case open && state == inFlight && v.Asked-v.End > story.Noticed.Microseconds() && c.hasSettled(last):
-		c.outrun = true
+	case r.Value.settled > 0 && !end.Value.discarded:
+		return &b.Accepted, last
+	case letter.kept() && (forGood || latest.Value.member == nil || state.waits() && v.passed(c, latest)):
+		c.countLetters(letter, r.Value, latest.Size())
+		return &b.DeadLetter, last
+	case !forGood:
+		return v.classifyOpen(c, latest), last
+	case state == givenUpUnnamed && letter == noLetter:
 		return &b.Unknown, last
-	case open && state == inFlight:
-		return &b.InFlight, last
-	case open && state != inDoubt && !v.passed(c, latest):
-		limitKnown := c.Topic.limitKnown || v.ConfigOf(c.Topic).Number(sharelag.DeliveryLimit) > 0
-		if count := int(latest.Value.count); !limitKnown && count > 1 && count == c.Topic.Group.HighestCount {
+	case gone.Value && end.Value == ending{}: // its dead letter is on its way
+		return &b.Waiting, last
+	}
+	return &b.Lost, last
+}
+
+func (c *Account) countLetters(l letter, h history, records int64) {
+	if h.acceptedLate && h.settled == 0 {
+		c.LateLetters += records
+	}
+	switch l {
+	case letterSpooled:
+		c.Spooled += records
+	case letterWithoutPayload:
+		c.BareLetters += records
+	}
+}
+
+// classifyOpen returns the class of records that the logs show neither as settled nor as given up.
+func (v *View) classifyOpen(c *Account, latest ranges.Run[pending]) (class *int64) {
+	b, p, t := &c.Balance, &latest.Value, c.Topic
+	switch {
+	case p.state == inDoubt:
+	case p.state == inFlight && v.Asked-v.End > story.Noticed.Microseconds() && c.hasSettled(latest.Last):
+		c.outrun = true
+	case p.state != inFlight && latest.Last < c.logStart():
+		c.DeletedWaiting += latest.Size()
+	case v.mayBeGivenUp(t, p):
+		c.Undecided += latest.Size()
+	case p.state != inFlight && v.passed(c, latest):
+		c.PassedWaiting += latest.Size()
+	case v.Unlisted[t], v.doubtOf(t, p) != story.NoCause:
+	case p.state == inFlight:
+		return &b.InFlight
+	default:
+		limitKnown := t.limitKnown || v.ConfigOf(t).Number(sharelag.DeliveryLimit) > 0
+		if count := int(p.count); !limitKnown && count > 1 && count == t.Group.HighestCount {
 			c.MaybeGivenUp += latest.Size()
 		}
-		return &b.Waiting, last
-	case letter.Value.kept():
-		if r.Value.acceptedLate && r.Value.Settled == 0 {
-			c.LateLetters += latest.Size()
-		}
-		switch letter.Value {
-		case letterSpooled:
-			c.Spooled += latest.Size()
-		case letterWithoutPayload:
-			c.BareLetters += latest.Size()
-		}
-		return &b.DeadLetter, last
-	case letter.Value != NoLetter:
-		return &b.Lost, last
-	case r.Value.Settled > 0:
-		return &b.Accepted, last
-	case gone.Value: // its dead letter is on its way
-		return &b.Waiting, last
-	case state != inDoubt:
-		var deleted int64
-		if c.Broker.HasLag() {
-			deleted = max(min(c.Broker.Log.Start, last+1)-r.First, 0)
-		}
-		c.DeletedWaiting += deleted
-		c.PassedWaiting += latest.Size() - deleted
+		return &b.Waiting
 	}
-	return &b.Unknown, last
+	return &b.Unknown
 }
 
 // Add adds another balance, and updates Offsets.

@@ -27,6 +27,7 @@ type Cell struct {
 	throttled, ThrottleTime int64 // records that came with a delay of a quota, and the sum of the delays
 	Spooled                 int64 // dead letters; only in the total of a topic
 	Samples                 [FaultKinds]Sample
+	Distinct                distinctCounts
 	extent                  extent
 }
 
@@ -42,6 +43,7 @@ func (c *Cell) Add(o *Cell) {
 	c.ThrottleTime += o.ThrottleTime
 	c.Spooled += o.Spooled
 	c.extent.add(&o.extent)
+	c.Distinct.merge(&o.Distinct)
 	for f := range c.Samples {
 		c.Samples[f].Add(&o.Samples[f])
 	}
@@ -133,7 +135,7 @@ type period struct {
 // periods has one period for a finite log. With Options.Window it has about ten, so that old ones can be forgotten.
 type periods []*period
 
-func (a *Ledger) periodWidth() int64 { return a.Options.Window.Microseconds() / 10 }
+func (a *facts) periodWidth() int64 { return a.Options.Window.Microseconds() / 10 }
 
 func (a *Ledger) periodOf(all *periods, at int64) *period {
 	start := int64(0)
@@ -217,8 +219,10 @@ func (a *Ledger) countAnswer(m *Member, d *part, state story.State, at int64) {
 			c.Accepted += d.size()
 		case story.Released:
 			c.Released += d.size()
+			c.Distinct.failed.add(d.count, d.size())
 		case story.Rejected:
 			c.Rejected += d.size()
+			c.Distinct.failed.add(d.count, d.size())
 		}
 	})
 }
@@ -257,6 +261,7 @@ func (a *Ledger) countHold(b *Batch, d *part, status *story.LeaseStatus, at int6
 			return
 		}
 		c.Late += d.size()
+		c.Distinct.Late.add(d.count, d.size())
 		if b.late == nil {
 			c.LateBatches++
 		}
@@ -308,7 +313,10 @@ func (a *Ledger) countEnd(b *Batch, d *part, status *story.LeaseStatus, at int64
 func (a *Ledger) countExpiry(b *Batch, d *part, status *story.LeaseStatus) {
 	d.flags |= countedExpiry
 	a.record(timeline.LockEnded, event.ReasonLockTimeout, b.Member, d, max(status.Until, b.Acquired))
-	a.count(b.Member, d, max(status.Until, b.Acquired), func(c *Cell) { c.Expired += d.size() })
+	a.count(b.Member, d, max(status.Until, b.Acquired), func(c *Cell) {
+		c.Expired += d.size()
+		c.Distinct.failed.add(d.count, d.size())
+	})
 	if !d.is(acked) { // or else the member was in time, and something else went wrong
 		a.countFault(b, d, Expiring)
 	}
@@ -316,7 +324,7 @@ func (a *Ledger) countExpiry(b *Batch, d *part, status *story.LeaseStatus) {
 
 // mayBeMarker reports whether a part that nobody acknowledged may be a transaction marker. Only the line of its delivery
 // would tell, and that is from before the lines that were read.
-func (a *Ledger) mayBeMarker(b *Batch, d *part) bool {
+func (a *facts) mayBeMarker(b *Batch, d *part) bool {
 	return d.is(unannounced) && !d.is(acked|released) && d.size() == 1 && b.Acquired < b.Member.Origin.first
 }
 
@@ -333,6 +341,9 @@ func (a *Ledger) countFault(b *Batch, d *part, f Fault) {
 	a.count(b.Member, d, b.Acquired, func(c *Cell) {
 		s := &c.Samples[f]
 		s.Faulty += d.size()
+		if f == Expiring {
+			c.Distinct.leftToExpire.add(d.count, d.size())
+		}
 		s.FaultySquared += float64(2*before+d.size()) * float64(d.size())
 		s.faultyTimesRecords += float64(b.ended[f]) * float64(d.size())
 		s.First = Earliest(s.First, b.Acquired)

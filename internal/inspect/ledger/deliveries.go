@@ -80,8 +80,10 @@ func validRange(first, last event.Offset) bool {
 
 func validDelivery(d *event.Delivery) bool { return validRange(d.First, d.Last) && d.Count > 0 }
 
-// countOf returns the delivery count. Brokers allow 25 at most.
-func countOf(d *event.Delivery) uint8 { return uint8(min(max(d.Count, 0), 250)) }
+// maxCount is the highest delivery count that is told apart. Brokers allow 25 at most.
+const maxCount = 250
+
+func countOf(d *event.Delivery) uint8 { return uint8(min(max(d.Count, 0), maxCount)) }
 
 func (m *Member) findBatch(acquired int64) (index int, found bool) {
 	return slices.BinarySearchFunc(m.batches, acquired, func(b *Batch, at int64) int { return cmp.Compare(b.Acquired, at) })

@@ -3,6 +3,7 @@ package ledger
 import (
 	"math"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/ranges"
 )
 
@@ -11,7 +12,7 @@ type history struct {
 	counts       uint16 // bit n-1 is set if a delivery had the count n
 	Highest      uint8  // count
 	twice        uint8  // the highest count that two deliveries had: the leader has changed, or the group was reset
-	Settled      uint8  // the count of the delivery that settled the record
+	settled      uint8  // the count of the delivery that settled the record
 	early        uint8  // the highest count before Options.Since
 	unreleased   uint8  // number of deliveries that their holder has not released
 	totalled     bool   // the record is in the totals of repeated records already
@@ -21,7 +22,7 @@ type history struct {
 
 // plain is the history of every record whose deliveries are all known, and were all released but for the one that settled
 // it. So neighbours join, and a healthy partition needs one run.
-var plain = history{counts: math.MaxUint16, Highest: 1, Settled: 1, unreleased: 1}
+var plain = history{counts: math.MaxUint16, Highest: 1, settled: 1, unreleased: 1}
 
 // countBit returns the bit of a delivery count. Counts above 16 have none.
 func countBit(count uint8) uint16 { return 1 << (count - 1) }
@@ -41,7 +42,7 @@ func (h history) complete() bool {
 
 // normal returns plain if nothing in h needs to be remembered.
 func (h history) normal() history {
-	if h.Settled == h.Highest && h.unreleased == 1 && h.twice == 0 && h.complete() {
+	if h.settled == h.Highest && h.unreleased == 1 && h.twice == 0 && h.complete() {
 		return plain
 	}
 	return h
@@ -49,7 +50,7 @@ func (h history) normal() history {
 
 // replayed reports whether the record was delivered again after it had been settled.
 func (h history) replayed() bool {
-	return h.Settled > 0 && (h.unreleased > 1 || h.twice == 0 && h.Highest > h.Settled)
+	return h.settled > 0 && (h.unreleased > 1 || h.twice == 0 && h.Highest > h.settled)
 }
 
 // follows reports whether another delivery came after one that has ended without a Release.
@@ -72,7 +73,7 @@ func (a *Ledger) noteDelivery(b *Batch, d *part) {
 		h := &r.Value
 		b.repeats = b.repeats || d.count > 1 && (h.unreleased > 0 || !h.has(d.count-1))
 		again := h.counts&countBit(d.count) != 0
-		if h.Settled > 0 && (again || d.count > h.Settled) {
+		if h.settled > 0 && (again || d.count > h.settled) {
 			a.addOutcome(replay, b.Member, d, r.First, r.Last, b.Acquired)
 		}
 		if again {
@@ -101,10 +102,11 @@ func (a *Ledger) noteRelease(d *part) {
 }
 
 // noteReturned notes that the broker has applied a Release, unless a later delivery is known.
-func (a *Ledger) noteReturned(b *Batch, d *part, at int64) {
+func (a *Ledger) noteReturned(b *Batch, d *part, status *story.LeaseStatus, at int64) {
+	now := pending{member: b.Member, at: at, count: d.count, limit: limitOf(status), state: returned}
 	for r := range d.partition.History.Within(d.first, d.last) {
-		if r.Value.Highest == d.count && r.Value.Settled == 0 {
-			a.Used.Marks += d.partition.released.Set(r.First, r.Last, pending{member: b.Member, at: at, count: d.count, state: returned})
+		if r.Value.Highest == d.count && r.Value.settled == 0 {
+			a.Used.Marks += d.partition.released.Set(r.First, r.Last, now)
 		}
 	}
 }
@@ -126,10 +128,10 @@ func (a *Ledger) noteSettled(b *Batch, d *part, at int64) {
 		if h.Highest == 0 { // forgotten
 			continue
 		}
-		if h.Settled == 0 && (h.Highest > d.count || h.twice == d.count) { // the other delivery was read first
+		if h.settled == 0 && (h.Highest > d.count || h.twice == d.count) { // the other delivery was read first
 			a.addOutcome(replay, b.Member, d, r.First, r.Last, at)
 		}
-		h.Settled = max(h.Settled, d.count)
+		h.settled = max(h.settled, d.count)
 		a.setHistory(d.partition, r)
 	}
 }

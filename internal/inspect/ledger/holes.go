@@ -118,7 +118,7 @@ func (c *Account) BeginsAtDeletion() bool {
 
 // coveredFrom returns a round time soon after the first delivery to a group in the period. The margin is for the clocks of
 // producers, and for partitions that start one after the other.
-func (a *Ledger) coveredFrom(g *group) (at int64) {
+func (a *facts) coveredFrom(g *group) (at int64) {
 	for _, t := range g.Topics {
 		at = Earliest(at, t.firstAt)
 	}
@@ -126,7 +126,7 @@ func (a *Ledger) coveredFrom(g *group) (at int64) {
 }
 
 // Beginnings returns the times for which Bypassed needs the History of a survey.
-func (a *Ledger) Beginnings() (times []time.Time) {
+func (a *facts) Beginnings() (times []time.Time) {
 	const most = 10 // each costs a request
 	for _, g := range a.GroupsByName {
 		times = append(times, TimeOf(a.coveredFrom(g)))

@@ -71,6 +71,12 @@ type Outside struct {
 
 // Ledger sums up the lines of an audit log. Only one goroutine may use it at a time.
 type Ledger struct {
+	facts
+	cuts []int64 // scratch space of acknowledge
+}
+
+// facts is what a Ledger has read. Its methods change nothing, so a View has them, too.
+type facts struct {
 	Options      Options
 	Since, until int64 // in microseconds, as all times inside the package
 	sentBefore   int64
@@ -83,7 +89,7 @@ type Ledger struct {
 	members      map[memberKey]*Member
 	// earlyCloses has the times of closes that were read before any delivery to their member, by the hash of its key.
 	earlyCloses      map[uint64]int64
-	Clients          map[ClientKey]*Client
+	clients          map[ClientKey]*Client
 	outcomes         []outcome
 	totals           map[totalKey]*Total
 	Gaps             []coverage.Gap
@@ -92,6 +98,7 @@ type Ledger struct {
 	refusals, claims map[refusalKey]*Refusals
 	Readers          map[reader]bool
 	fetches          fetches
+	unanswered       map[string]coverage.Unanswered // by group
 	limitReports     limitlog.Reports
 
 	serial  int // of the latest partition
@@ -99,12 +106,11 @@ type Ledger struct {
 	Limits  limits
 	Used    Usage
 	Dropped dropped
-	cuts    []int64 // scratch space of acknowledge
 }
 
 // New returns a Ledger without lines.
 func New(o Options) *Ledger {
-	a := &Ledger{
+	a := &Ledger{facts: facts{
 		Options:      o,
 		sentBefore:   o.SentBefore.UnixMicro(),
 		until:        math.MaxInt64,
@@ -113,14 +119,15 @@ func New(o Options) *Ledger {
 		partitions:   map[partitionKey]*Partition{},
 		members:      map[memberKey]*Member{},
 		earlyCloses:  map[uint64]int64{},
-		Clients:      map[ClientKey]*Client{},
+		clients:      map[ClientKey]*Client{},
 		totals:       map[totalKey]*Total{},
 		Limits:       limitsFor(o),
 		Activities:   map[string]*activity{},
 		refusals:     map[refusalKey]*Refusals{},
 		claims:       map[refusalKey]*Refusals{},
 		Readers:      map[reader]bool{},
-	}
+		unanswered:   map[string]coverage.Unanswered{},
+	}}
 	if !o.Since.IsZero() {
 		a.Since = o.Since.UnixMicro()
 	}
@@ -150,7 +157,11 @@ func (a *Ledger) Add(e *story.Event) {
 		s.release = releaseOf(e.Proxy.Version)
 		s.hasRelease = true
 	}
-	s.follows = s.follows || len(e.Lease.Ranges) > 0 || len(e.Ack.Delivery) > 0
+	if len(e.Lease.Ranges) > 0 || len(e.Ack.Delivery) > 0 {
+		s.follows = true
+		s.noteServed(e.Target.Group, at)
+	}
+	a.noteUnanswered(e)
 	switch {
 	case e.Type == event.TypeControl:
 		a.control(e, s)
@@ -197,6 +208,7 @@ type Skipped struct {
 	Stream      string
 	Seq         uint64
 	At          time.Time
+	Group       string
 	HasDelivery bool
 	// Old says that this line and all earlier ones of its stream do not matter. Those are not missed if they never come.
 	Old bool
@@ -212,7 +224,10 @@ func (a *Ledger) Skip(line *Skipped) {
 	if line.Old {
 		s.oldUpTo = max(s.oldUpTo, int64(line.Seq))
 	}
-	s.follows = s.follows || line.HasDelivery && at <= a.until
+	if line.HasDelivery && at <= a.until {
+		s.follows = true
+		s.noteServed(line.Group, at)
+	}
 	a.enforceLimits()
 }
 
@@ -243,12 +258,12 @@ func (a *Ledger) selects(t *event.Target) bool {
 }
 
 // Shows reports whether a topic is the chosen one, now that all lines have had their chance to name it.
-func (a *Ledger) Shows(t *Topic) bool {
+func (a *facts) Shows(t *Topic) bool {
 	return a.Options.Topic == "" || a.Options.Topic == t.Name || a.Options.Topic == t.ID
 }
 
 // Groups returns the sorted names of the groups that the brokers have confirmed in the log.
-func (a *Ledger) Groups() []string {
+func (a *facts) Groups() []string {
 	groups := slices.AppendSeq(a.limitReports.Groups(), maps.Keys(a.Activities))
 	slices.Sort(groups)
 	return slices.Compact(groups)
@@ -256,7 +271,7 @@ func (a *Ledger) Groups() []string {
 
 // View has the facts at one moment.
 type View struct {
-	*Ledger
+	*facts
 	Outside
 	End     int64     // the present of the report
 	Asked   int64     // when the brokers were first asked; 0 if they were not
@@ -267,6 +282,9 @@ type View struct {
 	upToDate     bool
 	Accounts     map[*Topic][]*Account
 	Deleted      map[*Topic]bool
+	Unlisted     map[*Topic]bool // see dropsTopic
+	scopes       map[*Topic]*story.Scope
+	served       map[string]map[string]bool // groups by proxy
 	Series       map[*Topic][]*Series
 	ByGroup      map[string][]*Member
 	verdictList  []verdict
@@ -284,7 +302,7 @@ type View struct {
 
 // View returns the facts so far. It takes time in proportion to what the Ledger holds.
 func (a *Ledger) View(o Outside) *View {
-	v := &View{Ledger: a, Outside: o, End: a.end, From: a.Since}
+	v := &View{facts: &a.facts, Outside: o, End: a.end, From: a.Since}
 	if !o.Now.IsZero() {
 		v.End = min(o.Now.UnixMicro(), a.until)
 	}
@@ -310,14 +328,21 @@ func (a *Ledger) View(o Outside) *View {
 	v.Deleted = v.deletedTopics()
 	v.outageStarts = v.outageStartsByBroker()
 	v.Failures = map[*Topic]*brokerFailures{}
+	v.Unlisted = map[*Topic]bool{}
 	for t, accounts := range v.Accounts {
 		v.Failures[t] = v.brokerFailuresOf(t)
+		v.Unlisted[t] = v.dropsTopic(t)
 		v.findHoles(accounts)
 	}
+	v.served = v.servedByProxy()
+	v.GapsByProxy = v.gapsByProxy()
+	v.scopes = map[*Topic]*story.Scope{}
 	v.verdictList = v.allVerdicts()
 	v.closeAccounts(v.verdictList)
+	for t := range v.Accounts {
+		v.addEarlierLetters(t)
+	}
 	v.Sums = v.allTotals(v.verdictList)
-	v.GapsByProxy = v.gapsByProxy()
 	v.Held = v.heldRecords()
 	v.Abandoned = v.abandonedDeliveries()
 	return v

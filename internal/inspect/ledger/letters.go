@@ -4,20 +4,27 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
+
+// ending says whether a record has ended badly, and what has become of its dead letter.
+type ending struct {
+	discarded  bool // it was rejected or given up
+	letter     letter
+	inferredAt uint8 // the delivery count for which a policy wrote the letter without an acknowledgement; 0 if none did
+}
 
 // letter is the state of a record's dead letter. Of several lines, the one with the highest value counts.
 type letter uint8
 
 const (
-	NoLetter      letter = iota
-	letterMissing        // the record was rejected or given up, and no line has named a letter yet
+	noLetter letter = iota
 	letterSpooled
-	letterLost // from the spool
+	letterLostLater // from the spool, after the period
+	letterLost      // from the spool
 	letterProduced
 	letterWithoutPayload // produced, with headers only
 )
@@ -27,7 +34,7 @@ func (l letter) kept() bool { return l == letterSpooled || l >= letterProduced }
 func letterOf(l *event.DeadLetters) letter {
 	switch {
 	case l == nil:
-		return NoLetter
+		return noLetter
 	case l.State == event.LetterSpooled:
 		return letterSpooled
 	case l.State == event.LetterLost:
@@ -47,88 +54,103 @@ func (a *Ledger) addLetters(e *story.Event) {
 	if p == nil {
 		return
 	}
+	at := e.At().UnixMicro()
 	for i := range e.DeadLetters {
-		for _, r := range e.DeadLetters[i].Ranges {
-			if validRange(r.First, r.Last) {
-				p.Topic.noteSpool(e, letterOf(&e.DeadLetters[i]))
-				p.noteBareLetter(e, &e.DeadLetters[i], int64(r.First))
-				a.noteLetters(p, letterOf(&e.DeadLetters[i]), int64(r.First), int64(r.Last), e.At().UnixMicro())
+		named := &e.DeadLetters[i]
+		count := uint8(min(max(named.DeliveryCount, 0), maxCount))
+		now := ending{letter: letterOf(named), inferredAt: count}
+		if now.letter == letterLost && at > a.until {
+			now.letter = letterLostLater
+		}
+		for _, r := range named.Ranges {
+			if !validRange(r.First, r.Last) {
+				continue
+			}
+			p.noteBareLetter(e, named, int64(r.First))
+			a.noteLetters(e, p, now, int64(r.First), int64(r.Last))
+			if now.letter == letterLost && at >= a.Since {
+				a.outcomes = append(a.outcomes, outcome{p, a.senderOfLetter(e, p), int64(r.First), int64(r.Last), at, count, spoolLoss})
 			}
 		}
 	}
 }
 
-func (a *Ledger) noteLetters(p *Partition, now letter, first, last, at int64) {
-	for r := range p.Letters.Within(first, last) {
-		if r.Value >= now {
+func (a *Ledger) noteDiscarded(p *Partition, first, last int64) {
+	for r := range p.ends.Within(first, last) {
+		r.Value.discarded = true
+		a.Used.Marks += p.ends.Set(r.First, r.Last, r.Value)
+	}
+}
+
+// noteLetters applies what a line says about the dead letters of some records.
+func (a *Ledger) noteLetters(e *story.Event, p *Partition, told ending, first, last int64) {
+	at, now := e.At().UnixMicro(), told.letter
+	var spooled int64 // how many more wait than before
+	for r := range p.ends.Within(first, last) {
+		before := r.Value.letter
+		if before >= now {
 			continue
 		}
-		a.Used.Marks += p.Letters.Set(r.First, r.Last, now)
-		if now != letterMissing && at <= a.until {
+		r.Value.letter = now
+		if before == noLetter {
+			r.Value.inferredAt = told.inferredAt
+		}
+		a.Used.Marks += p.ends.Set(r.First, r.Last, r.Value)
+		if at <= a.until {
 			a.recordFor(p, timeline.Key{Measure: timeline.DeadLetters, Detail: letterStates[now], Of: timeline.Group}, at, r.Size())
+		}
+		if now == letterSpooled {
+			spooled += r.Size()
+		} else if before == letterSpooled {
+			spooled -= r.Size()
 		}
 		switch {
 		case at < a.Since || at > a.until:
-		case now.kept() && !r.Value.kept():
+		case now.kept() && !before.kept():
 			a.periodOf(&p.Topic.Periods, at).Letters += r.Size()
 			if now == letterSpooled {
 				a.totalAt(p.Topic, at).Spooled += r.Size()
 			}
-		case !now.kept() && r.Value.kept():
+		case !now.kept() && before.kept():
 			a.periodOf(&p.Topic.Periods, at).Letters -= r.Size()
 		}
 	}
+	p.Topic.noteSpool(e, now, spooled)
 }
 
-// spool has the times at which a proxy has last spooled and produced a dead letter of a topic.
-type spool struct{ spooledAt, producedAt int64 }
-
-func (t *Topic) noteSpool(e *story.Event, state letter) {
-	proxy := coverage.ProxyOf(e.Origin())
-	s := t.spools[proxy]
-	switch at := e.At().UnixMicro(); {
-	case state == letterSpooled:
-		s.spooledAt = max(s.spooledAt, at)
-	case state >= letterProduced:
-		s.producedAt = max(s.producedAt, at)
-	default:
-		return
-	}
-	t.spools[strings.Clone(proxy)] = s
-}
-
-// StuckSince returns the proxies that have spooled dead letters since one time, and have produced none since another. Old
-// releases have no line for a letter that leaves the spool, so a later letter has to show that the topic works.
-func (t *Topic) StuckSince(spooled, since int64) (stuck map[string]bool, othersWork bool) {
-	stuck = map[string]bool{}
-	for proxy, s := range t.spools {
-		works := s.producedAt > since+t.TotalWidth+sentWithin
-		othersWork = othersWork || works
-		if !works && s.spooledAt >= spooled {
-			stuck[proxy] = true
-		}
-	}
-	return stuck, othersWork
+// Accepted reports whether the broker has applied an Accept of the offset first, and how far up to last that is the same.
+func (p *Partition) Accepted(first, last int64) ranges.Run[bool] {
+	h := p.History.At(first, last)
+	end := p.ends.At(first, h.Last)
+	return ranges.Run[bool]{First: first, Last: end.Last, Value: h.Value.settled > 0 && !end.Value.discarded}
 }
 
 // letterFailure sums up the latest run of Rejects that were not forwarded, because their dead letters could not be written.
 type letterFailure struct {
 	First, Last, Requests int64
 	Why                   string
+	Deliveries            byCount
 }
 
 func (a *Ledger) noteLetterFailure(e *story.Event, t *Topic) {
 	for i := range e.Policy {
-		what, why, _ := strings.Cut(e.Policy[i].Reason, ": ")
+		did := &e.Policy[i]
+		cause, _ := did.Facts()
 		at := e.At().UnixMicro()
-		if what != "no dead letter" && what != "released, not rejected" || at < a.Since || len(e.Ack.Delivery) == 0 {
+		edited := did.Action == "change" || did.Action == "withhold"
+		if cause != event.CauseNoDeadLetter || !edited || at < a.Since || len(e.Ack.Delivery) == 0 {
 			continue
 		}
 		f := &t.LetterFailure
 		if at > f.Last+HistoricAfter {
 			*f = letterFailure{}
 		}
-		*f = letterFailure{Earliest(f.First, at), max(f.Last, at), f.Requests + 1, strings.Clone(why)}
+		*f = letterFailure{Earliest(f.First, at), max(f.Last, at), f.Requests + 1, strings.Clone(did.Reason), f.Deliveries}
+		for _, r := range did.Ranges {
+			if held, known := event.Find(e.Ack.Delivery, int64(r.First)); known && validRange(r.First, r.Last) && r.From != event.AckAccept {
+				f.Deliveries.add(countOf(&held), int64(r.Last-r.First)+1)
+			}
+		}
 	}
 }
 

@@ -20,7 +20,7 @@ type limits struct {
 // Usage counts the things whose number grows with the lines.
 type Usage struct {
 	Parts      int // about 350 bytes each, with their batch
-	Cells      int // 550 bytes
+	Cells      int // 700 bytes
 	TotalCells int // likewise
 	Runs       int // of histories, 24 bytes
 	Marks      int // runs of markers, letters and releases, about 24 bytes
@@ -58,7 +58,7 @@ func (d *dropped) add(at int64, counter *int64, n int64) {
 	d.last = max(d.last, at)
 }
 
-func (p *Partition) marks() int { return p.markers.Len() + p.Letters.Len() + p.released.Len() }
+func (p *Partition) marks() int { return p.markers.Len() + p.ends.Len() + p.released.Len() }
 
 // enforceLimits makes room. Each step halves what it shrinks, so its cost is constant for each line on average.
 func (a *Ledger) enforceLimits() {
@@ -103,8 +103,8 @@ func (a *Ledger) enforceLimits() {
 			if p.markers.Len() >= average/2 {
 				p.unmarkedBelow = max(p.unmarkedBelow, p.markers.DropLowerHalf())
 			}
-			if p.Letters.Len() >= average/2 {
-				p.unmarkedBelow = max(p.unmarkedBelow, p.Letters.DropLowerHalf())
+			if p.ends.Len() >= average/2 {
+				p.unmarkedBelow = max(p.unmarkedBelow, p.ends.DropLowerHalf())
 			}
 			if p.released.Len() >= average/2 {
 				p.released.DropLowerHalf()
@@ -190,7 +190,7 @@ const lateAckWithin = 20_000_000
 // total replaces the oldest deliveries that have ended, and the oldest outcomes, with the totals of their verdicts. Only
 // their ranges are lost by that. Deliveries that are undecided go only if the others do not make enough room.
 func (a *Ledger) total(parts, outcomes int) {
-	v := &View{Ledger: a, End: a.end, From: a.Since}
+	v := &View{facts: &a.facts, End: a.end, From: a.Since}
 	v.Now = TimeOf(a.end)
 	var decided, undecided []*Batch
 	for _, m := range a.members {
@@ -211,8 +211,8 @@ func (a *Ledger) total(parts, outcomes int) {
 	verdicts := v.verdicts(chosen, a.outcomes[:outcomes])
 	a.addVerdicts(a.totals, verdicts)
 	for _, one := range verdicts {
-		if one.kind == FateGivenUp {
-			a.noteLetters(one.partition, letterMissing, one.first, one.last, one.at)
+		if one.kind == FateGivenUp && one.cause != CauseEndNotLogged {
+			a.noteDiscarded(one.partition, one.first, one.last)
 		}
 		for r := range one.partition.History.Within(one.first, one.last) {
 			if one.kind == FateRepeated {
@@ -291,6 +291,7 @@ func (a *Ledger) forgetBefore(from int64) {
 	a.Gaps = slices.DeleteFunc(a.Gaps, func(gap coverage.Gap) bool { return gap.To.UnixMicro() < from })
 	maps.DeleteFunc(a.totals, func(key totalKey, _ *Total) bool { return key.period+a.periodWidth() <= from })
 	a.limitReports.Forget(from)
+	maps.DeleteFunc(a.unanswered, func(_ string, all coverage.Unanswered) bool { return all[len(all)-1].To.UnixMicro() < from })
 	if a.Dropped.last < from {
 		a.Dropped = dropped{}
 	}
@@ -315,11 +316,12 @@ func (a *Ledger) forgetBefore(from int64) {
 			}
 		}
 	}
-	maps.DeleteFunc(a.Clients, func(_ ClientKey, c *Client) bool {
+	maps.DeleteFunc(a.clients, func(_ ClientKey, c *Client) bool {
 		c.Periods = slices.DeleteFunc(c.Periods, oldPeriod)
 		return !clients[c]
 	})
 	for id, s := range a.Streams {
+		maps.DeleteFunc(s.served, func(_ string, at int64) bool { return at < from })
 		if s.Last < from && !streams[s] {
 			a.Used.Numbers -= s.read.Len()
 			delete(a.Streams, id)

@@ -28,7 +28,7 @@ func (a *Ledger) counted() (u Usage) {
 	for _, p := range a.partitions {
 		u.Runs += p.History.Len()
 		u.Bursts += len(p.bursts)
-		u.Marks += p.markers.Len() + p.Letters.Len() + p.released.Len()
+		u.Marks += p.markers.Len() + p.ends.Len() + p.released.Len()
 	}
 	for _, s := range a.Streams {
 		u.Numbers += s.read.Len()
@@ -70,7 +70,7 @@ func TestWindowForgetsEverything(t *testing.T) {
 	a := New(Options{Window: 10 * time.Minute})
 	a.readAndCount(t, []byte(l.String()))
 	a.View(Outside{Now: logtest.Time(1000)})
-	left := len(a.members) + len(a.Clients) + len(a.partitions) + len(a.GroupsByName) + len(a.Streams) + len(a.outcomes) + len(a.totals) + len(a.Gaps) +
+	left := len(a.members) + len(a.clients) + len(a.partitions) + len(a.GroupsByName) + len(a.Streams) + len(a.outcomes) + len(a.totals) + len(a.Gaps) +
 		len(a.Activities) + len(a.refusals) + len(a.claims)
 	if left > 0 || a.Used != (Usage{}) || a.timelineBudget != (timeline.Budget{}) {
 		t.Errorf("%d things, %+v", left, a.Used)

@@ -69,7 +69,7 @@ type Partition struct {
 	markers ranges.Set // offsets without a record
 
 	RedeliveredMarker *redeliveredMarker // nil if there was none
-	Letters           ranges.Map[letter]
+	ends              ranges.Map[ending]
 	// released has the records whose latest delivery was released. Such a delivery needs no part.
 	released ranges.Map[pending]
 
@@ -232,10 +232,10 @@ func (a *Ledger) memberOf(e *story.Event) *Member {
 func (a *Ledger) newMember(key memberKey, origin *Stream, address string) *Member {
 	key = memberKey{strings.Clone(key.Group), origin.ID, strings.Clone(key.ID), strings.Clone(key.clientID), strings.Clone(key.Principal)}
 	of := ClientKey{key.Group, coverage.ProxyOf(key.stream), key.clientID}
-	if a.Clients[of] == nil {
-		a.Clients[of] = &Client{ClientKey: of}
+	if a.clients[of] == nil {
+		a.clients[of] = &Client{ClientKey: of}
 	}
-	m := &Member{memberKey: key, Client: a.Clients[of], Origin: origin}
+	m := &Member{memberKey: key, Client: a.clients[of], Origin: origin}
 	if key.ID != Others {
 		m.Host = strings.Clone(hostOf(address))
 	}

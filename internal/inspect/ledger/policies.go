@@ -75,11 +75,12 @@ func (a *Ledger) countDryRuns(e *story.Event, t *Topic) {
 // isRetried reports whether a policy has chosen to release a rejected record. dlq does that only for want of a dead letter.
 func isRetried(e *story.Event, offset int64) bool {
 	change := e.ChangeAt(offset)
-	if change == nil || strings.HasPrefix(change.Reason, "released, not rejected") {
+	if change == nil {
 		return false
 	}
+	cause, _ := change.Facts()
 	asked, sent := e.Ack.Types(offset)
-	return asked == event.AckReject && sent == event.AckRelease
+	return cause == "" && asked == event.AckReject && sent == event.AckRelease
 }
 
 // PolicyCounts returns what policies have done, in a stable order.
@@ -116,9 +117,6 @@ func (a *Ledger) noteAlreadySettled(e *story.Event) {
 	}
 }
 
-// chaosPolicy is the name of the policy that injects faults.
-const chaosPolicy = "chaos"
-
 // strikeKey is a rule that has injected faults. The group is empty unless a member was hit.
 type strikeKey struct{ Rule, Group string }
 
@@ -137,9 +135,7 @@ func (a *Ledger) notePolicies(e *story.Event, m *Member, t *Topic) {
 		if at < a.Since || did.Action == "dry_run" {
 			continue
 		}
-		if did.Name == chaosPolicy {
-			struck = append(struck, strings.Split(did.Reason, ", ")...)
-		}
+		struck = append(struck, story.FaultRules(did)...)
 		if m == nil {
 			continue
 		}
@@ -162,8 +158,8 @@ func (a *Ledger) notePolicies(e *story.Event, m *Member, t *Topic) {
 		}
 	}
 	slices.Sort(struck)
-	for _, reason := range slices.Compact(struck) {
-		a.Streams[e.Stream.ID].noteStrike(strings.TrimPrefix(reason, "rule "), m, at)
+	for _, rule := range slices.Compact(struck) {
+		a.Streams[e.Stream.ID].noteStrike(rule, m, at)
 	}
 }
 

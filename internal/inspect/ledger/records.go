@@ -28,17 +28,18 @@ const (
 	rejection outcomeKind = iota
 	skip                  // a gap over a record
 	replay                // one of two deliveries, of which the earlier has settled the record
+	spoolLoss             // a dead letter was lost from a spool
 )
 
 func (a *Ledger) addOutcome(kind outcomeKind, m *Member, d *part, first, last, at int64) {
 	if kind != replay {
-		a.noteLetters(d.partition, letterMissing, first, last, at)
+		a.noteDiscarded(d.partition, first, last)
 	}
 	if at < a.Since && (kind != replay || d.partition.LastDelivery < a.Since) { // the later delivery may have been read first
 		return
 	}
 	if kind == rejection && !a.Options.KeepRecords {
-		if letters := d.partition.Letters.At(first, last); letters.Value >= letterProduced && letters.Last == last {
+		if end := d.partition.ends.At(first, last); end.Value.letter >= letterProduced && end.Last == last {
 			return
 		}
 	}
@@ -79,7 +80,7 @@ func (v *View) verdicts(batches []*Batch, outcomes []outcome) (all []verdict) {
 					if !d.is(released) && !h.totalled && h.recent && d.count >= h.early {
 						repeats = append(repeats, verdict{outcome: of, kind: FateRepeated, cause: v.causeOf(b, d, &status, end)})
 					}
-				case ended && end >= v.From && h.Settled == 0:
+				case ended && end >= v.From && h.settled == 0:
 					all = v.appendGivenUp(all, b, d, &status, of)
 				}
 			}
@@ -98,6 +99,8 @@ func (v *View) verdicts(batches []*Batch, outcomes []outcome) (all []verdict) {
 			all = appendLost(all, verdict{outcome: o, cause: CauseRejected})
 		case skip:
 			all = appendLost(all, verdict{outcome: o, cause: CauseSkipped})
+		case spoolLoss:
+			all = appendSpoolLoss(all, o)
 		case replay:
 			repeats = v.appendReplays(repeats, o, latest[o.partition])
 		}
@@ -199,15 +202,12 @@ func (v *View) appendGivenUp(all []verdict, b *Batch, d *part, status *story.Lea
 	}
 	g := d.partition.Topic.Group
 	told := v.ConfigOf(d.partition.Topic).Number(sharelag.DeliveryLimit)
-	result := d.lease.Result(&story.Scope{Group: g.Name, HighestCount: g.HighestCount, Limit: int(told)})
+	result := v.resultOf(d)
 	found := verdict{outcome: of, kind: FateGivenUp, cause: CauseDeliveryLimit, assumed: result.AssumedLimit}
 	switch {
 	case result.State == story.Archived, result.State == story.DeadLettered:
 	case int(d.count) < g.HighestCount || int64(d.count) < told || status.Moved:
 		return all
-	case status.Expired && (result.State == story.Acquired || result.Cause == story.NotHeld):
-		// The acknowledgement came after the lock, and before the proxy noticed that. A broker reports no error for a
-		// record that it has archived.
 	case result.State == story.Acquired:
 		found.cause = CauseEndNotLogged
 	default:
@@ -230,12 +230,12 @@ func (v *View) appendGivenUp(all []verdict, b *Batch, d *part, status *story.Lea
 // appendLost adds those of some records that have no dead letter.
 func appendLost(all []verdict, found verdict) []verdict {
 	found.kind = FateLost
-	for r := range found.partition.Letters.Within(found.first, found.last) {
+	for r := range found.partition.ends.Within(found.first, found.last) {
 		one := found.narrowed(r.First, r.Last)
-		if r.Value == letterLost {
+		if r.Value.letter == letterLostLater {
 			one.cause = CauseLetterLost
 		}
-		if r.Value.kept() {
+		if r.Value.letter.kept() || r.Value.letter == letterLost { // that has an outcome of its own
 			continue
 		}
 		for h := range found.partition.History.Within(r.First, r.Last) {
@@ -311,11 +311,11 @@ func (a *Ledger) Records(kind Fate, o Outside) []Range {
 	listed := make([]Range, 0, len(all))
 	var previous verdict
 	for _, v := range all {
-		for letter := range v.partition.Letters.Within(v.first, v.last) {
+		for end := range v.partition.ends.Within(v.first, v.last) {
 			t, m := v.partition.Topic, v.member
 			r := Range{
-				Group: t.Group.Name, Topic: t.Title(), Partition: v.partition.Index, First: letter.First, Last: letter.Last, Cause: v.cause,
-				Proxy: m.Client.Proxy, ClientID: m.Client.ID, MemberID: m.ID, Delivery: int(v.count), Time: TimeOf(v.at), DeadLetter: letter.Value.kept(),
+				Group: t.Group.Name, Topic: t.Title(), Partition: v.partition.Index, First: end.First, Last: end.Last, Cause: v.cause,
+				Proxy: m.Client.Proxy, ClientID: m.Client.ID, MemberID: m.ID, Delivery: int(v.count), Time: TimeOf(v.at), DeadLetter: end.Value.letter.kept(),
 			}
 			if principal := m.Principal; principal != "" {
 				r.Principal = &principal
@@ -339,8 +339,8 @@ func stillSpooled(all []verdict) (spooled []verdict) {
 			continue
 		}
 		v.kind = FateSpooled
-		for r := range v.partition.Letters.Within(v.first, v.last) {
-			if r.Value == letterSpooled {
+		for r := range v.partition.ends.Within(v.first, v.last) {
+			if r.Value.letter == letterSpooled {
 				spooled = append(spooled, v.narrowed(r.First, r.Last))
 			}
 		}

@@ -38,6 +38,9 @@ type Stream struct {
 	outages  []outage  // the latest ones
 	controls []control // likewise
 	Strikes  map[strikeKey]*Strike
+	// served has the groups of its deliveries with the latest time, also those that are not selected.
+	served     map[string]int64
+	servedMore bool
 
 	release    release
 	hasRelease bool // a line has told it
@@ -218,12 +221,6 @@ func (v *View) hasReportedGap(s *Stream) bool {
 func (v *View) isComplete(s *Stream, at int64) bool {
 	inOrder := s.read.Len() == 1 || v.Options.Sink != "" && at > v.CompleteSince.UnixMicro()
 	return s.Last >= at && inOrder && !v.hasReportedGap(s) && !v.hasEnded(s) && len(v.Lacks) == 0 && v.Unread == ""
-}
-
-// Concerns reports whether a gap may be about a group of the report. Anybody can flood the log under an invented name.
-func (v *View) Concerns(gap *coverage.Gap) bool {
-	known := func(name string) bool { return v.GroupsByName[name] != nil || name != "" && name == v.Options.Group }
-	return len(gap.Groups) == 0 || slices.ContainsFunc(gap.Groups, known)
 }
 
 // holes returns the lines that are missing between those that were read, or after them.

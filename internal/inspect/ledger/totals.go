@@ -49,7 +49,7 @@ func AddTotal[K comparable](all map[K]*Total, key K, t *Total) {
 	all[key].Add(t)
 }
 
-func (a *Ledger) addVerdicts(totals map[totalKey]*Total, verdicts []verdict) {
+func (a *facts) addVerdicts(totals map[totalKey]*Total, verdicts []verdict) {
 	for _, v := range verdicts {
 		key := totalKey{Topic: v.partition.Topic, Kind: v.kind, Cause: v.cause, Client: v.member.Client}
 		if width := a.periodWidth(); width > 0 {

@@ -2,35 +2,38 @@ package story
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// RuleOf returns the name of the rule behind a change or a dry run, or "".
+// RuleOf returns the name of the rule behind the ranges of an action, or "".
 func RuleOf(a *event.Action) string {
-	name, isRule := strings.CutPrefix(a.Reason, "rule ")
-	if !isRule || len(a.Ranges) == 0 {
+	_, rules := a.Facts()
+	if len(rules) == 0 || len(a.Ranges) == 0 {
 		return ""
 	}
-	return name
+	return rules[0]
 }
 
-// DelayingRules returns the names of the rules that have only delayed a request. They are in the notes of a pass, which
-// the policy joins with semicolons.
-func DelayingRules(a *event.Action) (names []string) {
-	const start, end = "; rule ", " delays the request; "
-	if a.Action != "pass" {
+// chaosPolicy is the name of the policy that injects faults.
+const chaosPolicy = "chaos"
+
+// FaultRules returns the names of the chaos rules behind an action.
+func FaultRules(a *event.Action) []string {
+	if a.Name != chaosPolicy {
 		return nil
 	}
-	notes := strings.Split(a.Reason+"; ", end)
-	for _, before := range notes[:len(notes)-1] {
-		before = "; " + before
-		if i := strings.LastIndex(before, start); i >= 0 {
-			names = append(names, before[i+len(start):])
-		}
+	_, rules := a.Facts()
+	return rules
+}
+
+// DelayingRules returns the names of the rules that have delayed a request, other than those that inject faults.
+func DelayingRules(a *event.Action) []string {
+	if a.Action != "pass" || a.Name == chaosPolicy {
+		return nil
 	}
-	return names
+	_, rules := a.Facts()
+	return rules
 }
 
 // EditAt returns the range of an action that has an offset, or nil.

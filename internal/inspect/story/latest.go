@@ -105,6 +105,11 @@ func (r *replay) latest() Latest {
 		switch {
 		case r.byClock && ambiguous(r.leases, d):
 			l.state, l.cause = Unknown, AmbiguousOrder
+		case d.outlastedLastLock():
+			l.state, l.cause = Lapsed, NoCause
+			l.flags |= atLimit
+		case d.state == Acquired && d.is(lockExpired) && !stray: // the line about the lapse is still to come
+			l.state = Lapsed
 		case d.isLast(), d.count == 0 && d.state == Released && l.atLeast == cmp.Or(d.limit, defaultLimit):
 			l.flags |= atLimit
 		case stray && !d.state.Settled():
@@ -147,6 +152,7 @@ type Scope struct {
 	Limit        int             // the group's delivery limit, if the brokers have told the reader
 	Streams      map[string]bool // streams with events of the group and topic
 	Lacks        []coverage.Gap
+	Unanswered   coverage.Unanswered // fetches of the group
 }
 
 // Result is the state of a record at the end of a log.
@@ -166,8 +172,12 @@ func (l *Latest) Result(in *Scope) Result {
 	case (r.State == Rejected || r.State == Archived) && l.flags&hasLetter != 0:
 		r.State = DeadLettered
 	case r.State.Settled() || r.State == Unknown:
-	case l.overdue(in) || slices.ContainsFunc(in.Lacks, func(gap coverage.Gap) bool { return l.Gap(&gap, in) }):
+	case l.overdue(in):
 		return Result{State: Unknown, Cause: LinesMissing}
+	case len(in.Lacks)+len(in.Unanswered) > 0:
+		if cause := l.open().Doubt(in); cause != NoCause {
+			return Result{State: Unknown, Cause: cause}
+		}
 	}
 	return r
 }
@@ -205,15 +215,11 @@ func (l *Latest) overdue(in *Scope) bool {
 	return l.state == Acquired && l.Until > 0 && in.End > l.Until+Noticed.Microseconds()
 }
 
-// Gap reports whether the missing events may have changed the state of a record that is not settled. While a member
-// holds the record, only its own proxy sees what happens. Afterwards, any proxy of the group may deliver it.
-func (l *Latest) Gap(gap *coverage.Gap, in *Scope) bool {
-	own, changed := gap.Of(l.Holder().Stream), l.Changed
-	if !own {
-		changed -= MaxSkew.Microseconds()
+// open describes a record that is not settled.
+func (l *Latest) open() *Open {
+	o := &Open{Stream: l.Holder().Stream, Changed: l.Changed, Count: int(l.atLeast), Limit: int(l.limit), Held: l.state == Acquired}
+	if l.flags&comesAgain != 0 {
+		o.Count--
 	}
-	if gap.To.IsZero() && gap.From.IsZero() || !gap.To.IsZero() && gap.To.UnixMicro() < changed {
-		return false
-	}
-	return (own || l.state != Acquired) && gap.Concerns(in.Group, in.Streams)
+	return o
 }

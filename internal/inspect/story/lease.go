@@ -154,3 +154,10 @@ func (l *lease) lapse(f *fact) {
 
 // isLast reports whether the delivery ended at the limit, so that the broker has archived the record.
 func (l *lease) isLast() bool { return l.state.Waiting() && l.is(atLimit) && !l.is(comesAgain) }
+
+// outlastedLastLock reports whether the member acknowledged the last delivery only after its lock, and before the proxy had
+// noticed the end of that. A broker reports no error for a record that it has archived.
+func (l *lease) outlastedLastLock() bool {
+	late := l.is(lockExpired) && (l.state == Acquired || l.cause == NotHeld)
+	return late && l.limit > 0 && l.count >= l.limit && !l.is(comesAgain)
+}

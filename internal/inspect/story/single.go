@@ -20,6 +20,7 @@ type LeaseStatus struct {
 	Cause    Cause // why the state is Unknown
 	Until    int64 // end of the lock, in microseconds; 0 if unknown
 	Changed  int64 // time of the last event that counts, in microseconds
+	Limit    int   // the delivery limit in its lines; 0 if they have none
 	Answered bool  // the broker has applied an acknowledgement that ends the delivery
 	Ended    bool  // the member no longer holds the record
 	Expired  bool  // the lock expired before an acknowledgement ended the delivery
@@ -65,6 +66,7 @@ func (l *Lease) Status() LeaseStatus {
 		Cause:    now.cause,
 		Until:    now.until,
 		Changed:  now.changed,
+		Limit:    int(now.limit),
 		Answered: now.answered,
 		Ended:    now.ended,
 		Expired:  now.is(lockExpired),

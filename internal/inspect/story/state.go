@@ -29,17 +29,22 @@ type Cause uint8
 
 // The causes.
 const (
-	NoCause        Cause = iota
-	Unanswered           // the broker may have applied an acknowledgement or not
-	InTransaction        // the acknowledgement counts only if its transaction commits
-	NotHeld              // the broker reported no error to a member that no longer held the record
-	BrokerGone           // the broker closed the connection during the last delivery
-	LinesMissing         // see the story's Lacks
-	AmbiguousOrder       // the group was reset, and the clocks cannot tell which delivery came after that
-	Deleted              // the record waited for a redelivery, and its partition no longer has it
+	NoCause         Cause = iota
+	Unanswered            // the broker may have applied an acknowledgement or not
+	InTransaction         // the acknowledgement counts only if its transaction commits
+	NotHeld               // the broker reported no error to a member that no longer held the record
+	BrokerGone            // the broker closed the connection during the last delivery
+	LinesMissing          // see the story's Lacks
+	AmbiguousOrder        // the group was reset, and the clocks cannot tell which delivery came after that
+	Deleted               // the record waited for a redelivery, and its partition no longer has it
+	UnansweredFetch       // the record waited for a redelivery, and a fetch without an answer may have taken its last
+	TopicGone             // the record was not settled, and the brokers no longer have its topic
 )
 
 // String returns the name of the cause in JSON.
 func (c Cause) String() string {
-	return [...]string{"", "unanswered", "in_transaction", "not_held", "broker_closed", "lines_missing", "ambiguous_order", "deleted"}[c]
+	return [...]string{
+		"", "unanswered", "in_transaction", "not_held", "broker_closed", "lines_missing", "ambiguous_order", "deleted",
+		"unanswered_fetch", "topic_gone",
+	}[c]
 }

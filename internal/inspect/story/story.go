@@ -87,8 +87,12 @@ func (d *Delivery) Began() time.Time {
 // them.
 func Tell(offset int64, events []*Event, log Log) (stories []*Story) {
 	type subject struct{ group, topicID string }
-	found := map[subject]map[fact]*Event{} // clients can invent any number of groups
+	found := map[subject]map[fact]*Event{}         // clients can invent any number of groups
+	unanswered := map[string]coverage.Unanswered{} // by group
 	for _, e := range events {
+		if f, ok := coverage.UnansweredFetches(&e.Event); ok {
+			unanswered[f.Group] = unanswered[f.Group].With(f)
+		}
 		if f, ok := factOf(e, offset); ok {
 			of := subject{e.Target.Group, e.Target.TopicID}
 			if found[of] == nil {
@@ -102,7 +106,7 @@ func Tell(offset int64, events []*Event, log Log) (stories []*Story) {
 	for _, facts := range found {
 		s := &Story{Record: Record{Offset: offset}, Proxies: proxies}
 		if latest := s.replay(facts); len(s.Events) > 0 {
-			s.end(&latest, &log)
+			s.end(&latest, &log, unanswered[s.Record.Group])
 			s.Limits = log.limitsOn(s.Record.Group, s.waitsFor)
 			stories = append(stories, s)
 		}
@@ -205,9 +209,10 @@ func newStep(e *Event, offset int64, f *fact, l *lease, late bool) Step {
 }
 
 // end sets the final state and the gaps.
-func (s *Story) end(latest *Latest, log *Log) {
+func (s *Story) end(latest *Latest, log *Log, unanswered coverage.Unanswered) {
 	group := s.Record.Group
 	in := Scope{Group: group, End: log.End.UnixMicro(), HighestCount: log.HighestCounts[group], Streams: map[string]bool{}, Lacks: log.Lacks}
+	in.Unanswered = unanswered
 	maps.Copy(in.Streams, log.GroupStreams[group])
 	for _, d := range s.Deliveries {
 		in.Streams[d.To.Origin()], in.HighestCount = true, max(in.HighestCount, d.Count)
@@ -219,7 +224,7 @@ func (s *Story) end(latest *Latest, log *Log) {
 		s.Lacks = append(s.Lacks, coverage.Gap{What: "what happened when the lock expired", From: time.UnixMicro(latest.Until).UTC(), Proxy: coverage.ProxyOf(latest.Holder().Stream)})
 	}
 	for _, gap := range log.Lacks {
-		if !s.State.Settled() && latest.Gap(&gap, &in) || gap.Concerns(in.Group, in.Streams) && s.overlaps(&gap) {
+		if !s.State.Settled() && latest.open().hiddenBy(&gap, &in) || gap.Concerns(in.Group, in.Streams) && s.overlaps(&gap) {
 			s.Lacks = append(s.Lacks, gap)
 		}
 	}
@@ -230,6 +235,17 @@ func (s *Story) end(latest *Latest, log *Log) {
 func (s *Story) SetLimit(limit int) {
 	s.scope.Limit = limit
 	s.Result = s.latest.Result(&s.scope)
+}
+
+// MayBeGivenUp reports whether the record's last delivery may have ended without a line that could tell.
+func (s *Story) MayBeGivenUp() bool { return s.Cause == BrokerGone || s.Cause == UnansweredFetch }
+
+// SetGivenUp decides the state of such a record, once the brokers call it settled and the log has no further delivery.
+func (s *Story) SetGivenUp() {
+	s.Result = Result{State: Archived}
+	if s.latest.flags&hasLetter != 0 {
+		s.State = DeadLettered
+	}
 }
 
 // overlaps reports whether a gap may hide events from before the last one of the story.

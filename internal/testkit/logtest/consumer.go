@@ -101,3 +101,9 @@ const EmptyFetches = `"api":"ShareFetch","confirmed":true,"longest_ms":510`
 func (m Consumer) Requests(from, to float64, count int, members string) {
 	m.Line(event.TypeRequests, to, fmt.Sprintf(`"requests":{"from":%s,"count":%d,%s}`, m.Stamp(from), count, members))
 }
+
+// Unanswered adds the line about fetches of the member's group whose answers its proxy has not seen.
+func (m Consumer) Unanswered(from, to float64, count int) {
+	m.Control(to, fmt.Sprintf(`"kind":%q,"from":%s,"to":%s,"fetches":{"group":%s,"broker_id":%d,"count":%d,"delivery_limit":%d}`,
+		event.KindUnanswered, m.Stamp(from), m.Stamp(to), quote(m.Group), cmp.Or(m.Broker, 1), count, m.limit()))
+}

@@ -95,6 +95,7 @@ func newModel() *model {
 func (m *model) add(e *story.Event) {
 	m.analysis.analyzer.Add(e)
 	m.end = max(m.end, e.At().UnixMicro())
+	m.noteUnanswered(e)
 	switch e.Type {
 	case event.TypeControl:
 		m.control(e)

@@ -21,6 +21,7 @@ const (
 type groupFacts struct {
 	highestCount int
 	streams      map[string]map[string]bool // by topic id
+	unanswered   coverage.Unanswered
 }
 
 // factsOf returns the facts of a group, and the streams that have served it with a topic.
@@ -51,7 +52,20 @@ func (w *window) learn(e *story.Event) {
 
 // scope returns what package story needs to judge the records of a window.
 func (m *model) scope(w *window) *story.Scope {
-	return &story.Scope{Group: w.group, End: m.end, HighestCount: w.facts.highestCount, Streams: w.streams, Lacks: m.lacks}
+	return &story.Scope{
+		Group: w.group, End: m.end, HighestCount: w.facts.highestCount, Streams: w.streams, Lacks: m.lacks, Unanswered: w.facts.unanswered,
+	}
+}
+
+// noteUnanswered keeps the fetches of a line that may have taken records. A group without deliveries has none that wait.
+func (m *model) noteUnanswered(e *story.Event) {
+	f, ok := coverage.UnansweredFetches(&e.Event)
+	if !ok {
+		return
+	}
+	if g, known := m.facts.Peek(f.Group); known {
+		g.unanswered = g.unanswered.With(f)
+	}
 }
 
 // control applies an event about the log itself.

@@ -309,6 +309,10 @@ func (w *eventWriter) control(e *story.Event, t *told) {
 		if e.Control.Limit != nil {
 			w.fetchLimit(e.Control, t)
 		}
+	case event.KindUnanswered:
+		if f := e.Control.Fetches; f != nil {
+			t.add(term.Plain, fmt.Sprintf("fetches of group %s from broker %d: %d", term.Visible(f.Group), f.BrokerID, f.Count))
+		}
 	case "suppressed":
 		t.add(term.Plain, fmt.Sprintf("%d events of a flood without effect", e.Control.LostEvents()))
 		t.add(term.Plain, term.Visible(e.Control.Detail))

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
-	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 // findUndelivered says for each group without a story why it has none, as far as the log or the brokers can tell.
@@ -22,6 +21,7 @@ func (x *inquiry) findUndelivered(ctx context.Context, a *answer) error {
 		topicID = a.progress.latestID(a.Partition)
 	}
 	source := x.sourceOf(ctx, a)
+	x.checkStories(ctx, a)
 	switch {
 	case source == nil:
 	case topicID == "", len(a.stories) == 0 && x.sourceNamed:
@@ -39,12 +39,6 @@ func (x *inquiry) findUndelivered(ctx context.Context, a *answer) error {
 		told := []string{}
 		for _, s := range a.stories {
 			told = append(told, s.Record.Group)
-			if dependsOnLimit(s) {
-				s.SetLimit(int(source.config(ctx, s.Record.Group).Number(sharelag.DeliveryLimit)))
-			}
-			if s.State.Waiting() && s.Record.TopicID == source.id && source.hasDeleted(ctx, a.Record) {
-				s.Result = story.Result{State: story.Unknown, Cause: story.Deleted}
-			}
 		}
 		groups = append(groups, source.groupsOf(ctx, a.Partition, x.group, told)...)
 	}

@@ -115,6 +115,9 @@ func (o *options) askBrokers(cmd *cobra.Command, brokers *kgo.Client, a *analysi
 	if latest.Err == nil {
 		latest.AddHistory(cli.ContextOf(cmd), brokers, a.Beginnings(), nil)
 	}
+	if latest.Answered() && o.records == "" {
+		latest.AddWaits(cli.ContextOf(cmd), brokers)
+	}
 	a.outside.Brokers = latest
 	if latest.Err != nil {
 		note = "The brokers did not tell everything: " + term.Visible(latest.Err.Error()) + "."

@@ -71,6 +71,7 @@ func parse(t *testing.T, r clitest.Result) (d struct {
 func TestHealthy(t *testing.T) {
 	clitest.UTC(t)
 	const want = `No finding in 1,000 deliveries through 2 proxies, 2026-01-15 09:00:00 to 09:09:54 UTC. Not checked: keeps up.
+Lag: not known. New dead letters: 0.
 
 group billing, topic orders
   accounted  ok           1,000 offsets: 1,000 accepted.
@@ -78,7 +79,7 @@ group billing, topic orders
                           period has far more failures or far longer holds.
   keeps up   not checked  This needs the brokers: add --upstream HOST:PORT.
 
-Records by topic
+Deliveries by topic
 group    topic   delivered  accepted  released  rejected  refused  held
 billing  orders      1,000     1,000         0         0        0     0
 
@@ -86,7 +87,7 @@ Hold times, and the delivery at which records were accepted
 group    topic   lock  median     p99  longest  expired  late    1st  2nd  3rd  later
 billing  orders  10 s  250 ms  250 ms   250 ms        0     0  1,000    0    0      0
 
-Records by pod
+Deliveries by pod
 group    proxy  client  delivered  accepted  released  rejected  refused  expired  median     p99
 billing  pod-a  worker        500       500         0         0        0        0  250 ms  250 ms
 billing  pod-b  worker        500       500         0         0        0        0  250 ms  250 ms

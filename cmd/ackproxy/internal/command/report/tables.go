@@ -128,7 +128,7 @@ func mostTroubled[Row any](p *printer, rows []Row, counts func(*Row) *ledger.Cou
 
 func (p *printer) leftOut(shown, all int) {
 	if shown < all {
-		fmt.Fprintf(p.w, "These are the %d of %s with the most records that were not accepted; --all prints all.\n", shown, findings.Number(int64(all)))
+		fmt.Fprintf(p.w, "These are the %d of %s with the most deliveries that were not accepted; --all prints all.\n", shown, findings.Number(int64(all)))
 	}
 }
 
@@ -143,7 +143,7 @@ func (p *printer) tables(r *findings.Report) {
 }
 
 func outcomeTable(topics []findings.Topic) table {
-	t := table{title: "Records by topic", names: 2,
+	t := table{title: "Deliveries by topic", names: 2,
 		head: []string{"group", "topic", "delivered", "accepted", "released", "rejected", "refused", "given up", "dead letters", "held", "lag"}}
 	lagKnown := false
 	for _, row := range topics {
@@ -181,7 +181,7 @@ func holdTable(topics []findings.Topic) table {
 }
 
 func podTable(pods []findings.Pod) table {
-	t := table{title: "Records by pod", names: 3,
+	t := table{title: "Deliveries by pod", names: 3,
 		head: []string{"group", "proxy", "client", "delivered", "accepted", "released", "rejected", "refused", "expired", "median", "p99"}}
 	for _, row := range pods {
 		t.rows = append(t.rows, slices.Concat([]string{cellOf(row.Group), cellOf(row.Proxy), cellOf(row.ClientID)},

@@ -74,6 +74,7 @@ func (p *printer) report(d *document, empty string) {
 		style = term.Bold
 	}
 	p.paragraph(style, "", "", headline)
+	p.load(d)
 	p.triage(d)
 	p.details(d)
 	if len(d.Notes) > 0 {

@@ -31,7 +31,7 @@ func TestFirstScreenHasEveryGroupInTrouble(t *testing.T) {
 		t.Fatal(err)
 	}
 	out := clitest.InProcess(t, "report", file).Out
-	rows := strings.Split(out, "\n")[3:]
+	rows := strings.Split(out, "\n")[4:]
 	for i, row := range rows[:groups-healthy] {
 		if !strings.HasPrefix(row, fmt.Sprint("group-", groups-1-i, "  ongoing")) || !strings.HasSuffix(row, "failing: orders; lost") {
 			t.Fatalf("row %d:\n%s", i, out)

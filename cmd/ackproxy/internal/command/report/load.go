@@ -1,0 +1,70 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+)
+
+// load prints how much waits, and how much has gone to dead letters. All answers can be ok with a lot of either.
+func (p *printer) load(d *document) {
+	if len(d.Topics) > 0 {
+		p.paragraph(term.Plain, "", "", lagText(d)+" "+lettersText(d))
+	}
+}
+
+func lagText(d *document) string {
+	lags, unknown := map[string]int64{}, int64(0)
+	for _, t := range d.Topics {
+		if t.Lag == nil {
+			unknown++
+		} else {
+			lags[t.Group] += *t.Lag
+		}
+	}
+	if len(lags) == 0 {
+		return "Lag: not known."
+	}
+	text := "Lag: " + sumText(d, lags)
+	if unknown > 0 {
+		text += ", and not known for " + plural(unknown, "topic", "topics")
+	}
+	oldest := slices.MaxFunc(d.Topics, func(a, b findings.Topic) int { return cmp.Compare(a.OldestWaitingMs, b.OldestWaitingMs) })
+	if oldest.OldestWaitingMs > 0 {
+		text += "; the oldest record has waited at least " + millis(float64(oldest.OldestWaitingMs))
+		if len(d.Groups) > 1 {
+			text += ", in " + term.Visible(oldest.Group)
+		}
+	}
+	return text + "."
+}
+
+func lettersText(d *document) string {
+	if d.Lines == 0 {
+		return "New dead letters: not known."
+	}
+	letters := map[string]int64{}
+	for _, t := range d.Topics {
+		letters[t.Group] += t.DeadLettered
+	}
+	return "New dead letters: " + sumText(d, letters) + "."
+}
+
+// sumText returns the sum of all groups. If the report has several, it names the one with the most.
+func sumText(d *document, byGroup map[string]int64) string {
+	var sum int64
+	var most string
+	for group, n := range byGroup {
+		sum += n
+		if cmp.Or(cmp.Compare(n, byGroup[most]), cmp.Compare(most, group)) > 0 {
+			most = group
+		}
+	}
+	if len(d.Groups) < 2 || sum == 0 {
+		return findings.Number(sum)
+	}
+	return fmt.Sprintf("%s (%s in %s)", findings.Number(sum), findings.Number(byGroup[most]), term.Visible(most))
+}

@@ -1,0 +1,89 @@
+package coverage
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// Fetches are fetches of a group whose answers no proxy has seen. The broker may have given each of them any record that
+// was waiting, which uses up a delivery without a line.
+type Fetches struct {
+	Group, Stream string
+	From, To      time.Time
+	Count         int64
+	Limit         int // the group's delivery limit, as the proxy knew it; 0 if the line has none
+
+	source source
+}
+
+// source tells fetches apart that must not be added up. A partition has one leader, and a fetch with acknowledgements is in
+// two kinds of line.
+type source struct {
+	broker int32
+	inAck  bool
+}
+
+// UnansweredFetches returns the fetches that a line reports. Older logs, and that of a killed proxy, show only those that
+// had acknowledgements.
+func UnansweredFetches(e *event.Event) (f Fetches, ok bool) {
+	if c := e.Control; c != nil && c.Kind == event.KindUnanswered && c.Fetches != nil {
+		return Fetches{
+			Group: c.Fetches.Group, Stream: origin(e), From: c.From, To: c.To, Count: c.Fetches.Count, Limit: c.Fetches.DeliveryLimit,
+			source: source{broker: c.Fetches.BrokerID},
+		}, true
+	}
+	takesRecords := e.Request.Carrier == "share_fetch" && !e.Request.RenewAck && !e.Request.ClosesSession
+	if e.Type != event.TypeAck || e.Time.Reply != nil && e.Verdict.Reason == "" || !takesRecords || len(e.Ack.Delivery) == 0 {
+		return f, false
+	}
+	f = Fetches{Group: e.Target.Group, Stream: origin(e), From: e.At(), To: e.At(), Count: 1, Limit: e.Ack.DeliveryLimit}
+	f.source.inAck = true
+	if e.Target.BrokerID != nil {
+		f.source.broker = *e.Target.BrokerID
+	}
+	if e.Time.LostAt != nil {
+		f.To = *e.Time.LostAt
+	}
+	return f, e.Verdict.State == event.VerdictUnknown && e.Verdict.Scope != "partition"
+}
+
+// Unanswered has the latest unanswered fetches of one group, oldest first.
+type Unanswered []Fetches
+
+// With returns the list with some more, unless it has them. It keeps nothing of their line in memory.
+func (all Unanswered) With(f Fetches) Unanswered {
+	const most = 256 // enough for the highest delivery limit at ten brokers
+	same := func(o Fetches) bool { return o.Stream == f.Stream && o.source == f.source && o.From.Equal(f.From) }
+	if slices.ContainsFunc(all, same) {
+		return all
+	}
+	f.Group = strings.Clone(f.Group)
+	f.Stream = strings.Clone(f.Stream)
+	i, _ := slices.BinarySearchFunc(all, f.To, func(o Fetches, to time.Time) int { return o.To.Compare(to) })
+	all = slices.Insert(all, i, f)
+	return slices.Delete(all, 0, max(len(all)-most, 0))
+}
+
+// Since returns how many deliveries of one record the fetches may have used up from a time on, and the limit that the latest
+// one states.
+func (all Unanswered) Since(at time.Time) (deliveries int64, limit int) {
+	first, _ := slices.BinarySearchFunc(all, at, func(o Fetches, at time.Time) int { return o.To.Compare(at) })
+	if first == len(all) {
+		return 0, 0
+	}
+	bySource := map[source]int64{}
+	for _, f := range all[first:] {
+		bySource[f.source] += min(f.Count, maxCount)
+		deliveries = max(deliveries, bySource[f.source])
+		if f.Limit > 0 {
+			limit = f.Limit
+		}
+	}
+	return deliveries, limit
+}
+
+// maxCount keeps a damaged line from overflowing a sum.
+const maxCount = 1 << 32

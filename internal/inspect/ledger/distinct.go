@@ -1,0 +1,64 @@
+package ledger
+
+import "slices"
+
+// byCount counts deliveries by their delivery count. A record has only one delivery with each count, so this tells how many
+// records they were of, and can still be added up over intervals and members.
+type byCount struct {
+	first [8]uint32
+	later uint32
+}
+
+func (b *byCount) add(count uint8, deliveries int64) {
+	if i := int(max(count, 1)) - 1; i < len(b.first) {
+		b.first[i] += uint32(deliveries)
+	} else {
+		b.later += uint32(deliveries)
+	}
+}
+
+func (b *byCount) merge(o *byCount) {
+	for i, n := range o.first {
+		b.first[i] += n
+	}
+	b.later += o.later
+}
+
+// Records returns how many records the deliveries were of, at least. That is exact if their deliveries in this time have a
+// count in common, as when all begin with the first.
+func (b *byCount) Records() int64 {
+	const highestLimit = 25 // that brokers allow
+	laterCounts := int64(highestLimit - len(b.first))
+	return max(int64(slices.Max(b.first[:])), (int64(b.later)+laterCounts-1)/laterCounts)
+}
+
+// distinctCounts has those counts of a Cell in which one record can occur several times.
+type distinctCounts struct {
+	failed       byCount // released, rejected or expired
+	leftToExpire byCount // by the time of the delivery, as the sample of Expiring
+	Late         byCount
+	unconfirmed  byCount
+}
+
+func (d *distinctCounts) merge(o *distinctCounts) {
+	d.failed.merge(&o.failed)
+	d.leftToExpire.merge(&o.leftToExpire)
+	d.Late.merge(&o.Late)
+	d.unconfirmed.merge(&o.unconfirmed)
+}
+
+// RecordsWith returns how many records the faulty deliveries of a sample were of. c has the cells of its time.
+func (c *Cell) RecordsWith(f Fault, s *Sample) int64 {
+	records := s.Faulty // only first Releases count, and a Reject is for good
+	switch f {
+	case Expiring:
+		records = c.Distinct.leftToExpire.Records()
+	case Unaccepted:
+		records = c.Distinct.failed.Records()
+	case Unconfirmed:
+		records = c.Distinct.unconfirmed.Records()
+	case Throttled:
+		records = max(c.Delivered-c.Redelivered, 1)
+	}
+	return min(records, s.Faulty)
+}

@@ -1,0 +1,105 @@
+package ledger
+
+import (
+	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+func lostRecords(v *View) map[Cause]int64 {
+	byCause := map[Cause]int64{}
+	for key, total := range v.Sums {
+		if key.Kind == FateLost {
+			byCause[key.Cause] += total.Records
+		}
+	}
+	return byCause
+}
+
+func expectLost(t *testing.T, v *View, cause Cause, records int64) {
+	t.Helper()
+	got := lostRecords(v)
+	if got[cause] != records || len(got) > 1 || records == 0 && len(got) > 0 {
+		t.Errorf("the known losses are %v, want %d by %q", got, records, cause)
+	}
+}
+
+// unseenEnds has the logs in which the last delivery of the offset 0 may have ended without a line.
+var unseenEnds = map[string]func(logtest.Consumer){
+	"the broker's connection is cut": func(m logtest.Consumer) {
+		deliverAgain(m, 0, 0, logtest.Limit).Lapse(6, event.ReasonBrokerClosed)
+	},
+	"a fetch has no answer": func(m logtest.Consumer) {
+		deliverAgain(m, 0, 0, logtest.Limit-1).Ack(5, "release")
+		m.Unanswered(5.1, 6, 1)
+	},
+}
+
+func TestUnseenEndOfLastDelivery(t *testing.T) {
+	for name, script := range unseenEnds {
+		for situation, c := range map[string]struct {
+			outside Outside
+			want    Balance
+		}{
+			"without brokers":              {Outside{}, Balance{Accepted: 1, Unknown: 1}},
+			"the brokers still have it":    {Outside{Brokers: survey(62, 0, 1, 2)}, Balance{Accepted: 1, Unknown: 1}},
+			"the brokers have given it up": {Outside{Brokers: survey(62, 2, 0, 2)}, Balance{Accepted: 1, Lost: 1}},
+			"another proxy may have it":    {Outside{Brokers: survey(62, 2, 0, 2), OneProxy: true}, Balance{Accepted: 1, Unknown: 1}},
+		} {
+			t.Run(name+", "+situation, func(t *testing.T) {
+				l := new(logtest.Log)
+				m := l.Member("pod-a")
+				script(m)
+				m.Deliver(60, 1, 1, 1).Ack(61, "accept")
+				v := viewOf(t, l, Options{}, c.outside)
+				expectBalance(t, v, c.want)
+				expectLost(t, v, CauseDeliveryLimit, c.want.Lost)
+			})
+		}
+	}
+}
+
+func TestUnansweredFetchesThatCannotHaveTakenARecord(t *testing.T) {
+	for name, script := range map[string]func(logtest.Consumer){
+		"long before its Release": func(m logtest.Consumer) { m.Unanswered(-60, -59, 3) },
+		"of another group":        func(m logtest.Consumer) { m.In("other").Unanswered(5.1, 6, 3) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := new(logtest.Log)
+			deliverAgain(l.Member("pod-a"), 0, 0, logtest.Limit-1).Ack(5, "release")
+			script(l.Member("pod-a"))
+			expectClass(t, l, waiting)
+		})
+	}
+}
+
+func TestTopicIsDeletedUnderAMember(t *testing.T) {
+	withOtherTopic := func(g *sharelag.Group) { g.Partitions[0].TopicID = logtest.TopicID("other") }
+	for name, change := range map[string]func(*sharelag.Group){
+		"the group has no topic left": func(g *sharelag.Group) { g.Partitions = nil },
+		"its name has a new id":       withOtherTopic,
+		"the group is gone, too":      func(g *sharelag.Group) { *g = sharelag.Group{Missing: true} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := new(logtest.Log)
+			m := l.Member("pod-a")
+			m.Deliver(1, 0, 5, 1).Lapse(5, event.ReasonSessionClosed)
+			m.Close(5, logtest.Accepted)
+			brokers := survey(20, 0, 0, 0)
+			change(brokers.Groups["billing"])
+			if got := balanceOf(viewOf(t, l, Options{}, Outside{Brokers: brokers})); got.Lost+got.Unknown != 6 {
+				t.Errorf("the balance is %+v, want six records that are lost or unknown", got)
+			}
+		})
+	}
+}
+
+func TestRetentionDeletesWaitingRecords(t *testing.T) {
+	l := new(logtest.Log)
+	l.Member("pod-a").Deliver(1, 0, 5, 1).Ack(2, "release")
+	brokers := survey(3, 4, 2, 6)
+	brokers.Groups["billing"].Partitions[0].Log.Start = 4
+	expectBalance(t, viewOf(t, l, Options{}, Outside{Brokers: brokers}), Balance{Unknown: 4, Waiting: 2})
+}

@@ -1,0 +1,126 @@
+package ledger
+
+import (
+	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/ranges"
+)
+
+// This file follows the dead letters that wait on a proxy's disk. They can be lost long after their Reject.
+
+// spool is what the lines say about the dead letters of a topic on one proxy.
+type spool struct {
+	spooledAt, producedAt int64 // of the latest
+	waiting               int64
+	sender                *Member // of the latest that was lost
+}
+
+func (t *Topic) noteSpool(e *story.Event, state letter, moreWaiting int64) {
+	proxy := coverage.ProxyOf(e.Origin())
+	s := t.spools[proxy]
+	s.waiting += moreWaiting
+	switch at := e.At().UnixMicro(); {
+	case state == letterSpooled:
+		s.spooledAt = max(s.spooledAt, at)
+	case state >= letterProduced:
+		s.producedAt = max(s.producedAt, at)
+	}
+	t.spools[strings.Clone(proxy)] = s
+}
+
+// StuckSince returns the proxies that have spooled dead letters since one time, and have produced none since another. Old
+// releases have no line for a letter that leaves the spool, so a later letter has to show that the topic works.
+func (t *Topic) StuckSince(spooled, since int64) (stuck map[string]bool, othersWork bool) {
+	stuck = map[string]bool{}
+	for proxy, s := range t.spools {
+		works := s.producedAt > since+t.TotalWidth+sentWithin
+		othersWork = othersWork || works
+		if !works && s.spooledAt >= spooled {
+			stuck[proxy] = true
+		}
+	}
+	return stuck, othersWork
+}
+
+// senderOfLetter returns the member whose acknowledgement has caused a dead letter. The line has only its id, and may be from a
+// later run of the proxy. If the member is older than the logs, the result names only the proxy, and is in no list of members.
+func (a *Ledger) senderOfLetter(e *story.Event, p *Partition) *Member {
+	proxy := strings.Clone(coverage.ProxyOf(e.Origin()))
+	of := p.Topic.spools[proxy]
+	if of.sender != nil && of.sender.ID == e.Actor.MemberID {
+		return of.sender
+	}
+	key := memberKey{Group: p.Topic.Group.Name, ID: strings.Clone(e.Actor.MemberID)}
+	sender := &Member{memberKey: key, Client: &Client{ClientKey: ClientKey{Group: key.Group, Proxy: proxy}}}
+	if of.sender != nil && of.sender.Origin == nil { // totals go by the client
+		sender.Client = of.sender.Client
+	}
+	for _, m := range a.members {
+		if m.ID == key.ID && m.Group == key.Group && m.Client.Proxy == proxy && (sender.Origin == nil || m.FirstSeen < sender.FirstSeen) {
+			sender = m
+		}
+	}
+	of.sender = sender
+	p.Topic.spools[proxy] = of
+	return sender
+}
+
+// appendSpoolLoss adds the records whose only dead letter was lost, at the time of that loss. It leaves out those that their group
+// has accepted, or has got again.
+func appendSpoolLoss(all []verdict, o outcome) []verdict {
+	found := verdict{outcome: o, kind: FateLost, cause: CauseLetterLost}
+	for end := range o.partition.ends.Within(o.first, o.last) {
+		for h := range o.partition.History.Within(end.First, end.Last) {
+			cameAgain := h.Value.settled > 0 || o.count > 0 && h.Value.Highest > o.count
+			if end.Value.letter == letterLost && (end.Value.discarded || !cameAgain) {
+				all = append(all, found.narrowed(h.First, h.Last))
+			}
+		}
+	}
+	return all
+}
+
+// addEarlierLetters adds the dead letters that have waited in a spool since before the period. They are lost when their proxy
+// goes with its disk, so they count for as long as that has been heard of in the period.
+func (v *View) addEarlierLetters(t *Topic) {
+	var waiting int64
+	for proxy, s := range t.spools {
+		if s.waiting > 0 && v.lastHeard(proxy) >= v.From {
+			waiting += s.waiting
+		}
+	}
+	for _, c := range v.Accounts[t] {
+		waiting -= c.Spooled
+	}
+	for _, c := range v.Accounts[t] {
+		before := c.Lowest - 1
+		if c.Lowest == 0 {
+			before = ranges.Max
+		}
+		for r := range c.ends.Within(0, before-1) {
+			if waiting <= 0 {
+				return
+			}
+			if r.Value.letter == letterSpooled && !c.Accepted(r.First, r.First).Value {
+				c.Spooled += min(r.Size(), waiting)
+				waiting -= r.Size()
+			}
+		}
+	}
+}
+
+// lastHeard returns when a proxy was last known to run. An idle one writes no lines.
+func (v *View) lastHeard(proxy string) (at int64) {
+	for _, s := range v.Streams {
+		switch {
+		case coverage.ProxyOf(s.ID) != proxy:
+		case v.Silent != nil && !v.hasEnded(s):
+			return v.End
+		default:
+			at = max(at, s.Last, v.Silent[s.ID].UnixMicro())
+		}
+	}
+	return at
+}

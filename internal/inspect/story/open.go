@@ -1,0 +1,49 @@
+package story
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+)
+
+// Open is a record that its own lines show as held, or as waiting. Other lines may put that in doubt.
+type Open struct {
+	Stream  string // that has its latest delivery
+	Changed int64  // time of the last event of that, in microseconds
+	Count   int    // of the deliveries that the broker may have counted
+	Limit   int    // the delivery limit in its lines; 0 if they have none
+	Held    bool
+}
+
+// Doubt returns why the state of the record is unknown, or NoCause.
+func (o *Open) Doubt(in *Scope) Cause {
+	switch {
+	case slices.ContainsFunc(in.Lacks, func(gap coverage.Gap) bool { return o.hiddenBy(&gap, in) }):
+		return LinesMissing
+	case !o.Held && o.mayBeUsedUp(in):
+		return UnansweredFetch
+	}
+	return NoCause
+}
+
+// hiddenBy reports whether the missing events may have changed the state. While a member holds the record, only its own
+// proxy sees what happens. Afterwards, any proxy of the group may deliver it.
+func (o *Open) hiddenBy(gap *coverage.Gap, in *Scope) bool {
+	own, changed := gap.Of(o.Stream), o.Changed
+	if !own {
+		changed -= MaxSkew.Microseconds()
+	}
+	if gap.To.IsZero() && gap.From.IsZero() || !gap.To.IsZero() && gap.To.UnixMicro() < changed {
+		return false
+	}
+	return (own || !o.Held) && gap.Concerns(in.Group, in.Streams)
+}
+
+// mayBeUsedUp reports whether unanswered fetches may have taken all deliveries that the record had left.
+func (o *Open) mayBeUsedUp(in *Scope) bool {
+	taken, stated := in.Unanswered.Since(time.UnixMicro(o.Changed).Add(-MaxSkew))
+	limit := cmp.Or(in.Limit, max(cmp.Or(o.Limit, stated, defaultLimit), in.HighestCount))
+	return taken > 0 && int64(o.Count)+taken >= int64(limit)
+}
