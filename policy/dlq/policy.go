@@ -160,7 +160,8 @@ func (p *Policy) open() (err error) {
 		p.outbox = outbox.Open(outbox.Config{
 			Dir: SpoolDir(p.deps.StateDir, p.name), Limits: spool.Options{MaxBytes: c.SpoolBytes, MaxAge: c.SpoolAge, Now: p.deps.Now},
 			Senders: p.senders, Bootstrap: bootstrap, MaxRecord: c.MaxRecord, Memory: memory.New(c.beside()), Tasks: p.tasks,
-			Notify: p.deps.Notify, Notices: p.notices, Delivered: p.deliveredFromSpool, Report: p.leftSpool,
+			NewSender: func(name string) (*produce.Sender, error) { return p.sender(new(c.all()[name])) },
+			Notify:    p.deps.Notify, Notices: p.notices, Delivered: p.deliveredFromSpool, Report: p.leftSpool,
 			DrainedTotal: p.metrics.drained, DamagedTotal: p.metrics.damaged, LostTotal: p.metrics.spoolLost,
 		})
 		if p.deps.Ephemeral {

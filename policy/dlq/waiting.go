@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/spoolrequest"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/outbox"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
@@ -21,7 +22,7 @@ const spoolPrefix = "dlq-"
 type Waiting struct {
 	letter.Record
 	Since   time.Time
-	Refused bool // no topic will ever accept it; it waits for somebody to examine it
+	Refused bool // its topic has refused it; it is tried again now and then
 }
 
 // ReadSpool calls each for the dead letters in a spool, and returns how many entries could not be read. It works while
@@ -65,7 +66,7 @@ func SpoolDir(stateDir, name string) string {
 }
 
 // Waiting describes the spool: how many bytes wait for their topics, how long the oldest dead letter has waited, and
-// how many dead letters no topic will accept.
+// how many dead letters their topics have refused.
 func (p *Policy) Waiting() (bytes int64, age time.Duration, refused int) {
 	s := p.outbox.Spool()
 	if s == nil {
@@ -79,8 +80,12 @@ func (p *Policy) Waiting() (bytes int64, age time.Duration, refused int) {
 const flushLook = 10 * time.Millisecond
 
 // Flush waits until the dead letters in the spool, and those that are written in the background, are in their topics,
-// or until ctx ends. Call it before Close if the spool will not outlive the process.
+// or until ctx ends. Call it before Close if the spool will not outlive the process. It does not wait for refused ones.
 func (p *Policy) Flush(ctx context.Context) {
+	if spoolrequest.IsLastAttempt(ctx) {
+		p.outbox.RetryRefused(ctx)
+		return
+	}
 	p.outbox.Hurry()
 	for ctx.Err() == nil && (p.writesInBackground() || p.outbox.Deliverable()) {
 		time.Sleep(flushLook)

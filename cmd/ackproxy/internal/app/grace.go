@@ -3,10 +3,13 @@ package app
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/stock"
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/spoolrequest"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
@@ -18,6 +21,7 @@ type stopTimes struct {
 
 const (
 	maxStep   = time.Second             // between two of the stopTimes, and from the last one to the kill
+	auditLook = 50 * time.Millisecond   // between two looks at the lines that wait
 	slowFlush = 1500 * time.Millisecond // shorter than the 2 s that Kubernetes gives every container
 )
 
@@ -51,11 +55,55 @@ func (a *App) flushPolicies(ctx context.Context) {
 	}
 	ctx, cancel := a.until(ctx, a.stopTimes.letters)
 	defer cancel()
+	flushed := make(chan struct{})
+	go func() {
+		defer close(flushed)
+		a.flushLetters(ctx)
+	}()
+	// Refused letters come last. But the topic of the others may be down for good, so those are alone for only half of the time.
+	first, endFirst := context.WithTimeout(ctx, time.Until(a.stopTimes.letters)/2)
+	defer endFirst()
+	select {
+	case <-flushed:
+	case <-first.Done():
+	}
+	if slices.ContainsFunc(a.letters, hasRefused) {
+		for first.Err() == nil && a.auditLinesWait() {
+			time.Sleep(auditLook)
+		}
+		a.flushLetters(spoolrequest.WithLastAttempt(ctx))
+	}
+	<-flushed
+}
+
+func (a *App) flushLetters(ctx context.Context) {
 	var all sync.WaitGroup
 	for _, p := range a.letters {
 		all.Go(func() { p.Flush(ctx) })
 	}
 	all.Wait()
+}
+
+func hasRefused(p stock.Letters) bool {
+	_, _, refused := p.Waiting()
+	return refused > 0
+}
+
+// auditLinesWait reports whether a sink lacks lines. The logs stay open meanwhile, because they must name the letters that
+// arrive. Only the metrics tell this also for the logs of stock plugins.
+func (a *App) auditLinesWait() bool {
+	families, _ := a.gather() // after an error, it has the other metrics
+	for _, family := range families {
+		if name := family.GetName(); name != "ackproxy_audit_backlog_bytes" && name != "ackproxy_audit_queue_bytes" {
+			continue
+		}
+		for _, m := range family.GetMetric() {
+			if m.GetGauge().GetValue() > 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // warnIfSlow says what is at stake if the last lines and dead letters are not sent soon. It cannot wait for the end of

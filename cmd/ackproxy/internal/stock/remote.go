@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/spoolrequest"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/dlq"
@@ -89,7 +90,7 @@ func (l RemoteLetters) Waiting() (bytes int64, age time.Duration, refused int) {
 
 // Flush implements Letters. If the process ends meanwhile, the next one continues.
 func (l RemoteLetters) Flush(ctx context.Context) {
-	flush := func() error { return errors.Join(l.exchange(), l.call("Flush", struct{}{}, nil)) }
+	flush := func() error { return errors.Join(l.exchange(), l.call("Flush", spoolrequest.IsLastAttempt(ctx), nil)) }
 	for within(ctx, flush) != nil && ctx.Err() == nil && slices.Contains(dlq.Spools(l.StateDir), l.Name()) {
 		time.Sleep(syncEvery)
 	}

@@ -11,6 +11,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ackproxy/ackproxy/internal/spoolrequest"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/dlq"
@@ -122,9 +123,13 @@ func (s *Server) apply(e Event) {
 	}
 }
 
-// Flush returns when the spool is delivered.
-func (s *Server) Flush(struct{}, *struct{}) error {
-	s.Letters.Flush(s.stopping)
+// Flush returns when the spool is delivered, or when the refused dead letters have had their last attempt.
+func (s *Server) Flush(lastAttempt bool, _ *struct{}) error {
+	ctx := s.stopping
+	if lastAttempt {
+		ctx = spoolrequest.WithLastAttempt(ctx)
+	}
+	s.Letters.Flush(ctx)
 	return nil
 }
 

@@ -250,6 +250,18 @@ func (s *Outbox) clusterID(name string) (string, error) {
 	return *answer.ClusterID, nil
 }
 
+// confirmDestination calls checkDestination for a queue that needs it, until that has succeeded.
+func (s *Outbox) confirmDestination(queue string) error {
+	if _, unchecked := s.unchecked.Load(queue); !unchecked {
+		return nil
+	}
+	if err := s.checkDestination(queue); err != nil {
+		return err
+	}
+	s.unchecked.Delete(queue)
+	return nil
+}
+
 // checkDestination returns an error unless a queue that an earlier process has left may be delivered.
 func (s *Outbox) checkDestination(queue string) error {
 	one, moved := s.destinations.of(queue)

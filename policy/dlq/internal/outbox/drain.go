@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -72,7 +73,7 @@ type drainer struct {
 // outcome is the result of producing one dead letter.
 type outcome struct {
 	result string // empty: it must be tried again
-	err    error  // why it must be tried again, or why no topic will ever accept it
+	err    error  // why it must be tried again, or why its topic has refused it
 }
 
 // attempt is the outcome for a dead letter that is still in the queue. Damage can remove dead letters from the queue, so
@@ -112,11 +113,27 @@ func (d *drainer) run() {
 				d.drain(d.queue)
 			}
 			if announced {
-				d.Notify(fmt.Sprintf("the spool for %s is empty", d.target()))
+				d.sayWhatStays()
 			}
 			return
 		}
 	}
+}
+
+// sayWhatStays reports that the queue is empty. Other queues may still have dead letters for its topic.
+func (d *drainer) sayWhatStays() {
+	topic := strings.TrimSuffix(d.target(), retryQueue)
+	left := 0
+	for _, q := range d.Spool().Queues() {
+		if slices.Contains([]string{d.sibling(""), d.sibling(retryQueue), d.sibling(refusedQueue)}, q.Name()) {
+			left += q.Waiting()
+		}
+	}
+	if left == 0 {
+		d.Notify(fmt.Sprintf("the spool for %s is empty", topic))
+		return
+	}
+	d.Notify(fmt.Sprintf("dead letters for %s stay in the spool, and are tried again: %d", topic, left))
 }
 
 // target returns the topic as it appears in notices. It includes the cluster, if that is not the policy's own.
@@ -143,11 +160,8 @@ func (d *drainer) say(err error) {
 
 // deliverBatch delivers a few dead letters, and returns how many left the queue.
 func (d *drainer) deliverBatch() (int, error) {
-	if _, unchecked := d.unchecked.Load(d.queue.Name()); unchecked {
-		if err := d.checkDestination(d.queue.Name()); err != nil {
-			return 0, err
-		}
-		d.unchecked.Delete(d.queue.Name())
+	if err := d.confirmDestination(d.queue.Name()); err != nil {
+		return 0, err
 	}
 	held, err := d.Memory.Take(d.Tasks.Context(), max(drainBytes, d.queue.Largest()))
 	if err != nil {
@@ -210,7 +224,7 @@ func (d *drainer) deliverPending(ctx context.Context, entries []spool.Entry, out
 		}
 		answered := make(chan struct{})
 		sent.Add(1)
-		d.deliver(ctx, &r, func(o outcome) {
+		d.deliver(ctx, d.Senders[r.Cluster], &r, func(o outcome) {
 			outcomes[i] = o
 			close(answered)
 			sent.Done()
@@ -278,24 +292,23 @@ func (d *drainer) remove(entries []spool.Entry, outcomes []outcome) (int, error)
 	return n, errors.Join(err, d.queue.Done(entries[:n]))
 }
 
-// deliver produces one dead letter.
-func (d *drainer) deliver(ctx context.Context, r *letter.Record, done func(outcome)) {
-	s := d.Senders[r.Cluster]
-	if s == nil {
+// deliver produces one dead letter. sender is nil if its cluster is no longer configured.
+func (s *Outbox) deliver(ctx context.Context, sender *produce.Sender, r *letter.Record, done func(outcome)) {
+	if sender == nil {
 		done(outcome{err: fmt.Errorf("there is no cluster %q any more", r.Cluster)})
 		return
 	}
-	s.Produce(ctx, r, func(stripped bool, err error) {
+	sender.Produce(ctx, r, func(stripped bool, err error) {
 		if err == nil {
-			d.Delivered(r, stripped)
+			s.Delivered(r, stripped)
 		}
 		switch {
 		case errors.Is(err, kerr.MessageTooLarge) && stripped:
-			done(outcome{Refused, fmt.Errorf("even without its payload %w", d.limit(r))})
+			done(outcome{Refused, fmt.Errorf("even without its payload %w", s.limit(r))})
 		case errors.Is(err, kerr.MessageTooLarge) && errors.Is(err, requestsize.ErrDropped):
 			done(outcome{Refused, requestsize.ErrDropped})
 		case errors.Is(err, kerr.MessageTooLarge):
-			done(outcome{Refused, d.limit(r)})
+			done(outcome{Refused, s.limit(r)})
 		case produce.Refused(err):
 			done(outcome{Refused, err})
 		case err != nil:
@@ -310,8 +323,8 @@ func (d *drainer) deliver(ctx context.Context, r *letter.Record, done func(outco
 
 // limit returns the limit that a dead letter exceeds. It is max_record if that was lowered after the dead letter was
 // spooled, otherwise the limit of the topic.
-func (d *drainer) limit(r *letter.Record) error {
-	if int64(r.Size()) > d.MaxRecord {
+func (s *Outbox) limit(r *letter.Record) error {
+	if int64(r.Size()) > s.MaxRecord {
 		return ErrTooLarge
 	}
 	return errTopicLimit
@@ -340,7 +353,7 @@ func (d *drainer) postpone(ctx context.Context, e spool.Entry) error {
 	return nil
 }
 
-// setAside moves an entry that no topic will ever accept to a queue that is not delivered.
+// setAside moves an entry that its topic has refused to a queue that only the retrier delivers.
 func (d *drainer) setAside(ctx context.Context, e spool.Entry, why error) error {
 	q, err := d.Spool().Queue(d.sibling(refusedQueue))
 	if err == nil {

@@ -17,7 +17,7 @@ func (s *Outbox) Hurry() {
 	}
 }
 
-// Deliverable reports whether the spool has dead letters that a topic may still accept.
+// Deliverable reports whether the spool has dead letters that no topic has refused.
 func (s *Outbox) Deliverable() bool {
 	opened := s.Spool()
 	return opened != nil && slices.ContainsFunc(opened.Queues(), func(q *spool.Queue) bool {

@@ -23,7 +23,7 @@ import (
 const (
 	spoolRetry   = time.Second // between two attempts to open the spool, and between two checks of its files
 	PieceSize    = 1 << 20     // bytes that are written to the spool at a time; on a slow disk, some dead letters of a request are then saved in time
-	refusedQueue = "!refused"  // suffix of queues with dead letters that their topic will never accept
+	refusedQueue = "!refused"  // suffix of queues with dead letters that their topic has refused
 	retryQueue   = "!retry"    // suffix of queues with dead letters that break their connection or were refused before, and must not stop the others
 )
 
@@ -35,15 +35,16 @@ func (s *Outbox) queueName(l *letter.Record) string {
 	return Shorten(s.destinations.queues(l.Cluster)+"@"+l.Topic, maxQueueName)
 }
 
-// IsRefused reports whether a queue has the dead letters that their topic will never accept.
+// IsRefused reports whether a queue has the dead letters that their topic has refused.
 func IsRefused(queue string) bool { return strings.HasSuffix(queue, refusedQueue) }
 
 // Config configures an Outbox.
 type Config struct {
 	Dir       string
-	Limits    spool.Options              // only MaxBytes, MaxAge and Now
-	Senders   map[string]*produce.Sender // by name of the cluster
-	Bootstrap map[string][]string        // likewise
+	Limits    spool.Options                                 // only MaxBytes, MaxAge and Now
+	Senders   map[string]*produce.Sender                    // by name of the cluster
+	Bootstrap map[string][]string                           // likewise
+	NewSender func(cluster string) (*produce.Sender, error) // for refused dead letters; the Outbox closes it
 	MaxRecord int64
 	Memory    *memory.Room // for dead letters that are read back
 	Tasks     *tasks.Group
@@ -62,6 +63,7 @@ type Config struct {
 type Outbox struct {
 	Config
 
+	retrier      *retrier
 	destinations *destinations // set before spool
 	unchecked    sync.Map      // names of the queues that an earlier process has left, until their cluster is confirmed
 	diskFailed   atomic.Bool
@@ -76,6 +78,7 @@ type Outbox struct {
 // the background.
 func Open(c Config) *Outbox {
 	s := &Outbox{Config: c}
+	s.retrier = newRetrier(s)
 	err := s.tryOpen()
 	if err == nil {
 		return s
@@ -120,6 +123,7 @@ func (s *Outbox) tryOpen() error {
 	s.drainAll(opened)
 	s.Tasks.Run(func() { s.watch(opened) })
 	s.Tasks.Run(func() { s.serveRequests(opened) })
+	s.Tasks.Run(s.retrier.run)
 	return nil
 }
 

@@ -15,9 +15,9 @@ func (s *Outbox) serveRequests(opened *spool.Store) {
 		switch {
 		case !opened.Locked(): // the request may be for another process
 		case spoolrequest.Retry.Take(s.Dir):
-			s.emptyRefused(opened, "tries again", s.requeue)
+			s.retrier.interrupt(func() { s.emptyRefused(opened, "tries again", s.requeue) })
 		case spoolrequest.Delete.Take(s.Dir):
-			s.emptyRefused(opened, "deletes", s.reportDeleted)
+			s.retrier.interrupt(func() { s.emptyRefused(opened, "deletes", s.reportDeleted) })
 		}
 	}
 }
@@ -29,7 +29,7 @@ func (s *Outbox) emptyRefused(opened *spool.Store, verb string, handle func(*spo
 		if !IsRefused(q.Name()) || left == 0 {
 			continue
 		}
-		target := strings.TrimPrefix(strings.TrimSuffix(q.Name(), refusedQueue), "@")
+		target := refusedTarget(q)
 		s.Notify(fmt.Sprintf("on request, ackproxy %s %d refused dead letters for %s", verb, left, target))
 		for ; left > 0 && s.Tasks.Context().Err() == nil; left-- {
 			if err := s.takeOldest(q, handle); err != nil {

@@ -21,8 +21,9 @@ func newRefusedCmd() *cobra.Command {
 		Long: `Count the dead letters in a spool that their topic has refused. With --retry or --delete, ask the
 running proxy to act on all of them. Run the command on the machine of the proxy, as its user.
 
-The proxy sets aside again what the topic still refuses, and logs why. The audit log names deleted
-dead letters as lost. "ackproxy dlq inspect --spool DIR --letters" lists them beforehand.
+The proxy also tries them by itself, about every 30 s. With --retry it does so at once, and logs why
+the topic still refuses one. The audit log names deleted dead letters as lost.
+"ackproxy dlq inspect --spool DIR --letters" lists them beforehand.
 
 Exit status:
   0  the dead letters were counted, and the proxy has taken any request

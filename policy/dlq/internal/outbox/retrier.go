@@ -1,0 +1,233 @@
+package outbox
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/requestsize"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+	"github.com/ackproxy/ackproxy/policy/dlq/produce"
+	"github.com/ackproxy/ackproxy/policy/dlq/spool"
+)
+
+const (
+	roundPause = 30 * time.Second // between two rounds over the refused dead letters
+	restFactor = 10               // after a long round, the pause is so many times as long as the round
+)
+
+// retrier offers refused dead letters to their topics again, in rounds. They stay where they are meanwhile, so a round that
+// delivers nothing writes nothing, and they count as refused until they have arrived.
+type retrier struct {
+	*Outbox
+
+	turn    sync.Mutex   // held by whoever takes entries from the queues of refused dead letters
+	waiters atomic.Int32 // requests of an operator that wait for the turn
+
+	askLast   func() // closes lastAsked
+	lastAsked chan struct{}
+	ended     chan struct{}
+
+	// Only run uses the rest.
+	senders map[string]*produce.Sender // its own, because a refusal fails all dead letters that share the batch or the connection
+	arrived map[[sha256.Size]byte]bool // entries that are in their topic, but could not be removed yet
+}
+
+func newRetrier(s *Outbox) *retrier {
+	r := &retrier{
+		Outbox: s, lastAsked: make(chan struct{}), ended: make(chan struct{}),
+		senders: map[string]*produce.Sender{}, arrived: map[[sha256.Size]byte]bool{},
+	}
+	r.askLast = sync.OnceFunc(func() { close(r.lastAsked) })
+	return r
+}
+
+// RetryRefused gives the refused dead letters their last attempt. It returns when each has arrived or was refused again, or
+// when ctx ends.
+func (s *Outbox) RetryRefused(ctx context.Context) {
+	if s.Spool() == nil {
+		return
+	}
+	s.retrier.askLast()
+	select {
+	case <-s.retrier.ended:
+	case <-ctx.Done():
+	}
+}
+
+func (r *retrier) run() {
+	defer close(r.ended)
+	defer func() {
+		for _, s := range r.senders {
+			s.Close()
+		}
+	}()
+	var due time.Time // the first round is for what an earlier process has left
+	for {
+		if !r.Limits.Now().Before(due) {
+			began := time.Now()
+			r.round(r.flushing.Load) // at a stop, all else comes first
+			due = r.Limits.Now().Add(max(roundPause, restFactor*time.Since(began)))
+		}
+		select {
+		case <-time.After(spoolRetry):
+		case <-r.Tasks.Context().Done():
+			return
+		case <-r.lastAsked:
+			never := func() bool { return false }
+			for !r.round(never) && r.Tasks.Sleep(flushPause) {
+			}
+			return
+		}
+	}
+}
+
+// errInterrupted ends a round that has to give way.
+var errInterrupted = errors.New("interrupted")
+
+// round tries each refused dead letter once, unless givesWay ends it. It reports whether all have got an answer.
+func (r *retrier) round(givesWay func() bool) (complete bool) {
+	r.turn.Lock()
+	defer r.turn.Unlock()
+	complete = true
+	for _, q := range r.Spool().Queues() {
+		if !IsRefused(q.Name()) || q.Waiting() == 0 {
+			continue
+		}
+		taken, err := r.retryQueue(q, givesWay)
+		if taken > 0 {
+			r.Notify(fmt.Sprintf("%s has now taken %d of the dead letters that it had refused; %d stay in the spool", refusedTarget(q), taken, q.Waiting()))
+		}
+		if err == nil {
+			continue
+		}
+		complete = false
+		due := !errors.Is(err, errInterrupted) && r.Tasks.Context().Err() == nil && r.Notices.Due("retry of "+q.Name(), time.Hour)
+		if due {
+			r.Notify(fmt.Sprintf("refused dead letters for %s cannot be tried again for now: %s", refusedTarget(q), notices.Cause(err)))
+		}
+	}
+	return complete
+}
+
+func refusedTarget(q *spool.Queue) string {
+	return strings.TrimPrefix(strings.TrimSuffix(q.Name(), refusedQueue), "@")
+}
+
+// retryQueue returns how many dead letters have left the queue. It stops at the first failure that is no refusal.
+func (r *retrier) retryQueue(q *spool.Queue, givesWay func() bool) (taken int, err error) {
+	if err := r.confirmDestination(q.Name()); err != nil {
+		return 0, err
+	}
+	left := q.Waiting() // later entries were just refused, or moved by remove
+	err = spool.Read(r.Dir, func(queue string, e spool.Entry) error {
+		switch {
+		case queue != q.Name():
+			return files.ErrSkipDir
+		case left == 0:
+			return fs.SkipAll
+		case givesWay() || r.waiters.Load() > 0:
+			return errInterrupted
+		}
+		left--
+		removed, err := r.retry(q, e)
+		if removed {
+			taken++
+		}
+		return err
+	})
+	if errors.Is(err, fs.SkipAll) {
+		err = nil
+	}
+	return taken, err
+}
+
+// retry produces one dead letter, and removes it from its queue if the topic has taken it.
+func (r *retrier) retry(q *spool.Queue, e spool.Entry) (removed bool, err error) {
+	sum := sha256.Sum256(e.Data)
+	if !r.arrived[sum] {
+		o := r.produce(e)
+		if o.result == Refused || errors.Is(o.err, requestsize.ErrDropped) {
+			return false, nil
+		}
+		if o.err != nil {
+			return false, o.err
+		}
+		r.arrived[sum] = true
+		r.DrainedTotal.WithLabelValues(o.result).Inc()
+		if label := labelOf(spool.Bytes(e.Data)); label != nil && o.result == Delivered {
+			r.Report(joinLabels([]any{label})[0])
+		}
+	}
+	if err := r.remove(q, e); err != nil {
+		return false, err
+	}
+	delete(r.arrived, sum)
+	return true, nil
+}
+
+func (r *retrier) produce(e spool.Entry) outcome {
+	record, err := letter.Decode(e.Data)
+	if err != nil {
+		return outcome{Refused, err}
+	}
+	sender := r.senders[record.Cluster]
+	if sender == nil && r.Senders[record.Cluster] != nil {
+		sender, err = r.NewSender(record.Cluster)
+		if err != nil {
+			return outcome{err: err}
+		}
+		r.senders[record.Cluster] = sender
+	}
+	held, err := r.Memory.Take(r.Tasks.Context(), int64(len(e.Data)))
+	if err != nil {
+		return outcome{err: err}
+	}
+	defer r.Memory.Give(held)
+	ctx, cancel := context.WithTimeout(r.Tasks.Context(), drainTimeout)
+	defer cancel()
+	answer := make(chan outcome, 1)
+	r.deliver(ctx, sender, &record, func(o outcome) { answer <- o })
+	select {
+	case o := <-answer:
+		return o
+	case <-r.Tasks.Context().Done():
+		return outcome{err: errInterrupted}
+	}
+}
+
+// remove takes an entry out of a queue. A queue gives up only its oldest entry, so those before it move to the end.
+func (r *retrier) remove(q *spool.Queue, e spool.Entry) error {
+	found := false
+	for left := q.Waiting(); left > 0 && !found; left-- {
+		err := r.takeOldest(q, func(_ *spool.Queue, oldest spool.Entry) error {
+			found = bytes.Equal(oldest.Data, e.Data)
+			if found {
+				return nil
+			}
+			return q.Move(context.WithoutCancel(r.Tasks.Context()), oldest) // a move that was given up would leave two copies
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// interrupt waits until the current round has given way, and calls f before the next one.
+func (r *retrier) interrupt(f func()) {
+	r.waiters.Add(1)
+	r.turn.Lock()
+	defer r.turn.Unlock()
+	r.waiters.Add(-1)
+	f()
+}

@@ -1,0 +1,134 @@
+package dlq
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// sizeLimit lets the cluster of a rig refuse large batches.
+type sizeLimit struct{ bytes, refusals atomic.Int64 }
+
+// refuseLetters starts the policy, and returns once it has set aside a dead letter of each size.
+func (r *rig) refuseLetters(sizes ...int) *sizeLimit {
+	r.t.Helper()
+	limit := new(sizeLimit)
+	limit.bytes.Store(5000)
+	r.cluster.ControlKey(int16(kmsg.Produce), func(q kmsg.Request) (kmsg.Response, error, bool) {
+		r.cluster.KeepControl()
+		topic := q.(*kmsg.ProduceRequest).Topics[0]
+		if int64(len(topic.Partitions[0].Records)) <= limit.bytes.Load() {
+			return nil, nil, false
+		}
+		limit.refusals.Add(1)
+		refusal := kmsg.ProduceResponseTopicPartition{Partition: topic.Partitions[0].Partition, ErrorCode: kerr.MessageTooLarge.Code}
+		answer := q.ResponseKind().(*kmsg.ProduceResponse)
+		answer.Topics = []kmsg.ProduceResponseTopic{{Topic: topic.Topic, TopicID: topic.TopicID, Partitions: []kmsg.ProduceResponseTopicPartition{refusal}}}
+		return answer, nil, true
+	})
+	up := r.deny()
+	r.start(map[string]any{"too_large": "on_failure", "on_failure": []string{"spool", "withhold"}})
+	for offset, size := range sizes {
+		r.kept[int64(offset)] = policy.Record{Offset: int64(offset), Value: incompressible(size)}
+	}
+	r.decide(r.request(5, reject(0, int64(len(sizes)-1))))
+	up()
+	r.awaitRefused(len(sizes))
+	return limit
+}
+
+func (r *rig) awaitRefused(want int) {
+	r.t.Helper()
+	testkit.Eventually(r.t, "the number of refused dead letters, and no others", func() bool {
+		bytes, _, refused := r.policy.Waiting()
+		return refused == want && bytes == 0
+	})
+}
+
+// hurryUntil lets the policy's clock race until ok returns true.
+func (r *rig) hurryUntil(what string, ok func() bool) {
+	r.t.Helper()
+	testkit.Eventually(r.t, what, func() bool {
+		r.ahead.Add(int64(10 * time.Second))
+		return ok()
+	})
+}
+
+// segments returns the size of each file with dead letters.
+func (r *rig) segments() map[string]int64 {
+	sizes := map[string]int64{}
+	files, _ := filepath.Glob(filepath.Join(SpoolDir(r.state, "dlq"), "*", "*.spool"))
+	for _, file := range files {
+		if info, err := os.Stat(file); err == nil {
+			sizes[file] = info.Size()
+		}
+	}
+	return sizes
+}
+
+// Each refused dead letter arrives once, as soon as its topic takes it, also from behind one that is still refused.
+func TestRefusedLettersRetryByThemselves(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	var arrived atomic.Int64
+	r.report = func(l policy.DeadLetterReport) {
+		if !l.Spooled && !l.Lost {
+			arrived.Add(l.Last - l.First + 1)
+		}
+	}
+	limit := r.refuseLetters(50_000, 10_000, 50_000, 10_000)
+	testkit.Eventually(t, "a notice of what stays", func() bool { return r.notices.has("stay in the spool, and are tried again: 4") })
+	if r.notices.has("is empty") {
+		t.Error("the log calls the spool empty")
+	}
+
+	files := r.segments()
+	const twoRounds = 2 * 4 * 4 // each letter is tried in a shared batch, and with three codecs
+	enough := limit.refusals.Load() + twoRounds
+	r.hurryUntil("further attempts", func() bool { return limit.refusals.Load() >= enough })
+	if now := r.segments(); !maps.Equal(now, files) {
+		t.Errorf("attempts that changed nothing have turned the files %v into %v", files, now)
+	}
+
+	limit.bytes.Store(20_000)
+	r.hurryUntil("the small ones", func() bool { return arrived.Load() >= 2 })
+	r.awaitRefused(2)
+	limit.bytes.Store(1 << 20)
+	r.hurryUntil("the large ones", func() bool { return arrived.Load() >= 4 })
+	r.awaitRefused(0)
+	r.policy.Close()
+
+	var ids []string
+	for _, l := range r.letters("dlq.orders", 4) {
+		ids = append(ids, header(l, "ackproxy.dlq.id"))
+	}
+	slices.Sort(ids)
+	if want := r.ids(0, 1, 2, 3); !slices.Equal(ids, want) || arrived.Load() != 4 {
+		t.Errorf("the topic has %v, and %d were reported; want %v", ids, arrived.Load(), want)
+	}
+	if n := strings.Count(strings.Join(r.notices.all, "\n"), "no topic accepts"); n != 4 {
+		t.Errorf("%d notices of refusals, want one for each dead letter", n)
+	}
+}
+
+func TestRefusedLettersRetryAfterARestart(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	limit := r.refuseLetters(10_000)
+	r.policy.Close()
+	limit.bytes.Store(1 << 20)
+	r.start(nil)
+	r.awaitRefused(0)
+	r.letters("dlq.orders", 1)
+}
