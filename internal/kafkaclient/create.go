@@ -36,7 +36,7 @@ type NewTopic struct {
 // Created is the result of Create.
 type Created struct {
 	ID [16]byte
-	// Fallback is a sentence about the choices that the cluster has refused, or is empty.
+	// Fallback is a sentence about the choices that the cluster has refused or has too few brokers for, or is empty.
 	Fallback string
 }
 
@@ -67,18 +67,20 @@ func (t NewTopic) Create(ctx context.Context, client *kgo.Client, validateOnly b
 	if t.Configs == nil {
 		t.Configs = []map[string]*string{nil}
 	}
-	choices, expected, err := t.replicaChoices(ctx, client)
+	plan, err := t.planReplicas(ctx, client)
 	if err != nil {
 		return Created{}, err
 	}
 	var refusal, reason error // the latest; and the latest that is not about the size of the cluster
-	for _, replicas := range choices {
+	for _, replicas := range plan.choices {
 		for _, configs := range t.Configs {
 			made, err := t.request(ctx, client, replicas, configs, validateOnly)
 			if err == nil {
 				// A user without DescribeConfigs is not told the default.
-				tooFew := max(replicas, made.ReplicationFactor, 1) < expected
-				return Created{ID: made.ID, Fallback: t.fallback(tooFew, expected, configs, cmp.Or(reason, refusal))}, nil
+				got := max(replicas, made.ReplicationFactor, 1)
+				notes := []string{t.fallback(got < plan.expected, plan.expected, configs, cmp.Or(reason, refusal)), plan.demand.unmet(t.Name, got)}
+				notes = slices.DeleteFunc(notes, func(note string) bool { return note == "" })
+				return Created{ID: made.ID, Fallback: strings.Join(notes, "; ")}, nil
 			}
 			refusal = err
 			if errors.Is(err, kerr.InvalidReplicationFactor) {
@@ -93,24 +95,69 @@ func (t NewTopic) Create(ctx context.Context, client *kgo.Client, validateOnly b
 	return Created{}, cmp.Or(reason, refusal)
 }
 
-// replicaChoices returns the numbers of replicas to try, and the number below which the user has to be told.
-func (t NewTopic) replicaChoices(ctx context.Context, client *kgo.Client) (choices []int16, expected int16, err error) {
+// replicaPlan has the numbers of replicas for a new topic.
+type replicaPlan struct {
+	choices  []int16 // to try, the best first
+	expected int16   // the user has to be told if the cluster refuses so many
+	demand   demand
+}
+
+func (t NewTopic) planReplicas(ctx context.Context, client *kgo.Client) (replicaPlan, error) {
 	if t.Replicas != 0 {
-		return []int16{t.Replicas}, 0, nil
+		return replicaPlan{choices: []int16{t.Replicas}}, nil
 	}
 	cluster, err := Metadata(ctx, client)
 	if err != nil {
-		return nil, 0, err
+		return replicaPlan{}, err
 	}
 	// Metadata leaves out brokers that are down, but the controller gives them replicas. So only trying tells.
-	choices = []int16{SafeReplicas, 2, BrokersDefault, 1}
-	if len(cluster.Brokers) > SafeReplicas {
+	plan := replicaPlan{choices: []int16{SafeReplicas, 2, BrokersDefault, 1}, expected: int16(min(len(cluster.Brokers), SafeReplicas))}
+	switch {
+	case len(cluster.Brokers) > SafeReplicas:
 		usual, _ := t.request(ctx, client, BrokersDefault, nil, true) // without an answer, three are enough
 		if usual.ReplicationFactor > SafeReplicas {
-			choices = slices.Insert(choices, 0, usual.ReplicationFactor)
+			plan.choices = slices.Insert(plan.choices, 0, usual.ReplicationFactor)
+		}
+	case len(cluster.Brokers) < SafeReplicas && len(cluster.Brokers) > 0:
+		plan.demand = t.readDemand(ctx, client, cluster.Brokers[0].NodeID)
+	}
+	return plan, nil
+}
+
+// demand is how many replicas a setting of the brokers asks for, up to SafeReplicas. It tells a cluster whose other brokers
+// have not registered yet from one that is small on purpose.
+type demand struct {
+	setting  string
+	replicas int16
+}
+
+func (t NewTopic) readDemand(ctx context.Context, client *kgo.Client, broker int32) (highest demand) {
+	// This needs no further permission, unlike the brokers' settings.
+	if _, err := t.request(ctx, client, BrokersDefault, nil, true); errors.Is(err, kerr.InvalidReplicationFactor) {
+		return demand{"default.replication.factor", SafeReplicas}
+	}
+	keys := []string{"min.insync.replicas", "offsets.topic.replication.factor", "share.coordinator.state.topic.replication.factor"}
+	configs, _ := Configs(ctx, client, kmsg.ConfigResourceTypeBroker, fmt.Sprint(broker), keys...) // optional
+	for _, key := range keys {
+		replicas, _ := strconv.Atoi(configs[key]) // 0 if it is not known
+		if replicas > int(highest.replicas) {
+			highest = demand{key, int16(min(replicas, SafeReplicas))}
 		}
 	}
-	return choices, int16(min(len(cluster.Brokers), SafeReplicas)), nil
+	return highest
+}
+
+// unmet returns a warning if a topic has got fewer replicas, and otherwise "".
+func (d demand) unmet(topic string, got int16) string {
+	if got >= d.replicas {
+		return ""
+	}
+	replicas := "1 replica"
+	if got > 1 {
+		replicas = fmt.Sprint(got, " replicas")
+	}
+	return fmt.Sprintf("the topic %s is created with only %s, although the brokers' %s asks for more "+
+		"(if further brokers are still starting, add replicas afterwards with kafka-reassign-partitions.sh)", topic, replicas, d.setting)
 }
 
 func (t NewTopic) request(ctx context.Context, client *kgo.Client, replicas int16, configs map[string]*string, validateOnly bool) (kadm.CreateTopicResponse, error) {

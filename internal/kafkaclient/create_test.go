@@ -33,13 +33,21 @@ func TestReplicasOfNewTopics(t *testing.T) {
 	for name, c := range map[string]struct {
 		alive, down, usual, most int16 // of the cluster: its brokers, its default, and what its policy allows
 		refusesConfigs           bool
+		settings                 map[string]string // of the brokers
 		set, want                int16
 		says                     string
 	}{
-		"three brokers":      {alive: 3, usual: 1, most: 9, want: 3},
-		"one is down":        {alive: 2, down: 1, usual: 1, most: 9, want: 3},
-		"two brokers":        {alive: 2, usual: 1, most: 9, want: 2},
-		"one broker":         {alive: 1, usual: 3, most: 9, want: 1},
+		"three brokers":             {alive: 3, usual: 1, most: 9, want: 3},
+		"one is down":               {alive: 2, down: 1, usual: 1, most: 9, want: 3},
+		"two brokers":               {alive: 2, usual: 1, most: 9, want: 2},
+		"one broker":                {alive: 1, usual: 1, most: 9, want: 1},
+		"one of three has started":  {alive: 1, usual: 3, most: 9, want: 1, says: "only 1 replica, although the brokers' default.replication.factor"},
+		"two of three have started": {alive: 2, usual: 3, most: 9, want: 2, says: "only 2 replicas, although"},
+		"groups need three": {alive: 1, usual: 1, most: 9, settings: map[string]string{"offsets.topic.replication.factor": "3"}, want: 1,
+			says: "offsets.topic.replication.factor asks for more"},
+		"two must be in sync": {alive: 1, usual: 1, most: 9, settings: map[string]string{"min.insync.replicas": "2"}, want: 1,
+			says: "min.insync.replicas asks for more"},
+		"groups need two":    {alive: 2, usual: 1, most: 9, settings: map[string]string{"offsets.topic.replication.factor": "2"}, want: 2},
 		"higher default":     {alive: 5, usual: 4, most: 9, want: 4},
 		"user wants one":     {alive: 3, usual: 2, most: 9, set: 1, want: 1},
 		"user wants default": {alive: 3, usual: 2, most: 9, set: BrokersDefault, want: 2},
@@ -48,7 +56,7 @@ func TestReplicasOfNewTopics(t *testing.T) {
 		"setting is refused": {alive: 3, usual: 1, most: 9, refusesConfigs: true, want: 3, says: "without segment.ms=1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cluster := testkit.Broker(t, kfake.NumBrokers(int(c.alive)))
+			cluster := testkit.Broker(t, kfake.NumBrokers(int(c.alive)), kfake.BrokerConfigs(c.settings))
 			var got atomic.Int32
 			cluster.ControlKey(int16(kmsg.CreateTopics), func(q kmsg.Request) (kmsg.Response, error, bool) {
 				cluster.KeepControl()
