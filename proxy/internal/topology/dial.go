@@ -3,10 +3,16 @@ package topology
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
+	"sync/atomic"
+	"syscall"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/internal/failover"
@@ -31,12 +37,22 @@ type link struct {
 // Dial connects to the broker that r leads to. who is the client. addr is where the broker was reached.
 func (t *Topology) Dial(r *Route, who *policy.Principal) (broker net.Conn, addr string, err error) {
 	discard := func(late link) { late.Close() }
+	choices := t.choices(r)
+	probe := len(slices.Concat(choices...)) > 1
+	var hungUp atomic.Pointer[string] // an address of the first choice
 	dialAny := func(ctx context.Context, addrs []string) (link, error) {
 		return failover.First(ctx, t.Monitor.Order(addrs), failover.HedgeDelay, func(ctx context.Context, addr string) (link, error) {
-			return t.dialBroker(ctx, addr, who, len(addrs) > 1 || r.Node == BootstrapNode && t.canIdentify(addr))
+			l, err := t.dialBroker(ctx, addr, who, probe)
+			if errors.Is(err, errHangsUp) && slices.Contains(choices[0], addr) {
+				hungUp.Store(&addr)
+			}
+			return l, err
 		}, discard)
 	}
-	l, err := failover.First(t.ctx, t.choices(r), t.fallbackDelay(), dialAny, discard)
+	l, err := failover.First(t.ctx, choices, t.fallbackDelay(), dialAny, discard)
+	if last := hungUp.Load(); err != nil && last != nil { // it may only mind the probe, which has no client's certificate
+		l, err = t.dialBroker(t.ctx, *last, who, false)
+	}
 	r.noteDial(err)
 	if err != nil && t.discovery != nil && r.Node != BootstrapNode {
 		t.discovery.startRefresh() // the broker may have moved, and the clients' Metadata may all pass other replicas
@@ -66,8 +82,8 @@ func (t *Topology) Leads(r *Route, addr string) bool {
 	return !t.nodes.isForeign(addr) && (standsIn || slices.Contains(t.Targets(r), addr))
 }
 
-// dialBroker connects on behalf of a client. With probe, the broker must first answer one, because it may be frozen or
-// another cluster's, and the client cannot be moved later.
+// dialBroker connects on behalf of a client. With probe, the broker must first answer one, because it may be frozen, dead behind a
+// balancer, or another cluster's, and the client cannot be moved later.
 func (t *Topology) dialBroker(ctx context.Context, addr string, who *policy.Principal, probe bool) (l link, err error) {
 	l.addr = addr
 	err = t.Monitor.Health(addr).Try(ctx, func() error {
@@ -116,10 +132,28 @@ func (t *Topology) pingNow(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	if err := failover.Ping(ctx, c); err != nil {
-		return fmt.Errorf("%s does not answer ApiVersions: %w", addr, err)
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, failover.AnswerTimeout)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+	_, err = roundTrip(c, apiVersionsProbe())
+	if err == nil && t.answersMetadata.Load() { // a mesh may answer ApiVersions itself
+		_, err = roundTrip(c, &kmsg.MetadataRequest{Version: 4, Topics: []kmsg.MetadataRequestTopic{}})
 	}
-	return nil
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return fmt.Errorf("%s does not answer a probe: %w", addr, ctx.Err())
+	case isHangUp(err):
+		return fmt.Errorf("%s %w: %w", addr, errHangsUp, err)
+	}
+	return nil // whoever refuses a certificate or speaks another protocol is there, and the client's connection names the fault
+}
+
+// errHangsUp is how a dead broker looks behind a mesh or a TCP balancer.
+var errHangsUp = errors.New("accepts connections, but hangs up")
+
+func isHangUp(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
 func (t *Topology) dialTCP(ctx context.Context, addr string) (net.Conn, error) {

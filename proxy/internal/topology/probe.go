@@ -112,7 +112,7 @@ func (t *Topology) ask(ctx context.Context, addr string, list bool) error {
 			return handshakeError(addr, err)
 		}
 	}
-	frame, err := roundTrip(c, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "ackproxy", ClientSoftwareVersion: "probe"})
+	frame, err := roundTrip(c, apiVersionsProbe())
 	if err != nil {
 		return t.explainProbe(addr, err)
 	}
@@ -132,6 +132,10 @@ func (t *Topology) ask(ctx context.Context, addr string, list bool) error {
 		return fmt.Errorf("%s does not answer for this cluster: %w", addr, err)
 	}
 	return nil
+}
+
+func apiVersionsProbe() kmsg.Request {
+	return &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "ackproxy", ClientSoftwareVersion: "probe"}
 }
 
 // explainProbe names the likely reason why a broker has not answered. It returns nil if clients are not affected.
