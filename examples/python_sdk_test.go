@@ -24,6 +24,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/plugin"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/plugins/host"
 	"github.com/ackproxy/ackproxy/policy"
@@ -40,8 +41,31 @@ ackproxy_plugin.serve(lambda config: Faulty(), name="faulty", budget=datetime.ti
 `
 
 // TestPythonPackage installs plugins/python by its path, and runs policies with it.
-func TestPythonPackage(t *testing.T) {
-	spec, target := plugin.Python(t), t.TempDir()
+func TestPythonPackage(t *testing.T) { tryPackage(t, plugin.Python(t)) }
+
+// TestPythonPackageWithOldProtobuf does the same with the first release of each major version of protobuf.
+func TestPythonPackageWithOldProtobuf(t *testing.T) {
+	testenv.BeforeRelease(t, "Python")
+	for _, major := range []string{"5", "6", "7"} {
+		t.Run(major, func(t *testing.T) {
+			spec := plugin.Python(t)
+			venv, err := kafka.Venv(t.Context(), "testdata/protobuf-"+major+".txt")
+			if err != nil {
+				t.Fatal(err)
+			}
+			libraries, _ := filepath.Glob(venv + "/lib/python3*/site-packages")
+			t.Setenv("PYTHONPATH", strings.Join(append(libraries, os.Getenv("PYTHONPATH")), ":"))
+			check := "import google.protobuf as p; assert p.__version__.startswith('" + major + ".'), p.__version__"
+			if err := kafka.Run(t.Context(), spec.Path, "-c", check); err != nil {
+				t.Fatal(err)
+			}
+			tryPackage(t, spec)
+		})
+	}
+}
+
+func tryPackage(t *testing.T, spec host.Spec) {
+	target := t.TempDir()
 	venv, err := kafka.Venv(t.Context(), "plugin-python/requirements.txt")
 	if err == nil {
 		err = kafka.Run(t.Context(), venv+"/bin/python", "-m", "pip", "install", "--no-deps", "--target", target, "../plugins/python")
@@ -53,6 +77,9 @@ func TestPythonPackage(t *testing.T) {
 		t.Error(err)
 	}
 	t.Setenv("PYTHONPATH", target+":"+os.Getenv("PYTHONPATH"))
+	if err := kafka.Run(t.Context(), venv+"/bin/python", "-m", "pip", "check"); err != nil {
+		t.Errorf("pip would refuse the package beside these libraries: %v", err)
+	}
 	example, err := os.ReadFile("plugin-python-sdk/retry.py")
 	if err != nil {
 		t.Fatal(err)
@@ -62,6 +89,8 @@ func TestPythonPackage(t *testing.T) {
 
 	t.Run("hang", func(t *testing.T) { tryHang(t, spec) })
 	t.Run("observer", func(t *testing.T) { tryFaultyObserver(t, spec) })
+	t.Run("coroutines", func(t *testing.T) { tryCoroutines(t, spec) })
+	t.Run("generators", func(t *testing.T) { tryGenerators(t, spec) })
 	t.Run("webhook", func(t *testing.T) { tryWebhook(t, spec) })
 
 	spec.Args = []string{"-c", unavailablePolicy}

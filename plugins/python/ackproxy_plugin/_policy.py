@@ -1,5 +1,6 @@
 """What a plugin implements."""
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, Protocol, TypeAlias, runtime_checkable
 
@@ -11,9 +12,9 @@ Config: TypeAlias = dict[str, Any]
 
 @runtime_checkable
 class Policy(Protocol):
-    """Decides about acknowledgements."""
+    """Decides about acknowledgements. Like all hooks, decide may be a coroutine, but no generator."""
 
-    def decide(self, request: pb.Request, /) -> pb.Verdict | None:
+    def decide(self, request: pb.Request, /) -> pb.Verdict | Awaitable[pb.Verdict | None] | None:
         """Returns the edits for a request. None or an empty verdict forwards it unchanged.
 
         Requests come one at a time. An exception fails this decision only, and on_failure applies to it.
@@ -24,8 +25,11 @@ class Policy(Protocol):
 class Observer(Protocol):
     """Sees the broker's answers. With a method dropped(count), it also learns how many it has missed."""
 
-    def observe(self, outcome: pb.Outcome, /) -> None:
+    def observe(self, outcome: pb.Outcome, /) -> Awaitable[None] | None:
         """Gets the outcomes in order, on a thread of its own. No client waits for it. An exception is logged."""
+
+
+Factory: TypeAlias = Callable[[Config], Policy | Observer | Awaitable[Policy | Observer]]
 
 
 @dataclass(frozen=True)

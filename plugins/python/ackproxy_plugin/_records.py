@@ -7,6 +7,7 @@ from typing import TypeAlias
 
 from . import policy_pb2 as pb
 from ._acks import Ack, acks
+from ._hooks import call
 from ._policy import Policy, reads_records
 
 Fetch: TypeAlias = Callable[[list[Ack]], list[pb.Record]]
@@ -64,7 +65,7 @@ def record(ack: Ack) -> pb.Record | None:
 def decide_with_records(policy: Policy, request: pb.Request, fetch: Fetch) -> pb.Verdict:
     token = _reader.set(_Reader(request, fetch) if reads_records(policy) else None)
     try:
-        verdict = policy.decide(request)
+        verdict = call("decide", policy.decide, request)
     finally:
         _reader.reset(token)
     return pb.Verdict() if verdict is None else verdict

@@ -4,7 +4,6 @@ import base64
 import os
 import signal
 import sys
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from io import TextIOWrapper
@@ -16,16 +15,17 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from ._policy import Config, Observer, Policy
+from ._policy import Factory
 from ._service import PolicyService
 
 _SERVING = b"\x08\x01"  # an encoded grpc.health.v1.HealthCheckResponse
 
 
-def serve(factory: Callable[[Config], Policy | Observer], *, name: str, budget: timedelta | None = None) -> NoReturn:
+def serve(factory: Factory, *, name: str, budget: timedelta | None = None) -> NoReturn:
     """Runs a plugin until ackproxy stops it. Call it in the main thread, before anything is printed.
 
-    factory makes the policy, and may be its class. A KeyError, ValueError or TypeError refuses the configuration.
+    factory makes the policy, and may be its class or a coroutine.
+    A KeyError, ValueError or TypeError refuses the configuration.
     After an UnavailableError or any other exception, ackproxy keeps trying.
     name appears in logs. budget is the time for a decision, 50 ms by default.
     """

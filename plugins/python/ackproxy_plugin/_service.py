@@ -2,7 +2,7 @@
 
 import json
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from typing import cast
@@ -11,8 +11,9 @@ import grpc
 
 from . import policy_pb2 as pb
 from ._decisions import Decisions
+from ._hooks import call, refuse_generators
 from ._log import warn
-from ._policy import Config, Observer, Policy, reads_records
+from ._policy import Config, Factory, Observer, Policy, reads_records
 
 
 class PolicyService:
@@ -20,9 +21,11 @@ class PolicyService:
 
     _policy: Policy | Observer  # ackproxy calls Configure first
 
-    def __init__(self, factory: Callable[[Config], Policy | Observer], name: str, budget: timedelta | None) -> None:
+    def __init__(self, factory: Factory, name: str, budget: timedelta | None) -> None:
         self._factory = factory
-        self._description = pb.ConfigureResponse(name=name, budget=budget)
+        self._description = pb.ConfigureResponse(name=name)
+        if budget is not None:  # the constructors of protobuf 5 take no timedelta
+            self._description.budget.FromTimedelta(budget)
         # The factory and decide share a thread, as connections of sqlite3 need.
         self._worker = ThreadPoolExecutor(max_workers=1)
 
@@ -43,9 +46,14 @@ class PolicyService:
             },
         )
 
+    def _make_policy(self, config: Config) -> Policy | Observer:
+        policy: Policy | Observer = call("the factory", self._factory, config)
+        refuse_generators(policy)
+        return policy
+
     def _configure(self, request: pb.ConfigureRequest, context: grpc.ServicerContext) -> pb.ConfigureResponse:
         try:
-            self._policy = self._worker.submit(self._factory, json.loads(request.config)).result()
+            self._policy = self._worker.submit(self._make_policy, json.loads(request.config)).result()
         except KeyError as error:
             context.abort(grpc.StatusCode.INVALID_ARGUMENT, f"{error.args[0]} is missing")
         except (json.JSONDecodeError, UnicodeDecodeError) as error:  # ValueErrors, but about an answer or a file
@@ -69,11 +77,11 @@ class PolicyService:
         confirmed = time.monotonic()
         for batch in batches:
             if batch.dropped and callable(dropped):
-                dropped(batch.dropped)
+                call("dropped", dropped, batch.dropped)
             for outcome in batch.outcomes:
                 failed = 0
                 try:
-                    self._policy.observe(outcome)
+                    call("observe", self._policy.observe, outcome)
                 except SystemExit as error:
                     warn("observe", error)
                     return  # ackproxy then starts another process

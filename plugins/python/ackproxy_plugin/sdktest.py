@@ -3,10 +3,10 @@
 import hashlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import timedelta
 
 from . import policy_pb2 as pb
 from ._acks import ACCEPT, GAP, REJECT, RENEW, Ack
+from ._hooks import call
 from ._policy import Observer, Policy
 from ._records import decide_with_records
 
@@ -53,7 +53,7 @@ class Request:
                 for piece in pieces:
                     _apply(edit, piece, edit.reason or verdict.reason)
         if isinstance(policy, Observer):
-            policy.observe(self._outcome(request, verdict, pieces))
+            call("observe", policy.observe, self._outcome(request, verdict, pieces))
         return pieces
 
     def _topic_id(self) -> bytes:
@@ -69,9 +69,8 @@ class Request:
                 )
             previous = r.offset
             partition.ranges.add(first=r.offset, last=r.offset, type=r.type)
-            partition.acquired.add(
-                first=r.offset, last=r.offset, delivery_count=r.delivery_count, lock_left=timedelta(seconds=30)
-            )
+            acquired = partition.acquired.add(first=r.offset, last=r.offset, delivery_count=r.delivery_count)
+            acquired.lock_left.FromSeconds(30)
         return pb.Request(
             principal=pb.Principal(name=self.principal),
             client_id=self.client_id,
