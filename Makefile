@@ -188,7 +188,7 @@ chaos-tools: ## run the examples, quick and slow, under Maven, Gradle, uv, npm a
 	go test -v -count 1 -timeout 240m ./e2e/chaos -run 'TestLaunchers|TestDaemon' -tools -runs $(RUNS)
 
 chaos-spring: build ## run the Spring example through all scenarios (4 minutes)
-	cd examples/consumer-spring && mvn -q package && ../../bin/ackproxy chaos test all --strict --allow-duplicates \
+	cd examples/consumer-spring && mvn -q package -DskipTests && ../../bin/ackproxy chaos test all --strict --allow-duplicates \
 	  --topic purchases --group billing --records purchases.jsonl --evidence-topic invoices -- java -jar target/billing.jar
 
 BROKER ?= kfake
@@ -220,7 +220,7 @@ restart: ## restart ackproxy RUNS times (20) under load, and count redeliveries 
 
 .PHONY: chaos-fixtures
 chaos-fixtures: ## run the pytest and JUnit examples of "chaos serve" with each planted bug, on both kinds of broker (5 minutes)
-	E2E_ALL_EXAMPLES=1 go test -v -count 1 -timeout 60m -run TestChaosServeExamples ./e2e
+	E2E_ALL_EXAMPLES=1 go test -v -count 1 -timeout 60m -run TestChaosServe ./e2e
 
 .PHONY: topic-names
 topic-names: RUNS = 10

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
@@ -19,6 +20,7 @@ type exampleChange struct{ name, file, old, new, want string }
 const (
 	javaConsumer = "src/main/java/Consumer.java"
 	javaTest     = "src/test/java/AcknowledgementTest.java"
+	springTest   = "src/test/java/example/BillingTest.java"
 )
 
 var exampleChanges = map[string][]exampleChange{
@@ -28,6 +30,15 @@ var exampleChanges = map[string][]exampleChange{
 		{"loses", "consumer.py", "if careless:", "if True:", `(?s)assert \[\] ==.*FAILED \S+\[response\].*1 failed, 1 passed`},
 		{"no-fault", "test_acknowledgement.py", "ackproxy.fail_next", "# ", `(?s)nothing is armed.*2 errors`},
 	},
+	"python-shared": {
+		{name: "careful", want: `2 passed`},
+		{"second-has-no-fault", "test_shared.py", "ackproxy.fail_next", `phase == "response" or ackproxy.fail_next`, `(?s)nothing is armed in this test.*1 error`},
+	},
+	"spring": {
+		{name: "careful", want: `Tests run: 2, Failures: 0, Errors: 0, Skipped: 0`},
+		{"second-has-no-fault", springTest, "ackproxy.failNext", `if (phase.equals("request")) ackproxy.failNext`,
+			`(?s)nothing is armed in this test.*Tests run: 2, Failures: 1, Errors: 0`},
+	},
 	"java": {
 		{name: "careful", want: `Tests run: 2, Failures: 0, Errors: 0, Skipped: 0`},
 		{"repeats", javaConsumer, "done.add(r.key())", "true", `(?s)but was: <\[order-1, order-1\]>.*Tests run: 2, Failures: 1, Errors: 0`},
@@ -36,8 +47,8 @@ var exampleChanges = map[string][]exampleChange{
 	},
 }
 
-// TestChaosServeExamples runs the examples for pytest and JUnit, each with two tests at once. Without E2E_ALL_EXAMPLES, it
-// plants bugs only in Python, and leaves out Kafka, whose locks last 30 s.
+// TestChaosServeExamples runs the examples for pytest, JUnit and Spring. Tests that share no proxy run at once.
+// Without E2E_ALL_EXAMPLES, it plants bugs only in Python, and leaves out Kafka, whose locks last 30 s.
 func TestChaosServeExamples(t *testing.T) {
 	testenv.BeforeRelease(t, "Python and Maven")
 	testenv.Needs(t, "Python and Maven")
@@ -56,21 +67,30 @@ func TestChaosServeExamples(t *testing.T) {
 	noError(t, err)
 	const parallel = "-Djunit.jupiter.execution.parallel."
 	commands := map[string][]string{
-		"python": {venv + "/bin/python", "-m", "pytest", "-n", "2", "test_acknowledgement.py"},
+		"python":        {venv + "/bin/python", "-m", "pytest", "-n", "2", "test_acknowledgement.py"},
+		"python-shared": {venv + "/bin/python", "-m", "pytest", "test_shared.py"},
+		"spring":        {"mvn", "-B", "-ntp", "test"},
 		"java": {"mvn", "-B", "-ntp", "test", "-Dtest=AcknowledgementTest", "-DforkCount=0", parallel + "enabled=true",
 			parallel + "mode.default=concurrent", parallel + "config.strategy=fixed", parallel + "config.fixed.parallelism=2"},
 	}
+	var maven sync.Mutex // two runs may download the same files
 	for language, changes := range exampleChanges {
 		t.Run(language, func(t *testing.T) {
-			t.Parallel() // but not the runs of Maven, which may download the same files
+			t.Parallel()
+			usesMaven := commands[language][0] == "mvn"
+			if usesMaven {
+				maven.Lock()
+				defer maven.Unlock()
+			}
+			example := "../examples/consumer-" + strings.TrimSuffix(language, "-shared")
 			for broker, upstream := range brokers {
 				for _, c := range changes {
-					if !all && language == "java" && c.file != "" {
+					if !all && usesMaven && c.file != "" {
 						continue
 					}
 					t.Run(broker+"-"+c.name, func(t *testing.T) {
 						cmd := exec.CommandContext(t.Context(), commands[language][0], commands[language][1:]...)
-						cmd.Dir = c.copyOf(t, "../examples/consumer-"+language)
+						cmd.Dir = c.copyOf(t, example)
 						cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "KAFKA_UPSTREAM="+upstream, "MAVEN_OPTS=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC")
 						out, err := cmd.CombinedOutput()
 						if (err == nil) != (c.file == "") || !regexp.MustCompile(c.want).Match(out) {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/chaos"
@@ -21,6 +22,9 @@ import (
 const serveHelp = `Start a broker and a proxy that allows faults, on free ports of 127.0.0.1, for your own tests.
 A missing topic is created with one partition, and the group begins at the earliest offset.
 With --upstream, both stay so afterwards. An existing group that begins elsewhere is refused.
+
+For an application in a container, set --listen and --advertise. Everybody who reaches that address
+can then use the brokers. The admin port stays on 127.0.0.1, so only this machine can arm faults.
 
 When it is ready, the command prints one line of JSON. Clients connect to "bootstrap". "admin" is
 the address for "ackproxy chaos arm --admin", and for these HTTP routes:
@@ -41,17 +45,19 @@ func newChaosServeCmd() *cobra.Command {
 	var untilStdinCloses bool
 	traffic := chaos.Traffic{Partitions: 1}
 	cmd := &cobra.Command{
-		Use:     "serve",
-		Short:   "Start a broker and a proxy for your own tests",
-		Long:    serveHelp,
-		Example: "  ackproxy chaos serve --until-stdin-closes\n  ackproxy chaos serve --upstream localhost:9092 --topic purchases --group billing",
-		Args:    cobra.NoArgs,
+		Use:   "serve",
+		Short: "Start a broker and a proxy for your own tests",
+		Long:  serveHelp,
+		Example: "  ackproxy chaos serve --until-stdin-closes\n  ackproxy chaos serve --upstream localhost:9092 --topic purchases --group billing\n" +
+			"  ackproxy chaos serve --listen 0.0.0.0:19092 --advertise host.docker.internal",
+		Args: cobra.NoArgs,
 	}
 	f := cmd.Flags()
 	f.StringVar(&traffic.Topic, "topic", "orders", "the consumer reads the topic `NAME`")
 	f.StringVar(&traffic.Group, "group", "orders", "the consumer joins the share group `NAME`")
 	f.StringSliceVar(&upstream, "upstream", nil, "use the Kafka brokers at `ADDR,ADDR` instead of starting one")
 	f.StringVar(&lock, "lock", "5s", "the embedded broker locks a delivered record for this `TIME`")
+	cli.AddListenFlags(cmd, "127.0.0.1:0", "0")
 	f.BoolVar(&untilStdinCloses, "until-stdin-closes", false, "also stop when standard input ends, so that a killed test leaves no process behind")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		brokers, err := plaintextBrokers(upstream)
@@ -69,6 +75,10 @@ func newChaosServeCmd() *cobra.Command {
 		case strings.TrimSpace(traffic.Group) == "":
 			return cli.Misused("--group: write the name of a share group")
 		}
+		listen, err := cli.Listen(cmd)
+		if err != nil {
+			return err
+		}
 		ctx, stop := signal.NotifyContext(cli.ContextOf(cmd), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		if untilStdinCloses {
@@ -77,11 +87,16 @@ func newChaosServeCmd() *cobra.Command {
 				stop()
 			}()
 		}
-		err = tryout.Serve(ctx, traffic, brokers, cmd.OutOrStdout())
+		err = tryout.Serve(ctx, tryout.Service{Traffic: traffic, Upstream: brokers, Listen: listen, Warn: warner(cmd)}, cmd.OutOrStdout())
 		if err != nil && ctx.Err() == nil {
 			return cli.Failed(err)
 		}
 		return nil
 	}
 	return cmd
+}
+
+// warner returns a function that prints a warning.
+func warner(cmd *cobra.Command) func(string) {
+	return func(text string) { cmd.PrintErrln("warning: " + term.Visible(text)) }
 }

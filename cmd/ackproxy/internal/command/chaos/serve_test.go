@@ -124,7 +124,8 @@ func TestServeEnds(t *testing.T) {
 }
 
 func TestServeMistakes(t *testing.T) {
-	for args, says := range map[string]string{"--topic a/b": "--topic", "--group=": "--group", "--lock 0s": "--lock", "--lock 9s --upstream 127.0.0.1:1": "embedded"} {
+	for args, says := range map[string]string{"--topic a/b": "--topic", "--group=": "--group", "--lock 0s": "--lock", "--lock 9s --upstream 127.0.0.1:1": "embedded",
+		"--listen 19092": "--listen", "--advertise 0.0.0.0": "--advertise", "--advertise host:9092": "without port", "--broker-ports x": "--broker-ports"} {
 		if r := clitest.InProcess(t, strings.Fields("chaos serve "+args)...); r.Status != 2 || !strings.Contains(r.Err, says) {
 			t.Errorf("%s: %+v", args, r)
 		}

@@ -105,6 +105,7 @@ func (c *testCommand) run(args []string) error {
 	if dash < 1 || dash == len(args) {
 		return cli.Misused("write the scenario, then -- and the command that starts your consumer")
 	}
+	c.Warn = warner(c.cmd)
 	if c.Command = args[dash:]; c.verbose {
 		c.Output = c.cmd.ErrOrStderr()
 	}

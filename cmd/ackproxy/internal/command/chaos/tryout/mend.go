@@ -4,14 +4,20 @@ import (
 	"encoding/binary"
 	"io"
 	"net"
+	"slices"
 	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// mending is the listener of an embedded broker. It repairs one difference: if there are no records, the embedded
-// broker answers null, which makes Java's client fail. Real brokers answer with empty records.
-type mending struct{ net.Listener }
+// mending is the listener of an embedded broker. It repairs the answers that differ from those of real brokers, and that
+// Java's client cannot read.
+type mending struct {
+	net.Listener
+	topicName func(id [16]byte) string
+}
 
 // Accept implements net.Listener.
 func (l mending) Accept() (net.Conn, error) {
@@ -19,17 +25,21 @@ func (l mending) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &mended{Conn: c, fetches: map[int32]int16{}}, nil
+	return &mended{Conn: c, topicName: l.topicName, open: map[int32]api{}}, nil
 }
 
 // mended is a connection to an embedded broker. The broker reads in one goroutine, and writes one answer at a time.
 type mended struct {
 	net.Conn
-	request []byte // part of a request that the broker has not read yet
+	topicName func(id [16]byte) string
+	request   []byte // part of a request that the broker has not read yet
 
-	mu      sync.Mutex
-	fetches map[int32]int16 // versions of unanswered ShareFetches by correlation id
+	mu   sync.Mutex
+	open map[int32]api // unanswered requests by correlation id
 }
+
+// api is the kind of a request.
+type api struct{ key, version int16 }
 
 // Read implements net.Conn.
 func (c *mended) Read(p []byte) (int, error) {
@@ -42,15 +52,25 @@ func (c *mended) Read(p []byte) (int, error) {
 		if _, err := io.ReadFull(c.Conn, c.request[4:]); err != nil {
 			return 0, err
 		}
-		if len(c.request) >= 12 && binary.BigEndian.Uint16(c.request[4:]) == uint16(codec.KeyShareFetch) {
-			c.mu.Lock()
-			c.fetches[int32(binary.BigEndian.Uint32(c.request[8:]))] = int16(binary.BigEndian.Uint16(c.request[6:]))
-			c.mu.Unlock()
-		}
+		c.note(c.request)
 	}
 	n := copy(p, c.request)
 	c.request = c.request[n:]
 	return n, nil
+}
+
+// note remembers a request whose answer needs mending.
+func (c *mended) note(request []byte) {
+	if len(request) < 12 {
+		return
+	}
+	asked := api{int16(binary.BigEndian.Uint16(request[4:])), int16(binary.BigEndian.Uint16(request[6:]))}
+	if asked.key != codec.KeyShareFetch && !slices.Contains(mendedAdminKeys, kmsg.Key(asked.key)) {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.open[int32(binary.BigEndian.Uint32(request[8:]))] = asked
 }
 
 // Write implements net.Conn.
@@ -59,11 +79,13 @@ func (c *mended) Write(p []byte) (int, error) {
 	if len(p) > 9 {
 		id := int32(binary.BigEndian.Uint32(p[4:]))
 		c.mu.Lock()
-		version, ok := c.fetches[id]
-		delete(c.fetches, id)
+		asked, ok := c.open[id]
+		delete(c.open, id)
 		c.mu.Unlock()
-		if ok {
-			out = mend(p, version)
+		if ok && asked.key == codec.KeyShareFetch {
+			out = mend(p, asked.version)
+		} else if ok {
+			out = mendAdmin(p, asked, c.topicName)
 		}
 	}
 	if _, err := c.Conn.Write(out); err != nil {

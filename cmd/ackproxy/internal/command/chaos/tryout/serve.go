@@ -7,23 +7,33 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net"
 	"os/signal"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
+// Service describes what Serve starts.
+type Service struct {
+	Traffic  chaos.Traffic
+	Upstream []string      // Kafka brokers; empty means an embedded broker
+	Listen   config.Listen // only for clients: the embedded broker and the admin port stay on 127.0.0.1
+	Warn     func(string)
+}
+
 // Serve runs a proxy that allows faults until ctx ends, and the embedded broker unless there is an upstream. Once clients
 // can connect, it writes the addresses to ready, as a line of JSON.
-func Serve(ctx context.Context, traffic chaos.Traffic, upstream []string, ready io.Writer) (err error) {
-	s := &stage{Traffic: traffic, anyTopic: true}
+func Serve(ctx context.Context, service Service, ready io.Writer) (err error) {
+	s := &stage{Traffic: service.Traffic, anyTopic: true, warn: service.Warn}
 	defer func() { err = errors.Join(err, s.close(false)) }()
 	opening, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	o := &Options{Scenario: &chaos.Scenario{}, Upstream: upstream, Members: 1}
+	o := &Options{Scenario: &chaos.Scenario{}, Upstream: service.Upstream, Members: 1}
 	if err := s.open(opening, o, math.MaxInt32); err != nil { // with so many records, only the consumer limits a batch
 		return fmt.Errorf("preparing the brokers %v: %w", s.brokers, err)
 	}
@@ -32,6 +42,7 @@ func Serve(ctx context.Context, traffic chaos.Traffic, upstream []string, ready 
 		return err
 	}
 	c := app.Embedded(s.brokers, io.Discard)
+	c.Listen = service.Listen
 	c.Chaos.Allowed = true
 	c.Drain.Timeout = time.Second // a test may have left its consumer running
 	a, err := app.New(ctx, c, zerolog.Nop(), app.Options{Admin: admin, ForTests: true})
@@ -43,7 +54,9 @@ func Serve(ctx context.Context, traffic chaos.Traffic, upstream []string, ready 
 	defer signal.Stop(noFaults)
 	ended := a.Start()
 	defer a.Drain(nil)
-	err = json.NewEncoder(ready).Encode(map[string]string{"bootstrap": a.Server().Addr(), "admin": admin.Addr().String()})
+	_, port, _ := net.SplitHostPort(a.Server().Addr()) // it is bound, so it is valid
+	bootstrap := net.JoinHostPort(string(c.Listen.Advertise), port)
+	err = json.NewEncoder(ready).Encode(map[string]string{"bootstrap": bootstrap, "admin": admin.Addr().String()})
 	for err == nil && ctx.Err() == nil {
 		select {
 		case <-noFaults:

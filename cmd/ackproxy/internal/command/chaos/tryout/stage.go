@@ -48,6 +48,7 @@ type stage struct {
 	added       atomic.Int64     // what fitPace has added to the lock of the scenario
 	limit       int              // the group's delivery limit; 0 if the brokers do not tell
 	anyTopic    bool             // the topic may exist already
+	warn        func(string)     // may be nil
 	leaves      leaves
 	filled      time.Time
 	outputStart map[int32]kadm.ListedOffset // of an evidence topic that existed before
@@ -114,7 +115,7 @@ const lockSetting = "group.share.record.lock.duration.ms"
 func (s *stage) embed(o *Options) (err error) {
 	listen := func(string, string) (net.Listener, error) {
 		l, err := o.Ports.Listen()
-		return mending{l}, err
+		return mending{l, s.topicName}, err
 	}
 	s.fetchLimit.Store(int32(s.batch))
 	s.cluster, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.ListenFn(listen), kfake.AllowAutoTopicCreation(), kfake.BrokerConfigs(map[string]string{
@@ -135,6 +136,14 @@ func (s *stage) embed(o *Options) (err error) {
 	s.cluster.ControlKey(codec.KeyShareGroupHeartbeat, s.deferLeave)
 	s.brokers = s.cluster.ListenAddrs()
 	return nil
+}
+
+// topicName asks the embedded broker. It returns "" for a topic that does not exist.
+func (s *stage) topicName(id [16]byte) string {
+	if info := s.cluster.TopicIDInfo(id); info != nil {
+		return info.Topic
+	}
+	return ""
 }
 
 // fitPace gives a slow consumer a longer lock, up to Kafka's default, and then smaller batches. The scenario's lock is
@@ -339,5 +348,9 @@ func (s *stage) newClient(more ...kgo.Opt) (*kgo.Client, error) {
 }
 
 func (s *stage) createTopic(ctx context.Context, name string) (kafkaclient.Created, error) {
-	return kafkaclient.NewTopic{Name: name, Partitions: int32(s.Partitions)}.Create(ctx, s.client, false)
+	made, err := kafkaclient.NewTopic{Name: name, Partitions: int32(s.Partitions)}.Create(ctx, s.client, false)
+	if made.Fallback != "" && s.warn != nil {
+		s.warn(made.Fallback)
+	}
+	return made, err
 }

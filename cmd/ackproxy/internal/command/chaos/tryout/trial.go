@@ -33,6 +33,7 @@ type Options struct {
 	Upstream        []string       // Kafka brokers; empty means an embedded broker
 	DeleteTopic     bool           // delete the topic that the test has created, so that another test can follow
 	Output          io.Writer      // receives the output of the consumer; may be nil
+	Warn            func(string)   // is told what a new topic lacks; may be nil
 	Compression     string         // of the records: a key of Compressions; empty means none
 	FixedLock       bool           // keep the lock of the scenario, even if the consumer is too slow for it
 	Ports           portrange.Range
@@ -92,7 +93,7 @@ func Run(ctx context.Context, o Options) (*Result, error) {
 // play runs the consumer through a scenario, and collects the evidence. Nothing runs afterwards.
 func play(ctx context.Context, o Options) (*trial, error) {
 	records := traffic(o.Scenario.Traffic, o.Records)
-	t := &trial{Options: o, stage: &stage{Traffic: o.Scenario.Traffic}, book: newBook(o.Scenario.Traffic, records),
+	t := &trial{Options: o, stage: &stage{Traffic: o.Scenario.Traffic, warn: o.Warn}, book: newBook(o.Scenario.Traffic, records),
 		ids: newIDSet(records, o.Records == nil), schedule: newSchedule(o.Scenario)}
 	t.printed = newPrintedKeys(t.ids, o.EvidencePattern)
 	err := t.prepare(ctx)
