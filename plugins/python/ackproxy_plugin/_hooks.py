@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from functools import cache
 from threading import Lock, Thread
-from typing import TypeVar, cast
+from typing import TypeVar
 
 from ._log import warn
 
@@ -21,7 +21,7 @@ def call(name: str, hook: Callable[[_Argument], _Result | Awaitable[_Result]], a
         result = _wait(result)
     if inspect.isgenerator(result) or inspect.isasyncgen(result):
         raise _generator_error(name)
-    return cast(_Result, result)
+    return result
 
 
 def refuse_generators(policy: object) -> None:

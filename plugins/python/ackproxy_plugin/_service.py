@@ -47,7 +47,7 @@ class PolicyService:
         )
 
     def _make_policy(self, config: Config) -> Policy | Observer:
-        policy: Policy | Observer = call("the factory", self._factory, config)
+        policy = cast(Policy | Observer, call("the factory", self._factory, config))
         refuse_generators(policy)
         return policy
 
