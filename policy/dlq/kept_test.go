@@ -57,6 +57,9 @@ func TestCreateWithinClusterPolicy(t *testing.T) {
 	sizes := make(chan int, 1)
 	r.cluster.ControlKey(int16(kmsg.CreateTopics), func(q kmsg.Request) (kmsg.Response, error, bool) {
 		r.cluster.KeepControl()
+		if q.(*kmsg.CreateTopicsRequest).ValidateOnly { // it only asks for the brokers' default of replicas
+			return nil, nil, false
+		}
 		topic, size := q.(*kmsg.CreateTopicsRequest).Topics[0], 0
 		for _, c := range topic.Configs {
 			if c.Name == keyMaxMessage {

@@ -49,7 +49,7 @@ func newChaosServeCmd() *cobra.Command {
 		Short: "Start a broker and a proxy for your own tests",
 		Long:  serveHelp,
 		Example: "  ackproxy chaos serve --until-stdin-closes\n  ackproxy chaos serve --upstream localhost:9092 --topic purchases --group billing\n" +
-			"  ackproxy chaos serve --listen 0.0.0.0:19092 --advertise host.docker.internal",
+			"  ackproxy chaos serve --listen 0.0.0.0:0 --advertise host.docker.internal",
 		Args: cobra.NoArgs,
 	}
 	f := cmd.Flags()
