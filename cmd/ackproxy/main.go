@@ -23,6 +23,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/plugins"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/report"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/run"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/status"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/tail"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/validate"
 	versioncmd "github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/version"
@@ -58,7 +59,7 @@ Clients connect to ackproxy as if it were a broker, and need no changes.`,
 		id, title string
 		commands  []*cobra.Command
 	}{
-		{"run", "Run the proxy:", []*cobra.Command{demo.New(), run.New(), validate.New(), inject.New()}},
+		{"run", "Run the proxy:", []*cobra.Command{demo.New(), run.New(), status.New(), validate.New(), inject.New()}},
 		{"records", "Find out what happened to records:", []*cobra.Command{report.New(), explain.New(), tail.New(), live.New(), audit.New(), dlq.New(), decode.New()}},
 		{"test", "Test consumers and policies:", []*cobra.Command{chaos.New(), plugins.New()}},
 		{"other", "Other commands:", []*cobra.Command{versioncmd.New(), completion.New()}},

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/outbox"
@@ -110,6 +111,7 @@ func New(ctx context.Context, name string, config []byte, deps Deps) (*Policy, e
 	if err := p.open(); err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
+	proxystatus.OfferSpool(ctx, p.describeSpool)
 	return p, nil
 }
 

@@ -108,6 +108,10 @@ func InOrder(text []byte) bool {
 	return text[len(text)-1] == '}' && bytes.IndexByte(text, '\n') < 0
 }
 
+// IsRecovered reports whether a run has written a line for an earlier one, which was killed. No string can hold the name of the
+// member, because its quotes would be escaped.
+func IsRecovered(text []byte) bool { return bytes.Contains(text, []byte(`,"recovered_from":"`)) }
+
 // StreamID returns the id of the stream.
 func (l Line) StreamID() string { return Unquote(l.Stream) }
 

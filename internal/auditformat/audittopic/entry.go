@@ -21,6 +21,8 @@ const (
 	HeartbeatEvery = 3 * time.Second
 	// SilentAfter is how long after its last heartbeat a proxy counts as silent.
 	SilentAfter = 10 * time.Second
+	// StatusEvery is how often a proxy copies its latest status line to the index again.
+	StatusEvery = time.Minute
 )
 
 // The kinds of Entry.
@@ -29,6 +31,7 @@ const (
 	KindControl   = "control"   // a copy of a line that concerns all records
 	KindHeartbeat = "heartbeat" // all earlier lines of the proxy are in the topic
 	KindLimit     = "limit"     // a copy of a line about a pause or a limit of deliveries
+	KindStatus    = "status"    // a copy of the latest line in which a proxy describes itself
 	KindSpan      = "span"
 )
 
@@ -41,7 +44,7 @@ type Entry struct {
 	LogID      string `json:"log_id,omitempty"`     // layout: id of the log topic; a mirror has another id, and other offsets
 	Partitions int32  `json:"partitions,omitempty"` // layout: partitions of the index
 
-	Line json.RawMessage `json:"line,omitempty"` // control and limit
+	Line json.RawMessage `json:"line,omitempty"` // control, limit and status
 
 	Groups   []string `json:"groups,omitempty"`   // heartbeat: the groups that the proxy serves; empty: any
 	Replaces string   `json:"replaces,omitempty"` // heartbeat: the run whose journal this one has taken over after a crash

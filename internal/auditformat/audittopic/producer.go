@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/contexts"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
@@ -54,6 +55,9 @@ type Producer struct {
 	announced  time.Time   // when the layout was written
 	index      *indexer
 	batchBytes int32 // the present limit of a batch; 0: largestBatch
+
+	status       []byte // the latest status line of Stream
+	statusCopied time.Time
 }
 
 // ID returns a topic id in Kafka's text form.
@@ -96,6 +100,13 @@ func (p *Producer) entries(lines []line, stored []*kgo.Record) (entries []*kgo.R
 			entries = append(entries, p.record(CommonPartition, Entry{Kind: KindControl, Stream: auditline.Unquote(l.stream), Line: r.Value}))
 		case l.isAboutLimit(): // it is repeated, and only the latest matter, so it goes where readers go by time
 			entries = append(entries, p.record(HeartbeatPartition(p.partitions), Entry{Kind: KindLimit, Stream: auditline.Unquote(l.stream), Line: r.Value}))
+		case string(l.control) == proxystatus.Kind:
+			stream := auditline.Unquote(l.stream)
+			entries = append(entries, p.statusRecord(stream, r.Value))
+			if stream == p.Stream && !auditline.IsRecovered(r.Value) {
+				p.status = bytes.Clone(r.Value)
+				p.statusCopied = now
+			}
 		case l.target != nil:
 			if s := p.index.add(l, r.Partition, r.Offset, now); s != nil {
 				entries = append(entries, p.record(SpanPartition(s.Topic, s.Partition, p.partitions), Entry{Kind: KindSpan, Stream: auditline.Unquote(l.stream), Span: s}))
@@ -113,9 +124,18 @@ func (p *Producer) Heartbeat(ctx context.Context, stopped bool) error {
 		if len(p.index.groups) <= maxGroups {
 			e.Groups = p.index.groups
 		}
-		_, err := p.produceOnce(ctx, p.record(HeartbeatPartition(p.partitions), e))
+		var records []*kgo.Record
+		if p.status != nil && time.Since(p.statusCopied) >= StatusEvery { // so readers find it, however long the proxy has been idle
+			records = append(records, p.statusRecord(p.Stream, p.status))
+			p.statusCopied = time.Now()
+		}
+		_, err := p.produceOnce(ctx, append(records, p.record(HeartbeatPartition(p.partitions), e))...)
 		return err
 	})
+}
+
+func (p *Producer) statusRecord(stream string, line []byte) *kgo.Record {
+	return p.record(HeartbeatPartition(p.partitions), Entry{Kind: KindStatus, Stream: stream, Line: line})
 }
 
 // Unavailable reports whether the brokers say that a partition of the log or of its index takes no records now. Unlike the
@@ -276,6 +296,7 @@ func (p *Producer) connect(ctx context.Context) (err error) {
 	}
 	if ids != p.ids || partitions != p.partitions {
 		p.ids, p.partitions, p.announced, p.index = ids, partitions, time.Time{}, newIndexer()
+		p.statusCopied = time.Time{}
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -39,7 +40,7 @@ func (s *searcher) line(text []byte) {
 		switch kind := string(line.ControlKind()); {
 		case limitlog.IsKind(kind):
 			s.addLimit(text)
-		case kind != event.KindDigest:
+		case kind != event.KindDigest && kind != proxystatus.Kind:
 			s.lines = append(s.lines, bytes.Clone(text))
 		}
 		return

@@ -40,7 +40,7 @@ func newAdminServer(ln net.Listener, a *App) *AdminServer {
 	})
 	mux.Handle("GET /metrics", promhttp.HandlerFor(prometheus.GathererFunc(a.gather), promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	open := func(ctx context.Context) source.Source { return source.Follow(ctx, a.logs[0].to.Follow()) }
-	live.New(live.Config{Open: open, About: a.about, Notes: a.notes}).Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)
+	live.New(live.Config{Open: open, About: a.about, Notes: a.notes, Roster: a.roster}).Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)
 	mux.HandleFunc("GET /sinks", onlyLocal(a.serveSinks))
 	a.serveChaos(mux)
 	servePprof(mux)

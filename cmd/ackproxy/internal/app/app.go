@@ -21,6 +21,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/stock"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/liveness"
 	"github.com/ackproxy/ackproxy/internal/rules"
@@ -49,6 +50,11 @@ type App struct {
 	admin    *AdminServer  // nil if admin.listen is none
 	chaos    chaosSwitch   // nil if faults are not allowed
 	Lost     chan struct{} // receives a value when the reader of standard output, an audit sink, is gone
+
+	started   time.Time
+	spools    []proxystatus.Spool
+	pauses    pauseSet
+	endStatus func() // writes the last status line
 
 	watchdog  *liveness.Watchdog
 	stopTimes stopTimes // set by Drain
@@ -102,6 +108,8 @@ func (l *auditLog) Counted(count any) { l.to.Counted(count) }
 // it early.
 func New(ctx context.Context, c config.Config, log zerolog.Logger, o Options) (*App, error) {
 	a := &App{config: c, options: o, log: log, Metrics: newRegistry(), Lost: make(chan struct{}, 1)}
+	a.started = time.Now().UTC().Truncate(time.Microsecond)
+	a.endStatus = func() {}
 	a.watchdog = liveness.New(log, time.Second)
 	a.Metrics.MustRegister(o.Log.droppedMetric(), ephemeralMetric(c.State))
 	a.limits = a.newLimits()
@@ -303,6 +311,7 @@ func (a *App) Start() <-chan error {
 		// Stats takes the journal's lock. Its holder may wait for the disk, but never for a sink.
 		a.watchdog.Watch(fmt.Sprintf("the journal of the log %q cannot write to state.dir %q", l.name, a.config.State.Dir), func() { l.to.Stats() })
 	}
+	a.endStatus = a.stateStatus()
 	ended := make(chan error, 2)
 	a.serving.Go(func() {
 		ctx := liveness.NewContext(context.Background(), a.watchdog)
@@ -376,6 +385,7 @@ func (a *App) Stop(ctx context.Context) error {
 	}
 	defer a.warnIfSlow()()
 	a.flushPolicies(ctx)
+	a.endStatus()
 	closed := make(chan struct{})
 	go func() {
 		defer close(closed)

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/retries"
 	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/policy"
@@ -55,6 +56,7 @@ type opened struct {
 	observer policy.Observer
 	maps     policy.EndpointPolicy
 	pauses   pauseFunc
+	spool    proxystatus.Spool
 }
 
 // pauseFunc is a policy.Member.Health. It may be nil.
@@ -153,11 +155,13 @@ func warnDLQ(p *config.Policy, c *config.Config) error {
 
 // openDLQ opens the dead-letter policy. The policy is also an observer.
 func openDLQ(d dependencies, name string, config []byte) (opened, error) {
-	p, err := dlq.New(retries.NewContext(context.Background(), d.retried), name, config, dlq.Deps{StateDir: d.stateDir, Metrics: d.metrics, Deliveries: true,
+	var spool proxystatus.Spool
+	ctx := proxystatus.AskForSpool(retries.NewContext(context.Background(), d.retried), &spool)
+	p, err := dlq.New(ctx, name, config, dlq.Deps{StateDir: d.stateDir, Metrics: d.metrics, Deliveries: true,
 		Upstream: d.upstream, Limits: d.limits, DeadLettered: d.deadLettered, Ephemeral: d.ephemeral,
 		Notify: func(text string) { d.log.Warn().Str("policy", name).Msg(text) }})
 	if err != nil {
 		return opened{}, err
 	}
-	return opened{policy: p, filter: p, observer: p}, nil
+	return opened{policy: p, filter: p, observer: p, spool: spool}, nil
 }

@@ -33,6 +33,7 @@ func (a *App) downPolicy() string {
 
 // auditLimit writes a line about a limit on fetches. The members come last, so that their names cannot take the room of the rest.
 func (a *App) auditLimit(kind string, c *event.Control) {
+	a.pauses.note(c)
 	fields := []audit.Field{{Name: "reason", Value: c.Reason}, {Name: "from", Value: c.From}}
 	if !c.To.IsZero() {
 		fields = append(fields, audit.Field{Name: "to", Value: c.To})

@@ -86,6 +86,9 @@ func (a *App) startPolicies(ctx context.Context) (all policies, err error) {
 			members = append(members, m)
 			a.deciders = append(a.deciders, decider{p.Name, o.pauses})
 		}
+		if o.spool != nil {
+			a.spools = append(a.spools, o.spool)
+		}
 		if o.observer != nil {
 			all.observers = append(all.observers, o.observer)
 		}

@@ -39,7 +39,7 @@ func (a *App) startStock(ctx context.Context, p config.Policy) (opened, error) {
 	a.letters = append(a.letters, remote)
 	needed := OnFailure(p) != config.OnFailureForward
 	pauses := func() bool { return needed && client.Ready() != nil }
-	return opened{policy: remote, filter: remote, observer: remote, pauses: pauses}, nil
+	return opened{policy: remote, filter: remote, observer: remote, pauses: pauses, spool: remote.Spool}, nil
 }
 
 // gather returns the metrics of the proxy and of its stock plugins.
@@ -137,6 +137,7 @@ func serveDLQ(sent []byte) (policy.Policy, error) {
 		return nil, err
 	}
 	server.Letters = o.policy.(*dlq.Policy)
+	server.Spool = o.spool
 	server.Metrics = a.Metrics
 	return servedLetters{server.Letters, server}, server.Start()
 }

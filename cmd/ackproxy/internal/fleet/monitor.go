@@ -41,6 +41,8 @@ type monitor struct {
 	swept  time.Time
 	beats  bool // a heartbeat of any proxy was seen, so the index can be read
 
+	proxies fleetRoster
+
 	reported time.Time // when the status was set
 	impaired time.Time // when the follower last could not read all of the topic
 }
@@ -110,8 +112,11 @@ func (m *monitor) isGone(stream string, heard time.Time) bool {
 
 // isSilence reports whether a later heartbeat should have been read by now. After an outage of the topic, proxies need time to return.
 func (m *monitor) isSilence(heard time.Time) bool {
-	listened := m.currentStatus().Complete() && m.reported.Sub(m.impaired) > audittopic.SilentAfter
-	return listened && m.reported.Add(m.skew).Sub(heard) > audittopic.SilentAfter
+	return m.hasListened() && m.reported.Add(m.skew).Sub(heard) > audittopic.SilentAfter
+}
+
+func (m *monitor) hasListened() bool {
+	return m.currentStatus().Complete() && m.reported.Sub(m.impaired) > audittopic.SilentAfter
 }
 
 func (m *monitor) currentStatus() kafkalog.Status {
@@ -153,6 +158,7 @@ func (m *monitor) setStatus(s kafkalog.Status) {
 	m.swept = time.Now()
 	old := m.now().Add(-forgetAfter)
 	maps.DeleteFunc(m.runs, func(_ string, r *run) bool { return r.heard.Before(old) })
+	m.proxies.runs.Forget(old)
 	for p := range m.held {
 		m.release(p, 0, 1<<63-1, func(h holder) bool { return h.run.heard.Before(old) })
 	}
@@ -162,6 +168,9 @@ func (m *monitor) event(e *story.Event) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.lines++
+	if e.Control != nil { // these name the release of a proxy that states no status
+		m.proxies.runs.AddLine(e.Line)
+	}
 	p := partition{e.Target.Group, e.Target.TopicID, e.Target.Partition}
 	own := func(h holder) bool { return h.run == m.runs[e.Stream.ID] }
 	switch {

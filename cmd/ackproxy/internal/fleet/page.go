@@ -73,7 +73,8 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 	p.live = live.New(live.Config{
 		Open: func(ctx context.Context) source.Source {
 			return topic.Follow(ctx, kafkalog.FollowOptions{
-				Backlog: pageBacklog, Exclude: p.groups.excludesLine, Wait: true, Warn: warn, Heartbeat: p.monitor.heartbeat, Status: p.monitor.setStatus,
+				Backlog: pageBacklog, Exclude: p.groups.excludesLine, Wait: true, Warn: warn,
+				Heartbeat: p.monitor.entry, ProxyStatus: p.monitor.entry, Status: p.monitor.setStatus,
 			})
 		},
 		Events: func(ctx context.Context) source.Source {
@@ -82,7 +83,7 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 		Stories: func(ctx context.Context, record source.Record, group string) ([]*story.Story, error) {
 			return Stories(ctx, topic, record, group, quiet)
 		},
-		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event,
+		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event, Roster: p.monitor.roster,
 		ProxyGone: p.monitor.isGone, Brokers: p.lag.latest.Load, Connected: func() bool { return p.monitor.summary().Complete() },
 		Sink: sinkPrefix, Lacks: func() []coverage.Gap { return p.monitor.summary().lacks },
 	})

@@ -45,6 +45,7 @@ func loopback(address string) bool {
 func (l *Live) Routes(mux *http.ServeMux, anywhere bool) {
 	for path, handler := range map[string]http.HandlerFunc{
 		"GET /events": l.limited(l.events), "GET /explain": l.limited(l.explain), "GET /live": l.ServeHTTP, "GET /": Files().ServeHTTP,
+		"GET /status": l.status,
 	} {
 		if !anywhere {
 			handler = Local(handler)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
@@ -37,6 +38,8 @@ type Config struct {
 	About func() About
 	// Notes returns more problems. It is called once a second while somebody watches, and may be nil.
 	Notes func() []Note
+	// Roster returns the proxies. It is called like Notes, and may be nil.
+	Roster func() roster.Roster
 	// Stories finds the stories of a record for /explain. If it is nil, the backlog of Open is searched.
 	Stories func(ctx context.Context, record source.Record, group string) ([]*story.Story, error)
 	// Sink names the sink that Open reads, as in story.Log. It is empty for the proxy's own memory.

@@ -202,6 +202,7 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 	for name, part := range map[string]any{
 		"proxy": cfg.About(), "windows": rows, "groups": groups, "checks": checksFor(topics, groups, v.filter), "series": m.analysis.seriesOf(v.groupOfSeries(m)),
 		"triage": append([]triage.Group{}, m.analysis.troubled...), "attention": append([]Note{}, notes...), "rates": m.ratesView(chosen, now),
+		"proxies": cfg.proxiesView(v.group),
 	} {
 		if err := v.part(parts, name, part); err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -72,8 +73,13 @@ type remark struct {
 
 func (t *told) add(s term.Style, text string) { t.rest = append(t.rest, remark{s, text}) }
 
+// IsRoutine reports whether an event is for programs, and tells a person who follows the log nothing.
+func IsRoutine(e *story.Event) bool {
+	return e.Control != nil && (e.Control.Kind == event.KindDigest || e.Control.Kind == proxystatus.Kind)
+}
+
 func (w *eventWriter) event(e *story.Event) {
-	if e.Control != nil && e.Control.Kind == event.KindDigest {
+	if IsRoutine(e) {
 		return
 	}
 	if e.Requests != nil && e.Requests.ErrorCode == 0 && !w.EmptyFetches {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/dlq"
@@ -87,9 +88,20 @@ func (l RemoteLetters) Waiting() (bytes int64, age time.Duration, refused int) {
 	return s.SpoolBytes, s.SpoolAge, s.Refused
 }
 
+// Spool is a proxystatus.Spool. While the plugin is down, it has the last numbers.
+func (l RemoteLetters) Spool() proxystatus.Letters {
+	last := l.status.Load().Spool
+	if last == nil {
+		return proxystatus.Letters{Policy: l.Name(), Unknown: true}
+	}
+	letters := *last
+	letters.Unknown = letters.Unknown || l.Ready() != nil
+	return letters
+}
+
 // Flush implements Letters. If the process ends meanwhile, the next one continues.
 func (l RemoteLetters) Flush(ctx context.Context) {
-	flush := func() error { return errors.Join(l.exchange(), l.call("Flush", struct{}{}, nil)) }
+	flush := func() error { return errors.Join(l.exchange(), l.call("Flush", struct{}{}, nil), l.exchange()) }
 	for within(ctx, flush) != nil && ctx.Err() == nil && slices.Contains(dlq.Spools(l.StateDir), l.Name()) {
 		time.Sleep(syncEvery)
 	}

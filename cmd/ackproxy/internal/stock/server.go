@@ -11,6 +11,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/dlq"
@@ -18,8 +19,9 @@ import (
 
 // Server is the plugin's end. Set the fields before Start. The methods with two arguments are for net/rpc.
 type Server struct {
-	Log     Log         // nil unless the plugin is audit
-	Letters *dlq.Policy // nil unless the plugin is dlq
+	Log     Log               // nil unless the plugin is audit
+	Letters *dlq.Policy       // nil unless the plugin is dlq
+	Spool   proxystatus.Spool // of Letters
 	Limits  *policy.DeliveryLimits
 	Metrics prometheus.Gatherer
 
@@ -89,6 +91,7 @@ func (s *Server) Sync(u Update, status *Status) error {
 	}
 	if s.Letters != nil && s.stopping.Err() == nil {
 		status.SpoolBytes, status.SpoolAge, status.Refused = s.Letters.Waiting()
+		status.Spool = new(s.Spool())
 		status.Limits = map[string]int{}
 		for group := range u.Limits {
 			if limit, known := s.Letters.DeliveryLimit(group); known {

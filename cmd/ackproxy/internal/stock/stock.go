@@ -10,6 +10,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
@@ -61,6 +62,7 @@ type Status struct {
 	SpoolBytes int64
 	SpoolAge   time.Duration
 	Refused    int
+	Spool      *proxystatus.Letters // nil unless the plugin is dlq, and is not stopping
 }
 
 // pipes is one end of the connection.

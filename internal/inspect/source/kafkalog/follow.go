@@ -43,6 +43,8 @@ type FollowOptions struct {
 	Warn  source.Warn
 	// Heartbeat, if set, gets the heartbeats of the index, with the time at which they were stored.
 	Heartbeat func(e audittopic.Entry, stored time.Time)
+	// ProxyStatus, if set beside Heartbeat, gets the copies of status lines in the same way.
+	ProxyStatus func(e audittopic.Entry, stored time.Time)
 	// Status, if set, gets the state of the follower about once a second, or more often.
 	Status func(Status)
 }
@@ -252,8 +254,11 @@ func (f *follower) poll(ctx context.Context) (err error) {
 
 func (f *follower) heartbeat(r *kgo.Record) {
 	f.newest = later(f.newest, r.Timestamp)
-	if e := f.entry(r); e.Kind == audittopic.KindHeartbeat && f.Heartbeat != nil {
+	switch e := f.entry(r); {
+	case e.Kind == audittopic.KindHeartbeat && f.Heartbeat != nil:
 		f.Heartbeat(e, r.Timestamp)
+	case e.Kind == audittopic.KindStatus && f.ProxyStatus != nil:
+		f.ProxyStatus(e, r.Timestamp)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
@@ -114,7 +115,7 @@ func (f *eventFilter) choosesLine(line []byte, hold bool) (bool, error) {
 
 // chooses reports whether an event matches, apart from its topic. Offset and type must match the same range.
 func (f *eventFilter) chooses(e *story.Event) bool {
-	if e.Control != nil && e.Control.Kind == event.KindDigest && f.kind != event.TypeControl {
+	if render.IsRoutine(e) && f.kind != event.TypeControl {
 		return false
 	}
 	if e.Requests != nil && e.Requests.ErrorCode == 0 && f.kind != "requests" {

@@ -1,0 +1,84 @@
+package app
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// status describes the proxy as it is now.
+func (a *App) status() *proxystatus.Status {
+	s := &proxystatus.Status{
+		Started: a.started, Policies: []string{}, Rules: []proxystatus.RuleSet{}, Paused: a.pauses.list(),
+		PluginsDown: []string{}, Letters: []proxystatus.Letters{},
+	}
+	for _, p := range a.config.Policies {
+		s.Policies = append(s.Policies, p.Name)
+	}
+	for _, p := range a.rules {
+		s.Rules = append(s.Rules, p.Status())
+	}
+	for _, p := range a.plugins {
+		if p.Ready() != nil {
+			s.PluginsDown = append(s.PluginsDown, p.Name())
+		}
+	}
+	for _, spool := range a.spools {
+		s.Letters = append(s.Letters, spool())
+	}
+	return s
+}
+
+// roster has this proxy alone, for its admin port.
+func (a *App) roster() roster.Roster {
+	return roster.OfItself(a.instance(), buildinfo.ReadVersion().Version, a.status(), time.Now())
+}
+
+// pauseSet has the pauses in force, as the proxy reports them to the audit log. It is safe for concurrent use.
+type pauseSet struct {
+	mu  sync.Mutex
+	all map[pausePeriod]proxystatus.Pause
+}
+
+// pausePeriod keeps a pause apart from the one that replaces it, which may begin before the first has ended.
+type pausePeriod struct {
+	limitlog.Terms
+	from time.Time
+}
+
+// note takes each report about a limit.
+func (s *pauseSet) note(c *event.Control) {
+	if !limitlog.IsLasting(c) || !c.Limit.Pause || c.Limit.DryRun {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	period := pausePeriod{limitlog.TermsOf(c), c.From}
+	if c.Kind == event.KindLimitEnded {
+		delete(s.all, period)
+		return
+	}
+	if s.all == nil {
+		s.all = map[pausePeriod]proxystatus.Pause{}
+	}
+	l := c.Limit
+	s.all[period] = proxystatus.Pause{Group: l.Group, Reason: c.Reason, Policy: l.Policy, Rule: l.Rule, AllMembers: l.AllMembers}
+}
+
+func (s *pauseSet) list() []proxystatus.Pause {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := slices.AppendSeq([]proxystatus.Pause{}, maps.Values(s.all))
+	slices.SortFunc(all, func(a, b proxystatus.Pause) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Policy, b.Policy), cmp.Compare(a.Rule, b.Rule))
+	})
+	return slices.Compact(all)
+}

@@ -1,0 +1,111 @@
+package app
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/contexts"
+	"github.com/ackproxy/ackproxy/policy/audit"
+)
+
+const (
+	statusLook = time.Second
+	// After statusBurst lines, a status that keeps changing gets one each statusGap. Clients can cause changes.
+	statusBurst = 10
+	statusGap   = 10 * time.Second
+	// statusCounts is the least time between two lines that differ only in their numbers of letters.
+	statusCounts = 30 * time.Second
+	// statusRepeat is how often a log that grows gets the line again, because older files are rotated away. An idle log gets
+	// none: readers take its last line for the end of the traffic.
+	statusRepeat = 5 * time.Minute
+)
+
+// logProgress counts the lines of the audit logs, and the events that they have lost.
+type logProgress struct{ lines, lost uint64 }
+
+// statusSchedule decides when the status needs a line.
+type statusSchedule struct {
+	limit    *rate.Limiter
+	stated   *proxystatus.Status
+	statedAt time.Time
+	lost     uint64 // by then
+	lines    uint64 // at the last look
+}
+
+func newStatusSchedule() *statusSchedule {
+	return &statusSchedule{limit: rate.NewLimiter(rate.Every(statusGap), statusBurst)}
+}
+
+// due reports whether to write a line now, and assumes that the caller does.
+func (s *statusSchedule) due(status *proxystatus.Status, log logProgress, now time.Time) bool {
+	grows := log.lines != s.lines
+	s.lines = log.lines
+	age := now.Sub(s.statedAt)
+	switch {
+	case s.stated == nil || !status.Resembles(s.stated):
+	case age >= statusCounts && !status.Equal(s.stated):
+	case age >= statusCounts && log.lost != s.lost: // the last line may be among the lost
+	case age >= statusRepeat && grows:
+	default:
+		return false
+	}
+	if !s.limit.AllowN(now, 1) {
+		return false
+	}
+	s.stated = status
+	s.statedAt = now
+	s.lost = log.lost
+	return true
+}
+
+// stateStatus writes the status to the audit logs, now and whenever it is due. The function that it returns writes the last line.
+func (a *App) stateStatus() (end func()) {
+	schedule := newStatusSchedule()
+	look := func() {
+		if status := a.fittingStatus(); schedule.due(status, a.logProgress(), time.Now()) {
+			a.auditStatus(status)
+		}
+	}
+	look()
+	ctx, cancel := context.WithCancel(context.Background())
+	var looking sync.WaitGroup
+	looking.Go(func() {
+		for contexts.Sleep(ctx, statusLook) == nil {
+			look()
+		}
+	})
+	return sync.OnceFunc(func() {
+		cancel()
+		looking.Wait()
+		last := a.fittingStatus()
+		last.Stopping = true
+		if len(last.Letters) > 0 { // nothing else outlasts the run
+			a.auditStatus(last)
+		}
+	})
+}
+
+func (a *App) fittingStatus() *proxystatus.Status {
+	status := a.status()
+	status.Fit()
+	return status
+}
+
+func (a *App) logProgress() (p logProgress) {
+	for _, l := range a.logs {
+		stats := l.to.Stats()
+		p.lines += stats.HeadSeq
+		p.lost += stats.Dropped
+	}
+	return p
+}
+
+func (a *App) auditStatus(status *proxystatus.Status) {
+	for _, l := range a.allLogs {
+		l.Control(proxystatus.Kind, audit.Field{Name: proxystatus.Kind, Value: status})
+	}
+}

@@ -1,0 +1,92 @@
+// Package status is the command "ackproxy status".
+package status
+
+import (
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+)
+
+// New returns the command.
+func New() *cobra.Command {
+	var format cli.OutputFormat
+	var admin string
+	var since cli.Since
+	cmd := &cobra.Command{
+		Use:   "status [FILE...]",
+		Short: "Show each proxy with its rules, pauses, plugins and spool",
+		Long: `Print a row for each proxy: its release, its last sign of life, its rules in force with their
+checksum and whether they are stale, paused groups, plugins that are down, and dead letters that
+wait in its spool or were refused. Keys and header values of rules are never shown.
+
+A ! marks what needs a look, and a proxy whose release, rules or policies differ from those of its
+peers. Peers serve a common share group. What a proxy has not stated is "unknown", as for a silent
+proxy or an older release.
+
+Without a log, status asks the admin port on this machine: that of a proxy, or of "ackproxy live".
+With FILE, - or piped input, it reads audit lines, which do not show whether a proxy still runs.
+
+` + cli.FromHelp + `
+
+Exit status:
+  0  the rows were printed, with or without a !
+  1  nothing could be read, or no proxy was found
+  2  the command line is wrong`,
+		Example: `  ackproxy status
+  ackproxy status --from kafka://localhost:9092/ackproxy.audit
+  ackproxy status --from kafka:ackproxy.audit -c reader.yaml --since 1d -o json
+  ackproxy status /var/log/ackproxy/audit.jsonl*`,
+	}
+	cmd.Flags().Var(&since, "since", "show the proxies with a sign of life from this age or time on (default: the last hour of the log)")
+	cli.AddAdminFlag(cmd, &admin)
+	from := cli.AddFromFlags(cmd)
+	format.Flag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		in := cli.LogInput{Files: args, Admin: admin}
+		inTopic, err := from.Given(cmd, in)
+		if err != nil {
+			return err
+		}
+		asksPort := !inTopic && len(args) == 0 && !in.Stdin(cmd)
+		switch {
+		case !inTopic && cmd.Flags().Changed("config"):
+			return cli.Misused("-c has the credentials for --from, which is missing (write --from kafka:TOPIC)")
+		case asksPort && !since.Time.IsZero():
+			return cli.Misused("--since needs --from or files: an admin port tells the present")
+		case since.Time.After(time.Now()):
+			return cli.Misused("--since is in the future (write an age such as 90m)")
+		}
+		var found roster.Roster
+		switch {
+		case inTopic:
+			found, err = readTopic(cmd, from, since.Time)
+		case asksPort:
+			found, err = askPort(cmd, in)
+		default:
+			found, err = readLines(cmd, in, since.Time)
+		}
+		if err != nil {
+			return err
+		}
+		return show(cmd, &found, format)
+	}
+	return cmd
+}
+
+func show(cmd *cobra.Command, found *roster.Roster, format cli.OutputFormat) error {
+	if format == cli.FormatJSON {
+		if err := cli.WriteJSON(cmd.OutOrStdout(), found); err != nil {
+			return err
+		}
+	} else {
+		printRoster(cmd.OutOrStdout(), found)
+	}
+	if len(found.Proxies) == 0 {
+		return cli.Failed(errors.New("no proxy was found (check the name of the log, or look further back with --since)"))
+	}
+	return nil
+}

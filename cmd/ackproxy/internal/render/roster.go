@@ -1,0 +1,265 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+)
+
+const (
+	notKnown = "unknown"
+	// namesInCell is how many names a cell has. The JSON has all.
+	namesInCell    = 3
+	checksumDigits = 8
+)
+
+// RosterColumns names the cells of a RosterRow.
+var RosterColumns = []string{"proxy", "release", "state", "last seen", "rules", "paused", "plugins down", "letters"}
+
+// Cell is a cell of a table.
+type Cell struct {
+	Text   string `json:"text"`
+	Marked bool   `json:"marked,omitempty"` // it needs a look
+}
+
+// RosterRow is a proxy in words, for a terminal and for the page.
+type RosterRow struct {
+	Cells   []Cell   `json:"cells"`
+	Remarks []string `json:"remarks,omitempty"`
+}
+
+// RosterRows returns a row for each proxy. The first cell is marked if any other is.
+func RosterRows(r *roster.Roster) []RosterRow {
+	named := map[string]int{}
+	for _, p := range r.Proxies {
+		named[p.Name]++
+	}
+	rows := []RosterRow{}
+	for i := range r.Proxies {
+		p := &r.Proxies[i]
+		name := p.Name
+		if named[name] > 1 {
+			name = p.Stream
+		}
+		rows = append(rows, rosterRow(p, name, r.Time))
+	}
+	return rows
+}
+
+func rosterRow(p *roster.Proxy, name string, now time.Time) RosterRow {
+	has := func(concerns ...roster.Concern) bool {
+		return slices.ContainsFunc(p.Concerns, func(c roster.Concern) bool { return slices.Contains(concerns, c) })
+	}
+	differs := func(in roster.Aspect) bool {
+		return slices.ContainsFunc(p.Differs, func(d roster.Difference) bool { return d.In == in })
+	}
+	rules, paused, plugins, letters := notKnown, notKnown, notKnown, notKnown
+	if s := p.Status; s != nil {
+		rules = rulesText(s.Rules)
+		paused = pausesText(s)
+		plugins = someNames(visible(s.PluginsDown), 0)
+		letters = lettersText(s.Letters, now)
+	}
+	if p.State == roster.Stopped {
+		rules, paused, plugins = "-", "-", "-"
+	}
+	if left, known := p.LeftLetters(); known {
+		letters = lettersText(left, now)
+	}
+	return RosterRow{Remarks: rosterRemarks(p, now), Cells: []Cell{
+		{term.Visible(name), p.NeedsLook()},
+		{term.Visible(cmp.Or(p.Release, notKnown)), differs(roster.Release)},
+		{stateText(p), has(roster.NotHeard, roster.WasKilled)},
+		{roughAge(now.Sub(p.LastSeen)) + " ago", has(roster.NotHeard)},
+		{rules, has(roster.RulesStale) || differs(roster.Rules)},
+		{paused, has(roster.GroupsPaused)},
+		{plugins, has(roster.PluginsDown)},
+		{letters, has(roster.LettersWait, roster.LettersRefused, roster.LettersUnknown)},
+	}}
+}
+
+func stateText(p *roster.Proxy) string {
+	text := term.Visible(words(string(p.State)))
+	if p.Restarts > 0 {
+		text += ", " + counted(p.Restarts, "restart", "restarts")
+	}
+	return text
+}
+
+func rulesText(sets []proxystatus.RuleSet) string {
+	var parts []string
+	for _, set := range sets {
+		var names []string
+		for _, r := range set.InForce {
+			name := term.Visible(r.Name)
+			if r.DryRun {
+				name += " (dry run)"
+			}
+			names = append(names, name)
+		}
+		text := checksum(set.SHA256)
+		if set.Stale {
+			text += " STALE"
+		}
+		parts = append(parts, text+": "+someNames(names, set.Omitted))
+	}
+	return cmp.Or(strings.Join(parts, "; "), "none")
+}
+
+func checksum(sum string) string { return term.Visible(sum[:min(len(sum), checksumDigits)]) }
+
+func pausesText(s *proxystatus.Status) string {
+	var names []string
+	for _, p := range s.Paused {
+		cause := "policy " + term.Visible(p.Policy)
+		if p.Rule != "" {
+			cause = "rule " + term.Visible(p.Rule)
+		}
+		if !p.AllMembers {
+			cause += ", some members"
+		}
+		names = append(names, term.Visible(p.Group)+" ("+cause+")")
+	}
+	return someNames(names, s.PausedOmitted)
+}
+
+func lettersText(spools []proxystatus.Letters, now time.Time) string {
+	var sum proxystatus.Letters
+	var longest time.Duration
+	for _, l := range spools {
+		sum.Unknown = sum.Unknown || l.Unknown
+		sum.Waiting += l.Waiting
+		sum.Refused += l.Refused
+		if !l.Oldest.IsZero() {
+			longest = max(longest, now.Sub(l.Oldest))
+		}
+	}
+	var parts []string
+	if sum.Waiting > 0 {
+		parts = append(parts, fmt.Sprintf("%d waiting (%s)", sum.Waiting, roughAge(longest)))
+	}
+	if sum.Refused > 0 {
+		parts = append(parts, fmt.Sprintf("%d refused", sum.Refused))
+	}
+	if sum.Unknown {
+		parts = append(parts, notKnown)
+	}
+	return cmp.Or(strings.Join(parts, ", "), "none")
+}
+
+// rosterRemarks says what the cells of a row cannot.
+func rosterRemarks(p *roster.Proxy, now time.Time) (remarks []string) {
+	for _, d := range p.Differs {
+		remarks = append(remarks, fmt.Sprintf("differs in its %s: it has %s, and %d of %s %s %s", term.Visible(string(d.In)),
+			aspectText(d.In, d.Own), d.Having, counted(d.Peers, "peer", "peers"), oneOrMany(d.Having, "has", "have"), aspectText(d.In, d.Theirs)))
+	}
+	for _, c := range p.Concerns {
+		if text := concernText(c, p); text != "" {
+			remarks = append(remarks, text)
+		}
+	}
+	switch s := p.LastStatus; {
+	case p.State == roster.Stopped:
+	case s != nil:
+		remarks = append(remarks, fmt.Sprintf("had last stated: rules %s; paused %s; plugins down %s; letters %s",
+			rulesText(s.Rules), pausesText(s), someNames(visible(s.PluginsDown), 0), lettersText(s.Letters, now)))
+	case p.Status == nil:
+		remarks = append(remarks, "has no status in what was read; releases before 0.8.0 state none")
+	}
+	return remarks
+}
+
+var unheard = map[roster.State]string{
+	roster.Silent:  "is gone, or cannot reach the audit topic",
+	roster.Killed:  "has ended without a stop",
+	roster.Unknown: "has no recent heartbeat in what could be read",
+}
+
+func concernText(c roster.Concern, p *roster.Proxy) string {
+	switch {
+	case c == roster.NotHeard:
+		return unheard[p.State]
+	case c == roster.WasKilled:
+		return "has had " + counted(p.Kills, "run", "runs") + " that ended without a stop"
+	case c == roster.RulesStale:
+		return "cannot use its file of rules, and keeps earlier ones; its log has the reason"
+	case c == roster.LettersUnknown:
+		return "cannot use a spool, or the plugin that has it is down"
+	case p.State == roster.Stopped && c == roster.LettersWait:
+		return "has stopped while letters waited; they are lost if its disk is gone"
+	case p.State == roster.Stopped && c == roster.LettersRefused:
+		return "has stopped with refused letters; unless a last attempt has delivered them, they are lost if its disk is gone"
+	}
+	return ""
+}
+
+func aspectText(in roster.Aspect, value []string) string {
+	names := visible(value)
+	for i := range names {
+		if in == roster.Rules {
+			names[i] = checksum(value[i])
+		}
+	}
+	return cmp.Or(strings.Join(names, ", "), "none")
+}
+
+// RosterScope says what a roster does not show.
+func RosterScope(r *roster.Roster) (sentences []string) {
+	switch r.Basis {
+	case roster.FromHeartbeats:
+		sentences = append(sentences, fmt.Sprintf("A proxy that has not reached the audit topic in the last %s has no row.", roughAge(r.Time.Sub(r.Since))))
+	case roster.FromLines:
+		sentences = append(sentences, "Lines do not show whether a proxy still runs: each row is as of its last line.")
+	}
+	for _, text := range r.Unread {
+		sentences = append(sentences, "Not read: "+term.Visible(text)+".")
+	}
+	return sentences
+}
+
+func visible(names []string) (safe []string) {
+	for _, name := range names {
+		safe = append(safe, term.Visible(name))
+	}
+	return safe
+}
+
+// someNames lists the first names, and counts the others with those that the list lacks.
+func someNames(names []string, omitted int) string {
+	shown := names[:min(len(names), namesInCell)]
+	text := strings.Join(shown, ", ")
+	switch more := len(names) - len(shown) + omitted; {
+	case more > 0 && text == "":
+		return fmt.Sprintf("%d without room for a name", more)
+	case more > 0:
+		return fmt.Sprintf("%s and %d more", text, more)
+	}
+	return cmp.Or(text, "none")
+}
+
+func oneOrMany(n int, one, many string) string {
+	if n == 1 {
+		return one
+	}
+	return many
+}
+
+func counted(n int, one, many string) string { return fmt.Sprint(n, " ", oneOrMany(n, one, many)) }
+
+func roughAge(d time.Duration) string {
+	switch {
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%d s", max(int(d.Seconds()), 0))
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%d min", int(d.Minutes()))
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%d h", int(d.Hours()))
+	}
+	return fmt.Sprintf("%d days", int(d.Hours())/24)
+}

@@ -1,0 +1,139 @@
+package roster
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Aspect is something in which peers should be alike.
+type Aspect string
+
+// The aspects.
+const (
+	Release  Aspect = "release"
+	Rules    Aspect = "rules" // their checksums
+	Policies Aspect = "policies"
+)
+
+// Difference says that a proxy does not have what most of its peers have. If no value is the most common, all differ.
+type Difference struct {
+	In     Aspect   `json:"in"`
+	Own    []string `json:"own"`
+	Theirs []string `json:"theirs"` // the most common of the other values
+	Having int      `json:"having"` // peers that have it
+	Peers  int      `json:"peers"`  // for which this aspect is known
+}
+
+// valueOf returns an aspect of a proxy, and whether it is known.
+func (a Aspect) valueOf(p *Proxy) (value []string, known bool) {
+	switch {
+	case a == Release:
+		return []string{p.Release}, p.Release != ""
+	case p.Status == nil:
+		return nil, false
+	case a == Policies:
+		return append([]string{}, p.Status.Policies...), true
+	}
+	value = []string{}
+	for _, set := range p.Status.Rules {
+		value = append(value, set.SHA256)
+	}
+	return value, true
+}
+
+// podName matches what Kubernetes appends to the name of a workload, and the number of a host. Its random parts have no vowels.
+var podName = regexp.MustCompile(`^(.+?)(?:(?:-[b-df-hj-np-tv-xz0-9]{6,10})?-[b-df-hj-np-tv-xz0-9]{5}|-\d+)$`)
+
+// workloadOf returns what a name has in common with those of its replicas, or "" if it does not look like a replica's.
+func workloadOf(name string) string {
+	if parts := podName.FindStringSubmatch(name); parts != nil {
+		return parts[1]
+	}
+	return ""
+}
+
+// cohort is the proxies that have the same peers. A large fleet has few cohorts, so these are compared, and not all pairs.
+type cohort struct {
+	workload string
+	groups   []string
+	members  []*Proxy
+}
+
+// isPeerOf reports whether two cohorts serve a common group. Applications may differ on purpose, so nothing else makes
+// proxies peers, unless one has not served any group yet. Then only the names are left.
+func (c *cohort) isPeerOf(other *cohort) bool {
+	if len(c.groups) == 0 || len(other.groups) == 0 {
+		return c.workload == other.workload
+	}
+	return slices.ContainsFunc(c.groups, func(group string) bool { return slices.Contains(other.groups, group) })
+}
+
+// comparePeers finds the differences among the proxies that run, or may run.
+func comparePeers(all []Proxy) {
+	cohorts := map[string]*cohort{}
+	for i := range all {
+		p := &all[i]
+		if p.State != Running && p.State != NoEnd {
+			continue
+		}
+		workload := workloadOf(p.Name)
+		key := fmt.Sprintf("%q %q", workload, p.Groups)
+		if cohorts[key] == nil {
+			cohorts[key] = &cohort{workload: workload, groups: p.Groups}
+		}
+		cohorts[key].members = append(cohorts[key].members, p)
+	}
+	for _, c := range cohorts {
+		var peers []*Proxy
+		for _, other := range cohorts {
+			if c.isPeerOf(other) {
+				peers = append(peers, other.members...)
+			}
+		}
+		for _, aspect := range []Aspect{Release, Rules, Policies} {
+			aspect.compare(c.members, peers)
+		}
+	}
+}
+
+// variant is one value of an aspect.
+type variant struct {
+	key     string
+	value   []string
+	proxies int
+}
+
+func keyOf(value []string) string { return strings.Join(value, "\x00") }
+
+// compare notes the differences of some proxies from their peers, which include themselves.
+func (a Aspect) compare(proxies, peers []*Proxy) {
+	variants := map[string]variant{}
+	total := 0
+	for _, p := range peers {
+		if value, known := a.valueOf(p); known {
+			key := keyOf(value)
+			variants[key] = variant{key, value, variants[key].proxies + 1}
+			total++
+		}
+	}
+	if len(variants) < 2 {
+		return
+	}
+	common := slices.SortedFunc(maps.Values(variants), func(a, b variant) int {
+		return cmp.Or(cmp.Compare(b.proxies, a.proxies), cmp.Compare(a.key, b.key))
+	})
+	for _, p := range proxies {
+		own, known := a.valueOf(p)
+		other := common[0]
+		if other.key == keyOf(own) {
+			other = common[1]
+		}
+		if known && other.proxies >= variants[keyOf(own)].proxies {
+			p.Differs = append(p.Differs, Difference{In: a, Own: own, Theirs: other.value, Having: other.proxies, Peers: total - 1})
+		}
+	}
+}

@@ -1,0 +1,233 @@
+// Package roster is the one model of which proxies there are, and in what condition: for "ackproxy status" and the live
+// page. Runs collects what the proxies have stated, and a Roster has a row for each.
+package roster
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+)
+
+// Remembered is how long a proxy without a sign of life keeps its row, by default.
+const Remembered = time.Hour
+
+// State says whether a proxy runs.
+type State string
+
+// The states.
+const (
+	Running State = "running" // it answers, or its heartbeat says that all its lines are in the topic
+	Silent  State = "silent"  // it is gone, or cannot reach the topic
+	Stopped State = "stopped"
+	Killed  State = "killed"        // a later run has found its log cut off
+	NoEnd   State = "no_end_logged" // lines alone do not show more
+	Unknown State = "unknown"       // its heartbeats cannot be read now
+)
+
+// Basis says what a roster was made from.
+type Basis string
+
+// The bases.
+const (
+	FromProxy      Basis = "proxy"
+	FromHeartbeats Basis = "heartbeats"
+	FromLines      Basis = "lines"
+)
+
+// Concern is a reason to look at a proxy.
+type Concern string
+
+// The concerns, besides differences.
+const (
+	NotHeard       Concern = "not_heard" // it is silent, killed or unknown
+	RulesStale     Concern = "rules_stale"
+	GroupsPaused   Concern = "groups_paused"
+	PluginsDown    Concern = "plugins_down"
+	LettersWait    Concern = "letters_wait"
+	LettersRefused Concern = "letters_refused"
+	LettersUnknown Concern = "letters_unknown"
+	WasKilled      Concern = "was_killed" // an earlier run was
+)
+
+// Roster has a row for each proxy. Those that need a look come first, and those that have stopped last.
+type Roster struct {
+	Time    time.Time `json:"time"`
+	Basis   Basis     `json:"basis"`
+	Since   time.Time `json:"since,omitzero"` // proxies without a later sign of life are left out
+	Proxies []Proxy   `json:"proxies"`
+	Unread  []string  `json:"unread,omitempty"` // what could not be read, so that proxies may be missing
+}
+
+// Proxy is the latest run of a proxy.
+type Proxy struct {
+	Name     string    `json:"name"`
+	Stream   string    `json:"stream,omitempty"`
+	Release  string    `json:"release,omitempty"`
+	State    State     `json:"state"`
+	LastSeen time.Time `json:"last_seen"`
+	Groups   []string  `json:"groups,omitempty"` // that it is known to serve
+
+	Restarts int `json:"restarts"` // earlier runs with a sign of life in the period
+	Kills    int `json:"kills"`    // those of them that were killed
+
+	// Status is nil if it is not known. LastStatus then has what the proxy has stated last, if anything.
+	Status     *proxystatus.Status `json:"status"`
+	LastStatus *proxystatus.Status `json:"last_status,omitempty"`
+	StatedAt   time.Time           `json:"stated_at,omitzero"`
+
+	Concerns []Concern    `json:"concerns"`
+	Differs  []Difference `json:"differs"`
+
+	began time.Time
+}
+
+// NeedsLook reports whether the proxy has a concern, or differs from its peers.
+func (p *Proxy) NeedsLook() bool { return len(p.Concerns) > 0 || len(p.Differs) > 0 }
+
+// LeftLetters returns what the spools had when the proxy stopped, and whether that is known.
+func (p *Proxy) LeftLetters() (letters []proxystatus.Letters, known bool) {
+	s := p.LastStatus
+	if p.State != Stopped || s == nil || len(s.Letters) > 0 && !s.Stopping {
+		return nil, false
+	}
+	return s.Letters, true
+}
+
+func (p *Proxy) hasEnded() bool { return p.State == Stopped || p.State == Killed }
+
+// View is what a reader knows besides the runs.
+type View struct {
+	Now, Since time.Time // by the clock of the signs of life
+	Basis      Basis
+	// Deaf says that heartbeats may be missing through no fault of their proxies.
+	Deaf bool
+	// KeepsIdle exempts the runs that have not ended from Since. In lines, an idle proxy gives no sign of life.
+	KeepsIdle bool
+	// Excludes, if set, leaves out proxies by the groups that they serve.
+	Excludes func(groups []string) bool
+}
+
+// OfItself returns the roster of a proxy that answers for itself.
+func OfItself(name, release string, status *proxystatus.Status, now time.Time) Roster {
+	now = now.UTC()
+	p := Proxy{Name: name, Release: release, State: Running, LastSeen: now, Status: status, StatedAt: now, Differs: []Difference{}}
+	p.findConcerns()
+	return Roster{Time: now, Basis: FromProxy, Proxies: []Proxy{p}}
+}
+
+// Roster returns the rows. It shares no memory that Runs changes later.
+func (rs *Runs) Roster(v View) Roster {
+	byName := map[string][]Proxy{}
+	for _, r := range rs.all {
+		tooOld := r.seen().Before(v.Since) && (r.stopped || r.killed || !v.KeepsIdle)
+		if r.seen().IsZero() || tooOld || v.Excludes != nil && v.Excludes(r.groups) {
+			continue
+		}
+		p := r.row(v)
+		byName[p.Name] = append(byName[p.Name], p)
+	}
+	all := []Proxy{}
+	for _, runs := range byName {
+		all = append(all, joinRestarts(runs)...)
+	}
+	for i := range all {
+		all[i].findConcerns()
+	}
+	comparePeers(all)
+	slices.SortFunc(all, func(a, b Proxy) int {
+		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Stream, b.Stream))
+	})
+	roster := Roster{Time: v.Now.UTC(), Basis: v.Basis, Since: v.Since.UTC(), Proxies: all}
+	if rs.overflow {
+		roster.Unread = []string{"the log has more runs of proxies than can be kept"}
+	}
+	return roster
+}
+
+func (p *Proxy) rank() int {
+	switch {
+	case p.NeedsLook():
+		return 0
+	case p.State != Stopped:
+		return 1
+	}
+	return 2
+}
+
+func (r *run) row(v View) Proxy {
+	p := Proxy{
+		Name: coverage.ProxyOf(r.id), Stream: r.id, Release: r.release, State: r.state(v), LastSeen: r.seen().UTC(),
+		Groups: slices.Sorted(slices.Values(r.groups)), StatedAt: r.statedAt.UTC(), Differs: []Difference{}, began: r.began(),
+	}
+	if p.State == Running || p.State == NoEnd {
+		p.Status = r.status
+	} else {
+		p.LastStatus = r.status
+	}
+	return p
+}
+
+func (r *run) state(v View) State {
+	switch {
+	case r.stopped:
+		return Stopped
+	case r.killed:
+		return Killed
+	case v.Basis == FromLines:
+		return NoEnd
+	case v.Now.Sub(r.seen()) > audittopic.SilentAfter && !v.Deaf:
+		return Silent
+	case v.Now.Sub(r.heartbeat) <= audittopic.SilentAfter:
+		return Running
+	}
+	return Unknown
+}
+
+// joinRestarts counts each run that has ended in the row of the next run with its name. Any other keeps its row, because two
+// proxies can have one name: on one host, or in two namespaces.
+func joinRestarts(runs []Proxy) (rows []Proxy) {
+	slices.SortFunc(runs, func(a, b Proxy) int { return cmp.Or(a.began.Compare(b.began), cmp.Compare(a.Stream, b.Stream)) })
+	for _, p := range runs {
+		// A killed run is known to have a successor. The times of the others are from two clocks, so they get some slack.
+		i := slices.IndexFunc(rows, func(before Proxy) bool {
+			return before.State == Killed || before.hasEnded() && before.LastSeen.Before(p.began.Add(audittopic.SilentAfter))
+		})
+		if i >= 0 {
+			p.Restarts = rows[i].Restarts + 1
+			p.Kills = rows[i].Kills
+			if rows[i].State == Killed {
+				p.Kills++
+			}
+			rows = slices.Delete(rows, i, i+1)
+		}
+		rows = append(rows, p)
+	}
+	return rows
+}
+
+func (p *Proxy) findConcerns() {
+	s := cmp.Or(p.Status, &proxystatus.Status{})
+	letters := s.Letters
+	if left, known := p.LeftLetters(); known {
+		letters = left
+	}
+	anySpool := func(is func(proxystatus.Letters) bool) bool { return slices.ContainsFunc(letters, is) }
+	p.Concerns = []Concern{}
+	note := func(c Concern, applies bool) {
+		if applies {
+			p.Concerns = append(p.Concerns, c)
+		}
+	}
+	note(NotHeard, p.State == Silent || p.State == Killed || p.State == Unknown)
+	note(WasKilled, p.Kills > 0)
+	note(RulesStale, slices.ContainsFunc(s.Rules, func(set proxystatus.RuleSet) bool { return set.Stale }))
+	note(GroupsPaused, len(s.Paused)+s.PausedOmitted > 0)
+	note(PluginsDown, len(s.PluginsDown) > 0)
+	note(LettersWait, anySpool(func(l proxystatus.Letters) bool { return l.Waiting > 0 }))
+	note(LettersRefused, anySpool(func(l proxystatus.Letters) bool { return l.Refused > 0 }))
+	note(LettersUnknown, anySpool(func(l proxystatus.Letters) bool { return l.Unknown }))
+}

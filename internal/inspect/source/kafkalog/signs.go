@@ -1,0 +1,86 @@
+package kafkalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+)
+
+// ErrNoIndex means that the index does not exist, or that this user may not read it.
+var ErrNoIndex = errors.New("the index cannot be read")
+
+// SignReader takes the entries of an index.
+type SignReader interface {
+	AddEntry(e audittopic.Entry, stored time.Time)
+	// LacksRelease reports whether the older start lines are needed, too.
+	LacksRelease() bool
+}
+
+// Signs says what ReadSigns has read.
+type Signs struct {
+	Now, Since time.Time // by the brokers' clock
+	Offline    string    // names the partitions that cannot be read; silence then says nothing
+	Notes      []string  // about records that were skipped
+}
+
+// ReadSigns reads the signs of life and the statuses of the last period. It reads no line of the log, so its cost does not
+// depend on the traffic. If no proxy seems alive, it waits up to audittopic.SilentAfter for a heartbeat.
+func (t *Topic) ReadSigns(ctx context.Context, period time.Duration, to SignReader) (Signs, error) {
+	log, err := t.snapshot(ctx, t.Name)
+	if err != nil {
+		return Signs{}, err
+	}
+	asked := time.Now()
+	index, err := t.snapshot(ctx, t.Name+audittopic.IndexSuffix)
+	if IsMissing(err) || errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return Signs{}, fmt.Errorf("%w: %w", ErrNoIndex, err)
+	} else if err != nil {
+		return Signs{}, err
+	}
+	now, err := t.timeOfIndex(ctx, index, asked)
+	if err != nil {
+		return Signs{}, err
+	}
+	signs := Signs{Now: now, Since: now.Add(-period)}
+	first, err := t.offsetsAt(ctx, index, signs.Since.Add(-2*audittopic.StatusEvery))
+	if err != nil {
+		return Signs{}, err
+	}
+	var skipped Skipped
+	add := func(r *kgo.Record) { to.AddEntry(skipped.entry(r), r.Timestamp) }
+	for p := range audittopic.HeartbeatPartition(index.partitions()) + 1 {
+		if err := t.cursor(index, p, first[p], math.MaxInt64).each(ctx, add); err != nil {
+			return Signs{}, err
+		}
+	}
+	if to.LacksRelease() {
+		err = t.cursor(index, audittopic.CommonPartition, 0, first[audittopic.CommonPartition]).each(ctx, add)
+	}
+	signs.Offline = offline(log, index)
+	signs.Notes = skipped.Notes()
+	return signs, err
+}
+
+// timeOfIndex returns the brokers' time when an index was described. If no proxy is alive, only the asker has a clock.
+func (t *Topic) timeOfIndex(ctx context.Context, index *snapshot, asked time.Time) (time.Time, error) {
+	p := audittopic.HeartbeatPartition(index.partitions())
+	newest, err := t.cursor(index, p, index.end[p]-1, math.MaxInt64).peek(ctx)
+	if err != nil || newest == nil {
+		return asked, err
+	}
+	now, alive, err := t.brokerTime(ctx, index, asked, newest.Timestamp)
+	switch {
+	case !alive:
+		return later(now, asked), err
+	case now.Equal(newest.Timestamp): // the asker's clock agrees, and is more exact
+		return later(now, asked), nil
+	}
+	return now.Add(-time.Since(asked)), nil // the wait must not count as silence
+}
