@@ -28,7 +28,7 @@ func TestDocs(t *testing.T) {
 		t.Fatalf("%d blocks of commands", len(blocks))
 	}
 	for _, block := range blocks {
-		if strings.Contains(block[1], "kubectl debug") { // it waits for a container to end
+		if strings.Contains(block[1], "beside.sh") { // it waits for a container to end
 			continue
 		}
 		if !strings.Contains(block[1], "--values=values.yaml") && !strings.Contains(block[1], "ackproxy inject") { // those for older clusters
@@ -36,7 +36,7 @@ func TestDocs(t *testing.T) {
 		}
 	}
 	dir := t.TempDir()
-	for _, name := range []string{"helm", "examples"} {
+	for _, name := range []string{"helm", "examples", "deploy"} {
 		target, err := filepath.Abs(filepath.Join(root, name))
 		if err == nil {
 			err = os.Symlink(target, filepath.Join(dir, name))

@@ -105,6 +105,7 @@ func images(t *testing.T, dir string) {
 		{"registry.example.com/broker:1", "./app", "broker"},
 		{"registry.example.com/client:1", "../../clients/kgo", ""},
 		{"registry.example.com/ackproxy:0.8.0", root + "/cmd/ackproxy", ""},
+		{"registry.example.com/ackproxy:previous", root + "/cmd/ackproxy", ""}, // for an upgrade
 	} {
 		program := filepath.Join(dir, filepath.Base(image.source))
 		run(t, "", "env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", program, image.source)

@@ -71,7 +71,7 @@ func (s setup) start(t *testing.T) (c *kafka.Cluster, dir string) {
 	pair := ca.Server([]string{"kafka.example.com"})
 	check(t, os.WriteFile(dir+"/ca.crt", ca.Cert, 0o600))
 	check(t, os.WriteFile(dir+"/broker.pem", append(pair.Key, pair.Cert...), 0o600))
-	for _, name := range []string{"helm", "examples"} {
+	for _, name := range []string{"helm", "examples", "deploy"} {
 		target, err := filepath.Abs(filepath.Join(root, name))
 		check(t, err)
 		check(t, os.Symlink(target, filepath.Join(dir, name)))
@@ -116,6 +116,7 @@ IMAGE=registry.example.com/ackproxy
 kubectl() {
   case "$*" in
   port-forward*) ;;
+  *--until*) command kubectl "$@" ;;
   *'/ackproxy tail'*) timeout 5 kubectl "$@" || [ $? = 124 ] ;;
   *) command kubectl "$@" ;;
   esac
@@ -128,7 +129,12 @@ var forSASL = regexp.MustCompile(`(?m)^.*# SASL\n| --from-file password=audit-re
 // block returns the first block of docs/kubernetes.md that has a text.
 func block(t *testing.T, text string) string {
 	t.Helper()
-	page, err := os.ReadFile(root + "/docs/kubernetes.md")
+	return blockOf(t, "/docs/kubernetes.md", text)
+}
+
+func blockOf(t *testing.T, path, text string) string {
+	t.Helper()
+	page, err := os.ReadFile(root + path)
 	check(t, err)
 	for _, block := range regexp.MustCompile("(?ms)^```(?:sh|yaml)\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {
 		if strings.Contains(block[1], text) {
@@ -208,7 +214,7 @@ func wrongValues(t *testing.T) {
 // dead-letter topic, although that topic is away for a while.
 func recipe(t *testing.T) {
 	c, dir := beforeRecipe(t)
-	const missing = "get namespaces,pods"
+	const missing = "deploy/kubernetes/without-sidecar.sh"
 	run(t, "", "kubectl", "run", "early", "--image", "localhost/pause:1", "--labels", "ackproxy.io/inject=true")
 	run(t, "", "kubectl", "run", "misspelled", "--image", "localhost/pause:1", "--labels", "ackproxy.io/inject=True")
 	t.Cleanup(func() {
@@ -251,7 +257,7 @@ func auditsAndKeeps(t *testing.T, c *kafka.Cluster, dir string) {
 	if during := letters(); before == 0 || during != before {
 		t.Errorf("%d dead letters before the outage, and %d at its end", before, during)
 	}
-	out := script(t, dir, strings.Replace(block(t, "kubectl debug"), "--online", "--online || echo exit status $?", 1))
+	out := script(t, dir, strings.Replace(block(t, "beside.sh"), "--online", "--online || echo exit status $?", 1))
 	t.Log(out)
 	if !regexp.MustCompile(`dlq\.orders +spool `).MatchString(out) { // each pod has one partition
 		t.Error("the spool of a pod is not shown")
@@ -291,7 +297,7 @@ func auditsAndKeeps(t *testing.T, c *kafka.Cluster, dir string) {
 
 	// The audit line for a dead letter that leaves the spool follows the dead letter.
 	testkit.Within(t, time.Minute, "the audit log says that the spools have passed on their dead letters", func() bool {
-		out = paste(t, dir, "in_page report")
+		out = paste(t, dir, "/ackproxy report")
 		return !strings.Contains(out, "no line says that it has passed them on")
 	})
 	t.Log(out)

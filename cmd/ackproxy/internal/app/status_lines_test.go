@@ -1,0 +1,64 @@
+package app
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+func TestStatusLinesInAnHour(t *testing.T) {
+	t.Parallel()
+	waiting := func(n int) proxystatus.Status {
+		return proxystatus.Status{Letters: []proxystatus.Letters{{Waiting: n, Oldest: time.Now()}}}
+	}
+	for _, c := range []struct {
+		name string
+		at   func(second int) (proxystatus.Status, logProgress)
+		want int
+	}{
+		{"idle", func(int) (proxystatus.Status, logProgress) { return waiting(3), logProgress{lines: 4} }, 1},
+		{"busy", func(s int) (proxystatus.Status, logProgress) { return waiting(0), logProgress{lines: uint64(s)} }, 12},
+		{"a growing spool", func(s int) (proxystatus.Status, logProgress) { return waiting(s + 1), logProgress{} }, 120},
+		{"one loss", func(s int) (proxystatus.Status, logProgress) { return waiting(0), logProgress{lost: uint64(min(s, 1))} }, 2},
+		{"a client causes changes", func(s int) (proxystatus.Status, logProgress) {
+			return proxystatus.Status{PausedOmitted: s}, logProgress{}
+		}, statusBurst + 359},
+	} {
+		schedule := newStatusSchedule()
+		start := time.Now()
+		lines := 0
+		for second := range 3600 {
+			status, log := c.at(second)
+			if schedule.due(&status, log, start.Add(time.Duration(second)*time.Second)) {
+				lines++
+			}
+		}
+		if lines != c.want {
+			t.Errorf("%s: %d lines, want %d", c.name, lines, c.want)
+		}
+	}
+}
+
+func TestPauseThatReplacesAnother(t *testing.T) {
+	t.Parallel()
+	var set pauseSet
+	report := func(kind, reason string, from int64, limit event.FetchLimit) {
+		set.note(&event.Control{Kind: kind, Reason: reason, From: time.Unix(from, 0), Limit: &limit})
+	}
+	pause := event.FetchLimit{Group: "billing", Rule: "down", Pause: true}
+	report(event.KindLimited, event.ReasonRule, 1, pause)
+	report(event.KindLimited, event.ReasonRule, 2, pause)
+	report(event.KindLimitEnded, event.ReasonRule, 1, pause)
+	report(event.KindLimited, event.ReasonRule, 1, event.FetchLimit{Group: "dry", Pause: true, DryRun: true})
+	report(event.KindLimited, event.ReasonRule, 1, event.FetchLimit{Group: "capped", MaxRecords: 1})
+	report(event.KindLimited, event.ReasonDrain, 1, event.FetchLimit{Group: "drained", Pause: true})
+	if got := set.list(); len(got) != 1 || got[0].Group != "billing" {
+		t.Errorf("paused: %v, want only billing", got)
+	}
+	report(event.KindLimitEnded, event.ReasonRule, 2, pause)
+	if got := set.list(); len(got) != 0 {
+		t.Errorf("paused after the end: %v", got)
+	}
+}
