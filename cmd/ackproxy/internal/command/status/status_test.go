@@ -78,8 +78,8 @@ func TestFleet(t *testing.T) {
 	files := []string{dir + "/a.jsonl", dir + "/b.jsonl", dir + "/c.jsonl"}
 	await(t, topic, `(^[abc] +\S+ +running .* [0-9a-f]{8}: vip +none +none +none\n){3}`)
 
-	write(t, dir+"/a.yaml", rules+"  - {name: new, match: {type: renew}, do: {change: release}, dry_run: true}")
-	write(t, dir+"/b.yaml", rules+"  - {name: new, match: {type: renew}, do: {change: release}, dry_run: true}")
+	write(t, dir+"/a.yaml", rules+"  - {name: new, match: {type: reject}, do: {change: release}, dry_run: true}")
+	write(t, dir+"/b.yaml", rules+"  - {name: new, match: {type: reject}, do: {change: release}, dry_run: true}")
 	write(t, dir+"/c.yaml", rules+"  - secret-key")
 	for _, source := range [][]string{topic, page, files} {
 		out := await(t, source, `\A.*\nc ! .* STALE: vip ! `, `(^[ab]  .*: vip, new \(dry run\)  .*\n){2}`, `^c differs in its rules: .* 2 of 2 peers`)
