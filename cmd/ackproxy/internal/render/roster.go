@@ -194,7 +194,7 @@ func concernText(c roster.Concern, p *roster.Proxy) string {
 	case p.State == roster.Stopped && c == roster.LettersWait:
 		return "has stopped while letters waited; they are lost if its disk is gone"
 	case p.State == roster.Stopped && c == roster.LettersRefused:
-		return "has stopped with refused letters; unless a last attempt has delivered them, they are lost if its disk is gone"
+		return "has stopped with refused letters; they are lost if its disk is gone"
 	}
 	return ""
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/spoolrequest"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/dlq"
@@ -101,7 +102,7 @@ func (l RemoteLetters) Spool() proxystatus.Letters {
 
 // Flush implements Letters. If the process ends meanwhile, the next one continues.
 func (l RemoteLetters) Flush(ctx context.Context) {
-	flush := func() error { return errors.Join(l.exchange(), l.call("Flush", struct{}{}, nil), l.exchange()) }
+	flush := func() error { return errors.Join(l.exchange(), l.call("Flush", spoolrequest.IsLastAttempt(ctx), nil), l.exchange()) }
 	for within(ctx, flush) != nil && ctx.Err() == nil && slices.Contains(dlq.Spools(l.StateDir), l.Name()) {
 		time.Sleep(syncEvery)
 	}
