@@ -102,7 +102,9 @@ func (l RemoteLetters) Spool() proxystatus.Letters {
 
 // Flush implements Letters. If the process ends meanwhile, the next one continues.
 func (l RemoteLetters) Flush(ctx context.Context) {
-	flush := func() error { return errors.Join(l.exchange(), l.call("Flush", spoolrequest.IsLastAttempt(ctx), nil), l.exchange()) }
+	flush := func() error {
+		return errors.Join(l.exchange(), l.call("Flush", spoolrequest.IsLastAttempt(ctx), nil), l.exchange())
+	}
 	for within(ctx, flush) != nil && ctx.Err() == nil && slices.Contains(dlq.Spools(l.StateDir), l.Name()) {
 		time.Sleep(syncEvery)
 	}
