@@ -1,0 +1,44 @@
+package kafkalog
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+)
+
+// An older release has named itself only at its start, days ago. Another proxy has fallen silent.
+func TestSignsGoByTheBrokersClock(t *testing.T) {
+	const start = `{"v":1,"kind":"control","stream":"pod-a/0a1b2c3d","line":{"v":1,"type":"audit.control","id":"01",` +
+		`"stream":{"id":"pod-a/0a1b2c3d","seq":1},"time":{"event":"2026-01-15T09:00:00.000000Z"},"proxy":{"version":"0.7.0"},"control":{"kind":"start"}}}`
+	for _, behind := range []time.Duration{0, 3 * time.Hour, -3 * time.Hour} {
+		t.Run(behind.String(), func(t *testing.T) {
+			r := newRig(t, kfake.SeedTopics(3, "audit", "audit.index"))
+			r.put("audit.index", 0, 72*time.Hour, start)
+			r.put("audit.index", 1, behind+30*time.Minute, `{"v":1,"kind":"heartbeat","stream":"pod-b/1"}`)
+			r.beat(behind)
+			var runs roster.Runs
+			signs, err := r.topic.ReadSigns(r.ctx, time.Hour, &runs)
+			r.check(err)
+			var got bytes.Buffer
+			for _, p := range runs.Roster(roster.View{Now: signs.Now, Since: signs.Since, Basis: roster.FromHeartbeats}).Proxies {
+				fmt.Fprintf(&got, "%s %q %v; ", p.Name, p.Release, signs.Now.Sub(p.LastSeen).Round(10*time.Minute))
+			}
+			if want := `pod-b "" 30m0s; pod-a "0.7.0" 0s; `; got.String() != want {
+				t.Errorf("the brokers are %v behind: got %s want %s", behind, &got, want)
+			}
+		})
+	}
+}
+
+func TestSignsWithoutIndex(t *testing.T) {
+	r := newRig(t, kfake.SeedTopics(3, "audit"))
+	if _, err := r.topic.ReadSigns(r.ctx, time.Hour, new(roster.Runs)); !errors.Is(err, ErrNoIndex) {
+		t.Errorf("got %v, want ErrNoIndex", err)
+	}
+}
