@@ -17,7 +17,7 @@ const (
 	// After statusBurst lines, a status that keeps changing gets one each statusGap. Clients can cause changes.
 	statusBurst = 10
 	statusGap   = 10 * time.Second
-	// statusCounts is the least time between two lines that differ only in their numbers of letters.
+	// statusCounts is the time between two lines while only the numbers of letters change, at every look.
 	statusCounts = 30 * time.Second
 	// statusRepeat is how often a log that grows gets the line again, because older files are rotated away. An idle log gets
 	// none: readers take its last line for the end of the traffic.
@@ -32,8 +32,9 @@ type statusSchedule struct {
 	limit    *rate.Limiter
 	stated   *proxystatus.Status
 	statedAt time.Time
-	lost     uint64 // by then
-	lines    uint64 // at the last look
+	lost     uint64              // by then
+	lines    uint64              // at the last look
+	looked   *proxystatus.Status // likewise
 }
 
 func newStatusSchedule() *statusSchedule {
@@ -44,10 +45,12 @@ func newStatusSchedule() *statusSchedule {
 func (s *statusSchedule) due(status *proxystatus.Status, log logProgress, now time.Time) bool {
 	grows := log.lines != s.lines
 	s.lines = log.lines
+	settled := s.looked != nil && status.Equal(s.looked)
+	s.looked = status
 	age := now.Sub(s.statedAt)
 	switch {
 	case s.stated == nil || !status.Resembles(s.stated):
-	case age >= statusCounts && !status.Equal(s.stated):
+	case (settled || age >= statusCounts) && !status.Equal(s.stated):
 	case age >= statusCounts && log.lost != s.lost: // the last line may be among the lost
 	case age >= statusRepeat && grows:
 	default:
