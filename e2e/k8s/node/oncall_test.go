@@ -171,6 +171,7 @@ func (o *onCall) stageTrouble(t *testing.T) {
 	t.Log("\n" + out)
 	o.pods["DeadLetterTopicUnreachable"] = waiting.FindStringSubmatch(out)[1]
 	o.pods["DeadLetterSpoolUnusable"] = o.pods["DeadLetterTopicUnreachable"]
+	script(t, o.dir, "until kubectl logs "+o.pods["DeadLetterTopicUnreachable"]+" -c ackproxy | grep -q 'wait in the spool'; do sleep 1; done")
 	_, err := o.Admin().DeleteACLs(t.Context(), denial)
 	check(t, err)
 
@@ -197,7 +198,7 @@ var runbookFinds = map[string]string{
 	"DeadLetterTopicUnreachable": `(?s)wait in the spool.*dlq\.orders`,
 	"DeadLettersRefused":         `no topic accepts a dead letter for dlq\.orders`,
 	"DeadLetterSpoolUnusable":    `spool`,
-	"RejectsWithoutDeadLetter":   `orders/\d .*reject`,
+	"RejectsWithoutDeadLetter":   `reject +orders/\d`,
 	"ShareRecordsUnseen":         `(?m)^default/bypasses$`,
 	"ShareWorkFails":             `billing`,
 }
