@@ -64,7 +64,7 @@ type cohort struct {
 }
 
 // isPeerOf reports whether two cohorts serve a common group. Applications may differ on purpose, so nothing else makes
-// proxies peers, unless one has not served any group yet. Then only the names are left.
+// proxies peers, unless the groups of one are not known. Then only the names are left.
 func (c *cohort) isPeerOf(other *cohort) bool {
 	if len(c.groups) == 0 || len(other.groups) == 0 {
 		return c.workload == other.workload
@@ -72,8 +72,24 @@ func (c *cohort) isPeerOf(other *cohort) bool {
 	return slices.ContainsFunc(c.groups, func(group string) bool { return slices.Contains(other.groups, group) })
 }
 
+// groupsByWorkload returns the groups that any replica has served, even one that is gone. A new pod will serve those, too.
+func groupsByWorkload(all []Proxy) map[string][]string {
+	groups := map[string][]string{}
+	for _, p := range all {
+		workload := workloadOf(p.Name)
+		for _, group := range p.Groups {
+			known := groups[workload]
+			if workload != "" && len(known) < maxGroups && !slices.Contains(known, group) {
+				groups[workload] = append(known, group)
+			}
+		}
+	}
+	return groups
+}
+
 // comparePeers finds the differences among the proxies that run, or may run.
 func comparePeers(all []Proxy) {
+	inherited := groupsByWorkload(all)
 	cohorts := map[string]*cohort{}
 	for i := range all {
 		p := &all[i]
@@ -81,9 +97,13 @@ func comparePeers(all []Proxy) {
 			continue
 		}
 		workload := workloadOf(p.Name)
-		key := fmt.Sprintf("%q %q", workload, p.Groups)
+		groups := p.Groups
+		if len(groups) == 0 {
+			groups = inherited[workload]
+		}
+		key := fmt.Sprintf("%q %q", workload, groups)
 		if cohorts[key] == nil {
-			cohorts[key] = &cohort{workload: workload, groups: p.Groups}
+			cohorts[key] = &cohort{workload: workload, groups: groups}
 		}
 		cohorts[key].members = append(cohorts[key].members, p)
 	}

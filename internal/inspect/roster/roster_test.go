@@ -80,6 +80,12 @@ func TestRoster(t *testing.T) {
 			x.proxy("pay-55f4b9c7c-m8w2t/1", 99, 1, "old")
 			x.proxy("shop-0/1", 99, 1, "own")
 		}, "pay-55f4b9c7c-m8w2t/1 running differs=rules; pay-7d9f5c6b8d-b5n7z/1 running; pay-7d9f5c6b8d-x2k4q/1 running; shop-0/1 running"},
+		{"a new pod has the peers of the one that it replaces", func(x *index, _ *View) {
+			x.proxy("pay-0/1", 99, 50, "old", "g")
+			x.beat(50, audittopic.Entry{Stream: "pay-0/1", Stopped: true})
+			x.proxy("pay-1/1", 9, 1, "new")
+			x.proxy("canary-0/1", 99, 1, "old", "g")
+		}, "canary-0/1 running differs=rules; pay-1/1 running differs=rules; pay-0/1 stopped ?"},
 		{"an older release differs only in what is known", func(x *index, _ *View) {
 			x.proxy("a/1", 99, 1, "new")
 			x.proxy("b/1", 99, 1, "new")
