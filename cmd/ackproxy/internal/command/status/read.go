@@ -8,7 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -100,9 +102,22 @@ func readLines(cmd *cobra.Command, in cli.LogInput, since time.Time) (roster.Ros
 	return found, nil
 }
 
+// ownPort returns the address for a value of admin.listen. A sidecar has another port if its application uses the usual one.
+func ownPort(listen string) string {
+	host, port, err := net.SplitHostPort(listen)
+	switch {
+	case err != nil:
+		return cli.DefaultAdmin
+	case host == "" || net.ParseIP(host).IsUnspecified():
+		return net.JoinHostPort("127.0.0.1", port)
+	}
+	return listen
+}
+
 // askPort asks a proxy or a fleet page. An older release has no such path, but has its recent lines.
 func askPort(cmd *cobra.Command, in cli.LogInput) (found roster.Roster, err error) {
-	base, err := settings.AdminURL(cmp.Or(in.Admin, cli.DefaultAdmin))
+	in.Admin = cmp.Or(in.Admin, ownPort(os.Getenv("ACKPROXY_ADMIN_LISTEN")))
+	base, err := settings.AdminURL(in.Admin)
 	if err != nil {
 		return found, cli.Misused("--admin: %w", err)
 	}

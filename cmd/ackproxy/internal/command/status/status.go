@@ -28,6 +28,7 @@ peers. Peers serve a common share group. What a proxy has not stated is "unknown
 proxy or an older release.
 
 Without a log, status asks the admin port on this machine: that of a proxy, or of "ackproxy live".
+In a pod, ACKPROXY_ADMIN_LISTEN says which that is.
 With FILE, - or piped input, it reads audit lines, which do not show whether a proxy still runs.
 
 ` + cli.FromHelp + `

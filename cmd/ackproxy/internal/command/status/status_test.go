@@ -227,3 +227,14 @@ func TestOlderReleasesAndMistakes(t *testing.T) {
 		}
 	}
 }
+
+func TestPortOfASidecar(t *testing.T) {
+	t.Parallel()
+	for listen, want := range map[string]string{
+		"": "127.0.0.1:9464", "none": "127.0.0.1:9464", ":9465": "127.0.0.1:9465", "0.0.0.0:80": "127.0.0.1:80", "[::1]:80": "[::1]:80",
+	} {
+		if got := ownPort(listen); got != want {
+			t.Errorf("%q: got %s, want %s", listen, got, want)
+		}
+	}
+}
