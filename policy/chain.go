@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/chainhook"
 )
 
 // Member is a policy in a chain, with the configuration for its failures.
@@ -26,14 +27,7 @@ type Member struct {
 	Repeatable bool
 }
 
-// ruleSet is a policy whose rules can change while it runs, and mostly do not match. The time that a request waits for other
-// policies counts towards its DelayForward.
-type ruleSet interface {
-	// Ignores reports whether no rule can match. The request has Held, but neither Partitions nor Records.
-	Ignores(r *Request, topicName func(codec.UUID) (string, bool)) bool
-	// Acts reports whether a present rule is more than a dry run.
-	Acts() bool
-}
+type ruleSet = chainhook.RuleSet[Request]
 
 // Filter tells at once whether a policy has anything to do with a request. That saves most of the cost of a policy that
 // waits: a goroutine, a time-out and a copy of the request.
@@ -214,7 +208,7 @@ func (c *Chain) decide(ctx context.Context, beforeWait func() context.Context, r
 
 // allowInterrupt lets the guest end the delays that it has added.
 func (d *Decision) allowInterrupt(guest Policy) {
-	if ending, ok := guest.(interface{ Done() <-chan struct{} }); ok {
+	if ending, ok := guest.(chainhook.Interrupter); ok {
 		d.Interrupt = ending.Done()
 	}
 }
@@ -260,7 +254,7 @@ func (a *asking) ask(ctx context.Context, m *member) {
 	if err == nil {
 		start := time.Now()
 		v, err = a.call(ctx, m)
-		step.Took = time.Since(start)
+		step.Took = max(time.Since(start), time.Nanosecond) // a coarse clock must not make it look unasked
 	}
 	if err == nil {
 		if err = a.fold(m, &v); err != nil {

@@ -177,9 +177,9 @@ type Piece struct {
 // Step is the result of asking one policy.
 type Step struct {
 	Policy string
-	Took   time.Duration
-	Reason string      // from the policy's verdict
-	Cause  Cause       // likewise
-	Err    error       // the policy failed or was late
-	Failed FailureMode // what was done about the failure; valid if Err is not nil
+	Took   time.Duration // 0 only if the policy was not asked
+	Reason string        // from the policy's verdict
+	Cause  Cause         // likewise
+	Err    error         // the policy failed or was late
+	Failed FailureMode   // what was done about the failure; valid if Err is not nil
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/chainhook"
 )
 
 // maxLate limits the calls of one policy that go on after their deadline. Otherwise a policy that ignores its context
@@ -55,7 +57,7 @@ func newMember(m Member) (*member, error) {
 
 // readsRecords is for a policy whose Traits ask for records. It may know that it needs none at present.
 func (m *member) readsRecords() bool {
-	p, knows := m.policy.(interface{ ReadsRecords() bool })
+	p, knows := m.policy.(chainhook.RecordReader)
 	return !knows || p.ReadsRecords()
 }
 

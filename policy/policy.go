@@ -2,6 +2,16 @@
 // in the types of this package. Policies read them before a request is forwarded, and observers read them afterwards.
 // The types are plain data without references to the proxy, so a policy can also run in another process.
 //
+// A plugin needs only ten of them. Package plugins/sdk serves it.
+//
+//   - [Policy] is what it implements, and [Traits] says what it needs.
+//   - [Request] has what a client asks for. [Request.Acks] yields an [Ack] for each acknowledged record, and
+//     the field Records returns its [Record].
+//   - [Verdict] is the answer, with an [Edit] for each range of offsets that it changes or withholds.
+//   - [Observer] is for a plugin that wants the broker's answer, too. It gets an [Outcome], which has the [Reply].
+//
+// The other types are for built-in policies, and for programs that embed the proxy.
+//
 // Acknowledgements travel in three messages: ShareFetch (most of them), ShareAcknowledge and, if it is armed,
 // TxnShareAcknowledge. Policies see all three as a Request. Offsets are always ranges. No code expands a range that a
 // client has sent, because it may be huge.

@@ -11,9 +11,6 @@ import (
 // Another cluster may have got an address that the proxy remembers. Only Metadata names the cluster, and the proxy has no
 // credentials. So it asks on the client's connection, after the login and before any other request.
 
-// needCluster marks that request: like a lookup of names it is the proxy's own, and its addresses are read.
-const needCluster = needNames | needEndpoints
-
 // checkCluster returns nil once a request with this key may go to the broker.
 func (r *requests) checkCluster(key int16) error {
 	if !r.c.unchecked.Load() || !needsLogin(key) {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/proxyhook"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/apierror"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
@@ -22,7 +23,8 @@ type answerEdit struct {
 	closeAfter int // number of bytes of the answer to send before closing
 }
 
-// decide gives an outcome the decision of the policies. The half stays on its loop unless one that waits wants the request.
+// decide gives an outcome the decision of the policies, and pauses the group if one has failed. The half stays on its loop
+// unless a policy that waits wants the request, or the connection is to be closed.
 func (r *requests) decide(x *exchange) error {
 	s, o := r.c.srv, x.outcome
 	err := r.awaitNames(&o.Request)
@@ -35,7 +37,7 @@ func (r *requests) decide(x *exchange) error {
 	var stop context.CancelFunc
 	beforeWait := func() (ctx context.Context) {
 		err = r.h.PrepareWait()
-		r.noteDeciding(o)
+		r.journalUndecided(o)
 		ctx, stop = r.c.link.Watch()
 		if err != nil {
 			stop()
@@ -67,13 +69,13 @@ func (r *requests) decide(x *exchange) error {
 // longDecision is the time after which it is worth a system call to see whether the client is still there.
 const longDecision = 10 * time.Millisecond
 
-// noteDeciding lets the audit journal a request before a policy waits. What the policy does meanwhile may outlast a crash.
-func (r *requests) noteDeciding(o *policy.Outcome) {
+// journalUndecided lets the audit journal a request before a policy waits. What the policy does meanwhile may outlast a crash.
+func (r *requests) journalUndecided(o *policy.Outcome) {
 	if !concernsAcknowledgements(&o.Request) {
 		return
 	}
 	for _, each := range r.c.srv.cfg.Observers {
-		if journal, ok := each.(interface{ Deciding(*policy.Outcome) }); ok {
+		if journal, ok := each.(proxyhook.Journal); ok {
 			journal.Deciding(o)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/chainhook"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/apierror"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
@@ -50,7 +51,7 @@ func (r *requests) intercept(x *exchange, frame []byte, body int) ([]byte, error
 	if len(v.Rules) > 0 {
 		d.Rules = map[string][]string{guest.Name(): v.Rules}
 	}
-	if ending, ok := guest.(interface{ Done() <-chan struct{} }); ok {
+	if ending, ok := guest.(chainhook.Interrupter); ok {
 		d.Interrupt = ending.Done()
 	}
 	x.outcome, o.Decision = o, d

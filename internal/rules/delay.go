@@ -6,6 +6,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/proxyhook"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -27,13 +28,6 @@ func (d *Do) delaysUpTo(count int16) (total time.Duration) {
 		total += min(d.delayAt(n+1), maxDelay)
 	}
 	return total
-}
-
-// leaseHolder is what the proxy puts into Request.Records.
-type leaseHolder interface {
-	policy.Leases
-	// Everywhere has the member's leases from all brokers.
-	Everywhere() policy.Leases
 }
 
 // longestDelay returns how long after its arrival the locks let a request be forwarded, and what else its member holds. A delay
@@ -67,7 +61,7 @@ func longestDelay(r *policy.Request) (longest time.Duration, other otherWork) {
 		}
 		return true
 	}
-	if member, ok := r.Records.(leaseHolder); ok {
+	if member, ok := r.Records.(proxyhook.LeaseHolder); ok {
 		member.Leases(protect)
 		member.Everywhere().Leases(protect) // a member that waits for this answer works on nothing else
 	}

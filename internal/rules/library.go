@@ -2,16 +2,10 @@ package rules
 
 import (
 	"sort"
-	"time"
 
+	"github.com/ackproxy/ackproxy/internal/proxyhook"
 	"github.com/ackproxy/ackproxy/policy"
 )
-
-// sessionTracker is what the proxy puts into Request.Records.
-type sessionTracker interface {
-	// LeftSession returns when the member last took a partition out of its share session, or zero.
-	LeftSession(policy.PartitionID) time.Time
-}
 
 // isGivenBack reports whether a Release may be the client library's own, for records that the application has never seen.
 // franz-go releases what it has fetched ahead when it closes, and when the application pauses a partition. The wire shows that
@@ -22,7 +16,7 @@ func isGivenBack(r *policy.Request, s span) bool {
 	if r.ClosesSession() {
 		return true
 	}
-	member, ok := r.Records.(sessionTracker)
+	member, ok := r.Records.(proxyhook.SessionTracker)
 	if !ok {
 		return false
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/chainhook"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -121,6 +122,11 @@ func (p *Policy) Name() string { return p.name }
 func (p *Policy) Traits() policy.Traits {
 	return policy.Traits{Waits: true, Prompt: true, Budget: 2 * time.Second, Records: true}
 }
+
+var (
+	_ chainhook.RuleSet[policy.Request] = (*Policy)(nil)
+	_ chainhook.RecordReader            = (*Policy)(nil)
+)
 
 // ReadsRecords reports whether a present rule has a key or a header.
 func (p *Policy) ReadsRecords() bool {

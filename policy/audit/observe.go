@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/proxyhook"
 	"github.com/ackproxy/ackproxy/internal/requestcount"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -14,6 +15,13 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
+)
+
+var (
+	_ policy.IntentObserver = (*Auditor)(nil)
+	_ policy.LeaseObserver  = (*Auditor)(nil)
+	_ proxyhook.Journal     = (*Auditor)(nil)
+	_ requestcount.Observer = (*Auditor)(nil)
 )
 
 var errBlocked = fmt.Errorf("%w, because no sink takes lines", journal.ErrFull)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/chainhook"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -31,7 +32,10 @@ type Policy struct {
 	rules []armed
 }
 
-var _ policy.Policy = (*Policy)(nil)
+var (
+	_ policy.Policy         = (*Policy)(nil)
+	_ chainhook.Interrupter = (*Policy)(nil)
+)
 
 // Options configure how a scenario runs.
 type Options struct {

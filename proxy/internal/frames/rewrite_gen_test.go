@@ -21,8 +21,8 @@ type gen struct {
 func newGen(seed uint64) *gen {
 	g := &gen{Rand: rand.New(rand.NewPCG(seed, 78))}
 	if g.carrier = policy.Carrier(g.IntN(3)); g.carrier != policy.TxnShareAcknowledge {
-		g.version = int16(g.IntN(3))
-		g.renew = g.version == 2 && g.one(2)
+		g.version = int16(g.IntN(int(codec.MaxVersion(keyOf(g.carrier))) + 1))
+		g.renew = g.version >= 2 && g.one(2)
 	}
 	return g
 }

@@ -2,6 +2,7 @@ package frames
 
 import (
 	"bytes"
+	"fmt"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -69,7 +70,7 @@ func TestScanShareFetch(t *testing.T) {
 	for range 2000 {
 		m := kmsg.NewPtrShareFetchResponse()
 		randomize(rnd, m)
-		m.SetVersion(int16(rnd.IntN(3)))
+		m.SetVersion(int16(rnd.IntN(int(min(codec.MaxVersion(codec.KeyShareFetch), m.MaxVersion())) + 1)))
 		compareShareFetch(t, m.Version, m.AppendTo(nil))
 	}
 }
@@ -80,16 +81,17 @@ func compareShareFetch(t *testing.T, version int16, body []byte) {
 	if o, p := m.Decode(body, 0, version); o != codec.Exact {
 		t.Fatal(o, p)
 	}
+	differs := fmt.Sprintf("Answer.shareFetch in walk.go does not read version %d as codec does", version)
 	reply, endpoints := readByCodec(&m)
 	a, tail, err := walked(codec.KeyShareFetch, version, body)
 	if err != nil {
-		t.Fatalf("v%d %v\n%x", version, err, body)
+		t.Fatalf("%s: %v\n%x", differs, err, body)
 	}
 	if !reflect.DeepEqual(a.Reply, reply) || !sameEndpoints(tail.endpoints, endpoints) {
-		t.Fatalf("v%d %x\nscanned %+v %v\ndecoded %+v %v", version, body, a.Reply, tail.endpoints, reply, endpoints)
+		t.Fatalf("%s: %x\nscanned %+v %v\ndecoded %+v %v", differs, body, a.Reply, tail.endpoints, reply, endpoints)
 	}
 	if want := deliveriesOf(&m); !reflect.DeepEqual(a.Delivers.Partitions, want) {
-		t.Fatalf("v%d %x\nscanned %+v\ndecoded %+v", version, body, a.Delivers.Partitions, want)
+		t.Fatalf("%s: %x\nscanned %+v\ndecoded %+v", differs, body, a.Delivers.Partitions, want)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/batch"
+	"github.com/ackproxy/ackproxy/internal/proxyhook"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -24,8 +25,9 @@ type Member struct {
 }
 
 var (
-	_ policy.Records = (*Member)(nil)
-	_ policy.Leases  = (*Member)(nil)
+	_ policy.Records           = (*Member)(nil)
+	_ proxyhook.LeaseHolder    = (*Member)(nil)
+	_ proxyhook.SessionTracker = (*Member)(nil)
 )
 
 // Is reports whether m is this member. It is cheaper than calling Connection.Member.

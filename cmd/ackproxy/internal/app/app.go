@@ -24,6 +24,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/liveness"
+	"github.com/ackproxy/ackproxy/internal/proxyhook"
+	"github.com/ackproxy/ackproxy/internal/requestcount"
 	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
@@ -86,13 +88,20 @@ func (a *App) addLog(name string, sinks []audit.Sink) *auditLog {
 	return l
 }
 
+var (
+	_ policy.IntentObserver = (*auditLog)(nil)
+	_ policy.LeaseObserver  = (*auditLog)(nil)
+	_ proxyhook.Journal     = (*auditLog)(nil)
+	_ requestcount.Observer = (*auditLog)(nil)
+)
+
 // Observe implements policy.Observer.
 func (l *auditLog) Observe(o *policy.Outcome) { l.to.Observe(o) }
 
 // Intend implements policy.IntentObserver.
 func (l *auditLog) Intend(o *policy.Outcome) error { return l.to.Intend(o) }
 
-// Deciding lets the proxy journal a request while a policy waits.
+// Deciding implements proxyhook.Journal.
 func (l *auditLog) Deciding(o *policy.Outcome) { l.to.Deciding(o) }
 
 // Delivered implements policy.LeaseObserver.

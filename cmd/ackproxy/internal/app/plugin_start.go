@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/chainhook"
 	"github.com/ackproxy/ackproxy/plugins/host"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -114,6 +115,8 @@ func (l *launched) Wants(*policy.Request) bool { return l.Decides() }
 func (l *launched) Traits() policy.Traits {
 	return policy.Traits{Waits: true, Prompt: true, Records: true, Budget: time.Hour}
 }
+
+var _ chainhook.RecordReader = (*launched)(nil)
 
 // ReadsRecords tells the chain whether to keep records.
 func (l *launched) ReadsRecords() bool { return l.Plugin.Traits().Records }

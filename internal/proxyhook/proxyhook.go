@@ -1,0 +1,28 @@
+// Package proxyhook names what the proxy and the built-in policies look for in each other, beyond the exported interfaces.
+// They find these by type assertion, so each type and each wrapper declares what it implements, as package chainhook
+// explains. Another such contract is requestcount.Observer.
+package proxyhook
+
+import (
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// Journal is an observer that stores a request while a policy waits, because what the policy does may outlast a crash.
+type Journal interface {
+	Deciding(*policy.Outcome)
+}
+
+// LeaseHolder is what the proxy puts into Request.Records.
+type LeaseHolder interface {
+	policy.Leases
+	// Everywhere has the member's leases from all brokers.
+	Everywhere() policy.Leases
+}
+
+// SessionTracker is in Request.Records, too.
+type SessionTracker interface {
+	// LeftSession returns when the member last took a partition out of its share session, or zero.
+	LeftSession(policy.PartitionID) time.Time
+}
