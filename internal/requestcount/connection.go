@@ -64,9 +64,6 @@ func (c *Connection) Unanswered(s *Source, sent, until time.Time) {
 	}
 	all := Source{Client: policy.Client{Conn: s.Client.Conn, Principal: s.Client.Principal}, Group: s.Group}
 	e := c.Counter.lockEntry(all, Result{API: codec.KeyShareFetch, Confirmed: true, Unanswered: true})
-	if e == nil {
-		return
-	}
 	defer e.mu.Unlock()
 	e.add(sent, until)
 	if sent.Before(e.count.From) {

@@ -62,6 +62,7 @@ var (
 	unauthorizedQuota = &quota{16, 512}
 	errorQuota        = &quota{512, 4096}
 	memberQuota       = &quota{8192, 16384}
+	unansweredQuota   = &quota{256, 1024}
 )
 
 // account is an owner's use of a quota. The owner is a principal, or else a host. Without one, it is the use of all.
@@ -88,7 +89,9 @@ func ownerOf(s *Source) string {
 
 func keyOf(s *Source, r Result) key {
 	a := account{errorQuota, ownerOf(s)}
-	if r.Code == 0 {
+	if r.Unanswered {
+		a.quota = unansweredQuota
+	} else if r.Code == 0 {
 		a.quota = memberQuota
 	} else if r.Unauthorized() {
 		a.quota = unauthorizedQuota
@@ -124,14 +127,14 @@ func New(observers []policy.Observer) *Counter {
 	return c
 }
 
-// lockEntry returns the locked entry for a result. Beyond its quota, an error is counted without client, member and
-// partition, and beyond twice the quota without any name. Fetches without records then get nil.
+// lockEntry returns the locked entry for a result. Beyond its quota, it is counted without client, member and
+// partition, and beyond twice the quota without any name. Fetches without records get nil instead.
 func (c *Counter) lockEntry(s Source, r Result) *entry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := keyOf(&s, r)
 	if !c.fits(k, 1) {
-		if r.Code == 0 {
+		if r.isEmptyFetch() {
 			return nil
 		}
 		s.Client.ClientID, s.Member = "", ""

@@ -147,3 +147,24 @@ func TestFetchAllocatesNothing(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 }
+
+func TestUnansweredFetchesOfTooManyGroups(t *testing.T) {
+	const groups = 2000
+	c, got := newCounter()
+	for i := range groups {
+		s, connection := source("a", fmt.Sprint(i)), &Connection{Counter: c}
+		connection.Fetched(s, true, at(0), at(0))
+		connection.Unanswered(s, at(0), at(1))
+	}
+	c.Sweep(at(1), true)
+	var lines, fetches int64
+	for _, count := range got.counts {
+		if count.Unanswered {
+			lines++
+			fetches += count.Answers
+		}
+	}
+	if lines != 513 || fetches != groups {
+		t.Errorf("%d lines count %d fetches, want 512 lines with a group and one without, for %d", lines, fetches, groups)
+	}
+}

@@ -146,11 +146,16 @@ func (a *Auditor) Counted(count any) {
 	c, valid := count.(*requestcount.Count)
 	switch {
 	case !valid || !a.requests:
+	case c.Unanswered && c.Group == "": // there were too many groups
+		a.Control(event.KindMissed, Field{"outcomes", c.Answers})
 	case c.Unanswered:
 		limit := a.lookup.Limits.Of(c.Group)
 		fetches := event.UnansweredFetches{Group: c.Group, BrokerID: c.Client.Conn.BrokerID, Count: c.Answers, DeliveryLimit: limit.Count}
 		from, to := c.From.UTC().Truncate(time.Microsecond), c.To.UTC().Truncate(time.Microsecond)
-		a.Control(event.KindUnanswered, Field{"from", from}, Field{"to", to}, Field{"fetches", fetches})
+		if a.stream.Active() {
+			owner := fair.Owner{Connection: c.Client.Conn.ID, Confirmed: true}
+			a.add(nil, a.controlEntry(owner, event.KindUnanswered, Field{"from", from}, Field{"to", to}, Field{"fetches", fetches}))
+		}
 	case c.Code != 0 || a.acquisitions && a.stream.Active():
 		e := journal.NewEntry(fair.Owner{Connection: c.Client.Conn.ID, Confirmed: !c.Unauthorized()})
 		e.Data = record.AppendRequests(e.Data, c, a.lookup)
@@ -167,14 +172,17 @@ type Field struct {
 // Control logs an event about the log or the proxy itself, such as "reload" or "listeners". A full queue does not drop
 // it. New and Close log the start and the stop.
 func (a *Auditor) Control(kind string, fields ...Field) {
-	if !a.stream.Active() {
-		return
+	if a.stream.Active() {
+		a.journal.AddOwn(a.controlEntry(fair.Owner{Confirmed: true}, kind, fields...))
 	}
+}
+
+func (a *Auditor) controlEntry(owner fair.Owner, kind string, fields ...Field) *journal.Entry {
 	var members line.Members
 	for _, f := range fields {
 		members.Add(f.Name, f.Value)
 	}
-	e := journal.NewEntry(fair.Owner{Confirmed: true})
+	e := journal.NewEntry(owner)
 	e.Data = record.AppendControl(e.Data, kind, a.now(), members.Bytes())
-	a.journal.AddOwn(e)
+	return e
 }

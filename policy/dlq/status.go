@@ -14,15 +14,22 @@ func (p *Policy) describeSpool() proxystatus.Letters {
 	if store == nil {
 		return letters
 	}
+	var waitingAge, refusedAge time.Duration
 	for _, q := range store.Queues() {
 		if outbox.IsRefused(q.Name()) {
 			letters.Refused += q.Waiting()
+			refusedAge = max(refusedAge, q.Age())
 		} else {
 			letters.Waiting += q.Waiting()
+			waitingAge = max(waitingAge, q.Age())
 		}
 	}
-	if _, age := store.Size(); letters.Waiting > 0 {
-		letters.Oldest = time.Now().Add(-age).UTC().Truncate(time.Second)
+	since := func(age time.Duration) time.Time { return time.Now().Add(-age).UTC().Truncate(time.Second) }
+	if letters.Waiting > 0 {
+		letters.Oldest = since(waitingAge)
+	}
+	if letters.Refused > 0 {
+		letters.OldestRefused = since(refusedAge)
 	}
 	return letters
 }

@@ -62,11 +62,15 @@ func (w *work) verdict() policy.Verdict {
 			if it.fate == pending {
 				it.fate = w.policy.choose(it, w.group)
 			}
+			if it.fate >= released {
+				v.Cause = policy.CauseNoDeadLetter
+			}
 			if it.durable() {
 				v.DeadLetters = appendDeadLetter(v.DeadLetters, it.deadLetter(p.asked.TopicID, p.asked.Index))
 			}
 		}
 		if p.over {
+			v.Cause = policy.CauseNoDeadLetter
 			w.whole(&v, p, w.policy.choose(&item{}, groups.Settings{}), errTooMany)
 			continue
 		}

@@ -115,6 +115,11 @@ func (l *Line) Confirmed() bool {
 	return string(content(state)) == event.VerdictAccepted || bytes.Contains(l.rest, []byte(`"delivery_omitted":`))
 }
 
+// Unanswered reports whether a line is an acknowledgement whose verdict is not known.
+func (l *Line) Unanswered() bool {
+	return string(l.Type) == event.TypeAck && bytes.Contains(l.rest, []byte(`"verdict":{"state":"`+event.VerdictUnknown+`"`))
+}
+
 // HasDelivery reports whether lease.ranges or ack.delivery has an element.
 func (l *Line) HasDelivery() bool {
 	key := `"ranges":`

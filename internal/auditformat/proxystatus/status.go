@@ -59,6 +59,8 @@ type Letters struct {
 	Waiting int       `json:"waiting"`
 	Oldest  time.Time `json:"oldest,omitzero"` // since when the oldest of those has waited
 	Refused int       `json:"refused"`
+
+	OldestRefused time.Time `json:"oldest_refused,omitzero"`
 }
 
 // Fit shortens the lists of rules and pauses until the status fits in a line, and counts what it leaves out.
@@ -111,6 +113,7 @@ func (s *Status) equalBy(other *Status, blur func(*Letters)) bool {
 		s.Letters = slices.Clone(s.Letters)
 		for i := range s.Letters {
 			s.Letters[i].Oldest = time.Time{}
+			s.Letters[i].OldestRefused = time.Time{}
 			blur(&s.Letters[i])
 		}
 		encoded, _ := json.Marshal(s) // cannot fail

@@ -68,14 +68,17 @@ func (all Unanswered) With(f Fetches) Unanswered {
 }
 
 // Since returns how many deliveries of one record the fetches may have used up from a time on, and the limit that the latest
-// one states.
-func (all Unanswered) Since(at time.Time) (deliveries int64, limit int) {
-	first, _ := slices.BinarySearchFunc(all, at, func(o Fetches, at time.Time) int { return o.To.Compare(at) })
+// one states. The time is by the clock of a stream, from which the others may differ by skew.
+func (all Unanswered) Since(at time.Time, stream string, skew time.Duration) (deliveries int64, limit int) {
+	first, _ := slices.BinarySearchFunc(all, at.Add(-skew), func(o Fetches, at time.Time) int { return o.To.Compare(at) })
 	if first == len(all) {
 		return 0, 0
 	}
 	bySource := map[source]int64{}
 	for _, f := range all[first:] {
+		if f.Stream == stream && f.To.Before(at) {
+			continue
+		}
 		bySource[f.source] += min(f.Count, maxCount)
 		deliveries = max(deliveries, bySource[f.source])
 		if f.Limit > 0 {

@@ -313,7 +313,6 @@ func (cs *changeSearch) changeFinding(w *ledger.Work, c *change) Finding {
 	}
 	if c.fault == ledger.Slowness {
 		f.Kind = Slow
-		f.Records = c.own.Records
 		f.Text = fmt.Sprintf("Records of %s %s held %.0f times as long as before.", where, tense(c.Span, "are", "were"), c.own.TimePerRecord()/c.before.TimePerRecord())
 		f.Evidence = []string{paceEvidence(&c.own, &c.before, "before", c.Span)}
 	} else {

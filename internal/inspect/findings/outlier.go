@@ -276,7 +276,9 @@ func (o *outlierSearch) finding(set []deviation) Finding {
 			own := s.During(f.span)
 			during.Add(&own)
 		}
-		f.Records = cmp.Or(f.Records+during.RecordsWith(d.fault, &d.own), d.own.Records)
+		if d.fault != ledger.Slowness || f.Records == 0 { // the slow ones include the others
+			f.Records += during.RecordsWith(d.fault, &d.own)
+		}
 		f.Example = cmp.Or(f.Example, latestExample(d.series, d.fault, d.own.First))
 		if d.fault == ledger.Slowness {
 			f.addEvidence("%s", paceEvidence(&d.own, &d.peers, "for its peers", f.span))

@@ -52,6 +52,14 @@ type Account struct {
 	DeletedWaiting int64 // the same, if the topic no longer has them
 }
 
+// beforePeriod returns the last offset below those that were delivered in the period.
+func (c *Account) beforePeriod() int64 {
+	if c.Lowest == 0 {
+		return ranges.Max
+	}
+	return c.Lowest - 2
+}
+
 // Top returns the offset after the highest that was delivered.
 func (c *Account) Top() int64 { return max(c.Highest+1, c.highestNew) }
 
@@ -258,6 +266,7 @@ func (v *View) closeAccounts(verdicts []verdict) {
 			waiting, held := c.Unsettled()
 			c.outrun = c.outrun || waiting+held > *c.Broker.Lag
 		}
+		v.addEarlierDoubts(c)
 		if c.Lowest == 0 {
 			continue
 		}
@@ -287,9 +296,7 @@ func (v *View) classify(c *Account, r ranges.Run[history]) (class *int64, last i
 
 	b := &c.Balance
 	state, letter := latest.Value.state, end.Value.letter
-	// A policy may know of a limit that the log does not.
-	letteredAtLimit := state == returned && end.Value.inferredAt == latest.Value.count
-	forGood := end.Value.discarded || gone.Value || state == givenUp || state == givenUpUnnamed || letteredAtLimit
+	forGood := gone.Value || latest.Value.isOver(end.Value)
 	switch {
 	case marker.Value:
 		return &b.NoRecord, last

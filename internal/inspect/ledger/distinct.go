@@ -51,6 +51,8 @@ func (d *distinctCounts) merge(o *distinctCounts) {
 func (c *Cell) RecordsWith(f Fault, s *Sample) int64 {
 	records := s.Faulty // only first Releases count, and a Reject is for good
 	switch f {
+	case Slowness:
+		return min(max(c.Delivered-c.Redelivered, 1), s.Records)
 	case Expiring:
 		records = c.Distinct.leftToExpire.Records()
 	case Unaccepted:

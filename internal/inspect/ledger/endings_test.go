@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -68,6 +69,10 @@ func letterAtLimit(d delivery) {
 	}
 }
 
+func losesLetter(d delivery) {
+	d.Line(event.TypeDeadLetter, d.Until+5, strings.Replace(spooled, "spooled", "lost", 1))
+}
+
 func unansweredFetches(n int) func(delivery) {
 	return func(d delivery) { d.Unanswered(d.At+3, d.At+4, n) }
 }
@@ -92,13 +97,11 @@ var endings = map[string]struct {
 	"rejected":                    {acks("reject"), lost, lost},
 	"rejected with a letter":      {acks("reject", logtest.Accepted, written), deadLetter, deadLetter},
 	"rejected, letter in a spool": {acks("reject", logtest.Accepted, spooled), deadLetter, deadLetter},
-	"rejected, letter lost": {
-		inOrder(acks("reject", logtest.Accepted, spooled), func(d delivery) { letterLine(d, d.At+5, "lost") }), lost, lost,
-	},
-	"released":               {releases, waiting, lost},
-	"released with a letter": {inOrder(releases, letterAtLimit), waiting, deadLetter},
-	"called a gap":           {acks("gap", logtest.Accepted, `"anomalies":["gap_over_delivered"]`), lost, lost},
-	"really a gap":           {acks("gap"), noRecord, noRecord},
+	"rejected, letter lost":       {inOrder(acks("reject", logtest.Accepted, spooled), losesLetter), lost, lost},
+	"released":                    {releases, waiting, lost},
+	"released with a letter":      {inOrder(releases, letterAtLimit), waiting, deadLetter},
+	"called a gap":                {acks("gap", logtest.Accepted, `"anomalies":["gap_over_delivered"]`), lost, lost},
+	"really a gap":                {acks("gap"), noRecord, noRecord},
 
 	"Accept changed to Reject":  {func(d delivery) { d.Changed(d.At+1, "accept", "reject") }, lost, lost},
 	"Reject changed to Release": {func(d delivery) { d.Changed(d.At+1, "reject", "release") }, waiting, lost},
@@ -122,6 +125,10 @@ var endings = map[string]struct {
 	"Accept after the lapse, no error": {inOrder(expires, acksAfterLapse("accept", logtest.Accepted)), unknown, lost},
 	"Reject with a letter, refused":    {inOrder(acks("reject", logtest.Refused, written), expires), waiting, deadLetter},
 
+	"Reject refused, letter lost":    {inOrder(acks("reject", logtest.Refused, spooled), expires, losesLetter), waiting, lost},
+	"Reject unanswered, letter lost": {inOrder(acks("reject", logtest.NoAnswer, spooled), lapses(event.ReasonBrokerClosed), losesLetter), unknown, unknown},
+	"Renew unanswered, letter lost":  {inOrder(acks("renew", logtest.NoAnswer, spooled), losesLetter), held, held},
+
 	"Accept timed out":                 {inOrder(acks("accept", timedOut), expires), unknown, unknown},
 	"Accept unanswered":                {inOrder(acks("accept", logtest.NoAnswer), lapses(event.ReasonBrokerClosed)), unknown, unknown},
 	"Reject unanswered":                {inOrder(acks("reject", logtest.NoAnswer), lapses(event.ReasonBrokerClosed)), unknown, unknown},
@@ -139,7 +146,13 @@ var endings = map[string]struct {
 // expectClass checks that the balance and the story of the offset 0 both have it in a class.
 func expectClass(t *testing.T, l *logtest.Log, want Balance) {
 	t.Helper()
-	expectBalance(t, viewOf(t, l, Options{}, Outside{}), want)
+	v := viewOf(t, l, Options{}, Outside{})
+	expectBalance(t, v, want)
+	known := lostRecords(v)
+	delete(known, CauseEndNotLogged)
+	if len(known) != int(want.Lost) {
+		t.Errorf("the known losses are %v, want %d", known, want.Lost)
+	}
 
 	events := parse(t, l)
 	var end time.Time

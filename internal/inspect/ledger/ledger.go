@@ -157,6 +157,9 @@ func (a *Ledger) Add(e *story.Event) {
 		s.release = releaseOf(e.Proxy.Version)
 		s.hasRelease = true
 	}
+	if e.Type != event.TypeControl {
+		s.firstRead = Earliest(s.firstRead, at)
+	}
 	if len(e.Lease.Ranges) > 0 || len(e.Ack.Delivery) > 0 {
 		s.follows = true
 		s.noteServed(e.Target.Group, at)
@@ -223,6 +226,8 @@ func (a *Ledger) Skip(line *Skipped) {
 	}
 	if line.Old {
 		s.oldUpTo = max(s.oldUpTo, int64(line.Seq))
+	} else {
+		s.firstRead = Earliest(s.firstRead, at)
 	}
 	if line.HasDelivery && at <= a.until {
 		s.follows = true

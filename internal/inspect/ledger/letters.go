@@ -14,6 +14,7 @@ import (
 type ending struct {
 	discarded  bool // it was rejected or given up
 	letter     letter
+	counted    bool  // its letter is among the new ones of the period
 	inferredAt uint8 // the delivery count for which a policy wrote the letter without an acknowledgement; 0 if none did
 }
 
@@ -95,6 +96,9 @@ func (a *Ledger) noteLetters(e *story.Event, p *Partition, told ending, first, l
 		if before == noLetter {
 			r.Value.inferredAt = told.inferredAt
 		}
+		inPeriod := a.Since <= at && at <= a.until
+		wasCounted := r.Value.counted
+		r.Value.counted = now.kept() && (wasCounted || inPeriod && !before.kept())
 		a.Used.Marks += p.ends.Set(r.First, r.Last, r.Value)
 		if at <= a.until {
 			a.recordFor(p, timeline.Key{Measure: timeline.DeadLetters, Detail: letterStates[now], Of: timeline.Group}, at, r.Size())
@@ -105,13 +109,13 @@ func (a *Ledger) noteLetters(e *story.Event, p *Partition, told ending, first, l
 			spooled -= r.Size()
 		}
 		switch {
-		case at < a.Since || at > a.until:
+		case !inPeriod:
 		case now.kept() && !before.kept():
 			a.periodOf(&p.Topic.Periods, at).Letters += r.Size()
 			if now == letterSpooled {
 				a.totalAt(p.Topic, at).Spooled += r.Size()
 			}
-		case !now.kept() && before.kept():
+		case !now.kept() && wasCounted:
 			a.periodOf(&p.Topic.Periods, at).Letters -= r.Size()
 		}
 	}

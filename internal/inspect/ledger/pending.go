@@ -39,6 +39,12 @@ type pending struct {
 	overdue bool // no line has its end, although its lock is long over
 }
 
+// isOver reports whether the broker will not deliver the records again, although no member has accepted them.
+func (p *pending) isOver(end ending) bool {
+	letteredAtLimit := p.state == returned && end.inferredAt == p.count // a policy may know of a limit that the log does not
+	return end.discarded || p.state == givenUp || p.state == givenUpUnnamed || letteredAtLimit
+}
+
 func limitOf(status *story.LeaseStatus) uint8 { return uint8(min(max(status.Limit, 0), maxCount)) }
 
 // addPending adds the records of a part whose latest delivery it is.
@@ -129,6 +135,46 @@ func (v *View) mayBeGivenUp(t *Topic, p *pending) bool {
 	return p.state == cutOff || p.state.waits() && v.doubtOf(t, p) == story.UnansweredFetch
 }
 
+// changedAt returns the latest time at which something may have happened to a record.
+func (v *View) changedAt(t *Topic, p *pending) int64 {
+	if fetches := v.unanswered[t.Group.Name]; p.state.waits() && v.mayBeGivenUp(t, p) {
+		return max(p.at, fetches[len(fetches)-1].To.UnixMicro())
+	}
+	return p.at
+}
+
+// addEarlierDoubts adds the records that were delivered before the period, and whose end has become unknown in it.
+func (v *View) addEarlierDoubts(c *Account) {
+	for r := range c.pending.Within(0, c.beforePeriod()) {
+		if r.Value.member == nil {
+			continue
+		}
+		undecided := v.mayBeGivenUp(c.Topic, &r.Value)
+		if !undecided && r.Value.state != inDoubt || v.changedAt(c.Topic, &r.Value) < v.From {
+			continue
+		}
+		records := c.countOpen(r.First, r.Last)
+		c.Balance.Unknown += records
+		if undecided {
+			c.Undecided += records
+		}
+	}
+}
+
+// countOpen counts the offsets that have a record, and are neither settled nor known to be given up.
+func (c *Account) countOpen(first, last int64) (records int64) {
+	for first <= last {
+		h := c.History.At(first, last)
+		marker := c.markers.At(first, h.Last)
+		gone := c.GivenUp.At(first, marker.Last)
+		if h.Value.settled == 0 && !marker.Value && !gone.Value {
+			records += gone.Size()
+		}
+		first = gone.Last + 1
+	}
+	return records
+}
+
 // noteUnanswered keeps the unanswered fetches that a line reports.
 func (a *Ledger) noteUnanswered(e *story.Event) {
 	f, ok := coverage.UnansweredFetches(&e.Event)
@@ -153,7 +199,7 @@ func (v *View) passed(c *Account, r ranges.Run[pending]) bool {
 // settledWithoutLine reports whether the brokers call records settled, and a further delivery of them would be in the logs.
 func (v *View) settledWithoutLine(c *Account, r ranges.Run[pending]) bool {
 	noticed := story.Noticed.Microseconds()
-	due := r.Value.at + noticed
+	due := v.changedAt(c.Topic, &r.Value) + noticed
 	logged := c.Advanced > due && v.Asked-v.End < noticed || v.wouldBeLogged(c)
 	return logged && v.Asked > due && c.hasSettled(r.Last) && v.doubtOf(c.Topic, &r.Value) != story.LinesMissing
 }
@@ -168,9 +214,10 @@ func (v *View) neverAgain() (all []verdict) {
 			for r := range c.pending.All() {
 				last := r.Value
 				isHighest := int(last.count) == t.Group.HighestCount
-				found := verdict{outcome: outcome{c.Partition, last.member, r.First, r.Last, last.at, last.count, 0}, kind: FateGivenUp, cause: CauseDeliveryLimit}
+				at := v.changedAt(t, &last)
+				found := verdict{outcome: outcome{c.Partition, last.member, r.First, r.Last, at, last.count, 0}, kind: FateGivenUp, cause: CauseDeliveryLimit}
 				switch {
-				case last.at < v.From || !last.state.waits() && last.state != inFlight && last.state != cutOff:
+				case at < v.From || !last.state.waits() && last.state != inFlight && last.state != cutOff:
 					continue
 				case v.Deleted[t] && !v.passed(c, r):
 					found.cause = CauseTopicDeleted

@@ -61,10 +61,26 @@ func TestUnseenEndOfLastDelivery(t *testing.T) {
 	}
 }
 
+func TestUnseenEndInAPeriodWithoutTheDelivery(t *testing.T) {
+	for name, script := range unseenEnds {
+		l := new(logtest.Log)
+		m := l.Member("pod-a")
+		script(m)
+		m.Deliver(60, 1, 1, 1).Ack(61, "accept")
+		period := Options{Since: logtest.Time(5.5)}
+		t.Run(name, func(t *testing.T) {
+			expectBalance(t, viewOf(t, l, period, Outside{}), Balance{Accepted: 1, Unknown: 1})
+			expectLost(t, viewOf(t, l, period, Outside{Brokers: survey(62, 2, 0, 2)}), CauseDeliveryLimit, 1)
+			expectBalance(t, viewOf(t, l, Options{Since: logtest.Time(30)}, Outside{}), Balance{Accepted: 1})
+		})
+	}
+}
+
 func TestUnansweredFetchesThatCannotHaveTakenARecord(t *testing.T) {
 	for name, script := range map[string]func(logtest.Consumer){
-		"long before its Release": func(m logtest.Consumer) { m.Unanswered(-60, -59, 3) },
-		"of another group":        func(m logtest.Consumer) { m.In("other").Unanswered(5.1, 6, 3) },
+		"long before its Release":           func(m logtest.Consumer) { m.Unanswered(-60, -59, 3) },
+		"just before it, on the same proxy": func(m logtest.Consumer) { m.Unanswered(3, 4.5, 3) },
+		"of another group":                  func(m logtest.Consumer) { m.In("other").Unanswered(5.1, 6, 3) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := new(logtest.Log)

@@ -291,7 +291,7 @@ func (v *View) allVerdicts() []verdict {
 	for _, m := range v.Members {
 		batches = append(batches, m.batches...)
 	}
-	return distinct(append(v.verdicts(batches, v.outcomes), v.neverAgain()...))
+	return v.withoutOpenRecords(distinct(append(v.verdicts(batches, v.outcomes), v.neverAgain()...)))
 }
 
 // Records returns the records with a fate, each once, in the order of their groups, topics,

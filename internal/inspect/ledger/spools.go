@@ -1,8 +1,13 @@
 package ledger
 
 import (
+	"cmp"
+	"encoding/json"
+	"slices"
 	"strings"
+	"time"
 
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/ranges"
@@ -82,6 +87,102 @@ func appendSpoolLoss(all []verdict, o outcome) []verdict {
 	return all
 }
 
+// withoutOpenRecords leaves out the lost letters of records that are held, or may still come again. The broker has not applied
+// the Reject for which these were written.
+func (v *View) withoutOpenRecords(verdicts []verdict) (kept []verdict) {
+	open := map[*Partition]*ranges.Set{}
+	for _, one := range verdicts {
+		if one.cause == CauseLetterLost && open[one.partition] == nil {
+			open[one.partition] = v.openRecords(one.partition)
+		}
+	}
+	for _, one := range verdicts {
+		if set := open[one.partition]; set != nil && one.kind == FateGivenUp {
+			set.Set(one.first, one.last, false)
+		}
+	}
+	for _, one := range verdicts {
+		if one.cause != CauseLetterLost {
+			kept = append(kept, one)
+			continue
+		}
+		for r := range open[one.partition].Within(one.first, one.last) {
+			if !r.Value {
+				kept = append(kept, one.narrowed(r.First, r.Last))
+			}
+		}
+	}
+	return kept
+}
+
+func (v *View) openRecords(p *Partition) *ranges.Set {
+	open := new(ranges.Set)
+	for _, c := range v.Accounts[p.Topic] {
+		if c.Partition != p {
+			continue
+		}
+		for latest := range c.pending.All() {
+			for end := range c.ends.Within(latest.First, latest.Last) {
+				if !latest.Value.isOver(end.Value) {
+					open.Set(end.First, end.Last, true)
+				}
+			}
+		}
+	}
+	return open
+}
+
+// noteSpoolStatus keeps what a proxy says about all its spools.
+func (s *Stream) noteSpoolStatus(e *story.Event) {
+	at := e.At().UnixMicro()
+	if e.Control.Kind != proxystatus.Kind || at < s.statusAt {
+		return
+	}
+	var line struct {
+		Control struct{ Status proxystatus.Status }
+	}
+	if json.Unmarshal(e.Line, &line) != nil {
+		return
+	}
+	s.statusAt = at
+	s.oldestLetter = 0
+	for _, spool := range line.Control.Status.Letters {
+		for _, since := range []time.Time{spool.Oldest, spool.OldestRefused} {
+			if !since.IsZero() {
+				s.oldestLetter = Earliest(s.oldestLetter, since.UnixMicro())
+			}
+		}
+	}
+}
+
+// ProxiesWithOlderLetters returns the proxies of a topic's group whose spools have dead letters from before the lines that were
+// read. Nothing tells of which topic those are.
+func (v *View) ProxiesWithOlderLetters(t *Topic) (proxies []string) {
+	const rounding = 2 * Second
+	latest, readFrom := map[string]*Stream{}, map[string]int64{}
+	for _, s := range v.Streams {
+		proxy := coverage.ProxyOf(s.ID)
+		readFrom[proxy] = Earliest(readFrom[proxy], s.firstRead)
+		if latest[proxy] == nil || s.statusAt > latest[proxy].statusAt {
+			latest[proxy] = s
+		}
+	}
+	for proxy, s := range latest {
+		if s.oldestLetter == 0 || v.lastHeard(proxy) < v.From || v.served[proxy] != nil && !v.served[proxy][t.Group.Name] {
+			continue
+		}
+		from := cmp.Or(readFrom[proxy], v.End)
+		if v.Options.Window > 0 {
+			from = max(from, v.From)
+		}
+		if s.oldestLetter+rounding < from {
+			proxies = append(proxies, proxy)
+		}
+	}
+	slices.Sort(proxies)
+	return proxies
+}
+
 // addEarlierLetters adds the dead letters that have waited in a spool since before the period. They are lost when their proxy
 // goes with its disk, so they count for as long as that has been heard of in the period.
 func (v *View) addEarlierLetters(t *Topic) {
@@ -95,11 +196,7 @@ func (v *View) addEarlierLetters(t *Topic) {
 		waiting -= c.Spooled
 	}
 	for _, c := range v.Accounts[t] {
-		before := c.Lowest - 1
-		if c.Lowest == 0 {
-			before = ranges.Max
-		}
-		for r := range c.ends.Within(0, before-1) {
+		for r := range c.ends.Within(0, c.beforePeriod()) {
 			if waiting <= 0 {
 				return
 			}

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -56,5 +57,47 @@ func TestLetterThatWaitsSinceBeforeThePeriod(t *testing.T) {
 	v := viewOf(t, l, Options{Since: logtest.Time(100)}, Outside{})
 	if got := v.Accounts[v.Topics()[0]][0].Spooled; got != 1 {
 		t.Errorf("%d letters are in a spool, want the one from before the period", got)
+	}
+}
+
+func TestLetterOnlyInTheStatusOfItsProxy(t *testing.T) {
+	const status = `"kind":"status","status":{"letters":[{"policy":"dlq",%q:%s}]}`
+	for name, c := range map[string]struct {
+		field, group string
+		spooledAt    float64
+		want         int
+	}{
+		"it waits":                 {"oldest", "billing", -900, 1},
+		"it was refused":           {"oldest_refused", "billing", -900, 1},
+		"the lines would name it":  {"oldest", "billing", 5, 0},
+		"the proxy serves another": {"oldest", "shipping", -900, 0},
+	} {
+		l := new(logtest.Log)
+		l.Member("pod-a").Deliver(1, 0, 0, 1).Ack(2, "accept")
+		other := l.Member("pod-b")
+		other.In(c.group).Deliver(3, 1, 1, 1).Ack(4, "accept")
+		other.Control(10, fmt.Sprintf(status, c.field, l.Stamp(c.spooledAt)))
+		v := viewOf(t, l, Options{}, Outside{})
+		if got := v.ProxiesWithOlderLetters(v.Topics()[0]); len(got) != c.want {
+			t.Errorf("%s: got the proxies %q, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestLossOfOlderLettersLeavesTheNewOnes(t *testing.T) {
+	l := new(logtest.Log)
+	old := l.Member("pod-a").Deliver(1, 0, 0, 1)
+	old.Ack(2, "reject", logtest.Accepted, spooled)
+	letterLine(old, 700, "lost")
+	d := l.Member("pod-b").Deliver(710, 1, 1, 1)
+	d.Ack(711, "reject", logtest.Accepted, d.Letters())
+	for _, since := range []float64{0, 100} {
+		var letters int64
+		for _, period := range viewOf(t, l, Options{Since: logtest.Time(since)}, Outside{}).Topics()[0].Periods {
+			letters += period.Letters
+		}
+		if letters != 1 {
+			t.Errorf("since %v, %d letters are new, want 1", since, letters)
+		}
 	}
 }

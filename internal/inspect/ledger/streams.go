@@ -42,6 +42,9 @@ type Stream struct {
 	served     map[string]int64
 	servedMore bool
 
+	firstRead              int64 // of the lines about records, apart from those that were too old to be parsed
+	statusAt, oldestLetter int64 // of its latest status, and of the letters in that
+
 	release    release
 	hasRelease bool // a line has told it
 
@@ -119,6 +122,7 @@ func (a *Ledger) control(e *story.Event, s *Stream) {
 	}
 	if s != nil {
 		s.noteControl(e)
+		s.noteSpoolStatus(e)
 		a.noteFetchLimit(e)
 	}
 	if s != nil && e.Control.Kind == event.KindStop {

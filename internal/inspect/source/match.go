@@ -50,6 +50,9 @@ func (s *searcher) line(text []byte) {
 		return
 	}
 	s.noteCount(target.Group, line.HighestCount())
+	if line.Unanswered() {
+		s.noteUnanswered(text)
+	}
 
 	named := string(target.Topic) == s.record.Topic
 	hasID := string(target.TopicID) == s.record.Topic
@@ -74,6 +77,15 @@ func (s *searcher) line(text []byte) {
 		return
 	}
 	s.lines = append(s.lines, bytes.Clone(text))
+}
+
+// noteUnanswered keeps the latest acknowledgements without an answer. Their fetches may have taken any record of their group.
+func (s *searcher) noteUnanswered(line []byte) {
+	const most = 1024
+	if len(s.unanswered) == most {
+		s.unanswered = s.unanswered[1:]
+	}
+	s.unanswered = append(s.unanswered, bytes.Clone(line))
 }
 
 // noteCount keeps the highest delivery count of each group.

@@ -63,6 +63,7 @@ type finding struct {
 	served  map[groupStream]bool
 
 	servedUnnamed map[unnamedGroup]bool
+	unanswered    [][]byte // acknowledgements of any records
 }
 
 // unnamedGroup is a group and a stream in a line that has only the id of its topic.
@@ -110,6 +111,9 @@ func (l *Search) GroupStreams() map[string]map[string]bool {
 	}
 	return all
 }
+
+// Unanswered returns the latest acknowledgements of any records that have got no answer.
+func (l *Search) Unanswered() [][]byte { return l.found.unanswered }
 
 // HighestCounts returns the highest delivery count of each group that delivered any record more than twice.
 func (l *Search) HighestCounts() map[string]int { return l.found.counts }
@@ -160,6 +164,7 @@ func (l *Search) merge(f *finding) {
 	defer l.mu.Unlock()
 	l.found.lines = append(l.found.lines, f.lines...)
 	l.found.unnamed = append(l.found.unnamed, f.unnamed...)
+	l.found.unanswered = append(l.found.unanswered, f.unanswered...)
 	for group, count := range f.counts {
 		group = unquoted(group)
 		l.found.counts[group] = max(l.found.counts[group], count)

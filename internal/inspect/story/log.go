@@ -19,6 +19,8 @@ type Log struct {
 	// Sink is the start of the name of the sink that was read, such as "kafka:", if the lines that it has lost are not
 	// among Lacks.
 	Sink string
+	// Unanswered has acknowledgements of other records that have got no answer.
+	Unanswered []*Event
 	// Limits has the pauses and limits that the proxies have put on deliveries, of all groups.
 	Limits []*limitlog.Limit
 }

@@ -43,7 +43,7 @@ func (o *Open) hiddenBy(gap *coverage.Gap, in *Scope) bool {
 
 // mayBeUsedUp reports whether unanswered fetches may have taken all deliveries that the record had left.
 func (o *Open) mayBeUsedUp(in *Scope) bool {
-	taken, stated := in.Unanswered.Since(time.UnixMicro(o.Changed).Add(-MaxSkew))
+	taken, stated := in.Unanswered.Since(time.UnixMicro(o.Changed), o.Stream, MaxSkew)
 	limit := cmp.Or(in.Limit, max(cmp.Or(o.Limit, stated, defaultLimit), in.HighestCount))
 	return taken > 0 && int64(o.Count)+taken >= int64(limit)
 }

@@ -11,10 +11,12 @@ import (
 // ParseInto parses a line for a reader that keeps none. It reuses the memory of e, whose strings will point into the line.
 func ParseInto(e *Event, line []byte) error {
 	e.reset()
+	e.Line = line
 	if auditline.DecodeUsual(line, &e.Event) {
 		return nil
 	}
 	e.reset()
+	e.Line = line
 	rest, err := json.Parse(line, &e.Event, json.DontCopyString)
 	if err == nil && len(rest) > 0 {
 		err = fmt.Errorf("%d bytes follow the object", len(rest))

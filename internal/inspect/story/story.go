@@ -89,10 +89,12 @@ func Tell(offset int64, events []*Event, log Log) (stories []*Story) {
 	type subject struct{ group, topicID string }
 	found := map[subject]map[fact]*Event{}         // clients can invent any number of groups
 	unanswered := map[string]coverage.Unanswered{} // by group
-	for _, e := range events {
+	for _, e := range slices.Concat(events, log.Unanswered) {
 		if f, ok := coverage.UnansweredFetches(&e.Event); ok {
 			unanswered[f.Group] = unanswered[f.Group].With(f)
 		}
+	}
+	for _, e := range events {
 		if f, ok := factOf(e, offset); ok {
 			of := subject{e.Target.Group, e.Target.TopicID}
 			if found[of] == nil {
@@ -239,14 +241,6 @@ func (s *Story) SetLimit(limit int) {
 
 // MayBeGivenUp reports whether the record's last delivery may have ended without a line that could tell.
 func (s *Story) MayBeGivenUp() bool { return s.Cause == BrokerGone || s.Cause == UnansweredFetch }
-
-// SetGivenUp decides the state of such a record, once the brokers call it settled and the log has no further delivery.
-func (s *Story) SetGivenUp() {
-	s.Result = Result{State: Archived}
-	if s.latest.flags&hasLetter != 0 {
-		s.State = DeadLettered
-	}
-}
 
 // overlaps reports whether a gap may hide events from before the last one of the story.
 func (s *Story) overlaps(gap *coverage.Gap) bool {

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,7 +21,7 @@ const (
 	// statusCounts is the time between two lines while only the numbers of letters change, at every look.
 	statusCounts = 30 * time.Second
 	// statusRepeat is how often a log that grows gets the line again, because older files are rotated away. An idle log gets
-	// none: readers take its last line for the end of the traffic.
+	// it only while letters wait: readers take its last line for the end of the traffic.
 	statusRepeat = 5 * time.Minute
 )
 
@@ -52,7 +53,7 @@ func (s *statusSchedule) due(status *proxystatus.Status, log logProgress, now ti
 	case s.stated == nil || !status.Resembles(s.stated):
 	case (settled || age >= statusCounts) && !status.Equal(s.stated):
 	case age >= statusCounts && log.lost != s.lost: // the last line may be among the lost
-	case age >= statusRepeat && grows:
+	case age >= statusRepeat && (grows || slices.ContainsFunc(status.Letters, hasLetters)):
 	default:
 		return false
 	}
@@ -64,6 +65,8 @@ func (s *statusSchedule) due(status *proxystatus.Status, log logProgress, now ti
 	s.lost = log.lost
 	return true
 }
+
+func hasLetters(spool proxystatus.Letters) bool { return spool.Waiting+spool.Refused > 0 }
 
 // stateStatus writes the status to the audit logs, now and whenever it is due. The function that it returns writes the last line.
 func (a *App) stateStatus() (end func()) {

@@ -18,10 +18,11 @@ func TestStatusLinesInAnHour(t *testing.T) {
 		at   func(second int) (proxystatus.Status, logProgress)
 		want int
 	}{
-		{"idle", func(int) (proxystatus.Status, logProgress) { return waiting(3), logProgress{lines: 4} }, 1},
+		{"idle", func(int) (proxystatus.Status, logProgress) { return waiting(0), logProgress{lines: 4} }, 1},
+		{"idle with letters", func(int) (proxystatus.Status, logProgress) { return waiting(3), logProgress{lines: 4} }, 12},
 		{"busy", func(s int) (proxystatus.Status, logProgress) { return waiting(0), logProgress{lines: uint64(s)} }, 12},
 		{"a growing spool", func(s int) (proxystatus.Status, logProgress) { return waiting(s + 1), logProgress{} }, 120},
-		{"a spool that has grown", func(s int) (proxystatus.Status, logProgress) { return waiting(min(s, 40) + 1), logProgress{} }, 3},
+		{"a spool that has grown", func(s int) (proxystatus.Status, logProgress) { return waiting(min(s, 40) + 1), logProgress{} }, 3 + 11},
 		{"one loss", func(s int) (proxystatus.Status, logProgress) { return waiting(0), logProgress{lost: uint64(min(s, 1))} }, 2},
 		{"a client causes changes", func(s int) (proxystatus.Status, logProgress) {
 			return proxystatus.Status{PausedOmitted: s}, logProgress{}

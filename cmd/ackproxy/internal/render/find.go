@@ -44,6 +44,11 @@ func Find(src source.Source, record source.Record) (*Findings, error) {
 			f.Log.End = s.To
 		}
 	}
+	for _, line := range search.Unanswered() {
+		if e, err := story.Parse(line); err == nil {
+			f.Log.Unanswered = append(f.Log.Unanswered, e)
+		}
+	}
 	f.Log.Lacks = search.Holes()
 	for _, e := range f.Events {
 		gap, last, ok := coverage.LostEnd(&e.Event)

@@ -42,13 +42,15 @@ func Headline(s *story.Story) string {
 	return text
 }
 
+const reportDecides = " With --upstream and the logs of all proxies, ackproxy report can tell whether it was given up."
+
 var causes = map[story.Cause]string{
 	story.Unanswered:      " The broker may have applied the last acknowledgement or not.",
 	story.InTransaction:   " The acknowledgement counts only if its transaction commits. Otherwise the record is delivered again.",
 	story.NotHeld:         " The last acknowledgement came from a member that no longer held it. Brokers report no error for that if the record is settled already.",
-	story.BrokerGone:      " This was its last delivery, but a broker that has restarted delivers it once more.",
+	story.BrokerGone:      " This was its last delivery, but a broker that has restarted delivers it once more." + reportDecides,
 	story.Deleted:         " The topic no longer has it: retention or an administrator has deleted it. Unless a log is missing, it was not redelivered before that.",
-	story.UnansweredFetch: " It waited for a redelivery when a connection ended before the answer to a fetch. If that fetch took its last delivery, the broker gives it up.",
+	story.UnansweredFetch: " It waited for a redelivery when a connection ended before the answer to a fetch. If that fetch took its last delivery, the broker gives it up." + reportDecides,
 	story.TopicGone:       " The brokers have no topic with its id. Unless they are another cluster, the topic was deleted, and the record will not come again.",
 	story.AmbiguousOrder:  " The group was reset between deliveries that are only seconds apart. If the clocks of their proxies agree, the last one above counts.",
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
@@ -125,5 +126,32 @@ func TestKilledProxyCountsOnlyForItsOwnGroups(t *testing.T) {
 		if strings.Join(got, ", ") != want {
 			t.Errorf("with %q, the findings are %q, want %q", args, got, want)
 		}
+	}
+}
+
+// Logs before 0.8.0 show only those unanswered fetches that had acknowledgements.
+func TestUnansweredFetchOfAnotherTopic(t *testing.T) {
+	l := new(logtest.Log)
+	m := l.Member("pod-a")
+	for count := 1; count < logtest.Limit; count++ {
+		m.Deliver(float64(count), 0, 0, count).Ack(float64(count)+0.5, "release")
+	}
+	m.Topic = "refunds"
+	m.Deliver(4, 0, 0, 1).Ack(5, "accept", logtest.NoAnswer)
+	log := strings.ReplaceAll(l.String(), `"carrier":"share_acknowledge"`, `"carrier":"share_fetch"`)
+	for _, args := range [][]string{nil, {"--topic", "orders"}} {
+		d, _ := parse(t, clitest.Reading(log, append([]string{"report", "-o", "json"}, args...)...))
+		if got := d.Topics[0].Balance; got.Unknown != 1 {
+			t.Errorf("with %q, the balance of orders is %+v, want an unknown record", args, got)
+		}
+	}
+}
+
+func TestLetterFromBeforeTheLogIsNotAccountedFor(t *testing.T) {
+	l := healthy()
+	l.Control("pod-a", 300, `"kind":"status","status":{"letters":[{"policy":"dlq","waiting":3,"oldest":`+l.Stamp(-900)+`}]}`)
+	d, _ := parse(t, clitest.Reading(l.String(), "report", "-o", "json"))
+	if got := d.Checks[findings.Accounted]; got != findings.NotChecked {
+		t.Errorf("accounted is %s, want %s", got, findings.NotChecked)
 	}
 }

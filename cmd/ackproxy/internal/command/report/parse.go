@@ -174,6 +174,9 @@ func (p *blockParser) skips(text []byte, to *parsedLine) bool {
 	if !old && !late && !target.other {
 		return false
 	}
+	if !old && !late && line.Unanswered() {
+		return false // its fetch may have taken records of any topic
+	}
 	if !old && !late && string(line.Type) == event.TypeAcquire && target.hasNewClient(text) {
 		return false // the timeline names the other readers of a topic
 	}
