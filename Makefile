@@ -1,4 +1,4 @@
-# make help lists the targets.
+# make help lists the targets, each in the group of the line with ##@ above it.
 RELEASE   := $(shell sed -n 's/^const Release = "\(.*\)"$$/\1/p' cmd/ackproxy/internal/buildinfo/buildinfo.go)
 VERSION   ?= $(RELEASE)
 COMMIT    ?= $(shell git describe --always --dirty --abbrev=40 --exclude '*' 2>/dev/null || echo unknown)
@@ -31,8 +31,11 @@ GOFLAGS += '-toolexec=env GOGC=300'
 .PHONY: install test-all test-tools test-race test-allocations test-dist test-cel test-targets compat gofmt vet staticcheck lint-scripts lint-workflows dist
 .PHONY: help build test lint golden docs bench fuzz e2e plugin-kill withhold crash restart audit-truth incidents chaos-table cover image
 
+##@ Build
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "%-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ / {group = substr($$0, 5); if (!(group in rows)) order[++groups] = group} \
+		/^[a-z0-9-]+:.*## / {rows[group] = rows[group] sprintf("  %-15s %s\n", $$1, $$2)} \
+		END {for (i = 1; i <= groups; i++) printf "%s\n%s\n", order[i], rows[order[i]]}' $(MAKEFILE_LIST)
 
 build: ## build bin/ackproxy
 	go build -ldflags '$(LDFLAGS)' -o bin/ackproxy ./cmd/ackproxy
@@ -40,6 +43,7 @@ build: ## build bin/ackproxy
 install: ## install ackproxy into Go's bin directory
 	go install -ldflags '$(LDFLAGS)' ./cmd/ackproxy
 
+##@ Test
 test: ## run the tests that need only Go, git and make; ONLY='proxy:TestOrder policy/dlq' chooses some
 	@$(RUNTESTS) -short -p 5 -timeout 30m $(PACKAGES) $(TESTFLAGS)
 
@@ -84,6 +88,7 @@ test-targets: ## check that the make targets in the docs exist and select their 
 compat: ## check that nothing of a release has broken; QUICK=1 builds only the newest release
 	@$(RUNTESTS) -timeout 45m ./e2e/compat $(TESTFLAGS)
 
+##@ Lint
 lint: gofmt vet staticcheck ## run gofmt, go vet and staticcheck
 
 gofmt:
@@ -103,15 +108,18 @@ lint-scripts: ## run ruff, mypy, ESLint and tsc
 lint-workflows: ## run actionlint
 	.ci/tool actionlint .github/workflows/*.yaml
 
+##@ Build
 dist: ## build archives, deb, rpm, images and charts into dist/; with NATIVE=1, only for Linux on this processor
 	DIST_VERSION=$(DIST_VERSION) COMMIT=$(COMMIT) BUILT=$(BUILT) IMAGE=$(IMAGE) NATIVE=$(NATIVE) \
 	  .ci/tool goreleaser release --snapshot --clean --timeout 1h
 	cp bin/packaging/*.tgz dist/
 
+##@ Update generated files
 golden: ## update the golden files of the charts and of ackproxy inject
 	go test ./helm -update
 	go test ./cmd/ackproxy/internal/inject -update
 
+##@ Kubernetes
 .PHONY: k8s-api k8s-pods k8s-playground logins
 k8s-api: ## test the charts on a Kubernetes API server; the first run builds it (10 minutes)
 	go test -tags k8s -count 1 -timeout 90m -v ./e2e/k8s
@@ -136,9 +144,11 @@ k8s-playground: ## run the cluster of k8s-pods until Ctrl-C, to try the manual b
 	.ci/tool -n helm
 	unshare --net --mount go test -tags k8s,playground -count 1 -timeout 0 -v -run TestPlayground ./e2e/k8s/node
 
+##@ Long runs: traffic and rules
 logins: ## log in with Kerberos, and with Amazon MSK's IAM until the first tokens have expired (17 minutes)
 	go test -tags logins -count 1 -timeout 40m -v ./e2e/logins
 
+##@ Update generated files
 docs: ## update the generated pages in docs, config.example.yaml, the schema and alerts of the charts, and the version everywhere
 	go test ./cmd/ackproxy -run 'Test(Commands|Configuration|Example|Metrics|Chaos|Scenarios|Audit)Page|TestChartFiles|TestOneVersion' -update
 
@@ -146,10 +156,12 @@ docs: ## update the generated pages in docs, config.example.yaml, the schema and
 pictures: ## take the pictures of the manual from the demo (4 minutes)
 	go test -tags pictures -count 1 -timeout 20m -run TestPictures ./e2e/page
 
+##@ Benchmarks
 bench: ## compare ackproxy with other proxies (15 minutes); BENCH has other arguments for go run ./bench
 	-go run ./bench install
 	go run ./bench $(or $(BENCH),headline)
 
+##@ Test
 fuzz: $(FUZZ:%=fuzz/%) ## run each fuzz target for FUZZTIME (30s); for a single one: make fuzz/codec/FuzzName
 	@test -n '$(FUZZ)' || { echo 'no fuzz targets found'; exit 1; }
 
@@ -161,6 +173,7 @@ fuzz/%:
 e2e: ## run only the end-to-end tests
 	CGO_ENABLED=1 go test -race -exec 'env CGO_ENABLED=0' -timeout 40m -v ./e2e/...
 
+##@ Long runs: traffic and rules
 RUNS ?= 100
 plugin-kill: ## kill a plugin RUNS times (100) under load, and count lost acknowledgements
 	go run ./e2e/pluginkill -runs $(RUNS)
@@ -173,6 +186,7 @@ withhold: ## withhold random acknowledgements for SECONDS (600), and compare the
 rules: ## measure with each client what rules save, cost, pause and limit, beside groups without a proxy (25 minutes)
 	go test -tags rules -v -count 1 -timeout 90m -run 'TestRules(Table|PartialOutage|Rate|CommitEach|CleanStop|ForFetches)' ./e2e
 
+##@ Long runs: injected faults
 chaos-table: ## find out what clients do after each error, and update e2e/reactions/README.md (3 minutes)
 	go run ./e2e/reactions/run -write e2e/reactions/README.md
 
@@ -192,42 +206,52 @@ chaos-spring: build ## run the Spring example through all scenarios (4 minutes)
 	cd examples/consumer-spring && mvn -q package -DskipTests && ../../bin/ackproxy chaos test all --strict --allow-duplicates \
 	  --topic purchases --group billing --records purchases.jsonl --evidence-topic invoices -- java -jar target/billing.jar
 
+##@ Long runs: dead letters and disks
 BROKER ?= kfake
 crash: ## kill ackproxy RUNS times (100), look for missing dead letters, and return them; BROKER=kafka uses a real broker
 	go run ./e2e/run crash -runs $(RUNS) -broker $(BROKER)
 
+##@ Benchmarks
 .PHONY: redrive-scale
 redrive-scale: ## measure time and memory of a redrive of 100,000 and 1,000,000 dead letters, and the cost of small batches (5 minutes)
 	go test -timeout 30m -run '^$$' -bench Redrive -benchtime 1x ./e2e
 
+##@ Long runs: the audit log and reports
 .PHONY: fleet bench-fleet
 fleet: ## kill a pod, kill a proxy 100 times, and stop the audit cluster for a minute (10 minutes)
 	E2E_FLEET_RECORDS=1500 E2E_FLEET_KILLS=100 E2E_FLEET_OUTAGE=60s go test -v -count 1 -timeout 60m -run TestFleet ./e2e
 
+##@ Benchmarks
 bench-fleet: ## measure journal, Kafka sink, fleet page and explain --from, with 10 million lines (10 minutes, 1 GB)
 	go test -v -timeout 60m -run '^$$' -bench Fleet -benchtime 1x ./e2e
 
+##@ Long runs: the audit log and reports
 .PHONY: audit-faults bench-auditor
 audit-faults: RUNS = 1000
 audit-faults: ## run the audit's writer and verify through RUNS (1000) seeded sequences of faults; SEED=N repeats one
 	go test -count 1 -timeout 120m ./e2e/auditfaults -args -seeds $(RUNS) -seed $(or $(SEED),0)
 
+##@ Benchmarks
 bench-auditor: ## measure audit verify and audit export with 1 and 10 million lines (10 minutes, 2 GB)
 	go test -v -timeout 120m -run '^$$' -bench Auditor -benchtime 1x ./e2e
 
+##@ Long runs: traffic and rules
 restart: RUNS = 20
 restart: ## restart ackproxy RUNS times (20) under load, and count redeliveries and failed acknowledgements
 	go run ./e2e/run restart -runs $(RUNS)
 
+##@ Long runs: injected faults
 .PHONY: chaos-fixtures
 chaos-fixtures: ## run the pytest and JUnit examples of "chaos serve" with each planted bug, on both kinds of broker (5 minutes)
 	E2E_ALL_EXAMPLES=1 go test -v -count 1 -timeout 60m -run TestChaosServe ./e2e
 
+##@ Long runs: traffic and rules
 .PHONY: topic-names
 topic-names: RUNS = 10
 topic-names: ## restart ackproxy RUNS times (10) with an empty state under each client, and look for lines without a topic's name
 	E2E_NAMES_RESTARTS=$(RUNS) go test -v -count 1 -timeout 60m -run TestNames ./e2e
 
+##@ Long runs: dead letters and disks
 .PHONY: machine-faults long-outage
 machine-faults: ## run ackproxy in gVisor, on disks that fill, freeze and turn read-only, and kill it RUNS times (100); needs root, runsc and mkfs.ext4 (2 minutes)
 	go test -tags machine -v -count 1 -timeout 60m -run 'TestSandbox|TestDisk|TestKills' ./e2e/machine -kills $(RUNS)
@@ -241,10 +265,12 @@ memory-limit: ## work off a backlog of large records in cgroups of 64 and 128 Mi
 	go run ./e2e/memorylimit
 	go run ./e2e/memorylimit -run gzip -limits 512
 
+##@ Long runs: traffic and rules
 .PHONY: soak
 soak: ## compare proxied and direct consumers under faults, and check the alerts; SOAK=-h lists the options; needs root (70 minutes)
 	go run ./e2e/soak $(SOAK)
 
+##@ Long runs: the audit log and reports
 RECORDS ?= 10000
 SEEDS ?= 1 2 3 4 5 6 7 8 9 10
 ROUNDS ?= 4
@@ -258,9 +284,11 @@ incidents: ## stage each finding of "ackproxy report" and its healthy twins, for
 simulation: ## compare the answers of "ackproxy report" with the ledgers of 720 simulated runs
 	go test ./internal/inspect/findings -run Simulated -seeds 15
 
+##@ Test
 cover: ## print the test coverage of each package
 	go test -cover $(UNITS)
 
+##@ Build
 image: ## build the container image IMAGE:VERSION with buildah, docker or podman
 	@test -n '$(CONTAINER)' || { echo 'neither buildah nor docker nor podman found'; exit 1; }
 	$(CONTAINER) build $(if $(filter %docker,$(CONTAINER)),,--timestamp $(BUILT)) --build-arg VERSION=$(VERSION) --build-arg COMMIT=$(COMMIT) $(if $(GO_IMAGE),--build-arg GO_IMAGE=$(GO_IMAGE)) -t $(IMAGE):$(VERSION) .
