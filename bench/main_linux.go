@@ -1,5 +1,4 @@
-// Command bench compares ackproxy with other proxies, on one machine and in one run. README.md has the method, and
-// docs/performance.md the results.
+// Command bench compares ackproxy with other proxies, on one machine and in one run. README.md has the method and the results.
 //
 //	go run ./bench headline   the default configuration, about 15 minutes
 //	go run ./bench            chosen contenders and loads

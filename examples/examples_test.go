@@ -23,13 +23,13 @@ func TestGo(t *testing.T) { tryExample(t, plugin.Go(t)) }
 
 func TestPython(t *testing.T) { tryExample(t, plugin.Python(t)) }
 
-// TestDocumentation checks that docs/policies.md shows the program that TestGo runs.
+// TestDocumentation checks that docs/policies.md shows the examples as they are.
 func TestDocumentation(t *testing.T) {
 	text, err := os.ReadFile("../docs/policies.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range []string{"plugin-go/main.go", "plugin-go/main_test.go", "plugin-python-sdk/webhook.py", "plugin-python-sdk/test_webhook.py"} {
+	for _, file := range []string{"plugin-webhook/main.go", "plugin-python-sdk/webhook.py", "plugin-python-sdk/test_webhook.py"} {
 		program, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

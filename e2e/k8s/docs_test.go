@@ -22,7 +22,6 @@ func TestDocs(t *testing.T) {
 	// kubectl refuses a second restart within the same second of the clock
 	commands := "set -eux\nkubectl() { [ \"$2\" != restart ] || sleep 1; case $1 in exec|port-forward) ;; *) command kubectl \"$@\" ;; esac; }\n"
 	commands += "kubectl apply -f examples/kubernetes/orders.yaml\n"
-	commands += "make() { :; }\ndocker() { :; }\n" // nothing pulls the image
 	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(text), -1)
 	if len(blocks) < 8 {
 		t.Fatalf("%d blocks of commands", len(blocks))
@@ -80,7 +79,11 @@ func TestDocsWithoutChart(t *testing.T) {
 		t.Fatal(err)
 	}
 	deploy := regexp.MustCompile("```sh\nackproxy( inject .*)").FindStringSubmatch(string(text))[1]
-	changes := regexp.MustCompile("(?s)```yaml\n(spec:.*?)```").FindAllStringSubmatch(string(text), -1)
+	reference, err := os.ReadFile(root + "/docs/reference/kubernetes.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	changes := regexp.MustCompile("(?s)```yaml\n(spec:.*?)```").FindAllStringSubmatch(string(reference)+string(text), -1)
 	namespace(t, "manual")
 	dir := t.TempDir()
 	manifest := run(t, "", "kubectl create deployment billing --image app --namespace manual --dry-run=client -o yaml")

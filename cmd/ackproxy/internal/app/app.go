@@ -120,7 +120,7 @@ func New(ctx context.Context, c config.Config, log zerolog.Logger, o Options) (*
 	a.started = time.Now().UTC().Truncate(time.Microsecond)
 	a.endStatus = func() {}
 	a.watchdog = liveness.New(log, time.Second)
-	a.Metrics.MustRegister(o.Log.droppedMetric(), ephemeralMetric(c.State))
+	a.Metrics.MustRegister(o.Log.droppedMetric(), ephemeralMetric(c.State), strandedMetric(c))
 	a.limits = a.newLimits()
 	if o.Admin != nil {
 		a.admin = newAdminServer(o.Admin, a)

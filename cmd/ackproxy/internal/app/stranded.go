@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/files"
 	"github.com/ackproxy/ackproxy/policy/dlq"
@@ -15,8 +17,7 @@ import (
 )
 
 // Stranded warns about dead letters that no policy delivers any more: the policy was renamed or removed, or its
-// on_failure no longer has spool. No metric shows them. Their Rejects have reached the broker, so the spool may have
-// the only copies.
+// on_failure no longer has spool. Their Rejects have reached the broker, so the spool may have the only copies.
 func Stranded(c config.Config, file string) (warnings []config.Problem) {
 	if c.State.Dir == "" {
 		return nil
@@ -40,6 +41,16 @@ func Stranded(c config.Config, file string) (warnings []config.Problem) {
 		}
 	}
 	return warnings
+}
+
+// strandedMetric looks at the disk only once, because a scrape must not wait for it.
+func strandedMetric(c config.Config) prometheus.Collector {
+	spools := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "ackproxy_dlq_stranded_spools",
+		Help: "Spools with dead letters that no policy delivers, because theirs was renamed or removed. They are counted at the start.",
+	})
+	spools.Set(float64(len(Stranded(c, ""))))
+	return spools
 }
 
 // spoolHasPayload reads only the oldest letters of each queue, because clients wait for the start. Right after a change of the setting,

@@ -4,7 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,23 +12,27 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 )
 
-// TestKeepAYear runs the manual's recipe for three days of a proxy that restarts once.
+// TestKeepAYear runs the script of the manual for three days of a proxy that restarts once.
 func TestKeepAYear(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	first := stopped(workHours(f.start("a", topicSink, hour(0), nil), 0, 30))
 	lines := linesOf(first, stopped(workHours(f.start("a", topicSink, hour(30), first), 30, 73)))
-	page := string(must(os.ReadFile("../../../../../docs/auditor.md")))
-	recipe := regexp.MustCompile("(?s)## Keep a year.*?```sh\n(.*?)```").FindStringSubmatch(page)[1]
-	recipe = strings.NewReplacer("--from kafka://localhost:9092/ackproxy.audit", newTopic(t).put(lines).from,
-		"--key audit.pub", f.key, "ackproxy audit", `"$0" audit`).Replace(recipe)
+	script := must(filepath.Abs("../../../../../deploy/archive-day.sh"))
+	topic := strings.TrimPrefix(newTopic(t).put(lines).from, "--from=")
+	key := strings.TrimPrefix(f.key, "--key=")
 	program := clitest.Command(t)
+	bin := t.TempDir()
+	if err := os.Symlink(program.Path, filepath.Join(bin, "ackproxy")); err != nil {
+		t.Fatal(err)
+	}
 	older := exec.Command("sh", "-c", "mkdir archive && touch -d '400 days ago' archive/2020-01-01.jsonl.gz archive/retired.pub")
 	older.Dir = program.Dir
 	must(older.Output())
 	for day := range 3 {
-		cmd := exec.Command("sh", "-c", recipe, program.Path, tuesday.AddDate(0, 0, day).Format(time.DateOnly))
-		cmd.Dir, cmd.Env = program.Dir, program.Env
+		cmd := exec.Command(script, topic, key, "archive", tuesday.AddDate(0, 0, day).Format(time.DateOnly))
+		cmd.Dir = program.Dir
+		cmd.Env = append(slices.Clone(program.Env), "PATH="+bin+":"+os.Getenv("PATH"))
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
