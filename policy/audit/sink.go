@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -199,6 +200,15 @@ func (a *Auditor) openKafka(o *output, s Sink, room int64, cfg Config) error {
 		Resumable: s.FlushTimeout == 0 && o.config.Backlog != nil && !cfg.Ephemeral,
 	}
 	return nil
+}
+
+// Stalled reports whether a sink takes no lines: its last write has failed, or has had no answer for some seconds.
+func (a *Auditor) Stalled() bool {
+	const slow = 3 * time.Second
+	return slices.ContainsFunc(a.outputs, func(o *output) bool {
+		kafka, remote := o.sink.(*sink.Kafka)
+		return o.cursor.Failing() || remote && kafka.Waited() > slow
+	})
 }
 
 // sinkLinger returns the shortest time for which a sink collects lines. Only Kafka sinks do that.

@@ -1,6 +1,8 @@
 package dlq
 
 import (
+	"context"
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -11,8 +13,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/spoolrequest"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -131,4 +135,36 @@ func TestRefusedLettersRetryAfterARestart(t *testing.T) {
 	r.start(nil)
 	r.awaitRefused(0)
 	r.letters("dlq.orders", 1)
+}
+
+func TestRetryIgnoresTheDirectoryOfAnotherCluster(t *testing.T) {
+	t.Parallel()
+	own, other := newRig(t, kfake.ClusterID("own")), newRig(t, kfake.ClusterID("other"))
+	limit := own.refuseLetters(50_000)
+	other.refuseLetters(10_000)
+	other.policy.Close()
+	dir := SpoolDir(own.state, "dlq")
+	if err := errors.Join(os.Rename(dir, dir+".away"), os.Rename(SpoolDir(other.state, "dlq"), dir)); err != nil {
+		t.Fatal(err)
+	}
+	limit.bytes.Store(1 << 20)
+	own.policy.Flush(spoolrequest.WithLastAttempt(t.Context()))
+	if got := len(own.letters("dlq.orders", 1)[0].Value); got != 50_000 {
+		t.Errorf("the cluster got a letter of %d bytes, want its own of 50000", got)
+	}
+}
+
+func TestLastAttemptDoesNotWaitForAnotherCluster(t *testing.T) {
+	t.Parallel()
+	earlier, later := newRig(t), newRig(t, kfake.ClusterID("other"))
+	earlier.refuseLetters(10_000)
+	earlier.policy.Close()
+	later.state = earlier.state
+	later.start(nil)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+	defer cancel()
+	later.policy.Flush(spoolrequest.WithLastAttempt(ctx))
+	if ctx.Err() != nil {
+		t.Error("the last attempt has used all its time, want it to end at an error that lasts")
+	}
 }

@@ -17,9 +17,10 @@ const maxBytes = 5 << 10
 // Status is the condition of a proxy. It has names and numbers only: no conditions of rules, and no texts of errors, which
 // may quote a file.
 type Status struct {
-	Started  time.Time `json:"started"`
-	Stopping bool      `json:"stopping,omitempty"` // it is the last of its run
-	Policies []string  `json:"policies"`           // their names, in their order
+	Started   time.Time `json:"started"`
+	Stopping  bool      `json:"stopping,omitempty"`  // it is the last of its run
+	Ephemeral bool      `json:"ephemeral,omitempty"` // its disk is deleted with its pod
+	Policies  []string  `json:"policies"`            // their names, in their order
 
 	Rules         []RuleSet `json:"rules"`
 	Paused        []Pause   `json:"paused"`

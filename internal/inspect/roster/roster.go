@@ -20,7 +20,7 @@ type State string
 
 // The states.
 const (
-	Running State = "running" // it answers, or its heartbeat says that all its lines are in the topic
+	Running State = "running" // it answers, or it sends heartbeats, which follow its lines
 	Silent  State = "silent"  // it is gone, or cannot reach the topic
 	Stopped State = "stopped"
 	Killed  State = "killed"        // a later run has found its log cut off
@@ -50,7 +50,9 @@ const (
 	LettersWait    Concern = "letters_wait"
 	LettersRefused Concern = "letters_refused"
 	LettersUnknown Concern = "letters_unknown"
-	WasKilled      Concern = "was_killed" // an earlier run was
+	LettersLeft    Concern = "letters_left" // by an earlier run, on a disk that may be gone
+	LinesWait      Concern = "lines_wait"   // for a sink that takes none
+	WasKilled      Concern = "was_killed"   // an earlier run was
 )
 
 // Roster has a row for each proxy. Those that need a look come first, and those that have stopped last.
@@ -73,6 +75,8 @@ type Proxy struct {
 
 	Restarts int `json:"restarts"` // earlier runs with a sign of life in the period
 	Kills    int `json:"kills"`    // those of them that were killed
+	// LeftBehind counts the dead letters that they had at their stop, on a disk that is deleted with the pod.
+	LeftBehind int `json:"left_behind,omitempty"`
 
 	// Status is nil if it is not known. LastStatus then has what the proxy has stated last, if anything.
 	Status     *proxystatus.Status `json:"status"`
@@ -97,6 +101,17 @@ func (p *Proxy) LeftLetters() (letters []proxystatus.Letters, known bool) {
 	return s.Letters, true
 }
 
+func (p *Proxy) leftOnEphemeralDisk() (letters int) {
+	left, known := p.LeftLetters()
+	if !known || !p.LastStatus.Ephemeral {
+		return 0
+	}
+	for _, spool := range left {
+		letters += spool.Waiting + spool.Refused
+	}
+	return letters
+}
+
 func (p *Proxy) hasEnded() bool { return p.State == Stopped || p.State == Killed }
 
 // View is what a reader knows besides the runs.
@@ -111,11 +126,14 @@ type View struct {
 	Excludes func(groups []string) bool
 }
 
-// OfItself returns the roster of a proxy that answers for itself.
-func OfItself(name, release string, status *proxystatus.Status, now time.Time) Roster {
+// OfItself returns the roster of a proxy that answers for itself. Only it can tell that audit lines wait for a sink.
+func OfItself(name, release string, status *proxystatus.Status, linesWait bool, now time.Time) Roster {
 	now = now.UTC()
 	p := Proxy{Name: name, Release: release, State: Running, LastSeen: now, Status: status, StatedAt: now, Differs: []Difference{}}
 	p.findConcerns()
+	if linesWait {
+		p.Concerns = append(p.Concerns, LinesWait)
+	}
 	return Roster{Time: now, Basis: FromProxy, Proxies: []Proxy{p}}
 }
 
@@ -199,6 +217,7 @@ func joinRestarts(runs []Proxy) (rows []Proxy) {
 		if i >= 0 {
 			p.Restarts = rows[i].Restarts + 1
 			p.Kills = rows[i].Kills
+			p.LeftBehind = rows[i].LeftBehind + rows[i].leftOnEphemeralDisk()
 			if rows[i].State == Killed {
 				p.Kills++
 			}
@@ -224,6 +243,7 @@ func (p *Proxy) findConcerns() {
 	}
 	note(NotHeard, p.State == Silent || p.State == Killed || p.State == Unknown)
 	note(WasKilled, p.Kills > 0)
+	note(LettersLeft, p.LeftBehind > 0)
 	note(RulesStale, slices.ContainsFunc(s.Rules, func(set proxystatus.RuleSet) bool { return set.Stale }))
 	note(GroupsPaused, len(s.Paused)+s.PausedOmitted > 0)
 	note(PluginsDown, len(s.PluginsDown) > 0)

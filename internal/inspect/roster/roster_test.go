@@ -142,3 +142,17 @@ func TestRoster(t *testing.T) {
 		}
 	}
 }
+
+func TestRestartKeepsTheLettersThatWereLeftBehind(t *testing.T) {
+	for ephemeral, want := range map[bool]int{true: 503, false: 0} {
+		var x index
+		const last = `"kind":"status","status":{"started":%q,"stopping":true,"ephemeral":%t,"letters":[{"waiting":500,"refused":3}]}`
+		x.line("billing-0/a", 9, 60, "0.8.0", fmt.Sprintf(last, ago(900).Format(time.RFC3339), ephemeral), "")
+		x.line("billing-0/a", 10, 60, "0.8.0", `"kind":"stop"`, "")
+		x.proxy("billing-0/b", 50, 1, "x")
+		p := x.Roster(View{Now: now, Since: ago(3600), Basis: FromHeartbeats}).Proxies[0]
+		if p.Restarts != 1 || p.LeftBehind != want || p.NeedsLook() != ephemeral {
+			t.Errorf("with ephemeral %v, got %+v, want one restart that has left %d letters", ephemeral, p, want)
+		}
+	}
+}

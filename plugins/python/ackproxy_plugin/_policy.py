@@ -26,7 +26,10 @@ class Observer(Protocol):
     """Sees the broker's answers. With a method dropped(count), it also learns how many it has missed."""
 
     def observe(self, outcome: pb.Outcome, /) -> Awaitable[None] | None:
-        """Gets the outcomes in order, on a thread of its own. No client waits for it. An exception is logged."""
+        """Gets the outcomes in order, on a thread of its own. No client waits for it. An exception is logged.
+
+        As a coroutine, it shares the event loop with an async decide, and must not block that.
+        """
 
 
 Factory: TypeAlias = Callable[[Config], Policy | Observer | Awaitable[Policy | Observer]]

@@ -66,6 +66,64 @@ func (q *Queue) Next(maxBytes int) ([]Entry, error) {
 	return all, nil
 }
 
+// Each calls f for the undelivered entries, oldest first, until f fails. It reads the queue's open files, one entry at a time.
+// Only the goroutine that delivers may call it. f may call Next and Done, and gets the entries that are added meanwhile, too.
+func (q *Queue) Each(f func(Entry) error) error {
+	var at position
+	for {
+		e, found, err := q.entryFrom(&at)
+		if err != nil {
+			return fmt.Errorf("spool: %w", err)
+		}
+		if !found {
+			return nil
+		}
+		if err := f(e); err != nil {
+			return err
+		}
+	}
+}
+
+// entryFrom returns the first undelivered entry from a position on, and moves the position past it.
+func (q *Queue) entryFrom(at *position) (e Entry, found bool, err error) {
+	q.files.Lock()
+	defer q.files.Unlock()
+	for i := range q.segments {
+		s := &q.segments[i]
+		e, found, err = q.entryInSegment(s, at)
+		if errors.Is(err, errTorn) || errors.Is(err, errDamaged) {
+			err = q.rescan(s)
+			if err == nil {
+				e, found, err = q.entryInSegment(s, at)
+			}
+		}
+		if found || err != nil {
+			break
+		}
+	}
+	return e, found, err
+}
+
+func (q *Queue) entryInSegment(s *segment, at *position) (e Entry, found bool, err error) {
+	if s.waiting == 0 || s.number < at.number {
+		return e, false, nil
+	}
+	from := q.firstWaiting(s)
+	if s.number == at.number {
+		from = max(from, s.skip(at.at))
+	}
+	if from >= s.size {
+		return e, false, nil
+	}
+	f := readFrames(s.file, s.marker, from, s.until(from))
+	e, err = f.next()
+	if err != nil {
+		return e, false, fmt.Errorf("%s, at byte %d: %w", s.path(q.dir), f.at, torn(err))
+	}
+	*at = position{s.number, f.at}
+	return e, true, nil
+}
+
 // readSegment reads undelivered entries of a segment, and appends them to before. It stops after maxBytes of data, but
 // reads at least one entry if before is empty. whole reports whether it has reached the end.
 func (q *Queue) readSegment(s *segment, maxBytes int, before []Entry) (all []Entry, whole bool, err error) {

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"slices"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -39,19 +39,26 @@ func (t *Topology) Dial(r *Route, who *policy.Principal) (broker net.Conn, addr 
 	discard := func(late link) { late.Close() }
 	choices := t.choices(r)
 	probe := len(slices.Concat(choices...)) > 1
-	var hungUp atomic.Pointer[string] // an address of the first choice
+	probing, endProbing := context.WithCancel(t.ctx)
+	defer endProbing()
+	hungUp := make(chan string, len(slices.Concat(choices...)))
 	dialAny := func(ctx context.Context, addrs []string) (link, error) {
 		return failover.First(ctx, t.Monitor.Order(addrs), failover.HedgeDelay, func(ctx context.Context, addr string) (link, error) {
 			l, err := t.dialBroker(ctx, addr, who, probe)
 			if errors.Is(err, errHangsUp) && slices.Contains(choices[0], addr) {
-				hungUp.Store(&addr)
+				hungUp <- addr
+				time.AfterFunc(t.cfg.DialTimeout, endProbing) // the other brokers may be frozen
 			}
 			return l, err
 		}, discard)
 	}
-	l, err := failover.First(t.ctx, choices, t.fallbackDelay(), dialAny, discard)
-	if last := hungUp.Load(); err != nil && last != nil { // it may only mind the probe, which has no client's certificate
-		l, err = t.dialBroker(t.ctx, *last, who, false)
+	l, err := failover.First(probing, choices, t.fallbackDelay(), dialAny, discard)
+	if err != nil && len(hungUp) > 0 {
+		// Such a broker may only mind the probe, which has no client's certificate. The client's next attempt may get another.
+		for range rand.IntN(len(hungUp)) {
+			<-hungUp
+		}
+		l, err = t.dialBroker(t.ctx, <-hungUp, who, false)
 	}
 	r.noteDial(err)
 	if err != nil && t.discovery != nil && r.Node != BootstrapNode {
@@ -108,7 +115,19 @@ func (t *Topology) dialBroker(ctx context.Context, addr string, who *policy.Prin
 	return l, err
 }
 
+// ping probes an address, unless it has just answered. Clients that come at the same time wait for the probe of the first.
 func (t *Topology) ping(ctx context.Context, addr string) error {
+	ended := make(chan struct{})
+	if other, running := t.pinging.LoadOrStore(addr, ended); running {
+		select {
+		case <-other.(chan struct{}):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	} else {
+		defer close(ended)
+		defer t.pinging.Delete(addr)
+	}
 	if at, ok := t.pinged.Load(addr); ok && time.Since(at.(time.Time)) < answerLasts {
 		return nil
 	}

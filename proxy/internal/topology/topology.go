@@ -57,6 +57,7 @@ type Topology struct {
 	nodes     *nodes
 	mode      mode
 	discovery *discovery // nil unless the mode is sni
+	pinging   sync.Map   // by address, a channel that is closed when its probe ends
 	pinged    sync.Map   // when each address last answered the probe for a bootstrap client
 
 	reached         atomic.Pointer[time.Time]        // when a broker last answered on a new connection; nil: never

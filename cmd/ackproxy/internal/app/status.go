@@ -17,7 +17,7 @@ import (
 // status describes the proxy as it is now.
 func (a *App) status() *proxystatus.Status {
 	s := &proxystatus.Status{
-		Started: a.started, Policies: []string{}, Rules: []proxystatus.RuleSet{}, Paused: a.pauses.list(),
+		Started: a.started, Ephemeral: a.config.State.Ephemeral, Policies: []string{}, Rules: []proxystatus.RuleSet{}, Paused: a.pauses.list(),
 		PluginsDown: []string{}, Letters: []proxystatus.Letters{},
 	}
 	for _, p := range a.config.Policies {
@@ -39,7 +39,8 @@ func (a *App) status() *proxystatus.Status {
 
 // roster has this proxy alone, for its admin port.
 func (a *App) roster() roster.Roster {
-	return roster.OfItself(a.instance(), buildinfo.ReadVersion().Version, a.status(), time.Now())
+	linesWait := slices.ContainsFunc(a.logs, func(l *auditLog) bool { return l.to.Stalled() })
+	return roster.OfItself(a.instance(), buildinfo.ReadVersion().Version, a.status(), linesWait, time.Now())
 }
 
 // pauseSet has the pauses in force, as the proxy reports them to the audit log. It is safe for concurrent use.

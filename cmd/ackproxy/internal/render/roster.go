@@ -75,12 +75,12 @@ func rosterRow(p *roster.Proxy, name string, now time.Time) RosterRow {
 	return RosterRow{Remarks: rosterRemarks(p, now), Cells: []Cell{
 		{term.Visible(name), p.NeedsLook()},
 		{term.Visible(cmp.Or(p.Release, notKnown)), differs(roster.Release)},
-		{stateText(p), has(roster.NotHeard, roster.WasKilled)},
+		{stateText(p), has(roster.NotHeard, roster.WasKilled, roster.LinesWait)},
 		{roughAge(now.Sub(p.LastSeen)) + " ago", has(roster.NotHeard)},
 		{rules, has(roster.RulesStale) || differs(roster.Rules)},
 		{paused, has(roster.GroupsPaused)},
 		{plugins, has(roster.PluginsDown)},
-		{letters, has(roster.LettersWait, roster.LettersRefused, roster.LettersUnknown)},
+		{letters, has(roster.LettersWait, roster.LettersRefused, roster.LettersUnknown, roster.LettersLeft)},
 	}}
 }
 
@@ -187,6 +187,10 @@ func concernText(c roster.Concern, p *roster.Proxy) string {
 		return unheard[p.State]
 	case c == roster.WasKilled:
 		return "has had " + counted(p.Kills, "run", "runs") + " that ended without a stop"
+	case c == roster.LinesWait:
+		return "has audit lines that a sink does not take; they are lost with its disk"
+	case c == roster.LettersLeft:
+		return "had " + counted(p.LeftBehind, "letter", "letters") + " in its spool at an earlier stop; they are lost if its pod was replaced"
 	case c == roster.RulesStale:
 		return "cannot use its file of rules, and keeps earlier ones; its log has the reason"
 	case c == roster.LettersUnknown:

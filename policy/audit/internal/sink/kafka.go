@@ -77,6 +77,14 @@ func (k *Kafka) Run(ctx context.Context, cursor *stream.Cursor, closing <-chan s
 	}
 }
 
+// Waited returns for how long the cluster has owed the sink an answer.
+func (k *Kafka) Waited() time.Duration {
+	if since := k.waitingSince.Load(); since != nil {
+		return time.Since(*since)
+	}
+	return 0
+}
+
 // endAfterTimeout calls end when a stop has waited long enough for the cluster.
 func (k *Kafka) endAfterTimeout(ctx context.Context, end func(), closing <-chan struct{}) {
 	select {

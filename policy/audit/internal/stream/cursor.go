@@ -219,6 +219,9 @@ func (c *Cursor) finish(chunks []*chunk) []*chunk {
 	return chunks[1:]
 }
 
+// Failing reports whether the last attempt to write to the sink has failed.
+func (c *Cursor) Failing() bool { return c.failing.Load() }
+
 // Fail says that the sink cannot be written. Its lines go on waiting.
 func (c *Cursor) Fail(err error) {
 	c.mu.Lock()

@@ -262,6 +262,12 @@ func (s *Outbox) confirmDestination(queue string) error {
 	return nil
 }
 
+// Only another configuration ends these errors.
+var (
+	errOtherCluster = errors.New("this is another cluster")
+	errNoCluster    = errors.New("there is no cluster")
+)
+
 // checkDestination returns an error unless a queue that an earlier process has left may be delivered.
 func (s *Outbox) checkDestination(queue string) error {
 	one, moved := s.destinations.of(queue)
@@ -278,8 +284,8 @@ func (s *Outbox) checkDestination(queue string) error {
 	}
 	id, err := s.clusterID(name)
 	if err == nil && id != one.ID {
-		err = fmt.Errorf("they are for the cluster %s at %s, but this is another cluster, %s (run with the earlier cluster until they are delivered; "+
-			"or, to send them here, stop ackproxy and delete %s)", one.ID, was, id, s.destinations.path)
+		err = fmt.Errorf("they are for the cluster %s at %s, but %w, %s (run with the earlier cluster until they are delivered; "+
+			"or, to send them here, stop ackproxy and delete %s)", one.ID, was, errOtherCluster, id, s.destinations.path)
 	}
 	return err
 }

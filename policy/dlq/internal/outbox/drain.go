@@ -295,7 +295,7 @@ func (d *drainer) remove(entries []spool.Entry, outcomes []outcome) (int, error)
 // deliver produces one dead letter. sender is nil if its cluster is no longer configured.
 func (s *Outbox) deliver(ctx context.Context, sender *produce.Sender, r *letter.Record, done func(outcome)) {
 	if sender == nil {
-		done(outcome{err: fmt.Errorf("there is no cluster %q any more", r.Cluster)})
+		done(outcome{err: fmt.Errorf("%w %q any more", errNoCluster, r.Cluster)})
 		return
 	}
 	sender.Produce(ctx, r, func(stripped bool, err error) {

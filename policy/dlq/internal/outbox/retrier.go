@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/files"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/requestsize"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -75,7 +74,7 @@ func (r *retrier) run() {
 	for {
 		if !r.Limits.Now().Before(due) {
 			began := time.Now()
-			r.round(r.flushing.Load) // at a stop, all else comes first
+			r.round(r.Spool().Queues(), r.flushing.Load) // at a stop, all else comes first
 			due = r.Limits.Now().Add(max(roundPause, restFactor*time.Since(began)))
 		}
 		select {
@@ -83,23 +82,30 @@ func (r *retrier) run() {
 		case <-r.Tasks.Context().Done():
 			return
 		case <-r.lastAsked:
-			never := func() bool { return false }
-			for !r.round(never) && r.Tasks.Sleep(flushPause) {
-			}
+			r.lastRounds()
 			return
 		}
+	}
+}
+
+// lastRounds goes on until each queue has got an answer, or the time of the stop is over.
+func (r *retrier) lastRounds() {
+	never := func() bool { return false }
+	left := r.round(r.Spool().Queues(), never)
+	for len(left) > 0 && r.Tasks.Sleep(flushPause) {
+		left = r.round(left, never)
 	}
 }
 
 // errInterrupted ends a round that has to give way.
 var errInterrupted = errors.New("interrupted")
 
-// round tries each refused dead letter once, unless givesWay ends it. It reports whether all have got an answer.
-func (r *retrier) round(givesWay func() bool) (complete bool) {
+// round tries each refused dead letter once, unless givesWay ends it. It returns the queues for which another
+// round may get an answer.
+func (r *retrier) round(queues []*spool.Queue, givesWay func() bool) (unanswered []*spool.Queue) {
 	r.turn.Lock()
 	defer r.turn.Unlock()
-	complete = true
-	for _, q := range r.Spool().Queues() {
+	for _, q := range queues {
 		if !IsRefused(q.Name()) || q.Waiting() == 0 {
 			continue
 		}
@@ -110,13 +116,15 @@ func (r *retrier) round(givesWay func() bool) (complete bool) {
 		if err == nil {
 			continue
 		}
-		complete = false
+		if !errors.Is(err, errOtherCluster) && !errors.Is(err, errNoCluster) {
+			unanswered = append(unanswered, q)
+		}
 		due := !errors.Is(err, errInterrupted) && r.Tasks.Context().Err() == nil && r.Notices.Due("retry of "+q.Name(), time.Hour)
 		if due {
 			r.Notify(fmt.Sprintf("refused dead letters for %s cannot be tried again for now: %s", refusedTarget(q), notices.Cause(err)))
 		}
 	}
-	return complete
+	return unanswered
 }
 
 func refusedTarget(q *spool.Queue) string {
@@ -129,10 +137,8 @@ func (r *retrier) retryQueue(q *spool.Queue, givesWay func() bool) (taken int, e
 		return 0, err
 	}
 	left := q.Waiting() // later entries were just refused, or moved by remove
-	err = spool.Read(r.Dir, func(queue string, e spool.Entry) error {
+	err = q.Each(func(e spool.Entry) error {
 		switch {
-		case queue != q.Name():
-			return files.ErrSkipDir
 		case left == 0:
 			return fs.SkipAll
 		case givesWay() || r.waiters.Load() > 0:
@@ -219,6 +225,9 @@ func (r *retrier) remove(q *spool.Queue, e spool.Entry) error {
 		if err != nil {
 			return err
 		}
+	}
+	if !found {
+		return errors.New("a dead letter has left its queue meanwhile")
 	}
 	return nil
 }

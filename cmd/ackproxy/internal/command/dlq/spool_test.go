@@ -185,8 +185,8 @@ func TestStrandedSpool(t *testing.T) {
 	if !strings.Contains(string(out), `"level":"warn"`) || !strings.Contains(string(out), "no policy delivers them") {
 		t.Errorf("run says %s", out)
 	}
-	running := clitest.Start(t, "run", "--upstream", clitest.HangsUp(t), "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--audit", "none", "--state", state)
-	if _, metrics := running.Get(t, "/metrics"); !strings.Contains(metrics, "\nackproxy_dlq_stranded_spools 1\n") {
+	running := clitest.Start(t, "--upstream", clitest.HangsUp(t), "--audit", "none", "--state", state)
+	if _, metrics := running.Get("/metrics"); !strings.Contains(metrics, "\nackproxy_dlq_stranded_spools 1\n") {
 		t.Error("the metrics lack the stranded spool")
 	}
 }

@@ -238,3 +238,13 @@ func TestPortOfASidecar(t *testing.T) {
 		}
 	}
 }
+
+func TestProxySaysThatItsLinesWait(t *testing.T) {
+	t.Parallel()
+	config := clitest.ConfigFile(t, "audit: {sinks: [{type: kafka, topic: audit, cluster: {bootstrap: ["+testkit.UnusedAddress(t)+"]}}]}")
+	proxy := clitest.Start(t, "-c", config, "--upstream", clitest.Cluster(t), "--state", t.TempDir())
+	testkit.Eventually(t, "a remark on the lines that wait", func() bool {
+		out, _ := ask("", "--admin", proxy.Admin)
+		return strings.Contains(out, "running !") && strings.Contains(out, "audit lines that a sink does not take")
+	})
+}
